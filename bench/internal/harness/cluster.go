@@ -172,16 +172,44 @@ func (c *cluster) settle(ctx context.Context) (time.Duration, error) {
 	return last.CPU - first.CPU, nil
 }
 
+// loadOnce makes a load during which its shards stay where they are.
 func (c *cluster) loadOnce(ctx context.Context, k Case, warm, length time.Duration) (*tally, error) {
-	leader, err := c.leaders(ctx, k.Shards)
-	if err != nil {
-		return nil, err
+	return unmoved(
+		func() ([]int, error) { return c.leaders(ctx, k.Shards) },
+		func(leader []int) (*tally, error) { return c.loadAround(ctx, leader, k, warm, length) },
+	)
+}
+
+// mostMoves is how many loads in a row may end with other leaders than they began with.
+const mostMoves = 20
+
+// unmoved makes a load again until the leaders are the same after it as before. Clients are placed by who leads, and a new cluster moves its shards
+// for some seconds: clients "at the owner" would call over the network, and readers "elsewhere" read their own process.
+func unmoved(leaders func() ([]int, error), load func(leader []int) (*tally, error)) (*tally, error) {
+	for range mostMoves {
+		before, err := leaders()
+		if err != nil {
+			return nil, err
+		}
+		t, err := load(before)
+		if err != nil {
+			return nil, err
+		}
+		if after, err := leaders(); err != nil || slices.Equal(before, after) {
+			return t, err
+		}
+		fmt.Fprintln(os.Stderr, "again: a shard got another leader during the load")
 	}
+	return nil, fmt.Errorf("shards got other leaders during each of %d loads", mostMoves)
+}
+
+// loadAround makes a load whose clients are placed for those leaders.
+func (c *cluster) loadAround(ctx context.Context, leader []int, k Case, warm, length time.Duration) (*tally, error) {
 	ctx, cancel := context.WithTimeout(ctx, warm+length+slow)
 	defer cancel()
 	placed := place(k, leader)
 	parts := make([]*tally, len(c.members))
-	err = together(len(c.members), func(i int) error {
+	err := together(len(c.members), func(i int) error {
 		a, err := c.members[i].ask(ctx, order{Do: doLoad, Load: &load{Workload: k.Workload, Bytes: k.Bytes, Warm: warm, For: length, Clients: placed[i]}})
 		parts[i] = a.Tally
 		return err

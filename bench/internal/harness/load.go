@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"strconv"
 	"sync"
 	"time"
@@ -119,7 +120,7 @@ func (l *load) operation(ctx context.Context, s Server, c client) (func() (time.
 	}
 	switch l.Workload {
 	case Put, PutOn:
-		return timed(func() error { return s.Put(ctx, c.Shard, name, value) }), nil
+		return timed(func() error { return s.Put(ctx, c.Shard, name, scramble(value)) }), nil
 	case Watch:
 		return timed(func() error {
 			binary.LittleEndian.PutUint64(value, uint64(time.Now().UnixNano()))
@@ -135,6 +136,14 @@ func (l *load) operation(ctx context.Context, s Server, c client) (func() (time.
 		return held(s.Campaign, name, true), nil
 	}
 	return nil, fmt.Errorf("no workload of the name %q", l.Workload)
+}
+
+// scramble fills value with random bytes. A store that compresses would write next to nothing of zeros, or of the same value again.
+func scramble(value []byte) []byte {
+	for rest := value; len(rest) >= 8; rest = rest[8:] {
+		binary.LittleEndian.PutUint64(rest, rand.Uint64())
+	}
+	return value
 }
 
 // watcher counts how long after each write it heard of it. The processes share the machine's wall clock.
