@@ -14,9 +14,10 @@ type command struct {
 	entry *fsmpb.Entry // nil: cannot be decoded
 }
 
+// parse decodes an entry. What the generated decoder refuses the library's judges: a known field of another wire type is something unknown, and not malformed.
 func parse(data []byte) command {
 	e := new(fsmpb.Entry)
-	if err := proto.Unmarshal(data, e); err != nil {
+	if e.UnmarshalVT(data) != nil && proto.Unmarshal(data, e) != nil {
 		return command{}
 	}
 	return command{e}

@@ -6,8 +6,6 @@ import (
 	"iter"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
@@ -124,7 +122,7 @@ func formerOf(m *fsm.Machine, q *wire.Former) *wire.ChangesPage {
 		for _, c := range cs {
 			w := wireChange(c, false)
 			page.Changes = append(page.Changes, w)
-			size += proto.Size(w)
+			size += w.SizeVT()
 		}
 		before, page.Next = next, uint64(next)
 		if next == 0 || len(cs) < historyStep { // that is all, or it has looked at much for now

@@ -13,7 +13,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/uuid"
 	"github.com/hashicorp/go-hclog"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 	"github.com/oarlock/oarlock/membership"
@@ -126,7 +125,7 @@ func wantForeign(t *testing.T, a, b *Node) {
 		"former":   {Ask: &wire.OwnerRequest_Former{Former: &wire.Former{Key: []byte("who")}}},
 		"locks":    {Ask: &wire.OwnerRequest_ListLocks{ListLocks: &wire.ListLocks{}}},
 	}
-	refused := func(what string, method uint16, q proto.Message) {
+	refused := func(what string, method uint16, q wire.Message) {
 		err := a.askAddr(t.Context(), b.Addr(), method, q, &wire.OwnerReply{})
 		var remote *rpc.RemoteError
 		if !errors.As(err, &remote) || remote.Code != wire.CodeForeign {

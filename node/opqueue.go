@@ -6,8 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
@@ -190,7 +188,7 @@ func (q *opQueue) fits() (n, size int) {
 		if ops[n].state.Load() != opWaits {
 			continue
 		}
-		bytes := proto.Size(ops[n].op)
+		bytes := ops[n].op.SizeVT()
 		weight += q.weight(ops[n].op, bytes) + q.replaces(live, ops[n].op) + q.reads(&reads, ops[n].op) // not under the mutex: it may wait for the state machine
 		if size > 0 && weight > maxGatherBytes {
 			break

@@ -9,8 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 	"github.com/oarlock/oarlock/node/internal/env"
@@ -287,7 +285,7 @@ var errNotApplied = errors.New("applied without a result")
 
 // propose appends e and returns what came of it here. Errors are those of raft.Host.Propose, or errNotApplied.
 func (l *local) propose(ctx context.Context, e *fsmpb.Entry) (fsm.Applied, error) {
-	b, err := proto.Marshal(e)
+	b, err := e.MarshalVT()
 	if err != nil {
 		return fsm.Applied{}, err
 	}

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/oarlock/oarlock/node/internal/wire"
 	"github.com/oarlock/oarlock/transport/rpc"
 )
@@ -84,7 +82,7 @@ func (n *Node) header() *wire.Header {
 var errNoAddress = errors.New("no address is known")
 
 // ask calls a method of another node. Errors are those of rpc.Client.Call, or errNoAddress.
-func (n *Node) ask(ctx context.Context, node string, method uint16, q, reply proto.Message) error {
+func (n *Node) ask(ctx context.Context, node string, method uint16, q, reply wire.Message) error {
 	addr, ok := n.net.gossip.Addr(node)
 	if !ok {
 		return fmt.Errorf("node %s: %w", node, errNoAddress)
@@ -92,8 +90,8 @@ func (n *Node) ask(ctx context.Context, node string, method uint16, q, reply pro
 	return n.askAddr(ctx, addr, method, q, reply)
 }
 
-func (n *Node) askAddr(ctx context.Context, addr string, method uint16, q, reply proto.Message) error {
-	b, err := proto.Marshal(q)
+func (n *Node) askAddr(ctx context.Context, addr string, method uint16, q, reply wire.Message) error {
+	b, err := q.MarshalVT()
 	if err != nil {
 		return fmt.Errorf("encode request: %w", err)
 	}
@@ -110,7 +108,7 @@ func (n *Node) askAddr(ctx context.Context, addr string, method uint16, q, reply
 		}
 		return err
 	}
-	if err := proto.Unmarshal(body, reply); err != nil {
+	if err := reply.UnmarshalVT(body); err != nil {
 		return fmt.Errorf("decode reply: %w", err)
 	}
 	return nil

@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/oarlock/oarlock/node/internal/wire"
 	"github.com/oarlock/oarlock/transport/rpc"
 )
@@ -19,29 +17,29 @@ func (n *Node) serve(ctx context.Context, r rpc.Request) ([]byte, error) {
 	n.stats.requestsServed.Add(1)
 	switch r.Method {
 	case wire.MethodOwner:
-		return onShard(n, r, func(g *group, q *wire.OwnerRequest) proto.Message {
+		return onShard(n, r, func(g *group, q *wire.OwnerRequest) wire.Message {
 			if q.GetAsk() == nil {
 				return nil
 			}
 			return g.askHere(ctx, q)
 		})
 	case wire.MethodFollow:
-		return onShard(n, r, func(g *group, q *wire.FollowRequest) proto.Message { return g.followHere(ctx, q.GetReplica()) })
+		return onShard(n, r, func(g *group, q *wire.FollowRequest) wire.Message { return g.followHere(ctx, q.GetReplica()) })
 	case wire.MethodChanges:
-		return onShard(n, r, func(g *group, q *wire.ChangesRequest) proto.Message { return g.changesFor(ctx, q) })
+		return onShard(n, r, func(g *group, q *wire.ChangesRequest) wire.Message { return g.changesFor(ctx, q) })
 	case wire.MethodRenew:
-		return handle(n, r, func(q *wire.RenewRequest) (proto.Message, error) {
+		return handle(n, r, func(q *wire.RenewRequest) (wire.Message, error) {
 			if _, err := n.served(q.GetHeader(), 0); err != nil {
 				return nil, err
 			}
 			return n.renewHere(ctx, q), nil
 		})
 	case wire.MethodPlan:
-		return handle(n, r, func(q *wire.PlanRequest) (proto.Message, error) {
+		return handle(n, r, func(q *wire.PlanRequest) (wire.Message, error) {
 			return n.founding.answer(q, len(n.founding.founded()) > 0)
 		})
 	case wire.MethodCluster:
-		return handle(n, r, func(q *wire.ClusterRequest) (proto.Message, error) {
+		return handle(n, r, func(q *wire.ClusterRequest) (wire.Message, error) {
 			if err := n.settle(q); err != nil {
 				return nil, err
 			}
@@ -58,14 +56,14 @@ func invalidRequest(method uint16) error {
 // message is a pointer to a generated message, a request.
 type message[T any] interface {
 	*T
-	proto.Message
+	wire.Message
 	GetHeader() *wire.Header
 }
 
 // handle decodes a request, and encodes the reply that f gives.
-func handle[T any, M message[T]](n *Node, r rpc.Request, f func(M) (proto.Message, error)) ([]byte, error) {
+func handle[T any, M message[T]](n *Node, r rpc.Request, f func(M) (wire.Message, error)) ([]byte, error) {
 	q := M(new(T))
-	if err := proto.Unmarshal(r.Body, q); err != nil {
+	if err := q.UnmarshalVT(r.Body); err != nil {
 		n.aside().Warn("request cannot be read", "peer", r.From, "method", r.Method, "err", err)
 		return nil, invalidRequest(r.Method)
 	}
@@ -76,7 +74,7 @@ func handle[T any, M message[T]](n *Node, r rpc.Request, f func(M) (proto.Messag
 	if err != nil {
 		return nil, err
 	}
-	return proto.Marshal(reply)
+	return reply.MarshalVT()
 }
 
 // shardMessage is a request that is for one shard.
@@ -86,8 +84,8 @@ type shardMessage[T any] interface {
 }
 
 // onShard is handle for a request to one shard. A nil reply refuses it.
-func onShard[T any, M shardMessage[T]](n *Node, r rpc.Request, f func(*group, M) proto.Message) ([]byte, error) {
-	return handle(n, r, func(q M) (proto.Message, error) {
+func onShard[T any, M shardMessage[T]](n *Node, r rpc.Request, f func(*group, M) wire.Message) ([]byte, error) {
+	return handle(n, r, func(q M) (wire.Message, error) {
 		g, err := n.served(q.GetHeader(), q.GetShard())
 		if err != nil {
 			return nil, err

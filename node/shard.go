@@ -290,8 +290,8 @@ func (s *session) call(ctx context.Context, what string, guards []*fsmpb.Guard, 
 		return nil, s.g.gaveUp(ctx, what, false)
 	}
 	defer s.seqs.finish(seq)
-	op.Session, op.Seq, op.Low, op.Guards = uint64(s.id()), seq, low, guards
-	res, err := s.g.call(ctx, what, op)
+	// Not op itself: the owner may still be encoding an earlier call's, which was given up.
+	res, err := s.g.call(ctx, what, &fsmpb.Op{Session: uint64(s.id()), Seq: seq, Low: low, Guards: guards, Kind: op.Kind})
 	if errors.Is(err, errNoSession) {
 		s.end(ErrLost)
 	}

@@ -2,4 +2,4 @@
 // It is generated from command.proto, which documents each field, and holds no logic.
 package fsmpb
 
-//go:generate protoc --proto_path=../.. --go_out=../.. --go_opt=paths=source_relative fsm/fsmpb/command.proto
+//go:generate protoc --proto_path=../.. --go_out=../.. --go_opt=paths=source_relative --go-vtproto_out=../.. --go-vtproto_opt=paths=source_relative,features=marshal+unmarshal+size fsm/fsmpb/command.proto

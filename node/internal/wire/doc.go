@@ -1,7 +1,7 @@
 // Package wire has the messages that nodes exchange, and the numbers of the methods that carry them.
 package wire
 
-//go:generate protoc -I ../../.. --go_out=../../.. --go_opt=module=github.com/oarlock/oarlock node/internal/wire/wire.proto
+//go:generate protoc -I ../../.. --go_out=../../.. --go_opt=module=github.com/oarlock/oarlock --go-vtproto_out=../../.. --go-vtproto_opt=module=github.com/oarlock/oarlock,features=marshal+unmarshal+size node/internal/wire/wire.proto
 
 // Methods of transport/rpc.
 const (
@@ -21,3 +21,9 @@ const (
 	CodeClosing uint16 = 4 // this node is stopping; nothing was done
 	CodeTwin    uint16 = 5 // another process with the caller's identity is known: the caller must stop; nothing was done
 )
+
+// A Message is any of this package, with the codec that is generated for it. Unlike proto.Unmarshal, UnmarshalVT adds to what the message has.
+type Message interface {
+	MarshalVT() ([]byte, error)
+	UnmarshalVT([]byte) error
+}
