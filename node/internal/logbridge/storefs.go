@@ -190,45 +190,6 @@ func (f *readFile) ReadAt(b []byte, off int64) (int, error) {
 	return n, f.p.unread(err)
 }
 
-// tableFile is any other file, such as one with data. Pebble reads it again, and makes another one after an error.
-type tableFile struct {
-	vfs.File
-	p *PebbleLogger
-}
-
-func (f *tableFile) check(err error) error {
-	if err != nil {
-		f.p.broke(err)
-	}
-	return err
-}
-
-// Write writes.
-func (f *tableFile) Write(b []byte) (int, error) {
-	defer f.p.uses.Begin().End()
-	n, err := f.File.Write(b)
-	return n, f.check(err)
-}
-
-// Sync syncs.
-func (f *tableFile) Sync() error {
-	defer f.p.uses.Begin().End()
-	return f.check(f.File.Sync())
-}
-
-// SyncData syncs.
-func (f *tableFile) SyncData() error {
-	defer f.p.uses.Begin().End()
-	return f.check(f.File.SyncData())
-}
-
-// SyncTo syncs.
-func (f *tableFile) SyncTo(length int64) (full bool, err error) {
-	defer f.p.uses.Begin().End()
-	full, err = f.File.SyncTo(length)
-	return full, f.check(err)
-}
-
 // recordFile is a log file, one of the manifest, or the directory that they are in.
 type recordFile struct {
 	vfs.File
