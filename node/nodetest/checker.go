@@ -105,20 +105,23 @@ type owned struct {
 
 // checkOwners: at any instant at most one node believes that it owns a shard, and each ownership has a larger token than those before it.
 func (k *checker) checkOwners() {
-	for s := 1; s <= k.c.o.Shards; s++ {
-		var seen []owned
-		for _, m := range k.c.all() {
-			n := m.running()
-			if n == nil {
-				continue
-			}
-			if o, ok := n.ShardAt(s).Owned(); ok {
-				seen = append(seen, owned{m.i, o})
+	seen := map[int][]owned{} // by shard
+	for _, m := range k.c.all() {
+		n := m.running()
+		if n == nil {
+			continue
+		}
+		for s := range n.Shards() {
+			if o, ok := s.Owned(); ok {
+				seen[s.ID()] = append(seen[s.ID()], owned{m.i, o})
 			}
 		}
-		if !k.c.standing() {
-			k.judgeOwners(s, seen)
-		}
+	}
+	if k.c.standing() {
+		return
+	}
+	for s, owners := range seen {
+		k.judgeOwners(s, owners)
 	}
 }
 

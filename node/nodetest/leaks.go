@@ -93,8 +93,9 @@ func bubbleOf(head string) string {
 // bubble is the bubble of the calling goroutine.
 func bubble() string { return bubbleOf(goroutine()) }
 
+// allStacks stops all goroutines of the process for each attempt, also those of other tests: so the first one should have room.
 func allStacks() []byte {
-	for size := 1 << 20; ; size *= 2 {
+	for size := runtime.NumGoroutine() * 2 << 10; ; size *= 2 {
 		b := make([]byte, size)
 		if n := runtime.Stack(b, true); n < size {
 			return b[:n]
