@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
@@ -158,7 +157,7 @@ func BenchmarkEntry(b *testing.B) {
 	b.Run("encode", func(b *testing.B) {
 		b.ReportAllocs()
 		for b.Loop() {
-			if _, err := proto.Marshal(e); err != nil {
+			if _, err := e.MarshalVT(); err != nil {
 				b.Fatal(err)
 			}
 		}

@@ -86,6 +86,9 @@ func faultInLock(k *fsmpb.Lock) string {
 		if reason := within("name", len(name), 1, MaxName); reason != "" {
 			return reason
 		}
+		if len(k.Names) == 0 {
+			break
+		}
 		if seen[string(name)] {
 			return "the same name twice"
 		}

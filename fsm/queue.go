@@ -3,6 +3,7 @@ package fsm
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
@@ -63,7 +64,10 @@ func closureAt(c *closure, t Token) int      { return cmp.Compare(c.token, t) }
 func claimantAt(c *claimant, seq uint64) int { return cmp.Compare(c.seq, seq) }
 
 func (a lockKey) compare(b lockKey) int {
-	return cmp.Or(cmp.Compare(a.kind, b.kind), cmp.Compare(a.name, b.name))
+	if a.kind != b.kind {
+		return cmp.Compare(a.kind, b.kind)
+	}
+	return strings.Compare(a.name, b.name) // reads them once, cmp.Compare up to four times
 }
 
 // admits reports whether a claimant of that mode may hold the lock beside those that do, but for one of them that is

@@ -112,5 +112,8 @@ func (s *session) find(seq uint64) (int, bool) {
 	if n := len(s.results); n == 0 || s.results[n-1].seq < seq {
 		return n, false // the usual case: the newest operation
 	}
+	if i := seq - s.results[0].seq; i < uint64(len(s.results)) && s.results[i].seq == seq {
+		return int(i), true // mostly none is missing before it
+	}
 	return slices.BinarySearchFunc(s.results, seq, func(r remembered, seq uint64) int { return cmp.Compare(r.seq, seq) })
 }

@@ -99,6 +99,14 @@ func (c *callCtx) goesOn() bool {
 	return !c.over && c.of.Err() == nil && c.n.life.ctx.Err() == nil && (c.until.IsZero() || time.Now().Before(c.until))
 }
 
+// held is closed when the hold has ended with which c does, nil if there is none.
+func (c *callCtx) held() <-chan struct{} {
+	if c.hold == nil {
+		return nil
+	}
+	return c.hold.channel()
+}
+
 // ends are channels of which one is ready when a context has ended. Some may be nil. The end of an ownership does not do for that of the node: one may begin while that closes.
 type ends struct {
 	done, node, hold <-chan struct{}
@@ -112,10 +120,7 @@ func endsOf(ctx context.Context) ends {
 	if !ok {
 		return ends{done: ctx.Done()}
 	}
-	e := ends{done: c.of.Done(), node: c.n.life.ctx.Done()}
-	if c.hold != nil {
-		e.hold = c.hold.channel()
-	}
+	e := ends{done: c.of.Done(), node: c.n.life.ctx.Done(), hold: c.held()}
 	if !c.until.IsZero() {
 		e.timer = time.NewTimer(time.Until(c.until))
 		e.late = e.timer.C

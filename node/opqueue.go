@@ -22,6 +22,7 @@ type opQueue struct {
 	ephemeral func(session uint64) int // counts the records that go with a session; set before the queue is used
 	length    func(key []byte) int     // of the value that a record has now; set before, too
 	took      time.Duration            // what the last entry took; only the commit loop uses it
+	brief     briefWait
 
 	mu     sync.Mutex // guards the fields below
 	ops    []queuedOp // of callers
@@ -215,7 +216,7 @@ func (q *opQueue) take(n int) []queuedOp {
 		}
 		m++
 	}
-	var taken []queuedOp
+	taken := make([]queuedOp, 0, n+m)
 	taken, q.ops = takeFirst(taken, q.ops, n)
 	taken, q.opens = takeFirst(taken, q.opens, min(len(q.opens), maxMany))
 	taken, q.many = takeFirst(taken, q.many, m)

@@ -56,6 +56,9 @@ func (o *ownership) enqueue(ctx context.Context, over <-chan struct{}, op *fsmpb
 	if !o.queue.push(q) {
 		return nil, errNotOwner
 	}
+	if r, ok := o.queue.brief.await(ctx, o.ctx, q); ok {
+		return r.result, r.err
+	}
 	return q.wait(ctx, over)
 }
 
