@@ -22,7 +22,7 @@ func dragonboat() harness.System {
 		Note:    "the library that oarlock is built on, alone: records only",
 		Modules: []string{"github.com/lni/dragonboat/v4"},
 		Settings: []string{
-			"config.NodeHostConfig: default, with its default log store; RTTMillisecond 50, ElectionRTT 20, HeartbeatRTT 2, CheckQuorum and PreVote, as oarlock has them",
+			"config.NodeHostConfig: default, with its default log store; RTTMillisecond 50, ElectionRTT 20, HeartbeatRTT 2, CheckQuorum and PreVote: an election timeout of 1 s, as oarlock has",
 			"a Raft group for each shard, with a map in memory; SyncPropose with a NoOP session, SyncRead",
 		},
 		Open: openDragonboat,

@@ -40,8 +40,9 @@ func zookeeper() harness.System {
 			}
 			return nil
 		},
-		Elects: true,
-		Open:   openZookeeper,
+		Elects:   true,
+		Compiles: true,
+		Open:     openZookeeper,
 	}
 }
 

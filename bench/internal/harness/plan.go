@@ -69,7 +69,7 @@ func sessions() []string { return []string{"oarlock", "etcd", "zookeeper"} }
 
 func full() plan {
 	return plan{
-		name: "full", rounds: 5, run: time.Second, warm: 200 * time.Millisecond, each: 900 * time.Millisecond, limit: 88 * time.Minute,
+		name: "full", rounds: 5, run: time.Second, warm: 200 * time.Millisecond, each: 700 * time.Millisecond, limit: 88 * time.Minute,
 		batches: func(p plan) []batch {
 			fast, many := defaults(), defaults()
 			fast.TTL, fast.Election, many.Shards = 2*time.Second, 300*time.Millisecond, 64

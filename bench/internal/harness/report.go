@@ -134,8 +134,8 @@ func ofMicros(us float64) string { return short(time.Duration(us * 1000)) }
 
 func (r *report) settings(b *strings.Builder) {
 	fmt.Fprintf(b, "\nMACHINE AND SETTINGS\n\n%s", r.machine)
-	fmt.Fprintf(b, "run       %s: %d rounds, in each every system once; each load %v after a warm-up of %v, in a cluster that has run for %v; a process for each member, all on this machine\n",
-		r.plan.name, r.plan.rounds, r.plan.each, r.plan.warm, r.plan.run)
+	fmt.Fprintf(b, "run       %s: %d rounds, in each every system once; each load %v after a warm-up of %v, in a cluster that was run in until it got no faster; a process for each member, all on this machine\n",
+		r.plan.name, r.plan.rounds, r.plan.each, r.plan.warm)
 	for _, s := range r.systems {
 		fmt.Fprintf(b, "\n%s", s.Name)
 		if s.Note != "" {

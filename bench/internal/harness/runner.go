@@ -109,12 +109,16 @@ func (r *runner) take(ctx context.Context, t turn) (err error) {
 const (
 	mostWindows = 20
 	enough      = 2
+	shortWindow = 200 * time.Millisecond // will do for a program that is compiled already
 )
 
 // runIn has clients everywhere write, and then read, until that gets no faster: a Java machine compiles what runs often, and takes half a minute for that.
 func (c *cluster) runIn(ctx context.Context, window time.Duration) error {
 	if window == 0 {
 		return nil
+	}
+	if !c.system.Compiles {
+		window = min(window, shortWindow)
 	}
 	for _, workload := range []string{Put, Get} {
 		k := Case{Workload: workload, Placement: Spread, Nodes: c.spec.Nodes, Shards: 1, Clients: 64, Bytes: 64}

@@ -15,6 +15,8 @@ type System struct {
 	// Elects says that the work of shards goes by elections that any process can win, and not by who leads the store. Then the process that is killed does not lead that: its users mostly lose
 	// another one, and a store without a leader takes longer.
 	Elects bool
+	// Compiles says that it gets faster for a long time after its start, as a Java machine does: it is run in for longer.
+	Compiles bool
 	// Missing says why the system cannot run here, or nil. Nil itself: it always can.
 	Missing func() error
 	// Open starts the member in this process. It may return before the others are there: Server.Ready waits.
