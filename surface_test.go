@@ -18,7 +18,7 @@ import (
 func TestSurface(t *testing.T) {
 	exports := map[string]string{}
 	var public []string
-	for _, p := range goList(t, "-e", "-export", "-deps", "-json=ImportPath,Export", "./...") {
+	for _, p := range goList(t, "-e", "-export", "-deps", "-json=ImportPath,Export", "./node/...") {
 		exports[p.ImportPath] = p.Export
 		if path := strings.TrimPrefix(p.ImportPath, module+"/"); under(path, "node") && !under(path, "node/internal") {
 			public = append(public, p.ImportPath)

@@ -238,8 +238,12 @@ func (d *deadline) stop() {
 func (d *deadline) setLocked(s *stream, at time.Time) {
 	d.stop()
 	d.at = at
-	if wait := time.Until(at); !at.IsZero() && wait > 0 {
+	switch wait := time.Until(at); {
+	case at.IsZero() || wait <= 0:
+	case d.timer == nil:
 		d.timer = time.AfterFunc(wait, s.wake)
+	default:
+		d.timer.Reset(wait)
 	}
 	s.cond.Broadcast()
 }
