@@ -10,7 +10,7 @@ import (
 const briefTime = time.Second
 
 // briefWait is how calls wait for their operations at first. Nearly all are answered long before their RequestTimeout, so they share one alarm, which stands
-// for that and for the ends of ownership and node: a timer for each, and a place in each of these channels, took a third of a call's processor time. The zero value is ready.
+// for that and for the ends of ownership and node: a timer for each, and a place in each of these channels, took up to a third of the caller's processor time. The zero value is ready.
 type briefWait struct{ shared atomic.Pointer[alarm] }
 
 // An alarm ends at a time, or before that with an ownership.

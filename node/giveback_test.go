@@ -470,9 +470,10 @@ func TestShard_Lock_ShortTTLDuringAFailover(t *testing.T) {
 func TestTyped_Live_Closes(t *testing.T) {
 	bubble(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
 		n := c.Node(0)
-		closed := make(chan error, 1)
+		written, closed := make(chan struct{}), make(chan error, 1)
 		x := node.Typed[int]{Shard: n.ShardAt(1), Validate: func(i int) error {
 			if i == 2 {
+				<-written // a watch may hear of a write before its caller, whom Close would leave with ErrUnknown
 				closed <- n.Close()
 			}
 			return nil
@@ -481,6 +482,7 @@ func TestTyped_Live_Closes(t *testing.T) {
 			t.Fatal(err)
 		}
 		mustPut(t, n.ShardAt(1), "k", "2")
+		close(written)
 		if err := <-closed; err != nil {
 			t.Error(err)
 		}
