@@ -3,6 +3,7 @@ package fsm
 import (
 	"fmt"
 	"time"
+	"unicode/utf8"
 
 	"google.golang.org/protobuf/proto"
 
@@ -70,11 +71,17 @@ func (o Options) knows(op *fsmpb.Op) bool {
 // Takes says whether an operation may be proposed: every machine of the shard understands it, since this one does and the shard was raised to the version that
 // brought it. Any other would halt those that do not. It reads a few fields, and waits for a running Apply only where the operation is newer than version 1.
 func (m *Machine) Takes(op *fsmpb.Op) bool {
-	if !m.options.knows(op) || op.GetRaise().GetVersion() > m.options.MaxVersion {
+	if !m.options.knows(op) || !validText(op) || op.GetRaise().GetVersion() > m.options.MaxVersion {
 		return false
 	}
 	v := m.options.since(op)
 	return v <= 1 || v <= m.Version()
+}
+
+// validText says that the strings of an operation are UTF-8, as protobuf demands. The generated codec does not look, and a binary without it would refuse the
+// whole entry, which others apply.
+func validText(op *fsmpb.Op) bool {
+	return utf8.ValidString(op.GetOpenSession().GetNode()) && utf8.ValidString(op.GetEndFormer().GetNode()) && utf8.ValidString(op.GetTransfer().GetNode())
 }
 
 // since is the version that brought the operation's kind, zero for an unknown one.

@@ -11,11 +11,7 @@ import (
 // What the protobuf library decodes, as binaries without the generated decoder do, parse decodes to the same: else replicas would differ. It keeps none of the bytes.
 func FuzzParse(f *testing.F) {
 	for _, op := range []*fsmpb.Op{putOp("k", "v"), ttlOp("k", "", 5e9), addOp("n", -3), endOp(1), txnOp(nil, readPart("n"), part(deleteOp("k"))), {}} {
-		b, err := batchEntry(1, op).MarshalVT()
-		if err != nil {
-			f.Fatal(err)
-		}
-		f.Add(b)
+		f.Add(mustEncode(f, batchEntry(1, op)))
 	}
 	f.Add([]byte{0x78, 1})    // an unknown field
 	f.Add([]byte{0x0a, 1, 1}) // a known one of another wire type
@@ -25,14 +21,45 @@ func FuzzParse(f *testing.F) {
 		if proto.Unmarshal(data, want) != nil {
 			return
 		}
-		b, err := want.MarshalVT() // as an owner proposes it
-		if err != nil {
-			t.Fatal(err)
-		}
+		b := mustEncode(t, want)
 		got := parse(b).entry
 		clear(b)
 		if !proto.Equal(got, want) {
 			t.Errorf("%x: got %v, want %v", data, got, want)
 		}
 	})
+}
+
+// What another node asks for is proposed only if the protobuf library decodes it, too, and to the same.
+func FuzzMachine_Takes(f *testing.F) {
+	for _, node := range []string{"a", "\xff"} {
+		for _, op := range []*fsmpb.Op{
+			{Kind: &fsmpb.Op_OpenSession{OpenSession: &fsmpb.OpenSession{Node: node}}},
+			{Kind: &fsmpb.Op_EndFormer{EndFormer: &fsmpb.EndFormer{Node: node}}},
+			{Kind: &fsmpb.Op_Transfer{Transfer: &fsmpb.Transfer{Node: node}}},
+		} {
+			f.Add(mustEncode(f, op))
+		}
+	}
+	m := newShard(f, Options{}).m
+	f.Fuzz(func(t *testing.T, data []byte) {
+		op := new(fsmpb.Op)
+		if op.UnmarshalVT(data) != nil || !m.Takes(op) {
+			return
+		}
+		b, got := mustEncode(t, batchEntry(1, op)), new(fsmpb.Entry)
+		if err, want := proto.Unmarshal(b, got), parse(b).entry; err != nil || !proto.Equal(got, want) {
+			t.Errorf("%x: got %v, %v, want %v", data, got, err, want)
+		}
+	})
+}
+
+// mustEncode encodes m as a node does.
+func mustEncode(t testing.TB, m interface{ MarshalVT() ([]byte, error) }) []byte {
+	t.Helper()
+	b, err := m.MarshalVT()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
 }
