@@ -24,6 +24,7 @@ type cluster struct {
 	ports   [][]int
 	members []*process
 	founded time.Duration // from starting the first process until all served
+	repeats int           // of loads during which a shard moved
 }
 
 // found starts all members in directories inside dir and waits until they serve.
@@ -174,9 +175,19 @@ func (c *cluster) settle(ctx context.Context) (time.Duration, error) {
 
 // loadOnce makes a load during which its shards stay where they are.
 func (c *cluster) loadOnce(ctx context.Context, k Case, warm, length time.Duration) (*tally, error) {
+	again := false
 	return unmoved(
 		func() ([]int, error) { return c.leaders(ctx, k.Shards) },
-		func(leader []int) (*tally, error) { return c.loadAround(ctx, leader, k, warm, length) },
+		func(leader []int) (*tally, error) {
+			if again {
+				c.repeats++
+				if _, err := c.settle(ctx); err != nil {
+					return nil, err
+				}
+			}
+			again = true
+			return c.loadAround(ctx, leader, k, warm, length)
+		},
 	)
 }
 

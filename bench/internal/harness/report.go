@@ -134,7 +134,7 @@ func ofMicros(us float64) string { return short(time.Duration(us * 1000)) }
 
 func (r *report) settings(b *strings.Builder) {
 	fmt.Fprintf(b, "\nMACHINE AND SETTINGS\n\n%s", r.machine)
-	fmt.Fprintf(b, "run       %s: %d rounds, in each every system once; each load %v after a warm-up of %v, in a cluster that was run in until it got no faster; a process for each member, all on this machine\n",
+	fmt.Fprintf(b, "run       %s: %d rounds, in each every system once; each load %v after a warm-up of %v; a process for each member, all on this machine\n",
 		r.plan.name, r.plan.rounds, r.plan.each, r.plan.warm)
 	for _, s := range r.systems {
 		fmt.Fprintf(b, "\n%s", s.Name)
@@ -147,6 +147,7 @@ func (r *report) settings(b *strings.Builder) {
 				fmt.Fprintln(b, "  "+line)
 			}
 		}
+		fmt.Fprintf(b, "  loads that were made again, since a shard got another leader meanwhile: %d\n", r.results.repeats[s.Name])
 	}
 	for _, n := range r.results.notes {
 		fmt.Fprintln(b, "\nNOTE", n)

@@ -54,14 +54,15 @@ type key struct {
 
 // results are all series, in the order in which they were first measured. They belong to one goroutine.
 type results struct {
-	round  int // the present one, from 0
-	most   int // how many any batch has had
-	order  []key
-	series map[key]*series
-	notes  []string // what could not be measured, and why
+	repeats map[string]int // by system: loads that were made again, since a shard moved
+	round   int            // the present one, from 0
+	most    int            // how many any batch has had
+	order   []key
+	series  map[key]*series
+	notes   []string // what could not be measured, and why
 }
 
-func newResults() *results { return &results{series: map[key]*series{}} }
+func newResults() *results { return &results{repeats: map[string]int{}, series: map[key]*series{}} }
 
 func (r *results) of(system string, c Case) *series {
 	k := key{system, c}

@@ -83,6 +83,7 @@ func (r *runner) take(ctx context.Context, t turn) (err error) {
 		return err
 	}
 	defer func() {
+		r.results.repeats[t.system.Name] += c.repeats
 		c.end()
 		err = errors.Join(err, c.removeData())
 	}()
