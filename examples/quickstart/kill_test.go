@@ -13,7 +13,13 @@ import (
 	"github.com/oarlock/oarlock/examples/internal/procs/procstest"
 )
 
-func TestMain(m *testing.M) { procstest.Main(m, main) }
+// TestMain is the example in the processes that a test starts.
+func TestMain(m *testing.M) {
+	if len(os.Args) > 1 && os.Args[1] == "-process" {
+		main()
+	}
+	m.Run()
+}
 
 // TestProcess_Kill: whenever the owner of a third of the shards is killed, each of them gets a new owner with a higher token, no
 // acknowledged write is lost, and each customer is billed exactly once (cases 14, 60).

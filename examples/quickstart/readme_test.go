@@ -31,7 +31,7 @@ func TestReadme_Program(t *testing.T) {
 	if err := os.WriteFile(source, []byte(strings.Replace(program, ":7400", ":0", 1)), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if out, err := exec.Command("go", "build", "-o", binary, source).CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-ldflags=-s -w", "-o", binary, source).CombinedOutput(); err != nil {
 		t.Fatalf("go build: %v\n%s", err, out)
 	}
 	var got []string

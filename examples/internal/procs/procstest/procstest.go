@@ -7,12 +7,18 @@ import (
 	"bufio"
 	"context"
 	"flag"
+	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"runtime"
+	"runtime/debug"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 )
@@ -20,24 +26,43 @@ import (
 // Patience bounds every wait of the examples' tests. It is long: the machine may be busy with other tests.
 const Patience = 3 * time.Minute
 
-// asExample makes a test binary be the example that it tests, and each process of its story: so they run under the race detector when the test does, and nothing more is linked.
-const asExample = "OARLOCK_EXAMPLE"
+// binaries is the directory that the examples are built into.
+var binaries string
 
-// Main is an example's TestMain: it runs the tests, of which most wait for processes, three times as many at a time as there are cores, unless the caller said how many. In what a test
-// has started it is the example's main instead.
-func Main(m *testing.M, example func()) {
-	if os.Getenv(asExample) != "" || len(os.Args) > 1 && os.Args[1] == "-process" { // that one was started without the story
-		example()
-		return
-	}
+// Main is the TestMain of the folder that has the examples: it runs the tests, which wait for processes, three times as many at a time as there are cores, unless the
+// caller said how many.
+func Main(m *testing.M) {
 	flag.Parse()
 	set := false
 	flag.Visit(func(f *flag.Flag) { set = set || f.Name == "test.parallel" })
 	if !set {
 		_ = flag.Set("test.parallel", strconv.Itoa(3*runtime.GOMAXPROCS(0))) // it is a number
 	}
-	os.Exit(m.Run())
+	var err error
+	if binaries, err = os.MkdirTemp("", "oarlock-examples-"); err != nil {
+		panic(err)
+	}
+	defer os.RemoveAll(binaries)
+	m.Run()
 }
+
+// build builds all examples, with the race detector if the test has it.
+var build = sync.OnceValue(func() error {
+	args := []string{"build", "-buildvcs=false", "-ldflags=-s -w", "-o", binaries}
+	if info, ok := debug.ReadBuildInfo(); ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
+		args = append(args, "-race")
+	}
+	if out, err := exec.Command("go", append(args, "./...")...).CombinedOutput(); err != nil {
+		return fmt.Errorf("go build: %w\n%s", err, out)
+	}
+	// "go test" keeps a result until something changes that the test itself has looked at, so it looks at the module.
+	return fs.WalkDir(os.DirFS(".."), ".", func(path string, e fs.DirEntry, err error) error {
+		if err == nil && e.IsDir() && path != "." && strings.HasPrefix(e.Name(), ".") {
+			return fs.SkipDir
+		}
+		return err
+	})
+})
 
 // A Story is an example that runs, with a directory for temporary files of its own.
 type Story struct {
@@ -48,13 +73,13 @@ type Story struct {
 	left *os.File // ends when no process is left that has its other end, which all of the story's processes inherit
 }
 
-// Start starts the example that is tested, with a -limit and the given arguments.
-func Start(t *testing.T, limit time.Duration, args ...string) *Story {
+// Start starts an example with a -limit and the given arguments.
+func Start(t *testing.T, example string, limit time.Duration, args ...string) *Story {
 	t.Helper()
-	binary, err := os.Executable()
-	if err != nil {
+	if err := build(); err != nil {
 		t.Fatal(err)
 	}
+	binary := filepath.Join(binaries, example)
 	left, inherited, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
@@ -63,7 +88,7 @@ func Start(t *testing.T, limit time.Duration, args ...string) *Story {
 	ctx, cancel := context.WithTimeout(context.Background(), limit+time.Minute)
 	t.Cleanup(cancel)
 	s := &Story{Cmd: exec.CommandContext(ctx, binary, append([]string{"-limit", limit.String()}, args...)...), tmp: t.TempDir(), left: left}
-	s.Cmd.Env = append(os.Environ(), "TMPDIR="+s.tmp, asExample+"=1")
+	s.Cmd.Env = append(os.Environ(), "TMPDIR="+s.tmp)
 	s.Cmd.ExtraFiles = []*os.File{inherited}
 	s.Cmd.Stderr = os.Stderr
 	if s.Stdout, err = s.Cmd.StdoutPipe(); err != nil {

@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package examples
 
 import (
 	"os"
@@ -8,14 +8,15 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/oarlock/oarlock/examples/internal/procs"
 	"github.com/oarlock/oarlock/examples/internal/procs/procstest"
 )
 
 // Through a kill, a late write and a lost majority each customer is billed exactly once, and a late write is refused (cases 15, 42).
-func TestProcess_Story(t *testing.T) {
+func TestProcess_Quickstart(t *testing.T) {
 	t.Parallel()
-	x := procstest.Start(t, procstest.Patience)
-	out := x.Output(t, exitDone)
+	x := procstest.Start(t, "quickstart", procstest.Patience)
+	out := x.Output(t, 0)
 	for _, want := range []string{"kill -9", "higher token", "REFUSED the late charge of customer-", "ErrNoQuorum"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("the story does not say %q:\n%s", want, out)
@@ -32,10 +33,10 @@ func TestProcess_Story(t *testing.T) {
 }
 
 // Without the check the late write wins, and the audit names the customer that was held in the window.
-func TestProcess_Unfenced(t *testing.T) {
+func TestProcess_Quickstart_Unfenced(t *testing.T) {
 	t.Parallel()
-	x := procstest.Start(t, procstest.Patience, "-unfenced")
-	out := x.Output(t, exitBilled)
+	x := procstest.Start(t, "quickstart", procstest.Patience, "-unfenced")
+	out := x.Output(t, 1)
 	held := regexp.MustCompile(`about to charge (customer-\d+)`).FindStringSubmatch(out)
 	if held == nil {
 		t.Fatalf("the story names no held customer:\n%s", out)
@@ -48,12 +49,12 @@ func TestProcess_Unfenced(t *testing.T) {
 }
 
 // However the story ends while a process is stopped, none is left; an interrupt leaves no files either.
-func TestProcess_Stopped(t *testing.T) {
+func TestProcess_Quickstart_Stopped(t *testing.T) {
 	t.Parallel()
-	for sig, status := range map[os.Signal]int{os.Interrupt: exitFailed, os.Kill: -1} {
+	for sig, status := range map[os.Signal]int{os.Interrupt: procs.Failed, os.Kill: -1} {
 		t.Run(sig.String(), func(t *testing.T) {
 			t.Parallel()
-			x := procstest.Start(t, procstest.Patience)
+			x := procstest.Start(t, "quickstart", procstest.Patience)
 			if got := x.SignalAt(t, "kill -STOP", sig); got != status {
 				t.Errorf("exit status: got %d, want %d", got, status)
 			}

@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package examples
 
 import (
 	"os"
@@ -11,8 +11,6 @@ import (
 
 	"github.com/oarlock/oarlock/examples/internal/procs/procstest"
 )
-
-func TestMain(m *testing.M) { procstest.Main(m, main) }
 
 // block returns the lines below a heading, up to the next one.
 func block(t *testing.T, out, heading string) string {
@@ -30,9 +28,9 @@ func block(t *testing.T, out, heading string) string {
 
 // A holder that is paused between check and write overwrites the next one's write, and with fencing tokens its write is refused;
 // each event is one line, and nothing is left: case 15.
-func TestProcess_Story(t *testing.T) {
+func TestProcess_Fencing(t *testing.T) {
 	t.Parallel()
-	x := procstest.Start(t, procstest.Patience)
+	x := procstest.Start(t, "fencing", procstest.Patience)
 	out := x.Output(t, 0)
 	for _, c := range []struct{ heading, verdict, final string }{
 		{"without fencing:", `write of balance=100 accepted`, `'balance=100'`},
@@ -65,12 +63,12 @@ func TestProcess_Story(t *testing.T) {
 }
 
 // However the story ends while A is stopped, no process is left; an interrupt leaves no files either.
-func TestProcess_Stopped(t *testing.T) {
+func TestProcess_Fencing_Stopped(t *testing.T) {
 	t.Parallel()
 	for _, sig := range []os.Signal{os.Interrupt, os.Kill} {
 		t.Run(sig.String(), func(t *testing.T) {
 			t.Parallel()
-			x := procstest.Start(t, procstest.Patience)
+			x := procstest.Start(t, "fencing", procstest.Patience)
 			if x.SignalAt(t, "is paused", sig) == 0 {
 				t.Error("exit status: got 0, want another")
 			}
