@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"reflect"
 	"slices"
 	"testing"
 	"time"
@@ -220,8 +221,8 @@ func checkMirror(t testing.TB, m *Machine) {
 		t.Fatalf("check: stored applied index %d, in memory %d", applied, m.Applied())
 	}
 	d := dumpState(m.st)
-	if diff := gocmp.Diff(dumpState(stored), d); diff != "" {
-		t.Fatalf("check: memory differs from storage (-stored +memory):\n%s", diff)
+	if want := dumpState(stored); !reflect.DeepEqual(want, d) { // after each entry of each test: Diff would take a quarter of their time
+		t.Fatalf("check: memory differs from storage (-stored +memory):\n%s", gocmp.Diff(want, d))
 	}
 	checkLocks(t, d)
 	checkIndexes(t, m, sp)

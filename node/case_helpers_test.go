@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -24,10 +25,16 @@ func nightly(n, many int) int {
 	return underRace(n, (n+3)/4)
 }
 
+// cores lets one bubble run on each core. More tests than that run at a time, as some wait for processes; but a bubble never waits, and two that share
+// a core's caches take longer than one after the other.
+var cores = make(chan struct{}, runtime.GOMAXPROCS(0))
+
 // inBubble runs f in virtual time, beside the other tests that do so: a bubble computes on one core for most of its time.
 func inBubble(t *testing.T, f func(t *testing.T)) {
 	t.Helper()
 	t.Parallel()
+	cores <- struct{}{}
+	defer func() { <-cores }()
 	synctest.Test(t, f)
 }
 

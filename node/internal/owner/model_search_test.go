@@ -43,7 +43,7 @@ type taste struct {
 }
 
 // eagerness is how many tastes in ten are eager for a kind of step.
-var eagerness = map[move]int{
+var eagerness = [moves]int{
 	publish: 7, take: 8, applyNext: 8, look: 8, readHandle: 8, readDone: 8, appendOK: 8, proposeQueued: 7, confirmStart: 5, claimStart: 5,
 	claimPropose: 6, deliver: 4, account: 7, receive: 4, send: 3, expire: 5, checkpoint: 3, carry: 2, readServe: 2,
 }

@@ -42,7 +42,7 @@ func Main(m *testing.M) {
 	if binaries, err = os.MkdirTemp("", "oarlock-examples-"); err != nil {
 		panic(err)
 	}
-	defer os.RemoveAll(binaries)
+	defer func() { _ = os.RemoveAll(binaries) }() // what is left is in the directory for temporary files
 	m.Run()
 }
 
