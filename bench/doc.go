@@ -18,7 +18,7 @@
 // The clients are goroutines inside those processes. Each does its next operation when the last one is done (a closed loop). With placement
 // "owner" all of them run in the process that leads the shard they work on; with "spread" they run evenly in all processes, those that do not lead
 // first, so that a single client is never at the leader; readers are in those alone. Clients of a system that is a server connect to the member in, or started by, their process.
-// A load during which one of its shards got another leader is made again.
+// A load during which one of its shards got another leader is made again. A kill comes at random within a third of the TTL, so at any time between two renewals.
 //
 // A plan has batches. For each there are rounds, in each of which every system has one turn: A B C A B C. A turn founds a new cluster in an
 // empty directory, measures, and removes it, so no system runs, and no data lies about, while another is measured. A new cluster writes and reads first

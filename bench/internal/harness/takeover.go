@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"time"
 )
@@ -104,7 +105,9 @@ type heirs struct{ shards, locks []<-chan inheritance }
 
 // prepare lets the victim take a lock, and the others wait for that and for its shards.
 func (d *departure) prepare(ctx context.Context, kill bool) (h heirs, err error) {
+	wait := queued
 	if kill {
+		wait += rand.N(d.c.spec.TTL / 3) // else the victim always dies just after its session began, and that has the longest to run
 		lock := order{Do: doLock, Name: d.name + "/lock", Shards: d.led[:1]}
 		switch _, err := d.c.members[d.victim].ask(ctx, lock); {
 		case err == nil:
@@ -116,7 +119,7 @@ func (d *departure) prepare(ctx context.Context, kill bool) (h heirs, err error)
 	for i := range d.led {
 		h.shards = append(h.shards, d.succession(ctx, order{Do: doLead, Name: d.name, Shards: d.led[i : i+1]}))
 	}
-	if err := pause(ctx, queued); err != nil {
+	if err := pause(ctx, wait); err != nil {
 		return h, err
 	}
 	for _, got := range h.shards {
