@@ -38,9 +38,8 @@ func sizeOf(t *testing.T, fs vfs.FS) int64 {
 	return i.Size()
 }
 
-// Power is lost 50 times in a start, after each number of writes and syncs that one makes and at others by chance. Each time the directory
-// opens again as the same node with a higher number, and its record neither grows nor leaves anything behind but one unfinished copy
-// (case 117).
+// Power is lost in a start, each time one write or sync later until it gets through, and so on for 50 times and more. Each time the directory
+// opens again as the same node with a higher number, its record does not grow, and a whole start removes what the others left (case 117).
 func TestCase117_CrashesAtOpen(t *testing.T) {
 	rng := rand.New(rand.NewPCG(11, 7))
 	disk := vfs.NewCrashableMem()
@@ -48,8 +47,11 @@ func TestCase117_CrashesAtOpen(t *testing.T) {
 	n.founding.adopt(planFor(n))
 	disk = disk.CrashClone(vfs.CrashCloneCfg{})
 	was, size := n.me, sizeOf(t, disk)
-	for crash := range 50 {
-		left := crash % 16
+	for crash, writes := 0, 0; crash < 50 || writes > 0; crash++ {
+		left := writes // how many a start needs depends on what the crashes before it left
+		if writes++; writes > 200 {
+			t.Fatalf("crash %d: no start gets through", crash)
+		}
 		e := &env.Env{Clock: env.NewVirtual(time.Now()), FS: errorfs.Wrap(disk, errorfs.InjectorFunc(func(o errorfs.Op) error {
 			if o.Kind.ReadOrWrite() == errorfs.OpIsRead {
 				return nil
@@ -61,7 +63,10 @@ func TestCase117_CrashesAtOpen(t *testing.T) {
 		}))}
 		began := was.Incarnation
 		if h, err := openHome(e, "/data", 1); err == nil {
-			began = h.id.Incarnation // it may have introduced itself with that
+			if h.id.Incarnation <= began {
+				t.Fatalf("crash %d: start %d after %d, want a higher one", crash, h.id.Incarnation, began)
+			}
+			began, writes = h.id.Incarnation, 0 // it may have introduced itself with that
 		}
 		disk = disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: rng.IntN(101), RNG: rng})
 		h := &home{fs: disk, dir: "/data"}
@@ -76,11 +81,8 @@ func TestCase117_CrashesAtOpen(t *testing.T) {
 	if got := sizeOf(t, disk); got > size+2 { // a digit of the incarnation, which is in it twice
 		t.Errorf("the record has %d bytes, had %d", got, size)
 	}
-	if names, err := disk.List("/data"); err != nil || len(names) > 5 { // node.json, LOCK, node.json.tmp, and RUNS- of the last starts
+	if names, err := disk.List("/data"); err != nil || len(names) != 3 { // node.json, LOCK, and RUNS- of the last start
 		t.Errorf("the directory has %v, %v", names, err)
-	}
-	if was.Incarnation < 10 {
-		t.Errorf("only %d starts got through: the crashes come too early", was.Incarnation)
 	}
 }
 
