@@ -2,7 +2,9 @@ package harness
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -20,6 +22,16 @@ type batch struct {
 type measure struct {
 	name string // what -run selects
 	run  func(ctx context.Context, c *cluster, r *results) error
+}
+
+// of is the measure for those systems alone.
+func (m measure) of(systems []string) measure {
+	return measure{m.name, func(ctx context.Context, c *cluster, r *results) error {
+		if !slices.Contains(systems, c.system.Name) {
+			return errors.ErrUnsupported
+		}
+		return m.run(ctx, c, r)
+	}}
 }
 
 // A plan is all that is measured.
@@ -50,15 +62,14 @@ func check() plan {
 
 func quick() plan {
 	return plan{
-		name: "quick", rounds: 3, run: 200 * time.Millisecond, warm: 75 * time.Millisecond, each: 250 * time.Millisecond, limit: 4*time.Minute + 30*time.Second,
+		name: "quick", rounds: 3, run: 200 * time.Millisecond, warm: 75 * time.Millisecond, each: 200 * time.Millisecond, limit: 4*time.Minute + 50*time.Second,
 		batches: func(p plan) []batch {
 			return []batch{
 				{name: "work", spec: defaults(), measures: concat(
 					p.loads(Put, []int{1}, []int{64}, 1, 64, 512), p.loadsAt(Spread, Put, 16, 64, 512), p.loads(Get, []int{1}, []int{64}, 1),
 					p.loads(Lock, []int{1}, nil, 64), p.loadsAt(Spread, Handoff, 1, 0, 3, 65), p.loadsAt(Spread, Campaign, 1, 0, 1), p.loadsAt(Spread, Watch, 1, 0, 4),
-					[]measure{idle(500 * time.Millisecond)},
+					[]measure{idle(500 * time.Millisecond), departures(1, true).of(sessions()), departures(1, false).of(sessions())},
 				)},
-				{name: "takeover", spec: defaults(), rounds: 2, only: sessions(), measures: []measure{departures(1, true), departures(1, false)}},
 			}
 		},
 	}
