@@ -38,7 +38,7 @@ func sizeOf(t *testing.T, fs vfs.FS) int64 {
 	return i.Size()
 }
 
-// Power is lost in a start, each time one write or sync later until it gets through, and so on for 50 times and more. Each time the directory
+// Power is lost in a start, each time one write or sync later until it gets through, and so on for at least 50 crashes and ten starts. Each time the directory
 // opens again as the same node with a higher number, its record does not grow, and a whole start removes what the others left (case 117).
 func TestCase117_CrashesAtOpen(t *testing.T) {
 	rng := rand.New(rand.NewPCG(11, 7))
@@ -47,7 +47,7 @@ func TestCase117_CrashesAtOpen(t *testing.T) {
 	n.founding.adopt(planFor(n))
 	disk = disk.CrashClone(vfs.CrashCloneCfg{})
 	was, size := n.me, sizeOf(t, disk)
-	for crash, writes := 0, 0; crash < 50 || writes > 0; crash++ {
+	for crash, writes := 0, 0; crash < 50 || was.Incarnation < 10 || writes > 0; crash++ {
 		left := writes // how many a start needs depends on what the crashes before it left
 		if writes++; writes > 200 {
 			t.Fatalf("crash %d: no start gets through", crash)
