@@ -164,3 +164,44 @@ func TestNode_Shutdown_LocksInUse(t *testing.T) {
 		}
 	})
 }
+
+// A node that shuts down waits for a shard that is out of reach for some seconds, to free its lock, also if that was given back just before (case 72).
+func TestNode_Shutdown_ShardOutOfReach(t *testing.T) {
+	for name, before := range map[string]func(ended context.Context, l *node.Lock){
+		"Held":      func(context.Context, *node.Lock) {},
+		"GivenBack": func(ended context.Context, l *node.Lock) { _ = l.Unlock(ended) }, // which goes on in the background
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+				i := c.Add(nil) // has nothing to hand over
+				c.AwaitReady()
+				l, err := c.Node(i).ShardAt(1).Lock(t.Context(), "l", &node.LockOptions{TTL: time.Minute})
+				if err != nil {
+					t.Fatal(err)
+				}
+				for _, k := range others(c, i) {
+					c.Reject(i, k)
+				}
+				time.AfterFunc(3*time.Second, c.Heal) // before gossip takes anybody for dead
+				before(within(t, time.Millisecond), l)
+				c.Shutdown(i)
+				if _, err := c.Node(others(c, i)[0]).ShardAt(1).TryLock(within(t, 30*time.Second), "l", nil); err != nil {
+					t.Errorf("lock of the node that left: %v, want it free", err)
+				}
+			})
+		})
+	}
+}
+
+// The last node of a cluster that is shut down does not wait long for a shard that nobody can own any more.
+func TestNode_Shutdown_NoMajorityLeft(t *testing.T) {
+	bubble(t, 3, &nodetest.Options{Config: sessionTTL(time.Minute)}, func(t *testing.T, c *nodetest.Cluster) {
+		mustLock(t, c.Node(2).ShardAt(1), "l")
+		c.Shutdown(0)
+		c.Shutdown(1)
+		time.Sleep(3 * time.Second) // until it has nothing to hand over
+		if took := c.Shutdown(2); took > 5*time.Second {
+			t.Errorf("the shutdown took %v, want little more than two election timeouts", took)
+		}
+	})
+}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
-	"github.com/oarlock/oarlock/membership"
 )
 
 // A State is how a node is.
@@ -187,78 +186,6 @@ func (g *group) ready(ctx context.Context) error {
 	}
 	_, _, err := g.owner(ctx)
 	return err
-}
-
-// Shutdown stops the node gracefully: it hands its shards over, all at once, ends its sessions, tells the others that it leaves and
-// closes. The callbacks of Own, Lead and RunOnce get Config.DrainTimeout; if one of Own needs longer the error says so, and its shard waits for the
-// lease to run out. It takes about a second if they return at once. When ctx ends first, the rest is cut short and its cause is part of the error; the
-// node is closed in any case. With Config.Ephemeral it drains first, see Drain, for at most two thirds of the time that ctx leaves, or twice
-// Config.DrainTimeout if ctx has no deadline. If replicas are left then, the error says so: they are lost with the directory, and must be made anew on other nodes
-// before the next one ends.
-//
-// Nothing waits for the work under a Lock, a Permit, a Leadership of Campaign or an Ownership of Shard.Owned: end it first. What is still held is free for others at once, or after its
-// LockOptions.Grace.
-//
-// Do not call it from a callback of Own, Lead or RunOnce, or a handler of Forward: it would wait for that one, up to Config.DrainTimeout.
-func (n *Node) Shutdown(ctx context.Context) error {
-	var err error
-	if n.c.Ephemeral && n.cluster.Load() != nil {
-		err = n.drainFirst(ctx)
-	}
-	if !n.life.calls.enter() {
-		return errors.Join(err, n.Close())
-	}
-	err = errors.Join(err, n.retire(ctx))
-	n.life.calls.leave()
-	if cause := context.Cause(ctx); cause != nil && !errors.Is(err, cause) {
-		err = errors.Join(err, cause)
-	}
-	return errors.Join(err, n.Close())
-}
-
-// retire gives away all that this node has in the cluster but its replicas, and tells the others that it leaves. The callbacks get Config.DrainTimeout.
-func (n *Node) retire(ctx context.Context) error {
-	ctx, end := n.watching(ctx) // Close cuts it short
-	defer end()
-	if err := n.net.gossip.Update(func(r *membership.Record) { r.Leaves = true }); err != nil {
-		n.aside().Debug("cannot tell the others that this node leaves", "err", err)
-	}
-	n.leading.close()
-	var drained sync.WaitGroup
-	drained.Go(func() { n.leading.drain(ctx, n.c.DrainTimeout) }) // stops within the drain timeout and ctx
-	err := n.handOverAll(ctx)
-	drained.Wait()
-	n.endSessions(ctx)
-	n.leave(ctx)
-	return err
-}
-
-// endSessions ends this node's sessions in the log, so that what they held is free at once, but for those under which a callback still runs, and locks in use that have a Grace.
-func (n *Node) endSessions(ctx context.Context) {
-	cl := n.cluster.Load()
-	if cl == nil {
-		return
-	}
-	n.life.retired.Store(true)
-	ctx, cancel := context.WithTimeout(ctx, 2*n.c.ElectionTimeout)
-	defer cancel()
-	var wg sync.WaitGroup
-	for _, g := range cl.groups {
-		for _, x := range g.sessions.live() {
-			if n.leading.busy(x) {
-				n.logAside(func() { n.log.Warn("callback still runs: its session runs out", "shard", g.id) })
-				continue
-			}
-			wg.Go(func() { // stops when the session's end is in the log, or with ctx
-				if err := x.abandon(ctx); err != nil {
-					n.aside().Debug("session was not ended", "shard", g.id, "err", err)
-				}
-			})
-		}
-	}
-	wg.Wait()
-	for n.life.returns.Load() > 0 && sleep(ctx, firstPause) { // what was given back a moment ago is to be free as well
-	}
 }
 
 // endFormerSessions ends the sessions of this node's former incarnations that died with their process, see dead. A shard that has no owner now holds up no other.
