@@ -47,11 +47,11 @@ func (g *group) askWithin(ctx context.Context, limit time.Duration, what string,
 	asked := time.Now()
 	late := 0                 // attempts that took all their time
 	pause := time.Duration(0) // the first hint is followed at once
-	for {
+	for attempt := g.firstAttempt; ; attempt = g.attempt {
 		node, relay := g.target()
 		q.Relay = relay
 		began := time.Now()
-		reply = g.attempt(ctx, limit, node, q)
+		reply = attempt(ctx, limit, node, q)
 		switch reply.GetOutcome() {
 		case wire.Outcome_DONE:
 			g.served(node, relay, reply.GetHint())
@@ -252,6 +252,11 @@ func (o *ownership) commitOp(ctx context.Context, op *fsmpb.Op) *wire.OwnerReply
 		return &wire.OwnerReply{Outcome: wire.Outcome_NO_SPACE}
 	}
 	res, err := o.enqueue(ctx, o.done, op)
+	return o.replyTo(op, res, err)
+}
+
+// replyTo tells what became of an operation that was offered.
+func (o *ownership) replyTo(op *fsmpb.Op, res *fsmpb.Result, err error) *wire.OwnerReply {
 	switch {
 	case err == nil:
 		return &wire.OwnerReply{Outcome: wire.Outcome_DONE, Answer: &wire.OwnerReply_Result{Result: res}, Behind: o.behind(op, res)}

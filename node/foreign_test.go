@@ -136,6 +136,7 @@ func wantForeign(t *testing.T, a, b *Node) {
 		q.Header, q.Shard = h, 1
 		refused(what, wire.MethodOwner, q)
 	}
+	refused("batch", wire.MethodBatch, &wire.BatchRequest{Header: h, Shard: 1})
 	refused("changes", wire.MethodChanges, &wire.ChangesRequest{Header: h, Shard: 1})
 	refused("follow", wire.MethodFollow, &wire.FollowRequest{Header: h, Shard: 1})
 	refused("renew", wire.MethodRenew, &wire.RenewRequest{Header: h, Sessions: []*wire.SessionRef{{Shard: 1, Session: 1}}})

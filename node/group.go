@@ -49,10 +49,11 @@ type group struct {
 	shard    Shard                  // the handle without a view
 }
 
-// asking counts the calls under way that may have to ask for long.
+// asking is the calls under way: how many may have to ask for long, and those that go together.
 type asking struct {
 	waiting atomic.Int64 // for what takes its time
 	giving  atomic.Int64 // to give something back
+	batcher batcher
 }
 
 // detour is how a node gets around an owner that it cannot reach.

@@ -46,20 +46,25 @@ func (o *ownership) submit(ctx context.Context, op *fsmpb.Op) (*fsmpb.Result, er
 	return o.enqueue(ctx, nil, op)
 }
 
-// enqueue is submit whatever the lease. over may be nil: see wait. What some replica does not understand, such as what a caller with a newer binary
-// asks for, is refused here: in the log it would end that replica's node, at each start again.
+// enqueue is submit whatever the lease. over may be nil: see wait.
 func (o *ownership) enqueue(ctx context.Context, over <-chan struct{}, op *fsmpb.Op) (*fsmpb.Result, error) {
-	if !o.l.machine.Load().Takes(op) {
-		return &fsmpb.Result{Status: fsmpb.Result_INVALID, Reason: "not all nodes understand the operation: run the newer binary on all"}, nil
-	}
-	q := newQueued(op)
-	if !o.queue.push(q) {
-		return nil, errNotOwner
-	}
+	q := o.offer(op)
 	if r, ok := o.queue.brief.await(ctx, o.ctx, q); ok {
 		return r.result, r.err
 	}
 	return q.wait(ctx, over)
+}
+
+// offer puts op into the queue, or answers it at once. What some replica does not understand, such as what a caller with a newer binary
+// asks for, is refused here: in the log it would end that replica's node, at each start again.
+func (o *ownership) offer(op *fsmpb.Op) queuedOp {
+	q := newQueued(op)
+	if !o.l.machine.Load().Takes(op) {
+		q.done <- opOutcome{result: &fsmpb.Result{Status: fsmpb.Result_INVALID, Reason: "not all nodes understand the operation: run the newer binary on all"}}
+	} else if !o.queue.push(q) {
+		q.done <- opOutcome{err: errNotOwner}
+	}
+	return q
 }
 
 func newQueued(op *fsmpb.Op) queuedOp {
@@ -69,6 +74,11 @@ func newQueued(op *fsmpb.Op) queuedOp {
 // wait returns what became of an operation that is in the queue, or gives it up when ctx ends or over, which may be nil, is closed. One that is
 // given up before it was taken is not done.
 func (q queuedOp) wait(ctx context.Context, over <-chan struct{}) (*fsmpb.Result, error) {
+	select {
+	case r := <-q.done: // as for most of a batch
+		return r.result, r.err
+	default:
+	}
 	cause := ErrLost
 	ended := endsOf(ctx)
 	defer ended.stop()

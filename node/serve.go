@@ -23,6 +23,8 @@ func (n *Node) serve(ctx context.Context, r rpc.Request) ([]byte, error) {
 			}
 			return g.askHere(ctx, q)
 		})
+	case wire.MethodBatch:
+		return onShard(n, r, func(g *group, q *wire.BatchRequest) wire.Message { return g.batchHere(ctx, q.GetOps()) })
 	case wire.MethodFollow:
 		return onShard(n, r, func(g *group, q *wire.FollowRequest) wire.Message { return g.followHere(ctx, q.GetReplica()) })
 	case wire.MethodChanges:

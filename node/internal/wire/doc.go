@@ -11,6 +11,7 @@ const (
 	MethodCluster uint16 = 4 // ClusterRequest, ClusterReply
 	MethodFollow  uint16 = 5 // FollowRequest, FollowReply
 	MethodChanges uint16 = 6 // ChangesRequest, ChangesReply
+	MethodBatch   uint16 = 7 // BatchRequest, BatchReply
 )
 
 // Codes of errors that a handler returns.

@@ -130,7 +130,7 @@ func (x RenewReply_Answer) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use RenewReply_Answer.Descriptor instead.
 func (RenewReply_Answer) EnumDescriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{32, 0}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{34, 0}
 }
 
 // Header opens every request. A request from a foreign cluster, or in a format version the receiver does not speak, is refused.
@@ -736,6 +736,111 @@ func (*OwnerReply_Belonging) isOwnerReply_Answer() {}
 
 func (*OwnerReply_Moves) isOwnerReply_Answer() {}
 
+// BatchRequest stands for as many OwnerRequests as it has operations. Each is done or not by itself. It is not passed on.
+type BatchRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Header        *Header                `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Shard         uint32                 `protobuf:"varint,2,opt,name=shard,proto3" json:"shard,omitempty"`
+	Ops           [][]byte               `protobuf:"bytes,3,rep,name=ops,proto3" json:"ops,omitempty"` // each an oarlock.fsm.v1.Op
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BatchRequest) Reset() {
+	*x = BatchRequest{}
+	mi := &file_node_internal_wire_wire_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BatchRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BatchRequest) ProtoMessage() {}
+
+func (x *BatchRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_node_internal_wire_wire_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BatchRequest.ProtoReflect.Descriptor instead.
+func (*BatchRequest) Descriptor() ([]byte, []int) {
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *BatchRequest) GetHeader() *Header {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *BatchRequest) GetShard() uint32 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+func (x *BatchRequest) GetOps() [][]byte {
+	if x != nil {
+		return x.Ops
+	}
+	return nil
+}
+
+type BatchReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Replies       []*OwnerReply          `protobuf:"bytes,1,rep,name=replies,proto3" json:"replies,omitempty"` // in the order of the operations
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BatchReply) Reset() {
+	*x = BatchReply{}
+	mi := &file_node_internal_wire_wire_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BatchReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BatchReply) ProtoMessage() {}
+
+func (x *BatchReply) ProtoReflect() protoreflect.Message {
+	mi := &file_node_internal_wire_wire_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BatchReply.ProtoReflect.Descriptor instead.
+func (*BatchReply) Descriptor() ([]byte, []int) {
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *BatchReply) GetReplies() []*OwnerReply {
+	if x != nil {
+		return x.Replies
+	}
+	return nil
+}
+
 // Await asks for the stored result of (session, seq) once it is no longer QUEUED, or for QUEUED after a while.
 type Await struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -748,7 +853,7 @@ type Await struct {
 
 func (x *Await) Reset() {
 	*x = Await{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[3]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -760,7 +865,7 @@ func (x *Await) String() string {
 func (*Await) ProtoMessage() {}
 
 func (x *Await) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[3]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -773,7 +878,7 @@ func (x *Await) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Await.ProtoReflect.Descriptor instead.
 func (*Await) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{3}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Await) GetSession() uint64 {
@@ -807,7 +912,7 @@ type Read struct {
 
 func (x *Read) Reset() {
 	*x = Read{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[4]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -819,7 +924,7 @@ func (x *Read) String() string {
 func (*Read) ProtoMessage() {}
 
 func (x *Read) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[4]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -832,7 +937,7 @@ func (x *Read) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Read.ProtoReflect.Descriptor instead.
 func (*Read) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{4}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Read) GetKey() []byte {
@@ -860,7 +965,7 @@ type ReadResult struct {
 
 func (x *ReadResult) Reset() {
 	*x = ReadResult{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[5]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -872,7 +977,7 @@ func (x *ReadResult) String() string {
 func (*ReadResult) ProtoMessage() {}
 
 func (x *ReadResult) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[5]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -885,7 +990,7 @@ func (x *ReadResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadResult.ProtoReflect.Descriptor instead.
 func (*ReadResult) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{5}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ReadResult) GetFound() bool {
@@ -924,7 +1029,7 @@ type ListRecords struct {
 
 func (x *ListRecords) Reset() {
 	*x = ListRecords{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[6]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -936,7 +1041,7 @@ func (x *ListRecords) String() string {
 func (*ListRecords) ProtoMessage() {}
 
 func (x *ListRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[6]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -949,7 +1054,7 @@ func (x *ListRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRecords.ProtoReflect.Descriptor instead.
 func (*ListRecords) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{6}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ListRecords) GetFrom() []byte {
@@ -1006,7 +1111,7 @@ type RecordsPage struct {
 
 func (x *RecordsPage) Reset() {
 	*x = RecordsPage{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[7]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1018,7 +1123,7 @@ func (x *RecordsPage) String() string {
 func (*RecordsPage) ProtoMessage() {}
 
 func (x *RecordsPage) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[7]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1031,7 +1136,7 @@ func (x *RecordsPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordsPage.ProtoReflect.Descriptor instead.
 func (*RecordsPage) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{7}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RecordsPage) GetRevision() uint64 {
@@ -1074,7 +1179,7 @@ type Former struct {
 
 func (x *Former) Reset() {
 	*x = Former{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[8]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1086,7 +1191,7 @@ func (x *Former) String() string {
 func (*Former) ProtoMessage() {}
 
 func (x *Former) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[8]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1099,7 +1204,7 @@ func (x *Former) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Former.ProtoReflect.Descriptor instead.
 func (*Former) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{8}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Former) GetKey() []byte {
@@ -1136,7 +1241,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[9]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1148,7 +1253,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[9]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1161,7 +1266,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{9}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Change) GetRevision() uint64 {
@@ -1213,7 +1318,7 @@ type ChangesPage struct {
 
 func (x *ChangesPage) Reset() {
 	*x = ChangesPage{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[10]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1225,7 +1330,7 @@ func (x *ChangesPage) String() string {
 func (*ChangesPage) ProtoMessage() {}
 
 func (x *ChangesPage) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[10]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1238,7 +1343,7 @@ func (x *ChangesPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesPage.ProtoReflect.Descriptor instead.
 func (*ChangesPage) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{10}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ChangesPage) GetChanges() []*Change {
@@ -1285,7 +1390,7 @@ type Identify struct {
 
 func (x *Identify) Reset() {
 	*x = Identify{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[11]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1297,7 +1402,7 @@ func (x *Identify) String() string {
 func (*Identify) ProtoMessage() {}
 
 func (x *Identify) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[11]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1310,7 +1415,7 @@ func (x *Identify) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Identify.ProtoReflect.Descriptor instead.
 func (*Identify) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{11}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{13}
 }
 
 type Identity struct {
@@ -1329,7 +1434,7 @@ type Identity struct {
 
 func (x *Identity) Reset() {
 	*x = Identity{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[12]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1341,7 +1446,7 @@ func (x *Identity) String() string {
 func (*Identity) ProtoMessage() {}
 
 func (x *Identity) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[12]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1354,7 +1459,7 @@ func (x *Identity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Identity.ProtoReflect.Descriptor instead.
 func (*Identity) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{12}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Identity) GetNode() string {
@@ -1423,7 +1528,7 @@ type Belongs struct {
 
 func (x *Belongs) Reset() {
 	*x = Belongs{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[13]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1435,7 +1540,7 @@ func (x *Belongs) String() string {
 func (*Belongs) ProtoMessage() {}
 
 func (x *Belongs) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[13]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1448,7 +1553,7 @@ func (x *Belongs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Belongs.ProtoReflect.Descriptor instead.
 func (*Belongs) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{13}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Belongs) GetReplica() uint64 {
@@ -1467,7 +1572,7 @@ type Belonging struct {
 
 func (x *Belonging) Reset() {
 	*x = Belonging{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[14]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1479,7 +1584,7 @@ func (x *Belonging) String() string {
 func (*Belonging) ProtoMessage() {}
 
 func (x *Belonging) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[14]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1492,7 +1597,7 @@ func (x *Belonging) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Belonging.ProtoReflect.Descriptor instead.
 func (*Belonging) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{14}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Belonging) GetMember() bool {
@@ -1511,7 +1616,7 @@ type Preview struct {
 
 func (x *Preview) Reset() {
 	*x = Preview{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[15]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1523,7 +1628,7 @@ func (x *Preview) String() string {
 func (*Preview) ProtoMessage() {}
 
 func (x *Preview) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[15]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1536,7 +1641,7 @@ func (x *Preview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preview.ProtoReflect.Descriptor instead.
 func (*Preview) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{15}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{17}
 }
 
 type Moves struct {
@@ -1548,7 +1653,7 @@ type Moves struct {
 
 func (x *Moves) Reset() {
 	*x = Moves{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[16]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1560,7 +1665,7 @@ func (x *Moves) String() string {
 func (*Moves) ProtoMessage() {}
 
 func (x *Moves) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[16]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1573,7 +1678,7 @@ func (x *Moves) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Moves.ProtoReflect.Descriptor instead.
 func (*Moves) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{16}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Moves) GetMoves() []*Move {
@@ -1596,7 +1701,7 @@ type Move struct {
 
 func (x *Move) Reset() {
 	*x = Move{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[17]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1608,7 +1713,7 @@ func (x *Move) String() string {
 func (*Move) ProtoMessage() {}
 
 func (x *Move) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[17]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1621,7 +1726,7 @@ func (x *Move) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Move.ProtoReflect.Descriptor instead.
 func (*Move) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{17}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Move) GetShard() uint32 {
@@ -1672,7 +1777,7 @@ type Observe struct {
 
 func (x *Observe) Reset() {
 	*x = Observe{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[18]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1684,7 +1789,7 @@ func (x *Observe) String() string {
 func (*Observe) ProtoMessage() {}
 
 func (x *Observe) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[18]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1697,7 +1802,7 @@ func (x *Observe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Observe.ProtoReflect.Descriptor instead.
 func (*Observe) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{18}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Observe) GetName() []byte {
@@ -1739,7 +1844,7 @@ type Leader struct {
 
 func (x *Leader) Reset() {
 	*x = Leader{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[19]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1751,7 +1856,7 @@ func (x *Leader) String() string {
 func (*Leader) ProtoMessage() {}
 
 func (x *Leader) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[19]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1764,7 +1869,7 @@ func (x *Leader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leader.ProtoReflect.Descriptor instead.
 func (*Leader) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{19}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Leader) GetToken() uint64 {
@@ -1800,7 +1905,7 @@ type Listen struct {
 
 func (x *Listen) Reset() {
 	*x = Listen{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[20]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1812,7 +1917,7 @@ func (x *Listen) String() string {
 func (*Listen) ProtoMessage() {}
 
 func (x *Listen) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[20]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1825,7 +1930,7 @@ func (x *Listen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Listen.ProtoReflect.Descriptor instead.
 func (*Listen) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{20}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Listen) GetNode() string {
@@ -1859,7 +1964,7 @@ type Notice struct {
 
 func (x *Notice) Reset() {
 	*x = Notice{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[21]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1871,7 +1976,7 @@ func (x *Notice) String() string {
 func (*Notice) ProtoMessage() {}
 
 func (x *Notice) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[21]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1884,7 +1989,7 @@ func (x *Notice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notice.ProtoReflect.Descriptor instead.
 func (*Notice) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{21}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Notice) GetToken() uint64 {
@@ -1915,7 +2020,7 @@ type Notices struct {
 
 func (x *Notices) Reset() {
 	*x = Notices{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[22]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1927,7 +2032,7 @@ func (x *Notices) String() string {
 func (*Notices) ProtoMessage() {}
 
 func (x *Notices) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[22]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1940,7 +2045,7 @@ func (x *Notices) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notices.ProtoReflect.Descriptor instead.
 func (*Notices) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{22}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Notices) GetEpoch() uint64 {
@@ -1996,7 +2101,7 @@ type ListLocks struct {
 
 func (x *ListLocks) Reset() {
 	*x = ListLocks{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[23]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2008,7 +2113,7 @@ func (x *ListLocks) String() string {
 func (*ListLocks) ProtoMessage() {}
 
 func (x *ListLocks) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[23]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2021,7 +2126,7 @@ func (x *ListLocks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLocks.ProtoReflect.Descriptor instead.
 func (*ListLocks) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{23}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ListLocks) GetPrefix() []byte {
@@ -2048,7 +2153,7 @@ type LocksPage struct {
 
 func (x *LocksPage) Reset() {
 	*x = LocksPage{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[24]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2060,7 +2165,7 @@ func (x *LocksPage) String() string {
 func (*LocksPage) ProtoMessage() {}
 
 func (x *LocksPage) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[24]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2073,7 +2178,7 @@ func (x *LocksPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocksPage.ProtoReflect.Descriptor instead.
 func (*LocksPage) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{24}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *LocksPage) GetLocks() []*LockInfo {
@@ -2104,7 +2209,7 @@ type LockInfo struct {
 
 func (x *LockInfo) Reset() {
 	*x = LockInfo{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[25]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2116,7 +2221,7 @@ func (x *LockInfo) String() string {
 func (*LockInfo) ProtoMessage() {}
 
 func (x *LockInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[25]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2129,7 +2234,7 @@ func (x *LockInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockInfo.ProtoReflect.Descriptor instead.
 func (*LockInfo) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{25}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *LockInfo) GetName() []byte {
@@ -2187,7 +2292,7 @@ type LockParty struct {
 
 func (x *LockParty) Reset() {
 	*x = LockParty{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[26]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2199,7 +2304,7 @@ func (x *LockParty) String() string {
 func (*LockParty) ProtoMessage() {}
 
 func (x *LockParty) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[26]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2212,7 +2317,7 @@ func (x *LockParty) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockParty.ProtoReflect.Descriptor instead.
 func (*LockParty) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{26}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *LockParty) GetNode() string {
@@ -2261,7 +2366,7 @@ type ListJobs struct {
 
 func (x *ListJobs) Reset() {
 	*x = ListJobs{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[27]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2273,7 +2378,7 @@ func (x *ListJobs) String() string {
 func (*ListJobs) ProtoMessage() {}
 
 func (x *ListJobs) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[27]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2286,7 +2391,7 @@ func (x *ListJobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobs.ProtoReflect.Descriptor instead.
 func (*ListJobs) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{27}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ListJobs) GetPrefix() []byte {
@@ -2313,7 +2418,7 @@ type JobsPage struct {
 
 func (x *JobsPage) Reset() {
 	*x = JobsPage{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[28]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2325,7 +2430,7 @@ func (x *JobsPage) String() string {
 func (*JobsPage) ProtoMessage() {}
 
 func (x *JobsPage) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[28]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2338,7 +2443,7 @@ func (x *JobsPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobsPage.ProtoReflect.Descriptor instead.
 func (*JobsPage) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{28}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *JobsPage) GetJobs() []*JobInfo {
@@ -2367,7 +2472,7 @@ type JobInfo struct {
 
 func (x *JobInfo) Reset() {
 	*x = JobInfo{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[29]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2379,7 +2484,7 @@ func (x *JobInfo) String() string {
 func (*JobInfo) ProtoMessage() {}
 
 func (x *JobInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[29]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2392,7 +2497,7 @@ func (x *JobInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobInfo.ProtoReflect.Descriptor instead.
 func (*JobInfo) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{29}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *JobInfo) GetJob() *fsmpb.Job {
@@ -2435,7 +2540,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[30]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2447,7 +2552,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[30]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2460,7 +2565,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{30}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *RenewRequest) GetHeader() *Header {
@@ -2494,7 +2599,7 @@ type SessionRef struct {
 
 func (x *SessionRef) Reset() {
 	*x = SessionRef{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[31]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2506,7 +2611,7 @@ func (x *SessionRef) String() string {
 func (*SessionRef) ProtoMessage() {}
 
 func (x *SessionRef) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[31]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2519,7 +2624,7 @@ func (x *SessionRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionRef.ProtoReflect.Descriptor instead.
 func (*SessionRef) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{31}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SessionRef) GetShard() uint32 {
@@ -2546,7 +2651,7 @@ type RenewReply struct {
 
 func (x *RenewReply) Reset() {
 	*x = RenewReply{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[32]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2558,7 +2663,7 @@ func (x *RenewReply) String() string {
 func (*RenewReply) ProtoMessage() {}
 
 func (x *RenewReply) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[32]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2571,7 +2676,7 @@ func (x *RenewReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewReply.ProtoReflect.Descriptor instead.
 func (*RenewReply) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{32}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RenewReply) GetAnswers() []RenewReply_Answer {
@@ -2600,7 +2705,7 @@ type FollowRequest struct {
 
 func (x *FollowRequest) Reset() {
 	*x = FollowRequest{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[33]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2612,7 +2717,7 @@ func (x *FollowRequest) String() string {
 func (*FollowRequest) ProtoMessage() {}
 
 func (x *FollowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[33]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2625,7 +2730,7 @@ func (x *FollowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowRequest.ProtoReflect.Descriptor instead.
 func (*FollowRequest) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{33}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *FollowRequest) GetHeader() *Header {
@@ -2661,7 +2766,7 @@ type FollowReply struct {
 
 func (x *FollowReply) Reset() {
 	*x = FollowReply{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[34]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2673,7 +2778,7 @@ func (x *FollowReply) String() string {
 func (*FollowReply) ProtoMessage() {}
 
 func (x *FollowReply) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[34]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2686,7 +2791,7 @@ func (x *FollowReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowReply.ProtoReflect.Descriptor instead.
 func (*FollowReply) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{34}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *FollowReply) GetOutcome() Outcome {
@@ -2733,7 +2838,7 @@ type ChangesRequest struct {
 
 func (x *ChangesRequest) Reset() {
 	*x = ChangesRequest{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[35]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2745,7 +2850,7 @@ func (x *ChangesRequest) String() string {
 func (*ChangesRequest) ProtoMessage() {}
 
 func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[35]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2758,7 +2863,7 @@ func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesRequest.ProtoReflect.Descriptor instead.
 func (*ChangesRequest) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{35}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ChangesRequest) GetHeader() *Header {
@@ -2820,7 +2925,7 @@ type ChangesReply struct {
 
 func (x *ChangesReply) Reset() {
 	*x = ChangesReply{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[36]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2832,7 +2937,7 @@ func (x *ChangesReply) String() string {
 func (*ChangesReply) ProtoMessage() {}
 
 func (x *ChangesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[36]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2845,7 +2950,7 @@ func (x *ChangesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesReply.ProtoReflect.Descriptor instead.
 func (*ChangesReply) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{36}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ChangesReply) GetOutcome() Outcome {
@@ -2880,7 +2985,7 @@ type Plan struct {
 
 func (x *Plan) Reset() {
 	*x = Plan{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[37]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2892,7 +2997,7 @@ func (x *Plan) String() string {
 func (*Plan) ProtoMessage() {}
 
 func (x *Plan) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[37]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2905,7 +3010,7 @@ func (x *Plan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Plan.ProtoReflect.Descriptor instead.
 func (*Plan) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{37}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Plan) GetId() string {
@@ -2984,7 +3089,7 @@ type ReplicaSet struct {
 
 func (x *ReplicaSet) Reset() {
 	*x = ReplicaSet{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[38]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2996,7 +3101,7 @@ func (x *ReplicaSet) String() string {
 func (*ReplicaSet) ProtoMessage() {}
 
 func (x *ReplicaSet) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[38]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3009,7 +3114,7 @@ func (x *ReplicaSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaSet.ProtoReflect.Descriptor instead.
 func (*ReplicaSet) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{38}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ReplicaSet) GetReplicas() []*Replica {
@@ -3050,7 +3155,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[39]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3062,7 +3167,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[39]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3075,7 +3180,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{39}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Replica) GetId() uint64 {
@@ -3103,7 +3208,7 @@ type PlanRequest struct {
 
 func (x *PlanRequest) Reset() {
 	*x = PlanRequest{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[40]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3115,7 +3220,7 @@ func (x *PlanRequest) String() string {
 func (*PlanRequest) ProtoMessage() {}
 
 func (x *PlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[40]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3128,7 +3233,7 @@ func (x *PlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRequest.ProtoReflect.Descriptor instead.
 func (*PlanRequest) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{40}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *PlanRequest) GetHeader() *Header {
@@ -3157,7 +3262,7 @@ type PlanReply struct {
 
 func (x *PlanReply) Reset() {
 	*x = PlanReply{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[41]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3169,7 +3274,7 @@ func (x *PlanReply) String() string {
 func (*PlanReply) ProtoMessage() {}
 
 func (x *PlanReply) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[41]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3182,7 +3287,7 @@ func (x *PlanReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanReply.ProtoReflect.Descriptor instead.
 func (*PlanReply) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{41}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *PlanReply) GetStored() bool {
@@ -3224,7 +3329,7 @@ type ClusterRequest struct {
 
 func (x *ClusterRequest) Reset() {
 	*x = ClusterRequest{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[42]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3236,7 +3341,7 @@ func (x *ClusterRequest) String() string {
 func (*ClusterRequest) ProtoMessage() {}
 
 func (x *ClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[42]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3249,7 +3354,7 @@ func (x *ClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterRequest.ProtoReflect.Descriptor instead.
 func (*ClusterRequest) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{42}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ClusterRequest) GetHeader() *Header {
@@ -3275,7 +3380,7 @@ type ClusterReply struct {
 
 func (x *ClusterReply) Reset() {
 	*x = ClusterReply{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[43]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3287,7 +3392,7 @@ func (x *ClusterReply) String() string {
 func (*ClusterReply) ProtoMessage() {}
 
 func (x *ClusterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[43]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3300,7 +3405,7 @@ func (x *ClusterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterReply.ProtoReflect.Descriptor instead.
 func (*ClusterReply) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{43}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ClusterReply) GetPlan() *Plan {
@@ -3358,7 +3463,14 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\tbelonging\x18\x0e \x01(\v2\x1a.oarlock.wire.v1.BelongingH\x00R\tbelonging\x12.\n" +
 	"\x05moves\x18\x0f \x01(\v2\x16.oarlock.wire.v1.MovesH\x00R\x05moves\x122\n" +
 	"\x06behind\x18\x03 \x01(\v2\x1a.oarlock.wire.v1.LockPartyR\x06behindB\b\n" +
-	"\x06answer\"G\n" +
+	"\x06answer\"g\n" +
+	"\fBatchRequest\x12/\n" +
+	"\x06header\x18\x01 \x01(\v2\x17.oarlock.wire.v1.HeaderR\x06header\x12\x14\n" +
+	"\x05shard\x18\x02 \x01(\rR\x05shard\x12\x10\n" +
+	"\x03ops\x18\x03 \x03(\fR\x03ops\"C\n" +
+	"\n" +
+	"BatchReply\x125\n" +
+	"\areplies\x18\x01 \x03(\v2\x1b.oarlock.wire.v1.OwnerReplyR\areplies\"G\n" +
 	"\x05Await\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x12\n" +
@@ -3569,120 +3681,124 @@ func file_node_internal_wire_wire_proto_rawDescGZIP() []byte {
 }
 
 var file_node_internal_wire_wire_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_node_internal_wire_wire_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
+var file_node_internal_wire_wire_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
 var file_node_internal_wire_wire_proto_goTypes = []any{
 	(Outcome)(0),           // 0: oarlock.wire.v1.Outcome
 	(RenewReply_Answer)(0), // 1: oarlock.wire.v1.RenewReply.Answer
 	(*Header)(nil),         // 2: oarlock.wire.v1.Header
 	(*OwnerRequest)(nil),   // 3: oarlock.wire.v1.OwnerRequest
 	(*OwnerReply)(nil),     // 4: oarlock.wire.v1.OwnerReply
-	(*Await)(nil),          // 5: oarlock.wire.v1.Await
-	(*Read)(nil),           // 6: oarlock.wire.v1.Read
-	(*ReadResult)(nil),     // 7: oarlock.wire.v1.ReadResult
-	(*ListRecords)(nil),    // 8: oarlock.wire.v1.ListRecords
-	(*RecordsPage)(nil),    // 9: oarlock.wire.v1.RecordsPage
-	(*Former)(nil),         // 10: oarlock.wire.v1.Former
-	(*Change)(nil),         // 11: oarlock.wire.v1.Change
-	(*ChangesPage)(nil),    // 12: oarlock.wire.v1.ChangesPage
-	(*Identify)(nil),       // 13: oarlock.wire.v1.Identify
-	(*Identity)(nil),       // 14: oarlock.wire.v1.Identity
-	(*Belongs)(nil),        // 15: oarlock.wire.v1.Belongs
-	(*Belonging)(nil),      // 16: oarlock.wire.v1.Belonging
-	(*Preview)(nil),        // 17: oarlock.wire.v1.Preview
-	(*Moves)(nil),          // 18: oarlock.wire.v1.Moves
-	(*Move)(nil),           // 19: oarlock.wire.v1.Move
-	(*Observe)(nil),        // 20: oarlock.wire.v1.Observe
-	(*Leader)(nil),         // 21: oarlock.wire.v1.Leader
-	(*Listen)(nil),         // 22: oarlock.wire.v1.Listen
-	(*Notice)(nil),         // 23: oarlock.wire.v1.Notice
-	(*Notices)(nil),        // 24: oarlock.wire.v1.Notices
-	(*ListLocks)(nil),      // 25: oarlock.wire.v1.ListLocks
-	(*LocksPage)(nil),      // 26: oarlock.wire.v1.LocksPage
-	(*LockInfo)(nil),       // 27: oarlock.wire.v1.LockInfo
-	(*LockParty)(nil),      // 28: oarlock.wire.v1.LockParty
-	(*ListJobs)(nil),       // 29: oarlock.wire.v1.ListJobs
-	(*JobsPage)(nil),       // 30: oarlock.wire.v1.JobsPage
-	(*JobInfo)(nil),        // 31: oarlock.wire.v1.JobInfo
-	(*RenewRequest)(nil),   // 32: oarlock.wire.v1.RenewRequest
-	(*SessionRef)(nil),     // 33: oarlock.wire.v1.SessionRef
-	(*RenewReply)(nil),     // 34: oarlock.wire.v1.RenewReply
-	(*FollowRequest)(nil),  // 35: oarlock.wire.v1.FollowRequest
-	(*FollowReply)(nil),    // 36: oarlock.wire.v1.FollowReply
-	(*ChangesRequest)(nil), // 37: oarlock.wire.v1.ChangesRequest
-	(*ChangesReply)(nil),   // 38: oarlock.wire.v1.ChangesReply
-	(*Plan)(nil),           // 39: oarlock.wire.v1.Plan
-	(*ReplicaSet)(nil),     // 40: oarlock.wire.v1.ReplicaSet
-	(*Replica)(nil),        // 41: oarlock.wire.v1.Replica
-	(*PlanRequest)(nil),    // 42: oarlock.wire.v1.PlanRequest
-	(*PlanReply)(nil),      // 43: oarlock.wire.v1.PlanReply
-	(*ClusterRequest)(nil), // 44: oarlock.wire.v1.ClusterRequest
-	(*ClusterReply)(nil),   // 45: oarlock.wire.v1.ClusterReply
-	(*fsmpb.Op)(nil),       // 46: oarlock.fsm.v1.Op
-	(*fsmpb.Result)(nil),   // 47: oarlock.fsm.v1.Result
-	(*fsmpb.Record)(nil),   // 48: oarlock.fsm.v1.Record
-	(*fsmpb.Job)(nil),      // 49: oarlock.fsm.v1.Job
+	(*BatchRequest)(nil),   // 5: oarlock.wire.v1.BatchRequest
+	(*BatchReply)(nil),     // 6: oarlock.wire.v1.BatchReply
+	(*Await)(nil),          // 7: oarlock.wire.v1.Await
+	(*Read)(nil),           // 8: oarlock.wire.v1.Read
+	(*ReadResult)(nil),     // 9: oarlock.wire.v1.ReadResult
+	(*ListRecords)(nil),    // 10: oarlock.wire.v1.ListRecords
+	(*RecordsPage)(nil),    // 11: oarlock.wire.v1.RecordsPage
+	(*Former)(nil),         // 12: oarlock.wire.v1.Former
+	(*Change)(nil),         // 13: oarlock.wire.v1.Change
+	(*ChangesPage)(nil),    // 14: oarlock.wire.v1.ChangesPage
+	(*Identify)(nil),       // 15: oarlock.wire.v1.Identify
+	(*Identity)(nil),       // 16: oarlock.wire.v1.Identity
+	(*Belongs)(nil),        // 17: oarlock.wire.v1.Belongs
+	(*Belonging)(nil),      // 18: oarlock.wire.v1.Belonging
+	(*Preview)(nil),        // 19: oarlock.wire.v1.Preview
+	(*Moves)(nil),          // 20: oarlock.wire.v1.Moves
+	(*Move)(nil),           // 21: oarlock.wire.v1.Move
+	(*Observe)(nil),        // 22: oarlock.wire.v1.Observe
+	(*Leader)(nil),         // 23: oarlock.wire.v1.Leader
+	(*Listen)(nil),         // 24: oarlock.wire.v1.Listen
+	(*Notice)(nil),         // 25: oarlock.wire.v1.Notice
+	(*Notices)(nil),        // 26: oarlock.wire.v1.Notices
+	(*ListLocks)(nil),      // 27: oarlock.wire.v1.ListLocks
+	(*LocksPage)(nil),      // 28: oarlock.wire.v1.LocksPage
+	(*LockInfo)(nil),       // 29: oarlock.wire.v1.LockInfo
+	(*LockParty)(nil),      // 30: oarlock.wire.v1.LockParty
+	(*ListJobs)(nil),       // 31: oarlock.wire.v1.ListJobs
+	(*JobsPage)(nil),       // 32: oarlock.wire.v1.JobsPage
+	(*JobInfo)(nil),        // 33: oarlock.wire.v1.JobInfo
+	(*RenewRequest)(nil),   // 34: oarlock.wire.v1.RenewRequest
+	(*SessionRef)(nil),     // 35: oarlock.wire.v1.SessionRef
+	(*RenewReply)(nil),     // 36: oarlock.wire.v1.RenewReply
+	(*FollowRequest)(nil),  // 37: oarlock.wire.v1.FollowRequest
+	(*FollowReply)(nil),    // 38: oarlock.wire.v1.FollowReply
+	(*ChangesRequest)(nil), // 39: oarlock.wire.v1.ChangesRequest
+	(*ChangesReply)(nil),   // 40: oarlock.wire.v1.ChangesReply
+	(*Plan)(nil),           // 41: oarlock.wire.v1.Plan
+	(*ReplicaSet)(nil),     // 42: oarlock.wire.v1.ReplicaSet
+	(*Replica)(nil),        // 43: oarlock.wire.v1.Replica
+	(*PlanRequest)(nil),    // 44: oarlock.wire.v1.PlanRequest
+	(*PlanReply)(nil),      // 45: oarlock.wire.v1.PlanReply
+	(*ClusterRequest)(nil), // 46: oarlock.wire.v1.ClusterRequest
+	(*ClusterReply)(nil),   // 47: oarlock.wire.v1.ClusterReply
+	(*fsmpb.Op)(nil),       // 48: oarlock.fsm.v1.Op
+	(*fsmpb.Result)(nil),   // 49: oarlock.fsm.v1.Result
+	(*fsmpb.Record)(nil),   // 50: oarlock.fsm.v1.Record
+	(*fsmpb.Job)(nil),      // 51: oarlock.fsm.v1.Job
 }
 var file_node_internal_wire_wire_proto_depIdxs = []int32{
 	2,  // 0: oarlock.wire.v1.OwnerRequest.header:type_name -> oarlock.wire.v1.Header
-	46, // 1: oarlock.wire.v1.OwnerRequest.op:type_name -> oarlock.fsm.v1.Op
-	5,  // 2: oarlock.wire.v1.OwnerRequest.await:type_name -> oarlock.wire.v1.Await
-	6,  // 3: oarlock.wire.v1.OwnerRequest.read:type_name -> oarlock.wire.v1.Read
-	13, // 4: oarlock.wire.v1.OwnerRequest.identify:type_name -> oarlock.wire.v1.Identify
-	20, // 5: oarlock.wire.v1.OwnerRequest.observe:type_name -> oarlock.wire.v1.Observe
-	22, // 6: oarlock.wire.v1.OwnerRequest.listen:type_name -> oarlock.wire.v1.Listen
-	25, // 7: oarlock.wire.v1.OwnerRequest.list_locks:type_name -> oarlock.wire.v1.ListLocks
-	29, // 8: oarlock.wire.v1.OwnerRequest.list_jobs:type_name -> oarlock.wire.v1.ListJobs
-	8,  // 9: oarlock.wire.v1.OwnerRequest.list_records:type_name -> oarlock.wire.v1.ListRecords
-	10, // 10: oarlock.wire.v1.OwnerRequest.former:type_name -> oarlock.wire.v1.Former
-	15, // 11: oarlock.wire.v1.OwnerRequest.belongs:type_name -> oarlock.wire.v1.Belongs
-	17, // 12: oarlock.wire.v1.OwnerRequest.preview:type_name -> oarlock.wire.v1.Preview
+	48, // 1: oarlock.wire.v1.OwnerRequest.op:type_name -> oarlock.fsm.v1.Op
+	7,  // 2: oarlock.wire.v1.OwnerRequest.await:type_name -> oarlock.wire.v1.Await
+	8,  // 3: oarlock.wire.v1.OwnerRequest.read:type_name -> oarlock.wire.v1.Read
+	15, // 4: oarlock.wire.v1.OwnerRequest.identify:type_name -> oarlock.wire.v1.Identify
+	22, // 5: oarlock.wire.v1.OwnerRequest.observe:type_name -> oarlock.wire.v1.Observe
+	24, // 6: oarlock.wire.v1.OwnerRequest.listen:type_name -> oarlock.wire.v1.Listen
+	27, // 7: oarlock.wire.v1.OwnerRequest.list_locks:type_name -> oarlock.wire.v1.ListLocks
+	31, // 8: oarlock.wire.v1.OwnerRequest.list_jobs:type_name -> oarlock.wire.v1.ListJobs
+	10, // 9: oarlock.wire.v1.OwnerRequest.list_records:type_name -> oarlock.wire.v1.ListRecords
+	12, // 10: oarlock.wire.v1.OwnerRequest.former:type_name -> oarlock.wire.v1.Former
+	17, // 11: oarlock.wire.v1.OwnerRequest.belongs:type_name -> oarlock.wire.v1.Belongs
+	19, // 12: oarlock.wire.v1.OwnerRequest.preview:type_name -> oarlock.wire.v1.Preview
 	0,  // 13: oarlock.wire.v1.OwnerReply.outcome:type_name -> oarlock.wire.v1.Outcome
-	47, // 14: oarlock.wire.v1.OwnerReply.result:type_name -> oarlock.fsm.v1.Result
-	7,  // 15: oarlock.wire.v1.OwnerReply.read:type_name -> oarlock.wire.v1.ReadResult
-	14, // 16: oarlock.wire.v1.OwnerReply.identity:type_name -> oarlock.wire.v1.Identity
-	21, // 17: oarlock.wire.v1.OwnerReply.leader:type_name -> oarlock.wire.v1.Leader
-	24, // 18: oarlock.wire.v1.OwnerReply.notices:type_name -> oarlock.wire.v1.Notices
-	26, // 19: oarlock.wire.v1.OwnerReply.locks:type_name -> oarlock.wire.v1.LocksPage
-	30, // 20: oarlock.wire.v1.OwnerReply.jobs:type_name -> oarlock.wire.v1.JobsPage
-	9,  // 21: oarlock.wire.v1.OwnerReply.records:type_name -> oarlock.wire.v1.RecordsPage
-	12, // 22: oarlock.wire.v1.OwnerReply.changes:type_name -> oarlock.wire.v1.ChangesPage
-	16, // 23: oarlock.wire.v1.OwnerReply.belonging:type_name -> oarlock.wire.v1.Belonging
-	18, // 24: oarlock.wire.v1.OwnerReply.moves:type_name -> oarlock.wire.v1.Moves
-	28, // 25: oarlock.wire.v1.OwnerReply.behind:type_name -> oarlock.wire.v1.LockParty
-	48, // 26: oarlock.wire.v1.ReadResult.record:type_name -> oarlock.fsm.v1.Record
-	48, // 27: oarlock.wire.v1.RecordsPage.records:type_name -> oarlock.fsm.v1.Record
-	48, // 28: oarlock.wire.v1.Change.record:type_name -> oarlock.fsm.v1.Record
-	48, // 29: oarlock.wire.v1.Change.prev:type_name -> oarlock.fsm.v1.Record
-	11, // 30: oarlock.wire.v1.ChangesPage.changes:type_name -> oarlock.wire.v1.Change
-	19, // 31: oarlock.wire.v1.Moves.moves:type_name -> oarlock.wire.v1.Move
-	23, // 32: oarlock.wire.v1.Notices.notices:type_name -> oarlock.wire.v1.Notice
-	27, // 33: oarlock.wire.v1.LocksPage.locks:type_name -> oarlock.wire.v1.LockInfo
-	28, // 34: oarlock.wire.v1.LockInfo.holders:type_name -> oarlock.wire.v1.LockParty
-	28, // 35: oarlock.wire.v1.LockInfo.waiters:type_name -> oarlock.wire.v1.LockParty
-	31, // 36: oarlock.wire.v1.JobsPage.jobs:type_name -> oarlock.wire.v1.JobInfo
-	49, // 37: oarlock.wire.v1.JobInfo.job:type_name -> oarlock.fsm.v1.Job
-	2,  // 38: oarlock.wire.v1.RenewRequest.header:type_name -> oarlock.wire.v1.Header
-	33, // 39: oarlock.wire.v1.RenewRequest.sessions:type_name -> oarlock.wire.v1.SessionRef
-	1,  // 40: oarlock.wire.v1.RenewReply.answers:type_name -> oarlock.wire.v1.RenewReply.Answer
-	2,  // 41: oarlock.wire.v1.FollowRequest.header:type_name -> oarlock.wire.v1.Header
-	0,  // 42: oarlock.wire.v1.FollowReply.outcome:type_name -> oarlock.wire.v1.Outcome
-	2,  // 43: oarlock.wire.v1.ChangesRequest.header:type_name -> oarlock.wire.v1.Header
-	0,  // 44: oarlock.wire.v1.ChangesReply.outcome:type_name -> oarlock.wire.v1.Outcome
-	12, // 45: oarlock.wire.v1.ChangesReply.page:type_name -> oarlock.wire.v1.ChangesPage
-	40, // 46: oarlock.wire.v1.Plan.sets:type_name -> oarlock.wire.v1.ReplicaSet
-	40, // 47: oarlock.wire.v1.Plan.layout:type_name -> oarlock.wire.v1.ReplicaSet
-	41, // 48: oarlock.wire.v1.ReplicaSet.replicas:type_name -> oarlock.wire.v1.Replica
-	41, // 49: oarlock.wire.v1.ReplicaSet.leaving:type_name -> oarlock.wire.v1.Replica
-	2,  // 50: oarlock.wire.v1.PlanRequest.header:type_name -> oarlock.wire.v1.Header
-	39, // 51: oarlock.wire.v1.PlanRequest.plan:type_name -> oarlock.wire.v1.Plan
-	39, // 52: oarlock.wire.v1.PlanReply.plan:type_name -> oarlock.wire.v1.Plan
-	2,  // 53: oarlock.wire.v1.ClusterRequest.header:type_name -> oarlock.wire.v1.Header
-	39, // 54: oarlock.wire.v1.ClusterReply.plan:type_name -> oarlock.wire.v1.Plan
-	55, // [55:55] is the sub-list for method output_type
-	55, // [55:55] is the sub-list for method input_type
-	55, // [55:55] is the sub-list for extension type_name
-	55, // [55:55] is the sub-list for extension extendee
-	0,  // [0:55] is the sub-list for field type_name
+	49, // 14: oarlock.wire.v1.OwnerReply.result:type_name -> oarlock.fsm.v1.Result
+	9,  // 15: oarlock.wire.v1.OwnerReply.read:type_name -> oarlock.wire.v1.ReadResult
+	16, // 16: oarlock.wire.v1.OwnerReply.identity:type_name -> oarlock.wire.v1.Identity
+	23, // 17: oarlock.wire.v1.OwnerReply.leader:type_name -> oarlock.wire.v1.Leader
+	26, // 18: oarlock.wire.v1.OwnerReply.notices:type_name -> oarlock.wire.v1.Notices
+	28, // 19: oarlock.wire.v1.OwnerReply.locks:type_name -> oarlock.wire.v1.LocksPage
+	32, // 20: oarlock.wire.v1.OwnerReply.jobs:type_name -> oarlock.wire.v1.JobsPage
+	11, // 21: oarlock.wire.v1.OwnerReply.records:type_name -> oarlock.wire.v1.RecordsPage
+	14, // 22: oarlock.wire.v1.OwnerReply.changes:type_name -> oarlock.wire.v1.ChangesPage
+	18, // 23: oarlock.wire.v1.OwnerReply.belonging:type_name -> oarlock.wire.v1.Belonging
+	20, // 24: oarlock.wire.v1.OwnerReply.moves:type_name -> oarlock.wire.v1.Moves
+	30, // 25: oarlock.wire.v1.OwnerReply.behind:type_name -> oarlock.wire.v1.LockParty
+	2,  // 26: oarlock.wire.v1.BatchRequest.header:type_name -> oarlock.wire.v1.Header
+	4,  // 27: oarlock.wire.v1.BatchReply.replies:type_name -> oarlock.wire.v1.OwnerReply
+	50, // 28: oarlock.wire.v1.ReadResult.record:type_name -> oarlock.fsm.v1.Record
+	50, // 29: oarlock.wire.v1.RecordsPage.records:type_name -> oarlock.fsm.v1.Record
+	50, // 30: oarlock.wire.v1.Change.record:type_name -> oarlock.fsm.v1.Record
+	50, // 31: oarlock.wire.v1.Change.prev:type_name -> oarlock.fsm.v1.Record
+	13, // 32: oarlock.wire.v1.ChangesPage.changes:type_name -> oarlock.wire.v1.Change
+	21, // 33: oarlock.wire.v1.Moves.moves:type_name -> oarlock.wire.v1.Move
+	25, // 34: oarlock.wire.v1.Notices.notices:type_name -> oarlock.wire.v1.Notice
+	29, // 35: oarlock.wire.v1.LocksPage.locks:type_name -> oarlock.wire.v1.LockInfo
+	30, // 36: oarlock.wire.v1.LockInfo.holders:type_name -> oarlock.wire.v1.LockParty
+	30, // 37: oarlock.wire.v1.LockInfo.waiters:type_name -> oarlock.wire.v1.LockParty
+	33, // 38: oarlock.wire.v1.JobsPage.jobs:type_name -> oarlock.wire.v1.JobInfo
+	51, // 39: oarlock.wire.v1.JobInfo.job:type_name -> oarlock.fsm.v1.Job
+	2,  // 40: oarlock.wire.v1.RenewRequest.header:type_name -> oarlock.wire.v1.Header
+	35, // 41: oarlock.wire.v1.RenewRequest.sessions:type_name -> oarlock.wire.v1.SessionRef
+	1,  // 42: oarlock.wire.v1.RenewReply.answers:type_name -> oarlock.wire.v1.RenewReply.Answer
+	2,  // 43: oarlock.wire.v1.FollowRequest.header:type_name -> oarlock.wire.v1.Header
+	0,  // 44: oarlock.wire.v1.FollowReply.outcome:type_name -> oarlock.wire.v1.Outcome
+	2,  // 45: oarlock.wire.v1.ChangesRequest.header:type_name -> oarlock.wire.v1.Header
+	0,  // 46: oarlock.wire.v1.ChangesReply.outcome:type_name -> oarlock.wire.v1.Outcome
+	14, // 47: oarlock.wire.v1.ChangesReply.page:type_name -> oarlock.wire.v1.ChangesPage
+	42, // 48: oarlock.wire.v1.Plan.sets:type_name -> oarlock.wire.v1.ReplicaSet
+	42, // 49: oarlock.wire.v1.Plan.layout:type_name -> oarlock.wire.v1.ReplicaSet
+	43, // 50: oarlock.wire.v1.ReplicaSet.replicas:type_name -> oarlock.wire.v1.Replica
+	43, // 51: oarlock.wire.v1.ReplicaSet.leaving:type_name -> oarlock.wire.v1.Replica
+	2,  // 52: oarlock.wire.v1.PlanRequest.header:type_name -> oarlock.wire.v1.Header
+	41, // 53: oarlock.wire.v1.PlanRequest.plan:type_name -> oarlock.wire.v1.Plan
+	41, // 54: oarlock.wire.v1.PlanReply.plan:type_name -> oarlock.wire.v1.Plan
+	2,  // 55: oarlock.wire.v1.ClusterRequest.header:type_name -> oarlock.wire.v1.Header
+	41, // 56: oarlock.wire.v1.ClusterReply.plan:type_name -> oarlock.wire.v1.Plan
+	57, // [57:57] is the sub-list for method output_type
+	57, // [57:57] is the sub-list for method input_type
+	57, // [57:57] is the sub-list for extension type_name
+	57, // [57:57] is the sub-list for extension extendee
+	0,  // [0:57] is the sub-list for field type_name
 }
 
 func init() { file_node_internal_wire_wire_proto_init() }
@@ -3723,7 +3839,7 @@ func file_node_internal_wire_wire_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_node_internal_wire_wire_proto_rawDesc), len(file_node_internal_wire_wire_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   44,
+			NumMessages:   46,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
