@@ -23,6 +23,7 @@ const (
 // It is one attempt of each of its operations, with an outcome for each; later attempts go alone. The zero value is ready.
 type batcher struct {
 	writes atomic.Int32 // under way, of those that could go in a batch
+	until  atomic.Int64 // since boot: batches are made only shortly after a write was done. In an outage who gives up is to know that nothing was sent, and a batch cannot tell
 
 	mu   sync.Mutex // guards open, and the ops of that
 	open *batch     // which takes more operations; nil: none does
@@ -37,21 +38,34 @@ type batch struct {
 }
 
 // firstAttempt is attempt, in a batch if there are others to share one with.
-func (g *group) firstAttempt(ctx context.Context, limit time.Duration, node string, q *wire.OwnerRequest) *wire.OwnerReply {
+func (g *group) firstAttempt(ctx context.Context, limit time.Duration, node string, q *wire.OwnerRequest) (reply *wire.OwnerReply) {
 	c, ok := ctx.(*callCtx)
 	if !ok || node == g.n.ID() || q.GetRelay() || limit != g.n.attemptTime() || !batchable(q.GetOp()) {
 		return g.attempt(ctx, limit, node, q)
 	}
 	writes := g.batcher.writes.Add(1)
 	defer g.batcher.writes.Add(-1)
-	if end, ok := c.Deadline(); writes < batchFrom || ok && time.Until(end) <= limit { // a batch has one deadline, here and at the owner
-		return g.attempt(ctx, limit, node, q)
+	now := g.n.env.Clock.Fast()
+	end, ends := c.Deadline()
+	hurried := ends && time.Until(end) <= limit // a batch has one deadline, here and at the owner
+	if writes < batchFrom || hurried || int64(now) >= g.batcher.until.Load() {
+		reply = g.attempt(ctx, limit, node, q)
+	} else {
+		reply = g.inBatch(c, node, q.GetOp())
 	}
-	op, err := q.GetOp().MarshalVT()
+	if reply.GetOutcome() == wire.Outcome_DONE {
+		g.batcher.until.Store(int64(now + limit))
+	}
+	return reply
+}
+
+// inBatch asks node once for op, together with others.
+func (g *group) inBatch(c *callCtx, node string, op *fsmpb.Op) *wire.OwnerReply {
+	encoded, err := op.MarshalVT()
 	if err != nil {
 		return notOwner("")
 	}
-	b, i := g.batcher.join(node, op)
+	b, i := g.batcher.join(node, encoded)
 	if i == 0 && !g.n.life.tasks.spawn(func() { g.sendBatch(b) }) { // stops when answered, or after an attempt's time, or with the node
 		g.sendBatch(b) // which fails at once, for all that have joined
 	}

@@ -126,6 +126,7 @@ func TestBatch_LowSpace(t *testing.T) {
 		c.Disk(owner).Low(true)
 		time.Sleep(2 * time.Second)
 		s := c.Node(i).ShardAt(1)
+		mustLock(t, s, "just before")
 		sideBySide(30, func(k int) {
 			if k%2 == 0 {
 				_, err := s.Lock(t.Context(), fmt.Sprint(k), nil)
@@ -134,5 +135,24 @@ func TestBatch_LowSpace(t *testing.T) {
 				t.Errorf("put: got %v, want ErrNoSpace, and known not to be done", err)
 			}
 		})
+	})
+}
+
+// Many who give up in an outage hear that nothing was done, as one would.
+func TestBatch_NeverSent(t *testing.T) {
+	bubble(t, 3, &nodetest.Options{Config: sessionTTL(5 * time.Minute)}, func(t *testing.T, c *nodetest.Cluster) {
+		_, i := remoteWriter(t, c)
+		c.Isolate(i)
+		time.Sleep(20 * time.Second) // until its connections are given up
+		for range 10 {
+			ctx, cancel := context.WithCancel(t.Context())
+			time.AfterFunc(500*time.Millisecond, cancel)
+			sideBySide(10, func(int) {
+				if _, err := c.Node(i).ShardAt(1).Put(ctx, "k", nil, nil); err == nil || errors.Is(err, node.ErrUnknown) {
+					t.Errorf("got %v, want an error that says it was not done", err)
+				}
+			})
+		}
+		c.Heal()
 	})
 }

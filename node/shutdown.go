@@ -18,7 +18,7 @@ import (
 // before the next one ends.
 //
 // Nothing waits for the work under a Lock, a Permit, a Leadership of Campaign or an Ownership of Shard.Owned: end it first. What is still held is free for others at once, or after its
-// LockOptions.Grace. A shard that does not answer gets two election timeouts to hear of that; while a majority of its replicas seems alive it gets up to Config.RequestTimeout
+// LockOptions.Grace. A shard that does not answer gets at least two election timeouts to hear of that; while a majority of its replicas seems alive it gets up to Config.RequestTimeout
 // or 10 s, whichever is more, within half the time that ctx leaves. After that a warning is logged, and what was held there is free when its session runs out.
 //
 // Do not call it from a callback of Own, Lead or RunOnce, or a handler of Forward: it would wait for that one, up to Config.DrainTimeout.
@@ -70,16 +70,19 @@ func (n *Node) endSessions(ctx context.Context) {
 	wg.Wait()
 	for n.life.returns.Load() > 0 && p.waitsFor(cl.groups...) && sleep(ctx, firstPause) { // what was given back a moment ago is to be free as well
 	}
+	if left := n.life.returns.Load(); left > 0 {
+		n.aside().Warn("releases were not answered: their sessions run out", "count", left)
+	}
 }
 
 func (g *group) endSessions(ctx context.Context, p parting) {
 	n := g.n
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := context.WithCancelCause(ctx)
 	var ends, watch sync.WaitGroup
 	watch.Go(func() { // stops with p or ctx
 		for p.waitsFor(g) && sleep(ctx, lastPause) {
 		}
-		cancel()
+		cancel(context.DeadlineExceeded)
 	})
 	var warn sync.Once // there may be thousands
 	for _, x := range g.sessions.live() {
@@ -96,7 +99,7 @@ func (g *group) endSessions(ctx context.Context, p parting) {
 		})
 	}
 	ends.Wait()
-	cancel()
+	cancel(nil)
 	watch.Wait()
 }
 
@@ -121,13 +124,12 @@ func (p parting) waitsFor(groups ...*group) bool {
 // mayAnswer says whether, as gossip has it, a majority of the shard's replicas is alive, and one of them stays to own it. Nodes that leave vote until they are closed.
 // Suspects count: what holds an answer up makes them.
 func (g *group) mayAnswer() bool {
-	replicas := g.replicas()
 	alive, stays := 0, false
-	for _, r := range replicas {
+	for _, r := range g.present() { // during a move it is not known here which of them vote
 		if m, ok := g.n.net.gossip.Member(r.GetNode()); ok && (m.State == membership.Alive || m.State == membership.Suspect) {
 			alive++
 			stays = stays || !m.Leaves
 		}
 	}
-	return stays && alive > len(replicas)/2
+	return stays && alive > len(g.replicas())/2
 }
