@@ -92,3 +92,37 @@ func TestHost_Change_RemovedWhenSaved(t *testing.T) {
 		}
 	})
 }
+
+// A replica whose removal was refused, and that has a later change of members, leads again after restarts. With both changes above its commit index dragonboat would end the process.
+func TestHost_Change_RemovalRefused(t *testing.T) {
+	defer logbridge.Attach(hclog.NewNullLogger())() // else dragonboat prints
+	synctest.Test(t, func(t *testing.T) {
+		disk, files, members := vfs.NewMem(), raftvfs.NewMem(), map[uint64]string{1: nodeOf(1)}
+		h, stop := startAlone(t, disk, files, members, false)
+		h.LeadAlone(1)
+		time.Sleep(time.Second)
+		m, err := h.Members(t.Context(), 1, time.Second)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := h.Change(t.Context(), 1, m.Change+1, owner.Step{Kind: owner.Remove, Replica: 1}, time.Second); !errors.Is(err, ErrNotAppended) {
+			t.Errorf("a removal that is out of date: got %v, want %v", err, ErrNotAppended)
+		}
+		if err := h.Change(t.Context(), 1, m.Change, owner.Step{Kind: owner.AddLearner, Replica: FirstJoined, Node: nodeOf(2)}, time.Second); err != nil {
+			t.Errorf("add a learner: %v", err)
+		}
+		stop()
+
+		_, stop = startAlone(t, disk, files, members, true)
+		time.Sleep(time.Second) // it reads its log again, and hears of no leader
+		stop()
+
+		h, stop = startAlone(t, disk, files, members, true)
+		defer stop()
+		h.LeadAlone(1)
+		time.Sleep(time.Second)
+		if m, err := h.Members(t.Context(), 1, time.Second); err != nil || len(m.Voters) != 1 || len(m.Learners) != 1 {
+			t.Errorf("got the members %+v and %v, want a voter and a learner", m, err)
+		}
+	})
+}

@@ -99,18 +99,37 @@ func read(db pebble.Reader, p prefix) (*hot, error) {
 		if it.Last() {
 			h.next = indexOf(it.Key()) + 1
 		}
-		for ok := it.Valid(); ok && h.removal == 0 && indexOf(it.Key()) > h.committed(); ok = it.Prev() { // few: each write has the commit index
-			v, err := it.ValueAndErr()
-			if err != nil {
-				return nil, errors.Join(err, it.Close())
-			}
-			var e pb.Entry
-			if e.Unmarshal(v) == nil { // who needs a damaged one says so
-				h.noteRemoval(&e, p.id().ReplicaID)
-			}
-		}
+		err = h.readUncommitted(it, p.id().ReplicaID)
 	}
-	return h, it.Close()
+	return h, errors.Join(err, it.Close())
+}
+
+// readUncommitted looks at the changes of members above the saved commit index of the replica self, from the last entry, at which it stands, backwards. There are
+// few entries: each write has the commit index.
+//
+// A leader appends such a change only when the one before is committed (Ongaro's thesis, 4.1), so all but the last are, whatever was saved. dragonboat panics
+// if it comes to lead with two that it takes for uncommitted.
+func (h *hot) readUncommitted(it *pebble.Iterator, self uint64) error {
+	followed := false // by a change
+	for ok := it.Valid(); ok && indexOf(it.Key()) > h.committed(); ok = it.Prev() {
+		v, err := it.ValueAndErr()
+		if err != nil {
+			return err
+		}
+		var e pb.Entry
+		if e.Unmarshal(v) != nil || !changesMembers(e) { // who needs a damaged one says so
+			continue
+		}
+		if h.removal == 0 {
+			h.noteRemoval(&e, self)
+		}
+		if followed {
+			h.state.Commit = e.Index
+			break
+		}
+		followed = true
+	}
+	return nil
 }
 
 func (h *hot) decodeSnapshot() (s pb.Snapshot, err error) {

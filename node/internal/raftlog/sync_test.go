@@ -130,6 +130,46 @@ func TestLog_MayTell(t *testing.T) {
 	}
 }
 
+// After a crash a replica has at most one change of members above its commit index, or dragonboat would panic when it leads. Its own removal stays uncommitted only while that is
+// the last one, and what was saved as committed stays so when the log is read again.
+func TestLog_OwnRemoval(t *testing.T) {
+	change := func(index uint64, kind pb.ConfigChangeType, replica uint64) pb.Entry {
+		c := pb.ConfigChange{Type: kind, ReplicaID: replica}
+		return pb.Entry{Index: index, Term: 1, Type: pb.ConfigChangeEntry, Cmd: pb.MustMarshal(&c)}
+	}
+	own, next := change(5, pb.RemoveNode, 2), change(7, pb.RemoveNode, 3)
+	committed := func(index uint64, es ...pb.Entry) pb.Update {
+		u := up(1, pb.State{Term: 1, Commit: index}, nil)
+		u.CommittedEntries = es
+		return u
+	}
+	disk := vfs.NewCrashableMem()
+	l, db := openLog(t, disk)
+	defer db.Close()
+	for _, x := range []struct {
+		what string
+		save pb.Update
+		want uint64
+	}{
+		{"its own removal", up(1, pb.State{Term: 1, Commit: 4}, append(entries(1, 4, 1), own)), 4},
+		{"that this is committed", committed(5, own), 4},
+		{"another change, since the removal was refused", up(1, pb.State{}, append(entries(6, 6, 1), next)), 5},
+		{"that this is committed", committed(7, next), 7},
+		{"that the removal is committed, once more", committed(7, own), 7},
+	} {
+		if err := l.SaveRaftState([]pb.Update{x.save}, 1); err != nil {
+			t.Fatal(err)
+		}
+		then, thenDB := openLog(t, disk.CrashClone(vfs.CrashCloneCfg{}))
+		if s, err := then.ReadRaftState(1, 2, 0); err != nil || s.State.Commit != x.want {
+			t.Errorf("saved %s, after a crash: got %+v, %v, want commit index %d", x.what, s, err, x.want)
+		}
+		if err := thenDB.Close(); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
 // Once a sync has failed no save returns, whatever is in it, until Release; then all do, and what they saved is on no disk (cases 103, 105).
 func TestLog_HoldsAfterFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
