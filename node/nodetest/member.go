@@ -102,7 +102,9 @@ func (m *member) start() error {
 	if closing != nil {
 		<-closing
 	}
-	config.Logger = m.c.logger(config.Name)
+	if config.Logger == nil { // Add may have given one
+		config.Logger = m.c.logger(config.Name)
+	}
 	if m.c.o.Config != nil {
 		m.c.o.Config(m.i, &config)
 	}
