@@ -180,11 +180,19 @@ func (g *group) askAt(ctx context.Context, node string, q *wire.OwnerRequest) *w
 	switch err := g.n.ask(ctx, node, wire.MethodOwner, q, reply); {
 	case err == nil:
 		return reply
-	case q.GetOp() == nil || notDone(err):
+	case q.GetOp() == nil:
 		return notOwner("")
 	default:
-		return &wire.OwnerReply{Outcome: wire.Outcome_UNKNOWN}
+		return unanswered(err)
 	}
+}
+
+// unanswered is the outcome of an operation whose request got no answer to it, and ended with err.
+func unanswered(err error) *wire.OwnerReply {
+	if notDone(err) {
+		return notOwner("")
+	}
+	return &wire.OwnerReply{Outcome: wire.Outcome_UNKNOWN}
 }
 
 // askHere answers if this node owns the shard, else passes the question on if it may.

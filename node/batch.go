@@ -118,13 +118,9 @@ func (g *group) sendBatch(b *batch) {
 	ctx, cancel := context.WithTimeout(g.n.life.ctx, g.n.attemptTime())
 	defer cancel()
 	reply := &wire.BatchReply{}
-	switch err := g.n.ask(ctx, b.node, wire.MethodBatch, &wire.BatchRequest{Header: g.n.header(), Shard: uint32(g.id), Ops: b.ops}, reply); {
-	case err == nil && len(reply.GetReplies()) == len(b.ops):
-		b.replies = reply.GetReplies()
-	case notDone(err):
-		b.replies = slices.Repeat([]*wire.OwnerReply{notOwner("")}, len(b.ops))
-	default:
-		b.replies = slices.Repeat([]*wire.OwnerReply{{Outcome: wire.Outcome_UNKNOWN}}, len(b.ops))
+	err := g.n.ask(ctx, b.node, wire.MethodBatch, &wire.BatchRequest{Header: g.n.header(), Shard: uint32(g.id), Ops: b.ops}, reply)
+	if b.replies = reply.GetReplies(); err != nil || len(b.replies) != len(b.ops) {
+		b.replies = slices.Repeat([]*wire.OwnerReply{unanswered(err)}, len(b.ops))
 	}
 }
 
