@@ -43,6 +43,9 @@ func TestOrdered_Random(t *testing.T) {
 		if diff := cmp.Diff(want, got, cmp.AllowUnexported(lockKey{})); diff != "" {
 			t.Fatalf("round %d, from %v (-want +got):\n%s", round, k, diff)
 		}
+		if len(o.loose) > maxLoose || round == 4000 && (len(o.loose) == 0 || len(o.blocks) < 2) {
+			t.Fatalf("round %d: %d loose locks and %d blocks", round, len(o.loose), len(o.blocks))
+		}
 		for _, b := range o.blocks {
 			if len(b) == 0 || len(b) > 2*blockLen {
 				t.Fatalf("a block of %d", len(b))

@@ -23,6 +23,7 @@ type lock struct {
 	waiters  []*claimant // by ticket: first come, first served
 	permits  uint32      // total of a semaphore; zero: it is none
 	closures []*closure  // by token; while there is one, nobody is granted
+	loose    int         // its place in ordered.loose, from 1; zero: it is in a block
 }
 
 // claimant is who holds or waits, and for what. It has a place in the queue of each of its names, all under one ticket
