@@ -3,6 +3,7 @@ package raftlog
 import (
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -15,6 +16,9 @@ import (
 // indexes. After a failure it does not return before Release, and never if there is a snapshot among them: dragonboat would look for its record then,
 // and end the process.
 func (l *Log) SaveRaftState(updates []pb.Update, _ uint64) error {
+	if slices.ContainsFunc(updates, replicates) {
+		runtime.Gosched() // to those that send the entries: a sync keeps its processor, and the followers, who have further to go, would begin theirs late
+	}
 	err := l.save(updates, func(w *write, u *pb.Update, h *hot) error {
 		return errors.Join(w.snapshot(u, h, true), w.entries(u, h), w.state(u, h))
 	})
@@ -26,6 +30,11 @@ func (l *Log) SaveRaftState(updates []pb.Update, _ uint64) error {
 		l.hold(err)
 	}
 	return nil
+}
+
+// replicates says that a leader saves entries which dragonboat has just queued for others.
+func replicates(u pb.Update) bool {
+	return len(u.EntriesToSave) > 0 && slices.ContainsFunc(u.Messages, func(m pb.Message) bool { return m.Type == pb.Replicate })
 }
 
 // SaveSnapshots saves the records of snapshots that are newer than those that are there, durably. After a failure it returns sm.ErrSnapshotStopped, and

@@ -14,15 +14,6 @@ func TestConn_RepeatedAcknowledgement(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, _, a, b := pair(t)
 		c := a.connect(nodeB)
-		arrived := func() (indexes []uint64) {
-			synctest.Wait()
-			for len(b.batches) > 0 {
-				for _, m := range (<-b.batches).Requests {
-					indexes = append(indexes, m.LogIndex)
-				}
-			}
-			return indexes
-		}
 		send := func(what string, m pb.Message, want ...uint64) {
 			t.Helper()
 			batch := batchOf(nodeA, 0)
@@ -30,7 +21,7 @@ func TestConn_RepeatedAcknowledgement(t *testing.T) {
 			if err := c.SendMessageBatch(batch); err != nil {
 				t.Fatal(err)
 			}
-			if got := arrived(); !slices.Equal(got, want) {
+			if got := b.arrived(); !slices.Equal(got, want) {
 				t.Errorf("%s: got messages of indexes %v at once, want %v", what, got, want)
 			}
 		}
@@ -46,7 +37,7 @@ func TestConn_RepeatedAcknowledgement(t *testing.T) {
 		send("that again", ack(1, 4, 11))
 		send("the answer to a heartbeat", answer)
 		time.Sleep(2 * pulseDelay)
-		if got, want := arrived(), []uint64{11, 0}; !slices.Equal(got, want) {
+		if got, want := b.arrived(), []uint64{11, 0}; !slices.Equal(got, want) {
 			t.Errorf("with the answer to a heartbeat: got messages of indexes %v, want %v", got, want)
 		}
 		send("the same after a heartbeat was answered", ack(1, 4, 11), 11)
@@ -57,7 +48,7 @@ func TestConn_RepeatedAcknowledgement(t *testing.T) {
 		n.Partition("a:1", "b:1")
 		n.Heal("a:1", "b:1")
 		a.flows(c, nodeA, b, 5*time.Second)
-		arrived()
+		b.arrived()
 		send("the same over another connection", ack(5, 6, 11), 11)
 	})
 }

@@ -34,9 +34,10 @@ type conn struct {
 
 	turn  chan struct{} // holds one token while somebody writes, and guards the fields below
 	buf   []byte
-	late  []pb.Message    // what waits for others: heartbeats, their answers and acknowledgements that repeat the last one
+	late  []pb.Message    // what waits for others: heartbeats, their answers, some commit notices, and acknowledgements that repeat the last one
 	last  pb.MessageBatch // the last one, without its messages
 	acked acked
+	pace  pace
 }
 
 var _ raftio.IConnection = (*conn)(nil)
@@ -66,7 +67,7 @@ func (c *conn) Close() {
 }
 
 // SendMessageBatch writes the batch, or drops it if there is no connection or it breaks. It returns nil: Raft sends again
-// what matters. Heartbeats wait for pulseDelay at most, and go with what comes until then. An acknowledgement that repeats the last one goes with whatever comes next. It blocks as
+// what matters. Heartbeats, and commit notices while entries follow closely, wait for pulseDelay at most, and go with what comes until then. An acknowledgement that repeats the last one goes with whatever comes next. It blocks as
 // long as the peer takes bytes, and at most two seconds while it does not. It does not keep batch.
 func (c *conn) SendMessageBatch(batch pb.MessageBatch) error {
 	c.turn <- struct{}{}
@@ -75,7 +76,7 @@ func (c *conn) SendMessageBatch(batch pb.MessageBatch) error {
 	urgent, beats := false, false
 	for i := range batch.Requests {
 		switch m := &batch.Requests[i]; {
-		case m.Type == pb.Heartbeat, m.Type == pb.HeartbeatResp:
+		case m.Type == pb.Heartbeat, m.Type == pb.HeartbeatResp, c.pace.waits(m):
 			beats = true
 		case !c.acked.repeats(c.live.Load(), m):
 			urgent = true

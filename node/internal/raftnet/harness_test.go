@@ -5,6 +5,7 @@ import (
 	"context"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -155,6 +156,17 @@ func (h *host) expect(index uint64, limit time.Duration) {
 			return
 		}
 	}
+}
+
+// arrived are the indexes of the messages that have come since it was last asked, in a bubble.
+func (h *host) arrived() (indexes []uint64) {
+	synctest.Wait()
+	for len(h.batches) > 0 {
+		for _, m := range (<-h.batches).Requests {
+			indexes = append(indexes, m.LogIndex)
+		}
+	}
+	return indexes
 }
 
 // flows sends until something sent now arrives, and returns how long that took, or fails the test after limit.
