@@ -346,7 +346,7 @@ func (a *acquisition) waited(cause error) error {
 // stays open until then, so that its result is kept. The channel is closed when that is over, also because the node ended; never if the node was closing already.
 func (a *acquisition) undo() <-chan struct{} {
 	through := make(chan struct{})
-	a.x.g.n.returning(func(ctx context.Context) {
+	a.x.g.returning(func(ctx context.Context) {
 		defer close(through)
 		if a.own {
 			_ = a.x.close(ctx) // if it fails the session times out

@@ -42,7 +42,12 @@ func Holds(n *Node, shard int) int {
 }
 
 // Returning counts what n is giving back in the background.
-func Returning(n *Node) int64 { return n.life.returns.Load() }
+func Returning(n *Node) (count int64) {
+	for _, g := range n.cluster.Load().groups {
+		count += g.returns.Load()
+	}
+	return count
+}
 
 // Occupy has every release of the run wait until free is called.
 func Occupy(r *Run) (free func()) {

@@ -209,7 +209,7 @@ func (g *grant) giveBackLater() {
 		return
 	}
 	g.hold.release()
-	g.s.g.n.returning(func(ctx context.Context) {
+	g.s.g.returning(func(ctx context.Context) {
 		if err := g.sendAgain(ctx, g.unlockOp()); err != nil {
 			g.s.g.n.aside().Debug("grant was not given back", "shard", g.s.g.id, "token", uint64(g.hold.token), "err", err)
 		}
@@ -217,13 +217,13 @@ func (g *grant) giveBackLater() {
 }
 
 // returning has f give something back in the background, which a Shutdown waits for.
-func (n *Node) returning(f func(ctx context.Context)) {
-	n.life.returns.Add(1)
-	if !n.life.tasks.spawn(func() { // stops when that is done, or its session has ended in the log, or with the node
-		defer n.life.returns.Add(-1)
-		f(n.life.ctx)
+func (g *group) returning(f func(ctx context.Context)) {
+	g.returns.Add(1)
+	if !g.n.life.tasks.spawn(func() { // stops when that is done, or its session has ended in the log, or with the node
+		defer g.returns.Add(-1)
+		f(g.n.life.ctx)
 	}) {
-		n.life.returns.Add(-1)
+		g.returns.Add(-1)
 	}
 }
 

@@ -53,6 +53,7 @@ type group struct {
 type asking struct {
 	waiting atomic.Int64 // for what takes its time
 	giving  atomic.Int64 // to give something back
+	returns atomic.Int64 // of grants and sessions, that go on in the background: see returning
 	batcher batcher
 }
 
@@ -114,7 +115,7 @@ func (g *group) setHint(node string) {
 			return
 		}
 	}
-	g.hint.Store(&node)
+	g.hint.Store(new(node)) // &node would be allocated at each call
 }
 
 // candidates are the nodes to ask for the shard, the likeliest owner first. This one is not among those that may only pass a call on.

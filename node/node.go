@@ -54,7 +54,6 @@ type lifetime struct {
 	opened chan struct{} // closed when Open is through: what it opened can be closed
 
 	retired atomic.Bool     // it shuts down, and its sessions are being ended
-	returns atomic.Int64    // of grants and sessions, that go on in the background: see returning
 	lines   logbridge.Lines // on their way to the logger: see logAside
 
 	mu       sync.Mutex    // guards the fields below

@@ -102,7 +102,7 @@ func (s *session) abandon(ctx context.Context) error {
 	if inUse {
 		s.hold.release() // ends the calls that wait for a grant. What they got unheard is to be cancelled while the session is there: its end would close those names, too
 		undoing, cancel := context.WithTimeout(ctx, s.g.n.c.ElectionTimeout)
-		for sleep(undoing, firstPause) && s.g.n.life.returns.Load() > 0 {
+		for sleep(undoing, firstPause) && s.g.returns.Load() > 0 {
 		}
 		cancel()
 		s.end(ErrNotHeld)
@@ -124,7 +124,7 @@ func (s *session) closeLater() {
 	s.closes.CompareAndSwap(0, closeBegun)
 	s.hold.release()
 	s.end(ErrNotHeld)
-	s.g.n.returning(func(ctx context.Context) {
+	s.g.returning(func(ctx context.Context) {
 		if err := s.logEnd(ctx); err != nil {
 			s.g.n.aside().Debug("session was not closed", "shard", s.g.id, "token", uint64(s.id()), "err", err)
 			return

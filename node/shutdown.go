@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync"
 	"time"
 
@@ -68,11 +67,6 @@ func (n *Node) endSessions(ctx context.Context) {
 		wg.Go(func() { g.endSessions(ctx, p) }) // stops when they have ended in the log, with p, or with ctx
 	}
 	wg.Wait()
-	for n.life.returns.Load() > 0 && p.waitsFor(cl.groups...) && sleep(ctx, firstPause) { // what was given back a moment ago is to be free as well
-	}
-	if left := n.life.returns.Load(); left > 0 {
-		n.aside().Warn("releases were not answered: their sessions run out", "count", left)
-	}
 }
 
 func (g *group) endSessions(ctx context.Context, p parting) {
@@ -99,8 +93,18 @@ func (g *group) endSessions(ctx context.Context, p parting) {
 		})
 	}
 	ends.Wait()
+	if left := g.awaitReturns(ctx); left > 0 { // what was given back a moment ago is to be free as well
+		n.aside().Warn("releases were not answered: their sessions run out", "shard", g.id, "count", left)
+	}
 	cancel(nil)
 	watch.Wait()
+}
+
+// awaitReturns waits until nothing is being given back in the background, or until ctx ends. It says how much still is.
+func (g *group) awaitReturns(ctx context.Context) int64 {
+	for g.returns.Load() > 0 && sleep(ctx, firstPause) {
+	}
+	return g.returns.Load()
 }
 
 // A parting is how long a node that leaves waits for shards to hear what it gives back. An election, or a few lost packets, outlast the least time; and where all nodes
@@ -115,10 +119,10 @@ func (n *Node) newParting(ctx context.Context) parting {
 	return parting{least: now.Add(2 * n.c.ElectionTimeout), most: now.Add(most)}
 }
 
-// waitsFor says whether it is still worth waiting for one of the shards.
-func (p parting) waitsFor(groups ...*group) bool {
+// waitsFor says whether it is still worth waiting for the shard.
+func (p parting) waitsFor(g *group) bool {
 	now := time.Now()
-	return now.Before(p.least) || now.Before(p.most) && slices.ContainsFunc(groups, (*group).mayAnswer)
+	return now.Before(p.least) || now.Before(p.most) && g.mayAnswer()
 }
 
 // mayAnswer says whether, as gossip has it, a majority of the shard's replicas is alive, and one of them stays to own it. Nodes that leave vote until they are closed.
@@ -126,7 +130,7 @@ func (p parting) waitsFor(groups ...*group) bool {
 func (g *group) mayAnswer() bool {
 	alive, stays := 0, false
 	for _, r := range g.present() { // during a move it is not known here which of them vote
-		if m, ok := g.n.net.gossip.Member(r.GetNode()); ok && (m.State == membership.Alive || m.State == membership.Suspect) {
+		if m, ok := g.n.net.gossip.Member(r.GetNode()); ok && m.State <= membership.Suspect {
 			alive++
 			stays = stays || !m.Leaves
 		}

@@ -3,11 +3,14 @@ package node_test
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/hashicorp/go-hclog"
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/nodetest"
@@ -204,4 +207,48 @@ func TestNode_Shutdown_NoMajorityLeft(t *testing.T) {
 			t.Errorf("the shutdown took %v, want little more than two election timeouts", took)
 		}
 	})
+}
+
+// Nor does it wait long for a release in a shard without a majority because another shard has one. It says what was not answered.
+func TestNode_Shutdown_OneShardWithoutMajority(t *testing.T) {
+	bubble(t, 4, &nodetest.Options{Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
+		var log logbook
+		i := c.Add(func(c *node.Config) { c.NoReplicas, c.Logger = true, log.logger(hclog.Warn) })
+		c.AwaitReady()
+		l, err := c.Node(i).ShardAt(1).Lock(t.Context(), "l", &node.LockOptions{TTL: time.Hour})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := c.Node(i).ShardAt(1).Session(t.Context(), time.Hour); err != nil {
+			t.Fatal(err)
+		}
+		lost := twoOfFirstShard(t, c, i)
+		for _, k := range lost {
+			c.Kill(k)
+		}
+		c.Await("gossip has given both up", seldom(func() bool {
+			return len(slices.DeleteFunc(slices.Collect(c.Node(i).Members()), func(m node.Member) bool { return m.State != node.MemberFailed })) == len(lost)
+		}))
+		_ = l.Unlock(within(t, time.Millisecond)) // which goes on in the background
+		if took := c.Shutdown(i); took > 6*time.Second {
+			t.Errorf("the shutdown took %v, want little more than two election timeouts", took)
+		}
+		log.wantLog(t, "shard did not answer")
+		log.wantLog(t, "releases were not answered")
+		for _, k := range lost {
+			c.Restart(k)
+		}
+	})
+}
+
+// twoOfFirstShard are two nodes with replicas of shard 1, as node i has it, without which another shard keeps its majority.
+func twoOfFirstShard(t *testing.T, c *nodetest.Cluster, i int) []int {
+	t.Helper()
+	has := func(k, shard int) bool { return slices.Contains(replicasOf(c, i, shard), c.Node(k).ID()) }
+	first := slices.DeleteFunc(others(c, i), func(k int) bool { return !has(k, 1) })
+	at := slices.IndexFunc(first, func(k int) bool { return !has(k, 0) || !has(k, 2) })
+	if at < 0 {
+		t.Fatalf("all shards are on the same three of four nodes: %s", replicaSets(c.Node(i)))
+	}
+	return []int{first[at], first[(at+1)%len(first)]}
 }
