@@ -21,8 +21,8 @@
 //     applies entries before it saves that they are committed. After a restart it hands them out again once they are
 //     known to be committed, and the state machine leaves out what it has.
 //
-// dragonboat demands two things more of the commit index that it reads: not below the last snapshot, and no more than one change of members above it.
-// ReadRaftState sees to both.
+// dragonboat demands two things more of the commit index that it reads: not below the last snapshot, which ReadRaftState sees to, and no more than one change of
+// members above it, which readUncommitted does.
 //
 // # When the database fails
 //

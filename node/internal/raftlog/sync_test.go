@@ -131,18 +131,14 @@ func TestLog_MayTell(t *testing.T) {
 }
 
 // After a crash a replica has at most one change of members above its commit index, or dragonboat would panic when it leads. Its own removal stays uncommitted only while that is
-// the last one, and what was saved as committed stays so when the log is read again.
+// the last one, also when the log is read again, and however far the commit index was ahead.
 func TestLog_OwnRemoval(t *testing.T) {
 	change := func(index uint64, kind pb.ConfigChangeType, replica uint64) pb.Entry {
 		c := pb.ConfigChange{Type: kind, ReplicaID: replica}
 		return pb.Entry{Index: index, Term: 1, Type: pb.ConfigChangeEntry, Cmd: pb.MustMarshal(&c)}
 	}
 	own, next := change(5, pb.RemoveNode, 2), change(7, pb.RemoveNode, 3)
-	committed := func(index uint64, es ...pb.Entry) pb.Update {
-		u := up(1, pb.State{Term: 1, Commit: index}, nil)
-		u.CommittedEntries = es
-		return u
-	}
+	applied := func(es ...pb.Entry) pb.Update { return pb.Update{ShardID: 1, ReplicaID: 2, CommittedEntries: es} }
 	disk := vfs.NewCrashableMem()
 	l, db := openLog(t, disk)
 	defer db.Close()
@@ -152,10 +148,11 @@ func TestLog_OwnRemoval(t *testing.T) {
 		want uint64
 	}{
 		{"its own removal", up(1, pb.State{Term: 1, Commit: 4}, append(entries(1, 4, 1), own)), 4},
-		{"that this is committed", committed(5, own), 4},
-		{"another change, since the removal was refused", up(1, pb.State{}, append(entries(6, 6, 1), next)), 5},
-		{"that this is committed", committed(7, next), 7},
-		{"that the removal is committed, once more", committed(7, own), 7},
+		{"a commit index, and the entries are yet to be applied", up(1, pb.State{Term: 1, Commit: 6}, entries(6, 6, 1)), 6},
+		{"that the removal is applied", applied(own), 4},
+		{"another change, since the removal was refused", up(1, pb.State{}, []pb.Entry{next}), 5},
+		{"that this is applied", applied(next), 7},
+		{"that both are applied again", applied(own, next), 7},
 	} {
 		if err := l.SaveRaftState([]pb.Update{x.save}, 1); err != nil {
 			t.Fatal(err)

@@ -182,8 +182,11 @@ func (w *write) state(u *pb.Update, h *hot) error {
 		h.state = u.State
 	}
 	for i := range u.CommittedEntries {
-		if e := &u.CommittedEntries[i]; removes(e) == u.ReplicaID { // should the others not remember that after a crash, they need its vote once more
-			h.state.Commit = min(h.state.Commit, max(e.Index-1, h.saved.Commit)) // what is read again after a start was saved before
+		switch e := &u.CommittedEntries[i]; {
+		case removes(e) == u.ReplicaID: // should the others not remember that after a crash, they need its vote once more
+			h.state.Commit = e.Index - 1
+		case changesMembers(*e): // if it follows that removal, that was refused
+			h.state.Commit = max(h.state.Commit, e.Index)
 		}
 	}
 	promised := h.state.Term != h.saved.Term || h.state.Vote != h.saved.Vote || slices.ContainsFunc(u.CommittedEntries, changesMembers) ||
