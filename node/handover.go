@@ -12,7 +12,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// applyTime is what the other replicas get to apply the release before one of them is asked to lead: Raft's library skips a
+// applyTime is what the other replicas get to apply the last entry, mostly the release, before one of them is asked to lead: Raft's library skips a
 // campaign while an entry is committed and not applied, and then refuses to be asked again for an election timeout.
 const applyTime = 20 * time.Millisecond
 
@@ -79,8 +79,8 @@ func (o *ownership) handOver(ctx context.Context, to uint64) error {
 		err = fmt.Errorf("hand over shard %d: callbacks still run", o.l.g.id)
 	case good:
 		o.release(ctx, silences)
-		sleep(ctx, applyTime)
 	}
+	sleep(ctx, applyTime)
 	o.transfer(ctx, to)
 	return err
 }
