@@ -133,6 +133,12 @@ func entries(first, last, term uint64) (es []pb.Entry) {
 	return es
 }
 
+// removal is an entry of term 1 that removes a replica from the group.
+func removal(index, replica uint64) pb.Entry {
+	c := pb.ConfigChange{Type: pb.RemoveNode, ReplicaID: replica}
+	return pb.Entry{Index: index, Term: 1, Type: pb.ConfigChangeEntry, Cmd: pb.MustMarshal(&c)}
+}
+
 // up is an update of replica 2 of a shard.
 func up(shard uint64, st pb.State, es []pb.Entry) pb.Update {
 	return pb.Update{ShardID: shard, ReplicaID: 2, State: st, EntriesToSave: es}

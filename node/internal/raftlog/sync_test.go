@@ -90,10 +90,6 @@ func TestLog_CommitBehindSnapshot(t *testing.T) {
 // it at once.
 func TestLog_MayTell(t *testing.T) {
 	const removed, other = 3, 4
-	removal := func(index, term uint64) []pb.Entry {
-		c := pb.ConfigChange{Type: pb.RemoveNode, ReplicaID: removed}
-		return []pb.Entry{{Index: index, Term: term, Type: pb.ConfigChangeEntry, Cmd: pb.MustMarshal(&c)}}
-	}
 	disk := vfs.NewCrashableMem()
 	l, db := openLog(t, disk)
 	defer db.Close()
@@ -103,10 +99,10 @@ func TestLog_MayTell(t *testing.T) {
 		tell     uint64 // to the removed one
 		tellsAll uint64
 	}{
-		{"a removal", up(1, pb.State{Term: 1, Commit: 4}, append(entries(1, 4, 1), removal(5, 1)...)), 4, 5},
+		{"a removal", up(1, pb.State{Term: 1, Commit: 4}, append(entries(1, 4, 1), removal(5, removed))), 4, 5},
 		{"an entry after it", up(1, pb.State{}, entries(6, 6, 1)), 4, 6},
 		{"that it is committed, before it is applied", up(1, pb.State{Term: 1, Commit: 5}, nil), 6, 6},
-		{"another removal", up(1, pb.State{}, removal(7, 1)), 6, 7},
+		{"another removal", up(1, pb.State{}, []pb.Entry{removal(7, removed)}), 6, 7},
 		{"another leader's entry in its place", up(1, pb.State{Term: 2, Commit: 5}, entries(7, 8, 2)), 8, 8},
 	} {
 		if err := l.SaveRaftState([]pb.Update{x.save}, 1); err != nil {
@@ -133,11 +129,7 @@ func TestLog_MayTell(t *testing.T) {
 // After a crash a replica has at most one change of members above its commit index, or dragonboat would panic when it leads. Its own removal stays uncommitted only while that is
 // the last one, also when the log is read again, and however far the commit index was ahead.
 func TestLog_OwnRemoval(t *testing.T) {
-	change := func(index uint64, kind pb.ConfigChangeType, replica uint64) pb.Entry {
-		c := pb.ConfigChange{Type: kind, ReplicaID: replica}
-		return pb.Entry{Index: index, Term: 1, Type: pb.ConfigChangeEntry, Cmd: pb.MustMarshal(&c)}
-	}
-	own, next := change(5, pb.RemoveNode, 2), change(7, pb.RemoveNode, 3)
+	own, next := removal(5, 2), removal(7, 3)
 	applied := func(es ...pb.Entry) pb.Update { return pb.Update{ShardID: 1, ReplicaID: 2, CommittedEntries: es} }
 	disk := vfs.NewCrashableMem()
 	l, db := openLog(t, disk)
