@@ -9,7 +9,7 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// txn is one write of an Apply: it changes the state in memory and gathers the same changes in a batch.
+// txn is one write to the storage, of a part of an Apply or of several: it changes the state in memory and gathers the same changes in a batch.
 type txn struct {
 	m       *Machine
 	st      *state
@@ -21,18 +21,17 @@ type txn struct {
 	jobs    map[string][]byte // results of completed jobs, as read and recorded in this Apply
 	out     *Applied          // of the running entry
 	before  Token             // the last one minted before that
-	dirty   []*session        // to be written at the end, once each
 	bundles []*bundle         // to be written at the end of the entry, once each
 	results []remembered      // scratch
-	saved   counters          // as stored
-	err     error             // the storage's first; the Apply fails
-	key     []byte            // scratch
-	val     []byte            // scratch
+	lag     lag
+	err     error  // the storage's first; the Apply fails
+	key     []byte // scratch
+	val     []byte // scratch
 }
 
-func (m *Machine) begin(sp space, jobs map[string][]byte) *txn {
-	return &txn{m: m, st: m.st, sp: sp, batch: m.db.NewBatch(), index: m.applied.Load(), jobs: jobs,
-		saved: m.st.counters}
+func (m *Machine) begin(sp space) *txn {
+	index := m.applied.Load()
+	return &txn{m: m, st: m.st, sp: sp, batch: m.db.NewBatch(), index: index, lag: lag{index: index, counters: m.st.counters}}
 }
 
 // run applies entries in order, until enough is gathered. It says how many it is done with. It stops at the first that cannot be understood, whose error is
@@ -59,13 +58,14 @@ func (t *txn) run(es []Entry, cmds []command, done *[]Applied) (n int, err error
 			return i, t.out.Err
 		}
 		t.index = e.Index
+		t.lag.entries += entryBytes + len(e.Data)
 	}
 	return len(es), nil
 }
 
 // size is how much is gathered, in bytes.
 func (t *txn) size() int {
-	n := t.batch.Len()
+	n := t.batch.Len() + t.lag.values
 	for _, b := range t.rising {
 		if b != nil {
 			n += b.Len()
@@ -247,18 +247,12 @@ func (st *state) current(g *fsmpb.Guard) bool {
 
 // commit writes what is gathered. Nothing is synced.
 func (t *txn) commit() error {
-	for _, s := range t.dirty {
-		s.dirty = false
-		if !s.ended {
-			t.val = appendSession(t.val[:0], s)
-			t.set(t.sp.number(t.key[:0], kindSession, uint64(s.id)))
-		}
-	}
-	if t.st.counters != t.saved {
+	t.writeMarked()
+	if t.st.counters != t.lag.counters {
 		t.val = appendCounters(t.val[:0], t.st.counters)
 		t.set(t.sp.start(t.key[:0], kindCounters))
 	}
-	if t.index != t.m.applied.Load() {
+	if t.index != t.lag.index {
 		t.val = binary.BigEndian.AppendUint64(t.val[:0], t.index)
 		t.set(t.sp.start(t.key[:0], kindApplied))
 	}
@@ -273,14 +267,6 @@ func (t *txn) commit() error {
 func (t *txn) mint() Token {
 	t.st.counters.tokens++
 	return t.st.counters.tokens
-}
-
-// touched marks a session to be written at the end of the write.
-func (t *txn) touched(s *session) {
-	if !s.dirty {
-		s.dirty = true
-		t.dirty = append(t.dirty, s)
-	}
 }
 
 // lane is the batch in which a key is written or deleted. Changes, results, and deletions of results each go in the order of their keys, and
@@ -318,7 +304,7 @@ func (t *txn) merge() {
 
 // set writes the scratch value under key, which becomes the scratch key.
 func (t *txn) set(key []byte) {
-	t.key = key
+	t.use(key)
 	if err := t.lane(key, false).Set(key, t.val, nil); err != nil && t.err == nil {
 		t.err = err
 	}
@@ -326,10 +312,16 @@ func (t *txn) set(key []byte) {
 
 // unset deletes key, which becomes the scratch key.
 func (t *txn) unset(key []byte) {
-	t.key = key
+	t.use(key)
 	if err := t.lane(key, true).Delete(key, nil); err != nil && t.err == nil {
 		t.err = err
 	}
+}
+
+// use notes that key is written or deleted.
+func (t *txn) use(key []byte) {
+	t.key = key
+	t.lag.due = t.lag.due || !mayLag(key[spaceLen])
 }
 
 func (t *txn) tell(e Event) {

@@ -24,6 +24,9 @@ type Options struct {
 	// Recent is how many bytes of config records the machine keeps in memory after it has used them, before it begins to forget; zero: 128 KiB. Up to twice as much stay, and what one
 	// write of an Apply needs. A write of one that was forgotten reads it from the storage first.
 	Recent int
+	// Lag is by how many bytes of entries the storage may be behind, where they have changed nothing but sessions and what these hold or wait for; each entry counts for 512 more than it has.
+	// Zero: by none. A machine that is opened again lacks those, and is to be given them once more: keep them until a Sync. What is gathered meanwhile takes about as much memory.
+	Lag int
 
 	// since is the version that brought an operation, zero for one that this machine does not know. Tests replace it to
 	// have a second version.
@@ -42,12 +45,14 @@ type Machine struct {
 	home           home
 	lookbacks      lookbacks // used inside home; Restore drops them
 	reads          readCache
+	decoders       sync.Pool // of one, which a shard without work does not keep
 
-	// mu guards st and stopped. Apply holds it while it changes st and until the storage has the change too (without
+	// mu guards the fields below. Apply holds it while it changes st and until the storage has what readers look for there (without
 	// syncing), so whoever reads memory after a read of the storage, or the other way round, never goes back in time.
-	mu      sync.RWMutex
-	st      *state
-	stopped error // ErrHalted or ErrFailed, with the reason
+	mu       sync.RWMutex
+	st       *state
+	gathered *txn  // what the storage lacks of st; nil: nothing
+	stopped  error // ErrHalted or ErrFailed, with the reason
 }
 
 // Open loads the state of a shard's replica from db, which must stay open until after Close, or starts an empty one.
@@ -67,6 +72,7 @@ func Open(db *pebble.DB, shard, replica uint64, o Options) (*Machine, error) {
 		return nil, fmt.Errorf("open state machine: era %d is beyond %d: %w", o.Era, uint64(MaxEra), ErrInvalid)
 	}
 	m := &Machine{db: db, shard: shard, replica: replica, options: o}
+	m.decoders.New = func() any { return new(opDecoder) }
 	if err := m.open(); err != nil {
 		return nil, fmt.Errorf("open state machine of shard %d, replica %d: %w", shard, replica, err)
 	}
@@ -99,7 +105,7 @@ func (m *Machine) open() error {
 // at once, and a short one may delete a lot. One entry is never split.
 const applyBytes = 32 << 20
 
-// Apply applies entries in order, in one write to the storage or a few, which it does not sync. An entry that is not well
+// Apply applies entries in order, in one write to the storage or a few, which it does not sync, and may put off: see Options.Lag. An entry that is not well
 // formed or not allowed changes nothing and says so in its Applied. Entries at or below the applied index are left
 // out. An entry that the machine does not understand ends the call with ErrVersion: it is the last Applied, nothing
 // of it was done, all before it was, and from then on Apply returns ErrHalted. Other errors are ErrHalted, ErrFailed
@@ -114,8 +120,11 @@ func (m *Machine) Apply(es []Entry) ([]Applied, error) {
 	for len(es) > 0 && es[0].Index <= m.Applied() {
 		es = es[1:]
 	}
+	d := m.decoders.Get().(*opDecoder)
+	defer m.decoders.Put(d)
+	defer d.reset()
 	for _, e := range es {
-		cmds = append(cmds, parse(e.Data))
+		cmds = append(cmds, d.parse(e.Data))
 	}
 	m.prefetch(sp, cmds)
 	jobs := m.prefetchJobs(sp, cmds)
@@ -140,17 +149,23 @@ func (m *Machine) Apply(es []Entry) ([]Applied, error) {
 	}
 }
 
-// write applies entries as one write to the storage. It says how many: those that make applyBytes, if there are more. Its error is that of run, or the
+// write applies entries as one write to the storage, or as a part of a later one. It says how many: those that make applyBytes, if there are more. Its error is that of run, or the
 // storage's.
 func (m *Machine) write(sp space, es []Entry, cmds []command, jobs map[string][]byte, done *[]Applied) (n int, err error) {
-	t := m.begin(sp, jobs)
-	defer func() { t.batch.Close() }()
+	if m.gathered == nil {
+		m.gathered = m.begin(sp)
+	}
+	t := m.gathered
+	t.jobs = jobs
 	n, err = t.run(es, cmds, done)
+	t.jobs, t.out = nil, nil
 	if err != nil && !errors.Is(err, ErrVersion) {
 		return n, err
 	}
-	if cerr := m.reads.writing(t.commit); cerr != nil {
-		return n, cerr
+	if err != nil || n < len(es) || !t.mayWait() {
+		if cerr := m.commitLocked(); cerr != nil {
+			return n, cerr
+		}
 	}
 	t.st.recent.age(m.options.Recent)
 	m.applied.Store(t.index)
@@ -162,6 +177,7 @@ func (m *Machine) write(sp space, es []Entry, cmds []command, jobs map[string][]
 // the claim: nobody takes a failed machine for an owner's.
 func (m *Machine) fail(err error) error {
 	m.stopped = fmt.Errorf("%w: %w", ErrFailed, err)
+	m.dropLocked()
 	m.st = newState(m.st.counters.version, m.st.counters.tokens)
 	m.show()
 	return m.stopped
@@ -185,13 +201,16 @@ func (m *Machine) Sync() error {
 		return err
 	}
 	defer m.home.leave()
+	if err := m.flush(); err != nil {
+		return fmt.Errorf("sync state machine: %w", err)
+	}
 	if err := m.db.LogData(nil, pebble.Sync); err != nil {
 		return fmt.Errorf("sync state machine: %w", err)
 	}
 	return nil
 }
 
-// Close ends the use of the database, which stays open, and waits for reads and calls that run. It syncs nothing.
+// Close ends the use of the database, which stays open, and waits for reads and calls that run. It writes and syncs nothing.
 // Snapshots that were prepared stay usable, and must be closed before the database is. It is idempotent.
 func (m *Machine) Close() error {
 	m.home.close()

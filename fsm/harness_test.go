@@ -208,6 +208,9 @@ func dumpState(st *state) dump {
 // waiter hangs on a living session that knows of it, and no name is held twice or waited for in vain.
 func checkMirror(t testing.TB, m *Machine) {
 	t.Helper()
+	if err := m.Flush(); err != nil {
+		t.Fatalf("check: %v", err)
+	}
 	sp, err := m.home.enter()
 	if err != nil {
 		t.Fatalf("check: %v", err)

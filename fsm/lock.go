@@ -30,7 +30,8 @@ func (t *txn) lock(s *session, seq uint64, k *fsmpb.Lock) *fsmpb.Result {
 		return status(fsmpb.Result_HELD)
 	}
 	c := &claimant{session: s, seq: seq, mode: k.Mode, value: k.Value, maxHold: time.Duration(k.MaxHold),
-		grace: time.Duration(k.Grace), locks: make([]*lock, 0, 1+len(k.Names))}
+		grace: time.Duration(k.Grace)}
+	c.locks = c.first[:0]
 	for name := range namesOf(k) {
 		c.locks = append(c.locks, t.st.at(lockKey{k.Kind, string(name)}))
 	}
@@ -54,7 +55,7 @@ func (t *txn) unlock(u *fsmpb.Unlock) *fsmpb.Result {
 		return status(fsmpb.Result_NOT_HELD)
 	}
 	t.drop(c, Unlocked)
-	return status(fsmpb.Result_OK)
+	return t.st.ok
 }
 
 // cancelLock undoes a Lock operation of the session, or, if it has not arrived, takes its place among the results, so
@@ -91,7 +92,7 @@ func (t *txn) drop(c *claimant, why Reason) {
 // leave ends a claimant, be it holder or waiter, but for its places in its locks and its session.
 func (t *txn) leave(c *claimant, why Reason) {
 	c.gone = true
-	t.unset(t.sp.pair(t.key[:0], kindClaimant, uint64(c.session.id), c.seq))
+	t.unkeep(c)
 	if c.token == 0 {
 		return
 	}
@@ -145,12 +146,6 @@ func (t *txn) hold(c *claimant) *fsmpb.Result {
 	}
 	t.keep(c)
 	return res
-}
-
-// keep writes a claimant.
-func (t *txn) keep(c *claimant) {
-	t.val = appendClaimant(t.val[:0], c)
-	t.set(t.sp.pair(t.key[:0], kindClaimant, uint64(c.session.id), c.seq))
 }
 
 // total changes the total of a semaphore; zero: it is none any more.

@@ -17,7 +17,7 @@ func (l loader) claimant(rest, value []byte) error {
 	if err != nil {
 		return err
 	}
-	c.seq = seq
+	c.seq, c.stored = seq, true
 	if c.session = l.st.sessions[Token(id)]; c.session == nil || seq == 0 {
 		return fmt.Errorf("%w: claimant %d of session %d hangs on nothing", ErrCorrupt, seq, id)
 	}

@@ -15,7 +15,7 @@ const (
 // more than a move within one block to enter. The newest are loose: most locks are gone before anybody lists them, and need no place.
 type ordered struct {
 	blocks [][]*lock
-	loose  []*lock // in no order; each knows where: see lock.loose
+	loose  bag[*lock]
 }
 
 // find is the place in the blocks of the first lock whose key is k or greater.
@@ -34,18 +34,15 @@ func (o *ordered) find(k lockKey) (block, at int) {
 // add enters a lock that is not in it.
 func (o *ordered) add(l *lock) {
 	if len(o.loose) == maxLoose {
-		for _, x := range o.loose {
+		for _, x := range o.loose.take() {
 			o.insert(x)
 		}
-		o.loose = nil
 	}
-	o.loose = append(o.loose, l)
-	l.loose = len(o.loose)
+	o.loose.add(l)
 }
 
 // insert gives a lock its place in the blocks.
 func (o *ordered) insert(l *lock) {
-	l.loose = 0
 	i, at := o.find(l.key)
 	if i == len(o.blocks) {
 		if i == 0 {
@@ -65,11 +62,7 @@ func (o *ordered) insert(l *lock) {
 
 // remove drops a lock that is in it.
 func (o *ordered) remove(l *lock) {
-	if l.loose > 0 {
-		n := len(o.loose)
-		last := o.loose[n-1]
-		o.loose[l.loose-1], last.loose = last, l.loose
-		o.loose = slices.Delete(o.loose, n-1, n)
+	if o.loose.remove(l) {
 		return
 	}
 	i, at := o.find(l.key)

@@ -19,11 +19,12 @@ type lockKey struct {
 // and no grace closes does not exist. It may be free and waited for: by a claimant that wants other names as well.
 type lock struct {
 	key      lockKey
-	holders  []*claimant // by token
-	waiters  []*claimant // by ticket: first come, first served
-	permits  uint32      // total of a semaphore; zero: it is none
-	closures []*closure  // by token; while there is one, nobody is granted
-	loose    int         // its place in ordered.loose, from 1; zero: it is in a block
+	holders  []*claimant  // by token
+	first    [1]*claimant // where holders is at first
+	waiters  []*claimant  // by ticket: first come, first served
+	permits  uint32       // total of a semaphore; zero: it is none
+	closures []*closure   // by token; while there is one, nobody is granted
+	loose    int          // its place in ordered.loose; zero: it is in a block
 }
 
 // claimant is who holds or waits, and for what. It has a place in the queue of each of its names, all under one ticket
@@ -36,9 +37,10 @@ type lock struct {
 type claimant struct {
 	session *session
 	seq     uint64
-	locks   []*lock // in the order of the operation that asked for them
-	ticket  Token   // place in the order of arrival
-	token   Token   // of the grant; zero: it waits
+	locks   []*lock  // in the order of the operation that asked for them
+	first   [1]*lock // where locks is, unless there are several
+	ticket  Token    // place in the order of arrival
+	token   Token    // of the grant; zero: it waits
 	mode    fsmpb.Lock_Mode
 	value   []byte // shared with readers and never changed in place
 	maxHold time.Duration
@@ -46,6 +48,8 @@ type claimant struct {
 	started bool // the holder knows of the grant
 	revoke  bool // the holder was asked to give up
 	gone    bool // neither holds nor waits any more
+	stored  bool // the storage has it, maybe as it was before
+	dirty   int  // its place in lag.claimants
 }
 
 // closure keeps a name closed after the death of a holder that asked for a grace.
@@ -55,6 +59,9 @@ type closure struct {
 	grace time.Duration
 	over  bool
 }
+
+func (l *lock) place() *int     { return &l.loose }
+func (c *claimant) place() *int { return &c.dirty }
 
 func (c *claimant) isGone() bool { return c.gone }
 func (x *closure) isGone() bool  { return x.over }
@@ -164,6 +171,7 @@ func (st *state) at(k lockKey) *lock {
 	l := st.locks[k]
 	if l == nil {
 		l = &lock{key: k}
+		l.holders = l.first[:0]
 		st.locks[k] = l
 		st.names.add(l)
 	}

@@ -36,6 +36,9 @@ func (m *Machine) refound(era, applied uint64) error {
 	if era > MaxEra || era <= c.tokens.Era() {
 		return fmt.Errorf("%w: era %d, must be above %d and up to %d", ErrInvalid, era, c.tokens.Era(), uint64(MaxEra))
 	}
+	if err := m.commitLocked(); err != nil {
+		return m.fail(err)
+	}
 	c.tokens = FirstToken(era)
 	b := m.db.NewBatch()
 	defer b.Close()

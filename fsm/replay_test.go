@@ -20,20 +20,29 @@ type generator struct {
 	term   uint64
 	opened uint64
 	seqs   map[Token]uint64
-	old    []*fsmpb.Op // operations to send again
+	old    []*fsmpb.Op          // operations to send again
+	rarely func(*fsmpb.Op) bool // says which operations are mostly left out; nil: none
 }
 
 // generate returns n entries and what the reference machine made of each.
 func generate(t testing.TB, seed uint64, n int) (*shard, []Entry, []Applied) {
 	t.Helper()
-	g := &generator{shard: newShard(t, Options{}), r: rand.New(rand.NewPCG(seed, 1)), seqs: map[Token]uint64{}}
+	return newGenerator(t, seed).log(n)
+}
+
+func newGenerator(t testing.TB, seed uint64) *generator {
+	t.Helper()
+	return &generator{shard: newShard(t, Options{}), r: rand.New(rand.NewPCG(seed, 1)), seqs: map[Token]uint64{}}
+}
+
+func (g *generator) log(n int) (*shard, []Entry, []Applied) {
 	var es []Entry
 	var want []Applied
 	for range n {
 		g.index += g.r.Uint64N(3) // Raft's own entries leave gaps
 		e := g.next()
 		want = append(want, g.entry(e))
-		es = append(es, Entry{g.index, encode(t, e)})
+		es = append(es, Entry{g.index, encode(g.t, e)})
 	}
 	return g.shard, es, want
 }
@@ -59,7 +68,9 @@ func (g *generator) next() *fsmpb.Entry {
 	}
 	var ops []*fsmpb.Op
 	for range 1 + g.r.IntN(6) {
-		ops = append(ops, g.op())
+		if op := g.op(); g.rarely == nil || !g.rarely(op) || g.r.IntN(20) == 0 {
+			ops = append(ops, op)
+		}
 	}
 	e := batchEntry(c.Token, ops...)
 	e.GetBatch().At = g.r.Int64N(9)
@@ -166,13 +177,15 @@ func outcome(a Applied) string {
 
 // replica replays a log through crashes, restarts and snapshots.
 type replica struct {
-	t      *testing.T
-	r      *rand.Rand
-	fs     *vfs.MemFS
-	db     *pebble.DB
-	m      *Machine
-	id     uint64
-	synced uint64
+	t       *testing.T
+	r       *rand.Rand
+	fs      *vfs.MemFS
+	db      *pebble.DB
+	m       *Machine
+	id      uint64
+	synced  uint64
+	options Options
+	lagged  int // calls of Apply after which the storage did
 }
 
 func (p *replica) open(fs *vfs.MemFS) {
@@ -182,7 +195,7 @@ func (p *replica) open(fs *vfs.MemFS) {
 		p.t.Fatalf("open database: %v", err)
 	}
 	p.db = db
-	if p.m, err = Open(db, 7, p.id, Options{}); err != nil {
+	if p.m, err = Open(db, 7, p.id, p.options); err != nil {
 		p.t.Fatalf("open machine: %v", err)
 	}
 	checkMirror(p.t, p.m)
@@ -209,8 +222,10 @@ func (p *replica) crash() {
 }
 
 func (p *replica) restart() {
+	if !p.m.Lags() {
+		p.synced = p.m.Applied()
+	}
 	p.close()
-	p.synced = p.m.Applied()
 	p.open(p.fs)
 }
 
@@ -218,7 +233,7 @@ func (p *replica) restart() {
 func (p *replica) moved() {
 	b := stream(p.t, p.m)
 	p.id++
-	next, err := Open(p.db, 7, p.id, Options{})
+	next, err := Open(p.db, 7, p.id, p.options)
 	if err != nil {
 		p.t.Fatal(err)
 	}
@@ -260,6 +275,9 @@ func (p *replica) follow(ref *shard, es []Entry, want []Applied) {
 		to := min(len(es), i+1+p.r.IntN(8))
 		done, err := p.m.Apply(es[from:to])
 		checkHistory(t, p.m)
+		if p.m.Lags() {
+			p.lagged++
+		}
 		if err != nil || len(done) != to-i {
 			t.Errorf("apply %d..%d: got %d, %v; want %d", from, to, len(done), err, to-i)
 			return

@@ -105,6 +105,7 @@ func (m *Machine) adopt(sp space, st *state, applied uint64) error {
 	m.home.sp = sp
 	m.lookbacks.all = nil // nobody is inside
 	m.mu.Lock()
+	m.dropLocked()
 	m.st = st
 	m.applied.Store(applied)
 	m.show()

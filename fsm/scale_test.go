@@ -181,11 +181,11 @@ func stateBytes(b *testing.B, m *Machine) int64 {
 func TestMachine_Claim_WritesNoSession(t *testing.T) {
 	m, _, _ := crowd(t, 300, own)
 	for term, waited := range []time.Duration{time.Second, 0, time.Second, time.Second, time.Second} {
-		x := m.begin(m.home.sp, nil)
+		x := m.begin(m.home.sp)
 		x.out = &Applied{}
 		q := &fsmpb.Claim{Node: "next", Incarnation: 1, Term: uint64(term) + 2, Lease: 1, Replaces: uint64(m.Claim().Token), Waited: int64(waited)}
-		if err := x.claim(q); err != nil || !x.out.Claim.Accepted || len(x.dirty) != 0 || x.batch.Count() > 2 {
-			t.Errorf("claim %d: %v, accepted %v, writes %d sessions and %d records, want none and 2 at most", term, err, x.out.Claim.Accepted, len(x.dirty), x.batch.Count())
+		if err := x.claim(q); err != nil || !x.out.Claim.Accepted || len(x.lag.sessions) != 0 || x.batch.Count() > 2 {
+			t.Errorf("claim %d: %v, accepted %v, writes %d sessions and %d records, want none and 2 at most", term, err, x.out.Claim.Accepted, len(x.lag.sessions), x.batch.Count())
 		}
 		if err := x.commit(); err != nil {
 			t.Fatal(err)

@@ -16,13 +16,16 @@ type Snapshot struct {
 	applied uint64
 }
 
-// Prepare takes a snapshot of what is applied, in constant time. Errors: ErrClosed, or the storage's.
+// Prepare takes a snapshot of what is applied, in constant time after a Flush. Errors: ErrClosed, ErrFailed, or the storage's.
 func (m *Machine) Prepare() (*Snapshot, error) {
 	sp, err := m.home.enter()
 	if err != nil {
 		return nil, err
 	}
 	defer m.home.leave()
+	if err := m.flush(); err != nil {
+		return nil, fmt.Errorf("prepare snapshot: %w", err)
+	}
 	s := &Snapshot{view: m.db.NewSnapshot(), sp: sp}
 	c, err := readCounters(s.view, sp)
 	if err == nil {

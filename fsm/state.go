@@ -27,6 +27,7 @@ type state struct {
 	passed   time.Duration // for which the shard has had owners, at least
 	emptied  []*emptied    // what is known of config records, by the last DeletePrefix
 	recent   recent        // config records
+	ok       *fsmpb.Result // that all releases share
 }
 
 // counters are the shard's numbers that only rise.
@@ -57,7 +58,7 @@ type session struct {
 	refs        []*claimant  // by seq
 	ephemeral   int          // records that go with it
 	ended       bool
-	dirty       bool // to be written at the end of the running Apply
+	dirty       bool // to be written: see lag
 }
 
 // remembered is the stored result of one operation. The result is shared with readers and never changed in place.
@@ -75,6 +76,7 @@ func newState(version uint32, first Token) *state {
 		nonces:   map[[NonceSize]byte]*session{},
 		locks:    map[lockKey]*lock{},
 		jobs:     map[string]*job{},
+		ok:       status(fsmpb.Result_OK),
 	}
 }
 

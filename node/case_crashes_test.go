@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/node/nodetest"
 )
@@ -17,12 +18,66 @@ import (
 // have the same state, and none votes or grants what it must not, which the cluster checks all the time (cases 95, 96, 103).
 func TestCase095_CrashAtAnyWrite(t *testing.T) {
 	for seed := range nightly(1, 20) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { crashAtAnyWrite(t, uint64(seed), nightly(40, 500)) })
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { crashAtAnyWrite(t, uint64(seed), nightly(40, 500), &putWork{}) })
 	}
 }
 
+// The same where nothing but locks changes, which the database is told of late: they are held as before, and tokens go on rising.
+func TestCase095_CrashAtAnyWrite_Locks(t *testing.T) {
+	for seed := range nightly(1, 10) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { crashAtAnyWrite(t, uint64(seed), nightly(20, 500), &lockWork{}) })
+	}
+}
+
+// crashWork is what a cluster does until a node crashes, and what is to be left of it when that one is back.
+type crashWork interface {
+	step(t *testing.T, s *node.Shard)
+	check(t *testing.T, c *nodetest.Cluster, victim int)
+}
+
+type putWork struct{ written int }
+
+func (p *putWork) step(t *testing.T, s *node.Shard) {
+	mustPut(t, s, fmt.Sprintf("k%d", p.written%100), fmt.Sprint(p.written%100))
+	p.written++
+}
+
+func (p *putWork) check(t *testing.T, c *nodetest.Cluster, victim int) {
+	wantValues(t, c, victim, min(p.written, 100))
+}
+
+// lockWork takes new locks, and keeps the last three until the crash is over.
+type lockWork struct {
+	held []*node.Lock
+	last node.Token
+	next int // names the next one
+}
+
+func (w *lockWork) step(t *testing.T, s *node.Shard) {
+	l := mustLock(t, s, fmt.Sprint(w.next))
+	if l.Token() <= w.last {
+		t.Fatalf("got token %d after %d", l.Token(), w.last)
+	}
+	w.held, w.last, w.next = append(w.held, l), l.Token(), w.next+1
+	w.keep(t, 3)
+}
+
+func (w *lockWork) keep(t *testing.T, n int) {
+	for ; len(w.held) > n; w.held = w.held[1:] {
+		wantErr(t, "unlock", w.held[0].Unlock(t.Context()), nil)
+	}
+}
+
+func (w *lockWork) check(t *testing.T, c *nodetest.Cluster, victim int) {
+	for i := range w.held {
+		_, err := c.Node(victim).ShardAt(1).TryLock(t.Context(), fmt.Sprint(w.next-1-i), nil)
+		wantErr(t, "lock that another holds", err, node.ErrHeld)
+	}
+	w.keep(t, 0)
+}
+
 // crashAtAnyWrite crashes nodes of one cluster, one at a time, as often as crashes says.
-func crashAtAnyWrite(t *testing.T, seed uint64, crashes int) {
+func crashAtAnyWrite(t *testing.T, seed uint64, crashes int, work crashWork) {
 	var c *nodetest.Cluster
 	var left [3]atomic.Int64 // writes and syncs of each node until its crash
 	o := &nodetest.Options{Env: func(i int, e *env.Env) {
@@ -37,17 +92,15 @@ func crashAtAnyWrite(t *testing.T, seed uint64, crashes int) {
 	bubble(t, 3, o, func(t *testing.T, cluster *nodetest.Cluster) {
 		c = cluster
 		rng := rand.New(rand.NewPCG(95, seed))
-		written := 0
 		for range crashes {
 			victim := rng.IntN(3)
 			left[victim].Store(int64(rng.IntN(60)) + 1)
 			for left[victim].Load() > 0 {
-				mustPut(t, c.Node((victim+1)%3).ShardAt(1), fmt.Sprintf("k%d", written%100), fmt.Sprint(written%100))
-				written++
+				work.step(t, c.Node((victim+1)%3).ShardAt(1))
 			}
 			c.Restart(victim)
 			c.AwaitReady()
-			wantValues(t, c, victim, min(written, 100))
+			work.check(t, c, victim)
 			time.Sleep(time.Duration(rng.IntN(3000)) * time.Millisecond)
 		}
 	})

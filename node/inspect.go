@@ -25,6 +25,9 @@ func (i inspector) Hash(shard int) (hash uint64, ok bool) {
 	if m == nil {
 		return 0, false
 	}
+	if i.n.disk.log.Do(m.Flush) != nil { // Hash would write by itself, and stay in a database that has failed
+		return 0, false
+	}
 	hash, err := m.Hash()
 	return hash, err == nil
 }

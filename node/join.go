@@ -49,7 +49,7 @@ func (n *Node) join(plan *wire.Plan) error {
 		Resolve:         n.net.gossip.Addr,
 		Machine: func(shard, rep uint64) sm.IOnDiskStateMachine {
 			l := cl.groups[shard].here()
-			return replica.New(n.disk.db, shard, rep, fsm.Options{MaxVersion: n.maxFormat(), Wanted: l.awaits, Recent: recentRecords / len(cl.groups)}, log, l)
+			return replica.New(n.disk.db, shard, rep, fsm.Options{MaxVersion: n.maxFormat(), Wanted: l.awaits, Recent: recentRecords / len(cl.groups), Lag: stateLag}, log, l)
 		},
 		Leader: func(shard uint64) {
 			if shard < uint64(len(cl.groups)) {

@@ -55,6 +55,7 @@ type Replica struct {
 	observer       Observer
 	machine        *fsm.Machine
 	written        atomic.Uint64 // the Mark after the last write
+	lags           atomic.Bool   // the machine had not written all when it last applied
 	grown          growth
 	halt           sync.Once
 	over           atomic.Bool // it has halted
@@ -149,6 +150,7 @@ func (r *Replica) Update(entries []sm.Entry) ([]sm.Entry, error) {
 		r.halted(fmt.Errorf("apply to shard %d: %w", r.shard, err))
 		return entries, nil
 	}
+	r.lags.Store(r.machine.Lags())
 	if len(entries) > 0 {
 		r.store.Applied(r.shard, r.replica, entries[len(entries)-1].Index)
 	}
@@ -178,10 +180,22 @@ func (r *Replica) Sync() error {
 	if r.machine == nil {
 		return nil
 	}
-	if err := r.store.SyncAfter(r.written.Load()); err != nil {
+	err := r.flush()
+	if err == nil {
+		err = r.store.SyncAfter(r.written.Load())
+	}
+	if err != nil {
 		r.halted(fmt.Errorf("sync state of shard %d: %w", r.shard, err))
 	}
 	return nil
+}
+
+// flush has the machine write what it has put off. dragonboat cuts the log only behind a Sync, so the log has those entries until then.
+func (r *Replica) flush() error {
+	if !r.lags.Swap(false) {
+		return nil
+	}
+	return r.write(r.machine.Flush)
 }
 
 // PrepareSnapshot pins the state as it is.
@@ -189,7 +203,11 @@ func (r *Replica) PrepareSnapshot() (any, error) {
 	if r.over.Load() {
 		return nil, sm.ErrSnapshotStopped
 	}
-	s, err := r.machine.Prepare()
+	var s *fsm.Snapshot
+	err := r.flush()
+	if err == nil {
+		s, err = r.machine.Prepare()
+	}
 	if err != nil {
 		r.halted(fmt.Errorf("pin state of shard %d: %w", r.shard, err))
 		return nil, sm.ErrSnapshotStopped

@@ -1,0 +1,118 @@
+package fsm
+
+import (
+	"errors"
+	"fmt"
+)
+
+// entryBytes is what an entry counts for beside its length, for Options.Lag: to apply it again takes time, however short it is.
+const entryBytes = 512
+
+// lag is what a txn knows of how far the storage is behind memory. Most locks are given back in a moment: one that comes and goes between two writes to the storage is never written.
+type lag struct {
+	index     uint64         // the applied index in the storage
+	counters  counters       // in the storage
+	entries   int            // bytes of those that were applied since
+	due       bool           // something has changed that is not to wait
+	sessions  []*session     // to be written, once each
+	claimants bag[*claimant] // the same
+	values    int            // bytes of these, at most
+}
+
+// mayLag says whether the storage may get a key of that kind late: nobody reads it there but a machine that is opened. Other kinds that nobody reads are too rare to gain by it.
+func mayLag(kind byte) bool {
+	return kind == kindSession || kind == kindResult || kind == kindClaimant || kind == kindTotal
+}
+
+// mayWait says whether what is gathered may stay so until a later Apply.
+func (t *txn) mayWait() bool {
+	stored := t.lag.counters
+	stored.tokens = t.st.counters.tokens // the others are read from the storage
+	return !t.lag.due && stored == t.st.counters && max(t.lag.entries, t.size()) < t.m.options.Lag
+}
+
+// touched marks a session to be written.
+func (t *txn) touched(s *session) {
+	if !s.dirty {
+		s.dirty = true
+		t.lag.sessions = append(t.lag.sessions, s)
+	}
+}
+
+// keep marks a claimant to be written.
+func (t *txn) keep(c *claimant) {
+	t.lag.values += len(c.value)
+	if c.dirty == 0 {
+		t.lag.claimants.add(c)
+	}
+}
+
+// unkeep deletes a claimant, if it was ever written.
+func (t *txn) unkeep(c *claimant) {
+	t.lag.claimants.remove(c)
+	if c.stored {
+		t.unset(t.sp.pair(t.key[:0], kindClaimant, uint64(c.session.id), c.seq))
+	}
+}
+
+// writeMarked writes the sessions and claimants that are marked.
+func (t *txn) writeMarked() {
+	for _, s := range t.lag.sessions {
+		s.dirty = false
+		if !s.ended {
+			t.val = appendSession(t.val[:0], s)
+			t.set(t.sp.number(t.key[:0], kindSession, uint64(s.id)))
+		}
+	}
+	for _, c := range t.lag.claimants.take() {
+		c.stored = true
+		t.val = appendClaimant(t.val[:0], c)
+		t.set(t.sp.pair(t.key[:0], kindClaimant, uint64(c.session.id), c.seq))
+	}
+}
+
+// Lags says whether the storage lacks something that was applied: see Options.Lag. It waits for a running Apply.
+func (m *Machine) Lags() bool {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.gathered != nil
+}
+
+// Flush writes to the storage what it lacks, and does not sync. Any goroutine may call it; it waits for a running Apply. Errors: ErrFailed, ErrClosed.
+func (m *Machine) Flush() error {
+	if _, err := m.home.enter(); err != nil {
+		return err
+	}
+	defer m.home.leave()
+	return m.flush()
+}
+
+// flush is Flush for who is inside the home.
+func (m *Machine) flush() error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if err := m.commitLocked(); err != nil {
+		m.stopped = fmt.Errorf("%w: %w", ErrFailed, err) // memory is whole and stays: an Apply may be reading ahead in it
+	}
+	if errors.Is(m.stopped, ErrFailed) { // what was gathered then is gone
+		return m.stopped
+	}
+	return nil
+}
+
+// commitLocked writes what is gathered, if anything is.
+func (m *Machine) commitLocked() error {
+	if m.gathered == nil {
+		return nil
+	}
+	defer m.dropLocked()
+	return m.reads.writing(m.gathered.commit)
+}
+
+// dropLocked forgets what is gathered.
+func (m *Machine) dropLocked() {
+	if m.gathered != nil {
+		m.gathered.batch.Close()
+		m.gathered = nil
+	}
+}

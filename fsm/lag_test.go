@@ -1,0 +1,160 @@
+package fsm
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/oarlock/oarlock/fsm/fsmpb"
+)
+
+// lagging is a shard with a session, whose storage has all so far and may lag from now on.
+func lagging(t *testing.T, lag int) (*shard, Token) {
+	t.Helper()
+	s := owned(t)
+	id := s.session("n")
+	s.m.options.Lag = lag
+	return s, id
+}
+
+// lazily is do without the checks, which flush. It says whether the storage lags then.
+func (s *shard) lazily(ops ...*fsmpb.Op) bool {
+	s.t.Helper()
+	s.index++
+	done, err := s.m.Apply([]Entry{{s.index, encode(s.t, batchEntry(s.stamp, ops...))}})
+	if err != nil || done[0].Err != nil {
+		s.t.Fatalf("apply entry %d: %v, %+v", s.index, err, done)
+	}
+	s.last = done[0]
+	stored, err := readApplied(s.db, s.m.home.sp)
+	if err != nil || s.m.Applied() != s.index || s.m.Lags() != (stored < s.index) {
+		s.t.Fatalf("entry %d: applied %d, stored %d, %v, lags %v", s.index, s.m.Applied(), stored, err, s.m.Lags())
+	}
+	return s.m.Lags()
+}
+
+// Only sessions and what they hold may wait. What readers look for in the storage is there at once, with all that was before.
+func TestMachine_Lag_WhatWaits(t *testing.T) {
+	for name, c := range map[string]struct {
+		op    func(Token) *fsmpb.Op
+		waits bool
+	}{
+		"Lock":       {func(id Token) *fsmpb.Op { return lockOp(id, 2, "y") }, true},
+		"Permit":     {func(id Token) *fsmpb.Op { return permitOp(id, 2, "y", 2) }, true},
+		"Renewal":    {func(id Token) *fsmpb.Op { return renewOp(id) }, true},
+		"Put":        {func(Token) *fsmpb.Op { return putOp("k", "v") }, false},
+		"Compaction": {func(Token) *fsmpb.Op { return compactOp(fewChanges + 3) }, false}, // of a range, which is no key
+		"Job":        {func(id Token) *fsmpb.Op { return jobOp(id, 2, "j") }, false},
+		"Release":    {func(id Token) *fsmpb.Op { return releaseOp(id, time.Second) }, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, id := lagging(t, 1<<20)
+			for range fewChanges + 2 {
+				s.lazily(putOp("k", "v"))
+			}
+			s.lazily(lockOp(id, 1, "x"))
+			if got := s.lazily(c.op(id)); got != c.waits {
+				t.Errorf("got lags %v, want %v", got, c.waits)
+			}
+			checkMirror(t, s.m)
+		})
+	}
+}
+
+// The storage is never behind by more than was allowed, however short the entries are.
+func TestMachine_Lag_Bounded(t *testing.T) {
+	const entries = 10
+	s, id := lagging(t, entries*entryBytes)
+	for i := 1; i <= 3*entries; i++ {
+		if got, want := s.lazily(renewOp(id)), i%entries != 0; got != want {
+			t.Fatalf("entry %d: got lags %v, want %v", i, got, want)
+		}
+	}
+}
+
+// A lock that comes and goes between two writes is neither written nor deleted.
+func TestMachine_Lag_BriefLock(t *testing.T) {
+	s, id := lagging(t, 1<<20)
+	s.lazily(lockOp(id, 1, "x"))
+	s.lazily(unlockOp(id, 2, "x", s.last.Results[0].Token))
+	if x := s.m.gathered; s.last.Results[0].Status != fsmpb.Result_OK || !x.batch.Empty() || len(x.lag.claimants) > 0 {
+		t.Errorf("got %v, %d keys and %d claimants to write, want none", s.last.Results[0], x.batch.Count(), len(x.lag.claimants))
+	}
+}
+
+// Whoever takes the state as a whole gets all of it.
+func TestMachine_Lag_Ends(t *testing.T) {
+	for name, end := range map[string]func(*Machine) error{
+		"Flush":   (*Machine).Flush,
+		"Sync":    (*Machine).Sync,
+		"Hash":    func(m *Machine) error { _, err := m.Hash(); return err },
+		"Prepare": func(m *Machine) error { stream(t, m); return nil },
+		"Refound": func(m *Machine) error { return m.Refound(1, m.Applied()) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, id := lagging(t, 1<<20)
+			s.lazily(lockOp(id, 1, "x"))
+			if err := end(s.m); err != nil || s.m.Lags() {
+				t.Fatalf("got %v, lags %v", err, s.m.Lags())
+			}
+			checkMirror(t, s.m)
+		})
+	}
+}
+
+// What the storage lacked of a state is not written into the one that replaces it.
+func TestMachine_Lag_Restore(t *testing.T) {
+	s, id := lagging(t, 1<<20)
+	before := stream(t, s.m)
+	s.lazily(lockOp(id, 1, "x"))
+	if err := s.m.Restore(bytes.NewReader(before), nil); err != nil {
+		t.Fatal(err)
+	}
+	s.lazily(lockOp(id, 1, "y"))
+	if got := s.grants(); len(got) != 1 {
+		t.Errorf("got the grants %q, want one", got)
+	}
+	checkMirror(t, s.m)
+}
+
+// A machine that has failed has lost what it had gathered, and never says that this is durable.
+func TestMachine_Lag_Failed(t *testing.T) {
+	s, id := lagging(t, 1<<20)
+	s.lazily(lockOp(id, 1, "x"))
+	if err := s.db.Set(s.m.home.sp.record(nil, []byte("k")), []byte("damaged"), nil); err != nil {
+		t.Fatal(err)
+	}
+	_, err := s.m.Apply([]Entry{{s.index + 1, encode(t, batchEntry(s.stamp, lockOp(id, 2, "y"), putOp("k", "v")))}})
+	if synced := s.m.Sync(); !errors.Is(err, ErrFailed) || !errors.Is(synced, ErrFailed) {
+		t.Errorf("got %v from Apply and %v from Sync, want ErrFailed", err, synced)
+	}
+	if st, _, err := load(s.db, s.m.home.sp, Version); err != nil || len(st.locks) > 0 {
+		t.Errorf("got %d locks in the storage, %v, want none", len(st.locks), err)
+	}
+}
+
+// A log of mostly locks gives the same results and the same state however far the storage lags, through crashes, restarts and snapshots.
+func TestMachine_Lag_Replay(t *testing.T) {
+	for seed := range underRace[uint64](6, 2) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			t.Parallel()
+			g := newGenerator(t, seed)
+			g.rarely = func(op *fsmpb.Op) bool {
+				return bodyOfConfig(op) != nil || op.GetPut() != nil || op.GetDelete() != nil || op.GetCompareAndSwap() != nil || op.GetLock().GetKind() == fsmpb.Lock_JOB
+			}
+			ref, es, want := g.log(300)
+			p := &replica{t: t, r: rand.New(rand.NewPCG(seed, 3)), id: 1, options: Options{Lag: 4 << 10 << (2 * seed)}}
+			p.open(vfs.NewCrashableMem())
+			defer func() { p.close() }()
+			p.follow(ref, es, want)
+			if p.lagged < 10 {
+				t.Errorf("the storage lagged after %d calls only: the log tests nothing", p.lagged)
+			}
+		})
+	}
+}

@@ -1,0 +1,127 @@
+package fsm
+
+import (
+	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/oarlock/oarlock/fsm/fsmpb"
+)
+
+// Numbers of fields in command.proto.
+const (
+	fieldBatch  = 4 // of an Entry
+	fieldOps    = 2 // of a Batch
+	fieldLock   = 23
+	fieldUnlock = 24
+	fieldPut    = 26
+)
+
+// An opDecoder is parse for entries whose operations are needed until its next reset only. It decodes the commonest ones into memory that it uses again: they were
+// a third of all that an Apply allocates. Names, keys and values are new each time, and may be kept. The zero value is ready.
+type opDecoder struct {
+	ops     slab[fsmpb.Op]
+	locks   slab[kind[fsmpb.Op_Lock, fsmpb.Lock]]
+	unlocks slab[kind[fsmpb.Op_Unlock, fsmpb.Unlock]]
+	puts    slab[kind[fsmpb.Op_Put, fsmpb.Put]]
+}
+
+// kind is what says the kind of an operation, with its body.
+type kind[W, B any] struct {
+	wrapper W
+	body    B
+}
+
+// parse decodes an entry. Whatever is not well formed it leaves to the function of that name.
+func (d *opDecoder) parse(data []byte) command {
+	e := new(fsmpb.Entry)
+	ok := split(data, e, fieldBatch, func(batch []byte) bool {
+		if e.GetBatch() == nil {
+			e.Body = &fsmpb.Entry_Batch{Batch: new(fsmpb.Batch)}
+		}
+		b := e.GetBatch()
+		return split(batch, b, fieldOps, func(data []byte) bool {
+			op := d.op(data)
+			b.Ops = append(b.Ops, op)
+			return op.UnmarshalVT(data) == nil
+		})
+	})
+	if !ok {
+		return parse(data)
+	}
+	return command{e}
+}
+
+// op is an empty operation to decode data into. It has an empty body if data has a common one: the generated decoder then fills that.
+func (d *opDecoder) op(data []byte) *fsmpb.Op {
+	op := d.ops.next()
+	for len(data) > 0 && op.Kind == nil {
+		number, _, n := protowire.ConsumeField(data)
+		if n < 0 {
+			break
+		}
+		data = data[n:]
+		switch number {
+		case fieldLock:
+			k := d.locks.next()
+			k.wrapper.Lock, op.Kind = &k.body, &k.wrapper
+		case fieldUnlock:
+			k := d.unlocks.next()
+			k.wrapper.Unlock, op.Kind = &k.body, &k.wrapper
+		case fieldPut:
+			k := d.puts.next()
+			k.wrapper.Put, op.Kind = &k.body, &k.wrapper
+		}
+	}
+	return op
+}
+
+// reset ends the life of all operations that were decoded.
+func (d *opDecoder) reset() {
+	d.ops.reset()
+	d.locks.reset()
+	d.unlocks.reset()
+	d.puts.reset()
+}
+
+// split gives the messages in one field of data to each, and decodes the other fields into m, all in their order. It says whether all of that went well.
+func split(data []byte, m interface{ UnmarshalVT([]byte) error }, field protowire.Number, each func([]byte) bool) bool {
+	for len(data) > 0 {
+		number, typ, tag := protowire.ConsumeTag(data)
+		if tag < 0 {
+			return false
+		}
+		if number == field && typ == protowire.BytesType {
+			inner, n := protowire.ConsumeBytes(data[tag:])
+			if n < 0 || !each(inner) {
+				return false
+			}
+			data = data[tag+n:]
+			continue
+		}
+		n := protowire.ConsumeFieldValue(number, typ, data[tag:])
+		if n < 0 || m.UnmarshalVT(data[:tag+n]) != nil {
+			return false
+		}
+		data = data[tag+n:]
+	}
+	return true
+}
+
+// maxSlab is how many things a slab keeps room for: those of a full entry.
+const maxSlab = 1024
+
+// A slab hands out zero values, and after a reset the same ones again.
+type slab[T any] struct{ used []T }
+
+func (s *slab[T]) next() *T {
+	n := len(s.used)
+	if n == cap(s.used) { // those that were handed out stay where they are
+		s.used, n = make([]T, 0, min(2*n+1, maxSlab)), 0
+	}
+	s.used = s.used[:n+1]
+	return &s.used[n]
+}
+
+func (s *slab[T]) reset() {
+	clear(s.used)
+	s.used = s.used[:0]
+}
