@@ -140,8 +140,8 @@ func (a *acquisition) run(ctx context.Context, op *fsmpb.Op) (*grant, *fsmpb.Res
 	a.seq, a.round = seq, a.x.g.listener.round()
 	op.Session, op.Seq, op.Low = uint64(a.x.id()), a.seq, low
 	reply, repeated, err := a.x.g.callFor(sctx, a.limit, a.r.what, op)
-	res := reply.GetResult()
-	a.behind = reply.GetBehind()
+	res := reply.result
+	a.behind = reply.behind
 	queued := err == nil && res.GetStatus() == fsmpb.Result_QUEUED
 	if queued {
 		// The queue itself remembers the operation from here on: a long wait does not keep later results from being forgotten.
@@ -210,11 +210,10 @@ func (a *acquisition) settle(res *fsmpb.Result) (*grant, *fsmpb.Result, error) {
 		return a.refused(res)
 	}
 	now := a.x.g.n.env.Clock.Now() // a system call
-	g := &grant{s: a.x, kind: a.r.op.GetKind(), name: a.r.name(), guards: a.guards, own: a.own, attempt: res.GetAttempt(), since: now, giving: giving{turn: make(chan struct{}, 1)}}
+	g := &grant{s: a.x, kind: a.r.op.GetKind(), name: a.r.name(), guards: a.guards, own: a.own, attempt: res.GetAttempt(), since: now}
 	if a.r.op.GetGrace() > 0 {
 		g.graced = append([][]byte{a.r.op.GetName()}, a.r.op.GetNames()...)
 	}
-	g.revoked.init()
 	g.hold.init(a.x.g.n.env.Clock, Token(res.GetToken()), &a.x.lease)
 	g.bound(time.Duration(a.r.op.GetMaxHold()))
 	if !a.x.attach(g, a.round) || g.hold.check() != nil || !g.hold.trusted(now) {

@@ -23,13 +23,14 @@ const awaitTime = 5 * time.Second
 // ask has the shard's owner answer q, wherever it is: it makes attempts until one is DONE or ctx ends. maybe says that an attempt before
 // may have been executed, err is nil, the end of ctx, or ErrNoSpace. q must not be used by others meanwhile.
 func (g *group) ask(ctx context.Context, what string, q *wire.OwnerRequest) (reply *wire.OwnerReply, maybe bool, err error) {
-	return g.askWithin(ctx, g.n.attemptTime(), what, q)
+	return g.askWithin(ctx, g.n.attemptTime(), what, q, false)
 }
 
-// askWithin is ask whose attempts get the time limit at first.
-func (g *group) askWithin(ctx context.Context, limit time.Duration, what string, q *wire.OwnerRequest) (reply *wire.OwnerReply, maybe bool, err error) {
+// askWithin is ask whose attempts get the time limit at first. tried says that q may have been executed already.
+func (g *group) askWithin(ctx context.Context, limit time.Duration, what string, q *wire.OwnerRequest, tried bool) (reply *wire.OwnerReply, maybe bool, err error) {
+	maybe = tried
 	if ctx.Err() != nil { // an attempt would come to nothing, and whoever is asked would be taken for silent
-		return nil, false, g.gaveUp(ctx, what, false)
+		return nil, maybe, g.gaveUp(ctx, what, maybe)
 	}
 	q.Shard = uint32(g.id)
 	if q.GetOp() == nil {
@@ -131,31 +132,6 @@ func patient(q *wire.OwnerRequest) bool {
 		return true
 	}
 	return false
-}
-
-// call has op committed by the shard's owner, wherever it is. Repeating is safe: op carries (session, seq), or does the same
-// twice. Errors: ErrNoQuorum, ErrNoSpace: not done; ErrUnknown; errNoSession: not done; ErrClosed.
-func (g *group) call(ctx context.Context, what string, op *fsmpb.Op) (*fsmpb.Result, error) {
-	reply, _, err := g.callFor(ctx, g.n.attemptTime(), what, op)
-	return reply.GetResult(), err
-}
-
-// callFor is call for the whole reply, see askWithin for limit. repeated says that this may be what is remembered of an attempt before, and not what was done now.
-func (g *group) callFor(ctx context.Context, limit time.Duration, what string, op *fsmpb.Op) (reply *wire.OwnerReply, repeated bool, err error) {
-	reply, maybe, err := g.askWithin(ctx, limit, what, &wire.OwnerRequest{Ask: &wire.OwnerRequest_Op{Op: op}})
-	if err != nil {
-		return nil, maybe, err
-	}
-	switch reply.GetResult().GetStatus() {
-	case fsmpb.Result_NO_SESSION:
-		if maybe {
-			return nil, maybe, fmt.Errorf("%s: %w", what, errEnded)
-		}
-		return nil, maybe, fmt.Errorf("%s: %w", what, errNoSession)
-	case fsmpb.Result_BELOW:
-		return nil, maybe, fmt.Errorf("%s: %w: its result is no longer kept", what, ErrUnknown)
-	}
-	return reply, maybe, nil
 }
 
 // attempt asks one node once, which may take as long as limit. A write at its owner may take as long as that owns the shard: to ask again would only cost it its place in a long queue.

@@ -51,8 +51,8 @@ func Returning(n *Node) (count int64) {
 
 // Occupy has every release of the run wait until free is called.
 func Occupy(r *Run) (free func()) {
-	r.turn <- struct{}{}
-	return func() { <-r.turn }
+	_ = r.turn.take(context.Background())
+	return r.turn.leave
 }
 
 // HandOver makes n, which owns the shard, hand it over to another node, as it does to balance.

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"errors"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -29,27 +28,12 @@ type grant struct {
 
 // giving is how far a grant is given back.
 type giving struct {
-	released atomic.Bool   // it was done
-	later    atomic.Bool   // a release goes on in the background, or did
-	untold   atomic.Bool   // it was done there, and nobody has asked since
-	turn     chan struct{} // holds an element while a release is under way; guards the fields below
-	sent     bool          // a release was sent, or is about to be
-	tried    bool          // a release may have been done
-}
-
-// begin takes the turn, which is mostly free: then it does not ask for the channel of ctx, see callCtx.
-func (g *giving) begin(ctx context.Context) error {
-	select {
-	case g.turn <- struct{}{}:
-		return nil
-	default:
-	}
-	select {
-	case g.turn <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
+	released atomic.Bool // it was done
+	later    atomic.Bool // a release goes on in the background, or did
+	untold   atomic.Bool // it was done there, and nobody has asked since
+	turn     turn        // is taken while a release is under way; guards the fields below
+	sent     bool        // a release was sent, or is about to be
+	tried    bool        // a release may have been done
 }
 
 // Token is the fencing token of the grant, 0 for a zero value. Give it with each write to what the grant protects. Not so where several hold
@@ -121,10 +105,10 @@ func (g *grant) release(ctx context.Context, op *fsmpb.Op) (*fsmpb.Result, error
 		return nil, err
 	}
 	defer end()
-	if err := g.begin(ctx); err != nil {
+	if err := g.turn.take(ctx); err != nil {
 		return nil, err
 	}
-	defer func() { <-g.turn }()
+	defer g.turn.leave()
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
@@ -229,10 +213,10 @@ func (g *group) returning(f func(ctx context.Context)) {
 
 // sendAgain sends a release in the background, unless one was done meanwhile.
 func (g *grant) sendAgain(ctx context.Context, op *fsmpb.Op) error {
-	if err := g.begin(ctx); err != nil {
+	if err := g.turn.take(ctx); err != nil {
 		return err
 	}
-	defer func() { <-g.turn }()
+	defer g.turn.leave()
 	if g.released.Load() {
 		return nil
 	}
@@ -348,13 +332,3 @@ func (g *grant) lose(cause error) {
 		g.s.g.n.stats.sessions.holdsLost.Add(1)
 	}
 }
-
-// signal is a channel that is closed once.
-type signal struct {
-	once sync.Once
-	ch   chan struct{}
-}
-
-func (s *signal) init() { s.ch = make(chan struct{}) }
-
-func (s *signal) fire() { s.once.Do(func() { close(s.ch) }) }

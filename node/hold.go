@@ -48,15 +48,14 @@ type hold struct {
 	until time.Duration // not trusted from then on, whatever the lease; 0: no such bound. Set before the hold is shared
 	state atomic.Int32
 
-	mu    sync.Mutex // guards the fields below
-	done  chan struct{}
-	cause error // set when done is closed
+	mu    sync.Mutex    // guards the fields below
+	done  chan struct{} // nil until somebody asks for it
+	cause error         // of the end; done is closed then
 	ctxs  map[heldFor]heldCtx
 }
 
 func (h *hold) init(clock env.Clock, token Token, lease *owner.Lease) {
 	h.clock, h.token, h.lease = clock, token, lease
-	h.done = make(chan struct{})
 	h.state.Store(holdHeld)
 }
 
@@ -95,16 +94,21 @@ func (h *hold) trusted(now time.Duration) bool {
 func (h *hold) goesOn() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.done != nil && h.cause == nil
+	return h.state.Load() != holdNone && h.cause == nil
 }
 
 // channel is what Hold.Done promises.
 func (h *hold) channel() <-chan struct{} {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.done == nil { // the zero value
-		h.done = make(chan struct{})
+	if h.done != nil {
+		return h.done
+	}
+	h.done = make(chan struct{})
+	if h.state.Load() == holdNone {
 		h.cause = ErrNotHeld
+	}
+	if h.cause != nil {
 		close(h.done)
 	}
 	return h.done
@@ -180,7 +184,7 @@ func (h *hold) release() bool {
 // contexts ended.
 func (h *hold) leave(cause error) {
 	h.mu.Lock()
-	if h.done == nil || h.cause != nil {
+	if h.state.Load() == holdNone || h.cause != nil {
 		h.mu.Unlock()
 		return
 	}
@@ -191,5 +195,7 @@ func (h *hold) leave(cause error) {
 	for _, c := range ctxs {
 		c.cancel(cause)
 	}
-	close(done)
+	if done != nil {
+		close(done)
+	}
 }

@@ -186,10 +186,10 @@ func (r *Run) completeLost(ctx context.Context, op *fsmpb.Op) error {
 		return err
 	}
 	defer end()
-	if err := r.begin(ctx); err != nil {
+	if err := r.turn.take(ctx); err != nil {
 		return err
 	}
-	defer func() { <-r.turn }()
+	defer r.turn.leave()
 	if r.sent || r.released.Load() {
 		return ErrLost
 	}

@@ -18,7 +18,6 @@ func TestListener_EarlyNoticesAreBounded(t *testing.T) {
 	grantOf := func(t Token) *grant {
 		g := &grant{}
 		g.hold.token = t
-		g.revoked.init()
 		return g
 	}
 	w.add(grantOf(1), w.round())
@@ -33,7 +32,7 @@ func TestListener_EarlyNoticesAreBounded(t *testing.T) {
 	if !w.add(grantOf(forgotten), before) || !w.unsure[forgotten] {
 		t.Error("a grant whose notice was forgotten is not asked about")
 	}
-	if g := grantOf(last); !w.add(g, before) || !isClosed(g.revoked.ch) {
+	if g := grantOf(last); !w.add(g, before) || !isClosed(g.revoked.channel()) {
 		t.Error("a grant whose notice is kept is not told of it")
 	}
 	if w.add(grantOf(last-1), before) {

@@ -106,7 +106,7 @@ func (l *Lock) Revoked() <-chan struct{} {
 	if l.grant == nil {
 		return nil
 	}
-	return l.revoked.ch
+	return l.revoked.channel()
 }
 
 // Unlock releases the grant, and never another's: it is addressed by name and token. From the moment it is sent the lock is no longer

@@ -23,6 +23,7 @@ type opQueue struct {
 	length    func(key []byte) int     // of the value that a record has now; set before, too
 	took      time.Duration            // what the last entry took; only the commit loop uses it
 	brief     briefWait
+	receipts  sync.Pool // of operations that were answered
 
 	mu     sync.Mutex // guards the fields below
 	ops    []queuedOp // of callers
@@ -34,7 +35,10 @@ type opQueue struct {
 	enough chan struct{} // gets an element when there are as many as are wanted
 }
 
-func (q *opQueue) init() { q.ready, q.enough = make(chan struct{}, 1), make(chan struct{}, 1) }
+func (q *opQueue) init() {
+	q.ready, q.enough = make(chan struct{}, 1), make(chan struct{}, 1)
+	q.receipts.New = func() any { return newReceipt() }
+}
 
 func (q *opQueue) push(op queuedOp) bool {
 	q.mu.Lock()

@@ -20,10 +20,17 @@ var (
 
 // queuedOp is an operation on its way into the log.
 type queuedOp struct {
-	op    *fsmpb.Op
-	done  chan opOutcome // buffered: the commit loop never waits for a caller
-	state *atomic.Int32
+	op *fsmpb.Op
+	*receipt
 }
+
+// A receipt is how a queued operation is answered. Once its caller has the answer it may serve for another.
+type receipt struct {
+	done  chan opOutcome // buffered: the commit loop never waits for a caller
+	state atomic.Int32
+}
+
+func newReceipt() *receipt { return &receipt{done: make(chan opOutcome, 1)} }
 
 // States of a queued operation: it waits until it is taken for an entry or its caller gives it up, whichever comes first.
 const (
@@ -50,6 +57,7 @@ func (o *ownership) submit(ctx context.Context, op *fsmpb.Op) (*fsmpb.Result, er
 func (o *ownership) enqueue(ctx context.Context, over <-chan struct{}, op *fsmpb.Op) (*fsmpb.Result, error) {
 	q := o.offer(op)
 	if r, ok := o.queue.brief.await(ctx, o.ctx, q); ok {
+		o.queue.receipts.Put(q.receipt)
 		return r.result, r.err
 	}
 	return q.wait(ctx, over)
@@ -58,7 +66,8 @@ func (o *ownership) enqueue(ctx context.Context, over <-chan struct{}, op *fsmpb
 // offer puts op into the queue, or answers it at once. What some replica does not understand, such as what a caller with a newer binary
 // asks for, is refused here: in the log it would end that replica's node, at each start again.
 func (o *ownership) offer(op *fsmpb.Op) queuedOp {
-	q := newQueued(op)
+	q := queuedOp{op, o.queue.receipts.Get().(*receipt)}
+	q.state.Store(opWaits)
 	if !o.l.machine.Load().Takes(op) {
 		q.done <- opOutcome{result: &fsmpb.Result{Status: fsmpb.Result_INVALID, Reason: "not all nodes understand the operation: run the newer binary on all"}}
 	} else if !o.queue.push(q) {
@@ -67,9 +76,7 @@ func (o *ownership) offer(op *fsmpb.Op) queuedOp {
 	return q
 }
 
-func newQueued(op *fsmpb.Op) queuedOp {
-	return queuedOp{op: op, done: make(chan opOutcome, 1), state: new(atomic.Int32)}
-}
+func newQueued(op *fsmpb.Op) queuedOp { return queuedOp{op, newReceipt()} }
 
 // wait returns what became of an operation that is in the queue, or gives it up when ctx ends or over, which may be nil, is closed. One that is
 // given up before it was taken is not done.

@@ -13,12 +13,11 @@ const maxOpen = fsm.MaxResults / 2
 
 // sequence numbers a session's operations and knows below which all are answered.
 type sequence struct {
-	mu   sync.Mutex // guards the fields below
-	last uint64
-	low  uint64              // all up to it are answered
-	done map[uint64]struct{} // answered, above low
-	room chan struct{}       // closed when low has risen; nil: nobody waits for that
-	over bool                // the session has ended
+	mu   sync.Mutex    // guards the fields below
+	low  uint64        // all up to it are answered
+	done []bool        // whether those above low are answered, up to the last one
+	room chan struct{} // closed when low has risen; nil: nobody waits for that
+	over bool          // the session has ended
 }
 
 // end lets nobody wait any more.
@@ -36,7 +35,7 @@ func (q *sequence) end() {
 func (q *sequence) begin(ctx context.Context) (seq, low uint64, err error) {
 	for {
 		q.mu.Lock()
-		if q.last-q.low < maxOpen {
+		if len(q.done) < maxOpen {
 			break
 		}
 		if q.over {
@@ -55,20 +54,23 @@ func (q *sequence) begin(ctx context.Context) (seq, low uint64, err error) {
 		}
 	}
 	defer q.mu.Unlock()
-	q.last++
-	return q.last, q.low, nil
+	return q.nextLocked(), q.low, nil
 }
 
 // beginCancel takes the next number for an operation that cancels another one. If that is under way still it must not wait for it.
 func (q *sequence) beginCancel(ctx context.Context, cancelled uint64) (seq, low uint64, err error) {
 	q.mu.Lock()
-	if _, done := q.done[cancelled]; done || cancelled <= q.low {
+	if cancelled <= q.low || q.done[cancelled-q.low-1] {
 		q.mu.Unlock()
 		return q.begin(ctx)
 	}
 	defer q.mu.Unlock()
-	q.last++
-	return q.last, q.low, nil
+	return q.nextLocked(), q.low, nil
+}
+
+func (q *sequence) nextLocked() uint64 {
+	q.done = append(q.done, false)
+	return q.low + uint64(len(q.done))
 }
 
 // finish notes that seq is answered and will not be sent again. It may be called more than once.
@@ -78,17 +80,10 @@ func (q *sequence) finish(seq uint64) {
 	if seq <= q.low {
 		return
 	}
-	if q.done == nil {
-		q.done = map[uint64]struct{}{}
-	}
-	q.done[seq] = struct{}{}
+	q.done[seq-q.low-1] = true
 	was := q.low
-	for {
-		if _, ok := q.done[q.low+1]; !ok {
-			break
-		}
-		q.low++
-		delete(q.done, q.low)
+	for len(q.done) > 0 && q.done[0] {
+		q.low, q.done = q.low+1, q.done[1:]
 	}
 	if q.low > was && q.room != nil {
 		close(q.room)
