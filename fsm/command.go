@@ -149,8 +149,9 @@ func unknownInside(op *fsmpb.Op) bool {
 			return true
 		}
 	}
-	k, ok := body(op).(kinded)
-	return unknown(body(op)) || unknownInConfig(op) || ok && k.GetKind() > fsmpb.Lock_JOB || op.GetLock().GetMode() > fsmpb.Lock_PERMIT
+	m := body(op)
+	k, ok := m.(kinded)
+	return unknown(m) || unknownInConfig(op) || ok && k.GetKind() > fsmpb.Lock_JOB || op.GetLock().GetMode() > fsmpb.Lock_PERMIT
 }
 
 // request turns a claim's entry into plain values, and checks their bounds.

@@ -33,7 +33,7 @@ func (t *txn) lock(s *session, seq uint64, k *fsmpb.Lock) *fsmpb.Result {
 		grace: time.Duration(k.Grace)}
 	c.locks = c.first[:0]
 	for name := range namesOf(k) {
-		c.locks = append(c.locks, t.st.at(lockKey{k.Kind, string(name)}))
+		c.locks = append(c.locks, t.st.at(k.Kind, name))
 	}
 	t.total(c.locks[0], k.Permits)
 	s.refer(c)
@@ -183,7 +183,7 @@ func (t *txn) keepClosure(x *closure) {
 
 // event tells of a claimant of the lock.
 func (l *lock) event(k EventKind, c *claimant, why Reason) Event {
-	return Event{Kind: k, Of: l.key.kind, Reason: why, Session: c.session.id, Seq: c.seq, Token: c.token, Name: []byte(l.key.name)}
+	return Event{Kind: k, Of: l.key.kind, Reason: why, Session: c.session.id, Seq: c.seq, Token: c.token, Name: l.name}
 }
 
 // namesOf yields all names that a Lock asks for.

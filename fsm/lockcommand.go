@@ -81,18 +81,8 @@ func faultInLock(k *fsmpb.Lock) string {
 	if k.Kind < 0 || k.Mode < 0 || !combines(k.Kind, k.Mode, 1+len(k.Names)) {
 		return "kind, mode and number of names do not combine"
 	}
-	seen := make(map[string]bool, len(k.Names))
-	for name := range namesOf(k) {
-		if reason := within("name", len(name), 1, MaxName); reason != "" {
-			return reason
-		}
-		if len(k.Names) == 0 {
-			break
-		}
-		if seen[string(name)] {
-			return "the same name twice"
-		}
-		seen[string(name)] = true
+	if reason := faultInNames(k); reason != "" {
+		return reason
 	}
 	if k.Mode == fsmpb.Lock_PERMIT {
 		if reason := permits(k.Permits); reason != "" {
@@ -103,6 +93,23 @@ func faultInLock(k *fsmpb.Lock) string {
 	}
 	return first(within("value", len(k.Value), 0, MaxLockValue), span("max hold", k.MaxHold, MaxHold),
 		span("grace", k.Grace, MaxGrace))
+}
+
+func faultInNames(k *fsmpb.Lock) string {
+	if len(k.Names) == 0 {
+		return within("name", len(k.Name), 1, MaxName)
+	}
+	seen := make(map[string]bool, len(k.Names))
+	for name := range namesOf(k) {
+		if reason := within("name", len(name), 1, MaxName); reason != "" {
+			return reason
+		}
+		if seen[string(name)] {
+			return "the same name twice"
+		}
+		seen[string(name)] = true
+	}
+	return ""
 }
 
 func permits(n uint32) string {

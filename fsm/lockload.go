@@ -25,7 +25,7 @@ func (l loader) claimant(rest, value []byte) error {
 		return err
 	}
 	for _, key := range keys {
-		k := l.st.at(key)
+		k := l.st.at(key.kind, []byte(key.name))
 		c.locks = append(c.locks, k)
 		if c.token != 0 {
 			k.holders = append(k.holders, c)
@@ -36,7 +36,7 @@ func (l loader) claimant(rest, value []byte) error {
 	if c.token != 0 && c.maxHold > 0 {
 		l.st.timed.add(c)
 	}
-	c.session.refs = append(c.session.refs, c) // in order of seq, like the keys
+	c.session.refer(c)
 	return nil
 }
 
@@ -46,7 +46,7 @@ func (l loader) total(rest, value []byte) error {
 		return err
 	}
 	n, err := decodeTotal(value)
-	l.st.at(lockKey{fsmpb.Lock_LOCK, name}).permits = n
+	l.st.at(fsmpb.Lock_LOCK, []byte(name)).permits = n
 	return err
 }
 
@@ -62,7 +62,7 @@ func (l loader) closure(rest, value []byte) error {
 	if token == 0 {
 		return fmt.Errorf("%w: lock %q is closed by no grant", ErrCorrupt, key.name)
 	}
-	k := l.st.at(key)
+	k := l.st.at(key.kind, []byte(key.name))
 	x := &closure{lock: k, token: Token(token), grace: grace}
 	k.closures = append(k.closures, x) // in order of token, like the keys
 	l.st.closed.add(x)

@@ -15,6 +15,9 @@ const (
 	fieldPut    = 26
 )
 
+// shortOp is about how many bytes a short operation has.
+const shortOp = 20
+
 // An opDecoder is parse for entries whose operations are needed until its next reset only. It decodes the commonest ones into memory that it uses again: they were
 // a third of all that an Apply allocates. Names, keys and values are new each time, and may be kept. The zero value is ready.
 type opDecoder struct {
@@ -35,7 +38,7 @@ func (d *opDecoder) parse(data []byte) command {
 	e := new(fsmpb.Entry)
 	ok := split(data, e, fieldBatch, func(batch []byte) bool {
 		if e.GetBatch() == nil {
-			e.Body = &fsmpb.Entry_Batch{Batch: new(fsmpb.Batch)}
+			e.Body = &fsmpb.Entry_Batch{Batch: &fsmpb.Batch{Ops: make([]*fsmpb.Op, 0, min(len(batch)/shortOp, maxSlab))}}
 		}
 		b := e.GetBatch()
 		return split(batch, b, fieldOps, func(data []byte) bool {
@@ -50,26 +53,25 @@ func (d *opDecoder) parse(data []byte) command {
 	return command{e}
 }
 
-// op is an empty operation to decode data into. It has an empty body if data has a common one: the generated decoder then fills that.
+// op is an empty operation to decode data into. It has an empty body if a common one follows the numbers with which data begins: the generated decoder then fills that.
 func (d *opDecoder) op(data []byte) *fsmpb.Op {
+	number, typ, tag := protowire.ConsumeTag(data)
+	for tag > 0 && typ == protowire.VarintType {
+		_, n := protowire.ConsumeVarint(data[tag:])
+		data = data[tag+max(n, 0):]
+		number, typ, tag = protowire.ConsumeTag(data)
+	}
 	op := d.ops.next()
-	for len(data) > 0 && op.Kind == nil {
-		number, _, n := protowire.ConsumeField(data)
-		if n < 0 {
-			break
-		}
-		data = data[n:]
-		switch number {
-		case fieldLock:
-			k := d.locks.next()
-			k.wrapper.Lock, op.Kind = &k.body, &k.wrapper
-		case fieldUnlock:
-			k := d.unlocks.next()
-			k.wrapper.Unlock, op.Kind = &k.body, &k.wrapper
-		case fieldPut:
-			k := d.puts.next()
-			k.wrapper.Put, op.Kind = &k.body, &k.wrapper
-		}
+	switch number {
+	case fieldLock:
+		k := d.locks.next()
+		k.wrapper.Lock, op.Kind = &k.body, &k.wrapper
+	case fieldUnlock:
+		k := d.unlocks.next()
+		k.wrapper.Unlock, op.Kind = &k.body, &k.wrapper
+	case fieldPut:
+		k := d.puts.next()
+		k.wrapper.Put, op.Kind = &k.body, &k.wrapper
 	}
 	return op
 }

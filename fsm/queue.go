@@ -19,6 +19,7 @@ type lockKey struct {
 // and no grace closes does not exist. It may be free and waited for: by a claimant that wants other names as well.
 type lock struct {
 	key      lockKey
+	name     []byte       // that of key, which all events share
 	holders  []*claimant  // by token
 	first    [1]*claimant // where holders is at first
 	waiters  []*claimant  // by ticket: first come, first served
@@ -66,10 +67,9 @@ func (c *claimant) place() *int { return &c.dirty }
 func (c *claimant) isGone() bool { return c.gone }
 func (x *closure) isGone() bool  { return x.over }
 
-func byToken(c *claimant, t Token) int       { return cmp.Compare(c.token, t) }
-func byTicket(c *claimant, t Token) int      { return cmp.Compare(c.ticket, t) }
-func closureAt(c *closure, t Token) int      { return cmp.Compare(c.token, t) }
-func claimantAt(c *claimant, seq uint64) int { return cmp.Compare(c.seq, seq) }
+func byToken(c *claimant, t Token) int  { return cmp.Compare(c.token, t) }
+func byTicket(c *claimant, t Token) int { return cmp.Compare(c.ticket, t) }
+func closureAt(c *closure, t Token) int { return cmp.Compare(c.token, t) }
 
 func (a lockKey) compare(b lockKey) int {
 	if a.kind != b.kind {
@@ -166,39 +166,53 @@ func (st *state) holder(kind fsmpb.Lock_Kind, name []byte, token uint64) *claima
 	return l.holder(Token(token))
 }
 
-// at is the lock of that name, made if it does not exist.
-func (st *state) at(k lockKey) *lock {
-	l := st.locks[k]
+// at is the lock of that name, made if it does not exist. Then it keeps name.
+func (st *state) at(kind fsmpb.Lock_Kind, name []byte) *lock {
+	l := st.locks[lockKey{kind, string(name)}]
 	if l == nil {
-		l = &lock{key: k}
+		l = &lock{key: lockKey{kind, string(name)}, name: name}
 		l.holders = l.first[:0]
-		st.locks[k] = l
+		st.locks[l.key] = l
 		st.names.add(l)
 	}
 	return l
 }
 
+// A sessionRef is a claimant in its session. It has the claimant's seq once more, so that a search reads nothing else.
+type sessionRef struct {
+	seq uint64
+	*claimant
+}
+
+// refAt is the position of operation seq among the session's refs, and whether it is there.
+func (s *session) refAt(seq uint64) (int, bool) {
+	if n := len(s.refs); n == 0 || s.refs[n-1].seq < seq {
+		return n, false // the usual case of a new one
+	}
+	return slices.BinarySearchFunc(s.refs, seq, func(r sessionRef, seq uint64) int { return cmp.Compare(r.seq, seq) })
+}
+
 // refer enters a claimant in its session, in order of seq.
 func (s *session) refer(c *claimant) {
-	i, _ := slices.BinarySearchFunc(s.refs, c.seq, claimantAt)
-	s.refs = slices.Insert(s.refs, i, c)
+	i, _ := s.refAt(c.seq)
+	s.refs = slices.Insert(s.refs, i, sessionRef{c.seq, c})
 }
 
 // unrefer drops a claimant.
 func (s *session) unrefer(c *claimant) {
-	if i, ok := slices.BinarySearchFunc(s.refs, c.seq, claimantAt); ok {
+	if i, ok := s.refAt(c.seq); ok {
 		s.refs = without(s.refs, i)
 	}
 }
 
 // purge drops all claimants that are gone, at once.
-func (s *session) purge() { s.refs = slices.DeleteFunc(s.refs, (*claimant).isGone) }
+func (s *session) purge() { s.refs = slices.DeleteFunc(s.refs, sessionRef.isGone) }
 
 // ref is what operation seq holds or waits for, nil if nothing.
 func (s *session) ref(seq uint64) *claimant {
-	i, ok := slices.BinarySearchFunc(s.refs, seq, claimantAt)
+	i, ok := s.refAt(seq)
 	if !ok {
 		return nil
 	}
-	return s.refs[i]
+	return s.refs[i].claimant
 }

@@ -67,9 +67,9 @@ func (t *txn) end(ended []*session, expired bool, unheard []uint64) uint64 {
 	var freed []*lock
 	for _, s := range ended {
 		s.ended = true
-		for _, c := range s.refs {
-			t.leave(c, t.ending(c, expired, unheard))
-			freed = append(freed, c.locks...)
+		for _, r := range s.refs {
+			t.leave(r.claimant, t.ending(r.claimant, expired, unheard))
+			freed = append(freed, r.locks...)
 		}
 		s.refs = nil
 		for _, r := range s.results {

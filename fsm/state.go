@@ -55,7 +55,7 @@ type session struct {
 	low         uint64       // acknowledged: results at or below are forgotten
 	results     []remembered // by seq
 	bundle      *bundle      // of what the running entry gives it
-	refs        []*claimant  // by seq
+	refs        []sessionRef // by seq
 	ephemeral   int          // records that go with it
 	ended       bool
 	dirty       bool // to be written: see lag

@@ -13,34 +13,33 @@ import (
 
 // request says what to acquire, and how.
 type request struct {
-	what   string // of errors: "lock"
-	op     *fsmpb.Lock
+	what   string        // of errors: "lock"
+	name   string        // the first, if there are several
+	op     *fsmpb.Lock   // without that name: acquire puts it in
 	ttl    time.Duration // > 0: a session of its own
 	wait   time.Duration // > 0: so long at most in the queue
 	bounds bool          // the call is bounded by RequestTimeout if ctx has no deadline: it does not wait for a holder
 }
 
-func (r *request) name() string { return string(r.op.GetName()) }
-
 // check refuses what is out of bounds before anything is asked.
 func (r *request) check(s *Shard) error {
-	if err := checkName(r.what, r.name()); err != nil {
+	if err := checkName(r.what, r.name); err != nil {
 		return err
 	}
 	switch maxHold, grace := time.Duration(r.op.GetMaxHold()), time.Duration(r.op.GetGrace()); {
 	case len(r.op.GetValue()) > fsm.MaxLockValue:
-		return fmt.Errorf("%s %q: %w: the value has %d bytes, at most %d are allowed", r.what, r.name(), ErrTooLarge, len(r.op.GetValue()), fsm.MaxLockValue)
+		return fmt.Errorf("%s %q: %w: the value has %d bytes, at most %d are allowed", r.what, r.name, ErrTooLarge, len(r.op.GetValue()), fsm.MaxLockValue)
 	case r.wait < 0:
-		return fmt.Errorf("%s %q: %w: Wait = %v: give 0 or more", r.what, r.name(), ErrInvalid, r.wait)
+		return fmt.Errorf("%s %q: %w: Wait = %v: give 0 or more", r.what, r.name, ErrInvalid, r.wait)
 	case maxHold < 0 || maxHold > fsm.MaxHold:
-		return fmt.Errorf("%s %q: %w: MaxHold = %v: give 0 to %v", r.what, r.name(), ErrInvalid, maxHold, fsm.MaxHold)
+		return fmt.Errorf("%s %q: %w: MaxHold = %v: give 0 to %v", r.what, r.name, ErrInvalid, maxHold, fsm.MaxHold)
 	case grace < 0 || grace > fsm.MaxGrace:
-		return fmt.Errorf("%s %q: %w: Grace = %v: give 0 to %v", r.what, r.name(), ErrInvalid, grace, fsm.MaxGrace)
+		return fmt.Errorf("%s %q: %w: Grace = %v: give 0 to %v", r.what, r.name, ErrInvalid, grace, fsm.MaxGrace)
 	case r.ttl != 0 && s.in != nil:
-		return fmt.Errorf("%s %q: %w: TTL = %v in the view of a session, which has its own", r.what, r.name(), ErrInvalid, r.ttl)
+		return fmt.Errorf("%s %q: %w: TTL = %v in the view of a session, which has its own", r.what, r.name, ErrInvalid, r.ttl)
 	case r.ttl != 0:
 		if err := s.n.checkTTL(r.ttl); err != nil {
-			return fmt.Errorf("%s %q: %w", r.what, r.name(), err)
+			return fmt.Errorf("%s %q: %w", r.what, r.name, err)
 		}
 	}
 	return nil
@@ -62,9 +61,10 @@ func (s *Shard) acquire(ctx context.Context, r *request) (*grant, *fsmpb.Result,
 	if err := r.check(s); err != nil {
 		return nil, nil, err
 	}
+	r.op.Name = []byte(r.name)
 	ctx, end, err := s.n.begin(ctx, r.bounds)
 	if err != nil {
-		return nil, nil, fmt.Errorf("%s %q: %w", r.what, r.name(), err)
+		return nil, nil, fmt.Errorf("%s %q: %w", r.what, r.name, err)
 	}
 	defer end()
 	g, err := s.group(ctx)
@@ -77,7 +77,7 @@ func (s *Shard) acquire(ctx context.Context, r *request) (*grant, *fsmpb.Result,
 			err = ErrClosed
 		}
 		if err != nil {
-			return nil, nil, fmt.Errorf("%s %q: %w", r.what, r.name(), err)
+			return nil, nil, fmt.Errorf("%s %q: %w", r.what, r.name, err)
 		}
 		a := &acquisition{x: x, r: r, guards: s.guards, own: r.ttl > 0, limit: limit}
 		gr, res, err := a.run(ctx, &fsmpb.Op{Guards: s.guards, Kind: &fsmpb.Op_Lock{Lock: r.op}})
@@ -89,12 +89,12 @@ func (s *Shard) acquire(ctx context.Context, r *request) (*grant, *fsmpb.Result,
 		case errors.Is(err, errAgain):
 			return nil, nil, g.gaveUp(ctx, r.what, false)
 		case !errors.Is(err, errNoSession):
-			return nil, nil, fmt.Errorf("%s %q: %w", r.what, r.name(), err)
+			return nil, nil, fmt.Errorf("%s %q: %w", r.what, r.name, err)
 		case s.in != nil, s.n.life.ctx.Err() != nil:
-			return nil, nil, fmt.Errorf("%s %q: %w", r.what, r.name(), s.n.sessionEnded())
+			return nil, nil, fmt.Errorf("%s %q: %w", r.what, r.name, s.n.sessionEnded())
 		case !a.awaitUndone(ctx):
 			if a.behind != nil { // it waited for another's run of a job, and has none of its own: see queued
-				return nil, nil, fmt.Errorf("%s %q: %w", r.what, r.name(), a.waited(context.Cause(ctx)))
+				return nil, nil, fmt.Errorf("%s %q: %w", r.what, r.name, a.waited(context.Cause(ctx)))
 			}
 			return nil, nil, g.gaveUp(ctx, r.what, a.undone != nil)
 		}
@@ -210,7 +210,7 @@ func (a *acquisition) settle(res *fsmpb.Result) (*grant, *fsmpb.Result, error) {
 		return a.refused(res)
 	}
 	now := a.x.g.n.env.Clock.Now() // a system call
-	g := &grant{s: a.x, kind: a.r.op.GetKind(), name: a.r.name(), guards: a.guards, own: a.own, attempt: res.GetAttempt(), since: now}
+	g := &grant{s: a.x, kind: a.r.op.GetKind(), name: a.r.name, guards: a.guards, own: a.own, attempt: res.GetAttempt(), since: now}
 	if a.r.op.GetGrace() > 0 {
 		g.graced = append([][]byte{a.r.op.GetName()}, a.r.op.GetNames()...)
 	}

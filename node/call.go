@@ -96,7 +96,7 @@ func (c *callCtx) goesOn() bool {
 	case c.hold != nil:
 		return c.hold.goesOn() && c.call.Err() == nil
 	}
-	return !c.over && c.of.Err() == nil && c.n.life.ctx.Err() == nil && (c.until.IsZero() || time.Now().Before(c.until))
+	return !c.over && c.of.Err() == nil && c.n.life.ctx.Err() == nil && (c.until.IsZero() || time.Until(c.until) > 0)
 }
 
 // held is closed when the hold has ended with which c does, nil if there is none.

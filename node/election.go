@@ -33,7 +33,7 @@ var _ Hold = (*Leadership)(nil)
 // and of locks never meet. It is not re-entrant: a node that leads and campaigns again waits behind itself, as another's campaign would, and its leadership stays as
 // it is; Proclaim changes the value. Errors are those of Lock. Node.Shutdown does not wait for the leader's work, as it does with Lead: end it first.
 func (s *Shard) Campaign(ctx context.Context, name string, value []byte) (*Leadership, error) {
-	r := &request{what: "campaign", op: &fsmpb.Lock{Kind: fsmpb.Lock_ELECTION, Name: []byte(name), Value: bytes.Clone(value)}}
+	r := &request{what: "campaign", name: name, op: &fsmpb.Lock{Kind: fsmpb.Lock_ELECTION, Value: bytes.Clone(value)}}
 	g, _, err := s.acquire(ctx, r)
 	if err != nil {
 		return nil, err

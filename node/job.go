@@ -85,7 +85,7 @@ func (s *Shard) RunOnce(ctx context.Context, job string, o *JobOptions, fn func(
 	if err := o.check(); err != nil {
 		return nil, err
 	}
-	g, done, err := s.acquire(ctx, &request{what: "run once", op: &fsmpb.Lock{Kind: fsmpb.Lock_JOB, Name: []byte(job)}, ttl: o.TTL, wait: o.Wait})
+	g, done, err := s.acquire(ctx, &request{what: "run once", name: job, op: &fsmpb.Lock{Kind: fsmpb.Lock_JOB}, ttl: o.TTL, wait: o.Wait})
 	switch {
 	case err != nil:
 		return nil, stillToDo(err)

@@ -45,18 +45,18 @@ var _ Hold = (*Lock)(nil)
 // lock is not held. If the call had to wait, or the error wraps ErrUnknown, it may be taken for a moment, and is given back in the background.
 // Node.Shutdown does not wait for the work under a lock: end it first.
 func (s *Shard) Lock(ctx context.Context, name string, o *LockOptions) (*Lock, error) {
-	return s.lock(ctx, o, &request{what: "lock", op: &fsmpb.Lock{Name: []byte(name)}})
+	return s.lock(ctx, o, &request{what: "lock", name: name, op: &fsmpb.Lock{}})
 }
 
 // TryLock is Lock without waiting for a holder: ErrHeld says that there is one, or somebody who waits.
 func (s *Shard) TryLock(ctx context.Context, name string, o *LockOptions) (*Lock, error) {
-	return s.lock(ctx, o, &request{what: "lock", op: &fsmpb.Lock{Name: []byte(name), Try: true}, bounds: true})
+	return s.lock(ctx, o, &request{what: "lock", name: name, op: &fsmpb.Lock{Try: true}, bounds: true})
 }
 
 // RLock acquires the lock name beside others that do the same, never beside a holder by Lock. It queues behind a Lock that waits, so writers
 // are not starved. Each reader has a token of its own. Errors are those of Lock.
 func (s *Shard) RLock(ctx context.Context, name string, o *LockOptions) (*Lock, error) {
-	return s.lock(ctx, o, &request{what: "read lock", op: &fsmpb.Lock{Name: []byte(name), Mode: fsmpb.Lock_SHARED}})
+	return s.lock(ctx, o, &request{what: "read lock", name: name, op: &fsmpb.Lock{Mode: fsmpb.Lock_SHARED}})
 }
 
 // LockAll acquires up to 64 locks at once, all or none, under one token, and waits until it is first in all their queues. Calls of it never wait for each other in a circle, whatever the order of
@@ -66,7 +66,7 @@ func (s *Shard) LockAll(ctx context.Context, names []string, o *LockOptions) (*L
 	if len(names) == 0 || len(names) > maxNames {
 		return nil, fmt.Errorf("lock all: %w: %d names: give 1 to %d", ErrInvalid, len(names), maxNames)
 	}
-	op := &fsmpb.Lock{Name: []byte(names[0])}
+	op := &fsmpb.Lock{}
 	seen := map[string]bool{}
 	for i, name := range names {
 		if err := checkName("lock all", name); err != nil {
@@ -80,7 +80,7 @@ func (s *Shard) LockAll(ctx context.Context, names []string, o *LockOptions) (*L
 			op.Names = append(op.Names, []byte(name))
 		}
 	}
-	return s.lock(ctx, o, &request{what: "lock all", op: op})
+	return s.lock(ctx, o, &request{what: "lock all", name: names[0], op: op})
 }
 
 func (s *Shard) lock(ctx context.Context, o *LockOptions, r *request) (*Lock, error) {

@@ -26,7 +26,7 @@ func (s *Shard) Semaphore(ctx context.Context, name string, permits int, o *Lock
 	if err := checkPermits(permits); err != nil {
 		return nil, fmt.Errorf("semaphore %q: %w", name, err)
 	}
-	r := &request{what: "semaphore", op: &fsmpb.Lock{Name: []byte(name), Mode: fsmpb.Lock_PERMIT, Permits: uint32(permits)}}
+	r := &request{what: "semaphore", name: name, op: &fsmpb.Lock{Mode: fsmpb.Lock_PERMIT, Permits: uint32(permits)}}
 	o.apply(r)
 	g, _, err := s.acquire(ctx, r)
 	if err != nil {

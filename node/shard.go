@@ -33,6 +33,9 @@ func (n *Node) Shard(key string) *Shard { return &Shard{n: n, key: key} }
 
 // ShardAt returns the shard with that number, 1..Config.Shards. A number out of bounds makes every call fail with ErrInvalid.
 func (n *Node) ShardAt(id int) *Shard {
+	if g := n.group(id); g != nil && id > 0 {
+		return &g.shard
+	}
 	s := &Shard{n: n, id: id}
 	if id < 1 || id > maxShards {
 		s.err = fmt.Errorf("%w: shard %d: give 1 to the cluster's number of shards", ErrInvalid, id)
