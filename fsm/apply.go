@@ -15,7 +15,7 @@ type txn struct {
 	st      *state
 	sp      space
 	batch   *pebble.Batch
-	rising  [3]*pebble.Batch  // see lane
+	rising  [2]*pebble.Batch  // see lane
 	index   uint64            // of the last entry applied
 	edits   edits             // to config records
 	jobs    map[string][]byte // results of completed jobs, as read and recorded in this Apply
@@ -65,7 +65,7 @@ func (t *txn) run(es []Entry, cmds []command, done *[]Applied) (n int, err error
 
 // size is how much is gathered, in bytes.
 func (t *txn) size() int {
-	n := t.batch.Len() + t.lag.values
+	n := t.batch.Len() + t.lag.values + t.lag.edited
 	for _, b := range t.rising {
 		if b != nil {
 			n += b.Len()
@@ -248,6 +248,7 @@ func (st *state) current(g *fsmpb.Guard) bool {
 // commit writes what is gathered. Nothing is synced.
 func (t *txn) commit() error {
 	t.writeMarked()
+	t.writeEdits()
 	if t.st.counters != t.lag.counters {
 		t.val = appendCounters(t.val[:0], t.st.counters)
 		t.set(t.sp.start(t.key[:0], kindCounters))
@@ -269,19 +270,16 @@ func (t *txn) mint() Token {
 	return t.st.counters.tokens
 }
 
-// lane is the batch in which a key is written or deleted. Changes, results, and deletions of results each go in the order of their keys, and
+// lane is the batch in which a key is written or deleted. Results, and deletions of results, each go in the order of their keys, and
 // the storage finds the place of a key fastest beside the one before; so they are kept apart until the end. Nothing that was deleted is
 // written again.
 func (t *txn) lane(key []byte, deleted bool) *pebble.Batch {
-	i := 0
-	switch {
-	case key[spaceLen] == kindHistory && !deleted:
-	case key[spaceLen] == kindResult && !deleted:
-		i = 1
-	case key[spaceLen] == kindResult:
-		i = 2
-	default:
+	if key[spaceLen] != kindResult {
 		return t.batch
+	}
+	i := 0
+	if deleted {
+		i = 1
 	}
 	if t.rising[i] == nil {
 		t.rising[i] = t.m.db.NewBatch()

@@ -109,7 +109,7 @@ func (t *txn) revise() uint64 {
 }
 
 // change puts rec in the place of old under the present revision; nil: there is no record. It completes rec, which belongs to
-// the machine from then on, writes both indexes and the history, and tells of the change.
+// the machine from then on, has it written with both indexes and the history, and tells of the change.
 func (t *txn) change(key []byte, old, rec *Record) {
 	rev := t.st.counters.revision
 	e := Event{Kind: Changed, Name: key, Revision: rev, Deleted: rec == nil}
@@ -119,27 +119,30 @@ func (t *txn) change(key []byte, old, rec *Record) {
 			rec.Create, rec.Version = old.Create, old.Version+1
 		}
 		e.TTL = rec.TTL
-		t.keepRecord(rec)
-	} else {
-		t.st.recent.put(key, nil)
-		t.unset(t.sp.record(t.key[:0], key))
+		t.time(rec)
 	}
+	t.st.recent.put(key, rec)
 	t.st.noteChange(key, rec != nil)
 	t.hang(key, old, rec)
 	if old != nil && old.TTL != 0 && (rec == nil || rec.TTL == 0) {
 		t.unset(t.sp.timed(t.key[:0], key))
 	}
-	t.val = appendChange(t.val[:0], key, t.edits.at, old, rec)
-	t.set(t.sp.change(t.key[:0], rev, t.edits.done))
+	t.keepEdit(edit{rev, t.edits.done, t.edits.at, key, old, rec})
 	t.edits.done++
 	t.tell(e)
 }
 
-// keepRecord writes a record, and what it says of its TTL.
-func (t *txn) keepRecord(rec *Record) {
+// rewrite writes a record again that has not changed for its readers, so without a revision.
+func (t *txn) rewrite(rec *Record) {
+	t.writeEdits() // first: one of them may have made it
 	t.st.recent.put(rec.Key, rec)
 	t.val = appendRecord(t.val[:0], rec)
 	t.set(t.sp.record(t.key[:0], rec.Key))
+	t.time(rec)
+}
+
+// time writes what a record says of its TTL.
+func (t *txn) time(rec *Record) {
 	if rec.TTL != 0 {
 		t.val = appendTimed(t.val[:0], rec)
 		t.set(t.sp.timed(t.key[:0], rec.Key))

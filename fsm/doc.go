@@ -10,7 +10,7 @@
 //
 // Order: entries are applied in the order of their index, each once; what is at or below the applied index is left
 // out. A call of Apply is one write to the storage, or a few if it is large, each of whole entries with the applied index in it, so state and index never part.
-// Calls that change nothing but sessions and what they hold may share one write, later (Options.Lag). Apply does not sync: after a crash the machine may be behind, never between, and
+// Calls that change nothing but sessions, what they hold, and config records may share one write, later (Options.Lag). Apply does not sync: after a crash the machine may be behind, never between, and
 // the log has the rest. Sync makes it durable.
 //
 // Commands: what is not well formed, not allowed or too large becomes a result, never an error. What the machine does
@@ -29,8 +29,8 @@
 // can have all changes from a revision on, or the records as of one. That a record's TTL has run out is the owner's to say.
 //
 // Reads: from any goroutine, while Apply runs. They see whole entries. Config records, their history and results of jobs are read from the
-// storage and wait for nobody; everything else is mirrored in memory and waits for a running Apply, which holds its lock until
-// the storage has what is read from there. So no two reads, of whatever kind, go back in time. Only Revision, LastClaim and Applied wait for nobody, and may be a moment behind the others.
+// storage, with the changes that it lacks yet, and wait for nobody; everything else is mirrored in memory and waits for a running Apply, which holds its lock until
+// those show the change too. So no two reads, of whatever kind, go back in time. Only Revision, LastClaim and Applied wait for nobody, and may be a moment behind the others.
 //
 // Failure: an error of the storage in the middle of an Apply ends the machine (ErrFailed); open it again. Restore
 // leaves the old state or the new one, whole, also through a crash.

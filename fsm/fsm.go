@@ -24,7 +24,7 @@ type Options struct {
 	// Recent is how many bytes of config records the machine keeps in memory after it has used them, before it begins to forget; zero: 128 KiB. Up to twice as much stay, and what one
 	// write of an Apply needs. A write of one that was forgotten reads it from the storage first.
 	Recent int
-	// Lag is by how many bytes of entries the storage may be behind, where they have changed nothing but sessions and what these hold or wait for; each entry counts for 512 more than it has.
+	// Lag is by how many bytes of entries the storage may be behind, where they have changed nothing but sessions, what these hold or wait for, and config records without a TTL; each entry counts for 512 more than it has.
 	// Zero: by none. A machine that is opened again lacks those, and is to be given them once more: keep them until a Sync. What is gathered meanwhile takes about as much memory.
 	Lag int
 
@@ -40,15 +40,16 @@ type Machine struct {
 	shard, replica uint64
 	options        Options
 	applied        atomic.Uint64
-	shown          atomic.Pointer[Claim] // see LastClaim
-	revision       atomic.Uint64         // see Revision
+	shown          atomic.Pointer[Claim]    // see LastClaim
+	revision       atomic.Uint64            // see Revision
+	unstored       atomic.Pointer[unstored] // see lacking
 	home           home
 	lookbacks      lookbacks // used inside home; Restore drops them
 	reads          readCache
 	decoders       sync.Pool // of one, which a shard without work does not keep
 
-	// mu guards the fields below. Apply holds it while it changes st and until the storage has what readers look for there (without
-	// syncing), so whoever reads memory after a read of the storage, or the other way round, never goes back in time.
+	// mu guards the fields below. Apply holds it while it changes st and until readers of the storage find the change too, there or
+	// in unstored, so whoever reads memory after a read of the storage, or the other way round, never goes back in time.
 	mu       sync.RWMutex
 	st       *state
 	gathered *txn  // what the storage lacks of st; nil: nothing
@@ -162,10 +163,10 @@ func (m *Machine) write(sp space, es []Entry, cmds []command, jobs map[string][]
 	if err != nil && !errors.Is(err, ErrVersion) {
 		return n, err
 	}
-	if err != nil || n < len(es) || !t.mayWait() {
-		if cerr := m.commitLocked(); cerr != nil {
-			return n, cerr
-		}
+	if err == nil && n == len(es) && t.mayWait() {
+		m.waitLocked()
+	} else if cerr := m.commitLocked(); cerr != nil {
+		return n, cerr
 	}
 	t.st.recent.age(m.options.Recent)
 	m.applied.Store(t.index)

@@ -52,7 +52,12 @@ type ChangePage struct {
 // without waiting for Apply and sees whole entries. Errors: *CompactedError if From is forgotten (zero always is),
 // ErrFuture if From is beyond the next revision, ErrClosed, ErrCorrupt, or the storage's.
 func (m *Machine) Changes(q ChangesQuery) (page ChangePage, err error) {
-	err = m.look(func(v view) error {
+	sp, err := m.home.enter()
+	if err != nil {
+		return page, err
+	}
+	defer m.home.leave()
+	err = m.beside(sp, m.lacking(), func(v view) error { // an overlay would be made anew for each watch at each entry
 		if q.From > v.now.revision+1 {
 			return ErrFuture
 		}
@@ -109,26 +114,38 @@ func (m *Machine) Oldest() Revision {
 
 // view is the config records and their history at one instant.
 type view struct {
-	snap      *pebble.Snapshot
+	snap      source
+	later     unstored // than all in snap, and counted in now
 	sp        space
 	now       counters
 	lookbacks *lookbacks
 }
 
-// look calls fn with a view of now.
+// look calls fn with a view of now that has all in its snap.
 func (m *Machine) look(fn func(view) error) error {
 	sp, err := m.home.enter()
 	if err != nil {
 		return err
 	}
 	defer m.home.leave()
+	if u := m.lacking(); len(u) > 0 {
+		return m.overlaid(sp, u, fn)
+	}
+	return m.beside(sp, nil, fn)
+}
+
+// beside calls fn with a view of the storage, and of u as far as that is later.
+func (m *Machine) beside(sp space, u unstored, fn func(view) error) error {
 	snap := m.db.NewSnapshot()
 	defer snap.Close()
-	c, err := readCounters(snap, sp)
+	now, err := readCounters(snap, sp)
 	if err != nil {
 		return err
 	}
-	return fn(view{snap, sp, c, &m.lookbacks})
+	if u = u.after(now.revision); len(u) > 0 {
+		now.revision = u[len(u)-1].rev
+	}
+	return fn(view{snap: snap, later: u, sp: sp, now: now, lookbacks: &m.lookbacks})
 }
 
 // changes is a page of changes. It ends where a revision does.
@@ -167,26 +184,31 @@ func (v view) changes(q ChangesQuery) (ChangePage, error) {
 	return page, err
 }
 
-// eachChange calls fn for the stored changes from a revision on, but its first ones, until it returns false.
+// eachChange calls fn for the changes from a revision on, but its first ones, as they are stored, until it returns false.
 func (v view) eachChange(from Revision, skip uint32, fn func(rev Revision, n uint32, stored []byte) (bool, error)) error {
+	more := true
 	it, err := v.iterate(from, skip)
 	if err != nil {
 		return err
 	}
-	for ok := it.First(); ok; ok = it.Next() {
+	for ok := it.First(); ok; ok = more && it.Next() {
 		rev, n, stored, err := changeAt(it)
-		more := false
 		if err == nil {
 			more, err = fn(rev, n, stored)
 		}
 		if err != nil {
 			return errors.Join(err, it.Close())
 		}
-		if !more {
-			break
+	}
+	err = it.Close()
+	var stored []byte
+	for u := v.later.after(from - 1); len(u) > 0 && more && err == nil; u = u[1:] {
+		if e := &u[0]; e.rev > from || e.n >= skip {
+			stored = appendChange(stored[:0], e.key, e.at, e.old, e.rec)
+			more, err = fn(e.rev, e.n, stored)
 		}
 	}
-	return it.Close()
+	return err
 }
 
 // iterate is an iterator over the stored changes from a revision on, but its first ones.

@@ -8,7 +8,8 @@ import (
 // entryBytes is what an entry counts for beside its length, for Options.Lag: to apply it again takes time, however short it is.
 const entryBytes = 512
 
-// lag is what a txn knows of how far the storage is behind memory. Most locks are given back in a moment: one that comes and goes between two writes to the storage is never written.
+// lag is what a txn knows of how far the storage is behind memory. A lock that comes and goes between two writes to the storage is never written, and a record that changes many times is
+// written once, beside its history.
 type lag struct {
 	index     uint64         // the applied index in the storage
 	counters  counters       // in the storage
@@ -17,18 +18,36 @@ type lag struct {
 	sessions  []*session     // to be written, once each
 	claimants bag[*claimant] // the same
 	values    int            // bytes of these, at most
+	edits     unstored
+	edited    int // bytes of these, about
 }
 
-// mayLag says whether the storage may get a key of that kind late: nobody reads it there but a machine that is opened. Other kinds that nobody reads are too rare to gain by it.
+// mayLag says whether the storage may get a key of that kind late: nobody reads it there but a machine that is opened. Other such kinds are too rare to gain by it. Records
+// and their history may lag as edits, which readers know of.
 func mayLag(kind byte) bool {
 	return kind == kindSession || kind == kindResult || kind == kindClaimant || kind == kindTotal
 }
 
 // mayWait says whether what is gathered may stay so until a later Apply.
 func (t *txn) mayWait() bool {
-	stored := t.lag.counters
-	stored.tokens = t.st.counters.tokens // the others are read from the storage
-	return !t.lag.due && stored == t.st.counters && max(t.lag.entries, t.size()) < t.m.options.Lag
+	o := &t.m.options
+	return !t.lag.due && t.st.counters.version == t.lag.counters.version && // a binary that does not know a new one is to refuse the state
+		max(t.lag.entries, t.size()) < o.Lag && len(t.lag.edits) <= maxUnstored &&
+		t.st.recent.size <= o.Recent // else it is about to forget, maybe what the storage lacks
+}
+
+// keepEdit has a change of a record written.
+func (t *txn) keepEdit(e edit) {
+	t.lag.edits = append(t.lag.edits, e)
+	t.lag.edited += e.size()
+}
+
+// writeEdits writes the changes of records so far, which then cannot wait: readers do not find them in the batch.
+func (t *txn) writeEdits() {
+	if err := t.lag.edits.write(t.batch, t.sp); err != nil {
+		t.broken(err)
+	}
+	t.lag.edits, t.lag.edited, t.lag.due = nil, 0, true
 }
 
 // touched marks a session to be written.
@@ -106,7 +125,23 @@ func (m *Machine) commitLocked() error {
 		return nil
 	}
 	defer m.dropLocked()
-	return m.reads.writing(m.gathered.commit)
+	return m.reads.writing(func() error {
+		err := m.gathered.commit()
+		if err == nil { // else readers go on seeing what they have seen
+			m.unstored.Store(nil)
+		}
+		return err
+	})
+}
+
+// waitLocked leaves what is gathered for later, and shows its changes of records to readers.
+func (m *Machine) waitLocked() {
+	if u := m.gathered.lag.edits; len(u) > len(m.lacking()) {
+		_ = m.reads.writing(func() error { // nothing fails
+			m.unstored.Store(&u)
+			return nil
+		})
+	}
 }
 
 // dropLocked forgets what is gathered.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -38,7 +39,7 @@ func (s *shard) lazily(ops ...*fsmpb.Op) bool {
 	return s.m.Lags()
 }
 
-// Only sessions and what they hold may wait. What readers look for in the storage is there at once, with all that was before.
+// Only sessions, what they hold, and small records may wait. What readers look for in the storage alone is there at once, with all that was before.
 func TestMachine_Lag_WhatWaits(t *testing.T) {
 	for name, c := range map[string]struct {
 		op    func(Token) *fsmpb.Op
@@ -47,7 +48,9 @@ func TestMachine_Lag_WhatWaits(t *testing.T) {
 		"Lock":       {func(id Token) *fsmpb.Op { return lockOp(id, 2, "y") }, true},
 		"Permit":     {func(id Token) *fsmpb.Op { return permitOp(id, 2, "y", 2) }, true},
 		"Renewal":    {func(id Token) *fsmpb.Op { return renewOp(id) }, true},
-		"Put":        {func(Token) *fsmpb.Op { return putOp("k", "v") }, false},
+		"Put":        {func(Token) *fsmpb.Op { return putOp("k", "v") }, true},
+		"LargePut":   {func(Token) *fsmpb.Op { return putOp("k", string(make([]byte, 1<<19))) }, false},
+		"TTL":        {func(Token) *fsmpb.Op { return ttlOp("k", "v", time.Minute) }, false},
 		"Compaction": {func(Token) *fsmpb.Op { return compactOp(fewChanges + 3) }, false}, // of a range, which is no key
 		"Job":        {func(id Token) *fsmpb.Op { return jobOp(id, 2, "j") }, false},
 		"Release":    {func(id Token) *fsmpb.Op { return releaseOp(id, time.Second) }, false},
@@ -55,8 +58,9 @@ func TestMachine_Lag_WhatWaits(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s, id := lagging(t, 1<<20)
 			for range fewChanges + 2 {
-				s.lazily(putOp("k", "v"))
+				s.raw(batchEntry(s.stamp, putOp("k", "v")))
 			}
+			checkMirror(t, s.m)
 			s.lazily(lockOp(id, 1, "x"))
 			if got := s.lazily(c.op(id)); got != c.waits {
 				t.Errorf("got lags %v, want %v", got, c.waits)
@@ -74,6 +78,14 @@ func TestMachine_Lag_Bounded(t *testing.T) {
 		if got, want := s.lazily(renewOp(id)), i%entries != 0; got != want {
 			t.Fatalf("entry %d: got lags %v, want %v", i, got, want)
 		}
+	}
+}
+
+// Nor does it lack more changes of records than readers are to go through.
+func TestMachine_Lag_BoundedChanges(t *testing.T) {
+	s, _ := lagging(t, 1<<20)
+	if !s.lazily(slices.Repeat([]*fsmpb.Op{putOp("k", "v")}, maxUnstored)...) || s.lazily(putOp("k", "v")) {
+		t.Errorf("the storage was not written to at change %d", maxUnstored+1)
 	}
 }
 
@@ -111,9 +123,12 @@ func TestMachine_Lag_Ends(t *testing.T) {
 func TestMachine_Lag_Restore(t *testing.T) {
 	s, id := lagging(t, 1<<20)
 	before := stream(t, s.m)
-	s.lazily(lockOp(id, 1, "x"))
+	s.lazily(lockOp(id, 1, "x"), putOp("k", "v"))
 	if err := s.m.Restore(bytes.NewReader(before), nil); err != nil {
 		t.Fatal(err)
+	}
+	if rec, err := s.m.Get([]byte("k")); !errors.Is(err, ErrNotFound) {
+		t.Errorf("got %+v, %v, want ErrNotFound", rec, err)
 	}
 	s.lazily(lockOp(id, 1, "y"))
 	if got := s.grants(); len(got) != 1 {
@@ -138,14 +153,14 @@ func TestMachine_Lag_Failed(t *testing.T) {
 	}
 }
 
-// A log of mostly locks gives the same results and the same state however far the storage lags, through crashes, restarts and snapshots.
+// A log of mostly locks and puts gives the same results and the same state however far the storage lags, through crashes, restarts and snapshots.
 func TestMachine_Lag_Replay(t *testing.T) {
 	for seed := range underRace[uint64](6, 2) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			g := newGenerator(t, seed)
 			g.rarely = func(op *fsmpb.Op) bool {
-				return bodyOfConfig(op) != nil || op.GetPut() != nil || op.GetDelete() != nil || op.GetCompareAndSwap() != nil || op.GetLock().GetKind() == fsmpb.Lock_JOB
+				return bodyOfConfig(op) != nil || op.GetLock().GetKind() == fsmpb.Lock_JOB
 			}
 			ref, es, want := g.log(300)
 			p := &replica{t: t, r: rand.New(rand.NewPCG(seed, 3)), id: 1, options: Options{Lag: 4 << 10 << (2 * seed)}}

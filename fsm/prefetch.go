@@ -36,8 +36,10 @@ func (m *Machine) prefetch(sp space, cmds []command) {
 			keysOf(op, one)
 			if x := op.GetDeletePrefix(); x != nil && size < prefetchBytes {
 				for _, rec := range m.prefetchPrefix(sp, x.Prefix, one) {
-					m.st.recent.put(rec.Key, rec)
-					size += len(rec.Value)
+					if _, ok := m.st.recent.get(rec.Key); !ok { // else that may be newer than the storage's
+						m.st.recent.put(rec.Key, rec)
+						size += len(rec.Value)
+					}
 				}
 			}
 		}

@@ -7,7 +7,7 @@ const defaultRecent = 128 << 10
 const recordBytes = 256
 
 // recent has the config records that were read or written last, nil for a key without one, so that who changes the same ones again and again waits for
-// no storage. It says what the storage does after the running write. Until then it forgets nothing, since the storage does not have the changes yet. Only Apply uses it.
+// no storage. It says what the storage does after its next write. Until then it forgets nothing, since the storage does not have the changes yet. Only Apply uses it.
 type recent struct {
 	young, old map[string]*Record // what is in both counts as it is in young
 	size       int                // bytes of young

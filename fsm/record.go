@@ -35,10 +35,10 @@ func (m *Machine) Get(key []byte) (Record, error) {
 		return Record{}, err
 	}
 	defer m.home.leave()
-	return m.reads.get(sp, key, func() (Record, error) { return getRecord(m.db, sp, key) })
+	return m.reads.get(sp, key, func() (Record, error) { return m.present(sp, key) })
 }
 
-// ValueLength is about how long the value of key is in the storage, 0 if there is no record or it cannot be read. It copies nothing.
+// ValueLength is about how long the value of key is in the storage, which may lag, 0 if there is no record or it cannot be read. It copies nothing.
 func (m *Machine) ValueLength(key []byte) int {
 	sp, err := m.home.enter()
 	if err != nil {

@@ -144,7 +144,7 @@ func (t *txn) ageRecords(refs []*fsmpb.RecordRef) *fsmpb.Result {
 		}
 		aged := *rec
 		aged.Age = min(time.Duration(ref.Age), rec.TTL)
-		t.keepRecord(&aged)
+		t.rewrite(&aged)
 	}
 	return res
 }
@@ -250,6 +250,7 @@ func (t *txn) forgetChanges(low, high []byte) error {
 // readable makes what this write has gathered so far readable through its batch. Few need it, and it makes every write slower,
 // so it is done when it is needed.
 func (t *txn) readable() {
+	t.writeEdits()
 	t.merge()
 	if t.batch.Indexed() {
 		return

@@ -274,9 +274,10 @@ func (p *replica) follow(ref *shard, es []Entry, want []Applied) {
 		from := max(0, i-p.r.IntN(3)) // some once more
 		to := min(len(es), i+1+p.r.IntN(8))
 		done, err := p.m.Apply(es[from:to])
-		checkHistory(t, p.m)
 		if p.m.Lags() {
 			p.lagged++
+		} else {
+			checkHistory(t, p.m)
 		}
 		if err != nil || len(done) != to-i {
 			t.Errorf("apply %d..%d: got %d, %v; want %d", from, to, len(done), err, to-i)

@@ -106,6 +106,7 @@ func (m *Machine) adopt(sp space, st *state, applied uint64) error {
 	m.lookbacks.all = nil // nobody is inside
 	m.mu.Lock()
 	m.dropLocked()
+	m.unstored.Store(nil)
 	m.st = st
 	m.applied.Store(applied)
 	m.show()

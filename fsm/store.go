@@ -112,7 +112,7 @@ func clearRange(db *pebble.DB, low, high []byte) error {
 }
 
 // get returns a copy of a value.
-func get(r pebble.Reader, key []byte) (value []byte, found bool, err error) {
+func get(r source, key []byte) (value []byte, found bool, err error) {
 	v, closer, err := r.Get(key)
 	if errors.Is(err, pebble.ErrNotFound) {
 		return nil, false, nil
@@ -123,7 +123,7 @@ func get(r pebble.Reader, key []byte) (value []byte, found bool, err error) {
 	return append([]byte(nil), v...), true, closer.Close()
 }
 
-func getRecord(r pebble.Reader, sp space, key []byte) (Record, error) {
+func getRecord(r source, sp space, key []byte) (Record, error) {
 	if len(key) == 0 || len(key) > MaxKey {
 		return Record{}, ErrNotFound
 	}
@@ -138,7 +138,7 @@ func getRecord(r pebble.Reader, sp space, key []byte) (Record, error) {
 	return rec, errors.Join(err, closer.Close())
 }
 
-func readCounters(r pebble.Reader, sp space) (counters, error) {
+func readCounters(r source, sp space) (counters, error) {
 	v, found, err := get(r, sp.start(nil, kindCounters))
 	if err != nil {
 		return counters{}, err

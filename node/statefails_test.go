@@ -132,8 +132,11 @@ func TestOwner_StateFailsUnheard(t *testing.T) {
 		if got := listen(); got != wire.Outcome_DONE {
 			t.Fatalf("question to the owner: got %v, want an answer", got)
 		}
-		damage(t, n.disk.db, "planted")
 		m := g.here().machine.Load()
+		if err := m.Flush(); err != nil {
+			t.Fatal(err)
+		}
+		damage(t, n.disk.db, "planted")
 		entry, err := proto.Marshal(&fsmpb.Entry{Version: m.Version(), Body: &fsmpb.Entry_Batch{Batch: &fsmpb.Batch{
 			Stamp: uint64(m.Claim().Token),
 			Ops:   []*fsmpb.Op{{Kind: &fsmpb.Op_DeletePrefix{DeletePrefix: &fsmpb.DeletePrefix{Prefix: []byte("k")}}}},

@@ -55,7 +55,7 @@ type Replica struct {
 	observer       Observer
 	machine        *fsm.Machine
 	written        atomic.Uint64 // the Mark after the last write
-	lags           atomic.Bool   // the machine had not written all when it last applied
+	lag            lag
 	grown          growth
 	halt           sync.Once
 	over           atomic.Bool // it has halted
@@ -127,6 +127,8 @@ func (r *Replica) Update(entries []sm.Entry) ([]sm.Entry, error) {
 	if r.machine == nil {
 		return entries, nil
 	}
+	r.lag.mu.Lock()
+	defer r.lag.mu.Unlock()
 	in := make([]fsm.Entry, len(entries))
 	for i := range entries {
 		in[i] = fsm.Entry{Index: entries[i].Index, Data: entries[i].Cmd}
@@ -150,7 +152,7 @@ func (r *Replica) Update(entries []sm.Entry) ([]sm.Entry, error) {
 		r.halted(fmt.Errorf("apply to shard %d: %w", r.shard, err))
 		return entries, nil
 	}
-	r.lags.Store(r.machine.Lags())
+	r.laggedLocked()
 	if len(entries) > 0 {
 		r.store.Applied(r.shard, r.replica, entries[len(entries)-1].Index)
 	}
@@ -188,14 +190,6 @@ func (r *Replica) Sync() error {
 		r.halted(fmt.Errorf("sync state of shard %d: %w", r.shard, err))
 	}
 	return nil
-}
-
-// flush has the machine write what it has put off. dragonboat cuts the log only behind a Sync, so the log has those entries until then.
-func (r *Replica) flush() error {
-	if !r.lags.Swap(false) {
-		return nil
-	}
-	return r.write(r.machine.Flush)
 }
 
 // PrepareSnapshot pins the state as it is.
@@ -252,5 +246,6 @@ func (r *Replica) Close() error {
 	if r.machine == nil {
 		return nil
 	}
+	r.lastFlush()
 	return r.machine.Close()
 }
