@@ -72,7 +72,7 @@ func (g *group) askWithin(ctx context.Context, limit time.Duration, what string,
 			}
 		}
 		if !unblamed(ctx, q) {
-			g.missed(node)
+			g.missed(node, reply.GetHint() != "")
 		}
 		if hint := reply.GetHint(); hint != "" && hint != node {
 			pause = min(pause, lastPause)

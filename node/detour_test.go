@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"sync"
 	"testing"
 	"time"
 
@@ -113,5 +114,41 @@ func TestRemote_TwoAreSilent(t *testing.T) {
 			t.Error(err)
 		}
 		c.Heal()
+	})
+}
+
+// A leader that does not own its shard yet refuses calls, which then go by way of another node. Once it serves they go to it directly again.
+func TestRemote_DirectAfterRefusal(t *testing.T) {
+	bubble(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+		c.AwaitSettled()
+		first := c.AwaitOwner(1)
+		asker, second := others(c, first)[0], others(c, first)[1]
+		s := c.Node(asker).ShardAt(1)
+		for round := range 6 { // whether a call is served by way of the third node in the end is chance
+			old, next := c.Node(first), c.Node(second)
+			if round%2 == 1 {
+				old, next = next, old
+			}
+			var callers sync.WaitGroup
+			until := time.Now().Add(300 * time.Millisecond)
+			for range 8 {
+				callers.Go(func() { // stops at until
+					for time.Now().Before(until) {
+						_, err := s.Put(t.Context(), "k", nil, nil)
+						wantErr(t, "put", err, nil)
+						time.Sleep(5 * time.Millisecond)
+					}
+				})
+			}
+			node.HandOver(old, 1, next.ID())
+			callers.Wait()
+			before := old.Stats().RequestsSent
+			for range 20 {
+				mustPut(t, s, "k", "v")
+			}
+			if got := old.Stats().RequestsSent - before; got > 10 {
+				t.Errorf("round %d: %d requests of the former owner during 20 puts, want a few of its own at most", round, got)
+			}
+		}
 	})
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// directAgain is how long after a failure the likeliest owner is asked directly again, once another node has passed a call on. Until then the others are tried in turn.
+// directAgain is how long after its silence the likeliest owner is asked directly again, once another node has passed a call on. Until then the others are tried in turn.
 const directAgain = 2 * time.Second
 
 // cluster is what a node knows of the cluster it belongs to.
@@ -59,9 +59,9 @@ type asking struct {
 
 // detour is how a node gets around an owner that it cannot reach.
 type detour struct {
-	misses   atomic.Uint32 // failures since one was served directly
-	missedAt atomic.Int64  // when the last one was, since boot
-	relayed  atomic.Bool   // another node has passed a call on since
+	misses  atomic.Uint32 // failures since one was served directly
+	probeAt atomic.Int64  // since boot; from when on the likeliest owner is to be asked directly again
+	relayed atomic.Bool   // another node has passed a call on since
 }
 
 // newGroup returns the shard's group: founded with the replicas of set, and laid out as newer since, if that is not nil.
@@ -165,7 +165,7 @@ func (g *group) target() (node string, relay bool) {
 		return g.likely(), false
 	}
 	now := int64(g.n.env.Clock.Fast())
-	if at := g.missedAt.Load(); g.relayed.Load() && time.Duration(now-at) > directAgain && g.missedAt.CompareAndSwap(at, now) {
+	if at := g.probeAt.Load(); g.relayed.Load() && now >= at && g.probeAt.CompareAndSwap(at, now+int64(directAgain)) {
 		g.n.life.tasks.spawn(g.probe) // stops when answered, or after an attempt's time, or with the node
 	}
 	c := g.candidates()
@@ -187,12 +187,17 @@ func (g *group) besides(silent []string) (node string, relay bool) {
 	return node, relay
 }
 
-// missed notes that node did not serve the shard, if it is the one that was to be asked.
-func (g *group) missed(node string) {
+// missed notes that node did not serve the shard, if it is the one that was to be asked. One that answered can be reached, and mostly is a leader that does not own the shard yet: so
+// no call need go by way of another for longer than that.
+func (g *group) missed(node string, answered bool) {
 	if c := g.candidates(); len(c) > 0 && c[int(g.misses.Load())%len(c)] == node {
 		g.misses.Add(1)
 		g.relayed.Store(false)
-		g.missedAt.Store(int64(g.n.env.Clock.Fast()))
+		at := g.n.env.Clock.Fast()
+		if !answered {
+			at += directAgain
+		}
+		g.probeAt.Store(int64(at))
 	}
 }
 

@@ -177,7 +177,7 @@ func (r *renewer) send(ctx context.Context, to askedNode, due []*session) {
 		g.served(to.node, to.relay, hint)
 	}
 	for g, hint := range missed {
-		g.missed(to.node)
+		g.missed(to.node, hint != "")
 		g.setHint(hint)
 	}
 }
