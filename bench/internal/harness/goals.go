@@ -22,10 +22,11 @@ func ratioGoals() []ratioGoal {
 	d := defaults()
 	takeover := Case{Workload: TakeoverOwner, Nodes: d.Nodes, Shards: d.Shards, TTLms: d.TTL.Milliseconds(), ElectionMs: d.Election.Milliseconds()}
 	return []ratioGoal{
-		of("etcd", Put, Owner, 1, 64, 64, 3), of("etcd", Put, Owner, 1, 512, 64, 10), of("etcd", Put, Spread, 1, 512, 64, 5),
+		of("etcd", Put, Owner, 1, 1, 64, 1.2), of("etcd", Put, Owner, 1, 64, 64, 4), of("etcd", Put, Owner, 1, 512, 64, 10), of("etcd", Put, Spread, 1, 512, 64, 5),
 		of("dragonboat", Put, Owner, 1, 64, 64, 1), of("dragonboat", Put, Owner, 1, 512, 64, 1.3),
-		of("etcd", Put, Spread, 16, 512, 64, 2),
-		of("etcd", Lock, Owner, 1, 64, 0, 4), of("etcd", Lock, Owner, 1, 512, 0, 8), of("etcd", Handoff, Spread, 1, 3, 0, 3), of("etcd", Handoff, Spread, 1, 65, 0, 3),
+		of("etcd", Put, Owner, 16, 512, 64, 3), of("etcd", Put, Spread, 16, 512, 64, 3),
+		of("etcd", Lock, Owner, 1, 1, 0, 1.2), of("etcd", Lock, Owner, 1, 64, 0, 5), of("etcd", Lock, Owner, 1, 512, 0, 10),
+		of("etcd", Handoff, Spread, 1, 3, 0, 3), of("etcd", Handoff, Spread, 1, 65, 0, 3),
 		of("etcd", Get, Owner, 1, 1, 64, 100), of("etcd", Get, Spread, 1, 1, 64, 1.5),
 		{"etcd", takeover, 1},
 		{"etcd", Case{Workload: IdleMemory, Nodes: d.Nodes, Shards: d.Shards}, 1},
