@@ -88,7 +88,7 @@ func benchmark(b *testing.B, n int, op func(s *shard, id Token, seq uint64) *fsm
 		b.Fatal(err)
 	}
 	defer db.Close()
-	m, err := Open(db, 1, 1, Options{Lag: 128 << 10}) // as a node has it
+	m, err := Open(db, 1, 1, Options{Lag: 256 << 10}) // as a node has it
 	if err != nil {
 		b.Fatal(err)
 	}

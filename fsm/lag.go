@@ -6,7 +6,7 @@ import (
 )
 
 // entryBytes is what an entry counts for beside its length, for Options.Lag: to apply it again takes time, however short it is.
-const entryBytes = 512
+const entryBytes = 1 << 10
 
 // lag is what a txn knows of how far the storage is behind memory. A lock that comes and goes between two writes to the storage is never written, and a record that changes many times is
 // written once, beside its history.

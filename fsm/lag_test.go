@@ -163,7 +163,7 @@ func TestMachine_Lag_Replay(t *testing.T) {
 				return bodyOfConfig(op) != nil || op.GetLock().GetKind() == fsmpb.Lock_JOB
 			}
 			ref, es, want := g.log(300)
-			p := &replica{t: t, r: rand.New(rand.NewPCG(seed, 3)), id: 1, options: Options{Lag: 4 << 10 << (2 * seed)}}
+			p := &replica{t: t, r: rand.New(rand.NewPCG(seed, 3)), id: 1, options: Options{Lag: 8 << 10 << (2 * seed)}}
 			p.open(vfs.NewCrashableMem())
 			defer func() { p.close() }()
 			p.follow(ref, es, want)

@@ -151,6 +151,9 @@ func (g *group) batchHere(ctx context.Context, encoded [][]byte) wire.Message {
 		if replies[i] == nil {
 			res, err := q.wait(ctx, o.done)
 			replies[i] = o.replyTo(q.op, res, err)
+			if err == nil {
+				o.queue.receipts.Put(q.receipt)
+			}
 		}
 	}
 	return &wire.BatchReply{Replies: replies}

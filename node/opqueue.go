@@ -221,7 +221,9 @@ func (q *opQueue) take(n int) []queuedOp {
 		m++
 	}
 	taken := make([]queuedOp, 0, n+m)
-	taken, q.ops = takeFirst(taken, q.ops, n)
+	if taken, q.ops = takeFirst(taken, q.ops, n); q.ops == nil && n >= companyFrom {
+		q.ops = make([]queuedOp, 0, n) // as many will come again
+	}
 	taken, q.opens = takeFirst(taken, q.opens, min(len(q.opens), maxMany))
 	taken, q.many = takeFirst(taken, q.many, m)
 	if n > 0 && len(q.ops) > 0 || len(q.opens)+len(q.many) > 0 { // with n = 0 those of callers wait for room, or came just now and have signalled

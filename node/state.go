@@ -45,7 +45,7 @@ const (
 const recentRecords = 8 << 20
 
 // stateLag is by how many bytes of its log a shard's state in the database may be behind: see fsm.Options.Lag. A start applies up to 256 entries more for it.
-const stateLag = 128 << 10
+const stateLag = 256 << 10
 
 // storeOptions are those of the node's database but for whom it tells what. The caller gives the cache back when the database is open.
 func storeOptions(files vfs.FS) *pebble.Options {
