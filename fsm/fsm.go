@@ -11,7 +11,7 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// Options of a Machine. They must be the same on all replicas of a shard, but for MaxVersion while binaries are mixed, and what is only about memory.
+// Options of a Machine. They must be the same on all replicas of a shard, but for MaxVersion while binaries are mixed, and what is only about memory, such as Recent and Lag.
 type Options struct {
 	// MaxVersion is the newest cluster format version that this machine goes along with. Zero means Version. Smaller
 	// ones act like an older binary; greater ones follow a Raise beyond what is known, and are for tests.
@@ -24,7 +24,7 @@ type Options struct {
 	// Recent is how many bytes of config records the machine keeps in memory after it has used them, before it begins to forget; zero: 128 KiB. Up to twice as much stay, and what one
 	// write of an Apply needs. A write of one that was forgotten reads it from the storage first.
 	Recent int
-	// Lag is by how many bytes of entries the storage may be behind, where they have changed nothing but sessions, what these hold or wait for, and config records without a TTL; each entry counts for 1 KiB more than it has.
+	// Lag is by how many bytes of entries the storage may be behind, where they have changed nothing but sessions, what these hold or wait for, and config records that go with neither a TTL nor a session; each entry counts for 1 KiB more than it has.
 	// Zero: by none. A machine that is opened again lacks those, and is to be given them once more: keep them until a Sync. What is gathered meanwhile takes about as much memory.
 	Lag int
 

@@ -9,8 +9,8 @@ import (
 // prefetchBytes is how much of records a prefetch keeps.
 const prefetchBytes = 32 << 20
 
-// prefetch reads the records that commands are about to change, before the machine is locked: nobody else changes
-// them meanwhile, and so no reader of memory has to wait for the disk. What cannot be read, or is too much to keep, is
+// prefetch reads the records that commands are about to change, before the machine is locked: those that a Flush writes
+// meanwhile are among the recent ones, nobody else changes any, and so no reader of memory has to wait for the disk. What cannot be read, or is too much to keep, is
 // left out here, and read, or fails, where it is needed.
 func (m *Machine) prefetch(sp space, cmds []command) {
 	size, most := 0, prefetchBytes

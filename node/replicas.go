@@ -138,7 +138,7 @@ func (n *Node) sweep(ctx context.Context, cl *cluster) {
 		if l := cl.groups[r.Shard].here(); l == nil || l.replica == r.ID {
 			continue
 		}
-		if err := n.erase(ctx, r.Shard, r.ID); err != nil {
+		if err := n.erase(ctx, r.Shard, r.ID, nil); err != nil {
 			n.logAside(func() { n.log.Warn("data of a former replica stays", "shard", r.Shard, "replica", r.ID, "err", err) })
 		}
 	}
@@ -264,9 +264,9 @@ func (g *group) leave(ctx context.Context, l *local) error {
 		n.fail(fmt.Errorf("note that a replica has left: %w", err))
 		return err
 	}
-	if err := n.erase(ctx, g.id, l.replica); err != nil {
+	if err := n.erase(ctx, g.id, l.replica, l.machine.Load()); err != nil {
 		n.life.tasks.spawn(func() { // stops when it is deleted, or with the node, whose next start deletes it
-			for pause := eraseAgain; sleep(n.life.ctx, pause) && n.erase(n.life.ctx, g.id, l.replica) != nil; { // an attempt may hold up all shards here
+			for pause := eraseAgain; sleep(n.life.ctx, pause) && n.erase(n.life.ctx, g.id, l.replica, l.machine.Load()) != nil; { // an attempt may hold up all shards here
 				pause = min(2*pause, time.Hour)
 			}
 		})
@@ -278,12 +278,18 @@ func (g *group) leave(ctx context.Context, l *local) error {
 // eraseAgain is the first pause after data of a replica could not be deleted.
 const eraseAgain = 10 * time.Second
 
-// erase deletes the data of a replica that was removed from its group and does not run.
-func (n *Node) erase(ctx context.Context, shard, replica uint64) error {
+// erase deletes the data of a replica that was removed from its group and does not run. m is its state machine, nil if this process has had none: the Raft library closes that some time
+// after it has stopped using it, and what it has put off must not be written behind the deletion.
+func (n *Node) erase(ctx context.Context, shard, replica uint64, m *fsm.Machine) error {
 	if err := n.disk.host.Erase(ctx, shard, replica); err != nil {
 		return fmt.Errorf("delete log of shard %d: %w", shard, err)
 	}
-	if err := n.disk.log.Do(func() error { return fsm.Destroy(n.disk.db, shard, replica) }); err != nil {
+	if err := n.disk.log.Do(func() error {
+		if m != nil {
+			_ = m.Close() // it never fails
+		}
+		return fsm.Destroy(n.disk.db, shard, replica)
+	}); err != nil {
 		return err
 	}
 	n.logAside(func() { n.log.Info("replica left", "shard", shard, "replica", replica) })

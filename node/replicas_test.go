@@ -55,7 +55,7 @@ func TestNode_Resume_DeletedReplica(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(2 * time.Second) // its ownership has ended
-		if err := n.erase(t.Context(), g.id, l.replica); err != nil {
+		if err := n.erase(t.Context(), g.id, l.replica, l.machine.Load()); err != nil {
 			t.Fatal(err)
 		}
 		if err := g.join(l.replica); !errors.Is(err, raft.ErrErased) {

@@ -16,7 +16,8 @@
 // written before they are applied. Hence:
 //
 //   - State that survives implies the entries that it came from. Log and state are never lost apart.
-//   - A snapshot's record that survives implies the state that it speaks of, and the log may then be cut.
+//   - A snapshot's record that survives implies the state that it speaks of, and the log may then be cut. The state may lag behind what is applied, but is written in
+//     the state machine's Sync, which dragonboat calls before it saves such a record.
 //   - The state may be ahead of the saved commit index, by as much as was committed since the replica's last write: dragonboat
 //     applies entries before it saves that they are committed. After a restart it hands them out again once they are
 //     known to be committed, and the state machine leaves out what it has.
