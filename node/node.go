@@ -78,6 +78,7 @@ type network struct {
 	waits     *rpc.Client // for questions whose answers take their time: thousands of them hold up no other call
 	known     *addresses
 	large     *semaphore.Weighted // bytes of large entries that are on their way to other replicas: see awaitRoom
+	entries   atomic.Int32        // of all shards that this node owns, on their way to the other replicas
 	nonce     uint64              // tells this process from one in a copy of the directory
 	opened    time.Duration       // when, since boot
 	drains    drains              // what others are told of Drain

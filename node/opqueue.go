@@ -17,6 +17,12 @@ const (
 	maxGatherTime  = 2 * time.Millisecond // that gather waits
 )
 
+// From crowdFrom callers of a shard on, while entries of other shards are under way, gather waits up to maxCrowdTime.
+const (
+	crowdFrom    = 8
+	maxCrowdTime = 10 * time.Millisecond
+)
+
 // opQueue gathers operations while a proposal is in flight.
 type opQueue struct {
 	ephemeral func(session uint64) int // counts the records that go with a session; set before the queue is used
@@ -63,6 +69,15 @@ func (q *opQueue) push(op queuedOp) bool {
 }
 
 func (q *opQueue) callersLocked() int { return len(q.ops) + len(q.opens) }
+
+// patience is for how long gather may wait for so many who were answered: a quarter of what their entry took, since the node may have nothing to do meanwhile. While it is busy with
+// other shards many callers get as long as the entry took: then those on other nodes are back in time, too, and there are fewer entries, each of which costs much beside its operations.
+func (q *opQueue) patience(answered int, busy bool) time.Duration {
+	if busy && answered >= crowdFrom {
+		return min(q.took, maxCrowdTime)
+	}
+	return min(q.took/4, maxGatherTime)
+}
 
 // gather waits for up to d until those who were answered, so many, have had time to come again. Else the first of them would get an entry of its own, and all
 // others wait for that: of many callers, each would be in every second entry only.

@@ -184,3 +184,21 @@ func TestOpQueue_Take_SlowEntries(t *testing.T) {
 		}
 	}
 }
+
+// Only many callers at a node that has other work are waited for as long as their entry took, and none for long however slow that was.
+func TestOpQueue_Patience(t *testing.T) {
+	const ms = time.Millisecond
+	for _, c := range []struct {
+		answered   int
+		busy       bool
+		took, want time.Duration
+	}{
+		{crowdFrom, true, 4 * ms, 4 * ms}, {crowdFrom - 1, true, 4 * ms, ms}, {maxGather, false, 4 * ms, ms},
+		{crowdFrom, true, time.Second, maxCrowdTime}, {crowdFrom, false, time.Second, maxGatherTime},
+	} {
+		q := opQueue{took: c.took}
+		if got := q.patience(c.answered, c.busy); got != c.want {
+			t.Errorf("%d answered after %v, busy %v: got %v, want %v", c.answered, c.took, c.busy, got, c.want)
+		}
+	}
+}

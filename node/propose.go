@@ -129,7 +129,7 @@ func (o *ownership) commitLoop(ctx context.Context) {
 		if room > 0 {
 			o.l.g.n.net.large.Release(room)
 		}
-		o.queue.gather(ctx, answered, min(o.queue.took/4, maxGatherTime))
+		o.queue.gather(ctx, answered, o.queue.patience(answered, o.l.g.n.net.entries.Load() > 0))
 	}
 }
 
@@ -169,6 +169,8 @@ func (o *ownership) commitQueued(ctx context.Context, n int) (answered int) {
 	}
 	if ops := o.queue.take(n); len(ops) > 0 {
 		defer o.queue.brief.taken(len(ops))()
+		o.l.g.n.net.entries.Add(1)
+		defer o.l.g.n.net.entries.Add(-1)
 		began := time.Now()
 		answered = o.commit(ctx, ops)
 		o.queue.took = time.Since(began)

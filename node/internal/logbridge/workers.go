@@ -2,7 +2,7 @@ package logbridge
 
 import "sync"
 
-// maxIdle is how many goroutines are kept for later calls. dragonboat has four workers that save entries, and four that apply them.
+// maxIdle is how many goroutines are kept for later calls. dragonboat has up to four workers that save entries, and four that apply them.
 const maxIdle = 8
 
 // workers run calls, each in a goroutine of its own, and keep some of these for later calls: the stack of a new one has to grow first, and the store needs much of it.

@@ -115,7 +115,7 @@ func Open(c Config) (h *Host, err error) {
 	defer h.files.entered(Replica{})()
 	nc.Expert.FS = h.files
 	// A copy of a replica's state takes one of SnapshotShards for as long as it is sent, and a new node may be slow: some more are left for the others.
-	nc.Expert.Engine = config.EngineConfig{ExecShards: 4, CommitShards: 4, ApplyShards: 4, SnapshotShards: 16, CloseShards: 4}
+	nc.Expert.Engine = config.EngineConfig{CommitShards: 4, ApplyShards: 4, SnapshotShards: 16, CloseShards: 4}
 	nc.Expert.LogDBFactory = c.Log
 	nodes := registry.NewFactory()
 	nodes.Logger = c.Logger
@@ -148,6 +148,7 @@ func Open(c Config) (h *Host, err error) {
 	if err := prepareDir(c); err != nil {
 		return nil, err
 	}
+	nc.Expert.Engine.ExecShards = stepWorkersOf(c.FS, c.Dir)
 	if h.nh, err = dragonboat.NewNodeHost(nc); err != nil {
 		if foreignLog(err) {
 			err = fmt.Errorf("%w: %w", ErrForeignLog, err)
