@@ -15,13 +15,12 @@ type txn struct {
 	st      *state
 	sp      space
 	batch   *pebble.Batch
-	rising  [2]*pebble.Batch  // see lane
 	index   uint64            // of the last entry applied
 	edits   edits             // to config records
 	jobs    map[string][]byte // results of completed jobs, as read and recorded in this Apply
 	out     *Applied          // of the running entry
 	before  Token             // the last one minted before that
-	bundles []*bundle         // to be written at the end of the entry, once each
+	bundles []*bundle         // to be packed at the end of the entry, once each
 	results []remembered      // scratch
 	lag     lag
 	err     error  // the storage's first; the Apply fails
@@ -65,13 +64,7 @@ func (t *txn) run(es []Entry, cmds []command, done *[]Applied) (n int, err error
 
 // size is how much is gathered, in bytes.
 func (t *txn) size() int {
-	n := t.batch.Len() + t.lag.values + t.lag.edited
-	for _, b := range t.rising {
-		if b != nil {
-			n += b.Len()
-		}
-	}
-	return n
+	return t.batch.Len() + t.lag.values + t.lag.edited
 }
 
 func (t *txn) entry(c command) error {
@@ -257,7 +250,6 @@ func (t *txn) commit() error {
 		t.val = binary.BigEndian.AppendUint64(t.val[:0], t.index)
 		t.set(t.sp.start(t.key[:0], kindApplied))
 	}
-	t.merge()
 	if t.err != nil || t.batch.Empty() {
 		return t.err
 	}
@@ -270,40 +262,10 @@ func (t *txn) mint() Token {
 	return t.st.counters.tokens
 }
 
-// lane is the batch in which a key is written or deleted. Results, and deletions of results, each go in the order of their keys, and
-// the storage finds the place of a key fastest beside the one before; so they are kept apart until the end. Nothing that was deleted is
-// written again.
-func (t *txn) lane(key []byte, deleted bool) *pebble.Batch {
-	if key[spaceLen] != kindResult {
-		return t.batch
-	}
-	i := 0
-	if deleted {
-		i = 1
-	}
-	if t.rising[i] == nil {
-		t.rising[i] = t.m.db.NewBatch()
-	}
-	return t.rising[i]
-}
-
-// merge puts all that was written into one batch.
-func (t *txn) merge() {
-	for i, b := range t.rising {
-		if b == nil {
-			continue
-		}
-		if err := errors.Join(t.batch.Apply(b, nil), b.Close()); err != nil && t.err == nil {
-			t.err = err
-		}
-		t.rising[i] = nil
-	}
-}
-
 // set writes the scratch value under key, which becomes the scratch key.
 func (t *txn) set(key []byte) {
 	t.use(key)
-	if err := t.lane(key, false).Set(key, t.val, nil); err != nil && t.err == nil {
+	if err := t.batch.Set(key, t.val, nil); err != nil && t.err == nil {
 		t.err = err
 	}
 }
@@ -311,7 +273,7 @@ func (t *txn) set(key []byte) {
 // unset deletes key, which becomes the scratch key.
 func (t *txn) unset(key []byte) {
 	t.use(key)
-	if err := t.lane(key, true).Delete(key, nil); err != nil && t.err == nil {
+	if err := t.batch.Delete(key, nil); err != nil && t.err == nil {
 		t.err = err
 	}
 }

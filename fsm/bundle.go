@@ -19,8 +19,13 @@ type bundle struct {
 	seqs    []uint64 // all of its operations, in the order of the entry, and maybe some whose results are forgotten
 	live    int      // results that are not forgotten
 	size    int      // of what is stored, in bytes, about
-	dirty   bool     // to be written at the end of the running entry
+	dirty   bool     // to be packed at the end of the running entry
+	packed  []byte   // what the storage is to get; nil: it has that
+	stored  bool     // the storage has it, maybe as it was before
+	at      int      // its place in lag.bundles
 }
+
+func (b *bundle) place() *int { return &b.at }
 
 // remember stores the result of an operation that has none yet.
 func (t *txn) remember(s *session, seq uint64, res *fsmpb.Result) {
@@ -55,13 +60,16 @@ func (t *txn) unbundle(r remembered) {
 	if b.live--; b.live > 0 {
 		return
 	}
-	if b.session.bundle == b { // what was deleted is not written again: see lane
+	if b.session.bundle == b { // what was deleted is not written again
 		b.session.bundle = nil
 	}
-	t.unset(t.sp.pair(t.key[:0], kindResult, uint64(b.session.id), b.first))
+	t.lag.bundles.remove(b)
+	if b.stored {
+		t.unset(t.sp.pair(t.key[:0], kindResult, uint64(b.session.id), b.first))
+	}
 }
 
-// repack has a bundle written at the end of the running entry.
+// repack has a bundle packed at the end of the running entry.
 func (t *txn) repack(b *bundle) {
 	if !b.dirty {
 		b.dirty = true
@@ -69,7 +77,7 @@ func (t *txn) repack(b *bundle) {
 	}
 }
 
-// pack writes the bundles that an entry changed. Each entry does so by itself: what is stored must not depend on how many entries an Apply has.
+// pack encodes the bundles that an entry changed, to be written. Each entry does so by itself: what is stored must not depend on how many entries an Apply has.
 func (t *txn) pack() {
 	for _, b := range t.bundles {
 		b.dirty, b.session.bundle = false, nil
@@ -83,7 +91,11 @@ func (t *txn) pack() {
 			}
 		}
 		t.val = appendBundle(t.val[:0], b.first, t.results)
-		t.set(t.sp.pair(t.key[:0], kindResult, uint64(b.session.id), b.first))
+		b.packed = append(b.packed[:0], t.val...)
+		t.lag.values += len(b.packed)
+		if b.at == 0 {
+			t.lag.bundles.add(b)
+		}
 	}
 	t.bundles = t.bundles[:0]
 }

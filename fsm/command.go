@@ -130,7 +130,12 @@ func body(op *fsmpb.Op) proto.Message {
 	return bodyOfHold(op)
 }
 
-func unknown(m proto.Message) bool { return len(m.ProtoReflect().GetUnknown()) > 0 }
+func unknown(m proto.Message) bool {
+	if x, ok := m.(interface{ HasUnknown() bool }); ok {
+		return x.HasUnknown()
+	}
+	return len(m.ProtoReflect().GetUnknown()) > 0
+}
 
 // unknownInside looks at the messages below an operation.
 func unknownInside(op *fsmpb.Op) bool {

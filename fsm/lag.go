@@ -8,7 +8,7 @@ import (
 // entryBytes is what an entry counts for beside its length, for Options.Lag: to apply it again takes time, however short it is.
 const entryBytes = 1 << 10
 
-// lag is what a txn knows of how far the storage is behind memory. A lock that comes and goes between two writes to the storage is never written, and a record that changes many times is
+// lag is what a txn knows of how far the storage is behind memory. A lock or a result that comes and goes between two writes to the storage is never written, and a record that changes many times is
 // written once, beside its history.
 type lag struct {
 	index     uint64         // the applied index in the storage
@@ -17,7 +17,8 @@ type lag struct {
 	due       bool           // something has changed that is not to wait
 	sessions  []*session     // to be written, once each
 	claimants bag[*claimant] // the same
-	values    int            // bytes of these, at most
+	bundles   bag[*bundle]   // the same
+	values    int            // bytes of these and of the claimants, about
 	edits     unstored
 	edited    int // bytes of these, about
 }
@@ -74,7 +75,7 @@ func (t *txn) unkeep(c *claimant) {
 	}
 }
 
-// writeMarked writes the sessions and claimants that are marked.
+// writeMarked writes the sessions, results and claimants that are marked.
 func (t *txn) writeMarked() {
 	for _, s := range t.lag.sessions {
 		s.dirty = false
@@ -82,6 +83,11 @@ func (t *txn) writeMarked() {
 			t.val = appendSession(t.val[:0], s)
 			t.set(t.sp.number(t.key[:0], kindSession, uint64(s.id)))
 		}
+	}
+	for _, b := range t.lag.bundles.take() {
+		t.val = append(t.val[:0], b.packed...)
+		b.packed, b.stored = nil, true
+		t.set(t.sp.pair(t.key[:0], kindResult, uint64(b.session.id), b.first))
 	}
 	for _, c := range t.lag.claimants.take() {
 		c.stored = true

@@ -89,13 +89,13 @@ func TestMachine_Lag_BoundedChanges(t *testing.T) {
 	}
 }
 
-// A lock that comes and goes between two writes is neither written nor deleted.
+// A lock that comes and goes between two writes is neither written nor deleted, and nor is its result.
 func TestMachine_Lag_BriefLock(t *testing.T) {
 	s, id := lagging(t, 1<<20)
 	s.lazily(lockOp(id, 1, "x"))
-	s.lazily(unlockOp(id, 2, "x", s.last.Results[0].Token))
-	if x := s.m.gathered; s.last.Results[0].Status != fsmpb.Result_OK || !x.batch.Empty() || len(x.lag.claimants) > 0 {
-		t.Errorf("got %v, %d keys and %d claimants to write, want none", s.last.Results[0], x.batch.Count(), len(x.lag.claimants))
+	s.lazily(by(id, 2, 1, unlockOp(id, 2, "x", s.last.Results[0].Token)))
+	if x := s.m.gathered; s.last.Results[0].Status != fsmpb.Result_OK || !x.batch.Empty() || len(x.lag.claimants) > 0 || len(x.lag.bundles) != 1 {
+		t.Errorf("got %v, %d keys, %d claimants and %d results to write, want the last result alone", s.last.Results[0], x.batch.Count(), len(x.lag.claimants), len(x.lag.bundles))
 	}
 }
 

@@ -106,7 +106,7 @@ func (l loader) result(rest, value []byte) error {
 		return err
 	}
 	s := l.st.sessions[Token(id)]
-	b := &bundle{session: s, first: first}
+	b := &bundle{session: s, first: first, stored: true}
 	for _, r := range rs {
 		if s == nil || r.seq <= s.low {
 			continue // acknowledged since

@@ -251,7 +251,6 @@ func (t *txn) forgetChanges(low, high []byte) error {
 // so it is done when it is needed.
 func (t *txn) readable() {
 	t.writeEdits()
-	t.merge()
 	if t.batch.Indexed() {
 		return
 	}

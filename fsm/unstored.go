@@ -76,7 +76,7 @@ func (u unstored) write(b *pebble.Batch, sp space) (err error) {
 		value = appendRecord(value[:0], e.rec)
 		err = b.Set(key, value, nil)
 	}
-	for i := 0; i < len(u) && err == nil; i++ { // one after the other: see lane
+	for i := 0; i < len(u) && err == nil; i++ { // one after the other: the storage finds the place of a key fastest beside the one before
 		e := &u[i]
 		key, value = sp.change(key[:0], e.rev, e.n), appendChange(value[:0], e.key, e.at, e.old, e.rec)
 		err = b.Set(key, value, nil)
