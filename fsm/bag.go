@@ -5,10 +5,12 @@ import "slices"
 // A bag has things in no order. Each knows its place in it, from 1, zero if it has none: so it leaves without a search.
 type bag[T interface{ place() *int }] []T
 
-// add enters x, which is not in it.
+// add enters x, unless it is in it.
 func (b *bag[T]) add(x T) {
-	*b = append(*b, x)
-	*x.place() = len(*b)
+	if *x.place() == 0 {
+		*b = append(*b, x)
+		*x.place() = len(*b)
+	}
 }
 
 // remove drops x, and says whether it was in it.

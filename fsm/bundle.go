@@ -93,9 +93,7 @@ func (t *txn) pack() {
 		t.val = appendBundle(t.val[:0], b.first, t.results)
 		b.packed = append(b.packed[:0], t.val...)
 		t.lag.values += len(b.packed)
-		if b.at == 0 {
-			t.lag.bundles.add(b)
-		}
+		t.lag.bundles.add(b)
 	}
 	t.bundles = t.bundles[:0]
 }

@@ -134,18 +134,24 @@ func (m *Machine) look(fn func(view) error) error {
 	return m.beside(sp, nil, fn)
 }
 
-// beside calls fn with a view of the storage, and of u as far as that is later.
+// beside calls fn with a view of the storage and u.
 func (m *Machine) beside(sp space, u unstored, fn func(view) error) error {
 	snap := m.db.NewSnapshot()
 	defer snap.Close()
-	now, err := readCounters(snap, sp)
+	v, err := m.viewOf(snap, sp, u)
 	if err != nil {
 		return err
 	}
+	return fn(v)
+}
+
+// viewOf is a view of snap, and of u as far as that is later.
+func (m *Machine) viewOf(snap source, sp space, u unstored) (view, error) {
+	now, err := readCounters(snap, sp)
 	if u = u.after(now.revision); len(u) > 0 {
 		now.revision = u[len(u)-1].rev
 	}
-	return fn(view{snap: snap, later: u, sp: sp, now: now, lookbacks: &m.lookbacks})
+	return view{snap: snap, later: u, sp: sp, now: now, lookbacks: &m.lookbacks}, err
 }
 
 // changes is a page of changes. It ends where a revision does.

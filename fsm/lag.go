@@ -62,9 +62,7 @@ func (t *txn) touched(s *session) {
 // keep marks a claimant to be written.
 func (t *txn) keep(c *claimant) {
 	t.lag.values += len(c.value)
-	if c.dirty == 0 {
-		t.lag.claimants.add(c)
-	}
+	t.lag.claimants.add(c)
 }
 
 // unkeep deletes a claimant, if it was ever written.
@@ -85,8 +83,7 @@ func (t *txn) writeMarked() {
 		}
 	}
 	for _, b := range t.lag.bundles.take() {
-		t.val = append(t.val[:0], b.packed...)
-		b.packed, b.stored = nil, true
+		t.val, b.packed, b.stored = b.packed, nil, true
 		t.set(t.sp.pair(t.key[:0], kindResult, uint64(b.session.id), b.first))
 	}
 	for _, c := range t.lag.claimants.take() {

@@ -18,8 +18,8 @@ const (
 // shortOp is about how many bytes a short operation has.
 const shortOp = 20
 
-// An opDecoder is parse for entries whose operations are needed until its next reset only. It decodes the commonest ones into memory that it uses again: they were
-// a third of all that an Apply allocates. Names, keys and values are new each time, and may be kept. The zero value is ready.
+// An opDecoder is parse for entries whose operations are needed until its next reset only. It decodes the commonest ones into memory that it uses again.
+// Names, keys and values are new each time, and may be kept. The zero value is ready.
 type opDecoder struct {
 	ops     slab[fsmpb.Op]
 	locks   slab[kind[fsmpb.Op_Lock, fsmpb.Lock]]

@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// maxUnstored is how many changes of config records the storage may lack. A listing meanwhile takes about a microsecond more for each.
+// maxUnstored is how many changes of config records the storage may lack. Each listing meanwhile has to index them.
 const maxUnstored = 512
 
 // An edit is a change of a config record that is not encoded yet. Nothing of it is ever changed.
@@ -149,15 +149,13 @@ func (m *Machine) overlaid(sp space, u unstored, fn func(view) error) error {
 		return err
 	}
 	defer root.Close()
-	now, err := readCounters(overlay{root}, sp)
+	v, err := m.viewOf(overlay{root}, sp, u)
 	if err != nil {
 		return err
 	}
-	if u = u.after(now.revision); len(u) > 0 {
-		now.revision = u[len(u)-1].rev
-	}
-	if err := u.write(b, sp); err != nil {
+	if err := v.later.write(b, sp); err != nil {
 		return err
 	}
-	return fn(view{snap: overlay{root}, sp: sp, now: now, lookbacks: &m.lookbacks})
+	v.later = nil // it is in snap now
+	return fn(v)
 }

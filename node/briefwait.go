@@ -76,7 +76,7 @@ func (b *briefWait) alarm(owning context.Context) *alarm {
 const companyFrom = 16
 
 // A company is callers of one entry whose waits end with the same context and hold, as those of a service's workers do. One of them looks out for that, and the others
-// wait on one channel alone, which costs a third. To be let go too soon does no harm: who is not answered then waits by itself.
+// wait on one channel alone, which costs less. To be let go too soon does no harm: who is not answered then waits by itself.
 type company struct {
 	done, held <-chan struct{}
 	alarm      *alarm

@@ -2,18 +2,19 @@ package node
 
 import "sync"
 
-// change tells any number of waiters that something changed: get the channel, look, then wait.
+// change tells any number of waiters that something changed: get the channel, look, then wait. The zero value is ready.
 type change struct {
-	mu sync.Mutex // guards ch
-	ch chan struct{}
+	mu sync.Mutex    // guards ch
+	ch chan struct{} // nil: nobody waits
 }
-
-func (c *change) init() { c.ch = make(chan struct{}) }
 
 // next is closed at the next change.
 func (c *change) next() <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.ch == nil {
+		c.ch = make(chan struct{})
+	}
 	return c.ch
 }
 
@@ -21,6 +22,8 @@ func (c *change) next() <-chan struct{} {
 func (c *change) change() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	close(c.ch)
-	c.ch = make(chan struct{})
+	if c.ch != nil {
+		close(c.ch)
+		c.ch = nil
+	}
 }

@@ -67,7 +67,6 @@ type detour struct {
 // newGroup returns the shard's group: founded with the replicas of set, and laid out as newer since, if that is not nil.
 func newGroup(n *Node, id uint64, set, newer *wire.ReplicaSet) *group {
 	g := &group{n: n, id: id}
-	g.moved.init()
 	g.adopt(set)
 	if newer != nil && len(newer.GetReplicas()) > 0 {
 		g.adopt(newer)

@@ -17,7 +17,6 @@ import (
 // join makes this node part of the plan's cluster: it starts its replicas and everything that runs on them.
 func (n *Node) join(plan *wire.Plan) error {
 	cl := &cluster{plan: plan}
-	cl.changed.init()
 	for s, set := range plan.GetSets() {
 		var newer *wire.ReplicaSet
 		if l := plan.GetLayout(); s < len(l) {

@@ -52,7 +52,6 @@ type told struct {
 
 func (t *told) init(o *ownership) {
 	t.elections.init()
-	t.notices.changed.init()
 	t.ages.init()
 	t.bounds.init(o)
 	t.keeps.init(o)

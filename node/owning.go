@@ -65,7 +65,6 @@ type owning struct {
 
 func (w *owning) init() {
 	w.calls, w.ending = map[*ownCall]struct{}{}, map[*ownCall]struct{}{}
-	w.moved.init()
 }
 
 func (w *owning) register(c *ownCall) {

@@ -13,11 +13,11 @@ const maxOpen = fsm.MaxResults / 2
 
 // sequence numbers a session's operations and knows below which all are answered.
 type sequence struct {
-	mu   sync.Mutex    // guards the fields below
-	low  uint64        // all up to it are answered
-	done []bool        // whether those above low are answered, up to the last one
-	room chan struct{} // closed when low has risen; nil: nobody waits for that
-	over bool          // the session has ended
+	mu   sync.Mutex // guards the fields below
+	low  uint64     // all up to it are answered
+	done []bool     // whether those above low are answered, up to the last one
+	room change     // low has risen, or the session has ended
+	over bool       // the session has ended
 }
 
 // end lets nobody wait any more.
@@ -25,10 +25,7 @@ func (q *sequence) end() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.over = true
-	if q.room != nil {
-		close(q.room)
-		q.room = nil
-	}
+	q.room.change()
 }
 
 // begin takes the next number. While too many are under way it waits: errNoSession says that the session ended meanwhile.
@@ -42,10 +39,7 @@ func (q *sequence) begin(ctx context.Context) (seq, low uint64, err error) {
 			q.mu.Unlock()
 			return 0, 0, errNoSession
 		}
-		if q.room == nil {
-			q.room = make(chan struct{})
-		}
-		room := q.room
+		room := q.room.next()
 		q.mu.Unlock()
 		select {
 		case <-room:
@@ -85,8 +79,7 @@ func (q *sequence) finish(seq uint64) {
 	for len(q.done) > 0 && q.done[0] {
 		q.low, q.done = q.low+1, q.done[1:]
 	}
-	if q.low > was && q.room != nil {
-		close(q.room)
-		q.room = nil
+	if q.low > was {
+		q.room.change()
 	}
 }

@@ -38,7 +38,7 @@ func (s *signal) fire() {
 type turn struct {
 	mu    sync.Mutex // guards the fields below
 	taken bool
-	left  chan struct{} // closed when it is not taken any more; nil: nobody waits for that
+	left  change // it is not taken any more
 }
 
 // take takes the turn. If that is free it does not ask for the channel of ctx, see callCtx.
@@ -50,10 +50,7 @@ func (t *turn) take(ctx context.Context) error {
 			t.mu.Unlock()
 			return nil
 		}
-		if t.left == nil {
-			t.left = make(chan struct{})
-		}
-		left := t.left
+		left := t.left.next()
 		t.mu.Unlock()
 		select {
 		case <-left:
@@ -66,8 +63,6 @@ func (t *turn) take(ctx context.Context) error {
 func (t *turn) leave() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.left != nil {
-		close(t.left)
-	}
-	t.taken, t.left = false, nil
+	t.taken = false
+	t.left.change()
 }

@@ -153,7 +153,6 @@ func (t Typed[T]) Live(ctx context.Context, key string, initial T) (*Live[T], er
 		return nil, err
 	}
 	l := &Live[T]{}
-	l.changed.init()
 	l.state.Store(&liveState[T]{value: initial})
 	if n := t.Shard.n; n.life.ctx.Err() != nil {
 		return nil, n.closedErr()

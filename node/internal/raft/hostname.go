@@ -71,13 +71,9 @@ func adoptHostname(fs raftvfs.FS, dir, host string) error {
 
 // forgetHostname removes a host name other than host from the record.
 func forgetHostname(fs raftvfs.FS, name, host string) error {
-	b, err := readFile(fs, name)
+	s, err := readFlag(fs, name)
 	if err != nil {
 		return err
-	}
-	var s raftpb.RaftDataStatus
-	if len(b) < 8 || string(flagHash(b[8:])) != string(b[:8]) || s.Unmarshal(b[8:]) != nil {
-		return fmt.Errorf("%w: %s is damaged", ErrOpenFailed, name)
 	}
 	if s.Hostname == "" || strings.EqualFold(s.Hostname, host) {
 		return nil
@@ -95,6 +91,15 @@ func forgetHostname(fs raftvfs.FS, name, host string) error {
 		return fmt.Errorf("rename %s: %w", tmp, err)
 	}
 	return syncDir(fs, filepath.Dir(name))
+}
+
+// readFlag reads a flagFile.
+func readFlag(fs raftvfs.FS, name string) (s raftpb.RaftDataStatus, err error) {
+	b, err := readFile(fs, name)
+	if err == nil && (len(b) < 8 || string(flagHash(b[8:])) != string(b[:8]) || s.Unmarshal(b[8:]) != nil) {
+		err = fmt.Errorf("%w: %s is damaged", ErrOpenFailed, name)
+	}
+	return s, err
 }
 
 func flagHash(b []byte) []byte {

@@ -3,7 +3,6 @@ package raft
 import (
 	"path/filepath"
 
-	"github.com/lni/dragonboat/v4/raftpb"
 	raftvfs "github.com/lni/vfs"
 )
 
@@ -14,9 +13,8 @@ const stepWorkers = 2
 
 // stepWorkersOf is that number for dir. dragonboat records it at the first start and refuses another; it used to be four.
 func stepWorkersOf(fs raftvfs.FS, dir string) uint64 {
-	var s raftpb.RaftDataStatus
-	b, err := readFile(fs, filepath.Join(dir, flagFile))
-	if err != nil || len(b) < 8 || s.Unmarshal(b[8:]) != nil || s.StepWorkerCount == 0 { // there is none, or dragonboat says what is wrong with it
+	s, err := readFlag(fs, filepath.Join(dir, flagFile))
+	if err != nil || s.StepWorkerCount == 0 { // there is none: prepareDir has refused one that is damaged
 		return stepWorkers
 	}
 	return s.StepWorkerCount
