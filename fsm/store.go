@@ -32,6 +32,15 @@ func Size(db *pebble.DB, shard, replica uint64) (uint64, error) {
 	return db.EstimateDiskUsage(prefix, Successor(prefix))
 }
 
+// Stored is the index of the last entry that the data of a shard's replica in r has; 0 if there is none. Errors: ErrCorrupt, or r's.
+func Stored(r pebble.Reader, shard, replica uint64) (uint64, error) {
+	sp, err := currentSpace(r, shard, replica)
+	if err != nil {
+		return 0, err
+	}
+	return readApplied(r, sp)
+}
+
 // Replicas calls found for each replica that has data in r, by shard and id.
 func Replicas(r pebble.Reader, found func(shard, replica uint64)) error {
 	it, err := r.NewIter(&pebble.IterOptions{LowerBound: []byte{KeyPrefix, dataSpace}, UpperBound: []byte{KeyPrefix, dataSpace + 1}})

@@ -1,7 +1,9 @@
 package node_test
 
 import (
+	"bytes"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"sync/atomic"
 	"testing"
@@ -18,14 +20,14 @@ import (
 // have the same state, and none votes or grants what it must not, which the cluster checks all the time (cases 95, 96, 103).
 func TestCase095_CrashAtAnyWrite(t *testing.T) {
 	for seed := range nightly(1, 20) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { crashAtAnyWrite(t, uint64(seed), nightly(40, 500), &putWork{}) })
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { crashAtAnyWrite(t, uint64(seed), nightly(underRace(150, 40), 500), &putWork{}) })
 	}
 }
 
 // The same where nothing but locks changes, which the database is told of late: they are held as before, and tokens go on rising.
 func TestCase095_CrashAtAnyWrite_Locks(t *testing.T) {
 	for seed := range nightly(1, 10) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { crashAtAnyWrite(t, uint64(seed), nightly(20, 500), &lockWork{}) })
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { crashAtAnyWrite(t, uint64(seed), nightly(underRace(50, 20), 500), &lockWork{}) })
 	}
 }
 
@@ -35,15 +37,31 @@ type crashWork interface {
 	check(t *testing.T, c *nodetest.Cluster, victim int)
 }
 
-type putWork struct{ written int }
+// putWork writes some records again and again, each time with a new value.
+type putWork struct {
+	written int
+	model   [20]node.Record
+}
 
 func (p *putWork) step(t *testing.T, s *node.Shard) {
-	mustPut(t, s, fmt.Sprintf("k%d", p.written%100), fmt.Sprint(p.written%100))
+	k, value := p.written%len(p.model), fmt.Sprint(p.written)
+	key := fmt.Sprint("k", k)
+	p.model[k] = node.Record{Key: key, Value: []byte(value), Mod: mustPut(t, s, key, value), Version: p.model[k].Version + 1}
 	p.written++
 }
 
+// check reads what the victim's own replica has, once that has caught up.
 func (p *putWork) check(t *testing.T, c *nodetest.Cluster, victim int) {
-	wantValues(t, c, victim, min(p.written, 100))
+	applied := func(i int) uint64 { return c.Node(i).Status().Shards[1].Applied }
+	all := applied(c.AwaitOwner(1))
+	c.Await("the replica to catch up", func() bool { return applied(victim) >= all })
+	s := c.Node(victim).ShardAt(1).Stale(math.MaxInt64)
+	for _, want := range p.model[:min(p.written, len(p.model))] {
+		got, err := s.Get(within(t, 30*time.Second), want.Key)
+		if err != nil || !bytes.Equal(got.Value, want.Value) || got.Mod != want.Mod || got.Version != want.Version {
+			t.Fatalf("node %d: got %+v, %v, want %+v", victim, got, err, want)
+		}
+	}
 }
 
 // lockWork takes new locks, and keeps the last three until the crash is over.

@@ -50,6 +50,7 @@ func (n *Node) join(plan *wire.Plan) error {
 			l := cl.groups[shard].here()
 			return replica.New(n.disk.db, shard, rep, fsm.Options{MaxVersion: n.maxFormat(), Wanted: l.awaits, Recent: recentRecords / len(cl.groups), Lag: stateLag}, log, l)
 		},
+		Stored: func(shard, rep uint64) (uint64, error) { return fsm.Stored(n.disk.db, shard, rep) },
 		Leader: func(shard uint64) {
 			if shard < uint64(len(cl.groups)) {
 				if l := cl.groups[shard].here(); l != nil {

@@ -65,6 +65,9 @@ func storeOptions(files vfs.FS) *pebble.Options {
 func (n *Node) openState() (*pebble.DB, error) {
 	dir := n.home.path(stateDir)
 	n.disk.log = logbridge.Pebble(n.aside().Named("state"), n.fail)
+	if err := logbridge.CheckSynced(n.env.FS, dir); err != nil {
+		return nil, fmt.Errorf("open state in %s: %w", dir, err)
+	}
 	o := storeOptions(n.disk.log.FS(n.env.FS))
 	defer o.Cache.Unref()
 	o.Logger, o.EventListener = n.disk.log, n.disk.log.Events()

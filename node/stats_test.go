@@ -162,3 +162,28 @@ func TestStats_SilentSessionsAreBatched(t *testing.T) {
 		}
 	})
 }
+
+// A lone put costs each replica one sync: none for its commit, and none for the state.
+func TestStats_OneSyncForAPut(t *testing.T) {
+	bubble(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+		const puts = 100
+		s := c.Node(c.AwaitOwner(1)).ShardAt(1)
+		put := func() {
+			mustPut(t, s, "k", "v")
+			time.Sleep(30 * time.Millisecond) // all have heard of its commit
+		}
+		put() // opens the session
+		var before [3]uint64
+		for i := range before {
+			before[i] = c.Node(i).Stats().Syncs
+		}
+		for range puts {
+			put()
+		}
+		for i := range before {
+			if got := c.Node(i).Stats().Syncs - before[i]; got != puts {
+				t.Errorf("node %d synced %d times for %d puts", i, got, puts)
+			}
+		}
+	})
+}

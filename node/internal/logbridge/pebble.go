@@ -166,7 +166,7 @@ func (p *PebbleLogger) Events() *pebble.EventListener {
 			}
 		},
 		DataCorruption: func(i pebble.DataCorruptionInfo) {
-			p.fail(fmt.Errorf("%w: %s", ErrStoreFailed, i))
+			p.fail(fmt.Errorf("%w: %w: %s", ErrStoreFailed, ErrDamaged, i))
 		},
 		WriteStallBegin: func(i pebble.WriteStallBeginInfo) { p.logger.Warn("store stalls writes", "reason", i.Reason) },
 		WriteStallEnd:   func() { p.logger.Debug("store goes on writing") },

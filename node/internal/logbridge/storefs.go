@@ -17,12 +17,16 @@ import (
 // The first failure is reported as by Fatalf. From then on the next start finds what a crash at that point would have left: nothing is written to the log
 // or the manifest and no file is removed, while pebble is told that all went well, and the files that it makes are in memory. Do tells its callers of
 // the failure instead, so nothing is acknowledged.
+//
+// It also notes what is synced, for CheckSynced.
 func (p *PebbleLogger) FS(fs vfs.FS) vfs.FS { return &storeFS{FS: fs, p: p, late: vfs.NewMem()} }
 
 type storeFS struct {
 	vfs.FS
 	p    *PebbleLogger
 	late *vfs.MemFS // what was made after the failure
+
+	witness witness
 }
 
 func isWAL(name string) bool { return strings.HasSuffix(name, ".log") }
@@ -66,17 +70,30 @@ func (f *storeFS) created(name string, create func() (vfs.File, error)) (file vf
 		}
 		return &tableFile{File: file, p: f.p}, nil
 	}
-	if err := f.p.timing.step(false, func() error {
-		file, err = create()
-		return err
-	}); err != nil {
+	r := &recordFile{p: f.p, size: math.MaxInt64}
+	if err := f.p.timing.step(false, func() error { return f.createRecord(r, name, create) }); err != nil {
 		return nil, err
 	}
-	r := &recordFile{File: file, p: f.p, size: math.MaxInt64}
-	if i, err := file.Stat(); err == nil && isWAL(name) && file.Fd() != vfs.InvalidFd { // one that is used again has its former size
+	if i, err := r.Stat(); err == nil && isWAL(name) && r.Fd() != vfs.InvalidFd { // one that is used again has its former size
 		r.size = i.Size()
 	}
 	return r, nil
+}
+
+// createRecord gives r the file that create makes, and the witness if that is a log or a manifest.
+func (f *storeFS) createRecord(r *recordFile, name string, create func() (vfs.File, error)) (err error) {
+	if r.kind, r.written.number = numbered(f.PathBase(name)); r.written.number == 0 {
+		r.File, err = create()
+		return err
+	}
+	if err := f.witness.enter(f.FS, f.PathDir(name)); err != nil {
+		return err
+	}
+	if r.File, err = create(); err != nil {
+		return errors.Join(err, f.witness.leave())
+	}
+	r.witness = &f.witness
+	return nil
 }
 
 // Create makes a file.
@@ -193,9 +210,11 @@ func (f *readFile) ReadAt(b []byte, off int64) (int, error) {
 // recordFile is a log file, one of the manifest, or the directory that they are in.
 type recordFile struct {
 	vfs.File
-	p    *PebbleLogger
-	at   int64 // where the next write begins
-	size int64 // up to which the file has blocks of its own; math.MaxInt64: it is not lengthened ahead, as one in memory is not
+	p       *PebbleLogger
+	size    int64 // up to which the file has blocks of its own; math.MaxInt64: it is not lengthened ahead, as one in memory is not
+	written extent
+	kind    int
+	witness *witness // is told what is synced; nil: nobody
 }
 
 // lengthenBy is by how much a log file grows ahead of what is written to it.
@@ -207,11 +226,12 @@ var zeros [lengthenBy]byte
 // its blocks in place, has only data to write; else it writes the file system's journal too, which takes about as long again. Pebble takes
 // zeros, like what is left of a file's former use, for the log's end.
 func (f *recordFile) lengthen() {
-	if f.at <= f.size {
+	at := int64(f.written.length)
+	if at <= f.size {
 		return
 	}
-	f.size = f.at + lengthenBy
-	if _, err := f.File.WriteAt(zeros[:], f.at); err != nil {
+	f.size = at + lengthenBy
+	if _, err := f.File.WriteAt(zeros[:], at); err != nil {
 		f.size = math.MaxInt64 // nothing is lost; if the disk is full or broken, the log's own writes will say so
 	}
 }
@@ -229,8 +249,8 @@ func (f *recordFile) do(sync bool, call func() error) {
 // Write writes, or after a failure does as if.
 func (f *recordFile) Write(b []byte) (int, error) {
 	f.do(false, func() error {
-		n, err := f.File.Write(b)
-		f.at += int64(n)
+		f.written.grow(b) // first: a file may change what it is given
+		_, err := f.File.Write(b)
 		if err == nil {
 			f.lengthen()
 		}
@@ -249,14 +269,24 @@ func (f *recordFile) Preallocate(offset, length int64) error {
 
 // Sync syncs, or after a failure does as if.
 func (f *recordFile) Sync() error {
-	f.do(true, f.File.Sync)
+	f.sync(f.File.Sync)
 	return nil
 }
 
 // SyncData syncs, or after a failure does as if.
 func (f *recordFile) SyncData() error {
-	f.do(true, f.File.SyncData)
+	f.sync(f.File.SyncData)
 	return nil
+}
+
+// sync makes all that was written durable by call, and tells the witness before anything is acknowledged.
+func (f *recordFile) sync(call func() error) {
+	f.do(true, func() error {
+		if err := call(); err != nil || f.witness == nil {
+			return err
+		}
+		return f.witness.synced(f.kind, f.written)
+	})
 }
 
 // SyncTo syncs, or after a failure does as if.
@@ -271,7 +301,12 @@ func (f *recordFile) SyncTo(length int64) (full bool, err error) {
 
 // Close closes the file.
 func (f *recordFile) Close() error {
-	if err := f.File.Close(); err != nil && f.p.Err() == nil {
+	err := f.File.Close()
+	if f.witness != nil {
+		err = errors.Join(err, f.witness.leave())
+		f.witness = nil
+	}
+	if err != nil && f.p.Err() == nil {
 		f.p.broke(err)
 	}
 	return nil

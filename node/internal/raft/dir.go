@@ -9,7 +9,8 @@ import (
 
 // prepareDir makes the directory of a machine that was renamed fit, and refuses one that was lost: the records of snapshots were in it. It removes what replicas that left
 // have left behind.
-func prepareDir(c Config) error {
+func (h *Host) prepareDir() error {
+	c := h.c
 	dir, err := filepath.Abs(c.Dir) // as dragonboat does
 	if err != nil {
 		return fmt.Errorf("find %s: %w", c.Dir, err)
@@ -33,7 +34,8 @@ func prepareDir(c Config) error {
 	if err := adoptHostname(c.FS, dir, host); err != nil {
 		return err
 	}
-	if err := dropFormer(c.FS, filepath.Join(dir, host, fmt.Sprintf("%020d", deployment(c.Cluster))), replicas); err != nil {
+	h.snapshots = filepath.Join(dir, host, fmt.Sprintf("%020d", deployment(c.Cluster)))
+	if err := dropFormer(c.FS, h.snapshots, replicas); err != nil {
 		c.Logger.Warn("files of former replicas stay", "err", err)
 	}
 	return nil

@@ -15,6 +15,8 @@ var (
 	ErrDataMissing = errors.New("raft log of a known replica is missing")
 	// ErrWentBack: the replica's Raft log lacks entries that it has acknowledged, so it is an older copy, or the disk has lost what was synced.
 	ErrWentBack = errors.New("raft log has gone back")
+	// ErrStateBehind: the replica's state lacks entries that its log may have cut off already.
+	ErrStateBehind = errors.New("state is older than its snapshot")
 	// ErrForeignLog: the Raft log is another node's or another cluster's.
 	ErrForeignLog = errors.New("raft log is of another node or cluster")
 	// ErrLogLost: the Raft log could not be read, or a file beside it not used; what the host holds stays until the process ends.

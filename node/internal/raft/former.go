@@ -12,6 +12,9 @@ import (
 	raftvfs "github.com/lni/vfs"
 )
 
+// partPrefix begins the names of the directories among which dragonboat divides the replicas' snapshots.
+const partPrefix = "snapshot-part-"
+
 // dropFormer removes from dir, dragonboat's for one deployment, the directories with the snapshots of replicas that have no log: they were removed, and their ids never
 // return. dragonboat leaves them for ever, with what was received of a snapshot when the replica was stopped: that may be as large as the state. Call it before any
 // replica runs.
@@ -22,7 +25,7 @@ func dropFormer(fs raftvfs.FS, dir string, replicas []raftio.NodeInfo) error {
 	}
 	errs := []error{err}
 	for _, part := range parts {
-		if !strings.HasPrefix(part, "snapshot-part-") {
+		if !strings.HasPrefix(part, partPrefix) {
 			continue
 		}
 		names, err := fs.List(filepath.Join(dir, part))

@@ -43,6 +43,8 @@ type Config struct {
 	Refused func(peer string)
 	NoRoom  func(a raftnet.Arrival) bool
 	Machine func(shard, replica uint64) sm.IOnDiskStateMachine
+	// Stored is the index of the last entry in a replica's state on the disk.
+	Stored func(shard, replica uint64) (uint64, error)
 	// Leader is called when what is published of a shard's leader changes, and a few times in the 100 ms after, also after Close. It is a hint; it must not block.
 	Leader func(shard uint64)
 	Logger hclog.Logger
@@ -60,6 +62,8 @@ type Host struct {
 	nh    *dragonboat.NodeHost
 	net   *raftnet.Factory
 	files *files
+
+	snapshots string // the directory below which dragonboat has those of all replicas
 
 	starting sync.Mutex     // held while a replica is started, which writes to the disk, or stopped; taken before mu
 	long     sync.WaitGroup // calls that take their time, and hold mu only to begin
@@ -145,7 +149,7 @@ func Open(c Config) (h *Host, err error) {
 			err = fmt.Errorf("open raft log in %s: %v", c.Dir, p)
 		}
 	}()
-	if err := prepareDir(c); err != nil {
+	if err := h.prepareDir(); err != nil {
 		return nil, err
 	}
 	nc.Expert.Engine.ExecShards = stepWorkersOf(c.FS, c.Dir)
@@ -204,7 +208,7 @@ func (h *Host) Start(shard, replica uint64, members map[uint64]string, known boo
 			err = fmt.Errorf("start shard %d: %v", shard, p)
 		}
 	}()
-	if err := h.c.Log.CheckLast(shard, replica); err != nil {
+	if err := errors.Join(h.c.Log.CheckLast(shard, replica), h.checkState(shard, replica)); err != nil {
 		return fmt.Errorf("start shard %d: %w", shard, err)
 	}
 	joined := replica >= FirstJoined
