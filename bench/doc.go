@@ -2,6 +2,7 @@
 //
 //	go run ./bench                     the main workloads, under 5 minutes
 //	go run ./bench -full               all of them, under 90 minutes
+//	go run ./bench -store              what a million records take, and an hour of writes; about 80 minutes
 //	go run ./bench -run 'takeover|handover' -rounds 20
 //	go run ./bench -check              every workload for an instant, to see that it works
 //
@@ -47,6 +48,8 @@
 //	found           from the start of the first process of a new cluster until all nodes are ready
 //	idle            CPU and memory of a process while nobody calls
 //	held            the same while 100,000 locks are held
+//	fill            write 1 M records with random keys, each once: bytes written for each, and then the largest directory, memory, and the start of a killed process; with -store
+//	churn           put without end: the largest directory in each span of time, and memory at its end; with -store
 //	footprint       what a library adds to the binary, the modules and the first build of an HTTP server; in bench/peers only
 //
 // # Settings

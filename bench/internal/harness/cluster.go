@@ -218,10 +218,16 @@ func unmoved(leaders func() ([]int, error), load func(leader []int) (*tally, err
 func (c *cluster) loadAround(ctx context.Context, leader []int, k Case, warm, length time.Duration) (*tally, error) {
 	ctx, cancel := context.WithTimeout(ctx, warm+length+slow)
 	defer cancel()
-	placed := place(k, leader)
+	return c.order(ctx, place(k, leader), load{Workload: k.Workload, Bytes: k.Bytes, Warm: warm, For: length})
+}
+
+// order has each member make the load with the clients that are placed there, and adds up what they counted.
+func (c *cluster) order(ctx context.Context, placed [][]client, l load) (*tally, error) {
 	parts := make([]*tally, len(c.members))
 	err := together(len(c.members), func(i int) error {
-		a, err := c.members[i].ask(ctx, order{Do: doLoad, Load: &load{Workload: k.Workload, Bytes: k.Bytes, Warm: warm, For: length, Clients: placed[i]}})
+		part := l
+		part.Clients = placed[i]
+		a, err := c.members[i].ask(ctx, order{Do: doLoad, Load: &part})
 		parts[i] = a.Tally
 		return err
 	})
@@ -242,7 +248,7 @@ func (c *cluster) usage(ctx context.Context) (all usage, err error) {
 		if err != nil {
 			return all, err
 		}
-		all.CPU, all.Memory = all.CPU+a.Usage.CPU, all.Memory+a.Usage.Memory
+		all.add(*a.Usage)
 	}
 	return all, nil
 }

@@ -15,6 +15,7 @@ import (
 const (
 	Put      = "put"      // write a record of the client's own
 	PutOn    = "put-on"   // the same, measured only after some seconds
+	Fill     = "fill"     // write a record that was not there
 	Get      = "get"      // read one, linearizable
 	Lock     = "lock"     // take and give back a lock that nobody else wants
 	Handoff  = "handoff"  // take and give back the one lock that all want; the latency is the wait for it
@@ -68,7 +69,7 @@ func (w window) cpuAt(ctx context.Context, s Server, t time.Time) (time.Duration
 	return u.CPU, err
 }
 
-// client does one operation after the other until the window ends.
+// client does one operation after the other until the window ends, and it has done Count.
 func (l *load) client(ctx context.Context, s Server, c client, w window, h *Histogram) error {
 	if l.Workload == Watch && c.Number > 0 {
 		return l.watcher(ctx, s, c, w, h)
@@ -77,16 +78,16 @@ func (l *load) client(ctx context.Context, s Server, c client, w window, h *Hist
 	if err != nil {
 		return err
 	}
-	for {
+	for done := 1; ; done++ {
 		latency, err := op()
 		if err != nil {
 			return fmt.Errorf("%s: %w", l.Workload, err)
 		}
 		now := time.Now()
-		if w.has(now) && l.Workload != Watch {
+		if l.Count > 0 || w.has(now) && l.Workload != Watch {
 			h.Add(latency)
 		}
-		if !now.Before(w.end) {
+		if done >= l.Count && !now.Before(w.end) {
 			return nil
 		}
 	}
@@ -121,6 +122,10 @@ func (l *load) operation(ctx context.Context, s Server, c client) (func() (time.
 	switch l.Workload {
 	case Put, PutOn:
 		return timed(func() error { return s.Put(ctx, c.Shard, name, scramble(value)) }), nil
+	case Fill:
+		return timed(func() error {
+			return s.Put(ctx, c.Shard, fmt.Sprintf("%s/%016x", Fill, rand.Uint64()), scramble(value))
+		}), nil
 	case Watch:
 		return timed(func() error {
 			binary.LittleEndian.PutUint64(value, uint64(time.Now().UnixNano()))

@@ -28,7 +28,7 @@ type Program struct {
 
 // options are what the command line says.
 type options struct {
-	check, full        bool
+	check, full, store bool
 	json, results, dir string
 	systems            string
 	run                *regexp.Regexp
@@ -68,6 +68,7 @@ func parse(args []string) (o options, err error) {
 	f.Bool("quick", true, "three short rounds, under 5 minutes")
 	f.BoolVar(&o.check, "check", false, "every workload for an instant, to see that all systems work; the numbers mean nothing")
 	f.BoolVar(&o.full, "full", false, "everything, under 90 minutes")
+	f.BoolVar(&o.store, "store", false, "what a million records take, and an hour of writes; about 80 minutes")
 	f.StringVar(&o.json, "json", "", "write the results to this `file`, too, as a JSON array")
 	f.StringVar(&o.results, "results", "", "write text, JSON and charts into this `directory`")
 	f.StringVar(&o.dir, "dir", "", "keep the data of all systems in this `directory` while they run; it decides which disk is measured")
@@ -75,7 +76,7 @@ func parse(args []string) (o options, err error) {
 	f.IntVar(&o.rounds, "rounds", 0, "so many rounds of everything instead of the plan's, however long that takes")
 	f.BoolVar(&o.keep, "keep", false, "keep the directory with the logs of the systems")
 	f.StringVar(&o.profile, "profile", "", "have each member write a CPU profile into this `directory` when it ends in order")
-	only := f.String("run", "", "only what matches this `regexp`: put, get, lock, handoff, campaign, watch, each with its case, as in 'put owner, 64 clients'; idle, takeover, handover, held, footprint")
+	only := f.String("run", "", "only what matches this `regexp`: put, get, lock, handoff, campaign, watch, each with its case, as in 'put owner, 64 clients'; idle, takeover, handover, held, footprint, fill, churn")
 	if err := f.Parse(args); err != nil {
 		return o, err
 	}
@@ -96,6 +97,8 @@ func (o options) plan() plan {
 		p = check()
 	case o.full:
 		p = full()
+	case o.store:
+		p = store()
 	}
 	if o.rounds > 0 {
 		p.rounds, p.exact, p.limit = o.rounds, true, 24*time.Hour

@@ -41,6 +41,7 @@ type load struct {
 	Bytes    int           `json:"bytes"`
 	Warm     time.Duration `json:"warm"`
 	For      time.Duration `json:"for"`
+	Count    int           `json:"count"` // of each client's operations, instead of Warm and For; 0: by those
 	Clients  []client      `json:"clients"`
 }
 
@@ -69,6 +70,11 @@ func (t *tally) add(o *tally) {
 
 // usage is what a process and its children have used.
 type usage struct {
-	CPU    time.Duration `json:"cpu"`
-	Memory int64         `json:"memory"` // resident bytes
+	CPU     time.Duration `json:"cpu"`
+	Memory  int64         `json:"memory"`  // resident bytes
+	Written int64         `json:"written"` // bytes that were sent to a disk
+}
+
+func (u *usage) add(o usage) {
+	u.CPU, u.Memory, u.Written = u.CPU+o.CPU, u.Memory+o.Memory, u.Written+o.Written
 }

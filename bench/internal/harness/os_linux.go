@@ -41,6 +41,12 @@ func memoryOf(pid int) (int64, error) {
 	return 0, fmt.Errorf("process %d tells no memory", pid)
 }
 
+// writtenBy is how many bytes a process has had written to disks, 0 if the kernel does not count them.
+func writtenBy(pid int) int64 {
+	n, _ := strconv.ParseInt(procField(fmt.Sprintf("/proc/%d/io", pid), "write_bytes"), 10, 64)
+	return n
+}
+
 func syncData(f *os.File) error { return unix.Fdatasync(int(f.Fd())) }
 
 // onDisk says what file system dir is on, and whether that keeps anything.

@@ -55,6 +55,7 @@ func check() plan {
 				p.loads(Put, []int{1, 4}, []int{64}, 8), p.loads(Get, []int{1}, []int{64}, 1), p.loads(Lock, []int{1}, nil, 8),
 				p.loadsAt(Spread, Handoff, 1, 0, 3), p.loadsAt(Spread, Campaign, 1, 0, 1), p.loadsAt(Spread, Watch, 1, 0, 4),
 				[]measure{idle(10 * time.Millisecond), held(30, 10*time.Millisecond), departures(1, true), departures(1, false)},
+				[]measure{churn(1, 1, 100*time.Millisecond).of(ours()), fill(64, 8, 1).of(ours())},
 			)}}
 		},
 	}
@@ -74,6 +75,9 @@ func quick() plan {
 		},
 	}
 }
+
+// ours is the system whose store is looked at.
+func ours() []string { return []string{"oarlock"} }
 
 // sessions are the systems whose locks and elections outlive a process by a session.
 func sessions() []string { return []string{"oarlock", "etcd", "zookeeper"} }
@@ -95,7 +99,7 @@ func full() plan {
 				{name: "writing on", spec: defaults(), rounds: 3, only: []string{"oarlock", "etcd"}, measures: p.lasting(64, 1024)},
 				{name: "takeover", spec: defaults(), only: sessions(), measures: []measure{departures(4, true), departures(4, false)}},
 				{name: "takeover, short timeouts", spec: fast, only: []string{"oarlock", "etcd"}, measures: []measure{departures(4, true)}},
-				{name: "many shards", spec: many, only: []string{"oarlock"}, measures: p.loads(Put, []int{64}, []int{64}, 512)},
+				{name: "many shards", spec: many, only: ours(), measures: p.loads(Put, []int{64}, []int{64}, 512)},
 			}
 			for _, n := range []int{1, 5, 7} {
 				spec := defaults()
@@ -103,7 +107,7 @@ func full() plan {
 				all = append(all, batch{name: fmt.Sprintf("%d nodes", n), spec: spec, only: []string{"oarlock", "etcd"}, measures: p.loads(Put, []int{1}, []int{64}, 64, 512)})
 			}
 			return append(all,
-				batch{name: "held locks", spec: defaults(), rounds: 1, only: []string{"oarlock"}, measures: []measure{held(100_000, 10*time.Second)}},
+				batch{name: "held locks", spec: defaults(), rounds: 1, only: ours(), measures: []measure{held(100_000, 10*time.Second)}},
 				batch{name: "takeover, etcd's default TTL", spec: slowest, rounds: 1, only: []string{"etcd"}, measures: []measure{departures(3, true)}},
 			)
 		},

@@ -121,7 +121,8 @@ func absolute(w *strings.Builder, rows []Row) {
 		fmt.Fprintf(w, "%s\t%s\t", r.label(), r.System)
 		switch {
 		case r.Unit != "":
-			fmt.Fprintf(w, "%.3g %s\n", r.Value, r.Unit)
+			digits := max(3, len(fmt.Sprintf("%.0f", r.Value))) // all before the point
+			fmt.Fprintf(w, "%.*g %s\n", digits, r.Value, r.Unit)
 		case r.OpsPerS > 0:
 			fmt.Fprintf(w, "%.0f (%.0f to %.0f)\t%s\t%s\t%s\t%d\n", r.OpsPerS, r.Low, r.High, ofMicros(r.P50), ofMicros(r.P99), ofMicros(r.CPU), r.Samples)
 		default:

@@ -241,7 +241,7 @@ func used(s Server) (u usage, err error) {
 		if err != nil {
 			return u, err
 		}
-		u.CPU, u.Memory = u.CPU+cpu, u.Memory+memory
+		u.add(usage{CPU: cpu, Memory: memory, Written: writtenBy(pid)})
 	}
 	return u, nil
 }

@@ -1,0 +1,166 @@
+package harness
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"time"
+)
+
+// What is measured of the members' stores. Sizes are those of one member.
+const (
+	FillWritten = "fill-written" // bytes that went to the disk for each record
+	FillDisk    = "fill-disk"    // the largest directory after them
+	FillMemory  = "fill-memory"  // of a process then
+	FillRestart = "fill-restart" // from the start of a process that was killed then until its node is ready
+	Churn       = "churn"        // Put without end
+)
+
+// store is the plan for what takes long to show: a store that is full, and one that is written to for an hour.
+func store() plan {
+	return plan{
+		name: "store", rounds: 1, limit: 6 * time.Hour,
+		batches: func(plan) []batch {
+			many := defaults()
+			many.Shards = 64
+			return []batch{
+				{name: "fill", spec: defaults(), only: ours(), measures: []measure{fill(1_000_000, 512, 6)}},
+				{name: "fill, an entry each", spec: defaults(), only: ours(), measures: []measure{fill(1_000_000, 16, 6)}},
+				{name: "churn", spec: defaults(), only: ours(), measures: []measure{churn(16, 6, 10*time.Minute)}},
+				{name: "churn beside idle shards", spec: many, only: ours(), measures: []measure{churn(1, 5, 2*time.Minute)}},
+			}
+		},
+	}
+}
+
+// fill has clients at the owners write so many records, each once, and then kills and starts members in turn.
+func fill(records, clients, restarts int) measure {
+	return measure{fmt.Sprintf("%s %d clients", Fill, clients), func(ctx context.Context, c *cluster, r *results) error {
+		k := Case{Workload: Fill, Placement: Owner, Nodes: c.spec.Nodes, Shards: c.spec.Shards, Clients: clients, Bytes: 64}
+		before, after, err := c.fill(ctx, r, k, (records+clients-1)/clients)
+		if err != nil {
+			return err
+		}
+		disk, err := c.largestDir()
+		if err != nil {
+			return err
+		}
+		n := float64(k.Nodes)
+		r.value(c.system.Name, k.as(FillWritten), float64(after.Written-before.Written)/n/float64(records)/1000, "KB")
+		r.value(c.system.Name, k.as(FillDisk), float64(disk)/(1<<20), "MiB")
+		r.value(c.system.Name, k.as(FillMemory), float64(after.Memory)/n/(1<<20), "MiB")
+		for i := range restarts {
+			took, err := c.restart(ctx, i%k.Nodes)
+			if err != nil {
+				return err
+			}
+			r.took(c.system.Name, k.as(FillRestart), took)
+		}
+		return nil
+	}}
+}
+
+// as is the case with another workload.
+func (c Case) as(workload string) Case {
+	c.Workload = workload
+	return c
+}
+
+// fill makes a load of so many operations for each client, and returns what the members had used before it, and after it had settled.
+func (c *cluster) fill(ctx context.Context, r *results, k Case, each int) (before, after usage, err error) {
+	leader, err := c.leaders(ctx, k.Shards)
+	if err != nil {
+		return before, after, err
+	}
+	if before, err = c.usage(ctx); err != nil {
+		return before, after, err
+	}
+	begun := time.Now()
+	t, err := c.order(ctx, place(k, leader), load{Workload: k.Workload, Bytes: k.Bytes, Count: each})
+	if err != nil {
+		return before, after, err
+	}
+	t.Took = time.Since(begun)
+	if _, err := c.settle(ctx); err != nil {
+		return before, after, err
+	}
+	after, err = c.usage(ctx)
+	t.CPU = after.CPU - before.CPU
+	r.load(c.system.Name, k, t)
+	return before, after, err
+}
+
+// restart kills member i and starts it again, and returns how long it took from that start until it served. It waits until the others have its shards before the start, and
+// until the cluster is settled after it.
+func (c *cluster) restart(ctx context.Context, i int) (time.Duration, error) {
+	c.members[i].kill()
+	if err := pause(ctx, 4*c.spec.Election); err != nil {
+		return 0, err
+	}
+	begun := time.Now()
+	if err := c.start(ctx, i, true); err != nil {
+		return 0, err
+	}
+	took := time.Since(begun)
+	_, err := c.settle(ctx)
+	return took, err
+}
+
+// churn has 512 clients write their records again and again on so many shards, and tells for each span of time how large a directory got in it.
+func churn(shards, spans int, span time.Duration) measure {
+	const looks = 20 // in each span
+	return measure{fmt.Sprintf("%s %d shards", Churn, shards), func(ctx context.Context, c *cluster, r *results) error {
+		k := Case{Workload: Put, Placement: Owner, Nodes: c.spec.Nodes, Shards: shards, Clients: 512, Bytes: 64}
+		for i := range spans {
+			all, most := &tally{}, int64(0)
+			for range looks {
+				leader, err := c.leaders(ctx, shards)
+				if err != nil {
+					return err
+				}
+				t, err := c.loadAround(ctx, leader, k, 0, span/looks)
+				if err != nil {
+					return err
+				}
+				disk, err := c.largestDir()
+				if err != nil {
+					return err
+				}
+				all.add(t)
+				most = max(most, disk)
+			}
+			u, err := c.usage(ctx)
+			if err != nil {
+				return err
+			}
+			all.Took = span
+			name := fmt.Sprintf("%s-%v", Churn, time.Duration(i+1)*span)
+			r.load(c.system.Name, k.as(name), all)
+			r.value(c.system.Name, k.as(name+"-disk"), float64(most)/(1<<20), "MiB")
+			r.value(c.system.Name, k.as(name+"-memory"), float64(u.Memory)/float64(k.Nodes)/(1<<20), "MiB")
+		}
+		return nil
+	}}
+}
+
+// largestDir is how many bytes the files of the member have that has the most.
+func (c *cluster) largestDir() (most int64, err error) {
+	for i := range c.members {
+		var size int64
+		err = errors.Join(err, filepath.Walk(filepath.Join(c.dir, strconv.Itoa(i)), func(_ string, file fs.FileInfo, err error) error {
+			if errors.Is(err, os.ErrNotExist) { // it was removed meanwhile
+				return nil
+			}
+			if err == nil && file.Mode().IsRegular() {
+				size += file.Size()
+			}
+			return err
+		}))
+		most = max(most, size)
+	}
+	return most, err
+}
