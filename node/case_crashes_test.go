@@ -118,6 +118,9 @@ func crashAtAnyWrite(t *testing.T, seed uint64, crashes int, work crashWork) {
 			}
 			c.Restart(victim)
 			c.AwaitReady()
+			if err := c.Node(victim).Err(); err != nil {
+				t.Fatalf("node %d after its crash: %v", victim, err)
+			}
 			work.check(t, c, victim)
 			time.Sleep(time.Duration(rng.IntN(3000)) * time.Millisecond)
 		}

@@ -87,6 +87,8 @@ func (s *stateFS) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.F
 	if err := s.f.write(); err != nil {
 		return nil, err
 	}
+	s.f.d.gate.RLock() // the disk in memory takes its read lock twice for this: with a crash between the two nothing would go on
+	defer s.f.d.gate.RUnlock()
 	f, err := s.FS.ReuseForWrite(from, to, c)
 	return s.wrap(to, f, err)
 }

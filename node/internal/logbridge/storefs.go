@@ -80,20 +80,35 @@ func (f *storeFS) created(name string, create func() (vfs.File, error)) (file vf
 	return r, nil
 }
 
-// createRecord gives r the file that create makes, and the witness if that is a log or a manifest.
+// createRecord gives r the file that create makes, and tells the witness if that is a log or a manifest.
 func (f *storeFS) createRecord(r *recordFile, name string, create func() (vfs.File, error)) (err error) {
-	if r.kind, r.written.number = numbered(f.PathBase(name)); r.written.number == 0 {
-		r.File, err = create()
-		return err
-	}
-	if err := f.witness.enter(f.FS, f.PathDir(name)); err != nil {
+	if err := f.witness.forget(f.FS, name); err != nil { // a store whose first start was cut short makes its manifest anew
 		return err
 	}
 	if r.File, err = create(); err != nil {
-		return errors.Join(err, f.witness.leave())
+		return err
 	}
-	r.witness = &f.witness
+	if r.written.number = numberOf(f.PathBase(name)); r.written.number == 0 {
+		return nil
+	}
+	if !isWAL(name) { // the witness is to name nothing that a crash may take away. Pebble sees to that for a log, before it writes to it
+		err = syncDir(f.FS, f.PathDir(name))
+	}
+	if err == nil {
+		r.testimony, err = f.witness.begin(f.FS, f.PathDir(name), r.written)
+	}
+	if err != nil {
+		return errors.Join(err, r.File.Close())
+	}
 	return nil
+}
+
+func syncDir(disk vfs.FS, name string) error {
+	dir, err := Opened(func() (vfs.File, error) { return disk.OpenDir(name) })
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
 }
 
 // Create makes a file.
@@ -111,6 +126,9 @@ func (f *storeFS) ReuseForWrite(old, name string, c vfs.DiskWriteCategory) (vfs.
 			}
 		}
 		tried = true
+		if err := f.witness.forget(f.FS, old); err != nil {
+			return nil, err
+		}
 		return f.FS.ReuseForWrite(old, name, c)
 	})
 }
@@ -147,6 +165,10 @@ func (f *storeFS) Remove(name string) error {
 		return nil
 	}
 	defer f.p.uses.Begin().End()
+	if err := f.witness.forget(f.FS, name); err != nil {
+		f.p.broke(err)
+		return nil
+	}
 	return f.FS.Remove(name)
 }
 
@@ -210,11 +232,10 @@ func (f *readFile) ReadAt(b []byte, off int64) (int, error) {
 // recordFile is a log file, one of the manifest, or the directory that they are in.
 type recordFile struct {
 	vfs.File
-	p       *PebbleLogger
-	size    int64 // up to which the file has blocks of its own; math.MaxInt64: it is not lengthened ahead, as one in memory is not
-	written extent
-	kind    int
-	witness *witness // is told what is synced; nil: nobody
+	p         *PebbleLogger
+	size      int64 // up to which the file has blocks of its own; math.MaxInt64: it is not lengthened ahead, as one in memory is not
+	written   extent
+	testimony testimony
 }
 
 // lengthenBy is by how much a log file grows ahead of what is written to it.
@@ -282,10 +303,10 @@ func (f *recordFile) SyncData() error {
 // sync makes all that was written durable by call, and tells the witness before anything is acknowledged.
 func (f *recordFile) sync(call func() error) {
 	f.do(true, func() error {
-		if err := call(); err != nil || f.witness == nil {
+		if err := call(); err != nil {
 			return err
 		}
-		return f.witness.synced(f.kind, f.written)
+		return f.testimony.synced(f.written)
 	})
 }
 
@@ -301,12 +322,7 @@ func (f *recordFile) SyncTo(length int64) (full bool, err error) {
 
 // Close closes the file.
 func (f *recordFile) Close() error {
-	err := f.File.Close()
-	if f.witness != nil {
-		err = errors.Join(err, f.witness.leave())
-		f.witness = nil
-	}
-	if err != nil && f.p.Err() == nil {
+	if err := errors.Join(f.File.Close(), f.testimony.close()); err != nil && f.p.Err() == nil {
 		f.p.broke(err)
 	}
 	return nil

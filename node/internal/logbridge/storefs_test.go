@@ -209,7 +209,7 @@ func TestPebbleLogger_FS_NothingHangs(t *testing.T) {
 					t.Errorf("got %d refused operations, want one or a few: none tests nothing, and many are a loop", got)
 				}
 				full.Store(false)
-				db := openBelow(t, fs, "")
+				db := openBelow(t, fs, "db")
 				defer db.Close()
 				for i := range acknowledged {
 					if _, c, err := db.Get(fmt.Append(nil, i)); err != nil {
@@ -229,7 +229,7 @@ func failWhileRead(t *testing.T, fs vfs.FS, full *atomic.Bool) (acknowledged int
 	l, _ := capture(hclog.Off)
 	failures := make(chan error, 10)
 	logger := Pebble(l, func(err error) { failures <- err })
-	db, err := pebble.Open("", &pebble.Options{FS: logger.FS(fs), Logger: logger, EventListener: logger.Events(), MemTableSize: 64 << 10})
+	db, err := pebble.Open("db", &pebble.Options{FS: logger.FS(fs), Logger: logger, EventListener: logger.Events(), MemTableSize: 64 << 10})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -286,7 +286,7 @@ func unreadableTable(t *testing.T, kind errorfs.OpKind) {
 	logger := Pebble(l, nil)
 	cache := pebble.NewCache(0)
 	defer cache.Unref()
-	db, err := pebble.Open("", &pebble.Options{FS: logger.FS(fs), Logger: logger, EventListener: logger.Events(), MemTableSize: 64 << 10, L0CompactionThreshold: 2, L0StopWritesThreshold: 4, Cache: cache})
+	db, err := pebble.Open("db", &pebble.Options{FS: logger.FS(fs), Logger: logger, EventListener: logger.Events(), MemTableSize: 64 << 10, L0CompactionThreshold: 2, L0StopWritesThreshold: 4, Cache: cache})
 	if err != nil {
 		t.Fatal(err)
 	}

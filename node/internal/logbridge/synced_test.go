@@ -16,12 +16,13 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// syncedStore makes a store with a table and some synced writes after it, and closes it.
+// syncedStore makes a store with a table and synced writes after it, and closes it.
 func syncedStore(t *testing.T) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
 	db := openBelow(t, vfs.Default, dir)
-	err := errors.Join(db.Set([]byte("a"), nil, pebble.Sync), db.Flush(), db.Set([]byte("b"), nil, pebble.Sync), db.Set([]byte("c"), nil, pebble.Sync), db.Close())
+	err := errors.Join(db.Set([]byte("a"), nil, pebble.Sync), db.Flush(), db.Set([]byte("b"), nil, pebble.Sync))
+	err = errors.Join(err, db.Set([]byte("c"), []byte("v"), pebble.Sync), db.Close())
 	if err := errors.Join(err, CheckSynced(vfs.Default, dir)); err != nil {
 		t.Fatal(err)
 	}
@@ -59,25 +60,68 @@ func TestCheckSynced_Damage(t *testing.T) {
 	}
 }
 
-// A log that is gone is missed, though an earlier one is there. A SyncedFile that is damaged or gone says nothing.
-func TestCheckSynced_Missing(t *testing.T) {
+// Pebble needs several logs while its first memtables fill. Each of them is missed, and so is its end.
+func TestCheckSynced_EarlierLogs(t *testing.T) {
+	dir := t.TempDir()
+	logger := Pebble(hclog.NewNullLogger(), nil)
+	db, err := pebble.Open(dir, &pebble.Options{FS: logger.FS(vfs.Default), Logger: logger, MemTableSize: 8 << 20})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i := range 20 {
+		err = errors.Join(err, db.Set(fmt.Append(nil, i), make([]byte, 64<<10), pebble.Sync))
+	}
+	logs, globErr := filepath.Glob(filepath.Join(dir, "*.log"))
+	if err := errors.Join(err, globErr, db.Close()); err != nil || len(logs) < 3 {
+		t.Fatalf("got %v, %v, want three logs", logs, err)
+	}
+	for _, log := range logs {
+		if err := errors.Join(os.Rename(log, log+".away"), CheckSynced(vfs.Default, dir)); !errors.Is(err, ErrDamaged) {
+			t.Errorf("without %s: got %v, want ErrDamaged", log, err)
+		}
+		if err := errors.Join(os.WriteFile(log, nil, 0o600), CheckSynced(vfs.Default, dir)); !errors.Is(err, ErrDamaged) {
+			t.Errorf("with an empty %s: got %v, want ErrDamaged", log, err)
+		}
+		if err := errors.Join(os.Rename(log+".away", log), CheckSynced(vfs.Default, dir)); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// A store that an earlier binary has used meanwhile, which removes logs without a word, is sound; also when this one has used it again.
+func TestCheckSynced_EarlierBinary(t *testing.T) {
+	dir := syncedStore(t)
+	db, err := pebble.Open(dir, &pebble.Options{Logger: Pebble(hclog.NewNullLogger(), nil)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(db.Set([]byte("d"), nil, pebble.Sync), db.Close(), CheckSynced(vfs.Default, dir)); err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(openBelow(t, vfs.Default, dir).Close(), CheckSynced(vfs.Default, dir)); err != nil {
+		t.Error(err)
+	}
+}
+
+// A syncedFile that is damaged or gone says nothing.
+func TestCheckSynced_NoWitness(t *testing.T) {
 	dir := syncedStore(t)
 	logs, err := filepath.Glob(filepath.Join(dir, "*.log"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Rename(slices.Max(logs), filepath.Join(dir, "000001.log")); err != nil {
+	if err := os.Remove(slices.Max(logs)); err != nil {
 		t.Fatal(err)
 	}
 	if err := CheckSynced(vfs.Default, dir); !errors.Is(err, ErrDamaged) {
 		t.Errorf("without the log: got %v, want ErrDamaged", err)
 	}
-	name := filepath.Join(dir, SyncedFile)
+	name := filepath.Join(dir, syncedFile)
 	b, err := os.ReadFile(name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	b[len(b)-1]++
+	b[4]++
 	for _, b := range [][]byte{b, b[:3], nil} {
 		if err := errors.Join(os.WriteFile(name, b, 0o600), CheckSynced(vfs.Default, dir)); err != nil {
 			t.Errorf("with %x: %v", b, err)
@@ -102,12 +146,24 @@ func TestCheckSynced_Crashes(t *testing.T) {
 	}
 }
 
+// reusingAlone keeps a CrashClone from beginning within a ReuseForWrite, which takes the disk's read lock twice.
+type reusingAlone struct {
+	vfs.FS
+	mu *sync.Mutex
+}
+
+func (f reusingAlone) ReuseForWrite(old, name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.FS.ReuseForWrite(old, name, c)
+}
+
 // crashEverywhere uses a store, and looks at what a crash before each write would leave. It returns one of those disks.
 func crashEverywhere(t *testing.T, r *rand.Rand, disk *vfs.MemFS) *vfs.MemFS {
 	t.Helper()
 	var mu sync.Mutex // guards r and left: some writes are pebble's own
 	var left []*vfs.MemFS
-	fs := errorfs.Wrap(disk, errorfs.InjectorFunc(func(op errorfs.Op) error {
+	fs := errorfs.Wrap(reusingAlone{disk, &mu}, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if op.Kind.ReadOrWrite() == errorfs.OpIsRead {
 			return nil
 		}

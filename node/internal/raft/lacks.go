@@ -1,7 +1,9 @@
 package raft
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"strings"
 )
@@ -38,7 +40,9 @@ func (h *Host) checkState(shard, replica uint64) error {
 		return err
 	}
 	if at := strings.LastIndex(s.Filepath, partPrefix); !s.Dummy && at >= 0 { // the directory may have moved since
-		if file, err := h.c.FS.Stat(filepath.Join(h.snapshots, s.Filepath[at:])); err != nil || file.Size() > shrunkSize {
+		switch file, err := h.c.FS.Stat(filepath.Join(h.snapshots, s.Filepath[at:])); {
+		case errors.Is(err, fs.ErrNotExist):
+		case err != nil, file.Size() > shrunkSize:
 			return err
 		}
 	}
