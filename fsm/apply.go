@@ -19,10 +19,12 @@ type txn struct {
 	edits   edits             // to config records
 	jobs    map[string][]byte // results of completed jobs, as read and recorded in this Apply
 	out     *Applied          // of the running entry
+	unread  *fsmpb.Result     // see plain; nil: somebody waits for the results of that
 	before  Token             // the last one minted before that
 	bundles []*bundle         // to be packed at the end of the entry, once each
 	results []remembered      // scratch
 	lag     lag
+	spares  spares
 	err     error  // the storage's first; the Apply fails
 	key     []byte // scratch
 	val     []byte // scratch
@@ -45,11 +47,12 @@ func (t *txn) run(es []Entry, cmds []command, done *[]Applied) (n int, err error
 		}
 		*done = append(*done, Applied{Index: e.Index, Attempt: cmds[i].entry.GetAttempt()})
 		t.out, t.before = &(*done)[len(*done)-1], t.st.counters.tokens
+		t.unread = nil
+		if wanted := t.m.options.Wanted; wanted != nil && !wanted(t.out.Attempt) {
+			t.unread = new(fsmpb.Result)
+		}
 		t.out.Err = t.entry(cmds[i])
 		t.pack()
-		if wanted := t.m.options.Wanted; wanted != nil && !wanted(t.out.Attempt) {
-			t.out.Results = nil
-		}
 		if t.err != nil {
 			return i, t.err
 		}
@@ -82,11 +85,28 @@ func (t *txn) entry(c command) error {
 		return err
 	}
 	t.edits.at = b.At
-	t.out.Results = make([]*fsmpb.Result, len(b.Ops))
-	for i, op := range b.Ops {
-		t.out.Results[i] = t.op(Token(b.Stamp), op)
+	if len(b.Ops) >= manyEvents {
+		t.out.Events = t.m.spareEvents(len(b.Ops)) // most operations make one
+	}
+	if t.unread == nil {
+		t.out.Results = make([]*fsmpb.Result, 0, len(b.Ops))
+	}
+	for _, op := range b.Ops {
+		if res := t.op(Token(b.Stamp), op); t.unread == nil {
+			t.out.Results = append(t.out.Results, res)
+		}
 	}
 	return nil
+}
+
+// plain is a result that is OK, for an operation that returns it with a token or a revision and nothing else. Where nobody waits for it, as at a follower, it is the same one
+// each time, of which remember keeps the numbers.
+func (t *txn) plain() *fsmpb.Result {
+	if t.unread == nil {
+		return status(fsmpb.Result_OK)
+	}
+	t.unread.Status, t.unread.Token, t.unread.Revision = fsmpb.Result_OK, 0, 0
+	return t.unread
 }
 
 // op applies one operation of a batch: its session must live, a copy gets the remembered result, and only what is
@@ -107,7 +127,7 @@ func (t *txn) op(stamp Token, op *fsmpb.Op) *fsmpb.Result {
 	}
 	t.acknowledge(s, op.Low)
 	if i, ok := s.find(op.Seq); ok {
-		return s.results[i].result
+		return s.results[i].answer()
 	}
 	switch {
 	case op.Seq <= s.low:
@@ -284,12 +304,7 @@ func (t *txn) use(key []byte) {
 	t.lag.due = t.lag.due || !mayLag(key[spaceLen])
 }
 
-func (t *txn) tell(e Event) {
-	if t.out.Events == nil {
-		t.out.Events = make([]Event, 0, len(t.out.Results)) // most operations make one
-	}
-	t.out.Events = append(t.out.Events, e)
-}
+func (t *txn) tell(e Event) { t.out.Events = append(t.out.Events, e) }
 
 func status(s fsmpb.Result_Status) *fsmpb.Result { return &fsmpb.Result{Status: s} }
 

@@ -34,16 +34,34 @@ func (t *txn) remember(s *session, seq uint64, res *fsmpb.Result) {
 	}
 	b := s.bundle
 	b.size += sizeOfResult(res)
-	s.keep(seq, res, b)
+	if res == t.unread {
+		s.keep(remembered{seq: seq, token: res.Token, revision: res.Revision, in: b})
+	} else {
+		s.keep(remembered{seq: seq, result: res, in: b})
+	}
 	t.repack(b)
 }
 
 // keep enters a result that is not there yet.
-func (s *session) keep(seq uint64, res *fsmpb.Result, b *bundle) {
-	b.seqs = append(b.seqs, seq)
-	b.live++
-	i, _ := s.find(seq)
-	s.results = slices.Insert(s.results, i, remembered{seq, res, b})
+func (s *session) keep(r remembered) {
+	r.in.seqs = append(r.in.seqs, r.seq)
+	r.in.live++
+	i, _ := s.find(r.seq)
+	s.results = slices.Insert(slideIn(s.results, &s.resultsRoom), i, r)
+}
+
+// slideIn is s with room for one more. What is added at its end is soon cut off at its beginning, so it moves through its array, which is kept in room: when it has reached the end it
+// goes back to the beginning, unless it fills more than half.
+func slideIn[T any](s []T, room *[]T) []T {
+	if len(s) < cap(s) {
+		return s
+	}
+	if len(*room) <= 2*len(s) {
+		*room = make([]T, 2*len(s)+1)
+	}
+	n := copy(*room, s)
+	clear((*room)[n:])
+	return (*room)[:n]
 }
 
 // update changes the result of an operation that waited, if it is still remembered.
@@ -110,12 +128,16 @@ func sizeOfResult(res *fsmpb.Result) int {
 // appendBundle appends results that are stored under first. A lone one of that very operation is stored by itself.
 func appendBundle(b []byte, first uint64, rs []remembered) []byte {
 	if len(rs) == 1 && rs[0].seq == first {
-		return appendResult(b, rs[0].result)
+		return appendResult(b, rs[0].answer())
 	}
 	b = append(b, bundled)
+	plain := fsmpb.Result{Status: fsmpb.Result_OK}
 	for _, r := range rs {
-		b = binary.AppendVarint(b, int64(r.seq-first))
-		b = appendResult(b, r.result)
+		res := r.result
+		if res == nil {
+			res, plain.Token, plain.Revision = &plain, r.token, r.revision
+		}
+		b = appendResult(binary.AppendVarint(b, int64(r.seq-first)), res)
 	}
 	return b
 }

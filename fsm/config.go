@@ -21,7 +21,10 @@ func (t *txn) put(s *session, x *fsmpb.Put) *fsmpb.Result {
 	if err != nil {
 		return t.broken(err)
 	}
-	return t.replace(x.Key, old, written(s, x))
+	res := t.plain()
+	res.Revision = t.revise()
+	t.change(x.Key, old, written(s, x))
+	return res
 }
 
 // deleteKey removes a record. That there was none is no change, and no failure.

@@ -77,6 +77,29 @@ type Applied struct {
 	Events  []Event
 }
 
+// manyEvents is from how many events on the room for those of an entry is worth using again.
+const manyEvents = 8
+
+// Recycle takes the Events out of as, and has their room used again. Call it, if at all, when nobody reads them any more; their Names may be kept.
+func (m *Machine) Recycle(as []Applied) {
+	for i := range as {
+		if cap(as[i].Events) >= manyEvents {
+			events := as[i].Events
+			clear(events)
+			m.events.Put(&events)
+		}
+		as[i].Events = nil
+	}
+}
+
+// spareEvents is room for n events.
+func (m *Machine) spareEvents(n int) []Event {
+	if spare, ok := m.events.Get().(*[]Event); ok && cap(*spare) >= n {
+		return (*spare)[:0]
+	}
+	return make([]Event, 0, n)
+}
+
 // A ClaimResult is the outcome of a claim. Current is the claim that stands after it: the claimer's own if it was
 // accepted, else the one that it lost against.
 type ClaimResult struct {

@@ -47,6 +47,7 @@ type Machine struct {
 	lookbacks      lookbacks // used inside home; Restore drops them
 	reads          readCache
 	decoders       sync.Pool // of one, which a shard without work does not keep
+	events         sync.Pool // of *[]Event: see Recycle
 
 	// mu guards the fields below. Apply holds it while it changes st and until readers of the storage find the change too, there or
 	// in unstored, so whoever reads memory after a read of the storage, or the other way round, never goes back in time.

@@ -179,7 +179,7 @@ func dumpState(st *state) dump {
 	for s := range st.order.all {
 		ds := dumpedSession{Session: st.view(s), Life: st.lifeOf(s), Records: s.ephemeral, Nonce: string(s.nonce[:])}
 		for _, r := range s.results {
-			ds.Results = append(ds.Results, fmt.Sprint(r.seq, " ", prototext.MarshalOptions{}.Format(r.result)))
+			ds.Results = append(ds.Results, fmt.Sprint(r.seq, " ", prototext.MarshalOptions{}.Format(r.answer())))
 		}
 		d.Refs[s.id] = 0
 		for _, c := range s.refs {

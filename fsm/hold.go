@@ -57,7 +57,7 @@ func (t *txn) transfer(x *fsmpb.Transfer) *fsmpb.Result {
 	c.session.unrefer(c)
 	l.remove(c)
 	l.remove(w)
-	res := t.hold(w)
+	res := t.hold(w, status(fsmpb.Result_OK))
 	t.update(w.session, w.seq, res)
 	t.grant(l)
 	return res

@@ -114,7 +114,8 @@ func (l loader) result(rest, value []byte) error {
 		if _, twice := s.find(r.seq); twice {
 			return fmt.Errorf("%w: two results %d of session %d", ErrCorrupt, r.seq, id)
 		}
-		s.keep(r.seq, r.result, b)
+		r.in = b
+		s.keep(r)
 	}
 	if b.live == 0 {
 		return fmt.Errorf("%w: result %d of session %d hangs on nothing", ErrCorrupt, first, id)

@@ -15,7 +15,7 @@ func (t *txn) lock(s *session, seq uint64, k *fsmpb.Lock) *fsmpb.Result {
 			return t.doneBefore(j)
 		}
 	}
-	free := true
+	free, unused := true, true
 	for name := range namesOf(k) {
 		l := t.st.locks[lockKey{k.Kind, string(name)}]
 		if l == nil {
@@ -24,21 +24,31 @@ func (t *txn) lock(s *session, seq uint64, k *fsmpb.Lock) *fsmpb.Result {
 		if l.permits != k.Permits {
 			return &fsmpb.Result{Status: fsmpb.Result_MISMATCH, Permits: l.permits}
 		}
-		free = free && l.free(k.Mode)
+		free, unused = free && l.free(k.Mode), false
 	}
 	if k.Try && !free {
 		return status(fsmpb.Result_HELD)
 	}
-	c := &claimant{session: s, seq: seq, mode: k.Mode, value: k.Value, maxHold: time.Duration(k.MaxHold),
-		grace: time.Duration(k.Grace)}
+	room := t.spares.take()
+	c := room.claimant
+	c.session, c.seq, c.mode, c.value, c.maxHold, c.grace = s, seq, k.Mode, k.Value, time.Duration(k.MaxHold), time.Duration(k.Grace)
 	c.locks = c.first[:0]
-	for name := range namesOf(k) {
+	if unused && room.lock != nil {
+		t.st.enter(room.lock, k.Kind, k.Name)
+		c.locks = append(c.locks, room.lock)
+	} else {
+		c.locks = append(c.locks, t.st.at(k.Kind, k.Name))
+	}
+	for _, name := range k.Names {
 		c.locks = append(c.locks, t.st.at(k.Kind, name))
 	}
 	t.total(c.locks[0], k.Permits)
 	s.refer(c)
-	if free {
-		return t.hold(c)
+	switch {
+	case free && k.Kind == fsmpb.Lock_JOB:
+		return t.hold(c, status(fsmpb.Result_OK))
+	case free:
+		return t.hold(c, t.plain())
 	}
 	c.ticket = t.mint()
 	for _, l := range c.locks {
@@ -55,6 +65,7 @@ func (t *txn) unlock(u *fsmpb.Unlock) *fsmpb.Result {
 		return status(fsmpb.Result_NOT_HELD)
 	}
 	t.drop(c, Unlocked)
+	t.spares.keep(c)
 	return t.st.ok
 }
 
@@ -118,7 +129,7 @@ func (t *txn) grant(l *lock) {
 		for _, k := range c.locks {
 			k.pop()
 		}
-		t.update(c.session, c.seq, t.hold(c))
+		t.update(c.session, c.seq, t.hold(c, status(fsmpb.Result_OK)))
 	}
 	if l.idle() && t.st.locks[l.key] == l {
 		delete(t.st.locks, l.key)
@@ -127,13 +138,13 @@ func (t *txn) grant(l *lock) {
 	}
 }
 
-// hold makes a claimant a holder, under a fresh token, and is the result of its operation.
-func (t *txn) hold(c *claimant) *fsmpb.Result {
+// hold makes a claimant a holder, under a fresh token, and completes res, the result of its operation.
+func (t *txn) hold(c *claimant, res *fsmpb.Result) *fsmpb.Result {
 	c.token = t.mint()
 	if c.ticket == 0 {
 		c.ticket = c.token
 	}
-	res := &fsmpb.Result{Status: fsmpb.Result_OK, Token: uint64(c.token)}
+	res.Token = uint64(c.token)
 	for _, l := range c.locks {
 		l.holders = append(l.holders, c)
 		t.tell(l.event(Granted, c, 0))

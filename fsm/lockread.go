@@ -60,7 +60,7 @@ func (m *Machine) Result(id Token, seq uint64) (*fsmpb.Result, bool) {
 		return nil, false
 	}
 	if i, ok := s.find(seq); ok {
-		return s.results[i].result, true
+		return s.results[i].answer(), true
 	}
 	c := s.ref(seq)
 	switch {

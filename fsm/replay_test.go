@@ -185,7 +185,8 @@ type replica struct {
 	id      uint64
 	synced  uint64
 	options Options
-	lagged  int // calls of Apply after which the storage did
+	lagged  int  // calls of Apply after which the storage did
+	follows bool // nobody waits for results at present
 }
 
 func (p *replica) open(fs *vfs.MemFS) {
@@ -195,6 +196,7 @@ func (p *replica) open(fs *vfs.MemFS) {
 		p.t.Fatalf("open database: %v", err)
 	}
 	p.db = db
+	p.options.Wanted = func(uint64) bool { return !p.follows }
 	if p.m, err = Open(db, 7, p.id, p.options); err != nil {
 		p.t.Fatalf("open machine: %v", err)
 	}
@@ -273,6 +275,7 @@ func (p *replica) follow(ref *shard, es []Entry, want []Applied) {
 		}
 		from := max(0, i-p.r.IntN(3)) // some once more
 		to := min(len(es), i+1+p.r.IntN(8))
+		p.follows = p.r.IntN(2) == 0
 		done, err := p.m.Apply(es[from:to])
 		if p.m.Lags() {
 			p.lagged++
@@ -284,11 +287,16 @@ func (p *replica) follow(ref *shard, es []Entry, want []Applied) {
 			return
 		}
 		for k, a := range done {
-			if got, want := outcome(a), outcome(want[i+k]); got != want {
+			want := want[i+k]
+			if p.follows {
+				want.Results = nil
+			}
+			if got, want := outcome(a), outcome(want); got != want {
 				t.Errorf("entry %d:\ngot  %s\nwant %s", a.Index, got, want)
 				return
 			}
 		}
+		p.m.Recycle(done)
 	}
 	checkMirror(t, p.m)
 	if got, want := hash(t, p.m), hash(t, ref.m); got != want {

@@ -54,6 +54,7 @@ type session struct {
 	life        Life         // as last recorded: see lifeOf
 	low         uint64       // acknowledged: results at or below are forgotten
 	results     []remembered // by seq
+	resultsRoom []remembered // see slideIn
 	bundle      *bundle      // of what the running entry gives it
 	refs        []sessionRef // by seq
 	ephemeral   int          // records that go with it
@@ -63,9 +64,18 @@ type session struct {
 
 // remembered is the stored result of one operation. The result is shared with readers and never changed in place.
 type remembered struct {
-	seq    uint64
-	result *fsmpb.Result
-	in     *bundle
+	seq             uint64
+	result          *fsmpb.Result // nil: it is OK, with the next two and nothing else. Most are, and are never asked for
+	token, revision uint64
+	in              *bundle
+}
+
+// answer is the result.
+func (r remembered) answer() *fsmpb.Result {
+	if r.result != nil {
+		return r.result
+	}
+	return &fsmpb.Result{Status: fsmpb.Result_OK, Token: r.token, Revision: r.revision}
 }
 
 func newState(version uint32, first Token) *state {

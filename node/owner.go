@@ -338,7 +338,7 @@ func (l *local) Applied(m *fsm.Machine, as []fsm.Applied) {
 		l.mu.Unlock()
 		if ch != nil && a.Attempt != 0 {
 			select {
-			case ch <- a:
+			case ch <- fsm.Applied{Index: a.Index, Attempt: a.Attempt, Err: a.Err, Claim: a.Claim, Results: a.Results}: // the Events are used again
 			default: // an attempt is applied once
 			}
 		}

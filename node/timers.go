@@ -63,6 +63,9 @@ func (b *bounds) adopt(m *fsm.Machine, now time.Duration) {
 
 // observe hears what changed. now is asked only for what begins.
 func (b *bounds) observe(e fsm.Event, now func() time.Duration) {
+	if e.Kind == fsm.Freed && b.none() { // as with most locks
+		return
+	}
 	k := boundKey{grace: e.Kind == fsm.Closed || e.Kind == fsm.Reopened, kind: e.Of, name: string(e.Name), token: e.Token}
 	switch e.Kind {
 	case fsm.HoldStarted, fsm.Closed:
@@ -70,6 +73,12 @@ func (b *bounds) observe(e fsm.Event, now func() time.Duration) {
 	case fsm.Freed, fsm.Reopened:
 		b.over(k)
 	}
+}
+
+func (b *bounds) none() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return len(b.m) == 0
 }
 
 // graced is the session of a grant with a Grace, 0 of others.
