@@ -166,12 +166,20 @@ func (n *Node) Ready(ctx context.Context) error {
 
 // ready waits until the replica here, if there is one, has caught up, and the shard has an owner.
 func (g *group) ready(ctx context.Context) error {
+	longer := func(d time.Duration) time.Duration { return min(2*d, 2*g.n.c.ElectionTimeout) }
 	limit := g.n.c.ElectionTimeout / 4 // the answer to the first read is often lost, as the leader's connection to a new process is not made yet
-	owned := false
-	for g.here() != nil && g.n.disk.host.Read(ctx, g.id, limit) != nil {
-		limit = min(2*limit, 2*g.n.c.ElectionTimeout)
+	asking, owned := limit, false
+	for g.here() != nil {
+		began := time.Now()
+		if g.n.disk.host.Read(ctx, g.id, limit) == nil {
+			break
+		}
+		if time.Since(began) >= limit/2 { // else it was dropped at once, for want of a leader, and the first that is sent is yet to come
+			limit = longer(limit)
+		}
 		if !owned {
-			actx, cancel := context.WithTimeout(ctx, limit)
+			asking = longer(asking)
+			actx, cancel := context.WithTimeout(ctx, asking)
 			_, _, err := g.owner(actx)
 			cancel()
 			owned = err == nil

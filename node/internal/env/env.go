@@ -45,7 +45,7 @@ type Env struct {
 	// MaxFormat is the newest cluster format version this binary speaks; 0: the newest it was built with. Tests of
 	// mixed versions set it.
 	MaxFormat uint32
-	// SnapshotEntries is after how many entries of a shard its state is snapshotted; 0: 50,000. KeptEntries is how much of the log is kept then; 0: all, and it is cut by
+	// SnapshotEntries is after how many entries of a shard its state is snapshotted; 0: 10,000. KeptEntries is how much of the log is kept then; 0: all, and it is cut by
 	// its size alone. Tests of replicas that come too late for the log make both small.
 	SnapshotEntries, KeptEntries uint64
 	// Inspect, if set, is called by Open with a look into the node. Tests compare replicas with it.

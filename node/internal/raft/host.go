@@ -48,7 +48,7 @@ type Config struct {
 	// Leader is called when what is published of a shard's leader changes, and a few times in the 100 ms after, also after Close. It is a hint; it must not block.
 	Leader func(shard uint64)
 	Logger hclog.Logger
-	// SnapshotEntries is after how many entries a shard's state is snapshotted, beside Cut; 0: 50,000.
+	// SnapshotEntries is after how many entries a shard's state is snapshotted, beside Cut; 0: 10,000.
 	SnapshotEntries uint64
 	// KeptEntries is how much of the log is kept then; 0: all of it, so that Cut alone removes entries. However many are kept, in a busy shard they might not last while
 	// another replica is sent the state, and it would have to be sent again and again.
@@ -81,6 +81,9 @@ type started struct {
 // longestHeartbeat is the longest time between two heartbeats of a leader, whatever its election timeout: replicas with a shorter one must hear it in time.
 // They would campaign again and again, and win as soon as another node, just started, knows no leader yet.
 const longestHeartbeat = 200 * time.Millisecond
+
+// snapshotEntries is the default of Config.SnapshotEntries. A start reads each log from its last snapshot on, whatever the state has; a snapshot is a record and some syncs.
+const snapshotEntries = 10_000
 
 // maxUnapplied is how many bytes of entries a replica has in memory, about, before it gets no more of them. A leader sends one that comes late all that it lacks.
 const maxUnapplied = 128 << 20
@@ -223,7 +226,7 @@ func (h *Host) Start(shard, replica uint64, members map[uint64]string, known boo
 	election := max(h.c.ElectionTimeout/h.tick, 10)
 	every := h.c.SnapshotEntries
 	if every == 0 {
-		every = 50_000
+		every = snapshotEntries
 	}
 	kept := h.c.KeptEntries
 	if kept == 0 {
