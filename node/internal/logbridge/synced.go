@@ -19,7 +19,8 @@ import (
 // whole log. A replica would then have forgotten entries that it has acknowledged, and could elect a leader that never had them. Damage can be told from a crash only by what
 // is known elsewhere (Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018): so after each sync of these files, syncedFile is told how much of them is durable.
 //
-// That file is synced only before one that it names is removed. So it never says more than is true; after a loss of power it may say less, and damage to the last writes before that is not found.
+// That file is synced only before one that it names is removed. So it never says more than is true; after a loss of power it may say less, and then neither damage to the last writes before that
+// is found, nor perhaps that a log is gone. It also names files that Pebble keeps and needs no more: damage to those counts as well.
 
 // syncedFile is the name of the file, in the store's directory, that says what was synced.
 const syncedFile = "SYNCED"
