@@ -31,6 +31,31 @@ func TestCase095_CrashAtAnyWrite_Locks(t *testing.T) {
 	}
 }
 
+// A node crashes at each write while it is sent a state: also between the snapshot's record and the state, which is behind that then, and may be (case 96).
+func TestCase096_CrashWhileSentAState(t *testing.T) {
+	crashing(t, func(t *testing.T, c *nodetest.Cluster, left *[3]atomic.Int64) {
+		work := &putWork{}
+		for point := 1; point <= 15; point += underRace(1, 3) {
+			owner := c.AwaitOwner(1)
+			victim, s := others(c, owner)[0], c.Node(owner).ShardAt(1)
+			c.Close(victim)
+			for range 25 {
+				work.step(t, s)
+			}
+			c.Isolate(victim)
+			c.Restart(victim)
+			time.Sleep(100 * time.Millisecond) // its start has written all
+			left[victim].Store(int64(point))
+			c.Heal()
+			for left[victim].Load() > 0 {
+				time.Sleep(time.Second)
+				work.step(t, s)
+			}
+			restartAndCheck(t, c, victim, work)
+		}
+	})
+}
+
 // crashWork is what a cluster does until a node crashes, and what is to be left of it when that one is back.
 type crashWork interface {
 	step(t *testing.T, s *node.Shard)
@@ -94,12 +119,12 @@ func (w *lockWork) check(t *testing.T, c *nodetest.Cluster, victim int) {
 	w.keep(t, 0)
 }
 
-// crashAtAnyWrite crashes nodes of one cluster, one at a time, as often as crashes says.
-func crashAtAnyWrite(t *testing.T, seed uint64, crashes int, work crashWork) {
+// crashing runs f with a cluster of three whose logs are short. A node crashes when its number in left, of writes and syncs, has come down to zero.
+func crashing(t *testing.T, f func(t *testing.T, c *nodetest.Cluster, left *[3]atomic.Int64)) {
 	var c *nodetest.Cluster
-	var left [3]atomic.Int64 // writes and syncs of each node until its crash
+	var left [3]atomic.Int64
 	o := &nodetest.Options{Env: func(i int, e *env.Env) {
-		e.SnapshotEntries, e.KeptEntries = 10, 1
+		shortLogs(i, e)
 		e.FS = errorfs.Wrap(e.FS, errorfs.InjectorFunc(func(op errorfs.Op) error {
 			if op.Kind.ReadOrWrite() == errorfs.OpIsWrite && left[i].Add(-1) == 0 {
 				c.Kill(i)
@@ -109,6 +134,24 @@ func crashAtAnyWrite(t *testing.T, seed uint64, crashes int, work crashWork) {
 	}}
 	bubble(t, 3, o, func(t *testing.T, cluster *nodetest.Cluster) {
 		c = cluster
+		f(t, c, &left)
+	})
+}
+
+// restartAndCheck starts a node that has crashed, and looks at what it has.
+func restartAndCheck(t *testing.T, c *nodetest.Cluster, victim int, work crashWork) {
+	t.Helper()
+	c.Restart(victim)
+	c.AwaitReady()
+	if err := c.Node(victim).Err(); err != nil {
+		t.Fatalf("node %d after its crash: %v", victim, err)
+	}
+	work.check(t, c, victim)
+}
+
+// crashAtAnyWrite crashes nodes of one cluster, one at a time, as often as crashes says.
+func crashAtAnyWrite(t *testing.T, seed uint64, crashes int, work crashWork) {
+	crashing(t, func(t *testing.T, c *nodetest.Cluster, left *[3]atomic.Int64) {
 		rng := rand.New(rand.NewPCG(95, seed))
 		for range crashes {
 			victim := rng.IntN(3)
@@ -116,12 +159,7 @@ func crashAtAnyWrite(t *testing.T, seed uint64, crashes int, work crashWork) {
 			for left[victim].Load() > 0 {
 				work.step(t, c.Node((victim+1)%3).ShardAt(1))
 			}
-			c.Restart(victim)
-			c.AwaitReady()
-			if err := c.Node(victim).Err(); err != nil {
-				t.Fatalf("node %d after its crash: %v", victim, err)
-			}
-			work.check(t, c, victim)
+			restartAndCheck(t, c, victim, work)
 			time.Sleep(time.Duration(rng.IntN(3000)) * time.Millisecond)
 		}
 	})

@@ -169,7 +169,14 @@ func crashEverywhere(t *testing.T, r *rand.Rand, disk *vfs.MemFS) *vfs.MemFS {
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		if err := CheckSynced(disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 50, RNG: r}), "/db"); err != nil {
+		if f, err := disk.Open("/db/" + syncedFile); err == nil && r.IntN(4) == 0 { // the kernel writes it out when it likes
+			_ = f.Sync() // nothing fails in memory
+		}
+		crashed := disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 50, RNG: r})
+		if op.Kind == errorfs.OpRemove { // and a removal, too
+			_ = crashed.Remove(op.Path) // if it is there
+		}
+		if err := CheckSynced(crashed, "/db"); err != nil {
 			t.Errorf("before %v: %v", op, err)
 		}
 		left = append(left, disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100 * r.IntN(2), RNG: r})) // with a part pebble itself may not open

@@ -1,7 +1,7 @@
 package raftlog
 
 import (
-	"bytes"
+	"math/rand/v2"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -22,7 +22,7 @@ func TestLog_SpacePlateau(t *testing.T) {
 	defer db.Close()
 	l := New(Config{DB: db, Guard: guard, Fail: func(err error) { t.Errorf("log failed: %v", err) }})
 	const kept, size = 1000, 1 << 10
-	cmd := bytes.Repeat([]byte("0123456789abcdef"), size/16)
+	random := rand.NewChaCha8([32]byte{}) // what compresses would take no space if it stayed
 	if err := l.SaveRaftState([]pb.Update{up(2, pb.State{Term: 1}, entries(1, 9, 1))}, 1); err != nil {
 		t.Fatal(err)
 	}
@@ -30,7 +30,8 @@ func TestLog_SpacePlateau(t *testing.T) {
 	for next := uint64(1); next <= 60*kept; next += 10 {
 		es := entries(next, next+9, 1)
 		for i := range es {
-			es[i].Cmd = cmd
+			es[i].Cmd = make([]byte, size)
+			_, _ = random.Read(es[i].Cmd)
 		}
 		if err := l.SaveRaftState([]pb.Update{up(1, pb.State{Term: 1, Commit: next}, es)}, 1); err != nil {
 			t.Fatal(err)
@@ -42,7 +43,7 @@ func TestLog_SpacePlateau(t *testing.T) {
 			most = max(most, db.Metrics().DiskSpaceUsage())
 		}
 	}
-	if limit := uint64(20 * kept * size); most > limit {
+	if limit := uint64(30 * kept * size); most > limit {
 		t.Errorf("%d entries of %d bytes, of %d written, took %d bytes, want at most %d", kept, size, 60*kept, most, limit)
 	}
 	t.Logf("at most %d KiB for %d KiB of entries", most>>10, kept*size>>10)
