@@ -123,7 +123,8 @@ func (w *lockWork) check(t *testing.T, c *nodetest.Cluster, victim int) {
 func crashing(t *testing.T, f func(t *testing.T, c *nodetest.Cluster, left *[3]atomic.Int64)) {
 	var c *nodetest.Cluster
 	var left [3]atomic.Int64
-	o := &nodetest.Options{Env: func(i int, e *env.Env) {
+	ttl := sessionTTL(20 * time.Second) // one takeover in a thousand takes over 3.3 s, which is all that is sure to be left of 5
+	o := &nodetest.Options{Config: ttl, Env: func(i int, e *env.Env) {
 		shortLogs(i, e)
 		e.FS = errorfs.Wrap(e.FS, errorfs.InjectorFunc(func(op errorfs.Op) error {
 			if op.Kind.ReadOrWrite() == errorfs.OpIsWrite && left[i].Add(-1) == 0 {
