@@ -22,9 +22,10 @@ func (i inspector) Applied(shard int) (index uint64, ok bool) {
 // Hash is what env.Inspector promises.
 func (i inspector) Hash(shard int) (hash uint64, ok bool) {
 	m := i.machine(shard)
-	if m == nil {
+	if m == nil || !i.n.life.calls.enter() { // nobody may call a store that is being closed
 		return 0, false
 	}
+	defer i.n.life.calls.leave()
 	if i.n.disk.log.Do(m.Flush) != nil { // Hash would write by itself, and stay in a database that has failed
 		return 0, false
 	}
