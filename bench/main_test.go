@@ -47,7 +47,7 @@ func TestRun_Check(t *testing.T) {
 	}
 	slices.Sort(got)
 	want := []string{
-		"campaign", "churn-100ms", "churn-100ms-disk", "churn-100ms-memory", "fill", "fill-disk", "fill-memory", "fill-restart", "fill-written",
+		"campaign", "churn-1ms", "churn-1ms-disk", "churn-1ms-memory", "fill", "fill-disk", "fill-memory", "fill-restart", "fill-written",
 		"found", "get", "handoff", "handover", "held-cpu", "held-memory", "idle-cpu", "idle-memory", "lock", "put", "restart",
 		"takeover-lock", "takeover-owner", "watch",
 	}

@@ -41,7 +41,7 @@ type load struct {
 	Bytes    int           `json:"bytes"`
 	Warm     time.Duration `json:"warm"`
 	For      time.Duration `json:"for"`
-	Count    int           `json:"count"` // of each client's operations, instead of Warm and For; 0: by those
+	Count    int           `json:"count"` // each client does at least so many operations, and all count, whenever they end; 0: those that end within For
 	Clients  []client      `json:"clients"`
 }
 

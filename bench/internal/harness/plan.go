@@ -55,7 +55,7 @@ func check() plan {
 				p.loads(Put, []int{1, 4}, []int{64}, 8), p.loads(Get, []int{1}, []int{64}, 1), p.loads(Lock, []int{1}, nil, 8),
 				p.loadsAt(Spread, Handoff, 1, 0, 3), p.loadsAt(Spread, Campaign, 1, 0, 1), p.loadsAt(Spread, Watch, 1, 0, 4),
 				[]measure{idle(10 * time.Millisecond), held(30, 10*time.Millisecond), departures(1, true), departures(1, false)},
-				[]measure{churn(1, 1, 100*time.Millisecond).of(ours()), fill(64, 8, 1).of(ours())},
+				[]measure{churn(1, 1, time.Millisecond).of(ours()), fill(64, 8, 1).of(ours())},
 			)}}
 		},
 	}

@@ -30,7 +30,8 @@ func store() plan {
 			return []batch{
 				{name: "fill", spec: defaults(), only: ours(), measures: []measure{fill(1_000_000, 512, 6)}},
 				{name: "fill, an entry each", spec: defaults(), only: ours(), measures: []measure{fill(1_000_000, 16, 6)}},
-				{name: "churn", spec: defaults(), only: ours(), measures: []measure{churn(16, 6, 10*time.Minute)}},
+				{name: "churn", spec: defaults(), only: ours(), measures: []measure{churn(16, 12, 5*time.Minute)}},
+				{name: "churn on many shards", spec: many, only: ours(), measures: []measure{churn(64, 10, 3*time.Minute)}},
 				{name: "churn beside idle shards", spec: many, only: ours(), measures: []measure{churn(1, 5, 2*time.Minute)}},
 			}
 		},
@@ -122,7 +123,7 @@ func churn(shards, spans int, span time.Duration) measure {
 				if err != nil {
 					return err
 				}
-				t, err := c.loadAround(ctx, leader, k, 0, span/looks)
+				t, err := c.order(ctx, place(k, leader), load{Workload: k.Workload, Bytes: k.Bytes, For: span / looks, Count: 1})
 				if err != nil {
 					return err
 				}
