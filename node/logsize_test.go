@@ -32,7 +32,7 @@ func TestLog_IsCutBySize(t *testing.T) {
 			}
 		}
 		time.Sleep(time.Second)
-		if got := logBytes(t, n); got < 30<<20 || got > 85<<20 { // it is cut at 64 MiB, or if that is refused at 96, and has 32 then
+		if got := logBytes(t, n); got < 30<<20 || got > 56<<20 { // it is cut at 48 MiB, and has 32 then
 			t.Errorf("the log has %d MiB after %d were written, want some more than 32", got>>20, writes*size>>20)
 		}
 	})

@@ -22,7 +22,7 @@ type Observer interface {
 	Applied(m *fsm.Machine, as []fsm.Applied)
 	// Restored is called after the state was replaced by a snapshot.
 	Restored(m *fsm.Machine)
-	// LogGrew is called when the Raft log should be cut but for its last entries, as many as were applied since the last call, and at first half of what the log had.
+	// LogGrew is called when the Raft log should be cut but for so many of its last entries. If that fails, the next call makes up for it.
 	LogGrew(entries uint64)
 	// Halted is called once, when the state machine can apply nothing more, with the reason. The node must then be closed.
 	Halted(err error)
@@ -56,28 +56,9 @@ type Replica struct {
 	machine        *fsm.Machine
 	written        atomic.Uint64 // the Mark after the last write
 	lag            lag
-	grown          growth
+	tail           tail
 	halt           sync.Once
 	over           atomic.Bool // it has halted
-}
-
-// cutAfter is by how many bytes a shard's Raft log grows at least before it is cut. Dragonboat counts entries, and one can have megabytes.
-const cutAfter = 32 << 20
-
-// growth is what was applied since the log was last cut for its size, and what it had at the start. The apply worker alone uses it.
-type growth struct {
-	bytes, entries uint64
-	next           uint64 // at how many bytes to look at the state's size again
-}
-
-// due says whether the log should be cut. What is kept must last while another replica is sent the state, or that would never catch up: so the log grows
-// by as much as the state takes uncompressed, or about that.
-func (g *growth) due(state func() uint64) bool {
-	if g.bytes < max(g.next, cutAfter) {
-		return false
-	}
-	g.next = g.bytes + cutAfter
-	return g.bytes >= 4*state()
 }
 
 // size is about what the state takes on the disk.
@@ -114,9 +95,8 @@ func (r *Replica) Open(<-chan struct{}) (uint64, error) {
 		return 0, sm.ErrOpenStopped
 	}
 	r.machine = m
-	entries, bytes := r.store.Length(r.shard, r.replica)
-	r.grown.entries, r.grown.bytes = entries/2, bytes // else the log of one that is restarted often would never be cut
-	r.written.Store(r.store.Mark())                   // it may have written
+	r.tail.begin(r.store.Length(r.shard, r.replica))
+	r.written.Store(r.store.Mark()) // it may have written
 	r.observer.Opened(m)
 	return m.Applied(), nil
 }
@@ -132,9 +112,8 @@ func (r *Replica) Update(entries []sm.Entry) ([]sm.Entry, error) {
 	in := make([]fsm.Entry, len(entries))
 	for i := range entries {
 		in[i] = fsm.Entry{Index: entries[i].Index, Data: entries[i].Cmd}
-		r.grown.bytes += uint64(len(entries[i].Cmd))
+		r.tail.add(len(entries[i].Cmd))
 	}
-	r.grown.entries += uint64(len(entries))
 	type outcome struct {
 		applied []fsm.Applied
 		err     error
@@ -157,9 +136,8 @@ func (r *Replica) Update(entries []sm.Entry) ([]sm.Entry, error) {
 	if len(entries) > 0 {
 		r.store.Applied(r.shard, r.replica, entries[len(entries)-1].Index)
 	}
-	if r.grown.due(r.size) {
-		r.observer.LogGrew(r.grown.entries)
-		r.grown = growth{}
+	if keep, due := r.tail.cut(r.size); due {
+		r.observer.LogGrew(keep)
 	}
 	return entries, nil
 }
@@ -193,11 +171,12 @@ func (r *Replica) Sync() error {
 	return nil
 }
 
-// PrepareSnapshot pins the state as it is.
+// PrepareSnapshot pins the state as it is. Dragonboat calls it only to send the state: its other snapshots are a Sync and a record.
 func (r *Replica) PrepareSnapshot() (any, error) {
 	if r.over.Load() {
 		return nil, sm.ErrSnapshotStopped
 	}
+	r.tail.sent.Store(true)
 	var s *fsm.Snapshot
 	err := r.flush()
 	if err == nil {
