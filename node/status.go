@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
+	"github.com/oarlock/oarlock/node/internal/raft"
 )
 
 // A State is how a node is.
@@ -170,11 +171,11 @@ func (g *group) ready(ctx context.Context) error {
 	limit := g.n.c.ElectionTimeout / 4 // the answer to the first read is often lost, as the leader's connection to a new process is not made yet
 	asking, owned := limit, false
 	for g.here() != nil {
-		began := time.Now()
-		if g.n.disk.host.Read(ctx, g.id, limit) == nil {
+		err := g.n.disk.host.Read(ctx, g.id, limit)
+		if err == nil {
 			break
 		}
-		if time.Since(began) >= limit/2 { // else it was dropped at once, for want of a leader, and the first that is sent is yet to come
+		if errors.Is(err, raft.ErrOutcomeUnknown) { // else it was dropped for want of a leader, and the first that is sent is yet to come
 			limit = longer(limit)
 		}
 		if !owned {

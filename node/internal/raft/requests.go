@@ -54,7 +54,8 @@ func (h *Host) runs(shard uint64, s *started) bool {
 }
 
 // Read completes once everything that was committed in the group before the call has been applied here. It proves nothing about who
-// leads: a follower's read is forwarded. It returns nil, ErrNotAppended or an error of ctx.
+// leads: a follower's read is forwarded. Errors: ErrNotAppended if it was not sent, as for want of a leader; ErrOutcomeUnknown
+// if no answer came within timeout; ErrClosed; that of ctx.
 func (h *Host) Read(ctx context.Context, shard uint64, timeout time.Duration) error {
 	h.mu.RLock()
 	if h.closed {
@@ -66,7 +67,7 @@ func (h *Host) Read(ctx context.Context, shard uint64, timeout time.Duration) er
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrNotAppended, err)
 	}
-	return completed(ctx, rs, ErrNotAppended)
+	return completed(ctx, rs)
 }
 
 // Propose appends cmd to the shard's log and waits until it was applied here. A nil error says just that: what came of the command
@@ -91,14 +92,7 @@ func (h *Host) Propose(ctx context.Context, shard uint64, cmd []byte, timeout ti
 	select {
 	case res := <-rs.AppliedC():
 		rs.Release()
-		switch {
-		case res.Completed():
-			return nil
-		case res.Dropped():
-			return ErrNotAppended
-		default:
-			return ErrOutcomeUnknown
-		}
+		return outcome(res)
 	case <-ctx.Done():
 		return fmt.Errorf("%w: %w", ErrOutcomeUnknown, ctx.Err())
 	}
@@ -116,7 +110,7 @@ func (h *Host) Cut(ctx context.Context, shard, keep uint64) error {
 	if err != nil {
 		return fmt.Errorf("cut log of shard %d: %w", shard, err)
 	}
-	return completed(ctx, rs, ErrOutcomeUnknown)
+	return completed(ctx, rs)
 }
 
 // CutTo is Cut to about so many bytes, if the log has more than twice that.
@@ -128,18 +122,26 @@ func (h *Host) CutTo(ctx context.Context, shard, replica, bytes uint64) error {
 	return h.Cut(ctx, shard, entries*bytes/has)
 }
 
-// completed waits until a request is through. It returns failed if dragonboat did not complete it, or an error of ctx.
-func completed(ctx context.Context, rs *dragonboat.RequestState, failed error) error {
+// completed waits until a request is through. It returns nil, what outcome does, or an error of ctx.
+func completed(ctx context.Context, rs *dragonboat.RequestState) error {
 	select {
 	case res := <-rs.ResultC():
 		rs.Release()
-		if !res.Completed() {
-			return failed
-		}
-		return nil
+		return outcome(res)
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+}
+
+// outcome is nil for a request that was done, ErrNotAppended for one that was dropped, and else ErrOutcomeUnknown.
+func outcome(res dragonboat.RequestResult) error {
+	switch {
+	case res.Completed():
+		return nil
+	case res.Dropped():
+		return ErrNotAppended
+	}
+	return ErrOutcomeUnknown
 }
 
 // Transfer asks for replica to become the shard's leader. It may come to nothing.

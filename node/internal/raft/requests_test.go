@@ -1,0 +1,35 @@
+package raft
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/oarlock/oarlock/node/internal/logbridge"
+	"github.com/oarlock/oarlock/transport/memnet"
+)
+
+// A read that was never sent is told from one whose answer did not come in time: only then does it help to wait longer.
+func TestHost_Read_Fails(t *testing.T) {
+	defer logbridge.Attach(hclog.NewNullLogger())() // else dragonboat prints
+	synctest.Test(t, func(t *testing.T) {
+		const delay = 150 * time.Millisecond
+		hosts := startPair(t, memnet.New(memnet.Options{Delay: delay}), func(uint64) vfs.FS { return vfs.NewMem() })
+		time.Sleep(delay) // it has started, and no election is over yet
+		if err := hosts[1].Read(t.Context(), 1, delay); !errors.Is(err, ErrNotAppended) {
+			t.Errorf("without a leader: got %v, want ErrNotAppended", err)
+		}
+		follower := hosts[3-(&five{t: t, hosts: hosts}).leader()]
+		time.Sleep(time.Second) // the leader's first entry is committed everywhere
+		if err := follower.Read(t.Context(), 1, delay); !errors.Is(err, ErrOutcomeUnknown) {
+			t.Errorf("in less than a round trip: got %v, want ErrOutcomeUnknown", err)
+		}
+		if err := follower.Read(t.Context(), 1, 10*delay); err != nil {
+			t.Errorf("with time enough: %v", err)
+		}
+	})
+}
