@@ -21,10 +21,7 @@ func (t *txn) put(s *session, x *fsmpb.Put) *fsmpb.Result {
 	if err != nil {
 		return t.broken(err)
 	}
-	res := t.plain()
-	res.Revision = t.revise()
-	t.change(x.Key, old, written(s, x))
-	return res
+	return t.replace(x.Key, old, written(s, x), t.plain())
 }
 
 // deleteKey removes a record. That there was none is no change, and no failure.
@@ -36,7 +33,7 @@ func (t *txn) deleteKey(key []byte) *fsmpb.Result {
 	if old == nil {
 		return status(fsmpb.Result_OK)
 	}
-	return t.replace(key, old, nil)
+	return t.replace(key, old, nil, status(fsmpb.Result_OK))
 }
 
 // compareAndSwap writes a record if it is the expected one.
@@ -50,7 +47,7 @@ func (t *txn) compareAndSwap(s *session, x *fsmpb.CompareAndSwap) *fsmpb.Result 
 	case old != nil && uint64(old.Mod) != x.Expect:
 		return &fsmpb.Result{Status: fsmpb.Result_CONFLICT, Record: toMessage(old)}
 	}
-	return t.replace(x.Key, old, written(s, &fsmpb.Put{Key: x.Key, Value: x.Value, Ttl: x.Ttl, Ephemeral: x.Ephemeral}))
+	return t.replace(x.Key, old, written(s, &fsmpb.Put{Key: x.Key, Value: x.Value, Ttl: x.Ttl, Ephemeral: x.Ephemeral}), status(fsmpb.Result_OK))
 }
 
 // add adds to a record that is a number.
@@ -63,9 +60,7 @@ func (t *txn) add(x *fsmpb.Add) *fsmpb.Result {
 	if reason != "" {
 		return invalid(reason)
 	}
-	res := t.replace(x.Key, old, rec)
-	res.Number = n
-	return res
+	return t.replace(x.Key, old, rec, &fsmpb.Result{Status: fsmpb.Result_OK, Number: n})
 }
 
 // written is the record that a Put makes. Nothing of a former one stays: neither its session nor its TTL.
@@ -97,9 +92,9 @@ func sum(old *Record, x *fsmpb.Add) (*Record, int64, string) {
 	return rec, total, ""
 }
 
-// replace is a change of one record under a revision of its own.
-func (t *txn) replace(key []byte, old, rec *Record) *fsmpb.Result {
-	res := &fsmpb.Result{Status: fsmpb.Result_OK, Revision: t.revise()}
+// replace is a change of one record under a revision of its own, with which it completes res, the result of the operation.
+func (t *txn) replace(key []byte, old, rec *Record, res *fsmpb.Result) *fsmpb.Result {
+	res.Revision = t.revise()
 	t.change(key, old, rec)
 	return res
 }

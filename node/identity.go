@@ -282,11 +282,10 @@ func (h *home) replace(name string, b []byte) error {
 	if err := h.fs.Rename(tmp, h.path(name)); err != nil {
 		return fmt.Errorf("rename %s: %w", tmp, err)
 	}
-	d, err := logbridge.Opened(func() (vfs.File, error) { return h.fs.OpenDir(h.dir) })
-	if err != nil {
-		return fmt.Errorf("open %s: %w", h.dir, err)
+	if err := logbridge.SyncDir(h.fs, h.dir); err != nil {
+		return fmt.Errorf("sync %s: %w", h.dir, err)
 	}
-	return errors.Join(d.Sync(), d.Close())
+	return nil
 }
 
 func writeSynced(fs vfs.FS, name string, b []byte) error {

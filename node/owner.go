@@ -337,8 +337,10 @@ func (l *local) Applied(m *fsm.Machine, as []fsm.Applied) {
 		ch := l.waiting[a.Attempt]
 		l.mu.Unlock()
 		if ch != nil && a.Attempt != 0 {
+			told := a
+			told.Events = nil // they are used again
 			select {
-			case ch <- fsm.Applied{Index: a.Index, Attempt: a.Attempt, Err: a.Err, Claim: a.Claim, Results: a.Results}: // the Events are used again
+			case ch <- told:
 			default: // an attempt is applied once
 			}
 		}

@@ -92,7 +92,7 @@ func (f *storeFS) createRecord(r *recordFile, name string, create func() (vfs.Fi
 		return nil
 	}
 	if !isWAL(name) { // the witness is to name nothing that a crash may take away. Pebble sees to that for a log, before it writes to it
-		err = syncDir(f.FS, f.PathDir(name))
+		err = SyncDir(f.FS, f.PathDir(name))
 	}
 	if err == nil {
 		r.testimony, err = f.witness.begin(f.FS, f.PathDir(name), r.written)
@@ -103,7 +103,8 @@ func (f *storeFS) createRecord(r *recordFile, name string, create func() (vfs.Fi
 	return nil
 }
 
-func syncDir(disk vfs.FS, name string) error {
+// SyncDir makes the names in a directory durable.
+func SyncDir(disk vfs.FS, name string) error {
 	dir, err := Opened(func() (vfs.File, error) { return disk.OpenDir(name) })
 	if err != nil {
 		return err
