@@ -186,7 +186,7 @@ func (c *cluster) loadOnce(ctx context.Context, k Case, warm, length time.Durati
 				}
 			}
 			again = true
-			return c.loadAround(ctx, leader, k, warm, length)
+			return c.loadAround(ctx, leader, k, load{Warm: warm, For: length})
 		},
 	)
 }
@@ -214,11 +214,12 @@ func unmoved(leaders func() ([]int, error), load func(leader []int) (*tally, err
 	return nil, fmt.Errorf("shards got other leaders during each of %d loads", mostMoves)
 }
 
-// loadAround makes a load whose clients are placed for those leaders.
-func (c *cluster) loadAround(ctx context.Context, leader []int, k Case, warm, length time.Duration) (*tally, error) {
-	ctx, cancel := context.WithTimeout(ctx, warm+length+slow)
+// loadAround makes k's load for as long as l says, with clients that are placed for those leaders.
+func (c *cluster) loadAround(ctx context.Context, leader []int, k Case, l load) (*tally, error) {
+	ctx, cancel := context.WithTimeout(ctx, l.Warm+l.For+slow)
 	defer cancel()
-	return c.order(ctx, place(k, leader), load{Workload: k.Workload, Bytes: k.Bytes, Warm: warm, For: length})
+	l.Workload, l.Bytes = k.Workload, k.Bytes
+	return c.order(ctx, place(k, leader), l)
 }
 
 // order has each member make the load with the clients that are placed there, and adds up what they counted.

@@ -123,7 +123,7 @@ func churn(shards, spans int, span time.Duration) measure {
 				if err != nil {
 					return err
 				}
-				t, err := c.order(ctx, place(k, leader), load{Workload: k.Workload, Bytes: k.Bytes, For: span / looks, Count: 1})
+				t, err := c.loadAround(ctx, leader, k, load{For: span / looks, Count: 1}) // else a short look may count nothing
 				if err != nil {
 					return err
 				}
