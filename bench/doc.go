@@ -2,7 +2,7 @@
 //
 //	go run ./bench                     the main workloads, under 5 minutes
 //	go run ./bench -full               all of them, under 90 minutes
-//	go run ./bench -store              what a million records take, and an hour of writes; about two hours
+//	go run ./bench -store              what a million records take, and an hour of writes; about 150 minutes
 //	go run ./bench -run 'takeover|handover' -rounds 20
 //	go run ./bench -check              every workload for an instant, to see that it works
 //

@@ -31,7 +31,7 @@ func store() plan {
 				{name: "fill", spec: defaults(), only: ours(), measures: []measure{fill(1_000_000, 512, 6)}},
 				{name: "fill, an entry each", spec: defaults(), only: ours(), measures: []measure{fill(1_000_000, 16, 6)}},
 				{name: "churn", spec: defaults(), only: ours(), measures: []measure{churn(16, 12, 5*time.Minute)}},
-				{name: "churn on many shards", spec: many, only: ours(), measures: []measure{churn(64, 10, 3*time.Minute)}},
+				{name: "churn on many shards", spec: many, only: ours(), measures: []measure{churn(64, 12, 5*time.Minute)}},
 				{name: "churn beside idle shards", spec: many, only: ours(), measures: []measure{churn(1, 5, 2*time.Minute)}},
 			}
 		},
