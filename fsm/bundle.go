@@ -29,8 +29,10 @@ func (b *bundle) place() *int { return &b.at }
 
 // remember stores the result of an operation that has none yet.
 func (t *txn) remember(s *session, seq uint64, res *fsmpb.Result) {
-	if s.bundle == nil || s.bundle.size >= bundleBytes {
+	if s.bundle == nil {
 		s.bundle = &bundle{session: s, first: seq}
+	} else if s.bundle.size >= bundleBytes {
+		s.bundle = &bundle{session: s, first: seq, seqs: make([]uint64, 0, len(s.bundle.seqs))}
 	}
 	b := s.bundle
 	b.size += sizeOfResult(res)
@@ -52,12 +54,12 @@ func (s *session) keep(r remembered) {
 
 // slideIn is s with room for one more. What is added at its end is soon cut off at its beginning, so it moves through its array, which is kept in room: when it has reached the end it
 // goes back to the beginning, unless it fills more than half.
-func slideIn(s []remembered, room *[]remembered) []remembered {
+func slideIn[T any](s []T, room *[]T) []T {
 	if len(s) < cap(s) {
 		return s
 	}
 	if len(*room) <= 2*len(s) {
-		*room = make([]remembered, 2*len(s)+1)
+		*room = make([]T, 2*len(s)+1)
 	}
 	n := copy(*room, s)
 	clear((*room)[n:])

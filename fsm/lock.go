@@ -131,7 +131,8 @@ func (t *txn) grant(l *lock) {
 		}
 		t.update(c.session, c.seq, t.hold(c, status(fsmpb.Result_OK)))
 	}
-	if l.idle() && t.st.locks[l.key] == l {
+	if l.idle() && l.entered {
+		l.entered = false
 		delete(t.st.locks, l.key)
 		t.st.names.remove(l)
 		t.total(l, 0)

@@ -19,11 +19,11 @@ const (
 const shortOp = 20
 
 // An opDecoder is parse for entries whose operations are needed until its next reset only. It decodes the commonest ones into memory that it uses again.
-// Names, keys and values are new each time, and may be kept. The zero value is ready.
+// Names, keys and values are new each time, and may be kept, but for the name in an Unlock. The zero value is ready.
 type opDecoder struct {
 	ops     slab[fsmpb.Op]
 	locks   slab[kind[fsmpb.Op_Lock, fsmpb.Lock]]
-	unlocks slab[kind[fsmpb.Op_Unlock, fsmpb.Unlock]]
+	unlocks slab[unlocking]
 	puts    slab[kind[fsmpb.Op_Put, fsmpb.Put]]
 }
 
@@ -31,6 +31,12 @@ type opDecoder struct {
 type kind[W, B any] struct {
 	wrapper W
 	body    B
+}
+
+// unlocking is an Unlock with room for a short name.
+type unlocking struct {
+	kind[fsmpb.Op_Unlock, fsmpb.Unlock]
+	name [40]byte
 }
 
 // parse decodes an entry. Whatever is not well formed it leaves to the function of that name.
@@ -68,7 +74,7 @@ func (d *opDecoder) op(data []byte) *fsmpb.Op {
 		k.wrapper.Lock, op.Kind = &k.body, &k.wrapper
 	case fieldUnlock:
 		k := d.unlocks.next()
-		k.wrapper.Unlock, op.Kind = &k.body, &k.wrapper
+		k.wrapper.Unlock, op.Kind, k.body.Name = &k.body, &k.wrapper, k.name[:0]
 	case fieldPut:
 		k := d.puts.next()
 		k.wrapper.Put, op.Kind = &k.body, &k.wrapper

@@ -35,7 +35,7 @@ func FuzzOpDecoder(f *testing.F) {
 	})
 }
 
-// Of the common operations nothing is allocated but names and values.
+// Of the common operations nothing is allocated but the names and values that may be kept.
 func TestOpDecoder_Allocations(t *testing.T) {
 	const n = 100
 	data := mustEncode(t, batchEntry(1, slices.Repeat([]*fsmpb.Op{lockOp(1, 2, "x"), unlockOp(1, 3, "x", 4), putOp("k", "v")}, n)...))
@@ -44,7 +44,7 @@ func TestOpDecoder_Allocations(t *testing.T) {
 		d.parse(data)
 		d.reset()
 	})
-	if want := 4.0*n + 20; got > want {
+	if want := 3.0*n + 20; got > want {
 		t.Errorf("got %v allocations, want %v at most", got, want)
 	}
 }

@@ -345,19 +345,20 @@ func (a *acquisition) waited(cause error) error {
 // stays open until then, so that its result is kept. The channel is closed when that is over, also because the node ended; never if the node was closing already.
 func (a *acquisition) undo() <-chan struct{} {
 	through := make(chan struct{})
-	a.x.g.returning(func(ctx context.Context) {
+	x, seq, own := a.x, a.seq, a.own // not a, which then stays on its caller's stack
+	x.g.returning(func(ctx context.Context) {
 		defer close(through)
-		if a.own {
-			_ = a.x.close(ctx) // if it fails the session times out
+		if own {
+			_ = x.close(ctx) // if it fails the session times out
 			return
 		}
 		for {
-			res, err := a.x.call(ctx, "cancel lock", nil, &fsmpb.Op{Kind: &fsmpb.Op_CancelLock{CancelLock: &fsmpb.CancelLock{Seq: a.seq}}})
+			res, err := x.call(ctx, "cancel lock", nil, &fsmpb.Op{Kind: &fsmpb.Op_CancelLock{CancelLock: &fsmpb.CancelLock{Seq: seq}}})
 			if err != nil {
 				return
 			}
 			if res.GetStatus() != fsmpb.Result_INVALID { // else too many operations are not acknowledged
-				a.x.seqs.finish(a.seq)
+				x.seqs.finish(seq)
 				return
 			}
 			sleep(ctx, lastPause)

@@ -199,7 +199,7 @@ func lockUnlock(ctx context.Context, s *node.Shard, name string) error {
 // Locks that nobody else wants, one for each client, at the shard's owner and elsewhere.
 func BenchmarkShard_LockUnlock(b *testing.B) {
 	for i, s := range aroundOwner(b, openCluster(b, 3))[:2] {
-		for _, clients := range []int{1, 64} {
+		for _, clients := range []int{1, 64, 512} {
 			b.Run(fmt.Sprintf("at=%s/clients=%d", []string{"owner", "other"}[i], clients), func(b *testing.B) {
 				byClients(b, clients, func(i int) error { return lockUnlock(context.Background(), s, strconv.Itoa(i)) })
 			})

@@ -123,7 +123,7 @@ func TestCall_Deadline(t *testing.T) {
 	})
 }
 
-// A call that looks at its context, and whose operation is answered, allocates two things, for itself and for its end, and not three contexts.
+// A call that looks at its context, and whose operation is answered, allocates one thing, and not three contexts.
 func TestCall_Allocations(t *testing.T) {
 	n := onlyCalls()
 	caller, cancel := context.WithTimeout(t.Context(), time.Hour)
@@ -139,7 +139,7 @@ func TestCall_Allocations(t *testing.T) {
 			t.Error(err)
 		}
 		end()
-	}); got > 2 {
-		t.Errorf("got %v allocations, want 2", got)
+	}); got > 1 {
+		t.Errorf("got %v allocations, want 1", got)
 	}
 }

@@ -17,7 +17,7 @@ const (
 	maxGatherTime  = 2 * time.Millisecond // that gather waits
 )
 
-// From crowdFrom callers of a shard on, while entries of other shards are under way, gather waits up to maxCrowdTime.
+// From crowdFrom callers of a shard on gather may wait up to maxCrowdTime: while entries of other shards are under way, or while they keep coming.
 const (
 	crowdFrom    = 8
 	maxCrowdTime = 10 * time.Millisecond
@@ -79,13 +79,38 @@ func (q *opQueue) patience(answered int, busy bool) time.Duration {
 	return min(q.took/4, maxGatherTime)
 }
 
-// gather waits for up to d until those who were answered, so many, have had time to come again. Else the first of them would get an entry of its own, and all
-// others wait for that: of many callers, each would be in every second entry only.
-func (q *opQueue) gather(ctx context.Context, answered int, d time.Duration) {
+func (q *opQueue) callers() int {
 	q.mu.Lock()
-	callers := q.callersLocked()
-	wanted := min(callers+answered, maxGather)
-	if callers >= wanted || d <= 0 {
+	defer q.mu.Unlock()
+	return q.callersLocked()
+}
+
+// A turnout is the callers that the next entry may have.
+type turnout struct {
+	answered int // by the last one, who may come again at once
+	others   int // in the queue before that
+}
+
+// gather waits for d until those who were answered have come again. Else the first of them would get an entry of its own, and all others wait for that: of many
+// callers, each would be in every second entry only. Hundreds need longer than d only to run. So where that holds up few others, it waits for d again while
+// a 32nd of them or more came in the last, up to maxCrowdTime in all.
+func (q *opQueue) gather(ctx context.Context, t turnout, d time.Duration) {
+	wanted := min(t.others+t.answered, maxGather)
+	crowd := t.answered >= crowdFrom && t.others <= t.answered/4
+	for had, began := q.callers(), time.Now(); had < wanted && d > 0; {
+		q.await(ctx, wanted, d)
+		has := q.callers()
+		if !crowd || 32*(has-had) < t.answered {
+			return
+		}
+		had, d = has, min(d, maxCrowdTime-time.Since(began))
+	}
+}
+
+// await waits for up to d until so many callers are in the queue.
+func (q *opQueue) await(ctx context.Context, wanted int, d time.Duration) {
+	q.mu.Lock()
+	if q.callersLocked() >= wanted {
 		q.mu.Unlock()
 		return
 	}

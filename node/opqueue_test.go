@@ -3,6 +3,7 @@ package node
 import (
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/oarlock/oarlock/fsm"
@@ -200,5 +201,44 @@ func TestOpQueue_Patience(t *testing.T) {
 		if got := q.patience(c.answered, c.busy); got != c.want {
 			t.Errorf("%d answered after %v, busy %v: got %v, want %v", c.answered, c.took, c.busy, got, c.want)
 		}
+	}
+}
+
+// Callers who were answered are waited for while they keep coming, unless they are few or that holds up many others; and not at all once they are back.
+func TestOpQueue_Gather(t *testing.T) {
+	const d = time.Millisecond
+	for name, c := range map[string]struct {
+		turnout
+		back, each int // of those answered: are in the queue at first, and come in the middle of each d
+		want       time.Duration
+	}{
+		"AllAreBack":    {turnout{answered: 4, others: 2}, 4, 0, 0},
+		"LastComes":     {turnout{answered: 4, others: 2}, 3, 1, d / 2},
+		"NobodyComes":   {turnout{answered: 400}, 0, 0, d},
+		"CrowdComes":    {turnout{answered: 400, others: 100}, 0, 100, 3*d + d/2},
+		"CrowdIsSlow":   {turnout{answered: 400}, 0, 13, maxCrowdTime},
+		"CrowdTrickles": {turnout{answered: 400}, 0, 12, d},
+		"ManyOthers":    {turnout{answered: 400, others: 101}, 0, 100, d},
+		"NoCrowd":       {turnout{answered: crowdFrom - 1}, 0, 1, d},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var q opQueue
+				q.init()
+				come := func(n int) {
+					for range n {
+						q.push(newQueued(&fsmpb.Op{}))
+					}
+				}
+				come(c.others + c.back)
+				for at := d / 2; at < 2*maxCrowdTime; at += d {
+					defer time.AfterFunc(at, func() { come(c.each) }).Stop()
+				}
+				began := time.Now()
+				if q.gather(t.Context(), c.turnout, d); time.Since(began) != c.want {
+					t.Errorf("waited %v, want %v", time.Since(began), c.want)
+				}
+			})
+		})
 	}
 }

@@ -125,11 +125,11 @@ func (o *ownership) commitLoop(ctx context.Context) {
 			return
 		}
 		n, room := o.awaitRoom(ctx)
-		answered := o.commitQueued(ctx, n)
+		next := o.commitQueued(ctx, n)
 		if room > 0 {
 			o.l.g.n.net.large.Release(room)
 		}
-		o.queue.gather(ctx, answered, o.queue.patience(answered, o.l.g.n.net.entries.Load() > 0))
+		o.queue.gather(ctx, next, o.queue.patience(next.answered, o.l.g.n.net.entries.Load() > 0))
 	}
 }
 
@@ -159,28 +159,28 @@ func (o *ownership) awaitRoom(ctx context.Context) (n int, room int64) {
 	}
 }
 
-// commitQueued commits an entry with the first n of callers' operations, once it has the turn. It returns how many callers may come again at once.
-func (o *ownership) commitQueued(ctx context.Context, n int) (answered int) {
+// commitQueued commits an entry with the first n of callers' operations, once it has the turn.
+func (o *ownership) commitQueued(ctx context.Context, n int) (next turnout) {
 	select {
 	case o.turn <- struct{}{}:
 		defer func() { <-o.turn }()
 	case <-ctx.Done():
-		return 0
+		return next
 	}
 	if ops := o.queue.take(n); len(ops) > 0 {
 		defer o.queue.brief.taken(len(ops))()
 		o.l.g.n.net.entries.Add(1)
 		defer o.l.g.n.net.entries.Add(-1)
 		began := time.Now()
-		answered = o.commit(ctx, ops)
+		next = o.commit(ctx, ops)
 		o.queue.took = time.Since(began)
 	}
-	return answered
+	return next
 }
 
 // commit proposes one entry and answers its operations. The entry's application confirms the lease, from before this attempt was
-// proposed, if this node still leads afterwards: a follower's proposal is forwarded and applied too. It returns how many callers may come again at once.
-func (o *ownership) commit(ctx context.Context, ops []queuedOp) (answered int) {
+// proposed, if this node still leads afterwards: a follower's proposal is forwarded and applied too.
+func (o *ownership) commit(ctx context.Context, ops []queuedOp) (next turnout) {
 	batch := &fsmpb.Batch{Stamp: uint64(o.token), At: o.l.g.n.env.Date().UnixNano(), Ops: make([]*fsmpb.Op, len(ops))}
 	for i := range ops {
 		batch.Ops[i] = o.completed(ops[i].op)
@@ -212,14 +212,15 @@ func (o *ownership) commit(ctx context.Context, ops []queuedOp) (answered int) {
 			o.extend(proposed)
 		}
 		o.noteWaiters(ops, a.Results)
+		next.others = o.queue.callers()
 		answer(ops, func(i int) opOutcome {
 			if concerns(ops[i].op) == 0 && a.Results[i].GetStatus() != fsmpb.Result_QUEUED { // who waits for a lock writes nothing meanwhile
-				answered++
+				next.answered++
 			}
 			return opOutcome{result: a.Results[i]}
 		})
 	}
-	return answered
+	return next
 }
 
 // noteWaiters remembers since when operations wait in queues, and which grants are told of now.

@@ -29,18 +29,23 @@ func (n *Node) watching(ctx context.Context) (c context.Context, end func()) {
 // begin admits a public call. The returned context ends with ctx, with the node, and, if bounded and ctx has no deadline, after
 // RequestTimeout. The call must call end when it returns.
 func (n *Node) begin(ctx context.Context, bounded bool) (c context.Context, end func(), err error) {
+	call, err := n.newCall(ctx, bounded)
+	return call, call.end, err // short enough to be inlined, so that end is not allocated
+}
+
+func (n *Node) newCall(ctx context.Context, bounded bool) (*callCtx, error) {
 	if !n.life.calls.enter() {
-		return nil, nil, n.closedErr()
+		return nil, n.closedErr()
 	}
 	if n.life.ctx.Err() != nil {
 		n.life.calls.leave()
-		return nil, nil, n.closedErr()
+		return nil, n.closedErr()
 	}
 	call := &callCtx{n: n, of: ctx}
 	if _, ok := ctx.Deadline(); bounded && !ok {
 		call.until = time.Now().Add(n.c.RequestTimeout)
 	}
-	return call, call.end, nil
+	return call, nil
 }
 
 // bounded is ctx, which ends after RequestTimeout if it has no deadline.
