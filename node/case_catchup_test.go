@@ -1,6 +1,6 @@
 //go:build !race
 
-// One client writes over 100 MiB, which takes minutes with the race detector.
+// One client writes over 100 MiB, which is slow enough without the race detector.
 
 package node_test
 

@@ -68,7 +68,7 @@ func parse(args []string) (o options, err error) {
 	f.Bool("quick", true, "three short rounds, under 5 minutes")
 	f.BoolVar(&o.check, "check", false, "every workload for an instant, to see that all systems work; the numbers mean nothing")
 	f.BoolVar(&o.full, "full", false, "everything, under 90 minutes")
-	f.BoolVar(&o.store, "store", false, "what a million records take, and an hour of writes; about 80 minutes")
+	f.BoolVar(&o.store, "store", false, "what a million records take, and an hour of writes; about 150 minutes")
 	f.StringVar(&o.json, "json", "", "write the results to this `file`, too, as a JSON array")
 	f.StringVar(&o.results, "results", "", "write text, JSON and charts into this `directory`")
 	f.StringVar(&o.dir, "dir", "", "keep the data of all systems in this `directory` while they run; it decides which disk is measured")

@@ -8,7 +8,7 @@ import "sync/atomic"
 // state needs all that is written until it has restored it and caught up, or it is sent the state again, for ever. So for a while after that, more is kept.
 const (
 	keepLeast = 32 << 20 // is kept however small the state is
-	cutEvery  = 16 << 20 // the log grows by so much between two cuts
+	cutStep   = 16 << 20 // the log grows by so much between two cuts
 	sentKeeps = 4        // so many times as much is kept for a replica that was sent the state,
 	sentLasts = 8        // until so many times that was written: enough for one that gains an eighth on the others
 )
@@ -20,13 +20,13 @@ type stretch struct{ entries, bytes uint64 }
 type tail struct {
 	older  []stretch // the oldest first
 	newest stretch
-	sent   atomic.Bool // the state was sent to a replica since the last cut was due
+	sent   atomic.Bool // the state was sent to a replica since cut last asked for its size
 	owed   uint64      // for so many more bytes the log is kept longer
 }
 
 // begin takes what the log has at a start. It counts, or the log of a replica that is restarted often would never be cut.
 func (t *tail) begin(entries, bytes uint64) {
-	n := max(1, bytes/cutEvery)
+	n := max(1, bytes/cutStep)
 	for range n - 1 {
 		t.older = append(t.older, stretch{entries / n, bytes / n})
 	}
@@ -39,9 +39,9 @@ func (t *tail) add(bytes int) {
 	t.newest.bytes += uint64(bytes)
 }
 
-// cut says whether the log should be cut now, and how many of its last entries stay. It asks state, what that takes on the disk, only once in cutEvery.
+// cut says whether the log should be cut now, and how many of its last entries stay. It asks state, what that takes on the disk, only once in cutStep.
 func (t *tail) cut(state func() uint64) (keep uint64, due bool) {
-	if t.newest.bytes < cutEvery {
+	if t.newest.bytes < cutStep {
 		return 0, false
 	}
 	want := max(keepLeast, state())
