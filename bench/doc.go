@@ -49,7 +49,7 @@
 //	idle            CPU and memory of a process while nobody calls
 //	held            the same while 100,000 locks are held
 //	fill            write 1 M records with random keys, each once: bytes written for each, and then the largest directory, memory, and the start of a killed process; with -store
-//	churn           put without end: the largest directory in each span of time, and memory at its end; with -store
+//	churn           put without end: the largest directory in each span of time, memory at its end, and how many of its 20 loads failed, if any; with -store
 //	footprint       what a library adds to the binary, the modules and the first build of an HTTP server; in bench/peers only
 //
 // # Settings

@@ -113,39 +113,57 @@ func (c *cluster) restart(ctx context.Context, i int) (time.Duration, error) {
 
 // churn has 512 clients write their records again and again on so many shards, and tells for each span of time how large a directory got in it.
 func churn(shards, spans int, span time.Duration) measure {
-	const looks = 20 // in each span
 	return measure{fmt.Sprintf("%s %d shards", Churn, shards), func(ctx context.Context, c *cluster, r *results) error {
 		k := Case{Workload: Put, Placement: Owner, Nodes: c.spec.Nodes, Shards: shards, Clients: 512, Bytes: 64}
 		for i := range spans {
-			all, most := &tally{}, int64(0)
-			for range looks {
-				leader, err := c.leaders(ctx, shards)
-				if err != nil {
-					return err
-				}
-				t, err := c.loadAround(ctx, leader, k, load{For: span / looks, Count: 1}) // else a short look may count nothing
-				if err != nil {
-					return err
-				}
-				disk, err := c.largestDir()
-				if err != nil {
-					return err
-				}
-				all.add(t)
-				most = max(most, disk)
+			all, most, failed, err := c.churn(ctx, k, span)
+			if err != nil {
+				return err
 			}
 			u, err := c.usage(ctx)
 			if err != nil {
 				return err
 			}
-			all.Took = span
 			name := fmt.Sprintf("%s-%v", Churn, time.Duration(i+1)*span)
 			r.load(c.system.Name, k.as(name), all)
 			r.value(c.system.Name, k.as(name+"-disk"), float64(most)/(1<<20), "MiB")
 			r.value(c.system.Name, k.as(name+"-memory"), float64(u.Memory)/float64(k.Nodes)/(1<<20), "MiB")
+			if failed > 0 {
+				r.value(c.system.Name, k.as(name+"-failed"), float64(failed), "loads")
+			}
 		}
 		return nil
 	}}
+}
+
+// A span of a churn is so many loads, of which some may fail: a disk that hangs for seconds, once in an hour, is not to end the run.
+const (
+	churnLoads    = 20
+	churnFailures = 4
+)
+
+// churn makes the loads of one span. It returns what those counted that did not fail, the largest directory after any, and how many failed.
+func (c *cluster) churn(ctx context.Context, k Case, span time.Duration) (all *tally, most int64, failed int, err error) {
+	all = &tally{}
+	for range churnLoads {
+		leader, err := c.leaders(ctx, k.Shards)
+		if err != nil {
+			return nil, 0, 0, err
+		}
+		t, err := c.loadAround(ctx, leader, k, load{For: span / churnLoads, Count: 1}) // else a short one may count nothing
+		if err == nil {
+			all.add(t)
+		} else if failed++; failed > churnFailures || ctx.Err() != nil {
+			return nil, 0, 0, err
+		}
+		disk, err := c.largestDir()
+		if err != nil {
+			return nil, 0, 0, err
+		}
+		most = max(most, disk)
+	}
+	all.Took = span / churnLoads * time.Duration(churnLoads-failed)
+	return all, most, failed, nil
 }
 
 // largestDir is how many bytes the files of the member have that has the most.
