@@ -29,7 +29,7 @@ func (f receivingFS) Rename(from, to string) error {
 	return f.FS.Rename(from, to)
 }
 
-// A replica that lacks more than the log has is sent the state, and only once, though more is written before it goes on than a log usually keeps (case 101).
+// A replica that lacks more than the log has is sent the state, and only once, though it then falls behind by more than a log usually keeps (case 101).
 func TestCase101_LogLastsForWhoWasSentTheState(t *testing.T) {
 	var received atomic.Int32
 	o := &nodetest.Options{
@@ -37,6 +37,7 @@ func TestCase101_LogLastsForWhoWasSentTheState(t *testing.T) {
 		Env:    func(_ int, e *env.Env) { e.RaftFS = receivingFS{e.RaftFS, func() { received.Add(1) }} },
 	}
 	bubble(t, 3, o, func(t *testing.T, c *nodetest.Cluster) {
+		c.AwaitSettled() // another leader would have a short log
 		owner := c.AwaitOwner(1)
 		slow := others(c, owner)[0]
 		miss := func() { // 56 MiB: a log is cut when it has 48
@@ -50,11 +51,14 @@ func TestCase101_LogLastsForWhoWasSentTheState(t *testing.T) {
 			}
 			c.Heal()
 		}
-		miss()
-		c.Await("the state to be received", func() bool { return received.Load() > 0 })
-		miss()
 		applied := func(i int) uint64 { return c.Node(i).Status().Shards[1].Applied }
-		c.Await("the replica to catch up", func() bool { return applied(slow) >= applied(owner) })
+		catchUp := func() { c.Await("the replica to catch up", func() bool { return applied(slow) >= applied(owner) }) }
+		miss()
+		catchUp()
+		mustPut(t, c.Node(owner).ShardAt(1), "k", "") // comes by the log, so the leader knows that the state has arrived: else it rightly sends it again
+		catchUp()
+		miss()
+		catchUp()
 		if n := received.Load(); n != 1 {
 			t.Errorf("the state was sent %d times, want once", n)
 		}
