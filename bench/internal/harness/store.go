@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -136,34 +137,46 @@ func churn(shards, spans int, span time.Duration) measure {
 	}}
 }
 
-// A span of a churn is so many loads, of which some may fail: a disk that hangs for seconds, once in an hour, is not to end the run.
+// churn makes the loads of one span. It returns what those counted that did not fail, the largest directory after any, and how many failed.
+func (c *cluster) churn(ctx context.Context, k Case, span time.Duration) (all *tally, most int64, failed int, err error) {
+	all = &tally{}
+	failed, err = mostly(ctx, os.Stderr, func() error {
+		leader, err := c.leaders(ctx, k.Shards)
+		if err != nil {
+			return err
+		}
+		t, err := c.loadAround(ctx, leader, k, load{For: span / churnLoads, Count: 1}) // else a short one may count nothing
+		disk, dirErr := c.largestDir() // also after a load that failed
+		most = max(most, disk)
+		if err = errors.Join(err, dirErr); err == nil {
+			all.add(t)
+		}
+		return err
+	})
+	all.Took = span / churnLoads * time.Duration(churnLoads-failed)
+	return all, most, failed, err
+}
+
+// A span of a churn is so many loads, of which so many may fail: a disk that hangs for seconds is not to end the run.
 const (
 	churnLoads    = 20
 	churnFailures = 4
 )
 
-// churn makes the loads of one span. It returns what those counted that did not fail, the largest directory after any, and how many failed.
-func (c *cluster) churn(ctx context.Context, k Case, span time.Duration) (all *tally, most int64, failed int, err error) {
-	all = &tally{}
+// mostly calls load for each of a span's, and counts the failures that it passes over. It writes their errors to log, for the reader to tell a slow disk from a fault.
+func mostly(ctx context.Context, log io.Writer, load func() error) (failed int, err error) {
 	for range churnLoads {
-		leader, err := c.leaders(ctx, k.Shards)
-		if err != nil {
-			return nil, 0, 0, err
-		}
-		t, err := c.loadAround(ctx, leader, k, load{For: span / churnLoads, Count: 1}) // else a short one may count nothing
+		err := load()
 		if err == nil {
-			all.add(t)
-		} else if failed++; failed > churnFailures || ctx.Err() != nil {
-			return nil, 0, 0, err
+			continue
 		}
-		disk, err := c.largestDir()
-		if err != nil {
-			return nil, 0, 0, err
+		if failed == churnFailures || ctx.Err() != nil {
+			return failed, err
 		}
-		most = max(most, disk)
+		failed++
+		fmt.Fprintln(log, "a load failed, and the churn goes on:", err)
 	}
-	all.Took = span / churnLoads * time.Duration(churnLoads-failed)
-	return all, most, failed, nil
+	return failed, nil
 }
 
 // largestDir is how many bytes the files of the member have that has the most.

@@ -1,0 +1,42 @@
+package harness
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+)
+
+// A few loads of a span may fail, and each says why; one more ends the run, as does any after the run's end.
+func TestMostly(t *testing.T) {
+	hung := errors.New("the disk hung")
+	over, cancel := context.WithCancel(t.Context())
+	cancel()
+	for name, c := range map[string]struct {
+		ctx                  context.Context
+		fail, loads, skipped int
+		want                 error
+	}{
+		"None":    {t.Context(), 0, churnLoads, 0, nil},
+		"Few":     {t.Context(), churnFailures, churnLoads, churnFailures, nil},
+		"TooMany": {t.Context(), churnFailures + 1, churnFailures + 1, churnFailures, hung},
+		"Over":    {over, 1, 1, 0, hung},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var log strings.Builder
+			loads := 0
+			failed, err := mostly(c.ctx, &log, func() error {
+				if loads++; loads <= c.fail {
+					return hung
+				}
+				return nil
+			})
+			if loads != c.loads || failed != c.skipped || !errors.Is(err, c.want) {
+				t.Errorf("got %d loads, %d failed, error %v; want %d, %d, %v", loads, failed, err, c.loads, c.skipped, c.want)
+			}
+			if got := strings.Count(log.String(), hung.Error()); got != c.skipped {
+				t.Errorf("got %d errors in the log, want %d", got, c.skipped)
+			}
+		})
+	}
+}
