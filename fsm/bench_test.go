@@ -144,4 +144,15 @@ func BenchmarkMachine_Apply(b *testing.B) {
 		b.Run(fmt.Sprintf("put-again/%d", n), func(b *testing.B) { benchmark(b, n, again) })
 		b.Run(fmt.Sprintf("lock/%d", n), func(b *testing.B) { benchmark(b, n, lock) })
 	}
+	// One entry takes many locks and the next gives them back, as with many clients in one process.
+	const clients = 512
+	crowd := func(s *shard, id Token, seq uint64) *fsmpb.Op {
+		entry, client := (seq-1)/clients, (seq-1)%clients
+		name, low := fmt.Sprintf("lock/%d", client), entry*clients
+		if entry%2 == 0 {
+			return by(id, seq, low, lockOp(id, seq, name))
+		}
+		return by(id, seq, low, unlockOp(id, seq, name, uint64(id)+1+entry/2*clients+client))
+	}
+	b.Run(fmt.Sprintf("lock-crowd/%d", clients), func(b *testing.B) { benchmark(b, clients, crowd) })
 }

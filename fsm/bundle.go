@@ -54,12 +54,12 @@ func (s *session) keep(r remembered) {
 
 // slideIn is s with room for one more. What is added at its end is soon cut off at its beginning, so it moves through its array, which is kept in room: when it has reached the end it
 // goes back to the beginning, unless it fills more than half.
-func slideIn[T any](s []T, room *[]T) []T {
+func slideIn(s []remembered, room *[]remembered) []remembered {
 	if len(s) < cap(s) {
 		return s
 	}
 	if len(*room) <= 2*len(s) {
-		*room = make([]T, 2*len(s)+1)
+		*room = make([]remembered, 2*len(s)+1)
 	}
 	n := copy(*room, s)
 	clear((*room)[n:])

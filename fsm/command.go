@@ -144,12 +144,6 @@ func unknownInside(op *fsmpb.Op) bool {
 			return true
 		}
 	}
-	switch k := op.Kind.(type) { // the commonest, without asking what else they might be
-	case *fsmpb.Op_Lock:
-		return k.Lock.HasUnknown() || k.Lock.GetKind() > fsmpb.Lock_JOB || k.Lock.GetMode() > fsmpb.Lock_PERMIT
-	case *fsmpb.Op_Unlock:
-		return k.Unlock.HasUnknown() || k.Unlock.GetKind() > fsmpb.Lock_JOB
-	}
 	for _, s := range op.GetCheckpoint().GetSessions() {
 		if unknown(s) {
 			return true
@@ -162,7 +156,7 @@ func unknownInside(op *fsmpb.Op) bool {
 	}
 	m := body(op)
 	k, ok := m.(kinded)
-	return unknown(m) || unknownInConfig(op) || ok && k.GetKind() > fsmpb.Lock_JOB
+	return unknown(m) || unknownInConfig(op) || ok && k.GetKind() > fsmpb.Lock_JOB || op.GetLock().GetMode() > fsmpb.Lock_PERMIT
 }
 
 // request turns a claim's entry into plain values, and checks their bounds.

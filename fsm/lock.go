@@ -131,8 +131,7 @@ func (t *txn) grant(l *lock) {
 		}
 		t.update(c.session, c.seq, t.hold(c, status(fsmpb.Result_OK)))
 	}
-	if l.idle() && l.entered {
-		l.entered = false
+	if l.idle() && t.st.locks[l.key] == l {
 		delete(t.st.locks, l.key)
 		t.st.names.remove(l)
 		t.total(l, 0)

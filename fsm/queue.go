@@ -24,7 +24,6 @@ type lock struct {
 	first    [1]*claimant // where holders is at first
 	waiters  []*claimant  // by ticket: first come, first served
 	permits  uint32       // total of a semaphore; zero: it is none
-	entered  bool         // it is in state.locks
 	closures []*closure   // by token; while there is one, nobody is granted
 	loose    int          // its place in ordered.loose; zero: it is in a block
 }
@@ -179,7 +178,7 @@ func (st *state) at(kind fsmpb.Lock_Kind, name []byte) *lock {
 
 // enter makes l, which is empty, the lock of a name that has none. It keeps name.
 func (st *state) enter(l *lock, kind fsmpb.Lock_Kind, name []byte) {
-	l.key, l.name, l.holders, l.entered = lockKey{kind, string(name)}, name, l.first[:0], true
+	l.key, l.name, l.holders = lockKey{kind, string(name)}, name, l.first[:0]
 	st.locks[l.key] = l
 	st.names.add(l)
 }
@@ -201,7 +200,7 @@ func (s *session) refAt(seq uint64) (int, bool) {
 // refer enters a claimant in its session, in order of seq.
 func (s *session) refer(c *claimant) {
 	i, _ := s.refAt(c.seq)
-	s.refs = slices.Insert(slideIn(s.refs, &s.refsRoom), i, sessionRef{c.seq, c})
+	s.refs = slices.Insert(s.refs, i, sessionRef{c.seq, c})
 }
 
 // unrefer drops a claimant.

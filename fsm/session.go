@@ -71,7 +71,7 @@ func (t *txn) end(ended []*session, expired bool, unheard []uint64) uint64 {
 			t.leave(r.claimant, t.ending(r.claimant, expired, unheard))
 			freed = append(freed, r.locks...)
 		}
-		s.refs, s.refsRoom = nil, nil
+		s.refs = nil
 		for _, r := range s.results {
 			t.unbundle(r)
 		}

@@ -57,7 +57,6 @@ type session struct {
 	resultsRoom []remembered // see slideIn
 	bundle      *bundle      // of what the running entry gives it
 	refs        []sessionRef // by seq
-	refsRoom    []sessionRef // see slideIn
 	ephemeral   int          // records that go with it
 	ended       bool
 	dirty       bool // to be written: see lag

@@ -9,9 +9,8 @@ import (
 
 // ages are since when an owner knows of grants and waiters. It comes to know of them a moment after they are in the state machine.
 type ages struct {
-	mu    sync.Mutex // guards the fields below
-	m     map[fsm.Token]map[uint64]age
-	spare map[uint64]age // the last one that became empty: a session whose locks are all given back at once takes as many again
+	mu sync.Mutex // guards m
+	m  map[fsm.Token]map[uint64]age
 }
 
 type age struct {
@@ -47,9 +46,7 @@ func (a *ages) hear(k waitKey, now time.Duration) {
 func (a *ages) ofLocked(s fsm.Token) map[uint64]age {
 	of := a.m[s]
 	if of == nil {
-		if of, a.spare = a.spare, nil; of == nil {
-			of = map[uint64]age{}
-		}
+		of = map[uint64]age{}
 		a.m[s] = of
 	}
 	return of
@@ -66,9 +63,8 @@ func (a *ages) forget(k waitKey) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	of := a.m[k.session]
-	if delete(of, k.seq); of != nil && len(of) == 0 {
+	if delete(of, k.seq); len(of) == 0 {
 		delete(a.m, k.session)
-		a.spare = of
 	}
 }
 
