@@ -146,7 +146,7 @@ func (c *cluster) churn(ctx context.Context, k Case, span time.Duration) (all *t
 			return err
 		}
 		t, err := c.loadAround(ctx, leader, k, load{For: span / churnLoads, Count: 1}) // else a short one may count nothing
-		disk, dirErr := c.largestDir() // also after a load that failed
+		disk, dirErr := c.largestDir()                                                 // also after a load that failed
 		most = max(most, disk)
 		if err = errors.Join(err, dirErr); err == nil {
 			all.add(t)
@@ -174,7 +174,7 @@ func mostly(ctx context.Context, log io.Writer, load func() error) (failed int, 
 			return failed, err
 		}
 		failed++
-		fmt.Fprintln(log, "a load failed, and the churn goes on:", err)
+		_, _ = fmt.Fprintln(log, "a load failed, and the churn goes on:", err)
 	}
 	return failed, nil
 }
