@@ -157,10 +157,12 @@ func readGolden(t *testing.T, file string) *machine {
 }
 
 // The directory of a node of each format of the database opens for ever: with its records, completed jobs and tokens, and the node goes on.
+// UPDATE_GOLDEN writes that of a new format, and never replaces one.
 func TestState_Golden(t *testing.T) {
-	for file, frozen := range map[string]bool{"testdata/v1.zip": false} {
+	for format := 1; format <= storeFormat; format++ {
+		file := "testdata/v" + strconv.Itoa(format) + ".zip"
 		synctest.Test(t, func(t *testing.T) {
-			if os.Getenv("UPDATE_GOLDEN") != "" && !frozen {
+			if _, err := os.Stat(file); os.Getenv("UPDATE_GOLDEN") != "" && format == storeFormat && errors.Is(err, os.ErrNotExist) {
 				writeGolden(t, file)
 			}
 			m := readGolden(t, file)
