@@ -222,7 +222,13 @@ func TestCase109_WipedDisk(t *testing.T) {
 		c.Close(wiped)
 		c.Wipe(wiped)
 		c.Restart(wiped)
+		c.Kill(owner) // the only one that has the values: the other two must not be a majority
 		c.Heal()
+		time.Sleep(20 * time.Second) // many elections long
+		if _, err := c.Node(behind).ShardAt(1).Get(within(t, 10*time.Second), "k0"); !errors.Is(err, node.ErrNoQuorum) {
+			t.Errorf("get without a majority: got %v, want ErrNoQuorum", err)
+		}
+		c.Restart(owner)
 		c.Await("the wiped node to join", func() bool { return c.Node(wiped).Status().Cluster != "" })
 		if id := c.Node(wiped).ID(); id == old {
 			t.Errorf("the wiped node is %s still", id)
@@ -233,11 +239,6 @@ func TestCase109_WipedDisk(t *testing.T) {
 			}
 		}
 		wantValues(t, c, behind, 5)
-		c.Kill(owner) // behind alone has caught up: no majority, so nothing is lost and nothing is served
-		if _, err := c.Node(behind).ShardAt(1).Get(within(t, 10*time.Second), "k0"); !errors.Is(err, node.ErrNoQuorum) {
-			t.Errorf("get without a majority: got %v, want ErrNoQuorum", err)
-		}
-		c.Restart(owner)
 		wantValues(t, c, wiped, 5)
 	})
 }

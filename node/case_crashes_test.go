@@ -6,10 +6,12 @@ import (
 	"math"
 	"math/rand/v2"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+	raftvfs "github.com/lni/vfs"
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/env"
@@ -20,22 +22,54 @@ import (
 // have the same state, and none votes or grants what it must not, which the cluster checks all the time (cases 95, 96, 103).
 func TestCase095_CrashAtAnyWrite(t *testing.T) {
 	for seed := range nightly(1, 20) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { crashAtAnyWrite(t, uint64(seed), nightly(underRace(150, 40), 500), &putWork{}) })
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			crashAtAnyWrite(t, uint64(seed), nightly(underRace(150, 40), 500), powerCut, &putWork{})
+		})
 	}
 }
 
 // The same where nothing but locks changes, which the database is told of late: they are held as before, and tokens go on rising.
 func TestCase095_CrashAtAnyWrite_Locks(t *testing.T) {
 	for seed := range nightly(1, 10) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { crashAtAnyWrite(t, uint64(seed), nightly(underRace(50, 20), 500), &lockWork{}) })
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			crashAtAnyWrite(t, uint64(seed), nightly(underRace(50, 20), 500), powerCut, &lockWork{})
+		})
 	}
 }
 
+// The disk is full from any write or sync on: the node ends with that reason, and has all that was acknowledged when it starts again with room (case 103).
+func TestCase103_FullAtAnyWrite(t *testing.T) {
+	for seed := range nightly(1, 4) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			crashAtAnyWrite(t, uint64(seed), nightly(underRace(40, 10), 250), fullDisk, &putWork{})
+		})
+	}
+}
+
+// A mishap befalls node i at one of its writes.
+type mishap struct {
+	strike func(c *nodetest.Cluster, i int)
+	repair func(t *testing.T, c *nodetest.Cluster, i int) // leaves it down, and ready for a start
+}
+
+var (
+	powerCut = mishap{(*nodetest.Cluster).Kill, func(*testing.T, *nodetest.Cluster, int) {}}
+	fullDisk = mishap{
+		func(c *nodetest.Cluster, i int) { c.Disk(i).Fail(syscall.ENOSPC) },
+		func(t *testing.T, c *nodetest.Cluster, i int) {
+			c.Await("the node to fail", func() bool { return c.Node(i).Err() != nil })
+			wantErr(t, "node", c.Node(i).Err(), syscall.ENOSPC)
+			c.Kill(i)
+			c.Disk(i).Heal()
+		},
+	}
+)
+
 // A node crashes at each write while it is sent a state: also between the snapshot's record and the state, which is behind that then, and may be (case 96).
 func TestCase096_CrashWhileSentAState(t *testing.T) {
-	crashing(t, func(t *testing.T, c *nodetest.Cluster, left *[3]atomic.Int64) {
+	crashing(t, powerCut, func(t *testing.T, c *nodetest.Cluster, left *[3]atomic.Int64) {
 		work := &putWork{}
-		for point := 1; point <= 15; point += underRace(1, 3) {
+		for point := 1; point <= 55; point += underRace(1, 7) { // it has the state after about 40
 			owner := c.AwaitOwner(1)
 			victim, s := others(c, owner)[0], c.Node(owner).ShardAt(1)
 			c.Close(victim)
@@ -119,16 +153,23 @@ func (w *lockWork) check(t *testing.T, c *nodetest.Cluster, victim int) {
 	w.keep(t, 0)
 }
 
-// crashing runs f with a cluster of three whose logs are short. A node crashes when its number in left, of writes and syncs, has come down to zero.
-func crashing(t *testing.T, f func(t *testing.T, c *nodetest.Cluster, left *[3]atomic.Int64)) {
+// crashing runs f with a cluster of three whose logs are short. The mishap strikes a node when its number in left has come down to zero: of writes and syncs, to its database
+// and to the Raft library's files.
+func crashing(t *testing.T, m mishap, f func(t *testing.T, c *nodetest.Cluster, left *[3]atomic.Int64)) {
 	var c *nodetest.Cluster
 	var left [3]atomic.Int64
 	ttl := sessionTTL(20 * time.Second) // one takeover in a thousand takes over 3.3 s, which is all that is sure to be left of 5
 	o := &nodetest.Options{Config: ttl, Env: func(i int, e *env.Env) {
 		shortLogs(i, e)
+		write := eachWrite(func() {
+			if left[i].Add(-1) == 0 {
+				m.strike(c, i)
+			}
+		})
+		e.RaftFS = raftvfs.Wrap(e.RaftFS, write)
 		e.FS = errorfs.Wrap(e.FS, errorfs.InjectorFunc(func(op errorfs.Op) error {
-			if op.Kind.ReadOrWrite() == errorfs.OpIsWrite && left[i].Add(-1) == 0 {
-				c.Kill(i)
+			if op.Kind.ReadOrWrite() == errorfs.OpIsWrite {
+				write()
 			}
 			return nil
 		}))
@@ -137,6 +178,16 @@ func crashing(t *testing.T, f func(t *testing.T, c *nodetest.Cluster, left *[3]a
 		c = cluster
 		f(t, c, &left)
 	})
+}
+
+// eachWrite is called before each write and sync of a file of the Raft library.
+type eachWrite func()
+
+func (f eachWrite) MaybeError(op raftvfs.Op) error {
+	if op != raftvfs.OpRead {
+		f()
+	}
+	return nil
 }
 
 // restartAndCheck starts a node that has crashed, and looks at what it has.
@@ -151,8 +202,8 @@ func restartAndCheck(t *testing.T, c *nodetest.Cluster, victim int, work crashWo
 }
 
 // crashAtAnyWrite crashes nodes of one cluster, one at a time, as often as crashes says.
-func crashAtAnyWrite(t *testing.T, seed uint64, crashes int, work crashWork) {
-	crashing(t, func(t *testing.T, c *nodetest.Cluster, left *[3]atomic.Int64) {
+func crashAtAnyWrite(t *testing.T, seed uint64, crashes int, m mishap, work crashWork) {
+	crashing(t, m, func(t *testing.T, c *nodetest.Cluster, left *[3]atomic.Int64) {
 		rng := rand.New(rand.NewPCG(95, seed))
 		for range crashes {
 			victim := rng.IntN(3)
@@ -160,6 +211,7 @@ func crashAtAnyWrite(t *testing.T, seed uint64, crashes int, work crashWork) {
 			for left[victim].Load() > 0 {
 				work.step(t, c.Node((victim+1)%3).ShardAt(1))
 			}
+			m.repair(t, c, victim)
 			restartAndCheck(t, c, victim, work)
 			time.Sleep(time.Duration(rng.IntN(3000)) * time.Millisecond)
 		}

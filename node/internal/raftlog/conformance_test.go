@@ -3,6 +3,7 @@ package raftlog
 import (
 	"errors"
 	"math"
+	"sync"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -157,6 +158,38 @@ func TestLog_Compaction(t *testing.T) {
 			s.wantEntries(1, 5, 8, math.MaxUint64, nil)
 			s.wantSnapshot(snapshot(12, 1))
 			s.wantState(1, 12, raftio.RaftState{State: pb.State{Term: 1, Commit: 20}, FirstIndex: 12, EntryCount: 10})
+		})
+	})
+}
+
+// The log is cut by one worker while another appends to it and reads it: neither undoes what the other did.
+func TestLog_CompactionBesideAppends(t *testing.T) {
+	eachStore(t, func(t *testing.T, s *store) {
+		const last, kept = 300, 5
+		saved := make(chan uint64)
+		var cutter sync.WaitGroup
+		cutter.Go(func() {
+			for index := range saved {
+				err := s.SaveSnapshots([]pb.Update{{ShardID: 1, ReplicaID: 2, Snapshot: snapshot(index, 1)}})
+				if err = errors.Join(err, s.RemoveEntriesTo(1, 2, index-kept)); err != nil {
+					t.Errorf("cut behind %d: %v", index, err)
+				}
+			}
+		})
+		stop := sync.OnceFunc(func() { close(saved); cutter.Wait() })
+		defer stop()
+		s.save(up(1, pb.State{Term: 1, Commit: kept}, entries(1, kept, 1)))
+		for index := uint64(kept + 1); index <= last && !t.Failed(); index++ {
+			s.save(up(1, pb.State{Term: 1, Commit: index}, entries(index, index, 1)))
+			s.wantEntries(1, index-kept+1, index+1, math.MaxUint64, entries(index-kept+1, index, 1))
+			saved <- index
+		}
+		stop()
+		s.twice(func() {
+			s.wantSnapshot(snapshot(last, 1))
+			s.wantEntries(1, last-kept+1, last+1, math.MaxUint64, entries(last-kept+1, last, 1))
+			s.wantEntries(1, 1, last-kept+1, math.MaxUint64, nil)
+			s.wantState(1, last, raftio.RaftState{State: pb.State{Term: 1, Commit: last}, FirstIndex: last})
 		})
 	})
 }

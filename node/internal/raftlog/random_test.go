@@ -1,13 +1,17 @@
 package raftlog
 
 import (
+	"errors"
 	"math/rand/v2"
 	"os"
 	"sync"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"github.com/oarlock/oarlock/node/internal/logbridge"
 )
 
 // nightly is n in `go test`, and more when there is time.
@@ -45,7 +49,7 @@ func TestLog_Random(t *testing.T) {
 }
 
 // A crash at any write or sync leaves the log as it was before the call that it cut short or as it was to be after it, for all replicas in
-// the call alike (cases 95, 103 and 104).
+// the call alike: also while the database goes on to a new write-ahead log or one that it uses again, and when any blocks of what was not synced are there (cases 95, 103 and 104).
 func TestLog_Crashes(t *testing.T) {
 	for seed := range uint64(nightly(underRace(200, 40), 10_000)) {
 		r := rand.New(rand.NewPCG(seed, 1))
@@ -60,43 +64,78 @@ func TestLog_Crashes(t *testing.T) {
 	}
 }
 
+// A crashingFS keeps what a crash at one of its writes or syncs would leave.
+type crashingFS struct {
+	*vfs.MemFS
+	lose vfs.CrashCloneCfg
+
+	mu   sync.Mutex // guards the fields below: some writes are pebble's own
+	left int        // until the crash
+	then *vfs.MemFS
+}
+
+func (c *crashingFS) before(op errorfs.Op) error {
+	if op.Kind.ReadOrWrite() == errorfs.OpIsRead {
+		return nil
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.left--; c.left != 0 {
+		return nil
+	}
+	// Blocks are kept at random, names are not: as with a journal, none is there without those made before it. Else pebble may lose a new manifest that its marker names.
+	if dir, err := c.OpenDir("/db"); err == nil && c.lose.UnsyncedDataPercent > 0 {
+		_ = errors.Join(dir.Sync(), dir.Close()) // nothing fails in memory
+	}
+	c.then = c.CrashClone(c.lose)
+	return nil
+}
+
+// ReuseForWrite has the file's writes counted, which errorfs leaves out.
+func (c *crashingFS) ReuseForWrite(old, name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+	c.mu.Lock() // it takes the disk's read lock twice: no crash may come between
+	defer c.mu.Unlock()
+	f, err := c.MemFS.ReuseForWrite(old, name, category)
+	if err != nil {
+		return nil, err
+	}
+	return errorfs.WrapFile(f, errorfs.InjectorFunc(c.before)), nil
+}
+
+// crashed is nil until the crash.
+func (c *crashingFS) crashed() *vfs.MemFS {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.then
+}
+
 // crash runs the log until a random write or sync, and returns what the crash there leaves.
 func crash(t *testing.T, r *rand.Rand, disk *vfs.MemFS, m model) (*vfs.MemFS, model) {
 	t.Helper()
-	var (
-		mu   sync.Mutex // guards the two below: some writes are pebble's own
-		left = r.IntN(60) + 1
-		then *vfs.MemFS
-	)
-	// All that was not synced is lost, or nothing: with a part pebble itself may lose a new manifest that its marker names already.
-	lose := vfs.CrashCloneCfg{UnsyncedDataPercent: 100 * r.IntN(2), RNG: rand.New(rand.NewPCG(r.Uint64(), 1))}
-	fs := errorfs.Wrap(disk, errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if op.Kind.ReadOrWrite() == errorfs.OpIsRead {
-			return nil
-		}
-		mu.Lock()
-		defer mu.Unlock()
-		if left--; left == 0 {
-			then = disk.CrashClone(lose)
-		}
-		return nil
-	}))
-	crashed := func() *vfs.MemFS {
-		mu.Lock()
-		defer mu.Unlock()
-		return then
-	}
-	l, db := openLog(t, fs)
+	fs := &crashingFS{MemFS: disk, left: r.IntN(200) + 1, lose: vfs.CrashCloneCfg{UnsyncedDataPercent: 50 * r.IntN(3), RNG: rand.New(rand.NewPCG(r.Uint64(), 1))}}
+	l, db := openLog(t, errorfs.Wrap(fs, errorfs.InjectorFunc(fs.before)))
 	before := m
-	for crashed() == nil {
+	for fs.crashed() == nil {
 		before = m
 		var err error
-		if m, err = m.step(r, l); err != nil {
+		switch r.IntN(10) {
+		case 0:
+			err = db.Flush()
+		case 1: // as a state machine's, which the next sync has several blocks of
+			err = db.Set([]byte("state"), make([]byte, 10<<10), pebble.NoSync)
+		default:
+			m, err = m.step(r, l)
+		}
+		if err != nil {
 			t.Fatal(err)
 		}
 	}
 	if err := db.Close(); err != nil {
 		t.Fatal(err)
+	}
+	then := fs.crashed()
+	if err := logbridge.CheckSynced(then, "/db"); err != nil {
+		t.Error(err)
 	}
 	now, db := openLog(t, then)
 	defer db.Close()

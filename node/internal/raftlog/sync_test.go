@@ -4,6 +4,7 @@ import (
 	"errors"
 	"math"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -16,12 +17,16 @@ import (
 	sm "github.com/lni/dragonboat/v4/statemachine"
 )
 
+func syncsLog(op errorfs.Op) bool {
+	return strings.HasSuffix(op.Path, ".log") && (op.Kind == errorfs.OpFileSync || op.Kind == errorfs.OpFileSyncData || op.Kind == errorfs.OpFileSyncTo)
+}
+
 // Each save syncs once if it has entries, a term or a vote, for however many replicas, and not at all for a commit index; a state machine's sync
 // costs nothing if the log was synced since it was written.
 func TestLog_Syncs(t *testing.T) {
 	var syncs atomic.Int32
 	l, db := openLog(t, errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if strings.HasSuffix(op.Path, ".log") && (op.Kind == errorfs.OpFileSync || op.Kind == errorfs.OpFileSyncData || op.Kind == errorfs.OpFileSyncTo) {
+		if syncsLog(op) {
 			syncs.Add(1)
 		}
 		return nil
@@ -61,6 +66,45 @@ func TestLog_Syncs(t *testing.T) {
 			t.Errorf("%s: got %d syncs, want %d", x.what, got, x.want)
 		}
 	}
+}
+
+// What workers save while a sync is under way shares the next one, and none of them returns before that.
+func TestLog_WorkersShareASync(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const workers = 5
+		through := make(chan struct{}) // lets one sync through
+		slow := &errorfs.Toggle{Injector: errorfs.InjectorFunc(func(op errorfs.Op) error {
+			if syncsLog(op) {
+				<-through
+			}
+			return nil
+		})}
+		l, db := openLog(t, errorfs.Wrap(vfs.NewMem(), slow))
+		defer db.Close()
+		slow.On()
+		var saves sync.WaitGroup
+		defer saves.Wait()
+		defer close(through)
+		var returned atomic.Int32
+		for w := uint64(1); w <= workers; w++ {
+			saves.Go(func() {
+				if err := l.SaveRaftState([]pb.Update{up(w, pb.State{Term: 1}, entries(1, 3, 1))}, w); err != nil {
+					t.Error(err)
+				}
+				returned.Add(1)
+			})
+			synctest.Wait()
+		}
+		for syncs, want := range []int32{0, 1, workers} {
+			if syncs > 0 {
+				through <- struct{}{}
+				synctest.Wait()
+			}
+			if got := returned.Load(); got != want {
+				t.Fatalf("after %d syncs: got %d saves through, want %d", syncs, got, want)
+			}
+		}
+	})
 }
 
 // After a crash the commit index may be behind, but never behind the snapshot: dragonboat would panic.
