@@ -16,6 +16,7 @@ import (
 	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/logbridge"
 	"github.com/oarlock/oarlock/node/internal/raft"
+	"github.com/oarlock/oarlock/node/internal/raftlog"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
@@ -125,7 +126,7 @@ func (l *local) yield(ctx context.Context) {
 }
 
 const (
-	cutEvery  = time.Minute // how often the Raft logs are cut while the disk is nearly full
+	cutEvery  = time.Minute // how often the Raft logs are cut while the disk is nearly full, and the space of what was cut is reclaimed
 	cutKeeps  = 4 << 20     // bytes that such a cut leaves of each: a replica that is copied or restarted meanwhile needs them
 	spaceLook = time.Second
 	lowSpace  = 256 << 20 // bytes left, or a twentieth of a small disk: enough for what goes on, and to notice it in time
@@ -174,6 +175,22 @@ func (n *Node) cutLogs(least uint64) {
 			}
 		}
 	})
+}
+
+// reclaim has the space of what was cut off the Raft logs given back, until ctx ends.
+func (n *Node) reclaim(ctx context.Context, log *raftlog.Log) {
+	t := time.NewTicker(cutEvery)
+	defer t.Stop()
+	for {
+		select {
+		case <-t.C:
+		case <-ctx.Done():
+			return
+		}
+		if err := log.Reclaim(ctx); err != nil && ctx.Err() == nil { // a disk that has failed is reported by the store
+			n.aside().Debug("space of raft log was not given back", "err", err)
+		}
+	}
 }
 
 // noteSpace logs when the disk becomes nearly full, and when it has a quarter more room than that again.

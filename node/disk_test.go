@@ -1,12 +1,19 @@
 package node
 
 import (
+	"math/rand/v2"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/oarlock/oarlock/membership"
+	"github.com/oarlock/oarlock/node/internal/env"
+	"github.com/oarlock/oarlock/node/internal/raftlog"
 	"github.com/oarlock/oarlock/node/internal/wire"
+	"github.com/oarlock/oarlock/transport/memnet"
 )
 
 // The nodes with nearly full disks are told without which a shard could have no majority, also while its replicas are being replaced: the former ones vote until the new ones have
@@ -64,4 +71,38 @@ func TestStallWatch(t *testing.T) {
 			}
 		})
 	}
+}
+
+// What was cut off the log of a shard is given back, though nothing is written from then on (case 100).
+func TestCase100_IdleShardsRemains(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const large, small, size = 8, 40, 256 << 10 // too little for the store to merge its tables by itself
+		e := newMachine(t, memnet.New(memnet.Options{})).env()
+		e.SnapshotEntries, e.KeptEntries = small, 1
+		n, err := Open(env.With(t.Context(), e), Config{Name: "idle", Dir: "/data", Bind: memAddr(0), Bootstrap: 1, Shards: 1, Logger: hclog.NewNullLogger()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer mustClose(t, n)
+		awaitReady(t, n)
+		random := rand.NewChaCha8([32]byte{}) // what compresses would take no space if it stayed
+		put := func(count, size int) {
+			for range count {
+				value := make([]byte, size)
+				_, _ = random.Read(value)
+				if _, err := n.ShardAt(1).Put(t.Context(), "k", value, nil); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		put(large, size)
+		if err := n.disk.db.Flush(); err != nil {
+			t.Fatal(err)
+		}
+		put(small, 1) // the log is cut
+		time.Sleep(3 * cutEvery)
+		if got, err := n.disk.db.EstimateDiskUsage([]byte{raftlog.KeyPrefix}, []byte{raftlog.KeyPrefix + 1}); err != nil || got >= size {
+			t.Errorf("got %d bytes of log, %v, want less than %d", got, err, size)
+		}
+	})
 }

@@ -74,12 +74,12 @@ func (n *Node) join(plan *wire.Plan) error {
 	}); err != nil {
 		return fmt.Errorf("gossip the cluster: %w", err)
 	}
-	n.begun(cl)
+	n.begun(cl, log)
 	return nil
 }
 
 // begun starts the goroutines of the cluster's part on this node and lets calls in.
-func (n *Node) begun(cl *cluster) {
+func (n *Node) begun(cl *cluster, log *raftlog.Log) {
 	n.cluster.Store(cl)
 	n.life.mu.Lock()
 	if n.life.state == StateStarting {
@@ -97,6 +97,7 @@ func (n *Node) begun(cl *cluster) {
 	n.life.tasks.spawn(func() { newBalancer(n).loop(ctx) }) // stops with ctx
 	n.life.tasks.spawn(func() { n.watchDisk(ctx) })         // stops with ctx
 	n.life.tasks.spawn(func() { n.watchSpace(ctx) })        // stops with ctx
+	n.life.tasks.spawn(func() { n.reclaim(ctx, log) })      // stops with ctx
 	n.life.tasks.spawn(func() { n.remember(ctx) })          // stops with ctx
 	n.life.tasks.spawn(func() { n.followLayout(ctx) })      // stops with ctx
 	n.life.tasks.spawn(func() { n.followRemovals(ctx) })    // stops with ctx, or when this node was removed

@@ -68,7 +68,7 @@ func (l *Log) RemoveEntriesTo(shard, replica, index uint64) error {
 	return nil
 }
 
-// CompactEntriesTo has nothing to do: the database gives the space of removed ranges back by itself, once they are on disk.
+// CompactEntriesTo has nothing to do: the database gives the space of a busy replica's removed entries back by itself, and Reclaim that of a quiet one's.
 func (l *Log) CompactEntriesTo(uint64, uint64, uint64) (<-chan struct{}, error) {
 	done := make(chan struct{})
 	close(done)

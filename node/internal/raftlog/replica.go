@@ -17,6 +17,7 @@ type replica struct {
 	hot   atomic.Pointer[hot] // nil until it was read; changed under write only, by a new one
 
 	unapplied unapplied
+	seen      uint64 // hot.next at the last Reclaim, which alone uses it
 }
 
 // hot are the records of a replica that are looked at often. They are never changed in place.
