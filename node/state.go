@@ -54,7 +54,8 @@ func storeOptions(files vfs.FS) *pebble.Options {
 		FormatMajorVersion:          pebble.FormatTableFormatV6,
 		MemTableSize:                memTable,
 		MemTableStopWritesThreshold: 8,
-		L0CompactionThreshold:       8, // as tables are small: with 4 most of what is written is soon written once more
+		L0CompactionThreshold:       8,  // as tables are small: with 4 most of what is written is soon written once more
+		L0CompactionFileThreshold:   32, // keys that rise, of log and history, lie beside one another there: with 500 a gigabyte of what is deleted stays
 		L0StopWritesThreshold:       20,
 		FlushDelayDeleteRange:       time.Minute,                              // what is deleted takes space until then; without it, until memTable more are written
 		Cache:                       pebble.NewCache(2*memTable + readBlocks), // Pebble takes what the writes need from it

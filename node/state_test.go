@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -82,6 +83,36 @@ func TestStoreOptions_KeepsBlocks(t *testing.T) {
 	if first, again := read(), read(); first < 100 || again > 10 {
 		t.Errorf("100 records took %d reads of the disk, and then %d, want about 100 and none", first, again)
 	}
+}
+
+// Keys that rise and are deleted from behind, as those of one busy shard's log and history, take no more and more space, though few of their tables overlap (case 100).
+func TestStoreOptions_FreesRisingKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := storeOptions(vfs.NewMem())
+		defer o.Cache.Unref()
+		o.Logger = logbridge.Pebble(hclog.NewNullLogger(), nil)
+		db, err := pebble.Open("/data", o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer db.Close()
+		const written, kept, size = 5000, 400, 64 << 10
+		key := func(i int) []byte { return fmt.Appendf(nil, "h%06d", i) }
+		random, value := rand.NewChaCha8([32]byte{}), make([]byte, size) // what compresses would take no space if it stayed
+		var most int64
+		for i := range written {
+			_, _ = random.Read(value)
+			err = errors.Join(err, db.Set(key(i), value, pebble.NoSync))
+			if i%kept == 0 && i > kept {
+				err = errors.Join(err, db.DeleteRange(key(i-2*kept), key(i-kept), pebble.NoSync))
+				most = max(most, db.Metrics().Total().TablesSize)
+			}
+			synctest.Wait() // for flushes and compactions
+		}
+		if err != nil || most > written*size/2 {
+			t.Errorf("got %d MiB of tables for the last %d of %d, %v, want %d at most", most>>20, kept*size>>20, written*size>>20, err, written*size/2>>20)
+		}
+	})
 }
 
 // A database opens only for the node and cluster that its manifest names, and in a format that the binary knows; else the error has the field, its value
