@@ -57,6 +57,25 @@ func (m *machine) crashed(t *testing.T) *machine {
 	return &machine{net: m.net, fs: m.fs.(*vfs.MemFS).CrashClone(vfs.CrashCloneCfg{}), raft: files}
 }
 
+// putUntilAhead puts until a crash would leave the node's state ahead of its commit index, and says how often. Once may not do: a snapshot of the last entry covers it.
+func putUntilAhead(t *testing.T, m *machine, n *Node) (puts int64) {
+	t.Helper()
+	for puts < 5 {
+		if _, err := n.ShardAt(1).Put(t.Context(), "k", []byte("v"), nil); err != nil {
+			t.Fatal(err)
+		}
+		puts++
+		time.Sleep(time.Second)                                     // it is applied everywhere
+		if err := n.disk.db.LogData(nil, pebble.Sync); err != nil { // as any other shard's entries would
+			t.Fatal(err)
+		}
+		if behind(t, m.crashed(t).fs.(*vfs.MemFS), 1, n.cluster.Load().groups[1].here().replica) > 0 {
+			break
+		}
+	}
+	return puts
+}
+
 // A crash may leave the state ahead of the saved commit index, since entries are applied before it is saved that they are committed. The
 // node then has all that was acknowledged, applies nothing twice and goes on, with and without snapshots in between.
 func TestRestart_StateAheadOfCommitIndex(t *testing.T) {
@@ -82,17 +101,11 @@ func TestRestart_StateAheadOfCommitIndex(t *testing.T) {
 					machines[i].fs = vfs.NewCrashableMem()
 					nodes[i] = start(machines[i], i)
 				}
-				ahead := 0
+				ahead, puts := 0, int64(0)
 				for round := range int64(rounds) {
 					awaitReady(t, nodes[:]...)
 					i := int(round % 3)
-					if _, err := nodes[i].ShardAt(1).Put(t.Context(), "k", []byte("v"), nil); err != nil {
-						t.Fatal(err)
-					}
-					time.Sleep(time.Second)                                            // it is applied everywhere
-					if err := nodes[i].disk.db.LogData(nil, pebble.Sync); err != nil { // as any other shard's entries would
-						t.Fatal(err)
-					}
+					puts += putUntilAhead(t, machines[i], nodes[i])
 					net.Isolate(memAddr(i)) // what it says from here on is heard by nobody
 					then := machines[i].crashed(t)
 					if behind(t, then.fs.(*vfs.MemFS), 1, nodes[i].cluster.Load().groups[1].here().replica) > 0 {
@@ -106,8 +119,8 @@ func TestRestart_StateAheadOfCommitIndex(t *testing.T) {
 					net.Rejoin(memAddr(i))
 					machines[i], nodes[i] = then, start(then, i)
 					awaitReady(t, nodes[i])
-					if r, err := nodes[i].ShardAt(1).Get(t.Context(), "k"); err != nil || r.Version != round+1 {
-						t.Errorf("round %d: got version %d, %v, want one for each", round, r.Version, err)
+					if r, err := nodes[i].ShardAt(1).Get(t.Context(), "k"); err != nil || r.Version != puts {
+						t.Errorf("round %d: got version %d, %v, want %d", round, r.Version, err, puts)
 					}
 				}
 				if ahead == 0 {
