@@ -140,18 +140,18 @@ func churn(shards, spans int, span time.Duration) measure {
 // churn makes the loads of one span. It returns what those counted that did not fail, the largest directory after any, and how many failed.
 func (c *cluster) churn(ctx context.Context, k Case, span time.Duration) (all *tally, most int64, failed int, err error) {
 	all = &tally{}
-	failed, err = mostly(ctx, os.Stderr, func() error {
+	failed, err = mostly(ctx, os.Stderr, func() (failure, err error) {
 		leader, err := c.leaders(ctx, k.Shards)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		t, err := c.loadAround(ctx, leader, k, load{For: span / churnLoads, Count: 1}) // else a short one may count nothing
-		disk, dirErr := c.largestDir()                                                 // also after a load that failed
-		most = max(most, disk)
-		if err = errors.Join(err, dirErr); err == nil {
+		t, failure := c.loadAround(ctx, leader, k, load{For: span / churnLoads, Count: 1}) // else a short one may count nothing
+		if failure == nil {
 			all.add(t)
 		}
-		return err
+		disk, err := c.largestDir() // also after a load that failed
+		most = max(most, disk)
+		return failure, err
 	})
 	all.Took = span / churnLoads * time.Duration(churnLoads-failed)
 	return all, most, failed, err
@@ -164,17 +164,17 @@ const (
 )
 
 // mostly calls load for each of a span's, and counts the failures that it passes over. It writes their errors to log, for the reader to tell a slow disk from a fault.
-func mostly(ctx context.Context, log io.Writer, load func() error) (failed int, err error) {
+// An err of load, which is not that of its clients, is never passed over.
+func mostly(ctx context.Context, log io.Writer, load func() (failure, err error)) (failed int, err error) {
 	for range churnLoads {
-		err := load()
-		if err == nil {
-			continue
+		failure, err := load()
+		switch {
+		case err != nil, failure != nil && (failed == churnFailures || ctx.Err() != nil):
+			return failed, errors.Join(failure, err)
+		case failure != nil:
+			failed++
+			_, _ = fmt.Fprintln(log, "a load failed, and the churn goes on:", failure)
 		}
-		if failed == churnFailures || ctx.Err() != nil {
-			return failed, err
-		}
-		failed++
-		_, _ = fmt.Fprintln(log, "a load failed, and the churn goes on:", err)
 	}
 	return failed, nil
 }

@@ -7,29 +7,30 @@ import (
 	"testing"
 )
 
-// A few loads of a span may fail, and each says why; one more ends the run, as does any after the run's end.
+// A few loads of a span may fail, and each says why; one more ends the run, as do any after the run's end and an error that is not the clients'.
 func TestMostly(t *testing.T) {
-	hung := errors.New("the disk hung")
+	hung, gone := errors.New("the disk hung"), errors.New("a member is gone")
 	over, cancel := context.WithCancel(t.Context())
 	cancel()
 	for name, c := range map[string]struct {
 		ctx                  context.Context
 		fail, loads, skipped int
-		want                 error
+		err, want            error
 	}{
-		"None":    {t.Context(), 0, churnLoads, 0, nil},
-		"Few":     {t.Context(), churnFailures, churnLoads, churnFailures, nil},
-		"TooMany": {t.Context(), churnFailures + 1, churnFailures + 1, churnFailures, hung},
-		"Over":    {over, 1, 1, 0, hung},
+		"None":          {t.Context(), 0, churnLoads, 0, nil, nil},
+		"Few":           {t.Context(), churnFailures, churnLoads, churnFailures, nil, nil},
+		"TooMany":       {t.Context(), churnFailures + 1, churnFailures + 1, churnFailures, nil, hung},
+		"Over":          {over, 1, 1, 0, nil, hung},
+		"NotTheClients": {t.Context(), 1, 2, 1, gone, gone},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var log strings.Builder
 			loads := 0
-			failed, err := mostly(c.ctx, &log, func() error {
+			failed, err := mostly(c.ctx, &log, func() (failure, err error) {
 				if loads++; loads <= c.fail {
-					return hung
+					return hung, nil
 				}
-				return nil
+				return nil, c.err
 			})
 			if loads != c.loads || failed != c.skipped || !errors.Is(err, c.want) {
 				t.Errorf("got %d loads, %d failed, error %v; want %d, %d, %v", loads, failed, err, c.loads, c.skipped, c.want)
