@@ -224,10 +224,14 @@ func TestCase109_WipedDisk(t *testing.T) {
 		c.Restart(wiped)
 		c.Kill(owner) // the only one that has the values: the other two must not be a majority
 		c.Heal()
-		time.Sleep(20 * time.Second) // many elections long
-		if _, err := c.Node(behind).ShardAt(1).Get(within(t, 10*time.Second), "k0"); !errors.Is(err, node.ErrNoQuorum) {
-			t.Errorf("get without a majority: got %v, want ErrNoQuorum", err)
+		wantNoMajority := func(when string) {
+			t.Helper()
+			time.Sleep(20 * time.Second) // many elections long
+			if _, err := c.Node(behind).ShardAt(1).Get(within(t, 10*time.Second), "k0"); !errors.Is(err, node.ErrNoQuorum) {
+				t.Errorf("get %s the wiped node has joined: got %v, want ErrNoQuorum", when, err)
+			}
 		}
+		wantNoMajority("before")
 		c.Restart(owner)
 		c.Await("the wiped node to join", func() bool { return c.Node(wiped).Status().Cluster != "" })
 		if id := c.Node(wiped).ID(); id == old {
@@ -240,6 +244,9 @@ func TestCase109_WipedDisk(t *testing.T) {
 		}
 		wantValues(t, c, behind, 5)
 		wantValues(t, c, wiped, 5)
+		c.Kill(owner)
+		wantNoMajority("after")
+		c.Restart(owner)
 	})
 }
 

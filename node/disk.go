@@ -179,14 +179,7 @@ func (n *Node) cutLogs(least uint64) {
 
 // reclaim has the space of what was cut off the Raft logs given back, until ctx ends.
 func (n *Node) reclaim(ctx context.Context, log *raftlog.Log) {
-	t := time.NewTicker(cutEvery)
-	defer t.Stop()
-	for {
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			return
-		}
+	for sleep(ctx, cutEvery) {
 		if err := log.Reclaim(ctx); err != nil && ctx.Err() == nil { // a disk that has failed is reported by the store
 			n.aside().Debug("space of raft log was not given back", "err", err)
 		}

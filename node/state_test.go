@@ -47,8 +47,9 @@ func TestState_Owners(t *testing.T) {
 	})
 }
 
-// What was read from tables stays in memory for the next read, also when the writes take all the memory that they may: Pebble counts theirs as the cache's.
-func TestStoreOptions_KeepsBlocks(t *testing.T) {
+// openStore opens a database in memory with the node's options, until the test ends.
+func openStore(t *testing.T) *pebble.DB {
+	t.Helper()
 	o := storeOptions(vfs.NewMem())
 	defer o.Cache.Unref()
 	o.Logger = logbridge.Pebble(hclog.NewNullLogger(), nil)
@@ -56,7 +57,17 @@ func TestStoreOptions_KeepsBlocks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer db.Close()
+	t.Cleanup(func() {
+		if err := db.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	return db
+}
+
+// What was read from tables stays in memory for the next read, also when the writes take all the memory that they may: Pebble counts theirs as the cache's.
+func TestStoreOptions_KeepsBlocks(t *testing.T) {
+	db := openStore(t)
 	const records = 640
 	key := func(i int) []byte { return fmt.Appendf(nil, "%04d", i) }
 	for i := range records { // 40 MiB: the writes have come to their full size
@@ -88,18 +99,13 @@ func TestStoreOptions_KeepsBlocks(t *testing.T) {
 // Keys that rise and are deleted from behind, as those of one busy shard's log and history, take no more and more space, though few of their tables overlap (case 100).
 func TestStoreOptions_FreesRisingKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		o := storeOptions(vfs.NewMem())
-		defer o.Cache.Unref()
-		o.Logger = logbridge.Pebble(hclog.NewNullLogger(), nil)
-		db, err := pebble.Open("/data", o)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer db.Close()
-		const written, kept, size = 5000, 400, 64 << 10
+		db := openStore(t)
+		const written, kept, size = 2000, 100, 4 << 10
+		const table = 10 // values: fewer than a memtable takes, as it is the number of tables that counts
 		key := func(i int) []byte { return fmt.Appendf(nil, "h%06d", i) }
 		random, value := rand.NewChaCha8([32]byte{}), make([]byte, size) // what compresses would take no space if it stayed
 		var most int64
+		var err error
 		for i := range written {
 			_, _ = random.Read(value)
 			err = errors.Join(err, db.Set(key(i), value, pebble.NoSync))
@@ -107,10 +113,13 @@ func TestStoreOptions_FreesRisingKeys(t *testing.T) {
 				err = errors.Join(err, db.DeleteRange(key(i-2*kept), key(i-kept), pebble.NoSync))
 				most = max(most, db.Metrics().Total().TablesSize)
 			}
-			synctest.Wait() // for flushes and compactions
+			if i%table == 0 {
+				err = errors.Join(err, db.Flush())
+				synctest.Wait() // for compactions
+			}
 		}
 		if err != nil || most > written*size/2 {
-			t.Errorf("got %d MiB of tables for the last %d of %d, %v, want %d at most", most>>20, kept*size>>20, written*size>>20, err, written*size/2>>20)
+			t.Errorf("got %d KiB of tables for the last %d of %d, %v, want %d at most", most>>10, kept*size>>10, written*size>>10, err, written*size/2>>10)
 		}
 	})
 }
