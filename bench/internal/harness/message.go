@@ -70,11 +70,10 @@ func (t *tally) add(o *tally) {
 
 // usage is what a process and its children have used.
 type usage struct {
-	CPU     time.Duration `json:"cpu"`
-	Memory  int64         `json:"memory"`  // resident bytes
-	Written int64         `json:"written"` // bytes that were sent to a disk
+	CPU    time.Duration `json:"cpu"`
+	Memory int64         `json:"memory"` // resident bytes
 }
 
 func (u *usage) add(o usage) {
-	u.CPU, u.Memory, u.Written = u.CPU+o.CPU, u.Memory+o.Memory, u.Written+o.Written
+	u.CPU, u.Memory = u.CPU+o.CPU, u.Memory+o.Memory
 }

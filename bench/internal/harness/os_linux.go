@@ -41,10 +41,22 @@ func memoryOf(pid int) (int64, error) {
 	return 0, fmt.Errorf("process %d tells no memory", pid)
 }
 
-// writtenBy is how many bytes a process has had written to disks, 0 if the kernel does not count them.
-func writtenBy(pid int) int64 {
-	n, _ := strconv.ParseInt(procField(fmt.Sprintf("/proc/%d/io", pid), "write_bytes"), 10, 64)
-	return n
+// writtenTo is how many bytes the block device of dir has been sent, by anybody; 0 if it has none of its own, as with overlay and btrfs. The count of a process in /proc will not do:
+// it rises by a whole folio of the page cache, 256 KiB in the store's log, when one block of that is written.
+func writtenTo(dir string) int64 {
+	var s unix.Stat_t
+	if err := unix.Stat(dir, &s); err != nil {
+		return 0
+	}
+	device := uint64(s.Dev) //nolint:unconvert // it has 32 bits on MIPS
+	b, _ := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/stat", unix.Major(device), unix.Minor(device)))
+	const writeSectors, sector = 6, 512 // the field and its unit: the kernel's Documentation/block/stat.rst
+	fields := strings.Fields(string(b))
+	if len(fields) <= writeSectors {
+		return 0
+	}
+	n, _ := strconv.ParseInt(fields[writeSectors], 10, 64)
+	return n * sector
 }
 
 func syncData(f *os.File) error { return unix.Fdatasync(int(f.Fd())) }

@@ -14,7 +14,7 @@ import (
 
 // What is measured of the members' stores. Sizes are those of one member.
 const (
-	FillWritten = "fill-written" // bytes that went to the disk for each record
+	FillWritten = "fill-written" // bytes that went to the disk for each record, with whatever else wrote to it meanwhile
 	FillDisk    = "fill-disk"    // the largest directory after them
 	FillMemory  = "fill-memory"  // of a process then
 	FillRestart = "fill-restart" // from the start of a process that was killed then until its node is ready
@@ -43,18 +43,20 @@ func store() plan {
 func fill(records, clients, restarts int) measure {
 	return measure{fmt.Sprintf("%s %d clients", Fill, clients), func(ctx context.Context, c *cluster, r *results) error {
 		k := Case{Workload: Fill, Placement: Owner, Nodes: c.spec.Nodes, Shards: c.spec.Shards, Clients: clients, Bytes: 64}
-		before, after, err := c.fill(ctx, r, k, (records+clients-1)/clients)
+		before := writtenTo(c.dir)
+		used, err := c.fill(ctx, r, k, (records+clients-1)/clients)
 		if err != nil {
 			return err
 		}
+		written := writtenTo(c.dir) - before
 		disk, err := c.largestDir()
 		if err != nil {
 			return err
 		}
 		n := float64(k.Nodes)
-		r.value(c.system.Name, k.as(FillWritten), float64(after.Written-before.Written)/n/float64(records)/1000, "KB")
+		r.value(c.system.Name, k.as(FillWritten), float64(written)/n/float64(records)/1000, "KB")
 		r.value(c.system.Name, k.as(FillDisk), float64(disk)/(1<<20), "MiB")
-		r.value(c.system.Name, k.as(FillMemory), float64(after.Memory)/n/(1<<20), "MiB")
+		r.value(c.system.Name, k.as(FillMemory), float64(used.Memory)/n/(1<<20), "MiB")
 		for i := range restarts {
 			took, err := c.restart(ctx, i%k.Nodes)
 			if err != nil {
@@ -72,28 +74,29 @@ func (c Case) as(workload string) Case {
 	return c
 }
 
-// fill makes a load of so many operations for each client, and returns what the members had used before it, and after it had settled.
-func (c *cluster) fill(ctx context.Context, r *results, k Case, each int) (before, after usage, err error) {
+// fill makes a load of so many operations for each client, and returns what the members have used when it has settled.
+func (c *cluster) fill(ctx context.Context, r *results, k Case, each int) (usage, error) {
 	leader, err := c.leaders(ctx, k.Shards)
 	if err != nil {
-		return before, after, err
+		return usage{}, err
 	}
-	if before, err = c.usage(ctx); err != nil {
-		return before, after, err
+	before, err := c.usage(ctx)
+	if err != nil {
+		return usage{}, err
 	}
 	begun := time.Now()
 	t, err := c.order(ctx, place(k, leader), load{Workload: k.Workload, Bytes: k.Bytes, Count: each})
 	if err != nil {
-		return before, after, err
+		return usage{}, err
 	}
 	t.Took = time.Since(begun)
 	if _, err := c.settle(ctx); err != nil {
-		return before, after, err
+		return usage{}, err
 	}
-	after, err = c.usage(ctx)
+	after, err := c.usage(ctx)
 	t.CPU = after.CPU - before.CPU
 	r.load(c.system.Name, k, t)
-	return before, after, err
+	return after, err
 }
 
 // restart kills member i and starts it again, and returns how long it took from that start until it served. It waits until the others have its shards before the start, and

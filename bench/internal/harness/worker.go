@@ -241,7 +241,7 @@ func used(s Server) (u usage, err error) {
 		if err != nil {
 			return u, err
 		}
-		u.add(usage{CPU: cpu, Memory: memory, Written: writtenBy(pid)})
+		u.add(usage{CPU: cpu, Memory: memory})
 	}
 	return u, nil
 }
