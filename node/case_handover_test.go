@@ -218,6 +218,29 @@ func TestHandOver_ThereAndBack(t *testing.T) {
 	})
 }
 
+// A shard that is written all the time is handed over at the first try, too: the notice that its release is committed waits for no further entry.
+func TestHandOver_WhileWritten(t *testing.T) {
+	bubble(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+		for i := range 3 {
+			c.Delay(i, (i+1)%3, 3*time.Millisecond, 0)
+		}
+		a := c.AwaitOwner(1)
+		for range 6 {
+			b := (a + 1) % 3
+			for range 5 {
+				mustPut(t, c.Node(a).ShardAt(1), "k", "v")
+			}
+			began := time.Now()
+			node.HandOver(c.Node(a), 1, c.Node(b).ID())
+			c.AwaitOwnedBy(1, b)
+			if took := time.Since(began); took > 500*time.Millisecond {
+				t.Errorf("nobody owned the shard for %v, want at most 500ms", took)
+			}
+			a = b
+		}
+	})
+}
+
 // A shard whose leadership comes to a node that is leaving has another owner soon, and not only when that node is gone.
 func TestShutdown_ShardComes(t *testing.T) {
 	const busy = 9 * time.Second

@@ -187,3 +187,29 @@ func TestStats_OneSyncForAPut(t *testing.T) {
 		}
 	})
 }
+
+// The entries that come to a node during a sync share the next one, whichever of the Raft library's workers has their shards, and whether it leads or follows there.
+func TestStats_OneSyncForWhatWaits(t *testing.T) {
+	bubble(t, 3, &nodetest.Options{Shards: 3}, func(t *testing.T, c *nodetest.Cluster) {
+		for round := range 12 {
+			i := round % 3
+			put := func(shard int) {
+				_, err := c.Node(i).ShardAt(shard).Put(t.Context(), "k", nil, nil)
+				wantErr(t, "put", err, nil)
+			}
+			sideBySide(3, func(k int) { put(k + 1) }) // opens the sessions
+			time.Sleep(30 * time.Millisecond)
+			before := c.Node(i).Stats()
+			c.Disk(i).Stall()
+			time.AfterFunc(30*time.Millisecond, c.Disk(i).Resume)
+			sideBySide(3, func(k int) { // shards 1 and 3 have the same worker
+				time.Sleep(time.Duration(k) * 10 * time.Millisecond)
+				put(k + 1)
+			})
+			time.Sleep(50 * time.Millisecond)
+			if after := c.Node(i).Stats(); after.Syncs-before.Syncs != 2 {
+				t.Errorf("node %d synced %d times for %d entries, want twice", i, after.Syncs-before.Syncs, after.Entries-before.Entries)
+			}
+		}
+	})
+}

@@ -80,6 +80,7 @@ func (h *Host) Propose(ctx context.Context, shard uint64, cmd []byte, timeout ti
 		h.mu.RUnlock()
 		return fmt.Errorf("%w: %w", ErrNotAppended, ErrClosed)
 	}
+	h.c.Log.Expect(shard, s.replica)
 	rs, err := h.nh.Propose(s.session, cmd, max(timeout, 2*h.tick))
 	h.mu.RUnlock()
 	if err != nil {

@@ -21,6 +21,7 @@
 //   - The state may be ahead of the saved commit index, by as much as was committed since the replica's last write: dragonboat
 //     applies entries before it saves that they are committed. After a restart it hands them out again once they are
 //     known to be committed, and the state machine leaves out what it has.
+//   - A worker's write that is followed by another's sync needs none of its own. It returns when a sync that began after it is through: see siblings.
 //
 // dragonboat demands two things more of the commit index that it reads: not below the last snapshot, which ReadRaftState sees to, and no more than one change of
 // members above it, which readUncommitted does.

@@ -42,6 +42,8 @@ type Log struct {
 	begun atomic.Uint64 // counts syncs; see Mark
 	done  atomic.Uint64 // the highest count of those that are through
 
+	siblings siblings
+
 	failure  atomic.Pointer[error] // of the log itself
 	releases sync.Once
 	released chan struct{}
@@ -98,11 +100,13 @@ func (l *Log) Mark() uint64 { return l.begun.Load() }
 // SyncAfter makes everything durable that was written to the database before mark was taken. If any replica's entries were synced
 // since then it has nothing to do.
 func (l *Log) SyncAfter(mark uint64) error {
-	if l.done.Load() > mark {
+	if l.syncedAfter(mark) {
 		return nil
 	}
 	return l.synced(func() error { return l.c.DB.LogData(nil, pebble.Sync) })
 }
+
+func (l *Log) syncedAfter(mark uint64) bool { return l.done.Load() > mark }
 
 // synced runs a write that syncs. What was written before it is durable as well then.
 func (l *Log) synced(write func() error) error {
@@ -153,6 +157,13 @@ func (l *Log) Keeps(shard, replica, index uint64) bool {
 		}
 	}
 	return false
+}
+
+// Expect notes that the replica is about to be given entries to save, which others may share a sync with. It is a hint, and does not block.
+func (l *Log) Expect(shard, replica uint64) {
+	if r := l.known(shard, replica); r != nil {
+		l.siblings.expect(workers(r.worker.Load()))
+	}
 }
 
 // Applied notes that the replica's state has all entries up to index.

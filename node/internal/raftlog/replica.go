@@ -3,7 +3,6 @@ package raftlog
 import (
 	"errors"
 	"fmt"
-	"sync"
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -13,9 +12,12 @@ import (
 
 // A replica is what the log remembers of one replica.
 type replica struct {
-	write sync.Mutex          // held over each write of the replica, so that memory and disk change in the same order
+	// write has a token over each write of the replica, so that memory and disk change in the same order. A write may wait for a timer, and in the
+	// virtual time of tests none runs out while somebody waits for a mutex.
+	write chan struct{}
 	hot   atomic.Pointer[hot] // nil until it was read; changed under write only, by a new one
 
+	worker    atomic.Uint64 // that saves it, as workers; 0: none has yet
 	unapplied unapplied
 	seen      uint64 // hot.next at the last Reclaim, which alone uses it
 }
@@ -47,15 +49,15 @@ func (l *Log) replica(id raftio.NodeInfo) (*replica, error) {
 	l.mu.Lock()
 	r := l.replicas[id]
 	if r == nil {
-		r = &replica{}
+		r = &replica{write: make(chan struct{}, 1)}
 		l.replicas[id] = r
 	}
 	l.mu.Unlock()
 	if r.hot.Load() != nil {
 		return r, nil
 	}
-	r.write.Lock()
-	defer r.write.Unlock()
+	r.write <- struct{}{}
+	defer func() { <-r.write }()
 	if r.hot.Load() != nil {
 		return r, nil
 	}

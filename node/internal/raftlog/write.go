@@ -15,11 +15,11 @@ import (
 // SaveRaftState saves entries, states and snapshots of any number of replicas in one write. It is durable when it returns, but for commit
 // indexes. After a failure it does not return before Release, and never if there is a snapshot among them: dragonboat would look for its record then,
 // and end the process.
-func (l *Log) SaveRaftState(updates []pb.Update, _ uint64) error {
+func (l *Log) SaveRaftState(updates []pb.Update, workerID uint64) error {
 	if slices.ContainsFunc(updates, replicates) {
 		runtime.Gosched() // to those that send the entries: a sync keeps its processor, and the followers, who have further to go, would begin theirs late
 	}
-	err := l.save(updates, func(w *write, u *pb.Update, h *hot) error {
+	err := l.save(updates, worker(workerID), func(w *write, u *pb.Update, h *hot) error {
 		return errors.Join(w.snapshot(u, h, true), w.entries(u, h), w.state(u, h))
 	})
 	switch {
@@ -40,18 +40,18 @@ func replicates(u pb.Update) bool {
 // SaveSnapshots saves the records of snapshots that are newer than those that are there, durably. After a failure it returns sm.ErrSnapshotStopped, and
 // dragonboat goes on as if there was none.
 func (l *Log) SaveSnapshots(updates []pb.Update) error {
-	if err := l.save(updates, func(w *write, u *pb.Update, h *hot) error { return w.snapshot(u, h, false) }); err != nil {
+	if err := l.save(updates, 0, func(w *write, u *pb.Update, h *hot) error { return w.snapshot(u, h, false) }); err != nil {
 		l.Fail(err)
 		return sm.ErrSnapshotStopped
 	}
 	return nil
 }
 
-// save writes what change makes of the updates.
-func (l *Log) save(updates []pb.Update, change func(*write, *pb.Update, *hot) error) error {
+// save writes what change makes of the updates, for one of the workers that step replicas, or for none.
+func (l *Log) save(updates []pb.Update, by workers, change func(*write, *pb.Update, *hot) error) error {
 	err := l.err()
 	if err == nil {
-		w := write{l: l}
+		w := write{l: l, by: by}
 		for i := 0; i < len(updates) && err == nil; i++ {
 			u := &updates[i]
 			err = w.change(raftio.NodeInfo{ShardID: u.ShardID, ReplicaID: u.ReplicaID}, func(h *hot) error { return change(&w, u, h) })
@@ -64,6 +64,7 @@ func (l *Log) save(updates []pb.Update, change func(*write, *pb.Update, *hot) er
 // A write is one batch for some replicas, which are locked until it is through.
 type write struct {
 	l       *Log
+	by      workers       // whose it is; 0: nobody's
 	batch   *pebble.Batch // nil while there is nothing to write
 	p       prefix        // of the replica that is being changed
 	changes []change
@@ -80,7 +81,10 @@ func (w *write) change(id raftio.NodeInfo, f func(h *hot) error) error {
 	if err != nil {
 		return err
 	}
-	r.write.Lock()
+	if w.by != 0 {
+		r.worker.Store(uint64(w.by))
+	}
+	r.write <- struct{}{}
 	next := *r.hot.Load()
 	w.changes = append(w.changes, change{r, &next})
 	w.p = prefixOf(id)
@@ -94,16 +98,17 @@ func (w *write) commit(err error, sync bool) error {
 			if err == nil {
 				c.r.hot.Store(c.to)
 			}
-			c.r.write.Unlock()
+			<-c.r.write
 		}
 	}()
 	if err != nil || w.batch == nil {
+		w.l.siblings.pass(w.by)
 		return err
 	}
 	if sync {
-		err = w.l.synced(func() error { return w.batch.Commit(pebble.Sync) })
+		err = w.synced()
 	} else {
-		err = w.l.c.Guard.Do(func() error { return w.batch.Commit(pebble.NoSync) })
+		err = w.unsynced()
 	}
 	if err != nil { // the batch may be in use still
 		err = fmt.Errorf("write raft log: %w", err)
@@ -111,6 +116,25 @@ func (w *write) commit(err error, sync bool) error {
 	}
 	err = w.batch.Close()
 	return err
+}
+
+// synced commits the batch durably, maybe by the sync of another worker.
+func (w *write) synced() error {
+	l := w.l
+	defer l.siblings.leave(w.by)
+	if !l.siblings.come(w.by) {
+		return l.synced(func() error { return w.batch.Commit(pebble.Sync) })
+	}
+	if err := w.unsynced(); err != nil {
+		return err
+	}
+	mark := l.Mark()
+	l.siblings.await(w.by, func() bool { return l.syncedAfter(mark) })
+	return l.SyncAfter(mark)
+}
+
+func (w *write) unsynced() error {
+	return w.l.c.Guard.Do(func() error { return w.batch.Commit(pebble.NoSync) })
 }
 
 // to is the batch.

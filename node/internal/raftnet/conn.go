@@ -31,13 +31,14 @@ type conn struct {
 	done   chan struct{} // closed when run has ended
 	live   atomic.Pointer[link]
 	pulses chan struct{} // tells pulse that heartbeats wait
+	alarm  *time.Timer   // tells pulse that a notice is due
 
-	turn  chan struct{} // holds one token while somebody writes, and guards the fields below
-	buf   []byte
-	late  []pb.Message    // what waits for others: heartbeats, their answers, some commit notices, and acknowledgements that repeat the last one
-	last  pb.MessageBatch // the last one, without its messages
-	acked acked
-	pace  pace
+	turn    chan struct{} // holds one token while somebody writes, and guards the fields below
+	buf     []byte
+	late    []pb.Message    // what waits for others: heartbeats, their answers, and acknowledgements that repeat the last one
+	last    pb.MessageBatch // the last one, without its messages
+	acked   acked
+	notices notices
 }
 
 var _ raftio.IConnection = (*conn)(nil)
@@ -54,6 +55,9 @@ type link struct {
 
 func newConn(ctx context.Context, n *Net, target string) *conn {
 	c := &conn{n: n, target: target, tried: make(chan struct{}), done: make(chan struct{}), pulses: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
+	c.notices = notices{serves: n.f.c.Serves, shards: map[uint64]*pace{}}
+	c.alarm = time.NewTimer(longestHold)
+	c.alarm.Stop()
 	ctx, cancel := context.WithCancel(ctx)
 	stop := context.AfterFunc(n.ctx, cancel)
 	c.ctx, c.cancel = ctx, func() { stop(); cancel() }
@@ -67,31 +71,30 @@ func (c *conn) Close() {
 }
 
 // SendMessageBatch writes the batch, or drops it if there is no connection or it breaks. It returns nil: Raft sends again
-// what matters. Heartbeats, and commit notices while entries follow closely, wait for pulseDelay at most, and go with what comes until then. An acknowledgement that repeats the last one goes with whatever comes next. It blocks as
-// long as the peer takes bytes, and at most two seconds while it does not. It does not keep batch.
+// what matters. Heartbeats wait for pulseDelay at most, and go with what comes until then. An acknowledgement that repeats the last one goes with whatever comes next. Commit notices may wait, or be
+// left out: see notices. It blocks as long as the peer takes bytes, and at most two seconds while it does not. It does not keep batch.
 func (c *conn) SendMessageBatch(batch pb.MessageBatch) error {
 	c.turn <- struct{}{}
 	defer func() { <-c.turn }()
 	c.n.f.asked.note(&batch)
-	urgent, beats := false, false
+	had, due, now := len(c.late), c.notices.due, time.Now()
 	for i := range batch.Requests {
-		switch m := &batch.Requests[i]; {
-		case m.Type == pb.Heartbeat, m.Type == pb.HeartbeatResp, c.pace.waits(m):
-			beats = true
-		case !c.acked.repeats(c.live.Load(), m):
-			urgent = true
-		}
+		c.late = c.notices.pass(c.late, &batch.Requests[i], now)
 	}
-	if urgent && len(c.late) == 0 {
-		c.write(batch)
-		return nil
+	if !c.notices.due.Equal(due) {
+		c.alarm.Reset(c.notices.due.Sub(now))
 	}
-	c.late = append(c.late, batch.Requests...)
 	c.last = batch
 	c.last.Requests = nil
-	if urgent {
-		c.writeLate()
-		return nil
+	beats := false
+	for i := had; i < len(c.late); i++ {
+		switch m := &c.late[i]; {
+		case m.Type == pb.Heartbeat, m.Type == pb.HeartbeatResp:
+			beats = true
+		case !c.acked.repeats(c.live.Load(), m):
+			c.writeLate()
+			return nil
+		}
 	}
 	if beats {
 		select {
@@ -102,21 +105,37 @@ func (c *conn) SendMessageBatch(batch pb.MessageBatch) error {
 	return nil
 }
 
-// pulse writes heartbeats when they have waited for others, until the conn's context ends. The replicas on a node send theirs at nearly the same time, and
-// an idle process is woken once for all of them.
+// pulse writes heartbeats when they have waited for others, and notices when they have waited in vain, until the conn's context ends. The replicas on a node send their heartbeats at nearly
+// the same time, and an idle process is woken once for all of them.
 func (c *conn) pulse() {
 	for {
 		select {
 		case <-c.pulses:
+			pause(c.ctx, pulseDelay)
+			c.turn <- struct{}{}
+			if len(c.late) > 0 {
+				c.writeLate()
+			}
+			<-c.turn
+		case <-c.alarm.C:
+			c.writeOverdue()
 		case <-c.ctx.Done():
 			return
 		}
-		pause(c.ctx, pulseDelay)
-		c.turn <- struct{}{}
-		if len(c.late) > 0 {
-			c.writeLate()
-		}
-		<-c.turn
+	}
+}
+
+// writeOverdue writes the notices whose time is up, and sets the alarm for the next one.
+func (c *conn) writeOverdue() {
+	c.turn <- struct{}{}
+	defer func() { <-c.turn }()
+	had, now := len(c.late), time.Now()
+	c.late = c.notices.overdue(c.late, now)
+	if due := c.notices.due; !due.IsZero() {
+		c.alarm.Reset(due.Sub(now))
+	}
+	if len(c.late) > had {
+		c.writeLate()
 	}
 }
 

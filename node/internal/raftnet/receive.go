@@ -114,6 +114,11 @@ func (n *Net) takeBatch(b []byte, h hello) error {
 		}
 		return false
 	})
+	for i := range batch.Requests {
+		if m := &batch.Requests[i]; m.Type == pb.Replicate && len(m.Entries) > 0 {
+			n.f.c.Expect(m.ShardID, m.To)
+		}
+	}
 	return guarded(func() { n.messages(batch) })
 }
 
