@@ -54,6 +54,7 @@ type Machine struct {
 	mu       sync.RWMutex
 	st       *state
 	gathered *txn  // what the storage lacks of st; nil: nothing
+	edited   int   // how many edits were last written together
 	stopped  error // ErrHalted or ErrFailed, with the reason
 }
 

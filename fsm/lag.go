@@ -39,6 +39,9 @@ func (t *txn) mayWait() bool {
 
 // keepEdit has a change of a record written.
 func (t *txn) keepEdit(e edit) {
+	if t.lag.edits == nil {
+		t.lag.edits = make(unstored, 0, t.m.edited+t.m.edited/8+1) // readers may still have the last ones
+	}
 	t.lag.edits = append(t.lag.edits, e)
 	t.lag.edited += e.size()
 }
@@ -48,6 +51,7 @@ func (t *txn) writeEdits() {
 	if err := t.lag.edits.write(t.batch, t.sp); err != nil {
 		t.broken(err)
 	}
+	t.m.edited = min(len(t.lag.edits), 2*maxUnstored)
 	t.lag.edits, t.lag.edited, t.lag.due = nil, 0, true
 }
 

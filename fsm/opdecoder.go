@@ -15,12 +15,10 @@ const (
 	fieldPut    = 26
 )
 
-// shortOp is about how many bytes a short operation has.
-const shortOp = 20
-
 // An opDecoder is parse for entries whose operations are needed until its next reset only. It decodes the commonest ones into memory that it uses again.
 // Names, keys and values are new each time, and may be kept, but for the name in an Unlock. The zero value is ready.
 type opDecoder struct {
+	list    []*fsmpb.Op // of all entries, one after the other
 	ops     slab[fsmpb.Op]
 	locks   slab[kind[fsmpb.Op_Lock, fsmpb.Lock]]
 	unlocks slab[unlocking]
@@ -44,12 +42,14 @@ func (d *opDecoder) parse(data []byte) command {
 	e := new(fsmpb.Entry)
 	ok := split(data, e, fieldBatch, func(batch []byte) bool {
 		if e.GetBatch() == nil {
-			e.Body = &fsmpb.Entry_Batch{Batch: &fsmpb.Batch{Ops: make([]*fsmpb.Op, 0, min(len(batch)/shortOp, maxSlab))}}
+			e.Body = &fsmpb.Entry_Batch{Batch: &fsmpb.Batch{}}
 		}
 		b := e.GetBatch()
+		first := len(d.list) - len(b.Ops) // it may come in parts
 		return split(batch, b, fieldOps, func(data []byte) bool {
 			op := d.op(data)
-			b.Ops = append(b.Ops, op)
+			d.list = append(d.list, op)
+			b.Ops = d.list[first:len(d.list):len(d.list)]
 			return op.UnmarshalVT(data) == nil
 		})
 	})
@@ -84,6 +84,10 @@ func (d *opDecoder) op(data []byte) *fsmpb.Op {
 
 // reset ends the life of all operations that were decoded.
 func (d *opDecoder) reset() {
+	clear(d.list)
+	if d.list = d.list[:0]; cap(d.list) > 2*maxSlab {
+		d.list = nil
+	}
 	d.ops.reset()
 	d.locks.reset()
 	d.unlocks.reset()

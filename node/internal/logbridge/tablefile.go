@@ -23,9 +23,12 @@ func (f *tableFile) Write(b []byte) (int, error) {
 	if len(f.pending)+len(b) > tablePiece {
 		f.flush()
 	}
-	if len(b) >= tablePiece {
+	switch {
+	case len(b) >= tablePiece:
 		f.write(b)
-	} else {
+	case f.pending == nil:
+		f.pending = append(make([]byte, 0, tablePiece), b...)
+	default:
 		f.pending = append(f.pending, b...)
 	}
 	if f.err != nil {

@@ -33,8 +33,8 @@ var bytesToSend uint64 // of entries in a message, or one entry
 // These are used by all Raft hosts of the process at any time, so they are set before there can be one. That has effect on those of the rest of the program as well,
 // but only on how often they allocate memory and in how many pieces a log is read and sent.
 func init() {
-	freeInMemory = 16
-	entriesInMemory = 64
+	freeInMemory = 1
+	entriesInMemory = 4
 	bytesToApply = 4 << 20
 	bytesToSend = 8 << 20 // in a quiet shard the next one goes with the next heartbeat
 }

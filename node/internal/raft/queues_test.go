@@ -13,7 +13,7 @@ func TestQueues(t *testing.T) {
 
 // The slices' sizes are set before a program can run a Raft host of its own, which reads them without a lock; and its queues stay as they are.
 func TestQueues_OfOthers(t *testing.T) {
-	if got, want := [4]uint64{receivedMessages, proposals, entriesInMemory, freeInMemory}, [4]uint64{defaults[0], defaults[1], 64, 16}; got != want {
+	if got, want := [4]uint64{receivedMessages, proposals, entriesInMemory, freeInMemory}, [4]uint64{defaults[0], defaults[1], 4, 1}; got != want {
 		t.Errorf("before any host is open: got sizes of %d, want %d", got, want)
 	}
 }
