@@ -16,6 +16,7 @@ type siblings struct {
 	due     workers       // have been given entries since they last came
 	waiting workers       // have come, and leave the sync to others
 	syncing workers       // have come, and do not
+	last    workers       // came last
 	changed chan struct{} // closed when one leaves or passes; nil: nobody waits for that
 }
 
@@ -36,13 +37,20 @@ func (s *siblings) expect(w workers) {
 func (s *siblings) come(w workers) (waits bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.due &^= w
+	s.due, s.last = s.due&^w, w
 	if waits = w != 0 && s.hopeLocked(); waits {
 		s.waiting |= w
 	} else {
 		s.syncing |= w
 	}
 	return waits
+}
+
+// cameLast says whether one of those was the last to come.
+func (s *siblings) cameLast(those workers) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.last&those != 0
 }
 
 // hopeLocked says that a worker syncs, or is going to.

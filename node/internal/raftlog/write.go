@@ -16,10 +16,14 @@ import (
 // indexes. After a failure it does not return before Release, and never if there is a snapshot among them: dragonboat would look for its record then,
 // and end the process.
 func (l *Log) SaveRaftState(updates []pb.Update, workerID uint64) error {
-	if slices.ContainsFunc(updates, replicates) {
-		runtime.Gosched() // to those that send the entries: a sync keeps its processor, and the followers, who have further to go, would begin theirs late
+	by := worker(workerID)
+	switch { // a sync keeps its processor
+	case slices.ContainsFunc(updates, replicates):
+		runtime.Gosched() // to those that send the entries: the followers, who have further to go, would begin their syncs late
+	case slices.ContainsFunc(updates, hasEntries) && l.siblings.cameLast(^by):
+		runtime.Gosched() // to those that receive entries for other workers, which can share the sync then
 	}
-	err := l.save(updates, worker(workerID), func(w *write, u *pb.Update, h *hot) error {
+	err := l.save(updates, by, func(w *write, u *pb.Update, h *hot) error {
 		return errors.Join(w.snapshot(u, h, true), w.entries(u, h), w.state(u, h))
 	})
 	switch {
@@ -32,9 +36,11 @@ func (l *Log) SaveRaftState(updates []pb.Update, workerID uint64) error {
 	return nil
 }
 
+func hasEntries(u pb.Update) bool { return len(u.EntriesToSave) > 0 }
+
 // replicates says that a leader saves entries which dragonboat has just queued for others.
 func replicates(u pb.Update) bool {
-	return len(u.EntriesToSave) > 0 && slices.ContainsFunc(u.Messages, func(m pb.Message) bool { return m.Type == pb.Replicate })
+	return hasEntries(u) && slices.ContainsFunc(u.Messages, func(m pb.Message) bool { return m.Type == pb.Replicate })
 }
 
 // SaveSnapshots saves the records of snapshots that are newer than those that are there, durably. After a failure it returns sm.ErrSnapshotStopped, and
