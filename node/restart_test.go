@@ -57,6 +57,12 @@ func (m *machine) crashed(t *testing.T) *machine {
 	return &machine{net: m.net, fs: m.fs.(*vfs.MemFS).CrashClone(vfs.CrashCloneCfg{}), raft: files}
 }
 
+// isAhead says whether the state of n's replica of shard 1 is ahead of its saved commit index on the disk of m.
+func isAhead(t *testing.T, m *machine, n *Node) bool {
+	t.Helper()
+	return behind(t, m.fs.(*vfs.MemFS), 1, n.cluster.Load().groups[1].here().replica) > 0
+}
+
 // putUntilAhead puts until a crash would leave the node's state ahead of its commit index, and says how often. Once may not do: a snapshot of the last entry covers it.
 func putUntilAhead(t *testing.T, m *machine, n *Node) (puts int64) {
 	t.Helper()
@@ -69,7 +75,7 @@ func putUntilAhead(t *testing.T, m *machine, n *Node) (puts int64) {
 		if err := n.disk.db.LogData(nil, pebble.Sync); err != nil { // as any other shard's entries would
 			t.Fatal(err)
 		}
-		if behind(t, m.crashed(t).fs.(*vfs.MemFS), 1, n.cluster.Load().groups[1].here().replica) > 0 {
+		if isAhead(t, m.crashed(t), n) {
 			break
 		}
 	}
@@ -108,7 +114,7 @@ func TestRestart_StateAheadOfCommitIndex(t *testing.T) {
 					puts += putUntilAhead(t, machines[i], nodes[i])
 					net.Isolate(memAddr(i)) // what it says from here on is heard by nobody
 					then := machines[i].crashed(t)
-					if behind(t, then.fs.(*vfs.MemFS), 1, nodes[i].cluster.Load().groups[1].here().replica) > 0 {
+					if isAhead(t, then, nodes[i]) {
 						ahead++
 					}
 					mustClose(t, nodes[i])

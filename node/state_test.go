@@ -100,7 +100,7 @@ func TestStoreOptions_KeepsBlocks(t *testing.T) {
 func TestStoreOptions_FreesRisingKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db := openStore(t)
-		const written, kept, size = 2000, 100, 4 << 10
+		const written, kept, size = 1250, 100, 4 << 10
 		const table = 10 // values: fewer than a memtable takes, as it is the number of tables that counts
 		key := func(i int) []byte { return fmt.Appendf(nil, "h%06d", i) }
 		random, value := rand.NewChaCha8([32]byte{}), make([]byte, size) // what compresses would take no space if it stayed

@@ -54,7 +54,9 @@ func fill(records, clients, restarts int) measure {
 			return err
 		}
 		n := float64(k.Nodes)
-		r.value(c.system.Name, k.as(FillWritten), float64(written)/n/float64(records)/1000, "KB")
+		if written > 0 { // else nothing counts them
+			r.value(c.system.Name, k.as(FillWritten), float64(written)/n/float64(records)/1000, "KB")
+		}
 		r.value(c.system.Name, k.as(FillDisk), float64(disk)/(1<<20), "MiB")
 		r.value(c.system.Name, k.as(FillMemory), float64(used.Memory)/n/(1<<20), "MiB")
 		for i := range restarts {
