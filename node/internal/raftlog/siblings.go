@@ -56,8 +56,9 @@ func (s *siblings) cameLast(those workers) bool {
 // hopeLocked says that a worker syncs, or is going to.
 func (s *siblings) hopeLocked() bool { return s.syncing != 0 || s.due&^s.waiting != 0 }
 
-// await returns when synced says so, or when w has to sync by itself.
+// await returns when synced says so, or when w has to sync by itself. One that syncs does leave, also where the disk fails; those that are only due are given up after siblingTime.
 func (s *siblings) await(w workers, synced func() bool) {
+	var late <-chan time.Time
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for !synced() {
@@ -65,23 +66,22 @@ func (s *siblings) await(w workers, synced func() bool) {
 			s.syncing |= w
 			break
 		}
-		s.waitLocked()
+		if s.syncing != 0 {
+			late = nil
+		} else if late == nil {
+			late = time.After(siblingTime)
+		}
+		s.waitLocked(late)
 	}
 	s.waiting &^= w
 }
 
-// waitLocked unlocks until a worker has left or passed. One that syncs does leave, also where the disk fails; those that are only due are given up after siblingTime.
-func (s *siblings) waitLocked() {
+// waitLocked unlocks until a worker has left or passed, or until it is late: then none is due any more.
+func (s *siblings) waitLocked(late <-chan time.Time) {
 	if s.changed == nil {
 		s.changed = make(chan struct{})
 	}
 	changed := s.changed
-	var late <-chan time.Time
-	if s.syncing == 0 {
-		t := time.NewTimer(siblingTime)
-		defer t.Stop()
-		late = t.C
-	}
 	s.mu.Unlock()
 	select {
 	case <-changed:

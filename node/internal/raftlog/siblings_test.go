@@ -69,6 +69,7 @@ func TestLog_Expect(t *testing.T) {
 		"ComesEmpty":   {2, func(l *slowLog) { _ = l.SaveRaftState(nil, 2) }, soon + syncTime},
 		"StaysAway":    {2, func(*slowLog) {}, siblingTime + syncTime},
 		"OthersAreNot": {2, func(l *slowLog) { _ = l.SaveRaftState(nil, 3) }, siblingTime + syncTime},
+		"NextIsDue":    {2, func(l *slowLog) { l.Expect(3, 2); _ = l.SaveRaftState(nil, 2) }, siblingTime + syncTime},
 		"ReplicaIsCut": {2, func(l *slowLog) { _ = l.RemoveEntriesTo(1, 2, 1) }, siblingTime + syncTime},
 		"Itself":       {1, func(*slowLog) {}, syncTime},
 		"Unknown":      {9, func(*slowLog) {}, syncTime},
