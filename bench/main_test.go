@@ -43,15 +43,16 @@ func TestRun_Check(t *testing.T) {
 		if r.Samples == 0 && r.Unit == "" {
 			t.Errorf("%s, %s: nothing was measured", r.Workload, r.Placement)
 		}
-		if r.Workload != harness.FillWritten { // which not every file system has
-			got = append(got, r.Workload)
-		}
+		got = append(got, r.Workload)
 	}
 	slices.Sort(got)
 	want := []string{
-		"campaign", "churn-1ms", "churn-1ms-disk", "churn-1ms-memory", "fill", "fill-disk", "fill-memory", "fill-restart",
+		"campaign", "churn-1ms", "churn-1ms-disk", "churn-1ms-memory", "fill", "fill-disk", "fill-memory", "fill-restart", "fill-written",
 		"found", "get", "handoff", "handover", "held-cpu", "held-memory", "idle-cpu", "idle-memory", "lock", "put", "restart",
 		"takeover-lock", "takeover-owner", "watch",
+	}
+	if harness.WrittenTo(dir) == 0 { // its file system has no device that counts
+		want = slices.DeleteFunc(want, func(w string) bool { return w == harness.FillWritten })
 	}
 	if diff := cmp.Diff(want, slices.Compact(got)); diff != "" {
 		t.Error(diff)

@@ -41,9 +41,9 @@ func memoryOf(pid int) (int64, error) {
 	return 0, fmt.Errorf("process %d tells no memory", pid)
 }
 
-// writtenTo is how many bytes the block device of dir has been sent, by anybody; 0 if it has none of its own, as with overlay and btrfs. The count of a process in /proc will not do:
+// WrittenTo is how many bytes the block device of dir has been sent, by anybody; 0 if it has none of its own, as with overlay and btrfs. The count of a process in /proc will not do:
 // it rises by a whole folio of the page cache, 256 KiB in the store's log, when one block of that is written.
-func writtenTo(dir string) int64 {
+func WrittenTo(dir string) int64 {
 	var s unix.Stat_t
 	if err := unix.Stat(dir, &s); err != nil {
 		return 0

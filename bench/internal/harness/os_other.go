@@ -14,7 +14,8 @@ func childAttr() *syscall.SysProcAttr { return nil }
 func cpuOf(int) (time.Duration, error) { return 0, nil }
 func memoryOf(int) (int64, error)      { return 0, nil }
 
-func writtenTo(string) int64 { return 0 }
+// WrittenTo is 0: nothing is known of devices here.
+func WrittenTo(string) int64 { return 0 }
 
 func syncData(f *os.File) error { return f.Sync() }
 

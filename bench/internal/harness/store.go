@@ -43,12 +43,12 @@ func store() plan {
 func fill(records, clients, restarts int) measure {
 	return measure{fmt.Sprintf("%s %d clients", Fill, clients), func(ctx context.Context, c *cluster, r *results) error {
 		k := Case{Workload: Fill, Placement: Owner, Nodes: c.spec.Nodes, Shards: c.spec.Shards, Clients: clients, Bytes: 64}
-		before := writtenTo(c.dir)
+		before := WrittenTo(c.dir)
 		used, err := c.fill(ctx, r, k, (records+clients-1)/clients)
 		if err != nil {
 			return err
 		}
-		written := writtenTo(c.dir) - before
+		written := WrittenTo(c.dir) - before
 		disk, err := c.largestDir()
 		if err != nil {
 			return err
