@@ -289,7 +289,7 @@ func TestFolders(t *testing.T) {
 	}
 	for _, e := range entries {
 		if e.IsDir() && !allowedFolder(e.Name()) {
-			t.Errorf("top-level folder %q is none of node, membership, fsm, transport, examples, bench", e.Name())
+			t.Errorf("top-level folder %q is none of node, membership, fsm, transport, examples, bench, docs", e.Name())
 		}
 	}
 }
@@ -304,5 +304,5 @@ func TestFolders_Checker(t *testing.T) {
 }
 
 func allowedFolder(name string) bool {
-	return strings.HasPrefix(name, ".") || slices.Contains([]string{"node", "membership", "fsm", "transport", "examples", "bench"}, name)
+	return strings.HasPrefix(name, ".") || slices.Contains([]string{"node", "membership", "fsm", "transport", "examples", "bench", "docs"}, name)
 }
