@@ -17,8 +17,8 @@ import (
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/env"
-	"github.com/oarlock/oarlock/node/internal/logbridge"
 	"github.com/oarlock/oarlock/node/internal/raft"
+	"github.com/oarlock/oarlock/node/internal/storage"
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
@@ -177,7 +177,7 @@ func TestCase096_StateBehindItsSnapshot(t *testing.T) {
 // swapState returns the states in the store of a node that is down, by key, and puts others in their place, unless those are nil.
 func swapState(t *testing.T, fs vfs.FS, other map[string][]byte) map[string][]byte {
 	t.Helper()
-	db, err := pebble.Open("/data/state", &pebble.Options{FS: fs, Logger: logbridge.Pebble(hclog.NewNullLogger(), nil)})
+	db, err := pebble.Open("/data/state", &pebble.Options{FS: fs, Logger: storage.NewGuard(hclog.NewNullLogger(), nil)})
 	if err != nil {
 		t.Fatal(err)
 	}

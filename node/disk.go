@@ -14,9 +14,9 @@ import (
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 	"github.com/oarlock/oarlock/membership"
-	"github.com/oarlock/oarlock/node/internal/logbridge"
 	"github.com/oarlock/oarlock/node/internal/raft"
 	"github.com/oarlock/oarlock/node/internal/raftlog"
+	"github.com/oarlock/oarlock/node/internal/storage"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
@@ -299,7 +299,7 @@ func (c Config) mendDisk(err error) error {
 	case errors.Is(err, syscall.EIO):
 		// What a failed sync left in memory reads well until the machine restarts, so the same directory must not be trusted.
 		mend = "is on a disk that fails: start the node with an empty directory on a sound one, while the other nodes have its data. If several nodes fail like this, delete nothing, and restart their machines"
-	case errors.Is(err, logbridge.ErrDamaged), pebble.IsCorruptionError(err):
+	case errors.Is(err, storage.ErrDamaged), pebble.IsCorruptionError(err):
 		mend = "is damaged, or on a disk that loses what was synced: restore the whole directory as its node left it, never an older copy, or give an empty one to start as a new node, while the other nodes have its data"
 	case errors.Is(err, raft.ErrWentBack):
 		// It may have voted, and acknowledged more, since.

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 
 	"github.com/oarlock/oarlock/node/internal/env"
-	"github.com/oarlock/oarlock/node/internal/logbridge"
+	"github.com/oarlock/oarlock/node/internal/storage"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
@@ -57,7 +57,7 @@ type home struct {
 	plan  *wire.Plan // decoded from id.Plan, nil if there is none
 	since uint64     // the BootSince of this start
 
-	writes logbridge.Steps // of the files here
+	writes storage.Steps // of the files here
 }
 
 // dead says whether a former incarnation of this node is known to have ended: it and all after it had the directory's lock on this boot of this
@@ -282,14 +282,14 @@ func (h *home) replace(name string, b []byte) error {
 	if err := h.fs.Rename(tmp, h.path(name)); err != nil {
 		return fmt.Errorf("rename %s: %w", tmp, err)
 	}
-	if err := logbridge.SyncDir(h.fs, h.dir); err != nil {
+	if err := storage.SyncDir(h.fs, h.dir); err != nil {
 		return fmt.Errorf("sync %s: %w", h.dir, err)
 	}
 	return nil
 }
 
 func writeSynced(fs vfs.FS, name string, b []byte) error {
-	f, err := logbridge.Opened(func() (vfs.File, error) { return fs.Create(name, vfs.WriteCategoryUnspecified) })
+	f, err := storage.Opened(func() (vfs.File, error) { return fs.Create(name, vfs.WriteCategoryUnspecified) })
 	if err != nil {
 		return fmt.Errorf("create %s: %w", name, err)
 	}

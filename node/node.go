@@ -18,6 +18,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/logbridge"
 	"github.com/oarlock/oarlock/node/internal/owner"
 	"github.com/oarlock/oarlock/node/internal/raft"
+	"github.com/oarlock/oarlock/node/internal/storage"
 	"github.com/oarlock/oarlock/transport"
 	"github.com/oarlock/oarlock/transport/rpc"
 )
@@ -32,7 +33,7 @@ type Node struct {
 	home *home
 	life lifetime
 	net  network
-	disk storage
+	disk diskState
 
 	cluster  atomic.Pointer[cluster] // nil until the node belongs to one
 	founded  chan struct{}           // closed when cluster is set
@@ -100,10 +101,10 @@ func (w *network) close() error {
 	return w.closed
 }
 
-// storage is where a node keeps its state.
-type storage struct {
+// diskState is where a node keeps its state.
+type diskState struct {
 	db      *pebble.DB
-	log     *logbridge.PebbleLogger
+	log     *storage.Guard
 	host    *raft.Host  // nil until the node belongs to a cluster
 	detach  func()      // from the Raft library's log
 	stalled atomic.Bool // the disk hangs: see watchDisk

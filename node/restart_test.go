@@ -13,15 +13,15 @@ import (
 
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node/internal/env"
-	"github.com/oarlock/oarlock/node/internal/logbridge"
 	"github.com/oarlock/oarlock/node/internal/raftlog"
+	"github.com/oarlock/oarlock/node/internal/storage"
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 
 // behind says by how much the saved commit index of a shard's replica is behind its state on disk.
 func behind(t *testing.T, disk *vfs.MemFS, shard, replica uint64) uint64 {
 	t.Helper()
-	guard := logbridge.Pebble(hclog.NewNullLogger(), nil)
+	guard := storage.NewGuard(hclog.NewNullLogger(), nil)
 	db, err := pebble.Open("/data/"+stateDir, &pebble.Options{FS: disk.CrashClone(vfs.CrashCloneCfg{}), Logger: guard})
 	if err != nil {
 		t.Fatal(err)

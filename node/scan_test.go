@@ -11,8 +11,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/oarlock/oarlock/fsm"
-	"github.com/oarlock/oarlock/node/internal/logbridge"
 	"github.com/oarlock/oarlock/node/internal/raftlog"
+	"github.com/oarlock/oarlock/node/internal/storage"
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 
@@ -55,7 +55,7 @@ func TestScan(t *testing.T) {
 			"entry 3: ":                     func(db *pebble.DB) error { return db.Set(logKey('e', 3), []byte{0xff}, nil) },
 			"key 6678 is of no known kind":  func(db *pebble.DB) error { return db.Set([]byte{fsm.KeyPrefix, 'x'}, nil, nil) },
 		} {
-			db, err := pebble.Open("/data/"+stateDir, &pebble.Options{FS: m.fs.(*vfs.MemFS).CrashClone(vfs.CrashCloneCfg{}), Logger: logbridge.Pebble(hclog.NewNullLogger(), nil)})
+			db, err := pebble.Open("/data/"+stateDir, &pebble.Options{FS: m.fs.(*vfs.MemFS).CrashClone(vfs.CrashCloneCfg{}), Logger: storage.NewGuard(hclog.NewNullLogger(), nil)})
 			if err != nil {
 				t.Fatal(err)
 			}

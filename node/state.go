@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/oarlock/oarlock/node/internal/logbridge"
+	"github.com/oarlock/oarlock/node/internal/storage"
 )
 
 // A node has one database, in stateDir, for the state of all its replicas and for their Raft log. Whose a key is its first byte says:
@@ -65,8 +65,8 @@ func storeOptions(files vfs.FS) *pebble.Options {
 // openState opens the node's database. One that ran replicas before must be there.
 func (n *Node) openState() (*pebble.DB, error) {
 	dir := n.home.path(stateDir)
-	n.disk.log = logbridge.Pebble(n.aside().Named("state"), n.fail)
-	if err := logbridge.CheckSynced(n.env.FS, dir); err != nil {
+	n.disk.log = storage.NewGuard(n.aside().Named("state"), n.fail)
+	if err := storage.CheckSynced(n.env.FS, dir); err != nil {
 		return nil, fmt.Errorf("open state in %s: %w", dir, err)
 	}
 	o := storeOptions(n.disk.log.FS(n.env.FS))

@@ -16,8 +16,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/oarlock/oarlock/fsm"
-	"github.com/oarlock/oarlock/node/internal/logbridge"
 	"github.com/oarlock/oarlock/node/internal/raftlog"
+	"github.com/oarlock/oarlock/node/internal/storage"
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 
@@ -52,7 +52,7 @@ func openStore(t *testing.T) *pebble.DB {
 	t.Helper()
 	o := storeOptions(vfs.NewMem())
 	defer o.Cache.Unref()
-	o.Logger = logbridge.Pebble(hclog.NewNullLogger(), nil)
+	o.Logger = storage.NewGuard(hclog.NewNullLogger(), nil)
 	db, err := pebble.Open("/data", o)
 	if err != nil {
 		t.Fatal(err)
@@ -135,7 +135,7 @@ func TestState_Manifest(t *testing.T) {
 		mustClose(t, n)
 		set := func(v string) (old string) {
 			t.Helper()
-			db, err := pebble.Open("/data/"+stateDir, &pebble.Options{FS: m.fs, Logger: logbridge.Pebble(hclog.NewNullLogger(), nil)})
+			db, err := pebble.Open("/data/"+stateDir, &pebble.Options{FS: m.fs, Logger: storage.NewGuard(hclog.NewNullLogger(), nil)})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -20,8 +20,8 @@ import (
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 	"github.com/oarlock/oarlock/node/internal/env"
-	"github.com/oarlock/oarlock/node/internal/logbridge"
 	"github.com/oarlock/oarlock/node/internal/raftlog"
+	"github.com/oarlock/oarlock/node/internal/storage"
 	"github.com/oarlock/oarlock/node/internal/wire"
 	"github.com/oarlock/oarlock/transport/memnet"
 )
@@ -93,7 +93,7 @@ func TestOpen_ManyDamagedStates(t *testing.T) {
 			}
 		}
 		mustClose(t, n)
-		db, err := pebble.Open("/data/"+stateDir, &pebble.Options{FS: m.fs, Logger: logbridge.Pebble(hclog.NewNullLogger(), nil)})
+		db, err := pebble.Open("/data/"+stateDir, &pebble.Options{FS: m.fs, Logger: storage.NewGuard(hclog.NewNullLogger(), nil)})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -170,7 +170,7 @@ func TestOpen_DamagedLog(t *testing.T) {
 		n := open()
 		awaitReady(t, n)
 		mustClose(t, n)
-		db, err := pebble.Open("/data/"+stateDir, &pebble.Options{FS: m.fs, Logger: logbridge.Pebble(hclog.NewNullLogger(), nil)})
+		db, err := pebble.Open("/data/"+stateDir, &pebble.Options{FS: m.fs, Logger: storage.NewGuard(hclog.NewNullLogger(), nil)})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -13,7 +13,7 @@ import (
 
 	raftvfs "github.com/lni/vfs"
 
-	"github.com/oarlock/oarlock/node/internal/logbridge"
+	"github.com/oarlock/oarlock/node/internal/storage"
 )
 
 // files is the file system for dragonboat's own files. dragonboat ends the process when its workers cannot read or write them, so such an error
@@ -22,7 +22,7 @@ import (
 type files struct {
 	raftvfs.FS
 	fail func(err error) // ends the goroutine
-	uses *logbridge.Uses
+	uses *storage.Uses
 
 	mu  sync.Mutex // guards own
 	own []Replica  // that such calls work on, the zero value for all
@@ -70,13 +70,13 @@ func (f *files) check(name string, err error) error {
 	return err
 }
 
-// opened is what open returns. It waits for a file descriptor, as logbridge.Opened does, but not while a replica is started or erased: dragonboat holds a lock then without which no group
+// opened is what open returns. It waits for a file descriptor, as storage.Opened does, but not while a replica is started or erased: dragonboat holds a lock then without which no group
 // here goes on, and who called tries again.
 func opened[F any](f *files, name string, open func() (F, error)) (F, error) {
 	if f.returned(name) {
 		return open()
 	}
-	return logbridge.Opened(open)
+	return storage.Opened(open)
 }
 
 func (f *files) file(name string, file raftvfs.File, err error) (raftvfs.File, error) {

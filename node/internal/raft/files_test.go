@@ -17,8 +17,8 @@ import (
 	sm "github.com/lni/dragonboat/v4/statemachine"
 	raftvfs "github.com/lni/vfs"
 
-	"github.com/oarlock/oarlock/node/internal/logbridge"
 	"github.com/oarlock/oarlock/node/internal/raftlog"
+	"github.com/oarlock/oarlock/node/internal/storage"
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 
@@ -38,7 +38,7 @@ func (f *fullFS) Create(name string) (raftvfs.File, error) {
 // A disk that is full when dragonboat writes one of its own files fails the host with the reason. The process lives, and Close returns, though
 // what the host holds is lost to it (cases 103, 105).
 func TestHost_FullDisk(t *testing.T) {
-	guard := logbridge.Pebble(hclog.NewNullLogger(), nil)
+	guard := storage.NewGuard(hclog.NewNullLogger(), nil)
 	db, err := pebble.Open("/db", &pebble.Options{FS: vfs.NewMem(), Logger: guard}) // stays open: the host may use it still
 	if err != nil {
 		t.Fatal(err)
@@ -132,7 +132,7 @@ func (f busyFS) Create(name string) (raftvfs.File, error) {
 func TestFiles_NoDescriptors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
-		f := &files{FS: busyFS{raftvfs.NewMem(), began.Add(3 * time.Second)}, fail: func(err error) { t.Errorf("the node fails: %v", err) }, uses: new(logbridge.Uses)}
+		f := &files{FS: busyFS{raftvfs.NewMem(), began.Add(3 * time.Second)}, fail: func(err error) { t.Errorf("the node fails: %v", err) }, uses: new(storage.Uses)}
 		left := f.entered(Replica{1, 2})
 		if _, err := f.Create("/snapshot-1-2/x"); !errors.Is(err, syscall.EMFILE) || time.Since(began) > 0 {
 			t.Errorf("while the replica is started: got %v after %v, want EMFILE at once", err, time.Since(began))

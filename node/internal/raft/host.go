@@ -17,19 +17,19 @@ import (
 	sm "github.com/lni/dragonboat/v4/statemachine"
 	raftvfs "github.com/lni/vfs"
 
-	"github.com/oarlock/oarlock/node/internal/logbridge"
 	"github.com/oarlock/oarlock/node/internal/owner"
 	"github.com/oarlock/oarlock/node/internal/raftlog"
 	"github.com/oarlock/oarlock/node/internal/raftnet"
 	"github.com/oarlock/oarlock/node/internal/registry"
+	"github.com/oarlock/oarlock/node/internal/storage"
 	"github.com/oarlock/oarlock/transport"
 )
 
 // Config is what a Host needs.
 type Config struct {
-	Dir             string          // of the Raft library's own files: flags and records of snapshots
-	FS              raftvfs.FS      // that they are on; nil: the disk
-	Uses            *logbridge.Uses // gets the uses of these files, if it is set
+	Dir             string        // of the Raft library's own files: flags and records of snapshots
+	FS              raftvfs.FS    // that they are on; nil: the disk
+	Uses            *storage.Uses // gets the uses of these files, if it is set
 	Log             *raftlog.Log
 	Node            string // this node's UUID
 	Cluster         string // the cluster's UUID
@@ -100,7 +100,7 @@ func (c Config) withDefaults() Config {
 		c.FS = raftvfs.Default
 	}
 	if c.Uses == nil {
-		c.Uses = new(logbridge.Uses)
+		c.Uses = new(storage.Uses)
 	}
 	return c
 }

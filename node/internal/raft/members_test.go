@@ -11,8 +11,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/lni/dragonboat/v4/raftpb"
 
-	"github.com/oarlock/oarlock/node/internal/logbridge"
 	"github.com/oarlock/oarlock/node/internal/raftlog"
+	"github.com/oarlock/oarlock/node/internal/storage"
 )
 
 // An error of the log is returned. dragonboat would panic with it, in whatever goroutine asks.
@@ -24,7 +24,7 @@ func TestHost_Found_LogFails(t *testing.T) {
 		}
 		return nil
 	})}
-	guard := logbridge.Pebble(hclog.NewNullLogger(), nil)
+	guard := storage.NewGuard(hclog.NewNullLogger(), nil)
 	db, err := pebble.Open("/db", &pebble.Options{FS: errorfs.Wrap(vfs.NewMem(), reads), Logger: guard})
 	if err != nil {
 		t.Fatal(err)

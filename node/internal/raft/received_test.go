@@ -15,15 +15,15 @@ import (
 	sm "github.com/lni/dragonboat/v4/statemachine"
 	raftvfs "github.com/lni/vfs"
 
-	"github.com/oarlock/oarlock/node/internal/logbridge"
 	"github.com/oarlock/oarlock/node/internal/raftlog"
+	"github.com/oarlock/oarlock/node/internal/storage"
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 
 // inMemory starts a lone replica of shard 1 with its log and files in memory, and tells of the host's failure. end closes what the host uses.
 func inMemory(t *testing.T, disk raftvfs.FS, machine sm.IOnDiskStateMachine) (h *Host, failed <-chan error, end func() error) {
 	t.Helper()
-	guard := logbridge.Pebble(hclog.NewNullLogger(), nil)
+	guard := storage.NewGuard(hclog.NewNullLogger(), nil)
 	db, err := pebble.Open("/db", &pebble.Options{FS: vfs.NewMem(), Logger: guard})
 	if err != nil {
 		t.Fatal(err)

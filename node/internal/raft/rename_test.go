@@ -16,8 +16,8 @@ import (
 	sm "github.com/lni/dragonboat/v4/statemachine"
 	raftvfs "github.com/lni/vfs"
 
-	"github.com/oarlock/oarlock/node/internal/logbridge"
 	"github.com/oarlock/oarlock/node/internal/raftlog"
+	"github.com/oarlock/oarlock/node/internal/storage"
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 
@@ -48,7 +48,7 @@ func (counter) Close() error                                         { return ni
 // openLog opens a Raft log in a database in dir.
 func openLog(t *testing.T, fs vfs.FS, dir string) (log *raftlog.Log, end func()) {
 	t.Helper()
-	guard := logbridge.Pebble(hclog.NewNullLogger(), nil)
+	guard := storage.NewGuard(hclog.NewNullLogger(), nil)
 	db, err := pebble.Open(dir, &pebble.Options{FS: fs, Logger: guard, FormatMajorVersion: pebble.FormatTableFormatV6})
 	if err != nil {
 		t.Fatalf("open database: %v", err)

@@ -14,7 +14,7 @@ import (
 	pb "github.com/lni/dragonboat/v4/raftpb"
 	raftvfs "github.com/lni/vfs"
 
-	"github.com/oarlock/oarlock/node/internal/logbridge"
+	"github.com/oarlock/oarlock/node/internal/storage"
 )
 
 // A store is a log store that can be closed and opened again.
@@ -89,7 +89,7 @@ func openLog(t *testing.T, fs vfs.FS) (*Log, database) {
 // openFailing is openLog for logs that may fail. Their database is closed by end.
 func openFailing(t *testing.T, fs vfs.FS, fail func(error)) (l *Log, db *pebble.DB, end func() error) {
 	t.Helper()
-	guard := logbridge.Pebble(hclog.NewNullLogger(), nil)
+	guard := storage.NewGuard(hclog.NewNullLogger(), nil)
 	db, err := pebble.Open("/db", &pebble.Options{FS: guard.FS(fs), Logger: guard, FormatMajorVersion: pebble.FormatTableFormatV6})
 	if err != nil {
 		t.Fatal(err)

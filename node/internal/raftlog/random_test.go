@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
-	"github.com/oarlock/oarlock/node/internal/logbridge"
+	"github.com/oarlock/oarlock/node/internal/storage"
 )
 
 // nightly is n in `go test`, and more when there is time.
@@ -134,7 +134,7 @@ func crash(t *testing.T, r *rand.Rand, disk *vfs.MemFS, m model) (*vfs.MemFS, mo
 		t.Fatal(err)
 	}
 	then := fs.crashed()
-	if err := logbridge.CheckSynced(then, "/db"); err != nil {
+	if err := storage.CheckSynced(then, "/db"); err != nil {
 		t.Error(err)
 	}
 	now, db := openLog(t, then)

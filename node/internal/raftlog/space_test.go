@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	pb "github.com/lni/dragonboat/v4/raftpb"
 
-	"github.com/oarlock/oarlock/node/internal/logbridge"
+	"github.com/oarlock/oarlock/node/internal/storage"
 )
 
 // noise is entries of so many random bytes: what compresses would take no space if it stayed.
@@ -27,7 +27,7 @@ func noise(random *rand.ChaCha8, first, last uint64, size int) []pb.Entry {
 
 // A log that is cut as dragonboat cuts it takes no more and more space (case 100).
 func TestLog_SpacePlateau(t *testing.T) {
-	guard := logbridge.Pebble(hclog.NewNullLogger(), nil)
+	guard := storage.NewGuard(hclog.NewNullLogger(), nil)
 	db, err := pebble.Open("/db", &pebble.Options{FS: vfs.NewMem(), Logger: guard, FormatMajorVersion: pebble.FormatTableFormatV6, MemTableSize: 1 << 20})
 	if err != nil {
 		t.Fatal(err)

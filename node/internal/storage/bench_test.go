@@ -1,4 +1,4 @@
-package logbridge
+package storage
 
 import (
 	"testing"
@@ -9,8 +9,8 @@ import (
 )
 
 // A small write that is not synced, by itself and in Do.
-func BenchmarkPebbleLogger_Do(b *testing.B) {
-	logger := Pebble(hclog.NewNullLogger(), nil)
+func BenchmarkGuard_Do(b *testing.B) {
+	logger := NewGuard(hclog.NewNullLogger(), nil)
 	db, err := pebble.Open("db", &pebble.Options{FS: vfs.NewMem(), Logger: logger})
 	if err != nil {
 		b.Fatal(err)

@@ -1,4 +1,4 @@
-package logbridge
+package storage
 
 import (
 	"errors"
@@ -10,10 +10,10 @@ import (
 
 // Do keeps the goroutines of calls that are over for later ones, and not too many. A call that hangs keeps its own, and holds up no other. None is left after Close, or
 // the test would not end.
-func TestPebbleLogger_Do_KeepsGoroutines(t *testing.T) {
+func TestGuard_Do_KeepsGoroutines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, _ := capture(hclog.Off)
-		logger := Pebble(l, nil)
+		l := hclog.NewNullLogger()
+		logger := NewGuard(l, nil)
 		idle := func(when string, want int) {
 			t.Helper()
 			synctest.Wait()
@@ -57,10 +57,10 @@ func TestPebbleLogger_Do_KeepsGoroutines(t *testing.T) {
 }
 
 // Release ends the goroutines that Do keeps, and that of a call which the failed store has left behind, once it comes back.
-func TestPebbleLogger_Release_EndsKept(t *testing.T) {
+func TestGuard_Release_EndsKept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, _ := capture(hclog.Off)
-		logger := Pebble(l, nil)
+		l := hclog.NewNullLogger()
+		logger := NewGuard(l, nil)
 		if err := logger.Do(func() error { return nil }); err != nil {
 			t.Error(err)
 		}

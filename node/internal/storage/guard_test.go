@@ -1,4 +1,4 @@
-package logbridge
+package storage
 
 import (
 	"errors"
@@ -15,7 +15,7 @@ import (
 )
 
 // failing opens a store in memory on which, once armed, operations of kind on files with part in their path fail.
-func failing(t *testing.T, part string, kind errorfs.OpKind, onFatal func(error)) (*pebble.DB, *PebbleLogger, func()) {
+func failing(t *testing.T, part string, kind errorfs.OpKind, onFatal func(error)) (*pebble.DB, *Guard, func()) {
 	t.Helper()
 	var armed atomic.Bool
 	fs := errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
@@ -24,8 +24,8 @@ func failing(t *testing.T, part string, kind errorfs.OpKind, onFatal func(error)
 		}
 		return nil
 	}))
-	l, _ := capture(hclog.Off)
-	logger := Pebble(l, onFatal)
+	l := hclog.NewNullLogger()
+	logger := NewGuard(l, onFatal)
 	db, err := pebble.Open("db", &pebble.Options{FS: fs, Logger: logger, EventListener: logger.Events()})
 	if err != nil {
 		t.Fatal(err)
@@ -38,7 +38,7 @@ func failing(t *testing.T, part string, kind errorfs.OpKind, onFatal func(error)
 
 // A failed sync of the store's log is reported once, never acknowledged as durable, and neither ends the process nor
 // blocks a caller in Do (case 94: a library never ends its host; guarantee 7).
-func TestPebbleLogger_Fatalf_LogSync(t *testing.T) {
+func TestGuard_Fatalf_LogSync(t *testing.T) {
 	var calls atomic.Int32
 	db, logger, arm := failing(t, ".log", errorfs.OpFileSyncData, func(error) { calls.Add(1) })
 	put := func() error { return db.Set([]byte("k"), []byte("w"), pebble.Sync) }
@@ -63,7 +63,7 @@ func TestPebbleLogger_Fatalf_LogSync(t *testing.T) {
 }
 
 // A failed write of the manifest happens on a goroutine of pebble's own; it is reported all the same, and the process lives.
-func TestPebbleLogger_Fatalf_Manifest(t *testing.T) {
+func TestGuard_Fatalf_Manifest(t *testing.T) {
 	reported := make(chan error, 1)
 	db, logger, arm := failing(t, "MANIFEST", errorfs.OpFileSync, func(err error) { reported <- err })
 	arm()
@@ -77,10 +77,10 @@ func TestPebbleLogger_Fatalf_Manifest(t *testing.T) {
 }
 
 // Fatalf never returns to its caller, keeps the cause that it is told, and Release ends the goroutine through its deferred functions.
-func TestPebbleLogger_Release(t *testing.T) {
+func TestGuard_Release(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, _ := capture(hclog.Off)
-		logger := Pebble(l, nil)
+		l := hclog.NewNullLogger()
+		logger := NewGuard(l, nil)
 		returned, ended := false, make(chan struct{})
 		go func() { // stops at Release
 			defer close(ended)
@@ -108,9 +108,9 @@ func TestPebbleLogger_Release(t *testing.T) {
 }
 
 // A damaged block is a failure and an error of the read that met it; the reader's goroutine goes on.
-func TestPebbleLogger_Events_Corruption(t *testing.T) {
-	l, _ := capture(hclog.Off)
-	logger := Pebble(l, nil)
+func TestGuard_Events_Corruption(t *testing.T) {
+	l := hclog.NewNullLogger()
+	logger := NewGuard(l, nil)
 	logger.Events().DataCorruption(pebble.DataCorruptionInfo{Path: "000007.sst", Details: errors.New("checksum mismatch")})
 	if err := logger.Err(); !errors.Is(err, ErrStoreFailed) || !strings.Contains(err.Error(), "000007.sst") {
 		t.Errorf("got %v, want ErrStoreFailed that names the file", err)

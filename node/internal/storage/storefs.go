@@ -1,4 +1,4 @@
-package logbridge
+package storage
 
 import (
 	"errors"
@@ -19,11 +19,11 @@ import (
 // the failure instead, so nothing is acknowledged.
 //
 // It also notes what is synced, for CheckSynced.
-func (p *PebbleLogger) FS(fs vfs.FS) vfs.FS { return &storeFS{FS: fs, p: p, late: vfs.NewMem()} }
+func (p *Guard) FS(fs vfs.FS) vfs.FS { return &storeFS{FS: fs, p: p, late: vfs.NewMem()} }
 
 type storeFS struct {
 	vfs.FS
-	p    *PebbleLogger
+	p    *Guard
 	late *vfs.MemFS // what was made after the failure
 
 	witness witness
@@ -198,12 +198,12 @@ func (f *storeFS) Unwrap() vfs.FS { return f.FS }
 // readFile is a file that is read.
 type readFile struct {
 	vfs.File
-	p *PebbleLogger
+	p *Guard
 }
 
 // unread takes an error of reading or opening a file for the store's failure, unless it is one that Pebble expects. By itself that repeats a compaction whose input cannot be read, without a
 // pause and without end, and the records in there are missing for as long.
-func (p *PebbleLogger) unread(err error) error {
+func (p *Guard) unread(err error) error {
 	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, fs.ErrClosed) && !errors.Is(err, fs.ErrNotExist) {
 		p.broke(err)
 	}
@@ -233,7 +233,7 @@ func (f *readFile) ReadAt(b []byte, off int64) (int, error) {
 // recordFile is a log file, one of the manifest, or the directory that they are in.
 type recordFile struct {
 	vfs.File
-	p         *PebbleLogger
+	p         *Guard
 	size      int64 // up to which the file has blocks of its own; math.MaxInt64: it is not lengthened ahead, as one in memory is not
 	written   extent
 	testimony testimony

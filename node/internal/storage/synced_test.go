@@ -1,4 +1,4 @@
-package logbridge
+package storage
 
 import (
 	"errors"
@@ -63,7 +63,7 @@ func TestCheckSynced_Damage(t *testing.T) {
 // Pebble needs several logs while its first memtables fill. Each of them is missed, and so is its end.
 func TestCheckSynced_EarlierLogs(t *testing.T) {
 	dir := t.TempDir()
-	logger := Pebble(hclog.NewNullLogger(), nil)
+	logger := NewGuard(hclog.NewNullLogger(), nil)
 	db, err := pebble.Open(dir, &pebble.Options{FS: logger.FS(vfs.Default), Logger: logger, MemTableSize: 8 << 20})
 	if err != nil {
 		t.Fatal(err)
@@ -91,7 +91,7 @@ func TestCheckSynced_EarlierLogs(t *testing.T) {
 // A store that an earlier binary has used meanwhile, which removes logs without a word, is sound; also when this one has used it again.
 func TestCheckSynced_EarlierBinary(t *testing.T) {
 	dir := syncedStore(t)
-	db, err := pebble.Open(dir, &pebble.Options{Logger: Pebble(hclog.NewNullLogger(), nil)})
+	db, err := pebble.Open(dir, &pebble.Options{Logger: NewGuard(hclog.NewNullLogger(), nil)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -182,7 +182,7 @@ func crashEverywhere(t *testing.T, r *rand.Rand, disk *vfs.MemFS) *vfs.MemFS {
 		left = append(left, disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100 * r.IntN(2), RNG: r})) // with a part pebble itself may not open
 		return nil
 	}))
-	logger := Pebble(hclog.NewNullLogger(), func(err error) { t.Errorf("got failure %v, want none", err) })
+	logger := NewGuard(hclog.NewNullLogger(), func(err error) { t.Errorf("got failure %v, want none", err) })
 	db, err := pebble.Open("/db", &pebble.Options{FS: logger.FS(fs), Logger: logger, MaxManifestFileSize: 1, MemTableSize: 64 << 10})
 	if err != nil {
 		t.Fatal(err)

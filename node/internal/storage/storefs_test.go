@@ -1,4 +1,4 @@
-package logbridge
+package storage
 
 import (
 	"errors"
@@ -20,8 +20,8 @@ import (
 
 func openBelow(t *testing.T, fs vfs.FS, dir string) *pebble.DB {
 	t.Helper()
-	l, _ := capture(hclog.Off)
-	logger := Pebble(l, func(err error) { t.Errorf("got failure %v, want none", err) })
+	l := hclog.NewNullLogger()
+	logger := NewGuard(l, func(err error) { t.Errorf("got failure %v, want none", err) })
 	db, err := pebble.Open(dir, &pebble.Options{FS: logger.FS(fs), Logger: logger, EventListener: logger.Events(), MemTableSize: 1 << 20})
 	if err != nil {
 		t.Fatal(err)
@@ -45,7 +45,7 @@ func logSize(t *testing.T, dir string) int64 {
 
 // Most synced writes find the log file as long as they need it, so their syncs have no journal to write; and what is behind them is no part
 // of the log for one who opens a copy of the directory, as a crash leaves it, again and again.
-func TestPebbleLogger_FS_LengthensAhead(t *testing.T) {
+func TestGuard_FS_LengthensAhead(t *testing.T) {
 	const writes, opens = 600, 4
 	dir, grown := t.TempDir(), 0
 	for n := range opens {
@@ -81,7 +81,7 @@ func TestPebbleLogger_FS_LengthensAhead(t *testing.T) {
 }
 
 // A disk that has no room for more than the log itself still takes what is written to it.
-func TestPebbleLogger_FS_NoRoomAhead(t *testing.T) {
+func TestGuard_FS_NoRoomAhead(t *testing.T) {
 	refused, dir := 0, t.TempDir()
 	fs := errorfs.Wrap(vfs.Default, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if op.Kind == errorfs.OpFileWriteAt && strings.HasSuffix(op.Path, ".log") {
@@ -114,7 +114,7 @@ func TestPebbleLogger_FS_NoRoomAhead(t *testing.T) {
 }
 
 // A file system that cannot reserve space, or has too little to reserve, still takes the log.
-func TestPebbleLogger_FS_NoPreallocation(t *testing.T) {
+func TestGuard_FS_NoPreallocation(t *testing.T) {
 	refused := 0
 	fs := errorfs.Wrap(vfs.Default, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if op.Kind == errorfs.OpFilePreallocate && strings.HasSuffix(op.Path, ".log") {
@@ -139,7 +139,7 @@ func TestPebbleLogger_FS_NoPreallocation(t *testing.T) {
 
 // After a failed write no further log file is made, though pebble goes on and wants one. So the one that has zeros where the write failed is the last, of
 // which pebble allows that, and the next start has all that was synced.
-func TestPebbleLogger_FS_NoLogAfterFailure(t *testing.T) {
+func TestGuard_FS_NoLogAfterFailure(t *testing.T) {
 	const synced = 100
 	dir := t.TempDir()
 	var full atomic.Bool
@@ -150,9 +150,9 @@ func TestPebbleLogger_FS_NoLogAfterFailure(t *testing.T) {
 		}
 		return nil
 	}))
-	l, _ := capture(hclog.Off)
+	l := hclog.NewNullLogger()
 	failed := make(chan error, 1)
-	logger := Pebble(l, func(err error) { failed <- err })
+	logger := NewGuard(l, func(err error) { failed <- err })
 	db, err := pebble.Open(dir, &pebble.Options{
 		FS: logger.FS(fs), Logger: logger, EventListener: logger.Events(), MemTableSize: 64 << 10, MemTableStopWritesThreshold: 8,
 	})
@@ -185,7 +185,7 @@ func TestPebbleLogger_FS_NoLogAfterFailure(t *testing.T) {
 
 // Whatever file the disk refuses, the failure is reported once, readers and a flush are not stuck, the store can be closed, and the next start has all
 // that was acknowledged before.
-func TestPebbleLogger_FS_NothingHangs(t *testing.T) {
+func TestGuard_FS_NothingHangs(t *testing.T) {
 	kinds := map[string][]errorfs.OpKind{
 		"create": {errorfs.OpCreate, errorfs.OpReuseForWrite}, "write": {errorfs.OpFileWrite}, "sync": {errorfs.OpFileSync, errorfs.OpFileSyncData, errorfs.OpFileSyncTo},
 	}
@@ -226,9 +226,9 @@ func TestPebbleLogger_FS_NothingHangs(t *testing.T) {
 // failWhileRead writes to a store until it fails, some time after the disk is full, while others read. It returns how many writes were acknowledged.
 func failWhileRead(t *testing.T, fs vfs.FS, full *atomic.Bool) (acknowledged int) {
 	t.Helper()
-	l, _ := capture(hclog.Off)
+	l := hclog.NewNullLogger()
 	failures := make(chan error, 10)
-	logger := Pebble(l, func(err error) { failures <- err })
+	logger := NewGuard(l, func(err error) { failures <- err })
 	db, err := pebble.Open("db", &pebble.Options{FS: logger.FS(fs), Logger: logger, EventListener: logger.Events(), MemTableSize: 64 << 10})
 	if err != nil {
 		t.Fatal(err)
@@ -268,7 +268,7 @@ func failWhileRead(t *testing.T, fs vfs.FS, full *atomic.Bool) (acknowledged int
 }
 
 // A table that cannot be read is the store's failure, also if nobody but a compaction reads it: pebble would repeat that without end, and then stop writes.
-func TestPebbleLogger_FS_UnreadableTable(t *testing.T) {
+func TestGuard_FS_UnreadableTable(t *testing.T) {
 	for name, kind := range map[string]errorfs.OpKind{"Read": errorfs.OpFileReadAt, "Open": errorfs.OpOpen, "Stat": errorfs.OpFileStat} {
 		t.Run(name, func(t *testing.T) { unreadableTable(t, kind) })
 	}
@@ -282,8 +282,8 @@ func unreadableTable(t *testing.T, kind errorfs.OpKind) {
 		}
 		return nil
 	}))
-	l, _ := capture(hclog.Off)
-	logger := Pebble(l, nil)
+	l := hclog.NewNullLogger()
+	logger := NewGuard(l, nil)
 	cache := pebble.NewCache(0)
 	defer cache.Unref()
 	db, err := pebble.Open("db", &pebble.Options{FS: logger.FS(fs), Logger: logger, EventListener: logger.Events(), MemTableSize: 64 << 10, L0CompactionThreshold: 2, L0StopWritesThreshold: 4, Cache: cache})

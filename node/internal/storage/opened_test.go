@@ -1,4 +1,4 @@
-package logbridge
+package storage
 
 import (
 	"errors"
@@ -46,7 +46,7 @@ func TestOpened(t *testing.T) {
 }
 
 // A process that has no file descriptor left for some seconds, as with many connections, keeps its store, which writes meanwhile.
-func TestPebbleLogger_FS_NoDescriptors(t *testing.T) {
+func TestGuard_FS_NoDescriptors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var none atomic.Bool
 		var refused atomic.Int64
@@ -60,8 +60,8 @@ func TestPebbleLogger_FS_NoDescriptors(t *testing.T) {
 			}
 			return nil
 		}))
-		l, _ := capture(hclog.Off)
-		logger := Pebble(l, func(err error) { t.Errorf("the store has failed: %v", err) })
+		l := hclog.NewNullLogger()
+		logger := NewGuard(l, func(err error) { t.Errorf("the store has failed: %v", err) })
 		db, err := pebble.Open("db", &pebble.Options{FS: logger.FS(disk), Logger: logger, EventListener: logger.Events(), MemTableSize: 64 << 10,
 			FormatMajorVersion: pebble.FormatTableFormatV6}) // older ones pool channels, which bubbles must not share
 		if err != nil {

@@ -1,4 +1,4 @@
-package logbridge
+package storage
 
 import (
 	"errors"

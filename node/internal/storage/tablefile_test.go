@@ -1,4 +1,4 @@
-package logbridge
+package storage
 
 import (
 	"bytes"
@@ -47,7 +47,7 @@ func TestTableFile(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			below := &notedFile{}
-			f := &tableFile{File: below, p: Pebble(hclog.NewNullLogger(), nil)}
+			f := &tableFile{File: below, p: NewGuard(hclog.NewNullLogger(), nil)}
 			var want []byte
 			for i := range 100 {
 				b := bytes.Repeat([]byte{byte(i)}, 4096)

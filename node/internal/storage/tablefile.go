@@ -1,4 +1,4 @@
-package logbridge
+package storage
 
 import (
 	"errors"
@@ -13,7 +13,7 @@ const tablePiece = 128 << 10
 // another one after an error.
 type tableFile struct {
 	vfs.File
-	p       *PebbleLogger
+	p       *Guard
 	pending []byte // not written yet
 	err     error  // the first: all that follows fails with it, or the file would have a hole
 }

@@ -1,4 +1,4 @@
-package logbridge
+package storage
 
 import (
 	"errors"
@@ -14,7 +14,7 @@ import (
 // it may or may not have happened.
 var ErrStoreFailed = errors.New("store failed")
 
-// A PebbleLogger is the logger of one pebble store. It is safe for concurrent use. Make one for each Open of a store.
+// A Guard is the logger of one pebble store. It is safe for concurrent use. Make one for each Open of a store.
 //
 // # What Fatalf does, and why
 //
@@ -31,7 +31,7 @@ var ErrStoreFailed = errors.New("store failed")
 // A store that has failed must not be used, and one that stands still cannot be closed: DB.Close waits for the flush that will not
 // end. The goroutines and files that it holds then stay until the process ends. Callers that must not be stuck call the store inside
 // Do, and close it by Close.
-type PebbleLogger struct {
+type Guard struct {
 	logger  hclog.Logger
 	onFatal func(error)
 	timing  timing
@@ -47,13 +47,13 @@ type PebbleLogger struct {
 	released chan struct{}
 }
 
-var _ pebble.Logger = (*PebbleLogger)(nil)
+var _ pebble.Logger = (*Guard)(nil)
 
-// Pebble returns a logger for one store. onFatal is called once, at the first failure, on the goroutine that met it, with
+// NewGuard returns a guard for one store. onFatal is called once, at the first failure, on the goroutine that met it, with
 // pebble's locks held: it may only note the error and signal, never call the store or wait. So it is to have the failure logged elsewhere: the logger's file may be on
 // the disk that has failed. It may be nil. pebble holds locks also when it logs: l must not hang, see Lines.
-func Pebble(l hclog.Logger, onFatal func(error)) *PebbleLogger {
-	return &PebbleLogger{
+func NewGuard(l hclog.Logger, onFatal func(error)) *Guard {
+	return &Guard{
 		logger:   l.Named("pebble"),
 		onFatal:  onFatal,
 		failed:   make(chan struct{}),
@@ -64,19 +64,19 @@ func Pebble(l hclog.Logger, onFatal func(error)) *PebbleLogger {
 }
 
 // Infof logs pebble's account of its work as Debug.
-func (p *PebbleLogger) Infof(format string, args ...any) {
+func (p *Guard) Infof(format string, args ...any) {
 	if p.logger.IsDebug() {
 		p.logger.Debug(fmt.Sprintf(format, args...))
 	}
 }
 
 // Errorf logs as Error.
-func (p *PebbleLogger) Errorf(format string, args ...any) {
+func (p *Guard) Errorf(format string, args ...any) {
 	p.logger.Error(fmt.Sprintf(format, args...))
 }
 
 // Fatalf reports the failure and never returns; see the type.
-func (p *PebbleLogger) Fatalf(format string, args ...any) {
+func (p *Guard) Fatalf(format string, args ...any) {
 	err := fmt.Errorf("%w: %s", ErrStoreFailed, fmt.Sprintf(format, args...))
 	for _, a := range args {
 		if cause, ok := a.(error); ok {
@@ -99,10 +99,10 @@ type fatal struct {
 func (f *fatal) Unwrap() []error { return []error{f.error, f.cause} }
 
 // Failed is closed at the first failure. Err then tells it.
-func (p *PebbleLogger) Failed() <-chan struct{} { return p.failed }
+func (p *Guard) Failed() <-chan struct{} { return p.failed }
 
 // Err is nil until the store failed, then the first failure, which is an ErrStoreFailed.
-func (p *PebbleLogger) Err() error {
+func (p *Guard) Err() error {
 	select {
 	case <-p.failed:
 		return p.err
@@ -115,7 +115,7 @@ func (p *PebbleLogger) Err() error {
 // returns the failure at once and leaves call behind, blocked until Release. So a goroutine that is not ours, such as one of
 // dragonboat's workers, is never stuck in a failed store. What call was doing may or may not have happened; it must touch
 // nothing that its caller goes on to use after an error. The goroutine that runs it is kept for later calls, until Close or Release.
-func (p *PebbleLogger) Do(call func() error) error {
+func (p *Guard) Do(call func() error) error {
 	if err := p.Err(); err != nil {
 		return err
 	}
@@ -132,7 +132,7 @@ func (p *PebbleLogger) Do(call func() error) error {
 
 // Close closes the store by calling closeStore, when no call of Do is left in it, and returns the store's failure with what goes wrong. No
 // other calls may be made any more. A store that stands still is left as it is, but for Release.
-func (p *PebbleLogger) Close(closeStore func() error) error {
+func (p *Guard) Close(closeStore func() error) error {
 	done := make(chan error, 1)
 	go func() { // stops when the store is closed; Close waits for it unless the store stands still
 		p.calls.end()
@@ -150,7 +150,7 @@ func (p *PebbleLogger) Close(closeStore func() error) error {
 
 // Release ends the goroutines that the failed store blocked, and those that Do keeps. Call it when nothing uses the store any more. It is idempotent
 // and does not wait for them.
-func (p *PebbleLogger) Release() {
+func (p *Guard) Release() {
 	p.calls.end()
 	p.releases.Do(func() { close(p.released) })
 }
@@ -158,7 +158,7 @@ func (p *PebbleLogger) Release() {
 // Events returns a listener for the store's Options. Without it pebble calls Fatalf when a read meets a damaged block, on
 // the reader's goroutine; with it the damage is reported as a failure and the read returns its error. Stalls are
 // logged as warnings.
-func (p *PebbleLogger) Events() *pebble.EventListener {
+func (p *Guard) Events() *pebble.EventListener {
 	return &pebble.EventListener{
 		BackgroundError: func(err error) {
 			if p.Err() == nil { // else it follows from the failure
@@ -174,9 +174,9 @@ func (p *PebbleLogger) Events() *pebble.EventListener {
 }
 
 // broke reports an error of the disk as the store's failure.
-func (p *PebbleLogger) broke(err error) { p.fail(fmt.Errorf("%w: %w", ErrStoreFailed, err)) }
+func (p *Guard) broke(err error) { p.fail(fmt.Errorf("%w: %w", ErrStoreFailed, err)) }
 
-func (p *PebbleLogger) fail(err error) {
+func (p *Guard) fail(err error) {
 	p.once.Do(func() {
 		p.err = err
 		if p.onFatal != nil {

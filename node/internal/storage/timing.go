@@ -1,4 +1,4 @@
-package logbridge
+package storage
 
 import (
 	"slices"
@@ -118,14 +118,14 @@ func (t *timing) step(sync bool, call func() error) error {
 }
 
 // Syncs returns what the syncs of the store's log took. It never waits for the disk.
-func (p *PebbleLogger) Syncs() Syncs {
+func (p *Guard) Syncs() Syncs {
 	p.timing.mu.Lock()
 	defer p.timing.mu.Unlock()
 	return p.timing.syncs
 }
 
 // Waits is for how long the store's log has waited for the oldest write or sync that is under way: see Steps.
-func (p *PebbleLogger) Waits() time.Duration { return p.timing.steps.Waits() }
+func (p *Guard) Waits() time.Duration { return p.timing.steps.Waits() }
 
 // Uses are those of the store's disk that its log does not wait for, such as reads of tables. Others who use the same disk add theirs.
-func (p *PebbleLogger) Uses() *Uses { return &p.uses }
+func (p *Guard) Uses() *Uses { return &p.uses }
