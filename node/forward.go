@@ -83,7 +83,7 @@ func (n *Node) Forward(key func(*http.Request) string, opts *ForwardOptions, h h
 		context.AfterFunc(n.life.ctx, t.CloseIdleConnections) // runs once, when the node ends
 		f.transport = t
 	}
-	if _, err := httpAddress(n.c.Tags[f.tag], n.Addr()); err != nil {
+	if _, err := httpAddress(n.net.gossip.Self().Tags[f.tag], n.Addr()); err != nil {
 		n.log.Warn("other nodes cannot forward requests to this one: look at Config.Tags", "err", err)
 	}
 	return f
