@@ -19,7 +19,7 @@ import (
 func fat(t *testing.T, i, n int) Record {
 	t.Helper()
 	r := record(i, addrOf(i))
-	r.Cluster, r.Zone, r.Tags = uuid(99), "zone", map[string]string{}
+	r.Cluster, r.Zone, r.Tags = testID(99), "zone", map[string]string{}
 	for k := range n {
 		r.Tags[fmt.Sprint("k", k)] = ""
 	}
@@ -120,7 +120,7 @@ func TestCase075_ExchangeIsBounded(t *testing.T) {
 		want := 0
 		for i := range n {
 			r := thick
-			r.ID, r.Nonce = uuid(i+10), uint64(i)
+			r.ID, r.Nonce = testID(i+10), uint64(i)
 			b := coded(t, claim{Record: r, revision: 1})
 			for _, tab := range []*table{from, to} {
 				if tab.vet(r.ID, b) == nil {
@@ -217,7 +217,7 @@ func TestCase080_UnknownReturns(t *testing.T) {
 			late := w.start(record(4, addrOf(4)), []string{addrOf(1), addrOf(2)})
 			w.until(30*time.Second, "the late one is in", func() bool { return converged([]*site{sites[0], sites[1], late}) })
 			time.Sleep(20 * time.Second)
-			if m, ok := late.Member(uuid(3)); ok {
+			if m, ok := late.Member(testID(3)); ok {
 				t.Errorf("the late one made %+v of a farewell", m)
 			}
 			r := fat(t, 3, 4)
@@ -225,7 +225,7 @@ func TestCase080_UnknownReturns(t *testing.T) {
 			sites[2] = w.start(r, []string{addrOf(1)})
 			w.until(time.Minute, "B is back everywhere", func() bool {
 				for _, s := range append(sites, late) {
-					if m, _ := s.Member(uuid(3)); m.State != Alive || !cmp.Equal(m.Record, r) {
+					if m, _ := s.Member(testID(3)); m.State != Alive || !cmp.Equal(m.Record, r) {
 						return false
 					}
 				}

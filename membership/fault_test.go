@@ -29,7 +29,7 @@ func TestMembership_Failure(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			sites := w.startAll(3)
 			w.net.Hold(addrOf(3))
-			w.until(5*time.Second, "it is suspected", func() bool { return stateOf(sites[0], uuid(3)) == Suspect })
+			w.until(5*time.Second, "it is suspected", func() bool { return stateOf(sites[0], testID(3)) == Suspect })
 			w.net.Resume(addrOf(3))
 			w.until(5*time.Second, "it is alive again", func() bool { return converged(sites) })
 		})
@@ -45,7 +45,7 @@ func TestMembership_Failure(t *testing.T) {
 			for time.Now().Before(end) {
 				for _, s := range sites[:6] {
 					for _, m := range s.Members() {
-						if m.State == Failed && m.ID != uuid(7) {
+						if m.State == Failed && m.ID != testID(7) {
 							t.Fatalf("%s thinks that %s failed", s.Self().Name, m.Name)
 						}
 					}
@@ -105,7 +105,7 @@ func TestMembership_Restart(t *testing.T) {
 					_ = sites[3].Leave(t.Context())
 				}
 				sites[3].kill()
-				w.until(6*time.Second, "it is gone", func() bool { return stateOf(sites[1], uuid(4)) == want })
+				w.until(6*time.Second, "it is gone", func() bool { return stateOf(sites[1], testID(4)) == want })
 				sites[3] = w.start(sites[3].Self().again("10.0.1.4:7400"), []string{addrOf(2)})
 				w.until(2*time.Second, "all know the new address", func() bool { return converged(sites) })
 			})
@@ -152,7 +152,7 @@ func TestMembership_Restart(t *testing.T) {
 			next.kill()
 			time.Sleep(2 * time.Minute) // the old one gossips all the while
 			for _, s := range sites[:2] {
-				if m, _ := s.Member(uuid(3)); m.Incarnation != 2 {
+				if m, _ := s.Member(testID(3)); m.Incarnation != 2 {
 					t.Errorf("%s went back to incarnation %d", s.Self().Name, m.Incarnation)
 				}
 			}
@@ -235,7 +235,7 @@ func TestMembership_Split(t *testing.T) {
 			}
 			each(w.net.Drop)
 			w.until(20*time.Second, "both sides gave up the other", func() bool {
-				return stateOf(sites[0], uuid(6)) == Failed && stateOf(sites[5], uuid(1)) == Failed
+				return stateOf(sites[0], testID(6)) == Failed && stateOf(sites[5], testID(1)) == Failed
 			})
 			time.Sleep(10 * time.Minute)
 			each(w.net.Heal)
@@ -281,7 +281,7 @@ func TestMembership_Split(t *testing.T) {
 				t.Fatal(err)
 			}
 			w.until(30*time.Second, "the change is everywhere", func() bool {
-				return !slices.ContainsFunc(sites, func(s *site) bool { m, _ := s.Member(uuid(1)); return m.Zone != "z" })
+				return !slices.ContainsFunc(sites, func(s *site) bool { m, _ := s.Member(testID(1)); return m.Zone != "z" })
 			})
 		})
 	})

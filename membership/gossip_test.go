@@ -21,14 +21,14 @@ import (
 // book knows member 2, which belongs to cluster 8, as this node does.
 type book struct{}
 
-func (book) addr(id string) (string, bool) { return addrOf(2), id == uuid(2) }
+func (book) addr(id string) (string, bool) { return addrOf(2), id == testID(2) }
 func (book) addressee(id string) (c [16]byte) {
-	if id == uuid(2) {
-		c, _ = parseUUID(uuid(8))
+	if id == testID(2) {
+		c, _ = parseUUID(testID(8))
 	}
 	return c
 }
-func (b book) home() [16]byte { return b.addressee(uuid(2)) }
+func (b book) home() [16]byte { return b.addressee(testID(2)) }
 
 // inWire runs f in a bubble with a wire at address 1 and an endpoint at address 2.
 func inWire(t *testing.T, f func(t *testing.T, w *wire, peer *memnet.Endpoint)) {
@@ -43,7 +43,7 @@ func inWire(t *testing.T, f func(t *testing.T, w *wire, peer *memnet.Endpoint)) 
 		if err != nil {
 			t.Fatal(err)
 		}
-		w := newWire(own, uuid(1), book{})
+		w := newWire(own, testID(1), book{})
 		f(t, w, peer)
 		w.stop()
 		_, _ = own.Close(), peer.Close()
@@ -54,11 +54,11 @@ func TestWire_WriteToAddress(t *testing.T) {
 	// Ids are resolved, real addresses are taken as they are, and nothing is ever an error for memberlist.
 	inWire(t, func(t *testing.T, w *wire, peer *memnet.Endpoint) {
 		for _, a := range []memberlist.Address{
-			{Addr: "[fd00::1]:0", Name: uuid(2)},
+			{Addr: "[fd00::1]:0", Name: testID(2)},
 			{Addr: addrOf(2)},
-			{Addr: "[fd00::1]:0", Name: uuid(3)},
+			{Addr: "[fd00::1]:0", Name: testID(3)},
 			{Addr: "[fd00::1]:0", Name: addrOf(2)}, // only a join may name an address
-			{Addr: "nonsense", Name: uuid(4)},
+			{Addr: "nonsense", Name: testID(4)},
 		} {
 			if _, err := w.WriteToAddress([]byte("x"), a); err != nil {
 				t.Errorf("%v: %v", a, err)
@@ -77,7 +77,7 @@ func TestWire_WriteToAddress(t *testing.T) {
 // Stop ends streams that memberlist still reads from, and lets no new ones begin, but leaves the transport open.
 func TestWire_Stop(t *testing.T) {
 	inWire(t, func(t *testing.T, w *wire, peer *memnet.Endpoint) {
-		s, err := w.DialAddressTimeout(memberlist.Address{Addr: "[::]:0", Name: uuid(2)}, time.Second)
+		s, err := w.DialAddressTimeout(memberlist.Address{Addr: "[::]:0", Name: testID(2)}, time.Second)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -160,7 +160,7 @@ func TestLogWriter_Write(t *testing.T) {
 	for _, line := range []string{
 		"[DEBUG] memberlist: a", "[INFO] memberlist: b", "[WARN] memberlist: c", "[ERR] memberlist: d",
 		"[WARN] memberlist: ignoring alive message for 'x': y", "no level",
-		"[INFO] memberlist: Suspect " + uuid(2) + " has failed, no acks received",
+		"[INFO] memberlist: Suspect " + testID(2) + " has failed, no acks received",
 	} {
 		if n, err := w.Write([]byte(line + "\n")); n != len(line)+1 || err != nil {
 			t.Errorf("%q: %d, %v", line, n, err)
@@ -173,8 +173,8 @@ func TestLogWriter_Write(t *testing.T) {
 	if got := out.String(); !strings.HasPrefix(got, want) || strings.Contains(got, "late") {
 		t.Errorf("got %s, want it to begin with %s", got, want)
 	}
-	if len(silent) != 1 || silent[0] != uuid(2) {
-		t.Errorf("silent: got %v, want %s", silent, uuid(2))
+	if len(silent) != 1 || silent[0] != testID(2) {
+		t.Errorf("silent: got %v, want %s", silent, testID(2))
 	}
 }
 
@@ -252,7 +252,7 @@ func await(t *testing.T, m *Membership, i int, ok func(Member) bool) {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
 	for member := range m.Watch(ctx) {
-		if member.ID == uuid(i) && ok(member) {
+		if member.ID == testID(i) && ok(member) {
 			return
 		}
 	}

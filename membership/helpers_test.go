@@ -16,10 +16,10 @@ import (
 // lingering is how long goroutines of memberlist may outlive its Shutdown.
 const lingering = 15 * time.Second
 
-func uuid(i int) string { return fmt.Sprintf("00000000-0000-4000-8000-%012x", i) }
+func testID(i int) string { return fmt.Sprintf("00000000-0000-4000-8000-%012x", i) }
 
 func record(i int, addr string) Record {
-	return Record{ID: uuid(i), Name: fmt.Sprintf("n%d", i), Addr: addr, Incarnation: 1, Nonce: uint64(i)*1000 + 1, MaxVersion: 1}
+	return Record{ID: testID(i), Name: fmt.Sprintf("n%d", i), Addr: addr, Incarnation: 1, Nonce: uint64(i)*1000 + 1, MaxVersion: 1}
 }
 
 // again is the record of the next start at addr.

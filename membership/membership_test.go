@@ -48,11 +48,11 @@ func TestMembership_Members(t *testing.T) {
 	// Members of another cluster are shown, with their cluster; the node decides (case 79).
 	t.Run("ForeignClusterIsVisible", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
-			a := w.start(record(1, addrOf(1)), nil, func(c *Config) { c.Self.Cluster = uuid(100) })
-			b := w.start(record(2, addrOf(2)), []string{addrOf(1)}, func(c *Config) { c.Self.Cluster = uuid(200) })
+			a := w.start(record(1, addrOf(1)), nil, func(c *Config) { c.Self.Cluster = testID(100) })
+			b := w.start(record(2, addrOf(2)), []string{addrOf(1)}, func(c *Config) { c.Self.Cluster = testID(200) })
 			w.until(5*time.Second, "they see each other", func() bool { return converged([]*site{a, b}) })
-			if m, _ := a.Member(uuid(2)); m.Cluster != uuid(200) {
-				t.Errorf("cluster of 2 seen by 1: got %q, want %q", m.Cluster, uuid(200))
+			if m, _ := a.Member(testID(2)); m.Cluster != testID(200) {
+				t.Errorf("cluster of 2 seen by 1: got %q, want %q", m.Cluster, testID(200))
 			}
 		})
 	})
@@ -63,7 +63,7 @@ func TestMembership_Update(t *testing.T) {
 	t.Run("Spreads", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			sites := w.startAll(5)
-			err := sites[2].Update(func(r *Record) { r.Cluster, r.Tags, r.Runs = uuid(9), map[string]string{"a": "b"}, true })
+			err := sites[2].Update(func(r *Record) { r.Cluster, r.Tags, r.Runs = testID(9), map[string]string{"a": "b"}, true })
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -125,7 +125,7 @@ func TestMembership_Update(t *testing.T) {
 			s := w.start(record(1, addrOf(1)), nil)
 			before := s.Self()
 			for name, f := range map[string]func(*Record){
-				"id":          func(r *Record) { r.ID = uuid(2) },
+				"id":          func(r *Record) { r.ID = testID(2) },
 				"incarnation": func(r *Record) { r.Incarnation++ },
 				"nonce":       func(r *Record) { r.Nonce++ },
 				"addr":        func(r *Record) { r.Addr = "nowhere" },
@@ -158,7 +158,7 @@ func TestMembership_Leave(t *testing.T) {
 			t.Log("leave took", time.Since(start))
 			_ = sites[5].end.Close()
 			w.until(30*time.Second, "all see it left", func() bool {
-				return !slices.ContainsFunc(sites, func(s *site) bool { return stateOf(s, uuid(6)) != Left })
+				return !slices.ContainsFunc(sites, func(s *site) bool { return stateOf(s, testID(6)) != Left })
 			})
 		})
 	})
@@ -171,9 +171,9 @@ func TestMembership_Leave(t *testing.T) {
 				t.Fatal(err)
 			}
 			_ = sites[2].end.Close()
-			w.until(30*time.Second, "4 thinks that 3 failed", func() bool { return stateOf(sites[3], uuid(3)) == Failed })
+			w.until(30*time.Second, "4 thinks that 3 failed", func() bool { return stateOf(sites[3], testID(3)) == Failed })
 			w.net.Rejoin(addrOf(4))
-			w.until(40*time.Second, "4 knows that 3 left", func() bool { return stateOf(sites[3], uuid(3)) == Left })
+			w.until(40*time.Second, "4 knows that 3 left", func() bool { return stateOf(sites[3], testID(3)) == Left })
 		})
 	})
 	// After Leave all calls answer at once, and a second Leave says ErrClosed (case 71).
@@ -192,7 +192,7 @@ func TestMembership_Leave(t *testing.T) {
 			if err := s.Close(); err != nil {
 				t.Errorf("close: %v", err)
 			}
-			if got := stateOf(s, uuid(1)); got != Left {
+			if got := stateOf(s, testID(1)); got != Left {
 				t.Errorf("own state: got %v, want left", got)
 			}
 		})

@@ -3,6 +3,7 @@ package membership
 import (
 	"fmt"
 
+	"github.com/google/uuid"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/oarlock/oarlock/membership/memberpb"
@@ -103,7 +104,7 @@ func parse(b []byte) (claim, error) {
 	}
 	c := claim{
 		Record: Record{
-			ID:          formatUUID(m.GetId()),
+			ID:          uuid.UUID(m.GetId()).String(),
 			Name:        m.GetName(),
 			Addr:        m.GetAddr(),
 			Zone:        m.GetZone(),
@@ -130,7 +131,7 @@ func parse(b []byte) (claim, error) {
 	switch len(m.GetCluster()) {
 	case 0:
 	case 16:
-		c.Cluster = formatUUID(m.GetCluster())
+		c.Cluster = uuid.UUID(m.GetCluster()).String()
 	default:
 		return claim{}, fmt.Errorf("%w: %d bytes of cluster", errMalformed, len(m.GetCluster()))
 	}

@@ -15,7 +15,7 @@ import (
 func full() claim {
 	r := record(7, "[2001:db8::7]:7400")
 	r.Zone, r.Tags = "zone-a", map[string]string{"a": "1", "b": "", "c": "ü"}
-	r.Incarnation, r.Nonce, r.Cluster, r.Founder = 1<<60, 1<<63, uuid(99), 3
+	r.Incarnation, r.Nonce, r.Cluster, r.Founder = 1<<60, 1<<63, testID(99), 3
 	r.MinVersion, r.MaxVersion, r.Runs, r.Room, r.NoReplicas, r.Drains, r.Weight = 2, 5, true, 9, true, true, 7
 	r.Shards, r.Replicas, r.Ephemeral = 512, 7, true
 	return claim{Record: r, revision: 1 << 40, leaving: true}

@@ -1,7 +1,6 @@
 package membership
 
 import (
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"maps"
@@ -10,6 +9,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/google/uuid"
 )
 
 // Bounds of a record's fields. MaxRecord bounds them all together, so most records may use only a part of each.
@@ -178,20 +179,11 @@ func checkAddr(addr string) error {
 	return nil
 }
 
-// parseUUID reads the canonical form only, so that one node has one name.
+// parseUUID accepts only the canonical form, so that a node has exactly one ID string.
 func parseUUID(s string) ([16]byte, error) {
-	var u [16]byte
-	bad := fmt.Errorf("%.40q is not a UUID in canonical form", s)
-	if len(s) != 36 || s[8] != '-' || s[13] != '-' || s[18] != '-' || s[23] != '-' || s != strings.ToLower(s) {
-		return u, bad
-	}
-	if n, err := hex.Decode(u[:], []byte(s[:8]+s[9:13]+s[14:18]+s[19:23]+s[24:])); err != nil || n != len(u) {
-		return u, bad
+	u, err := uuid.Parse(s)
+	if err != nil || u.String() != s {
+		return uuid.Nil, fmt.Errorf("%.40q is not a UUID in canonical form", s)
 	}
 	return u, nil
-}
-
-func formatUUID(u []byte) string {
-	h := hex.EncodeToString(u)
-	return h[:8] + "-" + h[8:12] + "-" + h[12:16] + "-" + h[16:20] + "-" + h[20:]
 }

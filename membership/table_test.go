@@ -37,7 +37,7 @@ func hear(t *testing.T, tab *table, c claim) {
 }
 
 func state(tab *table, i int) State {
-	m, _ := tab.member(uuid(i))
+	m, _ := tab.member(testID(i))
 	return m.State
 }
 
@@ -48,7 +48,7 @@ func TestTable_State(t *testing.T) {
 			tab := told(t, 2)
 			var got []State
 			for _, f := range order {
-				f(tab, uuid(2))
+				f(tab, testID(2))
 				got = append(got, state(tab, 2))
 			}
 			if want := []State{Suspect, Failed}; !slices.Equal(got, want) {
@@ -59,8 +59,8 @@ func TestTable_State(t *testing.T) {
 	// A member that was given up does not count as alive because it answers: it has to clear itself.
 	t.Run("AnswerDoesNotRevive", func(t *testing.T) {
 		tab := told(t, 2)
-		tab.gone(uuid(2))
-		tab.answered(uuid(2))
+		tab.gone(testID(2))
+		tab.answered(testID(2))
 		if got := state(tab, 2); got != Suspect {
 			t.Errorf("got %v, want suspect", got)
 		}
@@ -92,26 +92,26 @@ func TestTable_Vet(t *testing.T) {
 		tab := told(t)
 		young := claim{Record: record(2, addrOf(2)).again(addrOf(3)), revision: 5}
 		hear(t, tab, young)
-		if err := tab.vet(uuid(2), coded(t, claim{Record: record(2, addrOf(2)), revision: 9})); !errors.Is(err, errStale) {
+		if err := tab.vet(testID(2), coded(t, claim{Record: record(2, addrOf(2)), revision: 9})); !errors.Is(err, errStale) {
 			t.Errorf("earlier incarnation: got %v, want %v", err, errStale)
 		}
 		before := young
 		before.revision, before.Addr = 4, addrOf(4)
 		hear(t, tab, before)
-		if addr, _ := tab.addr(uuid(2)); addr != young.Addr {
+		if addr, _ := tab.addr(testID(2)); addr != young.Addr {
 			t.Errorf("address: got %s, want %s", addr, young.Addr)
 		}
 	})
 	// A newer record counts at once, but does not say that the node is up: it may be an old rumour.
 	t.Run("NewerRecordDoesNotRevive", func(t *testing.T) {
 		tab := told(t, 2)
-		tab.gone(uuid(2))
-		tab.silent(uuid(2))
+		tab.gone(testID(2))
+		tab.silent(testID(2))
 		next := claim{Record: record(2, addrOf(2)).again(addrOf(9)), revision: 1}
-		if err := tab.vet(uuid(2), coded(t, next)); err != nil {
+		if err := tab.vet(testID(2), coded(t, next)); err != nil {
 			t.Fatal(err)
 		}
-		if m, _ := tab.member(uuid(2)); m.State != Failed || m.Addr != addrOf(9) {
+		if m, _ := tab.member(testID(2)); m.State != Failed || m.Addr != addrOf(9) {
 			t.Errorf("got %v at %s, want failed at %s", m.State, m.Addr, addrOf(9))
 		}
 	})
@@ -119,12 +119,12 @@ func TestTable_Vet(t *testing.T) {
 	t.Run("NonsenseIsLoggedOnce", func(t *testing.T) {
 		tab := told(t)
 		for range 3 {
-			if err := tab.vet(uuid(2), []byte("nonsense")); !errors.Is(err, errMalformed) {
+			if err := tab.vet(testID(2), []byte("nonsense")); !errors.Is(err, errMalformed) {
 				t.Errorf("got %v, want %v", err, errMalformed)
 			}
 		}
 		for i := range 10 * maxNotices {
-			_ = tab.vet(uuid(i+10), nil)
+			_ = tab.vet(testID(i+10), nil)
 		}
 		if n, _ := tab.drain(); len(n) != maxNotices {
 			t.Errorf("got %d notices, want %d", len(n), maxNotices)
@@ -149,7 +149,7 @@ func TestTable_Admit(t *testing.T) {
 	tab := told(t)
 	meet := func(how string, incarnation, nonce uint64) bool {
 		if how == hello {
-			return tab.admit(uuid(2), boot{incarnation, nonce})
+			return tab.admit(testID(2), boot{incarnation, nonce})
 		}
 		r := record(2, addrOf(2))
 		r.Incarnation, r.Nonce = incarnation, nonce
@@ -165,11 +165,11 @@ func TestTable_Admit(t *testing.T) {
 			t.Errorf("%s of start %d, nonce %d: admitted %v, want %v", c.how, c.incarnation, c.nonce, got, c.ok)
 		}
 	}
-	if m, _ := tab.member(uuid(2)); m.Incarnation != 5 || m.Nonce != 1 {
+	if m, _ := tab.member(testID(2)); m.Incarnation != 5 || m.Nonce != 1 {
 		t.Errorf("the member is start %d, nonce %d, want 5 and 1", m.Incarnation, m.Nonce)
 	}
 	for i := range 2 * maxMembers {
-		if !tab.admit(uuid(i+10), boot{1, 1}) {
+		if !tab.admit(testID(i+10), boot{1, 1}) {
 			t.Fatalf("stranger %d was refused", i)
 		}
 	}
@@ -195,9 +195,9 @@ func TestTable_Limit(t *testing.T) {
 		if err := tab.vet(more.ID, coded(t, more)); !errors.Is(err, errFull) {
 			t.Errorf("all up: got %v, want %v", err, errFull)
 		}
-		tab.gone(uuid(7))
+		tab.gone(testID(7))
 		hear(t, tab, more)
-		if _, ok := tab.member(uuid(7)); ok {
+		if _, ok := tab.member(testID(7)); ok {
 			t.Error("the one that is gone is still there")
 		}
 		if n := len(tab.members()); n != maxMembers {
@@ -208,8 +208,8 @@ func TestTable_Limit(t *testing.T) {
 	t.Run("Forget", func(t *testing.T) {
 		tab := told(t, 2, 3, 4)
 		hear(t, tab, claim{Record: record(3, addrOf(2)), revision: 2, leaving: true})
-		tab.gone(uuid(2))
-		tab.gone(uuid(3))
+		tab.gone(testID(2))
+		tab.gone(testID(3))
 		for _, c := range []struct {
 			after time.Duration
 			left  int

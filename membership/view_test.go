@@ -27,19 +27,19 @@ func TestMembership_Watch(t *testing.T) {
 			for range 3 {
 				ids = append(ids, (<-seen).ID)
 			}
-			if slices.Sort(ids); !slices.Equal(ids, []string{uuid(1), uuid(2), uuid(3)}) {
+			if slices.Sort(ids); !slices.Equal(ids, []string{testID(1), testID(2), testID(3)}) {
 				t.Errorf("current members: got %v", ids)
 			}
 			if err := sites[1].Update(func(r *Record) { r.Zone = "z" }); err != nil {
 				t.Fatal(err)
 			}
-			if m := <-seen; m.ID != uuid(2) || m.Zone != "z" {
+			if m := <-seen; m.ID != testID(2) || m.Zone != "z" {
 				t.Errorf("change: got %+v", m)
 			}
 			if err := sites[0].Update(func(r *Record) { r.Zone = "own" }); err != nil {
 				t.Fatal(err)
 			}
-			if m := <-seen; m.ID != uuid(1) || m.Zone != "own" {
+			if m := <-seen; m.ID != testID(1) || m.Zone != "own" {
 				t.Errorf("own change: got %+v", m)
 			}
 			sites[2].kill()
@@ -83,8 +83,8 @@ func TestMembership_Watch(t *testing.T) {
 				t.Fatalf("got %d members, want each of 3 once: %v", len(got), got)
 			}
 			for i, m := range got {
-				if m.ID != uuid(i+1) || m.Founder != 49 {
-					t.Errorf("got %s with founder %d, want %s with 49", m.ID, m.Founder, uuid(i+1))
+				if m.ID != testID(i+1) || m.Founder != 49 {
+					t.Errorf("got %s with founder %d, want %s with 49", m.ID, m.Founder, testID(i+1))
 				}
 			}
 		})
