@@ -143,7 +143,7 @@ func TestShard_TryLock_NeverSent(t *testing.T) {
 			})
 		}
 		wg.Wait()
-		if n := node.Returning(c.Node(i)); n != 0 {
+		if n := inspect(c.Node(i)).BackgroundReleases(); n != 0 {
 			t.Errorf("%d are being given back, want none", n)
 		}
 		c.Heal()

@@ -49,7 +49,7 @@ func openCluster(tb testing.TB, count int) []*node.Node {
 	}
 	for began := time.Now(); time.Since(began) < 3*time.Second; time.Sleep(50 * time.Millisecond) { // shards move to their preferred owners first
 		for _, n := range nodes {
-			if !node.Settled(n) {
+			if !inspect(n).Settled() {
 				began = time.Now()
 			}
 		}

@@ -208,7 +208,7 @@ func TestHandOver_ThereAndBack(t *testing.T) {
 		b := (a + 1) % 3
 		for range 5 {
 			began := time.Now()
-			node.HandOver(c.Node(a), 1, c.Node(b).ID())
+			inspect(c.Node(a)).HandOver(1, c.Node(b).ID())
 			c.AwaitOwnedBy(1, b)
 			if took := time.Since(began); took > 500*time.Millisecond {
 				t.Errorf("nobody owned the shard for %v, want at most 500ms", took)
@@ -231,7 +231,7 @@ func TestHandOver_WhileWritten(t *testing.T) {
 				mustPut(t, c.Node(a).ShardAt(1), "k", "v")
 			}
 			began := time.Now()
-			node.HandOver(c.Node(a), 1, c.Node(b).ID())
+			inspect(c.Node(a)).HandOver(1, c.Node(b).ID())
 			c.AwaitOwnedBy(1, b)
 			if took := time.Since(began); took > 500*time.Millisecond {
 				t.Errorf("nobody owned the shard for %v, want at most 500ms", took)
@@ -259,7 +259,7 @@ func TestShutdown_ShardComes(t *testing.T) {
 		began := time.Now()
 		wg.Go(func() { c.Shutdown(leaves) }) // stops when the node is shut down
 		time.Sleep(2 * time.Second)
-		node.Depose(c.Node(c.AwaitOwner(2)), 2, id)
+		_ = inspect(c.Node(c.AwaitOwner(2))).Transfer(2, id)
 		time.Sleep(ownerLease)
 		mustPut(t, c.Node((leaves+1)%3).ShardAt(2), "k", "v")
 		if took := time.Since(began); took > busy-3*time.Second {

@@ -159,3 +159,6 @@ func isDone(h node.Hold) bool {
 		return false
 	}
 }
+
+// inspect returns the inspector of n.
+func inspect(n *node.Node) env.Inspector { return env.InspectorOf(n) }

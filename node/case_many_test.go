@@ -74,7 +74,7 @@ func TestSession_Thousands(t *testing.T) {
 			}
 		}
 		puts("renewed in memory", ttl/2, 50*time.Millisecond)
-		node.Depose(h.Node(owner), 1, h.Node((owner+1)%3).ID()) // nobody has told the next owner of any silence
+		_ = inspect(h.Node(owner)).Transfer(1, h.Node((owner+1)%3).ID()) // nobody has told the next owner of any silence
 		h.AwaitOwnedBy(1, (owner+1)%3)
 		puts("renewed through the log", ttl, 200*time.Millisecond)
 		if st := h.Node(holder).Stats(); st.Sessions < count || st.SessionsLost != 0 {

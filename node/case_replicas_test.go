@@ -164,20 +164,20 @@ func TestReplicas_StayUntilOthersKnow(t *testing.T) {
 		h.AwaitReady()
 		id, known := leaves.ID(), newStopped()
 		h.gates[i].proposals(func(e *fsmpb.Entry, next func() error) error {
-			if !node.Votes(owner, 1, id) {
+			if !inspect(owner).IsVoter(1, id) {
 				known.hold(e)
 			}
 			return next()
 		})
-		if err := node.LayOut(within(t, 10*time.Second), owner, 1, owner.ID(), stays.ID(), comes.ID()); err != nil {
+		if err := inspect(owner).SetReplicas(within(t, 10*time.Second), 1, owner.ID(), stays.ID(), comes.ID()); err != nil {
 			t.Fatal(err)
 		}
 		known.await(t, "entry after the removal")
 		time.Sleep(3 * time.Second)
-		if !node.Here(leaves, 1) {
+		if !inspect(leaves).HasReplica(1) {
 			t.Error("the replica has left, and nobody but the owner may know that it was removed")
 		}
 		known.release()
-		h.Await("the replica to leave", func() bool { return !node.Here(leaves, 1) })
+		h.Await("the replica to leave", func() bool { return !inspect(leaves).HasReplica(1) })
 	})
 }

@@ -176,7 +176,7 @@ func TestCase043_SlowClaimsMakeOwners(t *testing.T) {
 		}
 		for range 4 { // by chance a third of a lease may begin in time
 			i := h.AwaitOwner(1)
-			node.HandOver(h.Node(i), 1, h.Node((i+1)%3).ID())
+			inspect(h.Node(i)).HandOver(1, h.Node((i+1)%3).ID())
 			h.AwaitOwner(1)
 			time.Sleep(ownerLease)
 		}

@@ -96,10 +96,10 @@ func TestCase002_FailoversDoNotRestartTheTTL(t *testing.T) {
 		fail  func(t *testing.T, c *nodetest.Cluster, free <-chan time.Duration)
 	}{
 		{"HandedOver", ttl + ttl/2, func(t *testing.T, c *nodetest.Cluster, free <-chan time.Duration) {
-			everySecond(t, c, func(n *node.Node, to string) { node.HandOver(n, 1, to) }, free)
+			everySecond(t, c, func(n *node.Node, to string) { inspect(n).HandOver(1, to) }, free)
 		}},
 		{"Deposed", 3 * ttl, func(t *testing.T, c *nodetest.Cluster, free <-chan time.Duration) {
-			everySecond(t, c, func(n *node.Node, to string) { node.Depose(n, 1, to) }, free)
+			everySecond(t, c, func(n *node.Node, to string) { _ = inspect(n).Transfer(1, to) }, free)
 		}},
 		{"ThreeKills", 3*ttl + 3*4*time.Second, func(t *testing.T, c *nodetest.Cluster, free <-chan time.Duration) {
 			for range 3 {
@@ -197,7 +197,7 @@ func TestLockOptions_Grace_ManyOwners(t *testing.T) {
 					}
 					for _, k := range others(c, i) {
 						if c.Node(k) != nil {
-							node.HandOver(c.Node(i), 1, c.Node(k).ID())
+							inspect(c.Node(i)).HandOver(1, c.Node(k).ID())
 						}
 					}
 				})
@@ -235,7 +235,7 @@ func TestLockOptions_Grace_ShortOwnerships(t *testing.T) {
 		for time.Since(died) < 2*grace && len(took) == 0 {
 			time.Sleep(5 * time.Second)
 			i := c.AwaitOwner(1)
-			node.HandOver(c.Node(i), 1, c.Node((i+1)%3).ID())
+			inspect(c.Node(i)).HandOver(1, c.Node((i+1)%3).ID())
 		}
 		if got := <-took; got < grace || got > grace*3/2 {
 			t.Errorf("granted after %v, want %v to %v", got, grace, grace*3/2)

@@ -71,7 +71,7 @@ func TestCase140_LaterOperationIsRefused(t *testing.T) {
 	bubble(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
 		for _, i := range []int{(owner + 1) % 3, owner} {
-			wantErr(t, "put with a field of a later version", node.PutLater(within(t, 10*time.Second), c.Node(i), 1), node.ErrInvalid)
+			wantErr(t, "put with a field of a later version", inspect(c.Node(i)).PutUnknownField(within(t, 10*time.Second), 1), node.ErrInvalid)
 		}
 		time.Sleep(5 * time.Second)
 		for i, n := range c.Nodes() {

@@ -90,7 +90,7 @@ func TestCase152_WatchesLeaveNothing(t *testing.T) {
 			for k := range nightly(500, 10_000) {
 				watchOnce(s, k)
 			}
-			c.Await("the feed to be idle", func() bool { return node.Waited(c.Node(i), 1) == 0 })
+			c.Await("the feed to be idle", func() bool { return inspect(c.Node(i)).WatchedPrefixes(1) == 0 })
 		}
 	})
 }

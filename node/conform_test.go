@@ -116,7 +116,7 @@ func TestConforming_WakesForItsOwnShard(t *testing.T) {
 		if ofFirst == nil || ofSecond == nil {
 			t.Fatal("an owner has not looked at its members")
 		}
-		if err := LayOut(t.Context(), n, 1, n.ID()); err != nil {
+		if err := (inspector{n}).SetReplicas(t.Context(), 1, n.ID()); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(5 * time.Second)

@@ -140,7 +140,7 @@ func TestRemote_DirectAfterRefusal(t *testing.T) {
 					}
 				})
 			}
-			node.HandOver(old, 1, next.ID())
+			inspect(old).HandOver(1, next.ID())
 			callers.Wait()
 			before := old.Stats().RequestsSent
 			for range 20 {

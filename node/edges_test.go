@@ -97,14 +97,14 @@ func TestShard_Lock_TimeoutsLeakNothing(t *testing.T) {
 		o := c.AwaitOwner(1)
 		s := c.Node(o).ShardAt(1)
 		mustLock(t, s, "x")
-		before := node.Contexts(c.Node(o), 1)
+		before := inspect(c.Node(o)).SessionContexts(1)
 		for range 50 {
 			if _, err := s.Lock(within(t, 50*time.Millisecond), "x", nil); err == nil {
 				t.Fatal("a held lock was granted")
 			}
 		}
 		time.Sleep(10 * time.Second)
-		if after := node.Contexts(c.Node(o), 1); after > before {
+		if after := inspect(c.Node(o)).SessionContexts(1); after > before {
 			t.Errorf("contexts at the session: got %d, want %d as before", after, before)
 		}
 	})
@@ -284,7 +284,7 @@ func TestBalancer_PreferredNodeIsCutOff(t *testing.T) {
 				defer p.own(t, c, rest[1], 0)()
 				time.Sleep(5 * time.Second)
 				if i := c.Owner(1); i >= 0 && i != idle {
-					node.Depose(c.Node(i), 1, c.Node(idle).ID())
+					_ = inspect(c.Node(i)).Transfer(1, c.Node(idle).ID())
 				}
 				time.Sleep(40 * time.Second)
 				if i := c.Owner(1); i == idle {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/node/nodetest"
 	"github.com/oarlock/oarlock/transport"
@@ -92,7 +91,7 @@ func TestNode_WatchOwners_ReplicaCannotAnswer(t *testing.T) {
 				}
 			}
 		})
-		node.HandOver(c.Node(owner), 1, c.Node(other).ID())
+		inspect(c.Node(owner)).HandOver(1, c.Node(other).ID())
 		addr := c.Addr(owner)
 		barred[here].Store(&addr)
 		c.Reject(here, owner) // what is open breaks

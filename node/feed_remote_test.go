@@ -110,7 +110,7 @@ func TestWatch_ReplicaVotesNotYet(t *testing.T) {
 		m := c.Mirror(c.Node(here).ShardAt(1), "k", nil)
 		c.Kill(victim)
 		began := time.Now()
-		for stale := c.Node(here).ShardAt(1).Stale(math.MaxInt64); !node.Here(c.Node(here), 1) || !has(t, stale, "before"); time.Sleep(time.Millisecond) {
+		for stale := c.Node(here).ShardAt(1).Stale(math.MaxInt64); !inspect(c.Node(here)).HasReplica(1) || !has(t, stale, "before"); time.Sleep(time.Millisecond) {
 			if time.Since(began) > time.Minute {
 				t.Fatal("no replica within a minute")
 			}

@@ -152,7 +152,7 @@ func TestNode_Forward_HangsBesideOwn(t *testing.T) {
 		p.own(t, c, b, 1)
 		wg.Go(func() { w.ask(a, "GET", "/", "") }) // stops when the handler does, or after a minute
 		time.Sleep(time.Second)
-		node.HandOver(c.Node(a), shard, c.Node(b).ID())
+		inspect(c.Node(a)).HandOver(shard, c.Node(b).ID())
 		c.AwaitOwnedBy(shard, b)
 		c.Await("a callback for the shard where there is a place", func() bool { return p.counts(c.Len())[a] == 1 })
 	})

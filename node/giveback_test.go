@@ -105,7 +105,7 @@ func TestLockOptions_MaxHold_OwnerNeverHeard(t *testing.T) {
 		}
 		c.Track("x", next)
 		time.Sleep(time.Second)
-		if got := node.Holds(c.Node(i), 1); got != 0 {
+		if got := inspect(c.Node(i)).SessionGrants(1); got != 0 {
 			t.Errorf("grants at the former holder's session: got %d, want 0", got)
 		}
 	})
@@ -130,7 +130,7 @@ func TestShard_ForceRelease_LeaksNothing(t *testing.T) {
 			<-l.Done()
 		}
 		time.Sleep(time.Second)
-		if got := node.Holds(c.Node(i), 1); got != 1 || keep.Check() != nil {
+		if got := inspect(c.Node(i)).SessionGrants(1); got != 1 || keep.Check() != nil {
 			t.Errorf("grants at the session: got %d, want 1, which is held: %v", got, keep.Check())
 		}
 	})

@@ -126,7 +126,7 @@ func TestHealing_ReplacesTheLost(t *testing.T) {
 		awaitReplicas(c, 3)
 		time.Sleep(10 * time.Second)
 		for i := 1; i <= 3; i++ { // each may have to give the leadership to any other
-			if got, want := node.Voters(c.Node(i), 1), replicasOf(c, i, 1); !slices.Equal(got, want) {
+			if got, want := inspect(c.Node(i)).Voters(1), replicasOf(c, i, 1); !slices.Equal(got, want) {
 				t.Errorf("node %d: voters: got %v, want %v", i, got, want)
 			}
 		}
@@ -188,7 +188,7 @@ func TestNode_Drain(t *testing.T) {
 			}
 		}
 		awaitReplicas(c, 3)
-		c.Await("an empty disk", func() bool { return len(node.Replicas(c.Node(0))) == 0 })
+		c.Await("an empty disk", func() bool { return len(inspect(c.Node(0)).StoredReplicas()) == 0 })
 		if err := c.Node(0).Drain(within(t, time.Second)); err != nil {
 			t.Errorf("drain with nothing left: %v", err)
 		}
@@ -375,7 +375,7 @@ func TestGrowth_LoneVoterLosesAWrite(t *testing.T) {
 		c.Await("the first newcomer to follow", func() bool {
 			return c.Node(a).Status().Shards[1].Applied >= c.Node(0).Status().Shards[1].Applied && c.Node(a).Status().Shards[1].Applied > 0
 		})
-		if n := len(node.Voters(c.Node(0), 1)); n != 1 {
+		if n := len(inspect(c.Node(0)).Voters(1)); n != 1 {
 			t.Fatalf("%d replicas vote: the test tests nothing", n)
 		}
 		c.Disk(0).Stall()
@@ -387,6 +387,6 @@ func TestGrowth_LoneVoterLosesAWrite(t *testing.T) {
 		c.Disk(b).Heal()
 		c.Restart(0)
 		c.AwaitReady()
-		c.Await("three voters", func() bool { return len(node.Voters(c.Node(0), 1)) == 3 })
+		c.Await("three voters", func() bool { return len(inspect(c.Node(0)).Voters(1)) == 3 })
 	})
 }

@@ -265,7 +265,7 @@ func TestHole_ShutdownDuringTheClaim(t *testing.T) {
 			}
 			return err
 		})
-		node.HandOver(h.Node(from), 1, h.Node(to).ID())
+		inspect(h.Node(from)).HandOver(1, h.Node(to).ID())
 		claim.await(t, "claim")
 		var wg sync.WaitGroup
 		wg.Go(func() { h.Shutdown(to) }) // stops when the node is shut down

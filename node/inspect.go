@@ -2,15 +2,22 @@ package node
 
 import (
 	"context"
+	"fmt"
+	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node/internal/env"
+	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// inspector is what tests see of a node's inside.
+// Tests outside this package reach the inspector through env, so Node needs no exported method.
+func init() { env.InspectorOf = func(n any) env.Inspector { return inspector{n.(*Node)} } }
+
+// inspector implements env.Inspector, which documents its methods.
 type inspector struct{ n *Node }
 
-// Applied is what env.Inspector promises.
 func (i inspector) Applied(shard int) (index uint64, ok bool) {
 	m := i.machine(shard)
 	if m == nil {
@@ -19,7 +26,6 @@ func (i inspector) Applied(shard int) (index uint64, ok bool) {
 	return m.Applied(), true
 }
 
-// Hash is what env.Inspector promises.
 func (i inspector) Hash(shard int) (hash uint64, ok bool) {
 	m := i.machine(shard)
 	if m == nil || !i.n.life.calls.enter() { // nobody may call a store that is being closed
@@ -42,7 +48,6 @@ func (i inspector) machine(shard int) *fsm.Machine {
 	return g.here().machine.Load()
 }
 
-// Leads is what env.Inspector promises.
 func (i inspector) Leads(shard int) (leads bool, term uint64) {
 	g := i.n.group(shard)
 	if g == nil || g.here() == nil {
@@ -52,34 +57,15 @@ func (i inspector) Leads(shard int) (leads bool, term uint64) {
 	return v.Self, v.Term
 }
 
-// Transfer is what env.Inspector promises.
 func (i inspector) Transfer(shard int, node string) error {
 	g := i.n.group(shard)
 	return i.n.disk.host.Transfer(g.id, g.replicaOn(node))
 }
 
-// Propose is what env.Inspector promises.
 func (i inspector) Propose(ctx context.Context, shard int, entry []byte) error {
 	return i.n.disk.host.Propose(ctx, i.n.group(shard).id, entry, i.n.c.ElectionTimeout)
 }
 
-// Sessions is what env.Inspector promises.
-func (i inspector) Sessions() []env.Session {
-	r := i.n.renewer
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	all := make([]env.Session, 0, len(r.sessions))
-	for s := range r.sessions {
-		x := env.Session{Shard: int(s.g.id), Token: uint64(s.id()), TTL: s.ttl, Trusted: s.hold.check() == nil}
-		s.mu.Lock() // after the check: a renewal that comes between the two makes the session younger
-		x.Renewed = s.renewed
-		s.mu.Unlock()
-		all = append(all, x)
-	}
-	return all
-}
-
-// Scan is what env.Inspector promises.
 func (i inspector) Scan() error {
 	if !i.n.life.calls.enter() {
 		return nil
@@ -88,27 +74,62 @@ func (i inspector) Scan() error {
 	return scan(i.n.disk.db)
 }
 
-// Settled is what env.Inspector promises.
-func (i inspector) Settled() bool {
-	n, cl := i.n, i.n.cluster.Load()
-	if cl == nil {
+func (i inspector) HasReplica(shard int) bool {
+	l := i.n.group(shard).here()
+	return l != nil && l.machine.Load() != nil
+}
+
+func (i inspector) Voters(shard int) (nodes []string) {
+	for _, r := range i.n.group(shard).here().voters() {
+		nodes = append(nodes, r.GetNode())
+	}
+	return nodes
+}
+
+func (i inspector) VoterCount(shard int) int { return len(i.n.group(shard).here().voting()) }
+
+func (i inspector) IsVoter(shard int, id string) bool {
+	for _, node := range i.n.disk.host.Voters(uint64(shard)) {
+		if node == id {
+			return true
+		}
+	}
+	return false
+}
+
+func (i inspector) SetReplicas(ctx context.Context, shard int, nodes ...string) error {
+	g := i.n.group(shard)
+	old := g.set.Load().ReplicaSet
+	b, err := proto.Marshal(nextSet(old, nodes, &wire.Identity{LaidOut: old.GetGeneration()}))
+	if err != nil {
+		return err
+	}
+	_, err = i.n.system().Put(ctx, layoutKey(g.id), b, nil)
+	return err
+}
+
+func (i inspector) Reopen(shard int) {
+	l := i.n.group(shard).here()
+	l.Opened(l.machine.Load())
+}
+
+func (i inspector) ReadStale(shard int, maxAge time.Duration, read func()) bool {
+	return i.n.group(shard).stale(i.n.life.ctx, maxAge, func(*fsm.Machine) bool {
+		read()
 		return true
+	})
+}
+
+func (i inspector) Refresh(shard int) bool { return i.n.group(shard).here().refresh(i.n.life.ctx) }
+
+func (i inspector) StoredReplicas() (found []string) {
+	logs, _ := i.n.disk.host.Found()
+	for _, r := range logs {
+		found = append(found, fmt.Sprint("log of shard ", r.Shard))
 	}
-	for _, g := range cl.groups {
-		if g.owned() == nil {
-			continue
-		}
-		var seats []seat
-		for _, r := range g.here().voters() {
-			if id := r.GetNode(); id == n.ID() {
-				seats = append(seats, n.mySeat(g))
-			} else if n.alive(id) {
-				seats = append(seats, n.seatOf(g, id))
-			}
-		}
-		if choose(seats, n.ID()) != n.ID() {
-			return false
-		}
+	_ = fsm.Replicas(i.n.disk.db, func(shard, _ uint64) { found = append(found, fmt.Sprint("state of shard ", shard)) })
+	for _, shard := range i.n.home.id.Joined {
+		found = append(found, fmt.Sprint("note of shard ", shard))
 	}
-	return true
+	return found
 }

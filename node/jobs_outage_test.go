@@ -134,7 +134,7 @@ func TestShard_RunOnce_EndsInAnOutage(t *testing.T) {
 func TestShard_RunOnce_RecordedLate(t *testing.T) {
 	bubble(t, 3, &nodetest.Options{Config: patientSessions}, func(t *testing.T, c *nodetest.Cluster) {
 		_, err := c.Node(0).ShardAt(1).RunOnce(t.Context(), "job", nil, func(_ context.Context, r *node.Run) ([]byte, error) {
-			time.AfterFunc(2*time.Second, node.Occupy(r)) // longer than RequestTimeout
+			time.AfterFunc(2*time.Second, inspect(c.Node(0)).BlockRelease(r)) // longer than RequestTimeout
 			return []byte("first"), nil
 		})
 		wantErr(t, "a record that waits", err, node.ErrUnknown)

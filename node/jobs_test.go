@@ -469,7 +469,7 @@ func TestShard_RunOnce_WaitersAreForgotten(t *testing.T) {
 				})
 			}
 			time.Sleep(time.Second)
-			if got := node.Queued(owner, 1); got != 51 {
+			if got := inspect(owner).QueuedOps(1); got != 51 {
 				t.Errorf("while they wait the owner knows of %d, want 51", got)
 			}
 			return nil, nil
@@ -478,7 +478,7 @@ func TestShard_RunOnce_WaitersAreForgotten(t *testing.T) {
 			t.Fatal(err)
 		}
 		wg.Wait()
-		if got := node.Queued(owner, 1); got != 0 {
+		if got := inspect(owner).QueuedOps(1); got != 0 {
 			t.Errorf("after the job the owner knows of %d, want none", got)
 		}
 	})
@@ -489,14 +489,14 @@ func TestShard_RunOnce_FormerOwnerForgets(t *testing.T) {
 	bubble(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		former := c.AwaitOwner(1)
 		mustRun(t, c.Node(former).ShardAt(1), "first", &node.JobOptions{Keep: time.Hour})
-		was := node.Kept(c.Node(former), 1)
-		node.HandOver(c.Node(former), 1, c.Node((former+1)%3).ID())
+		was := inspect(c.Node(former)).RetainedJobs(1)
+		inspect(c.Node(former)).HandOver(1, c.Node((former+1)%3).ID())
 		c.Await("another owner", func() bool { i := c.Owner(1); return i >= 0 && i != former })
 		for k := range 10 {
 			mustRun(t, c.Node((former+1)%3).ShardAt(1), fmt.Sprint("job", k), &node.JobOptions{Keep: time.Hour})
 		}
 		time.Sleep(time.Second)
-		if got := node.Kept(c.Node(former), 1); c.Owner(1) != former && got != was {
+		if got := inspect(c.Node(former)).RetainedJobs(1); c.Owner(1) != former && got != was {
 			t.Errorf("the former owner remembers %d jobs, had %d", got, was)
 		}
 	})

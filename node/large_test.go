@@ -205,14 +205,14 @@ func TestOwnership_LargeValuesWithoutRoom(t *testing.T) {
 		owner, other := c.Node(i), c.Node(others(c, i)[0])
 		l := mustLock(t, other.ShardAt(1), "lock")
 		mustPut(t, owner.ShardAt(1), "k", "v") // the session is there
-		free := node.FillNetwork(owner)
+		free := inspect(owner).FillNetwork()
 		written := make(chan error, 1)
 		go func() { // stops when it is written, or with the node
 			_, err := owner.ShardAt(1).Put(within(t, time.Minute), "k", make([]byte, 100<<10), nil)
 			written <- err
 		}()
 		time.Sleep(100 * time.Millisecond)
-		node.Cool(owner, 1)
+		inspect(owner).ForceLoggedRenewals(1)
 		time.Sleep(2 * ttl)
 		wantErr(t, "a lock after twice its TTL", l.Check(), nil)
 		if _, err := other.ShardAt(1).Session(within(t, time.Second), 0); err != nil {
@@ -222,7 +222,7 @@ func TestOwnership_LargeValuesWithoutRoom(t *testing.T) {
 			t.Error("the large value did not wait")
 		}
 		began := time.Now()
-		node.HandOver(owner, 1, other.ID())
+		inspect(owner).HandOver(1, other.ID())
 		if took := time.Since(began); took > 3*time.Second {
 			t.Errorf("the hand-over took %v", took)
 		}
@@ -255,7 +255,7 @@ func TestOwnership_LargeValuesHoldUpNoExpiry(t *testing.T) {
 			freed <- time.Now()
 		}()
 		time.Sleep(100 * time.Millisecond)
-		free := node.FillNetwork(c.Node(owner))
+		free := inspect(c.Node(owner)).FillNetwork()
 		written := make(chan error, 1)
 		go func() { // stops when there is room
 			_, err := c.Node(owner).ShardAt(1).Put(within(t, time.Minute), "k", make([]byte, 100<<10), nil)

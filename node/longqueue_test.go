@@ -150,14 +150,14 @@ func TestHealing_LongQueue(t *testing.T) {
 		h.Kill(dead)
 		began := time.Now()
 		healed := func() bool {
-			voters := node.Voters(h.Node(owner), 1)
+			voters := inspect(h.Node(owner)).Voters(1)
 			return len(voters) == 3 && !slices.Contains(voters, gone)
 		}
 		for !healed() && time.Since(began) < 2*time.Minute {
 			time.Sleep(time.Second)
 		}
 		if !healed() {
-			t.Errorf("voters after %v: %v, want three without %s", time.Since(began), node.Voters(h.Node(owner), 1), gone)
+			t.Errorf("voters after %v: %v, want three without %s", time.Since(began), inspect(h.Node(owner)).Voters(1), gone)
 		}
 		stop()
 		end()

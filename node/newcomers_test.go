@@ -27,7 +27,7 @@ func TestHealing_NewcomerIsLost(t *testing.T) {
 		for done := false; !done; time.Sleep(50 * time.Millisecond) {
 			for _, n := range c.Nodes() {
 				for s := range 3 {
-					if got := node.Voting(n, s); got < 3 {
+					if got := inspect(n).VoterCount(s); got < 3 {
 						t.Fatalf("%v after the newcomer's death shard %d has %d voters, want three as before", time.Since(began), s, got)
 					}
 				}
@@ -47,7 +47,7 @@ func TestHealing_NewcomerIsLost(t *testing.T) {
 func TestHealing_NewcomerOfALoneReplicaIsLost(t *testing.T) {
 	bubble(t, 2, nil, func(t *testing.T, c *nodetest.Cluster) {
 		i, lost := 1-c.AwaitOwner(1), uuid.NewString()
-		if err := node.LayOut(within(t, 10*time.Second), c.Node(i), 1, lost); err != nil {
+		if err := inspect(c.Node(i)).SetReplicas(within(t, 10*time.Second), 1, lost); err != nil {
 			t.Fatal(err)
 		}
 		c.Await("the new layout", func() bool { return slices.Equal(replicasOf(c, i, 1), []string{lost}) })
@@ -105,7 +105,7 @@ func TestHealing_NewcomerIsOutOfReach(t *testing.T) {
 		other := c.Node(free[1-next]).ID()
 		c.Await("another successor, which votes", func() bool {
 			at := c.Owner(1)
-			return at >= 0 && node.Voting(c.Node(at), 1) == 3 && slices.Contains(node.Voters(c.Node(at), 1), other)
+			return at >= 0 && inspect(c.Node(at)).VoterCount(1) == 3 && slices.Contains(inspect(c.Node(at)).Voters(1), other)
 		})
 	})
 }

@@ -194,7 +194,7 @@ func TestOwnOptions_Max_SlowCallback(t *testing.T) {
 		if c.Owner(1) == a {
 			t.Fatal("one node owns both shards")
 		}
-		node.HandOver(c.Node(c.Owner(1)), 1, c.Node(a).ID())
+		inspect(c.Node(c.Owner(1))).HandOver(1, c.Node(a).ID())
 		c.AwaitOwnedBy(1, a)
 		ctx, cancel := context.WithCancel(t.Context())
 		var wg sync.WaitGroup
@@ -268,14 +268,14 @@ func TestNode_Own_HangingCallback(t *testing.T) {
 		c.Heal()
 		time.Sleep(80 * time.Second) // the node counts as steady again
 		second := working("after the node was cut off")
-		node.HandOver(c.Node(second), 1, c.Node(first).ID())
+		inspect(c.Node(second)).HandOver(1, c.Node(first).ID())
 		time.Sleep(20 * time.Second)
 		second = working("after the shard was given back")
 
 		h.mu.Lock()
 		h.first[second] = true
 		h.mu.Unlock()
-		node.HandOver(c.Node(second), 1, c.Node(first).ID()) // and from there to one whose callback hangs from now on, too
+		inspect(c.Node(second)).HandOver(1, c.Node(first).ID()) // and from there to one whose callback hangs from now on, too
 		time.Sleep(20 * time.Second)
 		c.StepClock(c.AwaitOwner(1), ownerLease)
 		time.Sleep(40 * time.Second)

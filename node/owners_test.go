@@ -31,7 +31,7 @@ func TestNode_WatchOwners_ReplicaIsMade(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		c.Delay(here, owner, 300*time.Millisecond, 0) // so that the state takes its time
 		c.Kill(victim)
-		c.Await("a replica here", func() bool { return node.Here(c.Node(here), 1) })
+		c.Await("a replica here", func() bool { return inspect(c.Node(here)).HasReplica(1) })
 		time.Sleep(5 * time.Second)
 		cancel()
 		watch.Wait()
@@ -74,7 +74,7 @@ func TestNode_WatchOwners_BesideDeadShards(t *testing.T) {
 				}
 			}
 		}
-		node.HandOver(c.Node(from), moved, c.Node(to).ID())
+		inspect(c.Node(from)).HandOver(moved, c.Node(to).ID())
 		c.AwaitOwnedBy(moved, to)
 		o, _ := c.Node(to).ShardAt(moved).Owned()
 		time.Sleep(1500 * time.Millisecond)

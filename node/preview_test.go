@@ -19,7 +19,7 @@ func TestNode_Plan_ShardWithoutOwner(t *testing.T) {
 		if got := replicasOf(c, asks, 0); len(got) != 1 || got[0] != c.Node(plans).ID() {
 			t.Fatalf("got the system shard on %v, want it on node %d", got, plans)
 		}
-		if err := node.LayOut(within(t, 10*time.Second), c.Node(lost), 1, c.Node(lost).ID()); err != nil { // as if it had been moved there: nobody asks about a founding layout
+		if err := inspect(c.Node(lost)).SetReplicas(within(t, 10*time.Second), 1, c.Node(lost).ID()); err != nil { // as if it had been moved there: nobody asks about a founding layout
 			t.Fatal(err)
 		}
 		c.Kill(lost)

@@ -85,7 +85,7 @@ func TestRecord_TTL_LargeOnesAreAgedOnce(t *testing.T) {
 			mu.Unlock()
 			return next()
 		})
-		node.HandOver(h.Node(i), 1, h.Node((i+1)%3).ID())
+		inspect(h.Node(i)).HandOver(1, h.Node((i+1)%3).ID())
 		mu.Lock()
 		defer mu.Unlock()
 		if want := []int{most + more, more}; !slices.Equal(named, want) {
@@ -135,7 +135,7 @@ func TestRecord_TTL_HandOverHoldsUpNoWork(t *testing.T) {
 			}
 			return next()
 		})
-		node.HandOver(h.Node(i), 1, h.Node((i+1)%3).ID())
+		inspect(h.Node(i)).HandOver(1, h.Node((i+1)%3).ID())
 		time.Sleep(2 * time.Second)
 		mu.Lock()
 		if pause := begun.Sub(ended); aged < 3 || pause <= 0 || pause > 2*slow {

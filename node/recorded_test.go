@@ -151,7 +151,7 @@ func TestShard_Lock_AmongManyOperations(t *testing.T) {
 		h.gates[owner].proposals(func(e *fsmpb.Entry, next func() error) error {
 			err := next()
 			if slices.ContainsFunc(e.GetBatch().GetOps(), func(op *fsmpb.Op) bool { return op.GetLock() != nil }) && !lost.Swap(true) {
-				return errors.Join(raft.ErrOutcomeUnknown, node.UseNumbers(n, 1))
+				return errors.Join(raft.ErrOutcomeUnknown, inspect(n).ExhaustSequence(1))
 			}
 			return err
 		})

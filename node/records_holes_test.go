@@ -73,12 +73,12 @@ func TestShard_Stale_ListOfARevisionAhead(t *testing.T) {
 func TestShard_Stale_OvertakenByARefresh(t *testing.T) {
 	bubble(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		n := c.Node(others(c, c.AwaitOwner(1))[0])
-		node.Refresh(n, 1)
+		inspect(n).Refresh(1)
 		time.Sleep(time.Minute)
 		reads := 0
-		ok := node.ReadStale(n, 1, time.Second, func() {
+		ok := inspect(n).ReadStale(1, time.Second, func() {
 			if reads++; reads == 1 { // this one has what it read a minute ago
-				node.Refresh(n, 1)
+				inspect(n).Refresh(1)
 			}
 		})
 		if !ok || reads != 2 {
@@ -148,7 +148,7 @@ func TestPut_TTLOfManyHandedOver(t *testing.T) {
 		for range 7 {
 			time.Sleep(8 * time.Second)
 			i := c.AwaitOwner(1)
-			node.HandOver(c.Node(i), 1, c.Node((i+1)%3).ID())
+			inspect(c.Node(i)).HandOver(1, c.Node((i+1)%3).ID())
 		}
 		time.Sleep(4 * time.Second)
 		if keys, _ := keysOf(t, s, "k", &node.ListOptions{KeysOnly: true}); len(keys) != 0 {

@@ -164,7 +164,7 @@ func TestWatch_RelistBeyondRequestTimeout(t *testing.T) {
 		c.Delay(remote, 0, 40*time.Millisecond, 0) // each way
 		mirrors := map[string]*nodetest.Mirror{
 			"a watch from a revision that is forgotten": c.Mirror(c.Node(remote).ShardAt(1), "k", &node.WatchOptions{From: 1, Relist: true}),
-			"the node's own": c.Mirror(node.System(c.Node(remote)), "", &node.WatchOptions{Initial: true}),
+			"the node's own": c.Mirror(inspect(c.Node(remote)).SystemShard().(*node.Shard), "", &node.WatchOptions{Initial: true}),
 		}
 		time.Sleep(10 * time.Second)
 		for what, m := range mirrors {

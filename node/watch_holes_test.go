@@ -262,7 +262,7 @@ func TestWatch_ReplicaOpens(t *testing.T) {
 		m := c.Mirror(n.ShardAt(1), "k", nil)
 		time.Sleep(time.Second)
 		before := n.Stats().WatchWakeups
-		node.Reopen(n, 1)
+		inspect(n).Reopen(1)
 		time.Sleep(time.Second)
 		if got := n.Stats().WatchWakeups - before; got != 1 {
 			t.Errorf("woken %d times, want once", got)
@@ -299,7 +299,7 @@ func TestWatch_ReplicaIsMade(t *testing.T) {
 		time.Sleep(time.Second)
 		c.Drop(here, owner) // who would bring the replica's state
 		c.Kill(victim)
-		c.Await("a replica here", func() bool { return node.Here(c.Node(here), 1) })
+		c.Await("a replica here", func() bool { return inspect(c.Node(here)).HasReplica(1) })
 		mustPut(t, c.Node(owner).ShardAt(1), "k", "v")
 		time.Sleep(2 * time.Second)
 		if n, _ := m.Events(); n != 1 {

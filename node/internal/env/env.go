@@ -66,35 +66,6 @@ type RaftGate interface {
 	Read(ctx context.Context, shard uint64, next func() error) error
 }
 
-// An Inspector looks into a node, for tests.
-type Inspector interface {
-	// Applied is the index of the last entry that the shard's replica here has applied. ok is false where no replica runs.
-	Applied(shard int) (index uint64, ok bool)
-	// Hash is a hash of all of that replica's state, which takes long if there is much.
-	Hash(shard int) (hash uint64, ok bool)
-	// Leads says whether Raft publishes the shard's replica here as the leader, and the term.
-	Leads(shard int) (leads bool, term uint64)
-	// Transfer asks Raft to let the replica on another node lead, without a word to the owner.
-	Transfer(shard int, node string) error
-	// Propose proposes an entry through this node, as one that was forwarded and comes late.
-	Propose(ctx context.Context, shard int, entry []byte) error
-	// Sessions are the sessions that this node holds or held a moment ago.
-	Sessions() []Session
-	// Settled says whether the node has nothing to hand over: the shards that it owns prefer it to every node that is alive.
-	Settled() bool
-	// Scan looks at the whole of the node's database, and returns what is wrong with it. It returns nil for a node that is closed.
-	Scan() error
-}
-
-// A Session is what a node knows of a session that it holds.
-type Session struct {
-	Shard   int
-	Token   uint64
-	TTL     time.Duration
-	Renewed time.Duration // when the last renewal that was accepted was sent, by the node's clock
-	Trusted bool          // the holder believes in it
-}
-
 // Date is what Wall says.
 func (e *Env) Date() time.Time {
 	if e.Wall != nil {
