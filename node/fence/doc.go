@@ -1,55 +1,75 @@
-// Package fence checks fencing tokens where they must be checked: at the resource that a lock protects.
+// Package fence checks fencing tokens at the resource that a distributed lock protects.
 //
-// A lock service can grant a lock to one holder at a time, but it cannot stop a holder that was paused after its last
-// look at the lock and writes when it wakes up, minutes later. Only the resource can, if each write carries the token of
-// the grant it is made under and the resource remembers the highest token it has seen: a smaller one belongs to a grant
-// that has ended, and its write is refused. Tokens of one shard of oarlock only ever rise, so this is enough.
+// A lock service grants a lock to one holder at a time. It cannot stop a holder that is paused
+// after checking the lock and then writes minutes later. Only the resource can stop that write.
+// Each write carries the token of its grant, and the resource remembers the highest token it has
+// seen. Tokens of a shard only increase, so a smaller token belongs to a grant that has ended, and
+// the resource rejects the write.
 //
-// That is so for what one holder has at a time: Lock, LockAll, elections, runs of jobs and ownership of shards. Permits of
-// a Semaphore and read locks are held side by side, each under a token of its own, and a larger one does not say that a
-// smaller grant has ended: a check would lock out holders that are alive. For their writes to oarlock's records there is
-// Shard.Guarded, which asks whether that very grant is held. Other resources cannot tell a late one. Nor does the token of a Session fence: it is as old as the session. Give that of
-// the lock which was taken in it.
+// # Choosing a checker
 //
-// # What there is
+//   - [Guard] protects something in the memory of one process: a cache, a device, or a file that
+//     only this process writes.
+//   - [SQL] protects a database. It checks a table of highest tokens in the same transaction as the
+//     write.
+//   - [HTTP] is middleware for a single-process server, built on a Guard. [Transport], [SetToken]
+//     and [Refused] are the client side.
 //
-//   - Guard, for what lives in the memory of one process: a cache, a device, a file that only this process writes.
-//   - SQL, for a database: a table of highest tokens, checked in the transaction of the write itself.
-//   - HTTP, for a server of one process whose handlers write: a middleware over a Guard, and the client's side of it.
+// Each checker rejects a smaller token with a [*StaleError], which matches [ErrStale]. It accepts
+// an equal token, because one holder may write many times, and it remembers a larger one. Tokens
+// are uint64 values from 1 to [MaxToken]; convert a node.Token with uint64(lock.Token()). The
+// package imports only the standard library, so the process that hosts the resource need not run a
+// node.
 //
-// Each of them refuses a smaller token with a *StaleError, which says what was seen and matches ErrStale, accepts an
-// equal one, since one holder may write many times, and remembers a larger one. Tokens are plain uint64 from 1 to
-// MaxToken; give a node.Token as uint64(lock.Token()). The package imports nothing but the standard library, so that a
-// process that only keeps the resource need not embed a node.
+// # Which tokens can fence
 //
-// # What a resource is
+// Use the token of an exclusive grant: Lock, LockAll, an election, a job run or shard ownership.
 //
-// A resource is a name for what one lock protects. Tokens are compared within a resource and nowhere else, and must all
-// come from one shard: those of different shards, or of different clusters, say nothing about each other. Use the same
-// resource for everything that is written under one lock, and never one resource for two locks: if their grants
-// interleave, the holder of one locks out the holder of the other.
+// Do not use the token of a Semaphore permit or a read lock. Several of those are held at once,
+// each with its own token, so a check would lock out live holders. For their writes to oarlock's
+// own records use Shard.Guarded, which checks that the exact grant is still held. An external
+// resource cannot detect their late writes.
 //
-// # What it is not
+// Do not use the token of a Session either, because it dates from the start of the session. Use the
+// token of the lock that was taken in the session.
 //
-// It is no lock: two writers with the same token are both let in, one after the other. It does not know whether the
-// highest token is still held, only that none larger was shown; so a new holder should show its token, by a write or a
-// read that is checked, before it acts on what it reads. And a check protects only what happens together with it: use
-// Guard.Do, SQL.Do or the middleware, which hold the resource until the write is done.
+// # Resources
+//
+// A resource is the name of what one lock protects. Tokens are compared only within a resource and
+// must all come from one shard. Tokens of different shards or clusters are unrelated. Use one
+// resource for everything written under a lock. Never share a resource between two locks: if their
+// grants interleave, the holder of one locks out the holder of the other.
+//
+// # Limits
+//
+// A checker is not a lock. Two writers with the same token are both admitted, one after the other.
+//
+// A checker does not know whether the highest token is still held, only that it has seen no larger
+// one. A new holder should therefore present its token, with a checked write or read, before it
+// acts on what it reads.
+//
+// A check protects only what happens atomically with it. Use [Guard.Do], [SQL.Do] or the
+// middleware, which hold the resource until the write is done.
 //
 // # Object stores
 //
-// A store with conditional puts (If-Match on the entity tag, If-None-Match: * for a new object) can check tokens without
-// a server of yours in front. Keep the token in the object's metadata, and write in three steps:
+// An object store with conditional puts (If-Match on the entity tag, If-None-Match: * for a new
+// object) can check tokens without a server in front of it. Keep the token in the object's
+// metadata, and write in three steps:
 //
-//  1. Read the object's entity tag and its token.
-//  2. If that token is larger than yours, stop: Compare returns the *StaleError.
-//  3. Put with your token in the metadata, on the condition that the entity tag is still the one read. If the store
-//     refuses (412), somebody wrote in between, or your own put was done and its answer was lost: begin again at 1, and see there
-//     whether your change is in already, as by an ID of it in the content.
+//  1. Read the object's entity tag and token.
+//  2. Call [Compare], and stop if it returns an error.
+//  3. Put the object with your token in the metadata, on the condition that the entity tag is
+//     unchanged. Status 412 means that another writer came in between, or that your own put
+//     succeeded and its response was lost. Go back to step 1 and check whether your change is
+//     already there, for example by an ID in the content.
 //
-// The condition makes 2 and 3 one step, also for a put that was delayed on its way. All writers must do so, and every
-// delete must leave an object with the token behind: an object that is absent remembers nothing. Some stores make the entity
-// tag of the content alone, as S3 does: there a write of the same content under a newer token leaves the tag as it was, and a late put
-// would pass. So put the token into the content too, or use a generation number if the store has one. The example ObjectStore
-// shows it whole.
+// The condition makes steps 2 and 3 atomic, even for a put that is delayed in the network. All
+// writers must follow these steps. A delete must leave an object with the token behind, because an
+// absent object remembers nothing.
+//
+// Some stores, such as S3, derive the entity tag from the content alone. Writing the same content
+// with a newer token then leaves the tag unchanged, and a late put would succeed. Put the token in
+// the content too, or use a generation number if the store has one. The ObjectStore example shows
+// the three steps.
 package fence

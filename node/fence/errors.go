@@ -6,30 +6,35 @@ import (
 	"math"
 )
 
-// MaxToken is the largest token there is, so that tokens fit a signed 64-bit column.
+// MaxToken is the largest valid token. Every token fits a signed 64-bit column.
 const MaxToken = math.MaxInt64
 
-// MaxResource is the longest name of a resource, in bytes. Names are bytes to a Guard; a database wants UTF-8 without
-// zero bytes.
+// MaxResource is the maximum length of a resource name, in bytes. A Guard accepts any bytes. A
+// database needs UTF-8 without zero bytes.
 const MaxResource = 1024
 
-// Errors. After any of them the write was not done by this package, and fn was not run.
+// Each of these errors means that the write was rejected and fn did not run.
 var (
-	// ErrStale: the resource has seen a larger token. Errors that match it are *StaleError. The grant has ended, unless it
-	// is a permit or read lock, which are not for this package; take it anew. If new grants are refused too, the token that was seen is of another shard or cluster, as
-	// after all nodes got empty directories: stop all writers, then forget it, in SQL by deleting the resource's row.
+	// ErrStale means that the resource has seen a larger token. Errors that match it are of type
+	// *StaleError. The grant has ended, so acquire it again. (This does not apply to semaphore
+	// permits and read locks, whose tokens cannot fence.)
+	//
+	// If new grants are rejected too, the remembered token came from another shard or cluster, for
+	// example because all nodes were given empty directories. Stop all writers, then forget the
+	// token: call Guard.Forget, or delete the resource's row in SQL.
 	ErrStale = errors.New("stale fencing token")
-	// ErrInvalid: a token is 0 or larger than MaxToken, or a name is empty or too long, or a setting is wrong.
+	// ErrInvalid means that a token is 0 or above MaxToken, that a resource name is empty or too
+	// long, or that a setting is wrong.
 	ErrInvalid = errors.New("invalid")
-	// ErrMissing: the request carries no token.
+	// ErrMissing means that the request carries no token.
 	ErrMissing = errors.New("no fencing token")
-	// ErrFull: the Guard has reached its Limit, and the resource is none that it knows.
+	// ErrFull means that the resource is new and the Guard has reached its Limit.
 	ErrFull = errors.New("guard is full")
 )
 
-// A StaleError refuses a write and says what was seen: Token is smaller than Seen, the highest token that the resource
-// was shown so far. It matches ErrStale with errors.Is; get at the numbers with errors.As. The write was not done, and
-// trying again with the same token cannot help.
+// A StaleError reports a rejected write: Token is smaller than Seen, the highest token that the
+// resource has seen. It matches ErrStale with errors.Is; use errors.As to read the fields. The
+// write was not done, and retrying with the same token cannot succeed.
 type StaleError struct {
 	Resource    string
 	Token, Seen uint64
@@ -42,9 +47,9 @@ func (e *StaleError) Error() string {
 // Is makes the error match ErrStale.
 func (e *StaleError) Is(target error) bool { return target == ErrStale }
 
-// Compare is the rule of this package for a resource that keeps its highest token itself: nil if token is at least seen,
-// the highest token shown so far (0: none), else a *StaleError; ErrInvalid for what is no token. The caller must see to
-// it that nothing comes between the comparison and the write.
+// Compare checks a token for a resource that stores its own highest token, seen (0 if it has none).
+// It returns nil if token is at least seen, a *StaleError if token is smaller, and ErrInvalid if
+// the token or the name is invalid. The caller must make the comparison and the write atomic.
 func Compare(resource string, token, seen uint64) error {
 	if err := validate(resource, token); err != nil {
 		return err

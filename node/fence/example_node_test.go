@@ -10,14 +10,15 @@ import (
 	"github.com/oarlock/oarlock/node/fence"
 )
 
-// Every hold of package node is a Holder as it is.
+// Every hold of package node implements Holder.
 var (
 	_ fence.Holder[node.Token] = node.Hold(nil)
 	_ fence.Holder[node.Token] = (*node.Lock)(nil)
 )
 
-// Under a lock, a customer is billed in a database that checks its token. The write is done with the check or not at all, and the context of the hold
-// ends it early when the lock is lost. The token keeps out who is late, and the table's unique key who comes second.
+// This example bills a customer under a lock, in a database that checks the lock's token. The
+// lock's context cancels the transaction early if the lock is lost. The token rejects a late write
+// by a former holder, and the table's unique key stops the next holder from billing again.
 func ExampleSQL() {
 	var shard *node.Shard // of an open node
 	var db *sql.DB
@@ -35,7 +36,7 @@ func ExampleSQL() {
 				return err
 			}
 			if n, err := added.RowsAffected(); err != nil || n == 0 {
-				return err // it is billed already
+				return err // already billed, if err is nil
 			}
 			_, err = tx.ExecContext(ctx, "UPDATE account SET balance = balance - 10 WHERE customer = $1", customer)
 			return err
@@ -44,7 +45,8 @@ func ExampleSQL() {
 	_ = bill
 }
 
-// All requests of a client carry the token of a lock, and are not sent any more once it is lost.
+// Every request of this client carries the lock's token. Requests are not sent once the lock is
+// lost.
 func ExampleTransport() {
 	put := func(ctx context.Context, lock *node.Lock) error {
 		client := &http.Client{Transport: fence.Transport(lock, nil)}
@@ -58,7 +60,7 @@ func ExampleTransport() {
 		}
 		defer resp.Body.Close()
 		if err := fence.Refused(resp); err != nil {
-			return err // a *fence.StaleError if a newer holder was there
+			return err // a *fence.StaleError if the server has seen a newer holder
 		}
 		if resp.StatusCode/100 != 2 {
 			return errors.New(resp.Status)

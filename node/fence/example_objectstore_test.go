@@ -8,7 +8,8 @@ import (
 	"github.com/oarlock/oarlock/node/fence"
 )
 
-// object is what an object store keeps under a key: the body, the metadata with our token, the entity tag.
+// object is what an object store keeps under a key: the body, the token (as metadata) and the
+// entity tag.
 type object struct {
 	body  string
 	token uint64
@@ -40,7 +41,7 @@ func (b *bucket) put(key, body string, token uint64, etag int) error {
 	return nil
 }
 
-// putFenced writes body under a token, unless a larger one has written. pause is where a holder may be held up.
+// putFenced writes body unless the object has a larger token. pause simulates a stalled holder.
 func putFenced(b *bucket, key, body string, token uint64, pause func()) error {
 	for {
 		old := b.get(key)
@@ -55,8 +56,9 @@ func putFenced(b *bucket, key, body string, token uint64, pause func()) error {
 	}
 }
 
-// A (token 33) has read and compared when it is paused, and B (token 34) writes. When A wakes up and puts, the condition
-// on the entity tag fails; A reads again, and now the comparison refuses it. A retry of B's own put goes through.
+// A (token 33) is paused after its comparison, and B (token 34) writes. When A resumes, the
+// condition on the entity tag fails. A reads again, and this time the comparison rejects it. B can
+// write again with the same token.
 func Example_objectStore() {
 	b := &bucket{objects: map[string]object{}}
 	never := func() {}

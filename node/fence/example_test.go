@@ -7,8 +7,8 @@ import (
 	"github.com/oarlock/oarlock/node/fence"
 )
 
-// A takes the lock, gets token 33 and is paused. Its lease ends, B gets the lock with token 34 and writes. Then A wakes up
-// and writes what it had in mind.
+// A takes the lock with token 33 and is paused. Its lease expires, and B takes the lock with token
+// 34 and writes. Then A resumes and sends its stale write.
 func ExampleGuard() {
 	type write struct {
 		who     string

@@ -6,16 +6,18 @@ import (
 	"sync"
 )
 
-// A Guard checks tokens in memory, for any number of resources. Its zero value is ready; do not copy it once used. It is
-// safe for concurrent use.
+// A Guard checks tokens in memory for any number of resources. The zero value is ready to use. A
+// Guard is safe for concurrent use and must not be copied after first use.
 //
-// It remembers one number a resource, about 200 bytes with a short name, for as long as it lives: to forget one means to
-// accept an old token. So let the names come from a set that you know, not from whoever sends a request, or set Limit;
-// and Forget those resources that are gone for good. It also forgets with its process: if the resource outlives that,
-// keep the token with the resource, and Check it once at the start, or use SQL.
+// A Guard keeps one token per resource, about 200 bytes with a short name. It never evicts a
+// resource, because it would then accept an old token. Take names from a known set rather than from
+// requests, or set Limit, and call Forget for resources that are gone permanently.
+//
+// The tokens are lost when the process exits. If the resource outlives the process, store the token
+// with the resource and pass it to Check at startup, or use SQL.
 type Guard struct {
-	// Limit is how many resources the Guard remembers at most; zero: no limit. What comes above it is refused with ErrFull,
-	// while those known are served as before. Set it before the first use.
+	// Limit is the maximum number of resources, or zero for no limit. At the limit, new resources
+	// are rejected with ErrFull and known ones are still served. Set it before first use.
 	Limit int
 
 	mu    sync.RWMutex // guards known, and is never held while anything waits
@@ -24,30 +26,36 @@ type Guard struct {
 
 // entry is what a Guard remembers of one resource.
 type entry struct {
-	turn chan struct{} // holds an element while somebody is let in
+	turn chan struct{} // holds an element while a caller is admitted
 
 	mu   sync.Mutex // guards high
-	high uint64     // the largest token shown; it only rises
+	high uint64     // the highest token seen; it only increases
 }
 
-// Check refuses a token smaller than the largest one shown, with a *StaleError, and remembers it otherwise. It waits while
-// a Do on the resource runs, so that no write of an older holder ends after a newer one's check. Between Check and a write
-// of yours another may come; Do closes that window. ErrInvalid and ErrFull remember nothing.
+// Check returns a *StaleError if token is smaller than the highest token seen, and otherwise
+// remembers it. After ErrInvalid or ErrFull nothing is remembered.
+//
+// Check blocks while a Do on the resource runs, so an older holder's write cannot finish after a
+// newer holder's check. Another writer may still come between Check and your write; use Do to
+// prevent that.
 func (g *Guard) Check(resource string, token uint64) error {
 	e, err := g.show(resource, token)
 	if err != nil {
 		return err
 	}
 	e.turn <- struct{}{}
-	err = e.show(resource, token) // a larger one may have been shown meanwhile
+	err = e.show(resource, token) // a larger token may have arrived during the wait
 	<-e.turn
 	return err
 }
 
-// Do runs fn, which does the write, if token is current. Nobody else is let in to the resource until fn returns, and from
-// the moment a larger token is shown, smaller ones that wait are refused. So fn must not return while its write may still happen. It waits for its turn until ctx ends, and then
-// returns its cause; *StaleError, ErrInvalid and ErrFull also mean that fn was not run. Else it returns fn's error. fn gets
-// ctx as it is, and must not use the Guard for the same resource.
+// Do runs fn, which performs the write, if token is current, and returns fn's error. No other
+// caller is admitted to the resource until fn returns, so fn must not return while its write can
+// still take effect. fn receives ctx unchanged and must not use the Guard for the same resource.
+//
+// Do blocks until the resource is free. If ctx ends first, the error wraps its cause. Once a larger
+// token arrives, waiting callers with smaller tokens are rejected. After those errors (*StaleError
+// or the cause of ctx), and after ErrInvalid and ErrFull, fn did not run.
 func (g *Guard) Do(ctx context.Context, resource string, token uint64, fn func(ctx context.Context) error) error {
 	e, err := g.show(resource, token)
 	if err != nil {
@@ -68,8 +76,9 @@ func (g *Guard) Do(ctx context.Context, resource string, token uint64, fn func(c
 	return fn(ctx)
 }
 
-// Seen returns the largest token that was shown for the resource, 0 if none was or it was forgotten. It never waits for
-// a Do. What it returns may be outdated at once; it is for status pages and logs, not for decisions.
+// Seen returns the highest token seen for the resource, or 0 if the resource is unknown or was
+// forgotten. It never waits for a Do. The result can be out of date immediately, so use it for
+// status pages and logs, not for decisions.
 func (g *Guard) Seen(resource string) uint64 {
 	g.mu.RLock()
 	e := g.known[resource]
@@ -82,8 +91,9 @@ func (g *Guard) Seen(resource string) uint64 {
 	return e.high
 }
 
-// Forget drops what is known of a resource, and so makes room under Limit. Afterwards any token is accepted for it, also
-// an old one: call it only when the resource is gone for good and its name is not used again. A Do that runs or waits goes on.
+// Forget removes a resource, which makes room under Limit. Afterwards any token is accepted for
+// that name, even an old one, so call Forget only if the resource is gone permanently and its name
+// will not be reused. A running or waiting Do is not affected.
 func (g *Guard) Forget(resource string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -124,8 +134,8 @@ func (g *Guard) add(resource string) (*entry, error) {
 	return e, nil
 }
 
-// show remembers a token that is current and refuses one that is not. It counts from here on, also if its bearer never
-// gets its turn: a larger token that exists proves that the grants of all smaller ones have ended.
+// show remembers a current token and rejects a stale one. The token counts from now on, even if the
+// caller is never admitted: a larger token proves that all grants with smaller ones have ended.
 func (e *entry) show(resource string, token uint64) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()

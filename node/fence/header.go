@@ -6,28 +6,30 @@ import (
 	"strconv"
 )
 
-// Headers of the HTTP side. Their values are tokens in decimal, without sign, spaces or leading zeros.
+// HTTP header names. Their values are decimal tokens without sign, spaces or leading zeros.
 const (
-	Header     = "Oarlock-Token"      // of a request: the token that it is made under
-	HeaderSeen = "Oarlock-Token-Seen" // of an answer that refuses it: the highest token seen, 0 if the request had none
+	Header     = "Oarlock-Token"      // in a request: the token of the sender's grant
+	HeaderSeen = "Oarlock-Token-Seen" // in a rejection: the highest token seen, or 0 if none was sent
 )
 
-// SetToken puts the token of the grant under which a request is made into its header, in place of any other. It checks
-// nothing: the server refuses 0, the token of a hold that never was. A request made under a hold keeps its token when the
-// hold ends, and that is the point: the server can tell.
+// SetToken sets the request's token header, replacing any previous value. It does not validate the
+// token; the server rejects 0, which is the token of a hold that was never granted. The request
+// keeps its token after the hold ends, which lets the server detect a late request.
 func SetToken(r *http.Request, token uint64) {
 	r.Header.Set(Header, strconv.FormatUint(token, 10))
 }
 
-// Token returns the token in the header of a request: ErrMissing if there is none; ErrInvalid if there are several, or what
-// is there is not exactly what SetToken writes for a token from 1 to MaxToken. It compares nothing: that is what a Guard, or
-// SQL in the handler's transaction, is for.
+// Token returns the token in a request's header. It returns ErrMissing if there is no such header.
+// It returns ErrInvalid if there are several, or if the value is not exactly what SetToken writes
+// for a token from 1 to MaxToken. Token does not check for staleness: pass the result to a Guard,
+// or to SQL in the handler's transaction.
 func Token(r *http.Request) (uint64, error) {
 	return parseHeader(r.Header.Values(Header))
 }
 
-// Refused tells what a server's answer says of the token: nil if it is not about tokens, else a *StaleError with the path of
-// the request as the resource, or ErrMissing. Nil does not say that the request was done: look at the status, too. It reads no body and closes none, that is left to the caller.
+// Refused reports whether the server rejected the request's token. It returns a *StaleError, whose
+// Resource is the request path, or ErrMissing. For any other response it returns nil, so check the
+// status code too. Refused neither reads nor closes the body.
 func Refused(resp *http.Response) error {
 	var path string
 	var token uint64
@@ -41,7 +43,7 @@ func Refused(resp *http.Response) error {
 			return &StaleError{Resource: path, Token: token, Seen: seen}
 		}
 	case http.StatusPreconditionRequired:
-		if resp.Header.Get(HeaderSeen) == "0" { // else the handler wants something else
+		if resp.Header.Get(HeaderSeen) == "0" { // otherwise another precondition is missing
 			return fmt.Errorf("request for %q: %w", path, ErrMissing)
 		}
 	}
@@ -58,11 +60,11 @@ func parseHeader(values []string) (uint64, error) {
 	return parse(values[0])
 }
 
-// parse is strict: a token has one spelling, so that no two parties can read a header differently.
+// parse accepts only one spelling of a token, so that no two parties read a header differently.
 func parse(value string) (uint64, error) {
 	token, err := strconv.ParseUint(value, 10, 63)
 	if err != nil || token == 0 || value[0] == '0' {
-		const most = 40 // bytes of it that are worth repeating
+		const most = 40 // how much of a bad value the error quotes
 		return 0, fmt.Errorf("header %s: %w: %.*q is no token from 1 to %d", Header, ErrInvalid, most, value, uint64(MaxToken))
 	}
 	return token, nil

@@ -8,28 +8,43 @@ import (
 	"strconv"
 )
 
-// HTTP checks the tokens of requests before a handler sees them. Wrap the handlers that write, and under the same Guard those that a holder reads by before it
-// writes: its token must be known before it acts on what it reads, or a former holder's late write could come in between and be lost. Who
-// may send requests may also send a large token and lock everybody out, so authenticate before. All fields but Resource may
-// be zero; set them before Handler is called.
+// HTTP is middleware that checks a request's token before the handler runs. Only Resource is
+// required. Set the fields before calling Handler.
 //
-// It is for a server that is one process and has what it protects in its memory. Where there are several, as in every rollout, or a database behind them, a late write finds one
-// that has not seen the newer token: there take Token(r) in the handler, and check it by SQL.Do in the transaction of the write.
+// Wrap the handlers that write. Also wrap, with the same Guard, the handlers that a holder reads
+// from before it writes. Otherwise a former holder's late write could land between that read and
+// write, and be lost. Authenticate requests first, because a client that sends a large token locks
+// out all others.
+//
+// HTTP suits a single server process that keeps the resource in memory. With several processes, as
+// during any rollout, or with a database behind them, a late write can reach a process that has not
+// seen the newer token. In that case call Token(r) in the handler and check the token with SQL.Do.
 type HTTP struct {
-	// Resource names what a request writes to: what one lock protects, which may have several paths. It is required. An empty name is refused with 400.
+	// Resource returns the name of the resource that a request writes to. One lock protects one
+	// resource, which may span several paths. An empty name is rejected with status 400.
 	Resource func(*http.Request) string
-	// Guard keeps the highest tokens, so that several handlers may share them. Nil: each Handler has one of its own.
+	// Guard holds the highest tokens, and several handlers may share it. If it is nil, each call of
+	// Handler creates its own.
 	Guard *Guard
 }
 
-// Handler returns next behind the check. It answers 428 Precondition Required if the header is missing, 400 if it is
-// garbled, 412 Precondition Failed if the token is smaller than one seen, which HeaderSeen and the text then tell, 503 if the
-// Guard is full. Else next runs, alone on its resource: a request under a newer token waits until it has returned. So give the http.Server a ReadTimeout
-// and a WriteTimeout: a client that is paused in the middle of its request would keep the next holder out for as long. Both count the wait for the turn, so make them longer than
-// what may queue.
+// Handler wraps next with the token check. It panics if Resource is nil. It rejects requests with
+// these statuses:
 //
-// next must not return while its write may still happen: put http.TimeoutHandler around the result, never inside, and do not let a write to a backend end with the request's
-// context, since it may go on there.
+//   - 428 Precondition Required if the header is missing.
+//   - 400 Bad Request if the header is malformed.
+//   - 412 Precondition Failed if the token is stale. HeaderSeen and the body give the highest
+//     token.
+//   - 503 Service Unavailable if the Guard is full.
+//
+// Otherwise next runs with exclusive access to the resource, and even a request with a newer token
+// waits until next returns. Set ReadTimeout and WriteTimeout on the http.Server, or a client that
+// is paused in mid-request blocks the next holder. Both timeouts include the wait for the resource,
+// so make them longer than the longest queue.
+//
+// next must not return while its write can still take effect. Put http.TimeoutHandler around the
+// returned handler, never inside it. Do not cancel a write to a backend with the request's context,
+// because the backend may still complete the write.
 func (h HTTP) Handler(next http.Handler) http.Handler {
 	if h.Resource == nil {
 		panic("fence.HTTP: Resource is nil")
@@ -55,7 +70,7 @@ func (h HTTP) Handler(next http.Handler) http.Handler {
 	})
 }
 
-// refuse answers a request that was not let in.
+// refuse responds to a request that was not admitted.
 func refuse(w http.ResponseWriter, err error) {
 	status := http.StatusServiceUnavailable // the Guard is full, or the client has gone
 	switch stale, ok := errors.AsType[*StaleError](err); {
@@ -71,18 +86,22 @@ func refuse(w http.ResponseWriter, err error) {
 	http.Error(w, err.Error(), status)
 }
 
-// A Holder is what Transport takes tokens from: every hold of package node is one, whatever integer type its tokens have. Of a Session take the locks instead: its own token is as
-// old as it is.
-// Token returns the token of the grant, 0 if there is none; Check returns an error once the hold is no longer trusted. Both
-// are called for each request, by many goroutines.
+// A Holder supplies tokens to Transport. Every hold of package node is a Holder. Pass a lock rather
+// than its Session, whose token dates from the start of the session.
+//
+// Token returns the token of the grant, or 0 if there is none. Check returns an error once the hold
+// is lost. Both are called for every request and must be safe for concurrent use.
 type Holder[T ~uint64] interface {
 	Token() T
 	Check() error
 }
 
-// Transport returns a RoundTripper that sends requests through base, http.DefaultTransport if nil, with the token of h. A
-// request is not sent, and fails with the cause, if h says that it is lost or has no token. That spares a round trip and
-// proves nothing: it may be lost a moment later, and then only the server's check holds. Refused reads its verdict.
+// Transport returns a RoundTripper that adds the token of h to each request and sends it through
+// base, or http.DefaultTransport if base is nil.
+//
+// If h is lost or has no token, the request fails with the cause and is not sent. This only saves a
+// round trip: the hold can be lost just after the check, and then only the server can reject the
+// request. Use Refused to detect that rejection.
 func Transport[T ~uint64](h Holder[T], base http.RoundTripper) http.RoundTripper {
 	if base == nil {
 		base = http.DefaultTransport
@@ -95,7 +114,7 @@ type transport[T ~uint64] struct {
 	base   http.RoundTripper
 }
 
-// RoundTrip leaves the request it is given as it is, and closes its body also if it fails, as the interface demands.
+// RoundTrip does not modify r and closes its body even on failure, as http.RoundTripper requires.
 func (t *transport[T]) RoundTrip(r *http.Request) (*http.Response, error) {
 	token := uint64(t.holder.Token())
 	err := t.holder.Check()

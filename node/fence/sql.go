@@ -8,32 +8,34 @@ import (
 	"strings"
 )
 
-// A Dialect is the kind of SQL that a database speaks.
+// A Dialect selects the SQL syntax of a database.
 type Dialect int
 
-// Dialects. The zero Dialect is none.
+// The supported dialects. The zero Dialect is invalid.
 const (
-	Postgres Dialect = iota + 1 // PostgreSQL 9.5 and what speaks as it does: parameters are $1, $2
-	SQLite                      // SQLite 3.35: parameters are ?
-	MySQL                       // MariaDB 10.2, MySQL 5.7 and later, with InnoDB: parameters are ?. Tested with MariaDB alone
+	Postgres Dialect = iota + 1 // PostgreSQL 9.5 or later, and compatible databases
+	SQLite                      // SQLite 3.35 or later
+	MySQL                       // MariaDB 10.2, MySQL 5.7 or later, with InnoDB; tested on MariaDB
 )
 
-// DefaultTable is the table of a SQL that names none.
+// DefaultTable is the table that SQL uses if Table is empty.
 const DefaultTable = "oarlock_fence"
 
-// SQL checks tokens in a database, in the transaction of the write that they guard: both are done or neither is. A table
-// holds the highest token of each resource, one row each, so it survives restarts and serves all processes. Make one for
-// each table, as a plain value; it holds nothing and is safe for concurrent use.
+// SQL checks tokens in a database, in the same transaction as the write, so both commit or neither
+// does. A table holds one row per resource with its highest token. The tokens therefore survive
+// restarts and are shared by all processes. An SQL value has no state and is safe for concurrent
+// use.
 type SQL struct {
-	// Dialect is what the database speaks. It is required.
+	// Dialect is the database's SQL dialect. It is required.
 	Dialect Dialect
-	// Table is the table of tokens, DefaultTable if empty: letters, digits and underscores, at most one dot behind the schema.
+	// Table is the name of the token table, or empty for DefaultTable. It may contain letters,
+	// digits and underscores, with an optional schema and a dot in front.
 	Table string
 }
 
-// Setup makes the table if it is not there, and leaves it alone if it is. Call it once, when the program starts or the
-// database is migrated; several processes may do so at the same time. It needs the right to create tables; ErrInvalid:
-// the SQL has no known dialect, or a table's name that could not be.
+// Setup creates the token table unless it exists. Call it at startup or in a migration; several
+// processes may call it concurrently. It needs the privilege to create tables. It returns
+// ErrInvalid if Dialect or Table is invalid.
 func (s SQL) Setup(ctx context.Context, db *sql.DB) error {
 	q, err := s.queries()
 	if err != nil {
@@ -43,28 +45,39 @@ func (s SQL) Setup(ctx context.Context, db *sql.DB) error {
 	if err == nil {
 		return nil
 	}
-	// PostgreSQL reports a conflict to one of two that create it at once: what counts is that it is there.
+	// When two sessions create the table at once, PostgreSQL reports a conflict to one of them.
+	// That is harmless if the table now exists.
 	if _, probe := db.ExecContext(ctx, q.probe); probe == nil {
 		return nil
 	}
 	return fmt.Errorf("make table %s: %w", s.table(), err)
 }
 
-// Check refuses a token smaller than the highest committed for the resource, with a *StaleError: then roll tx back. Else it
-// remembers the token, if tx commits, and keeps the resource's row locked until tx ends: so others wait, until ctx ends or the database's patience does, and
-// no writer slips in between. Call it before the transaction reads or writes anything else. Any isolation level will do; at
-// REPEATABLE READ and above PostgreSQL may also answer a conflict with a serialization error, and MySQL at any with a deadlock (1213):
-// nothing was done, try again.
-// A holder that is paused inside its transaction keeps the row: have the database end transactions that idle.
+// Check checks a token inside the caller's transaction. Call it before tx reads or writes anything
+// else, and roll tx back after any error.
 //
-// MySQL waits for innodb_lock_wait_timeout, 50 s by default (error 1205). SQLite waits for its busy_timeout, which is 0 unless you or the driver set it: then others fail at once. It locks the whole file, also for other
-// resources, and nothing ends a transaction that idles.
+// It returns a *StaleError if token is smaller than the highest token committed for the resource.
+// Otherwise it records the token in tx and locks the resource's row until tx ends. Other writers
+// wait until then, or until their ctx or the database's lock timeout ends the wait. A holder that
+// is paused inside its transaction keeps the row locked, so configure the database to end idle
+// transactions (see Do).
 //
-// All writers must use one server. Where several accept writes, as with Galera or MySQL's group replication, the others do not know of a row that is locked on one, and an
-// old token may get through.
+// Any isolation level works. All writers must use one database server: with several primaries, as
+// in Galera or MySQL group replication, a row lock is local to one server and a stale token can get
+// through.
 //
-// MySQL also ends a transaction at a deadlock in a later statement, and at one that changes a table's definition. What the same transaction does then is done at once,
-// without the token and the lock. So end it after any error.
+// Each database has its own failure modes:
+//
+//   - PostgreSQL may return a serialization error at REPEATABLE READ and above. Nothing was
+//     written; retry.
+//   - MySQL may return a deadlock (error 1213) at any level. Nothing was written; retry. It waits
+//     for the row for innodb_lock_wait_timeout, 50 s by default (error 1205).
+//   - MySQL also ends the transaction when a later statement deadlocks or changes a table
+//     definition. Statements after that commit immediately, without the token check or the row
+//     lock.
+//   - SQLite waits for busy_timeout. That is 0 unless you or the driver set it, so other writers
+//     fail immediately. SQLite locks the whole file, for all resources, and never ends an idle
+//     transaction.
 func (s SQL) Check(ctx context.Context, tx *sql.Tx, resource string, token uint64) error {
 	q, err := s.queries()
 	if err != nil {
@@ -88,15 +101,20 @@ func (q queries) check(ctx context.Context, tx *sql.Tx, resource string, token u
 	return Compare(resource, token, uint64(seen))
 }
 
-// Do runs fn in a transaction of the database's default isolation, after Check let the token in, and commits it. Any error,
-// also fn's, rolls back: then neither the write nor the token is kept, and the error is returned as it is. Only an error of
-// the commit itself may hide one that was done. fn must use tx for all it does; a panic of its rolls back and goes on. It must
-// return after an error of the database: MySQL ends the transaction at a deadlock, and does what comes then at once. Do notices that and returns an error, but
-// cannot take it back.
+// Do begins a transaction at the database's default isolation level, calls Check, runs fn and
+// commits. Any error rolls back both the write and the token, and an error from fn is returned
+// unchanged. Only an error from the commit itself leaves the outcome unknown. If fn panics, Do
+// rolls back and the panic continues.
 //
-// Read in fn, by tx, what the write depends on: what was read before Do may have been changed since, by a former holder. One that is paused in fn, or whose machine is lost, keeps the resource's
-// row, and the next holder waits, for hours by the databases' defaults. So limit that there: in PostgreSQL by idle_in_transaction_session_timeout, in MariaDB by idle_write_transaction_timeout, in MySQL
-// by the wait_timeout of these connections, with sql.DB.SetConnMaxIdleTime below it.
+// fn must use tx for everything, including the reads that its write depends on: a former holder may
+// have changed anything that was read before Do. fn must return after any database error. MySQL
+// ends the transaction on a deadlock and commits later statements immediately; Do detects this and
+// returns an error, but cannot undo those statements.
+//
+// A holder that is paused in fn, or whose machine is lost, keeps the resource's row locked. With
+// default database settings the next holder then waits for hours. Limit that wait with
+// idle_in_transaction_session_timeout in PostgreSQL, idle_write_transaction_timeout in MariaDB, or
+// the wait_timeout of these connections in MySQL (and set sql.DB.SetConnMaxIdleTime below it).
 func (s SQL) Do(ctx context.Context, db *sql.DB, resource string, token uint64, fn func(ctx context.Context, tx *sql.Tx) error) (err error) {
 	tx, err := db.BeginTx(ctx, nil)
 	if err != nil {
@@ -149,13 +167,14 @@ func (s SQL) table() string {
 type queries struct {
 	create, probe string
 	raise         string // if not empty: raises the token before seen reads it
-	seen          string // returns the highest token, with that of the call counted in, and leaves the row locked
+	seen          string // returns the highest token, including the caller's, and locks the row
 	args          int    // how many of (resource, token) seen takes
-	mark, marked  string // if not empty: marked fails if the transaction is not the one that mark ran in
+	mark, marked  string // if not empty: marked fails unless mark ran in the same transaction
 }
 
-// queries puts the table into the statements. To raise and to read the token is one statement where the database can return
-// what it wrote. It locks the row also if it changes nothing, and, at READ COMMITTED, sees what was committed while it waited.
+// queries builds the statements for the table. Where the database supports RETURNING, one statement
+// raises and reads the token. That statement locks the row even if it changes nothing, and at READ
+// COMMITTED it sees what was committed while it waited.
 func (s SQL) queries() (queries, error) {
 	if !identifier(s.table()) {
 		return queries{}, fmt.Errorf("fence.SQL: %w: Table = %q: give letters, digits and underscores", ErrInvalid, s.Table)
@@ -170,7 +189,7 @@ func (s SQL) queries() (queries, error) {
 		q.create = "CREATE TABLE IF NOT EXISTS {} (resource TEXT NOT NULL PRIMARY KEY, token INTEGER NOT NULL CHECK (token > 0))"
 		q.seen = "INSERT INTO {} AS f (resource, token) VALUES (?, ?) " +
 			"ON CONFLICT (resource) DO UPDATE SET token = max(f.token, excluded.token) RETURNING token"
-	case MySQL: // binary, as text there ignores case
+	case MySQL: // VARBINARY, because MySQL compares text case-insensitively
 		q.create = "CREATE TABLE IF NOT EXISTS {} (resource VARBINARY(1024) NOT NULL PRIMARY KEY, token BIGINT NOT NULL) ENGINE = InnoDB"
 		q.raise = "INSERT INTO {} (resource, token) VALUES (?, ?) ON DUPLICATE KEY UPDATE token = GREATEST(token, VALUES(token))"
 		q.seen, q.args = "SELECT token FROM {} WHERE resource = ? FOR UPDATE", 1
@@ -184,7 +203,8 @@ func (s SQL) queries() (queries, error) {
 	return q, nil
 }
 
-// identifier tells whether name is a table's, maybe with a schema, that needs no quotes: it goes into the statements as it is.
+// identifier reports whether name is a table name, with an optional schema, that needs no quoting.
+// The name is inserted into the statements verbatim.
 func identifier(name string) bool {
 	parts := strings.Split(name, ".")
 	if len(parts) > 2 {

@@ -6,12 +6,12 @@ import (
 )
 
 const (
-	look  = 5 * time.Millisecond // how often the Await methods look
-	waits = 5 * time.Minute      // for how long they wait, in virtual time
-	quiet = 3 * time.Second      // for so long no shard has a reason to move: longer than gossip takes to tell the nodes of one another
+	look  = 5 * time.Millisecond // polling interval of the Await methods
+	waits = 5 * time.Minute      // their timeout, in virtual time
+	quiet = 3 * time.Second      // time without pending moves; longer than gossip takes to spread
 )
 
-// Owner is the index of the node that believes now that it owns the shard, -1 if none does.
+// Owner returns the index of the node that currently believes it owns the shard, or -1.
 func (c *Cluster) Owner(shard int) int {
 	for _, m := range c.all() {
 		if n := m.running(); n != nil {
@@ -23,7 +23,8 @@ func (c *Cluster) Owner(shard int) int {
 	return -1
 }
 
-// AwaitOwner waits until a node owns the shard and returns its index. In the first seconds of a cluster, and after a node has come back, the shard may soon have another owner: see AwaitSettled.
+// AwaitOwner waits until a node owns the shard and returns that node's index. In a cluster's first
+// seconds, and after a node returns, rebalancing may soon move the shard; see AwaitSettled.
 func (c *Cluster) AwaitOwner(shard int) int {
 	c.t.Helper()
 	i := -1
@@ -34,8 +35,12 @@ func (c *Cluster) AwaitOwner(shard int) int {
 	return i
 }
 
-// AwaitSettled is AwaitReady, and then waits until all shards are with the owners that the cluster prefers, where they stay until a node comes or goes. Without it a test that
-// kills a shard's owner some seconds later may kill one that owns nothing any more. A node that was cut off or crashed again and again gets its shards back later and later: after 5 minutes they stay with others.
+// AwaitSettled calls AwaitReady and then waits until every shard is on its preferred owner, where
+// it stays until a node joins or leaves. Without it, a test that looks up a shard's owner and kills
+// it a few seconds later may kill a node that no longer owns the shard.
+//
+// A node that was repeatedly partitioned or crashed gets its shards back after a growing delay.
+// AwaitSettled waits at most 5 minutes for that, then logs a message and returns.
 func (c *Cluster) AwaitSettled() {
 	c.t.Helper()
 	c.AwaitReady()
@@ -43,7 +48,7 @@ func (c *Cluster) AwaitSettled() {
 	start := time.Now()
 	began := start
 	c.Await("shards that stay", func() bool {
-		if time.Since(asked) < 10*look { // it is dear
+		if time.Since(asked) < 10*look { // the check is expensive
 			return false
 		}
 		asked = time.Now()
@@ -59,7 +64,7 @@ func (c *Cluster) AwaitSettled() {
 	}
 }
 
-// AwaitReady waits until every node that runs is ready: see node.Node.Ready.
+// AwaitReady waits until every running node is ready; see node.Node.Ready.
 func (c *Cluster) AwaitReady() {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), waits)
@@ -84,7 +89,8 @@ func (c *Cluster) AwaitOwnedBy(shard, i int) {
 	c.Await("the node to own the shard", func() bool { return c.Owner(shard) == i })
 }
 
-// Await waits until ok returns true, in virtual time, and ends the test after 5 minutes. what says what for.
+// Await polls ok until it returns true, and fails the test after 5 minutes of virtual time. what
+// describes the condition in the failure message.
 func (c *Cluster) Await(what string, ok func() bool) {
 	c.t.Helper()
 	for began := time.Now(); !ok(); time.Sleep(look) {

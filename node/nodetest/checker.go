@@ -18,7 +18,7 @@ const (
 	elect      = 10 * time.Second     // before that: in which shards that have no leader then get one
 )
 
-// A checker holds a cluster against the invariants, in one goroutine.
+// A checker checks a cluster's invariants in one goroutine.
 type checker struct {
 	c    *Cluster
 	stop chan struct{}
@@ -125,8 +125,9 @@ func (k *checker) checkOwners() {
 	}
 }
 
-// judgeOwners looks at who was seen, one after the other, to own a shard. The ones seen before the last are asked again: an
-// ownership that ended is never revived, so one that is still trusted was so when the last was seen.
+// judgeOwners checks the nodes that were seen, in turn, to own a shard. It checks all but the last
+// again: an ended ownership is never revived, so one that is still trusted overlapped with the
+// last.
 func (k *checker) judgeOwners(shard int, seen []owned) {
 	if len(seen) == 0 {
 		return
@@ -148,8 +149,8 @@ func (k *checker) judgeOwners(shard int, seen []owned) {
 	}
 }
 
-// checkSessions: a session, and with it what it holds, is lost for its holder at the latest a TTL after the last renewal that was accepted was
-// sent, by the holder's own clock.
+// checkSessions checks that a holder treats its session as lost at most one TTL after it sent the
+// last accepted renewal, by its own clock.
 func (k *checker) checkSessions() {
 	for _, m := range k.c.all() {
 		if _, inside := m.look(); inside != nil {
@@ -167,7 +168,7 @@ func (k *checker) judgeSessions(i int, now time.Duration, all []env.Session) {
 	}
 }
 
-// checkHealth: no node fails whose disk is sound, and that was not removed.
+// checkHealth checks that a node fails only if its disk failed or it was removed.
 func (k *checker) checkHealth() {
 	for _, m := range k.c.all() {
 		if n := m.running(); n != nil {
@@ -182,7 +183,7 @@ func (k *checker) judgeHealth(i int, err error, may bool) {
 	}
 }
 
-// checkStores: the database of each sound node is consistent, log and state.
+// checkStores checks that log and state are consistent in the database of each healthy node.
 func (k *checker) checkStores() {
 	for _, m := range k.c.all() {
 		if n, inside := m.look(); n != nil && n.Err() == nil {

@@ -15,12 +15,12 @@ import (
 
 const (
 	port      = "7400"
-	patience  = time.Minute      // of a start and a Shutdown, in virtual time
-	gossipEnd = 15 * time.Second // the gossip library's goroutines outlive it for so long
+	patience  = time.Minute      // timeout of Open and Shutdown, in virtual time
+	gossipEnd = 15 * time.Second // how long memberlist's goroutines outlive its shutdown
 )
 
-// A Cluster is a number of nodes in one bubble. Its methods are for the goroutines of the test and safe for concurrent use;
-// those that cannot do what they are asked end the test with t.Fatal, so they belong to the test's own goroutine.
+// A Cluster is a set of nodes in one synctest bubble. Its methods are safe for concurrent use.
+// Methods that can fail call t.Fatal, so call those from the test's own goroutine.
 type Cluster struct {
 	t      testing.TB
 	bubble string // in which the cluster runs
@@ -37,8 +37,9 @@ type Cluster struct {
 	done     bool            // the test is over: nothing is logged any more
 }
 
-// New makes and starts n nodes, which found a cluster. It must be called inside a testing/synctest bubble, and returns before
-// they have: see AwaitReady. When the test ends, all faults are healed, the invariants are checked once more and the nodes are closed.
+// New starts n nodes, which bootstrap a cluster. It must be called inside a testing/synctest
+// bubble. It returns before the cluster is ready; see AwaitReady. When the test ends, all faults
+// are healed, the invariants are checked again and the nodes are closed.
 func New(t testing.TB, n int, o *Options) *Cluster {
 	t.Helper()
 	d := o.withDefaults(n)
@@ -79,8 +80,8 @@ func addrOf(i int) string {
 	return net.JoinHostPort(fmt.Sprintf("127.0.%d.%d", (i+1)/200, (i+1)%200), port)
 }
 
-// Add starts one more node, which joins the cluster, and returns its index. change may be nil; it is given the config that the node
-// would start with.
+// Add starts another node, which joins the cluster, and returns its index. If change is not nil, it
+// can modify the node's config first.
 func (c *Cluster) Add(change func(*node.Config)) int {
 	c.t.Helper()
 	m := c.grow()
@@ -93,7 +94,7 @@ func (c *Cluster) Add(change func(*node.Config)) int {
 	return m.i
 }
 
-// grow makes one more member, which is down.
+// grow adds a member without starting it.
 func (c *Cluster) grow() *member {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -103,10 +104,11 @@ func (c *Cluster) grow() *member {
 	return m
 }
 
-// Node is node i, nil while it is down. One that your service has closed is there until it is started again.
+// Node returns node i, or nil while it is down. A node that the service under test has closed is
+// still returned until it is restarted.
 func (c *Cluster) Node(i int) *node.Node { return c.member(i).running() }
 
-// Nodes are the nodes that run now: not those that have failed or were removed.
+// Nodes returns the running nodes. It omits nodes that have failed or were removed.
 func (c *Cluster) Nodes() []*node.Node {
 	var ns []*node.Node
 	for _, m := range c.all() {
@@ -117,13 +119,14 @@ func (c *Cluster) Nodes() []*node.Node {
 	return ns
 }
 
-// Len is the number of nodes that were made, those that are down included.
+// Len returns the number of nodes, including those that are down.
 func (c *Cluster) Len() int { return len(c.all()) }
 
-// Addr is the address of node i.
+// Addr returns the address of node i.
 func (c *Cluster) Addr(i int) string { return c.member(i).address() }
 
-// Host makes a name resolve to addresses, which have no ports, for the nodes' Config.Join. No addresses: it does not exist.
+// Host makes a host name in Config.Join resolve to addrs, which have no ports. With no addrs, the
+// name does not exist.
 func (c *Cluster) Host(name string, addrs ...string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -154,7 +157,7 @@ func (c *Cluster) all() []*member {
 	return c.members[:len(c.members):len(c.members)]
 }
 
-// finish is the end of the test.
+// finish runs when the test ends.
 func (c *Cluster) finish() {
 	c.healAll()
 	c.checks.finish()
@@ -166,7 +169,7 @@ func (c *Cluster) finish() {
 	c.done = true
 }
 
-// healAll takes every fault away.
+// healAll removes every fault.
 func (c *Cluster) healAll() {
 	for _, m := range c.all() {
 		m.disk.Heal()

@@ -9,9 +9,10 @@ import (
 	raftvfs "github.com/lni/vfs"
 )
 
-// A Disk is one node's disk, in memory. What a fault does holds for the node that runs now and for those that are started on it later,
-// until Heal. It spares a few files of the Raft library's own, which only note that there are snapshots; a crash does not. It is safe for
-// concurrent use.
+// A Disk is one node's in-memory disk. It is safe for concurrent use.
+//
+// A fault lasts until Heal, even across restarts of the node. Faults do not affect the few files in
+// which dragonboat records its snapshots, but a crash does.
 type Disk struct {
 	open openFiles
 
@@ -22,7 +23,7 @@ type Disk struct {
 	log   *raftvfs.MemFS // the Raft library's own files
 	keep  bool           // a crash loses nothing
 	cur   *faults
-	hurt  bool // a fault was met that a node may fail of
+	hurt  bool // a node hit a fault that may make it fail
 }
 
 func newDisk() *Disk {
@@ -31,7 +32,7 @@ func newDisk() *Disk {
 	return d
 }
 
-// Stall makes every sync wait until Resume, as a disk does that hangs.
+// Stall blocks every sync until Resume, like a hung disk.
 func (d *Disk) Stall() {
 	d.faults(func(f *faults) {
 		if f.stalled == nil {
@@ -43,11 +44,11 @@ func (d *Disk) Stall() {
 // Resume ends Stall.
 func (d *Disk) Resume() { d.faults((*faults).resumeLocked) }
 
-// Fail makes every write and sync fail with err from now on; nil ends it. A node does not live on after a failed write: its
-// Err says so.
+// Fail makes every write and sync fail with err; Fail(nil) ends the fault. A node fails after a
+// failed write, and its Err method returns the cause.
 func (d *Disk) Fail(err error) { d.faults(func(f *faults) { f.err = err }) }
 
-// Full makes every write fail with ENOSPC while it is on.
+// Full sets whether every write fails with ENOSPC.
 func (d *Disk) Full(on bool) {
 	d.faults(func(f *faults) {
 		f.full = nil
@@ -57,11 +58,11 @@ func (d *Disk) Full(on bool) {
 	})
 }
 
-// Low makes the disk nearly full while it is on: everything can still be written.
+// Low sets whether the disk reports that it is nearly full. Writes still succeed.
 func (d *Disk) Low(on bool) { d.faults(func(f *faults) { f.low = on }) }
 
-// LoseUnsynced says whether Kill loses what was not synced, as when a machine loses power; that is the default. Without, what was
-// written stays, as when only the process dies.
+// LoseUnsynced sets whether Kill discards unsynced writes, like a power failure. That is the
+// default. If it is off, all writes survive, as when only the process dies.
 func (d *Disk) LoseUnsynced(on bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -85,13 +86,13 @@ func (d *Disk) faults(change func(f *faults)) {
 	change(f)
 }
 
-// hangs says whether the disk is stalled now.
+// hangs reports whether the disk is stalled.
 func (d *Disk) hangs() (yes bool) {
 	d.faults(func(f *faults) { yes = f.stalled != nil })
 	return yes
 }
 
-// failed says whether a node may have failed because of this disk.
+// failed reports whether this disk may have made a node fail.
 func (d *Disk) failed() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -105,8 +106,8 @@ func (d *Disk) mount() (vfs.FS, raftvfs.FS) {
 	return &stateFS{FS: d.state, f: d.cur}, logFS{d.log, &d.open}
 }
 
-// crash makes the disk hold what a machine finds after it lost its power now. What the running node does from here on counts no
-// more, and meets no fault, so that it can be closed.
+// crash simulates a power failure. Later writes of the running node are discarded and hit no
+// faults, so that the node can be closed.
 func (d *Disk) crash() {
 	d.gate.Lock()
 	defer d.gate.Unlock()
@@ -127,7 +128,7 @@ func (d *Disk) crash() {
 	old.err, old.full = nil, nil
 }
 
-// settle ends a crash, when the node that ran is closed.
+// settle completes a crash once the crashed node is closed.
 func (d *Disk) settle() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -164,7 +165,7 @@ func (d *Disk) copyTo(to *Disk) error {
 	return nil
 }
 
-// faults are what is wrong with a disk for one run of a node.
+// faults are the faults of a disk during one run of a node.
 type faults struct {
 	d *Disk
 
@@ -174,7 +175,7 @@ type faults struct {
 	low       bool
 }
 
-// usage is what the disk says of its space.
+// usage returns the space that the disk reports.
 func (f *faults) usage() vfs.DiskUsage {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -1,5 +1,6 @@
-// Package nodetest runs a cluster of package node in a test, in virtual time: real Raft, real gossip and a real store on a
-// network and on disks in memory, inside a testing/synctest bubble. A minute of elections takes a fraction of a second.
+// Package nodetest runs an oarlock cluster inside a test, in virtual time. The nodes use real Raft,
+// gossip and storage on an in-memory network and in-memory disks, inside a [testing/synctest]
+// bubble. A minute of leader elections takes a fraction of a second.
 //
 //	func TestMyService(t *testing.T) {
 //		synctest.Test(t, func(t *testing.T) {
@@ -11,29 +12,43 @@
 //		})
 //	}
 //
-// # Faults
+// # Fault injection
 //
-// Nodes are addressed by index, in the order they were made. A node can be killed, shut down, restarted, moved and wiped; the
-// network between nodes parted, slowed and made lossy; a node paused; its clock frozen and stepped; its disk stalled, full or
-// broken. Kill drops what was not synced, of the state and of the Raft log at one instant.
+// Nodes are identified by index, in the order they were created. A test can kill, shut down,
+// restart, pause, move and wipe a node. It can partition the network, delay messages and lose
+// packets. It can freeze or step a node's clock, and make its disk stall, fill up or fail.
+// [Cluster.Kill] discards unsynced writes to the state and the Raft log at the same instant.
 //
-// # What is checked
+// # Invariants
 //
-// Without being asked, all the time and once more at the end, a Cluster checks that no two nodes own a shard at one instant, that
-// ownership tokens rise, that no session is trusted a TTL after its last renewal was sent, that replicas with the same applied index
-// have the same state, that the database of a sound node has no gap in its logs and no state ahead of them, that no node failed
-// whose disk was sound, that the Raft library panics nowhere, that Open, Close and Shutdown end in time, and that a closed node
-// leaves no port, file or goroutine behind. Track, Resource and History check holds, fenced writes and linearizability in addition.
-// What is found is reported with t.Errorf.
+// A [Cluster] checks these invariants while the test runs and when it ends, and reports violations
+// with t.Errorf:
 //
-// # What it is not
+//   - No two nodes own a shard at the same instant, and ownership tokens increase.
+//   - No session is trusted for longer than its TTL after its last accepted renewal was sent.
+//   - Replicas with the same applied index have the same state.
+//   - The database of a healthy node has no gap in its logs and no state ahead of them.
+//   - No node with a healthy disk fails, and dragonboat never panics.
+//   - Open, Close and Shutdown return in time.
+//   - A closed node leaks no port, file or goroutine.
 //
-// It is not for benchmarks, and time does not pass while anything computes: it moves when every goroutine of the bubble
-// waits. A goroutine that waits for a mutex does not count as waiting: if its holder calls a node meanwhile, which takes time, that stops for ever. If a test hangs run it with -v,
-// since its log is lost otherwise. Keep a bubble under three shards and a few virtual minutes. For what happens at night sleep until shortly before that, before New: as long as nothing
-// runs it takes no time.
+// On request, [Cluster.Track] checks holds, [Cluster.Resource] fenced writes, [Cluster.History]
+// linearizability and [Cluster.Mirror] watches.
 //
-// A goroutine that waits for the real network does not count either, and stops the time for ever: that of an http.Server on a TCP port,
-// of an idle connection of an http.Client, of a request that Node.Forward sends without ForwardOptions.Transport. Let the service
-// under test listen and dial on a Web instead.
+// # Limits of virtual time
+//
+// Virtual time advances only when every goroutine in the bubble is blocked. Computation takes no
+// virtual time, so the package is useless for benchmarks. Keep a test below three shards and a few
+// virtual minutes. To test something that happens at night, sleep until shortly before that time
+// and then call New; the sleep is free while nothing runs.
+//
+// Two kinds of waiting do not count as blocked, and can stop the clock permanently:
+//
+//   - Waiting for a mutex. The test hangs if the mutex's holder calls a node, because that call
+//     needs time to pass.
+//   - Waiting for the real network: an http.Server on a TCP port, an idle connection of an
+//     http.Client, or a request that Node.Forward sends without ForwardOptions.Transport. Let the
+//     service under test listen and dial on a [Web] instead.
+//
+// If a test hangs, run it with -v. Otherwise its log is lost.
 package nodetest

@@ -11,7 +11,8 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// A biller is a service under test: it bills once a second, on the node that owns its shard, at a database that checks tokens.
+// A biller is the service under test. On the node that owns its shard, it bills once a second in a
+// database that checks tokens.
 type biller struct {
 	mu    sync.Mutex // guards bills
 	bills int
@@ -33,8 +34,8 @@ func (b *biller) run(ctx context.Context, o node.Ownership, db *nodetest.Resourc
 	return nil
 }
 
-// How a user tests a service of their own: it goes on when the node that runs it is killed, and never runs twice. The cluster checks
-// its own invariants meanwhile.
+// This test shows how to test a service: billing continues after its node is killed, and no former
+// owner writes late. Meanwhile the cluster checks its own invariants.
 func TestExample_OwnService(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 3, nil)

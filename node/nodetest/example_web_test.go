@@ -12,8 +12,9 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// How a user tests a service that serves HTTP: on a Web, since virtual time would stand still on a real network. Whichever process is asked, the owner of the
-// customer's shard answers, also after a crash.
+// This test shows how to test an HTTP service. It uses a Web, because virtual time would stop on a
+// real network. The owner of the customer's shard answers a request to any process, even after a
+// crash.
 func TestExample_HTTPService(t *testing.T) {
 	host := func(i int) string { return fmt.Sprintf("app-%d:80", i) }
 	synctest.Test(t, func(t *testing.T) {

@@ -6,10 +6,13 @@ import (
 	"time"
 )
 
-// Kill crashes node i at this instant, as a loss of power would: nothing goes in or out any more, and what was not synced is gone,
-// see Disk.LoseUnsynced. Its holds and calls end as those of a closed node; its connections break a little later. Restart starts it
-// again. The service's own goroutines run on, with their contexts ended: what stands in for something outside, such as a database, must refuse what they still write, since their process
-// is dead once Node(i) is no longer their node.
+// Kill crashes node i immediately, like a power failure. Its traffic stops and its unsynced writes
+// are lost; see Disk.LoseUnsynced. Its holds and calls end as on a closed node, and its connections
+// break a little later. Restart starts it again.
+//
+// The goroutines of the service under test keep running, with cancelled contexts, although their
+// process would be dead. A fake of an external system, such as a database, must therefore reject
+// their writes once Node(i) no longer returns their node.
 func (c *Cluster) Kill(i int) {
 	c.t.Helper()
 	if err := c.member(i).kill(); err != nil {
@@ -17,7 +20,7 @@ func (c *Cluster) Kill(i int) {
 	}
 }
 
-// Shutdown stops node i gracefully, and returns how long that took.
+// Shutdown stops node i gracefully and returns how long that took.
 func (c *Cluster) Shutdown(i int) time.Duration {
 	c.t.Helper()
 	m := c.member(i)
@@ -35,7 +38,7 @@ func (c *Cluster) Shutdown(i int) time.Duration {
 	return time.Since(began)
 }
 
-// Close closes node i without a hand-over.
+// Close closes node i without handing over its shards.
 func (c *Cluster) Close(i int) {
 	c.t.Helper()
 	if err := c.member(i).close(); err != nil {
@@ -43,7 +46,8 @@ func (c *Cluster) Close(i int) {
 	}
 }
 
-// Restart starts node i again, at its old address and on the same boot of its machine, after Kill, Shutdown or Close, or after its service has closed it.
+// Restart starts node i again at the same address, without a reboot of its machine. Call it after
+// Kill, Shutdown or Close, or after the service under test has closed the node.
 func (c *Cluster) Restart(i int) {
 	c.t.Helper()
 	if err := c.TryRestart(i); err != nil {
@@ -51,10 +55,10 @@ func (c *Cluster) Restart(i int) {
 	}
 }
 
-// TryRestart is Restart for starts that may be refused.
+// TryRestart is like Restart, but returns the error instead of failing the test.
 func (c *Cluster) TryRestart(i int) error { return c.member(i).start() }
 
-// RestartAt starts node i again at another address, host:port.
+// RestartAt is like Restart, but moves the node to addr (host:port).
 func (c *Cluster) RestartAt(i int, addr string) {
 	c.t.Helper()
 	m := c.member(i)
@@ -64,7 +68,8 @@ func (c *Cluster) RestartAt(i int, addr string) {
 	c.Restart(i)
 }
 
-// Reboot makes the next start of node i, which must be down, one on another boot of its machine.
+// Reboot simulates a reboot of the machine of node i, which must be down. The node sees a new boot
+// ID at its next start.
 func (c *Cluster) Reboot(i int) {
 	m := c.member(i)
 	m.mu.Lock()
@@ -72,7 +77,8 @@ func (c *Cluster) Reboot(i int) {
 	m.boot++
 }
 
-// Binary makes the next start of node i one of a binary that speaks cluster format versions up to format.
+// Binary simulates another binary for node i: from its next start, the node supports cluster format
+// versions up to format.
 func (c *Cluster) Binary(i int, format uint32) {
 	m := c.member(i)
 	m.mu.Lock()
@@ -80,7 +86,7 @@ func (c *Cluster) Binary(i int, format uint32) {
 	m.format = format
 }
 
-// Wipe empties the disk of node i, which must be down: the next start is that of a new node.
+// Wipe empties the disk of node i, which must be down. It then restarts as a new node.
 func (c *Cluster) Wipe(i int) {
 	c.t.Helper()
 	m := c.member(i)
@@ -91,8 +97,8 @@ func (c *Cluster) Wipe(i int) {
 	m.disk.wipe()
 }
 
-// Clone makes a further node, which is down, whose disk is a copy of that of node i, and returns its index. Restart starts it,
-// TryRestart where the copy is to be refused.
+// Clone adds a stopped node whose disk is a copy of the disk of node i, and returns its index.
+// Start it with Restart, or with TryRestart if the copy should be rejected.
 func (c *Cluster) Clone(i int) int {
 	c.t.Helper()
 	from, to := c.member(i), c.grow()
@@ -103,8 +109,8 @@ func (c *Cluster) Clone(i int) int {
 	return to.i
 }
 
-// Partition parts the nodes into the given groups of indexes, silently: between groups nothing passes and nobody gets an error. Nodes
-// that are in no group are in one together.
+// Partition splits the nodes into the given groups of indexes. Traffic between groups is dropped
+// silently, without errors. Nodes that are not listed form one more group.
 func (c *Cluster) Partition(groups ...[]int) {
 	in := make([]int, c.Len())
 	for g, nodes := range groups {
@@ -121,16 +127,16 @@ func (c *Cluster) Partition(groups ...[]int) {
 	}
 }
 
-// PartitionOneWay swallows what goes from one node to another, silently. The other direction works.
+// PartitionOneWay silently drops traffic from one node to another. The other direction still works.
 func (c *Cluster) PartitionOneWay(from, to int) { c.fault(from, to, c.net.Cut) }
 
-// Reject parts two nodes loudly: connections break, new ones are refused.
+// Reject partitions two nodes with errors: connections break and new ones are refused.
 func (c *Cluster) Reject(i, k int) { c.fault(i, k, c.net.Partition) }
 
-// Drop swallows everything between two nodes, silently.
+// Drop silently drops all traffic between two nodes.
 func (c *Cluster) Drop(i, k int) { c.fault(i, k, c.net.Drop) }
 
-// Isolate pulls the cable of node i: nothing goes in or out, and nobody gets an error.
+// Isolate silently drops all traffic to and from node i.
 func (c *Cluster) Isolate(i int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -139,17 +145,18 @@ func (c *Cluster) Isolate(i int) {
 	c.net.Isolate(addr)
 }
 
-// Delay makes each message between two nodes take d and a random part of jitter.
+// Delay delays each message between two nodes by d plus a random duration up to jitter.
 func (c *Cluster) Delay(i, k int, d, jitter time.Duration) {
 	c.fault(i, k, func(a, b string) { c.net.Delay(a, b, d, jitter) })
 }
 
-// Loss loses each packet between two nodes with probability p; connections lose time.
+// Loss drops each packet between two nodes with probability p. Connections lose no data but are
+// delayed.
 func (c *Cluster) Loss(i, k int, p float64) {
 	c.fault(i, k, func(a, b string) { c.net.Loss(a, b, p) })
 }
 
-// Heal takes the faults of the network away. Nodes that are paused stay so.
+// Heal removes all network faults. Paused nodes stay paused.
 func (c *Cluster) Heal() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -179,7 +186,7 @@ func (c *Cluster) fault(i, k int, do func(a, b string)) {
 	do(f.a, f.b)
 }
 
-// silence lets nobody hear the node at addr any more, which is killed: until reset.
+// silence isolates the killed node at addr until reset.
 func (c *Cluster) silence(addr string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -187,8 +194,8 @@ func (c *Cluster) silence(addr string) {
 	c.net.Isolate(addr)
 }
 
-// reset breaks what is left of the connections of a node that was killed, with all bytes that are on their way, and lets the
-// address be used again. Faults that the test made stay.
+// reset breaks the remaining connections of a killed node, drops their bytes in flight and makes
+// the address usable again. Faults injected by the test stay.
 func (c *Cluster) reset(addr string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -209,8 +216,9 @@ func (c *Cluster) reset(addr string) {
 	}
 }
 
-// Pause holds the network and the disk of node i, as a stopped process would, until Resume: what is sent to it waits. The
-// process's goroutines run on as far as they need neither, in their own time.
+// Pause blocks the network and the disk of node i until Resume, like a stopped process. Traffic to
+// the node is queued. The node's clock keeps running, and so do goroutines that need neither the
+// network nor the disk.
 func (c *Cluster) Pause(i int) {
 	c.net.Hold(c.Addr(i))
 	m := c.member(i)
@@ -226,8 +234,13 @@ func (c *Cluster) Resume(i int) {
 	c.net.Resume(c.Addr(i))
 }
 
-// Freeze stops the clock of node i until Thaw: the time since boot that its leases go by. Its tickers go on. This breaks what leases rest on, as a machine does that hides a pause from its clocks: if the node
-// is cut off or paused as well it goes on trusting what others have by now, and only tokens keep it out. So until half a minute after Thaw the Cluster does not check that two nodes never own or hold one thing.
+// Freeze stops the lease clock (the time since boot) of node i until Thaw. Its tickers keep
+// running.
+//
+// This simulates a virtual machine that hides a pause from its clocks, which breaks the assumption
+// behind leases. If the node is also partitioned or paused, it keeps trusting holds that other
+// nodes have taken over, and only fencing tokens stop it. The Cluster therefore does not check that
+// ownership and holds are exclusive until 30 seconds after Thaw.
 func (c *Cluster) Freeze(i int) {
 	m := c.member(i)
 	m.mu.Lock()
@@ -236,7 +249,7 @@ func (c *Cluster) Freeze(i int) {
 	m.clock.Freeze()
 }
 
-// Thaw lets the clock of node i go on from where it stood.
+// Thaw restarts the clock of node i from where it stopped.
 func (c *Cluster) Thaw(i int) { c.member(i).thaw() }
 
 func (m *member) thaw() {
@@ -248,7 +261,7 @@ func (m *member) thaw() {
 	}
 }
 
-// standing says whether some node's clock stands, or stood a moment ago.
+// standing reports whether any node's clock is frozen or was thawed recently.
 func (c *Cluster) standing() bool {
 	return slices.ContainsFunc(c.all(), func(m *member) bool {
 		m.mu.Lock()
@@ -257,13 +270,13 @@ func (c *Cluster) standing() bool {
 	})
 }
 
-// StepClock moves the clock of node i ahead by d, as a suspend does.
+// StepClock advances the clock of node i by d, like a suspend and resume.
 func (c *Cluster) StepClock(i int, d time.Duration) { c.member(i).clock.Step(d) }
 
-// Disk is the disk of node i.
+// Disk returns the disk of node i.
 func (c *Cluster) Disk(i int) *Disk { return c.member(i).disk }
 
-// MayFail says that the test makes node i fail: then that is no violation.
+// MayFail declares that the test makes node i fail, so the failure is not reported as a violation.
 func (c *Cluster) MayFail(i int) {
 	m := c.member(i)
 	m.mu.Lock()

@@ -11,19 +11,24 @@ import (
 	"github.com/oarlock/oarlock/node"
 )
 
-// maxHistory bounds the operations on one key or lock that a History keeps: what it costs to check them grows fast.
+// maxHistory limits the operations that a History keeps per key or lock, because the cost of
+// checking them grows quickly.
 const maxHistory = 2000
 
-// A History does operations, records them with their outcomes, and checks at the end of the test that they are linearizable:
-// each seems to have happened at one instant between its call and its return. An operation whose outcome is unknown may have
-// happened at any instant after its call, or never. At the end all keys are read once more, so a lost write is found. It also checks
-// that calls return by their deadlines and that errors are of the documented kinds. It is safe for concurrent use.
+// A History performs operations, records their outcomes, and checks at the end of the test that
+// they are linearizable: each appears to take effect at one instant between its call and its
+// return. An operation with an unknown outcome may take effect at any time after its call, or
+// never. A History also checks that calls return by their deadlines and that errors are of the
+// documented kinds. It is safe for concurrent use.
 //
-// It knows only what is done through it: a key that the service under test changes by itself, or a TTL deletes, would count as lost.
+// At the end of the test every key is read again to detect lost writes. A History knows only its
+// own operations, so a key that the service under test changes, or that a TTL deletes, is reported
+// as lost.
 //
-// Of each key and lock it keeps the first 2,000 operations, and later ones are not held to be linearizable. But however many there were, a key must be
-// at its last acknowledged change at the end, or at a later one. Where very many writes of one key have an unknown outcome, and their order matters, the rest of the check may take too long: then it is left out, and
-// the test's log says so.
+// Only the first 2,000 operations on each key or lock are checked for linearizability. Regardless
+// of that limit, each key must end at its last acknowledged change or a later one. If many writes
+// to one key have unknown outcomes and their order matters, the linearizability check may be too
+// expensive. It is then skipped, and the test log says so.
 type History struct {
 	c     *Cluster
 	began time.Time
@@ -39,7 +44,7 @@ type History struct {
 	client  int
 }
 
-// begun is an operation that has begun.
+// begun is an operation in progress.
 type begun struct {
 	client int
 	at     place
@@ -47,7 +52,7 @@ type begun struct {
 	called time.Time
 }
 
-// latest is where a key must be, however much of its history is kept.
+// latest is the oldest state in which a key may end, however much of its history is kept.
 type latest struct {
 	change record        // of those that were acknowledged, the one with the highest revision
 	gone   node.Revision // the highest one at which the key may have been deleted
@@ -59,7 +64,7 @@ type holding struct {
 	token node.Token
 }
 
-// endless is when an operation of unknown outcome returns.
+// endless is the return time of an operation with an unknown outcome.
 const endless = int64(1) << 62
 
 // place is a key or a lock of a shard.
@@ -76,7 +81,7 @@ func (c *Cluster) History() *History {
 	return h
 }
 
-// Put is Shard.Put, recorded.
+// Put calls Shard.Put and records the outcome.
 func (h *History) Put(ctx context.Context, s *node.Shard, key, value string) (node.Revision, error) {
 	done := h.call(ctx, "put", s, key, record{kind: opPut, value: value})
 	rev, err := s.Put(ctx, key, []byte(value), nil)
@@ -84,7 +89,7 @@ func (h *History) Put(ctx context.Context, s *node.Shard, key, value string) (no
 	return rev, err
 }
 
-// CompareAndSwap is Shard.CompareAndSwap, recorded.
+// CompareAndSwap calls Shard.CompareAndSwap and records the outcome.
 func (h *History) CompareAndSwap(ctx context.Context, s *node.Shard, key string, old node.Revision, value string) (node.Revision, error) {
 	done := h.call(ctx, "compare and swap", s, key, record{kind: opSwap, old: old, value: value})
 	rev, err := s.CompareAndSwap(ctx, key, old, []byte(value), nil)
@@ -92,7 +97,7 @@ func (h *History) CompareAndSwap(ctx context.Context, s *node.Shard, key string,
 	return rev, err
 }
 
-// Delete is Shard.Delete, recorded.
+// Delete calls Shard.Delete and records the outcome.
 func (h *History) Delete(ctx context.Context, s *node.Shard, key string) (node.Revision, error) {
 	done := h.call(ctx, "delete", s, key, record{kind: opDelete})
 	rev, err := s.Delete(ctx, key)
@@ -100,7 +105,7 @@ func (h *History) Delete(ctx context.Context, s *node.Shard, key string) (node.R
 	return rev, err
 }
 
-// Get is Shard.Get, recorded.
+// Get calls Shard.Get and records the outcome.
 func (h *History) Get(ctx context.Context, s *node.Shard, key string) (node.Record, error) {
 	done := h.call(ctx, "get", s, key, record{kind: opGet})
 	r, err := s.Get(ctx, key)
@@ -108,7 +113,8 @@ func (h *History) Get(ctx context.Context, s *node.Shard, key string) (node.Reco
 	return r, err
 }
 
-// call begins an operation, of which r is known. The returned function ends it, with the record that was read, or one at the revision of the change.
+// call begins the operation r. The returned function ends it, and takes the record that was read or
+// a record with the revision of the write.
 func (h *History) call(ctx context.Context, what string, s *node.Shard, key string, r record) func(got node.Record, err error) {
 	b := begun{at: place{s.ID(), key}, r: r, called: time.Now()}
 	h.mu.Lock()
@@ -128,12 +134,12 @@ func (h *History) call(ctx context.Context, what string, s *node.Shard, key stri
 	}
 }
 
-// end notes what came of an operation.
+// end records the outcome of an operation.
 func (h *History) end(b begun, got node.Record, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if _, open := h.open[b.client]; !open && b.r.kind != opGet {
-		return // finish has noted it, as one that may be done or not
+		return // finish has already recorded it with an unknown outcome
 	}
 	delete(h.open, b.client)
 	r, o := b.r, outcomeOf(err)
@@ -159,7 +165,7 @@ func (h *History) end(b begun, got node.Record, err error) {
 	}
 }
 
-// noteLocked notes where a key must be after a write that was done, or may be.
+// noteLocked updates the key's latest state after a write that committed or may have.
 func (h *History) noteLocked(at place, r record) {
 	l := h.latest[at]
 	if !r.unknown && r.rev > l.change.rev {
@@ -174,7 +180,8 @@ func (h *History) noteLocked(at place, r record) {
 	h.latest[at] = l
 }
 
-// addLateLocked adds a write that returned when there was no more room, if another one that was kept may have seen it: as one that may be done at any time.
+// addLateLocked adds a write that returned after the history was full, if a recorded operation may
+// have seen it. The write is recorded with an unknown outcome.
 func (h *History) addLateLocked(at place, r record, op porcupine.Operation) {
 	if op.Call <= h.full[at] {
 		r.unknown = true
@@ -183,7 +190,7 @@ func (h *History) addLateLocked(at place, r record, op porcupine.Operation) {
 	}
 }
 
-// operation is what a call came to. One of unknown outcome has no end.
+// operation builds the porcupine operation for a call. If open is true, the call never returns.
 func (h *History) operation(client int, in any, called time.Time, open bool) porcupine.Operation {
 	op := porcupine.Operation{ClientId: client, Input: in, Call: int64(called.Sub(h.began)), Return: int64(time.Since(h.began))}
 	if open {
@@ -192,7 +199,7 @@ func (h *History) operation(client int, in any, called time.Time, open bool) por
 	return op
 }
 
-// add adds an operation that has returned just now. It says whether there was room.
+// add adds an operation that has just returned, and reports whether there was room.
 func (h *History) add(to map[place][]porcupine.Operation, at place, op porcupine.Operation) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -219,7 +226,7 @@ const (
 	strange // nothing that is documented
 )
 
-// outcomeOf sorts the errors of writes: not done, or unknown, and nothing else.
+// outcomeOf classifies the error of a write.
 func outcomeOf(err error) outcome {
 	if err == nil {
 		return done
@@ -238,7 +245,8 @@ func outcomeOf(err error) outcome {
 	return strange
 }
 
-// answered says that err is the kind because the shard said so, and not because ctx ended with that error of another call.
+// answered reports whether the shard itself returned an error of this kind. The error could also be
+// the cause of a ctx that another call cancelled.
 func answered(err, kind error) bool {
 	return errors.Is(err, kind) && !errors.Is(err, node.ErrNoQuorum) && !errors.Is(err, node.ErrUnknown)
 }
@@ -277,7 +285,8 @@ func (h *History) finish() {
 	}
 }
 
-// readOnce reads a key through any node that can, and reports what is lost. Without a majority none can.
+// readOnce reads a key through any node that can, and reports a lost write. Without a quorum it
+// does nothing.
 func (h *History) readOnce(p place) {
 	h.mu.Lock()
 	want := h.latest[p].change // what was acknowledged by now must be seen
@@ -296,7 +305,7 @@ func (h *History) readOnce(p place) {
 	}
 }
 
-// lost says whether a read that found got shows that want, which was acknowledged before it began, is lost.
+// lost reports whether the read result got proves that want, acknowledged before the read, is lost.
 func (h *History) lost(p place, want record, got node.Record) bool {
 	if got.Mod != 0 || want.rev == 0 {
 		return got.Mod < want.rev || got.Mod == want.rev && string(got.Value) != want.value

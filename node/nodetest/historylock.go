@@ -10,12 +10,13 @@ import (
 	"github.com/oarlock/oarlock/node"
 )
 
-// Lock is Shard.Lock, recorded. Give the lock back with Unlock, or leave it to be lost. The granted lock is also tracked, see Track.
+// Lock calls Shard.Lock, records the outcome and tracks the lock; see Cluster.Track. Release the
+// lock with History.Unlock, or let it be lost.
 func (h *History) Lock(ctx context.Context, s *node.Shard, name string, o *node.LockOptions) (*node.Lock, error) {
 	return h.lock(ctx, s, name, func() (*node.Lock, error) { return s.Lock(ctx, name, o) })
 }
 
-// TryLock is Shard.TryLock, recorded as Lock is.
+// TryLock is like Lock, but calls Shard.TryLock.
 func (h *History) TryLock(ctx context.Context, s *node.Shard, name string, o *node.LockOptions) (*node.Lock, error) {
 	return h.lock(ctx, s, name, func() (*node.Lock, error) { return s.TryLock(ctx, name, o) })
 }
@@ -41,7 +42,7 @@ func (h *History) lock(ctx context.Context, s *node.Shard, name string, take fun
 	return l, nil
 }
 
-// Unlock is Lock.Unlock of a lock that Lock or TryLock returned, recorded.
+// Unlock releases a lock that Lock or TryLock returned, and records the outcome.
 func (h *History) Unlock(ctx context.Context, s *node.Shard, name string, l *node.Lock) error {
 	called, at := time.Now(), place{s.ID(), name}
 	returned := h.c.checks.byDeadline(ctx, "unlock")
@@ -68,8 +69,8 @@ func (h *History) Unlock(ctx context.Context, s *node.Shard, name string, l *nod
 	return err
 }
 
-// endsLocked adds the ends of those holds that nobody is known to have ended: with their sessions, or by an Unlock of unknown outcome, at any
-// instant after the grant, or never.
+// endsLocked adds an end for each hold that was not certainly unlocked. Its session or an Unlock
+// with an unknown outcome may have ended it at any time after the grant, or never.
 func (h *History) endsLocked() {
 	for x, since := range h.held {
 		op := porcupine.Operation{ClientId: h.client, Input: grant{token: x.token, end: true, maybe: true}, Call: int64(since.Sub(h.began)), Return: endless}

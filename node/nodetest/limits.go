@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// What a cluster's own calls may take, in virtual time, on a disk that does not hang.
+// Time limits of the cluster's own calls, in virtual time, unless the disk is stalled.
 const (
 	openLimit  = 10 * time.Second // Open, which waits for no peer
 	closeLimit = 20 * time.Second // Close, and what Shutdown takes beyond its ctx
 	late       = 50 * time.Millisecond
 )
 
-// within says, if it is not called off before, that what did not end within limit: at that time, so that a test that hangs says where.
-// unless, if not nil, is asked then and excuses it.
+// within reports a violation unless stop is called within limit. It reports at the limit, so that a
+// hung test shows where it hangs. If unless is not nil and returns true, nothing is reported.
 func (k *checker) within(limit time.Duration, unless func() bool, format string, args ...any) (stop func()) {
 	t := time.AfterFunc(limit, func() {
 		if unless == nil || !unless() {
@@ -23,7 +23,7 @@ func (k *checker) within(limit time.Duration, unless func() bool, format string,
 	return func() { t.Stop() }
 }
 
-// byDeadline says, if it is not called off before, that a call did not return by the deadline of its ctx, which may outlast it by a little.
+// byDeadline reports a violation unless stop is called by shortly after the deadline of ctx.
 func (k *checker) byDeadline(ctx context.Context, what string) (stop func()) {
 	d, ok := ctx.Deadline()
 	if !ok {

@@ -7,8 +7,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// logger sends the logs of a node to the test, and looks for what must never stand there. The Raft library has one logger for the whole
-// process, so each node is told the lines of all nodes in the test's bubble: see env.Env.Here.
+// logger copies a node's log to the test log and watches it for panics. dragonboat has one logger
+// per process, so each node receives the lines of all nodes in the bubble; see env.Env.Here.
 func (c *Cluster) logger(name string) hclog.Logger {
 	l := hclog.NewInterceptLogger(&hclog.LoggerOptions{Name: name, Level: c.o.Log, Output: logWriter{c}, TimeFormat: "05.000"})
 	l.RegisterSink(fatalSink{c})
@@ -24,8 +24,8 @@ func (w logWriter) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// fatalSink reports panics of the Raft library, also those that are recovered: what panics there may as well do so in a goroutine in
-// which nothing recovers it. The library does not say which of the process's nodes it was.
+// fatalSink reports dragonboat's panics, even recovered ones, because the same panic could occur in
+// a goroutine that does not recover. dragonboat does not say which node panicked.
 type fatalSink struct{ c *Cluster }
 
 func (s fatalSink) Accept(_ string, level hclog.Level, msg string, pairs ...any) {

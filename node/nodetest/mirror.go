@@ -12,8 +12,10 @@ import (
 	"github.com/oarlock/oarlock/node"
 )
 
-// A Mirror is a copy of the records under a prefix that is kept by a watch, which it holds to its rules: revisions never fall, a change is told
-// once, what is told follows from what was told before, and no progress is told before what it covers. Its methods are safe for concurrent use.
+// A Mirror keeps a copy of the records under a prefix by watching them, and checks the watch's
+// guarantees: revisions never decrease, each change is delivered once, each change follows from the
+// previous one, and no progress event precedes a change that it covers. It is safe for concurrent
+// use.
 type Mirror struct {
 	k      *checker
 	name   string
@@ -22,7 +24,7 @@ type Mirror struct {
 
 	mu       sync.Mutex // guards the fields below
 	records  map[string]node.Record
-	known    map[string]bool // keys that were told of: records says where they are, or that they are gone
+	known    map[string]bool // keys seen in an event; they are in records unless deleted
 	last     node.Revision
 	told     map[change]bool
 	events   int
@@ -37,7 +39,7 @@ type change struct {
 	at  node.Revision
 }
 
-// Mirror begins a watch of prefix through s, which goes on until it is stopped or the test ends.
+// Mirror starts watching prefix through s. The watch runs until Stop or the end of the test.
 func (c *Cluster) Mirror(s *node.Shard, prefix string, o *node.WatchOptions) *Mirror {
 	m := newMirror(c.checks, fmt.Sprintf("watch %q of shard %d", prefix, s.ID()))
 	var ctx context.Context
@@ -59,16 +61,16 @@ func newMirror(k *checker, name string) *Mirror {
 	}
 }
 
-// Stop ends the watch and waits until it has.
+// Stop ends the watch and waits for it to finish.
 func (m *Mirror) Stop() {
 	m.cancel()
 	<-m.done
 }
 
-// Done is closed when the watch has ended.
+// Done returns a channel that is closed when the watch has ended.
 func (m *Mirror) Done() <-chan struct{} { return m.done }
 
-// Values are the values of the records that the watch has told of and that are there still, by key.
+// Values returns the mirror's current values by key.
 func (m *Mirror) Values() map[string]string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -79,28 +81,29 @@ func (m *Mirror) Values() map[string]string {
 	return values
 }
 
-// Events is how many puts and deletes were told, Synced how many EventSynced.
+// Events returns the number of put and delete events, and the number of EventSynced events.
 func (m *Mirror) Events() (events, synced int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.events, m.synced
 }
 
-// Progress are the revisions of the EventProgress so far.
+// Progress returns the revisions of the EventProgress events so far.
 func (m *Mirror) Progress() []node.Revision {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return slices.Clone(m.progress)
 }
 
-// Err is the error that ended the watch, nil if none has.
+// Err returns the error that ended the watch, or nil.
 func (m *Mirror) Err() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.err
 }
 
-// Await waits until the mirror has what a listing through s has, and fails the test if that takes longer than d.
+// Await waits until the mirror matches a listing of prefix through s. It fails the test if that
+// takes longer than d.
 func (m *Mirror) Await(s *node.Shard, prefix string, d time.Duration) {
 	m.k.c.t.Helper()
 	began := time.Now()
@@ -133,7 +136,7 @@ func listing(s *node.Shard, prefix string) (map[string]string, error) {
 	return values, nil
 }
 
-// hear takes in what the watch told.
+// hear processes one result of the watch.
 func (m *Mirror) hear(e node.Event, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -159,7 +162,7 @@ func (m *Mirror) hear(e node.Event, err error) {
 	}
 }
 
-// changeLocked applies a change, after looking whether it fits to what is known.
+// changeLocked checks that a change follows from the known state, and applies it.
 func (m *Mirror) changeLocked(e node.Event) {
 	id := change{e.Record.Key, e.Revision}
 	if m.told[id] {

@@ -9,30 +9,32 @@ import (
 	"github.com/oarlock/oarlock/node/internal/env"
 )
 
-// Options set up a Cluster; nil and the zero value are the defaults.
+// Options configure a Cluster. A nil pointer and the zero value select the defaults.
 type Options struct {
-	// Shards is the number of user shards, zero for 1. Each costs time: keep it small.
+	// Shards is the number of user shards; zero means 1. Each shard slows the test down.
 	Shards int
-	// Replicas is how many nodes keep a copy of each shard, zero for 3, or for 1 when there are fewer than 3 nodes.
+	// Replicas is the number of replicas per shard. Zero means 3, or 1 for fewer than 3 nodes.
 	Replicas int
-	// Bootstrap is how many nodes found the cluster, zero for as many as New makes.
+	// Bootstrap is the number of nodes that bootstrap the cluster. Zero means all that New starts.
 	Bootstrap int
-	// Config changes the config of node i, of those that New makes and those of Add and Clone, before each of its starts. It may be nil.
+	// Config, if not nil, modifies the config of node i before each start. It also applies to nodes
+	// from Add and Clone.
 	Config func(i int, c *node.Config)
-	// Env changes the surroundings of node i before each of its starts. It may be nil, and is for this module's own tests: nobody else can name
-	// its type.
+	// Env, if not nil, modifies the environment of node i before each start. Its type is internal,
+	// so only this module's tests can use it.
 	Env func(i int, e *env.Env)
-	// Formats are the newest cluster format versions that the nodes' binaries speak, by index; zero or missing: as built. See Binary.
+	// Formats holds, by node index, the newest cluster format version that each node supports. A
+	// zero or missing entry means the version of this build. See Cluster.Binary.
 	Formats []uint32
-	// Seed seeds delays and losses. One seed gives one distribution, not one exact run.
+	// Seed seeds the random delays and losses. It does not make a run exactly repeatable.
 	Seed uint64
-	// Delay and Jitter are what each message takes: Delay plus a random part of Jitter. Zero for 500 µs each.
+	// Each message takes Delay plus a random duration up to Jitter. Zero means 500 µs for each.
 	Delay, Jitter time.Duration
-	// Log is the level from which on the nodes' logs go to the test's log, zero for hclog.Error.
+	// Log is the lowest level of node logs that is copied to the test log. Zero means hclog.Error.
 	Log hclog.Level
 }
 
-// Default times of a network: those of a data centre.
+// The default network delays are typical of a data centre.
 const (
 	defaultDelay  = 500 * time.Microsecond
 	defaultJitter = 500 * time.Microsecond

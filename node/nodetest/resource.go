@@ -7,8 +7,8 @@ import (
 	"github.com/oarlock/oarlock/node"
 )
 
-// A Resource is something outside the cluster that is guarded by tokens, as a database row with a token column: it accepts a
-// write only if no larger token was seen. It is safe for concurrent use.
+// A Resource is a fake external system that checks fencing tokens, like a database row with a token
+// column. It accepts a write only if it has seen no larger token. It is safe for concurrent use.
 type Resource struct {
 	mu       sync.Mutex // guards the fields below
 	high     node.Token
@@ -17,10 +17,11 @@ type Resource struct {
 	refused  int
 }
 
-// Resource returns a new one.
+// Resource returns a new, empty Resource.
 func (c *Cluster) Resource() *Resource { return &Resource{} }
 
-// Write writes value under a token. It returns an error that wraps node.ErrFenced, and changes nothing, if a larger token wrote before.
+// Write stores value under token t. If t is 0 or a larger token has written before, Write changes
+// nothing and returns an error that wraps node.ErrFenced.
 func (r *Resource) Write(t node.Token, value string) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -33,14 +34,14 @@ func (r *Resource) Write(t node.Token, value string) error {
 	return nil
 }
 
-// Value is what was written last.
+// Value returns the last accepted value.
 func (r *Resource) Value() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.value
 }
 
-// Counts are how many writes were accepted and refused.
+// Counts returns the numbers of accepted and refused writes.
 func (r *Resource) Counts() (accepted, refused int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -6,7 +6,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 )
 
-// A track is everything that was granted of one exclusive thing.
+// A track holds all grants of one exclusive resource.
 type track struct {
 	holds []*tracked
 	high  node.Token
@@ -14,12 +14,13 @@ type track struct {
 
 type tracked struct {
 	hold node.Hold
-	lost error // the first that Check said
+	lost error // the first error from Check
 }
 
-// Track watches a hold of something that is exclusive, such as a lock, until the end of the test: at any instant at most one of
-// the holds that were tracked under one name is trusted, each has a larger token than those before it, and a lost one stays lost. The same hold may be tracked again, as by a
-// callback of Own that failed.
+// Track checks an exclusive hold, such as a lock, until the test ends. Among the holds tracked
+// under one name, at most one may be trusted at any instant, each must have a larger token than the
+// earlier ones, and a lost hold must stay lost. Tracking the same hold again is allowed, for
+// example in an Own callback that is retried.
 func (c *Cluster) Track(name string, h node.Hold) {
 	k := c.checks
 	k.mu.Lock()
@@ -42,7 +43,7 @@ func (c *Cluster) Track(name string, h node.Hold) {
 	k.checkTracks()
 }
 
-// checkTracks holds the tracked holds against the invariants.
+// checkTracks checks the invariants of all tracked holds.
 func (k *checker) checkTracks() {
 	k.mu.Lock()
 	tracks := make(map[string][]*tracked, len(k.tracks))
@@ -55,8 +56,8 @@ func (k *checker) checkTracks() {
 	}
 }
 
-// checkTrack asks the holds one after the other; those that were trusted are asked again when the last was, since a lost hold is
-// never trusted again.
+// checkTrack checks the holds in turn, then checks the trusted ones again. A lost hold is never
+// trusted again, so a hold that passes twice was trusted at the same time as the last one.
 func (k *checker) checkTrack(name string, holds []*tracked) {
 	var trusted []*tracked
 	for _, t := range holds {

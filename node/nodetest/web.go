@@ -7,20 +7,23 @@ import (
 	"syscall"
 )
 
-// A Web is a network in memory for what a service serves beside its node, such as HTTP. Virtual time stands still for ever while a goroutine waits for
-// the real network, and goes on while one waits for a Web. Faults of a Cluster's network do not touch it.
+// A Web is an in-memory network for a service's own traffic, such as HTTP. Virtual time stops while
+// a goroutine waits for the real network, but advances while it waits for a Web. The network faults
+// of a Cluster do not affect a Web.
 //
 //	var web nodetest.Web
 //	go server.Serve(web.Listen("app-0:80"))
 //	client := &http.Client{Transport: &http.Transport{DialContext: web.DialContext}}
 //
-// Close the servers before the test ends, since a bubble waits for its goroutines. The zero value is ready for use. It is safe for concurrent use.
+// Close the servers before the test ends, because a bubble waits for its goroutines. The zero value
+// is ready to use. A Web is safe for concurrent use.
 type Web struct {
 	mu        sync.Mutex // guards listeners
 	listeners map[string]*webListener
 }
 
-// Listen returns a listener that gets the connections to addr, a host:port, from now on: a former one at addr gets no more. The host need not exist.
+// Listen returns a listener for addr (host:port). It replaces any earlier listener at that address.
+// The host name need not exist.
 func (w *Web) Listen(addr string) net.Listener {
 	l := &webListener{addr: webAddr(addr), conns: make(chan net.Conn), closed: make(chan struct{})}
 	w.mu.Lock()
@@ -32,8 +35,9 @@ func (w *Web) Listen(addr string) net.Listener {
 	return l
 }
 
-// DialContext connects to who listens at addr, and waits until that one accepts. It is for http.Transport. The error wraps syscall.ECONNREFUSED if nobody
-// listens there, or is that of ctx.
+// DialContext connects to the listener at addr and blocks until the listener accepts. Use it in an
+// http.Transport. If nothing listens at addr, the error wraps syscall.ECONNREFUSED. If ctx ends
+// first, it returns the error of ctx.
 func (w *Web) DialContext(ctx context.Context, _, addr string) (net.Conn, error) {
 	w.mu.Lock()
 	l := w.listeners[addr]
@@ -77,7 +81,8 @@ func (l *webListener) Close() error {
 
 func (l *webListener) Addr() net.Addr { return l.addr }
 
-// webClient is the address of everybody who dials: handlers, and headers as X-Forwarded-For, want a host and a port.
+// webClient is the address of every client. Handlers and headers such as X-Forwarded-For need a
+// host and a port.
 const webClient webAddr = "192.0.2.1:1024"
 
 // webConn is one end of a connection.
