@@ -1,0 +1,196 @@
+package discovery
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+)
+
+const (
+	defaultWait = 30 * time.Second
+	maxWait     = 10 * time.Minute
+)
+
+// Handler serves lookups for processes that are not members of the cluster:
+//
+//	GET /services         the names of all services that have instances
+//	GET /services/{name}  the instances of a service, and a revision
+//	GET /prometheus       all instances in the format of Prometheus's http_sd
+//
+// With ?revision=N, a lookup of one service first waits until the service changes after that
+// revision, for at most ?wait=30s. Any node accepts the revisions of any other. ?tag=key=value
+// filters instances, and ?service=name limits /prometheus; both may be repeated.
+//
+// Every answer is a linearizable read. Without a quorum the status is 503, so an empty list always
+// means that no instance is registered. The handler has no access control. It panics if n is nil.
+func Handler(n *node.Node) http.Handler {
+	if n == nil {
+		panic("discovery: Handler needs a node")
+	}
+	h := &handler{node: n}
+	mux := http.NewServeMux()
+	mux.Handle("GET /services", serveJSON(h.services))
+	mux.Handle("GET /services/{name}", serveJSON(h.service, "revision", "wait", "tag"))
+	mux.Handle("GET /prometheus", serveJSON(h.prometheus, "service", "tag"))
+	return mux
+}
+
+type handler struct{ node *node.Node }
+
+func (h *handler) services(r *http.Request, _ url.Values) (any, error) {
+	tables, err := h.readAll(r.Context(), nil)
+	if err != nil {
+		return nil, err
+	}
+	names := slices.AppendSeq([]string{}, maps.Keys(tables))
+	slices.Sort(names)
+	return struct {
+		Services []string `json:"services"`
+	}{names}, nil
+}
+
+func (h *handler) service(r *http.Request, query url.Values) (any, error) {
+	name := r.PathValue("name")
+	tags, tagsErr := parseTags(query)
+	after, wait, pollErr := parsePoll(query)
+	if err := errors.Join(validateName("name", name), tagsErr, pollErr); err != nil {
+		return nil, err
+	}
+	if wait > 0 {
+		h.awaitChange(r.Context(), name, after, wait)
+	}
+	tables := map[string]*table{name: newTable(tags)}
+	revision, err := read(r.Context(), h.node.Shard(name), servicePrefix(name), tags, tables)
+	if err != nil {
+		return nil, err
+	}
+	return struct {
+		Revision  node.Revision `json:"revision"`
+		Instances []Instance    `json:"instances"`
+	}{revision, tables[name].instances()}, nil
+}
+
+// awaitChange returns when a record of the service changes after the given revision, or after wait.
+// An error also ends the wait. If the revision is compacted or lies in the future, the client needs
+// the current list; and other errors show up in the read that follows.
+func (h *handler) awaitChange(ctx context.Context, name string, after node.Revision, wait time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	for range h.node.Shard(name).Watch(ctx, servicePrefix(name), &node.WatchOptions{From: after + 1}) {
+		return
+	}
+}
+
+// readAll reads the services of every shard. It fails if any shard does not answer.
+func (h *handler) readAll(ctx context.Context, tags map[string]string) (map[string]*table, error) {
+	shards := slices.Collect(h.node.Shards())
+	if len(shards) == 0 {
+		return nil, fmt.Errorf("%w: the node has not joined a cluster", node.ErrNoQuorum)
+	}
+	tables := map[string]*table{}
+	for _, shard := range shards {
+		if _, err := read(ctx, shard, keyPrefix, tags, tables); err != nil {
+			return nil, err
+		}
+	}
+	return tables, nil
+}
+
+// read adds the registrations under a prefix to the tables of their services.
+func read(ctx context.Context, shard *node.Shard, prefix string, tags map[string]string, tables map[string]*table) (node.Revision, error) {
+	listing, err := shard.List(ctx, prefix, nil)
+	if err != nil {
+		return 0, err
+	}
+	for record, err := range listing.All() {
+		if err != nil {
+			return 0, err
+		}
+		name, _, _ := strings.Cut(strings.TrimPrefix(record.Key, keyPrefix), "/")
+		t := tables[name]
+		if t == nil {
+			t = newTable(tags)
+		}
+		if t.put(record); len(t.endpoints) > 0 {
+			tables[name] = t
+		}
+	}
+	return listing.Revision, nil
+}
+
+// serveJSON adapts a route that accepts the given query parameters. Other parameters are refused,
+// because a misspelled filter would silently select too much.
+func serveJSON(route func(*http.Request, url.Values) (any, error), params ...string) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var answer any
+		query, err := parseQuery(r.URL.RawQuery, params)
+		if err == nil {
+			answer, err = route(r, query)
+		}
+		w.Header().Set("Content-Type", "application/json")
+		w.Header().Set("Cache-Control", "no-store")
+		if err != nil {
+			answer = map[string]string{"error": err.Error()}
+			if errors.Is(err, node.ErrInvalid) {
+				w.WriteHeader(http.StatusBadRequest)
+			} else {
+				w.Header().Set("Retry-After", "1")
+				w.WriteHeader(http.StatusServiceUnavailable)
+			}
+		}
+		_ = json.NewEncoder(w).Encode(answer) // It fails only if the client has gone.
+	})
+}
+
+func parseQuery(raw string, params []string) (url.Values, error) {
+	query, err := url.ParseQuery(raw)
+	if err != nil {
+		return nil, invalid("query", quote(raw), err.Error())
+	}
+	for name := range query {
+		if !slices.Contains(params, name) {
+			return nil, invalid("parameter", quote(name), fmt.Sprintf("this route accepts %q", params))
+		}
+	}
+	return query, nil
+}
+
+func parseTags(query url.Values) (map[string]string, error) {
+	tags := map[string]string{}
+	for _, tag := range query["tag"] {
+		key, value, ok := strings.Cut(tag, "=")
+		if _, repeated := tags[key]; !ok || repeated {
+			return nil, invalid("tag", quote(tag), "give key=value, and each key once")
+		}
+		tags[key] = value
+	}
+	return tags, validateTags("tag", tags)
+}
+
+// parsePoll returns a zero wait if the request is no long poll.
+func parsePoll(query url.Values) (after node.Revision, wait time.Duration, err error) {
+	wait = defaultWait
+	if query.Has("wait") {
+		if wait, err = time.ParseDuration(query.Get("wait")); err != nil || wait < 0 || wait > maxWait {
+			return 0, 0, invalid("wait", quote(query.Get("wait")), "give a duration from 0s to 10m")
+		}
+	}
+	if !query.Has("revision") {
+		return 0, 0, nil
+	}
+	revision, err := strconv.ParseUint(query.Get("revision"), 10, 62)
+	if err != nil {
+		return 0, 0, invalid("revision", quote(query.Get("revision")), "give the revision of an earlier answer")
+	}
+	return node.Revision(revision), wait, nil
+}
