@@ -334,7 +334,7 @@ func (f *founding) disagrees(r membership.Record) (what string, theirs, ours int
 
 // common is the newest cluster format version that all the nodes speak.
 func (f *founding) common(ids []string) (format uint32, ok bool) {
-	low, high := uint32(minFormat), f.n.maxFormat()
+	low, high := uint32(minFormat), f.n.offeredFormat()
 	for _, id := range ids {
 		m, ok := f.n.net.gossip.Member(id)
 		if !ok {

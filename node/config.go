@@ -131,6 +131,12 @@ type Config struct {
 	// StallTimeout is how long a write or sync of the node's database may hang, 100 ms to 1 h, zero for 5 s. After it the node gives up the shards that
 	// it owns, so that others can serve them, and owns none until the disk goes on.
 	StallTimeout time.Duration
+	// MaxFormat holds the cluster at this format version, so that an upgrade can be rolled back.
+	// Zero means no limit: the cluster moves to a newer format as soon as every node with replicas
+	// supports it, and older binaries cannot run after that. One node with replicas is enough to
+	// hold the cluster, but set the same value on all nodes. The setting never lowers a format that
+	// is already in use. See Status.FormatInUse and docs/upgrades.md.
+	MaxFormat uint32
 	// Logger gets the logs of the node and of the libraries below it. Nil: warnings and errors go to stderr. See SlogLogger.
 	Logger hclog.Logger
 }

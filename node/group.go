@@ -23,6 +23,8 @@ type cluster struct {
 	changed change                   // some group has another layout
 	removed sync.Map                 // by UUID, the other nodes that were removed, as far as this one has heard: an *atomic.Int64, since when each is gone, 0: it is not
 	current atomic.Bool              // a node with replicas was seen whose binary is no newer than this one: see outdated
+
+	wireFormat atomic.Uint32 // see updateWireFormat
 }
 
 // shards is the number of user shards.

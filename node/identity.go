@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -15,6 +16,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 
 	"github.com/oarlock/oarlock/node/internal/env"
+	"github.com/oarlock/oarlock/node/internal/jsonfields"
 	"github.com/oarlock/oarlock/node/internal/storage"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
@@ -57,7 +59,11 @@ type home struct {
 	plan  *wire.Plan // decoded from id.Plan, nil if there is none
 	since uint64     // the BootSince of this start
 
-	writes storage.Steps // of the files here
+	writes       storage.Steps      // of the files here
+	unknown      jsonfields.Unknown // what a newer binary added to node.json; save keeps it
+	openedFormat uint32             // id.Newest when the directory was opened
+	savedFormat  atomic.Uint32      // id.Newest as it is on disk
+
 }
 
 // dead says whether a former incarnation of this node is known to have ended: it and all after it had the directory's lock on this boot of this
@@ -159,6 +165,7 @@ func (h *home) begin(e *env.Env, maxFormat uint32) error {
 	if _, err := h.fs.Stat(h.path(outdatedFile)); err == nil {
 		return fmt.Errorf("%w: Config.Dir = %q lacks what its node has acknowledged: give an empty one to start as a new node", ErrInvalid, h.dir)
 	}
+	h.openedFormat = h.id.Newest
 	h.id.Incarnation++
 	others, err := h.lockRuns()
 	if err != nil {
@@ -234,7 +241,7 @@ func (h *home) load() error {
 	if err != nil {
 		return fmt.Errorf("read %s: %w", h.path(identityFile), err)
 	}
-	if err := json.Unmarshal(b, &h.id); err != nil {
+	if h.unknown, err = jsonfields.Unmarshal(b, &h.id); err != nil {
 		return fmt.Errorf("%w: %s is damaged: restore it, or give an empty directory to start as a new node: %w", ErrInvalid, h.path(identityFile), err)
 	}
 	if _, err := uuid.Parse(h.id.ID); err != nil {
@@ -265,11 +272,15 @@ func (h *home) save() error {
 		}
 		h.id.Plan = p
 	}
-	b, err := json.MarshalIndent(&h.id, "", "  ")
+	b, err := jsonfields.MarshalIndent(&h.id, h.unknown)
 	if err != nil {
 		return fmt.Errorf("encode identity: %w", err)
 	}
-	return h.replace(identityFile, append(b, '\n'))
+	if err := h.replace(identityFile, append(b, '\n')); err != nil {
+		return err
+	}
+	h.savedFormat.Store(h.id.Newest)
+	return nil
 }
 
 // replace writes a file of the directory so that a crash leaves the old or the new one, and returns when it is on disk.

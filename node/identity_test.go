@@ -228,7 +228,14 @@ func TestCase142_IdentityOfANewerBinary(t *testing.T) {
 		m["later"] = 1
 		m["plan"].(map[string]any)["later"] = 1
 	})
-	openReal(t, realConfig(dir))
+	if err := openReal(t, realConfig(dir)).Close(); err != nil {
+		t.Fatal(err)
+	}
+	editIdentity(t, dir, func(m map[string]any) {
+		if m["later"] != 1.0 {
+			t.Errorf("the newer binary's field after a start of the older one: got %v, want 1", m["later"])
+		}
+	})
 }
 
 // A Raft log that is lost, damaged or another cluster's is found when the replicas start: the node fails with a clear error, and its

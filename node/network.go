@@ -56,7 +56,7 @@ func (n *Node) openNetwork(ctx context.Context) error {
 		Incarnation: n.me.Incarnation,
 		Nonce:       n.net.nonce,
 		MinVersion:  minFormat,
-		MaxVersion:  n.maxFormat(),
+		MaxVersion:  n.offeredFormat(),
 		NoReplicas:  n.c.NoReplicas,
 		Ephemeral:   n.c.Ephemeral,
 		Weight:      uint32(n.c.Weight),

@@ -69,6 +69,7 @@ func (b *balancer) loop(ctx context.Context) {
 		b.n.gossipRuns()
 		b.observe()
 		b.warnForeign()
+		b.n.updateWireFormat(b.n.cluster.Load())
 		for _, g := range b.n.cluster.Load().groups {
 			b.n.raise(ctx, g)
 			if to := b.move(g); to != 0 && ctx.Err() == nil {

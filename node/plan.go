@@ -81,7 +81,7 @@ func (c Config) matches(p *wire.Plan) error {
 // acceptable says whether this node would found the cluster of that plan, which is that it would have laid out the same.
 func (f *founding) acceptable(p *wire.Plan) bool {
 	return f.n.c.Bootstrap > 0 && f.n.c.Bootstrap == len(p.GetNodes()) && slices.Contains(p.GetNodes(), f.n.ID()) &&
-		f.n.c.shards() == int(p.GetShards()) && f.n.c.replicas() == int(p.GetReplicas()) && p.GetFormat() >= minFormat && p.GetFormat() <= f.n.maxFormat()
+		f.n.c.shards() == int(p.GetShards()) && f.n.c.replicas() == int(p.GetReplicas()) && p.GetFormat() >= minFormat && p.GetFormat() <= f.n.offeredFormat()
 }
 
 // ForgetPlan drops the founding plan that is stored in dir, whose node must not be running, so that the node can found or join another

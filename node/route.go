@@ -78,7 +78,7 @@ func (n *Node) sessionEnded() error {
 func (n *Node) header() *wire.Header {
 	h := &wire.Header{From: n.ID(), Version: 1, Incarnation: n.me.Incarnation, Nonce: n.net.nonce}
 	if cl := n.cluster.Load(); cl != nil {
-		h.Cluster, h.Version = cl.plan.GetCluster(), cl.plan.GetFormat()
+		h.Cluster, h.Version = cl.plan.GetCluster(), max(minFormat, cl.plan.GetFormat(), cl.wireFormat.Load())
 	}
 	return h
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node/internal/storage"
 )
 
@@ -24,9 +25,10 @@ import (
 // stateMark is the key of the database's manifest, written when it is made, so that one that lost its content is noticed.
 const stateMark = "\x00node"
 
-// storeFormat is the version of what is in the database: whose keys there are, and how each writes them. Raise it with any change that an older
-// binary would misread, and keep reading the former ones: testdata has a directory of each.
-const storeFormat = 1
+// storeFormat is the newest version of the database's layout. The layout follows the cluster format:
+// the manifest records formatInUse, never the version of the binary, so starting a newer binary does
+// not lock an older one out. testdata has a directory of each version.
+const storeFormat = fsm.Version
 
 // manifest says whose the database is.
 type manifest struct {
@@ -96,7 +98,7 @@ func (n *Node) checkManifest(db *pebble.DB) error {
 	v, c, err := db.Get([]byte(stateMark))
 	switch {
 	case errors.Is(err, pebble.ErrNotFound) && !n.home.id.Started:
-		return writeManifest(db, manifest{Format: storeFormat, Node: n.ID()})
+		return writeManifest(db, manifest{Format: n.formatInUse(), Node: n.ID()})
 	case errors.Is(err, pebble.ErrNotFound):
 		return fmt.Errorf("%w: Config.Dir = %q: its state was lost while %s stayed: give an empty directory to start as a new node", ErrInvalid, n.c.Dir, identityFile)
 	case err != nil:
@@ -122,8 +124,8 @@ func (n *Node) judgeManifest(b []byte) error {
 		cluster = n.home.plan.GetCluster()
 	}
 	switch err := d.Decode(&manifest{}); {
-	case m.Format == 0 || m.Format > storeFormat:
-		return fmt.Errorf("format = %d, and this binary knows 1 to %d: run the newer binary", m.Format, storeFormat)
+	case m.Format == 0 || m.Format > n.maxFormat():
+		return fmt.Errorf("format = %d, and this binary knows 1 to %d: run the newer binary", m.Format, n.maxFormat())
 	case err != nil:
 		return fmt.Errorf("a field that this binary does not know: run the newer binary: %w", err)
 	case m.Node != n.ID():
@@ -136,7 +138,7 @@ func (n *Node) judgeManifest(b []byte) error {
 
 // bindState notes in the manifest that the node belongs to the cluster, which its identity says already.
 func (n *Node) bindState(cluster string) error {
-	m := manifest{Format: storeFormat, Node: n.ID(), Cluster: cluster}
+	m := manifest{Format: n.formatInUse(), Node: n.ID(), Cluster: cluster}
 	return n.disk.log.Do(func() error { return writeManifest(n.disk.db, m) })
 }
 

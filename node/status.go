@@ -48,6 +48,14 @@ type Status struct {
 	Members     []Member      `json:"members"`
 	Shards      []ShardStatus `json:"shards"`         // the system shard, 0, first
 	Idle        []string      `json:"idle,omitempty"` // names of nodes with replicas that seem to own nothing
+
+	// FormatInUse is the newest cluster format version that this node's directory has seen. The
+	// node can be rolled back to any binary that supports this version.
+	FormatInUse uint32 `json:"format_in_use"`
+	// BinaryFormat is the newest cluster format version that this binary supports.
+	BinaryFormat uint32 `json:"binary_format"`
+	// MaxFormat is Config.MaxFormat: zero unless this node holds the format.
+	MaxFormat uint32 `json:"max_format,omitempty"`
 }
 
 // ShardStatus is one shard as this node sees it.
@@ -79,6 +87,7 @@ func (n *Node) Status() Status {
 		s.Members = append(s.Members, m)
 	}
 	s.Foreign = n.foreign()
+	s.FormatInUse, s.BinaryFormat, s.MaxFormat = n.formatInUse(), n.maxFormat(), n.c.MaxFormat
 	if plan, founded := n.founding.current(); plan != nil && !founded {
 		s.Pending = slices.Clone(plan.GetNodes())
 	}

@@ -9,9 +9,38 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
+// formatInUse is the newest cluster format version that node.json records. It never blocks.
+func (n *Node) formatInUse() uint32 { return max(minFormat, n.home.savedFormat.Load()) }
+
+// offeredFormat is the newest cluster format version that this process agrees to move to. Peers
+// learn it through gossip, so to them a node with Config.MaxFormat looks like an older binary.
+func (n *Node) offeredFormat() uint32 {
+	if n.c.MaxFormat == 0 {
+		return n.maxFormat()
+	}
+	return min(n.maxFormat(), max(n.c.MaxFormat, n.home.openedFormat))
+}
+
+// updateWireFormat sets the version in request headers to the newest that every node with a
+// replica offers, including nodes whose replicas are leaving. Any of them may be called.
+func (n *Node) updateWireFormat(cl *cluster) {
+	format := n.commonFormat(cl)
+	for _, g := range cl.groups {
+		if format <= cl.plan.GetFormat() {
+			break
+		}
+		for _, r := range g.present() {
+			format = n.spoken(cl, format, []string{r.GetNode()})
+		}
+	}
+	if format != 0 { // zero: gossip does not know some node yet
+		cl.wireFormat.Store(format)
+	}
+}
+
 // commonFormat is the newest cluster format version that all nodes of the cluster speak, 0 if one of them was never heard of.
 // What gossip says of a node that is down still counts, unless it was removed: it may come back with that binary.
-func (n *Node) commonFormat(cl *cluster) uint32 { return n.spoken(cl, n.maxFormat(), cl.nodes()) }
+func (n *Node) commonFormat(cl *cluster) uint32 { return n.spoken(cl, n.offeredFormat(), cl.nodes()) }
 
 // spoken is the newest format version up to v that some nodes speak.
 func (n *Node) spoken(cl *cluster, v uint32, ids []string) uint32 {
@@ -29,7 +58,7 @@ func (n *Node) spoken(cl *cluster, v uint32, ids []string) uint32 {
 }
 
 // errOutdated keeps a rollout of an older binary from going on until no node is left that can have replicas.
-var errOutdated = errors.New("all nodes with replicas speak a newer cluster format, so this one gets none: run the newer binary")
+var errOutdated = errors.New("all nodes with replicas speak a newer cluster format, so this one gets none: run the newer binary, without a lower Config.MaxFormat")
 
 // outdated says whether this process began with a binary older than that of each node with replicas, and so gets none. One that was there before the others were upgraded is
 // good for what it did until then.
@@ -43,7 +72,7 @@ func (n *Node) outdated(cl *cluster) bool {
 			continue
 		}
 		m, ok := n.net.gossip.Member(id)
-		if id == n.ID() || ok && m.MaxVersion <= n.maxFormat() {
+		if id == n.ID() || ok && m.MaxVersion <= n.offeredFormat() {
 			cl.current.Store(true)
 			return false
 		}

@@ -1,0 +1,2 @@
+// Package compat holds the tests that keep the compatibility promises in docs/upgrades.md.
+package compat
