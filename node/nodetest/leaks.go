@@ -107,6 +107,9 @@ func allStacks() []byte {
 func inNode(stack string) bool {
 	const ours = "github.com/oarlock/oarlock/"
 	for line := range strings.SplitSeq(stack, "\n") {
+		if strings.Contains(line, "_test.") { // a function of an external test package
+			continue
+		}
 		for _, p := range []string{ours + "node.", ours + "node/internal/", ours + "fsm", ours + "membership", ours + "transport",
 			"github.com/lni/dragonboat/", "github.com/cockroachdb/pebble", "github.com/hashicorp/memberlist"} {
 			if strings.HasPrefix(line, p) {
