@@ -261,7 +261,7 @@ func (q *opQueue) take(n int) []queuedOp {
 		m++
 	}
 	taken := make([]queuedOp, 0, n+m)
-	if taken, q.ops = takeFirst(taken, q.ops, n); q.ops == nil && n >= companyFrom {
+	if taken, q.ops = takeFirst(taken, q.ops, n); q.ops == nil && n >= largeBatch {
 		q.ops = make([]queuedOp, 0, n) // as many will come again
 	}
 	taken, q.opens = takeFirst(taken, q.opens, min(len(q.opens), maxMany))
@@ -271,6 +271,9 @@ func (q *opQueue) take(n int) []queuedOp {
 	}
 	return taken
 }
+
+// largeBatch is the batch size from which the queue is preallocated for the next batch.
+const largeBatch = 16
 
 // takeFirst moves the first n that were not given up.
 func takeFirst(taken, ops []queuedOp, n int) (took, rest []queuedOp) {

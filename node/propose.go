@@ -78,9 +78,6 @@ func (o *ownership) offer(op *fsmpb.Op) queuedOp {
 
 func newQueued(op *fsmpb.Op) queuedOp { return queuedOp{op, newReceipt()} }
 
-// pending says that the operation is neither taken for an entry nor answered.
-func (q queuedOp) pending() bool { return q.state.Load() == opWaits && len(q.done) == 0 }
-
 // wait returns what became of an operation that is in the queue, or gives it up when ctx ends or over, which may be nil, is closed. One that is
 // given up before it was taken is not done.
 func (q queuedOp) wait(ctx context.Context, over <-chan struct{}) (*fsmpb.Result, error) {
@@ -168,7 +165,6 @@ func (o *ownership) commitQueued(ctx context.Context, n int) (next turnout) {
 		return next
 	}
 	if ops := o.queue.take(n); len(ops) > 0 {
-		defer o.queue.brief.taken(len(ops))()
 		o.l.g.n.net.entries.Add(1)
 		defer o.l.g.n.net.entries.Add(-1)
 		began := time.Now()
