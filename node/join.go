@@ -43,7 +43,6 @@ func (n *Node) join(plan *wire.Plan) error {
 		},
 		Refused:         n.refused,
 		NoRoom:          n.noRoom,
-		Serves:          func(shard uint64) bool { return cl.groups[shard].serving() != nil }, // not in a hand-over: see applyTime
 		ElectionTimeout: n.c.ElectionTimeout,
 		Transport:       n.net.transport,
 		Resolve:         n.net.gossip.Addr,

@@ -38,11 +38,10 @@ type Config struct {
 	ElectionTimeout time.Duration
 	Transport       transport.Transport
 	Resolve         func(node string) (addr string, ok bool)
-	// Admit, Refused, NoRoom and Serves: see raftnet.Config.
+	// Admit, Refused and NoRoom: see raftnet.Config.
 	Admit   func(node string, b raftnet.Boot) bool
 	Refused func(peer string)
 	NoRoom  func(a raftnet.Arrival) bool
-	Serves  func(shard uint64) bool
 	Machine func(shard, replica uint64) sm.IOnDiskStateMachine
 	// Stored is the index of the last entry in a replica's state on the disk.
 	Stored func(shard, replica uint64) (uint64, error)
@@ -141,7 +140,6 @@ func Open(c Config) (h *Host, err error) {
 		Full:      func(shard, replica uint64) bool { return c.Log.Unapplied(shard, replica) > maxUnapplied },
 		Has:       func(shard, replica, index uint64) bool { return c.Log.Committed(shard, replica) >= index },
 		NoRoom:    c.NoRoom,
-		Serves:    c.Serves,
 		Expect:    c.Log.Expect,
 		Learn:     nodes.Learn,
 		Bulk:      nodes.Bulk,

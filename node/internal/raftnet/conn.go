@@ -31,14 +31,12 @@ type conn struct {
 	done   chan struct{} // closed when run has ended
 	live   atomic.Pointer[link]
 	pulses chan struct{} // tells pulse that heartbeats wait
-	alarm  *time.Timer   // tells pulse that a notice is due
 
-	turn    chan struct{} // holds one token while somebody writes, and guards the fields below
-	buf     []byte
-	late    []pb.Message    // what waits for others: heartbeats, their answers, and acknowledgements that repeat the last one
-	last    pb.MessageBatch // the last one, without its messages
-	acked   acked
-	notices notices
+	turn  chan struct{} // holds one token while somebody writes, and guards the fields below
+	buf   []byte
+	late  []pb.Message    // what waits for others: heartbeats, their answers, and acknowledgements that repeat the last one
+	last  pb.MessageBatch // the last one, without its messages
+	acked acked
 }
 
 var _ raftio.IConnection = (*conn)(nil)
@@ -55,9 +53,6 @@ type link struct {
 
 func newConn(ctx context.Context, n *Net, target string) *conn {
 	c := &conn{n: n, target: target, tried: make(chan struct{}), done: make(chan struct{}), pulses: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
-	c.notices = notices{serves: n.f.c.Serves, shards: map[uint64]*pace{}}
-	c.alarm = time.NewTimer(longestHold)
-	c.alarm.Stop()
 	ctx, cancel := context.WithCancel(ctx)
 	stop := context.AfterFunc(n.ctx, cancel)
 	c.ctx, c.cancel = ctx, func() { stop(); cancel() }
@@ -70,20 +65,17 @@ func (c *conn) Close() {
 	<-c.done
 }
 
-// SendMessageBatch writes the batch, or drops it if there is no connection or it breaks. It returns nil: Raft sends again
-// what matters. Heartbeats wait for pulseDelay at most, and go with what comes until then. An acknowledgement that repeats the last one goes with whatever comes next. Commit notices may wait, or be
-// left out: see notices. It blocks as long as the peer takes bytes, and at most two seconds while it does not. It does not keep batch.
+// SendMessageBatch writes the batch, or drops it if the connection is down or breaks. It always
+// returns nil, because Raft resends what matters. Heartbeats wait up to pulseDelay for other
+// messages to share a write with. An acknowledgement that repeats the last one waits for the next
+// message. The call blocks while the peer accepts bytes, and for at most two seconds while it does
+// not. It does not keep batch.
 func (c *conn) SendMessageBatch(batch pb.MessageBatch) error {
 	c.turn <- struct{}{}
 	defer func() { <-c.turn }()
 	c.n.f.asked.note(&batch)
-	had, due, now := len(c.late), c.notices.due, time.Now()
-	for i := range batch.Requests {
-		c.late = c.notices.pass(c.late, &batch.Requests[i], now)
-	}
-	if !c.notices.due.Equal(due) {
-		c.alarm.Reset(c.notices.due.Sub(now))
-	}
+	had := len(c.late)
+	c.late = append(c.late, batch.Requests...)
 	c.last = batch
 	c.last.Requests = nil
 	beats := false
@@ -105,8 +97,9 @@ func (c *conn) SendMessageBatch(batch pb.MessageBatch) error {
 	return nil
 }
 
-// pulse writes heartbeats when they have waited for others, and notices when they have waited in vain, until the conn's context ends. The replicas on a node send their heartbeats at nearly
-// the same time, and an idle process is woken once for all of them.
+// pulse writes the heartbeats that have waited for pulseDelay, until the context ends. The replicas
+// on a node send their heartbeats at nearly the same time, so an idle peer is woken once for all of
+// them.
 func (c *conn) pulse() {
 	for {
 		select {
@@ -117,25 +110,9 @@ func (c *conn) pulse() {
 				c.writeLate()
 			}
 			<-c.turn
-		case <-c.alarm.C:
-			c.writeOverdue()
 		case <-c.ctx.Done():
 			return
 		}
-	}
-}
-
-// writeOverdue writes the notices whose time is up, and sets the alarm for the next one.
-func (c *conn) writeOverdue() {
-	c.turn <- struct{}{}
-	defer func() { <-c.turn }()
-	had, now := len(c.late), time.Now()
-	c.late = c.notices.overdue(c.late, now)
-	if due := c.notices.due; !due.IsZero() {
-		c.alarm.Reset(due.Sub(now))
-	}
-	if len(c.late) > had {
-		c.writeLate()
 	}
 }
 

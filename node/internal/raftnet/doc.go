@@ -6,7 +6,7 @@
 // # Messages
 //
 // All shards share one connection to a node, but for replicas that are far behind, which share another one. Heartbeats wait a millisecond for others, so that an idle node is woken less often.
-// While a shard's entries follow closely the notice of a commit waits for the next ones, for 20 ms at most, and is left out if they come. An acknowledgement that only repeats the last one waits for whatever is sent next.
+// An acknowledgement that only repeats the last one waits for whatever is sent next.
 // Raft repeats what is lost, so messages are sent or dropped and never an error: an error would trip
 // dragonboat's breaker, which then refuses the target for up to 750 ms after it is back. A connection that breaks is dialled
 // again in the background, after 20 ms at first and 500 ms at most. A send blocks only while the peer takes bytes, and at most

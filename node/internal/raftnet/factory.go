@@ -15,7 +15,7 @@ import (
 	"github.com/oarlock/oarlock/transport"
 )
 
-// Config is what a Factory needs. All fields but Boot, Lacks, Full, Expect, Has, NoRoom, Bulk, Tried, MayTell, Serves, Admit, Refused, Learn, Closed and Logger are required.
+// Config is what a Factory needs. All fields but Boot, Lacks, Full, Expect, Has, NoRoom, Bulk, Tried, MayTell, Admit, Refused, Learn, Closed and Logger are required.
 type Config struct {
 	Transport transport.Transport
 	Self      string // this node's UUID
@@ -35,8 +35,6 @@ type Config struct {
 	// of a group with one voter would have what that can lose, and a voter that is removed would stop while the leader may need its vote once more. They hear it later
 	// instead, or are ended by their node, which asks the group. It must not block.
 	MayTell func(shard, replica, to uint64) uint64
-	// Serves, if set, says that this node takes writes for a shard, so that more entries may follow. Only then does a commit notice wait for them. It must not block.
-	Serves func(shard uint64) bool
 	// Full, if set, says that a replica of this node has so many entries to apply that it gets no more for now. It must not block.
 	Full func(shard, replica uint64) bool
 	// Expect, if set, is told that a replica of this node is about to get entries. It must not block.
@@ -83,9 +81,6 @@ func NewFactory(c Config) *Factory {
 	}
 	if c.MayTell == nil {
 		c.MayTell = func(uint64, uint64, uint64) uint64 { return math.MaxUint64 }
-	}
-	if c.Serves == nil {
-		c.Serves = func(uint64) bool { return false }
 	}
 	if c.Full == nil {
 		c.Full = func(uint64, uint64) bool { return false }
