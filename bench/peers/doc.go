@@ -1,12 +1,15 @@
-// Peers runs the workloads of the command bench against oarlock and against what a service might use instead, in turn:
+// Peers runs the workloads of the bench command against oarlock and its alternatives, in turn:
 //
-//	cd bench/peers && go run .             under 5 minutes, once it is compiled
-//	cd bench/peers && go run . -full       under 90 minutes
+//	cd bench/peers && go run .         under 5 minutes, once compiled
+//	cd bench/peers && go run . -full   under 90 minutes
 //
-// The method stands in the documentation of bench. Each system has a file here with all its settings, which are printed with the results. Rules:
-// the same sizes, clients, processes and disk for all; each system's own defaults and own client; and nothing that makes a peer slower than its
-// users have it. ZooKeeper and Redis are left out, and it is said, where Debian's packages zookeeper and redis-server are not installed.
+// The documentation of bench describes the method. Each system has one file here with its settings,
+// which the report prints. All systems get the same sizes, clients, processes and disk. Each uses
+// its own defaults and client, and nothing may make it slower than it is for its users. ZooKeeper
+// and Redis are skipped, with a message, unless the Debian packages zookeeper and redis-server are
+// installed.
 //
-// It is a module of its own, so that the dependencies of the peers are not oarlock's. go-metrics is held at 0.5.4, since raft-boltdb does not compile with the
-// release that memberlist asks for.
+// This is a separate module, so that these systems do not become dependencies of oarlock.
+// go-metrics is pinned to 0.5.4, because raft-boltdb does not compile with the release that
+// memberlist requires.
 package main
