@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 )
 
 // manySessions is how many sessions of one shard the benchmarks have.
@@ -96,7 +97,6 @@ func counted(nodes []*node.Node, f func(node.Stats) uint64) (n uint64) {
 	return n
 }
 
-func expired(s node.Stats) uint64  { return s.SessionsExpired }
 func inMemory(s node.Stats) uint64 { return s.RenewalsInMemory }
 
 // after is closed after d.
@@ -125,7 +125,7 @@ func when(ok func() bool) <-chan struct{} {
 func BenchmarkManySessions(b *testing.B) {
 	const ttl = 20 * time.Second
 	for b.Loop() {
-		nodes := openCluster(b, 3)
+		nodes := harness.OpenCluster(b, 3)
 		s := settledShard(nodes)
 		holder := joinHolder(b, nodes)
 		idle := puts(b, s, after(5*time.Second))
@@ -141,7 +141,7 @@ func BenchmarkManySessions(b *testing.B) {
 		}
 		<-after(ttl * 9 / 10)
 		began := time.Now()
-		ended := puts(b, s, when(func() bool { return counted(nodes, expired) >= manySessions }))
+		ended := puts(b, s, when(func() bool { return counted(nodes, harness.SessionsExpired) >= manySessions }))
 		b.ReportMetric(float64(idle.Microseconds())/1000, "ms-p99-idle")
 		b.ReportMetric(float64(renewed)/float64(idle), "x-p99-renewed")
 		b.ReportMetric(float64(ended)/float64(idle), "x-p99-expired")
@@ -153,7 +153,7 @@ func BenchmarkManySessions(b *testing.B) {
 func BenchmarkManySessions_Memory(b *testing.B) {
 	const ttl = 20 * time.Second
 	for b.Loop() {
-		nodes := openCluster(b, 1)
+		nodes := harness.OpenCluster(b, 1)
 		s := settledShard(nodes)
 		holder := joinHolder(b, nodes)
 		runtime.GC()
@@ -164,7 +164,7 @@ func BenchmarkManySessions_Memory(b *testing.B) {
 		}
 		runtime.GC()
 		with := heap()
-		<-when(func() bool { return counted(nodes, expired) >= manySessions })
+		<-when(func() bool { return counted(nodes, harness.SessionsExpired) >= manySessions })
 		runtime.GC()
 		b.ReportMetric((float64(with)-float64(without))/manySessions, "B/session")
 		b.ReportMetric((float64(heap())-float64(without))/manySessions, "B-left/session")

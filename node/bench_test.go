@@ -7,55 +7,10 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
-
-	"github.com/hashicorp/go-hclog"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 )
-
-// open founds a cluster of n nodes on loopback with directories on disk.
-func openCluster(tb testing.TB, count int) []*node.Node {
-	tb.Helper()
-	ctx := context.Background()
-	var nodes []*node.Node
-	var join []string
-	for i := range count {
-		n, err := node.Open(ctx, node.Config{
-			Name:      "bench-" + strconv.Itoa(i),
-			Dir:       tb.TempDir(),
-			Bind:      "127.0.0.1:0",
-			Join:      join,
-			Bootstrap: count,
-			Shards:    4,
-			Replicas:  count,
-			Logger:    hclog.NewNullLogger(),
-		})
-		if err != nil {
-			tb.Fatalf("open node %d: %v", i, err)
-		}
-		tb.Cleanup(func() {
-			if err := n.Close(); err != nil {
-				tb.Errorf("close: %v", err)
-			}
-		})
-		join = append(join, n.Addr())
-		nodes = append(nodes, n)
-	}
-	for _, n := range nodes {
-		if err := n.Ready(ctx); err != nil {
-			tb.Fatalf("ready: %v", err)
-		}
-	}
-	for began := time.Now(); time.Since(began) < 3*time.Second; time.Sleep(50 * time.Millisecond) { // shards move to their preferred owners first
-		for _, n := range nodes {
-			if !inspect(n).Settled() {
-				began = time.Now()
-			}
-		}
-	}
-	return nodes
-}
 
 // ownedShard returns a shard that n owns, and its ownership.
 func ownedShard(tb testing.TB, n *node.Node) (*node.Shard, node.Ownership) {
@@ -70,7 +25,7 @@ func ownedShard(tb testing.TB, n *node.Node) (*node.Shard, node.Ownership) {
 }
 
 func BenchmarkShard_Owned(b *testing.B) {
-	s, _ := ownedShard(b, openCluster(b, 1)[0])
+	s, _ := ownedShard(b, harness.OpenCluster(b, 1)[0])
 	b.ReportAllocs()
 	for b.Loop() {
 		if _, ok := s.Owned(); !ok {
@@ -80,7 +35,7 @@ func BenchmarkShard_Owned(b *testing.B) {
 }
 
 func BenchmarkOwnership_Check(b *testing.B) {
-	_, o := ownedShard(b, openCluster(b, 1)[0])
+	_, o := ownedShard(b, harness.OpenCluster(b, 1)[0])
 	b.ReportAllocs()
 	for b.Loop() {
 		if err := o.Check(); err != nil {
@@ -90,7 +45,7 @@ func BenchmarkOwnership_Check(b *testing.B) {
 }
 
 func BenchmarkLock_Check(b *testing.B) {
-	s, _ := ownedShard(b, openCluster(b, 1)[0])
+	s, _ := ownedShard(b, harness.OpenCluster(b, 1)[0])
 	l, err := s.Lock(context.Background(), "bench", nil)
 	if err != nil {
 		b.Fatal(err)
@@ -104,7 +59,7 @@ func BenchmarkLock_Check(b *testing.B) {
 }
 
 func BenchmarkShard_GetAtOwner(b *testing.B) {
-	s, _ := ownedShard(b, openCluster(b, 1)[0])
+	s, _ := ownedShard(b, harness.OpenCluster(b, 1)[0])
 	ctx := context.Background()
 	if _, err := s.Put(ctx, "k", make([]byte, 64), nil); err != nil {
 		b.Fatal(err)
@@ -120,7 +75,7 @@ func BenchmarkShard_GetAtOwner(b *testing.B) {
 func BenchmarkShard_Put(b *testing.B) {
 	for _, clients := range []int{1, 64, 512} {
 		b.Run(fmt.Sprintf("clients=%d", clients), func(b *testing.B) {
-			nodes := openCluster(b, 3)
+			nodes := harness.OpenCluster(b, 3)
 			var s *node.Shard
 			for _, n := range nodes {
 				for x := range n.Shards() {
@@ -198,7 +153,7 @@ func lockUnlock(ctx context.Context, s *node.Shard, name string) error {
 
 // Locks that nobody else wants, one for each client, at the shard's owner and elsewhere.
 func BenchmarkShard_LockUnlock(b *testing.B) {
-	for i, s := range aroundOwner(b, openCluster(b, 3))[:2] {
+	for i, s := range aroundOwner(b, harness.OpenCluster(b, 3))[:2] {
 		for _, clients := range []int{1, 64, 512} {
 			b.Run(fmt.Sprintf("at=%s/clients=%d", []string{"owner", "other"}[i], clients), func(b *testing.B) {
 				byClients(b, clients, func(i int) error { return lockUnlock(context.Background(), s, strconv.Itoa(i)) })
@@ -209,6 +164,6 @@ func BenchmarkShard_LockUnlock(b *testing.B) {
 
 // One lock that goes round between two nodes, neither of which owns the shard: one client holds it and two wait, so each call is a hand-off.
 func BenchmarkShard_HandOff(b *testing.B) {
-	shards := aroundOwner(b, openCluster(b, 3))
+	shards := aroundOwner(b, harness.OpenCluster(b, 3))
 	byClients(b, 3, func(i int) error { return lockUnlock(context.Background(), shards[1+i%2], "x") })
 }

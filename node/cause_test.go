@@ -12,6 +12,7 @@ import (
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
@@ -19,7 +20,7 @@ import (
 
 // What is held is given back, although its holder's ctx ended because another call was fenced off.
 func TestGrant_GivenBackAfterAnothersError(t *testing.T) {
-	bubble(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
 		s := c.Node(0).ShardAt(1)
 		for what, hold := range map[string]func(ctx context.Context, during func()) error{
 			"Lock": func(ctx context.Context, during func()) error {
@@ -46,7 +47,7 @@ func TestGrant_GivenBackAfterAnothersError(t *testing.T) {
 		} {
 			ctx, cancel := context.WithCancelCause(t.Context())
 			_ = hold(ctx, func() { cancel(fmt.Errorf("put: %w", node.ErrFenced)) })
-			if err := hold(within(t, 10*time.Second), func() {}); err != nil {
+			if err := hold(harness.Within(t, 10*time.Second), func() {}); err != nil {
 				t.Errorf("%s once more: %v", what, err)
 			}
 		}
@@ -55,12 +56,12 @@ func TestGrant_GivenBackAfterAnothersError(t *testing.T) {
 
 // A watch whose ctx ended because another one found the history compacted ends, and does not list again and again.
 func TestWatch_RelistEndsWithAnothersError(t *testing.T) {
-	bubble(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
 		ctx, cancel := context.WithCancelCause(t.Context())
 		cause := &compactedElsewhere{}
 		cancel(cause)
 		for _, err := range c.Node(0).ShardAt(1).Watch(ctx, "", &node.WatchOptions{Initial: true, Relist: true}) {
-			wantErr(t, "watch", err, cause)
+			harness.WantErr(t, "watch", err, cause)
 		}
 		if cause.asked.Load() >= compactedOften {
 			t.Error("the watch lists for ever")
@@ -81,10 +82,10 @@ func (e *compactedElsewhere) Is(target error) bool {
 
 // The error that ended the ctx of an Update or a ForceRelease is not taken for what the shard says: that there is no record, or that nothing was done.
 func TestShard_AnothersErrorIsNoAnswer(t *testing.T) {
-	inHoles(t, nil, func(t *testing.T, h *holes) {
+	harness.RunGated(t, nil, func(t *testing.T, h *harness.Gated) {
 		owner := h.AwaitOwner(1)
-		s := h.Node(others(h.Cluster, owner)[0]).ShardAt(1)
-		mustPut(t, s, "k", "v")
+		s := h.Node(harness.Others(h.Cluster, owner)[0]).ShardAt(1)
+		harness.MustPut(t, s, "k", "v")
 		ctx, cancel := context.WithCancelCause(t.Context())
 		cancel(fmt.Errorf("get: %w", node.ErrNotFound))
 		_, _ = s.Update(ctx, "k", func(old []byte) ([]byte, error) {
@@ -103,27 +104,27 @@ func TestShard_AnothersErrorIsNoAnswer(t *testing.T) {
 			}},
 			"ForceRelease": {node.ErrNotHeld, func(ctx context.Context) error { return s.ForceRelease(ctx, "l", 1) }},
 		} {
-			proposed := newStopped()
-			h.gates[owner].proposals(func(e *fsmpb.Entry, next func() error) error {
+			proposed := harness.NewBreakpoint()
+			h.Gates[owner].OnPropose(func(e *fsmpb.Entry, next func() error) error {
 				if slices.ContainsFunc(e.GetBatch().GetOps(), func(op *fsmpb.Op) bool { return op.GetCompareAndSwap() != nil || op.GetForce() != nil }) {
-					proposed.hold(e)
+					proposed.Block(e)
 				}
 				return next()
 			})
 			ctx, cancel := context.WithCancelCause(t.Context())
 			failed := make(chan error, 1)
 			go func() { failed <- tt.write(ctx) }() // stops when ctx ends
-			proposed.await(t, what)
+			proposed.Await(t, what)
 			cancel(fmt.Errorf("another call: %w", tt.cause))
-			wantErr(t, what+" that was proposed", <-failed, node.ErrUnknown)
-			proposed.release()
+			harness.WantErr(t, what+" that was proposed", <-failed, node.ErrUnknown)
+			proposed.Release()
 		}
 	})
 }
 
 // A RunOnce whose fn or ctx ended with another job's ErrAlreadyDone does not say that its own job is done. What else the error says stays.
 func TestShard_RunOnce_AnotherJobIsDone(t *testing.T) {
-	bubble(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
 		s := c.Node(0).ShardAt(1)
 		another := &fs.PathError{Op: "bill", Path: "another customer", Err: node.ErrAlreadyDone}
 		var waited error
@@ -131,7 +132,7 @@ func TestShard_RunOnce_AnotherJobIsDone(t *testing.T) {
 			ctx, cancel := context.WithCancelCause(t.Context())
 			defer cancel(nil)
 			time.AfterFunc(time.Second, func() { cancel(another) })
-			_, waited = s.RunOnce(ctx, "j", nil, result("never")) // it waits for the run that it is called from
+			_, waited = s.RunOnce(ctx, "j", nil, harness.JobResult("never")) // it waits for the run that it is called from
 			return nil, another
 		})
 		for what, err := range map[string]error{"fn": ran, "ctx": waited} {

@@ -12,24 +12,25 @@ import (
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
 // A value that the caller changes after its call ended is not what is written, however late it is written.
 func TestShard_Put_KeepsNoValue(t *testing.T) {
-	bubble(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		o := c.AwaitOwner(1)
 		s := c.Node(o).ShardAt(1)
-		mustPut(t, s, "warm", "up")
+		harness.MustPut(t, s, "warm", "up")
 		c.Isolate(o)
 		first := make(chan error, 1)
 		go func() {
-			_, err := s.Put(within(t, 30*time.Second), "a", []byte("first"), nil)
+			_, err := s.Put(harness.Within(t, 30*time.Second), "a", []byte("first"), nil)
 			first <- err
 		}()
 		time.Sleep(20 * time.Millisecond)
 		value := bytes.Repeat([]byte("A"), 8)
-		if _, err := s.Put(within(t, 50*time.Millisecond), "b", value, nil); !errors.Is(err, node.ErrNoQuorum) && !errors.Is(err, node.ErrUnknown) {
+		if _, err := s.Put(harness.Within(t, 50*time.Millisecond), "b", value, nil); !errors.Is(err, node.ErrNoQuorum) && !errors.Is(err, node.ErrUnknown) {
 			t.Errorf("put behind one in flight: got %v, want not done or unknown", err)
 		}
 		copy(value, "BBBBBBBB") // the caller uses its buffer again
@@ -38,7 +39,7 @@ func TestShard_Put_KeepsNoValue(t *testing.T) {
 			t.Errorf("put in flight: %v", err)
 		}
 		time.Sleep(3 * time.Second)
-		r, err := s.Get(within(t, 10*time.Second), "b")
+		r, err := s.Get(harness.Within(t, 10*time.Second), "b")
 		if err == nil && string(r.Value) != "AAAAAAAA" || err != nil && !errors.Is(err, node.ErrNotFound) {
 			t.Errorf("read: got %q, %v, want what was put or nothing", r.Value, err)
 		}
@@ -47,20 +48,20 @@ func TestShard_Put_KeepsNoValue(t *testing.T) {
 
 // A lock with a session of its own that fails leaves nothing, also at a node that does not own the shard: the next holder gets the lock at once.
 func TestShard_Lock_OwnSessionLeavesNothing(t *testing.T) {
-	bubble(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
-		s := c.Node(others(c, c.AwaitOwner(1))[0]).ShardAt(1)
-		l := mustLock(t, s, "x")
-		if _, err := s.Lock(within(t, time.Second), "x", &node.LockOptions{TTL: time.Hour}); !errors.Is(err, context.DeadlineExceeded) {
+	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+		s := c.Node(harness.Others(c, c.AwaitOwner(1))[0]).ShardAt(1)
+		l := harness.MustLock(t, s, "x")
+		if _, err := s.Lock(harness.Within(t, time.Second), "x", &node.LockOptions{TTL: time.Hour}); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("lock behind a holder: got %v, want the end of its ctx", err)
 		}
-		if _, err := s.TryLock(within(t, time.Second), "x", &node.LockOptions{TTL: time.Hour}); !errors.Is(err, node.ErrHeld) {
+		if _, err := s.TryLock(harness.Within(t, time.Second), "x", &node.LockOptions{TTL: time.Hour}); !errors.Is(err, node.ErrHeld) {
 			t.Errorf("try lock: got %v, want ErrHeld", err)
 		}
 		time.Sleep(time.Second)
 		if err := l.Unlock(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		again, err := s.TryLock(within(t, time.Second), "x", nil)
+		again, err := s.TryLock(harness.Within(t, time.Second), "x", nil)
 		if err != nil {
 			t.Fatalf("nobody holds the lock: %v", err)
 		}
@@ -72,13 +73,13 @@ func TestShard_Lock_OwnSessionLeavesNothing(t *testing.T) {
 
 // A lock may be released under its own context, which ends with it.
 func TestLock_Unlock_UnderItsOwnContext(t *testing.T) {
-	bubble(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
-		s := c.Node(others(c, c.AwaitOwner(1))[0]).ShardAt(1)
-		l := mustLock(t, s, "x")
+	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+		s := c.Node(harness.Others(c, c.AwaitOwner(1))[0]).ShardAt(1)
+		l := harness.MustLock(t, s, "x")
 		if err := l.Unlock(l.Context(t.Context())); err != nil {
 			t.Errorf("unlock: %v", err)
 		}
-		if _, err := s.TryLock(within(t, time.Second), "x", nil); err != nil {
+		if _, err := s.TryLock(harness.Within(t, time.Second), "x", nil); err != nil {
 			t.Errorf("after the unlock: %v", err)
 		}
 		x, err := s.Session(t.Context(), 0)
@@ -93,18 +94,18 @@ func TestLock_Unlock_UnderItsOwnContext(t *testing.T) {
 
 // Locks that time out leave no context behind.
 func TestShard_Lock_TimeoutsLeakNothing(t *testing.T) {
-	bubble(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		o := c.AwaitOwner(1)
 		s := c.Node(o).ShardAt(1)
-		mustLock(t, s, "x")
-		before := inspect(c.Node(o)).SessionContexts(1)
+		harness.MustLock(t, s, "x")
+		before := harness.Inspect(c.Node(o)).SessionContexts(1)
 		for range 50 {
-			if _, err := s.Lock(within(t, 50*time.Millisecond), "x", nil); err == nil {
+			if _, err := s.Lock(harness.Within(t, 50*time.Millisecond), "x", nil); err == nil {
 				t.Fatal("a held lock was granted")
 			}
 		}
 		time.Sleep(10 * time.Second)
-		if after := inspect(c.Node(o)).SessionContexts(1); after > before {
+		if after := harness.Inspect(c.Node(o)).SessionContexts(1); after > before {
 			t.Errorf("contexts at the session: got %d, want %d as before", after, before)
 		}
 	})
@@ -112,16 +113,16 @@ func TestShard_Lock_TimeoutsLeakNothing(t *testing.T) {
 
 // A preferred node that cannot take a shard over, since its disk stalls, does not take it down again and again.
 func TestBalancer_StalledPreferredNode(t *testing.T) {
-	bubble(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		time.Sleep(20 * time.Second) // every shard is where it is preferred
 		preferred := c.AwaitOwner(1)
 		c.MayFail(preferred)
 		c.Disk(preferred).Stall()
-		s := c.Node(others(c, preferred)[0]).ShardAt(1)
-		mustPut(t, s, "k", "takes the shard over")
-		for i := range underRace(600, 200) {
+		s := c.Node(harness.Others(c, preferred)[0]).ShardAt(1)
+		harness.MustPut(t, s, "k", "takes the shard over")
+		for i := range harness.UnderRace(600, 200) {
 			at := time.Now()
-			mustPut(t, s, "k", fmt.Sprint(i))
+			harness.MustPut(t, s, "k", fmt.Sprint(i))
 			if took := time.Since(at); took > time.Second {
 				t.Errorf("put %d took %v", i, took)
 			}
@@ -133,7 +134,7 @@ func TestBalancer_StalledPreferredNode(t *testing.T) {
 
 // The lock of a dead node is free after the same time, however often that happened to one owner: lateness does not pile up.
 func TestSession_ExpiryDoesNotDrift(t *testing.T) {
-	bubble(t, 3, &nodetest.Options{Config: sessionTTL(2 * time.Second)}, func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, 3, &nodetest.Options{Config: harness.SessionTTL(2 * time.Second)}, func(t *testing.T, c *nodetest.Cluster) {
 		caller := c.Add(func(c *node.Config) { c.NoReplicas = true })
 		c.AwaitReady()
 		time.Sleep(15 * time.Second)
@@ -143,12 +144,12 @@ func TestSession_ExpiryDoesNotDrift(t *testing.T) {
 			}
 		}
 		time.Sleep(5 * time.Second)
-		for round := range underRace(10, 4) {
-			mustLock(t, c.Node(caller).ShardAt(1), "x")
+		for round := range harness.UnderRace(10, 4) {
+			harness.MustLock(t, c.Node(caller).ShardAt(1), "x")
 			o := c.AwaitOwner(1)
 			c.Kill(caller)
 			at := time.Now()
-			next := mustLock(t, c.Node(o).ShardAt(1), "x")
+			next := harness.MustLock(t, c.Node(o).ShardAt(1), "x")
 			if took := time.Since(at); took > 4*time.Second {
 				t.Errorf("round %d: lock of a dead node free after %v, TTL 2s", round, took)
 			}
@@ -163,11 +164,11 @@ func TestSession_ExpiryDoesNotDrift(t *testing.T) {
 
 // A wait that its caller ends, or LockOptions.Wait, says nothing of the owner: what is called next goes to it directly, and at the owner to nobody else.
 func TestShard_Lock_EndedWaitCausesNoDetour(t *testing.T) {
-	bubble(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
-		for _, i := range []int{owner, others(c, owner)[0]} {
-			s, third := c.Node(i).ShardAt(1), c.Node(others(c, owner, i)[0])
-			l := mustLock(t, s, "x")
+		for _, i := range []int{owner, harness.Others(c, owner)[0]} {
+			s, third := c.Node(i).ShardAt(1), c.Node(harness.Others(c, owner, i)[0])
+			l := harness.MustLock(t, s, "x")
 			for what, wait := range map[string]func() error{
 				"a cancelled ctx": func() error {
 					ctx, cancel := context.WithCancel(t.Context())
@@ -175,7 +176,7 @@ func TestShard_Lock_EndedWaitCausesNoDetour(t *testing.T) {
 					_, err := s.Lock(ctx, "x", nil)
 					return err
 				},
-				"a deadline": func() error { _, err := s.Lock(within(t, time.Second), "x", nil); return err },
+				"a deadline": func() error { _, err := s.Lock(harness.Within(t, time.Second), "x", nil); return err },
 				"Wait":       func() error { _, err := s.Lock(t.Context(), "x", &node.LockOptions{Wait: time.Second}); return err },
 			} {
 				if err := wait(); err == nil {
@@ -183,7 +184,7 @@ func TestShard_Lock_EndedWaitCausesNoDetour(t *testing.T) {
 				}
 				before := third.Stats().RequestsServed
 				for range 50 {
-					mustPut(t, s, "k", what)
+					harness.MustPut(t, s, "k", what)
 				}
 				if detours := third.Stats().RequestsServed - before; detours > 10 { // renewals and the like are not counted out
 					t.Errorf("node %d (owner: %v) after %s: 50 puts caused %d requests at a node that does not own the shard", i, i == owner, what, detours)
@@ -198,19 +199,19 @@ func TestShard_Lock_EndedWaitCausesNoDetour(t *testing.T) {
 
 // A write whose ctx has ended says nothing of the owner either; and at the owner nothing does, neither a ctx that ends on the way nor a write that takes longer than an attempt.
 func TestShard_Put_EndedCtxCausesNoDetour(t *testing.T) {
-	inHoles(t, nil, func(t *testing.T, h *holes) {
+	harness.RunGated(t, nil, func(t *testing.T, h *harness.Gated) {
 		owner := h.AwaitOwner(1)
 		var takes atomic.Int64 // the next write
-		h.gates[owner].proposals(func(e *fsmpb.Entry, next func() error) error {
-			if writesTo(e, "k") {
+		h.Gates[owner].OnPropose(func(e *fsmpb.Entry, next func() error) error {
+			if harness.WritesTo(e, "k") {
 				time.Sleep(time.Duration(takes.Swap(0)))
 			}
 			return next()
 		})
-		for _, i := range []int{owner, others(h.Cluster, owner)[0]} {
+		for _, i := range []int{owner, harness.Others(h.Cluster, owner)[0]} {
 			s := h.Node(i).ShardAt(1)
 			served := func() (n uint64) {
-				for _, k := range others(h.Cluster, owner, i) {
+				for _, k := range harness.Others(h.Cluster, owner, i) {
 					n += h.Node(k).Stats().RequestsServed
 				}
 				return n
@@ -219,24 +220,24 @@ func TestShard_Put_EndedCtxCausesNoDetour(t *testing.T) {
 				t.Helper()
 				before := served()
 				for range 50 {
-					mustPut(t, s, "k", after)
+					harness.MustPut(t, s, "k", after)
 				}
 				if detours := served() - before; detours > 10 { // renewals and the like are not counted out
 					t.Errorf("node %d (owner: %v) after %s: 50 puts caused %d requests at nodes that do not own the shard", i, i == owner, after, detours)
 				}
 			}
-			mustPut(t, s, "k", "first")
+			harness.MustPut(t, s, "k", "first")
 			if i == owner {
 				takes.Store(int64(1600 * time.Millisecond))
-				mustPut(t, s, "k", "slow")
+				harness.MustPut(t, s, "k", "slow")
 				noDetour("a put that took long")
-				_, err := s.Put(within(t, time.Microsecond), "k", nil, nil)
-				wantErr(t, "a put whose ctx ends at once", err, context.DeadlineExceeded)
+				_, err := s.Put(harness.Within(t, time.Microsecond), "k", nil, nil)
+				harness.WantErr(t, "a put whose ctx ends at once", err, context.DeadlineExceeded)
 				noDetour("a put whose ctx ended at once")
 			}
-			_, err := s.Put(within(t, 0), "k", nil, nil)
-			wantErr(t, "a put whose ctx has ended", err, node.ErrNoQuorum)
-			wantErr(t, "a put whose ctx has ended", err, context.DeadlineExceeded)
+			_, err := s.Put(harness.Within(t, 0), "k", nil, nil)
+			harness.WantErr(t, "a put whose ctx has ended", err, node.ErrNoQuorum)
+			harness.WantErr(t, "a put whose ctx has ended", err, context.DeadlineExceeded)
 			noDetour("a put whose ctx had ended")
 		}
 	})
@@ -245,14 +246,14 @@ func TestShard_Put_EndedCtxCausesNoDetour(t *testing.T) {
 // A node without replicas reaches the owner through a third one when the owner and the next one are silent, also if an attempt takes long.
 func TestNode_Relay_TwoAreSilent(t *testing.T) {
 	slow := func(_ int, c *node.Config) { c.ElectionTimeout = 2 * time.Second }
-	bubble(t, 5, &nodetest.Options{Replicas: 5, Config: slow}, func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, 5, &nodetest.Options{Replicas: 5, Config: slow}, func(t *testing.T, c *nodetest.Cluster) {
 		i := c.Add(func(c *node.Config) { c.NoReplicas = true })
 		c.AwaitReady()
 		s := c.Node(i).ShardAt(1)
-		mustPut(t, s, "k", "v")
+		harness.MustPut(t, s, "k", "v")
 		owner := c.AwaitOwner(1)
 		silent := []int{owner}
-		for _, id := range replicasOf(c, i, 1) {
+		for _, id := range harness.ReplicasOf(c, i, 1) {
 			for k := range 5 {
 				if c.Node(k).ID() == id && k != owner && len(silent) == 1 {
 					silent = append(silent, k)
@@ -262,7 +263,7 @@ func TestNode_Relay_TwoAreSilent(t *testing.T) {
 		for _, k := range silent {
 			c.Drop(i, k)
 		}
-		if _, err := s.Put(within(t, 30*time.Second), "k", []byte("w"), nil); err != nil {
+		if _, err := s.Put(harness.Within(t, 30*time.Second), "k", []byte("w"), nil); err != nil {
 			t.Errorf("put while %v are silent: %v", silent, err)
 		}
 		if c.Owner(1) != owner {
@@ -275,16 +276,16 @@ func TestNode_Relay_TwoAreSilent(t *testing.T) {
 func TestBalancer_PreferredNodeIsCutOff(t *testing.T) {
 	for k := range 2 {
 		t.Run(fmt.Sprint(k), func(t *testing.T) {
-			bubble(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+			harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 				idle := c.AwaitOwner(1)
-				rest := others(c, idle)
+				rest := harness.Others(c, idle)
 				c.Drop(idle, rest[k])
-				p := newPlaces()
-				defer p.own(t, c, rest[0], 0)()
-				defer p.own(t, c, rest[1], 0)()
+				p := harness.NewOwnCounter()
+				defer p.Own(t, c, rest[0], 0)()
+				defer p.Own(t, c, rest[1], 0)()
 				time.Sleep(5 * time.Second)
 				if i := c.Owner(1); i >= 0 && i != idle {
-					_ = inspect(c.Node(i)).Transfer(1, c.Node(idle).ID())
+					_ = harness.Inspect(c.Node(i)).Transfer(1, c.Node(idle).ID())
 				}
 				time.Sleep(40 * time.Second)
 				if i := c.Owner(1); i == idle {
@@ -298,7 +299,7 @@ func TestBalancer_PreferredNodeIsCutOff(t *testing.T) {
 
 // A session with a long TTL, whose node is cut off from the owner alone, is renewed through another node.
 func TestSession_RenewedThroughAnother(t *testing.T) {
-	bubble(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		i := c.Add(func(c *node.Config) { c.NoReplicas = true })
 		c.AwaitReady()
 		x, err := c.Node(i).ShardAt(1).Session(t.Context(), 80*time.Second) // it is renewed every 4 s, longer than a node that did not answer is passed over
@@ -319,21 +320,21 @@ func TestSession_RenewedThroughAnother(t *testing.T) {
 
 // Callers who write again as soon as they are answered share each entry: the first of them does not get one of its own, for which the others wait.
 func TestShard_Put_SharesEntries(t *testing.T) {
-	bubble(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		const callers, each = 20, 50
 		owner := c.AwaitOwner(1)
 		for _, i := range []int{1, 2} {
 			c.Delay(owner, (owner+i)%3, time.Millisecond, 0)
 		}
 		s := c.Node(owner).ShardAt(1)
-		mustPut(t, s, "k", "v")
+		harness.MustPut(t, s, "k", "v")
 		before := c.Node(owner).Stats().Proposals
 		var wg sync.WaitGroup
 		for i := range callers {
 			wg.Go(func() { // stops after its writes
 				for range each {
 					time.Sleep(time.Duration(i) * time.Microsecond) // none is answered at the same time as another
-					mustPut(t, s, fmt.Sprint(i), "v")
+					harness.MustPut(t, s, fmt.Sprint(i), "v")
 				}
 			})
 		}

@@ -6,14 +6,15 @@ import (
 	"testing"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
 // Get heeds its ctx also at the shard's owner, where it asks nobody: a loop that polls would go on there after its end.
 func TestShard_Get_EndedCtx(t *testing.T) {
-	bubble(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
 		s := c.Node(0).ShardAt(1)
-		mustPut(t, s, "k", "v")
+		harness.MustPut(t, s, "k", "v")
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		if r, err := s.Get(ctx, "k"); !errors.Is(err, context.Canceled) || !errors.Is(err, node.ErrNoQuorum) {

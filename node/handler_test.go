@@ -5,39 +5,21 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/nodetest"
 )
-
-func get(n *node.Node, path string) *httptest.ResponseRecorder {
-	w := httptest.NewRecorder()
-	n.Handler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, path, nil))
-	return w
-}
-
-func wantStatus(t *testing.T, what string, n *node.Node, path string, want int) {
-	t.Helper()
-	began := time.Now()
-	w := get(n, path)
-	if w.Code != want {
-		t.Errorf("%s: %s: got %d %q, want %d", what, path, w.Code, strings.TrimSpace(w.Body.String()), want)
-	}
-	if took := time.Since(began); took > 900*time.Millisecond { // probes have a second by default
-		t.Errorf("%s: %s took %v", what, path, took)
-	}
-}
 
 // Probes tell a node that is of no use from one that has to be left alone: a lost quorum is no reason to kill a process, a node that belongs to no cluster
 // or lags behind gets no traffic, and one of several that start one after the other becomes ready although it has no quorum yet.
 func TestNode_Handler(t *testing.T) {
-	bubble(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		n := c.Node(0)
 		for _, path := range []string{"/livez", "/readyz", "/status"} {
-			wantStatus(t, "healthy", n, path, http.StatusOK)
+			harness.WantStatus(t, "healthy", n, path, http.StatusOK)
 		}
 		var status struct {
 			ID    string `json:"id"`
@@ -49,7 +31,7 @@ func TestNode_Handler(t *testing.T) {
 				Shard int `json:"shard"`
 			} `json:"shards"`
 		}
-		if err := json.Unmarshal(get(n, "/status").Body.Bytes(), &status); err != nil {
+		if err := json.Unmarshal(harness.Probe(n, "/status").Body.Bytes(), &status); err != nil {
 			t.Fatal(err)
 		}
 		if status.ID != n.ID() || status.State != "running" || status.Stats.Entries == 0 || len(status.Shards) != 2 {
@@ -65,56 +47,56 @@ func TestNode_Handler(t *testing.T) {
 		c.Kill(2)
 		time.Sleep(30 * time.Second)
 		for _, path := range []string{"/livez", "/readyz", "/status"} {
-			wantStatus(t, "without a majority", n, path, http.StatusOK)
+			harness.WantStatus(t, "without a majority", n, path, http.StatusOK)
 		}
 		c.Kill(0)
 		c.Restart(0) // the first of three that are started one after the other
-		wantStatus(t, "restarted alone", c.Node(0), "/livez", http.StatusOK)
-		wantStatus(t, "restarted alone", c.Node(0), "/readyz", http.StatusServiceUnavailable)
+		harness.WantStatus(t, "restarted alone", c.Node(0), "/livez", http.StatusOK)
+		harness.WantStatus(t, "restarted alone", c.Node(0), "/readyz", http.StatusServiceUnavailable)
 		time.Sleep(15 * time.Second)
-		wantStatus(t, "alone for a while", c.Node(0), "/readyz", http.StatusOK)
+		harness.WantStatus(t, "alone for a while", c.Node(0), "/readyz", http.StatusOK)
 		c.Restart(1)
 		c.Restart(2)
 		c.AwaitReady()
 		for i := range 3 {
-			wantStatus(t, "all are back", c.Node(i), "/readyz", http.StatusOK)
+			harness.WantStatus(t, "all are back", c.Node(i), "/readyz", http.StatusOK)
 		}
 		closed := c.Node(0)
 		c.Close(0)
-		wantStatus(t, "closed", closed, "/readyz", http.StatusServiceUnavailable)
+		harness.WantStatus(t, "closed", closed, "/readyz", http.StatusServiceUnavailable)
 	})
 }
 
 // A node that belongs to no cluster is alive and not ready; one without replicas is ready once it has joined.
 func TestNode_Handler_Unready(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	harness.InBubble(t, func(t *testing.T) {
 		c := nodetest.New(t, 3, &nodetest.Options{Bootstrap: 3})
 		c.AwaitReady()
 		lone := c.Add(func(cfg *node.Config) { cfg.Join = []string{"127.0.0.99:7400"} })
 		c.Isolate(lone)
 		time.Sleep(15 * time.Second)
-		wantStatus(t, "of no cluster", c.Node(lone), "/livez", http.StatusOK)
-		wantStatus(t, "of no cluster", c.Node(lone), "/readyz", http.StatusServiceUnavailable)
+		harness.WantStatus(t, "of no cluster", c.Node(lone), "/livez", http.StatusOK)
+		harness.WantStatus(t, "of no cluster", c.Node(lone), "/readyz", http.StatusServiceUnavailable)
 		c.Heal()
 		remote := c.Add(nil)
-		c.Await("a node without replicas to be ready", func() bool { return get(c.Node(remote), "/readyz").Code == http.StatusOK })
+		c.Await("a node without replicas to be ready", func() bool { return harness.Probe(c.Node(remote), "/readyz").Code == http.StatusOK })
 	})
 }
 
 // A rollout that gives nodes new disks goes on only once the replicas of the last one were made anew: the next one may have the last but one copy. A node that comes back in its directory is not waited
 // for, nor is a cluster that was founded just now.
 func TestNode_Handler_Startup(t *testing.T) {
-	bubble(t, 3, &nodetest.Options{Config: replaceAfter(30 * time.Second)}, func(t *testing.T, c *nodetest.Cluster) {
-		ok := func(i int) bool { return get(c.Node(i), "/startupz").Code == http.StatusOK }
+	harness.Run(t, 3, &nodetest.Options{Config: harness.ReplaceAfter(30 * time.Second)}, func(t *testing.T, c *nodetest.Cluster) {
+		ok := func(i int) bool { return harness.Probe(c.Node(i), "/startupz").Code == http.StatusOK }
 		c.Await("the founders to have started", func() bool { return ok(0) && ok(1) && ok(2) })
 		c.Shutdown(2)
 		c.Restart(2)
 		c.AwaitReady()
 		if !ok(2) {
-			t.Errorf("restarted: %s", get(c.Node(2), "/startupz").Body)
+			t.Errorf("restarted: %s", harness.Probe(c.Node(2), "/startupz").Body)
 		}
-		mustPut(t, c.Node(0).ShardAt(1), "k", "v")
-		for i := range underRace(3, 2) {
+		harness.MustPut(t, c.Node(0).ShardAt(1), "k", "v")
+		for i := range harness.UnderRace(3, 2) {
 			c.Shutdown(i)
 			c.Wipe(i)
 			c.Restart(i)
@@ -125,9 +107,9 @@ func TestNode_Handler_Startup(t *testing.T) {
 			if ok(i) {
 				t.Errorf("node %d has started on a new disk, and the replicas of its old one were not made anew", i)
 			}
-			c.Await("the node to have started", seldom(func() bool { return ok(i) }))
+			c.Await("the node to have started", harness.Throttle(func() bool { return ok(i) }))
 		}
-		if r, err := c.Node(0).ShardAt(1).Get(within(t, 20*time.Second), "k"); err != nil || string(r.Value) != "v" {
+		if r, err := c.Node(0).ShardAt(1).Get(harness.Within(t, 20*time.Second), "k"); err != nil || string(r.Value) != "v" {
 			t.Errorf("on new disks: got %q, %v, want v", r.Value, err)
 		}
 	})
@@ -135,12 +117,12 @@ func TestNode_Handler_Startup(t *testing.T) {
 
 // A founder that comes back in its directory has nothing to wait for, though nobody asked before and another node is away.
 func TestNode_Handler_Startup_Founder(t *testing.T) {
-	bubble(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		c.Kill(2)
 		c.Shutdown(0)
 		c.Restart(0)
 		c.AwaitReady()
-		if w := get(c.Node(0), "/startupz"); w.Code != http.StatusOK {
+		if w := harness.Probe(c.Node(0), "/startupz"); w.Code != http.StatusOK {
 			t.Errorf("got %d %s", w.Code, w.Body)
 		}
 	})
@@ -148,27 +130,27 @@ func TestNode_Handler_Startup_Founder(t *testing.T) {
 
 // Where nodes lose their disks, a new one that was whole says so no more when another is lost: the next one is to stay until its replicas were made anew.
 func TestNode_Handler_Startup_Ephemeral(t *testing.T) {
-	bubble(t, 3, &nodetest.Options{Config: func(_ int, c *node.Config) { c.Ephemeral = true }}, func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, 3, &nodetest.Options{Config: func(_ int, c *node.Config) { c.Ephemeral = true }}, func(t *testing.T, c *nodetest.Cluster) {
 		i := c.Add(nil)
-		whole := func() bool { return get(c.Node(i), "/startupz").Code == http.StatusOK }
-		c.Await("the new node to have started", seldom(whole))
+		whole := func() bool { return harness.Probe(c.Node(i), "/startupz").Code == http.StatusOK }
+		c.Await("the new node to have started", harness.Throttle(whole))
 		having := c.Node(i).Status().Shards[0].Replicas
 		c.Kill(slices.IndexFunc([]int{0, 1, 2}, func(k int) bool { return slices.Contains(having, c.Node(k).ID()) }))
 		time.Sleep(10 * time.Second)
 		if whole() {
 			t.Error("it has started, and the replicas of a lost node were not made anew")
 		}
-		c.Await("the replicas to be made anew", seldom(whole))
+		c.Await("the replicas to be made anew", harness.Throttle(whole))
 	})
 }
 
 // A node that is to keep no replicas holds up no rollout, whoever else is away.
 func TestNode_Handler_Startup_NoReplicas(t *testing.T) {
-	bubble(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
-		c.Kill(others(c, c.AwaitOwner(1))[0])
+	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+		c.Kill(harness.Others(c, c.AwaitOwner(1))[0])
 		i := c.Add(func(c *node.Config) { c.NoReplicas = true })
 		c.AwaitReady()
-		if w := get(c.Node(i), "/startupz"); w.Code != http.StatusOK {
+		if w := harness.Probe(c.Node(i), "/startupz"); w.Code != http.StatusOK {
 			t.Errorf("got %d %s", w.Code, w.Body)
 		}
 	})

@@ -3,8 +3,6 @@ package node_test
 import (
 	"context"
 	"errors"
-	"fmt"
-	"iter"
 	"strings"
 	"testing"
 	"time"
@@ -12,20 +10,21 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
 // A range that is upside down or elsewhere is empty, a limit is one from 1 on, and what cannot be answered is refused; with a replica and without, now and
 // as of a former revision.
 func TestShard_List_OddInput(t *testing.T) {
-	bubble(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
 		remote := c.Add(func(c *node.Config) { c.NoReplicas = true })
 		c.AwaitReady()
 		var rev node.Revision
 		for _, key := range []string{"a", "k1", "k2", "k3", "z", "\xff", "\xff\xff"} {
-			rev = mustPut(t, c.Node(0).ShardAt(1), key, "v")
+			rev = harness.MustPut(t, c.Node(0).ShardAt(1), key, "v")
 		}
-		mustPut(t, c.Node(0).ShardAt(1), "k9", "later")
+		harness.MustPut(t, c.Node(0).ShardAt(1), "k9", "later")
 		long := strings.Repeat("k", 5000)
 		for name, x := range map[string]struct {
 			prefix string
@@ -86,7 +85,7 @@ func listed(ctx context.Context, s *node.Shard, prefix string, o *node.ListOptio
 
 // A watch from the next revision, or of a prefix that no key can have, waits like any other; what it cannot do ends it at once, with one error.
 func TestShard_Watch_OddInput(t *testing.T) {
-	bubble(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
 		remote := c.Add(func(c *node.Config) { c.NoReplicas = true })
 		c.AwaitReady()
 		for name, x := range map[string]struct {
@@ -106,7 +105,7 @@ func TestShard_Watch_OddInput(t *testing.T) {
 			"from and with listing":   {"k", node.WatchOptions{Initial: true}, 1, node.ErrInvalid, 0},
 		} {
 			for _, i := range []int{0, remote} {
-				last := mustPut(t, c.Node(0).ShardAt(1), "k", "1")
+				last := harness.MustPut(t, c.Node(0).ShardAt(1), "k", "1")
 				if x.from != 0 {
 					x.o.From = last + x.from
 				}
@@ -126,7 +125,7 @@ func TestShard_Watch_OddInput(t *testing.T) {
 				}()
 				time.Sleep(time.Second)
 				if want == nil {
-					mustPut(t, c.Node(0).ShardAt(1), "k", "2")
+					harness.MustPut(t, c.Node(0).ShardAt(1), "k", "2")
 					time.Sleep(time.Second)
 					want = errors.New("over")
 				}
@@ -143,11 +142,11 @@ func TestShard_Watch_OddInput(t *testing.T) {
 // On a closed node every way to read records says so, at once: also a listing whose first page was read before, and a watch that began before. Values that
 // were kept up to date stay as they were.
 func TestConfig_ClosedNode(t *testing.T) {
-	bubble(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		for i, end := range map[int]func(int){0: c.Close, 1: func(i int) { c.Shutdown(i) }} {
 			s := c.Node(i).ShardAt(1)
-			mustPut(t, s, "t", `"x"`)
-			putMany(t, s, 1100, "")
+			harness.MustPut(t, s, "t", `"x"`)
+			harness.PutMany(t, s, 1100, "")
 			before, err := s.List(t.Context(), "k", nil)
 			if err != nil {
 				t.Fatal(err)
@@ -164,8 +163,8 @@ func TestConfig_ClosedNode(t *testing.T) {
 			began := time.Now()
 			<-m.Done()
 			<-changed
-			wantErr(t, "the watch", m.Err(), node.ErrClosed)
-			wantErr(t, "the value", live.Err(), node.ErrClosed)
+			harness.WantErr(t, "the watch", m.Err(), node.ErrClosed)
+			harness.WantErr(t, "the value", live.Err(), node.ErrClosed)
 			if got := live.Load(); got != "x" {
 				t.Errorf("the value: got %q, want the last one", got)
 			}
@@ -181,12 +180,12 @@ func TestConfig_ClosedNode(t *testing.T) {
 					return nil
 				},
 				"Stale": func() error { _, err := s.Stale(time.Hour).Get(t.Context(), "t"); return err },
-				"Watch": func() error { return firstErr(s.Watch(t.Context(), "k", nil)) },
+				"Watch": func() error { return harness.FirstErr(s.Watch(t.Context(), "k", nil)) },
 				"Relist": func() error {
-					return firstErr(s.Watch(t.Context(), "k", &node.WatchOptions{Initial: true, Relist: true, Progress: true}))
+					return harness.FirstErr(s.Watch(t.Context(), "k", &node.WatchOptions{Initial: true, Relist: true, Progress: true}))
 				},
-				"From":    func() error { return firstErr(s.Watch(t.Context(), "k", &node.WatchOptions{From: 1})) },
-				"History": func() error { return firstErr(s.History(t.Context(), "k")) },
+				"From":    func() error { return harness.FirstErr(s.Watch(t.Context(), "k", &node.WatchOptions{From: 1})) },
+				"History": func() error { return harness.FirstErr(s.History(t.Context(), "k")) },
 				"Live":    func() error { _, err := values.Live(t.Context(), "t", ""); return err },
 				"Typed":   func() error { _, _, err := values.Get(t.Context(), "t"); return err },
 				"Update": func() error {
@@ -194,7 +193,7 @@ func TestConfig_ClosedNode(t *testing.T) {
 					return err
 				},
 			} {
-				wantErr(t, what, read(), node.ErrClosed)
+				harness.WantErr(t, what, read(), node.ErrClosed)
 			}
 			if took := time.Since(began); took > 0 {
 				t.Errorf("it took %v, want nothing", took)
@@ -205,21 +204,10 @@ func TestConfig_ClosedNode(t *testing.T) {
 	})
 }
 
-// firstErr is the error that ends a sequence, after which nothing may come.
-func firstErr(events iter.Seq2[node.Event, error]) (first error) {
-	for e, err := range events {
-		if first != nil {
-			return fmt.Errorf("%+v and %w came after %w", e, err, first)
-		}
-		first = err
-	}
-	return first
-}
-
 // Close waits for no reader of a watch or a listing, and may be called by one. What goes with the node's sessions goes when these time out, and at once when
 // it shuts down, in one revision for each session; watches elsewhere are told.
 func TestNode_Close_EphemeralAndWatchers(t *testing.T) {
-	bubble(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		for i, end := range map[int]func(int){0: c.Close, 1: func(i int) { c.Shutdown(i) }} {
 			s, elsewhere := c.Node(i).ShardAt(1), c.Node(2).ShardAt(1)
 			x, err := s.Session(t.Context(), 0)
@@ -251,7 +239,7 @@ func TestNode_Close_EphemeralAndWatchers(t *testing.T) {
 				}
 				ended <- last
 			}()
-			wantErr(t, "the watch whose reader closed the node", <-ended, node.ErrClosed)
+			harness.WantErr(t, "the watch whose reader closed the node", <-ended, node.ErrClosed)
 			close(stuck)
 			c.Await("the end of its sessions", func() bool { return len(m.Values()) == 0 })
 			took := time.Since(began)

@@ -7,11 +7,14 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 )
 
 // Every exported error says whether a write that failed with it may have been done: a new one has to be classified (case 68).
@@ -26,29 +29,37 @@ func TestCase068_EveryErrorIsClassified(t *testing.T) {
 		"ErrAlreadyDone": notDone, "ErrCompacted": never, "ErrConflict": notDone, "ErrNotFound": notDone, "ErrBadValue": notDone, "ErrTooLarge": notDone,
 		"ErrInvalid": notDone, "ErrNoQuorum": notDone, "ErrNoSpace": notDone, "ErrForeignCluster": notDone, "ErrDirLocked": never, "ErrRemoved": never,
 	}
-	set := token.NewFileSet()
-	file, err := parser.ParseFile(set, "errors.go", nil, 0)
+	paths, err := filepath.Glob("*.go")
 	if err != nil {
 		t.Fatal(err)
 	}
 	found := 0
-	ast.Inspect(file, func(n ast.Node) bool {
-		v, ok := n.(*ast.ValueSpec)
-		if !ok {
-			return true
+	for _, path := range paths {
+		if strings.HasSuffix(path, "_test.go") {
+			continue
 		}
-		for _, name := range v.Names {
-			if name.IsExported() {
-				found++
-				if classes[name.Name] == "" {
-					t.Errorf("%s is not classified", name.Name)
+		file, err := parser.ParseFile(token.NewFileSet(), path, nil, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		ast.Inspect(file, func(n ast.Node) bool {
+			v, ok := n.(*ast.ValueSpec)
+			if !ok {
+				return true
+			}
+			for _, name := range v.Names {
+				if strings.HasPrefix(name.Name, "Err") {
+					found++
+					if classes[name.Name] == "" {
+						t.Errorf("%s is not classified", name.Name)
+					}
 				}
 			}
-		}
-		return true
-	})
+			return true
+		})
+	}
 	if found != len(classes) {
-		t.Errorf("errors.go has %d exported errors, %d are classified", found, len(classes))
+		t.Errorf("the package has %d exported errors, %d are classified", found, len(classes))
 	}
 }
 
@@ -74,25 +85,25 @@ func TestCase068_OutcomeAtEachStage(t *testing.T) {
 			return err
 		},
 	}
-	inHoles(t, nil, func(t *testing.T, h *holes) {
+	harness.RunGated(t, nil, func(t *testing.T, h *harness.Gated) {
 		owner := h.AwaitOwner(1)
-		i := others(h.Cluster, owner)[0]
+		i := harness.Others(h.Cluster, owner)[0]
 		s := h.Node(i).ShardAt(1)
 		version := func(key string) int64 {
 			t.Helper()
-			r, err := s.Get(within(t, 30*time.Second), key)
+			r, err := s.Get(harness.Within(t, 30*time.Second), key)
 			if err != nil && !errors.Is(err, node.ErrNotFound) {
 				t.Fatal(err)
 			}
 			return r.Version
 		}
-		mustPut(t, s, "first", "") // the session is there
+		harness.MustPut(t, s, "first", "") // the session is there
 		h.Isolate(i)
 		time.Sleep(20 * time.Second) // its connections are known to be broken: what is sent on one before may arrive later
 		for name, write := range writes {
-			err := write(within(t, time.Second), s, name+"/cut")
-			wantErr(t, name+" that is cut off", err, node.ErrNoQuorum)
-			wantErr(t, name+" that is cut off", err, context.DeadlineExceeded)
+			err := write(harness.Within(t, time.Second), s, name+"/cut")
+			harness.WantErr(t, name+" that is cut off", err, node.ErrNoQuorum)
+			harness.WantErr(t, name+" that is cut off", err, context.DeadlineExceeded)
 		}
 		h.Heal()
 		time.Sleep(30 * time.Second)
@@ -105,32 +116,32 @@ func TestCase068_OutcomeAtEachStage(t *testing.T) {
 		for name, write := range writes {
 			owner = h.AwaitOwner(1)
 			lost := 0
-			h.gates[owner].proposals(func(e *fsmpb.Entry, next func() error) error {
+			h.Gates[owner].OnPropose(func(e *fsmpb.Entry, next func() error) error {
 				err := next()
-				if writesTo(e, name+"/answer") && lost == 0 {
+				if harness.WritesTo(e, name+"/answer") && lost == 0 {
 					lost++
 					return fmt.Errorf("the answer is lost: %w", context.DeadlineExceeded)
 				}
 				return err
 			})
-			if err := write(within(t, 20*time.Second), s, name+"/answer"); err != nil || lost != 1 {
+			if err := write(harness.Within(t, 20*time.Second), s, name+"/answer"); err != nil || lost != 1 {
 				t.Errorf("%s whose answer is lost: got %v, %d lost", name, err, lost)
 			}
 			if n := version(name + "/answer"); n != 1 {
 				t.Errorf("%s whose answer is lost: version %d, want 1", name, n)
 			}
 
-			stuck := newStopped()
-			h.gates[owner].proposals(func(e *fsmpb.Entry, next func() error) error {
-				if writesTo(e, name+"/stuck") {
-					stuck.hold(e)
+			stuck := harness.NewBreakpoint()
+			h.Gates[owner].OnPropose(func(e *fsmpb.Entry, next func() error) error {
+				if harness.WritesTo(e, name+"/stuck") {
+					stuck.Block(e)
 				}
 				return next()
 			})
-			err := write(within(t, time.Second), s, name+"/stuck")
-			wantErr(t, name+" that is proposed and not heard of", err, node.ErrUnknown)
-			h.gates[owner].proposals(nil)
-			stuck.release()
+			err := write(harness.Within(t, time.Second), s, name+"/stuck")
+			harness.WantErr(t, name+" that is proposed and not heard of", err, node.ErrUnknown)
+			h.Gates[owner].OnPropose(nil)
+			stuck.Release()
 			time.Sleep(2 * time.Second)
 		}
 		time.Sleep(30 * time.Second)
@@ -142,40 +153,15 @@ func TestCase068_OutcomeAtEachStage(t *testing.T) {
 	})
 }
 
-// writesTo says whether an entry changes the key.
-func writesTo(e *fsmpb.Entry, key string) bool {
-	for _, op := range e.GetBatch().GetOps() {
-		switch k := op.Kind.(type) {
-		case *fsmpb.Op_Put:
-			if string(k.Put.Key) == key {
-				return true
-			}
-		case *fsmpb.Op_CompareAndSwap:
-			if string(k.CompareAndSwap.Key) == key {
-				return true
-			}
-		case *fsmpb.Op_Add:
-			if string(k.Add.Key) == key {
-				return true
-			}
-		case *fsmpb.Op_Txn:
-			if len(k.Txn.Then) > 0 && string(k.Txn.Then[0].GetPut().GetKey()) == key {
-				return true
-			}
-		}
-	}
-	return false
-}
-
 // A shard's revision only rises, also in listings of a prefix whose newest record went, after a compaction, at another owner, and when all nodes have been
 // restarted; a watch that goes on from it misses nothing (case 52).
 func TestCase052_RevisionsOnlyRise(t *testing.T) {
-	inHoles(t, shortHistory, func(t *testing.T, h *holes) {
-		s := h.Node(others(h.Cluster, h.AwaitOwner(1))[0]).ShardAt(1)
+	harness.RunGated(t, harness.ShortHistory, func(t *testing.T, h *harness.Gated) {
+		s := h.Node(harness.Others(h.Cluster, h.AwaitOwner(1))[0]).ShardAt(1)
 		last := node.Revision(0)
 		rises := func(what string) {
 			t.Helper()
-			l, err := s.List(within(t, time.Minute), "a/", nil)
+			l, err := s.List(harness.Within(t, time.Minute), "a/", nil)
 			if err != nil {
 				t.Fatalf("%s: %v", what, err)
 			}
@@ -184,10 +170,10 @@ func TestCase052_RevisionsOnlyRise(t *testing.T) {
 			}
 			last = l.Revision
 		}
-		mustPut(t, s, "a/1", "")
+		harness.MustPut(t, s, "a/1", "")
 		m := h.Mirror(s, "a/", nil)
 		time.Sleep(time.Second)
-		last = mustPut(t, s, "a/2", "")
+		last = harness.MustPut(t, s, "a/2", "")
 		rises("after a put")
 		gone, err := s.Delete(t.Context(), "a/2")
 		if err != nil || gone <= last {
@@ -198,9 +184,9 @@ func TestCase052_RevisionsOnlyRise(t *testing.T) {
 			t.Errorf("a listing without the newest record shows revision %d, want %d", last, gone)
 		}
 		for i := range 300 {
-			last = mustPut(t, s, "b", fmt.Sprint(i))
+			last = harness.MustPut(t, s, "b", fmt.Sprint(i))
 		}
-		time.Sleep(trimmed)
+		time.Sleep(harness.TrimDelay)
 		rises("after a compaction")
 		owner := h.AwaitOwner(1)
 		h.Kill(owner)
@@ -221,7 +207,7 @@ func TestCase052_RevisionsOnlyRise(t *testing.T) {
 		s = h.Node(0).ShardAt(1)
 		rises("after all were restarted")
 		m = h.Mirror(s, "a/", &node.WatchOptions{From: last + 1})
-		mustPut(t, s, "a/3", "")
+		harness.MustPut(t, s, "a/3", "")
 		time.Sleep(time.Second)
 		if n, _ := m.Events(); n != 1 {
 			t.Errorf("a watch from there was told %d events, want 1; %v", n, m.Err())

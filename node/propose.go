@@ -139,7 +139,7 @@ func (o *ownership) awaitRoom(ctx context.Context) (n int, room int64) {
 		return n, room
 	}
 	got := make(chan error, 1)
-	go func() { got <- large.Acquire(ctx, fullEntry) }() // stops when there is room, or with ctx; awaitRoom waits for it
+	go func() { got <- large.Acquire(ctx, FullEntry) }() // stops when there is room, or with ctx; awaitRoom waits for it
 	for {
 		o.commitQueued(ctx, 0)
 		select {
@@ -150,7 +150,7 @@ func (o *ownership) awaitRoom(ctx context.Context) (n int, room int64) {
 			}
 			n, size = o.queue.fits() // others have come, and callers who gave up have asked again
 			room = o.l.roomFor(size)
-			large.Release(fullEntry - room)
+			large.Release(FullEntry - room)
 			return n, room
 		}
 	}
@@ -258,8 +258,8 @@ func answer(ops []queuedOp, f func(i int) opOutcome) {
 // node, with the heartbeats of all shards behind them: where the network is slow, as many as there are shards would have all leases of the node lapse at once.
 const (
 	largeEntry    = 64 << 10
-	fullEntry     = maxGatherBytes + largeEntry // with what it has beside callers' operations
-	largeOnTheWay = 2 * fullEntry
+	FullEntry     = maxGatherBytes + largeEntry // with what it has beside callers' operations
+	largeOnTheWay = 2 * FullEntry
 )
 
 // roomFor is what an entry takes of largeOnTheWay, by the size of callers' operations in it. One of a shard whose last entry came to nothing though the lease held takes
@@ -268,7 +268,7 @@ func (l *local) roomFor(size int) int64 {
 	if size < largeEntry || l.stuck.Load() {
 		return 0
 	}
-	return int64(min(size, fullEntry))
+	return int64(min(size, FullEntry))
 }
 
 // append has an entry committed and applied here.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 )
 
 // fillRecords writes n records of 64 bytes under prefix.
@@ -46,7 +47,7 @@ func ownerAndOther(b *testing.B, nodes []*node.Node) (owner, other *node.Shard) 
 
 // A read at the owner against one from another node.
 func BenchmarkShard_Get(b *testing.B) {
-	nodes := openCluster(b, 3)
+	nodes := harness.OpenCluster(b, 3)
 	owned, other := ownerAndOther(b, nodes)
 	ctx := context.Background()
 	if _, err := owned.Put(ctx, "k", make([]byte, 64), nil); err != nil {
@@ -66,7 +67,7 @@ func BenchmarkShard_Get(b *testing.B) {
 
 // A listing of 10,000 records, as it is now and as it was 1,000 changes ago.
 func BenchmarkShard_List(b *testing.B) {
-	nodes := openCluster(b, 3)
+	nodes := harness.OpenCluster(b, 3)
 	owned, _ := ownerAndOther(b, nodes)
 	ctx := context.Background()
 	fillRecords(b, owned, "k", 10_000)
@@ -105,7 +106,7 @@ func BenchmarkShard_List(b *testing.B) {
 // 1,000 watchers of one prefix on one node, each told of every put: events a second, and how long after the put was acknowledged the last of them knew.
 func BenchmarkShard_WatchFanOut(b *testing.B) {
 	const watchers = 1000
-	nodes := openCluster(b, 3)
+	nodes := harness.OpenCluster(b, 3)
 	owned, s := ownerAndOther(b, nodes)
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
@@ -145,7 +146,7 @@ func BenchmarkShard_WatchFanOut(b *testing.B) {
 
 // One watch that catches up with a long history.
 func BenchmarkShard_WatchCatchUp(b *testing.B) {
-	nodes := openCluster(b, 1)
+	nodes := harness.OpenCluster(b, 1)
 	s, _ := ownedShard(b, nodes[0])
 	ctx := context.Background()
 	start, err := s.Put(ctx, "k", nil, nil)

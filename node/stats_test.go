@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
@@ -16,22 +17,14 @@ func proposed(c *nodetest.Cluster) (n uint64) {
 	return n
 }
 
-// total adds up a counter of all nodes.
-func total(c *nodetest.Cluster, f func(node.Stats) uint64) (n uint64) {
-	for _, x := range c.Nodes() {
-		n += f(x.Stats())
-	}
-	return n
-}
-
 // What one step costs in log entries: an uncontended lock and its unlock one each, a hand-off between two waiters one, a try that fails one, a
 // call to Check, Locks or Get none.
 func TestStats_EntriesOfALock(t *testing.T) {
-	bubble(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
 		a, b := c.Node((owner+1)%3).ShardAt(1), c.Node((owner+2)%3).ShardAt(1)
 		for _, s := range []*node.Shard{a, b} { // their sessions exist from here on
-			mustPut(t, s, "k", "v")
+			harness.MustPut(t, s, "k", "v")
 		}
 		costs := func(what string, want uint64, f func()) {
 			t.Helper()
@@ -42,7 +35,7 @@ func TestStats_EntriesOfALock(t *testing.T) {
 			}
 		}
 		var l *node.Lock
-		costs("a lock", 1, func() { l = mustLock(t, a, "l") })
+		costs("a lock", 1, func() { l = harness.MustLock(t, a, "l") })
 		costs("looking", 0, func() {
 			for range b.Locks(t.Context(), "") {
 			}
@@ -52,13 +45,13 @@ func TestStats_EntriesOfALock(t *testing.T) {
 		})
 		costs("a try", 1, func() {
 			_, err := b.TryLock(t.Context(), "l", nil)
-			wantErr(t, "try lock", err, node.ErrHeld)
+			harness.WantErr(t, "try lock", err, node.ErrHeld)
 		})
 		var next *node.Lock
 		granted := make(chan struct{})
 		costs("a wait", 1, func() {
 			go func() { // stops when the lock is granted
-				next = mustLock(t, b, "l")
+				next = harness.MustLock(t, b, "l")
 				close(granted)
 			}()
 			time.Sleep(time.Second)
@@ -75,7 +68,7 @@ func TestStats_EntriesOfALock(t *testing.T) {
 			}
 		})
 		costs("a lock and its unlock", 2, func() {
-			if err := mustLock(t, a, "m").Unlock(t.Context()); err != nil {
+			if err := harness.MustLock(t, a, "m").Unlock(t.Context()); err != nil {
 				t.Errorf("unlock: %v", err)
 			}
 		})
@@ -86,8 +79,8 @@ func TestStats_EntriesOfALock(t *testing.T) {
 // sessions of however many shards a node has there, and whenever they were opened.
 func TestStats_RenewalsCostNoEntries(t *testing.T) {
 	const ttl, quarters = 2 * time.Second, 80
-	o := &nodetest.Options{Shards: 4, Config: sessionTTL(ttl)}
-	bubble(t, 3, o, func(t *testing.T, c *nodetest.Cluster) {
+	o := &nodetest.Options{Shards: 4, Config: harness.SessionTTL(ttl)}
+	harness.Run(t, 3, o, func(t *testing.T, c *nodetest.Cluster) {
 		caller := c.Add(func(c *node.Config) { c.NoReplicas = true })
 		n := c.Node(caller)
 		c.AwaitReady()
@@ -105,7 +98,7 @@ func TestStats_RenewalsCostNoEntries(t *testing.T) {
 		}
 		time.Sleep(2 * ttl) // until they are renewed together
 		entries, sent := proposed(c), n.Stats().RenewalsSent
-		memory := total(c, func(s node.Stats) uint64 { return s.RenewalsInMemory })
+		memory := harness.Total(c, func(s node.Stats) uint64 { return s.RenewalsInMemory })
 		time.Sleep(quarters * ttl / 4)
 		if got := proposed(c) - entries; got != 0 {
 			t.Errorf("entries in %d TTLs: got %d, want none", quarters/4, got)
@@ -114,7 +107,7 @@ func TestStats_RenewalsCostNoEntries(t *testing.T) {
 		if got := n.Stats().RenewalsSent - sent; got > most || got < most/2 {
 			t.Errorf("messages of one node to %d owners in %d quarters of the TTL: got %d, want at most %d", len(owners), quarters, got, most)
 		}
-		if got := total(c, func(s node.Stats) uint64 { return s.RenewalsInMemory }) - memory; got < uint64(len(xs)*quarters/2) {
+		if got := harness.Total(c, func(s node.Stats) uint64 { return s.RenewalsInMemory }) - memory; got < uint64(len(xs)*quarters/2) {
 			t.Errorf("renewals in memory: got %d of %d sessions in %d quarters", got, len(xs), quarters)
 		}
 		st := n.Stats()
@@ -133,7 +126,7 @@ func TestStats_RenewalsCostNoEntries(t *testing.T) {
 // holder when it is back.
 func TestStats_SilentSessionsAreBatched(t *testing.T) {
 	const ttl, count = 3 * time.Second, 200
-	bubble(t, 3, &nodetest.Options{Config: sessionTTL(ttl)}, func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, 3, &nodetest.Options{Config: harness.SessionTTL(ttl)}, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
 		caller := c.Add(func(c *node.Config) { c.NoReplicas = true })
 		n := c.Node(caller)
@@ -142,7 +135,7 @@ func TestStats_SilentSessionsAreBatched(t *testing.T) {
 				t.Fatalf("open session: %v", err)
 			}
 		}
-		mustLock(t, n.ShardAt(1), "l")
+		harness.MustLock(t, n.ShardAt(1), "l")
 		time.Sleep(2 * ttl)
 		if st := n.Stats(); st.Sessions != count+1 || st.Holds != 1 || st.OldestHold < 2*ttl || st.OldestHold > 3*ttl {
 			t.Errorf("stats of the holder: got %+v, want %d sessions and a hold of %v", st.SessionStats, count+1, 2*ttl)
@@ -165,11 +158,11 @@ func TestStats_SilentSessionsAreBatched(t *testing.T) {
 
 // A lone put costs each replica one sync: none for its commit, and none for the state.
 func TestStats_OneSyncForAPut(t *testing.T) {
-	bubble(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		const puts = 100
 		s := c.Node(c.AwaitOwner(1)).ShardAt(1)
 		put := func() {
-			mustPut(t, s, "k", "v")
+			harness.MustPut(t, s, "k", "v")
 			time.Sleep(30 * time.Millisecond) // all have heard of its commit
 		}
 		put() // opens the session
@@ -190,19 +183,19 @@ func TestStats_OneSyncForAPut(t *testing.T) {
 
 // The entries that come to a node during a sync share the next one, whichever of the Raft library's workers has their shards, and whether it leads or follows there.
 func TestStats_OneSyncForWhatWaits(t *testing.T) {
-	bubble(t, 3, &nodetest.Options{Shards: 3}, func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, 3, &nodetest.Options{Shards: 3}, func(t *testing.T, c *nodetest.Cluster) {
 		for round := range 12 {
 			i := round % 3
 			put := func(shard int) {
 				_, err := c.Node(i).ShardAt(shard).Put(t.Context(), "k", nil, nil)
-				wantErr(t, "put", err, nil)
+				harness.WantErr(t, "put", err, nil)
 			}
-			sideBySide(3, func(k int) { put(k + 1) }) // opens the sessions
+			harness.Concurrently(3, func(k int) { put(k + 1) }) // opens the sessions
 			time.Sleep(30 * time.Millisecond)
 			before := c.Node(i).Stats()
 			c.Disk(i).Stall()
 			time.AfterFunc(30*time.Millisecond, c.Disk(i).Resume)
-			sideBySide(3, func(k int) { // shards 1 and 3 have the same worker
+			harness.Concurrently(3, func(k int) { // shards 1 and 3 have the same worker
 				time.Sleep(time.Duration(k) * 10 * time.Millisecond)
 				put(k + 1)
 			})

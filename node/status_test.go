@@ -7,12 +7,13 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
 // A node that was lost is among the members of those that have restarted since and never met it: an operator takes its ID from there, to remove it.
 func TestStatus_LostMember(t *testing.T) {
-	bubble(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		id := c.Node(0).ID()
 		for i := range 3 {
 			c.Kill(i)
@@ -32,9 +33,9 @@ func TestStatus_LostMember(t *testing.T) {
 
 // Where a shard has lost its majority the node that is left names no owner, not the dead one either, and the error of Ready says which shard it is.
 func TestStatus_NoOwner(t *testing.T) {
-	bubble(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
-		rest := others(c, owner)
+		rest := harness.Others(c, owner)
 		n := c.Node(rest[0])
 		if s := n.Status().Shards[1]; s.Owner != c.Node(owner).ID() || s.Token == 0 {
 			t.Errorf("status of an owned shard: got %+v, want owner %s", s, c.Node(owner).ID())
@@ -45,8 +46,8 @@ func TestStatus_NoOwner(t *testing.T) {
 		if s := n.Status().Shards[1]; s.Owner != "" || s.Token != 0 {
 			t.Errorf("status of a shard that has lost its majority: got %+v, want no owner", s)
 		}
-		err := n.Ready(within(t, time.Second))
-		if wantErr(t, "ready", err, node.ErrNoQuorum); !strings.Contains(fmt.Sprint(err), "shard 1:") {
+		err := n.Ready(harness.Within(t, time.Second))
+		if harness.WantErr(t, "ready", err, node.ErrNoQuorum); !strings.Contains(fmt.Sprint(err), "shard 1:") {
 			t.Errorf("ready: got %v, want the shard's number", err)
 		}
 	})

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
@@ -24,24 +25,24 @@ func validLimits(l limits) error {
 
 // Values are encoded, decoded and validated on the way in and out; a bad one is neither written nor taken for a good one.
 func TestTyped(t *testing.T) {
-	bubble(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
-		ctx := within(t, time.Minute)
-		s := c.Node(others(c, c.AwaitOwner(1))[0]).ShardAt(1)
+	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+		ctx := harness.Within(t, time.Minute)
+		s := c.Node(harness.Others(c, c.AwaitOwner(1))[0]).ShardAt(1)
 		l := node.Typed[limits]{Shard: s, Validate: validLimits}
 		_, _, err := l.Get(ctx, "l")
-		wantErr(t, "no record", err, node.ErrNotFound)
+		harness.WantErr(t, "no record", err, node.ErrNotFound)
 		rev, err := l.Put(ctx, "l", limits{5}, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
 		_, err = l.Put(ctx, "l", limits{-1}, nil)
-		wantErr(t, "a put that is not valid", err, node.ErrBadValue)
-		wantErr(t, "a put that is not valid", err, node.ErrInvalid)
+		harness.WantErr(t, "a put that is not valid", err, node.ErrBadValue)
+		harness.WantErr(t, "a put that is not valid", err, node.ErrInvalid)
 		if v, r, err := l.Get(ctx, "l"); err != nil || v.Rate != 5 || r.Mod != rev {
 			t.Errorf("got %+v at %d, %v, want 5 at %d", v, r.Mod, err, rev)
 		}
 		_, err = l.CompareAndSwap(ctx, "l", rev-1, limits{6}, nil)
-		wantErr(t, "a swap at another revision", err, node.ErrConflict)
+		harness.WantErr(t, "a swap at another revision", err, node.ErrConflict)
 		_, err = l.Update(ctx, "l", func(old limits, found bool) (limits, error) {
 			if !found || old.Rate != 5 {
 				t.Errorf("update got %+v, %v", old, found)
@@ -58,16 +59,16 @@ func TestTyped(t *testing.T) {
 			}
 			return limits{}, stop
 		})
-		wantErr(t, "an update that gives up", err, stop)
+		harness.WantErr(t, "an update that gives up", err, stop)
 		for _, bad := range []string{"{", `{"Rate":-3}`, ""} {
-			mustPut(t, s, "l", bad)
+			harness.MustPut(t, s, "l", bad)
 			v, r, err := l.Get(ctx, "l")
-			wantErr(t, fmt.Sprintf("a value of %q", bad), err, node.ErrBadValue)
+			harness.WantErr(t, fmt.Sprintf("a value of %q", bad), err, node.ErrBadValue)
 			if v.Rate != 0 || string(r.Value) != bad {
 				t.Errorf("a bad value: got %+v, record %q", v, r.Value)
 			}
 			_, err = l.Update(ctx, "l", func(limits, bool) (limits, error) { return limits{1}, nil })
-			wantErr(t, "an update of a bad value", err, node.ErrBadValue)
+			harness.WantErr(t, "an update of a bad value", err, node.ErrBadValue)
 		}
 		text := node.Typed[int]{
 			Shard:  s,
@@ -89,15 +90,15 @@ func TestTyped(t *testing.T) {
 // A Live value follows its record on every kind of node, keeps the last good one while the record is bad, falls back to the initial one when it is
 // deleted, hears nothing of keys that only begin alike, and ends with its ctx, with an error that says so.
 func TestTyped_Live(t *testing.T) {
-	bubble(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		remote := c.Add(nil)
 		c.AwaitReady()
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		s := c.Node(0).ShardAt(1)
-		mustPut(t, s, "l", `{"Rate":1}`)
-		mustPut(t, s, "l2", `{"Rate":99}`)
-		for _, i := range underRace([]int{0, 1, 2, 3}, []int{0, 3}) {
+		harness.MustPut(t, s, "l", `{"Rate":1}`)
+		harness.MustPut(t, s, "l2", `{"Rate":99}`)
+		for _, i := range harness.UnderRace([]int{0, 1, 2, 3}, []int{0, 3}) {
 			live, err := node.Typed[limits]{Shard: c.Node(i).ShardAt(1), Validate: validLimits}.Live(ctx, "l", limits{-7})
 			if err != nil {
 				t.Fatalf("node %d (remote %d): %v", i, remote, err)
@@ -111,21 +112,21 @@ func TestTyped_Live(t *testing.T) {
 			}
 			want("at first", 1, false)
 			changed := live.Changed()
-			rev := mustPut(t, s, "l", `{"Rate":2}`)
+			rev := harness.MustPut(t, s, "l", `{"Rate":2}`)
 			<-changed
 			want("after a put", 2, false)
-			mustPut(t, s, "l", "nonsense")
+			harness.MustPut(t, s, "l", "nonsense")
 			want("after a bad put", 2, true)
 			if live.Revision() != rev {
 				t.Errorf("node %d: the last good value is of revision %d, want %d", i, live.Revision(), rev)
 			}
-			mustPut(t, s, "l2", "nonsense")
+			harness.MustPut(t, s, "l2", "nonsense")
 			want("after a put of another key", 2, true)
 			if _, err := s.Delete(ctx, "l"); err != nil {
 				t.Fatal(err)
 			}
 			want("after a delete", -7, false)
-			mustPut(t, s, "l", `{"Rate":1}`)
+			harness.MustPut(t, s, "l", `{"Rate":1}`)
 			want("after a new put", 1, false)
 			if i == 0 {
 				short, stop := context.WithCancel(ctx)
@@ -135,7 +136,7 @@ func TestTyped_Live(t *testing.T) {
 				}
 				stop()
 				time.Sleep(time.Second)
-				wantErr(t, "after its ctx ended", ended.Err(), context.Canceled)
+				harness.WantErr(t, "after its ctx ended", ended.Err(), context.Canceled)
 				if v := ended.Load(); v.Rate != 1 {
 					t.Errorf("after its ctx ended: got %+v, want the last value", v)
 				}
@@ -146,7 +147,7 @@ func TestTyped_Live(t *testing.T) {
 
 // Decode is asked about the values of the key, and never about those of keys that only begin alike: it may be made for nothing else.
 func TestTyped_Live_DecodesNoOtherKeys(t *testing.T) {
-	bubble(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		s := c.Node(0).ShardAt(1)
@@ -157,15 +158,15 @@ func TestTyped_Live_DecodesNoOtherKeys(t *testing.T) {
 			}
 			return string(b), nil
 		}}
-		mustPut(t, s, "quota", "1")
-		mustPut(t, s, "quota-note", "listed")
+		harness.MustPut(t, s, "quota", "1")
+		harness.MustPut(t, s, "quota-note", "listed")
 		live, err := quota.Live(ctx, "quota", "")
 		if err != nil {
 			t.Fatal(err)
 		}
 		changed := live.Changed()
-		mustPut(t, s, "quota-note", "changed")
-		mustPut(t, s, "quota", "2")
+		harness.MustPut(t, s, "quota-note", "changed")
+		harness.MustPut(t, s, "quota", "2")
 		<-changed
 		if v := live.Load(); v != "2" {
 			t.Errorf("got %q, want 2", v)
@@ -178,18 +179,18 @@ func TestTyped_Live_DecodesNoOtherKeys(t *testing.T) {
 
 // A Live value reads the record of its key, however much there is under keys that begin alike.
 func TestTyped_Live_ListsNoOtherKeys(t *testing.T) {
-	bubble(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
 		remote := c.Add(func(c *node.Config) { c.NoReplicas = true })
 		c.AwaitReady()
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		mustPut(t, c.Node(0).ShardAt(1), "l", "1")
+		harness.MustPut(t, c.Node(0).ShardAt(1), "l", "1")
 		for k := range 2 {
-			mustPut(t, c.Node(0).ShardAt(1), fmt.Sprint("l", k), string(make([]byte, 500<<10)))
+			harness.MustPut(t, c.Node(0).ShardAt(1), fmt.Sprint("l", k), string(make([]byte, 500<<10)))
 		}
 		s := c.Node(remote).ShardAt(1)
 		c.Delay(remote, 0, 100*time.Millisecond, 0) // for each 256 KiB
-		if !has(t, s, "l") {                        // now they are connected
+		if !harness.Has(t, s, "l") {                // now they are connected
 			t.Fatal("there is no record")
 		}
 		began := time.Now()

@@ -1,0 +1,2 @@
+// Package cluster tests bootstrap, node identity, addresses, restarts and rolling upgrades.
+package cluster

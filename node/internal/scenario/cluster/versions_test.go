@@ -1,0 +1,248 @@
+package cluster_test
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/scenario/harness"
+	"github.com/oarlock/oarlock/node/nodetest"
+)
+
+// use does one of everything in shard 1 on node i.
+func use(t *testing.T, c *nodetest.Cluster, i int) {
+	t.Helper()
+	s := c.Node(i).ShardAt(1)
+	rev := harness.MustPut(t, s, "k", "a")
+	if _, err := s.CompareAndSwap(t.Context(), "k", rev, []byte("b"), nil); err != nil {
+		t.Errorf("node %d: compare and swap: %v", i, err)
+	}
+	if r, err := s.Get(t.Context(), "k"); err != nil || string(r.Value) != "b" {
+		t.Errorf("node %d: get: got %q, %v, want b", i, r.Value, err)
+	}
+	l := harness.MustLock(t, s, "l")
+	if _, err := s.Guarded(l).Put(t.Context(), "g", nil, nil); err != nil {
+		t.Errorf("node %d: guarded put: %v", i, err)
+	}
+	if err := l.Unlock(t.Context()); err != nil {
+		t.Errorf("node %d: unlock: %v", i, err)
+	}
+	if _, err := s.Delete(t.Context(), "k"); err != nil {
+		t.Errorf("node %d: delete: %v", i, err)
+	}
+}
+
+// A cluster of old and new binaries works with any of them as the owner, and no replica halts; it writes nothing that the old ones do not
+// read until all are new: case 140.
+func TestCase140_MixedBinariesWork(t *testing.T) {
+	harness.Run(t, 3, &nodetest.Options{Formats: []uint32{1, 2, 1}}, func(t *testing.T, c *nodetest.Cluster) {
+		for owner := range 3 {
+			ctx, cancel := context.WithCancel(t.Context())
+			var wg sync.WaitGroup
+			wg.Go(func() { // stops with ctx; while it runs the shard comes to this node
+				_ = c.Node(owner).Own(ctx, nil, func(ctx context.Context, _ node.Ownership) error {
+					<-ctx.Done()
+					return nil
+				})
+			})
+			c.AwaitOwnedBy(1, owner)
+			for i := range 3 {
+				use(t, c, i)
+			}
+			cancel()
+			wg.Wait()
+		}
+		// An old binary still opens every directory.
+		for i := range 3 {
+			c.Close(i)
+			c.Binary(i, 1)
+			c.Restart(i)
+			c.AwaitReady()
+		}
+	})
+}
+
+// What a newer binary asks for, and the owner's does not know, is refused before it is in the log, which would end all nodes that read it: case 140.
+func TestCase140_LaterOperationIsRefused(t *testing.T) {
+	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+		owner := c.AwaitOwner(1)
+		for _, i := range []int{(owner + 1) % 3, owner} {
+			harness.WantErr(t, "put with a field of a later version", harness.Inspect(c.Node(i)).PutUnknownField(harness.Within(t, 10*time.Second), 1), node.ErrInvalid)
+		}
+		time.Sleep(5 * time.Second)
+		for i, n := range c.Nodes() {
+			if err := n.Err(); err != nil {
+				t.Fatalf("node %d has failed: %v", i, err)
+			}
+		}
+		use(t, c, owner)
+	})
+}
+
+// Once all binaries are new the cluster is raised, and goes on. A directory that was in use since is refused to an old binary at Open, with an
+// error that says so, and opens again with the new one: case 142.
+func TestCase142_OldBinaryIsRefused(t *testing.T) {
+	harness.Run(t, 3, &nodetest.Options{Formats: []uint32{1, 1, 1}}, func(t *testing.T, c *nodetest.Cluster) {
+		use(t, c, 0)
+		for i := range 3 {
+			c.Shutdown(i)
+			c.Binary(i, 2)
+			c.Restart(i)
+			c.AwaitReady()
+			use(t, c, i)
+		}
+		time.Sleep(30 * time.Second) // until the cluster is raised
+		for i := range 3 {
+			use(t, c, i)
+			c.Shutdown(i)
+			c.Binary(i, 1)
+			err := c.TryRestart(i)
+			if !errors.Is(err, node.ErrInvalid) || !strings.Contains(err.Error(), "newer binary") {
+				t.Fatalf("start of an old binary in node %d's directory: got %v, want ErrInvalid that asks for the newer binary", i, err)
+			}
+			c.Binary(i, 2)
+			c.Restart(i)
+			c.AwaitReady()
+			use(t, c, i)
+		}
+	})
+}
+
+// A dead node that was removed, and whose replicas nobody can take over, does not keep the others from raising the cluster, whatever its binary was: case 142.
+func TestCase142_RaisedWithoutARemovedNode(t *testing.T) {
+	harness.Run(t, 3, &nodetest.Options{Formats: []uint32{1, 1, 1}, Config: harness.ReplaceAfter(10 * time.Second)}, func(t *testing.T, c *nodetest.Cluster) {
+		dead := c.Node(2).ID()
+		c.Kill(2)
+		if err := c.Node(0).Remove(harness.Within(t, 30*time.Second), dead); err != nil {
+			t.Fatal(err)
+		}
+		for i := range 2 {
+			c.Close(i)
+			c.Binary(i, 2)
+			c.Restart(i)
+			c.AwaitReady()
+		}
+		time.Sleep(30 * time.Second) // until the cluster is raised
+		c.Close(0)
+		c.Binary(0, 1)
+		harness.WantErr(t, "start of an old binary", c.TryRestart(0), node.ErrInvalid)
+	})
+}
+
+// Nodes with an old binary give all that they have to new ones, which are slow to take it: none of them is made to fail by an entry that only the new ones understand, while its replica still
+// votes: case 142.
+func TestCase142_OldNodesAreDrained(t *testing.T) {
+	patient := func(_ int, c *node.Config) { c.ElectionTimeout = 2 * time.Second } // ten round trips
+	harness.Run(t, 3, &nodetest.Options{Formats: []uint32{1, 1, 1, 2, 2, 2}, Config: patient}, func(t *testing.T, c *nodetest.Cluster) {
+		for range 3 {
+			i := c.Add(nil)
+			for old := range 3 {
+				c.Delay(i, old, 100*time.Millisecond, 0)
+			}
+		}
+		c.AwaitReady()
+		for old := range 3 {
+			err := c.Node(old).Drain(harness.Within(t, 5*time.Minute))
+			if err = errors.Join(err, c.Node(old).Err()); err != nil {
+				t.Fatalf("node %d: %v", old, err)
+			}
+			c.Shutdown(old)
+		}
+	})
+}
+
+// A new node with an old binary, in a cluster that was raised, is given no replicas, which it could not open. It works without, and gets some when it runs the new
+// binary: case 142.
+func TestCase142_OldBinaryJoins(t *testing.T) {
+	harness.Run(t, 3, &nodetest.Options{Formats: []uint32{1, 1, 1, 1}, Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
+		for i := range 3 {
+			c.Shutdown(i)
+			c.Binary(i, 2)
+			c.Restart(i)
+			c.AwaitReady()
+		}
+		time.Sleep(30 * time.Second) // until the cluster is raised
+		i := c.Add(nil)
+		time.Sleep(time.Minute)
+		if err := c.Node(i).Err(); err != nil {
+			t.Fatalf("the new node has failed: %v", err)
+		}
+		id := c.Node(i).ID()
+		if harness.HasReplicas(c, 0, id) {
+			t.Error("a node has replicas that it cannot open")
+		}
+		harness.WantStatus(t, "a binary that is too old", c.Node(i), "/readyz", http.StatusServiceUnavailable) // or a rollout of it would leave no node that has replicas
+		harness.WantDrainError(t, c, 0, 20*time.Second, "start another")
+		use(t, c, i)
+		c.Shutdown(i)
+		c.Binary(i, 2)
+		c.Restart(i)
+		c.Await("replicas for the new binary", func() bool { return harness.HasReplicas(c, 0, id) })
+		harness.WantStatus(t, "the new binary", c.Node(i), "/readyz", http.StatusOK)
+	})
+}
+
+// A node that is as good as before while others are upgraded stays ready, though it could get no replicas any more.
+func TestCase142_ReadyBesideNewerNodes(t *testing.T) {
+	harness.Run(t, 3, &nodetest.Options{Formats: []uint32{1, 1, 1, 1}}, func(t *testing.T, c *nodetest.Cluster) {
+		i := c.Add(nil)
+		if err := c.Node(i).Drain(harness.Within(t, 2*time.Minute)); err != nil {
+			t.Fatal(err)
+		}
+		harness.WantStatus(t, "before", c.Node(i), "/readyz", http.StatusOK)
+		for k := range 3 {
+			c.Shutdown(k)
+			c.Binary(k, 2)
+			c.Restart(k)
+			c.AwaitReady()
+		}
+		time.Sleep(30 * time.Second)
+		harness.WantStatus(t, "after all others were upgraded", c.Node(i), "/readyz", http.StatusOK)
+	})
+}
+
+// An old binary in a directory that has not heard of the raise stops itself, loudly, when it meets the newer log; its process and the
+// other nodes live on, and with the new binary it catches up: cases 140 and 144.
+func TestCase144_OldBinaryStopsAtANewLog(t *testing.T) {
+	harness.Run(t, 3, &nodetest.Options{Formats: []uint32{1, 1, 1}}, func(t *testing.T, c *nodetest.Cluster) {
+		use(t, c, 0)
+		for i := range 3 {
+			c.Shutdown(i)
+			c.Binary(i, 2)
+			c.Restart(i)
+			c.AwaitReady()
+			if i == 2 {
+				c.Isolate(2) // the raise comes while it is cut off
+			}
+		}
+		c.Kill(2)
+		c.Heal()
+		time.Sleep(30 * time.Second)
+		c.Binary(2, 1)
+		c.MayFail(2)
+		if err := c.TryRestart(2); err == nil {
+			n := c.Node(2)
+			select {
+			case <-n.Done():
+			case <-time.After(time.Minute):
+				t.Error("an old binary runs on at a newer log")
+			}
+			if err := n.Err(); err == nil || !strings.Contains(err.Error(), "version") {
+				t.Errorf("error of the node that stopped: got %v, want one that names the version", err)
+			}
+			c.Close(2)
+		} else {
+			harness.WantErr(t, "start of an old binary", err, node.ErrInvalid)
+		}
+		use(t, c, 0)
+		c.Binary(2, 2)
+		c.Restart(2)
+		c.AwaitReady()
+		use(t, c, 2)
+	})
+}

@@ -1,0 +1,204 @@
+package disk_test
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/oarlock/oarlock/fsm"
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/env"
+	"github.com/oarlock/oarlock/node/internal/raft"
+	"github.com/oarlock/oarlock/node/internal/scenario/harness"
+	"github.com/oarlock/oarlock/node/internal/storage"
+	"github.com/oarlock/oarlock/node/nodetest"
+)
+
+// A harm returns what is left of a file that is harmed at an offset; nil: no file.
+type harm func(b []byte, at int) []byte
+
+var harms = map[string]harm{
+	"flipped":   func(b []byte, at int) []byte { b[at] ^= 0x10; return b },
+	"truncated": func(b []byte, at int) []byte { return b[:at] },
+	"zeroed":    func(b []byte, at int) []byte { clear(b[at:min(len(b), at+4096)]); return b },
+	"removed":   func([]byte, int) []byte { return nil },
+}
+
+// One node's files are damaged, and it is started beside a node that lacks the last writes, while the only other one that has them is away. The two never make a
+// majority that has forgotten those. When the third is back all is there, and the damaged node, given an empty directory, gets its replicas anew: case 104.
+func TestCase104_DamagedFile(t *testing.T) {
+	for kind, pattern := range map[string]string{"log": ".log", "table": ".sst", "manifest": "MANIFEST"} {
+		for how, h := range harms {
+			for seed := range harness.Scale(1, 25) {
+				t.Run(fmt.Sprintf("%s/%s/%d", kind, how, seed), func(t *testing.T) {
+					where := 0.5
+					if seed > 0 {
+						where = rand.New(rand.NewPCG(104, uint64(seed))).Float64()
+					}
+					damagedMinority(t, seed%2 == 0, func(fs vfs.FS) error { return harmNewest(fs, pattern, h, where) })
+				})
+			}
+		}
+	}
+}
+
+// damagedMinority is that story. The node's process is killed before the damage, or it is closed.
+func damagedMinority(t *testing.T, killed bool, spoil func(vfs.FS) error) {
+	var disks [3]vfs.FS
+	o := &nodetest.Options{Config: harness.ReplaceAfter(10 * time.Second), Env: func(i int, e *env.Env) { disks[i] = e.FS }}
+	harness.Run(t, 3, o, func(t *testing.T, c *nodetest.Cluster) {
+		sound := c.AwaitOwner(1)
+		hurt, behind := (sound+1)%3, (sound+2)%3
+		c.Isolate(behind)
+		const written = 10
+		for k := range written {
+			if k == written/2 { // a start puts what the store's log has into a table
+				c.Close(hurt)
+				c.Restart(hurt)
+			}
+			harness.MustPut(t, c.Node(sound).ShardAt(1), fmt.Sprintf("k%d", k), fmt.Sprint(k))
+		}
+		c.Kill(sound)
+		if c.Disk(hurt).LoseUnsynced(false); killed {
+			c.Kill(hurt)
+			time.Sleep(time.Second)
+		} else {
+			c.Close(hurt)
+		}
+		if err := spoil(disks[hurt]); err != nil {
+			t.Fatal(err)
+		}
+		c.MayFail(hurt)
+		c.Heal()
+		refused := c.TryRestart(hurt)
+		if refused != nil && !strings.Contains(refused.Error(), "empty") {
+			t.Errorf("start: got %q, want the advice of an empty directory", refused)
+		}
+		last := fmt.Sprintf("k%d", written-1)
+		if _, err := c.Node(behind).ShardAt(1).Get(harness.Within(t, 10*time.Second), last); err != nil && !errors.Is(err, node.ErrNoQuorum) {
+			t.Fatalf("get of what was acknowledged, beside the damaged node: got %v, want it, or ErrNoQuorum", err)
+		}
+		c.Restart(sound)
+		harness.WantValues(t, c, behind, written)
+		if refused == nil {
+			c.Kill(hurt)
+		}
+		wantRebuilt(t, c, hurt, written)
+	})
+}
+
+// wantRebuilt gives node i, which is down, an empty directory: it gets replicas, and the values are there.
+func wantRebuilt(t *testing.T, c *nodetest.Cluster, i, values int) {
+	t.Helper()
+	c.Wipe(i)
+	c.Restart(i)
+	c.Await("replicas on the empty directory", harness.Throttle(func() bool { return harness.HasReplicas(c, harness.Others(c, i)[0], c.Node(i).ID()) }))
+	harness.WantValues(t, c, i, values)
+}
+
+// harmNewest harms the store's newest file that has pattern in its name, at a part of its length.
+func harmNewest(fs vfs.FS, pattern string, h harm, part float64) error {
+	names, err := fs.List("/data/state")
+	if err != nil {
+		return err
+	}
+	names = slices.DeleteFunc(names, func(name string) bool { return !strings.Contains(name, pattern) || strings.HasPrefix(name, "marker") })
+	name := "/data/state/" + slices.Max(names)
+	f, err := fs.Open(name)
+	if err != nil {
+		return err
+	}
+	b, err := io.ReadAll(f)
+	if err := errors.Join(err, f.Close(), fs.Remove(name)); err != nil {
+		return err
+	}
+	if b = h(b, int(part*float64(len(b)))); b == nil {
+		return nil
+	}
+	if f, err = fs.Create(name, vfs.WriteCategoryUnspecified); err != nil {
+		return err
+	}
+	_, err = f.Write(b)
+	return errors.Join(err, f.Close())
+}
+
+// A node's state is put back to what it was before its last snapshot, which it took itself or was sent. It never runs with that gap: it fails and says why, its
+// process lives, and so does the cluster: case 96.
+func TestCase096_StateBehindItsSnapshot(t *testing.T) {
+	for name, sent := range map[string]bool{"own": false, "sent": true} {
+		t.Run(name, func(t *testing.T) {
+			var disks [3]vfs.FS
+			o := &nodetest.Options{Config: harness.ReplaceAfter(10 * time.Second), Env: func(i int, e *env.Env) {
+				harness.ShortLogs(i, e)
+				disks[i] = e.FS
+			}}
+			harness.Run(t, 3, o, func(t *testing.T, c *nodetest.Cluster) {
+				owner := c.AwaitOwner(1)
+				i := harness.Others(c, owner)[0]
+				c.Close(i)
+				older := swapState(t, disks[i], nil)
+				if !sent {
+					c.Restart(i)
+					c.AwaitReady()
+				}
+				const written = 40
+				for k := range written {
+					harness.MustPut(t, c.Node(owner).ShardAt(1), fmt.Sprintf("k%d", k), fmt.Sprint(k))
+				}
+				if sent {
+					c.Restart(i)
+					c.AwaitReady()
+				}
+				c.Await("the replica to catch up", func() bool { return c.Node(i).Status().Shards[1].Applied >= written })
+				time.Sleep(100 * time.Millisecond) // the file of one that was sent is emptied
+				c.Close(i)
+				swapState(t, disks[i], older)
+				c.MayFail(i)
+				c.Restart(i)
+				c.Await("the node to fail", func() bool { return c.Node(i).Err() != nil })
+				if err := c.Node(i).Err(); !errors.Is(err, raft.ErrStateBehind) || !strings.Contains(err.Error(), "give an empty one") {
+					t.Errorf("got %v, want %v and what to do", err, raft.ErrStateBehind)
+				}
+				c.Kill(i)
+				wantRebuilt(t, c, i, written)
+			})
+		})
+	}
+}
+
+// swapState returns the states in the store of a node that is down, by key, and puts others in their place, unless those are nil.
+func swapState(t *testing.T, fs vfs.FS, other map[string][]byte) map[string][]byte {
+	t.Helper()
+	db, err := pebble.Open("/data/state", &pebble.Options{FS: fs, Logger: storage.NewGuard(hclog.NewNullLogger(), nil)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	low, high := []byte{fsm.KeyPrefix}, []byte{fsm.KeyPrefix + 1}
+	it, err := db.NewIter(&pebble.IterOptions{LowerBound: low, UpperBound: high})
+	if err != nil {
+		t.Fatal(err)
+	}
+	was := map[string][]byte{}
+	for it.First(); it.Valid(); it.Next() {
+		was[string(it.Key())] = slices.Clone(it.Value())
+	}
+	if err = it.Close(); other != nil {
+		err = errors.Join(err, db.DeleteRange(low, high, pebble.NoSync))
+	}
+	for k, v := range other {
+		err = errors.Join(err, db.Set([]byte(k), v, pebble.NoSync))
+	}
+	if err := errors.Join(err, db.Close()); err != nil {
+		t.Fatal(err)
+	}
+	return was
+}

@@ -1,0 +1,60 @@
+package disk_test
+
+import (
+	"context"
+	"log/slog"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/scenario/harness"
+	"github.com/oarlock/oarlock/node/nodetest"
+)
+
+// lastLine is a logger that does something when a node, or the store below it, says that it has failed. It is deaf to all else: each node is told what the Raft
+// libraries of the whole cluster say.
+type lastLine struct {
+	slog.Handler
+	do func() // set before anything fails
+}
+
+func (l *lastLine) Enabled(_ context.Context, level slog.Level) bool { return level >= slog.LevelError }
+
+func (l *lastLine) Handle(_ context.Context, r slog.Record) error {
+	if r.Message == "node failed" || r.Message == "store failed" {
+		l.do()
+	}
+	return nil
+}
+
+// A logger that hangs, as one may whose file is on the same disk, does not hide that the disk has failed; one that closes the node can: case 103.
+func TestCase103_LoggerAtTheFailure(t *testing.T) {
+	for name, closes := range map[string]bool{"Hangs": false, "Closes": true} {
+		t.Run(name, func(t *testing.T) {
+			var log lastLine
+			o := &nodetest.Options{Config: func(_ int, c *node.Config) { c.Logger = node.SlogLogger(slog.New(&log)) }}
+			harness.Run(t, 3, o, func(t *testing.T, c *nodetest.Cluster) {
+				i := c.AwaitOwner(1)
+				n, goesOn := c.Node(i), make(chan struct{})
+				log.do = func() {
+					if closes {
+						_ = n.Close() // says the same
+					} else {
+						<-goesOn
+					}
+				}
+				c.MayFail(i)
+				c.Disk(i).Fail(syscall.EIO)
+				harness.MustPut(t, c.Node((i+1)%3).ShardAt(1), "k", "v")
+				select {
+				case <-n.Done():
+				case <-time.After(10 * time.Second):
+					t.Error("the node is not done 10 s after its disk has failed")
+				}
+				harness.WantErr(t, "node", n.Err(), syscall.EIO)
+				close(goesOn)
+			})
+		})
+	}
+}

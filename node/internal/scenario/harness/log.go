@@ -1,0 +1,43 @@
+package harness
+
+import (
+	"bytes"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/hashicorp/go-hclog"
+)
+
+// A Log collects what nodes log. It is safe for concurrent use.
+type Log struct {
+	mu sync.Mutex // guards b
+	b  bytes.Buffer
+}
+
+// Write appends to the log.
+func (l *Log) Write(b []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.b.Write(b)
+}
+
+// Logger returns a logger that writes to l.
+func (l *Log) Logger(level hclog.Level) hclog.Logger {
+	return hclog.New(&hclog.LoggerOptions{Level: level, Output: l})
+}
+
+// Count returns how often part was logged.
+func (l *Log) Count(part string) int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return strings.Count(l.b.String(), part)
+}
+
+// Want checks that part was logged.
+func (l *Log) Want(t *testing.T, part string) {
+	t.Helper()
+	if l.Count(part) == 0 {
+		t.Errorf("nothing with %q was logged", part)
+	}
+}

@@ -1,0 +1,2 @@
+// Package locks tests locks, semaphores, elections and jobs, and the fencing of their holders.
+package locks

@@ -1,0 +1,176 @@
+package locks_test
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/scenario/harness"
+	"github.com/oarlock/oarlock/node/nodetest"
+)
+
+// apart cuts all nodes off from each other, so that no shard has an owner.
+func apart(c *nodetest.Cluster) {
+	for i := range c.Len() {
+		c.Isolate(i)
+	}
+}
+
+// While no shard has an owner for longer than sessions last, a run is lost, and so are the places of those who wait for it. They go on waiting: one of them runs the job,
+// and the others hear of it.
+func TestShard_RunOnce_WaitsThroughAnOutage(t *testing.T) {
+	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+		began := make(chan struct{})
+		var wg sync.WaitGroup
+		wg.Go(func() {
+			_, err := c.Node(0).ShardAt(1).RunOnce(t.Context(), "job", nil, func(ctx context.Context, _ *node.Run) ([]byte, error) {
+				close(began)
+				<-ctx.Done()
+				return nil, context.Cause(ctx)
+			})
+			harness.WantErr(t, "the run that was lost", err, node.ErrLost)
+		})
+		<-began
+		errs := make([]error, 2)
+		attempts := make(chan int, 2)
+		for i := range errs {
+			wg.Go(func() {
+				_, errs[i] = c.Node(i+1).ShardAt(1).RunOnce(harness.Within(t, time.Minute), "job", &node.JobOptions{Wait: 50 * time.Second}, func(_ context.Context, r *node.Run) ([]byte, error) {
+					attempts <- r.Attempt()
+					return nil, nil
+				})
+			})
+		}
+		time.Sleep(time.Second)
+		apart(c)
+		time.Sleep(8 * time.Second)
+		c.Heal()
+		wg.Wait()
+		if errs[0] != nil {
+			errs[0], errs[1] = errs[1], errs[0]
+		}
+		harness.WantErr(t, "one that waited", errs[0], nil)
+		harness.WantErr(t, "the other", errs[1], node.ErrAlreadyDone)
+		if n := len(attempts); n != 1 {
+			t.Fatalf("%d of those who waited ran the job, want one", n)
+		}
+		if got := <-attempts; got != 2 {
+			t.Errorf("it was attempt %d, want 2", got)
+		}
+	})
+}
+
+// One that waits and is cut off for longer than its session lasts hears of what the job came to meanwhile, and no longer waits than it was to.
+func TestShard_RunOnce_WaiterIsCutOff(t *testing.T) {
+	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+		owner := c.AwaitOwner(1)
+		away := harness.Others(c, owner)[0]
+		goOn := map[string]chan struct{}{"done": make(chan struct{}), "runs on": make(chan struct{})}
+		var wg sync.WaitGroup
+		for job, o := range map[string]*node.JobOptions{"done": nil, "runs on": {Wait: 20 * time.Second}} {
+			began := make(chan struct{})
+			wg.Go(func() {
+				mustRunUntil(t, c.Node(owner).ShardAt(1), job, began, goOn[job])
+			})
+			<-began
+			wg.Go(func() {
+				since := time.Now()
+				got, err := c.Node(away).ShardAt(1).RunOnce(harness.Within(t, time.Minute), job, o, harness.JobResult("again"))
+				if job == "done" {
+					if harness.WantErr(t, "the job that was done meanwhile", err, node.ErrAlreadyDone); string(got) != "once" {
+						t.Errorf("got %q, want once", got)
+					}
+					return
+				}
+				if took := time.Since(since); took > 27*time.Second {
+					t.Errorf("it waited for %v, want 20s", took)
+				}
+				harness.WantErr(t, "the job that runs on", err, node.ErrHeld)
+			})
+		}
+		time.Sleep(time.Second)
+		c.Isolate(away)
+		time.Sleep(4 * time.Second)
+		close(goOn["done"])
+		time.Sleep(4 * time.Second)
+		c.Heal()
+		time.Sleep(20 * time.Second)
+		close(goOn["runs on"])
+		wg.Wait()
+	})
+}
+
+// mustRunUntil runs a job that ends with goOn.
+func mustRunUntil(t *testing.T, s *node.Shard, job string, began, goOn chan struct{}) {
+	t.Helper()
+	if _, err := s.RunOnce(t.Context(), job, nil, func(context.Context, *node.Run) ([]byte, error) {
+		close(began)
+		<-goOn
+		return []byte("once"), nil
+	}); err != nil {
+		t.Errorf("%s: %v", job, err)
+	}
+}
+
+// A run that ends after its session was lost, while no shard had an owner, is recorded all the same: nobody has begun the job since, and nobody is to do it again.
+func TestShard_RunOnce_EndsInAnOutage(t *testing.T) {
+	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+		_, err := c.Node(0).ShardAt(1).RunOnce(t.Context(), "job", nil, func(_ context.Context, r *node.Run) ([]byte, error) {
+			apart(c)
+			<-r.Done()
+			time.AfterFunc(time.Second, c.Heal)
+			return []byte("done"), nil
+		})
+		harness.WantErr(t, "the run", err, nil)
+		got, err := c.Node(1).ShardAt(1).RunOnce(harness.Within(t, time.Minute), "job", nil, harness.JobResult("again"))
+		if harness.WantErr(t, "the job afterwards", err, node.ErrAlreadyDone); string(got) != "done" {
+			t.Errorf("got %q, want done", got)
+		}
+	})
+}
+
+// A run whose record could not even be sent in time is done all the same: it is recorded in the background, and nobody does the work again.
+func TestShard_RunOnce_RecordedLate(t *testing.T) {
+	harness.Run(t, 3, &nodetest.Options{Config: patientSessions}, func(t *testing.T, c *nodetest.Cluster) {
+		_, err := c.Node(0).ShardAt(1).RunOnce(t.Context(), "job", nil, func(_ context.Context, r *node.Run) ([]byte, error) {
+			time.AfterFunc(2*time.Second, harness.Inspect(c.Node(0)).BlockRelease(r)) // longer than RequestTimeout
+			return []byte("first"), nil
+		})
+		harness.WantErr(t, "a record that waits", err, node.ErrUnknown)
+		got, err := c.Node(1).ShardAt(1).RunOnce(t.Context(), "job", nil, harness.JobResult("again"))
+		harness.WantErr(t, "the next run", err, node.ErrAlreadyDone)
+		if string(got) != "first" {
+			t.Errorf("result: got %q, want first", got)
+		}
+	})
+}
+
+// A function that runs on when its node is closed keeps its job, also when the node is opened again in its directory: else the job would begin beside it.
+func TestShard_RunOnce_OutlivesItsNode(t *testing.T) {
+	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+		owner := c.AwaitOwner(1)
+		i := harness.Others(c, owner)[0]
+		began, goOn := make(chan struct{}), make(chan struct{})
+		var wg sync.WaitGroup
+		wg.Go(func() {
+			_, err := c.Node(i).ShardAt(1).RunOnce(t.Context(), "job", &node.JobOptions{TTL: 10 * time.Minute}, func(context.Context, *node.Run) ([]byte, error) {
+				close(began)
+				<-goOn // whatever its context says
+				return nil, nil
+			})
+			if err == nil {
+				t.Error("a run was recorded though its node was closed")
+			}
+		})
+		<-began
+		c.Close(i)
+		c.Restart(i)
+		c.AwaitReady()
+		_, err := c.Node(owner).ShardAt(1).RunOnce(harness.Within(t, time.Minute), "job", nil, harness.JobResult("beside it"))
+		harness.WantErr(t, "another run", err, context.DeadlineExceeded)
+		close(goOn)
+		wg.Wait()
+	})
+}

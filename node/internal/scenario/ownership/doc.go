@@ -1,0 +1,3 @@
+// Package ownership tests shard ownership: claims, leases, handovers, the callbacks of Own, and
+// clock faults.
+package ownership

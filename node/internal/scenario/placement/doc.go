@@ -1,0 +1,3 @@
+// Package placement tests replica placement: growth, re-replication, rebalancing, draining and
+// removal of nodes.
+package placement

@@ -1,0 +1,77 @@
+//go:build unix
+
+package process_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+)
+
+const workerShards = 16
+
+// beWorker works on each shard that it owns: it counts, in a record of the shard that only the owner writes. It says "open UUID address", "ready", and "did shard token
+// time sum" for each time that it counted, where the time, since the machine's boot, is of before a check of the ownership that was well; "whole UUIDs", with the nodes that
+// have replicas, now and then while none is to be moved; and "fault" of what must not be. It ends as a rollout ends a process.
+func beWorker(ctx context.Context, name string) error {
+	n, err := openInCrew(ctx, node.Config{Name: name, Shards: workerShards, ReplaceAfter: 10 * time.Second})
+	if err != nil {
+		return err
+	}
+	if err := n.Ready(ctx); err != nil {
+		return errors.Join(n.Close(), ended(ctx, err))
+	}
+	fmt.Println("ready")
+	work := func(ctx context.Context, o node.Ownership) error {
+		for {
+			at := sinceBoot()
+			if o.Check() != nil {
+				return nil
+			}
+			switch sum, err := o.Shard().Guarded(o).Add(ctx, "done", 1); {
+			case err == nil:
+				fmt.Println("did", o.Shard().ID(), uint64(o.Token()), int64(at), sum)
+			case ctx.Err() == nil && !errors.Is(err, node.ErrFenced) && !errors.Is(err, node.ErrNoQuorum) && !errors.Is(err, node.ErrUnknown):
+				fmt.Printf("fault %q\n", err)
+			}
+			select {
+			case <-time.After(100 * time.Millisecond):
+			case <-ctx.Done():
+				return nil
+			}
+		}
+	}
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() { sayWhole(ctx, n) }) // stops with ctx
+	if err := n.Own(ctx, nil, work); ctx.Err() == nil {
+		return errors.Join(err, n.Close())
+	}
+	leave, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	defer cancel()
+	return n.Shutdown(leave)
+}
+
+// sayWhole says it each second that it is so.
+func sayWhole(ctx context.Context, n *node.Node) {
+	for ctx.Err() == nil {
+		if moves, err := n.Plan(ctx); err == nil && len(moves) == 0 {
+			var ids []string
+			for _, s := range n.Status().Shards {
+				ids = append(ids, s.Replicas...)
+			}
+			slices.Sort(ids)
+			fmt.Println("whole", strings.Join(slices.Compact(ids), " "))
+		}
+		select {
+		case <-time.After(time.Second):
+		case <-ctx.Done():
+		}
+	}
+}

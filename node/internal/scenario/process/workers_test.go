@@ -1,0 +1,179 @@
+//go:build unix
+
+package process_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/scenario/harness"
+)
+
+// workers are processes that share sixteen shards, and what they said. All of it is kept, whoever is killed.
+type workers struct {
+	*crew
+
+	// Guarded by mu:
+	ready []bool
+	lost  map[string]bool                        // UUIDs of nodes that do not come back
+	whole bool                                   // no replica is to be moved, and none is on a lost node
+	done  [workerShards + 1]map[node.Token]stint // by shard
+	high  [workerShards + 1]node.Token           // the last token
+	count int
+}
+
+// A stint is what was done on a shard under one token: the first and the last of the times and of the sums.
+type stint struct {
+	by          int
+	begun, over time.Duration
+	from, to    int64
+}
+
+func newWorkers(t *testing.T, n int) *workers {
+	w := &workers{crew: newCrew(t, n, 2*time.Minute), ready: make([]bool, n), lost: map[string]bool{}}
+	for i := range w.done {
+		w.done[i] = map[node.Token]stint{}
+	}
+	return w
+}
+
+// start starts worker i, and does not wait until it is ready.
+func (w *workers) start(i, life int) {
+	w.t.Helper()
+	w.mu.Lock()
+	w.ready[i] = false
+	w.mu.Unlock()
+	w.crew.start(i, life, workerName, w.hear)
+}
+
+func (w *workers) hear(i int, line string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	what, rest, _ := strings.Cut(line, " ")
+	switch what {
+	case "open":
+		w.openedLocked(i, rest)
+	case "whole":
+		w.whole = !slices.ContainsFunc(strings.Fields(rest), func(id string) bool { return w.lost[id] })
+	case "ready":
+		w.ready[i] = true
+	case "did":
+		var shard int
+		var token uint64
+		var at, sum int64
+		if _, err := fmt.Sscan(rest, &shard, &token, &at, &sum); err != nil {
+			w.t.Errorf("worker %d says %q: %v", i, line, err)
+			return
+		}
+		w.didLocked(i, shard, node.Token(token), time.Duration(at), sum)
+	default:
+		w.t.Errorf("worker %d says %q", i, line)
+	}
+	w.tell()
+}
+
+// didLocked notes one count. Within a stint times and sums only rise.
+func (w *workers) didLocked(i, shard int, token node.Token, at time.Duration, sum int64) {
+	w.count++
+	s, ok := w.done[shard][token]
+	if !ok {
+		s = stint{by: i, begun: at, from: sum}
+	}
+	if s.by != i || ok && (at < s.over || sum <= s.to) {
+		w.t.Errorf("shard %d, token %d: worker %d counted %d at %v, after %+v", shard, token, i, sum, at, s)
+	}
+	s.over, s.to = at, sum
+	w.done[shard][token], w.high[shard] = s, max(w.high[shard], token)
+}
+
+// untilAllWorked waits until work was begun on every shard from now on.
+func (w *workers) untilAllWorked() {
+	w.t.Helper()
+	now := sinceBoot()
+	w.until("work on every shard", func() bool {
+		for shard, token := range w.high[1:] {
+			if w.done[shard+1][token].over < now {
+				return false
+			}
+		}
+		return true
+	})
+}
+
+// replace has worker i come back as another node, without its disk. What it had is made anew elsewhere, and no further node may be lost before.
+func (w *workers) replace(i, life int) {
+	w.t.Helper()
+	w.until("replicas on nodes that live", func() bool { return w.whole })
+	w.lives[i].signal(w.t, syscall.SIGKILL)
+	_ = w.lives[i].end()
+	w.mu.Lock()
+	w.lost[w.ids[i]], w.whole = true, false
+	w.mu.Unlock()
+	w.dirs[i] = w.t.TempDir()
+	w.start(i, life)
+}
+
+// check compares the stints on each shard: of two tokens the older one's was over before the other's began, in time and in what was counted.
+func (w *workers) check() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	stints := 0
+	for shard, done := range w.done {
+		var last stint
+		var before node.Token
+		for token := node.Token(1); token <= w.high[shard]; token++ {
+			s, ok := done[token]
+			if !ok {
+				continue
+			}
+			if stints++; before != 0 && (s.begun <= last.over || s.from <= last.to) {
+				w.t.Errorf("shard %d: token %d has %+v, and token %d before it %+v", shard, token, s, before, last)
+			}
+			last, before = s, token
+		}
+	}
+	w.t.Logf("counted %d times, in %d stints on %d shards", w.count, stints, workerShards)
+}
+
+// Eight processes, four with the race detector, share sixteen shards while they are killed, stopped, rolled out and replaced: no shard is worked on by two at once, nothing that was done is lost
+// or done twice, and after each blow all shards are worked on again (guarantees 1, 2 and 5).
+func TestProcesses_Own(t *testing.T) {
+	t.Parallel()
+	w := newWorkers(t, harness.UnderRace(8, 4))
+	for i := range w.lives {
+		w.start(i, 0)
+		if i == 2 { // of more than five at once none would found a cluster
+			w.until("the founders to be ready", func() bool { return w.ready[0] && w.ready[1] && w.ready[2] })
+		}
+	}
+	w.untilAllWorked()
+	for round := range harness.Scale(harness.UnderRace(4, 2), 200) {
+		i := rand.IntN(len(w.lives))
+		switch round % 4 {
+		case 0:
+			w.lives[i].signal(t, syscall.SIGKILL)
+			_ = w.lives[i].end() // it says that it was killed
+			w.start(i, round+1)
+		case 1:
+			w.lives[i].signal(t, syscall.SIGSTOP)
+			<-time.After(rand.N(4 * time.Second))
+			w.lives[i].signal(t, syscall.SIGCONT)
+		case 2:
+			if err := w.lives[i].end(); err != nil {
+				t.Errorf("worker %d: %v", i, err)
+			}
+			w.start(i, round+1)
+		case 3:
+			w.replace(i, round+1)
+		}
+		w.until("a worker to be ready", func() bool { return w.ready[i] })
+		w.untilAllWorked()
+	}
+	w.check()
+}

@@ -1,0 +1,3 @@
+// Package records tests records, transactions and watches, including their linearizability under
+// faults.
+package records

@@ -1,0 +1,34 @@
+package records_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/scenario/harness"
+	"github.com/oarlock/oarlock/node/nodetest"
+)
+
+// While a disk is nearly full its shards keep a tenth of their history: all replicas have the same, and nobody could write anything for ever: case 103.
+func TestConfig_History_LowDisk(t *testing.T) {
+	harness.Run(t, 1, &nodetest.Options{Config: func(_ int, c *node.Config) { c.History = 1000 }}, func(t *testing.T, c *nodetest.Cluster) {
+		s := c.Node(0).ShardAt(1)
+		for k := range 300 {
+			harness.MustPut(t, s, "k", fmt.Sprint(k))
+		}
+		watch := func() error {
+			m := c.Mirror(s, "k", &node.WatchOptions{From: 1})
+			defer m.Stop()
+			time.Sleep(time.Second)
+			return m.Err()
+		}
+		time.Sleep(harness.TrimDelay)
+		if err := watch(); err != nil {
+			t.Errorf("watch from the first change on while there is room: %v", err)
+		}
+		c.Disk(0).Low(true)
+		time.Sleep(harness.TrimDelay + 2*time.Second) // the disk is looked at every second
+		harness.WantErr(t, "watch from the first change on", watch(), node.ErrCompacted)
+	})
+}

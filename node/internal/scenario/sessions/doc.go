@@ -1,0 +1,2 @@
+// Package sessions tests sessions: renewal, expiry, TTL bounds and ephemeral records.
+package sessions

@@ -1,6 +1,0 @@
-//go:build !race
-
-package node_test
-
-// underRace is few with the race detector, and n without.
-func underRace[T any](n, _ T) T { return n }

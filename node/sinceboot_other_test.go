@@ -1,8 +1,0 @@
-//go:build !linux
-
-package node_test
-
-import "time"
-
-// sinceBoot is a clock that all processes read alike: here the date, which somebody may set.
-func sinceBoot() time.Duration { return time.Duration(time.Now().UnixNano()) }

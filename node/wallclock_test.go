@@ -1,0 +1,62 @@
+package node_test
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+// The wall clock enters where dates are recorded or shown to people, and where the Raft library goes by it, and nowhere else: all other times are differences on monotonic clocks: case 39.
+func TestCase039_WallClockIsReadForPeopleOnly(t *testing.T) {
+	wall := []string{"Unix", "UnixNano", "UnixMilli", "UnixMicro", "UTC", "Local", "Date", "Round"} // of package time and its Time
+	// Each entry is a top-level folder and a function, which may be in any package below it.
+	want := []string{
+		"node eventOf", "node complete", "node jobInfo", "node listJobs", "node commit", "node date",
+		"fsm view", "transport dial",
+	}
+	var got []string
+	for _, dir := range []string{"node", "fsm", "membership", "transport"} {
+		err := filepath.WalkDir(filepath.Join("..", dir), func(path string, d fs.DirEntry, err error) error {
+			if err != nil || d.IsDir() && (d.Name() == "nodetest" || d.Name() == "scenario" || d.Name() == "fence") {
+				return filepath.SkipDir
+			}
+			if !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
+				return nil
+			}
+			f, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
+			if err != nil {
+				return err
+			}
+			for _, decl := range f.Decls {
+				fn, ok := decl.(*ast.FuncDecl)
+				if !ok {
+					continue
+				}
+				ast.Inspect(fn, func(n ast.Node) bool {
+					if call, ok := n.(*ast.CallExpr); ok {
+						if sel, ok := call.Fun.(*ast.SelectorExpr); ok && slices.Contains(wall, sel.Sel.Name) {
+							got = append(got, dir+" "+fn.Name.Name)
+						}
+					}
+					return true
+				})
+			}
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	slices.Sort(got)
+	slices.Sort(want)
+	if d := cmp.Diff(want, slices.Compact(got)); d != "" {
+		t.Errorf("functions that read or show dates (-want +got):\n%s", d)
+	}
+}
