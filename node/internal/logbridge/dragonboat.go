@@ -12,22 +12,26 @@ import (
 	"github.com/lni/dragonboat/v4/logger"
 )
 
-// process is where dragonboat's loggers end. It is a package variable because dragonboat has one logger
-// factory for the whole process that can be set once, while nodes come and go.
+// process routes all of dragonboat's log lines. It is a package variable because dragonboat has one
+// logger factory per process, which can be set only once, while nodes come and go.
 var process router
 
-// Attach sends dragonboat's log lines to l until detach is called, which may be done more than once. dragonboat does not say
-// which NodeHost a line is about, so each attached logger gets every line. If another part of the program set dragonboat's
-// logger first, its lines stay there, and l gets one warning that says so. l may hang: the Raft library waits for it only when it panics, and detach for what it has said before,
-// for a second each.
+// Attach sends dragonboat's log lines to l until detach is called. Calling detach again is
+// harmless. dragonboat does not say which NodeHost a line is about, so every attached logger gets
+// every line. If another part of the program set dragonboat's logger first, the lines go there, and
+// l gets one warning.
 //
-// Levels are one step quieter than dragonboat's, whose Info is about its inner life: Debug becomes Trace, Info Debug,
-// Warning Warn, Error Error; but the Warnings of its package raft, which are the steps of ordinary elections, become Info.
-// Panicf is logged as Error, after the word "panic: ", and then panics, as dragonboat relies on its not returning; whoever calls into dragonboat
-// recovers where it can.
+// l may block. dragonboat waits for l only before a panic, and detach waits for the queued lines.
+// Both give up after a second.
+//
+// dragonboat's Info lines describe its internals, so the lower levels move down a step: Debug
+// becomes Trace and Info becomes Debug. Warnings of its raft package describe ordinary elections
+// and become Info. Panicf logs an Error with the prefix "panic: " and then panics, because
+// dragonboat assumes that it does not return. Callers of dragonboat recover where they can.
 func Attach(l hclog.Logger) (detach func()) { return AttachHere(l, nil) }
 
-// AttachHere is Attach for the lines of those goroutines in which here returns true; nil: of all.
+// AttachHere is like Attach, but l gets only the lines of goroutines in which here returns true. A
+// nil here accepts all lines.
 func AttachHere(l hclog.Logger, here func() bool) (detach func()) {
 	if !process.install(logger.SetLoggerFactory) {
 		l.Warn("another part of the program has set the Raft library's logger; its messages go there")
@@ -35,7 +39,7 @@ func AttachHere(l hclog.Logger, here func() bool) (detach func()) {
 	return process.add(l.Named("raft"), here)
 }
 
-// A router hands lines to the loggers that are attached.
+// A router passes log lines to the attached loggers.
 type router struct {
 	once    sync.Once
 	refused bool // set inside once
@@ -44,21 +48,24 @@ type router struct {
 	sinks atomic.Pointer[[]*sink]
 }
 
-// A sink has lines of its own, beside those of its node: other nodes' workers log there too.
+// A sink is an attached logger. It has a queue separate from its node's, because the workers of
+// other nodes log to it too.
 type sink struct {
-	hclog.Logger // by way of lines
+	hclog.Logger // writes through lines
 	lines        Lines
 	direct       hclog.Logger
 	here         func() bool // nil: always true
 }
 
-// hears says whether the calling goroutine's lines go there. A null logger has no level, but takes no errors.
-func (s *sink) hears() bool { return s.IsError() && (s.here == nil || s.here()) }
+// accepts reports whether the sink takes the calling goroutine's lines. IsError excludes the null
+// logger, which has no level.
+func (s *sink) accepts() bool { return s.IsError() && (s.here == nil || s.here()) }
 
-// install sets the process's logger factory, once, and tells whether it is ours.
+// install sets the process's logger factory on the first call. It reports whether the factory in
+// use is ours.
 func (r *router) install(set func(logger.Factory)) bool {
 	r.once.Do(func() {
-		defer func() { // it panics if it was called before
+		defer func() { // set panics if a factory is already set
 			r.refused = recover() != nil
 		}()
 		set(func(pkg string) logger.ILogger {
@@ -96,11 +103,11 @@ func (r *router) attached() []*sink {
 	return nil
 }
 
-// log formats the line only if somebody listens at that level.
+// log formats the line only if a sink accepts its level.
 func (r *router) log(level hclog.Level, pkg, format string, args []any) {
 	text := ""
 	for _, s := range r.attached() {
-		if level < s.GetLevel() || !s.hears() {
+		if level < s.GetLevel() || !s.accepts() {
 			continue
 		}
 		if text == "" {
@@ -110,18 +117,19 @@ func (r *router) log(level hclog.Level, pkg, format string, args []any) {
 	}
 }
 
-// last logs an error after which the process may end, and returns when it is written, or a logger hangs. It waits neither for
-// other lines nor in steps of time: its caller may hold locks, and virtual time stands still while others wait for these.
-func (r *router) last(text, pkg string) {
-	all := slices.DeleteFunc(slices.Clone(r.attached()), func(s *sink) bool { return !s.hears() })
+// logSync logs an error after which the process may exit. It returns when the line is written, or
+// after flushTimeout. It bypasses the queues and does not poll: the caller may hold locks, and
+// virtual time cannot advance while other goroutines wait for those locks.
+func (r *router) logSync(text, pkg string) {
+	all := slices.DeleteFunc(slices.Clone(r.attached()), func(s *sink) bool { return !s.accepts() })
 	written := make(chan struct{}, len(all))
 	for _, s := range all {
-		go func() { // stops when the logger returns; last waits for it, up to patience
+		go func() { // stops when the logger returns; logSync waits up to flushTimeout
 			s.direct.Error(text, "pkg", pkg)
 			written <- struct{}{}
 		}()
 	}
-	limit := time.After(patience)
+	limit := time.After(flushTimeout)
 	for range all {
 		select {
 		case <-written:
@@ -156,13 +164,18 @@ func (d *dragonboatLogger) Warningf(format string, args ...any) {
 	case d.pkg == "raft":
 		level = hclog.Info
 	case d.pkg == "config" && (strings.HasPrefix(format, "mutual TLS disabled") || strings.HasPrefix(format, "ElectionRTT is not")):
-		level = hclog.Debug // the first is of dragonboat's own transport, which ours replaces, and the second of what was chosen: see raft.Host
+		// The first is about dragonboat's own transport, which ours replaces. The second is about
+		// a deliberate setting; see raft.Host.
+		level = hclog.Debug
 	case strings.HasPrefix(format, "processSnapshot failed"): // see Errorf
 		level = hclog.Debug
 	case strings.HasPrefix(format, "dropped an incoming message"):
-		level = hclog.Debug // it is sent again, and there are very many while a disk is slow
+		// Raft resends the message, and a slow disk causes very many of these lines.
+		level = hclog.Debug
 	case strings.HasPrefix(format, "removing unclaimed chunks"), strings.HasPrefix(format, "dropped an invalid snapshot"):
-		level = hclog.Debug // raftnet has what came of a snapshot that breaks off deleted so; one that is invalid is refused, which its sender logs
+		// This is how raftnet discards an interrupted snapshot. The sender of an invalid snapshot
+		// logs the rejection.
+		level = hclog.Debug
 	}
 	d.log(logger.WARNING, level, format, args)
 }
@@ -170,15 +183,17 @@ func (d *dragonboatLogger) Warningf(format string, args ...any) {
 func (d *dragonboatLogger) Errorf(format string, args ...any) {
 	level := hclog.Error
 	if strings.HasPrefix(format, "streaming snapshot chunk") || strings.HasPrefix(format, "snapshot chunk processing failed") {
-		level = hclog.Debug // it is tried again every second or two, for days where a disk is full; raftnet says why, now and then
+		// The transfer is retried every second or two, possibly for days if a disk is full.
+		// raftnet logs the cause at a lower rate.
+		level = hclog.Debug
 	}
 	d.log(logger.ERROR, level, format, args)
 }
 
-// Panicf logs and panics. dragonboat's code behind a call of it assumes that it did not return.
+// Panicf logs and panics. dragonboat assumes that it does not return.
 func (d *dragonboatLogger) Panicf(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
-	d.router.last("panic: "+text, d.pkg)
+	d.router.logSync("panic: "+text, d.pkg)
 	panic(text)
 }
 

@@ -25,7 +25,7 @@ func lines(b *bytes.Buffer) []string {
 // awaitLines returns when all that dragonboat has said is written.
 func awaitLines() {
 	for _, s := range process.attached() {
-		for !s.lines.written() {
+		for !s.lines.idle() {
 			s.lines.Wait()
 		}
 	}

@@ -8,24 +8,27 @@ import (
 )
 
 const (
-	// maxLines is how many lines may wait for a logger that hangs: all shards may have something to tell at once.
+	// maxLines bounds the queue. It is large because all shards may log at the same time.
 	maxLines = 2048
-	// patience is for how long whoever ends waits for a logger.
-	patience = time.Second
+	// flushTimeout is how long a shutdown or a panic waits for a blocked logger.
+	flushTimeout = time.Second
 )
 
-// Lines are on their way to a logger that may hang, as one does whose pipe is full: whoever has something to log goes on at once. They are written one after the other.
-// Of those beyond maxLines only the number is logged, with the next one that finds room. The zero value is ready. It is safe for concurrent use.
+// Lines is a queue of log lines. It keeps a blocked logger, such as one whose pipe is full, from
+// blocking its callers. Lines are written in order. When the queue is full, new lines are dropped,
+// and their count is logged with the next line that fits. The zero value is ready, and a Lines is
+// safe for concurrent use.
 //
-// Nobody waits for a channel here: the Raft library's lines come from all nodes of the process, and tests run these in bubbles of testing/synctest, which must share none.
+// Lines uses no channels. dragonboat's lines come from all nodes in the process, and tests run
+// nodes in separate testing/synctest bubbles, which must not share a channel.
 type Lines struct {
 	mu      sync.Mutex // guards the fields below; not held while a line is written
 	waiting []func()
 	dropped int
-	writes  bool // a goroutine does
+	writing bool // a writer goroutine is running
 }
 
-// Add has line run, which logs one to l. It does not block.
+// Add queues line, a function that logs one line to l. It does not block.
 func (q *Lines) Add(l hclog.Logger, line func()) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -38,9 +41,9 @@ func (q *Lines) Add(l hclog.Logger, line func()) {
 		q.waiting = append(q.waiting, func() { l.Warn("lines are missing here: the logger hung", "count", n) })
 	}
 	q.waiting = append(q.waiting, line)
-	if !q.writes {
-		q.writes = true
-		go q.write() // stops when no line is left; Wait waits for it, up to patience
+	if !q.writing {
+		q.writing = true
+		go q.write() // stops when no line is left; Wait waits up to flushTimeout
 	}
 }
 
@@ -52,51 +55,52 @@ func (q *Lines) write() {
 	}
 }
 
-// take returns the lines that wait. If there are none the goroutine ends.
+// take removes and returns the queued lines. If there are none, the writer must exit.
 func (q *Lines) take() []func() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	next := q.waiting
-	q.waiting, q.writes = nil, len(next) > 0
+	q.waiting, q.writing = nil, len(next) > 0
 	return next
 }
 
-func (q *Lines) written() bool {
+func (q *Lines) idle() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return !q.writes
+	return !q.writing
 }
 
-// Wait returns when all lines are written, or after a second: then the logger hangs, and gets the rest if it goes on.
+// Wait returns when all lines are written, or after a second. A logger that unblocks later still
+// gets the remaining lines.
 func (q *Lines) Wait() {
-	for end := time.Now().Add(patience); !q.written() && time.Now().Before(end); {
+	for end := time.Now().Add(flushTimeout); !q.idle() && time.Now().Before(end); {
 		time.Sleep(time.Millisecond)
 	}
 }
 
-// Logger returns a logger whose lines, and those of loggers made from it, go to l by way of q.
-func (q *Lines) Logger(l hclog.Logger) hclog.Logger { return &asideLogger{l, q} }
+// Logger returns a logger that writes to l through q, as do the loggers derived from it.
+func (q *Lines) Logger(l hclog.Logger) hclog.Logger { return &asyncLogger{l, q} }
 
-type asideLogger struct {
+type asyncLogger struct {
 	hclog.Logger
 	lines *Lines
 }
 
-func (a *asideLogger) Log(level hclog.Level, msg string, args ...any) {
-	if level < hclog.Warn && level < a.GetLevel() { // it would only take the room of others
+func (a *asyncLogger) Log(level hclog.Level, msg string, args ...any) {
+	if level < hclog.Warn && level < a.GetLevel() { // a disabled line must not fill the queue
 		return
 	}
 	a.lines.Add(a.Logger, func() { a.Logger.Log(level, msg, args...) })
 }
 
-func (a *asideLogger) Trace(msg string, args ...any) { a.Log(hclog.Trace, msg, args...) }
-func (a *asideLogger) Debug(msg string, args ...any) { a.Log(hclog.Debug, msg, args...) }
-func (a *asideLogger) Info(msg string, args ...any)  { a.Log(hclog.Info, msg, args...) }
-func (a *asideLogger) Warn(msg string, args ...any)  { a.Log(hclog.Warn, msg, args...) }
-func (a *asideLogger) Error(msg string, args ...any) { a.Log(hclog.Error, msg, args...) }
+func (a *asyncLogger) Trace(msg string, args ...any) { a.Log(hclog.Trace, msg, args...) }
+func (a *asyncLogger) Debug(msg string, args ...any) { a.Log(hclog.Debug, msg, args...) }
+func (a *asyncLogger) Info(msg string, args ...any)  { a.Log(hclog.Info, msg, args...) }
+func (a *asyncLogger) Warn(msg string, args ...any)  { a.Log(hclog.Warn, msg, args...) }
+func (a *asyncLogger) Error(msg string, args ...any) { a.Log(hclog.Error, msg, args...) }
 
-func (a *asideLogger) With(args ...any) hclog.Logger  { return a.lines.Logger(a.Logger.With(args...)) }
-func (a *asideLogger) Named(name string) hclog.Logger { return a.lines.Logger(a.Logger.Named(name)) }
-func (a *asideLogger) ResetNamed(name string) hclog.Logger {
+func (a *asyncLogger) With(args ...any) hclog.Logger  { return a.lines.Logger(a.Logger.With(args...)) }
+func (a *asyncLogger) Named(name string) hclog.Logger { return a.lines.Logger(a.Logger.Named(name)) }
+func (a *asyncLogger) ResetNamed(name string) hclog.Logger {
 	return a.lines.Logger(a.Logger.ResetNamed(name))
 }

@@ -26,8 +26,8 @@ func TestLines(t *testing.T) {
 		}
 		began := time.Now()
 		q.Wait()
-		if took := time.Since(began); took != patience {
-			t.Errorf("waited for %v while the logger hung, want %v", took, patience)
+		if took := time.Since(began); took != flushTimeout {
+			t.Errorf("waited for %v while the logger hung, want %v", took, flushTimeout)
 		}
 		close(goesOn)
 		q.Wait()
@@ -65,8 +65,8 @@ func TestAttach_PanicfWhileLoggerHangs(t *testing.T) {
 		defer Attach(hclog.New(&hclog.LoggerOptions{Output: pipe, Level: hclog.Warn, Mutex: new(sync.Mutex)}))()
 		began := time.Now()
 		defer func() {
-			if p, took := recover(), time.Since(began); p != "shard 7 broke" || took != patience {
-				t.Errorf("got panic %v after %v, want shard 7 broke after %v", p, took, patience)
+			if p, took := recover(), time.Since(began); p != "shard 7 broke" || took != flushTimeout {
+				t.Errorf("got panic %v after %v, want shard 7 broke after %v", p, took, flushTimeout)
 			}
 		}()
 		logger.GetLogger("stuck-test").Panicf("shard %d broke", 7)

@@ -5,9 +5,10 @@ import (
 	"path/filepath"
 )
 
-// SettingsFiles returns the paths of the files in dir that change dragonboat's behaviour. dragonboat reads them from the
-// working directory when the program starts, before any code of ours runs, so they can only be warned of: whoever can write
-// there can change how the log is kept. dir is usually "."; one that cannot be read has none.
+// SettingsFiles returns the paths of the files in dir that override dragonboat's settings,
+// including how it stores the log. dragonboat reads them from the working directory before any of
+// our code runs, so the node can only warn about them. dir is usually ".". An unreadable directory
+// yields no paths.
 func SettingsFiles(dir string) []string {
 	var found []string
 	for _, name := range []string{"dragonboat-hard-settings.json", "dragonboat-soft-settings.json"} {

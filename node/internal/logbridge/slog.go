@@ -15,11 +15,12 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// slogTrace is where hclog's Trace stands among slog's levels: one step below Debug.
+// slogTrace is the slog level for hclog's Trace: one step below Debug.
 const slogTrace = slog.LevelDebug - 4
 
-// Slog returns an hclog.Logger that writes to s. Names become the attribute "logger", key/value pairs become attributes, and
-// the source line is the caller's. SetLevel can only make it quieter than s's handler is. It is safe for concurrent use.
+// Slog returns an hclog.Logger that writes to s. The logger's name becomes the attribute "logger",
+// key/value pairs become attributes, and the source line is the caller's. SetLevel cannot enable a
+// level that the handler disables. The logger is safe for concurrent use.
 func Slog(s *slog.Logger) hclog.Logger {
 	return &slogLogger{handler: s.Handler(), limit: new(atomic.Int32)}
 }
@@ -28,7 +29,7 @@ type slogLogger struct {
 	handler slog.Handler // without name and args
 	name    string
 	args    []any
-	limit   *atomic.Int32 // an hclog.Level; shared with what is derived from this logger
+	limit   *atomic.Int32 // an hclog.Level; shared with derived loggers
 }
 
 var _ hclog.Logger = (*slogLogger)(nil)
@@ -70,7 +71,7 @@ func (l *slogLogger) ResetNamed(name string) hclog.Logger {
 
 func (l *slogLogger) SetLevel(level hclog.Level) { l.limit.Store(int32(level)) }
 
-// GetLevel returns the quietest level that both SetLevel and the handler let through.
+// GetLevel returns the lowest level that both SetLevel and the handler allow.
 func (l *slogLogger) GetLevel() hclog.Level {
 	for level := hclog.Trace; level <= hclog.Error; level++ {
 		if l.enabled(level) {
@@ -84,8 +85,8 @@ func (l *slogLogger) StandardLogger(o *hclog.StandardLoggerOptions) *log.Logger 
 	return log.New(l.StandardWriter(o), "", 0)
 }
 
-// StandardWriter returns a writer that logs each Write as one line. Its level is o.ForceLevel, or what a prefix such as
-// [WARN] says if o asks to infer it, or Info.
+// StandardWriter returns a writer that logs each Write as one line. The level is o.ForceLevel if
+// set, else that of a prefix such as [WARN] if o asks for inference, else Info.
 func (l *slogLogger) StandardWriter(o *hclog.StandardLoggerOptions) io.Writer {
 	if o == nil {
 		o = &hclog.StandardLoggerOptions{}
@@ -97,7 +98,8 @@ func (l *slogLogger) enabled(level hclog.Level) bool {
 	return level >= hclog.Level(l.limit.Load()) && l.handler.Enabled(context.Background(), slogLevel(level))
 }
 
-// log must be called directly by the method that the caller called: the source line is two frames up from here.
+// log must be called directly by an exported method, because it takes the source line from two
+// frames up.
 func (l *slogLogger) log(level hclog.Level, msg string, args []any) {
 	if level == hclog.NoLevel {
 		level = hclog.Info
@@ -111,13 +113,13 @@ func (l *slogLogger) log(level hclog.Level, msg string, args []any) {
 	if l.name != "" {
 		r.AddAttrs(slog.String("logger", l.name))
 	}
-	r.Add(plain(l.args)...)
-	r.Add(plain(args)...)
-	_ = l.handler.Handle(context.Background(), r) // nowhere to tell of a log that cannot be written
+	r.Add(formatArgs(l.args)...)
+	r.Add(formatArgs(args)...)
+	_ = l.handler.Handle(context.Background(), r) // a failure to log cannot be reported
 }
 
-// plain turns hclog's own value types into what any handler can print.
-func plain(args []any) []any {
+// formatArgs renders hclog.Format values as strings, which any handler can print.
+func formatArgs(args []any) []any {
 	for i, a := range args {
 		f, ok := a.(hclog.Format)
 		if !ok || len(f) == 0 {
@@ -160,8 +162,7 @@ func (w *lineWriter) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// inferLevel finds a level in brackets, as the standard logger's users write it, and takes it out of the line with all that
-// stands before it.
+// inferLevel finds a bracketed level such as [WARN]. It returns the level and the text after it.
 func inferLevel(line string) (hclog.Level, string) {
 	_, rest, ok := strings.Cut(line, "[")
 	word, text, closed := strings.Cut(rest, "]")
