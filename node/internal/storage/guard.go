@@ -41,8 +41,8 @@ type Guard struct {
 	err      error // set before failed is closed
 	failed   chan struct{}
 	stops    sync.Once
-	stands   chan struct{} // closed when the store stands still, in Fatalf
-	calls    *workers      // run the calls of Do, also those that it has left behind
+	stands   chan struct{}  // closed when the store stands still, in Fatalf
+	calls    sync.WaitGroup // the calls of Do, including abandoned ones
 	releases sync.Once
 	released chan struct{}
 }
@@ -58,7 +58,6 @@ func NewGuard(l hclog.Logger, onFatal func(error)) *Guard {
 		onFatal:  onFatal,
 		failed:   make(chan struct{}),
 		stands:   make(chan struct{}),
-		calls:    newWorkers(),
 		released: make(chan struct{}),
 	}
 }
@@ -114,13 +113,15 @@ func (p *Guard) Err() error {
 // Do runs call, which uses the store, and returns its error. If the store has failed, or fails before call returns, Do
 // returns the failure at once and leaves call behind, blocked until Release. So a goroutine that is not ours, such as one of
 // dragonboat's workers, is never stuck in a failed store. What call was doing may or may not have happened; it must touch
-// nothing that its caller goes on to use after an error. The goroutine that runs it is kept for later calls, until Close or Release.
+// nothing that its caller goes on to use after an error.
 func (p *Guard) Do(call func() error) error {
 	if err := p.Err(); err != nil {
 		return err
 	}
+	done := make(chan error, 1)
+	p.calls.Go(func() { done <- call() }) // stops when call returns, or at Release
 	select {
-	case err := <-p.calls.run(call):
+	case err := <-done:
 		if failed := p.Err(); failed != nil {
 			return failed // it met the failure, whatever it returned
 		}
@@ -135,8 +136,7 @@ func (p *Guard) Do(call func() error) error {
 func (p *Guard) Close(closeStore func() error) error {
 	done := make(chan error, 1)
 	go func() { // stops when the store is closed; Close waits for it unless the store stands still
-		p.calls.end()
-		p.calls.wg.Wait()
+		p.calls.Wait()
 		done <- closeStore()
 	}()
 	select {
@@ -148,10 +148,9 @@ func (p *Guard) Close(closeStore func() error) error {
 	}
 }
 
-// Release ends the goroutines that the failed store blocked, and those that Do keeps. Call it when nothing uses the store any more. It is idempotent
+// Release ends the goroutines that the failed store blocked. Call it when nothing uses the store any more. It is idempotent
 // and does not wait for them.
 func (p *Guard) Release() {
-	p.calls.end()
 	p.releases.Do(func() { close(p.released) })
 }
 

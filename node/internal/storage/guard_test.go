@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -115,4 +116,44 @@ func TestGuard_Events_Corruption(t *testing.T) {
 	if err := logger.Err(); !errors.Is(err, ErrStoreFailed) || !strings.Contains(err.Error(), "000007.sst") {
 		t.Errorf("got %v, want ErrStoreFailed that names the file", err)
 	}
+}
+
+// A call that hangs does not delay other calls.
+func TestGuard_Do_Concurrent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		guard := NewGuard(hclog.NewNullLogger(), nil)
+		resume, ended := make(chan struct{}), make(chan error)
+		go func() { // stops when the call resumes
+			ended <- guard.Do(func() error { <-resume; return nil })
+		}()
+		synctest.Wait()
+		refused := errors.New("refused")
+		if err := guard.Do(func() error { return refused }); !errors.Is(err, refused) {
+			t.Errorf("second call: got %v, want %v", err, refused)
+		}
+		close(resume)
+		if err := <-ended; err != nil {
+			t.Errorf("resumed call: %v", err)
+		}
+	})
+}
+
+// Do abandons a call when the store fails, and Close waits for that call before it closes the store.
+func TestGuard_Close_WaitsForAbandonedCall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		guard := NewGuard(hclog.NewNullLogger(), nil)
+		broken := errors.New("disk is broken")
+		if err := guard.Do(func() error {
+			guard.broke(broken)
+			time.Sleep(time.Second)
+			return nil
+		}); !errors.Is(err, broken) {
+			t.Errorf("Do: got %v, want %v", err, broken)
+		}
+		began, closedAfter := time.Now(), time.Duration(0)
+		err := guard.Close(func() error { closedAfter = time.Since(began); return nil })
+		if !errors.Is(err, broken) || closedAfter != time.Second {
+			t.Errorf("Close: got %v after %v, want %v after 1s", err, closedAfter, broken)
+		}
+	})
 }
