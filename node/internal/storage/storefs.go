@@ -68,7 +68,7 @@ func (f *storeFS) created(name string, create func() (vfs.File, error)) (file vf
 		if file, err = create(); err != nil {
 			return nil, err
 		}
-		return &tableFile{File: file, p: f.p}, nil
+		return newTableFile(file, f.p), nil
 	}
 	r := &recordFile{p: f.p, size: math.MaxInt64}
 	if err := f.p.timing.step(false, func() error { return f.createRecord(r, name, create) }); err != nil {

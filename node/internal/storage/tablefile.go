@@ -1,49 +1,45 @@
 package storage
 
 import (
+	"bufio"
 	"errors"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// tablePiece is how many bytes of a table are gathered for one write. Pebble writes 4 KiB at a time, and the file system's work is mostly for each write, not each byte.
-const tablePiece = 128 << 10
+// tableBuffer is the size of a table's write buffer. Pebble writes 4 KiB at a time, and the file
+// system's cost depends more on the number of writes than on their size.
+const tableBuffer = 128 << 10
 
-// tableFile is a file that the store can go on without, such as one with data. Pebble writes it from its beginning to its end, opens it again to read it, and makes
-// another one after an error.
+// A tableFile is a file whose write errors Pebble can handle, such as a table. Pebble writes it
+// sequentially and reopens it for reading. Every error also fails the store.
 type tableFile struct {
 	vfs.File
-	p       *Guard
-	pending []byte // not written yet
-	err     error  // the first: all that follows fails with it, or the file would have a hole
+	guard *Guard
+	buf   *bufio.Writer
+	err   error // the first error; later calls fail with it, or the file would have a hole
 }
 
-// Write writes, at the latest before the next sync or Close, which may return its error.
-func (f *tableFile) Write(b []byte) (int, error) {
-	if len(f.pending)+len(b) > tablePiece {
-		f.flush()
-	}
-	switch {
-	case len(b) >= tablePiece:
-		f.write(b)
-	case f.pending == nil:
-		f.pending = append(make([]byte, 0, tablePiece), b...)
-	default:
-		f.pending = append(f.pending, b...)
-	}
-	if f.err != nil {
-		return 0, f.err
-	}
-	return len(b), nil
+func newTableFile(file vfs.File, g *Guard) *tableFile {
+	return &tableFile{File: file, guard: g, buf: bufio.NewWriterSize(file, tableBuffer)}
 }
 
-// Sync syncs.
+// Write buffers b. A later Write, a sync or Close may return the error of writing it.
+func (f *tableFile) Write(b []byte) (n int, err error) {
+	err = f.do(func() (err error) {
+		n, err = f.buf.Write(b)
+		return err
+	})
+	return n, err
+}
+
+// Sync flushes the buffer and syncs the file.
 func (f *tableFile) Sync() error { return f.sync(f.File.Sync) }
 
-// SyncData syncs.
+// SyncData flushes the buffer and syncs the file's data.
 func (f *tableFile) SyncData() error { return f.sync(f.File.SyncData) }
 
-// SyncTo syncs.
+// SyncTo flushes the buffer and syncs a prefix of the file.
 func (f *tableFile) SyncTo(length int64) (full bool, err error) {
 	err = f.sync(func() (err error) {
 		full, err = f.File.SyncTo(length)
@@ -52,39 +48,26 @@ func (f *tableFile) SyncTo(length int64) (full bool, err error) {
 	return full, err
 }
 
-// Close closes the file.
+// Close flushes the buffer and closes the file.
 func (f *tableFile) Close() error {
-	f.flush()
-	return errors.Join(f.err, f.File.Close())
+	return errors.Join(f.do(f.buf.Flush), f.File.Close())
 }
 
 func (f *tableFile) sync(call func() error) error {
-	f.flush()
-	f.do(call)
-	return f.err
-}
-
-func (f *tableFile) flush() {
-	if len(f.pending) > 0 {
-		f.write(f.pending)
-		f.pending = f.pending[:0]
-	}
-}
-
-func (f *tableFile) write(b []byte) {
-	f.do(func() error {
-		_, err := f.File.Write(b)
+	if err := f.do(f.buf.Flush); err != nil {
 		return err
-	})
+	}
+	return f.do(call)
 }
 
-// do runs call unless the file has failed, and makes an error of it the store's failure.
-func (f *tableFile) do(call func() error) {
+// do runs call unless the file has failed. An error of call fails the file and the store.
+func (f *tableFile) do(call func() error) error {
 	if f.err != nil {
-		return
+		return f.err
 	}
-	defer f.p.uses.Begin().End()
+	defer f.guard.uses.Begin().End()
 	if f.err = call(); f.err != nil {
-		f.p.broke(f.err)
+		f.guard.broke(f.err)
 	}
+	return f.err
 }

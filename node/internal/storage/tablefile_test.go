@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// notedFile notes what is written to it, and what it had at the last sync or at Close.
+// notedFile records what is written to it, and its content at the last sync or Close.
 type notedFile struct {
 	vfs.File
 	data, kept []byte
@@ -36,7 +36,8 @@ func (f *notedFile) SyncData() error            { return f.Sync() }
 func (f *notedFile) SyncTo(int64) (bool, error) { return true, f.Sync() }
 func (f *notedFile) Close() error               { return f.Sync() }
 
-// Small writes are gathered, and all are in the file, in their order, before any kind of sync and before Close. One that fails then fails that, the store, and all later ones.
+// Small writes are buffered, and reach the file in order before any kind of sync and before Close.
+// A failed write fails that call, the store and all later calls.
 func TestTableFile(t *testing.T) {
 	for name, finish := range map[string]func(vfs.File) error{
 		"Sync": vfs.File.Sync, "SyncData": vfs.File.SyncData, "Close": vfs.File.Close,
@@ -47,12 +48,12 @@ func TestTableFile(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			below := &notedFile{}
-			f := &tableFile{File: below, p: NewGuard(hclog.NewNullLogger(), nil)}
+			f := newTableFile(below, NewGuard(hclog.NewNullLogger(), nil))
 			var want []byte
 			for i := range 100 {
 				b := bytes.Repeat([]byte{byte(i)}, 4096)
 				if i == 50 {
-					b = make([]byte, 2*tablePiece)
+					b = make([]byte, 2*tableBuffer)
 				}
 				want = append(want, b...)
 				if n, err := f.Write(b); n != len(b) || err != nil {
@@ -63,11 +64,11 @@ func TestTableFile(t *testing.T) {
 				t.Errorf("got %v and %d bytes by %d writes, want the %d that were written, by 5", err, len(below.kept), below.writes, len(want))
 			}
 
-			f = &tableFile{File: &notedFile{fails: syscall.ENOSPC}, p: f.p}
+			f = newTableFile(&notedFile{fails: syscall.ENOSPC}, f.guard)
 			f.Write([]byte("lost"))
 			first := finish(f)
 			_, later := f.Write([]byte("behind a hole"))
-			for i, err := range []error{first, f.p.Err(), later, finish(f)} {
+			for i, err := range []error{first, f.guard.Err(), later, finish(f)} {
 				if !errors.Is(err, syscall.ENOSPC) {
 					t.Errorf("error %d on a full disk: got %v, want %v", i, err, syscall.ENOSPC)
 				}
