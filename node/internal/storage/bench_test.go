@@ -8,22 +8,22 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// A small write that is not synced, by itself and in Do.
+// BenchmarkGuard_Do measures a small unsynced write, called directly and through Do.
 func BenchmarkGuard_Do(b *testing.B) {
-	logger := NewGuard(hclog.NewNullLogger(), nil)
-	db, err := pebble.Open("db", &pebble.Options{FS: vfs.NewMem(), Logger: logger})
+	guard := NewGuard(hclog.NewNullLogger(), nil)
+	db, err := pebble.Open("db", &pebble.Options{FS: vfs.NewMem(), Logger: guard})
 	if err != nil {
 		b.Fatal(err)
 	}
 	defer func() {
-		if err := logger.Close(db.Close); err != nil {
+		if err := guard.Close(db.Close); err != nil {
 			b.Error(err)
 		}
 	}()
 	write := func() error { return db.Set([]byte("k"), []byte("v"), pebble.NoSync) }
 	for name, do := range map[string]func(func() error) error{
 		"alone": func(call func() error) error { return call() },
-		"Do":    logger.Do,
+		"Do":    guard.Do,
 	} {
 		b.Run(name, func(b *testing.B) {
 			b.ReportAllocs()

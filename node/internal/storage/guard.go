@@ -10,177 +10,183 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// ErrStoreFailed says that the store met a failure it cannot go on after, such as a failed sync of its log. What was asked of
-// it may or may not have happened.
+// ErrStoreFailed reports a failure that the store cannot recover from, such as a failed sync of its
+// write-ahead log. The requested operation may or may not have happened.
 var ErrStoreFailed = errors.New("store failed")
 
-// A Guard is the logger of one pebble store. It is safe for concurrent use. Make one for each Open of a store.
+// A Guard turns the fatal errors of one Pebble store into ordinary errors. It is the store's
+// logger, event listener and file system. It is safe for concurrent use. Create one each time a
+// store is opened.
 //
-// # What Fatalf does, and why
+// # Fatalf
 //
-// pebble calls Fatalf where it cannot go on: a write or sync of its log or manifest failed, unless FS is below the store, or an invariant broke. Its own
-// logger exits the process, which a library must not. Returning is no choice either: the code behind assumes that Fatalf did
-// not return, and DB.Apply would report a write as durable whose sync has just failed. Ending the goroutine by
-// runtime.Goexit runs its deferred functions, and in places pebble has unlocked a mutex for the moment that a deferred
-// function up the stack unlocks again; the Go runtime ends the process for that, and nothing can recover it.
+// Pebble calls Fatalf when it cannot continue: an invariant broke, or, without FS, a write to its
+// log or manifest failed. Pebble's own logger exits the process, which a library must not do.
+// Fatalf cannot return either, because DB.Apply would then report a write as durable after its sync
+// failed. Calling runtime.Goexit right away is also unsafe. In places Pebble has temporarily
+// unlocked a mutex that a deferred call unlocks again, and the runtime ends the process for that.
 //
-// So Fatalf reports the first failure, and blocks: with every lock held as it was, the store stands still and nothing
-// more is acknowledged. Release ends the blocked goroutines by Goexit. It is for the end of the node, when nobody calls the
-// store any more, and for tests, which must leave no goroutine behind.
+// So Fatalf reports the first failure and blocks. All locks stay as they were, the store is frozen,
+// and no further write is acknowledged. Release ends the blocked goroutines with Goexit once
+// nothing calls the store any more.
 //
-// A store that has failed must not be used, and one that stands still cannot be closed: DB.Close waits for the flush that will not
-// end. The goroutines and files that it holds then stay until the process ends. Callers that must not be stuck call the store inside
-// Do, and close it by Close.
+// A failed store must not be used. A frozen store cannot be closed, because DB.Close waits for a
+// flush that never ends; its goroutines and files remain until the process exits. To avoid blocking
+// forever, call the store through Do and close it through Close.
 type Guard struct {
 	logger  hclog.Logger
 	onFatal func(error)
 	timing  timing
 	uses    Uses
 
-	once     sync.Once
-	err      error // set before failed is closed
-	failed   chan struct{}
-	stops    sync.Once
-	stands   chan struct{}  // closed when the store stands still, in Fatalf
-	calls    sync.WaitGroup // the calls of Do, including abandoned ones
-	releases sync.Once
-	released chan struct{}
+	failOnce    sync.Once
+	err         error // set before failed is closed
+	failed      chan struct{}
+	freezeOnce  sync.Once
+	frozen      chan struct{}  // closed when Fatalf has frozen the store
+	calls       sync.WaitGroup // the calls of Do, including abandoned ones
+	releaseOnce sync.Once
+	released    chan struct{}
 }
 
 var _ pebble.Logger = (*Guard)(nil)
 
-// NewGuard returns a guard for one store. onFatal is called once, at the first failure, on the goroutine that met it, with
-// pebble's locks held: it may only note the error and signal, never call the store or wait. So it is to have the failure logged elsewhere: the logger's file may be on
-// the disk that has failed. It may be nil. pebble holds locks also when it logs: l must not hang, see Lines.
+// NewGuard returns a guard for one store. Pebble logs with its locks held, so l must not block; see
+// logbridge.Lines.
+//
+// onFatal may be nil. It is called once, on the goroutine that meets the first failure, with
+// Pebble's locks held. It must not block or call the store. It must not log synchronously either,
+// because the log file may be on the failed disk.
 func NewGuard(l hclog.Logger, onFatal func(error)) *Guard {
 	return &Guard{
 		logger:   l.Named("pebble"),
 		onFatal:  onFatal,
 		failed:   make(chan struct{}),
-		stands:   make(chan struct{}),
+		frozen:   make(chan struct{}),
 		released: make(chan struct{}),
 	}
 }
 
-// Infof logs pebble's account of its work as Debug.
-func (p *Guard) Infof(format string, args ...any) {
-	if p.logger.IsDebug() {
-		p.logger.Debug(fmt.Sprintf(format, args...))
+// Infof logs Pebble's progress messages at Debug level.
+func (g *Guard) Infof(format string, args ...any) {
+	if g.logger.IsDebug() {
+		g.logger.Debug(fmt.Sprintf(format, args...))
 	}
 }
 
-// Errorf logs as Error.
-func (p *Guard) Errorf(format string, args ...any) {
-	p.logger.Error(fmt.Sprintf(format, args...))
+// Errorf logs at Error level.
+func (g *Guard) Errorf(format string, args ...any) {
+	g.logger.Error(fmt.Sprintf(format, args...))
 }
 
-// Fatalf reports the failure and never returns; see the type.
-func (p *Guard) Fatalf(format string, args ...any) {
+// Fatalf reports the failure and never returns. See Guard for the reason.
+func (g *Guard) Fatalf(format string, args ...any) {
 	err := fmt.Errorf("%w: %s", ErrStoreFailed, fmt.Sprintf(format, args...))
 	for _, a := range args {
 		if cause, ok := a.(error); ok {
-			err = &fatal{err, cause}
+			err = &fatalError{err, cause}
 		}
 	}
-	p.fail(err)
-	p.stops.Do(func() { close(p.stands) })
-	<-p.released
+	g.fail(err)
+	g.freezeOnce.Do(func() { close(g.frozen) })
+	<-g.released
 	runtime.Goexit()
 }
 
-// fatal is an error whose text has that of its cause.
-type fatal struct {
+// A fatalError wraps a cause whose text is already part of the message.
+type fatalError struct {
 	error
 	cause error
 }
 
 // Unwrap returns the error and its cause.
-func (f *fatal) Unwrap() []error { return []error{f.error, f.cause} }
+func (f *fatalError) Unwrap() []error { return []error{f.error, f.cause} }
 
-// Failed is closed at the first failure. Err then tells it.
-func (p *Guard) Failed() <-chan struct{} { return p.failed }
+// Failed returns a channel that is closed at the first failure.
+func (g *Guard) Failed() <-chan struct{} { return g.failed }
 
-// Err is nil until the store failed, then the first failure, which is an ErrStoreFailed.
-func (p *Guard) Err() error {
+// Err returns the first failure, which wraps ErrStoreFailed, or nil if there was none.
+func (g *Guard) Err() error {
 	select {
-	case <-p.failed:
-		return p.err
+	case <-g.failed:
+		return g.err
 	default:
 		return nil
 	}
 }
 
-// Do runs call, which uses the store, and returns its error. If the store has failed, or fails before call returns, Do
-// returns the failure at once and leaves call behind, blocked until Release. So a goroutine that is not ours, such as one of
-// dragonboat's workers, is never stuck in a failed store. What call was doing may or may not have happened; it must touch
-// nothing that its caller goes on to use after an error.
-func (p *Guard) Do(call func() error) error {
-	if err := p.Err(); err != nil {
+// Do runs call, which uses the store, and returns its error. If the store has failed, or fails
+// during the call, Do returns the failure at once and abandons the call. This keeps dragonboat's
+// workers from blocking in a failed store. An abandoned call may or may not take effect, and may
+// stay blocked until Release. It must not touch anything that the caller uses after an error.
+func (g *Guard) Do(call func() error) error {
+	if err := g.Err(); err != nil {
 		return err
 	}
 	done := make(chan error, 1)
-	p.calls.Go(func() { done <- call() }) // stops when call returns, or at Release
+	g.calls.Go(func() { done <- call() }) // stops when call returns, or at Release
 	select {
 	case err := <-done:
-		if failed := p.Err(); failed != nil {
-			return failed // it met the failure, whatever it returned
+		if failed := g.Err(); failed != nil {
+			return failed // the call's result cannot be trusted after a failure
 		}
 		return err
-	case <-p.failed:
-		return p.err
+	case <-g.failed:
+		return g.err
 	}
 }
 
-// Close closes the store by calling closeStore, when no call of Do is left in it, and returns the store's failure with what goes wrong. No
-// other calls may be made any more. A store that stands still is left as it is, but for Release.
-func (p *Guard) Close(closeStore func() error) error {
+// Close waits for the calls of Do and then calls closeStore. It returns the store's failure joined
+// with the error of closeStore. A frozen store is released instead of closed. The store must not be
+// called after Close.
+func (g *Guard) Close(closeStore func() error) error {
 	done := make(chan error, 1)
-	go func() { // stops when the store is closed; Close waits for it unless the store stands still
-		p.calls.Wait()
+	go func() { // stops when the store is closed; Close waits unless the store is frozen
+		g.calls.Wait()
 		done <- closeStore()
 	}()
 	select {
 	case err := <-done:
-		return errors.Join(p.Err(), err)
-	case <-p.stands:
-		p.Release()
-		return p.Err()
+		return errors.Join(g.Err(), err)
+	case <-g.frozen:
+		g.Release()
+		return g.Err()
 	}
 }
 
-// Release ends the goroutines that the failed store blocked. Call it when nothing uses the store any more. It is idempotent
-// and does not wait for them.
-func (p *Guard) Release() {
-	p.releases.Do(func() { close(p.released) })
+// Release ends the goroutines that are blocked in Fatalf. Call it when nothing uses the store any
+// more. It is idempotent and does not wait.
+func (g *Guard) Release() {
+	g.releaseOnce.Do(func() { close(g.released) })
 }
 
-// Events returns a listener for the store's Options. Without it pebble calls Fatalf when a read meets a damaged block, on
-// the reader's goroutine; with it the damage is reported as a failure and the read returns its error. Stalls are
-// logged as warnings.
-func (p *Guard) Events() *pebble.EventListener {
+// Events returns a listener for the store's Options. With it, a read of a corrupt block fails the
+// store and returns an error; without it, Pebble calls Fatalf on the reader's goroutine. Write
+// stalls are logged as warnings.
+func (g *Guard) Events() *pebble.EventListener {
 	return &pebble.EventListener{
 		BackgroundError: func(err error) {
-			if p.Err() == nil { // else it follows from the failure
-				p.logger.Error("background work of the store failed", "err", err)
+			if g.Err() == nil { // later errors only follow from the failure
+				g.logger.Error("background work of the store failed", "err", err)
 			}
 		},
 		DataCorruption: func(i pebble.DataCorruptionInfo) {
-			p.fail(fmt.Errorf("%w: %w: %s", ErrStoreFailed, ErrDamaged, i))
+			g.fail(fmt.Errorf("%w: %w: %s", ErrStoreFailed, ErrDamaged, i))
 		},
-		WriteStallBegin: func(i pebble.WriteStallBeginInfo) { p.logger.Warn("store stalls writes", "reason", i.Reason) },
-		WriteStallEnd:   func() { p.logger.Debug("store goes on writing") },
+		WriteStallBegin: func(i pebble.WriteStallBeginInfo) { g.logger.Warn("store stalls writes", "reason", i.Reason) },
+		WriteStallEnd:   func() { g.logger.Debug("store goes on writing") },
 	}
 }
 
-// broke reports an error of the disk as the store's failure.
-func (p *Guard) broke(err error) { p.fail(fmt.Errorf("%w: %w", ErrStoreFailed, err)) }
+// failDisk fails the store with a disk error.
+func (g *Guard) failDisk(err error) { g.fail(fmt.Errorf("%w: %w", ErrStoreFailed, err)) }
 
-func (p *Guard) fail(err error) {
-	p.once.Do(func() {
-		p.err = err
-		if p.onFatal != nil {
-			p.onFatal(err)
+func (g *Guard) fail(err error) {
+	g.failOnce.Do(func() {
+		g.err = err
+		if g.onFatal != nil {
+			g.onFatal(err)
 		}
-		close(p.failed) // last: who sees the failure knows that it is reported
+		close(g.failed) // last, so that Failed implies that onFatal has returned
 	})
 }

@@ -26,66 +26,68 @@ func failing(t *testing.T, part string, kind errorfs.OpKind, onFatal func(error)
 		return nil
 	}))
 	l := hclog.NewNullLogger()
-	logger := NewGuard(l, onFatal)
-	db, err := pebble.Open("db", &pebble.Options{FS: fs, Logger: logger, EventListener: logger.Events()})
+	guard := NewGuard(l, onFatal)
+	db, err := pebble.Open("db", &pebble.Options{FS: fs, Logger: guard, EventListener: guard.Events()})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := db.Set([]byte("k"), []byte("v"), pebble.Sync); err != nil {
 		t.Fatal(err)
 	}
-	return db, logger, func() { armed.Store(true) }
+	return db, guard, func() { armed.Store(true) }
 }
 
-// A failed sync of the store's log is reported once, never acknowledged as durable, and neither ends the process nor
-// blocks a caller in Do (case 94: a library never ends its host; guarantee 7).
+// A failed sync of the log is reported once and never acknowledged as durable. It neither ends the
+// process nor blocks a caller of Do.
 func TestGuard_Fatalf_LogSync(t *testing.T) {
 	var calls atomic.Int32
-	db, logger, arm := failing(t, ".log", errorfs.OpFileSyncData, func(error) { calls.Add(1) })
+	db, guard, arm := failing(t, ".log", errorfs.OpFileSyncData, func(error) { calls.Add(1) })
 	put := func() error { return db.Set([]byte("k"), []byte("w"), pebble.Sync) }
-	if err := logger.Do(put); err != nil {
+	if err := guard.Do(put); err != nil {
 		t.Fatalf("got %v on a healthy disk, want nil", err)
 	}
-	if err := logger.Err(); err != nil {
+	if err := guard.Err(); err != nil {
 		t.Fatalf("got %v, want no failure yet", err)
 	}
 	arm()
 	for range 3 {
-		if err := logger.Do(put); !errors.Is(err, ErrStoreFailed) || !strings.Contains(err.Error(), "input/output error") {
+		if err := guard.Do(put); !errors.Is(err, ErrStoreFailed) || !strings.Contains(err.Error(), "input/output error") {
 			t.Errorf("got %v, want ErrStoreFailed with the cause", err)
 		}
 	}
 	if got := calls.Load(); got != 1 {
 		t.Errorf("got %d reports, want 1", got)
 	}
-	<-logger.Failed()
-	logger.Release()
-	logger.Release()
+	<-guard.Failed()
+	guard.Release()
+	guard.Release()
 }
 
-// A failed write of the manifest happens on a goroutine of pebble's own; it is reported all the same, and the process lives.
+// A failed write of the manifest happens on one of Pebble's goroutines. It is still reported, and
+// the process survives.
 func TestGuard_Fatalf_Manifest(t *testing.T) {
 	reported := make(chan error, 1)
-	db, logger, arm := failing(t, "MANIFEST", errorfs.OpFileSync, func(err error) { reported <- err })
+	db, guard, arm := failing(t, "MANIFEST", errorfs.OpFileSync, func(err error) { reported <- err })
 	arm()
-	if err := logger.Do(db.Flush); !errors.Is(err, ErrStoreFailed) {
+	if err := guard.Do(db.Flush); !errors.Is(err, ErrStoreFailed) {
 		t.Errorf("got %v from a flush, want ErrStoreFailed", err)
 	}
 	if err := <-reported; !errors.Is(err, ErrStoreFailed) {
 		t.Errorf("got report %v, want ErrStoreFailed", err)
 	}
-	logger.Release()
+	guard.Release()
 }
 
-// Fatalf never returns to its caller, keeps the cause that it is told, and Release ends the goroutine through its deferred functions.
+// Fatalf never returns and keeps the cause. Release ends the blocked goroutine, whose deferred
+// calls run.
 func TestGuard_Release(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := hclog.NewNullLogger()
-		logger := NewGuard(l, nil)
+		guard := NewGuard(l, nil)
 		returned, ended := false, make(chan struct{})
 		go func() { // stops at Release
 			defer close(ended)
-			logger.Fatalf("broken: %v", syscall.ENOSPC)
+			guard.Fatalf("broken: %v", syscall.ENOSPC)
 			returned = true
 		}()
 		synctest.Wait()
@@ -94,26 +96,26 @@ func TestGuard_Release(t *testing.T) {
 			t.Fatal("the goroutine ended before Release")
 		default:
 		}
-		logger.Release()
+		guard.Release()
 		<-ended
 		if returned {
 			t.Error("Fatalf returned")
 		}
-		if err := logger.Err(); !errors.Is(err, ErrStoreFailed) || !errors.Is(err, syscall.ENOSPC) {
+		if err := guard.Err(); !errors.Is(err, ErrStoreFailed) || !errors.Is(err, syscall.ENOSPC) {
 			t.Errorf("got %v, want ErrStoreFailed and its cause", err)
 		}
-		if got, want := logger.Err().Error(), "store failed: broken: no space left on device"; got != want {
+		if got, want := guard.Err().Error(), "store failed: broken: no space left on device"; got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	})
 }
 
-// A damaged block is a failure and an error of the read that met it; the reader's goroutine goes on.
+// A corrupt block fails the store and the read that met it, without blocking the reader.
 func TestGuard_Events_Corruption(t *testing.T) {
 	l := hclog.NewNullLogger()
-	logger := NewGuard(l, nil)
-	logger.Events().DataCorruption(pebble.DataCorruptionInfo{Path: "000007.sst", Details: errors.New("checksum mismatch")})
-	if err := logger.Err(); !errors.Is(err, ErrStoreFailed) || !strings.Contains(err.Error(), "000007.sst") {
+	guard := NewGuard(l, nil)
+	guard.Events().DataCorruption(pebble.DataCorruptionInfo{Path: "000007.sst", Details: errors.New("checksum mismatch")})
+	if err := guard.Err(); !errors.Is(err, ErrStoreFailed) || !strings.Contains(err.Error(), "000007.sst") {
 		t.Errorf("got %v, want ErrStoreFailed that names the file", err)
 	}
 }
@@ -144,7 +146,7 @@ func TestGuard_Close_WaitsForAbandonedCall(t *testing.T) {
 		guard := NewGuard(hclog.NewNullLogger(), nil)
 		broken := errors.New("disk is broken")
 		if err := guard.Do(func() error {
-			guard.broke(broken)
+			guard.failDisk(broken)
 			time.Sleep(time.Second)
 			return nil
 		}); !errors.Is(err, broken) {

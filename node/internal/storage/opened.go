@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// Opened is what open returns. While the process or the machine has no file descriptor left it tries again, for a minute: nothing was done then, and a service that has too many connections
-// for a moment is not to lose its node for that.
+// Opened calls open and returns its result. While the process or the system is out of file
+// descriptors, it retries for up to a minute. A brief spike in the service's connections must not
+// fail the node.
 func Opened[F any](open func() (F, error)) (file F, err error) {
 	for began := time.Now(); ; time.Sleep(50 * time.Millisecond) {
 		file, err = open()

@@ -17,7 +17,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// While there is no file descriptor a file is opened again and again, for a minute. Any other error is returned at once.
+// Opened retries for a minute while there is no file descriptor. It returns other errors at once.
 func TestOpened(t *testing.T) {
 	for name, c := range map[string]struct {
 		err        error
@@ -45,7 +45,7 @@ func TestOpened(t *testing.T) {
 	}
 }
 
-// A process that has no file descriptor left for some seconds, as with many connections, keeps its store, which writes meanwhile.
+// The store survives some seconds without free file descriptors, and accepts writes meanwhile.
 func TestGuard_FS_NoDescriptors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var none atomic.Bool
@@ -61,8 +61,8 @@ func TestGuard_FS_NoDescriptors(t *testing.T) {
 			return nil
 		}))
 		l := hclog.NewNullLogger()
-		logger := NewGuard(l, func(err error) { t.Errorf("the store has failed: %v", err) })
-		db, err := pebble.Open("db", &pebble.Options{FS: logger.FS(disk), Logger: logger, EventListener: logger.Events(), MemTableSize: 64 << 10,
+		guard := NewGuard(l, func(err error) { t.Errorf("the store has failed: %v", err) })
+		db, err := pebble.Open("db", &pebble.Options{FS: guard.FS(disk), Logger: guard, EventListener: guard.Events(), MemTableSize: 64 << 10,
 			FormatMajorVersion: pebble.FormatTableFormatV6}) // older ones pool channels, which bubbles must not share
 		if err != nil {
 			t.Fatal(err)

@@ -21,8 +21,8 @@ import (
 func openBelow(t *testing.T, fs vfs.FS, dir string) *pebble.DB {
 	t.Helper()
 	l := hclog.NewNullLogger()
-	logger := NewGuard(l, func(err error) { t.Errorf("got failure %v, want none", err) })
-	db, err := pebble.Open(dir, &pebble.Options{FS: logger.FS(fs), Logger: logger, EventListener: logger.Events(), MemTableSize: 1 << 20})
+	guard := NewGuard(l, func(err error) { t.Errorf("got failure %v, want none", err) })
+	db, err := pebble.Open(dir, &pebble.Options{FS: guard.FS(fs), Logger: guard, EventListener: guard.Events(), MemTableSize: 1 << 20})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,9 +43,9 @@ func logSize(t *testing.T, dir string) int64 {
 	return i.Size()
 }
 
-// Most synced writes find the log file as long as they need it, so their syncs have no journal to write; and what is behind them is no part
-// of the log for one who opens a copy of the directory, as a crash leaves it, again and again.
-func TestGuard_FS_LengthensAhead(t *testing.T) {
+// Most synced writes do not change the size of the log file. After a crash, the zeros at its end
+// are not read as part of the log.
+func TestGuard_FS_ExtendsAhead(t *testing.T) {
 	const writes, opens = 600, 4
 	dir, grown := t.TempDir(), 0
 	for n := range opens {
@@ -80,7 +80,7 @@ func TestGuard_FS_LengthensAhead(t *testing.T) {
 	}
 }
 
-// A disk that has no room for more than the log itself still takes what is written to it.
+// Writes succeed on a disk that has room for the log but not for extending it ahead.
 func TestGuard_FS_NoRoomAhead(t *testing.T) {
 	refused, dir := 0, t.TempDir()
 	fs := errorfs.Wrap(vfs.Default, errorfs.InjectorFunc(func(op errorfs.Op) error {
@@ -113,7 +113,7 @@ func TestGuard_FS_NoRoomAhead(t *testing.T) {
 	}
 }
 
-// A file system that cannot reserve space, or has too little to reserve, still takes the log.
+// Writes succeed on a file system where preallocation fails.
 func TestGuard_FS_NoPreallocation(t *testing.T) {
 	refused := 0
 	fs := errorfs.Wrap(vfs.Default, errorfs.InjectorFunc(func(op errorfs.Op) error {
@@ -137,8 +137,8 @@ func TestGuard_FS_NoPreallocation(t *testing.T) {
 	}
 }
 
-// After a failed write no further log file is made, though pebble goes on and wants one. So the one that has zeros where the write failed is the last, of
-// which pebble allows that, and the next start has all that was synced.
+// No log file is created on disk after a failed write. The incomplete log thus stays the last one,
+// which Pebble accepts, and the next start finds all synced data.
 func TestGuard_FS_NoLogAfterFailure(t *testing.T) {
 	const synced = 100
 	dir := t.TempDir()
@@ -152,9 +152,9 @@ func TestGuard_FS_NoLogAfterFailure(t *testing.T) {
 	}))
 	l := hclog.NewNullLogger()
 	failed := make(chan error, 1)
-	logger := NewGuard(l, func(err error) { failed <- err })
+	guard := NewGuard(l, func(err error) { failed <- err })
 	db, err := pebble.Open(dir, &pebble.Options{
-		FS: logger.FS(fs), Logger: logger, EventListener: logger.Events(), MemTableSize: 64 << 10, MemTableStopWritesThreshold: 8,
+		FS: guard.FS(fs), Logger: guard, EventListener: guard.Events(), MemTableSize: 64 << 10, MemTableStopWritesThreshold: 8,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -183,8 +183,8 @@ func TestGuard_FS_NoLogAfterFailure(t *testing.T) {
 	}
 }
 
-// Whatever file the disk refuses, the failure is reported once, readers and a flush are not stuck, the store can be closed, and the next start has all
-// that was acknowledged before.
+// Whichever file fails, the failure is reported once, readers and flushes return, and the store can
+// be closed. The next start finds all acknowledged writes.
 func TestGuard_FS_NothingHangs(t *testing.T) {
 	kinds := map[string][]errorfs.OpKind{
 		"create": {errorfs.OpCreate, errorfs.OpReuseForWrite}, "write": {errorfs.OpFileWrite}, "sync": {errorfs.OpFileSync, errorfs.OpFileSyncData, errorfs.OpFileSyncTo},
@@ -223,13 +223,14 @@ func TestGuard_FS_NothingHangs(t *testing.T) {
 	}
 }
 
-// failWhileRead writes to a store until it fails, some time after the disk is full, while others read. It returns how many writes were acknowledged.
+// failWhileRead fills the disk and writes until the store fails, with concurrent readers. It
+// returns the number of acknowledged writes.
 func failWhileRead(t *testing.T, fs vfs.FS, full *atomic.Bool) (acknowledged int) {
 	t.Helper()
 	l := hclog.NewNullLogger()
 	failures := make(chan error, 10)
-	logger := NewGuard(l, func(err error) { failures <- err })
-	db, err := pebble.Open("db", &pebble.Options{FS: logger.FS(fs), Logger: logger, EventListener: logger.Events(), MemTableSize: 64 << 10})
+	guard := NewGuard(l, func(err error) { failures <- err })
+	db, err := pebble.Open("db", &pebble.Options{FS: guard.FS(fs), Logger: guard, EventListener: guard.Events(), MemTableSize: 64 << 10})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -247,18 +248,18 @@ func failWhileRead(t *testing.T, fs vfs.FS, full *atomic.Bool) (acknowledged int
 			}
 		})
 	}
-	for ; logger.Err() == nil && acknowledged < 10_000; acknowledged++ {
+	for ; guard.Err() == nil && acknowledged < 10_000; acknowledged++ {
 		full.Store(acknowledged > 20) // before a log file is used again, whose operations errorfs does not see
-		if logger.Do(func() error { return db.Set(fmt.Append(nil, acknowledged), make([]byte, 1000), pebble.Sync) }) != nil {
+		if guard.Do(func() error { return db.Set(fmt.Append(nil, acknowledged), make([]byte, 1000), pebble.Sync) }) != nil {
 			break
 		}
 	}
-	if err := logger.Err(); !errors.Is(err, ErrStoreFailed) || !errors.Is(err, syscall.ENOSPC) {
+	if err := guard.Err(); !errors.Is(err, ErrStoreFailed) || !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("the store's failure: got %v", err)
 	}
 	close(stop)
 	readers.Wait()
-	if err := logger.Close(db.Close); !errors.Is(err, ErrStoreFailed) {
+	if err := guard.Close(db.Close); !errors.Is(err, ErrStoreFailed) {
 		t.Errorf("close: got %v, want the failure", err)
 	}
 	if got := len(failures); got != 1 {
@@ -267,7 +268,8 @@ func failWhileRead(t *testing.T, fs vfs.FS, full *atomic.Bool) (acknowledged int
 	return acknowledged
 }
 
-// A table that cannot be read is the store's failure, also if nobody but a compaction reads it: pebble would repeat that without end, and then stop writes.
+// An unreadable table fails the store even if only a compaction reads it. Pebble would retry the
+// compaction forever and eventually stall writes.
 func TestGuard_FS_UnreadableTable(t *testing.T) {
 	for name, kind := range map[string]errorfs.OpKind{"Read": errorfs.OpFileReadAt, "Open": errorfs.OpOpen, "Stat": errorfs.OpFileStat} {
 		t.Run(name, func(t *testing.T) { unreadableTable(t, kind) })
@@ -283,23 +285,23 @@ func unreadableTable(t *testing.T, kind errorfs.OpKind) {
 		return nil
 	}))
 	l := hclog.NewNullLogger()
-	logger := NewGuard(l, nil)
+	guard := NewGuard(l, nil)
 	cache := pebble.NewCache(0)
 	defer cache.Unref()
-	db, err := pebble.Open("db", &pebble.Options{FS: logger.FS(fs), Logger: logger, EventListener: logger.Events(), MemTableSize: 64 << 10, L0CompactionThreshold: 2, L0StopWritesThreshold: 4, Cache: cache})
+	db, err := pebble.Open("db", &pebble.Options{FS: guard.FS(fs), Logger: guard, EventListener: guard.Events(), MemTableSize: 64 << 10, L0CompactionThreshold: 2, L0StopWritesThreshold: 4, Cache: cache})
 	if err != nil {
 		t.Fatal(err)
 	}
 	for i := range 100_000 {
 		broken.Store(i > 200)
-		if err = logger.Do(func() error { return db.Set(fmt.Append(nil, i%1000), make([]byte, 1000), pebble.NoSync) }); err != nil {
+		if err = guard.Do(func() error { return db.Set(fmt.Append(nil, i%1000), make([]byte, 1000), pebble.NoSync) }); err != nil {
 			break
 		}
 	}
 	if !errors.Is(err, ErrStoreFailed) || !errors.Is(err, syscall.EIO) {
 		t.Errorf("write to a store with a table that cannot be read: got %v, want its failure", err)
 	}
-	if err := logger.Close(db.Close); !errors.Is(err, ErrStoreFailed) {
+	if err := guard.Close(db.Close); !errors.Is(err, ErrStoreFailed) {
 		t.Errorf("close: got %v, want the failure", err)
 	}
 }

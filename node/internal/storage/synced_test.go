@@ -29,7 +29,7 @@ func syncedStore(t *testing.T) (dir string) {
 	return dir
 }
 
-// Whichever byte of the newest log or of the manifest is changed, and wherever one of them is cut, it is found.
+// Any changed byte and any truncation of the newest log or the manifest is detected.
 func TestCheckSynced_Damage(t *testing.T) {
 	dir := syncedStore(t)
 	for _, pattern := range []string{"*.log", "MANIFEST-*"} {
@@ -60,11 +60,12 @@ func TestCheckSynced_Damage(t *testing.T) {
 	}
 }
 
-// Pebble needs several logs while its first memtables fill. Each of them is missed, and so is its end.
+// Pebble needs several logs while its first memtables fill. The loss or truncation of any of them
+// is detected.
 func TestCheckSynced_EarlierLogs(t *testing.T) {
 	dir := t.TempDir()
-	logger := NewGuard(hclog.NewNullLogger(), nil)
-	db, err := pebble.Open(dir, &pebble.Options{FS: logger.FS(vfs.Default), Logger: logger, MemTableSize: 8 << 20})
+	guard := NewGuard(hclog.NewNullLogger(), nil)
+	db, err := pebble.Open(dir, &pebble.Options{FS: guard.FS(vfs.Default), Logger: guard, MemTableSize: 8 << 20})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -88,7 +89,8 @@ func TestCheckSynced_EarlierLogs(t *testing.T) {
 	}
 }
 
-// A store that an earlier binary has used meanwhile, which removes logs without a word, is sound; also when this one has used it again.
+// A store passes after an older binary removed logs without updating the journal, and again after
+// this binary has used it.
 func TestCheckSynced_EarlierBinary(t *testing.T) {
 	dir := syncedStore(t)
 	db, err := pebble.Open(dir, &pebble.Options{Logger: NewGuard(hclog.NewNullLogger(), nil)})
@@ -103,8 +105,8 @@ func TestCheckSynced_EarlierBinary(t *testing.T) {
 	}
 }
 
-// A syncedFile that is damaged or gone says nothing.
-func TestCheckSynced_NoWitness(t *testing.T) {
+// A damaged or missing journal is ignored.
+func TestCheckSynced_NoJournal(t *testing.T) {
 	dir := syncedStore(t)
 	logs, err := filepath.Glob(filepath.Join(dir, "*.log"))
 	if err != nil {
@@ -116,7 +118,7 @@ func TestCheckSynced_NoWitness(t *testing.T) {
 	if err := CheckSynced(vfs.Default, dir); !errors.Is(err, ErrDamaged) {
 		t.Errorf("without the log: got %v, want ErrDamaged", err)
 	}
-	name := filepath.Join(dir, syncedFile)
+	name := filepath.Join(dir, journalFile)
 	b, err := os.ReadFile(name)
 	if err != nil {
 		t.Fatal(err)
@@ -132,7 +134,8 @@ func TestCheckSynced_NoWitness(t *testing.T) {
 	}
 }
 
-// No crash is taken for damage, whatever part of what was not synced it leaves: also while logs are used again, manifests are replaced, and the store is opened.
+// No crash is mistaken for damage, whatever unsynced data survives. This includes crashes while
+// logs are recycled, manifests are replaced and the store is opened.
 func TestCheckSynced_Crashes(t *testing.T) {
 	for seed := range uint64(30) {
 		r := rand.New(rand.NewPCG(seed, 104))
@@ -158,7 +161,8 @@ func (f reusingAlone) ReuseForWrite(old, name string, c vfs.DiskWriteCategory) (
 	return f.FS.ReuseForWrite(old, name, c)
 }
 
-// crashEverywhere uses a store, and looks at what a crash before each write would leave. It returns one of those disks.
+// crashEverywhere uses a store and checks what a crash before each write would leave. It returns
+// one of the crashed disks.
 func crashEverywhere(t *testing.T, r *rand.Rand, disk *vfs.MemFS) *vfs.MemFS {
 	t.Helper()
 	var mu sync.Mutex // guards r and left: some writes are pebble's own
@@ -169,7 +173,7 @@ func crashEverywhere(t *testing.T, r *rand.Rand, disk *vfs.MemFS) *vfs.MemFS {
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		if f, err := disk.Open("/db/" + syncedFile); err == nil && r.IntN(4) == 0 { // the kernel writes it out when it likes
+		if f, err := disk.Open("/db/" + journalFile); err == nil && r.IntN(4) == 0 { // the kernel writes it out when it likes
 			_ = f.Sync() // nothing fails in memory
 		}
 		crashed := disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 50, RNG: r})
@@ -182,8 +186,8 @@ func crashEverywhere(t *testing.T, r *rand.Rand, disk *vfs.MemFS) *vfs.MemFS {
 		left = append(left, disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100 * r.IntN(2), RNG: r})) // with a part pebble itself may not open
 		return nil
 	}))
-	logger := NewGuard(hclog.NewNullLogger(), func(err error) { t.Errorf("got failure %v, want none", err) })
-	db, err := pebble.Open("/db", &pebble.Options{FS: logger.FS(fs), Logger: logger, MaxManifestFileSize: 1, MemTableSize: 64 << 10})
+	guard := NewGuard(hclog.NewNullLogger(), func(err error) { t.Errorf("got failure %v, want none", err) })
+	db, err := pebble.Open("/db", &pebble.Options{FS: guard.FS(fs), Logger: guard, MaxManifestFileSize: 1, MemTableSize: 64 << 10})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -67,7 +67,7 @@ func (f *tableFile) do(call func() error) error {
 	}
 	defer f.guard.uses.Begin().End()
 	if f.err = call(); f.err != nil {
-		f.guard.broke(f.err)
+		f.guard.failDisk(f.err)
 	}
 	return f.err
 }

@@ -7,20 +7,22 @@ import (
 	"time"
 )
 
-// Syncs are the syncs of a store's log that have come back since it was opened.
+// Syncs summarises the completed syncs of a store's log and manifest since the store was opened.
 type Syncs struct {
 	Count   uint64
-	Total   time.Duration // that they took
+	Total   time.Duration
 	Longest time.Duration
 }
 
-// Steps are the steps of a disk that are under way. It is told before and after each, and so also knows of one that does not come back. The zero value is ready.
+// Steps tracks the disk operations in progress with their start times, so that a hung operation can
+// be detected. The zero value is ready.
 type Steps struct {
-	mu    sync.Mutex   // guards begun; never held over a step
+	mu    sync.Mutex   // guards begun; never held during an operation
 	begun []*time.Time // a few at most, the oldest first
 }
 
-// Begin notes that a step begins. The caller calls done after it, which says how long it took.
+// Begin records the start of an operation. Call done when the operation ends; done returns its
+// duration.
 func (s *Steps) Begin() (done func() time.Duration) {
 	began := time.Now()
 	s.mu.Lock()
@@ -34,8 +36,8 @@ func (s *Steps) Begin() (done func() time.Duration) {
 	}
 }
 
-// Waits is for how long the oldest step has been under way, 0 if there is none. It never waits for the disk. Time for which the machine was suspended does
-// not count.
+// Waits returns the age of the oldest operation in progress, or 0 if there is none. It never waits
+// for the disk. Time during which the machine was suspended does not count.
 func (s *Steps) Waits() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -45,36 +47,39 @@ func (s *Steps) Waits() time.Duration {
 	return time.Since(*s.begun[0])
 }
 
-// maxUses is how many uses of a disk are noted at a time. More are under way only where many wait, and then one of those that are noted does.
+// maxUses is how many operations Uses tracks at a time. More are in progress only when many are
+// stuck, and then a tracked operation is stuck too.
 const maxUses = 64
 
-// Uses are the uses of a disk that are under way, reads and all. To note one takes no clock, lock or memory, so that a read costs what it did; how long it takes is seen by
-// who watches. The zero value is ready.
+// Uses tracks disk operations in progress, like Steps, but is cheap enough for reads: Begin reads
+// no clock, takes no lock and allocates nothing. Watch measures the durations by sampling. The zero
+// value is ready.
 type Uses struct {
 	count    atomic.Uint64
-	underWay [maxUses]Use
-	unnoted  Use // for those that find no room; it says nothing
+	slots    [maxUses]Use
+	overflow Use // shared by untracked operations; never read
 }
 
-// A Use is one use of a disk.
-type Use struct{ number atomic.Uint64 } // 0: none
+// A Use is one disk operation in progress.
+type Use struct{ number atomic.Uint64 } // 0: the slot is free
 
-// End notes that it has ended.
+// End records that the operation has ended.
 func (u *Use) End() { u.number.Store(0) }
 
-// Begin notes that a use begins.
+// Begin records the start of an operation.
 func (u *Uses) Begin() *Use {
 	n := u.count.Add(1)
 	for i := range uint64(maxUses) {
-		if use := &u.underWay[(n+i)%maxUses]; use.number.CompareAndSwap(0, n) {
+		if use := &u.slots[(n+i)%maxUses]; use.number.CompareAndSwap(0, n) {
 			return use
 		}
 	}
-	return &u.unnoted
+	return &u.overflow
 }
 
-// Watch returns a function that says for how long the oldest use has been under way, as far as earlier calls of the function saw it. It never waits for the disk. One goroutine
-// at a time may call it.
+// Watch returns a function that reports the age of the oldest operation in progress, counted from
+// the call of the function that first saw it. The function never waits for the disk and is not safe
+// for concurrent use.
 func (u *Uses) Watch() func() time.Duration {
 	var seen [maxUses]struct {
 		number uint64
@@ -82,7 +87,7 @@ func (u *Uses) Watch() func() time.Duration {
 	}
 	return func() (waits time.Duration) {
 		for i := range seen {
-			s, number := &seen[i], u.underWay[i].number.Load()
+			s, number := &seen[i], u.slots[i].number.Load()
 			if s.number != number {
 				s.number, s.first = number, time.Now()
 			}
@@ -94,14 +99,14 @@ func (u *Uses) Watch() func() time.Duration {
 	}
 }
 
-// timing is how long a store's disk takes for what is done to the store's log, which all writes wait for, and to its manifest.
+// timing measures the disk operations on the store's log and manifest, which writes wait for.
 type timing struct {
 	steps Steps
-	mu    sync.Mutex // guards syncs; never held over a step
+	mu    sync.Mutex // guards syncs; never held during an operation
 	syncs Syncs
 }
 
-// step runs call.
+// step runs call as a tracked operation. If sync is set, the duration is added to syncs.
 func (t *timing) step(sync bool, call func() error) error {
 	done := t.steps.Begin()
 	err := call()
@@ -117,15 +122,17 @@ func (t *timing) step(sync bool, call func() error) error {
 	return err
 }
 
-// Syncs returns what the syncs of the store's log took. It never waits for the disk.
-func (p *Guard) Syncs() Syncs {
-	p.timing.mu.Lock()
-	defer p.timing.mu.Unlock()
-	return p.timing.syncs
+// Syncs returns the store's sync statistics. It never waits for the disk.
+func (g *Guard) Syncs() Syncs {
+	g.timing.mu.Lock()
+	defer g.timing.mu.Unlock()
+	return g.timing.syncs
 }
 
-// Waits is for how long the store's log has waited for the oldest write or sync that is under way: see Steps.
-func (p *Guard) Waits() time.Duration { return p.timing.steps.Waits() }
+// Waits returns the age of the oldest write or sync of the store's log or manifest that is in
+// progress. See Steps.Waits.
+func (g *Guard) Waits() time.Duration { return g.timing.steps.Waits() }
 
-// Uses are those of the store's disk that its log does not wait for, such as reads of tables. Others who use the same disk add theirs.
-func (p *Guard) Uses() *Uses { return &p.uses }
+// Uses returns the tracker of the store's other disk operations, such as reads of tables. Other
+// users of the same disk may add theirs.
+func (g *Guard) Uses() *Uses { return &g.uses }
