@@ -19,7 +19,7 @@ func TestHistogram_Quantile(t *testing.T) {
 		{1, 20, 0.99, 20}, {7, 7, 0.5, 7}, {1, 3, 0.5, 2}, {1, 4, 0.5, 2},
 		{255, 255, 0.5, 255}, {256, 256, 0.5, 257}, {999_001, 1_000_000, 0.5, 1_003_519}, {-5, -5, 0.5, 0},
 	} {
-		h := &Histogram{}
+		h := newHistogram()
 		for d := c.from; d <= c.to; d++ {
 			h.Add(d)
 		}
@@ -27,31 +27,30 @@ func TestHistogram_Quantile(t *testing.T) {
 			t.Errorf("quantile %v of %d … %d: got %d, want %d", c.q, c.from, c.to, got, c.want)
 		}
 	}
-	if got := (&Histogram{}).Quantile(0.5); got != 0 {
+	if got := newHistogram().Quantile(0.5); got != 0 {
 		t.Errorf("of nothing: got %d, want 0", got)
 	}
 }
 
-// TestHistogram_Buckets: each duration is in a bucket whose bound is not below it and at most 1/128 above, and bounds rise.
-func TestHistogram_Buckets(t *testing.T) {
-	for d := time.Duration(1); d < 1<<highest; d += d/100 + 1 {
-		if got := upper(bucket(d)); got < d || float64(got) > float64(d)*(1+1.0/fine) {
+// A duration is reported at most 1/128 too high and never too low. One beyond the range still counts.
+func TestHistogram_Precision(t *testing.T) {
+	for d := time.Duration(1); d < maxLatency; d += d/10 + 1 {
+		h := newHistogram()
+		h.Add(d)
+		if got := h.Quantile(1); got < d || got > d+d/128 {
 			t.Fatalf("bound for %d: got %d", d, got)
 		}
 	}
-	for i := 1; i < buckets; i++ {
-		if upper(i) <= upper(i-1) {
-			t.Fatalf("bound of bucket %d is %d, of the one before %d", i, upper(i), upper(i-1))
-		}
-	}
-	if got := bucket(time.Hour); got != buckets-1 {
-		t.Errorf("an hour: got bucket %d, want the last, %d", got, buckets-1)
+	h := newHistogram()
+	h.Add(time.Hour)
+	if got := h.Quantile(1); got != maxLatency {
+		t.Errorf("an hour: got %d, want %d", got, maxLatency)
 	}
 }
 
 // TestHistogram_Merge: what several processes counted is merged exactly, also after it went over as JSON.
 func TestHistogram_Merge(t *testing.T) {
-	a, b, both := &Histogram{}, &Histogram{}, &Histogram{}
+	a, b, both := newHistogram(), newHistogram(), newHistogram()
 	for d := range time.Duration(1000) {
 		a.Add(d)
 		b.Add(d * d)
@@ -67,7 +66,7 @@ func TestHistogram_Merge(t *testing.T) {
 		t.Fatal(err)
 	}
 	got.Merge(a)
-	if diff := cmp.Diff(both.counts[:], got.counts[:]); diff != "" {
+	if diff := cmp.Diff(both.hdr.Export(), got.hdr.Export()); diff != "" {
 		t.Error(diff)
 	}
 }

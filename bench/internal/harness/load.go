@@ -34,7 +34,7 @@ func (l *load) run(ctx context.Context, s Server) (*tally, error) {
 	failed := make([]error, len(l.Clients))
 	var clients sync.WaitGroup
 	for i, c := range l.Clients {
-		counted[i] = &Histogram{}
+		counted[i] = newHistogram()
 		clients.Go(func() { failed[i] = l.client(ctx, s, c, window, counted[i]) }) // stops after its last operation in the window
 	}
 	before, errBefore := window.cpuAt(ctx, s, window.begin)
@@ -43,7 +43,7 @@ func (l *load) run(ctx context.Context, s Server) (*tally, error) {
 	if err := errors.Join(errBefore, errAfter, errors.Join(failed...)); err != nil {
 		return nil, err
 	}
-	t := &tally{Took: l.For, Latency: &Histogram{}, CPU: after - before}
+	t := &tally{Took: l.For, Latency: newHistogram(), CPU: after - before}
 	for _, h := range counted {
 		t.Latency.Merge(h)
 	}

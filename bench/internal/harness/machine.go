@@ -40,7 +40,7 @@ func syncTimes(name string) (median [2]time.Duration, err error) {
 		return median, err
 	}
 	defer f.Close()
-	h, block := &Histogram{}, make([]byte, 4096)
+	h, block := newHistogram(), make([]byte, 4096)
 	for range 300 {
 		begun := time.Now()
 		if _, err := f.Write(block); err != nil {

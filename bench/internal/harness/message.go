@@ -61,7 +61,7 @@ type tally struct {
 // add merges what another process, or another round, counted.
 func (t *tally) add(o *tally) {
 	if t.Latency == nil {
-		t.Latency = &Histogram{}
+		t.Latency = newHistogram()
 	}
 	t.Latency.Merge(o.Latency)
 	t.Took = max(t.Took, o.Took)

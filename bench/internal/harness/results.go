@@ -84,7 +84,7 @@ func (r *results) load(system string, c Case, t *tally) { r.of(system, c).rounds
 func (r *results) took(system string, c Case, d time.Duration) {
 	s := r.of(system, c)
 	if s.rounds[r.round] == nil {
-		s.rounds[r.round] = &tally{Latency: &Histogram{}}
+		s.rounds[r.round] = &tally{Latency: newHistogram()}
 	}
 	s.rounds[r.round].Latency.Add(d)
 }
@@ -130,7 +130,7 @@ func (r *results) rows() []Row {
 func (s *series) row(k key) Row {
 	row := Row{System: k.system, Case: k.Case, Rounds: max(len(s.rounds), len(s.values)), Unit: s.unit}
 	var rates, cpus, values []float64
-	all := &Histogram{}
+	all := newHistogram()
 	for _, t := range s.rounds {
 		all.Merge(t.Latency)
 		if n := t.Latency.Count(); t.Took > 0 && n > 0 {

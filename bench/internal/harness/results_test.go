@@ -10,7 +10,7 @@ import (
 
 // did is a tally of n operations of 1 ms in a second.
 func did(n int) *tally {
-	h := &Histogram{}
+	h := newHistogram()
 	for range n {
 		h.Add(time.Millisecond)
 	}
@@ -74,7 +74,7 @@ func TestRow_JSON(t *testing.T) {
 	if err := json.Unmarshal(b, &got); err != nil {
 		t.Fatal(err)
 	}
-	ms := micros(upper(bucket(time.Millisecond)))
+	const ms = 1003.519 // the bound of the bucket that holds a millisecond
 	want := []map[string]any{{
 		"system": "oarlock", "workload": "put", "placement": "owner", "nodes": 3.0, "shards": 16.0, "clients": 64.0, "bytes": 1024.0, "rounds": 3.0,
 		"ops_per_s": 200.0, "ops_per_s_low": 100.0, "ops_per_s_high": 300.0, "p50_us": ms, "p99_us": ms, "cpu_us_per_op": 10.0, "samples": 600.0,
