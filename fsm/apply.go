@@ -23,7 +23,7 @@ type txn struct {
 	before  Token             // the last one minted before that
 	bundles []*bundle         // to be packed at the end of the entry, once each
 	results []remembered      // scratch
-	lag     lag
+	behind  writeBehind
 	spares  spares
 	err     error  // the storage's first; the Apply fails
 	key     []byte // scratch
@@ -32,10 +32,10 @@ type txn struct {
 
 func (m *Machine) begin(sp space) *txn {
 	index := m.applied.Load()
-	return &txn{m: m, st: m.st, sp: sp, batch: m.db.NewBatch(), index: index, lag: lag{index: index, counters: m.st.counters}}
+	return &txn{m: m, st: m.st, sp: sp, batch: m.db.NewBatch(), index: index, behind: writeBehind{index: index, counters: m.st.counters}}
 }
 
-// run applies entries in order, until enough is gathered. It says how many it is done with. It stops at the first that cannot be understood, whose error is
+// run applies entries in order, until the batch is large enough. It says how many it is done with. It stops at the first that cannot be understood, whose error is
 // also in its Applied, or when the storage fails.
 func (t *txn) run(es []Entry, cmds []command, done *[]Applied) (n int, err error) {
 	for i, e := range es {
@@ -60,14 +60,14 @@ func (t *txn) run(es []Entry, cmds []command, done *[]Applied) (n int, err error
 			return i, t.out.Err
 		}
 		t.index = e.Index
-		t.lag.entries += entryBytes + len(e.Data)
+		t.behind.logBytes += entryBytes + len(e.Data)
 	}
 	return len(es), nil
 }
 
-// size is how much is gathered, in bytes.
+// size returns the size of the uncommitted changes in bytes.
 func (t *txn) size() int {
-	return t.batch.Len() + t.lag.values + t.lag.edited
+	return t.batch.Len() + t.behind.valueBytes + t.behind.editBytes
 }
 
 func (t *txn) entry(c command) error {
@@ -258,15 +258,15 @@ func (st *state) current(g *fsmpb.Guard) bool {
 	return false
 }
 
-// commit writes what is gathered. Nothing is synced.
+// commit writes the uncommitted changes. Nothing is synced.
 func (t *txn) commit() error {
 	t.writeMarked()
 	t.writeEdits()
-	if t.st.counters != t.lag.counters {
+	if t.st.counters != t.behind.counters {
 		t.val = appendCounters(t.val[:0], t.st.counters)
 		t.set(t.sp.start(t.key[:0], kindCounters))
 	}
-	if t.index != t.lag.index {
+	if t.index != t.behind.index {
 		t.val = binary.BigEndian.AppendUint64(t.val[:0], t.index)
 		t.set(t.sp.start(t.key[:0], kindApplied))
 	}
@@ -301,7 +301,7 @@ func (t *txn) unset(key []byte) {
 // use notes that key is written or deleted.
 func (t *txn) use(key []byte) {
 	t.key = key
-	t.lag.due = t.lag.due || !mayLag(key[spaceLen])
+	t.behind.due = t.behind.due || !deferrable(key[spaceLen])
 }
 
 func (t *txn) tell(e Event) { t.out.Events = append(t.out.Events, e) }

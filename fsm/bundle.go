@@ -22,10 +22,10 @@ type bundle struct {
 	dirty   bool     // to be packed at the end of the running entry
 	packed  []byte   // what the storage is to get; nil: it has that
 	stored  bool     // the storage has it, maybe as it was before
-	at      int      // its place in lag.bundles
+	at      int      // its place in writeBehind.bundles
 }
 
-func (b *bundle) place() *int { return &b.at }
+func (b *bundle) position() *int { return &b.at }
 
 // remember stores the result of an operation that has none yet.
 func (t *txn) remember(s *session, seq uint64, res *fsmpb.Result) {
@@ -83,7 +83,7 @@ func (t *txn) unbundle(r remembered) {
 	if b.session.bundle == b { // what was deleted is not written again
 		b.session.bundle = nil
 	}
-	t.lag.bundles.remove(b)
+	t.behind.bundles.remove(b)
 	if b.stored {
 		t.unset(t.sp.pair(t.key[:0], kindResult, uint64(b.session.id), b.first))
 	}
@@ -112,8 +112,8 @@ func (t *txn) pack() {
 		}
 		t.val = appendBundle(t.val[:0], b.first, t.results)
 		b.packed = append(b.packed[:0], t.val...)
-		t.lag.values += len(b.packed)
-		t.lag.bundles.add(b)
+		t.behind.valueBytes += len(b.packed)
+		t.behind.bundles.add(b)
 	}
 	t.bundles = t.bundles[:0]
 }

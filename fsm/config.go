@@ -125,7 +125,7 @@ func (t *txn) change(key []byte, old, rec *Record) {
 	if old != nil && old.TTL != 0 && (rec == nil || rec.TTL == 0) {
 		t.unset(t.sp.timed(t.key[:0], key))
 	}
-	t.keepEdit(edit{rev, t.edits.done, t.edits.at, key, old, rec})
+	t.addEdit(edit{rev, t.edits.done, t.edits.at, key, old, rec})
 	t.edits.done++
 	t.tell(e)
 }

@@ -40,22 +40,23 @@ type Machine struct {
 	shard, replica uint64
 	options        Options
 	applied        atomic.Uint64
-	shown          atomic.Pointer[Claim]    // see LastClaim
-	revision       atomic.Uint64            // see Revision
-	unstored       atomic.Pointer[unstored] // see lacking
-	home           home
-	lookbacks      lookbacks // used inside home; Restore drops them
+	shown          atomic.Pointer[Claim]        // see LastClaim
+	revision       atomic.Uint64                // see Revision
+	pending        atomic.Pointer[pendingEdits] // see loadPending
+	keyspace       keyspaceGuard
+	lookbacks      lookbacks // used inside keyspace; Restore drops them
 	reads          readCache
 	decoders       sync.Pool // of one, which a shard without work does not keep
 	events         sync.Pool // of *[]Event: see Recycle
 
-	// mu guards the fields below. Apply holds it while it changes st and until readers of the storage find the change too, there or
-	// in unstored, so whoever reads memory after a read of the storage, or the other way round, never goes back in time.
-	mu       sync.RWMutex
-	st       *state
-	gathered *txn  // what the storage lacks of st; nil: nothing
-	edited   int   // how many edits were last written together
-	stopped  error // ErrHalted or ErrFailed, with the reason
+	// mu guards the fields below. Apply holds it from changing st until the change is visible in
+	// the storage or in pending. So a reader that alternates between memory and the storage never
+	// goes back in time.
+	mu          sync.RWMutex
+	st          *state
+	uncommitted *txn  // changes of st that are not in the storage yet, or nil
+	lastEdits   int   // number of edits in the last write
+	stopped     error // ErrHalted or ErrFailed, with the reason
 }
 
 // Open loads the state of a shard's replica from db, which must stay open until after Close, or starts an empty one.
@@ -100,7 +101,7 @@ func (m *Machine) open() error {
 	m.st = st
 	m.applied.Store(applied)
 	m.show()
-	m.home.move(sp)
+	m.keyspace.move(sp)
 	return nil
 }
 
@@ -114,11 +115,11 @@ const applyBytes = 32 << 20
 // of it was done, all before it was, and from then on Apply returns ErrHalted. Other errors are ErrHalted, ErrFailed
 // and ErrClosed, with no Applied.
 func (m *Machine) Apply(es []Entry) ([]Applied, error) {
-	sp, err := m.home.enter()
+	sp, err := m.keyspace.enter()
 	if err != nil {
 		return nil, err
 	}
-	defer m.home.leave()
+	defer m.keyspace.leave()
 	cmds := make([]command, 0, len(es))
 	for len(es) > 0 && es[0].Index <= m.Applied() {
 		es = es[1:]
@@ -155,18 +156,18 @@ func (m *Machine) Apply(es []Entry) ([]Applied, error) {
 // write applies entries as one write to the storage, or as a part of a later one. It says how many: those that make applyBytes, if there are more. Its error is that of run, or the
 // storage's.
 func (m *Machine) write(sp space, es []Entry, cmds []command, jobs map[string][]byte, done *[]Applied) (n int, err error) {
-	if m.gathered == nil {
-		m.gathered = m.begin(sp)
+	if m.uncommitted == nil {
+		m.uncommitted = m.begin(sp)
 	}
-	t := m.gathered
+	t := m.uncommitted
 	t.jobs = jobs
 	n, err = t.run(es, cmds, done)
 	t.jobs, t.out = nil, nil
 	if err != nil && !errors.Is(err, ErrVersion) {
 		return n, err
 	}
-	if err == nil && n == len(es) && t.mayWait() {
-		m.waitLocked()
+	if err == nil && n == len(es) && t.mayDefer() {
+		m.deferLocked()
 	} else if cerr := m.commitLocked(); cerr != nil {
 		return n, cerr
 	}
@@ -189,10 +190,10 @@ func (m *Machine) fail(err error) error {
 // Err is nil while the machine can apply; afterwards it says why not: ErrHalted, ErrFailed or ErrClosed, with the
 // reason.
 func (m *Machine) Err() error {
-	if _, err := m.home.enter(); err != nil {
+	if _, err := m.keyspace.enter(); err != nil {
 		return err
 	}
-	m.home.leave()
+	m.keyspace.leave()
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.stopped
@@ -200,10 +201,10 @@ func (m *Machine) Err() error {
 
 // Sync makes everything applied so far durable. It blocks for one sync of the storage's log.
 func (m *Machine) Sync() error {
-	if _, err := m.home.enter(); err != nil {
+	if _, err := m.keyspace.enter(); err != nil {
 		return err
 	}
-	defer m.home.leave()
+	defer m.keyspace.leave()
 	if err := m.flush(); err != nil {
 		return fmt.Errorf("sync state machine: %w", err)
 	}
@@ -216,38 +217,6 @@ func (m *Machine) Sync() error {
 // Close ends the use of the database, which stays open, and waits for reads and calls that run. It writes and syncs nothing.
 // Snapshots that were prepared stay usable, and must be closed before the database is. It is idempotent.
 func (m *Machine) Close() error {
-	m.home.close()
+	m.keyspace.close()
 	return nil
-}
-
-// home is where a machine's data is in the database. Whoever uses the database is inside; moving to another
-// generation and closing wait until everybody has left.
-type home struct {
-	mu     sync.RWMutex // held for reading while the database is used; guards sp and closed
-	sp     space
-	closed bool
-}
-
-// enter returns the current space. It stays current, and the database open, until leave.
-func (h *home) enter() (space, error) {
-	h.mu.RLock()
-	if h.closed {
-		h.mu.RUnlock()
-		return space{}, ErrClosed
-	}
-	return h.sp, nil
-}
-
-func (h *home) leave() { h.mu.RUnlock() }
-
-func (h *home) move(sp space) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.sp = sp
-}
-
-func (h *home) close() {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.closed = true
 }

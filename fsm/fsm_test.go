@@ -55,7 +55,7 @@ func TestOpen_Corrupt(t *testing.T) {
 			if a != 2 {
 				t.Fatalf("session a: got %d, want 2", a)
 			}
-			if err := spoil(s.db, s.m.home.sp); err != nil {
+			if err := spoil(s.db, s.m.keyspace.sp); err != nil {
 				t.Fatal(err)
 			}
 			if _, err := Open(s.db, 7, 3, Options{}); !errors.Is(err, ErrCorrupt) {
@@ -98,7 +98,7 @@ func TestDestroy(t *testing.T) {
 	}
 	after := openDB(t, mem.CrashClone(vfs.CrashCloneCfg{}))
 	m, err := Open(after, 7, 255, Options{})
-	if err != nil || m.Applied() != 0 || m.Claim() != (Claim{}) || m.home.sp.generation() != 1 {
+	if err != nil || m.Applied() != 0 || m.Claim() != (Claim{}) || m.keyspace.sp.generation() != 1 {
 		t.Errorf("destroyed: got applied %d, claim %+v, %v; want nothing", m.Applied(), m.Claim(), err)
 	}
 }
@@ -337,7 +337,7 @@ func TestMachine_Apply_Pieces(t *testing.T) {
 		cmds = append(cmds, command{e})
 		one.raw(e)
 	}
-	sp, err := at.m.home.enter()
+	sp, err := at.m.keyspace.enter()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -345,7 +345,7 @@ func TestMachine_Apply_Pieces(t *testing.T) {
 	var done []Applied
 	first, err := at.m.write(sp, es, cmds, nil, &done)
 	at.m.mu.Unlock()
-	at.m.home.leave()
+	at.m.keyspace.leave()
 	if most := applyBytes/(2*MaxValue) + 1; err != nil || first == 0 || first > most || len(done) != first {
 		t.Errorf("one write: got %d of %d entries with %d results, %v, want 1 to %d", first, n, len(done), err, most)
 	}

@@ -80,7 +80,7 @@ func TestMachine_Restore_Golden(t *testing.T) {
 			if diff := cmp.Diff(dumpState(want.m.st), dumpState(s.m.st)); diff != "" {
 				t.Errorf("state (-want +got):\n%s", diff)
 			}
-			if diff := cmp.Diff(stored(t, want.db, want.m.home.sp, kindRecord, kindRecord), stored(t, s.db, s.m.home.sp, kindRecord, kindRecord)); diff != "" {
+			if diff := cmp.Diff(stored(t, want.db, want.m.keyspace.sp, kindRecord, kindRecord), stored(t, s.db, s.m.keyspace.sp, kindRecord, kindRecord)); diff != "" {
 				t.Errorf("records (-want +got):\n%s", diff)
 			}
 			if got := hash(t, s.m); got != g.hash || s.m.Applied() != g.applied || s.m.Oldest() != g.oldest {

@@ -211,11 +211,11 @@ func checkMirror(t testing.TB, m *Machine) {
 	if err := m.Flush(); err != nil {
 		t.Fatalf("check: %v", err)
 	}
-	sp, err := m.home.enter()
+	sp, err := m.keyspace.enter()
 	if err != nil {
 		t.Fatalf("check: %v", err)
 	}
-	defer m.home.leave()
+	defer m.keyspace.leave()
 	stored, applied, err := load(m.db, sp, m.options.MaxVersion)
 	if err != nil {
 		t.Fatalf("check: load: %v", err)

@@ -52,12 +52,12 @@ type ChangePage struct {
 // without waiting for Apply and sees whole entries. Errors: *CompactedError if From is forgotten (zero always is),
 // ErrFuture if From is beyond the next revision, ErrClosed, ErrCorrupt, or the storage's.
 func (m *Machine) Changes(q ChangesQuery) (page ChangePage, err error) {
-	sp, err := m.home.enter()
+	sp, err := m.keyspace.enter()
 	if err != nil {
 		return page, err
 	}
-	defer m.home.leave()
-	err = m.beside(sp, m.lacking(), func(v view) error { // an overlay would be made anew for each watch at each entry
+	defer m.keyspace.leave()
+	err = m.beside(sp, m.loadPending(), func(v view) error { // an overlay would be made anew for each watch at each entry
 		if q.From > v.now.revision+1 {
 			return ErrFuture
 		}
@@ -115,7 +115,7 @@ func (m *Machine) Oldest() Revision {
 // view is the config records and their history at one instant.
 type view struct {
 	snap      source
-	later     unstored // than all in snap, and counted in now
+	later     pendingEdits // than all in snap, and counted in now
 	sp        space
 	now       counters
 	lookbacks *lookbacks
@@ -123,19 +123,19 @@ type view struct {
 
 // look calls fn with a view of now that has all in its snap.
 func (m *Machine) look(fn func(view) error) error {
-	sp, err := m.home.enter()
+	sp, err := m.keyspace.enter()
 	if err != nil {
 		return err
 	}
-	defer m.home.leave()
-	if u := m.lacking(); len(u) > 0 {
-		return m.overlaid(sp, u, fn)
+	defer m.keyspace.leave()
+	if u := m.loadPending(); len(u) > 0 {
+		return m.withOverlay(sp, u, fn)
 	}
 	return m.beside(sp, nil, fn)
 }
 
 // beside calls fn with a view of the storage and u.
-func (m *Machine) beside(sp space, u unstored, fn func(view) error) error {
+func (m *Machine) beside(sp space, u pendingEdits, fn func(view) error) error {
 	snap := m.db.NewSnapshot()
 	defer snap.Close()
 	v, err := m.viewOf(snap, sp, u)
@@ -146,7 +146,7 @@ func (m *Machine) beside(sp space, u unstored, fn func(view) error) error {
 }
 
 // viewOf is a view of snap, and of u as far as that is later.
-func (m *Machine) viewOf(snap source, sp space, u unstored) (view, error) {
+func (m *Machine) viewOf(snap source, sp space, u pendingEdits) (view, error) {
 	now, err := readCounters(snap, sp)
 	if u = u.after(now.revision); len(u) > 0 {
 		now.revision = u[len(u)-1].rev

@@ -91,7 +91,7 @@ func allRecords(t testing.TB, m *Machine, sp space) map[string]Record {
 // there before, and no revision is missing.
 func checkHistory(t testing.TB, m *Machine) {
 	t.Helper()
-	sp := m.home.sp
+	sp := m.keyspace.sp
 	recs := allRecords(t, m, sp)
 	var changes []Change
 	last, number := m.st.counters.oldest-1, uint32(0)

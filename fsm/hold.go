@@ -29,7 +29,7 @@ func (t *txn) setValue(x *fsmpb.SetValue) *fsmpb.Result {
 		return status(fsmpb.Result_NOT_HELD)
 	}
 	c.value = x.Value
-	t.keep(c)
+	t.markClaimant(c)
 	for _, l := range c.locks {
 		t.tell(l.event(ValueChanged, c, 0))
 	}
@@ -87,7 +87,7 @@ func (t *txn) requestRevoke(x *fsmpb.RequestRevoke) *fsmpb.Result {
 	for _, c := range l.holders {
 		if !c.revoke {
 			c.revoke = true
-			t.keep(c)
+			t.markClaimant(c)
 		}
 		t.tell(l.event(RevokeRequested, c, 0))
 	}
@@ -102,7 +102,7 @@ func (t *txn) started(x *fsmpb.Started) *fsmpb.Result {
 	}
 	if !c.started {
 		c.started = true
-		t.keep(c)
+		t.markClaimant(c)
 		e := c.locks[0].event(HoldStarted, c, 0)
 		e.Length, e.Graced = c.maxHold, c.grace > 0
 		t.tell(e)
@@ -129,7 +129,7 @@ func (t *txn) endGrace(x *fsmpb.EndGrace) *fsmpb.Result {
 	}
 	l.closures[i].over = true
 	l.closures = slices.Delete(l.closures, i, i+1)
-	t.st.closed.left(1)
+	t.st.closed.noteGone(1)
 	t.unset(t.sp.named(t.key[:0], kindClosure, l.key, x.Token))
 	t.tell(Event{Kind: Reopened, Of: x.Kind, Token: Token(x.Token), Name: []byte(l.key.name)})
 	t.grant(l)

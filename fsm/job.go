@@ -108,7 +108,7 @@ func (t *txn) forget(j *job) {
 	delete(t.st.jobs, j.name)
 	delete(t.jobs, j.name)
 	if j.keep > 0 {
-		t.st.kept.left(1)
+		t.st.kept.noteGone(1)
 	}
 	t.unset(append(t.sp.start(t.key[:0], kindJob), j.name...))
 }

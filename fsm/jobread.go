@@ -40,11 +40,11 @@ type KeptJob struct {
 // Job returns the record of a job, which the caller owns. It reads the storage without waiting for Apply and sees whole
 // entries only. Errors: ErrNotFound, ErrClosed, ErrCorrupt, or the storage's.
 func (m *Machine) Job(name []byte) (Job, error) {
-	sp, err := m.home.enter()
+	sp, err := m.keyspace.enter()
 	if err != nil {
 		return Job{}, err
 	}
-	defer m.home.leave()
+	defer m.keyspace.leave()
 	j, result, err := getJob(m.db, sp, name)
 	if err != nil {
 		return Job{}, err
@@ -56,11 +56,11 @@ func (m *Machine) Job(name []byte) (Job, error) {
 // instant. It ends after limit jobs, or once their results have size bytes; zero or less: no such end. More says that there are
 // others. Apply waits for it. Errors: ErrClosed, ErrCorrupt, or the storage's.
 func (m *Machine) Jobs(prefix, after []byte, limit, size int) (jobs []JobState, more bool, err error) {
-	sp, err := m.home.enter()
+	sp, err := m.keyspace.enter()
 	if err != nil {
 		return nil, false, err
 	}
-	defer m.home.leave()
+	defer m.keyspace.leave()
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	low := append(sp.start(nil, kindJob), prefix...)

@@ -54,7 +54,7 @@ func (t *txn) lock(s *session, seq uint64, k *fsmpb.Lock) *fsmpb.Result {
 	for _, l := range c.locks {
 		l.waiters = append(l.waiters, c)
 	}
-	t.keep(c)
+	t.markClaimant(c)
 	return status(fsmpb.Result_QUEUED)
 }
 
@@ -103,12 +103,12 @@ func (t *txn) drop(c *claimant, why Reason) {
 // leave ends a claimant, be it holder or waiter, but for its places in its locks and its session.
 func (t *txn) leave(c *claimant, why Reason) {
 	c.gone = true
-	t.unkeep(c)
+	t.deleteClaimant(c)
 	if c.token == 0 {
 		return
 	}
 	if c.maxHold > 0 {
-		t.st.timed.left(1)
+		t.st.timed.noteGone(1)
 	}
 	for _, l := range c.locks {
 		t.tell(l.event(Freed, c, why))
@@ -155,7 +155,7 @@ func (t *txn) hold(c *claimant, res *fsmpb.Result) *fsmpb.Result {
 	if c.maxHold > 0 {
 		t.st.timed.add(c)
 	}
-	t.keep(c)
+	t.markClaimant(c)
 	return res
 }
 

@@ -34,7 +34,7 @@ func TestMachine_List_ReadsChangesOnce(t *testing.T) {
 		t.Errorf("first page: got %s, want %s", got, want)
 	}
 	s.do(putOp("c", "newer"), deleteOp("d"))
-	if err := s.db.Set(s.m.home.sp.change(nil, at+1, 0), []byte("not to be read again"), pebble.NoSync); err != nil {
+	if err := s.db.Set(s.m.keyspace.sp.change(nil, at+1, 0), []byte("not to be read again"), pebble.NoSync); err != nil {
 		t.Fatal(err)
 	}
 	if got, want := values(t, s.m, at, "a\x00", 0), "b=old c=old d=old"; got != want {

@@ -15,7 +15,7 @@ const (
 // more than a move within one block to enter. The newest are loose: most locks are gone before anybody lists them, and need no place.
 type ordered struct {
 	blocks [][]*lock
-	loose  bag[*lock]
+	loose  indexedSet[*lock]
 }
 
 // find is the place in the blocks of the first lock whose key is k or greater.

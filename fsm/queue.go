@@ -50,7 +50,7 @@ type claimant struct {
 	revoke  bool // the holder was asked to give up
 	gone    bool // neither holds nor waits any more
 	stored  bool // the storage has it, maybe as it was before
-	dirty   int  // its place in lag.claimants
+	dirty   int  // its place in writeBehind.claimants
 }
 
 // closure keeps a name closed after the death of a holder that asked for a grace.
@@ -61,8 +61,8 @@ type closure struct {
 	over  bool
 }
 
-func (l *lock) place() *int     { return &l.loose }
-func (c *claimant) place() *int { return &c.dirty }
+func (l *lock) position() *int     { return &l.loose }
+func (c *claimant) position() *int { return &c.dirty }
 
 func (c *claimant) isGone() bool { return c.gone }
 func (x *closure) isGone() bool  { return x.over }

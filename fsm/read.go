@@ -111,11 +111,11 @@ func (m *Machine) Current(g *fsmpb.Guard) bool {
 // Hash is a hash of the whole state but the applied index: equal on all replicas that applied the same entries. It
 // reads all data after a Flush, from one snapshot, and blocks nobody meanwhile. Errors: ErrClosed, ErrFailed or the storage's.
 func (m *Machine) Hash() (uint64, error) {
-	sp, err := m.home.enter()
+	sp, err := m.keyspace.enter()
 	if err != nil {
 		return 0, err
 	}
-	defer m.home.leave()
+	defer m.keyspace.leave()
 	if err := m.flush(); err != nil {
 		return 0, err
 	}

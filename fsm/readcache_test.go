@@ -19,11 +19,11 @@ func TestMachine_Get_SeesAllChanges(t *testing.T) {
 	changed := 0
 	check := func(after string) {
 		t.Helper()
-		for _, rec := range allRecords(t, s.m, s.m.home.sp) {
+		for _, rec := range allRecords(t, s.m, s.m.keyspace.sp) {
 			known[string(rec.Key)] = true
 		}
 		for key := range known {
-			want, wantErr := getRecord(s.db, s.m.home.sp, []byte(key))
+			want, wantErr := getRecord(s.db, s.m.keyspace.sp, []byte(key))
 			for range 2 { // the second time it is remembered
 				if got, err := s.m.Get([]byte(key)); !errors.Is(err, wantErr) || !cmp.Equal(got, want) {
 					t.Fatalf("after %s, %q: got %+v, %v, want %+v, %v", after, key, got, err, want, wantErr)

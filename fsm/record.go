@@ -30,21 +30,21 @@ type Timed struct {
 // Get returns the record of key, which the caller owns, but for its Key: that may be key. It reads the storage, or remembers what it read since the last write, without
 // waiting for Apply, and sees whole entries only. Errors: ErrNotFound, ErrClosed, ErrCorrupt, or the storage's.
 func (m *Machine) Get(key []byte) (Record, error) {
-	sp, err := m.home.enter()
+	sp, err := m.keyspace.enter()
 	if err != nil {
 		return Record{}, err
 	}
-	defer m.home.leave()
-	return m.reads.get(sp, key, func() (Record, error) { return m.present(sp, key) })
+	defer m.keyspace.leave()
+	return m.reads.get(sp, key, func() (Record, error) { return m.currentRecord(sp, key) })
 }
 
 // ValueLength is about how long the value of key is in the storage, which may lag, 0 if there is no record or it cannot be read. It copies nothing.
 func (m *Machine) ValueLength(key []byte) int {
-	sp, err := m.home.enter()
+	sp, err := m.keyspace.enter()
 	if err != nil {
 		return 0
 	}
-	defer m.home.leave()
+	defer m.keyspace.leave()
 	v, closer, err := m.db.Get(sp.record(nil, key))
 	if err != nil {
 		return 0
@@ -79,11 +79,11 @@ func (m *Machine) Expiring(yield func(Timed, error) bool) {
 const expiringPiece = 1000
 
 func (m *Machine) expiringAfter(after []byte) (xs []Timed, err error) {
-	sp, err := m.home.enter()
+	sp, err := m.keyspace.enter()
 	if err != nil {
 		return nil, err
 	}
-	defer m.home.leave()
+	defer m.keyspace.leave()
 	low := sp.timed(nil, after)
 	if len(after) > 0 {
 		low = append(low, 0)

@@ -271,7 +271,7 @@ func TestMachine_AgeRecords_Left(t *testing.T) {
 	const most = MaxDeletedBytes / MaxValue
 	for _, op := range []*fsmpb.Op{expireOp(refs...), ageOp(refs...)} {
 		s.m.st.recent = recent{}
-		s.m.prefetch(s.m.home.sp, []command{parse(encode(t, batchEntry(s.stamp, op)))})
+		s.m.prefetch(s.m.keyspace.sp, []command{parse(encode(t, batchEntry(s.stamp, op)))})
 		if got := len(s.m.st.recent.young); got != most+1 { // and the one that is too much
 			t.Errorf("read beforehand: got %d records, want %d", got, most+1)
 		}

@@ -22,11 +22,11 @@ func (m *Machine) Refound(era, applied uint64) error {
 }
 
 func (m *Machine) refound(era, applied uint64) error {
-	sp, err := m.home.enter()
+	sp, err := m.keyspace.enter()
 	if err != nil {
 		return err
 	}
-	defer m.home.leave()
+	defer m.keyspace.leave()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.stopped != nil {

@@ -120,7 +120,7 @@ func TestMachine_Compact_Few(t *testing.T) {
 			ops = append(ops, putOp("k", "v"))
 		}
 		s.do(append(ops, compactOp(Revision(n+1)))...)
-		if got := len(stored(t, s.db, s.m.home.sp, kindHistory, kindHistory)); got != 1 {
+		if got := len(stored(t, s.db, s.m.keyspace.sp, kindHistory, kindHistory)); got != 1 {
 			t.Errorf("%d changes: got %d left, want the last", n, got)
 		}
 	}
@@ -182,7 +182,7 @@ func TestMachine_Compact(t *testing.T) {
 		if err != nil || len(page.Changes) != int(6-c.oldest) {
 			t.Errorf("changes from %d: got %+v, %v; want all that are left", c.oldest, page, err)
 		}
-		if got := len(stored(t, s.db, s.m.home.sp, kindHistory, kindHistory)); got != int(6-c.oldest) {
+		if got := len(stored(t, s.db, s.m.keyspace.sp, kindHistory, kindHistory)); got != int(6-c.oldest) {
 			t.Errorf("stored: got %d changes, want %d", got, 6-c.oldest)
 		}
 	}

@@ -28,7 +28,7 @@ func (m *Machine) restore(r io.Reader, stop <-chan struct{}) error {
 	if err := m.Err(); err != nil {
 		return err
 	}
-	old, err := m.home.enter()
+	old, err := m.keyspace.enter()
 	if err != nil {
 		return err
 	}
@@ -39,7 +39,7 @@ func (m *Machine) restore(r io.Reader, stop <-chan struct{}) error {
 	} else {
 		err = m.flip(sp)
 	}
-	m.home.leave()
+	m.keyspace.leave()
 	if err != nil {
 		return err
 	}
@@ -97,24 +97,24 @@ func (m *Machine) flip(sp space) error {
 // adopt makes a staged space the current one in memory, once nobody reads the old one any more, and then deletes the
 // old one. Readers wait for neither the sync before nor the deletion after; if that is lost, Open sweeps.
 func (m *Machine) adopt(sp space, st *state, applied uint64) error {
-	m.home.mu.Lock()
-	if m.home.closed {
-		m.home.mu.Unlock()
+	m.keyspace.mu.Lock()
+	if m.keyspace.closed {
+		m.keyspace.mu.Unlock()
 		return ErrClosed
 	}
-	m.home.sp = sp
+	m.keyspace.sp = sp
 	m.lookbacks.all = nil // nobody is inside
 	m.mu.Lock()
 	m.dropLocked()
-	m.unstored.Store(nil)
+	m.pending.Store(nil)
 	m.st = st
 	m.applied.Store(applied)
 	m.show()
 	m.mu.Unlock()
-	m.home.mu.Unlock()
-	if _, err := m.home.enter(); err != nil {
+	m.keyspace.mu.Unlock()
+	if _, err := m.keyspace.enter(); err != nil {
 		return nil // closed meanwhile: Open sweeps
 	}
-	defer m.home.leave()
+	defer m.keyspace.leave()
 	return sweep(m.db, sp)
 }

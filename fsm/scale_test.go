@@ -83,7 +83,7 @@ func TestMachine_EndSessions_Many(t *testing.T) {
 func TestCase154_IdleNamesLeaveNoState(t *testing.T) {
 	s := owned(t)
 	keys := func() (n int) {
-		if err := eachRecord(s.db, s.m.home.sp, func([]byte, []byte) error { n++; return nil }); err != nil {
+		if err := eachRecord(s.db, s.m.keyspace.sp, func([]byte, []byte) error { n++; return nil }); err != nil {
 			t.Fatal(err)
 		}
 		return n
@@ -162,7 +162,7 @@ func BenchmarkMachine_JobDone(b *testing.B) {
 
 // stateBytes is what the memory shrinks by when the machine forgets its state, which leaves it unusable but whole.
 func stateBytes(b *testing.B, m *Machine) int64 {
-	sp := m.home.sp
+	sp := m.keyspace.sp
 	var with, without runtime.MemStats
 	runtime.GC()
 	runtime.ReadMemStats(&with)
@@ -181,11 +181,11 @@ func stateBytes(b *testing.B, m *Machine) int64 {
 func TestMachine_Claim_WritesNoSession(t *testing.T) {
 	m, _, _ := crowd(t, 300, own)
 	for term, waited := range []time.Duration{time.Second, 0, time.Second, time.Second, time.Second} {
-		x := m.begin(m.home.sp)
+		x := m.begin(m.keyspace.sp)
 		x.out = &Applied{}
 		q := &fsmpb.Claim{Node: "next", Incarnation: 1, Term: uint64(term) + 2, Lease: 1, Replaces: uint64(m.Claim().Token), Waited: int64(waited)}
-		if err := x.claim(q); err != nil || !x.out.Claim.Accepted || len(x.lag.sessions) != 0 || x.batch.Count() > 2 {
-			t.Errorf("claim %d: %v, accepted %v, writes %d sessions and %d records, want none and 2 at most", term, err, x.out.Claim.Accepted, len(x.lag.sessions), x.batch.Count())
+		if err := x.claim(q); err != nil || !x.out.Claim.Accepted || len(x.behind.sessions) != 0 || x.batch.Count() > 2 {
+			t.Errorf("claim %d: %v, accepted %v, writes %d sessions and %d records, want none and 2 at most", term, err, x.out.Claim.Accepted, len(x.behind.sessions), x.batch.Count())
 		}
 		if err := x.commit(); err != nil {
 			t.Fatal(err)

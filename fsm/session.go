@@ -20,7 +20,7 @@ func (t *txn) openSession(o *fsmpb.OpenSession) *fsmpb.Result {
 	s := &session{id: t.mint(), node: o.Node, incarnation: o.Incarnation, ttl: time.Duration(o.Ttl), nonce: nonce}
 	s.life = s.life.Renewed(s.id)
 	t.st.add(s)
-	t.touched(s)
+	t.markSession(s)
 	t.tell(Event{Kind: SessionOpened, Session: s.id})
 	return &fsmpb.Result{Status: fsmpb.Result_OK, Token: uint64(s.id)}
 }
@@ -115,7 +115,7 @@ func (t *txn) renew(ids []uint64) *fsmpb.Result {
 		}
 		res.Exists[i] = true
 		s.life = s.life.Renewed(heard)
-		t.touched(s)
+		t.markSession(s)
 	}
 	return res
 }
@@ -133,7 +133,7 @@ func (t *txn) checkpoint(silences []*fsmpb.Checkpoint_Silence) *fsmpb.Result {
 		life, ok := s.life.Checkpointed(Token(c.Heard), heard, time.Duration(c.Silence), s.ttl)
 		if ok {
 			s.life = life
-			t.touched(s)
+			t.markSession(s)
 		}
 	}
 	return res
@@ -145,7 +145,7 @@ func (t *txn) acknowledge(s *session, low uint64) {
 		return
 	}
 	s.low = low
-	t.touched(s)
+	t.markSession(s)
 	n := 0
 	for ; n < len(s.results) && s.results[n].seq <= low; n++ {
 		t.unbundle(s.results[n])

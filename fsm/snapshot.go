@@ -18,11 +18,11 @@ type Snapshot struct {
 
 // Prepare takes a snapshot of what is applied, in constant time after a Flush. Errors: ErrClosed, ErrFailed, or the storage's.
 func (m *Machine) Prepare() (*Snapshot, error) {
-	sp, err := m.home.enter()
+	sp, err := m.keyspace.enter()
 	if err != nil {
 		return nil, err
 	}
-	defer m.home.leave()
+	defer m.keyspace.leave()
 	if err := m.flush(); err != nil {
 		return nil, fmt.Errorf("prepare snapshot: %w", err)
 	}

@@ -100,7 +100,7 @@ func TestMachine_Restore_Broken(t *testing.T) {
 		if got := hash(t, s.m); got != want {
 			t.Fatalf("%s: the state changed", what)
 		}
-		if n := foreign(t, s.db, s.m.home.sp); n != 0 {
+		if n := foreign(t, s.db, s.m.keyspace.sp); n != 0 {
 			t.Fatalf("%s: %d keys left behind", what, n)
 		}
 	}
@@ -205,7 +205,7 @@ func TestMachine_Restore_Crash(t *testing.T) {
 		checkMirror(t, m)
 		last = hash(t, m)
 		seen[last]++
-		if n := foreign(t, db, m.home.sp); n != 0 {
+		if n := foreign(t, db, m.keyspace.sp); n != 0 {
 			t.Errorf("crash %d: %d keys left behind", i, n)
 		}
 	}

@@ -10,7 +10,7 @@ type spare struct {
 	lock     *lock
 }
 
-// keep takes a claimant that was dropped, if nothing points to it or to its lock any more. The roll of those with a MaxHold does for a while.
+// keep takes a claimant that was dropped, if nothing points to it or to its lock any more. The list of those with a MaxHold does for a while.
 func (s *spares) keep(c *claimant) {
 	if l := c.locks[0]; len(c.locks) == 1 && c.maxHold == 0 && l.idle() {
 		*c, *l = claimant{}, lock{}

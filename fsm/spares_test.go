@@ -8,7 +8,7 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// What is still pointed to is not used again: a lock that another waits for, and a claimant in the roll of those with a MaxHold.
+// What is still pointed to is not used again: a lock that another waits for, and a claimant in the list of those with a MaxHold.
 func TestSpares_InUse(t *testing.T) {
 	s, id := lagging(t, 1<<20)
 	timed := func(seq uint64, name string) *fsmpb.Op {

@@ -15,19 +15,19 @@ type state struct {
 	waits    []wait // of the claimers before it, oldest first
 	counters counters
 	sessions map[Token]*session
-	order    roll[*session]     // by id, which is the order of creation
-	members  map[string]*member // by node
+	order    tombstoneList[*session] // by id, which is the order of creation
+	members  map[string]*member      // by node
 	nonces   map[[NonceSize]byte]*session
 	locks    map[lockKey]*lock
-	names    ordered         // the same
-	timed    roll[*claimant] // holders with a maxHold, by token
-	closed   roll[*closure]
+	names    ordered                  // the same
+	timed    tombstoneList[*claimant] // holders with a maxHold, by token
+	closed   tombstoneList[*closure]
 	jobs     map[string]*job
-	kept     roll[*job]    // the completed ones that are wanted for a time only, in the order of completion
-	passed   time.Duration // for which the shard has had owners, at least
-	emptied  []*emptied    // what is known of config records, by the last DeletePrefix
-	recent   recent        // config records
-	ok       *fsmpb.Result // that all releases share
+	kept     tombstoneList[*job] // the completed ones that are wanted for a time only, in the order of completion
+	passed   time.Duration       // for which the shard has had owners, at least
+	emptied  []*emptied          // what is known of config records, by the last DeletePrefix
+	recent   recent              // config records
+	ok       *fsmpb.Result       // that all releases share
 }
 
 // counters are the shard's numbers that only rise.
@@ -41,7 +41,7 @@ type counters struct {
 // member is a node that has sessions. They share its name.
 type member struct {
 	name     string
-	sessions roll[*session]
+	sessions tombstoneList[*session]
 }
 
 // session is one session. Its refs are its holds and places in queues.
@@ -59,7 +59,7 @@ type session struct {
 	refs        []sessionRef // by seq
 	ephemeral   int          // records that go with it
 	ended       bool
-	dirty       bool // to be written: see lag
+	dirty       bool // to be written: see writeBehind
 }
 
 // remembered is the stored result of one operation. The result is shared with readers and never changed in place.
@@ -110,11 +110,11 @@ func (st *state) remove(ended []*session) {
 		delete(st.sessions, s.id)
 		delete(st.nonces, s.nonce)
 		m := st.members[s.node]
-		if m.sessions.left(1); m.sessions.len() == 0 {
+		if m.sessions.noteGone(1); m.sessions.len() == 0 {
 			delete(st.members, s.node)
 		}
 	}
-	st.order.left(len(ended))
+	st.order.noteGone(len(ended))
 }
 
 func (s *session) isGone() bool { return s.ended }

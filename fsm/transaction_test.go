@@ -123,7 +123,7 @@ func TestMachine_Txn_FailsWhole(t *testing.T) {
 	s := owned(t)
 	id := s.session("n")
 	s.do(putOp("text", "five"), putOp("top", fmt.Sprint(math.MaxInt64)), putOp("k", "old"))
-	before := stored(t, s.db, s.m.home.sp, kindRecord, kindHistory)
+	before := stored(t, s.db, s.m.keyspace.sp, kindRecord, kindHistory)
 	for i, bad := range []*fsmpb.Op{addOp("text", 1), addOp("top", 1)} {
 		for at := range 3 {
 			parts := []*fsmpb.TxnOp{part(putOp("k", "new")), part(deleteOp("k2")), part(addOp("n", 1))}
@@ -135,7 +135,7 @@ func TestMachine_Txn_FailsWhole(t *testing.T) {
 			s.want(fsmpb.Result_INVALID, by(id, uint64(10*i+at+1), 0, txnOp(nil, parts...)))
 		}
 	}
-	if diff := cmp.Diff(before, stored(t, s.db, s.m.home.sp, kindRecord, kindHistory)); diff != "" || s.m.Revision() != 3 {
+	if diff := cmp.Diff(before, stored(t, s.db, s.m.keyspace.sp, kindRecord, kindHistory)); diff != "" || s.m.Revision() != 3 {
 		t.Errorf("at %d (-before +after):\n%s", s.m.Revision(), diff)
 	}
 }

@@ -31,7 +31,7 @@ func pairs(t testing.TB, m *Machine) (all []pair) {
 func TestMachine_Restore_UnsoundConfig(t *testing.T) {
 	s, id := stocked(t)
 	s.do(prefixOp("p/"))
-	sp := s.m.home.sp
+	sp := s.m.keyspace.sp
 	key := func(b []byte) string { return string(b[spaceLen:]) }
 	change := func(rev Revision, n uint32) string { return key(sp.change(nil, rev, n)) }
 	record := func(k string) string { return key(sp.record(nil, []byte(k))) }

@@ -50,7 +50,7 @@ func (t *txn) settle() {
 	for s := range t.st.order.all {
 		if life := t.st.lifeOf(s); life != s.life {
 			s.life = life
-			t.touched(s)
+			t.markSession(s)
 		}
 	}
 	for _, w := range t.st.waits {

@@ -67,7 +67,7 @@ func TestMachine_Open_CorruptWaits(t *testing.T) {
 			for i := range maxWaits + 5 {
 				s.session(fmt.Sprint(i)) // mints
 			}
-			sp := s.m.home.sp
+			sp := s.m.keyspace.sp
 			spoil(func(last Token, value ...byte) {
 				if err := s.db.Set(sp.number(nil, kindWait, uint64(last)), value, nil); err != nil {
 					t.Fatal(err)

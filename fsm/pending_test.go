@@ -56,7 +56,7 @@ func TestMachine_Lag_Records(t *testing.T) {
 				if err != nil || outcome(got[0]) != outcome(want) {
 					t.Fatalf("entry %d: got %+v, %v, want %s", g.index, got, err, outcome(want))
 				}
-				if len(s.m.lacking()) > 0 {
+				if len(s.m.loadPending()) > 0 {
 					lagged++
 				}
 				wanted := answers(g.m, rand.New(rand.NewPCG(seed, i)))
@@ -77,9 +77,9 @@ func TestMachine_Lag_Records(t *testing.T) {
 func TestMachine_Lag_LateReader(t *testing.T) {
 	s, _ := lagging(t, 1<<20)
 	s.lazily(putOp("k", "1"))
-	before := s.m.lacking()
+	before := s.m.loadPending()
 	s.do(putOp("k", "2"))
-	s.m.unstored.Store(&before)
+	s.m.pending.Store(&before)
 	rec, err := s.m.Get([]byte("k"))
 	page, lerr := s.m.List(ListQuery{})
 	cs, cerr := s.m.Changes(ChangesQuery{From: 1})

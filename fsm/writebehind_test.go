@@ -32,7 +32,7 @@ func (s *shard) lazily(ops ...*fsmpb.Op) bool {
 		s.t.Fatalf("apply entry %d: %v, %+v", s.index, err, done)
 	}
 	s.last = done[0]
-	stored, err := readApplied(s.db, s.m.home.sp)
+	stored, err := readApplied(s.db, s.m.keyspace.sp)
 	if err != nil || s.m.Applied() != s.index || s.m.Lags() != (stored < s.index) {
 		s.t.Fatalf("entry %d: applied %d, stored %d, %v, lags %v", s.index, s.m.Applied(), stored, err, s.m.Lags())
 	}
@@ -84,8 +84,8 @@ func TestMachine_Lag_Bounded(t *testing.T) {
 // Nor does it lack more changes of records than readers are to go through.
 func TestMachine_Lag_BoundedChanges(t *testing.T) {
 	s, _ := lagging(t, 1<<20)
-	if !s.lazily(slices.Repeat([]*fsmpb.Op{putOp("k", "v")}, maxUnstored)...) || s.lazily(putOp("k", "v")) {
-		t.Errorf("the storage was not written to at change %d", maxUnstored+1)
+	if !s.lazily(slices.Repeat([]*fsmpb.Op{putOp("k", "v")}, maxPendingEdits)...) || s.lazily(putOp("k", "v")) {
+		t.Errorf("the storage was not written to at change %d", maxPendingEdits+1)
 	}
 }
 
@@ -94,8 +94,8 @@ func TestMachine_Lag_BriefLock(t *testing.T) {
 	s, id := lagging(t, 1<<20)
 	s.lazily(lockOp(id, 1, "x"))
 	s.lazily(by(id, 2, 1, unlockOp(id, 2, "x", s.last.Results[0].Token)))
-	if x := s.m.gathered; s.last.Results[0].Status != fsmpb.Result_OK || !x.batch.Empty() || len(x.lag.claimants) > 0 || len(x.lag.bundles) != 1 {
-		t.Errorf("got %v, %d keys, %d claimants and %d results to write, want the last result alone", s.last.Results[0], x.batch.Count(), len(x.lag.claimants), len(x.lag.bundles))
+	if x := s.m.uncommitted; s.last.Results[0].Status != fsmpb.Result_OK || !x.batch.Empty() || len(x.behind.claimants) > 0 || len(x.behind.bundles) != 1 {
+		t.Errorf("got %v, %d keys, %d claimants and %d results to write, want the last result alone", s.last.Results[0], x.batch.Count(), len(x.behind.claimants), len(x.behind.bundles))
 	}
 }
 
@@ -141,14 +141,14 @@ func TestMachine_Lag_Restore(t *testing.T) {
 func TestMachine_Lag_Failed(t *testing.T) {
 	s, id := lagging(t, 1<<20)
 	s.lazily(lockOp(id, 1, "x"))
-	if err := s.db.Set(s.m.home.sp.record(nil, []byte("k")), []byte("damaged"), nil); err != nil {
+	if err := s.db.Set(s.m.keyspace.sp.record(nil, []byte("k")), []byte("damaged"), nil); err != nil {
 		t.Fatal(err)
 	}
 	_, err := s.m.Apply([]Entry{{s.index + 1, encode(t, batchEntry(s.stamp, lockOp(id, 2, "y"), putOp("k", "v")))}})
 	if synced := s.m.Sync(); !errors.Is(err, ErrFailed) || !errors.Is(synced, ErrFailed) {
 		t.Errorf("got %v from Apply and %v from Sync, want ErrFailed", err, synced)
 	}
-	if st, _, err := load(s.db, s.m.home.sp, Version); err != nil || len(st.locks) > 0 {
+	if st, _, err := load(s.db, s.m.keyspace.sp, Version); err != nil || len(st.locks) > 0 {
 		t.Errorf("got %d locks in the storage, %v, want none", len(st.locks), err)
 	}
 }

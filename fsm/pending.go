@@ -1,0 +1,165 @@
+package fsm
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"io"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
+)
+
+// maxPendingEdits bounds the deferred changes of config records, because every listing has to index
+// them.
+const maxPendingEdits = 512
+
+// An edit is a change of a config record that is not encoded yet. It is immutable.
+type edit struct {
+	rev      Revision
+	n        uint32 // within the revision
+	at       int64
+	key      []byte
+	old, rec *Record // before and after; nil if the record does not exist
+}
+
+// size returns the approximate size of the edit and its record in the storage.
+func (e *edit) size() int {
+	n := 2 * (spaceLen + len(e.key) + 20)
+	if e.old != nil {
+		n += len(e.old.Value)
+	}
+	if e.rec != nil {
+		n += 2 * len(e.rec.Value)
+	}
+	return n
+}
+
+// pendingEdits are changes that are not yet in the storage, or were written only a moment ago. They
+// cover whole entries, in order. A reader loads them first, then reads the storage, and skips the
+// edits that the storage has by then. Readers so never block, and see everything that was applied
+// before they began.
+type pendingEdits []edit
+
+// after returns the edits with a revision above rev.
+func (p pendingEdits) after(rev Revision) pendingEdits {
+	i, _ := slices.BinarySearchFunc(p, rev, func(e edit, rev Revision) int {
+		if e.rev <= rev {
+			return -1
+		}
+		return 1
+	})
+	return p[i:]
+}
+
+// last returns the latest edit of key, or nil.
+func (p pendingEdits) last(key []byte) *edit {
+	for i := len(p) - 1; i >= 0; i-- {
+		if bytes.Equal(p[i].key, key) {
+			return &p[i]
+		}
+	}
+	return nil
+}
+
+// write adds to b the final record of each key, and all edits as history.
+func (p pendingEdits) write(b *pebble.Batch, sp space) (err error) {
+	var key, value []byte
+	seen := make(map[string]struct{})
+	for i := len(p) - 1; i >= 0 && err == nil; i-- {
+		e := &p[i]
+		if _, ok := seen[string(e.key)]; ok {
+			continue
+		}
+		seen[string(e.key)] = struct{}{}
+		if key = sp.record(key[:0], e.key); e.rec == nil {
+			err = b.Delete(key, nil)
+			continue
+		}
+		value = appendRecord(value[:0], e.rec)
+		err = b.Set(key, value, nil)
+	}
+	// The history keys are written together and in order, because Pebble inserts adjacent keys fastest.
+	for i := 0; i < len(p) && err == nil; i++ {
+		e := &p[i]
+		key, value = sp.change(key[:0], e.rev, e.n), appendChange(value[:0], e.key, e.at, e.old, e.rec)
+		err = b.Set(key, value, nil)
+	}
+	return err
+}
+
+// loadPending returns the edits that a reader must apply on top of the storage.
+func (m *Machine) loadPending() pendingEdits {
+	if p := m.pending.Load(); p != nil {
+		return *p
+	}
+	return nil
+}
+
+// currentRecord reads the record of key, taking pending edits into account.
+func (m *Machine) currentRecord(sp space, key []byte) (Record, error) {
+	if e := m.loadPending().last(key); e != nil {
+		stored, err := readCounters(m.db, sp)
+		switch {
+		case err != nil:
+			return Record{}, err
+		case stored.revision >= e.rev: // the storage may have an even later change
+		case e.rec == nil:
+			return Record{}, ErrNotFound
+		default:
+			return e.rec.of(key), nil
+		}
+	}
+	return getRecord(m.db, sp, key)
+}
+
+// A source provides reads: the database, a snapshot, a batch or an overlay.
+type source interface {
+	Get(key []byte) ([]byte, io.Closer, error)
+	NewIter(o *pebble.IterOptions) (*pebble.Iterator, error)
+}
+
+// An overlay is a consistent view of the database with an uncommitted batch on top. A batch alone
+// would show later writes to the database, but clones of one iterator do not.
+type overlay struct{ root *pebble.Iterator }
+
+// NewIter implements source.
+func (o overlay) NewIter(bounds *pebble.IterOptions) (*pebble.Iterator, error) {
+	return o.root.Clone(pebble.CloneOptions{IterOptions: bounds, RefreshBatchView: true})
+}
+
+// Get implements source.
+func (o overlay) Get(key []byte) ([]byte, io.Closer, error) {
+	it, err := o.NewIter(&pebble.IterOptions{LowerBound: key, UpperBound: append(slices.Clip(key), 0)})
+	if err != nil {
+		return nil, nil, err
+	}
+	if !it.First() {
+		return nil, nil, cmp.Or(it.Close(), pebble.ErrNotFound)
+	}
+	value, err := it.ValueAndErr()
+	if err != nil {
+		return nil, nil, errors.Join(err, it.Close())
+	}
+	return value, it, nil
+}
+
+// withOverlay calls fn with a view of the storage with p applied.
+func (m *Machine) withOverlay(sp space, p pendingEdits, fn func(view) error) error {
+	b := m.db.NewIndexedBatch()
+	defer b.Close()
+	root, err := b.NewIter(nil)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	v, err := m.viewOf(overlay{root}, sp, p)
+	if err != nil {
+		return err
+	}
+	if err := v.later.write(b, sp); err != nil {
+		return err
+	}
+	v.later = nil // it is in snap now
+	return fn(v)
+}

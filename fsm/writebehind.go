@@ -1,0 +1,171 @@
+package fsm
+
+import (
+	"errors"
+	"fmt"
+)
+
+// entryBytes is added to each entry's length for Options.Lag, because replaying even a short entry
+// takes time.
+const entryBytes = 1 << 10
+
+// writeBehind tracks the changes that are in memory but not yet in the storage. A lock or result
+// that comes and goes between two writes to the storage is never written. A record that changes
+// many times is written once, together with its history.
+type writeBehind struct {
+	index      uint64                // the applied index in the storage
+	counters   counters              // the counters in the storage
+	logBytes   int                   // size of the entries applied since index
+	due        bool                  // a change must not be deferred
+	sessions   []*session            // dirty sessions, each listed once
+	claimants  indexedSet[*claimant] // dirty claimants
+	bundles    indexedSet[*bundle]   // dirty bundles of results
+	valueBytes int                   // approximate size of claimants and bundles
+	edits      pendingEdits
+	editBytes  int // approximate size of edits
+}
+
+// deferrable reports whether keys of that kind may be written late, because only Open reads them
+// from the storage. Other kinds that only Open reads are too rare to matter. Records and their
+// history are deferred separately, as pendingEdits, which readers can see.
+func deferrable(kind byte) bool {
+	return kind == kindSession || kind == kindResult || kind == kindClaimant || kind == kindTotal
+}
+
+// mayDefer reports whether the commit of t may be left to a later Apply. A new format version is
+// written at once, so that an older binary refuses the state. So are changes that the cache of
+// recent records might otherwise evict before the storage has them.
+func (t *txn) mayDefer() bool {
+	o := &t.m.options
+	return !t.behind.due && t.st.counters.version == t.behind.counters.version &&
+		max(t.behind.logBytes, t.size()) < o.Lag && len(t.behind.edits) <= maxPendingEdits &&
+		t.st.recent.size <= o.Recent
+}
+
+// addEdit queues a change of a record for writing.
+func (t *txn) addEdit(e edit) {
+	if t.behind.edits == nil {
+		// Readers may still hold the previous slice, so it cannot be reused.
+		t.behind.edits = make(pendingEdits, 0, t.m.lastEdits+t.m.lastEdits/8+1)
+	}
+	t.behind.edits = append(t.behind.edits, e)
+	t.behind.editBytes += e.size()
+}
+
+// writeEdits moves the pending edits into the batch. Readers cannot see the batch, so its commit
+// can then no longer be deferred.
+func (t *txn) writeEdits() {
+	if err := t.behind.edits.write(t.batch, t.sp); err != nil {
+		t.broken(err)
+	}
+	t.m.lastEdits = min(len(t.behind.edits), 2*maxPendingEdits)
+	t.behind.edits, t.behind.editBytes, t.behind.due = nil, 0, true
+}
+
+// markSession marks a session as dirty.
+func (t *txn) markSession(s *session) {
+	if !s.dirty {
+		s.dirty = true
+		t.behind.sessions = append(t.behind.sessions, s)
+	}
+}
+
+// markClaimant marks a claimant as dirty.
+func (t *txn) markClaimant(c *claimant) {
+	t.behind.valueBytes += len(c.value)
+	t.behind.claimants.add(c)
+}
+
+// deleteClaimant cancels a claimant's pending write, and deletes the claimant from the storage if
+// it was ever written.
+func (t *txn) deleteClaimant(c *claimant) {
+	t.behind.claimants.remove(c)
+	if c.stored {
+		t.unset(t.sp.pair(t.key[:0], kindClaimant, uint64(c.session.id), c.seq))
+	}
+}
+
+// writeMarked adds the dirty sessions, results and claimants to the batch.
+func (t *txn) writeMarked() {
+	for _, s := range t.behind.sessions {
+		s.dirty = false
+		if !s.ended {
+			t.val = appendSession(t.val[:0], s)
+			t.set(t.sp.number(t.key[:0], kindSession, uint64(s.id)))
+		}
+	}
+	for _, b := range t.behind.bundles.take() {
+		t.val, b.packed, b.stored = b.packed, nil, true
+		t.set(t.sp.pair(t.key[:0], kindResult, uint64(b.session.id), b.first))
+	}
+	for _, c := range t.behind.claimants.take() {
+		c.stored = true
+		t.val = appendClaimant(t.val[:0], c)
+		t.set(t.sp.pair(t.key[:0], kindClaimant, uint64(c.session.id), c.seq))
+	}
+}
+
+// Lags reports whether any applied change is not yet in the storage; see Options.Lag. It waits for
+// a running Apply.
+func (m *Machine) Lags() bool {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.uncommitted != nil
+}
+
+// Flush writes the deferred changes to the storage without syncing. Any goroutine may call it. It
+// waits for a running Apply. Errors: ErrFailed, ErrClosed.
+func (m *Machine) Flush() error {
+	if _, err := m.keyspace.enter(); err != nil {
+		return err
+	}
+	defer m.keyspace.leave()
+	return m.flush()
+}
+
+// flush is Flush for a caller that has entered the keyspace.
+func (m *Machine) flush() error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if err := m.commitLocked(); err != nil {
+		// The state in memory is intact and is kept, because an Apply may be prefetching from it.
+		m.stopped = fmt.Errorf("%w: %w", ErrFailed, err)
+	}
+	if errors.Is(m.stopped, ErrFailed) { // the deferred changes were lost with the failure
+		return m.stopped
+	}
+	return nil
+}
+
+// commitLocked writes the uncommitted changes, if there are any.
+func (m *Machine) commitLocked() error {
+	if m.uncommitted == nil {
+		return nil
+	}
+	defer m.dropLocked()
+	return m.reads.writing(func() error {
+		err := m.uncommitted.commit()
+		if err == nil { // after an error, readers must not go back in time
+			m.pending.Store(nil)
+		}
+		return err
+	})
+}
+
+// deferLocked leaves the uncommitted changes for later, and publishes their edits to readers.
+func (m *Machine) deferLocked() {
+	if u := m.uncommitted.behind.edits; len(u) > len(m.loadPending()) {
+		_ = m.reads.writing(func() error { // cannot fail
+			m.pending.Store(&u)
+			return nil
+		})
+	}
+}
+
+// dropLocked discards the uncommitted changes.
+func (m *Machine) dropLocked() {
+	if m.uncommitted != nil {
+		m.uncommitted.batch.Close()
+		m.uncommitted = nil
+	}
+}
