@@ -1,93 +1,65 @@
 package fsm
 
 import (
+	"iter"
 	"slices"
-	"sort"
+
+	"github.com/google/btree"
 )
 
-// Sizes of an ordered, in locks.
 const (
-	blockLen = 256  // about half of the longest block
-	maxLoose = 1024 // that are not sorted yet
+	treeDegree  = 32
+	maxUnsorted = 1024 // locks that an ordered keeps outside its tree
 )
 
-// ordered keeps locks in the order of their keys, in blocks, so that a page of them is found without looking at the others and none costs
-// more than a move within one block to enter. The newest are loose: most locks are gone before anybody lists them, and need no place.
+// ordered indexes locks by key, so that a page of them can be listed without reading the others.
+// New locks stay unsorted at first: most are released before anyone lists them, and so never pay
+// for a place in the tree.
 type ordered struct {
-	blocks [][]*lock
-	loose  indexedSet[*lock]
+	tree     *btree.BTreeG[*lock]
+	unsorted indexedSet[*lock]
 }
 
-// find is the place in the blocks of the first lock whose key is k or greater.
-func (o *ordered) find(k lockKey) (block, at int) {
-	block = sort.Search(len(o.blocks), func(i int) bool {
-		b := o.blocks[i]
-		return b[len(b)-1].key.compare(k) >= 0
-	})
-	if block == len(o.blocks) {
-		return block, 0
-	}
-	at, _ = slices.BinarySearchFunc(o.blocks[block], k, func(l *lock, k lockKey) int { return l.key.compare(k) })
-	return block, at
+func newOrdered() ordered {
+	return ordered{tree: btree.NewG(treeDegree, func(a, b *lock) bool { return byKey(a, b) < 0 })}
 }
 
-// add enters a lock that is not in it.
+// add inserts a lock that is not in the index.
 func (o *ordered) add(l *lock) {
-	if len(o.loose) == maxLoose {
-		for _, x := range o.loose.take() {
-			o.insert(x)
+	if len(o.unsorted) == maxUnsorted {
+		for _, x := range o.unsorted.take() {
+			o.tree.ReplaceOrInsert(x)
 		}
 	}
-	o.loose.add(l)
+	o.unsorted.add(l)
 }
 
-// insert gives a lock its place in the blocks.
-func (o *ordered) insert(l *lock) {
-	i, at := o.find(l.key)
-	if i == len(o.blocks) {
-		if i == 0 {
-			o.blocks = append(o.blocks, nil)
-		}
-		i = len(o.blocks) - 1
-		at = len(o.blocks[i])
-	}
-	b := slices.Insert(o.blocks[i], at, l)
-	if len(b) > 2*blockLen {
-		o.blocks = slices.Insert(o.blocks, i+1, slices.Clone(b[blockLen:]))
-		clear(b[blockLen:])
-		b = b[:blockLen]
-	}
-	o.blocks[i] = b
-}
-
-// remove drops a lock that is in it.
+// remove deletes a lock that is in the index.
 func (o *ordered) remove(l *lock) {
-	if o.loose.remove(l) {
-		return
-	}
-	i, at := o.find(l.key)
-	if o.blocks[i] = slices.Delete(o.blocks[i], at, at+1); len(o.blocks[i]) == 0 {
-		o.blocks = slices.Delete(o.blocks, i, i+1)
+	if !o.unsorted.remove(l) {
+		o.tree.Delete(l)
 	}
 }
 
-// from yields the locks whose keys are k or greater, in order. It changes nothing: readers call it side by side.
-func (o *ordered) from(k lockKey) func(yield func(*lock) bool) {
+// from yields the locks whose keys are k or greater, in order. It does not modify o, so readers may
+// call it concurrently.
+func (o *ordered) from(k lockKey) iter.Seq[*lock] {
 	return func(yield func(*lock) bool) {
-		loose := slices.DeleteFunc(slices.Clone(o.loose), func(l *lock) bool { return l.key.compare(k) < 0 })
-		slices.SortFunc(loose, func(a, b *lock) int { return a.key.compare(b.key) })
-		for i, at := o.find(k); i < len(o.blocks); i, at = i+1, 0 {
-			for _, l := range o.blocks[i][at:] {
-				for ; len(loose) > 0 && loose[0].key.compare(l.key) < 0; loose = loose[1:] {
-					if !yield(loose[0]) {
-						return
-					}
-				}
-				if !yield(l) {
-					return
-				}
+		first := &lock{key: k}
+		rest := slices.DeleteFunc(slices.Clone(o.unsorted), func(l *lock) bool { return byKey(l, first) < 0 })
+		slices.SortFunc(rest, byKey)
+		more := true
+		o.tree.AscendGreaterOrEqual(first, func(l *lock) bool {
+			for ; more && len(rest) > 0 && byKey(rest[0], l) < 0; rest = rest[1:] {
+				more = yield(rest[0])
 			}
+			more = more && yield(l)
+			return more
+		})
+		if more {
+			slices.Values(rest)(yield)
 		}
-		slices.Values(loose)(yield)
 	}
 }
+
+func byKey(a, b *lock) int { return a.key.compare(b.key) }

@@ -13,10 +13,11 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// Names come out in order whatever came and went, from any one on, and blocks stay short.
+// After any additions and removals, locks are listed in order from any key, and a listing can stop
+// anywhere.
 func TestOrdered_Random(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 3))
-	var o ordered
+	o := newOrdered()
 	in := map[lockKey]*lock{}
 	for round := range 20_000 {
 		k := lockKey{fsmpb.Lock_Kind(rng.IntN(3)), fmt.Sprint(rng.IntN(3000))}
@@ -43,13 +44,16 @@ func TestOrdered_Random(t *testing.T) {
 		if diff := cmp.Diff(want, got, cmp.AllowUnexported(lockKey{})); diff != "" {
 			t.Fatalf("round %d, from %v (-want +got):\n%s", round, k, diff)
 		}
-		if len(o.loose) > maxLoose || round == 4000 && (len(o.loose) == 0 || len(o.blocks) < 2) {
-			t.Fatalf("round %d: %d loose locks and %d blocks", round, len(o.loose), len(o.blocks))
-		}
-		for _, b := range o.blocks {
-			if len(b) == 0 || len(b) > 2*blockLen {
-				t.Fatalf("a block of %d", len(b))
+		for _, stop := range []int{0, len(want) / 3, len(want) / 2, len(want) - 1} {
+			n := 0
+			for range o.from(k) { // panics if from yields again after the break
+				if n++; n > stop {
+					break
+				}
 			}
+		}
+		if len(o.unsorted) > maxUnsorted || round == 4000 && (len(o.unsorted) == 0 || o.tree.Len() == 0) {
+			t.Fatalf("round %d: %d unsorted locks and %d in the tree", round, len(o.unsorted), o.tree.Len())
 		}
 	}
 }
@@ -79,5 +83,32 @@ func TestMachine_Locks_Pages(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+// BenchmarkOrdered replaces the oldest of n held locks, and lists a page of 100.
+func BenchmarkOrdered(b *testing.B) {
+	for _, n := range []int{512, 100_000} {
+		o, locks := newOrdered(), make([]*lock, n)
+		for i, x := range rand.New(rand.NewPCG(1, 2)).Perm(n) {
+			locks[i] = &lock{key: lockKey{name: fmt.Sprintf("lock/%d", x)}}
+			o.add(locks[i])
+		}
+		b.Run(fmt.Sprintf("replace/%d", n), func(b *testing.B) {
+			for i := 0; b.Loop(); i++ {
+				o.remove(locks[i%n])
+				o.add(locks[i%n])
+			}
+		})
+		b.Run(fmt.Sprintf("page/%d", n), func(b *testing.B) {
+			for i := 0; b.Loop(); i++ {
+				left := 100
+				for range o.from(locks[i%n].key) {
+					if left--; left == 0 {
+						break
+					}
+				}
+			}
+		})
 	}
 }

@@ -25,7 +25,7 @@ type lock struct {
 	waiters  []*claimant  // by ticket: first come, first served
 	permits  uint32       // total of a semaphore; zero: it is none
 	closures []*closure   // by token; while there is one, nobody is granted
-	loose    int          // its place in ordered.loose; zero: it is in a block
+	unsorted int          // its position in ordered.unsorted; zero: it is in the tree
 }
 
 // claimant is who holds or waits, and for what. It has a place in the queue of each of its names, all under one ticket
@@ -61,7 +61,7 @@ type closure struct {
 	over  bool
 }
 
-func (l *lock) position() *int     { return &l.loose }
+func (l *lock) position() *int     { return &l.unsorted }
 func (c *claimant) position() *int { return &c.dirty }
 
 func (c *claimant) isGone() bool { return c.gone }

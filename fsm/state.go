@@ -85,6 +85,7 @@ func newState(version uint32, first Token) *state {
 		members:  map[string]*member{},
 		nonces:   map[[NonceSize]byte]*session{},
 		locks:    map[lockKey]*lock{},
+		names:    newOrdered(),
 		jobs:     map[string]*job{},
 		ok:       status(fsmpb.Result_OK),
 	}
