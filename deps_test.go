@@ -50,7 +50,7 @@ func goList(t *testing.T, args ...string) []listed {
 	}
 }
 
-// TestLayers: who may import whom (DESIGN: layers), for the code of every package and for its tests.
+// TestLayers: who may import whom, for the code of every package and for its tests.
 func TestLayers(t *testing.T) {
 	for _, p := range goList(t, "-e", "-json=ImportPath,Imports,TestImports,XTestImports", "./...") {
 		from := strings.TrimPrefix(strings.TrimPrefix(p.ImportPath, module), "/")

@@ -26,8 +26,8 @@ func block(t *testing.T, out, heading string) string {
 	return rest
 }
 
-// A holder that is paused between check and write overwrites the next one's write, and with fencing tokens its write is refused;
-// each event is one line, and nothing is left: case 15.
+// A holder that is paused between check and write overwrites the next one's write, and with fencing
+// tokens its write is refused; each event is one line, and nothing is left.
 func TestProcess_Fencing(t *testing.T) {
 	t.Parallel()
 	x := procstest.Start(t, "fencing", procstest.Patience)

@@ -19,8 +19,11 @@ func startNightly(t *testing.T, blows int) *procstest.Story {
 	return procstest.Start(t, "nightly", procstest.Patience+time.Duration(blows)*20*time.Second, "-blows", strconv.Itoa(blows))
 }
 
-// TestProcess_Nightly: with a job every second and whoever runs it killed or stopped, again and again, each date has exactly one completed
-// run, the gaps are bounded, a late run is refused, and nothing stops for good (case 45).
+// TestProcess_Nightly: with a job every second and whoever runs it killed or stopped, again and
+// again, each date has exactly one completed run, the gaps are bounded, a late run is refused, and
+// nothing stops for good.
+//
+// See https://github.com/dkron-io/dkron/issues/998.
 func TestProcess_Nightly(t *testing.T) {
 	t.Parallel()
 	n := 2 * procstest.Kills(t)

@@ -12,7 +12,8 @@ import (
 	"github.com/oarlock/oarlock/examples/internal/procs/procstest"
 )
 
-// Through a kill, a late write and a lost majority each customer is billed exactly once, and a late write is refused (cases 15, 42).
+// Through a kill, a late write and a lost majority each customer is billed exactly once, and a late
+// write is refused.
 func TestProcess_Quickstart(t *testing.T) {
 	t.Parallel()
 	x := procstest.Start(t, "quickstart", procstest.Patience)

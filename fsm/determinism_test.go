@@ -15,9 +15,12 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Five replicas of one log, with other numbers of processors, other cuts, crashes, restarts and snapshots, come to the same results for each entry and the
-// same state. A map that is iterated in its own order anywhere in Apply has another one on each of them (case 67).
-func TestCase067_SameLogSameResults(t *testing.T) {
+// Five replicas of one log, with other numbers of processors, other cuts, crashes, restarts and
+// snapshots, come to the same results for each entry and the same state. A map that is iterated in
+// its own order anywhere in Apply has another one on each of them.
+//
+// See https://github.com/hashicorp/nomad/pull/13725.
+func TestDeterminism_SameLogSameResults(t *testing.T) {
 	ref, es, want := generate(t, 67, underRace(1500, 150))
 	before := runtime.GOMAXPROCS(0)
 	defer runtime.GOMAXPROCS(before)
@@ -30,8 +33,11 @@ func TestCase067_SameLogSameResults(t *testing.T) {
 	}
 }
 
-// The package has no clock, no randomness, no goroutine and nothing of the operating system: what it does follows from the log alone (case 67).
-func TestCase067_NothingButTheLog(t *testing.T) {
+// The package has no clock, no randomness, no goroutine and nothing of the operating system: what
+// it does follows from the log alone.
+//
+// See https://github.com/hashicorp/nomad/pull/13725.
+func TestDeterminism_DependsOnlyOnTheLog(t *testing.T) {
 	imports := []string{"math/rand", "math/rand/v2", "crypto/rand", "os", "net", "runtime", "syscall", "maps"}
 	clocks := []string{"Now", "Since", "Until", "After", "AfterFunc", "NewTimer", "NewTicker", "Tick", "Sleep"}
 	files, err := os.ReadDir(".")

@@ -124,9 +124,12 @@ func TestMachine_Sync(t *testing.T) {
 	}
 }
 
-// A machine whose storage fails in the middle of an Apply does nothing any more, holds no claim, and is whole again
-// once it is opened anew (case 9: an apply that fails on one replica only must stop that replica).
-func TestCase009_StorageFailsDuringApply(t *testing.T) {
+// A machine whose storage fails in the middle of an Apply does nothing any more, holds no claim,
+// and is whole again once it is opened anew (an apply that fails on one replica only must stop that
+// replica).
+//
+// See https://github.com/etcd-io/etcd/issues/12535.
+func TestApply_HaltsWhenStorageFails(t *testing.T) {
 	var broken atomic.Bool
 	fault := errors.New("bad sector")
 	fs := errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {

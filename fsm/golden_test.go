@@ -54,7 +54,9 @@ func goldenConfig(t testing.TB) *shard {
 	return s
 }
 
-// Snapshots of every released version restore for ever, to the same state, and go on (case 119's kind).
+// Snapshots of every released version restore for ever, to the same state, and go on.
+//
+// See https://github.com/etcd-io/etcd/issues/10600.
 func TestMachine_Restore_Golden(t *testing.T) {
 	for _, g := range goldens() {
 		t.Run(g.file, func(t *testing.T) {

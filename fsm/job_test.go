@@ -16,9 +16,11 @@ import (
 
 func jobOp(id Token, seq uint64, name string) *fsmpb.Op { return lockOf(fsmpb.Lock_JOB, id, seq, name) }
 
-// A job that fails or whose runner dies is run again with a higher token and attempt; once it is completed, by the
-// holder of the grant alone, everybody gets its record and nobody runs it (case 45).
-func TestCase045_JobIsCompletedOnce(t *testing.T) {
+// A job that fails or whose runner dies is run again with a higher token and attempt; once it is
+// completed, by the holder of the grant alone, everybody gets its record and nobody runs it.
+//
+// See https://github.com/dkron-io/dkron/issues/998.
+func TestJob_IsCompletedOnce(t *testing.T) {
 	s := owned(t)
 	a, b, c := s.session("a"), s.session("b"), s.session("c")
 	first := s.want(fsmpb.Result_OK, jobOp(a, 1, "j"))

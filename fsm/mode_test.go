@@ -88,9 +88,11 @@ func TestMachine_CancelLock_LetsReadersThrough(t *testing.T) {
 	s.wantState(fsmpb.Lock_LOCK, "x", "held a1 a2 waits")
 }
 
-// A name has one total of permits while it is in use, and is mutex or semaphore, not both; what does not fit is refused
-// and told the present total. A second release gains nothing (case 30).
-func TestCase030_PermitsMismatch(t *testing.T) {
+// A name has one total of permits while it is in use, and is mutex or semaphore, not both; what
+// does not fit is refused and told the present total. A second release gains nothing.
+//
+// See https://github.com/apache/helix/pull/2515.
+func TestSemaphore_PermitsMismatch(t *testing.T) {
 	s := owned(t)
 	a, b := s.session("a"), s.session("b")
 	p := s.want(fsmpb.Result_OK, permitOp(a, 1, "s", 2)).Token
@@ -143,8 +145,10 @@ func TestMachine_SetPermits(t *testing.T) {
 	s.want(fsmpb.Result_INVALID, permitsOp("s", MaxPermits+1))
 }
 
-// However holders die, cancel and release, permits neither leak nor multiply (case 29).
-func TestCase029_PermitsDoNotLeak(t *testing.T) {
+// However holders die, cancel and release, permits neither leak nor multiply.
+//
+// See https://github.com/apache/curator/issues/835.
+func TestSemaphore_PermitsDoNotLeak(t *testing.T) {
 	r := rand.New(rand.NewPCG(29, 1))
 	s := owned(t)
 	const permits = 5

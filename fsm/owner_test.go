@@ -103,8 +103,10 @@ func TestMachine_Apply_InvalidClaims(t *testing.T) {
 	}
 }
 
-// A session is hot under the owner that renewed it in the log; a claim without keep makes all cold, and adds the
-// wait only to those that were cold before the claim that it replaces (case 3's kind).
+// A session is hot under the owner that renewed it in the log; a claim without keep makes all cold,
+// and adds the wait only to those that were cold before the claim that it replaces.
+//
+// See https://github.com/etcd-io/etcd/issues/5571.
 func TestMachine_Apply_SilenceOverClaims(t *testing.T) {
 	s := owned(t)
 	hot, cold, dead := s.session("hot"), s.session("cold"), s.session("dead")

@@ -304,8 +304,10 @@ func (p *replica) follow(ref *shard, es []Entry, want []Applied) {
 	}
 }
 
-// The same log gives the same state and the same results, however it is cut into calls, through crashes that lose
-// what was not synced, restarts, snapshots and entries that come twice (cases 9 and 12's kind).
+// The same log gives the same state and the same results, however it is cut into calls, through
+// crashes that lose what was not synced, restarts, snapshots and entries that come twice.
+//
+// See https://github.com/etcd-io/etcd/issues/12535.
 func TestMachine_Replay(t *testing.T) {
 	for seed := range underRace[uint64](8, 2) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -325,7 +327,7 @@ type waitKey struct {
 	seq     uint64
 }
 
-// Tokens strictly rise, over claims, sessions and grants, and no election or job is ever granted twice at once (invariant 1).
+// Tokens strictly rise, over claims, sessions and grants, and no election or job is ever granted twice at once.
 func TestMachine_Apply_TokensRise(t *testing.T) {
 	for seed := range uint64(4) {
 		_, _, want := generate(t, 100+seed, 250)

@@ -82,8 +82,10 @@ func TestClaim_AcceptsStamp(t *testing.T) {
 	}
 }
 
-// A hot session's silence is unknown to the next owner; a cold one's grows by the wait, up to the limit (case 3's
-// kind: failovers do not keep a dead session alive, nor do they end a live one early).
+// A hot session's silence is unknown to the next owner; a cold one's grows by the wait, up to the
+// limit (failovers do not keep a dead session alive, nor do they end a live one early).
+//
+// See https://github.com/etcd-io/etcd/issues/5571.
 func TestSilenceAfterClaim(t *testing.T) {
 	const ttl = 100 * time.Second
 	limit := SessionLimit(ttl)

@@ -79,8 +79,10 @@ func TestMachine_EndSessions_Many(t *testing.T) {
 	}
 }
 
-// Locks, elections, jobs and sessions that are over leave nothing, in memory or storage (case 154).
-func TestCase154_IdleNamesLeaveNoState(t *testing.T) {
+// Locks, elections, jobs and sessions that are over leave nothing, in memory or storage.
+//
+// See https://github.com/hashicorp/consul/issues/1427.
+func TestMachine_IdleNamesLeaveNoState(t *testing.T) {
 	s := owned(t)
 	keys := func() (n int) {
 		if err := eachRecord(s.db, s.m.keyspace.sp, func([]byte, []byte) error { n++; return nil }); err != nil {

@@ -121,7 +121,9 @@ func TestMachine_EndFormer(t *testing.T) {
 	}
 }
 
-// Renew and Checkpoint say per session whether it exists; a dead one is not revived (case 26).
+// Renew and Checkpoint say per session whether it exists; a dead one is not revived.
+//
+// See https://github.com/leandromoreira/redlock-rb/issues/36.
 func TestMachine_Renew_Dead(t *testing.T) {
 	s := owned(t)
 	a, b := s.session("a"), s.session("b")

@@ -84,8 +84,8 @@ func TestMachine_Restore_Older(t *testing.T) {
 	s.do(putOp("goes", "on"))
 }
 
-// A stream that is cut, changed in any byte, stopped or unreadable leaves the state as it was, and no trace
-// (case 118's kind).
+// A stream that is cut, changed in any byte, stopped or unreadable leaves the state as it was, and
+// no trace.
 func TestMachine_Restore_Broken(t *testing.T) {
 	small := owned(t)
 	small.do(putOp("k", "v"), lockOp(small.session("n"), 1, "x"))
@@ -156,7 +156,7 @@ func foreign(t testing.TB, db *pebble.DB, sp space) int {
 	return n
 }
 
-// A crash at any step of a Restore leaves the old state or the new one, whole, and nothing else (case 118).
+// A crash at any step of a Restore leaves the old state or the new one, whole, and nothing else.
 func TestMachine_Restore_Crash(t *testing.T) {
 	next := furnished(t)
 	b := stream(t, next.m)

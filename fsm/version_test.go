@@ -127,9 +127,11 @@ func unknownEntries() map[string]func() *fsmpb.Entry {
 	}
 }
 
-// An entry that a machine does not understand halts it there: what is before it is applied, of itself nothing, and
-// nothing after it, ever. Another machine that understands it goes on.
-func TestCase140_UnknownEntryHalts(t *testing.T) {
+// An entry that a machine does not understand halts it there: what is before it is applied, of
+// itself nothing, and nothing after it, ever. Another machine that understands it goes on.
+//
+// See https://github.com/hashicorp/consul/issues/2889.
+func TestVersion_UnknownEntryHalts(t *testing.T) {
 	for name, bad := range unknownEntries() {
 		t.Run(name, func(t *testing.T) {
 			s := newShard(t, firstOnly())
@@ -218,9 +220,11 @@ func TestMachine_Apply_Malformed(t *testing.T) {
 	s.want(fsmpb.Result_OK, touchOp())
 }
 
-// Until the cluster is raised, a newer machine refuses what is new and is equal to an older one; afterwards the older
-// one has halted and refuses to open what was raised (case 140, case 142).
-func TestCase142_OldMachineRefusesRaisedState(t *testing.T) {
+// Until the cluster is raised, a newer machine refuses what is new and is equal to an older one;
+// afterwards the older one has halted and refuses to open what was raised.
+//
+// See https://github.com/etcd-io/etcd/issues/13514.
+func TestVersion_OldMachineRefusesRaisedState(t *testing.T) {
 	oldFS := vfs.NewMem()
 	oldDB := openDB(t, oldFS)
 	old, err := Open(oldDB, 1, 1, firstOnly())
@@ -288,9 +292,11 @@ func TestMachine_Apply_VersionNotRaised(t *testing.T) {
 	}
 }
 
-// A snapshot is written in the cluster's version, whoever writes it: an older machine reads it until the cluster was
-// raised, and then refuses it without harm.
-func TestCase144_SnapshotAcrossVersions(t *testing.T) {
+// A snapshot is written in the cluster's version, whoever writes it: an older machine reads it
+// until the cluster was raised, and then refuses it without harm.
+//
+// See https://github.com/hashicorp/consul/issues/633.
+func TestVersion_SnapshotAcrossVersions(t *testing.T) {
 	newer := newShard(t, second())
 	newer.claim("a", 1)
 	newer.do(openOp("n", 1, 1e9), putOp("k", "v"))

@@ -34,7 +34,8 @@ func TestMembership_Failure(t *testing.T) {
 			w.until(5*time.Second, "it is alive again", func() bool { return converged(sites) })
 		})
 	})
-	// One node that cannot be heard makes no other node look failed (case 73).
+	// One node that cannot be heard makes no other node look failed.
+	// See https://github.com/hashicorp/consul/issues/5928.
 	t.Run("SickNodeSpreadsNoDoubt", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			sites := w.startAll(7)
@@ -79,7 +80,8 @@ func (w *world) loseOne(n int) time.Duration {
 }
 
 func TestMembership_Restart(t *testing.T) {
-	// A node that was killed and restarts at once at another address is accepted at once, by all (case 69).
+	// A node that was killed and restarts at once at another address is accepted at once, by all.
+	// See https://github.com/hashicorp/memberlist/issues/157.
 	t.Run("NewAddressAtOnce", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			sites := w.startAll(5)
@@ -94,7 +96,8 @@ func TestMembership_Restart(t *testing.T) {
 			}
 		})
 	})
-	// The same after it was given up, and after a clean leave (case 69).
+	// The same after it was given up, and after a clean leave.
+	// See https://github.com/hashicorp/memberlist/issues/157.
 	t.Run("NewAddressAfterFailureOrLeave", func(t *testing.T) {
 		for _, leave := range []bool{false, true} {
 			inWorld(t, func(t *testing.T, w *world) {
@@ -222,7 +225,8 @@ func TestMembership_Conflict(t *testing.T) {
 }
 
 func TestMembership_Split(t *testing.T) {
-	// A split that lasts longer than the gossip library remembers the dead heals by itself (case 77).
+	// A split that lasts longer than the gossip library remembers the dead heals by itself.
+	// See https://github.com/uber/ringpop-go/pull/135.
 	t.Run("HealsByItself", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			sites := w.startAll(6)

@@ -101,7 +101,8 @@ func TestWire_Stop(t *testing.T) {
 }
 
 func TestWire_Accept(t *testing.T) {
-	// The number of streams at one time is bounded; closing one makes room (case 145).
+	// The number of streams at one time is bounded; closing one makes room.
+	// See https://github.com/hashicorp/memberlist/issues/362.
 	t.Run("StreamCap", func(t *testing.T) {
 		inWire(t, func(t *testing.T, w *wire, peer *memnet.Endpoint) {
 			var last net.Conn
@@ -122,7 +123,8 @@ func TestWire_Accept(t *testing.T) {
 			}
 		})
 	})
-	// A stream that never ends is cut off (case 145).
+	// A stream that never ends is cut off.
+	// See https://github.com/hashicorp/memberlist/issues/362.
 	t.Run("ByteCap", func(t *testing.T) {
 		inWire(t, func(t *testing.T, w *wire, peer *memnet.Endpoint) {
 			c := dialled(t, peer)
@@ -178,7 +180,9 @@ func TestLogWriter_Write(t *testing.T) {
 	}
 }
 
-// Garbage and bombs from the network are survived, and are no members (case 145).
+// Garbage and bombs from the network are survived, and are no members.
+//
+// See https://github.com/hashicorp/memberlist/issues/362.
 func TestGossip_Garbage(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		sites := w.startAll(2)

@@ -45,7 +45,8 @@ func TestMembership_Members(t *testing.T) {
 			}
 		})
 	})
-	// Members of another cluster are shown, with their cluster; the node decides (case 79).
+	// Members of another cluster are shown, with their cluster; the node decides.
+	// See https://github.com/grafana/mimir/issues/6187.
 	t.Run("ForeignClusterIsVisible", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			a := w.start(record(1, addrOf(1)), nil, func(c *Config) { c.Self.Cluster = testID(100) })
@@ -77,7 +78,8 @@ func TestMembership_Update(t *testing.T) {
 			t.Log("change spread in", took)
 		})
 	})
-	// 512 bytes are accepted, 513 are refused and change nothing, also at Open (case 74).
+	// 512 bytes are accepted, 513 are refused and change nothing, also at Open.
+	// See https://github.com/hashicorp/memberlist/issues/191.
 	t.Run("LimitOf512Bytes", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			s := w.start(record(1, addrOf(1)), nil)
@@ -142,7 +144,8 @@ func TestMembership_Update(t *testing.T) {
 }
 
 func TestMembership_Leave(t *testing.T) {
-	// Everybody sees a node that left as Left, never as Failed, also when packets are lost (case 72).
+	// Everybody sees a node that left as Left, never as Failed, also when packets are lost.
+	// See https://github.com/hashicorp/consul/issues/3706.
 	t.Run("SeenAsLeftByAll", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			sites := w.startAll(6)
@@ -176,7 +179,8 @@ func TestMembership_Leave(t *testing.T) {
 			w.until(40*time.Second, "4 knows that 3 left", func() bool { return stateOf(sites[3], testID(3)) == Left })
 		})
 	})
-	// After Leave all calls answer at once, and a second Leave says ErrClosed (case 71).
+	// After Leave all calls answer at once, and a second Leave says ErrClosed.
+	// See https://github.com/hashicorp/memberlist/issues/217.
 	t.Run("IsFinal", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			s := w.start(record(1, addrOf(1)), nil)
@@ -218,7 +222,8 @@ func TestMembership_Leave(t *testing.T) {
 }
 
 func TestMembership_Close(t *testing.T) {
-	// Close and Open in one process, 20 times, at the same address, always work (case 71).
+	// Close and Open in one process, 20 times, at the same address, always work.
+	// See https://github.com/hashicorp/memberlist/issues/217.
 	t.Run("OpenAgain", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			a := w.start(record(1, addrOf(1)), nil)

@@ -60,7 +60,8 @@ func TestRecord_Encode(t *testing.T) {
 }
 
 func TestRecord_Decode(t *testing.T) {
-	// Each field of what a peer sends is checked (case 145).
+	// Each field of what a peer sends is checked.
+	// See https://github.com/hashicorp/memberlist/issues/362.
 	t.Run("Refused", func(t *testing.T) {
 		for name, edit := range map[string]func(*memberpb.Record){
 			"no version":      func(m *memberpb.Record) { m.Version = 0 },
@@ -117,7 +118,9 @@ func TestRecord_Decode(t *testing.T) {
 	})
 }
 
-// No bytes make the decoder panic, and what it accepts can be encoded and decoded to the same (case 145).
+// No bytes make the decoder panic, and what it accepts can be encoded and decoded to the same.
+//
+// See https://github.com/hashicorp/memberlist/issues/362.
 func FuzzRecord_Decode(f *testing.F) {
 	b, err := encode(full())
 	if err != nil {

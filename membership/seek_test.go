@@ -109,7 +109,8 @@ func TestMembership_Secret(t *testing.T) {
 	with := func(secret []byte, olds ...[]byte) func(*Config) {
 		return func(c *Config) { c.Secret, c.OldSecrets = secret, olds }
 	}
-	// Nodes with one secret see each other, another or no secret sees nothing and is not seen (case 146).
+	// Nodes with one secret see each other, another or no secret sees nothing and is not seen.
+	// See https://github.com/hashicorp/memberlist/issues/371.
 	t.Run("SeparatesStrangers", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			sites := w.startAll(3, with(old))
@@ -127,7 +128,8 @@ func TestMembership_Secret(t *testing.T) {
 			}
 		})
 	})
-	// A secret is replaced one node at a time, in three rounds, and no member is ever failed (case 147).
+	// A secret is replaced one node at a time, in three rounds, and no member is ever failed.
+	// See https://github.com/hashicorp/serf/issues/579.
 	t.Run("Rotation", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			sites := w.startAll(3, with(old))

@@ -42,7 +42,8 @@ func state(tab *table, i int) State {
 }
 
 func TestTable_State(t *testing.T) {
-	// What others say is not enough to be Failed; an own unanswered ping is not either; both are (case 73).
+	// What others say is not enough to be Failed; an own unanswered ping is not either; both are.
+	// See https://github.com/hashicorp/consul/issues/5928.
 	t.Run("NeedsBothEvidences", func(t *testing.T) {
 		for _, order := range [][]func(*table, string){{(*table).gone, (*table).silent}, {(*table).silent, (*table).gone}} {
 			tab := told(t, 2)
@@ -115,7 +116,9 @@ func TestTable_Vet(t *testing.T) {
 			t.Errorf("got %v at %s, want failed at %s", m.State, m.Addr, addrOf(9))
 		}
 	})
-	// What cannot be read is refused, and there is one notice for each sender, however often it comes (case 145).
+	// What cannot be read is refused, and there is one notice for each sender, however often it
+	// comes.
+	// See https://github.com/hashicorp/memberlist/issues/362.
 	t.Run("NonsenseIsLoggedOnce", func(t *testing.T) {
 		tab := told(t)
 		for range 3 {
@@ -185,7 +188,8 @@ func TestTable_Admit(t *testing.T) {
 }
 
 func TestTable_Limit(t *testing.T) {
-	// No more than maxMembers are kept: those that are gone make room, those that are up do not (case 146).
+	// No more than maxMembers are kept: those that are gone make room, those that are up do not.
+	// See https://github.com/hashicorp/memberlist/issues/371.
 	t.Run("MemberCap", func(t *testing.T) {
 		tab := told(t)
 		for i := 2; i <= maxMembers; i++ {
@@ -204,7 +208,8 @@ func TestTable_Limit(t *testing.T) {
 			t.Errorf("got %d members, want %d", n, maxMembers)
 		}
 	})
-	// Members that left are forgotten after an hour, failed ones after three days, others never (case 78).
+	// Members that left are forgotten after an hour, failed ones after three days, others never.
+	// See https://github.com/grafana/dskit/issues/207.
 	t.Run("Forget", func(t *testing.T) {
 		tab := told(t, 2, 3, 4)
 		hear(t, tab, claim{Record: record(3, addrOf(2)), revision: 2, leaving: true})

@@ -69,8 +69,10 @@ func acquirers() map[string]func(context.Context, *node.Shard, *node.LockOptions
 	}
 }
 
-// Options that are out of their bounds are refused by every call that takes them, with an error that tells the bounds, before anybody is asked; at a
-// bound they are taken as given: cases 66 and 159.
+// Every call rejects out-of-range options locally, with an error that states the bounds. Values
+// exactly at a bound are accepted unchanged.
+//
+// See https://github.com/hashicorp/consul/issues/1682.
 func TestLockOptions_Bounds(t *testing.T) {
 	const maxHold, maxGrace, maxValue = 366 * 24 * time.Hour, 24 * time.Hour, 64 << 10
 	refused := map[string]struct {
@@ -142,8 +144,9 @@ func TestLockOptions_Bounds(t *testing.T) {
 	})
 }
 
-// LockAll takes 1 to 64 names, none twice, and a semaphore 1 to 1,048,576 permits, the same for all: the rest is refused with the bounds, before anybody is
-// asked, but for another number of permits, which only the owner knows of. Values of elections and results of jobs have bounds too.
+// LockAll takes 1 to 64 distinct names, and a semaphore takes 1 to 1,048,576 permits. Other counts
+// are rejected locally with the bounds; only the owner can detect callers that disagree on the
+// number of permits. Election values and job results are bounded too.
 func TestShard_CountsAndSizes(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		ctx, s := t.Context(), c.Node(harness.Others(c, c.AwaitOwner(1))[0]).ShardAt(1)

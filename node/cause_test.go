@@ -18,7 +18,7 @@ import (
 
 // The ctx of a call may end with the error of another call as its cause, as errgroup has it. That says nothing of this call.
 
-// What is held is given back, although its holder's ctx ended because another call was fenced off.
+// A grant is released even if its holder's context was cancelled with another call's ErrFenced.
 func TestGrant_GivenBackAfterAnothersError(t *testing.T) {
 	harness.Run(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
 		s := c.Node(0).ShardAt(1)
@@ -54,7 +54,8 @@ func TestGrant_GivenBackAfterAnothersError(t *testing.T) {
 	})
 }
 
-// A watch whose ctx ended because another one found the history compacted ends, and does not list again and again.
+// A watch whose context was cancelled with another watch's ErrCompacted ends instead of relisting
+// forever.
 func TestWatch_RelistEndsWithAnothersError(t *testing.T) {
 	harness.Run(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
 		ctx, cancel := context.WithCancelCause(t.Context())
@@ -80,7 +81,8 @@ func (e *compactedElsewhere) Is(target error) bool {
 	return target == node.ErrCompacted && e.asked.Add(1) < compactedOften
 }
 
-// The error that ended the ctx of an Update or a ForceRelease is not taken for what the shard says: that there is no record, or that nothing was done.
+// Update and ForceRelease do not mistake their context's cause for the shard's reply that the
+// record is missing or that nothing was done.
 func TestShard_AnothersErrorIsNoAnswer(t *testing.T) {
 	harness.RunGated(t, nil, func(t *testing.T, h *harness.Gated) {
 		owner := h.AwaitOwner(1)
@@ -122,7 +124,8 @@ func TestShard_AnothersErrorIsNoAnswer(t *testing.T) {
 	})
 }
 
-// A RunOnce whose fn or ctx ended with another job's ErrAlreadyDone does not say that its own job is done. What else the error says stays.
+// If fn or ctx ends with another job's ErrAlreadyDone, RunOnce does not report its own job as done.
+// The rest of the error is preserved.
 func TestShard_RunOnce_AnotherJobIsDone(t *testing.T) {
 	harness.Run(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
 		s := c.Node(0).ShardAt(1)

@@ -287,9 +287,12 @@ func (c *churned) write(k int, s *churnedShard) {
 	}
 }
 
-// In a cluster of many shards whose nodes come, go and pause every two seconds, with replicas that follow them, no two nodes ever own a shard at one
-// instant, and what owners write never overlaps; when it comes to rest every shard has an owner and its replicas: case 127.
-func TestCase127_OwnersUnderChurn(t *testing.T) {
+// In a cluster of many shards whose nodes come, go and pause every two seconds, with replicas that
+// follow them, no two nodes ever own a shard at one instant, and what owners write never overlaps;
+// when it comes to rest every shard has an owner and its replicas.
+//
+// See https://github.com/apache/helix/issues/1027.
+func TestOwnership_ExclusiveUnderChurn(t *testing.T) {
 	t.Parallel()
 	shards := 32
 	if os.Getenv("OARLOCK_NIGHTLY") == "1" {

@@ -91,9 +91,11 @@ func closeFaults(m *machine) map[string]func(e *env.Env, err error) {
 	}
 }
 
-// What goes wrong while one part is closed is told by Close, together with the others' errors, and keeps no other part open: the node
-// opens again at once (case 153).
-func TestCase153_CloseErrors(t *testing.T) {
+// What goes wrong while one part is closed is told by Close, together with the others' errors, and
+// keeps no other part open: the node opens again at once.
+//
+// See https://github.com/lni/dragonboat/issues/416.
+func TestClose_ReportsAllErrors(t *testing.T) {
 	all := []string{"transport", "clock", "directory", "state", "raft"}
 	for name, fails := range map[string][]string{"none": nil, "transport": all[:1], "clock": all[1:2], "directory": all[2:3], "state": all[3:4], "raft": all[4:], "all": all} {
 		t.Run(name, func(t *testing.T) {
@@ -138,8 +140,11 @@ func (f hangingRaftFiles) MkdirAll(name string, perm os.FileMode) error {
 	return f.FS.MkdirAll(name, perm)
 }
 
-// Close returns though something else hangs than a write of the log: a read of a table, with the call that waits for it, or a file of the Raft library (case 102).
-func TestCase102_CloseWhileOtherFilesHang(t *testing.T) {
+// Close returns though something else hangs than a write of the log: a read of a table, with the
+// call that waits for it, or a file of the Raft library.
+//
+// See https://github.com/cockroachdb/cockroach/issues/50196.
+func TestClose_WhileOtherFilesHang(t *testing.T) {
 	for _, part := range []string{"table", "raft"} {
 		t.Run(part, func(t *testing.T) {
 			var hangs atomic.Pointer[string]

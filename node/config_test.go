@@ -117,7 +117,9 @@ func leaves(err error) []string {
 	return []string{err.Error()}
 }
 
-// Each wrong value gives one error, an ErrInvalid with the field, the value and what to do (cases 112 and 159).
+// Each wrong value gives one error, an ErrInvalid with the field, the value and what to do.
+//
+// See https://github.com/rqlite/rqlite/issues/710.
 func TestConfig_Validate(t *testing.T) {
 	for _, b := range badConfigs() {
 		c := validConfig()

@@ -13,8 +13,10 @@ import (
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 
-// A voter is removed only while a majority of the others keeps up, also when nobody has noticed yet that one of them is gone: its removal would be the last
-// entry of the group (case 91).
+// A voter is removed only while a majority of the others keeps up, also when nobody has noticed yet
+// that one of them is gone: its removal would be the last entry of the group.
+//
+// See https://github.com/hashicorp/consul/issues/405.
 func TestConforming_KeepsMajority(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -73,8 +73,10 @@ func TestStallWatch(t *testing.T) {
 	}
 }
 
-// What was cut off the log of a shard is given back, though nothing is written from then on (case 100).
-func TestCase100_IdleShardsRemains(t *testing.T) {
+// What was cut off the log of a shard is given back, though nothing is written from then on.
+//
+// See https://github.com/lni/dragonboat/issues/146.
+func TestLog_IdleShardFreesCompactedSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const large, small, size = 8, 40, 256 << 10 // too little for the store to merge its tables by itself
 		e := newMachine(t, memnet.New(memnet.Options{})).env()

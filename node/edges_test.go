@@ -16,7 +16,8 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// A value that the caller changes after its call ended is not what is written, however late it is written.
+// Changing a value after the call has returned does not change what is written, however late the
+// write happens.
 func TestShard_Put_KeepsNoValue(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		o := c.AwaitOwner(1)
@@ -46,7 +47,8 @@ func TestShard_Put_KeepsNoValue(t *testing.T) {
 	})
 }
 
-// A lock with a session of its own that fails leaves nothing, also at a node that does not own the shard: the next holder gets the lock at once.
+// A failed Lock with a session of its own leaves nothing behind, even on a node that is not the
+// owner. The next caller gets the lock at once.
 func TestShard_Lock_OwnSessionLeavesNothing(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		s := c.Node(harness.Others(c, c.AwaitOwner(1))[0]).ShardAt(1)
@@ -71,7 +73,7 @@ func TestShard_Lock_OwnSessionLeavesNothing(t *testing.T) {
 	})
 }
 
-// A lock may be released under its own context, which ends with it.
+// A lock can be released with its own context, which the release cancels.
 func TestLock_Unlock_UnderItsOwnContext(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		s := c.Node(harness.Others(c, c.AwaitOwner(1))[0]).ShardAt(1)
@@ -92,7 +94,7 @@ func TestLock_Unlock_UnderItsOwnContext(t *testing.T) {
 	})
 }
 
-// Locks that time out leave no context behind.
+// Lock calls that time out leak no context.
 func TestShard_Lock_TimeoutsLeakNothing(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		o := c.AwaitOwner(1)
@@ -111,7 +113,8 @@ func TestShard_Lock_TimeoutsLeakNothing(t *testing.T) {
 	})
 }
 
-// A preferred node that cannot take a shard over, since its disk stalls, does not take it down again and again.
+// A preferred node that cannot take over a shard because its disk is stalled causes no repeated
+// outages.
 func TestBalancer_StalledPreferredNode(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		time.Sleep(20 * time.Second) // every shard is where it is preferred
@@ -132,7 +135,8 @@ func TestBalancer_StalledPreferredNode(t *testing.T) {
 	})
 }
 
-// The lock of a dead node is free after the same time, however often that happened to one owner: lateness does not pile up.
+// A dead node's lock is freed after the same delay each time. Delays do not accumulate at the
+// owner.
 func TestSession_ExpiryDoesNotDrift(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: harness.SessionTTL(2 * time.Second)}, func(t *testing.T, c *nodetest.Cluster) {
 		caller := c.Add(func(c *node.Config) { c.NoReplicas = true })
@@ -162,7 +166,8 @@ func TestSession_ExpiryDoesNotDrift(t *testing.T) {
 	})
 }
 
-// A wait that its caller ends, or LockOptions.Wait, says nothing of the owner: what is called next goes to it directly, and at the owner to nobody else.
+// A wait ended by the caller or by LockOptions.Wait is no sign of an unreachable owner. The next
+// call is not relayed.
 func TestShard_Lock_EndedWaitCausesNoDetour(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
@@ -197,7 +202,8 @@ func TestShard_Lock_EndedWaitCausesNoDetour(t *testing.T) {
 	})
 }
 
-// A write whose ctx has ended says nothing of the owner either; and at the owner nothing does, neither a ctx that ends on the way nor a write that takes longer than an attempt.
+// A write whose context has ended causes no relaying. On the owner itself nothing does: neither a
+// context that ends midway nor a write that takes longer than one attempt.
 func TestShard_Put_EndedCtxCausesNoDetour(t *testing.T) {
 	harness.RunGated(t, nil, func(t *testing.T, h *harness.Gated) {
 		owner := h.AwaitOwner(1)
@@ -243,7 +249,8 @@ func TestShard_Put_EndedCtxCausesNoDetour(t *testing.T) {
 	})
 }
 
-// A node without replicas reaches the owner through a third one when the owner and the next one are silent, also if an attempt takes long.
+// A node without replicas reaches the owner through a third node when the owner and the first relay
+// are silent, even if attempts are long.
 func TestNode_Relay_TwoAreSilent(t *testing.T) {
 	slow := func(_ int, c *node.Config) { c.ElectionTimeout = 2 * time.Second }
 	harness.Run(t, 5, &nodetest.Options{Replicas: 5, Config: slow}, func(t *testing.T, c *nodetest.Cluster) {
@@ -272,7 +279,8 @@ func TestNode_Relay_TwoAreSilent(t *testing.T) {
 	})
 }
 
-// A shard whose owner runs no Own goes to a node that does, whichever of the others is cut off from the owner: also if that one would be preferred.
+// A shard whose owner does not run Own moves to a node that does, whichever other node is
+// partitioned from the owner, including the preferred one.
 func TestBalancer_PreferredNodeIsCutOff(t *testing.T) {
 	for k := range 2 {
 		t.Run(fmt.Sprint(k), func(t *testing.T) {
@@ -297,7 +305,8 @@ func TestBalancer_PreferredNodeIsCutOff(t *testing.T) {
 	}
 }
 
-// A session with a long TTL, whose node is cut off from the owner alone, is renewed through another node.
+// A session with a long TTL is renewed through a relay when its node is partitioned only from the
+// owner.
 func TestSession_RenewedThroughAnother(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		i := c.Add(func(c *node.Config) { c.NoReplicas = true })
@@ -318,7 +327,8 @@ func TestSession_RenewedThroughAnother(t *testing.T) {
 	})
 }
 
-// Callers who write again as soon as they are answered share each entry: the first of them does not get one of its own, for which the others wait.
+// Callers that write again right after each reply share log entries. The first caller does not get
+// an entry of its own that the others must wait for.
 func TestShard_Put_SharesEntries(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		const callers, each = 20, 50

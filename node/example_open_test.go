@@ -11,8 +11,11 @@ import (
 	"github.com/oarlock/oarlock/node"
 )
 
-// openAlone opens a node that is a cluster by itself, on loopback, in a new directory, and waits until its shard has an owner. A service has three of them
-// or more: see the README. The examples show the uses to copy, in which the context and the token of a hold reach whoever works under it: case 164.
+// openAlone opens a node that is a cluster by itself, on loopback, in a new directory, and waits
+// until its shard has an owner. A service has three of them or more: see the README. The examples
+// show the uses to copy, in which the context and the token of a hold reach whoever works under it.
+//
+// See https://github.com/go-redsync/redsync/issues/158.
 func openAlone(ctx context.Context) (n *node.Node, stop func(), err error) {
 	const lease = 600 * time.Millisecond // a short election, and a shard that is not lost when the machine stands still for a moment
 	dir, err := os.MkdirTemp("", "oarlock")

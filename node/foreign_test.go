@@ -58,9 +58,11 @@ func pair(t *testing.T, net *memnet.Network, log *memo) (x, y []*Node) {
 	return open(0), open(3)
 }
 
-// Two clusters whose gossip meets stay two: every node names the foreign ones in its status and log, no write or read reaches the other
-// cluster, and a request from there is refused as foreign (case 79).
-func TestCase079_ForeignCluster(t *testing.T) {
+// Two clusters whose gossip meets stay two: every node names the foreign ones in its status and
+// log, no write or read reaches the other cluster, and a request from there is refused as foreign.
+//
+// See https://github.com/grafana/mimir/issues/6187.
+func TestForeign_ClustersStaySeparate(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Options{Delay: time.Millisecond})
@@ -167,9 +169,11 @@ func rumour(t *testing.T, net *memnet.Network, addr string) (stop func(farewell 
 	}
 }
 
-// Nodes that heard of a cluster found none, also when enough carry Bootstrap, the cluster cannot be reached, and its only node has failed
-// since; they say why. A node that started later, and does not know, founds none with them. When all are restarted they found
-// (cases 83 and 114).
+// Nodes that heard of a cluster found none, also when enough carry Bootstrap, the cluster cannot be
+// reached, and its only node has failed since; they say why. A node that started later, and does
+// not know, founds none with them. When all are restarted they found.
+//
+// See https://github.com/hashicorp/raft/issues/122.
 func TestFounding_HeardOfCluster(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -10,7 +10,8 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// Get heeds its ctx also at the shard's owner, where it asks nobody: a loop that polls would go on there after its end.
+// Get checks its context even on the owner, where it sends no request. Otherwise a polling loop
+// there would never end.
 func TestShard_Get_EndedCtx(t *testing.T) {
 	harness.Run(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
 		s := c.Node(0).ShardAt(1)

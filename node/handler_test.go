@@ -13,8 +13,9 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// Probes tell a node that is of no use from one that has to be left alone: a lost quorum is no reason to kill a process, a node that belongs to no cluster
-// or lags behind gets no traffic, and one of several that start one after the other becomes ready although it has no quorum yet.
+// Probes distinguish a broken node from one that must be left alone. A lost quorum does not fail
+// liveness. A node without a cluster, or one that lags, is not ready. When nodes start one after
+// another, each becomes ready before there is a quorum.
 func TestNode_Handler(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		n := c.Node(0)
@@ -67,7 +68,8 @@ func TestNode_Handler(t *testing.T) {
 	})
 }
 
-// A node that belongs to no cluster is alive and not ready; one without replicas is ready once it has joined.
+// A node without a cluster is live but not ready. A node without replicas is ready once it has
+// joined.
 func TestNode_Handler_Unready(t *testing.T) {
 	harness.InBubble(t, func(t *testing.T) {
 		c := nodetest.New(t, 3, &nodetest.Options{Bootstrap: 3})
@@ -83,8 +85,9 @@ func TestNode_Handler_Unready(t *testing.T) {
 	})
 }
 
-// A rollout that gives nodes new disks goes on only once the replicas of the last one were made anew: the next one may have the last but one copy. A node that comes back in its directory is not waited
-// for, nor is a cluster that was founded just now.
+// A rollout that replaces disks continues only after the previous node's replicas were
+// re-replicated, because the next node may hold one of the last two copies. A node that keeps its
+// directory does not wait, nor does a newly bootstrapped cluster.
 func TestNode_Handler_Startup(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: harness.ReplaceAfter(30 * time.Second)}, func(t *testing.T, c *nodetest.Cluster) {
 		ok := func(i int) bool { return harness.Probe(c.Node(i), "/startupz").Code == http.StatusOK }
@@ -115,7 +118,8 @@ func TestNode_Handler_Startup(t *testing.T) {
 	})
 }
 
-// A founder that comes back in its directory has nothing to wait for, though nobody asked before and another node is away.
+// A bootstrap node that restarts in its directory passes the startup probe, even if it was never
+// probed before and another node is away.
 func TestNode_Handler_Startup_Founder(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		c.Kill(2)
@@ -128,7 +132,8 @@ func TestNode_Handler_Startup_Founder(t *testing.T) {
 	})
 }
 
-// Where nodes lose their disks, a new one that was whole says so no more when another is lost: the next one is to stay until its replicas were made anew.
+// With ephemeral disks, a new node that passed the startup probe fails it again when another node
+// is lost. The rollout must wait for re-replication.
 func TestNode_Handler_Startup_Ephemeral(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: func(_ int, c *node.Config) { c.Ephemeral = true }}, func(t *testing.T, c *nodetest.Cluster) {
 		i := c.Add(nil)
@@ -144,7 +149,7 @@ func TestNode_Handler_Startup_Ephemeral(t *testing.T) {
 	})
 }
 
-// A node that is to keep no replicas holds up no rollout, whoever else is away.
+// A node with NoReplicas never blocks a rollout, whichever other nodes are away.
 func TestNode_Handler_Startup_NoReplicas(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		c.Kill(harness.Others(c, c.AwaitOwner(1))[0])

@@ -13,10 +13,13 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// Every kind of hold keeps the contract of Hold from its grant to its release: tokens rise whatever the kind; a guarded write passes while it is held and is
-// fenced after; a release with a cancelled ctx is that error, changes nothing and can be repeated (case 18); of a hundred releases at once, by the
-// handle and by copies of it, one is nil and the others are ErrNotHeld (case 156); Done and Context end; the next holder gets it at once, and is not
-// touched by further releases of the old handle.
+// Every kind of hold follows the Hold contract from grant to release. Tokens rise across kinds, and
+// a guarded write succeeds while held and is fenced afterwards. A release with a cancelled context
+// returns that error and can be repeated. Of a hundred concurrent releases through the handle and
+// its copies, one returns nil and the rest ErrNotHeld. Done and Context end, and the next holder
+// gets the grant at once, unaffected by further releases of the old handle.
+//
+// See https://github.com/apache/curator/issues/1193.
 func TestHold_Conformance(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		i := harness.Others(c, c.AwaitOwner(1))[0]
@@ -64,7 +67,8 @@ func TestHold_Conformance(t *testing.T) {
 	})
 }
 
-// A hold that is released with a ctx that has ended, as by a deferred call in a request that was cancelled, is over at once, and free for others soon after.
+// A hold that is released with a cancelled context, as a deferred call in a cancelled request does,
+// ends locally at once and is free for others soon after.
 func TestHolds_ReleasedWithACancelledCtx(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: harness.SessionTTL(time.Hour)}, func(t *testing.T, c *nodetest.Cluster) {
 		i := harness.Others(c, c.AwaitOwner(1))[0]
@@ -96,7 +100,8 @@ func TestHolds_ReleasedWithACancelledCtx(t *testing.T) {
 	})
 }
 
-// A hold that is released with a ctx that ended with another hold, as in a callback of Own, is given back too: the cause of ctx says nothing of it.
+// A hold is released even if the context passed to the release ended with another hold, as in a
+// callback of Own. That context's cause says nothing about this hold.
 func TestHolds_ReleasedWithTheCtxOfAnother(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: harness.SessionTTL(time.Hour)}, func(t *testing.T, c *nodetest.Cluster) {
 		i := harness.Others(c, c.AwaitOwner(1))[0]
@@ -167,9 +172,11 @@ func releaseOnce(t *testing.T, k harness.HoldKind, h harness.Held) {
 	}
 }
 
-// Every kind of hold that is cut off says by the local clock that it is lost, before another is granted it, and finally: then its contexts have ended with ErrLost,
-// releasing it is ErrLost at once, without network and whatever the ctx, and touches nothing of the next holder; what it guarded is
-// fenced (cases 3, 23 and 157). An Ownership behaves alike.
+// Every kind of partitioned hold, and an Ownership, reports its loss by the local clock before
+// anybody else is granted it. The loss is final: contexts end with ErrLost, guarded writes are
+// fenced, and a release returns ErrLost at once without affecting the next holder.
+//
+// See https://github.com/etcd-io/etcd/issues/5571.
 func TestHold_Conformance_Loss(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		for _, at := range []string{"Other", "Owner"} {
@@ -259,9 +266,12 @@ func wantLost(ctx context.Context, t *testing.T, what string, h harness.Held) {
 	}
 }
 
-// A release without a majority is an error, and one that was sent ends the trust; repeated later it takes effect at once. If nobody repeats it the name is free when
-// the session ends. That holds for every kind, at the owner and elsewhere: case 18.
-func TestCase018_ReleaseWithoutQuorumCanBeRepeated(t *testing.T) {
+// A release without a quorum fails, and once it was sent the hold is no longer valid. Repeating it
+// later takes effect at once; otherwise the name is freed when the session ends. This holds for
+// every kind of hold, on the owner and elsewhere.
+//
+// See https://github.com/apache/curator/issues/1193.
+func TestHold_ReleaseWithoutQuorumCanBeRepeated(t *testing.T) {
 	const ttl = 8 * time.Second
 	harness.Run(t, 3, &nodetest.Options{Config: harness.SessionTTL(ttl)}, func(t *testing.T, c *nodetest.Cluster) {
 		for _, at := range []string{"Other", "Owner"} {
@@ -335,7 +345,7 @@ func TestCase018_ReleaseWithoutQuorumCanBeRepeated(t *testing.T) {
 	})
 }
 
-// The zero value of every hold is not held, and harmless.
+// The zero value of every kind of hold is not held and is safe to use.
 func TestHold_Zero(t *testing.T) {
 	for _, h := range []node.Hold{&node.Lock{}, &node.Permit{}, &node.Leadership{}, &node.Run{}, &node.Session{}, node.Ownership{}} {
 		if h.Token() != 0 || !errors.Is(h.Check(), node.ErrNotHeld) || !harness.IsDone(h) || context.Cause(h.Context(t.Context())) == nil {
@@ -352,7 +362,8 @@ func TestHold_Zero(t *testing.T) {
 	}
 }
 
-// A leader that asks for a context for each piece of its work has one for each parent, and not one more each time, for weeks.
+// Context returns one context per parent, so a leader that calls it for each piece of work does not
+// accumulate contexts.
 func TestHold_Context_SameParent(t *testing.T) {
 	harness.Run(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
 		for _, k := range harness.HoldKinds() {

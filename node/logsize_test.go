@@ -19,7 +19,9 @@ import (
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 
-// The Raft log is cut by its size: large records would fill the disk (case 100).
+// The Raft log is cut by its size: large records would fill the disk.
+//
+// See https://github.com/lni/dragonboat/issues/146.
 func TestLog_IsCutBySize(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

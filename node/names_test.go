@@ -176,8 +176,11 @@ func keyed(ctx context.Context, s, other *node.Shard) map[string]func(key string
 	}
 }
 
-// A name or key is any bytes, 1 to 1024 of them: text or not, with NUL or not; each call takes them and others see the same bytes. An empty one is ErrInvalid and a longer one
-// ErrTooLarge, with the bounds, before anybody is asked, by every call that takes one: case 66.
+// A name or key is any 1 to 1,024 bytes, including NUL and invalid UTF-8, and other nodes see the
+// same bytes. Every call locally rejects an empty one with ErrInvalid and a longer one with
+// ErrTooLarge, and states the bounds.
+//
+// See https://github.com/hashicorp/consul/issues/1682.
 func TestShard_NamesAndKeys(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
@@ -207,7 +210,8 @@ func TestShard_NamesAndKeys(t *testing.T) {
 	})
 }
 
-// Names differ in every byte: none is cut at a NUL, mended to be text, or folded.
+// Every byte of a name counts. Names are not truncated at a NUL, repaired to valid UTF-8, or
+// case-folded.
 func TestShard_Lock_NamesAreDistinct(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		s := c.Node(harness.Others(c, c.AwaitOwner(1))[0]).ShardAt(1)

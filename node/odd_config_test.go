@@ -14,8 +14,8 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// A range that is upside down or elsewhere is empty, a limit is one from 1 on, and what cannot be answered is refused; with a replica and without, now and
-// as of a former revision.
+// An inverted or disjoint range is empty, a limit applies from 1 upward, and a request that cannot
+// be answered is rejected. This holds with and without a replica, and at earlier revisions.
 func TestShard_List_OddInput(t *testing.T) {
 	harness.Run(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
 		remote := c.Add(func(c *node.Config) { c.NoReplicas = true })
@@ -83,7 +83,8 @@ func listed(ctx context.Context, s *node.Shard, prefix string, o *node.ListOptio
 	return keys, nil
 }
 
-// A watch from the next revision, or of a prefix that no key can have, waits like any other; what it cannot do ends it at once, with one error.
+// A watch from the next revision, or on a prefix that no key can have, waits like any other. An
+// impossible request ends the watch at once with one error.
 func TestShard_Watch_OddInput(t *testing.T) {
 	harness.Run(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
 		remote := c.Add(func(c *node.Config) { c.NoReplicas = true })
@@ -139,8 +140,8 @@ func TestShard_Watch_OddInput(t *testing.T) {
 	})
 }
 
-// On a closed node every way to read records says so, at once: also a listing whose first page was read before, and a watch that began before. Values that
-// were kept up to date stay as they were.
+// On a closed node every way to read records fails at once, including a listing or watch that was
+// already under way. Live values keep their last state.
 func TestConfig_ClosedNode(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		for i, end := range map[int]func(int){0: c.Close, 1: func(i int) { c.Shutdown(i) }} {
@@ -204,8 +205,9 @@ func TestConfig_ClosedNode(t *testing.T) {
 	})
 }
 
-// Close waits for no reader of a watch or a listing, and may be called by one. What goes with the node's sessions goes when these time out, and at once when
-// it shuts down, in one revision for each session; watches elsewhere are told.
+// Close does not wait for readers of watches or listings, and they may call it. Ephemeral records
+// are deleted when their session expires, or at once on Shutdown, in one revision per session.
+// Watches on other nodes see the deletions.
 func TestNode_Close_EphemeralAndWatchers(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		for i, end := range map[int]func(int){0: c.Close, 1: func(i int) { c.Shutdown(i) }} {

@@ -17,8 +17,11 @@ import (
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 )
 
-// Every exported error says whether a write that failed with it may have been done: a new one has to be classified (case 68).
-func TestCase068_EveryErrorIsClassified(t *testing.T) {
+// Every exported error is classified by whether a write that failed with it may have been applied.
+// A new error must be added here.
+//
+// See http://jepsen.io/analyses/redpanda-21.10.1.
+func TestErrors_EveryOneIsClassified(t *testing.T) {
 	const (
 		notDone = "not done"
 		unknown = "may be done"
@@ -63,9 +66,12 @@ func TestCase068_EveryErrorIsClassified(t *testing.T) {
 	}
 }
 
-// A write that fails at any stage says what is so: cut off, with no connection left to send it on, it is not done; proposed, with an outcome that nobody hears, it may be done; and done,
-// with an answer that is lost, it is asked for again, is done once, and succeeds (case 68).
-func TestCase068_OutcomeAtEachStage(t *testing.T) {
+// A write reports its true outcome at each stage of failure. If it could not be sent, it is not
+// done. If it was proposed without a result, it is unknown. If only the reply was lost, it is
+// retried, applied once, and succeeds.
+//
+// See http://jepsen.io/analyses/redpanda-21.10.1.
+func TestErrors_OutcomeAtEachStage(t *testing.T) {
 	writes := map[string]func(context.Context, *node.Shard, string) error{
 		"put": func(ctx context.Context, s *node.Shard, key string) error {
 			_, err := s.Put(ctx, key, []byte("1"), nil)
@@ -153,9 +159,12 @@ func TestCase068_OutcomeAtEachStage(t *testing.T) {
 	})
 }
 
-// A shard's revision only rises, also in listings of a prefix whose newest record went, after a compaction, at another owner, and when all nodes have been
-// restarted; a watch that goes on from it misses nothing (case 52).
-func TestCase052_RevisionsOnlyRise(t *testing.T) {
+// A shard's revision never falls: not in a listing whose newest record was deleted, nor after
+// compaction, a change of owner or a restart of all nodes. A watch that resumes from it misses
+// nothing.
+//
+// See https://github.com/hashicorp/consul/pull/2621.
+func TestShard_RevisionsOnlyRise(t *testing.T) {
 	harness.RunGated(t, harness.ShortHistory, func(t *testing.T, h *harness.Gated) {
 		s := h.Node(harness.Others(h.Cluster, h.AwaitOwner(1))[0]).ShardAt(1)
 		last := node.Revision(0)

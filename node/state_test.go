@@ -96,7 +96,10 @@ func TestStoreOptions_KeepsBlocks(t *testing.T) {
 	}
 }
 
-// Keys that rise and are deleted from behind, as those of one busy shard's log and history, take no more and more space, though few of their tables overlap (case 100).
+// Keys that rise and are deleted from behind, as those of one busy shard's log and history, take no
+// more and more space, though few of their tables overlap.
+//
+// See https://github.com/lni/dragonboat/issues/146.
 func TestStoreOptions_FreesRisingKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db := openStore(t)

@@ -26,8 +26,10 @@ import (
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 
-// A store that cannot write fails its node: what was asked is not acknowledged, Err and Healthy say why, calls end with ErrClosed,
-// and Close returns (case 105).
+// A store that cannot write fails its node: what was asked is not acknowledged, Err and Healthy say
+// why, calls end with ErrClosed, and Close returns.
+//
+// See https://github.com/lni/dragonboat/issues/381.
 func TestOpen_StateFails(t *testing.T) {
 	errDisk := errors.New("disk is broken")
 	toggle := &errorfs.Toggle{Injector: errorfs.InjectorFunc(func(o errorfs.Op) error {
@@ -69,8 +71,10 @@ func TestOpen_StateFails(t *testing.T) {
 	}
 }
 
-// A node that finds the states of several shards damaged, each of which has snapshots, fails with a reason, and its process lives: none of these replicas begins
-// without its state (case 105).
+// A node that finds the states of several shards damaged, each of which has snapshots, fails with a
+// reason, and its process lives: none of these replicas begins without its state.
+//
+// See https://github.com/lni/dragonboat/issues/381.
 func TestOpen_ManyDamagedStates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMachine(t, memnet.New(memnet.Options{}))

@@ -17,8 +17,8 @@ func proposed(c *nodetest.Cluster) (n uint64) {
 	return n
 }
 
-// What one step costs in log entries: an uncontended lock and its unlock one each, a hand-off between two waiters one, a try that fails one, a
-// call to Check, Locks or Get none.
+// An uncontended lock, its unlock, a handoff between two waiters and a failed try each cost one log
+// entry. Check, Locks and Get cost none.
 func TestStats_EntriesOfALock(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
@@ -75,8 +75,9 @@ func TestStats_EntriesOfALock(t *testing.T) {
 	})
 }
 
-// Renewals of sessions at a steady owner cost no log entry over many TTLs, and one message for each owner and quarter of the TTL, however many
-// sessions of however many shards a node has there, and whenever they were opened.
+// With a stable owner, renewals cost no log entries over many TTLs. A node sends one message per
+// owner every quarter of the TTL, however many sessions and shards it has there and whenever they
+// were opened.
 func TestStats_RenewalsCostNoEntries(t *testing.T) {
 	const ttl, quarters = 2 * time.Second, 80
 	o := &nodetest.Options{Shards: 4, Config: harness.SessionTTL(ttl)}
@@ -122,8 +123,8 @@ func TestStats_RenewalsCostNoEntries(t *testing.T) {
 	})
 }
 
-// Sessions that fall silent together are checkpointed together and end together, in few entries; their loss shows at the owner, and at the
-// holder when it is back.
+// Sessions that fall silent together are checkpointed and expired together, in few entries. The
+// owner counts their loss, and so does the holder when it returns.
 func TestStats_SilentSessionsAreBatched(t *testing.T) {
 	const ttl, count = 3 * time.Second, 200
 	harness.Run(t, 3, &nodetest.Options{Config: harness.SessionTTL(ttl)}, func(t *testing.T, c *nodetest.Cluster) {
@@ -156,7 +157,7 @@ func TestStats_SilentSessionsAreBatched(t *testing.T) {
 	})
 }
 
-// A lone put costs each replica one sync: none for its commit, and none for the state.
+// A single put costs each replica one sync, and none for its commit or for the state.
 func TestStats_OneSyncForAPut(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		const puts = 100
@@ -181,7 +182,8 @@ func TestStats_OneSyncForAPut(t *testing.T) {
 	})
 }
 
-// The entries that come to a node during a sync share the next one, whichever of the Raft library's workers has their shards, and whether it leads or follows there.
+// Entries that reach a node during a sync share the next one, whichever dragonboat worker handles
+// their shards, and whether the node leads or follows.
 func TestStats_OneSyncForWhatWaits(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Shards: 3}, func(t *testing.T, c *nodetest.Cluster) {
 		for round := range 12 {

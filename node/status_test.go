@@ -11,7 +11,8 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// A node that was lost is among the members of those that have restarted since and never met it: an operator takes its ID from there, to remove it.
+// Nodes that restarted after a member was lost still list it, so that an operator can find its ID
+// and remove it.
 func TestStatus_LostMember(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		id := c.Node(0).ID()
@@ -31,7 +32,8 @@ func TestStatus_LostMember(t *testing.T) {
 	})
 }
 
-// Where a shard has lost its majority the node that is left names no owner, not the dead one either, and the error of Ready says which shard it is.
+// When a shard has lost its quorum, the remaining node names no owner, and the error from Ready
+// names the shard.
 func TestStatus_NoOwner(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)

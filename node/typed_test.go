@@ -23,7 +23,8 @@ func validLimits(l limits) error {
 	return nil
 }
 
-// Values are encoded, decoded and validated on the way in and out; a bad one is neither written nor taken for a good one.
+// Values are encoded, decoded and validated in both directions. An invalid value is neither written
+// nor returned as valid.
 func TestTyped(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		ctx := harness.Within(t, time.Minute)
@@ -87,8 +88,9 @@ func TestTyped(t *testing.T) {
 	})
 }
 
-// A Live value follows its record on every kind of node, keeps the last good one while the record is bad, falls back to the initial one when it is
-// deleted, hears nothing of keys that only begin alike, and ends with its ctx, with an error that says so.
+// A Live value follows its record on every kind of node. It keeps the last valid value while the
+// record is invalid, returns to the initial value on deletion, and ignores keys that only share its
+// prefix. It ends with its context and reports that.
 func TestTyped_Live(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		remote := c.Add(nil)
@@ -145,7 +147,7 @@ func TestTyped_Live(t *testing.T) {
 	})
 }
 
-// Decode is asked about the values of the key, and never about those of keys that only begin alike: it may be made for nothing else.
+// Decode is called only for the key's own values, never for keys that share its prefix.
 func TestTyped_Live_DecodesNoOtherKeys(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -177,7 +179,7 @@ func TestTyped_Live_DecodesNoOtherKeys(t *testing.T) {
 	})
 }
 
-// A Live value reads the record of its key, however much there is under keys that begin alike.
+// A Live value reads only its own record, however much is stored under keys that share its prefix.
 func TestTyped_Live_ListsNoOtherKeys(t *testing.T) {
 	harness.Run(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
 		remote := c.Add(func(c *node.Config) { c.NoReplicas = true })

@@ -13,8 +13,11 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// The wall clock enters where dates are recorded or shown to people, and where the Raft library goes by it, and nowhere else: all other times are differences on monotonic clocks: case 39.
-func TestCase039_WallClockIsReadForPeopleOnly(t *testing.T) {
+// The wall clock is used only to record or display dates, and where dragonboat depends on it. All
+// other times are differences on monotonic clocks.
+//
+// See https://github.com/kubernetes/kubernetes/pull/114872.
+func TestWallClock_IsUsedOnlyForDates(t *testing.T) {
 	wall := []string{"Unix", "UnixNano", "UnixMilli", "UnixMicro", "UTC", "Local", "Date", "Round"} // of package time and its Time
 	// Each entry is a top-level folder and a function, which may be in any package below it.
 	want := []string{

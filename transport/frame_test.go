@@ -57,7 +57,9 @@ func TestWriteFrame_Limit(t *testing.T) {
 	}
 }
 
-// A false length below the bound costs no more memory than arrives, in steps (case 145).
+// A false length below the bound costs no more memory than arrives, in steps.
+//
+// See https://github.com/hashicorp/memberlist/issues/362.
 func TestReadFrame_FalseLengthAllocatesLittle(t *testing.T) {
 	head := binary.LittleEndian.AppendUint32(nil, 1<<30)
 	head = append(head, 1, 2, 3, 4, 5)
@@ -104,8 +106,10 @@ func TestEndFrame_SameAsAppend(t *testing.T) {
 	}
 }
 
-// Whatever the bytes, ReadFrame neither panics nor returns more than its limit, and what it accepts encodes to what
-// it read (case 145).
+// Whatever the bytes, ReadFrame neither panics nor returns more than its limit, and what it accepts
+// encodes to what it read.
+//
+// See https://github.com/hashicorp/memberlist/issues/362.
 func FuzzReadFrame(f *testing.F) {
 	good, _ := AppendFrame(nil, []byte("payload"), 100)
 	f.Add(good)

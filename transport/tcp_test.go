@@ -126,8 +126,10 @@ func wantClosed(t *testing.T, c net.Conn) {
 	}
 }
 
-// Garbage, a wrong version and an unknown protocol are closed, with one log line for the whole series, and do not
-// disturb the next good connection (cases 145, 148).
+// Garbage, a wrong version and an unknown protocol are closed, with one log line for the whole
+// series, and do not disturb the next good connection.
+//
+// See https://github.com/hashicorp/memberlist/issues/362.
 func TestTCP_AcceptGarbage(t *testing.T) {
 	var log logBuffer
 	x := listen(t, transport.Config{Logger: hclog.New(&hclog.LoggerOptions{Output: &log})})
@@ -262,7 +264,9 @@ func TestTCP_Dial_HandshakeHangs(t *testing.T) {
 	}
 }
 
-// A peer that fails the handshake, or speaks plain to a secured port, is refused, and counted (case 148).
+// A peer that fails the handshake, or speaks plain to a secured port, is refused, and counted.
+//
+// See https://github.com/ArcadeData/arcadedb/issues/3890.
 func TestTCP_Accept_PlainToSecured(t *testing.T) {
 	client, server := tlsConfigs(t)
 	secured := listen(t, transport.Config{Wrap: func(c net.Conn, isServer bool) (net.Conn, error) {

@@ -21,8 +21,11 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// TestProcess_Kill: whenever the owner of a third of the shards is killed, each of them gets a new owner with a higher token, no
-// acknowledged write is lost, and each customer is billed exactly once (cases 14, 60).
+// TestProcess_Kill: whenever the owner of a third of the shards is killed, each of them gets a new
+// owner with a higher token, no acknowledged write is lost, and each customer is billed exactly
+// once.
+//
+// See https://github.com/etcd-io/etcd/issues/11456.
 func TestProcess_Kill(t *testing.T) {
 	t.Parallel()
 	const eachRound = 120

@@ -33,8 +33,8 @@ func open(t *testing.T, l *ledger, shard int, token node.Token, want ...string) 
 	}
 }
 
-// TestLedger_Charge: from the moment a newer owner opened the shard nothing of the former one is written, and
-// other shards do not matter (case 15).
+// TestLedger_Charge: from the moment a newer owner opened the shard nothing of the former one is
+// written, and other shards do not matter.
 func TestLedger_Charge(t *testing.T) {
 	t.Run("OlderTokenIsRefused", func(t *testing.T) {
 		l := newLedger(t, true)

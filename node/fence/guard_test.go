@@ -35,7 +35,8 @@ func mustCheck(t *testing.T, g *fence.Guard, resource string, token uint64) {
 	}
 }
 
-// A smaller token is refused, with what was seen; an equal one is accepted, a larger one is remembered: case 15.
+// A smaller token is refused, with what was seen; an equal one is accepted, a larger one is
+// remembered.
 func TestGuard_Check_Order(t *testing.T) {
 	var g fence.Guard
 	for _, c := range []struct {
@@ -280,8 +281,9 @@ func pausedHolders(mint func() uint64) error {
 	return nil
 }
 
-// The guard protects by the order of the tokens and nothing else: with rising ones each late write is refused, and with
-// random ones instead the same story goes wrong, as with the "fencing" by unordered lock ids: case 15.
+// The guard protects by the order of the tokens and nothing else: with rising ones each late write
+// is refused, and with random ones instead the same story goes wrong, as with the "fencing" by
+// unordered lock ids.
 func TestGuard_Check_NeedsRisingTokens(t *testing.T) {
 	var rising uint64
 	if err := pausedHolders(func() uint64 { rising += 1 + rand.Uint64N(1000); return rising }); err != nil {

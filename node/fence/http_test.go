@@ -194,7 +194,10 @@ func TestRefused_OtherAnswers(t *testing.T) {
 	}
 }
 
-// Nothing is sent under a hold that is lost or was never there; the body is closed and the cause is told: case 164.
+// Nothing is sent under a hold that is lost or was never there; the body is closed and the cause is
+// told.
+//
+// See https://github.com/go-redsync/redsync/issues/158.
 func TestTransport_LostIsNotSent(t *testing.T) {
 	lost := errors.New("hold is lost")
 	base := roundTripper(func(*http.Request) (*http.Response, error) { return nil, errors.New("sent") })

@@ -14,7 +14,8 @@ import (
 	"github.com/oarlock/oarlock/node/fence"
 )
 
-// Check refuses smaller tokens, accepts equal ones, remembers what was committed and nothing else, each resource apart: case 15.
+// Check refuses smaller tokens, accepts equal ones, remembers what was committed and nothing else,
+// each resource apart.
 func TestSQL_Check_Order(t *testing.T) {
 	eachDatabase(t, func(t *testing.T, d *database) {
 		for _, c := range []struct {
@@ -144,8 +145,9 @@ func TestSQL_Check_HoldsTheRow(t *testing.T) {
 	})
 }
 
-// Two transactions race, at each level of isolation: the older token waits for the newer one's end, and is refused if that
-// committed. If it rolled back, the older one is let in, or told to try again. Case 15.
+// Two transactions race, at each level of isolation: the older token waits for the newer one's end,
+// and is refused if that committed. If it rolled back, the older one is let in, or told to try
+// again.
 func TestSQL_Check_Race(t *testing.T) {
 	eachDatabase(t, func(t *testing.T, d *database) {
 		levels := []sql.IsolationLevel{sql.LevelDefault}

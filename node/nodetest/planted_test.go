@@ -58,7 +58,7 @@ func TestPlanted_Nothing(t *testing.T) {
 	plant(t, func(*Cluster, *env.Env) {}, (*Cluster).AwaitReady).quiet(t)
 }
 
-// An Open, a Close, a Close of a killed node and a Shutdown that take too long are reported (invariants 6 and 8).
+// An Open, a Close, a Close of a killed node and a Shutdown that take too long are reported.
 func TestPlanted_Slow(t *testing.T) {
 	closing := func(d time.Duration) func(*Cluster, *env.Env) {
 		return func(c *Cluster, e *env.Env) {
@@ -79,7 +79,7 @@ func TestPlanted_Slow(t *testing.T) {
 	plant(t, closing(patience+closeLimit+time.Second), func(c *Cluster) { c.Shutdown(0) }).saw(t, "shut node 0 down: did not return")
 }
 
-// A call that hangs beyond its deadline is reported while it hangs; one that returns in time, or has no deadline, is not (invariants 6 and 8).
+// A call that hangs beyond its deadline is reported while it hangs; one that returns in time, or has no deadline, is not.
 func TestPlanted_HangingCall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k, r := planted(t)
@@ -99,7 +99,7 @@ func TestPlanted_HangingCall(t *testing.T) {
 	})
 }
 
-// A port, a file of the state, one of the Raft log, a lock and a goroutine that a closed node leaves behind are reported, each (invariant 6).
+// A port, a file of the state, one of the Raft log, a lock and a goroutine that a closed node leaves behind are reported, each.
 func TestPlanted_Leaks(t *testing.T) {
 	var left []io.Closer // so that the bubble can end
 	keep := func(c io.Closer, err error) {
@@ -141,7 +141,7 @@ func plantThen(t *testing.T, change func(*Cluster, *env.Env), then func()) *reco
 }
 
 // A node that fails on a sound disk, and a panic of the Raft library, also one that was recovered, are reported; where the test makes a
-// node fail they are not (invariant 8).
+// node fail they are not.
 func TestPlanted_Failures(t *testing.T) {
 	fails := func(c *Cluster, e *env.Env) {
 		listening(c, e, func(p *memnet.Endpoint, log hclog.Logger) transport.Transport {
@@ -179,7 +179,7 @@ func TestPlanted_Store(t *testing.T) {
 	}, (*Cluster).AwaitReady).saw(t, "the database of node 0: entry 7 follows 5")
 }
 
-// A watch that goes back, repeats, skips a change, or tells progress too early breaks invariant 4.
+// A watch that goes back, repeats, skips a change, or tells progress too early is reported.
 func TestPlanted_Watch(t *testing.T) {
 	put := func(key string, at, before node.Revision) node.Event {
 		e := node.Event{Type: node.EventPut, Revision: at, Record: node.Record{Key: key, Mod: at}}

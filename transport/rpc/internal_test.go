@@ -142,8 +142,10 @@ func TestOutbox_Full(t *testing.T) {
 	}
 }
 
-// Whatever a peer sends, the parser neither panics nor reads outside, and what it accepts encodes to the same bytes
-// (case 145).
+// Whatever a peer sends, the parser neither panics nor reads outside, and what it accepts encodes
+// to the same bytes.
+//
+// See https://github.com/hashicorp/memberlist/issues/362.
 func FuzzParseMessage(f *testing.F) {
 	for _, m := range []message{
 		{kind: kindPing}, {kind: kindRequest, id: 1, code: 2, timeout: 3, body: []byte("body")},
@@ -176,7 +178,10 @@ func FuzzParseMessage(f *testing.F) {
 	})
 }
 
-// Whatever bytes arrive on a connection, server and client break it or go on, and still serve others (case 145).
+// Whatever bytes arrive on a connection, server and client break it or go on, and still serve
+// others.
+//
+// See https://github.com/hashicorp/memberlist/issues/362.
 func FuzzServer(f *testing.F) {
 	good, _ := appendMessage(nil, &message{kind: kindRequest, id: 1, body: []byte("x")}, 100)
 	f.Add(good)

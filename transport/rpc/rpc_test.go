@@ -237,8 +237,10 @@ func TestClient_Call_DialRest(t *testing.T) {
 	})
 }
 
-// Dials into the void are shared and bounded by DialTimeout; each waiting caller is bounded by its own context, and calls
-// to others are not delayed (case 137).
+// Dials into the void are shared and bounded by DialTimeout; each waiting caller is bounded by its
+// own context, and calls to others are not delayed.
+//
+// See https://github.com/NVIDIA/nvcf/pull/1547.
 func TestClient_Call_DialHangs(t *testing.T) {
 	inBubble(t, nil, func(t *testing.T, w *world) {
 		other := rpc.Serve(w.listen(t, "10.0.0.3:1"), w.handle, nil)
@@ -265,7 +267,10 @@ func TestClient_Call_DialHangs(t *testing.T) {
 	})
 }
 
-// Close ends calls in flight, calls that wait for a dial, and later ones, and returns without delay (case 151).
+// Close ends calls in flight, calls that wait for a dial, and later ones, and returns without
+// delay.
+//
+// See https://github.com/etcd-io/etcd/issues/5981.
 func TestClient_Close_EndsCalls(t *testing.T) {
 	inBubble(t, nil, func(t *testing.T, w *world) {
 		w.net.Drop(clientAddr, "10.0.0.4:1")

@@ -125,7 +125,9 @@ func closeIsIdempotent(t *testing.T, a, b transport.Transport) {
 	}
 }
 
-// The address can be listened at again the moment Close has returned, also with open connections (case 151).
+// The address can be listened at again the moment Close has returned, also with open connections.
+//
+// See https://github.com/etcd-io/etcd/issues/5981.
 func addressFree(t *testing.T, a, b transport.Transport, relisten func(*testing.T, string) (transport.Transport, error)) {
 	for range 20 {
 		dialled, accepted := connect(t, transport.RPC, a, b)

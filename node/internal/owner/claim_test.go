@@ -7,7 +7,7 @@ import (
 	"github.com/oarlock/oarlock/fsm"
 )
 
-// A wait for another's lease is longer by the margin of two clocks' rates (DESIGN.md 5, claim step 2).
+// A wait for another's lease is longer by the margin of two clocks' rates.
 func TestStretch(t *testing.T) {
 	for _, c := range []struct{ d, want time.Duration }{
 		{0, 0},

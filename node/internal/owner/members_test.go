@@ -93,8 +93,11 @@ func TestNextStep_Converges(t *testing.T) {
 	}
 }
 
-// Whatever is wanted, also nothing or replicas that never were, no step removes a group's last voter, nor the owner's own replica: case 88.
-func TestCase088_LastVoterStays(t *testing.T) {
+// Whatever is wanted, also nothing or replicas that never were, no step removes a group's last
+// voter, nor the owner's own replica.
+//
+// See https://github.com/lni/dragonboat/issues/75.
+func TestMembers_LastVoterStays(t *testing.T) {
 	r := rand.New(rand.NewPCG(88, 0))
 	some := func(most int) map[uint64]string {
 		m := map[uint64]string{}

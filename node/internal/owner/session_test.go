@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Under a new token every session is cold, and what the state machine knew of its silence counts (DESIGN.md 6).
+// Under a new token every session is cold, and what the state machine knew of its silence counts.
 func TestAdopted(t *testing.T) {
 	want := Session{TTL: 1000, Renewed: 4700}
 	if got := Adopted(1000, 300, 5000); got != want {

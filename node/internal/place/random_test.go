@@ -83,8 +83,11 @@ func TestNext_Random(t *testing.T) {
 	}
 }
 
-// TestNext_Flapping: whichever nodes are away, a settled cluster stays as it is; and a new node that comes and goes all the time gets
-// what it would have got anyway, with at most two changes of a shard (case 130).
+// TestNext_Flapping: whichever nodes are away, a settled cluster stays as it is; and a new node
+// that comes and goes all the time gets what it would have got anyway, with at most two changes of
+// a shard.
+//
+// See https://github.com/aio-libs/aiokafka/issues/1176.
 func TestNext_Flapping(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 4))
 	for _, nodes := range []int{3, 4, 5, 12} {
@@ -122,8 +125,10 @@ func TestNext_Flapping(t *testing.T) {
 	}
 }
 
-// Whatever the order in which nodes are told, every planner decides the same: case 134.
-func TestCase134_OrderDoesNotMatter(t *testing.T) {
+// Whatever the order in which nodes are told, every planner decides the same.
+//
+// See https://github.com/grafana/dskit/issues/438.
+func TestPlan_NodeOrderDoesNotMatter(t *testing.T) {
 	r := rand.New(rand.NewPCG(134, 0))
 	for range 1000 {
 		in := Input{Replicas: 3, Moves: 100}

@@ -66,8 +66,11 @@ func (c *cluster) balanced(zones int) error {
 	return nil
 }
 
-// TestNext_Scenarios: nodes come, go, drain, and a zone is lost, in clusters of all sizes. Each time the cluster comes to rest
-// well balanced, and no more than 1.2 times the replicas move that have to (case 130).
+// TestNext_Scenarios: nodes come, go, drain, and a zone is lost, in clusters of all sizes. Each
+// time the cluster comes to rest well balanced, and no more than 1.2 times the replicas move that
+// have to.
+//
+// See https://github.com/aio-libs/aiokafka/issues/1176.
 func TestNext_Scenarios(t *testing.T) {
 	for _, nodes := range []int{3, 5, 12, 30} {
 		for _, shards := range []int{16, 256} {

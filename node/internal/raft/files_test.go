@@ -35,8 +35,10 @@ func (f *fullFS) Create(name string) (raftvfs.File, error) {
 	return f.FS.Create(name)
 }
 
-// A disk that is full when dragonboat writes one of its own files fails the host with the reason. The process lives, and Close returns, though
-// what the host holds is lost to it (cases 103, 105).
+// A disk that is full when dragonboat writes one of its own files fails the host with the reason.
+// The process lives, and Close returns, though what the host holds is lost to it.
+//
+// See https://github.com/cockroachdb/cockroach/pull/32605.
 func TestHost_FullDisk(t *testing.T) {
 	guard := storage.NewGuard(hclog.NewNullLogger(), nil)
 	db, err := pebble.Open("/db", &pebble.Options{FS: vfs.NewMem(), Logger: guard}) // stays open: the host may use it still

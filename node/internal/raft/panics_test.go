@@ -10,8 +10,10 @@ import (
 	"github.com/google/uuid"
 )
 
-// What dragonboat panics over is an error here: a replica whose log is gone, one that runs already or gives no start to its group, and an initial
-// group with one node twice or a replica 0 (cases 105, 109).
+// What dragonboat panics over is an error here: a replica whose log is gone, one that runs already
+// or gives no start to its group, and an initial group with one node twice or a replica 0.
+//
+// See https://github.com/lni/dragonboat/issues/381.
 func TestHost_Start(t *testing.T) {
 	id, other := uuid.NewString(), uuid.NewString()
 	h, _, end := openHost(t, t.TempDir(), id, false)
@@ -36,8 +38,10 @@ func TestHost_Start(t *testing.T) {
 	awaitLeader(t, h) // the first replica is well
 }
 
-// Calls of all kinds that race Close, which is called from several goroutines, end with errors of the documented kinds and panic nowhere;
-// after Close nothing reaches dragonboat (cases 105, 151).
+// Calls of all kinds that race Close, which is called from several goroutines, end with errors of
+// the documented kinds and panic nowhere; after Close nothing reaches dragonboat.
+//
+// See https://github.com/lni/dragonboat/issues/381.
 func TestHost_Close(t *testing.T) {
 	id := uuid.NewString()
 	h, _, end := openHost(t, t.TempDir(), id, false)

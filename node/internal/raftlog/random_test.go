@@ -48,8 +48,11 @@ func TestLog_Random(t *testing.T) {
 	})
 }
 
-// A crash at any write or sync leaves the log as it was before the call that it cut short or as it was to be after it, for all replicas in
-// the call alike: also while the database goes on to a new write-ahead log or one that it uses again, and when any blocks of what was not synced are there (cases 95, 103 and 104).
+// A crash at any write or sync leaves the log as it was before the call that it cut short or as it
+// was to be after it, for all replicas in the call alike: also while the database goes on to a new
+// write-ahead log or one that it uses again, and when any blocks of what was not synced are there.
+//
+// See https://github.com/etcd-io/etcd/issues/13766.
 func TestLog_Crashes(t *testing.T) {
 	for seed := range uint64(nightly(underRace(200, 40), 10_000)) {
 		r := rand.New(rand.NewPCG(seed, 1))

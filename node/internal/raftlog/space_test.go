@@ -25,7 +25,9 @@ func noise(random *rand.ChaCha8, first, last uint64, size int) []pb.Entry {
 	return es
 }
 
-// A log that is cut as dragonboat cuts it takes no more and more space (case 100).
+// A log that is cut as dragonboat cuts it takes no more and more space.
+//
+// See https://github.com/lni/dragonboat/issues/146.
 func TestLog_SpacePlateau(t *testing.T) {
 	guard := storage.NewGuard(hclog.NewNullLogger(), nil)
 	db, err := pebble.Open("/db", &pebble.Options{FS: vfs.NewMem(), Logger: guard, FormatMajorVersion: pebble.FormatTableFormatV6, MemTableSize: 1 << 20})
@@ -55,7 +57,10 @@ func TestLog_SpacePlateau(t *testing.T) {
 	t.Logf("at most %d KiB for %d KiB of entries", most>>10, kept*size>>10)
 }
 
-// The space of removed entries is given back once their replica is quiet, however they went; what stays is as it was, and is not compacted again (case 100).
+// The space of removed entries is given back once their replica is quiet, however they went; what
+// stays is as it was, and is not compacted again.
+//
+// See https://github.com/lni/dragonboat/issues/146.
 func TestLog_Reclaim(t *testing.T) {
 	const last, large = 2 * quietEntries, 2 * worthFreeing
 	for name, c := range map[string]struct {

@@ -203,7 +203,10 @@ func TestLog_OwnRemoval(t *testing.T) {
 	}
 }
 
-// Once a sync has failed no save returns, whatever is in it, until Release; then all do, and what they saved is on no disk (cases 103, 105).
+// Once a sync has failed no save returns, whatever is in it, until Release; then all do, and what
+// they saved is on no disk.
+//
+// See https://github.com/cockroachdb/cockroach/pull/32605.
 func TestLog_HoldsAfterFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		broken := errors.New("disk is broken")
@@ -274,7 +277,10 @@ func TestLog_HoldsAfterFailure(t *testing.T) {
 	})
 }
 
-// Entries that cannot be read are never taken for missing: who asks gets no answer, and the log says that it is stuck (case 104).
+// Entries that cannot be read are never taken for missing: who asks gets no answer, and the log
+// says that it is stuck.
+//
+// See https://github.com/nats-io/nats-server/issues/5382.
 func TestLog_DamagedEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var failure atomic.Pointer[error]

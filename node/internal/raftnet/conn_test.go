@@ -144,7 +144,10 @@ func TestConn_RedialAfterReset(t *testing.T) {
 	})
 }
 
-// A node that restarts at another address gets its messages there, whether its old address refuses or swallows (case 109).
+// A node that restarts at another address gets its messages there, whether its old address refuses
+// or swallows.
+//
+// See https://github.com/lni/dragonboat/issues/256.
 func TestConn_AddressChange(t *testing.T) {
 	for _, silent := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {

@@ -18,7 +18,7 @@ import (
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 
-// Two clusters never talk: no message arrives, both sides say why, and not more than once a minute (DESIGN: identity).
+// Two clusters never talk: no message arrives, both sides say why, and not more than once a minute.
 func TestNet_ForeignCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, addrs := memnet.New(memnet.Options{}), new(book)
@@ -46,7 +46,9 @@ func TestNet_ForeignCluster(t *testing.T) {
 	})
 }
 
-// Another node at the address of a peer gets none of the peer's messages (case 110).
+// Another node at the address of a peer gets none of the peer's messages.
+//
+// See https://github.com/lni/dragonboat/issues/140.
 func TestNet_ReusedAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, addrs := memnet.New(memnet.Options{}), new(book)
@@ -65,8 +67,10 @@ func TestNet_ReusedAddress(t *testing.T) {
 	})
 }
 
-// Close may come without Start, twice, and at once with everything else; afterwards no handler runs and nothing is left
-// running, which the end of the bubble checks (cases 150, 151).
+// Close may come without Start, twice, and at once with everything else; afterwards no handler runs
+// and nothing is left running, which the end of the bubble checks.
+//
+// See https://github.com/lni/dragonboat/issues/322.
 func TestNet_Close(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, _, a, b := pair(t)
@@ -177,8 +181,8 @@ func TestNet_Garbage(t *testing.T) {
 	})
 }
 
-// Messages that dragonboat would panic over, or that claim to come from another node, close their connection unheard
-// (case family "library harms its host").
+// Messages that dragonboat would panic over, or that claim to come from another node, close their
+// connection unheard.
 func TestNet_Malformed(t *testing.T) {
 	for name, spoil := range map[string]func(*pb.MessageBatch){
 		"no receiver":      func(m *pb.MessageBatch) { m.Requests[0].To = 0 },

@@ -60,8 +60,10 @@ func TestSnapshot_Delivery(t *testing.T) {
 	})
 }
 
-// A chunk that the receiver refuses, or panics over because its disk is full, is an error at the sender, and the next
-// snapshot gets through (case 94).
+// A chunk that the receiver refuses, or panics over because its disk is full, is an error at the
+// sender, and the next snapshot gets through.
+//
+// See https://github.com/k3s-io/k3s/pull/2399.
 func TestSnapshot_Refused(t *testing.T) {
 	for _, how := range []string{"refuse", "panic"} {
 		synctest.Test(t, func(t *testing.T) {

@@ -61,8 +61,10 @@ func TestRegistry_Resolve(t *testing.T) {
 	}
 }
 
-// A message can teach a replica that knows nothing yet, but can never re-point one that is known; a log corrects a message
-// (case family "address used as identity", case 110).
+// A message can teach a replica that knows nothing yet, but can never re-point one that is known; a
+// log corrects a message.
+//
+// See https://github.com/lni/dragonboat/issues/140.
 func TestRegistry_Learn(t *testing.T) {
 	f, r, log := open(t)
 	f.Learn(1, 1, nodeA)
@@ -120,7 +122,7 @@ func TestRegistry_Remove(t *testing.T) {
 	}
 }
 
-// Peers cannot make us remember without bound (case family "unbounded").
+// Peers cannot make us remember without bound.
 func TestRegistry_Learn_Bounded(t *testing.T) {
 	f, r, _ := open(t)
 	for i := range uint64(maxLearned + 10) {

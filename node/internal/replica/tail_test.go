@@ -40,7 +40,10 @@ func (l *modelLog) write(mibs, size int) (least, most int) {
 	return least, most
 }
 
-// The log stays between what the state takes, or 32 MiB, and 16 MiB more, whatever sizes its entries have (case 100).
+// The log stays between what the state takes, or 32 MiB, and 16 MiB more, whatever sizes its
+// entries have.
+//
+// See https://github.com/lni/dragonboat/issues/146.
 func TestTail_Plateau(t *testing.T) {
 	for state, want := range map[uint64]int{0: 32, 20: 32, 160: 160} {
 		l := &modelLog{tail: &tail{}, state: state * mib}
@@ -52,7 +55,10 @@ func TestTail_Plateau(t *testing.T) {
 	}
 }
 
-// For a replica that was sent the state four times as much is kept, for long but not for ever; nor more if it is sent the state again and again (cases 101, 100).
+// For a replica that was sent the state four times as much is kept, for long but not for ever; nor
+// more if it is sent the state again and again.
+//
+// See https://github.com/hashicorp/consul/pull/6186.
 func TestTail_Sent(t *testing.T) {
 	l := &modelLog{tail: &tail{}, state: 48 * mib}
 	l.write(160, mib)

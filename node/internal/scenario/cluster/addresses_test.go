@@ -24,10 +24,12 @@ func backWithin(t *testing.T, c *nodetest.Cluster, limit time.Duration, what str
 	}
 }
 
-// Nodes whose seeds are the addresses of the founding, with Bootstrap as it was then, move one at a time, in any order, until every seed is
-// stale; then one moves again, and all lose power at once and come back where they were. They find each other each time, without
-// any name service, and are the cluster that they were (cases 110 and 111).
-func TestCase111_StaleSeeds(t *testing.T) {
+// Nodes keep their original seeds and Bootstrap setting, and move one at a time, in any order,
+// until every seed is stale. Then one moves again, and all lose power and restart in place. Each
+// time they find each other without a name service and remain the same cluster.
+//
+// See https://github.com/rqlite/rqlite/issues/1293.
+func TestAddresses_StaleSeeds(t *testing.T) {
 	for _, order := range [][]int{{0, 1, 2}, {2, 0, 1}} {
 		t.Run(fmt.Sprint(order), func(t *testing.T) {
 			harness.Run(t, 3, &nodetest.Options{Config: func(_ int, c *node.Config) { c.Bootstrap = 3 }}, func(t *testing.T, c *nodetest.Cluster) {
@@ -63,9 +65,11 @@ func TestCase111_StaleSeeds(t *testing.T) {
 	}
 }
 
-// A node without replicas, whose seeds are all stale and which itself moved while it was down, finds the cluster, though the address that it
-// remembers of one node is another node's now; each node keeps its own identity (cases 69 and 110).
-func TestCase110_RememberedAddresses(t *testing.T) {
+// A node without replicas moves while it is down, and all its seeds are stale. It finds the cluster
+// although one remembered address now belongs to a different node. Every node keeps its identity.
+//
+// See https://github.com/lni/dragonboat/issues/140.
+func TestAddresses_RememberedAddressIsReused(t *testing.T) {
 	harness.InBubble(t, func(t *testing.T) {
 		c := nodetest.New(t, 3, nil)
 		caller := c.Add(func(c *node.Config) { c.NoReplicas = true })
@@ -99,7 +103,8 @@ func TestCase110_RememberedAddresses(t *testing.T) {
 	})
 }
 
-// A node without replicas that was down while all others moved, each alone, is found where it was: they have not met it since they started.
+// A node without replicas is down while all others move, one at a time. They find it at its old
+// address, although they have not seen it since they started.
 func TestAddresses_AllOthersMoved(t *testing.T) {
 	harness.InBubble(t, func(t *testing.T) {
 		c := nodetest.New(t, 3, nil)
@@ -120,8 +125,9 @@ func TestAddresses_AllOthersMoved(t *testing.T) {
 	})
 }
 
-// Of three nodes whose only seed is lost for good, the others stop in good order, one after the other, and one of them comes back elsewhere: it finds the other, since
-// a node that left to restart is remembered as one that crashed.
+// The only seed of three nodes is lost for good. The other two shut down in turn, and one returns
+// at a new address. It finds its peer, because a node that left to restart is remembered like one
+// that crashed.
 func TestAddresses_AllStopped(t *testing.T) {
 	seed := func(_ int, c *node.Config) { c.Join = []string{"127.0.0.1:7400"} }
 	harness.Run(t, 3, &nodetest.Options{Config: seed}, func(t *testing.T, c *nodetest.Cluster) {

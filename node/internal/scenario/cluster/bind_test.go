@@ -10,7 +10,9 @@ import (
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 )
 
-// A wildcard bind is reached at Config.Advertise, with the port that port 0 became (cases 110 and 112).
+// A node bound to a wildcard address is reached at Config.Advertise, on the port chosen for port 0.
+//
+// See https://github.com/lni/dragonboat/issues/140.
 func TestOpen_Wildcard(t *testing.T) {
 	t.Parallel()
 	for _, bind := range []string{"0.0.0.0:0", ":0", "[::]:0"} {
@@ -33,9 +35,11 @@ func TestOpen_Wildcard(t *testing.T) {
 	}
 }
 
-// Whatever address a node is given, peers are told one that they can dial, or the start is refused with the setting's name; for a Bind
-// that does not resolve see TestOpen_BadAddress (case 112).
-func TestCase112_ConcreteAddress(t *testing.T) {
+// A node either advertises an address that peers can dial, or refuses to start and names the
+// setting. TestOpen_BadAddress covers a Bind that does not resolve.
+//
+// See https://github.com/rqlite/rqlite/issues/710.
+func TestOpen_AdvertisesDialableAddress(t *testing.T) {
 	for _, c := range []struct {
 		bind, advertise string
 		hosts           []string // that peers may be told

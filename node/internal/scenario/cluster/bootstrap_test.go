@@ -24,8 +24,10 @@ type storm struct {
 	clusters         map[string]bool
 }
 
-// Founding under storms: never more than one cluster, and one in the end (case 84).
-func TestCase084_FoundingStorm(t *testing.T) {
+// Bootstrap under heavy faults never forms more than one cluster, and forms one in the end.
+//
+// See https://github.com/hashicorp/consul/issues/2868.
+func TestBootstrap_UnderFaults(t *testing.T) {
 	for _, s := range []storm{{nodes: 3, bootstrap: 3}, {nodes: 5, bootstrap: 3}, {nodes: 5, bootstrap: 5}} {
 		for seed := range harness.Scale(10, 100) {
 			t.Run(fmt.Sprintf("%dOf%d/%d", s.bootstrap, s.nodes, seed), func(t *testing.T) {
@@ -174,9 +176,9 @@ func clustersOf(c *nodetest.Cluster) []string {
 	return all
 }
 
-// Twice as many carriers as Bootstrap, or carriers of different numbers, found nothing and say so; when the mistake is mended
-// they found one cluster.
-func TestFounding_RefusesLoudly(t *testing.T) {
+// Nodes do not bootstrap, and log why, if there are twice as many candidates as Bootstrap or if the
+// candidates disagree on the number. Once that is fixed, they form one cluster.
+func TestBootstrap_RefusesAmbiguousConfig(t *testing.T) {
 	harness.InBubble(t, func(t *testing.T) {
 		var book harness.Log
 		c := nodetest.New(t, 0, &nodetest.Options{Replicas: 3, Config: func(_ int, c *node.Config) { c.Logger = book.Logger(hclog.Warn) }})
@@ -205,8 +207,11 @@ func TestFounding_RefusesLoudly(t *testing.T) {
 	})
 }
 
-// A founder that is lost before it stored the plan does not count, also when another founder comes back at its address (case 69).
-func TestFounding_AddressOfLostFounder(t *testing.T) {
+// A bootstrap node that is lost before it stored the plan does not count, even if another bootstrap
+// node returns at its address.
+//
+// See https://github.com/hashicorp/memberlist/issues/157.
+func TestBootstrap_AddressOfLostNode(t *testing.T) {
 	harness.InBubble(t, func(t *testing.T) {
 		c := nodetest.New(t, 3, &nodetest.Options{Delay: 50 * time.Millisecond})
 		pending := -1

@@ -14,9 +14,11 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// What was fixed at the founding is refused with both numbers when a restart gives another; what may change is applied, and nothing gets stuck
-// (cases 117 and 138).
-func TestCase117_OtherConfigAtRestart(t *testing.T) {
+// A restart that changes a setting fixed at bootstrap is refused with both values. Settings that
+// may change take effect, and nothing gets stuck.
+//
+// See https://github.com/grafana/mimir/issues/3801.
+func TestConfig_ChangedAtRestart(t *testing.T) {
 	t.Parallel()
 	dir := usedDir(t)
 	for want, change := range map[string]func(*node.Config){
@@ -52,9 +54,11 @@ func TestCase117_OtherConfigAtRestart(t *testing.T) {
 	}
 }
 
-// Founders that disagree about Shards or Replicas, zero being the default, say so with both numbers and plan nothing, however often they are
-// restarted; when the odd one is mended they found at once (case 117).
-func TestCase117_FoundersDisagree(t *testing.T) {
+// Nodes that disagree on Shards or Replicas (zero means the default) report both values and do not
+// bootstrap, however often they restart. They bootstrap as soon as the odd one is fixed.
+//
+// See https://github.com/grafana/mimir/issues/3801.
+func TestConfig_BootstrapNodesDisagree(t *testing.T) {
 	for name, odd := range map[string]func(*node.Config){
 		"setting=Shards theirs=2 ours=1":   func(c *node.Config) { c.Shards = 2 },
 		"setting=Shards theirs=16 ours=1":  func(c *node.Config) { c.Shards = 0 },
@@ -87,9 +91,11 @@ func TestCase117_FoundersDisagree(t *testing.T) {
 	}
 }
 
-// A node that joins with another number than the cluster's fails with both, and costs the cluster nothing; with zero it takes the cluster's
-// (case 117).
-func TestCase117_JoinDisagrees(t *testing.T) {
+// A node that joins with a different value than the cluster's fails, reports both values and does
+// not disturb the cluster. With zero, it adopts the cluster's value.
+//
+// See https://github.com/grafana/mimir/issues/3801.
+func TestConfig_JoinerDisagrees(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		for want, change := range map[string]func(*node.Config){
 			"Config.Shards = 2: the cluster was founded with 1":   func(c *node.Config) { c.Shards = 2 },
@@ -110,7 +116,8 @@ func TestCase117_JoinDisagrees(t *testing.T) {
 	})
 }
 
-// By default a session outlasts the death of its shard's owner also where elections take long: nobody else loses what it holds there.
+// The default session TTL outlasts the death of the shard's owner even with long election timeouts,
+// so no other node loses its holds.
 func TestConfig_SessionTTL_LongElection(t *testing.T) {
 	slow := func(_ int, c *node.Config) { c.ElectionTimeout = 3 * time.Second }
 	harness.Run(t, 3, &nodetest.Options{Config: slow}, func(t *testing.T, c *nodetest.Cluster) {

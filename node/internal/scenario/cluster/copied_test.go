@@ -45,8 +45,9 @@ func startCopy(t *testing.T, c *nodetest.Cluster, copied int) {
 	c.Close(copied)
 }
 
-// Of two processes in a directory and a copy of it the one that the others know goes on; the copy stops and says why, also when it is
-// started again; with and without replicas of its own, and whether it reaches the original or only the others.
+// When a directory and its copy both run, the process that the cluster knows continues. The copy
+// stops and reports why, also after a restart. This holds with and without replicas, and whether
+// the copy reaches the original or only other nodes.
 func TestIdentity_CopiedDirectory(t *testing.T) {
 	for name, starts := range map[string]int{"same start": 1, "older copy": 2} { // of the original, after the copy was made
 		for i := range 4 {
@@ -89,8 +90,8 @@ func TestIdentity_CopiedDirectory(t *testing.T) {
 	}
 }
 
-// A cluster of one node and its copy, where nobody else can say who is right: the younger stops, whether it finds the original where it was
-// last or meets it later.
+// With a single-node cluster and its copy, no third node can arbitrate. The younger process stops,
+// whether it finds the original at its last address or meets it later.
 func TestIdentity_CopyOfLoneNode(t *testing.T) {
 	const elsewhere = "127.8.0.1:7400"
 	for _, addr := range []string{"127.0.0.1:7400", elsewhere} {
@@ -109,8 +110,9 @@ func TestIdentity_CopyOfLoneNode(t *testing.T) {
 	}
 }
 
-// A directory that moves to another machine while its first process is cut off, and not dead, ends none of what that process holds, however often it is
-// started there: only what started on this boot of this machine is known to be dead.
+// A directory moves to another machine while its first process is partitioned but alive. Starting
+// it there, however often, ends none of that process's holds. Only a process started during this
+// boot of this machine is known to be dead.
 func TestIdentity_MovedDirectory(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		holder := harness.AddClient(c)

@@ -146,9 +146,12 @@ func garbage(name string) func(*testing.T, string) {
 	}
 }
 
-// A directory that is corrupt, of another node or cluster or of a newer binary, in use or marked as a copy gives one clear error at Open
-// within a second, and nothing is left behind: neither the lock nor the port. An empty one is a new node's (case 119).
-func TestCase119_WrongDirectory(t *testing.T) {
+// Open fails within a second, with one clear error, on a directory that is corrupt, in use, marked
+// as a copy, or from another node, cluster or newer binary. It leaves neither the lock nor the port
+// taken. An empty directory makes a new node.
+//
+// See https://github.com/etcd-io/etcd/issues/10600.
+func TestOpen_WrongDirectory(t *testing.T) {
 	good, other := usedDir(t), usedDir(t)
 	own := harness.RealConfig(t.TempDir())
 	if runtime.GOOS == "linux" {
@@ -199,8 +202,11 @@ func TestCase119_WrongDirectory(t *testing.T) {
 	}
 }
 
-// A directory in which a newer binary has written more to node.json opens with an older one, as long as neither layout nor cluster version is newer (case 142).
-func TestCase142_IdentityOfANewerBinary(t *testing.T) {
+// An older binary opens a directory whose node.json has extra fields from a newer one, as long as
+// neither the layout nor the cluster version is newer.
+//
+// See https://github.com/etcd-io/etcd/issues/13514.
+func TestOpen_IdentityFromNewerBinary(t *testing.T) {
 	dir := usedDir(t)
 	editIdentity(t, dir, func(m map[string]any) {
 		m["later"] = 1
@@ -216,9 +222,11 @@ func TestCase142_IdentityOfANewerBinary(t *testing.T) {
 	})
 }
 
-// A Raft log that is lost, damaged or another cluster's is found when the replicas start: the node fails with a clear error, and its
-// process lives (case 119).
-func TestCase119_WrongLog(t *testing.T) {
+// A Raft log that is missing, damaged or from another cluster is detected when the replicas start.
+// The node fails with a clear error, and its process survives.
+//
+// See https://github.com/etcd-io/etcd/issues/10600.
+func TestOpen_WrongRaftLog(t *testing.T) {
 	good, other := usedDir(t), usedDir(t)
 	for name, spoil := range map[string]func(*testing.T, string){"lost": remove("raft"), "emptied": empty("raft"), "garbage": garbage("raft"), "another's": replace("raft", other)} {
 		t.Run(name, func(t *testing.T) {
@@ -246,7 +254,7 @@ func TestCase119_WrongLog(t *testing.T) {
 	}
 }
 
-// A directory that cannot be made or written is refused with its name and what to do.
+// If the directory cannot be created or written, the error names it and says what to do.
 func TestOpen_DirUnusable(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")
 	writeFile(t, file, "")
@@ -258,7 +266,7 @@ func TestOpen_DirUnusable(t *testing.T) {
 	}
 }
 
-// A directory is one node's at a time, in one process and in several.
+// Only one node at a time can use a directory, within a process and across processes.
 func TestOpen_DirLocked(t *testing.T) {
 	if dir := os.Getenv("OARLOCK_TEST_DIR"); dir != "" { // the other process
 		_, err := node.Open(t.Context(), harness.RealConfig(dir))
@@ -292,7 +300,8 @@ func TestOpen_DirLocked(t *testing.T) {
 	harness.MustOpen(t, harness.RealConfig(dir))
 }
 
-// So is one with two names, in one process, where the system's locks do not keep the second Open out.
+// A directory is also locked against a second Open under another path in the same process, where
+// the operating system's locks do not help.
 func TestOpen_DirLocked_OtherName(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "dir")
 	link := dir + "-link"
@@ -316,7 +325,7 @@ func TestOpen_DirLocked_OtherName(t *testing.T) {
 	}
 }
 
-// An address that cannot be had is told with its setting; the directory is free again.
+// If an address is unusable, the error names the setting and the directory is unlocked again.
 func TestOpen_BadAddress(t *testing.T) {
 	t.Parallel()
 	taken := harness.MustOpen(t, harness.RealConfig(t.TempDir()))
@@ -332,7 +341,7 @@ func TestOpen_BadAddress(t *testing.T) {
 	harness.MustOpen(t, harness.RealConfig(dir))
 }
 
-// Files that change the Raft library's settings behind our back are warned of.
+// Open warns about files that silently override dragonboat's settings.
 func TestOpen_SettingsFile(t *testing.T) {
 	t.Chdir(t.TempDir())
 	writeFile(t, "dragonboat-soft-settings.json", "{}")

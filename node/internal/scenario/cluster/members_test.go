@@ -9,7 +9,8 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// Where each round trip takes nearly a tenth of the election timeout, a node that was silent for a moment is alive again for the others.
+// With round trips of almost a tenth of the election timeout, a briefly silent node is seen as
+// alive again.
 func TestNode_Members_FarAway(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: func(_ int, c *node.Config) { c.ElectionTimeout = 3 * time.Second }}, func(t *testing.T, c *nodetest.Cluster) {
 		far := func() {

@@ -21,8 +21,11 @@ func putValues(t *testing.T, c *nodetest.Cluster, n int) {
 	}
 }
 
-// When all nodes lose power at one instant, and what was not synced with it, nothing that was acknowledged is lost (case 64).
-func TestCase064_AllLosePower(t *testing.T) {
+// All nodes lose power, and their unsynced data, at the same instant. No acknowledged write is
+// lost.
+//
+// See https://jepsen.io/analyses/nats-2.12.1.
+func TestRestart_AllNodesLosePower(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		for round := range 3 {
 			n := 10 * (round + 1)
@@ -39,8 +42,11 @@ func TestCase064_AllLosePower(t *testing.T) {
 	})
 }
 
-// A node comes back at a new address at once, after it left as after it was killed; it is alive once, and Raft follows (case 69).
-func TestCase069_NewAddress(t *testing.T) {
+// A node returns at once at a new address, after a shutdown or a crash. It is listed as alive
+// exactly once, and Raft uses the new address.
+//
+// See https://github.com/hashicorp/memberlist/issues/157.
+func TestRestart_AtNewAddress(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		putValues(t, c, 3)
 		for round, stop := range []func(int){func(i int) { c.Shutdown(i) }, c.Kill, c.Close} {
@@ -67,8 +73,11 @@ func TestCase069_NewAddress(t *testing.T) {
 	})
 }
 
-// A node that shut down is closed for good, and opens again at the same address in the same process, as often as one likes (case 71).
-func TestCase071_OpenAgain(t *testing.T) {
+// A Node that was shut down stays closed. A new one can be opened at the same address in the same
+// process any number of times.
+//
+// See https://github.com/hashicorp/memberlist/issues/217.
+func TestRestart_InSameProcess(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		for range 10 {
 			old := c.Node(1)
@@ -85,8 +94,11 @@ func TestCase071_OpenAgain(t *testing.T) {
 	})
 }
 
-// A node that shuts down is Left for every other, also when packets are lost; its locks are free by the log, not by rumour (case 72).
-func TestCase072_Left(t *testing.T) {
+// Every peer sees a node that shut down as Left, even with packet loss. Its locks are released
+// through the log, not through gossip.
+//
+// See https://github.com/hashicorp/consul/issues/3706.
+func TestMembers_ShutDownNodeHasLeft(t *testing.T) {
 	harness.InBubble(t, func(t *testing.T) {
 		const nodes = 8
 		c := nodetest.New(t, nodes, &nodetest.Options{Bootstrap: nodes, Config: harness.SessionTTL(30 * time.Second)})
@@ -122,8 +134,11 @@ func TestCase072_Left(t *testing.T) {
 	})
 }
 
-// A node that sends and does not hear, or is slow by seconds, costs no healthy one its shards or locks (case 73).
-func TestCase073_SickNode(t *testing.T) {
+// A node that sends but cannot receive, or lags by seconds, costs no healthy node its shards or
+// locks.
+//
+// See https://github.com/hashicorp/consul/issues/5928.
+func TestMembers_SickNodeHarmsNoOther(t *testing.T) {
 	harness.InBubble(t, func(t *testing.T) {
 		c := nodetest.New(t, 5, &nodetest.Options{Bootstrap: 5})
 		c.AwaitReady()
@@ -156,8 +171,11 @@ func TestCase073_SickNode(t *testing.T) {
 	})
 }
 
-// Halves that were parted for longer than gossip keeps trying are one membership again by themselves (case 77).
-func TestCase077_LongPartition(t *testing.T) {
+// The two sides of a partition merge by themselves, even if the partition outlasted gossip's
+// retries.
+//
+// See https://github.com/uber/ringpop-go/pull/135.
+func TestMembers_MergeAfterLongPartition(t *testing.T) {
 	harness.Run(t, 4, &nodetest.Options{Bootstrap: 4}, func(t *testing.T, c *nodetest.Cluster) {
 		c.Partition([]int{0, 1}, []int{2, 3})
 		time.Sleep(harness.UnderRace(3*time.Minute, time.Minute))
@@ -174,9 +192,11 @@ func TestCase077_LongPartition(t *testing.T) {
 	})
 }
 
-// The disk under a node's log and state fails: the node acknowledges nothing more and says why, its process lives, what it held is lost in
-// time, the others go on, and it comes back with a sound disk (case 105).
-func TestCase105_DiskFails(t *testing.T) {
+// A node whose disk fails stops acknowledging writes and reports the cause. Its process survives,
+// its holds are lost in time, and the other nodes continue. It rejoins once the disk is healthy.
+//
+// See https://github.com/lni/dragonboat/issues/381.
+func TestRestart_AfterDiskFailure(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
 		n := c.Node(owner)
@@ -198,9 +218,11 @@ func TestCase105_DiskFails(t *testing.T) {
 	})
 }
 
-// A node whose disk was wiped is a new node: it does not vote as what it was, nothing acknowledged is lost, and nothing panics
-// (case 109; that it gets a replica again comes with healing).
-func TestCase109_WipedDisk(t *testing.T) {
+// A node with a wiped disk is a new node: it does not vote under its old identity, no acknowledged
+// write is lost, and nothing panics. The healing tests cover how it gets replicas again.
+//
+// See https://github.com/lni/dragonboat/issues/256.
+func TestRestart_WipedDiskMakesNewNode(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
 		wiped, behind := (owner+1)%3, (owner+2)%3
@@ -240,9 +262,11 @@ func TestCase109_WipedDisk(t *testing.T) {
 	})
 }
 
-// All nodes come back at other addresses, in any order, rolling and all at once, with the seeds and Bootstrap of the founding
-// (cases 110 and 111); addresses pass from one to the other.
-func TestCase110_AllAddressesNew(t *testing.T) {
+// All nodes return at different addresses with their original seeds and Bootstrap setting: in any
+// order, rolling or all at once. Addresses also pass from one node to another.
+//
+// See https://github.com/lni/dragonboat/issues/140.
+func TestRestart_AllAtNewAddresses(t *testing.T) {
 	for _, nodes := range []int{3, 5} {
 		t.Run(fmt.Sprint(nodes), func(t *testing.T) {
 			o := &nodetest.Options{Bootstrap: nodes, Config: func(_ int, c *node.Config) { c.Join, c.Bootstrap, c.Name = []string{"app.test:7400"}, nodes, "app" }}
@@ -285,8 +309,11 @@ func TestCase110_AllAddressesNew(t *testing.T) {
 	}
 }
 
-// A rolling restart as fast as Ready allows loses nothing that was acknowledged, since who is ready has all of it (case 115).
-func TestCase115_FastRollingRestart(t *testing.T) {
+// A rolling restart that waits only for Ready loses no acknowledged write, because a ready node has
+// caught up.
+//
+// See https://github.com/olric-data/olric/issues/225.
+func TestRestart_FastRollingLosesNoWrite(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		keys := 0
 		for round := range harness.Scale(4, 20) {
@@ -313,8 +340,11 @@ func TestCase115_FastRollingRestart(t *testing.T) {
 	})
 }
 
-// After all nodes were killed, a majority serves as soon as it is up, in any order and without the rest (case 120).
-func TestCase120_ColdStart(t *testing.T) {
+// After all nodes were killed, a quorum serves as soon as it is up, in any start order and without
+// the remaining nodes.
+//
+// See https://github.com/dotnet/orleans/issues/4734.
+func TestRestart_QuorumServesAfterColdStart(t *testing.T) {
 	for _, order := range [][]int{{0, 1}, {2, 0}, {1, 2}} {
 		t.Run(fmt.Sprint(order), func(t *testing.T) {
 			harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
@@ -335,7 +365,7 @@ func TestCase120_ColdStart(t *testing.T) {
 	}
 }
 
-// Two nodes of one name are two members, each usable.
+// Two nodes with the same name are separate members, and both work.
 func TestMembers_SameName(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: func(_ int, c *node.Config) { c.Name = "same" }}, func(t *testing.T, c *nodetest.Cluster) {
 		ids := map[string]bool{}

@@ -37,9 +37,11 @@ func use(t *testing.T, c *nodetest.Cluster, i int) {
 	}
 }
 
-// A cluster of old and new binaries works with any of them as the owner, and no replica halts; it writes nothing that the old ones do not
-// read until all are new: case 140.
-func TestCase140_MixedBinariesWork(t *testing.T) {
+// A cluster of old and new binaries works with any node as the owner, and no replica halts. Until
+// all nodes are upgraded, it writes nothing that the old binary cannot read.
+//
+// See https://github.com/hashicorp/consul/issues/2889.
+func TestUpgrade_MixedBinariesWork(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Formats: []uint32{1, 2, 1}}, func(t *testing.T, c *nodetest.Cluster) {
 		for owner := range 3 {
 			ctx, cancel := context.WithCancel(t.Context())
@@ -67,8 +69,11 @@ func TestCase140_MixedBinariesWork(t *testing.T) {
 	})
 }
 
-// What a newer binary asks for, and the owner's does not know, is refused before it is in the log, which would end all nodes that read it: case 140.
-func TestCase140_LaterOperationIsRefused(t *testing.T) {
+// The owner rejects an operation from a newer binary that it does not know. In the log, the
+// operation would stop every node that read it.
+//
+// See https://github.com/hashicorp/consul/issues/2889.
+func TestUpgrade_UnknownOperationIsRefused(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
 		for _, i := range []int{(owner + 1) % 3, owner} {
@@ -84,9 +89,12 @@ func TestCase140_LaterOperationIsRefused(t *testing.T) {
 	})
 }
 
-// Once all binaries are new the cluster is raised, and goes on. A directory that was in use since is refused to an old binary at Open, with an
-// error that says so, and opens again with the new one: case 142.
-func TestCase142_OldBinaryIsRefused(t *testing.T) {
+// Once all nodes are upgraded, the cluster raises its format version and continues. An old binary
+// then refuses to open a directory used since the raise and says why. The new binary still opens
+// it.
+//
+// See https://github.com/etcd-io/etcd/issues/13514.
+func TestUpgrade_OldBinaryIsRefused(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Formats: []uint32{1, 1, 1}}, func(t *testing.T, c *nodetest.Cluster) {
 		use(t, c, 0)
 		for i := range 3 {
@@ -113,8 +121,11 @@ func TestCase142_OldBinaryIsRefused(t *testing.T) {
 	})
 }
 
-// A dead node that was removed, and whose replicas nobody can take over, does not keep the others from raising the cluster, whatever its binary was: case 142.
-func TestCase142_RaisedWithoutARemovedNode(t *testing.T) {
+// A dead, removed node does not block raising the format version, whatever binary it ran, even if
+// no node can take over its replicas.
+//
+// See https://github.com/etcd-io/etcd/issues/13514.
+func TestUpgrade_IgnoresRemovedNode(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Formats: []uint32{1, 1, 1}, Config: harness.ReplaceAfter(10 * time.Second)}, func(t *testing.T, c *nodetest.Cluster) {
 		dead := c.Node(2).ID()
 		c.Kill(2)
@@ -134,9 +145,11 @@ func TestCase142_RaisedWithoutARemovedNode(t *testing.T) {
 	})
 }
 
-// Nodes with an old binary give all that they have to new ones, which are slow to take it: none of them is made to fail by an entry that only the new ones understand, while its replica still
-// votes: case 142.
-func TestCase142_OldNodesAreDrained(t *testing.T) {
+// Nodes with an old binary drain to new nodes that are slow to catch up. While an old replica still
+// votes, it receives no entry that only the new binary understands.
+//
+// See https://github.com/etcd-io/etcd/issues/13514.
+func TestUpgrade_OldNodesAreDrained(t *testing.T) {
 	patient := func(_ int, c *node.Config) { c.ElectionTimeout = 2 * time.Second } // ten round trips
 	harness.Run(t, 3, &nodetest.Options{Formats: []uint32{1, 1, 1, 2, 2, 2}, Config: patient}, func(t *testing.T, c *nodetest.Cluster) {
 		for range 3 {
@@ -156,9 +169,11 @@ func TestCase142_OldNodesAreDrained(t *testing.T) {
 	})
 }
 
-// A new node with an old binary, in a cluster that was raised, is given no replicas, which it could not open. It works without, and gets some when it runs the new
-// binary: case 142.
-func TestCase142_OldBinaryJoins(t *testing.T) {
+// A node with an old binary that joins an upgraded cluster gets no replicas, because it could not
+// open them. It works as a client, and gets replicas once it is upgraded.
+//
+// See https://github.com/etcd-io/etcd/issues/13514.
+func TestUpgrade_OldBinaryJoins(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Formats: []uint32{1, 1, 1, 1}, Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
 		for i := range 3 {
 			c.Shutdown(i)
@@ -187,8 +202,10 @@ func TestCase142_OldBinaryJoins(t *testing.T) {
 	})
 }
 
-// A node that is as good as before while others are upgraded stays ready, though it could get no replicas any more.
-func TestCase142_ReadyBesideNewerNodes(t *testing.T) {
+// A node stays ready while the others are upgraded, although it can no longer be given replicas.
+//
+// See https://github.com/etcd-io/etcd/issues/13514.
+func TestUpgrade_OldNodeStaysReady(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Formats: []uint32{1, 1, 1, 1}}, func(t *testing.T, c *nodetest.Cluster) {
 		i := c.Add(nil)
 		if err := c.Node(i).Drain(harness.Within(t, 2*time.Minute)); err != nil {
@@ -206,9 +223,11 @@ func TestCase142_ReadyBesideNewerNodes(t *testing.T) {
 	})
 }
 
-// An old binary in a directory that has not heard of the raise stops itself, loudly, when it meets the newer log; its process and the
-// other nodes live on, and with the new binary it catches up: cases 140 and 144.
-func TestCase144_OldBinaryStopsAtANewLog(t *testing.T) {
+// An old binary whose directory missed the version raise stops with an error when it receives the
+// newer log. Its process and the other nodes survive, and it catches up with the new binary.
+//
+// See https://github.com/hashicorp/consul/issues/633.
+func TestUpgrade_OldBinaryStopsAtNewLog(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Formats: []uint32{1, 1, 1}}, func(t *testing.T, c *nodetest.Cluster) {
 		use(t, c, 0)
 		for i := range 3 {

@@ -12,10 +12,12 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// Two of three disks are lost, and their nodes start empty, with the founding's Bootstrap, before the survivor, after it, or around it. There is
-// never a second cluster, nothing is served, and the survivor's data stays what it was: with the lost disks found again all of it is
-// there (cases 83, 104 and 114).
-func TestCase114_EmptyMajority(t *testing.T) {
+// Two of three disks are lost. Their nodes start empty with the original Bootstrap setting, before,
+// after or around the survivor. No second cluster forms and nothing is served. The survivor's data
+// is untouched, so everything is there once the lost disks are restored.
+//
+// See https://github.com/nats-io/nats-server/issues/2792.
+func TestBootstrap_WipedMajorityFormsNoSecondCluster(t *testing.T) {
 	for _, order := range [][]int{{0, 1, 2}, {2, 0, 1}, {1, 2, 0}} { // 2 is the survivor
 		t.Run(fmt.Sprint(order), func(t *testing.T) {
 			harness.Run(t, 3, &nodetest.Options{Config: func(_ int, c *node.Config) { c.Bootstrap = 3 }}, func(t *testing.T, c *nodetest.Cluster) {

@@ -19,9 +19,12 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// A node crashes at any write or sync of its disk, also while it takes snapshots and cuts its log: what was acknowledged is there, all replicas
-// have the same state, and none votes or grants what it must not, which the cluster checks all the time (cases 95, 96, 103).
-func TestCase095_CrashAtAnyWrite(t *testing.T) {
+// A node crashes at each disk write or sync in turn, including during snapshots and log compaction.
+// Acknowledged writes survive and all replicas agree. The cluster's invariant checks verify that no
+// replica votes or grants wrongly.
+//
+// See https://github.com/etcd-io/etcd/issues/13766.
+func TestCrash_AtAnyWrite(t *testing.T) {
 	for seed := range harness.Scale(1, 20) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			crashAtAnyWrite(t, uint64(seed), harness.Scale(harness.UnderRace(150, 40), 500), powerCut, &putWork{})
@@ -29,8 +32,11 @@ func TestCase095_CrashAtAnyWrite(t *testing.T) {
 	}
 }
 
-// The same where nothing but locks changes, which the database is told of late: they are held as before, and tokens go on rising.
-func TestCase095_CrashAtAnyWrite_Locks(t *testing.T) {
+// A node crashes at each disk write while only locks change, which are written behind. The locks
+// stay held as before, and tokens keep rising.
+//
+// See https://github.com/etcd-io/etcd/issues/13766.
+func TestCrash_AtAnyWrite_Locks(t *testing.T) {
 	for seed := range harness.Scale(1, 10) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			crashAtAnyWrite(t, uint64(seed), harness.Scale(harness.UnderRace(50, 20), 500), powerCut, &lockWork{})
@@ -38,8 +44,11 @@ func TestCase095_CrashAtAnyWrite_Locks(t *testing.T) {
 	}
 }
 
-// The disk is full from any write or sync on: the node ends with that reason, and has all that was acknowledged when it starts again with room (case 103).
-func TestCase103_FullAtAnyWrite(t *testing.T) {
+// The disk fills up at each write or sync in turn. The node stops with that cause, and has every
+// acknowledged write when it restarts with free space.
+//
+// See https://github.com/cockroachdb/cockroach/pull/32605.
+func TestDisk_FullAtAnyWrite(t *testing.T) {
 	for seed := range harness.Scale(1, 4) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			crashAtAnyWrite(t, uint64(seed), harness.Scale(harness.UnderRace(40, 10), 250), fullDisk, &putWork{})
@@ -66,8 +75,11 @@ var (
 	}
 )
 
-// A node crashes at each write while it is sent a state: also between the snapshot's record and the state, which is behind that then, and may be (case 96).
-func TestCase096_CrashWhileSentAState(t *testing.T) {
+// A node crashes at each write while it receives a snapshot. That includes the moment after the
+// snapshot is recorded, when the state may legitimately be behind it.
+//
+// See https://github.com/lni/dragonboat/issues/156.
+func TestCrash_WhileReceivingSnapshot(t *testing.T) {
 	crashing(t, powerCut, func(t *testing.T, c *nodetest.Cluster, left *[3]atomic.Int64) {
 		work := &putWork{}
 		for point := 1; point <= 55; point += harness.UnderRace(1, 7) { // it has the state after about 40

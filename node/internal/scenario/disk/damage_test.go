@@ -33,9 +33,13 @@ var harms = map[string]harm{
 	"removed":   func([]byte, int) []byte { return nil },
 }
 
-// One node's files are damaged, and it is started beside a node that lacks the last writes, while the only other one that has them is away. The two never make a
-// majority that has forgotten those. When the third is back all is there, and the damaged node, given an empty directory, gets its replicas anew: case 104.
-func TestCase104_DamagedFile(t *testing.T) {
+// A node with damaged files starts beside a node that lacks the latest writes, while the only other
+// copy is away. The two never form a quorum that has forgotten those writes. When the third node
+// returns nothing is missing, and the damaged node is re-replicated once it gets an empty
+// directory.
+//
+// See https://github.com/nats-io/nats-server/issues/5382.
+func TestDamage_CorruptFileLosesNoWrite(t *testing.T) {
 	for kind, pattern := range map[string]string{"log": ".log", "table": ".sst", "manifest": "MANIFEST"} {
 		for how, h := range harms {
 			for seed := range harness.Scale(1, 25) {
@@ -131,9 +135,11 @@ func harmNewest(fs vfs.FS, pattern string, h harm, part float64) error {
 	return errors.Join(err, f.Close())
 }
 
-// A node's state is put back to what it was before its last snapshot, which it took itself or was sent. It never runs with that gap: it fails and says why, its
-// process lives, and so does the cluster: case 96.
-func TestCase096_StateBehindItsSnapshot(t *testing.T) {
+// A node's state is rolled back to before its latest snapshot, taken or received. The node never
+// runs with that gap: it fails and reports why. Its process and the cluster survive.
+//
+// See https://github.com/lni/dragonboat/issues/156.
+func TestDamage_StateBehindItsSnapshot(t *testing.T) {
 	for name, sent := range map[string]bool{"own": false, "sent": true} {
 		t.Run(name, func(t *testing.T) {
 			var disks [3]vfs.FS

@@ -16,9 +16,12 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// An owner whose disk hangs gives up also a shard in which nothing is written, which Raft would leave it for ever: others own it soon after
-// StallTimeout, callbacks' contexts end with ErrLost, Status says why, and once the disk goes on so does the node, by itself: case 102.
-func TestCase102_StalledDiskOwnsNothing(t *testing.T) {
+// An owner with a stalled disk gives up even an idle shard, which Raft would never take from it.
+// Other nodes own the shard soon after StallTimeout, callback contexts end with ErrLost, and Status
+// gives the cause. The node recovers by itself when the disk resumes.
+//
+// See https://github.com/cockroachdb/cockroach/issues/50196.
+func TestStalledDisk_OwnsNothing(t *testing.T) {
 	const stall = 2 * time.Second
 	o := &nodetest.Options{Shards: 2, Config: func(_ int, c *node.Config) { c.StallTimeout = stall }}
 	harness.Run(t, 3, o, func(t *testing.T, c *nodetest.Cluster) {
@@ -61,8 +64,11 @@ func TestCase102_StalledDiskOwnsNothing(t *testing.T) {
 	})
 }
 
-// A node alone owns nothing while its disk hangs, and owns its shards again soon after, with all that was acknowledged: case 102.
-func TestCase102_AloneWithAStalledDisk(t *testing.T) {
+// A single node owns nothing while its disk is stalled. Soon afterwards it owns its shards again,
+// with every acknowledged write.
+//
+// See https://github.com/cockroachdb/cockroach/issues/50196.
+func TestStalledDisk_SingleNode(t *testing.T) {
 	harness.Run(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
 		s := c.Node(0).ShardAt(1)
 		harness.MustPut(t, s, "k", "v")
@@ -84,8 +90,11 @@ func TestCase102_AloneWithAStalledDisk(t *testing.T) {
 	})
 }
 
-// Close returns though the disk hangs, and leaves the ports free. The directory is free once the disk goes on: case 102.
-func TestCase102_CloseOnAStalledDisk(t *testing.T) {
+// Close returns and frees the ports although the disk is stalled. The directory is unlocked when
+// the disk resumes.
+//
+// See https://github.com/cockroachdb/cockroach/issues/50196.
+func TestStalledDisk_Close(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		for _, noticed := range []bool{false, true} {
 			i := c.AwaitOwner(1)
@@ -113,8 +122,11 @@ func TestCase102_CloseOnAStalledDisk(t *testing.T) {
 	})
 }
 
-// A node without replicas writes little, and closes as soon though what hangs is a file beside its database: case 102.
-func TestCase102_CloseWithoutReplicas(t *testing.T) {
+// A node without replicas rarely writes. It closes just as quickly when the stalled write is to a
+// file outside its database.
+//
+// See https://github.com/cockroachdb/cockroach/issues/50196.
+func TestStalledDisk_CloseWithoutReplicas(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		i := c.Add(func(c *node.Config) { c.NoReplicas = true })
 		c.AwaitReady()
@@ -133,8 +145,11 @@ func TestCase102_CloseWithoutReplicas(t *testing.T) {
 	})
 }
 
-// A node whose disk hangs for good is replaced like one that is gone, so that a shard can lose another one afterwards: case 102.
-func TestCase102_StalledDiskIsReplaced(t *testing.T) {
+// A node whose disk stalls for good is replaced like a dead one, so a shard can afterwards lose
+// another replica.
+//
+// See https://github.com/cockroachdb/cockroach/issues/50196.
+func TestStalledDisk_NodeIsReplaced(t *testing.T) {
 	harness.Run(t, 4, &nodetest.Options{Config: harness.ReplaceAfter(10 * time.Second)}, func(t *testing.T, c *nodetest.Cluster) {
 		i := c.AwaitOwner(1)
 		id := c.Node(i).ID()
@@ -150,9 +165,11 @@ func TestCase102_StalledDiskIsReplaced(t *testing.T) {
 	})
 }
 
-// A node whose disk hangs counts for no majority: another one that is removed goes on while a shard would be left with that. A drain of the one that hangs replaces it
-// at once: case 102.
-func TestCase102_StalledDiskIsNoVoter(t *testing.T) {
+// A node with a stalled disk counts toward no quorum, so a removed node keeps running while a shard
+// would depend on the stalled one. Draining the stalled node replaces it at once.
+//
+// See https://github.com/cockroachdb/cockroach/issues/50196.
+func TestStalledDisk_CountsForNoQuorum(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		hangs := c.AwaitOwner(1)
 		rest := harness.Others(c, hangs)
@@ -178,9 +195,12 @@ func TestCase102_StalledDiskIsNoVoter(t *testing.T) {
 	})
 }
 
-// A disk that is full or fails ends its node with a reason that names the directory and the mend, and no other: what was acknowledged is there at
-// the others, and at this one when it starts again. A start on such a disk says the same: cases 103 and 105.
-func TestCase103_DiskRefuses(t *testing.T) {
+// A full or failing disk stops only its own node, with an error that names the directory and the
+// fix. Acknowledged writes survive on the other nodes, and on this one after a restart. Opening a
+// node on such a disk gives the same error.
+//
+// See https://github.com/cockroachdb/cockroach/pull/32605.
+func TestDisk_WriteErrorStopsOnlyItsNode(t *testing.T) {
 	for name, tt := range map[string]struct {
 		hurt func(d *nodetest.Disk)
 		want syscall.Errno
@@ -222,9 +242,11 @@ func TestCase103_DiskRefuses(t *testing.T) {
 	}
 }
 
-// An owner whose disk is nearly full refuses what adds records, and says so, wherever it is asked; reads, deletions, locks and sessions go on, and so does
-// everything once there is room: case 103.
-func TestCase103_LowSpace(t *testing.T) {
+// An owner with a nearly full disk rejects writes that add records, from any node, and says why.
+// Reads, deletions, locks and sessions continue, and all writes resume once there is space.
+//
+// See https://github.com/cockroachdb/cockroach/pull/32605.
+func TestLowSpace_RejectsOnlyNewRecords(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		i := c.AwaitOwner(1)
 		s := c.Node((i + 1) % 3).ShardAt(1)
@@ -281,9 +303,12 @@ func TestCase103_LowSpace(t *testing.T) {
 	})
 }
 
-// A disk that is nearly full and that some shard needs for its majority gets no more records from any shard, also from one whose other replicas have room: its node would end, and the
-// majority with it: case 103.
-func TestCase103_LowDiskThatIsNeeded(t *testing.T) {
+// If any shard needs a nearly full disk for its quorum, no shard adds records to that disk, even a
+// shard whose other replicas have space. Otherwise the node would stop and the quorum would be
+// lost.
+//
+// See https://github.com/cockroachdb/cockroach/pull/32605.
+func TestLowSpace_ProtectsQuorum(t *testing.T) {
 	harness.Run(t, 4, &nodetest.Options{Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
 		has := func(i, shard int) bool { return slices.Contains(harness.ReplicasOf(c, 0, shard), c.Node(i).ID()) }
 		owner := c.AwaitOwner(1)
@@ -306,8 +331,10 @@ func TestCase103_LowDiskThatIsNeeded(t *testing.T) {
 	})
 }
 
-// A shard whose owner's disk is so slow that its lease runs out again and again, while others are well, goes to one of them: case 102's kind.
-func TestCase102_SlowDiskKeepsNoShard(t *testing.T) {
+// If the owner's disk is so slow that its lease keeps expiring, the shard moves to a healthy node.
+//
+// See https://github.com/cockroachdb/cockroach/issues/50196.
+func TestSlowDisk_LosesItsShards(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		i := c.AwaitOwner(1)
 		s := c.Node(harness.Others(c, i)[0]).ShardAt(1)
@@ -343,8 +370,11 @@ func TestCase102_SlowDiskKeepsNoShard(t *testing.T) {
 	})
 }
 
-// A replica that was away is sent no state while its disk is nearly full, which would fill it and end the node; once there is room it is.
-func TestCase103_NoStateForALowDisk(t *testing.T) {
+// A returning replica receives no snapshot while its disk is nearly full, because that would stop
+// the node. It receives one once there is space.
+//
+// See https://github.com/cockroachdb/cockroach/pull/32605.
+func TestLowSpace_ReceivesNoSnapshot(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Env: harness.ShortLogs}, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
 		i := harness.Others(c, owner)[0]
@@ -364,8 +394,11 @@ func TestCase103_NoStateForALowDisk(t *testing.T) {
 	})
 }
 
-// Where all disks are nearly full a replica that was away for a while still finds what it lacks in the others' logs, though these are cut.
-func TestCase103_CatchUpOnLowDisks(t *testing.T) {
+// When all disks are nearly full, a replica that was away for a while still catches up from the
+// other replicas' logs, although they are being compacted.
+//
+// See https://github.com/cockroachdb/cockroach/pull/32605.
+func TestLowSpace_CatchesUpFromLog(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
 		i := harness.Others(c, owner)[0]

@@ -28,8 +28,11 @@ func (l *lastLine) Handle(_ context.Context, r slog.Record) error {
 	return nil
 }
 
-// A logger that hangs, as one may whose file is on the same disk, does not hide that the disk has failed; one that closes the node can: case 103.
-func TestCase103_LoggerAtTheFailure(t *testing.T) {
+// A hanging logger, such as one that writes to the same disk, does not hide a disk failure. A
+// logger may also close the node.
+//
+// See https://github.com/cockroachdb/cockroach/pull/32605.
+func TestLogger_DoesNotHideDiskFailure(t *testing.T) {
 	for name, closes := range map[string]bool{"Hangs": false, "Closes": true} {
 		t.Run(name, func(t *testing.T) {
 			var log lastLine

@@ -107,9 +107,11 @@ func closeNow(t *testing.T, n *node.Node) {
 	}
 }
 
-// Nodes that are closed at any instant, during founding, joining, elections and hand-overs, with calls of all kinds in flight, end in
-// time, end the calls with ErrClosed, and open again at the same address (case 151).
-func TestCase151_OpenClose(t *testing.T) {
+// Nodes are closed at any instant of bootstrap, joining, elections and handovers, with all kinds of
+// calls in flight. They stop in time, end the calls with ErrClosed, and reopen at the same address.
+//
+// See https://github.com/etcd-io/etcd/issues/5981.
+func TestClose_AtAnyInstant(t *testing.T) {
 	for seed := range harness.Scale(2, 10) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			harness.InBubble(t, func(t *testing.T) {
@@ -154,8 +156,11 @@ func TestCase151_OpenClose(t *testing.T) {
 	}
 }
 
-// A node that cannot found, because the others are not there, closes at any instant and opens again (case 151).
-func TestCase151_WhileFounding(t *testing.T) {
+// A node that cannot bootstrap because its peers are missing can be closed at any instant and
+// reopened.
+//
+// See https://github.com/etcd-io/etcd/issues/5981.
+func TestClose_WhileBootstrapping(t *testing.T) {
 	harness.InBubble(t, func(t *testing.T) {
 		rng := rand.New(rand.NewPCG(1, 151))
 		c := nodetest.New(t, 2, &nodetest.Options{Bootstrap: 3, Replicas: 3})
@@ -172,8 +177,10 @@ func TestCase151_WhileFounding(t *testing.T) {
 	})
 }
 
-// Close does not depend on a majority, ends 1,000 blocked callers, and may be called from a callback of Own (case 151).
-func TestCase151_BlockedCallers(t *testing.T) {
+// Close needs no quorum, unblocks 1,000 callers, and may be called from a callback of Own.
+//
+// See https://github.com/etcd-io/etcd/issues/5981.
+func TestClose_EndsBlockedCallers(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		harness.MustLock(t, c.Node(0).ShardAt(1), "held")
 		n := c.Node(1)
@@ -215,9 +222,11 @@ func openFiles(t *testing.T) int {
 	return len(names)
 }
 
-// On real sockets and disks, a node that is opened and closed again and again at odd times leaves no goroutine and no file, and its port and
-// directory are free at once (case 151).
-func TestCase151_RealSockets(t *testing.T) {
+// A node on real sockets and disks is opened and closed repeatedly at odd times. It leaks no
+// goroutine or file, and its port and directory are free at once.
+//
+// See https://github.com/etcd-io/etcd/issues/5981.
+func TestClose_LeaksNothingOnRealSockets(t *testing.T) {
 	own := goleak.IgnoreCurrent()
 	rng := rand.New(rand.NewPCG(2, 151))
 	c := harness.RealConfig(t.TempDir())
@@ -244,7 +253,8 @@ func TestCase151_RealSockets(t *testing.T) {
 	goleak.VerifyNone(t, own, goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"))
 }
 
-// Calls that wait when their node shuts down say that it closes, and not that they lost something.
+// Calls that are waiting when their node shuts down report that it is closing, not that a hold was
+// lost.
 func TestNode_Shutdown_WaitingCalls(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: harness.SessionTTL(time.Minute)}, func(t *testing.T, c *nodetest.Cluster) {
 		s, waits := c.Node(0).ShardAt(1), c.Node(1).ShardAt(1)

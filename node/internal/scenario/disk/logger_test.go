@@ -34,8 +34,8 @@ func (l *atLine) options() *nodetest.Options {
 	return &nodetest.Options{Config: func(_ int, c *node.Config) { c.Logger = node.SlogLogger(slog.New(l)) }}
 }
 
-// A logger that hangs, as one does whose pipe is full, keeps neither an owner from its work, nor the locks of a node that is dead or shuts down from others, nor
-// those that fill a disk from hearing of it.
+// A hanging logger, such as one with a full pipe, blocks neither an owner's work, nor the release
+// of a dead or departing node's locks, nor the errors about a full disk.
 func TestNode_LoggerHangs(t *testing.T) {
 	const nearlyFull = "disk is nearly full: shards that this node owns take no more records: make room"
 	for _, message := range []string{"owns shard", "sessions expire", "handed over", nearlyFull} {
@@ -75,7 +75,8 @@ func TestNode_LoggerHangs(t *testing.T) {
 	}
 }
 
-// An Own that begins or ends while its node shuts down is no reason for a warning: the others have heard that the node leaves.
+// An Own call that starts or ends during shutdown logs no warning, because the other nodes already
+// know that the node is leaving.
 func TestNode_Own_WhileLeaving(t *testing.T) {
 	log := &atLine{message: "cannot gossip whether Own runs"}
 	harness.Run(t, 3, log.options(), func(t *testing.T, c *nodetest.Cluster) {
@@ -113,7 +114,7 @@ func (s *stuck) Handle(_ context.Context, r slog.Record) error {
 	return nil
 }
 
-// A logger that hangs stops neither the Raft library that logs to it nor a Close.
+// A hanging logger blocks neither dragonboat nor Close.
 func TestNode_LoggerHangsInRaft(t *testing.T) {
 	harness.InBubble(t, func(t *testing.T) {
 		log := &stuck{goesOn: make(chan struct{})}

@@ -17,7 +17,8 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// A node that leaves hands its shards to a node that it can reach, though gossip, by way of a third one, sees the other as well.
+// A departing node hands its shards to a node that it can reach directly, although gossip also sees
+// another node through a third.
 func TestNode_Shutdown_SuccessorOutOfReach(t *testing.T) {
 	for k := range 2 {
 		t.Run(fmt.Sprint(k), func(t *testing.T) {
@@ -42,7 +43,8 @@ func TestNode_Shutdown_SuccessorOutOfReach(t *testing.T) {
 	}
 }
 
-// Shutdown waits for the callbacks of Own also where their ownership was lost, or says that they still run; also if the node owns the shard again.
+// Shutdown also waits for Own callbacks whose ownership was lost, or reports that they still run.
+// This holds even if the node owns the shard again.
 func TestNode_Shutdown_WaitsForLostOwnerships(t *testing.T) {
 	for name, lose := range map[string]func(c *nodetest.Cluster, owner int){
 		"CutOff":    func(c *nodetest.Cluster, owner int) { c.Isolate(owner) },
@@ -81,7 +83,8 @@ func TestNode_Shutdown_WaitsForLostOwnerships(t *testing.T) {
 	}
 }
 
-// A node whose disk goes with it says so when it ends with replicas that no other node could take: whoever replaces one node after the other must not go on.
+// An ephemeral node reports an error if it stops with replicas that no other node could take, so
+// that a rolling replacement stops.
 func TestNode_Shutdown_EphemeralWithReplicas(t *testing.T) {
 	harness.Run(t, 3, harness.GrowingCluster(func(c *node.Config) { c.Ephemeral = true }), func(t *testing.T, c *nodetest.Cluster) {
 		n := c.Node(0)
@@ -95,7 +98,7 @@ func TestNode_Shutdown_EphemeralWithReplicas(t *testing.T) {
 	})
 }
 
-// A node that is shut down while it joins is closed, and has not failed.
+// A node that is shut down while it joins ends as closed, not failed.
 func TestNode_Shutdown_WhileJoining(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		i := c.Add(nil)
@@ -113,7 +116,8 @@ func TestNode_Shutdown_WhileJoining(t *testing.T) {
 	})
 }
 
-// A job that ends within the drain timeout of the last node is on record, though nobody owns the shard after that node.
+// A job that finishes within the last node's drain timeout is recorded, although the shard has no
+// owner afterwards.
 func TestNode_Shutdown_LastNodeRecordsTheJob(t *testing.T) {
 	harness.Run(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
 		began := make(chan struct{})
@@ -141,7 +145,8 @@ func TestNode_Shutdown_LastNodeRecordsTheJob(t *testing.T) {
 	})
 }
 
-// A lock that is in use when its node shuts down is free at once, and one with a Grace only after that: nobody has waited for the work under it.
+// A lock in use at shutdown is free at once, or after its Grace if it has one, because nothing
+// waited for the work under the lock.
 func TestNode_Shutdown_LocksInUse(t *testing.T) {
 	const grace = 10 * time.Second
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
@@ -169,7 +174,10 @@ func TestNode_Shutdown_LocksInUse(t *testing.T) {
 	})
 }
 
-// A node that shuts down waits for a shard that is out of reach for some seconds, to free its lock, also if that was given back just before (case 72).
+// Shutdown waits a few seconds for an unreachable shard in order to free a lock, even one that was
+// unlocked just before.
+//
+// See https://github.com/hashicorp/consul/issues/3706.
 func TestNode_Shutdown_ShardOutOfReach(t *testing.T) {
 	for name, before := range map[string]func(ended context.Context, l *node.Lock){
 		"Held":      func(context.Context, *node.Lock) {},
@@ -197,7 +205,8 @@ func TestNode_Shutdown_ShardOutOfReach(t *testing.T) {
 	}
 }
 
-// The last node of a cluster that is shut down does not wait long for a shard that nobody can own any more.
+// The last node of a cluster does not wait long at shutdown for a shard that nobody can own any
+// more.
 func TestNode_Shutdown_NoMajorityLeft(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: harness.SessionTTL(time.Minute)}, func(t *testing.T, c *nodetest.Cluster) {
 		harness.MustLock(t, c.Node(2).ShardAt(1), "l")
@@ -210,7 +219,8 @@ func TestNode_Shutdown_NoMajorityLeft(t *testing.T) {
 	})
 }
 
-// Nor does it wait long for a release in a shard without a majority because another shard has one. It says what was not answered.
+// Shutdown does not wait long for a release in a shard without a quorum just because another shard
+// has one. It reports what went unanswered.
 func TestNode_Shutdown_OneShardWithoutMajority(t *testing.T) {
 	harness.Run(t, 4, &nodetest.Options{Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
 		var log harness.Log

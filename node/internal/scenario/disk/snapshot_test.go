@@ -9,9 +9,11 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// A node that is closed, or killed, while it is sent a snapshot, while it sends one, or while its log is being compacted, ends in time and
-// leaves nothing behind, and the replica that was behind catches up after it: case 151.
-func TestCase151_CloseDuringSnapshots(t *testing.T) {
+// A node is closed or killed while it receives a snapshot, sends one, or compacts its log. It stops
+// in time and leaks nothing, and the lagging replica catches up afterwards.
+//
+// See https://github.com/etcd-io/etcd/issues/5981.
+func TestClose_DuringSnapshots(t *testing.T) {
 	o := &nodetest.Options{
 		Delay: 5 * time.Millisecond,
 		Env:   harness.ShortLogs,

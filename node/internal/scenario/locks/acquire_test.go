@@ -23,8 +23,9 @@ func wantUnknown(t *testing.T, what string, err error) {
 	}
 }
 
-// A lock that was granted, and whose owner died with the answer, may be held for a while if no other owner comes before ctx ends, though its session has lapsed here: the error
-// says so.
+// The owner grants a lock and dies before it replies, and no new owner appears before ctx ends. The
+// error says that the lock may stay held for a while, although the caller's session has expired
+// locally.
 func TestShard_TryLock_NoOtherOwner(t *testing.T) {
 	harness.RunGated(t, nil, func(t *testing.T, h *harness.Gated) {
 		owner := h.AwaitOwner(1)
@@ -40,7 +41,8 @@ func TestShard_TryLock_NoOtherOwner(t *testing.T) {
 	})
 }
 
-// The same with another owner, which takes its time to end the lapsed session: the next attempt does not find the lock held by the caller itself.
+// The owner dies before it replies with a grant, and the next owner is slow to end the expired
+// session. The next attempt must not find the lock held by the caller itself.
 func TestShard_TryLock_BehindItself(t *testing.T) {
 	harness.RunGated(t, nil, func(t *testing.T, h *harness.Gated) {
 		owner := h.AwaitOwner(1)
@@ -69,7 +71,8 @@ func TestShard_TryLock_BehindItself(t *testing.T) {
 	})
 }
 
-// A lock that was granted after a wait, and whose view's guard cannot be looked at any more, may be held for a moment: the error says so.
+// A lock is granted after a wait, but the view's guard can no longer be checked. The error says
+// that the lock may stay held for a moment.
 func TestShard_Guarded_NoOwnerAfterTheWait(t *testing.T) {
 	harness.RunGated(t, nil, func(t *testing.T, h *harness.Gated) {
 		owner := h.AwaitOwner(1)
@@ -106,7 +109,7 @@ func TestShard_Guarded_NoOwnerAfterTheWait(t *testing.T) {
 	})
 }
 
-// Locks that no owner has heard of leave nothing to be given back, however many they are.
+// Lock requests that never reached an owner leave nothing to release in the background.
 func TestShard_TryLock_NeverSent(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: patientSessions}, func(t *testing.T, c *nodetest.Cluster) {
 		i := harness.Others(c, c.AwaitOwner(1))[0]

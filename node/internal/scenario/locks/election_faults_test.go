@@ -43,9 +43,12 @@ func (x *terms) stop() {
 	x.running--
 }
 
-// Five candidates are killed, paused and cut off at random while one after the other leads and writes a register in the cluster, guarded by its leadership, and one outside, with
-// its token. By local clocks no two lead at once; the tokens of each register rise, and each has one writer: case 34.
-func TestCase034_OneLeaderUnderFaults(t *testing.T) {
+// Five candidates are killed, paused and partitioned at random. Each leader writes a register in
+// the cluster, guarded by its leadership, and an external register, with its token. By their local
+// clocks no two candidates lead at once. Each register sees rising tokens and one writer per token.
+//
+// See https://github.com/apache/curator/issues/1169.
+func TestElection_OneLeaderUnderFaults(t *testing.T) {
 	harness.Run(t, 5, nil, func(t *testing.T, c *nodetest.Cluster) {
 		ctx, cancel := context.WithCancel(t.Context())
 		res := c.Resource()
@@ -139,9 +142,12 @@ func TestCase034_OneLeaderUnderFaults(t *testing.T) {
 	})
 }
 
-// The next leader starts only after the callback of the one before has returned, which takes its time after its context has ended: when Lead is cancelled, and when its node is
-// shut down, which gives the callback DrainTimeout and lets the leadership run out if that was too short. A run of RunOnce is alike: case 35.
-func TestCase035_LeadReleasesAfterItsCallback(t *testing.T) {
+// The next leader starts only after the previous callback has returned, even if that callback is
+// slow to stop. This holds when Lead is cancelled and when the node shuts down; if DrainTimeout is
+// too short, the leadership expires instead. RunOnce behaves the same.
+//
+// See https://github.com/kubernetes/kubernetes/pull/139991.
+func TestLead_ReleasesAfterItsCallback(t *testing.T) {
 	for _, end := range []string{"Cancel", "Shutdown", "ShutdownTooShort"} {
 		t.Run(end, func(t *testing.T) {
 			const linger = 2 * time.Second
@@ -214,9 +220,11 @@ func TestCase035_LeadReleasesAfterItsCallback(t *testing.T) {
 	}
 }
 
-// Callbacks of Lead are strictly paired: none starts for a campaign that was cancelled before it was won, whenever that was, one at a time of an election, and each that
-// starts returns before the next starts anywhere: case 37.
-func TestCase037_CallbacksArePaired(t *testing.T) {
+// Lead starts no callback for a campaign that was cancelled before it won. Each callback of an
+// election returns before the next one starts on any node.
+//
+// See https://github.com/kubernetes/client-go/issues/1187.
+func TestLead_CallbacksNeverOverlap(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		rng := rand.New(rand.NewPCG(1, 37))
 		x := &terms{}
@@ -282,9 +290,12 @@ func TestCase037_CallbacksArePaired(t *testing.T) {
 	})
 }
 
-// A lock, permit, leadership or run that an operator ends by name and token is lost for its holder within a round trip; the holder takes it anew at once in the same session, and that is a
-// real grant, with a larger token, which others see; a session is none of these: case 40.
-func TestCase040_ForcedReleaseIsHeard(t *testing.T) {
+// When an operator releases a lock, permit, leadership or run by name and token, the holder learns
+// of it within a round trip. It can reacquire at once in the same session, and gets a real grant
+// with a larger token that others see. A session cannot be released this way.
+//
+// See https://github.com/etcd-io/etcd/issues/11777.
+func TestForceRelease_HolderIsNotified(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		for i := range c.Len() {
 			s, other := c.Node(i).ShardAt(1), c.Node((i+1)%c.Len()).ShardAt(1)
@@ -338,9 +349,12 @@ func TestCase040_ForcedReleaseIsHeard(t *testing.T) {
 	})
 }
 
-// A leader's token is the same for its whole term, however often it proclaims another value and campaigns again, which waits like anybody's campaign; every
-// proclaimed value is seen, or a later one: case 41.
-func TestCase041_TokenIsConstantForATerm(t *testing.T) {
+// A leader keeps one token for its whole term, however often it proclaims a value or campaigns
+// again; a second campaign waits like any other. Observers see each proclaimed value or a later
+// one.
+//
+// See https://github.com/etcd-io/etcd/issues/9980.
+func TestElection_TokenIsConstantForATerm(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		i := harness.Others(c, c.AwaitOwner(1))[0]
 		s := c.Node(i).ShardAt(1)

@@ -14,7 +14,8 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// An observer sees every leader, in the order of tokens, and the latest value; a leadership passes to whom it is transferred to.
+// An observer sees every leader in token order, and the latest value. Transfer passes the
+// leadership to the chosen candidate.
 func TestShard_Campaign(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -75,8 +76,8 @@ func TestShard_Campaign(t *testing.T) {
 	})
 }
 
-// Lead runs its function at one node at a time, goes to another when the leader dies, campaigns again after a failure, and ends when the function
-// returns nil.
+// Lead runs its function on one node at a time and fails over when the leader dies. It campaigns
+// again after an error, and ends when the function returns nil.
 func TestShard_Lead(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		var mu sync.Mutex
@@ -120,7 +121,8 @@ func TestShard_Lead(t *testing.T) {
 	})
 }
 
-// A node that shuts down while it waits in Lead leaves the queue for good: the election goes to one that lives as soon as it is free.
+// A node that shuts down while waiting in Lead leaves the queue. A live candidate wins as soon as
+// the leadership is free.
 func TestShard_Lead_Shutdown(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: harness.SessionTTL(time.Minute)}, func(t *testing.T, c *nodetest.Cluster) {
 		l, err := c.Node(0).ShardAt(1).Campaign(t.Context(), "e", nil)
@@ -145,7 +147,8 @@ func TestShard_Lead_Shutdown(t *testing.T) {
 	})
 }
 
-// A leadership whose Transfer came too late, since it was given back in the background after a first one without an answer, went to whoever came next: that is no success.
+// After a Transfer without a reply, the leadership is released in the background and goes to the
+// next in line. A second Transfer must not report success.
 func TestLeadership_Transfer_GivenBack(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		l, err := c.Node(0).ShardAt(1).Campaign(t.Context(), "e", nil)
@@ -172,7 +175,7 @@ func TestLeadership_Transfer_GivenBack(t *testing.T) {
 	})
 }
 
-// Whoever gave the leadership to another campaigns again, and leads after that one.
+// After transferring its leadership, Lead campaigns again and leads after the successor.
 func TestShard_Lead_Transfer(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		next := c.Node(1)
@@ -198,7 +201,8 @@ func TestShard_Lead_Transfer(t *testing.T) {
 	})
 }
 
-// A Transfer to a node that does not campaign gives the leadership back, also under its own ctx, which ends by that.
+// A Transfer to a node that is not campaigning releases the leadership, even when called with the
+// leadership's own context, which the release cancels.
 func TestLeadership_Transfer_ToNobody(t *testing.T) {
 	harness.Run(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
 		s := c.Node(0).ShardAt(1)

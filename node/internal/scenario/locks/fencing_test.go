@@ -128,9 +128,11 @@ func visible(t *testing.T, s *node.Shard) string {
 	return b.String()
 }
 
-// Every method of every handle is classified, so that a new one cannot be forgotten, and every guarded one of a Shard is tried by the
-// test below: case 132.
-func TestCase132_EveryMethodIsClassified(t *testing.T) {
+// Every method of every handle is classified, and the next test calls every guarded method of
+// Shard. A new method therefore cannot be forgotten.
+//
+// See https://github.com/temporalio/temporal/pull/12016.
+func TestGuard_EveryMethodIsClassified(t *testing.T) {
 	for handle, class := range classes() {
 		typ := reflect.TypeOf(handle)
 		var got []string
@@ -159,9 +161,11 @@ func TestCase132_EveryMethodIsClassified(t *testing.T) {
 	}
 }
 
-// No method that changes anything does so through a view that is guarded by an outdated hold, whatever kind the hold was of: it is ErrFenced, and
-// nobody sees a change: case 132.
-func TestCase132_OutdatedGuardsChangeNothing(t *testing.T) {
+// Through a view guarded by an outdated hold of any kind, every mutating method returns ErrFenced
+// and changes nothing.
+//
+// See https://github.com/temporalio/temporal/pull/12016.
+func TestGuard_OutdatedChangesNothing(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		ctx := harness.Within(t, 10*time.Minute)
 		former := c.AwaitOwner(1)
@@ -219,9 +223,11 @@ func TestCase132_OutdatedGuardsChangeNothing(t *testing.T) {
 	})
 }
 
-// What was acquired through a guarded view stays guarded: once the guard is outdated Proclaim, Transfer and the record of a run are refused and change
-// nothing; to give back is not: case 132.
-func TestCase132_GrantsKeepTheirGuards(t *testing.T) {
+// A hold acquired through a guarded view stays guarded. Once the guard is outdated, Proclaim,
+// Transfer and the completion of a run are rejected and change nothing. Releasing still works.
+//
+// See https://github.com/temporalio/temporal/pull/12016.
+func TestGuard_IsInheritedByGrants(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		ctx := harness.Within(t, 10*time.Minute)
 		i := harness.Others(c, c.AwaitOwner(1))[0]
@@ -278,8 +284,11 @@ func TestCase132_GrantsKeepTheirGuards(t *testing.T) {
 	})
 }
 
-// Who waits through a guarded view is not granted after the guard has ended, though it was current when the waiting began; the next in line is: case 132.
-func TestCase132_GuardEndsWhileWaiting(t *testing.T) {
+// A caller that waits through a guarded view gets no grant after the guard ends, although the guard
+// was current when the wait began. The next waiter gets the grant.
+//
+// See https://github.com/temporalio/temporal/pull/12016.
+func TestGuard_EndsWhileWaiting(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		ctx := harness.Within(t, time.Minute)
 		s, other := c.Node(0).ShardAt(1), c.Node(1).ShardAt(1)
@@ -298,8 +307,11 @@ func TestCase132_GuardEndsWhileWaiting(t *testing.T) {
 	})
 }
 
-// The same where the answer that it waits was lost, so that the first one that comes is that of the grant.
-func TestCase132_GuardEndsUnheard(t *testing.T) {
+// The guard ends during a wait, and the reply that reports the wait is lost, so the grant is the
+// first reply to arrive. The caller still gets no grant.
+//
+// See https://github.com/temporalio/temporal/pull/12016.
+func TestGuard_EndsWhileWaiting_ReplyIsLost(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		ctx := harness.Within(t, time.Minute)
 		owner, i := c.AwaitOwner(1), harness.AddClient(c)

@@ -14,8 +14,8 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// The holder of a lock hears of a request to give it up, and of its forced end, within a round trip, on every node; a forced end frees the lock for
-// the next, and the former holder's guarded writes are fenced.
+// On every node, a holder learns of a revocation request or a forced release within a round trip. A
+// forced release frees the lock and fences the former holder's guarded writes.
 func TestShard_ForceRelease(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		ctx := t.Context()
@@ -70,7 +70,7 @@ func TestShard_ForceRelease(t *testing.T) {
 	})
 }
 
-// A notice is not lost when the shard's owner changes between the forced release and the listener's next question.
+// The notice of a forced release is not lost if the owner changes before the holder's next poll.
 func TestShard_ForceRelease_OverFailover(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
@@ -93,7 +93,7 @@ func TestShard_ForceRelease_OverFailover(t *testing.T) {
 	})
 }
 
-// What the owner's own callers get of others' values is theirs: what they write there changes nothing for anybody else.
+// Callers on the owner get copies of other holders' values. Changing a copy affects nobody else.
 func TestShard_Locks_ValuesAreTheCallers(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		s := c.Node(c.AwaitOwner(1)).ShardAt(1)
@@ -124,7 +124,7 @@ func TestShard_Locks_ValuesAreTheCallers(t *testing.T) {
 	})
 }
 
-// A lock with a session of its own is given back by the one operation that ends it.
+// A lock with a session of its own is released by the single operation that ends that session.
 func TestLock_Unlock_OwnSessionOnce(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		n := c.Node(c.AwaitOwner(1))
@@ -143,7 +143,8 @@ func TestLock_Unlock_OwnSessionOnce(t *testing.T) {
 	})
 }
 
-// Who has just begun to wait is shown as that, however long the shard has had its owner, and also while that has not heard yet what came of the operation.
+// A new waiter is listed with a small age, however long the shard has had its owner, and even
+// before the owner has seen the result of its operation.
 func TestShard_Locks_AgeOfAFreshWaiter(t *testing.T) {
 	harness.RunGated(t, nil, func(t *testing.T, h *harness.Gated) {
 		owner := h.AwaitOwner(1)

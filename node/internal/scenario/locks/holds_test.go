@@ -14,9 +14,12 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// In a cluster that is split 2 to 3 the two refuse everything: locks, swaps, permits, leaderships, runs and sessions, which also are where tokens come from; the three go on. That
-// holds whichever side the owner was on, and after the split there is one history, in which no token was given twice: case 27.
-func TestCase027_MinorityRefusesEverything(t *testing.T) {
+// In a two-to-three partition, the minority refuses locks, swaps, permits, leaderships, runs and
+// sessions, and so issues no tokens. The majority continues, whichever side the owner was on.
+// Afterwards there is one history, in which no token was issued twice.
+//
+// See https://jepsen.io/analyses/hazelcast-3-8-3.
+func TestPartition_MinorityRefusesEverything(t *testing.T) {
 	harness.Run(t, 5, &nodetest.Options{Replicas: 5}, func(t *testing.T, c *nodetest.Cluster) {
 		h := c.History()
 		tokens := map[node.Token]string{}
@@ -82,9 +85,11 @@ func TestCase027_MinorityRefusesEverything(t *testing.T) {
 	})
 }
 
-// When all nodes were stopped, wiped and founded anew under the same names, the handles of before fail at once, without waiting for anybody; and what they hold
-// guards nothing in the new cluster, not even where its tokens happen to be the same: case 28.
-func TestCase028_HandlesOfAReplacedCluster(t *testing.T) {
+// All nodes are stopped, wiped and bootstrapped again under the same names. Old handles fail at
+// once, and old holds guard nothing in the new cluster, even where the tokens happen to match.
+//
+// See https://github.com/hazelcast/hazelcast/issues/17436.
+func TestHold_FromReplacedClusterFails(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
 		i := harness.Others(c, owner)[0]
@@ -139,9 +144,11 @@ func TestCase028_HandlesOfAReplacedCluster(t *testing.T) {
 	})
 }
 
-// Nodes that give different numbers for one semaphore are told so; a second Release gains no permit; a semaphore that shrinks while it is full grants again only once so many have
-// left: case 30.
-func TestCase030_PermitsAreNotOverIssued(t *testing.T) {
+// Nodes that disagree on a semaphore's size get an error, and a second Release frees no extra
+// permit. A full semaphore that shrinks grants again only after enough holders have left.
+//
+// See https://github.com/apache/helix/pull/2515.
+func TestSemaphore_NeverOverIssues(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		ctx := t.Context()
 		a, b := c.Node(0).ShardAt(1), c.Node(1).ShardAt(1)
@@ -194,9 +201,11 @@ func TestCase030_PermitsAreNotOverIssued(t *testing.T) {
 	})
 }
 
-// Locks, elections, jobs, permits and config records live apart: whatever is put and deleted under their names, or under names that look internal, touches nothing
-// that is held, and counters go on: case 32.
-func TestCase032_ConfigNeverTouchesHolds(t *testing.T) {
+// Locks, elections, jobs, permits and records have separate namespaces. Putting or deleting records
+// under their names, or under names that look internal, affects no hold and resets no counter.
+//
+// See https://github.com/hashicorp/consul-replicate/issues/18.
+func TestHold_IsSeparateFromRecords(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		ctx := t.Context()
 		s, other := c.Node(0).ShardAt(1), c.Node(1).ShardAt(1)
@@ -246,8 +255,11 @@ func TestCase032_ConfigNeverTouchesHolds(t *testing.T) {
 	})
 }
 
-// A lock whose holder hangs, and not its node, is lost after MaxHold and granted to the next; without MaxHold, Locks shows how old the hold is and who waits: case 33.
-func TestCase033_HungHolder(t *testing.T) {
+// If a lock's holder hangs on a healthy node, the lock passes to the next waiter after MaxHold.
+// Without MaxHold, Locks shows the hold's age and the waiters.
+//
+// See https://github.com/samcook/RedLock.net/issues/68.
+func TestLock_HungHolder(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		for _, at := range []int{c.AwaitOwner(1), harness.Others(c, c.AwaitOwner(1))[0]} {
 			s, other := c.Node(at).ShardAt(1), c.Node(harness.Others(c, at)[0]).ShardAt(1)
@@ -302,9 +314,12 @@ func TestCase033_HungHolder(t *testing.T) {
 	})
 }
 
-// Locks are not re-entrant: a second Lock under the same session waits, in another goroutine and in the same one, where its ctx bounds it; TryLock says who holds it; what one
-// unlocks is its own. A process that waits for itself shows in Locks as holder and as waiter: case 158.
-func TestCase158_NotReentrant(t *testing.T) {
+// A second Lock in the same session waits until its context ends, in any goroutine. TryLock names
+// the holder, and Unlock releases only the caller's own hold. Locks shows a process that waits for
+// itself as both holder and waiter.
+//
+// See https://github.com/etcd-io/etcd/pull/11391.
+func TestLock_IsNotReentrant(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		n := c.Node(harness.Others(c, c.AwaitOwner(1))[0])
 		s := n.ShardAt(1)
@@ -351,8 +366,11 @@ func TestCase158_NotReentrant(t *testing.T) {
 	})
 }
 
-// An error of one that waited names who held the lock last, not who held it when the waiting began: an operator goes by it.
-func TestCase158_NamesThePresentHolder(t *testing.T) {
+// A waiter's error names the latest holder, not the holder at the start of the wait, because
+// operators act on it.
+//
+// See https://github.com/etcd-io/etcd/pull/11391.
+func TestLock_ErrorNamesLatestHolder(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		first := harness.MustLock(t, c.Node(0).ShardAt(1), "l")
 		second := make(chan *node.Lock, 1)

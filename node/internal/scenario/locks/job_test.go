@@ -13,8 +13,10 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// A job has one recorded run however many ask at once, and everybody gets its result; a run that fails or whose process dies leaves it to
-// be done under a higher token and attempt (case 45).
+// Concurrent callers share one recorded run of a job, and all get its result. If a run fails or its
+// process dies, the job runs again with a higher token and attempt.
+//
+// See https://github.com/dkron-io/dkron/issues/998.
 func TestShard_RunOnce(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		var mu sync.Mutex

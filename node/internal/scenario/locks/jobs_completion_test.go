@@ -15,8 +15,9 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// A run with a session of its own was recorded, and its owner died with the answer. From the next owner its node hears that the run has ended, before it hears by what: it keeps the
-// session until then, and RunOnce says that the run is recorded.
+// A run with a session of its own is recorded, and the owner dies before it replies. The node
+// learns from the next owner that the run has ended before it learns why. It keeps the session
+// until then, and RunOnce reports success.
 func TestShard_RunOnce_RecordedUnheard(t *testing.T) {
 	patient := func(_ int, c *node.Config) { c.RequestTimeout = time.Minute }
 	harness.RunGated(t, patient, func(t *testing.T, h *harness.Gated) {
@@ -57,7 +58,8 @@ func TestShard_RunOnce_RecordedUnheard(t *testing.T) {
 	})
 }
 
-// A run through a guarded view that is finished is recorded, also if its caller gives the guard back while that is still to be done: else the job would be done again.
+// A finished run through a guarded view is recorded even if the caller releases the guard first.
+// Otherwise the job would run again.
 func TestShard_RunOnce_GuardIsGivenBack(t *testing.T) {
 	harness.RunGated(t, func(_ int, c *node.Config) { c.RequestTimeout = time.Second }, func(t *testing.T, h *harness.Gated) {
 		owner := h.AwaitOwner(1)
@@ -79,7 +81,7 @@ func TestShard_RunOnce_GuardIsGivenBack(t *testing.T) {
 	})
 }
 
-// A session that is closed while the result of a finished run under it is still to be recorded stays until that is done: else the job would be done again.
+// Closing a session waits until its finished runs are recorded. Otherwise the jobs would run again.
 func TestShard_RunOnce_SessionIsClosed(t *testing.T) {
 	harness.RunGated(t, func(_ int, c *node.Config) { c.RequestTimeout = time.Second }, func(t *testing.T, h *harness.Gated) {
 		owner := h.AwaitOwner(1)
@@ -107,7 +109,7 @@ func TestShard_RunOnce_SessionIsClosed(t *testing.T) {
 	})
 }
 
-// The function of a job may use the options of its RunOnce for another one.
+// A job's function may reuse the options of its RunOnce for another job.
 func TestShard_RunOnce_OptionsAreUsedAgain(t *testing.T) {
 	harness.Run(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
 		s, o := c.Node(0).ShardAt(1), &node.JobOptions{Keep: time.Hour}
@@ -124,7 +126,8 @@ func TestShard_RunOnce_OptionsAreUsedAgain(t *testing.T) {
 	})
 }
 
-// A guarded lock whose first answer was lost is had, and its session goes on, however many operations that has begun meanwhile.
+// A guarded lock whose first reply was lost is still acquired, and its session survives, however
+// many operations the session has started meanwhile.
 func TestShard_Lock_AmongManyOperations(t *testing.T) {
 	harness.RunGated(t, nil, func(t *testing.T, h *harness.Gated) {
 		owner := h.AwaitOwner(1)

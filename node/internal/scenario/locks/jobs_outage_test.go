@@ -18,8 +18,8 @@ func apart(c *nodetest.Cluster) {
 	}
 }
 
-// While no shard has an owner for longer than sessions last, a run is lost, and so are the places of those who wait for it. They go on waiting: one of them runs the job,
-// and the others hear of it.
+// An outage longer than the session TTL ends a run and drops its waiters from the queue. The
+// waiters keep waiting: one runs the job, and the others get its result.
 func TestShard_RunOnce_WaitsThroughAnOutage(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		began := make(chan struct{})
@@ -62,7 +62,8 @@ func TestShard_RunOnce_WaitsThroughAnOutage(t *testing.T) {
 	})
 }
 
-// One that waits and is cut off for longer than its session lasts hears of what the job came to meanwhile, and no longer waits than it was to.
+// A waiter that is partitioned for longer than its session's TTL learns the job's outcome
+// afterwards, and does not wait longer than it asked to.
 func TestShard_RunOnce_WaiterIsCutOff(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
@@ -114,7 +115,8 @@ func mustRunUntil(t *testing.T, s *node.Shard, job string, began, goOn chan stru
 	}
 }
 
-// A run that ends after its session was lost, while no shard had an owner, is recorded all the same: nobody has begun the job since, and nobody is to do it again.
+// A run that finishes after its session was lost in an outage is still recorded, because nobody has
+// started the job since and nobody should repeat it.
 func TestShard_RunOnce_EndsInAnOutage(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		_, err := c.Node(0).ShardAt(1).RunOnce(t.Context(), "job", nil, func(_ context.Context, r *node.Run) ([]byte, error) {
@@ -131,7 +133,8 @@ func TestShard_RunOnce_EndsInAnOutage(t *testing.T) {
 	})
 }
 
-// A run whose record could not even be sent in time is done all the same: it is recorded in the background, and nobody does the work again.
+// If a run's result cannot be sent in time, it is recorded in the background and nobody repeats the
+// work.
 func TestShard_RunOnce_RecordedLate(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: patientSessions}, func(t *testing.T, c *nodetest.Cluster) {
 		_, err := c.Node(0).ShardAt(1).RunOnce(t.Context(), "job", nil, func(_ context.Context, r *node.Run) ([]byte, error) {
@@ -147,7 +150,8 @@ func TestShard_RunOnce_RecordedLate(t *testing.T) {
 	})
 }
 
-// A function that runs on when its node is closed keeps its job, also when the node is opened again in its directory: else the job would begin beside it.
+// A function that keeps running after its node is closed keeps its job, even if the node is
+// reopened in the same directory. Otherwise a second run would overlap with it.
 func TestShard_RunOnce_OutlivesItsNode(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)

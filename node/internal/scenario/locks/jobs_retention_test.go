@@ -9,7 +9,8 @@ import (
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 )
 
-// What a job's completion waits for the log, and the owner's measure of passed time behind it, is not taken for the age of the record: the next owner would forget it early.
+// Time that a completion, and the owner's record of elapsed time, spend waiting for the log does
+// not count toward the job's age. Otherwise the next owner would forget the job early.
 func TestJobOptions_Keep_SlowLog(t *testing.T) {
 	const keep, slow = 6 * time.Second, 42 * time.Second
 	patient := func(_ int, c *node.Config) { c.RequestTimeout = time.Minute }

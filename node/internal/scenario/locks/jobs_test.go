@@ -17,7 +17,8 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// Jobs are listed on every node with how they stand, and forgotten only when nobody runs them or waits for them.
+// Every node lists jobs with their state. A job can be forgotten only while nobody runs it or waits
+// for it.
 func TestShard_Jobs(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		s := c.Node(0).ShardAt(1)
@@ -76,7 +77,7 @@ func TestShard_Jobs(t *testing.T) {
 	})
 }
 
-// A listing longer than one answer in number or in bytes has every job once, in order.
+// A listing that exceeds one reply, in count or in bytes, has every job once and in order.
 func TestShard_Jobs_Pages(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		s := c.Node(harness.Others(c, c.AwaitOwner(1))[0]).ShardAt(1)
@@ -102,7 +103,8 @@ func TestShard_Jobs_Pages(t *testing.T) {
 	})
 }
 
-// Everybody who asks for a completed job, before or after, gets its whole result, up to 64 KiB. A longer one is refused, but the run is recorded: nobody does the work again.
+// Every caller, earlier or later, gets a completed job's whole result of up to 64 KiB. A longer
+// result is rejected, but the run is still recorded so that nobody repeats the work.
 func TestShard_RunOnce_ResultAtTheLimit(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		long := bytes.Repeat([]byte("r"), 64<<10)
@@ -141,8 +143,10 @@ func TestShard_RunOnce_ResultAtTheLimit(t *testing.T) {
 	})
 }
 
-// A node that dies after fn has returned and before that is recorded leaves the job to be done: the next run has a higher attempt
-// and token, and its result is the recorded one (case 45's kind).
+// If a node dies after fn returns and before the result is recorded, the job runs again with a
+// higher attempt and token. The second result is the recorded one.
+//
+// See https://github.com/dkron-io/dkron/issues/998.
 func TestShard_RunOnce_KilledBeforeTheRecord(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		for round, killed := range []int{c.AwaitOwner(1), harness.Others(c, c.AwaitOwner(1))[0]} {
@@ -175,8 +179,8 @@ func TestShard_RunOnce_KilledBeforeTheRecord(t *testing.T) {
 	})
 }
 
-// A run that fails in whatever way is given back at once, and the job is run again, long before a session could time out; a
-// function that has done its work is recorded, also if its caller's time ended meanwhile.
+// A run that fails in any way is released at once, so the job runs again long before a session
+// could expire. A successful run is recorded even if its caller's deadline passed meanwhile.
 func TestShard_RunOnce_Failures(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: harness.SessionTTL(10 * time.Minute)}, func(t *testing.T, c *nodetest.Cluster) {
 		planted := errors.New("planted")
@@ -229,8 +233,10 @@ func TestShard_RunOnce_Failures(t *testing.T) {
 	})
 }
 
-// A run or leadership whose end could not be recorded, because no owner was reached for longer than a call waits, does not stay taken
-// by its living node for ever (case 45's kind: nothing stops for good). What the run did is recorded then, and nobody does it again.
+// A run or leadership whose end could not be recorded during a long partition does not stay held by
+// its live node forever. The run's result is recorded afterwards, and nobody repeats the work.
+//
+// See https://github.com/dkron-io/dkron/issues/998.
 func TestGrant_GivenBackAfterPartition(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: harness.SessionTTL(10 * time.Minute)}, func(t *testing.T, c *nodetest.Cluster) {
 		i := harness.Others(c, c.AwaitOwner(1))[0]
@@ -271,7 +277,8 @@ func TestGrant_GivenBackAfterPartition(t *testing.T) {
 	})
 }
 
-// Through a guarded view a job is run, recorded and forgotten only while the guard is current, else ErrFenced, and the job stays to be done.
+// Through a guarded view, a job is run, recorded and forgotten only while the guard is current.
+// Otherwise the call returns ErrFenced and the job remains to be done.
 func TestShard_RunOnce_Guarded(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: harness.SessionTTL(10 * time.Minute)}, func(t *testing.T, c *nodetest.Cluster) {
 		s, other := c.Node(0).ShardAt(1), c.Node(1).ShardAt(1)
@@ -297,7 +304,7 @@ func TestShard_RunOnce_Guarded(t *testing.T) {
 	})
 }
 
-// A time that no record can be kept for is refused before the function runs.
+// An invalid Keep is rejected before the function runs.
 func TestJobOptions_Keep_Bounds(t *testing.T) {
 	harness.InBubble(t, func(t *testing.T) {
 		s := nodetest.New(t, 1, nil).Node(0).ShardAt(1)
@@ -308,8 +315,8 @@ func TestJobOptions_Keep_Bounds(t *testing.T) {
 	})
 }
 
-// The owner forgets a record once it was kept for as long as it was wanted, and not before, over changes of owner too; one that is wanted
-// for ever stays.
+// The owner forgets a job's record after its retention time and no earlier, also across changes of
+// owner. A record with unlimited retention stays.
 func TestJobOptions_Keep(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		const keep, long = 4 * time.Second, 8 * time.Second
@@ -340,8 +347,10 @@ func TestJobOptions_Keep(t *testing.T) {
 	})
 }
 
-// A record's time goes on over changes of owner, even if none of them lives as long as the record is wanted: else a service that is
-// restarted often would keep every record for ever (case 154's kind).
+// Retention time accumulates across owners, even if none lasts that long. Otherwise a frequently
+// restarted service would keep every record forever.
+//
+// See https://github.com/hashicorp/consul/issues/1427.
 func TestJobOptions_Keep_ShortLivedOwners(t *testing.T) {
 	harness.InBubble(t, func(t *testing.T) {
 		c := nodetest.New(t, 1, nil)
@@ -364,8 +373,10 @@ func TestJobOptions_Keep_ShortLivedOwners(t *testing.T) {
 	})
 }
 
-// Many records are forgotten in time, and nothing of them is left (case 154).
-func TestCase154_ForgottenJobsLeaveNothing(t *testing.T) {
+// Many job records are forgotten in time and leave no state behind.
+//
+// See https://github.com/hashicorp/consul/issues/1427.
+func TestJobOptions_Keep_ExpiredJobsLeaveNothing(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		n := harness.Scale(600, 10_000)
 		s := c.Node(harness.Others(c, c.AwaitOwner(1))[0]).ShardAt(1)
@@ -397,7 +408,7 @@ func TestCase154_ForgottenJobsLeaveNothing(t *testing.T) {
 	})
 }
 
-// Locks are listed whatever bytes their names have, and however much their holders show.
+// Locks lists names with arbitrary bytes and holders with large values.
 func TestShard_Locks_AnyNamesAndValues(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		s := c.Node(harness.Others(c, c.AwaitOwner(1))[0]).ShardAt(1)
@@ -425,7 +436,7 @@ func TestShard_Locks_AnyNamesAndValues(t *testing.T) {
 	})
 }
 
-// Who waited for a job, and hears that it is done, leaves nothing behind at the owner.
+// A waiter that learns that the job is done leaves no state at the owner.
 func TestShard_RunOnce_WaitersAreForgotten(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.Node(c.AwaitOwner(1))
@@ -454,7 +465,7 @@ func TestShard_RunOnce_WaitersAreForgotten(t *testing.T) {
 	})
 }
 
-// A node that no longer owns the shard remembers none of the jobs that are completed there.
+// A former owner does not track jobs that are completed after it lost the shard.
 func TestShard_RunOnce_FormerOwnerForgets(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		former := c.AwaitOwner(1)

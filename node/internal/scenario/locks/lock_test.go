@@ -13,7 +13,8 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// Readers hold together, a writer alone, and a reader that comes after a waiting writer waits behind it: writers are not starved.
+// Readers share the lock and a writer holds it alone. A reader that arrives after a waiting writer
+// queues behind it, so writers do not starve.
 func TestShard_RLock_WritersAreNotStarved(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		ctx := t.Context()
@@ -59,7 +60,7 @@ func TestShard_RLock_WritersAreNotStarved(t *testing.T) {
 	})
 }
 
-// LockAll takes all or none and does not deadlock, whatever the order of the names.
+// LockAll takes all names or none, and does not deadlock for any order of names.
 func TestShard_LockAll_NoDeadlock(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		names := []string{"a", "b", "c", "d"}
@@ -113,7 +114,8 @@ func TestShard_LockAll_NoDeadlock(t *testing.T) {
 	})
 }
 
-// A semaphore has as many holders as permits, refuses another number, and grants more when it grows.
+// A semaphore admits as many holders as it has permits, rejects a different size, and admits more
+// when it grows.
 func TestShard_Semaphore(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		ctx := t.Context()
@@ -161,8 +163,8 @@ func TestShard_Semaphore(t *testing.T) {
 	})
 }
 
-// MaxHold ends a hold by the holder's clock first, and then frees the lock; Grace keeps the name of a dead holder closed, and not that of one that
-// released.
+// MaxHold first ends a hold by the holder's clock and then frees the lock. Grace keeps a dead
+// holder's lock closed, but not a released one.
 func TestLockOptions_MaxHoldAndGrace(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		ctx := t.Context()
@@ -212,7 +214,8 @@ func TestLockOptions_MaxHoldAndGrace(t *testing.T) {
 	})
 }
 
-// A holder that dies before its MaxHold is over leaves the name closed for the Grace: the owner does not take the lock back from the dead.
+// If a holder dies before its MaxHold ends, the lock stays closed for the Grace period. MaxHold
+// does not cut that short.
 func TestLockOptions_MaxHold_HolderDies(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		i := harness.AddClient(c)

@@ -17,8 +17,11 @@ func patientSessions(_ int, c *node.Config) {
 	c.SessionTTL, c.RequestTimeout = 2*time.Minute, time.Second
 }
 
-// A run that nobody holds a handle of any more is given back although its node and session live on, however RunOnce ended: its ctx ended while fn went on, its
-// record or its release found no majority, or fn panicked. The next caller runs the job, or finds it recorded (cases 18 and 45).
+// A run is released however RunOnce ended, although its node and session live on: ctx ended while
+// fn ran, the completion or release found no quorum, or fn panicked. The next caller runs the job
+// or finds it completed.
+//
+// See https://github.com/apache/curator/issues/1193.
 func TestShard_RunOnce_LeavesNothing(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: patientSessions}, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
@@ -56,8 +59,10 @@ func TestShard_RunOnce_LeavesNothing(t *testing.T) {
 	})
 }
 
-// A leadership that Lead could not give back is given back later, although node and session live on: then Lead leads again, and does not wait behind
-// itself (case 18).
+// A leadership that Lead could not release is released later, although its node and session live
+// on. Lead then leads again and does not wait behind itself.
+//
+// See https://github.com/apache/curator/issues/1193.
 func TestShard_Lead_LeavesNothing(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: patientSessions}, func(t *testing.T, c *nodetest.Cluster) {
 		i := harness.Others(c, c.AwaitOwner(1))[0]
@@ -85,7 +90,8 @@ func TestShard_Lead_LeavesNothing(t *testing.T) {
 	})
 }
 
-// A lock whose holder could not tell the owner that it knows of its grant is free after MaxHold all the same, although its session lives on.
+// A lock is freed after MaxHold even if its holder could not acknowledge the grant and its session
+// lives on.
 func TestLockOptions_MaxHold_OwnerNeverHeard(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: patientSessions}, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
@@ -112,7 +118,7 @@ func TestLockOptions_MaxHold_OwnerNeverHeard(t *testing.T) {
 	})
 }
 
-// What ended against its holder's will leaves nothing at its session, though it is never unlocked.
+// A hold that was released by force leaves nothing in its session, even if it is never unlocked.
 func TestShard_ForceRelease_LeaksNothing(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		i := harness.Others(c, c.AwaitOwner(1))[0]
@@ -137,7 +143,8 @@ func TestShard_ForceRelease_LeaksNothing(t *testing.T) {
 	})
 }
 
-// An Unlock of a lock that was taken away, by a holder that has not heard of it yet, is ErrLost and not nil: what it did may have been done beside another.
+// If a lock was released by force and the notice has not arrived yet, Unlock returns ErrLost, not
+// nil. The holder's work may have overlapped with another holder's.
 func TestLock_Unlock_TakenAwayUnheard(t *testing.T) {
 	for name, o := range map[string]*node.LockOptions{"NodesSession": nil, "OwnSession": {TTL: time.Minute}} {
 		t.Run(name, func(t *testing.T) { unlockTakenAwayUnheard(t, o) })
@@ -169,7 +176,7 @@ func unlockTakenAwayUnheard(t *testing.T, o *node.LockOptions) {
 	})
 }
 
-// A Transfer that names no node is refused and changes nothing: the leader leads on.
+// A Transfer that names no node is rejected, and the leader stays.
 func TestLeadership_Transfer_Invalid(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		s := c.Node(harness.Others(c, c.AwaitOwner(1))[0]).ShardAt(1)
@@ -189,8 +196,11 @@ func TestLeadership_Transfer_Invalid(t *testing.T) {
 	})
 }
 
-// What hangs on a session ends with it: with ErrNotHeld by Check, Done, Context and release alike when it was closed, which gives everything back, and with ErrLost when it
-// was lost. It does not end with the implicit session, and new calls through the view are refused, also one that waits (case 3).
+// Holds end with their explicit session, not with the implicit one. After Close, which releases
+// them all, Check, Done, Context and release report ErrNotHeld; after a loss they report ErrLost.
+// New and waiting calls through the view are refused.
+//
+// See https://github.com/etcd-io/etcd/issues/5571.
 func TestShard_In_EndsWithItsSession(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: harness.SessionTTL(5 * time.Second)}, func(t *testing.T, c *nodetest.Cluster) {
 		i := harness.Others(c, c.AwaitOwner(1))[0]
@@ -273,7 +283,8 @@ func TestShard_In_EndsWithItsSession(t *testing.T) {
 	})
 }
 
-// A node that begins to leave while it leads a shard, and waits for the former owner's lease, gives the leadership back in time for that one to stay owner.
+// A Raft leader starts to shut down while it waits for the previous owner's lease. It returns
+// leadership in time for the previous owner to stay.
 func TestShutdown_LeaderThatWaitsToClaim(t *testing.T) {
 	harness.RunGated(t, nil, func(t *testing.T, h *harness.Gated) {
 		owner := h.AwaitOwner(1)
@@ -287,7 +298,7 @@ func TestShutdown_LeaderThatWaitsToClaim(t *testing.T) {
 	})
 }
 
-// Close does not wait for the callbacks that a Shutdown waits for.
+// Close does not wait for the callbacks that a concurrent Shutdown waits for.
 func TestClose_DuringShutdown(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		n := c.Node(0)
@@ -315,7 +326,7 @@ func TestClose_DuringShutdown(t *testing.T) {
 	})
 }
 
-// A function that Update runs may close the node.
+// The function passed to Update may close the node.
 func TestShard_Update_Closes(t *testing.T) {
 	harness.Run(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
 		n := c.Node(0)
@@ -324,7 +335,8 @@ func TestShard_Update_Closes(t *testing.T) {
 	})
 }
 
-// A lock that is given back while its shard has no owner was released, so its Grace does not apply: by its Unlock, and by the end of its session.
+// A lock that is released while its shard has no owner counts as released, so its Grace does not
+// apply. This holds for Unlock and for closing the session.
 func TestLockOptions_Grace_GivenBackDuringAFailover(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
@@ -354,7 +366,8 @@ func TestLockOptions_Grace_GivenBackDuringAFailover(t *testing.T) {
 	})
 }
 
-// The same where the shard has no majority for longer than the session lasts.
+// Grace does not apply to a released lock even if the shard has no quorum for longer than the
+// session's TTL.
 func TestLockOptions_Grace_GivenBackDuringAnOutage(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
@@ -391,7 +404,8 @@ func TestLockOptions_Grace_GivenBackDuringAnOutage(t *testing.T) {
 	})
 }
 
-// A lock is granted, and its session ends before the answer comes: nobody held it, so its Grace does not matter.
+// If a session ends before the reply with its grant arrives, nobody held the lock, so its Grace
+// does not apply.
 func TestLockOptions_Grace_GrantedUnheard(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner, i := c.AwaitOwner(1), harness.AddClient(c)
@@ -416,7 +430,8 @@ func TestLockOptions_Grace_GrantedUnheard(t *testing.T) {
 	})
 }
 
-// Who dies waiting for a lock has held nothing, though it was granted in the queue before its session ended: its Grace does not matter. Who was told of the grant has held it.
+// A waiter that dies never held the lock, even if it was granted before its session expired, so its
+// Grace does not apply. A waiter that was told of the grant did hold it.
 func TestLockOptions_Grace_WaiterDies(t *testing.T) {
 	for _, told := range []bool{false, true} {
 		t.Run(fmt.Sprintf("Told=%v", told), func(t *testing.T) {
@@ -455,7 +470,7 @@ func TestLockOptions_Grace_WaiterDies(t *testing.T) {
 	}
 }
 
-// A lock whose TTL is shorter than a failover is waited for as any other is.
+// A Lock call whose TTL is shorter than a failover keeps waiting like any other.
 func TestShard_Lock_ShortTTLDuringAFailover(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
@@ -467,7 +482,7 @@ func TestShard_Lock_ShortTTLDuringAFailover(t *testing.T) {
 	})
 }
 
-// A function that checks the values of a Live value may close the node.
+// The function that validates a Live value may close the node.
 func TestTyped_Live_Closes(t *testing.T) {
 	harness.Run(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
 		n := c.Node(0)

@@ -82,10 +82,13 @@ func newWaiter(t *testing.T, c *nodetest.Cluster, n, at int, fate string) *waite
 	return w
 }
 
-// A hundred waiters at all nodes, of which most are hit by a failure, each kind among them: their ctx is cancelled or ends, LockOptions.Wait ends, their session ends, their
-// node is closed or killed, or the shard's leader changes. After that the queue in the state machine is the living, in the order of their arrival, and each gets the
-// lock within a round trip of the release before: case 19.
-func TestCase019_NoGhostWaiters(t *testing.T) {
+// A hundred callers wait on all nodes, and most fail: the context or LockOptions.Wait ends, the
+// session ends, the node is closed or killed, or the leader changes. Afterwards the queue holds
+// exactly the live waiters, in arrival order. Each gets the lock within a round trip of the
+// previous release.
+//
+// See https://github.com/etcd-io/etcd/issues/9715.
+func TestLock_FailedWaitersLeaveTheQueue(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: harness.SessionTTL(10 * time.Second)}, func(t *testing.T, c *nodetest.Cluster) {
 		for range 2 {
 			c.Add(func(c *node.Config) { c.NoReplicas = true })
@@ -167,8 +170,9 @@ func TestCase019_NoGhostWaiters(t *testing.T) {
 	})
 }
 
-// To wait costs no polling: while fifty wait for a minute, nothing is proposed for them, and each asks its owner no more often than it must to
-// learn that it is one. Many goroutines of one node wait in one queue with those of others, in the order of arrival.
+// Fifty callers wait for a minute without any proposal, and poll the owner only as often as needed
+// to confirm that it is still the owner. Waiters from all nodes and goroutines share one queue, in
+// arrival order.
 func TestShard_Lock_WaitingIsQuietAndFair(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
@@ -224,7 +228,7 @@ func TestShard_Lock_WaitingIsQuietAndFair(t *testing.T) {
 	})
 }
 
-// Thousands of goroutines that wait for a lock do not hold up what else their node asks of its owner.
+// Thousands of goroutines waiting for a lock do not delay their node's other requests to the owner.
 func TestShard_Lock_ManyWaitersHoldUpNothingElse(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)

@@ -12,8 +12,9 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// While two of a shard's three replicas are being replaced, the third cannot own it any more: one of the two, which vote still, takes it over.
-func TestUnable_WhileOthersAreReplaced(t *testing.T) {
+// While two of a shard's three replicas are being replaced, the third becomes unable to own it. One
+// of the two, which still vote, takes over.
+func TestTakeover_ByReplicaThatIsLeaving(t *testing.T) {
 	var gates [5]harness.Gate
 	o := &nodetest.Options{Shards: 1, Env: func(i int, e *env.Env) { e.Raft = &gates[i] }}
 	harness.Run(t, 5, o, func(t *testing.T, c *nodetest.Cluster) {

@@ -13,7 +13,8 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// A node that shuts down hands its shards over: the next write succeeds within 300 ms, and the locks it held are free at once.
+// A node that shuts down hands its shards over. The next write succeeds within 300 ms, and the
+// node's locks are free at once.
 func TestNode_Shutdown(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		for range harness.UnderRace(6, 2) {
@@ -44,8 +45,8 @@ func TestNode_Shutdown(t *testing.T) {
 	})
 }
 
-// A node that starts again in its directory, on the same boot of its machine, ends the sessions of its former incarnation at once; on
-// another boot they run out.
+// A node that restarts during the same boot of its machine ends its previous sessions at once.
+// After a reboot, they expire instead.
 func TestNode_Restart(t *testing.T) {
 	for _, reboot := range []bool{false, true} {
 		t.Run(map[bool]string{false: "SameBoot", true: "OtherBoot"}[reboot], func(t *testing.T) {
@@ -76,7 +77,7 @@ func TestNode_Restart(t *testing.T) {
 	}
 }
 
-// A node without replicas uses every shard, holds locks there and keeps them over a change of owners.
+// A node without replicas can use every shard, and keeps its locks across a change of owner.
 func TestNode_NoReplicas(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Shards: 2, Config: harness.SessionTTL(8 * time.Second)}, func(t *testing.T, c *nodetest.Cluster) {
 		i := c.Add(func(c *node.Config) { c.NoReplicas = true })
@@ -112,7 +113,8 @@ func TestNode_NoReplicas(t *testing.T) {
 	})
 }
 
-// A node that is cut from the owner alone works on through a third: it writes, reads, locks, and keeps its session.
+// A node that is partitioned only from the owner relays through a third node: it writes, reads,
+// locks and keeps its session.
 func TestNode_Relay(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		i := c.Add(func(c *node.Config) { c.NoReplicas = true })
@@ -145,7 +147,8 @@ func TestNode_Relay(t *testing.T) {
 	})
 }
 
-// Unlock twice, at once from many goroutines, of a zero value and of a lost lock says what the contract says, once nil.
+// Unlock returns the documented results when it is called twice, concurrently, on a zero value or
+// on a lost lock. Only one call returns nil.
 func TestLock_Unlock(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
@@ -202,7 +205,8 @@ func TestLock_Unlock(t *testing.T) {
 	})
 }
 
-// A shard that comes back right after it was handed over is owned as soon as one that comes for the first time.
+// A shard that returns right after a handover is owned as quickly as one that arrives for the first
+// time.
 func TestHandOver_ThereAndBack(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		a := c.AwaitOwner(1)
@@ -219,7 +223,8 @@ func TestHandOver_ThereAndBack(t *testing.T) {
 	})
 }
 
-// A shard that is written all the time is handed over at the first try, too: the notice that its release is committed waits for no further entry.
+// A shard under constant writes is handed over on the first attempt. The notice that the release
+// has committed does not wait for another entry.
 func TestHandOver_WhileWritten(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		for i := range 3 {
@@ -242,7 +247,8 @@ func TestHandOver_WhileWritten(t *testing.T) {
 	})
 }
 
-// A shard whose leadership comes to a node that is leaving has another owner soon, and not only when that node is gone.
+// If Raft leadership moves to a node that is shutting down, the shard soon gets another owner,
+// before that node is gone.
 func TestShutdown_ShardComes(t *testing.T) {
 	const busy = 9 * time.Second
 	harness.Run(t, 3, &nodetest.Options{Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {

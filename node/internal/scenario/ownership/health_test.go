@@ -11,9 +11,11 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// Nodes that live for a moment each and are killed at any point of their start hold up nobody, and are known to be gone within a minute; those that
-// live are never taken for gone: case 78.
-func TestCase078_ShortLivedNodes(t *testing.T) {
+// Nodes that are killed at any point of their startup block nobody and are known to be gone within
+// a minute. Live nodes are never declared gone.
+//
+// See https://github.com/grafana/dskit/issues/207.
+func TestHealth_ShortLivedNodes(t *testing.T) {
 	o := harness.GrowingCluster(func(c *node.Config) { c.ReplaceAfter = 10 * time.Second })
 	o.Shards = 1
 	harness.Run(t, 3, o, func(t *testing.T, c *nodetest.Cluster) {
@@ -53,9 +55,11 @@ func TestCase078_ShortLivedNodes(t *testing.T) {
 	})
 }
 
-// Nodes that came and went without ever having had a replica are not waited for: a shard that has lost two of five replicas for good shrinks to
-// three: case 78.
-func TestCase078_StrangersAreNotWaitedFor(t *testing.T) {
+// The cluster does not wait for departed nodes that never had a replica. A shard that has
+// permanently lost two of five replicas shrinks to three.
+//
+// See https://github.com/grafana/dskit/issues/207.
+func TestHealth_NodesWithoutReplicasAreNotAwaited(t *testing.T) {
 	o := harness.GrowingCluster(nil)
 	o.Shards = 1
 	harness.Run(t, 5, o, func(t *testing.T, c *nodetest.Cluster) {
@@ -78,8 +82,11 @@ func TestCase078_StrangersAreNotWaitedFor(t *testing.T) {
 	})
 }
 
-// A node that cannot commit in one of its shards loses that one, however well it is in all others and in gossip, and keeps those: case 125.
-func TestCase125_HealthIsOfEachShard(t *testing.T) {
+// A node that cannot commit in one shard loses that shard and keeps the others, however healthy it
+// looks in gossip.
+//
+// See https://github.com/cockroachdb/docs/pull/19755.
+func TestHealth_IsPerShard(t *testing.T) {
 	harness.Run(t, 5, &nodetest.Options{Shards: harness.UnderRace(10, 5), Replicas: 3}, func(t *testing.T, c *nodetest.Cluster) {
 		// The owner of the system shard, which has replicas on all five, is cut from the two others of a shard of its own.
 		c.Await("five replicas of the system shard", func() bool { return len(c.Node(0).Status().Shards[0].Replicas) == 5 })
@@ -114,8 +121,11 @@ func TestCase125_HealthIsOfEachShard(t *testing.T) {
 	})
 }
 
-// A node that comes and goes every two seconds gives its shards to others, which keep them, and loses no replica: case 85.
-func TestCase085_FlappingNode(t *testing.T) {
+// A node that comes and goes every two seconds loses its shards to other nodes, which keep them. It
+// loses no replica.
+//
+// See https://aphyr.com/posts/330-jepsen-rethinkdb-2-2-3-reconfiguration.
+func TestHealth_FlappingNodeLosesOwnership(t *testing.T) {
 	harness.Run(t, 4, harness.GrowingCluster(nil), func(t *testing.T, c *nodetest.Cluster) {
 		time.Sleep(35 * time.Second) // the fourth is no longer new, and has what it should have
 		harness.AwaitReplicated(c)

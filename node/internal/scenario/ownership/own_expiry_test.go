@@ -12,7 +12,9 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// A node whose lease runs out while it shuts down gives its shard away only when the former callback has ended, if that is before a quarter of SessionTTL: on another node a second one would begin beside it.
+// If a node's lease expires during shutdown, it gives the shard away only after the old callback
+// has returned, waiting at most a quarter of SessionTTL. Otherwise a second callback would overlap
+// on another node.
 func TestNode_Own_LapseDuringAShutdown(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: harness.SessionTTL(30 * time.Second)}, func(t *testing.T, c *nodetest.Cluster) {
 		var s harness.SlowCallback
@@ -37,7 +39,8 @@ func TestNode_Own_LapseDuringAShutdown(t *testing.T) {
 	})
 }
 
-// A shard for which the others have no place goes to the node that has one soon after that is well again, however long its disk hung.
+// A shard that fits on no other node moves to the node with capacity soon after it recovers,
+// however long its disk was stalled.
 func TestOwnOptions_Max_AfterAHang(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Shards: 3}, func(t *testing.T, c *nodetest.Cluster) {
 		p := harness.NewOwnCounter()
@@ -62,7 +65,8 @@ func TestOwnOptions_Max_AfterAHang(t *testing.T) {
 	})
 }
 
-// What fails after it has worked for a while is run again at once, however often that happened before.
+// A callback that fails after running well for a while is restarted at once, however often it
+// failed before.
 func TestNode_Own_BackoffIsForgotten(t *testing.T) {
 	harness.Run(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
 		ctx, cancel := context.WithCancel(t.Context())

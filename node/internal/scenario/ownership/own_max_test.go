@@ -38,8 +38,9 @@ func tokens(c *nodetest.Cluster, shards int) (all []node.Token) {
 	return all
 }
 
-// Shards beyond a node's Max go to nodes that have room, also new and restarted ones, and wait while there is none, named in Status. No node
-// ever runs more than its Max, and once each shard has its place none moves any more.
+// Shards beyond a node's Max move to nodes with capacity, including new and restarted ones. Without
+// capacity they wait, and Status lists them. No node ever exceeds its Max, and nothing moves once
+// every shard has a slot.
 func TestOwnOptions_Max(t *testing.T) {
 	harness.InBubble(t, func(t *testing.T) {
 		const shards = 4
@@ -92,7 +93,8 @@ func sum(ns []int) (s int) {
 	return s
 }
 
-// A callback that returned nil gives its place to the next shard, in order; one that failed keeps it while it waits to be run again.
+// A callback that returns nil passes its slot to the next shard in order. A failed callback keeps
+// its slot while it waits to run again.
 func TestOwnOptions_Max_PlacesAreGivenOn(t *testing.T) {
 	harness.Run(t, 1, &nodetest.Options{Shards: 3}, func(t *testing.T, c *nodetest.Cluster) {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -115,7 +117,8 @@ func TestOwnOptions_Max_PlacesAreGivenOn(t *testing.T) {
 	})
 }
 
-// Each of several Own has its own Max: one is not held up by another's, and what one cannot run for is named in Status until that Own ends.
+// Each Own call has its own Max and is not limited by another's. Status lists the shards that a
+// call cannot run until that call ends.
 func TestOwnOptions_Max_Several(t *testing.T) {
 	harness.Run(t, 1, &nodetest.Options{Shards: 3}, func(t *testing.T, c *nodetest.Cluster) {
 		wide, narrow := harness.NewOwnCounter(), harness.NewOwnCounter()
@@ -132,7 +135,7 @@ func TestOwnOptions_Max_Several(t *testing.T) {
 	})
 }
 
-// A callback that takes long to end holds up no other shard, which goes to a node with room.
+// A callback that is slow to stop delays no other shard; that shard moves to a node with capacity.
 func TestOwnOptions_Max_SlowCallback(t *testing.T) {
 	harness.InBubble(t, func(t *testing.T) {
 		c := nodetest.New(t, 3, &nodetest.Options{Shards: 2, Config: func(_ int, c *node.Config) { c.DrainTimeout = 2 * time.Minute }})
@@ -192,8 +195,9 @@ func (h *hanging) own(i int) func(context.Context, node.Ownership) error {
 	}
 }
 
-// A shard does not stay where a callback of a former ownership hangs, since no other can begin there: neither when that node is the preferred one and well again, nor
-// when an election brought the shard back. If callbacks hang on two nodes it goes to the third.
+// A shard does not stay on a node where a callback of an earlier ownership hangs, because no new
+// callback can start there. This holds even if that node is preferred or wins an election. If
+// callbacks hang on two nodes, the shard moves to the third.
 func TestNode_Own_HangingCallback(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		first := c.AwaitOwner(1)
@@ -232,7 +236,8 @@ func TestNode_Own_HangingCallback(t *testing.T) {
 	})
 }
 
-// A shard whose lease ran out for a moment, once or again and again, stays while the former callback ends: on another node a second one would begin beside it.
+// A shard whose lease expired briefly, once or repeatedly, stays on its node while the old callback
+// stops. Otherwise a second callback would overlap on another node.
 func TestNode_Own_SlowAfterALapse(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		var s harness.SlowCallback
@@ -249,7 +254,8 @@ func TestNode_Own_SlowAfterALapse(t *testing.T) {
 	})
 }
 
-// The same goes for a node that gives such a shard away because its Own ends, or because it shuts down.
+// After its lease expired, a node also waits for the old callback before it gives the shard away
+// because Own ends or the node shuts down.
 func TestNode_Own_GivenAwayAfterALapse(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		var s harness.SlowCallback

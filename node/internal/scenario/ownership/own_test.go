@@ -58,8 +58,9 @@ func (r *runs) leave(i int, o node.Ownership, cause error) {
 	r.causes = append(r.causes, cause)
 }
 
-// Own runs one callback for each shard in the whole cluster, under a trusted and rising token; the next on the same node starts only
-// after the former one returned, also when that outlives its ownership.
+// Own runs one callback per shard in the whole cluster, under a valid and rising token. On one
+// node, a callback starts only after the previous one has returned, even if that one outlives its
+// ownership.
 func TestNode_Own(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
 		r := newRuns()
@@ -102,8 +103,8 @@ func TestNode_Own(t *testing.T) {
 	})
 }
 
-// A callback hears of a hand-over by its context, with the cause ErrHandedOver while its ownership is trusted still, and of a loss with
-// the cause ErrLost.
+// On a handover, the callback's context ends with ErrHandedOver while the ownership is still valid.
+// On a loss, it ends with ErrLost.
 func TestNode_Own_Causes(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		type end struct{ cause, check error }
@@ -139,8 +140,8 @@ func TestNode_Own_Causes(t *testing.T) {
 	})
 }
 
-// A callback that does not return within the drain timeout costs the shard its release: the next owner waits for the lease, and no two
-// own it at once.
+// If a callback does not return within the drain timeout, the shard is not released. The next owner
+// waits for the lease, so ownerships never overlap.
 func TestNode_Own_DrainTimeout(t *testing.T) {
 	const drain = 2 * time.Second
 	o := &nodetest.Options{Config: func(_ int, c *node.Config) { c.DrainTimeout = drain }}
@@ -180,7 +181,8 @@ func TestNode_Own_DrainTimeout(t *testing.T) {
 	})
 }
 
-// A callback that fails runs again, under the same token, after 100 ms, then twice that, up to 10 s; one that returns nil does not.
+// A failed callback runs again under the same token after 100 ms, doubling up to 10 s. A callback
+// that returns nil does not run again.
 func TestNode_Own_Backoff(t *testing.T) {
 	harness.Run(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -213,7 +215,8 @@ func TestNode_Own_Backoff(t *testing.T) {
 	})
 }
 
-// Several Own run side by side: each gets its callback, a hand-over waits for all, and one that ends leaves the others alone.
+// Several Own calls run side by side. Each gets its callbacks, a handover waits for all of them,
+// and ending one does not affect the others.
 func TestNode_Own_Several(t *testing.T) {
 	harness.Run(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
 		var wg sync.WaitGroup
@@ -251,7 +254,8 @@ func TestNode_Own_Several(t *testing.T) {
 	})
 }
 
-// A callback that ends its goroutine, as one of a test's helpers does, is through with its shard: the next hand-over does not wait for it.
+// A callback that calls runtime.Goexit, as testing.T.FailNow does, counts as finished. The next
+// handover does not wait for it.
 func TestNode_Own_Goexit(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)

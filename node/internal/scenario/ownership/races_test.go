@@ -14,9 +14,10 @@ import (
 
 // Each test here drives real nodes along a trace on which the model (node/internal/owner) breaks a guarantee when one rule is taken out.
 
-// A leader whose lease lapsed while Raft kept it becomes the owner again, in the same term and with a new token: a state machine that
-// asked for a newer term would leave the shard without an owner for as long as its leader is well.
-func TestHole_LapsedOwnerStaysLeader(t *testing.T) {
+// A leader whose lease expired becomes the owner again in the same Raft term, with a new token. If
+// claims required a newer term, the shard would have no owner for as long as its leader stayed
+// healthy.
+func TestClaim_AgainInSameTermAfterLeaseExpiry(t *testing.T) {
 	for name, lapse := range map[string]func(h *harness.Gated, i int){
 		"Suspended": func(h *harness.Gated, i int) { h.StepClock(i, harness.OwnerLease) },
 		"ReadsHang": func(h *harness.Gated, i int) {
@@ -50,9 +51,10 @@ func TestHole_LapsedOwnerStaysLeader(t *testing.T) {
 	}
 }
 
-// A claim that its proposer made as the leader and that reached the log through the next one is accepted, and makes nobody the owner:
-// the proposer leads no more. The next leader waits for the lease in it, and owns then.
-func TestHole_ForwardedStaleClaim(t *testing.T) {
+// A former leader's claim reaches the log through the next leader. It is accepted but makes nobody
+// the owner, because its proposer no longer leads. The next leader waits for that claim's lease and
+// then owns the shard.
+func TestClaim_ForwardedByFormerLeader(t *testing.T) {
 	harness.RunGated(t, nil, func(t *testing.T, h *harness.Gated) {
 		a := h.AwaitOwner(1)
 		b := (a + 1) % 3
@@ -95,9 +97,10 @@ func TestHole_ForwardedStaleClaim(t *testing.T) {
 	})
 }
 
-// A claim whose outcome was not known, and that is applied while the next attempt is under way, is not credited to that attempt: its lease
-// counts from before its own proposal, which nobody remembers. The claimer reads it, and claims once more.
-func TestHole_RetriedClaimCreditedLate(t *testing.T) {
+// A claim with an unknown outcome is applied during the next attempt. It is not credited to that
+// attempt, because its lease started earlier, at a time that nobody remembers. The claimer reads it
+// and claims again.
+func TestClaim_LateOneIsNotCreditedToRetry(t *testing.T) {
 	harness.RunGated(t, nil, func(t *testing.T, h *harness.Gated) {
 		a := h.AwaitOwner(1)
 		first, second := harness.NewBreakpoint(), harness.NewBreakpoint()
@@ -130,9 +133,9 @@ func TestHole_RetriedClaimCreditedLate(t *testing.T) {
 	})
 }
 
-// A confirmation that is in flight when the ownership ends, and comes back good, revives nothing: the next owner does not wait for a
-// released lease.
-func TestHole_LeaseRevivedByConfirmation(t *testing.T) {
+// A confirmation that is in flight when the ownership ends must revive nothing, because the next
+// owner does not wait for a released lease.
+func TestLease_NotRevivedByLateConfirmation(t *testing.T) {
 	harness.RunGated(t, nil, func(t *testing.T, h *harness.Gated) {
 		a := h.AwaitOwner(1)
 		n, o := h.Node(a), h.MustOwn(a)
@@ -176,9 +179,9 @@ func TestHole_LeaseRevivedByConfirmation(t *testing.T) {
 	})
 }
 
-// The next owner waits for the lease that is written in the last claim, not for its own setting: nodes may be configured differently,
-// and the former owner, cut off, trusts its own.
-func TestHole_MixedLeases(t *testing.T) {
+// The next owner waits for the lease recorded in the last claim, not for its own setting. Nodes may
+// be configured differently, and a partitioned former owner relies on its own lease.
+func TestLease_OfPreviousOwnerIsAwaited(t *testing.T) {
 	const short = 100 * time.Millisecond
 	leases := func(i int, c *node.Config) {
 		if c.OwnerLease = short; i == 0 {
@@ -206,9 +209,10 @@ func TestHole_MixedLeases(t *testing.T) {
 	})
 }
 
-// From proposing a checkpoint on, a session is renewed through the log, behind it. A renewal in memory would be answered, and the next owner,
-// which reads the checkpoint and knows of no renewal, would end the session while its holder trusts it.
-func TestHole_CheckpointInFlight(t *testing.T) {
+// Once a checkpoint is proposed, its sessions are renewed through the log, behind it. The next
+// owner would not know of an in-memory renewal, and would expire a session that its holder still
+// considers valid.
+func TestCheckpoint_InFlightForcesLoggedRenewal(t *testing.T) {
 	const ttl = 4 * time.Second
 	harness.RunGated(t, harness.SessionTTL(ttl), func(t *testing.T, h *harness.Gated) {
 		a := h.AwaitOwner(1)
@@ -251,9 +255,9 @@ func TestHole_CheckpointInFlight(t *testing.T) {
 	})
 }
 
-// A node that begins to shut down while its claim is on its way has nothing to hand over yet. It releases the claim when that comes back: the next owner
-// does not wait for a lease that nobody had.
-func TestHole_ShutdownDuringTheClaim(t *testing.T) {
+// A node starts to shut down while its claim is in flight. It releases the claim when it commits,
+// so the next owner does not wait for an unused lease.
+func TestClaim_ReleasedIfShutdownBeganMeanwhile(t *testing.T) {
 	slow := func(_ int, c *node.Config) { c.ElectionTimeout, c.SessionTTL = 5*time.Second, 10*time.Second }
 	harness.RunGated(t, slow, func(t *testing.T, h *harness.Gated) {
 		from := h.AwaitOwner(1)

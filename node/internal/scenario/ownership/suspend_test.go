@@ -12,9 +12,12 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// A machine that was suspended, so that timers stood still while the time since boot went on, is told by the first thing that it does: every kind of
-// hold reports lost, and nothing that depends on one succeeds, before any timer or message has said so: case 122.
-func TestCase122_SuspendIsNoticedAtOnce(t *testing.T) {
+// During a suspend, timers stand still while the boot clock runs. The first call afterwards
+// notices: every kind of hold reports its loss and nothing that depends on a hold succeeds, before
+// any timer fires or message arrives.
+//
+// See https://github.com/golang/go/issues/24595.
+func TestSuspend_IsNoticedAtOnce(t *testing.T) {
 	const asleep = 10 * time.Minute
 	harness.Run(t, 3, &nodetest.Options{Config: harness.SessionTTL(time.Minute)}, func(t *testing.T, c *nodetest.Cluster) {
 		for _, owns := range []bool{true, false} {
@@ -61,9 +64,11 @@ func TestCase122_SuspendIsNoticedAtOnce(t *testing.T) {
 	})
 }
 
-// Right after a suspend, when only Check may be wrong for a moment, Owned names no ownership that is lost, and Lead runs again what had lost its leadership
-// when it returned.
-func TestCase122_OnlyCheckMayLag(t *testing.T) {
+// Right after a suspend, only Check may be briefly wrong. Owned returns no lost ownership, and Lead
+// reruns a callback whose leadership was already lost when it returned.
+//
+// See https://github.com/golang/go/issues/24595.
+func TestSuspend_OnlyCheckMayLag(t *testing.T) {
 	const asleep = time.Minute
 	var clocks [3]*env.Virtual
 	o := &nodetest.Options{Env: func(i int, e *env.Env) { clocks[i] = e.Clock.(*env.Virtual) }}

@@ -14,9 +14,10 @@ import (
 // election timeouts, the last claim, the change of leaders, and the next claim.
 const takeoverBound = 12 * time.Second
 
-// A leader that cannot become the owner tries again and again, and then gives the leadership away: another owns the shard within a bound, and ends
-// what a dead holder left. Stats and Status say so. The sick node does not take the shard down over and over, and gets it back when it is well: case 43.
-func TestCase043_LeaderThatCannotOwnGivesUp(t *testing.T) {
+// A Raft leader that cannot claim the shard retries and then transfers leadership. Another node
+// owns the shard within a bound and expires a dead holder's grants; Stats and Status report this.
+// The failing node causes no repeated outages, and gets the shard back once it is healthy.
+func TestTakeover_FailingLeaderStepsDown(t *testing.T) {
 	refused := errors.New("refused")
 	for name, sicken := range map[string]func(h *harness.Gated, i int){
 		"ClaimsDropped": func(h *harness.Gated, i int) { h.OnClaim(i, func(func() error) error { return raft.ErrNotAppended }) },
@@ -81,8 +82,9 @@ func TestCase043_LeaderThatCannotOwnGivesUp(t *testing.T) {
 	}
 }
 
-// A leader whose claims fail several times tries again after longer and longer pauses, and owns the shard then: it gives nothing away: case 43.
-func TestCase043_FailuresAreOutlasted(t *testing.T) {
+// A leader whose claims fail a few times retries with growing pauses and then owns the shard. It
+// does not transfer leadership.
+func TestTakeover_RetriesWithBackoff(t *testing.T) {
 	harness.RunGated(t, nil, func(t *testing.T, h *harness.Gated) {
 		i := h.AwaitOwner(1)
 		before := h.Node(i).Stats()
@@ -112,8 +114,9 @@ func TestCase043_FailuresAreOutlasted(t *testing.T) {
 	})
 }
 
-// When no node can own the shard the leadership goes round, each node gets its turn, and the first that is well again owns it: case 43.
-func TestCase043_NobodyCanOwn(t *testing.T) {
+// When no node can claim the shard, leadership rotates through all of them. The first node to
+// recover becomes the owner.
+func TestTakeover_NobodyCanOwn(t *testing.T) {
 	harness.RunGated(t, nil, func(t *testing.T, h *harness.Gated) {
 		i := h.AwaitOwner(1)
 		for k := range 3 {
@@ -136,9 +139,10 @@ func TestCase043_NobodyCanOwn(t *testing.T) {
 	})
 }
 
-// A claim that comes back when most of its lease is over makes an owner that stays: it is confirmed at once, and not only at the next third of the lease. Else a shard with
-// very many sessions, whose claims and takeovers take their time, never has an owner for long.
-func TestCase043_SlowClaimsMakeOwners(t *testing.T) {
+// A claim that returns with most of its lease used up is confirmed at once, not at the next third
+// of the lease. Otherwise a shard with very many sessions, where takeovers are slow, would never
+// keep an owner.
+func TestTakeover_SlowClaimIsConfirmedAtOnce(t *testing.T) {
 	harness.RunGated(t, nil, func(t *testing.T, h *harness.Gated) {
 		before := harness.Total(h.Cluster, lapses)
 		for i := range 3 {

@@ -34,10 +34,12 @@ func (w *walls) step(ctx context.Context) {
 	}
 }
 
-// Wall clocks that are hours and months apart, and are stepped all the time, change nothing: no session is lost, no renewal fails, the owner stays, a
-// dead holder's lock is free after its own TTL whatever the candidate's, a record lives as long as its TTL, a job stays completed, and no history is
-// forgotten: case 39.
-func TestCase039_WallClockStepsChangeNothing(t *testing.T) {
+// Wall clocks are hours or months apart and are stepped constantly. No session is lost, no renewal
+// fails, the owner stays, a job stays completed and no history is dropped. A record lives for its
+// TTL, and a dead holder's lock is free after its own TTL, not the candidate's.
+//
+// See https://github.com/kubernetes/kubernetes/pull/114872.
+func TestWallClock_StepsChangeNothing(t *testing.T) {
 	var w walls
 	const ttl, short = 10 * time.Second, time.Second
 	harness.Run(t, 3, &nodetest.Options{Config: harness.SessionTTL(2 * time.Second), Env: w.env}, func(t *testing.T, c *nodetest.Cluster) {

@@ -12,7 +12,8 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// A node that is given a replica does not forget the owner that it has told of: the replica has no claim yet, and then old ones first.
+// A node that receives a new replica does not forget the owner that it has reported, although the
+// replica starts with no claim and then replays old ones.
 func TestNode_WatchOwners_ReplicaIsMade(t *testing.T) {
 	harness.RunWithSpare(t, func(t *testing.T, c *nodetest.Cluster, owner, here, victim int) {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -43,7 +44,8 @@ func TestNode_WatchOwners_ReplicaIsMade(t *testing.T) {
 	})
 }
 
-// A node tells of a shard that it has a replica of as soon as it hears, however many others have no owner.
+// A node promptly reports the owner of a shard that it has a replica of, however many other shards
+// have no owner.
 func TestNode_WatchOwners_BesideDeadShards(t *testing.T) {
 	const shards = 12
 	harness.Run(t, 5, &nodetest.Options{Shards: shards}, func(t *testing.T, c *nodetest.Cluster) {
@@ -90,7 +92,8 @@ func TestNode_WatchOwners_BesideDeadShards(t *testing.T) {
 	})
 }
 
-// A node that starts knows a shard's owner from its log before gossip tells where that is: then it tells of it again, with the address.
+// A starting node learns a shard's owner from its log before gossip supplies the address. It then
+// reports the owner again, with the address.
 func TestNode_WatchOwners_AddressComesLater(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		here := harness.Others(c, c.AwaitOwner(1))[0]

@@ -31,8 +31,11 @@ func (f receivingFS) Create(name string) (raftvfs.File, error) {
 	return f.FS.Create(name)
 }
 
-// A replica that lacks more than the log has is sent the state, and only once, though its disk is so slow that more is written meanwhile than a log usually keeps (case 101).
-func TestCase101_LogLastsForWhoIsSentTheState(t *testing.T) {
+// A replica that is behind the log receives exactly one snapshot, although its disk is so slow that
+// more is written meanwhile than the log normally retains.
+//
+// See https://github.com/hashicorp/consul/pull/6186.
+func TestCatchUp_NeedsOnlyOneSnapshot(t *testing.T) {
 	harness.InBubble(t, func(t *testing.T) {
 		var sent atomic.Int32
 		disk := make(chan struct{})

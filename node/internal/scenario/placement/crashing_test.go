@@ -9,8 +9,9 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// Two of three nodes whose disks go with them crash, a minute apart, and each comes back at once as a new one. By the time of the second crash there are other replicas for
-// those that the first one took along, though ReplaceAfter is longer: nothing is lost.
+// Two of three ephemeral nodes crash a minute apart, and each returns at once as a new node. The
+// first node's replicas are replaced before the second crash, although ReplaceAfter is longer, so
+// nothing is lost.
 func TestHealing_EphemeralNodesCrash(t *testing.T) {
 	shards := harness.UnderRace(6, 2)
 	o := harness.GrowingCluster(func(c *node.Config) { c.Ephemeral, c.ReplaceAfter = true, 5*time.Minute })
@@ -32,8 +33,8 @@ func TestHealing_EphemeralNodesCrash(t *testing.T) {
 	})
 }
 
-// A node that has joined crashes three times, soon after each start. Nothing is moved to it to even out the load until it has lived for longer: the replicas would be lost
-// with it, and others made again, for ever.
+// A new node crashes three times, soon after each start. No replicas are rebalanced to it until it
+// stays up longer, because they would be lost and re-replicated endlessly.
 func TestHealing_CrashingNodeGetsNothing(t *testing.T) {
 	harness.Run(t, 3, harness.GrowingCluster(nil), func(t *testing.T, c *nodetest.Cluster) {
 		i := c.Add(nil)
@@ -52,8 +53,8 @@ func TestHealing_CrashingNodeGetsNothing(t *testing.T) {
 	})
 }
 
-// A shard goes back to the node that the layout prefers when that has crashed and runs again, but not after the third time: it would be without an owner for a moment at
-// each further crash.
+// A shard returns to its preferred node after that node crashes and restarts, but not after the
+// third crash. Each further crash would leave the shard briefly without an owner.
 func TestBalancer_CrashingNode(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		first := c.AwaitOwner(1)

@@ -12,8 +12,8 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// A drain that had too little time asks for another node only if one is missing: the system shard's five replicas become three, and a node whose disk is nearly full
-// takes none.
+// A drain that times out asks for another node only if one is really missing. The system shard can
+// shrink from five replicas to three, and a node with a nearly full disk accepts no replicas.
 func TestNode_Drain_SaysWhatIsInTheWay(t *testing.T) {
 	harness.Run(t, 5, nil, func(t *testing.T, c *nodetest.Cluster) {
 		c.Await("five replicas of the system shard", func() bool { return len(harness.ReplicasOf(c, 0, 0)) == 5 })
@@ -30,7 +30,8 @@ func TestNode_Drain_SaysWhatIsInTheWay(t *testing.T) {
 	})
 }
 
-// While replicas are lost the plan is not empty, also when no node can take their place, or the one that will came a moment ago: operators go on when it is.
+// The plan is not empty while replicas are lost, even if no node can replace them or the
+// replacement has only just joined. Operators proceed when the plan is empty.
 func TestNode_Plan_ReplicasAreLost(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: harness.ReplaceAfter(10 * time.Second)}, func(t *testing.T, c *nodetest.Cluster) {
 		lost := c.Node(2).ID()
@@ -57,7 +58,8 @@ func TestNode_Plan_ReplicasAreLost(t *testing.T) {
 	})
 }
 
-// A Drain that was given up ends soon: the next node that drains finds as many to take its replicas as before, and none of them is left with the only copy.
+// An abandoned Drain is soon undone. The next node to drain finds as many targets as before, and
+// none of them ends up with the only copy.
 func TestNode_Drain_GivenUp(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		harness.WantDrainError(t, c, 2, 20*time.Second, "start another")
@@ -71,7 +73,8 @@ func TestNode_Drain_GivenUp(t *testing.T) {
 	})
 }
 
-// Two nodes that leave, with a third that came a moment ago, do not leave the only copies on the fourth: the new one is about to take some.
+// Two nodes leave just after a third has joined. They do not leave the only copies on the fourth
+// node, because the new node is about to take replicas.
 func TestShutdown_Ephemeral_TwoBesideANewOne(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: func(_ int, c *node.Config) { c.Ephemeral = true }}, func(t *testing.T, c *nodetest.Cluster) {
 		c.Add(nil)

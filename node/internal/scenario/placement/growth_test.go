@@ -30,7 +30,8 @@ func awaitReplicas(c *nodetest.Cluster, want int) {
 	}))
 }
 
-// A cluster that one node founded grows to three replicas as others join, and a lock that is held meanwhile is not lost; then any node may be lost.
+// A cluster bootstrapped by one node grows to three replicas as others join, without losing a held
+// lock. Afterwards it survives the loss of any node.
 func TestGrowth_OneToThree(t *testing.T) {
 	harness.InBubble(t, func(t *testing.T) {
 		c := nodetest.New(t, 1, &nodetest.Options{Replicas: 3, Config: harness.ReplaceAfter(time.Minute)})
@@ -70,7 +71,8 @@ func TestGrowth_OneToThree(t *testing.T) {
 	})
 }
 
-// All shards of such a cluster grow soon, though but one at a time, and though the system shard, whose owner lays them out, changes hands meanwhile.
+// All shards of a single-node cluster soon grow to three replicas, although they grow one at a time
+// and the planner changes meanwhile.
 func TestGrowth_OneToThree_ManyShards(t *testing.T) {
 	harness.InBubble(t, func(t *testing.T) {
 		c := nodetest.New(t, 1, &nodetest.Options{Replicas: 3, Shards: harness.UnderRace(6, 2), Config: func(_ int, c *node.Config) { c.MaxMoves, c.ReplaceAfter = 1, 10*time.Minute }})
@@ -85,7 +87,8 @@ func TestGrowth_OneToThree_ManyShards(t *testing.T) {
 	})
 }
 
-// A node that stays away for ReplaceAfter is replaced, and not before; when it comes back its replicas are gone, and no acknowledged write is.
+// A node is replaced once it has been away for ReplaceAfter, and no earlier. When it returns its
+// replicas are deleted, and no acknowledged write is lost.
 func TestHealing_ReplacesTheLost(t *testing.T) {
 	const after = 30 * time.Second
 	harness.Run(t, 3, &nodetest.Options{Shards: 2, Config: harness.ReplaceAfter(after)}, func(t *testing.T, c *nodetest.Cluster) {
@@ -130,7 +133,8 @@ func TestHealing_ReplacesTheLost(t *testing.T) {
 	})
 }
 
-// A node that crashes again and again, and is up for some seconds each time, is replaced though none of its absences is long enough for that.
+// A node that keeps crashing after a few seconds is replaced, although no single absence reaches
+// ReplaceAfter.
 func TestHealing_FlappingNode(t *testing.T) {
 	const after = time.Minute
 	harness.Run(t, 3, &nodetest.Options{Config: harness.ReplaceAfter(after)}, func(t *testing.T, c *nodetest.Cluster) {
@@ -155,7 +159,8 @@ func TestHealing_FlappingNode(t *testing.T) {
 	})
 }
 
-// Draining a node moves its shards and replicas to others; when there are too few others the error says so, and nothing is given up.
+// Drain moves a node's shards and replicas to other nodes. If there are too few, the error says so
+// and nothing is given up.
 func TestNode_Drain(t *testing.T) {
 	harness.Run(t, 4, &nodetest.Options{Shards: 2, Bootstrap: 3, Config: func(i int, c *node.Config) {
 		if i == 3 {
@@ -184,8 +189,8 @@ func TestNode_Drain(t *testing.T) {
 	})
 }
 
-// A node is drained while another one is dead, and hands all to the third. The dead one leaves each group first, since without it the one that drains would
-// be needed for a majority.
+// A node drains to the third node while the second is dead. The dead node is removed from each
+// group first; otherwise the draining node would be needed for the quorum.
 func TestNode_Drain_BesideADeadOne(t *testing.T) {
 	for dead := range 3 {
 		t.Run(fmt.Sprint(dead), func(t *testing.T) {
@@ -206,7 +211,8 @@ func TestNode_Drain_BesideADeadOne(t *testing.T) {
 	}
 }
 
-// A single node gets two others, which are lost with their disks before they have any data. The first one still has everything, and gets others.
+// Two nodes join a single node and are lost with their disks before they have any data. The first
+// node keeps everything and grows onto other nodes.
 func TestGrowth_NewcomersAreLost(t *testing.T) {
 	harness.InBubble(t, func(t *testing.T) {
 		c := nodetest.New(t, 1, &nodetest.Options{Replicas: 3, Config: func(_ int, c *node.Config) {
@@ -244,7 +250,8 @@ func TestGrowth_NewcomersAreLost(t *testing.T) {
 	})
 }
 
-// A node that dies before it has the replicas that it was given holds up no others: they go elsewhere, and so do those of a node that is drained.
+// A node that dies before it receives its assigned replicas blocks nothing. Those replicas go
+// elsewhere, as do the replicas of a draining node.
 func TestNode_Drain_BesideADeadNewcomer(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Shards: harness.UnderRace(8, 3), Config: func(_ int, c *node.Config) {
 		c.StallTimeout, c.MaxMoves = 5*time.Minute, 2 // it is given replicas though its disk hangs
@@ -263,7 +270,8 @@ func TestNode_Drain_BesideADeadNewcomer(t *testing.T) {
 	})
 }
 
-// A node that is to keep no replicas any more has the only ones, and the node that is to get them is lost before it has. They go to another one.
+// The node with the only replicas restarts with NoReplicas, and their new node is lost before it
+// receives them. They move to another node.
 func TestGrowth_LoneVoterWithoutReplicas(t *testing.T) {
 	harness.InBubble(t, func(t *testing.T) {
 		var none atomic.Bool
@@ -297,8 +305,8 @@ func TestGrowth_LoneVoterWithoutReplicas(t *testing.T) {
 	})
 }
 
-// Two nodes that join a single one and are lost with their disks one and a half minutes later take nothing along: they were given no replicas yet, which would have been
-// the majority.
+// Two nodes join a single node and are lost with their disks 90 s later. Nothing is lost, because
+// they were not yet given the replicas that would have formed a majority.
 func TestGrowth_NewcomersAreShortLived(t *testing.T) {
 	harness.InBubble(t, func(t *testing.T) {
 		c := nodetest.New(t, 1, &nodetest.Options{Replicas: 3})
@@ -318,8 +326,8 @@ func TestGrowth_NewcomersAreShortLived(t *testing.T) {
 	})
 }
 
-// A replica that was moved is the group's only one when its process is killed, and has written next to nothing since the other one was removed. It owns the shard when it is
-// back, and waits for no vote of the one that is gone.
+// A moved replica is the only one in its group, and is killed shortly after the old replica was
+// removed. After the restart it owns the shard without waiting for the removed replica's vote.
 func TestGrowth_KilledAfterAMove(t *testing.T) {
 	harness.InBubble(t, func(t *testing.T) {
 		const shards = 4
@@ -348,8 +356,9 @@ func TestGrowth_KilledAfterAMove(t *testing.T) {
 	})
 }
 
-// The only voter of a group that grows loses power while it saves a write that the newcomers have had already. They must not take that for committed: else they would
-// never follow again, and the shard would stay on one disk.
+// The only voter of a growing group loses power while saving a write that the new replicas already
+// have. They must not treat that write as committed. Otherwise they would never follow again, and
+// the shard would stay on one disk.
 func TestGrowth_LoneVoterLosesAWrite(t *testing.T) {
 	harness.InBubble(t, func(t *testing.T) {
 		c := nodetest.New(t, 1, &nodetest.Options{Replicas: 3, Shards: 1, Config: harness.ReplaceAfter(time.Minute)})

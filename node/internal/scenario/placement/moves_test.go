@@ -14,9 +14,11 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// A node that dies as soon as it was given replicas costs no majority, though one of the others is down already: it never voted. Its place is given to
-// another: case 86.
-func TestCase086_JoinerThatDies(t *testing.T) {
+// A node dies right after it is assigned replicas, while another node is already down. No quorum is
+// lost, because the new replicas never voted. Another node takes its place.
+//
+// See https://github.com/etcd-io/etcd/issues/3505.
+func TestPlacement_DeadJoinerCostsNoQuorum(t *testing.T) {
 	harness.Run(t, 3, harness.GrowingCluster(nil), func(t *testing.T, c *nodetest.Cluster) {
 		i := c.Add(nil)
 		id := c.Node(i).ID()
@@ -36,8 +38,11 @@ func TestCase086_JoinerThatDies(t *testing.T) {
 	})
 }
 
-// A replica that begins when the log no longer reaches back gets a snapshot, and a change of members after that is still accepted: cases 90 and 101.
-func TestCase090_JoinsBySnapshot(t *testing.T) {
+// A replica added after log compaction receives a snapshot, and later membership changes still
+// succeed.
+//
+// See https://github.com/matrixorigin/matrixone/pull/23281.
+func TestPlacement_NewReplicaJoinsBySnapshot(t *testing.T) {
 	o := harness.GrowingCluster(nil)
 	o.Env = func(_ int, e *env.Env) { e.SnapshotEntries, e.KeptEntries = 50, 5 }
 	harness.Run(t, 3, o, func(t *testing.T, c *nodetest.Cluster) {
@@ -59,8 +64,10 @@ func TestCase090_JoinsBySnapshot(t *testing.T) {
 	})
 }
 
-// Whoever owns the shard map, and however often that changes, nothing moves that need not: case 129.
-func TestCase129_MapChangesHands(t *testing.T) {
+// No replica moves needlessly, however often the owner of the shard map changes.
+//
+// See https://github.com/akkadotnet/akka.net/issues/8583.
+func TestPlacement_StableAcrossPlanners(t *testing.T) {
 	harness.Run(t, 5, harness.GrowingCluster(nil), func(t *testing.T, c *nodetest.Cluster) {
 		harness.AwaitReplicated(c)
 		before := harness.ReplicaSets(c.Node(0))
@@ -77,8 +84,11 @@ func TestCase129_MapChangesHands(t *testing.T) {
 	})
 }
 
-// A cluster that grows from one node to many in any steps comes to rest each time, with all replicas on nodes that live, and nothing is lost on the way: case 136.
-func TestCase136_GrowsInSteps(t *testing.T) {
+// A cluster that grows from one node in steps of any size settles each time, with all replicas on
+// live nodes and no data lost.
+//
+// See https://github.com/apache/helix/issues/3049.
+func TestPlacement_GrowsInSteps(t *testing.T) {
 	harness.InBubble(t, func(t *testing.T) {
 		o := harness.GrowingCluster(nil)
 		o.Replicas = 3
@@ -104,8 +114,8 @@ func TestCase136_GrowsInSteps(t *testing.T) {
 	})
 }
 
-// Nodes whose disks go with them are replaced one after the other, each after its successor came: no write and no lock is lost, though in the end none of the
-// founders is left.
+// Nodes with ephemeral disks are replaced one by one, each after its successor has joined. No write
+// or lock is lost, although none of the original nodes remains.
 func TestShutdown_Ephemeral(t *testing.T) {
 	harness.Run(t, 3, harness.GrowingCluster(func(c *node.Config) { c.Ephemeral, c.ReplaceAfter = true, 5*time.Minute }), func(t *testing.T, c *nodetest.Cluster) {
 		caller := c.Add(func(c *node.Config) { c.NoReplicas, c.Ephemeral = true, false })
@@ -141,7 +151,8 @@ func TestShutdown_Ephemeral(t *testing.T) {
 	})
 }
 
-// A node with a disk dies, and before it is given up one without is shut down to be replaced, too: enough were there all the time, and nothing is lost.
+// A node with a persistent disk dies. Before it is replaced, an ephemeral node is shut down for
+// replacement too. Enough nodes are up throughout, and nothing is lost.
 func TestShutdown_Ephemeral_WhileAnotherIsAway(t *testing.T) {
 	harness.Run(t, 3, harness.GrowingCluster(func(c *node.Config) { c.Ephemeral, c.ReplaceAfter = c.Name != "node-0", 5*time.Minute }), func(t *testing.T, c *nodetest.Cluster) {
 		harness.MustPut(t, c.Node(2).ShardAt(1), "k", "v")
@@ -160,7 +171,8 @@ func TestShutdown_Ephemeral_WhileAnotherIsAway(t *testing.T) {
 	})
 }
 
-// The same where the shards move one by one, and the node that plans that is the one that is shut down.
+// An ephemeral node is shut down while it is the planner and shards move one at a time. Nothing is
+// lost.
 func TestShutdown_Ephemeral_ThePlanner(t *testing.T) {
 	few := harness.GrowingCluster(func(c *node.Config) { c.Ephemeral, c.ReplaceAfter, c.MaxMoves = c.Name != "node-0", 5*time.Minute, 1 })
 	few.Shards = 4
@@ -195,8 +207,11 @@ func TestShutdown_Ephemeral_ThePlanner(t *testing.T) {
 	})
 }
 
-// A balance move of a shard waits for its owner's callback, and the next one begins after that: case 133.
-func TestCase133_MoveWaitsForTheCallback(t *testing.T) {
+// A rebalancing move waits for the owner's callback to return, and only then does the next callback
+// start.
+//
+// See https://github.com/awslabs/amazon-kinesis-client/issues/265.
+func TestBalancer_MoveWaitsForCallback(t *testing.T) {
 	harness.Run(t, 3, harness.GrowingCluster(nil), func(t *testing.T, c *nodetest.Cluster) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
@@ -243,9 +258,11 @@ func TestCase133_MoveWaitsForTheCallback(t *testing.T) {
 	})
 }
 
-// A replica that was away catches up with a busy shard over a slow link: what it lacks of the log lasts until it has it, however often the shard's state is
-// snapshotted meanwhile (case 101).
-func TestCase101_CatchesUpWithABusyShard(t *testing.T) {
+// A returning replica catches up with a busy shard over a slow link. The log entries that it lacks
+// are retained until it has them, however many snapshots are taken meanwhile.
+//
+// See https://github.com/hashicorp/consul/pull/6186.
+func TestCatchUp_WithBusyShard(t *testing.T) {
 	o := &nodetest.Options{Shards: 1, Env: func(_ int, e *env.Env) { e.SnapshotEntries = 20 }}
 	harness.Run(t, 3, o, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)

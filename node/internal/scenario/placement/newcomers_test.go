@@ -12,8 +12,9 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// A replica that is moved for the sake of balance goes only when its successor has caught up: should that be lost before, the group has the voters that it had,
-// all the time, and the layout takes the former one back as it is.
+// A rebalanced replica is removed only after its successor has caught up. If the successor is lost
+// first, the group keeps its voters throughout, and the layout takes the old replica back
+// unchanged.
 func TestHealing_NewcomerIsLost(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Shards: 2, Config: harness.ReplaceAfter(20 * time.Second)}, func(t *testing.T, c *nodetest.Cluster) {
 		i := c.Add(nil)
@@ -43,8 +44,9 @@ func TestHealing_NewcomerIsLost(t *testing.T) {
 	})
 }
 
-// The only replica of a shard is to move to a node that is lost before it has anything. A process that starts then has heard of no owner, and finds it where the
-// replica still is. Else the shard would be out of its reach for ever, and if it is the one that plans nobody would lay the shard out anew.
+// A shard's only replica is to move to a node that is lost before it has any data. A process that
+// starts then, and knows no owner, finds the replica at its old place. Otherwise it could never
+// reach the shard, and as the planner it would never fix the layout.
 func TestHealing_NewcomerOfALoneReplicaIsLost(t *testing.T) {
 	harness.Run(t, 2, nil, func(t *testing.T, c *nodetest.Cluster) {
 		i, lost := 1-c.AwaitOwner(1), uuid.NewString()
@@ -69,7 +71,8 @@ func TestHealing_NewcomerOfALoneReplicaIsLost(t *testing.T) {
 	})
 }
 
-// A replica is laid out on a node that those who would feed it cannot reach, though others can, so that gossip takes it for sound. The shard goes on to another node.
+// A replica is assigned to a node that the existing replicas cannot reach, although gossip
+// considers it healthy. The replica is reassigned to another node.
 func TestHealing_NewcomerIsOutOfReach(t *testing.T) {
 	harness.Run(t, 5, &nodetest.Options{Config: harness.ReplaceAfter(10 * time.Second)}, func(t *testing.T, c *nodetest.Cluster) {
 		c.Await("five replicas of the system shard, which outlives what follows", func() bool { return len(harness.ReplicasOf(c, 0, 0)) == 5 })

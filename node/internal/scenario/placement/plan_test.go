@@ -11,7 +11,8 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// The plan is told while a shard has no owner, also by an owner of the system shard that has never heard of that shard's: it waits for it at its first look only.
+// Plan works while a shard has no owner, even if the planner never heard from that shard. The
+// planner waits for the shard only in its first pass.
 func TestNode_Plan_ShardWithoutOwner(t *testing.T) {
 	o := &nodetest.Options{Config: func(_ int, c *node.Config) { c.ElectionTimeout = 3 * time.Second }}
 	harness.Run(t, 2, o, func(t *testing.T, c *nodetest.Cluster) {
@@ -33,7 +34,8 @@ func TestNode_Plan_ShardWithoutOwner(t *testing.T) {
 	})
 }
 
-// Two of a shard's three replicas are lost, and there are other nodes for them, but no majority that could let those in. That is what Plan and Drain say.
+// Two of a shard's three replicas are lost. Spare nodes exist, but there is no quorum to add them.
+// Plan and Drain report that.
 func TestNode_Plan_NoMajority(t *testing.T) {
 	harness.Run(t, 5, &nodetest.Options{Config: harness.ReplaceAfter(10 * time.Second)}, func(t *testing.T, c *nodetest.Cluster) {
 		c.Await("five replicas of the system shard, which outlives what follows", func() bool { return len(harness.ReplicasOf(c, 0, 0)) == 5 })

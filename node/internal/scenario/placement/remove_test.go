@@ -12,9 +12,12 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// A node that is removed while it runs gives its replicas away and ends: what it holds is lost and free, its calls say why, Close works, and the process lives.
-// When it is started again it ends again: case 94.
-func TestCase094_RemovedWhileRunning(t *testing.T) {
+// A node that is removed while running gives up its replicas and stops. Its holds are lost and
+// released, its calls report why, Close works, and the process survives. If restarted, it stops
+// again.
+//
+// See https://github.com/k3s-io/k3s/pull/2399.
+func TestRemove_RunningNode(t *testing.T) {
 	harness.Run(t, 4, nil, func(t *testing.T, c *nodetest.Cluster) {
 		i := c.AwaitOwner(1)
 		n, other := c.Node(i), c.Node((i+1)%4)
@@ -52,7 +55,8 @@ func TestCase094_RemovedWhileRunning(t *testing.T) {
 	})
 }
 
-// Two of three nodes that are removed at once end when the third has everything, and that goes on alone.
+// When two of three nodes are removed at once, they stop after the third has all the data. The
+// third continues alone.
 func TestRemove_TwoOfThree(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		harness.MustPut(t, c.Node(0).ShardAt(1), "k", "v")
@@ -71,7 +75,7 @@ func TestRemove_TwoOfThree(t *testing.T) {
 	})
 }
 
-// A removed node goes on as long as its shards would have no majority without it.
+// A removed node keeps running while its shards need it for a quorum.
 func TestRemove_KeepsMajority(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		c.Kill(1)
@@ -91,7 +95,7 @@ func TestRemove_KeepsMajority(t *testing.T) {
 	})
 }
 
-// A removed node whose cluster has no majority any more cannot end, and says so.
+// A removed node cannot finish leaving a cluster that has no quorum, and reports that.
 func TestRemove_WithoutMajority(t *testing.T) {
 	log := &harness.Log{}
 	o := &nodetest.Options{Config: func(i int, c *node.Config) {

@@ -14,8 +14,10 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// A rolling restart of five nodes, as fast as Ready allows, moves no replica and loses no write: case 115.
-func TestCase115_RollingRestart(t *testing.T) {
+// A rolling restart of five nodes that waits only for Ready moves no replica and loses no write.
+//
+// See https://github.com/olric-data/olric/issues/225.
+func TestReplicas_StayDuringRollingRestart(t *testing.T) {
 	harness.Run(t, 5, &nodetest.Options{Shards: 2, Bootstrap: 5}, func(t *testing.T, c *nodetest.Cluster) {
 		time.Sleep(20 * time.Second) // the system shard gets five replicas first
 		before := harness.ReplicaSets(c.Node(0))
@@ -79,9 +81,11 @@ func writeAll(t *testing.T, c *nodetest.Cluster) (stop func()) {
 	})
 }
 
-// While replicas of all shards move among six nodes, which are killed, cut off and drained at any moment, histories stay linearizable, and afterwards every
-// shard has an owner and its three replicas: cases 85, 87, 89 and 91.
-func TestCase085_MovesUnderFaults(t *testing.T) {
+// Replicas of all shards move among six nodes that are killed, partitioned and drained at random.
+// Histories stay linearizable, and afterwards every shard has an owner and three replicas.
+//
+// See https://aphyr.com/posts/330-jepsen-rethinkdb-2-2-3-reconfiguration.
+func TestReplicas_MoveUnderFaults(t *testing.T) {
 	for seed := range uint64(harness.Scale(1, 100)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			o := &nodetest.Options{Shards: 2, Bootstrap: 3, Seed: seed, Config: func(i int, c *node.Config) {
@@ -123,8 +127,9 @@ func TestCase085_MovesUnderFaults(t *testing.T) {
 	}
 }
 
-// A replica that its group has removed stays until a majority of the others has that for certain. If only the owner had, and was lost then, the others would still count
-// a vote that is gone, and might have no majority any more.
+// A removed replica keeps running until a quorum of the others is known to have the removal. If
+// only the owner had it and then died, the others would still count the missing vote and might have
+// no quorum.
 func TestReplicas_StayUntilOthersKnow(t *testing.T) {
 	harness.RunGated(t, nil, func(t *testing.T, h *harness.Gated) {
 		i := h.AwaitOwner(1)

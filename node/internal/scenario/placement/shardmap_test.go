@@ -19,9 +19,12 @@ func mapOwner(c *nodetest.Cluster) int {
 	return slices.IndexFunc(c.Nodes(), func(n *node.Node) bool { return n.Status().Shards[0].Owned })
 }
 
-// The owner of the shard map is stopped in the middle of moves, another finishes them, and the first one wakes up: what it still wanted changes nothing. After a
-// restart of all nodes at once the members are the same, whatever each directory remembers of where replicas once were: cases 128 and 141.
-func TestCase128_StalePlanner(t *testing.T) {
+// The owner of the shard map is paused in the middle of moves, and another node finishes them. When
+// the first one resumes, its pending changes have no effect. Membership also survives a restart of
+// all nodes, whatever old placements their directories remember.
+//
+// See https://github.com/akka/akka-core/issues/28093.
+func TestShardMap_StalePlannerChangesNothing(t *testing.T) {
 	harness.Run(t, 3, harness.GrowingCluster(nil), func(t *testing.T, c *nodetest.Cluster) {
 		for range harness.UnderRace(3, 1) {
 			c.Add(nil)
@@ -50,8 +53,11 @@ func TestCase128_StalePlanner(t *testing.T) {
 	})
 }
 
-// A node whose election timeout is a tenth of the others' topples nobody, and shards that are handed over again and again have an owner soon each time: case 93.
-func TestCase093_Transfers(t *testing.T) {
+// A node with a tenth of the others' election timeout deposes nobody. Shards that are handed over
+// repeatedly soon have an owner each time.
+//
+// See https://github.com/canonical/raft/issues/203.
+func TestShardMap_TransfersLeaveAnOwner(t *testing.T) {
 	o := harness.GrowingCluster(func(c *node.Config) {
 		c.ElectionTimeout = 3 * time.Second
 		if c.Name == "node-2" {
@@ -79,9 +85,11 @@ func TestCase093_Transfers(t *testing.T) {
 	})
 }
 
-// A node that was stopped, lost a shard and got it back is told of all of that, in order: its callback ends, and the next one has a token that shows the
-// gap: case 131.
-func TestCase131_GapIsSeen(t *testing.T) {
+// A paused node loses a shard and gets it back. It sees both events in order: its callback ends,
+// and the next callback's token shows the gap.
+//
+// See https://github.com/apache/kafka/pull/5291.
+func TestOwn_GapInOwnershipIsSeen(t *testing.T) {
 	harness.Run(t, 3, harness.GrowingCluster(nil), func(t *testing.T, c *nodetest.Cluster) {
 		var mu sync.Mutex
 		var heard []string

@@ -164,8 +164,9 @@ func checkOrder(t *testing.T, ops []said) {
 	}
 }
 
-// Processes that are killed and stopped while they write, read and watch lose no acknowledged write, read nothing old, and are told of each change once, in
-// order, over all their lives; and all go on each time.
+// Processes are killed and stopped while they write, read and watch. They lose no acknowledged
+// write, read nothing stale, and see each change once and in order across restarts. All of them
+// make progress after each fault.
 func TestProcesses_Config(t *testing.T) {
 	t.Parallel()
 	k := newKeepers(t)

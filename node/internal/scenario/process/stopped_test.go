@@ -159,9 +159,12 @@ func (h *holders) handedOn() bool {
 	return by[0] > 0 && by[1] > 0 && len(h.grants) > 2
 }
 
-// A holder that was stopped, for a time around its TTL, or that shares its only CPU with a computation without end, writes nothing after another has
-// the lock: each check looks at the clock, and does not rely on a timer that has fired. Real processes, stopped by a signal at any phase of their renewals: case 123.
-func TestCase123_StoppedHolderNeverWritesAgain(t *testing.T) {
+// Real processes are stopped by a signal for about their TTL, at any phase of renewal, or share
+// their only CPU with a busy loop. None writes after another process has the lock, because each
+// check reads the clock instead of relying on a timer.
+//
+// See https://github.com/redisson/redisson/issues/2665.
+func TestProcesses_StoppedHolderNeverWritesAgain(t *testing.T) {
 	t.Parallel()
 	n := harness.OpenCluster(t, 1)[0]
 	h := &holders{hearsay: newHearsay(t, time.Minute), grants: map[node.Token]grantSeen{}}

@@ -141,8 +141,9 @@ func (w *workers) check() {
 	w.t.Logf("counted %d times, in %d stints on %d shards", w.count, stints, workerShards)
 }
 
-// Eight processes, four with the race detector, share sixteen shards while they are killed, stopped, rolled out and replaced: no shard is worked on by two at once, nothing that was done is lost
-// or done twice, and after each blow all shards are worked on again (guarantees 1, 2 and 5).
+// Eight processes (four under the race detector) share sixteen shards while they are killed,
+// stopped, rolled out and replaced. No two work on a shard at once, no work is lost or repeated,
+// and all shards are worked on again after each fault.
 func TestProcesses_Own(t *testing.T) {
 	t.Parallel()
 	w := newWorkers(t, harness.UnderRace(8, 4))

@@ -46,7 +46,8 @@ func barring(barred *[3]atomic.Pointer[string]) func(i int, e *env.Env) {
 	}
 }
 
-// A watch beside a replica that hears its leader, but cannot answer it, is told by another one: the leader never sends again what it missed, and it never looks for another leader.
+// The local replica hears its leader but cannot reply, so it is never sent what it missed and never
+// looks for another leader. A watch on that node is served by another replica.
 func TestWatch_ReplicaCannotAnswer(t *testing.T) {
 	var barred [3]atomic.Pointer[string]
 	harness.Run(t, 3, &nodetest.Options{Env: barring(&barred)}, func(t *testing.T, c *nodetest.Cluster) {
@@ -76,7 +77,8 @@ func TestWatch_ReplicaCannotAnswer(t *testing.T) {
 	})
 }
 
-// The same goes for who watches the owners: that replica knows a former one only.
+// A replica that hears its leader but cannot reply knows only a former owner. WatchOwners on that
+// node uses another replica.
 func TestNode_WatchOwners_ReplicaCannotAnswer(t *testing.T) {
 	var barred [3]atomic.Pointer[string]
 	harness.Run(t, 3, &nodetest.Options{Env: barring(&barred)}, func(t *testing.T, c *nodetest.Cluster) {
@@ -108,7 +110,8 @@ func TestNode_WatchOwners_ReplicaCannotAnswer(t *testing.T) {
 	})
 }
 
-// A restarted node to which the others cannot connect, though it can to them, is not ready: a rollout would go on and give the next one the same fault.
+// A restarted node that can dial its peers but cannot be dialled is not ready. Otherwise a rollout
+// would continue and give the next node the same fault.
 func TestNode_Handler_OutOfReach(t *testing.T) {
 	var barred [3]atomic.Pointer[string]
 	harness.Run(t, 3, &nodetest.Options{Env: barring(&barred)}, func(t *testing.T, c *nodetest.Cluster) {

@@ -11,7 +11,8 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// A node without a replica reads a revision that is told in parts once, and then waits again.
+// A node without a replica reads a revision that arrives in parts only once, and then waits for the
+// next.
 func TestWatch_FeedGoesOnBehindALargeRevision(t *testing.T) {
 	harness.Run(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
 		remote := c.Add(func(c *node.Config) { c.NoReplicas = true })
@@ -45,7 +46,8 @@ func TestWatch_FeedGoesOnBehindALargeRevision(t *testing.T) {
 	})
 }
 
-// On a network that takes longer than an attempt usually gets, a watch on a node without a replica gives itself more time.
+// If the network is slower than the usual attempt timeout, a watch on a node without a replica
+// raises its timeout.
 func TestWatch_SlowNetwork(t *testing.T) {
 	quick := func(_ int, c *node.Config) { c.ElectionTimeout = 300 * time.Millisecond }
 	harness.Run(t, 1, &nodetest.Options{Config: quick}, func(t *testing.T, c *nodetest.Cluster) {
@@ -67,8 +69,8 @@ func TestWatch_SlowNetwork(t *testing.T) {
 	})
 }
 
-// A watch beside a replica that is cut off from the shard's owner alone, or that waits for its disk, is told by another one, as calls are served by way of
-// another node; each change once, also when its own replica is back.
+// If the local replica is partitioned only from the owner, or waits for its disk, another replica
+// serves the watch. Each change arrives once, also after the local replica recovers.
 func TestWatch_DeafReplica(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
@@ -104,7 +106,8 @@ func TestWatch_DeafReplica(t *testing.T) {
 	})
 }
 
-// A watch beside a replica that has joined, and is cut off before it votes, is told by another one: such a replica never says that it hears of no leader.
+// A new replica that is partitioned before it votes never reports a missing leader. A watch on its
+// node is still served by another replica.
 func TestWatch_ReplicaVotesNotYet(t *testing.T) {
 	harness.RunWithSpare(t, func(t *testing.T, c *nodetest.Cluster, owner, here, victim int) {
 		harness.MustPut(t, c.Node(owner).ShardAt(1), "before", "")
@@ -129,7 +132,7 @@ func TestWatch_ReplicaVotesNotYet(t *testing.T) {
 	})
 }
 
-// Nodes whose replicas hear of no leader ask one another a few times a second, and no more.
+// Nodes whose replicas have no leader poll each other only a few times a second.
 func TestFeed_NoLeaderNoStorm(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
@@ -150,7 +153,8 @@ func TestFeed_NoLeaderNoStorm(t *testing.T) {
 	})
 }
 
-// Beside a replica that was away for long, and is sent the state, a watch hears from another one.
+// While the local replica receives a snapshot after a long absence, another replica serves the
+// watch.
 func TestWatch_ReplicaCatchesUp(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Env: harness.ShortLogs}, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
@@ -180,8 +184,8 @@ func TestWatch_ReplicaCatchesUp(t *testing.T) {
 	})
 }
 
-// A watch beside a replica that was cut off for long, and hears its leader again, hears from another one until that replica has caught up: here it is not sent the
-// state, as its disk is nearly full.
+// After a long partition heals, another replica serves the watch until the local one has caught up.
+// Here the local replica stays behind, because its disk is too full for a snapshot.
 func TestWatch_HealedReplicaStaysBehind(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Env: harness.ShortLogs}, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)

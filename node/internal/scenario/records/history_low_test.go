@@ -10,7 +10,10 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// While a disk is nearly full its shards keep a tenth of their history: all replicas have the same, and nobody could write anything for ever: case 103.
+// While a disk is nearly full, its shards keep a tenth of their history. All replicas store the
+// same history, so otherwise writes could stay blocked forever.
+//
+// See https://github.com/cockroachdb/cockroach/pull/32605.
 func TestConfig_History_LowDisk(t *testing.T) {
 	harness.Run(t, 1, &nodetest.Options{Config: func(_ int, c *node.Config) { c.History = 1000 }}, func(t *testing.T, c *nodetest.Cluster) {
 		s := c.Node(0).ShardAt(1)

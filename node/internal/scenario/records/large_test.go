@@ -16,8 +16,8 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// One revision that is larger than what one answer may have, such as the end of a session with large ephemeral records, is told
-// everywhere, whole and once, and so is what follows.
+// A revision too large for one reply, such as the end of a session with large ephemeral records,
+// reaches every node complete and once. Later revisions follow.
 func TestShard_Watch_LargeRevision(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		remote := c.Add(nil)
@@ -51,8 +51,11 @@ func TestShard_Watch_LargeRevision(t *testing.T) {
 	})
 }
 
-// A node without a replica that follows one which has lost its majority goes over to one that has not, within seconds (case 55).
-func TestCase055_SourceWithoutMajority(t *testing.T) {
+// If a node without a replica follows a replica that has lost its quorum, it switches to a healthy
+// one within seconds.
+//
+// See https://github.com/airbnb/synapse/pull/287.
+func TestWatch_LeavesSourceWithoutQuorum(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		remote := c.Add(nil)
 		c.AwaitReady()
@@ -73,7 +76,8 @@ func TestCase055_SourceWithoutMajority(t *testing.T) {
 	})
 }
 
-// A transaction that reads more than one answer may have is done and answered at the first attempt, with all values, from every node.
+// A transaction that reads more than fits in one reply succeeds at the first attempt, with all
+// values, from every node.
 func TestShard_Txn_LargeAnswer(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
@@ -103,7 +107,7 @@ func TestShard_Txn_LargeAnswer(t *testing.T) {
 	})
 }
 
-// Large values that are written to many shards at once, on a network that is slow for them, do not hold up what keeps the shards' leases.
+// Large writes to many shards over a slow network do not delay the shards' lease confirmations.
 func TestOwnership_LargeValuesOfManyShards(t *testing.T) {
 	shards := harness.UnderRace(16, 4)
 	harness.Run(t, 3, &nodetest.Options{Shards: shards, Delay: 20 * time.Millisecond}, func(t *testing.T, c *nodetest.Cluster) { // 13 MB/s for each connection
@@ -160,7 +164,7 @@ func (x *stuckShards) Propose(_ context.Context, shard uint64, entry []byte, nex
 
 func (x *stuckShards) Read(_ context.Context, _ uint64, next func() error) error { return next() }
 
-// Shards that can commit nothing for a while do not hold up the large writes of the others that their node owns.
+// Shards that cannot commit for a while do not block large writes to the node's other shards.
 func TestOwnership_LargeValuesBesideStuckShards(t *testing.T) {
 	const shards = 7 // on three nodes: one owns three
 	var stuck stuckShards
@@ -198,7 +202,8 @@ func TestOwnership_LargeValuesBesideStuckShards(t *testing.T) {
 	})
 }
 
-// A shard whose large values wait, since those of other shards take all the room on the network, keeps its sessions, opens new ones and can be handed over.
+// While its large writes wait for the network budget, a shard keeps its sessions, opens new ones
+// and can be handed over.
 func TestOwnership_LargeValuesWithoutRoom(t *testing.T) {
 	const ttl = 2 * time.Second
 	harness.Run(t, 3, &nodetest.Options{Config: harness.SessionTTL(ttl)}, func(t *testing.T, c *nodetest.Cluster) {
@@ -234,7 +239,8 @@ func TestOwnership_LargeValuesWithoutRoom(t *testing.T) {
 	})
 }
 
-// Callers who wait for room hold up no sessions of the dead, also while the owner has the rest of a Grace to record.
+// Writers that wait for the network budget do not delay session expiry, even while the owner has to
+// record the rest of a Grace period.
 func TestOwnership_LargeValuesHoldUpNoExpiry(t *testing.T) {
 	const ttl = 2 * time.Second
 	harness.Run(t, 3, &nodetest.Options{Config: harness.SessionTTL(ttl)}, func(t *testing.T, c *nodetest.Cluster) {

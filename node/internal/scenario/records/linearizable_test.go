@@ -140,9 +140,12 @@ func readStore(ctx context.Context, s *node.Shard) (seen store, err error) {
 	return seen, nil
 }
 
-// Reads, listings, writes, transactions and counters, some guarded by a lock, are linearizable together, with kills, pauses and partitions; what is unknown may have
-// happened at any time after it began, or never (cases 58, 60 and 62).
-func TestCase062_RecordsAreLinearizable(t *testing.T) {
+// Reads, listings, writes, transactions and counters, some guarded by a lock, are linearizable
+// under kills, pauses and partitions. An operation with an unknown outcome may take effect at any
+// time after it began, or never.
+//
+// See https://jepsen.io/analyses/redis-raft-1b3fbf6.
+func TestRecords_AreLinearizable(t *testing.T) {
 	for seed := range uint64(harness.Scale(2, 40)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			harness.Run(t, 3, &nodetest.Options{Seed: seed}, func(t *testing.T, c *nodetest.Cluster) { linearizable(t, c, seed) })

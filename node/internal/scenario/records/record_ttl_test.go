@@ -15,8 +15,8 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// A record tells the TTL that it was written with, at its owner and elsewhere, also in listings, watches and the history: who exports records and loads them again
-// needs it.
+// A record reports the TTL that it was written with on every node, and in listings, watches and the
+// history. Exporting and reloading records depends on it.
 func TestRecord_TTL(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		const ttl = time.Hour
@@ -60,7 +60,8 @@ func TestRecord_TTL(t *testing.T) {
 	})
 }
 
-// The ages of large records are recorded by several entries, and none names what those before it have done: each record that is named is read whole.
+// The ages of large records are logged in several entries. No entry repeats a record of an earlier
+// one, because each named record is read in full.
 func TestRecord_TTL_LargeOnesAreAgedOnce(t *testing.T) {
 	if harness.UnderRace(false, true) {
 		t.Skip("large values take seconds with the race detector, and small ones the same way")
@@ -95,7 +96,7 @@ func TestRecord_TTL_LargeOnesAreAgedOnce(t *testing.T) {
 	})
 }
 
-// However many ages are to be recorded before a hand-over, the shard's work goes on meanwhile.
+// The shard keeps working while any number of ages are logged before a handover.
 func TestRecord_TTL_HandOverHoldsUpNoWork(t *testing.T) {
 	const records, slow = 3 * 512, 300 * time.Millisecond // of 512 in an entry
 	harness.RunGated(t, nil, func(t *testing.T, h *harness.Gated) {

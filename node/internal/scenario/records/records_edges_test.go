@@ -13,7 +13,8 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// Records with a TTL that run out together, as they do under a new owner, all go, however large they are: one operation removes 4 MiB at most.
+// Large records that expire together, as they do under a new owner, are all deleted, although one
+// operation deletes at most 4 MiB.
 func TestPut_TTLOfLargeRecords(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
@@ -41,7 +42,7 @@ func TestPut_TTLOfLargeRecords(t *testing.T) {
 	})
 }
 
-// A Stale listing at a revision that the replica here has not reached is answered by the owner, which has.
+// The owner answers a Stale listing at a revision that the local replica has not reached.
 func TestShard_Stale_ListOfARevisionAhead(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
@@ -70,7 +71,8 @@ func TestShard_Stale_ListOfARevisionAhead(t *testing.T) {
 	})
 }
 
-// A stale read that another one overtakes, which finds out meanwhile that the replica is up to date again, is not taken for as new as that.
+// If another read refreshes the replica during a stale read, the first read is not credited with
+// that freshness.
 func TestShard_Stale_OvertakenByARefresh(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		n := c.Node(harness.Others(c, c.AwaitOwner(1))[0])
@@ -88,7 +90,8 @@ func TestShard_Stale_OvertakenByARefresh(t *testing.T) {
 	})
 }
 
-// What is left when a majority has lost its disks can be read, also after a restart: the records, and which jobs are done.
+// After a majority has lost its disks, the survivor can still read records and completed jobs, also
+// after a restart.
 func TestShard_Stale_WithoutAMajority(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		s := c.Node(0).ShardAt(1)
@@ -115,7 +118,7 @@ func TestShard_Stale_WithoutAMajority(t *testing.T) {
 	})
 }
 
-// Many large records with one TTL are all gone soon after it.
+// Many large records with the same TTL are all deleted soon after it.
 func TestPut_TTLOfManyLargeRecords(t *testing.T) {
 	harness.Run(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
 		s := c.Node(0).ShardAt(1)
@@ -131,7 +134,8 @@ func TestPut_TTLOfManyLargeRecords(t *testing.T) {
 	})
 }
 
-// Records with a TTL go after it though there are more than one entry may name, and their shard is handed over again and again before a quarter of the TTL is over.
+// Records expire on time although there are more than fit in one entry, and the shard is handed
+// over more often than every quarter of the TTL.
 func TestPut_TTLOfManyHandedOver(t *testing.T) {
 	const ttl = 40 * time.Second
 	count := harness.UnderRace(5000, 500)

@@ -32,7 +32,8 @@ func keysOf(t *testing.T, s *node.Shard, prefix string, o *node.ListOptions) (ke
 	return keys, l
 }
 
-// List finds what its prefix and range say, in order, on every kind of node, and an earlier revision as it was.
+// List returns the records in its prefix and range in order, on every kind of node, and shows
+// earlier revisions as they were.
 func TestShard_List(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		remote := c.Add(nil)
@@ -83,7 +84,8 @@ func TestShard_List(t *testing.T) {
 	})
 }
 
-// A listing of many pages shows one revision, whatever is written meanwhile, also when the owner dies in between.
+// A listing of many pages shows one revision despite concurrent writes, even if the owner dies
+// between pages.
 func TestShard_ListPages(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
@@ -129,7 +131,7 @@ func TestShard_ListPages(t *testing.T) {
 	})
 }
 
-// A transaction does all of one branch or nothing, and its changes share a revision.
+// A transaction applies all of one branch or nothing, and its changes share a revision.
 func TestShard_Txn(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		ctx := t.Context()
@@ -170,7 +172,7 @@ func TestShard_Txn(t *testing.T) {
 	})
 }
 
-// What a transaction has read belongs to its caller, also at the owner: who writes to it changes nothing.
+// The values that a transaction reads are the caller's copies, even on the owner.
 func TestShard_Txn_ValuesAreTheCallers(t *testing.T) {
 	harness.Run(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
 		s := c.Node(c.AwaitOwner(1)).ShardAt(1)
@@ -185,8 +187,11 @@ func TestShard_Txn_ValuesAreTheCallers(t *testing.T) {
 	})
 }
 
-// What is beyond its limit is refused before it is proposed, with ErrTooLarge, and moves no leadership; at the limit it is done (case 66).
-func TestCase066_Limits(t *testing.T) {
+// Input over a limit is rejected with ErrTooLarge before it is proposed, and causes no change of
+// leader. Input at the limit is accepted.
+//
+// See https://github.com/hashicorp/consul/issues/1682.
+func TestRecords_SizeLimits(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
 		s := c.Node(harness.Others(c, owner)[0]).ShardAt(1)
@@ -254,8 +259,10 @@ func TestCase066_Limits(t *testing.T) {
 	})
 }
 
-// Concurrent Updates and Adds on all nodes lose nothing, through a failover (case 58).
-func TestCase058_EachIsAppliedOnce(t *testing.T) {
+// Concurrent Update and Add calls on all nodes are each applied once, across a failover.
+//
+// See https://jepsen.io/analyses/jetcd-0.8.2.
+func TestRecords_UpdatesAreAppliedOnce(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
 		var wg sync.WaitGroup
@@ -301,7 +308,8 @@ func TestCase058_EachIsAppliedOnce(t *testing.T) {
 	})
 }
 
-// A record with a TTL goes after it, not before, also when the owner changes again and again; one that is written anew lives on.
+// A record is deleted after its TTL and no earlier, even if the owner keeps changing. A rewritten
+// record lives on.
 func TestPut_TTL(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		s := c.Node(harness.Others(c, c.AwaitOwner(1))[0]).ShardAt(1)
@@ -355,7 +363,8 @@ func TestPut_TTL(t *testing.T) {
 	})
 }
 
-// An ephemeral record goes with its session, at its close and when its process dies, and is an event like any other.
+// An ephemeral record is deleted when its session is closed or its process dies, and watches see a
+// normal event.
 func TestPut_Ephemeral(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
@@ -393,7 +402,9 @@ func TestPut_Ephemeral(t *testing.T) {
 	})
 }
 
-// DeletePrefix removes the records under the prefix and nothing else: no lock, no session (case 32).
+// DeletePrefix removes only the records under the prefix, and no locks or sessions.
+//
+// See https://github.com/hashicorp/consul-replicate/issues/18.
 func TestShard_DeletePrefix(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		s := c.Node(harness.Others(c, c.AwaitOwner(1))[0]).ShardAt(1)
@@ -431,7 +442,8 @@ func TestShard_DeletePrefix(t *testing.T) {
 	})
 }
 
-// A Stale read answers from this node while it may be that old, also when the node is cut off, and never with something older.
+// A Stale read is answered locally while the replica is within the allowed age, even during a
+// partition. It never returns anything older.
 func TestShard_Stale(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
@@ -471,7 +483,7 @@ func TestShard_Stale(t *testing.T) {
 	})
 }
 
-// The former values of a key are there, last first, through deletion and a new beginning.
+// History returns a key's earlier values, newest first, across deletion and re-creation.
 func TestShard_History(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		s := c.Node(harness.Others(c, c.AwaitOwner(1))[0]).ShardAt(1)

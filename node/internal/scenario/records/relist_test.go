@@ -10,8 +10,10 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// A reader with Relist that was told of a delete is not told of it again from a listing (case 56).
-func TestCase056_RelistTellsNoDeleteTwice(t *testing.T) {
+// A relist does not repeat a deletion that the reader has already seen.
+//
+// See https://github.com/gardener/etcd-backup-restore/issues/599.
+func TestWatch_RelistRepeatsNoDelete(t *testing.T) {
 	harness.Run(t, 1, &nodetest.Options{Config: harness.ShortHistory}, func(t *testing.T, c *nodetest.Cluster) {
 		ctx := harness.Within(t, 5*time.Minute)
 		s := c.Node(0).ShardAt(1)
@@ -52,9 +54,11 @@ func TestCase056_RelistTellsNoDeleteTwice(t *testing.T) {
 	})
 }
 
-// A reader with Relist that stops in the middle of a revision which is told in parts, until the history is trimmed, is told of everything behind the
-// listing (case 50).
-func TestCase050_RelistInsideALargeRevision(t *testing.T) {
+// A reader with Relist pauses in the middle of a multi-part revision until the history is trimmed.
+// It still gets every change after the listing.
+//
+// See https://github.com/etcd-io/etcd/issues/17529.
+func TestWatch_RelistInsideALargeRevision(t *testing.T) {
 	harness.Run(t, 1, &nodetest.Options{Config: harness.ShortHistory}, func(t *testing.T, c *nodetest.Cluster) {
 		ctx := harness.Within(t, 5*time.Minute)
 		s := c.Node(0).ShardAt(1)
@@ -104,7 +108,8 @@ func TestCase050_RelistInsideALargeRevision(t *testing.T) {
 	})
 }
 
-// A reader with Relist that keeps its position as the documentation says, and stops in the middle of a listing, hears of everything once it resumes.
+// A reader with Relist tracks its position as documented and stops in the middle of a listing. It
+// misses nothing when it resumes.
 func TestWatch_ResumedInsideAListing(t *testing.T) {
 	harness.Run(t, 1, &nodetest.Options{Config: harness.ShortHistory}, func(t *testing.T, c *nodetest.Cluster) {
 		s := c.Node(0).ShardAt(1)
@@ -153,7 +158,8 @@ func TestWatch_ResumedInsideAListing(t *testing.T) {
 	})
 }
 
-// A watch that has to list anew goes on where a page takes longer than RequestTimeout, and so does the node's own watch of the shard map from its beginning.
+// A relist continues when a page takes longer than RequestTimeout. So does the initial listing of
+// the node's own watch on the shard map.
 func TestWatch_RelistBeyondRequestTimeout(t *testing.T) {
 	harness.Run(t, 1, &nodetest.Options{Config: harness.ShortHistory}, func(t *testing.T, c *nodetest.Cluster) {
 		remote := c.Add(func(c *node.Config) { c.NoReplicas, c.RequestTimeout = true, 50*time.Millisecond })

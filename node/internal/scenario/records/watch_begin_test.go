@@ -11,7 +11,8 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// A watch that has told nothing yet and cannot reach the owner ends with ErrNoQuorum and does not wait for ever, however it begins.
+// A watch that has emitted nothing and cannot reach the owner ends with ErrNoQuorum instead of
+// waiting forever, whatever its options.
 func TestShard_Watch_BeginsWithoutOwner(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		i := harness.Others(c, c.AwaitOwner(1))[0]
@@ -24,7 +25,8 @@ func TestShard_Watch_BeginsWithoutOwner(t *testing.T) {
 	})
 }
 
-// The listing of a watch is not one of a Stale view: it shows what was acknowledged before the watch began.
+// A watch's initial listing is not stale, even through a Stale view. It shows every write
+// acknowledged before the watch began.
 func TestShard_Watch_OfAStaleView(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
@@ -48,8 +50,8 @@ func TestShard_Watch_OfAStaleView(t *testing.T) {
 	})
 }
 
-// A watch that goes on elsewhere, and a listing at a revision, may name one that is committed and that the owner has yet to apply: it looks again before it says
-// that there is none.
+// A resumed watch or a listing may name a revision that is committed but not yet applied on the
+// owner. The owner checks again before it reports that the revision does not exist.
 func TestWatch_OwnerHasYetToApply(t *testing.T) {
 	harness.RunGated(t, nil, func(t *testing.T, h *harness.Gated) {
 		owner := h.AwaitOwner(1)
@@ -87,7 +89,8 @@ func TestWatch_OwnerHasYetToApply(t *testing.T) {
 	})
 }
 
-// A watch goes by its options as they were when it was made, and a listing that is read again yields what it yielded first, whatever the caller did with that.
+// A watch uses its options as they were when it was created. A listing that is iterated again
+// yields the same values, whatever the caller did with the first ones.
 func TestShard_OptionsAndResultsAreTheCallers(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		s := c.Node(c.AwaitOwner(1)).ShardAt(1)

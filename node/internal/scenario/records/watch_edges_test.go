@@ -99,9 +99,12 @@ func (r *slowReader) await(t *testing.T, what string, s *node.Shard) {
 	}
 }
 
-// With Relist, a reader may stop at any point of the first listing, or after it, while the history is trimmed and the records go on changing: it ends
-// up with what a listing has, and its revisions never fall (cases 50 and 56).
-func TestCase056_RelistAtEachPoint(t *testing.T) {
+// A reader with Relist pauses at any point during or after the first listing, while records change
+// and the history is trimmed. It ends up with the same records as a listing, and its revisions
+// never fall.
+//
+// See https://github.com/gardener/etcd-backup-restore/issues/599.
+func TestWatch_RelistAtEachPoint(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: harness.ShortHistory}, func(t *testing.T, c *nodetest.Cluster) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
@@ -145,9 +148,11 @@ func TestCase056_RelistAtEachPoint(t *testing.T) {
 	})
 }
 
-// A watch that has to list anew, or that is in the middle of its first listing, while no owner can be reached waits for one, as it does at any other time:
-// it does not end (case 55).
-func TestCase055_RelistWithoutOwner(t *testing.T) {
+// A watch that must relist, or is in its first listing, waits for an unreachable owner instead of
+// ending.
+//
+// See https://github.com/airbnb/synapse/pull/287.
+func TestWatch_RelistWaitsForOwner(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: harness.ShortHistory}, func(t *testing.T, c *nodetest.Cluster) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
@@ -189,8 +194,10 @@ func TestCase055_RelistWithoutOwner(t *testing.T) {
 	})
 }
 
-// A watch of a shard in which nothing was ever written makes progress too (case 51).
-func TestCase051_ProgressOfAnEmptyShard(t *testing.T) {
+// A watch emits progress even on a shard that was never written to.
+//
+// See https://github.com/etcd-io/etcd/issues/15220.
+func TestWatch_ProgressOfEmptyShard(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		remote := c.Add(nil)
 		c.AwaitReady()
@@ -205,9 +212,12 @@ func TestCase051_ProgressOfAnEmptyShard(t *testing.T) {
 	})
 }
 
-// A watch from beyond the next revision, one of a lost future, is told so at once on every node and does not wait in silence; one that is only ahead of the replica
-// that serves it goes on. The swap of such a revision is a conflict (case 53).
-func TestCase053_FutureIsToldSo(t *testing.T) {
+// A watch from beyond the next revision fails at once on every node instead of waiting silently. A
+// watch that is only ahead of its serving replica continues. CompareAndSwap with such a revision is
+// a conflict.
+//
+// See https://github.com/etcd-io/etcd/issues/16028.
+func TestWatch_FutureRevisionIsRefused(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		remote := c.Add(nil)
 		c.AwaitReady()
@@ -240,7 +250,8 @@ func TestCase053_FutureIsToldSo(t *testing.T) {
 	})
 }
 
-// Who waits for changes is woken when the replica here begins to run: it may have more than the one that answered before.
+// Waiting watches are woken when the local replica starts, because it may be ahead of the replica
+// that served them.
 func TestWatch_ReplicaOpens(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		n := c.Node(0)
@@ -256,7 +267,7 @@ func TestWatch_ReplicaOpens(t *testing.T) {
 	})
 }
 
-// A watch goes on while a replica is made on its node that has nothing yet: another one tells it.
+// While an empty replica is created on its node, a watch is served by another replica.
 func TestWatch_ReplicaIsMade(t *testing.T) {
 	harness.RunWithSpare(t, func(t *testing.T, c *nodetest.Cluster, owner, here, victim int) {
 		m := c.Mirror(c.Node(here).ShardAt(1), "k", nil)
@@ -274,8 +285,8 @@ func TestWatch_ReplicaIsMade(t *testing.T) {
 	})
 }
 
-// A watch of what changes rarely gets the next change, however much else has changed meanwhile: it is not behind, though the history no longer reaches back to its
-// last event.
+// A watch on a quiet prefix gets its next change, however much else has changed. It does not count
+// as behind, although the history no longer reaches back to its last event.
 func TestWatch_QuietPrefix(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: harness.ShortHistory}, func(t *testing.T, c *nodetest.Cluster) {
 		remote := c.Add(func(c *node.Config) { c.NoReplicas = true })
@@ -302,7 +313,8 @@ func TestWatch_QuietPrefix(t *testing.T) {
 	})
 }
 
-// A watch that tells its progress is no different: it looks again and again, and the history may be trimmed beyond its last look.
+// A watch with Progress on a quiet prefix also continues, although the history may be trimmed past
+// its last poll.
 func TestWatch_QuietPrefix_Progress(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: harness.ShortHistory}, func(t *testing.T, c *nodetest.Cluster) {
 		remote := c.Add(func(c *node.Config) { c.NoReplicas = true })

@@ -12,9 +12,12 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// Watches of a replica that installs a snapshot go on behind what they told, each change once, or end with ErrCompacted where the history is trimmed
-// meanwhile, or list anew; never anything old (case 47). The mirrors check the order.
-func TestCase047_SnapshotUnderWatch(t *testing.T) {
+// When a replica installs a snapshot, its watches resume where they were and emit each change once.
+// If the history was trimmed meanwhile, they end with ErrCompacted or relist. They never emit old
+// events; the mirrors check the order.
+//
+// See https://github.com/etcd-io/etcd/issues/15271.
+func TestWatch_SurvivesSnapshotInstall(t *testing.T) {
 	for _, history := range []int{100, 100_000} {
 		t.Run(fmt.Sprint(history), func(t *testing.T) {
 			o := &nodetest.Options{
@@ -53,7 +56,8 @@ func TestCase047_SnapshotUnderWatch(t *testing.T) {
 	}
 }
 
-// A watch that lists anew tells the last put of all as it tells the other records, without what was before, and a mirror does not miss that.
+// A relist emits the most recent put like any other record, without the previous value, and a
+// mirror accepts that.
 func TestWatch_RelistEndsWithAPut(t *testing.T) {
 	harness.Run(t, 1, &nodetest.Options{Config: harness.ShortHistory}, func(t *testing.T, c *nodetest.Cluster) {
 		remote := c.Add(func(c *node.Config) { c.NoReplicas = true })
@@ -77,9 +81,11 @@ func TestWatch_RelistEndsWithAPut(t *testing.T) {
 	})
 }
 
-// However a watch ends, before its first event, in the middle, by break, by a panic of its reader or with its ctx, nothing of it stays, with a replica and
-// without (case 152).
-func TestCase152_WatchesLeaveNothing(t *testing.T) {
+// A watch leaks nothing, with or without a local replica, however it ends: before the first event,
+// midway, by break, by a panic in the reader, or with its context.
+//
+// See https://github.com/etcd-io/etcd/issues/18704.
+func TestWatch_LeaksNothing(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		remote := c.Add(nil)
 		c.AwaitReady()
@@ -117,7 +123,8 @@ func watchOnce(s *node.Shard, way int) {
 	}
 }
 
-// A key that extends the last one of a page by the least byte is on the next page, in both directions.
+// A key that is a page's last key plus a zero byte appears on the adjacent page, in both
+// directions.
 func TestShard_ListPages_KeyExtendsTheLast(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		s := c.Node(c.AwaitOwner(1)).ShardAt(1)

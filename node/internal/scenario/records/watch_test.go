@@ -16,8 +16,9 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// A watch tells each change under its prefix once, in order, with what was before, and the changes of a transaction together; on the owner, on another
-// replica, and on a node without one.
+// A watch emits each change under its prefix once and in order, with the previous value, and a
+// transaction's changes together. This holds on the owner, on another replica and on a node without
+// one.
 func TestShard_Watch(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		c.Add(nil)
@@ -59,9 +60,11 @@ func TestShard_Watch(t *testing.T) {
 	})
 }
 
-// A watch that begins with a listing has no gap behind it, whatever is written while it begins (case 49), and one that goes on from the last revision
-// that another saw, on another node, has neither gap nor repetition (case 55).
-func TestCase049_NoGap(t *testing.T) {
+// A watch has no gap after its initial listing, whatever is written meanwhile. A watch that resumes
+// on another node from the last seen revision neither skips nor repeats.
+//
+// See https://github.com/etcd-io/etcd/issues/18089.
+func TestWatch_HasNoGap(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		c.Add(nil)
 		c.AwaitReady()
@@ -142,9 +145,12 @@ func TestCase049_NoGap(t *testing.T) {
 	})
 }
 
-// A reader that falls behind the history is told so, with the oldest revision, and one that asked for it gets what differs from a fresh listing, deletes
-// included, and goes on (cases 50 and 56). A fast reader beside it sees everything.
-func TestCase050_SlowReader(t *testing.T) {
+// A reader that falls behind the history gets an error with the oldest revision. With Relist it
+// gets the differences from a fresh listing, including deletions, and continues. A fast reader sees
+// everything.
+//
+// See https://github.com/etcd-io/etcd/issues/17529.
+func TestWatch_SlowReader(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: harness.ShortHistory}, func(t *testing.T, c *nodetest.Cluster) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
@@ -219,8 +225,11 @@ func TestCase050_SlowReader(t *testing.T) {
 	})
 }
 
-// Progress is told after all it covers, also on a quiet prefix, and not while the node is cut off (cases 51 and 55).
-func TestCase051_Progress(t *testing.T) {
+// Progress is emitted after all the changes that it covers, also on a quiet prefix, and not during
+// a partition.
+//
+// See https://github.com/etcd-io/etcd/issues/15220.
+func TestWatch_Progress(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
 		i := harness.Others(c, owner)[0]
@@ -261,8 +270,11 @@ func TestCase051_Progress(t *testing.T) {
 	})
 }
 
-// Every watch goes on through a restart of each other node in turn, and while its node is cut off it is silent and then misses nothing (case 55).
-func TestCase055_WatchesGoOn(t *testing.T) {
+// Every watch survives a rolling restart of the other nodes. It is silent while its node is
+// partitioned, and misses nothing afterwards.
+//
+// See https://github.com/airbnb/synapse/pull/287.
+func TestWatch_SurvivesRestartsAndPartitions(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		remote := c.Add(nil)
 		c.AwaitReady()
@@ -302,8 +314,10 @@ func TestCase055_WatchesGoOn(t *testing.T) {
 	})
 }
 
-// Changes elsewhere neither reach a watch nor wake it (case 57).
-func TestCase057_NoNeedlessWakeUps(t *testing.T) {
+// Changes outside its prefix neither reach a watch nor wake it.
+//
+// See https://github.com/hashicorp/consul/issues/3890.
+func TestWatch_NoNeedlessWakeUps(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
 		s := c.Node(owner).ShardAt(1)
@@ -328,7 +342,7 @@ func TestCase057_NoNeedlessWakeUps(t *testing.T) {
 	})
 }
 
-// A node without a replica follows the one in its own zone, and another when that is gone.
+// A node without a replica follows the replica in its own zone, and another one when that is gone.
 func TestShard_Watch_OwnZoneFirst(t *testing.T) {
 	zones := []string{"a", "b", "c", "b"}
 	o := &nodetest.Options{Config: func(i int, c *node.Config) { c.Zone = zones[i] }}

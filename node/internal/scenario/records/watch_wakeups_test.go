@@ -12,7 +12,8 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// A change that comes while a watch looks, finds nothing and is about to wait wakes it: no watch is left behind when the writes stop, however often that happens.
+// A change that arrives between a watch's empty poll and its wait still wakes it. No watch is left
+// behind when the writes stop.
 func TestWatch_ChangeDuringALook(t *testing.T) {
 	harness.Run(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
 		s := c.Node(0).ShardAt(1)
@@ -50,8 +51,11 @@ func TestWatch_ChangeDuringALook(t *testing.T) {
 	})
 }
 
-// Progress on a quiet prefix comes about every 5 s also where the replica that serves the watch is always a little behind a busy owner (case 51).
-func TestCase051_ProgressBehindALaggingReplica(t *testing.T) {
+// Progress on a quiet prefix arrives about every 5 s, even if the serving replica always lags a
+// little behind a busy owner.
+//
+// See https://github.com/etcd-io/etcd/issues/15220.
+func TestWatch_ProgressFromLaggingReplica(t *testing.T) {
 	zones := []string{"a", "b", "c"}
 	harness.Run(t, 3, &nodetest.Options{Config: func(i int, c *node.Config) { c.Zone = zones[i%3] }}, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)

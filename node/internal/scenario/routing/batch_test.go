@@ -21,7 +21,7 @@ func remoteWriter(t *testing.T, c *nodetest.Cluster) (owner, writer int) {
 	return owner, writer
 }
 
-// Many who write at once through one node share requests, and each gets its own result.
+// Concurrent writers on one node share requests, and each writer gets its own result.
 func TestBatch_Shared(t *testing.T) {
 	const callers, rounds = 300, 3
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
@@ -40,7 +40,7 @@ func TestBatch_Shared(t *testing.T) {
 	})
 }
 
-// Whatever becomes of a batch on its way, each of its operations is done once.
+// Each operation of a batch is applied exactly once, whatever happens to the batch in transit.
 func TestBatch_DoneOnce(t *testing.T) {
 	const callers = 30
 	for name, fault := range map[string]func(c *nodetest.Cluster, owner, writer int){
@@ -71,7 +71,8 @@ func TestBatch_DoneOnce(t *testing.T) {
 	}
 }
 
-// Who gives up a write that was done, before or after its batch has, hears at once that it may be done.
+// A caller that cancels an applied write learns at once that the outcome is unknown, whether it
+// cancels before or after its batch does.
 func TestBatch_GivenUp(t *testing.T) {
 	for name, after := range map[string]time.Duration{"UnderWay": time.Second, "TimedOut": 1501 * time.Millisecond} {
 		t.Run(name, func(t *testing.T) {
@@ -93,7 +94,8 @@ func TestBatch_GivenUp(t *testing.T) {
 	}
 }
 
-// A RequestTimeout that is shorter than an attempt holds for many callers as for one.
+// A RequestTimeout that is shorter than one attempt applies to batched callers as it does to a
+// single caller.
 func TestBatch_ShortTimeout(t *testing.T) {
 	o := &nodetest.Options{Config: func(_ int, c *node.Config) { c.RequestTimeout = time.Second }}
 	harness.Run(t, 3, o, func(t *testing.T, c *nodetest.Cluster) {
@@ -110,7 +112,7 @@ func TestBatch_ShortTimeout(t *testing.T) {
 	})
 }
 
-// A disk that is nearly full refuses the puts of a batch, and not its locks.
+// A nearly full disk rejects the puts of a batch but not its locks.
 func TestBatch_LowSpace(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner, i := remoteWriter(t, c)
@@ -129,7 +131,8 @@ func TestBatch_LowSpace(t *testing.T) {
 	})
 }
 
-// Many who give up in an outage hear that nothing was done, as one would.
+// Batched callers that give up during an outage learn that nothing was written, as a single caller
+// would.
 func TestBatch_NeverSent(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: harness.SessionTTL(5 * time.Minute)}, func(t *testing.T, c *nodetest.Cluster) {
 		_, i := remoteWriter(t, c)

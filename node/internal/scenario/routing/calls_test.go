@@ -68,9 +68,11 @@ func blocking(n *node.Node, l, l2 *node.Lock, p *node.Permit, e, e2, e3 *node.Le
 	}
 }
 
-// Without a majority every call that blocks returns by its ctx's deadline and wraps its error, alone and all at once; what they leave to be
-// cleaned up holds nobody up: case 22.
-func TestCase022_NoQuorum(t *testing.T) {
+// Without a quorum, every blocking call returns by its deadline and wraps the context's error,
+// whether it runs alone or with all others. The cleanup that the calls leave behind blocks nobody.
+//
+// See https://github.com/etcd-io/etcd/issues/18082.
+func TestCalls_ReturnByDeadlineWithoutQuorum(t *testing.T) {
 	const limit, slack = 500 * time.Millisecond, 100 * time.Millisecond
 	harness.Run(t, 3, &nodetest.Options{Config: harness.SessionTTL(time.Minute)}, func(t *testing.T, c *nodetest.Cluster) {
 		for _, i := range []int{c.AwaitOwner(1), (c.AwaitOwner(1) + 1) % 3} { // the owner, and another
@@ -130,9 +132,11 @@ func TestCase022_NoQuorum(t *testing.T) {
 	})
 }
 
-// A TTL, MaxHold, Grace or Wait that is out of bounds is ErrInvalid, with the field or its bounds, and is not rounded; so is a TTL that no
-// election outlasts: case 159.
-func TestCase159_TimesOutOfBounds(t *testing.T) {
+// A TTL, MaxHold, Grace or Wait that is out of range is not rounded. It yields ErrInvalid with the
+// field or its bounds, and so does a TTL that is too short to survive an election.
+//
+// See https://github.com/etcd-io/etcd/issues/9374.
+func TestCalls_RejectDurationsOutOfBounds(t *testing.T) {
 	const election = 2 * time.Second
 	o := &nodetest.Options{Config: func(_ int, c *node.Config) { c.ElectionTimeout = election }}
 	harness.Run(t, 3, o, func(t *testing.T, c *nodetest.Cluster) {
@@ -185,9 +189,11 @@ func TestCase159_TimesOutOfBounds(t *testing.T) {
 	})
 }
 
-// A hold outlives the worker that took it and its ctx, as documented, for as long as its process lives: it shows with its age in Locks and in
-// Stats, MaxHold ends it, and a context of the hold ends with it: case 10.
-func TestCase010_WorkerDied(t *testing.T) {
+// A hold outlives the goroutine and the context that acquired it, for as long as the process lives.
+// Locks and Stats show its age, MaxHold ends it, and the hold's own context ends with it.
+//
+// See https://github.com/etcd-io/etcd/issues/17470.
+func TestHold_OutlivesItsCaller(t *testing.T) {
 	const bound = 10 * time.Second
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		holder := harness.AddClient(c)

@@ -16,9 +16,11 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// Listeners that do not read hold nothing up: the shard's owner changes again and again, writes go on, and when they read at last they get
-// the latest owner, under a newer token, and the latest members: case 42.
-func TestCase042_SlowListenersHoldNothingUp(t *testing.T) {
+// Listeners that do not read block neither ownership changes nor writes. When they finally read,
+// they get the latest owner, with a newer token, and the latest members.
+//
+// See https://github.com/hashicorp/consul/issues/6852.
+func TestListeners_SlowReadersBlockNothing(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		type watch struct {
 			owners  func() (node.ShardOwner, error, bool)
@@ -83,9 +85,12 @@ func TestCase042_SlowListenersHoldNothingUp(t *testing.T) {
 	})
 }
 
-// What writes in flight say when their owner is cut off agrees with the final state: done is there, not done is not, and unknown may be
-// either. Locks taken and given back meanwhile stay exclusive: case 60.
-func TestCase060_OutcomesAgreeWithTheState(t *testing.T) {
+// When the owner is partitioned, the results of writes in flight agree with the final state: a
+// successful write is present, a rejected one is absent, and an unknown one may be either. Locks
+// stay exclusive throughout.
+//
+// See https://github.com/hashicorp/raft/pull/561.
+func TestPartition_OutcomesAgreeWithState(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		h := c.History()
 		rng := rand.New(rand.NewPCG(1, 60))
@@ -154,9 +159,11 @@ func TestCase060_OutcomesAgreeWithTheState(t *testing.T) {
 	})
 }
 
-// An owner that is cut off serves no stale read: as soon as the others may have changed the record, its reads fail or wait, and so do
-// questions for the owner and its token: case 61.
-func TestCase061_IsolatedOwnerReadsNothingStale(t *testing.T) {
+// A partitioned owner serves no stale read. As soon as the other nodes could have changed the
+// record, its reads fail or wait, and so do queries for the owner and its token.
+//
+// See https://github.com/deventlab/d-engine/issues/381.
+func TestPartition_OwnerServesNoStaleRead(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
 		old := c.Node(owner)
@@ -205,8 +212,10 @@ func TestCase061_IsolatedOwnerReadsNothingStale(t *testing.T) {
 	})
 }
 
-// A cluster of one node acknowledges nothing that a loss of power takes back: case 63.
-func TestCase063_OneNodeIsDurable(t *testing.T) {
+// A single-node cluster acknowledges no write that a power loss could undo.
+//
+// See https://github.com/etcd-io/etcd/issues/14370.
+func TestSingleNode_WritesAreDurable(t *testing.T) {
 	harness.Run(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
 		for k := range harness.Scale(200, 10_000) {
 			key, value := fmt.Sprint("k", k%7), fmt.Sprint(k)
@@ -221,10 +230,13 @@ func TestCase063_OneNodeIsDurable(t *testing.T) {
 	})
 }
 
-// After the owner was killed the next write and read succeed within 4 s, and the lock that it held is free within its TTL and 4 s: case
-// 126. That is the 99th percentile of many kills. Two nodes are left to elect, and in about one kill of twenty they split the vote, which
-// costs another election of 1 to 2 s: so of twenty kills three may take longer, and none more than three elections longer.
-func TestCase126_FailoverIsBounded(t *testing.T) {
+// After the owner is killed, the next write and read succeed within 4 s, and its lock is free
+// within the TTL plus 4 s. That is a 99th percentile: in about one kill of twenty the two survivors
+// split the vote, which costs another election of 1 to 2 s. So three of twenty kills may take
+// longer, by at most three elections.
+//
+// See https://github.com/etcd-io/etcd/issues/10483.
+func TestFailover_IsBounded(t *testing.T) {
 	const limit, split, ttl = 4 * time.Second, 2 * time.Second, 5 * time.Second
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		kills := harness.Scale(20, 200)

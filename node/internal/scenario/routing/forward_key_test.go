@@ -10,7 +10,8 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// A key that depends on who connects is another one at the node that a request is forwarded to. The handler never runs there for the wrong shard.
+// A key that depends on the client's address changes when the request is forwarded. The handler
+// never runs for the wrong shard.
 func TestNode_Forward_KeyChangesOnTheWay(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Shards: 8, Config: tagged}, func(t *testing.T, c *nodetest.Cluster) {
 		key := func(r *http.Request) string { return r.Header.Get("X-Forwarded-For") }

@@ -16,7 +16,8 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// A client that takes its time for the body gets to the shard's owner of then: the handler does not begin where the shard was lost meanwhile.
+// A request with a slow body reaches the current owner. The handler does not start on a node that
+// lost the shard meanwhile.
 func TestNode_Forward_SlowBody(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: tagged}, func(t *testing.T, c *nodetest.Cluster) {
 		w := newWeb(t, c, func(_ http.ResponseWriter, r *http.Request) {
@@ -44,7 +45,8 @@ func TestNode_Forward_SlowBody(t *testing.T) {
 	})
 }
 
-// A client that stalls in the middle of its request holds no hand-over up where its handler does not run yet, and requests of others go through.
+// A client that stalls midway through its request blocks no handover before its handler has
+// started, and other requests get through.
 func TestNode_Forward_StalledBody(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: tagged}, func(t *testing.T, c *nodetest.Cluster) {
 		w := newWeb(t, c, func(http.ResponseWriter, *http.Request) {})
@@ -75,7 +77,8 @@ func TestNode_Forward_StalledBody(t *testing.T) {
 	})
 }
 
-// What stands before Forward may take longer than an attempt: the request runs, and once.
+// Middleware in front of Forward may take longer than one attempt. The request still runs exactly
+// once.
 func TestNode_Forward_SlowBefore(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: tagged}, func(t *testing.T, c *nodetest.Cluster) {
 		var ran atomic.Int64
@@ -94,7 +97,8 @@ func TestNode_Forward_SlowBefore(t *testing.T) {
 	})
 }
 
-// The handler may answer before the end of the request's body: the client has the answer at once, and what it sends after that is no request.
+// The handler may reply before the request body ends. The client gets the reply at once, and the
+// rest of its body is not parsed as a request.
 func TestNode_Forward_EarlyAnswer(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: tagged}, func(t *testing.T, c *nodetest.Cluster) {
 		w := newWeb(t, c, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) })
@@ -131,7 +135,8 @@ func TestNode_Forward_EarlyAnswer(t *testing.T) {
 	})
 }
 
-// A request that hangs at a shard's former owner does not keep the shard from going back there, when that is the only node where a callback of Own has a place.
+// A request that hangs on a former owner does not stop the shard from returning there, if that is
+// the only node with capacity for Own.
 func TestNode_Forward_HangsBesideOwn(t *testing.T) {
 	o := &nodetest.Options{Shards: 2, Config: func(i int, c *node.Config) {
 		tagged(i, c)
@@ -159,7 +164,8 @@ func TestNode_Forward_HangsBesideOwn(t *testing.T) {
 	})
 }
 
-// A node that shuts down while a callback of Own from before a lapse ends serves on until then: nobody else may own the shard before.
+// A node shuts down while an Own callback from an expired lease is still stopping. It keeps serving
+// until then, because no other node may own the shard earlier.
 func TestNode_Forward_ShutdownAfterALapse(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: tagged}, func(t *testing.T, c *nodetest.Cluster) {
 		w := newWeb(t, c, func(http.ResponseWriter, *http.Request) {})
@@ -195,7 +201,8 @@ func TestNode_Forward_ShutdownAfterALapse(t *testing.T) {
 	})
 }
 
-// A request that runs on a node which is lost is answered once gossip has taken that for lost for a while, though its connection has not broken.
+// A request on a lost node gets a reply once gossip has considered that node failed for a while,
+// although the connection has not broken.
 func TestNode_Forward_OwnerIsGone(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: tagged}, func(t *testing.T, c *nodetest.Cluster) {
 		begun, over := make(chan struct{}), make(chan struct{})

@@ -19,8 +19,9 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// A request runs on its shard's owner, under the owner's token, whichever node gets it, also one without a replica, and its handler sees the
-// same there as here: method, URL, host, headers and body. The client sees the handler's answer alone.
+// A request runs on its shard's owner under the owner's token, whichever node receives it. The
+// handler sees the original method, URL, host, headers and body, and the client sees only the
+// handler's reply.
 func TestNode_Forward(t *testing.T) {
 	harness.Run(t, 4, &nodetest.Options{Config: tagged}, func(t *testing.T, c *nodetest.Cluster) {
 		w := newWeb(t, c, func(w http.ResponseWriter, r *http.Request) {
@@ -59,8 +60,8 @@ func TestNode_Forward(t *testing.T) {
 	})
 }
 
-// A hand-over waits for the requests that run, whose contexts go on, and nobody runs one for the next owner before. Nothing fails meanwhile,
-// nor at the node that has shut down, and all that was asked ran once.
+// A handover waits for running requests without cancelling them, and the next owner runs none
+// before that. No request fails, even at the node that shut down, and each runs once.
 func TestNode_Forward_Shutdown(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: tagged}, func(t *testing.T, c *nodetest.Cluster) {
 		var ran, slow atomic.Int64
@@ -117,8 +118,8 @@ func awaitRun(t *testing.T, begun <-chan struct{}) {
 	}
 }
 
-// A request that may have run is never sent again, whatever its method: the client gets 502. One that did not run is: when its connection
-// breaks, or nothing is heard, before the owner has asked for the body.
+// A request that may have run is never resent, whatever its method; the client gets 502. A request
+// is resent if its connection breaks or goes silent before the owner asks for the body.
 func TestNode_Forward_Once(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: tagged}, func(t *testing.T, c *nodetest.Cluster) {
 		var ran atomic.Int64
@@ -176,8 +177,9 @@ func (c *cutConn) Write(p []byte) (int, error) {
 	return 0, io.ErrClosedPipe
 }
 
-// While a shard has no owner its requests wait, for RequestTimeout at most; then the answer is 503 with Retry-After, and nothing ran. A
-// request that runs hears of the loss by its context. When there is an owner again those that wait run.
+// Requests for a shard without an owner wait for at most RequestTimeout, and then get 503 with
+// Retry-After without having run. A running request learns of the loss through its context. Waiting
+// requests run once there is an owner again.
 func TestNode_Forward_NoOwner(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: tagged}, func(t *testing.T, c *nodetest.Cluster) {
 		var ran atomic.Int64
@@ -226,8 +228,8 @@ func TestNode_Forward_NoOwner(t *testing.T) {
 	})
 }
 
-// An answer streams: the client has each part as soon as it is flushed, also after a switch of protocols, and the handler hears when the
-// client leaves.
+// Responses stream: the client gets each part when it is flushed, also after a protocol switch. The
+// handler notices when the client disconnects.
 func TestNode_Forward_Streams(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: tagged}, func(t *testing.T, c *nodetest.Cluster) {
 		ended := make(chan struct{})
@@ -287,7 +289,7 @@ func TestNode_Forward_Streams(t *testing.T) {
 	})
 }
 
-// What stands before the owner's handler may answer without a look at the body, and take its time for it.
+// Middleware on the owner may reply slowly and without reading the body.
 func TestNode_Forward_AnsweredBefore(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: tagged}, func(t *testing.T, c *nodetest.Cluster) {
 		w := newWeb(t, c, func(http.ResponseWriter, *http.Request) { t.Error("the handler runs") })
@@ -304,7 +306,7 @@ func TestNode_Forward_AnsweredBefore(t *testing.T) {
 	})
 }
 
-// A request that was forwarded is not forwarded again: it is refused at once, and named is the owner.
+// A forwarded request is not forwarded again. It is refused at once, and the reply names the owner.
 func TestNode_Forward_OneHop(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: tagged}, func(t *testing.T, c *nodetest.Cluster) {
 		w := newWeb(t, c, func(http.ResponseWriter, *http.Request) {})
@@ -316,7 +318,8 @@ func TestNode_Forward_OneHop(t *testing.T) {
 	})
 }
 
-// A form that was read before Forward, by its key for one, is refused wherever the request comes in: only the owner could have had it.
+// A request whose form was read before Forward, for example by the key function, is refused on
+// every node, because it could only have worked on the owner.
 func TestNode_Forward_FormWasRead(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: tagged}, func(t *testing.T, c *nodetest.Cluster) {
 		c.AwaitOwner(1)
@@ -332,7 +335,7 @@ func TestNode_Forward_FormWasRead(t *testing.T) {
 	})
 }
 
-// A request's trailer gets to the owner.
+// Request trailers reach the owner.
 func TestNode_Forward_Trailer(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: tagged}, func(t *testing.T, c *nodetest.Cluster) {
 		w := newWeb(t, c, func(w http.ResponseWriter, r *http.Request) {

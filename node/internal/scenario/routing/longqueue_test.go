@@ -12,7 +12,8 @@ import (
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 )
 
-// Writes at the owner keep their places in a queue that is longer than an attempt takes: none waits for longer than those before it take, and each is proposed once.
+// Writes on the owner keep their place in a queue that takes longer than one attempt. Each waits
+// only for those ahead of it and is proposed once.
 func TestShard_Write_LongQueueAtTheOwner(t *testing.T) {
 	const callers, each = 40, 100 * time.Millisecond
 	harness.RunGated(t, nil, func(t *testing.T, h *harness.Gated) {
@@ -54,7 +55,7 @@ func TestShard_Write_LongQueueAtTheOwner(t *testing.T) {
 	})
 }
 
-// What waits at an owner whose commit loop hangs is asked for again when the ownership has ended.
+// Writes that wait on an owner whose commit loop hangs are retried when the ownership ends.
 func TestShard_Put_OwnershipEndsBeforeTheAnswer(t *testing.T) {
 	harness.RunGated(t, nil, func(t *testing.T, h *harness.Gated) {
 		owner := h.AwaitOwner(1)
@@ -90,7 +91,8 @@ func TestShard_Put_OwnershipEndsBeforeTheAnswer(t *testing.T) {
 	})
 }
 
-// A shard that is written to without a pause, so that a write waits for longer than an election takes, gets a new replica for a dead one all the same.
+// A dead replica is replaced even if the shard is so busy that a write waits longer than an
+// election takes.
 func TestHealing_LongQueue(t *testing.T) {
 	harness.RunGated(t, harness.ReplaceAfter(10*time.Second), func(t *testing.T, h *harness.Gated) {
 		h.Add(nil)
@@ -117,7 +119,8 @@ func TestHealing_LongQueue(t *testing.T) {
 	})
 }
 
-// A node that has no session with a shard yet gets one though the owner's queue takes longer than an attempt, and several attempts longer than the session would last.
+// A node can open its first session with a shard although the owner's queue takes longer than one
+// attempt, and several attempts take longer than the session's TTL.
 func TestShard_Put_FirstBehindALongQueue(t *testing.T) {
 	harness.RunGated(t, nil, func(t *testing.T, h *harness.Gated) {
 		owner := h.AwaitOwner(1)
@@ -131,8 +134,8 @@ func TestShard_Put_FirstBehindALongQueue(t *testing.T) {
 	})
 }
 
-// A short RequestTimeout bounds calls without a deadline and nothing else: others get through where an entry takes longer than that, and behind a queue that takes
-// longer than an attempt.
+// A short RequestTimeout limits only calls without a deadline. Other calls succeed even if an entry
+// takes longer, or the queue takes longer than one attempt.
 func TestShard_Put_ShortRequestTimeout(t *testing.T) {
 	harness.RunGated(t, nil, func(t *testing.T, h *harness.Gated) {
 		i := h.Add(func(c *node.Config) { c.NoReplicas, c.RequestTimeout = true, 50*time.Millisecond })

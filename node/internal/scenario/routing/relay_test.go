@@ -10,7 +10,8 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// The owner's machine is gone without a word. A node without a replica finds the next owner once, and from then on its calls are quick.
+// The owner's machine disappears silently. A node without a replica searches for the next owner
+// once, and its calls are fast from then on.
 func TestRemote_OwnerLostPower(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		s := c.Node(harness.AddClient(c)).ShardAt(1)
@@ -30,7 +31,8 @@ func TestRemote_OwnerLostPower(t *testing.T) {
 	})
 }
 
-// A node that cannot reach the owner itself goes on by way of others: its calls are quick, and it keeps its locks, with the shortest TTL too.
+// A node that cannot reach the owner relays through other nodes. Its calls are fast and it keeps
+// its locks, even with the shortest TTL.
 func TestRemote_CutOffFromTheOwner(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
@@ -63,7 +65,8 @@ func TestRemote_CutOffFromTheOwner(t *testing.T) {
 	})
 }
 
-// Two of five nodes hang just before renewals are due. Locks of shards that have another owner in time stay held, whatever becomes of the others.
+// Two of five nodes hang just before renewals are due. Locks stay held on shards that get a new
+// owner in time, whatever happens to the other shards.
 func TestRemote_RenewsBesideDeadShards(t *testing.T) {
 	// A node that does not answer costs a renewal a twentieth of the TTL, 250 ms: two of them may be asked first.
 	shards := harness.UnderRace(16, 8)
@@ -101,7 +104,8 @@ func TestRemote_RenewsBesideDeadShards(t *testing.T) {
 	})
 }
 
-// Neither the owner nor the next that is asked answers. A third one is asked in time to keep a lock with a short TTL.
+// Neither the owner nor the first relay replies. A third node is tried in time to keep a lock with
+// a short TTL.
 func TestRemote_TwoAreSilent(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		x := harness.AddClient(c)
@@ -118,7 +122,8 @@ func TestRemote_TwoAreSilent(t *testing.T) {
 	})
 }
 
-// A leader that does not own its shard yet refuses calls, which then go by way of another node. Once it serves they go to it directly again.
+// A leader that does not own its shard yet refuses calls, so they are relayed. Once it serves,
+// calls go to it directly again.
 func TestRemote_DirectAfterRefusal(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		c.AwaitSettled()

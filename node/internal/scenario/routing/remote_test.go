@@ -35,7 +35,8 @@ func remoteCluster(t *testing.T, f func(t *testing.T, c *nodetest.Cluster, remot
 	})
 }
 
-// Nodes without replicas read and write every shard, see each other's writes at once, and follow the owners through failovers.
+// Nodes without replicas read and write every shard, see each other's writes at once, and follow
+// the owners across failovers.
 func TestRemote_FollowsOwners(t *testing.T) {
 	remoteCluster(t, func(t *testing.T, c *nodetest.Cluster, remote []int) {
 		for round := range 4 {
@@ -74,7 +75,8 @@ func TestRemote_FollowsOwners(t *testing.T) {
 	})
 }
 
-// A lock held on a node without replicas outlives failovers of the owner, and passes on in time when its holder dies.
+// A lock held by a node without replicas survives failovers, and passes on in time when its holder
+// dies.
 func TestRemote_LockThroughFailovers(t *testing.T) {
 	remoteCluster(t, func(t *testing.T, c *nodetest.Cluster, remote []int) {
 		l, err := c.Node(remote[0]).ShardAt(1).Lock(t.Context(), "l", &node.LockOptions{TTL: 10 * time.Second}) // outlives two elections in a row
@@ -104,7 +106,7 @@ func TestRemote_LockThroughFailovers(t *testing.T) {
 	})
 }
 
-// A node without replicas that is cut from everybody loses its lock by its own clock, before another gets it.
+// An isolated node without replicas loses its lock by its own clock before another node gets it.
 func TestRemote_LossInTime(t *testing.T) {
 	remoteCluster(t, func(t *testing.T, c *nodetest.Cluster, remote []int) {
 		l := harness.MustLock(t, c.Node(remote[0]).ShardAt(1), "l")
@@ -132,7 +134,8 @@ func TestRemote_LossInTime(t *testing.T) {
 	})
 }
 
-// A node without replicas that is cut from the owner alone works on through another: calls, locks, and the renewals that keep them.
+// A node without replicas that is partitioned only from the owner relays its calls, locks and
+// renewals through another node.
 func TestRemote_Relay(t *testing.T) {
 	remoteCluster(t, func(t *testing.T, c *nodetest.Cluster, remote []int) {
 		for s := 1; s <= 2; s++ {
@@ -151,8 +154,8 @@ func TestRemote_Relay(t *testing.T) {
 	})
 }
 
-// Nodes without replicas come back at other addresses and as new nodes, and are served after the nodes with replicas moved, all but
-// one, which is everybody's seed.
+// Nodes without replicas return at other addresses and as new nodes. They are served although all
+// nodes with replicas have moved, except the one that is the seed.
 func TestRemote_Moves(t *testing.T) {
 	remoteCluster(t, func(t *testing.T, c *nodetest.Cluster, remote []int) {
 		c.Kill(remote[0])
@@ -172,7 +175,7 @@ func TestRemote_Moves(t *testing.T) {
 	})
 }
 
-// A call whose answer takes longer than a first attempt gets comes through all the same.
+// A call succeeds even if its reply takes longer than the first attempt's timeout.
 func TestShard_SlowNetwork(t *testing.T) {
 	quick := func(_ int, c *node.Config) {
 		c.ElectionTimeout, c.SessionTTL = 300*time.Millisecond, time.Minute // renewals get less time than they take

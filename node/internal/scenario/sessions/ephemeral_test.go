@@ -11,7 +11,8 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// An ephemeral record whose writer waits out an outage stays: it is not written under a session that was lost meanwhile, which would take it along.
+// An ephemeral record whose write waited through an outage survives. It is not attached to a
+// session that was lost meanwhile.
 func TestPutOptions_Ephemeral_Outage(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: harness.SessionTTL(5 * time.Second)}, func(t *testing.T, c *nodetest.Cluster) {
 		i := harness.AddClient(c)
@@ -45,7 +46,7 @@ func TestPutOptions_Ephemeral_Outage(t *testing.T) {
 	})
 }
 
-// What a node writes while it shuts down does not outlive it.
+// An ephemeral record that a node writes during shutdown does not outlive the node.
 func TestPutOptions_Ephemeral_Shutdown(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: harness.SessionTTL(time.Minute)}, func(t *testing.T, c *nodetest.Cluster) {
 		s := c.Node(1).ShardAt(1)

@@ -53,9 +53,12 @@ func readSlowly(ctx context.Context, t *testing.T, s *node.Shard, wg *sync.WaitG
 	}
 }
 
-// Sessions of 2 s are renewed while the state is snapshotted again and again, the log and the history are cut, listings, locks and changes are read
-// slowly, and a replica installs a snapshot over a slow network: none is lost, no renewal fails, and nobody else becomes the owner: cases 11 and 107.
-func TestCase011_MaintenanceHoldsUpNoRenewal(t *testing.T) {
+// Sessions with a 2 s TTL are renewed during repeated snapshots, log compaction, history trimming,
+// slow reads of listings, locks and changes, and a snapshot transfer over a slow network. No
+// session is lost, no renewal fails, and the owner stays the same.
+//
+// See https://github.com/etcd-io/etcd/issues/13313.
+func TestRenewal_IsNotDelayedByMaintenance(t *testing.T) {
 	const ttl = 2 * time.Second
 	o := &nodetest.Options{
 		Delay: 5 * time.Millisecond,

@@ -22,9 +22,11 @@ func stopMajority(c *nodetest.Cluster, owner int, d time.Duration) {
 	time.Sleep(d)
 }
 
-// A session whose first renewals fail, whatever makes them, and whose shard heals within the TTL, survives; its node can open new ones, and
-// the failures are counted: case 4.
-func TestCase004_FirstRenewalsFail(t *testing.T) {
+// A session survives failed first renewals, whatever the cause, if the shard recovers within the
+// TTL. The node can open new sessions, and the failures are counted.
+//
+// See https://github.com/etcd-io/etcd/issues/8618.
+func TestRenewal_FirstAttemptsFail(t *testing.T) {
 	const ttl = 8 * time.Second
 	for _, tt := range []struct {
 		name string
@@ -81,9 +83,11 @@ func TestCase004_FirstRenewalsFail(t *testing.T) {
 	}
 }
 
-// While nothing can be committed for less than the TTL and a renewal interval no lock of many is lost; when it is longer all are, each told so
-// by its own clock within its TTL: case 5.
-func TestCase005_OutageOfTheMajority(t *testing.T) {
+// No lock is lost if commits stop for less than the TTL minus a renewal interval. After a longer
+// outage all locks are lost, and each holder learns that from its own clock within its TTL.
+//
+// See https://github.com/hashicorp/consul/pull/912.
+func TestRenewal_DuringQuorumLoss(t *testing.T) {
 	const ttl, count = 12 * time.Second, 20 // long enough for elections in a row that nobody wins
 	for _, tt := range []struct {
 		name   string
@@ -134,9 +138,11 @@ func TestCase005_OutageOfTheMajority(t *testing.T) {
 	}
 }
 
-// A lock that was lost and is taken anew in the same process is renewed as the first one was, again and again, and nothing is left of the lost
-// one: case 12.
-func TestCase012_RenewedAfterALoss(t *testing.T) {
+// A lock that is lost and reacquired in the same process is renewed like the first, every time.
+// Nothing of the lost hold remains.
+//
+// See https://github.com/redisson/redisson/issues/2515.
+func TestRenewal_AfterReacquiring(t *testing.T) {
 	const ttl = 2 * time.Second
 	for _, own := range []bool{false, true} {
 		t.Run(fmt.Sprintf("OwnSession=%v", own), func(t *testing.T) {
@@ -170,9 +176,12 @@ func TestCase012_RenewedAfterALoss(t *testing.T) {
 	}
 }
 
-// A lost handle stays lost and is no obstacle: to lock the same name again works on the same shard, with a larger token. It never lives again,
-// whoever had the lock meanwhile, and what is asked with it or its session changes nothing: cases 24 and 26.
-func TestCase024_LostHandleIsFinal(t *testing.T) {
+// A lost handle never becomes valid again, whoever held the lock meanwhile, and calls through it or
+// its session change nothing. The same name can be locked again on the same shard, with a larger
+// token.
+//
+// See https://github.com/hashicorp/consul/issues/4902.
+func TestHold_LossIsFinal(t *testing.T) {
 	const ttl = 2 * time.Second
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		holder := harness.AddClient(c)
@@ -219,9 +228,11 @@ func TestCase024_LostHandleIsFinal(t *testing.T) {
 	})
 }
 
-// Renewals that are accepted, but whose answers come after the deadline, revive nothing: a leadership that was told lost stays lost, and the
-// next campaign has a new token: case 36.
-func TestCase036_LateRenewalRevivesNothing(t *testing.T) {
+// An accepted renewal whose reply arrives after the deadline revives nothing. The leadership stays
+// lost, and the next campaign gets a new token.
+//
+// See https://github.com/kubernetes/kubernetes/issues/44887.
+func TestRenewal_LateReplyRevivesNothing(t *testing.T) {
 	const ttl = 3 * time.Second
 	harness.Run(t, 3, &nodetest.Options{Config: harness.SessionTTL(ttl)}, func(t *testing.T, c *nodetest.Cluster) {
 		holder := harness.AddClient(c)

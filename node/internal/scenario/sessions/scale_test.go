@@ -33,8 +33,9 @@ func (z *sizes) note(e *fsmpb.Entry) {
 	z.bytes, z.sessions = max(z.bytes, proto.Size(e)), max(z.sessions, sessions)
 }
 
-// 5,000 sessions of one shard are renewed, survive a change of owner, all go through the log once and end for silence: no entry but a
-// release is on more than 256 of them or larger than 32 KiB, a put never waits behind more than a few of those, and none is lost before its time.
+// 5,000 sessions of one shard are renewed, survive a change of owner, are each renewed once through
+// the log, and then expire. No entry except a release covers more than 256 sessions or exceeds 32
+// KiB. A put waits behind only a few such entries, and no session is lost early.
 func TestSession_Thousands(t *testing.T) {
 	const ttl, workers = 10 * time.Second, 50
 	count := harness.UnderRace(5000, 500)
@@ -92,7 +93,8 @@ func TestSession_Thousands(t *testing.T) {
 	}
 }
 
-// Sessions that end together, by the death of their node, do not take all their ephemeral records with them in one write: with each go so many at most as an entry may delete.
+// When a node dies and its sessions end together, their ephemeral records are not all deleted in
+// one write. Each entry stays within its limit of deletions.
 func TestSession_ManyEphemeral(t *testing.T) {
 	const sessions, records, most = 30, 10, 128
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {

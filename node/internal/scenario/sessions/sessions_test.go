@@ -13,8 +13,10 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// An owner that hangs and comes back ends no session that was renewed at the owner after it: case 1.
-func TestCase001_StalledOwnerExpiresNothing(t *testing.T) {
+// An owner that stalls and resumes expires no session that was renewed at its successor.
+//
+// See https://github.com/etcd-io/etcd/issues/15247.
+func TestSession_NotExpiredByStalledOwner(t *testing.T) {
 	for _, tt := range []struct {
 		name       string
 		hang, wake func(c *nodetest.Cluster, i int)
@@ -59,9 +61,11 @@ func TestCase001_StalledOwnerExpiresNothing(t *testing.T) {
 	}
 }
 
-// A holder hears of its loss by its own clock within the TTL, whatever cuts it off and whether or not it owns the shard, without any
-// answer from the network: case 3.
-func TestCase003_LossIsToldByTheLocalClock(t *testing.T) {
+// A holder detects its loss within the TTL from its own clock, without any network reply. This
+// holds for every kind of partition, and whether or not the holder owns the shard.
+//
+// See https://github.com/etcd-io/etcd/issues/5571.
+func TestSession_LossIsDetectedByLocalClock(t *testing.T) {
 	const ttl = 3 * time.Second
 	for _, tt := range []struct {
 		name string
@@ -114,8 +118,11 @@ func TestCase003_LossIsToldByTheLocalClock(t *testing.T) {
 	}
 }
 
-// A waiter whose own session ended while it queued is told so and never that it has the lock; the one behind gets it at once, whatever Grace the waiter asked for: case 14.
-func TestCase014_NoGrantToADeadWaiter(t *testing.T) {
+// A waiter whose session ends in the queue gets an error and never the lock. The next waiter gets
+// the lock at once, whatever Grace the dead waiter asked for.
+//
+// See https://github.com/etcd-io/etcd/issues/11456.
+func TestLock_NotGrantedToDeadWaiter(t *testing.T) {
 	const ttl = 3 * time.Second
 	for _, tt := range []struct {
 		name string
@@ -175,9 +182,10 @@ func TestCase014_NoGrantToADeadWaiter(t *testing.T) {
 	}
 }
 
-// A holder that was paused, and whose clock hid the pause from it, is kept out by its token alone: its guarded write in the cluster and its
-// write to a guarded resource are refused. Where the clock shows the pause, it is told before anything else succeeds: case 15.
-func TestCase015_PausedHolderIsFenced(t *testing.T) {
+// If a holder's clock hides a pause, its token alone fences it: both a guarded write and a write to
+// an external resource are rejected. If the clock shows the pause, the holder learns of the loss
+// before any call succeeds.
+func TestLock_PausedHolderIsFenced(t *testing.T) {
 	const ttl = 3 * time.Second
 	for _, hidden := range []bool{false, true} {
 		t.Run(fmt.Sprintf("Hidden=%v", hidden), func(t *testing.T) {
@@ -224,8 +232,11 @@ func TestCase015_PausedHolderIsFenced(t *testing.T) {
 	}
 }
 
-// An Unlock whose answer was lost, and which is tried again after the same process locked anew, does not touch the new hold: case 17.
-func TestCase017_LateUnlockLeavesTheNewHold(t *testing.T) {
+// An Unlock loses its reply and is retried after the same process has locked again. The retry does
+// not affect the new hold.
+//
+// See https://github.com/etcd-io/etcd/issues/22082.
+func TestLock_LateUnlockLeavesNewHold(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
 		a, b := (owner+1)%3, (owner+2)%3
@@ -258,9 +269,11 @@ func TestCase017_LateUnlockLeavesTheNewHold(t *testing.T) {
 	})
 }
 
-// A Lock that was cancelled at any instant leaves no hold behind without a handle: what was granted is free within a renewal interval:
-// case 20.
-func TestCase020_CancelledLockLeavesNothing(t *testing.T) {
+// A Lock call that is cancelled at any instant leaves no hold without a handle. Anything granted is
+// released within a renewal interval.
+//
+// See https://github.com/apache/curator/issues/600.
+func TestLock_CancelLeavesNoOrphan(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
 		a, b := c.Node((owner+1)%3).ShardAt(1), c.Node((owner+2)%3).ShardAt(1)
@@ -291,9 +304,11 @@ func TestCase020_CancelledLockLeavesNothing(t *testing.T) {
 	})
 }
 
-// A silent drop is heard of within the TTL after the last renewal, to 100 ms, and not much earlier, by a lock and by an ownership alike:
-// case 23.
-func TestCase023_SilentDropIsHeardInTime(t *testing.T) {
+// When packets are silently dropped, locks and ownerships report their loss one TTL after the last
+// renewal: at most 100 ms later, and not much earlier.
+//
+// See https://github.com/hashicorp/consul/issues/18271.
+func TestSession_SilentDropIsDetectedInTime(t *testing.T) {
 	const ttl = 3 * time.Second
 	harness.Run(t, 3, &nodetest.Options{Config: harness.SessionTTL(ttl)}, func(t *testing.T, c *nodetest.Cluster) {
 		rng := rand.New(rand.NewPCG(1, 23))

@@ -13,10 +13,12 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// A killed holder's lock is granted to the next between 0.75 TTL (its last renewal was sent up to a quarter of the TTL before, and a renewal
-// tick) and 1/0.99 TTL after, and the messages of a grant; with a Grace that much later, with none at once: whatever the TTL and the moment. It
-// is never granted earlier than a TTL after the last renewal: case 6.
-func TestCase006_TTLIsABound(t *testing.T) {
+// A killed holder's lock is granted again between 0.75 TTL and TTL/0.99 after the kill, plus
+// message delays and any Grace. The lower bound allows for a renewal sent a quarter of the TTL, and
+// one tick, before the kill. The lock is never granted earlier than one TTL after the last renewal.
+//
+// See https://github.com/hashicorp/consul/issues/1172.
+func TestTTL_BoundsReleaseTime(t *testing.T) {
 	const grant = 30 * time.Millisecond // renewal, entry and answer on a network of 1 ms
 	ttls := []time.Duration{1500 * time.Millisecond, 3 * time.Second, 5 * time.Second}
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
@@ -54,9 +56,12 @@ func TestCase006_TTLIsABound(t *testing.T) {
 	})
 }
 
-// A dead holder's lock is free within its TTL and the allowance for failovers, 2 TTLs, however often the shard changes hands meanwhile, in
-// order or without a release, and at the first, second and third failover alike; a restart of all nodes counts as one more: case 2.
-func TestCase002_FailoversDoNotRestartTheTTL(t *testing.T) {
+// A dead holder's lock is free within its TTL plus a failover allowance of two TTLs, however often
+// the shard changes owner, with or without a release. A restart of all nodes counts as one more
+// failover.
+//
+// See https://github.com/etcd-io/etcd/issues/9888.
+func TestTTL_NotRestartedByFailover(t *testing.T) {
 	const ttl = 3 * time.Second
 	everySecond := func(t *testing.T, c *nodetest.Cluster, move func(n *node.Node, to string), free <-chan time.Duration) {
 		for k := range 20 {
@@ -123,9 +128,11 @@ func TestCase002_FailoversDoNotRestartTheTTL(t *testing.T) {
 	}
 }
 
-// A dead holder's lock with a long TTL is free in time though its shard's owner is away for a moment again and again, and no ownership lasts for half the
-// TTL: the time that a session was silent under a former owner counts, and not only what the next one waited (case 2).
-func TestCase002_ShortOwnerships(t *testing.T) {
+// A dead holder's lock with a long TTL is freed in time although no ownership lasts half the TTL. A
+// session's idle time under earlier owners counts too.
+//
+// See https://github.com/etcd-io/etcd/issues/9888.
+func TestTTL_CountsAcrossShortOwnerships(t *testing.T) {
 	const ttl = time.Minute
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		holder := harness.AddClient(c)
@@ -152,7 +159,8 @@ func meanwhile(free <-chan time.Duration, do func()) {
 	}
 }
 
-// A Grace goes on under the next owner, however often the shard changes hands. Meanwhile Locks tells of it, and an operator can end it.
+// A Grace period continues under each new owner. Meanwhile Locks reports it, and an operator can
+// end it.
 func TestLockOptions_Grace_ManyOwners(t *testing.T) {
 	const grace = time.Minute
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
@@ -197,7 +205,7 @@ func TestLockOptions_Grace_ManyOwners(t *testing.T) {
 	})
 }
 
-// A Grace ends though no owner stays for as long as it takes until a part of it is recorded.
+// A Grace period ends even if no owner lasts long enough to record its progress.
 func TestLockOptions_Grace_ShortOwnerships(t *testing.T) {
 	const grace = 2 * time.Minute
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
@@ -225,7 +233,8 @@ func TestLockOptions_Grace_ShortOwnerships(t *testing.T) {
 	})
 }
 
-// What a holder gives back while it is cut off, for longer than its session lasts, was given back: its Grace does not keep it closed. What it only lost stays closed.
+// A lock that is released during a partition longer than the session's TTL still counts as
+// released, so its Grace does not apply. A lock that was only lost stays closed for its Grace.
 func TestLockOptions_Grace_GivenBackWhileCutOff(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
@@ -278,9 +287,11 @@ func dieAndFail(t *testing.T, c *nodetest.Cluster, holder int, waiter *node.Shar
 	return <-done
 }
 
-// Gossip's verdict that a node has failed ends nothing: a holder that is cut off until all others think so, for less than its TTL, keeps its
-// session and what hangs on it: case 7.
-func TestCase007_GossipEndsNoSession(t *testing.T) {
+// A holder is partitioned until gossip declares it failed, but for less than its TTL. It keeps its
+// session and its holds.
+//
+// See https://github.com/hashicorp/consul/issues/20424.
+func TestSession_NotEndedByGossip(t *testing.T) {
 	const ttl = 30 * time.Second
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		for _, owns := range []bool{false, true} {
@@ -319,9 +330,11 @@ func TestCase007_GossipEndsNoSession(t *testing.T) {
 	})
 }
 
-// Each hold goes by its own TTL, whatever the others' and their nodes' settings: one with a long TTL outlives a silence that ends one with a
-// short TTL, for which no candidate's own TTL counts: case 39.
-func TestCase039_MixedTTLs(t *testing.T) {
+// Each hold follows its own TTL, not that of other holds, nodes or candidates. A hold with a long
+// TTL survives a partition that ends one with a short TTL.
+//
+// See https://github.com/kubernetes/kubernetes/pull/114872.
+func TestTTL_IsPerHold(t *testing.T) {
 	o := &nodetest.Options{Config: func(i int, c *node.Config) {
 		c.SessionTTL = []time.Duration{time.Second, 5 * time.Second, time.Hour}[i%3]
 	}}

@@ -9,9 +9,11 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// A waiter whose session ended while it queued is never granted the lock; the next living one is, in the very entry
-// that frees it (case 14).
-func TestCase014_GrantOnlyToLiveSessions(t *testing.T) {
+// A waiter whose session ended while it queued is never granted the lock; the next living one is,
+// in the very entry that frees it.
+//
+// See https://github.com/etcd-io/etcd/issues/11456.
+func TestLock_GrantedOnlyToLiveSessions(t *testing.T) {
 	s := owned(t)
 	a, b, c := s.session("a"), s.session("b"), s.session("c")
 	held := s.want(fsmpb.Result_OK, lockOp(a, 1, "x")).Token
@@ -32,8 +34,11 @@ func TestCase014_GrantOnlyToLiveSessions(t *testing.T) {
 	}
 }
 
-// The retried Unlock of an old hold leaves the new hold alone, whether the copy is recognised or not (case 17).
-func TestCase017_OldUnlockLeavesNewHold(t *testing.T) {
+// The retried Unlock of an old hold leaves the new hold alone, whether the copy is recognised or
+// not.
+//
+// See https://github.com/etcd-io/etcd/issues/22082.
+func TestUnlock_RetryLeavesNewHold(t *testing.T) {
 	s := owned(t)
 	a := s.session("a")
 	first := s.want(fsmpb.Result_OK, lockOp(a, 1, "x")).Token
@@ -47,9 +52,11 @@ func TestCase017_OldUnlockLeavesNewHold(t *testing.T) {
 	}
 }
 
-// However Lock, its copies and its cancellation are ordered, nothing is held at the end, and a copy that comes later
-// changes nothing (case 20).
-func TestCase020_CancelLeavesNoOrphan(t *testing.T) {
+// However Lock, its copies and its cancellation are ordered, nothing is held at the end, and a copy
+// that comes later changes nothing.
+//
+// See https://github.com/apache/curator/issues/600.
+func TestLock_CancelInAnyOrderLeavesNoOrphan(t *testing.T) {
 	lock := func(id Token) *fsmpb.Op { return lockOp(id, 1, "x") }
 	cancel := func(id Token) *fsmpb.Op { return cancelOp(id, 2, 1) }
 	free := func(Token) *fsmpb.Op { return nil } // the former holder unlocks

@@ -14,8 +14,11 @@ import (
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 
-// A name to be reached at that does not resolve is warned of: it may come to, but until then nobody finds the node (case 112).
-func TestCase112_UnresolvableAddress(t *testing.T) {
+// A name to be reached at that does not resolve is warned of: it may come to, but until then nobody
+// finds the node.
+//
+// See https://github.com/rqlite/rqlite/issues/710.
+func TestOpen_WarnsOfUnresolvableAddress(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var log memo
@@ -38,9 +41,12 @@ func sizeOf(t *testing.T, fs vfs.FS) int64 {
 	return i.Size()
 }
 
-// Power is lost in a start, each time one write or sync later until it gets through, and so on for at least 50 crashes and ten starts. Each time the directory
-// opens again as the same node with a higher number, its record does not grow, and a whole start removes what the others left (case 117).
-func TestCase117_CrashesAtOpen(t *testing.T) {
+// Power is lost in a start, each time one write or sync later until it gets through, and so on for
+// at least 50 crashes and ten starts. Each time the directory opens again as the same node with a
+// higher number, its record does not grow, and a whole start removes what the others left.
+//
+// See https://github.com/grafana/mimir/issues/3801.
+func TestOpen_SurvivesRepeatedCrashes(t *testing.T) {
 	rng := rand.New(rand.NewPCG(11, 7))
 	disk := vfs.NewCrashableMem()
 	n := founder(t, disk)
@@ -86,9 +92,12 @@ func TestCase117_CrashesAtOpen(t *testing.T) {
 	}
 }
 
-// Founders are closed 50 times while they start and agree on a plan. They found one cluster in the end, and the record in the directory, and the one
-// that is gossiped, are no larger than of a node that started once (case 117).
-func TestCase117_CrashesWhileFounding(t *testing.T) {
+// Founders are closed 50 times while they start and agree on a plan. They found one cluster in the
+// end, and the record in the directory, and the one that is gossiped, are no larger than of a node
+// that started once.
+//
+// See https://github.com/grafana/mimir/issues/3801.
+func TestBootstrap_SurvivesRepeatedCrashes(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		rng := rand.New(rand.NewPCG(1, 17))

@@ -57,10 +57,13 @@ func (n narrow) WriteTo(b []byte, addr string) error {
 
 var _ transport.ContextAccepter = narrow{}
 
-// Records at their limit never make a datagram that exceeds an Ethernet's, with encryption or without; and where only 576 bytes pass, all
-// members still come to see each other's whole and newest record, and nobody is taken for failed: what does not fit goes by stream. No
-// user broadcast carries anything (case 75).
-func TestCase075_DatagramsFit(t *testing.T) {
+// Records at their limit never make a datagram that exceeds an Ethernet's, with encryption or
+// without; and where only 576 bytes pass, all members still come to see each other's whole and
+// newest record, and nobody is taken for failed: what does not fit goes by stream. No user
+// broadcast carries anything.
+//
+// See https://github.com/prometheus/alertmanager/issues/1412.
+func TestGossip_DatagramsFit(t *testing.T) {
 	for _, mtu := range []int{1400, 576} {
 		for _, secret := range [][]byte{nil, []byte("a secret of some length")} {
 			t.Run(fmt.Sprintf("mtu %d, secret %v", mtu, secret != nil), func(t *testing.T) {
@@ -106,9 +109,11 @@ func TestCase075_DatagramsFit(t *testing.T) {
 	}
 }
 
-// What a node adds to a full exchange has the same bound with 1 as with 5000 members, of which any number left, and tells another what was
-// put in (case 75).
-func TestCase075_ExchangeIsBounded(t *testing.T) {
+// What a node adds to a full exchange has the same bound with 1 as with 5000 members, of which any
+// number left, and tells another what was put in.
+//
+// See https://github.com/prometheus/alertmanager/issues/1412.
+func TestGossip_ExchangeIsBounded(t *testing.T) {
 	rng := rand.New(rand.NewPCG(7, 5))
 	sizes := []int{1, 2, maxFarewells, maxFarewells + 1, 127, 128, 255, 256, 300, 5000}
 	for range nightly(1, 100) {
@@ -155,9 +160,11 @@ func TestCase075_ExchangeIsBounded(t *testing.T) {
 	}
 }
 
-// A node that never knew B gets nothing but word of B's farewell, in any order with all that B ever said; once B's newest record arrives,
-// that is B's record, whole, and B is alive (case 80).
-func TestCase080_FarewellOfUnknown(t *testing.T) {
+// A node that never knew B gets nothing but word of B's farewell, in any order with all that B ever
+// said; once B's newest record arrives, that is B's record, whole, and B is alive.
+//
+// See https://github.com/tarantool/membership/pull/90.
+func TestLeave_OfUnknownMember(t *testing.T) {
 	rng := rand.New(rand.NewPCG(8, 0))
 	first, second := fat(t, 2, 3), fat(t, 2, 5).again(addrOf(7))
 	newest := claim{Record: second, revision: 2}
@@ -197,9 +204,11 @@ func TestCase080_FarewellOfUnknown(t *testing.T) {
 	}
 }
 
-// The same with the gossip library between, on a network that loses and reorders: a node that came after B left knows no B, and when B
-// returns all have its whole record (case 80).
-func TestCase080_UnknownReturns(t *testing.T) {
+// The same with the gossip library between, on a network that loses and reorders: a node that came
+// after B left knows no B, and when B returns all have its whole record.
+//
+// See https://github.com/tarantool/membership/pull/90.
+func TestLeave_UnknownMemberReturns(t *testing.T) {
 	for seed := range nightly(2, 30) {
 		inWorld(t, func(t *testing.T, w *world) {
 			w.net = memnet.New(memnet.Options{Seed: uint64(seed), Delay: 5 * time.Millisecond, Jitter: 50 * time.Millisecond})
