@@ -41,7 +41,7 @@ func init() {
 
 // starts counts the replicas that are being started. The queues of those are small, and not those of a Raft host that the rest of the program may have: with these sizes such
 // a host could refuse what it takes now. Only if it starts a replica at the same moment may that get small queues, and the race detector report it: the library reads the sizes
-// without a lock. The README tells of it.
+// without a lock. docs/guarantees.md mentions this.
 var starts struct {
 	mu     sync.Mutex // guards the fields below, and the library's sizes
 	count  int
