@@ -1,10 +1,12 @@
 package transport
 
 import (
+	"fmt"
+	"io"
 	"net"
-	"slices"
-	"sync"
 	"time"
+
+	"github.com/oarlock/oarlock/transport/internal/limit"
 )
 
 // How long the listener rests after an error: twice as long after each in a row.
@@ -48,21 +50,27 @@ func (t *TCP) rest(d time.Duration) {
 	}
 }
 
-// admit reads the header of a connection in the background. If too many others have yet to send theirs, the one that has waited longest is closed: who connects to the
-// wrong port and says nothing does not keep the cluster's own out, which speak at once.
+// admit reads the header of a connection in the background. If too many others have yet to send
+// theirs, one of those is closed, so that silent connections do not keep the cluster's own out.
 func (t *TCP) admit(raw net.Conn) {
+	if t.conns.len() >= t.config.MaxConnections {
+		t.refuse(raw, errTooMany)
+		raw.Close()
+		return
+	}
 	c, err := t.conns.add(raw)
 	if err != nil { // closed meanwhile
 		return
 	}
-	if oldest := t.pending.enter(c); oldest != nil {
-		t.refuse(oldest.raw, errPending)
-		oldest.raw.Close() // which ends its greeting
+	if evicted := t.pending.Enter(raw); evicted != nil {
+		t.refuse(evicted, errPending)
+		evicted.Close() // which ends its greeting
 	}
-	// Stops when the header has come, its deadline has passed, or the connection was closed, by Close or for a newer one; Close waits for it.
+	// Stops when the header has come, its deadline has passed, or the connection was closed, by
+	// Close or for a newer one; Close waits for it.
 	t.wg.Go(func() {
 		p, err := t.greet(c)
-		if !t.pending.leave(c) { // refused for a newer one
+		if !t.pending.Leave(raw) { // refused for a newer one
 			c.Close()
 			return
 		}
@@ -86,9 +94,19 @@ func (t *TCP) greet(c *conn) (Proto, error) {
 	if err := c.secure(t.config.Wrap, true); err != nil {
 		return 0, err
 	}
-	p, err := readHeader(c)
+	var head [headerSize]byte
+	if _, err := io.ReadFull(c, head[:]); err != nil {
+		return 0, fmt.Errorf("transport: read the connection header: %w", err)
+	}
+	p, err := parseHeader(head)
 	if err != nil {
 		return 0, err
+	}
+	if p == TLS {
+		if !t.carriesTLS.Load() {
+			return 0, errTLS
+		}
+		c.Conn = &rewound{Conn: c.Conn, head: head[:]}
 	}
 	return p, c.SetDeadline(time.Time{})
 }
@@ -103,44 +121,11 @@ func (t *TCP) offer(c *conn, p Proto) error {
 	}
 }
 
-// pending are connections whose header is awaited.
-type pending struct {
-	mu    sync.Mutex // guards conns
-	conns []*conn    // at most maxPending, the oldest first
-}
-
-// enter adds c, and takes out the oldest one if there are too many: the caller closes it.
-func (p *pending) enter(c *conn) (oldest *conn) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if len(p.conns) == maxPending {
-		oldest = p.conns[0]
-		p.conns = slices.Delete(p.conns, 0, 1)
-	}
-	p.conns = append(p.conns, c)
-	return oldest
-}
-
-// leave takes c out, and says whether it was still in.
-func (p *pending) leave(c *conn) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	i := slices.Index(p.conns, c)
-	if i < 0 {
-		return false
-	}
-	p.conns = slices.Delete(p.conns, i, i+1)
-	return true
-}
-
-// refuse counts a refused connection and logs it, but not every one of a remote host that keeps trying.
+// refuse counts a refused connection, and logs at most one a minute for each remote host.
 func (t *TCP) refuse(c net.Conn, err error) {
 	t.stats.refused.Add(1)
-	host, _, splitErr := net.SplitHostPort(c.RemoteAddr().String())
-	if splitErr != nil {
-		host = c.RemoteAddr().String()
-	}
-	if unlogged, ok := t.refusals.note(host, time.Now()); ok {
+	host := limit.Host(c.RemoteAddr().String())
+	if unlogged, ok := t.refusals.Note(host, time.Now()); ok {
 		t.log.Warn("refused a connection", "peer", host, "err", err, "unlogged", unlogged)
 	}
 }

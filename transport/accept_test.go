@@ -3,7 +3,6 @@ package transport
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"strings"
@@ -12,6 +11,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/oarlock/oarlock/transport/internal/limit"
 )
 
 // A brokenListener gives errors, then one connection, then nothing until it is closed.
@@ -129,7 +130,7 @@ func TestTCP_Accept_BesideSilentOnes(t *testing.T) {
 			return ours
 		}
 		var silent []net.Conn
-		for range maxPending {
+		for range limit.MaxPending {
 			silent = append(silent, connect())
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -139,7 +140,7 @@ func TestTCP_Accept_BesideSilentOnes(t *testing.T) {
 			t.Errorf("write to a full listener: %v", err)
 		}
 		if _, err := x.AcceptContext(ctx, Raft); err != nil {
-			t.Errorf("accept beside %d silent connections: %v", maxPending, err)
+			t.Errorf("accept beside %d silent connections: %v", limit.MaxPending, err)
 		}
 		synctest.Wait()
 		for i, s := range silent[:2] {
@@ -176,36 +177,6 @@ func TestTCP_Close_DuringRest(t *testing.T) {
 			t.Errorf("close took %v, want no wait", took)
 		}
 	})
-}
-
-// One line a minute for each host, with the number of those in between, and a bound on the hosts that are remembered.
-func TestRefusals_Note(t *testing.T) {
-	r := newRefusals()
-	now := time.Now()
-	steps := []struct {
-		host     string
-		after    time.Duration
-		unlogged int
-		log      bool
-	}{
-		{"a", 0, 0, true}, {"a", 0, 0, false}, {"b", 0, 0, true}, {"a", refusalEvery - 1, 0, false},
-		{"a", 1, 2, true}, {"a", 1, 0, false}, {"a", refusalEvery, 1, true},
-	}
-	for i, s := range steps {
-		now = now.Add(s.after)
-		if unlogged, log := r.note(s.host, now); unlogged != s.unlogged || log != s.log {
-			t.Errorf("step %d: got %d, %v, want %d, %v", i, unlogged, log, s.unlogged, s.log)
-		}
-	}
-	for i := range 10 * refusalHosts {
-		r.note(fmt.Sprint("host ", i), now)
-	}
-	if len(r.hosts) > refusalHosts {
-		t.Errorf("%d hosts are remembered, want at most %d", len(r.hosts), refusalHosts)
-	}
-	if _, log := r.note("new", now.Add(refusalEvery)); !log {
-		t.Error("a minute after a flood a new host is not logged")
-	}
 }
 
 // Every fault of a Config is told at once, each with its field.

@@ -13,6 +13,10 @@ import (
 // DefaultHeaderTimeout is how long an accepted connection may take to say its protocol, a TLS handshake included.
 const DefaultHeaderTimeout = 5 * time.Second
 
+// DefaultMaxConnections leaves room for the largest cluster: a member opens about five connections
+// to each member that it talks to, and accepts as many.
+const DefaultMaxConnections = 1 << 15
+
 // Config sets up the transport on sockets.
 type Config struct {
 	// Bind is the host:port to listen at, for TCP and UDP. An empty or unspecified host means all addresses; port 0
@@ -29,6 +33,9 @@ type Config struct {
 	// HeaderTimeout is how long an accepted connection may take until its protocol is known. Zero means
 	// DefaultHeaderTimeout; negative is refused.
 	HeaderTimeout time.Duration
+	// MaxConnections is the number of open connections, dialled or accepted, at which further
+	// incoming ones are refused. Zero means DefaultMaxConnections; negative is refused.
+	MaxConnections int
 }
 
 // withDefaults returns c with its zero values filled in, or every fault in it.
@@ -52,6 +59,12 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	if c.HeaderTimeout == 0 {
 		c.HeaderTimeout = DefaultHeaderTimeout
+	}
+	if c.MaxConnections < 0 {
+		faults = append(faults, fmt.Errorf("%w: MaxConnections %d: give 0 or more", ErrInvalid, c.MaxConnections))
+	}
+	if c.MaxConnections == 0 {
+		c.MaxConnections = DefaultMaxConnections
 	}
 	if c.Logger == nil {
 		c.Logger = hclog.NewNullLogger()

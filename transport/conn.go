@@ -54,6 +54,12 @@ func (s *connSet) add(raw net.Conn) (*conn, error) {
 	return c, nil
 }
 
+func (s *connSet) len() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.open)
+}
+
 // remove says whether c was still in the set.
 func (s *connSet) remove(c *conn) bool {
 	s.mu.Lock()

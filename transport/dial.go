@@ -40,7 +40,7 @@ func (t *TCP) dial(ctx context.Context, p Proto, addr string) (net.Conn, error) 
 	// The handshake and the header are bounded by ctx too: when it ends, a deadline in the past unblocks them.
 	stop := context.AfterFunc(ctx, func() { _ = raw.SetDeadline(time.Unix(1, 0)) })
 	err = c.secure(t.config.Wrap, false)
-	if err == nil {
+	if err == nil && p != TLS {
 		_, err = c.Write(appendHeader(nil, p))
 	}
 	if !stop() && err == nil {

@@ -16,6 +16,5 @@
 // users must bound their waits by deadlines or traffic of their own. Nothing received from the network makes the
 // process panic, exit, or allocate more than a bound. Close frees the address at once.
 //
-// The transport authenticates nobody by itself: Config.Wrap is where TLS enters. Packets are protected by whoever
-// sends them.
+// The transport authenticates nobody by itself. Package secure wraps it in mutual TLS and seals its packets.
 package transport

@@ -9,6 +9,8 @@ var (
 	errVersion = errors.New("transport: unknown version of the connection header")
 	errProto   = errors.New("transport: unknown protocol")
 	errBacklog = errors.New("transport: nobody accepts connections of this protocol fast enough")
+	errTooMany = errors.New("transport: too many open connections")
+	errTLS     = errors.New("transport: the peer uses TLS, and this node has no secret or certificate")
 	errPending = errors.New("transport: too many connections have not sent their header yet")
 )
 

@@ -2,7 +2,6 @@ package transport
 
 import (
 	"fmt"
-	"io"
 	"slices"
 )
 
@@ -15,16 +14,18 @@ const headerVersion = 1
 
 const headerMagic = "oarL"
 
+// tlsMajorVersion is the second byte of every TLS record.
+const tlsMajorVersion = 3
+
 // appendHeader appends the header of a connection of protocol p.
 func appendHeader(dst []byte, p Proto) []byte {
 	return append(append(dst, headerMagic...), headerVersion, byte(p))
 }
 
-// readHeader reads a connection's header, and not a byte more.
-func readHeader(r io.Reader) (Proto, error) {
-	var h [headerSize]byte
-	if _, err := io.ReadFull(r, h[:]); err != nil {
-		return 0, fmt.Errorf("transport: read the connection header: %w", err)
+// parseHeader returns the protocol that a connection's first bytes name.
+func parseHeader(h [headerSize]byte) (Proto, error) {
+	if Proto(h[0]) == TLS && h[1] == tlsMajorVersion {
+		return TLS, nil
 	}
 	if got := string(h[:len(headerMagic)]); got != headerMagic {
 		return 0, fmt.Errorf("%w: it begins with %q", errMagic, got)

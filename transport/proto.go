@@ -20,6 +20,8 @@ func (p Proto) String() string {
 		return "gossip"
 	case Snapshot:
 		return "snapshot"
+	case TLS:
+		return "tls"
 	}
 	return "proto(" + strconv.Itoa(int(p)) + ")"
 }

@@ -9,10 +9,11 @@ import (
 	"sync/atomic"
 
 	"github.com/hashicorp/go-hclog"
+
+	"github.com/oarlock/oarlock/transport/internal/limit"
 )
 
 const (
-	maxPending  = 256  // accepted connections whose protocol is not known yet
 	packetQueue = 1024 // datagrams that wait for the reader of Packets
 	udpBuffer   = 2 << 20
 )
@@ -26,8 +27,8 @@ type TCP struct {
 	listener net.Listener
 	udp      datagrams
 	accepts  map[Proto]chan net.Conn
-	pending  pending // connections whose header is awaited
-	refusals *refusals
+	pending  limit.Pending // connections whose header is awaited
+	refusals limit.Lines
 	conns    connSet
 	stats    counters
 	ctx      context.Context // ends when Close begins
@@ -35,6 +36,8 @@ type TCP struct {
 	wg       sync.WaitGroup // the loops, and one goroutine for each pending connection
 	closed   chan struct{}  // closed when Close is done
 	closing  atomic.Bool
+
+	carriesTLS atomic.Bool // see CarryTLS
 }
 
 var _ Transport = (*TCP)(nil)
@@ -71,12 +74,11 @@ func newTCP(c Config, listener net.Listener) *TCP {
 		listener: listener,
 		accepts:  make(map[Proto]chan net.Conn),
 		udp:      datagrams{packets: make(chan Packet, packetQueue), names: names{lookup: lookupFrom(listener.Addr())}},
-		refusals: newRefusals(),
 		conns:    connSet{open: make(map[*conn]struct{})},
 		closed:   make(chan struct{}),
 	}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
-	for _, p := range Protos() {
+	for _, p := range append(Protos(), TLS) {
 		t.accepts[p] = make(chan net.Conn, Backlog)
 	}
 	return t

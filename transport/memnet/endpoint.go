@@ -27,9 +27,11 @@ type Endpoint struct {
 	closed  bool               // guarded by the network's lock
 	refused atomic.Uint64
 	dropped atomic.Uint64
+
+	carriesTLS bool // guarded by the network's lock
 }
 
-var _ transport.Transport = (*Endpoint)(nil)
+var _ transport.TLSCarrier = (*Endpoint)(nil)
 
 func newEndpoint(n *Network, addr string) *Endpoint {
 	e := &Endpoint{
@@ -40,7 +42,7 @@ func newEndpoint(n *Network, addr string) *Endpoint {
 		packets: make(chan transport.Packet, packetQueue),
 		conns:   make(map[*conn]struct{}),
 	}
-	for _, p := range transport.Protos() {
+	for _, p := range append(transport.Protos(), transport.TLS) {
 		e.accepts[p] = make(chan net.Conn, transport.Backlog)
 	}
 	return e
@@ -48,6 +50,13 @@ func newEndpoint(n *Network, addr string) *Endpoint {
 
 // Addr is the address the endpoint listens at, with the real port after port 0.
 func (e *Endpoint) Addr() string { return e.addr }
+
+// CarryTLS implements transport.TLSCarrier.
+func (e *Endpoint) CarryTLS() {
+	e.n.mu.Lock()
+	defer e.n.mu.Unlock()
+	e.carriesTLS = true
+}
 
 // Stats returns the endpoint's counters. It does not block.
 func (e *Endpoint) Stats() transport.Stats {
@@ -137,8 +146,12 @@ func (e *Endpoint) connectLocked(p transport.Proto, addr string) (net.Conn, erro
 		return nil, e.wrap("dial", addr, syscall.ECONNREFUSED)
 	}
 	mine, theirs := connectLocked(e, peer)
+	queue := peer.accepts[p]
+	if p == transport.TLS && !peer.carriesTLS {
+		queue = nil
+	}
 	select {
-	case peer.accepts[p] <- theirs: // an unknown protocol has no queue and is never ready
+	case queue <- theirs: // an unknown protocol has no queue and is never ready
 	default:
 		peer.refused.Add(1)
 		theirs.closeLocked()

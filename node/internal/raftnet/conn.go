@@ -249,11 +249,11 @@ func (l *link) send(frame []byte) error {
 	l.turn <- struct{}{}
 	defer func() { <-l.turn }()
 	if len(frame) <= piece {
-		return writePieces(l.nc, frame, stallLimit)
+		return transport.WriteSteadily(l.nc, frame, stallLimit)
 	}
 	l.bulk.Store(true)
 	defer l.bulk.Store(false)
-	err := writePieces(l.nc, frame, stallLimit)
+	err := transport.WriteSteadily(l.nc, frame, stallLimit)
 	l.touch() // it took the bytes, and had no pings to answer meanwhile
 	return err
 }
@@ -270,7 +270,7 @@ func (l *link) ping() error {
 	if err != nil {
 		return err
 	}
-	return writePieces(l.nc, frame, stallLimit)
+	return transport.WriteSteadily(l.nc, frame, stallLimit)
 }
 
 func (l *link) touch() { l.heard.Store(int64(time.Since(l.born))) }
@@ -278,23 +278,8 @@ func (l *link) touch() { l.heard.Store(int64(time.Since(l.born))) }
 // bulk is from how many bytes on a message says that its replica is far behind: dragonboat sends it up to 8 MiB at a time, and again before that has arrived.
 const bulk = 2 << 20
 
-// piece is how much is written under one deadline. A slow peer, which takes some of it, is told from a stuck one.
+// piece is the size from which a frame may keep the link busy for so long that pongs come late.
 const piece = 256 << 10
-
-// writePieces writes b, and fails once a piece of it makes no progress within stall.
-func writePieces(nc net.Conn, b []byte, stall time.Duration) error {
-	for len(b) > 0 {
-		if err := nc.SetWriteDeadline(time.Now().Add(stall)); err != nil {
-			return err
-		}
-		n, err := nc.Write(b[:min(len(b), piece)])
-		if err != nil && (n == 0 || !errors.Is(err, os.ErrDeadlineExceeded)) {
-			return err
-		}
-		b = b[n:]
-	}
-	return nil
-}
 
 // pause waits for d or until ctx ends.
 func pause(ctx context.Context, d time.Duration) {

@@ -2,9 +2,6 @@ package raftnet
 
 import (
 	"bytes"
-	"errors"
-	"net"
-	"os"
 	"reflect"
 	"slices"
 	"testing"
@@ -228,35 +225,6 @@ func TestConn_Idle(t *testing.T) {
 			t.Errorf("got %+v, want one dial and nothing broken", s)
 		}
 	})
-}
-
-// slowConn takes some bytes before each deadline.
-type slowConn struct {
-	net.Conn
-	takes, took int
-}
-
-func (c *slowConn) SetWriteDeadline(time.Time) error { return nil }
-
-func (c *slowConn) Write(b []byte) (int, error) {
-	n := min(len(b), c.takes)
-	c.took += n
-	if n < len(b) {
-		return n, os.ErrDeadlineExceeded
-	}
-	return n, nil
-}
-
-// A large message gets through a link that takes less than a piece of it in the time that a piece has. One that takes nothing is given up.
-func TestWritePieces_SlowLink(t *testing.T) {
-	const size = 3*piece + 7
-	c := &slowConn{takes: piece / 10}
-	if err := writePieces(c, make([]byte, size), stallLimit); err != nil || c.took != size {
-		t.Errorf("slow link: got %d bytes and %v, want %d", c.took, err, size)
-	}
-	if err := writePieces(&slowConn{}, make([]byte, size), stallLimit); !errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Errorf("stuck link: got %v", err)
-	}
 }
 
 // Sends into a cut connection end within two stall limits in all, also while heartbeats wait beside them, and messages flow again once it heals.

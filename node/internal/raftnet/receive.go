@@ -207,7 +207,7 @@ func (p *patient) Read(b []byte) (int, error) {
 
 // answer writes one byte to a peer that always reads.
 func answer(c net.Conn, b byte) error {
-	return writePieces(c, []byte{b}, stallLimit)
+	return transport.WriteSteadily(c, []byte{b}, stallLimit)
 }
 
 // guarded runs a handler of dragonboat's. It panics over what it cannot do, a full disk for one; a peer that caused it loses

@@ -8,6 +8,8 @@ import (
 
 	"github.com/lni/dragonboat/v4/raftio"
 	pb "github.com/lni/dragonboat/v4/raftpb"
+
+	"github.com/oarlock/oarlock/transport"
 )
 
 // errChunkRefused says that the receiver does not want the snapshot, or cannot store it.
@@ -34,7 +36,7 @@ func (s *snapshotConn) SendChunk(chunk pb.Chunk) error {
 		return fmt.Errorf("send chunk %d: %w", chunk.ChunkId, err)
 	}
 	s.buf = frame[:0] // at most chunkLimit, and the next chunk needs it
-	if err := writePieces(s.nc, frame, chunkStall); err != nil {
+	if err := transport.WriteSteadily(s.nc, frame, chunkStall); err != nil {
 		return fmt.Errorf("send chunk %d: %w", chunk.ChunkId, err)
 	}
 	if err := s.nc.SetReadDeadline(time.Now().Add(ackTimeout)); err != nil {
