@@ -35,7 +35,14 @@ type Config struct {
 	// Transport carries the gossip: its packets, and its connections of transport.Gossip. It stays the caller's to close,
 	// after Close.
 	Transport transport.Transport
-	// Secret encrypts and authenticates all gossip; at least 16 bytes. Nil means neither.
+	// ClusterName separates clusters: nodes with different names ignore each other, and log why. A
+	// named and an unnamed node gossip only if their records have the same Cluster, so an existing
+	// cluster can adopt a name node by node. It guards against mistakes, not against attackers.
+	ClusterName string
+	// JoinUnnamed makes a named node and all unnamed nodes accept each other.
+	JoinUnnamed bool
+	// Secret encrypts and authenticates all gossip; at least 16 bytes. Nil means neither. It does not
+	// stop replayed packets. A Transport from package secure does, and is the better choice.
 	Secret []byte
 	// OldSecrets are accepted too, but not used to send. To replace a secret, restart all nodes one by one three times: with
 	// the new one here, then as Secret with the old one here, then without the old one.
@@ -65,6 +72,9 @@ func (c *Config) check() error {
 		if err := checkAddr(addr); err != nil {
 			bad("Join: %w", err)
 		}
+	}
+	if err := checkText(c.ClusterName); err != nil {
+		bad("ClusterName: %w", err)
 	}
 	if c.Secret == nil && len(c.OldSecrets) > 0 {
 		bad("OldSecrets: %d given without a Secret", len(c.OldSecrets))

@@ -36,8 +36,12 @@
 //
 // # Trust
 //
-// With a secret every packet and stream is encrypted and authenticated, and who has the secret is trusted: it can lie
-// about others and cost memory. Without one the network is trusted. Still, what arrives is bounded and checked: the size
-// of a record and of its fields, the number of members, the bytes and the number of streams at one time. A record that
-// cannot be read, or that a later version wrote, is shown nowhere and logged once.
+// Whoever can use the transport is trusted, and can lie about other members. A transport from package
+// secure admits only the holders of the cluster's credentials. Config.ClusterName keeps clusters apart
+// that can reach each other.
+//
+// What arrives is bounded and checked before memberlist sees it: the type and the announced sizes of a
+// message, the fields of a record, the number of members, and the bytes and the number of streams.
+// Compressed messages are refused. A record that cannot be read, or that a later version wrote, is
+// shown nowhere and logged once.
 package membership

@@ -1,14 +1,14 @@
 package membership
 
 import (
-	"crypto/hkdf"
-	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
 	"log"
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/oarlock/oarlock/transport/secure"
 )
 
 // How the gossip library is set up.
@@ -18,7 +18,6 @@ const (
 	streamTimeout  = 5 * time.Second
 	maxPacket      = 1400
 	maxFarewells   = 32 // records of members that left, in a full exchange
-	keyLabel       = "oarlock gossip encryption v1"
 
 	// atOnce bounds calls that queue a broadcast and then would wait until it was sent.
 	atOnce = time.Nanosecond
@@ -34,11 +33,11 @@ type gossip struct {
 
 // openGossip starts memberlist. It waits for nobody.
 func openGossip(c Config, t *table, out *logWriter) (*gossip, error) {
-	keys, err := keyring(c)
+	keys, err := newKeyring(c)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("membership: derive keys: %w", err)
 	}
-	w := newWire(c.Transport, c.Self.ID, t)
+	w := newWire(c.Transport, c.Self.ID, t, keys)
 	d := delegate{t}
 	conf := memberlist.DefaultLANConfig()
 	conf.Name = c.Self.ID
@@ -47,12 +46,11 @@ func openGossip(c Config, t *table, out *logWriter) (*gossip, error) {
 	conf.ProbeInterval, conf.ProbeTimeout = c.ProbeInterval, c.ProbeTimeout
 	conf.SuspicionMaxTimeoutMult = 3 // a suspicion that nobody shares lasts 3 x 2 s instead of 2 s
 	conf.RetransmitMult = 6
-	conf.UDPBufferSize = maxPacket - addressee
+	conf.UDPBufferSize = maxPacket - addressee - keyringOverhead - secure.PacketOverhead
 	conf.PushPullInterval = syncInterval
 	conf.GossipInterval = gossipInterval
 	conf.TCPTimeout = streamTimeout
 	conf.EnableCompression = false
-	conf.Keyring = keys
 	conf.Delegate, conf.Events, conf.Alive, conf.Ping = d, d, d, d
 	conf.Logger = log.New(out, "", 0)
 	list, err := memberlist.Create(conf)
@@ -61,26 +59,6 @@ func openGossip(c Config, t *table, out *logWriter) (*gossip, error) {
 		return nil, fmt.Errorf("membership: start gossip: %w", err)
 	}
 	return &gossip{list: list, wire: w}, nil
-}
-
-// keyring derives the keys from the secrets. Without a secret there is none.
-func keyring(c Config) (*memberlist.Keyring, error) {
-	if c.Secret == nil {
-		return nil, nil
-	}
-	var keys [][]byte
-	for _, s := range append([][]byte{c.Secret}, c.OldSecrets...) {
-		k, err := hkdf.Key(sha256.New, s, nil, keyLabel, 32)
-		if err != nil {
-			return nil, fmt.Errorf("membership: derive key: %w", err)
-		}
-		keys = append(keys, k)
-	}
-	ring, err := memberlist.NewKeyring(keys, keys[0])
-	if err != nil {
-		return nil, fmt.Errorf("membership: make keyring: %w", err)
-	}
-	return ring, nil
 }
 
 // join exchanges all members with the node at addr, a host:port for whoever is there, or by lostAt for one alone. It takes at most twice streamTimeout.

@@ -28,7 +28,10 @@ func (book) addressee(id string) (c [16]byte) {
 	}
 	return c
 }
-func (b book) home() [16]byte { return b.addressee(testID(2)) }
+func (b book) home() [16]byte           { return b.addressee(testID(2)) }
+func (book) clusterName() clusterName   { return "" }
+func (book) vetExchange([][]byte) error { return nil }
+func (book) refused(string, error)      {}
 
 // inWire runs f in a bubble with a wire at address 1 and an endpoint at address 2.
 func inWire(t *testing.T, f func(t *testing.T, w *wire, peer *memnet.Endpoint)) {
@@ -43,7 +46,7 @@ func inWire(t *testing.T, f func(t *testing.T, w *wire, peer *memnet.Endpoint)) 
 		if err != nil {
 			t.Fatal(err)
 		}
-		w := newWire(own, testID(1), book{})
+		w := newWire(own, testID(1), book{}, nil)
 		f(t, w, peer)
 		w.stop()
 		_, _ = own.Close(), peer.Close()
@@ -129,16 +132,19 @@ func TestWire_Accept(t *testing.T) {
 		inWire(t, func(t *testing.T, w *wire, peer *memnet.Endpoint) {
 			c := dialled(t, peer)
 			go func() { // stops when the reader closes the stream
+				_, _ = c.Write(append(make([]byte, addressee), exchangeHeader(maxExchanged, 0)...))
+				field := errorMessage(strings.Repeat("x", maxFieldBytes))[2:]
+				member := append([]byte{0x82}, bytes.Repeat(field, 2)...)
 				for {
-					if _, err := c.Write(make([]byte, 1<<16)); err != nil {
+					if _, err := c.Write(member); err != nil {
 						return
 					}
 				}
 			}()
 			s := <-w.StreamCh()
 			n, err := io.Copy(io.Discard, s)
-			if n != maxStreamBytes || !errors.Is(err, errTooLong) {
-				t.Errorf("got %d bytes and %v, want %d and %v", n, err, maxStreamBytes, errTooLong)
+			if n != 0 || !errors.Is(err, errTooLong) {
+				t.Errorf("got %d bytes and %v, want none and %v", n, err, errTooLong)
 			}
 			_ = s.Close()
 		})

@@ -5,7 +5,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"strings"
 	"sync"
@@ -28,7 +27,7 @@ const (
 const unresolved = "[::]:0"
 
 var errNoAddress = errors.New("no address known")
-var errTooLong = errors.New("stream too long")
+var errTooLong = fmt.Errorf("%w: the stream is too long", errBadGossip)
 var errNotMeant = errors.New("stream is meant for another cluster")
 
 // addressee is how many bytes say whom a packet or stream is meant for.
@@ -61,6 +60,7 @@ type wire struct {
 	t       transport.Transport
 	id      [16]byte
 	table   addressBook
+	keys    keyring
 	packets chan *memberlist.Packet
 	streams chan net.Conn
 	ctx     context.Context // ends with stop
@@ -82,13 +82,17 @@ type addressBook interface {
 	addr(id string) (string, bool)
 	addressee(id string) [addressee]byte // see table
 	home() [addressee]byte               // the cluster of this node, zeros if it has none
+	clusterName() clusterName
+	vetExchange(records [][]byte) error
+	refused(addr string, err error)
 }
 
 // newWire starts to read from t. Stop ends it; t stays open.
-func newWire(t transport.Transport, id string, table addressBook) *wire {
+func newWire(t transport.Transport, id string, table addressBook, keys keyring) *wire {
 	w := &wire{
 		t:       t,
 		table:   table,
+		keys:    keys,
 		packets: make(chan *memberlist.Packet),
 		streams: make(chan net.Conn),
 		ended:   make(chan struct{}),
@@ -120,8 +124,16 @@ func (w *wire) pump() {
 			if len(p.Data) < addressee || !w.meant([addressee]byte(p.Data)) {
 				continue
 			}
+			b, err := w.keys.openPacket(p.Data[addressee:])
+			if err == nil {
+				err = screenPacket(b)
+			}
+			if err != nil {
+				w.table.refused(p.From, err)
+				continue
+			}
 			select {
-			case w.packets <- &memberlist.Packet{Buf: p.Data[addressee:], From: wireAddr(p.From), Timestamp: p.At}:
+			case w.packets <- &memberlist.Packet{Buf: b, From: wireAddr(p.From), Timestamp: p.At}:
 			case <-w.ctx.Done():
 				return
 			}
@@ -185,7 +197,7 @@ func (w *wire) WriteTo(b []byte, addr string) (time.Time, error) {
 func (w *wire) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
 	if addr, err := w.address(a); err == nil && w.ctx.Err() == nil {
 		to := w.table.addressee(a.Name)
-		_ = w.t.WriteTo(append(to[:], b...), addr)
+		_ = w.t.WriteTo(w.keys.sealPacket(to[:], b), addr)
 	}
 	return time.Now(), nil
 }
@@ -236,7 +248,7 @@ func (w *wire) track(c net.Conn, accepted bool) (*stream, error) {
 		_ = c.Close()
 		return nil, net.ErrClosed
 	}
-	s := &stream{Conn: c, wire: w, accepted: accepted, left: maxStreamBytes}
+	s := &stream{Conn: c, wire: w, accepted: accepted}
 	w.open[s] = struct{}{}
 	if accepted {
 		w.accepted++
@@ -282,52 +294,6 @@ func (w *wire) stop() {
 	case <-w.ended:
 	case <-t.C:
 	}
-}
-
-// A stream is a connection whose reader gets a bounded number of bytes.
-type stream struct {
-	net.Conn
-	wire     *wire
-	accepted bool
-	left     int    // for the one goroutine that reads
-	begun    bool   // for the same: whom an accepted stream is meant for was read
-	head     []byte // for the one that writes: whom it is meant for, until that is sent
-}
-
-// Write writes, whom the stream is meant for first.
-func (s *stream) Write(b []byte) (int, error) {
-	if s.head == nil {
-		return s.Conn.Write(b)
-	}
-	n, err := s.Conn.Write(append(s.head, b...))
-	s.head = nil
-	return max(n-addressee, 0), err
-}
-
-// Read fails once the stream's bytes are used up, or if it is meant for somebody else.
-func (s *stream) Read(b []byte) (int, error) {
-	if s.accepted && !s.begun {
-		var to [addressee]byte
-		if _, err := io.ReadFull(s.Conn, to[:]); err != nil {
-			return 0, err
-		}
-		if !s.wire.meant(to) {
-			return 0, errNotMeant
-		}
-		s.begun = true
-	}
-	if s.left <= 0 {
-		return 0, errTooLong
-	}
-	n, err := s.Conn.Read(b[:min(len(b), s.left)])
-	s.left -= n
-	return n, err
-}
-
-// Close closes the connection.
-func (s *stream) Close() error {
-	s.wire.untrack(s)
-	return s.Conn.Close()
 }
 
 // A wireAddr is host:port.

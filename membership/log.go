@@ -52,6 +52,9 @@ func split(line []byte) (hclog.Level, []byte) {
 	if bytes.Contains(line, []byte(errNotMeant.Error())) { // they go on looking for a node that was here before
 		return hclog.Debug, line
 	}
+	if bytes.Contains(line, []byte(errBadGossip.Error())) || bytes.Contains(line, []byte(errClusterName.Error())) {
+		return hclog.Debug, line // the table complained, once
+	}
 	for _, l := range []struct {
 		prefix string
 		level  hclog.Level

@@ -48,12 +48,13 @@ func Open(c Config) (*Membership, error) {
 	if err := c.check(); err != nil {
 		return nil, err
 	}
-	self := claim{Record: c.Self, revision: 1}
+	self := claim{Record: c.Self, badge: newBadge(c), revision: 1}
 	meta, err := encode(self)
 	if err != nil {
 		return nil, err
 	}
 	t := newTable(self, meta)
+	t.name = clusterName(c.ClusterName)
 	out := newLogWriter(c.Logger, t.silent)
 	g, err := openGossip(c, t, out)
 	if err != nil {

@@ -15,6 +15,7 @@ const recordVersion = 1
 // A claim is a record as it travels: with its place among the records of the same node.
 type claim struct {
 	Record
+	badge
 	revision uint64 // from 1 in each incarnation, raised by each change
 	leaving  bool   // the node announced that it leaves
 }
@@ -55,6 +56,7 @@ func encode(c claim) ([]byte, error) {
 		Weight:      c.Weight,
 		Shards:      c.Shards,
 		Replicas:    c.Replicas,
+		Security:    encodeSecurity(c.Security, c.badge),
 		Revision:    c.revision,
 		Phase:       memberpb.Phase_PHASE_UP,
 	}
@@ -128,6 +130,7 @@ func parse(b []byte) (claim, error) {
 		revision: m.GetRevision(),
 		leaving:  m.GetPhase() == memberpb.Phase_PHASE_LEAVING,
 	}
+	c.Security, c.badge = parseSecurity(m.GetSecurity())
 	switch len(m.GetCluster()) {
 	case 0:
 	case 16:

@@ -21,7 +21,7 @@ func full() claim {
 	return claim{Record: r, revision: 1 << 40, leaving: true}
 }
 
-func cmpClaim() cmp.Option { return cmp.AllowUnexported(claim{}) }
+func cmpClaim() cmp.Option { return cmp.AllowUnexported(claim{}, badge{}) }
 
 func TestRecord_Encode(t *testing.T) {
 	// What was encoded is decoded again, all fields.

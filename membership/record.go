@@ -11,6 +11,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/google/uuid"
+
+	"github.com/oarlock/oarlock/transport/secure"
 )
 
 // Bounds of a record's fields. MaxRecord bounds them all together, so most records may use only a part of each.
@@ -95,6 +97,8 @@ type Record struct {
 	Ephemeral bool
 	// Weight is how much of the replicas it should have, in relation to others; 0 is 1.
 	Weight uint32
+	// Security says how the node protects its traffic. It is for operators, and decides nothing.
+	Security secure.Phase
 }
 
 // A Member is a record and how its node looks from here.

@@ -14,6 +14,7 @@ import (
 // never block, call nobody, and hold their mutex for short.
 type table struct {
 	wake chan struct{} // capacity 1: notices or rivals were added
+	name clusterName
 
 	// mu guards all below. It is a leaf: nothing else is locked or called while it is held.
 	mu        sync.Mutex
@@ -30,6 +31,7 @@ type table struct {
 	complaint map[string]struct{} // what was complained about
 	rivals    rivals              // other processes with this node's ID
 	boots     map[string]boot     // by node: the process that speaks for it
+	stats     Stats
 }
 
 // An entry is a member other than this node.
@@ -102,6 +104,11 @@ func (t *table) vet(name string, meta []byte) error {
 	c, err := decode(name, meta)
 	if err != nil {
 		t.complainLocked(name, "cannot read a member's record", "member", short(name), "err", err)
+		return err
+	}
+	if !t.self.accepts(c) {
+		err := t.name.mismatch(c)
+		t.refusedLocked(c.Addr, err)
 		return err
 	}
 	if err := t.bootLocked(c.ID, c.boot()); err != nil {

@@ -77,32 +77,36 @@ func (Phase) EnumDescriptor() ([]byte, []int) {
 }
 
 type Record struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Version       uint32                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"` // 1
-	Id            []byte                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`            // the node's UUID, 16 bytes; equal to memberlist's name
-	Name          string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
-	Addr          string                 `protobuf:"bytes,4,opt,name=addr,proto3" json:"addr,omitempty"` // host:port
-	Zone          string                 `protobuf:"bytes,5,opt,name=zone,proto3" json:"zone,omitempty"`
-	Tags          map[string]string      `protobuf:"bytes,6,rep,name=tags,proto3" json:"tags,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	Incarnation   uint64                 `protobuf:"varint,7,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	Nonce         uint64                 `protobuf:"fixed64,8,opt,name=nonce,proto3" json:"nonce,omitempty"`
-	Cluster       []byte                 `protobuf:"bytes,9,opt,name=cluster,proto3" json:"cluster,omitempty"` // the cluster's UUID, 16 bytes, or empty
-	Founder       uint32                 `protobuf:"varint,10,opt,name=founder,proto3" json:"founder,omitempty"`
-	MinVersion    uint32                 `protobuf:"varint,11,opt,name=min_version,json=minVersion,proto3" json:"min_version,omitempty"`
-	MaxVersion    uint32                 `protobuf:"varint,12,opt,name=max_version,json=maxVersion,proto3" json:"max_version,omitempty"`
-	Runs          bool                   `protobuf:"varint,13,opt,name=runs,proto3" json:"runs,omitempty"`
-	Room          *uint32                `protobuf:"varint,17,opt,name=room,proto3,oneof" json:"room,omitempty"` // with runs: for how many more shards, none: no limit
-	NoReplicas    bool                   `protobuf:"varint,14,opt,name=no_replicas,json=noReplicas,proto3" json:"no_replicas,omitempty"`
-	Revision      uint64                 `protobuf:"fixed64,15,opt,name=revision,proto3" json:"revision,omitempty"` // from 1, raised by each change in one incarnation
-	Phase         Phase                  `protobuf:"varint,16,opt,name=phase,proto3,enum=oarlock.membership.v1.Phase" json:"phase,omitempty"`
-	Shards        uint32                 `protobuf:"varint,18,opt,name=shards,proto3" json:"shards,omitempty"` // with founder: what it would found with
-	Replicas      uint32                 `protobuf:"varint,19,opt,name=replicas,proto3" json:"replicas,omitempty"`
-	Weight        uint32                 `protobuf:"varint,20,opt,name=weight,proto3" json:"weight,omitempty"` // none: 1
-	Drains        bool                   `protobuf:"varint,21,opt,name=drains,proto3" json:"drains,omitempty"`
-	Low           bool                   `protobuf:"varint,22,opt,name=low,proto3" json:"low,omitempty"`             // its disk is nearly full
-	Leaves        bool                   `protobuf:"varint,23,opt,name=leaves,proto3" json:"leaves,omitempty"`       // its process hands over what it owns, and ends
-	Stalled       bool                   `protobuf:"varint,24,opt,name=stalled,proto3" json:"stalled,omitempty"`     // its disk hangs
-	Ephemeral     bool                   `protobuf:"varint,25,opt,name=ephemeral,proto3" json:"ephemeral,omitempty"` // its directory is lost when it ends
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Version     uint32                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"` // 1
+	Id          []byte                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`            // the node's UUID, 16 bytes; equal to memberlist's name
+	Name        string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
+	Addr        string                 `protobuf:"bytes,4,opt,name=addr,proto3" json:"addr,omitempty"` // host:port
+	Zone        string                 `protobuf:"bytes,5,opt,name=zone,proto3" json:"zone,omitempty"`
+	Tags        map[string]string      `protobuf:"bytes,6,rep,name=tags,proto3" json:"tags,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Incarnation uint64                 `protobuf:"varint,7,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	Nonce       uint64                 `protobuf:"fixed64,8,opt,name=nonce,proto3" json:"nonce,omitempty"`
+	Cluster     []byte                 `protobuf:"bytes,9,opt,name=cluster,proto3" json:"cluster,omitempty"` // the cluster's UUID, 16 bytes, or empty
+	Founder     uint32                 `protobuf:"varint,10,opt,name=founder,proto3" json:"founder,omitempty"`
+	MinVersion  uint32                 `protobuf:"varint,11,opt,name=min_version,json=minVersion,proto3" json:"min_version,omitempty"`
+	MaxVersion  uint32                 `protobuf:"varint,12,opt,name=max_version,json=maxVersion,proto3" json:"max_version,omitempty"`
+	Runs        bool                   `protobuf:"varint,13,opt,name=runs,proto3" json:"runs,omitempty"`
+	Room        *uint32                `protobuf:"varint,17,opt,name=room,proto3,oneof" json:"room,omitempty"` // with runs: for how many more shards, none: no limit
+	NoReplicas  bool                   `protobuf:"varint,14,opt,name=no_replicas,json=noReplicas,proto3" json:"no_replicas,omitempty"`
+	Revision    uint64                 `protobuf:"fixed64,15,opt,name=revision,proto3" json:"revision,omitempty"` // from 1, raised by each change in one incarnation
+	Phase       Phase                  `protobuf:"varint,16,opt,name=phase,proto3,enum=oarlock.membership.v1.Phase" json:"phase,omitempty"`
+	Shards      uint32                 `protobuf:"varint,18,opt,name=shards,proto3" json:"shards,omitempty"` // with founder: what it would found with
+	Replicas    uint32                 `protobuf:"varint,19,opt,name=replicas,proto3" json:"replicas,omitempty"`
+	Weight      uint32                 `protobuf:"varint,20,opt,name=weight,proto3" json:"weight,omitempty"` // none: 1
+	Drains      bool                   `protobuf:"varint,21,opt,name=drains,proto3" json:"drains,omitempty"`
+	Low         bool                   `protobuf:"varint,22,opt,name=low,proto3" json:"low,omitempty"`             // its disk is nearly full
+	Leaves      bool                   `protobuf:"varint,23,opt,name=leaves,proto3" json:"leaves,omitempty"`       // its process hands over what it owns, and ends
+	Stalled     bool                   `protobuf:"varint,24,opt,name=stalled,proto3" json:"stalled,omitempty"`     // its disk hangs
+	Ephemeral   bool                   `protobuf:"varint,25,opt,name=ephemeral,proto3" json:"ephemeral,omitempty"` // its directory is lost when it ends
+	// One byte of flags: the security phase in the low four bits, and 0x10 for JoinUnnamed. Then, if
+	// the node has a cluster name, the first four bytes of the name's SHA-256. The field takes the
+	// last 8 bytes that a record of the largest allowed tags has to spare.
+	Security      []byte `protobuf:"bytes,26,opt,name=security,proto3" json:"security,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -312,11 +316,18 @@ func (x *Record) GetEphemeral() bool {
 	return false
 }
 
+func (x *Record) GetSecurity() []byte {
+	if x != nil {
+		return x.Security
+	}
+	return nil
+}
+
 var File_membership_memberpb_record_proto protoreflect.FileDescriptor
 
 const file_membership_memberpb_record_proto_rawDesc = "" +
 	"\n" +
-	" membership/memberpb/record.proto\x12\x15oarlock.membership.v1\"\xff\x05\n" +
+	" membership/memberpb/record.proto\x12\x15oarlock.membership.v1\"\x9b\x06\n" +
 	"\x06Record\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\x12\x12\n" +
@@ -346,7 +357,8 @@ const file_membership_memberpb_record_proto_rawDesc = "" +
 	"\x03low\x18\x16 \x01(\bR\x03low\x12\x16\n" +
 	"\x06leaves\x18\x17 \x01(\bR\x06leaves\x12\x18\n" +
 	"\astalled\x18\x18 \x01(\bR\astalled\x12\x1c\n" +
-	"\tephemeral\x18\x19 \x01(\bR\tephemeral\x1a7\n" +
+	"\tephemeral\x18\x19 \x01(\bR\tephemeral\x12\x1a\n" +
+	"\bsecurity\x18\x1a \x01(\fR\bsecurity\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\a\n" +
