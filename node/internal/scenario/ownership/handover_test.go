@@ -223,8 +223,7 @@ func TestHandOver_ThereAndBack(t *testing.T) {
 	})
 }
 
-// A shard under constant writes is handed over on the first attempt. The notice that the release
-// has committed does not wait for another entry.
+// A shard that is written continuously is also handed over at the first attempt.
 func TestHandOver_WhileWritten(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		for i := range 3 {
