@@ -32,6 +32,11 @@ var (
 	ErrFull = errors.New("guard is full")
 )
 
+// ErrTxEnded means that the transaction of SQL.Do was no longer usable when fn returned nil. The
+// transaction was rolled back, because fn ignored a database error or ctx ended, unless fn itself
+// ran a statement that commits.
+var ErrTxEnded = errors.New("the transaction ended before its commit")
+
 // A StaleError reports a rejected write: Token is smaller than Seen, the highest token that the
 // resource has seen. It matches ErrStale with errors.Is; use errors.As to read the fields. The
 // write was not done, and retrying with the same token cannot succeed.

@@ -72,9 +72,8 @@ func (s SQL) Setup(ctx context.Context, db *sql.DB) error {
 //     written; retry.
 //   - MySQL may return a deadlock (error 1213) at any level. Nothing was written; retry. It waits
 //     for the row for innodb_lock_wait_timeout, 50 s by default (error 1205).
-//   - MySQL also ends the transaction when a later statement deadlocks or changes a table
-//     definition. Statements after that commit immediately, without the token check or the row
-//     lock.
+//   - MySQL and SQLite may end the transaction when a later statement fails. Statements after that
+//     commit immediately, without the token check or the lock. Do prevents that; Check cannot.
 //   - SQLite waits for busy_timeout. That is 0 unless you or the driver set it, so other writers
 //     fail immediately. SQLite locks the whole file, for all resources, and never ends an idle
 //     transaction.
@@ -90,10 +89,12 @@ func (q queries) check(ctx context.Context, tx *sql.Tx, resource string, token u
 	if err := validate(resource, token); err != nil {
 		return err
 	}
-	if err := exec(ctx, tx, q.raise, resource, int64(token)); err != nil {
-		return fmt.Errorf("check token %d of %q: %w", token, resource, err)
-	}
 	args := []any{resource, int64(token)}
+	if q.raise != "" {
+		if _, err := tx.ExecContext(ctx, q.raise, args...); err != nil {
+			return fmt.Errorf("check token %d of %q: %w", token, resource, err)
+		}
+	}
 	var seen int64
 	if err := tx.QueryRowContext(ctx, q.seen, args[:q.args]...).Scan(&seen); err != nil {
 		return fmt.Errorf("check token %d of %q: %w", token, resource, err)
@@ -107,53 +108,46 @@ func (q queries) check(ctx context.Context, tx *sql.Tx, resource string, token u
 // rolls back and the panic continues.
 //
 // fn must use tx for everything, including the reads that its write depends on: a former holder may
-// have changed anything that was read before Do. fn must return after any database error. MySQL
-// ends the transaction on a deadlock and commits later statements immediately; Do detects this and
-// returns an error, but cannot undo those statements.
+// have changed anything that was read before Do. fn should return after any database error, because
+// the database may have ended the transaction: MySQL does on a deadlock, and SQLite on INSERT OR
+// ROLLBACK, an interrupted write or a full disk. If fn continues, its later writes fail or are
+// rolled back. If fn then returns nil, Do returns ErrTxEnded.
+//
+// On SQLite this protection creates and drops three temporary triggers per table in each call, and
+// does not cover schema changes. Use Check if that is too slow. fn must not run COMMIT or ROLLBACK,
+// nor change a table definition on MySQL, which commits. Do reports that too, but cannot undo it.
 //
 // A holder that is paused in fn, or whose machine is lost, keeps the resource's row locked. With
 // default database settings the next holder then waits for hours. Limit that wait with
 // idle_in_transaction_session_timeout in PostgreSQL, idle_write_transaction_timeout in MariaDB, or
 // the wait_timeout of these connections in MySQL (and set sql.DB.SetConnMaxIdleTime below it).
 func (s SQL) Do(ctx context.Context, db *sql.DB, resource string, token uint64, fn func(ctx context.Context, tx *sql.Tx) error) (err error) {
-	tx, err := db.BeginTx(ctx, nil)
-	if err != nil {
-		return fmt.Errorf("begin with token %d of %q: %w", token, resource, err)
-	}
-	defer func() {
-		if rb := tx.Rollback(); rb != nil && !errors.Is(rb, sql.ErrTxDone) {
-			err = errors.Join(err, fmt.Errorf("roll back: %w", rb))
-		}
-	}()
 	q, err := s.queries()
 	if err != nil {
 		return err
 	}
-	if err := q.check(ctx, tx, resource, token); err != nil {
+	tx, err := begin(ctx, db, s.Dialect)
+	if err != nil {
+		return fmt.Errorf("begin with token %d of %q: %w", token, resource, err)
+	}
+	defer func() {
+		if rb := tx.close(ctx); rb != nil {
+			err = errors.Join(err, fmt.Errorf("roll back: %w", rb))
+		}
+	}()
+	if err := q.check(ctx, tx.Tx, resource, token); err != nil {
 		return err
 	}
-	if err := exec(ctx, tx, q.mark); err != nil {
+	if err := tx.mark(ctx); err != nil {
 		return fmt.Errorf("mark the transaction with token %d of %q: %w", token, resource, err)
 	}
-	if err := fn(ctx, tx); err != nil {
+	if err := fn(ctx, tx.Tx); err != nil {
 		return err
 	}
-	if err := exec(ctx, tx, q.marked); err != nil {
-		return fmt.Errorf("the transaction with token %d of %q ended before its commit: %w", token, resource, err)
-	}
-	if err := tx.Commit(); err != nil {
+	if err := tx.commit(ctx); err != nil {
 		return fmt.Errorf("commit with token %d of %q: %w", token, resource, err)
 	}
 	return nil
-}
-
-// exec runs a statement, if it is not empty.
-func exec(ctx context.Context, tx *sql.Tx, text string, args ...any) error {
-	if text == "" {
-		return nil
-	}
-	_, err := tx.ExecContext(ctx, text, args...)
-	return err
 }
 
 func (s SQL) table() string {
@@ -169,7 +163,6 @@ type queries struct {
 	raise         string // if not empty: raises the token before seen reads it
 	seen          string // returns the highest token, including the caller's, and locks the row
 	args          int    // how many of (resource, token) seen takes
-	mark, marked  string // if not empty: marked fails unless mark ran in the same transaction
 }
 
 // queries builds the statements for the table. Where the database supports RETURNING, one statement
@@ -193,7 +186,6 @@ func (s SQL) queries() (queries, error) {
 		q.create = "CREATE TABLE IF NOT EXISTS {} (resource VARBINARY(1024) NOT NULL PRIMARY KEY, token BIGINT NOT NULL) ENGINE = InnoDB"
 		q.raise = "INSERT INTO {} (resource, token) VALUES (?, ?) ON DUPLICATE KEY UPDATE token = GREATEST(token, VALUES(token))"
 		q.seen, q.args = "SELECT token FROM {} WHERE resource = ? FOR UPDATE", 1
-		q.mark, q.marked = "SAVEPOINT oarlock_fence", "RELEASE SAVEPOINT oarlock_fence"
 	default:
 		return queries{}, fmt.Errorf("fence.SQL: %w: Dialect = %d: give Postgres, SQLite or MySQL", ErrInvalid, s.Dialect)
 	}

@@ -281,4 +281,5 @@ func TestSQL_Do_DeadlockPassedOver(t *testing.T) {
 	if err := errors.Join(<-others, other.Commit()); err != nil {
 		t.Error(err)
 	}
+	d.wantWritten(t)
 }
