@@ -10,6 +10,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/lni/dragonboat/v4/logger"
+
+	_ "github.com/oarlock/oarlock/node/internal/hostproc" // restores the standard logger
 )
 
 // process routes all of dragonboat's log lines. It is a package variable because dragonboat has one
@@ -26,7 +28,7 @@ var process router
 //
 // dragonboat's Info lines describe its internals, so the lower levels move down a step: Debug
 // becomes Trace and Info becomes Debug. Warnings of its raft package describe ordinary elections
-// and become Info. Panicf logs an Error with the prefix "panic: " and then panics, because
+// and become Debug. Panicf logs an Error with the prefix "panic: " and then panics, because
 // dragonboat assumes that it does not return. Callers of dragonboat recover where they can.
 func Attach(l hclog.Logger) (detach func()) { return AttachHere(l, nil) }
 
@@ -162,7 +164,7 @@ func (d *dragonboatLogger) Warningf(format string, args ...any) {
 	level := hclog.Warn
 	switch {
 	case d.pkg == "raft":
-		level = hclog.Info
+		level = hclog.Debug
 	case d.pkg == "config" && (strings.HasPrefix(format, "mutual TLS disabled") || strings.HasPrefix(format, "ElectionRTT is not")):
 		// The first is about dragonboat's own transport, which ours replaces. The second is about
 		// a deliberate setting; see raft.Host.

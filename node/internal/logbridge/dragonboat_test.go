@@ -96,13 +96,13 @@ func TestAttach_Panicf(t *testing.T) {
 	}
 }
 
-// The steps of ordinary elections are no warnings.
+// The steps of ordinary elections are logged at Debug.
 func TestAttach_Elections(t *testing.T) {
 	l, log := capture(hclog.Trace)
 	defer Attach(l)()
 	logger.GetLogger("raft").Warningf("became candidate")
 	awaitLines()
-	if got, want := log.String(), "[INFO]  raft: became candidate: pkg=raft\n"; got != want {
+	if got, want := log.String(), "[DEBUG] raft: became candidate: pkg=raft\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

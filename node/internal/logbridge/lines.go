@@ -43,11 +43,11 @@ func (q *Lines) Add(l hclog.Logger, line func()) {
 	q.waiting = append(q.waiting, line)
 	if !q.writing {
 		q.writing = true
-		go q.write() // stops when no line is left; Wait waits up to flushTimeout
+		go q.drain() // stops when no line is left; Wait waits up to flushTimeout
 	}
 }
 
-func (q *Lines) write() {
+func (q *Lines) drain() {
 	for next := q.take(); len(next) > 0; next = q.take() {
 		for _, line := range next {
 			line()
@@ -79,28 +79,11 @@ func (q *Lines) Wait() {
 }
 
 // Logger returns a logger that writes to l through q, as do the loggers derived from it.
-func (q *Lines) Logger(l hclog.Logger) hclog.Logger { return &asyncLogger{l, q} }
+func (q *Lines) Logger(l hclog.Logger) hclog.Logger { return &filtered{l, q} }
 
-type asyncLogger struct {
-	hclog.Logger
-	lines *Lines
-}
-
-func (a *asyncLogger) Log(level hclog.Level, msg string, args ...any) {
-	if level < hclog.Warn && level < a.GetLevel() { // a disabled line must not fill the queue
+func (q *Lines) write(l line) {
+	if l.level < hclog.Warn && l.level < l.to.GetLevel() { // a disabled line must not fill the queue
 		return
 	}
-	a.lines.Add(a.Logger, func() { a.Logger.Log(level, msg, args...) })
-}
-
-func (a *asyncLogger) Trace(msg string, args ...any) { a.Log(hclog.Trace, msg, args...) }
-func (a *asyncLogger) Debug(msg string, args ...any) { a.Log(hclog.Debug, msg, args...) }
-func (a *asyncLogger) Info(msg string, args ...any)  { a.Log(hclog.Info, msg, args...) }
-func (a *asyncLogger) Warn(msg string, args ...any)  { a.Log(hclog.Warn, msg, args...) }
-func (a *asyncLogger) Error(msg string, args ...any) { a.Log(hclog.Error, msg, args...) }
-
-func (a *asyncLogger) With(args ...any) hclog.Logger  { return a.lines.Logger(a.Logger.With(args...)) }
-func (a *asyncLogger) Named(name string) hclog.Logger { return a.lines.Logger(a.Logger.Named(name)) }
-func (a *asyncLogger) ResetNamed(name string) hclog.Logger {
-	return a.lines.Logger(a.Logger.ResetNamed(name))
+	q.Add(l.to, l.emit)
 }
