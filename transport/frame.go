@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"math"
 	"slices"
 )
 
@@ -93,7 +94,7 @@ func ReadFrame(r io.Reader, buf []byte, limit int) ([]byte, error) {
 }
 
 // maxFrame is the longest payload that the length field can announce.
-const maxFrame = 1<<32 - 1
+const maxFrame = min(math.MaxUint32, math.MaxInt)
 
 // readSteps reads n bytes from r into buf[:0] and grows it only as they arrive.
 func readSteps(r io.Reader, buf []byte, n int) ([]byte, error) {
