@@ -27,7 +27,7 @@ func TestWallClock_IsUsedOnlyForDates(t *testing.T) {
 	var got []string
 	for _, dir := range []string{"node", "fsm", "membership", "transport"} {
 		err := filepath.WalkDir(filepath.Join("..", dir), func(path string, d fs.DirEntry, err error) error {
-			if err != nil || d.IsDir() && (d.Name() == "nodetest" || d.Name() == "scenario" || d.Name() == "fence") {
+			if err != nil || d.IsDir() && (d.Name() == "nodetest" || d.Name() == "scenario" || d.Name() == "fence" || d.Name() == "cron") {
 				return filepath.SkipDir
 			}
 			if !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {

@@ -1,0 +1,167 @@
+package cron
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"strings"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+)
+
+// recordGrace is how long Run keeps trying to record an outcome after its context has ended.
+const recordGrace = 30 * time.Second
+
+// errRelease makes RunOnce release the job without completing it.
+var errRelease = errors.New("release the job")
+
+// attempt runs the oldest due time if that has passed at now.
+//
+// All attempts of a schedule hold the same RunOnce job. The job makes them exclusive, supplies the
+// token and makes Shutdown wait. It is never completed: the completion is the move of the cursor,
+// so nothing is stored per due time.
+func (r *runner) attempt(ctx context.Context, now time.Time) error {
+	var (
+		job     *Job
+		outcome error
+	)
+	name := strings.TrimSuffix(r.store.prefix, "/")
+	_, err := r.store.shard.RunOnce(ctx, name, nil, func(held context.Context, run *node.Run) ([]byte, error) {
+		var err error
+		if job, err = r.begin(held, run, now); err != nil {
+			return nil, err
+		}
+		if job != nil {
+			result := r.call(held, *job)
+			outcome = r.finish(ctx, *job, result, held.Err() != nil)
+		}
+		return nil, errRelease
+	})
+	if job != nil && r.opts.AfterAttempt != nil {
+		r.opts.AfterAttempt(*job, outcome)
+	}
+	if !errors.Is(err, errRelease) {
+		return err
+	}
+	// Keep the idle job out of Shard.Jobs. This fails harmlessly while other nodes wait for it.
+	_ = r.store.shard.ForgetJob(ctx, name)
+	return nil
+}
+
+// begin records the start of an attempt, which fences off all earlier attempts. It returns nil if
+// nothing is due, for example because another node has run the due time meanwhile.
+func (r *runner) begin(ctx context.Context, run *node.Run, now time.Time) (*Job, error) {
+	var (
+		job     *Job
+		skipped int64
+	)
+	guarded := store{shard: r.store.shard.Guarded(run), prefix: r.store.prefix}
+	err := guarded.update(ctx, func(st *state) error {
+		job, skipped = nil, 0
+		st.Schedule, st.Next = r.describe(), r.next(st.Cursor)
+		due := st.due(st.Next)
+		if st.Paused || due.IsZero() || due.After(now) || r.backoffLeft(st.Attempt) > 0 {
+			return errUnchanged
+		}
+		before := st.Skipped
+		trimmed := r.opts.MaxCatchUp == 0 || st.trimBacklog(now, r.opts.MaxCatchUp, r.next)
+		if skipped = st.Skipped - before; !trimmed {
+			return nil
+		}
+		due = st.due(st.Next)
+		st.Attempt = attempt{
+			Due: due, Token: run.Token(), Node: r.clocks.node.ID(),
+			Count: st.Attempt.Count + 1, Failures: st.Attempt.Failures,
+		}
+		loc := r.schedule.Next(st.Start).Location()
+		job = &Job{
+			Due: due.In(loc), Prev: latest(st.Start, st.Last).In(loc), Attempt: st.Attempt.Count,
+			Triggered: due.Equal(st.Trigger) && !due.Equal(st.Next), Token: run.Token(), Hold: run,
+		}
+		return r.broken
+	})
+	if err != nil {
+		return nil, err
+	}
+	if skipped > 0 {
+		r.opts.Logger.Warn("cron skipped missed runs", "count", skipped)
+	}
+	return job, nil
+}
+
+// call runs the function. A panic becomes an error, because otherwise one bad due time would crash
+// every calling process in turn.
+func (r *runner) call(ctx context.Context, job Job) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("panic: %v\n%s", p, debug.Stack())
+		}
+	}()
+	if r.opts.Timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, r.opts.Timeout)
+		defer cancel()
+	}
+	return r.fn(ctx, job)
+}
+
+// finish records the result of the function, and returns the error for Options.AfterAttempt.
+//
+// The token in the record fences the write, not the grant. A node that lost its session during an
+// outage can therefore still record finished work, as long as no later attempt has begun.
+func (r *runner) finish(ctx context.Context, job Job, result error, interrupted bool) error {
+	err := r.record(ctx, func(st *state) error {
+		switch {
+		case st.LastToken == job.Token && st.Last.Equal(job.Due):
+			return errUnchanged // an earlier try has committed
+		case st.Attempt.Token != job.Token:
+			return node.ErrFenced
+		case st.Attempt.Node == "":
+			return errUnchanged // an earlier try has committed
+		case result == nil:
+			st.complete(r.next)
+		case interrupted:
+			st.Attempt.Node = ""
+		default:
+			st.fail(result, r.opts.MaxFailures, r.next)
+		}
+		return nil
+	})
+	switch {
+	case result != nil:
+		err = result
+	case err != nil:
+		err = fmt.Errorf("record the completion: %w", err)
+	default:
+		return nil
+	}
+	r.opts.Logger.Warn("cron run did not complete",
+		"due", job.Due, "attempt", job.Attempt, "token", job.Token, "err", err)
+	return err
+}
+
+// record repeats an idempotent update until it commits or is refused. It outlasts ctx by
+// recordGrace, because giving up makes another node repeat the work.
+func (r *runner) record(ctx context.Context, change func(*state) error) error {
+	lasting, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { // stops when record returns
+		sleep(lasting, recordGrace, nil)
+		cancel()
+	})()
+	for unknown := false; ; sleep(lasting, retryDelay, nil) {
+		err := r.store.update(lasting, change)
+		unknown = unknown || errors.Is(err, node.ErrUnknown)
+		switch {
+		case err == nil:
+			return nil
+		case lasting.Err() == nil && !permanent(err) && !errors.Is(err, node.ErrFenced):
+		case unknown:
+			return fmt.Errorf("%w: the last try ended with: %v", node.ErrUnknown, err)
+		default:
+			return err
+		}
+	}
+}

@@ -1,0 +1,104 @@
+package cron
+
+import (
+	"cmp"
+	"errors"
+	"log/slog"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+)
+
+// A Job describes one attempt to run a due time.
+type Job struct {
+	// Due is the time that this run is for, in the schedule's location. Use it instead of
+	// time.Now, because the run may be late.
+	Due time.Time
+	// Prev is the Due of the last completed run, or the start of the schedule if there is none.
+	// The intervals from Prev to Due of completed runs have no gaps and do not overlap.
+	Prev time.Time
+	// Attempt counts the attempts for Due, from 1. Earlier attempts may have done part of the work.
+	Attempt int
+	// Triggered reports that Due comes from Trigger and not from the schedule.
+	Triggered bool
+	// Token is the fencing token. It is larger than that of every earlier attempt of the schedule.
+	Token node.Token
+	// Hold is the grant behind Token. It can guard writes to Node.Shard(name); see Shard.Guarded.
+	Hold node.Hold
+}
+
+// Options configure Run. A nil pointer and the zero value select the defaults: every due time runs,
+// however late, and is retried until it completes. Use the same options on every node.
+type Options struct {
+	// Start is where a new schedule begins: the first run is the first due time after Start. Zero
+	// means the time of the first call of Run. Start has no effect once the schedule is stored.
+	Start time.Time
+	// MaxCatchUp limits how many passed due times may be waiting. Older ones are skipped and
+	// recorded in Status. With 1, only the latest runs. Zero means no limit.
+	MaxCatchUp int
+	// Timeout cancels the context of an attempt after this long. Zero means no limit. No other
+	// attempt starts until the function has returned, or its node has lost its session.
+	Timeout time.Duration
+	// MaxFailures is the number of failed attempts after which a due time is skipped and recorded
+	// in Status. An attempt that a crash, a shutdown or a lost session interrupts is not a failure.
+	// Zero means no limit, so a failing due time holds up the later ones.
+	MaxFailures int
+	// Backoff is the delay after the first failure of a due time. It doubles with each further
+	// failure, up to MaxBackoff. Zero means 1 s.
+	Backoff time.Duration
+	// MaxBackoff is the longest delay, at least Backoff. Zero means 5 min, or Backoff if longer.
+	MaxBackoff time.Duration
+	// AfterAttempt, if not nil, is called after each attempt on this node. A nil error means that
+	// the completion is recorded. Otherwise the error is the function's, or wraps node.ErrFenced if
+	// a later attempt took over, or node.ErrUnknown if the completion may be recorded.
+	AfterAttempt func(Job, error)
+	// Logger receives warnings about failures, skips and delays. Nil means slog.Default.
+	Logger *slog.Logger
+
+	// Tests replace the wall clock, and how often it is read.
+	now  func() time.Time
+	poll time.Duration
+}
+
+func (o *Options) withDefaults() Options {
+	var d Options
+	if o != nil {
+		d = *o
+	}
+	d.Backoff = cmp.Or(d.Backoff, time.Second)
+	d.MaxBackoff = cmp.Or(d.MaxBackoff, max(5*time.Minute, d.Backoff))
+	d.Logger = cmp.Or(d.Logger, slog.Default())
+	d.poll = cmp.Or(d.poll, time.Minute)
+	if d.now == nil {
+		d.now = func() time.Time { return time.Now().UTC() }
+	}
+	return d
+}
+
+// validate returns every problem of options whose defaults are filled in.
+func (o *Options) validate() error {
+	var errs []error
+	check := func(ok bool, field string, value any, remedy string) {
+		if !ok {
+			errs = append(errs, invalid("Options."+field, value, remedy))
+		}
+	}
+	const positive = "use a positive value, or zero for the default"
+	year := o.Start.UTC().Year()
+	check(o.Start.IsZero() || year >= 1970 && year <= 9999, "Start", o.Start, "use 1970 to 9999")
+	check(o.MaxCatchUp >= 0, "MaxCatchUp", o.MaxCatchUp, positive)
+	check(o.Timeout >= 0, "Timeout", o.Timeout, positive)
+	check(o.MaxFailures >= 0, "MaxFailures", o.MaxFailures, positive)
+	check(o.Backoff > 0, "Backoff", o.Backoff, positive)
+	check(o.MaxBackoff >= max(o.Backoff, 0), "MaxBackoff", o.MaxBackoff, "use at least Backoff")
+	return errors.Join(errs...)
+}
+
+// backoff returns the delay after the given number of failures.
+func (o *Options) backoff(failures int) time.Duration {
+	d := o.Backoff
+	for ; failures > 1 && d < o.MaxBackoff; failures-- {
+		d += min(d, o.MaxBackoff-d)
+	}
+	return d
+}

@@ -1,0 +1,251 @@
+package cron
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+)
+
+// retryDelay is the pause after a call to the cluster has failed.
+const retryDelay = time.Second
+
+// Run takes part in the schedule with the given name, 1 to 200 bytes. For each due time, oldest
+// first, one of the calling nodes calls fn. Run blocks until ctx ends or the node closes, and then
+// returns the cause of ctx or node.ErrClosed. It waits out a lost quorum.
+//
+// If fn returns nil the completion is recorded, even if its context has ended, so its effects must
+// be complete and durable by then. An error or a panic leads to a retry on any calling node. The
+// context of fn ends with ctx, at Options.Timeout, when the node loses its session and when a
+// shutdown begins. Run waits for fn, and after ctx ends it tries for up to 30 s to record the result.
+//
+// Run returns early with node.ErrInvalid for a bad argument, node.ErrBadValue if the stored
+// schedule is damaged or has a newer format, and node.ErrNotFound if it was deleted meanwhile.
+func Run(ctx context.Context, n *node.Node, name string, s Schedule, o *Options, fn func(context.Context, Job) error) error {
+	r, err := newRunner(n, name, s, o, fn)
+	if err == nil {
+		err = r.run(ctx)
+	}
+	return fmt.Errorf("cron %q: %w", name, err)
+}
+
+// A runner is one call of Run. Only the goroutine of that call changes its fields.
+type runner struct {
+	store    store
+	clocks   *clocks
+	schedule Schedule
+	opts     Options
+	fn       func(context.Context, Job) error
+
+	began     time.Time // of Run, for the monotonic clock
+	announced bool      // the stored schedule was brought in line with this one
+	broken    error     // the Schedule broke its contract
+
+	// The latest failed attempt, and when this node first saw it. Each node measures the backoff
+	// on its own monotonic clock.
+	failed   node.Token
+	failedAt time.Time
+}
+
+func newRunner(n *node.Node, name string, s Schedule, o *Options, fn func(context.Context, Job) error) (*runner, error) {
+	r := &runner{schedule: s, opts: o.withDefaults(), fn: fn, began: time.Now()}
+	var err error
+	r.store, err = newStore(n, name)
+	err = errors.Join(err, r.opts.validate())
+	switch s := s.(type) {
+	case nil:
+		err = errors.Join(err, invalid("schedule", nil, "use Daily, Every or Parse"))
+	case badSchedule:
+		err = errors.Join(err, s.err)
+	}
+	if fn == nil {
+		err = errors.Join(err, invalid("fn", nil, "pass a function"))
+	}
+	r.opts.Logger = r.opts.Logger.With("schedule", name)
+	r.clocks = &clocks{node: n, store: r.store, now: r.opts.now, log: r.opts.Logger}
+	return r, err
+}
+
+func (r *runner) run(ctx context.Context) error {
+	defer r.clocks.withdraw(ctx)
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	watchCtx, stop := context.WithCancel(ctx)
+	defer stop()
+	changed := make(chan struct{}, 1)
+	watcher.Go(func() { r.watch(watchCtx, changed) }) // stops when run returns
+
+	for failing := false; ; {
+		wait, err := r.step(ctx)
+		switch {
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case r.broken != nil:
+			return r.broken
+		case permanent(err):
+			return err
+		case err != nil:
+			if !failing {
+				r.opts.Logger.Warn("cron schedule is waiting for the cluster", "err", err)
+			}
+			r.clocks.aloneSince = time.Time{}
+			sleep(ctx, retryDelay, nil)
+		default:
+			// The limit catches steps of the wall clock, which timers do not follow.
+			sleep(ctx, min(wait, r.opts.poll), changed)
+		}
+		failing = err != nil
+	}
+}
+
+// watch signals when a record of the schedule changes, or the node closes.
+func (r *runner) watch(ctx context.Context, changed chan<- struct{}) {
+	for ctx.Err() == nil {
+		for range r.store.shard.Watch(ctx, r.store.prefix, &node.WatchOptions{Initial: true}) {
+			select {
+			case changed <- struct{}{}:
+			default:
+			}
+		}
+		sleep(ctx, retryDelay, nil)
+	}
+}
+
+// step does what the schedule needs now. It returns how long to wait if no record changes.
+func (r *runner) step(ctx context.Context) (time.Duration, error) {
+	snap, err := r.store.read(ctx)
+	switch {
+	case err != nil:
+		return 0, err
+	case snap.state == nil && r.announced:
+		return 0, fmt.Errorf("the schedule was deleted: %w", node.ErrNotFound)
+	case snap.state == nil:
+		return r.create(ctx, snap)
+	case !r.announced:
+		err := r.store.update(ctx, r.announce)
+		r.announced = err == nil
+		return 0, err
+	}
+
+	if len(snap.clocks) > 1 {
+		r.clocks.aloneSince = time.Time{}
+	}
+	st, now := snap.state, r.opts.now()
+	due := st.due(r.next(st.Cursor))
+	// The other nodes need a new reading whenever this clock passes a due time. The stored Next
+	// differs from the local one while a change of the schedule is rolled out.
+	published := snap.clocks[r.clocks.node.ID()].Time
+	wake, outdated := now.Add(r.opts.poll), false
+	for _, t := range []time.Time{due, st.Next, r.next(latest(published, st.Cursor)), r.next(now)} {
+		if t.After(now) {
+			wake = earliest(wake, t)
+		} else if t.After(published) {
+			outdated = true
+		}
+	}
+	if outdated || published.IsZero() || published.After(now.Add(time.Second)) {
+		return 0, r.clocks.publish(ctx)
+	}
+	idle := wake.Sub(now)
+	if st.Paused || due.IsZero() || due.After(now) {
+		return idle, nil
+	}
+	if wait := r.backoffLeft(st.Attempt); wait > 0 {
+		return min(idle, wait), nil
+	}
+	agreed, _, err := r.clocks.median(ctx, snap)
+	switch {
+	case err != nil || agreed.IsZero():
+		return min(idle, retryDelay), err
+	case agreed.Before(due):
+		r.clocks.warnIfAhead(due)
+		return min(idle, max(due.Sub(agreed), retryDelay/10)), nil
+	}
+	return 0, r.attempt(ctx, earliest(agreed, now))
+}
+
+// create stores the schedule. The default start comes from several clocks, because one clock that
+// is ahead would drop the first runs and one that is behind would add runs from the past.
+func (r *runner) create(ctx context.Context, snap snapshot) (time.Duration, error) {
+	start := r.opts.Start.UTC()
+	if start.IsZero() {
+		if r.opts.now().Sub(snap.clocks[r.clocks.node.ID()].Time).Abs() > tolerance/2 {
+			return 0, r.clocks.publish(ctx)
+		}
+		low, high, err := r.clocks.median(ctx, snap)
+		waited := time.Since(r.began)
+		if err != nil || low.IsZero() || high.Sub(low) > tolerance && waited < patience {
+			return retryDelay, err
+		}
+		if start = r.opts.now(); start.Sub(low).Abs() > tolerance {
+			start = low
+		}
+		start = start.Add(-waited)
+	}
+	st := &state{Version: version, Schedule: r.describe(), Start: start}
+	if st.advance(start, r.next); r.broken != nil {
+		return 0, r.broken
+	}
+	return 0, r.store.create(ctx, st)
+}
+
+// announce stores this node's schedule, which may be newer than the stored one. A changed schedule
+// applies from now on. Otherwise, moving a nightly run from 02:00 to 03:00 at noon would make 03:00
+// of the same day a missed run.
+func (r *runner) announce(st *state) error {
+	changed := !r.next(st.Cursor).Equal(st.Next)
+	if !changed && st.Schedule == r.describe() {
+		return errUnchanged
+	}
+	if now := r.opts.now(); changed && st.Attempt.Count == 0 && now.Before(st.due(st.Next)) {
+		st.Cursor = latest(st.Cursor, now)
+	}
+	st.Schedule, st.Next = r.describe(), r.next(st.Cursor)
+	return r.broken
+}
+
+func (r *runner) describe() string {
+	if s, ok := r.schedule.(fmt.Stringer); ok {
+		return s.String()
+	}
+	return ""
+}
+
+// next calls the Schedule and checks its answer.
+func (r *runner) next(after time.Time) time.Time {
+	t := r.schedule.Next(after)
+	if !t.IsZero() && !t.After(after) {
+		r.broken = invalid(fmt.Sprintf("schedule.Next(%v)", after), t, "return a later time")
+		return time.Time{}
+	}
+	return t.UTC()
+}
+
+// backoffLeft returns how long the attempt after a must still wait.
+func (r *runner) backoffLeft(a attempt) time.Duration {
+	if !a.Backoff {
+		return 0
+	}
+	if r.failed != a.Token {
+		r.failed, r.failedAt = a.Token, time.Now()
+	}
+	return r.opts.backoff(a.Failures) - time.Since(r.failedAt)
+}
+
+// permanent reports whether repeating the call that returned err cannot help.
+func permanent(err error) bool {
+	return errors.Is(err, node.ErrClosed) || errors.Is(err, node.ErrBadValue) ||
+		errors.Is(err, node.ErrNotFound)
+}
+
+// sleep waits until d has passed, ctx ends or wake is signalled.
+func sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	case <-wake:
+	}
+}

@@ -1,0 +1,128 @@
+package cron
+
+import (
+	"strings"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+)
+
+const (
+	maxSkips     = 16   // ranges of skipped due times that are kept
+	maxErrorText = 1024 // bytes
+)
+
+// state is the stored record of a schedule. Every change is a compare-and-swap of the whole record.
+// Cursor never decreases, which is why no due time completes twice.
+type state struct {
+	Version  int       `json:"v"`
+	Schedule string    `json:"schedule,omitzero"`
+	Start    time.Time `json:"start"`
+	Cursor   time.Time `json:"cursor"`           // every due time up to here is completed or skipped
+	Next     time.Time `json:"next,omitzero"`    // the schedule's first due time after Cursor
+	Trigger  time.Time `json:"trigger,omitzero"` // an extra due time after Cursor
+	Paused   bool      `json:"paused,omitzero"`
+	Attempt  attempt   `json:"attempt,omitzero"`
+
+	Last      time.Time  `json:"last,omitzero"`
+	LastToken node.Token `json:"lastToken,omitzero,string"`
+	Completed int64      `json:"completed,omitzero"`
+	Skipped   int64      `json:"skipped,omitzero"`
+	Skips     []skip     `json:"skips,omitzero"`
+	Error     string     `json:"error,omitzero"`
+	ErrorDue  time.Time  `json:"errorDue,omitzero"`
+}
+
+// attempt is the latest attempt for a due time that is not complete. Only the attempt with this
+// token may record an outcome.
+type attempt struct {
+	Due      time.Time  `json:"due"`
+	Token    node.Token `json:"token,string"`
+	Node     string     `json:"node,omitzero"` // ID; empty once the attempt has ended
+	Count    int        `json:"count"`
+	Failures int        `json:"failures,omitzero"`
+	Backoff  bool       `json:"backoff,omitzero"` // the next attempt has to wait
+}
+
+// skip is the stored form of Skip.
+type skip struct {
+	First  time.Time `json:"first"`
+	Last   time.Time `json:"last"`
+	Count  int64     `json:"count"`
+	Failed bool      `json:"failed,omitzero"`
+}
+
+// nextFunc is Schedule.Next.
+type nextFunc func(after time.Time) time.Time
+
+// due returns the oldest due time that is neither completed nor skipped, given the schedule's first
+// due time after the cursor. A due time that was started stays due even if the schedule changes.
+func (s *state) due(scheduled time.Time) time.Time {
+	if s.Attempt.Count > 0 {
+		return s.Attempt.Due
+	}
+	return earliest(scheduled, s.Trigger)
+}
+
+// advance moves the cursor to due.
+func (s *state) advance(due time.Time, next nextFunc) {
+	s.Cursor, s.Next, s.Attempt = due, next(due), attempt{}
+	if !s.Trigger.After(due) {
+		s.Trigger = time.Time{}
+	}
+}
+
+// complete records the completion of the current attempt.
+func (s *state) complete(next nextFunc) {
+	s.Last, s.LastToken = s.Attempt.Due, s.Attempt.Token
+	s.Completed++
+	s.advance(s.Last, next)
+}
+
+// fail records the failure of the current attempt, and skips its due time after maxFailures.
+func (s *state) fail(cause error, maxFailures int, next nextFunc) {
+	text := cause.Error()
+	s.Error = strings.ToValidUTF8(text[:min(len(text), maxErrorText)], "")
+	s.ErrorDue = s.Attempt.Due
+	s.Attempt.Node, s.Attempt.Backoff = "", true
+	s.Attempt.Failures++
+	if maxFailures > 0 && s.Attempt.Failures >= maxFailures {
+		s.skip(s.Attempt.Due, true, next)
+	}
+}
+
+// skip moves the cursor to due without a completion. Consecutive skips share one range.
+func (s *state) skip(due time.Time, failed bool, next nextFunc) {
+	last := len(s.Skips) - 1
+	if last >= 0 && s.Skips[last].Last.Equal(s.Cursor) && s.Skips[last].Failed == failed {
+		s.Skips[last].Last = due
+		s.Skips[last].Count++
+	} else {
+		kept := s.Skips[max(0, len(s.Skips)-maxSkips+1):]
+		s.Skips = append(kept, skip{First: due, Last: due, Count: 1, Failed: failed})
+	}
+	s.Skipped++
+	s.advance(due, next)
+}
+
+// trimBacklog skips the oldest due times until at most keep have passed at now. To bound the work
+// of one call it may stop early; it then returns false.
+func (s *state) trimBacklog(now time.Time, keep int, next nextFunc) bool {
+	const batch = 100_000
+	passed := func(t time.Time) bool { return !t.IsZero() && !t.After(now) }
+	step := func(t time.Time) time.Time {
+		if s.Trigger.After(t) {
+			return earliest(next(t), s.Trigger)
+		}
+		return next(t)
+	}
+	lead := s.due(s.Next) // runs keep due times ahead of the oldest
+	for i := 0; i < keep && passed(lead); i++ {
+		lead = step(lead)
+	}
+	for i := 0; i < batch && passed(lead); i++ {
+		s.skip(s.due(s.Next), false, next)
+		lead = step(lead)
+	}
+	return !passed(lead)
+}

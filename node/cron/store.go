@@ -1,0 +1,153 @@
+package cron
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/url"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/oarlock/oarlock/node"
+)
+
+// The records of a schedule are keyPrefix + escaped name + "/" + stateKey, and the same with
+// clockKey + node ID for each calling node.
+const (
+	keyPrefix = "oarlock/cron/"
+	stateKey  = "state"
+	clockKey  = "clock/"
+	maxName   = 200 // bytes
+
+	// version is the format of the records. A node rewrites the state without the fields that it
+	// does not know, so a new field that must survive needs a new version.
+	version = 1
+)
+
+// errUnchanged ends an update without a write.
+var errUnchanged = errors.New("nothing to change")
+
+// reading is the stored record of a calling node: a time that its wall clock has reached.
+type reading struct {
+	Version int       `json:"v"`
+	Name    string    `json:"name"`
+	Time    time.Time `json:"time"`
+}
+
+// A snapshot holds the records of one schedule at one revision.
+type snapshot struct {
+	state  *state // nil if the schedule is not stored
+	mod    node.Revision
+	clocks map[string]reading // by node ID
+}
+
+// add decodes a record. key is the part of its key after the schedule's prefix.
+func (s *snapshot) add(key string, rec node.Record) error {
+	if id, ok := strings.CutPrefix(key, clockKey); ok && rec.Ephemeral { // not an imported copy
+		var r reading
+		if err := decode(rec.Key, rec.Value, &r); err != nil {
+			return err
+		}
+		if s.clocks == nil {
+			s.clocks = map[string]reading{}
+		}
+		s.clocks[id] = r
+	} else if key == stateKey {
+		s.state, s.mod = new(state), rec.Mod
+		return decode(rec.Key, rec.Value, s.state)
+	}
+	return nil
+}
+
+// decode refuses other versions, so that a node never overwrites what it does not understand.
+func decode(key string, value []byte, into any) error {
+	var head struct {
+		Version int `json:"v"`
+	}
+	err := json.Unmarshal(value, &head)
+	if err == nil && head.Version != version {
+		err = fmt.Errorf("format version is %d, but this release reads %d", head.Version, version)
+	}
+	if err == nil {
+		err = json.Unmarshal(value, into)
+	}
+	if err != nil {
+		return fmt.Errorf("record %q: %w: %w", key, node.ErrBadValue, err)
+	}
+	return nil
+}
+
+// A store reads and writes the records of one schedule.
+type store struct {
+	shard  *node.Shard
+	prefix string
+}
+
+func newStore(n *node.Node, name string) (store, error) {
+	if n == nil {
+		return store{}, invalid("node", nil, "pass the result of node.Open")
+	}
+	if name == "" || len(name) > maxName || !utf8.ValidString(name) {
+		return store{}, invalid("name", fmt.Sprintf("%q", name), "use 1 to 200 bytes of UTF-8")
+	}
+	return storeIn(n.Shard(name), name), nil
+}
+
+func storeIn(s *node.Shard, name string) store {
+	return store{shard: s, prefix: keyPrefix + url.PathEscape(name) + "/"}
+}
+
+func (s store) read(ctx context.Context) (snapshot, error) {
+	var snap snapshot
+	list, err := s.shard.List(ctx, s.prefix, nil)
+	if err != nil {
+		return snap, err
+	}
+	for rec, err := range list.All() {
+		if err == nil {
+			err = snap.add(strings.TrimPrefix(rec.Key, s.prefix), rec)
+		}
+		if err != nil {
+			return snap, err
+		}
+	}
+	return snap, nil
+}
+
+// create stores a new schedule, unless another node was faster.
+func (s store) create(ctx context.Context, st *state) error {
+	value, err := json.Marshal(st)
+	if err != nil {
+		return err
+	}
+	key := s.prefix + stateKey
+	_, err = s.shard.Txn(ctx, node.Txn{
+		If:   []node.Cond{node.KeyAbsent(key)},
+		Then: []node.Op{node.PutOp(key, value, nil)},
+	})
+	return err
+}
+
+// update changes the state atomically. change may be called several times.
+func (s store) update(ctx context.Context, change func(*state) error) error {
+	key := s.prefix + stateKey
+	_, err := s.shard.Update(ctx, key, func(old []byte) ([]byte, error) {
+		if old == nil {
+			return nil, node.ErrNotFound
+		}
+		var st state
+		if err := decode(key, old, &st); err != nil {
+			return nil, err
+		}
+		if err := change(&st); err != nil {
+			return nil, err
+		}
+		return json.Marshal(&st)
+	})
+	if errors.Is(err, errUnchanged) {
+		return nil
+	}
+	return err
+}
