@@ -1,0 +1,12 @@
+// Package ids hands out positive 64-bit integers that are unique in the cluster.
+//
+// A [Generator] reserves a block of IDs with one write and then serves them from memory. The IDs of
+// one Generator increase. IDs of different Generators interleave, so they do not order events;
+// fencing tokens do. The rest of a block is lost when its process ends, which leaves gaps.
+//
+// Uniqueness depends on no clock, session or lease. A partitioned node can safely use up its block.
+//
+// A sequence is one counter in Node.Shard(name), with the key "oarlock/ids/" + name. If the counter
+// goes back, because it was deleted or restored from a backup, IDs repeat. Set [Options.Min] above
+// the largest ID that may have been reserved before using such a sequence again.
+package ids

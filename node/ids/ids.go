@@ -1,0 +1,116 @@
+package ids
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+
+	"github.com/oarlock/oarlock/node"
+)
+
+const (
+	// The record holds the largest reserved ID as a decimal number. A later format must keep the
+	// key and store something other than a number, so that this release fails instead of counting.
+	keyPrefix = "oarlock/ids/"
+
+	maxName      = 200 // bytes
+	defaultBlock = 1000
+	maxBlock     = 1 << 30
+)
+
+// Options configure a Generator. A nil pointer and the zero value select the defaults. Generators
+// of one sequence may use different options.
+type Options struct {
+	// Block is the number of IDs that one write reserves, 1 to 2^30. Zero means 1,000. A larger
+	// block needs fewer writes and lasts longer without a quorum, but leaves larger gaps.
+	Block int
+	// Min is the smallest ID that the Generator returns. Zero means 1. Use it to continue an
+	// existing sequence.
+	Min int64
+}
+
+// A Generator hands out the IDs of one sequence. Create one for each process and keep it. It is
+// safe for concurrent use and needs no closing.
+type Generator struct {
+	shard     *node.Shard
+	name      string
+	size, min int64
+	block     chan block // holds the current block; receiving it takes the lock
+}
+
+// block is the unused part of a reservation: the left IDs up to and including last.
+type block struct{ last, left int64 }
+
+// New returns a Generator for the sequence with the given name, 1 to 200 bytes. It does not contact
+// the cluster. Errors wrap node.ErrInvalid.
+func New(n *node.Node, name string, o *Options) (*Generator, error) {
+	o = cmp.Or(o, &Options{})
+	var errs []error
+	check := func(ok bool, field string, value any, remedy string) {
+		if !ok {
+			errs = append(errs, fmt.Errorf("%w: %s = %v: %s", node.ErrInvalid, field, value, remedy))
+		}
+	}
+	check(n != nil, "node", nil, "pass the result of node.Open")
+	check(name != "" && len(name) <= maxName, "name", strconv.Quote(name), "use 1 to 200 bytes")
+	check(o.Block >= 0 && o.Block <= maxBlock, "Options.Block", o.Block, "use 1 to 2^30, or zero for 1000")
+	check(o.Min >= 0, "Options.Min", o.Min, "use a positive number, or zero for 1")
+	if err := errors.Join(errs...); err != nil {
+		return nil, fmt.Errorf("ids %q: %w", name, err)
+	}
+	g := &Generator{
+		shard: n.Shard(name), name: name,
+		size: int64(cmp.Or(o.Block, defaultBlock)), min: max(o.Min, 1),
+		block: make(chan block, 1),
+	}
+	g.block <- block{}
+	return g, nil
+}
+
+// Next returns a new ID. It blocks only when the block is used up, and then fails like Shard.Add.
+// After any error, including node.ErrUnknown, it is safe to call Next again. node.ErrInvalid means
+// that the sequence is exhausted or that its record is not a number.
+func (g *Generator) Next(ctx context.Context) (int64, error) {
+	var b block
+	select {
+	case b = <-g.block:
+	case <-ctx.Done():
+		return 0, fmt.Errorf("next ID of %q: %w", g.name, context.Cause(ctx))
+	}
+	defer func() { g.block <- b }()
+	if b.left == 0 {
+		var err error
+		if b, err = g.reserve(ctx); err != nil {
+			return 0, fmt.Errorf("next ID of %q: %w", g.name, err)
+		}
+	}
+	b.left--
+	return b.last - b.left, nil
+}
+
+// reserve takes the next block that has no ID below the minimum.
+func (g *Generator) reserve(ctx context.Context) (block, error) {
+	key := keyPrefix + g.name
+	for {
+		last, err := g.shard.Add(ctx, key, g.size)
+		if err != nil {
+			return block{}, err
+		}
+		if last >= g.min {
+			return block{last: last, left: min(g.size, last-g.min+1)}, nil
+		}
+		// Adding the difference instead would overshoot when several nodes do so at once.
+		_, err = g.shard.Update(ctx, key, func(old []byte) ([]byte, error) {
+			reserved, err := strconv.ParseInt(string(old), 10, 64)
+			if err != nil {
+				return nil, fmt.Errorf("%w: the counter is not a number: %w", node.ErrInvalid, err)
+			}
+			return strconv.AppendInt(nil, max(reserved, g.min-1), 10), nil
+		})
+		if err != nil {
+			return block{}, err
+		}
+	}
+}
