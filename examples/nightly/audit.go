@@ -13,30 +13,32 @@ import (
 	"github.com/oarlock/oarlock/node"
 )
 
-// errNotOnce: a date has no completed run, or two.
+// errNotOnce means that a date has no completed run, or two.
 var errNotOnce = errors.New("not each date has exactly one completed run")
 
-// maxGap bounds the time in which no date is completed: the death of an owner in the middle of a run, and the machine may be very slow.
+// maxGap bounds the time between two completions. It allows for a failover on a very slow machine.
 const maxGap = time.Minute
 
-// An audit compares what processes said with what the cluster has on record.
+// An audit compares the reports of the processes with the bills and with the cluster's record.
 type audit struct {
-	dates   int
-	tokens  map[string][]node.Token // of the runs that a process said to be completed, by date
-	begun   int
-	records map[string]record
-	last    time.Time     // when the last completion was heard of
-	gap     time.Duration // the longest time between two
+	dates    int
+	begun    int
+	latest   map[string]node.Token   // of the last attempt, by date
+	tokens   map[string][]node.Token // of the attempts that were reported complete, by date
+	recorded int                     // completions according to the cluster
+	last     time.Time               // when the last completion was reported
+	gap      time.Duration           // the longest time between two completions
 }
 
 func newAudit(dates int) *audit {
-	return &audit{dates: dates, tokens: map[string][]node.Token{}, records: map[string]record{}}
+	return &audit{dates: dates, latest: map[string]node.Token{}, tokens: map[string][]node.Token{}}
 }
 
 func (a *audit) hear(out io.Writer, h heard) {
 	switch h.Kind {
 	case begins:
 		a.begun++
+		a.latest[h.Date] = max(a.latest[h.Date], h.Token)
 	case completed:
 		a.tokens[h.Date] = append(a.tokens[h.Date], h.Token)
 		now := time.Now()
@@ -46,40 +48,30 @@ func (a *audit) hear(out io.Writer, h heard) {
 		a.last = now
 		_, _ = fmt.Fprintf(out, "  %s billed by %s under token %d\n", h.Date, h.from.Name, h.Token)
 	case recorded:
-		for _, r := range h.Records {
-			a.records[r.Date] = r
-		}
+		a.recorded = max(a.recorded, h.Completed)
 	}
 }
 
+// complete reports whether the cluster has recorded all dates, and the last one has been reported.
 func (a *audit) complete() bool {
-	done := 0
-	for _, r := range a.records {
-		if r.Done {
-			done++
-		}
-	}
-	return done >= a.dates
+	return a.recorded >= a.dates && a.latest[dateOf(a.dates-1)] != 0
 }
 
-// verdict checks each date, and that the file of the run on record is there, and says what it found.
+// verdict checks that only the last attempt of each date completed, and that its bill exists.
 func (a *audit) verdict(out io.Writer, bills string) error {
+	if a.recorded != a.dates {
+		return fmt.Errorf("%w: %d completions are recorded for %d dates", errNotOnce, a.recorded, a.dates)
+	}
 	for i := range a.dates {
 		date := dateOf(i)
-		r := a.records[date]
-		if !r.Done {
-			return fmt.Errorf("%w: %s was never completed", errNotOnce, date)
-		}
-		// A process may be killed after its run was recorded and before it said so, so one may have said nothing.
-		for _, t := range a.tokens[date] {
-			if t != r.Token {
-				return fmt.Errorf("%w: %s was completed under token %d, and under %d by the record", errNotOnce, date, t, r.Token)
-			}
-		}
-		if len(a.tokens[date]) > 1 {
+		// A process may be killed before it reports a completion, so a date may have no report.
+		switch tokens, latest := a.tokens[date], a.latest[date]; {
+		case len(tokens) > 1:
 			return fmt.Errorf("%w: %s was completed twice", errNotOnce, date)
+		case len(tokens) == 1 && tokens[0] != latest:
+			return fmt.Errorf("%w: %s was completed under token %d, but ran again under %d", errNotOnce, date, tokens[0], latest)
 		}
-		if _, err := os.Stat(filepath.Join(bills, r.File)); err != nil {
+		if _, err := os.Stat(filepath.Join(bills, billName(date, a.latest[date]))); err != nil {
 			return fmt.Errorf("%w: the bill of %s: %w", errNotOnce, date, err)
 		}
 	}
@@ -87,6 +79,6 @@ func (a *audit) verdict(out io.Writer, bills string) error {
 		return fmt.Errorf("%w: for %v none was completed", errNotOnce, a.gap)
 	}
 	_, _ = fmt.Fprintf(out, "%d dates, %d runs begun, %d completed: each date was billed exactly once. The longest pause was %.1f s.\n",
-		a.dates, a.begun, a.dates, a.gap.Seconds())
+		a.dates, a.begun, a.recorded, a.gap.Seconds())
 	return nil
 }

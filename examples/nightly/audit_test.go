@@ -12,26 +12,27 @@ import (
 	"github.com/oarlock/oarlock/node"
 )
 
-// The audit finds a date that was completed twice, never, under another token than the record's, or without its bill, and a long gap.
+// The audit finds a date that was completed twice or never, ran again after its completion or has
+// no bill. It also finds a long gap.
 func TestAudit(t *testing.T) {
-	bills := t.TempDir()
-	if err := os.WriteFile(filepath.Join(bills, "bill"), nil, 0o600); err != nil {
+	bills, d := t.TempDir(), dateOf(0)
+	if err := os.WriteFile(filepath.Join(bills, billName(d, 7)), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	d := dateOf(0)
-	done := map[string]record{d: {Date: d, Done: true, Token: 7, File: "bill"}}
+	latest := map[string]node.Token{d: 7}
 	for name, c := range map[string]struct {
 		a    audit
 		want error
 	}{
-		"Once":          {audit{records: done, tokens: map[string][]node.Token{d: {7}}}, nil},
-		"OnceInSilence": {audit{records: done}, nil},
-		"Twice":         {audit{records: done, tokens: map[string][]node.Token{d: {7, 7}}}, errNotOnce},
-		"Other":         {audit{records: done, tokens: map[string][]node.Token{d: {8}}}, errNotOnce},
-		"Never":         {audit{records: map[string]record{d: {Date: d}}}, errNotOnce},
-		"Unknown":       {audit{}, errNotOnce},
-		"NoBill":        {audit{records: map[string]record{d: {Date: d, Done: true, Token: 7, File: "x"}}}, errNotOnce},
-		"Gap":           {audit{records: done, gap: maxGap + 1}, errNotOnce},
+		"Once":          {audit{recorded: 1, latest: latest, tokens: map[string][]node.Token{d: {7}}}, nil},
+		"OnceInSilence": {audit{recorded: 1, latest: latest}, nil},
+		"Twice":         {audit{recorded: 1, latest: latest, tokens: map[string][]node.Token{d: {7, 7}}}, errNotOnce},
+		"RecordedTwice": {audit{recorded: 2, latest: latest}, errNotOnce},
+		"RanAgain":      {audit{recorded: 1, latest: latest, tokens: map[string][]node.Token{d: {6}}}, errNotOnce},
+		"Never":         {audit{latest: latest}, errNotOnce},
+		"NeverBegun":    {audit{recorded: 1}, errNotOnce},
+		"NoBill":        {audit{recorded: 1, latest: map[string]node.Token{d: 8}}, errNotOnce},
+		"Gap":           {audit{recorded: 1, latest: latest, gap: maxGap + 1}, errNotOnce},
 	} {
 		c.a.dates = 1
 		if err := c.a.verdict(io.Discard, bills); !errors.Is(err, c.want) {

@@ -12,9 +12,10 @@ import (
 
 	"github.com/oarlock/oarlock/examples/internal/procs"
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/cron"
 )
 
-// childConfig is what a process of the story is started with.
+// childConfig holds the flags of one service process.
 type childConfig struct {
 	*procs.Program
 	bills string
@@ -22,68 +23,85 @@ type childConfig struct {
 	dates int
 }
 
-// What a process reports, one JSON object a line on its stdout.
+// Kinds of reports. A process prints one JSON object per line.
 const (
 	isOpen    = "open"      // the node listens at Addr
-	isReady   = "ready"     // it belongs to the cluster
-	begins    = "begins"    // it runs the job of Date under Token, the Attempt-th run of it
-	completed = "completed" // its run of Date is on record, with File
-	known     = "known"     // another process's run of Date is on record
-	failed    = "failed"    // its run of Date is not, or it does not know, because of Err
-	recorded  = "recorded"  // the answer to an order: Records, or Err
+	begins    = "begins"    // attempt number Attempt for Date has started under Token
+	completed = "completed" // the completion of that attempt is recorded
+	failed    = "failed"    // that attempt ended with Err
+	recorded  = "recorded"  // the answer to a request: Completed, or Err
 )
 
 type report struct {
-	Kind    string
-	Addr    string     `json:",omitempty"`
-	Date    string     `json:",omitempty"`
-	Token   node.Token `json:",omitempty"`
-	Attempt int        `json:",omitempty"`
-	File    string     `json:",omitempty"`
-	Err     string     `json:",omitempty"`
-	Records []record   `json:",omitempty"`
+	Kind      string
+	Addr      string     `json:",omitempty"`
+	Date      string     `json:",omitempty"`
+	Token     node.Token `json:",omitempty"`
+	Attempt   int        `json:",omitempty"`
+	Completed int        `json:",omitempty"`
+	Err       string     `json:",omitempty"`
 }
 
-// A record is what the cluster knows of the job of a date.
-type record struct {
-	Date    string
-	Done    bool
-	Token   node.Token
-	Attempt int
-	File    string
+// nights is a schedule of count nights that last one second each.
+type nights struct {
+	start time.Time
+	count int
 }
 
-// runChild is a process of the story. Each line of in asks it for the records. It ends when in ends, so that no process outlives the
-// one that started it.
+func (n nights) Next(after time.Time) time.Time {
+	next := cron.Every(time.Second).Next(after)
+	if next.Sub(n.start) > time.Duration(n.count)*time.Second {
+		return time.Time{}
+	}
+	return next
+}
+
+// date returns the date that a due time stands for.
+func (n nights) date(due time.Time) string { return dateOf(int(due.Sub(n.start)/time.Second) - 1) }
+
+// dateOf returns the date of night i, counting from 0.
+func dateOf(i int) string {
+	return time.Date(2026, time.November, 29+i, 0, 0, 0, 0, time.UTC).Format(time.DateOnly)
+}
+
+// report tells the audit how an attempt ended.
+func (s *service) report(job cron.Job, err error) {
+	r := report{Kind: completed, Date: s.nights.date(job.Due), Token: job.Token}
+	if err != nil {
+		r.Kind, r.Err = failed, err.Error()
+	}
+	s.say(r)
+}
+
+// runChild runs one service process. Each input line asks for the schedule's status. The process
+// ends when its input ends, so that it cannot outlive its parent.
 func runChild(c childConfig, in io.Reader, out io.Writer) error {
 	ctx, end := context.WithCancel(context.Background())
 	defer end()
-	// For a night that takes a second, a session that ends one second after its process. In real life leave Shards, which is for ever, and SessionTTL as they are: a run of two hours would be
-	// lost, and begin anew, each time that the owner of its shard dies.
-	n, err := node.Open(ctx, node.Config{Name: c.Name, Dir: c.Dir, Bind: c.Bind, Join: c.Join, Bootstrap: 3, Shards: 1, SessionTTL: time.Second})
+	// The short SessionTTL suits a night of one second. In production keep the defaults of Shards
+	// and SessionTTL, or a long run restarts whenever the owner of its shard dies.
+	n, err := node.Open(ctx, node.Config{
+		Name: c.Name, Dir: c.Dir, Bind: c.Bind, Join: c.Join,
+		Bootstrap: 3, Shards: 1, SessionTTL: time.Second,
+	})
 	if err != nil {
 		return fmt.Errorf("open %s: %w", c.Name, err)
 	}
 	say := procs.Teller[report](out)
 	say(report{Kind: isOpen, Addr: n.Addr()})
-	s := &service{node: n, first: time.Unix(c.first, 0), dates: c.dates, bills: c.bills, say: say, done: map[string]bool{}}
+	s := &service{node: n, nights: nights{time.Unix(c.first-1, 0), c.dates}, bills: c.bills, say: say}
 	var running sync.WaitGroup
-	running.Go(func() { // stops with ctx
-		if n.Ready(ctx) == nil {
-			say(report{Kind: isReady})
-		}
-		if err := s.run(ctx); err != nil {
-			say(report{Kind: failed, Err: err.Error()})
-		}
+	running.Go(func() { // stops when the node closes
+		say(report{Kind: failed, Err: s.run(ctx).Error()})
 	})
 	for lines := bufio.NewScanner(in); lines.Scan(); {
-		r := report{Kind: recorded}
-		if r.Records, err = s.records(ctx); err != nil {
+		status, err := cron.Get(ctx, n, "billing")
+		r := report{Kind: recorded, Completed: int(status.Completed)}
+		if err != nil {
 			r.Err = err.Error()
 		}
 		say(r)
 	}
-	end()
-	running.Wait()
+	defer running.Wait()
 	return n.Close()
 }

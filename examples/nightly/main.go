@@ -1,12 +1,13 @@
 //go:build unix
 
-// Nightly is a small service that bills once a night, to copy from: three processes, each with a schedule, and one RunOnce for each
-// date. A story happens to it: whoever is billing is killed, or stopped until its run is lost, again and again.
+// Nightly is a small service that bills once a night with package cron. It runs as three processes,
+// and the process that is billing is repeatedly killed or paused.
 //
 //	go run ./examples/nightly
 //
-// A night takes a second here. It ends by itself within 50 s, with exit status 0 if each date has exactly one completed run, and leaves
-// nothing behind. Start reading in service.go, the part that a service of your own would have; then story.go, what happens to it.
+// A night lasts one second here. The program ends within 50 s, with exit status 0 if each date has
+// exactly one completed run, and leaves nothing behind. service.go is the part to copy, and
+// story.go injects the faults.
 package main
 
 import (

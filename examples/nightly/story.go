@@ -99,7 +99,7 @@ func (s *story) pause(ctx context.Context, h heard) error {
 		if ended(r) {
 			end = r
 		}
-		return (r.Kind == completed || r.Kind == known) && r.Date == h.Date
+		return r.Kind == completed && r.Date >= h.Date
 	}); err != nil {
 		return err
 	}
