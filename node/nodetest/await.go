@@ -23,6 +23,19 @@ func (c *Cluster) Owner(shard int) int {
 	return -1
 }
 
+// Replicas returns the indexes of the running nodes that have a replica of the shard.
+func (c *Cluster) Replicas(shard int) []int {
+	var nodes []int
+	for _, m := range c.all() {
+		if n, inside := m.look(); n != nil && !ended(n) {
+			if _, ok := inside.Applied(shard); ok {
+				nodes = append(nodes, m.i)
+			}
+		}
+	}
+	return nodes
+}
+
 // AwaitOwner waits until a node owns the shard and returns that node's index. In a cluster's first
 // seconds, and after a node returns, rebalancing may soon move the shard; see AwaitSettled.
 func (c *Cluster) AwaitOwner(shard int) int {

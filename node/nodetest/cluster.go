@@ -43,6 +43,9 @@ type Cluster struct {
 func New(t testing.TB, n int, o *Options) *Cluster {
 	t.Helper()
 	d := o.withDefaults(n)
+	if d.NoReplicas < 0 || d.NoReplicas > 0 && d.NoReplicas >= n {
+		t.Fatalf("nodetest.Options.NoReplicas = %d: give 0 to %d for a cluster of %d nodes", d.NoReplicas, n-1, n)
+	}
 	c := &Cluster{t: t, bubble: bubble(), o: d, hosts: map[string][]string{}, isolated: map[string]bool{}, dying: map[string]bool{}}
 	c.net = memnet.New(memnet.Options{Seed: d.Seed, Delay: d.Delay, Jitter: d.Jitter})
 	synctest.Wait() // panics outside a bubble, and says so
@@ -53,10 +56,14 @@ func New(t testing.TB, n int, o *Options) *Cluster {
 		c.members = append(c.members, newMember(c, i))
 	}
 	for _, m := range c.members {
+		m.config.Join = c.seeds()
+		if m.i >= n-d.NoReplicas {
+			m.config.NoReplicas = true
+			continue
+		}
 		m.config.Bootstrap = d.Bootstrap
 		m.config.Shards = d.Shards
 		m.config.Replicas = d.Replicas
-		m.config.Join = c.seeds()
 	}
 	for _, m := range c.members {
 		if err := m.start(); err != nil {

@@ -69,11 +69,11 @@ func (d *Disk) LoseUnsynced(on bool) {
 	d.keep = !on
 }
 
-// Heal ends Stall, Fail, Full and Low.
+// Heal ends Stall, Fail, Full, Low and SetCapacity.
 func (d *Disk) Heal() {
 	d.faults(func(f *faults) {
 		f.resumeLocked()
-		f.err, f.full, f.low = nil, nil, false
+		f.err, f.full, f.low, f.capacity = nil, nil, false, 0
 	})
 }
 
@@ -120,12 +120,12 @@ func (d *Disk) crash() {
 	old := d.cur
 	old.mu.Lock()
 	defer old.mu.Unlock()
-	d.cur = &faults{d: d, err: old.err, full: old.full, low: old.low}
+	d.cur = &faults{d: d, err: old.err, full: old.full, low: old.low, capacity: old.capacity}
 	if old.stalled != nil {
 		d.cur.stalled = make(chan struct{})
 	}
 	old.resumeLocked()
-	old.err, old.full = nil, nil
+	old.err, old.full, old.capacity = nil, nil, 0
 }
 
 // settle completes a crash once the crashed node is closed.
@@ -173,18 +173,7 @@ type faults struct {
 	stalled   chan struct{}
 	err, full error
 	low       bool
-}
-
-// usage returns the space that the disk reports.
-func (f *faults) usage() vfs.DiskUsage {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	u := vfs.DiskUsage{TotalBytes: 64 << 30, AvailBytes: 32 << 30}
-	if f.low || f.full != nil {
-		u.AvailBytes = 1 << 20
-	}
-	u.UsedBytes = u.TotalBytes - u.AvailBytes
-	return u
+	capacity  uint64 // in bytes; zero means unlimited
 }
 
 func (f *faults) resumeLocked() {

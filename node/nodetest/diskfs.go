@@ -107,15 +107,17 @@ func (s *stateFS) Link(from, to string) error {
 	return s.FS.Link(from, to)
 }
 
-func (s *stateFS) GetDiskUsage(string) (vfs.DiskUsage, error) { return s.f.usage(), nil }
+func (s *stateFS) GetDiskUsage(string) (vfs.DiskUsage, error) { return s.f.usage(s.FS), nil }
 
 func (s *stateFS) Unwrap() vfs.FS { return s.FS }
 
 // stateFile is an open file of a stateFS.
 type stateFile struct {
 	vfs.File
+	fs     vfs.FS
 	f      *faults
 	closed func()
+	offset int64 // of the next Write
 }
 
 func (s *stateFile) Close() error {
@@ -124,14 +126,16 @@ func (s *stateFile) Close() error {
 }
 
 func (s *stateFile) Write(b []byte) (int, error) {
-	if err := s.f.write(); err != nil {
+	if err := s.admit(s.offset + int64(len(b))); err != nil {
 		return 0, err
 	}
-	return s.File.Write(b)
+	n, err := s.File.Write(b)
+	s.offset += int64(n)
+	return n, err
 }
 
 func (s *stateFile) WriteAt(b []byte, off int64) (int, error) {
-	if err := s.f.write(); err != nil {
+	if err := s.admit(off + int64(len(b))); err != nil {
 		return 0, err
 	}
 	return s.File.WriteAt(b, off)

@@ -172,6 +172,18 @@ func (c *Cluster) Heal() {
 	clear(c.isolated)
 }
 
+// HealLink removes the faults between two nodes, in both directions, whichever method injected
+// them. It does not end Isolate, which is a fault of a whole node.
+func (c *Cluster) HealLink(i, k int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	a, b := c.members[i].address(), c.members[k].address()
+	c.faults = slices.DeleteFunc(c.faults, func(f pairFault) bool {
+		return f.a == a && f.b == b || f.a == b && f.b == a
+	})
+	c.net.Heal(a, b)
+}
+
 // A pairFault is a fault of the network between two addresses.
 type pairFault struct {
 	a, b string

@@ -13,9 +13,14 @@ import (
 type Options struct {
 	// Shards is the number of user shards; zero means 1. Each shard slows the test down.
 	Shards int
-	// Replicas is the number of replicas per shard. Zero means 3, or 1 for fewer than 3 nodes.
+	// Replicas is the number of replicas per shard. Zero means 3, or 1 if fewer than 3 nodes can
+	// have replicas.
 	Replicas int
-	// Bootstrap is the number of nodes that bootstrap the cluster. Zero means all that New starts.
+	// NoReplicas is how many of the nodes that New starts run with node.Config.NoReplicas. They
+	// have the highest indexes. At least one other node must remain.
+	NoReplicas int
+	// Bootstrap is the number of nodes that bootstrap the cluster. Zero means all that New starts,
+	// except those without replicas.
 	Bootstrap int
 	// Config, if not nil, modifies the config of node i before each start. It also applies to nodes
 	// from Add and Clone.
@@ -46,6 +51,7 @@ func (o *Options) withDefaults(n int) Options {
 	if o != nil {
 		d = *o
 	}
+	n -= d.NoReplicas
 	if d.Shards == 0 {
 		d.Shards = 1
 	}
