@@ -11,7 +11,7 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// settled is how long nodes need until they have written down where the others are.
+// settled is how long nodes need to store their peers' addresses.
 const settled = 25 * time.Second
 
 // backWithin waits until all nodes are ready and fails if that takes longer than limit.

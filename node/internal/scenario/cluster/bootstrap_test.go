@@ -14,7 +14,8 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// A storm founds a cluster while nodes start at odd times, see only some of the others, are parted and crash.
+// A storm bootstraps a cluster while nodes start at odd times, see only some peers, are partitioned
+// and crash.
 type storm struct {
 	nodes, bootstrap int
 	rng              *rand.Rand
@@ -86,10 +87,11 @@ func (s *storm) run(t *testing.T) {
 	harness.MustPut(t, s.c.Node(s.rng.IntN(s.nodes)).ShardAt(1), "k", "v")
 }
 
-// stormAddr is where node i lives.
+// stormAddr returns the address of node i.
 func stormAddr(i int) string { return fmt.Sprintf("127.1.0.%d:7400", i+1) }
 
-// add starts node i. It knows one of those before it, and by chance others, so all are linked.
+// add starts node i. Its seeds are one earlier node and some random others, so all nodes are
+// connected.
 func (s *storm) add(i int) {
 	s.c.Add(func(c *node.Config) {
 		c.Bind, c.Bootstrap, c.Shards, c.Replicas = stormAddr(i), s.bootstrap, 1, 3
@@ -106,7 +108,7 @@ func (s *storm) add(i int) {
 	s.partNow()
 }
 
-// part parts the nodes at random, or heals them.
+// part partitions the nodes at random, or heals the partition.
 func (s *storm) part() {
 	n := 1 + s.rng.IntN(3)
 	for i := range s.group {
@@ -133,7 +135,7 @@ func (s *storm) kill(i int) {
 	}
 }
 
-// killPending kills, by chance, a node that has stored a plan which is not complete, or another one meanwhile.
+// killPending may kill a node that has stored an incomplete plan, or another node at that moment.
 func (s *storm) killPending() {
 	for i := range s.c.Len() {
 		if n := s.c.Node(i); n != nil && len(n.Status().Pending) > 0 && s.rng.IntN(10) == 0 {
@@ -156,7 +158,7 @@ func (s *storm) restart() {
 	}
 }
 
-// look notes the clusters that nodes belong to.
+// look records which clusters the nodes belong to.
 func (s *storm) look() {
 	for _, n := range s.c.Nodes() {
 		if c := n.Status().Cluster; c != "" {
@@ -165,7 +167,7 @@ func (s *storm) look() {
 	}
 }
 
-// clustersOf are the clusters that running nodes belong to.
+// clustersOf returns the clusters that the running nodes belong to.
 func clustersOf(c *nodetest.Cluster) []string {
 	s := storm{c: c, clusters: map[string]bool{}}
 	s.look()

@@ -24,7 +24,7 @@ func wantCopied(t *testing.T, c *nodetest.Cluster, n *node.Node) {
 	harness.WantErr(t, "get at the stopped node", err, node.ErrClosed)
 }
 
-// wantServes wants n to have gone on.
+// wantServes checks that n is still serving.
 func wantServes(t *testing.T, n *node.Node) {
 	t.Helper()
 	if err := n.Healthy(); err != nil {
@@ -34,7 +34,8 @@ func wantServes(t *testing.T, n *node.Node) {
 	harness.MustPut(t, n.ShardAt(1), "k", "v")
 }
 
-// startCopy starts the node in a copied directory, and waits until it has stopped, unless it was not opened at all.
+// startCopy starts a node in a copied directory. If Open succeeds, it waits until the node has
+// stopped.
 func startCopy(t *testing.T, c *nodetest.Cluster, copied int) {
 	t.Helper()
 	if err := c.TryRestart(copied); err != nil {

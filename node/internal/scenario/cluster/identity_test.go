@@ -19,7 +19,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 )
 
-// usedDir is the directory of a node that founded a cluster and was closed.
+// usedDir returns the directory of a node that bootstrapped a cluster and was closed.
 func usedDir(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -59,7 +59,8 @@ func writeFile(t *testing.T, name, content string) {
 	}
 }
 
-// A badDir is a directory that Open must refuse, made of a good one, and parts of the error that says so.
+// A badDir turns a good directory into one that Open must refuse, and lists parts of the expected
+// error.
 type badDir struct {
 	spoil func(t *testing.T, dir string)
 	want  []string
@@ -121,7 +122,7 @@ func empty(name string) func(*testing.T, string) {
 	}
 }
 
-// replace puts another directory's name in the place of this one's.
+// replace overwrites the entry called name with the same entry from another directory.
 func replace(name, other string) func(*testing.T, string) {
 	return func(t *testing.T, dir string) {
 		remove(name)(t, dir)

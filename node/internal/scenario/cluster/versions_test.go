@@ -14,7 +14,7 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// use does one of everything in shard 1 on node i.
+// use performs one operation of each kind in shard 1 through node i.
 func use(t *testing.T, c *nodetest.Cluster, i int) {
 	t.Helper()
 	s := c.Node(i).ShardAt(1)

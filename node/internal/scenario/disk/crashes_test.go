@@ -56,7 +56,7 @@ func TestDisk_FullAtAnyWrite(t *testing.T) {
 	}
 }
 
-// A mishap befalls node i at one of its writes.
+// A mishap is a fault that hits node i at one of its writes.
 type mishap struct {
 	strike func(c *nodetest.Cluster, i int)
 	repair func(t *testing.T, c *nodetest.Cluster, i int) // leaves it down, and ready for a start
@@ -103,13 +103,13 @@ func TestCrash_WhileReceivingSnapshot(t *testing.T) {
 	})
 }
 
-// crashWork is what a cluster does until a node crashes, and what is to be left of it when that one is back.
+// crashWork is the workload that runs until a node crashes, and the check that follows its restart.
 type crashWork interface {
 	step(t *testing.T, s *node.Shard)
 	check(t *testing.T, c *nodetest.Cluster, victim int)
 }
 
-// putWork writes some records again and again, each time with a new value.
+// putWork keeps overwriting a few records with new values.
 type putWork struct {
 	written int
 	model   [20]node.Record
@@ -122,7 +122,7 @@ func (p *putWork) step(t *testing.T, s *node.Shard) {
 	p.written++
 }
 
-// check reads what the victim's own replica has, once that has caught up.
+// check reads the victim's own replica once it has caught up.
 func (p *putWork) check(t *testing.T, c *nodetest.Cluster, victim int) {
 	applied := func(i int) uint64 { return c.Node(i).Status().Shards[1].Applied }
 	all := applied(c.AwaitOwner(1))
@@ -136,7 +136,7 @@ func (p *putWork) check(t *testing.T, c *nodetest.Cluster, victim int) {
 	}
 }
 
-// lockWork takes new locks, and keeps the last three until the crash is over.
+// lockWork keeps taking new locks, and holds the last three until the crash is over.
 type lockWork struct {
 	held []*node.Lock
 	last node.Token
@@ -166,8 +166,8 @@ func (w *lockWork) check(t *testing.T, c *nodetest.Cluster, victim int) {
 	w.keep(t, 0)
 }
 
-// crashing runs f with a cluster of three whose logs are short. The mishap strikes a node when its number in left has come down to zero: of writes and syncs, to its database
-// and to the Raft library's files.
+// crashing runs f with three nodes that have short logs. Each write or sync, to the database or to
+// dragonboat's files, decrements the node's counter in left. The mishap strikes at zero.
 func crashing(t *testing.T, m mishap, f func(t *testing.T, c *nodetest.Cluster, left *[3]atomic.Int64)) {
 	var c *nodetest.Cluster
 	var left [3]atomic.Int64
@@ -193,7 +193,7 @@ func crashing(t *testing.T, m mishap, f func(t *testing.T, c *nodetest.Cluster, 
 	})
 }
 
-// eachWrite is called before each write and sync of a file of the Raft library.
+// eachWrite is called before each write and sync of a dragonboat file.
 type eachWrite func()
 
 func (f eachWrite) MaybeError(op raftvfs.Op) error {
@@ -203,7 +203,7 @@ func (f eachWrite) MaybeError(op raftvfs.Op) error {
 	return nil
 }
 
-// restartAndCheck starts a node that has crashed, and looks at what it has.
+// restartAndCheck restarts a crashed node and checks its data.
 func restartAndCheck(t *testing.T, c *nodetest.Cluster, victim int, work crashWork) {
 	t.Helper()
 	c.Restart(victim)
@@ -214,7 +214,7 @@ func restartAndCheck(t *testing.T, c *nodetest.Cluster, victim int, work crashWo
 	work.check(t, c, victim)
 }
 
-// crashAtAnyWrite crashes nodes of one cluster, one at a time, as often as crashes says.
+// crashAtAnyWrite crashes nodes of one cluster, one at a time, the given number of times.
 func crashAtAnyWrite(t *testing.T, seed uint64, crashes int, m mishap, work crashWork) {
 	crashing(t, m, func(t *testing.T, c *nodetest.Cluster, left *[3]atomic.Int64) {
 		rng := rand.New(rand.NewPCG(95, seed))

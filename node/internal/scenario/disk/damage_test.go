@@ -23,7 +23,7 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// A harm returns what is left of a file that is harmed at an offset; nil: no file.
+// A harm returns a file's content after damage at an offset. Nil means that the file is deleted.
 type harm func(b []byte, at int) []byte
 
 var harms = map[string]harm{
@@ -55,7 +55,8 @@ func TestDamage_CorruptFileLosesNoWrite(t *testing.T) {
 	}
 }
 
-// damagedMinority is that story. The node's process is killed before the damage, or it is closed.
+// damagedMinority runs one case of TestDamage_CorruptFileLosesNoWrite. The node is killed or closed
+// before its files are damaged.
 func damagedMinority(t *testing.T, killed bool, spoil func(vfs.FS) error) {
 	var disks [3]vfs.FS
 	o := &nodetest.Options{Config: harness.ReplaceAfter(10 * time.Second), Env: func(i int, e *env.Env) { disks[i] = e.FS }}
@@ -100,7 +101,8 @@ func damagedMinority(t *testing.T, killed bool, spoil func(vfs.FS) error) {
 	})
 }
 
-// wantRebuilt gives node i, which is down, an empty directory: it gets replicas, and the values are there.
+// wantRebuilt restarts the stopped node i with an empty directory, and checks that it gets replicas
+// and the values.
 func wantRebuilt(t *testing.T, c *nodetest.Cluster, i, values int) {
 	t.Helper()
 	c.Wipe(i)
@@ -109,7 +111,8 @@ func wantRebuilt(t *testing.T, c *nodetest.Cluster, i, values int) {
 	harness.WantValues(t, c, i, values)
 }
 
-// harmNewest harms the store's newest file that has pattern in its name, at a part of its length.
+// harmNewest damages the store's newest file whose name contains pattern, at a fraction of its
+// length.
 func harmNewest(fs vfs.FS, pattern string, h harm, part float64) error {
 	names, err := fs.List("/data/state")
 	if err != nil {
@@ -181,7 +184,8 @@ func TestDamage_StateBehindItsSnapshot(t *testing.T) {
 	}
 }
 
-// swapState returns the states in the store of a node that is down, by key, and puts others in their place, unless those are nil.
+// swapState returns the shard states in a stopped node's store, by key. If replacements are given,
+// it writes them instead.
 func swapState(t *testing.T, fs vfs.FS, other map[string][]byte) map[string][]byte {
 	t.Helper()
 	db, err := pebble.Open("/data/state", &pebble.Options{FS: fs, Logger: storage.NewGuard(hclog.NewNullLogger(), nil)})

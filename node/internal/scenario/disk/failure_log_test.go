@@ -12,8 +12,8 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// lastLine is a logger that does something when a node, or the store below it, says that it has failed. It is deaf to all else: each node is told what the Raft
-// libraries of the whole cluster say.
+// lastLine is a logger that calls a function when a node or its store logs a failure. It ignores
+// all other messages, because each node receives the dragonboat logs of the whole cluster.
 type lastLine struct {
 	slog.Handler
 	do func() // set before anything fails

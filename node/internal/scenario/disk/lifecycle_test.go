@@ -18,14 +18,14 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// callers are calls of all kinds that go on until the node closes, and must then end with ErrClosed.
+// callers runs calls of all kinds until the node closes. They must then end with ErrClosed.
 type callers struct {
 	t  *testing.T
 	n  *node.Node
 	wg sync.WaitGroup
 }
 
-// loop repeats call until it says that the node is closed.
+// loop repeats call until it reports that the node is closed.
 func (c *callers) loop(what string, call func(ctx context.Context) error) {
 	c.wg.Go(func() { // stops when the node is closed; wait waits for it
 		for {
@@ -83,7 +83,7 @@ func (c *callers) call() {
 
 func (c *callers) wait() { c.wg.Wait() }
 
-// closeNow closes the node from two goroutines, and wants that to be over soon.
+// closeNow closes the node from two goroutines and checks that both return soon.
 func closeNow(t *testing.T, n *node.Node) {
 	t.Helper()
 	began := time.Now()

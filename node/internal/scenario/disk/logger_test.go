@@ -13,8 +13,8 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// atLine is a logger that does something at one message of a node, once do is set. It is deaf to all else: each node is told what the Raft libraries of the whole
-// cluster say.
+// atLine is a logger that calls do, once it is set, at one particular message. It ignores all other
+// messages, because each node receives the dragonboat logs of the whole cluster.
 type atLine struct {
 	slog.Handler
 	message string
@@ -92,7 +92,7 @@ func TestNode_Own_WhileLeaving(t *testing.T) {
 	})
 }
 
-// stuck is a logger that hangs from the first line of the Raft library on, until it goes on.
+// stuck is a logger that blocks from dragonboat's first message until the test releases it.
 type stuck struct {
 	slog.Handler
 	hangs  atomic.Bool

@@ -252,7 +252,8 @@ func TestNode_Shutdown_OneShardWithoutMajority(t *testing.T) {
 	})
 }
 
-// twoOfFirstShard are two nodes with replicas of shard 1, as node i has it, without which another shard keeps its majority.
+// twoOfFirstShard returns two nodes with replicas of shard 1, as node i sees it, whose loss leaves
+// another shard with a quorum.
 func twoOfFirstShard(t *testing.T, c *nodetest.Cluster, i int) []int {
 	t.Helper()
 	has := func(k, shard int) bool { return slices.Contains(harness.ReplicasOf(c, i, shard), c.Node(k).ID()) }

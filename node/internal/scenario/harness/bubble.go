@@ -56,13 +56,13 @@ func Run(t *testing.T, n int, o *nodetest.Options, f func(t *testing.T, c *nodet
 func tune() {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(400)
-		debug.SetMemoryLimit(3 << 30) // a node that was closed goes in several collections: more of them, if many are
+		debug.SetMemoryLimit(3 << 30) // a closed node takes several collections to be freed
 	}
 	flag.Parse()
 	set := false
 	flag.Visit(func(f *flag.Flag) { set = set || f.Name == "test.parallel" })
 	if !set {
-		_ = flag.Set("test.parallel", strconv.Itoa(2*runtime.GOMAXPROCS(0))) // it is a number
+		_ = flag.Set("test.parallel", strconv.Itoa(2*runtime.GOMAXPROCS(0))) // a number is always valid
 	}
 }
 

@@ -123,7 +123,7 @@ func RunWithSpare(t *testing.T, f func(t *testing.T, c *nodetest.Cluster, owner,
 			switch has := func(shard int) bool { return slices.Contains(ReplicasOf(c, owner, shard), n.ID()) }; {
 			case !has(1):
 				here = i
-			case !has(0): // the system shard needs the others to lay the replica out
+			case !has(0): // the system shard needs its quorum to assign the new replica
 				victim = i
 			}
 		}

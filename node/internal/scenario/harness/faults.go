@@ -73,7 +73,7 @@ func (h *Gated) DelayEntries(d time.Duration) (end func()) {
 func (h *Gated) KeepBusy(owner, callers int) (end func()) {
 	h.t.Helper()
 	s, x := h.Node(owner).ShardAt(1), FullEntry()
-	MustPut(h.t, s, "k", "v") // the session is there
+	MustPut(h.t, s, "k", "v") // opens the session
 	ctx, cancel := context.WithTimeout(h.t.Context(), 5*time.Minute)
 	var wg sync.WaitGroup
 	for range callers {

@@ -11,31 +11,6 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// WritesTo reports whether the entry changes the key.
-func WritesTo(e *fsmpb.Entry, key string) bool {
-	for _, op := range e.GetBatch().GetOps() {
-		switch k := op.Kind.(type) {
-		case *fsmpb.Op_Put:
-			if string(k.Put.Key) == key {
-				return true
-			}
-		case *fsmpb.Op_CompareAndSwap:
-			if string(k.CompareAndSwap.Key) == key {
-				return true
-			}
-		case *fsmpb.Op_Add:
-			if string(k.Add.Key) == key {
-				return true
-			}
-		case *fsmpb.Op_Txn:
-			if len(k.Txn.Then) > 0 && string(k.Txn.Then[0].GetPut().GetKey()) == key {
-				return true
-			}
-		}
-	}
-	return false
-}
-
 // A Gate intercepts one node's Raft proposals and reads for shard 1.
 type Gate struct {
 	mu      sync.Mutex // guards the fields below
@@ -86,9 +61,9 @@ func (g *Gate) OnRead(f func(next func() error) error) {
 // A Breakpoint blocks proposals or reads until the test releases it.
 type Breakpoint struct {
 	once    sync.Once
-	Arrived chan struct{}
+	Arrived chan struct{} // closed by the first call of Block
 	open    chan struct{}
-	Entry   *fsmpb.Entry // set before arrived is closed
+	Entry   *fsmpb.Entry // set before Arrived is closed
 }
 
 // NewBreakpoint returns a Breakpoint that has not been released.
@@ -97,23 +72,48 @@ func NewBreakpoint() *Breakpoint {
 }
 
 // Block waits for Release. The first call records e and signals its arrival.
-func (h *Breakpoint) Block(e *fsmpb.Entry) {
-	h.once.Do(func() {
-		h.Entry = e
-		close(h.Arrived)
+func (b *Breakpoint) Block(e *fsmpb.Entry) {
+	b.once.Do(func() {
+		b.Entry = e
+		close(b.Arrived)
 	})
-	<-h.open
+	<-b.open
 }
 
 // Release unblocks all current and future calls of Block.
-func (h *Breakpoint) Release() { close(h.open) }
+func (b *Breakpoint) Release() { close(b.open) }
 
 // Await waits for the first call of Block.
-func (h *Breakpoint) Await(t *testing.T, what string) {
+func (b *Breakpoint) Await(t *testing.T, what string) {
 	t.Helper()
 	select {
-	case <-h.Arrived:
+	case <-b.Arrived:
 	case <-time.After(30 * time.Second):
 		t.Fatalf("no %s within 30 s", what)
 	}
+}
+
+// WritesTo reports whether the entry changes the key.
+func WritesTo(e *fsmpb.Entry, key string) bool {
+	for _, op := range e.GetBatch().GetOps() {
+		switch k := op.Kind.(type) {
+		case *fsmpb.Op_Put:
+			if string(k.Put.Key) == key {
+				return true
+			}
+		case *fsmpb.Op_CompareAndSwap:
+			if string(k.CompareAndSwap.Key) == key {
+				return true
+			}
+		case *fsmpb.Op_Add:
+			if string(k.Add.Key) == key {
+				return true
+			}
+		case *fsmpb.Op_Txn:
+			if len(k.Txn.Then) > 0 && string(k.Txn.Then[0].GetPut().GetKey()) == key {
+				return true
+			}
+		}
+	}
+	return false
 }

@@ -17,7 +17,7 @@ import (
 type Gated struct {
 	*nodetest.Cluster
 	t     *testing.T
-	Gates [4]Gate // of the three, and of one that a test adds
+	Gates [4]Gate // one per node, including a node that a test adds
 
 	mu     sync.Mutex // guards inside
 	inside [4]env.Inspector

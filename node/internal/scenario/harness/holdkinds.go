@@ -12,15 +12,15 @@ import (
 type Held struct {
 	node.Hold
 	Release     func(context.Context) error
-	ReleaseCopy func(context.Context) error // release of a copy of the handle
+	ReleaseCopy func(context.Context) error // releases a copy of the handle
 }
 
 // A HoldKind is one way to hold something in a shard.
 type HoldKind struct {
 	Name    string
-	Shared  bool // others may hold beside it
+	Shared  bool // several holders can coexist
 	Fenced  bool // ForceRelease can name it
-	Once    bool // a callback: it is given back once, by returning
+	Once    bool // a callback, which releases only once, by returning
 	Acquire func(ctx context.Context, s *node.Shard, name string) (Held, error)
 }
 

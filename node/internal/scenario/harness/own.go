@@ -34,7 +34,7 @@ type OwnCounter struct {
 	Mu      sync.Mutex // guards the fields below
 	Running map[int]int
 	Peak    map[int]int
-	ByShard map[int]int // by shard: callbacks that run
+	ByShard map[int]int // running callbacks per shard
 }
 
 // NewOwnCounter returns an OwnCounter with no callbacks.

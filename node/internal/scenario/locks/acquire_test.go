@@ -14,7 +14,7 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// wantUnknown is for an error that must not say that nothing was done.
+// wantUnknown checks that an error does not claim that nothing was done.
 func wantUnknown(t *testing.T, what string, err error) {
 	t.Helper()
 	harness.WantErr(t, what, err, node.ErrUnknown)

@@ -16,7 +16,8 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// terms records what callbacks of Lead did, and fails when two run at once under a trusted leadership, or tokens do not rise.
+// terms records the callbacks of Lead. It fails the test if two run at once under a valid
+// leadership, or if tokens do not rise.
 type terms struct {
 	mu      sync.Mutex // guards the fields below
 	running int

@@ -17,7 +17,8 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// Classes of methods. A method that may change the state of a shard is guarded, or gives something back, which no guard may refuse.
+// Classes of methods. A method that can change a shard's state is either guarded, or releases a
+// hold, which no guard may prevent.
 const (
 	local   = "local"
 	reads   = "reads"
@@ -25,7 +26,8 @@ const (
 	returns = "gives back"
 )
 
-// classes is what every exported method of a handle does. A new method must be entered here, and a guarded one tried below.
+// classes classifies every exported method of every handle. Add each new method here, and each
+// guarded one to writes too.
 func classes() map[any]map[string]string {
 	hold := func(more map[string]string) map[string]string {
 		for _, name := range []string{"Token", "Check", "Done", "Context"} {
@@ -50,7 +52,8 @@ func classes() map[any]map[string]string {
 	}
 }
 
-// writes are all guarded methods of a Shard, called so that they would change something.
+// writes returns a call of every guarded method of Shard, with arguments that would change
+// something.
 func writes(ctx context.Context, token node.Token) map[string]func(*node.Shard) error {
 	return map[string]func(*node.Shard) error{
 		"Put":    func(s *node.Shard) error { _, err := s.Put(ctx, "k", []byte("fenced"), nil); return err },
@@ -103,7 +106,7 @@ func writes(ctx context.Context, token node.Token) map[string]func(*node.Shard) 
 	}
 }
 
-// visible is what others see of a shard.
+// visible returns the state of a shard that other callers can see.
 func visible(t *testing.T, s *node.Shard) string {
 	t.Helper()
 	var b strings.Builder

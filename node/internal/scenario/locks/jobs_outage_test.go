@@ -11,7 +11,7 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// apart cuts all nodes off from each other, so that no shard has an owner.
+// apart partitions all nodes from each other, so that no shard has an owner.
 func apart(c *nodetest.Cluster) {
 	for i := range c.Len() {
 		c.Isolate(i)

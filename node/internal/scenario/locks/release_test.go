@@ -12,7 +12,7 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// patientSessions makes sessions outlast everything that a test does, and calls give up after a second.
+// patientSessions makes sessions outlast the test, and calls time out after a second.
 func patientSessions(_ int, c *node.Config) {
 	c.SessionTTL, c.RequestTimeout = 2*time.Minute, time.Second
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// queue lists the values of those who wait for a lock, first come first.
+// queue lists the values of a lock's waiters in arrival order.
 func queue(t *testing.T, s *node.Shard, name string) []string {
 	t.Helper()
 	for info, err := range s.Locks(harness.Within(t, 10*time.Second), name) {
@@ -38,7 +38,7 @@ func queue(t *testing.T, s *node.Shard, name string) []string {
 	return nil
 }
 
-// A waiter waits for a lock under its own name as value.
+// A waiter waits for a lock, with its own name as the value.
 type waiter struct {
 	name string
 	at   int
@@ -48,7 +48,7 @@ type waiter struct {
 	done chan struct{}
 }
 
-// newWaiter makes the n-th waiter, at a node, to be hit by one kind of failure.
+// newWaiter creates the n-th waiter on a node and assigns it one kind of failure.
 func newWaiter(t *testing.T, c *nodetest.Cluster, n, at int, fate string) *waiter {
 	w := &waiter{name: fmt.Sprintf("%03d-%s", n, fate), at: at, done: make(chan struct{})}
 	s := c.Node(at).ShardAt(1)

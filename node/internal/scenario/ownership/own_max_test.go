@@ -15,7 +15,7 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// waiting are the shards that some node's Status says to wait for a place.
+// waiting returns the shards that any node's Status lists as waiting for a slot.
 func waiting(c *nodetest.Cluster) (shards []int) {
 	for _, n := range c.Nodes() {
 		for _, s := range n.Status().Shards {
@@ -172,7 +172,7 @@ func TestOwnOptions_Max_SlowCallback(t *testing.T) {
 	})
 }
 
-// hanging has some of the nodes' first callbacks hang, and counts the others.
+// hanging blocks the first callback on some nodes, and counts the other callbacks.
 type hanging struct {
 	*runs
 	goOn chan struct{}

@@ -25,7 +25,8 @@ type runs struct {
 
 func newRuns() *runs { return &runs{now: map[string]int{}, began: map[int][]node.Token{}} }
 
-// own returns a callback that runs until its context ends, and after a loss for linger longer.
+// own returns a callback that runs until its context ends. After a loss it keeps running for
+// linger.
 func (r *runs) own(i int, linger time.Duration) func(context.Context, node.Ownership) error {
 	return func(ctx context.Context, o node.Ownership) error {
 		r.enter(i, o)

@@ -10,8 +10,9 @@ import (
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 )
 
-// takeoverBound is how long a shard may be without an owner, and so without anybody who ends its sessions, while its leader cannot own it: five
-// election timeouts, the last claim, the change of leaders, and the next claim.
+// takeoverBound is how long a shard may have no owner, and so expire no sessions, while its leader
+// cannot claim it. It covers five election timeouts, the last claim, the change of leader and the
+// next claim.
 const takeoverBound = 12 * time.Second
 
 // A Raft leader that cannot claim the shard retries and then transfers leadership. Another node

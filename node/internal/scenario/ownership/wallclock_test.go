@@ -15,14 +15,15 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// walls are the wall clocks of nodes, off by as much as the test says.
+// walls holds the offset of each node's wall clock.
 type walls [5]atomic.Int64
 
 func (w *walls) env(i int, e *env.Env) {
 	e.Wall = func() time.Time { return time.Now().Add(time.Duration(w[i].Load())) }
 }
 
-// step steps every clock, every 200 ms until ctx ends, to an hour or a month ahead or behind, or to the right time.
+// step sets every clock an hour or a month ahead or behind, or to the right time, every 200 ms
+// until ctx ends.
 func (w *walls) step(ctx context.Context) {
 	const month = 30 * 24 * time.Hour
 	rng := rand.New(rand.NewPCG(39, 1))

@@ -18,7 +18,8 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// receivingFS tells of each state that begins to arrive, which waits for that call.
+// receivingFS calls a function whenever a snapshot starts to arrive. The transfer waits for that
+// call.
 type receivingFS struct {
 	raftvfs.FS
 	begins func()

@@ -16,7 +16,8 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// awaitReplicas waits until every shard has so many replicas, and all that run agree.
+// awaitReplicas waits until all running nodes agree that every shard has the given number of
+// replicas.
 func awaitReplicas(c *nodetest.Cluster, want int) {
 	c.Await(fmt.Sprintf("%d replicas of each shard", want), harness.Throttle(func() bool {
 		for _, n := range c.Nodes() {

@@ -119,7 +119,7 @@ func TestRemove_WithoutMajority(t *testing.T) {
 	})
 }
 
-// wantRemoved waits until the node has ended because it was removed.
+// wantRemoved waits until the node has stopped because it was removed.
 func wantRemoved(t *testing.T, n *node.Node) {
 	t.Helper()
 	select {

@@ -42,7 +42,8 @@ func TestReplicas_StayDuringRollingRestart(t *testing.T) {
 	})
 }
 
-// writeAll has clients write, read and lock through any node that runs, until stop is called, and holds what they saw to be linearizable.
+// writeAll runs clients that write, read and lock through any running node until stop is called. It
+// checks that their history is linearizable.
 func writeAll(t *testing.T, c *nodetest.Cluster) (stop func()) {
 	h := c.History()
 	ctx, cancel := context.WithCancel(t.Context())

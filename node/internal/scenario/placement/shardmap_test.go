@@ -14,7 +14,7 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// mapOwner is the node that owns the shard map.
+// mapOwner returns the node that owns the shard map.
 func mapOwner(c *nodetest.Cluster) int {
 	return slices.IndexFunc(c.Nodes(), func(n *node.Node) bool { return n.Status().Shards[0].Owned })
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 )
 
-// hearsay is for a test that waits for what processes say.
+// hearsay lets a test wait for the output of child processes.
 type hearsay struct {
 	t        *testing.T
 	patience time.Duration
@@ -31,7 +31,7 @@ func newHearsay(t *testing.T, patience time.Duration) *hearsay {
 	return &hearsay{t: t, patience: patience, news: make(chan struct{}, 1)}
 }
 
-// tell has until ask again.
+// tell makes until evaluate its condition again.
 func (h *hearsay) tell() {
 	select {
 	case h.news <- struct{}{}:
@@ -39,7 +39,7 @@ func (h *hearsay) tell() {
 	}
 }
 
-// until waits until ok, which is asked under the mutex after each news.
+// until waits until ok returns true. It calls ok under the mutex after each line of output.
 func (h *hearsay) until(what string, ok func() bool) {
 	h.t.Helper()
 	limit := time.After(h.patience)
@@ -61,14 +61,14 @@ func (h *hearsay) until(what string, ok func() bool) {
 	}
 }
 
-// What a process of a crew is told beside its name.
+// Environment variables that configure a process of a crew.
 const (
 	crewDir  = "OARLOCK_TEST_CREW_DIR"
 	crewHost = "OARLOCK_TEST_CREW_HOST" // it listens there
 	crewJoin = "OARLOCK_TEST_CREW_JOIN" // addresses, separated by commas
 )
 
-// openInCrew opens the node of a process of a crew, and says "open UUID address".
+// openInCrew opens the node of a process of a crew, and prints "open UUID address".
 func openInCrew(ctx context.Context, c node.Config) (*node.Node, error) {
 	c.Dir, c.Bind, c.Bootstrap, c.Logger = os.Getenv(crewDir), os.Getenv(crewHost)+":0", 3, hclog.NewNullLogger()
 	if join := os.Getenv(crewJoin); join != "" {
@@ -82,7 +82,7 @@ func openInCrew(ctx context.Context, c node.Config) (*node.Node, error) {
 	return n, nil
 }
 
-// A crew is some processes with a node each, which keep their directories when they are started again.
+// A crew is a group of processes with one node each. They keep their directories across restarts.
 type crew struct {
 	*hearsay
 	host  string // a loopback address of its own: on another a node of another test may get the port of one that is gone, and be taken for it
@@ -94,7 +94,8 @@ type crew struct {
 	addrs []string // "" until the node is open
 }
 
-// newCrew makes a crew of n processes, of which none runs. Those that run when the test is over are ended.
+// newCrew creates a crew of n processes without starting them. Processes that still run at the end
+// of the test are stopped.
 func newCrew(t *testing.T, n int, patience time.Duration) *crew {
 	host := "127.0.0.1"
 	if runtime.GOOS == "linux" { // others have no more than one without set-up
@@ -115,7 +116,8 @@ func newCrew(t *testing.T, n int, patience time.Duration) *crew {
 	return c
 }
 
-// start starts process i as what the variable says, again where it ended and under another name, and waits until its node is open.
+// start starts process i in the role that the variable what selects, in its old directory and under
+// a new name. It waits until the node is open.
 func (c *crew) start(i, life int, what string, hear func(i int, line string), environment ...string) {
 	c.t.Helper()
 	c.mu.Lock()
@@ -127,5 +129,5 @@ func (c *crew) start(i, life int, what string, hear func(i int, line string), en
 	c.until("a process to open its node", func() bool { return c.addrs[i] != "" })
 }
 
-// openedLocked notes what openInCrew says.
+// openedLocked records the line that openInCrew prints.
 func (c *crew) openedLocked(i int, said string) { c.ids[i], c.addrs[i], _ = strings.Cut(said, " ") }

@@ -13,14 +13,15 @@ import (
 	"github.com/oarlock/oarlock/node"
 )
 
-// keeperFrom tells a keeper the first revision that its watch is to tell.
+// keeperFrom gives a keeper the revision at which its watch starts.
 const keeperFrom = "OARLOCK_TEST_KEEPER_FROM"
 
 // keeperKeys is how many keys all keepers write to.
 const keeperKeys = 5
 
-// A keeper is a node with replicas that writes, reads and watches the same few records as its like, and says what it is told. Times are since the
-// machine's boot: a write and a read have begun at or after the first and were over at or before the second.
+// A keeper is a node with replicas that writes, reads and watches the same few records as the other
+// keepers, and prints the results. Times count from the machine's boot. An operation began no
+// earlier than its first time and ended no later than its second.
 type keeper struct {
 	name string
 	s    *node.Shard
@@ -28,8 +29,10 @@ type keeper struct {
 	mu sync.Mutex // guards its stdout
 }
 
-// beKeeper says "open UUID address", and then "write key revision value begun over" for each write that was acknowledged, the same of each read, which may have
-// found revision 0, "event key revision value" of each change, "owns" when it has become the shard's owner, and "fault" of what must not be. Every value is written once.
+// beKeeper prints "open UUID address". It then prints "write key revision value begun over" for
+// each acknowledged write, and a line of the same form for each read, where the revision may be 0.
+// It prints "event key revision value" for each change, "owns" when it becomes the shard's owner,
+// and "fault" for each violation. Every value is written once.
 func beKeeper(ctx context.Context, name string) error {
 	n, err := openInCrew(ctx, node.Config{Name: name, Shards: 1})
 	if err != nil {
@@ -51,7 +54,7 @@ func beKeeper(ctx context.Context, name string) error {
 	return n.Close()
 }
 
-// ended is nil if the end of ctx explains an error.
+// ended returns nil if the end of ctx explains the error.
 func ended(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return nil
@@ -59,7 +62,7 @@ func ended(ctx context.Context, err error) error {
 	return err
 }
 
-// say prints a line at once, whole or, if the process is killed, not at all.
+// say prints a line unbuffered and atomically, so a killed process leaves no partial line.
 func (k *keeper) say(args ...any) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -99,7 +102,7 @@ func (k *keeper) read(ctx context.Context) {
 	}
 }
 
-// rest pauses between two operations, and tells of an error that neither kills nor pauses explain.
+// rest pauses between two operations, and reports an error that kills and pauses do not explain.
 func (k *keeper) rest(ctx context.Context, err error) {
 	if err != nil && ctx.Err() == nil && !errors.Is(err, node.ErrNoQuorum) && !errors.Is(err, node.ErrUnknown) {
 		k.say("fault", fmt.Sprintf("%q", err))

@@ -16,7 +16,8 @@ import (
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 )
 
-// keepers are three processes with a shard of config among them, and what they said. All of it is kept, whoever is killed.
+// keepers is three processes that share a shard of records, with all their output, including that
+// of killed processes.
 type keepers struct {
 	*crew
 
@@ -28,7 +29,7 @@ type keepers struct {
 	ops    []said
 }
 
-// said is a write or a read, or, without times, an event.
+// said is a reported write or read, or an event, which has no times.
 type said struct {
 	key, value  string
 	rev         node.Revision
@@ -41,7 +42,7 @@ func newKeepers(t *testing.T) *keepers {
 	return &keepers{crew: newCrew(t, n, time.Minute), writes: make([]int, n), last: make([]node.Revision, n), log: map[node.Revision]said{}}
 }
 
-// start starts keeper i, which is to go on with its watch.
+// start starts keeper i, which resumes its watch.
 func (k *keepers) start(i, life int) {
 	k.t.Helper()
 	k.mu.Lock()
@@ -81,7 +82,8 @@ func (k *keepers) hear(i int, line string) {
 	k.tell()
 }
 
-// eventLocked notes what a watch told: each revision, since nothing else is written, once and in order, over all lives of its keeper, and the same to all.
+// eventLocked records a watch event. Nothing else is written, so every keeper must report every
+// revision once and in order, across restarts, and all keepers must agree.
 func (k *keepers) eventLocked(i int, x said) {
 	if x.rev != k.last[i]+1 {
 		k.t.Errorf("keeper %d was told of revision %d after %d", i, x.rev, k.last[i])
@@ -93,7 +95,7 @@ func (k *keepers) eventLocked(i int, x said) {
 	k.log[x.rev] = x
 }
 
-// untilAllWrite waits until each keeper has written a little more, and has been told of all that there is now.
+// untilAllWrite waits until each keeper has written a little more and has seen all changes so far.
 func (k *keepers) untilAllWrite() {
 	k.t.Helper()
 	k.mu.Lock()
@@ -109,7 +111,7 @@ func (k *keepers) untilAllWrite() {
 	})
 }
 
-// victim is the shard's owner, or one that is not.
+// victim picks the shard's owner or another keeper.
 func (k *keepers) victim(owner bool) int {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -119,7 +121,7 @@ func (k *keepers) victim(owner bool) int {
 	return (k.owner + 1) % len(k.lives)
 }
 
-// check compares what was acknowledged and read until now with what the watches were told.
+// check compares the acknowledged writes and the reads so far with the watch events.
 func (k *keepers) check() {
 	k.t.Helper()
 	k.mu.Lock()
@@ -145,7 +147,8 @@ func (k *keepers) check() {
 	k.t.Logf("%d revisions, %d operations", len(k.log), len(ops))
 }
 
-// checkOrder checks that no operation on a key goes back behind one that was over before it began.
+// checkOrder checks that no operation on a key sees an older revision than an operation that ended
+// before it began.
 func checkOrder(t *testing.T, ops []said) {
 	t.Helper()
 	over := slices.Clone(ops)

@@ -15,7 +15,8 @@ import (
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 )
 
-// What this test binary is instead of its tests, as a process that a test has started: the variable's value is the address to join, or anything.
+// Environment variables that make this test binary play a role instead of running tests. The value
+// is the address to join or the node's name.
 const (
 	holderJoin = "OARLOCK_TEST_HOLDER"
 	keeperName = "OARLOCK_TEST_KEEPER"
@@ -40,14 +41,15 @@ func TestMain(m *testing.M) {
 	harness.Main(m)
 }
 
-// A selfProc is one life of a process of this test binary.
+// A selfProc is one child process that runs this test binary.
 type selfProc struct {
 	cmd   *exec.Cmd
 	stdin io.Closer
 	heard chan struct{} // closed when all that it said was heard
 }
 
-// startSelf starts a process that the environment makes something else than tests. Each line that it says is given to hear.
+// startSelf starts this binary in the role that the environment selects, and passes each line of
+// its output to hear.
 func startSelf(t *testing.T, hear func(line string), environment ...string) *selfProc {
 	t.Helper()
 	self, err := os.Executable()
@@ -82,7 +84,7 @@ func (p *selfProc) signal(t *testing.T, s os.Signal) {
 	}
 }
 
-// end has the process end, also when it is stopped, and waits for it.
+// end makes the process exit, even if a signal has stopped it, and waits for it.
 func (p *selfProc) end() error {
 	_ = p.cmd.Process.Signal(syscall.SIGCONT)
 	p.stdin.Close()

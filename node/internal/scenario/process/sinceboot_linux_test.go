@@ -6,7 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// sinceBoot is the machine's own clock, which all processes read alike. Each node's clock begins where it found that one when it started, which may be milliseconds off on a busy machine.
+// sinceBoot reads the machine's boot clock, which is the same in all processes. A node's own clock
+// starts from that clock, but may be milliseconds off on a busy machine.
 func sinceBoot() time.Duration {
 	var t unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &t); err != nil {

@@ -4,5 +4,6 @@ package process_test
 
 import "time"
 
-// sinceBoot is a clock that all processes read alike: here the date, which somebody may set.
+// sinceBoot reads a clock that is the same in all processes. Outside Linux that is the wall clock,
+// which can be stepped.
 func sinceBoot() time.Duration { return time.Duration(time.Now().UnixNano()) }

@@ -18,7 +18,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 )
 
-// The environment that makes this test binary a process which holds a lock, over and over, and says when.
+// Environment variables that configure a process which repeatedly holds a lock and prints when.
 const (
 	holderDir  = "OARLOCK_TEST_HOLDER_DIR"
 	holderBusy = "OARLOCK_TEST_HOLDER_BUSY" // not empty: it also computes without end, on its only CPU
@@ -27,8 +27,9 @@ const (
 // holderTTL is the TTL of the holders' locks.
 const holderTTL = time.Second
 
-// beHolder takes the lock, prints "grant token time" after each grant and "write token time" for each check that was well, where the time, since the
-// machine's boot, is of before the check; until ctx ends.
+// beHolder keeps taking the lock until ctx ends. It prints "grant token time" after each grant, and
+// "write token time" after each successful check. The time counts from the machine's boot and is
+// read before the check.
 func beHolder(ctx context.Context, join string) error {
 	if os.Getenv(holderBusy) != "" {
 		runtime.GOMAXPROCS(1)
@@ -67,7 +68,7 @@ func beHolder(ctx context.Context, join string) error {
 	return nil
 }
 
-// holders are the processes that compete for the lock, and what they said.
+// holders is the processes that compete for the lock, with their output.
 type holders struct {
 	*hearsay
 	procs []*selfProc
@@ -77,7 +78,8 @@ type holders struct {
 	high   node.Token // the last grant
 }
 
-// grantSeen is a grant: to whom, when at the latest, and the last instant at which a check of it was begun that was well.
+// grantSeen records a grant: its holder, its latest possible time, and the start of its last
+// successful check.
 type grantSeen struct {
 	to        int
 	at, wrote time.Duration
@@ -118,7 +120,7 @@ func (h *holders) hear(i int, line string) {
 	h.tell()
 }
 
-// awaitWriter waits until whoever got the lock last writes, and returns who.
+// awaitWriter waits until the latest holder writes, and returns that holder.
 func (h *holders) awaitWriter() (i int, token node.Token) {
 	h.t.Helper()
 	h.mu.Lock()
@@ -134,7 +136,7 @@ func (h *holders) awaitWriter() (i int, token node.Token) {
 	return i, token
 }
 
-// check compares all grants: no check of an earlier one was well after a later one had been granted.
+// check verifies that no check of an earlier grant succeeded after a later grant was made.
 func (h *holders) check() {
 	h.t.Helper()
 	h.mu.Lock()
@@ -148,7 +150,7 @@ func (h *holders) check() {
 	}
 }
 
-// handedOn says whether both had the lock, and one of them again.
+// handedOn reports whether both processes have held the lock, and one of them more than once.
 func (h *holders) handedOn() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()

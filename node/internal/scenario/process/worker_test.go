@@ -16,9 +16,11 @@ import (
 
 const workerShards = 16
 
-// beWorker works on each shard that it owns: it counts, in a record of the shard that only the owner writes. It says "open UUID address", "ready", and "did shard token
-// time sum" for each time that it counted, where the time, since the machine's boot, is of before a check of the ownership that was well; "whole UUIDs", with the nodes that
-// have replicas, now and then while none is to be moved; and "fault" of what must not be. It ends as a rollout ends a process.
+// beWorker increments a counter in each shard that it owns; only the owner writes that record. It
+// prints "open UUID address", "ready", and "did shard token time sum" for each increment. The time
+// counts from the machine's boot and is read before a successful check of the ownership. While no
+// replica needs to move, it regularly prints "whole UUIDs" with the nodes that have replicas. It
+// prints "fault" for each violation, and shuts down gracefully, as in a rollout.
 func beWorker(ctx context.Context, name string) error {
 	n, err := openInCrew(ctx, node.Config{Name: name, Shards: workerShards, ReplaceAfter: 10 * time.Second})
 	if err != nil {
@@ -58,7 +60,7 @@ func beWorker(ctx context.Context, name string) error {
 	return n.Shutdown(leave)
 }
 
-// sayWhole says it each second that it is so.
+// sayWhole prints the "whole" line every second while no replica needs to move.
 func sayWhole(ctx context.Context, n *node.Node) {
 	for ctx.Err() == nil {
 		if moves, err := n.Plan(ctx); err == nil && len(moves) == 0 {

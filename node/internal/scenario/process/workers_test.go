@@ -15,7 +15,8 @@ import (
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 )
 
-// workers are processes that share sixteen shards, and what they said. All of it is kept, whoever is killed.
+// workers is the processes that share sixteen shards, with all their output, including that of
+// killed processes.
 type workers struct {
 	*crew
 
@@ -28,7 +29,7 @@ type workers struct {
 	count int
 }
 
-// A stint is what was done on a shard under one token: the first and the last of the times and of the sums.
+// A stint is the work on a shard under one token: its first and last times and sums.
 type stint struct {
 	by          int
 	begun, over time.Duration
@@ -78,7 +79,7 @@ func (w *workers) hear(i int, line string) {
 	w.tell()
 }
 
-// didLocked notes one count. Within a stint times and sums only rise.
+// didLocked records one increment. Within a stint, times and sums only rise.
 func (w *workers) didLocked(i, shard int, token node.Token, at time.Duration, sum int64) {
 	w.count++
 	s, ok := w.done[shard][token]
@@ -92,7 +93,7 @@ func (w *workers) didLocked(i, shard int, token node.Token, at time.Duration, su
 	w.done[shard][token], w.high[shard] = s, max(w.high[shard], token)
 }
 
-// untilAllWorked waits until work was begun on every shard from now on.
+// untilAllWorked waits until every shard has work that began after this call.
 func (w *workers) untilAllWorked() {
 	w.t.Helper()
 	now := sinceBoot()
@@ -106,7 +107,8 @@ func (w *workers) untilAllWorked() {
 	})
 }
 
-// replace has worker i come back as another node, without its disk. What it had is made anew elsewhere, and no further node may be lost before.
+// replace restarts worker i as a new node without its disk. No other node may be lost until its
+// replicas are re-replicated.
 func (w *workers) replace(i, life int) {
 	w.t.Helper()
 	w.until("replicas on nodes that live", func() bool { return w.whole })
@@ -119,7 +121,8 @@ func (w *workers) replace(i, life int) {
 	w.start(i, life)
 }
 
-// check compares the stints on each shard: of two tokens the older one's was over before the other's began, in time and in what was counted.
+// check verifies for each shard that the stint of an older token ended before the next began, both
+// in time and in the sums.
 func (w *workers) check() {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -19,7 +19,7 @@ import (
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 
-// A barredEndpoint can open no connections to one address, if that is set.
+// A barredEndpoint cannot dial one address, if that is set.
 type barredEndpoint struct {
 	*memnet.Endpoint
 	from *atomic.Pointer[string]
@@ -32,7 +32,7 @@ func (b barredEndpoint) Dial(ctx context.Context, p transport.Proto, addr string
 	return b.Endpoint.Dial(ctx, p, addr)
 }
 
-// barring has node i open no connections to the address in barred[i].
+// barring stops node i from dialling the address in barred[i].
 func barring(barred *[3]atomic.Pointer[string]) func(i int, e *env.Env) {
 	return func(i int, e *env.Env) {
 		listen := e.Listen

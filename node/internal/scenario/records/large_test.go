@@ -139,7 +139,8 @@ func TestOwnership_LargeValuesOfManyShards(t *testing.T) {
 	})
 }
 
-// stuckShards has the large entries of some shards come to nothing, as while a majority of their replicas has yet to catch up.
+// stuckShards makes the large entries of some shards fail, as they do while a quorum of replicas is
+// still catching up.
 type stuckShards struct {
 	mu     sync.Mutex // guards shards
 	shards []int

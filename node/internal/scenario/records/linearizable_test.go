@@ -17,13 +17,13 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// store is three keys and a counter, as a model: an absent key is empty.
+// store models three keys and a counter. An absent key is empty.
 type store struct {
 	keys    [3]string
 	counter int64
 }
 
-// step is one operation on the store and what it came to.
+// step is one operation on the store, with its outcome.
 type step struct {
 	kind    string
 	k       int
@@ -35,7 +35,8 @@ type step struct {
 	unknown bool
 }
 
-// next are the stores that may follow s; none: the step cannot have had this outcome there.
+// next returns the states that can follow s. It returns none if the step cannot have this outcome
+// in s.
 func (s store) next(x step) []any {
 	after := s
 	switch x.kind {
@@ -218,7 +219,7 @@ func linearizable(t *testing.T, c *nodetest.Cluster, seed uint64) {
 	}
 }
 
-// trouble kills, pauses and cuts off owners for a while.
+// trouble kills, pauses and partitions owners for a while.
 func trouble(c *nodetest.Cluster, r *rand.Rand) {
 	for range 5 {
 		owner := c.AwaitOwner(1)

@@ -13,7 +13,8 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// A slowReader watches and stops reading once it has heard so many events, until it is let go on. What it hears it keeps in a copy.
+// A slowReader copies what it watches, and pauses after a number of events until the test resumes
+// it.
 type slowReader struct {
 	at     int // stops before it takes this event
 	stands chan struct{}
@@ -62,7 +63,7 @@ func (r *slowReader) hear(e node.Event, err error) {
 	r.last = max(r.last, e.Revision)
 }
 
-// await waits until the copy is what a listing says.
+// await waits until the copy equals a listing.
 func (r *slowReader) await(t *testing.T, what string, s *node.Shard) {
 	t.Helper()
 	deadline := time.Now().Add(30 * time.Second)

@@ -12,7 +12,7 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// remoteWriter is the owner of shard 1, and another node that has a session there.
+// remoteWriter returns the owner of shard 1, and another node that has a session with that shard.
 func remoteWriter(t *testing.T, c *nodetest.Cluster) (owner, writer int) {
 	t.Helper()
 	owner = c.AwaitOwner(1)

@@ -14,14 +14,15 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// second is what an iterator ends with.
+// second returns the error that ends an iterator.
 func second[T any](seq func(yield func(T, error) bool)) (err error) {
 	for _, err = range seq {
 	}
 	return err
 }
 
-// blocking are all public calls that wait for a shard, on n without a majority. The holds were made before.
+// blocking returns every public call that waits for a shard, for a node without a quorum. The holds
+// were acquired earlier.
 func blocking(n *node.Node, l, l2 *node.Lock, p *node.Permit, e, e2, e3 *node.Leadership, x *node.Session) map[string]func(context.Context) error {
 	s := n.ShardAt(1)
 	lock := func(_ *node.Lock, err error) error { return err }

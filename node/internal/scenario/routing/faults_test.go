@@ -261,8 +261,8 @@ func TestFailover_IsBounded(t *testing.T) {
 	})
 }
 
-// failover kills the owner after a while and returns how long the next write, read and grant of a lock that it held took. Then it starts it
-// again.
+// failover kills the owner after a while, and returns the time until the next write, the next read
+// and the next grant of the owner's lock. It then restarts the node.
 func failover(t *testing.T, c *nodetest.Cluster, after time.Duration) (took [3]time.Duration) {
 	owner := c.AwaitOwner(1)
 	s := c.Node((owner + 1) % 3).ShardAt(1)

@@ -163,7 +163,7 @@ func TestNode_Forward_Once(t *testing.T) {
 	})
 }
 
-// cutConn breaks, or goes silent, once the server has something to say.
+// cutConn breaks or goes silent as soon as the server writes.
 type cutConn struct {
 	net.Conn
 	silent bool

@@ -14,7 +14,8 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// remoteCluster is a cluster of three that hold all replicas, with indexes 0 to 2, and five that hold none.
+// remoteCluster has three nodes with all the replicas, at indexes 0 to 2, and five nodes without
+// replicas.
 func remoteCluster(t *testing.T, f func(t *testing.T, c *nodetest.Cluster, remote []int)) {
 	t.Helper()
 	harness.InBubble(t, func(t *testing.T) {

@@ -18,7 +18,7 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// A web is HTTP in memory between the nodes of a bubble, and their clients.
+// A web carries in-memory HTTP between the nodes of a bubble and their clients.
 type web struct {
 	nodetest.Web
 	t    *testing.T
@@ -44,7 +44,7 @@ func hostOf(i int) string { return fmt.Sprintf("web-%d:80", i) }
 // tagged sets the tag of every node.
 func tagged(i int, c *node.Config) { c.Tags = map[string]string{"http": hostOf(i)} }
 
-// transport is one for a node or a client.
+// transport returns an HTTP transport for a node or a client.
 func (w *web) transport() *http.Transport {
 	t := &http.Transport{DialContext: w.DialContext, ExpectContinueTimeout: time.Hour}
 	w.ends = append(w.ends, t.CloseIdleConnections)
@@ -72,7 +72,8 @@ func (w *web) serve(i int, h http.Handler, cut func(net.Conn) net.Conn) (stop fu
 	return stop
 }
 
-// newWeb serves h by Forward on each node of the cluster, until the test ends, behind a handler that cuts /p off the path. All requests have the key "k".
+// newWeb serves h through Forward on every node until the test ends, behind a handler that strips
+// /p from the path. All requests have the key "k".
 func newWeb(t *testing.T, c *nodetest.Cluster, h http.HandlerFunc) *web {
 	w := &web{t: t}
 	t.Cleanup(func() {
@@ -98,7 +99,7 @@ type answer struct {
 	header http.Header
 }
 
-// ask sends a request to node i, over a connection of its own. A body of "" is none.
+// ask sends a request to node i over a new connection. An empty string means no body.
 func (w *web) ask(i int, method, path, body string, header ...string) answer {
 	ctx := httptrace.WithClientTrace(harness.Within(w.t, time.Minute), &httptrace.ClientTrace{Got1xxResponse: func(status int, _ textproto.MIMEHeader) error {
 		w.t.Errorf("%s %s: the client got a %d that it did not ask for", method, path, status)

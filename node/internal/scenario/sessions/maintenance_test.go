@@ -12,8 +12,8 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// readSlowly reads listings, locks and changes of the shard until ctx ends, by several readers that wait 5 s after what they get first, with
-// what they read from open.
+// readSlowly reads the shard's listings, locks and changes until ctx ends. Several readers each
+// wait 5 s after their first item, and so keep their iterators open.
 func readSlowly(ctx context.Context, t *testing.T, s *node.Shard, wg *sync.WaitGroup) {
 	wait := func() {
 		select {

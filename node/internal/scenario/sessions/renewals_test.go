@@ -13,7 +13,8 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// stopMajority pauses all replicas of a cluster of three but the shard's owner, so that nothing is committed, and resumes them after d.
+// stopMajority pauses the two nodes that do not own the shard, so that nothing commits, and resumes
+// them after d.
 func stopMajority(c *nodetest.Cluster, owner int, d time.Duration) {
 	for _, i := range []int{(owner + 1) % 3, (owner + 2) % 3} {
 		c.Pause(i)

@@ -14,7 +14,7 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// sizes are the largest entries that were proposed.
+// sizes records the largest entries that were proposed.
 type sizes struct {
 	mu              sync.Mutex // guards the fields below
 	bytes, sessions int

@@ -147,7 +147,7 @@ func TestTTL_CountsAcrossShortOwnerships(t *testing.T) {
 	})
 }
 
-// meanwhile does something every 20 s until a lock is free, or four minutes have passed.
+// meanwhile calls a function every 20 s until a lock is free or four minutes have passed.
 func meanwhile(free <-chan time.Duration, do func()) {
 	for range 12 {
 		select {
@@ -273,7 +273,8 @@ func TestLockOptions_Grace_GivenBackWhileCutOff(t *testing.T) {
 	})
 }
 
-// dieAndFail kills the holder of a lock, and what fail does while waiter waits for it. It returns how long that was.
+// dieAndFail kills the holder of a lock, and runs fail while waiter waits for the lock. It returns
+// the length of the wait.
 func dieAndFail(t *testing.T, c *nodetest.Cluster, holder int, waiter *node.Shard, fail func(free <-chan time.Duration)) time.Duration {
 	killed := time.Now()
 	c.Kill(holder)
