@@ -107,7 +107,7 @@ func allStacks() []byte {
 func inNode(stack string) bool {
 	const ours = "github.com/oarlock/oarlock/"
 	for line := range strings.SplitSeq(stack, "\n") {
-		if strings.Contains(line, "_test.") { // a function of an external test package
+		if strings.Contains(line, "_test.") || strings.HasPrefix(line, ours+"node/internal/scenario/") { // test code
 			continue
 		}
 		for _, p := range []string{ours + "node.", ours + "node/internal/", ours + "fsm", ours + "membership", ours + "transport",
