@@ -1,0 +1,108 @@
+package rig
+
+import (
+	"bytes"
+	"encoding/json"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+const workerDir = "node/internal/compat/worker"
+
+// Require skips the test unless OARLOCK_MIXED is set. Building a release needs the Git history and
+// takes too long for a plain go test. .ci/run sets the variable for all tests named TestMixed.
+func Require(t *testing.T) {
+	t.Helper()
+	if os.Getenv("OARLOCK_MIXED") == "" {
+		t.Skip("set OARLOCK_MIXED=1 to run released binaries")
+	}
+}
+
+// Releases returns the versions in .ci/releases, oldest first.
+func Releases(t *testing.T) (versions []string) {
+	t.Helper()
+	b, err := os.ReadFile(filepath.Join(root(t), ".ci", "releases"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line := range strings.Lines(string(b)) {
+		if fields := strings.Fields(line); len(fields) > 0 {
+			versions = append(versions, fields[0])
+		}
+	}
+	return versions
+}
+
+// BuildTree builds the worker against the working tree and returns the binary's path.
+func BuildTree(t *testing.T) string {
+	t.Helper()
+	return build(t, root(t), "tree")
+}
+
+// BuildRelease builds the working tree's worker against a release, with extra flags for go build,
+// and returns the binary's path.
+func BuildRelease(t *testing.T, version string, flags ...string) string {
+	t.Helper()
+	tree := root(t)
+	release := run(t, tree, filepath.Join(tree, ".ci", "checkout"), version)
+	replace := map[string]string{}
+	for _, dir := range []string{release, tree} {
+		err := fs.WalkDir(os.DirFS(dir), workerDir, func(name string, d fs.DirEntry, err error) error {
+			if err == nil && !d.IsDir() {
+				source := "" // hides the release's own worker
+				if dir == tree {
+					source = filepath.Join(tree, name)
+				}
+				replace[filepath.Join(release, name)] = source
+			}
+			return err
+		})
+		if err != nil && !os.IsNotExist(err) {
+			t.Fatal(err)
+		}
+	}
+	overlay := filepath.Join(t.TempDir(), "overlay.json")
+	if err := os.WriteFile(overlay, marshal(t, map[string]any{"Replace": replace}), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return build(t, release, version, append([]string{"-overlay", overlay}, flags...)...)
+}
+
+func build(t *testing.T, dir, name string, flags ...string) string {
+	t.Helper()
+	binary := filepath.Join(t.TempDir(), name)
+	args := append([]string{"build", "-buildvcs=false", "-ldflags=-w", "-o", binary}, flags...)
+	run(t, dir, "go", append(args, "./"+workerDir)...)
+	return binary
+}
+
+// root is the directory of the main module.
+func root(t *testing.T) string {
+	t.Helper()
+	return run(t, ".", "go", "list", "-m", "-f", "{{.Dir}}", "github.com/oarlock/oarlock")
+}
+
+func run(t *testing.T, dir, name string, args ...string) string {
+	t.Helper()
+	var stderr bytes.Buffer
+	cmd := exec.CommandContext(t.Context(), name, args...)
+	cmd.Dir, cmd.Stderr = dir, &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%v: %v\n%s", cmd, err, &stderr)
+	}
+	return strings.TrimSpace(string(out))
+}
+
+func marshal(t *testing.T, v any) []byte {
+	t.Helper()
+	b, err := json.Marshal(v)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
+}

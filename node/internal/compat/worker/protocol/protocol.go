@@ -1,0 +1,49 @@
+// Package protocol defines the JSON lines that the rig exchanges with a worker process.
+package protocol
+
+import (
+	"encoding/json"
+	"time"
+)
+
+// A Request asks a worker for one operation. The worker runs requests concurrently.
+type Request struct {
+	ID uint64
+	// Op names an operation of the worker, such as "put" or "lock".
+	Op string
+	// Key is the record key, lock name or job name. It also selects the shard.
+	Key   string
+	Value string
+	// TTL is the lifetime of a record, or of the session of a lock or job.
+	TTL       time.Duration
+	Ephemeral bool
+	// Wait bounds the wait for a lock. Zero only tries.
+	Wait time.Duration
+	// Token names a lock that the worker holds.
+	Token uint64
+	// Config is decoded into node.Config by "open". Unknown fields are errors.
+	Config json.RawMessage `json:",omitempty"`
+}
+
+// A Reply answers the request with the same ID.
+type Reply struct {
+	ID    uint64
+	Value string
+	// Number is a revision, a token or a sum, depending on the operation.
+	Number uint64
+	// Err is the error's text, and Kind its class. Both are empty on success.
+	Err  string
+	Kind Kind
+}
+
+// A Kind classifies an error.
+type Kind string
+
+// The classes of errors.
+const (
+	Unknown     Kind = "unknown"     // the operation may have taken effect
+	Unavailable Kind = "unavailable" // no effect: no quorum, a timeout or a closed node
+	Held        Kind = "held"        // another holder has the lock
+	Lost        Kind = "lost"        // the lock was lost
+	Failed      Kind = "failed"      // any other error
+)
