@@ -5,7 +5,6 @@ import (
 	"os"
 	"strings"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/oarlock/oarlock/transport"
@@ -19,7 +18,7 @@ func System() (*Env, error) {
 	}
 	return &Env{
 		Clock:  clock,
-		FS:     disk{vfs.Default},
+		FS:     systemDisk(),
 		BootID: bootID(),
 		Listen: func(bind, advertise string, log hclog.Logger) (transport.Transport, error) {
 			return transport.Listen(transport.Config{Bind: bind, Advertise: advertise, Logger: log})
