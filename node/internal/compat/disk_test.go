@@ -1,0 +1,222 @@
+package compat_test
+
+import (
+	"archive/zip"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/env"
+	"github.com/oarlock/oarlock/node/nodetest"
+)
+
+// The directories of a killed cluster of each release open with everything that was acknowledged.
+// Held locks stay held until their sessions expire, and tokens go on rising.
+func TestGolden_Cluster(t *testing.T) {
+	for _, file := range goldenFiles(t, "cluster.zip") {
+		t.Run(path.Base(path.Dir(file)), func(t *testing.T) {
+			z, err := zip.OpenReader(file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer z.Close()
+			var acked acknowledged
+			b, err := fs.ReadFile(z, "acknowledged.json")
+			if err := errors.Join(err, json.Unmarshal(b, &acked)); err != nil || len(acked.Records) == 0 {
+				t.Fatalf("read acknowledged.json: %d records, %v", len(acked.Records), err)
+			}
+			synctest.Test(t, func(t *testing.T) {
+				c := openGolden(t, z)
+				n := c.Node(0)
+				checkRecords(t, n, acked)
+				checkHeld(t, n, acked)
+				time.Sleep(goldenTTL + 15*time.Second)
+				checkExpired(t, n, acked)
+			})
+		})
+	}
+}
+
+// openGolden starts a cluster in memory on copies of the archived directories.
+func openGolden(t *testing.T, archive fs.FS) *nodetest.Cluster {
+	var dir string
+	c := nodetest.New(t, goldenNodes, &nodetest.Options{
+		Shards: goldenShards,
+		Config: func(_ int, c *node.Config) { dir = c.Dir },
+		Env: func(i int, e *env.Env) {
+			if err := extract(archive, fmt.Sprint("node-", i), e, dir); err != nil {
+				t.Fatal(err)
+			}
+		},
+	})
+	c.AwaitReady()
+	c.Await("node 0 knows all names", func() bool { return len(slices.Collect(c.Node(0).Members())) == goldenNodes })
+	return c
+}
+
+// extract copies a directory of the archive to a node's disk, where dragonboat's files have a file
+// system of their own.
+func extract(archive fs.FS, from string, e *env.Env, to string) error {
+	return fs.WalkDir(archive, from, func(name string, d fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		target := to + strings.TrimPrefix(name, from)
+		mkdir := e.FS.MkdirAll
+		create := func() (io.WriteCloser, error) { return e.FS.Create(target, vfs.WriteCategoryUnspecified) }
+		if strings.HasPrefix(name+"/", from+"/raft/") {
+			mkdir = e.RaftFS.MkdirAll
+			create = func() (io.WriteCloser, error) { return e.RaftFS.Create(target) }
+		}
+		if d.IsDir() {
+			return mkdir(target, 0o755)
+		}
+		b, err := fs.ReadFile(archive, name)
+		if err != nil {
+			return err
+		}
+		w, err := create()
+		if err != nil {
+			return err
+		}
+		_, err = w.Write(b)
+		return errors.Join(err, w.Close())
+	})
+}
+
+// checkRecords checks records, history and the completed job. It also pins the shard of each key.
+func checkRecords(t *testing.T, n *node.Node, acked acknowledged) {
+	ctx := t.Context()
+	for key, want := range acked.Records {
+		r, err := n.Shard(key).Get(ctx, key)
+		if got := (write{string(r.Value), uint64(r.Mod)}); err != nil || got != want {
+			t.Fatalf("record %s: got %v, %v, want %v", key, got, err, want)
+		}
+	}
+	if _, err := n.Shard(deletedKey).Get(ctx, deletedKey); !errors.Is(err, node.ErrNotFound) {
+		t.Errorf("deleted record: got %v, want ErrNotFound", err)
+	}
+
+	var changes []write
+	for e, err := range n.Shard(changedKey).History(ctx, changedKey) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		changes = append(changes, write{string(e.Record.Value), uint64(e.Revision)})
+	}
+	if slices.Reverse(changes); !slices.Equal(changes, acked.Changes) {
+		t.Errorf("history: got %v, want %v", changes, acked.Changes)
+	}
+
+	result, err := n.Shard(doneJob).RunOnce(ctx, doneJob, nil, func(context.Context, *node.Run) ([]byte, error) {
+		return []byte("ran again"), nil
+	})
+	if !errors.Is(err, node.ErrAlreadyDone) || string(result) != "result" {
+		t.Errorf("completed job: got %q, %v, want its result and ErrAlreadyDone", result, err)
+	}
+}
+
+// checkHeld checks what lasts until a TTL ends. The nodes start on another boot of their machines,
+// so they cannot know that the former holders are dead.
+func checkHeld(t *testing.T, n *node.Node, acked acknowledged) {
+	ctx := t.Context()
+	if r, err := n.Shard(expiringKey).Get(ctx, expiringKey); err != nil || r.TTL != goldenTTL {
+		t.Errorf("expiring record: got TTL %v, %v, want %v", r.TTL, err, goldenTTL)
+	}
+	if r, err := n.Shard(ephemeralKey).Get(ctx, ephemeralKey); err != nil || !r.Ephemeral {
+		t.Errorf("ephemeral record: got %+v, %v", r, err)
+	}
+	if _, err := n.Shard(heldLock).TryLock(ctx, heldLock, nil); !errors.Is(err, node.ErrHeld) {
+		t.Errorf("held lock: got %v, want ErrHeld", err)
+	}
+	var got []string
+	for l, err := range n.Shard(heldLock).Locks(ctx, heldLock) {
+		for _, h := range l.Holders {
+			got = append(got, fmt.Sprintf("%s %d %s %v", h.Member.Name, h.Token, h.Value, err))
+		}
+	}
+	for j, err := range n.Shard(runningJob).Jobs(ctx, runningJob) {
+		got = append(got, fmt.Sprintf("%s %d %v %v", j.Holder.Name, j.Token, j.State, err))
+	}
+	want := []string{
+		fmt.Sprintf("node-1 %d note <nil>", acked.LockToken),
+		fmt.Sprintf("node-2 %d running <nil>", acked.JobToken),
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("holders of the lock and the job: got %q, want %q", got, want)
+	}
+}
+
+func checkExpired(t *testing.T, n *node.Node, acked acknowledged) {
+	ctx := t.Context()
+	for _, key := range []string{expiringKey, ephemeralKey} {
+		if _, err := n.Shard(key).Get(ctx, key); !errors.Is(err, node.ErrNotFound) {
+			t.Errorf("record %s after its TTL: got %v, want ErrNotFound", key, err)
+		}
+	}
+	l, err := n.Shard(heldLock).TryLock(ctx, heldLock, nil)
+	if err != nil {
+		t.Fatalf("lock after its TTL: %v", err)
+	}
+	if uint64(l.Token()) <= acked.LockToken {
+		t.Errorf("lock: got token %d after %d", l.Token(), acked.LockToken)
+	}
+	_, err = n.Shard(runningJob).RunOnce(ctx, runningJob, nil, func(_ context.Context, r *node.Run) ([]byte, error) {
+		if r.Attempt() != 2 || uint64(r.Token()) <= acked.JobToken {
+			t.Errorf("interrupted job: got attempt %d, token %d, want attempt 2, a token above %d", r.Attempt(), r.Token(), acked.JobToken)
+		}
+		return nil, nil
+	})
+	if err != nil {
+		t.Errorf("interrupted job: %v", err)
+	}
+	last := acked.Records[changedKey].Revision
+	if rev, err := n.Shard(changedKey).Put(ctx, changedKey, nil, nil); err != nil || uint64(rev) <= last {
+		t.Errorf("put: got revision %d, %v, want one above %d", rev, err, last)
+	}
+}
+
+// Release 0.1.0 drops the fields of node.json that it does not know. A node at format 1 must
+// therefore write no other field, or a rollback would lose it.
+func TestNodeJSON_HasOnlyFormat1Fields(t *testing.T) {
+	known := strings.Fields(`format id incarnation boot_id boot_since founded refused started joined newest new
+		plan.id plan.cluster plan.format plan.shards plan.replicas plan.nodes plan.sets plan.proposer plan.layout`)
+	synctest.Test(t, func(t *testing.T) {
+		var disk vfs.FS
+		var dir string
+		c := nodetest.New(t, 1, &nodetest.Options{
+			Config: func(_ int, c *node.Config) { c.MaxFormat, dir = 1, c.Dir },
+			Env:    func(_ int, e *env.Env) { disk = e.FS },
+		})
+		c.AwaitSettled()
+		f, err := disk.Open(path.Join(dir, "node.json"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer f.Close()
+		var fields map[string]any
+		if err := json.NewDecoder(f).Decode(&fields); err != nil {
+			t.Fatal(err)
+		}
+		for name := range fields["plan"].(map[string]any) {
+			fields["plan."+name] = nil
+		}
+		for name := range fields {
+			if name != "plan" && !slices.Contains(known, name) {
+				t.Errorf("node.json has the field %q, which release 0.1.0 would drop", name)
+			}
+		}
+	})
+}

@@ -1,0 +1,105 @@
+package compat_test
+
+import (
+	"archive/zip"
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/oarlock/oarlock/node/internal/compat/rig"
+	"github.com/oarlock/oarlock/node/internal/compat/worker/protocol"
+)
+
+// What a golden cluster holds. Every release's archive must agree with these values.
+const (
+	goldenNodes  = 3
+	goldenShards = 2
+	goldenTTL    = time.Minute // of the sessions and of the expiring record
+
+	changedKey   = "changed"
+	deletedKey   = "deleted"
+	expiringKey  = "expiring"
+	ephemeralKey = "ephemeral"
+	heldLock     = "held"
+	doneJob      = "done"
+	runningJob   = "running"
+)
+
+// acknowledged is what the golden cluster told its client before it was killed.
+type acknowledged struct {
+	Records   map[string]write // the last write of each lasting key
+	Changes   []write          // of changedKey, oldest first
+	LockToken uint64           // of heldLock, which node-1 holds
+	JobToken  uint64           // of runningJob, which node-2 runs
+}
+
+type write struct {
+	Value    string
+	Revision uint64
+}
+
+// With OARLOCK_GOLDEN=VERSION, three processes of that release fill their directories and are
+// killed. The archive has the directories as the processes left them.
+func TestWriteGoldenCluster(t *testing.T) {
+	version := os.Getenv("OARLOCK_GOLDEN")
+	if version == "" {
+		t.Skip("set OARLOCK_GOLDEN to write the golden files of a release")
+	}
+	binary := rig.BuildRelease(t, version, "-tags=snapshots")
+	config := rig.Config{"Shards": goldenShards, "SessionTTL": goldenTTL}
+	c := rig.New(t, goldenNodes, binary, config)
+	acked := acknowledged{Records: map[string]write{}}
+	put := func(key, value string) write {
+		r := c.Must(len(acked.Records)%goldenNodes, protocol.Request{Op: "put", Key: key, Value: value})
+		acked.Records[key] = write{value, r.Number}
+		return acked.Records[key]
+	}
+	fill := func(records int) {
+		for range records {
+			put(fmt.Sprint("key/", len(acked.Records)), strings.Repeat("v", len(acked.Records)))
+		}
+		acked.Changes = append(acked.Changes, put(changedKey, fmt.Sprint("change ", len(acked.Changes))))
+	}
+
+	fill(100)
+	c.Must(0, protocol.Request{Op: "job", Key: doneJob, Value: "result"})
+	c.Must(0, protocol.Request{Op: "put", Key: deletedKey})
+	for i := range goldenNodes { // a restart moves the write-ahead log into tables
+		c.Stop(i)
+		c.Start(i, binary, config)
+		c.AwaitReady()
+	}
+	acked.LockToken = c.Must(1, protocol.Request{Op: "lock", Key: heldLock, Value: "note"}).Number
+	c.Must(0, protocol.Request{Op: "put", Key: expiringKey, TTL: goldenTTL})
+	fill(150) // enough for more snapshots, which then contain the lock
+	c.Must(0, protocol.Request{Op: "delete", Key: deletedKey})
+	c.Must(0, protocol.Request{Op: "put", Key: ephemeralKey, Ephemeral: true})
+	acked.JobToken = c.Must(2, protocol.Request{Op: "begin-job", Key: runningJob}).Number
+	fill(10)
+	for i := range goldenNodes {
+		c.Kill(i)
+	}
+	writeGolden(t, version, "cluster.zip", archive(t, c, acked))
+}
+
+func archive(t *testing.T, c *rig.Cluster, acked acknowledged) []byte {
+	t.Helper()
+	dir := t.TempDir()
+	b, err := json.Marshal(acked)
+	err = errors.Join(err, os.WriteFile(filepath.Join(dir, "acknowledged.json"), b, 0o644))
+	for i := range c.Len() {
+		err = errors.Join(err, os.CopyFS(filepath.Join(dir, fmt.Sprint("node-", i)), os.DirFS(c.Dir(i))))
+	}
+	var out bytes.Buffer
+	z := zip.NewWriter(&out)
+	if err := errors.Join(err, z.AddFS(os.DirFS(dir)), z.Close()); err != nil {
+		t.Fatal(err)
+	}
+	return out.Bytes()
+}
