@@ -121,7 +121,7 @@ func read(ctx context.Context, shard *node.Shard, prefix string, tags map[string
 		if t == nil {
 			t = newTable(tags)
 		}
-		if t.put(record); len(t.endpoints) > 0 {
+		if t.put(record); len(t.byKey) > 0 {
 			tables[name] = t
 		}
 	}

@@ -43,7 +43,7 @@ func (l *List) pick(exclude []string) (Instance, func(reachable bool), error) {
 	e := p.choose()
 	e.inFlight++
 	finished := false
-	return *e.instance(), func(reachable bool) {
+	return *e.instance, func(reachable bool) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		if finished {
@@ -67,11 +67,10 @@ type pool struct {
 
 func newPool(t *table, zone string, exclude []string) *pool {
 	const ownZone, otherZone, avoided = 0, 1, 2
-	p := &pool{endpoints: make([]*endpoint, 0, len(t.endpoints)), sums: make([]int, 0, len(t.endpoints))}
+	p := &pool{endpoints: make([]*endpoint, 0, len(t.visible)), sums: make([]int, 0, len(t.visible))}
 	now, best, total := time.Now(), avoided, 0
-	for _, e := range t.endpoints {
-		instance := t.visible(e)
-		if instance == nil || slices.Contains(exclude, e.addr) {
+	for _, e := range t.visible {
+		if slices.Contains(exclude, e.addr) {
 			continue
 		}
 		class := ownZone
@@ -80,14 +79,14 @@ func newPool(t *table, zone string, exclude []string) *pool {
 			if p.expires.IsZero() || e.avoidUntil.Before(p.expires) {
 				p.expires = e.avoidUntil
 			}
-		} else if zone != "" && instance.Zone != zone {
+		} else if zone != "" && e.instance.Zone != zone {
 			class = otherZone
 		}
 		if class < best {
 			best, total, p.endpoints, p.sums = class, 0, p.endpoints[:0], p.sums[:0]
 		}
 		if class == best {
-			total += instance.Weight
+			total += e.instance.Weight
 			p.endpoints, p.sums = append(p.endpoints, e), append(p.sums, total)
 		}
 	}
@@ -105,14 +104,14 @@ func (p *pool) choose() *endpoint {
 	total := p.sums[len(p.sums)-1]
 	first := p.at(rand.N(total))
 	a := p.endpoints[first]
-	weight := a.instance().Weight
+	weight := a.instance.Weight
 
 	point := rand.N(total - weight)
 	if point >= p.sums[first]-weight {
 		point += weight // Skip the range of the first draw.
 	}
 	b := p.endpoints[p.at(point)]
-	if b.inFlight*weight < a.inFlight*b.instance().Weight {
+	if b.inFlight*weight < a.inFlight*b.instance.Weight {
 		return b
 	}
 	return a

@@ -13,23 +13,23 @@ import (
 // next, and so does its count of calls.
 type endpoint struct {
 	addr          string
-	registrations []*registration // oldest first; never empty while the endpoint is in a table
+	registrations []*registration // oldest first
+	instance      *Instance       // of the newest registration; nil if the table's filter hides it
 
 	inFlight   int       // calls that were picked and are not done
 	avoidUntil time.Time // set after a failure to connect
 }
 
-func (e *endpoint) instance() *Instance { return &e.registrations[len(e.registrations)-1].Instance }
-
 // A table holds the registrations of one service, merged by address.
 type table struct {
-	tags      map[string]string // instances without these tags are hidden
-	endpoints []*endpoint       // sorted by address
-	byKey     map[string]*endpoint
+	tags    map[string]string // instances without these tags are hidden
+	byKey   map[string]*endpoint
+	byAddr  map[string]*endpoint
+	visible []*endpoint // the endpoints that have an instance, sorted by address
 }
 
 func newTable(tags map[string]string) *table {
-	return &table{tags: tags, byKey: map[string]*endpoint{}}
+	return &table{tags: tags, byKey: map[string]*endpoint{}, byAddr: map[string]*endpoint{}}
 }
 
 // put adds or replaces a record, and reports whether that changed the visible instances.
@@ -39,20 +39,18 @@ func (t *table) put(r node.Record) (changed bool) {
 	if reg == nil {
 		return changed
 	}
-	i, found := t.search(reg.Addr)
-	if !found {
-		t.endpoints = slices.Insert(t.endpoints, i, &endpoint{addr: reg.Addr})
+	e := t.byAddr[reg.Addr]
+	if e == nil {
+		e = &endpoint{addr: reg.Addr}
 	}
-	e := t.endpoints[i]
-	before := t.visible(e)
+	t.byKey[r.Key], t.byAddr[e.addr] = e, e
 	at := len(e.registrations)
 	for at > 0 && e.registrations[at-1].created > reg.created { // Listings come in key order.
 		at--
 	}
 	e.registrations = slices.Insert(e.registrations, at, reg)
 	e.avoidUntil = time.Time{} // The instance has restarted or recovered.
-	t.byKey[r.Key] = e
-	return changed || !reflect.DeepEqual(before, t.visible(e))
+	return t.refresh(e) || changed
 }
 
 // delete removes a record, and reports whether that changed the visible instances.
@@ -62,39 +60,36 @@ func (t *table) delete(key string) (changed bool) {
 		return false
 	}
 	delete(t.byKey, key)
-	before := t.visible(e)
 	e.registrations = slices.DeleteFunc(e.registrations, func(r *registration) bool { return r.key == key })
 	if len(e.registrations) == 0 {
-		i, _ := t.search(e.addr)
-		t.endpoints = slices.Delete(t.endpoints, i, i+1)
+		delete(t.byAddr, e.addr)
 	}
-	return !reflect.DeepEqual(before, t.visible(e))
+	return t.refresh(e)
+}
+
+// refresh derives an endpoint's instance from its registrations, and reports whether it changed.
+func (t *table) refresh(e *endpoint) (changed bool) {
+	before := e.instance
+	e.instance = nil
+	if n := len(e.registrations); n > 0 && e.registrations[n-1].matches(t.tags) {
+		e.instance = &e.registrations[n-1].Instance
+	}
+	i, wasVisible := slices.BinarySearchFunc(t.visible, e.addr, func(e *endpoint, addr string) int {
+		return strings.Compare(e.addr, addr)
+	})
+	if e.instance != nil && !wasVisible {
+		t.visible = slices.Insert(t.visible, i, e)
+	} else if e.instance == nil && wasVisible {
+		t.visible = slices.Delete(t.visible, i, i+1)
+	}
+	return !reflect.DeepEqual(before, e.instance)
 }
 
 // instances returns the visible instances, sorted by address. The result is not nil.
 func (t *table) instances() []Instance {
-	instances := []Instance{}
-	if len(t.tags) == 0 {
-		instances = slices.Grow(instances, len(t.endpoints))
-	}
-	for _, e := range t.endpoints {
-		if i := t.visible(e); i != nil {
-			instances = append(instances, *i)
-		}
+	instances := make([]Instance, len(t.visible))
+	for i, e := range t.visible {
+		instances[i] = *e.instance
 	}
 	return instances
-}
-
-// visible returns the endpoint's instance, or nil if there is none or the filter hides it.
-func (t *table) visible(e *endpoint) *Instance {
-	if len(e.registrations) == 0 || !e.instance().matches(t.tags) {
-		return nil
-	}
-	return e.instance()
-}
-
-func (t *table) search(addr string) (int, bool) {
-	return slices.BinarySearchFunc(t.endpoints, addr, func(e *endpoint, addr string) int {
-		return strings.Compare(e.addr, addr)
-	})
 }

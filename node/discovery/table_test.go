@@ -15,7 +15,7 @@ func FuzzTable(f *testing.F) {
 		table := newTable(nil)
 		table.put(node.Record{Key: recordKey("orders", 1), Value: []byte(`{"name":"orders","addr":"a:80"}`)})
 		table.put(node.Record{Key: recordKey("orders", 2), Value: value})
-		if got := newPool(table, "", nil).choose().instance(); got.Name != "orders" || got.Weight < 1 {
+		if got := newPool(table, "", nil).choose().instance; got.Name != "orders" || got.Weight < 1 {
 			t.Errorf("picked %+v", got)
 		}
 		table.delete(recordKey("orders", 2))
