@@ -86,7 +86,8 @@ func (h *handler) service(r *http.Request, query url.Values) (any, error) {
 func (h *handler) awaitChange(ctx context.Context, name string, after node.Revision, wait time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	for range h.node.Shard(name).Watch(ctx, servicePrefix(name), &node.WatchOptions{From: after + 1}) {
+	changes := h.node.Shard(name).Watch(ctx, servicePrefix(name), &node.WatchOptions{From: after + 1})
+	for range changes {
 		return
 	}
 }
