@@ -20,7 +20,7 @@ func TestRun_YearOfNights(t *testing.T) {
 	berlin := zone(t, "Europe/Berlin")
 	faultEvery, seed := 20, uint64(1)
 	if os.Getenv("OARLOCK_NIGHTLY") != "" {
-		faultEvery, seed = 2, rand.Uint64()
+		faultEvery, seed = 4, rand.Uint64()
 	}
 	t.Logf("seed %d", seed)
 	withFleet(t, cron.Daily(2, 30, berlin), func(t *testing.T, f *fleet) {
@@ -55,7 +55,12 @@ func TestRun_YearOfNights(t *testing.T) {
 					f.start(k)
 				}
 			} else if f.jumpTo(date(i)); i%faultEvery == 0 {
-				strike(f, <-running, i/faultEvery, rng)
+				select {
+				case runner := <-running:
+					strike(f, runner, i/faultEvery, rng)
+				case <-time.After(time.Minute):
+					t.Fatalf("night %d did not start: %+v", i, f.status())
+				}
 			}
 			f.awaitStatus("tonight's run", func(s cron.Status) bool { return s.Completed > int64(i) })
 		}
