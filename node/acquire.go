@@ -11,17 +11,19 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// request says what to acquire, and how.
+// request describes what to acquire and how.
 type request struct {
-	what   string        // of errors: "lock"
-	name   string        // the first, if there are several
-	op     *fsmpb.Lock   // without that name: acquire puts it in
-	ttl    time.Duration // > 0: a session of its own
-	wait   time.Duration // > 0: so long at most in the queue
-	bounds bool          // the call is bounded by RequestTimeout if ctx has no deadline: it does not wait for a holder
+	what string        // operation name for errors, such as "lock"
+	name string        // the first name, if there are several
+	op   *fsmpb.Lock   // op is the lock operation without its first name, which acquire fills in.
+	ttl  time.Duration // if positive, the grant gets a dedicated session
+	wait time.Duration // if positive, the longest time in the queue
+	// bounds is set for calls that do not wait for a holder. RequestTimeout applies to such a call
+	// if its context has no deadline.
+	bounds bool
 }
 
-// check refuses what is out of bounds before anything is asked.
+// check validates the request before anything is sent.
 func (r *request) check(s *Shard) error {
 	if err := checkName(r.what, r.name); err != nil {
 		return err
@@ -45,7 +47,7 @@ func (r *request) check(s *Shard) error {
 	return nil
 }
 
-// checkName refuses a name that is empty or too long.
+// checkName rejects a name that is empty or too long.
 func checkName(what, name string) error {
 	switch {
 	case name == "":
@@ -56,7 +58,8 @@ func checkName(what, name string) error {
 	return nil
 }
 
-// acquire gets a grant. A result that is neither OK nor an error of any request is returned as it is, without a grant.
+// acquire obtains a grant. A result that is neither OK nor an error common to all requests, such as
+// a job that is already done, is returned unchanged and without a grant.
 func (s *Shard) acquire(ctx context.Context, r *request) (*grant, *fsmpb.Result, error) {
 	if err := r.check(s); err != nil {
 		return nil, nil, err
@@ -73,7 +76,7 @@ func (s *Shard) acquire(ctx context.Context, r *request) (*grant, *fsmpb.Result,
 	}
 	for limit := s.n.attemptTime(); ; {
 		x, err := s.grantSession(ctx, g, r.ttl)
-		if err == nil && s.n.life.retired.Load() { // nobody would give back what is granted now
+		if err == nil && s.n.life.retired.Load() { // Nothing would release a grant that is made now.
 			err = ErrClosed
 		}
 		if err != nil {
@@ -85,7 +88,9 @@ func (s *Shard) acquire(ctx context.Context, r *request) (*grant, *fsmpb.Result,
 		case err == nil:
 			return gr, res, nil
 		case errors.Is(err, errAgain) && ctx.Err() == nil:
-			limit = s.n.longer(limit) // only the first answer to an operation has a long result, and may have come too late
+			// Only the first reply to an operation carries a large result, and that reply may have
+			// arrived too late. Allow the next attempt more time.
+			limit = s.n.longer(limit)
 		case errors.Is(err, errAgain):
 			return nil, nil, g.gaveUp(ctx, r.what, false)
 		case !errors.Is(err, errNoSession):
@@ -93,46 +98,53 @@ func (s *Shard) acquire(ctx context.Context, r *request) (*grant, *fsmpb.Result,
 		case s.in != nil, s.n.life.ctx.Err() != nil:
 			return nil, nil, fmt.Errorf("%s %q: %w", r.what, r.name, s.n.sessionEnded())
 		case !a.awaitUndone(ctx):
-			if a.behind != nil { // it waited for another's run of a job, and has none of its own: see queued
+			// The call was waiting for another caller's run of a job and has no run of its own.
+			// Report the wait instead of an unreachable owner.
+			if a.behind != nil {
 				return nil, nil, fmt.Errorf("%s %q: %w", r.what, r.name, a.waited(context.Cause(ctx)))
 			}
 			return nil, nil, g.gaveUp(ctx, r.what, a.undone != nil)
 		}
-		// Nothing was done, or it is undone: again, with a new session, or to hear what the job came to.
+		// Nothing was done, or it has been undone. Try again, either with a new session or to learn
+		// the outcome of the job.
 	}
 }
 
-// grantSession is the session that a grant will hang on: one of its own if it has a TTL.
+// grantSession returns the session to which a grant will be attached. A grant with a TTL gets a
+// dedicated session.
 func (s *Shard) grantSession(ctx context.Context, g *group, ttl time.Duration) (*session, error) {
 	if ttl > 0 {
 		return g.sessions.openFor(ctx, s.guards, ttl)
 	}
 	for {
 		x, _, err := s.session(ctx, g)
-		if err != nil || x.good() { // the strict clock, before anything hangs on it
+		// Check by the strict clock before attaching anything to the session.
+		if err != nil || x.good() {
 			return x, err
 		}
 	}
 }
 
-// acquisition is one Lock operation of a session, from its proposal to its grant or its undoing.
+// acquisition is one Lock operation of a session, from its proposal until it is granted or undone.
 type acquisition struct {
 	x      *session
 	r      *request
-	guards []*fsmpb.Guard // of the view
+	guards []*fsmpb.Guard // the view's guards
 	seq    uint64
-	round  uint64          // of the listener, when it began
-	own    bool            // the session is the grant's own, and ends with it
-	limit  time.Duration   // of its first attempts
-	behind *wire.LockParty // whom it waits for, as was last heard; nil: not known
-	undone <-chan struct{} // closed when nothing is left of what may have been done under a session that was lost; nil: nothing was
+	round  uint64          // the listener's round when the operation began
+	own    bool            // the session is dedicated to the grant and ends with it
+	limit  time.Duration   // timeout of the first attempts
+	behind *wire.LockParty // last known blocking holder; nil if unknown
+	// undone is closed once everything that may have been done under a lost session has been
+	// undone. It is nil if there is nothing to undo.
+	undone <-chan struct{}
 }
 
 func (a *acquisition) run(ctx context.Context, op *fsmpb.Op) (*grant, *fsmpb.Result, error) {
-	sctx := a.x.hold.during(ctx) // a lost session ends the waiting
+	sctx := a.x.hold.during(ctx) // Losing the session ends the wait.
 	seq, low, err := a.x.seqs.begin(sctx)
 	if err != nil {
-		if ctx.Err() == nil { // nothing was done under the session that ended
+		if ctx.Err() == nil { // The session ended before anything was done under it.
 			return nil, nil, errNoSession
 		}
 		return nil, nil, a.x.g.gaveUp(ctx, a.r.what, false)
@@ -144,21 +156,27 @@ func (a *acquisition) run(ctx context.Context, op *fsmpb.Op) (*grant, *fsmpb.Res
 	a.behind = reply.behind
 	queued := err == nil && res.GetStatus() == fsmpb.Result_QUEUED
 	if queued {
-		// The queue itself remembers the operation from here on: a long wait does not keep later results from being forgotten.
+		// From here on the lock queue itself remembers the operation. Finish the sequence number,
+		// so that a long wait does not prevent later results from being discarded.
 		a.x.seqs.finish(a.seq)
 		res, err = a.queued(sctx)
 	}
-	if (queued || repeated) && err == nil && res.GetStatus() == fsmpb.Result_OK && len(a.guards) > 0 { // they were current when it began to wait
+	// The guards were current when the wait began, but may be stale now. Check them again.
+	if (queued || repeated) && err == nil && res.GetStatus() == fsmpb.Result_OK && len(a.guards) > 0 {
 		var now *fsmpb.Result
-		// It takes no number of the session's: all others may wait until that of the lock is answered.
+		// The check uses no sequence number of the session, because all other numbers may be
+		// blocked until the lock operation has been answered.
 		now, err = a.x.g.call(sctx, a.r.what, &fsmpb.Op{Guards: a.guards, Kind: &fsmpb.Op_Touch{Touch: &fsmpb.Touch{}}})
-		if errors.Is(err, ErrNoQuorum) { // which is true of the touch, while the grant was made
+		// ErrNoQuorum means "not done". That is true of the check, but the grant was made.
+		if errors.Is(err, ErrNoQuorum) {
 			err = a.x.g.gaveUp(sctx, a.r.what, true)
 		}
 		_, err = checked(a.r.what, now, err)
 	}
-	maybe := queued || repeated || errors.Is(err, ErrUnknown) // something is to be undone
-	place := queued && a.r.op.GetKind() != fsmpb.Lock_JOB     // in a queue, which goes with the session. Who waits for a job wants to hear what it came to, and asks again
+	maybe := queued || repeated || errors.Is(err, ErrUnknown) // There may be something to undo.
+	// A place in a queue is lost with the session. A caller that waits for a job only wants the
+	// job's outcome, so it retries instead.
+	place := queued && a.r.op.GetKind() != fsmpb.Lock_JOB
 	switch {
 	case errors.Is(err, errNoSession) && place:
 		a.x.end(ErrLost)
@@ -167,18 +185,19 @@ func (a *acquisition) run(ctx context.Context, op *fsmpb.Op) (*grant, *fsmpb.Res
 		a.x.end(ErrLost)
 		return nil, nil, err
 	case err != nil && !place && ctx.Err() == nil && errors.Is(err, ErrLost):
-		// It lost no place in a queue that it knew of, or waits for a job, and asks again. What may have been done is undone, or the next attempt would find the name held, and a Grace would keep closed
-		// what nobody held.
+		// The caller lost no known place in a queue, or is waiting for a job, so it retries. Undo
+		// whatever may have been done first. Otherwise the next attempt would find the name held,
+		// and a Grace would block a name that no caller ever held.
 		if maybe {
 			a.undone = a.undo()
 		}
 		return nil, nil, errNoSession
 	case err != nil:
-		// Asked before it is undone, which closes a session of its own.
+		// Check for loss first, because undoing closes a dedicated session.
 		lost := a.x.hold.check() != nil
-		if maybe || a.own { // at least that session is there
+		if maybe || a.own { // A dedicated session must be closed in any case.
 			a.undo()
-		} else { // very many may come to this while there is no owner
+		} else { // Start no background work: very many calls may end here while the shard has no owner.
 			a.x.seqs.finish(a.seq)
 		}
 		if lost && (ctx.Err() == nil || errors.Is(err, ErrLost)) {
@@ -189,7 +208,8 @@ func (a *acquisition) run(ctx context.Context, op *fsmpb.Op) (*grant, *fsmpb.Res
 	return a.settle(res)
 }
 
-// awaitUndone waits until what may have been done under a lost session is undone. It is false if ctx ended.
+// awaitUndone waits until everything that may have been done under a lost session has been undone.
+// It returns false if ctx has ended.
 func (a *acquisition) awaitUndone(ctx context.Context) bool {
 	if a.undone != nil {
 		select {
@@ -200,7 +220,7 @@ func (a *acquisition) awaitUndone(ctx context.Context) bool {
 	return ctx.Err() == nil
 }
 
-// settle turns the final result of the operation into a grant or an error.
+// settle converts the operation's final result into a grant or an error.
 func (a *acquisition) settle(res *fsmpb.Result) (*grant, *fsmpb.Result, error) {
 	if res.GetStatus() != fsmpb.Result_OK {
 		a.x.seqs.finish(a.seq)
@@ -209,7 +229,7 @@ func (a *acquisition) settle(res *fsmpb.Result) (*grant, *fsmpb.Result, error) {
 		}
 		return a.refused(res)
 	}
-	now := a.x.g.n.env.Clock.Now() // a system call
+	now := a.x.g.n.env.Clock.Now() // Read the clock once; it is a system call.
 	g := &grant{s: a.x, kind: a.r.op.GetKind(), name: a.r.name, guards: a.guards, own: a.own, attempt: res.GetAttempt(), since: now}
 	if a.r.op.GetGrace() > 0 {
 		g.graced = append([][]byte{a.r.op.GetName()}, a.r.op.GetNames()...)
@@ -233,8 +253,9 @@ func (a *acquisition) settle(res *fsmpb.Result) (*grant, *fsmpb.Result, error) {
 	return g, res, nil
 }
 
-// bound makes the hold end d from now at the latest; 0: not. The owner counts from when it hears of it, which is later; if it never does,
-// the release that this node sends then is what frees the name.
+// bound makes the hold end at most d from now. Zero means no limit. The owner starts its own timer
+// later, when it receives the holder's acknowledgement. If the acknowledgement never arrives, the
+// release that this node sends at the deadline frees the name.
 func (g *grant) bound(d time.Duration) {
 	if d > 0 {
 		g.hold.until = g.hold.clock.Now() + d
@@ -245,13 +266,15 @@ func (g *grant) bound(d time.Duration) {
 	}
 }
 
-// started tells the owner that this node's timer of MaxHold runs. Until it hears of it, it takes the grant from nobody.
+// started notifies the owner that this node's MaxHold timer is running. The owner does not reclaim
+// the grant before it has this acknowledgement.
 func (g *grant) started() {
 	if g.hold.until == 0 {
 		return
 	}
 	n := g.s.g.n
-	n.life.tasks.spawn(func() { // stops when the owner knows, or with the hold or the node
+	// The goroutine stops when the owner has replied, or when the hold or the node ends.
+	n.life.tasks.spawn(func() {
 		ctx, cancel := context.WithCancel(n.life.ctx)
 		defer cancel()
 		ctx = g.hold.context(ctx)
@@ -269,7 +292,7 @@ func (a *acquisition) refused(res *fsmpb.Result) (*grant, *fsmpb.Result, error) 
 	case fsmpb.Result_MISMATCH:
 		return nil, nil, fmt.Errorf("%w: the name is in use with %d permits, 0 is a lock", ErrConflict, res.GetPermits())
 	case fsmpb.Result_DONE:
-		if res.GetTrimmed() { // a repeated answer, without the result
+		if res.GetTrimmed() { // A repeated reply lacks the job's result.
 			return nil, nil, errAgain
 		}
 		return nil, res, nil
@@ -285,21 +308,27 @@ func (a *acquisition) refused(res *fsmpb.Result) (*grant, *fsmpb.Result, error) 
 	return nil, nil, fmt.Errorf("%w: unexpected result %v", ErrUnknown, res.GetStatus())
 }
 
-// errTakenBack: the grant was released by force before its holder had heard of it.
+// errTakenBack means that the grant was released by force before its holder learned of it.
 var errTakenBack = fmt.Errorf("%w: the grant was taken back", ErrLost)
 
-// errAgain: a job that was waited for was completed meanwhile, and its record says how.
+// errAgain means that an awaited job completed in the meantime. Repeating the request returns the
+// recorded result.
 var errAgain = errors.New("ask again")
 
-// errWaited ends the waiting after LockOptions.Wait.
+// errWaited is the cause with which a wait ends after LockOptions.Wait.
 var errWaited = errors.New("waited long enough")
 
-// queued waits until the operation is granted. The first answer that it is may go to a node that is dead or cut off by now. With a Grace the owner has to know whether it did, since what nobody
-// held must not close the name: so it is asked again, and the grant is nobody's until that is answered.
+// queued waits until a queued operation is granted.
+//
+// The first reply that reports the grant may go to a node that has since died or been partitioned.
+// For a grant with a Grace, the owner must know whether the reply arrived, because a grant that was
+// never held must not block the name. The node therefore confirms the grant in a second request and
+// does not use the grant until that request is answered.
 func (a *acquisition) queued(ctx context.Context) (*fsmpb.Result, error) {
 	if a.r.wait > 0 {
 		began := time.Now()
-		defer func() { a.r.wait = max(a.r.wait-time.Since(began), 1) }() // what is left, if it has to ask again
+		// Keep the remaining wait time in case the request is repeated.
+		defer func() { a.r.wait = max(a.r.wait-time.Since(began), 1) }()
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeoutCause(ctx, a.r.wait, errWaited)
 		defer cancel()
@@ -311,7 +340,7 @@ func (a *acquisition) queued(ctx context.Context) (*fsmpb.Result, error) {
 		case errors.Is(err, errWaited):
 			return nil, a.held()
 		case err != nil:
-			// It waited behind another's hold: that is no failure to reach an owner.
+			// The call was waiting behind another holder. That is not a failure to reach an owner.
 			return nil, a.waited(context.Cause(ctx))
 		case res.GetStatus() == fsmpb.Result_NO_SESSION:
 			return nil, errNoSession
@@ -321,11 +350,11 @@ func (a *acquisition) queued(ctx context.Context) (*fsmpb.Result, error) {
 		case res.GetStatus() != fsmpb.Result_QUEUED:
 			return res, nil
 		}
-		a.behind = reply.GetBehind() // another may hold it by now
+		a.behind = reply.GetBehind() // The holder may have changed.
 	}
 }
 
-// held is ErrHeld, with who holds it as far as is known.
+// held returns ErrHeld, naming the holder if it is known.
 func (a *acquisition) held() error {
 	if a.behind == nil {
 		return ErrHeld
@@ -333,7 +362,7 @@ func (a *acquisition) held() error {
 	return fmt.Errorf("%w: node %q with token %d", ErrHeld, a.x.g.n.memberOf(a.behind.GetNode()).Name, a.behind.GetToken())
 }
 
-// waited is the cause of why the waiting ended, with whom it was for as far as is known.
+// waited returns the cause that ended the wait, naming the blocking holder if it is known.
 func (a *acquisition) waited(cause error) error {
 	if a.behind == nil {
 		return cause
@@ -341,15 +370,21 @@ func (a *acquisition) waited(cause error) error {
 	return fmt.Errorf("waiting for node %q with token %d: %w", a.x.g.n.memberOf(a.behind.GetNode()).Name, a.behind.GetToken(), cause)
 }
 
-// undo cancels the operation in the background, until that is done or the session, which would undo it too, has ended in the log: see giveBackLater. Its number
-// stays open until then, so that its result is kept. The channel is closed when that is over, also because the node ended; never if the node was closing already.
+// undo cancels the operation in the background. It keeps trying until it succeeds or the session
+// has ended in the log, which also undoes the operation. It does not stop when the session merely
+// ends locally, for the same reason as a background release. The operation's sequence number stays
+// open until then, so that its result is retained.
+//
+// The returned channel is closed when the background work ends, even if it ends because the node
+// did. The channel is never closed if the node was already closing.
 func (a *acquisition) undo() <-chan struct{} {
 	through := make(chan struct{})
-	x, seq, own := a.x, a.seq, a.own // not a, which then stays on its caller's stack
+	// Copy the fields, so that the acquisition can stay on its caller's stack.
+	x, seq, own := a.x, a.seq, a.own
 	x.g.returning(func(ctx context.Context) {
 		defer close(through)
 		if own {
-			_ = x.close(ctx) // if it fails the session times out
+			_ = x.close(ctx) // If this fails, the session expires.
 			return
 		}
 		for {
@@ -357,7 +392,8 @@ func (a *acquisition) undo() <-chan struct{} {
 			if err != nil {
 				return
 			}
-			if res.GetStatus() != fsmpb.Result_INVALID { // else too many operations are not acknowledged
+			// INVALID means that too many operations are unacknowledged; retry then.
+			if res.GetStatus() != fsmpb.Result_INVALID {
 				x.seqs.finish(seq)
 				return
 			}

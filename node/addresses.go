@@ -16,31 +16,38 @@ import (
 )
 
 const (
-	maxAddresses  = 128              // remembered
-	maxGone       = 16               // of them, those of nodes without replicas that failed: one may be the only one that comes back where it was
-	maxAddrsFile  = 64 << 10         // bytes that are read of the file
-	rememberAfter = time.Second      // a change is written after, since changes come together,
-	rememberEvery = 10 * time.Second // and not more often than
+	maxAddresses = 128 // most addresses that are remembered
+	// maxGone limits how many of the remembered addresses belong to failed nodes without replicas.
+	// Some are kept because such a node may be the only one that returns at its old address.
+	maxGone      = 16
+	maxAddrsFile = 64 << 10 // most bytes that are read from the file
+	// rememberAfter delays the first write after a change, because changes come in bursts.
+	rememberAfter = time.Second
+	rememberEvery = 10 * time.Second // minimum interval between later writes
 )
 
-// addresses are what the directory remembers of where the cluster's nodes were last, in a file of their own. They help a node to find the
-// others when all of Config.Join is stale. Nothing but time depends on them: who is at an address says so itself. So a file that is
-// lost, damaged or cannot be written is no reason to stop.
+// addresses holds the last known addresses of the cluster's nodes, which are stored in a separate
+// file in the data directory. They let a node find its peers when every address in Config.Join is
+// stale.
+//
+// The addresses are only hints, because the node at an address always identifies itself. A file
+// that is missing, damaged or unwritable costs only time and does not stop the node.
 type addresses struct {
 	h *home
 
 	mu    sync.Mutex // guards the fields below
-	own   string     // of this node's last process that wrote it
+	own   string     // address of the last process of this node that wrote the file
 	peers map[string]string
 }
 
-// addressFile is the file's content.
+// addressFile is the JSON content of the address file.
 type addressFile struct {
 	Own   string            `json:"own"`
-	Peers map[string]string `json:"peers,omitempty"` // by node
+	Peers map[string]string `json:"peers,omitempty"` // keyed by node UUID
 }
 
-// loadAddresses reads what is remembered. The error says why that is nothing.
+// loadAddresses reads the address file. If it fails, it returns an empty, usable set along with the
+// error.
 func loadAddresses(h *home) (*addresses, error) {
 	a := &addresses{h: h, peers: map[string]string{}}
 	f, err := h.fs.Open(h.path(addrsFile))
@@ -66,21 +73,22 @@ func loadAddresses(h *home) (*addresses, error) {
 	return a, nil
 }
 
-// all are the addresses of others.
+// all returns the addresses of the other nodes.
 func (a *addresses) all() []string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return slices.Collect(maps.Values(a.peers))
 }
 
-// former is where this node's last process was, "" if that is not known.
+// former returns the address of this node's previous process, or "" if it is unknown.
 func (a *addresses) former() string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.own
 }
 
-// update takes what is known now and writes the file if that is news. One goroutine at a time calls it.
+// update records the given addresses and writes the file if they have changed. It must not be
+// called concurrently.
 func (a *addresses) update(own string, peers map[string]string) error {
 	if !a.take(own, peers) {
 		return nil
@@ -92,7 +100,8 @@ func (a *addresses) update(own string, peers map[string]string) error {
 	return a.h.replace(addrsFile, append(b, '\n'))
 }
 
-// take says whether something is news. If it then cannot be written down, this process knows it all the same.
+// take stores the addresses in memory and reports whether they have changed. This process keeps
+// them even if writing the file then fails.
 func (a *addresses) take(own string, peers map[string]string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -103,9 +112,14 @@ func (a *addresses) take(own string, peers map[string]string) bool {
 	return true
 }
 
-// merge is what to remember of peers after gossip saw members of the cluster: their present addresses, and for those that are gone the last
-// ones. One that left is forgotten, unless first has it: it has replicas, and will be back. While any member is alive, which knows who else is, no more than a few of the
-// others that are gone stay: else each pod that ever died would be looked for. Of too many those of the nodes that first has stay.
+// merge returns the peer addresses to remember, given the members that gossip reports: the current
+// address of each live member and the last address of each member that is gone.
+//
+// The last argument lists the nodes that have replicas. A member that left is forgotten unless it
+// is in that list, in which case it will return. While any other member is alive, and can therefore
+// name the rest, only a few of the other absent nodes are kept. Otherwise the node would keep
+// looking for every pod that ever died. If there are too many addresses, those of nodes with
+// replicas are kept.
 func merge(peers map[string]string, members []membership.Member, self, cluster string, first []string) map[string]string {
 	next, states, met := maps.Clone(peers), map[string]membership.State{}, false
 	for _, m := range members {
@@ -119,7 +133,9 @@ func merge(peers map[string]string, members []membership.Member, self, cluster s
 		}
 	}
 	if met {
-		var failed, unheard []string // gossip forgets, and a new process never hears of those that died before
+		// Gossip forgets old members, and a new process never learns of members that died before it
+		// started.
+		var failed, unheard []string
 		for _, id := range slices.Sorted(maps.Keys(next)) {
 			switch state, known := states[id]; {
 			case slices.Contains(first, id) || known && state != membership.Failed:
@@ -145,8 +161,9 @@ func merge(peers map[string]string, members []membership.Member, self, cluster s
 	return next
 }
 
-// openAddresses reads what is remembered and writes this process's own address, before anybody hears of it: a copy of the directory
-// that is made from now on knows where the original is.
+// openAddresses loads the remembered addresses and writes this process's own address before any
+// peer learns it. A copy of the directory that is made from now on can therefore locate the
+// original. It returns the previous process's address.
 func (n *Node) openAddresses() (former string) {
 	var err error
 	if n.net.known, err = loadAddresses(n.home); err != nil {
@@ -169,7 +186,7 @@ func (n *Node) keepAddresses(peers map[string]string) {
 	}
 }
 
-// remember keeps the file up to date until ctx ends.
+// remember keeps the address file up to date until ctx ends.
 func (n *Node) remember(ctx context.Context) {
 	cl := n.cluster.Load()
 	id := cl.plan.GetCluster()

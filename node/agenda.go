@@ -6,22 +6,22 @@ import (
 	"time"
 )
 
-// never is later than every instant.
+// never is later than any other instant.
 const never = time.Duration(math.MaxInt64)
 
-// timing is when something is to be looked at next, and its place in its agenda.
+// timing holds an item's next deadline and its position in a deadline heap.
 type timing struct {
 	at    time.Duration
-	place int // from 1 on; 0: it is in none
+	place int // 1-based heap index; 0 if the item is in no heap
 }
 
 func (t *timing) timed() *timing { return t }
 
-// agenda orders things by when they are to be looked at: whoever works on it looks at what is due and at nothing else, however many
-// there are. It is not safe for concurrent use.
+// agenda is a heap of items ordered by deadline. It lets a loop visit only the items that are due,
+// however many others there are. It is not safe for concurrent use.
 type agenda[T interface{ timed() *timing }] struct{ h timeHeap[T] }
 
-// put enters x, or moves it.
+// put inserts x with the given deadline, or reschedules x if it is already present.
 func (a *agenda[T]) put(x T, at time.Duration) {
 	t := x.timed()
 	t.at = at
@@ -38,7 +38,7 @@ func (a *agenda[T]) remove(x T) {
 	}
 }
 
-// due removes and returns what comes first, if it is to be looked at by now.
+// due removes and returns the earliest item if its deadline has been reached.
 func (a *agenda[T]) due(now time.Duration) (x T, ok bool) {
 	if a.next() > now {
 		return x, false
@@ -46,7 +46,7 @@ func (a *agenda[T]) due(now time.Duration) (x T, ok bool) {
 	return heap.Pop(&a.h).(T), true
 }
 
-// next is when the first is to be looked at, never if there is none.
+// next returns the earliest deadline, or never if the heap is empty.
 func (a *agenda[T]) next() time.Duration {
 	if len(a.h) == 0 {
 		return never
@@ -54,7 +54,7 @@ func (a *agenda[T]) next() time.Duration {
 	return a.h[0].timed().at
 }
 
-// timeHeap is an agenda's order, by the rules of container/heap.
+// timeHeap implements heap.Interface, ordered by deadline.
 type timeHeap[T interface{ timed() *timing }] []T
 
 func (h timeHeap[T]) Len() int           { return len(h) }

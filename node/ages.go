@@ -7,7 +7,8 @@ import (
 	"github.com/oarlock/oarlock/fsm"
 )
 
-// ages are since when an owner knows of grants and waiters. It comes to know of them a moment after they are in the state machine.
+// ages records when an owner first learned of each grant and waiter. The owner learns of them
+// shortly after they enter the state machine.
 type ages struct {
 	mu sync.Mutex // guards m
 	m  map[fsm.Token]map[uint64]age
@@ -15,13 +16,14 @@ type ages struct {
 
 type age struct {
 	since   time.Duration
-	granted bool // since it was granted, not since it waits
-	heard   bool // somebody knows of the grant
+	granted bool // since is the time of the grant, not the start of the wait
+	heard   bool // the holder has acknowledged the grant
 }
 
 func (a *ages) init() { a.m = map[fsm.Token]map[uint64]age{} }
 
-// note is called when an operation was queued or granted. What waited is heard of late, maybe after its grant, which counts then.
+// note records that an operation was queued or granted. The news that an operation was queued can
+// arrive after its grant, in which case the grant's time is kept.
 func (a *ages) note(k waitKey, granted bool, now time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -31,7 +33,8 @@ func (a *ages) note(k waitKey, granted bool, now time.Duration) {
 	}
 }
 
-// hear is called before somebody takes a grant, which may be before note is.
+// hear records that the holder acknowledged a grant. It is called before the holder uses the grant,
+// possibly before the grant itself has been recorded.
 func (a *ages) hear(k waitKey, now time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -52,7 +55,7 @@ func (a *ages) ofLocked(s fsm.Token) map[uint64]age {
 	return of
 }
 
-// heard says whether somebody took a grant.
+// heard reports whether the holder has acknowledged a grant.
 func (a *ages) heard(k waitKey) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -74,7 +77,8 @@ func (a *ages) forgetSession(s fsm.Token) {
 	delete(a.m, s)
 }
 
-// since is when the owner first knew that k was granted, or that it waits; def if it does not know.
+// since returns when the owner first learned that k was granted or, if granted is false, queued. It
+// returns def if the time is unknown.
 func (a *ages) since(k waitKey, granted bool, def time.Duration) time.Duration {
 	a.mu.Lock()
 	defer a.mu.Unlock()

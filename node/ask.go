@@ -11,25 +11,31 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// errNoSession: the operation's session has ended, and no attempt was applied before.
+// errNoSession means that the operation's session has ended and no earlier attempt was applied.
 var errNoSession = errors.New("session has ended")
 
-// errEnded: the operation's session has ended, and an attempt may have been applied before.
+// errEnded means that the operation's session has ended and an earlier attempt may have been
+// applied.
 var errEnded = fmt.Errorf("%w: the session ended before its outcome was known", ErrUnknown)
 
-// awaitTime bounds how long an owner lets a question wait, so that the asker learns that the owner still is one.
+// awaitTime limits how long an owner holds a long poll, so that the caller regularly learns that
+// the node is still the owner.
 const awaitTime = 5 * time.Second
 
-// ask has the shard's owner answer q, wherever it is: it makes attempts until one is DONE or ctx ends. maybe says that an attempt before
-// may have been executed, err is nil, the end of ctx, or ErrNoSpace. q must not be used by others meanwhile.
+// ask sends q to the shard's owner, local or remote, and retries until an attempt has the outcome
+// DONE or ctx ends. The boolean result reports whether an earlier attempt may have been executed. A
+// non-nil error wraps either the cause of ctx or ErrNoSpace. No other goroutine may use q during
+// the call.
 func (g *group) ask(ctx context.Context, what string, q *wire.OwnerRequest) (reply *wire.OwnerReply, maybe bool, err error) {
 	return g.askWithin(ctx, g.n.attemptTime(), what, q, false)
 }
 
-// askWithin is ask whose attempts get the time limit at first. tried says that q may have been executed already.
+// askWithin sends q to the shard's owner and retries, starting with the given timeout for each
+// attempt. The last argument says whether q may already have been executed.
 func (g *group) askWithin(ctx context.Context, limit time.Duration, what string, q *wire.OwnerRequest, tried bool) (reply *wire.OwnerReply, maybe bool, err error) {
 	maybe = tried
-	if ctx.Err() != nil { // an attempt would come to nothing, and whoever is asked would be taken for silent
+	// An attempt would fail at once, and the peer would wrongly be considered unresponsive.
+	if ctx.Err() != nil {
 		return nil, maybe, g.gaveUp(ctx, what, maybe)
 	}
 	q.Shard = uint32(g.id)
@@ -46,8 +52,8 @@ func (g *group) askWithin(ctx context.Context, limit time.Duration, what string,
 		defer g.giving.Add(-1)
 	}
 	asked := time.Now()
-	late := 0                 // attempts that took all their time
-	pause := time.Duration(0) // the first hint is followed at once
+	late := 0                 // number of attempts that timed out
+	pause := time.Duration(0) // The first hint is followed at once.
 	for attempt := g.firstAttempt; ; attempt = g.attempt {
 		node, relay := g.target()
 		q.Relay = relay
@@ -67,7 +73,9 @@ func (g *group) askWithin(ctx context.Context, limit time.Duration, what string,
 			maybe = true
 		}
 		if time.Since(began) >= limit {
-			if late++; late > 1 || searches(q) { // it takes longer than an attempt gets, as with much data on a slow network
+			// The request needs more time than an attempt gets, for example for much data on a slow
+			// network.
+			if late++; late > 1 || searches(q) {
 				limit = g.n.longer(limit)
 			}
 		}
@@ -77,7 +85,9 @@ func (g *group) askWithin(ctx context.Context, limit time.Duration, what string,
 		if hint := reply.GetHint(); hint != "" && hint != node {
 			pause = min(pause, lastPause)
 			g.setHint(hint)
-			if g.likely() == hint { // a replica here may have another opinion, and would have the same node asked again
+			// Reset only if the hint took effect. A local replica may disagree with the hint, and
+			// the same node would then be tried again.
+			if g.likely() == hint {
 				g.misses.Store(0)
 			}
 		} else {
@@ -91,11 +101,14 @@ func (g *group) askWithin(ctx context.Context, limit time.Duration, what string,
 	}
 }
 
-// longest is the longest pause between two attempts: longer if very many wait here for what takes its time, who would else storm those that elect an owner, and
-// for what has gone on for so long that no ordinary failover explains it.
+// longest returns the maximum backoff between two attempts. The backoff grows when very many long
+// polls are pending on this node, which would otherwise flood the replicas that are electing an
+// owner. It also grows when a request has been failing for longer than an ordinary failover takes.
 func (g *group) longest(q *wire.OwnerRequest, since time.Duration) time.Duration {
 	switch {
-	case givesBack(q.GetOp()): // if they are few, before a new owner ends their sessions, which would make it what a dead holder left
+	case givesBack(q.GetOp()):
+		// Retry releases quickly while there are few. They should arrive before a new owner expires
+		// their sessions, which would treat the grants as those of a dead holder.
 		return lastPause + min(time.Duration(g.giving.Load())*time.Millisecond, max(since-5*time.Second, 0)/20, 20*lastPause)
 	case !patient(q):
 		return lastPause + min(max(since-5*time.Second, 0)/20, 20*lastPause)
@@ -103,12 +116,14 @@ func (g *group) longest(q *wire.OwnerRequest, since time.Duration) time.Duration
 	return g.crowded()
 }
 
-// crowded is the longest pause for those who wait for an owner here: longer if they are very many.
+// crowded returns the maximum backoff for callers on this node that are waiting for an owner. It
+// grows with their number.
 func (g *group) crowded() time.Duration {
 	return lastPause + min(time.Duration(g.waiting.Load())*time.Millisecond, 20*lastPause)
 }
 
-// givesBack says whether op ends what this node holds, or records what was done under it.
+// givesBack reports whether op releases something that this node holds, or records the work done
+// under it.
 func givesBack(op *fsmpb.Op) bool {
 	switch op.GetKind().(type) {
 	case *fsmpb.Op_Unlock, *fsmpb.Op_CancelLock, *fsmpb.Op_EndSessions, *fsmpb.Op_JobDone:
@@ -117,15 +132,17 @@ func givesBack(op *fsmpb.Op) bool {
 	return false
 }
 
-// unblamed says that a question went without an answer because its asker has left, or has waited long enough for what takes its time.
+// unblamed reports whether a request went unanswered because the caller cancelled or its long poll
+// timed out. Neither counts as a failure of the peer.
 func unblamed(ctx context.Context, q *wire.OwnerRequest) bool {
 	return ctx.Err() != nil && (patient(q) || errors.Is(ctx.Err(), context.Canceled))
 }
 
-// searches says that the owner may have to look through much of the history for the answer, or that the answer is large.
+// searches reports whether answering q may require scanning much of the history or produce a large
+// reply.
 func searches(q *wire.OwnerRequest) bool { return q.GetFormer() != nil || q.GetListRecords() != nil }
 
-// patient says that the owner may take its time to answer.
+// patient reports whether q is a long poll, which the owner may hold before it replies.
 func patient(q *wire.OwnerRequest) bool {
 	switch q.GetAsk().(type) {
 	case *wire.OwnerRequest_Await, *wire.OwnerRequest_Observe, *wire.OwnerRequest_Listen:
@@ -134,7 +151,9 @@ func patient(q *wire.OwnerRequest) bool {
 	return false
 }
 
-// attempt asks one node once, which may take as long as limit. A write at its owner may take as long as that owns the shard: to ask again would only cost it its place in a long queue.
+// attempt sends q to one node once, with the given timeout. A write on the owner's own node has no
+// timeout and waits for as long as the ownership lasts, because a retry would only cost the write
+// its place in a long queue.
 func (g *group) attempt(ctx context.Context, limit time.Duration, node string, q *wire.OwnerRequest) *wire.OwnerReply {
 	if node == g.n.ID() && q.GetOp() != nil {
 		if o := g.serving(); o != nil {
@@ -146,7 +165,7 @@ func (g *group) attempt(ctx context.Context, limit time.Duration, node string, q
 	return g.askAt(ctx, node, q)
 }
 
-// askAt asks one node, maybe this one, that may own the shard.
+// askAt sends q to one node that may own the shard, possibly the local node.
 func (g *group) askAt(ctx context.Context, node string, q *wire.OwnerRequest) *wire.OwnerReply {
 	if node == g.n.ID() {
 		return g.askHere(ctx, q)
@@ -163,7 +182,7 @@ func (g *group) askAt(ctx context.Context, node string, q *wire.OwnerRequest) *w
 	}
 }
 
-// unanswered is the outcome of an operation whose request got no answer to it, and ended with err.
+// unanswered returns the outcome of an operation whose request ended with err and without a reply.
 func unanswered(err error) *wire.OwnerReply {
 	if notDone(err) {
 		return notOwner("")
@@ -171,7 +190,8 @@ func unanswered(err error) *wire.OwnerReply {
 	return &wire.OwnerReply{Outcome: wire.Outcome_UNKNOWN}
 }
 
-// askHere answers if this node owns the shard, else passes the question on if it may.
+// askHere handles q if this node owns the shard. Otherwise it relays q to the likely owner, if q
+// permits that.
 func (g *group) askHere(ctx context.Context, q *wire.OwnerRequest) *wire.OwnerReply {
 	o := g.serving()
 	if o == nil {
@@ -186,7 +206,7 @@ func (g *group) askHere(ctx context.Context, q *wire.OwnerRequest) *wire.OwnerRe
 		}
 		return notOwner(likely)
 	}
-	here := "" // whom the asker may ask directly from now on
+	here := "" // the node that the caller may contact directly from now on
 	if q.GetRelay() {
 		here = g.n.ID()
 	}
@@ -198,21 +218,25 @@ func (g *group) askHere(ctx context.Context, q *wire.OwnerRequest) *wire.OwnerRe
 		return reply
 	}
 	reply := &wire.OwnerReply{Outcome: wire.Outcome_DONE, Hint: here}
-	if !o.applied(ctx, q) || !o.answer(ctx, q, reply) || !o.good() || !o.sound() { // what was read before the lease lapsed was nobody else's to change
+	// Check the lease after the read. No other owner can have changed what was read while the lease
+	// was valid.
+	if !o.applied(ctx, q) || !o.answer(ctx, q, reply) || !o.good() || !o.sound() {
 		return notOwner(g.likely())
 	}
 	return reply
 }
 
-// sound says that the state here, as it was read just now, is that of this ownership. A state machine that fails forgets all that it has in memory, a moment before the
-// ownership ends: others would take what they hold for lost.
+// sound reports whether the local state that was just read still belongs to this ownership. A
+// failing state machine discards its in-memory state shortly before the ownership ends, and a reply
+// based on that state would make holders believe that their holds are lost.
 func (o *ownership) sound() bool { return o.l.machine.Load().LastClaim().Token == o.token }
 
-// applied waits until the state here has come to the revision that q has seen, which another replica may have applied a moment sooner. It says whether it has.
+// applied waits until the local state has reached the revision that the caller has seen, which
+// another replica may have applied slightly earlier. It reports whether q can now be answered.
 func (o *ownership) applied(ctx context.Context, q *wire.OwnerRequest) bool {
 	for pause := time.Millisecond; o.l.machine.Load().Revision() < Revision(q.GetSeen()); pause = min(2*pause, lastPause) {
 		if guesses(q) && o.l.read(ctx) == nil {
-			return true // all that is committed is applied
+			return true // Everything that is committed has been applied.
 		}
 		if !sleep(ctx, pause) || !o.good() {
 			return false
@@ -221,7 +245,8 @@ func (o *ownership) applied(ctx context.Context, q *wire.OwnerRequest) bool {
 	return true
 }
 
-// guesses says that the revision which q has seen may be the user's, and there may be none such yet.
+// guesses reports whether the revision that q claims to have seen may come from the user, and so
+// may not exist yet.
 func guesses(q *wire.OwnerRequest) bool {
 	return q.GetIdentify() != nil || q.GetListRecords().GetAt() != 0
 }
@@ -230,7 +255,8 @@ func notOwner(hint string) *wire.OwnerReply {
 	return &wire.OwnerReply{Outcome: wire.Outcome_NOT_OWNER, Hint: hint}
 }
 
-// commitOp has an operation committed by an ownership that was just seen serving. The end of the ownership ends the wait, also where the commit loop hangs with the disk.
+// commitOp commits an operation through an ownership that was just seen serving. The wait ends with
+// the ownership, even if the commit loop is blocked on the disk.
 func (o *ownership) commitOp(ctx context.Context, op *fsmpb.Op) *wire.OwnerReply {
 	if o.noSpace(op) {
 		return &wire.OwnerReply{Outcome: wire.Outcome_NO_SPACE}
@@ -239,7 +265,7 @@ func (o *ownership) commitOp(ctx context.Context, op *fsmpb.Op) *wire.OwnerReply
 	return o.replyTo(op, res, err)
 }
 
-// replyTo tells what became of an operation that was offered.
+// replyTo converts the outcome of a submitted operation into a reply.
 func (o *ownership) replyTo(op *fsmpb.Op, res *fsmpb.Result, err error) *wire.OwnerReply {
 	switch {
 	case err == nil:
@@ -251,7 +277,8 @@ func (o *ownership) replyTo(op *fsmpb.Op, res *fsmpb.Result, err error) *wire.Ow
 	}
 }
 
-// behind is whom a Lock operation was refused for, or waits for: something to say in an error, and nothing to decide by.
+// behind returns the holder that caused a Lock operation to be refused or queued. The result is for
+// error messages only; no decision may depend on it.
 func (o *ownership) behind(op *fsmpb.Op, res *fsmpb.Result) *wire.LockParty {
 	k := op.GetLock()
 	if k == nil || res.GetStatus() != fsmpb.Result_HELD && res.GetStatus() != fsmpb.Result_QUEUED {
@@ -273,7 +300,8 @@ func blocker(c fsm.Claimant, ok bool) *wire.LockParty {
 	return &wire.LockParty{Node: c.Node, Token: uint64(c.Token)}
 }
 
-// answer puts the answer to a question into the reply. false: there is none.
+// answer fills in the reply to a request that is not a write. It returns false if there is no
+// answer.
 func (o *ownership) answer(ctx context.Context, q *wire.OwnerRequest, reply *wire.OwnerReply) bool {
 	switch ask := q.GetAsk().(type) {
 	case *wire.OwnerRequest_Await:

@@ -9,7 +9,8 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// await waits a while until the result of a queued operation is final, and returns it as it then is; nil: the ownership or ctx ended.
+// await long-polls for the final result of a queued operation, and returns the result as it stands
+// when the wait ends. It returns nil if the ownership or ctx ends.
 func (o *ownership) await(ctx context.Context, q *wire.Await) *fsmpb.Result {
 	session, seq := fsm.Token(q.GetSession()), q.GetSeq()
 	woken, leave := o.waits.join(waitKey{session, seq})

@@ -12,32 +12,43 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// Bounds of batches.
+// Limits on request batches.
 const (
-	batchFrom  = 4       // writes under way to one shard: fewer would seldom meet, and lose the time that it takes to look
-	maxBatch   = 256     // operations of one
-	maxBatchOp = 2 << 10 // bytes of one of these: no small write is to wait for a large one
+	// batchFrom is the number of writes in flight to one shard at which batching starts. Fewer
+	// writes would rarely coincide, and looking for others would only delay them.
+	batchFrom = 4
+	maxBatch  = 256 // most operations in a batch
+	// maxBatchOp is the size limit in bytes for a batched operation. It keeps small writes from
+	// waiting for a large one.
+	maxBatchOp = 2 << 10
 )
 
-// A batcher sends the writes that many callers here have for a shard's owner elsewhere at the same moment as one request. A batch waits neither for a time nor for the one before it.
-// It is one attempt of each of its operations, with an outcome for each; later attempts go alone. The zero value is ready.
+// A batcher combines concurrent writes from this node to a shard's remote owner into one request. A
+// batch waits neither for a timer nor for the previous batch. It counts as one attempt for each of
+// its operations and returns a separate outcome for each. Retries are sent individually. The zero
+// value is ready to use.
 type batcher struct {
-	writes atomic.Int32 // under way, of those that could go in a batch
-	until  atomic.Int64 // since boot: batches are made only shortly after a write was done. In an outage who gives up is to know that nothing was sent, and a batch cannot tell
+	writes atomic.Int32 // number of batchable writes in flight
+	// until is the time since boot at which batching stops. Batches are formed only shortly after a
+	// successful write. During an outage, a caller that gives up should learn that nothing was
+	// sent, and a batch cannot guarantee that.
+	until atomic.Int64
 
-	mu   sync.Mutex // guards open, and the ops of that
-	open *batch     // which takes more operations; nil: none does
+	mu   sync.Mutex // guards open and its operations
+	open *batch     // the batch that accepts more operations, or nil
 }
 
-// A batch is the operations of one request.
+// A batch holds the operations of one request.
 type batch struct {
-	node    string
-	ops     [][]byte           // encoded: a caller that gives up may change its value at once
-	replies []*wire.OwnerReply // for each of ops, only to be read; set before done is closed
+	node string
+	ops  [][]byte // ops are stored encoded, because a caller that gives up may modify its value at once.
+	// replies has one read-only entry for each operation. It is set before done is closed.
+	replies []*wire.OwnerReply
 	done    chan struct{}
 }
 
-// firstAttempt is attempt, in a batch if there are others to share one with.
+// firstAttempt makes the first attempt of a request, as part of a batch if there are enough
+// concurrent writes.
 func (g *group) firstAttempt(ctx context.Context, limit time.Duration, node string, q *wire.OwnerRequest) (reply *wire.OwnerReply) {
 	c, ok := ctx.(*callCtx)
 	if !ok || node == g.n.ID() || q.GetRelay() || limit != g.n.attemptTime() || !batchable(q.GetOp()) {
@@ -47,7 +58,9 @@ func (g *group) firstAttempt(ctx context.Context, limit time.Duration, node stri
 	defer g.batcher.writes.Add(-1)
 	now := g.n.env.Clock.Fast()
 	end, ends := c.Deadline()
-	hurried := ends && time.Until(end) <= limit // a batch has one deadline, here and at the owner
+	// A batch has a single deadline, both here and at the owner, so a caller with an earlier
+	// deadline is sent alone.
+	hurried := ends && time.Until(end) <= limit
 	if writes < batchFrom || hurried || int64(now) >= g.batcher.until.Load() {
 		reply = g.attempt(ctx, limit, node, q)
 	} else {
@@ -59,15 +72,16 @@ func (g *group) firstAttempt(ctx context.Context, limit time.Duration, node stri
 	return reply
 }
 
-// inBatch asks node once for op, together with others.
+// inBatch sends op to node once, as part of a batch.
 func (g *group) inBatch(c *callCtx, node string, op *fsmpb.Op) *wire.OwnerReply {
 	encoded, err := op.MarshalVT()
 	if err != nil {
 		return notOwner("")
 	}
 	b, i := g.batcher.join(node, encoded)
-	if i == 0 && !g.n.life.tasks.spawn(func() { g.sendBatch(b) }) { // stops when answered, or after an attempt's time, or with the node
-		g.sendBatch(b) // which fails at once, for all that have joined
+	// The goroutine stops when the reply arrives, the attempt times out or the node ends.
+	if i == 0 && !g.n.life.tasks.spawn(func() { g.sendBatch(b) }) {
+		g.sendBatch(b) // This fails at once for every caller in the batch.
 	}
 	select {
 	case <-b.done:
@@ -75,10 +89,10 @@ func (g *group) inBatch(c *callCtx, node string, op *fsmpb.Op) *wire.OwnerReply 
 	case <-c.of.Done():
 	case <-c.held():
 	}
-	return &wire.OwnerReply{Outcome: wire.Outcome_UNKNOWN} // the batch goes on for the others
+	return &wire.OwnerReply{Outcome: wire.Outcome_UNKNOWN} // The batch continues for the other callers.
 }
 
-// batchable says that op is small, and its result too.
+// batchable reports whether both op and its result are small.
 func batchable(op *fsmpb.Op) bool {
 	switch op.GetKind().(type) {
 	case *fsmpb.Op_Put, *fsmpb.Op_Delete, *fsmpb.Op_Add, *fsmpb.Op_Lock, *fsmpb.Op_Unlock:
@@ -87,7 +101,8 @@ func batchable(op *fsmpb.Op) bool {
 	return false
 }
 
-// join puts op into a batch for node, as its i-th. Who is the first has to send it.
+// join adds op to a batch for node, and returns the batch and the index of op in it. The caller
+// that gets index 0 must send the batch.
 func (r *batcher) join(node string, op []byte) (b *batch, i int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -98,7 +113,8 @@ func (r *batcher) join(node string, op []byte) (b *batch, i int) {
 	return r.open, len(r.open.ops) - 1
 }
 
-// seal lets those join b who are ready to run, as the callers of a batch are that was just answered, and then nobody any more.
+// seal yields the processor so that runnable callers, such as those of a batch that was just
+// answered, can join b. It then closes b to further operations.
 func (r *batcher) seal(b *batch) {
 	for had, open := 1, true; open; {
 		runtime.Gosched()
@@ -111,7 +127,7 @@ func (r *batcher) seal(b *batch) {
 	}
 }
 
-// sendBatch asks b's node once, and answers b's callers.
+// sendBatch sends b to its node once and delivers the replies to the callers.
 func (g *group) sendBatch(b *batch) {
 	defer close(b.done)
 	g.batcher.seal(b)
@@ -124,7 +140,8 @@ func (g *group) sendBatch(b *batch) {
 	}
 }
 
-// batchHere is askHere for each operation of a batch, all of which are queued before the first is waited for. nil: it cannot be read, and nothing was done.
+// batchHere handles each operation of a received batch. It queues all operations before it waits
+// for the first. It returns nil, having done nothing, if the batch is malformed.
 func (g *group) batchHere(ctx context.Context, encoded [][]byte) wire.Message {
 	if len(encoded) > maxBatch {
 		return nil

@@ -15,48 +15,56 @@ import (
 )
 
 const (
-	// foundingTick is how often a node without a cluster looks around.
+	// foundingTick is how often a node without a cluster tries to join or bootstrap one.
 	foundingTick = 250 * time.Millisecond
-	// lastRefusal is the longest pause before a node whose plans are refused proposes another.
+	// lastRefusal is the maximum backoff before a node whose plans were refused proposes another.
 	lastRefusal = time.Minute
-	// firstLook is for how long after its start a node waits for all of Join before it joins a cluster, and for how long it asks there which one that is.
+	// firstLook is how long after its start a node waits to hear from every address in Config.Join
+	// before it joins a cluster. It also limits how long the node spends asking those addresses for
+	// their cluster.
 	firstLook = 3 * time.Second
 )
 
-// founding is how a node without a cluster comes to belong to one. It guards the identity while the node runs.
+// founding makes a node without a cluster join or bootstrap one. It also guards the stored identity
+// while the node runs.
 //
-// A plan is stored by all its nodes before any of them starts. A node stores one plan at a time, never renounces it, and durably
-// refuses every other; it drops one only after one of the plan's nodes durably refused it, since it can then never be
-// complete. With Bootstrap above half of the nodes that carry it, two complete plans would share a node.
+// Every node of a bootstrap plan stores the plan before any of them starts. A node stores one plan
+// at a time, never renounces it, and durably refuses every other. It drops its plan only after one
+// of the plan's nodes has durably refused it, because the plan can then never be completed. If
+// Config.Bootstrap is more than half of the nodes that set it, any two complete plans would share a
+// node, so at most one is completed.
 type founding struct {
 	n *Node
 
-	mu     diskMutex // guards n.home.id and n.home.plan, and that they are saved in order
-	logged string    // the last obstacle that was logged
+	mu     diskMutex // mu guards the identity and the plan of the data directory, and orders their writes.
+	logged string    // the last blocking reason that was logged
 
-	saved atomic.Pointer[standing] // what current returns, which waits for no disk; nil until somebody asked
+	// saved caches the stored plan, so that reading it does not wait for the disk. It is nil until
+	// first needed.
+	saved atomic.Pointer[standing]
 
-	// Of the goroutine that runs:
-	pause time.Duration // after the next refusal
-	next  time.Time     // not to propose before
+	// Only the bootstrap goroutine uses the fields below.
+	pause time.Duration // backoff after the next refusal
+	next  time.Time     // earliest time of the next proposal
 }
 
-// A diskMutex is a mutex that is held while the disk is written, which may hang. Who waits for it waits for a channel, so that virtual time goes on.
+// A diskMutex is a mutex that is held across disk writes, which may hang. Waiters block on a
+// channel, so that virtual time can advance in tests.
 type diskMutex struct {
 	once sync.Once
-	held chan struct{} // has an element while it is
+	held chan struct{} // contains an element while the mutex is held
 }
 
-// Lock waits until nobody holds the mutex.
+// Lock blocks until it has acquired the mutex.
 func (m *diskMutex) Lock() {
 	m.once.Do(func() { m.held = make(chan struct{}, 1) })
 	m.held <- struct{}{}
 }
 
-// Unlock gives the mutex back.
+// Unlock releases the mutex.
 func (m *diskMutex) Unlock() { <-m.held }
 
-// live founds, joins or resumes, and then runs the cluster's part on this node.
+// live bootstraps, joins or rejoins a cluster, and then starts this node's part of it.
 func (n *Node) live() {
 	plan := n.founding.run(n.life.ctx)
 	if plan == nil {
@@ -64,7 +72,8 @@ func (n *Node) live() {
 	}
 	err := n.join(plan)
 	switch {
-	case errors.Is(err, membership.ErrClosed): // Shutdown has left already, and closes what was opened
+	case errors.Is(err, membership.ErrClosed):
+		// Shutdown has already left gossip, and closes whatever was opened.
 	case errors.Is(err, raft.ErrDataMissing), errors.Is(err, raft.ErrStateBehind), errors.Is(err, raft.ErrForeignLog), errors.Is(err, raft.ErrOpenFailed):
 		n.fail(fmt.Errorf("start replicas in Config.Dir = %q: restore the whole directory as its node left it, never an older copy, or give an empty one to start as a new node: %w", n.c.Dir, err))
 	case err != nil:
@@ -72,7 +81,8 @@ func (n *Node) live() {
 	}
 }
 
-// run returns the plan of the cluster that this node belongs to, once it does; nil when ctx ends before.
+// run blocks until this node belongs to a cluster and returns that cluster's plan. It returns nil
+// if ctx ends first.
 func (f *founding) run(ctx context.Context) *wire.Plan {
 	t := time.NewTicker(foundingTick)
 	defer t.Stop()
@@ -83,7 +93,7 @@ func (f *founding) run(ctx context.Context) *wire.Plan {
 		}
 		select {
 		case <-changed:
-			if !sleep(ctx, foundingTick/10) { // changes come in bursts
+			if !sleep(ctx, foundingTick/10) { // Changes come in bursts.
 				return nil
 			}
 		case <-t.C:
@@ -93,7 +103,8 @@ func (f *founding) run(ctx context.Context) *wire.Plan {
 	}
 }
 
-// step looks around once.
+// step makes one attempt to join or bootstrap a cluster. It returns the cluster's plan, or nil if
+// the node has no cluster yet.
 func (f *founding) step(ctx context.Context) *wire.Plan {
 	plan, founded := f.current()
 	if founded {
@@ -118,7 +129,8 @@ func (f *founding) step(ctx context.Context) *wire.Plan {
 	return f.complete(ctx, plan)
 }
 
-// current is the stored plan, nil if there is none, and whether it is that of this node's cluster.
+// current returns the stored plan, or nil if there is none, and whether it is the plan of this
+// node's cluster.
 func (f *founding) current() (plan *wire.Plan, founded bool) {
 	s := f.saved.Load()
 	if s == nil {
@@ -129,20 +141,20 @@ func (f *founding) current() (plan *wire.Plan, founded bool) {
 	return s.plan, s.founded
 }
 
-// noteLocked notes what is saved.
+// noteLocked refreshes the cached copy of the stored plan.
 func (f *founding) noteLocked() *standing {
 	s := &standing{f.n.home.plan, f.n.home.id.Founded}
 	f.saved.Store(s)
 	return s
 }
 
-// standing is a plan, and whether its cluster is founded.
+// standing is a plan and whether its cluster has been bootstrapped.
 type standing struct {
 	plan    *wire.Plan
 	founded bool
 }
 
-// obstacle logs why nothing goes on, once for each reason.
+// obstacle logs why bootstrap is blocked, unless the reason is the same as last time.
 func (f *founding) obstacle(msg string, kv ...any) {
 	key := fmt.Sprint(append([]any{msg}, kv...)...)
 	f.mu.Lock()
@@ -154,14 +166,15 @@ func (f *founding) obstacle(msg string, kv ...any) {
 	}
 }
 
-// lonely is an obstacle that passes by itself while a service is being started.
+// lonely logs why bootstrap is blocked, except in the first 10 s, when missing peers are normal.
 func (f *founding) lonely(msg string, kv ...any) {
 	if f.n.env.Clock.Now()-f.n.net.opened > 10*time.Second {
 		f.obstacle(msg, kv...)
 	}
 }
 
-// joinFounded joins the cluster that gossip knows of. heard says that it knows of any, reached or not: then this node founds none.
+// joinFounded joins the existing cluster that gossip reports. The boolean result says whether
+// gossip knows of any cluster, reachable or not, in which case this node must not bootstrap one.
 func (f *founding) joinFounded(ctx context.Context) (plan *wire.Plan, heard bool) {
 	if len(f.founded()) > 0 && !f.awaitSeeds(ctx) {
 		return nil, true
@@ -199,14 +212,18 @@ func (f *founding) joinFounded(ctx context.Context) (plan *wire.Plan, heard bool
 	return nil, heard
 }
 
-// founded are the members of clusters that gossip knows of, alive or gone. A node that has none founds none of them: the disks of those that are gone
-// may be all that is left of their cluster. Gossip forgets who left after an hour and who failed after three days, and a process
-// that starts knows nobody that is gone.
+// founded returns the other nodes known to gossip that belong to a cluster, whether they are alive
+// or gone. While there are any, this node does not bootstrap, because the disks of the absent nodes
+// may be all that is left of their cluster.
+//
+// Gossip forgets a node an hour after it left or three days after it failed. A process that has
+// just started knows of no absent nodes.
 func (f *founding) founded() []membership.Member {
 	return slices.DeleteFunc(f.n.net.gossip.Members(), func(m membership.Member) bool { return m.Cluster == "" || m.ID == f.n.ID() })
 }
 
-// adopt makes the cluster of a plan this node's, for ever. Whatever plan was stored before is dropped.
+// adopt permanently makes this node a member of the plan's cluster. Any previously stored plan is
+// dropped.
 func (f *founding) adopt(plan *wire.Plan) *wire.Plan {
 	if err := f.n.c.matches(plan); err != nil {
 		f.n.fail(err)
@@ -217,7 +234,8 @@ func (f *founding) adopt(plan *wire.Plan) *wire.Plan {
 		return nil
 	}
 	err := f.store(func(h *home) bool {
-		h.plan, h.id.Founded, h.id.Refused = plan, true, nil // it refuses all others from now on
+		// From now on the node refuses every other plan, so the list is not needed.
+		h.plan, h.id.Founded, h.id.Refused = plan, true, nil
 		h.id.Newest = max(h.id.Newest, plan.GetFormat())
 		return true
 	})
@@ -228,7 +246,8 @@ func (f *founding) adopt(plan *wire.Plan) *wire.Plan {
 	return plan
 }
 
-// store changes the identity and saves it; change says whether there is anything to save. What cannot be saved is undone.
+// store modifies the identity with the given function and saves it, if the function reports a
+// change. If saving fails, the modification is rolled back.
 func (f *founding) store(change func(h *home) bool) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -246,14 +265,17 @@ func (f *founding) store(change func(h *home) bool) error {
 	return nil
 }
 
-// propose makes a plan when enough carriers of the same Bootstrap see each other and this node is the one to do it.
+// propose creates and stores a plan once enough candidates with the same Config.Bootstrap see each
+// other, if this node is the proposer. The proposer is the candidate with the lowest UUID.
 func (f *founding) propose() *wire.Plan {
 	n := f.n
 	ids, ok := f.carriers()
 	if ok && len(ids) < n.c.Bootstrap {
 		f.lonely("waits for more nodes with Bootstrap to found a cluster", "found", len(ids), "bootstrap", n.c.Bootstrap)
 	}
-	if len(n.c.Join) > 0 { // it may have lost its disk, while the cluster that it once founded lives
+	// Wait until the seeds have been tried. This node may have lost its disk while the cluster that
+	// it once bootstrapped is still running.
+	if len(n.c.Join) > 0 {
 		select {
 		case <-n.net.gossip.Sought():
 			if len(f.founded()) > 0 {
@@ -275,7 +297,7 @@ func (f *founding) propose() *wire.Plan {
 	plan := newPlan(n.c, format, ids[:n.c.Bootstrap])
 	stored := plan
 	err := f.store(func(h *home) bool {
-		if h.plan != nil { // somebody's plan came first
+		if h.plan != nil { // Another node's plan came first.
 			stored = h.plan
 			return false
 		}
@@ -292,7 +314,8 @@ func (f *founding) propose() *wire.Plan {
 	return stored
 }
 
-// carriers are the nodes that this node could found a cluster with, itself included. It says whether it may.
+// carriers returns the nodes with which this node could bootstrap a cluster, itself included, and
+// whether their settings allow bootstrapping.
 func (f *founding) carriers() (ids []string, ok bool) {
 	n, all := f.n, 0
 	for _, m := range n.net.gossip.Members() {
@@ -319,8 +342,8 @@ func (f *founding) carriers() (ids []string, ok bool) {
 	return ids, true
 }
 
-// disagrees says about which number this node and another that carries Bootstrap disagree, "" if about none. A plan of both would overrule
-// one of them.
+// disagrees returns the setting on which this node and another bootstrap candidate differ, or "" if
+// they agree. A plan that included both would override the setting of one of them.
 func (f *founding) disagrees(r membership.Record) (what string, theirs, ours int) {
 	c := f.n.c
 	switch {
@@ -332,7 +355,7 @@ func (f *founding) disagrees(r membership.Record) (what string, theirs, ours int
 	return "", 0, 0
 }
 
-// common is the newest cluster format version that all the nodes speak.
+// common returns the newest cluster format version that all the given nodes support.
 func (f *founding) common(ids []string) (format uint32, ok bool) {
 	low, high := uint32(minFormat), f.n.offeredFormat()
 	for _, id := range ids {

@@ -6,24 +6,28 @@ import (
 	"time"
 )
 
-// briefTime is how long a briefWait lasts at most.
+// briefTime is the longest that a call waits on the shared timer.
 const briefTime = time.Second
 
-// briefWait is how calls wait for their operations at first. Nearly all are answered long before their RequestTimeout, so they share one alarm, which stands
-// for that and for the ends of ownership and node: a timer for each, and a place in each of these channels, took up to a third of the caller's processor time. The zero value is ready.
+// briefWait implements the first phase of a call's wait for its operation. Nearly all calls are
+// answered long before their RequestTimeout, so they share one timer, which stands in for that
+// timeout and for the end of the ownership and of the node. A timer for each call, plus waiting on
+// each of those channels, took up to a third of the caller's CPU time. The zero value is ready to
+// use.
 type briefWait struct {
 	shared atomic.Pointer[alarm]
 }
 
-// An alarm ends at a time, or before that with an ownership.
+// An alarm fires at a deadline, or earlier if its ownership ends.
 type alarm struct {
 	at   time.Time
 	done <-chan struct{}
 	stop context.CancelFunc
 }
 
-// await returns what became of q, if that is known soon. It returns false at the latest when ctx ends or owning, the context of the ownership; then nothing is
-// given up yet, and the caller goes on with queuedOp.wait.
+// await returns the outcome of q if it arrives soon. Otherwise it returns false, at the latest when
+// ctx or owning, the ownership's context, ends. The operation is then still pending, and the caller
+// continues with the ordinary wait.
 func (b *briefWait) await(ctx, owning context.Context, q queuedOp) (r opOutcome, ok bool) {
 	c, ok := ctx.(*callCtx)
 	if !ok {
@@ -43,7 +47,7 @@ func (b *briefWait) await(ctx, owning context.Context, q queuedOp) (r opOutcome,
 	return r, false
 }
 
-// alarm is the shared one, or a new one if that has ended.
+// alarm returns the shared timer, replacing it first if it has fired.
 func (b *briefWait) alarm(owning context.Context) *alarm {
 	old := b.shared.Load()
 	if old != nil {

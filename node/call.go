@@ -6,22 +6,29 @@ import (
 	"time"
 )
 
-// A callCtx is the context of a public call: it ends with the caller's, with the node, or at a time. Most writes at their shard's owner wait for that in queuedOp.wait
-// alone, where endsOf will do. So the real context, with a timer and entries in the caller's and in the node's, is made only when somebody asks for Done or a value.
+// A callCtx is the context of a public call. It ends with the caller's context, with the node, or
+// at a deadline.
+//
+// Most writes on the shard owner's node block only while their operation is queued, and the
+// underlying channels suffice for that wait. The real context needs a timer and registrations with
+// the caller's and the node's contexts, so it is created only when Done or Value is called.
 type callCtx struct {
 	n     *Node
-	of    context.Context // the caller's
-	until time.Time       // zero: no such time
-	call  *callCtx        // that this is made from by during; nil: it is a call's own
-	hold  *hold           // with which it ends, too; nil: none
+	of    context.Context // the caller's context
+	until time.Time       // the deadline; zero if there is none
+	// call is the call context from which this one was derived for a hold. It is nil in a call's
+	// own context.
+	call *callCtx
+	hold *hold // if not nil, the context also ends with this hold
 
 	mu   sync.Mutex      // guards the fields below
-	made context.Context // the real one; nil: nobody has asked yet
-	undo func()          // ends made
+	made context.Context // the real context; nil until needed
+	undo func()          // cancels the real context
 	over bool            // the call has returned
 }
 
-// during is hold.context for as long as a call takes. Where that is the context of a call it makes nothing yet, either.
+// during returns a context that ends with ctx or the hold, for use during one call. If ctx is a
+// call context, the result also creates its real context lazily.
 func (h *hold) during(ctx context.Context) context.Context {
 	c, ok := ctx.(*callCtx)
 	if !ok || c.hold != nil {
@@ -30,7 +37,7 @@ func (h *hold) during(ctx context.Context) context.Context {
 	return &callCtx{n: c.n, of: c.of, until: c.until, call: c, hold: h}
 }
 
-// real is the context that c stands for, and from then on goes by.
+// real returns the real context, creating it if necessary. From then on, c delegates to it.
 func (c *callCtx) real() context.Context {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -55,7 +62,7 @@ func (c *callCtx) real() context.Context {
 	return c.made
 }
 
-// end ends the call and all that was made from its context.
+// end finishes the call and cancels all contexts derived from c.
 func (c *callCtx) end() {
 	c.mu.Lock()
 	c.over = true
@@ -76,7 +83,8 @@ func (c *callCtx) Deadline() (time.Time, bool) {
 
 func (c *callCtx) Done() <-chan struct{} { return c.real().Done() }
 
-// Value also serves context.Cause, and the contexts made from c, which hang on the real one without a goroutine in between.
+// Value also serves context.Cause and derived contexts, which attach to the real context directly,
+// without an extra goroutine.
 func (c *callCtx) Value(key any) any { return c.real().Value(key) }
 
 func (c *callCtx) Err() error {
@@ -86,7 +94,7 @@ func (c *callCtx) Err() error {
 	return c.real().Err()
 }
 
-// goesOn says that c has not ended, if that is known without the real context.
+// goesOn reports whether c is known to be active without consulting the real context.
 func (c *callCtx) goesOn() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -99,7 +107,7 @@ func (c *callCtx) goesOn() bool {
 	return !c.over && c.of.Err() == nil && c.n.life.ctx.Err() == nil && (c.until.IsZero() || time.Until(c.until) > 0)
 }
 
-// held is closed when the hold has ended with which c does, nil if there is none.
+// held returns a channel that is closed when the hold of c ends, or nil if c has no hold.
 func (c *callCtx) held() <-chan struct{} {
 	if c.hold == nil {
 		return nil
@@ -107,14 +115,17 @@ func (c *callCtx) held() <-chan struct{} {
 	return c.hold.channel()
 }
 
-// ends are channels of which one is ready when a context has ended. Some may be nil. The end of an ownership does not do for that of the node: one may begin while that closes.
+// ends is a set of channels, one of which becomes ready when a context ends. Some may be nil. The
+// end of an ownership cannot stand in for the end of the node, because an ownership may begin while
+// the node is closing.
 type ends struct {
 	done, node, hold <-chan struct{}
 	late             <-chan time.Time
-	timer            *time.Timer // of late
+	timer            *time.Timer // the timer behind the deadline channel
 }
 
-// endsOf is for a wait that is mostly short: for the context of a call it makes a timer at most. Call stop after the wait.
+// endsOf returns the channels that signal the end of ctx. It is meant for waits that are usually
+// short: for a call context it creates at most a timer. The caller must call stop after the wait.
 func endsOf(ctx context.Context) ends {
 	c, ok := ctx.(*callCtx)
 	if !ok {

@@ -2,13 +2,14 @@ package node
 
 import "sync"
 
-// change tells any number of waiters that something changed: get the channel, look, then wait. The zero value is ready.
+// change notifies any number of waiters that something has changed. A waiter gets the channel,
+// checks its condition, and then waits. The zero value is ready to use.
 type change struct {
 	mu sync.Mutex    // guards ch
-	ch chan struct{} // nil: nobody waits
+	ch chan struct{} // nil if there are no waiters
 }
 
-// next is closed at the next change.
+// next returns a channel that is closed at the next change.
 func (c *change) next() <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -18,7 +19,7 @@ func (c *change) next() <-chan struct{} {
 	return c.ch
 }
 
-// change wakes all who wait. It never blocks.
+// change wakes all waiters. It never blocks.
 func (c *change) change() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

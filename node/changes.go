@@ -10,16 +10,17 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// pageRecords is how many records or changes a page has at most; it is also ended at pageBytes. The first one always fits.
+// pageRecords is the maximum number of records or changes in a page. A page also ends when it
+// reaches its byte limit, but the first item always fits.
 const pageRecords = 1000
 
-// patience is how long an attempt may take that is repeated until it succeeds: twice as long after each round in which nobody answered, and less again
-// once answers come in half the time.
+// patience is an adaptive timeout for attempts that are repeated until they succeed. It doubles
+// after each round without a reply, and shrinks again once replies arrive within half of it.
 type patience struct{ least, most, limit time.Duration }
 
 func newPatience(least, most time.Duration) patience { return patience{least, max(least, most), least} }
 
-// note takes in how a round ended, and how long it took.
+// note adjusts the timeout to the result and duration of a round.
 func (p *patience) note(err error, took time.Duration) {
 	switch {
 	case err != nil:
@@ -29,8 +30,9 @@ func (p *patience) note(err error, took time.Duration) {
 	}
 }
 
-// changes answers q from the replica here, or has another node answer it: any replica will do. One that is deaf is asked last, here and elsewhere.
-// limit bounds each attempt. The page may be empty.
+// changes answers q from the local replica or from any remote replica. Replicas that are out of
+// sync, local or remote, are the last resort. Each attempt has the given timeout. The page may be
+// empty.
 func (g *group) changes(ctx context.Context, q *wire.ChangesRequest, limit time.Duration) (*wire.ChangesPage, error) {
 	if !g.deaf() {
 		if page := g.changesHere(ctx, q); page != nil {
@@ -60,7 +62,7 @@ func (g *group) changes(ctx context.Context, q *wire.ChangesRequest, limit time.
 		}
 	}
 	if lonely != nil {
-		q.Wait = 0 // that one has waited
+		q.Wait = 0 // The remote replica has already waited.
 	}
 	if page := g.changesHere(ctx, q); page != nil && page.GetRevision() >= lonely.GetRevision() {
 		return page, nil
@@ -71,7 +73,9 @@ func (g *group) changes(ctx context.Context, q *wire.ChangesRequest, limit time.
 	return nil, err
 }
 
-// backlog is a page of changes that a deaf replica here has and the caller has not seen; nil: there are none. There may be many, and nodes that cannot be reached take their time.
+// backlog returns a page of changes that the out-of-sync local replica has and the caller has not
+// seen, or nil if there are none. There may be many such pages, and trying unreachable nodes before
+// each one would be slow.
 func (g *group) backlog(q *wire.ChangesRequest) *wire.ChangesPage {
 	m := g.machine()
 	if m == nil || q.GetFrom() == 0 {
@@ -83,7 +87,8 @@ func (g *group) backlog(q *wire.ChangesRequest) *wire.ChangesPage {
 	return nil
 }
 
-// machine is the state machine of the replica here, nil: there is none, or it is not open yet.
+// machine returns the state machine of the local replica, or nil if there is no replica or it is
+// not open yet.
 func (g *group) machine() *fsm.Machine {
 	if l := g.here(); l != nil {
 		return l.machine.Load()
@@ -91,16 +96,21 @@ func (g *group) machine() *fsm.Machine {
 	return nil
 }
 
-// deaf says that what the shard commits may not come here: there is no replica, or it has applied nothing yet, as one that was just made, is cut off, or waits
-// for its disk.
+// deaf reports whether this node may be missing the shard's commits. That is the case if there is
+// no local replica, or if the replica has applied nothing yet (like one that was just created), is
+// partitioned, or is waiting for a stalled disk.
 func (g *group) deaf() bool {
 	l, m := g.here(), g.machine()
 	return l == nil || m == nil || m.Applied() == 0 || l.cut.Load() || g.n.disk.stalled.Load()
 }
 
-// noteHearing notes whether what the shard commits comes here: not where no leader that can be answered has been heard of for longer than an election takes, and not before the
-// replica has caught up since then, or since it was opened. A replica that does not vote yet never says that it hears of none, so it counts as cut off. When that changes, who waits
-// for changes looks elsewhere, or here again.
+// noteHearing updates whether the local replica receives the shard's commits. The replica is out of
+// sync if it has had no leader that it can reply to for longer than an election takes. It stays so
+// until it has caught up, and it must also catch up after it is opened. A non-voting replica never
+// reports a missing leader, so it always counts as out of sync.
+//
+// When the state changes, watchers are woken so that they switch to a remote replica or back to the
+// local one.
 func (l *local) noteHearing() {
 	host := l.g.n.disk.host
 	silent := func() bool { return l.now()-time.Duration(l.met.Load()) > 2*l.g.n.c.ElectionTimeout }
@@ -110,11 +120,13 @@ func (l *local) noteHearing() {
 	}
 	if l.answers(leader) {
 		if leader != l.replica && silent() {
-			l.up.Store(false) // it may be sent the whole state first, or not even that while its disk is nearly full
+			// The replica was partitioned and must catch up again. It may need a snapshot, which it
+			// rejects while its disk is nearly full.
+			l.up.Store(false)
 		}
 		l.met.Store(int64(l.now()))
 		if !l.up.Load() && l.asks.CompareAndSwap(false, true) {
-			l.g.n.life.tasks.spawn(func() { // stops within an election timeout
+			l.g.n.life.tasks.spawn(func() { // The goroutine stops within an election timeout.
 				defer l.asks.Store(false)
 				if host.Read(l.g.n.life.ctx, l.g.id, l.g.n.c.ElectionTimeout) == nil {
 					l.up.Store(true)
@@ -132,8 +144,9 @@ func (l *local) noteHearing() {
 	}
 }
 
-// answers says whether the replica here can answer the leader, 0: there is none. One that gets no answers never sends again what was lost, without which the replica takes nothing
-// newer, and its heartbeats keep the replica from looking for another.
+// answers reports whether the local replica can reply to the leader, where 0 means no leader. A
+// leader that gets no replies never resends lost entries, without which the replica accepts nothing
+// newer. Meanwhile the leader's heartbeats keep the replica from starting an election.
 func (l *local) answers(leader uint64) bool {
 	node := l.g.nodeOf(leader)
 	return leader == l.replica || leader != 0 && (node == "" || l.g.n.disk.host.Reaches(node))
@@ -145,14 +158,16 @@ func (g *group) changesFor(ctx context.Context, q *wire.ChangesRequest) *wire.Ch
 	if page == nil {
 		return &wire.ChangesReply{Outcome: wire.Outcome_NOT_OWNER}
 	}
-	if leader, _ := g.n.disk.host.Leader(g.id); leader == 0 || g.deaf() { // who asks should follow a replica that hears more
+	// The caller should prefer a replica that is in sync.
+	if leader, _ := g.n.disk.host.Leader(g.id); leader == 0 || g.deaf() {
 		return &wire.ChangesReply{Outcome: wire.Outcome_UNKNOWN, Page: page}
 	}
 	return &wire.ChangesReply{Outcome: wire.Outcome_DONE, Page: page}
 }
 
-// sources are the other nodes with a replica, in the order in which this one asks them: the one that answered last, those of its own zone, the
-// others, and at the end those that gossip does not see alive.
+// sources returns the other nodes with a replica in the order in which to try them: the node that
+// answered last, nodes in this node's zone, the remaining live nodes, and finally nodes that gossip
+// does not report as alive.
 func (g *group) sources() []string {
 	ranks := make([][]string, 4)
 	last := g.source.Load()
@@ -179,7 +194,8 @@ func (g *group) sources() []string {
 	return out
 }
 
-// changesHere answers from this node's replica, after waiting for the first change for a while if it is asked to; nil: it has none that can.
+// changesHere answers q from the local replica, long-polling for the first change if q asks for
+// that. It returns nil if no local replica can answer.
 func (g *group) changesHere(ctx context.Context, q *wire.ChangesRequest) *wire.ChangesPage {
 	m := g.machine()
 	if m == nil {
@@ -190,7 +206,8 @@ func (g *group) changesHere(ctx context.Context, q *wire.ChangesRequest) *wire.C
 		return page
 	}
 	wait := min(time.Duration(q.GetWait()), awaitTime)
-	if g.deaf() { // the feed would ask others, who may ask this node
+	// Do not wait on the feed. It would poll other nodes, which may in turn poll this one.
+	if g.deaf() {
 		sleep(ctx, wait)
 		return changesOf(m, q)
 	}
@@ -214,7 +231,8 @@ func (g *group) changesHere(ctx context.Context, q *wire.ChangesRequest) *wire.C
 	}
 }
 
-// changesOf reads a page of changes; nil: the state cannot be read. A replica that is behind what is asked for has none yet.
+// changesOf reads a page of changes, or returns nil if the state cannot be read. A replica that has
+// not reached the requested revision returns an empty page.
 func changesOf(m *fsm.Machine, q *wire.ChangesRequest) *wire.ChangesPage {
 	if q.GetFrom() == 0 {
 		r := uint64(m.Revision())

@@ -10,20 +10,25 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// opReply is what an owner says of an operation that was committed.
+// opReply is an owner's reply to a committed operation.
 type opReply struct {
 	result *fsmpb.Result
-	behind *wire.LockParty // see ownership.behind
+	behind *wire.LockParty // the blocking holder, for error messages only
 }
 
-// call has op committed by the shard's owner, wherever it is. Repeating is safe: op carries (session, seq), or does the same
-// twice. Errors: ErrNoQuorum, ErrNoSpace: not done; ErrUnknown; errNoSession: not done; ErrClosed.
+// call commits op through the shard's owner, local or remote. Retries are safe, because op either
+// carries a session and sequence number or is idempotent.
+//
+// After ErrNoQuorum, ErrNoSpace or errNoSession, the operation was not done. After ErrUnknown it
+// may have been. The call can also fail with ErrClosed.
 func (g *group) call(ctx context.Context, what string, op *fsmpb.Op) (*fsmpb.Result, error) {
 	reply, _, err := g.callFor(ctx, g.n.attemptTime(), what, op)
 	return reply.result, err
 }
 
-// callFor is call for the whole reply, see askWithin for limit. repeated says that this may be what is remembered of an attempt before, and not what was done now.
+// callFor commits op through the shard's owner and returns the whole reply. The first attempts have
+// the given timeout. The boolean result reports that the reply may be the stored result of an
+// earlier attempt instead of a fresh one.
 func (g *group) callFor(ctx context.Context, limit time.Duration, what string, op *fsmpb.Op) (reply opReply, repeated bool, err error) {
 	reply, err = g.callHere(ctx, op)
 	if err != nil {
@@ -46,7 +51,8 @@ func (g *group) callFor(ctx context.Context, limit time.Duration, what string, o
 	return reply, repeated, nil
 }
 
-// callHere is a first attempt that makes no messages, for where this node owns the shard and all is well. Errors are those of ownership.submit.
+// callHere is the fast path for a first attempt when this node owns the shard and is healthy. It
+// builds no messages. Its errors are those of submitting an operation to the ownership.
 func (g *group) callHere(ctx context.Context, op *fsmpb.Op) (opReply, error) {
 	o := g.serving()
 	if o == nil || ctx.Err() != nil || o.noSpace(op) {

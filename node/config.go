@@ -20,7 +20,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/logbridge"
 )
 
-// Defaults and bounds of a Config.
+// Defaults and limits for Config.
 const (
 	defaultShards          = 16
 	maxShards              = 512
@@ -44,92 +44,153 @@ const (
 	maxName                = 64
 	maxBootstrap           = 1024
 	maxTags                = 64
-	maxRecordText          = 400 // bytes of the gossiped record that name, zone, address and tags may share
-	tagCost                = 8   // bytes of it for a tag, on top of key and value
+	// maxRecordText is the number of bytes in the gossip record that name, zone, address and tags
+	// share.
+	maxRecordText = 400
+	tagCost       = 8 // bytes that a tag uses in addition to its key and value
 )
 
-// TLSConfig replaces the certificates that are derived from Secret by the user's own. It is not supported yet: Open
-// refuses a Config that sets it.
+// TLSConfig supplies the user's own certificates in place of those derived from [Config.Secret]. It
+// is not supported yet: [Open] rejects a Config that sets it.
 type TLSConfig struct {
 	Server, Client *tls.Config
 }
 
-// Config says who a node is, where it lives and whom it joins. Only Name, Dir and Bind are always required. Open reports
-// all that is wrong with it at once.
+// Config configures a [Node]: its name, its data directory, its addresses and the cluster that it
+// joins. Only Name, Dir and Bind are always required. [Open] reports all problems with a Config at
+// once.
 type Config struct {
-	// Name is what people call the node, 1 to 64 printable bytes. It need not be unique and may change at a restart: the
-	// node's identity is a UUID in Dir.
+	// Name is the node's human-readable name, 1 to 64 printable bytes. It need not be unique and
+	// may change at a restart, because the node's identity is a UUID stored in Dir.
 	Name string
-	// Dir is the node's directory, made if it does not exist. It must be on a disk or block volume whose sync can be trusted, not on a network file system, and
-	// belong to this node alone: a copy of it must never be started, and is refused with ErrDirLocked once another node or the
-	// original notices.
+	// Dir is the node's data directory. It is created if it does not exist. It must be on a disk or
+	// block volume whose sync can be trusted, not on a network file system.
+	//
+	// The directory must belong to this node alone. Never start a node from a copy of it. A copy is
+	// rejected with [ErrDirLocked] once the original or another node notices it.
 	Dir string
-	// Bind is the host:port to listen on: one TCP and one UDP port of the same number. Port 0 picks a free one. A wildcard
-	// host needs Advertise, unless the machine has just one address that is not loopback.
+	// Bind is the host:port to listen on. The node uses one TCP and one UDP port with the same
+	// number. Port 0 picks a free port. A wildcard host requires Advertise, unless the machine has
+	// exactly one non-loopback address.
 	Bind string
-	// Advertise is the host:port that peers use, Bind's address if empty. Port 0 stands for the port bound.
+	// Advertise is the host:port at which peers reach this node. The default is the address of
+	// Bind. Port 0 stands for the port that was bound.
 	Advertise string
-	// Zone names the failure domain, such as a rack or an availability zone: the replicas of a shard are in different ones where there are enough. It may be empty.
+	// Zone names the node's failure domain, such as a rack or an availability zone. The replicas of
+	// a shard are placed in different zones if there are enough zones. Zone may be empty.
 	Zone string
-	// Join has addresses of other nodes: host:port, where host may be a DNS name with several addresses. They are tried for
-	// ever, also after the node has joined, so that a healed split heals. A node that founds a cluster alone needs none.
+	// Join lists the seed addresses of other nodes as host:port. A host may be a DNS name that
+	// resolves to several addresses. The node keeps trying them, even after it has joined, so that
+	// the cluster reunites when a partition heals. A node that bootstraps a cluster alone needs no
+	// seeds.
 	Join []string
-	// Bootstrap is how many nodes found a cluster together: give the first nodes the same number, such as 3 to three, four or five of them. It
-	// is at least Replicas, and more than half of the nodes that have it set. When so many see each other, each address of Join was tried, for
-	// up to 30 s, and nobody knows of a cluster, they found one. Or 1, on one node alone: each node with 1 founds a cluster of its own. Zero: only join, for which a node waits as long as it takes. A node that belongs to a cluster ignores it; once founded, deploy with zero. A node that has heard
-	// of a cluster founds none, also if that cluster's nodes are all gone: for an hour after the last one left, or three days after it failed. A restart makes it forget.
+	// Bootstrap is the number of nodes that create a new cluster together. Zero means that the node
+	// only joins an existing cluster, and waits for one as long as it takes. A node that already
+	// belongs to a cluster ignores Bootstrap. Once the cluster exists, deploy with zero.
+	//
+	// Give the initial nodes the same value. It must be at least Replicas and more than half the
+	// number of nodes that set it: for example, 3 on three, four or five nodes. The nodes bootstrap
+	// a cluster once that many see each other, every address in Join has been tried (for up to 30
+	// s), and no node knows of an existing cluster.
+	//
+	// Alternatively, set 1 on a single node. Every node with the value 1 bootstraps a separate
+	// cluster.
+	//
+	// A node that has heard of a cluster does not bootstrap another, even if all nodes of that
+	// cluster are gone. It remembers the cluster for an hour after the last node left, for three
+	// days after that node failed, or until it restarts.
 	Bootstrap int
-	// Shards is the number of shards when founding, 1 to 512, zero for 16. It is fixed for ever. Each has one owner, so more nodes than shards have
-	// nothing to do: give at least twice the most nodes that there will be. A node that joins leaves it zero or gives the cluster's number.
+	// Shards is the number of shards of a new cluster, 1 to 512. Zero means 16. The number is fixed
+	// at bootstrap and can never change.
+	//
+	// Each shard has one owner, so nodes in excess of the number of shards own nothing. Choose at
+	// least twice the largest number of nodes that you expect. A joining node must set zero or the
+	// cluster's value.
 	Shards int
-	// Replicas is how many nodes keep a copy of each shard when founding: 1, 3, 5 or 7, zero for 3. Like Shards it is fixed then, and
-	// founders that disagree about one of the two found nothing. A node that joins leaves it zero or gives the cluster's number.
+	// Replicas is the replication factor of a new cluster: the number of nodes that keep a copy of
+	// each shard. It must be 1, 3, 5 or 7. Zero means 3.
+	//
+	// Like Shards, it is fixed at bootstrap, and nodes that disagree on either value do not
+	// bootstrap a cluster. A joining node must set zero or the cluster's value.
 	Replicas int
-	// Weight is how many replicas and shards the node gets in relation to the others, 1 to 1000, zero for 1.
+	// Weight is the node's share of replicas and shards relative to the other nodes, 1 to 1000.
+	// Zero means 1.
 	Weight int
-	// MaxMoves is how many shards may have replicas on the move at the same time, zero for 4. The owner of the system shard applies its own value: give all
-	// nodes the same.
+	// MaxMoves is the number of shards whose replicas may be moving at the same time. Zero means 4.
+	// The value of the node that owns the system shard applies, so set the same value on all nodes.
 	MaxMoves int
-	// History is how many revisions of its records each shard keeps, of which a transaction is one, however much it changes, for Watch and History, 100 to 10,000,000, zero for 100,000, and up to a tenth and 10 s of writes more; those
-	// that one owner has seen grow older than 7 days, on its clock since boot, are forgotten too. The shard's owner applies its own value: give all nodes
-	// the same. Each has the old and the new value, so a shard whose values have 10 KiB takes about 2 GiB of disk on each replica, before compression.
-	// While a disk is nearly full the shards that take no more records, see ErrNoSpace, keep a tenth of it, and at least 100: watches that are further behind end with
-	// ErrCompacted, or list anew with Relist.
+	// History is the number of revisions that each shard retains for [Shard.Watch] and
+	// [Shard.History], 100 to 10,000,000. Zero means 100,000. A transaction is one revision,
+	// however many records it changes. The value of the shard's owner applies, so set the same
+	// value on all nodes.
+	//
+	// A shard may retain up to a tenth more, plus 10 s of writes. Revisions are also discarded once
+	// a single owner has seen them grow older than 7 days, measured by its clock since boot.
+	//
+	// Each revision stores the old and the new value. At the default, a shard with 10 KiB values
+	// therefore uses about 2 GiB of disk on each replica, before compression.
+	//
+	// While a disk is nearly full, the shards that reject new records (see [ErrNoSpace]) retain
+	// only a tenth of History, and at least 100 revisions. Watches that are further behind end with
+	// [ErrCompacted], or list the records again if [WatchOptions.Relist] is set.
 	History int
-	// Tags are gossiped with the node's record: at most 64, printable. Name, Zone, the address and all tags share 400 bytes, of
-	// which each tag takes 8 on top of its key and value.
+	// Tags are key/value pairs that are gossiped to the other nodes. There may be at most 64, and
+	// they must be printable. Name, Zone, the address and all tags share 400 bytes, of which each
+	// tag uses 8 in addition to its key and value.
 	Tags map[string]string
-	// Secret and OldSecrets are reserved: gossip encryption and TLS are not supported yet, and Open refuses them.
+	// Secret and OldSecrets are reserved. Gossip encryption and TLS are not supported yet, and
+	// [Open] rejects a Config that sets either field.
 	Secret     []byte
 	OldSecrets [][]byte
-	// TLS is reserved, see TLSConfig.
+	// TLS is reserved. See [TLSConfig].
 	TLS *TLSConfig
-	// Insecure allows addresses that are not loopback without a secret: whoever reaches the port can change everything.
+	// Insecure allows non-loopback addresses without a secret. Anyone who can reach the port can
+	// then change everything.
 	Insecure bool
-	// Ephemeral is for nodes whose directory is lost when they end, such as pods without a volume. Shutdown then moves their replicas elsewhere first, for
-	// which another node must be there: replace such nodes one at a time, starting the new one before the old one is shut down. One that crashes is not expected
-	// back: its replicas are made anew on others when it has been away for 30 s, or for ReplaceAfter if that is shorter. So are those of one that was only cut off.
+	// Ephemeral marks a node whose data directory is lost when the node ends, such as a pod without
+	// a volume.
+	//
+	// [Node.Shutdown] then moves the node's replicas elsewhere first, which requires another node
+	// to take them. Replace such nodes one at a time, and start the new node before shutting down
+	// the old one.
+	//
+	// An ephemeral node that crashes is not expected to return. Its replicas are rebuilt on other
+	// nodes once it has been absent for 30 s, or for ReplaceAfter if that is shorter. The same
+	// happens if the node was only partitioned.
 	Ephemeral bool
-	// NoReplicas makes a node that keeps no copy of any shard and only calls. It cannot found.
+	// NoReplicas selects client mode: the node stores no replica of any shard and only makes calls.
+	// Such a node cannot bootstrap a cluster.
 	NoReplicas bool
-	// SessionTTL is how long locks outlive a process that dies, 1 s to 1 h and at least ElectionTimeout, zero for 5 s or, if that is longer, five times
-	// ElectionTimeout: with much less a node loses its locks when the owner of their shard dies. It is recorded with each session.
+	// SessionTTL is how long locks outlive a process that dies. It must be between 1 s and 1 h, and
+	// at least ElectionTimeout. Zero means 5 s or five times ElectionTimeout, whichever is longer.
+	//
+	// With a much shorter TTL, a node loses its locks when the owner of their shard dies. The value
+	// is recorded with each session.
 	SessionTTL time.Duration
-	// ElectionTimeout is how long a leader may be silent before the others elect a new one, 300 ms to 1 min, zero for 1 s.
+	// ElectionTimeout is how long a Raft leader may be silent before the other replicas elect a new
+	// one, 300 ms to 1 min. Zero means 1 s.
 	ElectionTimeout time.Duration
-	// OwnerLease is how long an owner trusts its last confirmation, 100 ms to ElectionTimeout, zero for 0.8 of that.
+	// OwnerLease is how long a shard's owner trusts the last confirmation of its leadership, 100 ms
+	// to ElectionTimeout. Zero means 0.8 times ElectionTimeout.
 	OwnerLease time.Duration
-	// RequestTimeout bounds calls whose ctx has no deadline, 10 ms to 1 h, zero for 10 s. Some wait for ever instead: see the package's documentation.
+	// RequestTimeout limits calls whose context has no deadline, 10 ms to 1 h. Zero means 10 s.
+	// Some calls wait indefinitely instead; the package documentation lists them.
 	RequestTimeout time.Duration
-	// DrainTimeout is how long a hand-over waits for the callbacks of Own and requests of Forward, and Shutdown also for those of Lead and RunOnce, 1 ms
-	// to 1 h, zero for 10 s. After it the lease runs out instead.
+	// DrainTimeout is how long a handover waits for the callbacks of [Node.Own] and the requests of
+	// [Node.Forward], 1 ms to 1 h. Zero means 10 s. [Node.Shutdown] also waits this long for the
+	// callbacks of [Shard.Lead] and [Shard.RunOnce]. After the timeout, the lease is left to expire
+	// instead of being released.
 	DrainTimeout time.Duration
-	// ReplaceAfter is how long a node may be away before its replicas are made anew on others, 10 s to 30 days, zero for 5 min. A restart takes less. Absences
-	// with less than 2 min between them, or less than half of this if that is shorter, add up. A new replica that has not caught up after this time is tried on
-	// another node. Like MaxMoves it is that of the system shard's owner which counts.
+	// ReplaceAfter is how long a node may be absent before its replicas are rebuilt on other nodes,
+	// 10 s to 30 days. Zero means 5 min. It should be longer than a restart takes.
+	//
+	// Absences add up if they are less than 2 min apart, or less than half of ReplaceAfter if that
+	// is shorter. A new replica that has not caught up within ReplaceAfter is tried on another
+	// node. As with MaxMoves, the value of the node that owns the system shard applies.
 	ReplaceAfter time.Duration
-	// StallTimeout is how long a write or sync of the node's database may hang, 100 ms to 1 h, zero for 5 s. After it the node gives up the shards that
-	// it owns, so that others can serve them, and owns none until the disk goes on.
+	// StallTimeout is how long a write or sync of the node's database may hang, 100 ms to 1 h. Zero
+	// means 5 s. After the timeout, the node gives up the shards that it owns so that other nodes
+	// can serve them, and it owns none until the disk recovers.
 	StallTimeout time.Duration
 	// MaxFormat holds the cluster at this format version, so that an upgrade can be rolled back.
 	// Zero means no limit: the cluster moves to a newer format as soon as every node with replicas
@@ -137,14 +198,16 @@ type Config struct {
 	// hold the cluster, but set the same value on all nodes. The setting never lowers a format that
 	// is already in use. See Status.FormatInUse and docs/upgrades.md.
 	MaxFormat uint32
-	// Logger gets the logs of the node and of the libraries below it. Nil: warnings and errors go to stderr. See SlogLogger.
+	// Logger receives the logs of the node and of the libraries that it uses. If it is nil,
+	// warnings and errors go to standard error. To use log/slog, see [SlogLogger].
 	Logger hclog.Logger
 }
 
-// SlogLogger makes a Config.Logger that writes to l.
+// SlogLogger returns a logger for [Config.Logger] that writes to l.
 func SlogLogger(l *slog.Logger) hclog.Logger { return logbridge.Slog(l) }
 
-// withDefaults returns the config with its zero fields filled in, and nothing in it that the caller may change later.
+// withDefaults returns a copy of the config with defaults for its zero fields. Join and Tags are
+// cloned, because the caller may modify them later.
 func (c Config) withDefaults() Config {
 	c.Join, c.Tags = slices.Clone(c.Join), maps.Clone(c.Tags)
 	def := func(d *time.Duration, v time.Duration) {
@@ -153,7 +216,8 @@ func (c Config) withDefaults() Config {
 		}
 	}
 	def(&c.ElectionTimeout, defaultElectionTimeout)
-	def(&c.SessionTTL, min(max(defaultSessionTTL, 5*c.ElectionTimeout), maxSessionTTL)) // it has to outlast an election and the dead owner's lease
+	// A session must outlast an election plus the dead owner's lease.
+	def(&c.SessionTTL, min(max(defaultSessionTTL, 5*c.ElectionTimeout), maxSessionTTL))
 	def(&c.OwnerLease, c.ElectionTimeout*8/10)
 	def(&c.RequestTimeout, defaultRequestTimeout)
 	def(&c.DrainTimeout, defaultDrainTimeout)
@@ -171,11 +235,11 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// shards and replicas are what the node would found a cluster with.
+// shards and replicas return the values with which the node would bootstrap a cluster.
 func (c Config) shards() int   { return cmp.Or(c.Shards, defaultShards) }
 func (c Config) replicas() int { return cmp.Or(c.Replicas, defaultReplicas) }
 
-// problems collects what is wrong with a Config.
+// problems collects the validation errors of a Config.
 type problems struct{ errs []error }
 
 func (p *problems) add(field string, value any, mend string) {
@@ -188,7 +252,7 @@ func (p *problems) duration(field string, d, low, high time.Duration) {
 	}
 }
 
-// validate returns everything that is wrong with the config, whose defaults are filled in.
+// validate returns all problems with the config. The defaults must have been filled in.
 func (c Config) validate() error {
 	var p problems
 	c.validateNames(&p)
@@ -231,7 +295,8 @@ func (c Config) validateNames(p *problems) {
 	}
 }
 
-// validateTags refuses what would not fit into the node's record, now or when it carries the cluster's UUID.
+// validateTags rejects tags that would not fit into the node's gossip record, either now or once
+// the record includes the cluster's UUID.
 func (c Config) validateTags(p *problems) {
 	if len(c.Tags) > maxTags {
 		p.add("Tags", fmt.Sprintf("(%d tags)", len(c.Tags)), fmt.Sprintf("give at most %d", maxTags))
@@ -287,7 +352,7 @@ func (c Config) validateAddresses(p *problems) {
 	c.validateJoin(p, host)
 }
 
-// validateJoin checks the seeds. own is the host that peers are to reach this node at.
+// validateJoin checks the seed addresses against the host at which peers reach this node.
 func (c Config) validateJoin(p *problems, own string) {
 	for i, a := range c.Join {
 		host, port, err := splitAddr(a)
@@ -371,7 +436,8 @@ func isLoopback(host string) bool {
 	return ip != nil && ip.IsLoopback()
 }
 
-// onlyAddress is the machine's only address that is not loopback.
+// onlyAddress returns the machine's only non-loopback address, or an error if there is not exactly
+// one.
 func onlyAddress() (string, error) {
 	addrs, err := net.InterfaceAddrs()
 	if err != nil {

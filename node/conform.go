@@ -13,19 +13,25 @@ import (
 )
 
 const (
-	conformEvery = 500 * time.Millisecond // while there is something to do
-	conformCheck = time.Minute            // while there is not
+	conformEvery = 500 * time.Millisecond // interval while changes are pending
+	conformCheck = time.Minute            // interval while no change is pending
 )
 
-// conforming is an owner bringing its group's members to the replicas that are laid out. Only owners change members. What Raft logs of that bears no
-// stamp, so the id of the last change is read before the layout, and a change is refused if another one came since: one that a deposed owner
-// left behind does at most what was wanted after the last change.
+// conforming reconciles the members of a shard's Raft group with the shard's layout. Only the owner
+// changes members.
+//
+// Raft's membership entries carry no owner stamp. Instead, the ID of the last membership change is
+// read before the layout, and a change is refused if another has been made since. A change left
+// behind by a deposed owner therefore does at most what was wanted after the last change.
 type conforming struct {
 	o       *ownership
-	laidOut atomic.Uint64 // generation of the last layout that the members agreed with
+	laidOut atomic.Uint64 // generation of the last layout that the members matched
 
-	caughtUp atomic.Uint64          // generation of the last one whose new replicas had caught up, while others were to leave
-	behind   atomic.Pointer[string] // the node of a new replica that has not, "": there is none
+	// caughtUp is the generation of the last layout whose new replicas had caught up while other
+	// replicas were due to leave.
+	caughtUp atomic.Uint64
+	// behind is the node of a new replica that has not caught up, or "" if there is none.
+	behind atomic.Pointer[string]
 }
 
 func (c *conforming) loop(ctx context.Context) {
@@ -52,7 +58,7 @@ func (c *conforming) loop(ctx context.Context) {
 	}
 }
 
-// describe says how the members are, as this owner saw them last.
+// describe fills in the group's membership as this owner last saw it.
 func (c *conforming) describe(id *wire.Identity) {
 	if m := c.o.l.members.Load(); m != nil {
 		for replica, node := range m.Voters {
@@ -65,7 +71,8 @@ func (c *conforming) describe(id *wire.Identity) {
 	}
 }
 
-// step makes one step towards the layout. done says that there is none to make.
+// step moves the membership toward the layout, one change at a time. It reports whether no change
+// is left to make.
 func (c *conforming) step(ctx context.Context) (done bool, err error) {
 	l := c.o.l
 	g, host := l.g, l.g.n.disk.host
@@ -81,7 +88,10 @@ func (c *conforming) step(ctx context.Context) (done bool, err error) {
 		return false, err
 	}
 	g.n.learned(g, set)
-	wanted := wantedIn(set) // and not what is laid out meanwhile: a learner that is not wanted any more, as it died, would be left out below and promoted
+	// Use the layout that was just read throughout, even if a newer one arrives. Otherwise a
+	// learner that is no longer wanted, for example because it died, would be skipped by the check
+	// below and then promoted.
+	wanted := wantedIn(set)
 	s := owner.NextStep(wanted, m, l.replica)
 	behind := ""
 	if s.Kind == owner.Promote {
@@ -93,20 +103,22 @@ func (c *conforming) step(ctx context.Context) (done bool, err error) {
 		c.laidOut.Store(set.GetGeneration())
 		return true, nil
 	case owner.HandOver:
-		return false, nil // the balancer gives the shard to a replica that stays
+		return false, nil // The balancer hands the shard to a replica that stays.
 	case owner.Promote:
 		if behind != "" {
 			return false, errBehind
 		}
 		if len(set.GetLeaving()) > 0 {
 			c.caughtUp.Store(set.GetGeneration())
-			return false, nil // the planner now lets the others go, and then these vote
+			// The planner now drops the leaving replicas, and then the learners are promoted.
+			return false, nil
 		}
 		if id := c.outlived(ctx, wanted, m); id != 0 {
 			s = owner.Step{Kind: owner.Remove, Replica: id}
 		}
 	case owner.Remove:
-		if id := c.outlived(ctx, wanted, m); id != 0 { // a dead one goes first: until then the live one may be needed for a majority
+		// Remove a dead voter first. Until it is gone, the live one may be needed for a quorum.
+		if id := c.outlived(ctx, wanted, m); id != 0 {
 			s.Replica = id
 		} else if !c.keepsMajority(ctx, m, s.Replica) {
 			return false, errMajority
@@ -122,13 +134,15 @@ func (c *conforming) step(ctx context.Context) (done bool, err error) {
 	return c.step(ctx)
 }
 
-// late is the node of a learner that is wanted and has not caught up, "" if there is none.
+// late returns the node of a wanted learner that has not caught up, or "" if there is none.
 func (c *conforming) late(ctx context.Context, wanted map[uint64]string, m owner.Members) string {
 	for id, node := range m.Learners {
 		if wanted[id] == "" {
 			continue
 		}
-		if len(m.Voters) == 1 { // nobody else changes the members, so it is alone until this returns
+		// Only this loop changes members, so the replica remains the sole voter until this function
+		// returns.
+		if len(m.Voters) == 1 {
 			c.o.l.g.n.disk.host.Confirm(c.o.l.g.id, id)
 		}
 		if !c.o.follows(ctx, id) {
@@ -138,8 +152,9 @@ func (c *conforming) late(ctx context.Context, wanted map[uint64]string, m owner
 	return ""
 }
 
-// outlived is a voter that is not wanted and is dead, while the others have a majority; 0: there is none. It goes before a new one votes: beside it the new
-// one would be needed for each majority, and if that died too the shard would be lost.
+// outlived returns a dead, unwanted voter without which the others still have a quorum, or 0 if
+// there is none. Such a voter is removed before a new one is promoted. Otherwise every quorum would
+// need the new voter, and the shard would be lost if that voter died too.
 func (c *conforming) outlived(ctx context.Context, wanted map[uint64]string, m owner.Members) uint64 {
 	for _, id := range slices.Sorted(maps.Keys(m.Voters)) {
 		if wanted[id] == "" && !c.o.l.g.n.alive(m.Voters[id]) && !c.o.follows(ctx, id) && c.keepsMajority(ctx, m, id) {
@@ -149,8 +164,9 @@ func (c *conforming) outlived(ctx context.Context, wanted map[uint64]string, m o
 	return 0
 }
 
-// keepsMajority says whether the voters but the given one have a majority that keeps up now: else its removal would be the group's last entry. It
-// asks them, since gossip hears late of a death.
+// keepsMajority reports whether the voters other than the given one have a quorum that is currently
+// keeping up. If not, removing that voter would be the last entry the group ever commits. The
+// voters are asked directly, because gossip detects failures late.
 func (c *conforming) keepsMajority(ctx context.Context, m owner.Members, but uint64) bool {
 	if m.Voters[but] == "" {
 		return true
@@ -164,7 +180,7 @@ func (c *conforming) keepsMajority(ctx context.Context, m owner.Members, but uin
 	return 2*up > len(m.Voters)-1
 }
 
-// Why members are not changed now.
+// Reasons why the membership cannot be changed yet.
 var (
 	errBehind   = errors.New("a new replica has not caught up")
 	errMajority = errors.New("without that replica there would be no majority")

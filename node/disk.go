@@ -20,15 +20,19 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// errStalled is why a node claims nothing, and gives away what it leads.
+// errStalled is the reason why a node with a stalled disk claims no shards and transfers its
+// leaderships.
 var errStalled = errors.New("the disk stalls")
 
-// stallLooks is how often within StallTimeout the node looks whether its disk goes on.
+// stallLooks is the number of disk checks per StallTimeout.
 const stallLooks = 10
 
-// watchDisk keeps the node from owning anything while a write or sync of its database hangs, until ctx ends. A hanging disk fails nothing: what Raft
-// needs no disk for, such as to confirm a leader, goes on, and this node would keep shards in which nothing can be written. All that is
-// looked at and done here is in memory.
+// watchDisk keeps the node from owning any shard while a write or sync of its database hangs. It
+// runs until ctx ends.
+//
+// A hung disk causes no errors. Raft operations that need no disk, such as confirming a leader,
+// still succeed, so the node would otherwise keep shards to which nothing can be written. This
+// function must use only memory, never the disk.
 func (n *Node) watchDisk(ctx context.Context) {
 	t := time.NewTicker(n.c.StallTimeout / stallLooks)
 	defer t.Stop()
@@ -54,10 +58,11 @@ func (n *Node) watchDisk(ctx context.Context) {
 			n.endOwnerships()
 		}
 		for _, g := range n.cluster.Load().groups {
-			g.feed.all(0, 0) // who waits for changes looks elsewhere, or here again
+			// Wake the watchers, so that they switch to a remote replica or back to the local one.
+			g.feed.all(0, 0)
 		}
 		err := n.net.gossip.Update(func(r *membership.Record) { r.Stalled = stalls })
-		n.logAside(func() { // the log may be on the same disk
+		n.logAside(func() { // Log asynchronously, because the log may be on the same disk.
 			switch {
 			case err != nil:
 				n.log.Warn("cannot tell the others of the disk", "stalls", stalls, "err", err)
@@ -70,20 +75,23 @@ func (n *Node) watchDisk(ctx context.Context) {
 	}
 }
 
-// A stallWatch tells a disk that hangs from a process that was stopped, as by SIGSTOP or for want of a processor: that one finds a write that began long ago,
-// and has not yet noted its end.
+// A stallWatch distinguishes a hung disk from a process that was paused, for example by SIGSTOP or
+// CPU starvation. A process that resumes also finds a write that began long ago and whose end has
+// not been recorded yet.
 type stallWatch struct {
-	limit  time.Duration // that a write may take; there are stallLooks in it
-	last   time.Time     // when it was looked
-	woke   time.Time     // when a look came late
-	stalls bool          // what the last look found
+	// limit is how long a write may take. The disk is checked several times within it.
+	limit  time.Duration
+	last   time.Time // time of the last check
+	woke   time.Time // time of the last check that ran late
+	stalls bool      // result of the last check
 }
 
 func newStallWatch(limit time.Duration) *stallWatch {
 	return &stallWatch{limit: limit, last: time.Now()}
 }
 
-// look says whether the disk hangs, on which the oldest write has been under way for took. For limit after a look that came late no new stall is believed.
+// look reports whether the disk is stalled, given how long its oldest pending write has taken.
+// After a check that ran late, no new stall is reported for the length of the limit.
 func (w *stallWatch) look(now time.Time, took time.Duration) bool {
 	if now.Sub(w.last) > w.limit/2 {
 		w.woke = now
@@ -93,7 +101,7 @@ func (w *stallWatch) look(now time.Time, took time.Duration) bool {
 	return w.stalls
 }
 
-// diskWaits is for how long the disk has kept the oldest write waiting that is under way.
+// diskWaits returns how long the oldest pending write has been waiting for the disk.
 func (n *Node) diskWaits() time.Duration {
 	var waits time.Duration
 	if n.home != nil {
@@ -105,7 +113,8 @@ func (n *Node) diskWaits() time.Duration {
 	return waits
 }
 
-// endOwnerships ends all ownerships of this node. Those that begin meanwhile see stalled.
+// endOwnerships ends all ownerships of this node. Any ownership that begins concurrently sees the
+// stalled flag.
 func (n *Node) endOwnerships() {
 	for _, g := range n.cluster.Load().groups {
 		if l := g.here(); l != nil {
@@ -116,7 +125,8 @@ func (n *Node) endOwnerships() {
 	}
 }
 
-// yield gives the shard's leadership to a node whose disk works, as far as Raft can do so without this one's, and waits a while for that.
+// yield transfers the shard's leadership to a node whose disk works, as far as Raft can do that
+// without the local disk, and waits briefly for the transfer.
 func (l *local) yield(ctx context.Context) {
 	l.unable.failed(errStalled)
 	if l.giveAway(errStalled) {
@@ -126,23 +136,33 @@ func (l *local) yield(ctx context.Context) {
 }
 
 const (
-	cutEvery  = time.Minute // how often the Raft logs are cut while the disk is nearly full, and the space of what was cut is reclaimed
-	cutKeeps  = 4 << 20     // bytes that such a cut leaves of each: a replica that is copied or restarted meanwhile needs them
+	// cutEvery is how often the Raft logs are compacted while the disk is nearly full, and how
+	// often the space of compacted entries is reclaimed.
+	cutEvery = time.Minute
+	// cutKeeps is the number of bytes that such a compaction leaves of each log. A replica that is
+	// being copied or restarted in the meantime needs them.
+	cutKeeps  = 4 << 20
 	spaceLook = time.Second
-	lowSpace  = 256 << 20 // bytes left, or a twentieth of a small disk: enough for what goes on, and to notice it in time
+	// lowSpace is the number of free bytes below which a disk is nearly full. A small disk uses a
+	// twentieth of its size instead. The margin is enough for the work that continues, and to
+	// notice the shortage in time.
+	lowSpace = 256 << 20
 )
 
-// watchSpace notes whether the disk is nearly full, until ctx ends. A node whose disk is full fails; before that its shards take no more records, while
-// all that frees space, and what leases, locks and sessions need, goes on. Raft's logs are cut then: they are for replicas that were away, and may be larger than the state.
+// watchSpace tracks whether the disk is nearly full, until ctx ends.
+//
+// A node fails when its disk is full. Before that, its shards reject new records, while operations
+// that free space and those needed by leases, locks and sessions continue. The Raft logs are also
+// compacted, because they only serve replicas that were absent and may be larger than the state.
 func (n *Node) watchSpace(ctx context.Context) {
 	t := time.NewTicker(spaceLook)
 	defer t.Stop()
-	cut := time.Duration(0) // when they may be cut again
+	cut := time.Duration(0) // earliest time of the next compaction
 	for {
 		use := n.disk.log.Uses().Begin()
 		u, err := n.env.FS.GetDiskUsage(n.c.Dir)
 		use.End()
-		if err == nil { // else it is not known
+		if err == nil { // On an error the usage is unknown.
 			n.noteSpace(u)
 			n.gossipSpace()
 			if now := n.env.Clock.Now(); n.disk.low.Load() && now >= cut {
@@ -159,14 +179,15 @@ func (n *Node) watchSpace(ctx context.Context) {
 	}
 }
 
-// fullAt is how little room makes a disk nearly full.
+// fullAt returns the number of free bytes below which the disk is nearly full.
 func fullAt(u vfs.DiskUsage) uint64 { return min(lowSpace, u.TotalBytes/20) }
 
-// cutLogs cuts the Raft logs here, in the background, so that all together keep a quarter of least at the most.
+// cutLogs compacts the local Raft logs in the background, so that together they keep at most a
+// quarter of the given low-space threshold.
 func (n *Node) cutLogs(least uint64) {
 	groups := n.cluster.Load().groups
-	keeps := min(cutKeeps, least/8/uint64(len(groups))) // CutTo leaves up to twice that
-	n.life.tasks.spawn(func() {                         // stops when it is done, or with the node
+	keeps := min(cutKeeps, least/8/uint64(len(groups))) // Compaction leaves up to twice this size.
+	n.life.tasks.spawn(func() {                         // The goroutine stops when it is done or the node ends.
 		for _, g := range groups {
 			if l := g.here(); l != nil {
 				if err := n.disk.host.CutTo(n.life.ctx, g.id, l.replica, keeps); err != nil {
@@ -177,16 +198,18 @@ func (n *Node) cutLogs(least uint64) {
 	})
 }
 
-// reclaim has the space of what was cut off the Raft logs given back, until ctx ends.
+// reclaim periodically frees the disk space of compacted Raft log entries, until ctx ends.
 func (n *Node) reclaim(ctx context.Context, log *raftlog.Log) {
 	for sleep(ctx, cutEvery) {
-		if err := log.Reclaim(ctx); err != nil && ctx.Err() == nil { // a disk that has failed is reported by the store
+		// The store reports a failed disk itself.
+		if err := log.Reclaim(ctx); err != nil && ctx.Err() == nil {
 			n.aside().Debug("space of raft log was not given back", "err", err)
 		}
 	}
 }
 
-// noteSpace logs when the disk becomes nearly full, and when it has a quarter more room than that again.
+// noteSpace records and logs when the disk becomes nearly full, and when its free space is again a
+// quarter above that threshold.
 func (n *Node) noteSpace(u vfs.DiskUsage) {
 	least := fullAt(u)
 	if n.disk.low.Load() {
@@ -196,7 +219,7 @@ func (n *Node) noteSpace(u vfs.DiskUsage) {
 	if n.disk.low.Swap(low) == low {
 		return
 	}
-	n.logAside(func() { // the others are yet to be told
+	n.logAside(func() { // Log asynchronously, because the other nodes have yet to be notified.
 		if low {
 			n.log.Error("disk is nearly full: shards that this node owns take no more records: make room", "count", u.AvailBytes)
 		} else {
@@ -205,7 +228,7 @@ func (n *Node) noteSpace(u vfs.DiskUsage) {
 	})
 }
 
-// gossipSpace tells the others whether this node's disk is nearly full.
+// gossipSpace announces through gossip whether this node's disk is nearly full.
 func (n *Node) gossipSpace() {
 	low := n.disk.low.Load()
 	if n.net.gossip.Self().Low == low {
@@ -216,8 +239,9 @@ func (n *Node) gossipSpace() {
 	}
 }
 
-// noteNeeded notes which shards write to a disk that is nearly full and that some shard needs for its majority. They take no more records, also those that could do without that
-// disk: once it is full its node ends, with all its replicas.
+// noteNeeded marks the shards that write to a nearly full disk that some shard needs for its
+// quorum. The marked shards reject new records, even those that could do without that disk, because
+// once the disk is full its node fails with all of its replicas.
 func (n *Node) noteNeeded() {
 	groups, needed := n.cluster.Load().groups, map[string]bool{}
 	for _, g := range groups {
@@ -235,8 +259,9 @@ func (n *Node) noteNeeded() {
 	}
 }
 
-// neededLow are the nodes of the set whose disks are nearly full, if the shard could have no majority without them. Those that leave vote until the new ones have caught up, and
-// who does is not known here: each one that is lost counts as a voter.
+// neededLow returns the nodes of the set whose disks are nearly full, if the shard might have no
+// quorum without them. Leaving replicas vote until the new ones have caught up, and the actual
+// voters are not known here, so every unavailable replica counts as a lost voter.
 func neededLow(set *wire.ReplicaSet, member func(node string) (membership.Member, bool)) (low []string) {
 	sound := len(set.GetReplicas())
 	for _, r := range presentIn(set) {
@@ -254,11 +279,14 @@ func neededLow(set *wire.ReplicaSet, member func(node string) (membership.Member
 	return low
 }
 
-// lacksSpace says whether the shard writes to a disk that is nearly full: this node's, or one that is needed.
+// lacksSpace reports whether the shard writes to a nearly full disk: either this node's, or one
+// that is needed for a quorum.
 func (g *group) lacksSpace() bool { return g.n.disk.low.Load() || g.full.Load() }
 
-// noSpace says whether op is refused because it adds records to a disk that is nearly full: that of the owner, or one that is needed. A copy of one that was done
-// is not: it has an answer. Neither is the shard map, since it may lead replicas off the disk.
+// noSpace reports whether op must be rejected because it adds records to a nearly full disk, either
+// the owner's or one that is needed for a quorum. A retry of a completed operation is not rejected,
+// because it has a stored result. Neither is a write to the shard map, which may move replicas off
+// the disk.
 func (o *ownership) noSpace(op *fsmpb.Op) bool {
 	if !o.l.g.lacksSpace() || o.l.g.id == 0 || !adds(op) {
 		return false
@@ -267,7 +295,7 @@ func (o *ownership) noSpace(op *fsmpb.Op) bool {
 	return !done
 }
 
-// adds says whether op may add records or make them larger.
+// adds reports whether op may add records or make them larger.
 func adds(op *fsmpb.Op) bool {
 	switch k := op.GetKind().(type) {
 	case *fsmpb.Op_Put, *fsmpb.Op_CompareAndSwap, *fsmpb.Op_Add:
@@ -278,13 +306,13 @@ func adds(op *fsmpb.Op) bool {
 	return false
 }
 
-// diskError is an error that mendDisk has explained.
+// diskError is a disk error that already names its remedy.
 type diskError struct{ error }
 
-// Unwrap returns what is explained.
+// Unwrap returns the underlying error.
 func (e diskError) Unwrap() error { return errors.Unwrap(e.error) }
 
-// mendDisk adds to an error of the disk whose it is and what to do. Others it returns as they are.
+// mendDisk adds the data directory and a remedy to a disk error. It returns other errors unchanged.
 func (c Config) mendDisk(err error) error {
 	var mend string
 	switch {
@@ -297,12 +325,13 @@ func (c Config) mendDisk(err error) error {
 	case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE):
 		mend = "cannot be used while no file descriptor is left: raise the limit (ulimit -n) and start the node again"
 	case errors.Is(err, syscall.EIO):
-		// What a failed sync left in memory reads well until the machine restarts, so the same directory must not be trusted.
+		// Data that a failed sync left in memory remains readable until the machine restarts, so
+		// the same directory must not be trusted again.
 		mend = "is on a disk that fails: start the node with an empty directory on a sound one, while the other nodes have its data. If several nodes fail like this, delete nothing, and restart their machines"
 	case errors.Is(err, storage.ErrDamaged), pebble.IsCorruptionError(err):
 		mend = "is damaged, or on a disk that loses what was synced: restore the whole directory as its node left it, never an older copy, or give an empty one to start as a new node, while the other nodes have its data"
 	case errors.Is(err, raft.ErrWentBack):
-		// It may have voted, and acknowledged more, since.
+		// The node may have voted and acknowledged more entries since that state.
 		mend = "is an older copy, or on a disk that loses what was synced: start the node with an empty directory, while the other nodes have its data"
 	default:
 		return err

@@ -7,26 +7,35 @@ import (
 	"github.com/oarlock/oarlock/node/internal/raftnet"
 )
 
-// arrivalEnds is how long after its last chunk a snapshot counts at the most: by then its connection has ended, or nobody restores it. For as long it is remembered how much
-// came of one that was refused: the next one may be smaller.
+// arrivalEnds is how long after its last chunk an incoming snapshot is counted at most. By then its
+// connection has ended, or it will not be restored. The received size of a rejected snapshot is
+// remembered only for the same time, because the next snapshot may be smaller.
 const arrivalEnds = 15 * time.Minute
 
-// arrivals are the snapshots that other nodes send. Each one takes its room twice: as it comes, and when its state is written from that. The zero value works.
+// arrivals tracks the snapshots that other nodes are sending. Each snapshot needs disk space twice:
+// once as it is received, and again when the state is restored from it. The zero value is ready to
+// use.
 type arrivals struct {
-	mu      sync.Mutex         // guards the fields below
-	begun   int                // how many have begun
-	coming  map[uint64]arrival // by shard; the last one, until it is refused or restored
-	refused map[uint64]arrival // by shard; one for which there was no room, as of the chunk that was refused
+	mu    sync.Mutex // guards the fields below
+	begun int        // number of snapshots that have begun
+	// coming holds the latest snapshot of each shard until it is rejected or restored.
+	coming map[uint64]arrival
+	// refused holds, by shard, a snapshot that did not fit, as of the chunk that was rejected.
+	refused map[uint64]arrival
 }
 
 type arrival struct {
-	raftnet.Arrival               // as of its last chunk
-	order           int           // in which they began
-	at              time.Duration // when the chunk came
+	raftnet.Arrival               // as of the latest chunk
+	order           int           // position in the order of starts
+	at              time.Duration // when that chunk arrived
 }
 
-// fits says whether a disk with so many free bytes has room for a, and notes it if so. There must be room too to restore those that have come, and what came of those that began earlier: so
-// the first one gets through, and the others after it. One of which much came before it was refused needs room for all that from the start: else it would come again and again.
+// fits reports whether a disk with the given free bytes has room for a, and records a if so.
+//
+// There must also be room to restore the completely received snapshots and the received parts of
+// snapshots that began earlier. The first snapshot therefore gets through, and the others follow.
+// If a shard's previous snapshot was rejected partway, the new one needs room for at least that
+// size from the start. Otherwise it would be sent and rejected over and over.
 func (s *arrivals) fits(a raftnet.Arrival, free uint64, now time.Duration, restored func(raftnet.Arrival) bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -35,14 +44,15 @@ func (s *arrivals) fits(a raftnet.Arrival, free uint64, now time.Duration, resto
 	}
 	was := s.coming[a.Shard]
 	next := arrival{a, was.order, now}
-	if was.order == 0 || a.Bytes <= was.Bytes { // it begins
+	if was.order == 0 || a.Bytes <= was.Bytes { // A new snapshot begins.
 		s.begun++
 		next.order = s.begun
 	}
-	needs, former := a.Bytes, s.refused[a.Shard] // to write the state of what has come
+	// Restoring the part received so far takes the same space again.
+	needs, former := a.Bytes, s.refused[a.Shard]
 	remembered := now-former.at < arrivalEnds && former.Bytes > a.Bytes
 	if remembered {
-		needs += 2 * (former.Bytes - a.Bytes) // what is still to come of it, twice
+		needs += 2 * (former.Bytes - a.Bytes) // The part that is still expected counts twice.
 	}
 	for shard, x := range s.coming {
 		if now-x.at >= arrivalEnds || restored(x.Arrival) {
@@ -62,25 +72,28 @@ func (s *arrivals) fits(a raftnet.Arrival, free uint64, now time.Duration, resto
 	return false
 }
 
-// noRoom says whether the disk has no room for a snapshot that another node sends.
+// noRoom reports whether the disk lacks the space for an incoming snapshot.
 func (n *Node) noRoom(a raftnet.Arrival) bool {
-	if n.cluster.Load() == nil { // its replicas are being started, and the Raft library would fail over files that come and go beside that
+	// The node's replicas are starting, and dragonboat would fail if files appeared and disappeared
+	// in the meantime.
+	if n.cluster.Load() == nil {
 		return true
 	}
 	use := n.disk.log.Uses().Begin()
 	defer use.End()
 	u, err := n.env.FS.GetDiskUsage(n.c.Dir)
-	if err != nil { // it is not known
+	if err != nil { // The usage is unknown.
 		return false
 	}
 	free := u.AvailBytes - min(u.AvailBytes, fullAt(u)/4)
 	return !n.disk.arrivals.fits(a, free, n.env.Clock.Now(), n.restored)
 }
 
-// restored says whether the replica that a is for has its state, or is gone.
+// restored reports whether the replica for which a is destined has reached the snapshot's state or
+// no longer exists.
 func (n *Node) restored(a raftnet.Arrival) bool {
 	g := n.group(int(a.Shard))
-	if g == nil { // the node has just been started
+	if g == nil { // The node has only just started.
 		return false
 	}
 	l := g.here()

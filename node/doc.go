@@ -1,36 +1,60 @@
-// Package node gives a service its own coordination, inside its own processes: shard ownership, locks with fencing tokens
-// and config. Users import it, and if they need them node/fence and node/nodetest.
+// Package node is an embedded coordination library for Go services. It provides leader election,
+// distributed locks and semaphores with fencing tokens, sharding of work across processes, run-once
+// jobs, and a replicated key-value store for configuration. It runs inside the service's own
+// processes, so there is no separate server to operate.
 //
-// A Node is one process's part. Nodes find each other by gossip, form a Raft group for each shard and keep its state on
-// their disks. Each shard has at most one owner at any instant; only it changes the shard, and answers reads that must
-// be fresh, and every write is stamped with its token. Watches and Stale reads may come from any replica.
+// Most programs import only this package. Package node/fence checks fencing tokens at a resource,
+// and package node/nodetest runs clusters in tests.
 //
-// What it is not: a database, a queue, or a way around the window between a check and an effect outside. A process can be
-// paused at any instant for any time, so what a hold protects must check the token that goes with each write.
+// Each process opens one [Node]. Nodes discover each other by gossip, form a Raft group for each
+// shard, and store the shard's state on their disks. A shard has at most one owner at any instant.
+// Only the owner changes the shard and serves linearizable reads, and every write is stamped with
+// the owner's token. Watches and [Shard.Stale] reads may be served by any replica.
 //
-// Every error of a write says either that it was not done, or, as ErrUnknown, that it may have been done. Calls block until
-// they are answered or their ctx ends; a ctx without a deadline gets Config.RequestTimeout. But Lock, RLock, LockAll, Semaphore,
-// Campaign, Lead, RunOnce, Ready and Drain then wait for ever, also while no majority can be reached: give them a deadline. But never end a process because Ready has failed: others
-// may be waiting for it, and processes that end themselves and are restarted later and later never meet.
-// That of Lead and RunOnce ends the work too, since fn gets their ctx, and work that takes longer is begun anew for ever: to bound only the
-// waiting, cancel ctx by a time.AfterFunc that fn stops when it begins.
-// Watch, Observe and Live go on for as long as their ctx, and begin only once the node belongs to a cluster: wait for Ready before.
-// Everything is safe for concurrent use.
+// The package is not a database or a queue. Nor can it close the window between checking a lock and
+// acting on an external system: a process can be paused at any instant for any length of time. The
+// resource that a [Hold] protects must therefore check the [Token] that accompanies each write.
+//
+// Everything in this package is safe for concurrent use.
 //
 // # Where to begin
 //
-//   - Split work: [Node.Own], [Node.Forward], [Node.WatchOwners]
-//   - Locks: [Shard.Lock], [Shard.Semaphore], [Shard.Session] with [Shard.In]; stuck ones: [Shard.Locks], [Shard.ForceRelease]
-//   - Jobs and elections: [Shard.RunOnce], [Shard.Jobs], [Shard.Lead], [Shard.Observe]
-//   - Config: [Shard.Put], [Shard.Txn], [Shard.Watch], [Typed]; fenced writes: [Shard.Guarded]
-//   - Operation: [Node.Status], [Node.Drain], [Node.Remove], [ForgetPlan]
+//   - Sharding work: [Node.Own], [Node.Forward], [Node.WatchOwners]
+//   - Distributed locks: [Shard.Lock], [Shard.Semaphore], [Shard.Session] with [Shard.In]
+//   - Stuck locks: [Shard.Locks], [Shard.ForceRelease]
+//   - Leader election: [Shard.Lead], [Shard.Observe]
+//   - Run-once jobs: [Shard.RunOnce], [Shard.Jobs]
+//   - Configuration: [Shard.Put], [Shard.Txn], [Shard.Watch], [Typed]
+//   - Fenced writes: [Shard.Guarded]
+//   - Operations: [Node.Status], [Node.Drain], [Node.Remove], [ForgetPlan]
+//
+// # Blocking and deadlines
+//
+// A call blocks until it is answered or its context ends. A context without a deadline gets
+// [Config.RequestTimeout]. The exceptions are Lock, RLock, LockAll, Semaphore, Campaign, Lead,
+// RunOnce, Ready and Drain. Without a deadline they wait indefinitely, even while no quorum can be
+// reached, so give them a deadline.
+//
+// A deadline on [Shard.Lead] or [Shard.RunOnce] also cancels fn, which receives the same context.
+// Work that takes longer than the deadline is then restarted forever. To limit only the wait,
+// cancel the context from a [time.AfterFunc] that fn stops when it begins.
+//
+// Never exit a process because [Node.Ready] failed. Other nodes may be waiting for it, and
+// processes that exit and are restarted with growing delays never run at the same time.
+//
+// Watch, Observe and Live run for as long as their context lasts. They begin only once the node
+// belongs to a cluster, so wait for Ready first.
 //
 // # What to do after an error
 //
-//   - Perhaps done, whatever else the error matches, so look for it first: [ErrUnknown]
-//   - Not done, try again later: [ErrNoQuorum], [ErrHeld], [ErrNoSpace]
-//   - Not done, read again and decide: [ErrConflict], [ErrNotFound]
-//   - Stop this work, and acquire anew: [ErrLost], [ErrFenced], [ErrHandedOver]
-//   - Never repeat as it is: [ErrInvalid], [ErrTooLarge], [ErrBadValue], [ErrForeignCluster]
-//   - The node has ended, and [Node.Err] says why: [ErrClosed]
+// An error from a write means that the write was not done, unless the error matches [ErrUnknown].
+//
+//   - The write may have been done, whatever else the error matches, so test for this first:
+//     [ErrUnknown]
+//   - Not done; try again later: [ErrNoQuorum], [ErrHeld], [ErrNoSpace]
+//   - Not done; read again and decide: [ErrConflict], [ErrNotFound]
+//   - Stop the work and acquire again: [ErrLost], [ErrFenced], [ErrHandedOver]
+//   - Do not repeat the call unchanged: [ErrInvalid], [ErrTooLarge], [ErrBadValue],
+//     [ErrForeignCluster]
+//   - The node has stopped, and [Node.Err] says why: [ErrClosed]
 package node

@@ -14,17 +14,26 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// A Move is a change of where a shard's replicas are.
+// A Move is a change in the placement of a shard's replicas.
 type Move struct {
-	Shard    int      // 0 is the system shard
-	From, To []string // UUIDs of the nodes, the preferred owner first; From is empty if it is under way, To if it has to wait for another node, or for a majority
-	Why      string   // for people
-	Busy     bool     // it is under way
+	Shard int // 0 is the system shard
+	// From and To are node UUIDs, with the preferred owner first. From is empty if the move is in
+	// progress. To is empty if the move must wait for another node or for a quorum.
+	From, To []string
+	Why      string // human-readable reason
+	Busy     bool   // the move is in progress
 }
 
-// Plan returns which replicas are being moved, and which would be moved next if no node came or went: what the cluster does about it by itself, a few at a
-// time (Config.MaxMoves). It also has the replicas that are lost, or are to go, while nobody can take their place, or their shard has no majority that could let others in. An empty plan says that every replica is where it should be, but for those of nodes that have been away for less than
-// Config.ReplaceAfter. When the system shard has a new owner the answer takes some seconds, until that knows who is here. Errors: ErrNoQuorum, ErrClosed.
+// Plan returns the replica moves that are in progress, and those that would follow if no node
+// joined or left. The cluster makes these moves by itself, [Config.MaxMoves] shards at a time.
+//
+// The result also lists replicas that are lost or due to leave but cannot be replaced, either
+// because no node can take them or because their shard has no quorum to admit a new replica. An
+// empty plan means that every replica is where it should be, except for those on nodes that have
+// been absent for less than [Config.ReplaceAfter].
+//
+// After the system shard changes owner, Plan blocks for some seconds, until the new owner knows
+// which nodes are present. It can fail with [ErrNoQuorum] or [ErrClosed].
 func (n *Node) Plan(ctx context.Context) ([]Move, error) {
 	ctx, end, err := n.begin(ctx, true)
 	if err != nil {
@@ -46,13 +55,21 @@ func (n *Node) Plan(ctx context.Context) ([]Move, error) {
 	return moves, nil
 }
 
-// drainLook is how often Drain looks whether it is through.
+// drainLook is how often Drain checks whether it has finished.
 const drainLook = 200 * time.Millisecond
 
-// Drain has the cluster move everything off this node: the shards that it owns, in order, and its replicas to other nodes. It returns nil when none is left,
-// and then the node can be closed for good and its directory deleted. Until it is restarted the node gets no replicas, and is otherwise as useful as before. When ctx ends first the error says
-// what is in the way, such as too few other nodes. The node goes on draining for two minutes, in which Drain may be called again, and then keeps what it has, and gets more. A ctx
-// without a deadline waits for ever. Each time that fewer replicas are left the log says how many; Status has which, and Plan what is on its way.
+// Drain moves everything off this node: it hands over the node's shards gracefully and moves its
+// replicas to other nodes. It returns nil when nothing is left. The node can then be closed
+// permanently and its directory deleted. A drained node receives no replicas until it restarts, but
+// otherwise remains fully usable.
+//
+// If ctx ends first, the error says what is blocking the drain, such as too few other nodes. The
+// node keeps draining for two more minutes, during which Drain may be called again. After that it
+// keeps its remaining replicas and can receive new ones. If ctx has no deadline, Drain waits
+// indefinitely.
+//
+// The node logs the number of remaining replicas whenever it falls. [Node.Status] lists them, and
+// [Node.Plan] shows the pending moves.
 func (n *Node) Drain(ctx context.Context) error {
 	ctx, end, err := n.begin(ctx, false)
 	if err != nil {
@@ -71,7 +88,9 @@ func (n *Node) Drain(ctx context.Context) error {
 	defer func() { n.net.drains.end(n, through) }()
 	for last := -1; ; {
 		left := n.replicasLeft(cl)
-		if len(left) == 0 && (n.c.NoReplicas || time.Since(told) > 2*planEvery) { // before, the planner may not know, and give it some
+		// Any earlier, the planner may not know of the drain and could still assign replicas to
+		// this node.
+		if len(left) == 0 && (n.c.NoReplicas || time.Since(told) > 2*planEvery) {
 			through = true
 			return nil
 		}
@@ -89,20 +108,21 @@ func (n *Node) Drain(ctx context.Context) error {
 	}
 }
 
-// drainGivenUp is for how long a node goes on draining when nobody waits for that any more. For ever would be a trap: the next node to drain, or to be lost, would find
-// one less to keep a copy.
+// drainGivenUp is how long a node keeps draining after the last Drain call has given up. Draining
+// forever would be a trap: when the next node is drained or lost, there would be one node fewer to
+// take its replicas.
 const drainGivenUp = 2 * time.Minute
 
-// drains is what a node knows of its own draining.
+// drains is the state of this node's own drain.
 type drains struct {
 	mu      sync.Mutex // guards the fields below
-	calls   int        // of Drain
-	ended   int        // calls that have returned
-	through bool       // one of them was: it drains until it is restarted
-	told    time.Time  // since when others know; zero: it does not drain
+	calls   int        // number of Drain calls that have begun
+	ended   int        // number of calls that have returned
+	through bool       // a call succeeded, so the node drains until it restarts
+	told    time.Time  // when the drain was announced; zero if not draining
 }
 
-// begin is the begin of a Drain. It returns since when others know.
+// begin registers a Drain call and returns when the drain was announced to the other nodes.
 func (d *drains) begin(n *Node) (told time.Time, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -116,7 +136,7 @@ func (d *drains) begin(n *Node) (told time.Time, err error) {
 	return d.told, nil
 }
 
-// end is the end of a Drain, which was through with it or gave up.
+// end records that a Drain call has either completed or given up.
 func (d *drains) end(n *Node, through bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -126,19 +146,20 @@ func (d *drains) end(n *Node, through bool) {
 	if d.through || d.ended < calls {
 		return
 	}
-	n.life.tasks.spawn(func() { // stops soon, or with the node
+	n.life.tasks.spawn(func() { // The goroutine stops after the delay, or when the node ends.
 		if !sleep(n.life.ctx, drainGivenUp) {
 			return
 		}
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		if d.calls == calls && n.net.gossip.Update(func(r *membership.Record) { r.Drains = r.Leaves }) == nil { // one that shuts down gets nothing more
+		// A node that is shutting down keeps draining, so that it receives no replicas.
+		if d.calls == calls && n.net.gossip.Update(func(r *membership.Record) { r.Drains = r.Leaves }) == nil {
 			d.told = time.Time{}
 		}
 	})
 }
 
-// replicasLeft are the shards that have, or are to have, a replica here.
+// replicasLeft returns the shards that have, or are assigned, a replica on this node.
 func (n *Node) replicasLeft(cl *cluster) []string {
 	var left []string
 	for _, g := range cl.groups {
@@ -149,13 +170,15 @@ func (n *Node) replicasLeft(cl *cluster) []string {
 	return left
 }
 
-// inTheWay says why replicas are not moved off this node. A shard that has more than three gives some up, if there are too few nodes.
+// inTheWay explains why replicas have not moved off this node. Three other nodes are always enough,
+// because a shard with more than three replicas gives some up when there are too few nodes.
 func (n *Node) inTheWay(cl *cluster) string {
 	format := n.commonFormat(cl)
 	others := slices.DeleteFunc(n.net.gossip.Members(), func(m membership.Member) bool {
 		return m.ID == n.ID() || m.Cluster != cl.plan.GetCluster() || !well(m) || m.NoReplicas || m.Drains || m.MaxVersion < format
 	})
-	for _, g := range cl.groups { // first, since another node would not help
+	// Report a lost quorum first, because another node would not help then.
+	for _, g := range cl.groups {
 		if l := g.here(); l != nil && g.replicaOn(n.ID()) != 0 {
 			if why := n.minority(uint32(g.id), slices.Collect(maps.Values(l.voting()))); why != "" {
 				return why
@@ -168,7 +191,8 @@ func (n *Node) inTheWay(cl *cluster) string {
 		}
 		able := 0
 		for _, m := range others {
-			if !m.Low || g.replicaOn(m.ID) != 0 { // a disk that is nearly full keeps what it has
+			// A node whose disk is nearly full keeps its replicas but gets no new ones.
+			if !m.Low || g.replicaOn(m.ID) != 0 {
 				able++
 			}
 		}
@@ -179,7 +203,8 @@ func (n *Node) inTheWay(cl *cluster) string {
 	return "they are being moved"
 }
 
-// drainFirst is what Shutdown does on a node whose disk does not last. It leaves a third of the time for the rest. The error says that replicas are left.
+// drainFirst drains an ephemeral node at the start of Shutdown. It leaves a third of the available
+// time for the rest of the shutdown. It returns an error if replicas remain.
 func (n *Node) drainFirst(ctx context.Context) error {
 	d := 2 * n.c.DrainTimeout
 	if end, ok := ctx.Deadline(); ok {

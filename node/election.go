@@ -16,22 +16,30 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// A Leader is who leads an election, under which token, and what it proclaims. The zero Leader: nobody leads.
+// A Leader describes the current leader of an election: its node, its fencing token and the value
+// that it has published. The zero Leader means that the election has no leader.
 type Leader struct {
 	Member Member
 	Token  Token
 	Value  []byte
 }
 
-// A Leadership is one term as the leader of an election. Make it with Shard.Campaign and do not copy it. It is safe for concurrent use, and
-// has the methods of Hold.
+// A Leadership is one term as the leader of an election. It is created by [Shard.Campaign] and must
+// not be copied. It implements [Hold] and is safe for concurrent use.
 type Leadership struct{ *grant }
 
 var _ Hold = (*Leadership)(nil)
 
-// Campaign waits in a fair queue until this node leads the election name, 1 to 1024 bytes, and proclaims value, at most 64 KiB. Names of elections
-// and of locks never meet. It is not re-entrant: a node that leads and campaigns again waits behind itself, as another's campaign would, and its leadership stays as
-// it is; Proclaim changes the value. Errors are those of Lock. Node.Shutdown does not wait for the leader's work, as it does with Lead: end it first.
+// Campaign waits in a fair queue until this node is the leader of the named election, and publishes
+// value to observers. The name must be 1 to 1024 bytes and the value at most 64 KiB. Elections and
+// locks have separate namespaces.
+//
+// Campaign is not reentrant. A leader that campaigns again waits behind itself like any other
+// candidate, and its current leadership is unaffected. Use [Leadership.Proclaim] to change the
+// value.
+//
+// Campaign returns the same errors as [Shard.Lock]. [Node.Shutdown] does not wait for the leader's
+// work, as it does for [Shard.Lead], so stop that work first.
 func (s *Shard) Campaign(ctx context.Context, name string, value []byte) (*Leadership, error) {
 	r := &request{what: "campaign", name: name, op: &fsmpb.Lock{Kind: fsmpb.Lock_ELECTION, Value: bytes.Clone(value)}}
 	g, _, err := s.acquire(ctx, r)
@@ -41,7 +49,7 @@ func (s *Shard) Campaign(ctx context.Context, name string, value []byte) (*Leade
 	return &Leadership{g}, nil
 }
 
-// Resign gives the leadership back. It behaves as Lock.Unlock does.
+// Resign releases the leadership. It behaves like [Lock.Unlock].
 func (l *Leadership) Resign(ctx context.Context) error {
 	if err := l.unlock(ctx); err != nil {
 		return fmt.Errorf("resign from %q: %w", l.title(), err)
@@ -49,8 +57,10 @@ func (l *Leadership) Resign(ctx context.Context) error {
 	return nil
 }
 
-// Proclaim shows another value, at most 64 KiB, under the same token. ErrLost, ErrNotHeld: this node no longer leads, and nothing was done;
-// other errors are those of Put.
+// Proclaim publishes a new value of at most 64 KiB under the same token.
+//
+// It returns [ErrLost] or [ErrNotHeld], and changes nothing, if this node is no longer the leader.
+// Its other errors are those of [Shard.Put].
 func (l *Leadership) Proclaim(ctx context.Context, value []byte) error {
 	if l.grant == nil {
 		return fmt.Errorf("proclaim: %w", ErrNotHeld)
@@ -76,10 +86,16 @@ func (l *Leadership) Proclaim(ctx context.Context, value []byte) error {
 	return err
 }
 
-// Transfer gives the leadership to the first campaigner of the node with that UUID, under a new token. From the moment it is sent this leadership is
-// no longer trusted. ErrNotFound: no such campaigner waits; then it is given back, and the next in the queue leads. ErrInvalid: the UUID is none;
-// nothing was done. ErrFenced: it was won through a guarded view, whose guard is outdated; give it back with Resign. Other errors are those of
-// Lock.Unlock.
+// Transfer passes the leadership, under a new token, to the first waiting candidate on the node
+// whose UUID is to. This Leadership is no longer trusted from the moment the request is sent.
+//
+// Transfer returns the errors of [Lock.Unlock], and also:
+//
+//   - [ErrNotFound] if no candidate is waiting on that node. The leadership is then released, and
+//     the next candidate in the queue becomes the leader.
+//   - [ErrInvalid] if to cannot be a node's UUID. Nothing was done.
+//   - [ErrFenced] if the leadership was won through a guarded view whose guard is no longer
+//     current. Release it with [Leadership.Resign].
 func (l *Leadership) Transfer(ctx context.Context, to string) error {
 	if l.grant == nil {
 		return fmt.Errorf("transfer: %w", ErrNotHeld)
@@ -92,23 +108,33 @@ func (l *Leadership) Transfer(ctx context.Context, to string) error {
 	if err := l.unreleased(ctx, err); err != nil {
 		return fmt.Errorf("transfer %q: %w", l.name, err)
 	}
-	if res == nil || res.GetStatus() == fsmpb.Result_NOT_HELD { // it was given back or away meanwhile, and somebody else leads
+	// The leadership was released or transferred in the meantime, and another candidate leads.
+	if res == nil || res.GetStatus() == fsmpb.Result_NOT_HELD {
 		return fmt.Errorf("transfer %q: %w", l.name, ErrNotHeld)
 	}
 	if res.GetStatus() == fsmpb.Result_NOT_FOUND {
-		ctx, cancel := l.s.g.n.outliving(ctx) // which may be the leadership's own
+		// The context may be the leadership's own, which has just ended.
+		ctx, cancel := l.s.g.n.outliving(ctx)
 		defer cancel()
 		return errors.Join(fmt.Errorf("transfer %q to %s: %w", l.name, to, ErrNotFound), l.Resign(ctx))
 	}
 	return nil
 }
 
-// Lead runs fn while this node leads the election name, again and again: when the leadership is lost it campaigns again, and when fn fails it resigns
-// and campaigns again after 100 ms to 10 s. fn's ctx ends with the leadership; the leadership is given back only after fn returned.
-// While the node shuts down it waits for fn up to Config.DrainTimeout, whose ctx then has the cause ErrHandedOver; if fn goes on after that the
-// leadership runs out. Lead returns nil once fn returned nil while it still led, else the cause of ctx or why no campaign is possible, such as ErrClosed.
-// It is for work that never ends: once fn has returned nil the next node that waits in Lead runs its own, and after a loss, a Transfer or a Resign fn runs again, whatever it returned.
-// RunOnce is for work that does end.
+// Lead campaigns in the named election and runs fn whenever this node is the leader. It is meant
+// for work that never ends; use [Shard.RunOnce] for work that does.
+//
+// The context passed to fn ends with the leadership, and Lead releases the leadership only after fn
+// has returned. If fn fails, Lead resigns and campaigns again after a backoff of 100 ms to 10 s. If
+// the leadership is lost, transferred or resigned, Lead campaigns again and reruns fn, whatever fn
+// returned.
+//
+// Lead returns nil once fn returns nil while this node is still the leader. The next node that is
+// waiting in Lead then runs its own fn. Otherwise Lead returns the cause of ctx, or an error that
+// makes campaigning impossible, such as [ErrClosed].
+//
+// [Node.Shutdown] cancels the context of fn with the cause [ErrHandedOver] and waits for fn for up
+// to [Config.DrainTimeout]. If fn is still running after that, the leadership is left to expire.
 func (s *Shard) Lead(ctx context.Context, name string, fn func(context.Context, *Leadership) error) error {
 	if fn == nil {
 		return fmt.Errorf("lead: %w: fn is nil", ErrInvalid)
@@ -140,17 +166,20 @@ func (s *Shard) Lead(ctx context.Context, name string, fn func(context.Context, 
 	}
 }
 
-// endless says that a campaign through the view will fail for ever.
+// endless reports whether err is permanent, so that every further campaign through this view would
+// fail.
 func (s *Shard) endless(err error) bool {
 	for _, end := range []error{ErrClosed, ErrInvalid, ErrTooLarge, ErrConflict, ErrFenced, ErrForeignCluster} {
 		if errors.Is(err, end) {
 			return true
 		}
 	}
-	return s.in != nil && errors.Is(err, ErrLost) && s.in.hold.check() != nil // with its session, and not taken back
+	// The view's session was lost, as opposed to the grant being released by force.
+	return s.in != nil && errors.Is(err, ErrLost) && s.in.hold.check() != nil
 }
 
-// run calls fn, and resigns whatever becomes of it. It says whether the leadership was lost or given away before fn returned.
+// run calls fn and then resigns, however fn ends. It reports whether the leadership was lost or
+// given up before fn returned.
 func (l *Leadership) run(ctx context.Context, fn func(context.Context, *Leadership) error) (lost bool, err error) {
 	if n := l.s.g.n; n.leading.enter(l.grant) {
 		defer n.leading.leave(l.grant)
@@ -163,9 +192,12 @@ func (l *Leadership) run(ctx context.Context, fn func(context.Context, *Leadersh
 	return l.hold.strict() != nil, err
 }
 
-// Observe yields the leader of the election name, and then each change of leader or value, until ctx ends or the node stops; then it yields that error
-// last. Changes between two reads are coalesced: the latest is never lost, and a loss and regain shows as a new token.
-// While no owner is reached it yields nothing, and who was told last may lead no more.
+// Observe yields the current leader of the named election, and then every change of leader or
+// value. It runs until ctx ends or the node stops, and yields that error last.
+//
+// Changes between two reads are coalesced. The latest change is never lost, and a leader that lost
+// and regained the leadership appears with a new token. While the shard's owner is unreachable,
+// Observe yields nothing, and the last leader that it reported may no longer lead.
 func (s *Shard) Observe(ctx context.Context, name string) iter.Seq2[Leader, error] {
 	return func(yield func(Leader, error) bool) {
 		if err := checkName("observe", name); err != nil {
@@ -199,7 +231,8 @@ func (s *Shard) Observe(ctx context.Context, name string) iter.Seq2[Leader, erro
 	}
 }
 
-// leader answers, nil when ctx has ended, once the leader differs from what was seen, or after a while.
+// leader serves the long poll of Observe. It returns the leader once that differs from what the
+// caller has seen, or when the poll times out. It returns nil if ctx ends.
 func (o *ownership) leader(ctx context.Context, q *wire.Observe) *wire.Leader {
 	t := time.NewTimer(awaitTime)
 	defer t.Stop()
@@ -211,7 +244,8 @@ func (o *ownership) leader(ctx context.Context, q *wire.Observe) *wire.Leader {
 	}
 }
 
-// leaderUntil is one look of leader, and the wait for a change; again: there was one.
+// leaderUntil reads the leader once and, if the caller has already seen it, waits for a change. The
+// boolean result reports that there was a change and the leader must be read again.
 func (o *ownership) leaderUntil(ctx context.Context, q *wire.Observe, late <-chan time.Time) (leader *wire.Leader, again bool) {
 	changed, leave := o.elections.join(string(q.GetName()))
 	defer leave()

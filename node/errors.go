@@ -6,55 +6,78 @@ import (
 	"fmt"
 )
 
-// Errors. A write's error says either that it was not done, or, when it wraps ErrUnknown, that it may have been done or
-// may be done yet. That of a call whose ctx ended also wraps the cause of ctx, which may be the error of another call, as errgroup has it, and says nothing of this one.
+// Errors returned by this package. An error from a write means that the write was not done, unless
+// the error wraps [ErrUnknown], in which case the write may have been done or may still be done.
+//
+// If a call fails because its context ended, the error also wraps the context's cause. That cause
+// may be the error of another call, as happens with errgroup, and then says nothing about this
+// call.
 var (
-	// ErrClosed: the node is closed or closing. The call did nothing, unless the error wraps ErrUnknown too.
+	// ErrClosed means that the node is closed or closing. The call did nothing, unless the error
+	// also wraps [ErrUnknown].
 	ErrClosed = errors.New("node is closed")
-	// ErrLost: what was held is no longer trusted. Lost is final; take it anew for a new token.
+	// ErrLost means that a hold can no longer be trusted. The loss is final. Acquire the hold again
+	// to get a new token.
 	ErrLost = errors.New("hold is lost")
-	// ErrHandedOver: the ownership was given to another node in good order.
+	// ErrHandedOver means that the ownership was handed over to another node gracefully.
 	ErrHandedOver = errors.New("ownership is handed over")
-	// ErrUnknown: the write may have been done, or may be done yet. A read that shows it settles that; one that does not, does not. Repeat only what may
-	// happen twice, or what a condition keeps from it, such as CompareAndSwap.
+	// ErrUnknown means that the write may have been done or may still be done. If a later read
+	// shows the write, it committed. If not, it may still commit. Retry only a write that is safe
+	// to apply twice, or one that a condition protects, such as [Shard.CompareAndSwap].
 	ErrUnknown = errors.New("outcome is unknown")
-	// ErrNotHeld: the hold was released before, or never was one.
+	// ErrNotHeld means that the hold was already released or was never held.
 	ErrNotHeld = errors.New("not held")
-	// ErrFenced: the grant that guards the write is no longer current. The write was not done.
+	// ErrFenced means that the grant that guards the write is no longer current. The write was not
+	// done.
 	ErrFenced = errors.New("fenced off by a newer token")
-	// ErrHeld: the lock is held, maybe by this very node: locks are not reentrant.
+	// ErrHeld means that the lock is held. The holder may be this same node, because locks are not
+	// reentrant.
 	ErrHeld = errors.New("held by another")
-	// ErrAlreadyDone: the job has a completed run on record.
+	// ErrAlreadyDone means that a completed run of the job is on record.
 	ErrAlreadyDone = errors.New("already done")
-	// ErrCompacted: the history no longer reaches back to the asked revision.
+	// ErrCompacted means that the requested revision is older than the retained history.
 	ErrCompacted = errors.New("history is compacted")
-	// ErrConflict: the record is not at the expected revision, or the name is in use as another kind of lock. Nothing was done.
+	// ErrConflict means that the record is not at the expected revision, or that the name is in use
+	// as another kind of lock. Nothing was done.
 	ErrConflict = errors.New("conflict")
-	// ErrNotFound: there is no such record, job, node or candidate.
+	// ErrNotFound means that the record, job, node or candidate does not exist.
 	ErrNotFound = errors.New("not found")
-	// ErrBadValue: a record's value cannot be decoded, or is refused by Typed.Validate.
+	// ErrBadValue means that a record's value cannot be decoded or was rejected by
+	// [Typed.Validate].
 	ErrBadValue = errors.New("bad value")
-	// ErrTooLarge: a key, value, name or transaction is beyond its limit, and nothing was done. From RunOnce it may be the result instead: then the run is recorded without it, and the error matches ErrAlreadyDone.
+	// ErrTooLarge means that a key, value, name or transaction exceeds its limit. Nothing was done.
+	//
+	// From [Shard.RunOnce], it can also mean that the job's result was too large. The run is then
+	// recorded without its result, and the error also matches [ErrAlreadyDone].
 	ErrTooLarge = errors.New("too large")
-	// ErrInvalid: an argument or setting is out of its bounds. Nothing was done.
+	// ErrInvalid means that an argument or setting is outside its allowed range. Nothing was done.
 	ErrInvalid = errors.New("invalid")
-	// ErrNoQuorum: the call's ctx ended before an owner answered. The write was not done, unless the error wraps ErrUnknown too. If it matches
-	// context.Canceled, the caller left: that says nothing of the cluster.
+	// ErrNoQuorum means that the call's context ended before the shard's owner answered. The write
+	// was not done, unless the error also wraps [ErrUnknown]. If the error matches
+	// [context.Canceled], the caller gave up, which says nothing about the health of the cluster.
 	ErrNoQuorum = errors.New("no owner with a majority was reached")
-	// ErrNoSpace: the disk of the shard's owner is nearly full, or that of another node with a replica, and some shard needs that one for its majority: with three nodes, one such disk
-	// and another node that restarts are enough. The shard refuses all writes of records but deletions until that is over. The write was not done, unless the error
-	// wraps ErrUnknown too. Locks, sessions and jobs go on.
+	// ErrNoSpace means that a disk that the shard depends on is nearly full. It is either the
+	// owner's disk, or the disk of another node with a replica if some shard needs that node for
+	// its quorum. With three nodes, one nearly full disk and a restart of another node are enough.
+	//
+	// Until the condition clears, the shard rejects all record writes except deletions. Locks,
+	// sessions and jobs keep working. The write was not done, unless the error also wraps
+	// [ErrUnknown].
 	ErrNoSpace = errors.New("no space left for records")
-	// ErrForeignCluster: the peer or the directory belongs to another cluster.
+	// ErrForeignCluster means that a peer or the data directory belongs to another cluster.
 	ErrForeignCluster = errors.New("foreign cluster")
-	// ErrDirLocked: another process, or another node of this one, uses the directory or a copy of it. A node that finds out while it
-	// runs fails with it, and a file COPIED in its directory forbids further starts until an operator decides which copy to keep.
+	// ErrDirLocked means that another process, or another node in this process, is using the data
+	// directory or a copy of it.
+	//
+	// A node that discovers this while running fails with ErrDirLocked. A file named COPIED in its
+	// directory then prevents further starts until an operator decides which copy to keep.
 	ErrDirLocked = errors.New("directory is in use")
-	// ErrRemoved: this node was removed from its cluster, see Node.Remove.
+	// ErrRemoved means that this node was removed from its cluster. See [Node.Remove].
 	ErrRemoved = errors.New("node was removed from its cluster")
 )
 
-// gaveUp is the error of a call whose ctx ended: unknown if an attempt may have been proposed, else not done.
+// gaveUp returns the error for a call whose context ended: ErrUnknown if an attempt may have been
+// proposed, and ErrNoQuorum otherwise.
 func gaveUp(ctx context.Context, what string, maybe bool) error {
 	kind := ErrNoQuorum
 	if maybe {
@@ -63,12 +86,13 @@ func gaveUp(ctx context.Context, what string, maybe bool) error {
 	return fmt.Errorf("%s: %w: %w", what, kind, context.Cause(ctx))
 }
 
-// gaveUp is the error of a call to the shard whose ctx ended. It names the shard.
+// gaveUp returns the error for a call to this shard whose context ended. The error names the shard.
 func (g *group) gaveUp(ctx context.Context, what string, maybe bool) error {
 	return gaveUp(ctx, fmt.Sprintf("%s: shard %d", what, g.id), maybe)
 }
 
-// isAnswer says that err is the target because the shard said so, and not because ctx ended with that error of another call: see gaveUp.
+// isAnswer reports whether err matches target because the shard replied so. An error can also match
+// because it wraps the cause of a context that ended with another call's error.
 func isAnswer(err, target error) bool {
 	return errors.Is(err, target) && !errors.Is(err, ErrNoQuorum) && !errors.Is(err, ErrUnknown)
 }

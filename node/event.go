@@ -10,18 +10,24 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// An EventType says what an Event tells.
+// An EventType identifies the kind of an [Event].
 type EventType uint8
 
-// Types of events.
+// The event types.
 const (
-	EventPut      EventType = iota + 1 // a record was written: Record, and Prev if there was one
-	EventDelete                        // a record was removed: Record has its key, Prev what it was
-	EventSynced                        // the listing of Initial or Relist is complete: it shows Revision
-	EventProgress                      // every change up to Revision has been told
+	// EventPut reports that a record was written. Record is the new record, and Prev is the
+	// previous one, if any.
+	EventPut EventType = iota + 1
+	// EventDelete reports that a record was removed. Record holds its key, and Prev is the removed
+	// record.
+	EventDelete
+	// EventSynced reports that the listing requested by Initial or Relist is complete. The listing
+	// shows the state at Revision.
+	EventSynced
+	EventProgress // EventProgress reports that every change up to Revision has been delivered.
 )
 
-// String is the type's name.
+// String returns the name of the event type.
 func (t EventType) String() string {
 	switch t {
 	case EventPut:
@@ -36,11 +42,21 @@ func (t EventType) String() string {
 	return fmt.Sprintf("EventType(%d)", uint8(t))
 }
 
-// An Event is one change of a record, or a mark in a stream of them. The changes of one transaction share a revision and follow one another. Prev is the zero
-// Record if there was none, and for what a listing tells. At is when the owner's wall clock says that it was, to be shown to people only; zero if not known.
-// More says that other events of the same revision may follow. Listed says that a listing tells it, of Initial or Relist, which shows Revision and is complete with
-// EventSynced. To resume a watch later, store Revision+1 after an event without More, Revision after one with it, and nothing after one with Listed: see
-// WatchOptions.From.
+// An Event is one change to a record, or a marker in a stream of changes. The changes of one
+// transaction share a revision and are delivered consecutively.
+//
+// Prev is the zero [Record] if there was no previous record, and in the events of a listing. At is
+// the time of the change by the owner's wall clock, or zero if unknown. It is for display only.
+//
+// More means that further events with the same revision may follow. Listed means that the event
+// belongs to a listing requested by Initial or Relist. Such a listing shows the state at Revision
+// and ends with [EventSynced].
+//
+// To resume a watch later through [WatchOptions.From], store:
+//
+//   - nothing after an event with Listed;
+//   - Revision after an event with More;
+//   - Revision+1 after any other event.
 type Event struct {
 	Type         EventType
 	Revision     Revision
@@ -64,14 +80,18 @@ func eventOf(c *wire.Change) Event {
 	return e
 }
 
-// Former values are fetched in pages, which are read in steps: with large values a page is shorter.
+// A key's history is fetched in pages. Each page is read in small steps, so that it can end early
+// if the values are large.
 const (
 	historyPage = 100
 	historyStep = 5
 )
 
-// History yields the changes of key that are still kept, the last one first: its former values. The first page is read at the shard's owner, so it has
-// every change that was acknowledged before the call. An error comes last and ends it: ErrNoQuorum, ErrTooLarge, ErrInvalid, ErrClosed.
+// History yields the retained changes of key, newest first, and so gives its former values. The
+// first page is read at the shard's owner, so the result includes every change that was
+// acknowledged before the call.
+//
+// An error ends the sequence. It matches [ErrNoQuorum], [ErrTooLarge], [ErrInvalid] or [ErrClosed].
 func (s *Shard) History(ctx context.Context, key string) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		if err := checkKey("history", key); err != nil {
@@ -110,7 +130,7 @@ func (s *Shard) former(ctx context.Context, q *wire.Former) (*wire.ChangesPage, 
 	return reply.GetChanges(), err
 }
 
-// formerOf reads the kept changes of a key; nil: the state cannot be read.
+// formerOf reads a page of a key's retained changes, or returns nil if the state cannot be read.
 func formerOf(m *fsm.Machine, q *wire.Former) *wire.ChangesPage {
 	page := &wire.ChangesPage{Revision: uint64(m.Revision())}
 	before, size := Revision(q.GetBefore()), 0
@@ -125,7 +145,8 @@ func formerOf(m *fsm.Machine, q *wire.Former) *wire.ChangesPage {
 			size += w.SizeVT()
 		}
 		before, page.Next = next, uint64(next)
-		if next == 0 || len(cs) < historyStep { // that is all, or it has looked at much for now
+		// Either the history is exhausted, or the scan has done enough work for one page.
+		if next == 0 || len(cs) < historyStep {
 			break
 		}
 	}

@@ -11,23 +11,27 @@ import (
 	"github.com/oarlock/oarlock/node/internal/owner"
 )
 
-// An owner looks for what is due when the first of it is, but no more often than every shortLook, and no more rarely than every
-// expiryTick, by which it also sees how late it runs.
+// An owner checks for due sessions when the earliest deadline arrives, but within these minimum and
+// maximum intervals. The regular tick also lets the owner measure how late it is running.
 const (
 	shortLook  = 5 * time.Millisecond
 	expiryTick = 100 * time.Millisecond
 )
 
-// maxEphemeral is how many records go with the sessions that an owner ends at once, unless one session alone has more: as many as one entry may delete by
-// their keys, see weight.
+// maxEphemeral limits the number of ephemeral records in the sessions that an owner ends at once,
+// unless a single session has more. It equals the number of records that one entry may delete by
+// key.
 const maxEphemeral = 64 * maxGatherBytes / fsm.MaxValue
 
-// loop ends silent sessions and checkpoints those that have been silent for long.
+// loop expires sessions that are no longer renewed, and checkpoints those that have been idle for
+// long.
 func (r *renewals) loop(ctx context.Context) {
 	t := time.NewTimer(0)
 	defer t.Stop()
 	for {
-		from := r.o.l.now() // renewals were served while it waited for its entries: that is no lateness
+		// Time that the loop spent waiting for its own entries does not count as lateness, because
+		// renewals were served meanwhile.
+		from := r.o.l.now()
 		wait := r.untilNext(from)
 		t.Reset(wait)
 		select {
@@ -44,16 +48,17 @@ func (r *renewals) loop(ctx context.Context) {
 	}
 }
 
-// untilNext is how long nothing is due.
+// untilNext returns how long to sleep before the next check.
 func (r *renewals) untilNext(now time.Duration) time.Duration {
 	r.mu.Lock()
 	next := r.agenda.next()
 	r.mu.Unlock()
-	tick := env.UntilBeat(r.o.l.g.n.env.Clock, expiryTick) // at the same moments for all shards
+	tick := env.UntilBeat(r.o.l.g.n.env.Clock, expiryTick) // All shards tick at the same moments.
 	return max(min(min(next, r.o.bounds.next())-now, tick), shortLook)
 }
 
-// noteLateness notes by how much the loop was late. A little is usual, and means nothing for renewals that wait to be read.
+// noteLateness records how late the loop ran. A small delay is normal and is ignored, because it
+// does not affect renewals that are waiting to be read.
 func (r *renewals) noteLateness(late time.Duration) {
 	if late <= expiryTick {
 		return
@@ -69,12 +74,13 @@ func (r *renewals) lateness() time.Duration {
 	return r.late
 }
 
-// round ends and checkpoints up to maxMany of the sessions that are due. It says whether there may be more.
+// round expires and checkpoints one batch of due sessions. It reports whether more may be due.
 func (r *renewals) round(ctx context.Context, now time.Duration) (more bool) {
 	expired, silent, more := r.due(now)
 	if len(silent) > 0 {
 		if q := r.checkpoint(silent, r.heard(silent)); q != nil {
-			_, _ = q.wait(ctx, nil) // whatever came of it, its sessions are renewed through the log next
+			// Whatever the outcome, the next renewals of these sessions go through the log.
+			_, _ = q.wait(ctx, nil)
 		}
 	}
 	for _, ids := range r.parts(expired) {
@@ -83,7 +89,8 @@ func (r *renewals) round(ctx context.Context, now time.Duration) (more bool) {
 	return more
 }
 
-// parts splits sessions that are to end: with each part go up to maxEphemeral records, or those of one session.
+// parts splits expiring sessions into groups. Each group either stays within the limit on ephemeral
+// records or consists of a single session.
 func (r *renewals) parts(ids []uint64) (parts [][]uint64) {
 	from, records := 0, 0
 	for i, id := range ids {
@@ -99,13 +106,14 @@ func (r *renewals) parts(ids []uint64) (parts [][]uint64) {
 	return parts
 }
 
-// ephemeral counts the records that go with a session.
+// ephemeral returns the number of ephemeral records attached to a session.
 func (o *ownership) ephemeral(id uint64) int {
 	s, _ := o.l.machine.Load().Session(fsm.Token(id))
 	return s.Ephemeral
 }
 
-// due marks and returns the sessions to end at now, and returns those whose silence is to be recorded. It looks at no more than maxLook.
+// due marks and returns the sessions to expire at now, and also returns those whose idle time
+// should be checkpointed. It examines a limited number of sessions in one call.
 func (r *renewals) due(now time.Duration) (expired []uint64, silent []fsm.Token, more bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -123,7 +131,7 @@ func (r *renewals) due(now time.Duration) (expired []uint64, silent []fsm.Token,
 			expired = append(expired, uint64(s.id))
 		case owner.Checkpoints(s.Session, now):
 			silent = append(silent, s.id)
-			r.agenda.put(s, now+expiryTick) // again, if it comes to nothing
+			r.agenda.put(s, now+expiryTick) // Check again in case the checkpoint is not made.
 		case s.Renewing:
 			r.agenda.put(s, now+expiryTick)
 		default:
@@ -136,7 +144,8 @@ func (r *renewals) due(now time.Duration) (expired []uint64, silent []fsm.Token,
 	return expired, silent, true
 }
 
-// heard is what the log has last heard of sessions, 0 of one that is gone.
+// heard returns, for each session, the last sign of life that the log has recorded, or 0 if the
+// session is gone.
 func (r *renewals) heard(ids []fsm.Token) []fsm.Token {
 	m := r.o.l.machine.Load()
 	heard := make([]fsm.Token, len(ids))
@@ -148,8 +157,10 @@ func (r *renewals) heard(ids []fsm.Token) []fsm.Token {
 	return heard
 }
 
-// checkpoint puts the silences of those that are silent still into the queue, nil if there are none. heard was read before they are measured. It
-// is done under the mutex, so that from then on every renewal of them goes through the log.
+// checkpoint queues a checkpoint of the idle times of the sessions that are still idle, and returns
+// nil if there are none. The sessions' last signs of life must have been read before the idle times
+// are measured here. The checkpoint is queued under the mutex, so that every later renewal of these
+// sessions goes through the log.
 func (r *renewals) checkpoint(ids, heard []fsm.Token) *queuedOp {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -171,11 +182,13 @@ func (r *renewals) checkpoint(ids, heard []fsm.Token) *queuedOp {
 	c.checkpoints.Add(1)
 	c.checkpointed.Add(uint64(len(silences)))
 	q := newQueued(&fsmpb.Op{Kind: &fsmpb.Op_Checkpoint{Checkpoint: &fsmpb.Checkpoint{Sessions: silences}}})
-	r.o.queue.push(q) // if it is closed the ownership has ended, and has answered
+	// If the queue is closed, the ownership has ended and the operation has been answered.
+	r.o.queue.push(q)
 	return &q
 }
 
-// expire ends sessions. While it is not known what came of it they stay marked and are never renewed; the next rounds ask again.
+// expire ends the given sessions. While the outcome is unknown, the sessions stay marked and are
+// never renewed, and the expiry is retried.
 func (r *renewals) expire(ctx context.Context, ids []uint64) {
 	n := r.o.l.g.n
 	n.logAside(func() { n.log.Info("sessions expire", "shard", r.o.l.g.id, "count", len(ids)) })
@@ -189,7 +202,7 @@ func (r *renewals) expire(ctx context.Context, ids []uint64) {
 		}
 		unknown = unknown || errors.Is(err, errMaybe)
 		if errors.Is(err, errNotOwner) && !unknown {
-			r.spare(ids) // no attempt was appended: as before
+			r.spare(ids) // No attempt was appended to the log, so the sessions continue as before.
 			return
 		}
 		sleep(ctx, expiryTick)

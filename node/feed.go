@@ -7,46 +7,57 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// Times of a node that follows the changes of a shard of which it has no replica, or a deaf one.
+// Timeouts for following a shard's changes on a node whose replica is missing or out of sync.
 const (
-	feedWait  = 500 * time.Millisecond // a replica answers by then, so that a dead one is noticed within a second
-	feedLimit = 900 * time.Millisecond // then another is asked, unless the network is slow
+	// feedWait is the length of a long poll. It is short so that a dead replica is noticed within a
+	// second.
+	feedWait = 500 * time.Millisecond
+	// feedLimit is the time after which another replica is tried. It grows on a slow network.
+	feedLimit = 900 * time.Millisecond
 )
 
-// feed wakes those who wait for changes of a shard's records, each only for changes under its prefix. Where there is a replica it hears of them
-// when they are applied; elsewhere, and where that one is deaf, a goroutine asks a replica for the changed keys, while anybody waits.
+// feed wakes the watchers of a shard's records, each only for changes under its prefix. With a
+// local replica, the feed learns of changes as they are applied. If the replica is missing or out
+// of sync, a goroutine polls a remote replica for the changed keys for as long as there are
+// waiters.
 type feed struct {
 	g *group
 
 	mu      sync.Mutex // guards the fields below
 	m       map[string]*prefixWait
-	lengths map[int]int // of the prefixes in m, and how many have each
-	heard   Revision    // whoever waited for changes up to here was woken, as others told of them; a look has to come so far
-	told    Revision    // each change up to here was told to who waited for it, whether from here or from afar,
-	top     Revision    // and some up to here
+	lengths map[int]int // number of prefixes in m, by prefix length
+	// heard is the revision up to which remote replicas have reported changes and waiters have been
+	// woken for them. A watcher's read must reach this revision.
+	heard Revision
+	// told is the revision up to which every change, whether learned locally or remotely, has been
+	// announced to its waiters.
+	told    Revision
+	top     Revision // highest revision of any announced change
 	running bool
 }
 
-// prefixWait is one prefix that is waited for.
+// prefixWait holds the waiters for one prefix.
 type prefixWait struct {
 	f       *feed
 	prefix  string
-	next    *coming // replaced when it has come
+	next    *coming // replaced when the change arrives
 	waiters int
 }
 
-// coming is the next change under a prefix: nothing there changes after the revision since and before the revision at.
+// coming represents the next change under a prefix. Nothing under the prefix changes between its
+// two revisions, both exclusive.
 type coming struct {
-	come  chan struct{} // closed when it has come
+	come  chan struct{} // closed when the change arrives
 	since Revision
-	at    Revision // set before it is closed
+	at    Revision // set before the channel is closed
 }
 
 func newComing(since Revision) *coming { return &coming{come: make(chan struct{}), since: since} }
 
 func (f *feed) init(g *group) { f.g, f.m, f.lengths = g, map[string]*prefixWait{}, map[int]int{} }
 
-// join enters a waiter, who has to leave. It takes the next change, looks, asks whether that was behind, and only then waits.
+// join registers a waiter, which must leave when it is done. A waiter takes the next change, reads
+// the history, checks whether that read was behind the feed, and only then waits.
 func (f *feed) join(prefix string) *prefixWait {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -60,26 +71,31 @@ func (f *feed) join(prefix string) *prefixWait {
 	return w
 }
 
-// change is the next one under the prefix.
+// change returns the next change under the prefix, and starts polling a remote replica if
+// necessary.
 func (w *prefixWait) change() *coming {
 	f := w.f
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.g.deaf() && !f.running {
 		f.heard = 0
-		f.running = f.g.n.life.tasks.spawn(f.follow) // stops when nobody waits, when the replica here hears what is committed, or with the node
+		// The goroutine stops when there are no waiters, the local replica is in sync, or the node
+		// ends.
+		f.running = f.g.n.life.tasks.spawn(f.follow)
 	}
 	return w.next
 }
 
-// behind says that the feed has heard of more than a look that reached up to the revision: another replica answered it.
+// behind reports whether the feed knows of changes after r, the revision that a read reached. That
+// happens when the read was served by a different replica.
 func (w *prefixWait) behind(r Revision) bool {
 	w.f.mu.Lock()
 	defer w.f.mu.Unlock()
 	return r < w.f.heard
 }
 
-// quiet is the first revision after next.since at which something may have changed under the prefix.
+// quiet returns the first revision after next.since at which something under the prefix may have
+// changed.
 func (w *prefixWait) quiet(next *coming) Revision {
 	w.f.mu.Lock()
 	defer w.f.mu.Unlock()
@@ -102,14 +118,16 @@ func (w *prefixWait) leave() {
 	}
 }
 
-// wakeLocked wakes who waits for the change at a revision. Whoever looks then has to see what came up to since.
+// wakeLocked wakes the waiters for a change at the given revision. A waiter that reads afterward
+// must see all changes up to since.
 func (w *prefixWait) wakeLocked(at, since Revision) {
 	w.next.at = at
 	close(w.next.come)
 	w.next = newComing(since)
 }
 
-// changed wakes those whose prefix the key has, which changed at that revision. It never blocks.
+// changed wakes the waiters whose prefix matches key, which changed at the given revision. It never
+// blocks.
 func (f *feed) changed(key []byte, at Revision) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -118,7 +136,7 @@ func (f *feed) changed(key []byte, at Revision) {
 
 func (f *feed) changedLocked(key []byte, at Revision) {
 	f.top = max(f.top, at)
-	if at < f.heard { // the replica here catches up, and who waits has looked further
+	if at < f.heard { // The local replica is catching up, and the waiters have already read further.
 		return
 	}
 	for n := range f.lengths {
@@ -131,7 +149,8 @@ func (f *feed) changedLocked(key []byte, at Revision) {
 	}
 }
 
-// all wakes everybody: what has changed up to the revision is not known, but for what was told.
+// all wakes every waiter. It is used when the keys that changed up to the given revision are
+// unknown, apart from those already announced.
 func (f *feed) all(heard, upTo Revision) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -143,14 +162,15 @@ func (f *feed) all(heard, upTo Revision) {
 	}
 }
 
-// passed notes that each change up to the revision was told.
+// passed records that every change up to r has been announced.
 func (f *feed) passed(r Revision) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.told = max(f.told, r)
 }
 
-// idle says that nobody waits, or that the replica here tells of changes by itself; then following stops.
+// idle reports whether remote polling should stop, because there are no waiters or the local
+// replica reports changes itself. If so, it marks the polling as stopped.
 func (f *feed) idle() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -161,10 +181,10 @@ func (f *feed) idle() bool {
 	return true
 }
 
-// follow asks a replica for the keys that changed, again and again.
+// follow repeatedly polls a replica for the keys that have changed.
 func (f *feed) follow() {
 	ctx := f.g.n.life.ctx
-	from, skip := uint64(0), uint32(0) // not known yet
+	from, skip := uint64(0), uint32(0) // The position is not known yet.
 	attempt := newPatience(feedLimit, f.g.n.ampleTime())
 	for !f.idle() && ctx.Err() == nil {
 		start := time.Now()
@@ -191,7 +211,7 @@ func (f *feed) hear(page *wire.ChangesPage) {
 	}
 	heard := Revision(page.GetNext()) - 1
 	if page.GetSkip() > 0 {
-		heard++ // in part
+		heard++ // Part of the next revision was included.
 	}
 	f.heard = max(f.heard, heard)
 	f.told = max(f.told, Revision(page.GetNext())-1)

@@ -18,55 +18,92 @@ import (
 	"github.com/oarlock/oarlock/transport"
 )
 
-// Headers between the handlers of Forward. The user's handler and the client see neither.
+// Headers exchanged between the Forward handlers of two nodes. Neither the user's handler nor the
+// client sees them.
 const (
-	forwardedHeader = "Oarlock-Forwarded" // of a request: the cluster whose node forwards it
-	shardHeader     = "Oarlock-Shard"     // of a forwarded request: the shard of its key
-	ownerHeader     = "Oarlock-Owner"     // of an answer: the request was not run here; the node that may own its shard
+	// forwardedHeader, in a request, names the cluster of the forwarding node.
+	forwardedHeader = "Oarlock-Forwarded"
+	// shardHeader, in a forwarded request, names the shard of the request's key.
+	shardHeader = "Oarlock-Shard"
+	// ownerHeader, in a response, means that the request was not run. Its value is the node that
+	// may own the shard.
+	ownerHeader = "Oarlock-Owner"
 )
 
-// defaultTag names the tag of a node's HTTP address.
+// defaultTag is the default name of the tag that holds a node's HTTP address.
 const defaultTag = "http"
 
-// Reasons not to run a request here, or to send it again.
+// Reasons why a forwarded request did not run and can be sent again.
 var (
 	errElsewhere = errors.New("the other node does not own the shard")
 	errWithheld  = errors.New("the other node did not ask for the request's body in time")
 )
 
-// ForwardOptions are for Forward; nil is the default.
+// ForwardOptions configures [Node.Forward]. A nil pointer selects the defaults.
 type ForwardOptions struct {
-	// Tag names the tag of Config.Tags that says where a node serves HTTP, "" for "http". Its value is host:port, :port on the host that peers
-	// reach the node at, or a URL such as https://host:port, of which scheme and host count.
+	// Tag is the key in [Config.Tags] whose value says where a node serves HTTP. The default is
+	// "http".
+	//
+	// The value can be host:port, or :port on the host at which peers reach the node, or a URL such
+	// as https://host:port, of which only the scheme and host are used.
 	Tag string
-	// Transport sends requests to other nodes. nil: one that uses no proxy and ends with the node. Its ExpectContinueTimeout should be above
-	// RequestTimeout: a body that was sent unasked cannot be sent again.
+	// Transport sends requests to other nodes. The default uses no proxy and is closed with the
+	// node.
+	//
+	// Its ExpectContinueTimeout should exceed [Config.RequestTimeout], because a body that was sent
+	// before the owner asked for it cannot be sent again.
 	Transport http.RoundTripper
 }
 
-// Forward returns a handler that runs h on the node that owns the shard of the request's key: here, or there through a reverse proxy. Every
-// node must serve it alike, under the same paths, at the address in its tag "http". h finds its ownership by OwnershipOf.
+// Forward returns an HTTP handler that runs h on the node that owns the shard of the request's key,
+// either locally or through a reverse proxy. Every node must serve the handler in the same way,
+// under the same paths, at the address in its "http" tag (see [ForwardOptions]). Within h,
+// [OwnershipOf] returns the ownership under which it runs. Forward panics if key or h is nil.
 //
-// h runs at most once for a request. The request waits while no owner is known, up to Config.RequestTimeout; then the answer is 503 with
-// Retry-After, and h did not run. It is sent to another node only if h certainly did not run; else the answer is 502. To know that, the owner
-// asks for the body, also for an empty one, before it runs h, at the cost of one more round trip. A forwarded request is not forwarded again. So nothing before h may
-// read the body, key by Request.FormValue for one: a form that was read is answered with 500. So is a request whose key is another one there, since it comes from
-// this node now: key must not use RemoteAddr, TLS or the X-Forwarded headers.
+// # Delivery
 //
-// A hand-over waits for the requests that run, up to Config.DrainTimeout, and new ones of that shard wait meanwhile. So what takes long, such as
-// a stream, should end with Ownership.Done, and the http.Server should have a ReadTimeout below DrainTimeout: else a client that stops sending
-// holds the hand-over up. A restart fails no request if the process calls Shutdown while it still serves HTTP, and
-// http.Server.Shutdown after it: a node that is closed forwards all that comes.
+// The handler h runs at most once for each request. While no owner is known, the request waits for
+// up to [Config.RequestTimeout]. After that the response is 503 with Retry-After, and h did not
+// run.
 //
-// What stands around the returned handler runs on each node that the request comes to. So what must happen once, and what takes locks or permits, belongs into h. What h keeps in memory is of one
-// ownership: begin anew when the token of OwnershipOf is another one, as others may have changed it meanwhile. h may run before the callback of an Own begins, and after it has returned.
-// h must not wait for another request of Forward, or a hand-over waits for both: use the calls of this package.
+// A request is retried on another node only if h certainly did not run. Otherwise the response is
+// 502. To make that certain, the owner asks for the body, even an empty one, before it runs h,
+// which costs one extra round trip. A forwarded request is never forwarded a second time.
 //
-// The server's ReadTimeout runs on while a request waits for an owner. A request that waits for longer fails if its body does not fit the server's buffer of 4 KiB.
-// With a RequestTimeout below ReadTimeout it gets the 503 before.
+// Nothing that runs before h may read the body, so key must not call [http.Request.FormValue], for
+// example. A request whose form has been read gets a 500 response. So does a request whose key
+// differs on the owner. The owner receives the request from the forwarding node, so key must not
+// depend on RemoteAddr, TLS or the X-Forwarded headers.
 //
-// The request's context ends when the ownership is lost. Between that and an effect there is a window in which the next owner may run h for
-// the same key: only the token closes it, as in o.Shard().Guarded(o).
+// # Writing the handler
+//
+// Middleware around the returned handler runs on every node that the request passes through.
+// Anything that must happen once, or that takes locks or permits, belongs in h.
+//
+// State that h keeps in memory is valid for one ownership only. Discard it when the token from
+// OwnershipOf changes, because other nodes may have changed the data in the meantime. The handler
+// may run before a [Node.Own] callback for the shard begins, and after it has returned.
+//
+// The handler must not wait for another request that goes through Forward, or a handover will wait
+// for both. Use this package's calls instead.
+//
+// The request's context ends when the ownership is lost. Between checking the context and causing
+// an effect, there is a window in which the next owner may run h for the same key. Only the fencing
+// token closes that window, as in o.Shard().Guarded(o).
+//
+// # Handovers and timeouts
+//
+// A handover waits up to [Config.DrainTimeout] for running requests, and new requests for that
+// shard wait meanwhile. Long-running requests, such as streams, should therefore end when
+// [Ownership.Done] is closed. The [http.Server] should have a ReadTimeout below DrainTimeout, or a
+// client that stops sending will delay the handover.
+//
+// The server's ReadTimeout keeps running while a request waits for an owner. A request that waits
+// longer than that fails if its body does not fit into the server's 4 KiB buffer. If RequestTimeout
+// is below ReadTimeout, the request gets the 503 response first.
+//
+// A restart fails no requests if the process calls [Node.Shutdown] while it is still serving HTTP,
+// and [http.Server.Shutdown] afterward. A closed node forwards every request that it receives.
 func (n *Node) Forward(key func(*http.Request) string, opts *ForwardOptions, h http.Handler) http.Handler {
 	if key == nil || h == nil {
 		panic("node: Forward needs a key and a handler")
@@ -80,7 +117,7 @@ func (n *Node) Forward(key func(*http.Request) string, opts *ForwardOptions, h h
 	}
 	if f.transport == nil {
 		t := n.forwarding((&net.Dialer{Timeout: n.attemptTime(), KeepAliveConfig: transport.KeepAlive()}).DialContext)
-		context.AfterFunc(n.life.ctx, t.CloseIdleConnections) // runs once, when the node ends
+		context.AfterFunc(n.life.ctx, t.CloseIdleConnections) // This runs once, when the node ends.
 		f.transport = t
 	}
 	if _, err := httpAddress(n.net.gossip.Self().Tags[f.tag], n.Addr()); err != nil {
@@ -89,12 +126,13 @@ func (n *Node) Forward(key func(*http.Request) string, opts *ForwardOptions, h h
 	return f
 }
 
-// forwarding is the transport of a handler that has none of its own.
+// forwarding returns the default transport for forwarded requests.
 func (n *Node) forwarding(dial func(ctx context.Context, network, addr string) (net.Conn, error)) *http.Transport {
 	return &http.Transport{
-		DialContext:           dial,
-		TLSHandshakeTimeout:   n.attemptTime(), // it goes on when the request is taken back
-		DisableCompression:    true,            // a body goes through as it is
+		DialContext: dial,
+		// A handshake continues even after its request is withdrawn.
+		TLSHandshakeTimeout:   n.attemptTime(),
+		DisableCompression:    true, // Bodies pass through unchanged.
 		MaxIdleConnsPerHost:   64,
 		IdleConnTimeout:       30 * time.Second,
 		ExpectContinueTimeout: 2 * n.c.RequestTimeout,
@@ -103,26 +141,30 @@ func (n *Node) forwarding(dial func(ctx context.Context, network, addr string) (
 
 type ownershipKey struct{}
 
-// OwnershipOf returns the ownership under which Forward runs the handler that was given ctx, or a context made from it. Else it is the zero
-// value, which holds nothing: its Check is ErrNotHeld, its Shard nil, and every write that it guards fails.
+// OwnershipOf returns the ownership under which [Node.Forward] is running a handler, given the
+// request's context or a context derived from it.
+//
+// For any other context it returns the zero [Ownership], which holds nothing: its Check method
+// returns [ErrNotHeld], its Shard method returns nil, and every write that it guards fails.
 func OwnershipOf(ctx context.Context) Ownership {
 	o, _ := ctx.Value(ownershipKey{}).(Ownership)
 	return o
 }
 
-// forwarder is the handler of Forward. It works on after the node has closed, for requests that still come: by what was known last, and by
-// what other nodes answer.
+// forwarder is the handler that Forward returns. It keeps serving requests after the node has
+// closed, routing them by the last known state and by the hints of other nodes.
 type forwarder struct {
 	n         *Node
 	key       func(*http.Request) string
 	handler   http.Handler
 	tag       string
 	transport http.RoundTripper
-	log       *log.Logger // of the reverse proxy
+	log       *log.Logger // error log of the reverse proxy
 }
 
 func (f *forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	ctx, cancel := context.WithTimeout(r.Context(), f.n.c.RequestTimeout) // to find the owner, not for the handler
+	// The timeout limits the search for the owner, not the handler.
+	ctx, cancel := context.WithTimeout(r.Context(), f.n.c.RequestTimeout)
 	defer cancel()
 	cl, err := f.n.waitCluster(ctx)
 	if err != nil {
@@ -140,19 +182,20 @@ func (f *forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case cl.plan.GetCluster():
 		if s := r.Header.Get(shardHeader); s != "" && s != strconv.FormatUint(g.id, 10) {
 			f.n.aside().Error("a forwarded request has another key here than where it came from: let it not depend on the client's address or connection", "path", r.URL.Path)
-			w.Header().Set("Connection", "close") // see elsewhere
+			// Otherwise the server would wait for the body, which the forwarding node withholds.
+			w.Header().Set("Connection", "close")
 			http.Error(w, "the request's key changed when it was forwarded", http.StatusInternalServerError)
 			return
 		}
 		f.accept(w, r, g)
 		return
-	default: // it is meant for a node that had this one's address before
+	default: // The request is meant for a node of another cluster that used to have this address.
 		elsewhere(w, "")
 		return
 	}
 	var last attempt
 	patience, late := f.n.attemptTime(), map[string]bool{}
-	pause := time.Duration(0) // the first hint is followed at once
+	pause := time.Duration(0) // The first hint is followed at once.
 	for i := 0; ; i++ {
 		moved := f.n.owning.next()
 		if o := g.enter(); o != nil {
@@ -170,7 +213,7 @@ func (f *forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		if time.Since(began) >= patience {
-			if late[node] { // what stands before the handler there may take its time
+			if late[node] { // The middleware on that node may be slow.
 				patience *= 2
 			}
 			late[node] = true
@@ -187,7 +230,7 @@ func (f *forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// awaitChange waits until something moved, for d at most. It says whether ctx goes on.
+// awaitChange waits for up to d for an ownership change. It reports whether ctx is still active.
 func awaitChange(ctx context.Context, moved <-chan struct{}, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -199,21 +242,24 @@ func awaitChange(ctx context.Context, moved <-chan struct{}, d time.Duration) bo
 	return ctx.Err() == nil
 }
 
-// unavailable says that the request was not run, and may be sent again.
+// unavailable responds that the request did not run and may be sent again.
 func unavailable(w http.ResponseWriter) {
 	w.Header().Set("Retry-After", "1")
 	http.Error(w, "no owner was reached; nothing was done", http.StatusServiceUnavailable)
 }
 
-// elsewhere answers a node that has forwarded a request: another one may own the shard. The connection is closed, or the server would first wait for the body, which
-// that node holds back.
+// elsewhere responds to a forwarding node that another node may own the shard. It closes the
+// connection, because the server would otherwise first wait for the body, which the forwarding node
+// withholds.
 func elsewhere(w http.ResponseWriter, owner string) {
 	w.Header().Set(ownerHeader, owner)
 	w.Header().Set("Connection", "close")
 	unavailable(w)
 }
 
-// enter begins a callback under this node's ownership, nil if it has none or gives it away. Whoever gets one must leave it.
+// enter registers a callback under this node's ownership of the shard and returns that ownership.
+// It returns nil if the node does not own the shard or is handing it over. After a non-nil result,
+// the caller must unregister the callback.
 func (g *group) enter() *ownership {
 	if o := g.owned(); o != nil && o.calls.enter() {
 		return o
@@ -221,17 +267,19 @@ func (g *group) enter() *ownership {
 	return nil
 }
 
-// serve runs the handler under o. A hand-over waits for it, so only the end of the ownership ends its context.
+// serve runs the handler under o. A handover waits for the handler, so its context is cancelled
+// only when the ownership ends, not when the handover begins.
 func (f *forwarder) serve(w http.ResponseWriter, r *http.Request, o *ownership) {
 	defer o.calls.leave()
 	ctx, cancel := context.WithCancelCause(context.WithValue(r.Context(), ownershipKey{}, Ownership{o: o}))
 	defer cancel(nil)
-	defer context.AfterFunc(o.ctx, func() { cancel(ErrLost) })() // runs once, unless the handler returns before
+	// This runs once, unless the handler returns first.
+	defer context.AfterFunc(o.ctx, func() { cancel(ErrLost) })()
 	f.handler.ServeHTTP(w, r.WithContext(ctx))
 }
 
-// accept runs a request that another node has forwarded, if this one owns the shard. The other may send it to a third until it was asked for
-// the body.
+// accept runs a request that another node has forwarded, if this node owns the shard. The
+// forwarding node may send the request to a third node until it is asked for the body.
 func (f *forwarder) accept(w http.ResponseWriter, r *http.Request, g *group) {
 	o := g.enter()
 	if o == nil {
@@ -240,10 +288,11 @@ func (f *forwarder) accept(w http.ResponseWriter, r *http.Request, g *group) {
 	}
 	r, err := f.body(w, r, o)
 	switch {
-	case errors.Is(err, os.ErrDeadlineExceeded), err == nil && !o.good(): // the client took its time, and the shard has gone meanwhile, or is to go
+	case errors.Is(err, os.ErrDeadlineExceeded), err == nil && !o.good():
+		// The client was slow, and meanwhile the shard was lost or its handover began.
 		o.calls.leave()
 		elsewhere(w, g.likely())
-	case err != nil: // the other node has given up
+	case err != nil: // The forwarding node has given up.
 		o.calls.leave()
 		w.WriteHeader(http.StatusBadRequest)
 	default:
@@ -251,10 +300,13 @@ func (f *forwarder) accept(w http.ResponseWriter, r *http.Request, g *group) {
 	}
 }
 
-// body is awaitBody, but for no longer than an attempt once o is handed over, which waits for the request: the handler does not run yet, and cannot end it.
+// body waits for the start of the request's body. Once a handover of o begins, it waits for at most
+// one attempt timeout. The handover waits for the request, and the handler is not yet running and
+// so cannot end the request itself.
 func (f *forwarder) body(w http.ResponseWriter, r *http.Request, o *ownership) (*http.Request, error) {
 	conn, set := http.NewResponseController(w), make(chan struct{})
-	stop := context.AfterFunc(o.hold.context(r.Context()), func() { // runs once, unless the body is there before
+	// This runs once, unless the body arrives first.
+	stop := context.AfterFunc(o.hold.context(r.Context()), func() {
 		defer close(set)
 		_ = conn.SetReadDeadline(time.Now().Add(f.n.attemptTime()))
 	})
@@ -266,16 +318,17 @@ func (f *forwarder) body(w http.ResponseWriter, r *http.Request, o *ownership) (
 	return own, err
 }
 
-// address is where a node serves HTTP.
+// address returns the URL at which a node serves HTTP.
 func (f *forwarder) address(node string) (*url.URL, error) {
 	m, ok := f.n.net.gossip.Member(node)
-	if !ok || m.State > membership.Suspect { // another service may have the address of a node that is gone
+	// Another service may have taken over the address of a node that is gone.
+	if !ok || m.State > membership.Suspect {
 		return nil, fmt.Errorf("node %s: %w", node, errNoAddress)
 	}
 	return httpAddress(m.Tags[f.tag], m.Addr)
 }
 
-// httpAddress reads the tag of a node that peers reach at addr.
+// httpAddress parses the HTTP address tag of a node that peers reach at addr.
 func httpAddress(tag, addr string) (*url.URL, error) {
 	scheme, at, ok := strings.Cut(tag, "://")
 	if !ok {
@@ -284,7 +337,7 @@ func httpAddress(tag, addr string) (*url.URL, error) {
 	at, _, _ = strings.Cut(at, "/")
 	host, port, err := net.SplitHostPort(at)
 	if err != nil && ok && at != "" {
-		return &url.URL{Scheme: scheme, Host: at}, nil // the scheme says the port
+		return &url.URL{Scheme: scheme, Host: at}, nil // The scheme implies the port.
 	}
 	if err != nil {
 		return nil, fmt.Errorf("HTTP address %q: %w: give host:port, :port or a URL", tag, ErrInvalid)
@@ -297,17 +350,19 @@ func httpAddress(tag, addr string) (*url.URL, error) {
 	return &url.URL{Scheme: scheme, Host: net.JoinHostPort(host, port)}, nil
 }
 
-// attempt is what became of one attempt to forward a request: the client has its answer, or the request did not run.
+// attempt is the result of one attempt to forward a request. Either the client has its response, or
+// the request did not run.
 type attempt struct {
 	answered bool
 	hint     string // the node that may own the shard
 }
 
-// ownerGone is for how long gossip must take a node for lost before its answer is no longer waited for.
+// ownerGone is how long gossip must report a node as failed before its response is abandoned.
 const ownerGone = 30 * time.Second
 
-// gone waits until ctx ends, or the node has been lost for ownerGone, and says whether that came first. A connection to a machine that is gone may take a quarter of an hour
-// to break while it has something to send.
+// gone waits until ctx ends or gossip has reported the node as failed for long enough, and returns
+// true in the second case. A connection with unsent data to a machine that is gone can take a
+// quarter of an hour to break.
 func (f *forwarder) gone(ctx context.Context, node string) bool {
 	for lost := time.Duration(0); lost < ownerGone; lost += time.Second {
 		if !sleep(ctx, time.Second) {
@@ -320,7 +375,8 @@ func (f *forwarder) gone(ctx context.Context, node string) bool {
 	return true
 }
 
-// forward sends the request to a node. Within the patience, and before ctx ends, that must ask for the body; then it may take its time.
+// forward sends the request to a node. The node must ask for the body within the given timeout and
+// before ctx ends. After that it may take as long as it needs.
 func (f *forwarder) forward(ctx context.Context, w http.ResponseWriter, r *http.Request, g *group, node string, patience time.Duration) (a attempt) {
 	to, err := f.address(node)
 	if err != nil || node == f.n.ID() {
@@ -331,7 +387,7 @@ func (f *forwarder) forward(ctx context.Context, w http.ResponseWriter, r *http.
 	ctx, end := context.WithTimeout(ctx, patience)
 	defer end()
 	body := &heldBody{}
-	defer context.AfterFunc(ctx, func() { // runs once, unless there is an answer before
+	defer context.AfterFunc(ctx, func() { // This runs once, unless the response arrives first.
 		if body.withhold() || f.gone(sending, node) {
 			cancel()
 		}
@@ -370,7 +426,8 @@ func (f *forwarder) forward(ctx context.Context, w http.ResponseWriter, r *http.
 			}
 		},
 	}
-	defer func() { // also if the owner dies in the middle of its answer, over which the proxy panics
+	// This is deferred because the proxy panics if the owner dies in the middle of its response.
+	defer func() {
 		if a.answered {
 			body.leave(w, f.n.attemptTime())
 		}

@@ -12,19 +12,20 @@ import (
 	"time"
 )
 
-// States of a body.
+// States of a forwarded request's body.
 const (
-	bodyHeld     int32 = iota // nobody has asked for it
+	bodyHeld     int32 = iota // the owner has not asked for the body
 	bodyGiven                 // the request may run
-	bodyWithheld              // the request did not run and will not, by this attempt
+	bodyWithheld              // this attempt did not run the request and never will
 )
 
-// heldBody is the body of a request on its way to the owner. The owner runs the request only after it has read from the body, or found its end: so
-// until the transport reads here, the request can be taken back.
+// heldBody is the body of a request on its way to the owner. The owner runs the request only after
+// it has read from the body or seen its end. Until the transport reads from the body, the request
+// can therefore be withdrawn.
 type heldBody struct {
 	io.ReadCloser
 	empty bool
-	ended atomic.Bool // all of it was read, or there is none
+	ended atomic.Bool // the body was read to its end, or there is none
 	state atomic.Int32
 
 	reading sync.Mutex // held while the transport reads
@@ -43,39 +44,44 @@ func (b *heldBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// closes has the connection of a request closed after its answer if the body was not read to its end: else the server would read that first, or take the rest for
-// the next request.
+// closes arranges for the client's connection to be closed after the response if the body was not
+// read to its end. Otherwise the server would read the rest first, or mistake it for the next
+// request.
 func (b *heldBody) closes(r *http.Request, answer http.Header) {
 	if r.ProtoMajor == 1 && !b.ended.Load() {
 		answer.Set("Connection", "close")
 	}
 }
 
-// give lets the body go. It says whether it did: not if it was withheld.
+// give allows the body to be sent. It returns false if the body was already withheld.
 func (b *heldBody) give() bool {
 	return b.state.CompareAndSwap(bodyHeld, bodyGiven) || b.state.Load() == bodyGiven
 }
 
-// withhold takes the request back. It says whether it did: not if the body was given.
+// withhold withdraws the request. It returns false if sending the body was already allowed.
 func (b *heldBody) withhold() bool {
 	return b.state.CompareAndSwap(bodyHeld, bodyWithheld) || b.state.Load() == bodyWithheld
 }
 
-// rewrite makes the request for the node at to. The handler there is to see what it would see here.
+// rewrite builds the outgoing request for the target node. The handler on that node should see the
+// same request that it would see here.
 func (f *forwarder) rewrite(p *httputil.ProxyRequest, to *url.URL, body *heldBody) {
 	out, in := p.Out, p.In
 	out.URL.RawQuery = in.URL.RawQuery
-	if sent, err := url.ParseRequestURI(in.RequestURI); err == nil { // a handler before us may have cut off a prefix, and will there
+	// Send the original URI. Middleware may have stripped a prefix, and will do so again on the
+	// owner.
+	if sent, err := url.ParseRequestURI(in.RequestURI); err == nil {
 		out.URL = sent
 	}
 	out.URL.Scheme, out.URL.Host = to.Scheme, to.Host
-	out.Proto, out.ProtoMajor, out.ProtoMinor = "HTTP/1.1", 1, 1 // an older one has no Expect
+	// Older versions have no Expect header.
+	out.Proto, out.ProtoMajor, out.ProtoMinor = "HTTP/1.1", 1, 1
 	if before := in.Header["X-Forwarded-For"]; before != nil {
 		out.Header["X-Forwarded-For"] = before
 	}
 	p.SetXForwarded()
 	for _, h := range []string{"Forwarded", "X-Forwarded-Host", "X-Forwarded-Proto"} {
-		if before := in.Header[h]; before != nil { // a proxy before us knows better
+		if before := in.Header[h]; before != nil { // The values from an upstream proxy take precedence.
 			out.Header[h] = before
 		}
 	}
@@ -87,13 +93,16 @@ func (f *forwarder) rewrite(p *httputil.ProxyRequest, to *url.URL, body *heldBod
 		out.ContentLength = -1
 	}
 	if out.ContentLength < 0 {
-		out.TransferEncoding = []string{"chunked"} // also for a GET, whose body would be read before it is asked for
+		// Set this even for a GET, whose body the transport would otherwise read before the owner
+		// asks for it.
+		out.TransferEncoding = []string{"chunked"}
 	}
 	out.Body = body
-	out.Trailer = in.Trailer // its values are there once the body was read
+	out.Trailer = in.Trailer // The values are filled in once the body has been read.
 }
 
-// awaitBody asks the forwarding node for the request's body and waits for its first byte, or its end. It returns the request for the handler.
+// awaitBody asks the forwarding node for the request's body, and waits for its first byte or its
+// end. It returns the request to pass to the handler.
 func awaitBody(r *http.Request) (*http.Request, error) {
 	first := make([]byte, 1)
 	_, err := io.ReadFull(r.Body, first)
@@ -102,7 +111,7 @@ func awaitBody(r *http.Request) (*http.Request, error) {
 	}
 	own := r.WithContext(r.Context())
 	own.Header = r.Header.Clone()
-	own.Header.Del(forwardedHeader) // the handler may pass its headers on
+	own.Header.Del(forwardedHeader) // The handler may pass its headers on to other requests.
 	own.Header.Del(shardHeader)
 	own.Header.Del("Expect")
 	if err != nil {
@@ -116,21 +125,24 @@ func awaitBody(r *http.Request) (*http.Request, error) {
 	return own, nil
 }
 
-// leave has the server wait no longer than d for the rest of a body that nobody wants any more. It is for after the answer: it ends the transport's read.
+// leave limits to d how long the server waits for the rest of a body that is no longer needed. It
+// interrupts the transport's read, so it must be called only after the response.
 func (b *heldBody) leave(w http.ResponseWriter, d time.Duration) {
 	if b.ended.Load() {
 		return
 	}
 	c := http.NewResponseController(w)
 	if c.SetReadDeadline(time.Now()) != nil {
-		return // it is not supported, and the read does not end
+		return // Deadlines are not supported, so the read cannot be interrupted.
 	}
-	b.reading.Lock() // the server would take the deadline away while somebody reads
+	// Wait for the read to end, because the server would clear the deadline during a read.
+	b.reading.Lock()
 	defer b.reading.Unlock()
 	_ = c.SetReadDeadline(time.Now().Add(d))
 }
 
-// finalWriter leaves out the answer 100, with which the other node asked us, and not the client, for the body.
+// finalWriter drops the 100 Continue response, with which the owner asked this node, and not the
+// client, for the body.
 type finalWriter struct{ http.ResponseWriter }
 
 func (w finalWriter) WriteHeader(status int) {
@@ -139,5 +151,5 @@ func (w finalWriter) WriteHeader(status int) {
 	}
 }
 
-// Unwrap is for http.ResponseController.
+// Unwrap returns the underlying writer for http.ResponseController.
 func (w finalWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }

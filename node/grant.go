@@ -10,34 +10,44 @@ import (
 	"github.com/oarlock/oarlock/node/internal/env"
 )
 
-// grant is what locks, permits, leaderships and runs have in common: one grant of a name, or of several, under one token.
+// grant is the common part of locks, permits, leaderships and job runs: one grant of one or more
+// names under one token.
 type grant struct {
-	hold    hold
-	s       *session
-	kind    fsmpb.Lock_Kind
-	name    string         // the first, if there are several
-	graced  [][]byte       // all of them, if a Grace keeps them closed when the holder dies: see reopen
-	guards  []*fsmpb.Guard // of the view that it was acquired through: what is written by it depends on them
-	own     bool           // the session is the grant's own
-	attempt uint64         // of a job
-	since   time.Duration  // when it was known here
-	revoked signal         // its holder was asked to give it up
-	timer   env.Timer      // of MaxHold; nil: none
+	hold hold
+	s    *session
+	kind fsmpb.Lock_Kind
+	name string // the first name, if there are several
+	// graced lists all names of the grant if a Grace blocks them when the holder dies. It is used
+	// to end that Grace after a late release.
+	graced [][]byte
+	// guards are those of the view through which the grant was acquired. Writes made through the
+	// grant depend on them.
+	guards  []*fsmpb.Guard
+	own     bool          // the session is dedicated to this grant
+	attempt uint64        // attempt number of a job
+	since   time.Duration // when this node learned of the grant
+	revoked signal        // fires when the holder is asked to release
+	timer   env.Timer     // the MaxHold timer, or nil
 	giving
 }
 
-// giving is how far a grant is given back.
+// giving tracks the progress of a grant's release.
 type giving struct {
-	released atomic.Bool // it was done
-	later    atomic.Bool // a release goes on in the background, or did
-	untold   atomic.Bool // it was done there, and nobody has asked since
-	turn     turn        // is taken while a release is under way; guards the fields below
-	sent     bool        // a release was sent, or is about to be
-	tried    bool        // a release may have been done
+	released atomic.Bool // the release is complete
+	later    atomic.Bool // a background release has been started
+	// untold is set if the background release succeeded and no caller has been told so yet.
+	untold atomic.Bool
+	turn   turn // held during a release; guards the fields below
+	sent   bool // a release was sent or is about to be sent
+	tried  bool // a release may have been applied
 }
 
-// Token is the fencing token of the grant, 0 for a zero value. Give it with each write to what the grant protects. Not so where several hold
-// at once, as by Semaphore and RLock: there a larger token does not end a smaller one, and Shard.Guarded is the way.
+// Token returns the grant's fencing token, or 0 for a zero value. Pass it with every write to the
+// resource that the grant protects.
+//
+// That does not work when there are several holders at once, as with [Shard.Semaphore] and
+// [Shard.RLock], because a larger token does not invalidate a smaller one there. Use
+// [Shard.Guarded] instead.
 func (g *grant) Token() Token {
 	if g == nil {
 		return 0
@@ -45,7 +55,8 @@ func (g *grant) Token() Token {
 	return g.hold.token
 }
 
-// Check is nil while the grant is trusted, else ErrLost or ErrNotHeld. See Hold.
+// Check returns nil while the grant is trusted, and [ErrLost] or [ErrNotHeld] afterward. See
+// [Hold].
 func (g *grant) Check() error {
 	if g == nil {
 		return ErrNotHeld
@@ -53,7 +64,7 @@ func (g *grant) Check() error {
 	return g.hold.check()
 }
 
-// Done is closed when the grant is lost or released. See Hold.
+// Done returns a channel that is closed when the grant is lost or released. See [Hold].
 func (g *grant) Done() <-chan struct{} {
 	if g == nil {
 		return (&hold{}).channel()
@@ -61,7 +72,7 @@ func (g *grant) Done() <-chan struct{} {
 	return g.hold.channel()
 }
 
-// Context ends with parent or with the grant. See Hold.
+// Context returns a context that ends with parent or with the grant. See [Hold].
 func (g *grant) Context(parent context.Context) context.Context {
 	if g == nil {
 		return (&hold{}).context(parent)
@@ -69,7 +80,7 @@ func (g *grant) Context(parent context.Context) context.Context {
 	return g.hold.context(parent)
 }
 
-// title is the grant's name for errors.
+// title returns the grant's name for error messages. It accepts a nil receiver.
 func (g *grant) title() string {
 	if g == nil {
 		return ""
@@ -77,7 +88,7 @@ func (g *grant) title() string {
 	return g.name
 }
 
-// guard makes writes depend on the grant.
+// guard returns a guard that makes a write conditional on the grant.
 func (g *grant) guard() *fsmpb.Guard {
 	kind := fsmpb.Guard_LOCK
 	switch g.kind {
@@ -89,13 +100,19 @@ func (g *grant) guard() *fsmpb.Guard {
 	return &fsmpb.Guard{Kind: kind, Name: []byte(g.name), Token: uint64(g.hold.token)}
 }
 
-// release gives the grant back by op, nil for the end of its own session, which the state machine does only while the token is current. From the moment it is sent the grant is no longer trusted, whatever becomes of it, since the cluster may grant
-// it to another before the answer is here. It may be called again after an error. What was lost or released is said without asking anybody.
+// release releases the grant by sending op. A nil op closes the grant's dedicated session instead,
+// which the state machine does only while the token is current.
+//
+// The grant is no longer trusted from the moment the release is sent, whatever the outcome, because
+// the cluster may grant the name to another holder before the reply arrives. The call may be
+// repeated after an error. A grant that was already lost or released is reported as such without
+// contacting the owner.
 func (g *grant) release(ctx context.Context, op *fsmpb.Op) (*fsmpb.Result, error) {
 	switch {
 	case g == nil:
 		return nil, ErrNotHeld
-	case errors.Is(g.hold.check(), ErrLost), ctx.Err() != nil && errors.Is(g.hold.strict(), ErrLost): // while ctx goes on, leave asks the strict clock
+	case errors.Is(g.hold.check(), ErrLost), ctx.Err() != nil && errors.Is(g.hold.strict(), ErrLost):
+		// While ctx is active, the strict clock is checked below, just before the release is sent.
 		return nil, ErrLost
 	case g.released.Load():
 		return nil, ErrNotHeld
@@ -120,22 +137,24 @@ func (g *grant) release(ctx context.Context, op *fsmpb.Op) (*fsmpb.Result, error
 	return g.send(ctx, op)
 }
 
-// outliving is ctx, unless that ended because the hold that is being released ended: then it is bounded by RequestTimeout instead. A caller may
-// well release under the hold's own context.
+// outliving returns ctx, unless ctx ended because the hold being released ended. In that case it
+// returns a detached context limited by RequestTimeout. This lets a caller release a hold using the
+// hold's own context.
 func (n *Node) outliving(ctx context.Context) (context.Context, context.CancelFunc) {
 	if ctx.Err() == nil || !errors.Is(context.Cause(ctx), ErrNotHeld) {
 		return ctx, func() {}
 	}
 	free, cancel := context.WithTimeout(context.WithoutCancel(ctx), n.c.RequestTimeout)
-	stop := context.AfterFunc(n.life.ctx, cancel) // runs once, unless stopped
+	stop := context.AfterFunc(n.life.ctx, cancel) // This runs once, unless it is stopped.
 	return free, func() {
 		stop()
 		cancel()
 	}
 }
 
-// unlock is release by an Unlock. What it comes not to before ctx ends goes on in the background: else the name would stay taken for as long as this
-// node lives, by a caller that deferred its Unlock with the ctx of a request.
+// unlock releases the grant. If ctx ends first, the release continues in the background. Otherwise
+// a caller that deferred Unlock with a request's context could leave the name held for the lifetime
+// of this node.
 func (g *grant) unlock(ctx context.Context) error {
 	if g == nil {
 		return ErrNotHeld
@@ -144,12 +163,15 @@ func (g *grant) unlock(ctx context.Context) error {
 	return g.unreleased(ctx, err)
 }
 
-// unreleased is what a release that ended with err comes to: unless there is nothing left to release, it goes on in the background.
+// unreleased handles the result of a release and returns the error for the caller. If there is
+// still something to release, it continues the release in the background.
 func (g *grant) unreleased(ctx context.Context, err error) error {
 	switch {
-	case err == nil, errors.Is(err, ErrFenced) && ctx.Err() == nil: // else it may be the error of another call, which ended ctx
+	case err == nil, errors.Is(err, ErrFenced) && ctx.Err() == nil:
+		// If ctx has ended, ErrFenced may be its cause and come from another call.
 		return err
-	case endedByHold(ctx) && !g.settled(): // the end of another hold, which err may tell of, says nothing of this one
+	case endedByHold(ctx) && !g.settled():
+		// The error may report the end of another hold, which says nothing about this one.
 		err = ctx.Err()
 	case errors.Is(err, ErrNotHeld) && g.untold.CompareAndSwap(true, false):
 		return nil
@@ -160,18 +182,19 @@ func (g *grant) unreleased(ctx context.Context, err error) error {
 	return err
 }
 
-// settled says that there is nothing left to release.
+// settled reports whether there is nothing left to release.
 func (g *grant) settled() bool {
 	return g.released.Load() || errors.Is(g.hold.strict(), ErrLost) || !g.own && errors.Is(g.s.hold.check(), ErrNotHeld)
 }
 
-// endedByHold says whether ctx ended because some hold did.
+// endedByHold reports whether ctx ended because some hold ended.
 func endedByHold(ctx context.Context) bool {
 	cause := context.Cause(ctx)
 	return errors.Is(cause, ErrLost) || errors.Is(cause, ErrNotHeld) || errors.Is(cause, ErrHandedOver)
 }
 
-// unlockOp releases the grant; nil: the end of its own session does.
+// unlockOp returns the operation that releases the grant, or nil if closing its dedicated session
+// does that.
 func (g *grant) unlockOp() *fsmpb.Op {
 	if g.own {
 		return nil
@@ -179,15 +202,19 @@ func (g *grant) unlockOp() *fsmpb.Op {
 	return &fsmpb.Op{Kind: &fsmpb.Op_Unlock{Unlock: &fsmpb.Unlock{Kind: g.kind, Name: []byte(g.name), Token: uint64(g.hold.token)}}}
 }
 
-// giveBack releases a grant that its holder cannot, or has failed to, release. It waits for that while ctx goes on, up to RequestTimeout.
+// giveBack releases a grant that its holder cannot release or has failed to release. It waits until
+// ctx ends, for at most RequestTimeout.
 func (g *grant) giveBack(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, g.s.g.n.c.RequestTimeout)
 	defer cancel()
-	_ = g.unlock(ctx) // it goes on in the background
+	_ = g.unlock(ctx) // After an error, the release continues in the background.
 }
 
-// giveBackLater releases the grant in the background, unless that is done. It outlives the session's end here: without an owner no TTL runs out in the
-// log, and then what was given back would count as what a dead holder left, which a Grace keeps closed.
+// giveBackLater releases the grant in the background, unless that has been started or done already.
+//
+// The release continues even after the session has ended locally, because no TTL expires in the log
+// while the shard has no owner. If the release stopped, the grant would later count as that of a
+// dead holder, and its Grace would block the name.
 func (g *grant) giveBackLater() {
 	if g.released.Load() || !g.later.CompareAndSwap(false, true) {
 		return
@@ -200,10 +227,12 @@ func (g *grant) giveBackLater() {
 	})
 }
 
-// returning has f give something back in the background, which a Shutdown waits for.
+// returning runs f, which releases something, in the background. Shutdown waits for it.
 func (g *group) returning(f func(ctx context.Context)) {
 	g.returns.Add(1)
-	if !g.n.life.tasks.spawn(func() { // stops when that is done, or its session has ended in the log, or with the node
+	// The goroutine stops when the release is done, its session has ended in the log, or the node
+	// ends.
+	if !g.n.life.tasks.spawn(func() {
 		defer g.returns.Add(-1)
 		f(g.n.life.ctx)
 	}) {
@@ -211,7 +240,8 @@ func (g *group) returning(f func(ctx context.Context)) {
 	}
 }
 
-// sendAgain sends a release in the background, unless one was done meanwhile.
+// sendAgain sends a release from a background goroutine, unless the grant has been released in the
+// meantime.
 func (g *grant) sendAgain(ctx context.Context, op *fsmpb.Op) error {
 	if err := g.turn.take(ctx); err != nil {
 		return err
@@ -221,7 +251,7 @@ func (g *grant) sendAgain(ctx context.Context, op *fsmpb.Op) error {
 		return nil
 	}
 	g.sent = true
-	g.untold.Store(true) // before others see that it is released
+	g.untold.Store(true) // Set this before other goroutines can see the grant as released.
 	_, err := g.send(ctx, op)
 	if err != nil {
 		g.untold.Store(false)
@@ -229,7 +259,8 @@ func (g *grant) sendAgain(ctx context.Context, op *fsmpb.Op) error {
 	return err
 }
 
-// leave ends the trust in the hold, before its release is sent for the first time. It says why there is nothing to release.
+// leave stops trusting the hold before its release is first sent. It returns an error if there is
+// nothing to release.
 func (g *grant) leave() error {
 	switch {
 	case g.released.Load():
@@ -239,23 +270,24 @@ func (g *grant) leave() error {
 			return err
 		}
 		if !g.hold.release() && !g.later.Load() {
-			return ErrLost // meanwhile
+			return ErrLost // The hold was lost in the meantime.
 		}
 		g.sent = true
 	case !g.own && !g.s.good():
-		return ErrLost // with its session
+		return ErrLost // The hold was lost with its session.
 	}
-	g.hold.release() // if a release in the background has begun, and not come to that yet
+	g.hold.release() // A background release may have begun without having reached this step.
 	return nil
 }
 
-// send sends the release. A result that leaves the grant as it was, such as that of a guard, is returned as an error, but for NOT_FOUND.
+// send sends the release. A result that leaves the grant in place, such as a failed guard, is
+// returned as an error, except for NOT_FOUND.
 func (g *grant) send(ctx context.Context, op *fsmpb.Op) (*fsmpb.Result, error) {
 	if op == nil {
 		switch err := g.s.close(ctx, g.guard()); {
 		case errors.Is(err, errTaken):
 			g.over()
-			return nil, ErrLost // against its holder's will, who has not heard yet
+			return nil, ErrLost // The grant was released by force, and the notice has not arrived yet.
 		case err != nil:
 			return nil, err
 		}
@@ -276,18 +308,19 @@ func (g *grant) send(ctx context.Context, op *fsmpb.Op) (*fsmpb.Result, error) {
 		return nil, err
 	case res.GetStatus() == fsmpb.Result_NOT_HELD && !g.tried:
 		g.over()
-		return nil, ErrLost // against its holder's will, who has not heard yet
+		return nil, ErrLost // The grant was released by force, and the notice has not arrived yet.
 	case res.GetStatus() == fsmpb.Result_OK, res.GetStatus() == fsmpb.Result_NOT_HELD:
 		g.over()
 	}
 	return checked("release", res, nil)
 }
 
-// reopen ends the Grace of a grant whose session has ended in the log, if its holder gave it back before: it is for what a dead holder was doing. Where nothing is
-// closed it does nothing.
+// reopen ends the Grace of a grant whose session has ended in the log, provided that the holder had
+// released the grant before. A Grace exists only to let a dead holder's work finish. Names that are
+// not blocked are unaffected.
 func (g *grant) reopen(ctx context.Context) error {
 	if g.hold.state.Load() != holdReleased {
-		return nil // lost
+		return nil // The grant was lost, not released.
 	}
 	for _, name := range g.graced {
 		op := &fsmpb.Op{Kind: &fsmpb.Op_EndGrace{EndGrace: &fsmpb.EndGrace{Kind: g.kind, Name: name, Token: uint64(g.hold.token)}}}
@@ -298,23 +331,26 @@ func (g *grant) reopen(ctx context.Context) error {
 	return nil
 }
 
-// gone notes that the state machine knows the grant no more.
+// gone records that the grant no longer exists in the state machine.
 func (g *grant) gone() {
 	g.released.Store(true)
 	g.end(ErrNotHeld)
 	g.s.detach(g)
 }
 
-// over is gone for a grant that was released by an operation: a session of its own is left to be closed.
+// over records that an operation removed the grant from the state machine, and closes the grant's
+// dedicated session, if any, in the background.
 func (g *grant) over() {
 	g.gone()
 	if g.own {
 		n := g.s.g.n
-		n.life.tasks.spawn(func() { _ = g.s.close(n.life.ctx) }) // stops when closed, or with the node; if it fails the session times out
+		// The goroutine stops when the session is closed or the node ends. If closing fails, the
+		// session expires.
+		n.life.tasks.spawn(func() { _ = g.s.close(n.life.ctx) })
 	}
 }
 
-// end ends the hold here, if it has not ended.
+// end ends the hold locally, unless it has already ended.
 func (g *grant) end(cause error) {
 	if g.timer != nil {
 		g.timer.Stop()
@@ -326,7 +362,7 @@ func (g *grant) end(cause error) {
 	g.lose(cause)
 }
 
-// lose ends the trust in the grant against its holder's will.
+// lose ends the hold against its holder's will.
 func (g *grant) lose(cause error) {
 	if g.hold.end(cause) && errors.Is(cause, ErrLost) {
 		g.s.g.n.stats.sessions.holdsLost.Add(1)

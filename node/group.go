@@ -12,61 +12,73 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// directAgain is how long after its silence the likeliest owner is asked directly again, once another node has passed a call on. Until then the others are tried in turn.
+// directAgain is how long to wait before probing an unresponsive likely owner directly, once
+// another node has relayed a call. Until then the other nodes are tried in turn.
 const directAgain = 2 * time.Second
 
-// cluster is what a node knows of the cluster it belongs to.
+// cluster is what a node knows about the cluster that it belongs to.
 type cluster struct {
-	plan    *wire.Plan               // as it was when this process joined
-	groups  []*group                 // by shard, the system shard first
-	listed  atomic.Pointer[[]string] // see nodes
-	changed change                   // some group has another layout
-	removed sync.Map                 // by UUID, the other nodes that were removed, as far as this one has heard: an *atomic.Int64, since when each is gone, 0: it is not
-	current atomic.Bool              // a node with replicas was seen whose binary is no newer than this one: see outdated
+	plan    *wire.Plan               // as of when this process joined
+	groups  []*group                 // indexed by shard; 0 is the system shard
+	listed  atomic.Pointer[[]string] // sorted nodes that are assigned replicas
+	changed change                   // fires when any shard's layout changes
+	// removed holds the other nodes that are known to have been removed. It maps a UUID to an
+	// *atomic.Int64 with the time since which the node has been gone, or 0 if it is not gone.
+	removed sync.Map
+	// current is set once a node with replicas has been seen whose binary is no newer than this
+	// one. This node is then not outdated.
+	current atomic.Bool
 
 	wireFormat atomic.Uint32 // see updateWireFormat
 }
 
-// shards is the number of user shards.
+// shards returns the number of user shards.
 func (c *cluster) shards() int { return len(c.groups) - 1 }
 
-// group is one shard as this node sees it: where its replicas are, who seems to own it, the replica here if there is one.
+// group is this node's view of one shard: where its replicas are, which node appears to own it, and
+// the local replica, if any.
 type group struct {
 	n       *Node
 	id      uint64
-	set     atomic.Pointer[layout] // where its replicas are to be
-	moved   change                 // it has another layout
-	replica atomic.Pointer[local]  // the one here, nil: none
-	hint    atomic.Pointer[string] // the node that served last, or was named as the owner
+	set     atomic.Pointer[layout] // desired placement of the replicas
+	moved   change                 // fires when the layout changes
+	replica atomic.Pointer[local]  // the local replica, or nil
+	hint    atomic.Pointer[string] // the node that last served or was named as owner
 	detour
 	asking
-	sessions sessions // of this node with this shard
+	sessions sessions // this node's sessions with the shard
 	listener listener
 	feed     feed
 	pulse    pulse
-	seen     atomic.Uint64          // the last revision that a watch here has told of a change at
-	full     atomic.Bool            // a replica is on a disk that is nearly full, and that some shard needs for its majority
-	source   atomic.Pointer[string] // the replica that answered last, of a node that has none
-	called   atomic.Int64           // callbacks of Own and Forward that run here
-	shard    Shard                  // the handle without a view
+	seen     atomic.Uint64 // seen is the highest revision of a change that a local watch has delivered.
+	// full is set if a replica is on a nearly full disk that some shard needs for its quorum.
+	full atomic.Bool
+	// source is the node whose replica last answered a request for changes that could not be served
+	// locally.
+	source atomic.Pointer[string]
+	called atomic.Int64 // running callbacks of Own and Forward
+	shard  Shard        // the plain handle, without a view
 }
 
-// asking is the calls under way: how many may have to ask for long, and those that go together.
+// asking tracks the calls in flight: it counts those that may retry for a long time, and batches
+// those that can share a request.
 type asking struct {
-	waiting atomic.Int64 // for what takes its time
-	giving  atomic.Int64 // to give something back
-	returns atomic.Int64 // of grants and sessions, that go on in the background: see returning
+	waiting atomic.Int64 // long polls and requests that wait for an owner
+	giving  atomic.Int64 // release requests
+	returns atomic.Int64 // background releases of grants and sessions
 	batcher batcher
 }
 
-// detour is how a node gets around an owner that it cannot reach.
+// detour is the state with which a node routes around an owner that it cannot reach directly.
 type detour struct {
-	misses  atomic.Uint32 // failures since one was served directly
-	probeAt atomic.Int64  // since boot; from when on the likeliest owner is to be asked directly again
-	relayed atomic.Bool   // another node has passed a call on since
+	misses atomic.Uint32 // failures since a call was last served directly
+	// probeAt is the time since boot from which the likely owner is probed directly again.
+	probeAt atomic.Int64
+	relayed atomic.Bool // another node has relayed a call since the last failure
 }
 
-// newGroup returns the shard's group: founded with the replicas of set, and laid out as newer since, if that is not nil.
+// newGroup returns the state of a shard that was bootstrapped with the replicas in set. If newer is
+// not nil, it is the shard's latest known layout.
 func newGroup(n *Node, id uint64, set, newer *wire.ReplicaSet) *group {
 	g := &group{n: n, id: id}
 	g.adopt(set)
@@ -81,10 +93,10 @@ func newGroup(n *Node, id uint64, set, newer *wire.ReplicaSet) *group {
 	return g
 }
 
-// here is the replica on this node, nil if there is none.
+// here returns the local replica, or nil if there is none.
 func (g *group) here() *local { return g.replica.Load() }
 
-// byID are the nodes of the set's replicas.
+// byID maps the ID of each replica in set to its node.
 func byID(set *wire.ReplicaSet) map[uint64]string {
 	m := make(map[uint64]string, len(set.GetReplicas()))
 	for _, r := range set.GetReplicas() {
@@ -93,10 +105,10 @@ func byID(set *wire.ReplicaSet) map[uint64]string {
 	return m
 }
 
-// nodeOf is the node that has or had the replica, "" if it was never heard of.
+// nodeOf returns the node that has or had the replica, or "" if the replica is unknown.
 func (g *group) nodeOf(replica uint64) string { return g.set.Load().nodes[replica] }
 
-// replicaOn is the replica that the node is to have, 0 if none.
+// replicaOn returns the ID of the replica that is assigned to node, or 0 if there is none.
 func (g *group) replicaOn(node string) uint64 {
 	for _, r := range g.replicas() {
 		if r.GetNode() == node {
@@ -106,7 +118,8 @@ func (g *group) replicaOn(node string) uint64 {
 	return 0
 }
 
-// setHint notes the node that may own the shard. It need not be one that is to have a replica: an owner that leaves serves until it is through.
+// setHint records the node that may own the shard. The node need not be assigned a replica, because
+// an owner that is leaving serves until its handover is complete.
 func (g *group) setHint(node string) {
 	if h := g.hint.Load(); h != nil && *h == node {
 		return
@@ -116,10 +129,11 @@ func (g *group) setHint(node string) {
 			return
 		}
 	}
-	g.hint.Store(new(node)) // &node would be allocated at each call
+	g.hint.Store(new(node)) // Taking &node would allocate on every call.
 }
 
-// candidates are the nodes to ask for the shard, the likeliest owner first. This one is not among those that may only pass a call on.
+// candidates returns the nodes to try for the shard, with the likely owner first. The remaining
+// nodes can only relay a call, so the local node is never among them.
 func (g *group) candidates() []string {
 	c := make([]string, 0, len(g.replicas())+2)
 	for node := range g.probable {
@@ -130,7 +144,8 @@ func (g *group) candidates() []string {
 	return c
 }
 
-// probable yields the nodes to ask for the shard, the likeliest owner first, some of them more than once.
+// probable yields the nodes to try for the shard, with the likely owner first. A node may appear
+// more than once.
 func (g *group) probable(yield func(node string) bool) {
 	if l := g.here(); l != nil {
 		if o := l.own.Load(); o != nil && o.lease.Good(g.n.env.Clock.Fast()) && !yield(g.n.ID()) {
@@ -151,7 +166,7 @@ func (g *group) probable(yield func(node string) bool) {
 	}
 }
 
-// likely is the node that seems to own the shard.
+// likely returns the node that appears to own the shard.
 func (g *group) likely() string {
 	for node := range g.probable {
 		return node
@@ -159,22 +174,26 @@ func (g *group) likely() string {
 	return ""
 }
 
-// target is the node to ask next: the likeliest owner, or after failures another that may pass the call on. While this one owns the shard nobody else can serve it, however
-// long that takes.
+// target returns the node to try next: the likely owner or, after failures, another node that may
+// relay the call. While the local node owns the shard it is always the target, however slow it is,
+// because no other node can serve the shard.
 func (g *group) target() (node string, relay bool) {
 	if g.misses.Load() == 0 || g.serving() != nil {
 		return g.likely(), false
 	}
 	now := int64(g.n.env.Clock.Fast())
 	if at := g.probeAt.Load(); g.relayed.Load() && now >= at && g.probeAt.CompareAndSwap(at, now+int64(directAgain)) {
-		g.n.life.tasks.spawn(g.probe) // stops when answered, or after an attempt's time, or with the node
+		// The goroutine stops when the reply arrives, the attempt times out or the node ends.
+		g.n.life.tasks.spawn(g.probe)
 	}
 	c := g.candidates()
 	i := int(g.misses.Load()) % len(c)
 	return c[i], i > 0
 }
 
-// besides is target, but for nodes that are silent if there are others. This one is never taken for silent: it waits for what its answer waits for.
+// besides returns the node to try next, avoiding the given unresponsive nodes if there are others.
+// The local node never counts as unresponsive, because it is only waiting for whatever its reply
+// depends on.
 func (g *group) besides(silent []string) (node string, relay bool) {
 	node, relay = g.target()
 	if node == g.n.ID() || !slices.Contains(silent, node) {
@@ -188,8 +207,9 @@ func (g *group) besides(silent []string) (node string, relay bool) {
 	return node, relay
 }
 
-// missed notes that node did not serve the shard, if it is the one that was to be asked. One that answered can be reached, and mostly is a leader that does not own the shard yet: so
-// no call need go by way of another for longer than that.
+// missed records that node did not serve the shard, if node is the current target. A node that
+// replied is reachable, and is usually a leader that does not own the shard yet. It may be probed
+// again at once, so that calls are not relayed for longer than necessary.
 func (g *group) missed(node string, answered bool) {
 	if c := g.candidates(); len(c) > 0 && c[int(g.misses.Load())%len(c)] == node {
 		g.misses.Add(1)
@@ -202,7 +222,8 @@ func (g *group) missed(node string, answered bool) {
 	}
 }
 
-// probe asks the likeliest owner directly, while calls go the way that works: each would lose an attempt's time where that is gone without a word.
+// probe contacts the likely owner directly while calls keep using the working relay. If the calls
+// themselves probed, each would lose an attempt timeout on an owner that has silently disappeared.
 func (g *group) probe() {
 	ctx, cancel := context.WithTimeout(g.n.life.ctx, g.n.attemptTime())
 	defer cancel()
@@ -213,7 +234,8 @@ func (g *group) probe() {
 	}
 }
 
-// served notes that node served the shard, itself or by passing the call on to the owner, "" if it does not say to whom.
+// served records that node served a call, either itself or by relaying it. For a relayed call,
+// owner is the node that it was relayed to, or "" if the reply does not say.
 func (g *group) served(node string, relay bool, owner string) {
 	if !relay {
 		g.misses.Store(0)
@@ -230,7 +252,8 @@ func (g *group) served(node string, relay bool, owner string) {
 	g.relayed.Store(true)
 }
 
-// saw notes that a watch here tells of a change at the revision. Whoever hears of it and then reads must not be answered from before.
+// saw records that a local watch is delivering a change at revision r. A caller that sees the
+// change and then reads must not get an older state.
 func (g *group) saw(r Revision) {
 	for was := g.seen.Load(); was < uint64(r); was = g.seen.Load() {
 		if g.seen.CompareAndSwap(was, uint64(r)) {
@@ -239,7 +262,7 @@ func (g *group) saw(r Revision) {
 	}
 }
 
-// owned is the ownership of this node, nil if it has none with a good lease.
+// owned returns this node's ownership of the shard, or nil if it has none with a valid lease.
 func (g *group) owned() *ownership {
 	if l := g.here(); l != nil {
 		if o := l.own.Load(); o != nil && o.good() {
@@ -249,8 +272,9 @@ func (g *group) owned() *ownership {
 	return nil
 }
 
-// serving is the ownership of this node that answers calls, nil if it has none or the shard is being handed over. It is found by the fast clock: the log decides
-// about a write, and after a read the strict one is looked at.
+// serving returns the local ownership that serves calls, or nil if there is none or the shard is
+// being handed over. It checks the lease by the fast clock, which is enough: the log decides the
+// outcome of a write, and a read is followed by a check of the strict clock.
 func (g *group) serving() *ownership {
 	if l := g.here(); l != nil {
 		if o := l.own.Load(); o != nil && !o.leaving.Load() && o.lease.Good(g.n.env.Clock.Fast()) {
@@ -260,7 +284,7 @@ func (g *group) serving() *ownership {
 	return nil
 }
 
-// endHolds ends the ownership and the sessions here.
+// endHolds ends this node's ownership of the shard and its sessions with the shard.
 func (g *group) endHolds(cause error) {
 	if l := g.here(); l != nil {
 		if o := l.own.Load(); o != nil {
@@ -270,7 +294,8 @@ func (g *group) endHolds(cause error) {
 	g.sessions.endAll(cause)
 }
 
-// shardOf maps a key to one of n user shards, the same on every node for ever.
+// shardOf maps a key to one of n user shards. The mapping is the same on every node and must never
+// change.
 func shardOf(key string, n int) int {
 	return int(xxhash.Sum64String(key)%uint64(n)) + 1
 }

@@ -11,27 +11,42 @@ import (
 	"time"
 )
 
-// leaderless is how long a replica that hears of no leader keeps the node from being ready: after that it is behind nobody.
+// leaderless is how long a replica without a leader keeps the node from being ready. After that,
+// there is no leader that the replica could be lagging behind.
 const leaderless = 10 * time.Second
 
-// Handler serves, for probes and for people:
+// Handler returns an HTTP handler for health probes and operators:
 //
-//	/livez     200, or 503 when the node has failed or was removed; never for a lost quorum
-//	/readyz    200 when the node belongs to a cluster and its replicas have caught up; 503 with the reason else. It does not ask whether shards have owners
-//	/startupz  200 when the next node may be restarted, 503 with the reason else, after up to 10 s
-//	/status    Status, and Stats under "stats", as JSON
+//	/livez     200, or 503 if the node has failed or was removed
+//	/readyz    200 if the node belongs to a cluster and its replicas have caught up
+//	/startupz  200 if the next node of a rollout may be restarted
+//	/status    Status as JSON, with Stats under "stats"
 //
-// A node whose binary is too old for the cluster's format, and so gets no replicas, is not ready.
+// A probe that fails responds with 503 and the reason. The handler has no access control, so serve
+// it only where your own operators and probes can reach it.
 //
-// A replica that is moved here later does not make a ready node unready, and one that has heard of no leader for 10 s does not keep it from being ready, unless its shard's owner
-// answers, or processes that are started one after the other would wait for ever. The handler has no access control: serve it where only your own people and probes
-// reach it.
+// # Liveness and readiness
 //
-// /startupz is for rollouts. It waits until every shard has an owner, and after 5 min for any of them; and on a node that came with an empty directory until no replica is still to be made
-// anew or moved, for an hour or twice Config.ReplaceAfter at most. It does not look again once that was so, unless the nodes are Ephemeral.
+// A lost quorum never fails /livez, and /readyz does not check whether shards have owners. A node
+// whose binary is too old for the cluster's format gets no replicas and is not ready.
 //
-// No node is ready before the cluster is founded. On Kubernetes set podManagementPolicy: Parallel on the StatefulSet, and publishNotReadyAddresses on the
-// Service that Config.Join names, or the first pod waits for ever for others that are not started.
+// A replica that is moved to a ready node does not make the node unready. A replica that has had no
+// leader for 10 s does not keep the node from being ready, unless its shard's owner answers.
+// Without that rule, processes that are started one after another would wait forever.
+//
+// No node is ready before the cluster has been bootstrapped. On Kubernetes, set
+// podManagementPolicy: Parallel on the StatefulSet, and publishNotReadyAddresses on the Service
+// that [Config.Join] names. Otherwise the first pod waits forever for pods that are never started.
+//
+// # Rollouts
+//
+// A request to /startupz blocks for up to 10 s. It waits until every shard has an owner or, after
+// the node has run for 5 min, until any shard has one.
+//
+// On a node that started with an empty directory, it also waits until no replica remains to be
+// rebuilt or moved. That condition applies for at most an hour or twice [Config.ReplaceAfter],
+// whichever is longer. Once it has been met it is not checked again, unless [Config.Ephemeral] is
+// set.
 func (n *Node) Handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { probe(w, n.Healthy()) })
@@ -47,7 +62,7 @@ func (n *Node) Handler() http.Handler {
 			return
 		}
 		w.Header().Set("Content-Type", "application/json")
-		_, _ = w.Write(append(b, '\n')) // the reader is gone if it fails
+		_, _ = w.Write(append(b, '\n')) // An error means that the client is gone.
 	})
 	return mux
 }
@@ -62,7 +77,8 @@ func probe(w http.ResponseWriter, err error) {
 	_, _ = fmt.Fprintln(w, "ok")
 }
 
-// caughtUp is nil once the node belongs to a cluster and each replica here has caught up since it was opened.
+// caughtUp returns nil once the node belongs to a cluster and every local replica has caught up
+// since it was opened.
 func (n *Node) caughtUp(ctx context.Context) error {
 	ctx, end, err := n.begin(ctx, false)
 	if err != nil {
@@ -82,7 +98,8 @@ func (n *Node) caughtUp(ctx context.Context) error {
 	errs := make([]error, len(cl.groups))
 	for i, g := range cl.groups {
 		if l := g.here(); l != nil && !l.added && l.freshAt.Load() == 0 {
-			wg.Go(func() { errs[i] = l.caughtUp(ctx) }) // stops within an election timeout
+			// The goroutine stops within an election timeout.
+			wg.Go(func() { errs[i] = l.caughtUp(ctx) })
 		}
 	}
 	wg.Wait()
@@ -98,9 +115,11 @@ func (l *local) caughtUp(ctx context.Context) error {
 	if leader, _ := l.g.n.disk.host.Leader(l.g.id); leader != 0 || l.now()-time.Duration(l.led.Load()) <= leaderless {
 		return fmt.Errorf("the replica of shard %d has not caught up", l.g.id)
 	}
-	short, cancel := context.WithTimeout(ctx, min(l.g.n.c.ElectionTimeout/4, 500*time.Millisecond)) // probes have little time
+	// Probes have short timeouts.
+	short, cancel := context.WithTimeout(ctx, min(l.g.n.c.ElectionTimeout/4, 500*time.Millisecond))
 	defer cancel()
-	if id, err := l.g.identify(short, 0); err == nil && slices.Contains(id.GetReplicas(), l.replica) { // that may be unable to connect to this node
+	// The shard has an owner, which may be unable to connect to this node.
+	if id, err := l.g.identify(short, 0); err == nil && slices.Contains(id.GetReplicas(), l.replica) {
 		return fmt.Errorf("the replica of shard %d does not hear the shard's owner", l.g.id)
 	}
 	return nil

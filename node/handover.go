@@ -12,57 +12,73 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// applyTime is what the other replicas get to apply the last entry, mostly the release, before one of them is asked to lead: Raft's library skips a
-// campaign while an entry is committed and not applied, and then refuses to be asked again for an election timeout.
+// applyTime is the time that the other replicas get to apply the last entry, usually the release,
+// before one of them is asked to lead. While an entry is committed but not applied, dragonboat
+// skips the campaign, and it then refuses another transfer request for an election timeout.
 const applyTime = 20 * time.Millisecond
 
-// transferTries is how often Raft is asked to let another replica lead.
+// transferTries is the number of attempts to transfer Raft leadership.
 const transferTries = 2
 
-// handOver gives the shard to the replica to, 0 for any. It ends the callbacks and waits for them up to the drain timeout, stops
-// serving, ends the lease and only then proposes the release, whatever becomes of it; then it asks Raft to let the other lead.
-// The error says that callbacks still ran: then there is no release, and the next owner waits for the lease. Callbacks of a former
-// ownership get the drain timeout from its end.
+// handOver hands the shard to the replica with the ID to, or to any replica if to is 0. The order
+// of its steps matters:
+//
+//  1. It cancels the callbacks and waits for them for up to the drain timeout.
+//  2. It stops serving and ends the lease.
+//  3. Only then does it propose the release, whose outcome does not matter.
+//  4. It asks Raft to transfer the leadership.
+//
+// It returns an error if callbacks were still running. No release is proposed in that case, and the
+// next owner waits for the lease to expire. Callbacks of an earlier ownership get the drain timeout
+// from the end of that ownership.
 func (o *ownership) handOver(ctx context.Context, to uint64) error {
 	n := o.l.g.n
 	o.l.recess.handing.Add(1)
 	defer o.l.recess.handing.Add(-1)
 	o.serveOn(ctx)
-	o.ttls.handOver(ctx, math.MaxInt) // there may be very many, and the shard's work goes on meanwhile
+	// Record the ages of TTL records first. There may be very many, and the shard keeps working
+	// meanwhile.
+	o.ttls.handOver(ctx, math.MaxInt)
 	o.hold.leave(ErrHandedOver)
 	began := time.Now()
 	drained := n.owning.drain(ctx, o, n.c.DrainTimeout)
-	for drained && n.owning.lingers(o.l.g) && o.good() { // the next owner's callback would begin beside one of a former ownership
+	// Otherwise the next owner's callback would overlap with a callback of an earlier ownership.
+	for drained && n.owning.lingers(o.l.g) && o.good() {
 		drained = sleep(ctx, firstPause)
 	}
-	if n.leading.over() && !o.l.g.remains() { // what the callbacks of Lead and RunOnce still have to write, as that a job is done, could be written nowhere
+	// No owner will follow, so the callbacks of Lead and RunOnce would have nowhere to send their
+	// last writes, such as the completion of a job. Wait for them first.
+	if n.leading.over() && !o.l.g.remains() {
 		n.leading.drain(ctx, n.c.DrainTimeout-time.Since(began))
 	}
-	if time.Since(began) >= minAging { // the callbacks took long: what has aged since
+	// The callbacks took long, so record how much the records have aged since.
+	if time.Since(began) >= minAging {
 		o.ttls.handOver(ctx, agedAtOnce)
 	}
 	o.bounds.handOver(ctx)
 	o.leaving.Store(true)
 	select {
 	case <-o.done:
-		return nil // it was lost meanwhile
+		return nil // The ownership was lost in the meantime.
 	default:
 	}
 	select {
-	case o.turn <- struct{}{}: // for ever: no entry is being committed, and none will be
+	case o.turn <- struct{}{}:
+		// This is never released: no entry is being committed now, and none will be.
 	case <-o.done:
-		return nil // it was lost meanwhile
+		return nil // The ownership was lost in the meantime.
 	case <-ctx.Done():
 		o.end(ErrHandedOver)
 		return ctx.Err()
 	}
 	known := make(chan []*fsmpb.Checkpoint_Silence, 1)
-	go func() { known <- o.renewal.silences() }() // stops when the state machine is free, which a disk that hangs may hold
+	// The goroutine stops once it gets access to the state machine, which a hung disk may block.
+	go func() { known <- o.renewal.silences() }()
 	var silences []*fsmpb.Checkpoint_Silence
 	select {
 	case silences = <-known:
 	case <-o.done:
-		return nil // it was lost meanwhile
+		return nil // The ownership was lost in the meantime.
 	case <-ctx.Done():
 		o.end(ErrHandedOver)
 		return ctx.Err()
@@ -85,12 +101,14 @@ func (o *ownership) handOver(ctx context.Context, to uint64) error {
 	return err
 }
 
-// serveOn puts the hand-over off while a callback of a former ownership ends, for half the drain timeout at most: it has to wait for that in any case, and
-// requests of Forward would wait with it. It is for a node that leaves: there Own begins no other callback meanwhile.
+// serveOn delays the handover while a callback of an earlier ownership is finishing, for at most
+// half the drain timeout. The handover must wait for that callback anyway, and once it has begun,
+// the requests of Forward would wait too. The delay applies only on a node that is shutting down,
+// where Own starts no new callback in the meantime.
 func (o *ownership) serveOn(ctx context.Context) {
 	n := o.l.g.n
 	if slices.ContainsFunc(n.owning.withEnding(), func(c *ownCall) bool { return c.under(o) }) {
-		return // that callback is to hear of it soon
+		return // A callback is running under this ownership and should be notified promptly.
 	}
 	for began := time.Now(); o.l.recess.leaves() && n.owning.lingers(o.l.g) && o.good() && time.Since(began) < n.c.DrainTimeout/2; {
 		if !sleep(ctx, firstPause) {
@@ -99,7 +117,8 @@ func (o *ownership) serveOn(ctx context.Context) {
 	}
 }
 
-// release proposes the end of the claim. Its outcome does not matter: the lease has ended.
+// release proposes the end of the claim. The outcome does not matter, because the lease has already
+// ended.
 func (o *ownership) release(ctx context.Context, silences []*fsmpb.Checkpoint_Silence) {
 	ctx, cancel := context.WithTimeout(ctx, 2*o.l.g.n.c.ElectionTimeout)
 	defer cancel()
@@ -112,16 +131,20 @@ func (o *ownership) release(ctx context.Context, silences []*fsmpb.Checkpoint_Si
 	}
 }
 
-// transfer asks Raft to let another replica lead, and waits until it does: a node that is closed before takes the request with
-// it. Raft forgets a request after an election timeout; then it is asked again. It may come to nothing: then this node leads on
-// and claims the shard again, as it does if the shard comes back, however soon.
+// transfer asks Raft to transfer the leadership to another replica and waits until that has
+// happened, because the request is lost if this node closes first. Raft drops a request after an
+// election timeout, so it is then repeated.
+//
+// The transfer may fail. This node then remains the leader and claims the shard again, as it also
+// does if the leadership returns, however soon.
 func (o *ownership) transfer(ctx context.Context, to uint64) {
 	l := o.l
 	defer l.recess.end()
 	if len(l.others()) == 0 {
 		return
 	}
-	l.recess.begin(l.now() + (transferTries+1)*l.g.n.c.ElectionTimeout) // anew: the release may have taken its time
+	// Restart the period, because the release may have taken a while.
+	l.recess.begin(l.now() + (transferTries+1)*l.g.n.c.ElectionTimeout)
 	for range transferTries {
 		if to == 0 {
 			l.giveAway(errHandsOver)
@@ -135,7 +158,8 @@ func (o *ownership) transfer(ctx context.Context, to uint64) {
 	}
 }
 
-// awaitGone waits up to d until this node no longer leads. It says whether that is so.
+// awaitGone waits for up to d until this node is no longer the Raft leader, and reports whether
+// that is the case.
 func (l *local) awaitGone(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -151,13 +175,20 @@ func (l *local) awaitGone(ctx context.Context, d time.Duration) bool {
 	return true
 }
 
-// remains says whether the shard has a replica on another node that stays, and so an owner once this node has left.
+// remains reports whether the shard has a replica on another node that is not shutting down, and so
+// will have an owner after this node has left.
 func (g *group) remains() bool {
 	return slices.ContainsFunc(g.here().voters(), func(r *wire.Replica) bool { return r.GetNode() != g.n.ID() && g.n.stays(r.GetNode()) })
 }
 
-// willing returns to if that replica keeps up and no callback hangs there, else another one of which that is true, or at least the first; and to all the same if there is none.
-// 0 stays 0: any may lead then.
+// willing chooses the target of a handover. It prefers, in this order:
+//
+//  1. the requested replica, if it is keeping up and has no hung callback;
+//  2. another replica that meets both conditions;
+//  3. a replica that is at least keeping up;
+//  4. the requested replica regardless.
+//
+// If the requested replica is 0, the result is 0, which lets any replica lead.
 func (o *ownership) willing(ctx context.Context, to uint64) uint64 {
 	if to == 0 {
 		return 0
@@ -180,7 +211,8 @@ func (o *ownership) willing(ctx context.Context, to uint64) uint64 {
 	return cmp.Or(second, to)
 }
 
-// awaitCallbacks waits until no callback runs for any shard, also under an ownership that was lost, for d at most. It is for when all shards are handed over.
+// awaitCallbacks waits for up to d until no callback is running for any shard, including callbacks
+// of lost ownerships. It is called after all shards have been handed over.
 func (n *Node) awaitCallbacks(ctx context.Context, d time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, d)
 	defer cancel()
@@ -195,7 +227,7 @@ func (n *Node) awaitCallbacks(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// calledBack is a shard for which a callback runs, nil if there is none.
+// calledBack returns a shard for which a callback is running, or nil if there is none.
 func (n *Node) calledBack() *group {
 	cl := n.cluster.Load()
 	if cl == nil {
@@ -209,7 +241,7 @@ func (n *Node) calledBack() *group {
 	return nil
 }
 
-// handOverAll hands over everything this node owns, all at once, and waits for the callbacks.
+// handOverAll concurrently hands over every shard that this node owns, and waits for the callbacks.
 func (n *Node) handOverAll(ctx context.Context) error {
 	cl := n.cluster.Load()
 	if cl == nil {
@@ -220,12 +252,15 @@ func (n *Node) handOverAll(ctx context.Context) error {
 	count := 0
 	for _, g := range cl.groups {
 		if l := g.here(); l != nil {
-			l.recess.begin(forever) // a shard that comes back, or comes now, is given away
-			l.leaderChanged()       // also one that it leads and waits to claim
+			// From now on, any leadership that this node gains or regains is passed on.
+			l.recess.begin(forever)
+			l.leaderChanged() // That includes a shard that it leads and is waiting to claim.
 		}
 		if o := g.owned(); o != nil {
 			count++
-			go func() { errs <- o.handOver(ctx, o.willing(ctx, n.successor(g))) }() // stops when handed over, within the drain timeout and ctx
+			// The goroutine stops when the shard is handed over, which the drain timeout and ctx
+			// limit.
+			go func() { errs <- o.handOver(ctx, o.willing(ctx, n.successor(g))) }()
 		}
 	}
 	var first error

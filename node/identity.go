@@ -22,61 +22,82 @@ import (
 )
 
 const (
-	dirFormat    = 1 // of the directory's layout and of node.json
+	dirFormat    = 1 // version of the directory layout and of node.json
 	identityFile = "node.json"
 	lockFile     = "LOCK"
-	copiedFile   = "COPIED"         // there: the directory is one of two copies and not to be started
-	outdatedFile = "OUTDATED"       // there: the directory lacks what the node has acknowledged, and is not to be started
-	addrsFile    = "addresses.json" // see addresses
-	runsFile     = "RUNS-"          // and the number of a start: locked for as long as something of that runs
-	stateDir     = "state"
-	raftDir      = "raft"
+	// copiedFile marks a directory that is one of two copies and must not be started.
+	copiedFile = "COPIED"
+	// outdatedFile marks a directory that lacks data that the node has acknowledged and must not be
+	// started.
+	outdatedFile = "OUTDATED"
+	addrsFile    = "addresses.json" // last known addresses of the cluster
+	// runsFile, followed by an incarnation number, names a file that is locked for as long as any
+	// part of that incarnation is running.
+	runsFile = "RUNS-"
+	stateDir = "state"
+	raftDir  = "raft"
 )
 
-// identity is who this node is: what node.json in its directory says. Addresses are no part of it.
+// identity is the node's persistent identity, the content of node.json in its data directory.
+// Addresses are not part of it.
 type identity struct {
-	Format      uint32          `json:"format"`
-	ID          string          `json:"id"`
-	Incarnation uint64          `json:"incarnation"`
-	BootID      string          `json:"boot_id"`           // of the machine, at the last start; "": of none
-	BootSince   uint64          `json:"boot_since"`        // the first incarnation of those that started on that boot, one after the other
-	Plan        json.RawMessage `json:"plan,omitempty"`    // the founding plan, stored or founded
-	Founded     bool            `json:"founded"`           // the plan is that of this node's cluster
-	Refused     []string        `json:"refused,omitempty"` // plans that this node will never store
-	Started     bool            `json:"started"`           // the founding plan's replicas ran here: their data must be there
-	Joined      []int           `json:"joined,omitempty"`  // shards of which a replica joined here: the same goes for them
-	Newest      uint32          `json:"newest"`            // the newest cluster format version that was in use here
-	New         bool            `json:"new,omitempty"`     // since the directory was made, some replica of the cluster may have been missing: see whole
+	Format      uint32 `json:"format"`
+	ID          string `json:"id"`
+	Incarnation uint64 `json:"incarnation"`
+	// BootID is the machine's boot ID at the last start, or "" if there was none.
+	BootID string `json:"boot_id"`
+	// BootSince is the first of the consecutive incarnations that started during that boot.
+	BootSince uint64 `json:"boot_since"`
+	// Plan is the bootstrap plan, whether it is only stored or already in effect.
+	Plan    json.RawMessage `json:"plan,omitempty"`
+	Founded bool            `json:"founded"` // Founded means that Plan is the plan of this node's cluster.
+	// Refused lists the plans that this node will never store.
+	Refused []string `json:"refused,omitempty"`
+	// Started means that the bootstrap plan's replicas have run here, so their data must exist.
+	Started bool `json:"started"`
+	// Joined lists the shards for which a replica joined here later. Their data must exist too.
+	Joined []int `json:"joined,omitempty"`
+	// Newest is the newest cluster format version that has been used here.
+	Newest uint32 `json:"newest"`
+	// New means that this node has not yet seen all of the cluster's replicas in place since the
+	// directory was created. The startup probe uses it.
+	New bool `json:"new,omitempty"`
 }
 
-// home is the node's directory, locked.
+// home is the node's locked data directory.
 type home struct {
-	fs    vfs.FS
-	dir   string
-	lock  io.Closer
-	runs  io.Closer // the lock of runsFile; nil: leaveHome has left it to others
+	fs   vfs.FS
+	dir  string
+	lock io.Closer
+	// runs is the lock on this incarnation's RUNS- file. It is nil once the lock has been left to
+	// callbacks that outlive the node.
+	runs  io.Closer
 	id    identity
-	plan  *wire.Plan // decoded from id.Plan, nil if there is none
-	since uint64     // the BootSince of this start
+	plan  *wire.Plan // decoded from id.Plan; nil if there is none
+	since uint64     // BootSince as of this start
 
-	writes       storage.Steps      // of the files here
+	writes       storage.Steps      // tracks pending writes to the directory's files
 	unknown      jsonfields.Unknown // what a newer binary added to node.json; save keeps it
 	openedFormat uint32             // id.Newest when the directory was opened
 	savedFormat  atomic.Uint32      // id.Newest as it is on disk
 
 }
 
-// dead says whether a former incarnation of this node is known to have ended: it and all after it had the directory's lock on this boot of this
-// machine. One on another machine may live, though the directory has moved here.
+// dead reports whether an earlier incarnation of this node is known to have ended. That is so if it
+// and all later incarnations held the directory's lock during the current boot of this machine. An
+// incarnation on another machine may still be running, even though the directory has moved here.
 func (n *Node) dead(incarnation uint64) bool {
 	return incarnation >= n.home.since && incarnation < n.me.Incarnation
 }
 
-// lastCall is how long a node that ends waits for callbacks, which mostly end with their contexts.
+// lastCall is how long a closing node waits for callbacks, which usually return as soon as their
+// contexts end.
 const lastCall = 50 * time.Millisecond
 
-// leaveHome gives the directory back. If callbacks run on, a lock remains until they have returned, or the process has ended: the next start must not take this one for dead, or it would
-// end their sessions, and a job would begin beside its former run.
+// leaveHome unlocks the data directory. If callbacks are still running, this incarnation's RUNS-
+// file stays locked until they return or the process exits. The next start must not consider this
+// incarnation dead, or it would end the callbacks' sessions, and a job could begin while its
+// previous run is still going.
 func (n *Node) leaveHome() error {
 	runs := func() bool { return n.leading.running() || n.calledBack() != nil }
 	for began := time.Now(); runs() && time.Since(began) < lastCall; {
@@ -85,17 +106,17 @@ func (n *Node) leaveHome() error {
 	if runs() {
 		lock := n.home.runs
 		n.home.runs = nil
-		go func() { // stops when the callbacks have returned, for which nobody waits
+		go func() { // The goroutine stops when the callbacks have returned. Nothing waits for it.
 			for runs() {
 				time.Sleep(lastCall)
 			}
-			_ = lock.Close() // the next start finds out
+			_ = lock.Close() // The next start checks the lock itself.
 		}()
 	}
 	return n.home.close()
 }
 
-// openHome makes or opens the directory, locks it and begins a new incarnation.
+// openHome creates or opens the data directory, locks it and begins a new incarnation.
 func openHome(e *env.Env, dir string, maxFormat uint32) (*home, error) {
 	h := &home{fs: e.FS, dir: dir}
 	if err := makeDir(h.fs, dir); err != nil {
@@ -116,10 +137,12 @@ func openHome(e *env.Env, dir string, maxFormat uint32) (*home, error) {
 	return h, nil
 }
 
-// makeDir makes dir and the parents that it lacks, and returns when their names are on disk: else a crash could take the directory,
-// and what this node promised, away as a whole.
+// makeDir creates dir and any missing parents, and returns once their directory entries are
+// durable. Otherwise a crash could lose the whole directory, and with it everything that this node
+// has promised.
 func makeDir(disk vfs.FS, dir string) error {
-	synced := []string{disk.PathDir(dir)} // also if dir exists: an earlier start may have been cut short
+	// Sync the parent even if dir exists, because an earlier start may have been interrupted.
+	synced := []string{disk.PathDir(dir)}
 	for p := disk.PathDir(dir); disk.PathDir(p) != p; p = disk.PathDir(p) {
 		if _, err := disk.Stat(p); err == nil {
 			break
@@ -133,7 +156,9 @@ func makeDir(disk vfs.FS, dir string) error {
 		d, err := disk.OpenDir(p)
 		if err != nil {
 			if errors.Is(err, fs.ErrPermission) {
-				continue // it is not this process's, so neither is its entry
+				// The directory does not belong to this process, so this process did not create the
+				// entry in it.
+				continue
 			}
 			return fmt.Errorf("open %s: %w", p, err)
 		}
@@ -186,7 +211,8 @@ func (h *home) unwritable(err error) error {
 	return fmt.Errorf("write to Config.Dir = %q: make it writable and see that it has room: %w", h.dir, err)
 }
 
-// lockRuns locks the file of this start, and says whether something of a former one still runs. Files of those that ended are deleted.
+// lockRuns locks this incarnation's RUNS- file, and reports whether part of an earlier incarnation
+// is still running. It deletes the files of incarnations that have ended.
 func (h *home) lockRuns() (others bool, err error) {
 	names, err := h.fs.List(h.dir)
 	if err != nil {
@@ -209,8 +235,8 @@ func (h *home) lockRuns() (others bool, err error) {
 	return others, err
 }
 
-// checkEmpty refuses to take a directory without node.json that has a node's data: its identity is lost, and starting its
-// replicas under a new one would forget what they voted for.
+// checkEmpty rejects a directory that contains a node's data but no node.json. The node's identity
+// is lost, and starting its replicas under a new identity would forget their votes.
 func (h *home) checkEmpty() error {
 	names, err := h.fs.List(h.dir)
 	if err != nil {
@@ -249,7 +275,9 @@ func (h *home) load() error {
 	}
 	if h.id.Plan != nil {
 		h.plan = &wire.Plan{}
-		later := protojson.UnmarshalOptions{DiscardUnknown: true} // what a newer binary wrote more: Format and Newest say whether this one may go on without it
+		// Ignore fields written by a newer binary. Format and Newest decide whether this binary may
+		// run without them.
+		later := protojson.UnmarshalOptions{DiscardUnknown: true}
 		if err := later.Unmarshal(h.id.Plan, h.plan); err != nil {
 			return fmt.Errorf("%w: %s has a damaged plan: restore it: %w", ErrInvalid, h.path(identityFile), err)
 		}
@@ -262,7 +290,7 @@ func (h *home) load() error {
 	return nil
 }
 
-// save writes node.json so that a crash leaves the old or the new one, and returns when it is on disk.
+// save atomically replaces node.json and returns once the file is durable.
 func (h *home) save() error {
 	h.id.Plan = nil
 	if h.plan != nil {
@@ -283,7 +311,8 @@ func (h *home) save() error {
 	return nil
 }
 
-// replace writes a file of the directory so that a crash leaves the old or the new one, and returns when it is on disk.
+// replace atomically replaces a file in the directory, so that a crash leaves either the old or the
+// new content. It returns once the file is durable.
 func (h *home) replace(name string, b []byte) error {
 	defer h.writes.Begin()()
 	tmp := h.path(name + ".tmp")

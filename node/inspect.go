@@ -28,18 +28,20 @@ func (i inspector) Applied(shard int) (index uint64, ok bool) {
 
 func (i inspector) Hash(shard int) (hash uint64, ok bool) {
 	m := i.machine(shard)
-	if m == nil || !i.n.life.calls.enter() { // nobody may call a store that is being closed
+	if m == nil || !i.n.life.calls.enter() { // The store must not be used while it is closing.
 		return 0, false
 	}
 	defer i.n.life.calls.leave()
-	if i.n.disk.log.Do(m.Flush) != nil { // Hash would write by itself, and stay in a database that has failed
+	// Flush first, because Hash would otherwise write by itself and block in a database that has
+	// failed.
+	if i.n.disk.log.Do(m.Flush) != nil {
 		return 0, false
 	}
 	hash, err := m.Hash()
 	return hash, err == nil
 }
 
-// machine is the state machine of the shard's replica here, nil where none runs.
+// machine returns the state machine of the shard's local replica, or nil if none is running.
 func (i inspector) machine(shard int) *fsm.Machine {
 	g := i.n.group(shard)
 	if g == nil || g.here() == nil {

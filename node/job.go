@@ -11,25 +11,35 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// Bounds of jobs.
+// Limits on jobs.
 const (
-	maxResult = fsm.MaxJobResult // bytes
+	maxResult = fsm.MaxJobResult // in bytes
 	minKeep   = time.Second
 	maxKeep   = 3650 * 24 * time.Hour
 )
 
-// JobOptions are for RunOnce; nil is the default.
+// JobOptions configures [Shard.RunOnce]. A nil pointer selects the defaults.
 type JobOptions struct {
-	// Keep is how long the record of a completed run is wanted, 1 s to 3650 days; zero: for ever, until ForgetJob. After it the record is
-	// forgotten, and whoever then asks for the job runs it anew. So make it longer than anybody may come late, and keep names unique, as by a
-	// date. It is counted by the clocks of the shard's owners since boot, never by a wall clock: time without an owner does not count, a
-	// change of owner adds up to two minutes, and a record is never forgotten early. The run that completes decides. A job that was begun and is never
-	// completed stays on record, in the memory of every replica, until ForgetJob.
+	// Keep is the retention period for the record of a completed run, 1 s to 3650 days. Zero keeps
+	// the record until [Shard.ForgetJob] is called. The value given by the run that completes
+	// applies.
+	//
+	// Once the record has been deleted, the next RunOnce runs the job again. Choose a period longer
+	// than any caller can be late, and make job names unique, for example with a date.
+	//
+	// The period is measured by the shard owners' clocks since boot, never by a wall clock. Time
+	// without an owner does not count, and a change of owner adds up to two minutes, so a record is
+	// never deleted early.
+	//
+	// A job that was started but never completed stays on record, in the memory of every replica,
+	// until ForgetJob is called.
 	Keep time.Duration
-	// Wait bounds the time that RunOnce waits while another runs the job; then it fails with ErrHeld. Zero: only ctx bounds it. The time until an owner is reached
-	// is always bounded by ctx alone.
+	// Wait limits how long RunOnce waits while another caller runs the job. After that it fails
+	// with [ErrHeld]. Zero means that only the context limits the wait. The time needed to reach
+	// the shard's owner is always limited by the context alone.
 	Wait time.Duration
-	// TTL is that of LockOptions: how long the run outlives a process that dies before another may run the job, unless its node starts again sooner.
+	// TTL is how long the run outlives a process that dies, before another caller may run the job.
+	// A restart of the process's node can end the run sooner. See [LockOptions.TTL].
 	TTL time.Duration
 }
 
@@ -40,12 +50,14 @@ func (o *JobOptions) check() error {
 	return nil
 }
 
-// A Run is one attempt to run a job. It is safe for concurrent use, and has the methods of Hold.
+// A Run is one attempt to run a job. It implements [Hold] and is safe for concurrent use.
 type Run struct{ *grant }
 
 var _ Hold = (*Run)(nil)
 
-// Attempt counts the runs of the job that were begun, this one included, from 1. A number above 1 says that a former one did not complete, and may not have come to its function.
+// Attempt returns the number of runs of the job that have been started, including this one, so the
+// first run returns 1. A larger number means that an earlier run did not complete. That run may not
+// even have called its function.
 func (r *Run) Attempt() int {
 	if r.grant == nil {
 		return 0
@@ -53,31 +65,63 @@ func (r *Run) Attempt() int {
 	return int(r.attempt)
 }
 
-// RunOnce runs fn unless the job, 1 to 1024 bytes, has a completed run on record anywhere; then it returns that run's whole result and
-// ErrAlreadyDone. While another runs the job it waits. When fn returns nil its result, at most 64 KiB, is recorded and the run released in one step,
-// guarded by the run's token, also if ctx has ended meanwhile, or this node took the run for lost before the cluster ended it. If that takes longer than Config.RequestTimeout it goes on in the background, while the run is
-// held and nobody else does the job, and the error wraps ErrUnknown.
+// RunOnce runs fn unless a completed run of the job is on record from any node. If there is one,
+// RunOnce returns that run's full result and [ErrAlreadyDone]. While another caller is running the
+// job, RunOnce waits. The job's name must be 1 to 1024 bytes.
 //
-// The promise is one recorded completion. fn may have run before, in part or to its end, and may still run in a process that was paused or cut off. So what it does
-// outside should carry the token, which keeps out such a late run, and be recorded there under a key that must be unique, such as customer and date, so that the next run
-// leaves it out. It must be durable when fn returns nil, since the record is: sync files, and commit transactions, to the replica that may take over, too.
+// When fn returns a nil error, RunOnce records its result, at most 64 KiB, and releases the run in
+// one step, guarded by the run's token. It does so even if ctx has ended in the meantime, or if
+// this node considers the run lost but the cluster has not ended it yet. If recording takes longer
+// than [Config.RequestTimeout], RunOnce returns an error that wraps [ErrUnknown] and continues in
+// the background. The run stays held meanwhile, so no other caller runs the job.
 //
-// fn's ctx ends with ctx or the run, and when a Shutdown begins, which waits for fn up to Config.DrainTimeout: look at it between the pieces of work, see Own. If fn has not returned nil by then, the
-// next RunOnce of the job, on any node, runs it from its beginning. Nil says that all is done, also once ctx has ended: if something is left then, return context.Cause(ctx),
-// or it is left out for ever.
+// # Guarantee
 //
-// After an error fn is not run again, as Own and Lead do it: who waits for the job runs it, and then nobody does. So call RunOnce again, every few minutes, until it returns nil or
-// ErrAlreadyDone. Nothing ends an fn that hangs, and nobody else runs the job while its process lives: give fn a time limit.
+// The guarantee is one recorded completion, not one execution. The function may have run before,
+// partly or to its end, and may still be running in a process that was paused or partitioned.
 //
-// fn's error is returned as it is, but does not match ErrAlreadyDone, which would be another job's, and the job stays to be done. A panic is not swallowed: the run is given back first, and
-// whoever waits for the job runs fn next. After three errors the job stays to be done although fn may have done its work. ErrLost: the run was lost before its result was recorded. ErrFenced:
-// the view's guard was. ErrClosed, which may match ErrNoQuorum too: the node ended before. After ErrUnknown the result may be recorded. If the result is over 64 KiB the run is
-// recorded without it, and the error matches ErrTooLarge and ErrAlreadyDone. Other errors are those of Lock.
+// External effects should therefore carry the run's token, which fences off such a late run. They
+// should also be recorded under a unique key, such as customer and date, so that the next run skips
+// them. They must be durable when fn returns nil, because the completion record is: sync files and
+// commit transactions, including on any database replica that may take over.
+//
+// # Cancellation
+//
+// The context passed to fn ends with ctx, with the run, and when [Node.Shutdown] begins. Shutdown
+// waits for fn for up to [Config.DrainTimeout], so check the context between pieces of work, as
+// with [Node.Own]. If fn has not returned nil by then, the next RunOnce of the job, on any node,
+// runs it from the beginning.
+//
+// Returning nil declares that all the work is done, even after the context has ended. If work
+// remains at that point, return [context.Cause] of the context, or the work is skipped forever.
+//
+// Nothing stops an fn that hangs, and no other caller runs the job while its process is alive. Give
+// fn a time limit.
+//
+// # Errors
+//
+// Unlike Own and [Shard.Lead], RunOnce does not run fn again after an error. Callers that are
+// already waiting each get a turn, and after that the job is not retried. Call RunOnce again every
+// few minutes until it returns nil or ErrAlreadyDone.
+//
+// An error from fn leaves the job unfinished. It is returned as it is, except that it never matches
+// ErrAlreadyDone, which could only refer to another job. A panic in fn propagates after the run has
+// been released, and the next waiting caller runs the job.
+//
+// After these errors the job remains unfinished, although fn may have done its work:
+//
+//   - [ErrLost]: the run was lost before its result was recorded.
+//   - [ErrFenced]: the view's guard was lost before the result was recorded.
+//   - [ErrClosed], which may also match [ErrNoQuorum]: the node stopped first.
+//
+// After ErrUnknown, the result may have been recorded or may still be. If the result exceeds 64
+// KiB, the run is recorded without it, and the error matches both [ErrTooLarge] and ErrAlreadyDone.
+// Other errors are those of [Shard.Lock].
 func (s *Shard) RunOnce(ctx context.Context, job string, o *JobOptions, fn func(context.Context, *Run) ([]byte, error)) ([]byte, error) {
 	if fn == nil {
 		return nil, fmt.Errorf("run once: %w: fn is nil", ErrInvalid)
 	}
-	var own JobOptions // fn may use o for something else
+	var own JobOptions // Copy the options, because fn may reuse o.
 	if o != nil {
 		own = *o
 	}
@@ -103,7 +147,8 @@ func (s *Shard) RunOnce(ctx context.Context, job string, o *JobOptions, fn func(
 		return nil, stillToDo(err)
 	}
 	size := len(result)
-	if size > maxResult { // fn has done its work, and would come to the same again
+	// Record the run anyway: fn has done its work, and another run would return the same result.
+	if size > maxResult {
 		result = nil
 	}
 	if err := r.complete(ctx, result, o.Keep); err != nil {
@@ -115,8 +160,9 @@ func (s *Shard) RunOnce(ctx context.Context, job string, o *JobOptions, fn func(
 	return result, nil
 }
 
-// stillToDo is the error of a RunOnce that found no completed run. It may be that of another one, which fn returned or ctx ended with, as errgroup has it: then
-// it does not match ErrAlreadyDone, or the caller would leave this job out.
+// stillToDo returns the error for a RunOnce that found no completed run. The given error may come
+// from another RunOnce, if fn returned it or if ctx ended with it, as happens with errgroup. The
+// result never matches ErrAlreadyDone, because the caller would then skip this job.
 func stillToDo(err error) error {
 	if errors.Is(err, ErrAlreadyDone) {
 		return &anothersDone{err}
@@ -124,18 +170,20 @@ func stillToDo(err error) error {
 	return err
 }
 
-// anothersDone matches what its error does, but not ErrAlreadyDone. So it has no Unwrap.
+// anothersDone matches everything that its error matches, except ErrAlreadyDone. For that reason it
+// has no Unwrap method.
 type anothersDone struct{ error }
 
-// Is is for errors.Is.
+// Is supports errors.Is.
 func (e *anothersDone) Is(target error) bool {
 	return target != ErrAlreadyDone && errors.Is(e.error, target)
 }
 
-// As is for errors.As.
+// As supports errors.As.
 func (e *anothersDone) As(target any) bool { return errors.As(e.error, target) }
 
-// run calls fn. If that fails the run is given back, also if it panics, which is the user's: nothing would end it else but the session.
+// run calls fn and releases the run if fn fails or panics. The panic is left to the user to handle.
+// Without the release, only the end of the session would end the run.
 func (r *Run) run(ctx context.Context, fn func(context.Context, *Run) ([]byte, error)) (result []byte, err error) {
 	completed := false
 	defer func() {
@@ -148,10 +196,11 @@ func (r *Run) run(ctx context.Context, fn func(context.Context, *Run) ([]byte, e
 	return result, err
 }
 
-// complete records the result and releases the run, whatever has become of ctx: fn has done its work, and nobody is to do it again. If the record is
-// refused the run is given back, so that somebody can.
+// complete records the result and releases the run, even if ctx has ended, because fn has done its
+// work and the work must not be repeated. If the record is refused, the run is released so that
+// another caller can run the job.
 func (r *Run) complete(ctx context.Context, result []byte, keep time.Duration) error {
-	r.s.records.Add(1) // completeLater counts for itself
+	r.s.records.Add(1) // A background completion adds its own count.
 	defer r.s.records.Add(-1)
 	done := &fsmpb.JobDone{
 		Name: []byte(r.name), Token: uint64(r.hold.token), Result: bytes.Clone(result), Keep: int64(keep), At: max(r.s.g.n.env.Date().UnixNano(), 0),
@@ -168,18 +217,23 @@ func (r *Run) complete(ctx context.Context, result []byte, keep time.Duration) e
 		return nil
 	case errors.Is(err, ErrNotHeld):
 		return ErrLost
-	case errors.Is(err, errEnded): // the run ended with its session, and there is nothing left to try
+	case errors.Is(err, errEnded): // The run ended with its session, so there is nothing left to try.
 		return err
-	case errors.Is(err, ErrClosed), !errors.Is(err, ErrUnknown) && !errors.Is(err, ErrNoQuorum) && !errors.Is(err, context.DeadlineExceeded): // which alone says that nothing was sent
+	case errors.Is(err, ErrClosed), !errors.Is(err, ErrUnknown) && !errors.Is(err, ErrNoQuorum) && !errors.Is(err, context.DeadlineExceeded):
+		// DeadlineExceeded on its own means that nothing was sent. It is retried below, like
+		// ErrUnknown and ErrNoQuorum.
 		r.giveBackLater()
 		return err
 	}
-	r.completeLater(op(nil)) // the caller may give the view's guard back as soon as RunOnce returns, and fn has done its work under it
+	// Retry without the view's guards. The caller may release them as soon as RunOnce returns, and
+	// fn has already done its work under them.
+	r.completeLater(op(nil))
 	return fmt.Errorf("%w: it is tried on while the run is held: %w", ErrUnknown, context.DeadlineExceeded)
 }
 
-// completeLost records the result of a run that is lost by this node's clock alone, as while the shard has no owner. As long as the log has the run nobody else has begun
-// the job. It is ErrLost if the log was asked before.
+// completeLost records the result of a run that is lost only by this node's clock, for example
+// while the shard has no owner. As long as the run exists in the log, no other caller has started
+// the job. It returns ErrLost if a completion or release was already sent.
 func (r *Run) completeLost(ctx context.Context, op *fsmpb.Op) error {
 	ctx, end, err := r.s.g.n.begin(ctx, true)
 	if err != nil {
@@ -198,13 +252,16 @@ func (r *Run) completeLost(ctx context.Context, op *fsmpb.Op) error {
 	return err
 }
 
-// completeLater records the result in the background. A shutdown waits for it as for a callback, and does not end the run's session meanwhile.
+// completeLater records the result in the background. Shutdown waits for it as it does for a
+// callback, and does not end the run's session in the meantime.
 func (r *Run) completeLater(op *fsmpb.Op) {
 	r.hold.release()
 	n := r.s.g.n
 	n.leading.stay(r.grant)
 	r.s.records.Add(1)
-	if !n.life.tasks.spawn(func() { // stops when it is recorded or refused, as after the session's end in the log, or with the node
+	// The goroutine stops when the result is recorded or refused, as it is once the session has
+	// ended in the log, or when the node ends.
+	if !n.life.tasks.spawn(func() {
 		defer n.leading.leave(r.grant)
 		defer r.s.records.Add(-1)
 		if err := r.sendAgain(n.life.ctx, op); err != nil {

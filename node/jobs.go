@@ -11,43 +11,52 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// jobsPage is how many jobs an owner lists in one answer, which it ends at pageBytes of results.
+// jobsPage is the maximum number of jobs in one page. A page also ends when its results reach the
+// byte limit for pages.
 const jobsPage = 256
 
-// A JobState is how a job stands.
+// A JobState is the state of a job.
 type JobState uint8
 
-// States of a job.
+// The job states.
 const (
-	JobWaiting JobState = iota // it was begun, is not completed, and nobody runs it
+	JobWaiting JobState = iota // started before, but neither completed nor running
 	JobRunning
 	JobDone
 )
 
-// String is the state's name.
+// String returns the name of the state.
 func (s JobState) String() string {
 	return [...]string{"waiting", "running", "done"}[min(s, JobDone)]
 }
 
-// MarshalText makes a JobState its name in JSON.
+// MarshalText encodes the state as its name, for example in JSON.
 func (s JobState) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
-// JobInfo is the record of a job, and who runs it. A job that nobody has begun has no record.
+// JobInfo describes a job's record and its current run. A job that was never started has no record.
 type JobInfo struct {
-	Name      string
-	State     JobState
-	Attempt   int           // runs that were begun
-	Token     Token         // of the run that runs or completed, 0 while none
-	Holder    Member        // who runs it, zero while nobody does
-	Waiters   int           // calls of RunOnce that wait for it
-	Result    []byte        // of the completed run; the caller's own
-	Completed time.Time     // by the wall clock of the node that ran it, for people; zero: not completed
-	Keep      time.Duration // that the record is wanted after it, 0: for ever
+	Name    string
+	State   JobState
+	Attempt int    // number of runs that have been started
+	Token   Token  // token of the running or completed run, or 0
+	Holder  Member // node that is running the job; zero if none is
+	Waiters int    // number of RunOnce calls waiting for the job
+	Result  []byte // result of the completed run; owned by the caller
+	// Completed is the time of completion by the wall clock of the node that ran the job, or zero
+	// if the job is not completed. It is for display only.
+	Completed time.Time
+	Keep      time.Duration // retention after completion; 0 means forever
 }
 
-// Jobs yields the jobs of the shard whose names begin with prefix, in the order of names, completed or not. Each page, of up to 256 jobs and about 1 MiB of
-// results, is of one instant, under a good lease; a view by Stale asks the replica here. Jobs that were begun and never completed stay listed until they are, or until ForgetJob. An error
-// ends it and comes last: ErrNoQuorum, ErrClosed. Each page takes up to Config.RequestTimeout if ctx has no deadline.
+// Jobs yields the shard's jobs whose names begin with prefix, completed or not, in name order. A
+// job that was started but never completed stays listed until it completes or [Shard.ForgetJob] is
+// called.
+//
+// Jobs are fetched in pages of up to 256 jobs and about 1 MiB of results. Each page is a consistent
+// snapshot, read by the shard's owner under a valid lease. A [Shard.Stale] view reads from the
+// local replica instead. If ctx has no deadline, each page may take up to [Config.RequestTimeout].
+//
+// An error ends the sequence. It matches [ErrNoQuorum] or [ErrClosed].
 func (s *Shard) Jobs(ctx context.Context, prefix string) iter.Seq2[JobInfo, error] {
 	return func(yield func(JobInfo, error) bool) {
 		var after []byte
@@ -88,7 +97,7 @@ func (s *Shard) jobs(ctx context.Context, prefix string, after []byte) (*wire.Jo
 	return reply.GetJobs(), err
 }
 
-// listJobs is one page of the records of jobs; nil: the state cannot be read.
+// listJobs reads one page of job records, or returns nil if the state cannot be read.
 func listJobs(m *fsm.Machine, q *wire.ListJobs) *wire.JobsPage {
 	found, more, err := m.Jobs(q.GetPrefix(), q.GetAfter(), jobsPage, pageBytes)
 	if err != nil {
@@ -120,9 +129,11 @@ func (n *Node) jobInfo(x *wire.JobInfo) JobInfo {
 	return info
 }
 
-// ForgetJob removes the record of a job that nobody runs or waits for, completed or not: whoever asks for it next runs it anew, from attempt 1 but
-// under a higher token. ErrNotFound: there is no record; ErrHeld: somebody runs it or waits for it. Then nothing was done. Other errors are
-// those of Put.
+// ForgetJob deletes the record of a job, completed or not. The next [Shard.RunOnce] then runs the
+// job again, starting from attempt 1 but with a higher token.
+//
+// ForgetJob returns [ErrNotFound] if there is no record, and [ErrHeld] if a caller is running the
+// job or waiting for it. In both cases nothing was done. Its other errors are those of [Shard.Put].
 func (s *Shard) ForgetJob(ctx context.Context, name string) error {
 	if err := checkName("forget job", name); err != nil {
 		return err

@@ -14,7 +14,8 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// join makes this node part of the plan's cluster: it starts its replicas and everything that runs on them.
+// join makes this node part of the plan's cluster. It starts the node's replicas and everything
+// that depends on them.
 func (n *Node) join(plan *wire.Plan) error {
 	cl := &cluster{plan: plan}
 	for s, set := range plan.GetSets() {
@@ -78,7 +79,7 @@ func (n *Node) join(plan *wire.Plan) error {
 	return nil
 }
 
-// begun starts the goroutines of the cluster's part on this node and lets calls in.
+// begun starts the goroutines that run this node's part of the cluster, and admits calls.
 func (n *Node) begun(cl *cluster, log *raftlog.Log) {
 	n.cluster.Store(cl)
 	n.life.mu.Lock()
@@ -90,20 +91,20 @@ func (n *Node) begun(cl *cluster, log *raftlog.Log) {
 	ctx := n.life.ctx
 	for _, g := range cl.groups {
 		if l := g.here(); l != nil {
-			n.life.tasks.spawn(func() { l.run(ctx) }) // stops when the replica leaves, or with ctx
+			n.life.tasks.spawn(func() { l.run(ctx) }) // stops when the replica leaves or ctx ends
 		}
 	}
-	n.life.tasks.spawn(func() { n.renewer.loop(ctx) })      // stops with ctx
-	n.life.tasks.spawn(func() { newBalancer(n).loop(ctx) }) // stops with ctx
-	n.life.tasks.spawn(func() { n.watchDisk(ctx) })         // stops with ctx
-	n.life.tasks.spawn(func() { n.watchSpace(ctx) })        // stops with ctx
-	n.life.tasks.spawn(func() { n.reclaim(ctx, log) })      // stops with ctx
-	n.life.tasks.spawn(func() { n.remember(ctx) })          // stops with ctx
-	n.life.tasks.spawn(func() { n.followLayout(ctx) })      // stops with ctx
-	n.life.tasks.spawn(func() { n.followRemovals(ctx) })    // stops with ctx, or when this node was removed
-	n.life.tasks.spawn(func() { n.hearLayout(ctx) })        // stops with ctx
-	n.life.tasks.spawn(func() { n.tendReplicas(ctx) })      // stops with ctx
-	n.life.tasks.spawn(func() { n.endFormerSessions(ctx) }) // stops when done, or with ctx
+	n.life.tasks.spawn(func() { n.renewer.loop(ctx) })      // stops when ctx ends
+	n.life.tasks.spawn(func() { newBalancer(n).loop(ctx) }) // stops when ctx ends
+	n.life.tasks.spawn(func() { n.watchDisk(ctx) })         // stops when ctx ends
+	n.life.tasks.spawn(func() { n.watchSpace(ctx) })        // stops when ctx ends
+	n.life.tasks.spawn(func() { n.reclaim(ctx, log) })      // stops when ctx ends
+	n.life.tasks.spawn(func() { n.remember(ctx) })          // stops when ctx ends
+	n.life.tasks.spawn(func() { n.followLayout(ctx) })      // stops when ctx ends
+	n.life.tasks.spawn(func() { n.followRemovals(ctx) })    // stops when ctx ends or this node is removed
+	n.life.tasks.spawn(func() { n.hearLayout(ctx) })        // stops when ctx ends
+	n.life.tasks.spawn(func() { n.tendReplicas(ctx) })      // stops when ctx ends
+	n.life.tasks.spawn(func() { n.endFormerSessions(ctx) }) // stops when it is done or ctx ends
 	n.logAside(func() {
 		n.log.Info("belongs to cluster", "cluster", cl.plan.GetCluster(), "node", n.ID(), "incarnation", n.me.Incarnation)
 	})

@@ -12,25 +12,31 @@ import (
 )
 
 const (
-	passTick    = fsm.MaxPass / 2 // how often an owner adds to the shard's passed time, while there are records that go by it
-	keptPage    = 4096            // records that a new owner reads at a time
-	forgetBatch = 256             // records that an owner forgets at a time
-	forgetAgain = time.Second     // after one that came to nothing
+	// passTick is how often an owner adds to the shard's elapsed time while any record depends on
+	// it.
+	passTick    = fsm.MaxPass / 2
+	keptPage    = 4096        // records that a new owner reads at a time
+	forgetBatch = 256         // records that an owner deletes at a time
+	forgetAgain = time.Second // delay before a failed deletion is retried
 )
 
-// keeps are the completed jobs whose records are wanted for a time only, and when an owner may forget them. Their age is what
-// this owner has measured since it heard of the completion, or what it found measured, by all owners before, and has measured since: never a
-// wall clock, which may be stepped. So a record is kept longer than asked for, by the time without an owner and up to two minutes
-// when owners change, and never shorter.
+// keeps tracks the completed jobs that have a retention period, and when the owner may delete their
+// records.
+//
+// A record's age is the time that this owner has measured since it learned of the completion. For
+// an older record, it is the time that all previous owners logged plus the time that this owner has
+// measured since. No wall clock is used, because it may be stepped. A record is therefore never
+// deleted early. It is kept longer than requested by any time without an owner, and by up to two
+// minutes when the owner changes.
 type keeps struct {
 	o    *ownership
-	wake chan struct{} // has an element after something became due before all else
+	wake chan struct{} // signalled when there is a new earliest deadline
 
 	mu  sync.Mutex // guards due
 	due dueHeap
 }
 
-// dueRecord is a completion that may be forgotten at a time since boot.
+// dueRecord is a completed job whose record may be deleted at the given time since boot.
 type dueRecord struct {
 	at   time.Duration
 	name string
@@ -39,7 +45,8 @@ type dueRecord struct {
 
 func (k *keeps) init(o *ownership) { k.o, k.wake = o, make(chan struct{}, 1) }
 
-// completed hears of a completion. It is called from an apply worker.
+// completed schedules the deletion of a job that has just completed. It is called from an apply
+// worker.
 func (k *keeps) completed(m *fsm.Machine, name []byte) {
 	if j, ok := m.KeptJob(name); ok {
 		j.Age = 0
@@ -64,18 +71,21 @@ func (k *keeps) push(d dueRecord) {
 	}
 }
 
-// loop forgets records in time, until ctx ends. While there are none it sleeps.
+// loop deletes records as their retention expires, until ctx ends. It sleeps while there are none.
 func (k *keeps) loop(ctx context.Context) {
 	for after, more := fsm.Token(0), true; more; {
 		page := k.o.l.machine.Load().KeptJobs(after, keptPage)
-		now := k.o.l.now() // after the look: nothing that it found was completed later
+		// Read the clock after the page, so that no job in the page was completed later.
+		now := k.o.l.now()
 		for _, j := range page {
 			k.add(j, now)
 			after = j.Done
 		}
 		more = len(page) == keptPage
 	}
-	measured, idle := k.o.l.now(), true // up to where the passed time is in the log; whether nothing goes by it
+	// Track the instant up to which elapsed time has been logged, and whether no record currently
+	// depends on it.
+	measured, idle := k.o.l.now(), true
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -95,7 +105,9 @@ func (k *keeps) loop(ctx context.Context) {
 		}
 		if now-measured >= passTick {
 			k.pass(ctx, now-measured)
-			measured = k.o.l.now() // after the wait in the queue: a job that was completed meanwhile is younger than that
+			// Read the clock after the wait in the queue. A job that completed during that wait
+			// must not be aged by it.
+			measured = k.o.l.now()
 		}
 		k.forget(ctx, now)
 		timer.Reset(k.next(k.o.l.now(), measured+passTick))
@@ -108,7 +120,7 @@ func (k *keeps) any() bool {
 	return len(k.due) > 0
 }
 
-// next is how long the loop may sleep.
+// next returns how long the loop may sleep.
 func (k *keeps) next(now, pass time.Duration) time.Duration {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -118,14 +130,15 @@ func (k *keeps) next(now, pass time.Duration) time.Duration {
 	return max(pass-now, 0)
 }
 
-// pass adds to the shard's passed time. What comes of it does not matter: time that was not counted makes records be kept longer.
+// pass adds d to the shard's elapsed time. The outcome does not matter, because uncounted time only
+// makes records last longer.
 func (k *keeps) pass(ctx context.Context, d time.Duration) {
 	after := k.o.l.machine.Load().Passed()
 	op := &fsmpb.PassTime{Time: int64(min(d, fsm.MaxPass)), After: int64(after)}
 	_, _ = k.o.submit(ctx, &fsmpb.Op{Kind: &fsmpb.Op_PassTime{PassTime: op}})
 }
 
-// forget forgets what is due, in batches, each in one entry or a few.
+// forget deletes the records that are due, in batches. Each batch takes one or a few log entries.
 func (k *keeps) forget(ctx context.Context, now time.Duration) {
 	for ctx.Err() == nil {
 		batch := k.take(now)
@@ -135,7 +148,7 @@ func (k *keeps) forget(ctx context.Context, now time.Duration) {
 		ops := make([]queuedOp, len(batch))
 		for i, d := range batch {
 			ops[i] = newQueued(&fsmpb.Op{Kind: &fsmpb.Op_JobForget{JobForget: &fsmpb.JobForget{Name: []byte(d.name), Done: uint64(d.done)}}})
-			k.o.queue.push(ops[i]) // if it is closed the ownership has ended, and ctx with it
+			k.o.queue.push(ops[i]) // If the queue is closed, the ownership has ended, and so has ctx.
 		}
 		for i, op := range ops {
 			res, err := op.wait(ctx, nil)
@@ -148,7 +161,7 @@ func (k *keeps) forget(ctx context.Context, now time.Duration) {
 	}
 }
 
-// take removes up to a batch of what is due and still on record.
+// take removes and returns up to one batch of jobs that are due and still on record.
 func (k *keeps) take(now time.Duration) []dueRecord {
 	m := k.o.l.machine.Load()
 	k.mu.Lock()
@@ -163,17 +176,17 @@ func (k *keeps) take(now time.Duration) []dueRecord {
 	return batch
 }
 
-// dueHeap has what is due first on top.
+// dueHeap is a heap with the earliest deadline on top.
 type dueHeap []dueRecord
 
 func (h dueHeap) Len() int           { return len(h) }
 func (h dueHeap) Less(i, k int) bool { return h[i].at < h[k].at }
 func (h dueHeap) Swap(i, k int)      { h[i], h[k] = h[k], h[i] }
 
-// Push is for package heap.
+// Push implements heap.Interface.
 func (h *dueHeap) Push(x any) { *h = append(*h, x.(dueRecord)) }
 
-// Pop is for package heap.
+// Pop implements heap.Interface.
 func (h *dueHeap) Pop() any {
 	old := *h
 	last := old[len(old)-1]

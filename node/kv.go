@@ -12,42 +12,61 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// A Revision counts the changes of a shard's config records, over all keys.
+// A Revision numbers the changes to a shard's records. All keys of a shard share one counter.
 type Revision = fsm.Revision
 
-// A Record is a config record. Its slices are the caller's.
+// A Record is an entry in a shard's key-value store. The caller owns its slices.
 type Record struct {
 	Key       string
 	Value     []byte
-	Create    Revision      // of the change that made the key
-	Mod       Revision      // of the last change
-	Version   int64         // changes since the key was made, from 1
-	Ephemeral bool          // it goes with the session that wrote it
-	TTL       time.Duration // that it was written with, not what is left of it; 0: none
+	Create    Revision      // revision at which the key was created
+	Mod       Revision      // revision of the last change
+	Version   int64         // number of writes since creation, starting at 1
+	Ephemeral bool          // deleted when the session that wrote it ends
+	TTL       time.Duration // the TTL as written, not the time left; 0 if none
 }
 
 // minRecordTTL is the shortest TTL of a record.
 const minRecordTTL = time.Second
 
-// PutOptions are for Put, CompareAndSwap and PutOp; nil is the default: the record stays until it is deleted.
+// PutOptions configures [Shard.Put], [Shard.CompareAndSwap] and [PutOp]. A nil pointer selects the
+// default, in which the record stays until it is deleted.
 type PutOptions struct {
-	// TTL removes the record that long after this write, 1 s to 366 days, unless it is written again. The shard's owner counts by its own clock: never
-	// less, and each time that an owner dies, or hands over after callbacks that took long, a quarter of it, or a second, and the time without an owner more. Zero: no limit.
+	// TTL deletes the record this long after the write, unless the record is written again. It must
+	// be between 1 s and 366 days. Zero means no limit.
+	//
+	// The shard's owner measures the TTL by its own clock, and a record never expires early. Each
+	// time an owner dies, or hands over after slow callbacks, expiry can be delayed by a quarter of
+	// the TTL or a second, whichever is longer, plus the time without an owner.
 	TTL time.Duration
-	// Ephemeral makes the record go with the session that writes it: the view's, or else this node's own with the shard. That ends at Shutdown; or, after a crash
-	// or Close or while the node is cut off, when it was not renewed for Config.SessionTTL, or at the node's next start in its directory on the same boot of its
-	// machine. All of a session's records go in one write: keep them to some megabytes. Not with TTL.
+	// Ephemeral attaches the record to the session that writes it, so that the record is deleted
+	// when the session ends. It cannot be combined with TTL.
+	//
+	// The session is that of the view, if it has one, or else this node's own session with the
+	// shard. The node's session ends at [Node.Shutdown]. After a crash or [Node.Close], or during a
+	// partition, it ends when it has not been renewed for [Config.SessionTTL], or when the node
+	// restarts in the same directory during the same boot of its machine.
+	//
+	// All records of a session are deleted in one write, so keep their total size to a few
+	// megabytes.
 	Ephemeral bool
 }
 
-// Get returns the record of key. The read is linearizable: it sees every write that was acknowledged anywhere before it began, and every change that a watch of this node has told of. At
-// the shard's owner it costs no network. Errors: ErrNotFound, ErrNoQuorum when no owner was reached in time, ErrTooLarge,
-// ErrInvalid, ErrClosed.
+// Get returns the record for key.
+//
+// The read is linearizable: it sees every write that was acknowledged on any node before the call
+// began, and every change that a watch on this node has delivered. On the shard's owner it needs no
+// network.
+//
+// Get returns [ErrNotFound] if there is no record, and [ErrNoQuorum] if no owner was reached in
+// time. It can also fail with [ErrTooLarge], [ErrInvalid] or [ErrClosed].
 func (s *Shard) Get(ctx context.Context, key string) (Record, error) {
 	if err := checkKey("get", key); err != nil {
 		return Record{}, err
 	}
-	if ctx.Err() == nil { // else a loop that ends with its ctx would go on at the owner alone
+	// Skip the fast path once ctx has ended. Otherwise a loop that relies on the resulting error
+	// would keep running, but only on the owner.
+	if ctx.Err() == nil {
 		if rec, done, err := s.getHere(key); done {
 			return rec, err
 		}
@@ -76,7 +95,7 @@ func (s *Shard) Get(ctx context.Context, key string) (Record, error) {
 	return recordOf(res.GetRecord()), nil
 }
 
-// getHere reads at once if this node owns the shard.
+// getHere is the fast path of Get. It reads directly if this node owns the shard.
 func (s *Shard) getHere(key string) (rec Record, done bool, err error) {
 	g := s.n.group(s.ID())
 	if s.err != nil || g == nil || g.here() == nil || s.ID() == 0 || !s.n.life.calls.enter() {
@@ -93,18 +112,21 @@ func (s *Shard) getHere(key string) (rec Record, done bool, err error) {
 	return Record{Key: key, Value: r.Value, Create: r.Create, Mod: r.Mod, Version: r.Version, Ephemeral: r.Session != 0, TTL: r.TTL}, true, nil
 }
 
-// read reads from this node's state, if the lease is good after the read: until then no other owner can have changed anything.
+// read reads from the local state. It succeeds only if the lease is still valid after the read,
+// which proves that no other owner can have changed anything.
 func (g *group) read(key string) (rec fsm.Record, found, ok bool) {
 	l := g.here()
 	if l == nil {
 		return fsm.Record{}, false, false
 	}
-	o := l.own.Load() // whether it is good is seen after the read
+	o := l.own.Load() // The lease is checked after the read.
 	if o == nil || o.leaving.Load() {
 		return fsm.Record{}, false, false
 	}
 	m := o.l.machine.Load()
-	if uint64(m.Revision()) < g.seen.Load() { // a watch here has told of what another replica applied a moment sooner: ask waits for it
+	// A local watch has delivered a change that another replica applied slightly earlier. The slow
+	// path waits for that change.
+	if uint64(m.Revision()) < g.seen.Load() {
 		return fsm.Record{}, false, false
 	}
 	rec, err := m.Get([]byte(key))
@@ -117,7 +139,7 @@ func (g *group) read(key string) (rec fsm.Record, found, ok bool) {
 	return rec, err == nil, true
 }
 
-// readOf reads a record for another node's Get; nil: the state cannot be read.
+// readOf reads a record to answer a read request, or returns nil if the state cannot be read.
 func readOf(m *fsm.Machine, q *wire.Read) *wire.ReadResult {
 	var rec fsm.Record
 	var err error
@@ -150,9 +172,13 @@ func recordOf(r *fsmpb.Record) Record {
 	}
 }
 
-// Put writes key, 1 to 1024 bytes, with a value of at most 512 KiB, and returns the revision of the change. Success means that
-// it is on the disks of a majority. ErrUnknown: it may have been done. Any other error: it was not: ErrNoQuorum, ErrNoSpace,
-// ErrFenced through a guarded view, ErrTooLarge, ErrInvalid, ErrClosed. It does not keep value.
+// Put writes value under key and returns the revision of the change. The key must be 1 to 1024
+// bytes and the value at most 512 KiB. Put does not retain value. When it succeeds, the write is on
+// the disks of a majority of the shard's replicas.
+//
+// If the error matches [ErrUnknown], the write may have been done. After any other error it was
+// not. Those errors are [ErrNoQuorum], [ErrNoSpace], [ErrFenced] (through a guarded view),
+// [ErrTooLarge], [ErrInvalid] and [ErrClosed].
 func (s *Shard) Put(ctx context.Context, key string, value []byte, o *PutOptions) (Revision, error) {
 	if err := checkPut("put", key, value, o); err != nil {
 		return 0, err
@@ -161,7 +187,8 @@ func (s *Shard) Put(ctx context.Context, key string, value []byte, o *PutOptions
 	return Revision(res.GetRevision()), err
 }
 
-// Delete removes key and returns the revision of the change, 0 if there was none to remove. Errors are those of Put.
+// Delete removes key and returns the revision of the change, or 0 if the key did not exist. It
+// returns the same errors as [Shard.Put].
 func (s *Shard) Delete(ctx context.Context, key string) (Revision, error) {
 	if err := checkKey("delete", key); err != nil {
 		return 0, err
@@ -170,8 +197,11 @@ func (s *Shard) Delete(ctx context.Context, key string) (Revision, error) {
 	return Revision(res.GetRevision()), err
 }
 
-// CompareAndSwap writes key only if its record was last changed at revision old; 0 means that there must be no record. ErrConflict:
-// it is at another revision, and nothing was done. Other errors are those of Put.
+// CompareAndSwap writes value under key only if the record was last changed at revision old, and
+// returns the revision of the change. If old is 0, the key must not exist.
+//
+// It returns [ErrConflict], and changes nothing, if the record is at another revision. Its other
+// errors are those of [Shard.Put].
 func (s *Shard) CompareAndSwap(ctx context.Context, key string, old Revision, value []byte, o *PutOptions) (Revision, error) {
 	if err := checkPut("compare and swap", key, value, o); err != nil {
 		return 0, err
@@ -183,7 +213,7 @@ func (s *Shard) CompareAndSwap(ctx context.Context, key string, old Revision, va
 	return Revision(res.GetRevision()), err
 }
 
-// putMessage is the command of a Put. It copies what it gets.
+// putMessage builds the command for a Put. It copies its arguments.
 func putMessage(key string, value []byte, o *PutOptions) *fsmpb.Put {
 	m := &fsmpb.Put{Key: []byte(key), Value: bytes.Clone(value)}
 	if o != nil {
@@ -199,7 +229,7 @@ func checkPut(what, key string, value []byte, o *PutOptions) error {
 	return o.check(what)
 }
 
-// check refuses options that no record can have.
+// check rejects invalid options.
 func (o *PutOptions) check(what string) error {
 	switch {
 	case o == nil:

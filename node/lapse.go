@@ -8,8 +8,9 @@ import (
 	"github.com/oarlock/oarlock/node/internal/owner"
 )
 
-// lapse calls f when a lease is about to run out: 5 % of its length before the deadline, which may have moved by then, so that
-// the loss is heard before anything can be granted to another.
+// lapse is a timer that calls f when a lease is about to expire, following the deadline as it is
+// extended. It fires 5% of the lease length early, so that the holder learns of the loss before
+// anything can be granted to another holder.
 type lapse struct {
 	clock  env.Clock
 	lease  *owner.Lease
@@ -23,7 +24,7 @@ type lapse struct {
 
 func (l *lapse) early() time.Duration { return l.lease.Deadline() - l.length/20 }
 
-// arm sets the timer, unless it was stopped.
+// arm starts the timer, unless it has been stopped.
 func (l *lapse) arm() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -45,7 +46,7 @@ func (l *lapse) fire() {
 	}
 }
 
-// stop prevents the call, unless it is under way.
+// stop prevents the call, unless it has already begun.
 func (l *lapse) stop() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

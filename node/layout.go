@@ -14,16 +14,20 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// layout is where a shard's replicas are to be, as this node has heard. It does not change.
+// layout is the desired placement of a shard's replicas, as far as this node knows. It is
+// immutable.
 type layout struct {
 	*wire.ReplicaSet
-	nodes map[uint64]string // of all replicas that this node has heard of, also of those that are no longer wanted
+	// nodes maps every replica that this node has heard of to its node, including replicas that are
+	// no longer wanted.
+	nodes map[uint64]string
 }
 
-// system is the handle of the system shard, which users have none of.
+// system returns a handle for the system shard, which users cannot obtain.
 func (n *Node) system() *Shard { return &Shard{n: n, system: true} }
 
-// adopt notes a newer layout. It says whether it is one.
+// adopt installs set as the shard's layout if it is newer than the current one, and reports whether
+// it was.
 func (g *group) adopt(set *wire.ReplicaSet) bool {
 	for {
 		old := g.set.Load()
@@ -43,21 +47,23 @@ func (g *group) adopt(set *wire.ReplicaSet) bool {
 	}
 }
 
-// replicas are those that are wanted, the preferred owner first.
+// replicas returns the wanted replicas, with the preferred owner first.
 func (g *group) replicas() []*wire.Replica { return g.set.Load().GetReplicas() }
 
-// present are all that may have the shard's state: those that are wanted, and then those that leave. Until the wanted ones have caught up one of the others owns the shard,
-// and if the wanted ones are lost before, nobody else can say so.
+// present returns all replicas that may hold the shard's state: the wanted ones, followed by those
+// that are leaving. A leaving replica owns the shard until the wanted ones have caught up. If the
+// wanted ones are lost before that, only the leaving ones can name the owner.
 func (g *group) present() []*wire.Replica { return presentIn(g.set.Load().ReplicaSet) }
 
 func presentIn(set *wire.ReplicaSet) []*wire.Replica {
 	return slices.Concat(set.GetReplicas(), set.GetLeaving())
 }
 
-// nodes are all nodes that are to have replicas, sorted.
+// nodes returns all nodes that are assigned replicas, in sorted order.
 func (c *cluster) nodes() []string { return *c.listed.Load() }
 
-// list notes which nodes are to have replicas after layouts were adopted.
+// list recomputes the nodes that are assigned replicas. It is called after new layouts were
+// adopted.
 func (c *cluster) list() {
 	seen := map[string]bool{}
 	for _, g := range c.groups {
@@ -69,8 +75,8 @@ func (c *cluster) list() {
 	c.listed.Store(&all)
 }
 
-// followLayout hears where replicas are to be, until ctx ends, and keeps it in the directory: a node that starts when nobody else does knows where to
-// find the others.
+// followLayout watches the shard map until ctx ends, and saves the layouts in the data directory. A
+// node that starts while no other node is running then still knows where the replicas are.
 func (n *Node) followLayout(ctx context.Context) {
 	for ctx.Err() == nil {
 		for e, err := range n.system().Watch(ctx, layoutPrefix, &WatchOptions{Initial: true, Relist: true}) {
@@ -85,18 +91,21 @@ func (n *Node) followLayout(ctx context.Context) {
 	}
 }
 
-// askLayout is how often a node asks another one for the layout.
+// askLayout is how often a node polls a peer for the layout.
 const askLayout = 5 * time.Second
 
-// hearLayout asks one node after the other for what it knows, until ctx ends. What this node is told by the system shard may be outdated for ever: of where its
-// replicas are, and also by a replica here that was removed from the group while it was cut off, and hears of nothing since.
+// hearLayout polls the peers in turn for their layouts, until ctx ends.
+//
+// Watching the system shard is not enough, because that view can stay stale forever. This node may
+// have an outdated idea of where the system shard's replicas are. Its own replica may also have
+// been removed from the group during a partition, and have received nothing since.
 func (n *Node) hearLayout(ctx context.Context) {
 	last := n.ID()
 	for ctx.Err() == nil {
 		next := ""
 		for _, m := range n.net.gossip.Members() {
 			if m.Cluster == n.cluster.Load().plan.GetCluster() && m.State == membership.Alive && m.ID != n.ID() && (next == "" || next <= last && m.ID > last) {
-				next = m.ID // the first one behind the last, or of all
+				next = m.ID // Pick the first peer after the previous one, wrapping around.
 			}
 		}
 		if next != "" {
@@ -114,7 +123,8 @@ func (n *Node) askForLayout(ctx context.Context, node string) {
 	if n.ask(ctx, node, wire.MethodCluster, &wire.ClusterRequest{Header: n.header()}, reply) != nil {
 		return
 	}
-	if reply.GetPlan().GetCluster() != n.cluster.Load().plan.GetCluster() { // another cluster's node has the address now
+	// A node of another cluster now has the address.
+	if reply.GetPlan().GetCluster() != n.cluster.Load().plan.GetCluster() {
 		return
 	}
 	var newer []*group
@@ -138,14 +148,15 @@ func (n *Node) laidOut(r Record) {
 	n.learned(g, set)
 }
 
-// learned notes a shard's layout, if it is newer.
+// learned adopts a shard's layout if it is newer than the current one.
 func (n *Node) learned(g *group, set *wire.ReplicaSet) {
 	if g.adopt(set) {
 		n.relaid(g)
 	}
 }
 
-// relaid stores and tells that newer layouts of these shards were adopted.
+// relaid saves the layouts that were just adopted for the given shards, and notifies the goroutines
+// that wait for them.
 func (n *Node) relaid(moved ...*group) {
 	n.cluster.Load().list()
 	if err := n.keepLayout(); err != nil {
@@ -157,7 +168,7 @@ func (n *Node) relaid(moved ...*group) {
 	n.cluster.Load().changed.change()
 }
 
-// keepLayout stores what this node knows of the layout beside the founding plan.
+// keepLayout saves the layouts known to this node alongside the bootstrap plan.
 func (n *Node) keepLayout() error {
 	cl := n.cluster.Load()
 	return n.founding.store(func(h *home) bool {
@@ -166,7 +177,7 @@ func (n *Node) keepLayout() error {
 			layout[s] = g.set.Load().ReplicaSet
 		}
 		if slices.EqualFunc(h.plan.GetLayout(), layout, func(a, b *wire.ReplicaSet) bool { return a.GetGeneration() == b.GetGeneration() }) {
-			return false // somebody else has stored it meanwhile
+			return false // Another goroutine has saved them in the meantime.
 		}
 		plan := proto.Clone(h.plan).(*wire.Plan)
 		plan.Layout = layout
@@ -175,7 +186,7 @@ func (n *Node) keepLayout() error {
 	})
 }
 
-// layoutNow is the shard's layout, read from the owner of the system shard.
+// layoutNow reads the shard's current layout from the owner of the system shard.
 func (g *group) layoutNow(ctx context.Context) (*wire.ReplicaSet, error) {
 	r, err := g.n.system().Get(ctx, layoutKey(g.id))
 	if errors.Is(err, ErrNotFound) {

@@ -6,19 +6,20 @@ import (
 	"time"
 )
 
-// leading are the callbacks of Lead and RunOnce that run. A shutdown ends their contexts and waits for them, so that what they are for is free
-// only after they have returned.
+// leading tracks the running callbacks of Lead and RunOnce. Shutdown cancels their contexts and
+// waits for them, so that their grants are released only after they have returned.
 type leading struct {
-	idle chan struct{} // closed when closed and none runs
+	idle chan struct{} // closed once close was called and no callback is running
 
 	mu     sync.Mutex // guards the fields below
 	closed bool
-	grants map[*grant]int // how often each was entered
+	grants map[*grant]int // reference count for each grant
 }
 
 func (x *leading) init() { x.idle, x.grants = make(chan struct{}), map[*grant]int{} }
 
-// enter admits a callback, unless the node shuts down. A callback that was admitted must leave, after its grant was given back.
+// enter admits a callback, unless the node is shutting down. An admitted callback must call leave
+// after its grant has been released.
 func (x *leading) enter(g *grant) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -29,7 +30,8 @@ func (x *leading) enter(g *grant) bool {
 	return true
 }
 
-// stay keeps a grant that was entered for longer, until it leaves once more.
+// stay adds a reference to a grant that has already been admitted. It requires one more call to
+// leave.
 func (x *leading) stay(g *grant) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -48,21 +50,22 @@ func (x *leading) leave(g *grant) {
 	}
 }
 
-// over says that no more callbacks run.
+// over reports whether new callbacks are no longer admitted.
 func (x *leading) over() bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return x.closed
 }
 
-// running says whether a callback runs.
+// running reports whether any callback is running.
 func (x *leading) running() bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return len(x.grants) > 0
 }
 
-// busy says whether a callback runs under a grant of the session: that must not be ended in the log, but runs out.
+// busy reports whether a callback is running under a grant of the session. Such a session must not
+// be ended in the log, but left to expire.
 func (x *leading) busy(s *session) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -74,7 +77,7 @@ func (x *leading) busy(s *session) bool {
 	return false
 }
 
-// close admits no more callbacks, and tells those that run to end, while what they hold is trusted still.
+// close stops admitting callbacks and cancels the running ones. Their holds remain trusted.
 func (x *leading) close() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -90,7 +93,7 @@ func (x *leading) close() {
 	}
 }
 
-// drain waits for the callbacks after close, up to the timeout or until ctx ends.
+// drain waits for the callbacks to return after close, until the timeout passes or ctx ends.
 func (x *leading) drain(ctx context.Context, timeout time.Duration) {
 	t := time.NewTimer(timeout)
 	defer t.Stop()

@@ -13,18 +13,23 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// ListOptions are for List; nil is the default: all records under the prefix, in the order of keys.
+// ListOptions configures [Shard.List]. A nil pointer selects the default: all records under the
+// prefix, in key order.
 type ListOptions struct {
-	From, To string   // only keys with From <= key < To; empty: no bound
-	Limit    int      // at most so many records; 0: all
-	KeysOnly bool     // leave the values out
-	Reverse  bool     // the last key first
-	At       Revision // as the records were at that revision, if the history reaches back to it; 0: now
+	From, To string // only keys with From <= key < To; empty means unbounded
+	Limit    int    // maximum number of records; 0 means all
+	KeysOnly bool   // omit the values
+	Reverse  bool   // list in descending key order
+	// At lists the records as they were at this revision, which must still be in the history. Zero
+	// means the current revision.
+	At Revision
 }
 
-// A Listing is the records that List found, all of one revision. They are fetched in pages, while All is read.
+// A Listing is the result of [Shard.List]: a set of records at one revision. The records are
+// fetched in pages while the caller iterates over [Listing.All].
 type Listing struct {
-	// Revision is what the listing shows. A Watch from the next one on has every change since.
+	// Revision is the revision that the listing shows. A [Shard.Watch] from Revision+1 delivers
+	// every later change.
 	Revision Revision
 
 	//nolint:containedctx // a listing is one call that is read in parts
@@ -33,26 +38,33 @@ type Listing struct {
 	q     *wire.ListRecords
 	limit int
 	first *wire.RecordsPage
-	// within is how long a page may take, whatever time ctx has; 0: until ctx ends, or RequestTimeout if it has no deadline.
+	// within limits the time for one page, regardless of the context's deadline. If it is zero, a
+	// page may take until the context ends, or RequestTimeout if the context has no deadline.
 	within time.Duration
 }
 
-// CompactedError is the error of a read or watch at a revision that the history no longer reaches back to. It wraps ErrCompacted.
+// CompactedError is returned by a read or watch at a revision that is older than the retained
+// history. It wraps [ErrCompacted].
 type CompactedError struct {
-	Oldest Revision // the first one whose changes are kept
+	Oldest Revision // the first revision whose changes are retained
 }
 
-// Error says how far the history reaches.
+// Error returns a message that names the oldest retained revision.
 func (e *CompactedError) Error() string {
 	return fmt.Sprintf("%v: the oldest revision kept is %d", ErrCompacted, e.Oldest)
 }
 
-// Unwrap makes it an ErrCompacted.
+// Unwrap returns [ErrCompacted].
 func (e *CompactedError) Unwrap() error { return ErrCompacted }
 
-// List returns the records whose keys begin with prefix, all as they were at one revision, which the listing names. The read is linearizable.
-// Pages of at most 1,000 records or 1 MiB are fetched while the listing is read, until ctx ends. Errors: ErrCompacted if the history no longer
-// reaches back to the revision, ErrNoQuorum, ErrInvalid, ErrClosed.
+// List returns the records whose keys begin with prefix, all as of one revision, which is
+// [Listing.Revision]. The read is linearizable.
+//
+// Records are fetched in pages of at most 1,000 records or 1 MiB while the listing is read, so ctx
+// must stay active until then.
+//
+// List returns [ErrCompacted] if the revision is older than the retained history. It can also fail
+// with [ErrNoQuorum], [ErrInvalid] or [ErrClosed].
 func (s *Shard) List(ctx context.Context, prefix string, o *ListOptions) (*Listing, error) {
 	return s.list(ctx, prefix, o, 0)
 }
@@ -75,15 +87,18 @@ func (s *Shard) list(ctx context.Context, prefix string, o *ListOptions, within 
 	return l, nil
 }
 
-// All yields the records. It may be called again, and then fetches the pages after the first again. An error comes last and ends it: the listing is not
-// whole then. Errors are those of List.
+// All yields the records. It may be called more than once; each iteration fetches the pages after
+// the first again.
+//
+// An error ends the sequence and means that the listing is incomplete. The errors are those of
+// [Shard.List].
 func (l *Listing) All() iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
 		page, left := l.first, l.limit
 		for {
 			for _, r := range page.GetRecords() {
 				rec := recordOf(r)
-				if page == l.first { // which the next call yields again
+				if page == l.first { // The next iteration yields the first page again.
 					rec.Value = bytes.Clone(rec.Value)
 				}
 				if !yield(rec, nil) {
@@ -104,7 +119,7 @@ func (l *Listing) All() iter.Seq2[Record, error] {
 	}
 }
 
-// following asks for what comes after a page; nil: nothing does.
+// following returns the request for the page after the given one, or nil if there is none.
 func (l *Listing) following(page *wire.RecordsPage) *wire.ListRecords {
 	n := len(page.GetRecords())
 	if !page.GetMore() || n == 0 {
@@ -120,7 +135,7 @@ func (l *Listing) following(page *wire.RecordsPage) *wire.ListRecords {
 	return q
 }
 
-// page fetches what comes next, at most left records if there is a limit.
+// page fetches one page. If the listing has a limit, the page has at most left records.
 func (l *Listing) page(q *wire.ListRecords, left int) (*wire.RecordsPage, error) {
 	q.Limit = pageRecords
 	if l.limit > 0 {
@@ -143,7 +158,7 @@ func (l *Listing) page(q *wire.ListRecords, left int) (*wire.RecordsPage, error)
 	page := staleOf(ctx, l.s, g, func(m *fsm.Machine) *wire.RecordsPage {
 		page := listRecords(m, q)
 		if page.GetRevision() < q.GetAt() && page.GetCompacted() == 0 {
-			return nil // the owner may be further
+			return nil // The owner may be further ahead.
 		}
 		return page
 	})
@@ -163,7 +178,7 @@ func (l *Listing) page(q *wire.ListRecords, left int) (*wire.RecordsPage, error)
 	return page, nil
 }
 
-// listRecords reads a page from the state; nil: it cannot be read.
+// listRecords reads a page of records, or returns nil if the state cannot be read.
 func listRecords(m *fsm.Machine, q *wire.ListRecords) *wire.RecordsPage {
 	var compacted *fsm.CompactedError
 	page, err := m.List(fsm.ListQuery{
@@ -174,7 +189,8 @@ func listRecords(m *fsm.Machine, q *wire.ListRecords) *wire.RecordsPage {
 	case errors.As(err, &compacted):
 		return &wire.RecordsPage{Compacted: uint64(compacted.Oldest)}
 	case errors.Is(err, fsm.ErrFuture):
-		return &wire.RecordsPage{Revision: min(uint64(m.Revision()), q.GetAt()-1)} // it may have come to it since
+		// The state may have reached the revision since the read.
+		return &wire.RecordsPage{Revision: min(uint64(m.Revision()), q.GetAt()-1)}
 	case err != nil:
 		return nil
 	}
@@ -185,7 +201,8 @@ func listRecords(m *fsm.Machine, q *wire.ListRecords) *wire.RecordsPage {
 	return out
 }
 
-// keyRange is the range of keys that begin with prefix and are between from and to. An empty end means that there is none.
+// keyRange returns the range of keys that begin with prefix and lie between from and to. An empty
+// bound means that the range is unbounded on that side.
 func keyRange(prefix, from, to string) (low, high []byte) {
 	low, high = []byte(max(prefix, from)), fsm.Successor([]byte(prefix))
 	if to != "" && (high == nil || to < string(high)) {

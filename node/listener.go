@@ -7,23 +7,28 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// maxEarly is how many notices a listener keeps of grants that are not here. Most are of grants that were given back meanwhile.
+// maxEarly is the number of notices that a listener keeps for unknown grants. Most of them concern
+// grants that have already been released.
 const maxEarly = 1024
 
-// listener hears what the owner of a shard tells this node's holders. It runs while there is a grant.
+// listener receives the notices that a shard's owner sends to this node's holders. It runs while
+// the node holds a grant in the shard.
 //
-// A notice may come before the answer that tells of its grant, so those of unknown grants are kept for a while. When some are forgotten, or were never
-// heard because there was no listener or its owner is another now, a new round begins: a grant that was asked for in an earlier one may have ended
-// already, and the owner is asked about it.
+// A notice can arrive before the reply that announces its grant, so notices for unknown grants are
+// kept for a while. A new round begins whenever notices are discarded, or may have been missed
+// because no listener was running or the owner changed. A grant that was requested in an earlier
+// round may already have ended, so the listener asks the owner about it.
 type listener struct {
 	g *group
 
-	mu      sync.Mutex // guards the fields below
-	grants  map[Token]*grant
-	early   map[Token]bool     // notices of grants that are not here yet: whether each has ended
-	unsure  map[Token]bool     // grants of which a notice may have been missed
-	rounds  uint64             // that were begun
-	stop    context.CancelFunc // of the question under way, nil if there is none that may be cut short
+	mu     sync.Mutex // guards the fields below
+	grants map[Token]*grant
+	// early holds the notices for grants that are not known yet. The value says whether the grant
+	// has ended.
+	early   map[Token]bool
+	unsure  map[Token]bool     // grants for which a notice may have been missed
+	rounds  uint64             // number of rounds that have begun
+	stop    context.CancelFunc // cancels the current poll; nil if none may be interrupted
 	running bool
 }
 
@@ -31,20 +36,21 @@ func (w *listener) init(g *group) {
 	w.g, w.grants, w.early, w.unsure = g, map[Token]*grant{}, map[Token]bool{}, map[Token]bool{}
 }
 
-// round is to be taken before a grant is asked for.
+// round returns the current round. It must be read before a grant is requested.
 func (w *listener) round() uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.rounds
 }
 
-// nextLocked begins a round.
+// nextLocked begins a new round.
 func (w *listener) nextLocked() {
 	w.rounds++
 	clear(w.early)
 }
 
-// add begins to listen for a grant that was asked for in that round. It says whether it is held still: a notice of it may have come before.
+// add starts listening for a grant that was requested in the given round. It returns false if an
+// earlier notice says that the grant has already ended.
 func (w *listener) add(g *grant, round uint64) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -64,7 +70,8 @@ func (w *listener) add(g *grant, round uint64) bool {
 		}
 	}
 	if !w.running {
-		w.running = w.g.n.life.tasks.spawn(w.run) // stops when there is no grant, or with the node
+		// The goroutine stops when no grant is left or the node ends.
+		w.running = w.g.n.life.tasks.spawn(w.run)
 	}
 	return true
 }
@@ -89,7 +96,9 @@ func (w *listener) tellLocked(g *grant, ended bool) {
 	g.end(ErrLost)
 }
 
-// begin begins a question, and returns its ctx and the grants that are here before it: only the unsure ones, if there are any. None: the listener stops.
+// begin prepares a poll. It returns the poll's context and the grants that are known before it is
+// sent. If notices may have been missed for some grants, it returns only those. If there are no
+// grants, it returns a nil context, and the listener stops.
 func (w *listener) begin() (ctx context.Context, cancel context.CancelFunc, before map[Token]bool, unsure bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -111,7 +120,7 @@ func (w *listener) begin() (ctx context.Context, cancel context.CancelFunc, befo
 	return ctx, cancel, before, false
 }
 
-// asked notes that no question is under way.
+// asked records that no poll is in progress.
 func (w *listener) asked() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -127,7 +136,8 @@ func (w *listener) run() {
 		}
 		ask := q
 		if unsure {
-			ask = &wire.Listen{Node: q.Node} // of no cursor: for all that is held
+			// A request without a cursor returns everything that is held.
+			ask = &wire.Listen{Node: q.Node}
 		}
 		answer, _, err := w.g.ask(ctx, "listen for notices", &wire.OwnerRequest{Ask: &wire.OwnerRequest_Listen{Listen: ask}})
 		w.asked()
@@ -135,8 +145,8 @@ func (w *listener) run() {
 		reply := answer.GetNotices()
 		switch {
 		case err != nil && w.g.n.life.ctx.Err() != nil:
-			return // the node is closing
-		case err != nil: // cut short
+			return // The node is closing.
+		case err != nil: // The poll was interrupted.
 		case unsure:
 			w.hear(before, &wire.Notices{Resync: true, Held: reply.GetHeld(), Revoke: reply.GetRevoke()}, false)
 		default:
@@ -146,8 +156,12 @@ func (w *listener) run() {
 	}
 }
 
-// hear takes in a reply to what was asked while the grants before were here; gap: notices were missed before it. A grant that is being given back may have ended by that: its
-// release, whose answer is yet to come, needs a session of its own until then, and closes it.
+// hear processes the reply to a poll. The set before holds the grants that were known when the poll
+// began, and gap says whether notices were missed.
+//
+// A grant that is being released may have ended through that very release. The release is still
+// waiting for its reply and needs the grant's dedicated session until then, so closing the session
+// is left to the release.
 func (w *listener) hear(before map[Token]bool, reply *wire.Notices, gap bool) {
 	for _, g := range w.told(before, reply, gap) {
 		if !g.own || g.hold.state.Load() != holdReleased {
@@ -156,14 +170,14 @@ func (w *listener) hear(before map[Token]bool, reply *wire.Notices, gap bool) {
 	}
 }
 
-// told tells the holders, and returns those whose grants have ended.
+// told notifies the holders and returns the grants that have ended.
 func (w *listener) told(before map[Token]bool, reply *wire.Notices, gap bool) (ended []*grant) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if gap {
 		w.nextLocked()
 		for t := range w.grants {
-			if !before[t] { // it came meanwhile, and the reply may be of before it was granted
+			if !before[t] { // The grant arrived during the poll, and the reply may predate it.
 				w.unsure[t] = true
 			}
 		}
@@ -191,12 +205,13 @@ func (w *listener) earlyLocked(t Token, ended bool) {
 	w.early[t] = ended
 }
 
-// compareLocked is told for all that is held.
+// compareLocked compares the local grants with the owner's full list of held grants. It notifies
+// the holders and returns the grants that have ended.
 func (w *listener) compareLocked(before map[Token]bool, reply *wire.Notices) (ended []*grant) {
 	for _, t := range reply.GetHeld() {
 		delete(before, Token(t))
 	}
-	for t := range before { // held then, and no longer in the state
+	for t := range before { // These grants were held before the poll and are no longer in the state.
 		if g := w.grants[t]; g != nil {
 			w.tellLocked(g, true)
 			ended = append(ended, g)

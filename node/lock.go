@@ -9,59 +9,101 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// maxNames is how many locks LockAll takes at once.
+// maxNames is the maximum number of locks in one LockAll.
 const maxNames = 64
 
-// LockOptions are for everything that is acquired; nil is the default.
+// LockOptions configures the acquisition of a lock or a semaphore permit. A nil pointer selects the
+// defaults.
 type LockOptions struct {
-	// TTL, 1 s to 1 h and at least Config.ElectionTimeout, gives the grant a session of its own: that long it outlives a process that
-	// dies, unless its node starts again in its directory on the same boot of its machine, which frees it at once: see Grace. The same goes for one that dies while it waits: it may be granted
-	// the lock then. Zero: the node's session with the shard, or that of the view, beside which no TTL is allowed.
+	// TTL gives the grant a dedicated session, so that the grant outlives a process that dies by
+	// this long. It must be between 1 s and 1 h, and at least [Config.ElectionTimeout].
+	//
+	// If the node restarts in the same directory during the same boot of its machine, the grant is
+	// freed at once, subject to Grace. The TTL also applies to a process that dies while it waits,
+	// which may still be granted the lock in that time.
+	//
+	// Zero uses the node's session with the shard, or the view's session if it has one. A view with
+	// a session does not allow a TTL.
 	TTL time.Duration
-	// MaxHold, up to 366 days, ends the grant that long after it was made, at the latest by the holder's clock. If the holder has not given it back by then, the owner takes it
-	// back a good 1 % later; with a Grace only once it has heard from the holder since, so that the Grace of one that has died still begins. Zero: no bound.
-	// It is for locks whose holders may hang; only tokens keep out a holder that is paused.
+	// MaxHold ends the grant at most this long after it was made, measured by the holder's clock.
+	// It may be up to 366 days. Zero means no limit.
+	//
+	// If the holder has not released the grant by then, the shard's owner reclaims it a little over
+	// 1% later. If Grace is set, the owner first waits until it has heard from the holder again, so
+	// that the Grace still begins if the holder has died.
+	//
+	// MaxHold is meant for locks whose holders may hang. Only fencing tokens keep out a holder that
+	// is paused.
 	MaxHold time.Duration
-	// Grace, up to 24 h, keeps the name closed that long after the holder's session expired or its process died, so that what it was doing may end; also after a Shutdown of
-	// its node before the release. Zero: not at all. It does not apply after a release. Of a semaphore, and among readers, one that dies closes the name for all.
+	// Grace is a lock-delay of up to 24 h. It keeps the lock unavailable this long after the
+	// holder's session expired or its process died, so that the holder's work in progress can
+	// finish. Zero means no delay.
+	//
+	// Grace also applies if the holder's node shuts down before the lock is released. It does not
+	// apply after a release. With a semaphore or a read lock, one holder that dies blocks the name
+	// for all.
 	Grace time.Duration
-	// Wait bounds the time in the queue; then the call fails with ErrHeld. Zero: only ctx bounds it. The time until an owner is reached is always
-	// bounded by ctx alone, so give ctx a deadline.
+	// Wait limits the time in the queue. After that the call fails with [ErrHeld]. Zero means that
+	// only the context limits the wait. The time needed to reach the shard's owner is always
+	// limited by the context alone, so give the context a deadline.
 	Wait time.Duration
-	// Value is shown to others while the grant is held or waited for, at most 64 KiB.
+	// Value is visible to other callers while the grant is held or awaited. It may be at most 64
+	// KiB.
 	Value []byte
 }
 
-// A Lock is one grant of a lock, or of several at once. Make it with the methods of Shard and do not copy it. It is safe for concurrent use,
-// and has the methods of Hold.
+// A Lock is one grant of a distributed lock, or of several locks at once. It is created by the
+// methods of [Shard] and must not be copied. It implements [Hold] and is safe for concurrent use.
 type Lock struct{ *grant }
 
 var _ Hold = (*Lock)(nil)
 
-// Lock acquires the lock name, 1 to 1024 bytes, and waits in a fair queue while another holds it. Locks are not re-entrant: a second
-// Lock waits, also in the same goroutine, and shows as a waiter in Locks. It fails with the cause of ctx, which bounds the waiting, with ErrHeld
-// after LockOptions.Wait, ErrLost when the session was lost in the queue, and the place with it, ErrNoQuorum, ErrFenced, ErrConflict if
-// the name is used as a semaphore, ErrInvalid, ErrTooLarge or ErrClosed. The error names who held it, as far as is known. After an error the
-// lock is not held. If the call had to wait, or the error wraps ErrUnknown, it may be taken for a moment, and is given back in the background.
-// Node.Shutdown does not wait for the work under a lock: end it first.
+// Lock acquires the named lock exclusively, waiting in a fair queue while the lock is held. The
+// name must be 1 to 1024 bytes.
+//
+// Locks are not reentrant. A second Lock call waits, even in the same goroutine, and appears as a
+// waiter in [Shard.Locks]. [Node.Shutdown] does not wait for work done under a lock, so stop that
+// work first.
+//
+// Lock can fail with:
+//
+//   - the cause of ctx, which limits the wait;
+//   - [ErrHeld], after [LockOptions.Wait];
+//   - [ErrLost], if the session, and with it the place in the queue, was lost while waiting;
+//   - [ErrConflict], if the name is in use as a semaphore;
+//   - [ErrNoQuorum], [ErrFenced], [ErrInvalid], [ErrTooLarge] or [ErrClosed].
+//
+// The error names the holder if it is known. After an error, the caller does not hold the lock. If
+// the call had to wait, or the error wraps [ErrUnknown], the lock may be granted briefly and is
+// then released in the background.
 func (s *Shard) Lock(ctx context.Context, name string, o *LockOptions) (*Lock, error) {
 	return s.lock(ctx, o, &request{what: "lock", name: name, op: &fsmpb.Lock{}})
 }
 
-// TryLock is Lock without waiting for a holder: ErrHeld says that there is one, or somebody who waits.
+// TryLock is like [Shard.Lock] but does not wait for a holder. It returns [ErrHeld] if the lock has
+// a holder or a waiter.
 func (s *Shard) TryLock(ctx context.Context, name string, o *LockOptions) (*Lock, error) {
 	return s.lock(ctx, o, &request{what: "lock", name: name, op: &fsmpb.Lock{Try: true}, bounds: true})
 }
 
-// RLock acquires the lock name beside others that do the same, never beside a holder by Lock. It queues behind a Lock that waits, so writers
-// are not starved. Each reader has a token of its own. Errors are those of Lock.
+// RLock acquires the named lock in shared mode. Any number of readers can hold the lock together,
+// but never together with a holder from [Shard.Lock]. RLock queues behind a waiting Lock call, so
+// writers are not starved. Each reader gets its own token. RLock returns the same errors as Lock.
 func (s *Shard) RLock(ctx context.Context, name string, o *LockOptions) (*Lock, error) {
 	return s.lock(ctx, o, &request{what: "read lock", name: name, op: &fsmpb.Lock{Mode: fsmpb.Lock_SHARED}})
 }
 
-// LockAll acquires up to 64 locks at once, all or none, under one token, and waits until it is first in all their queues. Calls of it never wait for each other in a circle, whatever the order of
-// the names. But it has its place before those locks that are free, too: whoever holds one of the names must not ask for another, which may wait for the one that waits for him. Take
-// all of them by LockAll. All are locks of this shard: those of several shards are taken one after the other, everywhere in the same order. Unlock gives all of them back. Errors are those of Lock.
+// LockAll acquires up to 64 locks of this shard at once, all or none, under one token. It waits
+// until it is first in the queue of every lock. [Lock.Unlock] releases them all. LockAll returns
+// the same errors as [Shard.Lock].
+//
+// LockAll calls never deadlock with each other, whatever the order of the names. However, a waiting
+// call also keeps its place in the queues of the locks that are free. A caller that holds one of
+// the names must therefore not request another, because it could queue behind a LockAll that is
+// waiting for that caller. Acquire all the names in one LockAll instead.
+//
+// To lock names in several shards, acquire them one shard after another, in the same order
+// everywhere.
 func (s *Shard) LockAll(ctx context.Context, names []string, o *LockOptions) (*Lock, error) {
 	if len(names) == 0 || len(names) > maxNames {
 		return nil, fmt.Errorf("lock all: %w: %d names: give 1 to %d", ErrInvalid, len(names), maxNames)
@@ -92,7 +134,7 @@ func (s *Shard) lock(ctx context.Context, o *LockOptions, r *request) (*Lock, er
 	return &Lock{g}, nil
 }
 
-// apply adds the options to a request.
+// apply copies the options into a request.
 func (o *LockOptions) apply(r *request) {
 	if o == nil {
 		return
@@ -100,8 +142,8 @@ func (o *LockOptions) apply(r *request) {
 	r.ttl, r.wait, r.op.Value, r.op.MaxHold, r.op.Grace = o.TTL, o.Wait, bytes.Clone(o.Value), int64(o.MaxHold), int64(o.Grace)
 }
 
-// Revoked is closed when somebody asked the holder by RequestRevoke to give the lock up. It is for the holder to decide. For a zero value it is never
-// closed.
+// Revoked returns a channel that is closed when [Shard.RequestRevoke] asks the holder to release
+// the lock. The holder decides whether to comply. For a zero Lock, the channel is never closed.
 func (l *Lock) Revoked() <-chan struct{} {
 	if l.grant == nil {
 		return nil
@@ -109,11 +151,16 @@ func (l *Lock) Revoked() <-chan struct{} {
 	return l.revoked.channel()
 }
 
-// Unlock releases the grant, and never another's: it is addressed by name and token. From the moment it is sent the lock is no longer
-// trusted, whatever becomes of it, since the cluster may grant it to another before the answer is here. ErrNotHeld: it was released
-// before, or is a zero value. ErrLost: it was lost before; nobody is asked. After any other error, such as ErrUnknown or the cause of
-// ctx, others may still find it held, and the node goes on releasing it in the background: so it may be deferred with
-// the ctx of a request. Calling it again waits for that.
+// Unlock releases the lock. The release is addressed by name and token, so it never affects another
+// holder's grant. The lock is no longer trusted from the moment the release is sent, whatever the
+// outcome, because the cluster may grant it to another caller before the reply arrives.
+//
+// Unlock returns [ErrNotHeld] if the lock was already released or is a zero value. It returns
+// [ErrLost], without contacting the owner, if the lock was already lost.
+//
+// After any other error, such as [ErrUnknown] or the cause of ctx, other callers may still find the
+// lock held, and the node keeps releasing it in the background. It is therefore safe to defer
+// Unlock with a request's context. Calling Unlock again waits for the background release.
 func (l *Lock) Unlock(ctx context.Context) error {
 	if err := l.unlock(ctx); err != nil {
 		return fmt.Errorf("unlock %q: %w", l.title(), err)

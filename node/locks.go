@@ -13,36 +13,45 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// Bounds of one answer of an owner that lists something: how many, and about how many bytes.
+// Limits on one page of a listing: the number of items and the approximate size in bytes.
 const (
 	locksPage   = 256
 	pageBytes   = 1 << 20
-	locksQueued = 10_000 // holders of one lock, and waiters
-	partyBytes  = 64     // of a holder or waiter without its value
+	locksQueued = 10_000 // most holders, and most waiters, listed for one lock
+	partyBytes  = 64     // size of a holder or waiter without its value
 )
 
-// A LockParty is a holder of a lock, or one that waits for it, which has no token.
+// A LockParty is a holder of a lock or a waiter for it. A waiter has no token.
 type LockParty struct {
 	Member Member
 	Token  Token
-	Age    time.Duration // since it was granted, or asked for it, at least: an owner knows only of its own time
+	// Age is the time since the lock was granted or, for a waiter, requested. It is a lower bound,
+	// because the shard's owner counts only the time of its own ownership.
+	Age    time.Duration
 	Value  []byte
-	Shared bool // by RLock
+	Shared bool // acquired or requested with RLock
 }
 
-// LockInfo is a lock or semaphore as it stands. Permits is 0 for a lock.
+// LockInfo describes the current state of a lock or semaphore. Permits is 0 for a lock.
 type LockInfo struct {
 	Name    string
 	Permits int
 	Holders []LockParty // at most 10,000
-	Waiters []LockParty // first come first, at most 10,000
-	Waiting int         // how many wait
-	Closed  Token       // of a holder that died: its LockOptions.Grace keeps the lock closed, unless ForceRelease ends it; 0: none
+	Waiters []LockParty // in queue order; at most 10,000
+	Waiting int         // total number of waiters
+	// Closed is the token of a dead holder whose [LockOptions.Grace] keeps the lock unavailable, or
+	// 0 if there is none. [Shard.ForceRelease] ends the Grace early.
+	Closed Token
 }
 
-// Locks yields the locks and semaphores of the shard whose names begin with prefix and that somebody holds or waits for, or a Grace keeps closed, in the order of names. Each page
-// of up to 256 is of one instant, under a good lease. Of a lock whose values are longer than 1 MiB in all some are left out. An error ends it and
-// comes last: ErrNoQuorum, ErrClosed.
+// Locks yields the shard's locks and semaphores whose names begin with prefix, in name order. It
+// includes those that are held, awaited, or blocked by a [LockOptions.Grace].
+//
+// Locks are fetched in pages of up to 256. Each page is a consistent snapshot, read by the shard's
+// owner under a valid lease. If the values of one lock exceed 1 MiB in total, some values are
+// omitted.
+//
+// An error ends the sequence. It matches [ErrNoQuorum] or [ErrClosed].
 func (s *Shard) Locks(ctx context.Context, prefix string) iter.Seq2[LockInfo, error] {
 	return func(yield func(LockInfo, error) bool) {
 		after := ""
@@ -79,7 +88,7 @@ func (s *Shard) locks(ctx context.Context, prefix, after string) (*wire.LocksPag
 	return reply.GetLocks(), err
 }
 
-// locks is one page of the locks that somebody holds or waits for.
+// locks returns one page of the locks that are in use.
 func (o *ownership) locks(q *wire.ListLocks) *wire.LocksPage {
 	page := &wire.LocksPage{}
 	found := o.l.machine.Load().Locks(fsmpb.Lock_LOCK, string(q.GetPrefix()), string(q.GetAfter()), locksPage)
@@ -100,7 +109,7 @@ func (o *ownership) locks(q *wire.ListLocks) *wire.LocksPage {
 	return page
 }
 
-// listed is about how long a lock is in an answer.
+// listed returns the approximate size of a lock in a reply.
 func listed(l fsm.LockState) int {
 	n := partyBytes + len(l.Name)
 	for _, c := range append(slices.Clip(l.Holders), l.Waiters...) {
@@ -109,7 +118,7 @@ func listed(l fsm.LockState) int {
 	return n
 }
 
-// parties describes holders or waiters, with values as long as there is room.
+// parties describes holders or waiters. It includes their values for as long as there is room.
 func (o *ownership) parties(cs []fsm.Claimant, room *int) []*wire.LockParty {
 	now := o.l.now()
 	var out []*wire.LockParty
@@ -128,16 +137,19 @@ func (o *ownership) parties(cs []fsm.Claimant, room *int) []*wire.LockParty {
 	return out
 }
 
-// age is for how long a claimant has held or waited at now, as far as this owner knows.
+// age returns how long a claimant has been holding or waiting at now, as far as this owner knows.
 func (o *ownership) age(c fsm.Claimant, now time.Duration) time.Duration {
 	since := o.since
-	if max(c.Token, c.Ticket) > o.token { // all are from one counter: it came under this ownership, a moment ago if that is not noted yet
+	// Tokens and tickets come from one counter, so the claimant arrived under this ownership. If
+	// its time has not been recorded yet, it arrived a moment ago.
+	if max(c.Token, c.Ticket) > o.token {
 		since = now
 	}
 	return max(now-o.ages.since(waitKey{c.Session, c.Seq}, c.Token != 0, since), 0)
 }
 
-// lockInfo copies the values: at the owner they are the state machine's own.
+// lockInfo converts a reply into a LockInfo. It copies the values, because on the owner they belong
+// to the state machine.
 func (n *Node) lockInfo(l *wire.LockInfo) LockInfo {
 	parties := func(ps []*wire.LockParty) []LockParty {
 		var out []LockParty
@@ -149,10 +161,16 @@ func (n *Node) lockInfo(l *wire.LockInfo) LockInfo {
 	return LockInfo{Name: string(l.GetName()), Permits: int(l.GetPermits()), Holders: parties(l.GetHolders()), Waiters: parties(l.GetWaiters()), Waiting: int(l.GetWaiting()), Closed: Token(l.GetClosed())}
 }
 
-// ForceRelease ends the grant of name that has the token t, whoever holds it and whatever it is: a lock, a permit, a leadership or a run, since no
-// two grants of a shard have one token; or it ends the Grace of one whose holder died. It is an operator's last resort: Locks, Observe and Jobs tell the token. The holder hears of it within a
-// round trip, if it can be reached, but may be in the middle of its work: only a check of tokens at the resource keeps it out. ErrNotHeld:
-// there is no such grant. Other errors are those of Put.
+// ForceRelease ends the grant of name that has the token t, whichever node holds it. The grant can
+// be a lock, a permit, a leadership or a job run, because no two grants in a shard share a token.
+// If the holder has died, ForceRelease ends the grant's [LockOptions.Grace] instead. [Shard.Locks],
+// [Shard.Observe] and [Shard.Jobs] report the tokens.
+//
+// ForceRelease is an operator's last resort. A reachable holder is notified within one round trip,
+// but may be in the middle of its work. Only a token check at the resource keeps that holder out.
+//
+// ForceRelease returns [ErrNotHeld] if there is no such grant. Its other errors are those of
+// [Shard.Put].
 func (s *Shard) ForceRelease(ctx context.Context, name string, t Token) error {
 	if err := checkName("force release", name); err != nil {
 		return err
@@ -168,8 +186,12 @@ func (s *Shard) ForceRelease(ctx context.Context, name string, t Token) error {
 	return err
 }
 
-// RequestRevoke asks the present holders of the lock name to give it up: their Lock.Revoked is closed. It takes nothing from them. Holders of a
-// semaphore's permits are not told. ErrNotHeld: there is none. Other errors are those of Put.
+// RequestRevoke asks the current holders of the named lock to release it, by closing their
+// [Lock.Revoked] channels. It takes nothing from them. Holders of semaphore permits are not
+// notified.
+//
+// RequestRevoke returns [ErrNotHeld] if the lock has no holder. Its other errors are those of
+// [Shard.Put].
 func (s *Shard) RequestRevoke(ctx context.Context, name string) error {
 	if err := checkName("request revoke", name); err != nil {
 		return err

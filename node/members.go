@@ -10,10 +10,11 @@ import (
 	"github.com/oarlock/oarlock/membership"
 )
 
-// A MemberState is what gossip thinks of a node. It decides nothing: only a shard's log ends a session or moves a shard.
+// A MemberState is the state of a node according to gossip. It is advisory: only a shard's log ends
+// a session or moves a shard.
 type MemberState = membership.State
 
-// States of a member.
+// The member states.
 const (
 	MemberAlive   = membership.Alive
 	MemberSuspect = membership.Suspect
@@ -21,7 +22,8 @@ const (
 	MemberLeft    = membership.Left
 )
 
-// A Member is a node as gossip sees it. Agreed says that the cluster's own records list it.
+// A Member is a node as gossip sees it. Agreed reports whether the cluster's replicated shard map
+// lists the node.
 type Member struct {
 	ID     string            `json:"id"`
 	Name   string            `json:"name"`
@@ -32,7 +34,7 @@ type Member struct {
 	Agreed bool              `json:"agreed"`
 }
 
-// Members yields the nodes that this node knows of, itself included, sorted by ID.
+// Members yields the nodes that this node knows of, including itself, sorted by ID.
 func (n *Node) Members() iter.Seq[Member] {
 	return func(yield func(Member) bool) {
 		for _, m := range n.net.gossip.Members() {
@@ -43,8 +45,11 @@ func (n *Node) Members() iter.Seq[Member] {
 	}
 }
 
-// WatchMembers yields all members, then each whose record or state changed, until ctx ends or the node stops; then it yields
-// that error last. Changes of one member are coalesced: a slow reader gets the latest, and holds up nobody.
+// WatchMembers yields all members, and then each member whose record or state changes. It runs
+// until ctx ends or the node stops, and yields that error last.
+//
+// Changes to one member are coalesced, so a slow reader gets the latest state and blocks nothing
+// else.
 func (n *Node) WatchMembers(ctx context.Context) iter.Seq2[Member, error] {
 	return func(yield func(Member, error) bool) {
 		ctx, end := n.watching(ctx)
@@ -74,7 +79,8 @@ func (n *Node) member(m membership.Member) Member {
 	}
 }
 
-// memberOf is the member with that UUID; one that gossip does not know has only its ID.
+// memberOf returns the member with the given UUID. If gossip does not know the node, the result has
+// no name or address and is marked as failed.
 func (n *Node) memberOf(id string) Member {
 	if id == "" {
 		return Member{}
@@ -85,29 +91,30 @@ func (n *Node) memberOf(id string) Member {
 	return Member{ID: id, State: MemberFailed, Agreed: n.agreed(id)}
 }
 
-// agreed says whether the shard map lists the node.
+// agreed reports whether the shard map lists the node.
 func (n *Node) agreed(id string) bool {
 	cl := n.cluster.Load()
 	return cl != nil && slices.Contains(cl.nodes(), id)
 }
 
-// alive says whether gossip sees the node alive, and its disk does not hang.
+// alive reports whether gossip sees the node as alive and its disk is not stalled.
 func (n *Node) alive(id string) bool {
 	m, ok := n.net.gossip.Member(id)
 	return ok && well(m)
 }
 
-// well is alive for a member as gossip has it.
+// well reports whether a gossip member is alive and its disk is not stalled.
 func well(m membership.Member) bool { return m.State == membership.Alive && !m.Stalled }
 
-// stays says whether a node is alive and does not shut down.
+// stays reports whether a node is healthy and not shutting down.
 func (n *Node) stays(id string) bool {
 	m, ok := n.net.gossip.Member(id)
 	return ok && well(m) && !m.Leaves
 }
 
-// foreign are the living nodes of other clusters that gossip sees: somebody's Join names addresses of two clusters. They never
-// talk about anything but gossip.
+// foreign describes the live nodes of other clusters that gossip sees. They appear when some node's
+// Config.Join has addresses of two clusters. Nodes of different clusters exchange nothing but
+// gossip.
 func (n *Node) foreign() []string {
 	cl := n.cluster.Load()
 	if cl == nil {

@@ -17,16 +17,19 @@ import (
 	"github.com/oarlock/oarlock/transport/rpc"
 )
 
-// maxWaits is how many calls of one node another one works on at a time, of which nearly all wait for locks. More wait until those are answered.
+// maxWaits is the number of calls from one node that another node serves concurrently. Nearly all
+// of them are long polls for locks. Further calls wait until earlier ones are answered.
 const maxWaits = 1 << 16
 
-// Gossip waits so long for a direct answer: long enough where a round trip takes a tenth of ElectionTimeout, and a node is dead some seconds after it died.
+// Bounds on how long gossip waits for the answer to a direct probe. The timeout is long enough for
+// a round trip of a tenth of ElectionTimeout, and short enough to declare a node dead within
+// seconds.
 const (
 	minProbe = 250 * time.Millisecond
 	maxProbe = time.Second
 )
 
-// openNetwork opens the ports and starts gossip and calls.
+// openNetwork opens the ports and starts gossip and RPC.
 func (n *Node) openNetwork(ctx context.Context) error {
 	if files := logbridge.SettingsFiles("."); len(files) > 0 {
 		n.log.Warn("files in the working directory change the Raft library's settings", "files", files)
@@ -36,7 +39,8 @@ func (n *Node) openNetwork(ctx context.Context) error {
 		return err
 	}
 	listening, err := n.env.Listen(n.c.Bind, advertise, n.aside().Named("transport"))
-	if err != nil { // and a nil of some type that must not be closed
+	// The returned transport may be a typed nil, which must not be stored and later closed.
+	if err != nil {
 		return fmt.Errorf("listen on Config.Bind = %q: %w", n.c.Bind, err)
 	}
 	n.net.transport = listening
@@ -83,7 +87,8 @@ func (n *Node) openNetwork(ctx context.Context) error {
 	return nil
 }
 
-// advertise is Config.Advertise, or for a wildcard bind the machine's only address.
+// advertise returns Config.Advertise. If that is empty and Config.Bind is a wildcard, it returns
+// the machine's only address.
 func (n *Node) advertise() (string, error) {
 	host, _, err := net.SplitHostPort(n.c.Bind)
 	if err != nil || n.c.Advertise != "" || !isWildcard(host) {
@@ -96,8 +101,8 @@ func (n *Node) advertise() (string, error) {
 	return net.JoinHostPort(ip, strconv.Itoa(0)), nil
 }
 
-// checkAdvertised warns if the name that peers are to reach this node at does not resolve here: it may come to, but as long as it does not
-// nobody finds the node.
+// checkAdvertised logs a warning if the advertised host name does not resolve on this machine. The
+// name may resolve later, but until then no peer can find the node.
 func (n *Node) checkAdvertised(ctx context.Context) {
 	host, _, err := net.SplitHostPort(n.Addr())
 	if err != nil || net.ParseIP(host) != nil {
@@ -110,16 +115,17 @@ func (n *Node) checkAdvertised(ctx context.Context) {
 	}
 }
 
-// randomAttempt is where a process's numbers start that must differ from those of every other process.
+// randomAttempt returns a random starting point for numbers that must differ from those of every
+// other process.
 func randomAttempt() uint64 {
 	var b [8]byte
 	if _, err := rand.Read(b[:]); err != nil {
-		return uint64(os.Getpid()) << 32 // crypto/rand does not fail on supported systems
+		return uint64(os.Getpid()) << 32 // crypto/rand does not fail on supported systems.
 	}
 	return binary.LittleEndian.Uint64(b[:])
 }
 
-// leave tells the others that this node goes.
+// leave announces by gossip that this node is leaving.
 func (n *Node) leave(ctx context.Context) {
 	if err := n.net.gossip.Leave(ctx); err != nil {
 		n.aside().Debug("leaving was not spread", "err", err)

@@ -8,9 +8,13 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// nextSet lays a shard out on the given nodes, after its owner said how it is. While new replicas have yet to catch up, those that vote and are not among the
-// nodes are only leaving: nobody removes them, and if the new ones are lost first, the next layout can have them back as they are. Once a replica is neither
-// wanted nor leaving its id is never laid out again, since it may be removed, and its data deleted, at any later moment.
+// nextSet returns the next layout of a shard, with replicas on the given nodes. It uses the owner's
+// report of the shard's current membership.
+//
+// Until the new replicas have caught up, voters on other nodes are only marked as leaving. They are
+// not removed, so the next layout can restore them unchanged if the new replicas are lost first.
+// Once a replica is neither wanted nor leaving, its ID is never used again, because the replica may
+// be removed and its data deleted at any later time.
 func nextSet(old *wire.ReplicaSet, nodes []string, said *wire.Identity) *wire.ReplicaSet {
 	next := &wire.ReplicaSet{Generation: old.GetGeneration() + 1, Next: nextReplica(old)}
 	former := slices.Concat(old.GetReplicas(), old.GetLeaving())
@@ -34,7 +38,8 @@ func nextSet(old *wire.ReplicaSet, nodes []string, said *wire.Identity) *wire.Re
 	return next
 }
 
-// letGo adds to moves the layouts without leaving replicas, for shards whose new ones have caught up and that do not move anyway.
+// letGo appends a move that drops the leaving replicas of each shard whose new replicas have caught
+// up. It skips shards that already have a move.
 func letGo(moves []place.Move, shards []place.Shard, sets []*wire.ReplicaSet, said []*wire.Identity) []place.Move {
 	for s, set := range sets {
 		moved := slices.ContainsFunc(moves, func(m place.Move) bool { return m.Shard == s })
@@ -45,7 +50,8 @@ func letGo(moves []place.Move, shards []place.Shard, sets []*wire.ReplicaSet, sa
 	return moves
 }
 
-// wantedIn are the replicas that the group is to have now, with their nodes: those that are leaving too.
+// wantedIn maps the replicas that the Raft group should have now, including leaving ones, to their
+// nodes.
 func wantedIn(set *wire.ReplicaSet) map[uint64]string {
 	all := byID(set)
 	for _, r := range set.GetLeaving() {
@@ -54,16 +60,17 @@ func wantedIn(set *wire.ReplicaSet) map[uint64]string {
 	return all
 }
 
-// votes says whether a replica of the set is known to vote. It does as long as it is in the layout.
+// votes reports whether a replica of the set is known to be a voter. A voter remains one for as
+// long as it is in the layout.
 func votes(set *wire.ReplicaSet, replica uint64, said *wire.Identity) bool {
 	return said.GetLaidOut() == set.GetGeneration() || slices.Contains(said.GetReplicas(), replica) ||
 		slices.ContainsFunc(set.GetLeaving(), func(r *wire.Replica) bool { return r.GetId() == replica })
 }
 
-// caughtUp says whether all replicas that are to stay vote, or could.
+// caughtUp reports whether every replica that stays is a voter or is ready to become one.
 func caughtUp(set *wire.ReplicaSet, said *wire.Identity) bool {
 	return said.GetLaidOut() == set.GetGeneration() || said.GetCaughtUp() == set.GetGeneration() && said.GetBehind() == ""
 }
 
-// nextReplica is an id that no replica of the set's shard has had.
+// nextReplica returns an ID that no replica of the set's shard has ever had.
 func nextReplica(set *wire.ReplicaSet) uint64 { return max(set.GetNext(), raft.FirstJoined) }

@@ -23,45 +23,48 @@ import (
 	"github.com/oarlock/oarlock/transport/rpc"
 )
 
-// A Node is one process's part in a cluster. It is made by Open and safe for concurrent use. The library never ends or
-// blocks its process: a node that cannot go on is Failed, which Done and Err tell.
+// A Node is one process's member of a cluster. Create it with [Open]. It is safe for concurrent
+// use.
+//
+// The library never exits or blocks the process. A node that cannot continue enters [StateFailed],
+// which [Node.Done] and [Node.Err] report.
 type Node struct {
 	c    Config
 	env  *env.Env
 	log  hclog.Logger
-	me   owner.ID // this node and start
+	me   owner.ID // this node's UUID and incarnation
 	home *home
 	life lifetime
 	net  network
 	disk diskState
 
-	cluster  atomic.Pointer[cluster] // nil until the node belongs to one
+	cluster  atomic.Pointer[cluster] // nil until the node belongs to a cluster
 	founded  chan struct{}           // closed when cluster is set
 	founding founding
 	owning   owning
 	leading  leading
 	renewer  *renewer
 	stats    counters
-	attempt  atomic.Uint64 // counts attempts to propose; starts at random
+	attempt  atomic.Uint64 // numbers proposal attempts; starts at a random value
 }
 
-// lifetime is how a node ends.
+// lifetime holds the state that is needed to stop a node.
 type lifetime struct {
-	ctx    context.Context // the root: ends when the node closes or fails
+	ctx    context.Context // root context; canceled when the node closes or fails
 	cancel context.CancelCauseFunc
 	tasks  tasks
 	calls  *gate
 	done   chan struct{} // closed when the node has failed or is closed
-	opened chan struct{} // closed when Open is through: what it opened can be closed
+	opened chan struct{} // closed when Open has finished opening resources
 
-	retired atomic.Bool     // it shuts down, and its sessions are being ended
-	lines   logbridge.Lines // on their way to the logger: see logAside
+	retired atomic.Bool     // set when a shutdown begins to end the sessions
+	lines   logbridge.Lines // log lines queued for the logger
 
 	mu       sync.Mutex    // guards the fields below
-	err      error         // why it ended; nil for Close and Shutdown
-	state    State         // rises
-	closed   chan struct{} // non-nil once the end has begun; closed when it is through
-	closeErr error         // set before closed is closed
+	err      error         // why the node stopped; nil after Close or Shutdown
+	state    State         // only increases
+	closed   chan struct{} // non-nil once stopping begins; closed when it is complete
+	closeErr error         // written before the closed channel is closed
 }
 
 func (l *lifetime) init() {
@@ -70,25 +73,25 @@ func (l *lifetime) init() {
 	l.done, l.opened = make(chan struct{}), make(chan struct{})
 }
 
-// network is how a node reaches others.
+// network holds a node's connections to other nodes.
 type network struct {
 	transport transport.Transport
 	gossip    *membership.Membership
 	server    *rpc.Server
 	client    *rpc.Client
-	waits     *rpc.Client // for questions whose answers take their time: thousands of them hold up no other call
+	waits     *rpc.Client // for long polls, so that thousands of them delay no other call
 	known     *addresses
-	large     *semaphore.Weighted // bytes of large entries that are on their way to other replicas: see awaitRoom
-	entries   atomic.Int32        // of all shards that this node owns, on their way to the other replicas
-	nonce     uint64              // tells this process from one in a copy of the directory
-	opened    time.Duration       // when, since boot
-	drains    drains              // what others are told of Drain
+	large     *semaphore.Weighted // limits the bytes of large entries being replicated
+	entries   atomic.Int32        // entries being replicated, across all owned shards
+	nonce     uint64              // distinguishes this process from one in a copy of the directory
+	opened    time.Duration       // when the network was opened, as time since boot
+	drains    drains              // drain state announced to other nodes
 
 	once   sync.Once // sets closed
 	closed error
 }
 
-// close ends gossip and frees the ports. It may be called again.
+// close stops gossip and releases the ports. It is idempotent.
 func (w *network) close() error {
 	w.once.Do(func() {
 		if w.gossip != nil {
@@ -106,17 +109,23 @@ type diskState struct {
 	db      *pebble.DB
 	log     *storage.Guard
 	host    *raft.Host  // nil until the node belongs to a cluster
-	detach  func()      // from the Raft library's log
-	stalled atomic.Bool // the disk hangs: see watchDisk
-	low     atomic.Bool // it is nearly full: see watchSpace
+	detach  func()      // detaches the node's logger from dragonboat
+	stalled atomic.Bool // set while the disk is stalled
+	low     atomic.Bool // set while the disk is nearly full
 
-	arrivals arrivals // see noRoom
+	arrivals arrivals // incoming snapshots, for the free-space check
 }
 
-// Open starts a node in c.Dir. It returns once the directory is locked and the ports are open, and does not wait for a cluster: founding,
-// joining and elections go on in the background, see Ready. Only at a new address it asks first, for up to 500 ms, whether the node still runs at its old one.
-// ctx bounds the opening only, and not what a hanging disk takes. The error joins everything
-// that is wrong with c, each an ErrInvalid; or is ErrDirLocked, or says what the disk or network refused.
+// Open starts a node in c.Dir. It returns once the directory is locked and the ports are open. It
+// does not wait for a cluster: bootstrapping, joining and elections continue in the background. Use
+// [Node.Ready] to wait for them.
+//
+// If the node's address has changed, Open first spends up to 500 ms checking whether the node still
+// runs at its old address. The context bounds only the opening, not the node's lifetime, and it
+// cannot interrupt a stalled disk.
+//
+// If c is invalid, the error joins all of its problems, each of which matches [ErrInvalid].
+// Otherwise an error matches [ErrDirLocked] or describes a disk or network failure.
 func Open(ctx context.Context, c Config) (*Node, error) {
 	c = c.withDefaults()
 	if err := c.validate(); err != nil {
@@ -135,13 +144,14 @@ func Open(ctx context.Context, c Config) (*Node, error) {
 	err = n.open(ctx)
 	close(n.life.opened)
 	if err == nil {
-		err = n.Err() // it may have failed meanwhile
+		err = n.Err() // The node may have failed while opening.
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open node: %w", c.mendDisk(err)), n.Close())
 	}
 	n.life.tasks.spawn(n.live)
-	n.life.tasks.spawn(func() { n.checkAdvertised(n.life.ctx) }) // stops when looked up, or when the node ends
+	// Stops after the lookup or when the node stops.
+	n.life.tasks.spawn(func() { n.checkAdvertised(n.life.ctx) })
 	if e.Inspect != nil {
 		e.Inspect(inspector{n})
 	}
@@ -173,7 +183,7 @@ func (n *Node) open(ctx context.Context) error {
 	return nil
 }
 
-// maxFormat is the newest cluster format version that this binary speaks.
+// maxFormat returns the newest cluster format version that this binary supports.
 func (n *Node) maxFormat() uint32 {
 	if n.env.MaxFormat != 0 {
 		return n.env.MaxFormat
@@ -181,30 +191,35 @@ func (n *Node) maxFormat() uint32 {
 	return fsm.Version
 }
 
-// ID is the node's UUID, made when its directory was empty. It is the node's identity for ever.
+// ID returns the node's UUID. The UUID is generated when the node first starts in an empty
+// directory, and it never changes.
 func (n *Node) ID() string { return n.me.Node }
 
-// Name is Config.Name.
+// Name returns [Config.Name].
 func (n *Node) Name() string { return n.c.Name }
 
-// Addr is the host:port that peers reach the node at, with the real port after ":0".
+// Addr returns the host:port at which peers reach the node. If the configured port is 0, Addr has
+// the port that was chosen.
 func (n *Node) Addr() string { return n.net.transport.Addr() }
 
-// Done is closed when the node has stopped, failed or was removed. Err says which.
+// Done returns a channel that is closed when the node has been closed, has failed or has been
+// removed from its cluster. [Node.Err] distinguishes these cases.
 func (n *Node) Done() <-chan struct{} { return n.life.done }
 
-// Err is nil while the node runs and after Close or Shutdown; else it says why the node cannot go on.
+// Err returns the reason why the node cannot continue. It returns nil while the node runs and after
+// it was stopped by [Node.Close] or [Node.Shutdown].
 func (n *Node) Err() error {
 	n.life.mu.Lock()
 	defer n.life.mu.Unlock()
 	return n.life.err
 }
 
-// Healthy is for liveness probes: it is non-nil only when the node has failed or was removed, never for a lost quorum, which a
-// restart would not mend.
+// Healthy is meant for liveness probes. It returns an error only if the node has failed or has been
+// removed. A lost quorum is not an error here, because a restart would not fix it.
 func (n *Node) Healthy() error { return n.Err() }
 
-// fail ends the node because it cannot go on: its holds are lost, its calls end, what it uses is closed. The process lives. It does not block.
+// fail stops a node that cannot continue: its holds are lost, its calls return and its resources
+// are closed. The process keeps running. It does not block.
 func (n *Node) fail(err error) {
 	err = n.c.mendDisk(err)
 	if n.ending(StateFailed, err) {
@@ -212,28 +227,32 @@ func (n *Node) fail(err error) {
 	}
 }
 
-// lastWords is how long a node that ends by itself waits for the log to say why, before anybody hears of it and may end the process.
+// lastWords is how long a node that stops by itself waits for the reason to be logged. The wait
+// comes before Done is closed, because the user may then exit the process.
 const lastWords = time.Second
 
-// endAside ends the node and logs why, in the background: the caller may hold locks of the database, and the logger may hang, with its file on the disk that has
-// failed, or call Close.
+// endAside logs the reason and stops the node, both in the background. The caller may hold database
+// locks, and the logger may call Close or block on a file on the failed disk.
 func (n *Node) endAside(why string, args ...any) {
 	said := make(chan struct{})
-	go func() { // stops when the logger returns; end waits for it, up to lastWords
+	// Stops when the logger returns. The stopping node waits for it, up to the log flush timeout.
+	go func() {
 		defer close(said)
 		n.log.Error(why, args...)
 	}()
-	go n.end(said) // stops when all is closed; Close waits for it
+	go n.end(said) // Stops when everything is closed; Close waits for it.
 }
 
-// logAside runs line, which logs one, in the background: a logger that hangs, as one does whose pipe is full, must not hold up what the caller does next for a
-// shard or the cluster.
+// logAside runs line, which logs one message, in the background. A blocked logger, such as one that
+// writes to a full pipe, must not delay the caller's work for a shard or the cluster.
 func (n *Node) logAside(line func()) { n.life.lines.Add(n.log, line) }
 
-// aside is the logger for what the node is built on, all of whose lines are logged aside.
+// aside returns a logger that writes every message in the background. It is meant for the
+// components that the node is built on.
 func (n *Node) aside() hclog.Logger { return n.life.lines.Logger(n.log) }
 
-// ending notes the end of the node, the first time it is called.
+// ending records that the node is stopping, with its final state and error. Only the first call has
+// an effect and returns true.
 func (n *Node) ending(state State, err error) bool {
 	n.life.mu.Lock()
 	defer n.life.mu.Unlock()
@@ -245,13 +264,14 @@ func (n *Node) ending(state State, err error) bool {
 	return true
 }
 
-// end ends what is held, the calls and the goroutines, and closes what the node uses. said is closed when the log says why the node ends, if it does so by itself.
+// end ends the node's holds, calls and goroutines, and closes its resources. If the node stops by
+// itself, the channel argument is closed once the reason has been logged.
 func (n *Node) end(said <-chan struct{}) {
 	<-n.life.opened
 	n.endHolds(ErrLost)
 	n.life.cancel(n.closedErr())
 	if n.Err() != nil {
-		n.markInTime() // before anybody hears of the failure, and starts the node again
+		n.markInTime() // Mark the directory before anyone learns of the failure and restarts the node.
 		t := time.NewTimer(lastWords)
 		select {
 		case <-said:
@@ -267,7 +287,7 @@ func (n *Node) end(said <-chan struct{}) {
 	close(n.life.closed)
 }
 
-// endHolds ends every ownership and session of this node, by local knowledge alone.
+// endHolds ends every ownership and session of this node locally, without contacting other nodes.
 func (n *Node) endHolds(cause error) {
 	cl := n.cluster.Load()
 	if cl == nil {
@@ -278,12 +298,20 @@ func (n *Node) endHolds(cause error) {
 	}
 }
 
-// Close stops the node now: its holds end at once, its calls end with ErrClosed, its ports and directory are free when it returns
-// (the directory only when the process ends, if the Raft library was stuck in a log that failed; or, if the disk hangs, when that goes on: then it returns an error
-// after Config.StallTimeout).
-// It tells nobody; locks it held stay taken until their sessions time out or the node restarts in its directory, on the same boot of its machine and after
-// its callbacks had returned. Shutdown is the graceful way. Close is idempotent and may be called from any goroutine, also from a callback of Own, which it does
-// not wait for.
+// Close stops the node immediately. Its holds end at once and its calls fail with [ErrClosed]. Use
+// [Node.Shutdown] to stop gracefully.
+//
+// Close does not notify other nodes. Locks that the node held stay taken until their sessions
+// expire, or until the node restarts in the same directory. A restart frees them only if the
+// machine has not rebooted and the node's callbacks had returned.
+//
+// When Close returns, the ports and the directory are free, with two exceptions. If the Raft
+// library is stuck on a failed log, the directory stays locked until the process exits. If the disk
+// is stalled, Close returns an error after [Config.StallTimeout], and the directory stays locked
+// until the disk recovers.
+//
+// Close is idempotent and may be called from any goroutine. That includes a callback of [Node.Own],
+// which Close does not wait for.
 func (n *Node) Close() error {
 	if n.ending(StateClosed, nil) {
 		n.end(nil)
@@ -295,14 +323,16 @@ func (n *Node) Close() error {
 	return n.life.closeErr
 }
 
-// closeInTime is closeAll. If the disk hangs it returns when the network is closed: the rest goes on when the disk does, or ends with the process.
+// closeInTime closes all resources. If the disk stalls, it returns once the network is closed. The
+// remaining work finishes when the disk recovers, or ends with the process.
 func (n *Node) closeInTime() error {
-	uses := func() time.Duration { return 0 } // for how long the oldest one is under way
+	uses := func() time.Duration { return 0 } // age of the oldest disk operation in progress
 	if n.disk.log != nil {
 		uses = n.disk.log.Uses().Watch()
 	}
 	done := make(chan error, 1)
-	go func() { done <- n.closeAll() }() // stops when all is closed; closeInTime waits for it unless the disk hangs
+	// Stops when everything is closed. This function waits for it unless the disk stalls.
+	go func() { done <- n.closeAll() }()
 	t := time.NewTicker(n.c.StallTimeout / stallLooks)
 	defer t.Stop()
 	watch := newStallWatch(n.c.StallTimeout)
@@ -318,7 +348,7 @@ func (n *Node) closeInTime() error {
 	}
 }
 
-// closeAll closes what is open, in the order of use, and joins what goes wrong.
+// closeAll closes all open resources, each before those that it depends on, and joins the errors.
 func (n *Node) closeAll() error {
 	var errs []error
 	var raftErr error
@@ -337,7 +367,7 @@ func (n *Node) closeAll() error {
 	}
 	n.life.tasks.close()
 	n.life.calls.close()
-	n.endHolds(ErrLost) // a claim that was under way may have begun an ownership meanwhile
+	n.endHolds(ErrLost) // A claim in flight may have started an ownership in the meantime.
 	if n.disk.host != nil {
 		raftErr = n.disk.host.Close()
 		add("raft", raftErr)
@@ -346,7 +376,8 @@ func (n *Node) closeAll() error {
 	if n.disk.host != nil {
 		n.disk.host.Wait()
 	}
-	if n.disk.db != nil && !errors.Is(raftErr, raft.ErrLogLost) { // else a worker of the Raft library may use it still
+	// If the log was lost, a dragonboat worker may still be using the database.
+	if n.disk.db != nil && !errors.Is(raftErr, raft.ErrLogLost) {
 		add("state", n.disk.log.Close(n.disk.db.Close))
 	}
 	if n.disk.detach != nil {
@@ -354,7 +385,9 @@ func (n *Node) closeAll() error {
 	}
 	n.life.lines.Wait()
 	if n.home != nil {
-		if !errors.Is(raftErr, raft.ErrLogLost) { // else the database in it is open still: who opens it now is told to wait for this process's end
+		// If the log was lost, the database is still open. Keep the directory locked, so that
+		// another Open is told to wait for this process to exit.
+		if !errors.Is(raftErr, raft.ErrLogLost) {
 			add("directory", n.leaveHome())
 		}
 	}

@@ -9,26 +9,28 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// maxNotices is how many notices an owner keeps for those who ask late; who asks even later compares all it holds.
+// maxNotices is the number of notices that an owner retains for nodes that poll late. A node that
+// falls further behind resynchronizes all of its grants.
 const maxNotices = 4096
 
-// notice is what an owner tells a holder of its own accord: a grant ended against its will, or it is asked to give it up.
+// notice is an owner's message to a holder. It says that a grant was released by force, or that the
+// holder is asked to release it.
 type notice struct {
 	node  string
 	token fsm.Token
 	ended bool
 }
 
-// notices are an owner's, numbered from 1 on.
+// notices is an owner's list of recent notices, numbered from 1.
 type notices struct {
 	changed change
 
 	mu   sync.Mutex // guards the fields below
-	base uint64     // the number before the first one kept
+	base uint64     // number of the last notice that was dropped
 	list []notice
 }
 
-// add is called from an apply worker.
+// add appends a notice and wakes the listeners. It is called from an apply worker.
 func (w *notices) add(n notice) {
 	w.mu.Lock()
 	if len(w.list) == maxNotices {
@@ -40,7 +42,8 @@ func (w *notices) add(n notice) {
 	w.changed.change()
 }
 
-// since returns a node's notices after the cursor, and the cursor after them; false: some are no longer kept.
+// since returns the node's notices after cursor, and the next cursor. If ok is false, the cursor is
+// outside the retained notices and some may have been missed.
 func (w *notices) since(cursor uint64, node string) (found []*wire.Notice, next uint64, ok bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -56,7 +59,8 @@ func (w *notices) since(cursor uint64, node string) (found []*wire.Notice, next 
 	return found, next, true
 }
 
-// listen answers, nil when ctx has ended, once there is a notice for the node, or after a while.
+// listen serves a long poll for notices. It returns when there is a notice for the node or when the
+// poll times out. It returns nil if ctx ends first.
 func (o *ownership) listen(ctx context.Context, q *wire.Listen) *wire.Notices {
 	reply := &wire.Notices{Epoch: uint64(o.token)}
 	t := time.NewTimer(awaitTime)
@@ -83,7 +87,8 @@ func (o *ownership) listen(ctx context.Context, q *wire.Listen) *wire.Notices {
 	}
 }
 
-// resync puts all grants of the node's sessions into the reply. They are read after its cursor, so nothing is missed.
+// resync puts all grants of the node's sessions into the reply. The grants are read after the
+// reply's cursor, so no change is missed.
 func (o *ownership) resync(node string, reply *wire.Notices) {
 	reply.Resync, reply.Notices = true, nil
 	m := o.l.machine.Load()

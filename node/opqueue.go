@@ -10,35 +10,40 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// Bounds of one log entry of gathered operations.
+// Limits on one log entry of batched operations.
 const (
 	maxGather      = 1024
 	maxGatherBytes = 1 << 20
-	maxGatherTime  = 2 * time.Millisecond // that gather waits
+	maxGatherTime  = 2 * time.Millisecond // longest ordinary wait for more operations
 )
 
-// From crowdFrom callers of a shard on gather may wait up to maxCrowdTime: while entries of other shards are under way, or while they keep coming.
+// With at least this many callers on a shard, group commit may wait longer, up to the time below.
+// It does so while entries of other shards are in flight or while callers keep arriving.
 const (
 	crowdFrom    = 8
 	maxCrowdTime = 10 * time.Millisecond
 )
 
-// opQueue gathers operations while a proposal is in flight.
+// opQueue collects operations for the next entry while a proposal is in flight.
 type opQueue struct {
-	ephemeral func(session uint64) int // counts the records that go with a session; set before the queue is used
-	length    func(key []byte) int     // of the value that a record has now; set before, too
-	took      time.Duration            // what the last entry took; only the commit loop uses it
+	ephemeral func(session uint64) int // counts a session's ephemeral records; set before use
+	length    func(key []byte) int     // returns the length of a record's value; set before use
+	took      time.Duration            // duration of the last commit; used only by the commit loop
 	brief     briefWait
-	receipts  sync.Pool // of operations that were answered
+	receipts  sync.Pool // receipts of answered operations, for reuse
 
-	mu     sync.Mutex // guards the fields below
-	ops    []queuedOp // of callers
-	opens  []queuedOp // of callers who open sessions: they go into the next entry, since the TTL of a session runs while that waits
-	many   []queuedOp // the owner's own, mostly on many sessions each: some go into every entry, behind the others, so that neither kind holds up the other for long
+	mu  sync.Mutex // guards the fields below
+	ops []queuedOp // callers' operations
+	// Operations that open sessions. They go into the next entry, because a session's TTL is
+	// already running while the operation waits.
+	opens []queuedOp
+	// The owner's own operations, most of which cover many sessions. Every entry takes some of them
+	// after the callers' operations, so that neither kind starves the other.
+	many   []queuedOp
 	closed bool
-	wanted int           // of callers, that gather waits for; 0: it does not
-	ready  chan struct{} // has an element while there may be operations
-	enough chan struct{} // gets an element when there are as many as are wanted
+	wanted int           // number of callers that group commit waits for, or 0
+	ready  chan struct{} // signaled while there may be operations
+	enough chan struct{} // signaled when the wanted number of callers is queued
 }
 
 func (q *opQueue) init() {
@@ -62,7 +67,8 @@ func (q *opQueue) push(op queuedOp) bool {
 	}
 	if q.wanted > 0 && q.callersLocked() == q.wanted {
 		q.wanted = 0
-		q.enough <- struct{}{} // has room: gather takes it before more are wanted
+		// The send cannot block: the waiter drains the channel before it waits again.
+		q.enough <- struct{}{}
 	}
 	q.signalLocked()
 	return true
@@ -70,8 +76,12 @@ func (q *opQueue) push(op queuedOp) bool {
 
 func (q *opQueue) callersLocked() int { return len(q.ops) + len(q.opens) }
 
-// patience is for how long gather may wait for so many who were answered: a quarter of what their entry took, since the node may have nothing to do meanwhile. While it is busy with
-// other shards many callers get as long as the entry took: then those on other nodes are back in time, too, and there are fewer entries, each of which costs much beside its operations.
+// patience returns how long group commit may wait for the callers that were just answered. The
+// usual limit is a quarter of the last commit's duration, because the node may be idle meanwhile.
+//
+// If the node is busy with other shards and there are many callers, the limit is the whole
+// duration. Callers on other nodes then return in time too, and there are fewer entries, each of
+// which has a high fixed cost.
 func (q *opQueue) patience(answered int, busy bool) time.Duration {
 	if busy && answered >= crowdFrom {
 		return min(q.took, maxCrowdTime)
@@ -85,15 +95,20 @@ func (q *opQueue) callers() int {
 	return q.callersLocked()
 }
 
-// A turnout is the callers that the next entry may have.
+// turnout predicts the size of the next entry: callers just answered, who often write again, plus
+// those already queued.
 type turnout struct {
-	answered int // by the last one, who may come again at once
-	others   int // in the queue before that
+	answered int // callers answered by the last entry
+	others   int // callers that were already queued then
 }
 
-// gather waits for d until those who were answered have come again. Else the first of them would get an entry of its own, and all others wait for that: of many
-// callers, each would be in every second entry only. Hundreds need longer than d only to run. So where that holds up few others, it waits for d again while
-// a 32nd of them or more came in the last, up to maxCrowdTime in all.
+// gather waits up to d for the callers that were just answered to submit their next operations.
+// Otherwise the first of them would get an entry of its own and the rest would wait for that entry,
+// so each caller would be in only every second entry.
+//
+// Hundreds of callers need longer than d just to be scheduled. If few other callers are delayed,
+// the wait is therefore repeated as long as at least 1/32 of the answered callers arrived during
+// the last one, up to 10 ms in total.
 func (q *opQueue) gather(ctx context.Context, t turnout, d time.Duration) {
 	wanted := min(t.others+t.answered, maxGather)
 	crowd := t.answered >= crowdFrom && t.others <= t.answered/4
@@ -107,7 +122,7 @@ func (q *opQueue) gather(ctx context.Context, t turnout, d time.Duration) {
 	}
 }
 
-// await waits for up to d until so many callers are in the queue.
+// await waits up to d until the wanted number of callers is queued.
 func (q *opQueue) await(ctx context.Context, wanted int, d time.Duration) {
 	q.mu.Lock()
 	if q.callersLocked() >= wanted {
@@ -127,7 +142,7 @@ func (q *opQueue) await(ctx context.Context, wanted int, d time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.wanted == 0 {
-		<-q.enough // they came at this moment
+		<-q.enough // The callers arrived just now; drain the signal.
 	}
 	q.wanted = 0
 }
@@ -139,8 +154,9 @@ func (q *opQueue) signalLocked() {
 	}
 }
 
-// weight is what an operation takes of an entry's maxGatherBytes: its size, which is given, or a 64th of what it may delete if that is more. The history keeps what was deleted,
-// and an entry is one write at each replica, and again at its next start.
+// weight returns how much of an entry's byte budget an operation uses: the given size, or 1/64 of
+// the bytes that it may delete if that is larger. Deletions count because the history keeps deleted
+// values, and each replica applies an entry as one write, and again at its next start.
 func (q *opQueue) weight(op *fsmpb.Op, size int) int {
 	deletes := 0
 	switch k := op.GetKind().(type) {
@@ -148,7 +164,8 @@ func (q *opQueue) weight(op *fsmpb.Op, size int) int {
 		for _, id := range k.EndSessions.GetIds() {
 			deletes += q.ephemeral(id) * fsm.MaxValue
 		}
-	case *fsmpb.Op_EndFormer: // of up to 256 sessions, each with its records: it has an entry of its own
+	case *fsmpb.Op_EndFormer:
+		// This ends up to 256 sessions with their records, so it gets an entry of its own.
 		return maxGatherBytes
 	case *fsmpb.Op_DeletePrefix:
 		deletes = fsm.MaxDeletedBytes
@@ -161,7 +178,7 @@ func (q *opQueue) weight(op *fsmpb.Op, size int) int {
 				if x.GetDelete() != nil {
 					n += fsm.MaxValue
 				} else {
-					n += fsm.MaxValue / 8 // a put may write over a large value, too, but seldom does
+					n += fsm.MaxValue / 8 // A put may overwrite a large value too, but rarely does.
 				}
 			}
 			deletes = max(deletes, n)
@@ -170,16 +187,21 @@ func (q *opQueue) weight(op *fsmpb.Op, size int) int {
 	return max(size, deletes/64)
 }
 
-// A put is weighed by its own size, but the history also keeps the value that it replaces. The first unseenWrites of an entry replace 64 MiB at most; from there on one in
-// seenWrite is looked up, and counts for all of them. The same goes for what transactions read, of which one in seenRead is looked up, at a place that changes: they are mostly alike,
-// and each of their keys is to have its turn.
+// Sampling rates for the weight of existing values. A put is weighed by its own size, but the
+// history also keeps the value that it replaces. The first writes of an entry, which replace at
+// most 64 MiB, are not sampled. After them, one write in 8 is looked up and counts for all 8.
+//
+// Reads in transactions are sampled in the same way, one in 13. The sampled position varies,
+// because transactions tend to be alike and each of their keys should be sampled in turn.
 const (
 	unseenWrites = 64 * maxGatherBytes / fsm.MaxValue
 	seenWrite    = 8
 	seenRead     = 13
 )
 
-// replaces is what op, which n others of its entry precede, adds to its weight for the values that it and its neighbours replace; 0 if it is not one of those looked up.
+// replaces returns the extra weight of op for the values that it and its neighbors overwrite. The
+// argument n is the number of operations before op in the entry. The result is 0 if op is not
+// sampled.
 func (q *opQueue) replaces(n int, op *fsmpb.Op) int {
 	if n < unseenWrites || n%seenWrite != 0 {
 		return 0
@@ -194,7 +216,8 @@ func (q *opQueue) replaces(n int, op *fsmpb.Op) int {
 	return seenWrite * q.length(key) / 64
 }
 
-// reads is what op adds to its weight for the records that a transaction reads, each of them whole, also for a condition. n counts those of the entry.
+// reads returns the extra weight of op for the records that a transaction reads. A record is always
+// read whole, even for a condition. The counter n tracks the reads of the entry.
 func (q *opQueue) reads(n *int, op *fsmpb.Op) (weight int) {
 	one := func(key []byte) {
 		if *n >= unseenWrites && *n%seenRead == *n/seenRead*5%seenRead {
@@ -216,14 +239,18 @@ func (q *opQueue) reads(n *int, op *fsmpb.Op) (weight int) {
 	return weight
 }
 
-// manyTime is a bit more than maxMany sessions take an entry on a fast disk.
+// manyTime is slightly more than the time that a fast disk needs for an entry with one full batch
+// of sessions.
 const manyTime = 3 * time.Millisecond
 
-// most is how many sessions the next entry may be on: maxMany for each manyTime that the last one took, up to four times as many. After an owner's death all of very many sessions
-// are renewed through the log, and have to be before they end, also where the disks are slow.
+// most returns the number of sessions that the next entry may cover. The limit grows with the
+// duration of the last commit, from one full batch of sessions to four. After an owner dies, all
+// sessions are renewed through the log, and that must finish before they expire, even with very
+// many sessions and slow disks.
 func (q *opQueue) most() int { return maxMany * int(min(max(q.took/manyTime, 1), 4)) }
 
-// fits is how many of callers' operations fit one entry, at least one if there is any, and how many bytes they have. Those that were given up take nothing of it.
+// fits returns how many of the callers' operations fit in one entry, and their size in bytes. At
+// least one fits if any is queued. Abandoned operations use no space.
 func (q *opQueue) fits() (n, size int) {
 	q.mu.Lock()
 	ops := q.ops
@@ -234,7 +261,8 @@ func (q *opQueue) fits() (n, size int) {
 			continue
 		}
 		bytes := ops[n].op.SizeVT()
-		weight += q.weight(ops[n].op, bytes) + q.replaces(live, ops[n].op) + q.reads(&reads, ops[n].op) // not under the mutex: it may wait for the state machine
+		// This runs outside the mutex because it may wait for the state machine.
+		weight += q.weight(ops[n].op, bytes) + q.replaces(live, ops[n].op) + q.reads(&reads, ops[n].op)
 		if size > 0 && weight > maxGatherBytes {
 			break
 		}
@@ -244,8 +272,9 @@ func (q *opQueue) fits() (n, size int) {
 	return n, size
 }
 
-// take removes what goes into one entry: the first n operations of callers, up to maxMany that open sessions, and then of those on many sessions until they are
-// about most. Nobody else removes any, but for close.
+// take removes and returns the operations for one entry: the first n callers' operations, up to one
+// batch of operations that open sessions, and then the owner's own operations up to about the
+// entry's session limit. Apart from closing the queue, nothing else removes operations.
 func (q *opQueue) take(n int) []queuedOp {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -262,11 +291,13 @@ func (q *opQueue) take(n int) []queuedOp {
 	}
 	taken := make([]queuedOp, 0, n+m)
 	if taken, q.ops = takeFirst(taken, q.ops, n); q.ops == nil && n >= largeBatch {
-		q.ops = make([]queuedOp, 0, n) // as many will come again
+		q.ops = make([]queuedOp, 0, n) // Expect as many operations again.
 	}
 	taken, q.opens = takeFirst(taken, q.opens, min(len(q.opens), maxMany))
 	taken, q.many = takeFirst(taken, q.many, m)
-	if n > 0 && len(q.ops) > 0 || len(q.opens)+len(q.many) > 0 { // with n = 0 those of callers wait for room, or came just now and have signalled
+	// If n is 0, the callers' operations are waiting for replication capacity, or they just arrived
+	// and have already signaled.
+	if n > 0 && len(q.ops) > 0 || len(q.opens)+len(q.many) > 0 {
 		q.signalLocked()
 	}
 	return taken
@@ -275,7 +306,8 @@ func (q *opQueue) take(n int) []queuedOp {
 // largeBatch is the batch size from which the queue is preallocated for the next batch.
 const largeBatch = 16
 
-// takeFirst moves the first n that were not given up.
+// takeFirst removes the first n operations from ops and appends those that were not abandoned to
+// taken.
 func takeFirst(taken, ops []queuedOp, n int) (took, rest []queuedOp) {
 	for _, op := range ops[:n] {
 		if op.state.CompareAndSwap(opWaits, opTaken) {
@@ -288,13 +320,18 @@ func takeFirst(taken, ops []queuedOp, n int) (took, rest []queuedOp) {
 	return taken, ops[n:]
 }
 
-// concerns is the number of sessions that an owner renews, checkpoints or ends by op; 0 for a caller's operation. What an owner does for itself and has little time for
-// counts as one, as it must not wait behind a long queue of callers: a Touch, by which it finds out whether a replica follows, the ages of records before a hand-over, and the ends of what
-// it times, for which its loop that ends sessions waits.
+// concerns returns the number of sessions that an owner renews, checkpoints or ends with op. It
+// returns 0 for a caller's operation.
+//
+// The owner's other urgent operations count as one, so that they do not wait behind a long queue of
+// callers. These are the Touch that checks whether a replica keeps up, the record ages written
+// before a handover, and the ends of MaxHold and Grace periods, for which the session expiry loop
+// waits.
 func concerns(op *fsmpb.Op) int {
 	switch k := op.GetKind().(type) {
 	case *fsmpb.Op_Touch, *fsmpb.Op_EndGrace, *fsmpb.Op_Force:
-		if op.GetSession() == 0 && len(op.GetGuards()) == 0 { // with a guard it is of an Unlock, see logEnd
+		// With a guard, the operation comes from an Unlock that closes its session.
+		if op.GetSession() == 0 && len(op.GetGuards()) == 0 {
 			return 1
 		}
 	case *fsmpb.Op_AgeRecords:
@@ -304,7 +341,8 @@ func concerns(op *fsmpb.Op) int {
 	case *fsmpb.Op_Checkpoint:
 		return len(k.Checkpoint.GetSessions())
 	case *fsmpb.Op_EndSessions:
-		if k.EndSessions.GetExpired() && len(op.GetGuards()) == 0 { // with a guard it is of a node that leaves, see abandon
+		// With a guard, the operation comes from a node that is shutting down.
+		if k.EndSessions.GetExpired() && len(op.GetGuards()) == 0 {
 			return len(k.EndSessions.GetIds())
 		}
 	}

@@ -13,19 +13,25 @@ import (
 	"github.com/oarlock/oarlock/membership"
 )
 
-// Pauses before a callback of Own that failed runs again.
+// Bounds of the backoff before a failed callback of Own runs again.
 const (
 	firstBackoff = 100 * time.Millisecond
 	lastBackoff  = 10 * time.Second
 )
 
-// OwnOptions are for Own; nil is the default.
+// OwnOptions configures [Node.Own]. A nil *OwnOptions selects the defaults.
 type OwnOptions struct {
-	// Max is for how many shards at most this Own runs fn on this node at a time, 1 to 512; zero: no limit. A fn that waits to be run
-	// again after an error counts, one that returned nil does not. Further shards that the node owns wait for a place, lower numbers
-	// first. One that has waited for 2 s is handed to a replica whose node has had room for it in every Own for 2 s, as far as gossip knows.
-	// While there is no such node it stays owned where it is, with no fn: ShardStatus.Waits names it. A shard for which fn runs is
-	// never moved into the last free place of another node. Each of several Own on a node has its own Max.
+	// Max limits the number of shards for which this Own call runs fn at the same time on this
+	// node. It is between 1 and 512; zero means no limit. Each Own call on a node has its own
+	// limit. A shard whose fn is waiting to be retried after an error counts toward the limit. A
+	// shard whose fn returned nil does not.
+	//
+	// Further shards that the node owns wait for a free slot, lowest shard number first. After 2 s,
+	// a waiting shard is handed over to a replica whose node has had a free slot in every Own call
+	// for 2 s, according to gossip. While there is no such node, the shard keeps its owner, no fn
+	// runs for it, and [ShardStatus.Waits] reports it.
+	//
+	// A shard for which fn is running is never moved into another node's last free slot.
 	Max int
 }
 
@@ -36,12 +42,16 @@ func (o *OwnOptions) check() error {
 	return nil
 }
 
-// An Ownership is this node's ownership of one shard, under one token. It is a small value, made by Own and Shard.Owned.
+// An Ownership is this node's ownership of one shard under one fencing token. It is a small value
+// that implements [Hold]. [Node.Own] and [Shard.Owned] create it.
 type Ownership struct{ o *ownership }
 
 var _ Hold = Ownership{}
 
-// Shard is the owned shard, nil for a zero value. What is written through it does not depend on the ownership: for that use o.Shard().Guarded(o).
+// Shard returns the owned shard, or nil for the zero Ownership.
+//
+// Writes through the returned handle are not fenced: they succeed even after the ownership is lost.
+// To fence them, write through o.Shard().Guarded(o). See [Shard.Guarded].
 func (o Ownership) Shard() *Shard {
 	if o.o == nil {
 		return nil
@@ -49,7 +59,8 @@ func (o Ownership) Shard() *Shard {
 	return &o.o.l.g.shard
 }
 
-// Token is the ownership's fencing token, 0 for a zero value. Give it with each write to what the shard's work touches.
+// Token returns the ownership's fencing token, or 0 for the zero Ownership. Send the token with
+// every write to an external resource that the shard's work touches.
 func (o Ownership) Token() Token {
 	if o.o == nil {
 		return 0
@@ -57,8 +68,11 @@ func (o Ownership) Token() Token {
 	return o.o.token
 }
 
-// Check is nil while this node owns the shard, else ErrLost; ErrNotHeld for a zero value. While a hand-over waits for the callback
-// it is nil still, so that the callback can finish what it began. See Hold.
+// Check returns nil while this node owns the shard, and [ErrLost] afterwards. It returns
+// [ErrNotHeld] for the zero Ownership.
+//
+// While a handover waits for the callback, Check still returns nil, so that the callback can finish
+// the work it has started. See [Hold].
 func (o Ownership) Check() error {
 	if o.o == nil {
 		return ErrNotHeld
@@ -66,7 +80,8 @@ func (o Ownership) Check() error {
 	return o.o.hold.check()
 }
 
-// Done is closed when the ownership is lost or a hand-over begins. See Hold.
+// Done returns a channel that is closed when the ownership is lost or a handover begins. See
+// [Hold].
 func (o Ownership) Done() <-chan struct{} {
 	if o.o == nil {
 		return (&hold{}).channel()
@@ -74,7 +89,8 @@ func (o Ownership) Done() <-chan struct{} {
 	return o.o.hold.channel()
 }
 
-// Context ends with parent or with the ownership, with the cause ErrLost or ErrHandedOver. See Hold.
+// Context returns a context that is canceled when parent is canceled or the ownership ends. In the
+// second case the cause is [ErrLost] or [ErrHandedOver]. See [Hold].
 func (o Ownership) Context(parent context.Context) context.Context {
 	if o.o == nil {
 		return (&hold{}).context(parent)
@@ -82,22 +98,60 @@ func (o Ownership) Context(parent context.Context) context.Context {
 	return o.o.hold.context(parent)
 }
 
-// Own runs fn once for every shard that this node owns, in a goroutine each, until ctx ends. The keys that are fn's are those with n.Shard(key).ID() == o.Shard().ID().
+// Own runs fn for every shard that this node owns, each in its own goroutine, until ctx ends. A key
+// belongs to the callback's shard if n.Shard(key).ID() == o.Shard().ID(), where o is the
+// [Ownership] passed to fn.
 //
-// fn's ctx ends with ctx, with the ownership, and at each planned hand-over, so in every rollout. fn must then return soon, since the shard is not handed over before, up to Config.DrainTimeout.
-// So look at ctx between the pieces of work. One that must not be cut off in the middle, such as a payment and its record, gets context.WithoutCancel(ctx) with a time limit below that, and
-// writes through o.Shard().Guarded(o): without the guard a write is done also when the ownership is lost.
+// Own blocks until ctx ends or the node stops, and then until all of its callbacks have returned.
+// It returns the cause of ctx or [ErrClosed]. It fails at once with [ErrInvalid] if fn is nil or
+// opts is out of range.
 //
-// When fn returns nil it is not run again under the same token, which the shard may keep for weeks, so work that comes again and again loops until ctx ends; after an error it is, with a backoff of
-// 100 ms to 10 s. A shard stays where its fn fails or hangs, so give what fn calls a time limit. If the fault is this node's own, as with a database that it alone cannot reach, end ctx: other
-// nodes get its shards within seconds. A panic in fn is the user's and is not swallowed. The next owner comes to the same data, and panics too, until no process is left: recover for each customer.
+// # Fencing
 //
-// Own returns when ctx ends or the node stops, and all its fn have returned: the cause of ctx, or ErrClosed. A shard's next fn of the same Own starts only after the former one returned. Several
-// Own calls may run, under the same tokens, by which nothing can tell them apart: to replace one, wait until it has returned.
+// Writes in fn are not fenced automatically. A write through o.Shard() or any other unguarded
+// handle succeeds even after the ownership is lost. Only writes through a view from [Shard.Guarded]
+// are fenced:
 //
-// Run the same Owns on every node that keeps replicas, or set Config.NoReplicas on the others: a shard can only be owned where it has a replica, replicas are placed without
-// a look at where an Own runs, and no fn runs for a shard that has them all on nodes without one. Nodes know of each other only whether any Own runs there: where
-// they run different ones, a shard gets the work of its owner alone.
+//	_, err := o.Shard().Guarded(o).Put(ctx, key, value, nil)
+//
+// Such a write fails with [ErrFenced] if the ownership is no longer current. To fence writes to
+// other systems, send [Ownership.Token] with them and check it there.
+//
+// # Cancellation
+//
+// The context passed to fn is canceled when ctx ends, when the ownership is lost, and at every
+// planned handover, which includes every rollout. The callback must then return promptly, because
+// the handover waits for it for up to [Config.DrainTimeout]. Check the context between units of
+// work.
+//
+// Some work must not be interrupted halfway, such as a payment and its record. Run it under
+// [context.WithoutCancel] with a timeout shorter than DrainTimeout, and write through the guarded
+// view.
+//
+// # Results of fn
+//
+// If fn returns nil, it is not run again under the same token. A shard may keep its token for
+// weeks, so recurring work should loop until the context ends.
+//
+// If fn returns an error, it is run again after a backoff of 100 ms to 10 s. A shard does not move
+// because its fn fails or hangs, so put a timeout on everything that fn calls. If the fault is
+// local to this node, such as a database that only this node cannot reach, cancel ctx. Other nodes
+// then take over the shards within seconds.
+//
+// Own does not recover a panic in fn. The next owner will reach the same data and panic too, until
+// no process is left, so recover around each unit of work, such as each customer.
+//
+// # Multiple calls and nodes
+//
+// Within one Own call, the next fn for a shard starts only after the previous one has returned.
+// Several Own calls may run on a node at once. They share the same tokens, so fencing cannot tell
+// them apart. To replace an Own call, wait until it has returned.
+//
+// Make the same Own calls on every node that keeps replicas, and set [Config.NoReplicas] on the
+// other nodes. A shard can be owned only by a node that has one of its replicas, and replicas are
+// placed regardless of where Own runs. If Own runs on none of a shard's replica nodes, no fn runs
+// for that shard. Nodes know only whether a peer runs any Own call, so if nodes make different
+// calls, a shard gets only the callbacks of its owner.
 func (n *Node) Own(ctx context.Context, opts *OwnOptions, fn func(context.Context, Ownership) error) error {
 	if fn == nil {
 		return fmt.Errorf("own: %w: fn is nil", ErrInvalid)
@@ -130,7 +184,8 @@ func (n *Node) Own(ctx context.Context, opts *OwnOptions, fn func(context.Contex
 	return context.Cause(ctx)
 }
 
-// gossipRuns tells the others whether an Own runs here, and for how many more shards it has room, if that changed.
+// gossipRuns announces whether an Own call runs on this node and how many more shards it has room
+// for. It does nothing if neither has changed.
 func (n *Node) gossipRuns() {
 	if n.life.ctx.Err() != nil {
 		return
@@ -140,33 +195,35 @@ func (n *Node) gossipRuns() {
 		return
 	}
 	err := n.net.gossip.Update(func(r *membership.Record) { r.Runs, r.Room = runs, room })
-	if err != nil && !errors.Is(err, membership.ErrClosed) { // else this node leaves, and has told the others
+	// If gossip is closed, this node is leaving and has already announced that.
+	if err != nil && !errors.Is(err, membership.ErrClosed) {
 		n.logAside(func() { n.log.Warn("cannot gossip whether Own runs", "err", err) })
 	}
 }
 
-// ownCall is one running Own.
+// ownCall is one running call of Own.
 type ownCall struct {
 	ctx context.Context
 	fn  func(context.Context, Ownership) error
-	max int // for so many shards at a time; 0: no limit
+	max int // most shards at a time; 0 means no limit
 
 	mu       sync.Mutex // guards the fields below
 	closed   bool
-	running  map[*group]*ownership // what fn runs under, or ran a moment ago
-	waiting  map[*group]bool       // were owned when there was no place for them
-	finished map[*group]Token      // fn is done under this token
+	running  map[*group]*ownership // the ownership that fn runs under, or just ran under
+	waiting  map[*group]bool       // shards that were owned when no slot was free
+	finished map[*group]Token      // the last token under which fn has finished
 	wg       sync.WaitGroup
 }
 
-// kick looks whether the shard is owned and nothing runs for it yet.
+// kick starts fn for the shard if this node owns it and fn is not running for it yet.
 func (c *ownCall) kick(g *group) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.startLocked(g)
 }
 
-// startLocked runs fn for the shard if it is to run and there is a place, or lets it wait for one.
+// startLocked starts fn for the shard if it should run. If no slot is free, the shard waits for
+// one.
 func (c *ownCall) startLocked(g *group) {
 	delete(c.waiting, g)
 	o := g.owned()
@@ -178,10 +235,11 @@ func (c *ownCall) startLocked(g *group) {
 		return
 	}
 	c.running[g] = o
-	c.wg.Go(func() { c.work(g) }) // stops when the shard is no longer owned, or fn's work is done; Own waits for it
+	// Stops when the shard is no longer owned or fn has finished; Own waits for it.
+	c.wg.Go(func() { c.work(g) })
 }
 
-// refillLocked gives a place that is free to those that wait.
+// refillLocked gives free slots to waiting shards, lowest shard number first.
 func (c *ownCall) refillLocked() {
 	waiting := slices.SortedFunc(maps.Keys(c.waiting), func(a, b *group) int { return cmp.Compare(a.id, b.id) })
 	for _, g := range waiting {
@@ -192,15 +250,17 @@ func (c *ownCall) refillLocked() {
 	}
 }
 
-// waits says whether the shard is owned here and has no place, or its place is taken by a callback that has outlived the ownership it ran under for longer than
-// callbacks are given: until then it is better off here, where the next one waits for that, than on another node, where both would run.
+// waits reports whether this node owns the shard but cannot run fn for it. Either no slot is free,
+// or a callback has outlived its ownership by more than DrainTimeout. Before that timeout the shard
+// is better off on this node, where the next callback waits for the old one. On another node both
+// would run at once.
 func (c *ownCall) waits(g *group) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return g.owned() != nil && (c.waiting[g] || c.outlivesLocked(g) > g.n.c.DrainTimeout)
 }
 
-// lingers says whether a callback has outlived the ownership that it ran under, and still has time to end.
+// lingers reports whether a callback has outlived its ownership but is still within DrainTimeout.
 func (c *ownCall) lingers(g *group) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -208,21 +268,22 @@ func (c *ownCall) lingers(g *group) bool {
 	return d > 0 && d <= g.n.c.DrainTimeout
 }
 
-// runs says whether a callback for the shard has not returned, of whatever ownership.
+// runs reports whether a callback for the shard is still running, under any ownership.
 func (c *ownCall) runs(g *group) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.running[g] != nil
 }
 
-// under says whether fn runs under o, or ran a moment ago.
+// under reports whether fn runs under o, or just ran under it.
 func (c *ownCall) under(o *ownership) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.running[o.l.g] == o
 }
 
-// outlivesLocked is for how long fn has run on after the ownership that it ran under; 0: it does not.
+// outlivesLocked returns how long fn has kept running after the end of its ownership, or 0 if it
+// has not.
 func (c *ownCall) outlivesLocked(g *group) time.Duration {
 	if o := c.running[g]; o != nil {
 		return o.over()
@@ -230,7 +291,7 @@ func (c *ownCall) outlivesLocked(g *group) time.Duration {
 	return 0
 }
 
-// room is the number of free places; false: there is no limit.
+// room returns the number of free slots and whether there is a limit.
 func (c *ownCall) room() (int, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -244,7 +305,7 @@ func (c *ownCall) close() {
 	c.wg.Wait()
 }
 
-// work runs fn under one token after the other.
+// work runs fn under each successive ownership of the shard.
 func (c *ownCall) work(g *group) {
 	for {
 		o := c.next(g)
@@ -255,7 +316,8 @@ func (c *ownCall) work(g *group) {
 	}
 }
 
-// finish runs fn until it is through with o. If fn ends its goroutine, that is so, too, and another goes on.
+// finish runs fn until it is done with o. If fn exits its goroutine, as with runtime.Goexit, it
+// also counts as done, and a new goroutine takes over.
 func (c *ownCall) finish(g *group, o *ownership) {
 	returned := false
 	defer func() {
@@ -272,7 +334,8 @@ func (c *ownCall) finish(g *group, o *ownership) {
 	returned = true
 }
 
-// next is the ownership to run under; nil: there is none, and the shard counts as idle from here on.
+// next returns the next ownership to run fn under. If there is none, it marks the shard as idle and
+// returns nil.
 func (c *ownCall) next(g *group) *ownership {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -285,11 +348,12 @@ func (c *ownCall) next(g *group) *ownership {
 	return nil
 }
 
-// runUnder runs fn under o until it returns nil or o ends.
+// runUnder runs fn under o, retrying after errors, until fn returns nil or o ends.
 func (c *ownCall) runUnder(o *ownership) {
 	var pause backoff
 	for {
-		if o.l.recess.leaves() || !o.calls.enter() { // a node that leaves would only have to wait for it
+		// A node that is shutting down would only have to wait for a new callback.
+		if o.l.recess.leaves() || !o.calls.enter() {
 			return
 		}
 		began := time.Now()
@@ -299,10 +363,11 @@ func (c *ownCall) runUnder(o *ownership) {
 	}
 }
 
-// backoff is the pause before work that failed is run again, by Own and Lead. The zero value is ready.
+// backoff is the delay before Own or Lead retries failed work. The zero value is ready to use.
 type backoff time.Duration
 
-// after is the next pause: twice the last one, but the first again if the work that began then had gone on for long.
+// after returns the next delay, which is twice the previous one. The delay is reset if the failed
+// work, started at began, ran for longer than the maximum delay.
 func (b *backoff) after(began time.Time) time.Duration {
 	if time.Since(began) > lastBackoff {
 		*b = 0
@@ -311,7 +376,8 @@ func (b *backoff) after(began time.Time) time.Duration {
 	return time.Duration(*b)
 }
 
-// runOnce runs fn once under o, which was entered. It says whether fn failed while both c and o go on.
+// runOnce runs fn once under o. The caller must have registered the callback with o. It reports
+// whether fn failed while both the Own call and the ownership are still active.
 func (c *ownCall) runOnce(o *ownership) (again bool) {
 	defer o.calls.leave()
 	ctx, cancel := context.WithCancel(c.ctx)
@@ -326,7 +392,7 @@ func (c *ownCall) runOnce(o *ownership) (again bool) {
 	return true
 }
 
-// sleepUnder waits for d. It says whether it did: not when ctx or o's hold ended.
+// sleepUnder sleeps for d. It returns false if ctx or o's hold ends first.
 func sleepUnder(ctx context.Context, o *ownership, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()

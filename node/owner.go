@@ -17,43 +17,50 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// local is a shard's replica on this node, and the node's part in its ownership: followed by run, in one goroutine.
-// It is the replica's observer.
+// local is this node's replica of a shard, together with the node's role in owning the shard. One
+// goroutine follows the Raft leadership for it. It also receives the replica's state machine
+// notifications as its observer.
 type local struct {
 	g       *group
 	replica uint64
-	machine atomic.Pointer[fsm.Machine] // nil until opened
-	own     atomic.Pointer[ownership]   // the last ownership of this process, good or ended
-	wake    chan struct{}               // what Raft publishes of the leader changed: for run
-	gone    chan struct{}               // the same, for a hand-over
+	machine atomic.Pointer[fsm.Machine] // nil until the replica is opened
+	own     atomic.Pointer[ownership]   // this process's latest ownership, valid or ended
+	wake    chan struct{}               // signals a leader change to the leadership loop
+	gone    chan struct{}               // signals a leader change to a handover
 	recess  recess
-	freshAt atomic.Int64 // since boot; what was committed then is applied here. 0: not known
+	// Everything committed by this time since boot is applied here. Zero means unknown.
+	freshAt atomic.Int64
 	hearing
-	unable  unable
-	members atomic.Pointer[owner.Members] // of the group, as this node last read them as its owner; nil: never
-	added   bool                          // to a node that ran already; set before it is shared
-	removed chan struct{}                 // closed when the replica has left its group
+	unable unable
+	// The Raft membership as this node last read it as owner, or nil.
+	members atomic.Pointer[owner.Members]
+	added   bool          // added while the node was running; set before sharing
+	removed chan struct{} // closed when the replica has left its Raft group
 
 	tenure tenure
 	proposals
 }
 
-// proposals are the entries that this node proposes.
+// proposals tracks the entries that this node proposes.
 type proposals struct {
-	stuck atomic.Bool // the last one came to nothing though the lease held: see roomFor
+	stuck atomic.Bool // the last proposal's outcome was unknown although the lease held
 
 	mu      sync.Mutex // guards waiting
 	waiting map[uint64]chan fsm.Applied
 }
 
-// hearing is whether what the shard commits comes to the replica here. Only noteHearing changes it.
+// hearing tracks whether the shard's commits reach the local replica. Only the periodic sync check
+// updates it.
 type hearing struct {
-	led   atomic.Int64 // since boot; when the shard was last known to have a leader, or the node began to run the replica
-	met   atomic.Int64 // since boot; when the replica could last answer a leader, 0: never
-	votes atomic.Bool  // false while it has just joined the group
-	cut   atomic.Bool  // what the shard commits may not come here
-	up    atomic.Bool  // the replica has caught up since it was opened, or was cut off
-	asks  atomic.Bool  // that is being found out
+	// When the shard was last known to have a leader, or when the replica was started, as time
+	// since boot.
+	led atomic.Int64
+	// When the replica could last answer a leader, as time since boot. Zero means never.
+	met   atomic.Int64
+	votes atomic.Bool // false while a replica that just joined is not yet a voter
+	cut   atomic.Bool // the shard's commits may not be reaching this replica
+	up    atomic.Bool // the replica has caught up since it was opened or partitioned
+	asks  atomic.Bool // a catch-up check is in progress
 }
 
 func newLocal(g *group, replica uint64) *local {
@@ -61,16 +68,16 @@ func newLocal(g *group, replica uint64) *local {
 	l.unable.brief = 4 * g.n.c.ElectionTimeout
 	l.led.Store(int64(l.now()))
 	l.votes.Store(replica < raft.FirstJoined)
-	l.cut.Store(true) // until it has caught up
+	l.cut.Store(true) // The replica is out of sync until it has caught up.
 	return l
 }
 
 func (l *local) now() time.Duration { return l.g.n.env.Clock.Now() }
 
-// view says whether this node leads. For a confirmation it is not enough.
+// view returns whether this node is the Raft leader. It is not sufficient for a lease confirmation.
 func (l *local) view() owner.View { return l.g.n.disk.host.Leads(l.g.id) }
 
-// leaderChanged is a hint that it is worth to look.
+// leaderChanged wakes the goroutines that watch the leadership. It is only a hint.
 func (l *local) leaderChanged() {
 	for _, ch := range []chan struct{}{l.wake, l.gone} {
 		select {
@@ -80,10 +87,11 @@ func (l *local) leaderChanged() {
 	}
 }
 
-// run follows the shard's leadership until ctx ends: while this node leads it makes itself the owner and keeps the
-// lease confirmed.
+// run follows the shard's Raft leadership until ctx ends. While this node is the leader, it claims
+// the shard and keeps the lease confirmed.
 func (l *local) run(ctx context.Context) {
-	look := env.NewBeat(l.g.n.env.Clock, l.g.n.c.ElectionTimeout/4) // the hint may be lost, safety does not need it
+	// Poll as well, because a hint may be lost. Safety does not depend on hints.
+	look := env.NewBeat(l.g.n.env.Clock, l.g.n.c.ElectionTimeout/4)
 	defer look.Stop()
 	for ctx.Err() == nil {
 		l.noteHearing()
@@ -101,7 +109,8 @@ func (l *local) run(ctx context.Context) {
 	}
 }
 
-// voters are the replicas that are laid out and may lead, the preferred owner first, as far as this node knows.
+// voters returns the replicas in the layout that may become leader, as far as this node knows. The
+// preferred owner comes first.
 func (l *local) voters() []*wire.Replica {
 	if l == nil {
 		return nil
@@ -110,15 +119,17 @@ func (l *local) voters() []*wire.Replica {
 	return slices.DeleteFunc(slices.Clone(l.g.replicas()), func(r *wire.Replica) bool { return voters[r.GetId()] == "" })
 }
 
-// voting are the group's voters and their nodes, as far as this node knows.
+// voting maps the Raft group's voters to their nodes, as far as this node knows.
 func (l *local) voting() map[uint64]string {
 	if m, o := l.members.Load(), l.own.Load(); m != nil && o != nil && o.good() {
 		return m.Voters
 	}
-	return l.g.n.disk.host.Voters(l.g.id) // what it read as an owner long ago may be outdated
+	// The membership read during an earlier ownership may be outdated.
+	return l.g.n.disk.host.Voters(l.g.id)
 }
 
-// others are the voters on other nodes, last those that are no longer laid out: until new ones vote there may be none beside them.
+// others returns the voters on other nodes. Voters that are no longer in the layout come last. They
+// are included because they may be the only ones until the new replicas vote.
 func (l *local) others() []*wire.Replica {
 	others := l.voters()
 	voting := l.voting()
@@ -130,7 +141,8 @@ func (l *local) others() []*wire.Replica {
 	return slices.DeleteFunc(others, func(r *wire.Replica) bool { return r.GetId() == l.replica })
 }
 
-// confirm proves that this node led in term at some instant after the returned one. The proof is worth a lease from then.
+// confirm proves that this node was the leader in term at some instant after t0. A successful
+// confirmation supports a lease that starts at t0.
 func (l *local) confirm(ctx context.Context, term uint64) (t0 time.Duration, ok bool) {
 	t0 = l.now()
 	before := l.g.n.disk.host.View(l.g.id)
@@ -143,14 +155,16 @@ func (l *local) confirm(ctx context.Context, term uint64) (t0 time.Duration, ok 
 	return t0, owner.Confirmed(before, l.g.n.disk.host.View(l.g.id))
 }
 
-// tenure is since when a replica has had the shard's last claim. A session that the log has not heard of since then was silent all that time.
+// tenure records since when a replica has known the shard's latest claim. A session with no
+// activity in the log since then has been idle for that whole time.
 type tenure struct {
 	mu    sync.Mutex // guards the fields below
 	token fsm.Token
 	from  time.Duration
 }
 
-// since returns it for the claim with that token, which is the last one at now.
+// since returns when the claim with the given token was first seen. That claim must be the latest
+// one at now.
 func (s *tenure) since(token fsm.Token, now time.Duration) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -160,7 +174,7 @@ func (s *tenure) since(token fsm.Token, now time.Duration) time.Duration {
 	return s.from
 }
 
-// Why a claim came to nothing, beside the errors of proposals.
+// Reasons for a failed claim, in addition to proposal errors.
 var (
 	errNotConfirmed = errors.New("the leadership was not confirmed")
 	errNotAwaited   = errors.New("the leadership ended, or the shard was handed over, before the claim")
@@ -168,7 +182,8 @@ var (
 	errLate         = errors.New("the claim was applied after its lease")
 )
 
-// claim tries once to become the owner in term, or to keep the token across terms.
+// claim makes one attempt to become the owner in term, or to carry the current token into that
+// term.
 func (l *local) claim(ctx context.Context, term uint64) error {
 	t0, ok := l.confirm(ctx, term)
 	if !ok {
@@ -185,7 +200,7 @@ func (l *local) claim(ctx context.Context, term uint64) error {
 		o.end(ErrLost)
 	}
 	if l.recess.on(l.now()) || l.g.n.disk.stalled.Load() {
-		return errNotAwaited // meanwhile this node began to leave, or to wait for its disk
+		return errNotAwaited // Meanwhile this node began to leave, or its disk stalled.
 	}
 	attempt := l.g.n.attempt.Add(1)
 	lease := l.g.n.c.OwnerLease
@@ -214,17 +229,18 @@ func (l *local) claim(ctx context.Context, term uint64) error {
 	if l.begin(o, proposed) {
 		return nil
 	}
-	if l.recess.on(l.now()) { // this node began to leave meanwhile, and there was nothing to hand over yet
+	// This node began to leave during the claim, when there was nothing to hand over yet.
+	if l.recess.on(l.now()) {
 		select {
 		case <-o.calls.close():
 			o.release(ctx, nil)
-		default: // a callback has begun at this moment: the lease runs out
+		default: // A callback has just started, so let the lease expire.
 		}
 	}
 	return errLate
 }
 
-// held is the token that this process believes in now, or 0.
+// held returns the token of this process's valid ownership, or 0 if there is none.
 func (l *local) held() fsm.Token {
 	if o := l.own.Load(); o != nil && o.good() {
 		return o.token
@@ -232,7 +248,8 @@ func (l *local) held() fsm.Token {
 	return 0
 }
 
-// waitClaim waits until the plan's claim may be proposed, while this node leads in term.
+// waitClaim waits until the planned claim may be proposed. It returns false if ctx ends, this node
+// stops leading in term, or claims are suppressed.
 func (l *local) waitClaim(ctx context.Context, p owner.Plan, t0 time.Duration, term uint64) bool {
 	for {
 		now := l.now()
@@ -247,27 +264,32 @@ func (l *local) waitClaim(ctx context.Context, p owner.Plan, t0 time.Duration, t
 		case <-ctx.Done():
 		}
 		timer.Stop()
-		if ctx.Err() != nil || !owner.Leads(l.view(), term) || l.recess.on(l.now()) { // if it leaves, it gives the leadership away, and soon
+		// A node that is leaving must transfer the leadership soon instead.
+		if ctx.Err() != nil || !owner.Leads(l.view(), term) || l.recess.on(l.now()) {
 			return false
 		}
 	}
 }
 
-// begin makes o the ownership of this process, if it is still the shard's last claim.
+// begin installs o as this process's ownership, provided that its claim is still the shard's
+// latest. It reports whether the ownership started.
 func (l *local) begin(o *ownership, proposed time.Duration) bool {
 	o.lease.Start(owner.LeaseUntil(proposed, o.length))
 	if !o.good() {
 		o.end(ErrLost)
 		return false
 	}
-	if !o.spawn(o.confirmLoop) { // before what follows: to take over very many sessions may take longer than the lease
+	// Start confirming first, because adopting very many sessions may take longer than the lease.
+	if !o.spawn(o.confirmLoop) {
 		return false
 	}
 	o.bounds.adopt(l.machine.Load(), l.now())
-	o.renewal.adopt(l.machine.Load(), l.now()) // nothing changes the sessions before this ownership does
+	// Nothing changes the sessions before this ownership does.
+	o.renewal.adopt(l.machine.Load(), l.now())
 	l.own.Store(o)
-	// Another claim may have been applied after ours and before the store: then its observer saw the ownership before this one.
-	// The same goes for a disk that stalls, and for a node that begins to leave.
+	// Another claim may have been applied between this claim and the store above. The observer then
+	// saw the previous ownership and did not end this one. The same race exists with a disk stall
+	// and with the start of a shutdown.
 	if l.machine.Load().Claim().Token != o.token || l.g.n.disk.stalled.Load() || l.recess.on(l.now()) {
 		o.end(ErrLost)
 		return false
@@ -280,10 +302,12 @@ func (l *local) begin(o *ownership, proposed time.Duration) bool {
 	return true
 }
 
-// errNotApplied is a proposal that was applied by a halted machine, or whose result got lost in a restore.
+// errNotApplied means that a proposal was applied by a halted state machine, or that its result was
+// lost in a snapshot restore.
 var errNotApplied = errors.New("applied without a result")
 
-// propose appends e and returns what came of it here. Errors are those of raft.Host.Propose, or errNotApplied.
+// propose appends e to the Raft log and returns the result of applying it locally. It returns the
+// errors of raft.Host.Propose, or an error if the entry was applied without a result.
 func (l *local) propose(ctx context.Context, e *fsmpb.Entry) (fsm.Applied, error) {
 	b, err := e.MarshalVT()
 	if err != nil {
@@ -310,22 +334,23 @@ func (l *local) propose(ctx context.Context, e *fsmpb.Entry) (fsm.Applied, error
 	}
 }
 
-// awaits says whether a proposal of this process waits for the attempt.
+// awaits reports whether a proposal of this process is waiting for the result of the attempt.
 func (l *local) awaits(attempt uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.waiting[attempt] != nil
 }
 
-// Opened is called by the replica.
+// Opened is called by the replica when its state machine has been opened.
 func (l *local) Opened(m *fsm.Machine) {
 	l.machine.Store(m)
 	l.g.n.raised(m.Version())
-	l.g.feed.all(0, m.Revision()) // it may have what another replica, which answered until now, has not
+	// This replica may have changes that the replica which served the watches so far lacks.
+	l.g.feed.all(0, m.Revision())
 	l.leaderChanged()
 }
 
-// Applied is called by the replica, from an apply worker.
+// Applied is called by the replica, from an apply worker, with the results of applied entries.
 func (l *local) Applied(m *fsm.Machine, as []fsm.Applied) {
 	l.g.n.stats.entries.Add(uint64(len(as)))
 	own := l.own.Load()
@@ -338,10 +363,10 @@ func (l *local) Applied(m *fsm.Machine, as []fsm.Applied) {
 		l.mu.Unlock()
 		if ch != nil && a.Attempt != 0 {
 			told := a
-			told.Events = nil // they are used again
+			told.Events = nil // The events' memory is reused.
 			select {
 			case ch <- told:
-			default: // an attempt is applied once
+			default: // An attempt is applied only once.
 			}
 		}
 		for _, e := range a.Events {
@@ -368,10 +393,13 @@ func (l *local) claimed(own *ownership, c fsm.Claim) {
 	l.g.n.owning.changed()
 }
 
-// Restored is called by the replica after a snapshot replaced its state: events in between are not told.
+// Restored is called by the replica after a snapshot has replaced its state. No events are emitted
+// for the skipped entries.
 func (l *local) Restored(m *fsm.Machine) {
 	if own := l.own.Load(); own != nil {
-		own.end(ErrLost) // also under the same token: what the entries in between did to its sessions was not told
+		// End the ownership even if the token is unchanged, because it missed the session changes
+		// in the skipped entries.
+		own.end(ErrLost)
 	}
 	l.g.n.raised(m.Version())
 	l.g.feed.all(0, m.Revision())
@@ -380,20 +408,24 @@ func (l *local) Restored(m *fsm.Machine) {
 	l.g.n.owning.changed()
 }
 
-// LogGrew is called by the replica when its Raft log should be cut but for so many entries.
+// LogGrew is called by the replica when its Raft log should be compacted down to the given number
+// of entries.
 func (l *local) LogGrew(entries uint64) {
 	n := l.g.n
-	n.life.tasks.spawn(func() { // stops when it is done, or with the node
+	n.life.tasks.spawn(func() { // Stops when the compaction is done or the node stops.
 		if err := n.disk.host.Cut(n.life.ctx, l.g.id, entries); err != nil {
 			n.aside().Debug("raft log was not cut", "shard", l.g.id, "err", err)
 		}
 	})
 }
 
-// Halted is called by the replica when it can apply nothing more: the node ends, the process lives.
+// Halted is called by the replica when it can apply no more entries. The node fails, but the
+// process keeps running.
 func (l *local) Halted(err error) {
 	if own := l.own.Load(); own != nil {
 		own.end(ErrLost)
 	}
-	l.g.n.fail(err) // which has it logged in the background: this is an apply worker, which Close waits for
+	// The failure is logged in the background, because this is an apply worker and Close waits for
+	// it.
+	l.g.n.fail(err)
 }

@@ -11,15 +11,19 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// A ShardOwner says which node owns a shard, under which token. The zero Member: no owner is known.
+// A ShardOwner reports which node owns a shard and under which token. A zero Member means that no
+// owner is known.
 type ShardOwner struct {
 	Shard  int
 	Member Member
 	Token  Token
 }
 
-// Owner returns the shard's owner and its token. The owner itself answered, under a good lease, after the call began. Errors:
-// ErrNoQuorum when no owner was reached in time, ErrInvalid, ErrClosed.
+// Owner returns the owner of a shard and its fencing token. The answer is fresh: the owner itself
+// gave it, under a valid lease, after the call began.
+//
+// Owner returns [ErrNoQuorum] if no owner was reached in time, [ErrInvalid] if the shard number is
+// out of range, and [ErrClosed] if the node has stopped.
 func (n *Node) Owner(ctx context.Context, shard int) (Member, Token, error) {
 	ctx, end, err := n.begin(ctx, true)
 	if err != nil {
@@ -45,16 +49,22 @@ func (g *group) owner(ctx context.Context) (node string, t Token, err error) {
 	return id.GetNode(), Token(id.GetToken()), err
 }
 
-// identify is what the shard's owner says of itself, once it has applied the revision seen, if that is committed.
+// identify asks the shard's owner to describe itself. If the revision seen is committed, the owner
+// applies it before answering.
 func (g *group) identify(ctx context.Context, seen Revision) (*wire.Identity, error) {
 	reply, _, err := g.ask(ctx, "find owner", &wire.OwnerRequest{Seen: uint64(seen), Ask: &wire.OwnerRequest_Identify{Identify: &wire.Identify{}}})
 	return reply.GetIdentity(), err
 }
 
-// WatchOwners yields the current owner of each user shard and then changes, until ctx ends or the node stops; then it yields
-// that error last. It tells what this node has heard, which may be late: a node with a replica that votes hears from its log, another asks every second.
-// Changes between two reads are coalesced: the latest is never lost, and a loss and regain shows as a new token. An owner whose address this node does not know
-// yet is told again with it.
+// WatchOwners yields the current owner of each user shard, and then each change of owner. When ctx
+// ends or the node stops, it yields that error last.
+//
+// The results reflect this node's knowledge and may lag. A node with a voting replica of the shard
+// learns the owner from its Raft log. Any other node polls once a second.
+//
+// Changes between two iterations are coalesced. The latest owner is never lost, and a node that
+// loses and regains a shard appears with a new token. If this node does not know an owner's address
+// yet, the owner is yielded again once the address is known.
 func (n *Node) WatchOwners(ctx context.Context) iter.Seq2[ShardOwner, error] {
 	return func(yield func(ShardOwner, error) bool) {
 		ctx, end := n.watching(ctx)
@@ -85,18 +95,19 @@ func (n *Node) WatchOwners(ctx context.Context) iter.Seq2[ShardOwner, error] {
 	}
 }
 
-// ownersWatch is a running WatchOwners.
+// ownersWatch is the state of one WatchOwners iteration.
 type ownersWatch struct {
 	groups  []*group
 	yield   func(ShardOwner, error) bool
-	told    map[int]ShardOwner // the last one of each shard
-	highest map[int]Token      // that was told
-	asked   map[int]bool       // shards whose owners are being looked for
-	answers chan ShardOwner    // has room for all
+	told    map[int]ShardOwner // last owner yielded, by shard
+	highest map[int]Token      // highest token yielded, by shard
+	asked   map[int]bool       // shards with an owner lookup in progress
+	answers chan ShardOwner    // buffered for all shards
 	asks    sync.WaitGroup
 }
 
-// tell yields an owner that is news, or whose address is: a node that has just started knows the one before the other. It says whether to go on.
+// tell yields the owner if it or its address is new. A node that has just started learns owners
+// before their addresses. It reports whether to continue.
 func (w *ownersWatch) tell(now ShardOwner) bool {
 	if was, ok := w.told[now.Shard]; ok && was.Token == now.Token && was.Member.ID == now.Member.ID && (now.Member.Addr == "" || was.Member.Addr == now.Member.Addr) {
 		return true
@@ -105,13 +116,16 @@ func (w *ownersWatch) tell(now ShardOwner) bool {
 	return w.yield(now, nil)
 }
 
-// wait tells what other nodes answer, until it is worth looking again. It says whether to go on.
+// wait yields the answers of other nodes until it is time to check all shards again. It reports
+// whether to continue.
 func (w *ownersWatch) wait(ctx context.Context, moved <-chan struct{}, look <-chan time.Time) bool {
 	for {
 		select {
 		case now := <-w.answers:
 			delete(w.asked, now.Shard)
-			if _, ok := w.groups[now.Shard].heard(w.highest[now.Shard]); ok || ctx.Err() != nil { // the log here knows better now, and who could not be asked says nothing
+			// Drop the answer if the local log now knows better, or if the lookup was canceled and
+			// so proves nothing.
+			if _, ok := w.groups[now.Shard].heard(w.highest[now.Shard]); ok || ctx.Err() != nil {
 				continue
 			}
 			if !w.tell(now) {
@@ -128,13 +142,13 @@ func (w *ownersWatch) wait(ctx context.Context, moved <-chan struct{}, look <-ch
 	}
 }
 
-// ask has other nodes asked for the shard's owner, which holds up no other shard.
+// ask looks up the shard's owner in the background, so that other shards are not delayed.
 func (w *ownersWatch) ask(ctx context.Context, g *group) {
 	if w.asked[int(g.id)] {
 		return
 	}
 	w.asked[int(g.id)] = true
-	w.asks.Go(func() { // stops within a second, or with ctx
+	w.asks.Go(func() { // Stops within a second or when ctx ends.
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
 		s := ShardOwner{Shard: int(g.id)}
@@ -145,7 +159,9 @@ func (w *ownersWatch) ask(ctx context.Context, g *group) {
 	})
 }
 
-// heard is the owner as the log here tells. false: there is no replica that votes and hears of all, or it has yet to apply the claim with the token least, and knows former ones only.
+// heard returns the owner according to the local Raft log. The result ok is false if this node has
+// no voting replica that is in sync, or if the replica has not yet applied the claim with the token
+// least and so knows only earlier owners.
 func (g *group) heard(least Token) (s ShardOwner, ok bool) {
 	l := g.here()
 	if l == nil || !l.votes.Load() || g.deaf() {

@@ -12,19 +12,20 @@ import (
 	"github.com/oarlock/oarlock/node/internal/owner"
 )
 
-// ownership is one token of a shard's ownership, from the claim that minted it until it ends. It may span terms.
+// ownership is the ownership of a shard under one token, from the claim that issued the token until
+// it ends. It may span several Raft terms.
 type ownership struct {
 	l       *local
 	token   fsm.Token
-	term    atomic.Uint64 // of the accepted claim, or of the last one that kept the token
-	length  time.Duration // of the lease
-	since   time.Duration // when it began
+	term    atomic.Uint64 // term of the latest accepted claim with this token
+	length  time.Duration // lease duration
+	since   time.Duration // when the ownership began
 	lease   owner.Lease
-	hold    hold // what callbacks see; ends with the lease, or before when the shard is handed over
+	hold    hold // what callbacks see; ends with the lease, or earlier in a handover
 	ctx     context.Context
 	cancel  context.CancelFunc
-	done    chan struct{}  // closed when the ownership ended
-	wg      sync.WaitGroup // its goroutines
+	done    chan struct{}  // closed when the ownership has ended
+	wg      sync.WaitGroup // the ownership's goroutines
 	queue   opQueue
 	renewal renewals
 	waits   waits
@@ -32,17 +33,17 @@ type ownership struct {
 	planner planner
 	calls   callbacks
 	told
-	leaving atomic.Bool   // being handed over: nothing new is served
-	turn    chan struct{} // holds an element while an entry is being committed
+	leaving atomic.Bool   // set during a handover; no new requests are served
+	turn    chan struct{} // semaphore held while an entry is being committed
 	lapse   lapse
 
-	mu    sync.Mutex   // held by end
-	ended atomic.Int64 // since boot; when it ended, 0: it goes on
+	mu    sync.Mutex   // serializes ending the ownership
+	ended atomic.Int64 // when the ownership ended, as time since boot; 0 until then
 }
 
-// told is what an owner knows and tells beside its sessions.
+// told groups the notifications and timers that an owner keeps in addition to its sessions.
 type told struct {
-	elections named // those who observe one
+	elections named // observers of elections, by name
 	notices   notices
 	ages      ages
 	bounds    bounds
@@ -76,7 +77,8 @@ func newOwnership(l *local, token fsm.Token, term uint64, length time.Duration) 
 	return o
 }
 
-// start begins the ownership's work, but for its confirmations, which have begun. It says whether it did: not when the node is closing.
+// start starts the ownership's background loops, except for the confirmation loop, which is already
+// running. It returns false if the node is closing.
 func (o *ownership) start() bool {
 	for _, f := range []func(context.Context){o.commitLoop, o.renewal.loop, o.keeps.loop, o.ttls.loop, o.trimLoop, o.members.loop, o.planner.loop} {
 		if !o.spawn(f) {
@@ -87,10 +89,11 @@ func (o *ownership) start() bool {
 	return true
 }
 
-// spawn runs f in a goroutine of the ownership. It says whether it does: not when the node is closing, and then the ownership has ended.
+// spawn runs f in a goroutine that belongs to the ownership. If the node is closing, it ends the
+// ownership and returns false.
 func (o *ownership) spawn(f func(context.Context)) bool {
 	o.wg.Add(1)
-	if !o.l.g.n.life.tasks.spawn(func() { // stops when the ownership ends
+	if !o.l.g.n.life.tasks.spawn(func() { // Stops when the ownership ends.
 		defer o.wg.Done()
 		f(o.ctx)
 	}) {
@@ -101,10 +104,11 @@ func (o *ownership) spawn(f func(context.Context)) bool {
 	return true
 }
 
-// good says by the strict clock whether the lease is trusted.
+// good reports whether the lease is valid according to the strict clock.
 func (o *ownership) good() bool { return o.lease.Good(o.l.now()) }
 
-// end ends the ownership for ever, for the cause that its hold reports. It says whether it had not ended before.
+// end ends the ownership permanently, with the cause that its hold will report. It returns false if
+// the ownership had already ended.
 func (o *ownership) end(cause error) bool {
 	o.lease.End()
 	o.hold.end(cause)
@@ -127,7 +131,7 @@ func (o *ownership) end(cause error) bool {
 	return true
 }
 
-// over is for how long the ownership has been over; 0: it goes on.
+// over returns the time since the ownership ended, or 0 if it has not ended.
 func (o *ownership) over() time.Duration {
 	if at := o.ended.Load(); at != 0 {
 		return max(o.l.now()-time.Duration(at), 1)
@@ -135,12 +139,13 @@ func (o *ownership) over() time.Duration {
 	return 0
 }
 
-// extend moves the deadline after a confirmation that began at t0.
+// extend extends the lease after a confirmation that began at t0.
 func (o *ownership) extend(t0 time.Duration) bool {
 	return o.lease.Extend(o.l.now(), owner.LeaseUntil(t0, o.length))
 }
 
-// keep carries the token into a new term, after a claim for it was proposed at the given time and accepted.
+// keep carries the token into a new term, after a claim that was proposed at the given time has
+// been accepted.
 func (o *ownership) keep(term uint64, proposed time.Duration) bool {
 	if !o.extend(proposed) {
 		o.end(ErrLost)
@@ -150,10 +155,11 @@ func (o *ownership) keep(term uint64, proposed time.Duration) bool {
 	return true
 }
 
-// lapsed is called by the clock, which a logger that blocks must not hold up.
+// lapsed ends the ownership when its lease expires. It is called by the clock, so it must not wait
+// for a blocked logger.
 func (o *ownership) lapsed() {
 	if !o.end(ErrLost) {
-		return // it was handed over at this moment
+		return // The shard was handed over just now.
 	}
 	n := o.l.g.n
 	n.stats.lapsed.Add(1)
@@ -163,18 +169,21 @@ func (o *ownership) lapsed() {
 	})
 }
 
-// confirmLoop starts a confirmation at once, since the claim may have taken most of the lease, and then every third of the lease, whether or not one is pending. Those of all
-// the node's shards start together, so that their messages share batches.
+// confirmLoop confirms the lease. It starts one confirmation at once, because the claim may have
+// used up most of the lease. It then starts another every third of the lease, whether or not one is
+// pending. All shards of a node confirm at the same moments, so that their messages are batched.
 func (o *ownership) confirmLoop(ctx context.Context) {
 	t := env.NewBeat(o.l.g.n.env.Clock, o.length/3)
 	defer t.Stop()
 	var pending sync.WaitGroup
 	defer pending.Wait()
 	for {
-		pending.Go(func() { // stops when the read completes or times out, or ctx ends
+		pending.Go(func() { // Stops when the read completes or times out, or when ctx ends.
 			term := o.term.Load()
 			t0, ok := o.l.confirm(ctx, term)
-			if !ok && o.l.now()-t0 < o.length/10 { // at first the group's size becomes known meanwhile, which changes its view
+			// Retry a quick failure. Early on, the group's size may become known during the
+			// confirmation, which changes the view.
+			if !ok && o.l.now()-t0 < o.length/10 {
 				t0, ok = o.l.confirm(ctx, term)
 			}
 			if ok && owner.Extends(o.term.Load(), term) {
@@ -190,15 +199,17 @@ func (o *ownership) confirmLoop(ctx context.Context) {
 	}
 }
 
-// observe tells those who wait for what happened. It is called from an apply worker.
+// observe dispatches the events of an applied entry to waiters and timers. It is called from an
+// apply worker.
 func (o *ownership) observe(m *fsm.Machine, events []fsm.Event) {
 	select {
-	case <-o.done: // nobody times or answers anything here any more
+	case <-o.done: // An ended ownership runs no timers and answers no requests.
 		return
 	default:
 	}
 	var at time.Duration
-	now := func() time.Duration { // one reading will do for all that the entry changed: it has been applied
+	// One clock reading serves all events, because the entry has already been applied.
+	now := func() time.Duration {
 		if at == 0 {
 			at = o.l.now()
 		}
@@ -242,7 +253,8 @@ func (o *ownership) observe(m *fsm.Machine, events []fsm.Event) {
 	}
 }
 
-// tell gives a holder notice that its grant has ended against its will, or that it is asked to give it up.
+// tell notifies a holder that its grant was released by force or, if ended is false, that it is
+// asked to release the grant.
 func (o *ownership) tell(m *fsm.Machine, e fsm.Event, ended bool) {
 	if s, ok := m.Session(e.Session); ok {
 		o.notices.add(notice{node: s.Node, token: e.Token, ended: ended})

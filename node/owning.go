@@ -9,14 +9,14 @@ import (
 	"time"
 )
 
-// callbacks counts the callbacks that run under an ownership.
+// callbacks counts the callbacks that are running under an ownership.
 type callbacks struct {
-	all *atomic.Int64 // those of the shard, under this and former ownerships
+	all *atomic.Int64 // the shard's callbacks under this and earlier ownerships
 
 	mu     sync.Mutex // guards the fields below
 	n      int
 	closed bool
-	idle   chan struct{} // closed when closed and n is 0
+	idle   chan struct{} // closed once no callback runs and no more are admitted
 }
 
 func (c *callbacks) enter() bool {
@@ -40,7 +40,7 @@ func (c *callbacks) leave() {
 	}
 }
 
-// close admits no more callbacks and returns what is closed when none runs.
+// close admits no more callbacks. It returns a channel that is closed once none is running.
 func (c *callbacks) close() <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -53,14 +53,14 @@ func (c *callbacks) close() <-chan struct{} {
 	return c.idle
 }
 
-// owning knows the running Own calls, and tells of changes of owners.
+// owning tracks the running Own calls and broadcasts changes of owner.
 type owning struct {
-	moved    change // of any shard's owner
+	moved    change // fires when any shard's owner changes
 	unsteady unsteady
 
 	mu     sync.Mutex // guards the fields below
 	calls  map[*ownCall]struct{}
-	ending map[*ownCall]struct{} // they begin nothing more, and wait for their last callbacks
+	ending map[*ownCall]struct{} // calls that start nothing new and wait for their last callbacks
 }
 
 func (w *owning) init() {
@@ -73,7 +73,8 @@ func (w *owning) register(c *ownCall) {
 	w.calls[c] = struct{}{}
 }
 
-// unregister hears that c ends. Its last callbacks count until it is forgotten.
+// unregister records that c is ending. Its remaining callbacks still count until the last one has
+// returned.
 func (w *owning) unregister(c *ownCall) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -81,28 +82,29 @@ func (w *owning) unregister(c *ownCall) {
 	w.ending[c] = struct{}{}
 }
 
-// forget hears that the last callback of c has returned.
+// forget records that the last callback of c has returned.
 func (w *owning) forget(c *ownCall) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	delete(w.ending, c)
 }
 
-// all are the running Own calls.
+// all returns the running Own calls.
 func (w *owning) all() []*ownCall {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.Collect(maps.Keys(w.calls))
 }
 
-// withEnding are the running Own calls, and those that wait for their last callbacks.
+// withEnding returns the running Own calls and those that are waiting for their last callbacks.
 func (w *owning) withEnding() []*ownCall {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.AppendSeq(slices.Collect(maps.Keys(w.calls)), maps.Keys(w.ending))
 }
 
-// room says whether an Own runs, and for how many more shards there is room in all of them; -1: no limit.
+// room reports whether any Own call is running, and returns the smallest number of free slots among
+// the calls. A result of -1 means no limit.
 func (w *owning) room() (runs bool, room int) {
 	room = -1
 	calls := w.all()
@@ -117,22 +119,23 @@ func (w *owning) room() (runs bool, room int) {
 	return true, room
 }
 
-// waits says whether the shard is owned here and has no place in some Own.
+// waits reports whether this node owns the shard and some Own call has no slot for it.
 func (w *owning) waits(g *group) bool {
 	return slices.ContainsFunc(w.all(), func(c *ownCall) bool { return c.waits(g) })
 }
 
-// lingers says whether a callback for the shard has outlived a former ownership, and still has time to end.
+// lingers reports whether a callback for the shard has outlived an earlier ownership but is still
+// within DrainTimeout.
 func (w *owning) lingers(g *group) bool {
 	return slices.ContainsFunc(w.withEnding(), func(c *ownCall) bool { return c.lingers(g) })
 }
 
-// runs says whether a callback of Own for the shard has not returned, of whatever ownership.
+// runs reports whether a callback of Own for the shard is still running, under any ownership.
 func (w *owning) runs(g *group) bool {
 	return slices.ContainsFunc(w.withEnding(), func(c *ownCall) bool { return c.runs(g) })
 }
 
-// gained hears of a new ownership of this node.
+// gained announces a new ownership of this node and starts the callbacks for it.
 func (w *owning) gained(o *ownership) {
 	w.changed()
 	if o.l.g.id == 0 {
@@ -143,13 +146,14 @@ func (w *owning) gained(o *ownership) {
 	}
 }
 
-// changed hears that a shard's owner may have changed. It may be called from an apply worker.
+// changed announces that a shard's owner may have changed. It may be called from an apply worker.
 func (w *owning) changed() { w.moved.change() }
 
-// next is closed at the next change.
+// next returns a channel that is closed at the next change of owner.
 func (w *owning) next() <-chan struct{} { return w.moved.next() }
 
-// drain waits until no callback runs under o, and lets no more begin.
+// drain admits no more callbacks under o and waits up to d for the running ones. It reports whether
+// all of them returned.
 func (w *owning) drain(ctx context.Context, o *ownership, d time.Duration) bool {
 	idle := o.calls.close()
 	t := time.NewTimer(d)

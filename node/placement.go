@@ -12,49 +12,53 @@ import (
 
 const (
 	balanceTick = 500 * time.Millisecond
-	settle      = 2 * time.Second  // a node is alive, and a shard owned, for so long before it moves
-	retryMove   = 10 * time.Second // after the first hand-over that came to nothing
+	// A shard moves only after its target has been alive, and the shard owned, for this long.
+	settle    = 2 * time.Second
+	retryMove = 10 * time.Second // backoff after the first failed handover
 
-	lastRetryMove = 5 * time.Minute // after many
+	lastRetryMove = 5 * time.Minute // longest backoff after failed handovers
 )
 
-// balancer hands shards that this node owns to the node that the plan prefers. It moves nothing to a node that gossip has seen alive
-// only for a moment.
+// balancer hands the shards that this node owns over to the nodes that the layout prefers. It moves
+// no shard to a node that gossip has only just seen alive.
 type balancer struct {
 	n     *Node
-	since map[string]time.Duration // when a node was first seen alive, without a gap since
-	room  map[string]time.Duration // when a node was first seen to have room for a shard, without a gap since
-	gifts map[string]gift          // what this node handed to others a moment ago, and gossip may not show yet
-	tries map[try]trial            // that failed
-	under map[uint64]string        // shards that are being handed over, and to which node
-	done  chan handed              // what became of that
-	seen  string                   // the foreign nodes that were logged
+	since map[string]time.Duration // since when each node has been continuously alive
+	room  map[string]time.Duration // since when each node has continuously had a free slot
+	gifts map[string]gift          // recent handovers by target, which gossip may not show yet
+	tries map[try]trial            // backoff of failed handovers
+	under map[uint64]string        // target node of each handover in progress, by shard
+	done  chan handed              // results of handovers
+	seen  string                   // the foreign nodes that were last logged
 }
 
-// try is to hand a shard to a node.
+// try identifies the handover of one shard to one node.
 type try struct {
 	shard uint64
 	node  string
 }
 
-// trial says when to try again.
+// trial is the backoff of a failed handover: the current delay and the time of the next attempt.
 type trial struct{ pause, next time.Duration }
 
-// handed is a hand-over that has ended. It has worked if another node leads.
+// handed is the result of a handover. The handover succeeded if another node now leads.
 type handed struct {
 	g      *group
 	to     uint64
 	worked bool
-	busy   bool // it did not begin, and is soon tried again: a callback of a former ownership still runs there, or the shard waits for a place here
+	// The handover did not start and is retried soon. Either a callback of an earlier ownership
+	// still runs on the target, or the shard is waiting for a slot on this node.
+	busy bool
 }
 
-// gift is a number of shards, until when it counts.
+// gift counts the shards that were recently handed to a node, and says until when they count.
 type gift struct {
 	shards int
 	until  time.Duration
 }
 
-// loop looks at the owned shards again and again, until ctx ends. It hands over one at a time, but for those whose callbacks take long to end.
+// loop periodically rebalances the owned shards until ctx ends. It hands over one shard at a time,
+// but moves on if a shard's callbacks are slow to return.
 func (b *balancer) loop(ctx context.Context) {
 	t := time.NewTicker(balanceTick)
 	defer t.Stop()
@@ -79,18 +83,21 @@ func (b *balancer) loop(ctx context.Context) {
 	}
 }
 
-// handOver hands the shard to the replica to, if that can take it over, and waits for it for a while.
+// handOver hands the shard over to the given replica if that replica can take it, and waits briefly
+// for the result.
 func (b *balancer) handOver(ctx context.Context, g *group, to uint64) {
 	o := g.owned()
 	if o == nil {
 		return
 	}
 	if takes, busy := b.takes(ctx, o, to); !takes {
-		b.ended(handed{g: g, to: to, busy: busy || b.n.owning.waits(g)}) // nobody works on a shard that waits for a place
+		// Retry soon if the shard is waiting for a slot, because nothing works on it meanwhile.
+		b.ended(handed{g: g, to: to, busy: busy || b.n.owning.waits(g)})
 		return
 	}
 	b.under[g.id] = g.nodeOf(to)
-	b.n.life.tasks.spawn(func() { b.done <- handed{g: g, to: to, worked: o.handOver(ctx, to) == nil && !o.l.view().Self} }) // stops within the drain timeout, or soon after ctx
+	// Stops within the drain timeout or soon after ctx ends.
+	b.n.life.tasks.spawn(func() { b.done <- handed{g: g, to: to, worked: o.handOver(ctx, to) == nil && !o.l.view().Self} })
 	t := time.NewTimer(settle)
 	defer t.Stop()
 	for b.under[g.id] != "" {
@@ -105,7 +112,8 @@ func (b *balancer) handOver(ctx context.Context, g *group, to uint64) {
 	}
 }
 
-// ended notes what became of a hand-over. After a failure the next one waits twice as long as the time before, but not for a callback, which may return at any moment.
+// ended records the result of a handover. Each failure doubles the backoff, unless the obstacle is
+// a callback, which may return at any moment.
 func (b *balancer) ended(x handed) {
 	delete(b.under, x.g.id)
 	to := try{x.g.id, x.g.nodeOf(x.to)}
@@ -118,20 +126,26 @@ func (b *balancer) ended(x handed) {
 	if !x.busy {
 		pause = min(max(2*b.tries[to].pause, retryMove), lastRetryMove)
 	}
-	b.tries[to] = trial{pause, b.n.env.Clock.Now() + pause} // meanwhile the next best is asked
-	b.observe()                                             // it may have gone, and other shards here may prefer it, too
+	b.tries[to] = trial{pause, b.n.env.Clock.Now() + pause} // Meanwhile the next best replica is tried.
+	b.observe()                                             // The node may be gone, and other shards may prefer it too.
 	b.n.aside().Debug("preferred replica cannot take the shard over", "shard", x.g.id, "replica", x.to)
 }
 
-// takes says whether the replica can take the shard over, and whether it should: an unsteady node, or one that crashes again and again, which its present process does not
-// know, only if it is better than this one by more than the plan's order. If not, busy says that a callback there is why.
+// takes reports whether the replica can and should take over the shard. A node that is flapping or
+// crash-looping should do so only if it is better than this node by more than its position in the
+// layout. Crash loops are read from gossip, because the node's current process does not know of
+// them.
+//
+// If the answer is no, busy reports whether the reason is a callback still running on the target.
 func (b *balancer) takes(ctx context.Context, o *ownership, to uint64) (takes, busy bool) {
 	g := o.l.g
 	reply, follows := o.asks(ctx, to)
 	if !follows {
 		return false, false
 	}
-	if runs, _ := b.n.owning.room(); reply.GetBusy() && runs && (g.nodeWanted(o.l.replica) || b.tries[try{g.id, g.nodeOf(to)}].pause == 0) { // else there may be no other
+	// If this replica is leaving the layout, defer to the callback only once, because there may be
+	// no other target.
+	if runs, _ := b.n.owning.room(); reply.GetBusy() && runs && (g.nodeWanted(o.l.replica) || b.tries[try{g.id, g.nodeOf(to)}].pause == 0) {
 		return false, true
 	}
 	if m, _ := b.n.net.gossip.Member(g.nodeOf(to)); !reply.GetUnsteady() && !m.Shaky {
@@ -140,14 +154,15 @@ func (b *balancer) takes(ctx context.Context, o *ownership, to uint64) (takes, b
 	return !g.nodeWanted(o.l.replica) || b.n.mySeat(g).rank() != b.n.seatOf(g, g.nodeOf(to)).rank(), false
 }
 
-// follows says whether a replica keeps up: see asks.
+// follows reports whether a replica keeps up with the Raft log.
 func (o *ownership) follows(ctx context.Context, to uint64) bool {
 	_, follows := o.asks(ctx, to)
 	return follows
 }
 
-// asks a replica whether it keeps up: a fresh entry is committed, and the replica's node has read up to it. A stalled disk, a cut
-// network and a lag all fail that, and gossip sees none of them. The reply also says how the node stands towards owning the shard.
+// asks checks whether a replica keeps up: it commits a fresh entry and asks whether the replica has
+// applied it. A stalled disk, a partition and replication lag all fail this check, and gossip
+// detects none of them. The reply also says whether the node is fit to own the shard.
 func (o *ownership) asks(ctx context.Context, to uint64) (reply *wire.FollowReply, follows bool) {
 	g := o.l.g
 	ctx, cancel := context.WithTimeout(ctx, g.n.c.ElectionTimeout)
@@ -155,9 +170,10 @@ func (o *ownership) asks(ctx context.Context, to uint64) (reply *wire.FollowRepl
 	if _, err := o.submit(ctx, &fsmpb.Op{Kind: &fsmpb.Op_Touch{Touch: &fsmpb.Touch{}}}); err != nil {
 		return nil, false
 	}
-	applied := o.l.machine.Load().Applied() // before the other is asked: what is written meanwhile is no lag
+	// Read the index before asking, so that later writes do not count as lag.
+	applied := o.l.machine.Load().Applied()
 	node := g.nodeOf(to)
-	if node == "" { // it was laid out before this process heard of layouts
+	if node == "" { // The replica is from a layout older than any that this process has seen.
 		node = o.l.voting()[to]
 	}
 	reply = &wire.FollowReply{}
@@ -165,8 +181,12 @@ func (o *ownership) asks(ctx context.Context, to uint64) (reply *wire.FollowRepl
 	return reply, err == nil && reply.GetOutcome() == wire.Outcome_DONE && reply.GetApplied() >= applied
 }
 
-// followHere reads up to what is committed in the shard, and says how far the replica is, if that is on this node: a new node may have a dead one's
-// address. A node that leaves, that could not own the shard a moment ago, or whose disk stalls, refuses, so that it is not handed to it.
+// followHere serves a check of whether the local replica keeps up. It waits until everything
+// committed is applied and returns the applied index. It verifies the replica ID, because a new
+// node may have a dead node's address.
+//
+// A node refuses if it is leaving, recently failed to own the shard, or has a stalled disk, so that
+// the shard is not handed to it.
 func (g *group) followHere(ctx context.Context, replica uint64) *wire.FollowReply {
 	l := g.here()
 	if l == nil || l.replica != replica || l.machine.Load() == nil || l.recess.stray() || l.g.n.disk.stalled.Load() || l.unable.shy(l.now()) ||
@@ -176,7 +196,7 @@ func (g *group) followHere(ctx context.Context, replica uint64) *wire.FollowRepl
 	return &wire.FollowReply{Outcome: wire.Outcome_DONE, Applied: l.machine.Load().Applied(), Unsteady: g.n.owning.unsteady.is(l.now()), Busy: g.n.owning.runs(g)}
 }
 
-// warnForeign logs nodes of other clusters, once for each set of them.
+// warnForeign logs the nodes of other clusters that gossip sees, once for each distinct set.
 func (b *balancer) warnForeign() {
 	foreign := b.n.foreign()
 	seen := strings.Join(foreign, ", ")
@@ -188,7 +208,7 @@ func (b *balancer) warnForeign() {
 	b.seen = seen
 }
 
-// observe notes who is alive, and who has room, since when.
+// observe records since when each node has been alive and since when it has had a free slot.
 func (b *balancer) observe() {
 	now := b.n.env.Clock.Now()
 	alive, room := map[string]bool{}, map[string]bool{}
@@ -200,7 +220,8 @@ func (b *balancer) observe() {
 	note(b.room, room, now)
 }
 
-// note keeps in since those that are seen, from when they were seen first.
+// note updates since so that it holds exactly the nodes that are seen, each with the time when it
+// was first seen.
 func note(since map[string]time.Duration, seen map[string]bool, now time.Duration) {
 	for id, yes := range seen {
 		if _, ok := since[id]; yes && !ok {
@@ -214,7 +235,7 @@ func note(since map[string]time.Duration, seen map[string]bool, now time.Duratio
 	}
 }
 
-// gave notes that a shard was handed to the node.
+// gave records that a shard was handed over to the node.
 func (b *balancer) gave(node string) {
 	now := b.n.env.Clock.Now()
 	x := b.gifts[node]
@@ -224,7 +245,7 @@ func (b *balancer) gave(node string) {
 	b.gifts[node] = gift{shards: x.shards + 1, until: now + settle}
 }
 
-// coming is the number of shards that are being handed to the node, or were a moment ago.
+// coming returns the number of shards that are being handed over to the node or just were.
 func (b *balancer) coming(node string, now time.Duration) int {
 	shards := 0
 	if x := b.gifts[node]; now < x.until {
@@ -238,17 +259,20 @@ func (b *balancer) coming(node string, now time.Duration) int {
 	return shards
 }
 
-// move is the replica that should own the shard instead of this node, 0 if it should stay.
+// move returns the replica that should own the shard instead of this node, or 0 if the shard should
+// stay.
 func (b *balancer) move(g *group) uint64 {
 	o := g.owned()
 	now := b.n.env.Clock.Now()
-	if o == nil || now-o.since < settle || b.under[g.id] != "" || b.n.owning.lingers(g) { // another callback would begin beside one that ends
+	// While an old callback is finishing, a move would start a second callback alongside it.
+	if o == nil || now-o.since < settle || b.under[g.id] != "" || b.n.owning.lingers(g) {
 		return 0
 	}
 	return g.replicaOn(b.place(g, now))
 }
 
-// place is the node that should own the shard, among those that have been alive for a while.
+// place returns the node that should own the shard, among those that have been alive for a while.
+// It returns "" if the shard should stay.
 func (b *balancer) place(g *group, now time.Duration) string {
 	var seats []seat
 	for _, r := range g.here().voters() {
@@ -269,7 +293,8 @@ func (b *balancer) place(g *group, now time.Duration) string {
 	}
 	if b.n.owning.unsteady.repeats(now) {
 		mine := b.n.mySeat(g).rank()
-		wanted := g.nodeWanted(g.here().replica) // else any other will do
+		// If this replica is leaving the layout, any other will do.
+		wanted := g.nodeWanted(g.here().replica)
 		others := slices.DeleteFunc(seats, func(s seat) bool { return s.node == b.n.ID() || wanted && s.rank() < mine })
 		return choose(others, "")
 	}
@@ -280,7 +305,8 @@ func (b *balancer) place(g *group, now time.Duration) string {
 	return best
 }
 
-// successor is the replica to hand a shard to when this node leaves, 0 if none seems alive. One on a node that leaves, too, is the last choice.
+// successor returns the replica that should take over a shard when this node leaves, or 0 if none
+// appears to be alive. A replica on a node that is also leaving is the last choice.
 func (n *Node) successor(g *group) uint64 {
 	var seats, leaving []seat
 	for _, r := range g.here().voters() {

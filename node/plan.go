@@ -12,10 +12,10 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// minFormat is the oldest cluster format version that this binary speaks.
+// minFormat is the oldest cluster format version that this binary supports.
 const minFormat = 1
 
-// newPlan lays out a cluster over the given nodes.
+// newPlan returns a bootstrap plan that lays out a cluster over the given nodes.
 func newPlan(c Config, format uint32, nodes []string) *wire.Plan {
 	shards := c.shards()
 	p := &wire.Plan{
@@ -41,7 +41,8 @@ func newPlan(c Config, format uint32, nodes []string) *wire.Plan {
 	return p
 }
 
-// checkPlan says what makes a plan that came from a disk or a peer unusable: Raft would panic on it.
+// checkPlan validates a plan that was read from disk or received from a peer. Raft would panic on
+// an invalid plan.
 func checkPlan(p *wire.Plan) error {
 	switch {
 	case p.GetId() == "" || p.GetCluster() == "":
@@ -64,7 +65,7 @@ func checkPlan(p *wire.Plan) error {
 	return nil
 }
 
-// matches says what of the config contradicts a cluster's plan.
+// matches returns an error for each setting that contradicts the cluster's bootstrap plan.
 func (c Config) matches(p *wire.Plan) error {
 	var errs []error
 	for _, f := range []struct {
@@ -78,16 +79,22 @@ func (c Config) matches(p *wire.Plan) error {
 	return errors.Join(errs...)
 }
 
-// acceptable says whether this node would found the cluster of that plan, which is that it would have laid out the same.
+// acceptable reports whether this node agrees to bootstrap a cluster from the plan, that is,
+// whether its own settings would produce the same layout.
 func (f *founding) acceptable(p *wire.Plan) bool {
 	return f.n.c.Bootstrap > 0 && f.n.c.Bootstrap == len(p.GetNodes()) && slices.Contains(p.GetNodes(), f.n.ID()) &&
 		f.n.c.shards() == int(p.GetShards()) && f.n.c.replicas() == int(p.GetReplicas()) && p.GetFormat() >= minFormat && p.GetFormat() <= f.n.offeredFormat()
 }
 
-// ForgetPlan drops the founding plan that is stored in dir, whose node must not be running, so that the node can found or join another
-// cluster. It is the way out when a node of the plan was lost for good before it stored the plan: Status shows such a plan as
-// Pending, and it would wait for ever. Call it only if that is so, on the nodes that remain. It fails with ErrInvalid if
-// dir has no plan or belongs to a founded cluster, which it never leaves, and with ErrDirLocked while the node runs.
+// ForgetPlan discards the bootstrap plan stored in dir, so that the node can bootstrap or join
+// another cluster. The node must not be running.
+//
+// Use it when a node named in the plan was permanently lost before it stored the plan. Such a plan
+// can never complete, and [Status.Pending] shows it. Call ForgetPlan only in that case, on each of
+// the remaining nodes.
+//
+// It returns [ErrInvalid] if dir has no plan or already belongs to a cluster; a directory never
+// leaves its cluster. It returns [ErrDirLocked] while the node is running.
 func ForgetPlan(dir string) error {
 	e, err := env.System()
 	if err != nil {

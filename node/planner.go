@@ -17,28 +17,37 @@ import (
 
 const (
 	planEvery = time.Second
-	planSoon  = 200 * time.Millisecond // while something moves, of which only so much may at one time
-	proven    = 5 * time.Second        // a node is seen alive for so long before it gets replicas that are missing
-	seasoned  = 30 * time.Second       // and for so long before it gets some that others could keep
-	steady    = 2 * time.Minute        // and for so long, or half of Config.ReplaceAfter, before it gets one beside a shard's only one, and before it is forgotten that it was away
+	// The planning interval while replicas are moving, since only a few may move at a time.
+	planSoon = 200 * time.Millisecond
+	proven   = 5 * time.Second // A node must be alive this long before it gets replicas that are missing.
+	// A node must be alive this long before it gets replicas that other nodes could keep.
+	seasoned = 30 * time.Second
+	// A node must be alive this long, or half of Config.ReplaceAfter if that is shorter, before it
+	// gets a replica next to a shard's only one, and before its earlier absence is forgotten.
+	steady = 2 * time.Minute
 
-	mostPatience = 30 * 24 * time.Hour // with a new replica that has yet to catch up; Config.ReplaceAfter, the least, may be as long
+	// The longest time that a new replica gets to catch up. Config.ReplaceAfter, which is the
+	// shortest, may be just as long.
+	mostPatience = 30 * 24 * time.Hour
 )
 
-// planner is the owner of the system shard deciding where the replicas of all shards are to be. What it writes is applied only while it owns.
+// planner decides where the replicas of all shards belong. It runs on the owner of the system
+// shard, and its writes are fenced by that ownership.
 type planner struct {
 	o *ownership
 
-	turn    chan struct{}                    // holds an element while somebody looks; guards the fields below
-	since   map[string]time.Duration         // when a node was first seen alive, without a gap since
-	absent  map[string]absence               // of nodes with replicas, as far as this planner saw them
-	settled map[int]uint64                   // by shard: the generation of the layout that its members agree with
-	changes map[int]*underWay                // by shard: the last layout that was seen
-	slow    map[int]map[string]time.Duration // by shard: nodes on which a new replica did not catch up in time, and until when that counts
-	silent  map[int]int                      // by shard: looks in a row at which no owner answered
+	turn    chan struct{}            // semaphore held during a survey; guards the fields below
+	since   map[string]time.Duration // since when each node has been continuously alive
+	absent  map[string]absence       // absences of nodes with replicas, as this planner saw them
+	settled map[int]uint64           // by shard, the layout generation that its membership matches
+	changes map[int]*underWay        // by shard, the last layout seen
+	// By shard, the nodes on which a new replica did not catch up in time, and until when that
+	// counts.
+	slow   map[int]map[string]time.Duration
+	silent map[int]int // by shard, consecutive surveys in which no owner answered
 }
 
-// absence is since when a node is away, and for how long it was away shortly before.
+// absence records since when a node has been away, and how long it was away shortly before.
 type absence struct{ since, before time.Duration }
 
 func (p *planner) init(o *ownership) {
@@ -46,7 +55,8 @@ func (p *planner) init(o *ownership) {
 	p.slow, p.absent, p.silent = map[int]map[string]time.Duration{}, map[string]absence{}, map[int]int{}
 }
 
-// loop plans, if this is the ownership of the system shard.
+// loop plans periodically until ctx ends. It returns at once unless the owned shard is the system
+// shard.
 func (p *planner) loop(ctx context.Context) {
 	if p.o.l.g.id != 0 {
 		return
@@ -59,7 +69,8 @@ func (p *planner) loop(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		// Asking shards without an owner takes an attempt, and there must be time left for what is to be written.
+		// Querying a shard without an owner takes a whole attempt timeout, and time must remain for
+		// the writes.
 		actx, cancel := context.WithTimeout(ctx, max(p.o.l.g.n.c.RequestTimeout, 4*p.o.l.g.n.attemptTime()))
 		moving, err := p.plan(actx)
 		if err != nil && ctx.Err() == nil {
@@ -74,7 +85,8 @@ func (p *planner) loop(ctx context.Context) {
 	}
 }
 
-// plan looks at the cluster once, and writes what is to change. It says whether anything moves.
+// plan surveys the cluster once and writes the layouts that should change. It reports whether any
+// replica is moving.
 func (p *planner) plan(ctx context.Context) (moving bool, err error) {
 	in, m, said, err := p.look(ctx)
 	if err != nil {
@@ -93,7 +105,8 @@ func (p *planner) plan(ctx context.Context) (moving bool, err error) {
 	return moving, nil
 }
 
-// look is what there is to decide on, and what the owners said of the shards: nil where none did.
+// look surveys the cluster. It returns the input for placement, the shard map, and each shard
+// owner's report, which is nil if no owner answered.
 func (p *planner) look(ctx context.Context) (in place.Input, m *shardMap, said []*wire.Identity, err error) {
 	select {
 	case p.turn <- struct{}{}:
@@ -122,19 +135,26 @@ func (p *planner) look(ctx context.Context) (in place.Input, m *shardMap, said [
 	for _, x := range in.Nodes {
 		gone[x.ID] = gone[x.ID] || x.State == place.Gone
 	}
-	for i := range in.Shards { // a change that waits for a node that is gone, or that an operator gave up, would never end
+	// A change that waits for a node that is gone, or that an operator removed, would never finish.
+	for i := range in.Shards {
 		if s := &in.Shards[i]; s.Busy && slices.ContainsFunc(s.Nodes, func(id string) bool { return gone[id] }) {
-			s.Busy, s.Stuck = said[i] == nil, true // without an owner nothing can be changed, but others must not wait for that
+			// A shard without an owner cannot be changed, but it must not block other shards.
+			s.Busy, s.Stuck = said[i] == nil, true
 		}
 	}
 	return in, m, said, nil
 }
 
-// patientLook is which of the looks at a shard without an owner waits for it as long as the first: about one a minute, for owners that take long to answer.
+// patientLook is the number of surveys after which a shard without an owner gets the full timeout
+// again. That is about once a minute, for the sake of owners that answer slowly.
 const patientLook = 60
 
-// askUnsettled asks the owners of shards whose members are not known to be those of their layouts, all at once: one without an owner holds up no other. It
-// returns what they say, by shard, nil where none does. Who was silent before has less time: whoever asks for the plan waits for an attempt's time only, and others wait behind this look.
+// askUnsettled queries the owners of the shards whose membership is not known to match their
+// layout. It returns their reports by shard, with nil where no owner answered.
+//
+// The queries run concurrently, so a shard without an owner delays no other. A shard that did not
+// answer last time gets a shorter timeout, because callers of Plan queue behind this survey and
+// wait for only one attempt timeout.
 func (p *planner) askUnsettled(ctx context.Context, m *shardMap) []*wire.Identity {
 	var asked sync.WaitGroup
 	said := make([]*wire.Identity, len(m.layouts))
@@ -147,7 +167,7 @@ func (p *planner) askUnsettled(ctx context.Context, m *shardMap) []*wire.Identit
 		if p.silent[s]%patientLook != 0 {
 			limit /= 6
 		}
-		asked.Go(func() { // stops when answered, or after limit, or with ctx
+		asked.Go(func() { // Stops when answered, after the timeout, or when ctx ends.
 			ctx, cancel := context.WithTimeout(ctx, limit)
 			defer cancel()
 			if id, err := p.o.l.g.n.group(s).identify(ctx, 0); err == nil {
@@ -165,7 +185,9 @@ func (p *planner) askUnsettled(ctx context.Context, m *shardMap) []*wire.Identit
 	return said
 }
 
-// known are the nodes with replicas and those that gossip sees, by what they and the map say of them; and those that are alive. Those that vote may be there only until others can.
+// known returns the nodes that have replicas or that gossip sees, as gossip and the shard map
+// describe them, and the set of those that are alive. A node that only votes may be included just
+// until other replicas can vote.
 func (p *planner) known(m *shardMap, used, votes map[string]bool) (all map[string]place.Node, alive map[string]bool) {
 	n := p.o.l.g.n
 	all, alive = map[string]place.Node{}, map[string]bool{}
@@ -173,18 +195,19 @@ func (p *planner) known(m *shardMap, used, votes map[string]bool) (all map[strin
 		all[id] = place.Node{ID: id, Weight: 1, State: place.Away}
 	}
 	cl := n.cluster.Load()
-	format := max(p.o.l.machine.Load().Version(), n.commonFormat(cl)) // which the shards are raised to, or will be in a moment
+	// The version that the shards are at or will soon be raised to.
+	format := max(p.o.l.machine.Load().Version(), n.commonFormat(cl))
 	for _, x := range n.net.gossip.Members() {
 		unfit := x.NoReplicas || !used[x.ID] && x.MaxVersion < format
 		if x.Cluster != cl.plan.GetCluster() || unfit && !used[x.ID] && !votes[x.ID] {
 			continue
 		}
-		alive[x.ID] = x.State <= membership.Suspect && !x.Stalled // who hangs is as good as away
+		alive[x.ID] = x.State <= membership.Suspect && !x.Stalled // A stalled node counts as away.
 		state := place.Away
 		switch {
 		case m.removed[x.ID] && alive[x.ID]:
-			state = place.Leaving // until it ends it helps to move its replicas
-		case x.Drains && (x.State == membership.Left || x.Stalled): // for good
+			state = place.Leaving // Until it stops, the node helps to move its replicas.
+		case x.Drains && (x.State == membership.Left || x.Stalled): // The node has left permanently.
 			state = place.Gone
 		case x.Drains || unfit:
 			state = place.Leaving
@@ -200,7 +223,8 @@ func (p *planner) known(m *shardMap, used, votes map[string]bool) (all map[strin
 	return all, alive
 }
 
-// nodes are those that have replicas or may have some, and how they are. It keeps the records of those that are away.
+// nodes returns the nodes that have or may get replicas, with their states. It also maintains the
+// shard map's records of absent nodes.
 func (p *planner) nodes(ctx context.Context, m *shardMap, shards []place.Shard) ([]place.Node, error) {
 	n := p.o.l.g.n
 	used, votes := map[string]bool{}, map[string]bool{}
@@ -236,7 +260,7 @@ func (p *planner) nodes(ctx context.Context, m *shardMap, shards []place.Shard) 
 			if m.away[id] {
 				err = p.forget(ctx, id)
 			}
-		case !used[id] && !seen: // it is gone
+		case !used[id] && !seen: // The node is gone.
 			delete(all, id)
 			continue
 		case seen || x.State == place.Gone:
@@ -253,7 +277,7 @@ func (p *planner) nodes(ctx context.Context, m *shardMap, shards []place.Shard) 
 		all[id] = x
 	}
 	for id := range m.away {
-		if !used[id] { // it was replaced everywhere
+		if !used[id] { // All of the node's replicas have been replaced.
 			if err := p.forget(ctx, id); err != nil {
 				return nil, err
 			}
@@ -262,8 +286,9 @@ func (p *planner) nodes(ctx context.Context, m *shardMap, shards []place.Shard) 
 	return slices.Collect(maps.Values(all)), nil
 }
 
-// young is for how long a node counts as new. It is longer while some shard has a single replica that votes: two others beside it are the majority, and take it along when
-// they go. Many a process that cannot live does so for a minute, such as one that fails its liveness probe.
+// young returns how long a node counts as new. The period is longer while some shard has a single
+// voter, because two new replicas next to it form a majority, and the shard loses quorum if they
+// fail. Many doomed processes, such as those that fail their liveness probe, survive for a minute.
 func (p *planner) young(shards []place.Shard) time.Duration {
 	n := p.o.l.g.n
 	lone := func(s place.Shard) bool { return len(s.Nodes) == 1 || len(s.Voters) == 1 }
@@ -273,7 +298,8 @@ func (p *planner) young(shards []place.Shard) time.Duration {
 	return max(seasoned, min(steady, n.c.ReplaceAfter/2))
 }
 
-// age is for how long a node's present process is known here. The planner may have begun a moment ago.
+// age returns how long this node has known the current process of the given node. That may be
+// longer than the planner has been running.
 func (p *planner) age(id string) time.Duration {
 	n := p.o.l.g.n
 	if id == n.ID() {
@@ -282,11 +308,15 @@ func (p *planner) age(id string) time.Duration {
 	return n.net.gossip.Age(id)
 }
 
-// records is the map, for writing as the owner.
+// records returns a view of the system shard whose writes are fenced by the planner's ownership.
 func (p *planner) records() *Shard { return p.o.l.g.n.system().Guarded(Ownership{p.o}) }
 
-// miss notes that a node with replicas is away from now on. What it was away shortly before is part of what it is waited for: a process that crashes again and again
-// would have its replicas for ever, and they would be here for seconds. It always gets the time of a restart, and no more if its directory is lost when it ends.
+// miss records that a node with replicas is away from now on.
+//
+// A recent earlier absence is deducted from the time that the planner waits for the node. Otherwise
+// a crash-looping process would keep its replicas forever, although they are available only for
+// seconds. The node always gets enough time for a restart, and no more than that if it is
+// ephemeral.
 func (p *planner) miss(ctx context.Context, id string, before time.Duration) error {
 	n := p.o.l.g.n
 	wait := min(seasoned, n.c.ReplaceAfter)
@@ -300,7 +330,8 @@ func (p *planner) miss(ctx context.Context, id string, before time.Duration) err
 	return err
 }
 
-// returned notes that a node is back, and for how long it was away. It does so at once, since the node may soon be the one that plans.
+// returned records that a node is back and how long it was away. The record is written at once,
+// because that node may soon become the planner.
 func (p *planner) returned(ctx context.Context, id string, away time.Duration) error {
 	_, err := p.records().Put(ctx, backPrefix+id, []byte(away.String()), &PutOptions{TTL: min(steady, p.o.l.g.n.c.ReplaceAfter/2)})
 	if err == nil {
@@ -309,13 +340,13 @@ func (p *planner) returned(ctx context.Context, id string, away time.Duration) e
 	return err
 }
 
-// forget notes that a node is no longer away.
+// forget deletes the records that mark a node as away.
 func (p *planner) forget(ctx context.Context, id string) error {
 	_, err := p.records().Txn(ctx, Txn{Then: []Op{DeleteOp(awayPrefix + id), DeleteOp(briefPrefix + id), DeleteOp(waitPrefix + id)}})
 	return err
 }
 
-// write lays a shard out anew, if nobody did since.
+// write stores a new layout for a shard, unless the layout has changed since it was read.
 func (p *planner) write(ctx context.Context, m place.Move, now *shardMap, said *wire.Identity) error {
 	set := nextSet(now.layouts[m.Shard], m.Nodes, said)
 	b, err := proto.Marshal(set)
@@ -324,7 +355,7 @@ func (p *planner) write(ctx context.Context, m place.Move, now *shardMap, said *
 	}
 	if _, err := p.records().CompareAndSwap(ctx, layoutKey(uint64(m.Shard)), now.mods[m.Shard], b, nil); err != nil {
 		if errors.Is(err, ErrUnknown) || errors.Is(err, ErrConflict) {
-			return nil // the next look tells
+			return nil // The next survey shows the outcome.
 		}
 		return err
 	}

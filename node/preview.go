@@ -9,8 +9,9 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// preview are the moves under way, all that would come next if nothing else changed, and what waits for another node. nil: it is not known, as while a new planner
-// has yet to see who is here.
+// preview returns the moves in progress, all moves that would follow if nothing else changed, and
+// those that are waiting for another node. It returns nil if the answer is unknown, as when a new
+// planner has not yet seen which nodes are alive.
 func (p *planner) preview(ctx context.Context) *wire.Moves {
 	if p.o.l.now()-p.o.since < proven+2*planEvery {
 		return nil
@@ -33,17 +34,20 @@ func (p *planner) preview(ctx context.Context) *wire.Moves {
 	out.Moves = append(out.Moves, stranded(in, moves)...)
 	for _, m := range out.Moves {
 		shard := in.Shards[m.GetShard()]
-		if len(shard.Voters) > 0 { // its owner has just said who they are
+		// The shard's owner has just reported the voters, so there is a quorum.
+		if len(shard.Voters) > 0 {
 			continue
 		}
-		if why := p.o.l.g.n.minority(m.GetShard(), shard.Nodes); why != "" { // nothing moves there, whatever is due
+		// Without a quorum nothing moves, whatever is due.
+		if why := p.o.l.g.n.minority(m.GetShard(), shard.Nodes); why != "" {
 			m.From, m.To, m.Why, m.Busy = shard.Nodes, nil, why, false
 		}
 	}
 	return out
 }
 
-// minority says that a shard cannot be changed, since too few of the nodes with a replica that votes are alive; "" if there are enough, or none is known.
+// minority returns a message if a shard cannot be changed because too few of its voters' nodes are
+// alive. It returns "" if there is a quorum or no voter is known.
 func (n *Node) minority(shard uint32, voters []string) string {
 	up := 0
 	for _, id := range voters {
@@ -57,7 +61,8 @@ func (n *Node) minority(shard uint32, voters []string) string {
 	return fmt.Sprintf("shard %d has no majority: start the nodes that have its replicas", shard)
 }
 
-// nextMoves are the moves that would be made now, and the growth of shards with a single replica that only waits until new nodes have been here for a while.
+// nextMoves returns the moves that would be made now. It adds the growth of single-replica shards
+// that is only waiting for new nodes to be alive long enough.
 func nextMoves(in place.Input) []place.Move {
 	moves := place.Next(in)
 	in.Nodes = slices.Clone(in.Nodes)
@@ -76,7 +81,8 @@ func hasMove(moves []place.Move, shard int) bool {
 	return slices.ContainsFunc(moves, func(m place.Move) bool { return m.Shard == shard })
 }
 
-// stranded are the shards with a replica that is lost, or is to go, for which there is no move, as while a new node was seen for a moment only.
+// stranded returns the shards that have a lost or leaving replica but no move to replace it, as
+// when a new node has only just appeared.
 func stranded(in place.Input, moves []place.Move) (all []*wire.Move) {
 	lost := map[string]string{}
 	for _, x := range in.Nodes {

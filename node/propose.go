@@ -12,27 +12,29 @@ import (
 	"github.com/oarlock/oarlock/node/internal/raft"
 )
 
-// What may become of an operation that was given to an owner.
+// Errors of an operation that was submitted to an owner.
 var (
-	errNotOwner = errors.New("not the owner")   // nothing was done
-	errMaybe    = errors.New("may be done yet") // proposed, and not known what came of it
+	errNotOwner = errors.New("not the owner")   // the operation was not applied
+	errMaybe    = errors.New("may be done yet") // proposed, with an unknown outcome
 )
 
-// queuedOp is an operation on its way into the log.
+// queuedOp is an operation that is queued for the Raft log.
 type queuedOp struct {
 	op *fsmpb.Op
 	*receipt
 }
 
-// A receipt is how a queued operation is answered. Once its caller has the answer it may serve for another.
+// receipt delivers the outcome of a queued operation. It may be reused once the caller has the
+// outcome.
 type receipt struct {
-	done  chan opOutcome // buffered: the commit loop never waits for a caller
+	done  chan opOutcome // buffered, so that the commit loop never waits for a caller
 	state atomic.Int32
 }
 
 func newReceipt() *receipt { return &receipt{done: make(chan opOutcome, 1)} }
 
-// States of a queued operation: it waits until it is taken for an entry or its caller gives it up, whichever comes first.
+// States of a queued operation. An operation waits until it is taken for an entry or abandoned by
+// its caller, whichever comes first.
 const (
 	opWaits int32 = iota
 	opTaken
@@ -44,8 +46,9 @@ type opOutcome struct {
 	err    error
 }
 
-// submit has op committed under this ownership. The error is errNotOwner: nothing was done and nothing will be; errMaybe: an
-// entry with it was proposed; or wraps errMaybe and the cause of ctx.
+// submit commits op under this ownership. The not-owner error means that op was not applied and
+// never will be. The unknown-outcome error means that an entry with op was proposed. If ctx ends
+// first, the error also wraps its cause.
 func (o *ownership) submit(ctx context.Context, op *fsmpb.Op) (*fsmpb.Result, error) {
 	if o.leaving.Load() || !o.good() {
 		return nil, errNotOwner
@@ -53,7 +56,8 @@ func (o *ownership) submit(ctx context.Context, op *fsmpb.Op) (*fsmpb.Result, er
 	return o.enqueue(ctx, nil, op)
 }
 
-// enqueue is submit whatever the lease. over may be nil: see wait.
+// enqueue queues op and waits for its outcome, without checking the lease. It gives up when ctx
+// ends or the channel, which may be nil, is closed.
 func (o *ownership) enqueue(ctx context.Context, over <-chan struct{}, op *fsmpb.Op) (*fsmpb.Result, error) {
 	q := o.offer(op)
 	if r, ok := o.queue.brief.await(ctx, o.ctx, q); ok {
@@ -63,8 +67,9 @@ func (o *ownership) enqueue(ctx context.Context, over <-chan struct{}, op *fsmpb
 	return q.wait(ctx, over)
 }
 
-// offer puts op into the queue, or answers it at once. What some replica does not understand, such as what a caller with a newer binary
-// asks for, is refused here: in the log it would end that replica's node, at each start again.
+// offer queues op or rejects it at once. It rejects an operation that some replica does not
+// understand, such as one from a caller with a newer binary. In the log, that operation would fail
+// the replica's node at every start.
 func (o *ownership) offer(op *fsmpb.Op) queuedOp {
 	q := queuedOp{op, o.queue.receipts.Get().(*receipt)}
 	q.state.Store(opWaits)
@@ -78,11 +83,12 @@ func (o *ownership) offer(op *fsmpb.Op) queuedOp {
 
 func newQueued(op *fsmpb.Op) queuedOp { return queuedOp{op, newReceipt()} }
 
-// wait returns what became of an operation that is in the queue, or gives it up when ctx ends or over, which may be nil, is closed. One that is
-// given up before it was taken is not done.
+// wait returns the outcome of a queued operation. It abandons the operation when ctx ends or the
+// channel, which may be nil, is closed. An operation that is abandoned before it was taken for an
+// entry is never applied.
 func (q queuedOp) wait(ctx context.Context, over <-chan struct{}) (*fsmpb.Result, error) {
 	select {
-	case r := <-q.done: // as for most of a batch
+	case r := <-q.done: // This is the usual case for most operations of a batch.
 		return r.result, r.err
 	default:
 	}
@@ -94,7 +100,7 @@ func (q queuedOp) wait(ctx context.Context, over <-chan struct{}) (*fsmpb.Result
 		return r.result, r.err
 	case <-over:
 		select {
-		case r := <-q.done: // before that
+		case r := <-q.done: // Prefer an outcome that arrived first.
 			return r.result, r.err
 		default:
 		}
@@ -113,7 +119,8 @@ func (q queuedOp) wait(ctx context.Context, over <-chan struct{}) (*fsmpb.Result
 	return nil, errors.Join(errMaybe, cause)
 }
 
-// commitLoop proposes what was gathered, one entry at a time, until the ownership ends, which answers the rest.
+// commitLoop proposes the queued operations, one entry at a time, until the ownership ends. Ending
+// the ownership answers the operations that remain.
 func (o *ownership) commitLoop(ctx context.Context) {
 	for {
 		select {
@@ -130,8 +137,11 @@ func (o *ownership) commitLoop(ctx context.Context) {
 	}
 }
 
-// awaitRoom returns how many of callers' operations are to go into the next entry, and the room on the network that it has taken for them. Until there is as much it commits what
-// cannot wait for that, the owner's own operations and those that open sessions, and a hand-over can have the turn.
+// awaitRoom reserves replication capacity for the next entry. It returns the number of callers'
+// operations in that entry and the bytes reserved for them.
+//
+// While it waits for capacity, it commits what cannot wait: the owner's own operations and those
+// that open sessions. A handover can also commit in the meantime.
 func (o *ownership) awaitRoom(ctx context.Context) (n int, room int64) {
 	large := o.l.g.n.net.large
 	n, size := o.queue.fits()
@@ -139,7 +149,8 @@ func (o *ownership) awaitRoom(ctx context.Context) (n int, room int64) {
 		return n, room
 	}
 	got := make(chan error, 1)
-	go func() { got <- large.Acquire(ctx, FullEntry) }() // stops when there is room, or with ctx; awaitRoom waits for it
+	// Stops when there is capacity or ctx ends. This function waits for it.
+	go func() { got <- large.Acquire(ctx, fullEntry) }()
 	for {
 		o.commitQueued(ctx, 0)
 		select {
@@ -148,15 +159,17 @@ func (o *ownership) awaitRoom(ctx context.Context) (n int, room int64) {
 			if err != nil {
 				return 0, 0
 			}
-			n, size = o.queue.fits() // others have come, and callers who gave up have asked again
+			// Meanwhile more operations have arrived, and callers that gave up have retried.
+			n, size = o.queue.fits()
 			room = o.l.roomFor(size)
-			large.Release(FullEntry - room)
+			large.Release(fullEntry - room)
 			return n, room
 		}
 	}
 }
 
-// commitQueued commits an entry with the first n of callers' operations, once it has the turn.
+// commitQueued waits until no other entry is being committed, and then commits an entry with the
+// first n callers' operations.
 func (o *ownership) commitQueued(ctx context.Context, n int) (next turnout) {
 	select {
 	case o.turn <- struct{}{}:
@@ -174,8 +187,11 @@ func (o *ownership) commitQueued(ctx context.Context, n int) (next turnout) {
 	return next
 }
 
-// commit proposes one entry and answers its operations. The entry's application confirms the lease, from before this attempt was
-// proposed, if this node still leads afterwards: a follower's proposal is forwarded and applied too.
+// commit proposes one entry and answers its operations.
+//
+// Applying the entry confirms the lease as of the time before this attempt was proposed, but only
+// if this node is still the leader afterwards. The check is needed because a follower's proposal is
+// forwarded and applied too.
 func (o *ownership) commit(ctx context.Context, ops []queuedOp) (next turnout) {
 	batch := &fsmpb.Batch{Stamp: uint64(o.token), At: o.l.g.n.env.Date().UnixNano(), Ops: make([]*fsmpb.Op, len(ops))}
 	for i := range ops {
@@ -195,7 +211,7 @@ func (o *ownership) commit(ctx context.Context, ops []queuedOp) (next turnout) {
 		}
 		answer(ops, func(int) opOutcome { return out })
 	case errors.Is(a.Err, fsm.ErrStale):
-		// Another claim is in the log: this token is over.
+		// Another claim is in the log, so this token has ended.
 		answer(ops, func(int) opOutcome { return opOutcome{err: errNotOwner} })
 		o.end(ErrLost)
 	case a.Err != nil || len(a.Results) != len(ops):
@@ -210,7 +226,8 @@ func (o *ownership) commit(ctx context.Context, ops []queuedOp) (next turnout) {
 		o.noteWaiters(ops, a.Results)
 		next.others = o.queue.callers()
 		answer(ops, func(i int) opOutcome {
-			if concerns(ops[i].op) == 0 && a.Results[i].GetStatus() != fsmpb.Result_QUEUED { // who waits for a lock writes nothing meanwhile
+			// A caller that waits for a lock writes nothing meanwhile.
+			if concerns(ops[i].op) == 0 && a.Results[i].GetStatus() != fsmpb.Result_QUEUED {
 				next.answered++
 			}
 			return opOutcome{result: a.Results[i]}
@@ -219,7 +236,8 @@ func (o *ownership) commit(ctx context.Context, ops []queuedOp) (next turnout) {
 	return next
 }
 
-// noteWaiters remembers since when operations wait in queues, and which grants are told of now.
+// noteWaiters records since when operations have been waiting for locks, and which grants are now
+// being reported to their holders.
 func (o *ownership) noteWaiters(ops []queuedOp, results []*fsmpb.Result) {
 	for i, r := range results {
 		op := ops[i].op
@@ -227,10 +245,12 @@ func (o *ownership) noteWaiters(ops []queuedOp, results []*fsmpb.Result) {
 		case op.GetLock() != nil && r.GetStatus() == fsmpb.Result_QUEUED:
 			k := waitKey{fsm.Token(op.GetSession()), op.GetSeq()}
 			o.ages.note(k, false, o.l.now())
-			if now, ok := o.l.machine.Load().Result(k.session, k.seq); ok && now.GetStatus() == fsmpb.Result_DONE { // the job was completed by the same entry
+			// The same entry completed the job.
+			if now, ok := o.l.machine.Load().Result(k.session, k.seq); ok && now.GetStatus() == fsmpb.Result_DONE {
 				o.ages.forget(k)
 			}
-		case op.GetLock().GetGrace() > 0 && r.GetStatus() == fsmpb.Result_OK: // maybe to one that waited, whose answers were lost
+		case op.GetLock().GetGrace() > 0 && r.GetStatus() == fsmpb.Result_OK:
+			// The grant may go to a waiter whose earlier replies were lost.
 			o.ages.hear(waitKey{fsm.Token(op.GetSession()), op.GetSeq()}, o.l.now())
 		case op.GetCancelLock() != nil:
 			o.ages.forget(waitKey{fsm.Token(op.GetSession()), op.GetCancelLock().GetSeq()})
@@ -238,7 +258,7 @@ func (o *ownership) noteWaiters(ops []queuedOp, results []*fsmpb.Result) {
 	}
 }
 
-// pause keeps a leader that drops proposals from being asked again at once.
+// pause waits briefly, so that a leader that is dropping proposals is not retried at once.
 func (o *ownership) pause(ctx context.Context) {
 	t := time.NewTimer(min(raft.Tick(o.l.g.n.c.ElectionTimeout)/2, 25*time.Millisecond))
 	defer t.Stop()
@@ -254,24 +274,30 @@ func answer(ops []queuedOp, f func(i int) opOutcome) {
 	}
 }
 
-// Entries with largeEntry bytes of callers' operations or more, of all shards that a node owns, are on their way to the other replicas only up to largeOnTheWay bytes at a time. They go over one connection to each
-// node, with the heartbeats of all shards behind them: where the network is slow, as many as there are shards would have all leases of the node lapse at once.
+// Limits on the replication of large entries. An entry is large if its callers' operations reach
+// the size below. Across all shards that a node owns, only about two full entries' worth of large
+// entries are in flight at a time.
+//
+// Entries share one connection to each node with the heartbeats of all shards. On a slow network,
+// one large entry per shard would make all of the node's leases expire at once.
 const (
 	largeEntry    = 64 << 10
-	FullEntry     = maxGatherBytes + largeEntry // with what it has beside callers' operations
-	largeOnTheWay = 2 * FullEntry
+	fullEntry     = maxGatherBytes + largeEntry // including everything besides the callers' operations
+	largeOnTheWay = 2 * fullEntry
 )
 
-// roomFor is what an entry takes of largeOnTheWay, by the size of callers' operations in it. One of a shard whose last entry came to nothing though the lease held takes
-// nothing: its replicas have to catch up, which may take minutes, and it would hold up all other shards.
+// roomFor returns the replication capacity that an entry needs, given the size of its callers'
+// operations. An entry needs none if the shard's last proposal had an unknown outcome although the
+// lease held. The replicas of that shard must catch up, which may take minutes, and its entry would
+// block all other shards.
 func (l *local) roomFor(size int) int64 {
 	if size < largeEntry || l.stuck.Load() {
 		return 0
 	}
-	return int64(min(size, FullEntry))
+	return int64(min(size, fullEntry))
 }
 
-// append has an entry committed and applied here.
+// append proposes an entry and waits until it is committed and applied locally.
 func (l *local) append(ctx context.Context, entry []byte) (err error) {
 	n := l.g.n
 	defer func() { l.stuck.Store(errors.Is(err, raft.ErrOutcomeUnknown) && ctx.Err() == nil) }()
@@ -282,7 +308,7 @@ func (l *local) append(ctx context.Context, entry []byte) (err error) {
 	return next()
 }
 
-// read has everything applied here that was committed before.
+// read waits until everything that was committed before the call is applied locally.
 func (l *local) read(ctx context.Context) error {
 	n := l.g.n
 	next := func() error { return n.disk.host.Read(ctx, l.g.id, n.c.ElectionTimeout/2) }

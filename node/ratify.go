@@ -10,8 +10,9 @@ import (
 	"github.com/oarlock/oarlock/transport/rpc"
 )
 
-// complete asks the plan's nodes to store it. When all have, the cluster is founded. Every node that stored a plan asks, so
-// the proposer may die.
+// complete asks the plan's nodes to store it. Once all of them have, the cluster is bootstrapped.
+// Every node that has stored the plan does this, so the bootstrap survives the death of the
+// proposer.
 func (f *founding) complete(ctx context.Context, plan *wire.Plan) *wire.Plan {
 	type answer struct {
 		node  string
@@ -22,10 +23,11 @@ func (f *founding) complete(ctx context.Context, plan *wire.Plan) *wire.Plan {
 	actx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	for _, id := range others {
-		go func() { // stops when answered, or after a second; complete waits for it
+		go func() { // Stops when answered or after a second. This function waits for it.
 			reply := &wire.PlanReply{}
 			err := f.n.ask(actx, id, wire.MethodPlan, &wire.PlanRequest{Header: f.n.header(), Plan: plan}, reply)
-			if err != nil || reply.GetNode() != id { // another node has got the address
+			// A different UUID means that another node now has the address.
+			if err != nil || reply.GetNode() != id {
 				reply = nil
 			}
 			answers <- answer{id, reply}
@@ -58,7 +60,7 @@ func (f *founding) complete(ctx context.Context, plan *wire.Plan) *wire.Plan {
 	return nil
 }
 
-// drop forgets a plan that one of its nodes has durably refused: it can never be complete.
+// drop discards a plan that one of its nodes has durably refused. Such a plan can never complete.
 func (f *founding) drop(plan *wire.Plan) {
 	err := f.store(func(h *home) bool {
 		if h.id.Founded || h.plan.GetId() != plan.GetId() {
@@ -75,8 +77,9 @@ func (f *founding) drop(plan *wire.Plan) {
 	f.next = time.Now().Add(f.pause)
 }
 
-// answer is the reply to a request to store a plan. What it says is on disk. heard says that this node knows of a cluster: then it stores none,
-// and does not say that it never will.
+// answer serves a request to store a plan. Whatever the reply states is already on disk. If this
+// node knows of an existing cluster, as the second argument says, it does not store the plan but
+// does not refuse it permanently either.
 func (f *founding) answer(q *wire.PlanRequest, heard bool) (*wire.PlanReply, error) {
 	plan, held := q.GetPlan(), false
 	if checkPlan(plan) != nil {
@@ -115,7 +118,7 @@ func (f *founding) answer(q *wire.PlanRequest, heard bool) (*wire.PlanReply, err
 	return reply, nil
 }
 
-// describe is the plan of this node's cluster, if it belongs to one.
+// describe returns the plan of this node's cluster, if the node belongs to one.
 func (f *founding) describe(*wire.ClusterRequest) *wire.ClusterReply {
 	plan, founded := f.current()
 	if !founded {

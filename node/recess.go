@@ -6,16 +6,16 @@ import (
 	"time"
 )
 
-// forever is the end of the recess of a node that leaves.
+// forever is the end of claim suppression on a node that is leaving.
 const forever time.Duration = math.MaxInt64
 
-// recess keeps a node from claiming a shard that it hands over.
+// recess keeps a node from claiming a shard that it is handing over.
 type recess struct {
-	until   atomic.Int64 // since boot
-	handing atomic.Int32 // hand-overs under way
+	until   atomic.Int64 // end of the suppression, as time since boot
+	handing atomic.Int32 // number of handovers in progress
 }
 
-// begin lasts until the given time since boot, or longer if it does already.
+// begin suppresses claims until the given time since boot. It never shortens a suppression.
 func (r *recess) begin(until time.Duration) {
 	for {
 		was := r.until.Load()
@@ -25,7 +25,7 @@ func (r *recess) begin(until time.Duration) {
 	}
 }
 
-// end ends it, unless the node leaves.
+// end lifts the suppression, unless the node is leaving.
 func (r *recess) end() {
 	if was := r.until.Load(); was != int64(forever) {
 		r.until.CompareAndSwap(was, 0)
@@ -34,8 +34,9 @@ func (r *recess) end() {
 
 func (r *recess) on(now time.Duration) bool { return now < time.Duration(r.until.Load()) }
 
-// leaves says whether the node leaves.
+// leaves reports whether the node is leaving.
 func (r *recess) leaves() bool { return r.until.Load() == int64(forever) }
 
-// stray says whether the node leaves, and no hand-over is under way that would give the leadership away.
+// stray reports whether the node is leaving and no handover in progress will transfer the
+// leadership.
 func (r *recess) stray() bool { return r.leaves() && r.handing.Load() == 0 }

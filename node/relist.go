@@ -5,13 +5,13 @@ import (
 	"errors"
 )
 
-// known is what a reader knows of a record.
+// known is what the consumer of a watch knows about a record.
 type known struct {
-	mod   Revision // its last change
-	round int      // the last listing that had it, or after which it was changed
+	mod   Revision // revision of the record's last change
+	round int      // the last listing that contained the record or preceded its change
 }
 
-// note remembers what the reader knows, if it is needed.
+// note records an event that the consumer has seen, if relisting is enabled.
 func (w *watch) note(e Event) {
 	switch {
 	case w.told == nil:
@@ -22,11 +22,14 @@ func (w *watch) note(e Event) {
 	}
 }
 
-// list tells from a fresh listing what the reader does not know, and goes on from there. With Relist it takes another one when the reader was too slow for that.
+// list takes a fresh listing, yields what the consumer does not know yet, and continues the watch
+// from that revision. With Relist, it starts over if the consumer was so slow that the listing's
+// revision was compacted.
 func (w *watch) list(ctx context.Context) (more bool, err error) {
 	for {
 		more, err = w.listOnce(ctx)
-		if w.told == nil || ctx.Err() != nil || !errors.Is(err, ErrCompacted) { // ctx may have ended with that error of another watch
+		// The cause of ctx may be another watch's ErrCompacted.
+		if w.told == nil || ctx.Err() != nil || !errors.Is(err, ErrCompacted) {
 			return more, err
 		}
 	}
@@ -37,10 +40,11 @@ func (w *watch) listOnce(ctx context.Context) (more bool, err error) {
 	fresh.stale = 0
 	o := &ListOptions{}
 	if w.o.exact {
-		o.To = w.prefix + "\x00" // the next key that can be
+		o.To = w.prefix + "\x00" // the smallest key after this one
 	}
 	within := w.s.n.ampleTime()
-	if !w.begun && !w.s.system { // the caller waits to hear whether the watch begins; the node itself would only try again
+	// A user is waiting to learn whether the watch starts. The node's own watches would only retry.
+	if !w.begun && !w.s.system {
 		within = w.s.n.c.RequestTimeout
 	}
 	var l *Listing
@@ -50,7 +54,7 @@ func (w *watch) listOnce(ctx context.Context) (more bool, err error) {
 	w.begun, l.within = true, w.s.n.ampleTime()
 	w.round++
 	page := l.first
-	l.first = nil // the reader may take its time
+	l.first = nil // Do not retain the page; the consumer may be slow.
 	for {
 		for _, r := range page.GetRecords() {
 			if !w.tellListed(l.Revision, recordOf(r)) {
@@ -78,7 +82,8 @@ func (w *watch) listOnce(ctx context.Context) (more bool, err error) {
 	return w.yield(Event{Type: EventSynced, Revision: l.Revision}, nil), nil
 }
 
-// tellListed yields a record of a listing, if the reader does not know it. It says whether to go on.
+// tellListed yields a record of a listing, unless the consumer already knows it. It reports whether
+// to continue.
 func (w *watch) tellListed(at Revision, r Record) bool {
 	if w.told != nil {
 		k, ok := w.told[r.Key]
@@ -90,7 +95,8 @@ func (w *watch) tellListed(at Revision, r Record) bool {
 	return w.yield(Event{Type: EventPut, Revision: at, Record: r, More: true, Listed: true}, nil)
 }
 
-// patiently does something that needs the owner, again and again until there is one, or only once before the watch has begun.
+// patiently runs an operation that needs the shard's owner, retrying until there is one. Before the
+// watch has started, it tries only once.
 func (w *watch) patiently(ctx context.Context, do func() error) error {
 	for {
 		err := do()

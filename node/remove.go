@@ -13,15 +13,26 @@ import (
 )
 
 const (
-	removalLook  = time.Second // how often a removed node looks whether it may end
-	removalQuiet = 2 * proven  // nobody takes its replicas over for so long: then nobody will, since a new planner knows the nodes by then
+	removalLook = time.Second // how often a removed node checks whether it may stop
+	// If no node takes over the replicas for this long, none will, because even a new planner knows
+	// the nodes by then.
+	removalQuiet = 2 * proven
 )
 
-// Remove takes the node with the given UUID out of the cluster for good, also one that will never come back. Its replicas are made anew on other nodes at
-// once, as far as there are some, instead of after Config.ReplaceAfter; Plan tells what is left to do. If it runs, it first gives away what it can, and then
-// ends: its holds are lost, its calls end with ErrRemoved, Err says so, and the process lives. It does not end while a shard would have no majority without
-// it. A removed node is refused for ever: its machine comes back as a new node, with an empty directory. Nil: the removal is recorded. Errors: ErrNotFound if
-// no such node is known, and those of Put.
+// Remove permanently removes the node with the given UUID from the cluster. The node need not be
+// running. A nil error means that the removal is recorded; [Node.Plan] reports the moves that
+// remain.
+//
+// The node's replicas are re-replicated on other nodes at once, as far as nodes are available,
+// instead of after [Config.ReplaceAfter].
+//
+// If the node is running, it first hands over what it can and then stops. Its holds are lost, its
+// calls fail with [ErrRemoved], and [Node.Err] returns that error. Its process keeps running. The
+// node does not stop while a shard would lose quorum without it.
+//
+// A removed node can never rejoin. To reuse its machine, start a new node with an empty directory.
+//
+// Remove returns [ErrNotFound] if no such node is known. Other errors are those of [Shard.Put].
 func (n *Node) Remove(ctx context.Context, id string) error {
 	ctx, end, err := n.begin(ctx, true)
 	if err != nil {
@@ -42,7 +53,8 @@ func (n *Node) Remove(ctx context.Context, id string) error {
 	return nil
 }
 
-// followRemovals hears which nodes were removed, until ctx ends or it is this one. That one then ends.
+// followRemovals watches for removed nodes until ctx ends. If this node is removed, it stops the
+// node and returns.
 func (n *Node) followRemovals(ctx context.Context) {
 	cl := n.cluster.Load()
 	for ctx.Err() == nil {
@@ -64,8 +76,9 @@ func (n *Node) followRemovals(ctx context.Context) {
 	}
 }
 
-// departed says whether a node was removed and has not run for Config.ReplaceAfter: it never comes back. One that runs may be needed until its replicas are elsewhere, and may be
-// cut off for a while.
+// departed reports whether a node was removed and has been down for Config.ReplaceAfter, and so
+// will never return. A removed node that still runs may be needed until its replicas have moved,
+// and it may be partitioned for a while.
 func (n *Node) departed(cl *cluster, id string) bool {
 	x, removed := cl.removed.Load(id)
 	if !removed {
@@ -73,7 +86,8 @@ func (n *Node) departed(cl *cluster, id string) bool {
 	}
 	since, now := x.(*atomic.Int64), int64(n.env.Clock.Now())
 	m, known := n.net.gossip.Member(id)
-	if known && m.State <= membership.Suspect || !known && n.age() < proven { // this process may only not have heard of it yet
+	// A young process may simply not have heard of the node yet.
+	if known && m.State <= membership.Suspect || !known && n.age() < proven {
 		since.Store(0)
 		return false
 	}
@@ -81,10 +95,11 @@ func (n *Node) departed(cl *cluster, id string) bool {
 	return time.Duration(now-since.Load()) >= n.c.ReplaceAfter
 }
 
-// endRemoved ends this node, which was removed, as soon as the others can do without.
+// endRemoved stops this node, which has been removed, as soon as the cluster can do without it.
 func (n *Node) endRemoved(ctx context.Context) {
 	n.logAside(func() { n.log.Warn("removed from the cluster: ends when its replicas are elsewhere") })
-	moved, known, said := n.env.Clock.Now(), n.env.Clock.Now(), false // when something moved, or might have, and when that was known
+	// These track when a replica last moved or may have moved, and when the moves were last known.
+	moved, known, said := n.env.Clock.Now(), n.env.Clock.Now(), false
 	for len(n.replicasLeft(n.cluster.Load())) > 0 {
 		now := n.env.Clock.Now()
 		moves, err := n.moves(ctx)
@@ -94,7 +109,8 @@ func (n *Node) endRemoved(ctx context.Context) {
 		if err != nil || moves {
 			moved = now
 		}
-		stuck := now-known >= 2*removalQuiet // a new owner of the system shard takes less
+		// Electing a new owner of the system shard takes less time.
+		stuck := now-known >= 2*removalQuiet
 		if now-moved >= removalQuiet {
 			if !n.needed() {
 				break
@@ -121,7 +137,7 @@ func (n *Node) endRemoved(ctx context.Context) {
 	}
 }
 
-// moves says whether replicas are being moved off this node, or may be.
+// moves reports whether replicas are being moved off this node, or may be.
 func (n *Node) moves(ctx context.Context) (bool, error) {
 	moves, err := n.Plan(ctx)
 	return slices.ContainsFunc(moves, func(m Move) bool {
@@ -129,8 +145,8 @@ func (n *Node) moves(ctx context.Context) (bool, error) {
 	}), err
 }
 
-// needed says whether a shard with a replica here may have no majority without this node, and without others that are removed or away. It may where that
-// cannot be found out.
+// needed reports whether a shard with a local replica may lose quorum without this node, not
+// counting other nodes that are removed or away. It returns true if that cannot be determined.
 func (n *Node) needed() bool {
 	removed, err := n.removed()
 	if err != nil {
@@ -138,7 +154,8 @@ func (n *Node) needed() bool {
 	}
 	for _, g := range n.cluster.Load().groups {
 		if g.here() != nil && (g.replicaOn(n.ID()) == 0 || !n.asLaidOut(g)) {
-			return true // the group has it still, or not yet all that are to vote
+			// The Raft group still includes this replica, or does not yet have all of its voters.
+			return true
 		}
 		all := g.replicas()
 		stay := 0
@@ -155,7 +172,8 @@ func (n *Node) needed() bool {
 	return false
 }
 
-// keepsUp says whether a replica elsewhere follows its shard, of which gossip knows nothing.
+// keepsUp reports whether a replica on another node keeps up with its shard, which gossip cannot
+// tell.
 func (n *Node) keepsUp(g *group, r *wire.Replica) bool {
 	ctx, cancel := context.WithTimeout(n.life.ctx, n.c.ElectionTimeout)
 	defer cancel()
@@ -164,7 +182,8 @@ func (n *Node) keepsUp(g *group, r *wire.Replica) bool {
 	return err == nil && reply.GetOutcome() == wire.Outcome_DONE
 }
 
-// asLaidOut says whether the shard's members are those of the newest layout that this node has heard of, as the shard's owner knows.
+// asLaidOut reports whether, according to the shard's owner, the membership matches the newest
+// layout that this node knows.
 func (n *Node) asLaidOut(g *group) bool {
 	ctx, cancel := context.WithTimeout(n.life.ctx, n.attemptTime())
 	defer cancel()
@@ -172,7 +191,7 @@ func (n *Node) asLaidOut(g *group) bool {
 	return err == nil && id.GetLaidOut() == g.set.Load().GetGeneration()
 }
 
-// removed are the nodes that were removed, read from the owner of the system shard.
+// removed returns the removed nodes, as read from the owner of the system shard.
 func (n *Node) removed() (map[string]bool, error) {
 	ctx, cancel := context.WithTimeout(n.life.ctx, n.attemptTime())
 	defer cancel()

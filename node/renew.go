@@ -11,23 +11,25 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// maxRenewals is how many sessions one message renews.
+// maxRenewals is the largest number of sessions that one message renews.
 const maxRenewals = 4096
 
-// renewTick is how often a node looks for sessions to renew.
+// renewTick is how often a node checks for sessions to renew.
 const renewTick = 50 * time.Millisecond
 
-// renewPatience is how long a node has at least to answer a renewal before another one is asked, too.
+// renewPatience is the minimum time that a node gets to answer a renewal before another node is
+// asked as well.
 const renewPatience = 150 * time.Millisecond
 
-// renewer renews all sessions of a node: one message for each owner, with all its sessions there. When one of them is due, those that
-// would be soon go along, so that sessions that were opened at different times come to be renewed together.
+// renewer renews all sessions of a node, with one message per owner. When one session is due, the
+// sessions with the same owner that are nearly due are renewed with it. Sessions that were opened
+// at different times thus converge on one schedule.
 type renewer struct {
 	n *Node
 
 	mu       sync.Mutex // guards the fields below
 	sessions map[*session]struct{}
-	next     time.Duration // nothing is due before
+	next     time.Duration // no session is due before this time
 }
 
 func newRenewer(n *Node) *renewer {
@@ -48,7 +50,7 @@ func (r *renewer) remove(s *session) {
 	delete(r.sessions, s)
 }
 
-// loop sends renewals as they fall due, until ctx ends. A message that is not answered holds up no other.
+// loop sends renewals as they become due, until ctx ends. An unanswered message delays no other.
 func (r *renewer) loop(ctx context.Context) {
 	t := env.NewBeat(r.n.env.Clock, renewTick)
 	defer t.Stop()
@@ -61,27 +63,30 @@ func (r *renewer) loop(ctx context.Context) {
 		}
 		for to, due := range r.due(r.n.env.Clock.Now()) {
 			for some := range slices.Chunk(due, maxRenewals) {
-				r.n.life.tasks.spawn(func() { r.send(ctx, to, some) }) // stops when answered, or after an election timeout, or with ctx
+				// Stops when answered, after an election timeout, or when ctx ends.
+				r.n.life.tasks.spawn(func() { r.send(ctx, to, some) })
 			}
 		}
 	}
 }
 
-// askedNode is the node that is asked to renew, and whether it may pass the request on.
+// askedNode is the node that a renewal is sent to, and whether that node may relay it.
 type askedNode struct {
 	node  string
 	relay bool
-	of    *group // with relay: one message for each shard, since another shard's owner may hang, and hold up the answer
+	// Set when relaying. Each shard then gets its own message, because another shard's owner may
+	// hang and delay the reply.
+	of *group
 }
 
-// all are the sessions, none while nothing is due.
+// all returns all sessions, or nil if none is due.
 func (r *renewer) all(now time.Duration) []*session {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if now < r.next {
 		return nil
 	}
-	r.next = never // until it is known: add may lower it meanwhile
+	r.next = never // The caller computes the real time. A session added meanwhile may lower it.
 	all := make([]*session, 0, len(r.sessions))
 	for s := range r.sessions {
 		all = append(all, s)
@@ -89,17 +94,17 @@ func (r *renewer) all(now time.Duration) []*session {
 	return all
 }
 
-// due are the sessions to renew now, by the node that is asked.
+// due returns the sessions to renew now, grouped by target node.
 func (r *renewer) due(now time.Duration) map[askedNode][]*session {
 	all := r.all(now)
 	if len(all) == 0 {
 		return nil
 	}
 	targets := map[*group]askedNode{}
-	by := map[askedNode][]*session{} // all that may go
-	must := map[askedNode]bool{}     // one of them is due
+	by := map[askedNode][]*session{} // sessions that are due or nearly due
+	must := map[askedNode]bool{}     // targets with at least one session that is due
 	next := never
-	silent := map[*group][]string{} // who has not answered for a while, and may yet
+	silent := map[*group][]string{} // nodes whose replies are overdue but may still arrive
 	for _, s := range all {
 		if nodes := s.unanswered(now); len(nodes) > 0 {
 			silent[s.g] = append(silent[s.g], nodes...)
@@ -137,7 +142,8 @@ func (r *renewer) due(now time.Duration) map[askedNode][]*session {
 	return by
 }
 
-// send renews the sessions with the asked node. Their deadlines count from before it was sent.
+// send renews the sessions at the target node. Their new deadlines count from before the request
+// was sent.
 func (r *renewer) send(ctx context.Context, to askedNode, due []*session) {
 	ctx, cancel := context.WithTimeout(ctx, r.n.c.ElectionTimeout)
 	defer cancel()
@@ -153,7 +159,8 @@ func (r *renewer) send(ctx context.Context, to askedNode, due []*session) {
 	if err != nil || len(answers) != len(due) {
 		answers = slices.Repeat([]wire.RenewReply_Answer{wire.RenewReply_NOT_OWNER}, len(due))
 	}
-	served, missed := map[*group]string{}, map[*group]string{} // by shard: the hint, "" if there is none
+	// Owner hints by shard; "" if there is none.
+	served, missed := map[*group]string{}, map[*group]string{}
 	for i, s := range due {
 		s.answered(to.node)
 		hint := ""
@@ -182,7 +189,7 @@ func (r *renewer) send(ctx context.Context, to askedNode, due []*session) {
 	}
 }
 
-// renewAt asks a node, maybe this one, to renew sessions.
+// renewAt asks a node, which may be this one, to renew sessions.
 func (n *Node) renewAt(ctx context.Context, node string, q *wire.RenewRequest) (*wire.RenewReply, error) {
 	if node == n.ID() {
 		return n.renewHere(ctx, q), nil
@@ -193,7 +200,8 @@ func (n *Node) renewAt(ctx context.Context, node string, q *wire.RenewRequest) (
 	return reply, err
 }
 
-// renewHere renews sessions with the shards that this node owns, and passes the others on if it may.
+// renewHere renews the sessions of the shards that this node owns. It relays the others if the
+// request allows that.
 func (n *Node) renewHere(ctx context.Context, q *wire.RenewRequest) *wire.RenewReply {
 	refs := q.GetSessions()
 	reply := &wire.RenewReply{Answers: make([]wire.RenewReply_Answer, len(refs)), Hints: make([]string, len(refs))}
@@ -216,16 +224,18 @@ func (n *Node) renewHere(ctx context.Context, q *wire.RenewRequest) *wire.RenewR
 	}
 	var wg sync.WaitGroup
 	for shard, at := range byShard {
-		wg.Go(func() { n.renewOwned(ctx, n.group(int(shard)), refs, at, reply) }) // stops when its entry, if any, was applied or given up
+		// Stops when its entry, if any, has been applied or abandoned.
+		wg.Go(func() { n.renewOwned(ctx, n.group(int(shard)), refs, at, reply) })
 	}
 	for node, at := range elsewhere {
-		wg.Go(func() { n.renewRelayed(ctx, node, refs, at, reply) }) // stops when answered, or with ctx
+		// Stops when answered or when ctx ends.
+		wg.Go(func() { n.renewRelayed(ctx, node, refs, at, reply) })
 	}
 	wg.Wait()
 	return reply
 }
 
-// renewOwned renews the sessions refs[at...], all with g.
+// renewOwned renews the sessions at the given indexes of refs. All of them belong to the shard g.
 func (n *Node) renewOwned(ctx context.Context, g *group, refs []*wire.SessionRef, at []int, reply *wire.RenewReply) {
 	o := g.owned()
 	if o == nil {
@@ -243,7 +253,8 @@ func (n *Node) renewOwned(ctx context.Context, g *group, refs []*wire.SessionRef
 	}
 }
 
-// renewRelayed asks node for the sessions refs[at...]. What fails stays unanswered by it.
+// renewRelayed asks node to renew the sessions at the given indexes of refs. If that fails, their
+// answers in reply stay unchanged.
 func (n *Node) renewRelayed(ctx context.Context, node string, refs []*wire.SessionRef, at []int, reply *wire.RenewReply) {
 	q := &wire.RenewRequest{Sessions: make([]*wire.SessionRef, len(at))}
 	for k, i := range at {

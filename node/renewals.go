@@ -13,25 +13,32 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// Bounds of what is done at once, so that a shard with very many sessions stalls nothing: neither its log nor the renewals of others.
+// Limits on the work done at once, so that a shard with very many sessions stalls neither its log
+// nor other renewals.
 const (
-	maxLook     = 1024 // sessions looked at under the mutex
-	maxMany     = 256  // sessions that one operation renews, checkpoints or ends, and one entry opens: a millisecond or two of work for the state machine
-	maxReleased = 1024 // silences that a release records: it has to be applied within applyTime
+	maxLook = 1024 // sessions examined per acquisition of the mutex
+	// The number of sessions that one operation renews, checkpoints or ends, and that one entry
+	// opens. It takes the state machine a millisecond or two.
+	maxMany = 256
+	// The number of idle times that a release records. The release must be applied within its
+	// timeout.
+	maxReleased = 1024
 )
 
-// renewals are an owner's memory of the shard's sessions: when each was last renewed, and which must end. The state machine is never waited
-// for under the mutex: a disk that stalls must not keep renewals from being taken.
+// renewals is an owner's in-memory view of the shard's sessions: when each was last renewed and
+// which must expire. The mutex is never held while waiting for the state machine, because a stalled
+// disk must not block renewals.
 type renewals struct {
 	o *ownership
 
 	mu     sync.Mutex // guards the fields below
 	m      map[fsm.Token]*tracked
-	agenda agenda[*tracked] // all but those whose end was proposed
-	late   time.Duration    // by how much the loop was late in all
+	agenda agenda[*tracked] // all sessions except those whose expiry was proposed
+	late   time.Duration    // total time by which the expiry loop has run late
 }
 
-// tracked is a session, and how late the loop was in all when it was last renewed: its deadline is later by what came since.
+// tracked is a session, together with the expiry loop's total lateness at its last renewal.
+// Lateness that accrued since then postpones the session's deadline.
 type tracked struct {
 	timing
 	owner.Session
@@ -43,7 +50,7 @@ func (r *renewals) init(o *ownership) {
 	r.o, r.m = o, map[fsm.Token]*tracked{}
 }
 
-// adopt takes over the sessions that the claim found.
+// adopt starts tracking the sessions that existed at the claim.
 func (r *renewals) adopt(m *fsm.Machine, now time.Duration) {
 	var all []fsm.Session
 	m.Sessions(func(s fsm.Session) bool {
@@ -66,10 +73,11 @@ func (r *renewals) addLocked(s fsm.Session, now time.Duration) {
 	r.placeLocked(x)
 }
 
-// placeLocked enters a session into the agenda, or moves it: an earlier look than needed finds nothing to do.
+// placeLocked schedules or reschedules the session's next check. A check that comes too early is
+// harmless.
 func (r *renewals) placeLocked(x *tracked) { r.agenda.put(x, owner.NextLook(x.Session, r.late-x.late)) }
 
-// opened hears of a session made under this ownership.
+// opened starts tracking a session that was opened under this ownership.
 func (r *renewals) opened(m *fsm.Machine, id fsm.Token) {
 	s, ok := m.Session(id)
 	if !ok {
@@ -91,7 +99,7 @@ func (r *renewals) forget(id fsm.Token) {
 	}
 }
 
-// heardSince says whether the session is there and was renewed at that time or later.
+// heardSince reports whether the session exists and was renewed at or after the given time.
 func (r *renewals) heardSince(id fsm.Token, at time.Duration) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -99,10 +107,11 @@ func (r *renewals) heardSince(id fsm.Token, at time.Duration) bool {
 	return s != nil && s.Renewed >= at
 }
 
-// renew renews sessions, hot ones in memory, the others by entries, one after the other.
+// renew renews sessions. Hot sessions, which have a renewal under the current token in the log, are
+// renewed in memory. The others are renewed through the log, one entry after another.
 func (r *renewals) renew(ctx context.Context, ids []fsm.Token) []wire.RenewReply_Answer {
 	answers := make([]wire.RenewReply_Answer, len(ids))
-	var at []int // the ids that need the log
+	var at []int // indexes of the sessions that need the log
 	for from := 0; from < len(ids); from += maxLook {
 		to := min(from+maxLook, len(ids))
 		for _, i := range r.renewInMemory(ids[from:to], answers[from:to]) {
@@ -123,7 +132,8 @@ func (r *renewals) renew(ctx context.Context, ids []fsm.Token) []wire.RenewReply
 	return answers
 }
 
-// renewInMemory answers for those that it can, and returns the indexes of those that must be renewed through the log, which are marked.
+// renewInMemory answers the renewals that need no log entry. It marks the sessions that must be
+// renewed through the log and returns their indexes.
 func (r *renewals) renewInMemory(ids []fsm.Token, answers []wire.RenewReply_Answer) (logged []int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -158,8 +168,9 @@ func (r *renewals) renewInMemory(ids []fsm.Token, answers []wire.RenewReply_Answ
 	return logged
 }
 
-// renewLogged commits a renewal entry; nil: it is not known to be applied. It waits for the entry whatever becomes of the
-// caller, since until then no session in it may be ended.
+// renewLogged commits a renewal and reports for each session whether it exists. It returns nil if
+// the renewal is not known to be applied. It waits for the entry even if ctx ends, because none of
+// the sessions may expire until then.
 func (r *renewals) renewLogged(ctx context.Context, ids []uint64) []bool {
 	res, err := r.o.submit(context.WithoutCancel(ctx), &fsmpb.Op{Kind: &fsmpb.Op_Renew{Renew: &fsmpb.Renew{Ids: ids}}})
 	r.o.l.g.n.stats.sessions.logged.Add(1)
@@ -175,7 +186,7 @@ func (r *renewals) renewLogged(ctx context.Context, ids []uint64) []bool {
 		s.Renewing = false
 		if ok && res.GetExists()[k] {
 			s.Session, s.late = owner.AfterRenewal(s.Session, owner.InLog, now), r.late
-			r.placeLocked(s) // hot, it is to be looked at sooner
+			r.placeLocked(s) // The session is now hot, so its next check comes sooner.
 		}
 	}
 	if !ok {
@@ -184,24 +195,27 @@ func (r *renewals) renewLogged(ctx context.Context, ids []uint64) []bool {
 	return res.GetExists()
 }
 
-// silences are the checkpoints that a release carries, those of the longest silence if there are too many. One that is left out is ended
-// later, by no more than it has been silent here.
+// silences returns the idle-time checkpoints that a release carries. If there are too many
+// sessions, it picks those that have been idle longest. An omitted session expires later, by at
+// most its idle time under this owner.
 func (r *renewals) silences() []*fsmpb.Checkpoint_Silence {
 	ids := r.longest(maxReleased)
-	heard := r.heard(ids) // before any silence is measured: see silence
+	// Read this before measuring any idle time, so that a later renewal invalidates the checkpoint.
+	heard := r.heard(ids)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := r.o.l.now()
 	out := make([]*fsmpb.Checkpoint_Silence, 0, len(ids))
 	for i, id := range ids {
-		if s := r.m[id]; s != nil && !s.Renewing { // else its renewal may be in the log before the release
+		// A renewal in flight may reach the log before the release.
+		if s := r.m[id]; s != nil && !s.Renewing {
 			out = append(out, silence(s, heard[i], now))
 		}
 	}
 	return out
 }
 
-// longest are up to n sessions, those that have been silent for longest.
+// longest returns up to n sessions that have been idle longest.
 func (r *renewals) longest(n int) []fsm.Token {
 	type renewed struct {
 		at time.Duration
@@ -224,8 +238,9 @@ func (r *renewals) longest(n int) []fsm.Token {
 	return ids
 }
 
-// silence is the record of a silence that is measured now. It names what the log had last heard of the session, as read before: if a renewal
-// came into the log since, or comes before the record after all, the record is refused.
+// silence returns a checkpoint of the session's idle time as of now. The checkpoint names the
+// session's last activity in the log, which the caller must have read earlier. The state machine
+// rejects the checkpoint if a renewal reaches the log between that read and the checkpoint.
 func silence(s *tracked, heard fsm.Token, now time.Duration) *fsmpb.Checkpoint_Silence {
 	return &fsmpb.Checkpoint_Silence{Id: uint64(s.id), Silence: int64(owner.Silence(s.Session, now)), Heard: uint64(heard)}
 }

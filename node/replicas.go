@@ -14,11 +14,12 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// tendAgain is after how long a node looks again at replicas that are not as they are to be.
+// tendAgain is the delay before a node retries replicas that do not match the layout.
 const tendAgain = 500 * time.Millisecond
 
-// resume starts the replicas that ran here before, wanted or not: the group may need them until it has removed them. On the first start those of the
-// founding plan begin.
+// resume restarts the replicas that ran on this node before, even unwanted ones, because their Raft
+// groups may need them until they are removed. On the first start, it starts the replicas of the
+// bootstrap plan.
 func (n *Node) resume(cl *cluster) error {
 	replicas, err := n.disk.host.Found()
 	if err != nil {
@@ -40,7 +41,9 @@ func (n *Node) resume(cl *cluster) error {
 		known := false
 		switch ids := found[s]; {
 		case len(ids) > 0:
-			id = slices.Max(ids) // smaller ones were removed, and a crash came before their data was
+			// Replicas with smaller IDs were removed, but a crash came before their data was
+			// deleted.
+			id = slices.Max(ids)
 		case founding != 0 && !n.home.id.Started:
 			id = founding
 		case founding != 0 && g.mine() == founding, slices.Contains(n.home.id.Joined, s):
@@ -49,7 +52,9 @@ func (n *Node) resume(cl *cluster) error {
 			continue
 		}
 		switch err := n.startReplica(newLocal(g, id), known); {
-		case errors.Is(err, raft.ErrErased): // the others do without it, and may need those of other shards here
+		case errors.Is(err, raft.ErrErased):
+			// Keep starting. The shard can do without this replica, and other shards may need
+			// theirs.
 			if id == g.mine() {
 				n.aside().Error("a replica that was deleted is wanted again, and cannot run", "shard", s, "replica", id)
 			}
@@ -60,7 +65,8 @@ func (n *Node) resume(cl *cluster) error {
 	if err := n.founding.store(func(h *home) bool {
 		was := h.id.Started
 		h.id.Started = true
-		h.id.New = h.id.New && !founder // before the cluster there was no replica that could be missing
+		// Before the bootstrap there was no replica that could be missing.
+		h.id.New = h.id.New && !founder
 		return !was
 	}); err != nil {
 		return fmt.Errorf("note that replicas run: %w", err)
@@ -68,7 +74,8 @@ func (n *Node) resume(cl *cluster) error {
 	return nil
 }
 
-// startReplica begins to run a replica of the shard here. known says that it ran before.
+// startReplica starts a local replica of the shard. The flag says whether the replica has run
+// before.
 func (n *Node) startReplica(l *local, known bool) error {
 	g := l.g
 	g.replica.Store(l)
@@ -77,13 +84,14 @@ func (n *Node) startReplica(l *local, known bool) error {
 		g.replica.Store(nil)
 		return err
 	}
-	if len(n.c.Join) == 0 && len(n.net.known.peersNow()) == 0 && len(g.present()) == 1 { // no other node is known, but for those that left for good
+	// No other node is known, except for those that left permanently.
+	if len(n.c.Join) == 0 && len(n.net.known.peersNow()) == 0 && len(g.present()) == 1 {
 		n.disk.host.LeadAlone(g.id)
 	}
 	return nil
 }
 
-// tendReplicas makes this node's replicas those that are laid out, until ctx ends.
+// tendReplicas reconciles this node's replicas with the layouts until ctx ends.
 func (n *Node) tendReplicas(ctx context.Context) {
 	cl := n.cluster.Load()
 	n.sweep(ctx, cl)
@@ -109,8 +117,9 @@ func (n *Node) tendReplicas(ctx context.Context) {
 	}
 }
 
-// leavingLast orders shards so that those with a replica here come last: to end one takes an answer of the group, which may have no owner, and a group
-// that waits for its new replica is not to wait for that.
+// leavingLast orders the shards so that those with a local replica come last. Removing a replica
+// needs an answer from its shard, which may have no owner, and that must not delay a shard that is
+// waiting for a new replica.
 func leavingLast(groups []*group) []*group {
 	var leaving []*group
 	first := make([]*group, 0, len(groups))
@@ -124,8 +133,8 @@ func leavingLast(groups []*group) []*group {
 	return append(first, leaving...)
 }
 
-// sweep deletes the data of replicas that do not run. Each was removed from its group, or no other would run in its place, and a crash came before it
-// was deleted.
+// sweep deletes the data of replicas that are not running. Such a replica was removed from its Raft
+// group, or no other would run in its place, and a crash came before its data was deleted.
 func (n *Node) sweep(ctx context.Context, cl *cluster) {
 	replicas, err := n.disk.host.Found()
 	if err != nil && ctx.Err() == nil {
@@ -143,7 +152,7 @@ func (n *Node) sweep(ctx context.Context, cl *cluster) {
 		}
 	}
 	failed := n.disk.log.Do(func() error {
-		var former []raft.Replica // whose log is gone already
+		var former []raft.Replica // replicas whose log is already deleted
 		err := fsm.Replicas(n.disk.db, func(shard, replica uint64) {
 			if g := n.group(int(shard)); g != nil && (g.here() == nil || g.here().replica != replica) {
 				former = append(former, raft.Replica{Shard: shard, ID: replica})
@@ -159,8 +168,9 @@ func (n *Node) sweep(ctx context.Context, cl *cluster) {
 	}
 }
 
-// mine is the replica that this node is to have, 0 if none. One that leaves counts: it may stay, and if its data were deleted meanwhile it would begin anew under an id
-// that has voted.
+// mine returns the ID of the replica that this node should have, or 0 if there is none. A leaving
+// replica counts, because it may yet stay. If its data had been deleted, it would restart empty
+// under an ID that has already voted.
 func (g *group) mine() uint64 {
 	for id, node := range wantedIn(g.set.Load().ReplicaSet) {
 		if node == g.n.ID() {
@@ -170,7 +180,8 @@ func (g *group) mine() uint64 {
 	return 0
 }
 
-// tend begins, or ends, a replica here. An error says that it is to be called again.
+// tend starts or removes the local replica to match the layout. After an error it must be called
+// again.
 func (g *group) tend(ctx context.Context) error {
 	wanted, l := g.mine(), g.here()
 	switch {
@@ -184,7 +195,8 @@ func (g *group) tend(ctx context.Context) error {
 	return g.join(wanted)
 }
 
-// join begins to run a replica that is to join the group. It hears from the group once it was added.
+// join starts a replica that will join the Raft group. The replica receives entries once it has
+// been added to the group.
 func (g *group) join(id uint64) error {
 	n := g.n
 	l := newLocal(g, id)
@@ -192,7 +204,7 @@ func (g *group) join(id uint64) error {
 	if err := n.startReplica(l, false); err != nil {
 		return err
 	}
-	n.life.tasks.spawn(func() { l.run(n.life.ctx) }) // stops when the replica leaves, or with the node
+	n.life.tasks.spawn(func() { l.run(n.life.ctx) }) // Stops when the replica leaves or the node stops.
 	n.logAside(func() { n.log.Info("replica joins", "shard", g.id, "replica", id) })
 	if err := n.noteJoined(g, true); err != nil {
 		n.fail(fmt.Errorf("note that a replica runs: %w", err))
@@ -200,7 +212,8 @@ func (g *group) join(id uint64) error {
 	return nil
 }
 
-// noteJoined notes whether a replica that joined must have its data here.
+// noteJoined durably records whether this node must have the data of a replica that joined the
+// shard.
 func (n *Node) noteJoined(g *group, runs bool) error {
 	return n.founding.store(func(h *home) bool {
 		s := int(g.id)
@@ -216,14 +229,16 @@ func (n *Node) noteJoined(g *group, runs bool) error {
 	})
 }
 
-// Why a replica stays.
+// Reasons why a replica is not removed yet.
 var (
 	errMember = errors.New("the replica is a member still")
 	errWanted = errors.New("the replica is laid out, of which this node had not heard")
 )
 
-// unwanted returns nil if the replica is not laid out, as the owner of the system shard says. What this node has stored may be older than what it followed before a crash, and
-// the shard's owner may have heard no more; and a replica that was deleted can never run again.
+// unwanted returns nil if the owner of the system shard confirms that the replica is not in the
+// layout. The check is needed because a deleted replica can never run again. This node's stored
+// layout may be older than the one it followed before a crash, and the shard's owner may be just as
+// outdated.
 func (g *group) unwanted(ctx context.Context, replica uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, g.n.attemptTime())
 	defer cancel()
@@ -238,13 +253,15 @@ func (g *group) unwanted(ctx context.Context, replica uint64) error {
 	return nil
 }
 
-// leave ends the replica here and deletes its data, once the group, as a majority says, has removed it: until then it may be needed.
+// leave stops the local replica and deletes its data, once a majority of the Raft group knows that
+// the replica was removed. Until then the replica may be needed.
 func (g *group) leave(ctx context.Context, l *local) error {
 	n := g.n
 	if err := g.unwanted(ctx, l.replica); err != nil {
 		return err
 	}
-	actx, cancel := context.WithTimeout(ctx, n.attemptTime()) // it is tried again, and other replicas here may wait for their turn
+	// Keep the timeout short. The call is retried, and other local replicas may be waiting.
+	actx, cancel := context.WithTimeout(ctx, n.attemptTime())
 	defer cancel()
 	q := &wire.OwnerRequest{Ask: &wire.OwnerRequest_Belongs{Belongs: &wire.Belongs{Replica: l.replica}}}
 	reply, _, err := g.ask(actx, "find members", q)
@@ -256,17 +273,20 @@ func (g *group) leave(ctx context.Context, l *local) error {
 	}
 	g.replica.CompareAndSwap(l, nil)
 	close(l.removed)
-	g.feed.all(0, 0) // who waited for what is applied here asks others now
+	g.feed.all(0, 0) // Watches that waited for the local replica now ask other nodes.
 	if err := n.disk.host.Stop(g.id); err != nil {
 		return err
 	}
-	if err := errors.Join(n.noteJoined(g, false), n.keepLayout()); err != nil { // the next start may miss the replica's data
+	// From here on, the next start tolerates that the replica's data is missing.
+	if err := errors.Join(n.noteJoined(g, false), n.keepLayout()); err != nil {
 		n.fail(fmt.Errorf("note that a replica has left: %w", err))
 		return err
 	}
 	if err := n.erase(ctx, g.id, l.replica, l.machine.Load()); err != nil {
-		n.life.tasks.spawn(func() { // stops when it is deleted, or with the node, whose next start deletes it
-			for pause := eraseAgain; sleep(n.life.ctx, pause) && n.erase(n.life.ctx, g.id, l.replica, l.machine.Load()) != nil; { // an attempt may hold up all shards here
+		// Stops when the data is deleted or the node stops. In that case the next start deletes it.
+		n.life.tasks.spawn(func() {
+			// Back off, because an attempt may block all shards on this node.
+			for pause := eraseAgain; sleep(n.life.ctx, pause) && n.erase(n.life.ctx, g.id, l.replica, l.machine.Load()) != nil; {
 				pause = min(2*pause, time.Hour)
 			}
 		})
@@ -275,18 +295,20 @@ func (g *group) leave(ctx context.Context, l *local) error {
 	return nil
 }
 
-// eraseAgain is the first pause after data of a replica could not be deleted.
+// eraseAgain is the first delay after a failure to delete a replica's data.
 const eraseAgain = 10 * time.Second
 
-// erase deletes the data of a replica that was removed from its group and does not run. m is its state machine, nil if this process has had none: the Raft library closes that some time
-// after it has stopped using it, and what it has put off must not be written behind the deletion.
+// erase deletes the data of a replica that was removed from its Raft group and is not running. The
+// argument m is its state machine, or nil if this process never opened one. The state machine is
+// closed before its state is deleted, because dragonboat closes it only some time after its last
+// use, and its deferred writes must not land after the deletion.
 func (n *Node) erase(ctx context.Context, shard, replica uint64, m *fsm.Machine) error {
 	if err := n.disk.host.Erase(ctx, shard, replica); err != nil {
 		return fmt.Errorf("delete log of shard %d: %w", shard, err)
 	}
 	if err := n.disk.log.Do(func() error {
 		if m != nil {
-			_ = m.Close() // it never fails
+			_ = m.Close() // Close never fails.
 		}
 		return fsm.Destroy(n.disk.db, shard, replica)
 	}); err != nil {
@@ -296,9 +318,13 @@ func (n *Node) erase(ctx context.Context, shard, replica uint64, m *fsm.Machine)
 	return nil
 }
 
-// belongs answers whether a replica is a member, or will be one. ok is false if it is not known. Before it says no it has one more entry committed: a
-// majority of the others has that one then, and was told with it that all before it is committed, the removal too. If this node alone knew of the removal, and was lost, the
-// others would go on counting the vote of a replica that is gone, and might have no majority any more.
+// belongs reports whether a replica is or will be a member of the Raft group. If ok is false, the
+// answer is unknown.
+//
+// Before it answers no, it commits one more entry. A majority of the remaining replicas then has
+// that entry, and has learned with it that everything earlier is committed, including the removal.
+// If only this node knew of the removal and were lost, the others would keep counting the vote of a
+// deleted replica and might lose quorum.
 func (o *ownership) belongs(ctx context.Context, replica uint64) (member, ok bool) {
 	g, term := o.l.g, o.term.Load()
 	m, err := g.n.disk.host.Members(ctx, g.id, g.n.c.ElectionTimeout)
@@ -306,8 +332,9 @@ func (o *ownership) belongs(ctx context.Context, replica uint64) (member, ok boo
 		return true, err == nil
 	}
 	_, err = o.submit(ctx, &fsmpb.Op{Kind: &fsmpb.Op_Touch{Touch: &fsmpb.Touch{}}})
-	return false, err == nil && owner.Leads(o.l.view(), term) // another leader may send the entry before it knows that the removal is committed
+	// Another leader may have sent the entry before it knew that the removal was committed.
+	return false, err == nil && owner.Leads(o.l.view(), term)
 }
 
-// nodeWanted says whether the replica is laid out, and so will be a member if it is none yet.
+// nodeWanted reports whether the replica is in the layout, and so is or will become a member.
 func (g *group) nodeWanted(replica uint64) bool { return byID(g.set.Load().ReplicaSet)[replica] != "" }

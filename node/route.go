@@ -10,27 +10,31 @@ import (
 	"github.com/oarlock/oarlock/transport/rpc"
 )
 
-// Pauses between the attempts of a call.
+// Bounds of the backoff between the attempts of a call.
 const (
 	firstPause = 5 * time.Millisecond
 	lastPause  = 100 * time.Millisecond
 )
 
-// watching is the context of an iterator, whose caller's code runs in between: it ends with ctx or the node, and holds up no Close.
+// watching returns the context for an iterator, which runs the user's code between its steps. The
+// context ends with ctx or when the node stops. Close does not wait for the iterator.
 func (n *Node) watching(ctx context.Context) (c context.Context, end func()) {
 	c, cancel := context.WithCancelCause(ctx)
-	stop := context.AfterFunc(n.life.ctx, func() { cancel(context.Cause(n.life.ctx)) }) // runs once, unless stopped
+	// Runs at most once.
+	stop := context.AfterFunc(n.life.ctx, func() { cancel(context.Cause(n.life.ctx)) })
 	return c, func() {
 		stop()
 		cancel(nil)
 	}
 }
 
-// begin admits a public call. The returned context ends with ctx, with the node, and, if bounded and ctx has no deadline, after
-// RequestTimeout. The call must call end when it returns.
+// begin admits a public call. The returned context ends with ctx or when the node stops. If bounded
+// is set and ctx has no deadline, it also ends after RequestTimeout. The caller must call the
+// returned function when the call is over.
 func (n *Node) begin(ctx context.Context, bounded bool) (c context.Context, end func(), err error) {
 	call, err := n.newCall(ctx, bounded)
-	return call, call.end, err // short enough to be inlined, so that end is not allocated
+	// Keep this function small enough to inline, so that the method value is not allocated.
+	return call, call.end, err
 }
 
 func (n *Node) newCall(ctx context.Context, bounded bool) (*callCtx, error) {
@@ -48,7 +52,7 @@ func (n *Node) newCall(ctx context.Context, bounded bool) (*callCtx, error) {
 	return call, nil
 }
 
-// bounded is ctx, which ends after RequestTimeout if it has no deadline.
+// bounded returns ctx, with a timeout of RequestTimeout if it has no deadline.
 func (n *Node) bounded(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, ok := ctx.Deadline(); ok {
 		return ctx, func() {}
@@ -63,7 +67,8 @@ func (n *Node) closedErr() error {
 	return ErrClosed
 }
 
-// sessionEnded is the error of a call whose session ended: ErrClosed if that was because the node ends, else ErrLost.
+// sessionEnded returns the error for a call whose session has ended: ErrClosed if the node is
+// stopping, and ErrLost otherwise.
 func (n *Node) sessionEnded() error {
 	n.life.mu.Lock()
 	ending := n.life.closed != nil
@@ -74,7 +79,7 @@ func (n *Node) sessionEnded() error {
 	return fmt.Errorf("%w: the session ended", ErrLost)
 }
 
-// header opens this node's requests.
+// header returns the header for this node's requests.
 func (n *Node) header() *wire.Header {
 	h := &wire.Header{From: n.ID(), Version: 1, Incarnation: n.me.Incarnation, Nonce: n.net.nonce}
 	if cl := n.cluster.Load(); cl != nil {
@@ -83,10 +88,11 @@ func (n *Node) header() *wire.Header {
 	return h
 }
 
-// errNoAddress: gossip knows no address of the node.
+// errNoAddress means that gossip knows no address for the node.
 var errNoAddress = errors.New("no address is known")
 
-// ask calls a method of another node. Errors are those of rpc.Client.Call, or errNoAddress.
+// ask calls a method on another node. It returns the errors of rpc.Client.Call, or an error if the
+// node's address is unknown.
 func (n *Node) ask(ctx context.Context, node string, method uint16, q, reply wire.Message) error {
 	addr, ok := n.net.gossip.Addr(node)
 	if !ok {
@@ -119,25 +125,25 @@ func (n *Node) askAddr(ctx context.Context, addr string, method uint16, q, reply
 	return nil
 }
 
-// notDone says that a failed request was certainly not executed.
+// notDone reports whether a failed request was certainly not executed.
 func notDone(err error) bool {
 	var remote *rpc.RemoteError
 	return errors.Is(err, rpc.ErrNotSent) || errors.Is(err, errNoAddress) || errors.As(err, &remote)
 }
 
-// attemptTime bounds one attempt of a call.
+// attemptTime returns the timeout for one attempt of a call.
 func (n *Node) attemptTime() time.Duration { return max(n.c.ElectionTimeout*3/2, 500*time.Millisecond) }
 
-// ampleTime bounds the attempts of what takes longer than that, and what the node does for itself. RequestTimeout is how long callers without a deadline wait, and
-// may be too short for either.
+// ampleTime returns the timeout for slow attempts and for the node's own calls. RequestTimeout only
+// says how long callers without a deadline wait, and may be too short for both.
 func (n *Node) ampleTime() time.Duration { return max(n.c.RequestTimeout, defaultRequestTimeout) }
 
-// longer is what an attempt gets after one that took longer than limit.
+// longer returns the timeout for the next attempt after one that exceeded limit.
 func (n *Node) longer(limit time.Duration) time.Duration {
 	return min(2*limit, max(n.ampleTime(), limit))
 }
 
-// sleep waits for d. It says whether it did: not when ctx ended.
+// sleep waits for d. It returns false if ctx ends first.
 func sleep(ctx context.Context, d time.Duration) bool {
 	if d <= 0 || ctx.Err() != nil {
 		return ctx.Err() == nil

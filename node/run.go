@@ -5,21 +5,22 @@ import (
 	"sync/atomic"
 )
 
-// tasks are the goroutines of a node. All of them stop when the node's root context ends; close waits for them.
+// tasks tracks the goroutines of a node. All of them stop when the node's root context ends, and
+// closing waits for them.
 type tasks struct {
-	mu     sync.Mutex // guards closed, and that nothing is added after it
+	mu     sync.Mutex // guards closed, so that no goroutine starts after it is set
 	closed bool
 	wg     sync.WaitGroup
 }
 
-// spawn runs f in a goroutine of the node, unless the node is closing. It says whether it does.
+// spawn runs f in a tracked goroutine. It returns false, without running f, if the node is closing.
 func (t *tasks) spawn(f func()) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.closed {
 		return false
 	}
-	t.wg.Go(f) // stops when the node's root context ends
+	t.wg.Go(f) // Stops when the node's root context ends.
 	return true
 }
 
@@ -30,9 +31,10 @@ func (t *tasks) close() {
 	t.wg.Wait()
 }
 
-// gate counts the calls under way, so that what they use is closed only after the last one left.
+// gate counts the calls in progress, so that their resources are closed only after the last call
+// has returned.
 type gate struct {
-	state   atomic.Int64 // calls under way, plus gateClosed once closing
+	state   atomic.Int64 // calls in progress, plus a flag bit once closing
 	once    sync.Once    // closes drained
 	drained chan struct{}
 }
@@ -41,7 +43,8 @@ const gateClosed = int64(1) << 62
 
 func newGate() *gate { return &gate{drained: make(chan struct{})} }
 
-// enter admits a call; a call that was admitted must leave.
+// enter admits a call, unless the gate is closed. An admitted call must leave the gate when it
+// returns.
 func (g *gate) enter() bool {
 	if g.state.Add(1) >= gateClosed {
 		g.leave()
@@ -58,7 +61,7 @@ func (g *gate) leave() {
 
 func (g *gate) signal() { g.once.Do(func() { close(g.drained) }) }
 
-// close refuses further calls and waits for those under way.
+// close refuses further calls and waits for those in progress.
 func (g *gate) close() {
 	for {
 		s := g.state.Load()

@@ -11,14 +11,14 @@ import (
 	"github.com/oarlock/oarlock/node/internal/raftlog"
 )
 
-// scan looks at the whole database as it is at one instant, and returns all that is wrong with it: a key that is nobody's, what
-// raftlog.Scan and fsm.Scan find, and state that is ahead of its log.
+// scan checks a snapshot of the whole database and returns every problem that it finds: keys with
+// an unknown prefix, the findings of raftlog.Scan and fsm.Scan, and state that is ahead of its log.
 func scan(db *pebble.DB) error {
 	s := db.NewSnapshot()
 	logs, err := raftlog.Scan(s)
 	errs := []error{scanOwners(s), err}
 	errs = append(errs, fsm.Scan(s, func(shard, replica, applied uint64) {
-		// State without a log is what a crash leaves of a replica that was being deleted.
+		// State without a log is legal. A crash during the deletion of a replica leaves it behind.
 		if last, ok := logs[raftio.NodeInfo{ShardID: shard, ReplicaID: replica}]; ok && applied > last {
 			errs = append(errs, fmt.Errorf("state of shard %d, replica %d: entry %d was applied, and the log ends with %d", shard, replica, applied, last))
 		}
@@ -26,7 +26,7 @@ func scan(db *pebble.DB) error {
 	return errors.Join(append(errs, s.Close())...)
 }
 
-// scanOwners looks for keys that belong to nobody.
+// scanOwners checks that every key belongs to the manifest, the state machines or the Raft log.
 func scanOwners(r pebble.Reader) error {
 	it, err := r.NewIter(nil)
 	if err != nil {

@@ -2,17 +2,19 @@ package node
 
 import "math"
 
-// A seat is how a node that has a replica of a shard stands towards owning it.
+// seat describes how well suited a node with a replica of a shard is to own that shard.
 type seat struct {
 	node string
-	runs bool // an Own runs there, which matters for user shards
-	room int  // for how many more shards; of the shard's owner: not 0 if every Own there runs for this one
+	runs bool // whether an Own call runs on the node; matters only for user shards
+	// The number of free slots. For the shard's current owner, it is nonzero if every Own call
+	// there runs for this shard.
+	room int
 }
 
-// Ranks of seats: better is higher.
+// Ranks of candidate owners. Higher is better.
 const (
-	rankIdle = iota // no Own runs there
-	rankFull        // one runs, and has no room
+	rankIdle = iota // no Own call runs on the node
+	rankFull        // an Own call runs but has no free slot
 	rankFree
 )
 
@@ -27,9 +29,13 @@ func (s seat) rank() int {
 	}
 }
 
-// choose is the node that should own a shard which self owns, or nobody that counts, among its replicas' seats, the preferred one first: "" if there
-// is none. It moves a shard to a better seat, and to an equal one only if that is preferred and this causes no moves back: not from one full
-// node to another, and not into the last place of a node, for which another owner may have chosen it, too.
+// choose returns the node that should own a shard, or "" if there is none. The candidates are in
+// order of preference. The argument self is the current owner, or "" if the current owner does not
+// count.
+//
+// A shard moves to a candidate of higher rank. It moves to one of equal rank only if that candidate
+// is preferred and the move cannot cause a move back. So a shard never moves from one full node to
+// another, or into a node's last free slot, which another owner may have chosen too.
 func choose(seats []seat, self string) string {
 	best, mine := rankIdle, -1
 	for _, s := range seats {
@@ -52,7 +58,7 @@ func choose(seats []seat, self string) string {
 	return ""
 }
 
-// mySeat is this node's seat of a shard that it owns.
+// mySeat describes this node as a candidate for a shard that it owns.
 func (n *Node) mySeat(g *group) seat {
 	runs, _ := n.owning.room()
 	s := seat{node: n.ID(), runs: runs && g.id != 0, room: math.MaxInt}
@@ -62,7 +68,7 @@ func (n *Node) mySeat(g *group) seat {
 	return s
 }
 
-// seatOf is another node's seat, by gossip.
+// seatOf describes another node as a candidate for a shard, according to gossip.
 func (n *Node) seatOf(g *group, node string) seat {
 	s := seat{node: node}
 	if m, ok := n.net.gossip.Member(node); ok && m.Runs && g.id != 0 {

@@ -10,7 +10,9 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// awaitSeeds waits until each address of Join was tried, or the node is older than firstLook: another one may lead to a second cluster. It says whether ctx has not ended.
+// awaitSeeds waits until every address in Config.Join has been tried or the initial discovery
+// period is over, because an untried seed may lead to a second cluster. It returns false if ctx has
+// ended.
 func (f *founding) awaitSeeds(ctx context.Context) bool {
 	t := time.NewTimer(firstLook - f.n.age())
 	defer t.Stop()
@@ -22,8 +24,9 @@ func (f *founding) awaitSeeds(ctx context.Context) bool {
 	return ctx.Err() == nil
 }
 
-// led is the plan of the one cluster to which every seed leads; nil if there is none, or if one of Join has nobody who answers, since that may lead to another. A node that
-// stored a plan goes by what that one's nodes say.
+// led returns the plan of the single cluster to which all seeds lead. It returns nil if there is no
+// such cluster, or if some seed does not answer, since that seed may lead to another cluster. It
+// also returns nil on a node that has stored a plan, which relies on that plan's nodes instead.
 func (f *founding) led(ctx context.Context) *wire.Plan {
 	if stored, _ := f.current(); stored != nil {
 		return nil
@@ -32,7 +35,7 @@ func (f *founding) led(ctx context.Context) *wire.Plan {
 	defer cancel()
 	var led *wire.Plan
 	for _, seed := range f.n.c.Join {
-		host, port, _ := net.SplitHostPort(seed) // checked by Open
+		host, port, _ := net.SplitHostPort(seed) // validated by Open
 		hosts, err := f.n.env.Lookup(ctx, host)
 		if err != nil {
 			return nil
@@ -41,7 +44,7 @@ func (f *founding) led(ctx context.Context) *wire.Plan {
 		for _, h := range hosts {
 			plan, err := f.planAt(ctx, net.JoinHostPort(h, port))
 			if errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ENETUNREACH) || errors.Is(err, syscall.EADDRNOTAVAIL) {
-				continue // nobody is there, or this host has no IPv6
+				continue // Nothing listens there, or this host has no IPv6.
 			}
 			if err != nil || plan != nil && (checkPlan(plan) != nil || led != nil && led.GetCluster() != plan.GetCluster()) {
 				return nil
@@ -58,7 +61,8 @@ func (f *founding) led(ctx context.Context) *wire.Plan {
 	return led
 }
 
-// planAt asks who is at an address for the plan of its cluster: nil if it belongs to none.
+// planAt asks the node at addr for the plan of its cluster. It returns nil if that node belongs to
+// no cluster.
 func (f *founding) planAt(ctx context.Context, addr string) (*wire.Plan, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()

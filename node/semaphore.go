@@ -10,15 +10,20 @@ import (
 // maxPermits is the largest number of permits of a semaphore.
 const maxPermits = 1 << 20
 
-// A Permit is one of a semaphore's permits. Make it with Shard.Semaphore and do not copy it. It is safe for concurrent use, and has the
-// methods of Hold.
+// A Permit is one permit of a semaphore. Acquire it with [Shard.Semaphore] and do not copy it. It
+// implements [Hold] and is safe for concurrent use.
 type Permit struct{ *grant }
 
 var _ Hold = (*Permit)(nil)
 
-// Semaphore acquires one of the permits of the semaphore name, at most so many of which are held at once, and waits in a fair queue for
-// it. All who use it must give the same number, 1 to 1,048,576: ErrConflict names the present one, or says that the name is a lock. SetPermits
-// changes it. Other errors are those of Lock.
+// Semaphore acquires one permit of the named semaphore, waiting in a fair queue until one is free.
+// At most permits of them are held at a time.
+//
+// All users of a semaphore must pass the same number of permits, between 1 and 1,048,576. Use
+// [Shard.SetPermits] to change the number.
+//
+// Semaphore returns [ErrConflict] if the name is in use as a lock or the number differs; the error
+// then names the current number. Other errors are those of [Shard.Lock].
 func (s *Shard) Semaphore(ctx context.Context, name string, permits int, o *LockOptions) (*Permit, error) {
 	if err := checkName("semaphore", name); err != nil {
 		return nil, err
@@ -42,8 +47,12 @@ func checkPermits(n int) error {
 	return nil
 }
 
-// SetPermits changes the number of permits of a semaphore that somebody holds or waits for. More are granted at once if it grew; if it shrank,
-// what is held stays held. ErrNotHeld: nobody uses it, so there is nothing to change. Other errors are those of Put.
+// SetPermits changes the number of permits of a semaphore that is currently held or waited for. If
+// the number grows, waiters get the new permits at once. If it shrinks, permits that are held stay
+// held.
+//
+// SetPermits returns [ErrNotHeld] if the semaphore is not in use, so that there is nothing to
+// change, and [ErrConflict] if the name is in use as a lock. Other errors are those of [Shard.Put].
 func (s *Shard) SetPermits(ctx context.Context, name string, permits int) error {
 	if err := checkName("set permits", name); err != nil {
 		return err
@@ -63,7 +72,7 @@ func (s *Shard) SetPermits(ctx context.Context, name string, permits int) error 
 	return nil
 }
 
-// Release gives the permit back. It behaves as Lock.Unlock does.
+// Release releases the permit. It behaves like [Lock.Unlock].
 func (p *Permit) Release(ctx context.Context) error {
 	if err := p.unlock(ctx); err != nil {
 		return fmt.Errorf("release permit of %q: %w", p.title(), err)

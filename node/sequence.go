@@ -7,20 +7,22 @@ import (
 	"github.com/oarlock/oarlock/fsm"
 )
 
-// maxOpen is how many operations of a session are under way at most. The state machine refuses more than fsm.MaxResults that are not acknowledged, and
-// each may have to be cancelled by another one.
+// maxOpen is the largest number of operations that a session has in flight. The state machine
+// refuses more than fsm.MaxResults unacknowledged operations, and each operation may need a second
+// one to cancel it.
 const maxOpen = fsm.MaxResults / 2
 
-// sequence numbers a session's operations and knows below which all are answered.
+// sequence numbers a session's operations and tracks the low-water mark, up to which all of them
+// are answered.
 type sequence struct {
 	mu   sync.Mutex // guards the fields below
-	low  uint64     // all up to it are answered
-	done []bool     // whether those above low are answered, up to the last one
-	room change     // low has risen, or the session has ended
-	over bool       // the session has ended
+	low  uint64     // all operations up to this number are answered
+	done []bool     // whether each later operation is answered
+	room change     // fires when the low-water mark rises or the session ends
+	over bool       // whether the session has ended
 }
 
-// end lets nobody wait any more.
+// end marks the session as ended and wakes all waiters.
 func (q *sequence) end() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -28,7 +30,8 @@ func (q *sequence) end() {
 	q.room.change()
 }
 
-// begin takes the next number. While too many are under way it waits: errNoSession says that the session ended meanwhile.
+// begin returns the next sequence number and the low-water mark. It waits while too many operations
+// are in flight, and fails if the session or ctx ends meanwhile.
 func (q *sequence) begin(ctx context.Context) (seq, low uint64, err error) {
 	for {
 		q.mu.Lock()
@@ -51,7 +54,9 @@ func (q *sequence) begin(ctx context.Context) (seq, low uint64, err error) {
 	return q.nextLocked(), q.low, nil
 }
 
-// beginCancel takes the next number for an operation that cancels another one. If that is under way still it must not wait for it.
+// beginCancel returns the next sequence number for an operation that cancels another. It does not
+// wait if the canceled operation is still in flight, because it would be waiting for that very
+// operation.
 func (q *sequence) beginCancel(ctx context.Context, cancelled uint64) (seq, low uint64, err error) {
 	q.mu.Lock()
 	if cancelled <= q.low || q.done[cancelled-q.low-1] {
@@ -67,7 +72,7 @@ func (q *sequence) nextLocked() uint64 {
 	return q.low + uint64(len(q.done))
 }
 
-// finish notes that seq is answered and will not be sent again. It may be called more than once.
+// finish records that seq is answered and will not be sent again. It is idempotent.
 func (q *sequence) finish(seq uint64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -8,7 +8,7 @@ import (
 	"github.com/oarlock/oarlock/transport/rpc"
 )
 
-// serve answers another node's request. An error means that nothing was done.
+// serve dispatches a request from another node. An error means that the request was not executed.
 func (n *Node) serve(ctx context.Context, r rpc.Request) ([]byte, error) {
 	if !n.life.calls.enter() {
 		return nil, &rpc.RemoteError{Code: wire.CodeClosing, Text: "the node is closing"}
@@ -55,14 +55,14 @@ func invalidRequest(method uint16) error {
 	return &rpc.RemoteError{Code: wire.CodeInvalid, Text: fmt.Sprintf("method %d: cannot read the request", method)}
 }
 
-// message is a pointer to a generated message, a request.
+// message is a pointer to a generated request message.
 type message[T any] interface {
 	*T
 	wire.Message
 	GetHeader() *wire.Header
 }
 
-// handle decodes a request, and encodes the reply that f gives.
+// handle decodes a request, calls f and encodes its reply.
 func handle[T any, M message[T]](n *Node, r rpc.Request, f func(M) (wire.Message, error)) ([]byte, error) {
 	q := M(new(T))
 	if err := q.UnmarshalVT(r.Body); err != nil {
@@ -79,13 +79,14 @@ func handle[T any, M message[T]](n *Node, r rpc.Request, f func(M) (wire.Message
 	return reply.MarshalVT()
 }
 
-// shardMessage is a request that is for one shard.
+// shardMessage is a request that is addressed to one shard.
 type shardMessage[T any] interface {
 	message[T]
 	GetShard() uint32
 }
 
-// onShard is handle for a request to one shard. A nil reply refuses it.
+// onShard handles a request that is addressed to one shard. If f returns nil, the request is
+// rejected as invalid.
 func onShard[T any, M shardMessage[T]](n *Node, r rpc.Request, f func(*group, M) wire.Message) ([]byte, error) {
 	return handle(n, r, func(q M) (wire.Message, error) {
 		g, err := n.served(q.GetHeader(), q.GetShard())
@@ -100,8 +101,8 @@ func onShard[T any, M shardMessage[T]](n *Node, r rpc.Request, f func(*group, M)
 	})
 }
 
-// served is the group that a request is for. A caller of another cluster, or of a format version that this node does not
-// speak, is refused.
+// served returns the shard that a request is addressed to. It rejects a caller from another cluster
+// or with a format version that this node does not support.
 func (n *Node) served(h *wire.Header, shard uint32) (*group, error) {
 	cl := n.cluster.Load()
 	switch {

@@ -12,13 +12,14 @@ import (
 	"github.com/oarlock/oarlock/node/internal/owner"
 )
 
-// session is this node's lease with one shard: what it holds there hangs on it. It is renewed in the background until it is
-// lost, which the node knows by its own clock.
+// session is this node's lease with one shard. Everything that the node holds in the shard is
+// attached to a session. The session is renewed in the background until it is lost, which the node
+// detects by its own clock.
 type session struct {
 	g     *group
 	ttl   time.Duration
 	lease owner.Lease
-	hold  hold // token: the session's id
+	hold  hold // its token is the session's ID
 	lapse lapse
 	seqs  sequence
 	sessionClose
@@ -26,10 +27,10 @@ type session struct {
 	mu       sync.Mutex // guards the fields below
 	ended    bool
 	holds    map[*grant]struct{}
-	graced   []*grant                 // those with a Grace that hung on it when it ended
+	graced   []*grant                 // grants with a Grace that were attached when the session ended
 	attempts time.Duration            // when the last renewal was sent
-	silent   map[string]time.Duration // nodes that have not answered one yet, and since when
-	renewed  time.Duration            // when the last one that was answered was sent
+	silent   map[string]time.Duration // nodes with an unanswered renewal, and since when
+	renewed  time.Duration            // when the last accepted renewal was sent
 }
 
 func newSession(g *group, id Token, ttl, sent time.Duration) *session {
@@ -45,7 +46,7 @@ func (s *session) id() Token { return s.hold.token }
 
 func (s *session) good() bool { return s.lease.Good(s.g.n.env.Clock.Now()) }
 
-// renewedAt moves the deadline: a renewal sent then was accepted.
+// renewedAt extends the lease after a renewal that was sent at the given time has been accepted.
 func (s *session) renewedAt(sent time.Duration) {
 	if !s.lease.Extend(s.g.n.env.Clock.Now(), owner.LeaseUntil(sent, s.ttl)) {
 		s.end(ErrLost)
@@ -56,16 +57,17 @@ func (s *session) renewedAt(sent time.Duration) {
 	s.renewed = max(s.renewed, sent)
 }
 
-// When a session is to be renewed.
+// renewWhen says how urgently a session must be renewed.
 type renewWhen uint8
 
 const (
 	renewLater renewWhen = iota
-	renewSoon            // if another with the same owner is renewed
+	renewSoon            // only along with another session that has the same owner
 	renewNow
 )
 
-// unanswered are the nodes that have not answered renewals for so long that others should be asked. They may answer yet.
+// unanswered returns the nodes whose renewal replies are so overdue that other nodes should be
+// asked. The replies may still arrive.
 func (s *session) unanswered(now time.Duration) (nodes []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -77,15 +79,16 @@ func (s *session) unanswered(now time.Duration) (nodes []string) {
 	return nodes
 }
 
-// answered notes that a node answered a renewal, or that nobody waits for that any more.
+// answered records that a node has answered a renewal, or that the request was abandoned.
 func (s *session) answered(node string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.silent, node)
 }
 
-// due says whether the session is to be renewed at now, and when it will be at the latest: a quarter of the TTL after the last renewal that
-// was accepted, and then again and again, so that one failure costs little.
+// due returns how urgently the session must be renewed at now, and the latest time for the renewal.
+// A renewal is due a quarter of the TTL after the last accepted one. It is then retried frequently,
+// so that a single failure costs little.
 func (s *session) due(now time.Duration) (when renewWhen, at time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -101,7 +104,8 @@ func (s *session) due(now time.Duration) (when renewWhen, at time.Duration) {
 	return renewLater, at
 }
 
-// sending notes that a renewal is sent to a node at now. It returns when the next one is due if that fails.
+// sending records that a renewal is sent to a node at now. It returns when the next renewal is due
+// if this one fails.
 func (s *session) sending(now time.Duration, node string) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -112,7 +116,7 @@ func (s *session) sending(now time.Duration, node string) time.Duration {
 	return max(s.renewed+s.ttl/4, now+s.ttl/20)
 }
 
-// end ends the session and what hangs on it, for ever.
+// end permanently ends the session, and all grants attached to it, on this node.
 func (s *session) end(cause error) {
 	s.lease.End()
 	s.mu.Lock()
@@ -141,7 +145,8 @@ func (s *session) end(cause error) {
 	s.g.sessions.forget(s)
 }
 
-// attach makes g, which was asked for in that round of the listener, end with the session. It says whether the session is still there.
+// attach ties g to the session, so that it ends with the session. The grant was requested in the
+// given round of the notice listener. It returns false if the session has already ended.
 func (s *session) attach(g *grant, round uint64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -161,10 +166,12 @@ func (s *session) detach(g *grant) {
 	s.g.listener.remove(g)
 }
 
-// errLapsed: it took longer to open a session than its TTL, as when the shard had no owner meanwhile.
+// errLapsed means that opening a session took longer than its TTL, as when the shard had no owner
+// meanwhile.
 var errLapsed = fmt.Errorf("open session: %w: it took longer than its TTL", ErrNoQuorum)
 
-// openSession makes a session. A nonce makes it safe to ask again; the deadline counts from before the first time it was asked.
+// openSession opens a session. A nonce makes retries safe. The deadline counts from before the
+// first attempt.
 func (g *group) openSession(ctx context.Context, guards []*fsmpb.Guard, ttl time.Duration) (*session, error) {
 	nonce := make([]byte, 16)
 	if _, err := rand.Read(nonce); err != nil {
@@ -179,7 +186,8 @@ func (g *group) openSession(ctx context.Context, guards []*fsmpb.Guard, ttl time
 	}}})
 	if err != nil {
 		if errors.Is(err, ErrUnknown) {
-			// A session that nobody knows of holds nothing and times out: for the caller nothing was done.
+			// A session that no caller knows of holds nothing and expires, so for the caller
+			// nothing was done.
 			err = g.gaveUp(ctx, "open session", false)
 		}
 		return nil, err
@@ -195,18 +203,26 @@ func (g *group) openSession(ctx context.Context, guards []*fsmpb.Guard, ttl time
 	return s, nil
 }
 
-// A Session is a lease of this node with one shard, made by Shard.Session: what is held through the view Shard.In hangs on it and ends
-// with it. It is renewed in the background until it is closed or lost. Its token was minted when it was made.
+// A Session is a lease that this node has with one shard. Create it with [Shard.Session].
+// Everything acquired through the view [Shard.In] is attached to the session and ends with it.
+//
+// The node renews the session in the background until it is closed or lost. A Session implements
+// [Hold]; its token is issued when it is created.
 type Session struct {
 	s *session
 
-	turn chan struct{} // holds an element while it is being closed
+	turn chan struct{} // semaphore held while the session is being closed
 }
 
 var _ Hold = (*Session)(nil)
 
-// Session makes a session with a TTL of 1 s to 1 h and at least Config.ElectionTimeout, zero for Config.SessionTTL, beside the implicit one that other calls use.
-// Errors: ErrNoQuorum: not done, ErrFenced through a guarded view, ErrInvalid, ErrClosed. One that nobody knows of, because the answer was lost, times out.
+// Session opens a new session with the shard, separate from the implicit session that other calls
+// use. The ttl must be between 1 s and 1 h, and at least [Config.ElectionTimeout]. Zero means
+// [Config.SessionTTL].
+//
+// Session returns [ErrNoQuorum] if no session was obtained in time, [ErrFenced] if the view's guard
+// is no longer current, [ErrInvalid], or [ErrClosed]. If a session was opened but the reply was
+// lost, that session expires by itself.
 func (s *Shard) Session(ctx context.Context, ttl time.Duration) (*Session, error) {
 	if ttl == 0 {
 		ttl = s.n.c.SessionTTL
@@ -230,7 +246,7 @@ func (s *Shard) Session(ctx context.Context, ttl time.Duration) (*Session, error
 	return &Session{s: x, turn: make(chan struct{}, 1)}, nil
 }
 
-// checkTTL refuses a TTL out of bounds, or one that no election outlasts.
+// checkTTL rejects a TTL that is out of range or shorter than the election timeout.
 func (n *Node) checkTTL(ttl time.Duration) error {
 	low := max(minSessionTTL, n.c.ElectionTimeout)
 	if ttl < low || ttl > maxSessionTTL {
@@ -239,7 +255,7 @@ func (n *Node) checkTTL(ttl time.Duration) error {
 	return nil
 }
 
-// Token is the session's token, 0 for a zero value.
+// Token returns the session's token, or 0 for a nil or zero Session.
 func (x *Session) Token() Token {
 	if x == nil || x.s == nil {
 		return 0
@@ -247,7 +263,8 @@ func (x *Session) Token() Token {
 	return x.s.id()
 }
 
-// Check is nil while the session is trusted, else ErrLost or ErrNotHeld. See Hold.
+// Check returns nil while the session is valid, and [ErrLost] or [ErrNotHeld] otherwise. See
+// [Hold].
 func (x *Session) Check() error {
 	if x == nil || x.s == nil {
 		return ErrNotHeld
@@ -255,7 +272,7 @@ func (x *Session) Check() error {
 	return x.s.hold.check()
 }
 
-// Done is closed when the session is lost or closed. See Hold.
+// Done returns a channel that is closed when the session is lost or closed. See [Hold].
 func (x *Session) Done() <-chan struct{} {
 	if x == nil || x.s == nil {
 		return (&hold{}).channel()
@@ -263,7 +280,8 @@ func (x *Session) Done() <-chan struct{} {
 	return x.s.hold.channel()
 }
 
-// Context ends with parent or with the session. See Hold.
+// Context returns a context that is canceled when parent is canceled or the session ends. See
+// [Hold].
 func (x *Session) Context(parent context.Context) context.Context {
 	if x == nil || x.s == nil {
 		return (&hold{}).context(parent)
@@ -271,8 +289,12 @@ func (x *Session) Context(parent context.Context) context.Context {
 	return x.s.hold.context(parent)
 }
 
-// Close ends the session and all that hangs on it. ErrNotHeld: it was closed before, or is a zero value. ErrLost: it was lost before; nobody
-// is asked. After any other error, such as ErrUnknown or the cause of ctx, it is over here, and the node goes on ending it for the others in the background.
+// Close ends the session and everything attached to it.
+//
+// It returns [ErrNotHeld] if the session is already closed or is a zero value. It returns
+// [ErrLost], without contacting other nodes, if the session is already lost. After any other error,
+// such as [ErrUnknown] or the cause of ctx, the session has ended on this node, and the node keeps
+// trying in the background to end it in the cluster.
 func (x *Session) Close(ctx context.Context) error {
 	if x == nil || x.s == nil {
 		return fmt.Errorf("close session: %w", ErrNotHeld)
@@ -282,7 +304,8 @@ func (x *Session) Close(ctx context.Context) error {
 	switch {
 	case err == nil:
 		return nil
-	case endedByHold(ctx) && (over == nil || errors.Is(over, ErrNotHeld) && x.s.closing()): // the end of another hold says nothing of this one
+	case endedByHold(ctx) && (over == nil || errors.Is(over, ErrNotHeld) && x.s.closing()):
+		// The context ended with another hold, whose cause says nothing about this session.
 		err = ctx.Err()
 	case errors.Is(err, ErrNotHeld) && x.s.closes.CompareAndSwap(closeQuiet, closeDone):
 		return nil

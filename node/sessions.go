@@ -11,15 +11,16 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// sessions are a node's sessions with one shard: the implicit one, made when first needed, and those that were asked for.
+// sessions holds a node's sessions with one shard: the implicit session, which is opened on first
+// use, and those opened explicitly.
 type sessions struct {
 	g *group
 
 	mu      sync.Mutex // guards the fields below
 	all     map[*session]struct{}
-	current *session // the implicit one
+	current *session // the implicit session
 	opening *opening
-	closed  error // set when no more are made
+	closed  error // set once no more sessions may be opened
 }
 
 type opening struct {
@@ -30,7 +31,8 @@ type opening struct {
 
 func (m *sessions) init(g *group) { m.g, m.all = g, map[*session]struct{}{} }
 
-// get returns the live session, opening one if there is none. Callers share an opening; each waits for its own ctx.
+// get returns the implicit session, opening one if there is none. Concurrent callers share one
+// attempt, and each waits until its own ctx ends.
 func (m *sessions) get(ctx context.Context) (*session, error) {
 	for {
 		s, err := m.getOnce(ctx)
@@ -46,7 +48,8 @@ func (m *sessions) getOnce(ctx context.Context) (*session, error) {
 		defer m.mu.Unlock()
 		return nil, m.closed
 	}
-	if s := m.current; s != nil && s.lease.Good(m.g.n.env.Clock.Fast()) { // one that has ended is no harm: the log refuses it
+	// The fast clock suffices, because the log rejects a session that has ended.
+	if s := m.current; s != nil && s.lease.Good(m.g.n.env.Clock.Fast()) {
 		m.mu.Unlock()
 		return s, nil
 	}
@@ -54,7 +57,8 @@ func (m *sessions) getOnce(ctx context.Context) (*session, error) {
 	if o == nil {
 		o = &opening{done: make(chan struct{})}
 		m.opening = o
-		if !m.g.n.life.tasks.spawn(func() { m.open(o) }) { // stops when opened, or with the node
+		// Stops when the session is open or the node stops.
+		if !m.g.n.life.tasks.spawn(func() { m.open(o) }) {
 			m.opening = nil
 			m.mu.Unlock()
 			return nil, ErrClosed
@@ -69,7 +73,8 @@ func (m *sessions) getOnce(ctx context.Context) (*session, error) {
 	}
 }
 
-// open makes a session. A nonce makes it safe to ask again; the deadline counts from before the first time it was asked.
+// open opens the implicit session and publishes the result to the waiting callers. A nonce makes
+// retries safe. The deadline counts from before the first attempt.
 func (m *sessions) open(o *opening) {
 	ctx, cancel := context.WithTimeout(m.g.n.life.ctx, m.g.n.ampleTime())
 	defer cancel()
@@ -84,7 +89,8 @@ func (m *sessions) open(o *opening) {
 	close(o.done)
 }
 
-// openFor makes a session with that TTL, if the guards allow it, and has it renewed. One that lapsed before it was here is replaced while ctx goes on.
+// openFor opens a session with the given TTL, if the guards allow it, and registers it for renewal.
+// If the session expires before the reply arrives, it opens another, until ctx ends.
 func (m *sessions) openFor(ctx context.Context, guards []*fsmpb.Guard, ttl time.Duration) (*session, error) {
 	for {
 		s, err := m.openOnce(ctx, guards, ttl)
@@ -110,7 +116,7 @@ func (m *sessions) openOnce(ctx context.Context, guards []*fsmpb.Guard, ttl time
 		return nil, closed
 	}
 	m.g.n.renewer.add(s)
-	if !s.good() { // it lapsed before it was entered, and was forgotten too early
+	if !s.good() { // The session expired before it was registered, so its cleanup ran too early.
 		s.end(ErrLost)
 		m.forget(s)
 		return nil, errLapsed
@@ -118,7 +124,7 @@ func (m *sessions) openOnce(ctx context.Context, guards []*fsmpb.Guard, ttl time
 	return s, nil
 }
 
-// forget is called when a session ended.
+// forget unregisters a session that has ended.
 func (m *sessions) forget(s *session) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -129,7 +135,7 @@ func (m *sessions) forget(s *session) {
 	m.g.n.renewer.remove(s)
 }
 
-// endAll ends the sessions here and makes no more.
+// endAll ends all sessions locally and prevents new ones.
 func (m *sessions) endAll(cause error) {
 	m.mu.Lock()
 	if m.closed == nil {
@@ -141,7 +147,7 @@ func (m *sessions) endAll(cause error) {
 	}
 }
 
-// live are the sessions that have not ended.
+// live returns the sessions that have not ended.
 func (m *sessions) live() []*session {
 	m.mu.Lock()
 	defer m.mu.Unlock()

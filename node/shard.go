@@ -10,28 +10,35 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// A Shard is a handle to one shard, or a view of one. It is cheap, immutable and safe for concurrent use, and works on every
-// node, wherever the shard's owner is.
+// A Shard is a handle to one shard, or a view of one. It is cheap, immutable and safe for
+// concurrent use. It works on every node, regardless of which node owns the shard.
 type Shard struct {
 	n      *Node
-	id     int      // 0: by key
-	system bool     // the system shard, which only the library itself has a handle of
+	id     int      // 0 if the shard is selected by key
+	system bool     // the system shard, to which only the library has a handle
 	key    string   // resolved once the number of shards is known
-	in     *session // of the view; nil: the implicit one
+	in     *session // the view's session; nil means the implicit one
 	guards []*fsmpb.Guard
-	guard  uint64        // the shard that they are of
-	of     string        // UUID of the cluster that they are of, "" if there are none
-	stale  time.Duration // of the view: reads may be that old
-	err    error         // of the view: every call fails with it
+	guard  uint64        // the shard that the guards belong to
+	of     string        // UUID of the guards' cluster; "" without guards
+	stale  time.Duration // how stale the view's reads may be
+	err    error         // if set, every call on the view fails with it
 }
 
-// Shard returns the shard that the key belongs to. All nodes agree on it, for ever. It never fails: what is wrong, a call says. The key chooses the shard
-// and nothing else: the names of locks, jobs and elections, and the keys of records, are shared by all keys of that shard. So put the key into them, as in
-// n.Shard(customer).Lock(ctx, "invoice/"+customer, nil). The same name in another shard is another lock, and both can be held at once: reach a lock by the same key
-// everywhere. List, Watch and the like see one shard.
+// Shard returns the shard that key belongs to. The mapping is the same on all nodes and never
+// changes. Shard cannot fail; any problem is reported by calls on the result.
+//
+// The key only selects the shard. Many keys map to one shard, and they all share its lock, job and
+// election names and its record keys. So include the key in those names:
+//
+//	n.Shard(customer).Lock(ctx, "invoice/"+customer, nil)
+//
+// The same name in another shard is a different lock, and both can be held at once, so always reach
+// a lock through the same key. [Shard.List], [Shard.Watch] and similar calls see only one shard.
 func (n *Node) Shard(key string) *Shard { return &Shard{n: n, key: key} }
 
-// ShardAt returns the shard with that number, 1..Config.Shards. A number out of bounds makes every call fail with ErrInvalid.
+// ShardAt returns the shard with the given number, from 1 to [Config.Shards]. If the number is out
+// of range, every call on the result fails with [ErrInvalid].
 func (n *Node) ShardAt(id int) *Shard {
 	if g := n.group(id); g != nil && id > 0 {
 		return &g.shard
@@ -43,7 +50,8 @@ func (n *Node) ShardAt(id int) *Shard {
 	return s
 }
 
-// Shards returns the shards in the order of their numbers. It is empty until the node belongs to a cluster, see Ready.
+// Shards returns an iterator over the shards in order of their numbers. It yields nothing until the
+// node belongs to a cluster; see [Node.Ready].
 func (n *Node) Shards() func(yield func(*Shard) bool) {
 	return func(yield func(*Shard) bool) {
 		cl := n.cluster.Load()
@@ -58,7 +66,8 @@ func (n *Node) Shards() func(yield func(*Shard) bool) {
 	}
 }
 
-// ID is the shard's number, 1..Config.Shards; 0 for a shard given by key while the number of shards is not known yet.
+// ID returns the shard's number, from 1 to [Config.Shards]. For a shard selected by key, it returns
+// 0 until the node knows the number of shards.
 func (s *Shard) ID() int {
 	if s.id != 0 || s.system {
 		return s.id
@@ -69,8 +78,11 @@ func (s *Shard) ID() int {
 	return 0
 }
 
-// Owned returns this node's ownership of the shard, if it has one that is trusted now. It asks nobody. A hand-over, also that of Node.Shutdown, does not wait for the work under
-// it, as it does with Own.
+// Owned returns this node's ownership of the shard, if the node has a valid one now. It does not
+// contact other nodes.
+//
+// Unlike with [Node.Own], a handover does not wait for work done under this ownership. That
+// includes the handover in [Node.Shutdown].
 func (s *Shard) Owned() (Ownership, bool) {
 	g := s.n.group(s.ID())
 	if s.err != nil || g == nil || g.here() == nil {
@@ -83,11 +95,18 @@ func (s *Shard) Owned() (Ownership, bool) {
 	return Ownership{o: o}, true
 }
 
-// Guarded returns a view whose every write is done only while the grant of h, which must be of this shard, is the current one;
-// else the write fails with ErrFenced and changes nothing. The state machine checks it when the write is applied, so no
-// pause or delay gets around it. What is acquired through the view stays guarded: Proclaim, Transfer and the record of a run's result are
-// refused too, but for one that RunOnce goes on to make in the background, while giving back never is. Views combine. A hold of no use as a guard makes every call fail with ErrInvalid, one of another
-// cluster with ErrForeignCluster: tokens of two clusters say nothing about each other.
+// Guarded returns a view whose writes are fenced by h, which must be a hold in this shard. A write
+// through the view is applied only while the grant of h is current. Otherwise it fails with
+// [ErrFenced] and changes nothing. The state machine checks the guard when it applies the write, so
+// no pause or delay can bypass it.
+//
+// Anything acquired through the view stays guarded: Proclaim, Transfer and the recording of a run's
+// result are fenced too. The exception is a result that [Shard.RunOnce] goes on to record in the
+// background. Releasing is never fenced.
+//
+// Views can be combined. If h cannot serve as a guard, every call on the view fails with
+// [ErrInvalid]. If h belongs to another cluster, every call fails with [ErrForeignCluster], because
+// tokens of different clusters are not comparable.
 func (s *Shard) Guarded(h Hold) *Shard {
 	v := *s
 	pb, g, err := guardOf(h)
@@ -111,9 +130,12 @@ func (s *Shard) Guarded(h Hold) *Shard {
 	return &v
 }
 
-// In returns a view through which what is acquired or written hangs on x, a session of this node with this shard. Of several sessions the last
-// counts; LockOptions.TTL must be zero. A zero session, or another node's, makes every call fail with ErrInvalid; after x has ended every
-// call that writes fails with ErrLost, also one that waits.
+// In returns a view that attaches everything acquired or written through it to x, which must be a
+// session of this node with this shard. If In is applied more than once, the last session counts.
+// [LockOptions.TTL] must be zero in calls on the view.
+//
+// If x is a zero session or belongs to another node, every call fails with [ErrInvalid]. After x
+// has ended, every call that writes fails with [ErrLost], including calls that are already waiting.
 func (s *Shard) In(x *Session) *Shard {
 	v := *s
 	switch {
@@ -129,7 +151,8 @@ func (s *Shard) In(x *Session) *Shard {
 	return &v
 }
 
-// session is the session that the view's calls use, and whether another may take its place once it has ended.
+// session returns the session that the view's calls use, and whether it is the implicit one, which
+// may be replaced after it ends.
 func (s *Shard) session(ctx context.Context, g *group) (x *session, implicit bool, err error) {
 	if s.in != nil {
 		if !s.in.good() {
@@ -141,13 +164,13 @@ func (s *Shard) session(ctx context.Context, g *group) (x *session, implicit boo
 	return x, true, err
 }
 
-// otherCluster says that the node belongs to a cluster, and not to that one.
+// otherCluster reports whether the node belongs to a cluster other than the given one.
 func (n *Node) otherCluster(of string) bool {
 	cl := n.cluster.Load()
 	return cl != nil && cl.plan.GetCluster() != of
 }
 
-// guardOf is the guard that a hold makes, and the shard that it is of.
+// guardOf returns the guard for a hold, and the shard that the hold belongs to.
 func guardOf(h Hold) (pb *fsmpb.Guard, g *group, err error) {
 	var held *grant
 	switch x := h.(type) {
@@ -182,7 +205,8 @@ func guardOf(h Hold) (pb *fsmpb.Guard, g *group, err error) {
 	return nil, nil, fmt.Errorf("%w: guard of type %T has no grant", ErrInvalid, h)
 }
 
-// group waits until the node belongs to a cluster and returns the shard's group.
+// group waits until the node belongs to a cluster, validates the view, and returns the shard's
+// state.
 func (s *Shard) group(ctx context.Context) (*group, error) {
 	if s.err != nil {
 		return nil, s.err
@@ -195,9 +219,10 @@ func (s *Shard) group(ctx context.Context) (*group, error) {
 	switch of := cl.plan.GetCluster(); {
 	case id > cl.shards():
 		return nil, fmt.Errorf("%w: shard %d: the cluster has 1 to %d", ErrInvalid, id, cl.shards())
-	case s.of != "" && s.of != of: // the node belonged to none when the view was made
+	case s.of != "" && s.of != of: // The node belonged to no cluster when the view was made.
 		return nil, fmt.Errorf("%w: guard of cluster %s used in cluster %s", ErrForeignCluster, s.of, of)
-	case len(s.guards) > 0 && int(s.guard) != id: // the shard's number was not known then
+	case len(s.guards) > 0 && int(s.guard) != id:
+		// The shard's number was unknown when the view was made.
 		return nil, fmt.Errorf("%w: guard of shard %d used in shard %d", ErrInvalid, s.guard, id)
 	case s.in != nil && s.in.g != cl.groups[id]:
 		return nil, fmt.Errorf("%w: session of shard %d used in shard %d", ErrInvalid, s.in.g.id, id)
@@ -205,7 +230,8 @@ func (s *Shard) group(ctx context.Context) (*group, error) {
 	return cl.groups[id], nil
 }
 
-// group is the shard's group, nil while the node belongs to no cluster or if there is none.
+// group returns the state of the given shard. It returns nil if the node belongs to no cluster yet
+// or there is no such shard.
 func (n *Node) group(id int) *group {
 	cl := n.cluster.Load()
 	if cl == nil || id < 0 || id >= len(cl.groups) {
@@ -229,7 +255,8 @@ func (n *Node) waitCluster(ctx context.Context) (*cluster, error) {
 	}
 }
 
-// write commits op under the node's session with the shard. A session that ended before anything was done is replaced.
+// write commits op under the view's session. If the implicit session ends before op is applied, it
+// retries with a new session.
 func (s *Shard) write(ctx context.Context, what string, op *fsmpb.Op) (*fsmpb.Result, error) {
 	ctx, end, err := s.n.begin(ctx, true)
 	if err != nil {
@@ -246,15 +273,19 @@ func (s *Shard) write(ctx context.Context, what string, op *fsmpb.Op) (*fsmpb.Re
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", what, err)
 		}
-		if ephemeral && s.n.life.retired.Load() { // Shutdown has ended the sessions: nobody would end this one
+		// Shutdown has already ended the sessions, and nothing would end this one.
+		if ephemeral && s.n.life.retired.Load() {
 			return nil, fmt.Errorf("%s: %w", what, ErrClosed)
 		}
 		xctx := ctx
 		if !implicit || ephemeral {
-			xctx = x.hold.during(ctx) // a lost session may stay in the log for a while, and takes along what is written under it
+			// Stop when the session is lost. It may stay in the log for a while, and its expiry
+			// deletes what was written under it.
+			xctx = x.hold.during(ctx)
 		}
 		res, err := x.call(xctx, what, s.guards, op)
-		lost := ctx.Err() == nil && xctx.Err() != nil && errors.Is(err, ErrNoQuorum) // the session ended first, and nothing was done
+		// The session ended first, and nothing was applied.
+		lost := ctx.Err() == nil && xctx.Err() != nil && errors.Is(err, ErrNoQuorum)
 		if errors.Is(err, errNoSession) || lost {
 			if implicit {
 				continue
@@ -265,7 +296,7 @@ func (s *Shard) write(ctx context.Context, what string, op *fsmpb.Op) (*fsmpb.Re
 	}
 }
 
-// writesEphemeral says whether op writes a record that is deleted with its session.
+// writesEphemeral reports whether op writes a record that is deleted with its session.
 func writesEphemeral(op *fsmpb.Op) bool {
 	switch k := op.GetKind().(type) {
 	case *fsmpb.Op_Put:
@@ -279,7 +310,8 @@ func writesEphemeral(op *fsmpb.Op) bool {
 	return false
 }
 
-// call commits op under the session. It ends the session if it turns out to be gone.
+// call commits op under the session. If the cluster no longer knows the session, it ends the
+// session locally.
 func (s *session) call(ctx context.Context, what string, guards []*fsmpb.Guard, op *fsmpb.Op) (*fsmpb.Result, error) {
 	begin := s.seqs.begin
 	if c := op.GetCancelLock(); c != nil {
@@ -293,7 +325,8 @@ func (s *session) call(ctx context.Context, what string, guards []*fsmpb.Guard, 
 		return nil, s.g.gaveUp(ctx, what, false)
 	}
 	defer s.seqs.finish(seq)
-	// Not op itself: the owner may still be encoding an earlier call's, which was given up.
+	// Send a copy of op, because the owner may still be encoding the operation of an earlier,
+	// abandoned call.
 	res, err := s.g.call(ctx, what, &fsmpb.Op{Session: uint64(s.id()), Seq: seq, Low: low, Guards: guards, Kind: op.Kind})
 	if errors.Is(err, errNoSession) {
 		s.end(ErrLost)
@@ -301,7 +334,7 @@ func (s *session) call(ctx context.Context, what string, guards []*fsmpb.Guard, 
 	return res, err
 }
 
-// checked turns the results that every write may have into errors.
+// checked converts the failure statuses that are common to all writes into errors.
 func checked(what string, res *fsmpb.Result, err error) (*fsmpb.Result, error) {
 	if err != nil {
 		return nil, err

@@ -14,36 +14,45 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// Records of the shard map, which are the system shard's config. Its owner alone writes them, but for removals.
+// Key prefixes of the shard map, which is stored as records in the system shard. Only that shard's
+// owner writes them, except for removals.
 const (
-	// layoutPrefix + the shard's number has its wire.ReplicaSet. A shard without one is where the founding plan put it.
+	// layoutPrefix, followed by a shard number, is the key of the shard's wire.ReplicaSet. A shard
+	// without this record is where the bootstrap plan put it.
 	layoutPrefix = "layout/"
-	// awayPrefix + UUID says that a node with replicas is away, and for how long it was away shortly before. waitPrefix + UUID is written with it, and goes by
-	// its TTL, Config.ReplaceAfter less that earlier absence, or sooner with Config.Ephemeral: then the node was waited for long enough, whatever owners and wall clocks did meanwhile.
+	// awayPrefix, followed by a UUID, marks a node with replicas as away. The value is how long the
+	// node was away shortly before.
+	//
+	// The "wait/" record is written with it. Its TTL is Config.ReplaceAfter minus that earlier
+	// absence, or shorter with Config.Ephemeral. Once it expires, the cluster has waited long
+	// enough for the node, regardless of changes of owner or wall clocks.
 	awayPrefix = "away/"
 	waitPrefix = "wait/"
-	// briefPrefix + UUID is written with them, too, and goes once the node is away for longer than a restart takes.
+	// briefPrefix, followed by a UUID, is written with those two records. It expires once the node
+	// has been away for longer than a restart takes.
 	briefPrefix = "brief/"
-	// backPrefix + UUID says, for a while, that a node is back, and for how long it was away: if it goes again soon that counts, too.
+	// backPrefix, followed by a UUID, records for a while that a node is back and how long it was
+	// away. That time counts if the node soon goes away again.
 	backPrefix = "back/"
-	// removedPrefix + UUID says that the node was removed from the cluster. Any node may write it, and nobody deletes it.
+	// removedPrefix, followed by a UUID, marks a node as removed from the cluster. Any node may
+	// write this record, and it is never deleted.
 	removedPrefix = "removed/"
 )
 
 func layoutKey(shard uint64) string { return fmt.Sprintf("%s%03d", layoutPrefix, shard) }
 
-// shardMap is what the records of the system shard say.
+// shardMap is the decoded content of the system shard's records.
 type shardMap struct {
 	layouts []*wire.ReplicaSet // by shard
-	mods    []Revision         // of their records, 0: there is none yet
+	mods    []Revision         // revisions of the layout records; 0 if there is none yet
 	away    map[string]bool
-	waited  map[string]bool          // for, still
-	brief   map[string]bool          // away for a short time only
-	before  map[string]time.Duration // for how long a node was away shortly before
+	waited  map[string]bool          // nodes that the cluster is still waiting for
+	brief   map[string]bool          // nodes that have been away only briefly
+	before  map[string]time.Duration // how long each node was away shortly before
 	removed map[string]bool
 }
 
-// readMap reads all records of the map at one revision.
+// readMap reads the whole shard map at one revision.
 func (n *Node) readMap(ctx context.Context) (*shardMap, error) {
 	founding := n.cluster.Load().plan.GetSets()
 	m := &shardMap{layouts: slices.Clone(founding), mods: make([]Revision, len(founding))}
@@ -59,13 +68,14 @@ func (n *Node) readMap(ctx context.Context) (*shardMap, error) {
 		}
 		if id, ok := strings.CutPrefix(r.Key, awayPrefix); ok {
 			m.away[id] = true
-			m.before[id], _ = time.ParseDuration(string(r.Value)) // none: 0
+			m.before[id], _ = time.ParseDuration(string(r.Value)) // 0 if the value is empty
 		} else if id, ok := strings.CutPrefix(r.Key, waitPrefix); ok {
 			m.waited[id] = true
 		} else if id, ok := strings.CutPrefix(r.Key, briefPrefix); ok {
 			m.brief[id] = true
 		} else if id, ok := strings.CutPrefix(r.Key, backPrefix); ok {
-			m.before[id], _ = time.ParseDuration(string(r.Value)) // it is newer than what the other record says
+			// This record is newer than the "away/" record.
+			m.before[id], _ = time.ParseDuration(string(r.Value))
 		} else if id, ok := strings.CutPrefix(r.Key, removedPrefix); ok {
 			m.removed[id] = true
 		} else if strings.HasPrefix(r.Key, layoutPrefix) {

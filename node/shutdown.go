@@ -9,18 +9,29 @@ import (
 	"github.com/oarlock/oarlock/membership"
 )
 
-// Shutdown stops the node gracefully: it hands its shards over, all at once, ends its sessions, tells the others that it leaves and
-// closes. The callbacks of Own, Lead and RunOnce get Config.DrainTimeout; if one of Own needs longer the error says so, and its shard waits for the
-// lease to run out. It takes about a second if they return at once. When ctx ends first, the rest is cut short and its cause is part of the error; the
-// node is closed in any case. With Config.Ephemeral it drains first, see Drain, for at most two thirds of the time that ctx leaves, or twice
-// Config.DrainTimeout if ctx has no deadline. If replicas are left then, the error says so: they are lost with the directory, and must be made anew on other nodes
-// before the next one ends.
+// Shutdown stops the node gracefully. It hands over all of its shards concurrently, ends its
+// sessions, announces that it is leaving, and closes the node. This takes about a second if the
+// callbacks return promptly. If ctx ends first, the remaining steps are cut short and the error
+// includes the cause of ctx. The node is closed in every case.
 //
-// Nothing waits for the work under a Lock, a Permit, a Leadership of Campaign or an Ownership of Shard.Owned: end it first. What is still held is free for others at once, or after its
-// LockOptions.Grace. A shard that does not answer gets at least two election timeouts to hear of that; while a majority of its replicas seems alive it gets up to Config.RequestTimeout
-// or 10 s, whichever is more, within half the time that ctx leaves. After that a warning is logged, and what was held there is free when its session runs out.
+// The callbacks of [Node.Own], [Shard.Lead] and [Shard.RunOnce] get [Config.DrainTimeout] to
+// return. If a callback of Own takes longer, the error says so, and its shard has to wait for the
+// lease to expire. Do not call Shutdown from one of these callbacks or from a handler of
+// [Node.Forward]: Shutdown would wait for its own caller, up to DrainTimeout.
 //
-// Do not call it from a callback of Own, Lead or RunOnce, or a handler of Forward: it would wait for that one, up to Config.DrainTimeout.
+// Shutdown does not wait for work under a [Lock], a [Permit], a [Leadership] from [Shard.Campaign]
+// or an [Ownership] from [Shard.Owned], so finish that work first. Anything still held becomes
+// available to others at once, or after its [LockOptions.Grace].
+//
+// A shard that does not answer gets at least two election timeouts to record these releases. While
+// a majority of its replicas appears to be alive, it gets up to [Config.RequestTimeout] or 10 s,
+// whichever is longer, but at most half of the time left in ctx. After that a warning is logged,
+// and what the node held in that shard is released when its session expires.
+//
+// With [Config.Ephemeral], Shutdown first drains the node; see [Node.Drain]. Draining takes at most
+// two thirds of the time left in ctx, or twice DrainTimeout if ctx has no deadline. If replicas
+// remain after that, the error says so. They are lost with the directory and must be re-replicated
+// on other nodes before the next node stops.
 func (n *Node) Shutdown(ctx context.Context) error {
 	var err error
 	if n.c.Ephemeral && n.cluster.Load() != nil {
@@ -37,16 +48,18 @@ func (n *Node) Shutdown(ctx context.Context) error {
 	return errors.Join(err, n.Close())
 }
 
-// retire gives away all that this node has in the cluster but its replicas, and tells the others that it leaves. The callbacks get Config.DrainTimeout.
+// retire gives up everything that this node has in the cluster except its replicas, and announces
+// that it is leaving. Callbacks get Config.DrainTimeout to return.
 func (n *Node) retire(ctx context.Context) error {
-	ctx, end := n.watching(ctx) // Close cuts it short
+	ctx, end := n.watching(ctx) // Close cuts this short.
 	defer end()
 	if err := n.net.gossip.Update(func(r *membership.Record) { r.Leaves = true }); err != nil {
 		n.aside().Debug("cannot tell the others that this node leaves", "err", err)
 	}
 	n.leading.close()
 	var drained sync.WaitGroup
-	drained.Go(func() { n.leading.drain(ctx, n.c.DrainTimeout) }) // stops within the drain timeout and ctx
+	// Stops within the drain timeout or when ctx ends.
+	drained.Go(func() { n.leading.drain(ctx, n.c.DrainTimeout) })
 	err := n.handOverAll(ctx)
 	drained.Wait()
 	n.endSessions(ctx)
@@ -54,7 +67,8 @@ func (n *Node) retire(ctx context.Context) error {
 	return err
 }
 
-// endSessions ends this node's sessions in the log, so that what they held is free at once, but for those under which a callback still runs, and locks in use that have a Grace.
+// endSessions ends this node's sessions in the log, so that what they held is released at once. The
+// exceptions are sessions under which a callback still runs, and locks in use that have a Grace.
 func (n *Node) endSessions(ctx context.Context) {
 	cl := n.cluster.Load()
 	if cl == nil {
@@ -64,7 +78,9 @@ func (n *Node) endSessions(ctx context.Context) {
 	p := n.newParting(ctx)
 	var wg sync.WaitGroup
 	for _, g := range cl.groups {
-		wg.Go(func() { g.endSessions(ctx, p) }) // stops when they have ended in the log, with p, or with ctx
+		// Stops when the sessions have ended in the log, at the shutdown deadline, or when ctx
+		// ends.
+		wg.Go(func() { g.endSessions(ctx, p) })
 	}
 	wg.Wait()
 }
@@ -73,18 +89,18 @@ func (g *group) endSessions(ctx context.Context, p parting) {
 	n := g.n
 	ctx, cancel := context.WithCancelCause(ctx)
 	var ends, watch sync.WaitGroup
-	watch.Go(func() { // stops with p or ctx
+	watch.Go(func() { // Stops at the shutdown deadline or when ctx ends.
 		for p.waitsFor(g) && sleep(ctx, lastPause) {
 		}
 		cancel(context.DeadlineExceeded)
 	})
-	var warn sync.Once // there may be thousands
+	var warn sync.Once // There may be thousands of sessions.
 	for _, x := range g.sessions.live() {
 		if n.leading.busy(x) {
 			n.logAside(func() { n.log.Warn("callback still runs: its session runs out", "shard", g.id) })
 			continue
 		}
-		ends.Go(func() { // stops when the session's end is in the log, or with ctx
+		ends.Go(func() { // Stops when the session has ended in the log or ctx ends.
 			if err := x.abandon(ctx); err != nil {
 				warn.Do(func() {
 					n.aside().Warn("shard did not answer: this node's sessions run out", "shard", g.id, "err", err)
@@ -93,43 +109,47 @@ func (g *group) endSessions(ctx context.Context, p parting) {
 		})
 	}
 	ends.Wait()
-	if left := g.awaitReturns(ctx); left > 0 { // what was given back a moment ago is to be free as well
+	if left := g.awaitReturns(ctx); left > 0 { // Also wait for releases that were started just before.
 		n.aside().Warn("releases were not answered: their sessions run out", "shard", g.id, "count", left)
 	}
 	cancel(nil)
 	watch.Wait()
 }
 
-// awaitReturns waits until nothing is being given back in the background, or until ctx ends. It says how much still is.
+// awaitReturns waits until no background release is in progress or ctx ends. It returns the number
+// still in progress.
 func (g *group) awaitReturns(ctx context.Context) int64 {
 	for g.returns.Load() > 0 && sleep(ctx, firstPause) {
 	}
 	return g.returns.Load()
 }
 
-// A parting is how long a node that leaves waits for shards to hear what it gives back. An election, or a few lost packets, outlast the least time; and where all nodes
-// are shut down, the last ones would wait for the most in vain.
+// parting bounds how long a leaving node waits for shards to record its releases. There are two
+// deadlines. An election or a few lost packets can outlast the earlier one. But when all nodes shut
+// down, the last ones would wait for the later one in vain.
 type parting struct{ least, most time.Time }
 
 func (n *Node) newParting(ctx context.Context) parting {
 	now, most := time.Now(), n.ampleTime()
 	if end, ok := ctx.Deadline(); ok {
-		most = min(most, end.Sub(now)/2) // the others are still to be told that it leaves
+		most = min(most, end.Sub(now)/2) // Leave time to announce that the node is leaving.
 	}
 	return parting{least: now.Add(2 * n.c.ElectionTimeout), most: now.Add(most)}
 }
 
-// waitsFor says whether it is still worth waiting for the shard.
+// waitsFor reports whether it is still worth waiting for the shard.
 func (p parting) waitsFor(g *group) bool {
 	now := time.Now()
 	return now.Before(p.least) || now.Before(p.most) && g.mayAnswer()
 }
 
-// mayAnswer says whether, as gossip has it, a majority of the shard's replicas is alive, and one of them stays to own it. Nodes that leave vote until they are closed.
-// Suspects count: what holds an answer up makes them.
+// mayAnswer reports whether, according to gossip, a majority of the shard's replicas is alive and
+// one of them is staying and can own it. Leaving nodes vote until they are closed. Suspect nodes
+// count as alive, because whatever delays an answer also makes nodes suspect.
 func (g *group) mayAnswer() bool {
 	alive, stays := 0, false
-	for _, r := range g.present() { // during a move it is not known here which of them vote
+	// During a move, this node does not know which of the replicas vote.
+	for _, r := range g.present() {
 		if m, ok := g.n.net.gossip.Member(r.GetNode()); ok && m.State <= membership.Suspect {
 			alive++
 			stays = stays || !m.Leaves

@@ -5,9 +5,10 @@ import (
 	"sync"
 )
 
-// Most grants come and go without anybody waiting for anything of them, so these types make a channel only for who does. Their zero values are ready.
+// Most grants are acquired and released without anything waiting on them, so these types allocate a
+// channel only when there is a waiter. Their zero values are ready to use.
 
-// signal is a channel that is closed once.
+// signal is a one-time event whose channel is closed when it fires.
 type signal struct {
 	mu    sync.Mutex // guards the fields below
 	ch    chan struct{}
@@ -34,14 +35,15 @@ func (s *signal) fire() {
 	s.fired = true
 }
 
-// turn is a mutex for which one waits only until a context ends.
+// turn is a mutex whose lock operation can be canceled by a context.
 type turn struct {
 	mu    sync.Mutex // guards the fields below
 	taken bool
-	left  change // it is not taken any more
+	left  change // fires when the mutex is unlocked
 }
 
-// take takes the turn. If that is free it does not ask for the channel of ctx, see callCtx.
+// take locks the mutex, or returns the cause of ctx. If the mutex is free, it does not call
+// ctx.Done, because a call context creates that channel lazily.
 func (t *turn) take(ctx context.Context) error {
 	for {
 		t.mu.Lock()

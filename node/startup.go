@@ -8,15 +8,20 @@ import (
 	"time"
 )
 
-// Bounds of what /startupz goes by.
+// Time limits of the /startupz probe.
 const (
-	startupTime  = 10 * time.Second // for an answer: a probe that gives up before hears no reason
-	startupOwned = 5 * time.Minute  // for so long every shard must have an owner. Then one without a majority is not to keep this node from serving the others
-	startupWhole = time.Hour        // or twice Config.ReplaceAfter: for so long replicas must be where they should be
-	startupHeard = 15 * time.Second // by then this node knows whom the others miss
+	// The time limit for an answer. A probe that gives up earlier gets no reason.
+	startupTime = 10 * time.Second
+	// For this long, every shard must have an owner. After that, a shard without quorum must not
+	// keep this node from serving the others.
+	startupOwned = 5 * time.Minute
+	// For this long, or twice Config.ReplaceAfter if that is longer, all replicas must be in place.
+	startupWhole = time.Hour
+	// By this time the node knows which nodes its peers consider absent.
+	startupHeard = 15 * time.Second
 )
 
-// started is nil once the next node of a rollout may be restarted.
+// started returns nil once the next node of a rollout may be restarted.
 func (n *Node) started(ctx context.Context) error {
 	ctx, end, err := n.begin(ctx, false)
 	if err != nil {
@@ -36,7 +41,7 @@ func (n *Node) started(ctx context.Context) error {
 	return n.whole(ctx)
 }
 
-// reaches is nil if the owner of any shard answers: else this node may be cut off.
+// reaches returns nil if the owner of any shard answers. Otherwise this node may be partitioned.
 func (n *Node) reaches(ctx context.Context) error {
 	cl, err := n.waitCluster(ctx)
 	if err != nil {
@@ -48,7 +53,7 @@ func (n *Node) reaches(ctx context.Context) error {
 	defer cancel()
 	answers := make(chan error, len(cl.groups))
 	for _, g := range cl.groups {
-		asked.Go(func() { // stops when it is answered, or another one was, or with ctx
+		asked.Go(func() { // Stops when any shard has answered or ctx ends.
 			_, _, err := g.owner(ctx)
 			answers <- err
 		})
@@ -61,8 +66,10 @@ func (n *Node) reaches(ctx context.Context) error {
 	return err
 }
 
-// whole is nil once all replicas were where they should be since this node came with an empty directory. A rollout that gives each node a new disk would else end the next one while this one
-// has nothing yet, and then a majority of the old disks is gone. Where no node keeps its disk, each of them looks again whenever it is asked.
+// whole returns nil once all replicas have been in place at some time since this node started with
+// an empty directory. Otherwise a rollout that gives each node a new disk would stop the next node
+// while this one is still empty, and a majority of the old disks would be lost. An ephemeral node
+// repeats the check on every call.
 func (n *Node) whole(ctx context.Context) error {
 	if n.c.NoReplicas || !n.c.Ephemeral && !n.founding.fresh() {
 		return nil
@@ -90,14 +97,14 @@ func (n *Node) whole(ctx context.Context) error {
 	return n.founding.settle()
 }
 
-// fresh says whether the directory is new, and whole was never nil in it.
+// fresh reports whether the directory is new and the replication check has never passed in it.
 func (f *founding) fresh() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.n.home.id.New
 }
 
-// settle notes that this is over.
+// settle records that the directory is no longer new.
 func (f *founding) settle() error {
 	return f.store(func(h *home) bool {
 		was := h.id.New

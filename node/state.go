@@ -14,15 +14,18 @@ import (
 	"github.com/oarlock/oarlock/node/internal/storage"
 )
 
-// A node has one database, in stateDir, for the state of all its replicas and for their Raft log. Whose a key is its first byte says:
+// A node has one database for the state and the Raft logs of all its replicas. The first byte of a
+// key says which part it belongs to:
 //
 //	0                   the manifest
 //	fsm.KeyPrefix       the replicas' state
 //	raftlog.KeyPrefix   the Raft log
 //
-// There is one write-ahead log under it, so a crash leaves a prefix of all that was written: see package raftlog for what rests on that.
+// The database has a single write-ahead log, so a crash leaves a prefix of everything that was
+// written. Package raftlog explains what depends on that.
 
-// stateMark is the key of the database's manifest, written when it is made, so that one that lost its content is noticed.
+// stateMark is the key of the database's manifest. The manifest is written when the database is
+// created, so that a loss of its content is detected.
 const stateMark = "\x00node"
 
 // storeFormat is the newest version of the database's layout. The layout follows the cluster format:
@@ -30,41 +33,50 @@ const stateMark = "\x00node"
 // not lock an older one out. testdata has a directory of each version.
 const storeFormat = fsm.Version
 
-// manifest says whose the database is.
+// manifest identifies the format of a database and the node and cluster that it belongs to.
 type manifest struct {
 	Format  uint32 `json:"format"`
 	Node    string `json:"node"`              // UUID
-	Cluster string `json:"cluster,omitempty"` // UUID, once the node belongs to one
+	Cluster string `json:"cluster,omitempty"` // UUID, once the node belongs to a cluster
 }
 
-// The memory that the database takes, in bytes.
+// Memory used by the database, in bytes.
 const (
-	memTable   = 8 << 20  // of writes, before they go to a table on disk; there are two while that is being done
-	readBlocks = 16 << 20 // of what was read from tables
+	memTable   = 8 << 20  // size of a memtable; two exist during a flush
+	readBlocks = 16 << 20 // cache of blocks read from tables
 )
 
-// recentRecords is how many bytes of config records the shards of a node keep in memory, all together: see fsm.Options.Recent.
+// recentRecords is the number of bytes of config records that all shards of a node together cache
+// in memory. See fsm.Options.Recent.
 const recentRecords = 8 << 20
 
-// stateLag is by how many bytes of its log a shard's state in the database may be behind: see fsm.Options.Lag. A start applies up to 256 entries more for it.
+// stateLag is the number of log bytes by which a shard's state in the database may lag. See
+// fsm.Options.Lag. The lag makes a start replay up to 256 more entries.
 const stateLag = 256 << 10
 
-// storeOptions are those of the node's database but for whom it tells what. The caller gives the cache back when the database is open.
+// storeOptions returns the options of the node's database, without a logger or event listener. The
+// caller must release the cache once the database is open.
 func storeOptions(files vfs.FS) *pebble.Options {
 	return &pebble.Options{
 		FS:                          files,
 		FormatMajorVersion:          pebble.FormatTableFormatV6,
 		MemTableSize:                memTable,
 		MemTableStopWritesThreshold: 8,
-		L0CompactionThreshold:       8,  // as tables are small: with 4 most of what is written is soon written once more
-		L0CompactionFileThreshold:   32, // keys that rise, of log and history, lie beside one another there: with 500 a gigabyte of what is deleted stays
-		L0StopWritesThreshold:       20,
-		FlushDelayDeleteRange:       time.Minute,                              // what is deleted takes space until then; without it, until memTable more are written
-		Cache:                       pebble.NewCache(2*memTable + readBlocks), // Pebble takes what the writes need from it
+		L0CompactionThreshold:       8, // Tables are small. With 4, most data would soon be rewritten.
+		// The ascending keys of the log and history make tables that hardly overlap. With 500, a
+		// gigabyte of deleted data would remain.
+		L0CompactionFileThreshold: 32,
+		L0StopWritesThreshold:     20,
+		// Deleted data takes space until the next flush. Without this delay, that needs a full
+		// memtable of further writes.
+		FlushDelayDeleteRange: time.Minute,
+		// Pebble takes the memtables' memory from the cache.
+		Cache: pebble.NewCache(2*memTable + readBlocks),
 	}
 }
 
-// openState opens the node's database. One that ran replicas before must be there.
+// openState opens the node's database. If the node has run replicas before, the database must
+// exist.
 func (n *Node) openState() (*pebble.DB, error) {
 	dir := n.home.path(stateDir)
 	n.disk.log = storage.NewGuard(n.aside().Named("state"), n.fail)
@@ -76,13 +88,15 @@ func (n *Node) openState() (*pebble.DB, error) {
 	o.Logger, o.EventListener = n.disk.log, n.disk.log.Events()
 	o.ErrorIfNotExists = n.home.id.Started
 	db, err := pebble.Open(dir, o)
-	if failed := n.disk.log.Err(); failed != nil { // it could not write, and may have gone on in memory
+	// A write failed, and Pebble may have continued in memory.
+	if failed := n.disk.log.Err(); failed != nil {
 		if err = failed; db != nil {
 			err = n.disk.log.Close(db.Close)
 		}
 	}
 	switch {
-	case err != nil && db != nil, errors.As(n.c.mendDisk(err), new(diskError)): // what is on the disk may be sound
+	case err != nil && db != nil, errors.As(n.c.mendDisk(err), new(diskError)):
+		// The data on disk may be intact.
 		return nil, fmt.Errorf("open state in %s: %w", dir, err)
 	case err != nil:
 		return nil, fmt.Errorf("open state in %s: restore the whole directory as its node left it, never an older copy, or give an empty one to start as a new node: %w", dir, err)
@@ -93,7 +107,8 @@ func (n *Node) openState() (*pebble.DB, error) {
 	return db, nil
 }
 
-// checkManifest refuses a database that is not this node's, or that this binary does not know, and gives a new one its manifest.
+// checkManifest rejects a database that belongs to another node or has a format that this binary
+// does not know. It writes the manifest of a new database.
 func (n *Node) checkManifest(db *pebble.DB) error {
 	v, c, err := db.Get([]byte(stateMark))
 	switch {
@@ -111,7 +126,7 @@ func (n *Node) checkManifest(db *pebble.DB) error {
 	return nil
 }
 
-// judgeManifest says what of a manifest does not fit: field, value and mend.
+// judgeManifest validates an encoded manifest. An error names the field, its value and the fix.
 func (n *Node) judgeManifest(b []byte) error {
 	var m manifest
 	if err := json.Unmarshal(b, &m); err != nil {
@@ -136,13 +151,14 @@ func (n *Node) judgeManifest(b []byte) error {
 	return nil
 }
 
-// bindState notes in the manifest that the node belongs to the cluster, which its identity says already.
+// bindState records in the manifest that the node belongs to the cluster. The node's identity file
+// already says so.
 func (n *Node) bindState(cluster string) error {
 	m := manifest{Format: n.formatInUse(), Node: n.ID(), Cluster: cluster}
 	return n.disk.log.Do(func() error { return writeManifest(n.disk.db, m) })
 }
 
-// writeManifest makes m the manifest, durably, unless it is.
+// writeManifest durably stores m as the manifest, unless it is already stored.
 func writeManifest(db *pebble.DB, m manifest) error {
 	b, err := json.Marshal(m)
 	if err != nil {

@@ -7,49 +7,88 @@ import (
 	"github.com/oarlock/oarlock/transport"
 )
 
-// Stats are a node's counters since it was opened, which only rise, and a few sizes as they are now.
+// Stats holds a node's counters and a few gauges. The counters start at zero when the node is
+// opened and only increase.
 type Stats struct {
-	Proposals          uint64 `json:"proposals"`            // entries proposed here
-	Operations         uint64 `json:"operations"`           // operations in them
-	Entries            uint64 `json:"entries"`              // entries applied here, of all replicas
-	OwnershipsLapsed   uint64 `json:"ownerships_lapsed"`    // leases that ran out here
-	JobsForgotten      uint64 `json:"jobs_forgotten"`       // records that this node forgot as owner when their time was over
-	ClaimsFailed       uint64 `json:"claims_failed"`        // attempts to become the owner, as a shard's leader, that came to nothing; a few at each change of leader are usual
-	LeadershipsGivenUp uint64 `json:"leaderships_given_up"` // Raft leaderships given away because this node could not become owner
-	RequestsSent       uint64 `json:"requests_sent"`        // to other nodes
-	RequestsServed     uint64 `json:"requests_served"`      // from other nodes
-	Retries            uint64 `json:"retries"`              // attempts of calls after the first
-	WatchWakeups       uint64 `json:"watch_wakeups"`        // of watches here, by changes under their prefixes
-	ConnectionsRefused uint64 `json:"connections_refused"`  // at this node's port
+	Proposals  uint64 `json:"proposals"`  // Proposals counts the log entries that this node proposed.
+	Operations uint64 `json:"operations"` // Operations counts the operations in the proposed entries.
+	// Entries counts the log entries applied by all replicas on this node.
+	Entries uint64 `json:"entries"`
+	// OwnershipsLapsed counts the ownership leases that expired on this node.
+	OwnershipsLapsed uint64 `json:"ownerships_lapsed"`
+	// JobsForgotten counts the job records that this node, as owner, deleted after their retention
+	// period.
+	JobsForgotten uint64 `json:"jobs_forgotten"`
+	// ClaimsFailed counts this node's failed attempts to become the owner of a shard that it leads.
+	// A few at each change of leader are normal.
+	ClaimsFailed uint64 `json:"claims_failed"`
+	// LeadershipsGivenUp counts the Raft leaderships that this node transferred because it could
+	// not become the owner.
+	LeadershipsGivenUp uint64 `json:"leaderships_given_up"`
+	RequestsSent       uint64 `json:"requests_sent"` // RequestsSent counts the requests sent to other nodes.
+	// RequestsServed counts the requests received from other nodes.
+	RequestsServed uint64 `json:"requests_served"`
+	Retries        uint64 `json:"retries"` // Retries counts the attempts of calls beyond the first.
+	// WatchWakeups counts how often a change under its prefix woke a watch on this node.
+	WatchWakeups uint64 `json:"watch_wakeups"`
+	// ConnectionsRefused counts the connections refused at this node's port.
+	ConnectionsRefused uint64 `json:"connections_refused"`
 	SessionStats
 	DiskStats
 }
 
-// DiskStats are the part of Stats about the node's disk: the syncs of its database's log, which every write waits for. The mean of a while is the
-// growth of SyncTime by that of Syncs; some ms are usual, and ElectionTimeout is far too much.
+// DiskStats is the part of [Stats] that describes the node's disk. It covers the syncs of the
+// database's log, which every write waits for.
+//
+// The mean sync latency over an interval is the increase of SyncTime divided by the increase of
+// Syncs. A few milliseconds are normal; a latency near [Config.ElectionTimeout] is far too high.
 type DiskStats struct {
-	Syncs       uint64        `json:"syncs"`        // that came back
-	SyncTime    time.Duration `json:"sync_time"`    // that they took in all, in nanoseconds
-	LongestSync time.Duration `json:"longest_sync"` // in nanoseconds
-	DiskStalls  uint64        `json:"disk_stalls"`  // waits of more than Config.StallTimeout, for which the node gave up what it owned
+	Syncs uint64 `json:"syncs"` // Syncs counts the syncs of the database's log that have returned.
+	// SyncTime is the total duration of those syncs, in nanoseconds.
+	SyncTime time.Duration `json:"sync_time"`
+	// LongestSync is the duration of the slowest sync, in nanoseconds.
+	LongestSync time.Duration `json:"longest_sync"`
+	// DiskStalls counts the disk waits longer than [Config.StallTimeout], each of which made the
+	// node give up the shards that it owned.
+	DiskStalls uint64 `json:"disk_stalls"`
 }
 
-// SessionStats are the part of Stats about sessions and what hangs on them: first as their holder, then as the owner of shards.
+// SessionStats is the part of [Stats] that describes sessions and the holds attached to them. The
+// first group of fields describes the node as a holder of sessions, and the second as an owner of
+// shards.
 type SessionStats struct {
-	Sessions       int           `json:"sessions"`        // this node's sessions now
-	Holds          int           `json:"holds"`           // locks, permits, leaderships and runs that hang on them now
-	OldestHold     time.Duration `json:"oldest_hold"`     // age of the oldest of those, in nanoseconds: a leaked one shows here
-	RenewalsSent   uint64        `json:"renewals_sent"`   // messages, each with all the sessions that were due with one node
-	RenewalsFailed uint64        `json:"renewals_failed"` // renewals of one session each that were not answered well; they are repeated
-	SessionsLost   uint64        `json:"sessions_lost"`   // of this node
-	HoldsLost      uint64        `json:"holds_lost"`      // with their sessions, by MaxHold, or because they were taken back
+	// Sessions is the current number of sessions that this node has open.
+	Sessions int `json:"sessions"`
+	// Holds is the current number of locks, permits, leaderships and runs attached to those
+	// sessions.
+	Holds int `json:"holds"`
+	// OldestHold is the age of the oldest of those holds, in nanoseconds. A leaked hold shows up
+	// here.
+	OldestHold time.Duration `json:"oldest_hold"`
+	// RenewalsSent counts renewal messages. One message carries all sessions that were due with one
+	// node.
+	RenewalsSent uint64 `json:"renewals_sent"`
+	// RenewalsFailed counts the renewals of individual sessions that did not succeed. They are
+	// retried.
+	RenewalsFailed uint64 `json:"renewals_failed"`
+	// SessionsLost counts the sessions of this node that were lost.
+	SessionsLost uint64 `json:"sessions_lost"`
+	// HoldsLost counts the holds that were lost with their session, through MaxHold, or by a forced
+	// release.
+	HoldsLost uint64 `json:"holds_lost"`
 
-	RenewalsInMemory     uint64 `json:"renewals_in_memory"`    // of one session each, without a log entry
-	RenewalsLogged       uint64 `json:"renewals_logged"`       // operations that renewed sessions through the log
-	CheckpointsLogged    uint64 `json:"checkpoints_logged"`    // operations that recorded silences
-	SessionsCheckpointed uint64 `json:"sessions_checkpointed"` // sessions in them
-	ExpiriesLogged       uint64 `json:"expiries_logged"`       // operations that ended silent sessions
-	SessionsExpired      uint64 `json:"sessions_expired"`      // sessions in them
+	// RenewalsInMemory counts the renewals of individual sessions that needed no log entry.
+	RenewalsInMemory uint64 `json:"renewals_in_memory"`
+	// RenewalsLogged counts the operations that renewed sessions through the log.
+	RenewalsLogged uint64 `json:"renewals_logged"`
+	// CheckpointsLogged counts the operations that recorded how long sessions had been idle.
+	CheckpointsLogged uint64 `json:"checkpoints_logged"`
+	// SessionsCheckpointed counts the sessions in those checkpoint operations.
+	SessionsCheckpointed uint64 `json:"sessions_checkpointed"`
+	// ExpiriesLogged counts the operations that ended expired sessions.
+	ExpiriesLogged uint64 `json:"expiries_logged"`
+	// SessionsExpired counts the sessions in those expiry operations.
+	SessionsExpired uint64 `json:"sessions_expired"`
 }
 
 type counters struct {
@@ -68,7 +107,8 @@ type sessionCounters struct {
 	expiries, expired             atomic.Uint64
 }
 
-// Stats returns the node's counters. It asks nobody and never blocks; they are read one after the other.
+// Stats returns the node's counters. It does not contact other nodes and never blocks. The counters
+// are read one after another, so they are not an atomic snapshot.
 func (n *Node) Stats() Stats {
 	c := &n.stats
 	s := Stats{
@@ -117,7 +157,7 @@ func (c *sessionCounters) stats() SessionStats {
 	}
 }
 
-// count adds what hangs on the session.
+// count adds the session's holds to the statistics.
 func (s *session) count(to *SessionStats, now time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -12,42 +12,49 @@ import (
 	"github.com/oarlock/oarlock/node/internal/raft"
 )
 
-// A State is how a node is.
+// A State is a stage in a node's lifecycle.
 type State uint8
 
-// States of a node. They rise.
+// States of a node. A node's state only ever increases.
 const (
-	StateStarting State = iota // founding or joining
-	StateRunning               // belongs to a cluster
-	StateFailed                // cannot go on, see Node.Err
-	StateRemoved               // no longer belongs to its cluster
-	StateClosed                // closed
+	StateStarting State = iota // bootstrapping or joining a cluster
+	StateRunning               // member of a cluster
+	StateFailed                // unable to continue; see [Node.Err]
+	StateRemoved               // removed from its cluster
+	StateClosed                // stopped by Close or Shutdown
 )
 
-// String is the state's name.
+// String returns the state's name, such as "running".
 func (s State) String() string {
 	return [...]string{"starting", "running", "failed", "removed", "closed"}[min(s, StateClosed)]
 }
 
-// MarshalText makes a State its name in JSON.
+// MarshalText encodes the state as its name, which is how it appears in JSON.
 func (s State) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
-// Status is what is where and how it is, as this node sees it at one instant.
+// Status describes a node and its cluster, as that node sees them at one instant.
 type Status struct {
-	ID          string        `json:"id"`
-	Name        string        `json:"name"`
-	Addr        string        `json:"addr"`
-	Incarnation uint64        `json:"incarnation"`
-	State       State         `json:"state"`
-	Err         string        `json:"err,omitempty"`
-	Disk        string        `json:"disk,omitempty"` // what is wrong with the node's disk: it stalls, see Config.StallTimeout, or is nearly full, see ErrNoSpace
-	Cluster     string        `json:"cluster,omitempty"`
-	Format      uint32        `json:"format,omitempty"`  // cluster format version it was founded at
-	Pending     []string      `json:"pending,omitempty"` // UUIDs of a stored founding plan's nodes, while it is not complete
-	Foreign     []string      `json:"foreign,omitempty"` // names and addresses of nodes of other clusters that gossip sees
-	Members     []Member      `json:"members"`
-	Shards      []ShardStatus `json:"shards"`         // the system shard, 0, first
-	Idle        []string      `json:"idle,omitempty"` // names of nodes with replicas that seem to own nothing
+	ID          string `json:"id"`
+	Name        string `json:"name"`
+	Addr        string `json:"addr"`
+	Incarnation uint64 `json:"incarnation"`
+	State       State  `json:"state"`
+	Err         string `json:"err,omitempty"`
+	// Disk describes a problem with the node's disk: it is stalled (see [Config.StallTimeout]) or
+	// nearly full (see [ErrNoSpace]).
+	Disk    string `json:"disk,omitempty"`
+	Cluster string `json:"cluster,omitempty"`
+	// Format is the format version with which the cluster was bootstrapped.
+	Format uint32 `json:"format,omitempty"`
+	// Pending lists the UUIDs of the nodes in a stored bootstrap plan that is not yet complete.
+	Pending []string `json:"pending,omitempty"`
+	// Foreign lists the names and addresses of nodes of other clusters that gossip sees.
+	Foreign []string `json:"foreign,omitempty"`
+	Members []Member `json:"members"`
+	// Shards lists all shards, starting with the system shard, number 0.
+	Shards []ShardStatus `json:"shards"`
+	// Idle lists the names of nodes that have replicas but appear to own no shard.
+	Idle []string `json:"idle,omitempty"`
 
 	// FormatInUse is the newest cluster format version that this node's directory has seen. The
 	// node can be rolled back to any binary that supports this version.
@@ -58,19 +65,30 @@ type Status struct {
 	MaxFormat uint32 `json:"max_format,omitempty"`
 }
 
-// ShardStatus is one shard as this node sees it.
+// ShardStatus describes one shard as this node sees it.
 type ShardStatus struct {
-	Shard    int      `json:"shard"`
-	Replicas []string `json:"replicas"`          // UUIDs of the nodes that have one
-	Owner    string   `json:"owner,omitempty"`   // UUID of the node that seems to own it; empty while a replica here knows of no leader, or this node leads and cannot own it
-	Token    Token    `json:"token,omitempty"`   // of its ownership, if a replica is here
-	Owned    bool     `json:"owned"`             // by this node, under a good lease
-	Waits    bool     `json:"waits,omitempty"`   // owned by this node, where an Own does not run for it: beyond its Max, or a callback has outlived a former ownership by more than Config.DrainTimeout
-	Applied  uint64   `json:"applied,omitempty"` // index of the last entry in the replica here
-	Unable   string   `json:"unable,omitempty"`  // why this node, which Raft made the leader, does not own it, or gave it away for a while
+	Shard int `json:"shard"`
+	// Replicas lists the UUIDs of the nodes that have a replica of the shard.
+	Replicas []string `json:"replicas"`
+	// Owner is the UUID of the node that appears to own the shard. It is empty while the local
+	// replica knows no leader, or while this node leads the shard but cannot own it.
+	Owner string `json:"owner,omitempty"`
+	// Token is the owner's fencing token. It is set only if this node has a replica.
+	Token Token `json:"token,omitempty"`
+	Owned bool  `json:"owned"` // Owned reports whether this node owns the shard under a valid lease.
+	// Waits reports whether this node owns the shard but some [Node.Own] call is not running its
+	// callback for it. Either the call has reached [OwnOptions.Max], or a callback has outlived an
+	// earlier ownership by more than [Config.DrainTimeout].
+	Waits bool `json:"waits,omitempty"`
+	// Applied is the index of the last log entry that the local replica has applied.
+	Applied uint64 `json:"applied,omitempty"`
+	// Unable explains why this node does not own the shard although Raft elected it leader, or why
+	// it gave up the leadership for a while.
+	Unable string `json:"unable,omitempty"`
 }
 
-// Status returns the node's view of itself and its cluster. It asks nobody and never blocks.
+// Status returns the node's view of itself and its cluster. It does not contact other nodes and
+// never blocks.
 func (n *Node) Status() Status {
 	n.life.mu.Lock()
 	s := Status{ID: n.ID(), Name: n.c.Name, Addr: n.Addr(), Incarnation: n.me.Incarnation, State: n.life.state}
@@ -97,7 +115,8 @@ func (n *Node) Status() Status {
 	}
 	s.Cluster, s.Format = cl.plan.GetCluster(), cl.plan.GetFormat()
 	for _, id := range cl.nodes() {
-		if _, met := n.net.gossip.Member(id); !met { // as a lost one, where all others have restarted since
+		// Gossip does not know a lost node if all other nodes have restarted since.
+		if _, met := n.net.gossip.Member(id); !met {
 			s.Members = append(s.Members, n.memberOf(id))
 		}
 	}
@@ -131,11 +150,12 @@ func (g *group) status() ShardStatus {
 	if m := l.machine.Load(); m != nil {
 		s.Applied = m.Applied()
 		leader, _ := g.n.disk.host.Leader(g.id)
-		if c := m.LastClaim(); !c.Released && (leader != 0 || s.Owned) { // without a leader the last owner may be long dead
+		// Without a leader, the last owner may be long dead.
+		if c := m.LastClaim(); !c.Released && (leader != 0 || s.Owned) {
 			s.Owner, s.Token = c.Node, c.Token
 		}
 		if s.Owner == g.n.ID() && !s.Owned {
-			s.Owner = "" // it may still lead, and cannot own: see Unable
+			s.Owner = "" // This node may still lead but cannot own the shard; see Unable.
 		}
 	}
 	if !s.Owned && (l.view().Self || l.unable.shy(l.now())) {
@@ -145,12 +165,16 @@ func (g *group) status() ShardStatus {
 	return s
 }
 
-// notReady is how many shards the error of Ready tells of one by one: there may be hundreds, all without an owner.
+// notReady is the number of shards that the error of Ready lists individually. There may be
+// hundreds of shards without an owner.
 const notReady = 5
 
-// Ready waits until the node belongs to a cluster, its own replicas have caught up and every shard has an owner. It returns
-// ErrNoQuorum with the cause of ctx and the numbers of the first shards that are not ready, or ErrClosed; or that cause alone, if all have owners and only the replicas here are behind. A ctx without
-// a deadline waits for ever.
+// Ready blocks until the node belongs to a cluster, its replicas have caught up, and every shard
+// has an owner. If ctx has no deadline, Ready waits indefinitely.
+//
+// If ctx ends first, the error matches [ErrNoQuorum] and the cause of ctx, and names the first few
+// shards that are not ready. If all shards have owners and only this node's replicas are behind,
+// the error matches only the cause of ctx. If the node stops, Ready returns [ErrClosed].
 func (n *Node) Ready(ctx context.Context) error {
 	ctx, end, err := n.begin(ctx, false)
 	if err != nil {
@@ -164,7 +188,7 @@ func (n *Node) Ready(ctx context.Context) error {
 	errs := make([]error, len(cl.groups))
 	var waits sync.WaitGroup
 	for i, g := range cl.groups {
-		waits.Go(func() { errs[i] = g.ready(ctx) }) // stops when it is, or with ctx
+		waits.Go(func() { errs[i] = g.ready(ctx) }) // Stops when the shard is ready or ctx ends.
 	}
 	waits.Wait()
 	errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil })
@@ -174,17 +198,21 @@ func (n *Node) Ready(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// ready waits until the replica here, if there is one, has caught up, and the shard has an owner.
+// ready waits until the local replica, if any, has caught up and the shard has an owner.
 func (g *group) ready(ctx context.Context) error {
 	longer := func(d time.Duration) time.Duration { return min(2*d, 2*g.n.c.ElectionTimeout) }
-	limit := g.n.c.ElectionTimeout / 4 // the answer to the first read is often lost, as the leader's connection to a new process is not made yet
+	// Start with a short timeout. The reply to the first read is often lost, because the leader has
+	// not yet connected to the new process.
+	limit := g.n.c.ElectionTimeout / 4
 	asking, owned := limit, false
 	for g.here() != nil {
 		err := g.n.disk.host.Read(ctx, g.id, limit)
 		if err == nil {
 			break
 		}
-		if errors.Is(err, raft.ErrOutcomeUnknown) { // else it was dropped for want of a leader, and the first that is sent is yet to come
+		// Any other error means that the read was dropped for lack of a leader, so the first real
+		// read is still to come.
+		if errors.Is(err, raft.ErrOutcomeUnknown) {
 			limit = longer(limit)
 		}
 		if !owned {
@@ -197,7 +225,7 @@ func (g *group) ready(ctx context.Context) error {
 		if sleep(ctx, firstPause) {
 			continue
 		}
-		if owned { // it is this node's fault, and not the shard's
+		if owned { // The problem is with this node, not with the shard.
 			return fmt.Errorf("shard %d has an owner, but the replica here has not caught up, or does not hear it: %w", g.id, context.Cause(ctx))
 		}
 		return g.gaveUp(ctx, "wait until replicas have caught up", false)
@@ -206,13 +234,14 @@ func (g *group) ready(ctx context.Context) error {
 	return err
 }
 
-// endFormerSessions ends the sessions of this node's former incarnations that died with their process, see dead. A shard that has no owner now holds up no other.
+// endFormerSessions ends the sessions of this node's earlier incarnations that are known to have
+// died with their process. A shard without an owner delays no other.
 func (n *Node) endFormerSessions(ctx context.Context) {
 	if !n.dead(n.me.Incarnation - 1) {
 		return
 	}
 	for _, g := range n.cluster.Load().groups {
-		n.life.tasks.spawn(func() { g.endFormerSessions(ctx) }) // stops when done, or with ctx
+		n.life.tasks.spawn(func() { g.endFormerSessions(ctx) }) // Stops when done or when ctx ends.
 	}
 }
 
@@ -223,7 +252,7 @@ func (g *group) endFormerSessions(ctx context.Context) {
 		actx, cancel := context.WithTimeout(ctx, g.n.ampleTime())
 		res, err := g.call(actx, "end former sessions", op)
 		cancel()
-		if err == nil && !slices.Contains(res.GetExists(), true) { // there are no more
+		if err == nil && !slices.Contains(res.GetExists(), true) { // No sessions are left.
 			g.n.aside().Debug("ended sessions of former incarnations", "shard", g.id, "took", time.Since(began))
 			return
 		}

@@ -12,38 +12,44 @@ import (
 	"github.com/oarlock/oarlock/node/internal/owner"
 )
 
-// firstRetry is what a new leader waits after a claim that came to nothing. The first one often does: Raft proves no leadership before the
-// term has committed an entry, which takes the disks some milliseconds.
+// firstRetry is the delay after a new leader's first failed claim. The first claim often fails,
+// because Raft cannot confirm a leader before an entry of its term is committed, which takes the
+// disks a few milliseconds.
 const firstRetry = time.Millisecond
 
-// stuckAfter is how many election timeouts a leader has to become owner before it gives the leadership away.
+// stuckAfter is the number of election timeouts that a leader has to become the owner before it
+// transfers the leadership.
 const stuckAfter = 5
 
-// errBrief is why a node gives a shard away that it owns for a moment again and again, as with a slow disk.
+// errBrief is the reason for giving up a shard that this node repeatedly owns only briefly, as
+// happens with a slow disk.
 var errBrief = errors.New("the lease runs out again and again")
 
-// errHandsOver is why the leadership of a shard that was handed over is given away.
+// errHandsOver is the reason for transferring the leadership of a shard that is being handed over.
 var errHandsOver = errors.New("handing over")
 
-// unable is what a node remembers of not having been able to own a shard that it led.
+// unable records a node's failures to own a shard that it leads.
 type unable struct {
-	brief time.Duration // an ownership that ended sooner counts as none; at least 2*settle. Set before it is shared
+	// An ownership shorter than this, or than 4 s, does not count as a success. Set before the
+	// struct is shared.
+	brief time.Duration
 
 	mu    sync.Mutex    // guards the fields below
-	why   error         // of the last claim, nil after one that succeeded
-	given int           // leaderships given away since an ownership lasted
-	since time.Duration // when it began to claim the shard, or to own it again and again for a moment
+	why   error         // error of the last claim; nil after a success
+	given int           // leadership transfers since the last lasting ownership
+	since time.Duration // start of the current run of claims or brief ownerships
 	until time.Duration
 }
 
-// failed notes a claim that came to nothing.
+// failed records a failed claim.
 func (u *unable) failed(err error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.why = err
 }
 
-// gaveUp notes that the leadership is given away at now: until a while has passed, longer each time, the node takes the shard from nobody.
+// gaveUp records that the leadership is transferred at now. The node then refuses handovers of the
+// shard for a backoff period, which grows each time.
 func (u *unable) gaveUp(now time.Duration) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -51,15 +57,17 @@ func (u *unable) gaveUp(now time.Duration) {
 	u.given++
 }
 
-// asked notes that another replica was asked to lead: the next time it is another one.
+// asked records that another replica was asked to lead, so that the next request goes to a
+// different one.
 func (u *unable) asked() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.given++
 }
 
-// tries notes that the node begins to claim the shard at now, whose last ownership began at last. It returns since when it has tried in vain: an ownership that
-// ended soon does not count.
+// tries records that the node starts claiming the shard at now. Its previous ownership began at
+// last. It returns since when the node has been trying without success. A brief ownership does not
+// count as a success.
 func (u *unable) tries(now, last time.Duration) (since time.Duration) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -69,7 +77,7 @@ func (u *unable) tries(now, last time.Duration) (since time.Duration) {
 	return u.since
 }
 
-// lasted notes that an ownership has ended after d.
+// lasted records that an ownership has ended after the duration d.
 func (u *unable) lasted(d time.Duration) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -78,21 +86,21 @@ func (u *unable) lasted(d time.Duration) {
 	}
 }
 
-// owns notes that the node owns the shard.
+// owns records that the node owns the shard.
 func (u *unable) owns() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.why, u.until = nil, 0
 }
 
-// shy says whether the node gave the leadership away a while ago.
+// shy reports whether the node is in backoff after giving up the leadership.
 func (u *unable) shy(now time.Duration) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return now < u.until
 }
 
-// rounds is how often the leadership was given away since an ownership lasted.
+// rounds returns the number of leadership transfers since the last lasting ownership.
 func (u *unable) rounds() int {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -108,8 +116,9 @@ func (u *unable) reason() string {
 	return u.why.Error()
 }
 
-// lead is this node's leadership in one term: it claims the shard until it owns it or leads no more. Failures are tried again after longer and
-// longer pauses, and when it takes too long another replica gets the leadership: a leader that does not own is worth less than none.
+// lead claims the shard until this node owns it or is no longer the leader in term. Failed claims
+// are retried with exponential backoff. If that takes too long, the leadership is transferred to
+// another replica, because a leader that does not own the shard is worse than no leader.
 func (l *local) lead(ctx context.Context, term uint64) {
 	least := max(l.g.n.c.ElectionTimeout/20, 10*time.Millisecond)
 	pause := firstRetry
@@ -118,19 +127,22 @@ func (l *local) lead(ctx context.Context, term uint64) {
 	if o := l.own.Load(); o != nil && !o.good() {
 		if began = l.unable.tries(led, o.since); led-began > max(stuckAfter*l.g.n.c.ElectionTimeout, 4*settle) {
 			began = l.unable.tries(led, 0)
-			l.unable.failed(errBrief) // for Status: the last claim was accepted
+			// Record a reason for Status, since the last claim itself succeeded.
+			l.unable.failed(errBrief)
 			l.giveUp(ctx, errBrief)
 		}
 	}
 	for ctx.Err() == nil && owner.Leads(l.view(), term) {
 		if o := l.own.Load(); o != nil && o.good() && o.term.Load() == term {
-			return // its own goroutine confirms it
+			return // The ownership's own goroutine confirms the lease.
 		}
 		if l.g.n.disk.stalled.Load() {
 			l.yield(ctx)
 			began, pause = l.now(), least
 		} else if l.recess.on(l.now()) {
-			// Not at once: the others may be leaving, too. Nor beside a callback that ends, but before sessions run out: the shard has no owner meanwhile.
+			// Delay the transfer: the other replicas may also be shutting down. Wait for a running
+			// callback too, but at most SessionTTL/4, because no session is renewed while the shard
+			// has no owner.
 			if idle := l.now() - led; l.recess.stray() && idle >= least && (idle >= l.g.n.c.SessionTTL/4 || !l.g.n.owning.lingers(l.g)) {
 				l.giveUp(ctx, errHandsOver)
 			}
@@ -155,8 +167,8 @@ func (l *local) lead(ctx context.Context, term uint64) {
 	}
 }
 
-// giveUp gives the leadership to another replica because this node cannot own the shard, and waits until it is gone. If it stays, this node goes
-// on trying.
+// giveUp transfers the leadership to another replica because this node cannot own the shard, and
+// waits for the transfer. If the leadership stays, this node keeps trying to claim the shard.
 func (l *local) giveUp(ctx context.Context, why error) {
 	if !l.giveAway(why) {
 		return
@@ -167,10 +179,12 @@ func (l *local) giveUp(ctx context.Context, why error) {
 	}
 }
 
-// giveAway asks another replica to lead, not always the same first. It says whether one was asked.
+// giveAway asks another replica to lead, rotating through the candidates on successive calls. It
+// reports whether a replica was asked.
 func (l *local) giveAway(why error) bool {
 	var others []uint64
-	wanted := 0 // of them, which come first; the others are about to be replaced
+	// The number of candidates in the layout. They come first; the rest are about to be replaced.
+	wanted := 0
 	for _, r := range l.others() {
 		if l.g.n.stays(r.GetNode()) {
 			others = append(others, r.GetId())
@@ -180,7 +194,8 @@ func (l *local) giveAway(why error) bool {
 		}
 	}
 	first := l.unable.rounds()
-	if wanted > 0 && wanted < len(others) && first%(wanted+1) == wanted { // those were asked in vain
+	// All candidates in the layout have been asked in vain.
+	if wanted > 0 && wanted < len(others) && first%(wanted+1) == wanted {
 		others, wanted = slices.Concat(others[wanted:], others[:wanted]), 0
 	}
 	for i, to := range others {
@@ -189,7 +204,8 @@ func (l *local) giveAway(why error) bool {
 		}
 		level := hclog.Warn
 		if errors.Is(why, errStalled) || errors.Is(why, errHandsOver) {
-			level = hclog.Debug // that was logged once, and the other may be asked again and again
+			// The cause was already logged, and the request may be repeated many times.
+			level = hclog.Debug
 		}
 		l.g.n.logAside(func() { l.g.n.log.Log(level, "giving leadership away", "shard", l.g.id, "replica", to, "err", why) })
 		if err := l.g.n.disk.host.Transfer(l.g.id, to); err == nil {

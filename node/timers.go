@@ -10,12 +10,15 @@ import (
 	"github.com/oarlock/oarlock/node/internal/owner"
 )
 
-// maxEnds is how many bounds an owner ends at once: what ends one may grant to many.
+// maxEnds is the number of hold deadlines that an owner processes at once. Ending one hold may
+// grant the lock to many waiters.
 const maxEnds = 64
 
-// bounds are what an owner times beside sessions: grants with a MaxHold, from when their holders know of them, and names that stay
-// closed for a Grace. A new owner counts anew: a bound is a least time, never a most. But how much of a Grace is left is recorded now and then, since
-// nobody else ends one.
+// bounds holds an owner's timers for locks. They time grants with a MaxHold, from when the holder
+// learns of the grant, and names that stay closed for a Grace (lock-delay).
+//
+// A new owner restarts the timers, so each duration is a minimum and never a maximum. The remainder
+// of a Grace is nevertheless recorded periodically, because only the owner ends a Grace.
 type bounds struct {
 	o *ownership
 
@@ -34,14 +37,15 @@ type boundKey struct {
 type bound struct {
 	timing
 	boundKey
-	graced fsm.Token // the session of a grant with a MaxHold and a Grace, else 0
+	graced fsm.Token // the grant's session if it has both a MaxHold and a Grace; else 0
 	from   time.Duration
 	length time.Duration
-	late   time.Duration // of the owner's loop before it began
-	noted  time.Duration // so much of a grace is known in the log to have passed
+	late   time.Duration // the expiry loop's total lateness when the timer started
+	noted  time.Duration // elapsed part of a Grace that is recorded in the log
 }
 
-// A grace is recorded in so many steps, none shorter than graceStep.
+// The number of steps in which the progress of a Grace is recorded, and the minimum length of a
+// step.
 const (
 	graceSteps = 16
 	graceStep  = time.Second
@@ -49,7 +53,7 @@ const (
 
 func (b *bounds) init(o *ownership) { b.o, b.m = o, map[boundKey]*bound{} }
 
-// adopt begins to time what the claim found.
+// adopt starts timers for the holds and Grace periods that existed at the claim.
 func (b *bounds) adopt(m *fsm.Machine, now time.Duration) {
 	for _, h := range m.TimedHolds() {
 		if h.Started {
@@ -61,9 +65,9 @@ func (b *bounds) adopt(m *fsm.Machine, now time.Duration) {
 	}
 }
 
-// observe hears what changed. now is asked only for what begins.
+// observe starts or stops a timer for an event. It reads the clock only when a timer starts.
 func (b *bounds) observe(e fsm.Event, now func() time.Duration) {
-	if e.Kind == fsm.Freed && b.none() { // as with most locks
+	if e.Kind == fsm.Freed && b.none() { // This is the usual case: most locks have no timer.
 		return
 	}
 	k := boundKey{grace: e.Kind == fsm.Closed || e.Kind == fsm.Reopened, kind: e.Of, name: string(e.Name), token: e.Token}
@@ -81,7 +85,7 @@ func (b *bounds) none() bool {
 	return len(b.m) == 0
 }
 
-// graced is the session of a grant with a Grace, 0 of others.
+// graced returns the session if the grant has a Grace, and 0 otherwise.
 func graced(session fsm.Token, grace bool) fsm.Token {
 	if !grace {
 		return 0
@@ -109,12 +113,13 @@ func (b *bounds) over(k boundKey) {
 	}
 }
 
-// end is when the bound has run out on every clock, at an owner that was late by so much in all.
+// end returns when the duration has elapsed on every node's clock, given the total lateness of the
+// owner's expiry loop.
 func (x *bound) end(late time.Duration) time.Duration {
 	return x.from + owner.Stretch(x.length) + late - x.late
 }
 
-// look is when there is something to do for the bound.
+// look returns when the timer next needs attention.
 func (x *bound) look(late time.Duration) time.Duration {
 	if !x.grace {
 		return x.end(late)
@@ -122,21 +127,22 @@ func (x *bound) look(late time.Duration) time.Duration {
 	return min(x.end(late), x.from+x.noted+max(x.length/graceSteps, graceStep))
 }
 
-// next is when there is something to look at, never if there is nothing.
+// next returns when the earliest timer needs attention, or the maximum time if there is no timer.
 func (b *bounds) next() time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.agenda.next()
 }
 
-// An ending is an operation that ends a bound, or records how much is left of it.
+// ending is an operation that ends a MaxHold or a Grace, or records the remainder of a Grace.
 type ending struct {
 	op     *fsmpb.Op
-	at     time.Duration // when the bound ran out
-	graced fsm.Token     // see bound
+	at     time.Duration // when the timer expires
+	graced fsm.Token     // the grant's session if it has both a MaxHold and a Grace
 }
 
-// due are operations that end what has run out. They are asked for again until they show in the state.
+// due returns the operations for the timers that are due. An expired timer is returned repeatedly
+// until the state machine reflects its end.
 func (b *bounds) due(now, late time.Duration) (ends []ending) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -163,13 +169,14 @@ func (b *bounds) due(now, late time.Duration) (ends []ending) {
 	return ends
 }
 
-// note is how much is left of a grace, which is about to be recorded.
+// note returns the remainder of a Grace and marks it as recorded.
 func (x *bound) note(now time.Duration) time.Duration {
 	x.noted = now - x.from
-	return max(x.length-x.noted*99/100, 1) // this clock may be the faster one
+	return max(x.length-x.noted*99/100, 1) // This node's clock may be the faster one.
 }
 
-// op ends the bound, or records how much is left of a grace.
+// op returns the operation that ends the hold or the Grace, or that records the remainder of the
+// Grace.
 func (x *bound) op(left time.Duration) *fsmpb.Op {
 	if x.grace {
 		return &fsmpb.Op{Kind: &fsmpb.Op_EndGrace{EndGrace: &fsmpb.EndGrace{Kind: x.kind, Name: []byte(x.name), Token: uint64(x.token), Left: int64(left)}}}
@@ -177,8 +184,11 @@ func (x *bound) op(left time.Duration) *fsmpb.Op {
 	return &fsmpb.Op{Kind: &fsmpb.Op_Force{Force: &fsmpb.Force{Kind: x.kind, Name: []byte(x.name), Token: uint64(x.token)}}}
 }
 
-// end ends what has run out, up to maxEnds of it. A holder with a Grace may have died before its MaxHold was over: its grant is taken back only once it was
-// heard since, or its session would expire without a hold to begin the Grace.
+// end commits the operations for a limited number of due timers.
+//
+// A holder with a Grace may have died before its MaxHold elapsed. Its grant is therefore released
+// by force only once its session has been renewed after that deadline. Otherwise the session would
+// expire without a hold, and no Grace would begin.
 func (b *bounds) end(ctx context.Context, now, late time.Duration) {
 	ends := b.due(now, late)
 	if b.o.leaving.Load() || !b.o.good() {
@@ -193,7 +203,8 @@ func (b *bounds) end(ctx context.Context, now, late time.Duration) {
 	b.commit(ctx, ops)
 }
 
-// handOver records what is left of each Grace: the next owner counts from what is recorded, and if none stayed for long it would never end.
+// handOver records the remainder of each Grace. The next owner counts from the recorded value, so a
+// Grace would otherwise never end if owners changed often.
 func (b *bounds) handOver(ctx context.Context) {
 	now := b.o.l.now()
 	var ops []*fsmpb.Op

@@ -8,15 +8,19 @@ import (
 )
 
 const (
-	trimTick   = 10 * time.Second
-	trimAge    = 7 * 24 * time.Hour // older changes are forgotten
-	trimMark   = time.Hour          // by so much more
-	trimBehind = 10                 // a tenth more than Config.History may be kept, so that it is not trimmed all the time
-	trimLow    = 10                 // a tenth of Config.History is kept while a disk is nearly full
+	trimTick = 10 * time.Second
+	trimAge  = 7 * 24 * time.Hour // older changes are compacted away
+	trimMark = time.Hour          // granularity of that age limit
+	// The history may exceed Config.History by a tenth, so that it is not compacted constantly.
+	trimBehind = 10
+	trimLow    = 10 // A tenth of Config.History is kept while a disk is nearly full.
 )
 
-// trimLoop forgets the changes of records that are beyond Config.History or older than 7 days, until ctx ends with the ownership. While the shard takes no more records for
-// want of room it keeps fewer: all its replicas have the same history, so their disks fill together, and nothing else would make room.
+// trimLoop compacts the record history to Config.History revisions and 7 days, until ctx ends with
+// the ownership.
+//
+// It keeps less while the shard rejects writes for lack of space. All replicas have the same
+// history, so their disks fill up together, and nothing else would free space.
 func (o *ownership) trimLoop(ctx context.Context) {
 	t := time.NewTicker(trimTick)
 	defer t.Stop()
@@ -39,7 +43,8 @@ func (o *ownership) trimLoop(ctx context.Context) {
 	}
 }
 
-// trimTo is the oldest revision to keep, of those from oldest to last: so many, and none up to old.
+// trimTo returns the oldest revision to retain out of those from oldest to last. It retains about
+// keep revisions, and none up to and including old.
 func trimTo(oldest, last, old, keep Revision) Revision {
 	to := max(oldest, old+1)
 	if last+1-oldest > keep+keep/trimBehind {
@@ -48,17 +53,19 @@ func trimTo(oldest, last, old, keep Revision) Revision {
 	return to
 }
 
-// past is what an owner remembers of the shard's revision. A change is as old as this owner has measured on its clock since boot, never what
-// wall clocks say, which may be stepped: so it is kept longer than asked for where owners change, and never shorter.
+// past is an owner's samples of the shard's revision over time. The age of a change is measured by
+// this owner's clock since boot, never by wall clocks, which may be stepped. So a change of owner
+// makes history last longer than configured, never shorter.
 type past []mark
 
-// mark is the revision at a time since boot.
+// mark is the shard's revision at a time since boot.
 type mark struct {
 	at   time.Duration
 	last Revision
 }
 
-// note remembers last once an hour, and returns the last revision that is older than the age, 0 if none is known.
+// note samples the revision last once an hour. It returns the newest revision that is known to
+// exceed the age limit, or 0 if there is none.
 func (p *past) note(now time.Duration, last Revision) (old Revision) {
 	marks := *p
 	if n := len(marks); n == 0 || now-marks[n-1].at >= trimMark {

@@ -13,48 +13,55 @@ import (
 )
 
 const (
-	ttlRetry = time.Second // after which an operation whose outcome is not known is proposed again
-	minAging = time.Second // less age than that is not worth an entry
+	ttlRetry = time.Second // delay before an expiry with an unknown outcome is retried
+	minAging = time.Second // smallest age that is worth a log entry
 
-	agedAtOnce = 512 // records in one entry before a hand-over: it does not wait for room on the network, see roomFor
+	// The number of records per entry before a handover. The entry must stay small, because it does
+	// not wait for replication capacity.
+	agedAtOnce = 512
 )
 
-// ttls are the records with a TTL, as the shard's owner times them: from their last write, or, at a new owner, from when it began, less
-// the age on record. It records ages at every quarter of the TTL and before a hand-over, so that changes of owner cannot keep a record for ever.
+// ttls holds the owner's timers for records with a TTL. A timer runs from the record's last write.
+// On a new owner, it runs from the start of the ownership, minus the age recorded in the log.
+//
+// Ages are recorded at every quarter of the TTL and before a handover, so that changes of owner
+// cannot keep a record alive forever.
 type ttls struct {
 	o    *ownership
-	wake chan struct{} // has an element after something became due before all else
+	wake chan struct{} // signaled when a new timer becomes the earliest
 
 	mu    sync.Mutex // guards the fields below
 	m     map[string]*ttl
 	order agenda[*ttl]
 }
 
-// ttl is one record with a TTL.
+// ttl is the timer of one record with a TTL.
 type ttl struct {
 	key    string
 	mod    Revision
 	length time.Duration
-	age    time.Duration // that is on record
-	since  time.Duration // when it had that age
-	timing               // of what is to be done: its age recorded, or its end
+	age    time.Duration // the age recorded in the log
+	since  time.Duration // when the record had that age
+	timing               // when to record the age or expire the record
 }
 
-// end is when its time is over.
+// end returns when the record expires.
 func (x *ttl) end() time.Duration { return x.since + owner.Stretch(x.length-min(x.age, x.length)) }
 
-// ageAt is its age by the slowest clock that is trusted: what the owner's counts beyond that would end it too early.
+// ageAt returns the record's age according to the slowest clock within the assumed drift. Counting
+// the owner's full elapsed time could expire the record too early.
 func (x *ttl) ageAt(now time.Duration) time.Duration { return x.age + (now-x.since)/100*99 }
 
-// aged notes that its present age is on record, or is about to be.
+// aged marks the record's current age as recorded, or about to be.
 func (x *ttl) aged(now time.Duration) { x.age, x.since = x.ageAt(now), now }
 
-// next is when something is to be done.
+// next returns when the timer next needs attention.
 func (x *ttl) next() time.Duration { return min(x.end(), x.since+max(x.length/4, minAging)) }
 
 func (t *ttls) init(o *ownership) { t.o, t.wake, t.m = o, make(chan struct{}, 1), map[string]*ttl{} }
 
-// loop ends records whose time has run out, until ctx ends with the ownership. While there is nothing to do it sleeps.
+// loop expires records and records their ages until ctx ends with the ownership. It sleeps while
+// nothing is due.
 func (t *ttls) loop(ctx context.Context) {
 	t.load()
 	timer := time.NewTimer(0)
@@ -80,7 +87,7 @@ func (t *ttls) loop(ctx context.Context) {
 	}
 }
 
-// end removes records. What it does not get done is due again.
+// end deletes expired records. Records that it fails to delete become due again.
 func (t *ttls) end(ctx context.Context, expired []*fsmpb.RecordRef) {
 	if len(expired) == 0 {
 		return
@@ -88,30 +95,32 @@ func (t *ttls) end(ctx context.Context, expired []*fsmpb.RecordRef) {
 	for more := true; more; {
 		res, err := t.o.submit(ctx, &fsmpb.Op{Kind: &fsmpb.Op_ExpireRecords{ExpireRecords: &fsmpb.ExpireRecords{Records: expired}}})
 		if err != nil || res.GetStatus() != fsmpb.Result_OK {
-			return // what is gone has been dropped when that was applied
+			return // The timers of deleted records were dropped when the deletion was applied.
 		}
 		more = res.GetMore()
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, r := range expired { // gone: removed, or changed since, which has entered it anew
+	for _, r := range expired { // Each record is now deleted, or was rewritten and has a new timer.
 		if x := t.m[string(r.GetKey())]; x != nil && uint64(x.mod) == r.GetMod() {
 			t.dropLocked(x)
 		}
 	}
 }
 
-// record records ages. What it does not get done makes records live longer under the next owner.
+// record commits the ages of records. A failure only makes the records live longer under the next
+// owner.
 func (t *ttls) record(ctx context.Context, aged []*fsmpb.RecordRef) {
 	for more := len(aged) > 0; more; {
 		res, err := t.o.submit(ctx, &fsmpb.Op{Kind: &fsmpb.Op_AgeRecords{AgeRecords: &fsmpb.AgeRecords{Records: aged}}})
 		if more = err == nil && res.GetMore(); more {
-			aged = aged[res.GetNumber():] // the others would be read again, each with its value
+			// Skip the finished records, which would otherwise be read again with their values.
+			aged = aged[res.GetNumber():]
 		}
 	}
 }
 
-// next is how long the loop may sleep, if there is anything to wait for.
+// next returns how long the loop may sleep. It returns false if there is no timer.
 func (t *ttls) next(now time.Duration) (time.Duration, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -122,12 +131,12 @@ func (t *ttls) next(now time.Duration) (time.Duration, bool) {
 	return max(at-now, 0), true
 }
 
-// load enters the records that were there when the ownership began. What was written since is entered already; what was removed since is
-// found out when it is due.
+// load starts timers for the records that existed when the ownership began. Records written since
+// then already have timers. Records deleted since then are detected when their timers are due.
 func (t *ttls) load() {
 	now := t.o.l.now()
 	t.o.l.machine.Load().Expiring(func(r fsm.Timed, err error) bool {
-		if err != nil { // the state cannot be read: the machine fails at its next entry
+		if err != nil { // The state is unreadable, so the state machine will fail at its next entry.
 			t.o.l.g.n.aside().Error("records with a TTL cannot be read", "shard", t.o.l.g.id, "err", err)
 			return false
 		}
@@ -145,7 +154,8 @@ func (t *ttls) dropLocked(x *ttl) {
 	delete(t.m, x.key)
 }
 
-// changed is called from an apply worker, for each record that changed. now is asked only for one with a TTL.
+// changed updates the timer of a changed record. It is called from an apply worker, and reads the
+// clock only for a record with a TTL.
 func (t *ttls) changed(e fsm.Event, now func() time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -173,7 +183,8 @@ func (t *ttls) enterLocked(key string, mod Revision, length, age, now time.Durat
 	}
 }
 
-// due are the records to remove, and those whose age is to be recorded. Each is returned again after a while if it is still there.
+// due returns the records to delete and those whose age should be recorded. A record that still
+// exists is returned again later.
 func (t *ttls) due(now time.Duration) (expired, aged []*fsmpb.RecordRef) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -196,7 +207,8 @@ func (t *ttls) due(now time.Duration) (expired, aged []*fsmpb.RecordRef) {
 	return expired, aged
 }
 
-// handOver records up to so many ages before the shard is handed over, those first that would lose the largest part of their TTL, for as long as a release may take.
+// handOver records the ages of a limited number of records before a handover. Records with the
+// largest unrecorded fraction of their TTL come first. It takes no longer than a release may take.
 func (t *ttls) handOver(ctx context.Context, most int) {
 	ctx, cancel := context.WithTimeout(ctx, 2*t.o.l.g.n.c.ElectionTimeout)
 	defer cancel()
@@ -210,7 +222,7 @@ func (t *ttls) handOver(ctx context.Context, most int) {
 	}
 }
 
-// refs name records and their ages, which count as recorded from here on.
+// refs returns references to the records with their current ages, and marks those ages as recorded.
 func (t *ttls) refs(some []ttl, now time.Duration) []*fsmpb.RecordRef {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -224,7 +236,8 @@ func (t *ttls) refs(some []ttl, now time.Duration) []*fsmpb.RecordRef {
 	return aged
 }
 
-// unrecorded are copies of the records whose age is worth recording, those first of which the largest part of the TTL is not on record.
+// unrecorded returns copies of the timers whose age is worth recording, ordered by the unrecorded
+// fraction of the TTL, largest first.
 func (t *ttls) unrecorded(now time.Duration) []ttl {
 	t.mu.Lock()
 	all := make([]ttl, 0, len(t.m))

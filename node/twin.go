@@ -14,36 +14,45 @@ import (
 	"github.com/oarlock/oarlock/transport/rpc"
 )
 
-// Two processes with one identity run in copies of one directory. A copy has the votes and the promises of the original, and what it
-// votes from then on the original does not know; one that was copied earlier has forgotten what the original promised since. So
-// each node listens to one process of every other: a later start replaces an earlier one, of two at the same start the first
-// that it heard stays. A process that is refused by anybody stops, and so does the younger one when the two meet: one directory is one
-// process's at a time, so the one that runs longer is the original. Who goes on was refused by nobody. Before a node introduces
-// itself to anybody it looks whether its former process still runs where it was last, since a copy of a running node would count as a
-// later start.
+// Two processes have the same identity if they run in copies of one directory. That is unsafe. A
+// copy has the Raft votes and promises of the original, and the original does not know how the copy
+// votes afterwards. An older copy has forgotten what the original promised since.
 //
-// Who stopped must not come back by a restart, which would make it the later start: its directory is marked, until an operator decides.
+// These rules detect and resolve duplicates:
 //
-// It is found when the processes or their peers meet. Two copies that are started in parts of a parted network are two voters until
-// it heals; no peer could know better. What a node has heard it forgets when it ends.
+//  1. Each node accepts only one process of every other node. A later incarnation replaces an
+//     earlier one. Of two with the same incarnation, the first one heard stays.
+//  2. A process that any node rejects stops. So a process that keeps running has been rejected by
+//     none.
+//  3. When the two processes meet, the younger one stops. A directory is used by one process at a
+//     time, so the process that has run longer is the original.
+//  4. Before a node introduces itself, it checks whether its previous process still runs at its
+//     last address, because a copy of a running node would count as a later incarnation.
+//  5. A process that stopped must not return through a restart, which would make it the later
+//     incarnation. Its directory is marked until an operator decides which copy to keep.
+//
+// A duplicate is detected only when the processes or their peers meet. Two copies that start on
+// different sides of a partition are two voters until it heals, and no peer can know better. A node
+// forgets which processes it has heard when it stops.
 
 const (
-	challengeTime  = 2 * time.Second        // for the answers to one challenge
-	formerTime     = 500 * time.Millisecond // for the answer of a former process
-	challengePeers = 16                     // asked at most
-	copyStarts     = 1 << 20                // more than a copy has had
+	challengeTime  = 2 * time.Second        // timeout for the answers to one challenge
+	formerTime     = 500 * time.Millisecond // timeout for the answer of a previous process
+	challengePeers = 16                     // most peers asked in a challenge
+	copyStarts     = 1 << 20                // more incarnations than any copy has had
 )
 
-// errCopied is the mark of a node that fails because its directory is one of two copies.
+// errCopied marks the failure of a node whose directory is one of two copies.
 var errCopied = errors.New("its directory is one of two copies")
 
-// refused hears that somebody listens to another process of this node.
+// refused fails the node because a peer accepts another process with this node's identity.
 func (n *Node) refused(by string) {
 	n.fail(fmt.Errorf("%w: %s knows another process with this node's identity %s: %w: delete one and start that node with an empty directory; to keep "+
 		"this one, delete the file %s in Config.Dir = %q", ErrDirLocked, by, n.ID(), errCopied, copiedFile, n.c.Dir))
 }
 
-// mark makes the directory refuse further starts, if the node failed for what the directory is.
+// mark writes a marker file that prevents further starts, if the node failed because its directory
+// is a duplicate or outdated.
 func (n *Node) mark() {
 	why := n.Err()
 	file := ""
@@ -64,7 +73,8 @@ func (n *Node) mark() {
 	}
 }
 
-// overtake counts more starts than the other copy has had, so that the others listen to the one that is kept.
+// overtake raises the incarnation far above that of the other copy, so that peers accept this
+// directory if the operator keeps it.
 func (f *founding) overtake() error {
 	return f.store(func(h *home) bool {
 		h.id.Incarnation += copyStarts
@@ -73,13 +83,13 @@ func (f *founding) overtake() error {
 	})
 }
 
-// markInTime is mark, which it leaves behind if the disk hangs.
+// markInTime marks the directory, but stops waiting after StallTimeout if the disk is stalled.
 func (n *Node) markInTime() {
 	if n.home == nil {
 		return
 	}
 	done := make(chan struct{})
-	go func() { // stops when the file is written; markInTime waits for it unless the disk hangs
+	go func() { // Stops when the file is written. This function waits for it unless the disk stalls.
 		defer close(done)
 		n.mark()
 	}()
@@ -91,8 +101,9 @@ func (n *Node) markInTime() {
 	}
 }
 
-// meetFormer looks whether the process that ran in the directory last, or in the original of it, still runs at another address: then this is a
-// copy. It waits for the answer for formerTime at most.
+// meetFormer checks whether the process that last ran in this directory, or in its original, still
+// runs at another address. If so, this directory is a copy and the node fails. It waits at most 500
+// ms for the answer.
 func (n *Node) meetFormer(ctx context.Context) error {
 	former := n.openAddresses()
 	if former == "" || former == n.Addr() {
@@ -100,22 +111,28 @@ func (n *Node) meetFormer(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, formerTime)
 	defer cancel()
-	_ = n.meet(ctx, former) // whoever does not answer is gone
+	_ = n.meet(ctx, former) // A process that does not answer is presumed gone.
 	return n.Err()
 }
 
-// conflict hears from gossip of another process with this node's identity. Of two at the same start the others listen to the one that they heard first, else to the later one once
-// they have heard of it. That is the copy, and stops when it meets this one. This one goes on only if it does, or if all others listen to this one.
+// conflict is called when gossip sees another process with this node's identity.
+//
+// If both have the same incarnation, each peer accepts the one that it heard first. Otherwise peers
+// accept the later incarnation once they hear of it. That process is the copy, and it stops when it
+// meets this one. This process then continues only if the copy stops or all peers accept this
+// process.
 func (n *Node) conflict(other membership.Record) {
-	n.life.tasks.spawn(func() { // stops after challengeTime, or when the node ends
-		<-n.life.opened // gossip hears others before its own Open has returned
+	n.life.tasks.spawn(func() { // Stops after the challenge timeout or when the node stops.
+		<-n.life.opened // Gossip hears other nodes before its own Open has returned.
 		if !n.challenge(other.Addr) && other.Incarnation != n.me.Incarnation {
 			n.refused(other.Addr)
 		}
 	})
 }
 
-// challenge asks the rival and other nodes whether they listen to this process. One that does not makes it stop. It says whether the rival stops, or all others listen.
+// challenge asks the duplicate process and other nodes whether they accept this process. Any
+// rejection stops this node. It reports whether the duplicate is stopping or all other nodes accept
+// this process.
 func (n *Node) challenge(rival string) bool {
 	ctx, cancel := context.WithTimeout(n.life.ctx, challengeTime)
 	defer cancel()
@@ -128,7 +145,7 @@ func (n *Node) challenge(rival string) bool {
 		}
 		if others++; m.State == membership.Alive && asked < challengePeers {
 			asked++
-			wg.Go(func() { // stops when answered, or with ctx
+			wg.Go(func() { // Stops when answered or when ctx ends.
 				if n.meet(ctx, m.Addr) == nil {
 					listen.Add(1)
 				}
@@ -141,7 +158,8 @@ func (n *Node) challenge(rival string) bool {
 	return yields || others > 0 && int(listen.Load()) == others
 }
 
-// meet introduces this process to whoever is at the address. If that knows another process of this node, this one stops.
+// meet introduces this process to the node at addr. If that node accepts another process with the
+// same identity, this node stops.
 func (n *Node) meet(ctx context.Context, addr string) error {
 	q := &wire.ClusterRequest{Header: n.header(), Age: uint64(n.age())}
 	err := n.askAddr(ctx, addr, wire.MethodCluster, q, &wire.ClusterReply{})
@@ -151,11 +169,11 @@ func (n *Node) meet(ctx context.Context, addr string) error {
 	return err
 }
 
-// age is the time since this process was opened.
+// age returns the time since this node was opened.
 func (n *Node) age() time.Duration { return n.env.Clock.Now() - n.net.opened }
 
-// admit refuses requests of a process that is not the one to speak for its node. Of this node's own rivals it lets in only what settle
-// judges.
+// admit rejects requests from a process that is not the accepted one for its node. From a duplicate
+// of this node, it admits only the request that decides which of the two continues.
 func (n *Node) admit(method uint16, h *wire.Header) error {
 	switch {
 	case n.net.gossip.Admit(h.GetFrom(), h.GetIncarnation(), h.GetNonce()):
@@ -168,8 +186,8 @@ func (n *Node) admit(method uint16, h *wire.Header) error {
 	return &rpc.RemoteError{Code: wire.CodeTwin, Text: fmt.Sprintf("another process of node %s is known here", h.GetFrom())}
 }
 
-// settle decides which of two processes goes on when this node's rival asks: the one that runs longer. The other is told to stop, or
-// stops itself.
+// settle decides which of two processes continues when a duplicate of this node calls. The process
+// that has run longer wins. Either the caller is told to stop, or this node stops.
 func (n *Node) settle(q *wire.ClusterRequest) error {
 	h := q.GetHeader()
 	if h.GetFrom() != n.ID() || h.GetNonce() == n.net.nonce {

@@ -10,29 +10,39 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// Txn is a transaction: if all conditions hold, Then is done, else Else; either all of it or nothing. Conditions and the longer branch together have at
-// most 128 elements, and all keys and values together 1 MiB. A branch changes no key twice; its reads see the state before it.
+// Txn is a transaction for [Shard.Txn]. If all conditions in If hold, the operations in Then are
+// applied; otherwise those in Else are. A branch is applied completely or not at all.
+//
+// A branch may change each key only once, and its reads see the state before the transaction. The
+// conditions and the longer branch may have at most 128 elements together. All keys and values may
+// total at most 1 MiB.
 type Txn struct {
 	If         []Cond
 	Then, Else []Op
 }
 
-// A CondTarget is what of a record a condition looks at.
+// A CondTarget selects the property of a record that a [Cond] tests.
 type CondTarget uint8
 
-// Targets of conditions.
+// Targets of a condition.
 const (
-	CondExists  CondTarget = iota // whether there is a record: Number 1 or 0, only with Equal
-	CondValue                     // its value, compared as bytes; without a record only NotEqual holds
-	CondVersion                   // its version, 0 without a record
-	CondMod                       // the revision of its last change, 0 without a record
-	CondCreate                    // the revision that made it, 0 without a record
+	// CondExists tests whether the record exists (Number 1) or not (Number 0). It works only with
+	// Equal.
+	CondExists CondTarget = iota
+	// CondValue compares the record's value as bytes. If there is no record, only NotEqual holds.
+	CondValue
+	CondVersion // CondVersion compares the record's version, which is 0 if there is no record.
+	// CondMod compares the revision of the record's last change, which is 0 if there is no record.
+	CondMod
+	// CondCreate compares the revision that created the record, which is 0 if there is no record.
+	CondCreate
 )
 
-// A Compare is how a condition compares what it finds with what it names.
+// A Compare is the comparison operator of a [Cond].
 type Compare uint8
 
-// Comparisons. What is found stands on the left.
+// Comparison operators. The record's property is the left operand, and the condition's Value or
+// Number is the right one.
 const (
 	Equal Compare = iota
 	NotEqual
@@ -40,28 +50,30 @@ const (
 	Greater
 )
 
-// A Cond is one condition of a Txn. The functions KeyExists, KeyAbsent, ValueIs and ModIs make the usual ones.
+// A Cond is one condition of a [Txn]. [KeyExists], [KeyAbsent], [ValueIs] and [ModIs] build the
+// common conditions.
 type Cond struct {
 	Key     string
 	Target  CondTarget
 	Compare Compare
-	Value   []byte // of CondValue
-	Number  int64  // of the others
+	Value   []byte // operand for CondValue
+	Number  int64  // operand for all other targets
 }
 
-// KeyExists holds if there is a record.
+// KeyExists returns a condition that holds if key has a record.
 func KeyExists(key string) Cond { return Cond{Key: key, Number: 1} }
 
-// KeyAbsent holds if there is no record.
+// KeyAbsent returns a condition that holds if key has no record.
 func KeyAbsent(key string) Cond { return Cond{Key: key} }
 
-// ValueIs holds if there is a record with that value.
+// ValueIs returns a condition that holds if key has a record with the given value.
 func ValueIs(key string, value []byte) Cond { return Cond{Key: key, Target: CondValue, Value: value} }
 
-// ModIs holds if the record was last changed at that revision; 0: if there is none.
+// ModIs returns a condition that holds if the record was last changed at revision r. If r is 0, the
+// condition holds if there is no record.
 func ModIs(key string, r Revision) Cond { return Cond{Key: key, Target: CondMod, Number: int64(r)} }
 
-// An OpKind says what an Op does.
+// An OpKind selects what an [Op] does.
 type OpKind uint8
 
 // Kinds of operations in a transaction.
@@ -72,16 +84,16 @@ const (
 	OpAdd
 )
 
-// An Op is one operation of a Txn. The functions PutOp, DeleteOp, GetOp and AddOp make them.
+// An Op is one operation of a [Txn]. Build it with [PutOp], [DeleteOp], [GetOp] or [AddOp].
 type Op struct {
 	Kind    OpKind
 	Key     string
-	Value   []byte     // of OpPut
-	Options PutOptions // of OpPut
-	Delta   int64      // of OpAdd
+	Value   []byte     // for OpPut
+	Options PutOptions // for OpPut
+	Delta   int64      // for OpAdd
 }
 
-// PutOp writes a record.
+// PutOp returns an operation that writes a record. The options may be nil.
 func PutOp(key string, value []byte, o *PutOptions) Op {
 	op := Op{Kind: OpPut, Key: key, Value: value}
 	if o != nil {
@@ -90,31 +102,37 @@ func PutOp(key string, value []byte, o *PutOptions) Op {
 	return op
 }
 
-// DeleteOp removes a record, if there is one.
+// DeleteOp returns an operation that deletes a record if it exists.
 func DeleteOp(key string) Op { return Op{Kind: OpDelete, Key: key} }
 
-// GetOp reads a record as it was before the transaction.
+// GetOp returns an operation that reads a record as it was before the transaction.
 func GetOp(key string) Op { return Op{Kind: OpGet, Key: key} }
 
-// AddOp adds to a counter, see Shard.Add.
+// AddOp returns an operation that adds delta to a counter. See [Shard.Add].
 func AddOp(key string, delta int64) Op { return Op{Kind: OpAdd, Key: key, Delta: delta} }
 
-// TxnResult is what became of a transaction.
+// TxnResult is the result of a transaction.
 type TxnResult struct {
-	Succeeded bool       // the conditions held: Then was done, else Else
-	Revision  Revision   // of its changes, which share one; without any, the shard's when it was done
-	Results   []OpResult // one for each operation of the branch
+	// Succeeded reports whether the conditions held. If so, Then was applied; otherwise Else was.
+	Succeeded bool
+	// Revision is the revision that all changes of the transaction share. If nothing changed, it is
+	// the shard's revision when the transaction was applied.
+	Revision Revision
+	Results  []OpResult // Results has one element for each operation of the branch that was applied.
 }
 
-// OpResult is what became of one operation of a transaction.
+// OpResult is the result of one operation of a transaction.
 type OpResult struct {
-	Found  bool   // of OpGet: there was a record; of OpDelete: it was removed
-	Record Record // of OpGet
-	Number int64  // of OpAdd: the sum
+	Found  bool   // for OpGet and OpDelete, whether the record existed
+	Record Record // for OpGet, the record
+	Number int64  // for OpAdd, the new sum
 }
 
-// Txn does a transaction, atomically and once. Errors are those of Put; ErrInvalid also if an AddOp meets a value that is no number, in which case nothing
-// was done. That the conditions do not hold is no error.
+// Txn applies a transaction atomically and at most once. Conditions that do not hold are not an
+// error; see [TxnResult.Succeeded].
+//
+// Errors are those of [Shard.Put]. In addition, Txn returns [ErrInvalid] and changes nothing if an
+// [AddOp] finds a value that is not a number.
 func (s *Shard) Txn(ctx context.Context, t Txn) (TxnResult, error) {
 	if err := t.check(); err != nil {
 		return TxnResult{}, err
@@ -142,7 +160,8 @@ func (s *Shard) Txn(ctx context.Context, t Txn) (TxnResult, error) {
 		out.Results[i] = OpResult{Found: a.GetFound() || a.GetDeleted(), Number: a.GetNumber()}
 		if a.GetRecord() != nil {
 			out.Results[i].Record = recordOf(a.GetRecord())
-			out.Results[i].Record.Value = bytes.Clone(a.GetRecord().GetValue()) // the state machine keeps that one
+			// The state machine retains the original slice.
+			out.Results[i].Record.Value = bytes.Clone(a.GetRecord().GetValue())
 		}
 	}
 	if res.GetTrimmed() {
@@ -151,7 +170,8 @@ func (s *Shard) Txn(ctx context.Context, t Txn) (TxnResult, error) {
 	return out, nil
 }
 
-// readAgain fetches what a repeated transaction has read: the stored result of a long one has the records without their values.
+// readAgain fetches the records that a retried transaction has read. The stored result of a large
+// transaction omits their values.
 func (s *Shard) readAgain(ctx context.Context, branch []Op, r TxnResult) (TxnResult, error) {
 	before := r.Revision
 	for i, op := range branch {
@@ -191,7 +211,7 @@ func txnOps(ops []Op) []*fsmpb.TxnOp {
 	return out
 }
 
-// check refuses what the state machine would refuse.
+// check rejects a transaction that the state machine would reject.
 func (t Txn) check() error {
 	const what = "transaction"
 	if n := len(t.If) + max(len(t.Then), len(t.Else)); n > fsm.MaxTxnOps {
@@ -241,7 +261,7 @@ func checkBranch(what string, branch []Op) (size int, err error) {
 	return size, nil
 }
 
-// getAt is Get as of an earlier revision.
+// getAt reads a record as of an earlier revision.
 func (s *Shard) getAt(ctx context.Context, key string, at Revision) (Record, error) {
 	ctx, end, err := s.n.begin(ctx, true)
 	if err != nil {

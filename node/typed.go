@@ -8,13 +8,19 @@ import (
 	"sync/atomic"
 )
 
-// Typed reads and writes records as values of a type: node.Typed[Limits]{Shard: s}. Its zero codec is JSON. It may be copied and used concurrently.
+// Typed reads and writes records as values of type T. The default encoding is JSON, so only Shard
+// must be set:
+//
+//	limits := node.Typed[Limits]{Shard: s}
+//
+// A Typed may be copied and is safe for concurrent use.
 type Typed[T any] struct {
 	Shard *Shard
-	// Encode and Decode turn values into bytes and back, nil: JSON.
+	// Encode and Decode convert values to and from bytes. If one is nil, JSON is used in its place.
 	Encode func(T) ([]byte, error)
 	Decode func([]byte) (T, error)
-	// Validate refuses values, nil: none. It is asked before each write and after each read.
+	// Validate, if not nil, rejects a value by returning an error. It is called before each write
+	// and after each read.
 	Validate func(T) error
 }
 
@@ -53,7 +59,10 @@ func (t Typed[T]) decode(b []byte) (v T, err error) {
 	return v, nil
 }
 
-// Get returns the value of key and the record that has it. ErrBadValue: there is a record, and it is returned, but it is of no use. Other errors are those of Shard.Get.
+// Get returns the decoded value of key and its record.
+//
+// If the record exists but its value cannot be decoded or fails validation, Get returns the record
+// and [ErrBadValue]. Other errors are those of [Shard.Get].
 func (t Typed[T]) Get(ctx context.Context, key string) (T, Record, error) {
 	var zero T
 	r, err := t.Shard.Get(ctx, key)
@@ -67,8 +76,10 @@ func (t Typed[T]) Get(ctx context.Context, key string) (T, Record, error) {
 	return v, r, nil
 }
 
-// Put writes the value of key. A value that cannot be encoded, or that Validate refuses, is not written: ErrInvalid and ErrBadValue. Other errors are
-// those of Shard.Put.
+// Put encodes v and writes it to key.
+//
+// If v cannot be encoded or fails validation, nothing is written and the error matches both
+// [ErrInvalid] and [ErrBadValue]. Other errors are those of [Shard.Put].
 func (t Typed[T]) Put(ctx context.Context, key string, v T, o *PutOptions) (Revision, error) {
 	b, err := t.encode(v)
 	if err != nil {
@@ -77,7 +88,8 @@ func (t Typed[T]) Put(ctx context.Context, key string, v T, o *PutOptions) (Revi
 	return t.Shard.Put(ctx, key, b, o)
 }
 
-// CompareAndSwap writes the value of key if its record was last changed at revision old, see Shard.CompareAndSwap.
+// CompareAndSwap encodes v and writes it to key if the record was last changed at revision old. See
+// [Shard.CompareAndSwap].
 func (t Typed[T]) CompareAndSwap(ctx context.Context, key string, old Revision, v T, o *PutOptions) (Revision, error) {
 	b, err := t.encode(v)
 	if err != nil {
@@ -86,8 +98,11 @@ func (t Typed[T]) CompareAndSwap(ctx context.Context, key string, old Revision, 
 	return t.Shard.CompareAndSwap(ctx, key, old, b, o)
 }
 
-// Update replaces the value of key by what fn makes of it, see Shard.Update; found says whether there is one. A present value of no use ends it with
-// ErrBadValue and nothing done.
+// Update replaces the value of key with the result of fn. The argument found tells fn whether the
+// record exists. See [Shard.Update].
+//
+// If the current value cannot be decoded or fails validation, Update returns [ErrBadValue] and
+// changes nothing.
 func (t Typed[T]) Update(ctx context.Context, key string, fn func(old T, found bool) (T, error)) (Revision, error) {
 	return t.Shard.Update(ctx, key, func(old []byte) ([]byte, error) {
 		var v T
@@ -104,14 +119,17 @@ func (t Typed[T]) Update(ctx context.Context, key string, fn func(old T, found b
 	})
 }
 
-// A TypedEvent is an Event with its value. Err says why Value is of no use, and is ErrBadValue then; after a delete and for marks Value is zero.
+// A TypedEvent is an [Event] with its decoded value. If the value cannot be decoded or fails
+// validation, Err says why and matches [ErrBadValue]. Value is zero for every event other than a
+// put.
 type TypedEvent[T any] struct {
 	Event
 	Value T
 	Err   error
 }
 
-// Watch is Shard.Watch with values. A bad value does not end it.
+// Watch is like [Shard.Watch] but decodes the values. A bad value does not end the watch; it is
+// reported in [TypedEvent.Err].
 func (t Typed[T]) Watch(ctx context.Context, prefix string, o *WatchOptions) iter.Seq2[TypedEvent[T], error] {
 	events := t.Shard.Watch(ctx, prefix, o)
 	return func(yield func(TypedEvent[T], error) bool) {
@@ -123,7 +141,7 @@ func (t Typed[T]) Watch(ctx context.Context, prefix string, o *WatchOptions) ite
 	}
 }
 
-// event is e with its value.
+// event returns e with its decoded value.
 func (t Typed[T]) event(e Event) TypedEvent[T] {
 	te := TypedEvent[T]{Event: e}
 	if e.Type == EventPut {
@@ -132,8 +150,10 @@ func (t Typed[T]) event(e Event) TypedEvent[T] {
 	return te
 }
 
-// Live is the value of one key, kept up to date in the background. A bad value does not replace the last good one. Its methods may be called from any
-// goroutine, ask nobody and never block.
+// Live is the value of one key, kept up to date in the background. Create it with [Typed.Live]. A
+// bad value does not replace the last good one.
+//
+// Its methods are safe for concurrent use, do not contact other nodes and never block.
 type Live[T any] struct {
 	state   atomic.Pointer[liveState[T]]
 	changed change
@@ -145,9 +165,14 @@ type liveState[T any] struct {
 	err      error
 }
 
-// Live returns the value of key, kept up to date until ctx ends or the node stops: initial while there is no record, and after it was deleted. So ctx is the
-// value's lifetime and no limit for the call: a timeout, or a cancel that is deferred, freezes the value, and only Live.Err tells. It returns
-// once the present record was read, or with an error of Shard.List. While the node belongs to no cluster it waits: see Ready.
+// Live returns the value of key and keeps it up to date until ctx ends or the node stops. The value
+// is initial while the key has no record, including after a deletion.
+//
+// The context is the lifetime of the value, not a timeout for this call. A timeout or a deferred
+// cancel freezes the value, and only [Live.Err] reports that.
+//
+// Live returns once the current record has been read, or with an error of [Shard.List]. It waits
+// while the node belongs to no cluster; see [Node.Ready].
 func (t Typed[T]) Live(ctx context.Context, key string, initial T) (*Live[T], error) {
 	if err := checkKey("live", key); err != nil {
 		return nil, err
@@ -158,7 +183,9 @@ func (t Typed[T]) Live(ctx context.Context, key string, initial T) (*Live[T], er
 		return nil, n.closedErr()
 	}
 	synced := make(chan error, 1)
-	go func() { // stops when ctx or the node ends; Close does not wait for it, since Decode and Validate may call that
+	// Stops when ctx ends or the node stops. Close does not wait for it, because Decode and
+	// Validate may call Close.
+	go func() {
 		for e, err := range t.Shard.Watch(ctx, key, &WatchOptions{Initial: true, Relist: true, exact: true}) {
 			switch {
 			case err != nil:
@@ -182,7 +209,7 @@ func (t Typed[T]) Live(ctx context.Context, key string, initial T) (*Live[T], er
 	}
 }
 
-// first sends unless something was sent before and not taken.
+// first sends err unless the channel already holds an unreceived value.
 func first(ch chan<- error, err error) {
 	select {
 	case ch <- err:
@@ -210,15 +237,21 @@ func (l *Live[T]) fail(err error) {
 	l.changed.change()
 }
 
-// Load is the last good value.
+// Load returns the last good value.
 func (l *Live[T]) Load() T { return l.state.Load().value }
 
-// Revision is that of the record whose value Load returns, 0 for the initial value.
+// Revision returns the revision of the record whose value [Live.Load] returns, or 0 for the initial
+// value.
 func (l *Live[T]) Revision() Revision { return l.state.Load().revision }
 
-// Err is nil while Load is what the record says. ErrBadValue: the record was changed to a value of no use, and Load is the last good one; any other
-// error has ended the updates. A node that is cut off goes on with what it had, and without an error: use Get before what must not go wrong.
+// Err returns nil while [Live.Load] reflects the record. It returns [ErrBadValue] if the record was
+// changed to a bad value; Load then returns the last good one. Any other error means that updates
+// have stopped.
+//
+// A partitioned node keeps its last value and reports no error. Use [Typed.Get] before any action
+// that must not rely on a stale value.
 func (l *Live[T]) Err() error { return l.state.Load().err }
 
-// Changed is closed at the next change: take the channel, then Load, then wait.
+// Changed returns a channel that is closed at the next change. To miss no change, get the channel
+// first, then call [Live.Load], and then wait on the channel.
 func (l *Live[T]) Changed() <-chan struct{} { return l.changed.next() }

@@ -8,17 +8,19 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// underWay is a shard's layout, to which its members are brought.
+// underWay tracks the progress of a shard's membership toward its layout.
 type underWay struct {
 	generation uint64
 	since      time.Duration
-	patience   time.Duration // for how long new replicas may take to catch up
-	keeps      time.Duration // until when that may be more than usual, while the shard is as it was laid out
-	slow       bool          // one takes longer
+	patience   time.Duration // how long new replicas may take to catch up
+	// Until this time, a raised catch-up timeout is kept even though the shard matches its layout.
+	keeps time.Duration
+	slow  bool // whether a new replica has exceeded the timeout
 }
 
-// next notes a new layout. If a new replica took too long the next ones have twice the time, also after the shard went back to its former ones: there may be much to
-// copy, and each attempt begins anew.
+// next records a new layout. If a new replica took too long, the next ones get twice the time, even
+// if the shard went back to its old replicas in between. There may be much data to copy, and each
+// attempt starts from scratch.
 func (x *underWay) next(generation uint64, now time.Duration) {
 	if x.slow {
 		x.patience = min(2*x.patience, mostPatience)
@@ -26,14 +28,17 @@ func (x *underWay) next(generation uint64, now time.Duration) {
 	x.generation, x.since, x.slow = generation, now, false
 }
 
-// slowFor times its patience a shard keeps the nodes on which a new replica did not catch up for its last choice.
+// slowFor is how long a node on which a new replica did not catch up remains the shard's last
+// choice, as a multiple of the catch-up timeout.
 const slowFor = 12
 
-// noteProgress sees how long it takes to bring a shard's members to its layout. A new replica may hold that up for ever, as where the owner cannot reach its node, though
-// others can. Then another node is to get one, and has twice the time: the first may only have been slow.
+// noteProgress tracks how long a shard's membership takes to reach its layout. A new replica may
+// block that forever, as when the owner cannot reach its node although others can. Another node
+// then gets the replica, with twice the time, because the first node may only have been slow.
 func (p *planner) noteProgress(s int, generation uint64, said *wire.Identity, shard *place.Shard) {
 	n := p.o.l.g.n
-	now, x, late := n.env.Clock.Now(), p.changes[s], "" // who is late now
+	// The last variable names the node that is overdue now, if any.
+	now, x, late := n.env.Clock.Now(), p.changes[s], ""
 	switch {
 	case x == nil:
 		x = &underWay{generation: generation, since: now, patience: n.c.ReplaceAfter}
@@ -43,7 +48,8 @@ func (p *planner) noteProgress(s int, generation uint64, said *wire.Identity, sh
 	case shard.Busy:
 		node := said.GetBehind()
 		gone, away := p.absent[node]
-		away = away && now-gone.since >= seasoned // others are not to wait for it, nor who leaves for good
+		// Other moves and draining nodes must not wait for an absent node.
+		away = away && now-gone.since >= seasoned
 		shard.Stuck = away || now-x.since >= n.c.ReplaceAfter
 		if slices.Contains(shard.Nodes, node) && (now-x.since >= x.patience || away && slices.ContainsFunc(said.GetVoters(), p.drains)) {
 			late, x.slow = node, true
@@ -51,7 +57,8 @@ func (p *planner) noteProgress(s int, generation uint64, said *wire.Identity, sh
 				p.slow[s] = map[string]time.Duration{}
 			}
 			p.slow[s][late] = now + slowFor*x.patience
-			x.keeps = now + 2*slowFor*x.patience // the node itself is to have more time when it is tried again
+			// The same node should also get more time when it is tried again.
+			x.keeps = now + 2*slowFor*x.patience
 		}
 	}
 	if shard.Busy {
@@ -61,16 +68,17 @@ func (p *planner) noteProgress(s int, generation uint64, said *wire.Identity, sh
 		switch {
 		case now >= until:
 			delete(p.slow[s], node)
-		case node == late || !slices.Contains(shard.Nodes, node): // others of its nodes are given another chance, or took it
+		case node == late || !slices.Contains(shard.Nodes, node):
+			// Other nodes in the layout are getting a second chance or have already caught up.
 			shard.Slow = append(shard.Slow, node)
 		}
 	}
-	if !shard.Busy && now >= x.keeps { // what held the last ones up is long over
+	if !shard.Busy && now >= x.keeps { // Whatever delayed the last replicas is long over.
 		x.patience = n.c.ReplaceAfter
 	}
 }
 
-// drains says whether a node is to leave for good, or to keep no replicas.
+// drains reports whether a node is leaving permanently or is configured to keep no replicas.
 func (p *planner) drains(id string) bool {
 	m, ok := p.o.l.g.n.net.gossip.Member(id)
 	return ok && (m.Drains || m.NoReplicas)

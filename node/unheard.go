@@ -9,13 +9,16 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// completed is op as it goes into the log: where it ends sessions whose holders are dead, it says which of their grants came from a queue and were never taken. Nobody has worked
-// under those, so no Grace is to keep their names closed. Whoever would take one from now on does not: by its own clock, which runs ahead of the owner's, its session is over.
+// completed returns op as it goes into the log. If op ends the sessions of dead holders, the result
+// also lists their grants that were made from a wait queue and never acknowledged.
+//
+// No work was done under those grants, so no Grace should keep their names closed. Nor can a holder
+// still accept one: by its own clock, which runs ahead of the owner's, its session has ended.
 func (o *ownership) completed(op *fsmpb.Op) *fsmpb.Op {
 	switch k := op.GetKind().(type) {
 	case *fsmpb.Op_EndSessions:
 		if k.EndSessions.GetExpired() {
-			op = proto.CloneOf(op) // its caller may be sending it elsewhere by now
+			op = proto.CloneOf(op) // The caller may be sending op to another node by now.
 			var ids []fsm.Token
 			for _, id := range k.EndSessions.GetIds() {
 				ids = append(ids, fsm.Token(id))
@@ -29,7 +32,9 @@ func (o *ownership) completed(op *fsmpb.Op) *fsmpb.Op {
 	return op
 }
 
-// unheard are the tokens of the sessions' grants that came from a queue and were not taken, in rising order. What a former owner granted may have been.
+// unheard returns, in ascending order, the tokens of the sessions' grants that were made from a
+// wait queue and never acknowledged. Grants of earlier owners are left out, because they may have
+// been acknowledged.
 func (o *ownership) unheard(sessions []fsm.Token) (tokens []uint64) {
 	for _, id := range sessions {
 		for _, c := range o.l.machine.Load().Graced(id, o.token) {

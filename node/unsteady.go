@@ -10,15 +10,17 @@ const (
 	unsteadyLast  = 10 * time.Minute
 )
 
-// unsteady is what a node remembers of having lost ownerships because a lease ran out. Until a while has passed, longer each time, others hand it no shard only to
-// even out the load: a node that comes and goes would interrupt its shards each time. A new process remembers nothing.
+// unsteady records that a node has lost ownerships through expired leases. For a period that grows
+// with each loss, other nodes do not hand it shards merely to balance the load, because a flapping
+// node would interrupt its shards each time. The record does not survive a restart.
 type unsteady struct {
 	mu    sync.Mutex // guards the fields below
 	until time.Duration
-	pause time.Duration // before that, since the last loss
+	pause time.Duration // length of the current period, counted from the last loss
 }
 
-// lapsed notes that a lease ran out at now. Those of other shards that do at about the same time have the same cause.
+// lapsed records that a lease expired at now. Leases of other shards that expire at about the same
+// time have the same cause and count as one loss.
 func (u *unsteady) lapsed(now time.Duration) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -38,7 +40,8 @@ func (u *unsteady) is(now time.Duration) bool {
 	return now < u.until
 }
 
-// repeats says whether it is unsteady for more than one loss: then it also gives away what it owns, to a steady node that is as good otherwise.
+// repeats reports whether the node is flapping after more than one loss. Such a node also hands its
+// shards over to a stable node that is otherwise as good.
 func (u *unsteady) repeats(now time.Duration) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()

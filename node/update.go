@@ -8,14 +8,21 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// Update replaces the value of key by what fn makes of it: nil for a key without a record. If the record was changed meanwhile, fn is run again on the
-// fresh value, until ctx ends, so it must have no effects of its own. An error of fn ends it, wrapped, with nothing done.
-// Other errors are those of Put. TTL and session of the record are not kept. Where many change one record all the time a call may find no gap until ctx ends: use Add for counters, else a lock.
+// Update replaces the value of key with the result of fn. It passes fn the current value, or nil if
+// the key has no record. The record's TTL and session are not kept.
+//
+// If the record changes concurrently, Update calls fn again with the new value, until ctx ends, so
+// fn must have no side effects. Under constant contention a call may not succeed before ctx ends.
+// Use [Shard.Add] for counters, and a lock in other such cases.
+//
+// If fn returns an error, Update returns it wrapped and changes nothing. Other errors are those of
+// [Shard.Put].
 func (s *Shard) Update(ctx context.Context, key string, fn func(old []byte) ([]byte, error)) (Revision, error) {
 	if fn == nil {
 		return 0, fmt.Errorf("update %q: %w: fn is nil", key, ErrInvalid)
 	}
-	ctx, end := s.n.watching(ctx) // and not begin: Close waits for no function of a caller
+	// Do not register as a call in progress, because Close must not wait for the user's function.
+	ctx, end := s.n.watching(ctx)
 	defer end()
 	ctx, cancel := s.n.bounded(ctx)
 	defer cancel()
@@ -27,7 +34,7 @@ func (s *Shard) Update(ctx context.Context, key string, fn func(old []byte) ([]b
 			return 0, err
 		}
 		if err == nil && old.Value == nil {
-			old.Value = []byte{} // a record that is empty, not absent
+			old.Value = []byte{} // The record is empty, not absent.
 		}
 		value, err := fn(old.Value)
 		if err != nil {
@@ -43,9 +50,15 @@ func (s *Shard) Update(ctx context.Context, key string, fn func(old []byte) ([]b
 	}
 }
 
-// Add adds delta to the counter key, whose value is a decimal number, and returns the sum. A key without a record is 0. One call
-// adds once, however often its answer is lost; after ErrUnknown it may have added, and another call may add again. Session and TTL of the record are kept, which Put
-// and Update drop, and the TTL begins anew. ErrInvalid: the value is no number, or the sum does not fit 64 bits, and nothing was done. Other errors are those of Put.
+// Add adds delta to the counter at key and returns the new sum. The counter is stored as a decimal
+// number, and a key without a record counts as 0. Unlike [Shard.Put] and [Shard.Update], Add keeps
+// the record's session and TTL. The TTL starts again.
+//
+// One call adds at most once, however often a reply is lost. After [ErrUnknown] the call may have
+// added, so calling again may add twice.
+//
+// Add returns [ErrInvalid] and changes nothing if the value is not a number or the sum overflows 64
+// bits. Other errors are those of Put.
 func (s *Shard) Add(ctx context.Context, key string, delta int64) (int64, error) {
 	if err := checkKey("add", key); err != nil {
 		return 0, err
@@ -54,9 +67,13 @@ func (s *Shard) Add(ctx context.Context, key string, delta int64) (int64, error)
 	return res.GetNumber(), err
 }
 
-// DeletePrefix removes the records whose keys begin with prefix and returns how many, and the revision of the last change, 0 if there was nothing to remove.
-// Up to 1,024 records, or 4 MiB of values, go in one change; more in several. An error after the first of them wraps ErrUnknown: some are removed.
-// Other errors are those of Put. It touches records only, never locks or sessions.
+// DeletePrefix deletes the records whose keys begin with prefix. It returns their number and the
+// revision of the last change, which is 0 if there was nothing to delete. It affects only records,
+// never locks or sessions.
+//
+// Up to 1,024 records or 4 MiB of values are deleted in one atomic change. Larger deletions take
+// several changes. An error after the first change wraps [ErrUnknown] and means that some records
+// were deleted. Other errors are those of [Shard.Put].
 func (s *Shard) DeletePrefix(ctx context.Context, prefix string) (deleted int64, r Revision, err error) {
 	if len(prefix) > fsm.MaxKey {
 		return 0, 0, fmt.Errorf("delete prefix: %w: the prefix has %d bytes, at most %d are allowed", ErrTooLarge, len(prefix), fsm.MaxKey)

@@ -38,11 +38,13 @@ func (n *Node) updateWireFormat(cl *cluster) {
 	}
 }
 
-// commonFormat is the newest cluster format version that all nodes of the cluster speak, 0 if one of them was never heard of.
-// What gossip says of a node that is down still counts, unless it was removed: it may come back with that binary.
+// commonFormat returns the newest cluster format version that all nodes of the cluster support, or
+// 0 if gossip has never heard of one of them. A node that is down still counts unless it was
+// removed, because it may return with the same binary.
 func (n *Node) commonFormat(cl *cluster) uint32 { return n.spoken(cl, n.offeredFormat(), cl.nodes()) }
 
-// spoken is the newest format version up to v that some nodes speak.
+// spoken returns the newest format version, up to v, that all the given nodes support. It returns 0
+// if gossip does not know one of them.
 func (n *Node) spoken(cl *cluster, v uint32, ids []string) uint32 {
 	for _, id := range ids {
 		if n.departed(cl, id) {
@@ -57,11 +59,12 @@ func (n *Node) spoken(cl *cluster, v uint32, ids []string) uint32 {
 	return v
 }
 
-// errOutdated keeps a rollout of an older binary from going on until no node is left that can have replicas.
+// errOutdated stops a rollout of an older binary before no node is left that can have replicas.
 var errOutdated = errors.New("all nodes with replicas speak a newer cluster format, so this one gets none: run the newer binary, without a lower Config.MaxFormat")
 
-// outdated says whether this process began with a binary older than that of each node with replicas, and so gets none. One that was there before the others were upgraded is
-// good for what it did until then.
+// outdated reports whether this process started with an older binary than every node with replicas,
+// and so gets no replicas. A process that was running before the others were upgraded can continue
+// its work and is not outdated.
 func (n *Node) outdated(cl *cluster) bool {
 	if n.c.NoReplicas || cl.current.Load() {
 		return false
@@ -81,8 +84,9 @@ func (n *Node) outdated(cl *cluster) bool {
 	return newer
 }
 
-// raise brings a shard that this node owns to the newest format version that every node speaks, by one stamped entry. From
-// then on older binaries refuse to open it. Nodes whose replicas are only to leave have to understand that entry, too.
+// raise upgrades a shard that this node owns to the newest format version that every node supports,
+// with one fenced entry. From then on, older binaries refuse to open the shard. Nodes whose
+// replicas are leaving must understand that entry too.
 func (n *Node) raise(ctx context.Context, g *group) {
 	o := g.owned()
 	if o == nil {
@@ -90,7 +94,7 @@ func (n *Node) raise(ctx context.Context, g *group) {
 	}
 	m := o.l.members.Load()
 	if m == nil {
-		return // it is about to be known
+		return // The membership will be known shortly.
 	}
 	cl, now := n.cluster.Load(), o.l.machine.Load().Version()
 	ids := slices.AppendSeq(slices.Collect(maps.Values(m.Voters)), maps.Values(m.Learners))
@@ -106,10 +110,11 @@ func (n *Node) raise(ctx context.Context, g *group) {
 	}
 }
 
-// raised hears that a shard here is at a newer format version, and notes it in the directory: an older binary is then refused at
-// Open, with a clear error. Before it is noted such a binary fails a moment later, when the shard's state refuses it.
+// raised records in the data directory that a local shard has reached a newer format version. Open
+// then rejects an older binary with a clear error. Until the version is recorded, such a binary
+// fails a moment later, when the shard's state rejects it.
 func (n *Node) raised(version uint32) {
-	n.life.tasks.spawn(func() { // stops when it is noted
+	n.life.tasks.spawn(func() { // Stops when the version is recorded.
 		err := n.founding.store(func(h *home) bool {
 			if h.id.Newest >= version {
 				return false

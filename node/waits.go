@@ -6,13 +6,14 @@ import (
 	"github.com/oarlock/oarlock/fsm"
 )
 
-// waitKey names a queued operation.
+// waitKey identifies a queued operation.
 type waitKey struct {
 	session fsm.Token
 	seq     uint64
 }
 
-// waits are the callers that wait for a queued operation's result. Being woken means to look again.
+// waits tracks the callers that are waiting for the result of a queued operation. A woken caller
+// must check the result again.
 type waits struct {
 	mu sync.Mutex // guards m
 	m  map[fsm.Token]wakeups[uint64]
@@ -20,7 +21,8 @@ type waits struct {
 
 func (w *waits) init() { w.m = map[fsm.Token]wakeups[uint64]{} }
 
-// join returns a channel that is closed at the next wake of k, and what to call when no longer waiting for it.
+// join returns a channel that is closed when k is next woken, and a function to call when the
+// caller stops waiting.
 func (w *waits) join(k waitKey) (woken <-chan struct{}, leave func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -38,7 +40,7 @@ func (w *waits) join(k waitKey) (woken <-chan struct{}, leave func()) {
 	}
 }
 
-// tidyLocked keeps nothing for a session for which nobody waits.
+// tidyLocked deletes the entry of a session that has no waiters.
 func (w *waits) tidyLocked(s fsm.Token) {
 	if len(w.m[s]) == 0 {
 		delete(w.m, s)
@@ -52,7 +54,7 @@ func (w *waits) wake(k waitKey) {
 	w.tidyLocked(k.session)
 }
 
-// wakeSession wakes all that wait for operations of the session.
+// wakeSession wakes all callers that are waiting for operations of the session.
 func (w *waits) wakeSession(s fsm.Token) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -62,7 +64,8 @@ func (w *waits) wakeSession(s fsm.Token) {
 	delete(w.m, s)
 }
 
-// named tells those who wait for a change of something that has a name: join, look, then wait.
+// named notifies callers that are waiting for a change to a named object. A caller registers first,
+// then checks the object, and then waits.
 type named struct {
 	mu sync.Mutex // guards m
 	m  wakeups[string]
@@ -70,7 +73,8 @@ type named struct {
 
 func (w *named) init() { w.m = wakeups[string]{} }
 
-// join returns a channel that is closed at the next wake of name, and what to call when no longer waiting for it.
+// join returns a channel that is closed when name is next woken, and a function to call when the
+// caller stops waiting.
 func (w *named) join(name string) (woken <-chan struct{}, leave func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -88,11 +92,11 @@ func (w *named) wake(name string) {
 	w.m.wake(name)
 }
 
-// wakeups are those who wait, by what for. Who uses them holds a mutex.
+// wakeups groups waiters by the key that they wait for. Its user must hold a mutex.
 type wakeups[K comparable] map[K]*wait
 
 type wait struct {
-	ch      chan struct{} // closed at the next wake
+	ch      chan struct{} // closed when the key is next woken
 	waiters int
 }
 
@@ -106,7 +110,7 @@ func (m wakeups[K]) join(k K) *wait {
 	return x
 }
 
-// leave is for one who joined x, which may have been woken since.
+// leave unregisters one waiter from x, which may have been woken already.
 func (m wakeups[K]) leave(k K, x *wait) {
 	if x.waiters--; x.waiters == 0 && m[k] == x {
 		delete(m, k)

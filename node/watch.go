@@ -9,36 +9,60 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// progressEvery is how often a watch with Progress tells how far it is.
+// progressEvery is how often a watch with Progress reports its position.
 const progressEvery = 5 * time.Second
 
-// WatchOptions are for Watch; nil is the default: the changes from now on.
+// WatchOptions configures [Shard.Watch]. A nil *WatchOptions selects the default, which is to watch
+// the changes from now on.
 type WatchOptions struct {
-	// From is the first revision wanted; 0: from now on. To resume a watch, give the revision of its last event plus one, or that revision itself if the event had More: then
-	// some events come twice. Events with Listed do not count: a listing that was cut short before its EventSynced is told anew from the position before it, or with Initial
-	// if there was none. From must still be in the history, and be at most the next revision: beyond that, in a future that is lost, the watch ends with ErrInvalid.
+	// From is the first revision to report. Zero means from now on. The revision must still be in
+	// the history, and must be at most the shard's next revision. A later revision belongs to a
+	// history that was lost, and ends the watch with [ErrInvalid].
+	//
+	// To resume a watch, pass the revision of its last event plus one. If that event had More set,
+	// pass its revision itself; some events are then repeated.
+	//
+	// Events with Listed set do not count for resuming. If a listing was interrupted before its
+	// [EventSynced], resume from the position before the listing, or use Initial if there was none.
 	From Revision
-	// Initial tells all records first, as puts of one revision, then EventSynced with it, then what changed since. Not with From.
+	// Initial first reports all existing records as puts at one revision, then [EventSynced] with
+	// that revision, and then the later changes. It cannot be combined with From.
 	Initial bool
-	// Relist goes on where the history no longer reaches back: what differs is told from a fresh listing, as puts and deletes of one revision, then
-	// EventSynced. Deletes are worked out for the keys that this watch has told of, which it has to remember: about 100 bytes for each. One that was resumed does not
-	// know what was told before: who keeps a copy of the records begins with Initial instead.
+	// Relist continues the watch when it has fallen behind the history. The watch takes a fresh
+	// listing and reports the differences as puts and deletes at one revision, followed by
+	// [EventSynced].
+	//
+	// Deletes are computed for the keys that this watch has reported, so it remembers them, at
+	// about 100 bytes per key. A resumed watch does not know what an earlier watch reported. To
+	// maintain a copy of the records, start with Initial instead of resuming.
 	Relist bool
-	// Progress tells about every 5 s, with EventProgress, up to which revision everything has been told: the shard's owner has said so since the last one.
-	// If none comes for longer, the node is cut off, and silence does not mean that nothing changes.
+	// Progress emits [EventProgress] about every 5 s, with the revision up to which all changes
+	// have been reported. Each such event means that the shard's owner has confirmed the revision
+	// since the previous one. If the events stop, the node is partitioned, and silence does not
+	// mean that nothing has changed.
 	Progress bool
 
-	exact bool // the prefix is a whole key, and those that begin alike are left out
+	exact bool // match the prefix as a whole key
 }
 
-// Watch yields the changes of records whose keys begin with prefix, in the order of revisions, each once and none left out, until ctx ends or the node stops;
-// then it yields that error last. The changes come from a replica here, else from one that answered before or is in the node's zone, another one when that fails, and a reader may take its time:
-// it holds up nobody and costs a page of up to 1 MiB until it falls behind the history (Config.History), which ends the watch with ErrCompacted, unless
-// Relist. Waiting costs no goroutine. Other errors: ErrInvalid; ErrNoQuorum, only before the first event.
+// Watch yields the changes to records whose keys begin with prefix. Changes arrive in revision
+// order, each exactly once and without gaps. When ctx ends or the node stops, Watch yields that
+// error last.
+//
+// The changes come from this node's replica. Without one, they come from a replica that answered
+// before or is in the node's zone, and from another replica if that one fails. A waiting watch
+// costs no extra goroutine.
+//
+// The consumer may be slow. It blocks nothing else and retains one page of up to 1 MiB. If it falls
+// behind the history (see [Config.History]), the watch ends with [ErrCompacted], unless
+// [WatchOptions.Relist] is set.
+//
+// The other errors are [ErrInvalid] and, only before the first event, [ErrNoQuorum].
 func (s *Shard) Watch(ctx context.Context, prefix string, o *WatchOptions) iter.Seq2[Event, error] {
 	var options WatchOptions
 	if o != nil {
-		options = *o // now: the caller may use it again before the watch begins
+		// Copy the options now, because the caller may reuse them before the iteration starts.
+		options = *o
 	}
 	return func(yield func(Event, error) bool) {
 		ctx, end := s.n.watching(ctx)
@@ -58,19 +82,19 @@ type watch struct {
 	yield  func(Event, error) bool
 
 	g        *group
-	next     Revision         // of the first change that has not been told
-	skip     uint32           // so many of its changes have been
-	begun    bool             // from now on it waits for an owner that it needs
-	ahead    bool             // next is the caller's, and may be beyond what the shard has come to
-	told     map[string]known // with Relist: the records that the reader knows of
-	round    int              // of listings
+	next     Revision         // revision of the first change not yet yielded
+	skip     uint32           // changes of that revision already yielded
+	begun    bool             // once set, the watch waits for an owner instead of failing
+	ahead    bool             // the start revision is the caller's and may be in the future
+	told     map[string]known // with Relist, the records that the consumer knows
+	round    int              // number of listings so far
 	progress <-chan time.Time // nil without Progress
-	owing    bool             // progress is due once everything up to owed has been told
+	owing    bool             // a progress event is due once the revision below is reached
 	owed     Revision
-	pause    time.Duration // before the next look at a replica that lags behind
+	pause    time.Duration // delay before polling a lagging replica again
 }
 
-// run tells events until the reader leaves, and then returns nil, or until it must end with an error.
+// run yields events until the watch fails or the consumer stops. In the second case it returns nil.
 func (w *watch) run(ctx context.Context) error {
 	g, err := w.s.group(ctx)
 	if err != nil {
@@ -100,7 +124,7 @@ func (w *watch) run(ctx context.Context) error {
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
-		case err != nil: // no replica can be reached, or the page is large and the network slow
+		case err != nil: // No replica is reachable, or the page is large and the network is slow.
 			sleep(ctx, lastPause)
 			continue
 		}
@@ -124,10 +148,10 @@ func (w *watch) run(ctx context.Context) error {
 	}
 }
 
-// full says that there is more to be read at once.
+// full reports whether more changes can be read at once.
 func (w *watch) full(page *wire.ChangesPage) bool { return page.GetNext() <= page.GetRevision() }
 
-// start finds where to begin. It says whether to go on.
+// start determines the revision at which the watch starts. It reports whether to continue.
 func (w *watch) start(ctx context.Context) (more bool, err error) {
 	switch {
 	case w.o.Initial && w.o.From != 0:
@@ -145,7 +169,9 @@ func (w *watch) start(ctx context.Context) (more bool, err error) {
 	return err == nil, err
 }
 
-// reached says whether the shard has come to the revision before the caller's first one, as a replica at revision r or else the owner knows. An error: it has not.
+// reached reports whether the shard has reached the revision before the caller's start revision. It
+// relies on a replica at revision r, or else asks the owner. It returns an error if the owner
+// confirms that the shard has not, and false with no error if the owner does not answer.
 func (w *watch) reached(ctx context.Context, r Revision) (bool, error) {
 	if r < w.next-1 {
 		ctx, cancel := context.WithTimeout(ctx, w.g.n.attemptTime())
@@ -162,7 +188,7 @@ func (w *watch) reached(ctx context.Context, r Revision) (bool, error) {
 	return true, nil
 }
 
-// tell yields what a page has. It says whether to go on.
+// tell yields the changes in a page. It reports whether to continue.
 func (w *watch) tell(ctx context.Context, page *wire.ChangesPage) (more bool, err error) {
 	if oldest := page.GetCompacted(); oldest != 0 {
 		if !w.o.Relist {
@@ -188,7 +214,8 @@ func (w *watch) tell(ctx context.Context, page *wire.ChangesPage) (more bool, er
 		w.note(e)
 	}
 	w.next, w.skip = Revision(page.GetNext()), page.GetSkip()
-	if w.owing && w.skip == 0 && w.next > w.owed { // else a part of a later revision has been told already
+	// Report no progress while a later revision is only partly yielded.
+	if w.owing && w.skip == 0 && w.next > w.owed {
 		e := Event{Type: EventProgress, Revision: w.next - 1}
 		w.owing = false
 		if !w.yield(e, nil) {
@@ -198,11 +225,13 @@ func (w *watch) tell(ctx context.Context, page *wire.ChangesPage) (more bool, er
 	return true, nil
 }
 
-// wait returns when there may be something to tell. A look that reached up to revision seen found nothing.
+// wait blocks until there may be new changes to yield. The last read, which reached the revision
+// seen, found no more.
 func (w *watch) wait(ctx context.Context, p *prefixWait, next *coming, seen Revision) error {
-	if p.behind(seen) || seen < next.since || w.owing && w.owed > seen { // next.since: the feed may have begun anew, and not have heard of it again
+	// The second test is needed because a restarted feed may not have heard of that revision again.
+	if p.behind(seen) || seen < next.since || w.owing && w.owed > seen {
 		w.pause = min(max(2*w.pause, firstPause), lastPause)
-		sleep(ctx, w.pause) // the replica that was asked has yet to apply it
+		sleep(ctx, w.pause) // The replica that was asked has not applied the revision yet.
 		return nil
 	}
 	w.pause = 0
@@ -218,21 +247,25 @@ func (w *watch) wait(ctx context.Context, p *prefixWait, next *coming, seen Revi
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	if at := p.quiet(next); at > w.next { // the history may no longer reach back to w.next, since when nothing has changed here
+	// Skip revisions with no change under the prefix, because the history may no longer reach back
+	// to the old position.
+	if at := p.quiet(next); at > w.next {
 		w.next, w.skip = at, 0
 	}
 	return nil
 }
 
-// revision is the shard's, as its owner says. If it is less than least, that is not committed: the owner has made sure.
+// revision returns the shard's revision according to its owner. If the result is less than least,
+// the owner has verified that least is not committed.
 func (g *group) revision(ctx context.Context, least Revision) (Revision, error) {
 	id, err := g.identify(ctx, least)
 	return Revision(id.GetRevision()), err
 }
 
-// pulse asks the owner for the shard's revision on behalf of all watches of this node, at most once a second.
+// pulse caches the shard's revision for all watches of this node. It asks the owner at most once a
+// second.
 type pulse struct {
-	turn chan struct{} // holds an element while somebody asks; guards the fields below
+	turn chan struct{} // semaphore held during a request; guards the fields below
 	at   time.Time
 	last Revision
 }
