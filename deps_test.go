@@ -60,7 +60,7 @@ func TestLayers(t *testing.T) {
 			}
 		}
 		for _, to := range p.Imports {
-			if why := impure(from, to); why != "" {
+			if why := impure(from, to) + upward(from, to); why != "" {
 				t.Errorf("%s imports %s: %s", p.ImportPath, to, why)
 			}
 		}
@@ -113,9 +113,16 @@ func TestLayers_Checker(t *testing.T) {
 		{"bench", dragonboat, true},
 		{"bench", module + "/node", true},
 		{"node/internal/raftnet", "github.com/hashicorp/memberlist", false},
+		{"node/internal/router", module + "/node/internal/shard", true},
+		{"node/internal/shard", module + "/node/internal/router", false},
+		{"node/internal/session", module + "/node/internal/feed", false},
+		{"node/internal/session", module + "/node", false},
+		{"node/internal/raft", module + "/node/internal/base", false},
+		{"node/internal/raft", module + "/node/internal/raftlog", true},
+		{"node/internal/scenario/harness", module + "/node", true},
 		{"transporter", module + "/transport", false},
 	} {
-		if why := forbidden(c.from, c.to) + impure(c.from, c.to); (why == "") != c.ok {
+		if why := forbidden(c.from, c.to) + impure(c.from, c.to) + upward(c.from, c.to); (why == "") != c.ok {
 			t.Errorf("%s imports %s: got %q, want allowed %v", c.from, c.to, why, c.ok)
 		}
 	}
@@ -188,6 +195,39 @@ func forbiddenOwn(from, to string) string {
 		}
 	}
 	return fmt.Sprintf("%s may import only %s", layer, strings.Join(allowed[layer], ", "))
+}
+
+// levels orders the parts of a node. A part imports only parts of a lower level. The other packages
+// in node/internal are adapters and pure rules, which import no part.
+var levels = [][]string{
+	{"syncx"},
+	{"base", "query"},
+	{"hold", "datadir"},
+	{"callctx", "disk", "peer"},
+	{"commit", "topology", "bootstrap"},
+	{"expiry", "waiters"},
+	{"shard"},
+	{"router", "worker"},
+	{"session", "feed", "forward", "balance", "planner"},
+	{"reconcile"},
+}
+
+// upward says why an internal package of node may not import to, or returns "". Tests may.
+func upward(from, to string) string {
+	name, internal := strings.CutPrefix(from, "node/internal/")
+	if !internal || under(name, "scenario") || under(name, "compat") {
+		return ""
+	}
+	if to == module+"/node" {
+		return "no part has a pointer back to the node"
+	}
+	level := func(name string) int {
+		return slices.IndexFunc(levels, func(l []string) bool { return slices.Contains(l, name) })
+	}
+	if l := level(strings.TrimPrefix(to, module+"/node/internal/")); l >= 0 && l >= level(name) {
+		return "a part imports only parts of a lower level"
+	}
+	return ""
 }
 
 // under tells whether path is dir or inside it.

@@ -18,6 +18,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	raftvfs "github.com/lni/vfs"
 
+	"github.com/oarlock/oarlock/node/internal/datadir"
+	"github.com/oarlock/oarlock/node/internal/disk"
 	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/transport"
 	"github.com/oarlock/oarlock/transport/memnet"
@@ -40,8 +42,10 @@ type (
 )
 
 func (f *failingEndpoint) Close() error { return errors.Join(f.Endpoint.Close(), f.err) }
-func (f *failingClock) Close() error    { return errors.Join(f.Virtual.Close(), f.err) }
-func (f *failingLock) Close() error     { return errors.Join(f.Closer.Close(), f.err) }
+
+func (f *failingClock) Close() error { return errors.Join(f.Virtual.Close(), f.err) }
+
+func (f *failingLock) Close() error { return errors.Join(f.Closer.Close(), f.err) }
 
 // failingLocks fails to give back the locks of one directory.
 type failingLocks struct {
@@ -72,8 +76,8 @@ func (f failingRaftLocks) Lock(name string) (io.Closer, error) {
 	return &failingLock{l, f.err}, nil
 }
 
-// closeFaults make the close of one part of a node fail with an error. The rpc server and client, gossip and the log's bridge have nothing
-// whose close can fail.
+// closeFaults returns functions that each make closing one part of a node fail. Closing the RPC
+// server and client, gossip and the log bridge cannot fail.
 func closeFaults(m *machine) map[string]func(e *env.Env, err error) {
 	return map[string]func(e *env.Env, err error){
 		"transport": func(e *env.Env, err error) {
@@ -84,15 +88,14 @@ func closeFaults(m *machine) map[string]func(e *env.Env, err error) {
 		},
 		"clock":     func(e *env.Env, err error) { e.Clock = &failingClock{env.NewVirtual(time.Now()), err} },
 		"directory": func(e *env.Env, err error) { e.FS = &failingLocks{e.FS, "/data", err} },
-		"state":     func(e *env.Env, err error) { e.FS = &failingLocks{e.FS, path.Join("/data", stateDir), err} },
+		"state":     func(e *env.Env, err error) { e.FS = &failingLocks{e.FS, path.Join("/data", datadir.StateDir), err} },
 		"raft": func(e *env.Env, err error) {
 			e.RaftFS = failingRaftLocks{m.raft, err}
 		},
 	}
 }
 
-// What goes wrong while one part is closed is told by Close, together with the others' errors, and
-// keeps no other part open: the node opens again at once.
+// Close reports the errors of all parts and closes every part, so the node can reopen at once.
 //
 // See https://github.com/lni/dragonboat/issues/416.
 func TestClose_ReportsAllErrors(t *testing.T) {
@@ -140,8 +143,7 @@ func (f hangingRaftFiles) MkdirAll(name string, perm os.FileMode) error {
 	return f.FS.MkdirAll(name, perm)
 }
 
-// Close returns though something else hangs than a write of the log: a read of a table, with the
-// call that waits for it, or a file of the Raft library.
+// Close returns while a table read or a file operation of the Raft library hangs.
 //
 // See https://github.com/cockroachdb/cockroach/issues/50196.
 func TestClose_WhileOtherFilesHang(t *testing.T) {
@@ -174,7 +176,7 @@ func TestClose_WhileOtherFilesHang(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			flushed, err := n.disk.db.AsyncFlush()
+			flushed, err := n.store.DB.AsyncFlush()
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -189,8 +191,8 @@ func TestClose_WhileOtherFilesHang(t *testing.T) {
 			go func() { closed <- n.Close() }() // stops when the disk goes on, at the latest
 			select {
 			case err := <-closed:
-				if !errors.Is(err, errStalled) {
-					t.Errorf("close: got %v, want %v", err, errStalled)
+				if !errors.Is(err, disk.ErrStalled) {
+					t.Errorf("close: got %v, want %v", err, disk.ErrStalled)
 				}
 			case <-time.After(20 * time.Second):
 				t.Error("close waits for the disk")

@@ -3,27 +3,20 @@ package node
 import (
 	"cmp"
 	"crypto/tls"
-	"errors"
-	"fmt"
 	"log/slog"
 	"maps"
-	"net"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/logbridge"
 )
 
 // Defaults and limits for Config.
 const (
 	defaultShards          = 16
-	maxShards              = 512
 	defaultReplicas        = 3
 	defaultSessionTTL      = 5 * time.Second
 	minSessionTTL          = time.Second
@@ -31,7 +24,6 @@ const (
 	defaultElectionTimeout = time.Second
 	minElectionTimeout     = 300 * time.Millisecond
 	maxElectionTimeout     = time.Minute
-	defaultRequestTimeout  = 10 * time.Second
 	defaultDrainTimeout    = 10 * time.Second
 	defaultReplaceAfter    = 5 * time.Minute
 	minReplaceAfter        = 10 * time.Second
@@ -39,15 +31,14 @@ const (
 	defaultMaxMoves        = 4
 	maxWeight              = 1000
 	defaultHistory         = 100_000
-	minHistory             = 100
 	maxHistory             = 10_000_000
 	maxName                = 64
 	maxBootstrap           = 1024
 	maxTags                = 64
 	// maxRecordText is the number of bytes in the gossip record that name, zone, address and tags
 	// share.
-	maxRecordText = 400
-	tagCost       = 8 // bytes that a tag uses in addition to its key and value
+	maxRecordText    = 400
+	tagOverheadBytes = 8 // bytes that a tag uses in addition to its key and value
 )
 
 // TLSConfig supplies the user's own certificates in place of those derived from [Config.Secret]. It
@@ -210,25 +201,16 @@ func SlogLogger(l *slog.Logger) hclog.Logger { return logbridge.Slog(l) }
 // cloned, because the caller may modify them later.
 func (c Config) withDefaults() Config {
 	c.Join, c.Tags = slices.Clone(c.Join), maps.Clone(c.Tags)
-	def := func(d *time.Duration, v time.Duration) {
-		if *d == 0 {
-			*d = v
-		}
-	}
-	def(&c.ElectionTimeout, defaultElectionTimeout)
+	c.ElectionTimeout = cmp.Or(c.ElectionTimeout, defaultElectionTimeout)
 	// A session must outlast an election plus the dead owner's lease.
-	def(&c.SessionTTL, min(max(defaultSessionTTL, 5*c.ElectionTimeout), maxSessionTTL))
-	def(&c.OwnerLease, c.ElectionTimeout*8/10)
-	def(&c.RequestTimeout, defaultRequestTimeout)
-	def(&c.DrainTimeout, defaultDrainTimeout)
-	def(&c.ReplaceAfter, defaultReplaceAfter)
-	def(&c.StallTimeout, defaultStallTimeout)
-	if c.MaxMoves == 0 {
-		c.MaxMoves = defaultMaxMoves
-	}
-	if c.History == 0 {
-		c.History = defaultHistory
-	}
+	c.SessionTTL = cmp.Or(c.SessionTTL, min(max(defaultSessionTTL, 5*c.ElectionTimeout), maxSessionTTL))
+	c.OwnerLease = cmp.Or(c.OwnerLease, c.ElectionTimeout*8/10)
+	c.RequestTimeout = cmp.Or(c.RequestTimeout, base.DefaultRequestTimeout)
+	c.DrainTimeout = cmp.Or(c.DrainTimeout, defaultDrainTimeout)
+	c.ReplaceAfter = cmp.Or(c.ReplaceAfter, defaultReplaceAfter)
+	c.StallTimeout = cmp.Or(c.StallTimeout, defaultStallTimeout)
+	c.MaxMoves = cmp.Or(c.MaxMoves, defaultMaxMoves)
+	c.History = cmp.Or(c.History, defaultHistory)
 	if c.Logger == nil {
 		c.Logger = hclog.New(&hclog.LoggerOptions{Name: "oarlock", Level: hclog.Warn})
 	}
@@ -236,221 +218,31 @@ func (c Config) withDefaults() Config {
 }
 
 // shards and replicas return the values with which the node would bootstrap a cluster.
-func (c Config) shards() int   { return cmp.Or(c.Shards, defaultShards) }
+func (c Config) shards() int { return cmp.Or(c.Shards, defaultShards) }
+
 func (c Config) replicas() int { return cmp.Or(c.Replicas, defaultReplicas) }
 
-// problems collects the validation errors of a Config.
-type problems struct{ errs []error }
-
-func (p *problems) add(field string, value any, mend string) {
-	p.errs = append(p.errs, fmt.Errorf("%w: Config.%s = %v: %s", ErrInvalid, field, value, mend))
-}
-
-func (p *problems) duration(field string, d, low, high time.Duration) {
-	if d < low || d > high {
-		p.add(field, d, fmt.Sprintf("give %v to %v, or zero for the default", low, high))
+// settings returns what the internal packages read. The defaults must have been filled in.
+func (c Config) settings() base.Config {
+	return base.Config{
+		Dir:               c.Dir,
+		Zone:              c.Zone,
+		Join:              c.Join,
+		NoReplicas:        c.NoReplicas,
+		MaxMoves:          c.MaxMoves,
+		History:           c.History,
+		MaxFormat:         c.MaxFormat,
+		Bootstrap:         c.Bootstrap,
+		Shards:            c.Shards,
+		Replicas:          c.Replicas,
+		BootstrapShards:   c.shards(),
+		BootstrapReplicas: c.replicas(),
+		SessionTTL:        c.SessionTTL,
+		ElectionTimeout:   c.ElectionTimeout,
+		OwnerLease:        c.OwnerLease,
+		RequestTimeout:    c.RequestTimeout,
+		DrainTimeout:      c.DrainTimeout,
+		ReplaceAfter:      c.ReplaceAfter,
+		StallTimeout:      c.StallTimeout,
 	}
-}
-
-// validate returns all problems with the config. The defaults must have been filled in.
-func (c Config) validate() error {
-	var p problems
-	c.validateNames(&p)
-	c.validateAddresses(&p)
-	c.validateCluster(&p)
-	c.validateTags(&p)
-	p.duration("SessionTTL", c.SessionTTL, minSessionTTL, maxSessionTTL)
-	p.duration("ElectionTimeout", c.ElectionTimeout, minElectionTimeout, maxElectionTimeout)
-	if c.OwnerLease < 100*time.Millisecond || c.OwnerLease > c.ElectionTimeout {
-		p.add("OwnerLease", c.OwnerLease, "give 100ms to ElectionTimeout, or zero for 0.8 of it")
-	}
-	if c.SessionTTL < c.ElectionTimeout && c.SessionTTL >= minSessionTTL && c.ElectionTimeout <= maxElectionTimeout {
-		p.add("SessionTTL", c.SessionTTL, fmt.Sprintf("give at least ElectionTimeout, %v, or no session outlives an election", c.ElectionTimeout))
-	}
-	p.duration("RequestTimeout", c.RequestTimeout, 10*time.Millisecond, time.Hour)
-	p.duration("DrainTimeout", c.DrainTimeout, time.Millisecond, time.Hour)
-	p.duration("ReplaceAfter", c.ReplaceAfter, minReplaceAfter, 30*24*time.Hour)
-	p.duration("StallTimeout", c.StallTimeout, 100*time.Millisecond, time.Hour)
-	return errors.Join(p.errs...)
-}
-
-func (c Config) validateNames(p *problems) {
-	if c.Name == "" || len(c.Name) > maxName || !printable(c.Name) {
-		p.add("Name", strconv.Quote(c.Name), fmt.Sprintf("give 1 to %d printable bytes", maxName))
-	}
-	if len(c.Zone) > maxName || !printable(c.Zone) {
-		p.add("Zone", strconv.Quote(c.Zone), fmt.Sprintf("give at most %d printable bytes", maxName))
-	}
-	if c.Dir == "" {
-		p.add("Dir", `""`, "give a directory on a local disk")
-	}
-	if len(c.Secret) > 0 {
-		p.add("Secret", "(set)", "leave it empty: encryption is not supported yet; use loopback, or a trusted network with Insecure")
-	}
-	if len(c.OldSecrets) > 0 {
-		p.add("OldSecrets", "(set)", "leave it empty: encryption is not supported yet")
-	}
-	if c.TLS != nil {
-		p.add("TLS", "(set)", "leave it nil: TLS is not supported yet; use loopback, or a trusted network with Insecure")
-	}
-}
-
-// validateTags rejects tags that would not fit into the node's gossip record, either now or once
-// the record includes the cluster's UUID.
-func (c Config) validateTags(p *problems) {
-	if len(c.Tags) > maxTags {
-		p.add("Tags", fmt.Sprintf("(%d tags)", len(c.Tags)), fmt.Sprintf("give at most %d", maxTags))
-		return
-	}
-	addr := max(len(c.Bind), len(c.Advertise)) + len(":65535")
-	text := len(c.Name) + len(c.Zone) + addr
-	for k, v := range c.Tags {
-		if k == "" || !printable(k) || !printable(v) {
-			p.add("Tags", strconv.Quote(k)+": "+strconv.Quote(v), "give a key that is not empty, and printable text")
-		}
-		text += tagCost + len(k) + len(v)
-	}
-	if len(c.Tags) > 0 && text > maxRecordText {
-		p.add("Tags", fmt.Sprintf("(%d bytes with name, zone and address)", text), fmt.Sprintf("give at most %d in all", maxRecordText))
-	}
-}
-
-func (c Config) validateAddresses(p *problems) {
-	host, _, err := splitAddr(c.Bind)
-	switch {
-	case c.Bind == "":
-		p.add("Bind", `""`, `give host:port, such as "127.0.0.1:7400"`)
-	case err != nil:
-		p.add("Bind", strconv.Quote(c.Bind), err.Error())
-	case isWildcard(host) && c.Advertise == "":
-		if _, err := onlyAddress(); err != nil {
-			p.add("Advertise", `""`, fmt.Sprintf("give the address that peers reach this node at, since Bind is a wildcard and %v", err))
-		}
-	}
-	if err == nil && c.Bind != "" && !isLoopback(host) && !c.Insecure {
-		p.add("Bind", strconv.Quote(c.Bind), "bind to loopback, or set Insecure on a network that you trust: encryption is not supported yet")
-	}
-	if strings.Contains(host, "%") && c.Advertise == "" {
-		p.add("Bind", strconv.Quote(c.Bind), "give Advertise too: an address with a zone means nothing to other machines")
-	}
-	if c.Advertise != "" {
-		var err error
-		host, _, err = splitAddr(c.Advertise)
-		switch {
-		case strings.Contains(host, "%"):
-			p.add("Advertise", strconv.Quote(c.Advertise), "give an address without a zone: a zone means nothing to other machines")
-		case err != nil:
-			p.add("Advertise", strconv.Quote(c.Advertise), err.Error())
-		case isWildcard(host):
-			p.add("Advertise", strconv.Quote(c.Advertise), "give an address that peers can reach, not a wildcard")
-		case isMany(host):
-			p.add("Advertise", strconv.Quote(c.Advertise), "give the address of one node, not a multicast or broadcast address")
-		case !isLoopback(host) && !c.Insecure:
-			p.add("Advertise", strconv.Quote(c.Advertise), "advertise loopback, or set Insecure on a network that you trust")
-		}
-	}
-	c.validateJoin(p, host)
-}
-
-// validateJoin checks the seed addresses against the host at which peers reach this node.
-func (c Config) validateJoin(p *problems, own string) {
-	for i, a := range c.Join {
-		host, port, err := splitAddr(a)
-		switch ip := net.ParseIP(host); {
-		case err != nil || host == "" || port == 0:
-			p.add(fmt.Sprintf("Join[%d]", i), strconv.Quote(a), "give host:port with a port above zero")
-		case ip != nil && !ip.IsLoopback() && isLoopback(own):
-			p.add(fmt.Sprintf("Join[%d]", i), strconv.Quote(a), "join loopback addresses only, or give a Bind or Advertise that other machines reach")
-		}
-	}
-}
-
-func (c Config) validateCluster(p *problems) {
-	if c.Shards < 0 || c.Shards > maxShards {
-		p.add("Shards", c.Shards, fmt.Sprintf("give 1 to %d, or zero for %d", maxShards, defaultShards))
-	}
-	switch c.replicas() {
-	case 1, 3, 5, 7:
-	default:
-		p.add("Replicas", c.Replicas, "give 1, 3, 5 or 7: an even number tolerates no more failures than the odd one below it and loses a majority sooner")
-	}
-	switch {
-	case c.Bootstrap < 0:
-		p.add("Bootstrap", c.Bootstrap, "give 0 to only join, 1, or at least Replicas")
-	case c.Bootstrap > 1 && c.Bootstrap < c.replicas():
-		p.add("Bootstrap", c.Bootstrap, fmt.Sprintf("give 0, 1, or at least Replicas, %d", c.replicas()))
-	case c.Bootstrap > maxBootstrap:
-		p.add("Bootstrap", c.Bootstrap, fmt.Sprintf("give at most %d", maxBootstrap))
-	case c.Bootstrap > 0 && c.NoReplicas:
-		p.add("NoReplicas", true, "leave it false on nodes that found a cluster")
-	}
-	if c.History < minHistory || c.History > maxHistory {
-		p.add("History", c.History, fmt.Sprintf("give %d to %d, or zero for %d", minHistory, maxHistory, defaultHistory))
-	}
-	for field, v := range map[string]int{"Weight": c.Weight, "MaxMoves": c.MaxMoves} {
-		if v < 0 || v > maxWeight {
-			p.add(field, v, fmt.Sprintf("give 1 to %d, or zero for the default", maxWeight))
-		}
-	}
-}
-
-func printable(s string) bool {
-	if !utf8.ValidString(s) {
-		return false
-	}
-	for _, r := range s {
-		if !unicode.IsPrint(r) {
-			return false
-		}
-	}
-	return true
-}
-
-func splitAddr(a string) (host string, port int, err error) {
-	host, ps, err := net.SplitHostPort(a)
-	if err != nil {
-		return "", 0, fmt.Errorf("give host:port")
-	}
-	n, err := strconv.ParseUint(ps, 10, 16)
-	if err != nil {
-		return "", 0, fmt.Errorf("give a port of 0 to 65535")
-	}
-	return host, int(n), nil
-}
-
-func isWildcard(host string) bool {
-	ip := net.ParseIP(host)
-	return host == "" || ip != nil && ip.IsUnspecified()
-}
-
-func isMany(host string) bool {
-	ip := net.ParseIP(host)
-	return ip != nil && (ip.IsMulticast() || ip.Equal(net.IPv4bcast))
-}
-
-func isLoopback(host string) bool {
-	if host == "localhost" {
-		return true
-	}
-	ip := net.ParseIP(host)
-	return ip != nil && ip.IsLoopback()
-}
-
-// onlyAddress returns the machine's only non-loopback address, or an error if there is not exactly
-// one.
-func onlyAddress() (string, error) {
-	addrs, err := net.InterfaceAddrs()
-	if err != nil {
-		return "", fmt.Errorf("the machine's addresses cannot be listed: %w", err)
-	}
-	var found []string
-	for _, a := range addrs {
-		if n, ok := a.(*net.IPNet); ok && !n.IP.IsLoopback() && !n.IP.IsLinkLocalUnicast() {
-			found = append(found, n.IP.String())
-		}
-	}
-	if len(found) != 1 {
-		return "", fmt.Errorf("the machine has %d addresses that are not loopback: %v", len(found), found)
-	}
-	return found[0], nil
 }

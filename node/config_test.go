@@ -15,6 +15,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/oarlock/oarlock/membership"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/transport"
 	"github.com/oarlock/oarlock/transport/memnet"
 )
@@ -26,9 +27,9 @@ func validConfig() Config {
 
 // badConfig is one thing that is wrong with a Config, and parts of the error that says so.
 type badConfig struct {
-	field       string
-	change      func(*Config)
-	value, mend string
+	field         string
+	change        func(*Config)
+	value, remedy string
 }
 
 // badConfigs are all the kinds of wrong values, at least one for each field that can be wrong.
@@ -133,7 +134,7 @@ func TestConfig_Validate(t *testing.T) {
 		if len(all) != 1 {
 			t.Errorf("%s = %s: got %d errors, want 1: %q", b.field, b.value, len(all), all)
 		}
-		for _, part := range []string{"Config." + b.field + " = ", b.value, b.mend} {
+		for _, part := range []string{"Config." + b.field + " = ", b.value, b.remedy} {
 			if !strings.Contains(all[0], part) {
 				t.Errorf("%s = %s: got %q, want something with %q", b.field, b.value, all[0], part)
 			}
@@ -141,7 +142,7 @@ func TestConfig_Validate(t *testing.T) {
 	}
 }
 
-// What is at the bounds is accepted.
+// Values at the bounds are accepted.
 func TestConfig_ValidateBounds(t *testing.T) {
 	for name, change := range map[string]func(*Config){
 		"zero values":          func(*Config) {},
@@ -166,7 +167,7 @@ func TestConfig_ValidateBounds(t *testing.T) {
 	}
 }
 
-// All problems of a config are told at once.
+// All problems of a config are reported at once.
 func TestConfig_ValidateAll(t *testing.T) {
 	c := Config{Shards: -1, Replicas: 2, SessionTTL: -1, Secret: []byte("x"), Join: []string{"a", "b"}, Weight: -1}
 	err := c.withDefaults().validate()
@@ -203,15 +204,16 @@ func TestOpen_InvalidConfig(t *testing.T) {
 	}
 }
 
-// However long the names are that are accepted, the node's record fits, also when it carries the cluster's UUID.
+// However long the names are that are accepted, the node's record fits, also when it carries the
+// cluster's UUID.
 func TestConfig_ValidateRecord(t *testing.T) {
 	c := validConfig()
 	c.Name, c.Zone, c.Bind = strings.Repeat("n", 64), strings.Repeat("z", 64), "127.127.127.127:65535"
 	c.Bootstrap, c.Replicas = 1024, 7
 	room := maxRecordText - len(c.Name) - len(c.Zone) - len(c.Bind)
-	for i := 0; room > tagCost+2; i++ { // as many tags as fit, which cost the most
+	for i := 0; room > tagOverheadBytes+2; i++ { // as many tags as fit, which cost the most
 		c.Tags = manyTags(i)
-		room -= tagCost + len(strconv.Itoa(i))
+		room -= tagOverheadBytes + len(strconv.Itoa(i))
 	}
 	if err := c.withDefaults().validate(); err != nil {
 		t.Fatalf("a record at its bounds: %v", err)
@@ -219,7 +221,7 @@ func TestConfig_ValidateRecord(t *testing.T) {
 	m, err := membership.Open(membership.Config{
 		Self: membership.Record{
 			ID: uuid.NewString(), Name: c.Name, Addr: c.Bind, Zone: c.Zone, Tags: c.Tags, Incarnation: 1 << 62, Nonce: 1 << 63,
-			Cluster: uuid.NewString(), Founder: c.Bootstrap, MinVersion: 1 << 31, MaxVersion: 1 << 31, Runs: true, Room: maxShards, NoReplicas: true,
+			Cluster: uuid.NewString(), Founder: c.Bootstrap, MinVersion: 1 << 31, MaxVersion: 1 << 31, Runs: true, Room: base.MaxShards, NoReplicas: true,
 		},
 		Transport: listenMem(t, c.Bind),
 	})
@@ -241,7 +243,7 @@ func listenMem(t *testing.T, addr string) transport.Transport {
 	return e
 }
 
-// What the caller changes in its slices and maps after Open is not what the node goes by.
+// Changes to the caller's slices and maps after Open do not affect the node.
 func TestConfig_WithDefaults_KeepsNothingOfTheCallers(t *testing.T) {
 	c := validConfig()
 	c.Join, c.Tags = []string{"127.0.0.1:7401"}, map[string]string{"http": ":80"}

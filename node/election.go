@@ -13,6 +13,9 @@ import (
 
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/fsm/fsmpb"
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/session"
+	"github.com/oarlock/oarlock/node/internal/syncx"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
@@ -41,21 +44,16 @@ var _ Hold = (*Leadership)(nil)
 // Campaign returns the same errors as [Shard.Lock]. [Node.Shutdown] does not wait for the leader's
 // work, as it does for [Shard.Lead], so stop that work first.
 func (s *Shard) Campaign(ctx context.Context, name string, value []byte) (*Leadership, error) {
-	r := &request{what: "campaign", name: name, op: &fsmpb.Lock{Kind: fsmpb.Lock_ELECTION, Value: bytes.Clone(value)}}
+	r := &session.Request{What: "campaign", Name: name, Op: &fsmpb.Lock{Kind: fsmpb.Lock_ELECTION, Value: bytes.Clone(value)}}
 	g, _, err := s.acquire(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	return &Leadership{g}, nil
+	return &Leadership{(*grant)(g)}, nil
 }
 
 // Resign releases the leadership. It behaves like [Lock.Unlock].
-func (l *Leadership) Resign(ctx context.Context) error {
-	if err := l.unlock(ctx); err != nil {
-		return fmt.Errorf("resign from %q: %w", l.title(), err)
-	}
-	return nil
-}
+func (l *Leadership) Resign(ctx context.Context) error { return l.inner().Resign(ctx) }
 
 // Proclaim publishes a new value of at most 64 KiB under the same token.
 //
@@ -68,22 +66,7 @@ func (l *Leadership) Proclaim(ctx context.Context, value []byte) error {
 	if len(value) > fsm.MaxLockValue {
 		return fmt.Errorf("proclaim: %w: the value has %d bytes, at most %d are allowed", ErrTooLarge, len(value), fsm.MaxLockValue)
 	}
-	if err := l.hold.strict(); err != nil {
-		return fmt.Errorf("proclaim: %w", err)
-	}
-	ctx, end, err := l.s.g.n.begin(ctx, true)
-	if err != nil {
-		return fmt.Errorf("proclaim: %w", err)
-	}
-	defer end()
-	op := &fsmpb.Op{Kind: &fsmpb.Op_SetValue{SetValue: &fsmpb.SetValue{Kind: l.kind, Name: []byte(l.name), Token: uint64(l.hold.token), Value: bytes.Clone(value)}}}
-	res, err := l.s.call(ctx, "proclaim", l.guards, op)
-	switch {
-	case errors.Is(err, errNoSession), err == nil && res.GetStatus() == fsmpb.Result_NOT_HELD:
-		return fmt.Errorf("proclaim: %w", ErrLost)
-	}
-	_, err = checked("proclaim", res, err)
-	return err
+	return l.inner().Proclaim(ctx, value)
 }
 
 // Transfer passes the leadership, under a new token, to the first waiting candidate on the node
@@ -101,24 +84,9 @@ func (l *Leadership) Transfer(ctx context.Context, to string) error {
 		return fmt.Errorf("transfer: %w", ErrNotHeld)
 	}
 	if len(to) == 0 || len(to) > fsm.MaxNode || !utf8.ValidString(to) {
-		return fmt.Errorf("transfer %q: %w: %.64q is no node's UUID", l.name, ErrInvalid, to)
+		return fmt.Errorf("transfer %q: %w: %.64q is not a node's UUID", l.inner().Name(), ErrInvalid, to)
 	}
-	op := &fsmpb.Op{Guards: l.guards, Kind: &fsmpb.Op_Transfer{Transfer: &fsmpb.Transfer{Kind: l.kind, Name: []byte(l.name), Token: uint64(l.hold.token), Node: to}}}
-	res, err := l.release(ctx, op)
-	if err := l.unreleased(ctx, err); err != nil {
-		return fmt.Errorf("transfer %q: %w", l.name, err)
-	}
-	// The leadership was released or transferred in the meantime, and another candidate leads.
-	if res == nil || res.GetStatus() == fsmpb.Result_NOT_HELD {
-		return fmt.Errorf("transfer %q: %w", l.name, ErrNotHeld)
-	}
-	if res.GetStatus() == fsmpb.Result_NOT_FOUND {
-		// The context may be the leadership's own, which has just ended.
-		ctx, cancel := l.s.g.n.outliving(ctx)
-		defer cancel()
-		return errors.Join(fmt.Errorf("transfer %q to %s: %w", l.name, to, ErrNotFound), l.Resign(ctx))
-	}
-	return nil
+	return l.inner().Transfer(ctx, to)
 }
 
 // Lead campaigns in the named election and runs fn whenever this node is the leader. It is meant
@@ -139,57 +107,56 @@ func (s *Shard) Lead(ctx context.Context, name string, fn func(context.Context, 
 	if fn == nil {
 		return fmt.Errorf("lead: %w: fn is nil", ErrInvalid)
 	}
-	for pause := backoff(0); ; {
+	for pause := base.CallbackBackoff(0); ; {
 		began := time.Now()
 		l, err := s.Campaign(ctx, name, nil)
 		switch {
 		case ctx.Err() != nil:
 			if err == nil {
-				l.giveBack(ctx)
+				l.inner().Release(ctx)
 			}
 			return context.Cause(ctx)
-		case s.endless(err):
+		case s.isPermanentError(err):
 			return err
 		case err == nil:
-			lost, ferr := l.run(ctx, fn)
+			lost, ferr := l.run(ctx, &s.n.callbacks, fn)
 			switch {
 			case ferr == nil && !lost:
 				return nil
-			case s.n.leading.over():
+			case s.n.callbacks.Closed():
 				return fmt.Errorf("lead %q: %w", name, ErrClosed)
 			}
-			s.n.log.Debug("leads no more", "shard", s.ID(), "token", uint64(l.Token()), "err", ferr)
+			s.n.rt.DirectLog.Debug("leadership ended", "shard", s.ID(), "token", uint64(l.Token()), "err", ferr)
 		}
-		if !sleep(ctx, pause.after(began)) {
+		if !syncx.Sleep(ctx, pause.Next(began)) {
 			return context.Cause(ctx)
 		}
 	}
 }
 
-// endless reports whether err is permanent, so that every further campaign through this view would
-// fail.
-func (s *Shard) endless(err error) bool {
+// isPermanentError reports whether err is permanent, so that every further campaign through this
+// view would fail.
+func (s *Shard) isPermanentError(err error) bool {
 	for _, end := range []error{ErrClosed, ErrInvalid, ErrTooLarge, ErrConflict, ErrFenced, ErrForeignCluster} {
 		if errors.Is(err, end) {
 			return true
 		}
 	}
 	// The view's session was lost, as opposed to the grant being released by force.
-	return s.in != nil && errors.Is(err, ErrLost) && s.in.hold.check() != nil
+	return s.boundSession != nil && errors.Is(err, ErrLost) && s.boundSession.Hold().Check() != nil
 }
 
 // run calls fn and then resigns, however fn ends. It reports whether the leadership was lost or
 // given up before fn returned.
-func (l *Leadership) run(ctx context.Context, fn func(context.Context, *Leadership) error) (lost bool, err error) {
-	if n := l.s.g.n; n.leading.enter(l.grant) {
-		defer n.leading.leave(l.grant)
-	} else {
-		l.giveBack(ctx)
+func (l *Leadership) run(ctx context.Context, callbacks *session.Callbacks, fn func(context.Context, *Leadership) error) (lost bool, err error) {
+	if !callbacks.Enter(l.inner()) {
+		l.inner().Release(ctx)
 		return false, ErrClosed
 	}
-	defer l.giveBack(ctx)
+	defer callbacks.Leave(l.inner())
+	defer l.inner().Release(ctx)
 	err = fn(l.Context(ctx), l)
-	return l.hold.strict() != nil, err
+	return l.hold().CheckStrict() != nil, err
 }
 
 // Observe yields the current leader of the named election, and then every change of leader or
@@ -204,16 +171,16 @@ func (s *Shard) Observe(ctx context.Context, name string) iter.Seq2[Leader, erro
 			yield(Leader{}, err)
 			return
 		}
-		ctx, end := s.n.watching(ctx)
+		ctx, end := s.n.rt.Bind(ctx)
 		defer end()
-		g, err := s.group(ctx)
+		g, err := s.resolve(ctx)
 		if err != nil {
 			yield(Leader{}, err)
 			return
 		}
 		q := &wire.Observe{Name: []byte(name)}
 		for {
-			reply, _, err := g.ask(ctx, "observe", &wire.OwnerRequest{Ask: &wire.OwnerRequest_Observe{Observe: q}})
+			reply, _, err := g.router.Ask(ctx, "observe", &wire.OwnerRequest{Ask: &wire.OwnerRequest_Observe{Observe: q}})
 			if err != nil {
 				yield(Leader{}, err)
 				return
@@ -229,40 +196,4 @@ func (s *Shard) Observe(ctx context.Context, name string) iter.Seq2[Leader, erro
 			}
 		}
 	}
-}
-
-// leader serves the long poll of Observe. It returns the leader once that differs from what the
-// caller has seen, or when the poll times out. It returns nil if ctx ends.
-func (o *ownership) leader(ctx context.Context, q *wire.Observe) *wire.Leader {
-	t := time.NewTimer(awaitTime)
-	defer t.Stop()
-	for {
-		leader, again := o.leaderUntil(ctx, q, t.C)
-		if !again {
-			return leader
-		}
-	}
-}
-
-// leaderUntil reads the leader once and, if the caller has already seen it, waits for a change. The
-// boolean result reports that there was a change and the leader must be read again.
-func (o *ownership) leaderUntil(ctx context.Context, q *wire.Observe, late <-chan time.Time) (leader *wire.Leader, again bool) {
-	changed, leave := o.elections.join(string(q.GetName()))
-	defer leave()
-	leader = &wire.Leader{}
-	if h, ok := o.l.machine.Load().Holder(fsmpb.Lock_ELECTION, q.GetName()); ok {
-		leader.Token, leader.Node, leader.Value = uint64(h.Token), h.Node, h.Value
-	}
-	if !q.GetSeen() || leader.GetToken() != q.GetToken() || xxhash.Sum64(leader.GetValue()) != q.GetValueHash() {
-		return leader, false
-	}
-	select {
-	case <-changed:
-		return nil, true
-	case <-late:
-	case <-o.done:
-	case <-ctx.Done():
-		return nil, false
-	}
-	return leader, false
 }

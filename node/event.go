@@ -6,7 +6,8 @@ import (
 	"iter"
 	"time"
 
-	"github.com/oarlock/oarlock/fsm"
+	"github.com/oarlock/oarlock/node/internal/callctx"
+	"github.com/oarlock/oarlock/node/internal/query"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
@@ -80,13 +81,6 @@ func eventOf(c *wire.Change) Event {
 	return e
 }
 
-// A key's history is fetched in pages. Each page is read in small steps, so that it can end early
-// if the values are large.
-const (
-	historyPage = 100
-	historyStep = 5
-)
-
 // History yields the retained changes of key, newest first, and so gives its former values. The
 // first page is read at the shard's owner, so the result includes every change that was
 // acknowledged before the call.
@@ -99,7 +93,7 @@ func (s *Shard) History(ctx context.Context, key string) iter.Seq2[Event, error]
 			return
 		}
 		for before := uint64(0); ; {
-			page, err := s.former(ctx, &wire.Former{Key: []byte(key), Before: before, Limit: historyPage})
+			page, err := s.fetchHistoryPage(ctx, &wire.Former{Key: []byte(key), Before: before, Limit: query.HistoryPage})
 			if err != nil {
 				yield(Event{}, err)
 				return
@@ -116,39 +110,16 @@ func (s *Shard) History(ctx context.Context, key string) iter.Seq2[Event, error]
 	}
 }
 
-func (s *Shard) former(ctx context.Context, q *wire.Former) (*wire.ChangesPage, error) {
-	ctx, end, err := s.n.begin(ctx, true)
+func (s *Shard) fetchHistoryPage(ctx context.Context, q *wire.Former) (*wire.ChangesPage, error) {
+	ctx, end, err := callctx.Begin(ctx, s.n.rt, true)
 	if err != nil {
 		return nil, fmt.Errorf("history: %w", err)
 	}
 	defer end()
-	g, err := s.group(ctx)
+	g, err := s.resolve(ctx)
 	if err != nil {
 		return nil, err
 	}
-	reply, _, err := g.ask(ctx, "history", &wire.OwnerRequest{Ask: &wire.OwnerRequest_Former{Former: q}})
+	reply, _, err := g.router.Ask(ctx, "history", &wire.OwnerRequest{Ask: &wire.OwnerRequest_Former{Former: q}})
 	return reply.GetChanges(), err
-}
-
-// formerOf reads a page of a key's retained changes, or returns nil if the state cannot be read.
-func formerOf(m *fsm.Machine, q *wire.Former) *wire.ChangesPage {
-	page := &wire.ChangesPage{Revision: uint64(m.Revision())}
-	before, size := Revision(q.GetBefore()), 0
-	for len(page.Changes) < int(min(q.GetLimit(), historyPage)) && size < pageBytes {
-		cs, next, err := m.History(q.GetKey(), before, historyStep)
-		if err != nil {
-			return nil
-		}
-		for _, c := range cs {
-			w := wireChange(c, false)
-			page.Changes = append(page.Changes, w)
-			size += w.SizeVT()
-		}
-		before, page.Next = next, uint64(next)
-		// Either the history is exhausted, or the scan has done enough work for one page.
-		if next == 0 || len(cs) < historyStep {
-			break
-		}
-	}
-	return page
 }

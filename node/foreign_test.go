@@ -16,35 +16,36 @@ import (
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 	"github.com/oarlock/oarlock/membership"
+	"github.com/oarlock/oarlock/node/internal/datadir"
 	"github.com/oarlock/oarlock/node/internal/wire"
 	"github.com/oarlock/oarlock/transport/memnet"
 	"github.com/oarlock/oarlock/transport/rpc"
 )
 
-// A memo keeps what nodes log.
-type memo struct {
+// A logBuffer collects the log output of nodes.
+type logBuffer struct {
 	mu sync.Mutex // guards b
 	b  bytes.Buffer
 }
 
-func (m *memo) Write(b []byte) (int, error) {
+func (m *logBuffer) Write(b []byte) (int, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.b.Write(b)
 }
 
-func (m *memo) has(part string) bool {
+func (m *logBuffer) has(part string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return strings.Contains(m.b.String(), part)
 }
 
-func (m *memo) logger() hclog.Logger {
+func (m *logBuffer) logger() hclog.Logger {
 	return hclog.New(&hclog.LoggerOptions{Level: hclog.Warn, Output: m})
 }
 
-// pair opens two clusters of three on one network, the second after the first was given seeds that lead to it.
-func pair(t *testing.T, net *memnet.Network, log *memo) (x, y []*Node) {
+// pair opens two clusters of three nodes on one network.
+func pair(t *testing.T, net *memnet.Network, log *logBuffer) (x, y []*Node) {
 	t.Helper()
 	open := func(from int) (nodes []*Node) {
 		for i := from; i < from+3; i++ {
@@ -66,7 +67,7 @@ func TestForeign_ClustersStaySeparate(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Options{Delay: time.Millisecond})
-		var log memo
+		var log logBuffer
 		x, y := pair(t, net, &log)
 		put := func(n *Node, key, value string) {
 			if _, err := n.ShardAt(1).Put(t.Context(), key, []byte(value), nil); err != nil {
@@ -112,10 +113,11 @@ func TestForeign_ClustersStaySeparate(t *testing.T) {
 	})
 }
 
-// wantForeign makes a ask b for each thing that is a cluster's own, and wants to be refused.
+// wantForeign sends each cluster-scoped request from a to b and expects it to be rejected as
+// foreign.
 func wantForeign(t *testing.T, a, b *Node) {
 	t.Helper()
-	h := a.header()
+	h := a.peers.Header()
 	ask := map[string]*wire.OwnerRequest{
 		"op":       {Ask: &wire.OwnerRequest_Op{Op: &fsmpb.Op{Kind: &fsmpb.Op_Touch{Touch: &fsmpb.Touch{}}}}},
 		"await":    {Ask: &wire.OwnerRequest_Await{Await: &wire.Await{}}},
@@ -128,7 +130,7 @@ func wantForeign(t *testing.T, a, b *Node) {
 		"locks":    {Ask: &wire.OwnerRequest_ListLocks{ListLocks: &wire.ListLocks{}}},
 	}
 	refused := func(what string, method uint16, q wire.Message) {
-		err := a.askAddr(t.Context(), b.Addr(), method, q, &wire.OwnerReply{})
+		err := a.peers.CallAddr(t.Context(), b.Addr(), method, q, &wire.OwnerReply{})
 		var remote *rpc.RemoteError
 		if !errors.As(err, &remote) || remote.Code != wire.CodeForeign {
 			t.Errorf("%s of the other cluster: got %v, want a refusal as foreign", what, err)
@@ -144,8 +146,8 @@ func wantForeign(t *testing.T, a, b *Node) {
 	refused("renew", wire.MethodRenew, &wire.RenewRequest{Header: h, Sessions: []*wire.SessionRef{{Shard: 1, Session: 1}}})
 }
 
-// rumour starts a member of a cluster that gossips and answers nothing else. stop ends it, with a farewell or without.
-func rumour(t *testing.T, net *memnet.Network, addr string) (stop func(farewell bool)) {
+// gossipOnly starts a cluster member that only gossips. stop ends it, with a leave message if graceful is true.
+func gossipOnly(t *testing.T, net *memnet.Network, addr string) (stop func(graceful bool)) {
 	t.Helper()
 	e, err := net.Listen(addr)
 	if err != nil {
@@ -158,9 +160,9 @@ func rumour(t *testing.T, net *memnet.Network, addr string) (stop func(farewell 
 	if err != nil {
 		t.Fatal(err)
 	}
-	return func(farewell bool) {
+	return func(graceful bool) {
 		end := known.Close
-		if farewell {
+		if graceful {
 			end = func() error { return known.Leave(t.Context()) }
 		}
 		if err := errors.Join(end(), e.Close()); err != nil {
@@ -169,17 +171,17 @@ func rumour(t *testing.T, net *memnet.Network, addr string) (stop func(farewell 
 	}
 }
 
-// Nodes that heard of a cluster found none, also when enough carry Bootstrap, the cluster cannot be
-// reached, and its only node has failed since; they say why. A node that started later, and does
-// not know, founds none with them. When all are restarted they found.
+// Nodes that have heard of a cluster do not bootstrap another, even after its only node has failed,
+// and they log why. A later node that has not heard of it does not bootstrap with them. After all
+// nodes restart, they bootstrap.
 //
 // See https://github.com/hashicorp/raft/issues/122.
-func TestFounding_HeardOfCluster(t *testing.T) {
+func TestBootstrap_HeardOfCluster(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Options{Delay: time.Millisecond})
-		stop := rumour(t, net, memAddr(9))
-		var log memo
+		stop := gossipOnly(t, net, memAddr(9))
+		var log logBuffer
 		machines := []*machine{newMachine(t, net), newMachine(t, net), newMachine(t, net)}
 		var nodes []*Node
 		open := func(i int) {
@@ -226,12 +228,13 @@ func TestFounding_HeardOfCluster(t *testing.T) {
 	})
 }
 
-// Nodes that know of a cluster whose last node left found another after an hour, and not before, with a node that never knew it.
-func TestFounding_ForgetsCluster(t *testing.T) {
+// Nodes bootstrap a new cluster one hour after the last node of a known cluster left, and not
+// earlier.
+func TestBootstrap_ForgetsCluster(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Options{Delay: time.Millisecond})
-		stop := rumour(t, net, memAddr(9))
+		stop := gossipOnly(t, net, memAddr(9))
 		var nodes []*Node
 		open := func(i int) {
 			nodes = append(nodes, newMachine(t, net).open(t, memAddr(i), func(c *Config) { c.Bootstrap, c.Join = 3, []string{memAddr(9), memAddr(0)} }))
@@ -253,8 +256,8 @@ func TestFounding_ForgetsCluster(t *testing.T) {
 	})
 }
 
-// A plan whose member was lost before it answered is shown as pending and completes nothing; after ForgetPlan on those that remain they
-// found with a new node.
+// A plan stays pending if one of its nodes is lost before answering. After ForgetPlan, the
+// remaining nodes bootstrap with a new node.
 func TestForgetPlan_WayOut(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -263,9 +266,14 @@ func TestForgetPlan_WayOut(t *testing.T) {
 		change := func(c *Config) { c.Bootstrap, c.Join = 3, []string{memAddr(0), memAddr(1)} }
 		nodes := []*Node{machines[0].open(t, memAddr(0), change), machines[1].open(t, memAddr(1), change)}
 		ids := []string{nodes[0].ID(), nodes[1].ID(), uuid.NewString()}
-		plan := newPlan(nodes[0].c, nodes[0].maxFormat(), ids)
-		if !ask(t, nodes[0], plan).GetStored() {
-			t.Fatal("the plan was refused")
+		plan := &wire.Plan{
+			Id: uuid.NewString(), Cluster: uuid.NewString(), Format: nodes[0].rt.MaxFormat(),
+			Shards: 1, Replicas: 3, Nodes: ids, Proposer: ids[0],
+		}
+		set := &wire.ReplicaSet{Replicas: []*wire.Replica{{Id: 1, Node: ids[0]}, {Id: 2, Node: ids[1]}, {Id: 3, Node: ids[2]}}}
+		plan.Sets = []*wire.ReplicaSet{set, set}
+		if r, err := nodes[0].bootstrap.Answer(&wire.PlanRequest{Plan: plan}); err != nil || !r.GetStored() || r.GetNode() != ids[0] {
+			t.Fatalf("got %v, %v, want the plan to be stored", r, err)
 		}
 		time.Sleep(time.Minute)
 		for _, n := range nodes { // the one that has the plan gave it to the other
@@ -281,7 +289,7 @@ func TestForgetPlan_WayOut(t *testing.T) {
 		}
 		for i, n := range nodes {
 			mustClose(t, n)
-			if err := forgetPlan(machines[i].env(), "/data"); err != nil {
+			if err := datadir.ForgetPlan(machines[i].env(), "/data"); err != nil {
 				t.Fatalf("forget: %v", err)
 			}
 		}

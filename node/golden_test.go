@@ -17,14 +17,17 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/oarlock/oarlock/fsm"
+	"github.com/oarlock/oarlock/node/internal/datadir"
 	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 
-// goldenRecords is how many records a golden directory has: enough for snapshots and a log that was cut.
+// goldenRecords is how many records a golden directory has: enough for snapshots and a log that was
+// cut.
 const goldenRecords = 60
 
-// writeGolden makes the directory of a node with something of everything that lasts, and archives it.
+// writeGolden creates a node's directory with every kind of durable state and archives it.
 func writeGolden(t *testing.T, file string) {
 	t.Helper()
 	m := newMachine(t, memnet.New(memnet.Options{}))
@@ -83,7 +86,7 @@ func (m *machine) archive(t *testing.T) []byte {
 		f, err := m.fs.Open(name)
 		add(name, f, err)
 	})
-	eachFile(t, "/data/"+raftDir, m.raft.List, m.raft.Stat, func(name string) {
+	eachFile(t, "/data/"+datadir.RaftDir, m.raft.List, m.raft.Stat, func(name string) {
 		f, err := m.raft.Open(name)
 		add(name, f, err)
 	})
@@ -133,7 +136,7 @@ func readGolden(t *testing.T, file string) *machine {
 		}
 		name = path.Join("/data", name)
 		var w io.WriteCloser
-		if strings.HasPrefix(name, "/data/"+raftDir+"/") {
+		if strings.HasPrefix(name, "/data/"+datadir.RaftDir+"/") {
 			err = m.raft.MkdirAll(path.Dir(name), 0o755)
 			if err == nil {
 				w, err = m.raft.Create(name)
@@ -156,13 +159,13 @@ func readGolden(t *testing.T, file string) *machine {
 	return m
 }
 
-// The directory of a node of each format of the database opens for ever: with its records, completed jobs and tokens, and the node goes on.
-// UPDATE_GOLDEN writes that of a new format, and never replaces one.
+// A directory of every store format opens with its records, completed jobs and tokens, and the node
+// keeps working. UPDATE_GOLDEN writes the archive of a new format and never replaces an archive.
 func TestState_Golden(t *testing.T) {
-	for format := 1; format <= storeFormat; format++ {
+	for format := 1; format <= fsm.Version; format++ {
 		file := "testdata/v" + strconv.Itoa(format) + ".zip"
 		synctest.Test(t, func(t *testing.T) {
-			if _, err := os.Stat(file); os.Getenv("UPDATE_GOLDEN") != "" && format == storeFormat && errors.Is(err, os.ErrNotExist) {
+			if _, err := os.Stat(file); os.Getenv("UPDATE_GOLDEN") != "" && format == fsm.Version && errors.Is(err, os.ErrNotExist) {
 				writeGolden(t, file)
 			}
 			m := readGolden(t, file)

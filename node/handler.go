@@ -6,14 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 	"sync"
-	"time"
-)
 
-// leaderless is how long a replica without a leader keeps the node from being ready. After that,
-// there is no leader that the replica could be lagging behind.
-const leaderless = 10 * time.Second
+	"github.com/oarlock/oarlock/node/internal/callctx"
+	"github.com/oarlock/oarlock/node/internal/topology"
+)
 
 // Handler returns an HTTP handler for health probes and operators:
 //
@@ -49,9 +46,9 @@ const leaderless = 10 * time.Second
 // set.
 func (n *Node) Handler() http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { probe(w, n.Healthy()) })
-	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) { probe(w, n.caughtUp(r.Context())) })
-	mux.HandleFunc("GET /startupz", func(w http.ResponseWriter, r *http.Request) { probe(w, n.started(r.Context())) })
+	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { writeProbeResult(w, n.Healthy()) })
+	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) { writeProbeResult(w, n.caughtUp(r.Context())) })
+	mux.HandleFunc("GET /startupz", func(w http.ResponseWriter, r *http.Request) { writeProbeResult(w, n.checkStartup(r.Context())) })
 	mux.HandleFunc("GET /status", func(w http.ResponseWriter, _ *http.Request) {
 		b, err := json.MarshalIndent(struct {
 			Status
@@ -67,7 +64,7 @@ func (n *Node) Handler() http.Handler {
 	return mux
 }
 
-func probe(w http.ResponseWriter, err error) {
+func writeProbeResult(w http.ResponseWriter, err error) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	if err != nil {
 		w.WriteHeader(http.StatusServiceUnavailable)
@@ -80,47 +77,28 @@ func probe(w http.ResponseWriter, err error) {
 // caughtUp returns nil once the node belongs to a cluster and every local replica has caught up
 // since it was opened.
 func (n *Node) caughtUp(ctx context.Context) error {
-	ctx, end, err := n.begin(ctx, false)
+	ctx, end, err := callctx.Begin(ctx, n.rt, false)
 	if err != nil {
 		return err
 	}
 	defer end()
 	cl := n.cluster.Load()
 	if cl == nil {
-		return errors.New("the node belongs to no cluster yet")
+		return errors.New("the node does not belong to a cluster yet")
 	}
-	if n.outdated(cl) {
-		return errOutdated
+	if cl.Outdated() {
+		return topology.ErrOutdated
 	}
-	ctx, cancel := context.WithTimeout(ctx, n.c.ElectionTimeout)
+	ctx, cancel := context.WithTimeout(ctx, n.cfg.ElectionTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
-	errs := make([]error, len(cl.groups))
-	for i, g := range cl.groups {
-		if l := g.here(); l != nil && !l.added && l.freshAt.Load() == 0 {
+	errs := make([]error, len(cl.parts))
+	for i, g := range cl.parts {
+		if rep := g.local.Replica(); rep != nil && rep.CatchingUp() {
 			// The goroutine stops within an election timeout.
-			wg.Go(func() { errs[i] = l.caughtUp(ctx) })
+			wg.Go(func() { errs[i] = g.router.CaughtUp(ctx, rep) })
 		}
 	}
 	wg.Wait()
 	return errors.Join(errs...)
-}
-
-func (l *local) caughtUp(ctx context.Context) error {
-	half, cancel := context.WithTimeout(ctx, l.g.n.c.ElectionTimeout/2)
-	defer cancel()
-	if l.refresh(half) {
-		return nil
-	}
-	if leader, _ := l.g.n.disk.host.Leader(l.g.id); leader != 0 || l.now()-time.Duration(l.led.Load()) <= leaderless {
-		return fmt.Errorf("the replica of shard %d has not caught up", l.g.id)
-	}
-	// Probes have short timeouts.
-	short, cancel := context.WithTimeout(ctx, min(l.g.n.c.ElectionTimeout/4, 500*time.Millisecond))
-	defer cancel()
-	// The shard has an owner, which may be unable to connect to this node.
-	if id, err := l.g.identify(short, 0); err == nil && slices.Contains(id.GetReplicas(), l.replica) {
-		return fmt.Errorf("the replica of shard %d does not hear the shard's owner", l.g.id)
-	}
-	return nil
 }

@@ -2,14 +2,10 @@ package node
 
 import (
 	"context"
-	"reflect"
-	"sync"
-	"sync/atomic"
-	"time"
 
 	"github.com/oarlock/oarlock/fsm"
-	"github.com/oarlock/oarlock/node/internal/env"
-	"github.com/oarlock/oarlock/node/internal/owner"
+	"github.com/oarlock/oarlock/node/internal/hold"
+	"github.com/oarlock/oarlock/node/internal/session"
 )
 
 // A Token is a fencing token. Within a shard, every grant of any kind has a larger token than all
@@ -46,179 +42,38 @@ type Hold interface {
 	Context(parent context.Context) context.Context
 }
 
-// States of a hold.
-const (
-	holdNone     int32 = iota // the zero value: never held
-	holdHeld                  // trusted while its lease is valid
-	holdLost                  // lost permanently
-	holdReleased              // released by its holder
-)
+// grant is the part that Lock, Permit, Leadership and Run share. It is a distinct type so that
+// they get the methods of Hold and no others.
+type grant session.Grant
 
-// hold is the state that all kinds of holds share. The zero value is not held.
-type hold struct {
-	token Token
-	clock env.Clock
-	lease *owner.Lease
-	// until is the time from which the hold is not trusted, regardless of the lease, or 0 for no
-	// such limit. It is set before the hold is shared.
-	until time.Duration
-	state atomic.Int32
+func (g *grant) inner() *session.Grant { return (*session.Grant)(g) }
 
-	mu    sync.Mutex    // guards the fields below
-	done  chan struct{} // nil until first needed
-	cause error         // why the hold ended; done is closed after this is set
-	ctxs  map[heldFor]heldCtx
+// hold returns the local trust in the grant. A nil grant holds nothing.
+func (g *grant) hold() *hold.Hold {
+	if g == nil {
+		return &hold.Hold{}
+	}
+	return g.inner().Hold()
 }
 
-func (h *hold) init(clock env.Clock, token Token, lease *owner.Lease) {
-	h.clock, h.token, h.lease = clock, token, lease
-	h.state.Store(holdHeld)
-}
+// Token returns the grant's fencing token, or 0 for a zero value. Pass it with every write to the
+// resource that the grant protects.
+//
+// That does not work where several holders coexist, as with [Shard.Semaphore] and [Shard.RLock],
+// because a larger token does not invalidate a smaller one. Use [Shard.Guarded] for those.
+func (g *grant) Token() Token { return g.hold().Token() }
 
-// check implements Hold.Check, using the fast clock.
-func (h *hold) check() error {
-	switch h.state.Load() {
-	case holdHeld:
-		if h.trusted(h.clock.Fast()) {
-			return nil
-		}
-		return ErrLost
-	case holdLost:
-		return ErrLost
-	default:
+// Check returns nil while the grant is trusted, and otherwise [ErrLost] or [ErrNotHeld]. See
+// [Hold].
+func (g *grant) Check() error {
+	if g == nil {
 		return ErrNotHeld
 	}
+	return g.inner().Hold().Check()
 }
 
-// strict checks the hold using the strict clock.
-func (h *hold) strict() error {
-	if err := h.check(); err != nil {
-		return err
-	}
-	if !h.trusted(h.clock.Now()) {
-		return ErrLost
-	}
-	return nil
-}
+// Done returns a channel that is closed when the grant is lost or released. See [Hold].
+func (g *grant) Done() <-chan struct{} { return g.hold().Done() }
 
-// trusted reports whether the lease and the hold's own deadline are both valid at now.
-func (h *hold) trusted(now time.Duration) bool {
-	return h.lease.Good(now) && (h.until == 0 || now < h.until)
-}
-
-// goesOn reports whether the hold has been held and its end has not been signalled to waiters.
-func (h *hold) goesOn() bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.state.Load() != holdNone && h.cause == nil
-}
-
-// channel implements Hold.Done.
-func (h *hold) channel() <-chan struct{} {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.done != nil {
-		return h.done
-	}
-	h.done = make(chan struct{})
-	if h.state.Load() == holdNone {
-		h.cause = ErrNotHeld
-	}
-	if h.cause != nil {
-		close(h.done)
-	}
-	return h.done
-}
-
-// heldCtx is a context that ends with a hold.
-type heldCtx struct {
-	context.Context
-	cancel context.CancelCauseFunc
-}
-
-// heldFor is the cache key for such a context: the parent and its Done channel. The channel is
-// included because some frameworks reuse a context object for the next request.
-type heldFor struct {
-	context.Context
-	done <-chan struct{}
-}
-
-// context implements Hold.Context. The caller has no way to cancel the result, so it is cached by
-// parent. Otherwise a leader that asks for a context for each piece of work would accumulate them
-// for weeks.
-func (h *hold) context(parent context.Context) context.Context {
-	h.channel()
-	if !reflect.ValueOf(parent).Comparable() {
-		parent = &struct{ context.Context }{parent}
-	}
-	// Call Done outside the mutex, because parent may be of any type.
-	of := heldFor{parent, parent.Done()}
-	h.mu.Lock()
-	known, ok := h.ctxs[of]
-	h.mu.Unlock()
-	if ok {
-		return known.Context
-	}
-	ctx, cancel := context.WithCancelCause(parent)
-	h.mu.Lock()
-	known, ok = h.ctxs[of]
-	cause := h.cause
-	if !ok && cause == nil {
-		if h.ctxs == nil {
-			h.ctxs = map[heldFor]heldCtx{}
-		}
-		h.ctxs[of] = heldCtx{ctx, cancel}
-	}
-	h.mu.Unlock()
-	if ok || cause != nil {
-		cancel(cause)
-		if ok { // Another caller was faster.
-			return known.Context
-		}
-		return ctx
-	}
-	context.AfterFunc(ctx, func() { // This runs once, when parent or the hold ends.
-		cancel(nil)
-		h.mu.Lock()
-		delete(h.ctxs, of)
-		h.mu.Unlock()
-	})
-	return ctx
-}
-
-// end marks the hold as lost, unless it was released, and notifies its waiters. It reports whether
-// the hold was held.
-func (h *hold) end(cause error) bool {
-	held := h.state.CompareAndSwap(holdHeld, holdLost)
-	h.leave(cause)
-	return held
-}
-
-// release marks the hold as released. It reports whether the hold was held, in which case the
-// caller is responsible for sending the release.
-func (h *hold) release() bool {
-	ok := h.state.CompareAndSwap(holdHeld, holdReleased)
-	h.leave(ErrNotHeld)
-	return ok
-}
-
-// leave notifies waiters that the hold is ending with the given cause, while checks continue to
-// follow the lease. The contexts are cancelled first, so a goroutine that sees Done closed also
-// finds them ended.
-func (h *hold) leave(cause error) {
-	h.mu.Lock()
-	if h.state.Load() == holdNone || h.cause != nil {
-		h.mu.Unlock()
-		return
-	}
-	h.cause = cause
-	done, ctxs := h.done, h.ctxs
-	h.ctxs = nil
-	h.mu.Unlock()
-	for _, c := range ctxs {
-		c.cancel(cause)
-	}
-	if done != nil {
-		close(done)
-	}
-}
+// Context returns a context that ends with parent or with the grant. See [Hold].
+func (g *grant) Context(parent context.Context) context.Context { return g.hold().Context(parent) }

@@ -8,7 +8,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/oarlock/oarlock/fsm"
+	"github.com/oarlock/oarlock/node/internal/disk"
 	"github.com/oarlock/oarlock/node/internal/env"
+	"github.com/oarlock/oarlock/node/internal/planner"
+	"github.com/oarlock/oarlock/node/internal/topology"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
@@ -28,13 +31,13 @@ func (i inspector) Applied(shard int) (index uint64, ok bool) {
 
 func (i inspector) Hash(shard int) (hash uint64, ok bool) {
 	m := i.machine(shard)
-	if m == nil || !i.n.life.calls.enter() { // The store must not be used while it is closing.
+	if m == nil || !i.n.rt.Calls.Enter() { // The store must not be used while it is closing.
 		return 0, false
 	}
-	defer i.n.life.calls.leave()
+	defer i.n.rt.Calls.Leave()
 	// Flush first, because Hash would otherwise write by itself and block in a database that has
 	// failed.
-	if i.n.disk.log.Do(m.Flush) != nil {
+	if i.n.store.Guard.Do(m.Flush) != nil {
 		return 0, false
 	}
 	hash, err := m.Hash()
@@ -43,55 +46,57 @@ func (i inspector) Hash(shard int) (hash uint64, ok bool) {
 
 // machine returns the state machine of the shard's local replica, or nil if none is running.
 func (i inspector) machine(shard int) *fsm.Machine {
-	g := i.n.group(shard)
-	if g == nil || g.here() == nil {
+	g := i.n.shardParts(shard)
+	if g == nil || g.local.Replica() == nil {
 		return nil
 	}
-	return g.here().machine.Load()
+	return g.local.Replica().Machine()
 }
 
 func (i inspector) Leads(shard int) (leads bool, term uint64) {
-	g := i.n.group(shard)
-	if g == nil || g.here() == nil {
+	g := i.n.shardParts(shard)
+	if g == nil || g.local.Replica() == nil {
 		return false, 0
 	}
-	v := g.here().view()
+	v := g.local.Replica().View()
 	return v.Self, v.Term
 }
 
 func (i inspector) Transfer(shard int, node string) error {
-	g := i.n.group(shard)
-	return i.n.disk.host.Transfer(g.id, g.replicaOn(node))
+	g := i.n.shardParts(shard)
+	return i.n.raft.Transfer(g.local.ID, g.local.ReplicaOn(node))
 }
 
 func (i inspector) Propose(ctx context.Context, shard int, entry []byte) error {
-	return i.n.disk.host.Propose(ctx, i.n.group(shard).id, entry, i.n.c.ElectionTimeout)
+	return i.n.raft.Propose(ctx, i.n.shardParts(shard).local.ID, entry, i.n.cfg.ElectionTimeout)
 }
 
 func (i inspector) Scan() error {
-	if !i.n.life.calls.enter() {
+	if !i.n.rt.Calls.Enter() {
 		return nil
 	}
-	defer i.n.life.calls.leave()
-	return scan(i.n.disk.db)
+	defer i.n.rt.Calls.Leave()
+	return disk.Scan(i.n.store.DB)
 }
 
 func (i inspector) HasReplica(shard int) bool {
-	l := i.n.group(shard).here()
-	return l != nil && l.machine.Load() != nil
+	rep := i.n.shardParts(shard).local.Replica()
+	return rep != nil && rep.Machine() != nil
 }
 
 func (i inspector) Voters(shard int) (nodes []string) {
-	for _, r := range i.n.group(shard).here().voters() {
+	for _, r := range i.n.shardParts(shard).local.Replica().Voters() {
 		nodes = append(nodes, r.GetNode())
 	}
 	return nodes
 }
 
-func (i inspector) VoterCount(shard int) int { return len(i.n.group(shard).here().voting()) }
+func (i inspector) VoterCount(shard int) int {
+	return len(i.n.shardParts(shard).local.Replica().Voting())
+}
 
 func (i inspector) IsVoter(shard int, id string) bool {
-	for _, node := range i.n.disk.host.Voters(uint64(shard)) {
+	for _, node := range i.n.raft.Voters(uint64(shard)) {
 		if node == id {
 			return true
 		}
@@ -100,37 +105,39 @@ func (i inspector) IsVoter(shard int, id string) bool {
 }
 
 func (i inspector) SetReplicas(ctx context.Context, shard int, nodes ...string) error {
-	g := i.n.group(shard)
-	old := g.set.Load().ReplicaSet
-	b, err := proto.Marshal(nextSet(old, nodes, &wire.Identity{LaidOut: old.GetGeneration()}))
+	g := i.n.shardParts(shard)
+	old := g.local.Layout()
+	b, err := proto.Marshal(planner.NextLayout(old, nodes, &wire.Identity{LaidOut: old.GetGeneration()}))
 	if err != nil {
 		return err
 	}
-	_, err = i.n.system().Put(ctx, layoutKey(g.id), b, nil)
+	_, err = i.n.systemShard().Put(ctx, topology.LayoutKey(g.local.ID), b, nil)
 	return err
 }
 
 func (i inspector) Reopen(shard int) {
-	l := i.n.group(shard).here()
-	l.Opened(l.machine.Load())
+	rep := i.n.shardParts(shard).local.Replica()
+	rep.Opened(rep.Machine())
 }
 
 func (i inspector) ReadStale(shard int, maxAge time.Duration, read func()) bool {
-	return i.n.group(shard).stale(i.n.life.ctx, maxAge, func(*fsm.Machine) bool {
+	return i.n.shardParts(shard).local.ReadStale(i.n.rt.Ctx, maxAge, func(*fsm.Machine) bool {
 		read()
 		return true
 	})
 }
 
-func (i inspector) Refresh(shard int) bool { return i.n.group(shard).here().refresh(i.n.life.ctx) }
+func (i inspector) Refresh(shard int) bool {
+	return i.n.shardParts(shard).local.Replica().Refresh(i.n.rt.Ctx)
+}
 
 func (i inspector) StoredReplicas() (found []string) {
-	logs, _ := i.n.disk.host.Found()
+	logs, _ := i.n.raft.Found()
 	for _, r := range logs {
 		found = append(found, fmt.Sprint("log of shard ", r.Shard))
 	}
-	_ = fsm.Replicas(i.n.disk.db, func(shard, _ uint64) { found = append(found, fmt.Sprint("state of shard ", shard)) })
-	for _, shard := range i.n.home.id.Joined {
+	_ = fsm.Replicas(i.n.store.DB, func(shard, _ uint64) { found = append(found, fmt.Sprint("state of shard ", shard)) })
+	for _, shard := range i.n.dir.State().Joined {
 		found = append(found, fmt.Sprint("note of shard ", shard))
 	}
 	return found

@@ -9,13 +9,14 @@ import (
 
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/fsm/fsmpb"
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/session"
 )
 
 // Limits on jobs.
 const (
-	maxResult = fsm.MaxJobResult // in bytes
-	minKeep   = time.Second
-	maxKeep   = 3650 * 24 * time.Hour
+	maxJobResult = fsm.MaxJobResult // in bytes
+	minKeep      = time.Second
 )
 
 // JobOptions configures [Shard.RunOnce]. A nil pointer selects the defaults.
@@ -43,9 +44,9 @@ type JobOptions struct {
 	TTL time.Duration
 }
 
-func (o *JobOptions) check() error {
-	if o.Keep != 0 && (o.Keep < minKeep || o.Keep > maxKeep) {
-		return fmt.Errorf("run once: %w: Keep is %v: give 0, or %v to %v", ErrInvalid, o.Keep, minKeep, maxKeep)
+func (o *JobOptions) validate() error {
+	if o.Keep != 0 && (o.Keep < minKeep || o.Keep > base.MaxKeep) {
+		return fmt.Errorf("run once: %w: Keep is %v: give 0, or %v to %v", ErrInvalid, o.Keep, minKeep, base.MaxKeep)
 	}
 	return nil
 }
@@ -62,7 +63,7 @@ func (r *Run) Attempt() int {
 	if r.grant == nil {
 		return 0
 	}
-	return int(r.attempt)
+	return int(r.inner().Attempt())
 }
 
 // RunOnce runs fn unless a completed run of the job is on record from any node. If there is one,
@@ -121,66 +122,66 @@ func (s *Shard) RunOnce(ctx context.Context, job string, o *JobOptions, fn func(
 	if fn == nil {
 		return nil, fmt.Errorf("run once: %w: fn is nil", ErrInvalid)
 	}
-	var own JobOptions // Copy the options, because fn may reuse o.
+	var opts JobOptions // Copy the options, because fn may reuse o.
 	if o != nil {
-		own = *o
+		opts = *o
 	}
-	o = &own
-	if err := o.check(); err != nil {
+	o = &opts
+	if err := o.validate(); err != nil {
 		return nil, err
 	}
-	g, done, err := s.acquire(ctx, &request{what: "run once", name: job, op: &fsmpb.Lock{Kind: fsmpb.Lock_JOB}, ttl: o.TTL, wait: o.Wait})
+	g, done, err := s.acquire(ctx, &session.Request{What: "run once", Name: job, Op: &fsmpb.Lock{Kind: fsmpb.Lock_JOB}, TTL: o.TTL, Wait: o.Wait})
 	switch {
 	case err != nil:
-		return nil, stillToDo(err)
+		return nil, maskAlreadyDone(err)
 	case done.GetStatus() == fsmpb.Result_DONE:
 		return bytes.Clone(done.GetJob().GetResult()), fmt.Errorf("run once %q: %w", job, ErrAlreadyDone)
 	}
-	r := &Run{g}
-	if !s.n.leading.enter(g) {
-		r.giveBack(ctx)
+	r := &Run{(*grant)(g)}
+	if !s.n.callbacks.Enter(g) {
+		r.inner().Release(ctx)
 		return nil, fmt.Errorf("run once %q: %w", job, ErrClosed)
 	}
-	defer s.n.leading.leave(g)
+	defer s.n.callbacks.Leave(g)
 	result, err := r.run(ctx, fn)
 	if err != nil {
-		return nil, stillToDo(err)
+		return nil, maskAlreadyDone(err)
 	}
 	size := len(result)
 	// Record the run anyway: fn has done its work, and another run would return the same result.
-	if size > maxResult {
+	if size > maxJobResult {
 		result = nil
 	}
-	if err := r.complete(ctx, result, o.Keep); err != nil {
+	if err := r.inner().Complete(ctx, result, o.Keep); err != nil {
 		return nil, fmt.Errorf("run once %q: record the result: %w", job, err)
 	}
-	if size > maxResult {
-		return nil, fmt.Errorf("run once %q: %w: the run is recorded without its result, which is %w: %d bytes, at most %d are allowed", job, ErrAlreadyDone, ErrTooLarge, size, maxResult)
+	if size > maxJobResult {
+		return nil, fmt.Errorf("run once %q: %w: the run is recorded without its result, which is %w: %d bytes, at most %d are allowed", job, ErrAlreadyDone, ErrTooLarge, size, maxJobResult)
 	}
 	return result, nil
 }
 
-// stillToDo returns the error for a RunOnce that found no completed run. The given error may come
-// from another RunOnce, if fn returned it or if ctx ended with it, as happens with errgroup. The
-// result never matches ErrAlreadyDone, because the caller would then skip this job.
-func stillToDo(err error) error {
+// maskAlreadyDone returns the error for a RunOnce that found no completed run. The given error may
+// come from another RunOnce, if fn returned it or if ctx ended with it, as happens with errgroup.
+// The result never matches ErrAlreadyDone, because the caller would then skip this job.
+func maskAlreadyDone(err error) error {
 	if errors.Is(err, ErrAlreadyDone) {
-		return &anothersDone{err}
+		return &otherJobDoneError{err}
 	}
 	return err
 }
 
-// anothersDone matches everything that its error matches, except ErrAlreadyDone. For that reason it
-// has no Unwrap method.
-type anothersDone struct{ error }
+// otherJobDoneError matches everything that its error matches, except ErrAlreadyDone. For that
+// reason it has no Unwrap method.
+type otherJobDoneError struct{ error }
 
 // Is supports errors.Is.
-func (e *anothersDone) Is(target error) bool {
+func (e *otherJobDoneError) Is(target error) bool {
 	return target != ErrAlreadyDone && errors.Is(e.error, target)
 }
 
 // As supports errors.As.
-func (e *anothersDone) As(target any) bool { return errors.As(e.error, target) }
+func (e *otherJobDoneError) As(target any) bool { return errors.As(e.error, target) }
 
 // run calls fn and releases the run if fn fails or panics. The panic is left to the user to handle.
 // Without the release, only the end of the session would end the run.
@@ -188,88 +189,10 @@ func (r *Run) run(ctx context.Context, fn func(context.Context, *Run) ([]byte, e
 	completed := false
 	defer func() {
 		if !completed {
-			r.giveBack(ctx)
+			r.inner().Release(ctx)
 		}
 	}()
 	result, err = fn(r.Context(ctx), r)
 	completed = err == nil
 	return result, err
-}
-
-// complete records the result and releases the run, even if ctx has ended, because fn has done its
-// work and the work must not be repeated. If the record is refused, the run is released so that
-// another caller can run the job.
-func (r *Run) complete(ctx context.Context, result []byte, keep time.Duration) error {
-	r.s.records.Add(1) // A background completion adds its own count.
-	defer r.s.records.Add(-1)
-	done := &fsmpb.JobDone{
-		Name: []byte(r.name), Token: uint64(r.hold.token), Result: bytes.Clone(result), Keep: int64(keep), At: max(r.s.g.n.env.Date().UnixNano(), 0),
-	}
-	op := func(guards []*fsmpb.Guard) *fsmpb.Op {
-		return &fsmpb.Op{Guards: guards, Kind: &fsmpb.Op_JobDone{JobDone: done}}
-	}
-	_, err := r.release(context.WithoutCancel(ctx), op(r.guards))
-	if errors.Is(err, ErrLost) {
-		err = r.completeLost(context.WithoutCancel(ctx), op(r.guards))
-	}
-	switch {
-	case err == nil:
-		return nil
-	case errors.Is(err, ErrNotHeld):
-		return ErrLost
-	case errors.Is(err, errEnded): // The run ended with its session, so there is nothing left to try.
-		return err
-	case errors.Is(err, ErrClosed), !errors.Is(err, ErrUnknown) && !errors.Is(err, ErrNoQuorum) && !errors.Is(err, context.DeadlineExceeded):
-		// DeadlineExceeded on its own means that nothing was sent. It is retried below, like
-		// ErrUnknown and ErrNoQuorum.
-		r.giveBackLater()
-		return err
-	}
-	// Retry without the view's guards. The caller may release them as soon as RunOnce returns, and
-	// fn has already done its work under them.
-	r.completeLater(op(nil))
-	return fmt.Errorf("%w: it is tried on while the run is held: %w", ErrUnknown, context.DeadlineExceeded)
-}
-
-// completeLost records the result of a run that is lost only by this node's clock, for example
-// while the shard has no owner. As long as the run exists in the log, no other caller has started
-// the job. It returns ErrLost if a completion or release was already sent.
-func (r *Run) completeLost(ctx context.Context, op *fsmpb.Op) error {
-	ctx, end, err := r.s.g.n.begin(ctx, true)
-	if err != nil {
-		return err
-	}
-	defer end()
-	if err := r.turn.take(ctx); err != nil {
-		return err
-	}
-	defer r.turn.leave()
-	if r.sent || r.released.Load() {
-		return ErrLost
-	}
-	r.sent = true
-	_, err = r.send(ctx, op)
-	return err
-}
-
-// completeLater records the result in the background. Shutdown waits for it as it does for a
-// callback, and does not end the run's session in the meantime.
-func (r *Run) completeLater(op *fsmpb.Op) {
-	r.hold.release()
-	n := r.s.g.n
-	n.leading.stay(r.grant)
-	r.s.records.Add(1)
-	// The goroutine stops when the result is recorded or refused, as it is once the session has
-	// ended in the log, or when the node ends.
-	if !n.life.tasks.spawn(func() {
-		defer n.leading.leave(r.grant)
-		defer r.s.records.Add(-1)
-		if err := r.sendAgain(n.life.ctx, op); err != nil {
-			n.aside().Warn("result of a job was not recorded", "shard", r.s.g.id, "token", uint64(r.hold.token), "err", err)
-			r.giveBackLater()
-		}
-	}) {
-		r.s.records.Add(-1)
-		n.leading.leave(r.grant)
-	}
 }

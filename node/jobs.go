@@ -8,12 +8,10 @@ import (
 
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/fsm/fsmpb"
+	"github.com/oarlock/oarlock/node/internal/callctx"
+	"github.com/oarlock/oarlock/node/internal/query"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
-
-// jobsPage is the maximum number of jobs in one page. A page also ends when its results reach the
-// byte limit for pages.
-const jobsPage = 256
 
 // A JobState is the state of a job.
 type JobState uint8
@@ -61,7 +59,7 @@ func (s *Shard) Jobs(ctx context.Context, prefix string) iter.Seq2[JobInfo, erro
 	return func(yield func(JobInfo, error) bool) {
 		var after []byte
 		for {
-			page, err := s.jobs(ctx, prefix, after)
+			page, err := s.fetchJobsPage(ctx, prefix, after)
 			if err != nil {
 				yield(JobInfo{}, err)
 				return
@@ -79,41 +77,22 @@ func (s *Shard) Jobs(ctx context.Context, prefix string) iter.Seq2[JobInfo, erro
 	}
 }
 
-func (s *Shard) jobs(ctx context.Context, prefix string, after []byte) (*wire.JobsPage, error) {
-	ctx, end, err := s.n.begin(ctx, true)
+func (s *Shard) fetchJobsPage(ctx context.Context, prefix string, after []byte) (*wire.JobsPage, error) {
+	ctx, end, err := callctx.Begin(ctx, s.n.rt, true)
 	if err != nil {
 		return nil, fmt.Errorf("list jobs: %w", err)
 	}
 	defer end()
-	g, err := s.group(ctx)
+	g, err := s.resolve(ctx)
 	if err != nil {
 		return nil, err
 	}
 	q := &wire.ListJobs{Prefix: []byte(prefix), After: after}
-	if page := staleOf(ctx, s, g, func(m *fsm.Machine) *wire.JobsPage { return listJobs(m, q) }); page != nil {
+	if page := readStaleView(ctx, s, g, func(m *fsm.Machine) *wire.JobsPage { return query.Jobs(m, q) }); page != nil {
 		return page, nil
 	}
-	reply, _, err := g.ask(ctx, "list jobs", &wire.OwnerRequest{Ask: &wire.OwnerRequest_ListJobs{ListJobs: q}})
+	reply, _, err := g.router.Ask(ctx, "list jobs", &wire.OwnerRequest{Ask: &wire.OwnerRequest_ListJobs{ListJobs: q}})
 	return reply.GetJobs(), err
-}
-
-// listJobs reads one page of job records, or returns nil if the state cannot be read.
-func listJobs(m *fsm.Machine, q *wire.ListJobs) *wire.JobsPage {
-	found, more, err := m.Jobs(q.GetPrefix(), q.GetAfter(), jobsPage, pageBytes)
-	if err != nil {
-		return nil
-	}
-	page := &wire.JobsPage{More: more}
-	for _, j := range found {
-		info := &wire.JobInfo{Node: j.Holder.Node, Token: uint64(j.Holder.Token), Waiters: uint32(j.Waiters), Job: &fsmpb.Job{
-			Name: []byte(j.Name), Attempt: j.Attempt, Done: uint64(j.Done), Token: uint64(j.Token), Result: j.Result, Keep: int64(j.Keep),
-		}}
-		if j.Done != 0 {
-			info.Job.At = j.At.UnixNano()
-		}
-		page.Jobs = append(page.Jobs, info)
-	}
-	return page
 }
 
 func (n *Node) jobInfo(x *wire.JobInfo) JobInfo {

@@ -1,111 +1,148 @@
 package node
 
 import (
+	"context"
+	"errors"
 	"fmt"
 
-	sm "github.com/lni/dragonboat/v4/statemachine"
-
-	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/membership"
+	"github.com/oarlock/oarlock/node/internal/datadir"
+	"github.com/oarlock/oarlock/node/internal/disk"
 	"github.com/oarlock/oarlock/node/internal/raft"
 	"github.com/oarlock/oarlock/node/internal/raftlog"
 	"github.com/oarlock/oarlock/node/internal/raftnet"
-	"github.com/oarlock/oarlock/node/internal/replica"
+	"github.com/oarlock/oarlock/node/internal/reconcile"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
+
+// bootstrapAndJoin bootstraps, joins or rejoins a cluster, and then starts this node's part of it.
+func (n *Node) bootstrapAndJoin() {
+	plan := n.bootstrap.Run(n.rt.Ctx)
+	if plan == nil {
+		return
+	}
+	err := n.join(plan)
+	switch {
+	case errors.Is(err, membership.ErrClosed):
+		// Shutdown has already left gossip, and closes whatever was opened.
+	case errors.Is(err, raft.ErrDataMissing), errors.Is(err, raft.ErrStateBehind), errors.Is(err, raft.ErrForeignLog), errors.Is(err, raft.ErrOpenFailed):
+		n.fail(fmt.Errorf("start replicas in Config.Dir = %q: restore the whole directory as its node left it, never an older copy, or give an empty one to start as a new node: %w", n.cfg.Dir, err))
+	case err != nil:
+		n.fail(fmt.Errorf("start replicas in Config.Dir = %q: %w", n.cfg.Dir, err))
+	}
+}
 
 // join makes this node part of the plan's cluster. It starts the node's replicas and everything
 // that depends on them.
 func (n *Node) join(plan *wire.Plan) error {
-	cl := &cluster{plan: plan}
-	for s, set := range plan.GetSets() {
-		var newer *wire.ReplicaSet
-		if l := plan.GetLayout(); s < len(l) {
-			newer = l[s]
-		}
-		cl.groups = append(cl.groups, newGroup(n, uint64(s), set, newer))
-	}
-	cl.list()
-	if err := n.bindState(plan.GetCluster()); err != nil {
+	if err := n.store.Bind(plan.GetCluster()); err != nil {
 		return err
 	}
-	log := raftlog.New(raftlog.Config{DB: n.disk.db, Guard: n.disk.log, Fail: n.fail})
-	host, err := raft.Open(raft.Config{
-		Dir:     n.home.path(raftDir),
-		FS:      n.env.RaftFS,
-		Uses:    n.disk.log.Uses(),
-		Log:     log,
-		Node:    n.ID(),
-		Cluster: plan.GetCluster(),
-		Format:  plan.GetFormat(),
-		Boot:    raftnet.Boot{Incarnation: n.me.Incarnation, Nonce: n.net.nonce},
-		Admit: func(node string, b raftnet.Boot) bool {
-			return n.net.gossip.Admit(node, b.Incarnation, b.Nonce)
-		},
-		Refused:         n.refused,
-		NoRoom:          n.noRoom,
-		ElectionTimeout: n.c.ElectionTimeout,
-		Transport:       n.net.transport,
-		Resolve:         n.net.gossip.Addr,
-		Machine: func(shard, rep uint64) sm.IOnDiskStateMachine {
-			l := cl.groups[shard].here()
-			return replica.New(n.disk.db, shard, rep, fsm.Options{MaxVersion: n.maxFormat(), Wanted: l.awaits, Recent: recentRecords / len(cl.groups), Lag: stateLag}, log, l)
-		},
-		Stored: func(shard, rep uint64) (uint64, error) { return fsm.Stored(n.disk.db, shard, rep) },
-		Leader: func(shard uint64) {
-			if shard < uint64(len(cl.groups)) {
-				if l := cl.groups[shard].here(); l != nil {
-					l.leaderChanged()
-				}
-			}
-		},
-		Logger:          n.aside(),
-		SnapshotEntries: n.env.SnapshotEntries,
-		KeptEntries:     n.env.KeptEntries,
-	})
+	cl := n.newCluster(plan)
+	log := raftlog.New(raftlog.Config{DB: n.store.DB, Guard: n.store.Guard, Fail: n.fail})
+	host, err := cl.shards.OpenRaft(n.raftConfig(plan), log)
 	if err != nil {
 		return err
 	}
-	n.disk.host = host
-	if err := n.resume(cl); err != nil {
+	n.raft = host
+	cl.reconciler = reconcile.New(reconcile.Config{
+		Runtime: n.rt, Peers: n.peers, Dir: n.dir, Store: n.store,
+		Raft: host, Cluster: cl.Cluster, Shards: cl.shards, Routers: cl.routers,
+	})
+	if err := cl.reconciler.Resume(); err != nil {
 		return err
 	}
-	if err := n.net.gossip.Update(func(r *membership.Record) {
+	if err := n.peers.Gossip.Update(func(r *membership.Record) {
 		r.Cluster, r.Founder, r.Shards, r.Replicas = plan.GetCluster(), 0, 0, 0
 	}); err != nil {
 		return fmt.Errorf("gossip the cluster: %w", err)
 	}
-	n.begun(cl, log)
+
+	n.peers.SetCluster(plan.GetCluster(), plan.GetFormat())
+	n.cluster.Store(cl)
+	n.life.mu.Lock()
+	n.life.state = max(n.life.state, StateRunning)
+	n.life.mu.Unlock()
+	close(n.bootstrapped)
+	n.startClusterTasks(cl, log)
+	n.rt.Log.Info("belongs to cluster", "cluster", plan.GetCluster(), "node", n.ID(), "incarnation", n.rt.ID.Incarnation)
 	return nil
 }
 
-// begun starts the goroutines that run this node's part of the cluster, and admits calls.
-func (n *Node) begun(cl *cluster, log *raftlog.Log) {
-	n.cluster.Store(cl)
-	n.life.mu.Lock()
-	if n.life.state == StateStarting {
-		n.life.state = StateRunning
+func (n *Node) raftConfig(plan *wire.Plan) raft.Config {
+	return raft.Config{
+		Dir:     n.dir.Path(datadir.RaftDir),
+		FS:      n.rt.Env.RaftFS,
+		Uses:    n.store.Guard.Uses(),
+		Node:    n.ID(),
+		Cluster: plan.GetCluster(),
+		Format:  plan.GetFormat(),
+		Boot:    raftnet.Boot{Incarnation: n.rt.ID.Incarnation, Nonce: n.peers.Nonce()},
+		Admit: func(node string, b raftnet.Boot) bool {
+			return n.peers.Gossip.Admit(node, b.Incarnation, b.Nonce)
+		},
+		Refused:         n.peers.Refused,
+		ElectionTimeout: n.cfg.ElectionTimeout,
+		Transport:       n.net.transport,
+		Resolve:         n.peers.Gossip.Addr,
+		Logger:          n.rt.Log,
+		SnapshotEntries: n.rt.Env.SnapshotEntries,
+		KeptEntries:     n.rt.Env.KeptEntries,
 	}
-	n.life.mu.Unlock()
-	close(n.founded)
-	ctx := n.life.ctx
-	for _, g := range cl.groups {
-		if l := g.here(); l != nil {
-			n.life.tasks.spawn(func() { l.run(ctx) }) // stops when the replica leaves or ctx ends
+}
+
+// startClusterTasks starts the goroutines that run this node's part of the cluster. All of them
+// stop when the node's context ends.
+func (n *Node) startClusterTasks(cl *cluster, log *raftlog.Log) {
+	cl.shards.Run()
+	start := func(f func(context.Context)) { n.rt.Tasks.Go(func() { f(n.rt.Ctx) }) }
+	start(cl.renewer.Run)
+	start(func(ctx context.Context) {
+		cl.balancer.Run(ctx, func(ctx context.Context) {
+			cl.WarnForeign()
+			cl.reconciler.UpdateFormat(ctx)
+		})
+	})
+	start(func(ctx context.Context) { n.store.WatchStalls(ctx, n.onStall) })
+	start(func(ctx context.Context) {
+		n.store.WatchSpace(ctx, disk.SpaceHooks{Checked: n.onSpaceChecked, Compact: cl.shards.CompactLogs})
+	})
+	start(func(ctx context.Context) { n.store.ReclaimLogSpace(ctx, log) })
+	start(func(ctx context.Context) { n.peers.RememberAddresses(ctx, cl.Plan.GetCluster(), cl.Nodes) })
+	start(cl.FollowLayout)
+	start(n.stopWhenRemoved)
+	start(cl.PollLayout)
+	start(cl.reconciler.Run)
+	if n.dir.Dead(n.rt.ID.Incarnation - 1) {
+		// Each shard has its own goroutine, so a shard without an owner delays no other.
+		for _, g := range cl.parts {
+			start(func(ctx context.Context) { g.sessions.EndFormer(ctx, n.dir.FirstOnBoot()) })
 		}
 	}
-	n.life.tasks.spawn(func() { n.renewer.loop(ctx) })      // stops when ctx ends
-	n.life.tasks.spawn(func() { newBalancer(n).loop(ctx) }) // stops when ctx ends
-	n.life.tasks.spawn(func() { n.watchDisk(ctx) })         // stops when ctx ends
-	n.life.tasks.spawn(func() { n.watchSpace(ctx) })        // stops when ctx ends
-	n.life.tasks.spawn(func() { n.reclaim(ctx, log) })      // stops when ctx ends
-	n.life.tasks.spawn(func() { n.remember(ctx) })          // stops when ctx ends
-	n.life.tasks.spawn(func() { n.followLayout(ctx) })      // stops when ctx ends
-	n.life.tasks.spawn(func() { n.followRemovals(ctx) })    // stops when ctx ends or this node is removed
-	n.life.tasks.spawn(func() { n.hearLayout(ctx) })        // stops when ctx ends
-	n.life.tasks.spawn(func() { n.tendReplicas(ctx) })      // stops when ctx ends
-	n.life.tasks.spawn(func() { n.endFormerSessions(ctx) }) // stops when it is done or ctx ends
-	n.logAside(func() {
-		n.log.Info("belongs to cluster", "cluster", cl.plan.GetCluster(), "node", n.ID(), "incarnation", n.me.Incarnation)
-	})
+}
+
+// onStall gives up all ownerships when the disk stalls, and tells the peers about each change.
+func (n *Node) onStall(stalled bool) {
+	cl := n.cluster.Load()
+	if stalled {
+		cl.shards.EndOwnerships()
+	}
+	for _, g := range cl.parts {
+		g.feed.Reset(0, 0) // Watches switch to another replica, or back to the local one.
+	}
+	n.announceDisk(func(r *membership.Record) { r.Stalled = stalled })
+}
+
+// onSpaceChecked tells the peers whether the disk is nearly full, and takes note of theirs.
+func (n *Node) onSpaceChecked(low bool) {
+	if n.peers.Gossip.Self().Low != low {
+		n.announceDisk(func(r *membership.Record) { r.Low = low })
+	}
+	n.cluster.Load().UpdateFull()
+}
+
+func (n *Node) announceDisk(change func(*membership.Record)) {
+	if err := n.peers.Gossip.Update(change); err != nil {
+		n.rt.Log.Warn("cannot announce the disk's state by gossip", "err", err)
+	}
 }

@@ -3,12 +3,13 @@ package node
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/fsm/fsmpb"
+	"github.com/oarlock/oarlock/node/internal/callctx"
+	"github.com/oarlock/oarlock/node/internal/query"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
@@ -67,23 +68,23 @@ func (s *Shard) Get(ctx context.Context, key string) (Record, error) {
 	// Skip the fast path once ctx has ended. Otherwise a loop that relies on the resulting error
 	// would keep running, but only on the owner.
 	if ctx.Err() == nil {
-		if rec, done, err := s.getHere(key); done {
+		if rec, done, err := s.getLocal(key); done {
 			return rec, err
 		}
 	}
-	ctx, end, err := s.n.begin(ctx, true)
+	ctx, end, err := callctx.Begin(ctx, s.n.rt, true)
 	if err != nil {
 		return Record{}, fmt.Errorf("get %q: %w", key, err)
 	}
 	defer end()
-	g, err := s.group(ctx)
+	g, err := s.resolve(ctx)
 	if err != nil {
 		return Record{}, err
 	}
 	q := &wire.Read{Key: []byte(key)}
-	res := staleOf(ctx, s, g, func(m *fsm.Machine) *wire.ReadResult { return readOf(m, q) })
+	res := readStaleView(ctx, s, g, func(m *fsm.Machine) *wire.ReadResult { return query.Record(m, q) })
 	if res == nil {
-		reply, _, err := g.ask(ctx, "get", &wire.OwnerRequest{Ask: &wire.OwnerRequest_Read{Read: q}})
+		reply, _, err := g.router.Ask(ctx, "get", &wire.OwnerRequest{Ask: &wire.OwnerRequest_Read{Read: q}})
 		if err != nil {
 			return Record{}, err
 		}
@@ -95,14 +96,14 @@ func (s *Shard) Get(ctx context.Context, key string) (Record, error) {
 	return recordOf(res.GetRecord()), nil
 }
 
-// getHere is the fast path of Get. It reads directly if this node owns the shard.
-func (s *Shard) getHere(key string) (rec Record, done bool, err error) {
-	g := s.n.group(s.ID())
-	if s.err != nil || g == nil || g.here() == nil || s.ID() == 0 || !s.n.life.calls.enter() {
+// getLocal is the fast path of Get. It reads directly if this node owns the shard.
+func (s *Shard) getLocal(key string) (rec Record, done bool, err error) {
+	g := s.n.shardParts(s.ID())
+	if s.err != nil || g == nil || g.local.Replica() == nil || s.ID() == 0 || !s.n.rt.Calls.Enter() {
 		return Record{}, false, nil
 	}
-	defer s.n.life.calls.leave()
-	r, found, ok := g.read(key)
+	defer s.n.rt.Calls.Leave()
+	r, found, ok := g.router.ReadLocal(key)
 	switch {
 	case !ok:
 		return Record{}, false, nil
@@ -110,54 +111,6 @@ func (s *Shard) getHere(key string) (rec Record, done bool, err error) {
 		return Record{}, true, fmt.Errorf("get %q: %w", key, ErrNotFound)
 	}
 	return Record{Key: key, Value: r.Value, Create: r.Create, Mod: r.Mod, Version: r.Version, Ephemeral: r.Session != 0, TTL: r.TTL}, true, nil
-}
-
-// read reads from the local state. It succeeds only if the lease is still valid after the read,
-// which proves that no other owner can have changed anything.
-func (g *group) read(key string) (rec fsm.Record, found, ok bool) {
-	l := g.here()
-	if l == nil {
-		return fsm.Record{}, false, false
-	}
-	o := l.own.Load() // The lease is checked after the read.
-	if o == nil || o.leaving.Load() {
-		return fsm.Record{}, false, false
-	}
-	m := o.l.machine.Load()
-	// A local watch has delivered a change that another replica applied slightly earlier. The slow
-	// path waits for that change.
-	if uint64(m.Revision()) < g.seen.Load() {
-		return fsm.Record{}, false, false
-	}
-	rec, err := m.Get([]byte(key))
-	if err != nil && !errors.Is(err, fsm.ErrNotFound) {
-		return fsm.Record{}, false, false
-	}
-	if !o.good() {
-		return fsm.Record{}, false, false
-	}
-	return rec, err == nil, true
-}
-
-// readOf reads a record to answer a read request, or returns nil if the state cannot be read.
-func readOf(m *fsm.Machine, q *wire.Read) *wire.ReadResult {
-	var rec fsm.Record
-	var err error
-	if q.GetAt() == 0 {
-		rec, err = m.Get(q.GetKey())
-	} else {
-		rec, err = m.GetAt(q.GetKey(), Revision(q.GetAt()))
-	}
-	var compacted *fsm.CompactedError
-	switch {
-	case errors.Is(err, fsm.ErrNotFound):
-		return &wire.ReadResult{}
-	case errors.As(err, &compacted):
-		return &wire.ReadResult{Compacted: uint64(compacted.Oldest)}
-	case err != nil:
-		return nil
-	}
-	return &wire.ReadResult{Found: true, Record: wireRecord(&rec)}
 }
 
 func recordOf(r *fsmpb.Record) Record {
@@ -226,11 +179,11 @@ func checkPut(what, key string, value []byte, o *PutOptions) error {
 	if err := checkRecord(what, key, value); err != nil {
 		return err
 	}
-	return o.check(what)
+	return o.validate(what)
 }
 
-// check rejects invalid options.
-func (o *PutOptions) check(what string) error {
+// validate rejects invalid options.
+func (o *PutOptions) validate(what string) error {
 	switch {
 	case o == nil:
 		return nil

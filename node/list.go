@@ -3,13 +3,13 @@ package node
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"iter"
 	"time"
 
 	"github.com/oarlock/oarlock/fsm"
-	"github.com/oarlock/oarlock/fsm/fsmpb"
+	"github.com/oarlock/oarlock/node/internal/callctx"
+	"github.com/oarlock/oarlock/node/internal/query"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
@@ -38,9 +38,10 @@ type Listing struct {
 	q     *wire.ListRecords
 	limit int
 	first *wire.RecordsPage
-	// within limits the time for one page, regardless of the context's deadline. If it is zero, a
-	// page may take until the context ends, or RequestTimeout if the context has no deadline.
-	within time.Duration
+	// pageTimeout limits the time for one page, regardless of the context's deadline. If it is
+	// zero, a page may take until the context ends, or RequestTimeout if the context has no
+	// deadline.
+	pageTimeout time.Duration
 }
 
 // CompactedError is returned by a read or watch at a revision that is older than the retained
@@ -69,7 +70,7 @@ func (s *Shard) List(ctx context.Context, prefix string, o *ListOptions) (*Listi
 	return s.list(ctx, prefix, o, 0)
 }
 
-func (s *Shard) list(ctx context.Context, prefix string, o *ListOptions, within time.Duration) (*Listing, error) {
+func (s *Shard) list(ctx context.Context, prefix string, o *ListOptions, pageTimeout time.Duration) (*Listing, error) {
 	if o == nil {
 		o = &ListOptions{}
 	}
@@ -78,8 +79,8 @@ func (s *Shard) list(ctx context.Context, prefix string, o *ListOptions, within 
 	}
 	from, to := keyRange(prefix, o.From, o.To)
 	q := &wire.ListRecords{From: from, To: to, At: uint64(o.At), KeysOnly: o.KeysOnly, Reverse: o.Reverse}
-	l := &Listing{ctx: ctx, s: s, q: q, limit: o.Limit, within: within}
-	page, err := l.page(q, o.Limit)
+	l := &Listing{ctx: ctx, s: s, q: q, limit: o.Limit, pageTimeout: pageTimeout}
+	page, err := l.fetchPage(q, o.Limit)
 	if err != nil {
 		return nil, fmt.Errorf("list %q: %w", prefix, err)
 	}
@@ -106,12 +107,12 @@ func (l *Listing) All() iter.Seq2[Record, error] {
 				}
 			}
 			left -= len(page.GetRecords())
-			q := l.following(page)
+			q := l.nextPageRequest(page)
 			if q == nil || l.limit > 0 && left <= 0 {
 				return
 			}
 			var err error
-			if page, err = l.page(q, left); err != nil {
+			if page, err = l.fetchPage(q, left); err != nil {
 				yield(Record{}, fmt.Errorf("list: %w", err))
 				return
 			}
@@ -119,8 +120,8 @@ func (l *Listing) All() iter.Seq2[Record, error] {
 	}
 }
 
-// following returns the request for the page after the given one, or nil if there is none.
-func (l *Listing) following(page *wire.RecordsPage) *wire.ListRecords {
+// nextPageRequest returns the request for the page after the given one, or nil if there is none.
+func (l *Listing) nextPageRequest(page *wire.RecordsPage) *wire.ListRecords {
 	n := len(page.GetRecords())
 	if !page.GetMore() || n == 0 {
 		return nil
@@ -135,28 +136,28 @@ func (l *Listing) following(page *wire.RecordsPage) *wire.ListRecords {
 	return q
 }
 
-// page fetches one page. If the listing has a limit, the page has at most left records.
-func (l *Listing) page(q *wire.ListRecords, left int) (*wire.RecordsPage, error) {
-	q.Limit = pageRecords
+// fetchPage fetches one page. If the listing has a limit, the page has at most left records.
+func (l *Listing) fetchPage(q *wire.ListRecords, left int) (*wire.RecordsPage, error) {
+	q.Limit = query.PageRecords
 	if l.limit > 0 {
-		q.Limit = uint32(min(pageRecords, left))
+		q.Limit = uint32(min(query.PageRecords, left))
 	}
-	ctx, end, err := l.s.n.begin(l.ctx, l.within == 0)
+	ctx, end, err := callctx.Begin(l.ctx, l.s.n.rt, l.pageTimeout == 0)
 	if err != nil {
 		return nil, err
 	}
 	defer end()
-	if l.within > 0 {
+	if l.pageTimeout > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, l.within)
+		ctx, cancel = context.WithTimeout(ctx, l.pageTimeout)
 		defer cancel()
 	}
-	g, err := l.s.group(ctx)
+	g, err := l.s.resolve(ctx)
 	if err != nil {
 		return nil, err
 	}
-	page := staleOf(ctx, l.s, g, func(m *fsm.Machine) *wire.RecordsPage {
-		page := listRecords(m, q)
+	page := readStaleView(ctx, l.s, g, func(m *fsm.Machine) *wire.RecordsPage {
+		page := query.Records(m, q)
 		if page.GetRevision() < q.GetAt() && page.GetCompacted() == 0 {
 			return nil // The owner may be further ahead.
 		}
@@ -164,7 +165,7 @@ func (l *Listing) page(q *wire.ListRecords, left int) (*wire.RecordsPage, error)
 	})
 	if page == nil {
 		var reply *wire.OwnerReply
-		reply, _, err = g.ask(ctx, "list", &wire.OwnerRequest{Seen: q.GetAt(), Ask: &wire.OwnerRequest_ListRecords{ListRecords: q}})
+		reply, _, err = g.router.Ask(ctx, "list", &wire.OwnerRequest{Seen: q.GetAt(), Ask: &wire.OwnerRequest_ListRecords{ListRecords: q}})
 		page = reply.GetRecords()
 	}
 	switch {
@@ -176,29 +177,6 @@ func (l *Listing) page(q *wire.ListRecords, left int) (*wire.RecordsPage, error)
 		return nil, fmt.Errorf("%w: revision %d is not reached yet, the shard is at %d", ErrInvalid, q.GetAt(), page.GetRevision())
 	}
 	return page, nil
-}
-
-// listRecords reads a page of records, or returns nil if the state cannot be read.
-func listRecords(m *fsm.Machine, q *wire.ListRecords) *wire.RecordsPage {
-	var compacted *fsm.CompactedError
-	page, err := m.List(fsm.ListQuery{
-		From: q.GetFrom(), To: q.GetTo(), At: Revision(q.GetAt()), Limit: int(q.GetLimit()), Bytes: pageBytes,
-		KeysOnly: q.GetKeysOnly(), Reverse: q.GetReverse(),
-	})
-	switch {
-	case errors.As(err, &compacted):
-		return &wire.RecordsPage{Compacted: uint64(compacted.Oldest)}
-	case errors.Is(err, fsm.ErrFuture):
-		// The state may have reached the revision since the read.
-		return &wire.RecordsPage{Revision: min(uint64(m.Revision()), q.GetAt()-1)}
-	case err != nil:
-		return nil
-	}
-	out := &wire.RecordsPage{Revision: uint64(page.Revision), More: page.More, Records: make([]*fsmpb.Record, len(page.Records))}
-	for i := range page.Records {
-		out.Records[i] = wireRecord(&page.Records[i])
-	}
-	return out
 }
 
 // keyRange returns the range of keys that begin with prefix and lie between from and to. An empty

@@ -7,10 +7,11 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
+	"github.com/oarlock/oarlock/node/internal/session"
 )
 
-// maxNames is the maximum number of locks in one LockAll.
-const maxNames = 64
+// maxLockAllNames is the maximum number of locks in one LockAll.
+const maxLockAllNames = 64
 
 // LockOptions configures the acquisition of a lock or a semaphore permit. A nil pointer selects the
 // defaults.
@@ -77,20 +78,20 @@ var _ Hold = (*Lock)(nil)
 // the call had to wait, or the error wraps [ErrUnknown], the lock may be granted briefly and is
 // then released in the background.
 func (s *Shard) Lock(ctx context.Context, name string, o *LockOptions) (*Lock, error) {
-	return s.lock(ctx, o, &request{what: "lock", name: name, op: &fsmpb.Lock{}})
+	return s.lock(ctx, o, &session.Request{What: "lock", Name: name, Op: &fsmpb.Lock{}})
 }
 
 // TryLock is like [Shard.Lock] but does not wait for a holder. It returns [ErrHeld] if the lock has
 // a holder or a waiter.
 func (s *Shard) TryLock(ctx context.Context, name string, o *LockOptions) (*Lock, error) {
-	return s.lock(ctx, o, &request{what: "lock", name: name, op: &fsmpb.Lock{Try: true}, bounds: true})
+	return s.lock(ctx, o, &session.Request{What: "lock", Name: name, Op: &fsmpb.Lock{Try: true}, Bounded: true})
 }
 
 // RLock acquires the named lock in shared mode. Any number of readers can hold the lock together,
 // but never together with a holder from [Shard.Lock]. RLock queues behind a waiting Lock call, so
 // writers are not starved. Each reader gets its own token. RLock returns the same errors as Lock.
 func (s *Shard) RLock(ctx context.Context, name string, o *LockOptions) (*Lock, error) {
-	return s.lock(ctx, o, &request{what: "read lock", name: name, op: &fsmpb.Lock{Mode: fsmpb.Lock_SHARED}})
+	return s.lock(ctx, o, &session.Request{What: "read lock", Name: name, Op: &fsmpb.Lock{Mode: fsmpb.Lock_SHARED}})
 }
 
 // LockAll acquires up to 64 locks of this shard at once, all or none, under one token. It waits
@@ -105,8 +106,8 @@ func (s *Shard) RLock(ctx context.Context, name string, o *LockOptions) (*Lock, 
 // To lock names in several shards, acquire them one shard after another, in the same order
 // everywhere.
 func (s *Shard) LockAll(ctx context.Context, names []string, o *LockOptions) (*Lock, error) {
-	if len(names) == 0 || len(names) > maxNames {
-		return nil, fmt.Errorf("lock all: %w: %d names: give 1 to %d", ErrInvalid, len(names), maxNames)
+	if len(names) == 0 || len(names) > maxLockAllNames {
+		return nil, fmt.Errorf("lock all: %w: %d names: give 1 to %d", ErrInvalid, len(names), maxLockAllNames)
 	}
 	op := &fsmpb.Lock{}
 	seen := map[string]bool{}
@@ -122,24 +123,24 @@ func (s *Shard) LockAll(ctx context.Context, names []string, o *LockOptions) (*L
 			op.Names = append(op.Names, []byte(name))
 		}
 	}
-	return s.lock(ctx, o, &request{what: "lock all", name: names[0], op: op})
+	return s.lock(ctx, o, &session.Request{What: "lock all", Name: names[0], Op: op})
 }
 
-func (s *Shard) lock(ctx context.Context, o *LockOptions, r *request) (*Lock, error) {
+func (s *Shard) lock(ctx context.Context, o *LockOptions, r *session.Request) (*Lock, error) {
 	o.apply(r)
 	g, _, err := s.acquire(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	return &Lock{g}, nil
+	return &Lock{(*grant)(g)}, nil
 }
 
 // apply copies the options into a request.
-func (o *LockOptions) apply(r *request) {
+func (o *LockOptions) apply(r *session.Request) {
 	if o == nil {
 		return
 	}
-	r.ttl, r.wait, r.op.Value, r.op.MaxHold, r.op.Grace = o.TTL, o.Wait, bytes.Clone(o.Value), int64(o.MaxHold), int64(o.Grace)
+	r.TTL, r.Wait, r.Op.Value, r.Op.MaxHold, r.Op.Grace = o.TTL, o.Wait, bytes.Clone(o.Value), int64(o.MaxHold), int64(o.Grace)
 }
 
 // Revoked returns a channel that is closed when [Shard.RequestRevoke] asks the holder to release
@@ -148,7 +149,7 @@ func (l *Lock) Revoked() <-chan struct{} {
 	if l.grant == nil {
 		return nil
 	}
-	return l.revoked.channel()
+	return l.inner().Revoked()
 }
 
 // Unlock releases the lock. The release is addressed by name and token, so it never affects another
@@ -162,8 +163,8 @@ func (l *Lock) Revoked() <-chan struct{} {
 // lock held, and the node keeps releasing it in the background. It is therefore safe to defer
 // Unlock with a request's context. Calling Unlock again waits for the background release.
 func (l *Lock) Unlock(ctx context.Context) error {
-	if err := l.unlock(ctx); err != nil {
-		return fmt.Errorf("unlock %q: %w", l.title(), err)
+	if err := l.inner().Unlock(ctx); err != nil {
+		return fmt.Errorf("unlock %q: %w", l.inner().Name(), err)
 	}
 	return nil
 }

@@ -5,20 +5,12 @@ import (
 	"context"
 	"fmt"
 	"iter"
-	"slices"
 	"time"
 
-	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/fsm/fsmpb"
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/callctx"
 	"github.com/oarlock/oarlock/node/internal/wire"
-)
-
-// Limits on one page of a listing: the number of items and the approximate size in bytes.
-const (
-	locksPage   = 256
-	pageBytes   = 1 << 20
-	locksQueued = 10_000 // most holders, and most waiters, listed for one lock
-	partyBytes  = 64     // size of a holder or waiter without its value
 )
 
 // A LockParty is a holder of a lock or a waiter for it. A waiter has no token.
@@ -56,7 +48,7 @@ func (s *Shard) Locks(ctx context.Context, prefix string) iter.Seq2[LockInfo, er
 	return func(yield func(LockInfo, error) bool) {
 		after := ""
 		for {
-			page, err := s.locks(ctx, prefix, after)
+			page, err := s.fetchLocksPage(ctx, prefix, after)
 			if err != nil {
 				yield(LockInfo{}, err)
 				return
@@ -74,78 +66,18 @@ func (s *Shard) Locks(ctx context.Context, prefix string) iter.Seq2[LockInfo, er
 	}
 }
 
-func (s *Shard) locks(ctx context.Context, prefix, after string) (*wire.LocksPage, error) {
-	ctx, end, err := s.n.begin(ctx, true)
+func (s *Shard) fetchLocksPage(ctx context.Context, prefix, after string) (*wire.LocksPage, error) {
+	ctx, end, err := callctx.Begin(ctx, s.n.rt, true)
 	if err != nil {
 		return nil, fmt.Errorf("list locks: %w", err)
 	}
 	defer end()
-	g, err := s.group(ctx)
+	g, err := s.resolve(ctx)
 	if err != nil {
 		return nil, err
 	}
-	reply, _, err := g.ask(ctx, "list locks", &wire.OwnerRequest{Ask: &wire.OwnerRequest_ListLocks{ListLocks: &wire.ListLocks{Prefix: []byte(prefix), After: []byte(after)}}})
+	reply, _, err := g.router.Ask(ctx, "list locks", &wire.OwnerRequest{Ask: &wire.OwnerRequest_ListLocks{ListLocks: &wire.ListLocks{Prefix: []byte(prefix), After: []byte(after)}}})
 	return reply.GetLocks(), err
-}
-
-// locks returns one page of the locks that are in use.
-func (o *ownership) locks(q *wire.ListLocks) *wire.LocksPage {
-	page := &wire.LocksPage{}
-	found := o.l.machine.Load().Locks(fsmpb.Lock_LOCK, string(q.GetPrefix()), string(q.GetAfter()), locksPage)
-	room := pageBytes
-	for _, l := range found {
-		if len(page.Locks) > 0 && listed(l) > room {
-			break
-		}
-		info := &wire.LockInfo{Name: []byte(l.Name), Permits: l.Permits, Waiting: uint32(len(l.Waiters))}
-		if len(l.Graces) > 0 {
-			info.Closed = uint64(l.Graces[0].Token)
-		}
-		info.Holders = o.parties(l.Holders[:min(len(l.Holders), locksQueued)], &room)
-		info.Waiters = o.parties(l.Waiters[:min(len(l.Waiters), locksQueued)], &room)
-		page.Locks = append(page.Locks, info)
-	}
-	page.More = len(page.Locks) < len(found) || len(found) == locksPage
-	return page
-}
-
-// listed returns the approximate size of a lock in a reply.
-func listed(l fsm.LockState) int {
-	n := partyBytes + len(l.Name)
-	for _, c := range append(slices.Clip(l.Holders), l.Waiters...) {
-		n += partyBytes + len(c.Value)
-	}
-	return n
-}
-
-// parties describes holders or waiters. It includes their values for as long as there is room.
-func (o *ownership) parties(cs []fsm.Claimant, room *int) []*wire.LockParty {
-	now := o.l.now()
-	var out []*wire.LockParty
-	for _, c := range cs {
-		p := &wire.LockParty{
-			Node:   c.Node,
-			Token:  uint64(c.Token),
-			Age:    int64(o.age(c, now)),
-			Shared: c.Mode == fsmpb.Lock_SHARED,
-		}
-		if *room -= partyBytes + len(c.Value); *room >= 0 {
-			p.Value = c.Value
-		}
-		out = append(out, p)
-	}
-	return out
-}
-
-// age returns how long a claimant has been holding or waiting at now, as far as this owner knows.
-func (o *ownership) age(c fsm.Claimant, now time.Duration) time.Duration {
-	since := o.since
-	// Tokens and tickets come from one counter, so the claimant arrived under this ownership. If
-	// its time has not been recorded yet, it arrived a moment ago.
-	if max(c.Token, c.Ticket) > o.token {
-		since = now
-	}
-	return max(now-o.ages.since(waitKey{c.Session, c.Seq}, c.Token != 0, since), 0)
 }
 
 // lockInfo converts a reply into a LockInfo. It copies the values, because on the owner they belong
@@ -179,7 +111,7 @@ func (s *Shard) ForceRelease(ctx context.Context, name string, t Token) error {
 	for _, kind := range []fsmpb.Lock_Kind{fsmpb.Lock_LOCK, fsmpb.Lock_ELECTION, fsmpb.Lock_JOB} {
 		var res *fsmpb.Result
 		res, err = s.write(ctx, "force release", &fsmpb.Op{Kind: &fsmpb.Op_Force{Force: &fsmpb.Force{Kind: kind, Name: []byte(name), Token: uint64(t)}}})
-		if err = heldOr("force release", name, res, err); !isAnswer(err, ErrNotHeld) {
+		if err = notHeldError("force release", name, res, err); !base.IsShardReply(err, ErrNotHeld) {
 			return err
 		}
 	}
@@ -197,10 +129,10 @@ func (s *Shard) RequestRevoke(ctx context.Context, name string) error {
 		return err
 	}
 	res, err := s.write(ctx, "request revoke", &fsmpb.Op{Kind: &fsmpb.Op_RequestRevoke{RequestRevoke: &fsmpb.RequestRevoke{Name: []byte(name)}}})
-	return heldOr("request revoke", name, res, err)
+	return notHeldError("request revoke", name, res, err)
 }
 
-func heldOr(what, name string, res *fsmpb.Result, err error) error {
+func notHeldError(what, name string, res *fsmpb.Result, err error) error {
 	if err == nil && res.GetStatus() == fsmpb.Result_NOT_HELD {
 		return fmt.Errorf("%s of %q: %w", what, name, ErrNotHeld)
 	}

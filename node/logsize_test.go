@@ -1,7 +1,3 @@
-//go:build !race
-
-// One client writes 100 MiB, which takes half a minute with the race detector.
-
 package node
 
 import (
@@ -15,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/raftlog"
 	"github.com/oarlock/oarlock/transport/memnet"
 )
@@ -25,7 +22,7 @@ import (
 func TestLog_IsCutBySize(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		n := newMachine(t, memnet.New(memnet.Options{})).open(t, memAddr(0), func(c *Config) { c.Bootstrap, c.Replicas, c.Shards, c.History = 1, 1, 1, minHistory })
+		n := newMachine(t, memnet.New(memnet.Options{})).open(t, memAddr(0), func(c *Config) { c.Bootstrap, c.Replicas, c.Shards, c.History = 1, 1, 1, base.MinHistory })
 		awaitReady(t, n)
 		const writes, size = 200, 512 << 10
 		for i := range writes {
@@ -40,7 +37,8 @@ func TestLog_IsCutBySize(t *testing.T) {
 	})
 }
 
-// On a disk that is nearly full the log is cut, however large the state is: else nothing would ever make room, since the shards take no more records.
+// The log is compacted on a nearly full disk, however large the state is. Nothing else would free
+// space, because the shards reject new records.
 func TestLog_IsCutOnALowDisk(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -82,7 +80,7 @@ func (f *lowFS) GetDiskUsage(string) (vfs.DiskUsage, error) {
 // logBytes is the size of the Raft log of n.
 func logBytes(t *testing.T, n *Node) (size int) {
 	t.Helper()
-	it, err := n.disk.db.NewIter(&pebble.IterOptions{LowerBound: []byte{raftlog.KeyPrefix}, UpperBound: []byte{raftlog.KeyPrefix + 1}})
+	it, err := n.store.DB.NewIter(&pebble.IterOptions{LowerBound: []byte{raftlog.KeyPrefix}, UpperBound: []byte{raftlog.KeyPrefix + 1}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -37,7 +37,7 @@ type Member struct {
 // Members yields the nodes that this node knows of, including itself, sorted by ID.
 func (n *Node) Members() iter.Seq[Member] {
 	return func(yield func(Member) bool) {
-		for _, m := range n.net.gossip.Members() {
+		for _, m := range n.peers.Gossip.Members() {
 			if !yield(n.member(m)) {
 				return
 			}
@@ -52,9 +52,9 @@ func (n *Node) Members() iter.Seq[Member] {
 // else.
 func (n *Node) WatchMembers(ctx context.Context) iter.Seq2[Member, error] {
 	return func(yield func(Member, error) bool) {
-		ctx, end := n.watching(ctx)
+		ctx, end := n.rt.Bind(ctx)
 		defer end()
-		for m := range n.net.gossip.Watch(ctx) {
+		for m := range n.peers.Gossip.Watch(ctx) {
 			if !yield(n.member(m), nil) {
 				return
 			}
@@ -75,7 +75,7 @@ func (n *Node) member(m membership.Member) Member {
 		Zone:   m.Zone,
 		Tags:   maps.Clone(m.Tags),
 		State:  m.State,
-		Agreed: n.agreed(m.ID),
+		Agreed: n.inShardMap(m.ID),
 	}
 }
 
@@ -85,46 +85,14 @@ func (n *Node) memberOf(id string) Member {
 	if id == "" {
 		return Member{}
 	}
-	if m, ok := n.net.gossip.Member(id); ok {
+	if m, ok := n.peers.Gossip.Member(id); ok {
 		return n.member(m)
 	}
-	return Member{ID: id, State: MemberFailed, Agreed: n.agreed(id)}
+	return Member{ID: id, State: MemberFailed, Agreed: n.inShardMap(id)}
 }
 
-// agreed reports whether the shard map lists the node.
-func (n *Node) agreed(id string) bool {
+// inShardMap reports whether the shard map lists the node.
+func (n *Node) inShardMap(id string) bool {
 	cl := n.cluster.Load()
-	return cl != nil && slices.Contains(cl.nodes(), id)
-}
-
-// alive reports whether gossip sees the node as alive and its disk is not stalled.
-func (n *Node) alive(id string) bool {
-	m, ok := n.net.gossip.Member(id)
-	return ok && well(m)
-}
-
-// well reports whether a gossip member is alive and its disk is not stalled.
-func well(m membership.Member) bool { return m.State == membership.Alive && !m.Stalled }
-
-// stays reports whether a node is healthy and not shutting down.
-func (n *Node) stays(id string) bool {
-	m, ok := n.net.gossip.Member(id)
-	return ok && well(m) && !m.Leaves
-}
-
-// foreign describes the live nodes of other clusters that gossip sees. They appear when some node's
-// Config.Join has addresses of two clusters. Nodes of different clusters exchange nothing but
-// gossip.
-func (n *Node) foreign() []string {
-	cl := n.cluster.Load()
-	if cl == nil {
-		return nil
-	}
-	var out []string
-	for _, m := range n.net.gossip.Members() {
-		if m.Cluster != "" && m.Cluster != cl.plan.GetCluster() && m.State == membership.Alive {
-			out = append(out, m.Name+" at "+m.Addr+" of cluster "+m.Cluster)
-		}
-	}
-	return out
+	return cl != nil && slices.Contains(cl.Nodes(), id)
 }

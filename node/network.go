@@ -2,97 +2,128 @@ package node
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/binary"
+	"errors"
 	"fmt"
 	"net"
-	"os"
 	"strconv"
+	"sync"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
 	"github.com/oarlock/oarlock/membership"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/logbridge"
+	"github.com/oarlock/oarlock/node/internal/peer"
+	"github.com/oarlock/oarlock/transport"
 	"github.com/oarlock/oarlock/transport/rpc"
 )
 
-// maxWaits is the number of calls from one node that another node serves concurrently. Nearly all
-// of them are long polls for locks. Further calls wait until earlier ones are answered.
-const maxWaits = 1 << 16
+// maxInFlightCalls is the number of calls from one node that another node serves concurrently.
+// Nearly all of them are long polls for locks. Further calls wait until earlier ones are answered.
+const maxInFlightCalls = 1 << 16
 
 // Bounds on how long gossip waits for the answer to a direct probe. The timeout is long enough for
 // a round trip of a tenth of ElectionTimeout, and short enough to declare a node dead within
 // seconds.
 const (
-	minProbe = 250 * time.Millisecond
-	maxProbe = time.Second
+	minProbeTimeout = 250 * time.Millisecond
+	maxProbeTimeout = time.Second
 )
 
-// openNetwork opens the ports and starts gossip and RPC.
+// network holds the listeners of a node.
+type network struct {
+	transport transport.Transport
+	gossip    *membership.Membership
+	server    *rpc.Server
+
+	closeOnce sync.Once
+	closeErr  error
+}
+
+// close stops gossip and releases the ports. It is idempotent.
+func (w *network) close() error {
+	w.closeOnce.Do(func() {
+		if w.gossip != nil {
+			w.closeErr = w.gossip.Close()
+		}
+		if w.transport != nil {
+			w.closeErr = errors.Join(w.closeErr, w.transport.Close())
+		}
+	})
+	return w.closeErr
+}
+
+func (n *Node) rpcOptions() *rpc.Options {
+	return &rpc.Options{Logger: n.rt.Log.Named("rpc"), MaxInFlight: maxInFlightCalls, Lookup: n.rt.Env.Lookup}
+}
+
+// openNetwork opens the ports and starts gossip.
 func (n *Node) openNetwork(ctx context.Context) error {
 	if files := logbridge.SettingsFiles("."); len(files) > 0 {
-		n.log.Warn("files in the working directory change the Raft library's settings", "files", files)
+		n.rt.DirectLog.Warn("files in the working directory change the Raft library's settings", "files", files)
 	}
-	advertise, err := n.advertise()
+	advertise, err := n.advertiseAddr()
 	if err != nil {
 		return err
 	}
-	listening, err := n.env.Listen(n.c.Bind, advertise, n.aside().Named("transport"))
+	listening, err := n.rt.Env.Listen(n.cfg.Bind, advertise, n.rt.Log.Named("transport"))
 	// The returned transport may be a typed nil, which must not be stored and later closed.
 	if err != nil {
-		return fmt.Errorf("listen on Config.Bind = %q: %w", n.c.Bind, err)
+		return fmt.Errorf("listen on Config.Bind = %q: %w", n.cfg.Bind, err)
 	}
 	n.net.transport = listening
-	n.net.large = semaphore.NewWeighted(largeOnTheWay)
-	n.net.nonce, n.net.opened = randomAttempt(), n.env.Clock.Now()
-	options := &rpc.Options{Logger: n.aside().Named("rpc"), MaxInFlight: maxWaits, Lookup: n.env.Lookup}
-	n.net.client, n.net.waits = rpc.NewClient(n.net.transport, options), rpc.NewClient(n.net.transport, options)
-	if err := n.meetFormer(ctx); err != nil {
+	n.peers = peer.New(n.rt, n.dir, listening, n.rpcOptions())
+	if err := n.peers.ProbeFormer(ctx); err != nil {
 		return err
 	}
 	self := membership.Record{
 		ID:          n.ID(),
-		Name:        n.c.Name,
+		Name:        n.cfg.Name,
 		Addr:        n.net.transport.Addr(),
-		Zone:        n.c.Zone,
-		Tags:        n.c.Tags,
-		Incarnation: n.me.Incarnation,
-		Nonce:       n.net.nonce,
-		MinVersion:  minFormat,
-		MaxVersion:  n.offeredFormat(),
-		NoReplicas:  n.c.NoReplicas,
-		Ephemeral:   n.c.Ephemeral,
-		Weight:      uint32(n.c.Weight),
+		Zone:        n.cfg.Zone,
+		Tags:        n.cfg.Tags,
+		Incarnation: n.rt.ID.Incarnation,
+		Nonce:       n.peers.Nonce(),
+		MinVersion:  base.MinFormat,
+		MaxVersion:  n.dir.OfferedFormat(n.rt),
+		NoReplicas:  n.cfg.NoReplicas,
+		Ephemeral:   n.cfg.Ephemeral,
+		Weight:      uint32(n.cfg.Weight),
 	}
-	if n.home.id.Founded {
-		self.Cluster = n.home.plan.GetCluster()
+	if n.dir.State().Founded {
+		self.Cluster = n.dir.State().Plan.GetCluster()
 	} else {
-		self.Founder, self.Shards, self.Replicas = n.c.Bootstrap, uint32(n.c.shards()), uint32(n.c.replicas())
+		self.Founder, self.Shards, self.Replicas = n.cfg.Bootstrap, uint32(n.cfg.shards()), uint32(n.cfg.replicas())
 	}
 	n.net.gossip, err = membership.Open(membership.Config{
 		Self:         self,
-		Join:         n.c.Join,
-		Peers:        n.net.known.all,
-		Lookup:       n.env.Lookup,
+		Join:         n.cfg.Join,
+		Peers:        n.peers.Known.All,
+		Lookup:       n.rt.Env.Lookup,
 		Transport:    n.net.transport,
-		Logger:       n.aside().Named("gossip"),
-		ProbeTimeout: min(max(minProbe, n.c.ElectionTimeout/8), maxProbe),
-		OnConflict:   n.conflict,
+		Logger:       n.rt.Log.Named("gossip"),
+		ProbeTimeout: min(max(minProbeTimeout, n.cfg.ElectionTimeout/8), maxProbeTimeout),
+		OnConflict: func(other membership.Record) {
+			n.rt.Tasks.Go(func() { // Stops after the challenge times out, or with the node.
+				<-n.life.opened // Gossip hears from peers before Open has returned.
+				if n.peers.Gossip != nil {
+					n.peers.Conflict(other)
+				}
+			})
+		},
 	})
 	if err != nil {
 		return fmt.Errorf("start gossip: %w", err)
 	}
-	n.net.server = rpc.Serve(n.net.transport, n.serve, options)
+	n.peers.Gossip = n.net.gossip
 	return nil
 }
 
-// advertise returns Config.Advertise. If that is empty and Config.Bind is a wildcard, it returns
-// the machine's only address.
-func (n *Node) advertise() (string, error) {
-	host, _, err := net.SplitHostPort(n.c.Bind)
-	if err != nil || n.c.Advertise != "" || !isWildcard(host) {
-		return n.c.Advertise, err
+// advertiseAddr returns Config.Advertise. If that is empty and Config.Bind is a wildcard, it
+// returns the machine's only address.
+func (n *Node) advertiseAddr() (string, error) {
+	host, _, err := net.SplitHostPort(n.cfg.Bind)
+	if err != nil || n.cfg.Advertise != "" || !isWildcard(host) {
+		return n.cfg.Advertise, err
 	}
 	ip, err := onlyAddress()
 	if err != nil {
@@ -108,26 +139,16 @@ func (n *Node) checkAdvertised(ctx context.Context) {
 	if err != nil || net.ParseIP(host) != nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, n.c.RequestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, n.cfg.RequestTimeout)
 	defer cancel()
-	if _, err := n.env.Lookup(ctx, host); err != nil && ctx.Err() == nil {
-		n.aside().Warn("Config.Advertise does not resolve: peers cannot find this node", "addr", n.Addr(), "err", err)
+	if _, err := n.rt.Env.Lookup(ctx, host); err != nil && ctx.Err() == nil {
+		n.rt.Log.Warn("Config.Advertise does not resolve: peers cannot find this node", "addr", n.Addr(), "err", err)
 	}
 }
 
-// randomAttempt returns a random starting point for numbers that must differ from those of every
-// other process.
-func randomAttempt() uint64 {
-	var b [8]byte
-	if _, err := rand.Read(b[:]); err != nil {
-		return uint64(os.Getpid()) << 32 // crypto/rand does not fail on supported systems.
-	}
-	return binary.LittleEndian.Uint64(b[:])
-}
-
-// leave announces by gossip that this node is leaving.
-func (n *Node) leave(ctx context.Context) {
-	if err := n.net.gossip.Leave(ctx); err != nil {
-		n.aside().Debug("leaving was not spread", "err", err)
+// leaveGossip announces by gossip that this node is leaving.
+func (n *Node) leaveGossip(ctx context.Context) {
+	if err := n.peers.Gossip.Leave(ctx); err != nil {
+		n.rt.Log.Debug("cannot announce departure by gossip", "err", err)
 	}
 }

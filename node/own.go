@@ -1,22 +1,12 @@
 package node
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"maps"
-	"slices"
-	"sync"
-	"time"
 
-	"github.com/oarlock/oarlock/membership"
-)
-
-// Bounds of the backoff before a failed callback of Own runs again.
-const (
-	firstBackoff = 100 * time.Millisecond
-	lastBackoff  = 10 * time.Second
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/hold"
+	"github.com/oarlock/oarlock/node/internal/shard"
 )
 
 // OwnOptions configures [Node.Own]. A nil *OwnOptions selects the defaults.
@@ -35,16 +25,19 @@ type OwnOptions struct {
 	Max int
 }
 
-func (o *OwnOptions) check() error {
-	if o.Max < 0 || o.Max > maxShards {
-		return fmt.Errorf("own: %w: Max is %d: give 0 to %d", ErrInvalid, o.Max, maxShards)
+func (o *OwnOptions) validate() error {
+	if o.Max < 0 || o.Max > base.MaxShards {
+		return fmt.Errorf("own: %w: Max is %d: give 0 to %d", ErrInvalid, o.Max, base.MaxShards)
 	}
 	return nil
 }
 
 // An Ownership is this node's ownership of one shard under one fencing token. It is a small value
 // that implements [Hold]. [Node.Own] and [Shard.Owned] create it.
-type Ownership struct{ o *ownership }
+type Ownership struct {
+	o *shard.Ownership
+	n *Node
+}
 
 var _ Hold = Ownership{}
 
@@ -56,7 +49,7 @@ func (o Ownership) Shard() *Shard {
 	if o.o == nil {
 		return nil
 	}
-	return &o.o.l.g.shard
+	return &o.n.shardParts(int(o.o.Local().ID)).handle
 }
 
 // Token returns the ownership's fencing token, or 0 for the zero Ownership. Send the token with
@@ -65,7 +58,7 @@ func (o Ownership) Token() Token {
 	if o.o == nil {
 		return 0
 	}
-	return o.o.token
+	return o.o.Token()
 }
 
 // Check returns nil while this node owns the shard, and [ErrLost] afterwards. It returns
@@ -77,25 +70,25 @@ func (o Ownership) Check() error {
 	if o.o == nil {
 		return ErrNotHeld
 	}
-	return o.o.hold.check()
+	return o.o.Hold.Check()
 }
 
 // Done returns a channel that is closed when the ownership is lost or a handover begins. See
 // [Hold].
 func (o Ownership) Done() <-chan struct{} {
 	if o.o == nil {
-		return (&hold{}).channel()
+		return (&hold.Hold{}).Done()
 	}
-	return o.o.hold.channel()
+	return o.o.Hold.Done()
 }
 
 // Context returns a context that is canceled when parent is canceled or the ownership ends. In the
 // second case the cause is [ErrLost] or [ErrHandedOver]. See [Hold].
 func (o Ownership) Context(parent context.Context) context.Context {
 	if o.o == nil {
-		return (&hold{}).context(parent)
+		return (&hold.Hold{}).Context(parent)
 	}
-	return o.o.hold.context(parent)
+	return o.o.Hold.Context(parent)
 }
 
 // Own runs fn for every shard that this node owns, each in its own goroutine, until ctx ends. A key
@@ -159,248 +152,16 @@ func (n *Node) Own(ctx context.Context, opts *OwnOptions, fn func(context.Contex
 	if opts == nil {
 		opts = &OwnOptions{}
 	}
-	if err := opts.check(); err != nil {
+	if err := opts.validate(); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	c := &ownCall{ctx: ctx, fn: fn, max: opts.Max, running: map[*group]*ownership{}, waiting: map[*group]bool{}, finished: map[*group]Token{}}
-	n.owning.register(c)
-	if cl := n.cluster.Load(); cl != nil {
-		for _, g := range cl.groups[1:] {
-			c.kick(g)
+	userShards := func() []*shard.Local {
+		if cl := n.cluster.Load(); cl != nil {
+			return cl.shards.Locals[1:]
 		}
+		return nil
 	}
-	n.gossipRuns()
-	select {
-	case <-ctx.Done():
-	case <-n.life.ctx.Done():
-		cancel(n.closedErr())
-	}
-	n.owning.unregister(c)
-	n.gossipRuns()
-	c.close()
-	n.owning.forget(c)
-	return context.Cause(ctx)
-}
-
-// gossipRuns announces whether an Own call runs on this node and how many more shards it has room
-// for. It does nothing if neither has changed.
-func (n *Node) gossipRuns() {
-	if n.life.ctx.Err() != nil {
-		return
-	}
-	runs, room := n.owning.room()
-	if r := n.net.gossip.Self(); r.Runs == runs && r.Room == room {
-		return
-	}
-	err := n.net.gossip.Update(func(r *membership.Record) { r.Runs, r.Room = runs, room })
-	// If gossip is closed, this node is leaving and has already announced that.
-	if err != nil && !errors.Is(err, membership.ErrClosed) {
-		n.logAside(func() { n.log.Warn("cannot gossip whether Own runs", "err", err) })
-	}
-}
-
-// ownCall is one running call of Own.
-type ownCall struct {
-	ctx context.Context
-	fn  func(context.Context, Ownership) error
-	max int // most shards at a time; 0 means no limit
-
-	mu       sync.Mutex // guards the fields below
-	closed   bool
-	running  map[*group]*ownership // the ownership that fn runs under, or just ran under
-	waiting  map[*group]bool       // shards that were owned when no slot was free
-	finished map[*group]Token      // the last token under which fn has finished
-	wg       sync.WaitGroup
-}
-
-// kick starts fn for the shard if this node owns it and fn is not running for it yet.
-func (c *ownCall) kick(g *group) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.startLocked(g)
-}
-
-// startLocked starts fn for the shard if it should run. If no slot is free, the shard waits for
-// one.
-func (c *ownCall) startLocked(g *group) {
-	delete(c.waiting, g)
-	o := g.owned()
-	if c.closed || c.running[g] != nil || o == nil || o.token <= c.finished[g] {
-		return
-	}
-	if c.max > 0 && len(c.running) >= c.max {
-		c.waiting[g] = true
-		return
-	}
-	c.running[g] = o
-	// Stops when the shard is no longer owned or fn has finished; Own waits for it.
-	c.wg.Go(func() { c.work(g) })
-}
-
-// refillLocked gives free slots to waiting shards, lowest shard number first.
-func (c *ownCall) refillLocked() {
-	waiting := slices.SortedFunc(maps.Keys(c.waiting), func(a, b *group) int { return cmp.Compare(a.id, b.id) })
-	for _, g := range waiting {
-		if len(c.running) >= c.max {
-			return
-		}
-		c.startLocked(g)
-	}
-}
-
-// waits reports whether this node owns the shard but cannot run fn for it. Either no slot is free,
-// or a callback has outlived its ownership by more than DrainTimeout. Before that timeout the shard
-// is better off on this node, where the next callback waits for the old one. On another node both
-// would run at once.
-func (c *ownCall) waits(g *group) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return g.owned() != nil && (c.waiting[g] || c.outlivesLocked(g) > g.n.c.DrainTimeout)
-}
-
-// lingers reports whether a callback has outlived its ownership but is still within DrainTimeout.
-func (c *ownCall) lingers(g *group) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	d := c.outlivesLocked(g)
-	return d > 0 && d <= g.n.c.DrainTimeout
-}
-
-// runs reports whether a callback for the shard is still running, under any ownership.
-func (c *ownCall) runs(g *group) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.running[g] != nil
-}
-
-// under reports whether fn runs under o, or just ran under it.
-func (c *ownCall) under(o *ownership) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.running[o.l.g] == o
-}
-
-// outlivesLocked returns how long fn has kept running after the end of its ownership, or 0 if it
-// has not.
-func (c *ownCall) outlivesLocked(g *group) time.Duration {
-	if o := c.running[g]; o != nil {
-		return o.over()
-	}
-	return 0
-}
-
-// room returns the number of free slots and whether there is a limit.
-func (c *ownCall) room() (int, bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return max(c.max-len(c.running), 0), c.max > 0
-}
-
-func (c *ownCall) close() {
-	c.mu.Lock()
-	c.closed = true
-	c.mu.Unlock()
-	c.wg.Wait()
-}
-
-// work runs fn under each successive ownership of the shard.
-func (c *ownCall) work(g *group) {
-	for {
-		o := c.next(g)
-		if o == nil {
-			return
-		}
-		c.finish(g, o)
-	}
-}
-
-// finish runs fn until it is done with o. If fn exits its goroutine, as with runtime.Goexit, it
-// also counts as done, and a new goroutine takes over.
-func (c *ownCall) finish(g *group, o *ownership) {
-	returned := false
-	defer func() {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.finished[g] = o.token
-		if !returned {
-			delete(c.running, g)
-			c.startLocked(g)
-			c.refillLocked()
-		}
-	}()
-	c.runUnder(o)
-	returned = true
-}
-
-// next returns the next ownership to run fn under. If there is none, it marks the shard as idle and
-// returns nil.
-func (c *ownCall) next(g *group) *ownership {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if o := g.owned(); o != nil && o.token > c.finished[g] && !c.closed && c.ctx.Err() == nil {
-		c.running[g] = o
-		return o
-	}
-	delete(c.running, g)
-	c.refillLocked()
-	return nil
-}
-
-// runUnder runs fn under o, retrying after errors, until fn returns nil or o ends.
-func (c *ownCall) runUnder(o *ownership) {
-	var pause backoff
-	for {
-		// A node that is shutting down would only have to wait for a new callback.
-		if o.l.recess.leaves() || !o.calls.enter() {
-			return
-		}
-		began := time.Now()
-		if again := c.runOnce(o); !again || !sleepUnder(c.ctx, o, pause.after(began)) {
-			return
-		}
-	}
-}
-
-// backoff is the delay before Own or Lead retries failed work. The zero value is ready to use.
-type backoff time.Duration
-
-// after returns the next delay, which is twice the previous one. The delay is reset if the failed
-// work, started at began, ran for longer than the maximum delay.
-func (b *backoff) after(began time.Time) time.Duration {
-	if time.Since(began) > lastBackoff {
-		*b = 0
-	}
-	*b = backoff(min(max(2*time.Duration(*b), firstBackoff), lastBackoff))
-	return time.Duration(*b)
-}
-
-// runOnce runs fn once under o. The caller must have registered the callback with o. It reports
-// whether fn failed while both the Own call and the ownership are still active.
-func (c *ownCall) runOnce(o *ownership) (again bool) {
-	defer o.calls.leave()
-	ctx, cancel := context.WithCancel(c.ctx)
-	defer cancel()
-	ctx = o.hold.context(ctx)
-	err := c.fn(ctx, Ownership{o: o})
-	if err == nil || ctx.Err() != nil {
-		return false
-	}
-	n := o.l.g.n
-	n.logAside(func() { n.log.Warn("callback of Own failed", "shard", o.l.g.id, "token", uint64(o.token), "err", err) })
-	return true
-}
-
-// sleepUnder sleeps for d. It returns false if ctx or o's hold ends first.
-func sleepUnder(ctx context.Context, o *ownership, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-o.hold.channel():
-	case <-ctx.Done():
-	}
-	return false
+	return n.workers.Run(ctx, opts.Max, userShards, func(ctx context.Context, o *shard.Ownership) error {
+		return fn(ctx, Ownership{o, n})
+	})
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/fsm"
-	"github.com/oarlock/oarlock/node/internal/wire"
+	"github.com/oarlock/oarlock/node/internal/callctx"
 )
 
 // A ShardOwner reports which node owns a shard and under which token. A zero Member means that no
@@ -25,7 +25,7 @@ type ShardOwner struct {
 // Owner returns [ErrNoQuorum] if no owner was reached in time, [ErrInvalid] if the shard number is
 // out of range, and [ErrClosed] if the node has stopped.
 func (n *Node) Owner(ctx context.Context, shard int) (Member, Token, error) {
-	ctx, end, err := n.begin(ctx, true)
+	ctx, end, err := callctx.Begin(ctx, n.rt, true)
 	if err != nil {
 		return Member{}, 0, fmt.Errorf("owner of shard %d: %w", shard, err)
 	}
@@ -34,26 +34,14 @@ func (n *Node) Owner(ctx context.Context, shard int) (Member, Token, error) {
 	if err != nil {
 		return Member{}, 0, err
 	}
-	if shard < 0 || shard > cl.shards() {
-		return Member{}, 0, fmt.Errorf("owner of shard %d: %w: the cluster has 1 to %d", shard, ErrInvalid, cl.shards())
+	if shard < 0 || shard > cl.UserShards() {
+		return Member{}, 0, fmt.Errorf("owner of shard %d: %w: the cluster has shards 1 to %d", shard, ErrInvalid, cl.UserShards())
 	}
-	node, token, err := cl.groups[shard].owner(ctx)
+	node, token, err := cl.parts[shard].router.Owner(ctx)
 	if err != nil {
 		return Member{}, 0, err
 	}
 	return n.memberOf(node), token, nil
-}
-
-func (g *group) owner(ctx context.Context) (node string, t Token, err error) {
-	id, err := g.identify(ctx, 0)
-	return id.GetNode(), Token(id.GetToken()), err
-}
-
-// identify asks the shard's owner to describe itself. If the revision seen is committed, the owner
-// applies it before answering.
-func (g *group) identify(ctx context.Context, seen Revision) (*wire.Identity, error) {
-	reply, _, err := g.ask(ctx, "find owner", &wire.OwnerRequest{Seen: uint64(seen), Ask: &wire.OwnerRequest_Identify{Identify: &wire.Identify{}}})
-	return reply.GetIdentity(), err
 }
 
 // WatchOwners yields the current owner of each user shard, and then each change of owner. When ctx
@@ -67,28 +55,28 @@ func (g *group) identify(ctx context.Context, seen Revision) (*wire.Identity, er
 // yet, the owner is yielded again once the address is known.
 func (n *Node) WatchOwners(ctx context.Context) iter.Seq2[ShardOwner, error] {
 	return func(yield func(ShardOwner, error) bool) {
-		ctx, end := n.watching(ctx)
-		w := &ownersWatch{yield: yield, told: map[int]ShardOwner{}, highest: map[int]Token{}, asked: map[int]bool{}}
-		defer w.asks.Wait()
+		ctx, end := n.rt.Bind(ctx)
+		w := &ownersWatch{n: n, yield: yield, last: map[int]ShardOwner{}, highestToken: map[int]Token{}, pending: map[int]bool{}}
+		defer w.lookups.Wait()
 		defer end()
 		cl, err := n.waitCluster(ctx)
 		if err != nil {
 			yield(ShardOwner{}, err)
 			return
 		}
-		w.groups, w.answers = cl.groups, make(chan ShardOwner, cl.shards())
-		look := time.NewTicker(time.Second)
-		defer look.Stop()
+		w.shards, w.answers = cl.parts, make(chan ShardOwner, cl.UserShards())
+		poll := time.NewTicker(time.Second)
+		defer poll.Stop()
 		for {
-			moved := n.owning.next()
-			for _, g := range cl.groups[1:] {
-				if now, ok := g.heard(w.highest[int(g.id)]); !ok {
-					w.ask(ctx, g)
-				} else if !w.tell(now) {
+			moved := cl.shards.OwnersChanged()
+			for _, g := range cl.parts[1:] {
+				if now, ok := w.ownerFromLog(g, w.highestToken[int(g.local.ID)]); !ok {
+					w.lookUp(ctx, g)
+				} else if !w.emit(now) {
 					return
 				}
 			}
-			if !w.wait(ctx, moved, look.C) {
+			if !w.wait(ctx, moved, poll.C) {
 				return
 			}
 		}
@@ -97,43 +85,44 @@ func (n *Node) WatchOwners(ctx context.Context) iter.Seq2[ShardOwner, error] {
 
 // ownersWatch is the state of one WatchOwners iteration.
 type ownersWatch struct {
-	groups  []*group
-	yield   func(ShardOwner, error) bool
-	told    map[int]ShardOwner // last owner yielded, by shard
-	highest map[int]Token      // highest token yielded, by shard
-	asked   map[int]bool       // shards with an owner lookup in progress
-	answers chan ShardOwner    // buffered for all shards
-	asks    sync.WaitGroup
+	n            *Node
+	shards       []*shardParts
+	yield        func(ShardOwner, error) bool
+	last         map[int]ShardOwner // last owner yielded, by shard
+	highestToken map[int]Token      // highest token yielded, by shard
+	pending      map[int]bool       // shards with an owner lookup in progress
+	answers      chan ShardOwner    // buffered for all shards
+	lookups      sync.WaitGroup
 }
 
-// tell yields the owner if it or its address is new. A node that has just started learns owners
+// emit yields the owner if it or its address is new. A node that has just started learns owners
 // before their addresses. It reports whether to continue.
-func (w *ownersWatch) tell(now ShardOwner) bool {
-	if was, ok := w.told[now.Shard]; ok && was.Token == now.Token && was.Member.ID == now.Member.ID && (now.Member.Addr == "" || was.Member.Addr == now.Member.Addr) {
+func (w *ownersWatch) emit(now ShardOwner) bool {
+	if was, ok := w.last[now.Shard]; ok && was.Token == now.Token && was.Member.ID == now.Member.ID && (now.Member.Addr == "" || was.Member.Addr == now.Member.Addr) {
 		return true
 	}
-	w.told[now.Shard], w.highest[now.Shard] = now, max(now.Token, w.highest[now.Shard])
+	w.last[now.Shard], w.highestToken[now.Shard] = now, max(now.Token, w.highestToken[now.Shard])
 	return w.yield(now, nil)
 }
 
 // wait yields the answers of other nodes until it is time to check all shards again. It reports
 // whether to continue.
-func (w *ownersWatch) wait(ctx context.Context, moved <-chan struct{}, look <-chan time.Time) bool {
+func (w *ownersWatch) wait(ctx context.Context, moved <-chan struct{}, poll <-chan time.Time) bool {
 	for {
 		select {
 		case now := <-w.answers:
-			delete(w.asked, now.Shard)
+			delete(w.pending, now.Shard)
 			// Drop the answer if the local log now knows better, or if the lookup was canceled and
 			// so proves nothing.
-			if _, ok := w.groups[now.Shard].heard(w.highest[now.Shard]); ok || ctx.Err() != nil {
+			if _, ok := w.ownerFromLog(w.shards[now.Shard], w.highestToken[now.Shard]); ok || ctx.Err() != nil {
 				continue
 			}
-			if !w.tell(now) {
+			if !w.emit(now) {
 				return false
 			}
 		case <-moved:
 			return true
-		case <-look:
+		case <-poll:
 			return true
 		case <-ctx.Done():
 			w.yield(ShardOwner{}, fmt.Errorf("watch owners: %w", context.Cause(ctx)))
@@ -142,38 +131,38 @@ func (w *ownersWatch) wait(ctx context.Context, moved <-chan struct{}, look <-ch
 	}
 }
 
-// ask looks up the shard's owner in the background, so that other shards are not delayed.
-func (w *ownersWatch) ask(ctx context.Context, g *group) {
-	if w.asked[int(g.id)] {
+// lookUp looks up the shard's owner in the background, so that other shards are not delayed.
+func (w *ownersWatch) lookUp(ctx context.Context, g *shardParts) {
+	if w.pending[int(g.local.ID)] {
 		return
 	}
-	w.asked[int(g.id)] = true
-	w.asks.Go(func() { // Stops within a second or when ctx ends.
+	w.pending[int(g.local.ID)] = true
+	w.lookups.Go(func() { // Stops within a second or when ctx ends.
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		s := ShardOwner{Shard: int(g.id)}
-		if node, t, err := g.owner(ctx); err == nil {
-			s.Member, s.Token = g.n.memberOf(node), t
+		s := ShardOwner{Shard: int(g.local.ID)}
+		if node, t, err := g.router.Owner(ctx); err == nil {
+			s.Member, s.Token = w.n.memberOf(node), t
 		}
 		w.answers <- s
 	})
 }
 
-// heard returns the owner according to the local Raft log. The result ok is false if this node has
-// no voting replica that is in sync, or if the replica has not yet applied the claim with the token
-// least and so knows only earlier owners.
-func (g *group) heard(least Token) (s ShardOwner, ok bool) {
-	l := g.here()
-	if l == nil || !l.votes.Load() || g.deaf() {
+// ownerFromLog returns the owner according to the local Raft log. The result ok is false if this
+// node has no voting replica that is in sync, or if the replica has not yet applied the claim with
+// the token least and so knows only earlier owners.
+func (w *ownersWatch) ownerFromLog(g *shardParts, minToken Token) (s ShardOwner, ok bool) {
+	rep := g.local.Replica()
+	if rep == nil || !rep.IsVoter() || g.local.OutOfSync() {
 		return s, false
 	}
 	var c fsm.Claim
-	if m := l.machine.Load(); m != nil {
+	if m := rep.Machine(); m != nil {
 		c = m.LastClaim()
 	}
-	s.Shard = int(g.id)
+	s.Shard = int(g.local.ID)
 	if c.Token != 0 && !c.Released {
-		s.Member, s.Token = g.n.memberOf(c.Node), c.Token
+		s.Member, s.Token = w.n.memberOf(c.Node), c.Token
 	}
-	return s, c.Token >= least
+	return s, c.Token >= minToken
 }

@@ -3,22 +3,25 @@ package node
 import (
 	"context"
 	"errors"
+
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/syncx"
 )
 
-// known is what the consumer of a watch knows about a record.
-type known struct {
-	mod   Revision // revision of the record's last change
-	round int      // the last listing that contained the record or preceded its change
+// knownRecord is what the consumer of a watch knows about a record.
+type knownRecord struct {
+	mod     Revision // revision of the record's last change
+	listing int      // the last listing that contained the record or preceded its change
 }
 
-// note records an event that the consumer has seen, if relisting is enabled.
-func (w *watch) note(e Event) {
+// remember records an event that the consumer has seen, if relisting is enabled.
+func (w *watch) remember(e Event) {
 	switch {
-	case w.told == nil:
+	case w.knownRecords == nil:
 	case e.Type == EventDelete:
-		delete(w.told, e.Record.Key)
+		delete(w.knownRecords, e.Record.Key)
 	default:
-		w.told[e.Record.Key] = known{e.Record.Mod, w.round}
+		w.knownRecords[e.Record.Key] = knownRecord{e.Record.Mod, w.listings}
 	}
 }
 
@@ -29,7 +32,7 @@ func (w *watch) list(ctx context.Context) (more bool, err error) {
 	for {
 		more, err = w.listOnce(ctx)
 		// The cause of ctx may be another watch's ErrCompacted.
-		if w.told == nil || ctx.Err() != nil || !errors.Is(err, ErrCompacted) {
+		if w.knownRecords == nil || ctx.Err() != nil || !errors.Is(err, ErrCompacted) {
 			return more, err
 		}
 	}
@@ -42,38 +45,38 @@ func (w *watch) listOnce(ctx context.Context) (more bool, err error) {
 	if w.o.exact {
 		o.To = w.prefix + "\x00" // the smallest key after this one
 	}
-	within := w.s.n.ampleTime()
+	timeout := w.s.n.rt.MaxAttemptTimeout()
 	// A user is waiting to learn whether the watch starts. The node's own watches would only retry.
-	if !w.begun && !w.s.system {
-		within = w.s.n.c.RequestTimeout
+	if !w.started && !w.s.system {
+		timeout = w.s.n.cfg.RequestTimeout
 	}
 	var l *Listing
-	if err := w.patiently(ctx, func() (err error) { l, err = fresh.list(ctx, w.prefix, o, within); return err }); err != nil {
+	if err := w.retryUntilOwner(ctx, func() (err error) { l, err = fresh.list(ctx, w.prefix, o, timeout); return err }); err != nil {
 		return false, err
 	}
-	w.begun, l.within = true, w.s.n.ampleTime()
-	w.round++
+	w.started, l.pageTimeout = true, w.s.n.rt.MaxAttemptTimeout()
+	w.listings++
 	page := l.first
 	l.first = nil // Do not retain the page; the consumer may be slow.
 	for {
 		for _, r := range page.GetRecords() {
-			if !w.tellListed(l.Revision, recordOf(r)) {
+			if !w.emitListed(l.Revision, recordOf(r)) {
 				return false, nil
 			}
 		}
-		q := l.following(page)
+		q := l.nextPageRequest(page)
 		if q == nil {
 			break
 		}
-		if err := w.patiently(ctx, func() (err error) { page, err = l.page(q, 0); return err }); err != nil {
+		if err := w.retryUntilOwner(ctx, func() (err error) { page, err = l.fetchPage(q, 0); return err }); err != nil {
 			return false, err
 		}
 	}
-	for key, k := range w.told {
-		if k.round == w.round {
+	for key, k := range w.knownRecords {
+		if k.listing == w.listings {
 			continue
 		}
-		delete(w.told, key)
+		delete(w.knownRecords, key)
 		if !w.yield(Event{Type: EventDelete, Revision: l.Revision, Record: Record{Key: key}, More: true, Listed: true}, nil) {
 			return false, nil
 		}
@@ -82,12 +85,12 @@ func (w *watch) listOnce(ctx context.Context) (more bool, err error) {
 	return w.yield(Event{Type: EventSynced, Revision: l.Revision}, nil), nil
 }
 
-// tellListed yields a record of a listing, unless the consumer already knows it. It reports whether
+// emitListed yields a record of a listing, unless the consumer already knows it. It reports whether
 // to continue.
-func (w *watch) tellListed(at Revision, r Record) bool {
-	if w.told != nil {
-		k, ok := w.told[r.Key]
-		w.told[r.Key] = known{r.Mod, w.round}
+func (w *watch) emitListed(at Revision, r Record) bool {
+	if w.knownRecords != nil {
+		k, ok := w.knownRecords[r.Key]
+		w.knownRecords[r.Key] = knownRecord{r.Mod, w.listings}
 		if ok && k.mod == r.Mod {
 			return true
 		}
@@ -95,17 +98,17 @@ func (w *watch) tellListed(at Revision, r Record) bool {
 	return w.yield(Event{Type: EventPut, Revision: at, Record: r, More: true, Listed: true}, nil)
 }
 
-// patiently runs an operation that needs the shard's owner, retrying until there is one. Before the
-// watch has started, it tries only once.
-func (w *watch) patiently(ctx context.Context, do func() error) error {
+// retryUntilOwner runs an operation that needs the shard's owner, retrying until there is one.
+// Before the watch has started, it tries only once.
+func (w *watch) retryUntilOwner(ctx context.Context, do func() error) error {
 	for {
 		err := do()
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		if !w.begun || !errors.Is(err, ErrNoQuorum) {
+		if !w.started || !errors.Is(err, ErrNoQuorum) {
 			return err
 		}
-		sleep(ctx, lastPause)
+		syncx.Sleep(ctx, base.MaxPause)
 	}
 }

@@ -9,56 +9,61 @@ import (
 	"github.com/google/uuid"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/oarlock/oarlock/node/internal/planner"
 	"github.com/oarlock/oarlock/node/internal/raft"
+	"github.com/oarlock/oarlock/node/internal/reconcile"
+	"github.com/oarlock/oarlock/node/internal/shard"
+	"github.com/oarlock/oarlock/node/internal/topology"
 	"github.com/oarlock/oarlock/node/internal/wire"
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 
-// A new replica that has begun is not deleted when its node has forgotten the layout that says so, in a crash, and the shard's owner has neither heard of that nor added it: it
-// could never run again.
-func TestGroup_Leave_WantedAfterAll(t *testing.T) {
+// A new replica is not deleted while the shard map lists it, even if neither its node nor the owner
+// knows that layout. A deleted replica could never run again.
+func TestReconciler_RemoveReplica_WantedAfterAll(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := newMachine(t, memnet.New(memnet.Options{})).open(t, memAddr(0), func(c *Config) { c.Bootstrap = 1 })
 		awaitReady(t, n)
 		time.Sleep(time.Second) // the owner has seen that all is as it was laid out, and looks again in a minute, or when it hears of another layout
-		g := n.group(1)
-		set := g.set.Load().ReplicaSet
-		next, err := proto.Marshal(nextSet(set, []string{n.ID(), uuid.NewString()}, &wire.Identity{LaidOut: set.GetGeneration()}))
+		g := n.shardParts(1)
+		set := g.local.Layout()
+		next, err := proto.Marshal(planner.NextLayout(set, []string{n.ID(), uuid.NewString()}, &wire.Identity{LaidOut: set.GetGeneration()}))
 		if err != nil {
 			t.Fatal(err)
 		}
 		last := proto.Clone(set).(*wire.ReplicaSet)
 		last.Generation = 1 << 20
-		g.adopt(last) // from now on it takes what it hears for old
-		if _, err := n.system().Put(t.Context(), layoutKey(1), next, nil); err != nil {
+		cl := n.cluster.Load()
+		cl.Learn(g.local.Shard, last) // from now on it takes what it hears for old
+		time.Sleep(time.Second)       // the owner is idle again
+		if _, err := n.systemShard().Put(t.Context(), topology.LayoutKey(1), next, nil); err != nil {
 			t.Fatal(err)
 		}
-		if err := g.leave(t.Context(), newLocal(g, raft.FirstJoined)); !errors.Is(err, errWanted) {
-			t.Errorf("delete a replica that is laid out: got %v, want %v", err, errWanted)
+		if err := cl.reconciler.RemoveReplica(t.Context(), g.local, &shard.Replica{ID: raft.FirstJoined}); !errors.Is(err, reconcile.ErrStillInLayout) {
+			t.Errorf("delete a replica that is laid out: got %v, want %v", err, reconcile.ErrStillInLayout)
 		}
 	})
 }
 
-// A replica that was deleted and is to run again cannot, and keeps the node from nothing else.
-func TestNode_Resume_DeletedReplica(t *testing.T) {
+// A deleted replica cannot be started again, and the rest of the node keeps working.
+func TestReconciler_Resume_DeletedReplica(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m := newMachine(t, memnet.New(memnet.Options{}))
 		n := m.open(t, memAddr(0), func(c *Config) { c.Bootstrap = 1 })
 		awaitReady(t, n)
-		g := n.group(1)
-		l := g.here()
-		g.replica.Store(nil)
-		close(l.removed)
-		if err := n.disk.host.Stop(g.id); err != nil {
+		g := n.shardParts(1)
+		rep := g.local.Replica()
+		reconciler := n.cluster.Load().reconciler
+		if err := g.local.StopReplica(rep); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(2 * time.Second) // its ownership has ended
-		if err := n.erase(t.Context(), g.id, l.replica, l.machine.Load()); err != nil {
+		if err := reconciler.EraseReplica(t.Context(), g.local, rep); err != nil {
 			t.Fatal(err)
 		}
-		if err := g.join(l.replica); !errors.Is(err, raft.ErrErased) {
+		if err := reconciler.AddReplica(g.local, rep.ID); !errors.Is(err, raft.ErrErased) {
 			t.Errorf("start a replica that was deleted: got %v, want %v", err, raft.ErrErased)
 		}
 		mustClose(t, n)

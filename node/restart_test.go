@@ -12,6 +12,7 @@ import (
 	raftvfs "github.com/lni/vfs"
 
 	"github.com/oarlock/oarlock/fsm"
+	"github.com/oarlock/oarlock/node/internal/datadir"
 	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/node/internal/raftlog"
 	"github.com/oarlock/oarlock/node/internal/storage"
@@ -22,7 +23,7 @@ import (
 func behind(t *testing.T, disk *vfs.MemFS, shard, replica uint64) uint64 {
 	t.Helper()
 	guard := storage.NewGuard(hclog.NewNullLogger(), nil)
-	db, err := pebble.Open("/data/"+stateDir, &pebble.Options{FS: disk.CrashClone(vfs.CrashCloneCfg{}), Logger: guard})
+	db, err := pebble.Open("/data/"+datadir.StateDir, &pebble.Options{FS: disk.CrashClone(vfs.CrashCloneCfg{}), Logger: guard})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -57,13 +58,15 @@ func (m *machine) crashed(t *testing.T) *machine {
 	return &machine{net: m.net, fs: m.fs.(*vfs.MemFS).CrashClone(vfs.CrashCloneCfg{}), raft: files}
 }
 
-// isAhead says whether the state of n's replica of shard 1 is ahead of its saved commit index on the disk of m.
+// isAhead says whether the state of n's replica of shard 1 is ahead of its saved commit index on
+// the disk of m.
 func isAhead(t *testing.T, m *machine, n *Node) bool {
 	t.Helper()
-	return behind(t, m.fs.(*vfs.MemFS), 1, n.cluster.Load().groups[1].here().replica) > 0
+	return behind(t, m.fs.(*vfs.MemFS), 1, n.shardParts(1).local.Replica().ID) > 0
 }
 
-// putUntilAhead puts until a crash would leave the node's state ahead of its commit index, and says how often. Once may not do: a snapshot of the last entry covers it.
+// putUntilAhead writes until a crash would leave the state ahead of the commit index, and returns
+// the number of writes. One write may not suffice, because a snapshot can cover it.
 func putUntilAhead(t *testing.T, m *machine, n *Node) (puts int64) {
 	t.Helper()
 	for puts < 5 {
@@ -71,8 +74,8 @@ func putUntilAhead(t *testing.T, m *machine, n *Node) (puts int64) {
 			t.Fatal(err)
 		}
 		puts++
-		time.Sleep(time.Second)                                     // it is applied everywhere
-		if err := n.disk.db.LogData(nil, pebble.Sync); err != nil { // as any other shard's entries would
+		time.Sleep(time.Second)                                      // it is applied everywhere
+		if err := n.store.DB.LogData(nil, pebble.Sync); err != nil { // as any other shard's entries would
 			t.Fatal(err)
 		}
 		if isAhead(t, m.crashed(t), n) {
@@ -82,8 +85,8 @@ func putUntilAhead(t *testing.T, m *machine, n *Node) (puts int64) {
 	return puts
 }
 
-// A crash may leave the state ahead of the saved commit index, since entries are applied before it is saved that they are committed. The
-// node then has all that was acknowledged, applies nothing twice and goes on, with and without snapshots in between.
+// A crash can leave the state ahead of the saved commit index. The node then keeps all acknowledged
+// writes and applies nothing twice, with or without snapshots.
 func TestRestart_StateAheadOfCommitIndex(t *testing.T) {
 	const rounds = 6 // each node twice
 	for _, every := range []uint64{0, 5} {

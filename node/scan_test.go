@@ -11,12 +11,15 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/oarlock/oarlock/fsm"
+	"github.com/oarlock/oarlock/node/internal/datadir"
+	"github.com/oarlock/oarlock/node/internal/disk"
 	"github.com/oarlock/oarlock/node/internal/raftlog"
 	"github.com/oarlock/oarlock/node/internal/storage"
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 
-// logKey is the key of a record of replica 1 of shard 1 in the Raft log, and with an index that of an entry.
+// logKey is the key of a record of replica 1 of shard 1 in the Raft log, and with an index that of
+// an entry.
 func logKey(kind byte, index ...uint64) []byte {
 	k := binary.BigEndian.AppendUint64([]byte{raftlog.KeyPrefix}, 1)
 	k = append(binary.BigEndian.AppendUint64(k, 1), kind)
@@ -26,7 +29,7 @@ func logKey(kind byte, index ...uint64) []byte {
 	return k
 }
 
-// Nothing is wrong with the database of a sound node, and each damage that is done to it is found.
+// Scan accepts the database of a healthy node and finds each kind of damage.
 func TestScan(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMachine(t, memnet.New(memnet.Options{}))
@@ -55,14 +58,14 @@ func TestScan(t *testing.T) {
 			"entry 3: ":                     func(db *pebble.DB) error { return db.Set(logKey('e', 3), []byte{0xff}, nil) },
 			"key 6678 is of no known kind":  func(db *pebble.DB) error { return db.Set([]byte{fsm.KeyPrefix, 'x'}, nil, nil) },
 		} {
-			db, err := pebble.Open("/data/"+stateDir, &pebble.Options{FS: m.fs.(*vfs.MemFS).CrashClone(vfs.CrashCloneCfg{}), Logger: storage.NewGuard(hclog.NewNullLogger(), nil)})
+			db, err := pebble.Open("/data/"+datadir.StateDir, &pebble.Options{FS: m.fs.(*vfs.MemFS).CrashClone(vfs.CrashCloneCfg{}), Logger: storage.NewGuard(hclog.NewNullLogger(), nil)})
 			if err != nil {
 				t.Fatal(err)
 			}
 			if err := damage(db); err != nil {
 				t.Fatal(err)
 			}
-			if err := scan(db); err == nil || !strings.Contains(err.Error(), what) {
+			if err := disk.Scan(db); err == nil || !strings.Contains(err.Error(), what) {
 				t.Errorf("got %v, want %q", err, what)
 			}
 			if err := db.Close(); err != nil {

@@ -9,7 +9,7 @@ import (
 )
 
 // A new node whose seeds lead to two clusters joins neither, though one of them answers sooner.
-func TestFounding_SeedsOfTwoClusters(t *testing.T) {
+func TestBootstrap_SeedsOfTwoClusters(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Options{Delay: time.Millisecond})
@@ -24,8 +24,8 @@ func TestFounding_SeedsOfTwoClusters(t *testing.T) {
 	})
 }
 
-// Two clusters whose gossip has met take in new nodes all the same: each joins the one to which its seeds lead.
-func TestFounding_BesideAnotherCluster(t *testing.T) {
+// When the gossip of two clusters has met, a new node joins the cluster of its seeds.
+func TestBootstrap_BesideAnotherCluster(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Options{Delay: time.Millisecond})

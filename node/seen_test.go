@@ -9,21 +9,22 @@ import (
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 
-// Who has heard of a change from a watch, and then reads, is not answered from before it, though the owner may apply it a moment after others.
+// A read sees every change that a watch on the same node has reported, even if the owner applies
+// the change later than other replicas.
 func TestAsk_SeesWhatAWatchTold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newMachine(t, memnet.New(memnet.Options{})).open(t, memAddr(0), func(c *Config) { c.Bootstrap = 1 })
 		awaitReady(t, n)
-		s, g := n.ShardAt(1), n.group(1)
+		s, g := n.ShardAt(1), n.shardParts(1)
 		was, err := s.Put(t.Context(), "k", []byte("old"), nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		g.saw(was + 1) // as a watch would that reads from a faster replica
+		g.router.Saw(was + 1) // as a watch would that reads from a faster replica
 		answers := make(chan string, 2)
 		for _, read := range []func() (string, error){
 			func() (string, error) {
-				reply, _, err := g.ask(t.Context(), "get", &wire.OwnerRequest{Ask: &wire.OwnerRequest_Read{Read: &wire.Read{Key: []byte("k")}}})
+				reply, _, err := g.router.Ask(t.Context(), "get", &wire.OwnerRequest{Ask: &wire.OwnerRequest_Read{Read: &wire.Read{Key: []byte("k")}}})
 				return string(reply.GetRead().GetRecord().GetValue()), err
 			},
 			func() (string, error) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
+	"github.com/oarlock/oarlock/node/internal/session"
 )
 
 // maxPermits is the largest number of permits of a semaphore.
@@ -31,13 +32,13 @@ func (s *Shard) Semaphore(ctx context.Context, name string, permits int, o *Lock
 	if err := checkPermits(permits); err != nil {
 		return nil, fmt.Errorf("semaphore %q: %w", name, err)
 	}
-	r := &request{what: "semaphore", name: name, op: &fsmpb.Lock{Mode: fsmpb.Lock_PERMIT, Permits: uint32(permits)}}
+	r := &session.Request{What: "semaphore", Name: name, Op: &fsmpb.Lock{Mode: fsmpb.Lock_PERMIT, Permits: uint32(permits)}}
 	o.apply(r)
 	g, _, err := s.acquire(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	return &Permit{g}, nil
+	return &Permit{(*grant)(g)}, nil
 }
 
 func checkPermits(n int) error {
@@ -74,8 +75,8 @@ func (s *Shard) SetPermits(ctx context.Context, name string, permits int) error 
 
 // Release releases the permit. It behaves like [Lock.Unlock].
 func (p *Permit) Release(ctx context.Context) error {
-	if err := p.unlock(ctx); err != nil {
-		return fmt.Errorf("release permit of %q: %w", p.title(), err)
+	if err := p.inner().Unlock(ctx); err != nil {
+		return fmt.Errorf("release permit of %q: %w", p.inner().Name(), err)
 	}
 	return nil
 }

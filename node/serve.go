@@ -4,55 +4,53 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/peer"
 	"github.com/oarlock/oarlock/node/internal/wire"
 	"github.com/oarlock/oarlock/transport/rpc"
 )
 
 // serve dispatches a request from another node. An error means that the request was not executed.
 func (n *Node) serve(ctx context.Context, r rpc.Request) ([]byte, error) {
-	if !n.life.calls.enter() {
+	if !n.rt.Calls.Enter() {
 		return nil, &rpc.RemoteError{Code: wire.CodeClosing, Text: "the node is closing"}
 	}
-	defer n.life.calls.leave()
-	n.stats.requestsServed.Add(1)
+	defer n.rt.Calls.Leave()
+	n.rt.Stats.RequestsServed.Add(1)
 	switch r.Method {
 	case wire.MethodOwner:
-		return onShard(n, r, func(g *group, q *wire.OwnerRequest) wire.Message {
+		return handleForShard(n, r, func(g *shardParts, q *wire.OwnerRequest) wire.Message {
 			if q.GetAsk() == nil {
 				return nil
 			}
-			return g.askHere(ctx, q)
+			return g.router.Handle(ctx, q)
 		})
 	case wire.MethodBatch:
-		return onShard(n, r, func(g *group, q *wire.BatchRequest) wire.Message { return g.batchHere(ctx, q.GetOps()) })
+		return handleForShard(n, r, func(g *shardParts, q *wire.BatchRequest) wire.Message { return g.router.HandleBatch(ctx, q.GetOps()) })
 	case wire.MethodFollow:
-		return onShard(n, r, func(g *group, q *wire.FollowRequest) wire.Message { return g.followHere(ctx, q.GetReplica()) })
+		return handleForShard(n, r, func(g *shardParts, q *wire.FollowRequest) wire.Message { return g.local.Follow(ctx, q.GetReplica()) })
 	case wire.MethodChanges:
-		return onShard(n, r, func(g *group, q *wire.ChangesRequest) wire.Message { return g.changesFor(ctx, q) })
+		return handleForShard(n, r, func(g *shardParts, q *wire.ChangesRequest) wire.Message { return g.feed.Handle(ctx, q) })
 	case wire.MethodRenew:
 		return handle(n, r, func(q *wire.RenewRequest) (wire.Message, error) {
-			if _, err := n.served(q.GetHeader(), 0); err != nil {
+			if _, err := n.shardForRequest(q.GetHeader(), 0); err != nil {
 				return nil, err
 			}
-			return n.renewHere(ctx, q), nil
+			return n.cluster.Load().routers.HandleRenew(ctx, q), nil
 		})
 	case wire.MethodPlan:
 		return handle(n, r, func(q *wire.PlanRequest) (wire.Message, error) {
-			return n.founding.answer(q, len(n.founding.founded()) > 0)
+			return n.bootstrap.Answer(q)
 		})
 	case wire.MethodCluster:
 		return handle(n, r, func(q *wire.ClusterRequest) (wire.Message, error) {
-			if err := n.settle(q); err != nil {
+			if err := n.peers.ResolveDuplicate(q); err != nil {
 				return nil, err
 			}
-			return n.founding.describe(q), nil
+			return n.bootstrap.Describe(), nil
 		})
 	}
-	return nil, invalidRequest(r.Method)
-}
-
-func invalidRequest(method uint16) error {
-	return &rpc.RemoteError{Code: wire.CodeInvalid, Text: fmt.Sprintf("method %d: cannot read the request", method)}
+	return nil, peer.InvalidRequest(r.Method)
 }
 
 // message is a pointer to a generated request message.
@@ -66,10 +64,10 @@ type message[T any] interface {
 func handle[T any, M message[T]](n *Node, r rpc.Request, f func(M) (wire.Message, error)) ([]byte, error) {
 	q := M(new(T))
 	if err := q.UnmarshalVT(r.Body); err != nil {
-		n.aside().Warn("request cannot be read", "peer", r.From, "method", r.Method, "err", err)
-		return nil, invalidRequest(r.Method)
+		n.rt.Log.Warn("request cannot be read", "peer", r.From, "method", r.Method, "err", err)
+		return nil, peer.InvalidRequest(r.Method)
 	}
-	if err := n.admit(r.Method, q.GetHeader()); err != nil {
+	if err := n.peers.Admit(r.Method, q.GetHeader()); err != nil {
 		return nil, err
 	}
 	reply, err := f(q)
@@ -85,35 +83,35 @@ type shardMessage[T any] interface {
 	GetShard() uint32
 }
 
-// onShard handles a request that is addressed to one shard. If f returns nil, the request is
+// handleForShard handles a request that is addressed to one shard. If f returns nil, the request is
 // rejected as invalid.
-func onShard[T any, M shardMessage[T]](n *Node, r rpc.Request, f func(*group, M) wire.Message) ([]byte, error) {
+func handleForShard[T any, M shardMessage[T]](n *Node, r rpc.Request, f func(*shardParts, M) wire.Message) ([]byte, error) {
 	return handle(n, r, func(q M) (wire.Message, error) {
-		g, err := n.served(q.GetHeader(), q.GetShard())
+		g, err := n.shardForRequest(q.GetHeader(), q.GetShard())
 		if err != nil {
 			return nil, err
 		}
 		reply := f(g, q)
 		if reply == nil {
-			return nil, invalidRequest(r.Method)
+			return nil, peer.InvalidRequest(r.Method)
 		}
 		return reply, nil
 	})
 }
 
-// served returns the shard that a request is addressed to. It rejects a caller from another cluster
-// or with a format version that this node does not support.
-func (n *Node) served(h *wire.Header, shard uint32) (*group, error) {
+// shardForRequest returns the shard that a request is addressed to. It rejects a caller from
+// another cluster or with a format version that this node does not support.
+func (n *Node) shardForRequest(h *wire.Header, shard uint32) (*shardParts, error) {
 	cl := n.cluster.Load()
 	switch {
 	case cl == nil:
-		return nil, &rpc.RemoteError{Code: wire.CodeClosing, Text: "the node belongs to no cluster yet"}
-	case h.GetCluster() != cl.plan.GetCluster():
-		return nil, &rpc.RemoteError{Code: wire.CodeForeign, Text: fmt.Sprintf("caller is of cluster %q, this node of %q", h.GetCluster(), cl.plan.GetCluster())}
-	case h.GetVersion() < minFormat || h.GetVersion() > n.maxFormat():
-		return nil, &rpc.RemoteError{Code: wire.CodeVersion, Text: fmt.Sprintf("caller speaks version %d, this node %d to %d", h.GetVersion(), minFormat, n.maxFormat())}
+		return nil, &rpc.RemoteError{Code: wire.CodeClosing, Text: "the node does not belong to a cluster yet"}
+	case h.GetCluster() != cl.Plan.GetCluster():
+		return nil, &rpc.RemoteError{Code: wire.CodeForeign, Text: fmt.Sprintf("caller belongs to cluster %q, this node to %q", h.GetCluster(), cl.Plan.GetCluster())}
+	case h.GetVersion() < base.MinFormat || h.GetVersion() > n.rt.MaxFormat():
+		return nil, &rpc.RemoteError{Code: wire.CodeVersion, Text: fmt.Sprintf("caller uses format version %d, this node supports %d to %d", h.GetVersion(), base.MinFormat, n.rt.MaxFormat())}
 	}
-	g := n.group(int(shard))
+	g := n.shardParts(int(shard))
 	if g == nil {
 		return nil, &rpc.RemoteError{Code: wire.CodeInvalid, Text: fmt.Sprintf("there is no shard %d", shard)}
 	}

@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"sync"
-	"time"
 
 	"github.com/oarlock/oarlock/membership"
+	"github.com/oarlock/oarlock/node/internal/session"
 )
 
 // Shutdown stops the node gracefully. It hands over all of its shards concurrently, ends its
@@ -34,14 +34,14 @@ import (
 // on other nodes before the next node stops.
 func (n *Node) Shutdown(ctx context.Context) error {
 	var err error
-	if n.c.Ephemeral && n.cluster.Load() != nil {
-		err = n.drainFirst(ctx)
+	if n.cfg.Ephemeral && n.cluster.Load() != nil {
+		err = n.drainBeforeShutdown(ctx)
 	}
-	if !n.life.calls.enter() {
+	if !n.rt.Calls.Enter() {
 		return errors.Join(err, n.Close())
 	}
 	err = errors.Join(err, n.retire(ctx))
-	n.life.calls.leave()
+	n.rt.Calls.Leave()
 	if cause := context.Cause(ctx); cause != nil && !errors.Is(err, cause) {
 		err = errors.Join(err, cause)
 	}
@@ -51,19 +51,22 @@ func (n *Node) Shutdown(ctx context.Context) error {
 // retire gives up everything that this node has in the cluster except its replicas, and announces
 // that it is leaving. Callbacks get Config.DrainTimeout to return.
 func (n *Node) retire(ctx context.Context) error {
-	ctx, end := n.watching(ctx) // Close cuts this short.
+	ctx, end := n.rt.Bind(ctx) // Close cuts this short.
 	defer end()
-	if err := n.net.gossip.Update(func(r *membership.Record) { r.Leaves = true }); err != nil {
-		n.aside().Debug("cannot tell the others that this node leaves", "err", err)
+	if err := n.peers.Gossip.Update(func(r *membership.Record) { r.Leaves = true }); err != nil {
+		n.rt.Log.Debug("cannot announce that this node is leaving", "err", err)
 	}
-	n.leading.close()
+	n.callbacks.Close()
 	var drained sync.WaitGroup
 	// Stops within the drain timeout or when ctx ends.
-	drained.Go(func() { n.leading.drain(ctx, n.c.DrainTimeout) })
-	err := n.handOverAll(ctx)
+	drained.Go(func() { n.callbacks.Drain(ctx, n.cfg.DrainTimeout) })
+	var err error
+	if cl := n.cluster.Load(); cl != nil {
+		err = cl.shards.HandOverAll(ctx, cl.balancer.Successor)
+	}
 	drained.Wait()
 	n.endSessions(ctx)
-	n.leave(ctx)
+	n.leaveGossip(ctx)
 	return err
 }
 
@@ -74,86 +77,13 @@ func (n *Node) endSessions(ctx context.Context) {
 	if cl == nil {
 		return
 	}
-	n.life.retired.Store(true)
-	p := n.newParting(ctx)
+	n.rt.Retired.Store(true)
+	p := session.NewShutdownDeadline(ctx, n.rt)
 	var wg sync.WaitGroup
-	for _, g := range cl.groups {
+	for _, g := range cl.parts {
 		// Stops when the sessions have ended in the log, at the shutdown deadline, or when ctx
 		// ends.
-		wg.Go(func() { g.endSessions(ctx, p) })
+		wg.Go(func() { g.sessions.Shutdown(ctx, p) })
 	}
 	wg.Wait()
-}
-
-func (g *group) endSessions(ctx context.Context, p parting) {
-	n := g.n
-	ctx, cancel := context.WithCancelCause(ctx)
-	var ends, watch sync.WaitGroup
-	watch.Go(func() { // Stops at the shutdown deadline or when ctx ends.
-		for p.waitsFor(g) && sleep(ctx, lastPause) {
-		}
-		cancel(context.DeadlineExceeded)
-	})
-	var warn sync.Once // There may be thousands of sessions.
-	for _, x := range g.sessions.live() {
-		if n.leading.busy(x) {
-			n.logAside(func() { n.log.Warn("callback still runs: its session runs out", "shard", g.id) })
-			continue
-		}
-		ends.Go(func() { // Stops when the session has ended in the log or ctx ends.
-			if err := x.abandon(ctx); err != nil {
-				warn.Do(func() {
-					n.aside().Warn("shard did not answer: this node's sessions run out", "shard", g.id, "err", err)
-				})
-			}
-		})
-	}
-	ends.Wait()
-	if left := g.awaitReturns(ctx); left > 0 { // Also wait for releases that were started just before.
-		n.aside().Warn("releases were not answered: their sessions run out", "shard", g.id, "count", left)
-	}
-	cancel(nil)
-	watch.Wait()
-}
-
-// awaitReturns waits until no background release is in progress or ctx ends. It returns the number
-// still in progress.
-func (g *group) awaitReturns(ctx context.Context) int64 {
-	for g.returns.Load() > 0 && sleep(ctx, firstPause) {
-	}
-	return g.returns.Load()
-}
-
-// parting bounds how long a leaving node waits for shards to record its releases. There are two
-// deadlines. An election or a few lost packets can outlast the earlier one. But when all nodes shut
-// down, the last ones would wait for the later one in vain.
-type parting struct{ least, most time.Time }
-
-func (n *Node) newParting(ctx context.Context) parting {
-	now, most := time.Now(), n.ampleTime()
-	if end, ok := ctx.Deadline(); ok {
-		most = min(most, end.Sub(now)/2) // Leave time to announce that the node is leaving.
-	}
-	return parting{least: now.Add(2 * n.c.ElectionTimeout), most: now.Add(most)}
-}
-
-// waitsFor reports whether it is still worth waiting for the shard.
-func (p parting) waitsFor(g *group) bool {
-	now := time.Now()
-	return now.Before(p.least) || now.Before(p.most) && g.mayAnswer()
-}
-
-// mayAnswer reports whether, according to gossip, a majority of the shard's replicas is alive and
-// one of them is staying and can own it. Leaving nodes vote until they are closed. Suspect nodes
-// count as alive, because whatever delays an answer also makes nodes suspect.
-func (g *group) mayAnswer() bool {
-	alive, stays := 0, false
-	// During a move, this node does not know which of the replicas vote.
-	for _, r := range g.present() {
-		if m, ok := g.n.net.gossip.Member(r.GetNode()); ok && m.State <= membership.Suspect {
-			alive++
-			stays = stays || !m.Leaves
-		}
-	}
-	return stays && alive > len(g.replicas())/2
 }

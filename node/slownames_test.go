@@ -13,9 +13,9 @@ import (
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 
-// The first of two name servers is gone, so that each answer takes more than 5 s. A node that founded its cluster alone, and comes back with an empty disk, finds the cluster all the
-// same, and founds no other.
-func TestFounding_AloneWithSlowNames(t *testing.T) {
+// A node with Bootstrap 1 and an empty disk rejoins its cluster even if each DNS lookup takes more
+// than 5 s.
+func TestBootstrap_AloneWithSlowNames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := memnet.New(memnet.Options{Delay: time.Millisecond})
 		var slow atomic.Bool

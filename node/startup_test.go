@@ -8,20 +8,19 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
-	"github.com/oarlock/oarlock/node/internal/env"
+	"github.com/oarlock/oarlock/node/internal/datadir"
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 
-// A name to be reached at that does not resolve is warned of: it may come to, but until then nobody
-// finds the node.
+// An advertised name that does not resolve causes a warning, because peers cannot find the node
+// until it resolves.
 //
 // See https://github.com/rqlite/rqlite/issues/710.
 func TestOpen_WarnsOfUnresolvableAddress(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		var log memo
+		var log logBuffer
 		m := newMachine(t, memnet.New(memnet.Options{}))
 		n := m.open(t, "app.invalid:7400", func(c *Config) { c.Bootstrap, c.Insecure, c.Logger = 1, true, log.logger() })
 		awaitReady(t, n)
@@ -34,67 +33,15 @@ func TestOpen_WarnsOfUnresolvableAddress(t *testing.T) {
 // sizeOf is the size of the node's record in the directory.
 func sizeOf(t *testing.T, fs vfs.FS) int64 {
 	t.Helper()
-	i, err := fs.Stat(path.Join("/data", identityFile))
+	i, err := fs.Stat(path.Join("/data", datadir.IdentityFile))
 	if err != nil {
 		t.Fatal(err)
 	}
 	return i.Size()
 }
 
-// Power is lost in a start, each time one write or sync later until it gets through, and so on for
-// at least 50 crashes and ten starts. Each time the directory opens again as the same node with a
-// higher number, its record does not grow, and a whole start removes what the others left.
-//
-// See https://github.com/grafana/mimir/issues/3801.
-func TestOpen_SurvivesRepeatedCrashes(t *testing.T) {
-	rng := rand.New(rand.NewPCG(11, 7))
-	disk := vfs.NewCrashableMem()
-	n := founder(t, disk)
-	n.founding.adopt(planFor(n))
-	disk = disk.CrashClone(vfs.CrashCloneCfg{})
-	was, size := n.me, sizeOf(t, disk)
-	for crash, writes := 0, 0; crash < 50 || was.Incarnation < 10 || writes > 0; crash++ {
-		left := writes // how many a start needs depends on what the crashes before it left
-		if writes++; writes > 200 {
-			t.Fatalf("crash %d: no start gets through", crash)
-		}
-		e := &env.Env{Clock: env.NewVirtual(time.Now()), FS: errorfs.Wrap(disk, errorfs.InjectorFunc(func(o errorfs.Op) error {
-			if o.Kind.ReadOrWrite() == errorfs.OpIsRead {
-				return nil
-			}
-			if left--; left < 0 {
-				return errorfs.ErrInjected
-			}
-			return nil
-		}))}
-		began := was.Incarnation
-		if h, err := openHome(e, "/data", 1); err == nil {
-			if h.id.Incarnation <= began {
-				t.Fatalf("crash %d: start %d after %d, want a higher one", crash, h.id.Incarnation, began)
-			}
-			began, writes = h.id.Incarnation, 0 // it may have introduced itself with that
-		}
-		disk = disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: rng.IntN(101), RNG: rng})
-		h := &home{fs: disk, dir: "/data"}
-		if err := h.load(); err != nil {
-			t.Fatalf("crash %d: %v", crash, err)
-		}
-		if h.id.ID != was.Node || h.id.Incarnation < began || !h.id.Founded {
-			t.Fatalf("crash %d: node %s, start %d, founded %v, want %s, at least %d, true", crash, h.id.ID, h.id.Incarnation, h.id.Founded, was.Node, began)
-		}
-		was.Incarnation = h.id.Incarnation
-	}
-	if got := sizeOf(t, disk); got > size+2 { // a digit of the incarnation, which is in it twice
-		t.Errorf("the record has %d bytes, had %d", got, size)
-	}
-	if names, err := disk.List("/data"); err != nil || len(names) != 3 { // node.json, LOCK, and RUNS- of the last start
-		t.Errorf("the directory has %v, %v", names, err)
-	}
-}
-
-// Founders are closed 50 times while they start and agree on a plan. They found one cluster in the
-// end, and the record in the directory, and the one that is gossiped, are no larger than of a node
-// that started once.
+// Nodes that are closed 50 times during bootstrap still create one cluster. Their identity files
+// and gossip records do not grow.
 //
 // See https://github.com/grafana/mimir/issues/3801.
 func TestBootstrap_SurvivesRepeatedCrashes(t *testing.T) {
@@ -128,7 +75,7 @@ func TestBootstrap_SurvivesRepeatedCrashes(t *testing.T) {
 			if got, want := sizeOf(t, machines[i].fs), sizeOf(t, machines[3].fs); got > want+3 { // digits of the incarnation
 				t.Errorf("the record of node %d has %d bytes, that of a new one %d", i, got, want)
 			}
-			if tags := n.net.gossip.Self().Tags; len(tags) > 0 {
+			if tags := n.peers.Gossip.Self().Tags; len(tags) > 0 {
 				t.Errorf("node %d gossips %v", i, tags)
 			}
 			mustClose(t, n)

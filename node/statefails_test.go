@@ -19,6 +19,7 @@ import (
 
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/fsm/fsmpb"
+	"github.com/oarlock/oarlock/node/internal/datadir"
 	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/node/internal/raftlog"
 	"github.com/oarlock/oarlock/node/internal/storage"
@@ -97,7 +98,7 @@ func TestOpen_ManyDamagedStates(t *testing.T) {
 			}
 		}
 		mustClose(t, n)
-		db, err := pebble.Open("/data/"+stateDir, &pebble.Options{FS: m.fs, Logger: storage.NewGuard(hclog.NewNullLogger(), nil)})
+		db, err := pebble.Open("/data/"+datadir.StateDir, &pebble.Options{FS: m.fs, Logger: storage.NewGuard(hclog.NewNullLogger(), nil)})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -116,7 +117,8 @@ func TestOpen_ManyDamagedStates(t *testing.T) {
 	})
 }
 
-// An owner whose state machine has failed, and that has not heard of it yet, answers nothing from the empty state: holders would be told that what they hold is gone.
+// An owner whose state machine has failed answers no query, even before it learns of the failure.
+// Answers from an empty state would tell holders that their grants are gone.
 func TestOwner_StateFailsUnheard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, err := newMachine(t, memnet.New(memnet.Options{})).tryOpen(t, memAddr(0), func(c *Config) { c.Bootstrap = 1 })
@@ -128,19 +130,19 @@ func TestOwner_StateFailsUnheard(t *testing.T) {
 		if _, err := n.ShardAt(1).Put(t.Context(), "k", []byte("planted"), nil); err != nil {
 			t.Fatal(err)
 		}
-		g := n.group(1)
+		g := n.shardParts(1)
 		listen := func() wire.Outcome {
 			q := &wire.OwnerRequest{Ask: &wire.OwnerRequest_Listen{Listen: &wire.Listen{Node: n.ID()}}}
-			return g.askHere(t.Context(), q).GetOutcome()
+			return g.router.Handle(t.Context(), q).GetOutcome()
 		}
 		if got := listen(); got != wire.Outcome_DONE {
 			t.Fatalf("question to the owner: got %v, want an answer", got)
 		}
-		m := g.here().machine.Load()
+		m := g.local.Replica().Machine()
 		if err := m.Flush(); err != nil {
 			t.Fatal(err)
 		}
-		damage(t, n.disk.db, "planted")
+		damage(t, n.store.DB, "planted")
 		entry, err := proto.Marshal(&fsmpb.Entry{Version: m.Version(), Body: &fsmpb.Entry_Batch{Batch: &fsmpb.Batch{
 			Stamp: uint64(m.Claim().Token),
 			Ops:   []*fsmpb.Op{{Kind: &fsmpb.Op_DeletePrefix{DeletePrefix: &fsmpb.DeletePrefix{Prefix: []byte("k")}}}},
@@ -151,7 +153,7 @@ func TestOwner_StateFailsUnheard(t *testing.T) {
 		if _, err := m.Apply([]fsm.Entry{{Index: m.Applied() + 1, Data: entry}}); !errors.Is(err, fsm.ErrFailed) {
 			t.Fatalf("apply to a damaged record: got %v, want %v", err, fsm.ErrFailed)
 		}
-		if g.owned() == nil {
+		if g.local.Owned() == nil {
 			t.Fatal("the ownership has ended: this test shows nothing")
 		}
 		if got := listen(); got != wire.Outcome_NOT_OWNER {
@@ -174,7 +176,7 @@ func TestOpen_DamagedLog(t *testing.T) {
 		n := open()
 		awaitReady(t, n)
 		mustClose(t, n)
-		db, err := pebble.Open("/data/"+stateDir, &pebble.Options{FS: m.fs, Logger: storage.NewGuard(hclog.NewNullLogger(), nil)})
+		db, err := pebble.Open("/data/"+datadir.StateDir, &pebble.Options{FS: m.fs, Logger: storage.NewGuard(hclog.NewNullLogger(), nil)})
 		if err != nil {
 			t.Fatal(err)
 		}

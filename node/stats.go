@@ -1,9 +1,9 @@
 package node
 
 import (
-	"sync/atomic"
 	"time"
 
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/transport"
 )
 
@@ -91,78 +91,50 @@ type SessionStats struct {
 	SessionsExpired uint64 `json:"sessions_expired"`
 }
 
-type counters struct {
-	proposals, operations, entries atomic.Uint64
-	lapsed, notClaimed, givenUp    atomic.Uint64
-	requestsSent, requestsServed   atomic.Uint64
-	retries, wakeups               atomic.Uint64
-	jobsForgotten, diskStalls      atomic.Uint64
-	sessions                       sessionCounters
-}
-
-type sessionCounters struct {
-	sent, failed, lost, holdsLost atomic.Uint64
-	inMemory, logged              atomic.Uint64
-	checkpoints, checkpointed     atomic.Uint64
-	expiries, expired             atomic.Uint64
-}
-
 // Stats returns the node's counters. It does not contact other nodes and never blocks. The counters
 // are read one after another, so they are not an atomic snapshot.
 func (n *Node) Stats() Stats {
-	c := &n.stats
+	c := &n.rt.Stats
 	s := Stats{
-		Proposals:          c.proposals.Load(),
-		Operations:         c.operations.Load(),
-		Entries:            c.entries.Load(),
-		OwnershipsLapsed:   c.lapsed.Load(),
-		JobsForgotten:      c.jobsForgotten.Load(),
-		ClaimsFailed:       c.notClaimed.Load(),
-		LeadershipsGivenUp: c.givenUp.Load(),
-		RequestsSent:       c.requestsSent.Load(),
-		RequestsServed:     c.requestsServed.Load(),
-		Retries:            c.retries.Load(),
-		WatchWakeups:       c.wakeups.Load(),
-		SessionStats:       c.sessions.stats(),
+		Proposals:          c.Proposals.Load(),
+		Operations:         c.Operations.Load(),
+		Entries:            c.Entries.Load(),
+		OwnershipsLapsed:   c.LeasesExpired.Load(),
+		JobsForgotten:      c.JobsForgotten.Load(),
+		ClaimsFailed:       c.ClaimsFailed.Load(),
+		LeadershipsGivenUp: c.LeadershipsGivenUp.Load(),
+		RequestsSent:       c.RequestsSent.Load(),
+		RequestsServed:     c.RequestsServed.Load(),
+		Retries:            c.Retries.Load(),
+		WatchWakeups:       c.Wakeups.Load(),
+		SessionStats:       sessionStats(&c.Sessions),
 	}
-	syncs := n.disk.log.Syncs()
-	s.DiskStats = DiskStats{Syncs: syncs.Count, SyncTime: syncs.Total, LongestSync: syncs.Longest, DiskStalls: c.diskStalls.Load()}
+	syncs := n.store.Guard.Syncs()
+	s.DiskStats = DiskStats{Syncs: syncs.Count, SyncTime: syncs.Total, LongestSync: syncs.Longest, DiskStalls: c.DiskStalls.Load()}
 	if t, ok := n.net.transport.(interface{ Stats() transport.Stats }); ok {
 		s.ConnectionsRefused = t.Stats().Refused
 	}
 	if cl := n.cluster.Load(); cl != nil {
-		now := n.env.Clock.Now()
-		for _, g := range cl.groups {
-			for _, x := range g.sessions.live() {
-				s.Sessions++
-				x.count(&s.SessionStats, now)
-			}
+		now := n.rt.Clock.Now()
+		for _, g := range cl.parts {
+			sessions, holds, oldest := g.sessions.Count(now)
+			s.Sessions, s.Holds, s.OldestHold = s.Sessions+sessions, s.Holds+holds, max(s.OldestHold, oldest)
 		}
 	}
 	return s
 }
 
-func (c *sessionCounters) stats() SessionStats {
+func sessionStats(c *base.SessionCounters) SessionStats {
 	return SessionStats{
-		RenewalsSent:         c.sent.Load(),
-		RenewalsFailed:       c.failed.Load(),
-		SessionsLost:         c.lost.Load(),
-		HoldsLost:            c.holdsLost.Load(),
-		RenewalsInMemory:     c.inMemory.Load(),
-		RenewalsLogged:       c.logged.Load(),
-		CheckpointsLogged:    c.checkpoints.Load(),
-		SessionsCheckpointed: c.checkpointed.Load(),
-		ExpiriesLogged:       c.expiries.Load(),
-		SessionsExpired:      c.expired.Load(),
-	}
-}
-
-// count adds the session's holds to the statistics.
-func (s *session) count(to *SessionStats, now time.Duration) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	to.Holds += len(s.holds)
-	for g := range s.holds {
-		to.OldestHold = max(to.OldestHold, now-g.since)
+		RenewalsSent:         c.Sent.Load(),
+		RenewalsFailed:       c.Failed.Load(),
+		SessionsLost:         c.Lost.Load(),
+		HoldsLost:            c.HoldsLost.Load(),
+		RenewalsInMemory:     c.InMemory.Load(),
+		RenewalsLogged:       c.Logged.Load(),
+		CheckpointsLogged:    c.Checkpoints.Load(),
+		SessionsCheckpointed: c.Checkpointed.Load(),
+		ExpiriesLogged:       c.Expiries.Load(),
+		SessionsExpired:      c.Expired.Load(),
 	}
 }

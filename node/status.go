@@ -6,10 +6,9 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"time"
 
-	"github.com/oarlock/oarlock/fsm/fsmpb"
-	"github.com/oarlock/oarlock/node/internal/raft"
+	"github.com/oarlock/oarlock/node/internal/callctx"
+	"github.com/oarlock/oarlock/node/internal/disk"
 )
 
 // A State is a stage in a node's lifecycle.
@@ -91,42 +90,41 @@ type ShardStatus struct {
 // never blocks.
 func (n *Node) Status() Status {
 	n.life.mu.Lock()
-	s := Status{ID: n.ID(), Name: n.c.Name, Addr: n.Addr(), Incarnation: n.me.Incarnation, State: n.life.state}
-	if n.life.err != nil {
-		s.Err = n.life.err.Error()
+	s := Status{ID: n.ID(), Name: n.cfg.Name, Addr: n.Addr(), Incarnation: n.rt.ID.Incarnation, State: n.life.state}
+	if err := n.Err(); err != nil {
+		s.Err = err.Error()
 	}
 	n.life.mu.Unlock()
-	if n.disk.stalled.Load() {
-		s.Disk = errStalled.Error()
-	} else if n.disk.low.Load() {
+	if n.store.Stalled() {
+		s.Disk = disk.ErrStalled.Error()
+	} else if n.store.Low() {
 		s.Disk = "the disk is nearly full"
 	}
 	for m := range n.Members() {
 		s.Members = append(s.Members, m)
 	}
-	s.Foreign = n.foreign()
-	s.FormatInUse, s.BinaryFormat, s.MaxFormat = n.formatInUse(), n.maxFormat(), n.c.MaxFormat
-	if plan, founded := n.founding.current(); plan != nil && !founded {
+	s.FormatInUse, s.BinaryFormat, s.MaxFormat = n.dir.FormatInUse(), n.rt.MaxFormat(), n.cfg.MaxFormat
+	if plan, founded := n.dir.Plan(); plan != nil && !founded {
 		s.Pending = slices.Clone(plan.GetNodes())
 	}
 	cl := n.cluster.Load()
 	if cl == nil {
 		return s
 	}
-	s.Cluster, s.Format = cl.plan.GetCluster(), cl.plan.GetFormat()
-	for _, id := range cl.nodes() {
+	s.Cluster, s.Format, s.Foreign = cl.Plan.GetCluster(), cl.Plan.GetFormat(), cl.Foreign()
+	for _, id := range cl.Nodes() {
 		// Gossip does not know a lost node if all other nodes have restarted since.
-		if _, met := n.net.gossip.Member(id); !met {
+		if _, met := n.peers.Gossip.Member(id); !met {
 			s.Members = append(s.Members, n.memberOf(id))
 		}
 	}
 	owners := map[string]bool{}
-	for _, g := range cl.groups {
-		sh := g.status()
+	for _, g := range cl.parts {
+		sh := n.shardStatus(g)
 		owners[sh.Owner] = true
 		s.Shards = append(s.Shards, sh)
 	}
-	for _, id := range cl.nodes() {
+	for _, id := range cl.Nodes() {
 		if !owners[id] {
 			s.Idle = append(s.Idle, n.memberOf(id).Name)
 		}
@@ -134,40 +132,37 @@ func (n *Node) Status() Status {
 	return s
 }
 
-func (g *group) status() ShardStatus {
-	s := ShardStatus{Shard: int(g.id)}
-	for _, r := range g.replicas() {
+func (n *Node) shardStatus(g *shardParts) ShardStatus {
+	s := ShardStatus{Shard: int(g.local.ID)}
+	for _, r := range g.local.Replicas() {
 		s.Replicas = append(s.Replicas, r.GetNode())
 	}
-	l := g.here()
-	if l == nil {
-		if h := g.hint.Load(); h != nil {
-			s.Owner = *h
-		}
+	rep := g.local.Replica()
+	if rep == nil {
+		s.Owner = g.local.Hint()
 		return s
 	}
-	s.Owned = g.owned() != nil
-	if m := l.machine.Load(); m != nil {
+	s.Owned = g.local.Owned() != nil
+	if m := rep.Machine(); m != nil {
 		s.Applied = m.Applied()
-		leader, _ := g.n.disk.host.Leader(g.id)
 		// Without a leader, the last owner may be long dead.
-		if c := m.LastClaim(); !c.Released && (leader != 0 || s.Owned) {
+		if c := m.LastClaim(); !c.Released && (g.local.Leader() != 0 || s.Owned) {
 			s.Owner, s.Token = c.Node, c.Token
 		}
-		if s.Owner == g.n.ID() && !s.Owned {
+		if s.Owner == n.ID() && !s.Owned {
 			s.Owner = "" // This node may still lead but cannot own the shard; see Unable.
 		}
 	}
-	if !s.Owned && (l.view().Self || l.unable.shy(l.now())) {
-		s.Unable = l.unable.reason()
+	if !s.Owned {
+		s.Unable = rep.CannotOwn()
 	}
-	s.Waits = s.Owned && g.n.owning.waits(g)
+	s.Waits = s.Owned && n.workers.Waits(g.local)
 	return s
 }
 
-// notReady is the number of shards that the error of Ready lists individually. There may be
-// hundreds of shards without an owner.
-const notReady = 5
+// maxShardsInReadyError is the number of shards that the error of Ready lists individually. There
+// may be hundreds of shards without an owner.
+const maxShardsInReadyError = 5
 
 // Ready blocks until the node belongs to a cluster, its replicas have caught up, and every shard
 // has an owner. If ctx has no deadline, Ready waits indefinitely.
@@ -176,7 +171,7 @@ const notReady = 5
 // shards that are not ready. If all shards have owners and only this node's replicas are behind,
 // the error matches only the cause of ctx. If the node stops, Ready returns [ErrClosed].
 func (n *Node) Ready(ctx context.Context) error {
-	ctx, end, err := n.begin(ctx, false)
+	ctx, end, err := callctx.Begin(ctx, n.rt, false)
 	if err != nil {
 		return err
 	}
@@ -185,76 +180,15 @@ func (n *Node) Ready(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	errs := make([]error, len(cl.groups))
-	var waits sync.WaitGroup
-	for i, g := range cl.groups {
-		waits.Go(func() { errs[i] = g.ready(ctx) }) // Stops when the shard is ready or ctx ends.
+	errs := make([]error, len(cl.parts))
+	var wg sync.WaitGroup
+	for i, g := range cl.parts {
+		wg.Go(func() { errs[i] = g.router.Ready(ctx) }) // Stops when the shard is ready or ctx ends.
 	}
-	waits.Wait()
+	wg.Wait()
 	errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil })
-	if more := len(errs) - notReady; more > 0 {
-		errs = append(errs[:notReady], fmt.Errorf("and %d more shards", more))
+	if more := len(errs) - maxShardsInReadyError; more > 0 {
+		errs = append(errs[:maxShardsInReadyError], fmt.Errorf("and %d more shards", more))
 	}
 	return errors.Join(errs...)
-}
-
-// ready waits until the local replica, if any, has caught up and the shard has an owner.
-func (g *group) ready(ctx context.Context) error {
-	longer := func(d time.Duration) time.Duration { return min(2*d, 2*g.n.c.ElectionTimeout) }
-	// Start with a short timeout. The reply to the first read is often lost, because the leader has
-	// not yet connected to the new process.
-	limit := g.n.c.ElectionTimeout / 4
-	asking, owned := limit, false
-	for g.here() != nil {
-		err := g.n.disk.host.Read(ctx, g.id, limit)
-		if err == nil {
-			break
-		}
-		// Any other error means that the read was dropped for lack of a leader, so the first real
-		// read is still to come.
-		if errors.Is(err, raft.ErrOutcomeUnknown) {
-			limit = longer(limit)
-		}
-		if !owned {
-			asking = longer(asking)
-			actx, cancel := context.WithTimeout(ctx, asking)
-			_, _, err := g.owner(actx)
-			cancel()
-			owned = err == nil
-		}
-		if sleep(ctx, firstPause) {
-			continue
-		}
-		if owned { // The problem is with this node, not with the shard.
-			return fmt.Errorf("shard %d has an owner, but the replica here has not caught up, or does not hear it: %w", g.id, context.Cause(ctx))
-		}
-		return g.gaveUp(ctx, "wait until replicas have caught up", false)
-	}
-	_, _, err := g.owner(ctx)
-	return err
-}
-
-// endFormerSessions ends the sessions of this node's earlier incarnations that are known to have
-// died with their process. A shard without an owner delays no other.
-func (n *Node) endFormerSessions(ctx context.Context) {
-	if !n.dead(n.me.Incarnation - 1) {
-		return
-	}
-	for _, g := range n.cluster.Load().groups {
-		n.life.tasks.spawn(func() { g.endFormerSessions(ctx) }) // Stops when done or when ctx ends.
-	}
-}
-
-func (g *group) endFormerSessions(ctx context.Context) {
-	began := time.Now()
-	op := &fsmpb.Op{Kind: &fsmpb.Op_EndFormer{EndFormer: &fsmpb.EndFormer{Node: g.n.ID(), Incarnation: g.n.me.Incarnation, Since: g.n.home.since}}}
-	for ctx.Err() == nil {
-		actx, cancel := context.WithTimeout(ctx, g.n.ampleTime())
-		res, err := g.call(actx, "end former sessions", op)
-		cancel()
-		if err == nil && !slices.Contains(res.GetExists(), true) { // No sessions are left.
-			g.n.aside().Debug("ended sessions of former incarnations", "shard", g.id, "took", time.Since(began))
-			return
-		}
-	}
 }

@@ -14,21 +14,21 @@ import (
 //
 // SetTags copies the map. After an error, ErrInvalid or ErrClosed, the tags are unchanged.
 func (n *Node) SetTags(tags map[string]string) error {
-	c := n.c
+	c := n.cfg
 	c.Tags = tags
 	if c.Advertise == "" {
 		// With a wildcard bind, the gossiped host is longer than the configured one.
 		c.Advertise = n.Addr()[:strings.LastIndex(n.Addr(), ":")]
 	}
-	var p problems
+	var p configErrors
 	c.validateTags(&p)
 	if err := errors.Join(p.errs...); err != nil {
 		return fmt.Errorf("set tags: %w", err)
 	}
 
-	switch err := n.net.gossip.Update(func(r *membership.Record) { r.Tags = tags }); {
+	switch err := n.peers.Gossip.Update(func(r *membership.Record) { r.Tags = tags }); {
 	case errors.Is(err, membership.ErrClosed):
-		return fmt.Errorf("set tags: %w", n.closedErr())
+		return fmt.Errorf("set tags: %w", n.rt.ClosedErr())
 	case err != nil:
 		return fmt.Errorf("set tags: %w: %w", ErrInvalid, err)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/fsm/fsmpb"
+	"github.com/oarlock/oarlock/node/internal/callctx"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
@@ -134,7 +135,7 @@ type OpResult struct {
 // Errors are those of [Shard.Put]. In addition, Txn returns [ErrInvalid] and changes nothing if an
 // [AddOp] finds a value that is not a number.
 func (s *Shard) Txn(ctx context.Context, t Txn) (TxnResult, error) {
-	if err := t.check(); err != nil {
+	if err := t.validate(); err != nil {
 		return TxnResult{}, err
 	}
 	msg := &fsmpb.Txn{Then: txnOps(t.Then), Else: txnOps(t.Else)}
@@ -154,7 +155,7 @@ func (s *Shard) Txn(ctx context.Context, t Txn) (TxnResult, error) {
 	}
 	out := TxnResult{Succeeded: res.GetSucceeded(), Revision: Revision(res.GetRevision()), Results: make([]OpResult, len(branch))}
 	if len(res.GetAnswers()) != len(branch) {
-		return TxnResult{}, fmt.Errorf("transaction: %w: it was done, with %d answers for %d operations", ErrUnknown, len(res.GetAnswers()), len(branch))
+		return TxnResult{}, fmt.Errorf("transaction: %w: it was applied, but returned %d results for %d operations", ErrUnknown, len(res.GetAnswers()), len(branch))
 	}
 	for i, a := range res.GetAnswers() {
 		out.Results[i] = OpResult{Found: a.GetFound() || a.GetDeleted(), Number: a.GetNumber()}
@@ -165,14 +166,14 @@ func (s *Shard) Txn(ctx context.Context, t Txn) (TxnResult, error) {
 		}
 	}
 	if res.GetTrimmed() {
-		return s.readAgain(ctx, branch, out)
+		return s.refetchReads(ctx, branch, out)
 	}
 	return out, nil
 }
 
-// readAgain fetches the records that a retried transaction has read. The stored result of a large
-// transaction omits their values.
-func (s *Shard) readAgain(ctx context.Context, branch []Op, r TxnResult) (TxnResult, error) {
+// refetchReads fetches the records that a retried transaction has read. The stored result of a
+// large transaction omits their values.
+func (s *Shard) refetchReads(ctx context.Context, branch []Op, r TxnResult) (TxnResult, error) {
 	before := r.Revision
 	for i, op := range branch {
 		if op.Kind == OpPut || op.Kind == OpAdd || op.Kind == OpDelete && r.Results[i].Found {
@@ -186,7 +187,7 @@ func (s *Shard) readAgain(ctx context.Context, branch []Op, r TxnResult) (TxnRes
 		}
 		rec, err := s.getAt(ctx, op.Key, before)
 		if err != nil {
-			return TxnResult{}, fmt.Errorf("transaction: %w: it was done, and what it read is lost: %w", ErrUnknown, err)
+			return TxnResult{}, fmt.Errorf("transaction: %w: it was applied, but the records that it read are unavailable: %w", ErrUnknown, err)
 		}
 		r.Results[i].Record = rec
 	}
@@ -211,8 +212,8 @@ func txnOps(ops []Op) []*fsmpb.TxnOp {
 	return out
 }
 
-// check rejects a transaction that the state machine would reject.
-func (t Txn) check() error {
+// validate rejects a transaction that the state machine would reject.
+func (t Txn) validate() error {
 	const what = "transaction"
 	if n := len(t.If) + max(len(t.Then), len(t.Else)); n > fsm.MaxTxnOps {
 		return fmt.Errorf("%s: %w: %d conditions and operations, at most %d are allowed", what, ErrTooLarge, n, fsm.MaxTxnOps)
@@ -246,7 +247,7 @@ func checkBranch(what string, branch []Op) (size int, err error) {
 		if err := checkRecord(what, op.Key, op.Value); err != nil {
 			return 0, err
 		}
-		if err := op.Options.check(what); err != nil {
+		if err := op.Options.validate(what); err != nil {
 			return 0, err
 		}
 		switch {
@@ -263,16 +264,16 @@ func checkBranch(what string, branch []Op) (size int, err error) {
 
 // getAt reads a record as of an earlier revision.
 func (s *Shard) getAt(ctx context.Context, key string, at Revision) (Record, error) {
-	ctx, end, err := s.n.begin(ctx, true)
+	ctx, end, err := callctx.Begin(ctx, s.n.rt, true)
 	if err != nil {
 		return Record{}, fmt.Errorf("get %q: %w", key, err)
 	}
 	defer end()
-	g, err := s.group(ctx)
+	g, err := s.resolve(ctx)
 	if err != nil {
 		return Record{}, err
 	}
-	reply, _, err := g.ask(ctx, "get", &wire.OwnerRequest{Ask: &wire.OwnerRequest_Read{Read: &wire.Read{Key: []byte(key), At: uint64(at)}}})
+	reply, _, err := g.router.Ask(ctx, "get", &wire.OwnerRequest{Ask: &wire.OwnerRequest_Read{Read: &wire.Read{Key: []byte(key), At: uint64(at)}}})
 	read := reply.GetRead()
 	switch {
 	case err != nil:

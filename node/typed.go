@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"iter"
 	"sync/atomic"
+
+	"github.com/oarlock/oarlock/node/internal/syncx"
 )
 
 // Typed reads and writes records as values of type T. The default encoding is JSON, so only Shard
@@ -156,7 +158,7 @@ func (t Typed[T]) event(e Event) TypedEvent[T] {
 // Its methods are safe for concurrent use, do not contact other nodes and never block.
 type Live[T any] struct {
 	state   atomic.Pointer[liveState[T]]
-	changed change
+	changed syncx.Notifier
 }
 
 type liveState[T any] struct {
@@ -179,8 +181,8 @@ func (t Typed[T]) Live(ctx context.Context, key string, initial T) (*Live[T], er
 	}
 	l := &Live[T]{}
 	l.state.Store(&liveState[T]{value: initial})
-	if n := t.Shard.n; n.life.ctx.Err() != nil {
-		return nil, n.closedErr()
+	if n := t.Shard.n; n.rt.Ctx.Err() != nil {
+		return nil, n.rt.ClosedErr()
 	}
 	synced := make(chan error, 1)
 	// Stops when ctx ends or the node stops. Close does not wait for it, because Decode and
@@ -190,11 +192,11 @@ func (t Typed[T]) Live(ctx context.Context, key string, initial T) (*Live[T], er
 			switch {
 			case err != nil:
 				l.fail(err)
-				first(synced, err)
+				trySend(synced, err)
 			case e.Type == EventSynced:
-				first(synced, nil)
+				trySend(synced, nil)
 			default:
-				l.hear(t.event(e), initial)
+				l.apply(t.event(e), initial)
 			}
 		}
 	}()
@@ -209,15 +211,15 @@ func (t Typed[T]) Live(ctx context.Context, key string, initial T) (*Live[T], er
 	}
 }
 
-// first sends err unless the channel already holds an unreceived value.
-func first(ch chan<- error, err error) {
+// trySend sends err unless the channel already holds an unreceived value.
+func trySend(ch chan<- error, err error) {
 	select {
 	case ch <- err:
 	default:
 	}
 }
 
-func (l *Live[T]) hear(e TypedEvent[T], initial T) {
+func (l *Live[T]) apply(e TypedEvent[T], initial T) {
 	next := &liveState[T]{value: e.Value, revision: e.Record.Mod}
 	switch {
 	case e.Type == EventDelete:
@@ -227,14 +229,14 @@ func (l *Live[T]) hear(e TypedEvent[T], initial T) {
 		next.value, next.revision, next.err = was.value, was.revision, e.Err
 	}
 	l.state.Store(next)
-	l.changed.change()
+	l.changed.Notify()
 }
 
 func (l *Live[T]) fail(err error) {
 	was := *l.state.Load()
 	was.err = err
 	l.state.Store(&was)
-	l.changed.change()
+	l.changed.Notify()
 }
 
 // Load returns the last good value.
@@ -254,4 +256,4 @@ func (l *Live[T]) Err() error { return l.state.Load().err }
 
 // Changed returns a channel that is closed at the next change. To miss no change, get the channel
 // first, then call [Live.Load], and then wait on the channel.
-func (l *Live[T]) Changed() <-chan struct{} { return l.changed.next() }
+func (l *Live[T]) Changed() <-chan struct{} { return l.changed.Next() }

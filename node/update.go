@@ -6,6 +6,7 @@ import (
 
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/fsm/fsmpb"
+	"github.com/oarlock/oarlock/node/internal/base"
 )
 
 // Update replaces the value of key with the result of fn. It passes fn the current value, or nil if
@@ -22,15 +23,15 @@ func (s *Shard) Update(ctx context.Context, key string, fn func(old []byte) ([]b
 		return 0, fmt.Errorf("update %q: %w: fn is nil", key, ErrInvalid)
 	}
 	// Do not register as a call in progress, because Close must not wait for the user's function.
-	ctx, end := s.n.watching(ctx)
+	ctx, end := s.n.rt.Bind(ctx)
 	defer end()
-	ctx, cancel := s.n.bounded(ctx)
+	ctx, cancel := s.n.rt.WithDefaultTimeout(ctx)
 	defer cancel()
 	fresh := *s
 	fresh.stale = 0
 	for {
 		old, err := fresh.Get(ctx, key)
-		if err != nil && !isAnswer(err, ErrNotFound) {
+		if err != nil && !base.IsShardReply(err, ErrNotFound) {
 			return 0, err
 		}
 		if err == nil && old.Value == nil {
@@ -41,11 +42,11 @@ func (s *Shard) Update(ctx context.Context, key string, fn func(old []byte) ([]b
 			return 0, fmt.Errorf("update %q: %w", key, err)
 		}
 		rev, err := fresh.CompareAndSwap(ctx, key, old.Mod, value, nil)
-		if !isAnswer(err, ErrConflict) {
+		if !base.IsShardReply(err, ErrConflict) {
 			return rev, err
 		}
 		if ctx.Err() != nil {
-			return 0, gaveUp(ctx, "update", false)
+			return 0, base.ContextError(ctx, "update", false)
 		}
 	}
 }
@@ -82,7 +83,7 @@ func (s *Shard) DeletePrefix(ctx context.Context, prefix string) (deleted int64,
 		res, err := s.write(ctx, "delete prefix", &fsmpb.Op{Kind: &fsmpb.Op_DeletePrefix{DeletePrefix: &fsmpb.DeletePrefix{Prefix: []byte(prefix)}}})
 		switch {
 		case err != nil && deleted > 0:
-			return deleted, r, fmt.Errorf("delete prefix %q: %w: %d records are removed: %w", prefix, ErrUnknown, deleted, err)
+			return deleted, r, fmt.Errorf("delete prefix %q: %w: %d records were deleted: %w", prefix, ErrUnknown, deleted, err)
 		case err != nil:
 			return 0, 0, err
 		}

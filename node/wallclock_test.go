@@ -4,6 +4,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"io/fs"
 	"path/filepath"
 	"slices"
@@ -21,8 +22,9 @@ func TestWallClock_IsUsedOnlyForDates(t *testing.T) {
 	wall := []string{"Unix", "UnixNano", "UnixMilli", "UnixMicro", "UTC", "Local", "Date", "Round"} // of package time and its Time
 	// Each entry is a top-level folder and a function, which may be in any package below it.
 	want := []string{
-		"node eventOf", "node complete", "node jobInfo", "node listJobs", "node commit", "node date",
-		"fsm view", "transport dial",
+		"node eventOf", "node Complete", "node jobInfo", "node Jobs", "node commit", "node date",
+		"fsm view", "transport dial", "transport verificationDate",
+		"node Err", // discovery.List.Err rounds a duration, not a date
 	}
 	var got []string
 	for _, dir := range []string{"node", "fsm", "membership", "transport"} {
@@ -44,7 +46,7 @@ func TestWallClock_IsUsedOnlyForDates(t *testing.T) {
 				}
 				ast.Inspect(fn, func(n ast.Node) bool {
 					if call, ok := n.(*ast.CallExpr); ok {
-						if sel, ok := call.Fun.(*ast.SelectorExpr); ok && slices.Contains(wall, sel.Sel.Name) {
+						if sel, ok := call.Fun.(*ast.SelectorExpr); ok && slices.Contains(wall, sel.Sel.Name) && !isOwnershipLocal(sel) {
 							got = append(got, dir+" "+fn.Name.Name)
 						}
 					}
@@ -62,4 +64,10 @@ func TestWallClock_IsUsedOnlyForDates(t *testing.T) {
 	if d := cmp.Diff(want, slices.Compact(got)); d != "" {
 		t.Errorf("functions that read or show dates (-want +got):\n%s", d)
 	}
+}
+
+// isOwnershipLocal reports whether sel is shard.Ownership.Local, which shares its name with
+// time.Time.Local. Ownerships are held in variables and fields named o.
+func isOwnershipLocal(sel *ast.SelectorExpr) bool {
+	return strings.HasSuffix("."+types.ExprString(sel), ".o.Local")
 }

@@ -6,11 +6,14 @@ import (
 	"iter"
 	"time"
 
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/feed"
+	"github.com/oarlock/oarlock/node/internal/syncx"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// progressEvery is how often a watch with Progress reports its position.
-const progressEvery = 5 * time.Second
+// progressInterval is how often a watch with Progress reports its position.
+const progressInterval = 5 * time.Second
 
 // WatchOptions configures [Shard.Watch]. A nil *WatchOptions selects the default, which is to watch
 // the changes from now on.
@@ -65,7 +68,7 @@ func (s *Shard) Watch(ctx context.Context, prefix string, o *WatchOptions) iter.
 		options = *o
 	}
 	return func(yield func(Event, error) bool) {
-		ctx, end := s.n.watching(ctx)
+		ctx, end := s.n.rt.Bind(ctx)
 		defer end()
 		w := &watch{s: s, prefix: prefix, o: options, yield: yield}
 		if err := w.run(ctx); err != nil {
@@ -81,65 +84,65 @@ type watch struct {
 	o      WatchOptions
 	yield  func(Event, error) bool
 
-	g        *group
-	next     Revision         // revision of the first change not yet yielded
-	skip     uint32           // changes of that revision already yielded
-	begun    bool             // once set, the watch waits for an owner instead of failing
-	ahead    bool             // the start revision is the caller's and may be in the future
-	told     map[string]known // with Relist, the records that the consumer knows
-	round    int              // number of listings so far
-	progress <-chan time.Time // nil without Progress
-	owing    bool             // a progress event is due once the revision below is reached
-	owed     Revision
-	pause    time.Duration // delay before polling a lagging replica again
+	g                *shardParts
+	next             Revision               // revision of the first change not yet yielded
+	skip             uint32                 // changes of that revision already yielded
+	started          bool                   // once set, the watch waits for an owner instead of failing
+	startUnverified  bool                   // the start revision is the caller's and may be in the future
+	knownRecords     map[string]knownRecord // with Relist, the records that the consumer knows
+	listings         int                    // number of listings so far
+	progress         <-chan time.Time       // nil without Progress
+	progressDue      bool                   // a progress event is due once the revision below is reached
+	progressRevision Revision
+	pause            time.Duration // delay before polling a lagging replica again
 }
 
 // run yields events until the watch fails or the consumer stops. In the second case it returns nil.
 func (w *watch) run(ctx context.Context) error {
-	g, err := w.s.group(ctx)
+	g, err := w.s.resolve(ctx)
 	if err != nil {
 		return err
 	}
 	w.g = g
 	if w.o.Relist {
-		w.told = map[string]known{}
+		w.knownRecords = map[string]knownRecord{}
 	}
 	if w.o.Progress {
-		t := time.NewTicker(progressEvery)
+		t := time.NewTicker(progressInterval)
 		defer t.Stop()
 		w.progress = t.C
 	}
 	if more, err := w.start(ctx); !more {
 		return err
 	}
-	wait := g.feed.join(w.prefix)
-	defer wait.leave()
-	attempt := newPatience(g.n.attemptTime(), g.n.ampleTime())
+	wait := g.feed.Join(w.prefix)
+	defer wait.Leave()
+	attempt := feed.NewAdaptiveTimeout(w.s.n.rt.AttemptTimeout(), w.s.n.rt.MaxAttemptTimeout())
 	for {
-		next := wait.change()
+		next := wait.Next()
 		q := &wire.ChangesRequest{Prefix: []byte(w.prefix), From: uint64(w.next), Skip: w.skip}
 		start := time.Now()
-		page, err := g.changes(ctx, q, attempt.limit)
-		attempt.note(err, time.Since(start))
+		page, err := g.feed.Changes(ctx, q, attempt.Limit)
+		attempt.Observe(err, time.Since(start))
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
 		case err != nil: // No replica is reachable, or the page is large and the network is slow.
-			sleep(ctx, lastPause)
+			syncx.Sleep(ctx, base.MaxPause)
 			continue
 		}
-		if w.ahead {
+		if w.startUnverified {
 			if reached, err := w.reached(ctx, Revision(page.GetRevision())); err != nil {
 				return err
 			} else if !reached {
-				sleep(ctx, lastPause)
+				syncx.Sleep(ctx, base.MaxPause)
 				continue
 			}
 		}
-		if more, err := w.tell(ctx, page); !more {
+		if more, err := w.emitPage(ctx, page); !more {
 			return err
 		}
-		if w.full(page) || page.GetCompacted() != 0 {
+		if w.hasMore(page) || page.GetCompacted() != 0 {
 			continue
 		}
 		if err := w.wait(ctx, wait, next, Revision(page.GetRevision())); err != nil {
@@ -148,24 +151,24 @@ func (w *watch) run(ctx context.Context) error {
 	}
 }
 
-// full reports whether more changes can be read at once.
-func (w *watch) full(page *wire.ChangesPage) bool { return page.GetNext() <= page.GetRevision() }
+// hasMore reports whether more changes can be read at once.
+func (w *watch) hasMore(page *wire.ChangesPage) bool { return page.GetNext() <= page.GetRevision() }
 
 // start determines the revision at which the watch starts. It reports whether to continue.
 func (w *watch) start(ctx context.Context) (more bool, err error) {
 	switch {
 	case w.o.Initial && w.o.From != 0:
-		return false, fmt.Errorf("%w: give From or Initial, not both", ErrInvalid)
+		return false, fmt.Errorf("%w: set From or Initial, not both", ErrInvalid)
 	case w.o.Initial:
 		return w.list(ctx)
 	case w.o.From != 0:
-		w.next, w.begun, w.ahead = w.o.From, true, true
+		w.next, w.started, w.startUnverified = w.o.From, true, true
 		return true, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, w.g.n.c.RequestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, w.s.n.cfg.RequestTimeout)
 	defer cancel()
-	r, err := w.g.revision(ctx, 0)
-	w.next, w.begun = r+1, true
+	r, err := w.g.router.Revision(ctx, 0)
+	w.next, w.started = r+1, true
 	return err == nil, err
 }
 
@@ -174,22 +177,22 @@ func (w *watch) start(ctx context.Context) (more bool, err error) {
 // confirms that the shard has not, and false with no error if the owner does not answer.
 func (w *watch) reached(ctx context.Context, r Revision) (bool, error) {
 	if r < w.next-1 {
-		ctx, cancel := context.WithTimeout(ctx, w.g.n.attemptTime())
+		ctx, cancel := context.WithTimeout(ctx, w.s.n.rt.AttemptTimeout())
 		defer cancel()
-		now, err := w.g.revision(ctx, w.next-1)
+		now, err := w.g.router.Revision(ctx, w.next-1)
 		if err != nil {
 			return false, nil
 		}
 		if now < w.next-1 {
-			return false, fmt.Errorf("%w: revision %d is beyond the next one, the shard is at %d", ErrInvalid, w.next, now)
+			return false, fmt.Errorf("%w: revision %d is in the future: the shard is at revision %d", ErrInvalid, w.next, now)
 		}
 	}
-	w.ahead = false
+	w.startUnverified = false
 	return true, nil
 }
 
-// tell yields the changes in a page. It reports whether to continue.
-func (w *watch) tell(ctx context.Context, page *wire.ChangesPage) (more bool, err error) {
+// emitPage yields the changes in a page. It reports whether to continue.
+func (w *watch) emitPage(ctx context.Context, page *wire.ChangesPage) (more bool, err error) {
 	if oldest := page.GetCompacted(); oldest != 0 {
 		if !w.o.Relist {
 			return false, &CompactedError{Oldest: Revision(oldest)}
@@ -207,17 +210,17 @@ func (w *watch) tell(ctx context.Context, page *wire.ChangesPage) (more bool, er
 		} else {
 			e.More = page.GetSkip() > 0 && page.GetNext() == c.GetRevision()
 		}
-		w.g.saw(e.Revision)
+		w.g.router.Saw(e.Revision)
 		if !w.yield(e, nil) {
 			return false, nil
 		}
-		w.note(e)
+		w.remember(e)
 	}
 	w.next, w.skip = Revision(page.GetNext()), page.GetSkip()
 	// Report no progress while a later revision is only partly yielded.
-	if w.owing && w.skip == 0 && w.next > w.owed {
+	if w.progressDue && w.skip == 0 && w.next > w.progressRevision {
 		e := Event{Type: EventProgress, Revision: w.next - 1}
-		w.owing = false
+		w.progressDue = false
 		if !w.yield(e, nil) {
 			return false, nil
 		}
@@ -227,65 +230,30 @@ func (w *watch) tell(ctx context.Context, page *wire.ChangesPage) (more bool, er
 
 // wait blocks until there may be new changes to yield. The last read, which reached the revision
 // seen, found no more.
-func (w *watch) wait(ctx context.Context, p *prefixWait, next *coming, seen Revision) error {
+func (w *watch) wait(ctx context.Context, p *feed.Subscription, next *feed.Change, seen Revision) error {
 	// The second test is needed because a restarted feed may not have heard of that revision again.
-	if p.behind(seen) || seen < next.since || w.owing && w.owed > seen {
-		w.pause = min(max(2*w.pause, firstPause), lastPause)
-		sleep(ctx, w.pause) // The replica that was asked has not applied the revision yet.
+	if p.Behind(seen) || seen < next.Since || w.progressDue && w.progressRevision > seen {
+		w.pause = syncx.Backoff(w.pause, base.FirstPause, base.MaxPause)
+		syncx.Sleep(ctx, w.pause) // The replica that was asked has not applied the revision yet.
 		return nil
 	}
 	w.pause = 0
 	select {
-	case <-next.come:
-		w.g.n.stats.wakeups.Add(1)
+	case <-next.Done:
+		w.s.n.rt.Stats.Wakeups.Add(1)
 	case <-w.progress:
-		ctx, cancel := context.WithTimeout(ctx, w.g.n.attemptTime())
+		ctx, cancel := context.WithTimeout(ctx, w.s.n.rt.AttemptTimeout())
 		defer cancel()
-		if r, err := w.g.pulse.revision(ctx, w.g); err == nil {
-			w.owing, w.owed = true, r
+		if r, err := w.g.feed.OwnerRevision(ctx); err == nil {
+			w.progressDue, w.progressRevision = true, r
 		}
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
 	// Skip revisions with no change under the prefix, because the history may no longer reach back
 	// to the old position.
-	if at := p.quiet(next); at > w.next {
+	if at := p.QuietUntil(next); at > w.next {
 		w.next, w.skip = at, 0
 	}
 	return nil
-}
-
-// revision returns the shard's revision according to its owner. If the result is less than least,
-// the owner has verified that least is not committed.
-func (g *group) revision(ctx context.Context, least Revision) (Revision, error) {
-	id, err := g.identify(ctx, least)
-	return Revision(id.GetRevision()), err
-}
-
-// pulse caches the shard's revision for all watches of this node. It asks the owner at most once a
-// second.
-type pulse struct {
-	turn chan struct{} // semaphore held during a request; guards the fields below
-	at   time.Time
-	last Revision
-}
-
-func (p *pulse) init() { p.turn = make(chan struct{}, 1) }
-
-func (p *pulse) revision(ctx context.Context, g *group) (Revision, error) {
-	select {
-	case p.turn <- struct{}{}:
-	case <-ctx.Done():
-		return 0, context.Cause(ctx)
-	}
-	defer func() { <-p.turn }()
-	if !p.at.IsZero() && time.Since(p.at) < time.Second {
-		return p.last, nil
-	}
-	began := time.Now()
-	r, err := g.revision(ctx, 0)
-	if err == nil {
-		p.at, p.last = began, r
-	}
-	return r, err
 }

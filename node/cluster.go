@@ -1,0 +1,94 @@
+package node
+
+import (
+	"context"
+
+	"github.com/oarlock/oarlock/node/internal/balance"
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/feed"
+	"github.com/oarlock/oarlock/node/internal/planner"
+	"github.com/oarlock/oarlock/node/internal/reconcile"
+	"github.com/oarlock/oarlock/node/internal/router"
+	"github.com/oarlock/oarlock/node/internal/session"
+	"github.com/oarlock/oarlock/node/internal/shard"
+	"github.com/oarlock/oarlock/node/internal/topology"
+	"github.com/oarlock/oarlock/node/internal/wire"
+)
+
+// cluster has the parts of a node that exist once it belongs to a cluster.
+type cluster struct {
+	*topology.Cluster
+	shards     *shard.Set
+	routers    *router.Set
+	renewer    *session.Renewer
+	balancer   *balance.Balancer
+	reconciler *reconcile.Reconciler
+	parts      []*shardParts // by shard, the system shard first
+}
+
+// shardParts are the parts of a node that serve one shard.
+type shardParts struct {
+	local    *shard.Local
+	router   *router.Router
+	sessions *session.Manager
+	feed     *feed.Feed
+	handle   Shard // without a view
+}
+
+// newCluster creates and connects the parts for the plan's cluster, but for the reconciler, which
+// needs the Raft host. Nothing runs yet.
+func (n *Node) newCluster(plan *wire.Plan) *cluster {
+	shardMap := systemStore{n}
+	cl := &cluster{Cluster: topology.New(n.rt, n.peers, n.dir, shardMap, plan)}
+	cl.shards = shard.NewSet(shard.Config{
+		Runtime: n.rt, Peers: n.peers, Dir: n.dir, Store: n.store, Cluster: cl.Cluster,
+		Workers: n.workers, Grants: &n.callbacks,
+		Duties: func(o *shard.Ownership) []shard.Duty {
+			duties := []shard.Duty{cl.reconciler.Members(o)}
+			if o.Local().ID == 0 {
+				duties = append(duties, planner.New(n.rt, n.peers, cl.Cluster, shardMap, cl.routers, o))
+			}
+			return duties
+		},
+	})
+	cl.routers = router.NewSet(n.rt, n.peers, cl.shards)
+	cl.renewer = session.NewRenewer(n.rt, cl.routers)
+	cl.balancer = balance.New(n.rt, n.peers, cl.shards, n.workers)
+	for id, r := range cl.routers.Routers {
+		g := &shardParts{
+			local:    r.Local,
+			router:   r,
+			sessions: session.NewManager(n.rt, n.peers, r, cl.renewer, &n.callbacks),
+			feed:     feed.New(n.rt, n.peers, r),
+			handle:   Shard{n: n, id: id},
+		}
+		g.local.SetFeed(g.feed)
+		cl.parts = append(cl.parts, g)
+	}
+	return cl
+}
+
+// shardParts returns the state of the given shard. It returns nil if the node belongs to no cluster
+// yet or there is no such shard.
+func (n *Node) shardParts(id int) *shardParts {
+	cl := n.cluster.Load()
+	if cl == nil || id < 0 || id >= len(cl.parts) {
+		return nil
+	}
+	return cl.parts[id]
+}
+
+// waitCluster waits until the node belongs to a cluster.
+func (n *Node) waitCluster(ctx context.Context) (*cluster, error) {
+	select {
+	case <-n.bootstrapped:
+		return n.cluster.Load(), nil
+	default:
+	}
+	select {
+	case <-n.bootstrapped:
+		return n.cluster.Load(), nil
+	case <-ctx.Done():
+		return nil, base.ContextError(ctx, "wait for a cluster", false)
+	}
+}

@@ -1,0 +1,252 @@
+package balance
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/peer"
+	"github.com/oarlock/oarlock/node/internal/shard"
+	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/worker"
+)
+
+const balanceTick = 500 * time.Millisecond
+
+// Balancer hands the shards that this node owns over to the nodes that the layout prefers. It moves
+// no shard to a node that gossip has only just seen alive.
+type Balancer struct {
+	rt      *base.Runtime
+	peers   *peer.Client
+	shards  *shard.Set
+	workers *worker.Registry
+
+	// Only the goroutine in Run uses the fields below.
+	aliveSince       map[string]time.Duration        // since when each node has been continuously alive
+	freeSlotSince    map[string]time.Duration        // since when each node has continuously had a free slot
+	pendingTransfers map[string]pendingTransfer      // recent handovers by target, which gossip may not show yet
+	backoffs         map[handoverKey]handoverBackoff // backoff of failed handovers
+	inProgress       map[uint64]string               // target node of each handover in progress, by shard
+	results          chan handoverResult             // results of handovers
+}
+
+// New returns the balancer of a node.
+func New(rt *base.Runtime, peers *peer.Client, shards *shard.Set, workers *worker.Registry) *Balancer {
+	return &Balancer{
+		rt: rt, peers: peers, shards: shards, workers: workers,
+		aliveSince:       map[string]time.Duration{},
+		freeSlotSince:    map[string]time.Duration{},
+		pendingTransfers: map[string]pendingTransfer{},
+		backoffs:         map[handoverKey]handoverBackoff{},
+		inProgress:       map[uint64]string{},
+		results:          make(chan handoverResult, len(shards.Locals)),
+	}
+}
+
+// handoverKey identifies the handover of one shard to one node.
+type handoverKey struct {
+	shard uint64
+	node  string
+}
+
+// handoverBackoff is the backoff of a failed handover: the current delay and the time of the next
+// attempt.
+type handoverBackoff struct{ delay, retryAt time.Duration }
+
+// handoverResult is the result of a handover. The handover succeeded if another node now leads.
+type handoverResult struct {
+	local     *shard.Local
+	to        uint64
+	succeeded bool
+	// The handover did not start and is retried soon. Either a callback of an earlier ownership
+	// still runs on the target, or the shard is waiting for a slot on this node.
+	busy bool
+}
+
+// pendingTransfer counts the shards that were recently handed to a node, and says until when they
+// count.
+type pendingTransfer struct {
+	shards int
+	until  time.Duration
+}
+
+// Run periodically rebalances the owned shards until ctx ends. It hands over one shard at a time,
+// but moves on if a shard's callbacks are slow to return.
+// It calls onTick before each round.
+func (b *Balancer) Run(ctx context.Context, onTick func(context.Context)) {
+	t := time.NewTicker(balanceTick)
+	defer t.Stop()
+	for {
+		select {
+		case <-t.C:
+		case x := <-b.results:
+			b.recordResult(x)
+		case <-ctx.Done():
+			return
+		}
+		b.workers.Advertise()
+		b.observe()
+		onTick(ctx)
+		for _, local := range b.shards.Locals {
+			if to := b.targetReplica(local); to != 0 && ctx.Err() == nil {
+				b.handOver(ctx, local, to)
+			}
+		}
+	}
+}
+
+// handOver hands the shard over to the given replica if that replica can take it, and waits briefly
+// for the result.
+func (b *Balancer) handOver(ctx context.Context, local *shard.Local, to uint64) {
+	o := local.Owned()
+	if o == nil {
+		return
+	}
+	if takes, busy := b.canTakeOver(ctx, o, to); !takes {
+		// Retry soon if the shard is waiting for a slot, because nothing works on it meanwhile.
+		b.recordResult(handoverResult{local: local, to: to, busy: busy || b.workers.Waits(local)})
+		return
+	}
+	b.inProgress[local.ID] = local.NodeOf(to)
+	// Stops within the drain timeout or soon after ctx ends.
+	b.rt.Tasks.Go(func() {
+		b.results <- handoverResult{local: local, to: to, succeeded: o.HandOver(ctx, to) == nil && !o.Replica().View().Self}
+	})
+	t := time.NewTimer(shard.StableFor)
+	defer t.Stop()
+	for b.inProgress[local.ID] != "" {
+		select {
+		case x := <-b.results:
+			b.recordResult(x)
+		case <-t.C:
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// recordResult records the result of a handover. Each failure doubles the backoff, unless the
+// obstacle is a callback, which may return at any moment.
+func (b *Balancer) recordResult(x handoverResult) {
+	delete(b.inProgress, x.local.ID)
+	to := handoverKey{x.local.ID, x.local.NodeOf(x.to)}
+	if x.succeeded {
+		delete(b.backoffs, to)
+		b.recordTransfer(to.node)
+		return
+	}
+	pause := shard.RetryMove
+	if !x.busy {
+		pause = syncx.Backoff(b.backoffs[to].delay, shard.RetryMove, shard.MaxRetryMove)
+	}
+	b.backoffs[to] = handoverBackoff{pause, b.rt.Clock.Now() + pause} // Meanwhile the next best replica is tried.
+	b.observe()                                                       // The node may be gone, and other shards may prefer it too.
+	b.rt.Log.Debug("preferred replica cannot take the shard over", "shard", x.local.ID, "replica", x.to)
+}
+
+// canTakeOver reports whether the replica can and should take over the shard. A node that is
+// flapping or crash-looping should do so only if it is better than this node by more than its
+// position in the layout. Crash loops are read from gossip, because the node's current process does
+// not know of them.
+//
+// If the answer is no, busy reports whether the reason is a callback still running on the target.
+func (b *Balancer) canTakeOver(ctx context.Context, o *shard.Ownership, to uint64) (takes, busy bool) {
+	local := o.Local()
+	reply, follows := o.CheckFollower(ctx, to)
+	if !follows {
+		return false, false
+	}
+	// If this replica is leaving the layout, defer to the callback only once, because there may be
+	// no other target.
+	if runs, _ := b.workers.Room(); reply.GetBusy() && runs && (local.Wanted(o.Replica().ID) || b.backoffs[handoverKey{local.ID, local.NodeOf(to)}].delay == 0) {
+		return false, true
+	}
+	if m, _ := b.peers.Gossip.Member(local.NodeOf(to)); !reply.GetUnsteady() && !m.Shaky {
+		return true, false
+	}
+	return !local.Wanted(o.Replica().ID) || b.ownCandidate(local).rank() != b.candidateOf(local, local.NodeOf(to)).rank(), false
+}
+
+// observe records since when each node has been alive and since when it has had a free slot.
+func (b *Balancer) observe() {
+	now := b.rt.Clock.Now()
+	alive, room := map[string]bool{}, map[string]bool{}
+	for _, m := range b.peers.Gossip.Members() {
+		alive[m.ID] = peer.Healthy(m)
+		room[m.ID] = alive[m.ID] && m.Runs && m.Room != 0
+	}
+	peer.TrackSince(b.aliveSince, alive, now)
+	peer.TrackSince(b.freeSlotSince, room, now)
+}
+
+// recordTransfer records that a shard was handed over to the node.
+func (b *Balancer) recordTransfer(node string) {
+	now := b.rt.Clock.Now()
+	x := b.pendingTransfers[node]
+	if now >= x.until {
+		x.shards = 0
+	}
+	b.pendingTransfers[node] = pendingTransfer{shards: x.shards + 1, until: now + shard.StableFor}
+}
+
+// incomingShards returns the number of shards that are being handed over to the node or just were.
+func (b *Balancer) incomingShards(node string, now time.Duration) int {
+	shards := 0
+	if x := b.pendingTransfers[node]; now < x.until {
+		shards = x.shards
+	}
+	for _, to := range b.inProgress {
+		if to == node {
+			shards++
+		}
+	}
+	return shards
+}
+
+// targetReplica returns the replica that should own the shard instead of this node, or 0 if the
+// shard should stay.
+func (b *Balancer) targetReplica(local *shard.Local) uint64 {
+	o := local.Owned()
+	now := b.rt.Clock.Now()
+	// While an old callback is finishing, a move would start a second callback alongside it.
+	if o == nil || now-o.Since() < shard.StableFor || b.inProgress[local.ID] != "" || b.workers.Lingers(local) {
+		return 0
+	}
+	return local.ReplicaOn(b.targetNode(local, now))
+}
+
+// targetNode returns the node that should own the shard, among those that have been alive for a
+// while. It returns "" if the shard should stay.
+func (b *Balancer) targetNode(local *shard.Local, now time.Duration) string {
+	var candidates []candidate
+	for _, r := range local.Replica().Voters() {
+		id := r.GetNode()
+		since, alive := b.aliveSince[id]
+		if id == b.rt.ID.Node {
+			candidates = append(candidates, b.ownCandidate(local))
+		} else if alive && now-since >= shard.StableFor && now >= b.backoffs[handoverKey{local.ID, id}].retryAt {
+			s := b.candidateOf(local, id)
+			if s.freeSlots > 0 {
+				s.freeSlots = max(s.freeSlots-b.incomingShards(id, now), 0)
+			}
+			if since, ok := b.freeSlotSince[id]; !ok || now-since < shard.StableFor {
+				s.freeSlots = 0
+			}
+			candidates = append(candidates, s)
+		}
+	}
+	if b.shards.FlapsRepeatedly() {
+		mine := b.ownCandidate(local).rank()
+		// If this replica is leaving the layout, any other will do.
+		wanted := local.Wanted(local.Replica().ID)
+		others := slices.DeleteFunc(candidates, func(s candidate) bool { return s.node == b.rt.ID.Node || wanted && s.rank() < mine })
+		return chooseOwner(others, "")
+	}
+	best := chooseOwner(candidates, b.rt.ID.Node)
+	if best == b.rt.ID.Node {
+		return ""
+	}
+	return best
+}

@@ -1,0 +1,29 @@
+package base
+
+import "time"
+
+// Config holds the validated settings that the internal packages read, with defaults filled in.
+// The fields are documented at node.Config.
+type Config struct {
+	Dir        string
+	Zone       string
+	Join       []string
+	NoReplicas bool
+	MaxMoves   int
+	History    int
+	MaxFormat  uint32
+
+	Bootstrap int
+	// Shards and Replicas are zero if the node accepts any value from the cluster that it joins.
+	Shards, Replicas int
+	// BootstrapShards and BootstrapReplicas are the values for a cluster that this node creates.
+	BootstrapShards, BootstrapReplicas int
+
+	SessionTTL      time.Duration
+	ElectionTimeout time.Duration
+	OwnerLease      time.Duration
+	RequestTimeout  time.Duration
+	DrainTimeout    time.Duration
+	ReplaceAfter    time.Duration
+	StallTimeout    time.Duration
+}

@@ -1,0 +1,71 @@
+package base
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/oarlock/oarlock/fsm/fsmpb"
+)
+
+// The errors of the public API. Package node exports and documents them.
+var (
+	ErrClosed         = errors.New("node is closed")
+	ErrLost           = errors.New("hold is lost")
+	ErrHandedOver     = errors.New("ownership is handed over")
+	ErrUnknown        = errors.New("outcome is unknown")
+	ErrNotHeld        = errors.New("not held")
+	ErrFenced         = errors.New("fenced off by a newer token")
+	ErrHeld           = errors.New("held by another")
+	ErrAlreadyDone    = errors.New("already done")
+	ErrCompacted      = errors.New("history is compacted")
+	ErrConflict       = errors.New("conflict")
+	ErrNotFound       = errors.New("not found")
+	ErrBadValue       = errors.New("bad value")
+	ErrTooLarge       = errors.New("too large")
+	ErrInvalid        = errors.New("invalid")
+	ErrNoQuorum       = errors.New("no owner with a majority was reached")
+	ErrNoSpace        = errors.New("no space left for records")
+	ErrForeignCluster = errors.New("foreign cluster")
+	ErrDirLocked      = errors.New("directory is in use")
+	ErrRemoved        = errors.New("node was removed from its cluster")
+)
+
+// ErrNoSession means that the operation's session has ended and no earlier attempt was applied.
+var ErrNoSession = errors.New("session has ended")
+
+// ErrSessionEnded means that the operation's session has ended and an earlier attempt may have been
+// applied.
+var ErrSessionEnded = fmt.Errorf("%w: the session ended before its outcome was known", ErrUnknown)
+
+// ContextError returns the error for a call whose context ended: ErrUnknown if an attempt may have
+// been proposed, and ErrNoQuorum otherwise.
+func ContextError(ctx context.Context, what string, maybe bool) error {
+	kind := ErrNoQuorum
+	if maybe {
+		kind = ErrUnknown
+	}
+	return fmt.Errorf("%s: %w: %w", what, kind, context.Cause(ctx))
+}
+
+// IsShardReply reports whether err matches target because the shard replied so. An error can also
+// match because it wraps the cause of a context that ended with another call's error.
+func IsShardReply(err, target error) bool {
+	return errors.Is(err, target) && !errors.Is(err, ErrNoQuorum) && !errors.Is(err, ErrUnknown)
+}
+
+// CheckResult converts the failure statuses that are common to all writes into errors.
+func CheckResult(what string, res *fsmpb.Result, err error) (*fsmpb.Result, error) {
+	if err != nil {
+		return nil, err
+	}
+	switch res.GetStatus() {
+	case fsmpb.Result_FENCED:
+		return nil, fmt.Errorf("%s: %w", what, ErrFenced)
+	case fsmpb.Result_INVALID:
+		return nil, fmt.Errorf("%s: %w: %s", what, ErrInvalid, res.GetReason())
+	case fsmpb.Result_CONFLICT:
+		return nil, fmt.Errorf("%s: %w: it is at revision %d", what, ErrConflict, res.GetRecord().GetMod())
+	}
+	return res, nil
+}

@@ -1,0 +1,131 @@
+package base
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/oarlock/oarlock/fsm"
+	"github.com/oarlock/oarlock/node/internal/env"
+	"github.com/oarlock/oarlock/node/internal/logbridge"
+	"github.com/oarlock/oarlock/node/internal/owner"
+	"github.com/oarlock/oarlock/node/internal/syncx"
+)
+
+// Runtime is what every part of a node needs: settings, clock, log, counters and lifetime. The
+// exported fields are set while the node opens and do not change afterwards.
+type Runtime struct {
+	Config Config
+	Env    *env.Env
+	Clock  env.Clock
+	ID     owner.ID // this node and its current incarnation
+	Stats  Counters
+
+	// Log writes in the background, so a logger that hangs delays no shard.
+	Log hclog.Logger
+	// DirectLog writes in the caller's goroutine.
+	DirectLog hclog.Logger
+
+	// Ctx ends when the node closes or fails.
+	Ctx context.Context
+	// Tasks are the node's goroutines. All of them stop when Ctx ends, and closing waits for them.
+	Tasks syncx.Tasks
+	// Calls counts the public calls and peer requests in progress. Closing waits for them.
+	Calls *syncx.Gate
+	// Retired is set once a graceful shutdown has begun to end the node's sessions.
+	Retired atomic.Bool
+	// Fail stops the node because it cannot continue. It does not block.
+	Fail func(error)
+
+	cancel context.CancelCauseFunc
+	lines  logbridge.Lines
+
+	mu       sync.Mutex // guards the fields below
+	stopping bool
+	err      error
+}
+
+// NewRuntime returns the runtime of a node that is being opened. The caller sets ID once the data
+// directory is open.
+func NewRuntime(c Config, e *env.Env, log hclog.Logger, fail func(error)) *Runtime {
+	rt := &Runtime{Config: c, Env: e, Clock: e.Clock, DirectLog: log, Calls: syncx.NewGate(), Fail: fail}
+	rt.Ctx, rt.cancel = context.WithCancelCause(context.Background())
+	rt.Log = rt.lines.Logger(log)
+	return rt
+}
+
+// BeginStop records that the node stops, with a nil error for a regular close. Only the first call
+// counts, and only that call returns true.
+func (rt *Runtime) BeginStop(err error) bool {
+	rt.mu.Lock()
+	defer rt.mu.Unlock()
+	if rt.stopping {
+		return false
+	}
+	rt.stopping, rt.err = true, err
+	return true
+}
+
+// Cancel ends Ctx with ClosedErr as the cause.
+func (rt *Runtime) Cancel() { rt.cancel(rt.ClosedErr()) }
+
+// FlushLog waits until Log has written all lines, for a second at most.
+func (rt *Runtime) FlushLog() { rt.lines.Wait() }
+
+// Err returns why the node failed or was removed, and nil otherwise.
+func (rt *Runtime) Err() error {
+	rt.mu.Lock()
+	defer rt.mu.Unlock()
+	return rt.err
+}
+
+// SessionEndedErr returns the error for a call whose session ended: ErrClosed if the node is
+// stopping, and ErrLost otherwise.
+func (rt *Runtime) SessionEndedErr() error {
+	rt.mu.Lock()
+	stopping := rt.stopping
+	rt.mu.Unlock()
+	if stopping || rt.Retired.Load() {
+		return rt.ClosedErr()
+	}
+	return fmt.Errorf("%w: the session ended", ErrLost)
+}
+
+// MaxFormat returns the newest cluster format version that this binary supports.
+func (rt *Runtime) MaxFormat() uint32 {
+	if rt.Env.MaxFormat != 0 {
+		return rt.Env.MaxFormat
+	}
+	return fsm.Version
+}
+
+// Bind returns the context for an iterator, which runs the user's code between its steps. The
+// context ends with ctx or when the node stops. Close does not wait for the iterator.
+func (rt *Runtime) Bind(ctx context.Context) (c context.Context, end func()) {
+	c, cancel := context.WithCancelCause(ctx)
+	// Runs at most once.
+	stop := context.AfterFunc(rt.Ctx, func() { cancel(context.Cause(rt.Ctx)) })
+	return c, func() {
+		stop()
+		cancel(nil)
+	}
+}
+
+// WithDefaultTimeout returns ctx, with a timeout of RequestTimeout if it has no deadline.
+func (rt *Runtime) WithDefaultTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	if _, ok := ctx.Deadline(); ok {
+		return ctx, func() {}
+	}
+	return context.WithTimeout(ctx, rt.Config.RequestTimeout)
+}
+
+// ClosedErr returns ErrClosed, wrapping the reason if the node failed.
+func (rt *Runtime) ClosedErr() error {
+	if err := rt.Err(); err != nil {
+		return fmt.Errorf("%w: %w", ErrClosed, err)
+	}
+	return ErrClosed
+}

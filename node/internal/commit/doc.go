@@ -1,0 +1,10 @@
+// Package commit is the group commit queue of one ownership. It gathers the operations that arrive
+// while a Raft entry is in flight, and decides which of them form the next entry.
+//
+// An operation is either taken for an entry or abandoned by its caller, never both. An abandoned
+// operation is certainly not applied and ends with ErrNotOwner. A taken one without an answer ends
+// with ErrMaybe. The owner's own operations and session openings go into every entry, so a long
+// queue of callers cannot cost a session.
+//
+// One goroutine, the commit loop, takes operations. Any goroutine may push them.
+package commit

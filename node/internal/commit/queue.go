@@ -1,0 +1,169 @@
+package commit
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/oarlock/oarlock/fsm/fsmpb"
+)
+
+// Limits on one log entry of batched operations.
+const (
+	MaxOps        = 1024
+	MaxBytes      = 1 << 20
+	maxBatchDelay = 2 * time.Millisecond // longest ordinary wait for more operations
+)
+
+// Queue collects operations for the next entry while a proposal is in flight.
+type Queue struct {
+	countEphemeral func(session uint64) int // counts a session's ephemeral records; set before use
+	valueLength    func(key []byte) int     // returns the length of a record's value; set before use
+	Took           time.Duration            // duration of the last commit; used only by the commit loop
+	sharedTimer    sharedTimer
+	receipts       sync.Pool // receipts of answered operations, for reuse
+
+	mu  sync.Mutex // guards the fields below
+	ops []Op       // callers' operations
+	// Operations that open sessions. They go into the next entry, because a session's TTL is
+	// already running while the operation waits.
+	sessionOpens []Op
+	// The owner's own operations, most of which cover many sessions. Every entry takes some of them
+	// after the callers' operations, so that neither kind starves the other.
+	ownerOps      []Op
+	closed        bool
+	wantedCallers int           // number of callers that group commit waits for, or 0
+	Ready         chan struct{} // signaled while there may be operations
+	batchFull     chan struct{} // signaled when the wanted number of callers is queued
+}
+
+// Init makes the queue ready for use. countEphemeral returns the number of a session's ephemeral
+// records, and valueLength the current size of a record's value.
+func (q *Queue) Init(countEphemeral func(session uint64) int, valueLength func(key []byte) int) {
+	q.countEphemeral, q.valueLength = countEphemeral, valueLength
+	q.Ready, q.batchFull = make(chan struct{}, 1), make(chan struct{}, 1)
+	q.receipts.New = func() any { return newReceipt() }
+}
+
+// MaxSessions is the number of sessions that one operation renews, checkpoints or ends, and that
+// one entry opens. It takes the state machine a millisecond or two.
+const MaxSessions = 256
+
+// Prepare is NewOp with a receipt that Recycle may have returned.
+func (q *Queue) Prepare(op *fsmpb.Op) Op {
+	x := Op{op, q.receipts.Get().(*receipt)}
+	x.state.Store(opWaiting)
+	return x
+}
+
+// Recycle reuses the receipt of an operation whose caller has received the answer.
+func (q *Queue) Recycle(op Op) { q.receipts.Put(op.receipt) }
+
+// Await is Op.Wait for a caller's operation, with a cheaper wait first. owning is the context of
+// the ownership.
+func (q *Queue) Await(ctx, owning context.Context, stop <-chan struct{}, op Op) (*fsmpb.Result, error) {
+	if r, ok := q.sharedTimer.await(ctx, owning, op); ok {
+		q.Recycle(op)
+		return r.Result, r.Err
+	}
+	return op.Wait(ctx, stop)
+}
+
+// Push queues an operation. It returns false if the queue is closed.
+func (q *Queue) Push(op Op) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.closed {
+		return false
+	}
+	switch {
+	case Sessions(op.Op) > 0:
+		q.ownerOps = append(q.ownerOps, op)
+	case op.Op.GetOpenSession() != nil:
+		q.sessionOpens = append(q.sessionOpens, op)
+	default:
+		q.ops = append(q.ops, op)
+	}
+	if q.wantedCallers > 0 && q.callersLocked() == q.wantedCallers {
+		q.wantedCallers = 0
+		// The send cannot block: the waiter drains the channel before it waits again.
+		q.batchFull <- struct{}{}
+	}
+	q.signalLocked()
+	return true
+}
+
+func (q *Queue) callersLocked() int { return len(q.ops) + len(q.sessionOpens) }
+
+// Callers returns how many operations of callers are queued.
+func (q *Queue) Callers() int {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.callersLocked()
+}
+
+func (q *Queue) signalLocked() {
+	select {
+	case q.Ready <- struct{}{}:
+	default:
+	}
+}
+
+// Take removes and returns the operations for one entry: the first n callers' operations, up to one
+// batch of operations that open sessions, and then the owner's own operations up to about the
+// entry's session limit. Apart from closing the queue, nothing else removes operations.
+func (q *Queue) Take(n int) []Op {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.closed {
+		return nil
+	}
+	m, sessions, limit := 0, 0, q.sessionLimit()
+	for m < len(q.ownerOps) {
+		sessions += Sessions(q.ownerOps[m].Op)
+		if m > 0 && sessions > limit {
+			break
+		}
+		m++
+	}
+	taken := make([]Op, 0, n+m)
+	if taken, q.ops = takeFirst(taken, q.ops, n); q.ops == nil && n >= largeBatch {
+		q.ops = make([]Op, 0, n) // Expect as many operations again.
+	}
+	taken, q.sessionOpens = takeFirst(taken, q.sessionOpens, min(len(q.sessionOpens), MaxSessions))
+	taken, q.ownerOps = takeFirst(taken, q.ownerOps, m)
+	// If n is 0, the callers' operations are waiting for replication capacity, or they just arrived
+	// and have already signaled.
+	if n > 0 && len(q.ops) > 0 || len(q.sessionOpens)+len(q.ownerOps) > 0 {
+		q.signalLocked()
+	}
+	return taken
+}
+
+// largeBatch is the batch size from which the queue is preallocated for the next batch.
+const largeBatch = 16
+
+// takeFirst removes the first n operations from ops and appends those that were not abandoned to
+// taken.
+func takeFirst(taken, ops []Op, n int) (took, rest []Op) {
+	for _, op := range ops[:n] {
+		if op.state.CompareAndSwap(opWaiting, opTaken) {
+			taken = append(taken, op)
+		}
+	}
+	if n == len(ops) {
+		return taken, nil
+	}
+	return taken, ops[n:]
+}
+
+// Close refuses further operations and answers those in the queue with ErrNotOwner.
+func (q *Queue) Close() {
+	q.mu.Lock()
+	q.closed = true
+	ops := slices.Concat(q.ops, q.sessionOpens, q.ownerOps)
+	q.ops, q.sessionOpens, q.ownerOps = nil, nil, nil
+	q.mu.Unlock()
+	Answer(ops, func(int) Outcome { return Outcome{Err: ErrNotOwner} })
+}

@@ -1,0 +1,98 @@
+package disk
+
+import (
+	"context"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/oarlock/oarlock/node/internal/raftlog"
+	"github.com/oarlock/oarlock/node/internal/syncx"
+)
+
+const (
+	// compactEvery is how often the Raft logs are compacted while the disk is nearly full, and how
+	// often the space of compacted entries is reclaimed.
+	compactEvery = time.Minute
+	// CompactKeeps is the number of bytes that such a compaction leaves of each log. A replica that
+	// is being copied or restarted in the meantime needs them.
+	CompactKeeps       = 4 << 20
+	spaceCheckInterval = time.Second
+	// lowSpaceBytes is the number of free bytes below which a disk is nearly full. A small disk
+	// uses a twentieth of its size instead. The margin is enough for the work that continues, and
+	// to notice the shortage in time.
+	lowSpaceBytes = 256 << 20
+)
+
+// WatchSpace tracks whether the disk is nearly full, until ctx ends.
+//
+// A node fails when its disk is full. Before that, its shards reject new records, while operations
+// that free space and those needed by leases, locks and sessions continue. The Raft logs are also
+// compacted, because they only serve replicas that were absent and may be larger than the state.
+func (s *Store) WatchSpace(ctx context.Context, hooks SpaceHooks) {
+	t := time.NewTicker(spaceCheckInterval)
+	defer t.Stop()
+	nextCompaction := time.Duration(0) // earliest time of the next compaction
+	for {
+		use := s.Guard.Uses().Begin()
+		u, err := s.rt.Env.FS.GetDiskUsage(s.rt.Config.Dir)
+		use.End()
+		if err == nil { // On an error the usage is unknown.
+			s.updateLowSpace(u)
+
+			if now := s.rt.Clock.Now(); s.Low() && now >= nextCompaction {
+				nextCompaction = now + compactEvery
+				hooks.Compact(lowThreshold(u))
+			}
+		}
+		hooks.Checked(s.Low())
+		select {
+		case <-t.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// lowThreshold returns the number of free bytes below which the disk is nearly full.
+func lowThreshold(u vfs.DiskUsage) uint64 { return min(lowSpaceBytes, u.TotalBytes/20) }
+
+// updateLowSpace records and logs when the disk becomes nearly full, and when its free space is
+// again a quarter above that threshold.
+func (s *Store) updateLowSpace(u vfs.DiskUsage) {
+	threshold := lowThreshold(u)
+	if s.Low() {
+		threshold += threshold / 4
+	}
+	low := u.AvailBytes < threshold
+	if s.low.Swap(low) == low {
+		return
+	}
+	if low {
+		s.rt.Log.Error("disk is nearly full: shards that this node owns take no more records: make room", "count", u.AvailBytes)
+	} else {
+		s.rt.Log.Warn("disk has free space again", "count", u.AvailBytes)
+	}
+}
+
+// SpaceHooks are called by WatchSpace, in its goroutine.
+type SpaceHooks struct {
+	// Checked is called after every check, with whether the disk is nearly full.
+	Checked func(low bool)
+	// Compact asks for the Raft logs to be compacted. Below threshold free bytes, the disk counts
+	// as nearly full.
+	Compact func(threshold uint64)
+}
+
+// Low reports whether the disk is nearly full.
+func (s *Store) Low() bool { return s.low.Load() }
+
+// ReclaimLogSpace periodically frees the space of compacted Raft log entries, until ctx ends.
+func (s *Store) ReclaimLogSpace(ctx context.Context, log *raftlog.Log) {
+	for syncx.Sleep(ctx, compactEvery) {
+		// If the disk has failed, the guard reports that.
+		if err := log.Reclaim(ctx); err != nil && ctx.Err() == nil {
+			s.rt.Log.Debug("cannot reclaim the space of the Raft log", "err", err)
+		}
+	}
+}

@@ -1,0 +1,10 @@
+// Package expiry has the timers of a shard's owner: session expiry, MaxHold and lock-delay, record
+// TTLs, job retention and history trimming.
+//
+// The state machine has no clock. The owner measures time on its clock since boot and turns what is
+// due into log entries. Every deadline is a lower bound: a new owner may end something late, never
+// early. The rules for sessions are in package owner, where the model checker tests them.
+//
+// Work per step is bounded, and no mutex that a renewal needs is held while waiting for the state
+// machine.
+package expiry

@@ -1,0 +1,8 @@
+// Package feed supplies watches with a shard's changes, and wakes them when a key under their
+// prefix changes.
+//
+// A watch is a cursor over the history, and revisions are the same on all replicas, so any replica
+// can serve it. A replica that lags answers that there is nothing yet, never something old. The
+// feed prefers the local replica, and polls a remote one while there is none or it is out of sync.
+// Wake-ups carry no data, so a slow watch holds up nothing.
+package feed

@@ -1,0 +1,57 @@
+package hold
+
+import (
+	"sync"
+	"time"
+
+	"github.com/oarlock/oarlock/node/internal/env"
+	"github.com/oarlock/oarlock/node/internal/owner"
+)
+
+// ExpiryTimer is a timer that calls f when a lease is about to expire, following the deadline as it
+// is extended. It fires 5% of the lease length early, so that the holder learns of the loss before
+// anything can be granted to another holder.
+type ExpiryTimer struct {
+	Clock  env.Clock
+	Lease  *owner.Lease
+	Length time.Duration
+	F      func()
+
+	mu      sync.Mutex // guards the fields below
+	stopped bool
+	timer   env.Timer
+}
+
+func (l *ExpiryTimer) fireAt() time.Duration { return l.Lease.Deadline() - l.Length/20 }
+
+// Arm starts the timer, unless it has been stopped.
+func (l *ExpiryTimer) Arm() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.stopped {
+		l.timer = l.Clock.AfterFunc(l.fireAt(), l.fire)
+	}
+}
+
+func (l *ExpiryTimer) fire() {
+	if l.Clock.Now() < l.fireAt() {
+		l.Arm()
+		return
+	}
+	l.mu.Lock()
+	stopped := l.stopped
+	l.mu.Unlock()
+	if !stopped {
+		l.F()
+	}
+}
+
+// Stop prevents the call, unless it has already begun.
+func (l *ExpiryTimer) Stop() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.stopped = true
+	if l.timer != nil {
+		l.timer.Stop()
+	}
+}

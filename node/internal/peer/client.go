@@ -1,0 +1,143 @@
+package peer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync/atomic"
+	"time"
+
+	"github.com/oarlock/oarlock/membership"
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/datadir"
+	"github.com/oarlock/oarlock/node/internal/wire"
+	"github.com/oarlock/oarlock/transport"
+	"github.com/oarlock/oarlock/transport/rpc"
+)
+
+// Client calls other nodes and knows their state from gossip. It is safe for concurrent use.
+type Client struct {
+	// Gossip is set while the node opens, after ProbeFormer and before any other call.
+	Gossip *membership.Membership
+	// Known has the last known addresses of the cluster's nodes. ProbeFormer sets it.
+	Known *datadir.AddressBook
+
+	rt        *base.Runtime
+	dir       *datadir.Dir
+	transport transport.Transport
+	client    *rpc.Client
+	// Long polls use their own connections, so thousands of them delay no other call.
+	longPollClient *rpc.Client
+	nonce          uint64        // distinguishes this process from one in a copy of the directory
+	openedAt       time.Duration // since boot
+
+	cluster atomic.Pointer[clusterHeader] // nil until the node belongs to a cluster
+}
+
+// clusterHeader is the part of a request's header that depends on the cluster.
+type clusterHeader struct {
+	id     string
+	format uint32
+}
+
+// New returns a client that sends its calls over t.
+func New(rt *base.Runtime, dir *datadir.Dir, t transport.Transport, o *rpc.Options) *Client {
+	return &Client{
+		rt: rt, dir: dir, transport: t,
+		client: rpc.NewClient(t, o), longPollClient: rpc.NewClient(t, o),
+		nonce: rand.Uint64(), openedAt: rt.Clock.Now(),
+	}
+}
+
+// Close ends all calls. It does not close gossip or the transport.
+func (c *Client) Close() error { return errors.Join(c.client.Close(), c.longPollClient.Close()) }
+
+// Addr returns the address at which peers reach this node.
+func (c *Client) Addr() string { return c.transport.Addr() }
+
+// Nonce returns the random number that identifies this process.
+func (c *Client) Nonce() uint64 { return c.nonce }
+
+// SetCluster sets the cluster and the format version that requests carry from now on.
+func (c *Client) SetCluster(id string, format uint32) {
+	c.cluster.Store(&clusterHeader{id, max(base.MinFormat, format)})
+}
+
+// Cluster returns the UUID of this node's cluster, or "".
+func (c *Client) Cluster() string {
+	if cl := c.cluster.Load(); cl != nil {
+		return cl.id
+	}
+	return ""
+}
+
+// IsLongPoll reports whether q is a long poll, which the owner may hold before it replies.
+func IsLongPoll(q *wire.OwnerRequest) bool {
+	switch q.GetAsk().(type) {
+	case *wire.OwnerRequest_Await, *wire.OwnerRequest_Observe, *wire.OwnerRequest_Listen:
+		return true
+	}
+	return false
+}
+
+// Header returns the header for this node's requests.
+func (c *Client) Header() *wire.Header {
+	h := &wire.Header{From: c.rt.ID.Node, Version: 1, Incarnation: c.rt.ID.Incarnation, Nonce: c.nonce}
+	if cl := c.cluster.Load(); cl != nil {
+		h.Cluster, h.Version = cl.id, cl.format
+	}
+	return h
+}
+
+// ErrNoAddress means that gossip knows no address for the node.
+var ErrNoAddress = errors.New("no address is known")
+
+// Call calls a method on another node. It returns the errors of rpc.Client.Call, or an error if the
+// node's address is unknown.
+func (c *Client) Call(ctx context.Context, node string, method uint16, q, reply wire.Message) error {
+	addr, ok := c.Gossip.Addr(node)
+	if !ok {
+		return fmt.Errorf("node %s: %w", node, ErrNoAddress)
+	}
+	return c.CallAddr(ctx, addr, method, q, reply)
+}
+
+// CallAddr is Call for whichever node listens at addr.
+func (c *Client) CallAddr(ctx context.Context, addr string, method uint16, q, reply wire.Message) error {
+	b, err := q.MarshalVT()
+	if err != nil {
+		return fmt.Errorf("encode request: %w", err)
+	}
+	c.rt.Stats.RequestsSent.Add(1)
+	client := c.client
+	if q, ok := q.(*wire.OwnerRequest); ok && IsLongPoll(q) {
+		client = c.longPollClient
+	}
+	body, err := client.Call(ctx, addr, method, b)
+	if err != nil {
+		var remote *rpc.RemoteError
+		if errors.As(err, &remote) && remote.Code == wire.CodeTwin {
+			c.Refused(addr)
+		}
+		return err
+	}
+	if err := reply.UnmarshalVT(body); err != nil {
+		return fmt.Errorf("decode reply: %w", err)
+	}
+	return nil
+}
+
+// NotDone reports whether a failed request was certainly not executed.
+func NotDone(err error) bool {
+	var remote *rpc.RemoteError
+	return errors.Is(err, rpc.ErrNotSent) || errors.Is(err, ErrNoAddress) || errors.As(err, &remote)
+}
+
+// InvalidRequest returns the error for a request that cannot be decoded or makes no sense.
+func InvalidRequest(method uint16) error {
+	return &rpc.RemoteError{Code: wire.CodeInvalid, Text: fmt.Sprintf("method %d: cannot read the request", method)}
+}
+
+// Age returns the time since this node was opened.
+func (c *Client) Age() time.Duration { return c.rt.Clock.Now() - c.openedAt }

@@ -1,0 +1,98 @@
+package session
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/oarlock/oarlock/fsm/fsmpb"
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/callctx"
+)
+
+// View says under which session and guards a call is made.
+type View struct {
+	// Session is nil for the node's implicit session with the shard.
+	Session *Session
+	Guards  []*fsmpb.Guard
+}
+
+// Write commits op under the view's session. If the implicit session ends before anything was
+// applied, Write opens another and tries again.
+func (m *Manager) Write(ctx context.Context, v View, what string, op *fsmpb.Op) (*fsmpb.Result, error) {
+	ephemeral, implicit := writesEphemeral(op), v.Session == nil
+	for {
+		s, err := m.sessionFor(ctx, v)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", what, err)
+		}
+		if ephemeral && m.rt.Retired.Load() { // Shutdown has ended the sessions, and would miss this one.
+			return nil, fmt.Errorf("%s: %w", what, base.ErrClosed)
+		}
+		sctx := ctx
+		if !implicit || ephemeral {
+			// A lost session may stay in the log for a while, and later takes its records with it.
+			sctx = callctx.During(ctx, &s.hold)
+		}
+		res, err := s.call(sctx, what, v.Guards, op)
+		// lost means that the session ended first and nothing was applied.
+		lost := ctx.Err() == nil && sctx.Err() != nil && errors.Is(err, base.ErrNoQuorum)
+		if errors.Is(err, base.ErrNoSession) || lost {
+			if implicit {
+				continue
+			}
+			return nil, fmt.Errorf("%s: %w", what, m.rt.SessionEndedErr())
+		}
+		return base.CheckResult(what, res, err)
+	}
+}
+
+// sessionFor returns the session that the view's calls use.
+func (m *Manager) sessionFor(ctx context.Context, v View) (*Session, error) {
+	switch {
+	case v.Session == nil:
+		return m.get(ctx)
+	case !v.Session.valid():
+		return nil, m.rt.SessionEndedErr()
+	}
+	return v.Session, nil
+}
+
+// writesEphemeral reports whether op writes a record that is deleted with its session.
+func writesEphemeral(op *fsmpb.Op) bool {
+	switch k := op.GetKind().(type) {
+	case *fsmpb.Op_Put:
+		return k.Put.GetEphemeral()
+	case *fsmpb.Op_CompareAndSwap:
+		return k.CompareAndSwap.GetEphemeral()
+	case *fsmpb.Op_Txn:
+		ephemeral := func(o *fsmpb.TxnOp) bool { return o.GetPut().GetEphemeral() }
+		return slices.ContainsFunc(k.Txn.GetThen(), ephemeral) || slices.ContainsFunc(k.Txn.GetElse(), ephemeral)
+	}
+	return false
+}
+
+// call commits op under the session. If the cluster no longer knows the session, it ends the
+// session locally.
+func (s *Session) call(ctx context.Context, what string, guards []*fsmpb.Guard, op *fsmpb.Op) (*fsmpb.Result, error) {
+	begin := s.seqs.begin
+	if c := op.GetCancelLock(); c != nil {
+		begin = func(ctx context.Context) (seq, low uint64, err error) { return s.seqs.beginCancel(ctx, c.GetSeq()) }
+	}
+	seq, low, err := begin(ctx)
+	switch {
+	case errors.Is(err, base.ErrNoSession):
+		return nil, err
+	case err != nil:
+		return nil, s.router.GaveUp(ctx, what, false)
+	}
+	defer s.seqs.finish(seq)
+	// Send a copy of op, because the owner may still be encoding the operation of an earlier,
+	// abandoned call.
+	res, err := s.router.Commit(ctx, what, &fsmpb.Op{Session: uint64(s.ID()), Seq: seq, Low: low, Guards: guards, Kind: op.Kind})
+	if errors.Is(err, base.ErrNoSession) {
+		s.end(base.ErrLost)
+	}
+	return res, err
+}

@@ -1,0 +1,113 @@
+package shard
+
+import (
+	"github.com/oarlock/oarlock/fsm"
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/datadir"
+)
+
+// Opened is called by the replica when its state machine has been opened.
+func (rep *Replica) Opened(m *fsm.Machine) {
+	rep.machine.Store(m)
+	rep.noteFormat(m.Version())
+	// This replica may have changes that the replica which served the watches so far lacks.
+	rep.local.feed.Reset(0, m.Revision())
+	rep.leaderChanged()
+}
+
+// Applied is called by the replica, from an apply worker, with the results of applied entries.
+func (rep *Replica) Applied(m *fsm.Machine, as []fsm.Applied) {
+	rep.rt.Stats.Entries.Add(uint64(len(as)))
+	own := rep.ownership.Load()
+	for _, a := range as {
+		if a.Claim != nil && a.Claim.Accepted {
+			rep.onClaim(own, a.Claim.Current)
+		}
+		rep.mu.Lock()
+		ch := rep.waiting[a.Attempt]
+		rep.mu.Unlock()
+		if ch != nil && a.Attempt != 0 {
+			result := a
+			result.Events = nil // The events' memory is reused.
+			select {
+			case ch <- result:
+			default: // An attempt is applied only once.
+			}
+		}
+		for _, e := range a.Events {
+			switch e.Kind {
+			case fsm.Raised:
+				rep.noteFormat(m.Version())
+			case fsm.Changed:
+				rep.local.feed.Changed(e.Name, e.Revision)
+			}
+		}
+		if own != nil {
+			own.observe(m, a.Events)
+		}
+	}
+	rep.local.feed.Passed(m.Revision())
+}
+
+func (rep *Replica) onClaim(own *Ownership, c fsm.Claim) {
+	if own != nil && own.token != c.Token {
+		own.End(base.ErrLost)
+	}
+	rep.lastClaim.firstSeen(c.Token, rep.now())
+	rep.local.SetHint(c.Node)
+	rep.ownersChanged.Notify()
+}
+
+// Restored is called by the replica after a snapshot has replaced its state. No events are emitted
+// for the skipped entries.
+func (rep *Replica) Restored(m *fsm.Machine) {
+	if own := rep.ownership.Load(); own != nil {
+		// End the ownership even if the token is unchanged, because it missed the session changes
+		// in the skipped entries.
+		own.End(base.ErrLost)
+	}
+	rep.noteFormat(m.Version())
+	rep.local.feed.Reset(0, m.Revision())
+	rep.lastClaim.firstSeen(m.Claim().Token, rep.now())
+	rep.local.SetHint(m.Claim().Node)
+	rep.ownersChanged.Notify()
+}
+
+// LogGrew is called by the replica when its Raft log should be compacted down to the given number
+// of entries.
+func (rep *Replica) LogGrew(entries uint64) {
+	rep.rt.Tasks.Go(func() { // Stops when the compaction is done or the node stops.
+		if err := rep.raft.Cut(rep.rt.Ctx, rep.local.ID, entries); err != nil {
+			rep.rt.Log.Debug("cannot compact the Raft log", "shard", rep.local.ID, "err", err)
+		}
+	})
+}
+
+// Halted is called by the replica when it can apply no more entries. The node fails, but the
+// process keeps running.
+func (rep *Replica) Halted(err error) {
+	if own := rep.ownership.Load(); own != nil {
+		own.End(base.ErrLost)
+	}
+	// The failure is logged in the background, because this is an apply worker and Close waits for
+	// it.
+	rep.rt.Fail(err)
+}
+
+// noteFormat records in the data directory that a local shard has reached a newer format version.
+// Open then rejects an older binary with a clear error. Until the version is recorded, such a
+// binary fails a moment later, when the shard's state rejects it.
+func (s *shared) noteFormat(version uint32) {
+	s.rt.Tasks.Go(func() { // Stops when the version is recorded.
+		err := s.dir.Update(func(st *datadir.State) bool {
+			if st.Newest >= version {
+				return false
+			}
+			st.Newest = version
+			return true
+		})
+		if err != nil {
+			s.rt.Fail(err)
+		}
+	})
+}

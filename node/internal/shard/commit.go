@@ -1,0 +1,214 @@
+package shard
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/oarlock/oarlock/fsm"
+	"github.com/oarlock/oarlock/fsm/fsmpb"
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/commit"
+	"github.com/oarlock/oarlock/node/internal/owner"
+	"github.com/oarlock/oarlock/node/internal/raft"
+)
+
+// Commit commits a caller's operation on an ownership that was just seen serving. The errors are
+// those of Submit. The end of the ownership ends the wait, even if the commit loop hangs on the
+// disk.
+func (o *Ownership) Commit(ctx context.Context, op *fsmpb.Op) (*fsmpb.Result, error) {
+	return o.queue.Await(ctx, o.ctx, o.done, o.Offer(op))
+}
+
+// Offer queues an operation, or answers it at once. It rejects an operation that some replica does
+// not understand, such as one from a newer binary. In the log, that operation would stop the
+// replica's node at every start.
+func (o *Ownership) Offer(op *fsmpb.Op) commit.Op {
+	q := o.queue.Prepare(op)
+	if !o.Machine().Takes(op) {
+		q.Answer(commit.Outcome{Result: &fsmpb.Result{
+			Status: fsmpb.Result_INVALID,
+			Reason: "not all nodes support the operation: run the newer binary on all nodes",
+		}})
+	} else if !o.queue.Push(q) {
+		q.Answer(commit.Outcome{Err: commit.ErrNotOwner})
+	}
+	return q
+}
+
+// Wait returns the outcome of an operation from Offer, as Commit does.
+func (o *Ownership) Wait(ctx context.Context, q commit.Op) (*fsmpb.Result, error) {
+	res, err := q.Wait(ctx, o.done)
+	if err == nil {
+		o.queue.Recycle(q)
+	}
+	return res, err
+}
+
+// Push queues one of the owner's own operations. It returns false if the ownership has ended.
+func (o *Ownership) Push(op commit.Op) bool { return o.queue.Push(op) }
+
+// LowSpace reports whether the shard writes to a disk that is nearly full: this node's, or one that
+// a quorum depends on.
+func (o *Ownership) LowSpace() bool { return o.store.Low() || o.local.Full.Load() }
+
+// LacksSpaceFor reports whether op must be rejected because it adds records to a nearly full disk,
+// either the owner's or one that is needed for a quorum. A retry of a completed operation is not
+// rejected, because it has a stored result. Neither is a write to the shard map, which may move
+// replicas off the disk.
+func (o *Ownership) LacksSpaceFor(op *fsmpb.Op) bool {
+	if !o.LowSpace() || o.local.ID == 0 || !growsRecords(op) {
+		return false
+	}
+	_, done := o.Machine().Result(fsm.Token(op.GetSession()), op.GetSeq())
+	return !done
+}
+
+// growsRecords reports whether op may add records or make them larger.
+func growsRecords(op *fsmpb.Op) bool {
+	switch k := op.GetKind().(type) {
+	case *fsmpb.Op_Put, *fsmpb.Op_CompareAndSwap, *fsmpb.Op_Add:
+		return true
+	case *fsmpb.Op_Txn:
+		return slices.ContainsFunc(slices.Concat(k.Txn.GetThen(), k.Txn.GetElse()), func(x *fsmpb.TxnOp) bool { return x.GetPut() != nil || x.GetAdd() != nil })
+	}
+	return false
+}
+
+// Submit commits op under this ownership. The not-owner error means that op was not applied and
+// never will be. The unknown-outcome error means that an entry with op was proposed. If ctx ends
+// first, the error also wraps its cause.
+func (o *Ownership) Submit(ctx context.Context, op *fsmpb.Op) (*fsmpb.Result, error) {
+	if o.handingOver.Load() || !o.Good() {
+		return nil, commit.ErrNotOwner
+	}
+	return o.queue.Await(ctx, o.ctx, nil, o.Offer(op))
+}
+
+// commitLoop proposes the queued operations, one entry at a time, until the ownership ends. Ending
+// the ownership answers the operations that remain.
+func (o *Ownership) commitLoop(ctx context.Context) {
+	for {
+		select {
+		case <-o.queue.Ready:
+		case <-ctx.Done():
+			return
+		}
+		n, reserved := o.reserveBandwidth(ctx)
+		next := o.commitQueued(ctx, n)
+		if reserved > 0 {
+			o.large.Release(reserved)
+		}
+		o.queue.Gather(ctx, next, o.queue.GatherTime(next.Answered, o.entries.Load() > 0))
+	}
+}
+
+// reserveBandwidth reserves replication capacity for the next entry. It returns the number of
+// callers' operations in that entry and the bytes reserved for them.
+//
+// While it waits for capacity, it commits what cannot wait: the owner's own operations and those
+// that open sessions. A handover can also commit in the meantime.
+func (o *Ownership) reserveBandwidth(ctx context.Context) (n int, reserved int64) {
+	large := o.large
+	n, size := o.queue.NextBatchSize()
+	if reserved = o.replica.bandwidthFor(size); reserved == 0 || large.TryAcquire(reserved) {
+		return n, reserved
+	}
+	got := make(chan error, 1)
+	// Stops when there is capacity or ctx ends. This function waits for it.
+	go func() { got <- large.Acquire(ctx, fullEntryBytes) }()
+	for {
+		o.commitQueued(ctx, 0)
+		select {
+		case <-o.queue.Ready:
+		case err := <-got:
+			if err != nil {
+				return 0, 0
+			}
+			// Meanwhile more operations have arrived, and callers that gave up have retried.
+			n, size = o.queue.NextBatchSize()
+			reserved = o.replica.bandwidthFor(size)
+			large.Release(fullEntryBytes - reserved)
+			return n, reserved
+		}
+	}
+}
+
+// commitQueued waits until no other entry is being committed, and then commits an entry with the
+// first n callers' operations.
+func (o *Ownership) commitQueued(ctx context.Context, n int) (next commit.Estimate) {
+	select {
+	case o.commitSem <- struct{}{}:
+		defer func() { <-o.commitSem }()
+	case <-ctx.Done():
+		return next
+	}
+	if ops := o.queue.Take(n); len(ops) > 0 {
+		o.entries.Add(1)
+		defer o.entries.Add(-1)
+		began := time.Now()
+		next = o.commit(ctx, ops)
+		o.queue.Took = time.Since(began)
+	}
+	return next
+}
+
+// commit proposes one entry and answers its operations.
+//
+// Applying the entry confirms the lease as of the time before this attempt was proposed, but only
+// if this node is still the leader afterwards. The check is needed because a follower's proposal is
+// forwarded and applied too.
+func (o *Ownership) commit(ctx context.Context, ops []commit.Op) (next commit.Estimate) {
+	batch := &fsmpb.Batch{Stamp: uint64(o.token), At: o.rt.Env.Date().UnixNano(), Ops: make([]*fsmpb.Op, len(ops))}
+	for i := range ops {
+		batch.Ops[i] = o.Waiters.Complete(ops[i].Op)
+	}
+	e := &fsmpb.Entry{Version: o.Machine().Version(), Attempt: o.attemptSeq.Add(1), Body: &fsmpb.Entry_Batch{Batch: batch}}
+	term := o.term.Load()
+	proposed := o.rt.Clock.Now()
+	a, err := o.replica.propose(ctx, e)
+	o.rt.Stats.Operations.Add(uint64(len(ops)))
+	switch {
+	case err != nil:
+		out := commit.Outcome{Err: commit.ErrMaybe}
+		if errors.Is(err, raft.ErrNotAppended) {
+			out.Err = commit.ErrNotOwner
+			o.pauseAfterDrop(ctx)
+		}
+		commit.Answer(ops, func(int) commit.Outcome { return out })
+	case errors.Is(a.Err, fsm.ErrStale):
+		// Another claim is in the log, so this token has ended.
+		commit.Answer(ops, func(int) commit.Outcome { return commit.Outcome{Err: commit.ErrNotOwner} })
+		o.End(base.ErrLost)
+	case a.Err != nil || len(a.Results) != len(ops):
+		o.rt.Log.Error("entry refused", "shard", o.local.ID, "err", a.Err)
+		commit.Answer(ops, func(int) commit.Outcome {
+			return commit.Outcome{Result: &fsmpb.Result{Status: fsmpb.Result_INVALID, Reason: "entry refused"}}
+		})
+	default:
+		if owner.Leads(o.replica.View(), term) && owner.Extends(o.term.Load(), term) {
+			o.extend(proposed)
+		}
+		o.Waiters.NoteResults(ops, a.Results)
+		next.Queued = o.queue.Callers()
+		commit.Answer(ops, func(i int) commit.Outcome {
+			// A caller that waits for a lock writes nothing meanwhile.
+			if commit.Sessions(ops[i].Op) == 0 && a.Results[i].GetStatus() != fsmpb.Result_QUEUED {
+				next.Answered++
+			}
+			return commit.Outcome{Result: a.Results[i]}
+		})
+	}
+	return next
+}
+
+// pauseAfterDrop waits briefly, so that a leader that is dropping proposals is not retried at once.
+func (o *Ownership) pauseAfterDrop(ctx context.Context) {
+	t := time.NewTimer(min(raft.Tick(o.rt.Config.ElectionTimeout)/2, 25*time.Millisecond))
+	defer t.Stop()
+	select {
+	case <-t.C:
+	case <-ctx.Done():
+	}
+}

@@ -1,0 +1,13 @@
+// Package shard runs this node's replicas and turns a Raft leader into the owner of its shard.
+//
+// A Set has a Local for every shard. A Local may have a Replica, and a Replica that leads claims an
+// Ownership. These invariants hold:
+//
+//   - An ownership serves only while its lease is valid. An ended ownership never resumes.
+//   - Every entry carries the ownership's token, and replicas reject any other.
+//   - A new owner waits for the previous lease, unless that was released.
+//   - A handover drains the callbacks and ends the lease before it proposes the release.
+//
+// Every such decision is made by package owner or by the rules in fsm, which the model checker
+// tests. The layers above are reached only through Feed, Workers, GrantCallbacks and Duty.
+package shard

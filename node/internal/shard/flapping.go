@@ -1,0 +1,61 @@
+package shard
+
+import (
+	"sync"
+	"time"
+
+	"github.com/oarlock/oarlock/node/internal/syncx"
+)
+
+// Delays that keep an ownership from moving back and forth.
+const (
+	// StableFor is how long a target must have been alive, and a shard owned, before the shard
+	// moves.
+	StableFor = 2 * time.Second
+	// RetryMove and MaxRetryMove bound the backoff after failed handovers.
+	RetryMove    = 10 * time.Second
+	MaxRetryMove = 5 * time.Minute
+)
+
+const (
+	minFlapPeriod = time.Minute
+	maxFlapPeriod = 10 * time.Minute
+)
+
+// flapDetector records that a node has lost ownerships through expired leases. For a period that
+// grows with each loss, other nodes do not hand it shards merely to balance the load, because a
+// flapping node would interrupt its shards each time. The record does not survive a restart.
+type flapDetector struct {
+	mu     sync.Mutex // guards the fields below
+	until  time.Duration
+	period time.Duration // length of the current period, counted from the last loss
+}
+
+// recordExpiry records that a lease expired at now. Leases of other shards that expire at about the
+// same time have the same cause and count as one loss.
+func (u *flapDetector) recordExpiry(now time.Duration) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.period > 0 && now < u.until-u.period+StableFor {
+		return
+	}
+	if now > u.until+maxFlapPeriod {
+		u.period = 0
+	}
+	u.period = syncx.Backoff(u.period, minFlapPeriod, maxFlapPeriod)
+	u.until = now + u.period
+}
+
+func (u *flapDetector) recent(now time.Duration) bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return now < u.until
+}
+
+// repeated reports whether the node is flapping after more than one loss. Such a node also hands
+// its shards over to a stable node that is otherwise as good.
+func (u *flapDetector) repeated(now time.Duration) bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return now < u.until && u.period > minFlapPeriod
+}

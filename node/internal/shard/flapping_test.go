@@ -1,0 +1,31 @@
+package shard
+
+import (
+	"testing"
+	"time"
+)
+
+// Each lease expiry doubles the flapping period, up to ten minutes. Simultaneous expiries count
+// once, and a quiet period resets the detector.
+func TestFlapDetector(t *testing.T) {
+	var u flapDetector
+	if u.recent(0) {
+		t.Error("unsteady without a loss")
+	}
+	now := time.Hour
+	for i, want := range []time.Duration{1, 2, 4, 8, 10, 10} {
+		u.recordExpiry(now)
+		u.recordExpiry(now + StableFor/2)
+		if end := now + want*time.Minute; !u.recent(end-time.Nanosecond) || u.recent(end) {
+			t.Errorf("loss %d: want it unsteady for %d minutes, has %v", i+1, want, u.until-now)
+		}
+		if u.repeated(now) != (i > 0) {
+			t.Errorf("loss %d: repeats %v", i+1, u.repeated(now))
+		}
+		now = u.until + time.Second
+	}
+	now = u.until + maxFlapPeriod + time.Second
+	if u.recordExpiry(now); u.recent(now + minFlapPeriod) {
+		t.Errorf("after a quiet while: unsteady for %v, want %v", u.until-now, minFlapPeriod)
+	}
+}

@@ -1,0 +1,50 @@
+package shard
+
+import (
+	"context"
+
+	"github.com/oarlock/oarlock/fsm/fsmpb"
+	"github.com/oarlock/oarlock/node/internal/wire"
+)
+
+// Follows reports whether a replica keeps up with the Raft log.
+func (o *Ownership) Follows(ctx context.Context, to uint64) bool {
+	_, follows := o.CheckFollower(ctx, to)
+	return follows
+}
+
+// CheckFollower checks whether a replica keeps up: it commits a fresh entry and asks whether the
+// replica has applied it. A stalled disk, a partition and replication lag all fail this check, and
+// gossip detects none of them. The reply also says whether the node is fit to own the shard.
+func (o *Ownership) CheckFollower(ctx context.Context, to uint64) (reply *wire.FollowReply, follows bool) {
+	local := o.local
+	ctx, cancel := context.WithTimeout(ctx, o.rt.Config.ElectionTimeout)
+	defer cancel()
+	if _, err := o.Submit(ctx, &fsmpb.Op{Kind: &fsmpb.Op_Touch{Touch: &fsmpb.Touch{}}}); err != nil {
+		return nil, false
+	}
+	// Read the index before asking, so that later writes do not count as lag.
+	applied := o.Machine().Applied()
+	node := local.NodeOf(to)
+	if node == "" { // The replica is from a layout older than any that this process has seen.
+		node = o.replica.Voting()[to]
+	}
+	reply = &wire.FollowReply{}
+	err := o.peers.Call(ctx, node, wire.MethodFollow, &wire.FollowRequest{Header: o.peers.Header(), Shard: uint32(local.ID), Replica: to}, reply)
+	return reply, err == nil && reply.GetOutcome() == wire.Outcome_DONE && reply.GetApplied() >= applied
+}
+
+// Follow serves a check of whether the local replica keeps up. It waits until everything
+// committed is applied and returns the applied index. It verifies the replica ID, because a new
+// node may have a dead node's address.
+//
+// A node refuses if it is leaving, recently failed to own the shard, or has a stalled disk, so that
+// the shard is not handed to it.
+func (local *Local) Follow(ctx context.Context, replica uint64) *wire.FollowReply {
+	rep := local.Replica()
+	if rep == nil || rep.ID != replica || rep.machine.Load() == nil || rep.suppression.leavingWithoutHandover() || local.store.Stalled() || rep.failures.inBackoff(rep.now()) ||
+		local.raft.Read(ctx, local.ID, local.rt.Config.ElectionTimeout/2) != nil {
+		return &wire.FollowReply{Outcome: wire.Outcome_NOT_OWNER}
+	}
+	return &wire.FollowReply{Outcome: wire.Outcome_DONE, Applied: rep.machine.Load().Applied(), Unsteady: local.flapping.recent(rep.now()), Busy: local.workers.Runs(local)}
+}

@@ -1,0 +1,227 @@
+package shard
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/oarlock/oarlock/fsm/fsmpb"
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/syncx"
+)
+
+// handoverApplyDelay is the time that the other replicas get to apply the last entry, usually the
+// release, before one of them is asked to lead. While an entry is committed but not applied,
+// dragonboat skips the campaign, and it then refuses another transfer request for an election
+// timeout.
+const handoverApplyDelay = 20 * time.Millisecond
+
+// transferTries is the number of attempts to transfer Raft leadership.
+const transferTries = 2
+
+// HandOver hands the shard to the replica with the ID to, or to any replica if to is 0. The order
+// of its steps matters:
+//
+//  1. It cancels the callbacks and waits for them for up to the drain timeout.
+//  2. It stops serving and ends the lease.
+//  3. Only then does it propose the release, whose outcome does not matter.
+//  4. It asks Raft to transfer the leadership.
+//
+// It returns an error if callbacks were still running. No release is proposed in that case, and the
+// next owner waits for the lease to expire. Callbacks of an earlier ownership get the drain timeout
+// from the end of that ownership.
+func (o *Ownership) HandOver(ctx context.Context, to uint64) error {
+	o.replica.suppression.handovers.Add(1)
+	defer o.replica.suppression.handovers.Add(-1)
+	o.delayForOldCallbacks(ctx)
+	// Record the ages of TTL records first. There may be very many, and the shard keeps working
+	// meanwhile.
+	o.Timers.BeginHandOver(ctx)
+	o.Hold.Notify(base.ErrHandedOver)
+	began := time.Now()
+	drained := o.drain(ctx, o.rt.Config.DrainTimeout)
+	// Otherwise the next owner's callback would overlap with a callback of an earlier ownership.
+	for drained && o.workers.Lingers(o.local) && o.Good() {
+		drained = syncx.Sleep(ctx, base.FirstPause)
+	}
+	// No owner will follow, so the callbacks of Lead and RunOnce would have nowhere to send their
+	// last writes, such as the completion of a job. Wait for them first.
+	if o.grants.Closed() && !o.local.hasSuccessor() {
+		o.grants.Drain(ctx, o.rt.Config.DrainTimeout-time.Since(began))
+	}
+	o.Timers.FinishHandOver(ctx, time.Since(began))
+	o.handingOver.Store(true)
+	select {
+	case <-o.done:
+		return nil // The ownership was lost in the meantime.
+	default:
+	}
+	select {
+	case o.commitSem <- struct{}{}:
+		// This is never released: no entry is being committed now, and none will be.
+	case <-o.done:
+		return nil // The ownership was lost in the meantime.
+	case <-ctx.Done():
+		o.End(base.ErrHandedOver)
+		return ctx.Err()
+	}
+	silencesReady := make(chan []*fsmpb.Checkpoint_Silence, 1)
+	// The goroutine stops once it gets access to the state machine, which a hung disk may block.
+	go func() { silencesReady <- o.Timers.ReleaseCheckpoints() }()
+	var silences []*fsmpb.Checkpoint_Silence
+	select {
+	case silences = <-silencesReady:
+	case <-o.done:
+		return nil // The ownership was lost in the meantime.
+	case <-ctx.Done():
+		o.End(base.ErrHandedOver)
+		return ctx.Err()
+	}
+	good := o.Good()
+	o.replica.suppression.suppressUntil(o.rt.Clock.Now() + (transferTries+1)*o.rt.Config.ElectionTimeout)
+	o.End(base.ErrHandedOver)
+	var err error
+	switch {
+	case !drained:
+		o.rt.Log.Error("callbacks outlived the drain timeout: the shard's lease is left to expire", "shard", o.local.ID, "took", o.rt.Config.DrainTimeout)
+		err = fmt.Errorf("hand over shard %d: callbacks are still running", o.local.ID)
+	case good:
+		o.release(ctx, silences)
+	}
+	syncx.Sleep(ctx, handoverApplyDelay)
+	o.transfer(ctx, to)
+	return err
+}
+
+// delayForOldCallbacks delays the handover while a callback of an earlier ownership is finishing,
+// for at most half the drain timeout. The handover must wait for that callback anyway, and once it
+// has begun, the requests of Forward would wait too. The delay applies only on a node that is
+// shutting down, where Own starts no new callback in the meantime.
+func (o *Ownership) delayForOldCallbacks(ctx context.Context) {
+	if o.workers.RunsUnder(o) {
+		return // A callback is running under this ownership and should be notified promptly.
+	}
+	for began := time.Now(); o.replica.suppression.leaving() && o.workers.Lingers(o.local) && o.Good() && time.Since(began) < o.rt.Config.DrainTimeout/2; {
+		if !syncx.Sleep(ctx, base.FirstPause) {
+			return
+		}
+	}
+}
+
+// release proposes the end of the claim. The outcome does not matter, because the lease has already
+// ended.
+func (o *Ownership) release(ctx context.Context, silences []*fsmpb.Checkpoint_Silence) {
+	ctx, cancel := context.WithTimeout(ctx, 2*o.rt.Config.ElectionTimeout)
+	defer cancel()
+	e := &fsmpb.Entry{Version: o.Machine().Version(), Attempt: o.attemptSeq.Add(1), Body: &fsmpb.Entry_Batch{Batch: &fsmpb.Batch{
+		Stamp: uint64(o.token),
+		Ops:   []*fsmpb.Op{{Kind: &fsmpb.Op_Release{Release: &fsmpb.Release{Sessions: silences}}}},
+	}}}
+	if _, err := o.replica.propose(ctx, e); err != nil {
+		o.rt.Log.Debug("release not known to be applied", "shard", o.local.ID, "err", err)
+	}
+}
+
+// transfer asks Raft to transfer the leadership to another replica and waits until that has
+// happened, because the request is lost if this node closes first. Raft drops a request after an
+// election timeout, so it is then repeated.
+//
+// The transfer may fail. This node then remains the leader and claims the shard again, as it also
+// does if the leadership returns, however soon.
+func (o *Ownership) transfer(ctx context.Context, to uint64) {
+	rep := o.replica
+	defer rep.suppression.lift()
+	if len(rep.otherVoters()) == 0 {
+		return
+	}
+	// Restart the period, because the release may have taken a while.
+	rep.suppression.suppressUntil(rep.now() + (transferTries+1)*o.rt.Config.ElectionTimeout)
+	for range transferTries {
+		if to == 0 {
+			rep.requestTransfer(errHandingOver)
+		} else if err := o.raft.Transfer(rep.local.ID, to); err != nil {
+			o.rt.Log.Warn("cannot transfer leadership", "shard", rep.local.ID, "replica", to, "err", err)
+		}
+		if rep.awaitLeadershipLoss(ctx, o.rt.Config.ElectionTimeout*11/10) || ctx.Err() != nil {
+			return
+		}
+		o.rt.Log.Warn("leadership was not taken over", "shard", rep.local.ID, "replica", to)
+	}
+}
+
+// awaitLeadershipLoss waits for up to d until this node is no longer the Raft leader, and reports
+// whether that is the case.
+func (rep *Replica) awaitLeadershipLoss(ctx context.Context, d time.Duration) bool {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	for rep.View().Self {
+		select {
+		case <-rep.wakeHandover:
+		case <-t.C:
+			return !rep.View().Self
+		case <-ctx.Done():
+			return false
+		}
+	}
+	return true
+}
+
+// chooseHandoverTarget chooses the target of a handover. It prefers, in this order:
+//
+//  1. the requested replica, if it is keeping up and has no hung callback;
+//  2. another replica that meets both conditions;
+//  3. a replica that is at least keeping up;
+//  4. the requested replica regardless.
+//
+// If the requested replica is 0, the result is 0, which lets any replica lead.
+func (o *Ownership) chooseHandoverTarget(ctx context.Context, to uint64) uint64 {
+	if to == 0 {
+		return 0
+	}
+	ids, fallback := []uint64{to}, uint64(0)
+	for _, r := range o.replica.otherVoters() {
+		if id := r.GetId(); id != to && o.peers.Stays(r.GetNode()) {
+			ids = append(ids, id)
+		}
+	}
+	for _, id := range ids {
+		reply, follows := o.CheckFollower(ctx, id)
+		switch {
+		case follows && !reply.GetBusy():
+			return id
+		case follows && fallback == 0:
+			fallback = id
+		}
+	}
+	return cmp.Or(fallback, to)
+}
+
+// HandOverAll concurrently hands over every shard that this node owns, and waits for the callbacks.
+func (s *Set) HandOverAll(ctx context.Context, successor func(*Local) uint64) error {
+	began := time.Now()
+	errs := make(chan error)
+	count := 0
+	for _, local := range s.Locals {
+		if rep := local.Replica(); rep != nil {
+			// From now on, any leadership that this node gains or regains is passed on.
+			rep.suppression.suppressUntil(forever)
+			rep.leaderChanged() // That includes a shard that it leads and is waiting to claim.
+		}
+		if o := local.Owned(); o != nil {
+			count++
+			// The goroutine stops when the shard is handed over, which the drain timeout and ctx
+			// limit.
+			go func() { errs <- o.HandOver(ctx, o.chooseHandoverTarget(ctx, successor(local))) }()
+		}
+	}
+	var first error
+	for range count {
+		if err := <-errs; err != nil && first == nil {
+			first = err
+		}
+	}
+	took := time.Since(began)
+	s.rt.Log.Info("handed over", "count", count, "took", took)
+	return cmp.Or(first, s.awaitCallbacks(ctx, s.rt.Config.DrainTimeout-time.Since(began)))
+}

@@ -1,0 +1,50 @@
+package shard
+
+import (
+	"context"
+	"time"
+
+	"github.com/oarlock/oarlock/fsm"
+	"github.com/oarlock/oarlock/node/internal/wire"
+)
+
+// Feed learns of the changes that the local replica applies. Its methods run on apply workers and
+// must not block.
+type Feed interface {
+	// Changed reports that a key changed at a revision.
+	Changed(key []byte, at fsm.Revision)
+	// Passed reports that every change up to the revision has been reported.
+	Passed(upTo fsm.Revision)
+	// Reset reports that changes up to upTo may have gone unreported, or that the replica has gone
+	// into or out of sync. remote is a revision known only from other replicas, or 0.
+	Reset(remote, upTo fsm.Revision)
+}
+
+// Workers are the callbacks of Own. A handover waits for them.
+type Workers interface {
+	// Gained reports a new ownership of this node.
+	Gained(o *Ownership)
+	// Runs reports whether a callback for the shard is running, under any ownership.
+	Runs(local *Local) bool
+	// RunsUnder reports whether a callback runs under o.
+	RunsUnder(o *Ownership) bool
+	// Lingers reports whether a callback has outlived its ownership and still has time to return.
+	Lingers(local *Local) bool
+}
+
+// GrantCallbacks are the callbacks of Lead and RunOnce. A shard's last owner waits for them during
+// a shutdown.
+type GrantCallbacks interface {
+	// Closed reports whether the node is shutting down and admits no new callbacks.
+	Closed() bool
+	// Drain waits for the running callbacks, up to the timeout or until ctx ends.
+	Drain(ctx context.Context, timeout time.Duration)
+}
+
+// Duty is a controller that lives as long as one ownership.
+type Duty interface {
+	// Run does the work until ctx ends with the ownership.
+	Run(ctx context.Context)
+	// Answer adds what the controller knows to the reply to a query. It ignores other queries.
+	Answer(ctx context.Context, q *wire.OwnerRequest, reply *wire.OwnerReply)
+}

@@ -1,0 +1,233 @@
+package shard
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/oarlock/oarlock/fsm"
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/commit"
+	"github.com/oarlock/oarlock/node/internal/env"
+	"github.com/oarlock/oarlock/node/internal/expiry"
+	"github.com/oarlock/oarlock/node/internal/hold"
+	"github.com/oarlock/oarlock/node/internal/owner"
+	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/waiters"
+)
+
+// Ownership is the ownership of a shard under one token, from the claim that issued the token until
+// it ends. It may span several Raft terms.
+type Ownership struct {
+	*shared
+	// Hold is what callbacks see. It ends with the lease, or earlier when a handover begins.
+	Hold hold.Hold
+	// Timers and Waiters serve sessions and long polls for as long as the ownership lasts.
+	Timers  *expiry.Timers
+	Waiters *waiters.Table
+
+	local       *Local
+	replica     *Replica
+	token       fsm.Token
+	term        atomic.Uint64 // of the accepted claim, or of the last claim that kept the token
+	startedAt   time.Duration
+	controllers []Duty
+
+	lease         owner.Lease
+	leaseDuration time.Duration
+	expiryTimer   hold.ExpiryTimer
+
+	queue       commit.Queue
+	commitSem   chan struct{} // holds an element while an entry is being committed
+	calls       *syncx.Gate   // callbacks of Own and Forward
+	handingOver atomic.Bool   // nothing new is served
+
+	ctx     context.Context
+	cancel  context.CancelFunc
+	done    chan struct{} // closed when the ownership has ended
+	mu      sync.Mutex    // held by End
+	endedAt atomic.Int64  // since boot; 0 while the ownership lasts
+}
+
+func newOwnership(rep *Replica, token fsm.Token, term uint64, length time.Duration) *Ownership {
+	o := &Ownership{
+		shared: rep.shared, local: rep.local, replica: rep,
+		token: token, startedAt: rep.now(), leaseDuration: length,
+		commitSem: make(chan struct{}, 1), calls: syncx.NewGate(), done: make(chan struct{}),
+	}
+	o.term.Store(term)
+	o.ctx, o.cancel = context.WithCancel(o.rt.Ctx)
+	o.expiryTimer = hold.ExpiryTimer{Clock: o.rt.Clock, Lease: &o.lease, Length: length, F: o.onLeaseExpired}
+	o.Hold.Init(o.rt.Clock, token, &o.lease)
+	o.queue.Init(
+		func(session uint64) int { return expiry.EphemeralCount(o.Machine(), session) },
+		func(key []byte) int { return o.Machine().ValueLength(key) },
+	)
+	o.Timers = expiry.New(o.rt, o.local.ID, &o.lease, o)
+	o.Waiters = waiters.New(o.rt.Clock, o.Machine, token, o.done)
+	o.controllers = o.duties(o)
+	return o
+}
+
+// Token returns the fencing token.
+func (o *Ownership) Token() fsm.Token { return o.token }
+
+// Local returns the owned shard.
+func (o *Ownership) Local() *Local { return o.local }
+
+// Replica returns the replica whose leadership the ownership rests on.
+func (o *Ownership) Replica() *Replica { return o.replica }
+
+// Machine returns the shard's state machine.
+func (o *Ownership) Machine() *fsm.Machine { return o.replica.Machine() }
+
+// Since returns when the ownership began, as time since boot.
+func (o *Ownership) Since() time.Duration { return o.startedAt }
+
+// Context ends with the ownership. Unlike the contexts of Hold, it outlasts a handover's drain.
+func (o *Ownership) Context() context.Context { return o.ctx }
+
+// Leaving reports whether a handover has stopped the ownership from serving.
+func (o *Ownership) Leaving() bool { return o.handingOver.Load() }
+
+// GoodFast is Good by the fast clock, which may lag after a suspend.
+func (o *Ownership) GoodFast() bool { return o.lease.Good(o.rt.Clock.Fast()) }
+
+// start starts the ownership's background loops, except for the confirmation loop, which is already
+// running. It returns false if the node is closing.
+func (o *Ownership) start() bool {
+	loops := append(o.Timers.Loops(), o.commitLoop)
+	for _, d := range o.controllers {
+		loops = append(loops, d.Run)
+	}
+	for _, f := range loops {
+		if !o.spawn(f) {
+			return false
+		}
+	}
+	o.expiryTimer.Arm()
+	return true
+}
+
+// spawn runs f in a goroutine that belongs to the ownership. If the node is closing, it ends the
+// ownership and returns false.
+func (o *Ownership) spawn(f func(context.Context)) bool {
+	if !o.rt.Tasks.Go(func() { f(o.ctx) }) { // Stops when the ownership ends.
+		o.End(base.ErrClosed)
+		return false
+	}
+	return true
+}
+
+// Good reports whether the lease is valid according to the strict clock.
+func (o *Ownership) Good() bool { return o.lease.Good(o.rt.Clock.Now()) }
+
+// End ends the ownership permanently, with the cause that its hold will report. It returns false if
+// the ownership had already ended.
+func (o *Ownership) End(cause error) bool {
+	o.lease.End()
+	o.Hold.End(cause)
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.endedAt.Load() != 0 {
+		return false
+	}
+	now := o.rt.Clock.Now()
+	o.endedAt.Store(int64(max(now, 1)))
+	o.replica.failures.recordOwnershipEnd(now - o.startedAt)
+	o.expiryTimer.Stop()
+	o.cancel()
+	o.queue.Close()
+	close(o.done)
+	o.replica.leaderChanged()
+	o.ownersChanged.Notify()
+	return true
+}
+
+// EndedFor returns the time since the ownership ended, or 0 if it has not ended.
+func (o *Ownership) EndedFor() time.Duration {
+	if at := o.endedAt.Load(); at != 0 {
+		return max(o.rt.Clock.Now()-time.Duration(at), 1)
+	}
+	return 0
+}
+
+// extend extends the lease after a confirmation that began at t0.
+func (o *Ownership) extend(t0 time.Duration) bool {
+	return o.lease.Extend(o.rt.Clock.Now(), owner.LeaseUntil(t0, o.leaseDuration))
+}
+
+// keepToken carries the token into a new term, after a claim that was proposed at the given time
+// has been accepted.
+func (o *Ownership) keepToken(term uint64, proposed time.Duration) bool {
+	if !o.extend(proposed) {
+		o.End(base.ErrLost)
+		return false
+	}
+	o.term.Store(term)
+	return true
+}
+
+// onLeaseExpired ends the ownership when its lease expires. It is called by the clock, so it must
+// not wait for a blocked logger.
+func (o *Ownership) onLeaseExpired() {
+	if !o.End(base.ErrLost) {
+		return // The shard was handed over just now.
+	}
+	o.rt.Stats.LeasesExpired.Add(1)
+	o.flapping.recordExpiry(o.rt.Clock.Now())
+	o.rt.Log.Warn("ownership lease expired", "shard", o.local.ID, "token", uint64(o.token), "term", o.term.Load())
+}
+
+// confirmLoop confirms the lease. It starts one confirmation at once, because the claim may have
+// used up most of the lease. It then starts another every third of the lease, whether or not one is
+// pending. All shards of a node confirm at the same moments, so that their messages are batched.
+func (o *Ownership) confirmLoop(ctx context.Context) {
+	t := env.NewBeat(o.rt.Clock, o.leaseDuration/3)
+	defer t.Stop()
+	var pending sync.WaitGroup
+	defer pending.Wait()
+	for {
+		pending.Go(func() { // Stops when the read completes or times out, or when ctx ends.
+			term := o.term.Load()
+			t0, ok := o.replica.confirmLeadership(ctx, term)
+			// Retry a quick failure. Early on, the group's size may become known during the
+			// confirmation, which changes the view.
+			if !ok && o.rt.Clock.Now()-t0 < o.leaseDuration/10 {
+				t0, ok = o.replica.confirmLeadership(ctx, term)
+			}
+			if ok && owner.Extends(o.term.Load(), term) {
+				o.extend(t0)
+			}
+		})
+		select {
+		case <-t.C:
+			t.Ticked()
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// observe dispatches the events of an applied entry to waiters and timers. It is called from an
+// apply worker.
+func (o *Ownership) observe(m *fsm.Machine, events []fsm.Event) {
+	select {
+	case <-o.done: // An ended ownership runs no timers and answers no requests.
+		return
+	default:
+	}
+	var at time.Duration
+	// One clock reading serves all events, because the entry has already been applied.
+	now := func() time.Duration {
+		if at == 0 {
+			at = o.rt.Clock.Now()
+		}
+		return at
+	}
+	for _, e := range events {
+		o.Timers.Observe(m, e, now)
+		o.Waiters.Observe(m, e, now)
+	}
+}

@@ -1,0 +1,143 @@
+package shard
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/oarlock/oarlock/fsm"
+	"github.com/oarlock/oarlock/node/internal/env"
+	"github.com/oarlock/oarlock/node/internal/owner"
+	"github.com/oarlock/oarlock/node/internal/raft"
+	"github.com/oarlock/oarlock/node/internal/wire"
+)
+
+// Replica is this node's replica of a shard, together with the node's role in owning the shard. One
+// goroutine follows the Raft leadership for it. It also receives the replica's state machine
+// notifications as its observer.
+type Replica struct {
+	*shared
+	local          *Local
+	ID             uint64
+	machine        atomic.Pointer[fsm.Machine] // nil until the replica is opened
+	ownership      atomic.Pointer[Ownership]   // this process's latest ownership, valid or ended
+	wakeLeaderLoop chan struct{}               // signals a leader change to the leadership loop
+	wakeHandover   chan struct{}               // signals a leader change to a handover
+	suppression    suppression
+	// Everything committed by this time since boot is applied here. Zero means unknown.
+	freshAt atomic.Int64
+	syncState
+	failures claimFailures
+	// The Raft membership as this node last read it as owner, or nil.
+	Members atomic.Pointer[owner.Members]
+	added   bool          // added while the node was running; set before sharing
+	removed chan struct{} // closed when the replica has left its Raft group
+
+	lastClaim claimAge
+	proposals
+}
+
+func newReplica(local *Local, replica uint64) *Replica {
+	rep := &Replica{
+		shared:         local.shared,
+		local:          local,
+		ID:             replica,
+		wakeLeaderLoop: make(chan struct{}, 1),
+		wakeHandover:   make(chan struct{}, 1),
+		removed:        make(chan struct{}),
+		proposals:      proposals{waiting: map[uint64]chan fsm.Applied{}},
+	}
+	rep.failures.minOwnership = 4 * local.rt.Config.ElectionTimeout
+	rep.leaderSeenAt.Store(int64(rep.now()))
+	rep.isVoter.Store(replica < raft.FirstJoined)
+	rep.outOfSync.Store(true) // The replica is out of sync until it has caught up.
+	return rep
+}
+
+func (rep *Replica) now() time.Duration { return rep.rt.Clock.Now() }
+
+// View returns whether this node is the Raft leader. It is not sufficient for a lease confirmation.
+func (rep *Replica) View() owner.View { return rep.raft.Leads(rep.local.ID) }
+
+// leaderChanged wakes the goroutines that watch the leadership. It is only a hint.
+func (rep *Replica) leaderChanged() {
+	for _, ch := range []chan struct{}{rep.wakeLeaderLoop, rep.wakeHandover} {
+		select {
+		case ch <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// followLeadership follows the shard's Raft leadership until ctx ends. While this node is the
+// leader, it claims the shard and keeps the lease confirmed.
+func (rep *Replica) followLeadership(ctx context.Context) {
+	// Poll as well, because a hint may be lost. Safety does not depend on hints.
+	poll := env.NewBeat(rep.rt.Clock, rep.rt.Config.ElectionTimeout/4)
+	defer poll.Stop()
+	for ctx.Err() == nil {
+		rep.updateSyncState()
+		if v := rep.View(); v.Self && rep.machine.Load() != nil {
+			rep.lead(ctx, v.Term)
+		}
+		select {
+		case <-rep.wakeLeaderLoop:
+		case <-poll.C:
+			poll.Ticked()
+		case <-rep.removed:
+			return
+		case <-ctx.Done():
+		}
+	}
+}
+
+// Voters returns the replicas in the layout that may become leader, as far as this node knows. The
+// preferred owner comes first.
+func (rep *Replica) Voters() []*wire.Replica {
+	if rep == nil {
+		return nil
+	}
+	voters := rep.Voting()
+	return slices.DeleteFunc(slices.Clone(rep.local.Replicas()), func(r *wire.Replica) bool { return voters[r.GetId()] == "" })
+}
+
+// Voting maps the Raft group's voters to their nodes, as far as this node knows.
+func (rep *Replica) Voting() map[uint64]string {
+	if m, o := rep.Members.Load(), rep.ownership.Load(); m != nil && o != nil && o.Good() {
+		return m.Voters
+	}
+	// The membership read during an earlier ownership may be outdated.
+	return rep.raft.Voters(rep.local.ID)
+}
+
+// otherVoters returns the voters on other nodes. Voters that are no longer in the layout come last.
+// They are included because they may be the only ones until the new replicas vote.
+func (rep *Replica) otherVoters() []*wire.Replica {
+	others := rep.Voters()
+	voting := rep.Voting()
+	for _, id := range slices.Sorted(maps.Keys(voting)) {
+		if !rep.local.Wanted(id) {
+			others = append(others, &wire.Replica{Id: id, Node: voting[id]})
+		}
+	}
+	return slices.DeleteFunc(others, func(r *wire.Replica) bool { return r.GetId() == rep.ID })
+}
+
+// Run starts the goroutine that claims the shard whenever this replica leads.
+func (rep *Replica) Run() {
+	rep.rt.Tasks.Go(func() { rep.followLeadership(rep.rt.Ctx) }) // Stops with the replica or the node.
+}
+
+// Machine returns the replica's state machine, or nil if it is not open yet.
+func (rep *Replica) Machine() *fsm.Machine { return rep.machine.Load() }
+
+// CannotOwn returns why this node does not own the shard although it leads, or why it recently gave
+// the leadership away. Otherwise it returns "".
+func (rep *Replica) CannotOwn() string {
+	if rep.View().Self || rep.failures.inBackoff(rep.now()) {
+		return rep.failures.reason()
+	}
+	return ""
+}

@@ -1,0 +1,164 @@
+package shard
+
+import (
+	"math/rand/v2"
+	"sync/atomic"
+
+	sm "github.com/lni/dragonboat/v4/statemachine"
+	"golang.org/x/sync/semaphore"
+
+	"github.com/oarlock/oarlock/fsm"
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/datadir"
+	"github.com/oarlock/oarlock/node/internal/disk"
+	"github.com/oarlock/oarlock/node/internal/peer"
+	"github.com/oarlock/oarlock/node/internal/raft"
+	"github.com/oarlock/oarlock/node/internal/raftlog"
+	"github.com/oarlock/oarlock/node/internal/raftnet"
+	"github.com/oarlock/oarlock/node/internal/replica"
+	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/topology"
+)
+
+// Config is what the shards of a node depend on.
+type Config struct {
+	Runtime *base.Runtime
+	Peers   *peer.Client
+	Dir     *datadir.Dir
+	Store   *disk.Store
+	Cluster *topology.Cluster
+	Workers Workers
+	Grants  GrantCallbacks
+	// Duties returns the controllers that run for as long as the ownership lasts.
+	Duties func(*Ownership) []Duty
+}
+
+// shared is what the shards, replicas and ownerships of one node have in common.
+type shared struct {
+	rt      *base.Runtime
+	peers   *peer.Client
+	dir     *datadir.Dir
+	store   *disk.Store
+	raft    *raft.Host // set by OpenRaft, before any replica starts
+	workers Workers
+	grants  GrantCallbacks
+	duties  func(*Ownership) []Duty
+
+	attemptSeq    atomic.Uint64       // numbers proposals; starts at a random value
+	large         *semaphore.Weighted // bytes of large entries in flight to other replicas
+	entries       atomic.Int32        // entries in flight, of all shards
+	flapping      flapDetector
+	ownersChanged syncx.Notifier
+}
+
+// Set is this node's part of all shards.
+type Set struct {
+	*shared
+	// Locals has one element per shard, the system shard first.
+	Locals []*Local
+
+	running atomic.Bool
+}
+
+// NewSet returns the shards of a cluster, without replicas. Set each shard's feed, call OpenRaft,
+// start the replicas, and then call Run.
+func NewSet(c Config) *Set {
+	s := &Set{shared: &shared{
+		rt: c.Runtime, peers: c.Peers, dir: c.Dir, store: c.Store,
+		workers: c.Workers, grants: c.Grants, duties: c.Duties,
+		large: semaphore.NewWeighted(maxLargeBytesInFlight),
+	}}
+	s.attemptSeq.Store(rand.Uint64())
+	for _, t := range c.Cluster.Shards {
+		s.Locals = append(s.Locals, &Local{shared: s.shared, Shard: t})
+	}
+	return s
+}
+
+// OpenRaft opens the Raft host with c, after connecting it to the replicas. The caller closes it.
+func (s *Set) OpenRaft(c raft.Config, log *raftlog.Log) (*raft.Host, error) {
+	c.Log = log
+	// While replicas start, dragonboat cannot cope with snapshot files that come and go.
+	c.NoRoom = func(a raftnet.Arrival) bool { return !s.running.Load() || s.store.NoRoom(a, s.restored) }
+	c.Stored = func(shard, id uint64) (uint64, error) { return fsm.Stored(s.store.DB, shard, id) }
+	c.Machine = func(shard, id uint64) sm.IOnDiskStateMachine {
+		rep := s.Locals[shard].Replica()
+		return replica.New(s.store.DB, shard, id, fsm.Options{
+			MaxVersion: s.rt.MaxFormat(),
+			Wanted:     rep.awaits,
+			Recent:     disk.RecentRecords / len(s.Locals),
+			Lag:        disk.StateLag,
+		}, log, rep)
+	}
+	c.Leader = func(shard uint64) {
+		if shard < uint64(len(s.Locals)) {
+			if rep := s.Locals[shard].Replica(); rep != nil {
+				rep.leaderChanged()
+			}
+		}
+	}
+	var err error
+	s.raft, err = raft.Open(c)
+	return s.raft, err
+}
+
+// Run lets the replicas that have been started claim their shards. It does not block.
+func (s *Set) Run() {
+	s.running.Store(true)
+	for _, local := range s.Locals {
+		if rep := local.Replica(); rep != nil {
+			rep.Run()
+		}
+	}
+}
+
+// OwnersChanged returns a channel that is closed when the owner of any shard may have changed.
+func (s *Set) OwnersChanged() <-chan struct{} { return s.ownersChanged.Next() }
+
+// FlapsRepeatedly reports whether this node's leases have expired more than once recently.
+func (s *Set) FlapsRepeatedly() bool { return s.flapping.repeated(s.rt.Clock.Now()) }
+
+// FillNetwork takes the whole budget for large entries until free is called. It is for tests.
+func (s *Set) FillNetwork() (free func()) {
+	_ = s.large.Acquire(s.rt.Ctx, maxLargeBytesInFlight)
+	return func() { s.large.Release(maxLargeBytesInFlight) }
+}
+
+// EndOwnerships ends all ownerships of this node. Any ownership that begins concurrently sees the
+// stalled flag.
+func (s *Set) EndOwnerships() {
+	for _, local := range s.Locals {
+		if o := local.LastOwnership(); o != nil {
+			o.End(base.ErrLost)
+		}
+	}
+}
+
+// CompactLogs compacts the local Raft logs in the background, so that together they keep at most a
+// quarter of the given low-space threshold.
+func (s *Set) CompactLogs(threshold uint64) {
+	keepBytes := min(disk.CompactKeeps, threshold/8/uint64(len(s.Locals))) // Compaction leaves up to twice this size.
+	s.rt.Tasks.Go(func() {                                                 // The goroutine stops when it is done or the node ends.
+		for _, local := range s.Locals {
+			if rep := local.Replica(); rep != nil {
+				if err := s.raft.CutTo(s.rt.Ctx, local.ID, rep.ID, keepBytes); err != nil {
+					s.rt.Log.Debug("cannot compact the Raft log", "shard", local.ID, "err", err)
+				}
+			}
+		}
+	})
+}
+
+// restored reports whether the replica for which a is destined has reached the snapshot's state or
+// no longer exists.
+func (s *Set) restored(a raftnet.Arrival) bool {
+	if a.Shard >= uint64(len(s.Locals)) {
+		return false
+	}
+	rep := s.Locals[a.Shard].Replica()
+	if rep == nil || rep.ID != a.Replica {
+		return true
+	}
+	m := rep.machine.Load()
+	return m != nil && m.Applied() >= a.Applied
+}

@@ -1,0 +1,42 @@
+package syncx
+
+import (
+	"context"
+	"math"
+	"time"
+)
+
+// Never is later than any other instant.
+const Never = time.Duration(math.MaxInt64)
+
+// SleepOrWake waits for up to d for an ownership change. It reports whether ctx is still active.
+func SleepOrWake(ctx context.Context, wake <-chan struct{}, d time.Duration) bool {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-wake:
+	case <-t.C:
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}
+
+// Sleep waits for d. It returns false if ctx ends first.
+func Sleep(ctx context.Context, d time.Duration) bool {
+	if d <= 0 || ctx.Err() != nil {
+		return ctx.Err() == nil
+	}
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// Backoff returns the delay that follows last: twice as long, but within first and limit.
+func Backoff(last, first, limit time.Duration) time.Duration {
+	return min(max(2*last, first), limit)
+}

@@ -1,0 +1,7 @@
+// Package waiters answers an owner's long polls: for a queued lock, for a change of leader, and for
+// notices that a grant was ended or should be given up.
+//
+// The table decides nothing. A wake-up only means that the state machine should be read again, so a
+// new owner starts with an empty table and loses nothing. The table also remembers which grants
+// their holders acknowledged, because a lock-delay must not follow a grant that was never used.
+package waiters

@@ -1,0 +1,230 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/oarlock/oarlock/node/internal/base"
+)
+
+// configErrors collects the validation errors of a Config.
+type configErrors struct{ errs []error }
+
+func (p *configErrors) add(field string, value any, remedy string) {
+	p.errs = append(p.errs, fmt.Errorf("%w: Config.%s = %v: %s", ErrInvalid, field, value, remedy))
+}
+
+func (p *configErrors) duration(field string, d, low, high time.Duration) {
+	if d < low || d > high {
+		p.add(field, d, fmt.Sprintf("give %v to %v, or zero for the default", low, high))
+	}
+}
+
+// validate returns all problems with the config. The defaults must have been filled in.
+func (c Config) validate() error {
+	var p configErrors
+	c.validateNames(&p)
+	c.validateAddresses(&p)
+	c.validateCluster(&p)
+	c.validateTags(&p)
+	p.duration("SessionTTL", c.SessionTTL, minSessionTTL, maxSessionTTL)
+	p.duration("ElectionTimeout", c.ElectionTimeout, minElectionTimeout, maxElectionTimeout)
+	if c.OwnerLease < 100*time.Millisecond || c.OwnerLease > c.ElectionTimeout {
+		p.add("OwnerLease", c.OwnerLease, "give 100ms to ElectionTimeout, or zero for 0.8 of it")
+	}
+	if c.SessionTTL < c.ElectionTimeout && c.SessionTTL >= minSessionTTL && c.ElectionTimeout <= maxElectionTimeout {
+		p.add("SessionTTL", c.SessionTTL, fmt.Sprintf("give at least ElectionTimeout, %v, or no session outlives an election", c.ElectionTimeout))
+	}
+	p.duration("RequestTimeout", c.RequestTimeout, 10*time.Millisecond, time.Hour)
+	p.duration("DrainTimeout", c.DrainTimeout, time.Millisecond, time.Hour)
+	p.duration("ReplaceAfter", c.ReplaceAfter, minReplaceAfter, 30*24*time.Hour)
+	p.duration("StallTimeout", c.StallTimeout, 100*time.Millisecond, time.Hour)
+	return errors.Join(p.errs...)
+}
+
+func (c Config) validateNames(p *configErrors) {
+	if c.Name == "" || len(c.Name) > maxName || !printable(c.Name) {
+		p.add("Name", strconv.Quote(c.Name), fmt.Sprintf("give 1 to %d printable bytes", maxName))
+	}
+	if len(c.Zone) > maxName || !printable(c.Zone) {
+		p.add("Zone", strconv.Quote(c.Zone), fmt.Sprintf("give at most %d printable bytes", maxName))
+	}
+	if c.Dir == "" {
+		p.add("Dir", `""`, "give a directory on a local disk")
+	}
+	if len(c.Secret) > 0 {
+		p.add("Secret", "(set)", "leave it empty: encryption is not supported yet; use loopback, or a trusted network with Insecure")
+	}
+	if len(c.OldSecrets) > 0 {
+		p.add("OldSecrets", "(set)", "leave it empty: encryption is not supported yet")
+	}
+	if c.TLS != nil {
+		p.add("TLS", "(set)", "leave it nil: TLS is not supported yet; use loopback, or a trusted network with Insecure")
+	}
+}
+
+// validateTags rejects tags that would not fit into the node's gossip record, either now or once
+// the record includes the cluster's UUID.
+func (c Config) validateTags(p *configErrors) {
+	if len(c.Tags) > maxTags {
+		p.add("Tags", fmt.Sprintf("(%d tags)", len(c.Tags)), fmt.Sprintf("give at most %d", maxTags))
+		return
+	}
+	addr := max(len(c.Bind), len(c.Advertise)) + len(":65535")
+	text := len(c.Name) + len(c.Zone) + addr
+	for k, v := range c.Tags {
+		if k == "" || !printable(k) || !printable(v) {
+			p.add("Tags", strconv.Quote(k)+": "+strconv.Quote(v), "give a key that is not empty, and printable text")
+		}
+		text += tagOverheadBytes + len(k) + len(v)
+	}
+	if len(c.Tags) > 0 && text > maxRecordText {
+		p.add("Tags", fmt.Sprintf("(%d bytes with name, zone and address)", text), fmt.Sprintf("give at most %d in all", maxRecordText))
+	}
+}
+
+func (c Config) validateAddresses(p *configErrors) {
+	host, _, err := splitAddr(c.Bind)
+	switch {
+	case c.Bind == "":
+		p.add("Bind", `""`, `give host:port, such as "127.0.0.1:7400"`)
+	case err != nil:
+		p.add("Bind", strconv.Quote(c.Bind), err.Error())
+	case isWildcard(host) && c.Advertise == "":
+		if _, err := onlyAddress(); err != nil {
+			p.add("Advertise", `""`, fmt.Sprintf("give the address that peers reach this node at, since Bind is a wildcard and %v", err))
+		}
+	}
+	if err == nil && c.Bind != "" && !isLoopback(host) && !c.Insecure {
+		p.add("Bind", strconv.Quote(c.Bind), "bind to loopback, or set Insecure on a network that you trust: encryption is not supported yet")
+	}
+	if strings.Contains(host, "%") && c.Advertise == "" {
+		p.add("Bind", strconv.Quote(c.Bind), "give Advertise too: an address with a zone means nothing to other machines")
+	}
+	if c.Advertise != "" {
+		var err error
+		host, _, err = splitAddr(c.Advertise)
+		switch {
+		case strings.Contains(host, "%"):
+			p.add("Advertise", strconv.Quote(c.Advertise), "give an address without a zone: a zone means nothing to other machines")
+		case err != nil:
+			p.add("Advertise", strconv.Quote(c.Advertise), err.Error())
+		case isWildcard(host):
+			p.add("Advertise", strconv.Quote(c.Advertise), "give an address that peers can reach, not a wildcard")
+		case isMulticastOrBroadcast(host):
+			p.add("Advertise", strconv.Quote(c.Advertise), "give the address of one node, not a multicast or broadcast address")
+		case !isLoopback(host) && !c.Insecure:
+			p.add("Advertise", strconv.Quote(c.Advertise), "advertise loopback, or set Insecure on a network that you trust")
+		}
+	}
+	c.validateJoin(p, host)
+}
+
+// validateJoin checks the seed addresses against the host at which peers reach this node.
+func (c Config) validateJoin(p *configErrors, advertisedHost string) {
+	for i, a := range c.Join {
+		host, port, err := splitAddr(a)
+		switch ip := net.ParseIP(host); {
+		case err != nil || host == "" || port == 0:
+			p.add(fmt.Sprintf("Join[%d]", i), strconv.Quote(a), "give host:port with a port above zero")
+		case ip != nil && !ip.IsLoopback() && isLoopback(advertisedHost):
+			p.add(fmt.Sprintf("Join[%d]", i), strconv.Quote(a), "join loopback addresses only, or give a Bind or Advertise that other machines reach")
+		}
+	}
+}
+
+func (c Config) validateCluster(p *configErrors) {
+	if c.Shards < 0 || c.Shards > base.MaxShards {
+		p.add("Shards", c.Shards, fmt.Sprintf("give 1 to %d, or zero for %d", base.MaxShards, defaultShards))
+	}
+	switch c.replicas() {
+	case 1, 3, 5, 7:
+	default:
+		p.add("Replicas", c.Replicas, "give 1, 3, 5 or 7: an even number tolerates no more failures than the odd number below it and loses its quorum sooner")
+	}
+	switch {
+	case c.Bootstrap < 0:
+		p.add("Bootstrap", c.Bootstrap, "give 0 to only join, 1, or at least Replicas")
+	case c.Bootstrap > 1 && c.Bootstrap < c.replicas():
+		p.add("Bootstrap", c.Bootstrap, fmt.Sprintf("give 0, 1, or at least Replicas, %d", c.replicas()))
+	case c.Bootstrap > maxBootstrap:
+		p.add("Bootstrap", c.Bootstrap, fmt.Sprintf("give at most %d", maxBootstrap))
+	case c.Bootstrap > 0 && c.NoReplicas:
+		p.add("NoReplicas", true, "leave it false on nodes that bootstrap a cluster")
+	}
+	if c.History < base.MinHistory || c.History > maxHistory {
+		p.add("History", c.History, fmt.Sprintf("give %d to %d, or zero for %d", base.MinHistory, maxHistory, defaultHistory))
+	}
+	for field, v := range map[string]int{"Weight": c.Weight, "MaxMoves": c.MaxMoves} {
+		if v < 0 || v > maxWeight {
+			p.add(field, v, fmt.Sprintf("give 1 to %d, or zero for the default", maxWeight))
+		}
+	}
+}
+
+func printable(s string) bool {
+	if !utf8.ValidString(s) {
+		return false
+	}
+	for _, r := range s {
+		if !unicode.IsPrint(r) {
+			return false
+		}
+	}
+	return true
+}
+
+func splitAddr(a string) (host string, port int, err error) {
+	host, ps, err := net.SplitHostPort(a)
+	if err != nil {
+		return "", 0, fmt.Errorf("give host:port")
+	}
+	n, err := strconv.ParseUint(ps, 10, 16)
+	if err != nil {
+		return "", 0, fmt.Errorf("give a port of 0 to 65535")
+	}
+	return host, int(n), nil
+}
+
+func isWildcard(host string) bool {
+	ip := net.ParseIP(host)
+	return host == "" || ip != nil && ip.IsUnspecified()
+}
+
+func isMulticastOrBroadcast(host string) bool {
+	ip := net.ParseIP(host)
+	return ip != nil && (ip.IsMulticast() || ip.Equal(net.IPv4bcast))
+}
+
+func isLoopback(host string) bool {
+	if host == "localhost" {
+		return true
+	}
+	ip := net.ParseIP(host)
+	return ip != nil && ip.IsLoopback()
+}
+
+// onlyAddress returns the machine's only non-loopback address, or an error if there is not exactly
+// one.
+func onlyAddress() (string, error) {
+	addrs, err := net.InterfaceAddrs()
+	if err != nil {
+		return "", fmt.Errorf("the machine's addresses cannot be listed: %w", err)
+	}
+	var found []string
+	for _, a := range addrs {
+		if n, ok := a.(*net.IPNet); ok && !n.IP.IsLoopback() && !n.IP.IsLinkLocalUnicast() {
+			found = append(found, n.IP.String())
+		}
+	}
+	if len(found) != 1 {
+		return "", fmt.Errorf("the machine has %d addresses that are not loopback: %v", len(found), found)
+	}
+	return found[0], nil
+}
