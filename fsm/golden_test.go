@@ -25,7 +25,7 @@ func goldens() []golden {
 		// Of before there was a history: it begins with the next change.
 		{file: "v1.snapshot", hash: 0x1f4689f5213571a0, applied: 6, build: goldenShard, oldest: 4, frozen: true},
 		// With a history, records that go with sessions or expire, and all kinds of results.
-		{file: "v1-history.snapshot", hash: 0x8b8eb8088bfa2665, applied: 16, build: goldenConfig, oldest: 3},
+		{file: "v1-history.snapshot", hash: 0x8b8eb8088bfa2665, applied: 16, build: goldenConfig, oldest: 3, frozen: true},
 	}
 }
 
