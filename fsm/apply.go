@@ -24,7 +24,6 @@ type txn struct {
 	bundles []*bundle         // to be packed at the end of the entry, once each
 	results []remembered      // scratch
 	behind  writeBehind
-	spares  spares
 	err     error  // the storage's first; the Apply fails
 	key     []byte // scratch
 	val     []byte // scratch
@@ -86,7 +85,7 @@ func (t *txn) entry(c command) error {
 	}
 	t.edits.at = b.At
 	if len(b.Ops) >= manyEvents {
-		t.out.Events = t.m.spareEvents(len(b.Ops)) // most operations make one
+		t.out.Events = make([]Event, 0, len(b.Ops)) // most operations emit one event
 	}
 	if t.unread == nil {
 		t.out.Results = make([]*fsmpb.Result, 0, len(b.Ops))

@@ -77,27 +77,16 @@ type Applied struct {
 	Events  []Event
 }
 
-// manyEvents is from how many events on the room for those of an entry is worth using again.
+// manyEvents is the number of operations from which an entry's Events are preallocated.
 const manyEvents = 8
 
-// Recycle takes the Events out of as, and has their room used again. Call it, if at all, when nobody reads them any more; their Names may be kept.
+// Recycle clears the Events of each Applied.
+//
+// Deprecated: The machine does not reuse the memory of events, so there is no need to call Recycle.
 func (m *Machine) Recycle(as []Applied) {
 	for i := range as {
-		if cap(as[i].Events) >= manyEvents {
-			events := as[i].Events
-			clear(events)
-			m.events.Put(&events)
-		}
 		as[i].Events = nil
 	}
-}
-
-// spareEvents is room for n events.
-func (m *Machine) spareEvents(n int) []Event {
-	if spare, ok := m.events.Get().(*[]Event); ok && cap(*spare) >= n {
-		return (*spare)[:0]
-	}
-	return make([]Event, 0, n)
 }
 
 // A ClaimResult is the outcome of a claim. Current is the claim that stands after it: the claimer's own if it was

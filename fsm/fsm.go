@@ -47,7 +47,6 @@ type Machine struct {
 	lookbacks      lookbacks // used inside keyspace; Restore drops them
 	reads          readCache
 	decoders       sync.Pool // of one, which a shard without work does not keep
-	events         sync.Pool // of *[]Event: see Recycle
 
 	// mu guards the fields below. Apply holds it from changing st until the change is visible in
 	// the storage or in pending. So a reader that alternates between memory and the storage never

@@ -15,7 +15,7 @@ func (t *txn) lock(s *session, seq uint64, k *fsmpb.Lock) *fsmpb.Result {
 			return t.doneBefore(j)
 		}
 	}
-	free, unused := true, true
+	free := true
 	for name := range namesOf(k) {
 		l := t.st.locks[lockKey{k.Kind, string(name)}]
 		if l == nil {
@@ -24,22 +24,17 @@ func (t *txn) lock(s *session, seq uint64, k *fsmpb.Lock) *fsmpb.Result {
 		if l.permits != k.Permits {
 			return &fsmpb.Result{Status: fsmpb.Result_MISMATCH, Permits: l.permits}
 		}
-		free, unused = free && l.free(k.Mode), false
+		free = free && l.free(k.Mode)
 	}
 	if k.Try && !free {
 		return status(fsmpb.Result_HELD)
 	}
-	room := t.spares.take()
-	c := room.claimant
-	c.session, c.seq, c.mode, c.value, c.maxHold, c.grace = s, seq, k.Mode, k.Value, time.Duration(k.MaxHold), time.Duration(k.Grace)
-	c.locks = c.first[:0]
-	if unused && room.lock != nil {
-		t.st.enter(room.lock, k.Kind, k.Name)
-		c.locks = append(c.locks, room.lock)
-	} else {
-		c.locks = append(c.locks, t.st.at(k.Kind, k.Name))
+	c := &claimant{
+		session: s, seq: seq, mode: k.Mode, value: k.Value,
+		maxHold: time.Duration(k.MaxHold), grace: time.Duration(k.Grace),
 	}
-	for _, name := range k.Names {
+	c.locks = c.first[:0]
+	for name := range namesOf(k) {
 		c.locks = append(c.locks, t.st.at(k.Kind, name))
 	}
 	t.total(c.locks[0], k.Permits)
@@ -65,7 +60,6 @@ func (t *txn) unlock(u *fsmpb.Unlock) *fsmpb.Result {
 		return status(fsmpb.Result_NOT_HELD)
 	}
 	t.drop(c, Unlocked)
-	t.spares.keep(c)
 	return t.st.ok
 }
 

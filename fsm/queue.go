@@ -170,17 +170,12 @@ func (st *state) holder(kind fsmpb.Lock_Kind, name []byte, token uint64) *claima
 func (st *state) at(kind fsmpb.Lock_Kind, name []byte) *lock {
 	l := st.locks[lockKey{kind, string(name)}]
 	if l == nil {
-		l = new(lock)
-		st.enter(l, kind, name)
+		l = &lock{key: lockKey{kind, string(name)}, name: name}
+		l.holders = l.first[:0]
+		st.locks[l.key] = l
+		st.names.add(l)
 	}
 	return l
-}
-
-// enter makes l, which is empty, the lock of a name that has none. It keeps name.
-func (st *state) enter(l *lock, kind fsmpb.Lock_Kind, name []byte) {
-	l.key, l.name, l.holders = lockKey{kind, string(name)}, name, l.first[:0]
-	st.locks[l.key] = l
-	st.names.add(l)
 }
 
 // A sessionRef is a claimant in its session. It has the claimant's seq once more, so that a search reads nothing else.

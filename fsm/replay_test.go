@@ -296,7 +296,6 @@ func (p *replica) follow(ref *shard, es []Entry, want []Applied) {
 				return
 			}
 		}
-		p.m.Recycle(done)
 	}
 	checkMirror(t, p.m)
 	if got, want := hash(t, p.m), hash(t, ref.m); got != want {

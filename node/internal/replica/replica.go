@@ -18,7 +18,7 @@ import (
 type Observer interface {
 	// Opened is called with the state as it was found on disk, before anything is applied to it.
 	Opened(m *fsm.Machine)
-	// Applied is called after the entries were applied, with what came of each. It must not keep their Events.
+	// Applied is called after the entries were applied, with what came of each.
 	Applied(m *fsm.Machine, as []fsm.Applied)
 	// Restored is called after the state was replaced by a snapshot.
 	Restored(m *fsm.Machine)
@@ -126,7 +126,6 @@ func (r *Replica) Update(entries []sm.Entry) ([]sm.Entry, error) {
 	})
 	if o := out.Load(); o != nil && len(o.applied) > 0 {
 		r.observer.Applied(r.machine, o.applied)
-		r.machine.Recycle(o.applied)
 	}
 	if err != nil {
 		r.halted(fmt.Errorf("apply to shard %d: %w", r.shard, err))
