@@ -85,8 +85,9 @@ type watch struct {
 	yield  func(Event, error) bool
 
 	g                *shardParts
-	next             Revision               // revision of the first change not yet yielded
-	skip             uint32                 // changes of that revision already yielded
+	next             Revision               // revision of the first change not yet read
+	skip             uint32                 // changes of that revision already read
+	held             *wire.Change           // the last change read, until it is known whether it ends its revision
 	started          bool                   // once set, the watch waits for an owner instead of failing
 	startUnverified  bool                   // the start revision is the caller's and may be in the future
 	knownRecords     map[string]knownRecord // with Relist, the records that the consumer knows
@@ -194,27 +195,33 @@ func (w *watch) reached(ctx context.Context, r Revision) (bool, error) {
 // emitPage yields the changes in a page. It reports whether to continue.
 func (w *watch) emitPage(ctx context.Context, page *wire.ChangesPage) (more bool, err error) {
 	if oldest := page.GetCompacted(); oldest != 0 {
+		if held := w.held; held != nil {
+			w.held = nil
+			if !w.emit(held, true) { // The rest of its revision is unknown.
+				return false, nil
+			}
+		}
 		if !w.o.Relist {
 			return false, &CompactedError{Oldest: Revision(oldest)}
 		}
 		return w.list(ctx)
 	}
-	changes := page.GetChanges()
-	for i, c := range changes {
+	// A change is yielded once the next one shows whether it ends its revision. If a page ends
+	// inside a revision, the rest of that revision may change only other keys.
+	for _, c := range page.GetChanges() {
 		if w.o.exact && string(c.GetRecord().GetKey()) != w.prefix {
 			continue
 		}
-		e := eventOf(c)
-		if i+1 < len(changes) {
-			e.More = changes[i+1].GetRevision() == c.GetRevision()
-		} else {
-			e.More = page.GetSkip() > 0 && page.GetNext() == c.GetRevision()
-		}
-		w.g.router.Saw(e.Revision)
-		if !w.yield(e, nil) {
+		if w.held != nil && !w.emit(w.held, w.held.GetRevision() == c.GetRevision()) {
 			return false, nil
 		}
-		w.remember(e)
+		w.held = c
+	}
+	if held := w.held; held != nil && held.GetRevision() < page.GetNext() {
+		w.held = nil
+		if !w.emit(held, false) {
+			return false, nil
+		}
 	}
 	w.next, w.skip = Revision(page.GetNext()), page.GetSkip()
 	// Report no progress while a later revision is only partly yielded.
@@ -226,6 +233,18 @@ func (w *watch) emitPage(ctx context.Context, page *wire.ChangesPage) (more bool
 		}
 	}
 	return true, nil
+}
+
+// emit yields one change and reports whether the consumer wants to continue.
+func (w *watch) emit(c *wire.Change, more bool) bool {
+	e := eventOf(c)
+	e.More = more
+	w.g.router.Saw(e.Revision)
+	if !w.yield(e, nil) {
+		return false
+	}
+	w.remember(e)
+	return true
 }
 
 // wait blocks until there may be new changes to yield. The last read, which reached the revision
