@@ -15,6 +15,8 @@ import (
 //
 //	limits := node.Typed[Limits]{Shard: s}
 //
+// A panic in Encode, Decode or Validate is reported as [ErrBadValue], like a returned error.
+//
 // A Typed may be copied and is safe for concurrent use.
 type Typed[T any] struct {
 	Shard *Shard
@@ -26,19 +28,20 @@ type Typed[T any] struct {
 	Validate func(T) error
 }
 
-func (t Typed[T]) encode(v T) ([]byte, error) {
-	if t.Validate != nil {
-		if err := t.Validate(v); err != nil {
-			return nil, fmt.Errorf("%w: %w: %w", ErrInvalid, ErrBadValue, err)
+func (t Typed[T]) encode(v T) (b []byte, err error) {
+	err = catchPanic(func() (err error) {
+		if t.Validate != nil {
+			if err := t.Validate(v); err != nil {
+				return err
+			}
 		}
-	}
-	var b []byte
-	var err error
-	if t.Encode != nil {
-		b, err = t.Encode(v)
-	} else {
-		b, err = json.Marshal(v)
-	}
+		if t.Encode != nil {
+			b, err = t.Encode(v)
+		} else {
+			b, err = json.Marshal(v)
+		}
+		return err
+	})
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w: %w", ErrInvalid, ErrBadValue, err)
 	}
@@ -46,19 +49,33 @@ func (t Typed[T]) encode(v T) ([]byte, error) {
 }
 
 func (t Typed[T]) decode(b []byte) (v T, err error) {
-	if t.Decode != nil {
-		v, err = t.Decode(b)
-	} else {
-		err = json.Unmarshal(b, &v)
-	}
-	if err == nil && t.Validate != nil {
-		err = t.Validate(v)
-	}
+	err = catchPanic(func() (err error) {
+		if t.Decode != nil {
+			v, err = t.Decode(b)
+		} else {
+			err = json.Unmarshal(b, &v)
+		}
+		if err == nil && t.Validate != nil {
+			err = t.Validate(v)
+		}
+		return err
+	})
 	if err != nil {
 		var zero T
 		return zero, fmt.Errorf("%w: %w", ErrBadValue, err)
 	}
 	return v, nil
+}
+
+// catchPanic calls fn and returns its panic as an error. Every node reads the same records, so a
+// panic on one bad value would otherwise end all processes of the service, again at each restart.
+func catchPanic(fn func() error) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("panic: %v", p)
+		}
+	}()
+	return fn()
 }
 
 // Get returns the decoded value of key and its record.
