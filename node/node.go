@@ -11,6 +11,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/datadir"
 	"github.com/oarlock/oarlock/node/internal/disk"
 	"github.com/oarlock/oarlock/node/internal/env"
+	"github.com/oarlock/oarlock/node/internal/hostproc"
 	"github.com/oarlock/oarlock/node/internal/logbridge"
 	"github.com/oarlock/oarlock/node/internal/owner"
 	"github.com/oarlock/oarlock/node/internal/peer"
@@ -69,6 +70,7 @@ func Open(ctx context.Context, c Config) (*Node, error) {
 	n.life.done, n.life.opened, n.life.closed = make(chan struct{}), make(chan struct{}), make(chan struct{})
 	n.rt = base.NewRuntime(c.settings(), e, c.Logger, n.fail)
 	n.callbacks.Init()
+	hostproc.Warn(n.rt.Log.Warn) // Before opening, because a warning may explain an error.
 	err = n.open(ctx)
 	close(n.life.opened)
 	if err == nil {
@@ -77,6 +79,7 @@ func Open(ctx context.Context, c Config) (*Node, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open node: %w", disk.Explain(c.Dir, err)), n.Close())
 	}
+	n.rt.Tasks.Go(n.rt.LogRepeats)
 	n.rt.Tasks.Go(n.bootstrapAndJoin)
 	// Stops after the lookup or when the node stops.
 	n.rt.Tasks.Go(func() { n.checkAdvertised(n.rt.Ctx) })

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -40,8 +41,9 @@ type Runtime struct {
 	// Fail stops the node because it cannot continue. It does not block.
 	Fail func(error)
 
-	cancel context.CancelCauseFunc
-	lines  logbridge.Lines
+	cancel  context.CancelCauseFunc
+	lines   logbridge.Lines
+	repeats logbridge.Repeats
 
 	mu       sync.Mutex // guards the fields below
 	stopping bool
@@ -51,9 +53,11 @@ type Runtime struct {
 // NewRuntime returns the runtime of a node that is being opened. The caller sets ID once the data
 // directory is open.
 func NewRuntime(c Config, e *env.Env, log hclog.Logger, fail func(error)) *Runtime {
-	rt := &Runtime{Config: c, Env: e, Clock: e.Clock, DirectLog: log, Calls: syncx.NewGate(), Fail: fail}
+	rt := &Runtime{Config: c, Env: e, Clock: e.Clock, Calls: syncx.NewGate(), Fail: fail}
 	rt.Ctx, rt.cancel = context.WithCancelCause(context.Background())
-	rt.Log = rt.lines.Logger(log)
+	// The limit comes before the queue, so that repeats do not displace other lines.
+	rt.Log = rt.repeats.Logger(rt.lines.Logger(log))
+	rt.DirectLog = rt.repeats.Logger(log)
 	return rt
 }
 
@@ -73,7 +77,26 @@ func (rt *Runtime) BeginStop(err error) bool {
 func (rt *Runtime) Cancel() { rt.cancel(rt.ClosedErr()) }
 
 // FlushLog waits until Log has written all lines, for a second at most.
-func (rt *Runtime) FlushLog() { rt.lines.Wait() }
+func (rt *Runtime) FlushLog() {
+	rt.flushRepeats()
+	rt.lines.Wait()
+}
+
+// LogRepeats logs the summaries of rate-limited lines until Ctx ends.
+func (rt *Runtime) LogRepeats() {
+	t := time.NewTicker(logbridge.FlushEvery)
+	defer t.Stop()
+	for {
+		select {
+		case <-t.C:
+			rt.flushRepeats()
+		case <-rt.Ctx.Done():
+			return
+		}
+	}
+}
+
+func (rt *Runtime) flushRepeats() { rt.repeats.Flush(&rt.lines) }
 
 // Err returns why the node failed or was removed, and nil otherwise.
 func (rt *Runtime) Err() error {

@@ -10,8 +10,6 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/lni/dragonboat/v4/logger"
-
-	_ "github.com/oarlock/oarlock/node/internal/hostproc" // restores the standard logger
 )
 
 // process routes all of dragonboat's log lines. It is a package variable because dragonboat has one

@@ -81,13 +81,13 @@ func (r *Repeats) admit(l line) bool {
 	return false
 }
 
-// Flush logs the latest line of each kind that was held back, in their original order. It blocks
-// while the logger does.
-func (r *Repeats) Flush() {
+// Flush adds the latest line of each kind that was held back to q, in their original order. It does
+// not block.
+func (r *Repeats) Flush(q *Lines) {
 	for _, k := range r.take() {
 		l := k.last
 		l.args = append(slices.Clip(l.args), "repeats", k.held)
-		l.emit()
+		q.write(l)
 	}
 }
 

@@ -10,6 +10,14 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
+func flush(r *Repeats) {
+	var q Lines
+	r.Flush(&q)
+	for !q.idle() {
+		q.Wait()
+	}
+}
+
 // Lines that differ only in numbers, addresses and UUIDs are limited together, and none goes
 // uncounted.
 func TestRepeats(t *testing.T) {
@@ -27,11 +35,11 @@ func TestRepeats(t *testing.T) {
 	}
 
 	log.Reset()
-	r.Flush()
+	flush(&r)
 	probe(1)
 	probe(2)
-	r.Flush()
-	r.Flush() // the kind did not occur, so it starts afresh
+	flush(&r)
+	flush(&r) // the kind did not occur, so it starts afresh
 	probe(3)
 	want := []string{
 		"[WARN]  gossip: no ack from 6f1c0063-aaaa-4bbb-abcd-ef0123456789: peer=10.0.0.99:7400 repeats=90",
@@ -73,7 +81,7 @@ func TestRepeats_KeepsOrder(t *testing.T) {
 		}
 	}
 	log.Reset()
-	r.Flush()
+	flush(&r)
 	var want []string
 	for _, s := range states {
 		want = append(want, "[WARN]  "+s+": repeats=1")

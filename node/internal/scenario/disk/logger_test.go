@@ -99,7 +99,7 @@ type stuck struct {
 	goesOn chan struct{}
 }
 
-func (s *stuck) Enabled(_ context.Context, level slog.Level) bool { return level >= slog.LevelInfo }
+func (s *stuck) Enabled(_ context.Context, level slog.Level) bool { return level >= slog.LevelDebug }
 
 func (s *stuck) Handle(_ context.Context, r slog.Record) error {
 	r.Attrs(func(a slog.Attr) bool {
