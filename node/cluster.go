@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"sync/atomic"
 
 	"github.com/oarlock/oarlock/node/internal/balance"
 	"github.com/oarlock/oarlock/node/internal/base"
@@ -23,7 +24,8 @@ type cluster struct {
 	renewer    *session.Renewer
 	balancer   *balance.Balancer
 	reconciler *reconcile.Reconciler
-	parts      []*shardParts // by shard, the system shard first
+	planner    atomic.Pointer[planner.Planner] // of the latest ownership of the system shard, or nil
+	parts      []*shardParts                   // by shard, the system shard first
 }
 
 // shardParts are the parts of a node that serve one shard.
@@ -46,7 +48,9 @@ func (n *Node) newCluster(plan *wire.Plan) *cluster {
 		Duties: func(o *shard.Ownership) []shard.Duty {
 			duties := []shard.Duty{cl.reconciler.Members(o)}
 			if o.Local().ID == 0 {
-				duties = append(duties, planner.New(n.rt, n.peers, cl.Cluster, shardMap, cl.routers, o))
+				p := planner.New(n.rt, n.peers, cl.Cluster, shardMap, cl.routers, o)
+				cl.planner.Store(p)
+				duties = append(duties, p)
 			}
 			return duties
 		},

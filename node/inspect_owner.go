@@ -4,7 +4,14 @@ package node
 
 func (i inspector) Settled() bool {
 	cl := i.n.cluster.Load()
-	return cl == nil || cl.balancer.Settled()
+	if cl == nil || !i.n.rt.Calls.Enter() {
+		return true
+	}
+	defer i.n.rt.Calls.Leave()
+	ctx, cancel := i.n.rt.WithDefaultTimeout(i.n.rt.Ctx)
+	defer cancel()
+	p := cl.planner.Load()
+	return cl.balancer.Settled() && (p == nil || p.Settled(ctx))
 }
 
 func (i inspector) HandOver(shard int, to string) {

@@ -48,9 +48,12 @@ func (c *Cluster) AwaitOwner(shard int) int {
 	return i
 }
 
-// AwaitSettled calls AwaitReady and then waits until every shard is on its preferred owner, where
-// it stays until a node joins or leaves. Without it, a test that looks up a shard's owner and kills
-// it a few seconds later may kill a node that no longer owns the shard.
+// AwaitSettled calls AwaitReady and then waits until every shard has its final replicas and its
+// preferred owner. They stay until a node joins or leaves. Without it, a test that looks up a
+// shard's owner and kills it a few seconds later may kill a node that no longer owns the shard.
+//
+// Replicas move to an added node after 30 seconds, or two minutes if a shard has only one.
+// AwaitSettled waits for that, but not for Config.ReplaceAfter to pass for a node that is down.
 //
 // A node that was repeatedly partitioned or crashed gets its shards back after a growing delay.
 // AwaitSettled waits at most 5 minutes for that, then logs a message and returns.
@@ -73,7 +76,7 @@ func (c *Cluster) AwaitSettled() {
 		return time.Since(began) >= quiet || time.Since(start) > waits-time.Second
 	})
 	if time.Since(began) < quiet {
-		c.t.Logf("after %v there are still shards whose owners prefer another node", waits)
+		c.t.Logf("after %v there are still owners or replicas to move", waits)
 	}
 }
 

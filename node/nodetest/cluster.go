@@ -27,6 +27,7 @@ type Cluster struct {
 	o      Options
 	net    *memnet.Network
 	checks *checker
+	pins   sync.Map // from a shard (uint64) to the UUID of its pinned owner
 
 	mu       sync.Mutex // guards the fields below
 	members  []*member

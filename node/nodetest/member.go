@@ -110,14 +110,15 @@ func (m *member) start() error {
 	}
 	fs, raftFS := m.disk.mount()
 	e := &env.Env{
-		Clock:     m.clock,
-		FS:        fs,
-		RaftFS:    raftFS,
-		BootID:    fmt.Sprintf("machine %d boot %d", m.i, boot),
-		MaxFormat: format,
-		Listen:    func(bind, _ string, _ hclog.Logger) (transport.Transport, error) { return m.c.net.Listen(bind) },
-		Lookup:    m.c.lookup,
-		Here:      func() bool { return bubble() == m.c.bubble },
+		Clock:       m.clock,
+		FS:          fs,
+		RaftFS:      raftFS,
+		BootID:      fmt.Sprintf("machine %d boot %d", m.i, boot),
+		MaxFormat:   format,
+		Listen:      func(bind, _ string, _ hclog.Logger) (transport.Transport, error) { return m.c.net.Listen(bind) },
+		PinnedOwner: m.c.pinnedOwner,
+		Lookup:      m.c.lookup,
+		Here:        func() bool { return bubble() == m.c.bubble },
 	}
 	var inside env.Inspector
 	e.Inspect = func(i env.Inspector) { inside = i }

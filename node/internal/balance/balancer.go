@@ -237,6 +237,7 @@ func (b *Balancer) targetNode(local *shard.Local, now time.Duration) string {
 			candidates = append(candidates, s)
 		}
 	}
+	candidates = b.pinned(local, candidates)
 	if b.shards.FlapsRepeatedly() {
 		mine := b.ownCandidate(local).rank()
 		// If this replica is leaving the layout, any other will do.

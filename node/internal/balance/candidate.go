@@ -103,6 +103,19 @@ func (b *Balancer) candidateOf(local *shard.Local, node string) candidate {
 	return s
 }
 
+// pinned narrows the candidates to the node that a test has pinned the shard to, if it is among them.
+func (b *Balancer) pinned(local *shard.Local, candidates []candidate) []candidate {
+	if pin := b.rt.Env.PinnedOwner; pin != nil {
+		node := pin(local.ID)
+		for i, c := range candidates {
+			if c.node == node {
+				return candidates[i : i+1]
+			}
+		}
+	}
+	return candidates
+}
+
 // Settled reports whether this node is the best owner of every shard that it owns, among the
 // replicas that are alive. Tests use it to wait for the balancer.
 func (b *Balancer) Settled() bool {
@@ -119,7 +132,7 @@ func (b *Balancer) Settled() bool {
 				candidates = append(candidates, b.candidateOf(local, id))
 			}
 		}
-		if chooseOwner(candidates, self) != self {
+		if chooseOwner(b.pinned(local, candidates), self) != self {
 			return false
 		}
 	}

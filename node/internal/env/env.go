@@ -55,6 +55,9 @@ type Env struct {
 	// Raft, if set, stands between the node's ownerships and the Raft library. Tests hold and lose there what a slow machine
 	// or network would.
 	Raft RaftGate
+	// PinnedOwner, if set, returns the UUID of the node that the balancer should prefer as the
+	// shard's owner, or "" for no preference.
+	PinnedOwner func(shard uint64) string
 }
 
 // A RaftGate does what a node asks of Raft as the owner of a shard, or to become that: next does it without a gate. It is called

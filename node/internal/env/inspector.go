@@ -61,7 +61,7 @@ type ReplicaInspector interface {
 // An OwnerInspector reaches the shards that a node owns.
 type OwnerInspector interface {
 	// Settled reports whether the node has nothing to hand over: it is the preferred live node
-	// for every shard that it owns.
+	// for every shard that it owns. If it owns the system shard, it also has no replica to move.
 	Settled() bool
 	// HandOver hands the shard over to another node, as the balancer does. It does nothing if
 	// this node is not the owner.

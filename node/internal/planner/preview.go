@@ -62,6 +62,26 @@ func (p *Planner) preview(ctx context.Context) *wire.Moves {
 	return out
 }
 
+// Settled reports whether no replica is moving, or would move once all live nodes have been up for
+// long enough. A planner whose ownership has ended is settled. Tests use it to wait for the planner.
+func (p *Planner) Settled(ctx context.Context) bool {
+	if p.o.Local().Owned() != p.o {
+		return true
+	}
+	in, _, _, err := p.survey(ctx)
+	if err != nil || slices.ContainsFunc(in.Shards, func(s place.Shard) bool { return s.Busy && !s.Stuck }) {
+		return false
+	}
+	for i, x := range in.Nodes {
+		if m, _ := p.peers.Gossip.Member(x.ID); x.State == place.Away && p.peers.Alive(x.ID) && !m.Stalled {
+			in.Nodes[i].State = place.Usable
+		}
+		in.Nodes[i].New = false
+	}
+	in.Moves = len(in.Shards)
+	return len(place.Next(in)) == 0
+}
+
 // nextMoves returns the moves that would be made now. It adds the growth of single-replica shards
 // that is only waiting for new nodes to be alive long enough.
 func nextMoves(in place.Input) []place.Move {
