@@ -104,7 +104,10 @@ func (r *runner) run(ctx context.Context) error {
 // watch signals when a record of the schedule changes, or the node closes.
 func (r *runner) watch(ctx context.Context, changed chan<- struct{}) {
 	for ctx.Err() == nil {
-		for range r.store.shard.Watch(ctx, r.store.prefix, &node.WatchOptions{Initial: true}) {
+		for _, err := range r.store.shard.Watch(ctx, r.store.prefix, &node.WatchOptions{Initial: true}) {
+			if err != nil && ctx.Err() == nil {
+				r.opts.Logger.Debug("cron watch ended", "err", err) // step reports lasting errors
+			}
 			select {
 			case changed <- struct{}{}:
 			default:
