@@ -3,8 +3,8 @@
 //
 // An operation is either taken for an entry or abandoned by its caller, never both. An abandoned
 // operation is certainly not applied and ends with ErrNotOwner. A taken one without an answer ends
-// with ErrMaybe. The owner's own operations and session openings go into every entry, so a long
-// queue of callers cannot cost a session.
+// with ErrMaybe. Session openings and the owner's urgent operations (see Sessions) do not wait
+// behind other operations, so a long queue of callers cannot cost a session.
 //
 // One goroutine, the commit loop, takes operations. Any goroutine may push them.
 package commit

@@ -9,7 +9,7 @@
 //   - Local trust in a grant or session ends before its release is sent.
 //   - An acquisition that is abandoned is undone in the background, so nothing stays held without a
 //     handle.
-//   - A session under which a callback still runs is never ended in the log. It is left to expire.
+//   - Shutdown does not end a session under which a callback still runs. It is left to expire.
 //
 // Sessions, grants and the listener for notices share these invariants and therefore one package.
 package session

@@ -4,8 +4,9 @@
 // Ownership. These invariants hold:
 //
 //   - An ownership serves only while its lease is valid. An ended ownership never resumes.
-//   - Every entry carries the ownership's token, and replicas reject any other.
-//   - A new owner waits for the previous lease, unless that was released.
+//   - Every batch of operations carries the ownership's token, and replicas reject any other.
+//   - A new owner waits for the previous lease, unless that lease was released, belonged to this
+//     process, or belonged to a dead incarnation of this node in a shard with one replica.
 //   - A handover drains the callbacks and ends the lease before it proposes the release.
 //
 // Every such decision is made by package owner or by the rules in fsm, which the model checker

@@ -9,7 +9,7 @@ import (
 // Never is later than any other instant.
 const Never = time.Duration(math.MaxInt64)
 
-// SleepOrWake waits for up to d for an ownership change. It reports whether ctx is still active.
+// SleepOrWake waits until wake is ready or d has passed. It reports whether ctx is still active.
 func SleepOrWake(ctx context.Context, wake <-chan struct{}, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
