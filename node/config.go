@@ -2,7 +2,6 @@ package node
 
 import (
 	"cmp"
-	"crypto/tls"
 	"log/slog"
 	"maps"
 	"slices"
@@ -40,12 +39,6 @@ const (
 	maxRecordText    = 400
 	tagOverheadBytes = 8 // bytes that a tag uses in addition to its key and value
 )
-
-// TLSConfig supplies the user's own certificates in place of those derived from [Config.Secret]. It
-// is not supported yet: [Open] rejects a Config that sets it.
-type TLSConfig struct {
-	Server, Client *tls.Config
-}
 
 // Config configures a [Node]: its name, its data directory, its addresses and the cluster that it
 // joins. Only Name, Dir and Bind are always required. [Open] reports all problems with a Config at
@@ -129,14 +122,24 @@ type Config struct {
 	// they must be printable. Name, Zone, the address and all tags share 400 bytes, of which each
 	// tag uses 8 in addition to its key and value.
 	Tags map[string]string
-	// Secret and OldSecrets are reserved. Gossip encryption and TLS are not supported yet, and
-	// [Open] rejects a Config that sets either field.
-	Secret     []byte
+	// ClusterName keeps services apart: nodes with different names never join each other, and log
+	// why. It has at most 64 printable bytes. An existing cluster adopts a name by a rolling restart.
+	// After that, Open refuses another name; to rename, first restart all nodes without one.
+	ClusterName string
+	// JoinUnnamed lets a node with a ClusterName and an empty Dir join a cluster that has no name yet.
+	// Set it only while a cluster of Ephemeral nodes adopts a name.
+	JoinUnnamed bool
+	// Secret authenticates and encrypts all traffic between nodes. Give every node the same 32 or more
+	// random bytes; surrounding whitespace is ignored. Whoever has the secret is a fully trusted
+	// member. See GenerateSecret, ReadSecret and docs/security.md.
+	Secret []byte
+	// OldSecrets are accepted beside Secret while the cluster changes its secret. There may be 8.
 	OldSecrets [][]byte
-	// TLS is reserved. See [TLSConfig].
+	// TLS uses your own certificates. If Secret is set too, a peer needs both.
 	TLS *TLSConfig
-	// Insecure allows non-loopback addresses without a secret. Anyone who can reach the port can
-	// then change everything.
+	// Insecure accepts plaintext, so whoever reaches the port can read and change everything. Without
+	// Secret or TLS, it allows addresses other than loopback. With one of them, it keeps the node
+	// talking to plaintext nodes during a migration.
 	Insecure bool
 	// Ephemeral marks a node whose data directory is lost when the node ends, such as a pod without
 	// a volume.

@@ -32,6 +32,8 @@ type Member struct {
 	Tags   map[string]string `json:"tags,omitempty"`
 	State  MemberState       `json:"state"`
 	Agreed bool              `json:"agreed"`
+	// Security is how the node protects its traffic. It is empty if gossip does not know the node.
+	Security SecurityPhase `json:"security,omitempty"`
 }
 
 // Members yields the nodes that this node knows of, including itself, sorted by ID.
@@ -69,13 +71,14 @@ func (n *Node) WatchMembers(ctx context.Context) iter.Seq2[Member, error] {
 
 func (n *Node) member(m membership.Member) Member {
 	return Member{
-		ID:     m.ID,
-		Name:   m.Name,
-		Addr:   m.Addr,
-		Zone:   m.Zone,
-		Tags:   maps.Clone(m.Tags),
-		State:  m.State,
-		Agreed: n.inShardMap(m.ID),
+		ID:       m.ID,
+		Name:     m.Name,
+		Addr:     m.Addr,
+		Zone:     m.Zone,
+		Tags:     maps.Clone(m.Tags),
+		State:    m.State,
+		Security: SecurityPhase(m.Security.String()),
+		Agreed:   n.inShardMap(m.ID),
 	}
 }
 

@@ -65,13 +65,10 @@ func (n *Node) openNetwork(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	listening, err := n.rt.Env.Listen(n.cfg.Bind, advertise, n.rt.Log.Named("transport"))
-	// The returned transport may be a typed nil, which must not be stored and later closed.
-	if err != nil {
-		return fmt.Errorf("listen on Config.Bind = %q: %w", n.cfg.Bind, err)
+	if n.net.transport, err = n.listen(advertise); err != nil {
+		return err
 	}
-	n.net.transport = listening
-	n.peers = peer.New(n.rt, n.dir, listening, n.rpcOptions())
+	n.peers = peer.New(n.rt, n.dir, n.net.transport, n.rpcOptions())
 	if err := n.peers.ProbeFormer(ctx); err != nil {
 		return err
 	}
@@ -88,6 +85,7 @@ func (n *Node) openNetwork(ctx context.Context) error {
 		NoReplicas:  n.cfg.NoReplicas,
 		Ephemeral:   n.cfg.Ephemeral,
 		Weight:      uint32(n.cfg.Weight),
+		Security:    n.cfg.security().Phase(),
 	}
 	if n.dir.State().Founded {
 		self.Cluster = n.dir.State().Plan.GetCluster()
@@ -97,6 +95,8 @@ func (n *Node) openNetwork(ctx context.Context) error {
 	n.net.gossip, err = membership.Open(membership.Config{
 		Self:         self,
 		Join:         n.cfg.Join,
+		ClusterName:  n.cfg.ClusterName,
+		JoinUnnamed:  n.cfg.JoinUnnamed,
 		Peers:        n.peers.Known.All,
 		Lookup:       n.rt.Env.Lookup,
 		Transport:    n.net.transport,

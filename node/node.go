@@ -105,6 +105,9 @@ func (n *Node) open(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := n.dir.UseClusterName(n.cfg.ClusterName); err != nil {
+		return err
+	}
 	n.detachLogger = logbridge.AttachHere(n.rt.DirectLog, n.rt.Env.Here)
 	if err := n.store.Open(); err != nil {
 		return err

@@ -70,6 +70,9 @@ func handle[T any, M message[T]](n *Node, r rpc.Request, f func(M) (wire.Message
 	if err := n.peers.Admit(r.Method, q.GetHeader()); err != nil {
 		return nil, err
 	}
+	if err := n.admitByName(r.Method, q.GetHeader()); err != nil {
+		return nil, err
+	}
 	reply, err := f(q)
 	if err != nil {
 		return nil, err

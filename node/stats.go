@@ -35,6 +35,21 @@ type Stats struct {
 	ConnectionsRefused uint64 `json:"connections_refused"`
 	SessionStats
 	DiskStats
+	SecurityStats
+}
+
+// SecurityStats are the part of Stats about refused peers. The log names the causes.
+type SecurityStats struct {
+	// HandshakesFailed counts connections, in either direction, that failed because of a wrong or
+	// missing secret or certificate.
+	HandshakesFailed uint64 `json:"handshakes_failed"`
+	// PacketsRefused counts packets that were unsealed, altered or replayed. A few are normal after a
+	// restart, because peers still seal for the previous process.
+	PacketsRefused uint64 `json:"packets_refused"`
+	// GossipRefused counts gossip messages that were malformed or too large.
+	GossipRefused uint64 `json:"gossip_refused"`
+	// ClusterNameMismatches counts gossip that either side refused because of Config.ClusterName.
+	ClusterNameMismatches uint64 `json:"cluster_name_mismatches"`
 }
 
 // DiskStats is the part of [Stats] that describes the node's disk. It covers the syncs of the
@@ -112,8 +127,11 @@ func (n *Node) Stats() Stats {
 	syncs := n.store.Guard.Syncs()
 	s.DiskStats = DiskStats{Syncs: syncs.Count, SyncTime: syncs.Total, LongestSync: syncs.Longest, DiskStalls: c.DiskStalls.Load()}
 	if t, ok := n.net.transport.(interface{ Stats() transport.Stats }); ok {
-		s.ConnectionsRefused = t.Stats().Refused
+		ts := t.Stats()
+		s.ConnectionsRefused, s.HandshakesFailed, s.PacketsRefused = ts.Refused, ts.FailedHandshakes, ts.RefusedPackets
 	}
+	gossip := n.peers.Gossip.Stats()
+	s.GossipRefused, s.ClusterNameMismatches = gossip.Malformed, gossip.ClusterNameMismatches
 	if cl := n.cluster.Load(); cl != nil {
 		now := n.rt.Clock.Now()
 		for _, g := range cl.parts {

@@ -62,6 +62,13 @@ type Status struct {
 	BinaryFormat uint32 `json:"binary_format"`
 	// MaxFormat is Config.MaxFormat: zero unless this node holds the format.
 	MaxFormat uint32 `json:"max_format,omitempty"`
+
+	// ClusterName is Config.ClusterName.
+	ClusterName string `json:"cluster_name,omitempty"`
+	// Security is how this node protects its traffic. Members has the phase of every node.
+	Security SecurityPhase `json:"security"`
+	// Insecure is Config.Insecure: whoever reaches the port can read and change everything.
+	Insecure bool `json:"insecure,omitempty"`
 }
 
 // ShardStatus describes one shard as this node sees it.
@@ -104,6 +111,8 @@ func (n *Node) Status() Status {
 		s.Members = append(s.Members, m)
 	}
 	s.FormatInUse, s.BinaryFormat, s.MaxFormat = n.dir.FormatInUse(), n.rt.MaxFormat(), n.cfg.MaxFormat
+	s.ClusterName, s.Insecure = n.cfg.ClusterName, n.cfg.Insecure
+	s.Security = SecurityPhase(n.peers.Gossip.Self().Security.String())
 	if plan, founded := n.dir.Plan(); plan != nil && !founded {
 		s.Pending = slices.Clone(plan.GetNodes())
 	}

@@ -58,15 +58,7 @@ func (c Config) validateNames(p *configErrors) {
 	if c.Dir == "" {
 		p.add("Dir", `""`, "give a directory on a local disk")
 	}
-	if len(c.Secret) > 0 {
-		p.add("Secret", "(set)", "leave it empty: encryption is not supported yet; use loopback, or a trusted network with Insecure")
-	}
-	if len(c.OldSecrets) > 0 {
-		p.add("OldSecrets", "(set)", "leave it empty: encryption is not supported yet")
-	}
-	if c.TLS != nil {
-		p.add("TLS", "(set)", "leave it nil: TLS is not supported yet; use loopback, or a trusted network with Insecure")
-	}
+	c.validateSecurity(p)
 }
 
 // validateTags rejects tags that would not fit into the node's gossip record, either now or once
@@ -101,8 +93,8 @@ func (c Config) validateAddresses(p *configErrors) {
 			p.add("Advertise", `""`, fmt.Sprintf("give the address that peers reach this node at, since Bind is a wildcard and %v", err))
 		}
 	}
-	if err == nil && c.Bind != "" && !isLoopback(host) && !c.Insecure {
-		p.add("Bind", strconv.Quote(c.Bind), "bind to loopback, or set Insecure on a network that you trust: encryption is not supported yet")
+	if err == nil && c.Bind != "" && !isLoopback(host) && !c.allowsRemote() {
+		p.add("Bind", strconv.Quote(c.Bind), "set Secret, or bind to loopback; Insecure allows plaintext on a network that you trust")
 	}
 	if strings.Contains(host, "%") && c.Advertise == "" {
 		p.add("Bind", strconv.Quote(c.Bind), "give Advertise too: an address with a zone means nothing to other machines")
@@ -119,8 +111,8 @@ func (c Config) validateAddresses(p *configErrors) {
 			p.add("Advertise", strconv.Quote(c.Advertise), "give an address that peers can reach, not a wildcard")
 		case isMulticastOrBroadcast(host):
 			p.add("Advertise", strconv.Quote(c.Advertise), "give the address of one node, not a multicast or broadcast address")
-		case !isLoopback(host) && !c.Insecure:
-			p.add("Advertise", strconv.Quote(c.Advertise), "advertise loopback, or set Insecure on a network that you trust")
+		case !isLoopback(host) && !c.allowsRemote():
+			p.add("Advertise", strconv.Quote(c.Advertise), "set Secret, or advertise loopback; Insecure allows plaintext on a network that you trust")
 		}
 	}
 	c.validateJoin(p, host)

@@ -39,7 +39,7 @@ type member struct {
 
 func newMember(c *Cluster, i int) *member {
 	m := &member{c: c, i: i, disk: newDisk(), clock: env.NewVirtual(time.Now())}
-	m.config = node.Config{Name: fmt.Sprintf("node-%d", i), Dir: dir, Bind: addrOf(i)}
+	m.config = node.Config{Name: fmt.Sprintf("node-%d", i), Dir: dir, Bind: addrOf(i), Secret: c.o.Secret}
 	if i < len(c.o.Formats) {
 		m.format = c.o.Formats[i]
 	}

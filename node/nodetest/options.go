@@ -22,6 +22,8 @@ type Options struct {
 	// Bootstrap is the number of nodes that bootstrap the cluster. Zero means all that New starts,
 	// except those without replicas.
 	Bootstrap int
+	// Secret is the Config.Secret of every node, including those of Add. Nil means plaintext.
+	Secret []byte
 	// Config, if not nil, modifies the config of node i before each start. It also applies to nodes
 	// from Add and Clone.
 	Config func(i int, c *node.Config)

@@ -41,6 +41,8 @@ type State struct {
 	// New means that this node has not yet seen all of the cluster's replicas in place since the
 	// directory was created. The startup probe uses it.
 	New bool `json:"new,omitempty"`
+	// ClusterName is Config.ClusterName at the last start.
+	ClusterName string `json:"cluster_name,omitempty"`
 
 	// Plan is the decoded RawPlan, or nil. Save encodes it again.
 	Plan *wire.Plan `json:"-"`

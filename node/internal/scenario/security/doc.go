@@ -1,0 +1,2 @@
+// Package security tests secrets, certificates, cluster names and their migrations on whole nodes.
+package security
