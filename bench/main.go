@@ -8,5 +8,5 @@ import (
 )
 
 func main() {
-	os.Exit(harness.Main(harness.Program{Systems: []harness.System{oarlock.System()}}))
+	os.Exit(harness.Main(harness.Program{Systems: []harness.System{oarlock.WithTLS(), oarlock.System()}}))
 }

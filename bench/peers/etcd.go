@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"go.etcd.io/etcd/client/pkg/v3/transport"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
 	"go.etcd.io/etcd/server/v3/embed"
@@ -28,7 +29,7 @@ func etcd() harness.System {
 			"locks and elections: concurrency.Mutex and Election with the TTL that the case says, 5 s unless named (default: 60 s); one session in each process, more only where several wait for one name",
 		},
 		Elects: true,
-		Open:   openEtcd,
+		Open:   func(_ context.Context, m harness.Member) (harness.Server, error) { return openEtcd(m, nil) },
 	}
 }
 
@@ -39,29 +40,44 @@ type etcdServer struct {
 	sessions etcdSessions
 }
 
-func openEtcd(_ context.Context, m harness.Member) (harness.Server, error) {
+// openEtcd starts a member and its client. With certificates, all connections use mutual TLS.
+func openEtcd(m harness.Member, certificates *transport.TLSInfo) (harness.Server, error) {
 	c := embed.NewConfig()
+	scheme, clientConfig := "http://", clientv3.Config{Endpoints: []string{m.Addr(m.Index, 0)}}
+	if certificates != nil {
+		scheme, c.PeerTLSInfo, c.ClientTLSInfo = "https://", *certificates, *certificates
+		var err error
+		if clientConfig.TLS, err = certificates.ClientConfig(); err != nil {
+			return nil, err
+		}
+	}
 	c.Name, c.Dir, c.LogLevel = strconv.Itoa(m.Index), m.Dir, "error"
 	c.TickMs, c.ElectionMs = uint(m.Election.Milliseconds()/10), uint(m.Election.Milliseconds())
-	clients, err := embedURL(m.Addr(m.Index, 0))
+	clients, err := embedURL(scheme + m.Addr(m.Index, 0))
 	if err != nil {
 		return nil, err
 	}
-	peers, err := embedURL(m.Addr(m.Index, 1))
+	peers, err := embedURL(scheme + m.Addr(m.Index, 1))
 	if err != nil {
 		return nil, err
 	}
 	c.ListenClientUrls, c.AdvertiseClientUrls, c.ListenPeerUrls, c.AdvertisePeerUrls = clients, clients, peers, peers
 	var initial []string
 	for i := range m.Nodes {
-		initial = append(initial, fmt.Sprintf("%d=http://%s", i, m.Addr(i, 1)))
+		initial = append(initial, fmt.Sprintf("%d=%s%s", i, scheme, m.Addr(i, 1)))
+	}
+	if certificates != nil {
+		// With TLS and one port for both, etcd serves gRPC through net/http, which is much slower.
+		if c.ListenClientHttpUrls, err = embedURL(scheme + m.Addr(m.Index, 2)); err != nil {
+			return nil, err
+		}
 	}
 	c.InitialCluster = strings.Join(initial, ",")
 	member, err := embed.StartEtcd(c)
 	if err != nil {
 		return nil, err
 	}
-	client, err := clientv3.New(clientv3.Config{Endpoints: []string{m.Addr(m.Index, 0)}})
+	client, err := clientv3.New(clientConfig)
 	if err != nil {
 		member.Close()
 		return nil, err
@@ -70,7 +86,7 @@ func openEtcd(_ context.Context, m harness.Member) (harness.Server, error) {
 }
 
 func embedURL(addr string) ([]url.URL, error) {
-	u, err := url.Parse("http://" + addr)
+	u, err := url.Parse(addr)
 	if err != nil {
 		return nil, err
 	}

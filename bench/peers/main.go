@@ -11,7 +11,7 @@ func main() { os.Exit(harness.Main(program())) }
 
 func program() harness.Program {
 	return harness.Program{
-		Systems: []harness.System{oarlock.System(), etcd(), hashicorp(), dragonboat(), zookeeper(), redis()},
+		Systems: []harness.System{oarlock.WithTLS(), oarlock.System(), etcd(), etcdWithTLS(), hashicorp(), dragonboat(), zookeeper(), redis()},
 		Also:    footprint,
 		Draw:    draw,
 	}

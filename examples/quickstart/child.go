@@ -19,6 +19,7 @@ import (
 type childConfig struct {
 	*procs.Program
 	ledger   string
+	secret   string // the path of the file
 	unfenced bool
 }
 
@@ -40,7 +41,14 @@ type worker struct {
 func runChild(c childConfig, in io.Reader, out io.Writer) error {
 	life, end := context.WithCancel(context.Background())
 	defer end()
-	n, err := node.Open(life, node.Config{Name: c.Name, Dir: c.Dir, Bind: c.Bind, Join: c.Join, Bootstrap: 3})
+	secret, err := node.ReadSecret(c.secret)
+	if err != nil {
+		return err
+	}
+	n, err := node.Open(life, node.Config{
+		Name: c.Name, Dir: c.Dir, Bind: c.Bind, Join: c.Join, Bootstrap: 3,
+		ClusterName: "billing", Secret: secret,
+	})
 	if err != nil {
 		return fmt.Errorf("open %s: %w", c.Name, err)
 	}

@@ -5,6 +5,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"syscall"
@@ -54,9 +55,16 @@ func newFleet(binary, dir string, unfenced bool) *fleet {
 
 func (f *fleet) ledger() string { return filepath.Join(f.dir, "ledger.jsonl") }
 
+func (f *fleet) secretFile() string { return filepath.Join(f.dir, "secret") }
+
 // start starts a process, tells it where the others are, and waits until it listens.
 func (f *fleet) start(ctx context.Context, p *procs.Member) error {
-	args := []string{"-ledger", f.ledger()}
+	if _, err := os.Stat(f.secretFile()); err != nil { // the first process of the cluster
+		if err := os.WriteFile(f.secretFile(), node.GenerateSecret(), 0o600); err != nil {
+			return err
+		}
+	}
+	args := []string{"-ledger", f.ledger(), "-secret-file", f.secretFile()}
 	if f.unfenced {
 		args = append(args, "-unfenced")
 	}

@@ -31,6 +31,7 @@ func main() {
 	c := childConfig{Program: procs.NewProgram(55 * time.Second)}
 	flag.BoolVar(&c.unfenced, "unfenced", false, "leave out the fencing check, to see what it is for")
 	flag.StringVar(&c.ledger, "ledger", "", "internal: the ledger file")
+	flag.StringVar(&c.secret, "secret-file", "", "internal: the file with the cluster's secret")
 	c.Main(func(in io.Reader, out io.Writer) error { return runChild(c, in, out) },
 		func(ctx context.Context, out io.Writer) int { return run(ctx, out, c.unfenced) })
 }

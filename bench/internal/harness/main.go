@@ -72,7 +72,7 @@ func parse(args []string) (o options, err error) {
 	f.StringVar(&o.json, "json", "", "write the results to this `file`, too, as a JSON array")
 	f.StringVar(&o.results, "results", "", "write text, JSON and charts into this `directory`")
 	f.StringVar(&o.dir, "dir", "", "keep the data of all systems in this `directory` while they run; it decides which disk is measured")
-	f.StringVar(&o.systems, "systems", "", "only these systems, separated by commas")
+	f.StringVar(&o.systems, "systems", "", "only these systems, separated by commas; oarlock-tls and etcd-tls run only if named")
 	f.IntVar(&o.rounds, "rounds", 0, "so many rounds of everything instead of the plan's, however long that takes")
 	f.BoolVar(&o.keep, "keep", false, "keep the directory with the logs of the systems")
 	f.StringVar(&o.profile, "profile", "", "have each member write a CPU profile into this `directory` when it ends in order")
@@ -165,7 +165,7 @@ func (p Program) measure(ctx context.Context, o options, report *report, dir str
 // choose returns the systems that are wanted and can run, and says of the others why not.
 func (p Program) choose(names string) (chosen []System) {
 	for _, s := range p.Systems {
-		if names != "" && !slices.Contains(strings.Split(names, ","), s.Name) {
+		if (names != "" || s.Optional) && !slices.Contains(strings.Split(names, ","), s.Name) {
 			continue
 		}
 		if s.Missing != nil {

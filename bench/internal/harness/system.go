@@ -17,6 +17,8 @@ type System struct {
 	Elects bool
 	// Compiles says that it gets faster for a long time after its start, as a Java machine does: it is run in for longer.
 	Compiles bool
+	// Optional says that it is a variant of another system, and runs only if -systems names it.
+	Optional bool
 	// Missing says why the system cannot run here, or nil. Nil itself: it always can.
 	Missing func() error
 	// Open starts the member in this process. It may return before the others are there: Server.Ready waits.

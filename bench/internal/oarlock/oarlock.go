@@ -21,8 +21,19 @@ func System() harness.System {
 			"node.Config: Bootstrap and Replicas as many as there are members, Shards, SessionTTL and ElectionTimeout as the case says; all else default",
 			"clients call the node in their process; an Own runs in each, as it does in a service",
 		},
-		Open: open,
+		Open: func(ctx context.Context, m harness.Member) (harness.Server, error) { return open(ctx, m, nil) },
 	}
+}
+
+// WithTLS is System with a secret, so that nodes use mutual TLS and sealed packets.
+func WithTLS() harness.System {
+	s := System()
+	s.Name, s.Optional = "oarlock-tls", true
+	s.Settings = append(s.Settings, "Config.Secret is set: mutual TLS 1.3 between the members")
+	s.Open = func(ctx context.Context, m harness.Member) (harness.Server, error) {
+		return open(ctx, m, []byte("a public secret, for benchmarks on loopback"))
+	}
+	return s
 }
 
 // server is a node and what its Own does.
@@ -38,10 +49,10 @@ type server struct {
 	moved chan struct{} // closed at the next change of owned
 }
 
-func open(ctx context.Context, m harness.Member) (harness.Server, error) {
+func open(ctx context.Context, m harness.Member, secret []byte) (harness.Server, error) {
 	c := node.Config{
 		Name: fmt.Sprintf("bench-%d", m.Index), Dir: m.Dir, Bind: m.Addr(m.Index, 0), Bootstrap: m.Nodes, Shards: m.Shards, Replicas: m.Nodes,
-		SessionTTL: m.TTL, ElectionTimeout: m.Election, Logger: hclog.New(&hclog.LoggerOptions{Level: hclog.Warn}),
+		Secret: secret, SessionTTL: m.TTL, ElectionTimeout: m.Election, Logger: hclog.New(&hclog.LoggerOptions{Level: hclog.Warn}),
 	}
 	for i := range m.Nodes {
 		if i != m.Index {
