@@ -10,6 +10,9 @@ import "slices"
 // pin has no effect once the replica has moved away, as it may when nodes are added.
 func (c *Cluster) PinOwner(shard, i int) {
 	c.t.Helper()
+	if shard < 1 || shard > c.o.Shards {
+		c.t.Fatalf("pin shard %d: give a shard from 1 to %d", shard, c.o.Shards)
+	}
 	n, replicas := c.Node(i), c.Replicas(shard)
 	if n == nil || !slices.Contains(replicas, i) {
 		c.t.Fatalf("pin shard %d to node %d: only the nodes %v run a replica of it", shard, i, replicas)

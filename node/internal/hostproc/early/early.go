@@ -42,7 +42,7 @@ func leaveUnusableWorkDir() error {
 			"start the program in another directory, such as /\n")
 		return nil // dragonboat panics next
 	}
-	defer os.Remove(dir)
+	defer func() { _ = os.Remove(dir) }() // at worst, an empty directory stays behind
 	if os.Chdir(dir) != nil {
 		return nil
 	}
