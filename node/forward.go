@@ -41,13 +41,25 @@ type ForwardOptions struct {
 //
 // Nothing that runs before h may read the body, so key must not call [http.Request.FormValue], for
 // example. A request whose form has been read gets a 500 response. So does a request whose key
-// differs on the owner. The owner receives the request from the forwarding node, so key must not
-// depend on RemoteAddr, TLS or the X-Forwarded headers.
+// differs on the owner.
+//
+// # What the handler sees
+//
+// Both key and h see the request as it reached the first node, with the client's RemoteAddr, Proto,
+// TLS state and headers. Only TLS keying material cannot be exported on another node. The
+// forwarding node signs these values with a key from the owner's cluster port, so an HTTP client
+// can neither forge nor replay them. If either node runs release 0.1.0, key and h see the
+// forwarding node's connection instead.
+//
+// Middleware around the returned handler runs on every node that the request passes through. On the
+// owner it sees the forwarding node's connection and "Accept-Encoding: identity", so that only the
+// first node compresses. Response headers from the middleware of both nodes reach the client. If
+// both set the same header or cookie before h runs, the owner's value is used.
 //
 // # Writing the handler
 //
-// Middleware around the returned handler runs on every node that the request passes through.
-// Anything that must happen once, or that takes locks or permits, belongs in h.
+// Anything that must happen once, or that takes locks or permits, belongs in h and not in
+// middleware. So does anything that is derived from the client's connection.
 //
 // State that h keeps in memory is valid for one ownership only. Discard it when the token from
 // OwnershipOf changes, because other nodes may have changed the data in the meantime. The handler
@@ -72,7 +84,8 @@ type ForwardOptions struct {
 // is below ReadTimeout, the request gets the 503 response first.
 //
 // A restart fails no requests if the process calls [Node.Shutdown] while it is still serving HTTP,
-// and [http.Server.Shutdown] afterward. A closed node forwards every request that it receives.
+// and [http.Server.Shutdown] afterward. A closed node forwards every request that it receives, to
+// owners that were already running when it closed. Such a request starts only once its body does.
 func (n *Node) Forward(key func(*http.Request) string, opts *ForwardOptions, h http.Handler) http.Handler {
 	if key == nil || h == nil {
 		panic("node: Forward needs a key and a handler")
@@ -94,7 +107,7 @@ func (n *Node) Forward(key func(*http.Request) string, opts *ForwardOptions, h h
 	if opts != nil {
 		c.Tag, c.Transport = opts.Tag, opts.Transport
 	}
-	return forward.New(n.rt, n.peers, c)
+	return n.forwards.NewHandler(c)
 }
 
 type ownershipKey struct{}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/forward"
 	"github.com/oarlock/oarlock/node/internal/logbridge"
 	"github.com/oarlock/oarlock/node/internal/peer"
 	"github.com/oarlock/oarlock/transport"
@@ -69,6 +70,7 @@ func (n *Node) openNetwork(ctx context.Context) error {
 		return err
 	}
 	n.peers = peer.New(n.rt, n.dir, n.net.transport, n.rpcOptions())
+	n.forwards = forward.NewService(n.rt, n.peers)
 	if err := n.peers.ProbeFormer(ctx); err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/datadir"
 	"github.com/oarlock/oarlock/node/internal/disk"
 	"github.com/oarlock/oarlock/node/internal/env"
+	"github.com/oarlock/oarlock/node/internal/forward"
 	"github.com/oarlock/oarlock/node/internal/hostproc"
 	"github.com/oarlock/oarlock/node/internal/logbridge"
 	"github.com/oarlock/oarlock/node/internal/owner"
@@ -38,6 +39,7 @@ type Node struct {
 	peers     *peer.Client
 	bootstrap *bootstrap.Bootstrapper
 	workers   *worker.Registry
+	forwards  *forward.Service
 
 	callbacks    session.Callbacks // of Lead and RunOnce
 	detachLogger func()            // from dragonboat's log

@@ -38,6 +38,20 @@ func (n *Node) serve(ctx context.Context, r rpc.Request) ([]byte, error) {
 			}
 			return n.cluster.Load().routers.HandleRenew(ctx, q), nil
 		})
+	case wire.MethodForwardKey:
+		return handle(n, r, func(q *wire.ForwardKeyRequest) (wire.Message, error) {
+			if _, err := n.shardForRequest(q.GetHeader(), 0); err != nil {
+				return nil, err
+			}
+			return n.forwards.HandleKey(), nil
+		})
+	case wire.MethodForwardStart:
+		return handle(n, r, func(q *wire.ForwardStartRequest) (wire.Message, error) {
+			if _, err := n.shardForRequest(q.GetHeader(), 0); err != nil {
+				return nil, err
+			}
+			return n.forwards.HandleStart(q), nil
+		})
 	case wire.MethodPlan:
 		return handle(n, r, func(q *wire.PlanRequest) (wire.Message, error) {
 			return n.bootstrap.Answer(q)

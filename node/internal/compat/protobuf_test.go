@@ -22,12 +22,13 @@ func TestGolden_Protobuf(t *testing.T) {
 		"method Owner": wire.MethodOwner, "method Renew": wire.MethodRenew, "method Plan": wire.MethodPlan,
 		"method Cluster": wire.MethodCluster, "method Follow": wire.MethodFollow,
 		"method Changes": wire.MethodChanges, "method Batch": wire.MethodBatch,
+		"method ForwardKey": wire.MethodForwardKey, "method ForwardStart": wire.MethodForwardStart,
 		"code Foreign": wire.CodeForeign, "code Version": wire.CodeVersion, "code Invalid": wire.CodeInvalid,
 		"code Closing": wire.CodeClosing, "code Twin": wire.CodeTwin,
 	} {
 		facts = append(facts, fmt.Sprint(name, " ", number))
 	}
-	for _, m := range []proto.Message{&wire.Header{}, &fsmpb.Entry{}, &memberpb.Record{}} {
+	for _, m := range []proto.Message{&wire.Header{}, &wire.ForwardOrigin{}, &fsmpb.Entry{}, &memberpb.Record{}} {
 		facts = append(facts, schemaFacts(t, m.ProtoReflect().Descriptor().ParentFile())...)
 	}
 	wantFacts(t, "protobuf.txt", facts)

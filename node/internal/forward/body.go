@@ -1,7 +1,7 @@
 package forward
 
 import (
-	"bytes"
+	"context"
 	"errors"
 	"io"
 	"net/http"
@@ -17,16 +17,25 @@ const (
 	bodyWithheld              // this attempt did not run the request and never will
 )
 
+// silenceDelay is how long the owner waits for the first byte of a body before it is told to run
+// the handler anyway. The client may be waiting for the handler to speak first.
+const silenceDelay = 20 * time.Millisecond
+
 // heldBody is the body of a request on its way to the owner. The owner runs the request only after
-// it has read from the body or seen its end. Until the transport reads from the body, the request
-// can therefore be withdrawn.
+// it has read from the body, seen its end, or been told to start by onSilence. Until the transport
+// reads from the body, the request can therefore be withdrawn.
 type heldBody struct {
 	io.ReadCloser
 	empty bool
 	ended atomic.Bool // the body was read to its end, or there is none
 	state atomic.Int32
 
-	reading sync.Mutex // held while the transport reads
+	// tooLarge says that middleware on this node has cut the body off at its size limit.
+	tooLarge atomic.Bool
+
+	reading sync.Mutex // held while the transport reads; guards onSilence
+	// onSilence, if set, is called when the first read takes long. Its context ends with that read.
+	onSilence func(context.Context)
 }
 
 func (b *heldBody) Read(p []byte) (int, error) {
@@ -35,7 +44,16 @@ func (b *heldBody) Read(p []byte) (int, error) {
 	}
 	b.reading.Lock()
 	defer b.reading.Unlock()
+	if start := b.onSilence; start != nil {
+		b.onSilence = nil
+		ctx, cancel := context.WithCancel(context.Background())
+		defer cancel()
+		defer time.AfterFunc(silenceDelay, func() { start(ctx) }).Stop()
+	}
 	n, err := b.ReadCloser.Read(p)
+	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
+		b.tooLarge.Store(true)
+	}
 	if errors.Is(err, io.EOF) {
 		b.ended.Store(true)
 	}
@@ -61,30 +79,6 @@ func (b *heldBody) withhold() bool {
 	return b.state.CompareAndSwap(bodyHeld, bodyWithheld) || b.state.Load() == bodyWithheld
 }
 
-// awaitBody asks the forwarding node for the request's body, and waits for its first byte or its
-// end. It returns the request to pass to the handler.
-func awaitBody(r *http.Request) (*http.Request, error) {
-	first := make([]byte, 1)
-	_, err := io.ReadFull(r.Body, first)
-	if err != nil && !errors.Is(err, io.EOF) {
-		return nil, err
-	}
-	req := r.WithContext(r.Context())
-	req.Header = r.Header.Clone()
-	req.Header.Del(forwardedHeader) // The handler may pass its headers on to other requests.
-	req.Header.Del(shardHeader)
-	req.Header.Del("Expect")
-	if err != nil {
-		req.Body, req.ContentLength, req.TransferEncoding = http.NoBody, 0, nil
-		return req, nil
-	}
-	req.Body = struct {
-		io.Reader
-		io.Closer
-	}{io.MultiReader(bytes.NewReader(first), r.Body), r.Body}
-	return req, nil
-}
-
 // limitDrain limits to d how long the server waits for the rest of a body that is no longer needed.
 // It interrupts the transport's read, so it must be called only after the response.
 func (b *heldBody) limitDrain(w http.ResponseWriter, d time.Duration) {
@@ -100,16 +94,3 @@ func (b *heldBody) limitDrain(w http.ResponseWriter, d time.Duration) {
 	defer b.reading.Unlock()
 	_ = c.SetReadDeadline(time.Now().Add(d))
 }
-
-// skipContinueWriter drops the 100 Continue response, with which the owner asked this node, and not
-// the client, for the body.
-type skipContinueWriter struct{ http.ResponseWriter }
-
-func (w skipContinueWriter) WriteHeader(status int) {
-	if status != http.StatusContinue {
-		w.ResponseWriter.WriteHeader(status)
-	}
-}
-
-// Unwrap returns the underlying writer for http.ResponseController.
-func (w skipContinueWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }

@@ -2,6 +2,13 @@
 //
 // The handler runs at most once per request. The forwarding node holds the body back until the
 // receiver, having checked that it owns the shard, asks for it. Until then the request can be
-// withdrawn and sent elsewhere. Once the body was read, the request is never repeated. The handler
-// runs as a callback of the ownership, so a handover waits for it.
+// withdrawn and sent elsewhere. The receiver runs the handler once the body begins, or once the
+// forwarding node says by RPC that it will not withdraw the request. After that, the request is
+// repeated only if the receiver refuses it. The handler runs as a callback of the ownership, so a
+// handover waits for it.
+//
+// The handler sees the request as it reached the forwarding node. Whatever the extra hop changes,
+// such as the client's address, travels in a header. That header is signed with a key that the
+// receiving process hands out only on its RPC port, and is accepted once. Nodes of release 0.1.0
+// neither send nor read the header.
 package forward

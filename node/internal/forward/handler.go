@@ -3,16 +3,12 @@ package forward
 import (
 	"cmp"
 	"context"
-	"errors"
 	"log"
 	"net"
 	"net/http"
-	"os"
-	"strconv"
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base"
-	"github.com/oarlock/oarlock/node/internal/peer"
 	"github.com/oarlock/oarlock/node/internal/router"
 	"github.com/oarlock/oarlock/node/internal/shard"
 	"github.com/oarlock/oarlock/node/internal/syncx"
@@ -49,14 +45,14 @@ type Cluster struct {
 // Handler runs each request on the owner of its shard. It keeps working after the node has closed,
 // with what the node last knew and what other nodes answer.
 type Handler struct {
+	*Service
 	cfg      Config
-	rt       *base.Runtime
-	peers    *peer.Client
 	proxyLog *log.Logger
 }
 
-// New returns a handler. It warns if other nodes cannot forward to this one.
-func New(rt *base.Runtime, peers *peer.Client, c Config) *Handler {
+// NewHandler returns a handler. It warns if other nodes cannot forward to this one.
+func (s *Service) NewHandler(c Config) *Handler {
+	rt, peers := s.rt, s.peers
 	c.Tag = cmp.Or(c.Tag, defaultTag)
 	if c.Transport == nil {
 		dialer := &net.Dialer{Timeout: rt.AttemptTimeout(), KeepAliveConfig: transport.KeepAlive()}
@@ -67,26 +63,9 @@ func New(rt *base.Runtime, peers *peer.Client, c Config) *Handler {
 	if _, err := httpAddress(peers.Gossip.Self().Tags[c.Tag], peers.Addr()); err != nil {
 		rt.DirectLog.Warn("other nodes cannot forward requests to this node: check Config.Tags", "err", err)
 	}
-	return &Handler{cfg: c, rt: rt, peers: peers, proxyLog: rt.DirectLog.StandardLogger(nil)}
+	s.keys.startPrefetch()
+	return &Handler{Service: s, cfg: c, proxyLog: rt.DirectLog.StandardLogger(nil)}
 }
-
-// Headers exchanged between the Forward handlers of two nodes. Neither the user's handler nor the
-// client sees them.
-const (
-	// forwardedHeader, in a request, names the cluster of the forwarding node.
-	forwardedHeader = "Oarlock-Forwarded"
-	// shardHeader, in a forwarded request, names the shard of the request's key.
-	shardHeader = "Oarlock-Shard"
-	// ownerHeader, in a response, means that the request was not run. Its value is the node that
-	// may own the shard.
-	ownerHeader = "Oarlock-Owner"
-)
-
-// Reasons why a forwarded request did not run and can be sent again.
-var (
-	errPeerNotOwner = errors.New("the other node does not own the shard")
-	errBodyWithheld = errors.New("the other node did not ask for the request's body in time")
-)
 
 // ServeHTTP runs the request here if this node owns its shard, and otherwise forwards it.
 func (f *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -98,29 +77,37 @@ func (f *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		respondUnavailable(w)
 		return
 	}
+	switch r.Header.Get(forwardedHeader) {
+	case "":
+		if route := f.route(w, r, cl); route != nil {
+			f.deliver(ctx, w, r, cl, route)
+		}
+	case cl.ID:
+		f.accept(w, r, cl)
+	default: // The request is meant for a node of another cluster that used to have this address.
+		respondNotOwner(w, "")
+	}
+}
+
+// route returns the router of the request's shard. If the request cannot be forwarded, it responds
+// and returns nil.
+func (f *Handler) route(w http.ResponseWriter, r *http.Request, cl Cluster) *router.Router {
 	routers := cl.Routers.Routers
 	route := routers[topology.ShardOf(f.cfg.Key(r), len(routers)-1)]
 	if len(r.PostForm) > 0 || r.MultipartForm != nil {
 		f.rt.DirectLog.Error("a request's body was read before Forward, by the key function or by middleware, so the request cannot be forwarded", "path", r.URL.Path)
 		http.Error(w, "the request's body was read before it could be forwarded", http.StatusInternalServerError)
-		return
+		return nil
 	}
-	switch from := r.Header.Get(forwardedHeader); from {
-	case "":
-	case cl.ID:
-		if s := r.Header.Get(shardHeader); s != "" && s != strconv.FormatUint(route.Local.ID, 10) {
-			f.rt.Log.Error("a forwarded request has a different key here than on the forwarding node: the key must not depend on the client's address or connection", "path", r.URL.Path)
-			// Otherwise the server would wait for the body, which the forwarding node withholds.
-			w.Header().Set("Connection", "close")
-			http.Error(w, "the request's key changed when it was forwarded", http.StatusInternalServerError)
-			return
-		}
-		f.accept(w, r, route)
-		return
-	default: // The request is meant for a node of another cluster that used to have this address.
-		respondNotOwner(w, "")
-		return
+	return route
+}
+
+// deliver runs a client's request here or on another node. It looks for the owner until ctx ends.
+func (f *Handler) deliver(ctx context.Context, w http.ResponseWriter, r *http.Request, cl Cluster, route *router.Router) {
+	if r.Header[shardHeader] != nil || r.Header[originHeader] != nil || r.Header[forwardedHeader] != nil {
+		r = withoutInternalHeaders(r)
 	}
+	failures := map[string]error{} // by node
 	var last forwardResult
 	timeout, timedOut := f.rt.AttemptTimeout(), map[string]bool{}
 	pause := time.Duration(0) // The first hint is followed at once.
@@ -140,6 +127,9 @@ func (f *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			route.Local.SetHint(node)
 			return
 		}
+		if ctx.Err() == nil || failures[node] == nil { // An attempt that was cut short says little.
+			failures[node] = last.err
+		}
 		if time.Since(began) >= timeout {
 			if timedOut[node] { // The middleware on that node may be slow.
 				timeout *= 2
@@ -151,26 +141,17 @@ func (f *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		route.Waiting.Add(-1)
 		if !active {
 			f.rt.DirectLog.Debug("request found no owner", "shard", route.Local.ID, "err", context.Cause(ctx))
+			for node, err := range failures {
+				if err != nil {
+					f.rt.DirectLog.Warn("cannot forward a request: check that the peer serves HTTP at the address in its tag",
+						"peer", cmp.Or(f.peers.Name(node), node), "tag", f.cfg.Tag, "shard", route.Local.ID, "err", err)
+				}
+			}
 			respondUnavailable(w)
 			return
 		}
 		pause = syncx.Backoff(pause, base.FirstPause, route.CrowdedPause())
 	}
-}
-
-// respondUnavailable responds that the request did not run and may be sent again.
-func respondUnavailable(w http.ResponseWriter) {
-	w.Header().Set("Retry-After", "1")
-	http.Error(w, "no owner was reached; nothing was done", http.StatusServiceUnavailable)
-}
-
-// respondNotOwner responds to a forwarding node that another node may own the shard. It closes the
-// connection, because the server would otherwise first wait for the body, which the forwarding node
-// withholds.
-func respondNotOwner(w http.ResponseWriter, owner string) {
-	w.Header().Set(ownerHeader, owner)
-	w.Header().Set("Connection", "close")
-	respondUnavailable(w)
 }
 
 // serve runs the handler under o. A handover waits for the handler, so its context is cancelled
@@ -182,44 +163,4 @@ func (f *Handler) serve(w http.ResponseWriter, r *http.Request, o *shard.Ownersh
 	// This runs once, unless the handler returns first.
 	defer context.AfterFunc(o.Context(), func() { cancel(base.ErrLost) })()
 	f.cfg.Handler.ServeHTTP(w, r.WithContext(ctx))
-}
-
-// accept runs a request that another node has forwarded, if this node owns the shard. The
-// forwarding node may send the request to a third node until it is asked for the body.
-func (f *Handler) accept(w http.ResponseWriter, r *http.Request, route *router.Router) {
-	o := route.Local.Enter()
-	if o == nil {
-		respondNotOwner(w, route.Likely())
-		return
-	}
-	r, err := f.awaitBodyUnlessHandover(w, r, o)
-	switch {
-	case errors.Is(err, os.ErrDeadlineExceeded), err == nil && !o.Good():
-		// The client was slow, and meanwhile the shard was lost or its handover began.
-		o.Leave()
-		respondNotOwner(w, route.Likely())
-	case err != nil: // The forwarding node has given up.
-		o.Leave()
-		w.WriteHeader(http.StatusBadRequest)
-	default:
-		f.serve(w, r, o)
-	}
-}
-
-// awaitBodyUnlessHandover waits for the start of the request's body. Once a handover of o begins,
-// it waits for at most one attempt timeout. The handover waits for the request, and the handler is
-// not yet running and so cannot end the request itself.
-func (f *Handler) awaitBodyUnlessHandover(w http.ResponseWriter, r *http.Request, o *shard.Ownership) (*http.Request, error) {
-	conn, set := http.NewResponseController(w), make(chan struct{})
-	// This runs once, unless the body arrives first.
-	stop := context.AfterFunc(o.Hold.Context(r.Context()), func() {
-		defer close(set)
-		_ = conn.SetReadDeadline(time.Now().Add(f.rt.AttemptTimeout()))
-	})
-	own, err := awaitBody(r)
-	if !stop() {
-		<-set
-		_ = conn.SetReadDeadline(time.Time{})
-	}
-	return own, err
 }

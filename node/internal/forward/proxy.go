@@ -1,6 +1,7 @@
 package forward
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,14 +10,22 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/base"
-	"github.com/oarlock/oarlock/node/internal/peer"
 	"github.com/oarlock/oarlock/node/internal/syncx"
 )
+
+// Reasons why an attempt to forward a request failed.
+var (
+	errPeerNotOwner = errors.New("the other node does not own the shard")
+	errBodyWithheld = errors.New("the other node did not ask for the request's body in time")
+	errRejected     = errors.New("the signature was rejected: the address leads to another process, or a proxy changed the method or URI")
+)
+
+// attemptIDSize is the number of random bytes that identify an attempt.
+const attemptIDSize = 16
 
 // target is where one attempt sends a request.
 type target struct {
@@ -38,43 +47,12 @@ func newTransport(rt *base.Runtime, dial func(ctx context.Context, network, addr
 	}
 }
 
-// address returns the URL at which a node serves HTTP.
-func (f *Handler) address(node string) (*url.URL, error) {
-	m, ok := f.peers.Gossip.Member(node)
-	// Another service may have taken over the address of a node that is gone.
-	if !ok || m.State > membership.Suspect {
-		return nil, fmt.Errorf("node %s: %w", node, peer.ErrNoAddress)
-	}
-	return httpAddress(m.Tags[f.cfg.Tag], m.Addr)
-}
-
-// httpAddress parses the HTTP address tag of a node that peers reach at addr.
-func httpAddress(tag, addr string) (*url.URL, error) {
-	scheme, at, ok := strings.Cut(tag, "://")
-	if !ok {
-		scheme, at = "http", tag
-	}
-	at, _, _ = strings.Cut(at, "/")
-	host, port, err := net.SplitHostPort(at)
-	if err != nil && ok && at != "" {
-		return &url.URL{Scheme: scheme, Host: at}, nil // The scheme implies the port.
-	}
-	if err != nil {
-		return nil, fmt.Errorf("HTTP address %q: %w: give host:port, :port or a URL", tag, base.ErrInvalid)
-	}
-	if host == "" || net.ParseIP(host).IsUnspecified() {
-		if host, _, err = net.SplitHostPort(addr); err != nil {
-			return nil, fmt.Errorf("HTTP address %q: %w", tag, err)
-		}
-	}
-	return &url.URL{Scheme: scheme, Host: net.JoinHostPort(host, port)}, nil
-}
-
 // forwardResult is the result of one attempt to forward a request. Either the client has its
 // response, or the request did not run.
 type forwardResult struct {
 	answered bool
 	hint     string // the node that may own the shard
+	err      error  // why the node was not reached
 }
 
 // ownerGoneTimeout is how long gossip must report a node as failed before its response is
@@ -98,69 +76,124 @@ func (f *Handler) awaitNodeGone(ctx context.Context, node string) bool {
 
 // forward sends the request to a node. The node must ask for the body within the given timeout and
 // before ctx ends. After that it may take as long as it needs.
-func (f *Handler) forward(ctx context.Context, w http.ResponseWriter, r *http.Request, t target, timeout time.Duration) (a forwardResult) {
-	node := t.node
-	to, err := f.address(node)
-	if err != nil || node == f.rt.ID.Node {
+func (f *Handler) forward(ctx context.Context, w http.ResponseWriter, r *http.Request, t target, timeout time.Duration) forwardResult {
+	m, ok := f.peers.Gossip.Member(t.node)
+	// Another service may have taken over the address of a node that is gone.
+	if !ok || m.State > membership.Suspect || t.node == f.rt.ID.Node {
 		return forwardResult{}
+	}
+	ctx, end := context.WithTimeout(ctx, timeout)
+	defer end()
+	a := &attempt{Handler: f, target: t, in: r, out: clientWriter{ResponseWriter: w, header: http.Header{}}}
+	var err error
+	if a.to, err = httpAddress(m.Tags[f.cfg.Tag], m.Addr); err != nil {
+		return forwardResult{err: err}
+	}
+	if a.key, err = f.keys.get(ctx, m); err != nil {
+		return forwardResult{err: err}
 	}
 	sending, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	ctx, end := context.WithTimeout(ctx, timeout)
-	defer end()
-	body := &heldBody{}
 	defer context.AfterFunc(ctx, func() { // This runs once, unless the response arrives first.
-		if body.withhold() || f.awaitNodeGone(sending, node) {
+		if a.body.withhold() || f.awaitNodeGone(sending, t.node) {
 			cancel()
 		}
 	})()
-	a.answered = true
-	proxy := &httputil.ReverseProxy{
-		Transport: f.cfg.Transport,
-		ErrorLog:  f.proxyLog,
-		Rewrite: func(p *httputil.ProxyRequest) {
-			rewrite(p, to, body)
-			p.Out.Header.Set(forwardedHeader, t.cluster)
-			p.Out.Header.Set(shardHeader, strconv.FormatUint(t.shard, 10))
-		},
-		ModifyResponse: func(res *http.Response) error {
-			if owner, ok := res.Header[ownerHeader]; ok {
-				a.hint = owner[0]
-				return errPeerNotOwner
-			}
-			if !body.give() {
-				return errBodyWithheld
-			}
-			body.closeConnIfUnread(r, res.Header)
-			return nil
-		},
-		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
-			refused := errors.Is(err, errPeerNotOwner)
-			switch {
-			case body.withhold() || refused && body.empty:
-				a.answered = false
-			case refused:
-				body.closeConnIfUnread(r, w.Header())
-				respondUnavailable(w)
-			default:
-				body.closeConnIfUnread(r, w.Header())
-				f.rt.DirectLog.Debug("forwarded request got no answer", "peer", node, "err", err)
-				http.Error(w, "the owner gave no answer; the request may have run", http.StatusBadGateway)
-			}
-		},
+	a.result.answered = true
+	a.proxy = httputil.ReverseProxy{
+		Transport: f.cfg.Transport, ErrorLog: f.proxyLog,
+		Rewrite: a.prepare, ModifyResponse: a.inspect, ErrorHandler: a.fail,
 	}
 	// This is deferred because the proxy panics if the owner dies in the middle of its response.
 	defer func() {
-		if a.answered {
-			body.limitDrain(w, f.rt.AttemptTimeout())
+		if a.result.answered {
+			a.body.limitDrain(w, f.rt.AttemptTimeout())
 		}
 	}()
-	proxy.ServeHTTP(skipContinueWriter{w}, r.WithContext(sending))
-	return a
+	a.proxy.ServeHTTP(&a.out, r.WithContext(sending))
+	return a.result
 }
 
-// rewrite builds the outgoing request for the target node. The handler on that node should see the
-// same request that it would see here.
+// attempt is one try to run a request on another node. Its methods are the hooks of its proxy.
+type attempt struct {
+	*Handler
+	target
+	to     *url.URL
+	key    peerKey
+	in     *http.Request
+	out    clientWriter
+	body   heldBody
+	proxy  httputil.ReverseProxy
+	result forwardResult
+}
+
+// prepare builds and signs the outgoing request.
+func (a *attempt) prepare(p *httputil.ProxyRequest) {
+	rewrite(p, a.to, &a.body)
+	line := requestLine{p.Out.Method, p.Out.URL.RequestURI(), strconv.FormatUint(a.shard, 10)}
+	signed := unsigned
+	if a.key.secret != nil {
+		o := describe(p.In, p.Out)
+		o.Attempt, o.Age = random(attemptIDSize), int64(a.peers.Age()+a.key.ahead)
+		o.ResponseHeader = encodeHeader(a.out.ResponseWriter.Header())
+		signed = sign(a.key.secret, line, o)
+		if !a.body.empty {
+			a.body.onSilence = func(ctx context.Context) { a.sendStart(ctx, a.node, o.GetAttempt()) }
+		}
+	}
+	p.Out.Header.Set(forwardedHeader, a.cluster)
+	p.Out.Header.Set(shardHeader, line.shard)
+	p.Out.Header.Set(originHeader, signed)
+}
+
+// inspect returns an error unless the response is one for the client.
+func (a *attempt) inspect(res *http.Response) error {
+	switch {
+	case replied(res.Header, replyRejected):
+		a.keys.reject(a.node)
+		return errRejected
+	case isRefusal(res, &a.body):
+		a.result.hint = res.Header.Get(ownerHeader)
+		return errPeerNotOwner
+	case !a.body.give():
+		return errBodyWithheld
+	}
+	if a.out.adopt(res, a.in.Method) {
+		a.proxy.FlushInterval = -1 // The handler may flush parts of a body whose length it knows.
+	}
+	a.body.closeConnIfUnread(a.in, res.Header)
+	return nil
+}
+
+// fail responds to the client, unless the request did not run and can be sent again.
+func (a *attempt) fail(_ http.ResponseWriter, _ *http.Request, err error) {
+	refused := errors.Is(err, errPeerNotOwner)
+	if a.body.withhold() || refused && a.body.empty {
+		if errors.Is(err, context.Canceled) {
+			err = errBodyWithheld
+		}
+		if a.result.answered = false; !refused {
+			a.result.err = fmt.Errorf("%s: %w", a.to, err)
+		}
+		return
+	}
+	w := a.out.ResponseWriter
+	a.body.closeConnIfUnread(a.in, w.Header())
+	switch {
+	case refused:
+		respondUnavailable(w)
+	case a.body.tooLarge.Load():
+		http.Error(w, "the request's body is too large; the request may have run", http.StatusRequestEntityTooLarge)
+	default:
+		if a.in.Context().Err() == nil {
+			a.rt.DirectLog.Warn("forwarded request got no answer", "peer", cmp.Or(a.peers.Name(a.node), a.node), "addr", a.to.Host, "err", err)
+		}
+		http.Error(w, "the owner gave no answer; the request may have run", http.StatusBadGateway)
+	}
+}
+
+// rewrite builds the outgoing request for the target node. The X-Forwarded headers are for the
+// middleware on that node, and for the handler if the node runs 0.1.0.
 func rewrite(p *httputil.ProxyRequest, to *url.URL, body *heldBody) {
 	out, in := p.Out, p.In
 	out.URL.RawQuery = in.URL.RawQuery
@@ -181,6 +214,8 @@ func rewrite(p *httputil.ProxyRequest, to *url.URL, body *heldBody) {
 			out.Header[h] = before
 		}
 	}
+	// Middleware on this node compresses the response, so middleware on the owner must not.
+	out.Header.Set("Accept-Encoding", "identity")
 	out.Header.Set("Expect", "100-continue")
 	if body.ReadCloser = out.Body; out.Body == nil {
 		body.ReadCloser, body.empty = http.NoBody, true

@@ -15,7 +15,8 @@ import (
 
 type worker struct {
 	node  atomic.Pointer[node.Node]
-	locks sync.Map // *node.Lock by lockID
+	http  atomic.Value // the address of the HTTP listener, a string
+	locks sync.Map     // *node.Lock by lockID
 }
 
 type lockID struct {
@@ -34,6 +35,9 @@ func (w *worker) do(ctx context.Context, q protocol.Request) (r protocol.Reply, 
 	switch q.Op {
 	case "ready":
 		return r, n.Ready(ctx)
+	case "http":
+		addr, _ := w.http.Load().(string)
+		return protocol.Reply{Value: addr}, nil
 	case "shutdown":
 		return r, n.Shutdown(ctx)
 	case "status":
@@ -62,9 +66,17 @@ func (w *worker) open(ctx context.Context, config []byte) (r protocol.Reply, err
 	if err := d.Decode(&c); err != nil {
 		return r, fmt.Errorf("decode node.Config: %w", err)
 	}
+	l, err := listenHTTP(c)
+	if err != nil {
+		return r, err
+	}
 	n, err := openNode(ctx, c)
 	if err != nil {
 		return r, err
+	}
+	if l != nil {
+		w.http.Store(l.Addr().String())
+		go serveHTTP(l, n, c.Name) // stops with the process
 	}
 	w.node.Store(n)
 	return protocol.Reply{Value: n.Addr()}, nil

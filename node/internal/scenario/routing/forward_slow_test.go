@@ -16,6 +16,16 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
+// closedClient adds a node that forwards requests and is already closed. Such a node cannot tell
+// the owner to start a request, so the handler waits for the body.
+func closedClient(c *nodetest.Cluster, w *web) int {
+	i := harness.AddClient(c)
+	w.serve(i, w.forward(c.Node(i), func(http.ResponseWriter, *http.Request) {}), nil)
+	time.Sleep(2 * time.Second)
+	c.Shutdown(i)
+	return i
+}
+
 // A request with a slow body reaches the current owner. The handler does not start on a node that
 // lost the shard meanwhile.
 func TestNode_Forward_SlowBody(t *testing.T) {
@@ -26,8 +36,9 @@ func TestNode_Forward_SlowBody(t *testing.T) {
 			}
 		})
 		former := c.AwaitOwner(1)
+		closed := closedClient(c, w)
 		body, client := io.Pipe()
-		r, _ := http.NewRequestWithContext(harness.Within(t, time.Minute), http.MethodPost, "http://"+hostOf((former+1)%3)+"/p/", body)
+		r, _ := http.NewRequestWithContext(harness.Within(t, time.Minute), http.MethodPost, "http://"+hostOf(closed)+"/p/", body)
 		answered := make(chan struct{})
 		go func() { // stops when it is answered
 			defer close(answered)
@@ -51,8 +62,9 @@ func TestNode_Forward_StalledBody(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: tagged}, func(t *testing.T, c *nodetest.Cluster) {
 		w := newWeb(t, c, func(http.ResponseWriter, *http.Request) {})
 		owner := c.AwaitOwner(1)
+		closed := closedClient(c, w)
 		body, client := io.Pipe()
-		r, _ := http.NewRequestWithContext(harness.Within(t, time.Minute), http.MethodPost, "http://"+hostOf((owner+1)%3)+"/p/", body)
+		r, _ := http.NewRequestWithContext(harness.Within(t, time.Minute), http.MethodPost, "http://"+hostOf(closed)+"/p/", body)
 		var wg sync.WaitGroup
 		wg.Go(func() { // stops when it is answered
 			res, err := w.transport().RoundTrip(r)

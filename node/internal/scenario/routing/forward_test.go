@@ -27,9 +27,6 @@ func TestNode_Forward(t *testing.T) {
 		w := newWeb(t, c, func(w http.ResponseWriter, r *http.Request) {
 			b, err := io.ReadAll(r.Body)
 			o := node.OwnershipOf(r.Context())
-			for _, h := range []string{"X-Forwarded-For", "Connection", "Content-Length"} { // of each hop
-				r.Header.Del(h)
-			}
 			w.Header().Set("A", "b")
 			w.WriteHeader(http.StatusTeapot)
 			_, _ = fmt.Fprintln(w, o.Token(), o.Check(), r.Method, r.URL, r.Host, r.ContentLength, r.TransferEncoding, r.Header, string(b), err)

@@ -1,0 +1,79 @@
+package forward
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/peer"
+	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/wire"
+)
+
+// Service holds what all handlers of a node share, and answers their peers' RPCs. It is safe for
+// concurrent use.
+type Service struct {
+	rt       *base.Runtime
+	peers    *peer.Client
+	keys     keyring
+	verifier *verifier
+
+	mu      sync.Mutex               // guards waiting
+	waiting map[string]chan struct{} // requests that wait for their body, by attempt
+}
+
+// NewService returns the service of a node. It does nothing until the node has a handler.
+func NewService(rt *base.Runtime, peers *peer.Client) *Service {
+	return &Service{
+		rt: rt, peers: peers,
+		keys:     keyring{rt: rt, peers: peers, keys: map[string]peerKey{}},
+		verifier: newVerifier(rt.MaxAttemptTimeout()),
+		waiting:  map[string]chan struct{}{},
+	}
+}
+
+// HandleKey returns the key with which peers sign requests for this process.
+func (s *Service) HandleKey() *wire.ForwardKeyReply {
+	return &wire.ForwardKeyReply{Node: s.rt.ID.Node, Nonce: s.peers.Nonce(), Key: s.verifier.key, Age: int64(s.peers.Age())}
+}
+
+// HandleStart lets a request that waits for its body run.
+func (s *Service) HandleStart(q *wire.ForwardStartRequest) *wire.ForwardStartReply {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	start, ok := s.waiting[string(q.GetAttempt())]
+	if ok {
+		close(start)
+		delete(s.waiting, string(q.GetAttempt()))
+	}
+	return &wire.ForwardStartReply{Started: ok}
+}
+
+// expectStart returns a channel that HandleStart closes. The caller must call forget.
+func (s *Service) expectStart(attempt []byte) (start <-chan struct{}, forget func()) {
+	c := make(chan struct{})
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.waiting[string(attempt)] = c
+	return c, func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		delete(s.waiting, string(attempt))
+	}
+}
+
+// sendStart tells node to run an attempt without waiting for its body. It retries until ctx ends.
+// The attempt must no longer be withdrawable.
+func (s *Service) sendStart(ctx context.Context, node string, attempt []byte) {
+	for pause := time.Duration(0); s.rt.Ctx.Err() == nil; {
+		call, cancel := context.WithTimeout(ctx, s.rt.AttemptTimeout())
+		var reply wire.ForwardStartReply
+		err := s.peers.Call(call, node, wire.MethodForwardStart, &wire.ForwardStartRequest{Header: s.peers.Header(), Attempt: attempt}, &reply)
+		cancel()
+		pause = syncx.Backoff(pause, silenceDelay, s.rt.AttemptTimeout())
+		if err == nil && reply.GetStarted() || !syncx.Sleep(ctx, pause) {
+			return
+		}
+	}
+}
