@@ -74,7 +74,8 @@ const formatV1 = `{"v":1,"schedule":"30 2 * * * in UTC","start":"1999-12-01T00:0
 "paused":true,"attempt":{"due":"1999-12-31T02:30:00Z","token":"2","node":"gone","count":3,
 "failures":1,"backoff":true},"last":"1999-12-30T02:30:00Z","lastToken":"1","completed":29,
 "skipped":1,"skips":[{"first":"1999-12-22T02:30:00Z","last":"1999-12-22T02:30:00Z","count":1,
-"failed":true}],"error":"no rates","errorDue":"1999-12-31T02:30:00Z"}`
+"failed":true}],"error":"no rates","errorDue":"1999-12-31T02:30:00Z",
+"lastScheduled":"1999-12-30T02:30:00Z"}`
 
 // List finds schedules in every shard. Version 1 is read and continued. A newer version is reported
 // and left untouched, and does not hide the other schedules.

@@ -60,13 +60,14 @@ func (r *runner) begin(ctx context.Context, run *node.Run, now time.Time) (*Job,
 	guarded := store{shard: r.store.shard.Guarded(run), prefix: r.store.prefix}
 	err := guarded.update(ctx, func(st *state) error {
 		job, skipped = nil, 0
-		st.Schedule, st.Next = r.describe(), r.next(st.Cursor)
+		next := r.dueTimes(st)
+		st.Schedule, st.Next = r.describe(), next(st.Cursor)
 		due := st.due(st.Next)
 		if st.Paused || due.IsZero() || due.After(now) || r.backoffLeft(st.Attempt) > 0 {
 			return errUnchanged
 		}
 		before := st.Skipped
-		trimmed := r.opts.MaxCatchUp == 0 || st.trimBacklog(now, r.opts.MaxCatchUp, r.next)
+		trimmed := r.opts.MaxCatchUp == 0 || st.trimBacklog(now, r.opts.MaxCatchUp, next)
 		if skipped = st.Skipped - before; !trimmed {
 			return nil
 		}
@@ -75,10 +76,10 @@ func (r *runner) begin(ctx context.Context, run *node.Run, now time.Time) (*Job,
 			Due: due, Token: run.Token(), Node: r.clocks.node.ID(),
 			Count: st.Attempt.Count + 1, Failures: st.Attempt.Failures,
 		}
-		loc := r.schedule.Next(st.Start).Location()
+		loc := r.location(st)
 		job = &Job{
 			Due: due.In(loc), Prev: latest(st.Start, st.Last).In(loc), Attempt: st.Attempt.Count,
-			Triggered: due.Equal(st.Trigger) && !due.Equal(st.Next), Token: run.Token(), Hold: run,
+			Triggered: st.triggered(), Token: run.Token(), Hold: run,
 		}
 		return r.broken
 	})
@@ -121,11 +122,11 @@ func (r *runner) finish(ctx context.Context, job Job, result error, interrupted 
 		case st.Attempt.Node == "":
 			return errUnchanged // an earlier try has committed
 		case result == nil:
-			st.complete(r.next)
+			st.complete(r.dueTimes(st))
 		case interrupted:
 			st.Attempt.Node = ""
 		default:
-			st.fail(result, r.opts.MaxFailures, r.next)
+			st.fail(result, r.opts.MaxFailures, r.dueTimes(st))
 		}
 		return nil
 	})

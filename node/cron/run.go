@@ -137,7 +137,7 @@ func (r *runner) step(ctx context.Context) (time.Duration, error) {
 		r.clocks.aloneSince = time.Time{}
 	}
 	st, now := snap.state, r.opts.now()
-	due := st.due(r.next(st.Cursor))
+	due := st.due(r.dueTimes(st)(st.Cursor))
 	// The other nodes need a new reading whenever this clock passes a due time. The stored Next
 	// differs from the local one while a change of the schedule is rolled out.
 	published := snap.clocks[r.clocks.node.ID()].Time
@@ -193,21 +193,6 @@ func (r *runner) create(ctx context.Context, snap snapshot) (time.Duration, erro
 		return 0, r.broken
 	}
 	return 0, r.store.create(ctx, st)
-}
-
-// announce stores this node's schedule, which may be newer than the stored one. A changed schedule
-// applies from now on. Otherwise, moving a nightly run from 02:00 to 03:00 at noon would make 03:00
-// of the same day a missed run.
-func (r *runner) announce(st *state) error {
-	changed := !r.next(st.Cursor).Equal(st.Next)
-	if !changed && st.Schedule == r.describe() {
-		return errUnchanged
-	}
-	if now := r.opts.now(); changed && st.Attempt.Count == 0 && now.Before(st.due(st.Next)) {
-		st.Cursor = latest(st.Cursor, now)
-	}
-	st.Schedule, st.Next = r.describe(), r.next(st.Cursor)
-	return r.broken
 }
 
 func (r *runner) describe() string {

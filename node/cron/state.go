@@ -24,6 +24,9 @@ type state struct {
 	Paused   bool      `json:"paused,omitzero"`
 	Attempt  attempt   `json:"attempt,omitzero"`
 
+	// LastScheduled is the due time of the last completed run that did not come from Trigger.
+	LastScheduled time.Time `json:"lastScheduled,omitzero"`
+
 	Last      time.Time  `json:"last,omitzero"`
 	LastToken node.Token `json:"lastToken,omitzero,string"`
 	Completed int64      `json:"completed,omitzero"`
@@ -72,9 +75,17 @@ func (s *state) advance(due time.Time, next nextFunc) {
 	}
 }
 
+// triggered reports whether the current attempt comes from Trigger and not from the schedule.
+func (s *state) triggered() bool {
+	return s.Attempt.Due.Equal(s.Trigger) && !s.Attempt.Due.Equal(s.Next)
+}
+
 // complete records the completion of the current attempt.
 func (s *state) complete(next nextFunc) {
 	s.Last, s.LastToken = s.Attempt.Due, s.Attempt.Token
+	if !s.triggered() {
+		s.LastScheduled = s.Last
+	}
 	s.Completed++
 	s.advance(s.Last, next)
 }
