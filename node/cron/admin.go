@@ -2,6 +2,7 @@ package cron
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/url"
 	"slices"
@@ -173,8 +174,8 @@ func Trigger(ctx context.Context, n *node.Node, name string) error {
 }
 
 // Delete removes a retired schedule. A later Run begins again at Options.Start, and repeats the
-// due times since then. Delete fails with node.ErrHeld while a node is calling Run. Other errors
-// are those of Get and Shard.Put.
+// due times since then. Delete fails with node.ErrHeld while a node is calling Run, and possibly
+// for a moment afterwards. Other errors are those of Get and Shard.Put.
 func Delete(ctx context.Context, n *node.Node, name string) error {
 	return administer(n, "delete", name, func(s store) error {
 		for {
@@ -186,6 +187,10 @@ func Delete(ctx context.Context, n *node.Node, name string) error {
 				return node.ErrNotFound
 			case len(snap.clocks) > 0:
 				return fmt.Errorf("%w: %d nodes are calling Run", node.ErrHeld, len(snap.clocks))
+			}
+			// A call of Run that ends during an attempt leaves the job's record behind.
+			if err := s.shard.ForgetJob(ctx, s.jobName()); err != nil && !errors.Is(err, node.ErrNotFound) {
+				return err
 			}
 			key := s.prefix + stateKey
 			res, err := s.shard.Txn(ctx, node.Txn{

@@ -44,8 +44,27 @@ func TestAdmin(t *testing.T) {
 		wantError(t, "Delete while in use", cron.Delete(ctx, admin, name), node.ErrHeld)
 		stop()
 		f.runs.Wait()
+		time.Sleep(time.Second) // A cancelled call leaves the job's queue in the background.
 		must(t, cron.Delete(ctx, admin, name))
 		wantStored(t, admin, 0)
+	})
+}
+
+// Delete leaves nothing behind, even if the last call of Run ended during an attempt.
+func TestDelete_AfterInterruptedAttempt(t *testing.T) {
+	withFleet(t, nightly, func(t *testing.T, f *fleet) {
+		f.options.Start = night(-2)
+		f.work = func(ctx context.Context, _ int, _ cron.Job) error {
+			<-ctx.Done()
+			return ctx.Err()
+		}
+		stop := f.startAll()
+		f.awaitStatus("an attempt", func(s cron.Status) bool { return s.Running != "" })
+		stop()
+		f.runs.Wait()
+		time.Sleep(time.Second) // A cancelled call leaves the job's queue in the background.
+		must(t, cron.Delete(t.Context(), f.Node(0), name))
+		wantStored(t, f.Node(0), 0)
 	})
 }
 

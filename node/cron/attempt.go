@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"runtime/debug"
-	"strings"
 	"time"
 
 	"github.com/oarlock/oarlock/node"
@@ -27,7 +26,7 @@ func (r *runner) attempt(ctx context.Context, now time.Time) error {
 		job     *Job
 		outcome error
 	)
-	name := strings.TrimSuffix(r.store.prefix, "/")
+	name := r.store.jobName()
 	_, err := r.store.shard.RunOnce(ctx, name, nil, func(held context.Context, run *node.Run) ([]byte, error) {
 		var err error
 		if job, err = r.begin(held, run, now); err != nil {

@@ -99,6 +99,9 @@ func storeIn(s *node.Shard, name string) store {
 	return store{shard: s, prefix: keyPrefix + url.PathEscape(name) + "/"}
 }
 
+// jobName returns the name of the RunOnce job that every attempt holds.
+func (s store) jobName() string { return strings.TrimSuffix(s.prefix, "/") }
+
 func (s store) read(ctx context.Context) (snapshot, error) {
 	var snap snapshot
 	list, err := s.shard.List(ctx, s.prefix, nil)
