@@ -30,7 +30,7 @@ func serveHTTP(l net.Listener, n *node.Node, name string) {
 		if v := r.Header.Get("Set-Owner"); v != "" {
 			w.Header().Set("Oarlock-Owner", v)
 		}
-		fmt.Fprintln(w, name, runs.Add(1), r.RemoteAddr, string(body))
+		_, _ = fmt.Fprintln(w, name, runs.Add(1), r.RemoteAddr, string(body))
 	}))
 	_ = (&http.Server{Handler: h, ReadHeaderTimeout: time.Minute}).Serve(l)
 }
