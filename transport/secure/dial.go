@@ -29,6 +29,7 @@ func (t *Transport) Dial(ctx context.Context, p transport.Proto, addr string) (n
 	stream, s, _, err := t.dial(ctx, p, addr)
 	switch {
 	case t.fallsBack(err):
+		t.sessions.observePlaintext(addr)
 		return t.inner.Dial(ctx, p, addr)
 	case err != nil:
 		return nil, err

@@ -84,6 +84,17 @@ func TestPackets_PeerRestarts(t *testing.T) {
 	}
 }
 
+// When a migration is rolled back, a connection shows that the peer can no longer open sealed packets.
+func TestPackets_PeerReturnsToPlaintext(t *testing.T) {
+	inWorld(t, func(t *testing.T, w world) {
+		mixed := Config{Secret: secret("a"), AllowPlaintext: true}
+		a, b := w.secure(1, mixed), w.secure(2, mixed)
+		wantTalk(t, a, b)
+		b.Close()
+		wantTalk(t, a, w.plain(2))
+	})
+}
+
 // Sessions are renewed without losing a packet, and old ones are forgotten.
 func TestPackets_Renewal(t *testing.T) {
 	inWorld(t, func(t *testing.T, w world) {

@@ -143,6 +143,16 @@ func (ss *sessions) observe(addr string, peer identity) {
 	r.plaintext, r.notBefore = false, time.Time{}
 }
 
+// observePlaintext notes that the process at addr did not answer TLS. It stops sealing packets for
+// addr, so the next packet finds out again what the peer supports.
+func (ss *sessions) observePlaintext(addr string) {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	if r := ss.routes[addr]; r != nil {
+		r.session = nil
+	}
+}
+
 // routeLocked returns the route to addr, which it creates if there is room.
 func (ss *sessions) routeLocked(addr string, now time.Time) *route {
 	ss.sweepLocked(now)

@@ -13,8 +13,8 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// The runbooks in docs/security.md, in virtual time: adopt a name and a secret, then rotate the
-// secret. Locks on the other nodes survive each restart, and Status shows each node's phase.
+// The runbooks in docs/security.md, in virtual time: adopt a name and a secret, rotate the secret,
+// and roll back. Locks on the other nodes survive each restart, and Status shows each node's phase.
 func TestMigration_Runbooks(t *testing.T) {
 	first, second := node.GenerateSecret(), node.GenerateSecret()
 	steps := []struct {
@@ -26,6 +26,8 @@ func TestMigration_Runbooks(t *testing.T) {
 		{node.Config{ClusterName: "billing", Secret: first}, node.SecurityEncrypted},
 		{node.Config{ClusterName: "billing", Secret: second, OldSecrets: [][]byte{first}}, node.SecurityRotating},
 		{node.Config{ClusterName: "billing", Secret: second}, node.SecurityEncrypted},
+		{node.Config{ClusterName: "billing", Secret: second, Insecure: true}, node.SecurityMixed},
+		{node.Config{Insecure: true}, node.SecurityPlaintext},
 	}
 	var log harness.Log
 	var at [3]int // the step of each node
@@ -66,8 +68,8 @@ func TestMigration_Runbooks(t *testing.T) {
 				}
 			}
 		}
-		if got := log.Count("Config.Insecure is set"); got != 6 {
-			t.Errorf("got %d warnings about Insecure, want one for each of 6 starts", got)
+		if got := log.Count("Config.Insecure is set"); got != 12 {
+			t.Errorf("got %d warnings about Insecure, want one for each of 12 starts", got)
 		}
 	})
 }
