@@ -9,7 +9,8 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// txn is one write to the storage, of a part of an Apply or of several: it changes the state in memory and gathers the same changes in a batch.
+// A txn is one write to the storage. It may cover part of an Apply call or several calls. It
+// changes the state in memory and collects the same changes in a batch.
 type txn struct {
 	m       *Machine
 	st      *state
@@ -18,13 +19,13 @@ type txn struct {
 	index   uint64            // of the last entry applied
 	edits   edits             // to config records
 	jobs    map[string][]byte // results of completed jobs, as read and recorded in this Apply
-	out     *Applied          // of the running entry
-	unread  *fsmpb.Result     // see plain; nil: somebody waits for the results of that
-	before  Token             // the last one minted before that
+	out     *Applied          // outcome of the current entry
+	unread  *fsmpb.Result     // see plain; nil if a caller waits for the current entry's results
+	before  Token             // last token minted before the current entry
 	bundles []*bundle         // to be packed at the end of the entry, once each
 	results []remembered      // scratch
 	behind  writeBehind
-	err     error  // the storage's first; the Apply fails
+	err     error  // first storage error; it fails the Apply
 	key     []byte // scratch
 	val     []byte // scratch
 }
@@ -34,8 +35,9 @@ func (m *Machine) begin(sp space) *txn {
 	return &txn{m: m, st: m.st, sp: sp, batch: m.db.NewBatch(), index: index, behind: writeBehind{index: index, counters: m.st.counters}}
 }
 
-// run applies entries in order, until the batch is large enough. It says how many it is done with. It stops at the first that cannot be understood, whose error is
-// also in its Applied, or when the storage fails.
+// run applies entries in order until the batch is large enough, and returns how many it finished.
+// It stops when the storage fails, or at the first entry that it cannot understand. That entry's
+// error is also in its Applied.
 func (t *txn) run(es []Entry, cmds []command, done *[]Applied) (n int, err error) {
 	for i, e := range es {
 		if e.Index <= t.index {
@@ -98,8 +100,9 @@ func (t *txn) entry(c command) error {
 	return nil
 }
 
-// plain is a result that is OK, for an operation that returns it with a token or a revision and nothing else. Where nobody waits for it, as at a follower, it is the same one
-// each time, of which remember keeps the numbers.
+// plain returns an OK result for an operation that adds only a token or a revision to it. If no
+// caller waits for the result, as on a follower, one value is reused, and remember copies its
+// numbers.
 func (t *txn) plain() *fsmpb.Result {
 	if t.unread == nil {
 		return status(fsmpb.Result_OK)
@@ -108,8 +111,9 @@ func (t *txn) plain() *fsmpb.Result {
 	return t.unread
 }
 
-// op applies one operation of a batch: its session must live, a copy gets the remembered result, and only what is
-// new is done. What follows a Release in the same batch comes too late, like any other batch.
+// op applies one operation of a batch. The operation's session must be alive. A duplicate gets the
+// remembered result and is not applied again. Operations that follow a Release in the same batch
+// are fenced, as a later batch would be.
 func (t *txn) op(stamp Token, op *fsmpb.Op) *fsmpb.Result {
 	if !t.st.claim.AcceptsStamp(stamp) {
 		return status(fsmpb.Result_FENCED)
@@ -141,7 +145,8 @@ func (t *txn) op(stamp Token, op *fsmpb.Op) *fsmpb.Result {
 	return res
 }
 
-// fresh applies an operation that is no copy: it must be well formed and known in this version, and its guards current.
+// fresh applies an operation that is not a duplicate. The operation must be well formed and known
+// in the cluster's version, and its guards must be current.
 func (t *txn) fresh(s *session, op *fsmpb.Op) *fsmpb.Result {
 	if reason := faultIn(op); reason != "" {
 		return invalid(reason)
@@ -188,7 +193,7 @@ func (t *txn) do(s *session, op *fsmpb.Op) *fsmpb.Result {
 	return t.doHold(op)
 }
 
-// doConfig applies an operation on config records. Nil: it is none.
+// doConfig applies an operation on config records. It returns nil for any other operation.
 func (t *txn) doConfig(s *session, op *fsmpb.Op) *fsmpb.Result {
 	switch k := op.Kind.(type) {
 	case *fsmpb.Op_Put:
@@ -213,7 +218,7 @@ func (t *txn) doConfig(s *session, op *fsmpb.Op) *fsmpb.Result {
 	return nil
 }
 
-// doHold applies an operation on what is held or waited for.
+// doHold applies an operation on a hold or a waiter.
 func (t *txn) doHold(op *fsmpb.Op) *fsmpb.Result {
 	switch k := op.Kind.(type) {
 	case *fsmpb.Op_SetPermits:
@@ -275,7 +280,7 @@ func (t *txn) commit() error {
 	return t.batch.Commit(pebble.NoSync)
 }
 
-// mint makes a new token. Tokens are never given back.
+// mint returns a new token. Tokens are never reused.
 func (t *txn) mint() Token {
 	t.st.counters.tokens++
 	return t.st.counters.tokens

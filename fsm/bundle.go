@@ -8,20 +8,21 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// bundleBytes is how much of the results that one session got from one entry is stored as one record, in bytes, about.
+// bundleBytes is the approximate size at which a bundle is full.
 const bundleBytes = 1 << 10
 
-// A bundle is results that one session got from one entry. They are stored as one record, and deleted with the last of them: most are wanted for a
-// moment only, and a record for each would be a good part of all that is written.
+// A bundle holds results that one session got from one entry. They are stored as one record, which
+// is deleted with the last of them. Most results are needed only briefly, and a record for each
+// would be a large share of all writes.
 type bundle struct {
 	session *session
 	first   uint64   // the operation that it is stored under
-	seqs    []uint64 // all of its operations, in the order of the entry, and maybe some whose results are forgotten
+	seqs    []uint64 // its operations in entry order; may include forgotten ones
 	live    int      // results that are not forgotten
-	size    int      // of what is stored, in bytes, about
-	dirty   bool     // to be packed at the end of the running entry
-	packed  []byte   // what the storage is to get; nil: it has that
-	stored  bool     // the storage has it, maybe as it was before
+	size    int      // approximate stored size in bytes
+	dirty   bool     // to be packed at the end of the current entry
+	packed  []byte   // encoding to be written; nil if the storage is up to date
+	stored  bool     // the storage has it, possibly in an older form
 	at      int      // its place in writeBehind.bundles
 }
 
@@ -44,7 +45,7 @@ func (t *txn) remember(s *session, seq uint64, res *fsmpb.Result) {
 	t.repack(b)
 }
 
-// keep enters a result that is not there yet.
+// keep adds a result that the session does not have yet.
 func (s *session) keep(r remembered) {
 	r.in.seqs = append(r.in.seqs, r.seq)
 	r.in.live++
@@ -52,8 +53,9 @@ func (s *session) keep(r remembered) {
 	s.results = slices.Insert(slideIn(s.results, &s.resultsRoom), i, r)
 }
 
-// slideIn is s with room for one more. What is added at its end is soon cut off at its beginning, so it moves through its array, which is kept in room: when it has reached the end it
-// goes back to the beginning, unless it fills more than half.
+// slideIn returns s with room for one more element. Elements are appended at the end and soon
+// removed from the front, so s slides through its backing array, which room holds. At the end of
+// the array s is moved back to the start, or to a new array if it fills half or more.
 func slideIn(s []remembered, room *[]remembered) []remembered {
 	if len(s) < cap(s) {
 		return s
@@ -74,7 +76,7 @@ func (t *txn) update(s *session, seq uint64, res *fsmpb.Result) {
 	}
 }
 
-// unbundle is told of each result that a session keeps no longer.
+// unbundle must be called for each result that a session forgets.
 func (t *txn) unbundle(r remembered) {
 	b := r.in
 	if b.live--; b.live > 0 {
@@ -89,7 +91,7 @@ func (t *txn) unbundle(r remembered) {
 	}
 }
 
-// repack has a bundle packed at the end of the running entry.
+// repack schedules a bundle for packing at the end of the current entry.
 func (t *txn) repack(b *bundle) {
 	if !b.dirty {
 		b.dirty = true
@@ -97,7 +99,8 @@ func (t *txn) repack(b *bundle) {
 	}
 }
 
-// pack encodes the bundles that an entry changed, to be written. Each entry does so by itself: what is stored must not depend on how many entries an Apply has.
+// pack encodes the bundles that an entry changed. It runs after every entry, because the stored
+// bytes must not depend on how entries are grouped into Apply calls.
 func (t *txn) pack() {
 	for _, b := range t.bundles {
 		b.dirty, b.session.bundle = false, nil
@@ -118,7 +121,7 @@ func (t *txn) pack() {
 	t.bundles = t.bundles[:0]
 }
 
-// sizeOfResult is about how many bytes a stored result takes.
+// sizeOfResult returns the approximate stored size of a result in bytes.
 func sizeOfResult(res *fsmpb.Result) int {
 	n := 16 + len(res.Reason) + len(res.GetRecord().GetKey()) + len(res.GetRecord().GetValue()) + len(res.GetJob().GetResult())
 	for _, a := range res.Answers {
@@ -127,7 +130,8 @@ func sizeOfResult(res *fsmpb.Result) int {
 	return n
 }
 
-// appendBundle appends results that are stored under first. A lone one of that very operation is stored by itself.
+// appendBundle appends results that are stored under the operation first. If the only result is
+// that of first itself, it is encoded as a plain result.
 func appendBundle(b []byte, first uint64, rs []remembered) []byte {
 	if len(rs) == 1 && rs[0].seq == first {
 		return appendResult(b, rs[0].answer())

@@ -7,12 +7,13 @@ import (
 	"time"
 )
 
-// layout is the first byte of each stored value. Another layout of the same record gets another number, and is
-// written only after the cluster was raised to the version that knows it. The encodings are our own, not
-// protobuf's, because replicas compare hashes of what is stored and protobuf promises no canonical form.
+// The first byte of each stored value identifies its layout. A new layout of a record gets a new
+// number, and is written only after the cluster has been raised to the version that knows it. The
+// encodings do not use protobuf, because replicas compare hashes of the stored bytes and protobuf
+// promises no canonical form.
 //
-// longer is the layout of counters, config records and results that have something which few have. What has nothing of
-// it is written in the shorter layout and in no other, so that equal state has equal bytes.
+// The longer layout is for counters, config records and results that use a rare field. All others
+// must use the short layout, so that equal state has equal bytes.
 const (
 	layout = 1
 	longer = 2
@@ -20,7 +21,7 @@ const (
 	bundled = 3 // several results: see bundle
 )
 
-// reader takes a stored value apart. The first fault sticks; done reports it.
+// A reader decodes a stored value. The first error is sticky, and done reports it.
 type reader struct {
 	b   []byte
 	bad bool
@@ -34,13 +35,13 @@ func read(b []byte) *reader {
 	return r
 }
 
-// readEither is read for what has two layouts, and reports whether it is the longer one.
+// readEither is like read for values with two layouts. It reports whether b has the longer one.
 func readEither(b []byte) (*reader, bool) {
 	r := &reader{b: b}
 	return r, r.longer()
 }
 
-// longer reads which of two layouts follows.
+// longer reads a layout byte and reports whether the longer layout follows.
 func (r *reader) longer() bool {
 	l := r.byte()
 	r.bad = r.bad || l != layout && l != longer
@@ -63,7 +64,8 @@ func (r *reader) flag() bool {
 	return c == 1
 }
 
-// uint accepts only the shortest form: equal state has equal bytes, or replicas' hashes would differ.
+// uint accepts only the shortest encoding. Equal state must have equal bytes, or the hashes of
+// replicas would differ.
 func (r *reader) uint() uint64 {
 	v, n := binary.Uvarint(r.b)
 	if n <= 0 || n > 1 && r.b[n-1] == 0 {
@@ -80,7 +82,7 @@ func (r *reader) int() int64 {
 	return int64(u>>1) ^ -int64(u&1)
 }
 
-// revision refuses what no counter can have reached.
+// revision rejects values that no counter can have reached.
 func (r *reader) revision() Revision {
 	u := r.uint()
 	r.bad = r.bad || u > math.MaxInt64

@@ -15,7 +15,8 @@ type command struct {
 	entry *fsmpb.Entry // nil: cannot be decoded
 }
 
-// parse decodes an entry. What the generated decoder refuses the library's judges: a known field of another wire type is something unknown, and not malformed.
+// parse decodes an entry. If the generated decoder rejects it, the protobuf library's decoder
+// decides: a known field with a different wire type counts as unknown, not as malformed.
 func parse(data []byte) command {
 	e := new(fsmpb.Entry)
 	if e.UnmarshalVT(data) != nil && proto.Unmarshal(data, e) != nil {
@@ -24,9 +25,10 @@ func parse(data []byte) command {
 	return command{e}
 }
 
-// admit decides whether an entry may be applied at all: ErrInvalid, the same on every replica, refuses it;
-// ErrVersion stops the machine, since others may understand it. What only a batch's operations hold is looked at
-// after its stamp, because a refused batch has no effect whatever it holds.
+// admit decides whether an entry may be applied. ErrInvalid rejects the entry, and every replica
+// does the same. ErrVersion halts the machine, because other replicas may understand the entry. A
+// batch's operations are examined only after its stamp, because a rejected batch has no effect
+// whatever it contains.
 func (c command) admit(max, current uint32) error {
 	e := c.entry
 	if e == nil {
@@ -60,7 +62,8 @@ func (o Options) understand(b *fsmpb.Batch) error {
 	return nil
 }
 
-// knows says that nothing of an operation is new to this machine. One without a kind is malformed, and not new.
+// knows reports whether this machine knows every part of an operation. An operation without a kind
+// is malformed, not unknown.
 func (o Options) knows(op *fsmpb.Op) bool {
 	if op.Kind == nil {
 		return !unknown(op)
@@ -68,8 +71,10 @@ func (o Options) knows(op *fsmpb.Op) bool {
 	return o.since(op) != 0 && !unknown(op) && !unknownInside(op)
 }
 
-// Takes says whether an operation may be proposed: every machine of the shard understands it, since this one does and the shard was raised to the version that
-// brought it. Any other would halt those that do not. It reads a few fields, and waits for a running Apply only where the operation is newer than version 1.
+// Takes reports whether an operation may be proposed. That requires that this machine understands
+// it and that the shard has been raised to the version that introduced it, so that every replica
+// understands it. Any other operation would halt the replicas that do not. Takes reads only a few
+// fields, and waits for a running Apply only if the operation is newer than version 1.
 func (m *Machine) Takes(op *fsmpb.Op) bool {
 	if !m.options.knows(op) || !validText(op) || op.GetRaise().GetVersion() > m.options.MaxVersion {
 		return false
@@ -78,13 +83,14 @@ func (m *Machine) Takes(op *fsmpb.Op) bool {
 	return v <= 1 || v <= m.Version()
 }
 
-// validText says that the strings of an operation are UTF-8, as protobuf demands. The generated codec does not look, and a binary without it would refuse the
-// whole entry, which others apply.
+// validText reports whether the strings of an operation are UTF-8, as protobuf requires. The
+// generated codec does not check this, and a binary without that codec would reject an entry that
+// other replicas apply.
 func validText(op *fsmpb.Op) bool {
 	return utf8.ValidString(op.GetOpenSession().GetNode()) && utf8.ValidString(op.GetEndFormer().GetNode()) && utf8.ValidString(op.GetTransfer().GetNode())
 }
 
-// since is the version that brought the operation's kind, zero for an unknown one.
+// since returns the version that introduced the operation's kind, or zero if the kind is unknown.
 func since(op *fsmpb.Op) uint32 {
 	if body(op) == nil {
 		return 0
@@ -137,7 +143,7 @@ func unknown(m proto.Message) bool {
 	return len(m.ProtoReflect().GetUnknown()) > 0
 }
 
-// unknownInside looks at the messages below an operation.
+// unknownInside reports whether a message nested in an operation contains anything unknown.
 func unknownInside(op *fsmpb.Op) bool {
 	for _, g := range op.Guards {
 		if unknown(g) || g.Kind > fsmpb.Guard_JOB {
@@ -174,7 +180,7 @@ func request(c *fsmpb.Claim) (ClaimRequest, error) {
 	return r, nil
 }
 
-// faultIn is the reason why an operation is not well formed, empty if it is.
+// faultIn returns the reason why an operation is malformed, or "" if it is well formed.
 func faultIn(op *fsmpb.Op) string {
 	for _, g := range op.Guards {
 		if g.Kind <= fsmpb.Guard_KIND_UNSPECIFIED {

@@ -9,10 +9,10 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// edits are where an Apply stands in its changes of config records.
+// edits tracks the progress of an Apply through its changes of config records.
 type edits struct {
 	at   int64  // wall clock of the running batch
-	done uint32 // changes under the shard's present revision
+	done uint32 // number of changes under the current revision
 }
 
 // put writes a record.
@@ -24,7 +24,7 @@ func (t *txn) put(s *session, x *fsmpb.Put) *fsmpb.Result {
 	return t.replace(x.Key, old, written(s, x), t.plain())
 }
 
-// deleteKey removes a record. That there was none is no change, and no failure.
+// deleteKey removes a record. If the record does not exist, it succeeds and changes nothing.
 func (t *txn) deleteKey(key []byte) *fsmpb.Result {
 	old, err := t.record(key)
 	if err != nil {
@@ -63,7 +63,8 @@ func (t *txn) add(x *fsmpb.Add) *fsmpb.Result {
 	return t.replace(x.Key, old, rec, &fsmpb.Result{Status: fsmpb.Result_OK, Number: n})
 }
 
-// written is the record that a Put makes. Nothing of a former one stays: neither its session nor its TTL.
+// written returns the record that a Put creates. It inherits neither the session nor the TTL of the
+// previous record.
 func written(s *session, x *fsmpb.Put) *Record {
 	rec := &Record{Key: x.Key, Value: x.Value, TTL: time.Duration(x.Ttl)}
 	if x.Ephemeral {
@@ -72,8 +73,8 @@ func written(s *session, x *fsmpb.Put) *Record {
 	return rec
 }
 
-// sum is the record that an Add makes of old, nil if it is absent, and its number; or the reason why it cannot. Its session
-// and TTL stay.
+// sum returns the record and the number that result from applying an Add to old, or the reason why
+// the Add fails. old is nil if the key is absent. The record keeps its session and TTL.
 func sum(old *Record, x *fsmpb.Add) (*Record, int64, string) {
 	rec := &Record{Key: x.Key}
 	n := int64(0)
@@ -92,22 +93,24 @@ func sum(old *Record, x *fsmpb.Add) (*Record, int64, string) {
 	return rec, total, ""
 }
 
-// replace is a change of one record under a revision of its own, with which it completes res, the result of the operation.
+// replace changes one record under a new revision, and sets that revision in res, the operation's
+// result.
 func (t *txn) replace(key []byte, old, rec *Record, res *fsmpb.Result) *fsmpb.Result {
 	res.Revision = t.revise()
 	t.change(key, old, rec)
 	return res
 }
 
-// revise begins a revision, for all that one operation changes.
+// revise starts a new revision, which covers all changes of one operation.
 func (t *txn) revise() uint64 {
 	t.st.counters.revision++
 	t.edits.done = 0
 	return uint64(t.st.counters.revision)
 }
 
-// change puts rec in the place of old under the present revision; nil: there is no record. It completes rec, which belongs to
-// the machine from then on, has it written with both indexes and the history, and tells of the change.
+// change replaces old with rec under the current revision. A nil record means that the key is
+// absent. It fills in rec, which the machine owns from then on, queues the write with both indexes
+// and the history, and emits an event.
 func (t *txn) change(key []byte, old, rec *Record) {
 	rev := t.st.counters.revision
 	e := Event{Kind: Changed, Name: key, Revision: rev, Deleted: rec == nil}
@@ -130,16 +133,16 @@ func (t *txn) change(key []byte, old, rec *Record) {
 	t.tell(e)
 }
 
-// rewrite writes a record again that has not changed for its readers, so without a revision.
+// rewrite stores a record again without a new revision. Readers must see no change in it.
 func (t *txn) rewrite(rec *Record) {
-	t.writeEdits() // first: one of them may have made it
+	t.writeEdits() // first, because a pending edit may have created the record
 	t.st.recent.put(rec.Key, rec)
 	t.val = appendRecord(t.val[:0], rec)
 	t.set(t.sp.record(t.key[:0], rec.Key))
 	t.time(rec)
 }
 
-// time writes what a record says of its TTL.
+// time writes the record's entry in the TTL index.
 func (t *txn) time(rec *Record) {
 	if rec.TTL != 0 {
 		t.val = appendTimed(t.val[:0], rec)
@@ -147,7 +150,7 @@ func (t *txn) time(rec *Record) {
 	}
 }
 
-// hang keeps the index of what goes with which session.
+// hang updates the index of ephemeral records by session.
 func (t *txn) hang(key []byte, old, rec *Record) {
 	var was, is Token
 	if old != nil {
@@ -175,7 +178,7 @@ func (t *txn) hang(key []byte, old, rec *Record) {
 	}
 }
 
-// record reads a record as the running Apply has left it, nil if the key is absent.
+// record returns a record as the running Apply has left it, or nil if the key is absent.
 func (t *txn) record(key []byte) (*Record, error) {
 	if rec, ok := t.st.recent.get(key); ok {
 		return rec, nil
@@ -187,8 +190,8 @@ func (t *txn) record(key []byte) (*Record, error) {
 	return &rec, err
 }
 
-// broken ends the Apply: a record that cannot be read here may be readable on other replicas, so to go on would make
-// this one differ from them.
+// broken fails the Apply. A record that cannot be read here may be readable on other replicas, so
+// continuing would make this replica diverge.
 func (t *txn) broken(err error) *fsmpb.Result {
 	if t.err == nil {
 		t.err = err

@@ -8,7 +8,7 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// bodyOfConfig is the message of an operation on config records that is no plain write.
+// bodyOfConfig returns the message of an operation on config records other than a plain write.
 func bodyOfConfig(op *fsmpb.Op) proto.Message {
 	switch k := op.Kind.(type) {
 	case *fsmpb.Op_DeletePrefix:
@@ -27,7 +27,7 @@ func bodyOfConfig(op *fsmpb.Op) proto.Message {
 	return nil
 }
 
-// unknownInConfig looks at the messages below an operation on config records.
+// unknownInConfig is the part of unknownInside for operations on config records.
 func unknownInConfig(op *fsmpb.Op) bool {
 	for _, x := range op.GetExpireRecords().GetRecords() {
 		if unknown(x) {
@@ -62,7 +62,7 @@ func unknownInTxn(o *fsmpb.TxnOp) bool {
 	return unknown(o) || unknown(o.GetPut()) || unknown(o.GetDelete()) || unknown(o.GetAdd()) || unknown(o.GetRead())
 }
 
-// faultInConfig is the reason why an operation on config records is not well formed, empty if it is.
+// faultInConfig is the part of faultIn for operations on config records.
 func faultInConfig(op *fsmpb.Op) string {
 	switch k := op.Kind.(type) {
 	case *fsmpb.Op_Put:

@@ -1,40 +1,66 @@
-// Package fsm is the replicated state machine of a shard: commands in, results and events out, state in Pebble. It
-// holds the shard's last claim, sessions, locks, jobs and config records, and decides at apply what is allowed: one owner's
-// stamp at a time, one application of each operation, one holder of each lock.
+// Package fsm is the replicated state machine of a shard. It takes commands, returns results and
+// events, and keeps its state in Pebble. The state consists of the shard's last claim, sessions,
+// locks, jobs and config records. When it applies an entry, the machine enforces that only one
+// owner's stamp is valid at a time, that each operation is applied once, and that each exclusive
+// lock has one holder.
 //
-// It is deterministic: no clock, no network, no goroutine and nothing of Raft. Every replica that applies the same
-// entries has the same state (Machine.Hash says so) and gives the same results. Time enters only as numbers in
-// commands; that an owner's lease or a session has run out is decided elsewhere, by the owner.
+// The machine is deterministic. It uses no clock, network or goroutine, and knows nothing of Raft.
+// Replicas that apply the same entries return the same results and have the same state, which
+// [Machine.Hash] can verify. Time enters only as numbers in commands. The shard's owner, not the
+// machine, decides that a lease or a session has expired.
 //
-// # Contract
+// # Order and durability
 //
-// Order: entries are applied in the order of their index, each once; what is at or below the applied index is left
-// out. A call of Apply is one write to the storage, or a few if it is large, each of whole entries with the applied index in it, so state and index never part.
-// Calls that change nothing but sessions, what they hold, and config records may share one write, later (Options.Lag). Apply does not sync: after a crash the machine may be behind, never between, and
-// the log has the rest. Sync makes it durable.
+// Entries are applied once each, in index order. Entries at or below the applied index are skipped.
+// A call of Apply makes one write to the storage, or a few if it is large. Each write holds whole
+// entries and the applied index, so the state always matches the index. Calls that change only
+// sessions, their holds and config records may share one deferred write; see [Options.Lag].
 //
-// Commands: what is not well formed, not allowed or too large becomes a result, never an error. What the machine does
-// not know, a newer version or an unknown field, halts it before that entry: others may understand it, and to skip it
-// would be to differ from them for ever. Versions rise by a Raise that is applied when every replica knows them.
-// Takes tells of such an operation before it is proposed.
+// Apply does not sync. After a crash the machine may be behind, but never in the middle of an
+// entry, and the log has the missing entries. [Machine.Sync] makes the state durable.
 //
-// Holds: one queue engine serves mutexes, readers and writers, semaphores, several names at once, elections and run-once
-// jobs. Queues are first come, first served; only living sessions are granted; each grant has a fresh token and is released
-// by it. What an owner has to time (a bounded hold that has started, the grace after a holder's death) is state, so that the
-// next owner finds it, but time itself is the owner's: it sends Force and EndGrace. A name that is over leaves no state,
-// but the record of a job, which JobForget removes.
+// # Commands
 //
-// Config: each operation that changes records does so under one revision, whole: a transaction, a prefix that is deleted, the
-// records that go with an ended session. Each change is kept with what was there before, until a Compact, so that a reader
-// can have all changes from a revision on, or the records as of one. That a record's TTL has run out is the owner's to say.
+// A command that is malformed, not allowed or too large produces a result, never an error from
+// Apply. A newer version or an unknown field halts the machine before that entry, because other
+// replicas may understand the entry and skipping it would make this replica diverge permanently.
+// The version rises through a Raise, which is applied when every replica knows the new version.
+// [Machine.Takes] detects an unsupported operation before it is proposed.
 //
-// Reads: from any goroutine, while Apply runs. They see whole entries. Config records, their history and results of jobs are read from the
-// storage, with the changes that it lacks yet, and wait for nobody; everything else is mirrored in memory and waits for a running Apply, which holds its lock until
-// those show the change too. So no two reads, of whatever kind, go back in time. Only Revision, LastClaim and Applied wait for nobody, and may be a moment behind the others.
+// # Holds
 //
-// Failure: an error of the storage in the middle of an Apply ends the machine (ErrFailed); open it again. Restore
-// leaves the old state or the new one, whole, also through a crash.
+// One queue engine serves mutexes, read-write locks, semaphores, locks on several names, elections
+// and run-once jobs. Queues are first come, first served, and only live sessions receive grants.
+// Each grant has a new token, which also identifies it for release.
 //
-// The rules that hold at apply (Claim.Accepts, Claim.AcceptsStamp, Life, SessionLimit) are pure functions on small
-// values, so that a model checker calls the same code.
+// Whatever an owner has to time is part of the state, so that the next owner finds it: a bounded
+// hold that has started, and the lock-delay (Grace) after a holder's death. The owner measures the
+// time, and sends Force and EndGrace. A name that is no longer used leaves no state, except for a
+// job's record, which JobForget removes.
+//
+// # Config records
+//
+// An operation makes all its changes atomically under one revision. This includes a transaction,
+// the deletion of a prefix, and the deletion of an ended session's ephemeral records. Each change
+// is kept with the previous record until a Compact, so a reader can get all changes since a
+// revision, or the records as of a revision. The owner decides when a record's TTL has expired.
+//
+// # Reads
+//
+// Any goroutine may read while Apply runs, and reads see only whole entries. Config records, their
+// history and job results are read from the storage and the deferred changes, without waiting.
+// Everything else is mirrored in memory. Reads of memory wait for a running Apply, which holds its
+// lock until the change is also visible to reads of the storage. So no sequence of reads goes back
+// in time. The exceptions are Revision, LastClaim and Applied, which never wait and may be slightly
+// behind other reads.
+//
+// # Failure
+//
+// A storage error during Apply stops the machine with [ErrFailed], and it must be opened again.
+// Restore leaves either the complete old state or the complete new state, even after a crash.
+//
+// # Rules
+//
+// The rules that Apply enforces ([Claim.Accepts], [Claim.AcceptsStamp], [Life], [SessionLimit]) are
+// pure functions on small values, so that a model checker can call the same code.
 package fsm

@@ -5,19 +5,21 @@ import (
 	"strings"
 )
 
-// Deleted keys stay in the storage for a while, and whoever looks for the first record of a prefix passes over all of them. So the machine
-// remembers where the last few DeletePrefix have left nothing. It is dropped with the rest of the state in memory, and nothing but
-// time depends on it.
+// Deleted keys stay in the storage for a while, and a search for the first record of a prefix has
+// to skip all of them. So the machine remembers the ranges that the last few DeletePrefix
+// operations emptied. This cache is dropped with the rest of the state in memory, and affects only
+// speed.
 const (
 	maxEmptied = 4        // prefixes
 	maxSince   = 64 << 10 // bytes of keys written since, for each
 )
 
-// emptied is what is known of the keys that begin with a prefix: those up to a key have no record, but for what was written since.
+// emptied records that the keys with a prefix, up to a given key, have no records except those that
+// were written since.
 type emptied struct {
 	prefix string
-	upto   string   // the last key of which it is known; empty: all
-	since  []string // those with a record, in order
+	upto   string   // last key of the range; empty for the whole prefix
+	since  []string // keys in the range that have a record, sorted
 	size   int      // bytes of since
 }
 
@@ -25,7 +27,7 @@ func (e *emptied) covers(key string) bool {
 	return strings.HasPrefix(key, e.prefix) && (e.upto == "" || key <= e.upto)
 }
 
-// emptiedBy is what is known of a prefix, nil if nothing is.
+// emptiedBy returns the emptied range of a prefix, or nil.
 func (st *state) emptiedBy(prefix []byte) *emptied {
 	for _, e := range st.emptied {
 		if e.prefix == string(prefix) {
@@ -35,8 +37,8 @@ func (st *state) emptiedBy(prefix []byte) *emptied {
 	return nil
 }
 
-// empty notes that the keys that begin with prefix have no record up to the given one, or at all if that is empty, but for those that are
-// known as written since.
+// empty notes that the keys with prefix, up to upto, have no records except those already noted as
+// written since. An empty upto covers the whole prefix.
 func (st *state) empty(prefix []byte, upto string) {
 	if e := st.emptiedBy(prefix); e != nil {
 		if upto == "" || e.upto != "" && upto > e.upto {
@@ -50,7 +52,7 @@ func (st *state) empty(prefix []byte, upto string) {
 	st.emptied = append(st.emptied, &emptied{prefix: string(prefix), upto: upto})
 }
 
-// noteChange follows the change of a key. A range in which too much was written is forgotten.
+// noteChange updates the emptied ranges for a changed key. It drops a range with too many writes.
 func (st *state) noteChange(key []byte, exists bool) {
 	for i := len(st.emptied) - 1; i >= 0; i-- {
 		e := st.emptied[i]

@@ -11,30 +11,39 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// Options of a Machine. They must be the same on all replicas of a shard, but for MaxVersion while binaries are mixed, and what is only about memory, such as Recent and Lag.
+// Options configures a Machine. All replicas of a shard must use the same options, except for
+// MaxVersion during an upgrade and for options that affect only memory, such as Recent and Lag.
 type Options struct {
-	// MaxVersion is the newest cluster format version that this machine goes along with. Zero means Version. Smaller
-	// ones act like an older binary; greater ones follow a Raise beyond what is known, and are for tests.
+	// MaxVersion is the newest cluster format version that this machine accepts. Zero means
+	// Version. A smaller value makes the machine act like an older binary. A greater value lets it
+	// follow a Raise to an unknown version, and is meant for tests.
 	MaxVersion uint32
-	// Era is the era of the tokens of a shard that starts empty, 0..MaxEra. State that exists keeps its own.
+	// Era is the token era of a shard that starts empty, from 0 to MaxEra. Existing state keeps its
+	// era.
 	Era uint64
-	// Wanted, if set, says whether somebody waits for the results of the entry with that attempt: Applied has no others. A replica that catches up would keep those of
-	// very many entries, and what they have read. It must not block.
+	// Wanted, if set, reports whether a caller waits for the results of the entry with that
+	// attempt. Applied carries results only for such entries. Otherwise a replica that is catching
+	// up would retain the results of many entries, and the values they read. Wanted must not block.
 	Wanted func(attempt uint64) bool
-	// Recent is how many bytes of config records the machine keeps in memory after it has used them, before it begins to forget; zero: 128 KiB. Up to twice as much stay, and what one
-	// write of an Apply needs. A write of one that was forgotten reads it from the storage first.
+	// Recent is the size in bytes of the cache of recently used config records. Zero means 128 KiB.
+	// The cache can hold up to twice as much, plus what one write of Apply needs. Writing a record
+	// that is not cached first reads it from the storage.
 	Recent int
-	// Lag is by how many bytes of entries the storage may be behind, where they have changed nothing but sessions, what these hold or wait for, and config records that go with neither a TTL nor a session; each entry counts for 1 KiB more than it has.
-	// Zero: by none. A machine that is opened again lacks those, and is to be given them once more: keep them until a Sync. What is gathered meanwhile takes about as much memory.
+	// Lag is how many bytes of entries the storage may be behind. It applies to entries that change
+	// only sessions, their holds and waiters, and config records without a TTL or a session. Each
+	// entry counts as its size plus 1 KiB. Zero means that no write is deferred.
+	//
+	// A reopened machine lacks the deferred entries and must be given them again, so keep them
+	// until a Sync. The deferred changes take about Lag bytes of memory.
 	Lag int
 
-	// since is the version that brought an operation, zero for one that this machine does not know. Tests replace it to
-	// have a second version.
+	// since returns the version that introduced an operation, or zero if this machine does not know
+	// it. Tests replace it to simulate a second version.
 	since func(*fsmpb.Op) uint32
 }
 
-// A Machine is one replica of a shard's state. Apply, Restore, Prepare, Sync and Close are called by one goroutine
-// at a time, as Raft's apply loop does; reads may be called by any, at any time.
+// A Machine is one replica of a shard's state. Only one goroutine at a time may call Apply,
+// Restore, Prepare, Sync and Close, as Raft's apply loop does. Any goroutine may read at any time.
 type Machine struct {
 	db             *pebble.DB
 	shard, replica uint64
@@ -46,7 +55,7 @@ type Machine struct {
 	keyspace       keyspaceGuard
 	lookbacks      lookbacks // used inside keyspace; Restore drops them
 	reads          readCache
-	decoders       sync.Pool // of one, which a shard without work does not keep
+	decoders       sync.Pool // holds one opDecoder, which an idle shard frees
 
 	// mu guards the fields below. Apply holds it from changing st until the change is visible in
 	// the storage or in pending. So a reader that alternates between memory and the storage never
@@ -58,9 +67,11 @@ type Machine struct {
 	stopped     error // ErrHalted or ErrFailed, with the reason
 }
 
-// Open loads the state of a shard's replica from db, which must stay open until after Close, or starts an empty one.
-// It also removes what an interrupted Restore left behind. Errors: ErrVersion if the state was raised beyond
-// MaxVersion, in which case nothing is changed; ErrCorrupt; or the storage's.
+// Open loads the state of a shard's replica from db, or starts with an empty state. It also removes
+// the leftovers of an interrupted Restore. db must stay open until after Close.
+//
+// If the state was raised beyond MaxVersion, Open changes nothing and returns ErrVersion. It can
+// also return ErrCorrupt or a storage error.
 func Open(db *pebble.DB, shard, replica uint64, o Options) (*Machine, error) {
 	if o.MaxVersion == 0 {
 		o.MaxVersion = Version
@@ -104,15 +115,18 @@ func (m *Machine) open() error {
 	return nil
 }
 
-// applyBytes is about how much one write of Apply to the storage has, if that is more than one entry. A replica that was away gets many entries
-// at once, and a short one may delete a lot. One entry is never split.
+// applyBytes is the approximate size limit of one write to the storage. A replica that is catching
+// up gets many entries at once, and even a short entry may delete a lot. A single entry is never
+// split.
 const applyBytes = 32 << 20
 
-// Apply applies entries in order, in one write to the storage or a few, which it does not sync, and may put off: see Options.Lag. An entry that is not well
-// formed or not allowed changes nothing and says so in its Applied. Entries at or below the applied index are left
-// out. An entry that the machine does not understand ends the call with ErrVersion: it is the last Applied, nothing
-// of it was done, all before it was, and from then on Apply returns ErrHalted. Other errors are ErrHalted, ErrFailed
-// and ErrClosed, with no Applied.
+// Apply applies entries in order, in one or a few writes to the storage. It does not sync the
+// writes and may defer them; see [Options.Lag]. An entry that is malformed or not allowed changes
+// nothing, and its Applied says why. Entries at or below the applied index are skipped.
+//
+// If the machine does not understand an entry, Apply returns ErrVersion, and that entry is the last
+// Applied. All earlier entries were applied, no part of that entry was, and later calls return
+// ErrHalted. The other errors are ErrHalted, ErrFailed and ErrClosed, which come with no Applied.
 func (m *Machine) Apply(es []Entry) ([]Applied, error) {
 	sp, err := m.keyspace.enter()
 	if err != nil {
@@ -152,8 +166,8 @@ func (m *Machine) Apply(es []Entry) ([]Applied, error) {
 	}
 }
 
-// write applies entries as one write to the storage, or as a part of a later one. It says how many: those that make applyBytes, if there are more. Its error is that of run, or the
-// storage's.
+// write applies entries as one write to the storage, or as part of a deferred write. It stops at
+// applyBytes and returns the number of entries applied. Its error comes from run or the storage.
 func (m *Machine) write(sp space, es []Entry, cmds []command, jobs map[string][]byte, done *[]Applied) (n int, err error) {
 	if m.uncommitted == nil {
 		m.uncommitted = m.begin(sp)
@@ -176,8 +190,8 @@ func (m *Machine) write(sp space, es []Entry, cmds []command, jobs map[string][]
 	return n, err
 }
 
-// fail ends the machine's life after the storage failed: memory may be ahead of it, so memory is dropped, and with it
-// the claim: nobody takes a failed machine for an owner's.
+// fail stops the machine after a storage failure. Memory may be ahead of the storage, so it is
+// dropped. That also drops the claim, so that a failed machine is never taken for an owner's.
 func (m *Machine) fail(err error) error {
 	m.stopped = fmt.Errorf("%w: %w", ErrFailed, err)
 	m.dropLocked()
@@ -186,8 +200,8 @@ func (m *Machine) fail(err error) error {
 	return m.stopped
 }
 
-// Err is nil while the machine can apply; afterwards it says why not: ErrHalted, ErrFailed or ErrClosed, with the
-// reason.
+// Err returns nil while the machine can apply entries. Afterwards it returns ErrHalted, ErrFailed
+// or ErrClosed, with the reason.
 func (m *Machine) Err() error {
 	if _, err := m.keyspace.enter(); err != nil {
 		return err
@@ -213,8 +227,9 @@ func (m *Machine) Sync() error {
 	return nil
 }
 
-// Close ends the use of the database, which stays open, and waits for reads and calls that run. It writes and syncs nothing.
-// Snapshots that were prepared stay usable, and must be closed before the database is. It is idempotent.
+// Close waits for running calls and stops using the database, which stays open. It writes and syncs
+// nothing. Prepared snapshots stay usable and must be closed before the database. Close is
+// idempotent.
 func (m *Machine) Close() error {
 	m.keyspace.close()
 	return nil

@@ -8,56 +8,64 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// Bounds of what one call of Changes looks at, so that a stretch of other keys does not hold it up.
+// Limits on how much one call of Changes scans, so that a long run of other keys does not stall it.
 const (
 	lookedAt      = 4096    // changes
 	lookedAtBytes = 8 << 20 // of their stored form
 
-	splitAt      = 4 * lookedAt // changes of one revision, and bytes that are found of them, after which even that is split
+	// Even a single revision is split after this many changes scanned, or bytes found.
+	splitAt      = 4 * lookedAt
 	splitAtBytes = 4 << 20
 )
 
 // A Change is one change of a config record, as the history keeps it.
 type Change struct {
 	Revision Revision // shared by all changes of one operation
-	At       int64    // wall clock in Unix nanoseconds, as the owner saw it, 0: unknown
+	At       int64    // the owner's wall clock in Unix nanoseconds; 0 if unknown
 	Deleted  bool
-	Record   Record  // after the change; of a deletion only Key and Mod
-	Prev     *Record // before it, nil: there was none
+	Record   Record  // after the change; a deletion has only Key and Mod
+	Prev     *Record // before the change; nil if there was no record
 }
 
-// A ChangesQuery asks for the changes of the records whose keys begin with Prefix, from the revision From on.
+// A ChangesQuery asks for the changes to keys that begin with Prefix, starting at revision From.
 type ChangesQuery struct {
 	Prefix []byte
 	From   Revision
-	Skip   uint32 // so many changes of From are known already: what ChangePage.Skip said
-	Limit  int    // changes of a page, zero or less: all
-	Bytes  int    // of keys and values, before and after, at which a page ends; zero or less: no bound
+	Skip   uint32 // number of changes of From to skip, from ChangePage.Skip
+	Limit  int    // maximum changes per page; zero or less means all
+	// Bytes ends a page at this size of keys and values, old and new. Zero or less means no limit.
+	Bytes int
 
-	KeysOnly bool // changes have nothing but their revision and key
+	KeysOnly bool // return only the revision and key of each change
 }
 
-// A ChangePage answers a ChangesQuery. A page has whole revisions, so it may exceed Limit and Bytes by one of them; only one of more than
-// 4 MiB is split, and then Skip says how much of it the page, and those before it, have had. It may
-// be empty and still not the last, when a long stretch of other keys lies in between: it is the last if Next is beyond
-// Revision.
+// A ChangePage answers a ChangesQuery. A page holds whole revisions, so it may exceed Limit and
+// Bytes by one revision. Only a revision of more than 4 MiB is split, and Skip then says how much
+// of it this page and earlier pages have covered.
+//
+// A page that crosses a long run of other keys may be empty without being the last. A page is the
+// last if Next is greater than Revision.
 type ChangePage struct {
-	Changes  []Change // the caller's, by revision, then in the order in which they were made
-	Next     Revision // where to go on
-	Skip     uint32   // and after how many changes of it
-	Revision Revision // the shard's, when this was read
+	Changes  []Change // in the order they were made; owned by the caller
+	Next     Revision // From for the next page
+	Skip     uint32   // Skip for the next page
+	Revision Revision // the shard's revision when the page was read
 }
 
-// Changes returns a page of the history, from one instant. It looks at up to some thousand changes a call, reads the storage
-// without waiting for Apply and sees whole entries. Errors: *CompactedError if From is forgotten (zero always is),
-// ErrFuture if From is beyond the next revision, ErrClosed, ErrCorrupt, or the storage's.
+// Changes returns a consistent page of the history. One call scans up to a few thousand changes. It
+// reads the storage without waiting for Apply and sees only whole entries.
+//
+// It returns a *CompactedError if From has been compacted, which is always true of zero, and
+// ErrFuture if From is beyond the next revision. It can also return ErrClosed, ErrCorrupt or a
+// storage error.
 func (m *Machine) Changes(q ChangesQuery) (page ChangePage, err error) {
 	sp, err := m.keyspace.enter()
 	if err != nil {
 		return page, err
 	}
 	defer m.keyspace.leave()
-	err = m.beside(sp, m.loadPending(), func(v view) error { // an overlay would be made anew for each watch at each entry
+	err = m.beside(sp, m.loadPending(), func(v view) error {
+		// An overlay is avoided here, because every watch would rebuild it for every entry.
 		if q.From > v.now.revision+1 {
 			return ErrFuture
 		}
@@ -70,9 +78,13 @@ func (m *Machine) Changes(q ChangesQuery) (page ChangePage, err error) {
 	return page, err
 }
 
-// History returns up to limit changes of key (zero or less: all), newest first, that have a revision less than before (zero:
-// all), as far as they are kept, from one instant. Where the key was absent, or before is no change of it, it has to look at all changes of that time, and does so for some thousand a call. next is
-// the before with which to go on, zero: there are no more. It reads the storage without waiting for Apply. Errors: ErrClosed, ErrCorrupt, or the storage's.
+// History returns up to limit retained changes of key with a revision less than before, newest
+// first, from one consistent view. A limit of zero or less, or a before of zero, means no bound.
+// Pass next as before to continue; a next of zero means that there are no more changes.
+//
+// For periods in which the key was absent, or if before is not a change of the key, History has to
+// scan all changes, and scans a few thousand per call. It reads the storage without waiting for
+// Apply. It can return ErrClosed, ErrCorrupt or a storage error.
 func (m *Machine) History(key []byte, before Revision, limit int) (changes []Change, next Revision, err error) {
 	err = m.look(func(v view) (err error) {
 		s := search{before: before}
@@ -87,15 +99,16 @@ func (m *Machine) History(key []byte, before Revision, limit int) (changes []Cha
 	return changes, next, err
 }
 
-// A search for changes of a key looks at lookedAt others, or lookedAtBytes of them, and at the rest of the last one's revision, unless it is endless. Those from the revision before on do not
-// count, since the search that led there has seen them.
+// A search bounds the scan for a key's changes. Unless it is endless, it ends after lookedAt
+// changes of other keys or lookedAtBytes of them, plus the rest of the last revision. Changes at or
+// after the revision before do not count, because the previous search has covered them.
 type search struct {
 	endless       bool
 	before        Revision // zero: all count
 	looked, bytes int
 }
 
-// over says whether a change of another key was the last one.
+// over counts a change of another key and reports whether the search has reached its limit.
 func (s *search) over(rev Revision, stored []byte) bool {
 	if s.endless || s.before != 0 && rev >= s.before {
 		return false
@@ -104,8 +117,8 @@ func (s *search) over(rev Revision, stored []byte) bool {
 	return s.looked >= lookedAt || s.bytes >= lookedAtBytes
 }
 
-// Oldest is the first revision whose history is kept, the next revision if none is. The state is known as of the revision
-// before it and of later ones.
+// Oldest returns the first revision whose history is kept, or the next revision if there is no
+// history. The state can be read as of the revision before it and all later ones.
 func (m *Machine) Oldest() Revision {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -115,13 +128,13 @@ func (m *Machine) Oldest() Revision {
 // view is the config records and their history at one instant.
 type view struct {
 	snap      source
-	later     pendingEdits // than all in snap, and counted in now
+	later     pendingEdits // newer than everything in snap; included in now
 	sp        space
 	now       counters
 	lookbacks *lookbacks
 }
 
-// look calls fn with a view of now that has all in its snap.
+// look calls fn with a current view whose snap includes the pending edits.
 func (m *Machine) look(fn func(view) error) error {
 	sp, err := m.keyspace.enter()
 	if err != nil {
@@ -145,7 +158,7 @@ func (m *Machine) beside(sp space, u pendingEdits, fn func(view) error) error {
 	return fn(v)
 }
 
-// viewOf is a view of snap, and of u as far as that is later.
+// viewOf returns a view of snap and of the edits in u that are newer than snap.
 func (m *Machine) viewOf(snap source, sp space, u pendingEdits) (view, error) {
 	now, err := readCounters(snap, sp)
 	if u = u.after(now.revision); len(u) > 0 {
@@ -154,11 +167,11 @@ func (m *Machine) viewOf(snap source, sp space, u pendingEdits) (view, error) {
 	return view{snap: snap, later: u, sp: sp, now: now, lookbacks: &m.lookbacks}, err
 }
 
-// changes is a page of changes. It ends where a revision does.
+// changes returns a page of changes, which normally ends at a revision boundary.
 func (v view) changes(q ChangesQuery) (ChangePage, error) {
 	page := ChangePage{Next: v.now.revision + 1, Revision: v.now.revision}
 	if q.From == page.Next {
-		page.Skip = q.Skip // another replica has told a part of it
+		page.Skip = q.Skip // another replica has already returned part of the revision
 	}
 	looked, lookedBytes, size := 0, 0, 0
 	last := q.From
@@ -184,13 +197,14 @@ func (v view) changes(q ChangesQuery) (ChangePage, error) {
 		}
 		c, err := decodeChange(rev, stored)
 		page.Changes = append(page.Changes, c)
-		size += len(stored) + len(key) // which is told with what was before, too
+		size += len(stored) + len(key) // the key is also returned with the previous record
 		return true, err
 	})
 	return page, err
 }
 
-// eachChange calls fn for the changes from a revision on, but its first ones, as they are stored, until it returns false.
+// eachChange calls fn with each encoded change, starting at revision from and omitting its first
+// skip changes, until fn returns false.
 func (v view) eachChange(from Revision, skip uint32, fn func(rev Revision, n uint32, stored []byte) (bool, error)) error {
 	more := true
 	it, err := v.iterate(from, skip)
@@ -217,7 +231,7 @@ func (v view) eachChange(from Revision, skip uint32, fn func(rev Revision, n uin
 	return err
 }
 
-// iterate is an iterator over the stored changes from a revision on, but its first ones.
+// iterate returns an iterator over the stored changes, starting after skip changes of from.
 func (v view) iterate(from Revision, skip uint32) (*pebble.Iterator, error) {
 	return v.snap.NewIter(&pebble.IterOptions{LowerBound: v.sp.change(nil, from, skip), UpperBound: v.sp.start(nil, kindHistory+1)})
 }
@@ -232,11 +246,13 @@ func changeAt(it *pebble.Iterator) (Revision, uint32, []byte, error) {
 	return rev, n, stored, err
 }
 
-// trace calls yield for the changes of a key, newest first, from the revision top on, if that is not zero, down to floor, until it returns false. A change
-// says where the one before it stands, if it left a record; else all changes have to be looked at. All that is left is before next, zero: nothing is.
+// trace calls yield for the changes of a key, newest first, from revision top (unless it is zero)
+// down to floor, until yield returns false. A change of an existing record points to the previous
+// change. Otherwise all changes have to be scanned. The remaining changes are below next, which is
+// zero if none remain.
 func (v view) trace(key []byte, floor, top Revision, s search, yield func(Change) bool) (next Revision, err error) {
 	below := v.now.revision + 1
-	var at Revision // where the next change stands, zero: unknown
+	var at Revision // revision of the next change; zero if unknown
 	switch rec, err := getRecord(v.snap, v.sp, key); {
 	case err == nil:
 		at = rec.Mod
@@ -270,7 +286,9 @@ func (v view) trace(key []byte, floor, top Revision, s search, yield func(Change
 	return next, it.Close()
 }
 
-// before is the last change of a key below a revision, nil if none is kept, or if s was over sooner: then it is before next. It must be at the given revision, if that is not zero.
+// before returns the last change of a key below a revision. It returns nil if none is kept, or if s
+// reached its limit first, in which case any such change is below next. If at is not zero, the
+// change must be at that revision.
 func (v view) before(it *pebble.Iterator, key []byte, below, at Revision, s *search) (c *Change, next Revision, err error) {
 	if at != 0 {
 		below = at + 1

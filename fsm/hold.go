@@ -7,8 +7,8 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// setPermits changes a semaphore's total while it is in use. Who holds too many permits then keeps them: a smaller total
-// takes effect as holders leave.
+// setPermits changes the total of a semaphore that is in use. Current holders keep their permits,
+// so a smaller total takes effect as holders leave.
 func (t *txn) setPermits(x *fsmpb.SetPermits) *fsmpb.Result {
 	l := t.st.locks[lockKey{fsmpb.Lock_LOCK, string(x.Name)}]
 	switch {
@@ -36,7 +36,8 @@ func (t *txn) setValue(x *fsmpb.SetValue) *fsmpb.Result {
 	return status(fsmpb.Result_OK)
 }
 
-// transfer hands a grant to the first waiter of a node that can have it, before all others, or leaves everything as it is.
+// transfer hands a grant to the node's first eligible waiter, ahead of all other waiters. If there
+// is none, it changes nothing.
 func (t *txn) transfer(x *fsmpb.Transfer) *fsmpb.Result {
 	c := t.st.holder(x.Kind, x.Name, x.Token)
 	switch {
@@ -63,8 +64,8 @@ func (t *txn) transfer(x *fsmpb.Transfer) *fsmpb.Result {
 	return res
 }
 
-// force ends a grant, or the grace of one whose holder died. What is remembered of it says so too, or a copy of the operation would be told of a grant that is no
-// more.
+// force ends a grant, or the lock-delay of a grant whose holder died. It also updates the
+// remembered result, so that a duplicate of the Lock is not given a grant that has ended.
 func (t *txn) force(x *fsmpb.Force) *fsmpb.Result {
 	c := t.st.holder(x.Kind, x.Name, x.Token)
 	if c == nil {
@@ -78,7 +79,8 @@ func (t *txn) force(x *fsmpb.Force) *fsmpb.Result {
 	return status(fsmpb.Result_OK)
 }
 
-// requestRevoke marks the holders of a name, and tells of each, also of one that was marked before: it may have missed it.
+// requestRevoke marks the holders of a name and emits an event for each. That includes holders that
+// were already marked, because they may have missed the earlier event.
 func (t *txn) requestRevoke(x *fsmpb.RequestRevoke) *fsmpb.Result {
 	l := t.st.locks[lockKey{x.Kind, string(x.Name)}]
 	if l == nil || len(l.holders) == 0 {
@@ -110,7 +112,8 @@ func (t *txn) started(x *fsmpb.Started) *fsmpb.Result {
 	return status(fsmpb.Result_OK)
 }
 
-// endGrace opens a name that the death of a holder closed, if no other death keeps it closed; or it records how much is left of the grace.
+// endGrace ends one lock-delay, which reopens the name unless it has another. If the operation has
+// time left, endGrace records that time instead.
 func (t *txn) endGrace(x *fsmpb.EndGrace) *fsmpb.Result {
 	l := t.st.locks[lockKey{x.Kind, string(x.Name)}]
 	if l == nil {

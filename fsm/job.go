@@ -11,16 +11,16 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// job is the record of a run-once job, without its result, which stays in the storage. It begins with the first grant
-// and outlives the grants, for the number of attempts and the completion.
+// A job is the record of a run-once job, without its result, which stays in the storage. It is
+// created by the first grant and outlives the grants, to keep the attempt count and the completion.
 type job struct {
 	name    string
 	attempt uint64 // grants so far
-	done    Token  // number of the completion, from the tokens' counter; zero: not completed
+	done    Token  // token minted at completion; zero if not completed
 	token   Token  // of the grant that completed it
 	keep    time.Duration
 	at      int64         // nanoseconds of a wall clock
-	born    time.Duration // the shard's passed time at the completion
+	born    time.Duration // state.passed at completion
 	forgot  bool
 }
 
@@ -38,7 +38,7 @@ func (t *txn) count(name string) uint64 {
 	return j.attempt
 }
 
-// uncount takes back the count of a grant that was cancelled: its operation was given up before anything ran.
+// uncount reverses count for a cancelled grant, whose operation was abandoned before anything ran.
 func (t *txn) uncount(name string) {
 	j := t.st.jobs[name]
 	if j.attempt--; j.attempt > 0 {
@@ -48,8 +48,8 @@ func (t *txn) uncount(name string) {
 	t.forget(j)
 }
 
-// jobDone records the completion of a job by its holder, ends the grant and answers all who wait. The same again is
-// recognised by the token.
+// jobDone records that the holder completed a job, ends the grant and answers all waiters. A repeat
+// is recognised by its token.
 func (t *txn) jobDone(x *fsmpb.JobDone) *fsmpb.Result {
 	j := t.st.jobs[string(x.Name)]
 	c := t.st.holder(fsmpb.Lock_JOB, x.Name, x.Token)
@@ -79,9 +79,11 @@ func (t *txn) jobDone(x *fsmpb.JobDone) *fsmpb.Result {
 	}
 	for _, w := range l.waiters {
 		switch {
-		case waits[w.session] < 8: // purge looks at all that the session has
+		case waits[w.session] < 8: // purge scans all of the session's claimants
 			w.session.unrefer(w)
-		case w.session.ref(w.seq) != nil: // else it went with another one of the session: one by one, each would move all later ones
+		case w.session.ref(w.seq) != nil:
+			// One purge removes all of the session's waiters. Removing them one by one would shift
+			// the later ones each time.
 			w.session.purge()
 		}
 	}
@@ -113,7 +115,7 @@ func (t *txn) forget(j *job) {
 	t.unset(append(t.sp.start(t.key[:0], kindJob), j.name...))
 }
 
-// passTime counts the time that owners measure, each time once. It saturates.
+// passTime adds time that an owner measured, counting each interval once. The sum saturates.
 func (t *txn) passTime(x *fsmpb.PassTime) *fsmpb.Result {
 	if time.Duration(x.After) != t.st.passed {
 		return status(fsmpb.Result_CONFLICT)
@@ -124,11 +126,11 @@ func (t *txn) passTime(x *fsmpb.PassTime) *fsmpb.Result {
 	return status(fsmpb.Result_OK)
 }
 
-// age is the time since the job's completion, at least. What is passed is known in steps, and the completion may have come at the
-// end of one.
+// age returns a lower bound on the time since the job's completion. Passed time advances in steps,
+// and the job may have completed at the end of a step.
 func (st *state) age(j *job) time.Duration { return max(st.passed-j.born-MaxPass, 0) }
 
-// doneBefore is the result of asking for a completed job.
+// doneBefore returns the result for a request to run a completed job.
 func (t *txn) doneBefore(j *job) *fsmpb.Result {
 	result, ok := t.jobs[j.name]
 	if !ok {
@@ -147,8 +149,8 @@ func (t *txn) keepJob(j *job, result []byte) {
 	t.set(append(t.sp.start(t.key[:0], kindJob), j.name...))
 }
 
-// prefetchJobs reads the results of the jobs that commands are about to ask for, for the same reason as prefetch. What is
-// not there, or is not completed, is left out.
+// prefetchJobs reads the results of the jobs that cmds ask for, for the same reason as prefetch. It
+// omits jobs that are absent or not completed.
 func (m *Machine) prefetchJobs(sp space, cmds []command) map[string][]byte {
 	results := map[string][]byte{}
 	for _, c := range cmds {
@@ -158,7 +160,7 @@ func (m *Machine) prefetchJobs(sp space, cmds []command) map[string][]byte {
 				continue
 			}
 			if j := m.st.jobs[string(k.Name)]; j == nil || j.done == 0 {
-				continue // without a look at the storage, which has to pass over all former records of a forgotten job
+				continue // a read would have to skip all old versions of a forgotten job
 			}
 			if j, result, err := getJob(m.db, sp, k.Name); err == nil && j.done != 0 {
 				results[j.name] = result

@@ -15,30 +15,33 @@ import (
 type Job struct {
 	Name    string
 	Attempt uint64        // grants so far
-	Done    Token         // rises in the order of completions, zero: not completed
+	Done    Token         // increases with each completion; zero if not completed
 	Token   Token         // of the grant that completed it
 	Result  []byte        // as recorded at completion
-	Keep    time.Duration // that the record was wanted then, zero: no limit
-	At      time.Time     // of the completion by the clock of who proposed it, for people alone
+	Keep    time.Duration // retention requested at completion; zero means no limit
+	At      time.Time     // completion time by the proposer's clock; for display only
 }
 
-// A JobState is a job as it stands: its record, and who runs it and waits for it.
+// A JobState is a job's record together with its current holder and number of waiters.
 type JobState struct {
 	Job
-	Holder  Claimant // zero: nobody runs it
+	Holder  Claimant // zero if the job is not running
 	Waiters int
 }
 
-// A KeptJob is a completed job whose record is wanted for a time only.
+// A KeptJob is a completed job whose record has a limited retention.
 type KeptJob struct {
 	Name string
 	Done Token
 	Keep time.Duration
-	Age  time.Duration // since its completion, at least: time without an owner, and up to two MaxPass, do not count
+	// Age is a lower bound on the time since completion. It excludes time without an owner, and up
+	// to twice MaxPass.
+	Age time.Duration
 }
 
-// Job returns the record of a job, which the caller owns. It reads the storage without waiting for Apply and sees whole
-// entries only. Errors: ErrNotFound, ErrClosed, ErrCorrupt, or the storage's.
+// Job returns the record of a job, which the caller owns. It reads the storage without waiting for
+// Apply and sees only whole entries. It can return ErrNotFound, ErrClosed, ErrCorrupt or a storage
+// error.
 func (m *Machine) Job(name []byte) (Job, error) {
 	sp, err := m.keyspace.enter()
 	if err != nil {
@@ -52,9 +55,11 @@ func (m *Machine) Job(name []byte) (Job, error) {
 	return j.view(result), nil
 }
 
-// Jobs returns jobs, completed or not, whose names begin with prefix and are greater than after, in the order of names and of one
-// instant. It ends after limit jobs, or once their results have size bytes; zero or less: no such end. More says that there are
-// others. Apply waits for it. Errors: ErrClosed, ErrCorrupt, or the storage's.
+// Jobs returns the jobs, completed or not, whose names begin with prefix and are greater than
+// after, sorted by name and from one consistent view. It stops after limit jobs or once their
+// results reach size bytes; zero or less disables either bound. more reports whether jobs remain.
+//
+// Jobs blocks Apply while it runs. It can return ErrClosed, ErrCorrupt or a storage error.
 func (m *Machine) Jobs(prefix, after []byte, limit, size int) (jobs []JobState, more bool, err error) {
 	sp, err := m.keyspace.enter()
 	if err != nil {
@@ -101,15 +106,17 @@ func (st *state) jobState(j *job, result []byte) JobState {
 	return x
 }
 
-// Passed is the time for which the shard has had owners, at least: what the PassTimes in its log add up to.
+// Passed returns a lower bound on the time for which the shard has had an owner. It is the sum of
+// the PassTime operations in the log.
 func (m *Machine) Passed() time.Duration {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.st.passed
 }
 
-// KeptJobs returns up to limit completed jobs that have a Keep and whose KeptJob.Done is larger than after, those completed first before others. It looks at no others. There may be
-// millions, and Apply waits: so ask for them in pages.
+// KeptJobs returns up to limit completed jobs that have a Keep and whose Done is greater than
+// after, in order of completion. It scans no other jobs. There may be millions and the call blocks
+// Apply, so read them in pages.
 func (m *Machine) KeptJobs(after Token, limit int) []KeptJob {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -127,7 +134,7 @@ func (m *Machine) KeptJobs(after Token, limit int) []KeptJob {
 	return kept
 }
 
-// KeptJob returns one of KeptJobs; false: there is none of that name.
+// KeptJob returns the named job if it is one of KeptJobs, and false otherwise.
 func (m *Machine) KeptJob(name []byte) (KeptJob, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

@@ -7,8 +7,8 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// KeyPrefix is the first byte of every key that this package writes. A database may be shared by all shards of a
-// node and by others, as long as the others stay away from it.
+// KeyPrefix is the first byte of every key that this package writes. All shards of a node may share
+// a database, and so may other users that avoid this prefix.
 const KeyPrefix = 'f'
 
 // The second byte: pointers to generations, and the data of generations.
@@ -17,10 +17,11 @@ const (
 	dataSpace    = 'd'
 )
 
-// The kinds of records in a generation: the byte after its prefix. The order is the order in a snapshot. Those up to
-// kindApplied are neither hashed nor in snapshots: the first two follow from the config records.
+// The kinds of records in a generation. The kind is the byte after the generation's prefix, and
+// determines the order in a snapshot. Kinds up to kindApplied are neither hashed nor included in
+// snapshots. The first two are indexes derived from the config records.
 const (
-	kindEphemeral = 'E' // session, key of a config record that goes with it → nothing
+	kindEphemeral = 'E' // session, key of an ephemeral record → nothing
 	kindTimed     = 'T' // key of a config record with a TTL → its revision, TTL and age
 
 	kindApplied  = 'a' // index of the last applied entry
@@ -28,12 +29,12 @@ const (
 	kindCounters = 'n' // version, tokens, revision
 	kindJob      = 'j' // name → run-once job, with its result
 	kindPassed   = 'p' // time for which the shard has had owners
-	kindWait     = 'q' // token of a claim → for how long the claimer waited that replaced it
+	kindWait     = 'q' // token of a claim → how long its successor waited
 	kindSession  = 's' // id → session
 	kindResult   = 't' // session, seq → result, or several of one entry
 	kindClaimant = 'u' // session, seq → holder of locks or waiter for them
 	kindTotal    = 'v' // name → semaphore's total
-	kindClosure  = 'w' // kind of lock, name, token → grace after the death of that grant
+	kindClosure  = 'w' // kind of lock, name, token → lock-delay after that grant expired
 	kindRecord   = 'x' // key → config record
 	kindHistory  = 'y' // revision, number within it → change of a config record
 )
@@ -79,8 +80,8 @@ func (s space) pair(b []byte, kind byte, n, m uint64) []byte {
 	return binary.BigEndian.AppendUint64(s.number(b, kind, n), m)
 }
 
-// named appends the key of a record that is found by a lock and a number. The length comes before the name, so that no
-// name is a prefix of another.
+// named appends the key of a record that is found by a lock and a number. The length comes before
+// the name, so that no name is a prefix of another.
 func (s space) named(b []byte, kind byte, k lockKey, n uint64) []byte {
 	b = binary.BigEndian.AppendUint16(append(s.start(b, kind), byte(k.kind)), uint16(len(k.name)))
 	return binary.BigEndian.AppendUint64(append(b, k.name...), n)

@@ -10,29 +10,37 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// A ListQuery asks for the records whose keys are at or after From and before To, in the order of keys.
+// A ListQuery asks for the records whose keys are at or after From and before To, in the order of
+// keys.
 type ListQuery struct {
-	From     []byte
-	To       []byte   // nil or empty: to the end
-	At       Revision // as they were at that revision, zero: now
-	Limit    int      // records of a page, zero or less: all
-	Bytes    int      // of keys and values, after which a page ends; at least one record is in it. Zero or less: no bound
-	KeysOnly bool     // leaves the values out
-	Reverse  bool     // from the last to the first
+	From  []byte
+	To    []byte   // empty means no upper bound
+	At    Revision // revision to read at; zero means the current one
+	Limit int      // maximum records per page; zero or less means all
+	// Bytes ends a page at this size of keys and values, but never before the first record. Zero or
+	// less means no limit.
+	Bytes    int
+	KeysOnly bool // omit the values
+	Reverse  bool // list in descending order
 }
 
-// A RecordPage answers a ListQuery. A caller goes on behind the last record, at Revision: so all pages are of one instant.
+// A RecordPage answers a ListQuery. To continue, query past the last record with At set to
+// Revision, so that all pages show the same state.
 type RecordPage struct {
-	Revision Revision // as of which the records are
-	Records  []Record // the caller's
+	Revision Revision // revision at which the records were read
+	Records  []Record // owned by the caller
 	More     bool     // there are records after these
 }
 
-// List returns a page of records, all from one instant. It reads the storage without waiting for Apply and sees whole
-// entries. A page of an older revision is worked out from the history, at the cost of reading all later changes; its records'
-// Age is zero if they were changed since. Between the pages of a listing the machine remembers which keys those changes were of, in up to 8 MiB
-// for all listings, and the next page reads only what is newer. The caller bounds what a call may hold in memory. Errors: *CompactedError,
-// ErrFuture, ErrClosed, ErrCorrupt, or the storage's.
+// List returns a consistent page of records. It reads the storage without waiting for Apply and
+// sees only whole entries. The caller is responsible for bounding the page's size.
+//
+// A page at an older revision is reconstructed from the history, which requires reading all later
+// changes. Records that have changed since then have an Age of zero. Between pages the machine
+// caches the changed keys, in up to 8 MiB for all listings, so the next page reads only newer
+// changes.
+//
+// List can return a *CompactedError, ErrFuture, ErrClosed, ErrCorrupt or a storage error.
 func (m *Machine) List(q ListQuery) (page RecordPage, err error) {
 	err = m.look(func(v view) error {
 		if q.At == 0 {
@@ -47,8 +55,10 @@ func (m *Machine) List(q ListQuery) (page RecordPage, err error) {
 	return page, err
 }
 
-// GetAt returns the record of key as it was at a revision, zero: now. The caller owns it. It reads the storage without waiting
-// for Apply. Errors: ErrNotFound: there was none then; *CompactedError, ErrFuture, ErrClosed, ErrCorrupt, or the storage's.
+// GetAt returns the record of key as of a revision, or the current record if at is zero. The caller
+// owns the record. GetAt reads the storage without waiting for Apply. It returns ErrNotFound if the
+// key had no record then, and can also return a *CompactedError, ErrFuture, ErrClosed, ErrCorrupt
+// or a storage error.
 func (m *Machine) GetAt(key []byte, at Revision) (rec Record, err error) {
 	err = m.look(func(v view) error {
 		if at == 0 {
@@ -78,7 +88,7 @@ func (m *Machine) GetAt(key []byte, at Revision) (rec Record, err error) {
 	return rec, nil
 }
 
-// reaches reports whether the state is known as of a revision.
+// reaches returns an error unless the state can be read as of a revision.
 func (v view) reaches(at Revision) error {
 	switch {
 	case at > v.now.revision:
@@ -117,16 +127,16 @@ func (v view) list(q ListQuery) (RecordPage, error) {
 	return page, l.it.Close()
 }
 
-// listing walks over the records as they were at a revision, in the one direction or the other.
+// A listing iterates, in either direction, over the records as of a revision.
 type listing struct {
 	view
 	q      ListQuery
 	it     *pebble.Iterator    // over the present records
-	valid  bool                // it stands at one
-	step   func() bool         // moves it
+	valid  bool                // the iterator is at a record
+	step   func() bool         // advances the iterator
 	back   *lookback           // nil: nothing has changed since
 	undo   map[string]position // the first change of each key after that revision
-	former []string            // keys in undo that had a record then and were not walked over yet, in order
+	former []string            // unvisited keys in undo that had a record then, in order
 }
 
 // position is where a change stands in the history.
@@ -158,7 +168,8 @@ func (v view) listing(q ListQuery) (*listing, error) {
 	return l, nil
 }
 
-// lookBack reads what changed since, as far as the page before has not. It keeps no values: a page needs few of them.
+// lookBack reads the changes since q.At that the previous page has not read. It keeps no values,
+// because a page needs few of them.
 func (l *listing) lookBack() error {
 	if l.q.At == l.now.revision {
 		return nil
@@ -176,7 +187,7 @@ func (l *listing) lookBack() error {
 	})
 	b.upTo, b.from, b.to, b.size = l.now.revision, bytes.Clone(l.q.From), bytes.Clone(l.q.To), 0
 	for key, at := range b.undo {
-		if !l.q.covers([]byte(key)) { // it was in a page before
+		if !l.q.covers([]byte(key)) { // an earlier page had it
 			delete(b.undo, key)
 			continue
 		}

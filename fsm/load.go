@@ -7,8 +7,9 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// load reads a space into memory, but the config records and their history, and its applied index. It checks everything it reads:
-// state that this package cannot have written is ErrCorrupt, never half a state.
+// load reads a space into memory, except for the config records and their history, and also returns
+// the applied index. It validates everything it reads. For state that this package cannot have
+// written it returns ErrCorrupt, never a partial state.
 func load(r pebble.Reader, sp space, maxVersion uint32) (*state, uint64, error) {
 	c, err := readCounters(r, sp)
 	if err != nil {
@@ -35,7 +36,8 @@ func load(r pebble.Reader, sp space, maxVersion uint32) (*state, uint64, error) 
 	return l.st, applied, nil
 }
 
-// loader builds a state from stored records, in the order of their keys: sessions come before what hangs on them.
+// A loader builds a state from stored records in key order, in which sessions come before
+// everything that is attached to them.
 type loader struct{ st *state }
 
 func (l loader) record(suffix, value []byte) error {
@@ -69,7 +71,7 @@ func (l loader) record(suffix, value []byte) error {
 	return fmt.Errorf("%w: unknown kind %q", ErrCorrupt, suffix[0])
 }
 
-// minted refuses a token above the counter: it would be minted once more.
+// minted rejects a token above the counter, because that token would be minted again.
 func (l loader) minted(t Token) error {
 	if t > l.st.counters.tokens {
 		return fmt.Errorf("%w: token %d is above the counter's %d", ErrCorrupt, t, l.st.counters.tokens)
@@ -123,7 +125,7 @@ func (l loader) result(rest, value []byte) error {
 	return nil
 }
 
-// ephemeral counts a record that goes with a session.
+// ephemeral counts a record that is attached to a session.
 func (l loader) ephemeral(suffix, _ []byte) error {
 	if len(suffix) <= 1+8 {
 		return fmt.Errorf("%w: index key of %d bytes", ErrCorrupt, len(suffix))

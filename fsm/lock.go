@@ -7,8 +7,8 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// lock grants names at once, or takes a place in their queues. Each operation stands for itself: a session that has a
-// name and asks again waits behind itself.
+// lock grants names at once or joins their queues. Locks are not reentrant: a session that asks
+// again for a name it holds waits behind itself.
 func (t *txn) lock(s *session, seq uint64, k *fsmpb.Lock) *fsmpb.Result {
 	if k.Kind == fsmpb.Lock_JOB {
 		if j := t.st.jobs[string(k.Name)]; j != nil && j.done != 0 {
@@ -53,7 +53,7 @@ func (t *txn) lock(s *session, seq uint64, k *fsmpb.Lock) *fsmpb.Result {
 	return status(fsmpb.Result_QUEUED)
 }
 
-// unlock frees exactly the grant with that token, whoever asks: who knows the token may.
+// unlock frees exactly the grant with that token. Any caller that knows the token may do so.
 func (t *txn) unlock(u *fsmpb.Unlock) *fsmpb.Result {
 	c := t.st.holder(u.Kind, u.Name, u.Token)
 	if c == nil {
@@ -63,8 +63,8 @@ func (t *txn) unlock(u *fsmpb.Unlock) *fsmpb.Result {
 	return t.st.ok
 }
 
-// cancelLock undoes a Lock operation of the session, or, if it has not arrived, takes its place among the results, so
-// that a late copy finds itself cancelled and cannot make a hold that nobody knows of.
+// cancelLock undoes a Lock operation of the session. If the Lock has not arrived, cancelLock
+// records a cancelled result for it, so that a late copy cannot create a hold that nobody knows of.
 func (t *txn) cancelLock(s *session, seq uint64) *fsmpb.Result {
 	if c := s.ref(seq); c != nil {
 		outcome := fsmpb.Result_REMOVED
@@ -94,7 +94,7 @@ func (t *txn) drop(c *claimant, why Reason) {
 	}
 }
 
-// leave ends a claimant, be it holder or waiter, but for its places in its locks and its session.
+// leave ends a holder or waiter. The caller removes the claimant from its locks and its session.
 func (t *txn) leave(c *claimant, why Reason) {
 	c.gone = true
 	t.deleteClaimant(c)
@@ -115,8 +115,8 @@ func (t *txn) leave(c *claimant, why Reason) {
 	}
 }
 
-// grant grants a lock to the head of its queue as long as that is possible. The queue holds only living sessions,
-// because a session that ends leaves all queues before anything is granted.
+// grant grants a lock to the head of its queue as long as that is possible. The queue holds only
+// living sessions, because a session that ends leaves all queues before anything is granted.
 func (t *txn) grant(l *lock) {
 	for len(l.waiters) > 0 && l.waiters[0].grantable() {
 		c := l.waiters[0]
@@ -132,7 +132,7 @@ func (t *txn) grant(l *lock) {
 	}
 }
 
-// hold makes a claimant a holder, under a fresh token, and completes res, the result of its operation.
+// hold makes a claimant a holder under a new token, and fills in res, its operation's result.
 func (t *txn) hold(c *claimant, res *fsmpb.Result) *fsmpb.Result {
 	c.token = t.mint()
 	if c.ticket == 0 {
@@ -153,7 +153,7 @@ func (t *txn) hold(c *claimant, res *fsmpb.Result) *fsmpb.Result {
 	return res
 }
 
-// total changes the total of a semaphore; zero: it is none any more.
+// total sets the total of a semaphore. Zero means that the lock is no longer a semaphore.
 func (t *txn) total(l *lock, permits uint32) {
 	if l.permits == permits {
 		return
@@ -168,7 +168,7 @@ func (t *txn) total(l *lock, permits uint32) {
 	t.set(key)
 }
 
-// close closes a name after the death of a holder.
+// close starts the lock-delay of a name after the death of a holder.
 func (t *txn) close(l *lock, c *claimant) {
 	x := &closure{lock: l, token: c.token, grace: c.grace}
 	i, _ := slices.BinarySearchFunc(l.closures, c.token, closureAt)
@@ -186,7 +186,7 @@ func (t *txn) keepClosure(x *closure) {
 	t.set(t.sp.named(t.key[:0], kindClosure, x.lock.key, uint64(x.token)))
 }
 
-// event tells of a claimant of the lock.
+// event returns an event about a claimant of the lock.
 func (l *lock) event(k EventKind, c *claimant, why Reason) Event {
 	return Event{Kind: k, Of: l.key.kind, Reason: why, Session: c.session.id, Seq: c.seq, Token: c.token, Name: l.name}
 }

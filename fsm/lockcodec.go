@@ -47,7 +47,7 @@ func decodeClaimant(b []byte) (*claimant, []lockKey, error) {
 	return c, keys, r.done("lock's claimant")
 }
 
-// combines reports whether a kind of lock has that mode, and that many names.
+// combines reports whether a kind of lock supports that mode and that number of names.
 func combines(kind fsmpb.Lock_Kind, mode fsmpb.Lock_Mode, names int) bool {
 	return mode == fsmpb.Lock_EXCLUSIVE && (names == 1 || kind == fsmpb.Lock_LOCK) || kind == fsmpb.Lock_LOCK && names == 1
 }

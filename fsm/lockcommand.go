@@ -15,7 +15,7 @@ type kinded interface{ GetKind() fsmpb.Lock_Kind }
 // named is an operation on one name.
 type named interface{ GetName() []byte }
 
-// bodyOfHold is the message of an operation on what is held or waited for.
+// bodyOfHold returns the message of an operation on a hold or a waiter.
 func bodyOfHold(op *fsmpb.Op) proto.Message {
 	switch k := op.Kind.(type) {
 	case *fsmpb.Op_SetPermits:
@@ -42,7 +42,7 @@ func bodyOfHold(op *fsmpb.Op) proto.Message {
 	return nil
 }
 
-// faultInHold is the reason why an operation on what is held or waited for is not well formed, empty if it is.
+// faultInHold is the part of faultIn for operations on a hold or a waiter.
 func faultInHold(op *fsmpb.Op) string {
 	m := body(op)
 	if x, ok := m.(kinded); ok && x.GetKind() < 0 {
@@ -73,7 +73,7 @@ func faultInHold(op *fsmpb.Op) string {
 	return ""
 }
 
-// faultInLock is the reason why a Lock is not well formed, empty if it is.
+// faultInLock returns the reason why a Lock is malformed, or "" if it is well formed.
 func faultInLock(k *fsmpb.Lock) string {
 	if len(k.Names) > MaxNames {
 		return fmt.Sprintf("%d further names, not up to %d", len(k.Names), MaxNames)
@@ -119,7 +119,7 @@ func permits(n uint32) string {
 	return ""
 }
 
-// span checks a time that may be zero.
+// span checks a duration that may be zero.
 func span(what string, ns int64, limit time.Duration) string {
 	if ns < 0 || ns > int64(limit) {
 		return fmt.Sprintf("%s of %v, not 0 to %v", what, time.Duration(ns), limit)

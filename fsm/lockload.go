@@ -85,7 +85,7 @@ func (l loader) job(rest, value []byte) error {
 	return l.minted(j.done)
 }
 
-// finish puts the queues in their order, which is not that of the keys, and checks that they are sound.
+// finish sorts the queues, whose order differs from key order, and validates them.
 func (l loader) finish() error {
 	for _, k := range l.st.locks {
 		slices.SortFunc(k.holders, func(a, b *claimant) int { return cmp.Compare(a.token, b.token) })
@@ -111,7 +111,7 @@ func (l loader) finish() error {
 	return nil
 }
 
-// unsound says what about a lock cannot have come about here, empty if nothing.
+// unsound describes what is impossible about a lock's state, or returns "" if it is valid.
 func (st *state) unsound(l *lock) string {
 	for i, c := range l.holders {
 		switch {

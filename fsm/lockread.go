@@ -13,27 +13,28 @@ type Claimant struct {
 	Node            string // of the session
 	Seq             uint64
 	Token           Token
-	Ticket          Token // place in the order of arrival, in this lock and all others
+	Ticket          Token // position in the order of arrival, across all locks
 	Mode            fsmpb.Lock_Mode
-	Value           []byte        // must not be written to
+	Value           []byte        // must not be modified
 	MaxHold         time.Duration // zero: no bound
-	Grace           time.Duration // that the name stays closed if the holder dies, zero: none
+	Grace           time.Duration // lock-delay if the holder dies; zero means none
 	Started         bool          // the holder knows of its grant
 	RevokeRequested bool
-	Names           []string // all names of who asked for several at once, else nil
+	Names           []string // all names if several were requested at once, else nil
 }
 
-// A LockState is a lock as it stands: who holds it, and who waits, first come first.
+// A LockState is the current state of a lock: its holders, and its waiters in order of arrival.
 type LockState struct {
 	Kind    fsmpb.Lock_Kind
 	Name    string
-	Permits uint32 // total of a semaphore, zero: it is none
+	Permits uint32 // total of a semaphore; zero for other locks
 	Holders []Claimant
 	Waiters []Claimant
-	Graces  []Grace // while there is one, nobody is granted
+	Graces  []Grace // nothing is granted while there is one
 }
 
-// A Grace keeps a name closed after a holder that asked for it has died, until an EndGrace with its token.
+// A Grace is a lock-delay. It keeps a name closed after the death of a holder that requested it,
+// until an EndGrace with its token.
 type Grace struct {
 	Kind   fsmpb.Lock_Kind
 	Name   string
@@ -48,10 +49,12 @@ type Hold struct {
 	Claimant
 }
 
-// Result returns what is known of a session's operation: its remembered result, or, once that was acknowledged,
-// whether it holds or waits for a lock now. So a caller may acknowledge a QUEUED at once and still ask for the
-// grant; a DONE that comes after that is in Job only. It must not be written to. False: the operation is unknown,
-// forgotten, or its session has ended.
+// Result returns the remembered result of a session's operation. Once that has been acknowledged,
+// the result says whether the operation now holds or waits for a lock. So a caller may acknowledge
+// a QUEUED at once and still ask for the grant, but a later DONE is available only from Job.
+//
+// The result must not be modified. Result returns false if the operation is unknown or forgotten,
+// or if its session has ended.
 func (m *Machine) Result(id Token, seq uint64) (*fsmpb.Result, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -76,7 +79,8 @@ func (m *Machine) Result(id Token, seq uint64) (*fsmpb.Result, bool) {
 	return res, true
 }
 
-// Lock returns the state of the lock of that kind and name; false: nobody holds it or waits for it, and it is not closed.
+// Lock returns the state of the lock with that kind and name. It returns false if the lock has no
+// holder, no waiter and no lock-delay.
 func (m *Machine) Lock(kind fsmpb.Lock_Kind, name []byte) (LockState, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -87,7 +91,7 @@ func (m *Machine) Lock(kind fsmpb.Lock_Kind, name []byte) (LockState, bool) {
 	return l.view(), true
 }
 
-// Holder returns the holder of a name with the smallest token. false: there is none.
+// Holder returns the name's holder with the smallest token, or false if there is no holder.
 func (m *Machine) Holder(kind fsmpb.Lock_Kind, name []byte) (Claimant, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -98,7 +102,8 @@ func (m *Machine) Holder(kind fsmpb.Lock_Kind, name []byte) (Claimant, bool) {
 	return l.holders[0].view(), true
 }
 
-// Blocker returns a holder of one of the names that a session's operation waits for. false: it does not wait, or for no holder.
+// Blocker returns a holder of one of the names that a session's operation waits for. It returns
+// false if the operation is not waiting, or if none of the names has a holder.
 func (m *Machine) Blocker(id Token, seq uint64) (Claimant, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -118,8 +123,9 @@ func (m *Machine) Blocker(id Token, seq uint64) (Claimant, bool) {
 	return Claimant{}, false
 }
 
-// Locks returns the states of up to limit locks (zero or less: all) of a kind whose names begin with prefix and are greater
-// than after, in the order of names, of one instant. It looks at no others.
+// Locks returns up to limit locks of a kind whose names begin with prefix and are greater than
+// after, sorted by name and from one consistent view. A limit of zero or less means all. It scans
+// no other locks.
 func (m *Machine) Locks(kind fsmpb.Lock_Kind, prefix, after string, limit int) []LockState {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -135,8 +141,9 @@ func (m *Machine) Locks(kind fsmpb.Lock_Kind, prefix, after string, limit int) [
 	return views
 }
 
-// Holds returns what a session holds or waits for, with its part of each lock: one Claimant, among Holders or among
-// Waiters. They are in the order of the operations that asked for them. What has several names comes once, under the first.
+// Holds returns the locks that a session holds or waits for, in the order of the operations that
+// requested them. Each LockState has only the session's own Claimant, in Holders or in Waiters. A
+// request for several names appears once, under its first name.
 func (m *Machine) Holds(id Token) []LockState {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -158,7 +165,8 @@ func (m *Machine) Holds(id Token) []LockState {
 	return views
 }
 
-// Graced returns the grants with a Grace that a session got from a queue, with tokens above after. An owner tells those who wait of them.
+// Graced returns the grants with a Grace that a session received from a queue and whose tokens are
+// greater than after. The owner announces these grants to the waiting callers.
 func (m *Machine) Graced(id, after Token) []Claimant {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -175,7 +183,8 @@ func (m *Machine) Graced(id, after Token) []Claimant {
 	return cs
 }
 
-// TimedHolds returns the grants that have a MaxHold, by token: an owner times those that are Started. It looks at no others.
+// TimedHolds returns the grants that have a MaxHold, sorted by token. The owner times those that
+// are Started. It scans no other grants.
 func (m *Machine) TimedHolds() []Hold {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -187,7 +196,7 @@ func (m *Machine) TimedHolds() []Hold {
 	return holds
 }
 
-// Graces returns what keeps names closed, for an owner to time. It looks at no other names.
+// Graces returns the current lock-delays, for the owner to time. It scans no other names.
 func (m *Machine) Graces() []Grace {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

@@ -10,25 +10,26 @@ import (
 const (
 	maxLookbacks     = 8
 	maxLookbackBytes = 8 << 20 // of all
-	undoBytes        = 100     // that a key takes beside its own, about
+	undoBytes        = 100     // approximate overhead per key
 )
 
-// A lookback is what the history says of a range of keys as of a revision. Each page of a listing needs it, and has only what is newer to read if it gets that of
-// the page before.
+// A lookback records which keys of a range have changed since a revision. Every page of a listing
+// needs one, and a page that reuses the previous page's lookback reads only newer changes.
 type lookback struct {
-	at, upTo Revision // the history was read behind the one, up to the other
+	at, upTo Revision // the history was read after at, up to and including upTo
 	from, to []byte   // the range, as in a ListQuery
 	undo     map[string]position
-	size     int // bytes, about
+	size     int // approximate size in bytes
 }
 
-// lookbacks are those of the last listings that are to go on. Nothing but time depends on them.
+// lookbacks caches the lookbacks of the latest unfinished listings. It affects only speed.
 type lookbacks struct {
 	mu  sync.Mutex // guards all
 	all []*lookback
 }
 
-// take returns what is known for a query in a state at revision now, a new one if nothing is. It is the caller's, until kept.
+// take returns the cached lookback for a query at revision now, or a new one. The caller owns it
+// until it calls keep.
 func (s *lookbacks) take(q ListQuery, now Revision) *lookback {
 	s.mu.Lock()
 	defer s.mu.Unlock()

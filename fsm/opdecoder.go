@@ -15,8 +15,9 @@ const (
 	fieldPut    = 26
 )
 
-// An opDecoder is parse for entries whose operations are needed until its next reset only. It decodes the commonest ones into memory that it uses again.
-// Names, keys and values are new each time, and may be kept, but for the name in an Unlock. The zero value is ready.
+// An opDecoder is like parse, but its operations are valid only until the next reset, because it
+// decodes the most common ones into reused memory. Names, keys and values are newly allocated and
+// may be retained, except for the name in an Unlock. The zero value is ready to use.
 type opDecoder struct {
 	list    []*fsmpb.Op // of all entries, one after the other
 	ops     slab[fsmpb.Op]
@@ -25,7 +26,7 @@ type opDecoder struct {
 	puts    slab[kind[fsmpb.Op_Put, fsmpb.Put]]
 }
 
-// kind is what says the kind of an operation, with its body.
+// kind holds an operation's oneof wrapper together with its body.
 type kind[W, B any] struct {
 	wrapper W
 	body    B
@@ -37,7 +38,7 @@ type unlocking struct {
 	name [40]byte
 }
 
-// parse decodes an entry. Whatever is not well formed it leaves to the function of that name.
+// parse decodes an entry. It leaves malformed entries to the package-level parse.
 func (d *opDecoder) parse(data []byte) command {
 	e := new(fsmpb.Entry)
 	ok := split(data, e, fieldBatch, func(batch []byte) bool {
@@ -45,7 +46,7 @@ func (d *opDecoder) parse(data []byte) command {
 			e.Body = &fsmpb.Entry_Batch{Batch: &fsmpb.Batch{}}
 		}
 		b := e.GetBatch()
-		first := len(d.list) - len(b.Ops) // it may come in parts
+		first := len(d.list) - len(b.Ops) // the batch may come in parts
 		return split(batch, b, fieldOps, func(data []byte) bool {
 			op := d.op(data)
 			d.list = append(d.list, op)
@@ -59,7 +60,8 @@ func (d *opDecoder) parse(data []byte) command {
 	return command{e}
 }
 
-// op is an empty operation to decode data into. It has an empty body if a common one follows the numbers with which data begins: the generated decoder then fills that.
+// op returns an empty operation to decode data into. If a common kind follows the leading varint
+// fields of data, the operation has an empty body of that kind, which the generated decoder fills.
 func (d *opDecoder) op(data []byte) *fsmpb.Op {
 	number, typ, tag := protowire.ConsumeTag(data)
 	for tag > 0 && typ == protowire.VarintType {
@@ -82,7 +84,7 @@ func (d *opDecoder) op(data []byte) *fsmpb.Op {
 	return op
 }
 
-// reset ends the life of all operations that were decoded.
+// reset invalidates all decoded operations.
 func (d *opDecoder) reset() {
 	clear(d.list)
 	if d.list = d.list[:0]; cap(d.list) > 2*maxSlab {
@@ -94,7 +96,8 @@ func (d *opDecoder) reset() {
 	d.puts.reset()
 }
 
-// split gives the messages in one field of data to each, and decodes the other fields into m, all in their order. It says whether all of that went well.
+// split passes the messages in one field of data to each, and decodes the other fields into m, all
+// in order. It reports whether it succeeded.
 func split(data []byte, m interface{ UnmarshalVT([]byte) error }, field protowire.Number, each func([]byte) bool) bool {
 	for len(data) > 0 {
 		number, typ, tag := protowire.ConsumeTag(data)
@@ -118,7 +121,7 @@ func split(data []byte, m interface{ UnmarshalVT([]byte) error }, field protowir
 	return true
 }
 
-// maxSlab is how many things a slab keeps room for: those of a full entry.
+// maxSlab is the largest capacity of a slab, enough for a full entry.
 const maxSlab = 1024
 
 // A slab hands out zero values, and after a reset the same ones again.

@@ -2,7 +2,7 @@ package fsm
 
 import "github.com/oarlock/oarlock/fsm/fsmpb"
 
-// claim decides on a claim. A refused one changes nothing and is no error: it lost.
+// claim accepts or rejects a claim. A rejected claim changes nothing and is not an error.
 func (t *txn) claim(c *fsmpb.Claim) error {
 	r, err := request(c)
 	if err != nil {
@@ -34,7 +34,8 @@ func (t *txn) release(r *fsmpb.Release) *fsmpb.Result {
 	return res
 }
 
-// raise raises the cluster's version, never lowers it. That this machine knows the version was checked before.
+// raise raises the cluster's version and never lowers it. The caller has checked that this machine
+// knows the version.
 func (t *txn) raise(version uint32) *fsmpb.Result {
 	if version > t.st.counters.version {
 		t.st.counters.version = version

@@ -79,7 +79,8 @@ func (p pendingEdits) write(b *pebble.Batch, sp space) (err error) {
 		value = appendRecord(value[:0], e.rec)
 		err = b.Set(key, value, nil)
 	}
-	// The history keys are written together and in order, because Pebble inserts adjacent keys fastest.
+	// The history keys are written together and in order, because Pebble inserts adjacent keys
+	// fastest.
 	for i := 0; i < len(p) && err == nil; i++ {
 		e := &p[i]
 		key, value = sp.change(key[:0], e.rev, e.n), appendChange(value[:0], e.key, e.at, e.old, e.rec)

@@ -6,12 +6,13 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// prefetchBytes is how much of records a prefetch keeps.
+// prefetchBytes bounds the size of the records that one prefetch caches.
 const prefetchBytes = 32 << 20
 
-// prefetch reads the records that commands are about to change, before the machine is locked: those that a Flush writes
-// meanwhile are among the recent ones, nobody else changes any, and so no reader of memory has to wait for the disk. What cannot be read, or is too much to keep, is
-// left out here, and read, or fails, where it is needed.
+// prefetch reads the records that cmds will change before the machine is locked, so that readers of
+// memory do not wait for the disk. This is safe because records that a concurrent Flush writes are
+// already in the recent cache, and nothing else changes records. A record that cannot be read or
+// does not fit is skipped. It is then read, or fails, where it is needed.
 func (m *Machine) prefetch(sp space, cmds []command) {
 	size, most := 0, prefetchBytes
 	one := func(key []byte) {
@@ -31,12 +32,12 @@ func (m *Machine) prefetch(sp space, cmds []command) {
 		for _, op := range c.entry.GetBatch().GetOps() {
 			most = prefetchBytes
 			if op.GetExpireRecords() != nil || op.GetAgeRecords() != nil {
-				most = min(most, size+MaxDeletedBytes+1) // it leaves the others to the next one
+				most = min(most, size+MaxDeletedBytes+1) // the next operation handles the rest
 			}
 			keysOf(op, one)
 			if x := op.GetDeletePrefix(); x != nil && size < prefetchBytes {
 				for _, rec := range m.prefetchPrefix(sp, x.Prefix, one) {
-					if _, ok := m.st.recent.get(rec.Key); !ok { // else that may be newer than the storage's
+					if _, ok := m.st.recent.get(rec.Key); !ok { // a cached record may be newer
 						m.st.recent.put(rec.Key, rec)
 						size += len(rec.Value)
 					}
@@ -46,7 +47,8 @@ func (m *Machine) prefetch(sp space, cmds []command) {
 	}
 }
 
-// prefetchPrefix calls one for the keys that are known to begin with prefix, and returns the first records of the others.
+// prefetchPrefix calls one for the keys that are known to be in the prefix's emptied range, and
+// returns the first records after that range.
 func (m *Machine) prefetchPrefix(sp space, prefix []byte, one func([]byte)) []*Record {
 	e := m.st.emptiedBy(prefix)
 	if e != nil {

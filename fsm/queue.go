@@ -9,37 +9,39 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// lockKey names a lock: equal names of different kinds never meet.
+// A lockKey names a lock. Each kind has its own namespace.
 type lockKey struct {
 	kind fsmpb.Lock_Kind
 	name string
 }
 
-// lock is the queue of one name, of a mutex, a semaphore, an election or a job. One that nobody holds, nobody waits for
-// and no grace closes does not exist. It may be free and waited for: by a claimant that wants other names as well.
+// A lock is the queue of one name: a mutex, a semaphore, an election or a job. It exists only while
+// it has a holder, a waiter or a lock-delay. A free lock can have a waiter that also needs other
+// names.
 type lock struct {
 	key      lockKey
-	name     []byte       // that of key, which all events share
+	name     []byte       // key.name, shared by all events
 	holders  []*claimant  // by token
-	first    [1]*claimant // where holders is at first
+	first    [1]*claimant // initial backing array of holders
 	waiters  []*claimant  // by ticket: first come, first served
-	permits  uint32       // total of a semaphore; zero: it is none
+	permits  uint32       // total of a semaphore; zero for other locks
 	closures []*closure   // by token; while there is one, nobody is granted
 	unsorted int          // its position in ordered.unsorted; zero: it is in the tree
 }
 
-// claimant is who holds or waits, and for what. It has a place in the queue of each of its names, all under one ticket
-// and then under one token.
+// A claimant is a holder or a waiter. It has a place in the queue of each of its names, all under
+// one ticket and later under one token.
 //
-// Tickets come from the shard's one counter and are taken in one entry for all names, so every queue is in the order of
-// tickets. Hence nothing that waits can wait for itself in a circle: the claimant with the smallest ticket is the
-// first in all its queues, so it waits for holders only. In whatever order names are given, the engine has no deadlock, as long as holders
-// wait for nobody: one that asks for a further name may come to stand behind who waits for the name it has.
+// Tickets come from the shard's single counter, and a claimant joins all its queues in one entry,
+// so every queue is in ticket order. Waiters therefore cannot form a cycle: the claimant with the
+// smallest ticket is first in all its queues and waits only for holders. So the engine cannot
+// deadlock, whatever the order of names, provided that holders wait for nothing. A holder that asks
+// for another name may end up behind a waiter for the name that it holds.
 type claimant struct {
 	session *session
 	seq     uint64
 	locks   []*lock  // in the order of the operation that asked for them
-	first   [1]*lock // where locks is, unless there are several
+	first   [1]*lock // backing array of locks for a single name
 	ticket  Token    // place in the order of arrival
 	token   Token    // of the grant; zero: it waits
 	mode    fsmpb.Lock_Mode
@@ -47,13 +49,13 @@ type claimant struct {
 	maxHold time.Duration
 	grace   time.Duration
 	started bool // the holder knows of the grant
-	revoke  bool // the holder was asked to give up
+	revoke  bool // the holder was asked to release
 	gone    bool // neither holds nor waits any more
-	stored  bool // the storage has it, maybe as it was before
+	stored  bool // the storage has it, possibly in an older form
 	dirty   int  // its place in writeBehind.claimants
 }
 
-// closure keeps a name closed after the death of a holder that asked for a grace.
+// A closure is a lock-delay: it keeps a name closed after the death of a holder with a grace.
 type closure struct {
 	lock  *lock
 	token Token // of the dead grant
@@ -78,8 +80,8 @@ func (a lockKey) compare(b lockKey) int {
 	return strings.Compare(a.name, b.name) // reads them once, cmp.Compare up to four times
 }
 
-// admits reports whether a claimant of that mode may hold the lock beside those that do, but for one of them that is
-// about to leave, if any. It is the whole difference between kinds of locks.
+// admits reports whether a claimant of that mode may hold the lock alongside the current holders,
+// not counting leaving, which may be nil. This is the only way in which the modes differ.
 func (l *lock) admits(mode fsmpb.Lock_Mode, leaving *claimant) bool {
 	n := len(l.holders)
 	if leaving != nil {
@@ -96,10 +98,10 @@ func (l *lock) admits(mode fsmpb.Lock_Mode, leaving *claimant) bool {
 	return n == 0
 }
 
-// free reports whether a claimant of that mode that comes now is granted at once.
+// free reports whether a new claimant of that mode would be granted the lock at once.
 func (l *lock) free(mode fsmpb.Lock_Mode) bool { return len(l.waiters) == 0 && l.admits(mode, nil) }
 
-// grantable reports whether a waiter's time has come: it is the first in all its queues, and all admit it.
+// grantable reports whether a waiter is first in all its queues and all its locks admit it.
 func (c *claimant) grantable() bool {
 	for _, l := range c.locks {
 		if l.waiters[0] != c || !l.admits(c.mode, nil) {
@@ -109,7 +111,7 @@ func (c *claimant) grantable() bool {
 	return true
 }
 
-// holder is who holds the lock under that token, nil if nobody does.
+// holder returns the lock's holder with that token, or nil.
 func (l *lock) holder(token Token) *claimant {
 	i, ok := slices.BinarySearchFunc(l.holders, token, byToken)
 	if !ok {
@@ -129,7 +131,8 @@ func (l *lock) remove(c *claimant) {
 	}
 }
 
-// without is s without element i. It moves what is on the shorter side: most of what goes is among the first, and the others may be very many.
+// without removes element i from s. It shifts the shorter side, because most removals are near the
+// front and s may be very long.
 func without[T any](s []T, i int) []T {
 	if i >= len(s)/2 {
 		return slices.Delete(s, i, i+1)
@@ -157,7 +160,7 @@ func (l *lock) pop() {
 // idle reports whether nothing is left of the lock.
 func (l *lock) idle() bool { return len(l.holders) == 0 && len(l.waiters) == 0 && len(l.closures) == 0 }
 
-// holder is who holds the name under that token, nil if nobody does.
+// holder returns the name's holder with that token, or nil.
 func (st *state) holder(kind fsmpb.Lock_Kind, name []byte, token uint64) *claimant {
 	l := st.locks[lockKey{kind, string(name)}]
 	if l == nil || token == 0 {
@@ -166,7 +169,7 @@ func (st *state) holder(kind fsmpb.Lock_Kind, name []byte, token uint64) *claima
 	return l.holder(Token(token))
 }
 
-// at is the lock of that name, made if it does not exist. Then it keeps name.
+// at returns the lock with that name, creating it if necessary. A new lock retains name.
 func (st *state) at(kind fsmpb.Lock_Kind, name []byte) *lock {
 	l := st.locks[lockKey{kind, string(name)}]
 	if l == nil {
@@ -178,7 +181,8 @@ func (st *state) at(kind fsmpb.Lock_Kind, name []byte) *lock {
 	return l
 }
 
-// A sessionRef is a claimant in its session. It has the claimant's seq once more, so that a search reads nothing else.
+// A sessionRef is a session's reference to a claimant. It repeats the claimant's seq, so that a
+// search follows no pointers.
 type sessionRef struct {
 	seq uint64
 	*claimant
@@ -192,7 +196,7 @@ func (s *session) refAt(seq uint64) (int, bool) {
 	return slices.BinarySearchFunc(s.refs, seq, func(r sessionRef, seq uint64) int { return cmp.Compare(r.seq, seq) })
 }
 
-// refer enters a claimant in its session, in order of seq.
+// refer adds a claimant to its session, in order of seq.
 func (s *session) refer(c *claimant) {
 	i, _ := s.refAt(c.seq)
 	s.refs = slices.Insert(s.refs, i, sessionRef{c.seq, c})
@@ -208,7 +212,7 @@ func (s *session) unrefer(c *claimant) {
 // purge drops all claimants that are gone, at once.
 func (s *session) purge() { s.refs = slices.DeleteFunc(s.refs, sessionRef.isGone) }
 
-// ref is what operation seq holds or waits for, nil if nothing.
+// ref returns the claimant of operation seq, or nil.
 func (s *session) ref(seq uint64) *claimant {
 	i, ok := s.refAt(seq)
 	if !ok {

@@ -15,28 +15,30 @@ type Session struct {
 	Incarnation uint64
 	TTL         time.Duration // as recorded at its creation
 	Hot         bool          // the current claim's owner may renew it in memory
-	Heard       Token         // minted when the log last heard of it: a checkpoint names it
-	Silence     time.Duration // while cold: for how long at least it was silent when that was recorded
+	Heard       Token         // minted when the log last heard of it; named by checkpoints
+	Silence     time.Duration // if cold, a lower bound on its silence when that was recorded
 	Low         uint64        // results at or below it were acknowledged and are forgotten
-	Ephemeral   int           // records that go with it
+	Ephemeral   int           // number of records attached to it
 }
 
-// Applied is the index of the last entry whose effects reads can see. It never blocks. After a crash it may be
-// smaller than before, since Apply does not sync: the log has the rest.
+// Applied returns the index of the last entry whose effects reads can see. It never blocks. Because
+// Apply does not sync, the index may be lower after a crash; the log has the missing entries.
 func (m *Machine) Applied() uint64 { return m.applied.Load() }
 
-// Claim is the last accepted claim, the zero Claim if there was none. Like all reads of what is mirrored in memory it
-// waits for a running Apply, whole, and then sees all of it.
+// Claim returns the last accepted claim, or the zero Claim if there is none. Like all reads of the
+// state in memory, it waits for a running Apply to finish and then sees all its effects.
 func (m *Machine) Claim() Claim {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.st.claim
 }
 
-// LastClaim is Claim as it was when the last write to the storage ended. It waits for nothing, while the storage may hang in the middle of an Apply.
+// LastClaim returns the claim as of the end of the last write to the storage. Unlike Claim it never
+// waits, even if the storage hangs during an Apply.
 func (m *Machine) LastClaim() Claim { return *m.shown.Load() }
 
-// show has LastClaim and Revision return what is present. The caller holds mu, or nobody else has the machine yet.
+// show publishes the current values for LastClaim and Revision. The caller must hold mu, unless the
+// machine is not shared yet.
 func (m *Machine) show() {
 	m.revision.Store(uint64(m.st.counters.revision))
 	if was := m.shown.Load(); was == nil || *was != m.st.claim {
@@ -52,7 +54,8 @@ func (m *Machine) Version() uint32 {
 	return m.st.counters.version
 }
 
-// Revision is the number of the shard's last config change. It never waits for an Apply, which may wait for the disk.
+// Revision returns the revision of the shard's last config change. It never waits for an Apply,
+// which may be blocked on the disk.
 func (m *Machine) Revision() Revision { return Revision(m.revision.Load()) }
 
 // Session returns the living session with that id.
@@ -66,8 +69,8 @@ func (m *Machine) Session(id Token) (Session, bool) {
 	return m.st.view(s), true
 }
 
-// Sessions calls yield for each living session, oldest first, until it returns false. The sessions are of one
-// instant; nothing is locked while yield runs.
+// Sessions calls yield for each live session, oldest first, until yield returns false. The sessions
+// come from one consistent view, and no lock is held while yield runs.
 func (m *Machine) Sessions(yield func(Session) bool) {
 	for _, s := range m.sessionViews() {
 		if !yield(s) {
@@ -76,7 +79,7 @@ func (m *Machine) Sessions(yield func(Session) bool) {
 	}
 }
 
-// SessionsOf returns the ids of a node's living sessions, oldest first. It looks at no others.
+// SessionsOf returns the IDs of a node's live sessions, oldest first. It scans no other sessions.
 func (m *Machine) SessionsOf(node string) []Token {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -101,15 +104,17 @@ func (m *Machine) sessionViews() []Session {
 	return views
 }
 
-// Current reports whether the grant that a guard names is current: what an operation with that guard would find now.
+// Current reports whether the grant that a guard names is current, that is, whether an operation
+// with that guard would pass now.
 func (m *Machine) Current(g *fsmpb.Guard) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.st.current(g)
 }
 
-// Hash is a hash of the whole state but the applied index: equal on all replicas that applied the same entries. It
-// reads all data after a Flush, from one snapshot, and blocks nobody meanwhile. Errors: ErrClosed, ErrFailed or the storage's.
+// Hash returns a hash of the whole state except the applied index. It is equal on all replicas that
+// applied the same entries. Hash flushes, then reads all data from one snapshot without blocking
+// other calls. It can return ErrClosed, ErrFailed or a storage error.
 func (m *Machine) Hash() (uint64, error) {
 	sp, err := m.keyspace.enter()
 	if err != nil {

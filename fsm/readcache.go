@@ -6,20 +6,21 @@ import (
 	"sync/atomic"
 )
 
-// A machine remembers up to readSlots records that were read last, if key and value have readBytes at most.
+// A machine caches up to readSlots recently read records whose key and value fit in readBytes.
 const (
 	readSlots = 256
 	readBytes = 1 << 10
 )
 
-// readCache has records that Get has read. Each counts only until the next write to the storage, whatever that changes: writes are counted, once before and once after
-// each. What is read during one is not remembered, since it may be from before it. The zero readCache is empty.
+// A readCache holds records that Get has read. Any write to the storage invalidates all of them: a
+// counter is incremented before and after each write. A record that is read during a write is not
+// cached, because it may predate the write. The zero value is empty.
 type readCache struct {
-	writes atomic.Uint64 // odd while one is under way
+	writes atomic.Uint64 // odd while a write is in progress
 	slots  [readSlots]atomic.Pointer[readRecord]
 }
 
-// readRecord is a record as it was read, which nobody changes.
+// A readRecord is a cached record. It is immutable.
 type readRecord struct {
 	rec    Record
 	sp     space
@@ -35,7 +36,7 @@ func (c *readCache) writing(write func() error) error {
 	return write()
 }
 
-// get returns the record of key, which the caller owns, by way of read if it is not remembered.
+// get returns the record of key, which the caller owns. It calls read on a cache miss.
 func (c *readCache) get(sp space, key []byte, read func() (Record, error)) (Record, error) {
 	slot := &c.slots[maphash.Bytes(readSeed, key)%readSlots]
 	writes := c.writes.Load()
@@ -49,7 +50,7 @@ func (c *readCache) get(sp space, key []byte, read func() (Record, error)) (Reco
 	return rec, err
 }
 
-// of is a copy of r, whose key is key.
+// of returns a copy of r that uses key as its Key.
 func (r Record) of(key []byte) Record {
 	r.Key, r.Value = key, bytes.Clone(r.Value)
 	return r

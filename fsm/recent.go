@@ -3,13 +3,15 @@ package fsm
 // defaultRecent is Options.Recent if that is zero.
 const defaultRecent = 128 << 10
 
-// recordBytes is what a record takes beside its key and value, about.
+// recordBytes is the approximate memory overhead of a cached record.
 const recordBytes = 256
 
-// recent has the config records that were read or written last, nil for a key without one, so that who changes the same ones again and again waits for
-// no storage. It says what the storage does after its next write. Until then it forgets nothing, since the storage does not have the changes yet. Only Apply uses it.
+// recent caches the config records that were last read or written, with nil for an absent key, so
+// that repeated changes to the same keys do not wait for the storage. It reflects the storage as of
+// the next write, and evicts nothing before then because the storage lacks the changes. Only Apply
+// uses it.
 type recent struct {
-	young, old map[string]*Record // what is in both counts as it is in young
+	young, old map[string]*Record // young takes precedence
 	size       int                // bytes of young
 }
 
@@ -23,7 +25,7 @@ func (r *recent) get(key []byte) (rec *Record, ok bool) {
 	return rec, ok
 }
 
-// put remembers the record of key, which nobody may change from then on.
+// put caches the record of key. The record must not be modified afterwards.
 func (r *recent) put(key []byte, rec *Record) {
 	if r.young == nil {
 		r.young = map[string]*Record{}
@@ -35,7 +37,7 @@ func (r *recent) put(key []byte, rec *Record) {
 	r.size += sizeOf(key, rec)
 }
 
-// sizeOf is about the memory that a remembered record takes.
+// sizeOf returns the approximate memory that a cached record takes.
 func sizeOf(key []byte, rec *Record) int {
 	if rec == nil {
 		return recordBytes + len(key)
@@ -43,7 +45,7 @@ func sizeOf(key []byte, rec *Record) int {
 	return recordBytes + len(key) + len(rec.Value)
 }
 
-// age forgets what was not used for longest, if there is more than limit.
+// age evicts the least recently used generation if the young one exceeds limit.
 func (r *recent) age(limit int) {
 	if r.size <= limit {
 		return

@@ -11,24 +11,25 @@ import (
 type Record struct {
 	Key     []byte
 	Value   []byte
-	Create  Revision      // of the change that made the key
-	Mod     Revision      // of the last change
-	Version int64         // changes since it was made, from 1
-	Session Token         // that it goes with, zero: none
-	TTL     time.Duration // after its last change, at which an owner expires it, zero: never
-	Age     time.Duration // of one with a TTL: since its last change, at least, as an owner has recorded it
+	Create  Revision      // revision at which the key was created
+	Mod     Revision      // revision of the last change
+	Version int64         // number of writes since creation, starting at 1
+	Session Token         // session that the record is attached to; zero if none
+	TTL     time.Duration // time from the last change until expiry; zero means never
+	Age     time.Duration // with a TTL, the recorded lower bound on the time since Mod
 }
 
 // A Timed is a record with a TTL, for an owner to time.
 type Timed struct {
 	Key []byte
-	Mod Revision      // of its last change, which ExpireRecords and AgeRecords name
+	Mod Revision      // revision of the last change; named by ExpireRecords and AgeRecords
 	TTL time.Duration // since that change
-	Age time.Duration // that have passed already, at least, as an owner has recorded it
+	Age time.Duration // lower bound on the time elapsed, as recorded by an owner
 }
 
-// Get returns the record of key, which the caller owns, but for its Key: that may be key. It reads the storage, or remembers what it read since the last write, without
-// waiting for Apply, and sees whole entries only. Errors: ErrNotFound, ErrClosed, ErrCorrupt, or the storage's.
+// Get returns the record of key. The caller owns the record, whose Key may alias key. Get reads the
+// storage, or a cache that every write invalidates, without waiting for Apply, and sees only whole
+// entries. It can return ErrNotFound, ErrClosed, ErrCorrupt or a storage error.
 func (m *Machine) Get(key []byte) (Record, error) {
 	sp, err := m.keyspace.enter()
 	if err != nil {
@@ -38,7 +39,8 @@ func (m *Machine) Get(key []byte) (Record, error) {
 	return m.reads.get(sp, key, func() (Record, error) { return m.currentRecord(sp, key) })
 }
 
-// ValueLength is about how long the value of key is in the storage, which may lag, 0 if there is no record or it cannot be read. It copies nothing.
+// ValueLength returns the approximate length of key's value in the storage, which may lag. It
+// returns 0 if the record is absent or cannot be read. It does not copy the value.
 func (m *Machine) ValueLength(key []byte) int {
 	sp, err := m.keyspace.enter()
 	if err != nil {
@@ -53,9 +55,10 @@ func (m *Machine) ValueLength(key []byte) int {
 	return len(v)
 }
 
-// Expiring calls yield for the records that have a TTL, in the order of keys, until it returns false. It reads the storage in
-// pieces, without waiting for Apply: what changes meanwhile may be seen or not, what stays is. Nothing is locked while yield
-// runs. An error comes last, with no record: ErrClosed, ErrCorrupt, or the storage's.
+// Expiring calls yield for the records that have a TTL, in key order, until yield returns false. It
+// reads the storage in chunks without waiting for Apply, so it sees every unchanged record but may
+// miss concurrent changes. No lock is held while yield runs. An error comes last, without a record,
+// and is ErrClosed, ErrCorrupt or a storage error.
 func (m *Machine) Expiring(yield func(Timed, error) bool) {
 	for after := []byte(nil); ; {
 		xs, err := m.expiringAfter(after)

@@ -42,7 +42,7 @@ func decodeRecord(key, b []byte) (Record, error) {
 	return rec, r.done("config record")
 }
 
-// appendTimed appends what the index says of a record with a TTL.
+// appendTimed appends a record's entry in the TTL index.
 func appendTimed(b []byte, rec *Record) []byte {
 	b = binary.AppendUvarint(append(b, layout), uint64(rec.Mod))
 	b = binary.AppendUvarint(b, uint64(rec.TTL))
@@ -57,14 +57,15 @@ func decodeTimed(key, b []byte) (Timed, error) {
 	return x, r.done("expiring record")
 }
 
-// Flags of a stored change. What a change made has the flag changedTo, what was there before it changedFrom.
+// Flags of a stored change: changedTo means that a record exists after it, and changedFrom that one
+// existed before it.
 const (
 	changedTo   = 1
 	changedFrom = 2
 )
 
-// appendChange appends a change from old to rec, nil if there is none. The revision is in its key, and what follows from it
-// and from old is not stored.
+// appendChange appends a change from old to rec, either of which may be nil. The revision is in the
+// change's key, and fields that follow from the revision and old are not stored.
 func appendChange(b, key []byte, at int64, old, rec *Record) []byte {
 	flags := byte(0)
 	if rec != nil {
@@ -124,7 +125,7 @@ func peekChange(b []byte) (key []byte, flags byte, err error) {
 	return nil, 0, fmt.Errorf("%w: change of %d bytes", ErrCorrupt, len(b))
 }
 
-// appendPart appends what a change stores of the record before it as well as of that after it.
+// appendPart appends the fields that a change stores for both the old and the new record.
 func appendPart(b []byte, rec *Record) []byte {
 	b = binary.AppendUvarint(b, uint64(rec.Session))
 	b = binary.AppendUvarint(b, uint64(rec.TTL))

@@ -8,12 +8,14 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// Refound prepares state for a log that does not continue its own: a restored backup, or a shard repaired after it
-// lost its majority. It clears the last claim and its term, lets the new era's tokens begin, and sets the applied index
-// to that from which the new log goes on, all durably. It is no command: it must be done offline, and to every
-// replica that starts the new log alike. Records, sessions and locks stay; sessions are ended by silence like any
-// other. Errors, with nothing changed: ErrInvalid if the era is not above that of every token there is; ErrHalted,
-// ErrFailed, ErrClosed.
+// Refound prepares the state for a new log, after a backup was restored or a shard that lost its
+// quorum was repaired. It durably clears the last claim and its term, starts the tokens of the new
+// era, and sets the applied index from which the new log continues. Records, sessions and locks
+// remain, and the sessions expire as usual.
+//
+// Refound is not a command. Call it offline, with the same arguments on every replica that starts
+// the new log. It returns ErrInvalid unless era is above the era of every existing token, and can
+// also return ErrHalted, ErrFailed or ErrClosed. After an error nothing has changed.
 func (m *Machine) Refound(era, applied uint64) error {
 	if err := m.refound(era, applied); err != nil {
 		return fmt.Errorf("refound shard %d, replica %d: %w", m.shard, m.replica, err)

@@ -33,7 +33,8 @@ func (t *txn) deletePrefix(prefix []byte) *fsmpb.Result {
 	return res
 }
 
-// first are the first records whose keys begin with prefix, as many as one operation may remove, and whether there are more.
+// first returns the first records whose keys begin with prefix, as many as one operation may
+// remove, and reports whether there are more.
 func (t *txn) first(prefix []byte) ([]*Record, bool, error) {
 	e := t.st.emptiedBy(prefix)
 	var f firstRecords
@@ -73,7 +74,7 @@ func (f *firstRecords) add(rec *Record) bool {
 	return !f.more
 }
 
-// read adds the records whose keys begin with prefix, but those of which e knows.
+// read adds the records whose keys begin with prefix, skipping the range that e covers.
 func (f *firstRecords) read(r pebble.Reader, sp space, prefix []byte, e *emptied) error {
 	low := sp.record(nil, prefix)
 	end := Successor(low)
@@ -100,7 +101,7 @@ func (f *firstRecords) read(r pebble.Reader, sp space, prefix []byte, e *emptied
 	return it.Close()
 }
 
-// expireRecords removes records with a TTL that did not change since an owner saw it run out.
+// expireRecords removes records that have not changed since an owner saw their TTL expire.
 func (t *txn) expireRecords(refs []*fsmpb.RecordRef) *fsmpb.Result {
 	res := status(fsmpb.Result_OK)
 	size := 0
@@ -125,8 +126,9 @@ func (t *txn) expireRecords(refs []*fsmpb.RecordRef) *fsmpb.Result {
 	return res
 }
 
-// ageRecords records for how long records with a TTL have existed, for the next owner. More than the TTL says nothing more. Each record is written
-// anew with its value, so there is a bound; the same operation then does the rest, and so does one that names only that.
+// ageRecords records the age of records with a TTL, for the next owner. The age is capped at the
+// TTL. Each record is rewritten with its value, so the work is bounded. To finish, repeat the
+// operation or send one that names only the remaining records.
 func (t *txn) ageRecords(refs []*fsmpb.RecordRef) *fsmpb.Result {
 	res := status(fsmpb.Result_OK)
 	size := 0
@@ -149,7 +151,7 @@ func (t *txn) ageRecords(refs []*fsmpb.RecordRef) *fsmpb.Result {
 	return res
 }
 
-// timed is the record that a reference names, nil if it has changed since or has no TTL.
+// timed returns the record that ref names, or nil if it has changed since or has no TTL.
 func (t *txn) timed(ref *fsmpb.RecordRef) (*Record, error) {
 	rec, err := t.record(ref.Key)
 	if err != nil || rec == nil || uint64(rec.Mod) != ref.Mod || rec.TTL == 0 {
@@ -158,8 +160,8 @@ func (t *txn) timed(ref *fsmpb.RecordRef) (*Record, error) {
 	return rec, nil
 }
 
-// deleteEphemeral removes the records that go with sessions which end, all under one revision, by session and key. Zero: there
-// were none.
+// deleteEphemeral removes the records attached to the ended sessions, ordered by session and key,
+// under one revision. It returns that revision, or zero if there were no records.
 func (t *txn) deleteEphemeral(ended []*session) (rev uint64) {
 	var owners []*session
 	for _, s := range ended {
@@ -194,7 +196,7 @@ func (t *txn) deleteEphemeral(ended []*session) (rev uint64) {
 	return rev
 }
 
-// ephemeralKeys are the keys of the records that go with a session.
+// ephemeralKeys returns the keys of the records that are attached to a session.
 func ephemeralKeys(r pebble.Reader, sp space, s *session) (keys [][]byte, err error) {
 	low := sp.ephemeral(nil, s.id, nil)
 	err = eachBetween(r, low, Successor(low), func(suffix, _ []byte) error {
@@ -220,11 +222,11 @@ func (t *txn) compact(oldest Revision) *fsmpb.Result {
 	return status(fsmpb.Result_OK)
 }
 
-// fewChanges is how many changes are forgotten one by one.
+// fewChanges is the largest number of changes that are deleted one by one.
 const fewChanges = 64
 
-// forgetChanges deletes the changes between two keys. Few are deleted one by one: each deletion of a range makes all later reads slower, of
-// every shard, until the storage has written it out.
+// forgetChanges deletes the changes between two keys. A few changes are deleted one by one, because
+// each range deletion slows the reads of every shard until the storage has flushed it.
 func (t *txn) forgetChanges(low, high []byte) error {
 	t.readable()
 	it, err := t.batch.NewIter(&pebble.IterOptions{LowerBound: low, UpperBound: high})
@@ -247,8 +249,8 @@ func (t *txn) forgetChanges(low, high []byte) error {
 	return nil
 }
 
-// readable makes what this write has gathered so far readable through its batch. Few need it, and it makes every write slower,
-// so it is done when it is needed.
+// readable makes the changes collected so far readable through the batch. An indexed batch slows
+// every write and few operations need one, so it is created on demand.
 func (t *txn) readable() {
 	t.writeEdits()
 	if t.batch.Indexed() {

@@ -12,11 +12,13 @@ import (
 // restoreBatch is how much a Restore gathers before it writes, in bytes.
 const restoreBatch = 1 << 20
 
-// Restore replaces the whole state by a snapshot's, be it newer or older, durably. The snapshot is written beside the
-// state and takes its place in one step after all of it was read and checked: if Restore fails, or the process dies
-// at any point, the state is the old one or the new one, whole. Reads go on and see the old state until then. Errors,
-// all with the old state in place: ErrVersion, ErrCorrupt, ErrStopped, ErrHalted, ErrFailed, ErrClosed, r's, or the
-// storage's.
+// Restore durably replaces the whole state with that of a snapshot, which may be newer or older.
+// The snapshot is staged beside the state and replaces it in one step, after all of it has been
+// read and checked. If Restore fails or the process dies, the state is either the complete old one
+// or the complete new one. Reads continue and see the old state until the switch.
+//
+// Restore can return ErrVersion, ErrCorrupt, ErrStopped, ErrHalted, ErrFailed, ErrClosed, or an
+// error from r or the storage. All of these leave the old state in place.
 func (m *Machine) Restore(r io.Reader, stop <-chan struct{}) error {
 	if err := m.restore(r, stop); err != nil {
 		return fmt.Errorf("restore state machine of shard %d, replica %d: %w", m.shard, m.replica, err)
@@ -82,8 +84,9 @@ func (m *Machine) stage(sp space, r io.Reader, stop <-chan struct{}) (*state, ui
 	return st, applied, err
 }
 
-// flip makes a staged space the current one on disk, in one synced write. What was staged is before it in the storage's
-// log, hence durable with it. If it fails nobody knows which one is current, so the machine ends.
+// flip makes a staged space current on disk, in one synced write. The staged data precedes that
+// write in the storage's log, so it becomes durable too. If the write fails, it is unknown which
+// space is current, so the machine stops.
 func (m *Machine) flip(sp space) error {
 	pointer := binary.BigEndian.AppendUint64(nil, sp.generation())
 	if err := m.db.Set(pointerKey(m.shard, m.replica), pointer, pebble.Sync); err != nil {
@@ -94,8 +97,9 @@ func (m *Machine) flip(sp space) error {
 	return nil
 }
 
-// adopt makes a staged space the current one in memory, once nobody reads the old one any more, and then deletes the
-// old one. Readers wait for neither the sync before nor the deletion after; if that is lost, Open sweeps.
+// adopt makes a staged space current in memory once the old one has no readers, and then deletes
+// the old one. Readers wait for neither the preceding sync nor the deletion. If the deletion is
+// lost, Open repeats it.
 func (m *Machine) adopt(sp space, st *state, applied uint64) error {
 	m.keyspace.mu.Lock()
 	if m.keyspace.closed {
@@ -103,7 +107,7 @@ func (m *Machine) adopt(sp space, st *state, applied uint64) error {
 		return ErrClosed
 	}
 	m.keyspace.sp = sp
-	m.lookbacks.all = nil // nobody is inside
+	m.lookbacks.all = nil // no reader is in the keyspace
 	m.mu.Lock()
 	m.dropLocked()
 	m.pending.Store(nil)

@@ -7,8 +7,8 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// appendResult appends the longer layout if the result has something that only operations on several records, or on numbers,
-// answer.
+// appendResult appends a result. It uses the longer layout for fields that only operations on
+// several records or on numbers return.
 func appendResult(b []byte, res *fsmpb.Result) []byte {
 	long := isLong(res)
 	if long {
@@ -139,8 +139,9 @@ func (r *reader) record() (*fsmpb.Record, error) {
 	return toMessage(&rec), nil
 }
 
-// trim makes the result that is remembered: a large value of a conflicting record, or result of a job, is left out, or
-// copies of other nodes' values would fill the memory. So are all values that a transaction has read, if they are many.
+// trim returns the form of a result that is remembered. It omits a large value of a conflicting
+// record and a large job result, because copies of other nodes' values would fill the memory. It
+// also omits all values that a transaction read if their total is large.
 func trim(res *fsmpb.Result) *fsmpb.Result {
 	if j := res.Job; j != nil && len(j.Result) > keptValue {
 		short := &fsmpb.Job{Name: j.Name, Attempt: j.Attempt, Done: j.Done, Token: j.Token, Keep: j.Keep, At: j.At}
@@ -152,7 +153,7 @@ func trim(res *fsmpb.Result) *fsmpb.Result {
 	return bounded(res, keptAnswers)
 }
 
-// bounded leaves the values out that a transaction has read if they are more than limit bytes.
+// bounded omits the values that a transaction read if they exceed limit bytes in total.
 func bounded(res *fsmpb.Result, limit int) *fsmpb.Result {
 	size := 0
 	for _, a := range res.Answers {

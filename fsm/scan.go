@@ -16,15 +16,17 @@ func knownKinds() []byte {
 	}
 }
 
-// Scan looks at all keys of this package in r, which must not change meanwhile, such as a snapshot. It calls found for each replica with the index of
-// the last entry in its state. The error is ErrCorrupt for a key that this package does not write and for state that lacks its counters, or r's.
+// Scan checks all keys of this package in r, which must not change during the call; a snapshot is
+// suitable. It calls found for each replica with the replica's applied index. It returns ErrCorrupt
+// for a key that this package does not write or for state without counters, and passes on errors
+// from r.
 func Scan(r pebble.Reader, found func(shard, replica, applied uint64)) error {
 	it, err := r.NewIter(&pebble.IterOptions{LowerBound: []byte{KeyPrefix}, UpperBound: []byte{KeyPrefix + 1}})
 	if err != nil {
 		return fmt.Errorf("scan state: %w", err)
 	}
 	kinds := knownKinds()
-	var replicas []space // the first generation there is of each
+	var replicas []space // the first existing generation of each replica
 	for ok := it.First(); ok; ok = it.Next() {
 		k := it.Key()
 		switch {

@@ -7,8 +7,9 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// openSession makes a session, hot under the current token: its creation is its first renewal. A repeated nonce answers the
-// same session and renews nothing, so a client has to count from before it first sent that nonce.
+// openSession creates a session that is hot under the current token, since creation counts as the
+// first renewal. A repeated nonce returns the same session without renewing it, so a client must
+// count the TTL from before it first sent the nonce.
 func (t *txn) openSession(o *fsmpb.OpenSession) *fsmpb.Result {
 	nonce := [NonceSize]byte(o.Nonce)
 	if s := t.st.nonces[nonce]; s != nil {
@@ -40,8 +41,9 @@ func (t *txn) endSessions(e *fsmpb.EndSessions) *fsmpb.Result {
 	return res
 }
 
-// endFormer ends the oldest sessions of a node's former incarnations since the one given, up to maxFormer, and says whether there are more: one entry must not hold
-// up the shard for all of very many.
+// endFormer ends up to maxFormer of the oldest sessions of a node's former incarnations, starting
+// at e.Since, and reports whether there are more. The limit keeps one entry from stalling the
+// shard.
 func (t *txn) endFormer(e *fsmpb.EndFormer) *fsmpb.Result {
 	var ended []*session
 	more := false
@@ -60,9 +62,10 @@ func (t *txn) endFormer(e *fsmpb.EndFormer) *fsmpb.Result {
 	return &fsmpb.Result{Status: fsmpb.Result_OK, Revision: rev, Exists: []bool{more}}
 }
 
-// end ends sessions in two steps. First all of them and everything that hangs on them are gone, records too, and only then are
-// the freed names granted: no session of the batch can be granted what another of the batch held.
-// What a holder died on stays closed for its grace, not what it gave back. The result is the revision under which records went.
+// end ends sessions in two steps. It first removes all the sessions and everything attached to
+// them, including records, and only then grants the freed names. So no session in the batch can be
+// granted what another one held. A lock-delay applies if the holder died, but not if it ended the
+// session itself. end returns the revision under which records were deleted.
 func (t *txn) end(ended []*session, expired bool, unheard []uint64) uint64 {
 	var freed []*lock
 	for _, s := range ended {
@@ -91,7 +94,8 @@ func (t *txn) end(ended []*session, expired bool, unheard []uint64) uint64 {
 	return rev
 }
 
-// ending is why a grant ends with its session. One that came from a queue by this very entry is one of the unheard.
+// ending returns the reason why a grant ends with its session. A grant that the current entry made
+// from a queue counts as unheard.
 func (t *txn) ending(c *claimant, expired bool, unheard []uint64) Reason {
 	if !expired {
 		return Unlocked
@@ -120,7 +124,8 @@ func (t *txn) renew(ids []uint64) *fsmpb.Result {
 	return res
 }
 
-// checkpoint makes sessions cold and records their silence, if the log has not heard of them since that was measured.
+// checkpoint makes sessions cold and records their silence, if the log has not heard of them since
+// that was measured.
 func (t *txn) checkpoint(silences []*fsmpb.Checkpoint_Silence) *fsmpb.Result {
 	res := &fsmpb.Result{Status: fsmpb.Result_OK, Exists: make([]bool, len(silences))}
 	heard := t.mint()

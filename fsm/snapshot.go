@@ -7,8 +7,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// A Snapshot is the machine's state at one instant, to be written out while the machine goes on. It is used by one
-// goroutine at a time, and must be closed, before the database is.
+// A Snapshot is the machine's state at one instant, which can be saved while the machine continues.
+// Only one goroutine at a time may use it. It must be closed before the database.
 type Snapshot struct {
 	view    *pebble.Snapshot
 	sp      space
@@ -16,7 +16,8 @@ type Snapshot struct {
 	applied uint64
 }
 
-// Prepare takes a snapshot of what is applied, in constant time after a Flush. Errors: ErrClosed, ErrFailed, or the storage's.
+// Prepare flushes and then takes a snapshot of the applied state in constant time. It can return
+// ErrClosed, ErrFailed or a storage error.
 func (m *Machine) Prepare() (*Snapshot, error) {
 	sp, err := m.keyspace.enter()
 	if err != nil {
@@ -42,9 +43,9 @@ func (m *Machine) Prepare() (*Snapshot, error) {
 // Applied is the index of the last entry that the snapshot holds.
 func (s *Snapshot) Applied() uint64 { return s.applied }
 
-// Save writes the snapshot in the format of the cluster's version, so that every replica can read it. It blocks as w
-// does. It may be called again; a failed one leaves a stream that Restore refuses. Errors: ErrStopped once stop is
-// closed, w's, or the storage's.
+// Save writes the snapshot in the format of the cluster's version, so that every replica can read
+// it. It blocks while w blocks, and may be called again. A failed Save leaves a stream that Restore
+// rejects. It returns ErrStopped once stop is closed, or an error from w or the storage.
 func (s *Snapshot) Save(w io.Writer, stop <-chan struct{}) error {
 	e, err := newEncoder(w, s.version, s.applied)
 	if err != nil {

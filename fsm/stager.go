@@ -7,7 +7,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// stager writes the records of a snapshot into a space, in bounded batches, and makes the indexes anew.
+// A stager writes the records of a snapshot into a space in bounded batches, and rebuilds the
+// indexes.
 type stager struct {
 	db    *pebble.DB
 	sp    space
@@ -15,9 +16,10 @@ type stager struct {
 	key   []byte
 	val   []byte
 
-	// What the snapshot has said so far. The counters come before the config records, and the history after them.
+	// The fields below track what has been read. In a snapshot the counters precede the config
+	// records, and the history follows them.
 	top    counters
-	rev    Revision // of the last change of the history; at first that before the first
+	rev    Revision // of the last change read; initially the one before the oldest
 	number uint32   // of the last change within its revision
 }
 
@@ -35,8 +37,8 @@ func (w *stager) add(suffix, value []byte) error {
 	return w.flush()
 }
 
-// check looks at config records and their history, which are not loaded: everything else is checked when it is, also whether the
-// session lives with which a record goes.
+// check validates config records and their history, which load does not read. load validates
+// everything else, including that the session of each ephemeral record exists.
 func (w *stager) check(suffix, value []byte) (err error) {
 	switch suffix[0] {
 	case kindCounters:

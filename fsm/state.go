@@ -8,8 +8,8 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// state is what the machine mirrors in memory: everything but the config records. It is loaded when the machine is
-// opened or restored, so that applying an entry reads the disk only for records.
+// state is what the machine mirrors in memory: everything except the config records. It is loaded
+// on open and restore, so that applying an entry reads the disk only for records.
 type state struct {
 	claim    Claim
 	waits    []wait // of the claimers before it, oldest first
@@ -19,15 +19,15 @@ type state struct {
 	members  map[string]*member      // by node
 	nonces   map[[NonceSize]byte]*session
 	locks    map[lockKey]*lock
-	names    ordered                  // the same
+	names    ordered                  // the same locks, sorted
 	timed    tombstoneList[*claimant] // holders with a maxHold, by token
 	closed   tombstoneList[*closure]
 	jobs     map[string]*job
-	kept     tombstoneList[*job] // the completed ones that are wanted for a time only, in the order of completion
-	passed   time.Duration       // for which the shard has had owners, at least
-	emptied  []*emptied          // what is known of config records, by the last DeletePrefix
+	kept     tombstoneList[*job] // completed jobs with a Keep, in order of completion
+	passed   time.Duration       // lower bound on the time with an owner
+	emptied  []*emptied          // ranges emptied by recent DeletePrefix operations
 	recent   recent              // config records
-	ok       *fsmpb.Result       // that all releases share
+	ok       *fsmpb.Result       // the result that all Unlocks share
 }
 
 // counters are the shard's numbers that only rise.
@@ -55,17 +55,20 @@ type session struct {
 	low         uint64       // acknowledged: results at or below are forgotten
 	results     []remembered // by seq
 	resultsRoom []remembered // see slideIn
-	bundle      *bundle      // of what the running entry gives it
+	bundle      *bundle      // results from the current entry
 	refs        []sessionRef // by seq
-	ephemeral   int          // records that go with it
+	ephemeral   int          // number of records attached to it
 	ended       bool
 	dirty       bool // to be written: see writeBehind
 }
 
-// remembered is the stored result of one operation. The result is shared with readers and never changed in place.
+// remembered is the stored result of one operation. The result is shared with readers and is
+// immutable.
 type remembered struct {
-	seq             uint64
-	result          *fsmpb.Result // nil: it is OK, with the next two and nothing else. Most are, and are never asked for
+	seq uint64
+	// A nil result stands for OK with only token and revision. Most results have that form and are
+	// never read.
+	result          *fsmpb.Result
 	token, revision uint64
 	in              *bundle
 }
@@ -91,7 +94,7 @@ func newState(version uint32, first Token) *state {
 	}
 }
 
-// add enters a session. Ids only rise, so it belongs at the end.
+// add adds a session. IDs only increase, so the session goes at the end.
 func (st *state) add(s *session) {
 	m := st.members[s.node]
 	if m == nil {
@@ -126,7 +129,7 @@ func (s *session) find(seq uint64) (int, bool) {
 		return n, false // the usual case: the newest operation
 	}
 	if i := seq - s.results[0].seq; i < uint64(len(s.results)) && s.results[i].seq == seq {
-		return int(i), true // mostly none is missing before it
+		return int(i), true // usually there are no gaps before it
 	}
 	return slices.BinarySearchFunc(s.results, seq, func(r remembered, seq uint64) int { return cmp.Compare(r.seq, seq) })
 }

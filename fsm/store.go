@@ -8,8 +8,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// Destroy removes all data of a shard's replica, durably. The machine must be closed. A replica that never was here
-// is no error.
+// Destroy durably removes all data of a shard's replica. The machine must be closed. It is not an
+// error if the replica has no data.
 func Destroy(db *pebble.DB, shard, replica uint64) error {
 	b := db.NewBatch()
 	defer b.Close()
@@ -25,14 +25,16 @@ func Destroy(db *pebble.DB, shard, replica uint64) error {
 	return nil
 }
 
-// Size is about how many bytes of disk the data of a shard's replica takes, compressed, and without what was written a moment ago.
+// Size estimates the compressed size on disk, in bytes, of a shard's replica. It omits very recent
+// writes.
 func Size(db *pebble.DB, shard, replica uint64) (uint64, error) {
 	all := newSpace(shard, replica, 0)
 	prefix := all[:spaceLen-8]
 	return db.EstimateDiskUsage(prefix, Successor(prefix))
 }
 
-// Stored is the index of the last entry that the data of a shard's replica in r has; 0 if there is none. Errors: ErrCorrupt, or r's.
+// Stored returns the applied index that r stores for a shard's replica, or 0 if there is none. It
+// can return ErrCorrupt or an error from r.
 func Stored(r pebble.Reader, shard, replica uint64) (uint64, error) {
 	sp, err := currentSpace(r, shard, replica)
 	if err != nil {
@@ -60,7 +62,8 @@ func Replicas(r pebble.Reader, found func(shard, replica uint64)) error {
 	return errors.Join(err, it.Close())
 }
 
-// currentSpace follows the pointer to the current generation. Without a pointer it is the first one.
+// currentSpace follows the pointer to the current generation. Without a pointer it is the first
+// one.
 func currentSpace(r pebble.Reader, shard, replica uint64) (space, error) {
 	v, found, err := get(r, pointerKey(shard, replica))
 	if err != nil {
@@ -75,8 +78,8 @@ func currentSpace(r pebble.Reader, shard, replica uint64) (space, error) {
 	return newSpace(shard, replica, binary.BigEndian.Uint64(v)), nil
 }
 
-// initialise writes the first counters of a replica that has none. They need no sync: what is applied later is
-// behind them in the storage's log.
+// initialise writes the first counters of a replica that has none. No sync is needed, because
+// everything that is applied later follows them in the storage's log.
 func initialise(db *pebble.DB, sp space, first counters) error {
 	key := sp.start(nil, kindCounters)
 	_, found, err := get(db, key)
@@ -107,7 +110,8 @@ func sweep(db *pebble.DB, sp space) error {
 	return clearRange(db, sp.end(), Successor(prefix))
 }
 
-// clearRange deletes a range if there is anything in it: a needless range deletion costs later reads.
+// clearRange deletes a range unless it is empty, because a needless range deletion slows later
+// reads.
 func clearRange(db *pebble.DB, low, high []byte) error {
 	it, err := db.NewIter(&pebble.IterOptions{LowerBound: low, UpperBound: high})
 	if err != nil {
@@ -169,8 +173,8 @@ func readApplied(r pebble.Reader, sp space) (uint64, error) {
 	return binary.BigEndian.Uint64(v), nil
 }
 
-// eachRecord calls fn for every record of a space but the applied index, in the order of keys. The slices are valid
-// only during the call.
+// eachRecord calls fn for every record of a space whose kind comes after kindApplied, in key order.
+// The slices are valid only during the call.
 func eachRecord(r pebble.Reader, sp space, fn func(suffix, value []byte) error) error {
 	return eachBetween(r, sp.start(nil, kindApplied+1), sp.end(), fn)
 }

@@ -11,20 +11,22 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// A snapshot stream is a header, frames of records, and a trailer. All numbers are big-endian.
+// A snapshot stream consists of a header, frames of records, and a trailer. All numbers are
+// big-endian.
 //
 //	header:  magic (8), format version (4), applied index (8), CRC-32C of these (4)
 //	frame:   length (4), CRC-32C of the payload (4), payload
-//	trailer: zero (4), number of records (8), xxhash of header and payloads (8), CRC-32C of these (4)
+//	trailer: zero (4), record count (8), xxhash of header and payloads (8), CRC-32C of these (4)
 //
-// A payload is whole records: length of the key, key, length of the value, value; lengths are uvarints. Keys are
-// without their space's prefix, and rise strictly. The applied index stands in the header and nowhere else.
+// A payload holds whole records. Each record is a key and a value, both preceded by their length as
+// a uvarint. Keys omit their space's prefix and are strictly increasing. The applied index appears
+// only in the header.
 const (
 	streamMagic = "oarlkfsm"
 	headerLen   = 8 + 4 + 8 + 4
 	trailerLen  = 8 + 8 + 4     // after its zero
 	frameGoal   = 64 << 10      // a frame is ended once it is longer
-	maxStored   = 1<<20 + 4<<10 // longest value that is ever stored: a change of one long value into another
+	maxStored   = 1<<20 + 4<<10 // longest stored value: a change between two long values
 	maxFrame    = frameGoal + maxStored + maxSuffix + 2*binary.MaxVarintLen64
 )
 
@@ -119,8 +121,8 @@ func newDecoder(r io.Reader, max uint32) (*decoder, error) {
 	return d, nil
 }
 
-// record returns the next record, valid until the next call. It returns io.EOF after the last one, once the trailer
-// has confirmed all of them.
+// record returns the next record, valid until the next call. It returns io.EOF after the last one,
+// once the trailer has confirmed all of them.
 func (d *decoder) record() (suffix, value []byte, err error) {
 	if len(d.rest) == 0 {
 		if err := d.frame(); err != nil {
@@ -140,7 +142,7 @@ func (d *decoder) record() (suffix, value []byte, err error) {
 	return suffix, value, nil
 }
 
-// take returns the next bytes with a length before them.
+// take returns the next length-prefixed byte string.
 func (d *decoder) take(limit uint64) ([]byte, bool) {
 	n, k := binary.Uvarint(d.rest)
 	if k <= 0 || n > limit || n > uint64(len(d.rest)-k) {

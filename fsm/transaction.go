@@ -13,8 +13,9 @@ type step struct {
 	old, rec *Record
 }
 
-// transact does one list of a transaction's operations, or nothing if one of them cannot be done. No list changes a key twice,
-// so all of it follows from the state before, and is worked out before anything is changed.
+// transact applies one branch of a transaction, or nothing if any of its operations fails. No
+// branch changes a key twice, so all changes follow from the previous state and are planned before
+// any is made.
 func (t *txn) transact(s *session, x *fsmpb.Txn) *fsmpb.Result {
 	res := &fsmpb.Result{Status: fsmpb.Result_OK, Succeeded: true}
 	for _, c := range x.If {
@@ -53,8 +54,8 @@ func (t *txn) transact(s *session, x *fsmpb.Txn) *fsmpb.Result {
 	return bounded(res, maxAnswers)
 }
 
-// plan is the answer of one operation of a transaction on a record, nil if it is absent, and the record that it writes; or
-// the reason why it cannot be done.
+// plan returns the answer to one operation of a transaction and the record that it writes, or the
+// reason why it fails. old is nil if the key is absent.
 func plan(s *session, op *fsmpb.TxnOp, old *Record) (answer *fsmpb.TxnAnswer, rec *Record, reason string) {
 	answer = &fsmpb.TxnAnswer{}
 	switch k := op.Kind.(type) {
@@ -72,7 +73,7 @@ func plan(s *session, op *fsmpb.TxnOp, old *Record) (answer *fsmpb.TxnAnswer, re
 	return answer, rec, reason
 }
 
-// holds reports whether a condition holds for a record, nil if it is absent.
+// holds reports whether a condition holds for rec, which is nil if the key is absent.
 func holds(c *fsmpb.Condition, rec *Record) bool {
 	var n int64
 	switch {
@@ -93,7 +94,7 @@ func holds(c *fsmpb.Condition, rec *Record) bool {
 	return compares(c.Compare, cmp.Compare(n, c.Number))
 }
 
-// compares reports whether an order, as cmp.Compare tells it, is the wanted one.
+// compares reports whether order, a result of cmp.Compare, satisfies want.
 func compares(want fsmpb.Condition_Compare, order int) bool {
 	switch want {
 	case fsmpb.Condition_NOT_EQUAL:
@@ -106,7 +107,7 @@ func compares(want fsmpb.Condition_Compare, order int) bool {
 	return order == 0
 }
 
-// keyIn is the key that an operation of a transaction names, nil if it is none.
+// keyIn returns the key that an operation of a transaction names, or nil if it has no kind.
 func keyIn(op *fsmpb.TxnOp) []byte {
 	switch k := op.Kind.(type) {
 	case *fsmpb.TxnOp_Put:

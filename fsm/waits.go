@@ -7,23 +7,24 @@ import (
 	"time"
 )
 
-// maxWaits is how many waits of claimers stand beside the sessions.
+// maxWaits is the number of waits that are stored before they are folded into the sessions.
 const maxWaits = 64
 
-// A wait is for how long a claimer waited before its claim replaced the one with token last. It adds to the silence of each session that the log has
-// not heard of since (Life.Claimed). To write it to each of very many would take longer than the claim's lease, and nobody would ever own the shard;
-// so it is written once, and counted when a session is read.
+// A wait records how long a claimer waited before its claim replaced the one with token last. It
+// adds to the silence of each session that the log has not heard of since; see Life.Claimed. With
+// very many sessions, updating each would outlast the claim's lease, and the shard would never get
+// an owner. So the wait is written once and added when a session is read.
 type wait struct {
 	last   Token
 	waited time.Duration
 }
 
-// lifeOf is what the log knows of a session's life: what it last recorded of it, and what claimers have waited since.
+// lifeOf returns the session's last recorded life, with the waits of later claimers added.
 func (st *state) lifeOf(s *session) Life {
 	l := s.life
 	for _, w := range slices.Backward(st.waits) {
 		if l.Heard > w.last {
-			break // nor do those before it count
+			break // earlier waits do not count either
 		}
 		l = l.Claimed(w.last, w.waited, s.ttl)
 	}
@@ -44,8 +45,9 @@ func (t *txn) waited(last Token, waited time.Duration) {
 	t.set(t.sp.number(t.key[:0], kindWait, uint64(last)))
 }
 
-// settle writes the waits to the sessions for which they count, and drops them. These sessions are few, if any: whoever lives is renewed through the
-// log after each claim, and whoever does not is ended after a TTL.
+// settle folds the waits into the sessions that they apply to, and drops them. There are few such
+// sessions, if any: a live session is renewed through the log after each claim, and a dead one ends
+// after its TTL.
 func (t *txn) settle() {
 	for s := range t.st.order.all {
 		if life := t.st.lifeOf(s); life != s.life {
