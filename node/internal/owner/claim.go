@@ -6,8 +6,8 @@ import (
 	"github.com/oarlock/oarlock/fsm"
 )
 
-// Stretch is a wait that outlasts d on another machine's clock, which may run at 0.99 of this one's rate: every wait for another's
-// lease or session is longer by that.
+// Stretch returns a wait that outlasts d on another machine's clock, which may run at 0.99 of this
+// clock's rate. Every wait for another node's lease or session is stretched this way.
 func Stretch(d time.Duration) time.Duration { return fsm.Outlast(d) }
 
 // A View is what the local Raft node publishes of a group at one instant.
@@ -17,34 +17,40 @@ type View struct {
 	Change uint64 // the group's config-change id
 }
 
-// Confirmed says whether a completed linearizable read, with a view taken before it was asked for and one taken after
-// it was applied here, proves that this node led in that term at some instant in between. The read alone proves nothing,
-// since a follower's is forwarded and succeeds too. A membership change in between spoils the proof: with four or more
-// voters the acknowledgement of a removed voter may have been counted.
+// Confirmed reports whether a completed linearizable read proves that this node was the leader in
+// that term at some instant during the read. before is a view taken before the read was requested,
+// and after is one taken after it was applied here.
+//
+// The read alone proves nothing, because a follower's read is forwarded and also succeeds. A
+// membership change in between voids the proof: with four or more voters, the acknowledgement of a
+// removed voter may have been counted.
 func Confirmed(before, after View) bool {
 	return before.Self && after.Self && before.Term == after.Term && before.Change == after.Change
 }
 
-// Leads says whether v still shows this node as leader of term.
+// Leads reports whether v still shows this node as the leader of term.
 func Leads(v View, term uint64) bool { return v.Self && v.Term == term }
 
-// An ID tells a process apart: a node and one of its starts.
+// An ID identifies a process: a node and one of its incarnations.
 type ID struct {
 	Node        string
 	Incarnation uint64
 }
 
-// A Plan is how a confirmed leader goes about its claim.
+// A Plan says how a confirmed leader makes its claim.
 type Plan struct {
 	Replaces fsm.Token     // the last claim; the new one is refused if it is no longer the last
-	Keep     bool          // keep the token: the last claim is ours and its lease never lapsed
+	Keep     bool          // keep the token: the last claim is ours and its lease never expired
 	Wait     time.Duration // counted from the start of the confirmation
 }
 
-// PlanClaim decides how the confirmed leader me replaces the last claim, which it read after the confirmation. held is the
-// token that this process believes in now with a good lease, or 0. Another's unreleased claim is waited for by the lease
-// that is written in it, not by our own setting: nodes may be configured differently. formerDead says that me's former
-// incarnations are known to have ended: only in a group of one replica, on the same boot of the same machine.
+// PlanClaim decides how the confirmed leader me replaces the last claim, which it read after the
+// confirmation. held is the token for which this process has a valid lease, or 0. formerDead means
+// that the former incarnations of me are known to have ended. That is known only in a group of one
+// replica, during the same boot of the same machine.
+//
+// The wait for another process's unreleased claim uses the lease recorded in that claim, because
+// nodes may be configured differently.
 func PlanClaim(last fsm.Claim, me ID, held fsm.Token, formerDead bool) Plan {
 	p := Plan{Replaces: last.Token}
 	ours := last.Node == me.Node && last.Incarnation == me.Incarnation
@@ -54,7 +60,8 @@ func PlanClaim(last fsm.Claim, me ID, held fsm.Token, formerDead bool) Plan {
 	case ours && held == last.Token:
 		p.Keep = true
 	case ours:
-		// Lapsed, and an ended token is never revived: a new token excludes the old one without a wait.
+		// The lease has expired, and an ended token is never revived. A new token excludes the old
+		// one, so no wait is needed.
 	case former && formerDead:
 	default:
 		p.Wait = Stretch(last.Lease)
@@ -62,15 +69,17 @@ func PlanClaim(last fsm.Claim, me ID, held fsm.Token, formerDead bool) Plan {
 	return p
 }
 
-// MayClaim says whether a claim planned after a confirmation begun at t0 may be proposed now.
+// MayClaim reports whether a claim may be proposed now, given that its confirmation began at t0.
 func MayClaim(p Plan, t0, now time.Duration) bool { return now >= t0+p.Wait }
 
-// Owns says whether an applied claim makes its proposer the owner: it was this very attempt that was accepted, and the
-// view taken after it was applied still shows the proposer as leader of the term it claimed in. An earlier attempt
-// that arrives late, forwarded by a deposed leader, must not be credited.
+// Owns reports whether an applied claim makes its proposer the owner. This very attempt must have
+// been accepted, and the view taken after it was applied must still show the proposer as the leader
+// of the claim's term. An earlier attempt that arrives late, forwarded by a deposed leader, must
+// not count.
 func Owns(applied, attempt uint64, accepted bool, after View, term uint64) bool {
 	return applied == attempt && accepted && Leads(after, term)
 }
 
-// Extends says whether what was confirmed in term may extend the lease of a token whose accepted claim has claimTerm.
+// Extends reports whether a confirmation in term may extend the lease of a token that was claimed
+// in claimTerm.
 func Extends(claimTerm, term uint64) bool { return claimTerm == term }

@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// ended is the word of a lease that is over for ever.
+// ended is the lease word of a lease that has ended permanently.
 const ended = -1
 
-// LeaseUntil is the deadline of a lease that was confirmed by something begun at t0: the confirmation's start counts, not
-// its end, since the majority may have answered at any instant in between.
+// LeaseUntil returns the deadline of a lease whose confirmation began at t0. The lease counts from
+// the start of the confirmation, because the quorum may have answered at any instant since.
 func LeaseUntil(t0, lease time.Duration) time.Duration { return t0 + lease }
 
-// Extend is the rule of one lease word: the word that follows w when it is confirmed until the given deadline, seen at now.
-// A lease that ended or lapsed stays so; a deadline never moves back.
+// Extend returns the lease word that follows w when, at now, the lease is confirmed until the given
+// deadline. An ended or expired lease stays ended, and a deadline never moves back.
 func Extend(w int64, now, until time.Duration) int64 {
 	if !Good(w, now) {
 		return ended
@@ -21,18 +21,19 @@ func Extend(w int64, now, until time.Duration) int64 {
 	return max(w, int64(until))
 }
 
-// Good says whether the lease word w is trusted at now.
+// Good reports whether the lease word w is valid at now.
 func Good(w int64, now time.Duration) bool { return w != ended && int64(now) < w }
 
-// A Lease is the end and the deadline of a token's validity in one word, so that no extension in flight can revive what
-// was ended. The zero Lease is lapsed. It is safe for concurrent use.
+// A Lease holds a token's deadline and whether it has ended in one atomic word, so that a
+// concurrent extension cannot revive an ended lease. The zero Lease is expired. A Lease is safe for
+// concurrent use.
 type Lease struct{ word atomic.Int64 }
 
 // Start sets the first deadline. It is called once, before the lease is shared.
 func (l *Lease) Start(until time.Duration) { l.word.Store(int64(until)) }
 
-// Good says whether the lease is trusted at now. A lease that was once seen lapsed has ended: an extension whose clock was
-// read before that does not bring it back.
+// Good reports whether the lease is valid at now. Once a lease has been seen expired it has ended,
+// and an extension that read the clock earlier cannot revive it.
 func (l *Lease) Good(now time.Duration) bool {
 	for {
 		w := l.word.Load()
@@ -45,7 +46,8 @@ func (l *Lease) Good(now time.Duration) bool {
 	}
 }
 
-// Extend moves the deadline to until, unless the lease ended or lapsed before now. It says whether the lease is good.
+// Extend moves the deadline to until, unless the lease has ended or expired before now. It reports
+// whether the lease is valid.
 func (l *Lease) Extend(now, until time.Duration) bool {
 	for {
 		w := l.word.Load()
@@ -56,8 +58,9 @@ func (l *Lease) Extend(now, until time.Duration) bool {
 	}
 }
 
-// End ends the lease for ever.
+// End ends the lease permanently.
 func (l *Lease) End() { l.word.Store(ended) }
 
-// Deadline is the instant until which the lease is trusted; it is negative once the lease has ended.
+// Deadline returns the instant until which the lease is valid. It is negative once the lease has
+// ended.
 func (l *Lease) Deadline() time.Duration { return time.Duration(l.word.Load()) }

@@ -5,21 +5,21 @@ import (
 	"slices"
 )
 
-// Members are the replicas of a group, as its log has them, with their nodes.
+// Members lists a group's replicas and their nodes, according to the group's log.
 type Members struct {
-	Change   uint64            // id of the last change of members
+	Change   uint64            // ID of the last membership change
 	Voters   map[uint64]string // by replica
-	Learners map[uint64]string // they follow and do not vote yet
+	Learners map[uint64]string // replicas that follow but do not vote yet
 }
 
-// Has says whether the replica is a member.
+// Has reports whether the replica is a member.
 func (m Members) Has(replica uint64) bool {
 	_, voter := m.Voters[replica]
 	_, learner := m.Learners[replica]
 	return voter || learner
 }
 
-// on is the replica that a node has, 0 if none.
+// on returns the replica on a node, or 0 if there is none.
 func (m Members) on(node string) uint64 {
 	for _, all := range []map[uint64]string{m.Learners, m.Voters} {
 		for id, n := range all {
@@ -38,9 +38,9 @@ type StepKind uint8
 const (
 	Settled    StepKind = iota // nothing is to be done
 	AddLearner                 // a replica begins to follow
-	Promote                    // a learner becomes a voter, once it and all other learners that are wanted have caught up
-	Remove                     // for ever: a removed replica's id never returns
-	HandOver                   // the owner itself is to be removed, and gives the shard away first: the next owner does it
+	Promote                    // make a learner a voter, once all wanted learners have caught up
+	Remove                     // permanent: a removed replica's ID is never reused
+	HandOver                   // hand the shard over, so that the next owner removes this one
 )
 
 // A Step is one change of a group's members.
@@ -50,14 +50,19 @@ type Step struct {
 	Node    string // of AddLearner and Promote
 }
 
-// NextStep is what brings a group's members nearer to the replicas wanted, by id, when the owner's own replica is self. Replicas are added before
-// others are removed, so that the group never has fewer than it had, and learners are promoted one right after the other: while the number of
-// voters is even, the group outlives no more failures than with one less.
+// NextStep returns the step that brings a group's members closer to the wanted replicas, which are
+// keyed by ID. self is the owner's own replica.
+//
+// Replicas are added before others are removed, so that the group never drops below its former
+// size. Learners are promoted in immediate succession, because an even number of voters tolerates
+// no more failures than one voter fewer.
 func NextStep(wanted map[uint64]string, m Members, self uint64) Step {
 	var late, extra []uint64
 	for _, id := range slices.Sorted(maps.Keys(wanted)) {
 		switch {
-		case !m.Has(id) && m.on(wanted[id]) != 0: // Raft's library takes one replica a node: the former one goes first, after all that can be done before
+		case !m.Has(id) && m.on(wanted[id]) != 0:
+			// Dragonboat allows one replica per node. The former replica is removed first, after
+			// all other possible steps.
 		case !m.Has(id):
 			return Step{Kind: AddLearner, Replica: id, Node: wanted[id]}
 		case m.Voters[id] == "":
