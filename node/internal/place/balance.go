@@ -5,7 +5,8 @@ import (
 	"slices"
 )
 
-// lockUnwell keeps shards out of the balancing of which a replica is lost or away: what they have left is not to be moved about.
+// lockUnwell excludes shards with a lost or away replica from rebalancing, so that their remaining
+// replicas are not moved.
 func (p *plan) lockUnwell() {
 	for i := range p.shards {
 		s := &p.shards[i]
@@ -13,8 +14,9 @@ func (p *plan) lockUnwell() {
 	}
 }
 
-// spreadZones moves replicas out of zones that have two or more of a shard's than another zone. Nodes without a zone may be anywhere,
-// and neither give nor draw: else the first node that is told its zone would be given a replica of every shard.
+// spreadZones moves replicas out of a zone that has at least two more of a shard's replicas than
+// another zone. Nodes without a zone may be anywhere, so they neither give nor receive replicas
+// here. Otherwise the first node to be assigned a zone would get a replica of every shard.
 func (p *plan) spreadZones() {
 	open := p.openZones()
 	for s := range p.shards {
@@ -42,7 +44,8 @@ func (p *plan) spreadZones() {
 	}
 }
 
-// openZones tells of each zone whether it has a node with room. Without it, each shard would look at all nodes in vain.
+// openZones reports for each zone whether it has a node with room. This saves each shard a futile
+// scan of all nodes.
 func (p *plan) openZones() []bool {
 	open := make([]bool, p.zones)
 	for i, n := range p.nodes {
@@ -51,7 +54,7 @@ func (p *plan) openZones() []bool {
 	return open
 }
 
-// crowdedZone returns the zone with the most replicas of shard s, if that are two or more, or -1.
+// crowdedZone returns the zone with the most replicas of shard s if it has at least two, or -1.
 func (p *plan) crowdedZone(s int) int {
 	if p.shards[s].locked {
 		return -1
@@ -76,9 +79,10 @@ func (p *plan) fullestIn(nodes []int, zone int) int {
 	return full
 }
 
-// spreadLoad moves replicas from the fullest nodes to those with clearly less, and never into a zone that has as many of the shard's.
+// spreadLoad moves replicas from the fullest nodes to clearly emptier ones, but never into another
+// zone that already has as many of the shard's replicas.
 func (p *plan) spreadLoad() {
-	zones := make([][]int, p.zones) // their usable nodes but the new ones, the least loaded first
+	zones := make([][]int, p.zones) // usable nodes that are not new, least loaded first
 	for i, n := range p.nodes {
 		if n.State == Usable && !n.New && !n.NoRoom {
 			zones[n.zone] = append(zones[n.zone], i)
@@ -87,7 +91,7 @@ func (p *plan) spreadLoad() {
 	for _, z := range zones {
 		slices.SortFunc(z, p.byLoad)
 	}
-	stuck := make([]bool, len(p.nodes)) // nothing of theirs can move
+	stuck := make([]bool, len(p.nodes)) // none of the node's replicas can move
 	for p.left > 0 {
 		from := -1
 		for i, n := range p.nodes {
@@ -110,28 +114,33 @@ func (p *plan) spreadLoad() {
 	}
 }
 
-// relieves tells whether a replica fewer on a and one more on b is a real gain: a has over a quarter more, and the sum of
-// load²/weight becomes smaller. The first leaves alone what is good enough, the second forbids any way back.
+// relieves reports whether moving a replica from a to b is worthwhile: a has over a quarter more
+// load, and the sum of load²/weight decreases. The first condition leaves a good enough layout
+// alone, and the second rules out moving back.
 func (p *plan) relieves(a, b int) bool {
 	x, y := &p.nodes[a], &p.nodes[b]
 	return 4*x.load*y.Weight > 5*y.load*x.Weight && (2*x.load-1)*y.Weight > (2*y.load+1)*x.Weight
 }
 
-// suits tells whether node a should rather get shard s from a full node than b get t. Where the full node is first for more than
-// the other, that is a shard that it is first for, else one that it is not: so one interruption does what would take two.
+// suits reports whether moving shard s from a full node to a is better than moving t to b. If the
+// full node has a greater excess of preferred ownerships than the receiver, the better shard is one
+// whose preferred owner it is, and otherwise one whose preferred owner it is not. One interruption
+// then does the work of two.
 func (p *plan) suits(from, s, a, t, b int) bool {
 	x := (p.shards[s].nodes[0] == from) == (p.excess(from)-p.excess(a) > p.weight)
 	y := (p.shards[t].nodes[0] == from) == (p.excess(from)-p.excess(b) > p.weight)
 	return x && !y || x == y && p.cost(s, a) < p.cost(t, b)
 }
 
-// relief returns which shard should move from a full node, and to which: the least loaded, and of that one's shards the one that
-// rendezvous hashing gives it first. Without any, to is -1.
+// relief returns the shard to move from a full node, and its destination. The destination is the
+// least loaded node, and rendezvous hashing chooses among the shards that it could take. to is -1
+// if there is no move.
 func (p *plan) relief(from int, zones [][]int) (shard, to int) {
 	shard, to = -1, -1
 	for _, s := range p.on[from] {
 		nodes := p.shards[s].nodes
-		// A single replica whose shard only waits for more nodes stays: it will have others beside it soon enough.
+		// A single replica stays if its shard is only waiting for more nodes, because others will
+		// soon join it.
 		if p.shards[s].locked || len(nodes) == 1 && p.wanted(s) > 1 {
 			continue
 		}

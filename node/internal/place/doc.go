@@ -1,20 +1,31 @@
-// Package place decides on which nodes the replicas of all shards should be.
+// Package place decides which nodes should hold the replicas of each shard.
 //
-// It is a pure function of what its caller knows: no clock, no network, no goroutine, and no memory between two calls. The same
-// input gives the same answer on every node and every machine, so all arithmetic that decides is on integers.
+// The decision is a pure function of its input. It uses no clock, network or goroutine, and keeps
+// no state between calls. The same input must give the same answer on every machine, so all
+// arithmetic that affects a decision uses integers.
 //
-// There is no ideal layout that shards are moved towards: a shard stays as it is unless something is wrong with it. What is
-// wrong, in the order in which it is mended: replicas on nodes that are gone or leave, too few replicas, too many, two in one
-// zone, a node with clearly more than another, a node that is first for too many shards. Each balance move makes one sum over
-// the whole cluster smaller, whichever nodes are away at that moment, so that no shard is ever moved to and fro.
+// There is no ideal layout that shards move towards. A shard stays as it is unless it has one of
+// these problems, which are fixed in this order:
 //
-// New replicas go to the node that rendezvous hashing names among those with the least load, in a zone that the shard has not.
-// Zones come before load: with three zones and three replicas, the only node of a zone has a replica of every shard, up to four
-// times what its weight alone would give it.
+//  1. A replica is on a node that is gone or leaving.
+//  2. The shard has too few replicas.
+//  3. The shard has too many replicas.
+//  4. Two replicas share a zone.
+//  5. A node has clearly more replicas than another.
+//  6. A node is the preferred owner of too many shards.
 //
-// Layouts are odd, and a change keeps more than half of the live replicas it finds. A layout of one is the exception: it is
-// replaced by another one, and it is what remains when all nodes but one leave. A node that died is no
-// reason for that, nor is one that leaves while two others stay: three replicas remain until there is a node to replace it.
+// Each rebalancing move decreases a cluster-wide sum, whichever nodes are away at the time, so no
+// shard is ever moved back and forth.
 //
-// It does not change any membership. The owner of each shard does, one replica at a time, new before old.
+// A new replica goes to a zone that the shard does not have yet. Rendezvous hashing chooses among
+// the least loaded nodes there. Zones take precedence over load: with three zones and three
+// replicas, a zone's only node gets a replica of every shard, up to four times its share by weight.
+//
+// A layout has an odd number of replicas, and a change keeps more than half of the live ones.
+// Single-replica layouts are the exception: one is replaced by another, and one remains when all
+// nodes but one leave. A shard does not shrink to one replica because a node died, or because a
+// node leaves while two others stay. It keeps three replicas until there is a replacement node.
+//
+// The package changes no membership. Each shard's owner does that, one replica at a time, adding
+// before it removes.
 package place

@@ -2,7 +2,8 @@ package place
 
 import "slices"
 
-// excess is by how much node n is first for more shards than its share, in parts of which p.weight make one shard.
+// excess returns how far node n is above its share of preferred ownerships, in units of which
+// p.weight make one shard.
 func (p *plan) excess(n int) int {
 	if p.nodes[n].lost() {
 		return p.nodes[n].first * p.weight
@@ -10,12 +11,13 @@ func (p *plan) excess(n int) int {
 	return p.nodes[n].first*p.weight - len(p.shards)*p.nodes[n].Weight
 }
 
-// over tells whether node n is first for more than one shard too many, under for more than one too few.
+// over reports whether node n is the preferred owner of more than one shard too many, and under
+// whether of more than one too few.
 func (p *plan) over(n int) bool  { return p.excess(n) > p.weight }
 func (p *plan) under(n int) bool { return p.excess(n) < -p.weight }
 
-// lead puts the preferred owner of shard s in front of its new nodes: the present one, unless it is lost or has too many and
-// another has not.
+// lead puts the preferred owner of shard s at the front of its new nodes. The current one stays,
+// unless it is lost or another node would even out the preferred ownerships.
 func (p *plan) lead(s int, nodes []int) []int {
 	now, best := p.shards[s].nodes[0], -1
 	for _, n := range nodes {
@@ -30,7 +32,7 @@ func (p *plan) lead(s int, nodes []int) []int {
 	return inFront(nodes, best)
 }
 
-// inFront returns a copy of nodes with n first, or as it is without n.
+// inFront returns a copy of nodes with n first, or nodes itself if it lacks n.
 func inFront(nodes []int, n int) []int {
 	i := slices.Index(nodes, n)
 	if i < 0 {
@@ -39,7 +41,8 @@ func inFront(nodes []int, n int) []int {
 	return slices.Insert(slices.Delete(slices.Clone(nodes), i, i+1), 0, n)
 }
 
-// replaceFirst gives shards whose preferred owner is lost, but cannot be replaced now, another one.
+// replaceFirst picks a new preferred owner for shards whose preferred owner is lost but whose
+// replica cannot be replaced now.
 func (p *plan) replaceFirst() {
 	for s := range p.shards {
 		if p.left <= 0 {
@@ -55,7 +58,8 @@ func (p *plan) replaceFirst() {
 	}
 }
 
-// spreadFirst reorders nodes of shards until each node is first for its share, one more or one less.
+// spreadFirst reorders the nodes of shards until each node is within one shard of its share of
+// preferred ownerships.
 func (p *plan) spreadFirst() {
 	for p.left > 0 {
 		hops := p.chain(true)
@@ -71,12 +75,13 @@ func (p *plan) spreadFirst() {
 	}
 }
 
-// hop makes node to the first of a shard.
+// A hop makes node to the preferred owner of a shard.
 type hop struct{ shard, to int }
 
-// chain returns the shortest way to relieve any node that is first for too many shards (push), or to give one that has too few
-// another: whole shards that each pass from one node to the next. The hop that is farthest from the node in trouble comes first, so that a
-// chain that is cut short leaves nobody in more trouble, and a shorter chain for the next time.
+// chain returns the shortest sequence of hops that relieves a node with too many preferred
+// ownerships (push), or that gives one to a node with too few. Each hop passes a shard from one
+// node to the next. The hop farthest from the unbalanced node comes first, so that a truncated
+// chain makes no node worse off and leaves a shorter chain for next time.
 func (p *plan) chain(push bool) []hop {
 	var queue []int
 	seen := make([]bool, len(p.nodes))

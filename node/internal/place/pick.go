@@ -5,9 +5,13 @@ import (
 	"slices"
 )
 
-// pick returns the node that should get a replica of shard s beside nodes, or -1: in the zone that has the fewest of them, and
-// there, among those that have within a tenth of the least load, the one that rendezvous hashing names. Nodes that are full come after the others, and then new
-// ones: many a node that came a moment ago, such as one of a rollout that fails, is gone in a moment, with its disk. Those that it was tried with in vain are last.
+// pick returns the node that should get a replica of shard s in addition to nodes, or -1. It
+// prefers the zone with the fewest of nodes. In that zone, rendezvous hashing chooses among the
+// nodes within a tenth of the least load.
+//
+// Full nodes rank after the others. New nodes come next, because a node that has just joined, as in
+// a failing rollout, often disappears with its disk. Nodes on which a replica of the shard failed
+// to catch up come last.
 func (p *plan) pick(s int, nodes []int) int {
 	rank := func(n int) int {
 		r := p.inZone(nodes, p.nodes[n].zone)
@@ -47,13 +51,14 @@ func (p *plan) pick(s int, nodes []int) int {
 	return best
 }
 
-// full tells whether node n has four times its share of all replicas. That happens where a zone has few nodes: it then counts as one
-// that is not enough for all shards, lest the first node of a new zone is given a replica of each.
+// full reports whether node n has four times its share of all replicas. That happens in a zone with
+// few nodes. The zone is then treated as too small for all shards, so that the first node of a new
+// zone does not get a replica of each.
 func (p *plan) full(n int) bool {
 	return (p.nodes[n].load+1)*p.weight > 4*p.total*p.nodes[n].Weight+p.weight
 }
 
-// free tells whether node n may get a replica of a shard that has nodes.
+// free reports whether node n may get a replica of a shard that is on nodes.
 func (p *plan) free(nodes []int, n int) bool {
 	if p.nodes[n].State != Usable || p.nodes[n].NoRoom {
 		return false
@@ -66,11 +71,13 @@ func (p *plan) free(nodes []int, n int) bool {
 	return true
 }
 
-// isSlow tells whether node n got no replica of shard s in time.
+// isSlow reports whether a replica of shard s on node n failed to catch up in time.
 func (p *plan) isSlow(s, n int) bool { return slices.Contains(p.shards[s].slow, n) }
 
-// barred tells whether shard s is to get no replica on node n now: it waits for one there in vain, or n is the last that votes and is not laid out any more, so that
-// its replica would have to go before n can get another, and has all there is.
+// barred reports whether node n must not get a replica of shard s now. Either the shard is already
+// waiting in vain for a replica on n, or n is the last live voter and is no longer in the layout.
+// In the second case, n's replica would have to be removed before n could get another, and it holds
+// the only copy.
 func (p *plan) barred(s, n int) bool {
 	voters := p.shards[s].voters
 	return slices.Contains(p.shards[s].lost, n) || slices.Contains(voters, n) && !slices.Contains(p.shards[s].nodes, n) && p.alive(voters) == 1
@@ -90,13 +97,14 @@ func (p *plan) inZone(nodes []int, zone int) int {
 // crowded counts the nodes of a shard in n's zone.
 func (p *plan) crowded(nodes []int, n int) int { return p.inZone(nodes, p.nodes[n].zone) }
 
-// byLoad orders two nodes by what one more replica would make of their load, in relation to their weights.
+// byLoad compares two nodes by their load per weight after adding one replica.
 func (p *plan) byLoad(a, b int) int {
 	return cmp.Compare((p.nodes[a].load+1)*p.nodes[b].Weight, (p.nodes[b].load+1)*p.nodes[a].Weight)
 }
 
-// cost orders nodes for a shard by rendezvous hashing: the lowest wins, and one node's cost does not depend on the others. For the
-// low values that win, dividing by the weight is as good as the usual logarithm, and the same on every machine.
+// cost orders nodes for a shard by rendezvous hashing: the lowest wins, and one node's cost does
+// not depend on the others. For the low values that win, dividing by the weight is as good as the
+// usual logarithm, and the same on every machine.
 func (p *plan) cost(s, n int) uint64 {
 	x := p.nodes[n].hash + uint64(s)*0x9e3779b97f4a7c15
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9

@@ -1,13 +1,16 @@
 package place
 
-// A Node is one that has replicas or may have some.
+// A Node is a node that has replicas or may get some.
 type Node struct {
 	ID, Zone string
 	Weight   int // relative capacity, at least 1
 	State    State
-	New      bool // Usable for a short time only, or likely to go soon: gets a replica where one is lost, and none that another could keep, or beside a single sound one
-	Brief    bool // Away for a short time only: its replicas stay, whoever else leaves
-	NoRoom   bool // its disk is nearly full: keeps its replicas and gets none
+	// New marks a node that has been Usable only briefly or is likely to go soon. It can replace a
+	// lost replica, but gets no replica that another node could keep, and none beside a single
+	// healthy replica.
+	New    bool
+	Brief  bool // Away only briefly: keeps its replicas, whichever other node leaves
+	NoRoom bool // its disk is nearly full: keeps its replicas and gets none
 }
 
 // State is what may be done with a node's replicas.
@@ -16,38 +19,52 @@ type State uint8
 // States of a node.
 const (
 	Usable  State = iota // alive for a while: may get replicas
-	Away                 // not seen for a moment, or here only for a moment: keeps its replicas, gets none
-	Gone                 // for longer than it is waited for, or it said that it leaves for good: its replicas are to be replaced
-	Leaving              // drains: alive, and its replicas are to move elsewhere
+	Away                 // briefly unseen, or only just seen: keeps its replicas, gets none
+	Gone                 // away for too long, or left permanently: its replicas are to be replaced
+	Leaving              // draining: alive, and its replicas are to move elsewhere
 )
 
 // A Shard is one Raft group as it is laid out now.
 type Shard struct {
-	Nodes  []string // that have, or are getting, a replica; the preferred owner first. One that is not in Input.Nodes counts as gone
-	Busy   bool     // its members are still being changed to that: it is left alone, unless one of them is in Slow
-	Voters []string // who votes now, if the members are still being changed and that is known; else those are Nodes
-	Stuck  bool     // Busy for long: it does not count for Input.Moves, or a few such would hold up all others
-	Slow   []string // alive, but a new replica there did not catch up in time: the last choice; one that is among Nodes counts as gone for this shard
+	// Nodes have or are getting a replica, with the preferred owner first. A node that is not in
+	// Input.Nodes counts as gone.
+	Nodes []string
+	// Busy means that the membership is still being changed to Nodes. The shard is left alone,
+	// unless one of Nodes is in Slow.
+	Busy bool
+	// Voters are the current voters, if the membership is being changed and they are known.
+	// Otherwise the voters are Nodes.
+	Voters []string
+	// Stuck means Busy for a long time. The shard does not count towards Input.Moves, because a few
+	// stuck shards would block all others.
+	Stuck bool
+	// Slow lists live nodes on which a new replica did not catch up in time. They are the last
+	// choice, and one that is in Nodes counts as gone for this shard.
+	Slow []string
 }
 
 // Input is all that a decision depends on.
 type Input struct {
-	Replicas int     // the goal for each shard, odd. Shard 0, the system shard, gets up to 5 where there are nodes enough
+	// Replicas is the odd target number for each shard. Shard 0, the system shard, gets up to 5 if
+	// there are enough nodes.
+	Replicas int
 	Nodes    []Node  // in any order
 	Shards   []Shard // by number, from 0 on
-	Moves    int     // how many shards may be under change at once, those that are Busy and not Stuck included
+	Moves    int     // limit on concurrent changes, counting Busy shards that are not Stuck
 }
 
 // A Move is a new layout for one shard.
 type Move struct {
 	Shard int
-	Nodes []string // the preferred owner first, which may be a new one that has yet to catch up
-	Why   string   // for people
+	Nodes []string // the preferred owner first, even if it has yet to catch up
+	Why   string   // human-readable reason
 }
 
-// Next returns the moves to make now, most urgent first, at most Input.Moves less the busy shards, and none twice for one shard.
-// It is deterministic: the same input gives the same answer on every node. Nothing to do is an empty answer, and carrying out
-// the answers leads there. A shard without a majority of its voters on live nodes gets no move, since it could not make it.
+// Next returns the moves to make now, most urgent first. It returns at most Input.Moves minus the
+// number of busy shards, and at most one move per shard. The same input gives the same answer on
+// every node. An empty answer means that there is nothing to do, and carrying out the answers
+// eventually leads to one. A shard without a quorum on live nodes gets no move, because it could
+// not carry one out.
 func Next(in Input) []Move {
 	p := newPlan(in)
 	if p.left <= 0 || p.weight == 0 {
@@ -62,17 +79,17 @@ func Next(in Input) []Move {
 	return p.moves
 }
 
-// goal is how many replicas shard s should have on the nodes there are. Nodes that are away count: their coming and going changes
-// no layout.
+// goal returns how many replicas shard s should have on the available nodes. Nodes that are away
+// count, so that their coming and going changes no layout.
 func (p *plan) goal(s int) int {
 	n := p.wanted(s)
 	if n > p.settled {
 		n = p.settled
 	}
-	return n - 1 + n%2 // even numbers survive no more than the odd one below
+	return n - 1 + n%2 // an even number tolerates no more failures than one fewer
 }
 
-// wanted is how many replicas shard s should have with nodes enough.
+// wanted returns how many replicas shard s should have if there are enough nodes.
 func (p *plan) wanted(s int) int {
 	n := max(p.replicas, 1)
 	if s == 0 && n >= 3 {

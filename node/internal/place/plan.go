@@ -13,12 +13,12 @@ const maxWeight = 1 << 20
 // plan is the cluster as it will be when the moves decided so far are made.
 type plan struct {
 	replicas int
-	nodes    []node  // by id, so that their order in the input does not matter; then those that only shards name
+	nodes    []node  // sorted by ID to ignore input order; then nodes that only shards name
 	shards   []shard // by number
 	on       [][]int // the shards that each node had before the first move
-	zones    int     // their number; the first is that of nodes without one
+	zones    int     // number of zones; zone 0 holds the nodes without a zone
 	settled  int     // nodes that are usable or away
-	weight   int     // theirs together
+	weight   int     // total weight of those nodes
 	total    int     // replicas that all shards should have
 	left     int     // moves that may still be made
 	moves    []Move
@@ -30,18 +30,18 @@ type node struct {
 	hash  uint64
 	load  int  // replicas
 	first int  // shards of which it is the preferred owner
-	late  bool // it stands for a node that got no replica of a shard in time, and is gone for that one
+	late  bool // a stand-in for a slow node, which counts as gone for one shard
 }
 
 type shard struct {
 	nodes  []int // indices of plan.nodes
 	voters []int // the same; nil: nodes
-	slow   []int // who got no replica in time
-	lost   []int // those of them that are laid out: nodes has others in their place, which are gone
+	slow   []int // nodes whose replica did not catch up in time
+	lost   []int // slow nodes in the layout; nodes has gone stand-ins for them
 	locked bool  // busy, or moved already, or not able to move
 }
 
-// voting are the nodes that vote now.
+// voting returns the nodes that vote now.
 func (s *shard) voting() []int {
 	if len(s.voters) > 0 {
 		return s.voters
@@ -101,7 +101,7 @@ func newPlan(in Input) *plan {
 	return p
 }
 
-// indexOf is a node's index. One that only a shard names is gone.
+// indexOf returns a node's index. A node that only a shard names is added as gone.
 func (p *plan) indexOf(index map[string]int, id string) int {
 	n, ok := index[id]
 	if !ok {
@@ -111,7 +111,8 @@ func (p *plan) indexOf(index map[string]int, id string) int {
 	return n
 }
 
-// addNodes takes the nodes of the input and returns their indices by id. The first of two with one id counts.
+// addNodes adds the nodes of the input and returns their indices by ID. Of two nodes with the same
+// ID, the first counts.
 func (p *plan) addNodes(nodes []Node) map[string]int {
 	sorted := slices.Clone(nodes)
 	slices.SortStableFunc(sorted, func(a, b Node) int { return cmp.Compare(a.ID, b.ID) })
@@ -144,10 +145,10 @@ func (p *plan) addNode(n Node, zone int) int {
 	return len(p.nodes) - 1
 }
 
-// lost tells whether n's replicas are to go elsewhere.
+// lost reports whether n's replicas must move elsewhere.
 func (n *node) lost() bool { return n.State != Usable && n.State != Away }
 
-// majority tells whether more than half of nodes are alive: only then can a layout be changed.
+// majority reports whether more than half of nodes are alive, which a layout change requires.
 func (p *plan) majority(nodes []int) bool { return 2*p.alive(nodes) > len(nodes) }
 
 // alive counts those of nodes that vote now.
@@ -161,7 +162,8 @@ func (p *plan) alive(nodes []int) int {
 	return sum
 }
 
-// count adds by to the load of each of a shard's nodes, and to what the first is first for.
+// count adds by to the load of each of a shard's nodes, and to the first node's number of preferred
+// ownerships.
 func (p *plan) count(nodes []int, by int) {
 	for i, n := range nodes {
 		p.nodes[n].load += by

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// need is a shard that has not the replicas it should have.
+// A need is a shard that does not have the replicas it should have.
 type need struct {
 	shard   int
 	class   int // 0: has replicas to replace, 1: too few, 2: too many
@@ -51,14 +51,17 @@ func (p *plan) repair() {
 			p.shrink(n.shard)
 		case n.class == 0 && have%2 == 1 && (have > 1 || goal == 1 || p.nodes[nodes[0]].late):
 			p.replace(n.shard)
-		default: // also where the only one of a shard, or one of two, is lost: with others beside them it is replaced at less risk, unless it never had anything
+		default:
+			// A shard that has lost its only replica, or one of two, also grows. Replacement is
+			// less risky once there are more replicas, unless the lost one never had any data.
 			p.grow(n.shard)
 		}
 	}
 }
 
-// worst returns which of a shard's replicas is missed least: one that is gone, then one that leaves, then one that is away. Among equals
-// it is one that shares its zone, then not the preferred owner, then one on a fuller node.
+// worst returns the shard's most expendable replica: one that is gone, then one that is leaving,
+// then one that is away. Ties go to a replica that shares its zone, then to one that is not the
+// preferred owner, then to one on a fuller node.
 func (p *plan) worst(nodes []int) int {
 	rank := [...]int{Usable: 0, Away: 1, Leaving: 2, Gone: 3}
 	worst := nodes[0]
@@ -71,11 +74,12 @@ func (p *plan) worst(nodes []int) int {
 	return worst
 }
 
-// replace puts another node in the place of one that is gone or leaves.
+// replace replaces a node that is gone or leaving.
 func (p *plan) replace(s int) {
 	all := p.shards[s].nodes
 	old := p.worst(all)
-	if !p.keeps(s, without(all, old)) { // one that leaves is needed while another is away: the place of that one is given away first
+	if !p.keeps(s, without(all, old)) {
+		// The leaving node is needed while another is away, so the away node is replaced first.
 		if i := slices.IndexFunc(all, func(n int) bool { return p.nodes[n].State == Away && !p.nodes[n].Brief }); i >= 0 {
 			old = all[i]
 		}
@@ -99,14 +103,16 @@ func (p *plan) why(lost int) string {
 	}
 }
 
-// lone says whether of the nodes that vote in shard s only one lives, and stays. It waits until others are no longer new: two of those would be a majority beside it, and may be gone
-// in a moment.
+// lone reports whether shard s has exactly one live voter, and that voter is staying. Such a shard
+// waits until other nodes are no longer new, because two new nodes would form a majority and may
+// disappear at any moment.
 func (p *plan) lone(s int) bool {
 	voting := p.shards[s].voting()
 	return p.alive(voting) == 1 && slices.ContainsFunc(voting, func(n int) bool { return p.nodes[n].State == Usable })
 }
 
-// grow adds two replicas, or the one that makes them odd. Three are enough until there are others than new nodes, and so is a lone one.
+// grow adds two replicas, or one if that makes the number odd. It adds no new nodes to a shard that
+// has three replicas or a lone one.
 func (p *plan) grow(s int) {
 	nodes := slices.Clone(p.shards[s].nodes)
 	have := len(nodes)
@@ -120,7 +126,8 @@ func (p *plan) grow(s int) {
 	p.move(s, p.lead(s, nodes), fmt.Sprintf("grows from %d to %d replicas", have, len(nodes)))
 }
 
-// shrink removes two replicas, or the one that makes them odd. Where that would leave one copy for no good reason, it replaces one that is lost.
+// shrink removes two replicas, or one if that makes the number odd. If that would leave a single
+// copy without good reason, it replaces a lost replica instead.
 func (p *plan) shrink(s int) {
 	nodes := p.shards[s].nodes
 	have, leaves, lost := len(nodes), false, false
@@ -128,8 +135,9 @@ func (p *plan) shrink(s int) {
 		leaves = leaves || p.nodes[n].State == Leaving
 		lost = lost || p.nodes[n].lost()
 	}
-	// A node that died, or is about to leave for another to come, is no reason to be left with one copy: that may die too. An operator who drains all
-	// nodes but one is, or who asks for one copy.
+	// A node that died, or that is leaving to be replaced, is no reason to shrink to one copy,
+	// which could die too. The only reasons are that an operator drains all nodes but one, or asks
+	// for one copy.
 	if have == 3 && !(leaves && p.settled == 1) && p.wanted(s) > 1 {
 		if lost {
 			p.replace(s)
@@ -144,7 +152,8 @@ func (p *plan) shrink(s int) {
 	}
 }
 
-// keeps tells whether more than half of shard s's live replicas are among nodes. One alone, or what one remains of, cannot keep that.
+// keeps reports whether nodes includes more than half of shard s's live replicas. Fewer than two
+// nodes cannot meet that rule and are exempt.
 func (p *plan) keeps(s int, nodes []int) bool {
 	return len(nodes) < 2 || 2*p.alive(nodes) > p.alive(p.shards[s].nodes)
 }
