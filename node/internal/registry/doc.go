@@ -1,13 +1,14 @@
 // Package registry tells dragonboat which node runs a replica.
 //
-// Raft membership holds node UUIDs, not addresses. So what Resolve gives dragonboat as the target of a replica names
-// its node, by UUID, and which connection to use, and the Raft transport turns that into an address each time it dials. A node may come back anywhere without any
-// change of membership.
+// Raft membership holds node UUIDs, not addresses. Resolve gives dragonboat a target that names the
+// replica's node by UUID, and the connection to use. The Raft transport looks up the address each
+// time it dials, so a node can return at any address without a membership change.
 //
-// There are two sources with different weight. Add is called by dragonboat with what a replica's log says, and is believed;
-// replica ids are never reused, so the first answer is also the last. Learn is called for messages that arrive: a replica
-// that has just joined has no log yet and must know where to send its answers. What was only learned is replaced by what a
-// log says, and never replaces anything.
+// The registry has two sources. Dragonboat calls Add with what a replica's log says, which is
+// authoritative. Replica IDs are never reused, so the first answer is final. Learn is called for
+// incoming messages, because a replica that has just joined has no log yet and must know where to
+// send its replies. A log's answer replaces a learned entry, and a learned entry never replaces
+// anything.
 //
-// It knows nothing of addresses and gossip.
+// The package knows nothing of addresses or gossip.
 package registry

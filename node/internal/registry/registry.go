@@ -12,15 +12,15 @@ import (
 	"github.com/lni/dragonboat/v4/raftio"
 )
 
-// ErrUnknownReplica says that nothing has told yet which node runs the replica.
+// ErrUnknownReplica reports that the node of a replica is not known yet.
 var ErrUnknownReplica = errors.New("registry: node of replica unknown")
 
-// maxLearned bounds what peers can make us remember. It is far above what a cluster needs: an entry is only learned for a
-// replica whose log has not said anything about its peers yet.
+// maxLearned bounds how many entries peers can make the registry store. It is far above what a
+// cluster needs, because an entry is learned only while a replica's log has not named its peers.
 const maxLearned = 1 << 16
 
-// A Factory makes the registry of one NodeHost and feeds it what is learned from messages. The zero value works. It is safe
-// for concurrent use once Logger and Wall are set.
+// A Factory makes the registry of one NodeHost and feeds it what is learned from messages. The zero
+// value works. It is safe for concurrent use once Logger and Wall are set.
 type Factory struct {
 	Logger hclog.Logger     // nil: silent
 	Wall   func() time.Time // the date as dragonboat reads it; nil: time.Now
@@ -34,8 +34,10 @@ var _ config.NodeRegistryFactory = (*Factory)(nil)
 // NewFactory returns a factory without a logger.
 func NewFactory() *Factory { return &Factory{} }
 
-// Create is called by dragonboat when its NodeHost starts. It would spread the shards over several connections to each node; there is one, see
-// Resolve. valid tells node UUIDs from other strings; nil accepts all. A second call replaces the registry that Learn feeds. It never returns an error.
+// Create is called by dragonboat when its NodeHost starts. It ignores the number of connections per
+// node over which dragonboat would spread the shards; see Resolve. valid distinguishes node UUIDs
+// from other strings, and nil accepts all. A second call replaces the registry that Learn feeds.
+// Create never returns an error.
 func (f *Factory) Create(_ string, _ uint64, valid config.TargetValidator) (raftio.INodeRegistry, error) {
 	logger := f.Logger
 	if logger == nil {
@@ -59,18 +61,20 @@ func (f *Factory) made() *Registry {
 	return f.reg
 }
 
-// Learn notes that a message of the replica arrived from node, a UUID that the connection has proved. It changes nothing if
-// the replica's node is known already, and nothing before Create. It does not block.
+// Learn notes that a message of the replica arrived from node, a UUID that the connection has
+// verified. It does nothing before Create or if the replica's node is already known. It does not
+// block.
 func (f *Factory) Learn(shard, replica uint64, node string) {
 	if r := f.made(); r != nil {
 		r.learn(shard, replica, node)
 	}
 }
 
-// bulkTime is for how long the messages of a replica that was sent much keep off the connection of the others.
+// bulkTime is how long a replica's messages stay off the shared connection after a large transfer.
 const bulkTime = time.Minute
 
-// Bulk notes that a replica is being sent much. It changes nothing before Create. It does not block.
+// Bulk notes that a large amount of data is being sent to a replica. It does nothing before Create,
+// and does not block.
 func (f *Factory) Bulk(shard, replica uint64) {
 	r := f.made()
 	if r == nil {
@@ -85,7 +89,8 @@ func (f *Factory) Bulk(shard, replica uint64) {
 	}
 }
 
-// Tried notes that a snapshot to a target has ended, whether it arrived or not. It changes nothing before Create. It does not block.
+// Tried notes that a snapshot to a target has ended, whether it arrived or not. It changes nothing
+// before Create. It does not block.
 func (f *Factory) Tried(target string) {
 	r := f.made()
 	if r == nil {
@@ -96,13 +101,15 @@ func (f *Factory) Tried(target string) {
 	now := r.date()
 	for at, e := range r.nodes {
 		if e.target == target {
-			e.tried = max(e.tried, now) // one that failed, too, before the clock was set back
+			// An earlier one may have failed before the clock was set back.
+			e.tried = max(e.tried, now)
 			r.nodes[at] = e
 		}
 	}
 }
 
-// A Registry maps (shard, replica) to the UUID of a node. It is safe for concurrent use and never blocks.
+// A Registry maps (shard, replica) to the UUID of a node. It is safe for concurrent use and never
+// blocks.
 type Registry struct {
 	valid  config.TargetValidator
 	logger hclog.Logger
@@ -111,7 +118,7 @@ type Registry struct {
 	mu      sync.RWMutex // guards the fields below
 	nodes   map[raftio.NodeInfo]entry
 	learned int
-	renewed int // targets, so that none is used again
+	renewed int // number of renewed targets, so that none is reused
 }
 
 var _ raftio.INodeRegistry = (*Registry)(nil)
@@ -119,16 +126,17 @@ var _ raftio.INodeRegistry = (*Registry)(nil)
 type entry struct {
 	node, target string
 	learned      bool
-	bulk         time.Time // until then its messages go beside those of the others
-	tried        int64     // the latest date at which a snapshot to the target ended, 0: there was none
+	bulk         time.Time // until then its messages use the bulk connection
+	tried        int64     // latest wall time at which a snapshot to the target ended, or 0
 }
 
 // Close does nothing; it is there for dragonboat.
 func (r *Registry) Close() error { return nil }
 
-// Add says with the authority of a log that node runs the replica. It replaces what was only learned. Another node than an
-// earlier Add named is refused and logged: a replica id belongs to one node for ever, so one of the two logs is wrong, and
-// sending a replica's messages elsewhere would be worse than sending them in vain.
+// Add records, with the authority of a log, that node runs the replica. It replaces a learned
+// entry. If an earlier Add named another node, the call is logged and ignored. A replica ID belongs
+// to one node forever, so one of the two logs is wrong, and misdirecting the replica's messages
+// would be worse than losing them.
 func (r *Registry) Add(shard, replica uint64, node string) {
 	if !r.accepts(node) {
 		r.logger.Error("log names a node that is no UUID", "shard", shard, "replica", replica, "node", node)
@@ -172,17 +180,23 @@ func (r *Registry) RemoveShard(shard uint64) {
 	}
 }
 
-// Resolve returns a target, of which Node tells the UUID of the replica's node, and the key of the connection to use: that UUID, so that what all shards
-// send to a node at the same time goes together. Replicas that are being sent much share another one, or the heartbeats of all would wait for that. No shards
-// share a target: dragonboat has a breaker for each, and a snapshot that fails would keep back the messages of all. When the clock was set back a replica has a new target, see renew. It
-// returns ErrUnknownReplica until Add or Learn has named the node.
+// Resolve returns a replica's target, from which Node extracts the node's UUID, and the key of the
+// connection to use. It returns ErrUnknownReplica until Add or Learn has named the node.
+//
+// The key is the UUID, so that the messages of all shards to a node are batched. Replicas that are
+// receiving bulk data share a second connection, so that they do not delay heartbeats.
+//
+// Shards never share a target, because dragonboat has a circuit breaker for each target and one
+// failed snapshot would block the messages of all shards. A replica gets a new target after the
+// clock was set back; see renew.
 func (r *Registry) Resolve(shard, replica uint64) (target, key string, err error) {
 	at := raftio.GetNodeInfo(shard, replica)
 	r.mu.RLock()
 	e, ok := r.nodes[at]
 	r.mu.RUnlock()
 	if !ok {
-		return "", "", ErrUnknownReplica // not wrapped: dragonboat asks for each message, and looks at nil or not
+		// Not wrapped: dragonboat asks per message and checks only for nil.
+		return "", "", ErrUnknownReplica
 	}
 	if e.tried != 0 && r.date() < e.tried {
 		e = r.renew(at, e)
@@ -193,8 +207,10 @@ func (r *Registry) Resolve(shard, replica uint64) (target, key string, err error
 	return e.target, e.node, nil
 }
 
-// renew gives a replica, whose entry was old, a new target, and so a breaker that knows of no failure. After a snapshot that failed dragonboat holds the replica's messages back for a
-// second, but counts that by dates: if the machine's clock is set back by an hour, the replica would hear nothing for an hour.
+// renew gives the replica whose entry was old a new target, and with it a fresh circuit breaker.
+// After a failed snapshot, dragonboat holds back the replica's messages for a second, measured by
+// the wall clock. If the clock were set back by an hour, the replica would hear nothing for an
+// hour.
 func (r *Registry) renew(at raftio.NodeInfo, old entry) entry {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -202,7 +218,7 @@ func (r *Registry) renew(at raftio.NodeInfo, old entry) entry {
 	if !ok {
 		return old // it was removed a moment ago
 	}
-	if e.target == old.target { // else somebody was faster
+	if e.target == old.target { // otherwise another goroutine has renewed it
 		r.renewed++
 		e.target, e.tried = target(e.node, at)+"/"+strconv.Itoa(r.renewed), 0
 		r.nodes[at] = e
@@ -210,7 +226,8 @@ func (r *Registry) renew(at raftio.NodeInfo, old entry) entry {
 	return e
 }
 
-// date is the wall clock's reading, which decides nothing else: it is compared with those that dragonboat's breakers have stored.
+// date reads the wall clock. The value is used only for comparison with the times that dragonboat's
+// circuit breakers have stored.
 func (r *Registry) date() int64 { return r.wall().UnixNano() }
 
 // learn is Add with the authority of a message. The read lock is enough for nearly every call.
@@ -240,7 +257,8 @@ func (r *Registry) removeLocked(at raftio.NodeInfo) {
 
 func (r *Registry) accepts(node string) bool { return r.valid == nil || r.valid(node) }
 
-// target names the replica too: a new one on the same node has nothing to do with snapshots to the former one.
+// target returns a replica's target. It includes the replica ID, so that a new replica on the same
+// node is unaffected by snapshots sent to the former one.
 func target(node string, at raftio.NodeInfo) string {
 	return node + "/" + strconv.FormatUint(at.ShardID, 10) + "/" + strconv.FormatUint(at.ReplicaID, 10)
 }
