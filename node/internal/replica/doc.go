@@ -1,3 +1,4 @@
-// Package replica adapts the replicated state machine of package fsm to dragonboat: one Replica is one shard's state on
-// this node. Dragonboat calls it from its apply workers; what happens there is handed to an Observer at once.
+// Package replica adapts the state machine of package fsm to dragonboat. A Replica is one shard's
+// state on this node. Dragonboat calls it from its apply workers, and it reports the outcome to an
+// Observer immediately.
 package replica

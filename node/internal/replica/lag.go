@@ -5,17 +5,19 @@ import (
 	"time"
 )
 
-// lagTime is for how long the database may lack what the machine has put off (fsm.Options.Lag). After a crash a node shows what that has until it has applied its log again, and
-// listings are a little slower meanwhile.
+// lagTime is how long the machine may defer a write; see fsm.Options.Lag. While writes are
+// deferred, listings are slightly slower. After a crash, a node shows the older state until it has
+// replayed its log.
 const lagTime = time.Second
 
-// lag sees to it that the machine writes what it has put off.
+// lag makes sure that the machine's deferred writes are flushed.
 type lag struct {
-	// mu guards the fields below. It is held over each Update and each flush: one that is left behind in a failed database keeps the machine locked, and
-	// dragonboat's worker is to hear of that from the store, not to wait for the machine.
+	// mu guards the fields below. It is held during each Update and each flush. A call that is
+	// abandoned in a failed database keeps the machine locked, and dragonboat's worker must learn
+	// of the failure from the store instead of waiting for the machine.
 	mu    sync.Mutex
-	owed  bool        // something was put off since the last flush
-	timer *time.Timer // of that; nil: there was none yet
+	owed  bool        // a write was deferred since the last flush
+	timer *time.Timer // triggers the flush; nil before the first one
 }
 
 // laggedLocked is called after each Apply.
@@ -24,12 +26,13 @@ func (r *Replica) laggedLocked() {
 		return
 	}
 	r.lag.owed = true
-	r.lag.timer = time.AfterFunc(lagTime, func() { // stops when that is written, which Close waits for
+	r.lag.timer = time.AfterFunc(lagTime, func() { // stops after the flush, which Close waits for
 		_ = r.flush() // it stays owed: the next Update or Sync fails, too
 	})
 }
 
-// flush has the machine write what it has put off. dragonboat cuts the log only behind a Sync, so the log has those entries until then.
+// flush writes the machine's deferred changes. Dragonboat compacts the log only after a Sync, so
+// the log has those entries until then.
 func (r *Replica) flush() error {
 	r.lag.mu.Lock()
 	defer r.lag.mu.Unlock()
@@ -42,7 +45,7 @@ func (r *Replica) flush() error {
 	return err
 }
 
-// lastFlush is flush, after which no timer does anything.
+// lastFlush flushes and disables the timer.
 func (r *Replica) lastFlush() {
 	_ = r.flush() // else the next start applies those entries again
 	r.lag.mu.Lock()

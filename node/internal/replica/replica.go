@@ -13,36 +13,40 @@ import (
 	"github.com/oarlock/oarlock/fsm"
 )
 
-// An Observer hears what happens to a shard's state, from dragonboat's apply workers: its methods must not block and must
-// not call the Raft host.
+// An Observer is notified of changes to a shard's state. Dragonboat's apply workers call its
+// methods, which must not block or call the Raft host.
 type Observer interface {
 	// Opened is called with the state as it was found on disk, before anything is applied to it.
 	Opened(m *fsm.Machine)
-	// Applied is called after the entries were applied, with what came of each.
+	// Applied is called after entries were applied, with the outcome of each.
 	Applied(m *fsm.Machine, as []fsm.Applied)
 	// Restored is called after the state was replaced by a snapshot.
 	Restored(m *fsm.Machine)
-	// LogGrew is called when the Raft log should be cut but for so many of its last entries. If that fails, the next call makes up for it.
+	// LogGrew is called when the Raft log should be compacted to the given number of entries. If
+	// compaction fails, the next call makes up for it.
 	LogGrew(entries uint64)
-	// Halted is called once, when the state machine can apply nothing more, with the reason. The node must then be closed.
+	// Halted is called once, when the state machine can apply nothing more, with the reason. The
+	// node must then be closed.
 	Halted(err error)
 }
 
-// A Store is the database that all state of the node is in, with the Raft log.
+// A Store is the database that holds the node's state and Raft log.
 type Store interface {
-	// Do runs what writes to the database, and returns early with an error if that has failed for good.
+	// Do runs a call that writes to the database. It returns early with an error if the database
+	// has failed permanently.
 	Do(call func() error) error
 	// Mark is an instant in the order of writes.
 	Mark() uint64
 	// SyncAfter makes durable what was written before mark was taken.
 	SyncAfter(mark uint64) error
-	// Fail ends the Raft log, which then records nothing more.
+	// Fail stops the Raft log, which then records nothing more.
 	Fail(err error)
-	// Applied notes up to which entry the replica's state has all.
+	// Applied notes the index up to which the replica has applied all entries.
 	Applied(shard, replica, index uint64)
-	// Length is how much the replica's Raft log has.
+	// Length returns the size of the replica's Raft log.
 	Length(shard, replica uint64) (entries, bytes uint64)
-	// Released is closed when all replicas are stopped, and a worker of dragonboat's that was held may go on.
+	// Released returns a channel that is closed when all replicas are stopped and a blocked
+	// dragonboat worker may continue.
 	Released() <-chan struct{}
 }
 
@@ -61,7 +65,7 @@ type Replica struct {
 	over           atomic.Bool // it has halted
 }
 
-// size is about what the state takes on the disk.
+// size returns the approximate size of the state on disk.
 func (r *Replica) size() uint64 {
 	var size atomic.Uint64 // stays 0 if it is not known
 	_ = r.store.Do(func() error {
@@ -79,15 +83,15 @@ func New(db *pebble.DB, shard, replica uint64, o fsm.Options, store Store, obs O
 	return &Replica{db: db, shard: shard, replica: replica, options: o, store: store, observer: obs}
 }
 
-// write runs what writes to the database, and notes when.
+// write runs a call that writes to the database, and records the store's mark afterwards.
 func (r *Replica) write(call func() error) error {
 	err := r.store.Do(call)
 	r.written.Store(r.store.Mark())
 	return err
 }
 
-// Open loads the state and returns the index of the last entry in it. State that cannot be opened halts the replica: an
-// error returned to dragonboat would end the process.
+// Open loads the state and returns the index of the last entry in it. State that cannot be opened
+// halts the replica: an error returned to dragonboat would end the process.
 func (r *Replica) Open(<-chan struct{}) (uint64, error) {
 	m, err := fsm.Open(r.db, r.shard, r.replica, r.options)
 	if err != nil {
@@ -101,8 +105,8 @@ func (r *Replica) Open(<-chan struct{}) (uint64, error) {
 	return m.Applied(), nil
 }
 
-// Update applies entries. What a command does wrong is its result; an error of the machine (an entry of a version that it does
-// not know, a disk that failed) ends the node, loudly, and leaves the process alive.
+// Update applies entries. A command's failure is reported in its result. An error of the machine,
+// such as an unknown version or a failed disk, is reported and stops the node, but not the process.
 func (r *Replica) Update(entries []sm.Entry) ([]sm.Entry, error) {
 	if r.machine == nil {
 		return entries, nil
@@ -118,7 +122,7 @@ func (r *Replica) Update(entries []sm.Entry) ([]sm.Entry, error) {
 		applied []fsm.Applied
 		err     error
 	}
-	var out atomic.Pointer[outcome] // nil if the call was left behind
+	var out atomic.Pointer[outcome] // nil if the call was abandoned
 	err := r.write(func() error {
 		as, err := r.machine.Apply(in)
 		out.Store(&outcome{as, err})
@@ -141,8 +145,10 @@ func (r *Replica) Update(entries []sm.Entry) ([]sm.Entry, error) {
 	return entries, nil
 }
 
-// halted reports err and holds dragonboat's worker until all replicas have been stopped: were the entry passed over, a
-// snapshot's index could run ahead of the state, and a replica that could not be opened would begin without one. A snapshot may be under way in another worker, which goes on when this one does; so the log is ended first.
+// halted reports err and blocks dragonboat's worker until all replicas have stopped. If the worker
+// skipped the entry, a snapshot's index could run ahead of the state, and a replica that failed to
+// open would start without state. Another worker may be taking a snapshot and would continue when
+// this one does, so the log is stopped first.
 func (r *Replica) halted(err error) {
 	r.halt.Do(func() {
 		r.over.Store(true)
@@ -155,7 +161,8 @@ func (r *Replica) halted(err error) {
 // Lookup is not used: reads go to the machine itself, under the owner's lease.
 func (r *Replica) Lookup(any) (any, error) { return nil, errors.ErrUnsupported }
 
-// Sync makes what was applied durable, with no sync of its own if the node has synced since. A failure is final for the replica.
+// Sync makes what was applied durable, with no sync of its own if the node has synced since. A
+// failure is final for the replica.
 func (r *Replica) Sync() error {
 	if r.machine == nil {
 		return nil
@@ -170,7 +177,8 @@ func (r *Replica) Sync() error {
 	return nil
 }
 
-// PrepareSnapshot pins the state as it is. Dragonboat calls it only to send the state: its other snapshots are a Sync and a record.
+// PrepareSnapshot pins the current state. Dragonboat calls it only to send the state. Its other
+// snapshots consist of a Sync and a record.
 func (r *Replica) PrepareSnapshot() (any, error) {
 	if r.over.Load() {
 		return nil, sm.ErrSnapshotStopped
@@ -197,7 +205,8 @@ func (r *Replica) SaveSnapshot(pinned any, w io.Writer, stop <-chan struct{}) er
 		case <-stop:
 			return sm.ErrSnapshotStopped
 		default:
-			// The receiver broke off, or a read failed: dragonboat gives this stream up and tries again later.
+			// The receiver disconnected or a read failed. Dragonboat abandons this stream and
+			// retries later.
 			return fmt.Errorf("%w: %w", sm.ErrSnapshotStreaming, err)
 		}
 	}

@@ -2,29 +2,34 @@ package replica
 
 import "sync/atomic"
 
-// How long a shard's Raft log is, in bytes: dragonboat counts entries, and one can have megabytes.
+// These constants bound a shard's Raft log in bytes. Dragonboat counts only entries, and one entry
+// can have megabytes.
 //
-// A log that is longer than the state saves nothing, since to send the state is cheaper then (Ongaro, "Consensus: Bridging Theory and Practice", 5.1.2). But a replica that is sent the
-// state needs all that is written until it has restored it and caught up, or it is sent the state again, for ever. So for a while after that, more is kept.
+// A log that is larger than the state saves nothing, because sending the state is then cheaper
+// (Ongaro, "Consensus: Bridging Theory and Practice", 5.1.2). But a replica that is sent the state
+// needs all entries that are written until it has restored the state and caught up. Otherwise it
+// would be sent the state again, endlessly. So more is kept for a while after the state is sent.
 const (
-	keepLeast = 32 << 20 // is kept however small the state is
-	cutStep   = 16 << 20 // the log grows by so much between two cuts
-	sentKeeps = 4        // so many times as much is kept for a replica that was sent the state,
-	sentLasts = 8        // until so many times that was written: enough for one that gains an eighth on the others
+	keepLeast = 32 << 20 // minimum kept, however small the state is
+	cutStep   = 16 << 20 // growth of the log between two compactions
+	sentKeeps = 4        // factor by which more is kept after the state was sent
+	sentLasts = 8        // lasts for this multiple of that size: enough to catch up at 1/8 faster
 )
 
 // A stretch is a part of the log.
 type stretch struct{ entries, bytes uint64 }
 
-// A tail is what the Raft log has of applied entries. The apply worker alone uses it, but for sent.
+// A tail tracks the applied entries in the Raft log. Only the apply worker uses it, except for the
+// field sent.
 type tail struct {
 	older  []stretch // the oldest first
 	newest stretch
 	sent   atomic.Bool // the state was sent to a replica since cut last asked for its size
-	owed   uint64      // for so many more bytes the log is kept longer
+	owed   uint64      // bytes still to be written before the log returns to its usual size
 }
 
-// begin takes what the log has at a start. It counts, or the log of a replica that is restarted often would never be cut.
+// begin counts the entries that the log has at startup. Otherwise the log of a replica that
+// restarts often would never be compacted.
 func (t *tail) begin(entries, bytes uint64) {
 	n := max(1, bytes/cutStep)
 	for range n - 1 {
@@ -39,7 +44,8 @@ func (t *tail) add(bytes int) {
 	t.newest.bytes += uint64(bytes)
 }
 
-// cut says whether the log should be cut now, and how many of its last entries stay. It asks state, what that takes on the disk, only once in cutStep.
+// cut reports whether the log should be compacted now, and how many of its last entries to keep. It
+// calls state, which returns the state's size on disk, only once per cutStep.
 func (t *tail) cut(state func() uint64) (keep uint64, due bool) {
 	if t.newest.bytes < cutStep {
 		return 0, false
