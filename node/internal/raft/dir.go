@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 )
 
-// prepareDir makes the directory of a machine that was renamed fit, and refuses one that was lost: the records of snapshots were in it. It removes what replicas that left
-// have left behind.
+// prepareDir adapts the directory if the machine was renamed, and removes the leftovers of former
+// replicas. It fails if the directory was lost, because the snapshot records were in it.
 func (h *Host) prepareDir() error {
 	c := h.c
 	dir, err := filepath.Abs(c.Dir) // as dragonboat does
@@ -22,7 +22,7 @@ func (h *Host) prepareDir() error {
 	if _, err := c.FS.Stat(filepath.Join(dir, flagFile)); len(replicas) > 0 && errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("%w: the log has %d replicas and %s no %s", ErrDataMissing, len(replicas), dir, flagFile)
 	}
-	if len(replicas) == 0 { // no replica ever ran here: a crash came in the first start
+	if len(replicas) == 0 { // no replica ever ran here, but the first start may have crashed
 		if err := errors.Join(dropDamaged(c.FS, filepath.Join(dir, flagFile)), dropDamaged(c.FS, filepath.Join(dir, idFile))); err != nil {
 			return err
 		}

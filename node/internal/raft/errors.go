@@ -2,29 +2,35 @@ package raft
 
 import "errors"
 
-// What may become of a request.
+// Errors of a Host.
 var (
-	// ErrClosed: the host is closed; nothing was done.
+	// ErrClosed reports that the host is closed. Nothing was done.
 	ErrClosed = errors.New("raft host is closed")
-	// ErrNotAppended: the request was refused or dropped before it reached the log; it was not and will not be done.
+	// ErrNotAppended reports that a request was rejected or dropped before it reached the log. It
+	// was not applied and never will be.
 	ErrNotAppended = errors.New("not appended to the log")
-	// ErrOutcomeUnknown: no answer came in time, or the replica stopped meanwhile; the entry may be applied even later.
+	// ErrOutcomeUnknown reports that a request timed out or the replica stopped. The entry may have
+	// been applied, or may be applied later.
 	ErrOutcomeUnknown = errors.New("outcome unknown")
-	// ErrDataMissing: the replica ran here before and its Raft log, or the directory beside it, is gone. Starting it anew could lose
-	// acknowledged entries, since it would vote again without knowing what it voted for.
+	// ErrDataMissing reports that the replica ran here before but its Raft log, or the directory
+	// beside it, is gone. Starting it afresh could lose acknowledged entries, because it would vote
+	// again without knowing its earlier votes.
 	ErrDataMissing = errors.New("raft log of a known replica is missing")
-	// ErrWentBack: the replica's Raft log lacks entries that it has acknowledged, so it is an older copy, or the disk has lost what was synced.
+	// ErrWentBack reports that the replica's Raft log lacks entries that it has acknowledged. The
+	// log is an older copy, or the disk has lost synced data.
 	ErrWentBack = errors.New("raft log has gone back")
-	// ErrStateBehind: the replica's state lacks entries that its log may have cut off already.
+	// ErrStateBehind reports that the replica's state lacks entries that may already have been
+	// compacted from its log.
 	ErrStateBehind = errors.New("state is older than its snapshot")
-	// ErrForeignLog: the Raft log is another node's or another cluster's.
+	// ErrForeignLog reports that the Raft log belongs to another node or cluster.
 	ErrForeignLog = errors.New("raft log is of another node or cluster")
-	// ErrLogLost: the Raft log could not be read, or a file beside it not used; what the host holds stays until the process ends.
+	// ErrLogLost reports that the Raft log or a file beside it could not be used. The host's
+	// resources stay allocated until the process ends.
 	ErrLogLost = errors.New("raft log cannot be used")
-	// ErrBusy: another replica of the shard is still being stopped here.
+	// ErrBusy reports that another replica of the shard is still being stopped here.
 	ErrBusy = errors.New("the shard's former replica is still being stopped")
-	// ErrErased: the replica was erased here, and never runs again.
+	// ErrErased reports that the replica was erased here and can never run again.
 	ErrErased = errors.New("the replica was deleted here")
-	// ErrOpenFailed: the Raft library gave up without saying why; its log says more.
+	// ErrOpenFailed reports that dragonboat failed without giving a reason. Its log has details.
 	ErrOpenFailed = errors.New("raft host did not start")
 )

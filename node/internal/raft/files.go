@@ -16,19 +16,20 @@ import (
 	"github.com/oarlock/oarlock/node/internal/storage"
 )
 
-// files is the file system for dragonboat's own files. dragonboat ends the process when its workers cannot read or write them, so such an error
-// fails the node instead, and the worker ends. While the host opens, or starts or erases a replica, errors of what it works on are returned: their panics are
-// recovered.
+// files is the file system for dragonboat's own files. Dragonboat ends the process if its workers
+// cannot read or write them, so such an error fails the node and ends the worker instead. While the
+// host opens, or starts or erases a replica, errors on the files involved are returned, because
+// those calls recover from panics.
 type files struct {
 	raftvfs.FS
 	fail func(err error) // ends the goroutine
 	uses *storage.Uses
 
 	mu  sync.Mutex // guards own
-	own []Replica  // that such calls work on, the zero value for all
+	own []Replica  // replicas that such calls work on; the zero value means all
 }
 
-// entered notes until its end a call that works on the files of r.
+// entered notes that a call works on the files of r until left is called.
 func (f *files) entered(r Replica) (left func()) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -41,14 +42,15 @@ func (f *files) entered(r Replica) (left func()) {
 	}
 }
 
-// returned says whether an error of that file is the affair of who called the host: not if it is another replica's.
+// returned reports whether an error on that file should be returned to the host's caller. It should
+// not if the file belongs to another replica.
 func (f *files) returned(name string) bool {
-	var of Replica // zero: the file is not one replica's
+	var of Replica // zero if the file belongs to no single replica
 	for part := range strings.SplitSeq(name, string(filepath.Separator)) {
 		var r Replica
 		if n, _ := fmt.Sscanf(part, "snapshot-%d-%d", &r.Shard, &r.ID); n == 2 {
 			of = r
-			break // what is below it may look the same
+			break // deeper path elements may match too
 		}
 	}
 	f.mu.Lock()
@@ -56,7 +58,7 @@ func (f *files) returned(name string) bool {
 	return slices.ContainsFunc(f.own, func(r Replica) bool { return r == of || r == Replica{} || of == Replica{} })
 }
 
-// check returns err if dragonboat can live with it.
+// check returns err if dragonboat can tolerate it, and otherwise fails the node.
 func (f *files) check(name string, err error) error {
 	if err == nil || f.returned(name) {
 		return err
@@ -70,8 +72,9 @@ func (f *files) check(name string, err error) error {
 	return err
 }
 
-// opened is what open returns. It waits for a file descriptor, as storage.Opened does, but not while a replica is started or erased: dragonboat holds a lock then without which no group
-// here goes on, and who called tries again.
+// opened calls open and waits for a free file descriptor, as storage.Opened does. It does not wait
+// while a replica is started or erased, because dragonboat then holds a lock that every group here
+// needs, and the caller will retry.
 func opened[F any](f *files, name string, open func() (F, error)) (F, error) {
 	if f.returned(name) {
 		return open()
@@ -143,7 +146,7 @@ func (f *files) Stat(name string) (os.FileInfo, error) {
 	return info, f.check(name, err)
 }
 
-// checked is an open one of the files.
+// checked is an open file whose errors go through files.check.
 type checked struct {
 	raftvfs.File
 	name string

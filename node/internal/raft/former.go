@@ -12,12 +12,14 @@ import (
 	raftvfs "github.com/lni/vfs"
 )
 
-// partPrefix begins the names of the directories among which dragonboat divides the replicas' snapshots.
+// partPrefix begins the names of the directories among which dragonboat divides the replicas'
+// snapshots.
 const partPrefix = "snapshot-part-"
 
-// dropFormer removes from dir, dragonboat's for one deployment, the directories with the snapshots of replicas that have no log: they were removed, and their ids never
-// return. dragonboat leaves them for ever, with what was received of a snapshot when the replica was stopped: that may be as large as the state. Call it before any
-// replica runs.
+// dropFormer removes the snapshot directories of replicas that have no log from dir, which is
+// dragonboat's directory for one deployment. Those replicas were removed, and their IDs are never
+// reused. Dragonboat never deletes the directories, and a partly received snapshot in one may be as
+// large as the state. Call dropFormer before any replica runs.
 func dropFormer(fs raftvfs.FS, dir string, replicas []raftio.NodeInfo) error {
 	parts, err := fs.List(dir)
 	if errors.Is(err, os.ErrNotExist) {

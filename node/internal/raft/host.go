@@ -27,9 +27,9 @@ import (
 
 // Config is what a Host needs.
 type Config struct {
-	Dir             string        // of the Raft library's own files: flags and records of snapshots
-	FS              raftvfs.FS    // that they are on; nil: the disk
-	Uses            *storage.Uses // gets the uses of these files, if it is set
+	Dir             string        // for dragonboat's own files: flags and snapshot records
+	FS              raftvfs.FS    // file system of Dir; nil means the disk
+	Uses            *storage.Uses // if set, tracks the use of these files
 	Log             *raftlog.Log
 	Node            string // this node's UUID
 	Cluster         string // the cluster's UUID
@@ -45,13 +45,16 @@ type Config struct {
 	Machine func(shard, replica uint64) sm.IOnDiskStateMachine
 	// Stored is the index of the last entry in a replica's state on the disk.
 	Stored func(shard, replica uint64) (uint64, error)
-	// Leader is called when what is published of a shard's leader changes, and a few times in the 100 ms after, also after Close. It is a hint; it must not block.
+	// Leader is called when a shard's published leader changes, and a few more times in the next
+	// 100 ms, even after Close. It is a hint and must not block.
 	Leader func(shard uint64)
 	Logger hclog.Logger
-	// SnapshotEntries is after how many entries a shard's state is snapshotted, beside Cut; 0: 10,000.
+	// SnapshotEntries is the number of entries between automatic snapshots of a shard, in addition
+	// to those of Cut. Zero means 10,000.
 	SnapshotEntries uint64
-	// KeptEntries is how much of the log is kept then; 0: all of it, so that Cut alone removes entries. However many are kept, in a busy shard they might not last while
-	// another replica is sent the state, and it would have to be sent again and again.
+	// KeptEntries is how many entries an automatic snapshot keeps. Zero keeps all, so that only Cut
+	// removes entries. In a busy shard, any fixed number might run out while the state is sent to
+	// another replica, and the state would have to be sent again and again.
 	KeptEntries uint64
 }
 
@@ -63,11 +66,13 @@ type Host struct {
 	net   *raftnet.Factory
 	files *files
 
-	snapshots string // the directory below which dragonboat has those of all replicas
+	snapshots string // dragonboat's directory for the snapshots of all replicas
 
-	starting sync.Mutex     // held while a replica is started, which writes to the disk, or stopped; taken before mu
-	long     sync.WaitGroup // calls that take their time, and hold mu only to begin
-	mu       sync.RWMutex   // held shared around each other call into dragonboat, exclusively to close; guards the fields below
+	starting sync.Mutex     // held to start (a disk write) or stop a replica; taken before mu
+	long     sync.WaitGroup // slow calls, which hold mu only to begin
+	// mu guards the fields below. It is held for reading around every other call into dragonboat,
+	// and for writing to close.
+	mu       sync.RWMutex
 	closed   bool
 	replicas map[uint64]*started // by shard
 }
@@ -78,14 +83,17 @@ type started struct {
 	size    size
 }
 
-// longestHeartbeat is the longest time between two heartbeats of a leader, whatever its election timeout: replicas with a shorter one must hear it in time.
-// They would campaign again and again, and win as soon as another node, just started, knows no leader yet.
+// longestHeartbeat caps a leader's heartbeat interval, whatever its election timeout, so that
+// replicas with a shorter timeout hear it in time. Otherwise they would campaign repeatedly, and
+// win as soon as a freshly started node knew no leader yet.
 const longestHeartbeat = 200 * time.Millisecond
 
-// snapshotEntries is the default of Config.SnapshotEntries. A start reads each log from its last snapshot on, whatever the state has; a snapshot is a record and some syncs.
+// snapshotEntries is the default of Config.SnapshotEntries. At startup each log is read from its
+// last snapshot, however recent the state is. A snapshot costs a record and a few syncs.
 const snapshotEntries = 10_000
 
-// maxUnapplied is how many bytes of entries a replica has in memory, about, before it gets no more of them. A leader sends one that comes late all that it lacks.
+// maxUnapplied is the approximate size in bytes of the entries that a replica may hold in memory
+// before it gets no more. A leader sends a lagging replica everything that it lacks.
 const maxUnapplied = 128 << 20
 
 // Tick is the Raft clock's tick for an election timeout.
@@ -104,7 +112,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// Open starts the host without replicas. It panics never: what dragonboat panics with becomes the error.
+// Open starts the host without replicas. It never panics: a panic in dragonboat becomes an error.
 func Open(c Config) (h *Host, err error) {
 	c = c.withDefaults()
 	h = &Host{c: c, tick: Tick(c.ElectionTimeout), replicas: map[uint64]*started{}}
@@ -121,7 +129,8 @@ func Open(c Config) (h *Host, err error) {
 	h.files = &files{FS: c.FS, fail: c.Log.Abandon, uses: c.Uses}
 	defer h.files.entered(Replica{})()
 	nc.Expert.FS = h.files
-	// A copy of a replica's state takes one of SnapshotShards for as long as it is sent, and a new node may be slow: some more are left for the others.
+	// Sending a replica's state occupies one of SnapshotShards throughout, and a new node may be
+	// slow. The extra workers keep some free for the other shards.
 	nc.Expert.Engine = config.EngineConfig{CommitShards: 4, ApplyShards: 4, SnapshotShards: 16, CloseShards: 4}
 	nc.Expert.LogDBFactory = c.Log
 	nodes := registry.NewFactory()
@@ -163,13 +172,14 @@ func Open(c Config) (h *Host, err error) {
 		}
 		return nil, fmt.Errorf("open raft log in %s: %w", c.Dir, err)
 	}
-	if h.nh == nil { // it swallows panics of its own that are no errors
+	if h.nh == nil { // dragonboat swallows its own panics that are not errors
 		return nil, fmt.Errorf("open raft log in %s: %w", c.Dir, ErrOpenFailed)
 	}
 	return h, nil
 }
 
-// foreignLog says whether dragonboat refused a directory for whose it is. Its errors for that cannot be named from here.
+// foreignLog reports whether dragonboat rejected a directory that belongs to another node or
+// cluster. It matches text, because those errors cannot be imported.
 func foreignLog(err error) bool {
 	for _, text := range []string{"NodeHostID changed", "deployment ID changed"} {
 		if strings.Contains(err.Error(), text) {
@@ -187,8 +197,8 @@ func deployment(cluster string) uint64 {
 
 type listener struct{ leader func(shard uint64) }
 
-// LeaderUpdated is called by dragonboat from one goroutine, and mostly just before it publishes the change: who looks at once may see the former
-// leader still. So the hint is given again.
+// LeaderUpdated is called by dragonboat from one goroutine, usually just before it publishes the
+// change. An immediate check may still see the former leader, so the hint is repeated.
 func (l listener) LeaderUpdated(i raftio.LeaderInfo) {
 	l.leader(i.ShardID)
 	for _, later := range []time.Duration{time.Millisecond, 10 * time.Millisecond, 100 * time.Millisecond} {
@@ -196,9 +206,12 @@ func (l listener) LeaderUpdated(i raftio.LeaderInfo) {
 	}
 }
 
-// Start starts the replica. members are the group's first members by replica id, as its founding plan has them. known says that
-// this replica ran here before; if so its log must be there. One that joins a group, see FirstJoined, needs no members: it waits until the group
-// has added it. ErrBusy: the shard's former replica here is not unloaded yet. ErrErased: see Erase.
+// Start starts the replica. members are the group's initial members by replica ID, from the
+// bootstrap plan. A replica that joins a group (see FirstJoined) needs no members and waits until
+// the group adds it. known means that the replica ran here before, so its log must exist.
+//
+// Start returns ErrBusy if the shard's former replica here is not unloaded yet, and ErrErased after
+// Erase.
 func (h *Host) Start(shard, replica uint64, members map[uint64]string, known bool) (err error) {
 	h.starting.Lock()
 	defer h.starting.Unlock()
@@ -244,7 +257,7 @@ func (h *Host) Start(shard, replica uint64, members map[uint64]string, known boo
 		SnapshotEntries:     every,
 		CompactionOverhead:  kept,
 		MaxInMemLogSize:     64 << 20,
-		IsNonVoting:         joined, // also after it was promoted, which its log says
+		IsNonVoting:         joined, // even after a promotion, which its log records
 	}
 	defer sizeQueues()()
 	if err := h.nh.StartOnDiskReplica(members, joined, h.c.Machine, rc); err != nil {
@@ -262,7 +275,8 @@ func (h *Host) Start(shard, replica uint64, members map[uint64]string, known boo
 	return nil
 }
 
-// Stop stops the shard's replica here; its data stays. It does not wait until the replica is unloaded.
+// Stop stops the shard's replica here; its data stays. It does not wait until the replica is
+// unloaded.
 func (h *Host) Stop(shard uint64) error {
 	h.starting.Lock()
 	defer h.starting.Unlock()
@@ -274,7 +288,8 @@ func (h *Host) Stop(shard uint64) error {
 	}
 	delete(h.replicas, shard)
 	err := h.nh.StopReplica(shard, s.replica)
-	if errors.Is(err, dragonboat.ErrShardNotFound) { // one that has applied its own removal stops by itself
+	if errors.Is(err, dragonboat.ErrShardNotFound) {
+		// A replica stops by itself once it has applied its own removal.
 		return nil
 	}
 	if err != nil {
@@ -297,10 +312,11 @@ func (h *Host) Leader(shard uint64) (replica, term uint64) {
 	return id, term
 }
 
-// Reaches says whether what replicas here send to those on the node arrives.
+// Reaches reports whether messages from the replicas here arrive at the node.
 func (h *Host) Reaches(node string) bool { return h.net.Reaches(node) }
 
-// View is what Raft publishes of the shard now, for a confirmation: where it has many voters that is costly.
+// View returns what Raft currently publishes about the shard, for a confirmation. It is expensive
+// for a group with many voters.
 func (h *Host) View(shard uint64) owner.View {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
@@ -327,12 +343,18 @@ func (h *Host) leadsLocked(shard uint64) owner.View {
 	return owner.View{Self: err == nil && ok && id == s.replica, Term: term}
 }
 
-// manyVoters is the size from which on dragonboat may count the acknowledgement of a removed voter so that it matters: with one of four removed, the
-// leader and that one are half of the four and yet a majority of the three, while the other two may have elected another leader. A smaller group that a
-// leader has read the members of in its term grows only by its own steps, or by one that a former leader left behind, which is one too few.
+// manyVoters is the group size from which it matters that dragonboat may count the acknowledgement
+// of a removed voter. If one of four voters is removed, the leader and that voter are only half of
+// the four but count as a majority of the three, while the other two may have elected another
+// leader.
+//
+// Once a leader has read the members of a smaller group in its term, the group grows only by that
+// leader's own steps, or by one step that a former leader left behind, which is not enough to
+// matter.
 const manyVoters = 4
 
-// infoLocked is what dragonboat publishes of the shard's replica here. Asking for it looks at all shards, so small groups that do not change go without.
+// infoLocked returns what dragonboat publishes about the shard's replica here. The query scans all
+// shards, so small groups that are not changing avoid it.
 func (h *Host) infoLocked(shard uint64) dragonboat.ShardInfo {
 	for _, i := range h.nh.GetNodeHostInfo(dragonboat.NodeHostInfoOption{SkipLogInfo: true}).ShardInfoList {
 		if i.ShardID == shard {
@@ -345,8 +367,9 @@ func (h *Host) infoLocked(shard uint64) dragonboat.ShardInfo {
 // lostAfter is how long Close waits for dragonboat once one of its workers may have ended.
 const lostAfter = 3 * time.Second
 
-// Close stops all replicas and the host. Requests under way end with ErrOutcomeUnknown. It is idempotent. Where the log, or one of
-// dragonboat's own files, could not be read or written it returns ErrLogLost, with goroutines and files left until the process ends.
+// Close stops all replicas and the host. Requests in progress end with ErrOutcomeUnknown. Close is
+// idempotent. If the log or one of dragonboat's own files could not be read or written, it returns
+// ErrLogLost, and goroutines and files remain until the process ends.
 func (h *Host) Close() error {
 	h.mu.Lock()
 	if h.closed {
@@ -356,7 +379,7 @@ func (h *Host) Close() error {
 	h.closed = true
 	h.mu.Unlock()
 	done := make(chan error, 1)
-	go func() { done <- h.close() }() // stops when dragonboat has; Close waits for it unless the log is stuck
+	go func() { done <- h.close() }() // stops with dragonboat; awaited unless the log is stuck
 	select {
 	case err := <-done:
 		return err
@@ -365,7 +388,9 @@ func (h *Host) Close() error {
 	t := time.NewTimer(lostAfter)
 	defer t.Stop()
 	select {
-	case err := <-done: // what ended was none of its workers, but a goroutine of ours that received a snapshot
+	case err := <-done:
+		// The goroutine that ended was receiving a snapshot, and was not one of dragonboat's
+		// workers.
 		return err
 	case <-t.C:
 		return ErrLogLost
@@ -383,5 +408,6 @@ func (h *Host) close() (err error) {
 	return nil
 }
 
-// Wait returns when the goroutines that accept connections have ended: call it after the host and its transport were closed.
+// Wait returns when the goroutines that accept connections have ended: call it after the host and
+// its transport were closed.
 func (h *Host) Wait() { h.net.Wait() }

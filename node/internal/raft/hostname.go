@@ -14,13 +14,14 @@ import (
 	raftvfs "github.com/lni/vfs"
 )
 
-// flagFile is dragonboat's record of who a directory belongs to: 8 bytes of a hash, then a marshalled RaftDataStatus.
+// flagFile is dragonboat's record of who a directory belongs to: 8 bytes of a hash, then a
+// marshalled RaftDataStatus.
 const flagFile = "dragonboat.ds"
 
 // idFile is dragonboat's record of the node's UUID, of the same form.
 const idFile = "NODEHOST.ID"
 
-// dropDamaged removes such a file if a crash has cut it short. Dragonboat writes it anew.
+// dropDamaged removes a flagFile or idFile that a crash has truncated. Dragonboat recreates it.
 func dropDamaged(fs raftvfs.FS, name string) error {
 	b, err := readFile(fs, name)
 	if errors.Is(err, os.ErrNotExist) {
@@ -35,9 +36,10 @@ func dropDamaged(fs raftvfs.FS, name string) error {
 	return syncDir(fs, filepath.Dir(name))
 }
 
-// adoptHostname makes the log in dir usable after the machine was renamed. Dragonboat keeps the log in a folder of the host's name
-// and refuses another name that is on record; but a node's identity is its UUID. The record's name is removed first, then the
-// folder is renamed, so a crash in between leaves what the next start completes.
+// adoptHostname makes the log in dir usable after the machine was renamed. Dragonboat keeps the log
+// in a folder named after the host, and rejects a host name other than the recorded one, but a
+// node's identity is its UUID. The recorded name is removed before the folder is renamed, so the
+// next start can finish the job after a crash in between.
 func adoptHostname(fs raftvfs.FS, dir, host string) error {
 	names, err := fs.List(dir)
 	if errors.Is(err, os.ErrNotExist) {

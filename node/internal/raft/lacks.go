@@ -8,16 +8,17 @@ import (
 	"strings"
 )
 
-// lacks fails the log if that of a replica which runs lacks an entry that its leader knows it to have.
+// lacks reports whether a replica's log lacks an entry that its leader knows it to have. If so and
+// the replica is running, lacks fails the log.
 func (h *Host) lacks(shard, replica, index uint64) bool {
 	if !h.c.Log.Lacks(shard, replica, index) {
 		return false
 	}
 	if !h.mu.TryRLock() { // Close may hold it, and wait for the caller
-		return true // the next heartbeat tells again
+		return true // the next heartbeat repeats the check
 	}
 	s := h.replicas[shard]
-	runs := !h.closed && s != nil && s.replica == replica // else its log may have been removed since
+	runs := !h.closed && s != nil && s.replica == replica // otherwise its log may be gone
 	h.mu.RUnlock()
 	if runs {
 		h.c.Log.Fail(fmt.Errorf("shard %d replica %d: %w: entry %d is missing", shard, replica, ErrWentBack, index))
@@ -25,11 +26,13 @@ func (h *Host) lacks(shard, replica, index uint64) bool {
 	return true
 }
 
-// shrunkSize is the size of a snapshot's file once dragonboat has taken the state out of it, which it does when the state machine has that.
+// shrunkSize is the size of a snapshot file after dragonboat has removed the state from it, which
+// it does once the state machine has that state.
 const shrunkSize = 1060
 
-// checkState refuses a replica whose state is older than its newest snapshot, unless that one has the state: dragonboat would end the process. It has, if it was
-// received and not restored yet.
+// checkState rejects a replica whose state is older than its newest snapshot, because dragonboat
+// would end the process. The exception is a snapshot that still contains the state, because it was
+// received but not yet restored.
 func (h *Host) checkState(shard, replica uint64) error {
 	s, err := h.c.Log.GetSnapshot(shard, replica)
 	if err != nil || s.OnDiskIndex == 0 {

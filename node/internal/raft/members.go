@@ -14,11 +14,13 @@ import (
 	"github.com/oarlock/oarlock/node/internal/owner"
 )
 
-// FirstJoined is the least id of a replica that joined a group; founding replicas have smaller ones. Raft's library must be told at each start
-// of a replica whether it joined, and so it can be told from the id.
+// FirstJoined is the lowest ID of a replica that joined a group. The replicas that bootstrapped the
+// group have lower IDs. Dragonboat must be told at every start whether a replica joined, and this
+// lets the ID answer that.
 const FirstJoined = 16
 
-// Members are the group's replicas, read from a majority. It returns ErrNotAppended, ErrClosed, or an error of ctx.
+// Members reads the group's replicas from a quorum. It can return ErrNotAppended, ErrClosed or the
+// error of ctx.
 func (h *Host) Members(ctx context.Context, shard uint64, timeout time.Duration) (owner.Members, error) {
 	if !h.enter() {
 		return owner.Members{}, ErrClosed
@@ -36,7 +38,8 @@ func (h *Host) Members(ctx context.Context, shard uint64, timeout time.Duration)
 	h.mu.RLock()
 	s := h.replicas[shard]
 	h.mu.RUnlock()
-	if s == nil || !h.c.Log.Keeps(shard, s.replica, m.ConfigChangeID) { // a crash could undo it here, while who is removed is deleted
+	if s == nil || !h.c.Log.Keeps(shard, s.replica, m.ConfigChangeID) {
+		// A crash could undo the change here while the removed replica is being deleted.
 		return owner.Members{}, fmt.Errorf("read members of shard %d: %w: their last change is not saved yet", shard, ErrNotAppended)
 	}
 	if len(m.Nodes) < manyVoters {
@@ -45,14 +48,17 @@ func (h *Host) Members(ctx context.Context, shard uint64, timeout time.Duration)
 	return owner.Members{Change: m.ConfigChangeID, Voters: m.Nodes, Learners: m.NonVotings}, nil
 }
 
-// membership reads the members. Dragonboat waits for the state machine at the end, whatever ctx says, and that may wait for a disk.
+// membership reads the members until ctx ends. Dragonboat's own call ends by waiting for the state
+// machine regardless of ctx, and the state machine may be waiting for a disk.
 func (h *Host) membership(ctx context.Context, shard uint64) (*dragonboat.Membership, error) {
 	type answer struct {
 		m   *dragonboat.Membership
 		err error
 	}
 	read := make(chan answer, 1)
-	go func() { // stops when the state machine is free: one that a failed store holds is when the log is released
+	go func() {
+		// Stops when the state machine is free. After a store failure, that is when the log is
+		// released.
 		m, err := h.nh.SyncGetShardMembership(ctx, shard)
 		read <- answer{m, err}
 	}()
@@ -64,14 +70,15 @@ func (h *Host) membership(ctx context.Context, shard uint64) (*dragonboat.Member
 	}
 }
 
-// Change changes the members by one step, if their last change is still from. Nil: it was applied here. ErrNotAppended: it was not done, or
-// refused. ErrOutcomeUnknown: it may be.
+// Change changes the members by one step, provided that their last change is still from. A nil
+// error means that the change was applied here. ErrNotAppended means that it was not made or was
+// rejected, and ErrOutcomeUnknown that it may have been made.
 func (h *Host) Change(ctx context.Context, shard, from uint64, s owner.Step, timeout time.Duration) error {
 	if !h.enter() {
 		return ErrClosed
 	}
 	defer h.long.Done()
-	h.size(shard).step() // before there may be more
+	h.size(shard).step() // before the group can grow
 	ctx, cancel := context.WithTimeout(ctx, max(timeout, 2*h.tick))
 	defer cancel()
 	var err error
@@ -95,7 +102,7 @@ func (h *Host) Change(ctx context.Context, shard, from uint64, s owner.Step, tim
 	}
 }
 
-// enter admits a call that takes its time. Close waits for it.
+// enter admits a slow call, which Close waits for.
 func (h *Host) enter() bool {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
@@ -106,7 +113,7 @@ func (h *Host) enter() bool {
 	return true
 }
 
-// size is what is known of the group's size, of no use if there is no replica here.
+// size returns what is known about the group's size, or a dummy if there is no replica here.
 func (h *Host) size(shard uint64) *size {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
@@ -116,7 +123,8 @@ func (h *Host) size(shard uint64) *size {
 	return &size{}
 }
 
-// size knows in which term a group was seen to have fewer than manyVoters, and no step was made since.
+// size records the term in which a group was seen to have fewer than manyVoters, provided that no
+// step was made since.
 type size struct {
 	mu   sync.Mutex // guards the fields below
 	term uint64
@@ -142,7 +150,7 @@ func (z *size) step() {
 	z.made++
 }
 
-// read notes that the group was small after so many steps.
+// read notes that the group was small after the given number of steps.
 func (z *size) read(term, steps uint64) {
 	z.mu.Lock()
 	defer z.mu.Unlock()
@@ -161,7 +169,8 @@ func (h *Host) Voters(shard uint64) map[uint64]string {
 	return h.infoLocked(shard).Replicas
 }
 
-// Alone says whether the replica here is the group's only member, as far as its log was applied here.
+// Alone reports whether the replica here is the group's only voter, according to the log as applied
+// here.
 func (h *Host) Alone(shard uint64) bool {
 	h.mu.RLock()
 	s := h.replicas[shard]
@@ -170,16 +179,17 @@ func (h *Host) Alone(shard uint64) bool {
 	return s != nil && len(voters) == 1 && voters[s.replica] != ""
 }
 
-// A Replica is one that has a log here.
+// A Replica identifies a replica that has a log here.
 type Replica struct{ Shard, ID uint64 }
 
-// Found are the replicas that have a log here, whether they run or not. The log itself is asked: dragonboat panics with an error of it.
+// Found returns the replicas that have a log here, running or not. It asks the log directly,
+// because dragonboat panics on an error from the log.
 func (h *Host) Found() ([]Replica, error) {
 	if !h.enter() {
 		return nil, ErrClosed
 	}
 	defer h.long.Done()
-	var found atomic.Pointer[[]raftio.NodeInfo] // the call may be left behind
+	var found atomic.Pointer[[]raftio.NodeInfo] // the call may be abandoned
 	if err := h.c.Log.Do(func() error {
 		ids, err := h.c.Log.ListNodeInfo()
 		found.Store(&ids)
@@ -194,8 +204,8 @@ func (h *Host) Found() ([]Replica, error) {
 	return all, nil
 }
 
-// Erase removes the log of a replica that was stopped, and that the group has removed: it must never vote again. It waits until the replica is
-// unloaded.
+// Erase removes the log of a replica that was stopped, and that the group has removed: it must
+// never vote again. It waits until the replica is unloaded.
 func (h *Host) Erase(ctx context.Context, shard, replica uint64) error {
 	if !h.enter() {
 		return ErrClosed
@@ -214,7 +224,7 @@ func (h *Host) Erase(ctx context.Context, shard, replica uint64) error {
 	}
 }
 
-// removeData makes an error of a panic about dragonboat's files.
+// removeData removes a replica's data, and turns a panic about dragonboat's files into an error.
 func (h *Host) removeData(shard, replica uint64) (err error) {
 	defer h.files.entered(Replica{shard, replica})()
 	defer func() {

@@ -9,8 +9,8 @@ import (
 	"github.com/lni/dragonboat/v4"
 )
 
-// Confirm ends what the shard's replica here, as the leader and the only one that votes, has been confirming since there was another: see raftnet.Factory.Confirm. learner is one that does
-// not vote.
+// Confirm completes a read that the shard's leader here, now the only voter, began to confirm while
+// there was another voter; see raftnet.Factory.Confirm. learner is a non-voting replica.
 func (h *Host) Confirm(shard, learner uint64) {
 	h.mu.RLock()
 	s, v := h.replicas[shard], h.leadsLocked(shard)
@@ -20,14 +20,16 @@ func (h *Host) Confirm(shard, learner uint64) {
 	}
 }
 
-// LeadAlone has the shard's replica here, which was just started, campaign as soon as its log says that nobody else votes, not when an election timeout has passed. The group must
-// have no other member now: a log that is still replayed may not have come to it yet, and if that one leads it would be deposed.
+// LeadAlone makes the shard's newly started replica campaign as soon as its log shows no other
+// voter, without waiting for an election timeout. The group must currently have no other member. A
+// log that is being replayed may not show such a member yet, and if that member were the leader, it
+// would be deposed.
 func (h *Host) LeadAlone(shard uint64) {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	if s := h.replicas[shard]; s != nil && !h.closed {
 		h.long.Add(1)
-		go h.campaignAlone(shard, s) // stops when the replica leads or is stopped; Close waits for it
+		go h.campaignAlone(shard, s) // stops when the replica leads or stops; Close waits
 	}
 }
 
@@ -40,7 +42,7 @@ func (h *Host) campaignAlone(shard uint64, s *started) {
 		if leader, _ := h.Leader(shard); leader != 0 || len(voters) > 1 {
 			return
 		}
-		if voters[s.replica] != "" { // dragonboat refuses while it has a change of the members to apply
+		if voters[s.replica] != "" { // dragonboat refuses while a membership change is pending
 			h.net.Campaign(shard, s.replica)
 		}
 		<-look.C
@@ -53,9 +55,12 @@ func (h *Host) runs(shard uint64, s *started) bool {
 	return h.replicas[shard] == s && !h.closed
 }
 
-// Read completes once everything that was committed in the group before the call has been applied here. It proves nothing about who
-// leads: a follower's read is forwarded. Errors: ErrNotAppended if it was not sent, as for want of a leader; ErrOutcomeUnknown
-// if no answer came within timeout; ErrClosed; that of ctx.
+// Read returns once everything that the group committed before the call has been applied here. It
+// proves nothing about leadership, because a follower's read is forwarded.
+//
+// It returns ErrNotAppended if the read was not sent, for example without a leader, and
+// ErrOutcomeUnknown if no answer came within timeout. It can also return ErrClosed or the error of
+// ctx.
 func (h *Host) Read(ctx context.Context, shard uint64, timeout time.Duration) error {
 	h.mu.RLock()
 	if h.closed {
@@ -70,9 +75,9 @@ func (h *Host) Read(ctx context.Context, shard uint64, timeout time.Duration) er
 	return completed(ctx, rs)
 }
 
-// Propose appends cmd to the shard's log and waits until it was applied here. A nil error says just that: what came of the command
-// is told to the replica's observer. ErrNotAppended says that it was not and will not be applied. Any other error leaves
-// it open: the entry may be applied even later.
+// Propose appends cmd to the shard's log and waits until it has been applied here. A nil error
+// means only that; the command's outcome goes to the replica's observer. ErrNotAppended means that
+// cmd was not applied and never will be. After any other error the entry may still be applied.
 func (h *Host) Propose(ctx context.Context, shard uint64, cmd []byte, timeout time.Duration) error {
 	h.mu.RLock()
 	s := h.replicas[shard]
@@ -99,8 +104,9 @@ func (h *Host) Propose(ctx context.Context, shard uint64, cmd []byte, timeout ti
 	}
 }
 
-// Cut removes from the shard's log here what is in the state, but for the last keep entries. It may be refused, as while dragonboat cuts the log by itself.
-// ErrOutcomeUnknown: it may be done later.
+// Cut compacts the shard's log here. It removes the entries that are in the state, except for the
+// last keep. The request may be refused, for example while dragonboat is compacting the log itself.
+// After ErrOutcomeUnknown the compaction may still happen.
 func (h *Host) Cut(ctx context.Context, shard, keep uint64) error {
 	if !h.enter() {
 		return ErrClosed
@@ -114,7 +120,7 @@ func (h *Host) Cut(ctx context.Context, shard, keep uint64) error {
 	return completed(ctx, rs)
 }
 
-// CutTo is Cut to about so many bytes, if the log has more than twice that.
+// CutTo compacts the log to about the given size, if it is more than twice as large.
 func (h *Host) CutTo(ctx context.Context, shard, replica, bytes uint64) error {
 	entries, has := h.c.Log.Length(shard, replica)
 	if has <= 2*bytes {
@@ -123,7 +129,7 @@ func (h *Host) CutTo(ctx context.Context, shard, replica, bytes uint64) error {
 	return h.Cut(ctx, shard, entries*bytes/has)
 }
 
-// completed waits until a request is through. It returns nil, what outcome does, or an error of ctx.
+// completed waits for a request to finish, and returns its outcome or the error of ctx.
 func completed(ctx context.Context, rs *dragonboat.RequestState) error {
 	select {
 	case res := <-rs.ResultC():
@@ -134,7 +140,8 @@ func completed(ctx context.Context, rs *dragonboat.RequestState) error {
 	}
 }
 
-// outcome is nil for a request that was done, ErrNotAppended for one that was dropped, and else ErrOutcomeUnknown.
+// outcome is nil for a request that was done, ErrNotAppended for one that was dropped, and else
+// ErrOutcomeUnknown.
 func outcome(res dragonboat.RequestResult) error {
 	switch {
 	case res.Completed():
@@ -145,7 +152,7 @@ func outcome(res dragonboat.RequestResult) error {
 	return ErrOutcomeUnknown
 }
 
-// Transfer asks for replica to become the shard's leader. It may come to nothing.
+// Transfer asks for replica to become the shard's leader. The request may have no effect.
 func (h *Host) Transfer(shard, replica uint64) error {
 	h.mu.RLock()
 	defer h.mu.RUnlock()

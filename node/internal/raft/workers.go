@@ -6,15 +6,18 @@ import (
 	raftvfs "github.com/lni/vfs"
 )
 
-// stepWorkers is how many goroutines step the replicas of a new directory and save their entries. All shards have one write-ahead log, and each worker makes one write and
-// one message to each node of what has come during its last sync: so fewer are faster. But a sync that hangs holds up all shards of its worker, also those in which nothing is written, and
-// with a single one each such sync would cost a node all that it owns.
+// stepWorkers is the number of goroutines that step replicas and save their entries, for a new
+// directory. All shards share one write-ahead log, and each worker batches what arrived during its
+// last sync into one write and one message per node, so fewer workers are faster. But a hanging
+// sync stalls all shards of its worker, even idle ones. With a single worker, each such sync would
+// cost the node all its shards.
 const stepWorkers = 2
 
-// stepWorkersOf is that number for dir. dragonboat records it at the first start and refuses another; it used to be four.
+// stepWorkersOf returns the number of step workers for dir. Dragonboat records the number at the
+// first start and rejects any other, and older directories have four.
 func stepWorkersOf(fs raftvfs.FS, dir string) uint64 {
 	s, err := readFlag(fs, filepath.Join(dir, flagFile))
-	if err != nil || s.StepWorkerCount == 0 { // there is none: prepareDir has refused one that is damaged
+	if err != nil || s.StepWorkerCount == 0 { // no file: prepareDir has rejected a damaged one
 		return stepWorkers
 	}
 	return s.StepWorkerCount
