@@ -1,34 +1,45 @@
-// Package raftlog keeps the log of every Raft replica of a node in the node's one database, beside the replicas' state. It is
-// dragonboat's log store (raftio.ILogDB).
+// Package raftlog keeps the logs of all Raft replicas of a node in the node's single database,
+// beside the replicas' state. It is dragonboat's log store (raftio.ILogDB).
 //
 // # What is synced, and why that is enough
 //
-// Raft answers for what it has told others: the entries that it acknowledged, its term and its vote. So a write with entries, a new term
-// or vote, a snapshot's record or a bootstrap record is synced before it returns. A commit index alone is not even written: it is a
-// bound that any leader tells again, and it goes along with the next write of its replica, or with Close. A lone proposal so costs
-// each replica one sync, not two. The one exception is a commit index that covers a change of the group's members for the first time: without it no leader may
-// come to be that could tell it, since the replicas would wait for votes of members that are gone.
-// A replica that is removed itself saves an index before that step: should the others have forgotten it, they need its vote. And since it stops for good when it
-// hears that this step is committed, a leader does not tell it before it has saved that itself. Mostly the leader has left it out by then,
-// and its node hears of the removal by asking the group.
+// A replica must remember what it has told others: the entries that it acknowledged, its term and
+// its vote. So a write with entries, a new term or vote, a snapshot record or a bootstrap record is
+// synced before it returns.
 //
-// The database has one write-ahead log, and what a crash leaves is a prefix of everything that was written to it, by whomever. Entries are
-// written before they are applied. Hence:
+// A new commit index alone is not even written, because any leader will repeat it. It is saved with
+// the replica's next write or by Close. A single proposal therefore costs each replica one sync
+// instead of two.
 //
-//   - State that survives implies the entries that it came from. Log and state are never lost apart.
-//   - A snapshot's record that survives implies the state that it speaks of, and the log may then be cut. The state may lag behind what is applied, but is written in
-//     the state machine's Sync, which dragonboat calls before it saves such a record.
-//   - The state may be ahead of the saved commit index, by as much as was committed since the replica's last write: dragonboat
-//     applies entries before it saves that they are committed. After a restart it hands them out again once they are
-//     known to be committed, and the state machine leaves out what it has.
-//   - A worker's write that is followed by another's sync needs none of its own. It returns when a sync that began after it is through: see siblings.
+// The exception is a commit index that first covers a membership change. Without it the replicas
+// could wait for the votes of members that are gone, and never elect a leader to repeat it. A
+// replica that is being removed saves an index just before its removal, because the others need its
+// vote if they forget the removal. The replica stops permanently when it hears that its removal is
+// committed, so a leader does not report that commit until it has saved it. By then the leader has
+// usually dropped the replica, whose node learns of the removal by asking the group.
 //
-// dragonboat demands two things more of the commit index that it reads: not below the last snapshot, which ReadRaftState sees to, and no more than one change of
-// members above it, which readUncommitted does.
+// The database has one write-ahead log, so a crash leaves a prefix of all writes, whoever made
+// them. Entries are written before they are applied. It follows that:
+//
+//   - If state survives, so do the entries that produced it.
+//   - If a snapshot record survives, so does the state that it describes, and the log may then be
+//     compacted. The stored state may lag behind what is applied, but the state machine's Sync
+//     writes it, and dragonboat calls Sync before it saves such a record.
+//   - The state may be ahead of the saved commit index by whatever was committed since the
+//     replica's last write, because dragonboat applies entries before it saves their commit. After
+//     a restart dragonboat delivers those entries again once they are known to be committed, and
+//     the state machine skips the ones that it has.
+//   - A worker's write needs no sync of its own if another worker's sync follows it. The write
+//     returns when a sync that began after it has finished; see siblings.
+//
+// Dragonboat has two more requirements for the commit index that it reads. The index must not be
+// below the last snapshot, which ReadRaftState ensures. At most one membership change may lie above
+// it, which readUncommitted ensures.
 //
 // # When the database fails
 //
-// dragonboat ends the process on an error of its log store. So whatever its workers call returns no error: the failure is reported, and
-// the worker is held, in the call, with nothing acknowledged, until Release. That is called when dragonboat has stopped its
-// replicas and closed its transport: what it goes on to do then reaches neither peers nor clients.
+// Dragonboat ends the process on an error from its log store, so the methods that its workers call
+// return no error. Instead the failure is reported, and the worker blocks in the call until
+// Release, having acknowledged nothing. Release is called after dragonboat has stopped its replicas
+// and closed its transport, so what the worker does next reaches neither peers nor clients.
 package raftlog

@@ -6,12 +6,13 @@ import (
 	"github.com/lni/dragonboat/v4/raftio"
 )
 
-// KeyPrefix is the first byte of every key that this package writes. Others that use the database stay away from it.
+// KeyPrefix is the first byte of every key that this package writes. Other users of the database
+// must avoid it.
 const KeyPrefix = 'l'
 
 // The kinds of records of a replica: the byte after its prefix.
 const (
-	kindBootstrap = 'b' // how the replica came to be; each has one
+	kindBootstrap = 'b' // how the replica was created; every replica has one
 	kindEntry     = 'e' // index → entry
 	kindSnapshot  = 'n' // the newest snapshot
 	kindState     = 's' // term, vote and commit index

@@ -14,7 +14,8 @@ import (
 	"github.com/lni/dragonboat/v4/raftio"
 )
 
-// format is the version of the layout on disk. dragonboat notes it, and refuses a directory with another.
+// format is the version of the layout on disk. Dragonboat records it and rejects a directory with
+// another version.
 const format = 1001
 
 // ErrCorrupt says that a record in the database is not what was written.
@@ -22,9 +23,10 @@ var ErrCorrupt = errors.New("raft log is corrupt")
 
 // A Guard keeps its callers from being stuck in a database that has failed.
 type Guard interface {
-	// Do runs call, which uses the database. Once that has failed for good it returns the failure, and may leave call behind.
+	// Do runs call, which uses the database. Once the database has failed permanently, Do returns
+	// the failure and may abandon call.
 	Do(call func() error) error
-	// Err is the failure, nil before.
+	// Err returns the failure, or nil if there is none.
 	Err() error
 }
 
@@ -32,15 +34,17 @@ type Guard interface {
 type Config struct {
 	DB    *pebble.DB // the node's; it is closed after the Log
 	Guard Guard
-	// Fail is told why the log cannot go on. It must not block. A failure of Guard's may have been told already.
+	// Fail is called with the reason why the log cannot continue. It must not block. A failure of
+	// Guard may already have been reported.
 	Fail func(err error)
 }
 
-// A Log is the log of all Raft replicas of a node. It is safe for concurrent use. It is its own factory for dragonboat, once.
+// A Log is the log of all Raft replicas of a node. It is safe for concurrent use. It also serves as
+// its own single-use factory for dragonboat.
 type Log struct {
 	c     Config
 	begun atomic.Uint64 // counts syncs; see Mark
-	done  atomic.Uint64 // the highest count of those that are through
+	done  atomic.Uint64 // the highest count among the completed syncs
 
 	siblings siblings
 
@@ -69,16 +73,17 @@ func (l *Log) Create(config.NodeHostConfig, config.LogDBCallback, []string, []st
 	return l, nil
 }
 
-// Name is the log's type. dragonboat notes it in its directory, and refuses a directory with another.
+// Name returns the log's type. Dragonboat records it and rejects a directory with another type.
 func (l *Log) Name() string { return "oarlock" }
 
 // BinaryFormat is the version of the layout on disk.
 func (l *Log) BinaryFormat() uint32 { return format }
 
-// Close writes the commit indexes that are only in memory. The database stays open. It syncs nothing: losing them is allowed.
+// Close writes the commit indexes that are only in memory. The database stays open. It syncs
+// nothing: losing them is allowed.
 func (l *Log) Close() error {
 	if l.err() != nil {
-		return nil // told already
+		return nil // already reported
 	}
 	l.mu.Lock()
 	ids := slices.Collect(maps.Keys(l.replicas))
@@ -91,14 +96,15 @@ func (l *Log) Close() error {
 	return w.commit(err, false)
 }
 
-// Do runs call, which uses the database, and returns early with an error if that has failed for good.
+// Do runs call, which uses the database. It returns early with an error if the database has failed
+// permanently.
 func (l *Log) Do(call func() error) error { return l.c.Guard.Do(call) }
 
 // Mark is an instant in the order of writes, for SyncAfter.
 func (l *Log) Mark() uint64 { return l.begun.Load() }
 
-// SyncAfter makes everything durable that was written to the database before mark was taken. If any replica's entries were synced
-// since then it has nothing to do.
+// SyncAfter makes everything durable that was written to the database before mark was taken. If any
+// replica's entries were synced since then it has nothing to do.
 func (l *Log) SyncAfter(mark uint64) error {
 	if l.syncedAfter(mark) {
 		return nil
@@ -108,7 +114,7 @@ func (l *Log) SyncAfter(mark uint64) error {
 
 func (l *Log) syncedAfter(mark uint64) bool { return l.done.Load() > mark }
 
-// synced runs a write that syncs. What was written before it is durable as well then.
+// synced runs a write that syncs, which also makes all earlier writes durable.
 func (l *Log) synced(write func() error) error {
 	n := l.begun.Add(1)
 	if err := l.c.Guard.Do(write); err != nil {
@@ -122,7 +128,7 @@ func (l *Log) synced(write func() error) error {
 	}
 }
 
-// err says why nothing is acknowledged any more.
+// err returns the failure that stopped the log, or nil.
 func (l *Log) err() error {
 	if err := l.failure.Load(); err != nil {
 		return *err
@@ -130,13 +136,15 @@ func (l *Log) err() error {
 	return l.c.Guard.Err()
 }
 
-// Release gives back dragonboat's workers that are held in a failed log. Call it when the replicas are stopped and nothing can be sent any
-// more. It is idempotent.
+// Release unblocks the dragonboat workers that are held in a failed log. Call it when the replicas
+// are stopped and nothing can be sent any more. It is idempotent.
 func (l *Log) Release() { l.releases.Do(func() { close(l.released) }) }
 
-// MayTell is the last entry that the replica, as leader, may report as committed to another one, to: the last that is on its own disk. A replica that is removed
-// stops for good when it hears that its removal is committed. So it does not hear that while a crash could make this leader forget it, and need that vote again.
-// It is math.MaxUint64 if nothing is known.
+// MayTell returns the last entry that the replica, as leader, may report as committed to the
+// replica to. That is the last entry on its own disk, or math.MaxUint64 if nothing is known.
+//
+// A replica stops permanently when it hears that its removal is committed. So the removal is
+// withheld from it while a crash could make this leader forget the commit and need its vote.
 func (l *Log) MayTell(shard, replica, to uint64) uint64 {
 	if r := l.known(shard, replica); r != nil {
 		if h := r.hot.Load(); h != nil {
@@ -149,7 +157,8 @@ func (l *Log) MayTell(shard, replica, to uint64) uint64 {
 	return math.MaxUint64
 }
 
-// Keeps says whether the replica will know after a crash that the entry at index is committed.
+// Keeps reports whether the replica would still know after a crash that the entry at index is
+// committed.
 func (l *Log) Keeps(shard, replica, index uint64) bool {
 	if r := l.known(shard, replica); r != nil {
 		if h := r.hot.Load(); h != nil {
@@ -159,7 +168,8 @@ func (l *Log) Keeps(shard, replica, index uint64) bool {
 	return false
 }
 
-// Expect notes that the replica is about to be given entries to save, which others may share a sync with. It is a hint, and does not block.
+// Expect notes that the replica is about to get entries to save, so that others can share its sync.
+// It is a hint and does not block.
 func (l *Log) Expect(shard, replica uint64) {
 	if r := l.known(shard, replica); r != nil {
 		l.siblings.expect(workers(r.worker.Load()))
@@ -173,8 +183,9 @@ func (l *Log) Applied(shard, replica, index uint64) {
 	}
 }
 
-// Unapplied is about how many bytes the entries take that were saved since the start and not applied yet: dragonboat keeps them in memory. It is 0 while the
-// replica knows of none that is committed: then it waits to hear that, and not for its state machine.
+// Unapplied returns the approximate size in bytes of the entries that were saved since startup but
+// not yet applied, which dragonboat keeps in memory. It returns 0 while none of them is known to be
+// committed, because the replica is then waiting for the commit and not for its state machine.
 func (l *Log) Unapplied(shard, replica uint64) uint64 {
 	r := l.known(shard, replica)
 	if r == nil {
@@ -204,10 +215,11 @@ func (l *Log) Committed(shard, replica uint64) uint64 {
 	return 0
 }
 
-// Length is how many entries the replica's log has, and about how many bytes they take on the disk; zeros if that is not known.
+// Length returns the number of entries in the replica's log and their approximate size on disk, or
+// zeros if they are unknown.
 func (l *Log) Length(shard, replica uint64) (entries, bytes uint64) {
 	type length struct{ entries, bytes uint64 }
-	var found atomic.Pointer[length] // the call may be left behind
+	var found atomic.Pointer[length] // the call may be abandoned
 	_ = l.c.Guard.Do(func() error {
 		id := raftio.NodeInfo{ShardID: shard, ReplicaID: replica}
 		r, err := l.replica(id)
@@ -231,10 +243,12 @@ func (l *Log) Length(shard, replica uint64) (entries, bytes uint64) {
 // Released is closed by Release.
 func (l *Log) Released() <-chan struct{} { return l.released }
 
-// Stuck is closed when a worker can never be given back, see Abandon. dragonboat's Close will then not return.
+// Stuck returns a channel that is closed when a worker can never be released; see Abandon.
+// Dragonboat's Close will then not return.
 func (l *Log) Stuck() <-chan struct{} { return l.stuck }
 
-// Lacks says whether the replica's log ends before index. What a replica has acknowledged it does not lack.
+// Lacks reports whether the replica's log ends before index. That must never be true of an entry
+// that the replica has acknowledged.
 func (l *Log) Lacks(shard, replica, index uint64) bool {
 	r := l.known(shard, replica)
 	if r == nil {
@@ -256,8 +270,8 @@ func (l *Log) hold(err error) {
 	<-l.released
 }
 
-// Abandon reports err and ends the calling goroutine. It is for dragonboat's workers where no answer but the right one is of use, and an
-// error would end the process.
+// Abandon reports err and ends the calling goroutine. It is for calls from dragonboat's workers in
+// which only the correct answer is safe and an error would end the process.
 func (l *Log) Abandon(err error) {
 	l.Fail(err)
 	l.lost.Do(func() { close(l.stuck) })

@@ -8,7 +8,7 @@ import (
 	pb "github.com/lni/dragonboat/v4/raftpb"
 )
 
-// SaveBootstrapInfo saves how the replica came to be, durably.
+// SaveBootstrapInfo durably saves how the replica was created.
 func (l *Log) SaveBootstrapInfo(shard, replica uint64, b pb.Bootstrap) error {
 	return l.manage("save bootstrap record of", shard, replica, func(w *write, _ *hot) error {
 		return w.to().Set(w.p.record(kindBootstrap), pb.MustMarshal(&b), nil)
@@ -23,7 +23,8 @@ func (l *Log) RemoveNodeData(shard, replica uint64) error {
 	})
 }
 
-// ImportSnapshot makes the replica one that joined by the snapshot and has nothing else, durably.
+// ImportSnapshot durably resets the replica to one that joined with the snapshot and has no other
+// data.
 func (l *Log) ImportSnapshot(s pb.Snapshot, replica uint64) error {
 	return l.manage("import snapshot into", s.ShardID, replica, func(w *write, h *hot) error {
 		*h = hot{state: pb.State{Term: s.Term, Commit: s.Index}}
@@ -36,7 +37,8 @@ func (l *Log) ImportSnapshot(s pb.Snapshot, replica uint64) error {
 	})
 }
 
-// manage writes to one replica for a caller that is none of dragonboat's workers, and is told what goes wrong.
+// manage writes to one replica for a caller that is not a dragonboat worker, so errors can be
+// returned.
 func (l *Log) manage(what string, shard, replica uint64, f func(w *write, h *hot) error) error {
 	err := l.err()
 	if err == nil {
@@ -49,8 +51,8 @@ func (l *Log) manage(what string, shard, replica uint64, f func(w *write, h *hot
 	return nil
 }
 
-// RemoveEntriesTo removes the entries up to index. That is not synced: they may come back after a crash. After a failure it does not return
-// before Release.
+// RemoveEntriesTo removes the entries up to index. That is not synced: they may come back after a
+// crash. After a failure it does not return before Release.
 func (l *Log) RemoveEntriesTo(shard, replica, index uint64) error {
 	w := write{l: l}
 	err := w.change(raftio.NodeInfo{ShardID: shard, ReplicaID: replica}, func(h *hot) error {
@@ -68,7 +70,8 @@ func (l *Log) RemoveEntriesTo(shard, replica, index uint64) error {
 	return nil
 }
 
-// CompactEntriesTo has nothing to do: the database gives the space of a busy replica's removed entries back by itself, and Reclaim that of a quiet one's.
+// CompactEntriesTo does nothing. The database frees the space of a busy replica's removed entries
+// by itself, and Reclaim does so for a quiet replica.
 func (l *Log) CompactEntriesTo(uint64, uint64, uint64) (<-chan struct{}, error) {
 	done := make(chan struct{})
 	close(done)

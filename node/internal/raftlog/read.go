@@ -10,7 +10,8 @@ import (
 	pb "github.com/lni/dragonboat/v4/raftpb"
 )
 
-// CheckLast reads the replica's last entry, as dragonboat does while it starts a replica, with locks that an end needs: there it is too late for an error.
+// CheckLast checks that the replica's last entry can be read. Dragonboat reads that entry when it
+// starts a replica, while holding locks that shutdown needs, so an error would come too late there.
 func (l *Log) CheckLast(shard, replica uint64) error {
 	id := raftio.NodeInfo{ShardID: shard, ReplicaID: replica}
 	r, err := l.replica(id)
@@ -23,8 +24,9 @@ func (l *Log) CheckLast(shard, replica uint64) error {
 	return err
 }
 
-// IterateEntries appends the entries of [low, high) to ents and their sizes to size, up to the first that is missing, and up to and with
-// the one that makes size larger than maxSize. A caller whose entries cannot be read never gets an answer.
+// IterateEntries appends the entries of [low, high) to ents and adds their sizes to size. It stops
+// at the first missing entry, or after the entry that takes size above maxSize. If the entries
+// cannot be read, it never returns.
 func (l *Log) IterateEntries(ents []pb.Entry, size, shard, replica, low, high, maxSize uint64) ([]pb.Entry, uint64, error) {
 	id := raftio.NodeInfo{ShardID: shard, ReplicaID: replica}
 	r, err := l.replica(id)
@@ -37,7 +39,7 @@ func (l *Log) IterateEntries(ents []pb.Entry, size, shard, replica, low, high, m
 	}
 	if err != nil {
 		err = fmt.Errorf("read entries %d to %d of shard %d, replica %d: %w", low, high, shard, replica, err)
-		l.hold(err) // with the replica's locks: it is in the middle of a step
+		l.hold(err) // holding the replica's locks, in the middle of a step
 		l.Abandon(err)
 	}
 	return ents, size, nil
@@ -65,8 +67,8 @@ func (l *Log) entries(p prefix, ents []pb.Entry, size, low, high, maxSize uint64
 	return ents, size, it.Close()
 }
 
-// ReadRaftState returns the state and which entries there are from last on, the index of the newest snapshot. It returns ErrNoSavedLog if the
-// replica has saved no state.
+// ReadRaftState returns the state and the range of entries from last, which is the index of the
+// newest snapshot. It returns ErrNoSavedLog if the replica has saved no state.
 func (l *Log) ReadRaftState(shard, replica, last uint64) (raftio.RaftState, error) {
 	r, err := l.replica(raftio.NodeInfo{ShardID: shard, ReplicaID: replica})
 	if err != nil {
@@ -77,7 +79,7 @@ func (l *Log) ReadRaftState(shard, replica, last uint64) (raftio.RaftState, erro
 		return raftio.RaftState{}, raftio.ErrNoSavedLog
 	}
 	s := raftio.RaftState{State: h.state, FirstIndex: last}
-	s.State.Commit = max(s.State.Commit, h.upTo) // what a snapshot has was committed, also if that was not saved yet
+	s.State.Commit = max(s.State.Commit, h.upTo) // a snapshot's entries are committed, saved or not
 	if first := max(h.first, last); first < h.next && last+1 != h.next {
 		s.FirstIndex, s.EntryCount = first, h.next-first
 	}
@@ -93,7 +95,7 @@ func (l *Log) GetSnapshot(shard, replica uint64) (pb.Snapshot, error) {
 	return r.hot.Load().decodeSnapshot()
 }
 
-// GetBootstrapInfo returns how the replica came to be, or ErrNoBootstrapInfo if it never was here.
+// GetBootstrapInfo returns how the replica was created, or ErrNoBootstrapInfo if it was never here.
 func (l *Log) GetBootstrapInfo(shard, replica uint64) (b pb.Bootstrap, err error) {
 	v, err := get(l.c.DB, prefixOf(raftio.NodeInfo{ShardID: shard, ReplicaID: replica}).record(kindBootstrap))
 	if err != nil {

@@ -12,8 +12,10 @@ const (
 	worthFreeing = 1 << 20 // bytes
 )
 
-// Reclaim gives back the space of entries that were removed from the logs of quiet replicas. The database does that by itself only where more is written: a range deletion
-// frees nothing in its first level, which is merged once enough tables lie on one another. Call it about once a minute, from one goroutine. It returns when it is done or ctx ends.
+// Reclaim frees the space of entries that were removed from the logs of quiet replicas. The
+// database does that by itself only where writes continue: a range deletion frees nothing in level
+// 0, which is compacted only once enough tables overlap. Call Reclaim about once a minute, from one
+// goroutine. It returns when it is done or ctx ends.
 func (l *Log) Reclaim(ctx context.Context) error {
 	l.mu.Lock()
 	all := maps.Clone(l.replicas)
@@ -37,7 +39,7 @@ func (l *Log) reclaim(ctx context.Context, p prefix, r *replica) error {
 		return nil
 	}
 	from, to := p.entry(0), p.entry(h.first)
-	if h.first == h.next { // it may have had any, before it was removed or sent a state
+	if h.first == h.next { // it may have had any index before its removal or a snapshot
 		to = p.entry(math.MaxUint64)
 	}
 	size, err := l.c.DB.EstimateDiskUsage(from, to)

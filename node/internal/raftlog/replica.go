@@ -12,29 +12,30 @@ import (
 
 // A replica is what the log remembers of one replica.
 type replica struct {
-	// write has a token over each write of the replica, so that memory and disk change in the same order. A write may wait for a timer, and in the
-	// virtual time of tests none runs out while somebody waits for a mutex.
+	// write holds a token during each write of the replica, so that memory and disk change in the
+	// same order. It is not a mutex because a write may wait for a timer, and in virtual time no
+	// timer fires while a goroutine waits for a mutex.
 	write chan struct{}
-	hot   atomic.Pointer[hot] // nil until it was read; changed under write only, by a new one
+	hot   atomic.Pointer[hot] // nil until read; replaced only while holding write
 
-	worker    atomic.Uint64 // that saves it, as workers; 0: none has yet
+	worker    atomic.Uint64 // the worker that saves it, as a workers set; 0 if none yet
 	unapplied unapplied
 	seen      uint64 // hot.next at the last Reclaim, which alone uses it
 }
 
-// hot are the records of a replica that are looked at often. They are never changed in place.
+// hot holds a replica's frequently used records. It is never modified once published.
 type hot struct {
 	state    pb.State // the newest
 	saved    pb.State // the one on disk, with an older commit index
 	snapshot []byte   // the record of the newest snapshot; nil if there is none
 	upTo     uint64   // that snapshot's index
-	first    uint64   // of the entries
-	next     uint64   // after the last entry, or after the snapshot if there is none; first == next: there is none
-	removal  uint64   // the newest entry that removes another replica from the group; 0: none that may be uncommitted
+	first    uint64   // index of the first entry
+	next     uint64   // index after the last entry or snapshot; equals first if there are none
+	removal  uint64   // newest entry that removes another replica; 0 if none may be uncommitted
 	removed  uint64   // that replica
 }
 
-// committed is up to where the entries are known to be committed after a crash.
+// committed returns the commit index that would survive a crash.
 func (h *hot) committed() uint64 { return max(h.saved.Commit, h.upTo) }
 
 // noteRemoval notes an entry of the replica self if it removes another one.
@@ -44,7 +45,7 @@ func (h *hot) noteRemoval(e *pb.Entry, self uint64) {
 	}
 }
 
-// replica returns what is remembered of a replica, reading it at the first time.
+// replica returns the cached state of a replica, reading it on first use.
 func (l *Log) replica(id raftio.NodeInfo) (*replica, error) {
 	l.mu.Lock()
 	r := l.replicas[id]
@@ -107,11 +108,13 @@ func read(db pebble.Reader, p prefix) (*hot, error) {
 	return h, errors.Join(err, it.Close())
 }
 
-// readUncommitted looks at the changes of members above the saved commit index of the replica self, from the last entry, at which it stands, backwards. There are
-// few entries: each write has the commit index.
+// readUncommitted examines the membership changes above the saved commit index of the replica self.
+// It scans backwards from the last entry, where the iterator must be positioned. There are few such
+// entries, because every write includes the commit index.
 //
-// A leader appends such a change only when the one before is committed (Ongaro's thesis, 4.1), so all but the last are, whatever was saved. dragonboat panics
-// if it comes to lead with two that it takes for uncommitted.
+// A leader appends a membership change only after the previous one is committed (Ongaro's thesis,
+// 4.1), so all but the last are committed, whatever was saved. Dragonboat panics if it becomes
+// leader with two changes that it considers uncommitted.
 func (h *hot) readUncommitted(it *pebble.Iterator, self uint64) error {
 	followed := false // by a change
 	for ok := it.Valid(); ok && indexOf(it.Key()) > h.committed(); ok = it.Prev() {
@@ -120,7 +123,7 @@ func (h *hot) readUncommitted(it *pebble.Iterator, self uint64) error {
 			return err
 		}
 		var e pb.Entry
-		if e.Unmarshal(v) != nil || !changesMembers(e) { // who needs a damaged one says so
+		if e.Unmarshal(v) != nil || !changesMembers(e) { // a later read reports a damaged entry
 			continue
 		}
 		if h.removal == 0 {

@@ -9,9 +9,12 @@ import (
 	pb "github.com/lni/dragonboat/v4/raftpb"
 )
 
-// Scan looks at all logs in r, which must not change meanwhile, such as a snapshot, and returns up to which index each reaches, with its snapshot.
-// The error joins what is wrong, each an ErrCorrupt: a record that cannot be read or is of no known kind, a gap among the entries or
-// before them, terms that fall, a commit index beyond the end, a replica that never began.
+// Scan checks all logs in r, which must not change during the call; a snapshot is suitable. It
+// returns the last index of each log, counting its snapshot.
+//
+// The error joins an ErrCorrupt for each problem: an unreadable or unknown record, a gap among or
+// before the entries, a decreasing term, a commit index beyond the end, or a missing bootstrap
+// record.
 func Scan(r pebble.Reader) (map[raftio.NodeInfo]uint64, error) {
 	it, err := r.NewIter(&pebble.IterOptions{LowerBound: []byte{KeyPrefix}, UpperBound: []byte{KeyPrefix + 1}})
 	if err != nil {
@@ -104,7 +107,7 @@ func (s *scan) entry(index uint64, value []byte) error {
 	return nil
 }
 
-// whole compares the records.
+// whole checks that the replica's records are consistent with each other.
 func (s *scan) whole() error {
 	last := max(s.last.Index, s.snapshot.Index)
 	switch {

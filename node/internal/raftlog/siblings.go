@@ -5,25 +5,29 @@ import (
 	"time"
 )
 
-// siblingTime is for how long a worker waits for one that has entries to save and does not come.
+// siblingTime is how long a worker waits for another worker that is expected to save entries.
 const siblingTime = 2 * time.Millisecond
 
-// siblings has dragonboat's workers share syncs. Left alone, two that are busy take turns: each comes while the other's sync runs, so each sync serves one, and each waits for two. So one that
-// has written leaves the sync to another that is known to come with entries, as with PostgreSQL's commit_siblings. It only says when to sync: what is durable, Log.SyncAfter knows.
-// The zero value is ready.
+// siblings lets dragonboat's workers share syncs. Otherwise two busy workers alternate: each
+// arrives during the other's sync, so every sync serves one worker and every worker waits for two
+// syncs. A worker that has written therefore leaves the sync to another that is known to be coming
+// with entries, as with PostgreSQL's commit_siblings.
+//
+// siblings decides only when to sync. Log.SyncAfter tracks what is durable. The zero value is ready
+// to use.
 type siblings struct {
 	mu      sync.Mutex    // guards the fields below
 	due     workers       // have been given entries since they last came
-	waiting workers       // have come, and leave the sync to others
-	syncing workers       // have come, and do not
+	waiting workers       // have arrived and leave the sync to others
+	syncing workers       // have arrived and sync themselves
 	last    workers       // came last
-	changed chan struct{} // closed when one leaves or passes; nil: nobody waits for that
+	changed chan struct{} // closed when a worker leaves or passes; nil if nobody waits
 }
 
 // workers is a set of dragonboat's workers.
 type workers uint64
 
-// worker is the set of the one with that number.
+// worker returns the set that contains only the worker with that ID.
 func worker(id uint64) workers { return 1 << (id % 64) }
 
 // expect notes that w is about to be given entries.
@@ -33,7 +37,8 @@ func (s *siblings) expect(w workers) {
 	s.due |= w
 }
 
-// come notes that w has something to sync, and says whether it should write that without a sync, and await another's. It must leave afterwards. The empty set never waits.
+// come notes that w has something to sync, and reports whether w should write without syncing and
+// await another worker's sync. The caller must call leave afterwards. The empty set never waits.
 func (s *siblings) come(w workers) (waits bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -46,17 +51,18 @@ func (s *siblings) come(w workers) (waits bool) {
 	return waits
 }
 
-// cameLast says whether one of those was the last to come.
+// cameLast reports whether the last worker to arrive is in the given set.
 func (s *siblings) cameLast(those workers) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.last&those != 0
 }
 
-// hopeLocked says that a worker syncs, or is going to.
+// hopeLocked reports whether a worker is syncing or is about to.
 func (s *siblings) hopeLocked() bool { return s.syncing != 0 || s.due&^s.waiting != 0 }
 
-// await returns when synced says so, or when w has to sync by itself. One that syncs does leave, also where the disk fails; those that are only due are given up after siblingTime.
+// await returns when synced returns true or when w has to sync by itself. A syncing worker always
+// leaves, even if the disk fails. Workers that are only due are awaited for siblingTime.
 func (s *siblings) await(w workers, synced func() bool) {
 	var late <-chan time.Time
 	s.mu.Lock()
@@ -76,7 +82,8 @@ func (s *siblings) await(w workers, synced func() bool) {
 	s.waiting &^= w
 }
 
-// waitLocked unlocks until a worker has left or passed, or until it is late: then none is due any more.
+// waitLocked releases the lock until a worker leaves or passes, or until late fires. In that case
+// no worker counts as due any more.
 func (s *siblings) waitLocked(late <-chan time.Time) {
 	if s.changed == nil {
 		s.changed = make(chan struct{})
@@ -92,7 +99,7 @@ func (s *siblings) waitLocked(late <-chan time.Time) {
 	}
 }
 
-// leave notes that w, which has come, is through.
+// leave notes that w has finished the write that it announced with come.
 func (s *siblings) leave(w workers) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -2,7 +2,7 @@ package raftlog
 
 import "sync"
 
-// unapplied are the entries of a replica that were saved and not applied yet, by the writes that they came with.
+// unapplied tracks a replica's entries that are saved but not yet applied, grouped by write.
 type unapplied struct {
 	mu    sync.Mutex // guards the fields below
 	saves []saved    // by index
@@ -12,7 +12,8 @@ type unapplied struct {
 // saved are the entries of one write, up to last.
 type saved struct{ last, bytes uint64 }
 
-// saved notes entries from first on, of which last is the last one that will be applied, 0 if none is. They take the place of what was there from first on.
+// saved notes entries that replace everything from index first on. last is the last of them that
+// will be applied, or 0 if none will.
 func (u *unapplied) saved(first, last, bytes uint64) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -26,7 +27,7 @@ func (u *unapplied) saved(first, last, bytes uint64) {
 	}
 }
 
-// applied notes that the state has all up to index.
+// applied notes that all entries up to index have been applied.
 func (u *unapplied) applied(index uint64) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -39,7 +40,7 @@ func (u *unapplied) applied(index uint64) {
 	}
 }
 
-// bytes is how much there is, if any of it is committed.
+// bytes returns the total size, or 0 if even the oldest write is not committed.
 func (u *unapplied) bytes(commit uint64) uint64 {
 	u.mu.Lock()
 	defer u.mu.Unlock()

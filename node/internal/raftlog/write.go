@@ -12,16 +12,17 @@ import (
 	sm "github.com/lni/dragonboat/v4/statemachine"
 )
 
-// SaveRaftState saves entries, states and snapshots of any number of replicas in one write. It is durable when it returns, but for commit
-// indexes. After a failure it does not return before Release, and never if there is a snapshot among them: dragonboat would look for its record then,
-// and end the process.
+// SaveRaftState saves the entries, states and snapshots of any number of replicas in one write.
+// Everything except commit indexes is durable when it returns. After a failure it blocks until
+// Release. If the updates include a snapshot it never returns, because dragonboat would look for
+// the snapshot's record and end the process.
 func (l *Log) SaveRaftState(updates []pb.Update, workerID uint64) error {
 	by := worker(workerID)
-	switch { // a sync keeps its processor
+	switch { // yield first, because a sync occupies its processor
 	case slices.ContainsFunc(updates, replicates):
-		runtime.Gosched() // to those that send the entries: the followers, who have further to go, would begin their syncs late
+		runtime.Gosched() // let the senders run, or the followers' syncs would start late
 	case slices.ContainsFunc(updates, hasEntries) && l.siblings.cameLast(^by):
-		runtime.Gosched() // to those that receive entries for other workers, which can share the sync then
+		runtime.Gosched() // let other workers receive their entries and share the sync
 	}
 	err := l.save(updates, by, func(w *write, u *pb.Update, h *hot) error {
 		return errors.Join(w.snapshot(u, h, true), w.entries(u, h), w.state(u, h))
@@ -38,13 +39,15 @@ func (l *Log) SaveRaftState(updates []pb.Update, workerID uint64) error {
 
 func hasEntries(u pb.Update) bool { return len(u.EntriesToSave) > 0 }
 
-// replicates says that a leader saves entries which dragonboat has just queued for others.
+// replicates reports whether u saves a leader's entries that dragonboat has just queued for
+// followers.
 func replicates(u pb.Update) bool {
 	return hasEntries(u) && slices.ContainsFunc(u.Messages, func(m pb.Message) bool { return m.Type == pb.Replicate })
 }
 
-// SaveSnapshots saves the records of snapshots that are newer than those that are there, durably. After a failure it returns sm.ErrSnapshotStopped, and
-// dragonboat goes on as if there was none.
+// SaveSnapshots durably saves the records of snapshots that are newer than the stored ones. After a
+// failure it returns sm.ErrSnapshotStopped, and dragonboat continues as if there had been no
+// snapshot.
 func (l *Log) SaveSnapshots(updates []pb.Update) error {
 	if err := l.save(updates, 0, func(w *write, u *pb.Update, h *hot) error { return w.snapshot(u, h, false) }); err != nil {
 		l.Fail(err)
@@ -53,7 +56,8 @@ func (l *Log) SaveSnapshots(updates []pb.Update) error {
 	return nil
 }
 
-// save writes what change makes of the updates, for one of the workers that step replicas, or for none.
+// save calls change for each update and commits the result. by is the calling step worker, or the
+// empty set for other callers.
 func (l *Log) save(updates []pb.Update, by workers, change func(*write, *pb.Update, *hot) error) error {
 	err := l.err()
 	if err == nil {
@@ -67,10 +71,10 @@ func (l *Log) save(updates []pb.Update, by workers, change func(*write, *pb.Upda
 	return err
 }
 
-// A write is one batch for some replicas, which are locked until it is through.
+// A write is one batch for several replicas, which stay locked until it is committed.
 type write struct {
 	l       *Log
-	by      workers       // whose it is; 0: nobody's
+	by      workers       // the calling step worker; 0 if none
 	batch   *pebble.Batch // nil while there is nothing to write
 	p       prefix        // of the replica that is being changed
 	changes []change
@@ -81,7 +85,8 @@ type change struct {
 	to *hot
 }
 
-// change locks a replica and lets f add to the batch what makes a new version of its records.
+// change locks a replica and calls f, which updates a copy of the replica's hot records and adds
+// the changes to the batch.
 func (w *write) change(id raftio.NodeInfo, f func(h *hot) error) error {
 	r, err := w.l.replica(id)
 	if err != nil {
@@ -97,7 +102,7 @@ func (w *write) change(id raftio.NodeInfo, f func(h *hot) error) error {
 	return f(&next)
 }
 
-// commit ends the write: nothing of it happens if err, the error of making it, is not nil.
+// commit finishes the write. If err, the error from building it, is not nil, nothing is written.
 func (w *write) commit(err error, sync bool) error {
 	defer func() {
 		for _, c := range w.changes {
@@ -143,7 +148,7 @@ func (w *write) unsynced() error {
 	return w.l.c.Guard.Do(func() error { return w.batch.Commit(pebble.NoSync) })
 }
 
-// to is the batch.
+// to returns the batch, creating it if necessary.
 func (w *write) to() *pebble.Batch {
 	if w.batch == nil {
 		w.batch = w.l.c.DB.NewBatch()
@@ -168,7 +173,7 @@ func (w *write) snapshot(u *pb.Update, h *hot, installed bool) error {
 	return err
 }
 
-// entries adds entries. What the log had from the first of them on was of an older term and is gone.
+// entries adds entries. They replace the log from their first index on, which was of an older term.
 func (w *write) entries(u *pb.Update, h *hot) error {
 	es := u.EntriesToSave
 	if len(es) == 0 {
@@ -213,22 +218,24 @@ func (w *write) state(u *pb.Update, h *hot) error {
 	}
 	for i := range u.CommittedEntries {
 		switch e := &u.CommittedEntries[i]; {
-		case removes(e) == u.ReplicaID: // should the others not remember that after a crash, they need its vote once more
+		case removes(e) == u.ReplicaID:
+			// If the others forget the removal in a crash, they need this replica's vote again.
 			h.state.Commit = e.Index - 1
-		case changesMembers(*e): // if it follows that removal, that was refused
+		case changesMembers(*e): // a change that follows the removal means that it was rejected
 			h.state.Commit = max(h.state.Commit, e.Index)
 		}
 	}
 	promised := h.state.Term != h.saved.Term || h.state.Vote != h.saved.Vote || slices.ContainsFunc(u.CommittedEntries, changesMembers) ||
-		h.committed() < h.removal && h.removal <= h.state.Commit // the next heartbeat tells it to the one that is removed
+		h.committed() < h.removal && h.removal <= h.state.Commit // the next heartbeat reports it
 	if !promised && len(u.EntriesToSave) == 0 && pb.IsEmptySnapshot(u.Snapshot) {
 		return nil
 	}
 	return w.saveState(h)
 }
 
-// changesMembers says whether e is a change of the group's members. Until it knows that one is committed, a replica goes by the members before: after a crash it
-// could then wait for the vote of one that was removed and deleted.
+// changesMembers reports whether e is a membership change. A replica uses the previous members
+// until it knows that the change is committed. If it forgot that in a crash, it could wait for the
+// vote of a replica that has been removed and deleted.
 func changesMembers(e pb.Entry) bool { return e.Type == pb.ConfigChangeEntry }
 
 // removes is the replica that e removes from the group, 0 if none.
