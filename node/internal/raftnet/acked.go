@@ -2,12 +2,15 @@ package raftnet
 
 import pb "github.com/lni/dragonboat/v4/raftpb"
 
-// acked are the last acknowledgements that were written to a link, by shard. When a leader has committed an entry it says so in a message without entries, and its followers acknowledge
-// once more what they have. That tells the leader nothing new, and costs both sides about as much as the first time. So it waits for the next message, which is the answer to a heartbeat at
-// the latest.
+// acked holds the last acknowledgement written to a link for each shard. A leader announces a
+// commit in a message without entries, and its followers acknowledge the same entries again. That
+// tells the leader nothing new, and costs both sides about as much as the first time. So a repeated
+// acknowledgement waits for the next message, which at the latest is a heartbeat response.
 //
-// It is not left out: the leader may have dropped the first one. And none waits that the leader may need: once a heartbeat is answered it asks again for what it misses, and after a refusal
-// it may send nothing more until it has heard.
+// It is delayed and not omitted, because the leader may have dropped the first one. An
+// acknowledgement that the leader may need is never delayed: after a heartbeat response the leader
+// asks again for what it is missing, and after a rejection it may send nothing until it gets an
+// answer.
 type acked struct {
 	link *link
 	last map[uint64]ack
@@ -18,7 +21,7 @@ type ack struct{ from, to, term, index uint64 }
 
 func ackOf(m *pb.Message) ack { return ack{m.From, m.To, m.Term, m.LogIndex} }
 
-// repeats says whether m is an acknowledgement that repeats the last one on the link.
+// repeats reports whether m is an acknowledgement that repeats the last one on the link.
 func (a *acked) repeats(l *link, m *pb.Message) bool {
 	return m.Type == pb.ReplicateResp && !m.Reject && l == a.link && a.last[m.ShardID] == ackOf(m)
 }

@@ -25,9 +25,11 @@ const (
 )
 
 const (
-	// batchLimit bounds a frame of messages: dragonboat gathers up to 64 MiB, and the last message may go beyond.
+	// batchLimit bounds a frame of messages: dragonboat gathers up to 64 MiB, and the last message
+	// may go beyond.
 	batchLimit = 96 << 20
-	// chunkLimit bounds a frame with a chunk: dragonboat cuts snapshots into 2 MiB, and adds membership and file names.
+	// chunkLimit bounds a frame with a chunk: dragonboat cuts snapshots into 2 MiB, and adds
+	// membership and file names.
 	chunkLimit = 16 << 20
 	// keptBuffer is the largest buffer that a connection keeps for its next frame.
 	keptBuffer = 1 << 20
@@ -57,7 +59,7 @@ func encode(buf []byte, kind byte, m message, limit int) ([]byte, error) {
 	return b, transport.EndFrame(b, 0, limit)
 }
 
-// keep returns b for the next frame, unless it is so large that keeping it would hold memory for a rare case.
+// keep returns b for reuse by the next frame, or nil if b is too large to be worth retaining.
 func keep(b []byte) []byte {
 	if cap(b) > keptBuffer {
 		return nil
@@ -65,8 +67,8 @@ func keep(b []byte) []byte {
 	return b[:0]
 }
 
-// decodeBatch decodes what node sent, and refuses what dragonboat would answer with a panic, or would believe although the
-// sender is somebody else. The result shares nothing with b.
+// decodeBatch decodes a batch from node. It rejects messages that would make dragonboat panic, and
+// batches that claim another sender. The result shares no memory with b.
 func decodeBatch(b []byte, node string) (batch pb.MessageBatch, err error) {
 	if err := unmarshal(&batch, b); err != nil {
 		return batch, err
@@ -82,8 +84,9 @@ func decodeBatch(b []byte, node string) (batch pb.MessageBatch, err error) {
 	return batch, nil
 }
 
-// travels tells the messages that nodes send each other from those that dragonboat keeps for itself and panics over when they
-// arrive, and from numbers that no message has. Snapshots travel in chunks.
+// travels reports whether nodes send messages of that type to each other. It excludes undefined
+// types, and dragonboat's local types, which make dragonboat panic if they arrive. Snapshots travel
+// in chunks.
 func travels(t pb.MessageType) bool {
 	switch t {
 	case pb.NoOP, pb.Ping, pb.Pong, pb.Propose, pb.Replicate, pb.ReplicateResp, pb.RequestVote, pb.RequestVoteResp,
@@ -105,7 +108,8 @@ func decodeChunk(b []byte) (chunk pb.Chunk, err error) {
 	return chunk, nil
 }
 
-// unmarshal is into.Unmarshal for bytes of a peer: generated code must not be what a peer can end the process with.
+// unmarshal calls into.Unmarshal and recovers from panics, so that a peer's bytes cannot end the
+// process through generated code.
 func unmarshal(into interface{ Unmarshal([]byte) error }, b []byte) (err error) {
 	defer func() {
 		if p := recover(); p != nil {

@@ -7,16 +7,17 @@ import (
 	pb "github.com/lni/dragonboat/v4/raftpb"
 )
 
-// asked are the heartbeats by which leaders here last asked the others to confirm a read, by shard. The zero value works.
+// asked records, for each shard, the last read that a leader here asked the other replicas to
+// confirm by heartbeat. The zero value is ready to use.
 type asked struct {
 	mu   sync.Mutex // guards last
 	last map[uint64]read
 }
 
-// read is what dragonboat knows a read by.
+// read is dragonboat's identifier for a read.
 type read struct{ hint, high uint64 }
 
-// note looks for one in what goes out.
+// note records the reads in an outgoing batch.
 func (a *asked) note(batch *pb.MessageBatch) {
 	for i := range batch.Requests {
 		if m := &batch.Requests[i]; m.Type == pb.Heartbeat && m.Hint != 0 {
@@ -30,9 +31,12 @@ func (a *asked) note(batch *pb.MessageBatch) {
 	}
 }
 
-// Confirm answers the replica here, which leads the shard in that term, that its last read is confirmed, as if from was asked. The replica must be the only one that votes, and so need
-// nobody's word. One that was confirming a read when the last other voter was removed waits for that one's word for ever, and dragonboat sends those that do not vote no
-// heartbeats meanwhile: they would never catch up.
+// Confirm tells the replica here, which leads the shard in that term, that the replica from has
+// confirmed its last read. The replica must be the only voter, and so need no confirmation.
+//
+// A leader that was confirming a read when the last other voter was removed would wait for that
+// voter forever. Meanwhile dragonboat sends no heartbeats to learners, so they would never catch
+// up.
 func (f *Factory) Confirm(shard, replica, term, from uint64) {
 	f.asked.mu.Lock()
 	r, ok := f.asked.last[shard]
@@ -42,18 +46,19 @@ func (f *Factory) Confirm(shard, replica, term, from uint64) {
 	}
 }
 
-// Campaign has the replica here campaign at once, as a leader that leaves asks its successor to (section 3.10 of the Raft thesis). The replica must be the only one that votes: there
-// is no other leader that it could disturb.
+// Campaign makes the replica here campaign at once, as in a leadership transfer (section 3.10 of
+// the Raft thesis). The replica must be the only voter, so that there is no other leader to
+// disturb.
 func (f *Factory) Campaign(shard, replica uint64) {
 	f.tell(pb.Message{Type: pb.TimeoutNow, ShardID: shard, To: replica, From: replica})
 }
 
-// tell gives a replica here a message that none has sent.
+// tell delivers a locally created message to a replica here.
 func (f *Factory) tell(m pb.Message) {
 	n := f.net.Load()
 	if n == nil {
 		return
 	}
 	batch := pb.MessageBatch{DeploymentId: n.deployment, BinVer: raftio.TransportBinVersion, Requests: []pb.Message{m}}
-	n.goRun(func() { _ = guarded(func() { n.messages(batch) }) }) // stops when dragonboat has taken it
+	n.goRun(func() { _ = guarded(func() { n.messages(batch) }) }) // stops after delivery
 }

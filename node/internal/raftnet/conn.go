@@ -21,32 +21,33 @@ var (
 	errMoved  = errors.New("raftnet: peer has another address now")
 )
 
-// A conn sends messages to one node and keeps itself connected. dragonboat calls SendMessageBatch from one goroutine.
+// A conn sends messages to one node and keeps itself connected. dragonboat calls SendMessageBatch
+// from one goroutine.
 type conn struct {
 	n      *Net
 	target string
-	ctx    context.Context // ends with Close of this or of the Net, or with the context it was asked for under
+	ctx    context.Context // ends when the conn or the Net is closed, or with its parent
 	cancel context.CancelFunc
-	tried  chan struct{} // closed when the first dial has ended, well or not
+	tried  chan struct{} // closed when the first dial has succeeded or failed
 	done   chan struct{} // closed when run has ended
 	live   atomic.Pointer[link]
 	pulses chan struct{} // tells pulse that heartbeats wait
 
 	turn  chan struct{} // holds one token while somebody writes, and guards the fields below
 	buf   []byte
-	late  []pb.Message    // what waits for others: heartbeats, their answers, and acknowledgements that repeat the last one
-	last  pb.MessageBatch // the last one, without its messages
+	late  []pb.Message    // delayed heartbeats, heartbeat responses and repeated acks
+	last  pb.MessageBatch // the last batch, without its messages
 	acked acked
 }
 
 var _ raftio.IConnection = (*conn)(nil)
 
-// A link is one connected stretch of a conn.
+// A link is one established connection of a conn.
 type link struct {
 	nc    net.Conn
 	addr  string
-	turn  chan struct{} // holds one token while somebody writes: the sender, or the watcher its ping
-	bulk  atomic.Bool   // a message of many pieces is being written; pongs come late then
+	turn  chan struct{} // holds a token while the sender or the watcher writes
+	bulk  atomic.Bool   // a large frame is being written, which delays pongs
 	heard atomic.Int64  // when the peer was last heard, in nanoseconds since born
 	born  time.Time
 }
@@ -116,7 +117,7 @@ func (c *conn) pulse() {
 	}
 }
 
-// writeLate writes what waits. It needs the turn, like write.
+// writeLate writes the delayed messages. As for write, the caller must hold the turn.
 func (c *conn) writeLate() {
 	select {
 	case <-c.pulses: // for a heartbeat that goes now
@@ -196,14 +197,14 @@ func (c *conn) run() {
 			return
 		}
 		if time.Since(begun) > silenceLimit || errors.Is(err, errMoved) {
-			wait = redialMin // it was up: a peer that answers and hangs up at once is not
+			wait = redialMin // the link was up, unlike one that was closed at once
 		}
 		pause(c.ctx, wait)
 		wait = min(2*wait, redialMax)
 	}
 }
 
-// watch reads pongs, sends pings and looks whether the peer has moved, until the link is of no use.
+// watch reads pongs, sends pings and checks the peer's address, until the link is unusable.
 func (c *conn) watch(l *link) error {
 	stop := context.AfterFunc(c.ctx, func() { l.nc.Close() })
 	defer stop()
@@ -235,7 +236,7 @@ func (c *conn) watch(l *link) error {
 	}
 }
 
-// broke notes that the link has ended otherwise than by Close.
+// broke records that the link has ended, unless Close ended it.
 func (c *conn) broke(l *link, err error) error {
 	if c.ctx.Err() == nil {
 		c.n.f.count.broken.Add(1)
@@ -244,7 +245,7 @@ func (c *conn) broke(l *link, err error) error {
 	return err
 }
 
-// send writes a frame, when it is its turn: a ping in between takes a second at the most.
+// send waits for its turn and writes a frame. A ping holds the turn for at most a second.
 func (l *link) send(frame []byte) error {
 	l.turn <- struct{}{}
 	defer func() { <-l.turn }()
@@ -254,11 +255,11 @@ func (l *link) send(frame []byte) error {
 	l.bulk.Store(true)
 	defer l.bulk.Store(false)
 	err := transport.WriteSteadily(l.nc, frame, stallLimit)
-	l.touch() // it took the bytes, and had no pings to answer meanwhile
+	l.touch() // the peer accepted the bytes and had no pings to answer meanwhile
 	return err
 }
 
-// ping writes a ping unless somebody writes already: then that one finds out whether the peer takes anything.
+// ping writes a ping, unless another write is in progress, which tests the peer just as well.
 func (l *link) ping() error {
 	select {
 	case l.turn <- struct{}{}:
@@ -275,7 +276,8 @@ func (l *link) ping() error {
 
 func (l *link) touch() { l.heard.Store(int64(time.Since(l.born))) }
 
-// bulk is from how many bytes on a message says that its replica is far behind: dragonboat sends it up to 8 MiB at a time, and again before that has arrived.
+// bulk is the message size that marks a replica as far behind. Dragonboat sends such a replica up
+// to 8 MiB at a time, and sends again before that has arrived.
 const bulk = 2 << 20
 
 // piece is the size from which a frame may keep the link busy for so long that pongs come late.

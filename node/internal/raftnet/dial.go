@@ -10,7 +10,8 @@ import (
 	"github.com/oarlock/oarlock/transport"
 )
 
-// dial connects to the present address of target and introduces this node. The connection is tracked; drop ends it.
+// dial connects to the present address of target and introduces this node. The connection is
+// tracked; drop ends it.
 func (n *Net) dial(ctx context.Context, p transport.Proto, target string) (c net.Conn, addr string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
@@ -62,7 +63,8 @@ func (n *Net) introduce(ctx context.Context, c net.Conn, target string) error {
 	return nil
 }
 
-// greet is the receiver's side: it reads the hello and answers it. The error of a peer that is refused says why.
+// greet is the receiver's side: it reads the hello and answers it. The error of a peer that is
+// refused says why.
 func (n *Net) greet(c net.Conn) (hello, error) {
 	if err := c.SetDeadline(time.Now().Add(helloTimeout)); err != nil {
 		return hello{}, err
@@ -87,8 +89,8 @@ func (n *Net) greet(c net.Conn) (hello, error) {
 	return h, err
 }
 
-// logDial says why a peer cannot be reached: loudly if somebody has to do something about it, else for the curious. Each
-// peer has its line once in a while only, as dials are repeated for ever.
+// logDial logs why a peer cannot be reached: as an error or warning if an operator has to act, and
+// otherwise at debug level. Dials repeat forever, so the lines are rate-limited per peer.
 func (n *Net) logDial(target, addr string, err error) {
 	switch {
 	case n.ctx.Err() != nil:

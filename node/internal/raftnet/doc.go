@@ -1,35 +1,45 @@
-// Package raftnet is dragonboat's transport over transport.Transport: Raft messages and snapshots between nodes.
+// Package raftnet implements dragonboat's transport on transport.Transport. It carries Raft
+// messages and snapshots between nodes, and leaves encryption to the underlying transport.
 //
-// Targets are node UUIDs, each with a shard and a replica: see registry.Registry.Resolve. The address of a UUID is asked for at every dial and watched afterwards, so a node may move at any
-// time: the connection notices and dials again by itself.
+// A target is a node UUID with a shard and a replica; see registry.Registry.Resolve. The node's
+// address is looked up at every dial and watched afterwards. A node may therefore move at any time,
+// and the connection redials by itself.
 //
 // # Messages
 //
-// All shards share one connection to a node, but for replicas that are far behind, which share another one. Heartbeats wait a millisecond for others, so that an idle node is woken less often.
-// An acknowledgement that only repeats the last one waits for whatever is sent next.
-// Raft repeats what is lost, so messages are sent or dropped and never an error: an error would trip
-// dragonboat's breaker, which then refuses the target for up to 750 ms after it is back. A connection that breaks is dialled
-// again in the background, after 20 ms at first and 500 ms at most. A send blocks only while the peer takes bytes, and at most
-// two seconds without any progress. A ping every second tells a peer that has silently vanished: it is given up after 3 s,
-// instead of whenever TCP finds out.
+// All shards share one connection to a node, except for replicas that are far behind, which share a
+// second one. Heartbeats wait a millisecond to be batched, so that an idle node wakes less often.
+// An acknowledgement that only repeats the previous one waits for the next message.
+//
+// Raft resends lost messages, so a send either writes or drops them and never fails. An error would
+// trip dragonboat's circuit breaker, which would refuse the target for up to 750 ms after it is
+// back. A broken connection is redialled in the background, with a backoff from 20 ms to 500 ms. A
+// send blocks while the peer accepts bytes, and for at most two seconds without progress. A ping
+// every second detects a vanished peer after 3 s, without waiting for TCP.
 //
 // # Snapshots
 //
-// Each snapshot has a connection of its own. A chunk is acknowledged when the receiver has taken it, so success of the last
-// one means that the snapshot is there. Errors are returned; dragonboat sends the snapshot again. What has come of one that breaks off is deleted at once.
+// Each snapshot has its own connection. The receiver acknowledges each chunk after accepting it, so
+// success of the last chunk means that the snapshot has arrived. Errors are returned, and
+// dragonboat sends the snapshot again. The received part of an interrupted snapshot is deleted at
+// once.
 //
-// # Who is who
+// # Identity
 //
-// A connection begins with a hello: the cluster, the node it comes from and which process of it, and the node it is meant for.
-// The receiver answers whether that is right. So a foreign cluster is refused with a reason that both sides log, messages never
-// reach another node that came up at a reused address, and a process that runs in a copy of a node's directory is told to stop:
-// Config.Admit knows the right one. What arrives over older connections of a process that was replaced is not taken. A message counts as its connection's node's, whatever it says itself.
+// A connection begins with a hello that names the cluster, the sending node and process, and the
+// intended receiver. The receiver checks the hello and answers. As a result:
 //
-// # What arrives
+//   - A foreign cluster is refused, and both sides log the reason.
+//   - Messages never reach another node that has reused an address.
+//   - A process that runs in a copy of a node's directory is told to stop. Config.Admit knows the
+//     right process.
+//   - Data on the old connections of a replaced process is rejected.
+//   - A message is attributed to its connection's node, whatever the message claims.
 //
-// Sizes are bounded before anything is allocated. What cannot be decoded closes its connection, with one line in the log. So
-// do messages that dragonboat would answer with a panic: without a receiver, or of types that are never sent. A panic of
-// dragonboat's handlers, such as one for a full disk while a snapshot arrives, closes the connection and not the process.
+// # Invalid input
 //
-// It encrypts nothing; the transport does.
+// Sizes are checked before anything is allocated. Data that cannot be decoded closes its connection
+// and logs one line. So do messages that would make dragonboat panic: those without a receiver, or
+// of a type that is never sent. A panic in dragonboat's handlers, such as for a full disk while a
+// snapshot arrives, closes the connection and does not end the process.
 package raftnet

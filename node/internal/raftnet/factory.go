@@ -15,46 +15,60 @@ import (
 	"github.com/oarlock/oarlock/transport"
 )
 
-// Config is what a Factory needs. All fields but Boot, Lacks, Full, Expect, Has, NoRoom, Bulk, Tried, MayTell, Admit, Refused, Learn, Closed and Logger are required.
+// Config configures a Factory. All fields are required except Boot, Lacks, Full, Expect, Has,
+// NoRoom, Bulk, Tried, MayTell, Admit, Refused, Learn, Closed and Logger.
 type Config struct {
 	Transport transport.Transport
 	Self      string // this node's UUID
-	Boot      Boot   // this process of it
+	Boot      Boot   // identifies this process of the node
 	Cluster   string // the cluster's UUID; connections of any other are refused
-	Format    uint32 // the cluster's format version, told to peers for their logs
-	// Resolve gives the present address of a node, or false if it is unknown. It is called at each dial and twice a second for
-	// each connection; it must not block.
+	Format    uint32 // the cluster's format version, sent to peers for their logs
+	// Resolve gives the present address of a node, or false if it is unknown. It is called at each
+	// dial and twice a second for each connection; it must not block.
 	Resolve func(node string) (addr string, ok bool)
-	// Learn, if set, is told from which node a replica's messages arrive, and dragonboat is not. It must not block. If it is
-	// nil, dragonboat adds the replica to its registry itself.
+	// Learn, if set, is called with the node from which a replica's messages arrive, and the sender
+	// is then hidden from dragonboat. It must not block. If it is nil, dragonboat adds the replica
+	// to its registry itself.
 	Learn func(shard, replica uint64, node string)
-	// Lacks, if set, says whether the log of a replica of this node lacks the entry at index, which the replica has acknowledged. dragonboat
-	// panics over the heartbeat that tells so, and does not get it then. It must not block.
+	// Lacks, if set, reports whether a local replica's log lacks the entry at index, which the
+	// replica has acknowledged. The heartbeat that reveals this is dropped, because dragonboat
+	// would panic. Lacks must not block.
 	Lacks func(shard, replica, index uint64) bool
-	// MayTell, if set, is the last entry that a replica of this node may report as committed to another one, to. dragonboat's leader tells that before it has saved it: learners
-	// of a group with one voter would have what that can lose, and a voter that is removed would stop while the leader may need its vote once more. They hear it later
-	// instead, or are ended by their node, which asks the group. It must not block.
+	// MayTell, if set, returns the last entry that a local replica may report as committed to the
+	// replica to. It must not block.
+	//
+	// Dragonboat's leader reports a commit before it has saved it. The learners of a group with one
+	// voter could then have entries that the voter can lose, and a removed voter would stop while
+	// the leader may still need its vote. With MayTell they hear of the commit later, or their node
+	// stops them after asking the group.
 	MayTell func(shard, replica, to uint64) uint64
-	// Full, if set, says that a replica of this node has so many entries to apply that it gets no more for now. It must not block.
+	// Full, if set, reports whether a local replica has so many entries to apply that it should get
+	// no more for now. It must not block.
 	Full func(shard, replica uint64) bool
-	// Expect, if set, is told that a replica of this node is about to get entries. It must not block.
+	// Expect, if set, is told that a replica of this node is about to get entries. It must not
+	// block.
 	Expect func(shard, replica uint64)
-	// Has, if set, says whether a replica of this node has committed the entry at index. dragonboat does nothing with a snapshot from before, and leaves it on the disk
-	// until the next start: it does not get that. It must not block.
+	// Has, if set, reports whether a local replica has committed the entry at index. A snapshot
+	// that is no newer is discarded, because dragonboat would ignore it and leave it on disk until
+	// the next start. Has must not block.
 	Has func(shard, replica, index uint64) bool
-	// NoRoom, if set, says that the disk has no room for a snapshot that arrives: it is refused, and the sender tries again. It is asked before each chunk is taken.
+	// NoRoom, if set, reports whether the disk lacks room for an arriving snapshot. The snapshot is
+	// then refused, and the sender retries. NoRoom is called before each chunk is accepted.
 	NoRoom func(a Arrival) bool
-	// Bulk, if set, is told that a replica on another node is being sent much, and that its messages should keep off the connection of the others. It must not block.
+	// Bulk, if set, is called when much data is being sent to a remote replica, whose messages
+	// should then stay off the shared connection. It must not block.
 	Bulk func(shard, replica uint64)
-	// Tried, if set, is told that a snapshot to a target has ended, whether it arrived or not. It must not block.
+	// Tried, if set, is told that a snapshot to a target has ended, whether it arrived or not. It
+	// must not block.
 	Tried func(target string)
-	// Admit, if set, says whether a process may speak for a node, see membership.Membership.Admit. It is asked at each hello and for
-	// each batch and chunk; it must not block.
+	// Admit, if set, reports whether a process may act as a node; see membership.Membership.Admit.
+	// It is called for each hello, batch and chunk, and must not block.
 	Admit func(node string, b Boot) bool
-	// Refused, if set, is told that the node peer knows another process of this node: this one runs in a copied directory and
-	// must stop. It must not block.
+	// Refused, if set, is told that the node peer knows another process of this node: this one runs
+	// in a copied directory and must stop. It must not block.
 	Refused func(peer string)
-	// Closed, if set, is called when a Net is closed: dragonboat has stopped its replicas then, and nothing that it does reaches anybody.
+	// Closed, if set, is called when a Net is closed. By then dragonboat has stopped its replicas,
+	// and nothing that it does reaches a peer or a client.
 	Closed func()
 	Logger hclog.Logger // nil: silent
 }
@@ -71,7 +85,8 @@ type Factory struct {
 
 var _ config.TransportFactory = (*Factory)(nil)
 
-// NewFactory returns a factory. It starts nothing; the Net that Create makes does, when dragonboat starts it.
+// NewFactory returns a factory. It starts nothing; the Net that Create makes does, when dragonboat
+// starts it.
 func NewFactory(c Config) *Factory {
 	if c.Logger == nil {
 		c.Logger = hclog.NewNullLogger()
@@ -132,14 +147,16 @@ func (f *Factory) Validate(addr string) bool {
 	return err == nil && n > 0
 }
 
-// Wait returns when nothing that the factory made accepts connections any more. Close of a Net waits for its own part, so Wait
-// matters only where a NodeHost was given up without it; then the transport must be closed first.
+// Wait returns when no Net made by the factory accepts connections any more. Closing a Net waits
+// for that too, so Wait is needed only if a NodeHost was abandoned without it. In that case the
+// transport must be closed first.
 func (f *Factory) Wait() { f.loops.Wait() }
 
 // Stats returns the counters since the factory was made.
 func (f *Factory) Stats() Stats { return f.count.stats() }
 
-// Reaches says whether a connection for messages to the node stands, on which it has answered within some seconds.
+// Reaches reports whether there is a message connection to the node on which it has answered in the
+// last few seconds.
 func (f *Factory) Reaches(node string) bool {
 	n := f.net.Load()
 	if n == nil {

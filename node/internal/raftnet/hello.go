@@ -6,7 +6,8 @@ import (
 	"fmt"
 )
 
-// wireVersion is the version of everything in this package that two nodes exchange. A node of another version is refused.
+// wireVersion is the version of everything in this package that two nodes exchange. A node of
+// another version is refused.
 const wireVersion = 1
 
 // helloLimit bounds the frames that are exchanged before both sides know each other.
@@ -25,7 +26,8 @@ var (
 	errIsTwin      = errors.New("raftnet: peer knows another process of this node")
 )
 
-// A Boot is one process of a node: which of the node's starts it is, and a number that tells it from a copy at the same start.
+// A Boot identifies one process of a node. The nonce distinguishes it from a copy with the same
+// incarnation.
 type Boot struct{ Incarnation, Nonce uint64 }
 
 func (b Boot) append(to []byte) []byte {
@@ -33,7 +35,7 @@ func (b Boot) append(to []byte) []byte {
 	return binary.LittleEndian.AppendUint64(to, b.Nonce)
 }
 
-// cutBoot reads a Boot and returns what is behind it.
+// cutBoot reads a Boot and returns the remaining bytes.
 func cutBoot(from []byte) (b Boot, rest []byte, ok bool) {
 	incarnation, n := binary.Uvarint(from)
 	if n <= 0 || len(from) < n+8 {
@@ -42,8 +44,8 @@ func cutBoot(from []byte) (b Boot, rest []byte, ok bool) {
 	return Boot{incarnation, binary.LittleEndian.Uint64(from[n:])}, from[n+8:], true
 }
 
-// A hello opens a connection. On the wire: wireVersion, format as a varint, the boot, then the three strings, each after its
-// length as one byte.
+// A hello opens a connection. On the wire: wireVersion, format as a varint, the boot, then the
+// three strings, each after its length as one byte.
 type hello struct {
 	format        uint32
 	boot          Boot
@@ -51,7 +53,8 @@ type hello struct {
 	node, meantTo string
 }
 
-// The answers to a hello: one byte, behind it for foreign the receiver's cluster and for welcome its boot.
+// The answer to a hello is one of these bytes. The receiver's cluster follows foreign, and its boot
+// follows welcome.
 const (
 	welcome byte = iota + 1
 	foreign
@@ -71,8 +74,8 @@ func (h hello) append(b []byte) []byte {
 	return b
 }
 
-// decodeHello returns errNotHello for bytes that are none, and errWireVersion for another version, of which nothing else is
-// known.
+// decodeHello decodes a hello. It returns errNotHello for malformed bytes, and errWireVersion for
+// another version, which it does not decode further.
 func decodeHello(b []byte) (h hello, err error) {
 	if len(b) == 0 {
 		return h, errNotHello
@@ -115,7 +118,7 @@ func (c *Config) judge(h hello) (answer []byte, err error) {
 	return c.Boot.append([]byte{welcome}), nil
 }
 
-// judged is what the answer to our hello means, which node target gave.
+// judged interprets the answer that the node target gave to our hello.
 func (c *Config) judged(answer []byte, target string) error {
 	if len(answer) == 0 {
 		return errRefused
@@ -126,7 +129,7 @@ func (c *Config) judged(answer []byte, target string) error {
 		if !ok || len(rest) > 0 {
 			return errNotHello
 		}
-		if !c.Admit(target, b) { // it hears so when it calls
+		if !c.Admit(target, b) { // that process is told when it dials this node
 			return fmt.Errorf("%w: its start %d is at that address", errTwin, b.Incarnation)
 		}
 		return nil

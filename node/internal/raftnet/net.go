@@ -16,28 +16,31 @@ import (
 // ErrClosed says that the transport is closed.
 var ErrClosed = errors.New("raftnet: closed")
 
-// The times of the protocol. They are far below an election timeout where they decide how soon messages flow again.
+// Timings of the protocol. Those that decide how soon messages flow again are far below an election
+// timeout.
 const (
 	helloTimeout = 5 * time.Second         // for a peer that connected to introduce itself
 	dialTimeout  = 1500 * time.Millisecond // to connect and be welcomed
-	firstDial    = 250 * time.Millisecond  // how long GetConnection waits for the first dial, so that its messages are not lost
+	// firstDial is how long GetConnection waits for the first dial, so that the first messages are
+	// not lost.
+	firstDial    = 250 * time.Millisecond
 	redialMin    = 20 * time.Millisecond
 	redialMax    = 500 * time.Millisecond
-	pulseDelay   = time.Millisecond       // for which a heartbeat waits for others
+	pulseDelay   = time.Millisecond       // how long a heartbeat waits for others
 	stallLimit   = time.Second            // a message write without progress
-	watchEvery   = 500 * time.Millisecond // looks at the peer's address and silence
+	watchEvery   = 500 * time.Millisecond // between checks of the peer's address and silence
 	pingEvery    = time.Second
 	silenceLimit = 3 * time.Second  // no pong: the peer is gone
-	idleLimit    = 10 * time.Second // no frame at the receiver: the sender is gone, as it pings every second
-	chunkStall   = 30 * time.Second // a chunk write without progress: the receiver's disk may be slow
-	ackTimeout   = 2 * time.Minute  // for a chunk to be taken; the last one is checked and synced first
+	idleLimit    = 10 * time.Second // no frame, not even a ping: the sender is gone
+	chunkStall   = 30 * time.Second // a chunk write without progress; allows for a slow disk
+	ackTimeout   = 2 * time.Minute  // for a chunk's ack; the last is checked and synced first
 	chunkIdle    = 15 * time.Minute // between chunks: a snapshot in the making may pause
 )
 
 // A Net is dragonboat's transport between Start and Close. It is safe for concurrent use.
 type Net struct {
 	f          *Factory
-	deployment uint64 // dragonboat takes no messages with another one
+	deployment uint64 // dragonboat ignores messages with another deployment ID
 	messages   raftio.MessageHandler
 	chunks     raftio.ChunkHandler
 	ctx        context.Context // ends with Close
@@ -48,7 +51,7 @@ type Net struct {
 	started bool
 	closed  bool
 	open    map[net.Conn]struct{} // both ways; Close closes them
-	reached map[string]int        // by node, how many conns to it stand
+	reached map[string]int        // number of established conns, by node
 }
 
 var _ raftio.ITransport = (*Net)(nil)
@@ -82,9 +85,10 @@ func (n *Net) Start() error {
 	return nil
 }
 
-// Close closes all connections, and returns when no goroutine of the Net is left and no handler runs or will be called. It is
-// idempotent, and may be called without Start. It blocks no longer than a handler does. The transport stays open; one that is
-// no transport.ContextAccepter must be closed first.
+// Close closes all connections, and returns when no goroutine of the Net is left and no handler is
+// running or will be called. It blocks no longer than a handler does. It is idempotent and may be
+// called without Start. Close leaves the transport open, but a transport that is not a
+// transport.ContextAccepter must be closed first.
 func (n *Net) Close() error {
 	n.cancel()
 	n.mu.Lock()
@@ -98,8 +102,9 @@ func (n *Net) Close() error {
 	return nil
 }
 
-// GetConnection returns a connection to the target's node that keeps itself connected until it is closed or ctx ends. It never
-// fails for a target that cannot be reached, only with ErrClosed. It waits up to 250 ms for the first dial.
+// GetConnection returns a connection to the target's node, which redials by itself until it is
+// closed or ctx ends. It waits up to 250 ms for the first dial. An unreachable target is not an
+// error; the only error is ErrClosed.
 func (n *Net) GetConnection(ctx context.Context, target string) (raftio.IConnection, error) {
 	c := newConn(ctx, n, registry.Node(target))
 	if !n.goRun(c.run) { // stops when c is closed, ctx ends, or at Close
@@ -116,8 +121,8 @@ func (n *Net) GetConnection(ctx context.Context, target string) (raftio.IConnect
 	return c, nil
 }
 
-// GetSnapshotConnection connects to the target's node for one snapshot. It blocks up to 1.5 s, or until ctx ends, and returns
-// why it failed.
+// GetSnapshotConnection connects to the target's node for one snapshot. It blocks up to 1.5 s, or
+// until ctx ends, and returns why it failed.
 func (n *Net) GetSnapshotConnection(ctx context.Context, target string) (raftio.ISnapshotConnection, error) {
 	c, _, err := n.dial(ctx, transport.Snapshot, registry.Node(target))
 	if err != nil {
@@ -141,14 +146,14 @@ func (n *Net) accept(p transport.Proto) {
 			return
 		case err != nil:
 			n.f.lines.warn(n.f.c.Logger, "cannot accept connections", "proto", p.String(), "err", err)
-			pause(n.ctx, redialMin) // whatever it is, it must not become a busy loop
+			pause(n.ctx, redialMin) // avoid a busy loop, whatever the error is
 		case !n.serve(c, p):
 			c.Close()
 		}
 	}
 }
 
-// goRun runs f in a goroutine that Close waits for, or tells that the Net is closed.
+// goRun runs f in a goroutine that Close waits for. It returns false if the Net is closed.
 func (n *Net) goRun(f func()) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -159,7 +164,8 @@ func (n *Net) goRun(f func()) bool {
 	return true
 }
 
-// track makes Close close c. It tells whether the Net is still open; if not, c is the caller's to close.
+// track registers c to be closed by Close. It returns false if the Net is already closed, and the
+// caller must then close c.
 func (n *Net) track(c net.Conn) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -170,7 +176,7 @@ func (n *Net) track(c net.Conn) bool {
 	return true
 }
 
-// reach notes that one more conn to the node stands, or one less.
+// reach adjusts the number of established conns to the node.
 func (n *Net) reach(node string, by int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -23,20 +23,20 @@ const snapshotChunk = 2 << 20
 // An Arrival is a snapshot that another node sends, as of one of its chunks.
 type Arrival struct {
 	Shard, Replica uint64
-	Applied        uint64 // the last entry in the state
-	Bytes          uint64 // that have come with this chunk, about
-	Whole          bool   // it is the last one
+	Applied        uint64 // index of the last entry in the state
+	Bytes          uint64 // approximate size received, including this chunk
+	Whole          bool   // this is the last chunk
 }
 
 // errHandler says that dragonboat panicked over what a peer sent.
 var errHandler = errors.New("raftnet: handler panicked")
 
-// serve takes an accepted connection, or tells that the Net is closed.
+// serve starts serving an accepted connection. It returns false if the Net is closed.
 func (n *Net) serve(c net.Conn, p transport.Proto) bool {
 	if !n.track(c) {
 		return false
 	}
-	started := n.goRun(func() { // stops when the connection ends, which Close sees to
+	started := n.goRun(func() { // stops when the connection ends, at the latest at Close
 		defer n.drop(c)
 		n.receive(c, p)
 	})
@@ -91,25 +91,32 @@ func (n *Net) takeBatch(b []byte, h hello) error {
 	if err != nil {
 		return err
 	}
-	if !n.f.c.Admit(node, h.boot) { // it was started again meanwhile; it hears so when it calls again
+	if !n.f.c.Admit(node, h.boot) { // the node has restarted; this process is told when it redials
 		return errTwin
 	}
 	if learn := n.f.c.Learn; learn != nil {
 		for _, m := range batch.Requests {
 			learn(m.ShardID, m.From, node)
 		}
-		batch.SourceAddress = "" // dragonboat would add it to its registry as if a log had said so
+		batch.SourceAddress = "" // otherwise dragonboat would register it with a log's authority
 	}
 	n.f.count.received.Add(uint64(len(batch.Requests)))
 	batch.Requests = slices.DeleteFunc(batch.Requests, func(m pb.Message) bool {
 		switch m.Type {
 		case pb.Heartbeat:
-			return n.f.c.Lacks(m.ShardID, m.To, m.Commit) // a leader commits there what the replica has
-		case pb.Replicate: // the leader sends a late replica all that it lacks, however fast that is applied; what is left out now it sends again
+			// The commit covers only acknowledged entries.
+			return n.f.c.Lacks(m.ShardID, m.To, m.Commit)
+		case pb.Replicate:
+			// The leader sends a lagging replica all that it lacks, however slowly the replica
+			// applies it. Dropped entries are resent.
 			return n.f.c.Full(m.ShardID, m.To)
-		case pb.RateLimit: // a follower with a slow disk would stop all writes of the shard, for 11 election timeouts at a time
+		case pb.RateLimit:
+			// A follower with a slow disk would stop all writes of the shard for 11 election
+			// timeouts at a time.
 			return true
-		case pb.LeaderTransfer: // one that led no more wanted to give the leadership away, and its replica passed that on to the new leader
+		case pb.LeaderTransfer:
+			// A former leader tried to transfer leadership, and its replica forwarded the request
+			// to the new leader.
 			return true
 		}
 		return false
@@ -126,7 +133,7 @@ func (n *Net) takeBatch(b []byte, h hello) error {
 func (n *Net) readChunks(c net.Conn, h hello) error {
 	r := bufio.NewReaderSize(c, readBuffer)
 	var buf []byte
-	var part pb.Chunk // the last one that dragonboat has taken of a snapshot that is not whole
+	var part pb.Chunk // last chunk that dragonboat accepted of an incomplete snapshot
 	defer func() { n.discard(part) }()
 	for {
 		b, err := readFrame(c, r, buf, chunkLimit, chunkIdle)
@@ -144,9 +151,11 @@ func (n *Net) readChunks(c net.Conn, h hello) error {
 		if !n.f.c.Admit(h.node, h.boot) {
 			return errTwin
 		}
-		ok := n.f.c.Has(chunk.ShardID, chunk.ReplicaID, chunk.Index) // another replica's log was faster
+		ok := n.f.c.Has(chunk.ShardID, chunk.ReplicaID, chunk.Index) // already caught up from a log
 		if !ok && !n.f.c.NoRoom(Arrival{chunk.ShardID, chunk.ReplicaID, chunk.OnDiskIndex, (chunk.ChunkId + 1) * snapshotChunk, chunk.IsLastChunk()}) {
-			part = pb.Chunk{} // if dragonboat refuses this one, what it has may be another connection's
+			// If dragonboat refuses this chunk, the data that it holds may belong to another
+			// connection.
+			part = pb.Chunk{}
 			err = guarded(func() { ok = n.chunks(chunk) })
 			if ok && !chunk.IsLastChunk() {
 				part = chunk
@@ -163,21 +172,26 @@ func (n *Net) readChunks(c net.Conn, h hello) error {
 	}
 }
 
-// discard has dragonboat delete what it has taken of a snapshot that breaks off. part is its last chunk, or the zero value if there is none. dragonboat is told nothing of a
-// connection's end, and would keep that for 15 minutes; the sender begins again within seconds, with a newer snapshot, and all those parts would fill the disk. Another first
-// chunk has it delete the others, and one that is empty and the last too is no snapshot by itself. Should the sender have begun the same one again already, it does so once more.
+// discard makes dragonboat delete the received part of an interrupted snapshot. part is the last
+// accepted chunk, or the zero value if there is none.
+//
+// Dragonboat does not learn that a connection has ended, and would keep the data for 15 minutes.
+// The sender restarts within seconds with a newer snapshot, so the parts would fill the disk. A new
+// first chunk makes dragonboat delete the earlier chunks, and an empty chunk that is also the last
+// is not a valid snapshot itself. If the sender has already restarted the same snapshot, it has to
+// restart once more.
 func (n *Net) discard(part pb.Chunk) {
-	if part.ReplicaID == 0 || n.ctx.Err() != nil { // when dragonboat closes this it has deleted them all
+	if part.ReplicaID == 0 || n.ctx.Err() != nil { // dragonboat deletes all parts when it closes
 		return
 	}
 	part.ChunkId, part.ChunkCount = 0, 1
 	part.FileChunkId, part.FileChunkCount = 0, 1
-	part.Data, part.HasFileInfo = nil, true // it looks for no header then
+	part.Data, part.HasFileInfo = nil, true // dragonboat then expects no header
 	_ = guarded(func() { n.chunks(part) })
 }
 
-// readFrame reads a frame that is not empty, and fails if nothing comes for idle. A frame that has begun may take as long as
-// its bytes keep coming: each step of it gets the time anew.
+// readFrame reads a non-empty frame, and fails if nothing arrives for idle. The timeout restarts
+// with each read, so a frame may take as long as its bytes keep coming.
 func readFrame(c net.Conn, r *bufio.Reader, buf []byte, limit int, idle time.Duration) ([]byte, error) {
 	b, err := transport.ReadFrame(&patient{c, r, idle}, buf, limit)
 	if err != nil {
@@ -210,8 +224,9 @@ func answer(c net.Conn, b byte) error {
 	return transport.WriteSteadily(c, []byte{b}, stallLimit)
 }
 
-// guarded runs a handler of dragonboat's. It panics over what it cannot do, a full disk for one; a peer that caused it loses
-// its connection, and the process goes on. Its locks are released by deferred calls.
+// guarded runs a dragonboat handler and turns a panic into an error. Dragonboat panics on failures
+// such as a full disk; the peer then loses its connection and the process continues. The handlers
+// release their locks in deferred calls, so recovery is safe.
 func guarded(handler func()) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -222,7 +237,7 @@ func guarded(handler func()) (err error) {
 	return nil
 }
 
-// logReceive writes the line about a connection that has ended, unless it ended as connections do.
+// logReceive logs why a connection has ended. A normal end is logged only at debug level.
 func (n *Net) logReceive(node, from string, err error) {
 	if n.ctx.Err() != nil {
 		return
@@ -249,7 +264,8 @@ func (n *Net) logReceive(node, from string, err error) {
 	}
 }
 
-// hostOf is the host of an address: ports of callers differ with each connection, and must not defeat the limit of lines.
+// hostOf returns the host of an address. A caller's port differs for each connection and would
+// defeat the log's rate limit.
 func hostOf(addr string) string {
 	if host, _, err := net.SplitHostPort(addr); err == nil {
 		return host

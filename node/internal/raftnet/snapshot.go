@@ -27,9 +27,10 @@ type snapshotConn struct {
 
 var _ raftio.ISnapshotConnection = (*snapshotConn)(nil)
 
-// SendChunk sends the chunk and returns when the receiver has taken it. An error means that this snapshot will not arrive;
-// dragonboat makes and sends another. It blocks while the receiver makes progress, at most 30 s without any, and 2 minutes
-// for the answer.
+// SendChunk sends the chunk and returns when the receiver has accepted it. After an error this
+// snapshot will not arrive, and dragonboat creates and sends another. SendChunk blocks while the
+// receiver makes progress, for at most 30 s without progress, and for up to 2 minutes for the
+// answer.
 func (s *snapshotConn) SendChunk(chunk pb.Chunk) error {
 	frame, err := encode(s.buf, frameChunk, &chunk, chunkLimit)
 	if err != nil {

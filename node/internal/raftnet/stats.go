@@ -10,11 +10,11 @@ import (
 
 // Stats are counters since the Factory was made. They only rise.
 type Stats struct {
-	Dials, DialErrors       uint64 // attempts to connect, and those that failed, also for want of an address
+	Dials, DialErrors       uint64 // dials, and failed ones, including those without an address
 	Broken                  uint64 // connections of ours that ended other than by Close
 	Refused                 uint64 // connections refused for their hello, by us or by the peer
 	Malformed               uint64 // connections closed for what they sent
-	HandlerPanics           uint64 // connections closed because dragonboat panicked over what they sent
+	HandlerPanics           uint64 // connections closed because dragonboat panicked
 	Sent, Dropped, Received uint64 // Raft messages; dropped ones found no connection
 	SentChunks, TakenChunks uint64 // snapshot chunks acknowledged by a peer, and taken from peers
 	SentBytes               uint64 // of frames of messages and chunks
@@ -35,13 +35,14 @@ func (c *counters) stats() Stats {
 	}
 }
 
-// lineEvery is how often the same message about the same peer may stand in the log.
+// lineEvery is the minimum interval between identical log messages about the same peer.
 const lineEvery = time.Minute
 
-// maxLines bounds what a lineLimit remembers; peers choose part of it. When it is full it starts afresh.
+// maxLines bounds the size of a lineLimit, whose keys peers can influence. A full lineLimit is
+// cleared.
 const maxLines = 256
 
-// A lineLimit keeps what repeats itself from flooding the log. The zero value works.
+// A lineLimit keeps repeated messages from flooding the log. The zero value is ready to use.
 type lineLimit struct {
 	mu   sync.Mutex // guards last
 	last map[string]time.Time
@@ -57,7 +58,8 @@ func (l *lineLimit) debug(to hclog.Logger, msg string, pairs ...any) {
 	l.log(to, hclog.Debug, msg, pairs)
 }
 
-// log writes the line unless the same message with the same first pair was written within lineEvery.
+// log writes the line unless the same message with the same first pair was written within
+// lineEvery.
 func (l *lineLimit) log(to hclog.Logger, level hclog.Level, msg string, pairs []any) {
 	if level < to.GetLevel() {
 		return
