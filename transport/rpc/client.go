@@ -11,8 +11,8 @@ import (
 	"github.com/oarlock/oarlock/transport"
 )
 
-// A Client makes calls, over one connection to each address, which it dials when needed and closes when idle. It is safe
-// for concurrent use. NewClient makes it, Close ends it.
+// A Client makes calls over one connection per address, which it dials on demand and closes when
+// idle. It is safe for concurrent use. Create it with NewClient and release it with Close.
 type Client struct {
 	t      transport.Transport
 	o      Options
@@ -26,7 +26,8 @@ type Client struct {
 	closed bool
 }
 
-// NewClient makes a client that dials through t. It connects to nobody yet. The caller closes it, before t.
+// NewClient returns a client that dials through t. It opens no connection yet. Close the client
+// before closing t.
 func NewClient(t transport.Transport, o *Options) *Client {
 	c := &Client{t: t, o: o.withDefaults(), peers: make(map[string]*peer)}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
@@ -34,10 +35,13 @@ func NewClient(t transport.Transport, o *Options) *Client {
 	return c
 }
 
-// Call sends a request to the handler at addr and waits for its answer, for ctx to end or for the connection to break.
-// Errors: *RemoteError is the handler's; ErrNotSent means that it has not run and will not, ErrInterrupted that it may
-// have; both wrap the reason, ctx.Err() and net.ErrClosed (after Close) included. It never sends twice. body is not kept
-// after it returns; the answer is the caller's.
+// Call sends a request to the handler at addr, and waits until the answer arrives, ctx ends or the
+// connection breaks. It never sends a request twice. It does not retain body, and the caller owns
+// the answer.
+//
+// A *RemoteError is the handler's error. ErrNotSent means that the handler has not run and will
+// not, and ErrInterrupted that it may have run. Both wrap the reason, such as ctx.Err() or, after
+// Close, net.ErrClosed.
 func (c *Client) Call(ctx context.Context, addr string, method uint16, body []byte) ([]byte, error) {
 	if len(body) > c.o.MaxBody {
 		return nil, notSent(addr, fmt.Errorf("%w: a body of %d bytes, at most %d", transport.ErrFrameTooLarge, len(body), c.o.MaxBody))
@@ -61,7 +65,7 @@ func (c *Client) Call(ctx context.Context, addr string, method uint16, body []by
 	return nil, notSent(addr, errRetired)
 }
 
-// budget sets the time that is left of ctx, or returns why there is none.
+// budget sets the message's timeout to the time that ctx has left, or fails if none is left.
 func (m *message) budget(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -74,8 +78,8 @@ func (m *message) budget(ctx context.Context) error {
 	return nil
 }
 
-// Close breaks all connections and waits for the client's goroutines; calls in flight end with an error that wraps
-// net.ErrClosed. It does not close the transport. It is idempotent.
+// Close breaks all connections and waits for the client's goroutines; calls in flight end with an
+// error that wraps net.ErrClosed. It does not close the transport. It is idempotent.
 func (c *Client) Close() error {
 	c.cancel()
 	c.mu.Lock()

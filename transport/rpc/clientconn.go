@@ -10,12 +10,13 @@ import (
 	"time"
 )
 
-// A clientConn is a client's connection to one address, and the calls that wait for an answer on it.
+// A clientConn is a client's connection to one address, and the calls that wait for an answer on
+// it.
 type clientConn struct {
 	client *Client
 	addr   string
 	link   *link
-	looked time.Time // for the writer: when it was made, or the name in addr looked up last
+	looked time.Time // time of creation or of the last DNS lookup; used by the writer
 
 	mu     sync.Mutex       // guards the fields below
 	calls  map[uint64]*call // by id
@@ -25,7 +26,7 @@ type clientConn struct {
 	broken error     // why there will be no more calls
 }
 
-// A call waits for its one answer. It is used again.
+// A call waits for a single answer. Calls are pooled.
 type call struct {
 	answer chan answer // one slot
 }
@@ -41,12 +42,13 @@ func newClientConn(c *Client, nc net.Conn, addr string) *clientConn {
 	return &clientConn{client: c, addr: addr, link: newLink(nc, &c.o), looked: now, calls: make(map[uint64]*call), used: now}
 }
 
-// call sends m and waits. It returns errRetired, bare, if the connection had ended before.
+// call sends m and waits. It returns an unwrapped errRetired if the connection had already ended.
 func (c *clientConn) call(ctx context.Context, m message) ([]byte, error) {
 	w := c.client.calls.Get().(*call)
 	if m.id = c.enter(w); m.id == 0 {
 		c.client.calls.Put(w)
-		// Whoever noticed the end forgets the connection; be sure that it is before the caller looks for another one.
+		// The goroutine that noticed the end also drops the connection, but it must be gone before
+		// the caller looks for another one.
 		c.client.drop(c)
 		return nil, errRetired
 	}
@@ -81,7 +83,8 @@ func (c *clientConn) result(a answer, at ticket) ([]byte, error) {
 	return a.body, nil
 }
 
-// abandon ends a call whose context has ended: the request is taken back if it is still here, else the peer is told.
+// abandon ends a call whose context has ended. It retracts the request if it is still queued, and
+// otherwise sends a cancellation.
 func (c *clientConn) abandon(ctx context.Context, id uint64, w *call, at ticket) ([]byte, error) {
 	if a, answered := c.leave(id, w); answered {
 		return c.result(a, at)
@@ -89,8 +92,8 @@ func (c *clientConn) abandon(ctx context.Context, id uint64, w *call, at ticket)
 	if c.link.out.retract(at) {
 		return nil, notSent(c.addr, ctx.Err())
 	}
-	// It must go in even if the outbox is full: it is small, and there is at most one for each request that left. On a
-	// broken link it is refused, and nobody needs it.
+	// The cancellation is queued even if the outbox is full, because it is small and there is at
+	// most one per sent request. A broken link refuses it and does not need it.
 	_, _, _ = c.link.out.put(&message{kind: kindCancel, id: id}, true)
 	return nil, interrupted(c.addr, ctx.Err())
 }
@@ -107,7 +110,7 @@ func (c *clientConn) enter(w *call) uint64 {
 	return c.lastID
 }
 
-// leave withdraws a call and gives it back for use again. If its answer came first it returns that.
+// leave withdraws a call and returns it to the pool. If the answer arrived first, leave returns it.
 func (c *clientConn) leave(id uint64, w *call) (a answer, answered bool) {
 	c.mu.Lock()
 	_, waiting := c.calls[id]
@@ -191,11 +194,11 @@ func (c *clientConn) tend() {
 	c.retireIdle()
 	if c.client.o.Lookup != nil && time.Since(c.looked) >= c.client.o.Idle {
 		c.looked = time.Now()
-		c.client.wg.Go(c.follow) // stops with the link at the latest, which Close sees to; Close waits for it
+		c.client.wg.Go(c.follow) // stops with the link at the latest; Close waits for it
 	}
 }
 
-// retireIdle closes the connection if it has been without calls for long, or will get no more.
+// retireIdle closes the connection if it has no calls and has been idle for long or replaced.
 func (c *clientConn) retireIdle() {
 	c.mu.Lock()
 	idle := len(c.calls) == 0 && (c.left || time.Since(c.used) >= c.client.o.Idle)
@@ -208,8 +211,9 @@ func (c *clientConn) retireIdle() {
 	}
 }
 
-// follow leaves the connection to the calls that are under way if the name in its address leads elsewhere by now: whoever has got the old address may answer there too, and
-// does not know that another one is meant.
+// follow retires the connection if its host name now resolves to another address. Calls in progress
+// finish on it. Otherwise a node that took over the old address could answer without knowing that
+// another node is meant.
 func (c *clientConn) follow() {
 	if !c.moved() {
 		return
@@ -224,12 +228,13 @@ func (c *clientConn) follow() {
 	c.client.drop(c)
 	select {
 	case <-c.link.done:
-	case <-c.client.ctx.Done(): // Close does not find what was dropped
+	case <-c.client.ctx.Done(): // Close does not see dropped connections
 		c.link.close(net.ErrClosed)
 	}
 }
 
-// moved says whether the address has a host name, and that leads elsewhere. One that cannot be resolved now has not moved.
+// moved reports whether the address has a host name that now resolves elsewhere. A name that cannot
+// be resolved has not moved.
 func (c *clientConn) moved() bool {
 	host, _, err := net.SplitHostPort(c.addr)
 	if err != nil || net.ParseIP(host) != nil {

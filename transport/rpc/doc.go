@@ -1,25 +1,29 @@
-// Package rpc makes calls between nodes over a transport.Transport: short requests with one answer each, many at a time
-// on one connection per peer. It is not a general RPC framework: methods are numbers, bodies are bytes, and there is no
-// discovery, no retry and no load balancing; callers above know what may be repeated.
+// Package rpc makes calls between nodes over a transport.Transport. A call is a short request with
+// one answer, and many calls share one connection per peer. It is not a general RPC framework:
+// methods are numbers, bodies are bytes, and there is no discovery, retry or load balancing. Only
+// the callers know what is safe to repeat.
 //
 // # Contract
 //
-// Outcome: a failed Call says whether the handler may have run. ErrNotSent: it certainly has not and will not.
-// ErrInterrupted: it may have. A *RemoteError: it has, and this is its answer. Nothing is ever sent twice.
+// A failed Call says whether the handler may have run. After [ErrNotSent] it has not run and will
+// not. After [ErrInterrupted] it may have run. A [*RemoteError] is the answer of a handler that
+// ran. Nothing is ever sent twice.
 //
-// Waiting: a Call ends with its context at the latest, whatever the peer or the network does. Its remaining time and its
-// cancellation travel to the handler's context. A connection from which no byte has come for Options.Dead (each side sends
-// one ping every third of that) is broken and replaced at the next call. One slow, full or dead peer never delays calls to
-// another.
+// A Call ends with its context at the latest, whatever the peer or the network does. Its remaining
+// time and its cancellation are passed to the handler's context. A connection that has received
+// nothing for [Options.Dead] is closed, and replaced at the next call. Each side sends a ping every
+// third of that time. A slow, overloaded or dead peer never delays calls to another peer.
 //
-// Order: none. Requests of one connection run concurrently, in a goroutine each, at most Options.MaxInFlight; beyond that
-// the connection is not read, and the callers wait.
+// Calls are unordered. The requests of a connection run concurrently, each in its own goroutine, up
+// to [Options.MaxInFlight]. Beyond that, the connection is not read and callers wait.
 //
-// Bounds: bodies by Options.MaxBody, before anything is allocated; queued requests by a megabyte, then callers wait.
+// Bodies are checked against [Options.MaxBody] before anything is allocated. Callers wait once a
+// megabyte of requests is queued.
 //
-// # On the wire
+// # Wire format
 //
-// Frames of package transport (length, CRC-32C), each holding one message: a kind byte, the call's id, and what the
-// kind needs. Both sides gather what is queued and write it at once. Kinds from 16 on are free for streams. An unknown
-// kind breaks the connection, so a new one needs a version agreed above this package.
+// Each frame of package transport (length, CRC-32C) holds one message: a kind byte, the call's ID,
+// and the fields of that kind. Both sides write everything that is queued at once. Kinds from 16 on
+// are reserved for streams. An unknown kind breaks the connection, so a new kind needs a version
+// that is agreed above this package.
 package rpc

@@ -7,9 +7,10 @@ import (
 
 // Errors of Call. Each comes wrapped together with its reason, so that errors.Is finds both.
 var (
-	// ErrNotSent says that the handler certainly has not run and will not: the request never left.
+	// ErrNotSent reports that the request was never sent, so the handler has not run and will not.
 	ErrNotSent = errors.New("rpc: not sent")
-	// ErrInterrupted says that the handler may have run, may be running or may yet run: the outcome is unknown.
+	// ErrInterrupted reports that the outcome is unknown: the handler may have run, may be running
+	// or may yet run.
 	ErrInterrupted = errors.New("rpc: interrupted")
 )
 
@@ -21,8 +22,9 @@ var (
 	errProtocol = errors.New("rpc: protocol violation")
 )
 
-// RemoteError is a handler's error as the caller gets it. A handler that returns one, or an error that wraps one, chooses
-// code and text; any other error travels as its text with code 0.
+// A RemoteError is a handler's error as the caller receives it. A handler chooses the code and text
+// by returning a RemoteError or an error that wraps one. Any other error is sent as its text with
+// code 0.
 type RemoteError struct {
 	Code uint16
 	Text string
@@ -33,7 +35,7 @@ func (e *RemoteError) Error() string {
 	return fmt.Sprintf("rpc: remote error %d: %s", e.Code, e.Text)
 }
 
-// remote gives any handler's error the form in which it travels.
+// remote converts a handler's error to the form in which it is sent.
 func remote(err error) *RemoteError {
 	if e, ok := errors.AsType[*RemoteError](err); ok {
 		return e

@@ -15,8 +15,9 @@ import (
 // readBuffer is how much a connection reads at a time: a whole batch of small frames.
 const readBuffer = 32 << 10
 
-// A link is one connection, as both sides see it: an outbox with its writer, pings, and a reader that notices silence.
-// Its owner runs writeLoop in a goroutine and calls read from another.
+// A link is the part of a connection that both sides have in common: an outbox with its writer,
+// pings, and a reader that detects silence. Its owner runs writeLoop in one goroutine and calls
+// read from another.
 type link struct {
 	nc   net.Conn
 	o    *Options
@@ -33,18 +34,19 @@ func newLink(nc net.Conn, o *Options) *link {
 	return l
 }
 
-// close breaks the link: its connection is closed, its goroutines end, and what was not taken by the writer never leaves.
-// The first reason stays.
+// close breaks the link. The connection is closed, its goroutines end, and frames that the writer
+// has not taken are never sent. Only the first reason is kept.
 func (l *link) close(err error) {
 	l.once.Do(func() {
 		l.err = err
 		l.out.fail(err)
 		close(l.done)
-		_ = l.nc.Close() // whatever it says, the connection is of no more use
+		_ = l.nc.Close() // the connection is unusable, whatever the result
 	})
 }
 
-// send queues m and waits for room until the link breaks or quit is closed; then stopped is true and m is not queued.
+// send queues m, waiting for room until the link breaks or quit is closed. If quit is closed first,
+// stopped is true and m is not queued.
 func (l *link) send(m *message, quit <-chan struct{}) (at ticket, stopped bool, err error) {
 	for {
 		at, full, err := l.out.put(m, false)
@@ -59,8 +61,8 @@ func (l *link) send(m *message, quit <-chan struct{}) (at ticket, stopped bool, 
 	}
 }
 
-// writeLoop writes what is queued, as much as there is at a time, and a ping at each tick, after onTick. It ends when the
-// link is broken.
+// writeLoop writes queued frames in batches until the link breaks. At each tick it calls onTick and
+// then queues a ping.
 func (l *link) writeLoop(onTick func()) {
 	tick := time.NewTicker(l.o.Dead / pings)
 	defer tick.Stop()
@@ -74,7 +76,7 @@ func (l *link) writeLoop(onTick func()) {
 			_, _, _ = l.out.put(&message{kind: kindPing}, true)
 		case <-l.out.wake:
 		}
-		// Whoever is about to queue something, because the last batch of answers woke many at once, gets the chance.
+		// Yield, so that the callers woken by the last batch of answers can add their frames.
 		runtime.Gosched()
 		for b := l.out.take(nil); len(b) > 0; b = l.out.take(b) {
 			if _, err := l.nc.Write(b); err != nil {
@@ -85,7 +87,7 @@ func (l *link) writeLoop(onTick func()) {
 	}
 }
 
-// read returns the next message, whose body lies in the buffer that is returned with it: buf if it fits.
+// read returns the next message and the buffer that holds its body, which is buf if it fits.
 func (l *link) read(buf []byte) (message, []byte, error) {
 	buf, err := transport.ReadFrame(l.in, buf, maxPayload(l.o.MaxBody))
 	if err != nil {
@@ -98,8 +100,8 @@ func (l *link) read(buf []byte) (message, []byte, error) {
 	return m, buf, err
 }
 
-// An ear reads a connection and gives up when nothing comes for too long. Time counts only while it is read: a reader
-// that pauses on purpose does not take the peer for dead.
+// An ear reads a connection and fails when nothing arrives for too long. A deliberate pause in
+// reading does not count, so it does not make the peer look dead.
 type ear struct {
 	nc   net.Conn
 	dead time.Duration
@@ -107,7 +109,7 @@ type ear struct {
 }
 
 func (r *ear) Read(b []byte) (int, error) {
-	// Moving the deadline at each read would cost more than the read; it may be an eighth too late.
+	// Moving the deadline at every read would cost more than the read, so it may be an eighth late.
 	if now := time.Now(); now.Sub(r.set) > r.dead/8 {
 		if err := r.nc.SetReadDeadline(now.Add(r.dead + r.dead/8)); err != nil {
 			return 0, err

@@ -8,11 +8,11 @@ import (
 	"github.com/oarlock/oarlock/transport"
 )
 
-// A kind is what a message is. The numbers from 16 on are left for streams.
+// A kind is the type of a message. The numbers from 16 on are reserved for streams.
 type kind byte
 
 const (
-	kindPing     kind = 1 // nothing but a sign of life, or a request that was taken back before it left
+	kindPing     kind = 1 // a sign of life, or a request that was retracted before sending
 	kindRequest  kind = 2
 	kindResponse kind = 3
 	kindError    kind = 4
@@ -22,7 +22,7 @@ const (
 // A message is the content of one frame.
 type message struct {
 	kind    kind
-	id      uint64        // of the call; the client counts
+	id      uint64        // of the call; assigned by the client
 	code    uint16        // the request's method, or the error's code
 	timeout time.Duration // the request's remaining time, 0 for none
 	body    []byte        // the request's, the answer's, or the error's text
@@ -38,7 +38,8 @@ const (
 // maxPayload is the bound of a frame whose body has at most maxBody bytes.
 func maxPayload(maxBody int) int { return requestSize + max(maxBody, maxText) }
 
-// appendMessage appends m as one frame to dst. If m is too long it returns dst as it was and transport.ErrFrameTooLarge.
+// appendMessage appends m to dst as one frame. If m is too long, it returns dst unchanged and
+// transport.ErrFrameTooLarge.
 func appendMessage(dst []byte, m *message, maxBody int) ([]byte, error) {
 	start := len(dst)
 	b := transport.BeginFrame(dst)
@@ -64,7 +65,7 @@ func appendMessage(dst []byte, m *message, maxBody int) ([]byte, error) {
 	return b, nil
 }
 
-// parseMessage reads one frame's payload. The body lies in b.
+// parseMessage parses one frame's payload. The message's body aliases b.
 func parseMessage(b []byte) (message, error) {
 	if len(b) < baseSize {
 		return message{}, fmt.Errorf("%w: a message of %d bytes", errProtocol, len(b))

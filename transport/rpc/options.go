@@ -7,26 +7,28 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// Options sets up a Client or a Server; nil, and each zero field, means the default. Both sides of a cluster use the
-// same values for MaxBody and Dead.
+// Options configures a Client or a Server. A nil pointer or a zero field selects the default. All
+// nodes of a cluster must use the same MaxBody and Dead.
 type Options struct {
 	// MaxBody is the longest request or answer in bytes. Default 8 MiB.
 	MaxBody int
-	// Dead is how long a peer may be silent before its connection is broken; a ping goes out every third of it.
-	// Default 3 s.
+	// Dead is how long a peer may be silent before its connection is broken; a ping goes out every
+	// third of it. Default 3 s.
 	Dead time.Duration
 	// Idle is how long a client keeps a connection without calls. Default 1 min.
 	Idle time.Duration
-	// DialTimeout bounds a dial, whatever the contexts of those who wait for it. Default 2 s.
+	// DialTimeout bounds a dial, regardless of the callers' contexts. Default 2 s.
 	DialTimeout time.Duration
 	// DialRest is how long calls to an address fail at once after a failed dial. Default 50 ms.
 	DialRest time.Duration
-	// Lookup resolves a host name to IP addresses. With it a client looks every Idle whether the name in an address still leads where its connection goes; if not, calls
-	// from then on go over a new one. Nil: a connection that is used stays, wherever the name leads.
+	// Lookup resolves a host name to IP addresses. If it is set, a client checks every Idle whether
+	// a connection's host name still resolves to the connected address. If not, later calls use a
+	// new connection. If Lookup is nil, a connection in use is kept wherever its name points.
 	Lookup func(ctx context.Context, host string) ([]string, error)
 	// MaxInFlight is how many handlers of one connection run at a time. Default 4096.
 	MaxInFlight int
-	// Logger gets broken connections at debug level and violations of the protocol as warnings. Nil: nothing.
+	// Logger receives broken connections at debug level and protocol violations as warnings. Nil
+	// discards them.
 	Logger hclog.Logger
 }
 

@@ -8,33 +8,33 @@ import (
 )
 
 const (
-	highWater = 1 << 20 // when this much is queued, more must wait
+	highWater = 1 << 20 // senders wait when this much is queued
 	keepSize  = 1 << 18 // larger buffers are not kept for the next round
 )
 
-// An outbox gathers the frames that wait for a connection's writer, which takes all of them at once. It knows for each
-// frame whether the writer has taken it.
+// An outbox gathers the frames that wait for a connection's writer, which takes all of them at
+// once. It knows for each frame whether the writer has taken it.
 type outbox struct {
 	maxBody int
 	wake    chan struct{} // one slot: there is something to take
 
 	mu    sync.Mutex    // guards the fields below
 	buf   []byte        // frames that were not taken
-	spare []byte        // the buffer of the last round but one
+	spare []byte        // a written buffer, kept for reuse
 	base  uint64        // how many bytes were taken before buf
 	space chan struct{} // closed when buf is taken; nil while nobody waits
-	err   error         // why nothing goes in any more
+	err   error         // why no more frames are accepted
 }
 
-// A ticket names one frame: where it begins in the stream of all bytes that went through the outbox.
+// A ticket identifies a frame by its offset among all bytes that have gone through the outbox.
 type ticket uint64
 
 func newOutbox(maxBody int) *outbox {
 	return &outbox{maxBody: maxBody, wake: make(chan struct{}, 1)}
 }
 
-// put queues m. If the outbox is full, and m does not have to go in, it queues nothing and returns a channel that is closed
-// when there is room.
+// put queues m. If the outbox is full and must is false, it queues nothing and returns a channel
+// that is closed when there is room.
 func (o *outbox) put(m *message, must bool) (ticket, <-chan struct{}, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -62,7 +62,8 @@ func (o *outbox) put(m *message, must bool) (ticket, <-chan struct{}, error) {
 	return at, nil, nil
 }
 
-// take returns all queued frames, which are then the writer's, or nothing. used is the buffer of the last round.
+// take returns all queued frames, or nil, and the writer then owns them. used is the buffer from
+// the previous call.
 func (o *outbox) take(used []byte) []byte {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -82,7 +83,8 @@ func (o *outbox) take(used []byte) []byte {
 	return b
 }
 
-// retract takes a request back if the writer has not taken it, and says whether it has not: then it will never leave.
+// retract withdraws a request unless the writer has taken it. If it returns true, the request will
+// never be sent.
 func (o *outbox) retract(t ticket) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -101,7 +103,7 @@ func (o *outbox) retract(t ticket) bool {
 	return true
 }
 
-// fail refuses everything from now on, with err. What was not taken will never leave.
+// fail rejects all later frames with err. Frames that were not taken will never be sent.
 func (o *outbox) fail(err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -9,8 +9,8 @@ import (
 	"github.com/oarlock/oarlock/transport"
 )
 
-// A peer is what a client knows of one address. One of the fields is set: a connection, a dial under way, or a dial that
-// failed a moment ago.
+// A peer is what a client knows of one address. One of the fields is set: a connection, a dial
+// under way, or a dial that failed a moment ago.
 type peer struct {
 	conn   *clientConn
 	dial   *dial
@@ -18,14 +18,15 @@ type peer struct {
 	until  time.Time // when a failed dial is forgotten
 }
 
-// A dial is shared by all who wait for it.
+// A dial is shared by all callers that wait for it.
 type dial struct {
 	done chan struct{} // closed when conn or err is set
 	conn *clientConn
 	err  error
 }
 
-// connection returns the connection to addr, after dialling if there is none. It waits for the dial until ctx ends.
+// connection returns the connection to addr, after dialling if there is none. It waits for the dial
+// until ctx ends.
 func (c *Client) connection(ctx context.Context, addr string) (*clientConn, error) {
 	c.mu.RLock()
 	p := c.peers[addr]
@@ -43,7 +44,8 @@ func (c *Client) connection(ctx context.Context, addr string) (*clientConn, erro
 	}
 }
 
-// shareDial returns the dial to addr that is done, under way, or failed a moment ago, or begins one.
+// shareDial returns the dial to addr that is done, under way, or failed a moment ago, or begins
+// one.
 func (c *Client) shareDial(addr string) *dial {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -63,7 +65,8 @@ func (c *Client) shareDial(addr string) *dial {
 	c.forgetLocked(now)
 	d := &dial{done: make(chan struct{})}
 	c.peers[addr] = &peer{dial: d}
-	// Stops when the dial has succeeded or failed, DialTimeout or Close at the latest; Close waits for it.
+	// Stops when the dial has succeeded or failed, DialTimeout or Close at the latest; Close waits
+	// for it.
 	c.wg.Go(func() { c.runDial(d, addr) })
 	return d
 }
@@ -74,7 +77,7 @@ func ended(conn *clientConn, err error) *dial {
 	return d
 }
 
-// forgetLocked drops failures that no longer matter, so that addresses of nodes that moved do not gather.
+// forgetLocked drops expired failures, so that the addresses of nodes that moved do not accumulate.
 func (c *Client) forgetLocked(now time.Time) {
 	for addr, p := range c.peers {
 		if p.failed != nil && !now.Before(p.until) {
@@ -83,7 +86,7 @@ func (c *Client) forgetLocked(now time.Time) {
 	}
 }
 
-// runDial dials and enters the outcome.
+// runDial dials and records the outcome.
 func (c *Client) runDial(d *dial, addr string) {
 	ctx, cancel := context.WithTimeout(c.ctx, c.o.DialTimeout)
 	defer cancel()
@@ -109,9 +112,9 @@ func (c *Client) runDial(d *dial, addr string) {
 
 // startLocked starts the two goroutines of a connection.
 func (c *Client) startLocked(conn *clientConn) {
-	// Stops when the link breaks, which Close sees to; Close waits for it.
+	// Stops when the link breaks, at the latest at Close, which waits for it.
 	c.wg.Go(func() { conn.link.writeLoop(conn.tend) })
-	// Stops when the link breaks, which Close sees to; Close waits for it.
+	// Stops when the link breaks, at the latest at Close, which waits for it.
 	c.wg.Go(func() {
 		conn.readLoop()
 		c.drop(conn)

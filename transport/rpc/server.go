@@ -13,16 +13,18 @@ import (
 // A Request is what a handler gets.
 type Request struct {
 	Method uint16
-	From   string // the caller's remote address: who it is, the body must say
-	Body   []byte // valid until the handler returns; copy what must last
+	From   string // the caller's remote address; its identity must be in the body
+	Body   []byte // valid until the handler returns; copy what must outlive it
 }
 
-// A Handler answers one request. It runs in a goroutine of its own. ctx ends when the caller's deadline passes (sent along
-// as a relative timeout), when the caller gives up, when the connection breaks, and when the server closes. The body it
-// returns, which may be the request's, must not be changed afterwards. An error travels as a RemoteError. A panic is not recovered.
+// A Handler answers one request, in its own goroutine. ctx ends when the caller's deadline passes
+// (it is sent as a relative timeout), the caller gives up, the connection breaks or the server
+// closes. The returned body may be the request's, and must not be modified afterwards. An error
+// reaches the caller as a RemoteError. A panic is not recovered.
 type Handler func(ctx context.Context, r Request) (body []byte, err error)
 
-// A Server accepts connections of protocol RPC and runs a handler for each request. Serve makes it, Close ends it.
+// A Server accepts connections of protocol RPC and runs a handler for each request. Create it with
+// Serve and stop it with Close.
 type Server struct {
 	t      transport.Transport
 	h      Handler
@@ -31,18 +33,20 @@ type Server struct {
 	cancel context.CancelFunc
 	tasks  sync.Pool     // of *task
 	next   chan *task    // to an idle goroutine
-	idle   chan struct{} // has an element for each goroutine that is through with its request
+	idle   chan struct{} // has an element for each idle goroutine
 	wg     sync.WaitGroup
 }
 
-// maxIdle is how many goroutines are kept for later requests: the stack of a new one has to grow first.
+// maxIdle is how many goroutines are kept for later requests, because a new goroutine has to grow
+// its stack first.
 const maxIdle = 64
 
-// acceptRest is how long the server waits after an error of Accept that is not the transport's end.
+// acceptRest is how long the server waits after an Accept error while the transport is open.
 const acceptRest = 50 * time.Millisecond
 
-// Serve starts to answer calls that arrive at t with h. It does not block. The caller closes the server, before t; it
-// accepts nothing more when t is closed, but only Close ends all its goroutines.
+// Serve starts answering the calls that arrive at t with h. It does not block. Close the server
+// before closing t. Closing t stops the server from accepting, but only Close ends all its
+// goroutines.
 func Serve(t transport.Transport, h Handler, o *Options) *Server {
 	s := &Server{t: t, h: h, o: o.withDefaults(), next: make(chan *task), idle: make(chan struct{}, maxIdle)}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
@@ -52,9 +56,9 @@ func Serve(t transport.Transport, h Handler, o *Options) *Server {
 	return s
 }
 
-// Close stops accepting, breaks all connections, ends the contexts of the handlers and waits for them and for all
-// goroutines of the server. Their callers see an interrupted call. It is idempotent, and must not be called from a
-// handler.
+// Close stops accepting, breaks all connections, ends the contexts of the handlers and waits for
+// them and for all goroutines of the server. Their callers see an interrupted call. It is
+// idempotent, and must not be called from a handler.
 func (s *Server) Close() error {
 	s.cancel()
 	s.wg.Wait()
@@ -94,9 +98,9 @@ func (s *Server) start(nc net.Conn) {
 	c := newServerConn(s, nc)
 	// Close breaks the link through this; it is undone when the link breaks first.
 	undo := context.AfterFunc(s.ctx, func() { c.link.close(net.ErrClosed) })
-	// Stops when the link breaks, which Close sees to; Close waits for it.
+	// Stops when the link breaks, at the latest at Close, which waits for it.
 	s.wg.Go(func() { c.link.writeLoop(func() {}) })
-	// Stops when the link breaks, which Close sees to; Close waits for it.
+	// Stops when the link breaks, at the latest at Close, which waits for it.
 	s.wg.Go(func() {
 		defer undo()
 		c.readLoop()

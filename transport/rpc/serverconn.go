@@ -14,7 +14,7 @@ type serverConn struct {
 	server *Server
 	from   string
 	link   *link
-	ctx    context.Context // ends when the link is broken, by Close too; parent of the handlers' contexts
+	ctx    context.Context // parent of the handlers' contexts; ends when the link breaks
 	cancel context.CancelFunc
 	slots  chan struct{} // one for each running handler
 
@@ -22,7 +22,7 @@ type serverConn struct {
 	running map[uint64]context.CancelFunc // by the call's id
 }
 
-// A task is one request under way. It is used again, with its buffer.
+// A task is a request in progress. Tasks are pooled with their buffers.
 type task struct {
 	conn   *serverConn
 	msg    message
@@ -39,13 +39,14 @@ func newServerConn(s *Server, nc net.Conn) *serverConn {
 		slots:   make(chan struct{}, s.o.MaxInFlight),
 		running: make(map[uint64]context.CancelFunc),
 	}
-	// Not a child of the server's: handlers must not see the end before the link is closed, or what they return then
-	// would still reach the caller as an answer.
+	// The context is not a child of the server's. Handlers must not see it end before the link is
+	// closed, or what they then return would reach the caller as an answer.
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c
 }
 
-// readLoop starts a handler for each request until the link breaks, then ends their contexts. It does not wait for them.
+// readLoop starts a handler for each request until the link breaks, then ends their contexts. It
+// does not wait for them.
 func (c *serverConn) readLoop() {
 	defer c.cancel()
 	for {
@@ -109,8 +110,8 @@ func (c *serverConn) begin(k *task) error {
 	select {
 	case c.server.next <- k:
 	default:
-		// Stops when the handler has returned and its answer is queued, or nobody waits for that any more, and enough others are idle, or when Close begins;
-		// Close waits for it.
+		// Stops when Close begins, or after a request if enough other goroutines are idle. A
+		// request is over when its answer is queued or no longer awaited. Close waits for it.
 		c.server.wg.Go(func() { c.server.work(k) })
 	}
 	return nil
@@ -146,8 +147,9 @@ func (k *task) run() {
 		e := remote(err)
 		m = message{kind: kindError, id: k.msg.id, code: e.Code, body: []byte(e.Text[:min(len(e.Text), maxText)])}
 	}
-	// A handler whose time was up says nothing of the outcome, and its caller gives up at the same moment: an answer would look as if it had run to its end. While there
-	// is no room for an answer its caller may give up, too, and the link may break: then nobody waits for it.
+	// An error from the handler's ended context is not sent. It says nothing about the outcome, the
+	// caller gives up at the same moment, and an answer would suggest that the handler had run to
+	// completion. The wait for room also ends if the caller gives up or the link breaks.
 	if ended := k.ctx.Err(); ended == nil || !errors.Is(err, ended) {
 		_, _, _ = c.link.send(&m, k.ctx.Done())
 	}
@@ -159,7 +161,8 @@ func (k *task) run() {
 	c.server.recycle(k)
 }
 
-// keepRequest is the largest buffer that a task keeps: the next request may wait in its handler for long, and there may be very many of those.
+// keepRequest is the largest buffer that a task keeps, because very many requests may wait in their
+// handlers for a long time.
 const keepRequest = 4 << 10
 
 // recycle keeps a task for the next request.
@@ -172,7 +175,7 @@ func (s *Server) recycle(k *task) {
 	s.tasks.Put(k)
 }
 
-// log tells why a link was broken, if that is news.
+// log logs why a link was broken, unless it was closed normally.
 func (c *serverConn) log(err error) {
 	switch {
 	case errors.Is(err, errProtocol):
