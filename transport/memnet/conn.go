@@ -20,8 +20,8 @@ type conn struct {
 	local, remote address
 }
 
-// connectLocked joins two endpoints and returns the dialler's end and the listener's. The dialler's address is, as with
-// sockets, one of its own host with a port that nobody listens at.
+// connectLocked connects two endpoints and returns the dialler's and the listener's end. As with
+// sockets, the dialler's address has its own host and a port on which nothing listens.
 func connectLocked(from, to *Endpoint) (dialler, listener *conn) {
 	host, _, _ := net.SplitHostPort(from.addr) // Listen made it, so it splits
 	n, p := from.n, path{from.addr, to.addr}

@@ -1,21 +1,23 @@
-// Package memnet is a transport in memory, with faults, for tests. It has no sockets and no goroutines of its own: all
-// waits are on package sync's condition variables, channels and timers, so it runs in testing/synctest bubbles, in
-// virtual time. It is not for production.
+// Package memnet is an in-memory transport with fault injection, for tests only. It has no sockets
+// and no goroutines of its own. It waits only on condition variables, channels and timers, so it
+// runs in virtual time in a testing/synctest bubble.
 //
-// A Network holds endpoints and the state of the paths between them. Each fault names addresses as they were given to
-// or returned by Listen, applies to one direction unless it says otherwise, takes effect at one instant for everything,
-// connections that exist included, and lasts until it is healed, also across a Close and a new Listen of the address.
+// A Network holds endpoints and the state of the paths between them. A fault names addresses as
+// they were given to or returned by Listen, and applies to one direction unless documented
+// otherwise. It takes effect at one instant, also on existing connections. It lasts until it is
+// healed, even across a Close and a new Listen of the address.
 //
-// # How it behaves
+// # Behaviour
 //
-// Streams behave like TCP. They keep order and lose nothing: what a cut, a hold or a loss swallows is sent again once the
-// path is open, unless the connection was reset meanwhile. Buffers are bounded: a writer whose peer does not read, or
-// whose path is cut, blocks after 256 KiB. Closing an endpoint lets its peers read what is on the way, then io.EOF;
-// that news travels the path too and does not pass a cut. Dials to an address where nobody listens are refused, dials
-// into a cut wait until it is healed or the context ends.
+// Streams behave like TCP. They keep their order and lose nothing: data that is affected by a cut,
+// a hold or loss is delivered once the path is open, unless the connection was reset. A writer
+// blocks after 256 KiB if its peer does not read or its path is cut. When an endpoint closes, its
+// peers read the data in flight and then io.EOF, which also does not cross a cut. A dial to an
+// address without a listener is refused. A dial across a cut waits until the cut is healed or the
+// context ends.
 //
-// Packets behave like UDP: they vanish in a cut or by loss, may overtake each other when there is jitter, and are
-// dropped when the receiver's queue is full.
+// Packets behave like UDP. They vanish in a cut or through loss, may be reordered by jitter, and
+// are dropped when the receiver's queue is full.
 //
-// Traffic of an endpoint with itself is subject to Hold only.
+// Only Hold affects an endpoint's traffic to itself.
 package memnet

@@ -12,11 +12,12 @@ import (
 	"github.com/oarlock/oarlock/transport"
 )
 
-// packetQueue is how many packets wait for the reader of one endpoint; as many wait for all that are held.
+// packetQueue is the length of an endpoint's packet queue, and of the one queue for all held
+// packets.
 const packetQueue = 1024
 
-// An Endpoint is one process's transport on a Network. It implements transport.Transport with the same semantics as the
-// one on sockets, and is safe for concurrent use.
+// An Endpoint is one process's transport on a Network. It implements transport.Transport with the
+// same semantics as the one on sockets, and is safe for concurrent use.
 type Endpoint struct {
 	n       *Network
 	addr    string
@@ -68,7 +69,8 @@ func (e *Endpoint) Accept(p transport.Proto) (net.Conn, error) {
 	return e.AcceptContext(context.Background(), p)
 }
 
-// AcceptContext is Accept until ctx ends; then it returns an error that wraps ctx's, and no connection is lost.
+// AcceptContext is like Accept, but returns an error that wraps ctx's error once ctx ends. No
+// connection is lost in that case.
 func (e *Endpoint) AcceptContext(ctx context.Context, p transport.Proto) (net.Conn, error) {
 	queue, known := e.accepts[p]
 	if !known {
@@ -89,8 +91,9 @@ func (e *Endpoint) AcceptContext(ctx context.Context, p transport.Proto) (net.Co
 	}
 }
 
-// Dial opens a connection of protocol p to addr. It takes a round trip of the path's delay, waits while either direction
-// swallows what it is given, until ctx ends, and is refused at once where nobody listens or a partition stands.
+// Dial opens a connection of protocol p to addr, which takes one round trip of the path's delay.
+// While either direction is cut or held, it waits until ctx ends. It is refused if nothing listens
+// at addr, and at once during a Partition.
 func (e *Endpoint) Dial(ctx context.Context, p transport.Proto, addr string) (net.Conn, error) {
 	n, to := e.n, path{e.addr, addr}
 	stop := context.AfterFunc(ctx, func() {
@@ -162,7 +165,7 @@ func (e *Endpoint) connectLocked(p transport.Proto, addr string) (net.Conn, erro
 // Packets delivers the datagrams that arrive. It is closed by Close. A slow reader loses packets.
 func (e *Endpoint) Packets() <-chan transport.Packet { return e.packets }
 
-// WriteTo sends one datagram, and copies b. No error does not mean that it arrives.
+// WriteTo sends a copy of b as one datagram. A nil error does not mean that it arrives.
 func (e *Endpoint) WriteTo(b []byte, addr string) error {
 	if len(b) > transport.MaxPacket {
 		return e.wrap("write", addr, syscall.EMSGSIZE)
@@ -176,8 +179,8 @@ func (e *Endpoint) WriteTo(b []byte, addr string) error {
 	return nil
 }
 
-// Close closes the endpoint, everything accepted or dialled through it, and its packets, and frees the address at once.
-// It is idempotent and does not block.
+// Close closes the endpoint, everything accepted or dialled through it, and its packets, and frees
+// the address at once. It is idempotent and does not block.
 func (e *Endpoint) Close() error {
 	n := e.n
 	n.mu.Lock()
@@ -206,7 +209,8 @@ type datagram struct {
 	data []byte
 }
 
-// routeLocked sends d on its way: it is parked while an end is held, lost, or delivered after the path's delay.
+// routeLocked sends d on its way: it is parked while an end is held, lost, or delivered after the
+// path's delay.
 func (n *Network) routeLocked(d *datagram) {
 	if n.heldLocked(d.path) {
 		if len(n.parked) < packetQueue {
@@ -222,8 +226,8 @@ func (n *Network) routeLocked(d *datagram) {
 		n.deliverLocked(d)
 		return
 	}
-	// Stops when it has delivered or dropped the packet; nobody needs to wait for it, since it only takes the lock
-	// and finds closed endpoints gone.
+	// Stops after delivering or dropping the packet. Nothing needs to wait for it, because it only
+	// takes the lock and skips closed endpoints.
 	time.AfterFunc(wait, func() {
 		n.mu.Lock()
 		defer n.mu.Unlock()
@@ -231,7 +235,7 @@ func (n *Network) routeLocked(d *datagram) {
 	})
 }
 
-// arriveLocked is the end of the delay: the path may have changed meanwhile.
+// arriveLocked handles a packet after its delay, during which the path may have changed.
 func (n *Network) arriveLocked(d *datagram) {
 	if n.heldLocked(d.path) {
 		if len(n.parked) < packetQueue {

@@ -7,17 +7,18 @@ type path struct{ from, to string }
 
 func (p path) back() path { return path{from: p.to, to: p.from} }
 
-// A rule is what is wrong with one path.
+// A rule describes the faults of one path.
 type rule struct {
 	refused       bool // resets and refuses: Partition
-	cut           bool // swallows silently: Cut, Drop
+	cut           bool // drops silently: Cut, Drop
 	slow          bool // delay and jitter are set and replace the network's
 	delay, jitter time.Duration
 	loss          float64
 }
 
-// Partition parts a and b both ways, loudly: their connections break with a reset at once, new dials are refused, and
-// packets vanish. It is what a firewall that rejects does, or a host that is up while the process is gone.
+// Partition separates a and b in both directions, with errors: their connections are reset at once,
+// new dials are refused, and packets vanish. It simulates a rejecting firewall, or a host that is
+// up while its process is gone.
 func (n *Network) Partition(a, b string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -29,39 +30,39 @@ func (n *Network) Partition(a, b string) {
 	}
 }
 
-// Cut swallows everything that goes from one address to the other, without any error: packets vanish, stream bytes
-// wait to be sent again. The other direction still works; but a stream's writer learns nothing of a peer that closed,
-// and dials in both directions hang, because a handshake needs both.
+// Cut silently blocks all traffic from one address to the other. Packets vanish, and stream data
+// waits to be resent. The other direction still works. However, a stream's writer does not learn
+// that its peer has closed, and dials hang in both directions because a handshake needs both.
 func (n *Network) Cut(from, to string) {
 	n.change(from, to, false, func(r *rule) { r.cut = true })
 }
 
-// Drop is Cut in both directions: the pair hears nothing of each other, and no error either.
+// Drop is Cut in both directions: a and b receive nothing from each other, and get no error.
 func (n *Network) Drop(a, b string) {
 	n.change(a, b, true, func(r *rule) { r.cut = true })
 }
 
-// Delay makes every write between a and b, both ways, take d plus a random part of jitter. Streams keep their order,
-// packets may overtake each other. It replaces the network's own delay for the pair; zeros mean at once. What is on its
-// way already arrives when it would have.
+// Delay makes every write between a and b, in both directions, take d plus a random part of jitter.
+// It replaces the network's default delay for the pair, and zeros mean no delay. Streams keep their
+// order, but packets may be reordered. Data that is already in flight is not affected.
 func (n *Network) Delay(a, b string, d, jitter time.Duration) {
 	n.change(a, b, true, func(r *rule) { r.slow, r.delay, r.jitter = true, d, jitter })
 }
 
-// Loss loses packets between a and b, both ways, each with probability p. A stream sees no corruption and no gap but
-// the delay of retransmissions: 200 ms, doubling.
+// Loss drops each packet between a and b, in both directions, with probability p. A stream sees no
+// corruption or gap, only retransmission delays that start at 200 ms and double.
 func (n *Network) Loss(a, b string, p float64) {
 	n.change(a, b, true, func(r *rule) { r.loss = p })
 }
 
-// Heal takes every fault between a and b away, both ways. Faults of one whole address, by Isolate and Hold, stay.
-// Streams that were cut and not reset go on without having lost a byte.
+// Heal removes all faults between a and b, in both directions. It does not undo Isolate or Hold.
+// Streams that were cut but not reset continue without losing data.
 func (n *Network) Heal(a, b string) {
 	n.change(a, b, true, func(r *rule) { *r = rule{} })
 }
 
-// HealAll takes every fault of every pair away, and every isolation. An endpoint that is held stays so until Resume: a
-// paused process is not a fault of the network.
+// HealAll removes the faults of all pairs and ends all isolation. A held endpoint stays held until
+// Resume, because a paused process is not a network fault.
 func (n *Network) HealAll() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -71,7 +72,8 @@ func (n *Network) HealAll() {
 	n.wakeLocked()
 }
 
-// Isolate pulls the cable of addr: nothing goes in or out, and nobody gets an error. Rejoin or HealAll ends it.
+// Isolate disconnects addr as if its cable were pulled: no traffic passes, and neither side gets an
+// error. Rejoin or HealAll ends the isolation.
 func (n *Network) Isolate(addr string) {
 	n.flag(n.isolated, addr, true)
 }
@@ -81,8 +83,8 @@ func (n *Network) Rejoin(addr string) {
 	n.flag(n.isolated, addr, false)
 }
 
-// Hold pauses addr as far as its peers can see: all traffic in and out waits, packets too (as many as a socket's queue
-// holds), and arrives in order after Resume. The process behind it runs on in its own time.
+// Hold makes addr look paused to its peers. All its traffic waits and arrives in order after
+// Resume, including as many packets as a socket's queue holds. The process itself keeps running.
 func (n *Network) Hold(addr string) {
 	n.flag(n.held, addr, true)
 }
@@ -140,7 +142,7 @@ func (n *Network) changeLocked(a, b string, both bool, edit func(*rule)) {
 	n.wakeLocked()
 }
 
-// openLocked says whether bytes pass along p now.
+// openLocked reports whether bytes pass along p now.
 func (n *Network) openLocked(p path) bool {
 	return !n.heldLocked(p) && !n.cutLocked(p) && !n.refusedLocked(p)
 }

@@ -18,19 +18,20 @@ const firstPort = 40000
 
 // Options sets up a Network. The zero value is a network without delay or loss.
 type Options struct {
-	// Seed seeds the random numbers behind jitter and loss. The order in which goroutines draw them is the
-	// scheduler's, so one seed gives one distribution, not one exact run.
+	// Seed seeds the random numbers for jitter and loss. The scheduler decides the order in which
+	// goroutines draw them, so a seed does not reproduce an exact run.
 	Seed uint64
-	// Delay and Jitter apply to every path that has none of its own: each write takes Delay plus a random part of
-	// Jitter. Zero means at once.
+	// Delay and Jitter apply to every path that has none of its own: each write takes Delay plus a
+	// random part of Jitter. Zero means at once.
 	Delay, Jitter time.Duration
 }
 
-// A Network joins endpoints in one process and injects faults between them. All its methods are safe for concurrent use
-// and return at once. It needs no closing: closing its endpoints leaves nothing behind.
+// A Network joins endpoints in one process and injects faults between them. All its methods are
+// safe for concurrent use and return at once. It needs no closing: closing its endpoints leaves
+// nothing behind.
 type Network struct {
-	// mu guards everything of the network, its endpoints and its streams, so that a fault takes effect at one
-	// instant everywhere.
+	// mu guards everything of the network, its endpoints and its streams, so that a fault takes
+	// effect at one instant everywhere.
 	mu        sync.Mutex
 	rng       *rand.Rand
 	opts      Options
@@ -44,7 +45,7 @@ type Network struct {
 	port      int                  // the next candidate for port 0, and for the dialler's side of connections
 }
 
-// New makes a network. Called inside a bubble it belongs to that bubble.
+// New returns a network. A network that is created in a synctest bubble belongs to that bubble.
 func New(o Options) *Network {
 	n := &Network{
 		rng:       rand.New(rand.NewPCG(o.Seed, 0x6d656d6e6574)),
@@ -60,9 +61,9 @@ func New(o Options) *Network {
 	return n
 }
 
-// Listen opens an endpoint at addr, host:port. Port 0 picks a free one and an empty host means 127.0.0.1. An address in
-// use is an error that wraps syscall.EADDRINUSE; after the endpoint's Close the address is free at once. It does not
-// block.
+// Listen opens an endpoint at addr, host:port. Port 0 picks a free one and an empty host means
+// 127.0.0.1. An address in use is an error that wraps syscall.EADDRINUSE; after the endpoint's
+// Close the address is free at once. It does not block.
 func (n *Network) Listen(addr string) (*Endpoint, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -89,7 +90,7 @@ func (n *Network) Listen(addr string) (*Endpoint, error) {
 	return e, nil
 }
 
-// freeLocked is an address of host that nobody listens at. There are more ports than a test has endpoints.
+// freeLocked returns an unused address of host. A test has fewer endpoints than there are ports.
 func (n *Network) freeLocked(host string) string {
 	for {
 		addr := net.JoinHostPort(host, strconv.Itoa(n.port))
@@ -103,7 +104,7 @@ func (n *Network) freeLocked(host string) string {
 	}
 }
 
-// delayLocked draws how long one write from one address to another is on its way, retransmits after losses included.
+// delayLocked draws the delay of one write on a path, without retransmissions.
 func (n *Network) delayLocked(p path) time.Duration {
 	d, jitter := n.opts.Delay, n.opts.Jitter
 	r := n.paths[p]
@@ -119,7 +120,7 @@ func (n *Network) delayLocked(p path) time.Duration {
 	return d
 }
 
-// retransmitLocked is how much later bytes of a stream come because earlier copies of them were lost.
+// retransmitLocked draws the additional delay that losses cause for a stream's data.
 func (n *Network) retransmitLocked(p path) time.Duration {
 	var late time.Duration
 	for rto := minRTO; late < maxRTO && n.lostLocked(p); rto *= 2 {
@@ -134,14 +135,14 @@ func (n *Network) lostLocked(p path) bool {
 	return loss > 0 && p.from != p.to && n.rng.Float64() < loss
 }
 
-// What a lost segment of a stream costs: the first retransmission after minRTO, then doubling up to maxRTO in all.
+// The delay of a lost stream segment starts at minRTO and doubles until the total reaches maxRTO.
 const (
 	minRTO = 200 * time.Millisecond
 	maxRTO = 10 * time.Second
 )
 
-// settleLocked moves what has arrived by now to the receivers of all streams. It runs before the paths change, so that
-// a new cut does not take back what was there already.
+// settleLocked delivers the due data of all streams. It runs before paths change, so that a new cut
+// does not withhold data that has already arrived.
 func (n *Network) settleLocked() {
 	now := time.Now()
 	for s := range n.streams {
@@ -149,7 +150,7 @@ func (n *Network) settleLocked() {
 	}
 }
 
-// wakeLocked makes everybody who waits for anything look again.
+// wakeLocked wakes all waiting goroutines, so that they check their conditions again.
 func (n *Network) wakeLocked() {
 	for s := range n.streams {
 		s.cond.Broadcast()
@@ -157,7 +158,8 @@ func (n *Network) wakeLocked() {
 	n.dialers.Broadcast()
 }
 
-// Stats returns the packets that each open endpoint has dropped because its reader was too slow, by address.
+// Stats returns the counters of each open endpoint by address, such as the packets that it dropped
+// because its reader was too slow.
 func (n *Network) Stats() map[string]transport.Stats {
 	n.mu.Lock()
 	eps := maps.Clone(n.endpoints)

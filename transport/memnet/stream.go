@@ -12,8 +12,8 @@ import (
 // bufferSize bounds what one direction of a connection holds: on the way, and arrived but not read.
 const bufferSize = 256 << 10
 
-// A stream is one direction of a connection. Its bytes are first on their way, then arrived. They arrive when they are
-// due and the path is open; that is worked out when somebody looks, so no goroutine carries them.
+// A stream is one direction of a connection. Bytes in flight arrive when they are due and the path
+// is open. Arrival is computed on demand, so no goroutine carries them.
 type stream struct {
 	n       *Network
 	path    path
@@ -33,14 +33,14 @@ type mark struct {
 	due  time.Time
 }
 
-// An ending is how far a stream is from over.
+// An ending is the shutdown state of a stream.
 type ending struct {
 	reset   bool      // broken by the network; both sides see it
 	fin     bool      // the writer closed
 	finDue  time.Time // when the reader may learn that
 	eof     bool      // the reader may know that
 	gone    bool      // the reader closed
-	writing bool      // a Write is under way; others queue, so that two never mix
+	writing bool      // a Write is in progress; others wait, so that two never mix
 }
 
 func newStream(n *Network, p path) *stream {
@@ -141,7 +141,8 @@ func (s *stream) sendLocked(b []byte, now time.Time) {
 	s.cond.Broadcast()
 }
 
-// dueLocked draws when something sent now is due. What was sent earlier still comes first, even if it is due later.
+// dueLocked draws the arrival time of data that is sent now. Earlier data still arrives first, even
+// if it is due later.
 func (s *stream) dueLocked(now time.Time) time.Time {
 	return now.Add(s.n.delayLocked(s.path) + s.n.retransmitLocked(s.path))
 }
@@ -161,7 +162,8 @@ func (s *stream) settleLocked(now time.Time) {
 	}
 }
 
-// armLocked wakes the readers when the next thing is due. While the path is closed a change of the paths does that.
+// armLocked sets a timer that wakes the readers when the next data or EOF is due. While the path is
+// closed, a change of the paths wakes them instead.
 func (s *stream) armLocked(now time.Time) {
 	var due time.Time
 	switch {
@@ -234,7 +236,7 @@ func (d *deadline) stop() {
 	}
 }
 
-// setLocked moves the deadline of s to at and makes waiters look.
+// setLocked moves the deadline of s to at and wakes the waiters.
 func (d *deadline) setLocked(s *stream, at time.Time) {
 	d.stop()
 	d.at = at
