@@ -7,15 +7,18 @@ const (
 	maxRivals  = 64               // that are remembered
 )
 
-// A boot is one process of a node: the number of its start, and what tells it from a copy at the same start.
+// A boot identifies one process of a node. The nonce distinguishes it from a copy with the same
+// incarnation.
 type boot struct{ incarnation, nonce uint64 }
 
 func (r Record) boot() boot { return boot{r.Incarnation, r.Nonce} }
 
-// Admit says whether the process that introduces itself as one start of node id is to be listened to: it is the one that this
-// node knows of, or a later start, or the first that is heard of. It is remembered, also when gossip has not heard of it, and
-// from then on every other process with that start or an earlier one is refused: it runs in a copy of the node's directory. A node
-// that was forgotten stays known here. It never blocks.
+// Admit reports whether to accept a process that introduces itself as node id. It accepts the known
+// process, a later incarnation, or the first process seen. It never blocks.
+//
+// The accepted process is remembered, even if gossip has not seen it or later forgets the node.
+// From then on, any other process with the same or an earlier incarnation is refused, because it
+// runs in a copy of the node's directory.
 func (m *Membership) Admit(id string, incarnation, nonce uint64) bool {
 	return m.table.admit(id, boot{incarnation, nonce})
 }
@@ -29,7 +32,8 @@ func (t *table) admit(id string, b boot) bool {
 	return t.bootLocked(id, b) == nil
 }
 
-// bootLocked takes b for the process of node id, unless a later start or another process with that start is known.
+// bootLocked records b as the process of node id, unless a later incarnation or another process
+// with the same incarnation is known.
 func (t *table) bootLocked(id string, b boot) error {
 	known, ok := t.boots[id]
 	switch {
@@ -45,7 +49,7 @@ func (t *table) bootLocked(id string, b boot) error {
 	return nil
 }
 
-// bootRoomLocked makes room for one more process, if need be by forgetting one that is no member.
+// bootRoomLocked makes room for one more process, if necessary by forgetting a non-member.
 func (t *table) bootRoomLocked() bool {
 	if len(t.boots) < maxMembers {
 		return true
@@ -65,7 +69,7 @@ type rivals struct {
 	told  map[uint64]time.Time // by nonce: when it was reported last
 }
 
-// add says whether r is to be reported now.
+// add reports whether r should be reported now, and queues it if so.
 func (v *rivals) add(r Record, now time.Time) bool {
 	if at, ok := v.told[r.Nonce]; ok && now.Sub(at) < rivalEvery {
 		return false

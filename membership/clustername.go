@@ -152,8 +152,8 @@ func (t *table) refusedLocked(addr string, err error) {
 
 // Stats are counters of refused gossip since Open.
 type Stats struct {
-	Malformed             uint64 // packets and streams that were malformed, too large, or not decryptable
-	ClusterNameMismatches uint64 // exchanges and records that either side refused because of ClusterName
+	Malformed             uint64 // malformed, oversized or undecryptable packets and streams
+	ClusterNameMismatches uint64 // exchanges and records that either side refused by name
 }
 
 // Stats returns the counters. It never blocks on the network.

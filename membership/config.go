@@ -12,8 +12,8 @@ import (
 	"github.com/oarlock/oarlock/transport"
 )
 
-// Defaults and bounds. A dead node is noticed about 3 seconds after it died in a small cluster: half a second until
-// somebody probes it, half a second for the probe, and two for others to vouch for it.
+// Defaults and limits. In a small cluster, a dead node is detected after about 3 seconds: half a
+// second until it is probed, half a second for the probe, and two seconds of suspicion.
 const (
 	defaultProbeInterval = 500 * time.Millisecond
 	defaultProbeTimeout  = 250 * time.Millisecond
@@ -22,18 +22,20 @@ const (
 
 // A Config sets up a Membership. Self and Transport are required.
 type Config struct {
-	// Self is the node's own record. It counts as one start: Incarnation must be higher than at any start before.
+	// Self is the node's own record. Its Incarnation must be higher than at any earlier start.
 	Self Record
-	// Join lists addresses to find others at: host:port, the host an IP address or a DNS name that may have several. They
-	// are tried for as long as the node lives. The node's own address may be among them.
+	// Join lists seed addresses as host:port. A host is an IP address or a DNS name, which may
+	// resolve to several addresses. The seeds are retried for as long as the node runs, and may
+	// include the node's own address.
 	Join []string
-	// Peers, if set, returns further addresses to try for ever, such as the last known ones of Raft members, beside those of Join: at once
-	// and then ever less often, down to every 15 seconds. It is never called under a lock, and must not block.
+	// Peers, if set, returns addresses to try in addition to Join, such as the last known addresses
+	// of Raft members. They are tried at once and then indefinitely, at intervals that grow to 15
+	// seconds. Peers is never called under a lock, and must not block.
 	Peers func() []string
 	// Lookup resolves a DNS name to IP addresses. Nil means net.DefaultResolver.
 	Lookup func(ctx context.Context, host string) ([]string, error)
-	// Transport carries the gossip: its packets, and its connections of transport.Gossip. It stays the caller's to close,
-	// after Close.
+	// Transport carries the gossip, as packets and as transport.Gossip connections. The caller
+	// closes it after Close.
 	Transport transport.Transport
 	// ClusterName separates clusters: nodes with different names ignore each other, and log why. A
 	// named and an unnamed node gossip only if their records have the same Cluster, so an existing
@@ -41,20 +43,26 @@ type Config struct {
 	ClusterName string
 	// JoinUnnamed makes a named node and all unnamed nodes accept each other.
 	JoinUnnamed bool
-	// Secret encrypts and authenticates all gossip; at least 16 bytes. Nil means neither. It does not
-	// stop replayed packets. A Transport from package secure does, and is the better choice.
+	// Secret encrypts and authenticates all gossip; at least 16 bytes. Nil means neither. It does
+	// not stop replayed packets. A Transport from package secure does, and is the better choice.
 	Secret []byte
-	// OldSecrets are accepted too, but not used to send. To replace a secret, restart all nodes one by one three times: with
-	// the new one here, then as Secret with the old one here, then without the old one.
+	// OldSecrets are accepted but not used for sending. To replace a secret, do three rolling
+	// restarts:
+	//
+	//  1. Add the new secret to OldSecrets.
+	//  2. Make it the Secret, and put the old one in OldSecrets.
+	//  3. Remove the old one.
 	OldSecrets [][]byte
-	// Logger gets what operators should know; the gossip library's own messages mostly at Debug and Trace. Nil discards.
+	// Logger receives messages for operators. Most of memberlist's own messages are logged at Debug
+	// and Trace. Nil discards everything.
 	Logger hclog.Logger
-	// ProbeInterval is how often this node probes one other member, ProbeTimeout how long it waits for a direct answer
-	// before it asks others to try. Zero means 500 ms and 250 ms. ProbeTimeout must be shorter.
+	// ProbeInterval is how often this node probes one other member. ProbeTimeout is how long it
+	// waits for a direct answer before it asks others to try, and must be shorter. Zero means 500
+	// ms and 250 ms respectively.
 	ProbeInterval, ProbeTimeout time.Duration
-	// OnConflict, if set, is told of each other process that claims this node's ID at the same incarnation or a later one,
-	// and again every ten seconds while it is heard of. It is called from a goroutine of the Membership, which Close waits for, and not under a lock; so it must not call
-	// Close or Leave itself.
+	// OnConflict, if set, is called for each other process that claims this node's ID with the same
+	// or a later incarnation, and again every ten seconds while that process is seen. It runs
+	// without a lock, on a goroutine that Close waits for, so it must not call Close or Leave.
 	OnConflict func(Record)
 }
 

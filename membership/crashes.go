@@ -2,18 +2,18 @@ package membership
 
 import "time"
 
-// When a member is shaky.
+// Parameters for Member.Shaky.
 const (
-	shortLife  = time.Hour   // a process that another one follows later than that is no reason for doubt
-	spared     = 2           // crashes, one after the other, that are none either
-	firstDoubt = time.Minute // for how long the next process is shaky after one more, and twice as long after each further one
-	doublings  = 5           // at most
+	shortLife  = time.Hour   // a process that lasts this long resets the crash count
+	spared     = 2           // consecutive crashes that are tolerated
+	firstDoubt = time.Minute // time as shaky after the next crash; doubles with each further one
+	doublings  = 5           // maximum number of doublings
 )
 
-// lives is what this node has heard of a member's processes.
+// lives is the restart history of a member, as this node has seen it.
 type lives struct {
-	since   time.Time // when it heard of the present one
-	crashes int       // of those before it, each after a short life
+	since   time.Time // when the current process was first seen
+	crashes int       // earlier processes that crashed after a short life
 }
 
 func (t *table) age(id string) time.Duration {
@@ -25,7 +25,7 @@ func (t *table) age(id string) time.Duration {
 	return 0
 }
 
-// next notes that another process has begun. left says whether the former one took leave, and did not crash.
+// next notes that a new process has started. left means that the previous one left gracefully.
 func (l *lives) next(now time.Time, left bool) {
 	if now.Sub(l.since) >= shortLife {
 		l.crashes = 0
@@ -35,7 +35,7 @@ func (l *lives) next(now time.Time, left bool) {
 	l.since = now
 }
 
-// shaky says whether the present process may well crash soon, as those before it did.
+// shaky reports whether the current process is likely to crash soon, like the previous ones.
 func (l *lives) shaky(now time.Time) bool {
 	return l.crashes > spared && now.Sub(l.since) < firstDoubt<<min(l.crashes-spared-1, doublings)
 }

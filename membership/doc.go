@@ -1,47 +1,55 @@
-// Package membership tells who is here: which nodes exist, at which addresses, with which tags, and which of them seem
-// to be down. It wraps a gossip library and runs over a transport.Transport that the node shares with it.
+// Package membership tracks which nodes exist, their addresses and tags, and which of them seem to
+// be down. It wraps the gossip library memberlist, and runs over a transport.Transport that it
+// shares with the rest of the node.
 //
 // # Gossip decides nothing
 //
-// What this package says is a rumour: late, possibly wrong, and different on each node. A member that is Failed here may
-// be alive behind a broken cable. Nothing may be granted, moved or ended because of it; only a shard's log does that.
-// A member is called Failed only after this node, too, got no answer from it, but that proves nothing either.
-// What it is for: to find addresses, to show operators what is going on, and to give hints that are checked elsewhere.
+// The information in this package is late, possibly wrong, and different on each node. A member
+// that is Failed here may be alive behind a broken cable. A member is marked Failed only after this
+// node also got no answer from it, but even that proves nothing. So nothing may be granted, moved
+// or ended because of gossip; only a shard's log does that. Use gossip to find addresses, to inform
+// operators, and for hints that are checked elsewhere.
 //
 // # Identity
 //
-// A member is its ID, a UUID kept on its disk. Addresses are never identity: gossip itself runs on the ID alone, and each
-// message to a member goes to the address in the newest record that member has sent. So a member may restart at another
-// address, and all members may do so at once, in any order. Records are ordered by incarnation, then by a revision that
-// Update raises; an older one never replaces a newer one, whatever rumours are still around.
+// A member is identified by its ID, a UUID stored on its disk, and never by its address. Gossip
+// runs on IDs alone, and each message goes to the address in the member's newest record. So a
+// member may restart at another address, and all members may do so at once, in any order. Records
+// are ordered by incarnation, and then by a revision that Update raises. An older record never
+// replaces a newer one, whatever stale gossip still circulates.
 //
-// Two processes with one ID and one incarnation are a copied directory. The first that a node heard of stays, the other
-// is shown nowhere. A process that hears of the other, which the later one does at once, is told through Config.OnConflict.
-// Admit says the same of processes that introduce themselves in other ways than by gossip.
+// Two processes with the same ID and incarnation mean that a directory was copied. Each node keeps
+// the first process that it heard of and never shows the other. A process that hears of its
+// duplicate, as the later one does at once, is notified through [Config.OnConflict].
+// [Membership.Admit] applies the same rule to processes that introduce themselves outside gossip.
 //
-// # Finding each other
+// # Finding other nodes
 //
-// Config.Join, Config.Peers and the last addresses of failed members are tried for as long as the node lives: every
-// second while it is alone, Peers with growing pauses, and every 15 seconds otherwise. So a split of any length heals by itself once the network does.
+// [Config.Join], [Config.Peers] and the last addresses of failed members are retried for as long as
+// the node runs. While the node is alone they are tried every second, with growing pauses for
+// Peers, and otherwise every 15 seconds. So a partition of any length heals once the network does.
 //
-// Config.Join reaches anybody who is there: a member that lost its disk may know nobody, and would else wait for enough like it to found a second cluster. All else
-// that is sent names the cluster for whose member it is meant, and others ignore it: the address of a node that
-// is gone may be that of another cluster's by now, or of a node that is about to found one.
+// A join through Config.Join reaches whichever node is at the address. Otherwise a member that lost
+// its disk and knows no peers would wait for enough others like it to bootstrap a second cluster.
+// All other messages name the cluster that they are meant for, and other nodes ignore them. The
+// address of a departed node may by now belong to another cluster, or to a node that is about to
+// bootstrap one.
 //
 // # Ordering and blocking
 //
-// Members, Member, Addr and Self are copies of the state at one instant and never block on the network. Watch delivers,
-// for each member, its latest state; states that were overtaken before the reader came back are skipped, and members
-// change independently of each other. No reader, however slow, holds up gossip or another reader.
+// Members, Member, Addr and Self return copies of the state at one instant, and never block on the
+// network. Watch delivers the latest state of each member. It skips states that were superseded
+// while the reader was busy, and members change independently of each other. A slow reader never
+// delays gossip or another reader.
 //
 // # Trust
 //
-// Whoever can use the transport is trusted, and can lie about other members. A transport from package
-// secure admits only the holders of the cluster's credentials. Config.ClusterName keeps clusters apart
-// that can reach each other.
+// Anyone who can use the transport is trusted, and can lie about other members. A transport from
+// package secure admits only the holders of the cluster's credentials. Config.ClusterName separates
+// clusters that can reach each other.
 //
-// What arrives is bounded and checked before memberlist sees it: the type and the announced sizes of a
-// message, the fields of a record, the number of members, and the bytes and the number of streams.
-// Compressed messages are refused. A record that cannot be read, or that a later version wrote, is
-// shown nowhere and logged once.
+// Incoming data is bounded and checked before memberlist sees it: the type and the announced sizes
+// of a message, the fields of a record, the number of members, and the size and the number of
+// streams. Compressed messages are refused. A record that cannot be read, or that a later version
+// wrote, is logged once and never shown.
 package membership

@@ -4,7 +4,8 @@ import "errors"
 
 // The errors of this package.
 var (
-	// ErrInvalid says that a configuration or a change of a record is not acceptable; the text names field and value.
+	// ErrInvalid reports an invalid configuration or record change. The text names the field and
+	// the value.
 	ErrInvalid = errors.New("membership: invalid")
 	// ErrTooLarge says that a node's own record does not fit into MaxRecord bytes.
 	ErrTooLarge = errors.New("membership: record too large")

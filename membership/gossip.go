@@ -11,10 +11,10 @@ import (
 	"github.com/oarlock/oarlock/transport/secure"
 )
 
-// How the gossip library is set up.
+// Settings for memberlist.
 const (
 	gossipInterval = 100 * time.Millisecond
-	syncInterval   = 5 * time.Second // a full exchange with a random member; finds what gossip has missed
+	syncInterval   = 5 * time.Second // between full exchanges, which repair missed gossip
 	streamTimeout  = 5 * time.Second
 	maxPacket      = 1400
 	maxFarewells   = 32 // records of members that left, in a full exchange
@@ -23,15 +23,16 @@ const (
 	atOnce = time.Nanosecond
 )
 
-// A gossip runs memberlist. memberlist knows each member by its id, at an address made of the id that never changes; the
-// wire turns ids into real addresses. So a member that restarts elsewhere is no conflict for memberlist: it sees old
-// claims about itself and answers them with a higher number, as after any restart.
+// A gossip runs memberlist. memberlist knows each member by its ID, at a fixed address derived from
+// the ID, and the wire translates IDs into real addresses. So a restart at another address is not a
+// conflict for memberlist. The member sees old claims about itself and refutes them with a higher
+// number, as after any restart.
 type gossip struct {
 	list *memberlist.Memberlist
 	wire *wire
 }
 
-// openGossip starts memberlist. It waits for nobody.
+// openGossip starts memberlist. It does not wait for other nodes.
 func openGossip(c Config, t *table, out *logWriter) (*gossip, error) {
 	keys, err := newKeyring(c)
 	if err != nil {
@@ -44,7 +45,7 @@ func openGossip(c Config, t *table, out *logWriter) (*gossip, error) {
 	conf.Transport = w
 	conf.BindPort, conf.AdvertisePort = 0, 0 // port 0 says: look the id up
 	conf.ProbeInterval, conf.ProbeTimeout = c.ProbeInterval, c.ProbeTimeout
-	conf.SuspicionMaxTimeoutMult = 3 // a suspicion that nobody shares lasts 3 x 2 s instead of 2 s
+	conf.SuspicionMaxTimeoutMult = 3 // an unconfirmed suspicion lasts 3 x 2 s instead of 2 s
 	conf.RetransmitMult = 6
 	conf.UDPBufferSize = maxPacket - addressee - keyringOverhead - secure.PacketOverhead
 	conf.PushPullInterval = syncInterval
@@ -61,7 +62,8 @@ func openGossip(c Config, t *table, out *logWriter) (*gossip, error) {
 	return &gossip{list: list, wire: w}, nil
 }
 
-// join exchanges all members with the node at addr, a host:port for whoever is there, or by lostAt for one alone. It takes at most twice streamTimeout.
+// join exchanges all members with the node at addr. A plain host:port reaches whichever node is
+// there, and an address from lostAt only the intended one. It takes at most twice streamTimeout.
 func (g *gossip) join(addr string) error {
 	// memberlist hands the name before the slash to the wire and does not look at it.
 	_, err := g.list.Join([]string{addr + "/" + unresolved})
@@ -70,20 +72,22 @@ func (g *gossip) join(addr string) error {
 
 // announce gossips the current record of this node.
 func (g *gossip) announce() {
-	// The error would say that nobody got it yet.
+	// An error would only mean that the update has not been sent yet.
 	_ = g.list.UpdateNode(atOnce)
 }
 
-// leave gossips that this node is gone. It must not be called after shutdown: memberlist would panic.
+// leave gossips that this node is gone. It must not be called after shutdown: memberlist would
+// panic.
 func (g *gossip) leave() { _ = g.list.Leave(atOnce) }
 
-// ping says whether node id answers at once.
+// ping reports whether node id answers a direct ping.
 func (g *gossip) ping(id string) bool {
 	_, err := g.list.Ping(id, wireAddr(unresolved))
 	return err == nil
 }
 
-// shutdown stops memberlist. Some of memberlist's own goroutines may live on for seconds; they can reach nothing.
+// shutdown stops memberlist. Some of its goroutines may run for a few more seconds, but they cannot
+// reach the network.
 func (g *gossip) shutdown() error {
 	if err := g.list.Shutdown(); err != nil {
 		return fmt.Errorf("membership: stop gossip: %w", err)
@@ -104,14 +108,16 @@ func (d delegate) NotifyPingComplete(n *memberlist.Node, _ time.Duration, _ []by
 	d.t.answered(n.Name)
 }
 
-// NodeMeta returns this node's record, which is never larger than memberlist's limit: it is the same 512 bytes.
+// NodeMeta returns this node's record, which is never larger than memberlist's limit: it is the
+// same 512 bytes.
 func (d delegate) NodeMeta(int) []byte { return d.t.encoded() }
 
 func (d delegate) NotifyMsg([]byte)                {}
 func (d delegate) GetBroadcasts(int, int) [][]byte { return nil }
 
-// LocalState adds the farewells of members that left to a full exchange, each behind two bytes of length. memberlist's
-// own exchange says that they are gone, but not that they meant to go.
+// LocalState adds the farewells (last records) of members that left to a full exchange, each with a
+// two-byte length prefix. memberlist's own exchange says that they are gone, but not that they left
+// on purpose.
 func (d delegate) LocalState(bool) []byte {
 	var b []byte
 	for _, f := range d.t.farewells(maxFarewells) {

@@ -23,39 +23,42 @@ const (
 	stopTimeout    = time.Second
 )
 
-// unresolved is the address that stands for "look the id up", where memberlist wants one.
+// unresolved is the placeholder address for memberlist that means "look up the ID".
 const unresolved = "[::]:0"
 
 var errNoAddress = errors.New("no address known")
 var errTooLong = fmt.Errorf("%w: the stream is too long", errBadGossip)
 var errNotMeant = errors.New("stream is meant for another cluster")
 
-// addressee is how many bytes say whom a packet or stream is meant for.
+// addressee is the length of the prefix that names the recipient of a packet or stream.
 const addressee = 16
 
-// lost marks an address that is meant for somebody certain, where memberlist wants a name.
+// lost prefixes an address that is meant for a specific recipient, in memberlist's name field.
 const lost = "lost "
 
-// lostAt is an address at which who it names was last. A join there reaches nobody else.
+// lostAt combines a recipient with its last address. A join to the result reaches no other node.
 func lostAt(to [addressee]byte, addr string) string {
 	return lost + hex.EncodeToString(to[:]) + " " + addr
 }
 
-// foundAt takes such an address apart. Another one is anybody's.
+// foundAt splits an address made by lostAt. Any other address has the zero recipient.
 func foundAt(name string) (to [addressee]byte, addr string) {
 	rest, ok := strings.CutPrefix(name, lost)
 	if !ok {
 		return to, name
 	}
 	id, addr, _ := strings.Cut(rest, " ")
-	_, _ = hex.Decode(to[:], []byte(id)) // by lostAt
+	_, _ = hex.Decode(to[:], []byte(id)) // encoded by lostAt
 	return to, addr
 }
 
-// A wire is memberlist's transport over ours. Addresses with port 0 are resolved by the id that comes with them.
+// A wire implements memberlist's transport on transport.Transport. An address with port 0 is
+// resolved through the ID that accompanies it.
 //
-// Each packet and stream begins with the UUID of the cluster whose member it is meant for, or of the one node, or with zeros for anybody, and nobody else takes it. A node that is gone is
-// looked for at its last address for days, where a node of another cluster, or of none yet, may be by then: without this the two clusters would be one to gossip.
+// Each packet and stream begins with its recipient: the UUID of a cluster, the UUID of one node, or
+// zeros for any node. Other nodes ignore it. A missing node is sought at its last address for days,
+// and by then that address may belong to a node of another cluster, or of no cluster yet. Without
+// the recipient, gossip would merge the two clusters.
 type wire struct {
 	t       transport.Transport
 	id      [16]byte
@@ -107,13 +110,13 @@ func newWire(t transport.Transport, id string, table addressBook, keys keyring) 
 	return w
 }
 
-// FinalAdvertiseAddr returns an address of the private range that is made of the node's id.
+// FinalAdvertiseAddr returns a private-range address that is derived from the node's ID.
 func (w *wire) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 	ip := net.IP(append([]byte{0xfd}, w.id[1:]...))
 	return ip, 0, nil
 }
 
-// pump hands packets on.
+// pump passes incoming packets to memberlist.
 func (w *wire) pump() {
 	for {
 		select {
@@ -143,12 +146,12 @@ func (w *wire) pump() {
 	}
 }
 
-// meant says whether this node is whom a message is for.
+// meant reports whether a message with that recipient is for this node.
 func (w *wire) meant(to [addressee]byte) bool {
 	return to == [addressee]byte{} || to == w.id || to == w.table.home()
 }
 
-// accept hands streams on, a bounded number at one time.
+// accept passes incoming streams to memberlist, a bounded number at a time.
 func (w *wire) accept() {
 	defer close(w.ended)
 	for {
@@ -192,8 +195,8 @@ func (w *wire) WriteTo(b []byte, addr string) (time.Time, error) {
 	return w.WriteToAddress(b, memberlist.Address{Addr: addr})
 }
 
-// WriteToAddress sends a packet. It never fails: memberlist would take an error of the local side for a reason not to
-// suspect a member, and then a member behind a broken route would look alive for ever.
+// WriteToAddress sends a packet and never returns an error. memberlist does not suspect a member
+// after a local error, so a member behind a broken route would look alive forever.
 func (w *wire) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
 	if addr, err := w.address(a); err == nil && w.ctx.Err() == nil {
 		to := w.table.addressee(a.Name)
@@ -207,7 +210,8 @@ func (w *wire) DialTimeout(addr string, timeout time.Duration) (net.Conn, error)
 	return w.DialAddressTimeout(memberlist.Address{Addr: addr}, timeout)
 }
 
-// DialAddressTimeout opens a stream to a member, or to the address that a join passes in place of an id.
+// DialAddressTimeout opens a stream to a member, or to the address that a join passes in place of
+// an id.
 func (w *wire) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
 	to := w.table.addressee(a.Name)
 	addr, err := w.address(a)
@@ -271,8 +275,8 @@ func (w *wire) Shutdown() error {
 	return nil
 }
 
-// stop closes the wire's streams, not the transport, and waits for its goroutines. Only if the transport knows no way to
-// give up accepting, the goroutine that accepts lives on until the transport is closed.
+// stop closes the wire's streams and waits for its goroutines. It leaves the transport open. If the
+// transport cannot cancel an Accept, the accepting goroutine runs until the transport is closed.
 func (w *wire) stop() {
 	w.mu.Lock()
 	again := w.stopped

@@ -5,10 +5,11 @@ import (
 	"time"
 )
 
-// Bounds of the table. A failed member is kept long, since its address is what finds it again.
+// Limits of the table. A failed member is kept for a long time, because its address is needed to
+// find it again.
 const (
 	maxMembers = 4096
-	maxNotices = 256 // that wait to be logged, and complaints that are remembered
+	maxNotices = 256 // queued notices, and remembered complaints
 	keepLeft   = time.Hour
 	keepFailed = 72 * time.Hour
 )
@@ -20,7 +21,8 @@ func (t *table) wakeLocked() {
 	}
 }
 
-// complainLocked queues a notice unless there was one for key. It forgets all keys when there are too many.
+// complainLocked queues a notice unless there was one for key. It forgets all keys when there are
+// too many.
 func (t *table) complainLocked(key, text string, args ...any) bool {
 	if _, ok := t.complaint[key]; ok {
 		return false
@@ -36,7 +38,8 @@ func (t *table) complainLocked(key, text string, args ...any) bool {
 	return true
 }
 
-// roomLocked makes room for one more member, if need be by forgetting the one that is gone for longest.
+// roomLocked makes room for one more member, if necessary by forgetting the one that has been down
+// longest.
 func (t *table) roomLocked() bool {
 	if len(t.entries)+1 < maxMembers {
 		return true
@@ -55,7 +58,7 @@ func (t *table) roomLocked() bool {
 	return true
 }
 
-// forget drops members that are gone for so long that nobody will miss them.
+// forget drops members that have been down for longer than keepFailed or keepLeft.
 func (t *table) forget(now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -71,7 +74,7 @@ func (t *table) forget(now time.Time) {
 	}
 }
 
-// departed takes the farewell of a member from a third node, in case this node missed it.
+// departed records a member's farewell from a third node, in case this node missed it.
 func (t *table) departed(meta []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -84,7 +87,7 @@ func (t *table) departed(meta []byte) {
 	}
 }
 
-// farewells are the encoded records of at most n members that left last.
+// farewells returns the encoded records of up to n members that left most recently.
 func (t *table) farewells(n int) [][]byte {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// A logWriter turns the gossip library's lines into records of a logger. It also reads from them what the library tells
-// in no other way: that a member did not answer a probe.
+// A logWriter forwards memberlist's log lines to a logger. It also detects from them that a member
+// did not answer a probe, which memberlist reports in no other way.
 type logWriter struct {
 	log    hclog.Logger
 	silent func(id string)
@@ -25,8 +25,8 @@ func newLogWriter(log hclog.Logger, silent func(id string)) *logWriter {
 	}
 }
 
-// Write takes one line. What the library calls an error is a peer that did not answer or sent nonsense, and is a warning
-// here; what it calls information is of use only when gossip itself is looked into.
+// Write handles one line. memberlist's errors mean that a peer did not answer or sent bad data, so
+// they become warnings. Its informational lines matter only for debugging gossip.
 func (w *logWriter) Write(line []byte) (int, error) {
 	n := len(line)
 	if w.closed.Load() {
@@ -46,14 +46,14 @@ func (w *logWriter) Write(line []byte) (int, error) {
 // split takes the level off a line.
 func split(line []byte) (hclog.Level, []byte) {
 	if bytes.Contains(line, []byte("ignoring alive message")) {
-		line = bytes.TrimPrefix(line, []byte("[WARN] ")) // the table complained, once
+		line = bytes.TrimPrefix(line, []byte("[WARN] ")) // the table has logged it once
 		return hclog.Debug, line
 	}
-	if bytes.Contains(line, []byte(errNotMeant.Error())) { // they go on looking for a node that was here before
+	if bytes.Contains(line, []byte(errNotMeant.Error())) { // a peer seeks this address's former node
 		return hclog.Debug, line
 	}
 	if bytes.Contains(line, []byte(errBadGossip.Error())) || bytes.Contains(line, []byte(errClusterName.Error())) {
-		return hclog.Debug, line // the table complained, once
+		return hclog.Debug, line // the table has logged it once
 	}
 	for _, l := range []struct {
 		prefix string

@@ -8,15 +8,16 @@ import (
 )
 
 const (
-	lookupWait    = 5 * time.Second  // of a round for a name, whose lookup then goes on
-	lookupTimeout = 25 * time.Second // less than soughtAtMost, so that a slow answer counts for Sought
+	lookupWait    = 5 * time.Second  // how long a round waits; the lookup then continues
+	lookupTimeout = 25 * time.Second // below soughtAtMost, so that a slow answer counts for Sought
 )
 
-// errLate is what a round hears of a lookup that goes on.
+// errLate reports that a lookup is still in progress.
 var errLate = errors.New("no answer yet")
 
-// questions are the lookups of host names that are under way, or whose answers nobody has taken yet. Where a name server is gone the next one is asked 5 s later, and that
-// anew for each search domain: the answer comes long after the round that wanted it.
+// questions holds the host name lookups that are in progress or whose answers have not been
+// collected. If a name server is down, the resolver asks the next one 5 s later, and does so for
+// each search domain. The answer can then arrive long after the round that wanted it.
 type questions struct {
 	mu sync.Mutex           // guards m
 	m  map[string]*question // by host name
@@ -28,8 +29,9 @@ type question struct {
 	err      error
 }
 
-// resolveHost looks up the IP addresses of a host name. If that takes longer than lookupWait it goes on, and whoever asks next has the answer. No answer is kept for longer, since addresses
-// change.
+// resolveHost looks up the IP addresses of a host name. A lookup that takes longer than lookupWait
+// continues, and the next caller gets its answer. Answers are not cached beyond that, because
+// addresses change.
 func (m *Membership) resolveHost(ctx context.Context, host string) ([]string, error) {
 	m.names.mu.Lock()
 	q := m.names.m[host]

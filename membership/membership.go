@@ -11,15 +11,18 @@ import (
 )
 
 const (
-	// leaveRounds is how many gossip rounds each of the two messages of a farewell gets: enough for a dozen copies.
+	// leaveRounds is the number of gossip rounds for each of the two messages of a farewell, which
+	// is enough for a dozen copies.
 	leaveRounds = 4
-	// maxAnnounced is how often a new record is announced. The gossip library drops it, and goes on with the old one, if it answers a suspicion of this node at the same moment.
+	// maxAnnounced bounds the attempts to announce a new record. memberlist drops the record and
+	// keeps the old one if it refutes a suspicion of this node at the same moment.
 	maxAnnounced = 10
 	// maxAsked is how many suspects are asked at one time.
 	maxAsked = 4 * parallel
 )
 
-// A Membership is this node's part in gossip. Its methods are safe for concurrent use. Close ends it.
+// A Membership is this node's part in gossip. Its methods are safe for concurrent use. Close ends
+// it.
 type Membership struct {
 	config Config
 	table  *table
@@ -31,18 +34,19 @@ type Membership struct {
 	names  questions
 	wg     sync.WaitGroup
 
-	// turn holds an element while the own record changes, and by leaving and closing, which exclude each other: the gossip library
-	// panics when it is told to leave after it was stopped. It guards the two flags.
-	turn    chan struct{} // no mutex: telling the library may take time, and virtual time stands still while a mutex is waited for
+	// turn holds an element while this node's record changes, and while it leaves or closes.
+	// Leaving and closing must exclude each other, because memberlist panics if it is told to leave
+	// after it was stopped. turn also guards leaving and stopped.
+	turn    chan struct{} // not a mutex: memberlist may be slow, and a mutex wait stops virtual time
 	leaving bool
 	stopped bool
 	once    sync.Once
 	err     error // of Close
 }
 
-// Open starts to gossip and to look for others. It waits for nobody and does no name lookups itself. It returns
-// ErrInvalid with all that is wrong in c, or ErrTooLarge when the record exceeds MaxRecord. Close must be called, and
-// before the transport is closed.
+// Open starts gossiping and looking for other nodes. It does not wait for them or for name lookups.
+// It returns ErrInvalid with all problems in c, or ErrTooLarge if the record exceeds MaxRecord. The
+// caller must call Close before closing the transport.
 func Open(c Config) (*Membership, error) {
 	c = c.withDefaults()
 	if err := c.check(); err != nil {
@@ -67,14 +71,14 @@ func Open(c Config) (*Membership, error) {
 		defer cancel()
 		m.attend()
 	})
-	// Stops when ctx ends, which attend's end brings about; Close waits for it.
+	// Stops when attend returns and cancels ctx; Close waits for it.
 	m.wg.Go(func() { m.seek(ctx) })
 	return m, nil
 }
 
-// Update changes this node's own record by f and gossips it at once; it waits for no answer. ID, Incarnation and Nonce
-// cannot change. It returns ErrTooLarge, ErrInvalid or ErrClosed, and then nothing has changed. Calls run one after the
-// other; f must not call the Membership.
+// Update applies f to this node's record and gossips the result at once, without waiting for an
+// answer. ID, Incarnation and Nonce cannot change. After ErrTooLarge, ErrInvalid or ErrClosed,
+// nothing has changed. Calls are serialised, and f must not call the Membership.
 func (m *Membership) Update(f func(*Record)) error {
 	m.turn <- struct{}{}
 	defer func() { <-m.turn }()
@@ -91,7 +95,7 @@ func (m *Membership) Update(f func(*Record)) error {
 	return m.publishLocked(next)
 }
 
-// publishLocked makes c this node's claim. It needs the turn.
+// publishLocked makes c this node's claim. The caller must hold the turn.
 func (m *Membership) publishLocked(c claim) error {
 	c.revision++
 	meta, err := encode(c)
@@ -108,32 +112,36 @@ func (m *Membership) publishLocked(c claim) error {
 	return nil
 }
 
-// Sought is closed once each address of Config.Join was tried, so that whoever is there is known; or after half a minute, if some cannot be resolved or
-// reached.
+// Sought returns a channel that is closed once every address of Config.Join has been tried, so that
+// the nodes there are known. If some addresses cannot be resolved or reached, it is closed after
+// half a minute.
 func (m *Membership) Sought() <-chan struct{} { return m.sought }
 
-// Self returns this node's own record as it is gossiped. The copy is the caller's. It never blocks on the network, and
-// keeps answering after Close.
+// Self returns this node's own record as it is gossiped. The copy is the caller's. It never blocks
+// on the network, and keeps answering after Close.
 func (m *Membership) Self() Record { return m.table.claim().Record }
 
-// Members returns all known members, this node included, sorted by ID: failed ones for three days and those that left for
-// an hour. The copies are the caller's. It never blocks on the network; after Close it returns the last state.
+// Members returns all known members, including this node, sorted by ID. Failed members are kept for
+// three days, and members that left for an hour. The caller owns the copies. Members never blocks
+// on the network, and returns the last state after Close.
 func (m *Membership) Members() []Member { return m.table.members() }
 
-// Member returns the member with that ID, and whether it is known. The copy is the caller's. It never blocks on the
-// network; after Close it returns the last state.
+// Member returns the member with that ID, and whether it is known. The copy is the caller's. It
+// never blocks on the network; after Close it returns the last state.
 func (m *Membership) Member(id string) (Member, bool) { return m.table.member(id) }
 
-// Age is for how long this node has known member id's present process, 0 if it knows none.
+// Age returns how long this node has known the current process of member id, or 0 if it knows none.
 func (m *Membership) Age(id string) time.Duration { return m.table.age(id) }
 
-// Addr returns the newest known address of node id, host:port, and whether one is known. Failed members keep their last
-// address for three days, so that they can still be tried. It never blocks on the network.
+// Addr returns the newest known address of node id, host:port, and whether one is known. Failed
+// members keep their last address for three days, so that they can still be tried. It never blocks
+// on the network.
 func (m *Membership) Addr(id string) (string, bool) { return m.table.addr(id) }
 
-// Leave tells the others that this node goes for good, so that they show it as Left and not as Failed, and then closes.
-// It takes about a second, less if ctx ends: then it closes at once and returns the context's error. ErrClosed says that
-// the Membership was closed or leaving already.
+// Leave announces that this node is leaving, so that other nodes show it as Left instead of Failed,
+// and then closes the Membership. It takes about a second. If ctx ends first, Leave closes at once
+// and returns the context's error. It returns ErrClosed if the Membership is already closed or
+// leaving.
 func (m *Membership) Leave(ctx context.Context) error {
 	m.turn <- struct{}{}
 	if m.leaving || m.stopped {
@@ -148,8 +156,8 @@ func (m *Membership) Leave(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// The record says that the node means to go, the library's message says that it is gone. A record that is overtaken by
-	// the message would be lost, so it gets a head start.
+	// The record says that the node is leaving on purpose, and memberlist's message says that it is
+	// gone. The record would be lost if the message overtook it, so it gets a head start.
 	if m.spread(ctx) {
 		m.turn <- struct{}{}
 		if !m.stopped {
@@ -164,7 +172,7 @@ func (m *Membership) Leave(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// spread gives gossip time for some rounds, and says whether there is a point in going on.
+// spread waits for a few gossip rounds, and reports whether the caller should continue.
 func (m *Membership) spread(ctx context.Context) bool {
 	if m.alone() {
 		return true
@@ -180,9 +188,10 @@ func (m *Membership) spread(ctx context.Context) bool {
 	return false
 }
 
-// Close stops gossip at once, without a word to the others, and waits for the Membership's goroutines: for OnConflict,
-// and for a lookup that ignores its context. It is idempotent. The transport stays open; it must not be closed before.
-// Goroutines of the gossip library may live on for up to 15 seconds; they hold no port and reach nobody.
+// Close stops gossip at once, without notifying other nodes. It waits for the Membership's
+// goroutines, including OnConflict and any lookup that ignores its context. It is idempotent. The
+// transport stays open and must not be closed first. memberlist's goroutines may run for up to 15
+// more seconds, but they hold no port and reach no peer.
 func (m *Membership) Close() error {
 	m.once.Do(func() {
 		m.turn <- struct{}{}
@@ -234,8 +243,8 @@ func (m *Membership) attend() {
 	}
 }
 
-// ask pings some suspects. The library does not tell when a suspicion was refuted, and it believes others who say that a
-// member is dead.
+// ask pings some suspects. memberlist does not report that a suspicion was refuted, and it believes
+// any node that declares a member dead.
 func (m *Membership) ask() {
 	ids := m.table.suspects()
 	each(ids[:min(len(ids), maxAsked)], func(id string) {

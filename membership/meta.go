@@ -9,10 +9,11 @@ import (
 	"github.com/oarlock/oarlock/membership/memberpb"
 )
 
-// recordVersion is the version of the encoding. Fields that older nodes may ignore do not change it.
+// recordVersion is the version of the encoding. Fields that older nodes may ignore do not change
+// it.
 const recordVersion = 1
 
-// A claim is a record as it travels: with its place among the records of the same node.
+// A claim is a record as it is gossiped, with its position among the records of the same node.
 type claim struct {
 	Record
 	badge
@@ -20,7 +21,7 @@ type claim struct {
 	leaving  bool   // the node announced that it leaves
 }
 
-// newer says that c replaces old, a claim of the same process or of an earlier one.
+// newer reports whether c replaces old, a claim of the same process or an earlier one.
 func (c claim) newer(old claim) bool {
 	if c.Incarnation != old.Incarnation {
 		return c.Incarnation > old.Incarnation
@@ -28,7 +29,8 @@ func (c claim) newer(old claim) bool {
 	return c.Nonce == old.Nonce && c.revision > old.revision
 }
 
-// encode is deterministic, and neither revision nor leaving changes the size: what fitted at first fits for ever.
+// encode encodes a claim deterministically. Neither revision nor leaving affects the size, so a
+// record that fits once always fits.
 func encode(c claim) ([]byte, error) {
 	if err := c.check(); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
@@ -80,7 +82,7 @@ func encode(c claim) ([]byte, error) {
 	return b, nil
 }
 
-// decode reads what node name says of itself.
+// decode parses the record of the node called name.
 func decode(name string, b []byte) (claim, error) {
 	c, err := parse(b)
 	if err == nil && c.ID != name {
@@ -89,7 +91,7 @@ func decode(name string, b []byte) (claim, error) {
 	return c, err
 }
 
-// parse accepts nothing that encode could not have written, but fields added by later versions.
+// parse accepts only what encode could have written, plus fields added by later versions.
 func parse(b []byte) (claim, error) {
 	if len(b) > MaxRecord {
 		return claim{}, fmt.Errorf("%w: %d bytes", errMalformed, len(b))

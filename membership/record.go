@@ -15,7 +15,8 @@ import (
 	"github.com/oarlock/oarlock/transport/secure"
 )
 
-// Bounds of a record's fields. MaxRecord bounds them all together, so most records may use only a part of each.
+// Limits of a record's fields. MaxRecord limits their total, so a record cannot use all of them
+// fully.
 const (
 	MaxRecord  = 512 // bytes of an encoded record
 	maxText    = 255 // bytes of a name, an address, a zone, a tag's key or value
@@ -24,15 +25,16 @@ const (
 	maxRoom    = 1 << 10
 )
 
-// State is how a member looks from this node. It is an opinion, not a fact: see the package's documentation.
+// State is how a member looks from this node. It is an opinion, not a fact: see the package's
+// documentation.
 type State uint8
 
 // The states of a member.
 const (
 	Alive   State = iota + 1 // it answers, or others say so
 	Suspect                  // it does not answer this node, and has not been given up yet
-	Failed                   // it was given up; it may come back by itself
-	Left                     // it said that it leaves, and is gone
+	Failed                   // it is considered dead; it may come back by itself
+	Left                     // it announced that it was leaving, and is gone
 )
 
 // String names the state in lower case.
@@ -69,21 +71,25 @@ type Record struct {
 	Tags map[string]string
 	// Incarnation counts the node's starts. A higher one replaces every record of a lower one.
 	Incarnation uint64
-	// Nonce is drawn at each start. It tells two processes with one ID and incarnation apart.
+	// Nonce is random for each start. It distinguishes processes with the same ID and incarnation.
 	Nonce uint64
-	// Cluster is the UUID of the cluster it belongs to, or empty. Members of other clusters are shown too.
+	// Cluster is the UUID of the cluster it belongs to, or empty. Members of other clusters are
+	// shown too.
 	Cluster string
-	// Founder is the Bootstrap number it carries while it waits to found a cluster, else 0.
+	// Founder is the node's Bootstrap number while it waits to bootstrap a cluster, and otherwise
+	// 0.
 	Founder int
-	// Shards and Replicas are what it would found a cluster with; they mean nothing without Founder.
+	// Shards and Replicas are the settings with which the node would bootstrap a cluster. They
+	// apply only with Founder.
 	Shards, Replicas uint32
 	// MinVersion and MaxVersion are the cluster format versions it can speak.
 	MinVersion, MaxVersion uint32
-	// Runs says that some callback that wants to own shards runs on it.
+	// Runs means that the node runs a callback that wants to own shards.
 	Runs bool
-	// Room is for how many more shards they have room, if Runs is set; else 0. -1: there is no limit.
+	// Room is how many more shards those callbacks can take, or -1 for no limit. It is 0 unless
+	// Runs is set.
 	Room int
-	// NoReplicas says that it only calls and takes no replicas.
+	// NoReplicas means that the node is in client mode: it makes calls but holds no replicas.
 	NoReplicas bool
 	// Drains says that its replicas are to move elsewhere.
 	Drains bool
@@ -91,11 +97,11 @@ type Record struct {
 	Low bool
 	// Stalled says that its disk hangs.
 	Stalled bool
-	// Leaves says that its process hands over what it owns, and ends.
+	// Leaves means that the node's process is handing over its shards and will then exit.
 	Leaves bool
 	// Ephemeral says that its directory is lost when it ends.
 	Ephemeral bool
-	// Weight is how much of the replicas it should have, in relation to others; 0 is 1.
+	// Weight is the node's relative share of the replicas. Zero means 1.
 	Weight uint32
 	// Security says how the node protects its traffic. It is for operators, and decides nothing.
 	Security secure.Phase
@@ -105,8 +111,8 @@ type Record struct {
 type Member struct {
 	Record
 	State State
-	// Shaky says that its last processes crashed, each within an hour, and that the present one has yet to show that it lasts.
-	// Watch does not tell when that is over.
+	// Shaky means that the member's last processes each crashed within an hour, and that the
+	// current one has not yet run long enough to be trusted. Watch does not report when this ends.
 	Shaky bool
 }
 

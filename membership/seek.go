@@ -13,19 +13,20 @@ import (
 	"time"
 )
 
-// How often others are looked for, and how much of it at one time.
+// How often the node looks for other nodes, and the limits of one round.
 const (
 	aloneInterval = time.Second
 	seekInterval  = 15 * time.Second
 	maxTargets    = 64 // addresses in one round, of Config.Join or of others
 	maxDown       = 16 // of them, those of members that went down
 	parallel      = 8
-	soughtAtMost  = 30 * time.Second // for those of Config.Join that cannot be resolved, or do not answer
+	soughtAtMost  = 30 * time.Second // wait for seeds that do not resolve or answer
 )
 
-// seek contacts addresses of nodes that are not known to be up, until ctx ends. The gossip library does not try dead
-// members again, so without this a healed split would stay split. Those of Config.Join are tried first and again and again: most of the others may be
-// dead for good, and where nobody answers a try takes seconds.
+// seek contacts the addresses of nodes that are not known to be up, until ctx ends. memberlist does
+// not retry dead members, so without this a partition would never heal. The seeds in Config.Join
+// have priority and are retried constantly, because most other addresses may be permanently dead
+// and an unanswered attempt takes seconds.
 func (m *Membership) seek(ctx context.Context) {
 	var peers pace
 	beside := make(chan struct{}, 1) // holds an element while the others are tried
@@ -36,7 +37,9 @@ func (m *Membership) seek(ctx context.Context) {
 		seeds := m.resolve(ctx, m.config.Join, &unsure)
 		select {
 		case beside <- struct{}{}:
-			m.wg.Go(func() { // stops after one round, which the timeouts of lookups and streams bound, or with ctx; Close waits for it
+			m.wg.Go(func() {
+				// Stops with ctx, or after one round, which the timeouts of lookups and streams
+				// bound. Close waits for it.
 				defer func() { <-beside }()
 				m.seekGone(ctx, &peers, seeds)
 			})
@@ -51,7 +54,8 @@ func (m *Membership) seek(ctx context.Context) {
 	}
 }
 
-// seekGone tries last addresses of members that went down, and those of Config.Peers when they are due. seeds are tried by others.
+// seekGone tries the last addresses of members that went down, and Config.Peers when they are due.
+// It skips seeds, which seek tries.
 func (m *Membership) seekGone(ctx context.Context, peers *pace, seeds []string) {
 	gone := m.down()
 	if peers.due(time.Now(), m.alone()) {
@@ -66,8 +70,9 @@ func (m *Membership) seekGone(ctx context.Context, peers *pace, seeds []string) 
 	m.join(ctx, gone, nil)
 }
 
-// A pace says when Config.Peers are tried: at once while others are up, since rounds are rare then; alone, at growing intervals up to
-// seekInterval, since most of these addresses may be dead for good.
+// A pace decides when Config.Peers are tried. While other nodes are up, rounds are rare and every
+// round tries them. While the node is alone, the interval grows to seekInterval, because most of
+// these addresses may be permanently dead.
 type pace struct {
 	last time.Time
 	wait time.Duration
@@ -86,7 +91,8 @@ func (p *pace) due(now time.Time, alone bool) bool {
 	return true
 }
 
-// rest waits for the time between two rounds, which is short while the node is alone or somebody waits for Sought, and ends early when it finds itself alone.
+// rest waits between two rounds. The wait is short while the node is alone or Sought is still open,
+// and ends early if the node becomes alone.
 func (m *Membership) rest(ctx context.Context, seeks bool) {
 	start := time.Now()
 	long := seekInterval*4/5 + rand.N(seekInterval*2/5)
@@ -121,7 +127,8 @@ func (m *Membership) down() []string {
 	return down[:min(len(down), maxDown)]
 }
 
-// resolve replaces DNS names by all their addresses. A name that cannot be resolved is tried again in the next round; unsure, if not nil, says that there was one.
+// resolve replaces each DNS name with all its addresses. If a name cannot be resolved, resolve sets
+// unsure, unless that is nil, and the next round tries again.
 func (m *Membership) resolve(ctx context.Context, targets []string, unsure *atomic.Bool) []string {
 	targets = slices.Compact(slices.Sorted(slices.Values(targets)))
 	var mu sync.Mutex // guards addrs
@@ -159,8 +166,9 @@ func (m *Membership) lookup(ctx context.Context, target string) ([]string, error
 	return addrs, nil
 }
 
-// join exchanges members at every address that is neither this node's own nor that of a member that is up: with anybody who is there, or by lostAt with whom that
-// is for. unsure, if not nil, says that one could not be reached, though somebody may be there.
+// join exchanges members at every address except this node's own and those of members that are up.
+// An address from lostAt reaches only its intended recipient. If an address may have a node but
+// could not be reached, join sets unsure, unless that is nil.
 func (m *Membership) join(ctx context.Context, addrs []string, unsure *atomic.Bool) {
 	up, _ := m.table.peers()
 	known := append(up, m.Self().Addr, m.config.Transport.Addr())
@@ -182,21 +190,23 @@ func (m *Membership) join(ctx context.Context, addrs []string, unsure *atomic.Bo
 	})
 }
 
-// nobody says whether a failed exchange shows that nobody is at the address: it refuses, or this host does not have its kind, as ::1 where IPv6 is off. The gossip library keeps no
-// more of an error than its text.
+// nobody reports whether a failed exchange shows that no node is at the address: the connection was
+// refused, or this host lacks the address family, as for ::1 without IPv6. It matches text, because
+// memberlist keeps only the text of an error.
 func nobody(err error) bool {
 	return slices.ContainsFunc([]syscall.Errno{syscall.ECONNREFUSED, syscall.EADDRNOTAVAIL, syscall.EAFNOSUPPORT}, func(e syscall.Errno) bool {
 		return strings.Contains(err.Error(), e.Error())
 	})
 }
 
-// each calls f for all items, some of them at one time, and waits.
+// each calls f for all items, with bounded concurrency, and waits.
 func each(items []string, f func(string)) {
 	slots := make(chan struct{}, parallel)
 	var wg sync.WaitGroup
 	for _, item := range items {
 		slots <- struct{}{}
-		// Stops when f returns, which is bounded by the timeouts of lookups and streams; each waits for it.
+		// Stops when f returns, which is bounded by the timeouts of lookups and streams; each waits
+		// for it.
 		wg.Go(func() {
 			defer func() { <-slots }()
 			f(item)

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// A table is all that is known about members. The gossip library calls into it under locks of its own, so its methods
-// never block, call nobody, and hold their mutex for short.
+// A table holds everything that is known about members. memberlist calls it under its own locks, so
+// its methods never block, make no callbacks, and hold the mutex only briefly.
 type table struct {
 	wake chan struct{} // capacity 1: notices or rivals were added
 	name clusterName
@@ -20,7 +20,7 @@ type table struct {
 	mu        sync.Mutex
 	self      claim
 	meta      []byte // the encoded self
-	spread    []byte // the one that the gossip library tells the others
+	spread    []byte // the record that memberlist is gossiping
 	left      bool   // this node has left
 	frozen    bool   // closed: nothing changes any more
 	entries   map[string]*entry
@@ -28,9 +28,9 @@ type table struct {
 	own       uint64 // version of the last change of this node
 	changed   chan struct{}
 	notices   []notice
-	complaint map[string]struct{} // what was complained about
+	complaint map[string]struct{} // keys of the complaints already logged
 	rivals    rivals              // other processes with this node's ID
-	boots     map[string]boot     // by node: the process that speaks for it
+	boots     map[string]boot     // the accepted process of each node
 	stats     Stats
 }
 
@@ -38,7 +38,7 @@ type table struct {
 type entry struct {
 	claim
 	meta    []byte    // the encoded claim
-	up      bool      // as the gossip library says, which believes any member that declares another dead
+	up      bool      // according to memberlist, which believes any report of a death
 	silent  bool      // it did not answer the last probe of ours
 	since   time.Time // when it went down
 	version uint64    // of the table, at the last visible change
@@ -65,8 +65,9 @@ func newTable(self claim, meta []byte) *table {
 	}
 }
 
-// state takes a member for failed only if others gave it up and this node got no answer either. Else one sick member,
-// that hears nobody and gives up everybody, would make all look failed for a moment.
+// state counts a member as failed only if gossip declared it dead and this node also got no answer.
+// Otherwise one faulty member that hears nothing and declares everyone dead would briefly make all
+// members look failed.
 func (e *entry) state() State {
 	switch {
 	case !e.up && e.leaving:
@@ -84,9 +85,10 @@ func (e *entry) member() Member {
 	return Member{Record: e.Record.clone(), State: e.state(), Shaky: e.lives.shaky(time.Now())}
 }
 
-// vet looks at a message that says node name lives. An error makes the gossip library ignore it. What is newer than the
-// known record is taken at once, before the library decides about its own state, since the address in it may be the only
-// one at which the node can be reached. Whether the node is up is not concluded from it: it may be an old rumour.
+// vet checks a message that says that node name is alive. An error makes memberlist ignore the
+// message. A newer record is stored at once, before memberlist updates its own state, because its
+// address may be the only one that reaches the node. The message may be stale, so vet does not
+// conclude that the node is up.
 func (t *table) vet(name string, meta []byte) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -95,7 +97,7 @@ func (t *table) vet(name string, meta []byte) error {
 	}
 	if name == t.self.ID {
 		t.vetSelfLocked(meta)
-		return nil // the library answers whatever is said wrongly about this node
+		return nil // memberlist refutes wrong claims about this node
 	}
 	e := t.entries[name]
 	if e != nil && bytes.Equal(e.meta, meta) && t.boots[name] == e.boot() {
@@ -127,7 +129,8 @@ func (t *table) vet(name string, meta []byte) error {
 	return nil
 }
 
-// vetSelfLocked looks at what others say of this node. Records of its earlier starts are usual: peers remember them.
+// vetSelfLocked checks what other nodes say about this node. Records of its earlier incarnations
+// are normal, because peers remember them.
 func (t *table) vetSelfLocked(meta []byte) {
 	if bytes.Equal(meta, t.meta) {
 		return
@@ -155,7 +158,7 @@ func (t *table) takeLocked(e *entry, c claim, meta []byte) bool {
 	return true
 }
 
-// heard is called when the gossip library counts node name as up.
+// heard is called when memberlist counts node name as up.
 func (t *table) heard(name string, meta []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -168,7 +171,7 @@ func (t *table) heard(name string, meta []byte) {
 	}
 	c, err := decode(name, meta)
 	if err != nil {
-		return // vet complained
+		return // vet has logged it
 	}
 	e := t.entries[name]
 	if e == nil {
@@ -184,7 +187,7 @@ func (t *table) heard(name string, meta []byte) {
 	}
 }
 
-// gone is called when the gossip library counts node name as dead, or as having left.
+// gone is called when memberlist counts node name as dead, or as having left.
 func (t *table) gone(name string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -212,7 +215,8 @@ func (t *table) silent(name string) {
 	}
 }
 
-// answered is called when it did. A member that was given up has to clear itself before it counts.
+// answered is called when node name answered a probe. A member that was declared dead must refute
+// that before its answer counts.
 func (t *table) answered(name string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -230,7 +234,7 @@ func (t *table) setSelf(c claim, meta []byte) {
 	t.touchSelfLocked()
 }
 
-// spreads says whether the gossip library tells the others this node's own claim as it is now.
+// spreads reports whether memberlist is gossiping this node's current claim.
 func (t *table) spreads() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

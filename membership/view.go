@@ -51,8 +51,8 @@ func (t *table) addr(id string) (string, bool) {
 	return "", false
 }
 
-// addressee says whom to send to what is meant for member id: a member of the cluster to which that one says it belongs, or that one alone if there is none;
-// anybody, zeros, if it is not known.
+// addressee returns the recipient for messages to member id: the member's cluster, or the member
+// itself if it has none. For an unknown member it returns zeros, which any node accepts.
 func (t *table) addressee(id string) [addressee]byte {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -79,7 +79,8 @@ func (t *table) home() [addressee]byte {
 	return u
 }
 
-// peers are the addresses of the other members that gossip counts as up, and of those that went down without leaving, marked as lost.
+// peers are the addresses of the other members that gossip counts as up, and of those that went
+// down without leaving, marked as lost.
 func (t *table) peers() (up, down []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -87,14 +88,15 @@ func (t *table) peers() (up, down []string) {
 		switch {
 		case e.up:
 			up = append(up, e.Addr)
-		case !e.leaving && (t.self.Cluster == "" || e.Cluster == "" || e.Cluster == t.self.Cluster): // one of another cluster is no loss
+		case !e.leaving && (t.self.Cluster == "" || e.Cluster == "" || e.Cluster == t.self.Cluster):
+			// Members of other clusters are not sought.
 			down = append(down, lostAt(e.addressee(), e.Addr))
 		}
 	}
 	return up, down
 }
 
-// suspects are the ids of members of which it is not sure whether they answer.
+// suspects returns the IDs of the members in state Suspect.
 func (t *table) suspects() []string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -122,7 +124,8 @@ func (t *table) drain() ([]notice, []Record) {
 	return n, t.rivals.take()
 }
 
-// A cursor reads the changes of a table. It holds a position, not a queue: a change that was overtaken is not seen.
+// A cursor reads the changes of a table. It holds a position, not a queue, so it skips superseded
+// changes.
 type cursor struct {
 	t    *table
 	seen uint64 // version up to which all was seen
@@ -130,7 +133,8 @@ type cursor struct {
 	upTo uint64 // version at which todo was made
 }
 
-// next returns the next member that changed. Without one it returns a channel that is closed at the next change.
+// next returns the next member that changed. Without one it returns a channel that is closed at the
+// next change.
 func (c *cursor) next() (Member, <-chan struct{}) {
 	c.t.mu.Lock()
 	defer c.t.mu.Unlock()
@@ -171,13 +175,15 @@ func (c *cursor) fillLocked() {
 	}
 }
 
-// Changed returns a channel that is closed at the next change of any member's record or state, and by Close. So that
-// nothing is missed: get the channel, then look, then wait. It never blocks, and costs nothing while nobody waits.
+// Changed returns a channel that is closed at the next change of any member's record or state, and
+// by Close. To miss no change, get the channel, then read the state, then wait. Changed never
+// blocks, and costs nothing while no caller waits.
 func (m *Membership) Changed() <-chan struct{} { return m.table.changes() }
 
-// Watch yields the members as they are, this node included, and then each one that changes, in its latest state. A reader
-// that is slow skips states that were overtaken and blocks nobody. It ends when ctx ends, at Close, or when the loop is
-// left; each loop over it starts afresh. A member that is forgotten, long after it went, is not mentioned again.
+// Watch yields all current members, including this node, and then the latest state of each member
+// that changes. A slow reader skips superseded states and blocks nothing. The sequence ends when
+// ctx ends, at Close, or when the loop exits, and each loop over it starts afresh. Nothing is
+// yielded when a long-departed member is forgotten.
 func (m *Membership) Watch(ctx context.Context) iter.Seq[Member] {
 	return func(yield func(Member) bool) {
 		c := cursor{t: m.table}
