@@ -131,3 +131,16 @@ func FuzzScreenStream(f *testing.F) {
 		}
 	})
 }
+
+// The farewells in a full exchange never add a member.
+func FuzzMergeRemoteState(f *testing.F) {
+	farewell, _ := encode(claim{Record: record(2, addrOf(2)), revision: 2, leaving: true})
+	f.Add(append(binary.BigEndian.AppendUint16(nil, uint16(len(farewell))), farewell...))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		tab := told(t, 2)
+		delegate{tab}.MergeRemoteState(b, false)
+		if got := tab.members(); len(got) != 2 {
+			t.Errorf("got members %+v, want two", got)
+		}
+	})
+}

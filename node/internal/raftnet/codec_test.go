@@ -151,3 +151,15 @@ func FuzzDecodeHello(f *testing.F) {
 		}
 	})
 }
+
+// Only a welcome lets a connection go on.
+func FuzzHelloAnswer(f *testing.F) {
+	f.Add(Boot{1, 2}.append([]byte{welcome}))
+	f.Add(append([]byte{foreign}, clusterX...))
+	c := &Config{Admit: func(string, Boot) bool { return true }}
+	f.Fuzz(func(t *testing.T, answer []byte) {
+		if err := c.judged(answer, nodeB); err == nil && answer[0] != welcome {
+			t.Errorf("went on after the answer %q", answer)
+		}
+	})
+}

@@ -97,6 +97,7 @@ func awaitPhase(c *rig.Cluster, want node.SecurityPhase) {
 // secret. No lock, write or job is lost.
 func TestMixed_AdoptAndRotateSecret(t *testing.T) {
 	rig.Require(t)
+	t.Parallel()
 	tree, first, second := rig.BuildTree(t), node.GenerateSecret(), node.GenerateSecret()
 	c := rig.New(t, 3, rig.BuildRelease(t, "0.1.0"), rig.Config{"Insecure": true})
 	load := c.StartLoad()
@@ -117,6 +118,7 @@ func TestMixed_AdoptAndRotateSecret(t *testing.T) {
 // Release 0.1.0 knows nothing of cluster names, and still cannot join a named cluster.
 func TestMixed_ReleaseCannotJoinNamedCluster(t *testing.T) {
 	rig.Require(t)
+	t.Parallel()
 	c := rig.New(t, 3, rig.BuildTree(t), rig.Config{"ClusterName": "billing"})
 	c.Kill(2)
 	if err := os.RemoveAll(c.Dir(2)); err != nil {
