@@ -29,7 +29,7 @@ func TestConfig_PrintsNoSecret(t *testing.T) {
 		}
 		for _, s := range [][]byte{current, old} {
 			goSyntax := strings.TrimPrefix(fmt.Sprintf("%#v", s), "[]byte")
-			for _, form := range []string{string(s), fmt.Sprint(s), goSyntax, base64.StdEncoding.EncodeToString(s)} {
+			for _, form := range []string{string(s), fmt.Sprintf("%d", s), goSyntax, base64.StdEncoding.EncodeToString(s)} {
 				if strings.Contains(got, form) {
 					t.Errorf("%s shows a secret", name)
 				}
