@@ -32,6 +32,7 @@ type Membership struct {
 	done   chan struct{} // closed by Close
 	sought chan struct{} // see Sought
 	names  questions
+	seeds  seedResults
 	wg     sync.WaitGroup
 
 	// turn holds an element while this node's record changes, and while it leaves or closes.

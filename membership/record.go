@@ -56,6 +56,17 @@ func (s State) String() string {
 // MarshalText is String, for JSON.
 func (s State) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
+// UnmarshalText is the inverse of MarshalText, also for the zero State.
+func (s *State) UnmarshalText(text []byte) error {
+	for i := range 1 << 8 {
+		if State(i).String() == string(text) {
+			*s = State(i)
+			return nil
+		}
+	}
+	return fmt.Errorf("%w: %q is not a member state", ErrInvalid, text)
+}
+
 // A Record is what a node says of itself. It is gossiped whole and takes at most MaxRecord bytes, so it is no place for
 // data of applications beyond a few short tags. Empty fields cost nothing.
 type Record struct {

@@ -135,8 +135,11 @@ func (m *Membership) resolve(ctx context.Context, targets []string, unsure *atom
 	var addrs []string
 	each(targets, func(target string) {
 		found, err := m.lookup(ctx, target)
-		if err != nil && unsure != nil {
-			unsure.Store(true)
+		if unsure != nil { // The targets are seeds.
+			m.seeds.lookedUp(target, found, err)
+			if err != nil {
+				unsure.Store(true)
+			}
 		}
 		mu.Lock()
 		defer mu.Unlock()
@@ -181,7 +184,11 @@ func (m *Membership) join(ctx context.Context, addrs []string, unsure *atomic.Bo
 		if ctx.Err() != nil {
 			return
 		}
-		if err := m.gossip.join(addr); err != nil {
+		err := m.gossip.join(addr)
+		if unsure != nil { // The addresses are seeds.
+			m.seeds.joined(addr, err)
+		}
+		if err != nil {
 			if unsure != nil && !nobody(err) {
 				unsure.Store(true)
 			}

@@ -93,6 +93,6 @@ func (n *Node) waitCluster(ctx context.Context) (*cluster, error) {
 	case <-n.bootstrapped:
 		return n.cluster.Load(), nil
 	case <-ctx.Done():
-		return nil, base.ContextError(ctx, "wait for a cluster", false)
+		return nil, n.withProblems(base.ContextError(ctx, "wait for a cluster", false))
 	}
 }

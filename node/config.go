@@ -47,8 +47,12 @@ type Config struct {
 	// Name is the node's human-readable name, 1 to 64 printable bytes. It need not be unique and
 	// may change at a restart, because the node's identity is a UUID stored in Dir.
 	Name string
-	// Dir is the node's data directory. It is created if it does not exist. It must be on a disk or
-	// block volume whose sync can be trusted, not on a network file system.
+	// Dir is the node's data directory. It is created with mode 0700 if it does not exist. It must
+	// be on a disk or block volume whose sync can be trusted, not on a network file system. The
+	// node fails if the directory is deleted, replaced or unmounted.
+	//
+	// [Open] resolves a relative path once. It removes surrounding whitespace and quotes, and
+	// expands a leading ~ and environment variables, unless a directory has that literal name.
 	//
 	// The directory must belong to this node alone. Never start a node from a copy of it. A copy is
 	// rejected with [ErrDirLocked] once the original or another node notices it.
@@ -67,6 +71,9 @@ type Config struct {
 	// resolves to several addresses. The node keeps trying them, even after it has joined, so that
 	// the cluster reunites when a partition heals. A node that bootstraps a cluster alone needs no
 	// seeds.
+	//
+	// An element may hold several addresses, separated by commas, semicolons or whitespace. Quotes
+	// and empty elements are ignored. [Status.SeedErrors] lists the seeds that fail.
 	Join []string
 	// Bootstrap is the number of nodes that create a new cluster together. Zero means that the node
 	// only joins an existing cluster, and waits for one as long as it takes. A node that already
@@ -204,6 +211,7 @@ func SlogLogger(l *slog.Logger) hclog.Logger { return logbridge.Slog(l) }
 // cloned, because the caller may modify them later.
 func (c Config) withDefaults() Config {
 	c.Join, c.Tags = slices.Clone(c.Join), maps.Clone(c.Tags)
+	c.Bind, c.Advertise = base.Unquote(c.Bind), base.Unquote(c.Advertise)
 	c.ElectionTimeout = cmp.Or(c.ElectionTimeout, defaultElectionTimeout)
 	// A session must outlast an election plus the dead owner's lease.
 	c.SessionTTL = cmp.Or(c.SessionTTL, min(max(defaultSessionTTL, 5*c.ElectionTimeout), maxSessionTTL))
@@ -230,7 +238,9 @@ func (c Config) settings() base.Config {
 	return base.Config{
 		Dir:               c.Dir,
 		Zone:              c.Zone,
-		Join:              c.Join,
+		Advertise:         c.Advertise,
+		Join:              c.seeds(),
+		LoopbackOnly:      !c.allowsRemote(),
 		NoReplicas:        c.NoReplicas,
 		MaxMoves:          c.MaxMoves,
 		History:           c.History,

@@ -20,7 +20,8 @@ type Move struct {
 }
 
 // Plan returns the replica moves that are in progress, and those that would follow if no node
-// joined or left. The cluster makes these moves by itself, [Config.MaxMoves] shards at a time.
+// joined or left. The cluster makes these moves by itself, [Config.MaxMoves] shards at a time. Moves
+// to a new node are listed at once, although they begin only after the node has been up for 30 s.
 //
 // The result also lists replicas that are lost or due to leave but cannot be replaced, either
 // because no node can take them or because their shard has no quorum to admit a new replica. An
@@ -61,7 +62,7 @@ func (n *Node) Plan(ctx context.Context) ([]Move, error) {
 // indefinitely.
 //
 // The node logs the number of remaining replicas whenever it falls. [Node.Status] lists them, and
-// [Node.Plan] shows the pending moves.
+// [Node.Plan] shows the pending moves. [Status.Drain] says whether the drain is complete.
 func (n *Node) Drain(ctx context.Context) error {
 	ctx, end, err := callctx.Begin(ctx, n.rt, false)
 	if err != nil {

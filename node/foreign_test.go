@@ -200,12 +200,12 @@ func TestBootstrap_HeardOfCluster(t *testing.T) {
 		open(0)
 		open(1)
 		time.Sleep(30 * time.Second)
-		if !log.has("knows of a cluster and cannot reach it") {
+		if !log.has("found a cluster but cannot reach its nodes") {
 			t.Error("the cluster that cannot be reached was not logged")
 		}
 		stop(false)
 		time.Sleep(30 * time.Second)
-		if !log.has("has heard of a cluster that is gone") {
+		if !log.has("all nodes of a known cluster are down") {
 			t.Error("the cluster that is gone was not logged")
 		}
 		for range 8 { // one of the processes is likely to be the one that would propose

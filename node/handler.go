@@ -25,7 +25,8 @@ import (
 // # Liveness and readiness
 //
 // A lost quorum never fails /livez, and /readyz does not check whether shards have owners. A node
-// whose binary is too old for the cluster's format gets no replicas and is not ready.
+// whose binary is too old for the cluster's format gets no replicas and is not ready. A drained
+// node, or one with [Config.NoReplicas], is not ready while it sees no node that stores replicas.
 //
 // A replica that is moved to a ready node does not make the node unready. A replica that has had no
 // leader for 10 s does not keep the node from being ready, unless its shard's owner answers.
@@ -84,7 +85,11 @@ func (n *Node) caughtUp(ctx context.Context) error {
 	defer end()
 	cl := n.cluster.Load()
 	if cl == nil {
-		return errors.New("the node does not belong to a cluster yet")
+		return n.withProblems(errors.New("the node does not belong to a cluster yet"))
+	}
+	// Other nodes stay ready when they are alone, because their peers may be waiting to be started.
+	if (n.cfg.NoReplicas || cl.reconciler.Drained()) && n.isolated() {
+		return n.withProblems(errors.New("the node has no replicas and reaches no node that has any"))
 	}
 	if cl.Outdated() {
 		return topology.ErrOutdated

@@ -31,6 +31,9 @@ func (s JobState) String() string {
 // MarshalText encodes the state as its name, for example in JSON.
 func (s JobState) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
+// UnmarshalText is the inverse of MarshalText.
+func (s *JobState) UnmarshalText(text []byte) error { return parseName(s, text, JobDone) }
+
 // JobInfo describes a job's record and its current run. A job that was never started has no record.
 type JobInfo struct {
 	Name    string

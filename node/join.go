@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"github.com/oarlock/oarlock/membership"
-	"github.com/oarlock/oarlock/node/internal/datadir"
 	"github.com/oarlock/oarlock/node/internal/disk"
 	"github.com/oarlock/oarlock/node/internal/raft"
 	"github.com/oarlock/oarlock/node/internal/raftlog"
@@ -22,14 +21,18 @@ func (n *Node) bootstrapAndJoin() {
 		return
 	}
 	err := n.join(plan)
-	switch {
-	case errors.Is(err, membership.ErrClosed):
-		// Shutdown has already left gossip, and closes whatever was opened.
-	case errors.Is(err, raft.ErrDataMissing), errors.Is(err, raft.ErrStateBehind), errors.Is(err, raft.ErrForeignLog), errors.Is(err, raft.ErrOpenFailed):
-		n.fail(fmt.Errorf("start replicas in Config.Dir = %q: restore the whole directory as its node left it, never an older copy, or give an empty one to start as a new node: %w", n.cfg.Dir, err))
-	case err != nil:
-		n.fail(fmt.Errorf("start replicas in Config.Dir = %q: %w", n.cfg.Dir, err))
+	// After ErrClosed, Shutdown has already left gossip and closes whatever was opened.
+	if err == nil || errors.Is(err, membership.ErrClosed) {
+		return
 	}
+	switch denied := n.dir.RaftDenied(); {
+	case denied != nil:
+		err = denied
+	case disk.MayBeIntact(err):
+	case errors.Is(err, raft.ErrDataMissing), errors.Is(err, raft.ErrStateBehind), errors.Is(err, raft.ErrForeignLog), errors.Is(err, raft.ErrOpenFailed):
+		err = fmt.Errorf("%s: %w", disk.Restore, err)
+	}
+	n.fail(fmt.Errorf("start replicas in Config.Dir = %q: %w", n.cfg.Dir, err))
 }
 
 // join makes this node part of the plan's cluster. It starts the node's replicas and everything
@@ -45,6 +48,9 @@ func (n *Node) join(plan *wire.Plan) error {
 		return err
 	}
 	n.raft = host
+	if n.rt.Env.RaftFS == nil { // Otherwise the files are on another file system.
+		n.dir.Pin(n.dir.RaftPath())
+	}
 	cl.reconciler = reconcile.New(reconcile.Config{
 		Runtime: n.rt, Peers: n.peers, Dir: n.dir, Store: n.store,
 		Raft: host, Cluster: cl.Cluster, Shards: cl.shards, Routers: cl.routers,
@@ -71,7 +77,7 @@ func (n *Node) join(plan *wire.Plan) error {
 
 func (n *Node) raftConfig(plan *wire.Plan) raft.Config {
 	return raft.Config{
-		Dir:     n.dir.Path(datadir.RaftDir),
+		Dir:     n.dir.RaftPath(),
 		FS:      n.rt.Env.RaftFS,
 		Uses:    n.store.Guard.Uses(),
 		Node:    n.ID(),
@@ -110,6 +116,7 @@ func (n *Node) startClusterTasks(cl *cluster, log *raftlog.Log) {
 	start(func(ctx context.Context) { n.store.ReclaimLogSpace(ctx, log) })
 	start(func(ctx context.Context) { n.peers.RememberAddresses(ctx, cl.Plan.GetCluster(), cl.Nodes) })
 	start(cl.FollowLayout)
+	start(n.logOwners)
 	start(n.stopWhenRemoved)
 	start(cl.PollLayout)
 	start(cl.reconciler.Run)

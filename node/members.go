@@ -34,6 +34,8 @@ type Member struct {
 	Agreed bool              `json:"agreed"`
 	// Security is how the node protects its traffic. It is empty if gossip does not know the node.
 	Security SecurityPhase `json:"security,omitempty"`
+	// Draining reports whether the node is being drained or has been drained.
+	Draining bool `json:"draining,omitempty"`
 }
 
 // Members yields the nodes that this node knows of, including itself, sorted by ID.
@@ -79,6 +81,7 @@ func (n *Node) member(m membership.Member) Member {
 		State:    m.State,
 		Security: SecurityPhase(m.Security.String()),
 		Agreed:   n.inShardMap(m.ID),
+		Draining: m.Drains,
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/bootstrap"
 	"github.com/oarlock/oarlock/node/internal/forward"
 	"github.com/oarlock/oarlock/node/internal/logbridge"
 	"github.com/oarlock/oarlock/node/internal/peer"
@@ -96,11 +97,11 @@ func (n *Node) openNetwork(ctx context.Context) error {
 	}
 	n.net.gossip, err = membership.Open(membership.Config{
 		Self:         self,
-		Join:         n.cfg.Join,
+		Join:         n.rt.Config.Join,
 		ClusterName:  n.cfg.ClusterName,
 		JoinUnnamed:  n.cfg.JoinUnnamed,
 		Peers:        n.peers.Known.All,
-		Lookup:       n.rt.Env.Lookup,
+		Lookup:       bootstrap.Lookup(n.rt),
 		Transport:    n.net.transport,
 		Logger:       n.rt.Log.Named("gossip"),
 		ProbeTimeout: min(max(minProbeTimeout, n.cfg.ElectionTimeout/8), maxProbeTimeout),

@@ -54,7 +54,8 @@ type Node struct {
 // [Node.Ready] to wait for them.
 //
 // If the node's address has changed, Open first spends up to 500 ms checking whether the node still
-// runs at its old address. The context bounds only the opening, not the node's lifetime, and it
+// runs at its old address. A node that is restricted to loopback spends up to 1 s resolving the
+// names in [Config.Join]. The context bounds only the opening, not the node's lifetime, and it
 // cannot interrupt a stalled disk.
 //
 // If c is invalid, the error joins all of its problems, each of which matches [ErrInvalid].
@@ -83,6 +84,10 @@ func Open(ctx context.Context, c Config) (*Node, error) {
 	}
 	n.rt.Tasks.Go(n.rt.LogRepeats)
 	n.rt.Tasks.Go(n.bootstrapAndJoin)
+	// These three stop with the node.
+	n.rt.Tasks.Go(func() { n.store.WatchPresence(n.rt.Ctx) })
+	n.rt.Tasks.Go(func() { n.bootstrap.LogProblems(n.rt.Ctx, n.isolated) })
+	n.rt.Tasks.Go(func() { n.logMembers(n.rt.Ctx) })
 	// Stops after the lookup or when the node stops.
 	n.rt.Tasks.Go(func() { n.checkAdvertised(n.rt.Ctx) })
 	if e.Inspect != nil {
@@ -95,9 +100,15 @@ func (n *Node) open(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	var err error
+	err := bootstrap.CheckSeeds(ctx, n.rt)
+	if err != nil {
+		return err
+	}
 	if n.dir, err = datadir.Open(n.rt.Env, n.cfg.Dir, n.rt.MaxFormat()); err != nil {
 		return err
+	}
+	if path := n.dir.Path(); path != n.cfg.Dir {
+		n.rt.Log.Info("resolved Config.Dir", "dir", n.cfg.Dir, "path", path)
 	}
 	st := n.dir.State()
 	n.rt.ID = owner.ID{Node: st.ID, Incarnation: st.Incarnation}

@@ -47,7 +47,7 @@ func TestScan(t *testing.T) {
 		mustClose(t, n)
 		last := n.Status().Shards[1].Applied
 		for what, damage := range map[string]func(db *pebble.DB) error{
-			"is nobody's":                   func(db *pebble.DB) error { return db.Set([]byte("zebra"), nil, nil) },
+			"has an unknown prefix":         func(db *pebble.DB) error { return db.Set([]byte("zebra"), nil, nil) },
 			"follows 2":                     func(db *pebble.DB) error { return db.Delete(logKey('e', 3), nil) },
 			"it begins with entry 3":        func(db *pebble.DB) error { return db.DeleteRange(logKey('e', 1), logKey('e', 3), nil) },
 			"was applied, and the log ends": func(db *pebble.DB) error { return db.DeleteRange(logKey('e', last), logKey('f'), nil) },

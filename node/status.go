@@ -31,6 +31,33 @@ func (s State) String() string {
 // MarshalText encodes the state as its name, which is how it appears in JSON.
 func (s State) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
+// UnmarshalText is the inverse of MarshalText.
+func (s *State) UnmarshalText(text []byte) error { return parseName(s, text, StateClosed) }
+
+// parseName sets *v to the value from 0 to last that has the given name.
+func parseName[T interface {
+	~uint8
+	fmt.Stringer
+}](v *T, name []byte, last T) error {
+	for x := T(0); x <= last; x++ {
+		if x.String() == string(name) {
+			*v = x
+			return nil
+		}
+	}
+	return fmt.Errorf("%w: %q is not a %T", ErrInvalid, name, last)
+}
+
+// A DrainState is the progress of [Node.Drain]. It is empty if the node is not being drained. A
+// drained node still serves calls, so its [State] remains [StateRunning].
+type DrainState string
+
+// The drain states.
+const (
+	DrainInProgress DrainState = "draining" // replicas are moving to other nodes
+	DrainComplete   DrainState = "drained"  // the node can be stopped and its directory deleted
+)
+
 // Status describes a node and its cluster, as that node sees them at one instant.
 type Status struct {
 	ID          string `json:"id"`
@@ -39,6 +66,13 @@ type Status struct {
 	Incarnation uint64 `json:"incarnation"`
 	State       State  `json:"state"`
 	Err         string `json:"err,omitempty"`
+	// Drain is the progress of [Node.Drain] on this node.
+	Drain DrainState `json:"drain,omitempty"`
+	// Problems lists the likely causes while the node has no cluster or reaches none of its peers.
+	// The texts are for people and may change.
+	Problems []string `json:"problems,omitempty"`
+	// SeedErrors lists the entries of [Config.Join] that lead to no node.
+	SeedErrors []SeedError `json:"seed_errors,omitempty"`
 	// Disk describes a problem with the node's disk: it is stalled (see [Config.StallTimeout]) or
 	// nearly full (see [ErrNoSpace]).
 	Disk    string `json:"disk,omitempty"`
@@ -52,7 +86,8 @@ type Status struct {
 	Members []Member `json:"members"`
 	// Shards lists all shards, starting with the system shard, number 0.
 	Shards []ShardStatus `json:"shards"`
-	// Idle lists the names of nodes that have replicas but appear to own no shard.
+	// Idle lists the names of live nodes that have replicas but appear to own no shard. It omits
+	// nodes that are draining or shutting down.
 	Idle []string `json:"idle,omitempty"`
 
 	// FormatInUse is the newest cluster format version that this node's directory has seen. The
@@ -116,9 +151,15 @@ func (n *Node) Status() Status {
 	if plan, founded := n.dir.Plan(); plan != nil && !founded {
 		s.Pending = slices.Clone(plan.GetNodes())
 	}
+	s.Problems, s.SeedErrors = n.problems(), n.seedErrors()
 	cl := n.cluster.Load()
 	if cl == nil {
 		return s
+	}
+	if cl.reconciler.Drained() {
+		s.Drain = DrainComplete
+	} else if n.peers.Gossip.Self().Drains {
+		s.Drain = DrainInProgress
 	}
 	s.Cluster, s.Format, s.Foreign = cl.Plan.GetCluster(), cl.Plan.GetFormat(), cl.Foreign()
 	for _, id := range cl.Nodes() {
@@ -134,8 +175,8 @@ func (n *Node) Status() Status {
 		s.Shards = append(s.Shards, sh)
 	}
 	for _, id := range cl.Nodes() {
-		if !owners[id] {
-			s.Idle = append(s.Idle, n.memberOf(id).Name)
+		if m, _ := n.peers.Gossip.Member(id); !owners[id] && m.State == MemberAlive && !m.Drains && !m.Leaves {
+			s.Idle = append(s.Idle, m.Name)
 		}
 	}
 	return s
@@ -179,6 +220,7 @@ const maxShardsInReadyError = 5
 // If ctx ends first, the error matches [ErrNoQuorum] and the cause of ctx, and names the first few
 // shards that are not ready. If all shards have owners and only this node's replicas are behind,
 // the error matches only the cause of ctx. If the node stops, Ready returns [ErrClosed].
+// If the node has no cluster or reaches no peer, the error also gives [Status.Problems].
 func (n *Node) Ready(ctx context.Context) error {
 	ctx, end, err := callctx.Begin(ctx, n.rt, false)
 	if err != nil {
@@ -199,5 +241,5 @@ func (n *Node) Ready(ctx context.Context) error {
 	if more := len(errs) - maxShardsInReadyError; more > 0 {
 		errs = append(errs[:maxShardsInReadyError], fmt.Errorf("and %d more shards", more))
 	}
-	return errors.Join(errs...)
+	return n.withProblems(errors.Join(errs...))
 }

@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/bootstrap"
 )
 
 // configErrors collects the validation errors of a Config.
@@ -22,7 +23,7 @@ func (p *configErrors) add(field string, value any, remedy string) {
 
 func (p *configErrors) duration(field string, d, low, high time.Duration) {
 	if d < low || d > high {
-		p.add(field, d, fmt.Sprintf("give %v to %v, or zero for the default", low, high))
+		p.add(field, d, fmt.Sprintf("use %v to %v, or zero for the default", low, high))
 	}
 }
 
@@ -36,10 +37,10 @@ func (c Config) validate() error {
 	p.duration("SessionTTL", c.SessionTTL, minSessionTTL, maxSessionTTL)
 	p.duration("ElectionTimeout", c.ElectionTimeout, minElectionTimeout, maxElectionTimeout)
 	if c.OwnerLease < 100*time.Millisecond || c.OwnerLease > c.ElectionTimeout {
-		p.add("OwnerLease", c.OwnerLease, "give 100ms to ElectionTimeout, or zero for 0.8 of it")
+		p.add("OwnerLease", c.OwnerLease, "use 100ms to ElectionTimeout, or zero for 0.8 times ElectionTimeout")
 	}
 	if c.SessionTTL < c.ElectionTimeout && c.SessionTTL >= minSessionTTL && c.ElectionTimeout <= maxElectionTimeout {
-		p.add("SessionTTL", c.SessionTTL, fmt.Sprintf("give at least ElectionTimeout, %v, or no session outlives an election", c.ElectionTimeout))
+		p.add("SessionTTL", c.SessionTTL, fmt.Sprintf("use at least ElectionTimeout, %v, so that sessions survive an election", c.ElectionTimeout))
 	}
 	p.duration("RequestTimeout", c.RequestTimeout, 10*time.Millisecond, time.Hour)
 	p.duration("DrainTimeout", c.DrainTimeout, time.Millisecond, time.Hour)
@@ -50,13 +51,13 @@ func (c Config) validate() error {
 
 func (c Config) validateNames(p *configErrors) {
 	if c.Name == "" || len(c.Name) > maxName || !printable(c.Name) {
-		p.add("Name", strconv.Quote(c.Name), fmt.Sprintf("give 1 to %d printable bytes", maxName))
+		p.add("Name", strconv.Quote(c.Name), fmt.Sprintf("use 1 to %d printable bytes", maxName))
 	}
 	if len(c.Zone) > maxName || !printable(c.Zone) {
-		p.add("Zone", strconv.Quote(c.Zone), fmt.Sprintf("give at most %d printable bytes", maxName))
+		p.add("Zone", strconv.Quote(c.Zone), fmt.Sprintf("use at most %d printable bytes", maxName))
 	}
 	if c.Dir == "" {
-		p.add("Dir", `""`, "give a directory on a local disk")
+		p.add("Dir", `""`, "use a directory on a local disk")
 	}
 	c.validateSecurity(p)
 }
@@ -65,19 +66,19 @@ func (c Config) validateNames(p *configErrors) {
 // the record includes the cluster's UUID.
 func (c Config) validateTags(p *configErrors) {
 	if len(c.Tags) > maxTags {
-		p.add("Tags", fmt.Sprintf("(%d tags)", len(c.Tags)), fmt.Sprintf("give at most %d", maxTags))
+		p.add("Tags", fmt.Sprintf("(%d tags)", len(c.Tags)), fmt.Sprintf("use at most %d", maxTags))
 		return
 	}
 	addr := max(len(c.Bind), len(c.Advertise)) + len(":65535")
 	text := len(c.Name) + len(c.Zone) + addr
 	for k, v := range c.Tags {
 		if k == "" || !printable(k) || !printable(v) {
-			p.add("Tags", strconv.Quote(k)+": "+strconv.Quote(v), "give a key that is not empty, and printable text")
+			p.add("Tags", strconv.Quote(k)+": "+strconv.Quote(v), "use a non-empty key and printable text")
 		}
 		text += tagOverheadBytes + len(k) + len(v)
 	}
 	if len(c.Tags) > 0 && text > maxRecordText {
-		p.add("Tags", fmt.Sprintf("(%d bytes with name, zone and address)", text), fmt.Sprintf("give at most %d in all", maxRecordText))
+		p.add("Tags", fmt.Sprintf("(%d bytes with name, zone and address)", text), fmt.Sprintf("use at most %d in total", maxRecordText))
 	}
 }
 
@@ -85,32 +86,32 @@ func (c Config) validateAddresses(p *configErrors) {
 	host, _, err := splitAddr(c.Bind)
 	switch {
 	case c.Bind == "":
-		p.add("Bind", `""`, `give host:port, such as "127.0.0.1:7400"`)
+		p.add("Bind", `""`, `use host:port, such as "127.0.0.1:7400"`)
 	case err != nil:
 		p.add("Bind", strconv.Quote(c.Bind), err.Error())
 	case isWildcard(host) && c.Advertise == "":
 		if _, err := onlyAddress(); err != nil {
-			p.add("Advertise", `""`, fmt.Sprintf("give the address that peers reach this node at, since Bind is a wildcard and %v", err))
+			p.add("Advertise", `""`, fmt.Sprintf("set the address at which peers reach this node, because Bind is a wildcard and %v", err))
 		}
 	}
 	if err == nil && c.Bind != "" && !isLoopback(host) && !c.allowsRemote() {
 		p.add("Bind", strconv.Quote(c.Bind), "set Secret, or bind to loopback; Insecure allows plaintext on a network that you trust")
 	}
 	if strings.Contains(host, "%") && c.Advertise == "" {
-		p.add("Bind", strconv.Quote(c.Bind), "give Advertise too: an address with a zone means nothing to other machines")
+		p.add("Bind", strconv.Quote(c.Bind), "set Advertise too: an address with a zone means nothing to other machines")
 	}
 	if c.Advertise != "" {
 		var err error
 		host, _, err = splitAddr(c.Advertise)
 		switch {
 		case strings.Contains(host, "%"):
-			p.add("Advertise", strconv.Quote(c.Advertise), "give an address without a zone: a zone means nothing to other machines")
+			p.add("Advertise", strconv.Quote(c.Advertise), "use an address without a zone: a zone means nothing to other machines")
 		case err != nil:
 			p.add("Advertise", strconv.Quote(c.Advertise), err.Error())
 		case isWildcard(host):
-			p.add("Advertise", strconv.Quote(c.Advertise), "give an address that peers can reach, not a wildcard")
+			p.add("Advertise", strconv.Quote(c.Advertise), "use an address that peers can reach, not a wildcard")
 		case isMulticastOrBroadcast(host):
-			p.add("Advertise", strconv.Quote(c.Advertise), "give the address of one node, not a multicast or broadcast address")
+			p.add("Advertise", strconv.Quote(c.Advertise), "use the address of one node, not a multicast or broadcast address")
 		case !isLoopback(host) && !c.allowsRemote():
 			p.add("Advertise", strconv.Quote(c.Advertise), "set Secret, or advertise loopback; Insecure allows plaintext on a network that you trust")
 		}
@@ -118,44 +119,31 @@ func (c Config) validateAddresses(p *configErrors) {
 	c.validateJoin(p, host)
 }
 
-// validateJoin checks the seed addresses against the host at which peers reach this node.
-func (c Config) validateJoin(p *configErrors, advertisedHost string) {
-	for i, a := range c.Join {
-		host, port, err := splitAddr(a)
-		switch ip := net.ParseIP(host); {
-		case err != nil || host == "" || port == 0:
-			p.add(fmt.Sprintf("Join[%d]", i), strconv.Quote(a), "give host:port with a port above zero")
-		case ip != nil && !ip.IsLoopback() && isLoopback(advertisedHost):
-			p.add(fmt.Sprintf("Join[%d]", i), strconv.Quote(a), "join loopback addresses only, or give a Bind or Advertise that other machines reach")
-		}
-	}
-}
-
 func (c Config) validateCluster(p *configErrors) {
 	if c.Shards < 0 || c.Shards > base.MaxShards {
-		p.add("Shards", c.Shards, fmt.Sprintf("give 1 to %d, or zero for %d", base.MaxShards, defaultShards))
+		p.add("Shards", c.Shards, fmt.Sprintf("use 1 to %d, or zero for %d", base.MaxShards, defaultShards))
 	}
 	switch c.replicas() {
 	case 1, 3, 5, 7:
 	default:
-		p.add("Replicas", c.Replicas, "give 1, 3, 5 or 7: an even number tolerates no more failures than the odd number below it and loses its quorum sooner")
+		p.add("Replicas", c.Replicas, "use 1, 3, 5 or 7: an even number tolerates no more failures than the odd number below it and loses its quorum sooner")
 	}
 	switch {
 	case c.Bootstrap < 0:
-		p.add("Bootstrap", c.Bootstrap, "give 0 to only join, 1, or at least Replicas")
+		p.add("Bootstrap", c.Bootstrap, "use 0 to join an existing cluster, or 1 or at least Replicas to create one")
 	case c.Bootstrap > 1 && c.Bootstrap < c.replicas():
-		p.add("Bootstrap", c.Bootstrap, fmt.Sprintf("give 0, 1, or at least Replicas, %d", c.replicas()))
+		p.add("Bootstrap", c.Bootstrap, fmt.Sprintf("use 0, 1, or at least Replicas, %d", c.replicas()))
 	case c.Bootstrap > maxBootstrap:
-		p.add("Bootstrap", c.Bootstrap, fmt.Sprintf("give at most %d", maxBootstrap))
+		p.add("Bootstrap", c.Bootstrap, fmt.Sprintf("use at most %d", maxBootstrap))
 	case c.Bootstrap > 0 && c.NoReplicas:
 		p.add("NoReplicas", true, "leave it false on nodes that bootstrap a cluster")
 	}
 	if c.History < base.MinHistory || c.History > maxHistory {
-		p.add("History", c.History, fmt.Sprintf("give %d to %d, or zero for %d", base.MinHistory, maxHistory, defaultHistory))
+		p.add("History", c.History, fmt.Sprintf("use %d to %d, or zero for %d", base.MinHistory, maxHistory, defaultHistory))
 	}
 	for field, v := range map[string]int{"Weight": c.Weight, "MaxMoves": c.MaxMoves} {
 		if v < 0 || v > maxWeight {
-			p.add(field, v, fmt.Sprintf("give 1 to %d, or zero for the default", maxWeight))
+			p.add(field, v, fmt.Sprintf("use 1 to %d, or zero for the default", maxWeight))
 		}
 	}
 }
@@ -174,12 +162,19 @@ func printable(s string) bool {
 
 func splitAddr(a string) (host string, port int, err error) {
 	host, ps, err := net.SplitHostPort(a)
-	if err != nil {
-		return "", 0, fmt.Errorf("give host:port")
+	switch {
+	case strings.Contains(a, "/"):
+		return "", 0, errors.New("use host:port, without a scheme or a path")
+	case strings.ContainsFunc(a, base.IsBlank) || strings.Contains(a, ","):
+		return "", 0, errors.New("use a single host:port, without spaces")
+	case err != nil && strings.Count(a, ":") > 1:
+		return "", 0, errors.New(`use host:port, with brackets around an IPv6 address, such as "[::1]:7400"`)
+	case err != nil:
+		return "", 0, errors.New("use host:port: there is no default port")
 	}
 	n, err := strconv.ParseUint(ps, 10, 16)
 	if err != nil {
-		return "", 0, fmt.Errorf("give a port of 0 to 65535")
+		return "", 0, fmt.Errorf("use a port from 0 to 65535")
 	}
 	return host, int(n), nil
 }
@@ -194,13 +189,7 @@ func isMulticastOrBroadcast(host string) bool {
 	return ip != nil && (ip.IsMulticast() || ip.Equal(net.IPv4bcast))
 }
 
-func isLoopback(host string) bool {
-	if host == "localhost" {
-		return true
-	}
-	ip := net.ParseIP(host)
-	return ip != nil && ip.IsLoopback()
-}
+func isLoopback(host string) bool { return bootstrap.IsLoopback(host) }
 
 // onlyAddress returns the machine's only non-loopback address, or an error if there is not exactly
 // one.

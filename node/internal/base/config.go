@@ -7,11 +7,14 @@ import "time"
 type Config struct {
 	Dir        string
 	Zone       string
-	Join       []string
+	Advertise  string
+	Join       []string // one address each
 	NoReplicas bool
 	MaxMoves   int
 	History    int
 	MaxFormat  uint32
+	// LoopbackOnly means that the node has no permission to talk to other machines.
+	LoopbackOnly bool
 
 	Bootstrap int
 	// Shards and Replicas are zero if the node accepts any value from the cluster that it joins.

@@ -3,6 +3,7 @@ package bootstrap
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base"
@@ -37,7 +38,11 @@ type Bootstrapper struct {
 	dir   *datadir.Dir
 	peers *peer.Client
 
+	blocked      atomic.Pointer[string] // why the last attempt found no cluster, if known
+	advertiseErr atomic.Pointer[error]  // why the node cannot call itself, or nil
+
 	// Only the goroutine in Run uses the fields below.
+	reason       string        // why the current attempt is blocked
 	lastWarning  string        // the last blocking reason that was logged
 	backoff      time.Duration // grows with each rejected plan
 	nextProposal time.Time
@@ -55,9 +60,12 @@ func (b *Bootstrapper) Run(ctx context.Context) *wire.Plan {
 	defer t.Stop()
 	for {
 		changed := b.peers.Gossip.Changed()
+		b.reason = ""
 		if plan := b.step(ctx); plan != nil {
+			b.blocked.Store(nil)
 			return plan
 		}
+		b.blocked.Store(new(b.reason))
 		select {
 		case <-changed:
 			if !syncx.Sleep(ctx, bootstrapInterval/10) { // Changes come in bursts.
@@ -98,8 +106,8 @@ func (b *Bootstrapper) step(ctx context.Context) *wire.Plan {
 
 // warnBlocked logs why bootstrap is blocked, unless the reason is the same as last time.
 func (b *Bootstrapper) warnBlocked(msg string, kv ...any) {
-	if key := fmt.Sprint(append([]any{msg}, kv...)...); key != b.lastWarning {
-		b.lastWarning = key
+	if b.reason = describe(msg, kv); b.reason != b.lastWarning {
+		b.lastWarning = b.reason
 		b.rt.Log.Warn(msg, kv...)
 	}
 }
@@ -107,7 +115,16 @@ func (b *Bootstrapper) warnBlocked(msg string, kv ...any) {
 // warnAfterStartup logs why bootstrap is blocked, except in the first 10 s, when missing peers are
 // normal.
 func (b *Bootstrapper) warnAfterStartup(msg string, kv ...any) {
+	b.reason = describe(msg, kv)
 	if b.peers.Age() > 10*time.Second {
 		b.warnBlocked(msg, kv...)
 	}
+}
+
+// describe formats a log message and its key/value pairs as one line.
+func describe(msg string, kv []any) string {
+	for i := 0; i+1 < len(kv); i += 2 {
+		msg += fmt.Sprintf(", %v=%v", kv[i], kv[i+1])
+	}
+	return msg
 }

@@ -38,6 +38,7 @@ func (b *Bootstrapper) commitPlan(ctx context.Context, plan *wire.Plan) *wire.Pl
 	}
 	stored, refused := 1, false
 	var existing *wire.Plan
+	var silent []string
 	for range others {
 		switch a := <-answers; {
 		case a.reply.GetFounded():
@@ -47,8 +48,10 @@ func (b *Bootstrapper) commitPlan(ctx context.Context, plan *wire.Plan) *wire.Pl
 		case a.reply != nil:
 			refused = true
 			if a.reply.GetPlan() == nil {
-				b.warnBlocked("a peer rejects the bootstrap plan: use the same Bootstrap, Shards and Replicas and compatible binaries on all nodes", "peer", a.node)
+				b.warnBlocked("a peer rejects the bootstrap plan: use the same Bootstrap, Shards and Replicas and compatible binaries on all nodes", "peer", b.peers.Name(a.node), "id", a.node)
 			}
+		default:
+			silent = append(silent, a.node)
 		}
 	}
 	switch {
@@ -59,7 +62,12 @@ func (b *Bootstrapper) commitPlan(ctx context.Context, plan *wire.Plan) *wire.Pl
 		return nil
 	case stored == len(plan.GetNodes()):
 		return b.adopt(plan)
+	case len(silent) == 0:
+		return nil
 	}
+	id := slices.Min(silent)
+	addr, _ := b.peers.Gossip.Addr(id)
+	b.warnAfterStartup("a node in the bootstrap plan has not accepted it: check that the node runs and that its Advertise is right", "peer", b.peers.Name(id), "addr", addr, "id", id)
 	return nil
 }
 

@@ -47,9 +47,9 @@ func (b *Bootstrapper) joinExisting(ctx context.Context) (plan *wire.Plan, clust
 	}
 	switch {
 	case len(members) > 0:
-		b.warnBlocked("knows of a cluster and cannot reach it", "peer", members[0].Name, "addr", members[0].Addr)
+		b.warnBlocked("found a cluster but cannot reach its nodes: check their Advertise addresses", "peer", members[0].Name, "addr", members[0].Addr)
 	case len(gone) > 0:
-		b.warnBlocked("has heard of a cluster that is gone: start one of its nodes, or restart all nodes that have Bootstrap set to found another", "peer", gone[0].Name, "addr", gone[0].Addr, "state", gone[0].State.String())
+		b.warnBlocked("all nodes of a known cluster are down: start one of them, or restart all nodes that set Bootstrap to create a new cluster", "peer", gone[0].Name, "addr", gone[0].Addr, "state", gone[0].State.String())
 	}
 	return nil, clusterKnown
 }
@@ -115,7 +115,7 @@ func (b *Bootstrapper) planFromSeeds(ctx context.Context) *wire.Plan {
 	var common *wire.Plan
 	for _, seed := range b.rt.Config.Join {
 		host, port, _ := net.SplitHostPort(seed) // validated by Open
-		hosts, err := b.rt.Env.Lookup(ctx, host)
+		hosts, err := Lookup(b.rt)(ctx, host)
 		if err != nil {
 			return nil
 		}

@@ -56,7 +56,7 @@ func (b *Bootstrapper) propose() *wire.Plan {
 		b.rt.Fail(fmt.Errorf("store bootstrap plan: %w", err))
 		return nil
 	}
-	b.rt.Log.Info("proposes a cluster", "cluster", stored.GetCluster(), "nodes", len(stored.GetNodes()))
+	b.rt.Log.Info("proposing a new cluster", "cluster", stored.GetCluster(), "nodes", len(stored.GetNodes()))
 	return stored
 }
 
@@ -69,7 +69,7 @@ func (b *Bootstrapper) candidates() (ids []string, ok bool) {
 			continue
 		}
 		if m.Founder != b.rt.Config.Bootstrap {
-			b.warnBlocked("has another Bootstrap: give all founders the same", "peer", m.Name, "theirs", m.Founder, "ours", b.rt.Config.Bootstrap)
+			b.warnBlocked("a peer has a different Bootstrap: set the same value on all bootstrap nodes", "peer", m.Name, "theirs", m.Founder, "ours", b.rt.Config.Bootstrap)
 			return nil, false
 		}
 		if what, theirs, ours := b.settingMismatch(m.Record); what != "" {
@@ -82,7 +82,7 @@ func (b *Bootstrapper) candidates() (ids []string, ok bool) {
 		}
 	}
 	if all >= 2*b.rt.Config.Bootstrap && b.rt.Config.Bootstrap > 1 {
-		b.warnBlocked("founds no cluster: Bootstrap must be more than half of the nodes that carry it, or two clusters could be founded", "carriers", all, "bootstrap", b.rt.Config.Bootstrap)
+		b.warnBlocked("cannot bootstrap: Bootstrap must be more than half of the nodes that set it, or two clusters could form", "nodes", all, "bootstrap", b.rt.Config.Bootstrap)
 		return nil, false
 	}
 	return ids, true
@@ -148,7 +148,7 @@ func CheckConfig(c base.Config, p *wire.Plan) error {
 		ours, theirs int
 	}{{"Shards", c.Shards, int(p.GetShards())}, {"Replicas", c.Replicas, int(p.GetReplicas())}} {
 		if f.ours != 0 && f.ours != f.theirs {
-			errs = append(errs, fmt.Errorf("%w: Config.%s = %d: the cluster was founded with %d: give that, or zero", base.ErrInvalid, f.name, f.ours, f.theirs))
+			errs = append(errs, fmt.Errorf("%w: Config.%s = %d: the cluster was bootstrapped with %d: use that value, or zero", base.ErrInvalid, f.name, f.ours, f.theirs))
 		}
 	}
 	return errors.Join(errs...)

@@ -21,6 +21,9 @@ import (
 )
 
 const (
+	// Mode is the mode of new directories. The files contain all values in plain text.
+	Mode = 0o700
+
 	dirFormat    = 1 // version of the directory layout and of node.json
 	IdentityFile = "node.json"
 	lockFile     = "LOCK"
@@ -40,7 +43,9 @@ const (
 // Dir is a node's data directory, locked for this process. It is safe for concurrent use.
 type Dir struct {
 	fs      vfs.FS
-	dir     string
+	dir     string // absolute
+	raftDir string
+	pinned  pinnedFiles
 	lock    io.Closer
 	runLock io.Closer     // the lock of this incarnation's run file
 	writes  storage.Steps // writes in progress, for stall detection
@@ -74,24 +79,31 @@ func (d *Dir) KeepRunLock() io.Closer {
 }
 
 // Open creates or opens the data directory, locks it and begins a new incarnation.
-func Open(e *env.Env, dir string, maxFormat uint32) (*Dir, error) {
+func Open(e *env.Env, typed string, maxFormat uint32) (*Dir, error) {
+	dir, err := resolve(e.FS, typed)
+	if err != nil {
+		return nil, err
+	}
 	d := &Dir{fs: e.FS, dir: dir}
 	d.mu.Init()
 	if err := makeDir(d.fs, dir); err != nil {
-		return nil, fmt.Errorf("%w: Config.Dir = %q: create it or use another directory: %w", base.ErrInvalid, dir, err)
+		return nil, fmt.Errorf("%w: Config.Dir = %q: create it, or check the path: %w", base.ErrInvalid, dir, err)
 	}
 	lock, err := d.fs.Lock(d.Path(lockFile))
 	if err != nil {
 		var pe *fs.PathError
 		if errors.As(err, &pe) {
-			return nil, fmt.Errorf("%w: Config.Dir = %q: make it writable or use another directory: %w", base.ErrInvalid, dir, err)
+			return nil, fmt.Errorf("%w: Config.Dir = %q: make it writable: %w", base.ErrInvalid, dir, err)
 		}
-		return nil, fmt.Errorf("%w: Config.Dir = %q: stop the other process or give each node a directory of its own: %w", base.ErrDirLocked, dir, err)
+		return nil, fmt.Errorf("%w: Config.Dir = %q: stop the other process or use a separate directory for each node: %w", base.ErrDirLocked, dir, err)
 	}
 	d.lock = lock
 	if err := d.beginIncarnation(e, maxFormat); err != nil {
 		return nil, errors.Join(err, d.Close())
 	}
+	d.raftDir = d.findRaftDir(typed)
+	d.PinOpen(d.Path(lockFile))
+	d.Pin(d.Path(IdentityFile))
 	return d, nil
 }
 
@@ -110,11 +122,11 @@ func (d *Dir) beginIncarnation(e *env.Env, maxFormat uint32) error {
 		return fmt.Errorf("%w: Config.Dir = %q was in use at cluster format version %d and this binary supports up to %d: run the newer binary", base.ErrInvalid, d.dir, d.state.Newest, maxFormat)
 	}
 	if _, err := d.fs.Stat(d.Path(CopiedFile)); err == nil {
-		return fmt.Errorf("%w: Config.Dir = %q was found to be one of two copies: delete it to start as a new node, or, if it is the one to keep, see that the "+
-			"other is gone and delete the file %s in it", base.ErrDirLocked, d.dir, CopiedFile)
+		return fmt.Errorf("%w: Config.Dir = %q is one of two copies: delete it to start as a new node. To keep this copy instead, "+
+			"make sure that the other copy is gone and delete the file %s", base.ErrDirLocked, d.dir, CopiedFile)
 	}
 	if _, err := d.fs.Stat(d.Path(outdatedFile)); err == nil {
-		return fmt.Errorf("%w: Config.Dir = %q lacks what its node has acknowledged: give an empty one to start as a new node", base.ErrInvalid, d.dir)
+		return fmt.Errorf("%w: Config.Dir = %q is missing writes that the node has acknowledged: start as a new node with an empty directory", base.ErrInvalid, d.dir)
 	}
 	d.state.Incarnation++
 	others, err := d.acquireRunLock()
@@ -169,7 +181,7 @@ func (d *Dir) checkEmpty() error {
 	}
 	for _, n := range names {
 		if n == StateDir || n == RaftDir {
-			return fmt.Errorf("%w: Config.Dir = %q has %s but no %s: restore the file, or give an empty directory to start as a new node", base.ErrInvalid, d.dir, n, IdentityFile)
+			return fmt.Errorf("%w: Config.Dir = %q has %s but no %s: restore the file, or start as a new node with an empty directory", base.ErrInvalid, d.dir, n, IdentityFile)
 		}
 	}
 	return nil

@@ -22,7 +22,7 @@ func makeDir(disk vfs.FS, dir string) error {
 		}
 		synced = append(synced, disk.PathDir(p))
 	}
-	if err := disk.MkdirAll(dir, 0o755); err != nil {
+	if err := disk.MkdirAll(dir, Mode); err != nil {
 		return err
 	}
 	for _, p := range synced {
@@ -51,6 +51,9 @@ func (d *Dir) Path(elem ...string) string {
 // new content. It returns once the file is durable.
 func (d *Dir) replace(name string, b []byte) error {
 	defer d.writes.Begin()()
+	if err := d.Check(); err != nil { // Do not write into a directory that has replaced this one.
+		return err
+	}
 	tmp := d.Path(name + ".tmp")
 	if err := writeSynced(d.fs, tmp, b); err != nil {
 		return err

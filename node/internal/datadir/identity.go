@@ -62,10 +62,10 @@ func (d *Dir) load() error {
 		return fmt.Errorf("read %s: %w", d.Path(IdentityFile), err)
 	}
 	if d.unknown, err = jsonfields.Unmarshal(b, &d.state); err != nil {
-		return fmt.Errorf("%w: %s is damaged: restore it, or give an empty directory to start as a new node: %w", base.ErrInvalid, d.Path(IdentityFile), err)
+		return fmt.Errorf("%w: %s is damaged: restore it, or start as a new node with an empty directory: %w", base.ErrInvalid, d.Path(IdentityFile), err)
 	}
 	if _, err := uuid.Parse(d.state.ID); err != nil {
-		return fmt.Errorf("%w: %s has no valid id: restore it, or give an empty directory to start as a new node", base.ErrInvalid, d.Path(IdentityFile))
+		return fmt.Errorf("%w: %s has no valid id: restore it, or start as a new node with an empty directory", base.ErrInvalid, d.Path(IdentityFile))
 	}
 	if d.state.RawPlan != nil {
 		d.state.Plan = &wire.Plan{}

@@ -7,7 +7,7 @@ import (
 )
 
 // ErrCopied marks the failure of a node whose directory is one of two copies.
-var ErrCopied = errors.New("its directory is one of two copies")
+var ErrCopied = errors.New("the data directory is one of two copies")
 
 // copyIncarnationJump is more than the number of starts that a copy of the directory has had.
 const copyIncarnationJump = 1 << 20

@@ -3,6 +3,7 @@ package datadir
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"math"
 	"slices"
 
@@ -37,7 +38,13 @@ func CheckPlan(p *wire.Plan) error {
 
 // ForgetPlan drops the pending bootstrap plan in a directory that is not in use.
 func ForgetPlan(e *env.Env, dir string) error {
-	if _, err := e.FS.Stat(e.FS.PathJoin(dir, IdentityFile)); err != nil {
+	path, err := resolve(e.FS, dir)
+	if err != nil {
+		return fmt.Errorf("forget plan: %w", err)
+	}
+	if _, err := e.FS.Stat(e.FS.PathJoin(path, IdentityFile)); errors.Is(err, fs.ErrPermission) {
+		return fmt.Errorf("forget plan: %w: %w", base.ErrInvalid, err)
+	} else if err != nil {
 		return fmt.Errorf("forget plan: %w: %q is not a node's directory: %w", base.ErrInvalid, dir, err)
 	}
 	d, err := Open(e, dir, math.MaxUint32)

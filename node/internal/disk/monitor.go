@@ -8,7 +8,7 @@ import (
 
 // ErrStalled is the reason why a node with a stalled disk claims no shards and transfers its
 // leaderships.
-var ErrStalled = errors.New("the disk stalls")
+var ErrStalled = errors.New("the disk is stalled")
 
 // stallChecks is the number of disk checks per StallTimeout.
 const stallChecks = 10

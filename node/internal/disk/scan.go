@@ -40,7 +40,7 @@ func checkKeyPrefixes(r pebble.Reader) error {
 			continue
 		}
 		if k[0] != fsm.KeyPrefix && k[0] != raftlog.KeyPrefix {
-			return errors.Join(fmt.Errorf("key %x is nobody's", k), it.Close())
+			return errors.Join(fmt.Errorf("key %x has an unknown prefix", k), it.Close())
 		}
 		ok = it.SeekGE([]byte{k[0] + 1})
 	}

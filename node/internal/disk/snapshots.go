@@ -77,7 +77,7 @@ func (s *incomingSnapshots) fits(a raftnet.Arrival, free uint64, now time.Durati
 func (s *Store) NoRoom(a raftnet.Arrival, restored func(raftnet.Arrival) bool) bool {
 	use := s.Guard.Uses().Begin()
 	defer use.End()
-	u, err := s.rt.Env.FS.GetDiskUsage(s.rt.Config.Dir)
+	u, err := s.rt.Env.FS.GetDiskUsage(s.dir.Path())
 	if err != nil { // The free space is unknown.
 		return false
 	}

@@ -35,7 +35,7 @@ func (s *Store) WatchSpace(ctx context.Context, hooks SpaceHooks) {
 	nextCompaction := time.Duration(0) // earliest time of the next compaction
 	for {
 		use := s.Guard.Uses().Begin()
-		u, err := s.rt.Env.FS.GetDiskUsage(s.rt.Config.Dir)
+		u, err := s.rt.Env.FS.GetDiskUsage(s.dir.Path())
 		use.End()
 		if err == nil { // On an error the usage is unknown.
 			s.updateLowSpace(u)
@@ -69,7 +69,7 @@ func (s *Store) updateLowSpace(u vfs.DiskUsage) {
 		return
 	}
 	if low {
-		s.rt.Log.Error("disk is nearly full: shards that this node owns take no more records: make room", "count", u.AvailBytes)
+		s.rt.Log.Error("disk is nearly full: shards that this node owns reject new records: free some space", "count", u.AvailBytes)
 	} else {
 		s.rt.Log.Warn("disk has free space again", "count", u.AvailBytes)
 	}

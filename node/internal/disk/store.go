@@ -80,6 +80,9 @@ func storeOptions(files vfs.FS) *pebble.Options {
 func (s *Store) Open() error {
 	dir := s.dir.Path(datadir.StateDir)
 	s.Guard = storage.NewGuard(s.rt.Log.Named("state"), s.rt.Fail)
+	if err := s.rt.Env.FS.MkdirAll(dir, datadir.Mode); err != nil { // Pebble would use 0755.
+		return fmt.Errorf("open state in %s: %w", dir, err)
+	}
 	if err := storage.CheckSynced(s.rt.Env.FS, dir); err != nil {
 		return fmt.Errorf("open state in %s: %w", dir, err)
 	}
@@ -95,15 +98,15 @@ func (s *Store) Open() error {
 		}
 	}
 	switch {
-	case err != nil && db != nil, errors.As(Explain(s.rt.Config.Dir, err), new(diskError)):
-		// The data on disk may be intact.
+	case err != nil && db != nil, MayBeIntact(err):
 		return fmt.Errorf("open state in %s: %w", dir, err)
 	case err != nil:
-		return fmt.Errorf("open state in %s: restore the whole directory as its node left it, never an older copy, or give an empty one to start as a new node: %w", dir, err)
+		return fmt.Errorf("open state in %s: %s: %w", dir, Restore, err)
 	}
 	if err := s.checkManifest(db); err != nil {
 		return errors.Join(err, db.Close())
 	}
 	s.DB = db
+	s.dir.PinOpen(s.dir.Path(datadir.StateDir, "LOCK")) // Pebble's lock file
 	return nil
 }

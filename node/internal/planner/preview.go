@@ -43,7 +43,7 @@ func (p *Planner) preview(ctx context.Context) *wire.Moves {
 		}
 	}
 	in.Moves = len(in.Shards)
-	moves := nextMoves(in)
+	moves := p.nextMoves(in)
 	for _, m := range moves {
 		out.Moves = append(out.Moves, &wire.Move{Shard: uint32(m.Shard), From: in.Shards[m.Shard].Nodes, To: m.Nodes, Why: m.Why})
 	}
@@ -72,26 +72,25 @@ func (p *Planner) Settled(ctx context.Context) bool {
 	if err != nil || slices.ContainsFunc(in.Shards, func(s place.Shard) bool { return s.Busy && !s.Stuck }) {
 		return false
 	}
-	for i, x := range in.Nodes {
-		if m, _ := p.peers.Gossip.Member(x.ID); x.State == place.Away && p.peers.Alive(x.ID) && !m.Stalled {
-			in.Nodes[i].State = place.Usable
-		}
-		in.Nodes[i].New = false
-	}
 	in.Moves = len(in.Shards)
-	return len(place.Next(in)) == 0
+	return len(p.nextMoves(in)) == 0
 }
 
-// nextMoves returns the moves that would be made now. It adds the growth of single-replica shards
-// that is only waiting for new nodes to be alive long enough.
-func nextMoves(in place.Input) []place.Move {
+// nextMoves returns the moves that would be made now, and those that are only waiting for nodes to
+// be alive long enough.
+func (p *Planner) nextMoves(in place.Input) []place.Move {
 	moves := place.Next(in)
 	in.Nodes = slices.Clone(in.Nodes)
 	for i := range in.Nodes {
-		in.Nodes[i].New = false
+		x := &in.Nodes[i]
+		x.New = false
+		if x.State == place.Away && p.peers.Alive(x.ID) { // The node has only just appeared.
+			x.State = place.Usable
+		}
 	}
 	for _, m := range place.Next(in) {
-		if len(in.Shards[m.Shard].Nodes) == 1 && len(m.Nodes) > 1 && !hasMove(moves, m.Shard) {
+		if !hasMove(moves, m.Shard) {
+			m.Why += " (waiting until the nodes have been up long enough)"
 			moves = append(moves, m)
 		}
 	}
@@ -103,7 +102,7 @@ func hasMove(moves []place.Move, shard int) bool {
 }
 
 // unreplacedShards returns the shards that have a lost or leaving replica but no move to replace
-// it, as when a new node has only just appeared.
+// it.
 func unreplacedShards(in place.Input, moves []place.Move) (all []*wire.Move) {
 	lost := map[string]string{}
 	for _, x := range in.Nodes {

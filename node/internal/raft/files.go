@@ -131,7 +131,7 @@ func (f *files) Rename(from, to string) error {
 
 func (f *files) MkdirAll(name string, perm os.FileMode) error {
 	defer f.uses.Begin().End()
-	return f.check(name, f.FS.MkdirAll(name, perm))
+	return f.check(name, f.FS.MkdirAll(name, perm&0o700)) // Snapshots contain all values.
 }
 
 func (f *files) List(name string) ([]string, error) {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/oarlock/oarlock/membership"
@@ -29,9 +30,13 @@ type drainState struct {
 	mu          sync.Mutex // guards the fields below
 	calls       int        // number of Drain calls that have begun
 	ended       int        // number of calls that have returned
-	completed   bool       // a call succeeded, so the node drains until it restarts
 	announcedAt time.Time  // when the drain was announced; zero if not draining
+
+	completed atomic.Bool // a call succeeded, so the node drains until it restarts
 }
+
+// Drained reports whether a call of Drain has succeeded. It never blocks.
+func (rc *Reconciler) Drained() bool { return rc.drains.completed.Load() }
 
 // Drain asks the cluster to move all replicas off this node, and waits until none is left.
 func (rc *Reconciler) Drain(ctx context.Context) error {
@@ -46,6 +51,7 @@ func (rc *Reconciler) Drain(ctx context.Context) error {
 		// Until the planner has seen the announcement, it may still assign replicas to this node.
 		if len(left) == 0 && (rc.rt.Config.NoReplicas || time.Since(announcedAt) > 2*planner.Interval) {
 			completed = true
+			rc.rt.Log.Info("drained")
 			return nil
 		}
 		if len(left) != last {
@@ -84,9 +90,11 @@ func (rc *Reconciler) endDrain(completed bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.ended++
-	d.completed = d.completed || completed
+	if completed {
+		d.completed.Store(true)
+	}
 	calls := d.calls
-	if d.completed || d.ended < calls {
+	if d.completed.Load() || d.ended < calls {
 		return
 	}
 	rc.rt.Tasks.Go(func() { // The goroutine stops after the delay, or when the node ends.

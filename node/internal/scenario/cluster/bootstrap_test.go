@@ -194,10 +194,10 @@ func TestBootstrap_RefusesAmbiguousConfig(t *testing.T) {
 			})
 		}
 		time.Sleep(30 * time.Second)
-		book.Want(t, "has another Bootstrap")
+		book.Want(t, "a peer has a different Bootstrap")
 		c.Shutdown(0)
 		time.Sleep(30 * time.Second)
-		book.Want(t, "founds no cluster: Bootstrap must be more than half")
+		book.Want(t, "cannot bootstrap: Bootstrap must be more than half")
 		if got := clustersOf(c); len(got) > 0 {
 			t.Errorf("founded %v, want none", got)
 		}

@@ -22,8 +22,8 @@ func TestConfig_ChangedAtRestart(t *testing.T) {
 	t.Parallel()
 	dir := usedDir(t)
 	for want, change := range map[string]func(*node.Config){
-		"Config.Shards = 7: the cluster was founded with 1":   func(c *node.Config) { c.Shards = 7 },
-		"Config.Replicas = 5: the cluster was founded with 3": func(c *node.Config) { c.Replicas, c.Bootstrap = 5, 0 },
+		"Config.Shards = 7: the cluster was bootstrapped with 1":   func(c *node.Config) { c.Shards = 7 },
+		"Config.Replicas = 5: the cluster was bootstrapped with 3": func(c *node.Config) { c.Replicas, c.Bootstrap = 5, 0 },
 	} {
 		c := harness.RealConfig(dir)
 		change(&c)
@@ -79,8 +79,8 @@ func TestConfig_BootstrapNodesDisagree(t *testing.T) {
 				c.Restart(0)
 				time.Sleep(30 * time.Second)
 				book.Want(t, name)
-				if got := clustersOf(c); len(got) > 0 || book.Count("proposes a cluster") > 0 {
-					t.Errorf("founded %v after %d proposals, want none", got, book.Count("proposes a cluster"))
+				if got := clustersOf(c); len(got) > 0 || book.Count("proposing a new cluster") > 0 {
+					t.Errorf("founded %v after %d proposals, want none", got, book.Count("proposing a new cluster"))
 				}
 				mended = true
 				c.Close(2)
@@ -98,8 +98,8 @@ func TestConfig_BootstrapNodesDisagree(t *testing.T) {
 func TestConfig_JoinerDisagrees(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		for want, change := range map[string]func(*node.Config){
-			"Config.Shards = 2: the cluster was founded with 1":   func(c *node.Config) { c.Shards = 2 },
-			"Config.Replicas = 5: the cluster was founded with 3": func(c *node.Config) { c.Replicas = 5 },
+			"Config.Shards = 2: the cluster was bootstrapped with 1":   func(c *node.Config) { c.Shards = 2 },
+			"Config.Replicas = 5: the cluster was bootstrapped with 3": func(c *node.Config) { c.Replicas = 5 },
 		} {
 			var n *node.Node
 			i := c.Add(change)

@@ -174,7 +174,7 @@ func TestDamage_StateBehindItsSnapshot(t *testing.T) {
 				c.MayFail(i)
 				c.Restart(i)
 				c.Await("the node to fail", func() bool { return c.Node(i).Err() != nil })
-				if err := c.Node(i).Err(); !errors.Is(err, raft.ErrStateBehind) || !strings.Contains(err.Error(), "give an empty one") {
+				if err := c.Node(i).Err(); !errors.Is(err, raft.ErrStateBehind) || !strings.Contains(err.Error(), "with an empty directory") {
 					t.Errorf("got %v, want %v and what to do", err, raft.ErrStateBehind)
 				}
 				c.Kill(i)

@@ -107,8 +107,8 @@ func TestStalledDisk_Close(t *testing.T) {
 				time.Sleep(20 * time.Second)
 			}
 			began := time.Now()
-			if err := n.Close(); err == nil || !strings.Contains(err.Error(), "the disk stalls") {
-				t.Errorf("close: got %v, want that the disk stalls", err)
+			if err := n.Close(); err == nil || !strings.Contains(err.Error(), "the disk is stalled") {
+				t.Errorf("close: got %v, want that the disk is stalled", err)
 			}
 			if took := time.Since(began); took > 7*time.Second {
 				t.Errorf("close took %v, want little more than StallTimeout", took)
@@ -206,9 +206,9 @@ func TestDisk_WriteErrorStopsOnlyItsNode(t *testing.T) {
 		want syscall.Errno
 		mend string
 	}{
-		"Full":     {func(d *nodetest.Disk) { d.Full(true) }, syscall.ENOSPC, "make room"},
-		"Fails":    {func(d *nodetest.Disk) { d.Fail(fmt.Errorf("sync: %w", syscall.EIO)) }, syscall.EIO, "on a sound one"},
-		"ReadOnly": {func(d *nodetest.Disk) { d.Fail(syscall.EROFS) }, syscall.EROFS, "can be written"},
+		"Full":     {func(d *nodetest.Disk) { d.Full(true) }, syscall.ENOSPC, "free some space"},
+		"Fails":    {func(d *nodetest.Disk) { d.Fail(fmt.Errorf("sync: %w", syscall.EIO)) }, syscall.EIO, "on a healthy disk"},
+		"ReadOnly": {func(d *nodetest.Disk) { d.Fail(syscall.EROFS) }, syscall.EROFS, "make it writable"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {

@@ -37,7 +37,7 @@ func (l *atLine) options() *nodetest.Options {
 // A hanging logger, such as one with a full pipe, blocks neither an owner's work, nor the release
 // of a dead or departing node's locks, nor the errors about a full disk.
 func TestNode_LoggerHangs(t *testing.T) {
-	const nearlyFull = "disk is nearly full: shards that this node owns take no more records: make room"
+	const nearlyFull = "disk is nearly full: shards that this node owns reject new records: free some space"
 	for _, message := range []string{"owns shard", "sessions expire", "handed over", nearlyFull} {
 		t.Run(message, func(t *testing.T) {
 			log := &atLine{message: message}

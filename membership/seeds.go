@@ -1,0 +1,101 @@
+package membership
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+)
+
+// A Seed is the outcome of the latest attempt to contact one entry of Config.Join.
+type Seed struct {
+	// Entry is the entry of Config.Join.
+	Entry string
+	// Self reports whether the entry leads to this node's own address and to no other node.
+	Self bool
+	// Err is the error of the name lookup, or of the first address if no address answered. An
+	// attempt that has not finished counts as an error until there is a first result.
+	Err error
+}
+
+// seedResults holds the latest result for each entry of Config.Join and each of its addresses.
+type seedResults struct {
+	mu      sync.Mutex // guards the fields below
+	lookups map[string]seedLookup
+	joins   map[string]error // by address
+}
+
+type seedLookup struct {
+	addrs []string
+	err   error
+}
+
+// Seeds returns the state of each entry of Config.Join, in order. It never blocks on the network.
+func (m *Membership) Seeds() []Seed {
+	up, _ := m.table.peers()
+	own := []string{m.Self().Addr, m.config.Transport.Addr()}
+	m.seeds.mu.Lock()
+	defer m.seeds.mu.Unlock()
+	all := make([]Seed, len(m.config.Join))
+	for i, entry := range m.config.Join {
+		all[i] = m.seeds.seedLocked(entry, own, up)
+	}
+	return all
+}
+
+func (r *seedResults) seedLocked(entry string, own, up []string) Seed {
+	lookup, ok := r.lookups[entry]
+	if !ok {
+		return Seed{Entry: entry, Err: errLate}
+	}
+	s := Seed{Entry: entry, Err: lookup.err}
+	isOwn := func(addr string) bool { return slices.Contains(own, addr) }
+	// The other address of localhost belongs to the other IP version, not to another node.
+	if isOwn(entry) || strings.HasPrefix(entry, "localhost:") && slices.ContainsFunc(lookup.addrs, isOwn) {
+		return Seed{Entry: entry, Self: true}
+	}
+	for _, addr := range lookup.addrs {
+		err, tried := r.joins[addr]
+		switch {
+		case isOwn(addr):
+			continue
+		case slices.Contains(up, addr), tried && err == nil:
+			return Seed{Entry: entry}
+		case !tried:
+			err = errLate
+		}
+		if s.Err == nil || errors.Is(s.Err, errLate) {
+			s.Err = err
+		}
+	}
+	s.Self = s.Err == nil
+	return s
+}
+
+// lookedUp records the addresses of an entry, and forgets the results for its former addresses.
+func (r *seedResults) lookedUp(entry string, addrs []string, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.lookups == nil {
+		r.lookups, r.joins = map[string]seedLookup{}, map[string]error{}
+	}
+	former := r.lookups[entry].addrs
+	maps.DeleteFunc(r.joins, func(addr string, _ error) bool {
+		return slices.Contains(former, addr) && !slices.Contains(addrs, addr)
+	})
+	r.lookups[entry] = seedLookup{addrs, err}
+}
+
+// joined records the result of an exchange with an address that lookedUp has recorded.
+func (r *seedResults) joined(addr string, err error) {
+	if err != nil {
+		// memberlist returns a list, in which each error follows a placeholder address.
+		if _, cause, ok := strings.Cut(err.Error(), unresolved+": "); ok {
+			err = errors.New(strings.TrimSpace(cause))
+		}
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.joins[addr] = err
+}

@@ -1,0 +1,20 @@
+package base
+
+import (
+	"strings"
+	"unicode"
+)
+
+// IsBlank reports whether r is whitespace, a byte order mark or a zero-width space. Editors and
+// copied text add the last two.
+func IsBlank(r rune) bool { return unicode.IsSpace(r) || r == '\ufeff' || r == '\u200b' }
+
+// Unquote removes the whitespace and the pair of quotes that flags, environment files and
+// configuration files leave around a value.
+func Unquote(s string) string {
+	s = strings.TrimFunc(s, IsBlank)
+	if len(s) >= 2 && s[0] == s[len(s)-1] && (s[0] == '"' || s[0] == '\'') {
+		return strings.TrimFunc(s[1:len(s)-1], IsBlank)
+	}
+	return s
+}

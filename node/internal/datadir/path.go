@@ -1,0 +1,125 @@
+package datadir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"strings"
+	"unicode"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/oarlock/oarlock/node/internal/base"
+)
+
+var (
+	// variable matches $NAME, ${NAME}, $(NAME) and %NAME%.
+	variable = regexp.MustCompile(`\$[A-Za-z_]\w*|\$\{[A-Za-z_]\w*\}|\$\([A-Za-z_]\w*\)|%[A-Za-z_]\w*%`)
+	scheme   = regexp.MustCompile(`^[A-Za-z][\w+.-]+://`)
+	drive    = regexp.MustCompile(`^[A-Za-z]:\\`)
+)
+
+// resolve returns the absolute path of the directory that Config.Dir names.
+//
+// Flags and configuration files deliver text that no shell has processed, so resolve expands it.
+// Release 0.1.0 took the text literally. A directory with the literal name therefore takes
+// precedence, unless only the expanded path holds a node.
+func resolve(disk vfs.FS, typed string) (string, error) {
+	exists := func(elem ...string) bool {
+		_, err := disk.Stat(disk.PathJoin(elem...))
+		return err == nil || errors.Is(err, fs.ErrPermission) // Open reports the permission error.
+	}
+	path, err := expand(typed)
+	if path != typed && typed != "" && exists(typed) {
+		if err != nil || exists(typed, IdentityFile) || !exists(path, IdentityFile) {
+			path, err = typed, nil
+		}
+	}
+	if err == nil {
+		path, err = absolute(path)
+	}
+	if err != nil {
+		return "", fmt.Errorf("%w: Config.Dir = %q: %w", base.ErrInvalid, typed, err)
+	}
+	return path, nil
+}
+
+// expand removes surrounding whitespace and quotes, and replaces a leading ~ and environment
+// variables. It rejects text whose meaning is unclear.
+func expand(typed string) (string, error) {
+	path := base.Unquote(typed)
+	switch {
+	case path == "":
+		return "", errors.New("the path is blank")
+	case strings.ContainsFunc(path, unicode.IsControl):
+		return "", errors.New("the path contains a control character: check its backslashes and line breaks")
+	case scheme.MatchString(path):
+		return "", errors.New("use a path on a local disk, not a URL")
+	case runtime.GOOS != "windows" && drive.MatchString(path):
+		return "", errors.New("this is a Windows path: use a path of this system")
+	case strings.Contains(variable.ReplaceAllString(path, ""), "${"):
+		return "", errors.New("only variables of the form ${NAME} are expanded")
+	}
+	var errs []error
+	home := ""
+	if rest, ok := strings.CutPrefix(path, "~"); ok {
+		if rest != "" && !os.IsPathSeparator(rest[0]) {
+			return "", errors.New("~user is not expanded: use the full path")
+		}
+		var err error
+		home, err = os.UserHomeDir()
+		path, errs = rest, append(errs, err)
+	}
+	path = variable.ReplaceAllStringFunc(path, func(ref string) string {
+		name := strings.Trim(ref, "${}()%")
+		value := os.Getenv(name)
+		if value == "" {
+			errs = append(errs, fmt.Errorf("the environment variable %s is not set: "+
+				"set it, or create the directory first if that is its literal name", name))
+		}
+		return value
+	})
+	return home + path, errors.Join(errs...)
+}
+
+// absolute makes path independent of the working directory. Unlike filepath.Abs, it agrees with
+// the operating system about ".." when $PWD contains a symbolic link.
+func absolute(path string) (string, error) {
+	switch {
+	case os.IsPathSeparator(path[0]):
+		return filepath.Clean(path), nil
+	case filepath.VolumeName(path) != "":
+		return filepath.Abs(path)
+	}
+	wd, err := os.Getwd()
+	if err == nil {
+		wd, err = filepath.EvalSymlinks(wd)
+	}
+	if err != nil {
+		return "", fmt.Errorf("find the working directory: %w", err)
+	}
+	return filepath.Join(wd, path), nil
+}
+
+// findRaftDir returns the path of dragonboat's directory. Release 0.1.0 located it with
+// filepath.Abs, which leaves the data directory if the path begins with ".." and $PWD contains a
+// symbolic link. Such a directory stays in use.
+func (d *Dir) findRaftDir(typed string) string {
+	inside := d.Path(RaftDir)
+	if _, err := d.fs.Stat(inside); !errors.Is(err, fs.ErrNotExist) || !d.state.Started {
+		return inside
+	}
+	if outside, err := filepath.Abs(filepath.Join(typed, RaftDir)); err == nil {
+		if _, err := d.fs.Stat(outside); err == nil {
+			return outside
+		}
+	}
+	return inside
+}
+
+// RaftPath returns the path of dragonboat's directory.
+func (d *Dir) RaftPath() string { return d.raftDir }

@@ -1,0 +1,113 @@
+package node
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/oarlock/oarlock/node/internal/base"
+)
+
+// A SeedError describes an entry of [Config.Join] that leads to no node.
+type SeedError struct {
+	Addr string `json:"addr"` // the entry, as host:port
+	Err  string `json:"err"`  // the result of the latest attempt
+}
+
+// splitSeeds returns the addresses in one element of Config.Join. Flags and environment variables
+// often deliver a whole list in one string, with or without quotes and brackets.
+func splitSeeds(list string) []string {
+	list = base.Unquote(list)
+	// An IPv6 address also begins with a bracket, but ends with its port.
+	if strings.HasPrefix(list, "[") && strings.HasSuffix(list, "]") {
+		if _, err := netip.ParseAddr(list[1 : len(list)-1]); err != nil {
+			list = list[1 : len(list)-1]
+		}
+	}
+	return strings.FieldsFunc(list, func(r rune) bool { return base.IsBlank(r) || strings.ContainsRune(`,;"'`, r) })
+}
+
+// seeds returns the distinct addresses in Config.Join, in order.
+func (c Config) seeds() (all []string) {
+	for _, list := range c.Join {
+		for _, addr := range splitSeeds(list) {
+			if !slices.Contains(all, addr) {
+				all = append(all, addr)
+			}
+		}
+	}
+	return all
+}
+
+// validateJoin checks the seed addresses against the host at which peers reach this node. Names
+// are checked when they are resolved.
+func (c Config) validateJoin(p *configErrors, advertisedHost string) {
+	for i, list := range c.Join {
+		field := fmt.Sprintf("Join[%d]", i)
+		for _, addr := range splitSeeds(list) {
+			host, port, err := splitAddr(addr)
+			_, notIP := netip.ParseAddr(host)
+			switch {
+			case err != nil:
+				p.add(field, strconv.Quote(addr), err.Error())
+			case host == "" || port == 0:
+				p.add(field, strconv.Quote(addr), "use host:port with a port above zero")
+			case notIP == nil && !isLoopback(host) && isLoopback(advertisedHost):
+				p.add(field, strconv.Quote(addr), "join loopback addresses only, or set a Bind or Advertise that other machines can reach")
+			}
+		}
+	}
+}
+
+// seedErrors returns the entries of Config.Join that currently fail.
+func (n *Node) seedErrors() (all []SeedError) {
+	for _, s := range n.peers.Gossip.Seeds() {
+		if s.Err != nil {
+			all = append(all, SeedError{Addr: s.Entry, Err: s.Err.Error()})
+		}
+	}
+	return all
+}
+
+// isolated reports whether the node has no cluster, or sees none of the other nodes that store its
+// cluster's replicas.
+func (n *Node) isolated() bool {
+	cl := n.cluster.Load()
+	if cl == nil {
+		return true
+	}
+	for _, m := range n.peers.Gossip.Members() {
+		if m.ID != n.ID() && m.State == MemberAlive && m.Cluster == cl.Plan.GetCluster() && !m.NoReplicas {
+			return false
+		}
+	}
+	return slices.ContainsFunc(cl.Nodes(), func(id string) bool { return id != n.ID() })
+}
+
+// problems returns the likely causes if the node is isolated.
+func (n *Node) problems() []string {
+	if !n.isolated() {
+		return nil
+	}
+	return n.bootstrap.Problems()
+}
+
+// maxProblemsInError limits the causes in one error. Status lists all of them.
+const maxProblemsInError = 8
+
+// withProblems adds the likely causes to the error of an isolated node that is still running.
+func (n *Node) withProblems(err error) error {
+	if err == nil || n.rt.Ctx.Err() != nil {
+		return err
+	}
+	problems := n.problems()
+	if len(problems) == 0 {
+		return err
+	}
+	if more := len(problems) - maxProblemsInError; more > 0 {
+		problems = append(problems[:maxProblemsInError], fmt.Sprintf("and %d more", more))
+	}
+	return fmt.Errorf("%w: %s", err, strings.Join(problems, "; "))
+}

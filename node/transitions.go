@@ -1,0 +1,79 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/oarlock/oarlock/node/internal/syncx"
+)
+
+// ownerLogInterval is the shortest time between two checks of all shards for new owners.
+const ownerLogInterval = 100 * time.Millisecond
+
+// logMembers logs the joins, restarts, departures and failures of other nodes, until ctx ends.
+func (n *Node) logMembers(ctx context.Context) {
+	type seen struct {
+		state       MemberState
+		incarnation uint64
+	}
+	last := map[string]seen{}
+	for m := range n.peers.Gossip.Watch(ctx) {
+		was, known := last[m.ID]
+		now := seen{m.State, m.Incarnation}
+		if m.State != MemberAlive { // A restarted node's record arrives before it counts as alive.
+			now.incarnation = was.incarnation
+		}
+		if m.ID == n.ID() || m.State == MemberSuspect || now == was {
+			continue
+		}
+		last[m.ID] = now
+		kv := []any{"peer", m.Name, "addr", m.Addr, "id", m.ID}
+		switch {
+		case m.State == MemberFailed:
+			n.rt.Log.Warn("member failed", kv...)
+		case m.State == MemberLeft:
+			n.rt.Log.Info("member left", kv...)
+		case !known:
+			n.rt.Log.Info("member joined", kv...)
+			for id := range last { // Forget the nodes that gossip has forgotten.
+				if _, ok := n.peers.Gossip.Addr(id); !ok {
+					delete(last, id)
+				}
+			}
+		case m.Incarnation != was.incarnation:
+			n.rt.Log.Info("member restarted", kv...)
+		default:
+			n.rt.Log.Info("member is reachable again", kv...)
+		}
+	}
+}
+
+// logOwners logs each new owner of the shards that have a replica on this node, until ctx ends.
+func (n *Node) logOwners(ctx context.Context) {
+	cl := n.cluster.Load()
+	name := func(id string) string { return cmp.Or(n.peers.Name(id), id) }
+	last := make([]ShardStatus, len(cl.parts))
+	for {
+		changed := cl.shards.OwnersChanged()
+		for i, g := range cl.parts {
+			now := n.shardStatus(g)
+			if now.Owner == "" || now.Token <= last[i].Token {
+				continue
+			}
+			kv := []any{"shard", i, "owner", name(now.Owner), "token", uint64(now.Token)}
+			if last[i].Owner != "" {
+				kv = append(kv, "previous", name(last[i].Owner))
+			}
+			n.rt.Log.Info("shard has a new owner", kv...)
+			last[i] = now
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+		if !syncx.Sleep(ctx, ownerLogInterval) {
+			return
+		}
+	}
+}
