@@ -7,11 +7,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
+	"github.com/oarlock/oarlock/node/internal/wire"
 	"github.com/oarlock/oarlock/node/nodetest"
+	"github.com/oarlock/oarlock/transport"
+	"github.com/oarlock/oarlock/transport/rpc"
 )
 
 // A second service whose Join points at the cluster gets no replicas, and says why.
@@ -81,4 +85,26 @@ func TestClusterName_FitsBesideLargestTags(t *testing.T) {
 			t.Errorf("got members %v, want three", got)
 		}
 	})
+}
+
+// A named node gives its cluster's plan only to callers that gossip has accepted. Release 0.1.0 would
+// join with it.
+func TestClusterName_PlanIsWithheld(t *testing.T) {
+	socket, err := transport.Listen(transport.Config{Bind: "127.0.0.1:0"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer socket.Close()
+	client := rpc.NewClient(socket, nil)
+	defer client.Close()
+	stranger := &wire.Header{From: uuid.NewString(), Version: 1, Incarnation: 1, Nonce: 1}
+	request, _ := (&wire.ClusterRequest{Header: stranger}).MarshalVT()
+	for name, wantRefused := range map[string]bool{"": false, "billing": true} {
+		config := harness.RealConfig(t.TempDir())
+		config.ClusterName = name
+		_, err := client.Call(t.Context(), harness.MustOpen(t, config).Addr(), wire.MethodCluster, request)
+		if _, refused := errors.AsType[*rpc.RemoteError](err); refused != wantRefused {
+			t.Errorf("name %q: got %v, want refused = %v", name, err, wantRefused)
+		}
+	}
 }

@@ -113,8 +113,11 @@ func TestStrangers_WrongSecret(t *testing.T) {
 				t.Errorf("node %d has members %+v, want only itself", i, got)
 			}
 		}
-		if memberLog.Count("different secret") != 1 || memberLog.Count("it has no secret") != 1 || strangerLog.Count("different secret") != 1 {
-			t.Error("want one line for each cause on each side")
+		memberLog.Want(t, "different secret")
+		memberLog.Want(t, "it has no secret")
+		strangerLog.Want(t, "different secret")
+		if a, b := memberLog.Count("refused a connection"), strangerLog.Count("cannot connect to a peer"); a != 2 || b != 1 {
+			t.Errorf("the member logged %d refusals and the stranger %d, want 2 and 1", a, b)
 		}
 		if a, b := c.Node(0).Stats().HandshakesFailed, c.Node(wrong).Stats().HandshakesFailed; a < 10 || b < 10 {
 			t.Errorf("counted %d and %d failed handshakes, want each attempt", a, b)
