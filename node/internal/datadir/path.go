@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/url"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -26,15 +27,15 @@ var (
 // resolve returns the absolute path of the directory that Config.Dir names.
 //
 // Flags and configuration files deliver text that no shell has processed, so resolve expands it.
-// Release 0.1.0 took the text literally. A directory with the literal name therefore takes
-// precedence, unless only the expanded path holds a node.
+// Release 0.1.0 took the text literally. A directory or parent with the literal name therefore
+// takes precedence, unless only the expanded path holds a node.
 func resolve(disk vfs.FS, typed string) (string, error) {
 	exists := func(elem ...string) bool {
 		_, err := disk.Stat(disk.PathJoin(elem...))
 		return err == nil || errors.Is(err, fs.ErrPermission) // Open reports the permission error.
 	}
 	path, err := expand(typed)
-	if path != typed && typed != "" && exists(typed) {
+	if path != typed && typed != "" && isLiteral(typed, exists) {
 		if err != nil || exists(typed, IdentityFile) || !exists(path, IdentityFile) {
 			path, err = typed, nil
 		}
@@ -46,6 +47,19 @@ func resolve(disk vfs.FS, typed string) (string, error) {
 		return "", fmt.Errorf("%w: Config.Dir = %q: %w", base.ErrInvalid, typed, err)
 	}
 	return path, nil
+}
+
+// isLiteral reports whether all of path that expand would change or reject exists as it is written.
+func isLiteral(path string, exists func(...string) bool) bool {
+	for !exists(path) {
+		parent := filepath.Dir(path)
+		expanded, _ := expand(parent)
+		if expanded == parent || parent == path || variable.MatchString(filepath.Base(path)) {
+			return false
+		}
+		path = parent
+	}
+	return true
 }
 
 // expand removes surrounding whitespace and quotes, and replaces a leading ~ and environment
@@ -74,9 +88,13 @@ func expand(typed string) (string, error) {
 		home, err = os.UserHomeDir()
 		path, errs = rest, append(errs, err)
 	}
+	_, notEncoded := url.PathUnescape(path)
 	path = variable.ReplaceAllStringFunc(path, func(ref string) string {
 		name := strings.Trim(ref, "${}()%")
 		value := os.Getenv(name)
+		if value == "" && ref[0] == '%' && notEncoded == nil {
+			return ref // This is percent-encoding, such as %C3%A9.
+		}
 		if value == "" {
 			errs = append(errs, fmt.Errorf("the environment variable %s is not set: "+
 				"set it, or create the directory first if that is its literal name", name))

@@ -140,6 +140,17 @@ func TestDir_AsTyped(t *testing.T) {
 	if left, _ := os.ReadDir(wd); len(left) > 0 {
 		t.Errorf("the working directory now contains %v", left)
 	}
+	// These paths contain no variable: one is percent-encoded, and the others have a parent that
+	// exists under its literal name.
+	for _, parent := range []string{"$UNSET-a", "$STATE-b"} {
+		must(t, os.Mkdir(filepath.Join(home, parent), 0o700))
+	}
+	for _, name := range []string{"%C3%A9t%C3%A9", "$UNSET-a/data", "$STATE-b/new/data"} {
+		_, err := open(filepath.Join(home, name))
+		if _, missing := os.Stat(filepath.Join(home, name, "node.json")); err != nil || missing != nil {
+			t.Errorf("new Dir %q: got %v and %v, want a node at the literal path", name, err, missing)
+		}
+	}
 	// Release 0.1.0 created these names literally.
 	for _, literal := range []string{"~/my data", "$UNSET/data", "data "} {
 		_, err := open(filepath.Join(wd, "made"))
