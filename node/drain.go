@@ -22,6 +22,7 @@ type Move struct {
 // Plan returns the replica moves that are in progress, and those that would follow if no node
 // joined or left. The cluster makes these moves by itself, [Config.MaxMoves] shards at a time. Moves
 // to a new node are listed at once, although they begin only after the node has been up for 30 s.
+// Moves that would only rebalance replicas to a node that keeps crashing are not listed.
 //
 // The result also lists replicas that are lost or due to leave but cannot be replaced, either
 // because no node can take them or because their shard has no quorum to admit a new replica. An

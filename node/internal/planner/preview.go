@@ -43,7 +43,7 @@ func (p *Planner) preview(ctx context.Context) *wire.Moves {
 		}
 	}
 	in.Moves = len(in.Shards)
-	moves := p.nextMoves(in)
+	moves := p.nextMoves(in, p.crashLooping(in))
 	for _, m := range moves {
 		out.Moves = append(out.Moves, &wire.Move{Shard: uint32(m.Shard), From: in.Shards[m.Shard].Nodes, To: m.Nodes, Why: m.Why})
 	}
@@ -73,17 +73,31 @@ func (p *Planner) Settled(ctx context.Context) bool {
 		return false
 	}
 	in.Moves = len(in.Shards)
-	return len(p.nextMoves(in)) == 0
+	return len(p.nextMoves(in, nil)) == 0
+}
+
+// crashLooping returns the nodes that will probably never be up long enough to get replicas. Listing
+// moves to them would hold up the startup probes of healthy nodes. The result is empty while a shard
+// still has to grow from a single replica, because a rollout must wait for that.
+func (p *Planner) crashLooping(in place.Input) map[string]bool {
+	if in.Replicas > 1 && slices.ContainsFunc(in.Shards, func(s place.Shard) bool { return len(s.Nodes) == 1 }) {
+		return nil
+	}
+	all := map[string]bool{}
+	for _, m := range p.peers.Gossip.Members() {
+		all[m.ID] = m.Shaky
+	}
+	return all
 }
 
 // nextMoves returns the moves that would be made now, and those that are only waiting for nodes to
-// be alive long enough.
-func (p *Planner) nextMoves(in place.Input) []place.Move {
+// be alive long enough. The nodes in staysNew are not expected to last that long.
+func (p *Planner) nextMoves(in place.Input, staysNew map[string]bool) []place.Move {
 	moves := place.Next(in)
 	in.Nodes = slices.Clone(in.Nodes)
 	for i := range in.Nodes {
 		x := &in.Nodes[i]
-		x.New = false
+		x.New = staysNew[x.ID]
 		if x.State == place.Away && p.peers.Alive(x.ID) { // The node has only just appeared.
 			x.State = place.Usable
 		}

@@ -145,3 +145,21 @@ func TestReadyz_PartitionedClient(t *testing.T) {
 		c.Await("/readyz", func() bool { return harness.Probe(n, "/readyz").Code == http.StatusOK })
 	})
 }
+
+// A node that keeps crashing gets no replicas, so the startup probes of other nodes do not wait for
+// moves to it.
+func TestStartupz_CrashLoopingSpare(t *testing.T) {
+	harness.Run(t, 3, &nodetest.Options{Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
+		spare := c.Add(nil)
+		for range 4 {
+			time.Sleep(5 * time.Second)
+			c.Kill(spare)
+			c.Restart(spare)
+		}
+		time.Sleep(10 * time.Second)
+		if moves, err := c.Node(0).Plan(t.Context()); err != nil || len(moves) > 0 {
+			t.Errorf("Plan: got %v, %v, want no moves", moves, err)
+		}
+		harness.WantStatus(t, "beside a crashing node", c.Node(0), "/startupz", http.StatusOK)
+	})
+}
