@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/nodetest"
 )
@@ -117,9 +118,10 @@ func TestNode_Forward_ClientConnection(t *testing.T) {
 }
 
 // The handler sees the client's address after the owner has restarted or its clock has jumped, and
-// through a node that closed before it ever forwarded a request.
+// through a node that closed before it ever forwarded a request. The cluster has a secret, so the
+// signing keys travel over TLS.
 func TestNode_Forward_ClientAddressAfterChanges(t *testing.T) {
-	harness.Run(t, 4, &nodetest.Options{Config: tagged}, func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, 4, &nodetest.Options{Config: tagged, Secret: node.GenerateSecret()}, func(t *testing.T, c *nodetest.Cluster) {
 		h := func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.RemoteAddr) }
 		w := newWeb(t, c, h)
 		w.serveEdges(c, h, nil)
@@ -203,7 +205,7 @@ func TestNode_Forward_ForgedAddress(t *testing.T) {
 
 // The handler can speak before the client has sent any of the body, whatever the body's length.
 func TestNode_Forward_ServerSpeaksFirst(t *testing.T) {
-	harness.Run(t, 3, &nodetest.Options{Config: tagged}, func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, 3, &nodetest.Options{Config: tagged, Secret: node.GenerateSecret()}, func(t *testing.T, c *nodetest.Cluster) {
 		h := func(w http.ResponseWriter, r *http.Request) {
 			defer r.Body.Close()
 			conn := http.NewResponseController(w)
