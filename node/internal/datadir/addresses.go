@@ -22,8 +22,9 @@ const (
 	maxAbsentAddresses  = 16
 	maxAddressFileBytes = 64 << 10 // most bytes that are read from the file
 	// AddressSaveDelay delays the first write after a change, because changes come in bursts.
-	AddressSaveDelay    = time.Second
-	AddressSaveInterval = 10 * time.Second // minimum interval between later writes
+	AddressSaveDelay = time.Second
+	// AddressSaveInterval is the minimum interval between later writes.
+	AddressSaveInterval = 10 * time.Second
 )
 
 // AddressBook holds the last known addresses of the cluster's nodes, which are stored in a separate

@@ -24,7 +24,8 @@ const (
 	// Mode is the mode of new directories. The files contain all values in plain text.
 	Mode = 0o700
 
-	dirFormat    = 1 // version of the directory layout and of node.json
+	dirFormat = 1 // version of the directory layout and of node.json
+	// IdentityFile holds the node's State.
 	IdentityFile = "node.json"
 	lockFile     = "LOCK"
 	// CopiedFile marks a directory that is one of two copies and must not be started.
@@ -36,8 +37,10 @@ const (
 	// runLockPrefix, followed by an incarnation number, names a file that is locked for as long as
 	// any part of that incarnation is running.
 	runLockPrefix = "RUNS-"
-	StateDir      = "state"
-	RaftDir       = "raft"
+	// StateDir holds the Pebble database.
+	StateDir = "state"
+	// RaftDir holds dragonboat's own files.
+	RaftDir = "raft"
 )
 
 // Dir is a node's data directory, locked for this process. It is safe for concurrent use.

@@ -8,7 +8,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/datadir"
 )
@@ -17,12 +16,9 @@ import (
 // created, so that a loss of its content is detected.
 const manifestKey = "\x00node"
 
-// storeFormat is the newest version of the database's layout. The layout follows the cluster
-// format: the manifest records FormatInUse, never the version of the binary, so starting a newer
-// binary does not lock an older one out. testdata has a directory of each version.
-const storeFormat = fsm.Version
-
 // manifest identifies the format of a database and the node and cluster that it belongs to.
+// Format is FormatInUse, never the version of the binary, so starting a newer binary does not lock
+// an older one out.
 type manifest struct {
 	Format  uint32 `json:"format"`
 	Node    string `json:"node"`              // UUID
