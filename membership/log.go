@@ -49,6 +49,9 @@ func split(line []byte) (hclog.Level, []byte) {
 		line = bytes.TrimPrefix(line, []byte("[WARN] ")) // the table has logged it once
 		return hclog.Debug, line
 	}
+	if bytes.Contains(line, []byte("Refuting a dead message")) { // peers remember the last stop
+		return hclog.Debug, bytes.TrimPrefix(line, []byte("[WARN] "))
+	}
 	if bytes.Contains(line, []byte(errNotMeant.Error())) { // a peer seeks this address's former node
 		return hclog.Debug, line
 	}

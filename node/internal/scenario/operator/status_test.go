@@ -80,6 +80,11 @@ func TestLog_Transitions(t *testing.T) {
 		if got := log.Count("[WARN]  member failed: peer=" + name); got != 1 {
 			t.Errorf("got %d warnings for one failure and one departure, want 1", got)
 		}
+		c.Restart(dead)
+		time.Sleep(5 * time.Second)
+		if logs[dead].Count("Refuting a dead message") > 0 {
+			t.Error("a restart logged a harmless warning of memberlist")
+		}
 	})
 }
 
