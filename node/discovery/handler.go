@@ -87,7 +87,7 @@ func (h *handler) awaitChange(ctx context.Context, name string, after node.Revis
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	changes := h.node.Shard(name).Watch(ctx, servicePrefix(name), &node.WatchOptions{From: after + 1})
-	for range changes {
+	for range changes { //nolint:errcheck // the read that follows reports errors
 		return
 	}
 }
