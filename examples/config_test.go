@@ -11,8 +11,9 @@ import (
 	"github.com/oarlock/oarlock/examples/internal/procs/procstest"
 )
 
-// TestProcess_Config: all processes see each change, none is lost among those made at once, a value that Validate refuses is not written,
-// one written past it leaves each at its last good value, and a kill of the shard's owner or a restart loses nothing.
+// All processes see every change, and no concurrent change is lost. A value that Validate rejects
+// is not written, and a value that bypasses Validate leaves each process at its last good value.
+// Killing or restarting the shard's owner loses nothing.
 func TestProcess_Config(t *testing.T) {
 	t.Parallel()
 	x := procstest.Start(t, "config", procstest.Patience)

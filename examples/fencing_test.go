@@ -62,7 +62,8 @@ func TestProcess_Fencing(t *testing.T) {
 	x.WantNothing(t)
 }
 
-// However the story ends while A is stopped, no process is left; an interrupt leaves no files either.
+// No process remains, however the example ends while A is paused. An interrupt also leaves no
+// files.
 func TestProcess_Fencing_Stopped(t *testing.T) {
 	t.Parallel()
 	for _, sig := range []os.Signal{os.Interrupt, os.Kill} {

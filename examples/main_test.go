@@ -1,6 +1,7 @@
 //go:build unix
 
-// The examples' stories are tested here, all in one package: they mostly wait, and "go test" runs no more packages at a time than there are cores.
+// All example scenarios are tested in this one package, because they mostly wait and "go test" runs
+// only as many packages in parallel as there are cores.
 package examples
 
 import (

@@ -19,9 +19,9 @@ func startNightly(t *testing.T, blows int) *procstest.Story {
 	return procstest.Start(t, "nightly", procstest.Patience+time.Duration(blows)*20*time.Second, "-blows", strconv.Itoa(blows))
 }
 
-// TestProcess_Nightly: with a job every second and whoever runs it killed or stopped, again and
-// again, each date has exactly one completed run, the gaps are bounded, a late run is refused, and
-// nothing stops for good.
+// A job runs every second while the process that runs it is repeatedly killed or paused. Each date
+// has exactly one completed run, the gaps are bounded, a late run is rejected, and the schedule
+// never stalls permanently.
 //
 // See https://github.com/dkron-io/dkron/issues/998.
 func TestProcess_Nightly(t *testing.T) {
@@ -39,7 +39,7 @@ func TestProcess_Nightly(t *testing.T) {
 	x.WantNothing(t)
 }
 
-// An interrupt ends all processes, also one that is stopped, and leaves no files.
+// An interrupt ends all processes, including a paused process, and leaves no files.
 func TestProcess_Nightly_Interrupted(t *testing.T) {
 	t.Parallel()
 	x := startNightly(t, 2)

@@ -11,14 +11,15 @@ import (
 	"github.com/oarlock/oarlock/examples/internal/procs/procstest"
 )
 
-// startPartition starts the example with leases that a busy machine does not let run out: that would fail requests.
+// startPartition starts the example with leases that are long enough not to expire on a busy
+// machine, which would make requests fail.
 func startPartition(t *testing.T) *procstest.Story {
 	t.Helper()
 	return procstest.Start(t, "partition", procstest.Patience, "-clients", "3", "-election", "5s")
 }
 
-// TestProcess_Partition: all processes are restarted in order while requests come to each of them, and none fails; one is killed; and at no
-// time do two handle a customer at once.
+// No request fails during a rolling restart while every process receives requests. Then a process
+// is killed. No two processes ever handle a customer at once.
 func TestProcess_Partition(t *testing.T) {
 	t.Parallel()
 	x := startPartition(t)

@@ -33,7 +33,8 @@ func TestProcess_Quickstart(t *testing.T) {
 	x.WantNothing(t)
 }
 
-// Without the check the late write wins, and the audit names the customer that was held in the window.
+// Without the fencing check the late write wins, and the audit names the customer whose charge was
+// delayed.
 func TestProcess_Quickstart_Unfenced(t *testing.T) {
 	t.Parallel()
 	x := procstest.Start(t, "quickstart", procstest.Patience, "-unfenced")
@@ -49,7 +50,8 @@ func TestProcess_Quickstart_Unfenced(t *testing.T) {
 	x.WantNothing(t)
 }
 
-// However the story ends while a process is stopped, none is left; an interrupt leaves no files either.
+// No process remains, however the example ends while a process is paused. An interrupt also leaves
+// no files.
 func TestProcess_Quickstart_Stopped(t *testing.T) {
 	t.Parallel()
 	for sig, status := range map[os.Signal]int{os.Interrupt: procs.Failed, os.Kill: -1} {

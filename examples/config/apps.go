@@ -15,16 +15,16 @@ import (
 	"github.com/oarlock/oarlock/node"
 )
 
-// errUnseen: a process did not see a change, saw one twice, or out of order.
+// errUnseen means that a process missed a change, or saw a change twice or out of order.
 var errUnseen = errors.New("not every process saw every change")
 
-// app is one of the three processes, and what it has said in its present life.
+// app is one of the three processes, with what it has reported since it last started.
 type app struct {
 	*procs.Member
-	first, now *report         // what it had as its flags first, and what it has now; nil: it has said nothing
-	at         time.Time       // when it said now
-	answer     *report         // to the last order
-	told       []node.Revision // by its watch
+	first, now *report         // the first and latest flags reported; nil before any report
+	at         time.Time       // when the latest flags were reported
+	answer     *report         // the answer to the last order
+	told       []node.Revision // the revisions that its watch delivered
 }
 
 func (a *app) hear(r report) error {
@@ -46,7 +46,7 @@ func (a *app) hear(r report) error {
 	return nil
 }
 
-// A cluster is the three processes. It is used by one goroutine: until is the only place where anything is heard.
+// A cluster is the three processes. One goroutine uses it, and only until receives reports.
 type cluster struct {
 	out  io.Writer
 	cast *procs.Cast[report]
@@ -55,7 +55,7 @@ type cluster struct {
 
 func (c *cluster) print(format string, args ...any) { _, _ = fmt.Fprintf(c.out, format+"\n", args...) }
 
-// until listens until cond holds.
+// until processes reports until cond holds.
 func (c *cluster) until(ctx context.Context, what string, cond func() bool) error {
 	for !cond() {
 		h, err := c.cast.Next(ctx)
@@ -81,7 +81,7 @@ func (c *cluster) start(ctx context.Context, a *app) error {
 	return nil
 }
 
-// order has an app do something and waits for its answer.
+// order sends an order to an app and waits for the answer.
 func (c *cluster) order(ctx context.Context, a *app, o order) error {
 	a.answer = nil
 	if err := a.Tell(o); err != nil {
@@ -90,7 +90,7 @@ func (c *cluster) order(ctx context.Context, a *app, o order) error {
 	return c.until(ctx, a.Name+" to "+o.Do, func() bool { return a.answer != nil })
 }
 
-// must is order, and wants it done.
+// must is like order, but returns an error if the app reports a failure.
 func (c *cluster) must(ctx context.Context, a *app, o order) error {
 	if err := c.order(ctx, a, o); err != nil {
 		return err
@@ -101,7 +101,8 @@ func (c *cluster) must(ctx context.Context, a *app, o order) error {
 	return nil
 }
 
-// seen waits until each app that lives has said what ok wants, and says how long after begun that was.
+// seen waits until the latest report of every running app satisfies ok. It returns how long after
+// begun the slowest app reported.
 func (c *cluster) seen(ctx context.Context, begun time.Time, what string, ok func(*report) bool) (slowest time.Duration, err error) {
 	var missing []string
 	err = c.until(ctx, "all to see "+what, func() bool {
@@ -131,7 +132,7 @@ func (c *cluster) seen(ctx context.Context, begun time.Time, what string, ok fun
 	return slowest, nil
 }
 
-// round keeps two digits or so.
+// round rounds d to about two significant digits.
 func round(d time.Duration) time.Duration {
 	if d < 100*time.Millisecond {
 		return d.Round(100 * time.Microsecond)

@@ -15,13 +15,13 @@ import (
 	"github.com/oarlock/oarlock/node"
 )
 
-// What a process reports, one JSON object a line on its stdout.
+// Kinds of reports. A process prints one JSON object per line on stdout.
 const (
 	isOpen   = "open"   // the node listens at Addr
-	has      = "has"    // the flags are Flags, of Revision; with Err, why the record is of no use
-	told     = "told"   // the watch told of the change at Revision
-	answered = "answer" // to the order
-	broken   = "broken" // it cannot go on, because of Err
+	has      = "has"    // the flags are Flags at Revision; Err says why the record is unusable
+	told     = "told"   // the watch delivered the change at Revision
+	answered = "answer" // the answer to an order
+	broken   = "broken" // the process cannot continue because of Err
 )
 
 type report struct {
@@ -29,28 +29,28 @@ type report struct {
 	Addr      string        `json:",omitempty"`
 	Flags     Flags         `json:",omitzero"`
 	Revision  node.Revision `json:",omitempty"`
-	Customers int           `json:",omitempty"` // how many of a hundred get the new checkout
-	Owner     string        `json:",omitempty"` // the process that owns the shard of the flags
-	History   []change      `json:",omitempty"` // the oldest first
+	Customers int           `json:",omitempty"` // how many of 100 get the new checkout
+	Owner     string        `json:",omitempty"` // the owner of the flags' shard
+	History   []change      `json:",omitempty"` // oldest first
 	Err       string        `json:",omitempty"`
 	BadValue  bool          `json:",omitempty"` // Err is node.ErrBadValue
 	Conflict  bool          `json:",omitempty"` // Err is node.ErrConflict
 }
 
-// A change is one of the record's.
+// A change is one entry in the record's history.
 type change struct {
 	Revision node.Revision
 	At       time.Time
 	Value    string
 }
 
-// What a process is told to do, one JSON object a line on its stdin.
+// Kinds of orders. A process reads one JSON object per line from stdin.
 const (
 	doSet    = "set"     // write Flags
-	doSwap   = "swap"    // write Flags if the record is still of revision Old
-	doUpdate = "update"  // raise the present percentage by that of Flags, and set its banner if it has one
-	doSetRaw = "set-raw" // write Raw, whatever it is
-	doAsk    = "ask"     // who owns the shard, and the history
+	doSwap   = "swap"    // write Flags if the record is still at revision Old
+	doUpdate = "update"  // add Flags' percentage to the current one, and set its banner if any
+	doSetRaw = "set-raw" // write Raw without validation
+	doAsk    = "ask"     // report the shard's owner and the record's history
 )
 
 type order struct {
@@ -67,7 +67,8 @@ func failed(r report, err error) report {
 	return r
 }
 
-// runChild is a process of the story. It ends when in ends, so that no process outlives the one that started it.
+// runChild runs one process of the example. It returns when its input ends, so that the process
+// cannot outlive its parent.
 func runChild(p *procs.Program, in io.Reader, out io.Writer) error {
 	ctx, end := context.WithCancel(context.Background())
 	defer end()
@@ -87,7 +88,7 @@ func runChild(p *procs.Program, in io.Reader, out io.Writer) error {
 	for d := json.NewDecoder(in); ; {
 		var o order
 		if err := d.Decode(&o); err != nil {
-			break // in has ended
+			break // the input has ended
 		}
 		r, err := obey(ctx, n, flags, o)
 		say(failed(r, err))

@@ -12,7 +12,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 )
 
-// kill kills the process that owns the shard of the flags, changes them, and starts it again.
+// kill kills the process that owns the flags' shard, changes the flags, and restarts the process.
 func (s *story) kill(ctx context.Context) error {
 	if err := s.must(ctx, s.apps[0], order{Do: doAsk}); err != nil {
 		return err
@@ -57,7 +57,7 @@ func (s *story) kill(ctx context.Context) error {
 	return s.good(ctx, begun)
 }
 
-// audit compares what each process was told by its watch with the history of the record.
+// audit compares the changes that each process's watch delivered with the record's history.
 func (s *story) audit(ctx context.Context) error {
 	if err := s.must(ctx, s.apps[0], order{Do: doAsk}); err != nil {
 		return err
@@ -81,7 +81,8 @@ func (s *story) audit(ctx context.Context) error {
 	return nil
 }
 
-// toldAll wants that the watch of an app tells of each change from the one that the app found at its start.
+// toldAll checks that an app's watch delivered every change, beginning with the revision that the
+// app found when it started.
 func (s *story) toldAll(ctx context.Context, a *app, all []node.Revision) error {
 	want := all
 	if a.first.Revision != 0 {

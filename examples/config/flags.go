@@ -9,24 +9,26 @@ import (
 	"github.com/oarlock/oarlock/node"
 )
 
-// Flags are what is changed while the service runs: all that a request needs to know, in one record, so that it is read and written as a whole.
+// Flags are the settings that change while the service runs. One record holds everything that a
+// request needs, so the flags are read and written atomically.
 type Flags struct {
 	NewCheckout int    // percent of the customers that get the new checkout
-	Banner      string // shown to everybody, none if empty
+	Banner      string // shown to all customers; empty means no banner
 }
 
-// The prefix of all flags, and the key of these.
+// The key prefix of all flags, and the key of the shop's flags.
 const (
 	prefix = "flags/"
 	key    = prefix + "shop"
 )
 
-// flagsOf is how every process of the service reads and writes its flags.
+// flagsOf returns the handle through which every process reads and writes the flags.
 func flagsOf(n *node.Node) node.Typed[Flags] {
 	return node.Typed[Flags]{Shard: n.Shard("flags"), Validate: validate}
 }
 
-// validate keeps out what would do harm. It is asked before each write, and after each read: another program may have written.
+// validate rejects harmful values. It is called before each write. It is also called after each
+// read, because another program may have written the record.
 func validate(f Flags) error {
 	if f.NewCheckout < 0 || f.NewCheckout > 100 {
 		return fmt.Errorf("new checkout for %d %% of the customers, want 0 to 100", f.NewCheckout)
@@ -51,20 +53,22 @@ type shop struct {
 	live  *node.Live[Flags]
 }
 
-// openShop returns once the present flags are known. They are kept up to date until ctx ends.
+// openShop returns once the current flags are known. They are kept up to date until ctx ends.
 func openShop(ctx context.Context, n *node.Node) (s *shop, err error) {
 	s = &shop{flags: flagsOf(n)}
-	s.live, err = s.flags.Live(ctx, key, Flags{}) // before anything was set: the old checkout, no banner
+	s.live, err = s.flags.Live(ctx, key, Flags{}) // the default: old checkout, no banner
 	return s, err
 }
 
-// newCheckout is what a request asks. It costs a look into memory, so each request may.
+// newCheckout reports whether a customer gets the new checkout. It only reads memory, so it is
+// cheap enough to call for every request.
 func (s *shop) newCheckout(customer int) bool { return customer%100 < s.live.Load().NewCheckout }
 
-// watchLive says what the flags are, and again whenever they change, until ctx ends. What comes quickly one after the other may be said as one.
+// watchLive reports the flags now and whenever they change, until ctx ends. Changes in quick
+// succession may be combined into one report.
 func (s *shop) watchLive(ctx context.Context, say func(report)) {
 	for {
-		changed := s.live.Changed() // before the rest, so that no change is missed
+		changed := s.live.Changed() // call this first, so that no change is missed
 		r := report{Kind: has, Flags: s.live.Load(), Revision: s.live.Revision()}
 		for customer := range 100 {
 			if s.newCheckout(customer) {
@@ -80,8 +84,9 @@ func (s *shop) watchLive(ctx context.Context, say func(report)) {
 	}
 }
 
-// watchAll says what is put into any flag, in order: to rebuild what depends on them. If it was away for longer than the history reaches back it goes on with what
-// there is then, because of Relist; a log of who changed what would do without, and hear of ErrCompacted.
+// watchAll reports every write to any flag in order, for example to rebuild state that depends on
+// the flags. If the watch falls behind the retained history, Relist makes it continue from the
+// current values. An audit log would omit Relist and get ErrCompacted instead.
 func (s *shop) watchAll(ctx context.Context, say func(report)) error {
 	for e, err := range s.flags.Watch(ctx, prefix, &node.WatchOptions{Initial: true, Relist: true}) {
 		switch {

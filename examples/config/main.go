@@ -1,12 +1,14 @@
 //go:build unix
 
-// Config shows feature flags that change while the service runs: three processes, one typed record, and each process has every
-// change within milliseconds; a bad value does no harm, and neither does the death of the process that owns the record's shard.
+// Config shows feature flags that change while the service runs. Three processes share one typed
+// record, and each sees every change within milliseconds. A bad value does no harm, and neither
+// does the death of the process that owns the record's shard.
 //
 //	go run ./examples/config
 //
-// It ends by itself within 30 s, with exit status 0 if every process saw every change, and leaves nothing behind. Start reading in flags.go,
-// the part that a service of your own would have; then orders.go, how flags are changed; then story.go, what happens to them.
+// The program ends within 30 s, with exit status 0 if every process saw every change, and leaves
+// nothing behind. Start with flags.go, the part to copy into your own service. Then read orders.go,
+// which changes the flags, and story.go, which runs the scenario.
 package main
 
 import (
@@ -22,8 +24,8 @@ import (
 // Exit statuses.
 const (
 	exitDone   = 0            // every process saw every change
-	exitUnseen = 1            // one did not
-	exitFailed = procs.Failed // the story could not be told to its end
+	exitUnseen = 1            // a process missed a change
+	exitFailed = procs.Failed // the scenario could not be completed
 )
 
 func main() {
@@ -31,8 +33,8 @@ func main() {
 	p.Main(func(in io.Reader, out io.Writer) error { return runChild(p, in, out) }, run)
 }
 
-// run tells the story and returns the exit status. No process and no directory is left when it returns, but for the logs of a story that
-// failed.
+// run runs the scenario and returns the exit status. It leaves no processes or files behind, except
+// for the logs of a failed run.
 func run(ctx context.Context, out io.Writer) int {
 	err := procs.Tell(ctx, "config", nil, func(binary, dir string) error {
 		s := newStory(out, binary, dir)

@@ -12,7 +12,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 )
 
-// obey does what an operator would do with the flags.
+// obey carries out an order, acting on the flags as an operator would.
 func obey(ctx context.Context, n *node.Node, flags node.Typed[Flags], o order) (r report, err error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()

@@ -12,12 +12,12 @@ import (
 	"github.com/oarlock/oarlock/examples/internal/procs"
 )
 
-// A story is what happens to the flags.
+// A story is the scenario: a sequence of changes to the flags.
 type story struct {
 	cluster
-	flags   Flags         // as they should be now
-	slowest time.Duration // from an order until all had seen what it changed, while all lived
-	gap     time.Duration // the same when the owner was killed
+	flags   Flags         // the expected current flags
+	slowest time.Duration // the longest time for a change to reach all apps, with all running
+	gap     time.Duration // the same time for the change made when the owner was killed
 }
 
 func newStory(out io.Writer, binary, dir string) *story {
@@ -50,7 +50,7 @@ func (s *story) found(ctx context.Context) error {
 	return err
 }
 
-// good waits until all that live have the flags as they should be.
+// good waits until every running app has the expected flags.
 func (s *story) good(ctx context.Context, begun time.Time) error {
 	d, err := s.seen(ctx, begun, s.flags.String(), func(r *report) bool {
 		return r.Err == "" && r.Flags == s.flags && r.Customers == s.flags.NewCheckout
@@ -69,7 +69,7 @@ func (s *story) set(ctx context.Context) error {
 	return s.good(ctx, begun)
 }
 
-// together has all three change the same record at once, each a part of it.
+// together makes all three apps change parts of the same record concurrently.
 func (s *story) together(ctx context.Context) error {
 	old := s.apps[0].now.Revision
 	s.print("At the same time app-1 raises the percentage by 15, app-2 by 5, and app-3 sets a banner, all in the same record, each with Update.")
@@ -101,7 +101,7 @@ func (s *story) together(ctx context.Context) error {
 	return nil
 }
 
-// refuse tries to write what Validate refuses.
+// refuse tries to write a value that Validate rejects.
 func (s *story) refuse(ctx context.Context) error {
 	s.print("app-2 sets 150 %%, a slip of the finger.")
 	if err := s.order(ctx, s.apps[1], order{Do: doSet, Flags: Flags{NewCheckout: 150}}); err != nil {
@@ -114,7 +114,7 @@ func (s *story) refuse(ctx context.Context) error {
 	return nil
 }
 
-// spoil writes a bad value as another program might, which knows nothing of Validate.
+// spoil writes a bad value without calling Validate, as another program might.
 func (s *story) spoil(ctx context.Context) error {
 	const raw = `{"NewCheckout":900}`
 	s.print("Another program writes into the record behind Validate's back: %s", raw)
@@ -139,7 +139,7 @@ func (s *story) spoil(ctx context.Context) error {
 	return s.good(ctx, begun)
 }
 
-// byName is the app of that name.
+// byName returns the app with the given name.
 func (s *story) byName(name string) *app {
 	return s.apps[slices.IndexFunc(s.apps, func(a *app) bool { return a.Name == name })]
 }

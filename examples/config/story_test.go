@@ -13,7 +13,8 @@ import (
 	"github.com/oarlock/oarlock/node"
 )
 
-// A change that a process does not see in time, or that its watch leaves out, repeats or tells too late, is found, and named.
+// The audit detects and names a change that a process does not see in time, or that its watch
+// omits, repeats or delivers out of order.
 func TestStory_Unseen(t *testing.T) {
 	ended, cancel := context.WithDeadline(t.Context(), time.Now())
 	defer cancel()

@@ -12,7 +12,8 @@ import (
 	"github.com/oarlock/oarlock/node/fence"
 )
 
-// account is what the lock protects. A client reads the balance, works out a new one, and writes that.
+// account is the resource that the lock protects. A client reads the balance, computes a new
+// balance, and writes it.
 type account struct {
 	mu      sync.Mutex // guards balance
 	balance int
@@ -37,8 +38,9 @@ func (a *account) write(w http.ResponseWriter, r *http.Request) {
 	a.balance = balance
 }
 
-// handler serves the account. If it is fenced, a request under a token older than one seen is refused. That goes for reads too: who has read under a token has
-// shown it, and no older write comes in between any more.
+// handler serves the account. If fenced is set, it rejects any request whose token is lower than
+// the highest token seen. Reads are fenced too: a read registers its token, so an older holder
+// cannot write between that read and the write that follows.
 func (a *account) handler(fenced bool) http.Handler {
 	var read, write http.Handler = http.HandlerFunc(a.read), http.HandlerFunc(a.write)
 	if fenced {
@@ -51,7 +53,7 @@ func (a *account) handler(fenced bool) http.Handler {
 	return mux
 }
 
-// A bank is a server on loopback.
+// A bank is an HTTP server on the loopback interface.
 type bank struct {
 	server http.Server
 	url    string
@@ -67,7 +69,7 @@ func openBank(a *account, fenced bool) (*bank, error) {
 	b.server.Handler = a.handler(fenced)
 	go func() { // stops when close is called
 		defer close(b.served)
-		_ = b.server.Serve(l) // its error says that it was closed
+		_ = b.server.Serve(l) // the error only says that the server was closed
 	}()
 	return b, nil
 }

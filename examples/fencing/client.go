@@ -17,52 +17,53 @@ import (
 	"github.com/oarlock/oarlock/node/fence"
 )
 
-// An order is a line that a process reads, a report the line that it answers with.
+// A process reads one order per line and answers each order with a report.
 type (
 	order struct {
-		Do  string // one of the words below
-		URL string // of the account
-		Add int    // what to pay in
+		Do  string // one of the do constants
+		URL string // the account's URL
+		Add int    // the amount to deposit
 	}
 	report struct {
-		Addr    string     // after the start: where the process listens
-		Token   node.Token // of the lock
-		Balance int        // read, or to be written
-		Seen    uint64     // by the bank, if it refused the write; else 0
-		Lost    bool       // after the write: what the lock says of itself
-		Err     string     // why the order could not be done
+		Addr    string     // after startup: the node's address
+		Token   node.Token // the lock's fencing token
+		Balance int        // the balance that was read or is to be written
+		Seen    uint64     // the bank's highest token if it rejected the write, otherwise 0
+		Lost    bool       // after the write: whether the lock reports that it is lost
+		Err     string     // why the order failed
 	}
 )
 
-// Words of an order.
+// Kinds of orders.
 const (
-	doPrepare = "prepare" // take the lock, read the balance, make the request that writes the new one
+	doPrepare = "prepare" // take the lock, read the balance, and build the write request
 	doWrite   = "write"   // send that request
 	doUnlock  = "unlock"
 )
 
-// client is a process that pays in.
+// client is a process that makes deposits.
 type client struct {
 	node    *node.Node
 	lock    *node.Lock
 	request *http.Request
 }
 
-// runClient is a process of the story. It ends when in ends, so that no process outlives the one that started it.
+// runClient runs one process of the example. It returns when its input ends, so that the process
+// cannot outlive its parent.
 func runClient(p *procs.Program, in io.Reader, out io.Writer) error {
 	ctx, end := context.WithCancel(context.Background())
 	defer end()
 	orders, bad := make(chan order), make(chan error, 1)
-	go func() { // stops when in ends, or with the process
+	go func() { // stops when the input ends or the process exits
 		defer end()
 		defer close(orders)
 		bad <- readOrders(ctx, in, orders)
 	}()
 	conf := node.Config{Name: p.Name, Dir: p.Dir, Bind: p.Bind, SessionTTL: lease * unit, Replicas: 1}
 	if p.Join == nil {
-		conf.Bootstrap, conf.Shards = 1, 1 // this process is the cluster: one node, where three would be in real life
+		conf.Bootstrap, conf.Shards = 1, 1 // a one-node cluster; use three nodes in production
 	} else {
-		conf.Join, conf.NoReplicas = p.Join, true // so that the pause of a client stops nobody else
+		conf.Join, conf.NoReplicas = p.Join, true // so that a paused client blocks no other node
 	}
 	n, err := node.Open(ctx, conf)
 	if err != nil {
@@ -113,7 +114,7 @@ func (x *client) obey(ctx context.Context, o order) (report, error) {
 	case doWrite:
 		return x.write()
 	case doUnlock:
-		if err := x.lock.Unlock(ctx); err != nil && !errors.Is(err, node.ErrLost) { // lost on a busy machine: it is free then
+		if err := x.lock.Unlock(ctx); err != nil && !errors.Is(err, node.ErrLost) { // a lost lock is already free
 			return report{}, err
 		}
 		return report{}, nil
@@ -121,7 +122,8 @@ func (x *client) obey(ctx context.Context, o order) (report, error) {
 	return report{}, fmt.Errorf("order %q: %w", o.Do, errors.ErrUnsupported)
 }
 
-// prepare does what a careful client does: it takes the lock, and looks again whether it holds it before it writes.
+// prepare acts as a careful client: it takes the lock, and checks that it still holds the lock
+// before writing.
 func (x *client) prepare(ctx context.Context, o order) (r report, err error) {
 	if x.lock, err = x.node.Shard("account").Lock(ctx, "account", nil); err != nil {
 		return r, err
@@ -138,7 +140,8 @@ func (x *client) prepare(ctx context.Context, o order) (r report, err error) {
 	return r, x.lock.Check()
 }
 
-// write sends the request that was prepared. The check was before: here a pause does its harm.
+// write sends the prepared request. The lock was checked earlier, so a pause just before the write
+// is dangerous.
 func (x *client) write() (r report, err error) {
 	resp, err := http.DefaultClient.Do(x.request)
 	if err != nil {

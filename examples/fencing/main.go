@@ -1,13 +1,15 @@
 //go:build unix
 
-// Fencing tells the oldest story about locks, twice, with real processes: A takes a lock and is paused between its last check and
-// its write. The lock is granted to B, which writes. Then A wakes up, and writes, too.
+// Fencing shows the classic failure of a distributed lock with real processes. A takes a lock and
+// is paused between its last check and its write. The lock is granted to B, which writes. Then A
+// wakes up and writes too.
 //
 //	go run ./examples/fencing
 //
-// The first time nobody compares tokens, and B's deposit is gone. The second time the bank does, with package node/fence. It
-// ends by itself within half a minute and leaves nothing behind. Start reading in story.go; then bank.go, what the lock protects,
-// and client.go, the processes that take it.
+// The scenario runs twice. The first time, tokens are not compared and B's deposit is lost. The
+// second time, the bank compares them with package node/fence. The program ends within half a
+// minute and leaves nothing behind. Start with story.go. Then read bank.go, the resource that the
+// lock protects, and client.go, the processes that take the lock.
 package main
 
 import (
@@ -20,7 +22,7 @@ import (
 	"github.com/oarlock/oarlock/examples/internal/procs"
 )
 
-// unit is the time unit of the story.
+// unit is the scenario's unit of time.
 const unit = 300 * time.Millisecond
 
 func main() {
@@ -28,7 +30,8 @@ func main() {
 	p.Main(func(in io.Reader, out io.Writer) error { return runClient(p, in, out) }, run)
 }
 
-// run tells the story and returns the exit status. No process and no directory is left when it returns, but for the logs of a story that failed.
+// run runs the scenario and returns the exit status. It leaves no processes or files behind, except
+// for the logs of a failed run.
 func run(ctx context.Context, out io.Writer) int {
 	err := procs.Tell(ctx, "fencing", nil, func(binary, dir string) error { return tell(ctx, out, newStage(binary, dir)) })
 	if err != nil {

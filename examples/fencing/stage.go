@@ -10,7 +10,7 @@ import (
 	"github.com/oarlock/oarlock/examples/internal/procs"
 )
 
-// A stage is where the processes of the story run: a cluster of one node, and the two that take the lock.
+// A stage holds the scenario's processes: a one-node cluster and two clients that take the lock.
 type stage struct {
 	cast          *procs.Cast[report]
 	cluster, a, b *procs.Member
@@ -22,7 +22,7 @@ func newStage(binary, dir string) *stage {
 	return s
 }
 
-// start starts a process, which joins those that were started before it, and waits until it is ready.
+// start starts a process, which joins the earlier processes, and waits until it is ready.
 func (s *stage) start(ctx context.Context, p *procs.Member) error {
 	if err := s.cast.Start(p); err != nil {
 		return err
@@ -32,7 +32,7 @@ func (s *stage) start(ctx context.Context, p *procs.Member) error {
 	return err
 }
 
-// hear waits for the report of p on the only order that is under way.
+// hear waits for p's report. Only one order may be outstanding.
 func (s *stage) hear(ctx context.Context, p *procs.Member) (report, error) {
 	h, err := s.cast.Next(ctx)
 	switch {

@@ -12,21 +12,21 @@ import (
 	"github.com/oarlock/oarlock/node"
 )
 
-// When what happens, in units.
+// The scenario's timeline, in multiples of unit.
 const (
-	lease = 10 // of the lock: so long after A's last sign of life it may be granted to B
-	takes = 12 // B takes it
-	wakes = 15 // A goes on
+	lease = 10 // B may get the lock this long after A's last renewal
+	takes = 12 // B takes the lock
+	wakes = 15 // A resumes
 )
 
-// The account: A and B both read the first number and pay in.
+// The initial balance, and the deposits of A and B. Both clients read the initial balance.
 const (
 	before = 80
 	byA    = 20
 	byB    = 10
 )
 
-// tell tells the story twice. No process is left when it returns.
+// tell runs the scenario without fencing and then with fencing. It leaves no process running.
 func tell(ctx context.Context, out io.Writer, s *stage) error {
 	defer s.cast.End()
 	for _, p := range s.cast.Members {
@@ -52,14 +52,14 @@ func tell(ctx context.Context, out io.Writer, s *stage) error {
 	return nil
 }
 
-// story is one telling.
+// story is one run of the scenario.
 type story struct {
 	*stage
 	out   io.Writer
-	begun time.Time // when A had the lock
+	begun time.Time // when A acquired the lock
 }
 
-// tell returns the balance at the end.
+// tell runs the scenario and returns the final balance.
 func (s *story) tell(ctx context.Context, fenced bool) (balance int, err error) {
 	acc := &account{balance: before}
 	bank, err := openBank(acc, fenced)
@@ -87,7 +87,7 @@ func (s *story) tell(ctx context.Context, fenced bool) (balance int, err error) 
 	if err := s.until(ctx, wakes); err != nil {
 		return 0, err
 	}
-	// The order waits in A's stdin when it wakes up: the write is the next thing that it does.
+	// The order is already in A's stdin when A wakes up, so the write is A's next action.
 	if err := s.a.Tell(order{Do: doWrite}); err != nil {
 		return 0, err
 	}
@@ -107,7 +107,7 @@ func (s *story) tell(ctx context.Context, fenced bool) (balance int, err error) 
 	return acc.get(), err
 }
 
-// overtake has B take the lock that A still believes to hold, and write.
+// overtake makes B take the lock and write, while A still believes that it holds the lock.
 func (s *story) overtake(ctx context.Context, old node.Token, url string) error {
 	b, err := s.ask(ctx, s.b, order{Do: doPrepare, URL: url, Add: byB})
 	if err != nil {
@@ -125,7 +125,7 @@ func (s *story) overtake(ctx context.Context, old node.Token, url string) error 
 	return nil
 }
 
-// wrote tells how the bank answered.
+// wrote prints the bank's answer to a write.
 func (s *story) wrote(who string, r report, balance int) {
 	if r.Seen != 0 {
 		s.event(who, r.Token, "write of balance=%d rejected (token %d < %d)", balance, r.Token, r.Seen)
@@ -134,13 +134,13 @@ func (s *story) wrote(who string, r report, balance int) {
 	s.event(who, r.Token, "write of balance=%d accepted", balance)
 }
 
-// event prints a line: when, who, under which token, and what.
+// event prints a line with the time, the client, its token, and what happened.
 func (s *story) event(who string, token node.Token, what string, args ...any) {
 	t := float64(time.Since(s.begun)) / float64(unit)
 	_, _ = fmt.Fprintf(s.out, "  t=%-4.0f%s  token=%-4d%s\n", t, who, token, fmt.Sprintf(what, args...))
 }
 
-// until waits until it is that many units after A took the lock.
+// until waits until the given number of units have passed since A took the lock.
 func (s *story) until(ctx context.Context, units int) error {
 	t := time.NewTimer(time.Until(s.begun.Add(time.Duration(units) * unit)))
 	defer t.Stop()

@@ -10,13 +10,13 @@ import (
 	"github.com/oarlock/oarlock/examples/internal/procs"
 )
 
-// heard is what an app, one of the three processes, said.
+// heard is a report from an app, one of the three processes.
 type heard struct {
 	report
 	from *procs.Member
 }
 
-// start starts an app, tells it where the others are, and waits until it listens.
+// start starts an app with the other apps' addresses, and waits until it listens.
 func (s *story) start(ctx context.Context, a *procs.Member) error {
 	err := s.cast.Start(a, "-bills", filepath.Join(s.dir, "bills"), "-first", fmt.Sprint(s.first.Unix()), "-dates", fmt.Sprint(s.audit.dates))
 	if err != nil {
@@ -29,7 +29,7 @@ func (s *story) start(ctx context.Context, a *procs.Member) error {
 	return nil
 }
 
-// until listens until one of the things heard makes cond true.
+// until processes reports until one of them satisfies cond.
 func (s *story) until(ctx context.Context, what string, cond func(heard) bool) error {
 	for {
 		said, err := s.cast.Next(ctx)

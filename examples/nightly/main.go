@@ -27,7 +27,7 @@ import (
 const (
 	exitDone   = 0            // each date has exactly one completed run
 	exitWrong  = 1            // a date has none, or two
-	exitFailed = procs.Failed // the story could not be told to its end
+	exitFailed = procs.Failed // the scenario could not be completed
 )
 
 func main() {
@@ -40,8 +40,8 @@ func main() {
 		func(ctx context.Context, out io.Writer) int { return run(ctx, out, *blows) })
 }
 
-// run tells the story and returns the exit status. No process and no directory is left when it returns, but for the logs of a story that
-// failed.
+// run runs the scenario and returns the exit status. It leaves no processes or files behind, except
+// for the logs of a failed run.
 func run(ctx context.Context, out io.Writer, blows int) int {
 	err := procs.Tell(ctx, "nightly", nil, func(binary, dir string) error {
 		if err := os.Mkdir(filepath.Join(dir, "bills"), 0o700); err != nil {

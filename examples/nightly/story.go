@@ -13,7 +13,7 @@ import (
 	"github.com/oarlock/oarlock/examples/internal/procs"
 )
 
-// A story is told by one goroutine: until is the only place where anything is heard.
+// A story is the scenario. One goroutine runs it, and only until receives reports.
 type story struct {
 	out   io.Writer
 	dir   string
@@ -56,7 +56,7 @@ func (s *story) tell(ctx context.Context) error {
 	return s.audit.verdict(s.out, filepath.Join(s.dir, "bills"))
 }
 
-// strike lets some nights pass, and then strikes the app that begins a date, at once.
+// strike lets some nights pass, then injects a fault into the next app that begins a date.
 func (s *story) strike(ctx context.Context, blow func(context.Context, heard) error) error {
 	if err := s.completions(ctx, 2); err != nil {
 		return err
@@ -68,7 +68,7 @@ func (s *story) strike(ctx context.Context, blow func(context.Context, heard) er
 	return blow(ctx, victim)
 }
 
-// kill kills the app, and starts it again after the others have gone on.
+// kill kills the app, and restarts it after the other apps have made progress.
 func (s *story) kill(ctx context.Context, h heard) error {
 	a := h.from
 	if err := a.Kill(); err != nil {
@@ -84,7 +84,8 @@ func (s *story) kill(ctx context.Context, h heard) error {
 	return s.start(ctx, a)
 }
 
-// pause stops the app until another has completed its date, and hears what becomes of its run when it wakes up.
+// pause stops the app until another app has completed its date. It then resumes the app and prints
+// how the interrupted run ended.
 func (s *story) pause(ctx context.Context, h heard) error {
 	a := h.from
 	if err := a.Pause(); err != nil {
@@ -94,7 +95,7 @@ func (s *story) pause(ctx context.Context, h heard) error {
 	ended := func(r heard) bool {
 		return r.from == a && r.Date == h.Date && (r.Kind == completed || r.Kind == failed && r.Token == h.Token)
 	}
-	var end heard // what became of its run, also if that was said just before it froze
+	var end heard // how the run ended, which the app may have reported just before the pause
 	if err := s.until(ctx, h.Date+" to be completed", func(r heard) bool {
 		if ended(r) {
 			end = r

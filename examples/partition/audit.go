@@ -11,10 +11,11 @@ import (
 	"time"
 )
 
-// errTwo: two handled a customer at once, or one did not see what the other had done.
+// errTwo means that two processes handled a customer at once, or that one missed the other's write.
 var errTwo = errors.New("a customer was handled by two at once")
 
-// An audit collects what clients were answered, and looks for two that handled a customer at once.
+// An audit collects the responses to clients, and checks that no two processes handled a customer
+// at once.
 type audit struct {
 	mu       sync.Mutex // guards the fields below
 	bookings map[string][]booking
@@ -39,9 +40,9 @@ func (a *audit) hear(customer string, b booking, err error, took time.Duration) 
 	a.bookings[customer] = append(a.bookings[customer], b)
 }
 
-// A tally is what became of the requests since the one before.
+// A tally summarizes the requests since the previous tally.
 type tally struct {
-	answered int // in all
+	answered int // the total since the start
 	failures []error
 	slowest  time.Duration
 }
@@ -54,7 +55,8 @@ func (a *audit) tally() tally {
 	return t
 }
 
-// verdict looks at each customer's bookings. It returns by how many processes the one that moved most was handled.
+// verdict checks each customer's bookings. It returns the highest number of successive owners that
+// any customer had.
 func (a *audit) verdict() (most int, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -68,8 +70,9 @@ func (a *audit) verdict() (most int, err error) {
 	return most, nil
 }
 
-// check wants that the bookings of one customer, each of 1, follow one another: no two overlap, tokens rise when the process changes, and each saw
-// the balance that the one before left. Of those that failed some may have been booked. It returns the number of tokens.
+// check verifies that one customer's bookings, each of amount 1, were sequential: no two overlap,
+// the token rises when the process changes, and each booking saw the previous balance. Failed
+// requests may or may not have been booked. check returns the number of distinct tokens.
 func check(all []booking, failed int) (tokens int, err error) {
 	slices.SortFunc(all, func(a, b booking) int { return cmp.Compare(a.Began, b.Began) })
 	var last booking

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// The audit finds two that handled a customer at once, a token that went back or is of two processes, and a booking that was lost or done twice.
+// The audit detects two processes that handled a customer at once, a token that decreased or that
+// two processes shared, and a booking that was lost or duplicated.
 func TestCheck(t *testing.T) {
 	first := booking{Balance: 1, By: "app-1", Token: 5, Began: 10, Ended: 20}
 	for name, c := range map[string]struct {

@@ -16,11 +16,11 @@ import (
 	"github.com/oarlock/oarlock/node"
 )
 
-// What a process reports, one JSON object a line on its stdout.
+// Kinds of reports. A process prints one JSON object per line on stdout.
 const (
 	isOpen  = "open"  // the node listens at Addr, and HTTP is served at HTTP
 	isReady = "ready" // every shard has an owner
-	hasLeft = "left"  // it owns nothing any more, and forwards all requests
+	hasLeft = "left"  // the process owns no shards and forwards all requests
 	broken  = "broken"
 )
 
@@ -31,8 +31,8 @@ type report struct {
 	Err  string `json:",omitempty"`
 }
 
-// runChild is a process of the story. A line of in has it leave the cluster; it ends when in ends, so that no process outlives the one that
-// started it.
+// runChild runs one process of the example. A line of input makes it leave the cluster. It returns
+// when its input ends, so that the process cannot outlive its parent.
 func runChild(p *procs.Program, election time.Duration, in io.Reader, out io.Writer) error {
 	ctx, end := context.WithCancel(context.Background())
 	defer end()

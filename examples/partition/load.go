@@ -19,7 +19,8 @@ const (
 	pause     = 20 * time.Millisecond // between two requests of a client
 )
 
-// A load is clients that send requests, each for any customer to any process that is in rotation. It is also the load balancer.
+// A load is a set of clients and their load balancer. Each request is for a random customer and
+// goes to a random process in rotation.
 type load struct {
 	http     http.Client
 	audit    *audit
@@ -28,17 +29,18 @@ type load struct {
 	rotation []*target
 }
 
-// target is where a process serves HTTP.
+// target is a process's HTTP endpoint.
 type target struct {
 	addr    string
-	pending sync.WaitGroup // requests
+	pending sync.WaitGroup // requests in flight
 }
 
 func newLoad(a *audit) *load {
 	return &load{audit: a, http: http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 100}, Timeout: 25 * time.Second}}
 }
 
-// start starts n clients, which send until stop is closed. Their requests end with ctx.
+// start starts n clients, which send requests until stop is closed. Ending ctx cancels the
+// requests.
 func (l *load) start(ctx context.Context, stop <-chan struct{}, n int) {
 	for range n {
 		l.clients.Go(func() { // stops once stop is closed and its request has ended
@@ -65,7 +67,7 @@ func (l *load) add(addr string) *target {
 	return t
 }
 
-// remove sends no more requests to a process.
+// remove takes a process out of rotation.
 func (l *load) remove(t *target) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -86,7 +88,7 @@ func (l *load) pick() *target {
 	return t
 }
 
-// send books 1 for any customer at any process.
+// send books an amount of 1 for a random customer through a random process.
 func (l *load) send(ctx context.Context) {
 	t := l.pick()
 	defer t.pending.Done()

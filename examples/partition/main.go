@@ -1,13 +1,15 @@
 //go:build unix
 
-// Partition is a small HTTP service that is partitioned by customer: three processes, each of which takes any request and forwards it to the
-// one that owns the customer. It is rolled out anew under load, and no request fails; then a process is killed, and never do two handle a
-// customer at once.
+// Partition is a small HTTP service that is partitioned by customer. Each of three processes
+// accepts any request and forwards it to the process that owns the customer. The example performs a
+// rolling restart under load, in which no request fails. Then it kills a process. No two processes
+// ever handle a customer at once.
 //
 //	go run ./examples/partition
 //
-// It ends by itself within 40 s, with exit status 0 if that is so, and leaves nothing behind. Start reading in service.go, the part that a
-// service of your own would have; then story.go, what happens to it; then audit.go, what is checked.
+// The program ends within 40 s, with exit status 0 if both claims hold, and leaves nothing behind.
+// Start with service.go, the part to copy into your own service. Then read story.go, which runs the
+// scenario, and audit.go, which checks the results.
 package main
 
 import (
@@ -23,9 +25,9 @@ import (
 
 // Exit statuses.
 const (
-	exitDone   = 0            // all is well
-	exitWrong  = 1            // a request failed in the rollout, or two handled a customer at once
-	exitFailed = procs.Failed // the story could not be told to its end
+	exitDone   = 0            // all checks passed
+	exitWrong  = 1            // a rollout request failed, or a customer had two owners at once
+	exitFailed = procs.Failed // the scenario could not be completed
 )
 
 func main() {
@@ -38,8 +40,8 @@ func main() {
 	)
 }
 
-// run tells the story and returns the exit status. No process and no directory is left when it returns, but for the logs of a story that
-// failed.
+// run runs the scenario and returns the exit status. It leaves no processes or files behind, except
+// for the logs of a failed run.
 func run(ctx context.Context, out io.Writer, clients int, election time.Duration) int {
 	err := procs.Tell(ctx, "partition", nil, func(binary, dir string) error {
 		s := newStory(out, binary, dir, clients, election)

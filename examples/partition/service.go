@@ -16,8 +16,8 @@ import (
 	"github.com/oarlock/oarlock/node"
 )
 
-// A service is the part to copy: it keeps an account for each customer. Any process takes any request, and the one that owns the customer's shard
-// handles it.
+// A service is the part to copy. It keeps an account for each customer. Any process accepts any
+// request, and the owner of the customer's shard handles it.
 type service struct {
 	name  string
 	node  *node.Node
@@ -25,7 +25,8 @@ type service struct {
 	turns sync.Map // a *sync.Mutex for each customer
 }
 
-// A booking is what became of a request: the customer's new balance, and who handled it, under which token, from when to when.
+// A booking is the result of a request: the customer's new balance, the process that handled the
+// request, its token, and the start and end times.
 type booking struct {
 	Balance      int
 	By           string
@@ -33,7 +34,7 @@ type booking struct {
 	Began, Ended int64 // Unix nanoseconds
 }
 
-// openService opens the node, and has the others know where this process serves HTTP.
+// openService opens the node and advertises this process's HTTP address to the other nodes.
 func openService(ctx context.Context, conf node.Config, l net.Listener) (*service, error) {
 	conf.Tags = map[string]string{"http": l.Addr().String()}
 	n, err := node.Open(ctx, conf)
@@ -44,12 +45,13 @@ func openService(ctx context.Context, conf node.Config, l net.Listener) (*servic
 	customer := func(r *http.Request) string { return r.PathValue("customer") }
 	mux := http.NewServeMux()
 	mux.Handle("POST /customers/{customer}", n.Forward(customer, nil, http.HandlerFunc(s.book)))
-	s.http = &http.Server{Handler: mux, ReadTimeout: 5 * time.Second} // below DrainTimeout: a client that stalls must not hold a hand-over up
+	s.http = &http.Server{Handler: mux, ReadTimeout: 5 * time.Second} // below DrainTimeout, so a stalled client cannot delay a handover
 	return s, nil
 }
 
-// book adds an amount to the customer's balance. No other process handles this customer now, so a mutex in memory is all the locking there
-// is. Were this process stopped for so long that another took over, the guard refuses what it writes when it wakes up.
+// book adds an amount to the customer's balance. No other process handles this customer now, so an
+// in-memory mutex is enough. If this process is paused for so long that another takes over, the
+// guard rejects its write when it wakes up.
 func (s *service) book(w http.ResponseWriter, r *http.Request) {
 	customer := r.PathValue("customer")
 	amount, err := strconv.Atoi(r.FormValue("amount"))
@@ -72,11 +74,11 @@ func (s *service) book(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Retry-After", "1")
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 	default:
-		_ = json.NewEncoder(w).Encode(b) // the client is gone if it fails
+		_ = json.NewEncoder(w).Encode(b) // a failure means that the client is gone
 	}
 }
 
-// add reads, computes and writes, as code does that need not think of others.
+// add is a plain read-modify-write that does not need to consider concurrent writers.
 func add(ctx context.Context, s *node.Shard, key string, amount int) (balance int, err error) {
 	r, err := s.Get(ctx, key)
 	if err != nil && !errors.Is(err, node.ErrNotFound) {
@@ -92,10 +94,11 @@ func add(ctx context.Context, s *node.Shard, key string, amount int) (balance in
 	return balance, err
 }
 
-// leave hands this process's customers over. It serves on: what still comes is forwarded to the others.
+// leave hands this process's customers over. The process keeps serving, and forwards any further
+// requests to the other processes.
 func (s *service) leave(ctx context.Context) error { return s.node.Shutdown(ctx) }
 
-// close ends the process's part, once nobody sends it requests any more.
+// close stops the service. Call it once the process no longer receives requests.
 func (s *service) close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()

@@ -12,18 +12,18 @@ import (
 	"github.com/oarlock/oarlock/examples/internal/procs"
 )
 
-// errFailed: a request failed that should not have.
+// errFailed means that a request failed unexpectedly.
 var errFailed = errors.New("a request failed")
 
-// app is one of the three processes, and what it has said in its present life.
+// app is one of the three processes, with what it has reported since it last started.
 type app struct {
 	*procs.Member
 	http        string
 	ready, left bool
-	target      *target // nil: not in rotation
+	target      *target // nil if not in rotation
 }
 
-// A story is told by one goroutine: until is the only place where anything is heard.
+// A story is the scenario. One goroutine runs it, and only until receives reports.
 type story struct {
 	out     io.Writer
 	cast    *procs.Cast[report]
@@ -46,7 +46,7 @@ func newStory(out io.Writer, binary, dir string, clients int, election time.Dura
 
 func (s *story) print(format string, args ...any) { _, _ = fmt.Fprintf(s.out, format+"\n", args...) }
 
-// until listens until cond holds.
+// until processes reports until cond holds.
 func (s *story) until(ctx context.Context, what string, cond func() bool) error {
 	for !cond() {
 		h, err := s.cast.Next(ctx)
@@ -100,7 +100,7 @@ func (s *story) tell(ctx context.Context) error {
 	return nil
 }
 
-// strike rolls out, and then kills.
+// strike performs a rolling restart and then kills a process.
 func (s *story) strike(ctx context.Context) error {
 	s.print("A new version is rolled out, under load:")
 	for _, m := range s.cast.Members {
@@ -134,7 +134,8 @@ func (s *story) strike(ctx context.Context) error {
 	return nil
 }
 
-// restart restarts a process as a rollout should: it leaves the cluster while it still serves, then it gets no more requests, then it ends.
+// restart restarts a process as a rollout should. The process leaves the cluster while still
+// serving, is taken out of rotation, and only then exits.
 func (s *story) restart(ctx context.Context, a *app) error {
 	begun := time.Now()
 	if err := a.Tell("leave"); err != nil {
@@ -171,7 +172,7 @@ func (s *story) start(ctx context.Context, a *app) error {
 	return nil
 }
 
-// join waits until a process is ready, and has it get requests.
+// join waits until a process is ready and puts it into rotation.
 func (s *story) join(ctx context.Context, a *app) error {
 	if err := s.until(ctx, a.Name+" to be ready", func() bool { return a.ready }); err != nil {
 		return err

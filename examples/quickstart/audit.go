@@ -9,7 +9,7 @@ import (
 	"slices"
 )
 
-// errNotOnce: a customer was not billed exactly once.
+// errNotOnce means that a customer was not billed exactly once.
 var errNotOnce = errors.New("not every customer was billed exactly once")
 
 // An audit is what the ledger file says about the customers.
@@ -20,7 +20,7 @@ type audit struct {
 	late    []entry            // lines with a lower token than a line of the same shard before them
 }
 
-// auditFile reads the ledger again, from the first line, and believes nothing that any process said.
+// auditFile rereads the whole ledger. It does not rely on any report from the processes.
 func auditFile(path string, customers int) (*audit, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -63,7 +63,7 @@ func (a *audit) err() error {
 		errNotOnce, len(a.missing), len(a.twice), len(a.late))
 }
 
-// explain says what happened to a customer with more than one charge.
+// explain describes what happened to a customer with more than one charge.
 func (a *audit) explain(customer string) string {
 	c := a.charges[customer]
 	first, last := c[0], c[len(c)-1]

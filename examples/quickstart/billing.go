@@ -18,15 +18,16 @@ const effort = 100 * time.Millisecond
 
 func customer(i int) string { return fmt.Sprintf("customer-%03d", i) }
 
-// billShard is the job. The node runs it for each shard that this process owns, and ends ctx when it no longer owns it. There is
-// one such job for a shard in the whole cluster, but for a process that was stopped and has not noticed yet: for that the ledger
-// gets the token with every write.
+// billShard is the job. The node runs it for each shard that this process owns, and cancels ctx
+// when the ownership ends. Only one job per shard runs in the whole cluster, unless a paused
+// process has not yet noticed that it lost the shard. To cover that case, every write to the ledger
+// carries the token.
 func (w *worker) billShard(ctx context.Context, o node.Ownership) error {
 	shard, token := o.Shard().ID(), o.Token()
 	defer func() { w.say(report{Kind: lost, Shard: shard, Token: token, Err: cause(ctx)}) }()
 
-	// First show the ledger the new token, and only then ask what is billed already: from here on it refuses former owners, so
-	// the answer stays true until this job changes it.
+	// Register the new token with the ledger before reading which customers are billed. From then
+	// on the ledger rejects former owners, so the answer stays true until this job changes it.
 	w.writing.Lock()
 	billed, err := w.ledger.Open(shard, token)
 	w.writing.Unlock()
@@ -66,8 +67,9 @@ func (w *worker) charge(ctx context.Context, o node.Ownership, c string) error {
 	if err := o.Check(); err != nil {
 		return err
 	}
-	// The window. The check said yes, the write comes next, and a process may be stopped in between for any time, by a debugger, a
-	// full disk, a virtual machine that moves. No library can close this window. Here the story stops the process.
+	// This is the dangerous window. The check has passed and the write comes next, but a debugger,
+	// a full disk or a VM migration can pause the process here for any length of time. No library
+	// can close this window. The example pauses the process at this point.
 	w.window(report{Kind: isHeld, Shard: o.Shard().ID(), Token: o.Token(), Customer: c})
 
 	shard, token := o.Shard().ID(), o.Token()

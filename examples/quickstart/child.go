@@ -15,29 +15,30 @@ import (
 	"github.com/oarlock/oarlock/node"
 )
 
-// childConfig is what a process of the story is started with.
+// childConfig holds the flags of one child process.
 type childConfig struct {
 	*procs.Program
 	ledger   string
-	secret   string // the path of the file
+	secret   string // the path of the secret file
 	unfenced bool
 }
 
-// worker is one process of the story: a node, and the billing job on top of it.
+// worker is one process of the example: a node and the billing job that runs on it.
 type worker struct {
 	node   *node.Node
 	ledger *ledger
 	due    *due
 	life   context.Context // ends when the process is told to end
 
-	writing sync.Mutex    // held while the ledger is written or a write is about to come; a stopped process must not hold the file's lock
-	holding chan struct{} // has an element if the next charge is to be held
-	goOn    chan struct{} // has an element if what waits may go on
+	writing sync.Mutex    // held around ledger writes, so that no pause holds the file lock
+	holding chan struct{} // has an element if the next charge must wait
+	goOn    chan struct{} // has an element if the waiting goroutine may continue
 
 	say func(report)
 }
 
-// runChild is a process of the story. It ends when in ends, so that no process outlives the one that started it.
+// runChild runs one process of the example. It returns when its input ends, so that the process
+// cannot outlive its parent.
 func runChild(c childConfig, in io.Reader, out io.Writer) error {
 	life, end := context.WithCancel(context.Background())
 	defer end()
@@ -59,7 +60,7 @@ func runChild(c childConfig, in io.Reader, out io.Writer) error {
 	w.say(report{Kind: isOpen, Addr: n.Addr()})
 
 	var running sync.WaitGroup
-	running.Go(func() { _ = n.Own(life, nil, w.billShard) }) // stops when life ends, and always says just that
+	running.Go(func() { _ = n.Own(life, nil, w.billShard) }) // stops when life ends, its only error
 	running.Go(w.watchNode)                                  // stops when life or the node ends
 	for lines := bufio.NewScanner(in); lines.Scan(); {
 		var o order
@@ -84,7 +85,8 @@ func (w *worker) watchNode() {
 	}
 }
 
-// obey does an order that takes no time, in the order of the lines. It returns false for all others.
+// obey carries out the orders that do not block, in the sequence of their arrival. It returns false
+// for any other order.
 func (w *worker) obey(o order) bool {
 	switch o.Do {
 	case doBill:
@@ -99,7 +101,7 @@ func (w *worker) obey(o order) bool {
 	return true
 }
 
-// call does an order that has to wait for something, and reports.
+// call carries out an order that may block, and reports the result.
 func (w *worker) call(o order) {
 	ctx, cancel := context.WithTimeout(w.life, o.Within)
 	defer cancel()
@@ -126,7 +128,7 @@ func failed(r report, err error) report {
 	return r
 }
 
-// window is where the story may stop the process: between the check and the write.
+// window is the point between the check and the write where the scenario may pause the process.
 func (w *worker) window(r report) {
 	select {
 	case <-w.holding:
@@ -143,7 +145,7 @@ func (w *worker) wait(r report) {
 	}
 }
 
-// due is how many customers are to be billed. It grows while the jobs run.
+// due is the number of customers to bill. It grows while the jobs run.
 type due struct {
 	mu        sync.Mutex // guards the fields below
 	customers int

@@ -15,30 +15,31 @@ import (
 	"github.com/oarlock/oarlock/node"
 )
 
-// ownership is what the parent knows of a shard.
+// ownership is what the parent knows about a shard's owner.
 type ownership struct {
 	by    *procs.Member
 	token node.Token
-	at    time.Time // when its job was heard to begin
+	at    time.Time // when the start of the job was reported
 }
 
-// A fleet is the three processes and what they have said. It is used by one goroutine: until is the only place where anything is heard.
+// A fleet is the three processes and what they have reported. One goroutine uses it, and only until
+// receives reports.
 type fleet struct {
 	dir      string
 	unfenced bool
 	cast     *procs.Cast[report]
 
-	shards  map[int]ownership      // under the highest token heard of
+	shards  map[int]ownership      // the owner with the highest reported token
 	holds   map[*procs.Member]sets // shards whose job runs in the process
 	ready   map[*procs.Member]bool // answered the last await
-	billed  map[string]node.Token  // customers, with the token of the last charge heard of, 0 if only found in the ledger
+	billed  map[string]node.Token  // by customer: the last charge's token; 0 if only in the ledger
 	last    map[topic]report       // the last report of each topic
 	refused []report
 }
 
 type sets map[int]node.Token
 
-// A topic tells reports apart: by kind, and by the key that was written or read.
+// A topic identifies a report by its kind and by the key that was written or read.
 type topic struct{ kind, key string }
 
 func newFleet(binary, dir string, unfenced bool) *fleet {
@@ -57,7 +58,7 @@ func (f *fleet) ledger() string { return filepath.Join(f.dir, "ledger.jsonl") }
 
 func (f *fleet) secretFile() string { return filepath.Join(f.dir, "secret") }
 
-// start starts a process, tells it where the others are, and waits until it listens.
+// start starts a process with the other processes' addresses, and waits until it listens.
 func (f *fleet) start(ctx context.Context, p *procs.Member) error {
 	if _, err := os.Stat(f.secretFile()); err != nil { // the first process of the cluster
 		if err := os.WriteFile(f.secretFile(), node.GenerateSecret(), 0o600); err != nil {
@@ -74,7 +75,7 @@ func (f *fleet) start(ctx context.Context, p *procs.Member) error {
 	return f.until(ctx, p.Name+" to listen", func() bool { return p.Addr != "" })
 }
 
-// restart starts a process again after its end.
+// restart waits for a process to exit and starts it again.
 func (f *fleet) restart(ctx context.Context, p *procs.Member) error {
 	if err := f.until(ctx, p.Name+" to end", func() bool { return !p.Alive }); err != nil {
 		return err
@@ -82,7 +83,7 @@ func (f *fleet) restart(ctx context.Context, p *procs.Member) error {
 	return f.start(ctx, p)
 }
 
-// awaitReady waits until all processes have joined, caught up, and every shard has an owner.
+// awaitReady waits until all processes have joined and caught up, and every shard has an owner.
 func (f *fleet) awaitReady(ctx context.Context) error {
 	clear(f.ready)
 	if err := f.tellAll(order{Do: doAwait}); err != nil {
@@ -91,8 +92,9 @@ func (f *fleet) awaitReady(ctx context.Context) error {
 	return f.until(ctx, "all three to be ready", func() bool { return len(f.ready) == len(f.cast.Members) })
 }
 
-// freeze stops a process like a debugger or a machine out of memory would. It waits until the process does not write to the ledger: a
-// file lock that a stopped process holds would stop the others, too.
+// freeze pauses a process, as a debugger or a lack of memory would. It first waits until the
+// process is not writing to the ledger, because a file lock held by a paused process would block
+// the others.
 func (f *fleet) freeze(ctx context.Context, p *procs.Member) error {
 	if err := f.ask(ctx, p, order{Do: doStill}, topic{kind: isStill}); err != nil {
 		return err
@@ -100,7 +102,7 @@ func (f *fleet) freeze(ctx context.Context, p *procs.Member) error {
 	return p.Pause()
 }
 
-// thaw lets a frozen or held process go on.
+// thaw resumes a frozen or held process.
 func (f *fleet) thaw(p *procs.Member) error {
 	if err := p.Tell(order{Do: doGoOn}); err != nil {
 		return err
@@ -126,7 +128,7 @@ func (f *fleet) tellAll(o order) error {
 	return nil
 }
 
-// until listens until cond holds. what says in an error what was waited for.
+// until processes reports until cond holds. what describes the condition in errors.
 func (f *fleet) until(ctx context.Context, what string, cond func() bool) error {
 	for !cond() {
 		h, err := f.cast.Next(ctx)
@@ -145,7 +147,7 @@ func (f *fleet) until(ctx context.Context, what string, cond func() bool) error 
 	return nil
 }
 
-// hear takes in what a process said. An error means that the story cannot go on.
+// hear records a report. An error means that the scenario cannot continue.
 func (f *fleet) hear(r report) error {
 	p := r.from
 	switch r.Kind {
@@ -161,7 +163,7 @@ func (f *fleet) hear(r report) error {
 		if f.shards[r.Shard].token < r.Token {
 			f.shards[r.Shard] = ownership{by: p, token: r.Token, at: time.Now()}
 		}
-		for _, c := range r.Billed { // a process may be killed after it wrote a charge and before it said so
+		for _, c := range r.Billed { // a process may be killed between writing a charge and reporting it
 			if _, ok := f.billed[c]; !ok {
 				f.billed[c] = 0
 			}
@@ -192,12 +194,12 @@ func (f *fleet) owned(p *procs.Member) (shards []int) {
 	return shards
 }
 
-// busiest is the process that owns most shards.
+// busiest returns the process that owns the most shards.
 func (f *fleet) busiest() *procs.Member {
 	return slices.MaxFunc(f.cast.Members, func(a, b *procs.Member) int { return len(f.owned(a)) - len(f.owned(b)) })
 }
 
-// takenOver tells whether each of the shards, given as they were, has a new owner with a higher token.
+// takenOver reports whether every shard in before has a new owner with a higher token.
 func (f *fleet) takenOver(before map[int]ownership) bool {
 	for s, o := range before {
 		if now := f.shards[s]; now.by == o.by || now.token <= o.token {
@@ -207,7 +209,7 @@ func (f *fleet) takenOver(before map[int]ownership) bool {
 	return true
 }
 
-// ownerships is what p owns now, to compare with later.
+// ownerships returns a snapshot of the shards that p owns, for a later comparison.
 func (f *fleet) ownerships(p *procs.Member) map[int]ownership {
 	before := map[int]ownership{}
 	for _, s := range f.owned(p) {

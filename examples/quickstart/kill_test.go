@@ -13,7 +13,7 @@ import (
 	"github.com/oarlock/oarlock/examples/internal/procs/procstest"
 )
 
-// TestMain is the example in the processes that a test starts.
+// TestMain runs the example instead of the tests in the child processes that a test starts.
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == "-process" {
 		main()
@@ -60,7 +60,7 @@ func TestProcess_Kill(t *testing.T) {
 	t.Logf("%d kills, %d acknowledged writes, %d charges, slowest takeover %v", n, len(k.acked), len(a.charges), k.slowest)
 }
 
-// killer kills again and again, and remembers what was acknowledged.
+// killer kills processes repeatedly, and remembers the acknowledged writes.
 type killer struct {
 	t       *testing.T
 	fleet   *fleet
@@ -68,7 +68,7 @@ type killer struct {
 	slowest time.Duration     // from a kill until its last shard was taken over
 }
 
-// do bounds a step of the test.
+// do runs a step of the test with a time limit.
 func (k *killer) do(step func(context.Context) error) {
 	k.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), procstest.Patience)
@@ -78,7 +78,7 @@ func (k *killer) do(step func(context.Context) error) {
 	}
 }
 
-// round kills the owner of most shards while all processes bill and write, and starts it again.
+// round kills and restarts the process with the most shards, while all processes bill and write.
 func (k *killer) round(ctx context.Context, round, customers int) error {
 	f := k.fleet
 	if err := f.until(ctx, "all shards to be owned", func() bool { return len(f.shards) == shards }); err != nil {
@@ -127,7 +127,7 @@ func (k *killer) round(ctx context.Context, round, customers int) error {
 	return f.until(ctx, "all charges", func() bool { return len(f.billed) >= customers })
 }
 
-// write has every process write keys of its own in all shards.
+// write makes every process write its own keys in all shards.
 func (k *killer) write(round int) (writer map[string]*procs.Member, err error) {
 	writer = map[string]*procs.Member{}
 	for i := range 32 {
@@ -142,7 +142,7 @@ func (k *killer) write(round int) (writer map[string]*procs.Member, err error) {
 	return writer, nil
 }
 
-// answered tells whether each write has an answer, but for those of the process that was killed.
+// answered reports whether every write has an answer, except the writes of the killed process.
 func (k *killer) answered(writer map[string]*procs.Member, killed *procs.Member) bool {
 	for key, p := range writer {
 		if p != killed && k.fleet.last[topic{wrote, key}].from == nil {

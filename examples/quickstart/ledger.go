@@ -14,10 +14,11 @@ import (
 	"github.com/oarlock/oarlock/node"
 )
 
-// errFenced: the ledger has seen a newer owner of the shard. Nothing was written.
+// errFenced means that the ledger has seen a newer owner of the shard. Nothing was written.
 var errFenced = errors.New("the ledger has seen a newer token")
 
-// entry is one line of the ledger: a charge, or, without a customer, an owner that showed its token.
+// entry is one line of the ledger. It records a charge or, if Customer is empty, a new owner's
+// token.
 type entry struct {
 	Shard    int        `json:"shard"`
 	Token    node.Token `json:"token"`
@@ -26,16 +27,21 @@ type entry struct {
 	Cents    int        `json:"cents,omitempty"`
 }
 
-// A ledger is the resource that must be protected: a file of lines, shared by all processes. It knows nothing of clusters. All it
-// does for safety is to remember, for each shard, the highest token that it has seen, and to refuse lower ones. A database does the
-// same with a column: UPDATE … SET token = $1, … WHERE … AND token <= $1, where no changed row means refused. Package node/fence does that.
+// A ledger is the resource to protect: a file of lines that all processes share. It knows nothing
+// about the cluster. Its only safety measure is to remember the highest token of each shard and to
+// reject lower tokens. A database does the same with a column:
+//
+//	UPDATE … SET token = $1, … WHERE … AND token <= $1
+//
+// If no row changes, the write was rejected. Package node/fence implements this check.
 type ledger struct {
 	path   string
 	by     string // the process that writes
-	fenced bool   // false: leave out the check
+	fenced bool   // false disables the fencing check
 }
 
-// Open shows the ledger the token of the shard's new owner and returns the customers of the shard that are billed already.
+// Open registers the token of the shard's new owner, and returns the shard's customers that are
+// already billed.
 func (l *ledger) Open(shard int, t node.Token) (billed map[string]bool, err error) {
 	billed = map[string]bool{}
 	err = l.locked(func(f *os.File, entries []entry) error {
@@ -52,7 +58,7 @@ func (l *ledger) Open(shard int, t node.Token) (billed map[string]bool, err erro
 	return billed, err
 }
 
-// Charge bills a customer under the token of the shard's owner. The check and the write are one step: nobody comes in between.
+// Charge bills a customer under the token of the shard's owner. The check and the write are atomic.
 func (l *ledger) Charge(customer string, shard int, t node.Token) error {
 	return l.locked(func(f *os.File, entries []entry) error {
 		if err := l.check(entries, shard, t); err != nil {
@@ -75,13 +81,14 @@ func (l *ledger) check(entries []entry, shard int, t node.Token) error {
 	return nil
 }
 
-// locked runs f while no other process reads or writes the ledger. A line that a killed process left unfinished is removed before.
+// locked runs f with exclusive access to the ledger. It first removes any incomplete line that a
+// killed process left.
 func (l *ledger) locked(f func(*os.File, []entry) error) (err error) {
 	file, err := os.OpenFile(l.path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, file.Close()) }() // which also unlocks
+	defer func() { err = errors.Join(err, file.Close()) }() // closing also unlocks
 	if err := syscall.Flock(int(file.Fd()), syscall.LOCK_EX); err != nil {
 		return fmt.Errorf("lock the ledger: %w", err)
 	}
@@ -98,7 +105,7 @@ func (l *ledger) locked(f func(*os.File, []entry) error) (err error) {
 	return f(file, entries)
 }
 
-// parse reads all complete lines, and says where they end.
+// parse reads all complete lines, and returns the offset at which they end.
 func parse(r io.Reader) (entries []entry, size int64, err error) {
 	b, err := io.ReadAll(r)
 	if err != nil {
@@ -119,7 +126,7 @@ func parse(r io.Reader) (entries []entry, size int64, err error) {
 	}
 }
 
-// add writes a line and has it on the disk when it returns.
+// add appends a line and syncs it to disk.
 func add(f *os.File, e entry) error {
 	b, err := json.Marshal(e)
 	if err != nil {

@@ -17,7 +17,7 @@ func newLedger(t *testing.T, fenced bool) *ledger {
 	return &ledger{path: filepath.Join(t.TempDir(), "ledger"), by: "app-1", fenced: fenced}
 }
 
-// open opens a shard of the ledger and checks what it says is billed.
+// open opens a shard of the ledger and checks which customers it reports as billed.
 func open(t *testing.T, l *ledger, shard int, token node.Token, want ...string) {
 	t.Helper()
 	got, err := l.Open(shard, token)
@@ -33,8 +33,8 @@ func open(t *testing.T, l *ledger, shard int, token node.Token, want ...string) 
 	}
 }
 
-// TestLedger_Charge: from the moment a newer owner opened the shard nothing of the former one is
-// written, and other shards do not matter.
+// Once a newer owner has opened a shard, the former owner can write nothing. Other shards are not
+// affected.
 func TestLedger_Charge(t *testing.T) {
 	t.Run("OlderTokenIsRefused", func(t *testing.T) {
 		l := newLedger(t, true)
@@ -64,7 +64,7 @@ func TestLedger_Charge(t *testing.T) {
 		open(t, l, 1, 7, "customer-002")
 	})
 
-	// A line that a killed writer left unfinished counts for nothing and does not spoil the next one.
+	// An incomplete line from a killed writer is ignored and does not corrupt the next line.
 	t.Run("TornLineIsRemoved", func(t *testing.T) {
 		l := newLedger(t, true)
 		open(t, l, 1, 1)
@@ -86,7 +86,8 @@ func TestLedger_Charge(t *testing.T) {
 	})
 }
 
-// TestAudit_Err: the audit finds a customer without a charge, one with two, and a line of a former owner; and nothing else.
+// The audit detects a customer with no charge, a customer with two, and a line from a former owner.
+// It reports nothing else.
 func TestAudit_Err(t *testing.T) {
 	for name, c := range map[string]struct {
 		lines          string

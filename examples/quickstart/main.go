@@ -1,13 +1,15 @@
 //go:build unix
 
-// Quickstart shows what oarlock does, with three real processes on this machine, a nightly billing job, and every accident that
-// usually bills a customer twice: a process is killed, a process freezes and wakes up too late, a majority is lost.
+// Quickstart shows what oarlock does. It runs a nightly billing job in three real processes on this
+// machine, and injects the faults that usually bill a customer twice: a process is killed, a
+// process freezes and wakes up too late, and the quorum is lost.
 //
-//	go run ./examples/quickstart             # each customer is billed exactly once; exit status 0
-//	go run ./examples/quickstart -unfenced   # the same without the fencing check; a charge is overwritten, exit status 1
+//	go run ./examples/quickstart             # bills each customer exactly once; exit status 0
+//	go run ./examples/quickstart -unfenced   # no fencing: a charge is overwritten; exit status 1
 //
-// It needs no set-up, leaves nothing behind and ends within a minute. Start reading in billing.go, the part that a service of your
-// own would have; then ledger.go, the resource with its fencing check; then story.go, what happens to them.
+// The program needs no setup, leaves nothing behind and ends within a minute. Start with
+// billing.go, the part to copy into your own service. Then read ledger.go, the resource with its
+// fencing check, and story.go, which runs the scenario.
 package main
 
 import (
@@ -23,8 +25,8 @@ import (
 // Exit statuses.
 const (
 	exitDone   = 0            // each customer was billed exactly once
-	exitBilled = 1            // a customer was not
-	exitFailed = procs.Failed // the story could not be told to its end
+	exitBilled = 1            // a customer was not billed exactly once
+	exitFailed = procs.Failed // the scenario could not be completed
 )
 
 func main() {
@@ -36,8 +38,8 @@ func main() {
 		func(ctx context.Context, out io.Writer) int { return run(ctx, out, c.unfenced) })
 }
 
-// run tells the story and returns the exit status. No process and no directory is left when it returns, but for the logs of a
-// story that failed.
+// run runs the scenario and returns the exit status. It leaves no processes or files behind, except
+// for the logs of a failed run.
 func run(ctx context.Context, out io.Writer, unfenced bool) int {
 	show := newScreen(out)
 	err := procs.Tell(ctx, "quickstart", errNotOnce, func(binary, dir string) error {

@@ -9,22 +9,22 @@ import (
 	"github.com/oarlock/oarlock/node"
 )
 
-// What a process reports, one JSON object a line on its stdout.
+// Kinds of reports. A process prints one JSON object per line on stdout.
 const (
 	isOpen    = "open"    // the node listens at Addr
 	isReady   = "ready"   // joined, caught up, every shard has an owner; or Err
-	owns      = "owns"    // the job of Shard begins under Token, and found the customers Billed
-	lost      = "lost"    // the job of Shard under Token was told to end, because of Err
+	owns      = "owns"    // Shard's job has started under Token; Billed were already billed
+	lost      = "lost"    // Shard's job under Token was canceled because of Err
 	charged   = "charged" // Customer was billed under Token
 	refused   = "refused" // the ledger refused a charge of Customer under Token
-	isHeld    = "held"    // about to write a charge of Customer, and waiting for the order to go on
-	isStill   = "still"   // not writing anything, and waiting for the order to go on
+	isHeld    = "held"    // about to charge Customer, and waiting for doGoOn
+	isStill   = "still"   // not writing anything, and waiting for doGoOn
 	wrote     = "wrote"   // the put of Key was acknowledged; or Err
 	read      = "read"    // Key has Value; or Err
-	hasFailed = "failed"  // the node cannot go on, because of Err
+	hasFailed = "failed"  // the node cannot continue because of Err
 )
 
-// A report is what a process says. Which fields it has depends on its kind.
+// A report is a message from a process. Its kind determines which fields are set.
 type report struct {
 	Kind     string     `json:"kind"`
 	Addr     string     `json:"addr,omitempty"`
@@ -38,12 +38,12 @@ type report struct {
 	NoQuorum bool       `json:"noQuorum,omitempty"` // Err is node.ErrNoQuorum
 	Unknown  bool       `json:"unknown,omitempty"`  // Err is node.ErrUnknown
 
-	from *procs.Member // who says it; set where it is received
+	from *procs.Member // the sender; set by the receiver
 }
 
-// What a process is told to do, one JSON object a line on its stdin. When stdin ends, the process ends.
+// Kinds of orders. A process reads one JSON object per line from stdin, and exits when stdin ends.
 const (
-	doBill     = "bill"      // charge the first Customers customers, those of the shards it owns
+	doBill     = "bill"      // charge those of the first Customers customers in owned shards
 	doAwait    = "await"     // report when ready
 	doHoldNext = "hold-next" // report held instead of writing the next charge, and wait for go-on
 	doStill    = "still"     // finish what is being written, report still, and wait for go-on
@@ -52,7 +52,7 @@ const (
 	doGet      = "get" // read Key
 )
 
-// An order is what a process is told to do.
+// An order is a command to a process.
 type order struct {
 	Do        string `json:"do"`
 	Customers int    `json:"customers,omitempty"`

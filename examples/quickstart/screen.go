@@ -46,11 +46,11 @@ func (s *screen) table(rows [][]string) {
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 3, ' ', 0)
 	for _, r := range rows {
-		_, _ = w.Write([]byte("     " + strings.Join(r, "\t") + "\n")) // a strings.Builder takes all
+		_, _ = w.Write([]byte("     " + strings.Join(r, "\t") + "\n")) // a strings.Builder never fails
 	}
 	_ = w.Flush()
 	s.print(b.String())
 }
 
-// print ignores errors: when nobody can read the story, its exit status still tells.
+// print ignores errors. If the output cannot be read, the exit status still gives the result.
 func (s *screen) print(text string) { _, _ = io.WriteString(s.out, text) }

@@ -11,24 +11,25 @@ import (
 	"github.com/oarlock/oarlock/examples/internal/procs"
 )
 
-// shards is the default number of node.Config.Shards.
+// shards is the default value of node.Config.Shards.
 const shards = 16
 
-// The customers that are billed before and after each accident.
+// The number of customers billed by the end of each phase.
 const (
 	untilKill  = 100
 	untilPause = 200
 	untilEnd   = 300
 )
 
-// A story is the fleet's fate, told on the screen.
+// A story runs the scenario on the fleet and describes it on the screen.
 type story struct {
 	fleet  *fleet
 	show   *screen
-	killed *procs.Member // which was, and waits to be started again
+	killed *procs.Member // the process that was killed and awaits its restart
 }
 
-// tell tells all of it. The error is errNotOnce if a customer was not billed exactly once; any other means that the story broke off.
+// tell runs the whole scenario. It returns errNotOnce if a customer was not billed exactly once.
+// Any other error means that the scenario was aborted.
 func (s *story) tell(ctx context.Context) error {
 	for _, chapter := range []func(context.Context) error{
 		s.found, s.kill, s.restart, s.pause, s.minority, s.audit,
@@ -152,7 +153,7 @@ func (s *story) pause(ctx context.Context) error {
 	return s.untilBilled(ctx, untilPause)
 }
 
-// showLateWrite waits for what became of a write under an old token.
+// showLateWrite waits for the outcome of a write under an old token, and prints it.
 func (s *story) showLateWrite(ctx context.Context, held report) error {
 	f := s.fleet
 	refusal := func() bool {
@@ -214,7 +215,7 @@ func (s *story) minority(ctx context.Context) error {
 	return s.untilBilled(ctx, untilEnd)
 }
 
-// showRefusals asks the process that is alone to read and to write.
+// showRefusals asks the only running process to read and to write, and prints its errors.
 func (s *story) showRefusals(ctx context.Context, alone *procs.Member) error {
 	f := s.fleet
 	gets, puts := topic{read, "price"}, topic{wrote, "price"}

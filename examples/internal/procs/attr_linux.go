@@ -2,8 +2,9 @@ package procs
 
 import "syscall"
 
-// attr gives a process a group of its own, so that an interrupt on the terminal reaches the parent alone, which ends all. And
-// should the parent be killed, the kernel kills the process, also if it is stopped and cannot see its stdin end.
+// attr puts a process in its own process group, so that a terminal interrupt reaches only the
+// parent, which then ends its children. If the parent is killed, the kernel kills the process, even
+// a paused process that cannot notice the end of its stdin.
 func attr() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 }

@@ -4,8 +4,9 @@ package procs
 
 import "syscall"
 
-// attr gives a process a group of its own, so that an interrupt on the terminal reaches the parent alone, which ends all. And
-// should the parent be killed, the kernel ends a process of such a group that is stopped and could not see its stdin end.
+// attr puts a process in its own process group, so that a terminal interrupt reaches only the
+// parent, which then ends its children. If the parent is killed, the kernel ends any paused process
+// in such a group, which could not notice the end of its stdin.
 func attr() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true}
 }

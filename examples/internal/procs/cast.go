@@ -14,38 +14,39 @@ import (
 	"time"
 )
 
-// A Cast is the processes of a story, all of one program, and one queue of what they say: objects of type R. Its methods, and those of
-// its members, belong to one goroutine, and Next is the only place where anything is heard, so a story needs no locks.
+// A Cast is a set of processes that run the same program, with one queue for their reports of type
+// R. Its methods and those of its members must be called from one goroutine. Only Next receives
+// reports, so a scenario needs no locks.
 type Cast[R any] struct {
 	Members []*Member
 
 	binary, dir string
 	bind        string
 	heard       chan Heard[R]
-	closed      chan struct{} // closed when nobody listens any more
+	closed      chan struct{} // closed when reports are no longer received
 }
 
-// A Member is a process of a Cast. It may be killed, and started again in its directory.
+// A Member is a process of a Cast. It can be killed and restarted in the same directory.
 type Member struct {
-	*Process // its last life, nil before the first
+	*Process // the most recent run; nil before the first start
 
 	Name  string
-	Addr  string // where it listens; set by the story once it says so, for those that are started after it
-	Alive bool   // it was started, and its end was not heard of
+	Addr  string // its address, which the scenario sets once reported; later members join it
+	Alive bool   // it was started, and Next has not yet reported its exit
 
-	doomed bool // its end is our wish
+	doomed bool // Kill or Stop was called, so its exit is expected
 }
 
-// Heard is what a member said; with Over, that it has ended, which is the last.
+// Heard is a report from a member. If Over is set, the member has exited and no reports follow.
 type Heard[R any] struct {
 	From   *Member
 	Report R
 	Over   bool
 
-	err error // with Over: why it ended
+	err error // if Over is set, why the member exited
 }
 
-// NewCast returns a cast whose processes will run the program binary in directories, and with logs, inside dir.
+// NewCast returns a cast whose processes run binary. Their directories and logs are inside dir.
 func NewCast[R any](binary, dir string, names ...string) *Cast[R] {
 	c := &Cast[R]{binary: binary, dir: dir, bind: ownLoopback() + ":0", heard: make(chan Heard[R], 64), closed: make(chan struct{})}
 	for _, name := range names {
@@ -54,16 +55,17 @@ func NewCast[R any](binary, dir string, names ...string) *Cast[R] {
 	return c
 }
 
-// ownLoopback is a loopback address for one story. On 127.0.0.1 a process of another story could get the port of a member that is gone, and be taken for it.
+// ownLoopback returns a loopback address for one scenario. On 127.0.0.1, a process of another
+// scenario could reuse the port of a member that has exited, and be mistaken for that member.
 func ownLoopback() string {
-	if runtime.GOOS != "linux" { // others have no more than one without set-up
+	if runtime.GOOS != "linux" { // other systems have only one loopback address by default
 		return "127.0.0.1"
 	}
 	return fmt.Sprintf("127.%d.%d.%d", 1+rand.N(250), rand.N(250), 1+rand.N(250))
 }
 
-// Start starts a member with the arguments -process, its name; -dir, its directory; -bind, where its node listens; -join, the addresses of the others, separated
-// by commas; and args.
+// Start starts a member with the flags -process (its name), -dir (its directory), -bind (its node's
+// address) and -join (the other members' addresses, separated by commas), followed by args.
 func (c *Cast[R]) Start(m *Member, args ...string) (err error) {
 	var join []string
 	for _, o := range c.Members {
@@ -85,19 +87,20 @@ func (c *Cast[R]) Start(m *Member, args ...string) (err error) {
 	return err
 }
 
-// Kill kills the member. Its end is heard of later, and is no error.
+// Kill kills the member. Next reports the exit later, without an error.
 func (m *Member) Kill() error {
 	m.doomed = true
 	return m.Signal(os.Kill)
 }
 
-// Stop asks the member to end, by closing its stdin. Its end is heard of later, and is no error.
+// Stop asks the member to exit by closing its stdin. Next reports the exit later, without an error.
 func (m *Member) Stop() error {
 	m.doomed = true
 	return m.stdin.Close()
 }
 
-// Next returns what is said next. The error is that of ctx, or says that a member has ended that was neither killed by Kill nor stopped by Stop.
+// Next returns the next report. It returns an error if ctx ends, or if a member exits without a
+// call to Kill or Stop.
 func (c *Cast[R]) Next(ctx context.Context) (Heard[R], error) {
 	select {
 	case h := <-c.heard:
@@ -113,7 +116,8 @@ func (c *Cast[R]) Next(ctx context.Context) (Heard[R], error) {
 	}
 }
 
-// End ends all members, those that do not end when they are asked to by force, and waits until they are gone. Nothing is heard any more.
+// End asks all members to exit, kills those that do not, and waits until all have exited. Further
+// reports are dropped.
 func (c *Cast[R]) End() {
 	close(c.closed)
 	var ending sync.WaitGroup

@@ -1,7 +1,7 @@
 //go:build unix
 
-// Package procs starts the processes of an example's story, talks to them over their stdin and stdout, one JSON object a line, and
-// ends them whatever happens. It knows nothing of what they say.
+// Package procs starts an example's processes, exchanges one JSON object per line with them over
+// stdin and stdout, and makes sure that they exit. It does not interpret the messages.
 package procs
 
 import (
@@ -16,18 +16,21 @@ import (
 	"time"
 )
 
-// A Process is one life of a process, seen from its parent. Its methods belong to one goroutine.
+// A Process is one run of a child process. Its methods must be called from one goroutine.
 type Process struct {
 	name  string
-	log   string // the file that its stderr is added to
+	log   string // the file that its stderr is appended to
 	cmd   *exec.Cmd
 	stdin io.WriteCloser
-	gone  chan struct{} // closed when it has ended and all it said was heard
+	gone  chan struct{} // closed when it has exited and all its reports were delivered
 }
 
-// Start starts a process. What it says is given to hear, one object after the other, until it ends or says what is no T; then ended is told
-// why it ended. Both are called by one goroutine, which End waits for. The kernel ends the process with the thread that started
-// it: lock that, if it may end before.
+// Start starts a process. It passes each object that the process prints to hear, until the process
+// exits or prints something that is not a T. Then it calls ended with the reason for the exit. One
+// goroutine calls both functions, and End waits for that goroutine.
+//
+// The kernel kills the process when the thread that started it exits. Lock the calling goroutine to
+// its thread if that thread could exit first.
 func Start[T any](name, log, binary string, args []string, hear func(T), ended func(error)) (*Process, error) {
 	file, err := os.OpenFile(log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -60,13 +63,13 @@ func Start[T any](name, log, binary string, args []string, hear func(T), ended f
 	return p, nil
 }
 
-// Pid is the process's id. It is no other process's before Gone.
+// Pid returns the process ID. The ID is not reused before Gone is closed.
 func (p *Process) Pid() int { return p.cmd.Process.Pid }
 
-// Gone is closed when the process has ended and ended has returned.
+// Gone returns a channel that is closed once the process has exited and ended has returned.
 func (p *Process) Gone() <-chan struct{} { return p.gone }
 
-// Tell gives the process an order, also when it is stopped.
+// Tell sends the process an order. It also works while the process is paused.
 func (p *Process) Tell(order any) error {
 	if err := json.NewEncoder(p.stdin).Encode(order); err != nil {
 		return fmt.Errorf("tell %s: %w", p.name, err)
@@ -82,8 +85,8 @@ func (p *Process) Signal(s os.Signal) error {
 	return nil
 }
 
-// Pause stops the process and waits until it has stopped. On a busy machine that takes a while, and should the parent be killed in
-// between, the kernel would see no stopped process to end.
+// Pause stops the process and waits until it has stopped, which takes a while on a busy machine. If
+// the parent were killed in that interval, the kernel would find no stopped process to end.
 func (p *Process) Pause() error {
 	if err := p.Signal(syscall.SIGSTOP); err != nil {
 		return err
@@ -102,7 +105,7 @@ func (p *Process) Pause() error {
 	}
 }
 
-// LastWords are the last lines that the process wrote to its log.
+// LastWords returns the last lines of the process's log.
 func (p *Process) LastWords() string {
 	b, err := os.ReadFile(p.log)
 	if err != nil {
@@ -112,7 +115,8 @@ func (p *Process) LastWords() string {
 	return strings.Join(lines[max(0, len(lines)-5):], "\n")
 }
 
-// End asks the process to end by closing its stdin, kills it after a while, also when it is stopped, and waits until it is gone.
+// End closes the process's stdin and waits for it to exit. After patience has passed, End kills the
+// process, even if it is paused.
 func (p *Process) End(patience time.Duration) {
 	_ = p.stdin.Close()
 	t := time.NewTimer(patience)
@@ -122,6 +126,6 @@ func (p *Process) End(patience time.Duration) {
 		return
 	case <-t.C:
 	}
-	_ = p.cmd.Process.Kill() // its error says that the process has ended
+	_ = p.cmd.Process.Kill() // an error means that the process has already exited
 	<-p.gone
 }

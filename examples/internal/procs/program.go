@@ -18,19 +18,20 @@ import (
 	"time"
 )
 
-// Failed is the exit status of a program whose story could not be told to its end, and of a process that could not go on.
+// Failed is the exit status when a scenario cannot be completed or a child process cannot continue.
 const Failed = 2
 
-// A Program is an example: one binary that tells a story, and is each process of it.
+// A Program is an example. The same binary runs the scenario and each of its child processes.
 type Program struct {
-	// What Cast.Start has told a process: its name, its directory, where to listen, and the addresses of others.
+	// The flags that Cast.Start passes to a process: its name, its directory, its listen address,
+	// and the other members' addresses.
 	Name, Dir, Bind string
 	Join            []string
 
 	limit time.Duration
 }
 
-// NewProgram defines the flags that all examples have. limit is for how long a story may take by default.
+// NewProgram defines the flags that all examples share. limit is the scenario's default time limit.
 func NewProgram(limit time.Duration) *Program {
 	p := &Program{}
 	flag.DurationVar(&p.limit, "limit", limit, "give up after this time")
@@ -46,8 +47,9 @@ func NewProgram(limit time.Duration) *Program {
 	return p
 }
 
-// Main parses the flags and is the process that they name, or tells the story, which returns the exit status. It does not return. The story's ctx ends at
-// an interrupt and when the limit has passed.
+// Main parses the flags. If they name a child process, Main calls process. Otherwise it calls
+// story, which returns the exit status. The story's ctx ends on an interrupt or at the time limit.
+// Main does not return.
 func (p *Program) Main(process func(in io.Reader, out io.Writer) error, story func(ctx context.Context, out io.Writer) int) {
 	flag.Parse()
 	if p.Name != "" {
@@ -57,7 +59,7 @@ func (p *Program) Main(process func(in io.Reader, out io.Writer) error, story fu
 		}
 		os.Exit(0)
 	}
-	runtime.LockOSThread() // the kernel ends the processes with the thread that started them, which must be the last to end
+	runtime.LockOSThread() // the kernel kills the children when their starting thread exits
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	ctx, cancel := context.WithTimeoutCause(ctx, p.limit, fmt.Errorf("not done after %v", p.limit))
 	status := story(ctx, os.Stdout)
@@ -66,9 +68,10 @@ func (p *Program) Main(process func(in io.Reader, out io.Writer) error, story fu
 	os.Exit(status)
 }
 
-// Tell tells a story whose processes run the program binary in directories inside dir. No process may be left when it returns, and no file is, but for the
-// logs of a story that failed and was not interrupted, whose error says where they are. The outcome, which may be nil, is an error of the story that is no
-// failure: it was told to its end.
+// Tell runs a scenario by calling tell with this program's binary and a temporary directory. tell
+// must leave no process running. Tell then removes the directory, unless the scenario failed
+// without being interrupted; in that case the error says where the logs are. outcome, if not nil,
+// is an error that counts as a completed scenario rather than as a failure.
 func Tell(ctx context.Context, name string, outcome error, tell func(binary, dir string) error) error {
 	binary, err := os.Executable()
 	if err != nil {
@@ -86,8 +89,9 @@ func Tell(ctx context.Context, name string, outcome error, tell func(binary, dir
 	return errors.Join(err, os.RemoveAll(dir))
 }
 
-// Teller returns a function that says things to the parent, one JSON object a line. It may be called from any goroutine, and it does not matter if nobody
-// listens any more: then stdin ends, too.
+// Teller returns a function that sends reports to the parent, one JSON object per line. The
+// function is safe for concurrent use. It ignores write errors, because stdin also ends when the
+// parent is gone.
 func Teller[R any](out io.Writer) func(R) {
 	var mu sync.Mutex // guards e
 	e := json.NewEncoder(out)

@@ -1,6 +1,7 @@
 //go:build unix
 
-// Package procstest runs an example as its user would, and looks whether it leaves processes or files.
+// Package procstest runs an example as a user would, and checks that it leaves no processes or
+// files behind.
 package procstest
 
 import (
@@ -29,20 +30,20 @@ const Patience = 3 * time.Minute
 // binaries is the directory that the examples are built into.
 var binaries string
 
-// Main is the TestMain of the folder that has the examples: it runs the tests, which wait for processes, three times as many at a time as there are cores, unless the
-// caller said how many.
+// Main is the TestMain of the examples folder. The tests mostly wait for processes, so Main runs
+// three per core in parallel unless the caller set -test.parallel.
 func Main(m *testing.M) {
 	flag.Parse()
 	set := false
 	flag.Visit(func(f *flag.Flag) { set = set || f.Name == "test.parallel" })
 	if !set {
-		_ = flag.Set("test.parallel", strconv.Itoa(3*runtime.GOMAXPROCS(0))) // it is a number
+		_ = flag.Set("test.parallel", strconv.Itoa(3*runtime.GOMAXPROCS(0))) // a number is always valid
 	}
 	var err error
 	if binaries, err = os.MkdirTemp("", "oarlock-examples-"); err != nil {
 		panic(err)
 	}
-	defer func() { _ = os.RemoveAll(binaries) }() // what is left is in the directory for temporary files
+	defer func() { _ = os.RemoveAll(binaries) }() // any leftovers are in the temporary directory
 	m.Run()
 }
 
@@ -55,7 +56,7 @@ var build = sync.OnceValue(func() error {
 	if out, err := exec.Command("go", append(args, "./...")...).CombinedOutput(); err != nil {
 		return fmt.Errorf("go build: %w\n%s", err, out)
 	}
-	// "go test" keeps a result until something changes that the test itself has looked at, so it looks at the module.
+	// "go test" caches a result until a file that the test accessed changes, so walk the module.
 	return fs.WalkDir(os.DirFS(".."), ".", func(path string, e fs.DirEntry, err error) error {
 		if err == nil && e.IsDir() && path != "." && strings.HasPrefix(e.Name(), ".") {
 			return fs.SkipDir
@@ -64,13 +65,13 @@ var build = sync.OnceValue(func() error {
 	})
 })
 
-// A Story is an example that runs, with a directory for temporary files of its own.
+// A Story is a running example with its own temporary directory.
 type Story struct {
 	Cmd    *exec.Cmd
 	Stdout io.Reader
 
 	tmp  string
-	left *os.File // ends when no process is left that has its other end, which all of the story's processes inherit
+	left *os.File // a pipe that all the example's processes inherit; EOF means that all have exited
 }
 
 // Start starts an example with a -limit and the given arguments.
@@ -102,7 +103,7 @@ func Start(t *testing.T, example string, limit time.Duration, args ...string) *S
 	return s
 }
 
-// Output reads what the example prints until it ends, and wants that exit status.
+// Output returns everything that the example prints, and checks its exit status.
 func (s *Story) Output(t *testing.T, status int) string {
 	t.Helper()
 	out, err := io.ReadAll(s.Stdout)
@@ -116,7 +117,8 @@ func (s *Story) Output(t *testing.T, status int) string {
 	return string(out)
 }
 
-// SignalAt sends the example a signal when it prints a line with that text, and returns its exit status, -1 if a signal ended it.
+// SignalAt sends the example a signal when it prints a line that contains text. It returns the exit
+// status, or -1 if a signal ended the example.
 func (s *Story) SignalAt(t *testing.T, text string, sig os.Signal) int {
 	t.Helper()
 	sent := false
@@ -131,11 +133,11 @@ func (s *Story) SignalAt(t *testing.T, text string, sig os.Signal) int {
 	if !sent {
 		t.Errorf("the story does not say %q", text)
 	}
-	_ = s.Cmd.Wait() // its error is the status
+	_ = s.Cmd.Wait() // the error only repeats the exit status
 	return s.Cmd.ProcessState.ExitCode()
 }
 
-// WantGone waits until no process of the story is left.
+// WantGone waits until all of the example's processes have exited.
 func (s *Story) WantGone(t *testing.T) {
 	t.Helper()
 	if err := s.left.SetReadDeadline(time.Now().Add(time.Minute)); err != nil {
@@ -146,7 +148,8 @@ func (s *Story) WantGone(t *testing.T) {
 	}
 }
 
-// WantNothing waits until no process of the story is left, and no file.
+// WantNothing waits until all of the example's processes have exited, and checks that no files
+// remain.
 func (s *Story) WantNothing(t *testing.T) {
 	t.Helper()
 	s.WantGone(t)
@@ -155,7 +158,7 @@ func (s *Story) WantNothing(t *testing.T) {
 	}
 }
 
-// Kills is how often a test kills: OARLOCK_KILLS, else once.
+// Kills returns how many times a test should kill a process: OARLOCK_KILLS, or 1 if that is unset.
 func Kills(t *testing.T) int {
 	t.Helper()
 	s := os.Getenv("OARLOCK_KILLS")
