@@ -9,13 +9,14 @@ import (
 	"github.com/oarlock/oarlock/transport/internal/limit"
 )
 
-// How long the listener rests after an error: twice as long after each in a row.
+// Bounds of the listener's backoff, which doubles with each consecutive error.
 const (
 	minBackoff = 5 * time.Millisecond
 	maxBackoff = time.Second
 )
 
-// acceptLoop hands each connection to a goroutine of its own. An error, such as no free file descriptor, never ends it.
+// acceptLoop hands each connection to its own goroutine. It continues after errors, such as running
+// out of file descriptors.
 func (t *TCP) acceptLoop() {
 	var rest time.Duration
 	for {
@@ -40,7 +41,7 @@ func (t *TCP) acceptLoop() {
 	}
 }
 
-// rest waits, but not beyond Close.
+// rest waits for d or until Close is called.
 func (t *TCP) rest(d time.Duration) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -59,18 +60,18 @@ func (t *TCP) admit(raw net.Conn) {
 		return
 	}
 	c, err := t.conns.add(raw)
-	if err != nil { // closed meanwhile
+	if err != nil { // the transport was closed meanwhile
 		return
 	}
 	if evicted := t.pending.Enter(raw); evicted != nil {
 		t.refuse(evicted, errPending)
-		evicted.Close() // which ends its greeting
+		evicted.Close() // this ends its call of greet
 	}
-	// Stops when the header has come, its deadline has passed, or the connection was closed, by
-	// Close or for a newer one; Close waits for it.
+	// Stops when the header arrives, its deadline passes, or the connection is closed by Close or
+	// evicted by a newer connection. Close waits for it.
 	t.wg.Go(func() {
 		p, err := t.greet(c)
-		if !t.pending.Leave(raw) { // refused for a newer one
+		if !t.pending.Leave(raw) { // evicted by a newer connection
 			c.Close()
 			return
 		}
@@ -111,7 +112,7 @@ func (t *TCP) greet(c *conn) (Proto, error) {
 	return p, c.SetDeadline(time.Time{})
 }
 
-// offer brings a connection to whoever accepts its protocol.
+// offer queues a connection for the Accept call of its protocol.
 func (t *TCP) offer(c *conn, p Proto) error {
 	select {
 	case t.accepts[p] <- c:

@@ -5,14 +5,15 @@ import (
 	"net"
 )
 
-// A ContextAccepter is a Transport whose wait for a connection can be given up without closing the transport. Those of
-// this module all are.
+// A ContextAccepter is a Transport whose wait for a connection can be canceled without closing the
+// transport. All transports in this module implement it.
 type ContextAccepter interface {
 	AcceptContext(ctx context.Context, p Proto) (net.Conn, error)
 }
 
-// AcceptContext waits for the next connection of protocol p at t until ctx ends; then the error wraps ctx's. If t is no
-// ContextAccepter, only closing t ends the wait. A user of one protocol can so stop before the transport does.
+// AcceptContext waits for the next connection of protocol p on t. If ctx ends first, the error
+// wraps ctx's error. This lets the user of one protocol stop before the transport does. If t is not
+// a ContextAccepter, only closing t ends the wait.
 func AcceptContext(ctx context.Context, t Transport, p Proto) (net.Conn, error) {
 	if c, ok := t.(ContextAccepter); ok {
 		return c.AcceptContext(ctx, p)

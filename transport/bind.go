@@ -7,16 +7,16 @@ import (
 	"time"
 )
 
-// bindTries is how often port 0 is tried again when the port that TCP got is taken for UDP.
+// bindTries limits the attempts to bind port 0 when the chosen TCP port is in use for UDP.
 const bindTries = 32
 
-// KeepAlive finds a dead peer of an idle connection within half a minute. It is the last resort: the protocols above
-// have heartbeats of their own, but for HTTP.
+// KeepAlive returns settings that detect the dead peer of an idle connection within half a minute.
+// This is a last resort: except for HTTP, the higher protocols have their own heartbeats.
 func KeepAlive() net.KeepAliveConfig {
 	return net.KeepAliveConfig{Enable: true, Idle: 15 * time.Second, Interval: 5 * time.Second, Count: 3}
 }
 
-// bind opens TCP and UDP at one address and, for port 0, at one port that is free for both.
+// bind opens TCP and UDP on the same address. For port 0 it picks a port that is free for both.
 func bind(addr string) (net.Listener, *net.UDPConn, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -51,7 +51,7 @@ func bindBoth(host, addr string) (net.Listener, *net.UDPConn, error) {
 		return nil, nil, err
 	}
 	u := p.(*net.UDPConn) // what ListenPacket returns for "udp"
-	// The system may grant less; a burst then loses packets earlier.
+	// The system may grant a smaller buffer, in which case a burst loses packets sooner.
 	_ = u.SetReadBuffer(udpBuffer)
 	return l, u, nil
 }

@@ -10,35 +10,37 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// DefaultHeaderTimeout is how long an accepted connection may take to say its protocol, a TLS handshake included.
+// DefaultHeaderTimeout is how long an accepted connection may take to name its protocol, including
+// any TLS handshake.
 const DefaultHeaderTimeout = 5 * time.Second
 
 // DefaultMaxConnections leaves room for the largest cluster: a member opens about five connections
 // to each member that it talks to, and accepts as many.
 const DefaultMaxConnections = 1 << 15
 
-// Config sets up the transport on sockets.
+// Config configures the socket transport.
 type Config struct {
-	// Bind is the host:port to listen at, for TCP and UDP. An empty or unspecified host means all addresses; port 0
-	// means any that is free for both. Required.
+	// Bind is the host:port to listen on for TCP and UDP. An empty or unspecified host means all
+	// addresses. Port 0 means any port that is free for both. Bind is required.
 	Bind string
-	// Advertise is the host:port that peers reach this transport at. Port 0 stands for the real port. Empty means the
-	// address that Bind became, which is of no use to peers if that is all addresses.
+	// Advertise is the host:port at which peers reach this transport. Port 0 stands for the bound
+	// port. Empty means the bound address, which peers cannot use if it is all addresses.
 	Advertise string
-	// Wrap secures a connection, dialled (server false) or accepted (server true), before any byte of ours; it may
-	// handshake, under a deadline that is already set. What it returns must close c when it is closed. Nil: plain.
+	// Wrap secures a dialled (server is false) or accepted (server is true) connection before the
+	// transport uses it. Wrap may perform a handshake, for which a deadline is already set. Closing
+	// the result must close c. Nil means plaintext.
 	Wrap func(c net.Conn, server bool) (net.Conn, error)
-	// Logger gets refused connections and failures of the listener. Nil: nothing is logged.
+	// Logger records refused connections and listener failures. Nil disables logging.
 	Logger hclog.Logger
-	// HeaderTimeout is how long an accepted connection may take until its protocol is known. Zero means
-	// DefaultHeaderTimeout; negative is refused.
+	// HeaderTimeout is how long an accepted connection may take to name its protocol. Zero means
+	// DefaultHeaderTimeout. A negative value is invalid.
 	HeaderTimeout time.Duration
 	// MaxConnections is the number of open connections, dialled or accepted, at which further
 	// incoming ones are refused. Zero means DefaultMaxConnections; negative is refused.
 	MaxConnections int
 }
 
-// withDefaults returns c with its zero values filled in, or every fault in it.
+// withDefaults returns c with its zero values filled in, and an error that lists every problem.
 func (c Config) withDefaults() (Config, error) {
 	var faults []error
 	check := func(field, addr string) {
@@ -72,7 +74,7 @@ func (c Config) withDefaults() (Config, error) {
 	return c, errors.Join(faults...)
 }
 
-// address is what peers are told, given the address the listener really has.
+// address returns the address to advertise, given the listener's actual address.
 func (c Config) address(real net.Addr) string {
 	if c.Advertise == "" {
 		return real.String()

@@ -6,14 +6,14 @@ import (
 	"sync"
 )
 
-// A conn is a connection that its transport knows of, so that Close can close it.
+// A conn is a connection that the transport tracks, so that Close can close it.
 type conn struct {
 	net.Conn          // what users read and write: raw, or the result of Wrap
 	raw      net.Conn // the socket
 	set      *connSet
 }
 
-// secure replaces the socket by what wrap makes of it.
+// secure replaces the socket with the connection that wrap returns.
 func (c *conn) secure(wrap func(net.Conn, bool) (net.Conn, error), server bool) error {
 	if wrap == nil {
 		return nil
@@ -41,7 +41,8 @@ type connSet struct {
 	closed bool
 }
 
-// add enters a socket. If the set is closed already it closes the socket and returns net.ErrClosed.
+// add registers a socket. If the set is already closed, add closes the socket and returns
+// net.ErrClosed.
 func (s *connSet) add(raw net.Conn) (*conn, error) {
 	c := &conn{Conn: raw, raw: raw, set: s}
 	s.mu.Lock()
@@ -60,7 +61,7 @@ func (s *connSet) len() int {
 	return len(s.open)
 }
 
-// remove says whether c was still in the set.
+// remove removes c and reports whether it was still in the set.
 func (s *connSet) remove(c *conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -69,7 +70,8 @@ func (s *connSet) remove(c *conn) bool {
 	return ok
 }
 
-// closeAll closes the sockets themselves: a polite close of a secured connection may wait for a dead peer.
+// closeAll closes the raw sockets, because a graceful close of a secured connection may wait for a
+// dead peer.
 func (s *connSet) closeAll() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -8,10 +8,13 @@ import (
 	"time"
 )
 
-// Dial connects to addr, secures the connection with Config.Wrap and writes the header that names protocol p. It blocks
-// until that is done, ctx ends (the error wraps ctx's), the peer refuses, or t is closed (net.ErrClosed). The header has
-// left, but nothing says that the peer has read it: a peer that does not want p closes the connection. The caller
-// closes the connection. While the name server of a host name in addr is slow or gone, the last known address is tried first.
+// Dial connects to addr, secures the connection with Config.Wrap, and writes the header that names
+// protocol p. It blocks until that is done, ctx ends (the error wraps ctx's error), the peer
+// refuses, or t is closed (net.ErrClosed). The caller must close the connection.
+//
+// Success means that the header was sent, not that the peer has read it. A peer that does not
+// accept p closes the connection. If addr has a host name and the name server is slow or
+// unreachable, Dial tries the last known address first.
 func (t *TCP) Dial(ctx context.Context, p Proto, addr string) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -37,14 +40,14 @@ func (t *TCP) dial(ctx context.Context, p Proto, addr string) (net.Conn, error) 
 	if err != nil {
 		return nil, err
 	}
-	// The handshake and the header are bounded by ctx too: when it ends, a deadline in the past unblocks them.
+	// ctx also bounds the handshake and the header: when it ends, a past deadline unblocks them.
 	stop := context.AfterFunc(ctx, func() { _ = raw.SetDeadline(time.Unix(1, 0)) })
 	err = c.secure(t.config.Wrap, false)
 	if err == nil && p != TLS {
 		_, err = c.Write(appendHeader(nil, p))
 	}
 	if !stop() && err == nil {
-		err = ctx.Err() // the past deadline may be set at any moment: the connection is of no use
+		err = ctx.Err() // the past deadline may be set at any moment, so the connection is unusable
 	}
 	if err != nil {
 		c.Close()
@@ -53,7 +56,8 @@ func (t *TCP) dial(ctx context.Context, p Proto, addr string) (net.Conn, error) 
 	return c, nil
 }
 
-// connect connects to addr, or to where its name led last if most dials would end before the name server answers.
+// connect connects to addr. It first tries the name's last known address if the name server is
+// failing, or is so slow that most dials would time out.
 func (t *TCP) connect(ctx context.Context, addr string) (net.Conn, error) {
 	d := net.Dialer{KeepAliveConfig: KeepAlive()}
 	if to, late := t.udp.names.late(t.ctx, addr); late {

@@ -1,20 +1,29 @@
-// Package transport moves bytes between the processes of a cluster. It knows nothing of Raft or gossip.
+// Package transport moves bytes between the processes of a cluster. It knows nothing about Raft or
+// gossip.
 //
-// One address carries everything: a TCP port and the UDP port of the same number. Each TCP connection begins with a
-// header of six bytes, a magic number, a version and the Proto that the connection speaks; the accepting side hands it
-// to whoever calls Accept for that Proto. Packets are datagrams, used by gossip only.
+// One address carries all traffic: a TCP port and the UDP port with the same number. Each TCP
+// connection begins with a six-byte header that holds a magic number, a version and the
+// connection's Proto. The accepting side hands the connection to the caller of Accept for that
+// Proto. Packets are datagrams, which only gossip uses.
 //
-// Listen makes the real transport, on sockets. Package memnet makes the same in memory, with faults, for tests; both
-// pass the one suite in package transporttest. Package rpc builds calls on top.
+// Listen creates the real transport on sockets. Package memnet provides an in-memory transport with
+// fault injection for tests. Both pass the suite in package transporttest. Package rpc builds calls
+// on top.
 //
 // # Contract
 //
-// Ordering: a connection keeps the order of its bytes; nothing is said about two connections or about packets.
-// Blocking: Accept, and Dial within its context, wait; both end when the transport is closed. Reads and writes of
-// connections block and have deadlines as net.Conn says. A slow reader of packets loses packets.
-// Failure: a broken connection reports an error at the next use, or nothing at all if the path silently swallows bytes:
-// users must bound their waits by deadlines or traffic of their own. Nothing received from the network makes the
-// process panic, exit, or allocate more than a bound. Close frees the address at once.
+// Ordering: a connection preserves the order of its bytes. There is no ordering between connections
+// or between packets.
 //
-// The transport authenticates nobody by itself. Package secure wraps it in mutual TLS and seals its packets.
+// Blocking: Accept blocks, and so does Dial within its context. Both return when the transport is
+// closed. Reads and writes block and honor deadlines as net.Conn specifies. A slow reader of
+// packets loses packets.
+//
+// Failure: a broken connection reports an error on its next use, or never if the network silently
+// drops its bytes. Callers must bound their waits with deadlines or their own traffic. No input
+// from the network makes the process panic, exit, or allocate unbounded memory. Close frees the
+// address immediately.
+//
+// The transport itself does not authenticate peers. Package secure wraps it in mutual TLS and seals
+// its packets.
 package transport

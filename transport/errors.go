@@ -2,8 +2,7 @@ package transport
 
 import "errors"
 
-// Errors of what arrives at the listener. They are not returned by any call; they explain the log line that tells of a
-// refused connection.
+// Reasons for refusing an incoming connection. They appear in the log, and no call returns them.
 var (
 	errMagic   = errors.New("transport: not an oarlock connection")
 	errVersion = errors.New("transport: unknown version of the connection header")
@@ -14,5 +13,5 @@ var (
 	errPending = errors.New("transport: too many connections have not sent their header yet")
 )
 
-// ErrInvalid says that a Config cannot work. The message names each field, its value and the mend.
+// ErrInvalid means that a Config is invalid. The message names each field, its value and the fix.
 var ErrInvalid = errors.New("transport: invalid config")

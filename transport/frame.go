@@ -10,32 +10,33 @@ import (
 	"slices"
 )
 
-// FrameHeader is the size in bytes of what stands before a frame's payload: its length and its checksum, each four
-// bytes, little endian. The checksum is CRC-32C over the length and the payload, so that a torn or shifted stream of
-// zeros is not a run of valid empty frames.
+// FrameHeader is the size in bytes of the header before a frame's payload. The header holds the
+// length and the checksum, each as four little-endian bytes. The checksum is CRC-32C over the
+// length and the payload, so that a torn or shifted stream of zeros does not parse as valid empty
+// frames.
 const FrameHeader = 8
 
 // frameStep is how much is allocated at a time for a payload that has been announced but has not arrived.
 const frameStep = 1 << 20
 
-// Errors of the frame helpers. A stream that gave one of them is out of step and must be closed.
+// Errors of the frame helpers. After either error a stream is out of sync and must be closed.
 var (
-	// ErrFrameTooLarge says that a frame's announced or given length is above the caller's bound.
+	// ErrFrameTooLarge means that a frame's announced or actual length exceeds the caller's limit.
 	ErrFrameTooLarge = errors.New("transport: frame too large")
-	// ErrFrameCorrupt says that a frame's checksum does not fit its content.
+	// ErrFrameCorrupt means that a frame's checksum does not match its content.
 	ErrFrameCorrupt = errors.New("transport: frame corrupt")
 )
 
-// BeginFrame appends room for a frame's header to dst. The caller remembers len(dst) from before the call, appends the
-// payload to what it got, and calls EndFrame with both. Many frames gathered so in one buffer go out in one write,
-// without a copy of any payload.
+// BeginFrame appends room for a frame's header to dst. The caller notes len(dst) before the call,
+// appends the payload to the result, and passes both to EndFrame. This lets the caller collect many
+// frames in one buffer and send them in one write, without copying any payload.
 func BeginFrame(dst []byte) []byte {
 	return append(dst, 0, 0, 0, 0, 0, 0, 0, 0)
 }
 
-// EndFrame fills in the header of the frame that BeginFrame began at offset start of b, whose payload is everything
-// behind that header. It returns ErrFrameTooLarge, and leaves b as it is, when the payload is longer than limit; the
-// caller then cuts b back to start.
+// EndFrame fills in the header of the frame that BeginFrame began at offset start of b. The payload
+// is everything after that header. If the payload is longer than limit, EndFrame returns
+// ErrFrameTooLarge and leaves b unchanged; the caller should then truncate b to start.
 func EndFrame(b []byte, start, limit int) error {
 	payload := b[start+FrameHeader:]
 	if len(payload) > limit || len(payload) > maxFrame {
@@ -45,8 +46,8 @@ func EndFrame(b []byte, start, limit int) error {
 	return nil
 }
 
-// AppendFrame appends payload as one frame to dst and returns the result. It returns dst as it was, and
-// ErrFrameTooLarge, when payload is longer than limit. It keeps neither dst nor payload.
+// AppendFrame appends payload to dst as one frame and returns the result. If payload is longer than
+// limit, it returns dst unchanged and ErrFrameTooLarge. It retains neither dst nor payload.
 func AppendFrame(dst, payload []byte, limit int) ([]byte, error) {
 	start := len(dst)
 	out := append(BeginFrame(dst), payload...)
@@ -56,9 +57,10 @@ func AppendFrame(dst, payload []byte, limit int) ([]byte, error) {
 	return out, nil
 }
 
-// WriteFrame writes payload as one frame to w, in a single Write. It returns ErrFrameTooLarge before anything is
-// written when payload is longer than limit. After any other error the peer may hold half a frame, so the stream must
-// be closed. It blocks as w does; it is not safe for concurrent use of one w.
+// WriteFrame writes payload to w as one frame, in a single Write. If payload is longer than limit,
+// it writes nothing and returns ErrFrameTooLarge. After any other error the peer may have a partial
+// frame, so the stream must be closed. WriteFrame blocks as long as w does, and must not be called
+// concurrently for the same w.
 func WriteFrame(w io.Writer, payload []byte, limit int) error {
 	b, err := AppendFrame(make([]byte, 0, FrameHeader+len(payload)), payload, limit)
 	if err != nil {
@@ -68,11 +70,13 @@ func WriteFrame(w io.Writer, payload []byte, limit int) error {
 	return err
 }
 
-// ReadFrame reads one frame from r and returns its payload, which lies in buf when it fits there and in a new buffer
-// otherwise; pass the result, cut to any length, as buf of the next call. The announced length is checked against
-// limit before anything is allocated, and memory grows only as bytes arrive, 1 MiB at a time. It returns io.EOF only
-// between frames, io.ErrUnexpectedEOF inside one, ErrFrameTooLarge and ErrFrameCorrupt; after any error the stream
-// must be closed.
+// ReadFrame reads one frame from r and returns its payload. The payload is stored in buf if it
+// fits, and otherwise in a new buffer. Pass the result, sliced to any length, as buf in the next
+// call. The announced length is checked against limit before the payload is allocated, and memory
+// grows only as bytes arrive, 1 MiB at a time.
+//
+// ReadFrame returns io.EOF only between frames, and io.ErrUnexpectedEOF inside a frame. It may also
+// return ErrFrameTooLarge or ErrFrameCorrupt. After any error the stream must be closed.
 func ReadFrame(r io.Reader, buf []byte, limit int) ([]byte, error) {
 	buf = slices.Grow(buf[:0], FrameHeader)[:FrameHeader]
 	if _, err := io.ReadFull(r, buf); err != nil {
@@ -117,9 +121,9 @@ func putFrameHeader(h, payload []byte) {
 	binary.LittleEndian.PutUint32(h[4:], frameSum(payload))
 }
 
-// frameSum is the checksum of a frame: over its length as on the wire, then its payload.
+// frameSum returns a frame's checksum, which covers the encoded length and then the payload.
 func frameSum(payload []byte) uint32 {
-	table := crc32.MakeTable(crc32.Castagnoli) // the package's own shared table: no work after the first call
+	table := crc32.MakeTable(crc32.Castagnoli) // crc32 caches this table after the first call
 	var size [4]byte
 	binary.LittleEndian.PutUint32(size[:], uint32(len(payload)))
 	return crc32.Update(crc32.Update(0, table, size[:]), table, payload)

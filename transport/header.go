@@ -5,11 +5,11 @@ import (
 	"slices"
 )
 
-// headerSize is the length of what each connection begins with: magic, version, protocol.
+// headerSize is the length of the connection header: magic number, version and protocol.
 const headerSize = 6
 
-// headerVersion is the one version of the header so far. A peer of another one is refused, so a new version needs a
-// listener that knows both.
+// headerVersion is the only header version so far. A peer with another version is refused, so a new
+// version needs a listener that accepts both.
 const headerVersion = 1
 
 const headerMagic = "oarL"

@@ -11,19 +11,19 @@ import (
 )
 
 const (
-	nameAge    = 5 * time.Second        // after which a name is looked up again
+	nameAge    = 5 * time.Second        // how long until a name is looked up again
 	nameAgain  = time.Second            // the same after an error
-	nameWait   = 200 * time.Millisecond // for the first answer, by a packet that needs it
-	lookupTime = 25 * time.Second       // for one lookup: a name server that is gone costs 5 s before the next one is asked, for each search domain
-	dialWait   = time.Second            // for a lookup; dials have little more than that for all they do
+	nameWait   = 200 * time.Millisecond // how long a packet waits for the first answer
+	lookupTime = 25 * time.Second       // per lookup; a dead server costs 5 s per search domain
+	dialWait   = time.Second            // per lookup; a whole dial has little more time than this
 	maxNames   = 1 << 14
 )
 
-// errUnresolved is a name's error until it was resolved for the first time.
+// errUnresolved is a name's error until its first lookup completes.
 var errUnresolved = errors.New("its name is not resolved yet")
 
-// names remembers where host names lead, so that neither packet nor dial waits for a name server that does not answer: a known address is used on while it is
-// looked up again.
+// names caches the addresses of host names, so that packets and dials do not wait for an
+// unresponsive name server. A known address stays in use while it is being refreshed.
 type names struct {
 	lookup func(ctx context.Context, host string) (netip.Addr, error)
 
@@ -34,14 +34,15 @@ type names struct {
 // name is guarded by names.mu.
 type name struct {
 	addr   netip.AddrPort
-	err    error // of the last lookup; without an address it is the answer
+	err    error // from the last lookup; returned if no address is known
 	asked  time.Time
 	looked time.Time
 	asking bool
 	slow   bool // the last lookup took longer than dialWait
 }
 
-// find returns where addr leads. It waits for nameWait at most, and only where nothing is known yet. Lookups end with ctx.
+// find resolves addr. It waits only the first time that a name is used, and for at most nameWait.
+// Lookups end with ctx.
 func (n *names) find(ctx context.Context, addr string) (netip.AddrPort, error) {
 	if a, err := netip.ParseAddrPort(addr); err == nil {
 		return a, nil
@@ -66,8 +67,9 @@ func (n *names) find(ctx context.Context, addr string) (netip.AddrPort, error) {
 	return netip.AddrPort{}, x.err
 }
 
-// late returns where addr led last, if its name server fails now, or is so slow that a dial would end before the answer. Else the name itself is to be dialled, which tries all its
-// addresses. It does not wait.
+// late returns the last known address of addr if the name server is failing, or is so slow that a
+// dial would time out. Otherwise the caller should dial the name itself, which tries all of its
+// addresses. late does not block.
 func (n *names) late(ctx context.Context, addr string) (to netip.AddrPort, ok bool) {
 	if _, err := netip.ParseAddrPort(addr); err == nil {
 		return to, false
@@ -79,11 +81,12 @@ func (n *names) late(ctx context.Context, addr string) (to netip.AddrPort, ok bo
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	var dns *net.DNSError
-	fails := x.err != nil && (!errors.As(x.err, &dns) || !dns.IsNotFound) // that is an answer
+	fails := x.err != nil && (!errors.As(x.err, &dns) || !dns.IsNotFound) // "not found" is a valid answer
 	return x.addr, x.addr.IsValid() && (fails || x.slow || x.asking && time.Since(x.asked) > dialWait)
 }
 
-// known returns what is remembered of a name, and looks it up if that is old. first is not nil for whoever asks for the first time, and closed with the answer.
+// known returns a name's cache entry, and starts a lookup if the entry is missing or old. Only the
+// first caller for a name gets a non-nil first, which is closed when the lookup completes.
 func (n *names) known(ctx context.Context, addr string) (x *name, first <-chan struct{}, err error) {
 	host, service, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -135,9 +138,9 @@ func (n *names) look(ctx context.Context, x *name, host string, port uint16, ans
 	x.slow = x.looked.Sub(x.asked) > dialWait
 }
 
-// lookupFrom looks up one address of a host, for packets from the bound address.
+// lookupFrom returns a function that resolves a host to one address, for packets sent from bound.
 func lookupFrom(bound net.Addr) func(ctx context.Context, host string) (netip.Addr, error) {
-	from, _ := netip.ParseAddrPort(bound.String()) // the zero address can send to all
+	from, _ := netip.ParseAddrPort(bound.String()) // the zero address can send anywhere
 	return func(ctx context.Context, host string) (netip.Addr, error) {
 		ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 		if err != nil {
@@ -147,8 +150,9 @@ func lookupFrom(bound net.Addr) func(ctx context.Context, host string) (netip.Ad
 	}
 }
 
-// reachable is the address of a host that a packet from the given one is sent to: of version 6 if that is, since it cannot go elsewhere then, else of version 4, as a host
-// that has both more often listens there alone. A dial would try all of them, a packet cannot.
+// reachable picks the address to send a packet to, because a packet cannot try every address as a
+// dial does. An IPv6 source can only reach IPv6 addresses. Other sources prefer IPv4, because a
+// dual-stack host more often listens on IPv4 only.
 func reachable(ips []netip.Addr, from netip.Addr) netip.Addr {
 	six := from.Unmap().Is6() && !from.IsUnspecified()
 	for _, ip := range ips {

@@ -2,7 +2,8 @@ package transport
 
 import "strconv"
 
-// Backlog is how many connections of one protocol wait for Accept. More are closed.
+// Backlog is how many connections of one protocol may wait for Accept. Further connections are
+// closed.
 const Backlog = 64
 
 // Protos returns the known protocols, for implementations of Transport: each has a backlog of its own. The caller owns

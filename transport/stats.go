@@ -1,9 +1,9 @@
 package transport
 
-// Stats are counters of one transport since it was opened. They only rise.
+// Stats are a transport's counters since it was opened. They never decrease.
 type Stats struct {
-	Refused        uint64 // connections closed before any Accept saw them: bad header, too slow, unknown or unwanted protocol
-	AcceptErrors   uint64 // errors of the listener, such as no free file descriptor; it goes on after each
+	Refused        uint64 // connections closed before Accept: bad or late header, unwanted protocol
+	AcceptErrors   uint64 // listener errors, such as no free file descriptor; none is fatal
 	DroppedPackets uint64 // datagrams that arrived while the reader of Packets was too far behind
 
 	// Package secure counts these.

@@ -17,7 +17,7 @@ type SteadyWriter interface {
 }
 
 // WriteSteadily writes all of b to c, however slowly the peer reads. It fails with
-// os.ErrDeadlineExceeded once the peer has taken no byte for stall, or at most twice that. It
+// os.ErrDeadlineExceeded once the peer has accepted no bytes for between stall and twice stall. It
 // replaces the write deadline of c. After an error c must be closed.
 func WriteSteadily(c net.Conn, b []byte, stall time.Duration) error {
 	if w, ok := c.(SteadyWriter); ok {

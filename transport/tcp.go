@@ -18,8 +18,9 @@ const (
 	udpBuffer   = 2 << 20
 )
 
-// TCP is the Transport on sockets: one TCP port and the UDP port of the same number. Listen makes it; Close ends it and
-// everything that it accepted or dialled. It is safe for concurrent use.
+// TCP is the socket Transport: one TCP port and the UDP port with the same number. Listen creates
+// it. Close closes it and every connection that it accepted or dialled. It is safe for concurrent
+// use.
 type TCP struct {
 	config   Config
 	log      hclog.Logger
@@ -45,9 +46,9 @@ var _ Transport = (*TCP)(nil)
 // counters are the live form of Stats.
 type counters struct{ refused, acceptErrors, dropped atomic.Uint64 }
 
-// Listen opens the TCP listener and the UDP socket of c.Bind and starts to serve them. It returns ErrInvalid with all
-// faults of c, or the system's error, wrapped, when the address cannot be had for both. It does not wait for peers. The
-// caller closes what it gets.
+// Listen opens the TCP listener and the UDP socket for c.Bind and starts serving them. It returns
+// ErrInvalid with every problem in c, or the wrapped system error if either socket cannot be bound.
+// It does not wait for peers. The caller must close the result.
 func Listen(c Config) (*TCP, error) {
 	c, err := c.withDefaults()
 	if err != nil {
@@ -84,8 +85,8 @@ func newTCP(c Config, listener net.Listener) *TCP {
 	return t
 }
 
-// Addr is the address that peers reach this transport at: Config.Advertise, or else the bound address, with the real
-// port in place of port 0.
+// Addr returns the address at which peers reach this transport: Config.Advertise, or else the bound
+// address, with the actual port in place of port 0.
 func (t *TCP) Addr() string { return t.addr }
 
 // Stats returns the transport's counters. It does not block, and works after Close too.
@@ -97,13 +98,15 @@ func (t *TCP) Stats() Stats {
 	}
 }
 
-// Accept waits for the next connection of protocol p, whose header has been read and checked. Close ends the wait with
-// net.ErrClosed, which is the only error for a known protocol; connections nobody accepts are closed beyond Backlog.
+// Accept waits for the next connection of protocol p, whose header has been read and checked. Close
+// ends the wait with net.ErrClosed, which is the only error for a known protocol. New connections
+// are closed while Backlog connections are waiting to be accepted.
 func (t *TCP) Accept(p Proto) (net.Conn, error) {
 	return t.AcceptContext(context.Background(), p)
 }
 
-// AcceptContext is Accept until ctx ends; then it returns an error that wraps ctx's, and no connection is lost.
+// AcceptContext is like Accept, but returns an error that wraps ctx's error when ctx ends. No
+// connection is lost in that case.
 func (t *TCP) AcceptContext(ctx context.Context, p Proto) (net.Conn, error) {
 	queue, known := t.accepts[p]
 	if !known {
@@ -122,9 +125,9 @@ func (t *TCP) AcceptContext(ctx context.Context, p Proto) (net.Conn, error) {
 	}
 }
 
-// Close closes the listener, the UDP socket and every connection accepted or dialled through t, ends all calls with
-// net.ErrClosed, and waits for the goroutines. The address is free when it returns. It is idempotent: every call
-// returns only when all is closed.
+// Close closes the listener, the UDP socket and every connection accepted or dialled through t. It
+// ends all calls with net.ErrClosed and waits for the transport's goroutines. The address is free
+// when Close returns. Close is idempotent, and every call returns only once everything is closed.
 func (t *TCP) Close() error {
 	if t.closing.Swap(true) {
 		<-t.closed

@@ -15,7 +15,7 @@ type datagrams struct {
 	names   names
 }
 
-// packetLoop reads datagrams into one buffer and hands out copies of their own size.
+// packetLoop reads datagrams into one buffer and delivers a copy of each.
 func (t *TCP) packetLoop() {
 	buf := make([]byte, MaxPacket)
 	var rest time.Duration
@@ -42,14 +42,16 @@ func (t *TCP) packetLoop() {
 	}
 }
 
-// Packets delivers the datagrams that arrive; each is the receiver's own. The channel is closed by Close. A reader that
-// falls more than 1,024 packets behind loses what arrives then, and Stats counts it.
+// Packets delivers incoming datagrams, which the receiver owns. Close closes the channel. While the
+// reader is 1,024 packets behind, new packets are dropped and counted in Stats.
 func (t *TCP) Packets() <-chan Packet { return t.udp.packets }
 
-// WriteTo sends b, at most MaxPacket bytes and in fact what a UDP datagram can hold, to addr, and does not keep b. It
-// returns net.ErrClosed after Close, and the system's error where it tells of one; no error does not mean that the
-// packet arrived. A host name is looked up again every few seconds, in the background: only the first packet to it waits, for a fifth
-// of a second at most, and is lost if there is no answer.
+// WriteTo sends b to addr and does not retain b. b must be at most MaxPacket bytes and fit in a UDP
+// datagram. WriteTo returns net.ErrClosed after Close, and any error that the system reports. A nil
+// error does not mean that the packet arrived.
+//
+// A host name is resolved again in the background every few seconds. Only the first packet to a
+// name waits, for at most 200 ms, and it is lost if the name is not resolved by then.
 func (t *TCP) WriteTo(b []byte, addr string) error {
 	if t.ctx.Err() != nil {
 		return t.errClosed("write a packet")

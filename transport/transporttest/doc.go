@@ -1,4 +1,5 @@
-// Package transporttest is the one suite that every transport.Transport passes. The transports in this module run it on
-// sockets, in memory, and in memory inside a bubble of virtual time, so that what a test learns in memory holds on a
-// network too. It needs nothing but the interface; faults are tested where they can be made.
+// Package transporttest is the conformance suite for transport.Transport. This module runs it on
+// sockets, in memory, and in memory with virtual time, so that results from in-memory tests also
+// hold on a real network. The suite needs only the interface. Faults are tested by the
+// implementations that can inject them.
 package transporttest

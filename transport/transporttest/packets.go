@@ -28,8 +28,8 @@ func receive(t *testing.T, x transport.Transport) transport.Packet {
 	return transport.Packet{}
 }
 
-// Packets arrive with their content and the sender's address, to which an answer can be sent; the sender may use its
-// buffer again at once, and each packet is the receiver's own.
+// Packets arrive with their content and the sender's address, which can be used for a reply. The
+// sender may reuse its buffer immediately, and the receiver owns each packet.
 func packets(t *testing.T, a, b transport.Transport) {
 	buf := []byte("ping 1")
 	if err := a.WriteTo(buf, b.Addr()); err != nil {
@@ -58,14 +58,14 @@ func packets(t *testing.T, a, b transport.Transport) {
 	}
 }
 
-// A packet above the bound is an error of the sender.
+// Sending an oversized packet returns an error.
 func packetTooLarge(t *testing.T, a, b transport.Transport) {
 	if err := a.WriteTo(make([]byte, transport.MaxPacket+1), b.Addr()); err == nil {
 		t.Error("got no error")
 	}
 }
 
-// Packets that nobody reads are dropped; streams and the sender go on.
+// Unread packets are dropped without blocking streams or the sender.
 func slowPacketReader(t *testing.T, a, b transport.Transport) {
 	for range 3000 {
 		if err := a.WriteTo(make([]byte, 64), b.Addr()); err != nil {
@@ -76,7 +76,8 @@ func slowPacketReader(t *testing.T, a, b transport.Transport) {
 	say(t, dialled, accepted, "alive")
 }
 
-// Close ends every wait on the transport with net.ErrClosed, closes its connections and its packets.
+// Close ends every wait on the transport with net.ErrClosed, and closes its connections and its
+// packet channel.
 func closeUnblocksEverything(t *testing.T, a, b transport.Transport) {
 	dialled, accepted := connect(t, transport.RPC, a, b)
 	var wg sync.WaitGroup
@@ -108,7 +109,7 @@ func closeUnblocksEverything(t *testing.T, a, b transport.Transport) {
 	wantClosed(t, "write of a packet", b.WriteTo([]byte("x"), a.Addr()))
 }
 
-// Close may be called often and by many at once; connections of both directions go with it.
+// Close may be called repeatedly and concurrently. It closes dialled and accepted connections.
 func closeIsIdempotent(t *testing.T, a, b transport.Transport) {
 	out, _ := connect(t, transport.RPC, a, b)
 	_, in := connect(t, transport.RPC, b, a)
@@ -125,7 +126,7 @@ func closeIsIdempotent(t *testing.T, a, b transport.Transport) {
 	}
 }
 
-// The address can be listened at again the moment Close has returned, also with open connections.
+// The address can be bound again as soon as Close has returned, even if connections were open.
 //
 // See https://github.com/etcd-io/etcd/issues/5981.
 func addressFree(t *testing.T, a, b transport.Transport, relisten func(*testing.T, string) (transport.Transport, error)) {

@@ -15,10 +15,10 @@ import (
 	"github.com/oarlock/oarlock/transport"
 )
 
-// flood is more than the buffers of any connection hold, those of the system's sockets included.
+// flood is more bytes than any connection can buffer, including the system's socket buffers.
 const flood = 32 << 20
 
-// Connections reach whoever accepts their protocol, and nobody else, whatever the order.
+// A connection reaches only the Accept call for its protocol, in whatever order they happen.
 func protosAreSeparate(t *testing.T, a, b transport.Transport) {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
@@ -52,7 +52,7 @@ func serverSpeaksFirst(t *testing.T, a, b transport.Transport) {
 	say(t, accepted, dialled, "hello")
 }
 
-// Nobody at the address is an error, at once.
+// Dialling an address with no listener fails immediately.
 func dialRefused(t *testing.T, a, b transport.Transport) {
 	addr := b.Addr()
 	if err := b.Close(); err != nil {
@@ -69,7 +69,7 @@ func dialRefused(t *testing.T, a, b transport.Transport) {
 	}
 }
 
-// A dial whose context is over fails with the context's error.
+// A dial whose context has ended fails with the context's error.
 func dialEndsWithContext(t *testing.T, a, b transport.Transport) {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
@@ -78,7 +78,7 @@ func dialEndsWithContext(t *testing.T, a, b transport.Transport) {
 	}
 }
 
-// A connection of a protocol that does not exist is closed by the other side.
+// The peer closes a connection with an unknown protocol.
 func unknownProtoIsClosed(t *testing.T, a, b transport.Transport) {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
@@ -90,7 +90,7 @@ func unknownProtoIsClosed(t *testing.T, a, b transport.Transport) {
 	wantEnd(t, c)
 }
 
-// wantEnd expects the peer to have closed c, and nothing to be read before.
+// wantEnd checks that the peer has closed c without sending any data.
 func wantEnd(t *testing.T, c net.Conn) {
 	t.Helper()
 	if err := c.SetDeadline(time.Now().Add(patience)); err != nil {
@@ -101,7 +101,7 @@ func wantEnd(t *testing.T, c net.Conn) {
 	}
 }
 
-// Connections that nobody accepts are kept up to the backlog; one more is closed.
+// Unaccepted connections are kept up to the backlog, and the next connection is closed.
 func backlogIsBounded(t *testing.T, a, b transport.Transport) {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
@@ -133,7 +133,7 @@ func backlogIsBounded(t *testing.T, a, b transport.Transport) {
 	wg.Wait()
 }
 
-// A megabyte both ways at once arrive whole and in order.
+// A megabyte sent in both directions at once arrives complete and in order.
 func bigTransfersBothWays(t *testing.T, a, b transport.Transport) {
 	dialled, accepted := connect(t, transport.Raft, a, b)
 	const size = 1 << 20
@@ -156,7 +156,7 @@ func bigTransfersBothWays(t *testing.T, a, b transport.Transport) {
 	)
 }
 
-// pattern is n bytes in which every shift and swap shows.
+// pattern returns n bytes in which any shift or reordering is detectable.
 func pattern(n int, seed byte) []byte {
 	b := make([]byte, n)
 	x := uint32(seed) + 1
@@ -167,7 +167,7 @@ func pattern(n int, seed byte) []byte {
 	return b
 }
 
-// Many dials at once all get through, each to its own conversation.
+// Many concurrent dials all succeed, and their data is not mixed up.
 func manyConnectionsAtOnce(t *testing.T, a, b transport.Transport) {
 	const count = transport.Backlog / 2
 	var echo, wg sync.WaitGroup
@@ -212,7 +212,7 @@ func dialItself(t *testing.T, a, _ transport.Transport) {
 	say(t, accepted, dialled, "back")
 }
 
-// A wait for connections that is given up leaves the transport as it was: the next connection reaches the next wait.
+// A canceled AcceptContext does not affect the transport: the next Accept gets the next connection.
 func acceptEndsWithContext(t *testing.T, a, b transport.Transport) {
 	ctx, cancel := context.WithCancel(context.Background())
 	both(
@@ -258,7 +258,7 @@ func writeDeadline(t *testing.T, a, b transport.Transport) {
 	}
 }
 
-// A peer's close comes as io.EOF behind what it wrote, and a later write fails.
+// After the peer closes, reads return its remaining data and then io.EOF, and a later write fails.
 func peerCloseGivesEOF(t *testing.T, a, b transport.Transport) {
 	dialled, accepted := connect(t, transport.RPC, a, b)
 	if _, err := io.WriteString(dialled, "last words"); err != nil {

@@ -12,11 +12,11 @@ import (
 	"github.com/oarlock/oarlock/transport"
 )
 
-// patience bounds what must happen; nothing in the suite waits for it to pass.
+// patience is the timeout for events that must happen. A passing test never waits that long.
 const patience = 20 * time.Second
 
-// Run runs the suite. newPair makes two transports that reach each other, on fresh addresses at each call, and need not
-// register their Close: the suite closes them. relisten opens a transport at exactly addr.
+// Run runs the suite. Each call of newPair must return two transports on fresh addresses that can
+// reach each other. The suite closes them. relisten must open a transport at exactly addr.
 func Run(t *testing.T, newPair func(t *testing.T) (a, b transport.Transport), relisten func(t *testing.T, addr string) (transport.Transport, error)) {
 	for _, c := range Cases(relisten) {
 		t.Run(c.Name, func(t *testing.T) {
@@ -27,8 +27,9 @@ func Run(t *testing.T, newPair func(t *testing.T) (a, b transport.Transport), re
 	}
 }
 
-// A Case is one property, for callers that set up each case themselves, for example in a bubble of its own. Run gets two
-// fresh transports and may close them; the caller closes them again afterwards.
+// A Case tests one property. It is for callers that set up each case themselves, for example in its
+// own synctest bubble. Run gets two fresh transports and may close them. The caller closes them
+// again afterwards.
 type Case struct {
 	Name string
 	Run  func(t *testing.T, a, b transport.Transport)
@@ -101,7 +102,7 @@ func say(t *testing.T, from, to net.Conn, s string) {
 	}
 }
 
-// wantClosed checks that an error says that this side was closed.
+// wantClosed checks that err wraps net.ErrClosed.
 func wantClosed(t *testing.T, what string, err error) {
 	t.Helper()
 	if !errors.Is(err, net.ErrClosed) {
