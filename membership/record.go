@@ -25,19 +25,19 @@ const (
 	maxRoom    = 1 << 10
 )
 
-// State is how a member looks from this node. It is an opinion, not a fact: see the package's
+// State is this node's view of a member. It is an opinion, not a fact: see the package
 // documentation.
 type State uint8
 
 // The states of a member.
 const (
-	Alive   State = iota + 1 // it answers, or others say so
-	Suspect                  // it does not answer this node, and has not been given up yet
+	Alive   State = iota + 1 // it responds, or other members report that it does
+	Suspect                  // it does not respond to this node, but is not yet declared failed
 	Failed                   // it is considered dead; it may come back by itself
 	Left                     // it announced that it was leaving, and is gone
 )
 
-// String names the state in lower case.
+// String returns the state's name in lower case.
 func (s State) String() string {
 	switch s {
 	case Alive:
@@ -53,7 +53,7 @@ func (s State) String() string {
 	}
 }
 
-// MarshalText is String, for JSON.
+// MarshalText returns the same text as String, for JSON.
 func (s State) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
 // UnmarshalText is the inverse of MarshalText, also for the zero State.
@@ -67,8 +67,8 @@ func (s *State) UnmarshalText(text []byte) error {
 	return fmt.Errorf("%w: %q is not a member state", ErrInvalid, text)
 }
 
-// A Record is what a node says of itself. It is gossiped whole and takes at most MaxRecord bytes, so it is no place for
-// data of applications beyond a few short tags. Empty fields cost nothing.
+// A Record is a node's description of itself. It is gossiped whole and takes at most MaxRecord
+// bytes, so it cannot hold application data beyond a few short tags. Empty fields take no space.
 type Record struct {
 	// ID is the node's UUID in canonical form: lower case, with hyphens.
 	ID string
@@ -93,7 +93,7 @@ type Record struct {
 	// Shards and Replicas are the settings with which the node would bootstrap a cluster. They
 	// apply only with Founder.
 	Shards, Replicas uint32
-	// MinVersion and MaxVersion are the cluster format versions it can speak.
+	// MinVersion and MaxVersion bound the cluster format versions that the node supports.
 	MinVersion, MaxVersion uint32
 	// Runs means that the node runs a callback that wants to own shards.
 	Runs bool
@@ -102,23 +102,23 @@ type Record struct {
 	Room int
 	// NoReplicas means that the node is in client mode: it makes calls but holds no replicas.
 	NoReplicas bool
-	// Drains says that its replicas are to move elsewhere.
+	// Drains means that the node's replicas should move to other nodes.
 	Drains bool
-	// Low says that its disk is nearly full.
+	// Low means that the node's disk is nearly full.
 	Low bool
-	// Stalled says that its disk hangs.
+	// Stalled means that the node's disk is not responding.
 	Stalled bool
 	// Leaves means that the node's process is handing over its shards and will then exit.
 	Leaves bool
-	// Ephemeral says that its directory is lost when it ends.
+	// Ephemeral means that the node's directory is lost when its process exits.
 	Ephemeral bool
 	// Weight is the node's relative share of the replicas. Zero means 1.
 	Weight uint32
-	// Security says how the node protects its traffic. It is for operators, and decides nothing.
+	// Security is how the node protects its traffic. It is information for operators only.
 	Security secure.Phase
 }
 
-// A Member is a record and how its node looks from here.
+// A Member is a node's record together with this node's view of its state.
 type Member struct {
 	Record
 	State State
