@@ -14,24 +14,27 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// refresh is how often the clock looks how the others run.
+// refresh is how often the system clock samples the underlying clocks.
 const refresh = 50 * time.Millisecond
 
-// readings are the kernel's clocks, and Go's. Tests put others in their place.
+// readings are the kernel's clocks and Go's clock. Tests replace them.
 type readings struct {
 	boot func() (time.Duration, error) // CLOCK_BOOTTIME, which runs through suspend
-	raw  func() (time.Duration, error) // CLOCK_MONOTONIC_RAW, which does not, but which nobody slews
-	mono func() time.Duration          // CLOCK_MONOTONIC since some moment: the boot clock but for suspend
+	raw  func() (time.Duration, error) // CLOCK_MONOTONIC_RAW: stops in suspend, never slewed
+	mono func() time.Duration          // CLOCK_MONOTONIC: like boot, but stops in suspend
 }
 
-// systemClock is the boot clock as it would run if nobody slewed it, and keeps timers on it with one timerfd, since Go's own timers stop during
-// suspend. To correct the date chronyd slows all clocks down or speeds them up by 8 %, if it is left to its defaults, and adjtimex allows 10: far more than the
-// 1 % that leases and sessions allow for. Only CLOCK_MONOTONIC_RAW is left alone.
+// systemClock is the boot clock with slewing removed. Its timers share one timerfd, because Go's
+// timers stop during suspend.
+//
+// To correct the date, chronyd by default slows down or speeds up the clocks by up to 8%, and
+// adjtimex allows 10%. That is far more than the 1% drift that leases and sessions tolerate. Only
+// CLOCK_MONOTONIC_RAW is unaffected.
 type systemClock struct {
 	readings
-	since  time.Duration // what raw was ahead of mono when the clock was made
-	slewed atomic.Int64  // by how much the boot clock has been slowed down since then
-	looked atomic.Int64  // boot time of the last look at that
+	since  time.Duration // raw minus mono when the clock was created
+	slewed atomic.Int64  // how much slewing has delayed the boot clock since then
+	looked atomic.Int64  // the boot time at which slewed was last measured
 	last   atomic.Int64  // the highest reading of Now
 	offset atomic.Int64  // what Fast adds to mono
 
@@ -43,7 +46,7 @@ type systemClock struct {
 	mu      sync.Mutex // guards the fields below
 	pending timerHeap
 	seq     uint64
-	armed   int64 // slewed when the timerfd was set
+	armed   int64 // the value of slewed when the timerfd was set
 }
 
 func newSystemClock() (*systemClock, error) {
@@ -75,8 +78,9 @@ func newClock(r readings) (*systemClock, error) {
 	return c, nil
 }
 
-// read reads a clock as unix.ClockGettime does, but tells Go's scheduler nothing of the system call, which never blocks: that would wake a thread of an idle process at each
-// reading, and might give the processor of a busy one to another goroutine.
+// read is like unix.ClockGettime, but does not notify Go's scheduler of the system call, which
+// never blocks. A notification would wake a thread of an idle process on every reading, and in a
+// busy process might hand the processor to another goroutine.
 func read(clock int32) (time.Duration, error) {
 	var ts unix.Timespec
 	if _, _, e := unix.RawSyscall(unix.SYS_CLOCK_GETTIME, uintptr(clock), uintptr(unsafe.Pointer(&ts)), 0); e != 0 {
@@ -85,22 +89,22 @@ func read(clock int32) (time.Duration, error) {
 	return time.Duration(ts.Nano()), nil
 }
 
-// Now reads the boot clock, which is a system call, and takes back what it was slewed. It never goes back.
+// Now reads the boot clock with a system call and corrects for slewing. It never goes backwards.
 func (c *systemClock) Now() time.Duration {
 	boot, err := c.boot()
 	if err != nil {
-		// It worked when the clock was made and takes no resource; were it to fail all the same, the fast reading is the
-		// best there is.
+		// The call worked when the clock was created and needs no resources. If it fails anyway,
+		// the fast reading is the best available.
 		return c.Fast()
 	}
 	if boot-time.Duration(c.looked.Load()) > 2*refresh {
-		_ = c.follow() // the process stood still, and much may have been slewed meanwhile
+		_ = c.follow() // the process was paused, so the measured slew may be outdated
 	}
 	now := int64(boot) + c.slewed.Load()
 	for {
 		last := c.last.Load()
 		if now <= last {
-			return time.Duration(last) // the boot clock is being sped up, by some milliseconds since the last look
+			return time.Duration(last) // slewed some milliseconds ahead since the last sample
 		}
 		if c.last.CompareAndSwap(last, now) {
 			return time.Duration(now)
@@ -116,8 +120,10 @@ func (c *systemClock) Fast() time.Duration {
 // Ticks is Go's monotonic reading.
 func (c *systemClock) Ticks() time.Duration { return c.mono() }
 
-// follow looks by how much the boot clock was slewed, and how far it is ahead of Go's. Both are read after the other clock, so what counts on them may run ahead
-// by the time in between, never behind: a lease seems to end early rather than late. Of three looks the least interrupted counts.
+// follow measures how much the boot clock has been slewed, and how far it is ahead of Go's clock.
+// The kernel's clocks are read after Go's, so derived readings may run ahead by the time in
+// between, but never behind: a lease appears to end early rather than late. Of up to three samples,
+// the least interrupted is used.
 func (c *systemClock) follow() error {
 	best := time.Duration(math.MaxInt64)
 	var slewed, ahead, looked time.Duration
@@ -161,7 +167,7 @@ func (c *systemClock) refreshLoop() {
 	}
 }
 
-// rearm sets the timerfd anew if its clock was slewed since by more than a lease would notice.
+// rearm resets the timerfd if the clock has since been slewed enough to matter for a lease.
 func (c *systemClock) rearm() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -175,7 +181,7 @@ type bootTimer struct {
 	at    time.Duration
 	seq   uint64
 	f     func()
-	index int // in the heap; -1: not there
+	index int // the position in the heap, or -1 if removed
 }
 
 // AfterFunc calls f from the clock's goroutine once the clock has reached at.
@@ -191,7 +197,7 @@ func (c *systemClock) AfterFunc(at time.Duration, f func()) Timer {
 	return t
 }
 
-// Stop takes the timer out.
+// Stop cancels the timer.
 func (t *bootTimer) Stop() bool {
 	t.c.mu.Lock()
 	defer t.c.mu.Unlock()

@@ -4,6 +4,7 @@ package env
 
 import "time"
 
-// newSystemClock uses Go's monotonic clock: there is no boot clock here that runs through suspend and has timers, so on
-// these systems a suspended machine may trust a lease too long. They are for development.
+// newSystemClock uses Go's monotonic clock. These systems have no boot clock that runs through
+// suspend and supports timers, so a suspended machine may trust a lease for too long. Use them for
+// development only.
 func newSystemClock() (*Virtual, error) { return NewVirtual(time.Now()), nil }

@@ -7,16 +7,17 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// disk is the machine's file systems.
+// disk is the machine's file system.
 type disk struct{ vfs.FS }
 
-// Lock locks a file, whatever name of it is given, until the result is closed or the process ends.
+// Lock locks a file under all of its names, until the result is closed or the process exits.
 func (d disk) Lock(name string) (io.Closer, error) { return lockFile(d.FS, name) }
 
-// Unwrap is the file system below.
+// Unwrap returns the underlying file system.
 func (d disk) Unwrap() vfs.FS { return d.FS }
 
-// lockName locks a file by its resolved name: in one process vfs locks names, and the same file under another one, as by a link or a relative path, it would lock again.
+// lockName locks a file by its resolved name. Within a process vfs tracks locks by name, so it
+// would lock the same file again through a link or a relative path.
 func lockName(fs vfs.FS, name string) (io.Closer, error) {
 	dir, err := filepath.Abs(filepath.Dir(name))
 	if err != nil {

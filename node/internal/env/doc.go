@@ -1,3 +1,4 @@
-// Package env is what the node takes from its surroundings: the clock, the network and the file systems. Production
-// code gets System; nodetest puts memory and virtual time in its place, through the context given to node.Open.
+// Package env provides a node's environment: the clock, the network and the file systems.
+// Production code uses System. Package nodetest substitutes in-memory versions and virtual time
+// through the context passed to node.Open.
 package env

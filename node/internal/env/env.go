@@ -11,14 +11,17 @@ import (
 	"github.com/oarlock/oarlock/transport"
 )
 
-// A Clock tells the time since boot, running through suspend, at an even rate. It is safe for concurrent use.
+// A Clock measures the time since boot at a steady rate, including time spent in suspend. It is
+// safe for concurrent use.
 type Clock interface {
 	// Now is the strict reading. Granting, renewing, expiring and serving use it.
 	Now() time.Duration
-	// Fast may lag behind Now by a suspend until its offset is next refreshed, 50 ms, and by the 4 ms that the machine's clocks may be slewed meanwhile. Only Check
-	// uses it.
+	// Fast is a cheaper reading that only Check uses. It may lag behind Now by the length of a
+	// suspend until its offset is refreshed, which happens every 50 ms, and by the 4 ms that the
+	// machine's clocks may be slewed in that time.
 	Fast() time.Duration
-	// Ticks runs as Go's tickers do, which are slewed with the machine's clock. It is for Beats alone.
+	// Ticks advances like Go's tickers, which are slewed with the machine's clock. Only Beats use
+	// it.
 	Ticks() time.Duration
 	// AfterFunc calls f once the clock has reached at. f must not block.
 	AfterFunc(at time.Duration, f func()) Timer
@@ -28,48 +31,53 @@ type Clock interface {
 
 // A Timer is a pending call of AfterFunc.
 type Timer interface {
-	// Stop prevents the call, and says whether it did.
+	// Stop cancels the call, and reports whether it was still pending.
 	Stop() bool
 }
 
-// Env is one node's surroundings.
+// Env is one node's environment.
 type Env struct {
 	Clock  Clock
 	FS     vfs.FS     // the node's database and its own files
-	RaftFS raftvfs.FS // the Raft library's own files; nil: the disk
-	BootID string     // tells the machine's boots apart
+	RaftFS raftvfs.FS // dragonboat's files; nil means the disk
+	BootID string     // identifies the machine's current boot
 	Listen func(bind, advertise string, log hclog.Logger) (transport.Transport, error)
 	Lookup func(ctx context.Context, host string) ([]string, error)
-	// Wall is the date, which is recorded for people to read and decides nothing; nil: time.Now.
+	// Wall returns the date, which is recorded for people to read and affects no decision. Nil
+	// means time.Now.
 	Wall func() time.Time
-	// MaxFormat is the newest cluster format version this binary speaks; 0: the newest it was built with. Tests of
-	// mixed versions set it.
+	// MaxFormat is the newest cluster format version that this binary supports. Zero means the
+	// newest version that it was built with. Mixed-version tests set it.
 	MaxFormat uint32
-	// SnapshotEntries is after how many entries of a shard its state is snapshotted; 0: 10,000. KeptEntries is how much of the log is kept then; 0: all, and it is cut by
-	// its size alone. Tests of replicas that come too late for the log make both small.
+	// SnapshotEntries is the number of entries between snapshots of a shard. Zero means 10,000.
+	// KeptEntries is the number of log entries retained after a snapshot. Zero retains all of them,
+	// and the log is compacted by size only. Tests of replicas that fall behind the log make both
+	// small.
 	SnapshotEntries, KeptEntries uint64
-	// Inspect, if set, is called by Open with a look into the node. Tests compare replicas with it.
+	// Inspect, if set, is called by Open with the node's Inspector. Tests use it to compare
+	// replicas.
 	Inspect func(Inspector)
-	// Here, if set, says whether the calling goroutine is in these surroundings. The Raft library has one logger for the whole process, and tests run clusters beside one another.
+	// Here, if set, reports whether the calling goroutine belongs to this environment. It is needed
+	// because dragonboat has one logger per process, and tests run several clusters at once.
 	Here func() bool
-	// Raft, if set, stands between the node's ownerships and the Raft library. Tests hold and lose there what a slow machine
-	// or network would.
+	// Raft, if set, intercepts the calls from the node's ownerships to dragonboat. Tests use it to
+	// delay or drop calls, as a slow machine or network would.
 	Raft RaftGate
 	// PinnedOwner, if set, returns the UUID of the node that the balancer should prefer as the
 	// shard's owner, or "" for no preference.
 	PinnedOwner func(shard uint64) string
 }
 
-// A RaftGate does what a node asks of Raft as the owner of a shard, or to become that: next does it without a gate. It is called
-// by many goroutines.
+// A RaftGate intercepts the Raft calls that a node makes to own a shard or to become its owner.
+// next performs the real call. A RaftGate must be safe for concurrent use.
 type RaftGate interface {
-	// Propose is a proposal of an entry.
+	// Propose intercepts the proposal of an entry.
 	Propose(ctx context.Context, shard uint64, entry []byte, next func() error) error
-	// Read is the linearizable read of a confirmation.
+	// Read intercepts the linearizable read that confirms an ownership.
 	Read(ctx context.Context, shard uint64, next func() error) error
 }
 
-// Date is what Wall says.
+// Date returns the date according to Wall.
 func (e *Env) Date() time.Time {
 	if e.Wall != nil {
 		return e.Wall()
@@ -82,7 +90,7 @@ type key struct{}
 // With returns a context that makes node.Open use e.
 func With(ctx context.Context, e *Env) context.Context { return context.WithValue(ctx, key{}, e) }
 
-// From returns the surroundings that With put into ctx, or those of the real system.
+// From returns the environment that With put into ctx, or else the real system's environment.
 func From(ctx context.Context) (*Env, error) {
 	if e, ok := ctx.Value(key{}).(*Env); ok {
 		return e, nil

@@ -10,8 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lockFile takes a lock of the open file. One of the process, as vfs takes it, is gone once anything in the process has read that file and closed it, as a backup of
-// the directory does: see fcntl(2), "Open file description locks". Where the system has none it is one of the process.
+// lockFile takes an open file description lock; see fcntl(2). The process-associated lock that vfs
+// takes is released as soon as any code in the process reads and closes the file, as a backup of
+// the directory does. lockFile falls back to that lock if the system has no other.
 func lockFile(fs vfs.FS, name string) (io.Closer, error) {
 	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o666)
 	if err != nil {
@@ -34,12 +35,14 @@ func lockFile(fs vfs.FS, name string) (io.Closer, error) {
 	return l, nil
 }
 
-// fileLock is the descriptor of a locked file. It is no os.File, since that would be closed, and the lock with it, when nothing refers to it any more.
+// fileLock is the descriptor of a locked file. It is not an os.File, because the garbage collector
+// would close an unreferenced os.File and so release the lock.
 type fileLock int
 
-// Close unlocks the file first: a process that is being started may have the descriptor for another moment.
+// Close unlocks the file first, because a child process that is starting may briefly share the
+// descriptor.
 func (l fileLock) Close() error { return errors.Join(l.set(unix.F_UNLCK), unix.Close(int(l))) }
 
 func (l fileLock) set(kind int16) error {
-	return unix.FcntlFlock(uintptr(l), unix.F_OFD_SETLK, &unix.Flock_t{Type: kind}) // all of the file
+	return unix.FcntlFlock(uintptr(l), unix.F_OFD_SETLK, &unix.Flock_t{Type: kind}) // the whole file
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/oarlock/oarlock/transport"
 )
 
-// System is the real machine: CLOCK_BOOTTIME, sockets and disks.
+// System returns the real machine's environment: CLOCK_BOOTTIME, sockets and disks.
 func System() (*Env, error) {
 	clock, err := newSystemClock()
 	if err != nil {
@@ -27,7 +27,8 @@ func System() (*Env, error) {
 	}, nil
 }
 
-// bootID names the machine's boot. It is empty where the system has no such name: then no two boots count as the same.
+// bootID identifies the machine's current boot. It is empty if the system has no such ID, in which
+// case no two boots count as the same.
 func bootID() string {
 	b, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {

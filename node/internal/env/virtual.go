@@ -13,8 +13,8 @@ type Virtual struct {
 	skew   time.Duration // added to the time since start
 	frozen bool
 	at     time.Duration // the reading while frozen
-	slept  time.Duration // what Fast has not heard of
-	hears  time.Duration // when it does
+	slept  time.Duration // the length of the suspend that Fast has not yet noticed
+	hears  time.Duration // when Fast notices that suspend
 	timers map[*virtualTimer]struct{}
 }
 
@@ -23,7 +23,7 @@ func NewVirtual(start time.Time) *Virtual {
 	return &Virtual{start: start, timers: map[*virtualTimer]struct{}{}}
 }
 
-// Now is the reading.
+// Now returns the current reading.
 func (v *Virtual) Now() time.Duration {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -37,7 +37,7 @@ func (v *Virtual) nowLocked() time.Duration {
 	return time.Since(v.start) + v.skew
 }
 
-// Fast is Now, but for a moment after Suspend.
+// Fast equals Now, except for a moment after Suspend.
 func (v *Virtual) Fast() time.Duration {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -61,7 +61,7 @@ func (v *Virtual) Freeze() {
 	}
 }
 
-// Thaw lets the clock go on from where it stood.
+// Thaw resumes the clock from the reading at which it was frozen.
 func (v *Virtual) Thaw() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -80,7 +80,7 @@ func (v *Virtual) Step(d time.Duration) {
 	v.stepLocked(d)
 }
 
-// Suspend is Step, but Fast hears of it 50 ms later, as late as the machine's own clock may.
+// Suspend is like Step, but Fast notices the jump only 50 ms later, as the system clock may.
 func (v *Virtual) Suspend(d time.Duration) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
