@@ -11,11 +11,11 @@ import (
 )
 
 const (
-	checkEvery = 5 * time.Millisecond // the owners
-	trustEvery = 10                   // checks, of the sessions
-	hashEvery  = 200                  // checks, of the replicas' states
-	converge   = 30 * time.Second     // in which healthy replicas must catch up at the end
-	elect      = 10 * time.Second     // before that: in which shards that have no leader then get one
+	checkEvery = 5 * time.Millisecond // the interval between checks of the owners
+	trustEvery = 10                   // sessions are checked once per this many checks
+	hashEvery  = 200                  // replica states are compared once per this many checks
+	converge   = 30 * time.Second     // at the end: time for healthy replicas to catch up
+	elect      = 10 * time.Second     // before that: time for leaderless shards to elect a leader
 )
 
 // A checker checks a cluster's invariants in one goroutine.
@@ -24,10 +24,10 @@ type checker struct {
 	stop chan struct{}
 	wg   sync.WaitGroup
 
-	hashed map[seat]hashed // for whoever looks: the loop, and finish after it
+	hashed map[seat]hashed // used only by loop, and then by finish
 
 	mu       sync.Mutex    // guards the fields below
-	highest  map[int]owned // by shard: who was seen with the highest token
+	highest  map[int]owned // by shard: the owner seen with the highest token
 	reported map[string]bool
 	tracks   map[string]*track
 	history  []*History
@@ -62,7 +62,7 @@ func (k *checker) loop() {
 	}
 }
 
-// finish stops the continuous checks, lets the replicas catch up and looks once more.
+// finish stops the continuous checks, lets the replicas catch up and checks once more.
 func (k *checker) finish() {
 	close(k.stop)
 	k.wg.Wait()
@@ -97,13 +97,14 @@ func (k *checker) failf(format string, args ...any) {
 	}
 }
 
-// owned is one node's belief to own a shard.
+// owned is one node's belief that it owns a shard.
 type owned struct {
 	i int
 	o node.Hold
 }
 
-// checkOwners: at any instant at most one node believes that it owns a shard, and each ownership has a larger token than those before it.
+// checkOwners checks that at most one node believes that it owns a shard at any instant, and that
+// each ownership has a larger token than the earlier ones.
 func (k *checker) checkOwners() {
 	seen := map[int][]owned{} // by shard
 	for _, m := range k.c.all() {
@@ -144,7 +145,7 @@ func (k *checker) judgeOwners(shard int, seen []owned) {
 		k.highest[shard] = last
 	}
 	k.mu.Unlock()
-	if known && last.o != high.o && last.o.Token() <= high.o.Token() && last.o.Check() == nil { // one that keeps its token in a new term is the same
+	if known && last.o != high.o && last.o.Token() <= high.o.Token() && last.o.Check() == nil { // an ownership may keep its token in a new term
 		k.failf("node %d owns shard %d with token %d after token %d was seen at node %d", last.i, shard, last.o.Token(), high.o.Token(), high.i)
 	}
 }

@@ -23,7 +23,7 @@ const (
 // Methods that can fail call t.Fatal, so call those from the test's own goroutine.
 type Cluster struct {
 	t      testing.TB
-	bubble string // in which the cluster runs
+	bubble string // the bubble in which the cluster runs
 	o      Options
 	net    *memnet.Network
 	checks *checker
@@ -32,7 +32,7 @@ type Cluster struct {
 	mu       sync.Mutex // guards the fields below
 	members  []*member
 	hosts    map[string][]string
-	faults   []pairFault     // of the network, in the order they were made
+	faults   []pairFault     // network faults, in the order of their injection
 	isolated map[string]bool // addresses that the test isolated
 	dying    map[string]bool // addresses of nodes that were killed and are not closed yet
 	done     bool            // the test is over: nothing is logged any more
@@ -49,7 +49,7 @@ func New(t testing.TB, n int, o *Options) *Cluster {
 	}
 	c := &Cluster{t: t, bubble: bubble(), o: d, hosts: map[string][]string{}, isolated: map[string]bool{}, dying: map[string]bool{}}
 	c.net = memnet.New(memnet.Options{Seed: d.Seed, Delay: d.Delay, Jitter: d.Jitter})
-	synctest.Wait() // panics outside a bubble, and says so
+	synctest.Wait() // panics with a clear message outside a bubble
 	c.checks = newChecker(c)
 	running.enter(c.bubble)
 	t.Cleanup(c.finish)
@@ -75,7 +75,7 @@ func New(t testing.TB, n int, o *Options) *Cluster {
 	return c
 }
 
-// seeds are the addresses that the first nodes have at the start.
+// seeds returns the initial addresses of the first nodes.
 func (c *Cluster) seeds() []string {
 	var s []string
 	for i := range c.members {

@@ -16,11 +16,11 @@ import (
 type Disk struct {
 	open openFiles
 
-	gate sync.RWMutex // held shared around each sync, exclusively for a crash, so that all files crash at one instant
+	gate sync.RWMutex // shared during a sync, exclusive during a crash, so all files crash at once
 
 	mu    sync.Mutex     // guards the fields below
 	state *vfs.MemFS     // the database, with state and Raft log, and the node's own files
-	log   *raftvfs.MemFS // the Raft library's own files
+	log   *raftvfs.MemFS // dragonboat's files
 	keep  bool           // a crash loses nothing
 	cur   *faults
 	hurt  bool // a node hit a fault that may make it fail

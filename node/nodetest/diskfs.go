@@ -7,7 +7,7 @@ import (
 	raftvfs "github.com/lni/vfs"
 )
 
-// logFS is the file system of the Raft library's own files.
+// logFS is the file system for dragonboat's files.
 type logFS struct {
 	*raftvfs.MemFS
 	open *openFiles
@@ -87,7 +87,7 @@ func (s *stateFS) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.F
 	if err := s.f.write(); err != nil {
 		return nil, err
 	}
-	s.f.d.gate.RLock() // the disk in memory takes its read lock twice for this: with a crash between the two nothing would go on
+	s.f.d.gate.RLock() // MemFS read-locks twice here, and a crash in between would deadlock
 	defer s.f.d.gate.RUnlock()
 	f, err := s.FS.ReuseForWrite(from, to, c)
 	return s.wrap(to, f, err)

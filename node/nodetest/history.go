@@ -36,9 +36,9 @@ type History struct {
 	mu      sync.Mutex // guards the fields below
 	records map[place][]porcupine.Operation
 	locks   map[place][]porcupine.Operation
-	held    map[holding]time.Time // since when, unless it was certainly ended by Unlock
+	held    map[holding]time.Time // the grant time, unless Unlock certainly ended the hold
 	doubt   map[holding]bool      // an Unlock of it failed
-	full    map[place]int64       // when there was no more room for operations on it
+	full    map[place]int64       // when the history of a key or lock became full
 	open    map[int]begun         // writes that have not returned, by client
 	latest  map[place]latest
 	client  int
@@ -48,14 +48,14 @@ type History struct {
 type begun struct {
 	client int
 	at     place
-	r      record // what is known of it
+	r      record // what is known about the operation
 	called time.Time
 }
 
 // latest is the oldest state in which a key may end, however much of its history is kept.
 type latest struct {
-	change record        // of those that were acknowledged, the one with the highest revision
-	gone   node.Revision // the highest one at which the key may have been deleted
+	change record        // the acknowledged change with the highest revision
+	gone   node.Revision // the highest revision at which the key may have been deleted
 }
 
 // holding is one grant of a lock.
@@ -216,14 +216,14 @@ func (h *History) addLocked(to map[place][]porcupine.Operation, at place, op por
 	return true
 }
 
-// An outcome is what an error says of a write.
+// An outcome is what an error says about a write.
 type outcome int
 
 const (
 	done outcome = iota
 	notDone
 	unknown
-	strange // nothing that is documented
+	strange // an undocumented error
 )
 
 // outcomeOf classifies the error of a write.

@@ -27,7 +27,7 @@ func (h *History) lock(ctx context.Context, s *node.Shard, name string, take fun
 	l, err := take()
 	returned()
 	if err != nil {
-		// Whatever was done is undone by the library, or by the end of the session.
+		// The library or the end of the session undoes any partial effect.
 		if outcomeOf(err) == strange && (ctx.Err() == nil || !errors.Is(err, context.Cause(ctx))) {
 			h.c.checks.failf("lock failed with an error of no documented kind: %v", err)
 		}
@@ -52,7 +52,7 @@ func (h *History) Unlock(ctx context.Context, s *node.Shard, name string, l *nod
 	case err == nil:
 		op := h.operation(h.nextClient(), grant{token: l.Token(), end: true}, called, false)
 		h.mu.Lock()
-		if x := (holding{at, l.Token()}); !h.held[x].IsZero() { // else the grant was not kept
+		if x := (holding{at, l.Token()}); !h.held[x].IsZero() { // otherwise the grant was not recorded
 			h.locks[at] = append(h.locks[at], op)
 			if !h.doubt[x] {
 				delete(h.held, x)

@@ -13,8 +13,9 @@ import (
 	raftvfs "github.com/lni/vfs"
 )
 
-// checkLeaks: a closed node leaves no port, no file and no goroutine behind. It is called when all are closed and the gossip library's
-// goroutines have had their time. Files of a store that failed stay open until the process ends.
+// checkLeaks checks that closed nodes leave no port, file or goroutine behind. It is called once
+// all nodes are closed and memberlist's goroutines have had time to exit. The files of a failed
+// store stay open until the process ends.
 func (k *checker) checkLeaks() {
 	for addr := range k.c.net.Stats() {
 		k.failf("after Close of all nodes a port is open: %s", addr)
@@ -25,7 +26,7 @@ func (k *checker) checkLeaks() {
 		}
 	}
 	if !running.leave(k.c.bubble) {
-		return // they may be another cluster's
+		return // the remaining goroutines may belong to another cluster
 	}
 	for _, g := range leftGoroutines() {
 		k.failf("after Close of all nodes a goroutine is left: %s", g)
@@ -46,7 +47,7 @@ func (b *bubbles) enter(bubble string) {
 	b.n[bubble]++
 }
 
-// leave says whether the cluster was the last one there.
+// leave reports whether the cluster was the last one in its bubble.
 func (b *bubbles) leave(bubble string) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -58,7 +59,7 @@ func (b *bubbles) leave(bubble string) bool {
 	return true
 }
 
-// leftGoroutines are the stacks of this bubble's goroutines, other than the caller's, that are in the code of a node.
+// leftGoroutines returns the stacks of the other goroutines in this bubble that run node code.
 func leftGoroutines() []string {
 	head := goroutine()
 	bubble := bubbleOf(head)
@@ -76,24 +77,25 @@ func leftGoroutines() []string {
 	return left
 }
 
-// goroutine is the head of the stack of the calling goroutine: its number and its state.
+// goroutine returns the header of the calling goroutine's stack trace: its number and state.
 func goroutine() string {
 	b := make([]byte, 128)
 	head, _, _ := strings.Cut(string(b[:runtime.Stack(b, false)]), "\n")
 	return head
 }
 
-// bubbleOf is the bubble that the head of a goroutine's stack names, "" for none.
+// bubbleOf returns the bubble named in the header of a stack trace, or "" if there is none.
 func bubbleOf(head string) string {
 	_, bubble, _ := strings.Cut(head, "synctest bubble ")
 	bubble, _, _ = strings.Cut(bubble, "]")
 	return bubble
 }
 
-// bubble is the bubble of the calling goroutine.
+// bubble returns the bubble of the calling goroutine.
 func bubble() string { return bubbleOf(goroutine()) }
 
-// allStacks stops all goroutines of the process for each attempt, also those of other tests: so the first one should have room.
+// allStacks returns the stacks of all goroutines. Each attempt stops the whole process, including
+// other tests, so the first buffer should be large enough.
 func allStacks() []byte {
 	for size := runtime.NumGoroutine() * 2 << 10; ; size *= 2 {
 		b := make([]byte, size)
@@ -103,7 +105,7 @@ func allStacks() []byte {
 	}
 }
 
-// inNode says whether a stack has a function of the library, or of a library below it, in it.
+// inNode reports whether a stack contains a function of oarlock or of a library that it uses.
 func inNode(stack string) bool {
 	const ours = "github.com/oarlock/oarlock/"
 	for line := range strings.SplitSeq(stack, "\n") {
@@ -144,7 +146,7 @@ func (o *openFiles) opened(name string) (closed func()) {
 	return func() { once.Do(func() { o.add(name, -1) }) }
 }
 
-// names are the open files, "" for none.
+// names lists the open files, or returns "" if there are none.
 func (o *openFiles) names() string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -155,7 +157,7 @@ func (o *openFiles) names() string {
 	return strings.Join(all, ", ")
 }
 
-// A counted thing is open until its Close.
+// A counted value is counted as open until its Close is called.
 type counted struct {
 	io.Closer
 	closed func()
@@ -166,7 +168,7 @@ func (c *counted) Close() error {
 	return c.Closer.Close()
 }
 
-// logFile is an open file of the Raft library.
+// logFile is a file that dragonboat has open.
 type logFile struct {
 	raftvfs.File
 	closed func()

@@ -43,7 +43,7 @@ func (s fatalSink) Accept(_ string, level hclog.Level, msg string, pairs ...any)
 	}
 }
 
-// mayFail says whether some node's disk failed, or the test expects a node to fail.
+// mayFail reports whether any node's disk failed, or the test expects a node to fail.
 func (c *Cluster) mayFail() bool {
 	for _, m := range c.all() {
 		if m.mayFail() || m.disk.failed() {

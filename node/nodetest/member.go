@@ -17,7 +17,7 @@ import (
 // dir is every node's directory, each on its own disk.
 const dir = "/data"
 
-// A member is one node, up or down, with its surroundings.
+// A member is one node, up or down, with its environment.
 type member struct {
 	c     *Cluster
 	i     int
@@ -30,11 +30,11 @@ type member struct {
 	format  uint32     // see Cluster.Binary
 	node    *node.Node // nil while down
 	inside  env.Inspector
-	closing chan struct{} // non-nil once a killed node is being closed; closed when it is
+	closing chan struct{} // non-nil once a killed node starts closing; closed when it is done
 	fails   bool          // the test expects the node to fail
 	paused  bool          // its disk hangs because of Pause
-	frozen  bool          // its clock stands
-	thawed  time.Time     // when it stood last
+	frozen  bool          // its clock is frozen
+	thawed  time.Time     // when its clock was last thawed
 }
 
 func newMember(c *Cluster, i int) *member {
@@ -58,7 +58,8 @@ func (m *member) address() string {
 	return m.config.Bind
 }
 
-// up is the node, nil while it is down: also once the service that has it has closed it, it has failed or was removed.
+// up returns the node, or nil if it is down. A node also counts as down if it has failed, was
+// removed, or was closed by the service under test.
 func (m *member) up() *node.Node {
 	if n := m.running(); n != nil && !ended(n) {
 		return n
@@ -66,13 +67,13 @@ func (m *member) up() *node.Node {
 	return nil
 }
 
-// holds says whether the node has its disk: one that has failed has it until it is closed.
+// holds reports whether the node is using its disk. A failed node does so until it is closed.
 func (m *member) holds() bool {
 	n := m.running()
 	return n != nil && (!ended(n) || n.Err() != nil)
 }
 
-// ended says whether a node was closed, was removed or has failed.
+// ended reports whether a node was closed, was removed or has failed.
 func ended(n *node.Node) bool {
 	select {
 	case <-n.Done():
@@ -82,14 +83,14 @@ func ended(n *node.Node) bool {
 	}
 }
 
-// look is the node and a look into it; nil while it is down.
+// look returns the node and its Inspector. The node is nil while it is down.
 func (m *member) look() (*node.Node, env.Inspector) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.node, m.inside
 }
 
-// start opens the node. A killed one that is still being closed is waited for.
+// start opens the node. It first waits until a killed node has finished closing.
 func (m *member) start() error {
 	if m.holds() {
 		return errors.New("it runs already")
@@ -140,7 +141,7 @@ func (m *member) start() error {
 	return nil
 }
 
-// take makes the node down and returns it, nil if it was.
+// take marks the node as down and returns it, or nil if it was already down.
 func (m *member) take() *node.Node {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -149,7 +150,8 @@ func (m *member) take() *node.Node {
 	return n
 }
 
-// kill ends the node as a crash would. It returns at the instant of the crash; the node is closed behind the scenes.
+// kill crashes the node. It returns at the instant of the crash, and the node is closed in the
+// background.
 func (m *member) kill() error {
 	m.mu.Lock()
 	n := m.node
@@ -163,22 +165,22 @@ func (m *member) kill() error {
 	if n == nil {
 		return errors.New("it is down already")
 	}
-	m.c.silence(addr) // first: what the node says from here on is heard by nobody
+	m.c.silence(addr) // first, so that no peer receives anything more from the node
 	if paused {
-		m.disk.Resume() // its disk hung with the process alone
+		m.disk.Resume() // the disk was stalled only because of Pause
 	}
 	m.disk.crash()
 	m.c.net.Resume(addr)
 	go func() { // stops when the node is closed: start and close wait for it
 		defer close(closing)
-		_ = m.closeNode(n) // nothing that it does counts any more
+		_ = m.closeNode(n) // nothing that the node does has any effect now
 		m.disk.settle()
 		m.c.reset(addr)
 	}()
 	return nil
 }
 
-// close closes the node in good order, or waits until a killed one is closed.
+// close closes the node normally, or waits until a killed node is closed.
 func (m *member) close() error {
 	m.settled()
 	if n := m.take(); n != nil {

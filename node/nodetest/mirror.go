@@ -170,9 +170,9 @@ func (m *Mirror) changeLocked(e node.Event) {
 	}
 	m.told[id] = true
 	was := m.records[id.key]
-	known := m.known[id.key] || m.synced > 0 // a listing has told all there was
+	known := m.known[id.key] || m.synced > 0 // a completed listing covers every key
 	m.known[id.key] = true
-	if known && !e.Listed && e.Prev.Mod != was.Mod { // a listing does not say what was before
+	if known && !e.Listed && e.Prev.Mod != was.Mod { // a listing has no previous record
 		m.k.failf("%s: the change of %q at revision %d follows revision %d, and %d was told before", m.name, id.key, id.at, e.Prev.Mod, was.Mod)
 	}
 	if e.Type == node.EventDelete {

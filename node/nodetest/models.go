@@ -19,7 +19,7 @@ const (
 	opGet
 )
 
-// A record is one operation on a key and what it came to.
+// A record is one operation on a key and its outcome.
 type record struct {
 	kind     int
 	old      node.Revision // what opSwap expected
@@ -30,17 +30,19 @@ type record struct {
 	unknown  bool          // it may have happened or not
 }
 
-// A cell is what a key holds in the model. A revision of zero in a present cell is not known: nobody was told it.
+// A cell is a key's state in the model. Revision zero in a present cell means that the revision is
+// unknown, because no client has seen it.
 type cell struct {
 	present bool
 	value   string
 	rev     node.Revision
 }
 
-// maxSteps bounds a check: what it remembers of each takes some hundred bytes.
+// maxSteps bounds a check, which retains a few hundred bytes per step.
 const maxSteps = 1 << 20
 
-// recordModel is one key as a register with revisions. It counts its steps: after maxSteps everything is possible, so that a check ends.
+// recordModel models one key as a register with revisions. It counts its steps and accepts
+// everything after maxSteps, so that a check always ends.
 func recordModel(steps *int) porcupine.Model {
 	m := porcupine.NondeterministicModel{
 		Init: func() []any { return []any{cell{}} },
@@ -55,8 +57,10 @@ func recordModel(steps *int) porcupine.Model {
 	return m.ToModel()
 }
 
-// linearizable checks the history of a key. Each write of unknown outcome may have happened at any time or never, which doubles the work. So those whose value nobody has read are left out at first: if the
-// rest is linearizable so is all of it, as they may never have happened. If not, only a swap can have noticed one of them.
+// linearizable checks the history of a key. A write with an unknown outcome may have happened at
+// any time or never, so each doubles the work. Such writes are first omitted if their value was
+// never read. If the rest is linearizable, so is the whole history, because they may never have
+// happened. Otherwise only a swap can have observed one of them.
 func linearizable(ops []porcupine.Operation) (ok, decided bool) {
 	read, missing := map[string]bool{}, false
 	for _, op := range ops {
@@ -79,7 +83,8 @@ func linearizable(ops []porcupine.Operation) (ok, decided bool) {
 	return ok, steps <= maxSteps
 }
 
-// stepRecord returns the cells that r may leave behind where c was; none: r cannot have had this outcome here.
+// stepRecord returns the states that can result from applying r to c. An empty result means that r
+// cannot have had its outcome in state c.
 func stepRecord(c cell, r record) []any {
 	switch r.kind {
 	case opGet:
@@ -124,7 +129,7 @@ func stepSwap(c cell, r record) []any {
 	return nil
 }
 
-// A grant is the begin or the end of a hold.
+// A grant is the start or the end of a hold.
 type grant struct {
 	token node.Token
 	end   bool

@@ -6,22 +6,23 @@ import (
 	"github.com/oarlock/oarlock/node/internal/env"
 )
 
-// A state is what one replica is at, at one instant.
+// A state is the state of one replica at one instant.
 type state struct {
 	i             int
 	applied, hash uint64
 }
 
-// A seat is where a replica may be.
+// A seat is a node and a shard of which the node may have a replica.
 type seat struct{ i, shard int }
 
 // hashed is the last state of a replica whose hash was taken.
 type hashed struct {
-	inside env.Inspector // of the node's life in which that was
+	inside env.Inspector // identifies the run of the node in which the hash was taken
 	state
 }
 
-// states are the shard's replicas on nodes that are up and sound. What a replica has is hashed again if it has applied entries since, or if fresh.
+// states returns the states of the shard's replicas on running, healthy nodes. A replica is hashed
+// again if it has applied entries since its last hash, or if fresh is true.
 func (k *checker) states(shard int, fresh bool) []state {
 	var all []state
 	for _, m := range k.c.all() {
@@ -60,22 +61,23 @@ func differ(all []state) (a, b state, found bool) {
 	return a, b, false
 }
 
-// checkStates: replicas that have applied the same entries are equal. The index and the hash are not read at one instant, so a
-// difference counts only if it is still there after everything came to rest.
+// checkStates checks that replicas that have applied the same entries are equal. The index and the
+// hash are not read atomically, so a difference counts only if it persists once all goroutines are
+// idle.
 func (k *checker) checkStates(fresh bool) {
 	for s := range k.c.o.Shards + 1 {
 		a, b, found := differ(k.states(s, fresh))
 		if !found {
 			continue
 		}
-		time.Sleep(time.Nanosecond) // returns when nothing computes
+		time.Sleep(time.Nanosecond) // returns once all goroutines are blocked
 		if x, y, still := differ(k.states(s, true)); still && x == a && y == b {
 			k.failf("the replicas of shard %d on nodes %d and %d differ at index %d: %x and %x", s, a.i, b.i, a.applied, a.hash, b.hash)
 		}
 	}
 }
 
-// awaitStates: healthy replicas come to the same index, and are equal there.
+// awaitStates checks that healthy replicas reach the same index and are then equal.
 func (k *checker) awaitStates() {
 	elected := time.Now().Add(elect)
 	for s := range k.c.o.Shards + 1 {
@@ -90,7 +92,8 @@ func (k *checker) awaitStates() {
 	k.checkStates(true)
 }
 
-// awaitLeader gives a shard without a leader, as after a test that ended with its owner's crash, until then to elect one, if it has a majority.
+// awaitLeader waits until the given time for a leaderless shard with a quorum to elect a leader.
+// This is needed if, for example, a test ends with the crash of the owner.
 func (k *checker) awaitLeader(shard int, until time.Time) {
 	if k.led(shard) || !k.majority(shard) {
 		return
@@ -100,7 +103,8 @@ func (k *checker) awaitLeader(shard int, until time.Time) {
 	}
 }
 
-// majority says whether most of the shard's replicas are on nodes that run, as one of these sees it.
+// majority reports whether most of the shard's replicas are on running nodes, as one of those nodes
+// sees it.
 func (k *checker) majority(shard int) bool {
 	up := map[string]bool{}
 	for _, n := range k.c.Nodes() {
@@ -124,7 +128,8 @@ func (k *checker) majority(shard int) bool {
 	return false
 }
 
-// led says whether a running node leads the shard: without a majority its replicas cannot come to the same.
+// led reports whether a running node leads the shard. Without a quorum, its replicas cannot
+// converge.
 func (k *checker) led(shard int) bool {
 	for _, m := range k.c.all() {
 		if _, inside := m.look(); inside != nil {
@@ -136,7 +141,7 @@ func (k *checker) led(shard int) bool {
 	return false
 }
 
-// level says whether all replicas have applied the same entries.
+// level reports whether all replicas have applied the same entries.
 func level(all []state) bool {
 	for _, s := range all {
 		if s.applied != all[0].applied {
