@@ -20,7 +20,7 @@ type panel struct {
 	seconds   bool // the median time instead of operations a second
 }
 
-// panels are what a reader should see first, of which each run has most.
+// panels returns the most important comparisons. Every run measures most of them.
 func panels() []panel {
 	return []panel{
 		{title: "writes a second: 64 clients at the owner", workload: harness.Put, placement: harness.Owner, shards: 1, clients: 64},
@@ -74,7 +74,7 @@ const (
 	rowHeight = 270
 )
 
-// render draws the panels for which there are values, two beside one another; nil if there are none.
+// render draws the panels that have values, in two columns. It returns nil if there are none.
 func render(format string, rows []harness.Row) ([]byte, error) {
 	shown := slices.DeleteFunc(panels(), func(p panel) bool {
 		systems, _ := p.values(rows)
@@ -102,8 +102,8 @@ func render(format string, rows []harness.Row) ([]byte, error) {
 	return all.Bytes()
 }
 
-// chart has a bar for each system, that of oarlock in a colour of its own: its values and those of the others are two series, one of
-// which is 0 in each bar.
+// chart has one bar per system. To give oarlock its own colour, oarlock and the other systems are
+// two series, of which one is 0 in each bar.
 func (p panel) chart(rows []harness.Row) charts.BarChartOption {
 	systems, values := p.values(rows)
 	slices.Reverse(systems) // the first is drawn lowest
@@ -136,7 +136,7 @@ func (p panel) chart(rows []harness.Row) charts.BarChartOption {
 	return o
 }
 
-// number prints a value with three digits and a unit for thousands; nothing for 0.
+// number formats a value with three digits and a suffix for thousands. It returns "" for 0.
 func number(v float64) string {
 	switch {
 	case v == 0:

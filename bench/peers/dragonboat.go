@@ -15,7 +15,7 @@ import (
 	"github.com/oarlock/oarlock/bench/internal/harness"
 )
 
-// dragonboat is the Raft library below oarlock, with nothing of oarlock's: what there is to lose or to gain above it.
+// dragonboat is oarlock's Raft library on its own. It shows what oarlock's layers cost or gain.
 func dragonboat() harness.System {
 	return harness.System{
 		Name:    "dragonboat",
@@ -109,7 +109,7 @@ func (s *dragonboatServer) Close() error {
 	return nil
 }
 
-// replica is the store as dragonboat wants it.
+// replica adapts store to dragonboat's state machine interface.
 type replica struct{ store }
 
 func (r *replica) Update(e statemachine.Entry) (statemachine.Result, error) {

@@ -174,7 +174,8 @@ func (s *etcdServer) Lead(ctx context.Context, shard int, name string) error {
 	return err
 }
 
-// Shutdown ends the sessions, which frees what they hold at once, and then the member, which hands its leadership over.
+// Shutdown ends the sessions, which immediately releases what they hold. It then stops the member,
+// which transfers its leadership.
 func (s *etcdServer) Shutdown(context.Context) error {
 	return errors.Join(s.sessions.close(), s.Close())
 }
@@ -185,14 +186,15 @@ func (s *etcdServer) Close() error {
 	return err
 }
 
-// etcdSessions has as many sessions as calls want one name at a time, since two with one session would both get the lock.
+// etcdSessions keeps one session per concurrent call for the same name, because two calls in one
+// session would both get the lock.
 type etcdSessions struct {
 	client *clientv3.Client
 	ttl    time.Duration
 
 	mu   sync.Mutex // guards what follows
 	all  []*concurrency.Session
-	used map[string]map[int]bool // which of them, by name
+	used map[string]map[int]bool // the sessions in use, by name
 }
 
 // take returns a session that nobody uses for the name, until give is called.

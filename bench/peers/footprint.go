@@ -11,21 +11,22 @@ import (
 	"time"
 )
 
-// What a library adds to a service that is an HTTP server.
+// Measurements of what a library adds to an HTTP server.
 const (
 	binaryGrowth = "binary-growth"
 	modules      = "modules"
 	coldBuild    = "cold-build"
 )
 
-// built is what came of building a program with an empty cache.
+// built is the result of building a program with an empty cache.
 type built struct {
 	size    int64
 	modules int
 	took    time.Duration
 }
 
-// footprint builds a service alone, with oarlock, and with an embedded etcd, and tells what each adds. It needs the directory of this module.
+// footprint builds a service alone, with oarlock, and with an embedded etcd, and reports what each
+// library adds. It needs this module's directory.
 func footprint(ctx context.Context, found func(system, workload string, value float64, unit string)) error {
 	alone, err := build(ctx, "service")
 	if err != nil {
@@ -54,7 +55,7 @@ func build(ctx context.Context, name string) (b built, err error) {
 	binary := filepath.Join(dir, name)
 	cmd := exec.CommandContext(ctx, "go", "build", "-o", binary, "./footprint/"+name)
 	cmd.Env = append(os.Environ(), "GOCACHE="+filepath.Join(dir, "cache"))
-	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // it ends its compilers
+	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // so that go ends its compilers
 	begun := time.Now()
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return b, fmt.Errorf("build %s: %w\n%s", name, err, out)

@@ -146,7 +146,7 @@ func (s *hashicorpServer) forward(method string, arg any) error {
 	return c.Call(method, arg, nil)
 }
 
-// Forwarded has the calls that the leader does for others. It is exported for net/rpc.
+// Forwarded has the calls that the leader serves for other members. It is exported for net/rpc.
 type Forwarded struct{ s *hashicorpServer }
 
 // Apply proposes an entry.
@@ -154,7 +154,7 @@ func (f *Forwarded) Apply(entry []byte, _ *struct{}) error {
 	return f.s.raft.Apply(entry, raftTimeout).Error()
 }
 
-// Get looks whether there is a record.
+// Get checks whether a record exists.
 func (f *Forwarded) Get(key string, _ *struct{}) error {
 	if err := f.s.raft.VerifyLeader().Error(); err != nil {
 		return err
@@ -171,7 +171,7 @@ func (s *hashicorpServer) Close() error {
 	return errors.Join(s.calls.Close(), s.raft.Shutdown().Error(), s.logs.Close())
 }
 
-// machine is the store as hashicorp/raft wants it.
+// machine adapts store to hashicorp/raft's state machine interface.
 type machine struct{ store }
 
 func (m *machine) Apply(l *raft.Log) any {
@@ -186,7 +186,8 @@ func (m *machine) Restore(r io.ReadCloser) error {
 	return m.restore(r)
 }
 
-// Persist writes the present state, which may be newer than the snapshot's index: entries that are applied again only put the same records.
+// Persist writes the current state, which may be newer than the snapshot's index. That is safe,
+// because reapplied entries only put the same records again.
 func (m *machine) Persist(sink raft.SnapshotSink) error {
 	if err := m.save(sink); err != nil {
 		return errors.Join(err, sink.Cancel())

@@ -78,7 +78,7 @@ func (s *redisServer) Lock(ctx context.Context, shard int, name string) (harness
 		err := m.LockContext(ctx)
 		var taken *redsync.ErrTaken
 		if errors.As(err, &taken) || errors.Is(err, redsync.ErrFailed) {
-			continue // redsync gives up after 32 tries; whoever wants the lock goes on
+			continue // redsync gives up after 32 tries, so try again
 		}
 		if err != nil {
 			return nil, err

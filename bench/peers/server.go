@@ -8,13 +8,13 @@ import (
 	"time"
 )
 
-// A child is a server that is no Go library and runs beside its member's process.
+// A child is a server that is not a Go library, and runs beside its member's process.
 type child struct {
 	cmd  *exec.Cmd
 	gone chan struct{} // closed when it has ended
 }
 
-// startChild starts a server. The kernel ends it with this process, however that ends.
+// startChild starts a server. The kernel kills the server when this process exits for any reason.
 func startChild(dir, name string, args ...string) (*child, error) {
 	c := &child{cmd: exec.Command(name, args...), gone: make(chan struct{})}
 	c.cmd.Dir, c.cmd.Stderr = dir, os.Stderr
@@ -31,7 +31,7 @@ func startChild(dir, name string, args ...string) (*child, error) {
 
 // end asks the server to end, kills it if it does not, and waits until it is gone.
 func (c *child) end() {
-	_ = c.cmd.Process.Signal(syscall.SIGTERM) // its error says that it has ended
+	_ = c.cmd.Process.Signal(syscall.SIGTERM) // an error means that the server has already exited
 	select {
 	case <-c.gone:
 	case <-time.After(2 * time.Second):

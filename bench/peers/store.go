@@ -7,7 +7,7 @@ import (
 	"sync"
 )
 
-// store is the state machine of the systems that bring none: a map in memory.
+// store is an in-memory map, the state machine for systems that have none of their own.
 type store struct {
 	mu      sync.RWMutex // guards records
 	records map[string][]byte

@@ -18,7 +18,7 @@ import (
 	"github.com/oarlock/oarlock/bench/internal/harness"
 )
 
-// zookeeperJar is where Debian's package has it; its manifest names what else is needed.
+// zookeeperJar is where Debian's package installs the jar. Its manifest lists its dependencies.
 const zookeeperJar = "/usr/share/java/zookeeper.jar"
 
 func zookeeper() harness.System {
@@ -96,7 +96,8 @@ func (s *zookeeperServer) Ready(ctx context.Context) error {
 	return nil
 }
 
-// Leads asks the server by one of its four-letter words. The client's own reader of the answer does not know this version's.
+// Leads queries the server with a four-letter command. The client library cannot parse this
+// version's answer.
 func (s *zookeeperServer) Leads(int) bool {
 	c, err := net.DialTimeout("tcp", s.addr, time.Second)
 	if err != nil {
@@ -106,7 +107,7 @@ func (s *zookeeperServer) Leads(int) bool {
 	if err := errors.Join(c.SetDeadline(time.Now().Add(time.Second)), writeString(c, "srvr")); err != nil {
 		return false
 	}
-	answer, _ := io.ReadAll(c) // half an answer has no Mode
+	answer, _ := io.ReadAll(c) // a truncated answer has no Mode
 	return strings.Contains(string(answer), "Mode: leader") || strings.Contains(string(answer), "Mode: standalone")
 }
 
@@ -115,7 +116,7 @@ func writeString(w io.Writer, s string) error {
 	return err
 }
 
-// path is a node's: a directory for each shard, and in it one node for each name.
+// path returns a znode's path. Each shard has a directory, with one znode per name.
 func path(shard int, name string) string {
 	return fmt.Sprintf("/%d/%s", shard, strings.ReplaceAll(strings.TrimSuffix(name, "/"), "/", "-"))
 }
@@ -160,7 +161,7 @@ func (s *zookeeperServer) Lead(ctx context.Context, shard int, name string) erro
 	return err
 }
 
-// Watch waits for changes of the one node that client 0 writes, since a watch is of one node.
+// Watch waits for changes to the znode that client 0 writes, because a watch covers only one znode.
 func (s *zookeeperServer) Watch(ctx context.Context, shard int, prefix string, heard func([]byte)) error {
 	p, last := path(shard, prefix+"0"), int32(-1)
 	for {
@@ -188,7 +189,7 @@ func (s *zookeeperServer) Watch(ctx context.Context, shard int, prefix string, h
 
 func (s *zookeeperServer) Children() []int { return []int{s.server.cmd.Process.Pid} }
 
-// Shutdown ends the session, which frees what it holds at once, and then the server.
+// Shutdown ends the session, which immediately releases what it holds, and then stops the server.
 func (s *zookeeperServer) Shutdown(context.Context) error { return s.Close() }
 
 func (s *zookeeperServer) Close() error {

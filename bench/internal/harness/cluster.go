@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// slow bounds each thing that a cluster is asked for, beyond the time that it takes on purpose.
+// slow is the timeout of each request to a cluster, in addition to the request's intended duration.
 const slow = time.Minute
 
 // A cluster is the running members of one system, seen from the parent.
@@ -24,7 +24,7 @@ type cluster struct {
 	ports   [][]int
 	members []*process
 	founded time.Duration // from starting the first process until all served
-	repeats int           // of loads during which a shard moved
+	repeats int           // the number of loads repeated because a shard moved
 }
 
 // found starts all members in directories inside dir and waits until they serve.
@@ -43,7 +43,7 @@ func found(ctx context.Context, s System, spec Spec, dir string) (*cluster, erro
 	return c, nil
 }
 
-// start starts member i, again if it ran before, and waits until it serves.
+// start starts or restarts member i and waits until it serves.
 func (c *cluster) start(ctx context.Context, i int, again bool) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, slow)
 	defer cancel()
@@ -58,7 +58,7 @@ func (c *cluster) start(ctx context.Context, i int, again bool) (err error) {
 	return err
 }
 
-// end ends all members and waits until they are gone.
+// end stops all members and waits until they have exited.
 func (c *cluster) end() {
 	_ = together(len(c.members), func(i int) error {
 		if c.members[i] != nil {
@@ -68,7 +68,7 @@ func (c *cluster) end() {
 	})
 }
 
-// shards are the numbers of the first n.
+// shards returns the IDs of the first n shards.
 func shards(n int) (ids []int) {
 	for i := range n {
 		ids = append(ids, i+1)
@@ -76,7 +76,8 @@ func shards(n int) (ids []int) {
 	return ids
 }
 
-// leaders returns which member leads each of the first n shards, by number from 1, once each has one.
+// leaders waits until each of the first n shards has a leader, and returns the leading members by
+// shard number, counting from 1.
 func (c *cluster) leaders(ctx context.Context, n int) ([]int, error) {
 	ctx, cancel := context.WithTimeout(ctx, slow)
 	defer cancel()
@@ -104,8 +105,8 @@ func (c *cluster) leaders(ctx context.Context, n int) ([]int, error) {
 	}
 }
 
-// place says which clients run in which process. Readers that are spread are in all but the leader's: one there may read thousands of times while another's answer is on its way, and nearly all
-// reads would be its own.
+// place assigns clients to processes. Spread readers never run in the leader's process. A reader
+// there could read thousands of times during one remote read, and would dominate the results.
 func place(k Case, leader []int) [][]client {
 	placed := make([][]client, k.Nodes)
 	for i := range k.Clients {
@@ -126,8 +127,8 @@ func place(k Case, leader []int) [][]client {
 	return placed
 }
 
-// load has all members make their part of a load at once, and waits until they are done with what it left to do, whose CPU time counts. If no operation ends in the
-// measured time, it is made again and longer.
+// load runs a load on all members at once and waits for the resulting background work, whose CPU
+// time is included. If no operation finishes in the measured time, the load is repeated for longer.
 func (c *cluster) load(ctx context.Context, k Case, warm, length time.Duration) (*tally, error) {
 	for {
 		t, err := c.loadOnce(ctx, k, warm, length)
@@ -143,13 +144,14 @@ func (c *cluster) load(ctx context.Context, k Case, warm, length time.Duration) 
 	}
 }
 
-// A cluster is settled once it has taken no more than a fifth of a core for a moment, or after mostSettling.
+// A cluster has settled once it briefly uses at most a fifth of a core, or after mostSettling.
 const (
 	settled      = 50 * time.Millisecond
 	mostSettling = 5 * time.Second
 )
 
-// settle waits until the members are done with what a load left to do, as compactions, so that the next load is not measured beside that. It returns the CPU time that this took.
+// settle waits until the members have finished a load's background work, such as compaction, so
+// that the work does not affect the next load. It returns the CPU time used.
 func (c *cluster) settle(ctx context.Context) (time.Duration, error) {
 	first, err := c.usage(ctx)
 	if err != nil {
@@ -173,7 +175,7 @@ func (c *cluster) settle(ctx context.Context) (time.Duration, error) {
 	return last.CPU - first.CPU, nil
 }
 
-// loadOnce makes a load during which its shards stay where they are.
+// loadOnce runs a load during which no shard changes leader.
 func (c *cluster) loadOnce(ctx context.Context, k Case, warm, length time.Duration) (*tally, error) {
 	again := false
 	return unmoved(
@@ -191,11 +193,12 @@ func (c *cluster) loadOnce(ctx context.Context, k Case, warm, length time.Durati
 	)
 }
 
-// mostMoves is how many loads in a row may end with other leaders than they began with.
+// mostMoves limits how many consecutive loads may end with different leaders than they began with.
 const mostMoves = 20
 
-// unmoved makes a load again until the leaders are the same after it as before. Clients are placed by who leads, and a new cluster moves its shards
-// for some seconds: clients "at the owner" would call over the network, and readers "elsewhere" read their own process.
+// unmoved repeats a load until the leaders are the same before and after it. Clients are placed
+// relative to the leaders, and a new cluster rebalances for some seconds. After a move, clients "at
+// the owner" would call over the network, and remote readers would read locally.
 func unmoved(leaders func() ([]int, error), load func(leader []int) (*tally, error)) (*tally, error) {
 	for range mostMoves {
 		before, err := leaders()
@@ -214,7 +217,7 @@ func unmoved(leaders func() ([]int, error), load func(leader []int) (*tally, err
 	return nil, fmt.Errorf("shards got other leaders during each of %d loads", mostMoves)
 }
 
-// loadAround makes k's load for as long as l says, with clients that are placed for those leaders.
+// loadAround runs k's load for the duration in l, with clients placed for the given leaders.
 func (c *cluster) loadAround(ctx context.Context, leader []int, k Case, l load) (*tally, error) {
 	ctx, cancel := context.WithTimeout(ctx, l.Warm+l.For+slow)
 	defer cancel()
@@ -222,7 +225,7 @@ func (c *cluster) loadAround(ctx context.Context, leader []int, k Case, l load) 
 	return c.order(ctx, place(k, leader), l)
 }
 
-// order has each member make the load with the clients that are placed there, and adds up what they counted.
+// order makes each member run the load with its clients, and sums their tallies.
 func (c *cluster) order(ctx context.Context, placed [][]client, l load) (*tally, error) {
 	parts := make([]*tally, len(c.members))
 	err := together(len(c.members), func(i int) error {
@@ -242,7 +245,7 @@ func (c *cluster) order(ctx context.Context, placed [][]client, l load) (*tally,
 	return all, nil
 }
 
-// usage is what all members have used together.
+// usage returns the total resource usage of all members.
 func (c *cluster) usage(ctx context.Context) (all usage, err error) {
 	for _, m := range c.members {
 		a, err := m.ask(ctx, order{Do: doUsage})
@@ -265,10 +268,11 @@ func pause(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// Ports are taken below those that systems give to outgoing connections, so that none is taken while a killed member is away.
+// Ports are chosen below the ephemeral range, so that no outgoing connection takes a port while its
+// member is down.
 const lowestPort, highestPort = 20_000, 32_000
 
-// freePorts finds Ports for each of n members that nobody listens on.
+// freePorts finds Ports unused ports for each of n members.
 func freePorts(n int) ([][]int, error) {
 	found := make([][]int, n)
 	for i := range found {
@@ -281,7 +285,7 @@ func freePorts(n int) ([][]int, error) {
 			if err != nil {
 				continue
 			}
-			defer l.Close() // all at the end, so that none is found twice
+			defer l.Close() // close all at the end, so that no port is found twice
 			found[i] = append(found[i], port)
 		}
 	}

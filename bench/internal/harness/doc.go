@@ -1,7 +1,8 @@
-// Package harness runs the same work against several systems and says how they compare. It knows none of them: a System says how to
-// run one member of its cluster in a process, and everything else is here.
+// Package harness runs the same workloads against several systems and compares the results. It
+// knows nothing about any particular system: a System only describes how to run one cluster member
+// in a process.
 //
-// The parent starts a process for each member, which is this same program again, and tells it by one JSON object a line on its stdin
-// what to do; see Main and Worker. The clients that make the load run inside those processes, since that is where a library is called from.
-// The method, as a reader of the results must know it, stands in the documentation of the command bench.
+// The parent runs this same program once per member, and sends it orders on stdin as one JSON
+// object per line; see Main and Worker. The clients run inside those processes, because that is
+// where a library is called from. The documentation of the bench command describes the method.
 package harness

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// goals are what the project wants of itself. They are printed with what was measured, met or not.
+// Goals are the project's performance targets. Each is printed with its measurement, met or not.
 
-// ratioGoal wants oarlock to be so many times better than another.
+// A ratioGoal requires oarlock to be better than another system by a given factor.
 type ratioGoal struct {
 	than string
 	Case
@@ -33,7 +33,7 @@ func ratioGoals() []ratioGoal {
 	}
 }
 
-// timeGoal wants the p99 of a time, or a value, to be at most so much.
+// A timeGoal is an upper limit on a value or on the p99 of a duration.
 type timeGoal struct {
 	workload string
 	election time.Duration // 0: any

@@ -11,22 +11,23 @@ import (
 	"time"
 )
 
-// Workloads that clients make in a closed loop: each does the next operation when the last one is done.
+// Workloads that clients run in a closed loop: each starts an operation when its last has finished.
 const (
 	Put      = "put"      // write a record of the client's own
 	PutOn    = "put-on"   // the same, measured only after some seconds
-	Fill     = "fill"     // write a record that was not there
-	Get      = "get"      // read one, linearizable
-	Lock     = "lock"     // take and give back a lock that nobody else wants
-	Handoff  = "handoff"  // take and give back the one lock that all want; the latency is the wait for it
-	Campaign = "campaign" // win and resign an election that nobody else stands in
-	Watch    = "watch"    // client 0 writes, the others hear of it; the latency is from before the write until then
+	Fill     = "fill"     // write a new record
+	Get      = "get"      // read a record linearizably
+	Lock     = "lock"     // acquire and release an uncontended lock
+	Handoff  = "handoff"  // acquire and release one shared lock; the latency is the wait
+	Campaign = "campaign" // win and resign an uncontested election
+	Watch    = "watch"    // client 0 writes; the latency lasts until the others see the write
 )
 
-// smallest is the least size of a value: the time when it was written.
+// smallest is the minimum size of a value, which holds the time of its write.
 const smallest = 8
 
-// run makes the load and counts what ends within the measured time. All clients have stopped when it returns.
+// run runs the load and counts the operations that finish within the measured time. All clients
+// have stopped when it returns.
 func (l *load) run(ctx context.Context, s Server) (*tally, error) {
 	begin := time.Now().Add(l.Warm)
 	window := window{begin: begin, end: begin.Add(l.For)}
@@ -53,7 +54,7 @@ func (l *load) run(ctx context.Context, s Server) (*tally, error) {
 // A window is the measured time.
 type window struct{ begin, end time.Time }
 
-// has tells whether an operation that ended at t counts.
+// has reports whether an operation that ended at t counts.
 func (w window) has(t time.Time) bool { return !t.Before(w.begin) && t.Before(w.end) }
 
 // cpuAt waits until t and returns the CPU time used so far.
@@ -69,7 +70,7 @@ func (w window) cpuAt(ctx context.Context, s Server, t time.Time) (time.Duration
 	return u.CPU, err
 }
 
-// client does one operation after the other until the window ends, and it has done Count.
+// client repeats its operation until the window has ended and it has done Count operations.
 func (l *load) client(ctx context.Context, s Server, c client, w window, h *Histogram) error {
 	if l.Workload == Watch && c.Number > 0 {
 		return l.watcher(ctx, s, c, w, h)
@@ -93,7 +94,7 @@ func (l *load) client(ctx context.Context, s Server, c client, w window, h *Hist
 	}
 }
 
-// operation is what a client repeats. It returns its latency.
+// operation returns the function that a client repeats. The function returns its latency.
 func (l *load) operation(ctx context.Context, s Server, c client) (func() (time.Duration, error), error) {
 	name := l.Workload + "/" + strconv.Itoa(c.Number)
 	value := make([]byte, max(l.Bytes, smallest))
@@ -143,7 +144,8 @@ func (l *load) operation(ctx context.Context, s Server, c client) (func() (time.
 	return nil, fmt.Errorf("no workload of the name %q", l.Workload)
 }
 
-// scramble fills value with random bytes. A store that compresses would write next to nothing of zeros, or of the same value again.
+// scramble fills value with random bytes. A store that compresses would write almost nothing for
+// zeros or repeated values.
 func scramble(value []byte) []byte {
 	for rest := value; len(rest) >= 8; rest = rest[8:] {
 		binary.LittleEndian.PutUint64(rest, rand.Uint64())
@@ -151,7 +153,8 @@ func scramble(value []byte) []byte {
 	return value
 }
 
-// watcher counts how long after each write it heard of it. The processes share the machine's wall clock.
+// watcher records the delay from each write to its event. The processes share the machine's wall
+// clock.
 func (l *load) watcher(ctx context.Context, s Server, c client, w window, h *Histogram) error {
 	ctx, cancel := context.WithDeadline(ctx, w.end)
 	defer cancel()

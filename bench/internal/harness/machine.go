@@ -11,10 +11,10 @@ import (
 	"time"
 )
 
-// machine is what the results depend on beside the systems.
+// machine describes the properties of the host that affect the results.
 type machine struct {
 	cpu, memory, kernel, disk string
-	sync                      [2]time.Duration // of 4 KiB appended to a file: median and p99
+	sync                      [2]time.Duration // median and p99 of a synced 4 KiB append
 	before, after             string           // load averages
 }
 
@@ -33,7 +33,7 @@ func look(dir string) (m machine, err error) {
 	return m, err
 }
 
-// syncTimes appends 300 times 4 KiB to a new file and waits each time until they are on the disk.
+// syncTimes appends 4 KiB to a new file 300 times, and measures each append with its sync.
 func syncTimes(name string) (median [2]time.Duration, err error) {
 	f, err := os.Create(name)
 	if err != nil {
@@ -61,7 +61,7 @@ load      average %s before, %s after: on a busy machine the numbers show the ma
 `, runtime.NumCPU(), m.cpu, m.memory, runtime.GOOS, m.kernel, runtime.GOARCH, runtime.Version(), m.disk, short(m.sync[0]), short(m.sync[1]), m.before, m.after)
 }
 
-// versions returns those of modules in this program.
+// versions returns the versions of the given modules in this program.
 func versions(modules []string) string {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
@@ -76,7 +76,7 @@ func versions(modules []string) string {
 	return strings.Join(found, ", ")
 }
 
-// loadAverage is that of the last minute, where the system tells.
+// loadAverage returns the one-minute load average, if the system provides it.
 func loadAverage() string {
 	b, err := os.ReadFile("/proc/loadavg")
 	if err != nil {
@@ -86,7 +86,7 @@ func loadAverage() string {
 	return first
 }
 
-// short prints a time with three digits.
+// short formats a duration with three significant digits.
 func short(d time.Duration) string {
 	for unit := time.Duration(1); ; unit *= 10 {
 		if d/unit < 1000 {

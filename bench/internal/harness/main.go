@@ -17,16 +17,17 @@ import (
 	"time"
 )
 
-// A Program is a command that measures systems. The first is the one that the others are compared with.
+// A Program is a command that measures systems. The other systems are compared with the first.
 type Program struct {
 	Systems []System
-	// Also measures what needs no cluster, in full runs, as "footprint"; may be nil.
+	// Also, if not nil, measures what needs no cluster. It is part of full runs, as "footprint".
 	Also func(ctx context.Context, found func(system, workload string, value float64, unit string)) error
-	// Draw writes charts of the rows into files that begin with path, and returns their names; may be nil.
+	// Draw, if not nil, writes charts of the rows to files whose names begin with path, and returns
+	// the names.
 	Draw func(path string, rows []Row) ([]string, error)
 }
 
-// options are what the command line says.
+// options are the command-line flags.
 type options struct {
 	check, full, store bool
 	json, results, dir string
@@ -53,8 +54,8 @@ func Main(p Program) int {
 	}
 }
 
-// Run measures what the arguments say, and prints and writes the results, also what was measured before an error or the end of ctx. When it
-// returns, no process and no directory is left.
+// Run performs the measurements that args select, and prints and writes the results. After an error
+// or the end of ctx it still reports the results so far. It leaves no process or directory behind.
 func (p Program) Run(ctx context.Context, args []string, out io.Writer) error {
 	o, err := parse(args)
 	if err != nil {
@@ -89,7 +90,7 @@ func parse(args []string) (o options, err error) {
 	return o, nil
 }
 
-// plan is what the options choose.
+// plan returns the plan that the options select.
 func (o options) plan() plan {
 	p := quick()
 	switch {
@@ -138,7 +139,7 @@ func (p Program) run(ctx context.Context, o options, out io.Writer) (err error) 
 	return errors.Join(report.print(out, rows), p.write(o, report, rows), failed)
 }
 
-// measure returns what was measured, also with an error.
+// measure returns the results so far, even with an error.
 func (p Program) measure(ctx context.Context, o options, report *report, dir string) (rows []Row, err error) {
 	limited, cancel := context.WithTimeoutCause(ctx, report.plan.limit, errors.New("the time for the whole run is over"))
 	defer cancel()
@@ -156,13 +157,14 @@ func (p Program) measure(ctx context.Context, o options, report *report, dir str
 	rows = report.results.rows()
 	if limited.Err() != nil {
 		report.results.notes = append(report.results.notes, "the run is not complete: "+context.Cause(limited).Error())
-		err = context.Cause(ctx) // to have used all the time is no error
+		err = context.Cause(ctx) // reaching the time limit is not an error
 	}
 	report.machine.after = loadAverage()
 	return rows, err
 }
 
-// choose returns the systems that are wanted and can run, and says of the others why not.
+// choose returns the selected systems that can run, and prints why the other selected systems
+// cannot.
 func (p Program) choose(names string) (chosen []System) {
 	for _, s := range p.Systems {
 		if (names != "" || s.Optional) && !slices.Contains(strings.Split(names, ","), s.Name) {

@@ -2,19 +2,20 @@ package harness
 
 import "time"
 
-// What a worker can be told to do.
+// Kinds of orders to a worker.
 const (
 	doOpen     = "open"     // become Member, and wait until it serves
-	doLeads    = "leads"    // say which shards it leads
-	doLoad     = "load"     // make Load
-	doUsage    = "usage"    // say what it has used
+	doLeads    = "leads"    // report which shards it leads
+	doLoad     = "load"     // run Load
+	doUsage    = "usage"    // report its resource usage
 	doLead     = "lead"     // do the work of the first of Shards, under Name
 	doLock     = "lock"     // hold the lock Name in the first of Shards
 	doHold     = "hold"     // hold Count locks, spread over Shards
-	doShutdown = "shutdown" // hand over, stop, end
+	doShutdown = "shutdown" // hand over, stop and exit
 )
 
-// An order is one line to a worker. Orders are done beside one another, and answered when they are done.
+// An order is one line of a worker's input. Orders run concurrently, and each is answered when it
+// has finished.
 type order struct {
 	ID     int     `json:"id"`
 	Do     string  `json:"do"`
@@ -29,7 +30,7 @@ type order struct {
 type answer struct {
 	ID          int    `json:"id"`
 	Err         string `json:"err,omitempty"`
-	Unsupported bool   `json:"unsupported,omitempty"` // the system has nothing for that
+	Unsupported bool   `json:"unsupported,omitempty"` // the system lacks this operation
 	Shards      []int  `json:"shards,omitempty"`
 	Tally       *tally `json:"tally,omitempty"`
 	Usage       *usage `json:"usage,omitempty"`
@@ -41,7 +42,7 @@ type load struct {
 	Bytes    int           `json:"bytes"`
 	Warm     time.Duration `json:"warm"`
 	For      time.Duration `json:"for"`
-	Count    int           `json:"count"` // each client does at least so many operations, and all count, whenever they end; 0: those that end within For
+	Count    int           `json:"count"` // minimum operations per client, all counted; 0 counts those within For
 	Clients  []client      `json:"clients"`
 }
 
@@ -51,7 +52,7 @@ type client struct {
 	Shard  int `json:"s"`
 }
 
-// A tally is what came of a load.
+// A tally is the result of a load.
 type tally struct {
 	Took    time.Duration `json:"took"` // the measured part
 	Latency *Histogram    `json:"latency"`

@@ -11,13 +11,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// childAttr gives a process a group of its own, so that an interrupt on the terminal reaches the parent alone, which ends all. If
-// the parent is killed, the kernel kills the process.
+// childAttr puts a process in its own process group, so that a terminal interrupt reaches only the
+// parent, which then ends its children. If the parent is killed, the kernel kills the process.
 func childAttr() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 }
 
-// cpuOf is the CPU time that a process has used, in all its threads: its clock has the number ^pid<<3 | 2, see clock_getcpuclockid(3).
+// cpuOf returns the CPU time of all of a process's threads. The ID of that clock is ^pid<<3 | 2;
+// see clock_getcpuclockid(3).
 func cpuOf(pid int) (time.Duration, error) {
 	var t unix.Timespec
 	if err := unix.ClockGettime(int32(^pid)<<3|2, &t); err != nil {
@@ -26,7 +27,7 @@ func cpuOf(pid int) (time.Duration, error) {
 	return time.Duration(t.Nano()), nil
 }
 
-// memoryOf is the resident memory of a process, without the pages of files that the kernel could drop.
+// memoryOf returns a process's resident memory, excluding file pages that the kernel could drop.
 func memoryOf(pid int) (int64, error) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
@@ -41,8 +42,10 @@ func memoryOf(pid int) (int64, error) {
 	return 0, fmt.Errorf("process %d tells no memory", pid)
 }
 
-// WrittenTo is how many bytes the block device of dir has been sent, by anybody; 0 if it has none of its own, as with overlay and btrfs. The count of a process in /proc will not do:
-// it rises by a whole folio of the page cache, 256 KiB in the store's log, when one block of that is written.
+// WrittenTo returns the bytes that all processes have written to the block device of dir. It
+// returns 0 if dir has no device of its own, as with overlay and btrfs. The per-process counter in
+// /proc is unsuitable: writing one block raises it by a whole page cache folio, which is 256 KiB
+// for the store's log.
 func WrittenTo(dir string) int64 {
 	var s unix.Stat_t
 	if err := unix.Stat(dir, &s); err != nil {
@@ -61,7 +64,7 @@ func WrittenTo(dir string) int64 {
 
 func syncData(f *os.File) error { return unix.Fdatasync(int(f.Fd())) }
 
-// onDisk says what file system dir is on, and whether that keeps anything.
+// onDisk returns the type of dir's file system, and whether that file system is persistent.
 func onDisk(dir string) (name string, lasts bool) {
 	var s unix.Statfs_t
 	if err := unix.Statfs(dir, &s); err != nil {

@@ -14,7 +14,7 @@ func childAttr() *syscall.SysProcAttr { return nil }
 func cpuOf(int) (time.Duration, error) { return 0, nil }
 func memoryOf(int) (int64, error)      { return 0, nil }
 
-// WrittenTo is 0: nothing is known of devices here.
+// WrittenTo returns 0, because device statistics are not available on this system.
 func WrittenTo(string) int64 { return 0 }
 
 func syncData(f *os.File) error { return f.Sync() }

@@ -9,12 +9,13 @@ import (
 	"time"
 )
 
-// A batch is what is measured one after the other in a cluster. Each round founds a new one for each system in turn.
+// A batch is a sequence of measures that run in one cluster. Each round bootstraps a new cluster
+// for each system in turn.
 type batch struct {
 	name     string
 	spec     Spec
-	rounds   int      // 0: as many as the plan says
-	only     []string // systems; nil: all
+	rounds   int      // 0 means the plan's number of rounds
+	only     []string // the systems to measure; nil means all
 	measures []measure
 }
 
@@ -24,7 +25,7 @@ type measure struct {
 	run  func(ctx context.Context, c *cluster, r *results) error
 }
 
-// of is the measure for those systems alone.
+// of restricts the measure to the given systems.
 func (m measure) of(systems []string) measure {
 	return measure{m.name, func(ctx context.Context, c *cluster, r *results) error {
 		if !slices.Contains(systems, c.system.Name) {
@@ -34,18 +35,18 @@ func (m measure) of(systems []string) measure {
 	}}
 }
 
-// A plan is all that is measured.
+// A plan lists everything to measure.
 type plan struct {
 	name       string
 	rounds     int
-	exact      bool          // as many for each batch
-	run        time.Duration // window in which a new cluster writes, and then reads, again and again until it gets no faster; only then something is measured
+	exact      bool          // use rounds for every batch
+	run        time.Duration // the window in which runIn warms up a new cluster before any measurement
 	warm, each time.Duration // of each load in each round
-	limit      time.Duration // of it all; what is not measured by then is left out
+	limit      time.Duration // for the whole run; measures that remain are skipped
 	batches    func(p plan) []batch
 }
 
-// check has every workload once.
+// check returns a plan that runs every workload once.
 func check() plan {
 	spec := Spec{Nodes: 3, Shards: 4, TTL: 2 * time.Second, Election: 500 * time.Millisecond}
 	return plan{
@@ -76,10 +77,10 @@ func quick() plan {
 	}
 }
 
-// ours is the system whose store is looked at.
+// ours lists the systems whose store is measured.
 func ours() []string { return []string{"oarlock"} }
 
-// sessions are the systems whose locks and elections outlive a process by a session.
+// sessions lists the systems whose locks and elections outlive a process until its session expires.
 func sessions() []string { return []string{"oarlock", "etcd", "zookeeper"} }
 
 func full() plan {
@@ -121,7 +122,8 @@ func concat(all ...[]measure) (m []measure) {
 	return m
 }
 
-// loads are a workload at the owner and spread, for each number of shards, size and number of clients.
+// loads returns measures of a workload at both placements, for each number of shards, value size
+// and number of clients.
 func (p plan) loads(workload string, shards, sizes []int, clients ...int) (m []measure) {
 	if sizes == nil {
 		sizes = []int{0}
@@ -138,7 +140,7 @@ func (p plan) loads(workload string, shards, sizes []int, clients ...int) (m []m
 	return m
 }
 
-// loadsAt are a workload at one placement.
+// loadsAt returns measures of a workload at one placement.
 func (p plan) loadsAt(placement, workload string, shards, bytes int, clients ...int) (m []measure) {
 	for _, n := range clients {
 		m = append(m, p.load(Case{Workload: workload, Placement: placement, Shards: shards, Clients: n, Bytes: bytes}))
@@ -146,7 +148,8 @@ func (p plan) loadsAt(placement, workload string, shards, bytes int, clients ...
 	return m
 }
 
-// lasting are writes of each size that go on for 20 s, of which the second half counts: a store that puts work off has to do it by then.
+// lasting returns a 20 s write load for each size. Only the second half counts, because by then a
+// store that defers work has to do that work.
 func (p plan) lasting(sizes ...int) (m []measure) {
 	p.warm, p.each = 10*time.Second, 10*time.Second
 	for _, bytes := range sizes {
@@ -167,7 +170,7 @@ func (p plan) load(k Case) measure {
 	}}
 }
 
-// departures are ends of members: kills, or orderly ones.
+// departures measures kills or graceful shutdowns of members.
 func departures(n int, kill bool) measure {
 	name := Handover
 	if kill {
@@ -183,12 +186,12 @@ func departures(n int, kill bool) measure {
 	}}
 }
 
-// What is measured while no client works.
+// Measurements taken while no client is active.
 const (
 	IdleCPU    = "idle-cpu"    // of all processes, in percent of one core
 	IdleMemory = "idle-memory" // of a process, without pages of files
 	HeldCPU    = "held-cpu"    // the same while 100,000 locks are held
-	HeldMemory = "held-memory" // what they added, in a process
+	HeldMemory = "held-memory" // the memory that the locks added to a process
 )
 
 func idle(length time.Duration) measure {
@@ -197,7 +200,7 @@ func idle(length time.Duration) measure {
 	}}
 }
 
-// held takes so many locks and then measures what it costs to keep them.
+// held acquires the given number of locks and measures the cost of keeping them.
 func held(locks int, length time.Duration) measure {
 	return measure{"held", func(ctx context.Context, c *cluster, r *results) error {
 		before, err := c.usage(ctx)
@@ -215,10 +218,10 @@ func held(locks int, length time.Duration) measure {
 	}}
 }
 
-// rest measures a cluster that nobody uses, per member.
+// rest measures an idle cluster, per member.
 func (c *cluster) rest(ctx context.Context, r *results, k Case, memory string, length time.Duration, without int64) error {
 	k.Nodes, k.Shards = c.spec.Nodes, c.spec.Shards
-	if err := pause(ctx, length/2); err != nil { // what the last load left to do
+	if err := pause(ctx, length/2); err != nil { // let the last load's background work finish
 		return err
 	}
 	begun := time.Now()

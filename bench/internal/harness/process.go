@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// The environment of a worker names the system that it is to run a member of, and where to write a profile.
+// Environment variables that give a worker its system and the file for its profile.
 const (
 	workerEnv  = "OARLOCK_BENCH_SYSTEM"
 	profileEnv = "OARLOCK_BENCH_PROFILE"
@@ -22,19 +22,20 @@ const (
 // patience is how long a process may take to end by itself once its stdin is closed.
 const patience = 5 * time.Second
 
-// A process is one life of a worker, seen from the parent. It is safe for concurrent use.
+// A process is one run of a worker, seen from the parent. It is safe for concurrent use.
 type process struct {
 	cmd  *exec.Cmd
-	log  string        // the file that its stderr is added to
-	gone chan struct{} // closed when it has ended and all it said was heard
+	log  string        // the file that its stderr is appended to
+	gone chan struct{} // closed when it has exited and all its answers were delivered
 
 	mu      sync.Mutex // guards what follows, and writing to stdin
 	stdin   io.WriteCloser
-	last    int // id of an order
+	last    int // the ID of the last order
 	waiting map[int]chan<- answer
 }
 
-// startProcess starts a worker for a system. The kernel ends it with the thread that started it, if the parent is killed.
+// startProcess starts a worker for a system. If the parent is killed, the kernel kills the worker
+// when the thread that started it exits.
 func startProcess(system, log string) (*process, error) {
 	binary, err := os.Executable()
 	if err != nil {
@@ -62,7 +63,7 @@ func startProcess(system, log string) (*process, error) {
 	return p, nil
 }
 
-// listen passes answers on to those who wait for them.
+// listen delivers answers to the waiting callers.
 func (p *process) listen(stdout io.Reader) {
 	defer close(p.gone)
 	for d := json.NewDecoder(stdout); ; {
@@ -78,10 +79,11 @@ func (p *process) listen(stdout io.Reader) {
 			to <- a
 		}
 	}
-	_ = p.cmd.Wait() // how it ended is of no interest: whoever waited for an answer hears that it did
+	_ = p.cmd.Wait() // the status does not matter: waiting callers learn of the exit
 }
 
-// ask gives an order and waits until it is done. The error wraps errors.ErrUnsupported if the system has nothing for it.
+// ask sends an order and waits for the answer. The error wraps errors.ErrUnsupported if the system
+// lacks the operation.
 func (p *process) ask(ctx context.Context, o order) (answer, error) {
 	heard := make(chan answer, 1)
 	p.mu.Lock()
@@ -101,7 +103,7 @@ func (p *process) ask(ctx context.Context, o order) (answer, error) {
 		return answer{}, fmt.Errorf("%s: %w", o.Do, context.Cause(ctx))
 	}
 	select {
-	case a := <-heard: // it was the last that it said
+	case a := <-heard: // the answer came just before the exit
 		return a, a.failure(o.Do)
 	default:
 		return answer{}, p.died(o.Do)
@@ -118,7 +120,7 @@ func (a answer) failure(do string) error {
 	return nil
 }
 
-// died tells the last lines that a process wrote to its log.
+// died returns an error with the last lines of the process's log.
 func (p *process) died(do string) error {
 	b, err := os.ReadFile(p.log)
 	if err != nil {
@@ -130,7 +132,7 @@ func (p *process) died(do string) error {
 
 // kill ends the process without warning and waits until it is gone.
 func (p *process) kill() {
-	_ = p.cmd.Process.Kill() // its error says that the process has ended
+	_ = p.cmd.Process.Kill() // an error means that the process has already exited
 	<-p.gone
 }
 

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// report is what a person reads.
+// report is the human-readable output.
 type report struct {
 	systems []System
 	plan    plan
@@ -63,7 +63,7 @@ func (c Case) label() string {
 	return c.Workload + "\t" + strings.NewReplacer(" 1 clients", " 1 client", " 1 shards", " 1 shard").Replace(" " + strings.Join(parts, ", "))[1:]
 }
 
-// cases are all that were measured, in order, each once.
+// cases returns the measured cases in order, without duplicates.
 func (r *results) cases() (all []Case) {
 	for _, k := range r.order {
 		if !slices.Contains(all, k.Case) {
@@ -98,7 +98,7 @@ func (r *report) ratios(w *strings.Builder) {
 	}
 }
 
-// times prints a ratio with two digits or all before the point.
+// times formats a ratio with two digits, or with all its integer digits if there are more.
 func times(x float64) string {
 	if x >= 10 {
 		return fmt.Sprintf("%.0f×", x)
@@ -121,7 +121,7 @@ func absolute(w *strings.Builder, rows []Row) {
 		fmt.Fprintf(w, "%s\t%s\t", r.label(), r.System)
 		switch {
 		case r.Unit != "":
-			digits := max(3, len(fmt.Sprintf("%.0f", r.Value))) // all before the point
+			digits := max(3, len(fmt.Sprintf("%.0f", r.Value))) // keep all integer digits
 			fmt.Fprintf(w, "%.*g %s\n", digits, r.Value, r.Unit)
 		case r.OpsPerS > 0:
 			fmt.Fprintf(w, "%.0f (%.0f to %.0f)\t%s\t%s\t%s\t%d\n", r.OpsPerS, r.Low, r.High, ofMicros(r.P50), ofMicros(r.P99), ofMicros(r.CPU), r.Samples)

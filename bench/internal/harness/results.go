@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// A Case is what was measured, apart from by whom.
+// A Case identifies a measurement, apart from the system that was measured.
 type Case struct {
 	Workload   string `json:"workload"`
 	Placement  string `json:"placement,omitempty"`
@@ -20,10 +20,10 @@ type Case struct {
 // Where the clients of a load run.
 const (
 	Owner  = "owner"  // in the process that leads the shard
-	Spread = "spread" // evenly in all processes, those that do not lead first: a single client is never at the leader, and no reader
+	Spread = "spread" // evenly, non-leaders first; a lone client or a reader is never at the leader
 )
 
-// A Row is one result: medians over the rounds. What does not apply is 0.
+// A Row is one result, as medians over the rounds. Fields that do not apply are 0.
 type Row struct {
 	System string `json:"system"`
 	Case
@@ -52,11 +52,12 @@ type key struct {
 	Case
 }
 
-// results are all series, in the order in which they were first measured. They belong to one goroutine.
+// results are all series, in the order of their first measurement. They are not safe for concurrent
+// use.
 type results struct {
-	repeats map[string]int // by system: loads that were made again, since a shard moved
-	round   int            // the present one, from 0
-	most    int            // how many any batch has had
+	repeats map[string]int // by system: loads repeated because a shard moved
+	round   int            // the current round, from 0
+	most    int            // the most rounds that any batch has had
 	order   []key
 	series  map[key]*series
 	notes   []string // what could not be measured, and why
@@ -95,7 +96,7 @@ func (r *results) value(system string, c Case, v float64, unit string) {
 	s.values[r.round], s.unit = v, unit
 }
 
-// rate is the operations per second of a round, 0 if it has none.
+// rate returns a round's operations per second, or 0 if it has no rate.
 func (t *tally) rate() float64 {
 	if t == nil || t.Took <= 0 {
 		return 0
@@ -103,7 +104,7 @@ func (t *tally) rate() float64 {
 	return float64(t.Latency.Count()) / t.Took.Seconds()
 }
 
-// goodness is one number for a round, of which more is better.
+// goodness returns a round's score. Higher is better.
 func (s *series) goodness(round int) float64 {
 	if v := s.values[round]; v > 0 {
 		return 1 / v
@@ -118,7 +119,7 @@ func (s *series) goodness(round int) float64 {
 	return 1 / t.Latency.Quantile(0.5).Seconds()
 }
 
-// rows are the results as they are written down.
+// rows returns the results in their output form.
 func (r *results) rows() []Row {
 	rows := make([]Row, 0, len(r.order))
 	for _, k := range r.order {
@@ -165,7 +166,8 @@ func (r *results) ratio(c Case, ours, theirs string) (median, low, high float64)
 
 func micros(d time.Duration) float64 { return float64(d.Nanoseconds()) / 1000 }
 
-// spread returns the median, that of an even number being the mean of the middle two, the least and the largest; zeros for none.
+// spread returns the median, minimum and maximum of v, or zeros if v is empty. The median of an
+// even number of values is the mean of the middle two.
 func spread(v []float64) (median, low, high float64) {
 	if len(v) == 0 {
 		return 0, 0, 0

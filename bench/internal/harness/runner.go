@@ -18,7 +18,7 @@ type runner struct {
 	dir     string
 	only    *regexp.Regexp
 	results *results
-	left    map[string]bool // measures that a system has nothing for
+	left    map[string]bool // measures that a system does not support
 	rounds  int             // so far, in all batches
 }
 
@@ -29,8 +29,8 @@ type turn struct {
 	system System
 }
 
-// turns are all turns of a batch in their order: round by round, and in each every system once, so that what changes on the machine
-// in the course of time changes for all.
+// turns returns a batch's turns in order. Every system has one turn per round, so that changes in
+// the machine's speed over time affect all systems alike.
 func (r *runner) turns(b batch) (all []turn) {
 	rounds := r.plan.rounds
 	if b.rounds > 0 && !r.plan.exact {
@@ -74,7 +74,7 @@ func (r *runner) run(ctx context.Context) error {
 	return nil
 }
 
-// take founds a cluster for one turn, measures, and ends it with all that it wrote.
+// take runs one turn: it bootstraps a cluster, measures it, stops it and removes its data.
 func (r *runner) take(ctx context.Context, t turn) (err error) {
 	r.rounds++
 	dir := filepath.Join(r.dir, fmt.Sprintf("%03d-%s", r.rounds, t.system.Name))
@@ -106,14 +106,16 @@ func (r *runner) take(ctx context.Context, t turn) (err error) {
 	return nil
 }
 
-// A new cluster is run in for up to mostWindows windows of each workload, and ends sooner when it has not become faster for as many as enough.
+// A new cluster warms up for at most mostWindows windows per workload. It stops early once the
+// number of windows without improvement reaches enough.
 const (
 	mostWindows = 20
 	enough      = 2
-	shortWindow = 200 * time.Millisecond // will do for a program that is compiled already
+	shortWindow = 200 * time.Millisecond // enough for a program that needs no JIT compilation
 )
 
-// runIn has clients everywhere write, and then read, until that gets no faster: a Java machine compiles what runs often, and takes half a minute for that.
+// runIn warms up a cluster. Clients in all processes write, and then read, until the rate stops
+// improving. A JVM takes half a minute to compile its hot code.
 func (c *cluster) runIn(ctx context.Context, window time.Duration) error {
 	if window == 0 {
 		return nil
@@ -139,7 +141,7 @@ func (c *cluster) runIn(ctx context.Context, window time.Duration) error {
 	return err
 }
 
-// removeData removes all that the members wrote but their logs.
+// removeData removes everything that the members wrote, except their logs.
 func (c *cluster) removeData() error {
 	errs := make([]error, len(c.members))
 	for i := range c.members {

@@ -12,16 +12,17 @@ import (
 	"time"
 )
 
-// What is measured of the members' stores. Sizes are those of one member.
+// Measurements of the members' stores. Sizes are per member.
 const (
-	FillWritten = "fill-written" // bytes that went to the disk for each record, with whatever else wrote to it meanwhile
-	FillDisk    = "fill-disk"    // the largest directory after them
-	FillMemory  = "fill-memory"  // of a process then
-	FillRestart = "fill-restart" // from the start of a process that was killed then until its node is ready
-	Churn       = "churn"        // Put without end
+	FillWritten = "fill-written" // bytes written to disk per record, including by other processes
+	FillDisk    = "fill-disk"    // the largest directory after the fill
+	FillMemory  = "fill-memory"  // a process's memory after the fill
+	FillRestart = "fill-restart" // from restarting a killed process until its node is ready
+	Churn       = "churn"        // continuous Puts
 )
 
-// store is the plan for what takes long to show: a store that is full, and one that is written to for an hour.
+// store returns the plan for slow effects: a full store, and a store that is written to for an
+// hour.
 func store() plan {
 	return plan{
 		name: "store", rounds: 1, limit: 6 * time.Hour,
@@ -39,7 +40,8 @@ func store() plan {
 	}
 }
 
-// fill has clients at the owners write so many records, each once, and then kills and starts members in turn.
+// fill makes clients at the owners write the given number of records once each, and then kills and
+// restarts members in turn.
 func fill(records, clients, restarts int) measure {
 	return measure{fmt.Sprintf("%s %d clients", Fill, clients), func(ctx context.Context, c *cluster, r *results) error {
 		k := Case{Workload: Fill, Placement: Owner, Nodes: c.spec.Nodes, Shards: c.spec.Shards, Clients: clients, Bytes: 64}
@@ -54,7 +56,7 @@ func fill(records, clients, restarts int) measure {
 			return err
 		}
 		n := float64(k.Nodes)
-		if written > 0 { // else nothing counts them
+		if written > 0 { // zero means that the counter is unavailable
 			r.value(c.system.Name, k.as(FillWritten), float64(written)/n/float64(records)/1000, "KB")
 		}
 		r.value(c.system.Name, k.as(FillDisk), float64(disk)/(1<<20), "MiB")
@@ -70,13 +72,14 @@ func fill(records, clients, restarts int) measure {
 	}}
 }
 
-// as is the case with another workload.
+// as returns the case with another workload.
 func (c Case) as(workload string) Case {
 	c.Workload = workload
 	return c
 }
 
-// fill makes a load of so many operations for each client, and returns what the members have used when it has settled.
+// fill runs a fixed number of operations per client, and returns the members' usage once the
+// cluster has settled.
 func (c *cluster) fill(ctx context.Context, r *results, k Case, each int) (usage, error) {
 	leader, err := c.leaders(ctx, k.Shards)
 	if err != nil {
@@ -101,8 +104,9 @@ func (c *cluster) fill(ctx context.Context, r *results, k Case, each int) (usage
 	return after, err
 }
 
-// restart kills member i and starts it again, and returns how long it took from that start until it served. It waits until the others have its shards before the start, and
-// until the cluster is settled after it.
+// restart kills and restarts member i, and returns the time from that start until it served. Before
+// the start it waits for the others to take over the member's shards, and afterwards for the
+// cluster to settle.
 func (c *cluster) restart(ctx context.Context, i int) (time.Duration, error) {
 	c.members[i].kill()
 	if err := pause(ctx, 4*c.spec.Election); err != nil {
@@ -117,7 +121,8 @@ func (c *cluster) restart(ctx context.Context, i int) (time.Duration, error) {
 	return took, err
 }
 
-// churn has 512 clients write their records again and again on so many shards, and tells for each span of time how large a directory got in it.
+// churn makes 512 clients rewrite their records continuously on the given number of shards. For
+// each span of time it reports the largest directory size.
 func churn(shards, spans int, span time.Duration) measure {
 	return measure{fmt.Sprintf("%s %d shards", Churn, shards), func(ctx context.Context, c *cluster, r *results) error {
 		k := Case{Workload: Put, Placement: Owner, Nodes: c.spec.Nodes, Shards: shards, Clients: 512, Bytes: 64}
@@ -142,7 +147,8 @@ func churn(shards, spans int, span time.Duration) measure {
 	}}
 }
 
-// churn makes the loads of one span. It returns what those counted that did not fail, the largest directory after any, and how many failed.
+// churn runs the loads of one span. It returns the tally of the successful loads, the largest
+// directory size after any load, and the number of failed loads.
 func (c *cluster) churn(ctx context.Context, k Case, span time.Duration) (all *tally, most int64, failed int, err error) {
 	all = &tally{}
 	failed, err = mostly(ctx, os.Stderr, func() (failure, err error) {
@@ -150,7 +156,7 @@ func (c *cluster) churn(ctx context.Context, k Case, span time.Duration) (all *t
 		if err != nil {
 			return nil, err
 		}
-		t, failure := c.loadAround(ctx, leader, k, load{For: span / churnLoads, Count: 1}) // else a short one may count nothing
+		t, failure := c.loadAround(ctx, leader, k, load{For: span / churnLoads, Count: 1}) // otherwise a short load may count nothing
 		if failure == nil {
 			all.add(t)
 		}
@@ -162,14 +168,16 @@ func (c *cluster) churn(ctx context.Context, k Case, span time.Duration) (all *t
 	return all, most, failed, err
 }
 
-// A span of a churn is so many loads, of which so many may fail: a disk that hangs for seconds is not to end the run.
+// The number of loads in a span, and how many of them may fail. A disk that stalls for some seconds
+// must not end the run.
 const (
 	churnLoads    = 20
 	churnFailures = 4
 )
 
-// mostly calls load for each of a span's, and counts the failures that it passes over. It writes their errors to log, for the reader to tell a slow disk from a fault.
-// An err of load, which is not that of its clients, is never passed over.
+// mostly calls load once for each load of a span, and counts the failures that it tolerates. It
+// writes them to log, so that the reader can distinguish a slow disk from a bug. Only the clients'
+// failure is tolerated, never err.
 func mostly(ctx context.Context, log io.Writer, load func() (failure, err error)) (failed int, err error) {
 	for range churnLoads {
 		failure, err := load()
@@ -184,7 +192,7 @@ func mostly(ctx context.Context, log io.Writer, load func() (failure, err error)
 	return failed, nil
 }
 
-// largestDir is how many bytes the files of the member have that has the most.
+// largestDir returns the size in bytes of the largest member directory.
 func (c *cluster) largestDir() (most int64, err error) {
 	for i := range c.members {
 		var size int64

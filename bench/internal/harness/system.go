@@ -6,55 +6,60 @@ import (
 	"time"
 )
 
-// A System is one of those that are compared.
+// A System is one of the systems being compared.
 type System struct {
 	Name     string
-	Note     string   // what a reader must know beside the name, such as a lack of durability; may be empty
-	Settings []string // all that differs from the system's defaults, and the defaults that matter
-	Modules  []string // whose versions are printed
-	// Elects says that the work of shards goes by elections that any process can win, and not by who leads the store. Then the process that is killed does not lead that: its users mostly lose
-	// another one, and a store without a leader takes longer.
+	Note     string   // an optional caveat, such as a lack of durability
+	Settings []string // all non-default settings, and the defaults that matter
+	Modules  []string // the modules whose versions are printed
+	// Elects means that shard work is assigned by elections that any process can win, and not by
+	// leadership of the store. The killed process then is not the store's leader, because users
+	// usually lose some other process, and a leaderless store takes longer to recover.
 	Elects bool
-	// Compiles says that it gets faster for a long time after its start, as a Java machine does: it is run in for longer.
+	// Compiles means that the system keeps getting faster long after its start, as a JVM does. It
+	// gets a longer warm-up.
 	Compiles bool
-	// Optional says that it is a variant of another system, and runs only if -systems names it.
+	// Optional means that the system is a variant of another, and runs only if -systems names it.
 	Optional bool
-	// Missing says why the system cannot run here, or nil. Nil itself: it always can.
+	// Missing returns why the system cannot run here, or nil if it can. A nil Missing means that
+	// the system can always run.
 	Missing func() error
-	// Open starts the member in this process. It may return before the others are there: Server.Ready waits.
+	// Open starts the member in this process. It may return before the other members are up;
+	// Server.Ready waits for them.
 	Open func(ctx context.Context, m Member) (Server, error)
 }
 
-// A Member is the part of one process in a cluster.
+// A Member describes one process's role in a cluster.
 type Member struct {
 	Index int     // 0 … Nodes-1
-	Ports [][]int // of each member, Ports of them, free on loopback
-	Dir   string  // its own, there already, kept over a restart
+	Ports [][]int // by member: Ports free loopback ports
+	Dir   string  // its own directory, which exists and survives a restart
 	Spec          // of the cluster
-	Again bool    // it runs again in its directory
+	Again bool    // it is restarting in its directory
 }
 
-// Ports is how many each member gets.
+// Ports is the number of ports per member.
 const Ports = 3
 
-// A Spec is how a cluster is founded.
+// A Spec holds the settings with which a cluster is bootstrapped.
 type Spec struct {
 	Nodes, Shards int
-	TTL           time.Duration // of sessions: after what silence the locks of a process are free
-	Election      time.Duration // timeout of the elections of Raft, or what stands for it
+	TTL           time.Duration // the session TTL, after which a silent process loses its locks
+	Election      time.Duration // the Raft election timeout or its equivalent
 }
 
-// defaults are those of oarlock; etcd's election timeout is the same.
+// defaults returns oarlock's defaults. etcd has the same election timeout.
 func defaults() Spec { return Spec{Nodes: 3, Shards: 16, TTL: 5 * time.Second, Election: time.Second} }
 
-// A Server is a running member and the clients' way into its system. Its methods are called by many goroutines. Those for which the
-// system has nothing return errors.ErrUnsupported, as Unsupported does.
+// A Server is a running member and the clients' interface to its system. It must be safe for
+// concurrent use. Methods that the system lacks return errors.ErrUnsupported; see Unsupported.
 type Server interface {
 	// Ready waits until the member serves and every shard has a leader.
 	Ready(ctx context.Context) error
-	// Leads tells whether this member is the leader or owner of a shard. Systems without shards have one group for all.
+	// Leads reports whether this member is the leader or owner of a shard. Systems without shards
+	// use one group for all shards.
 	Leads(shard int) bool
-	// Put returns when the value is durable on a majority, as far as the system promises that at all.
+	// Put returns when the value is durable on a quorum, if the system promises durability at all.
 	Put(ctx context.Context, shard int, key string, value []byte) error
 	// Get is linearizable. The key was put before.
 	Get(ctx context.Context, shard int, key string) error
@@ -64,17 +69,18 @@ type Server interface {
 	Campaign(ctx context.Context, shard int, name string) (Release, error)
 	// Watch calls heard, one call at a time, with each value put under the prefix, until ctx ends.
 	Watch(ctx context.Context, shard int, prefix string, heard func(value []byte)) error
-	// Lead waits until this process is the one that does the work of the shard: by its ownership, or where there is none, by an election
-	// under the name. It stays that.
+	// Lead waits until this process is responsible for the shard's work, either as its owner or, if
+	// the system has no ownership, by winning the named election. The process keeps that role.
 	Lead(ctx context.Context, shard int, name string) error
-	// Children are the processes that run for this member beside its own.
+	// Children returns the IDs of the additional processes that run for this member.
 	Children() []int
-	// Shutdown stops the member in order, so that another can go on at once; Close just stops it. One of them is called, once.
+	// Shutdown stops the member gracefully, so that another can take over immediately. Close just
+	// stops it. Exactly one of the two is called, once.
 	Shutdown(ctx context.Context) error
 	Close() error
 }
 
-// Release gives back what Lock or Campaign returned.
+// Release releases what Lock or Campaign acquired.
 type Release func(ctx context.Context) error
 
 // Unsupported has the methods of a Server that a system may lack.
@@ -104,5 +110,5 @@ func (Unsupported) Watch(context.Context, int, string, func([]byte)) error {
 // Lead is not supported.
 func (Unsupported) Lead(context.Context, int, string) error { return errors.ErrUnsupported }
 
-// Children are none.
+// Children returns no processes.
 func (Unsupported) Children() []int { return nil }

@@ -9,16 +9,17 @@ import (
 	"time"
 )
 
-// What is measured when a member goes. The victim is the one that leads the most shards, or see System.Elects.
+// Measurements of a member's departure. The victim is the member that leads the most shards, except
+// as System.Elects describes.
 const (
-	TakeoverOwner = "takeover-owner" // SIGKILL until another process does the work of each shard that the victim led
-	TakeoverLock  = "takeover-lock"  // SIGKILL until another process holds the lock that the victim held
-	Handover      = "handover"       // the order to stop until another process does the work of each shard
-	Restart       = "restart"        // start of the victim in its directory until it serves again
-	Found         = "found"          // start of the first process until all serve
+	TakeoverOwner = "takeover-owner" // from SIGKILL until other processes work on all its shards
+	TakeoverLock  = "takeover-lock"  // from SIGKILL until another process holds its lock
+	Handover      = "handover"       // from the order to stop until others work on all its shards
+	Restart       = "restart"        // from its restart until it serves again
+	Found         = "found"          // from the start of the first process until all serve
 )
 
-// departure is one member's end, by a kill or in order.
+// departure is the kill or graceful shutdown of one member.
 type departure struct {
 	c      *cluster
 	name   string // of elections and the lock, new for each departure
@@ -26,10 +27,12 @@ type departure struct {
 	led    []int // shards of the victim
 }
 
-// works is within how long a leader does the work of its shards, or else they were being moved away when it was chosen.
+// works is how soon a leader must start the work of its shards. If it does not, the shards were
+// moving away when it was chosen.
 const works = 10 * time.Second
 
-// departure chooses the victim and has it do the work of its shards. errMoved: it has lost one of them.
+// departure chooses the victim and makes it work on its shards. It returns errMoved if the victim
+// has lost one of them.
 func (c *cluster) departure(ctx context.Context, name string) (*departure, error) {
 	leader, err := c.leaders(ctx, c.spec.Shards)
 	if err != nil {
@@ -58,7 +61,7 @@ func (c *cluster) departure(ctx context.Context, name string) (*departure, error
 	return d, err
 }
 
-// inheritance is that a member got what the victim had, or why it did not.
+// inheritance records when a member acquired something that the victim held, or why it failed to.
 type inheritance struct {
 	at  time.Time
 	err error
@@ -78,12 +81,13 @@ func (d *departure) succession(ctx context.Context, o order) <-chan inheritance 
 	return got
 }
 
-// last waits until each thing was got by one of the others, and returns how long after begun that was.
+// last waits until other members have acquired all the things, and returns the time from begun to
+// the last acquisition.
 func (d *departure) last(begun time.Time, things []<-chan inheritance) (took time.Duration, err error) {
 	for _, got := range things {
 		var failed []error
 		for len(failed) < len(d.c.members)-1 {
-			i := <-got // each member answers, if only when ctx ends
+			i := <-got // every member answers, at the latest when ctx ends
 			if i.err == nil {
 				took, failed = max(took, i.at.Sub(begun)), nil
 				break
@@ -100,14 +104,14 @@ func (d *departure) last(begun time.Time, things []<-chan inheritance) (took tim
 // queued is how long the others get to queue up for what the victim has.
 const queued = 200 * time.Millisecond
 
-// heirs are what the others wait for: the work of each shard and, where there are locks, one of those.
+// heirs are the pending takeovers: the work of each shard and, if the system has locks, one lock.
 type heirs struct{ shards, locks []<-chan inheritance }
 
 // prepare lets the victim take a lock, and the others wait for that and for its shards.
 func (d *departure) prepare(ctx context.Context, kill bool) (h heirs, err error) {
 	wait := queued
 	if kill {
-		wait += rand.N(d.c.spec.TTL / 3) // else the victim always dies just after its session began, and that has the longest to run
+		wait += rand.N(d.c.spec.TTL / 3) // otherwise the kill always hits a fresh session, the worst case
 		lock := order{Do: doLock, Name: d.name + "/lock", Shards: d.led[:1]}
 		switch _, err := d.c.members[d.victim].ask(ctx, lock); {
 		case err == nil:
@@ -130,10 +134,11 @@ func (d *departure) prepare(ctx context.Context, kill bool) (h heirs, err error)
 	return h, nil
 }
 
-// errMoved says that a shard went to another member before its leader did.
+// errMoved means that a shard moved to another member before its leader departed.
 var errMoved = errors.New("a shard was moved meanwhile")
 
-// depart measures one departure and starts the victim again. Where shards are moved to balance them, it waits until that is done.
+// depart measures one departure and restarts the victim. If the system rebalances shards, depart
+// waits until that has finished.
 func (c *cluster) depart(ctx context.Context, r *results, name string, kill bool) error {
 	ctx, cancel := context.WithTimeout(ctx, c.spec.TTL+2*slow)
 	defer cancel()
@@ -181,7 +186,7 @@ func (d *departure) measure(ctx context.Context, r *results, h heirs, kill bool)
 	return nil
 }
 
-// timing is the case of a time that depends on the cluster's settings.
+// timing returns the Case for a duration that depends on the cluster's settings.
 func (c *cluster) timing(workload string) Case {
 	return Case{
 		Workload: workload, Nodes: c.spec.Nodes, Shards: c.spec.Shards, TTLms: c.spec.TTL.Milliseconds(), ElectionMs: c.spec.Election.Milliseconds(),

@@ -15,8 +15,9 @@ import (
 	"time"
 )
 
-// Worker runs a member of a system if this process was started for that, until the parent is gone or wants it to end, and tells whether it was. A
-// program that uses Main has that done; a test calls it first in its TestMain.
+// Worker reports whether this process was started as a worker. If so, it first runs a member of a
+// system until the parent exits or tells it to stop. Main calls Worker, and a test must call it
+// first in its TestMain.
 func Worker(systems ...System) bool {
 	name := os.Getenv(workerEnv)
 	if name == "" {
@@ -68,16 +69,16 @@ type worker struct {
 	server Server
 }
 
-// run obeys until in ends or an order to shut down is done.
+// run carries out orders until the input ends or a shutdown order has finished.
 func (w *worker) run(in io.Reader) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	waits, leave := context.WithCancel(ctx) // for what others have: who leaves wants nothing more
+	waits, leave := context.WithCancel(ctx) // a departing member stops waiting for what others hold
 	defer leave()
-	ended := make(chan struct{}) // by a shutdown
+	ended := make(chan struct{}) // closed by a shutdown
 	var obeying sync.WaitGroup
 	orders := make(chan order)
-	go func() { // stops when in ends; if a shutdown was first, with the process
+	go func() { // stops when the input ends, or with the process after a shutdown
 		defer close(orders)
 		for d := json.NewDecoder(in); ; {
 			var o order
@@ -146,7 +147,7 @@ func (w *worker) say(id int, o outcome) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	_ = w.out.Encode(o.answer) // if nobody reads it any more, stdin ends, too
+	_ = w.out.Encode(o.answer) // if the parent is gone, stdin ends too
 }
 
 func (w *worker) obey(ctx context.Context, o order) outcome {
@@ -192,7 +193,8 @@ func (w *worker) open(ctx context.Context, m Member) error {
 	return s.Ready(ctx)
 }
 
-// persist tries again what waits for another's end, as every user does: a waiter may lose its own session while there is no leader.
+// persist retries a call that waits for another member's departure, as any user would. A waiter may
+// lose its own session while there is no leader.
 func persist(ctx context.Context, f func() error) error {
 	for {
 		err := f()
@@ -206,7 +208,7 @@ func persist(ctx context.Context, f func() error) error {
 	}
 }
 
-// hold takes locks that nobody else wants, with 64 clients, and keeps them.
+// hold acquires uncontended locks with 64 clients and keeps them.
 func hold(ctx context.Context, s Server, o order) error {
 	const clients = 64
 	return together(clients, func(c int) error {

@@ -36,7 +36,7 @@ func WithTLS() harness.System {
 	return s
 }
 
-// server is a node and what its Own does.
+// server is a node and the state of its Own callbacks.
 type server struct {
 	harness.Unsupported
 	*node.Node
@@ -69,7 +69,7 @@ func open(ctx context.Context, m harness.Member, secret []byte) (harness.Server,
 	return s, nil
 }
 
-// own is the work of a shard: to say that it is done here.
+// own is the work of a shard. It only records that this node owns the shard.
 func (s *server) own(ctx context.Context, o node.Ownership) error {
 	s.set(o.Shard().ID(), true)
 	<-ctx.Done()
