@@ -1,4 +1,4 @@
-# Every target works from a clean checkout with Go alone. Targets that run long say so.
+# Every target works from a clean checkout and needs only Go. Slow targets state their duration.
 
 GO       ?= go
 FUZZTIME ?= 30s
@@ -28,7 +28,7 @@ generate: ## the generated files, which are committed
 bench: ## the Go benchmarks of every package
 	$(GO) test -run '^$$' -bench '$(BENCH)' -benchmem $(PKGS)
 
-bench-compare: ## the same for the commit OLD and for this tree, in turn, COUNT times; benchstat tells what changed. BENCH and PKGS choose some
+bench-compare: ## benchstat of commit OLD and this tree, COUNT rounds; filter with BENCH and PKGS
 	@test -n "$(OLD)" || { echo "give OLD=REVISION"; exit 2; }
 	@set -e; dir=$$(mktemp -d); \
 	trap 'git worktree remove --force "$$dir/tree" || true; rm -rf "$$dir"' EXIT; trap 'exit 1' INT TERM; \

@@ -1,6 +1,7 @@
-# Sourced by run, after postgres.sh, whose way of installing it shares. mariadb_start starts a MariaDB server of its own, installing Debian's
-# package if it has to and can, and exports OARLOCK_MYSQL; it says so and returns 1 if there can be none. mariadb_stop ends that
-# server and no other.
+# Sourced by run after postgres.sh, whose install function it uses. mariadb_start starts a private
+# MariaDB server and exports OARLOCK_MYSQL. It installs Debian's package if necessary and possible.
+# If no server can be started, it prints a message and returns 1. mariadb_stop stops only that
+# server.
 
 mariadb_dir=
 mariadb_pid=
@@ -41,7 +42,7 @@ mariadb_start() {
 	if ! mariadb-install-db --no-defaults $user --datadir="$mariadb_dir/data" --skip-test-db >>"$mariadb_log" 2>&1 </dev/null; then
 		mariadb_left_out "mariadb-install-db failed" || return 1
 	fi
-	for _ in 1 2 3 4 5 6 7 8; do # below the ports that the system gives out; a taken one makes the start fail
+	for _ in 1 2 3 4 5 6 7 8; do # try ports below the ephemeral range until one is free
 		port=$((20000 + RANDOM % 10000))
 		if mariadb_serve "$port"; then
 			export OARLOCK_MYSQL="root@tcp(127.0.0.1:$port)/"

@@ -1,5 +1,6 @@
-# Sourced by run. postgres_start starts a PostgreSQL server of its own, installing Debian's package if it has to and can, and
-# exports OARLOCK_POSTGRES; it says so and returns 1 if there can be none. postgres_stop ends that server and no other.
+# Sourced by run. postgres_start starts a private PostgreSQL server and exports OARLOCK_POSTGRES. It
+# installs Debian's package if necessary and possible. If no server can be started, it prints a
+# message and returns 1. postgres_stop stops only that server.
 
 postgres_dir=
 postgres_log=.ci/tools/postgres.log
@@ -14,8 +15,8 @@ postgres_bin() {
 	[ -n "$found" ] && [ -x "$found/initdb" ] && [ -x "$found/pg_ctl" ] && echo "$found"
 }
 
-# debian_install installs a package of a server. It needs root and Debian. The package would start a server of its own: policy-rc.d keeps it
-# from that.
+# debian_install installs a server's package. It needs root and Debian. policy-rc.d prevents the
+# package from starting its own server.
 debian_install() {
 	local package=$1 log=$2 policy=/usr/sbin/policy-rc.d ours= status=0
 	[ "$(id -u)" = 0 ] && command -v apt-get >/dev/null || return 1
@@ -34,7 +35,7 @@ debian_install() {
 	return "$status"
 }
 
-# postgres_as runs a command as a user that the server agrees to run as: not root.
+# postgres_as runs a command as a non-root user, because the server refuses to run as root.
 postgres_as() {
 	if [ "$(id -u)" = 0 ]; then
 		(cd / && runuser -u postgres -- "$@")
@@ -60,7 +61,7 @@ postgres_start() {
 	if ! postgres_as "$bin/initdb" -D "$postgres_dir/data" -U postgres -A trust -E UTF8 --locale=C --no-sync >>"$postgres_log" 2>&1; then
 		postgres_left_out "initdb failed" || return 1
 	fi
-	for try in 1 2 3 4 5 6 7 8; do # below the ports that the system gives out; a taken one makes the start fail
+	for try in 1 2 3 4 5 6 7 8; do # try ports below the ephemeral range until one is free
 		port=$((20000 + RANDOM % 10000))
 		if postgres_as "$bin/pg_ctl" -D "$postgres_dir/data" -l "$postgres_dir/log" -w -t 60 -s start \
 			-o "-c listen_addresses=127.0.0.1 -c port=$port -c unix_socket_directories= -c fsync=off" >>"$postgres_log" 2>&1 </dev/null; then

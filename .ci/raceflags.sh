@@ -1,10 +1,13 @@
-# The flags of each build with the race detector: one that has others would compile all of Pebble again.
+# The flags for every build with the race detector. A build with different flags would recompile all
+# of Pebble.
 #
-# Most of Pebble's own memory accesses are not looked at, which saves time. The packages of it that use a sync.Map are: the linker may take
-# their copy of its code for all others, and without the detector's marks encoding/json's cache, for one, looks like a race.
+# Most of Pebble is not instrumented, which saves time. Its packages that use a sync.Map are
+# instrumented, because the linker may use their copy of that code for all other packages. Without
+# instrumentation, encoding/json's cache, for example, would look like a race.
 #
-# -race also checks each conversion of an unsafe.Pointer, of which we have one, for a system call. That is off, for all packages alike: generic code fails it
-# where they differ. Nobody reads debug information.
+# -race also checks every unsafe.Pointer conversion; this module has one, for a system call. That
+# check is off for all packages, because generic code fails it if the setting differs between
+# packages. Debug information is omitted because it is not needed.
 pebble=github.com/cockroachdb/pebble/v2
 lean='-dwarf=false -d=checkptr=0'
 race_flags=(-race "-gcflags=all=$lean" "-gcflags=$pebble/...=$lean -race=false" "-gcflags=$pebble=$lean" "-gcflags=$pebble/vfs=$lean" "-gcflags=$pebble/sstable/block=$lean")
