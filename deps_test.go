@@ -21,7 +21,7 @@ import (
 
 const module = "github.com/oarlock/oarlock"
 
-// listed is what `go list` says of one package, as far as the rules need it.
+// listed holds the fields of `go list` output that the rules need.
 type listed struct {
 	ImportPath, Dir, Export            string
 	GoFiles                            []string
@@ -50,7 +50,7 @@ func goList(t *testing.T, args ...string) []listed {
 	}
 }
 
-// TestLayers: who may import whom, for the code of every package and for its tests.
+// TestLayers checks the import rules for the code and the tests of every package.
 func TestLayers(t *testing.T) {
 	for _, p := range goList(t, "-e", "-json=ImportPath,Imports,TestImports,XTestImports", "./...") {
 		from := strings.TrimPrefix(strings.TrimPrefix(p.ImportPath, module), "/")
@@ -67,7 +67,7 @@ func TestLayers(t *testing.T) {
 	}
 }
 
-// TestLayers_Checker: each rule of the checker fails on an import that breaks it and lets the allowed one pass.
+// Each rule of the checker rejects an import that violates it and accepts an allowed import.
 func TestLayers_Checker(t *testing.T) {
 	const dragonboat, pebble = "github.com/lni/dragonboat/v4", "github.com/cockroachdb/pebble"
 	for _, c := range []struct {
@@ -128,7 +128,8 @@ func TestLayers_Checker(t *testing.T) {
 	}
 }
 
-// forbidden says why package from (a path inside the module) may not import to, or "" when it may.
+// forbidden returns the reason why package from (a path inside the module) may not import to, or ""
+// if the import is allowed.
 func forbidden(from, to string) string {
 	if own, ok := strings.CutPrefix(to, module+"/"); ok {
 		return forbiddenOwn(from, own)
@@ -138,7 +139,8 @@ func forbidden(from, to string) string {
 		return "gossip is membership's"
 	case under(to, "github.com/lni/dragonboat/v4") && from != "node" && !under(from, "node/internal") && !under(from, "bench"):
 		return "dragonboat stays in node and its adapters"
-	case from == "node/nodetest" && under(to, "github.com/cockroachdb/pebble/v2/vfs"): // the disks it sets
+	// nodetest configures the disks.
+	case from == "node/nodetest" && under(to, "github.com/cockroachdb/pebble/v2/vfs"):
 	case under(to, "github.com/cockroachdb/pebble/v2"):
 		if !under(from, "fsm") && from != "node" && !under(from, "node/internal") && !under(from, "bench") {
 			return "pebble stays in fsm, node and its adapters"
@@ -149,7 +151,8 @@ func forbidden(from, to string) string {
 	return ""
 }
 
-// impure says why the code of the state machine or of the owner's rules may not import to. Tests of theirs may.
+// impure returns the reason why the state machine or the owner's rules may not import to. Their
+// tests are exempt.
 func impure(from, to string) string {
 	owner := under(from, "node/internal/owner")
 	switch {
@@ -168,7 +171,7 @@ func impure(from, to string) string {
 	return ""
 }
 
-// forbiddenOwn is forbidden between two packages of ours, both named inside the module.
+// forbiddenOwn is like forbidden for two packages of this module, both given as paths inside it.
 func forbiddenOwn(from, to string) string {
 	allowed := map[string][]string{
 		"transport":           {"transport"},
@@ -212,7 +215,8 @@ var levels = [][]string{
 	{"reconcile"},
 }
 
-// upward says why an internal package of node may not import to, or returns "". Tests may.
+// upward returns the reason why an internal package of node may not import to, or "". Tests are
+// exempt.
 func upward(from, to string) string {
 	name, internal := strings.CutPrefix(from, "node/internal/")
 	if !internal || under(name, "scenario") || under(name, "compat") {
@@ -230,10 +234,10 @@ func upward(from, to string) string {
 	return ""
 }
 
-// under tells whether path is dir or inside it.
+// under reports whether path is dir or is inside it.
 func under(path, dir string) bool { return path == dir || strings.HasPrefix(path, dir+"/") }
 
-// TestLayers_GossipFiles: only two files of membership, and their tests, know memberlist.
+// Only two files of membership, and their tests, import memberlist.
 func TestLayers_GossipFiles(t *testing.T) {
 	files, err := filepath.Glob("membership/*.go")
 	if err != nil {
@@ -252,7 +256,7 @@ func TestLayers_GossipFiles(t *testing.T) {
 	}
 }
 
-// TestPure: the state machine and the owner's rules start no goroutine and read no clock.
+// The state machine and the owner's rules start no goroutines and read no clock.
 func TestPure(t *testing.T) {
 	for _, p := range goList(t, "-e", "-json=ImportPath,Dir,GoFiles", "./...") {
 		path := strings.TrimPrefix(p.ImportPath, module+"/")
@@ -271,7 +275,7 @@ func TestPure(t *testing.T) {
 	}
 }
 
-// TestPure_Checker: the checker finds a goroutine and each way to read the clock, and leaves durations alone.
+// The checker finds a goroutine and every way to read the clock, and allows durations.
 func TestPure_Checker(t *testing.T) {
 	src := "package p\nimport \"time\"\nfunc f(d time.Duration) {\n\tgo f(d)\n\t_ = time.Now()\n\t_ = time.Since\n\t<-time.After(time.Second)\n}\n"
 	want := []string{"f.go:4: goroutine", "f.go:5: time.Now", "f.go:6: time.Since", "f.go:7: time.After"}
@@ -303,7 +307,8 @@ func impurities(t *testing.T, name, src string) (found []string) {
 	return found
 }
 
-// TestPeers: what is compared with oarlock in bench/peers stays a module of its own, and so out of ours.
+// The systems that bench/peers compares with oarlock stay in a separate module, and so out of this
+// module's dependencies.
 func TestPeers(t *testing.T) {
 	mod, err := os.ReadFile("bench/peers/go.mod")
 	if err != nil {
@@ -321,7 +326,7 @@ func TestPeers(t *testing.T) {
 	}
 }
 
-// TestFolders: the top level holds the layers and nothing else.
+// The top level contains only the folders of the layers.
 func TestFolders(t *testing.T) {
 	entries, err := os.ReadDir(".")
 	if err != nil {
@@ -334,7 +339,7 @@ func TestFolders(t *testing.T) {
 	}
 }
 
-// TestFolders_Checker: a folder of another name is found.
+// The checker rejects a folder with any other name.
 func TestFolders_Checker(t *testing.T) {
 	for name, want := range map[string]bool{"node": true, ".ci": true, "internal": false, "pkg": false, "cmd": false} {
 		if got := allowedFolder(name); got != want {

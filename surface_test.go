@@ -13,8 +13,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestSurface: no exported identifier of the public packages has a type of a dependency in it. The standard library, our
-// own packages and go-hclog (Config's Logger, by decision, and nodetest's level for it) may appear.
+// No exported identifier of a public package mentions a dependency's type. Types from the standard
+// library and this module are allowed. So is go-hclog, deliberately, for Config.Logger and
+// nodetest's log level.
 func TestSurface(t *testing.T) {
 	exports := map[string]string{}
 	var public []string
@@ -37,8 +38,8 @@ func TestSurface(t *testing.T) {
 	}
 }
 
-// TestSurface_Checker: a dependency's type is found in a parameter, a field, a method, an alias and behind a slice; an
-// unexported field and hclog.Logger are left alone.
+// The checker finds a dependency's type in a parameter, a field, a method, an alias and a slice
+// element. It allows unexported fields and hclog.Logger.
 func TestSurface_Checker(t *testing.T) {
 	dep := types.NewPackage("github.com/lni/dragonboat/v4", "dragonboat")
 	host := types.NewNamed(types.NewTypeName(0, dep, "NodeHost", nil), types.NewStruct(nil, nil), nil)
@@ -103,7 +104,8 @@ func (s *surface) members(at string, n *types.Named) {
 	}
 }
 
-// walk looks into t until it meets a named type: one of ours is checked where it is declared, a dependency's is a leak.
+// walk descends into t until it reaches a named type. A type of this module is checked where it is
+// declared, and a dependency's type is a leak.
 func (s *surface) walk(at string, t types.Type) {
 	switch t := t.(type) {
 	case *types.Alias:
