@@ -9,7 +9,7 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// filled is a machine on disk with n records of 64 bytes, of which some were changed once more.
+// filled returns an on-disk machine with n records of 64 bytes, some of which were then updated.
 func filled(b *testing.B, n, again int) *Machine {
 	db, err := pebble.Open(b.TempDir(), &pebble.Options{Logger: quiet{b}, MemTableSize: 16 << 20})
 	if err != nil {
@@ -32,7 +32,8 @@ func filled(b *testing.B, n, again int) *Machine {
 	return m
 }
 
-// BenchmarkMachine_List lists 10,000 records in pages of 1,000: as they are, and as they were before the last 1,000 changes.
+// BenchmarkMachine_List lists 10,000 records in pages of 1,000, both at the current revision and as
+// they were before the last 1,000 changes.
 func BenchmarkMachine_List(b *testing.B) {
 	const n, later = 10_000, 1000
 	m := filled(b, n, later)
@@ -81,14 +82,14 @@ func BenchmarkMachine_Changes(b *testing.B) {
 	b.ReportMetric(float64(n)*float64(b.N)/b.Elapsed().Seconds(), "changes/s")
 }
 
-// benchmark applies entries of n operations each, one entry a call.
+// benchmark applies entries of n operations each, one entry per call.
 func benchmark(b *testing.B, n int, op func(s *shard, id Token, seq uint64) *fsmpb.Op) {
 	db, err := pebble.Open(b.TempDir(), &pebble.Options{Logger: quiet{b}, MemTableSize: 16 << 20})
 	if err != nil {
 		b.Fatal(err)
 	}
 	defer db.Close()
-	m, err := Open(db, 1, 1, Options{Lag: 256 << 10}) // as a node has it
+	m, err := Open(db, 1, 1, Options{Lag: 256 << 10}) // the setting that a node uses
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -120,11 +121,12 @@ func BenchmarkMachine_Apply(b *testing.B) {
 	put := func(s *shard, id Token, seq uint64) *fsmpb.Op {
 		return by(id, seq, seq-min(seq, 64), putOp(fmt.Sprintf("key/%06d", seq%10000), string(make([]byte, 64))))
 	}
-	// The same records again and again, as of those who publish how they are.
+	// Overwrite the same records repeatedly, like processes that publish their status.
 	again := func(s *shard, id Token, seq uint64) *fsmpb.Op {
 		return by(id, seq, seq-min(seq, 64), putOp(fmt.Sprintf("key/%06d", seq%256), string(make([]byte, 64))))
 	}
-	// Lock and unlock in turn: the token of a grant is that of the session and the grants before it.
+	// Alternate between lock and unlock. A grant's token follows from the session's token and the
+	// number of earlier grants.
 	lock := func(s *shard, id Token, seq uint64) *fsmpb.Op {
 		if seq%2 == 1 {
 			return by(id, seq, seq-min(seq, 64), lockOp(id, seq, "x"))
@@ -144,7 +146,8 @@ func BenchmarkMachine_Apply(b *testing.B) {
 		b.Run(fmt.Sprintf("put-again/%d", n), func(b *testing.B) { benchmark(b, n, again) })
 		b.Run(fmt.Sprintf("lock/%d", n), func(b *testing.B) { benchmark(b, n, lock) })
 	}
-	// One entry takes many locks and the next gives them back, as with many clients in one process.
+	// One entry acquires many locks and the next releases them, as with many clients in one
+	// process.
 	const clients = 512
 	crowd := func(s *shard, id Token, seq uint64) *fsmpb.Op {
 		entry, client := (seq-1)/clients, (seq-1)%clients

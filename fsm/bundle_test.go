@@ -8,7 +8,8 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// A replica that gave nobody the results has them all when it is asked again, as a new owner is.
+// A replica that reported no results still has them all when it is asked again, as happens to a new
+// owner.
 func TestMachine_Apply_NotWanted(t *testing.T) {
 	follows := false
 	s := newShard(t, Options{Wanted: func(uint64) bool { return !follows }})

@@ -10,14 +10,14 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// script makes operations round by round, and knows the tokens and revisions that they will get.
+// script generates operations round by round, and predicts the tokens and revisions they will get.
 type script struct {
 	id, other Token  // sessions of the nodes n and m
-	heard     uint64 // what the log last heard of the first
-	seq       uint64 // of both sessions
+	heard     uint64 // the first session's Life.Heard
+	seq       uint64 // shared by both sessions
 	round     int
-	token     uint64 // the last that was given
-	revision  uint64 // the last that there was
+	token     uint64 // the last token issued
+	revision  uint64 // the latest revision
 }
 
 func (s *script) next() uint64  { s.seq++; return s.seq }
@@ -27,7 +27,8 @@ func (s *script) change() uint64 {
 	return s.revision
 }
 
-// scripts has every operation but Release, which only hand-overs make, and Raise. Each round ends as it began.
+// scripts covers every operation except Raise and Release, which only a hand-over uses. Each round
+// ends in the state in which it began.
 func scripts() map[string]func(s *script) []*fsmpb.Op {
 	value := string(make([]byte, 64))
 	key := func(s *script) string { return fmt.Sprintf("key/%04d", s.round%1000) }
@@ -60,7 +61,8 @@ func scripts() map[string]func(s *script) []*fsmpb.Op {
 		},
 		"campaign+value+transfer+resign": func(s *script) []*fsmpb.Op {
 			const kind = fsmpb.Lock_ELECTION
-			first, _, second := s.grant(), s.grant(), s.grant() // the place in the queue has one, too
+			// The place in the queue also takes a token.
+			first, _, second := s.grant(), s.grant(), s.grant()
 			return []*fsmpb.Op{
 				lock(s, kind), valueOp(kind, "x", first, value), lockOf(kind, s.other, s.next(), "x"), transferOp(kind, "x", first, "m"), unlockOf(kind, "x", second),
 			}
@@ -70,7 +72,7 @@ func scripts() map[string]func(s *script) []*fsmpb.Op {
 		},
 		"job+done+forget": func(s *script) []*fsmpb.Op {
 			token := s.grant()
-			s.grant() // the number of the completion
+			s.grant() // the completion number
 			return []*fsmpb.Op{lock(s, fsmpb.Lock_JOB), doneOp(0, 0, "x", token, value, time.Hour, 0), forgetOp("x", 0)}
 		},
 		"pass-time": func(s *script) []*fsmpb.Op {
@@ -91,17 +93,18 @@ func scripts() map[string]func(s *script) []*fsmpb.Op {
 	}
 }
 
-// timed puts a record with a TTL and has the owner do something about it.
+// timed puts a record with a TTL, followed by an operation of the owner on that record.
 func timed(s *script, key, value string, then func(...*fsmpb.RecordRef) *fsmpb.Op) []*fsmpb.Op {
 	mod := s.change()
 	op := then(ref(key, Revision(mod), time.Second))
 	if op.GetExpireRecords() != nil {
-		s.change() // it is deleted
+		s.change() // the record is deleted
 	}
 	return []*fsmpb.Op{ttlOp(key, value, time.Minute), op}
 }
 
-// BenchmarkMachine_Apply_Each applies each kind of operation, one an entry, with what it needs before and after it.
+// BenchmarkMachine_Apply_Each applies each kind of operation, one per entry, together with its
+// setup and cleanup operations.
 func BenchmarkMachine_Apply_Each(b *testing.B) {
 	for name, script := range scripts() {
 		b.Run(name, func(b *testing.B) { each(b, script) })
@@ -146,7 +149,8 @@ func each(b *testing.B, rounds func(s *script) []*fsmpb.Op) {
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(len(es)), "ns/command")
 }
 
-// BenchmarkEntry encodes and decodes an entry of 100 puts, as the owner and each replica do, and the stored form of a record.
+// BenchmarkEntry encodes and decodes an entry of 100 puts, as the owner and each replica do. It
+// also measures the stored form of a record.
 func BenchmarkEntry(b *testing.B) {
 	var ops []*fsmpb.Op
 	for i := range uint64(100) {

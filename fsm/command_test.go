@@ -8,13 +8,14 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// What the protobuf library decodes, as binaries without the generated decoder do, parse decodes to the same: else replicas would differ. It keeps none of the bytes.
+// parse gives the same result as the protobuf library, which binaries without the generated decoder
+// use. Otherwise replicas would diverge. parse does not retain its input.
 func FuzzParse(f *testing.F) {
 	for _, op := range []*fsmpb.Op{putOp("k", "v"), ttlOp("k", "", 5e9), addOp("n", -3), endOp(1), txnOp(nil, readPart("n"), part(deleteOp("k"))), {}} {
 		f.Add(mustEncode(f, batchEntry(1, op)))
 	}
 	f.Add([]byte{0x78, 1})    // an unknown field
-	f.Add([]byte{0x0a, 1, 1}) // a known one of another wire type
+	f.Add([]byte{0x0a, 1, 1}) // a known field with the wrong wire type
 	f.Fuzz(func(t *testing.T, data []byte) {
 		parse(data)
 		want := new(fsmpb.Entry)
@@ -30,7 +31,7 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-// What another node asks for is proposed only if the protobuf library decodes it, too, and to the same.
+// Another node's request is proposed only if the protobuf library decodes it to the same value.
 func FuzzMachine_Takes(f *testing.F) {
 	for _, node := range []string{"a", "\xff"} {
 		for _, op := range []*fsmpb.Op{

@@ -11,7 +11,8 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// Each change has a revision of its own; a record counts its changes and starts anew after a deletion.
+// Each change has its own revision. A record's version counts its changes and restarts after a
+// deletion.
 func TestMachine_Put(t *testing.T) {
 	s := owned(t)
 	s.do(putOp("k", "1"), putOp("other", ""), putOp("k", "2"))
@@ -39,7 +40,7 @@ func TestMachine_Put(t *testing.T) {
 	}
 }
 
-// Operations of one batch, and of one Apply, see what those before them changed.
+// An operation sees the changes of earlier operations in the same batch or the same Apply call.
 func TestMachine_Put_SeenWithinBatch(t *testing.T) {
 	s := owned(t)
 	res := s.do(putOp("k", "1"), casOp("k", 1, "2"), casOp("k", 1, "3"), deleteOp("k"), casOp("k", 2, "4"), casOp("k", 0, "5"))
@@ -53,7 +54,8 @@ func TestMachine_Put_SeenWithinBatch(t *testing.T) {
 	}
 }
 
-// CompareAndSwap writes only over the expected revision, and answers a conflict with the current record.
+// CompareAndSwap writes only at the expected revision, and returns the current record on a
+// conflict.
 func TestMachine_CompareAndSwap(t *testing.T) {
 	s := owned(t)
 	id := s.session("n")
@@ -74,7 +76,7 @@ func TestMachine_CompareAndSwap(t *testing.T) {
 	}
 }
 
-// Limits are refused as results; at the limit all is well.
+// Exceeding a limit is reported in the result. A value exactly at the limit is accepted.
 func TestMachine_Put_Limits(t *testing.T) {
 	s := owned(t)
 	for _, c := range []struct {
@@ -97,7 +99,8 @@ func TestMachine_Put_Limits(t *testing.T) {
 	}
 }
 
-// Listings are in the order of keys, bounded by prefix, cursor and limit, and never leave the shard's own records.
+// Listings are sorted by key, are bounded by prefix, cursor and limit, and contain only the shard's
+// own records.
 func TestMachine_List(t *testing.T) {
 	s := owned(t)
 	neighbour, err := Open(s.db, 8, 3, Options{})

@@ -10,12 +10,12 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// stocked is a shard with records of all sorts, and a living session's id.
+// stocked returns a shard with records of every kind, and the ID of a live session.
 //
-//	e/1     goes with the session, 1
-//	n       5, a number, 2
-//	p/1..3  3 to 5
-//	t/1     has a TTL, 6
+//	e/1     ephemeral, revision 1
+//	n       the number 5, revision 2
+//	p/1..3  revisions 3 to 5
+//	t/1     has a TTL, revision 6
 func stocked(t testing.TB) (*shard, Token) {
 	s := owned(t)
 	id := s.session("n")
@@ -23,7 +23,8 @@ func stocked(t testing.TB) (*shard, Token) {
 	return s, id
 }
 
-// configOps are all operations on config records, each of which changes what stocked made.
+// configOps returns all operations on config records. Each one changes the state that stocked
+// builds.
 func configOps() map[string]func() *fsmpb.Op {
 	cas := func() *fsmpb.Op {
 		op := casOp("t/1", 6, "y")
@@ -53,8 +54,8 @@ func configOps() map[string]func() *fsmpb.Op {
 	}
 }
 
-// An operation whose guard is not current changes nothing at all; with a current one it does what it does. Either way a copy gets
-// the first answer and changes nothing.
+// An operation with a stale guard changes nothing, and one with a current guard takes effect. In
+// both cases a duplicate gets the first result and changes nothing.
 func TestMachine_Apply_ConfigGuardsAndCopies(t *testing.T) {
 	for name, op := range configOps() {
 		t.Run(name, func(t *testing.T) {
@@ -91,7 +92,7 @@ func TestMachine_Apply_ConfigGuardsAndCopies(t *testing.T) {
 	}
 }
 
-// Under a stale stamp, and by a session that has ended, nothing is done.
+// An operation has no effect under a stale stamp or from a session that has ended.
 func TestMachine_Apply_ConfigUnauthorised(t *testing.T) {
 	for name, op := range configOps() {
 		s, id := stocked(t)
@@ -113,7 +114,7 @@ func (s *shard) apply(es ...*fsmpb.Entry) []string {
 	return got
 }
 
-// raw is apply without the checks, for bulk.
+// raw is like apply but skips the checks. It is meant for bulk data.
 func (s *shard) raw(es ...*fsmpb.Entry) (got []string) {
 	s.t.Helper()
 	var in []Entry
@@ -133,7 +134,8 @@ func (s *shard) raw(es ...*fsmpb.Entry) (got []string) {
 	return got
 }
 
-// Operations of one call see what those before them did, be it in the same entry or in another: one script, cut in all ways.
+// An operation sees the effects of earlier operations in the same call, whether or not they share
+// an entry. The test splits one script into entries in every possible way.
 func TestMachine_Apply_ConfigInOneCall(t *testing.T) {
 	script := func(id Token) ([]*fsmpb.Op, []string) {
 		return []*fsmpb.Op{

@@ -6,7 +6,7 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// configOp is a random operation on config records, which are few, so that they meet.
+// configOp returns a random operation on config records. There are few keys, so operations collide.
 func (g *generator) configOp(id Token, seq uint64) *fsmpb.Op {
 	switch g.r.IntN(16) {
 	case 0, 1:
@@ -41,7 +41,7 @@ func (g *generator) configOp(id Token, seq uint64) *fsmpb.Op {
 
 func (g *generator) key() string { return g.pick("k", "l", "l/1", "l/2", "m/1", "m/1/2") }
 
-// mod is the revision of the last change of some record, or nearly, or a random one.
+// mod returns the revision of some record's last change, a nearby revision, or a random one.
 func (g *generator) mod() Revision {
 	if rec, err := g.m.Get([]byte(g.key())); err == nil && g.r.IntN(4) > 0 {
 		return rec.Mod
@@ -49,7 +49,7 @@ func (g *generator) mod() Revision {
 	return Revision(g.r.Uint64N(uint64(g.m.Revision()) + 3))
 }
 
-// ref names a record with a TTL, or nearly.
+// ref returns a reference to a record with a TTL. The reference may be slightly wrong.
 func (g *generator) ref() *fsmpb.RecordRef {
 	for x := range g.m.Expiring {
 		if g.r.IntN(2) == 0 {

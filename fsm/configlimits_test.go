@@ -10,8 +10,8 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// Each limit of an operation on config records, at it, just beyond and far beyond: what is beyond is refused with a reason, and
-// changes nothing.
+// Each limit on config operations is tested at the limit, just beyond it and far beyond it. An
+// operation beyond a limit is rejected with a reason and changes nothing.
 func TestMachine_Apply_ConfigLimits(t *testing.T) {
 	s := owned(t)
 	id := s.session("n")
@@ -57,7 +57,8 @@ func TestMachine_Apply_ConfigLimits(t *testing.T) {
 			op.Session, op.Seq, op.Low = 0, 0, 0
 			if strings.HasSuffix(name, "Both") {
 				op.Session, op.Seq = uint64(id), 7
-				op = guarded(op, fsmpb.Guard_LOCK, "x", 9) // what is malformed is refused before guards
+				// Validation comes before the guard check.
+				op = guarded(op, fsmpb.Guard_LOCK, "x", 9)
 				if res := s.do(op)[0]; res.Status != fsmpb.Result_INVALID {
 					t.Errorf("got %v", res)
 				}
@@ -73,7 +74,7 @@ func TestMachine_Apply_ConfigLimits(t *testing.T) {
 	}
 }
 
-// The limits of a transaction: operations, bytes, and what makes it no transaction.
+// A transaction is rejected if it has too many operations or bytes, or if it is malformed.
 func TestMachine_Txn_Limits(t *testing.T) {
 	s := owned(t)
 	s.do(putOp("k", "v"))
@@ -92,7 +93,8 @@ func TestMachine_Txn_Limits(t *testing.T) {
 		}
 		return op
 	}
-	// sized has keys and values of n bytes in all, in every place where there can be any.
+	// sized returns a transaction whose keys and values total n bytes, spread over every field that
+	// can hold them.
 	sized := func(n int) *fsmpb.Op {
 		op := otherwise(txnOp(conditions(value("a", ne, strings.Repeat("x", 1000))), part(putOp("b", strings.Repeat("x", MaxValue)))), part(putOp("c", strings.Repeat("x", 500))), part(deleteOp("d")), readPart("e"), part(addOp("f", 1)))
 		rest := n - 1000 - MaxValue - 500 - 7
@@ -151,7 +153,8 @@ func TestMachine_Txn_Limits(t *testing.T) {
 	}
 }
 
-// The largest change there can be, one largest value into another under the longest key, is stored, read and restored.
+// The largest possible change is stored, read and restored. It replaces one maximum-size value with
+// another under the longest key.
 func TestMachine_Put_LargestChange(t *testing.T) {
 	s := owned(t)
 	key := strings.Repeat("k", MaxKey)

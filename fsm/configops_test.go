@@ -42,12 +42,12 @@ func compactOp(oldest Revision) *fsmpb.Op {
 	return &fsmpb.Op{Kind: &fsmpb.Op_Compact{Compact: &fsmpb.Compact{Oldest: uint64(oldest)}}}
 }
 
-// txnOp makes a transaction of conditions and of the operations that it does if they hold.
+// txnOp builds a transaction from conditions and the operations to run if they hold.
 func txnOp(conditions []*fsmpb.Condition, then ...*fsmpb.TxnOp) *fsmpb.Op {
 	return &fsmpb.Op{Kind: &fsmpb.Op_Txn{Txn: &fsmpb.Txn{If: conditions, Then: then}}}
 }
 
-// otherwise adds what a transaction does if its conditions do not hold.
+// otherwise adds the operations that a transaction runs if its conditions do not hold.
 func otherwise(op *fsmpb.Op, ops ...*fsmpb.TxnOp) *fsmpb.Op {
 	op.GetTxn().Else = append(op.GetTxn().Else, ops...)
 	return op
@@ -63,7 +63,7 @@ func value(key string, c fsmpb.Condition_Compare, v string) *fsmpb.Condition {
 	return &fsmpb.Condition{Key: []byte(key), Target: fsmpb.Condition_VALUE, Compare: c, Value: []byte(v)}
 }
 
-// part makes a plain operation one of a transaction.
+// part converts a plain operation into a transaction operation.
 func part(op *fsmpb.Op) *fsmpb.TxnOp {
 	switch k := op.Kind.(type) {
 	case *fsmpb.Op_Put:

@@ -15,9 +15,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Five replicas of one log, with other numbers of processors, other cuts, crashes, restarts and
-// snapshots, come to the same results for each entry and the same state. A map that is iterated in
-// its own order anywhere in Apply has another one on each of them.
+// Five replicas of one log reach the same result for each entry and the same final state. They
+// differ in processor count, batching, crashes, restarts and snapshots. If Apply depended on map
+// iteration order anywhere, each replica would see a different order.
 //
 // See https://github.com/hashicorp/nomad/pull/13725.
 func TestDeterminism_SameLogSameResults(t *testing.T) {
@@ -33,8 +33,8 @@ func TestDeterminism_SameLogSameResults(t *testing.T) {
 	}
 }
 
-// The package has no clock, no randomness, no goroutine and nothing of the operating system: what
-// it does follows from the log alone.
+// The package uses no clock, randomness, goroutines or operating system calls, so its behaviour
+// depends only on the log.
 //
 // See https://github.com/hashicorp/nomad/pull/13725.
 func TestDeterminism_DependsOnlyOnTheLog(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// Tokens of a new shard begin in its era; a shard that exists keeps its own.
+// A new shard issues tokens in the given era. An existing shard keeps its own era.
 func TestOpen_Era(t *testing.T) {
 	s := newShard(t, Options{Era: 2})
 	s.claim("a", 1)
@@ -31,7 +31,7 @@ func TestOpen_Era(t *testing.T) {
 	}
 }
 
-// State that cannot have been written here is refused, never half read.
+// State that this package cannot have written is rejected, and never partly loaded.
 func TestOpen_Corrupt(t *testing.T) {
 	for name, spoil := range map[string]func(db *pebble.DB, sp space) error{
 		"CountersMissing": func(db *pebble.DB, sp space) error { return db.Delete(sp.start(nil, kindCounters), nil) },
@@ -65,7 +65,8 @@ func TestOpen_Corrupt(t *testing.T) {
 	}
 }
 
-// Shards and replicas in one database do not touch each other, and Destroy removes one of them alone, for good.
+// Shards and replicas that share a database are isolated. Destroy permanently removes only one
+// replica.
 func TestDestroy(t *testing.T) {
 	mem := vfs.NewCrashableMem()
 	db := openDB(t, mem)
@@ -103,7 +104,7 @@ func TestDestroy(t *testing.T) {
 	}
 }
 
-// Sync makes durable what was applied, without anything else being written.
+// Sync makes the applied state durable without the help of any other write.
 func TestMachine_Sync(t *testing.T) {
 	mem := vfs.NewCrashableMem()
 	db := openDB(t, mem)
@@ -124,9 +125,8 @@ func TestMachine_Sync(t *testing.T) {
 	}
 }
 
-// A machine whose storage fails in the middle of an Apply does nothing any more, holds no claim,
-// and is whole again once it is opened anew (an apply that fails on one replica only must stop that
-// replica).
+// If storage fails during Apply, the machine halts and holds no claim. It is intact again after it
+// is reopened. An apply that fails on only one replica must stop that replica.
 //
 // See https://github.com/etcd-io/etcd/issues/12535.
 func TestApply_HaltsWhenStorageFails(t *testing.T) {
@@ -191,7 +191,8 @@ func TestApply_HaltsWhenStorageFails(t *testing.T) {
 	checkMirror(t, m)
 }
 
-// After Close every call says so and touches the database no more; closing twice is fine.
+// After Close, every call reports that the machine is closed and does not touch the database. Close
+// is idempotent.
 func TestMachine_Close(t *testing.T) {
 	db, err := pebble.Open("db", &pebble.Options{FS: vfs.NewMem(), Logger: quiet{t}})
 	if err != nil {
@@ -240,7 +241,8 @@ func TestMachine_Close(t *testing.T) {
 	}
 }
 
-// Readers see whole entries and never go back in time, through records and memory, also across a Restore.
+// Readers of records and of in-memory state see whole entries and never go back in time, even
+// across a Restore.
 func TestMachine_Get_WhileApplying(t *testing.T) {
 	s := newShard(t, Options{})
 	s.claim("a", 1)
@@ -288,7 +290,8 @@ func TestMachine_Get_WhileApplying(t *testing.T) {
 	}
 }
 
-// readRound reads the state in several ways and returns the round that it saw, which is not before last.
+// readRound reads the state in several ways and returns the round that it saw, which must not be
+// earlier than last.
 func readRound(t *testing.T, m *Machine, last string) string {
 	page, err := m.List(ListQuery{})
 	recs, rev := page.Records, page.Revision
@@ -311,7 +314,7 @@ func readRound(t *testing.T, m *Machine, last string) string {
 	return string(rec.Value)
 }
 
-// Entries that come twice within a call, or out of order, are applied once.
+// Entries that arrive twice in one call, or out of order, are applied once.
 func TestMachine_Apply_TwiceInOneCall(t *testing.T) {
 	s := owned(t)
 	e := func(i uint64) Entry { return Entry{i, encode(t, batchEntry(s.stamp, putOp("k", fmt.Sprint(i))))} }
@@ -325,12 +328,14 @@ func TestMachine_Apply_TwiceInOneCall(t *testing.T) {
 	checkMirror(t, s.m)
 }
 
-// Entries that change a lot are written to the storage in several pieces, and come to the same as one by one.
+// Entries with large changes are written to storage in several pieces, with the same result as
+// applying them one by one.
 func TestMachine_Apply_Pieces(t *testing.T) {
 	if underRace(false, true) {
 		t.Skip("it has one goroutine, and takes seconds with the race detector")
 	}
-	const n = applyBytes/(2*MaxValue) + 4 // each takes twice the length of its value: in the record, and in the history
+	// Each value is stored twice: in the record and in the history.
+	const n = applyBytes/(2*MaxValue) + 4
 	at, one := owned(t), owned(t)
 	var es []Entry
 	var cmds []command
@@ -363,7 +368,7 @@ func TestMachine_Apply_Pieces(t *testing.T) {
 	}
 }
 
-// What the disk holds up is the Apply, and not who asks how far the state is.
+// A slow disk blocks Apply, but not callers that ask for the current revision.
 func TestMachine_Revision_DuringAnApply(t *testing.T) {
 	s := owned(t)
 	s.do(putOp("k", "v"))
@@ -374,7 +379,7 @@ func TestMachine_Revision_DuringAnApply(t *testing.T) {
 	}
 }
 
-// Nobody keeps results that nobody waits for.
+// Results that no caller waits for are not kept.
 func TestMachine_Apply_Wanted(t *testing.T) {
 	s := newShard(t, Options{Wanted: func(attempt uint64) bool { return attempt == 7 }})
 	s.claim("a", 1)

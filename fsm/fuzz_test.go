@@ -15,7 +15,7 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// fuzzShard is a new shard in a database that is used again and again, since making one is slow.
+// fuzzShard returns a new shard in a shared database, because creating a database is slow.
 func fuzzShard(t *testing.T, db *pebble.DB, n uint64) *shard {
 	m, err := Open(db, n, 1, Options{})
 	if err != nil {
@@ -29,7 +29,8 @@ func fuzzShard(t *testing.T, db *pebble.DB, n uint64) *shard {
 	return &shard{t: t, db: db, m: m}
 }
 
-// Whatever bytes an entry holds, it is applied, refused or halts the machine; memory and storage agree afterwards.
+// An entry of arbitrary bytes is applied, is rejected, or halts the machine. Memory and storage
+// agree afterwards.
 func FuzzMachine_Apply(f *testing.F) {
 	_, es, _ := generate(f, 7, 60)
 	for _, e := range es {
@@ -59,7 +60,7 @@ func FuzzMachine_Apply(f *testing.F) {
 	})
 }
 
-// Whatever bytes a stream holds, the decoder ends, without allocating more than it may.
+// The decoder terminates on a stream of arbitrary bytes, and stays within its allocation limit.
 func FuzzDecoder(f *testing.F) {
 	s := owned(f)
 	s.do(putOp("k", "v"), lockOp(s.session("n"), 1, "x"))
@@ -80,8 +81,8 @@ func FuzzDecoder(f *testing.F) {
 	})
 }
 
-// Whatever records a well-formed stream holds, Restore takes all of them as a state that is sound and can be
-// stored again, or refuses all.
+// Given a well-formed stream of arbitrary records, Restore either rejects all of it or accepts all
+// of it as a consistent state that can be saved again.
 func FuzzMachine_Restore(f *testing.F) {
 	good := bytes.NewReader(stream(f, goldenConfig(f).m))
 	d, err := newDecoder(good, Version)
@@ -131,7 +132,7 @@ func FuzzMachine_Restore(f *testing.F) {
 	})
 }
 
-// readAll reads all that there is of config records in every way, whatever it says.
+// readAll reads all config records through every read method, regardless of their contents.
 func readAll(t *testing.T, m *Machine) {
 	oldest := m.Oldest()
 	for at := oldest - 1; at <= min(m.Revision(), oldest+20); at++ {
@@ -156,7 +157,8 @@ func readAll(t *testing.T, m *Machine) {
 	}
 }
 
-// Whatever bytes a stored value holds, each decoder refuses it or reads it in the one way that it is written.
+// Each decoder either rejects a stored value of arbitrary bytes or decodes it to something that
+// encodes to the same bytes.
 func FuzzDecodeStored(f *testing.F) {
 	f.Add([]byte{kindTimed, 'k'}, appendTimed(nil, &Record{Mod: 7, TTL: 5, Age: 3}))
 	d, err := newDecoder(bytes.NewReader(stream(f, goldenConfig(f).m)), Version)

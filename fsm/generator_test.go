@@ -8,7 +8,7 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// holdOp is a random operation on what is held in other ways than a plain mutex is.
+// holdOp returns a random operation on holds other than a plain mutex.
 func (g *generator) holdOp(id Token, seq uint64) *fsmpb.Op {
 	kind := fsmpb.Lock_Kind(g.r.IntN(3))
 	name, token := g.grantOf(kind)
@@ -51,7 +51,7 @@ func (g *generator) holdOp(id Token, seq uint64) *fsmpb.Op {
 	return doneOp(0, 0, name, token, string(make([]byte, g.r.IntN(2*keptValue))), time.Duration(g.r.Int64N(2)), 7)
 }
 
-// askOp asks for a lock of a random kind, mode and number of names.
+// askOp requests a lock of a random kind, mode and number of names.
 func (g *generator) askOp(id Token, seq uint64) (op *fsmpb.Op) {
 	defer func() {
 		k := op.GetLock()
@@ -78,7 +78,8 @@ func (g *generator) askOp(id Token, seq uint64) (op *fsmpb.Op) {
 	return allOp(id, seq, names[:2+g.r.IntN(2)]...)
 }
 
-// grantOf is a name of that kind, and the token of one of its holders, if it has one, or nearly.
+// grantOf returns a name of that kind and, if it is held, the token of one holder. The token may be
+// slightly wrong.
 func (g *generator) grantOf(kind fsmpb.Lock_Kind) (name string, token uint64) {
 	locks := g.m.Locks(kind, "", "", 0)
 	if len(locks) == 0 {
@@ -87,7 +88,7 @@ func (g *generator) grantOf(kind fsmpb.Lock_Kind) (name string, token uint64) {
 	l := locks[g.r.IntN(len(locks))]
 	for _, k := range locks {
 		if len(k.Waiters) > 0 && g.r.IntN(2) == 0 {
-			l = k // what is waited for is worth more
+			l = k // prefer a lock that has waiters
 		}
 	}
 	if len(l.Holders) == 0 {
@@ -96,7 +97,8 @@ func (g *generator) grantOf(kind fsmpb.Lock_Kind) (name string, token uint64) {
 	return l.Name, uint64(l.Holders[g.r.IntN(len(l.Holders))].Token) - g.r.Uint64N(5)/4
 }
 
-// The random logs that other tests replay hit everything: each kind of event, reason and status at least once.
+// The random logs that other tests replay contain each kind of event, reason and status at least
+// once.
 func TestGenerator_HitsEverything(t *testing.T) {
 	if underRace(false, true) {
 		t.Skip("it has one goroutine, and takes seconds with the race detector")

@@ -10,26 +10,27 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// A golden is a snapshot that was written once and must be read for ever. What is written today may differ.
+// A golden is a snapshot that was written once and must stay readable forever. The current code may
+// write different bytes.
 type golden struct {
 	file    string
 	hash    uint64
 	applied uint64
-	build   func(testing.TB) *shard // the same state, but for what the snapshot does not know
-	oldest  Revision                // first one of its history
-	frozen  bool                    // it cannot be written any more
+	build   func(testing.TB) *shard // builds the same state, except for what the snapshot lacks
+	oldest  Revision                // the first revision in its history
+	frozen  bool                    // the current code can no longer write it
 }
 
 func goldens() []golden {
 	return []golden{
-		// Of before there was a history: it begins with the next change.
+		// This snapshot predates the history, which therefore begins with the next change.
 		{file: "v1.snapshot", hash: 0x1f4689f5213571a0, applied: 6, build: goldenShard, oldest: 4, frozen: true},
-		// With a history, records that go with sessions or expire, and all kinds of results.
+		// This snapshot has a history, ephemeral and expiring records, and every kind of result.
 		{file: "v1-history.snapshot", hash: 0x8b8eb8088bfa2665, applied: 16, build: goldenConfig, oldest: 3, frozen: true},
 	}
 }
 
-// goldenConfig adds to what goldenShard has everything of config records.
+// goldenConfig extends goldenShard with every feature of config records.
 func goldenConfig(t testing.TB) *shard {
 	s := goldenShard(t)
 	a, b := s.m.st.order.list[0].id, s.m.st.order.list[1].id
@@ -54,7 +55,8 @@ func goldenConfig(t testing.TB) *shard {
 	return s
 }
 
-// Snapshots of every released version restore for ever, to the same state, and go on.
+// Snapshots of every released version restore to the same state, and the machine continues from
+// there.
 //
 // See https://github.com/etcd-io/etcd/issues/10600.
 func TestMachine_Restore_Golden(t *testing.T) {

@@ -19,7 +19,7 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// quiet keeps pebble's chatter out of the tests' output, and makes its fatal errors the test's.
+// quiet discards Pebble's log output and turns its fatal errors into test failures.
 type quiet struct{ t testing.TB }
 
 func (quiet) Infof(string, ...any)        {}
@@ -60,7 +60,7 @@ func newShard(t testing.TB, o Options) *shard {
 	return &shard{t: t, db: db, m: m}
 }
 
-// owned is a shard that node "a" owns, in term 1.
+// owned returns a shard that node "a" owns in term 1.
 func owned(t testing.TB) *shard {
 	t.Helper()
 	s := newShard(t, Options{})
@@ -68,7 +68,7 @@ func owned(t testing.TB) *shard {
 	return s
 }
 
-// entry applies one entry, whatever comes of it, and checks that memory and storage agree.
+// entry applies one entry and, regardless of the outcome, checks that memory and storage agree.
 func (s *shard) entry(e *fsmpb.Entry) Applied {
 	s.t.Helper()
 	s.index++
@@ -85,7 +85,7 @@ func (s *shard) entry(e *fsmpb.Entry) Applied {
 	return done[0]
 }
 
-// claim claims the shard, replacing whatever claim there is.
+// claim claims the shard, replacing any existing claim.
 func (s *shard) claim(node string, term uint64) Applied {
 	s.t.Helper()
 	a := s.entry(claimEntry(&fsmpb.Claim{Node: node, Incarnation: 1, Term: term, Lease: int64(time.Second),
@@ -124,13 +124,13 @@ func (s *shard) want(st fsmpb.Result_Status, op *fsmpb.Op) *fsmpb.Result {
 	return res
 }
 
-// session opens a session of a node. The name of the node makes the nonce.
+// session opens a session for a node. The nonce is derived from the node's name.
 func (s *shard) session(node string) Token {
 	s.t.Helper()
 	return Token(s.want(fsmpb.Result_OK, openOp(node, 1, 10*time.Second)).Token)
 }
 
-// grants are the grants that the last entry made, as "session/seq token name".
+// grants returns the grants that the last entry made, as "session/seq token name".
 func (s *shard) grants() []string {
 	var g []string
 	for _, e := range s.last.Events {
@@ -150,7 +150,7 @@ func encode(t testing.TB, e *fsmpb.Entry) []byte {
 	return b
 }
 
-// dump is a state in a comparable form, with all that it consists of.
+// dump is the complete state in a comparable form.
 type dump struct {
 	Claim    Claim
 	Counters [4]uint64
@@ -167,7 +167,7 @@ type dump struct {
 type dumpedSession struct {
 	Session Session
 	Life    Life
-	Records int // that go with it
+	Records int // number of ephemeral records
 	Nonce   string
 	Results []string
 	Refs    []string
@@ -204,8 +204,9 @@ func dumpState(st *state) dump {
 	return d
 }
 
-// checkMirror checks that what memory mirrors is what the storage has, and that the state is sound: every holder and
-// waiter hangs on a living session that knows of it, and no name is held twice or waited for in vain.
+// checkMirror checks that memory matches storage and that the state is consistent. Every holder and
+// waiter must be attached to a live session that lists it. No name may be held twice, and no waiter
+// may wait without a reason.
 func checkMirror(t testing.TB, m *Machine) {
 	t.Helper()
 	if err := m.Flush(); err != nil {
@@ -224,14 +225,15 @@ func checkMirror(t testing.TB, m *Machine) {
 		t.Fatalf("check: stored applied index %d, in memory %d", applied, m.Applied())
 	}
 	d := dumpState(m.st)
-	if want := dumpState(stored); !reflect.DeepEqual(want, d) { // after each entry of each test: Diff would take a quarter of their time
+	// This runs after every entry of every test, where Diff would take a quarter of the time.
+	if want := dumpState(stored); !reflect.DeepEqual(want, d) {
 		t.Fatalf("check: memory differs from storage (-stored +memory):\n%s", gocmp.Diff(want, d))
 	}
 	checkLocks(t, d)
 	checkIndexes(t, m, sp)
 }
 
-// checkLocks says again, in other words than the engine, what has to be true of locks at all times.
+// checkLocks checks the invariants of locks, stated independently of the implementation.
 func checkLocks(t testing.TB, d dump) {
 	t.Helper()
 	refs, locks := map[Token]int{}, map[string]LockState{}
@@ -291,7 +293,7 @@ func blocked(locks map[string]LockState, l LockState, w Claimant) bool {
 	return false
 }
 
-// stream is the machine's snapshot.
+// stream returns the machine's snapshot.
 func stream(t testing.TB, m *Machine) []byte {
 	t.Helper()
 	s, err := m.Prepare()

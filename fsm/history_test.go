@@ -11,7 +11,7 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// line is a change as text: "revision time key: before > after".
+// line formats a change as "revision time key: before > after".
 func line(c Change) string {
 	side := func(r *Record) string {
 		if r == nil {
@@ -33,7 +33,7 @@ func lines(cs []Change) (got []string) {
 	return got
 }
 
-// at applies operations under one clock.
+// at applies operations with the given clock reading.
 func (s *shard) at(clock int64, ops ...*fsmpb.Op) {
 	s.t.Helper()
 	e := batchEntry(s.stamp, ops...)
@@ -41,7 +41,7 @@ func (s *shard) at(clock int64, ops ...*fsmpb.Op) {
 	s.entry(e)
 }
 
-// chronicle is a shard whose history has a bit of everything.
+// chronicle returns a shard whose history has changes of every kind.
 func chronicle(t testing.TB) (*shard, Token) {
 	s := owned(t)
 	id := s.session("n")
@@ -53,7 +53,8 @@ func chronicle(t testing.TB) (*shard, Token) {
 	return s, id
 }
 
-// Changes tells each change with what was before and after it, when it was, in order; a deletion has only its key.
+// Changes returns each change in order, with its time and the records before and after it. A
+// deletion has only its key.
 func TestMachine_Changes(t *testing.T) {
 	s, id := chronicle(t)
 	all := []string{
@@ -119,7 +120,8 @@ func TestMachine_Changes(t *testing.T) {
 	}
 }
 
-// A long stretch of other keys does not hold up a call: it ends, with where to go on, and goes on to the end.
+// A long run of changes to other keys does not stall a call. The call returns with a cursor, and
+// further calls reach the end.
 func TestMachine_Changes_Bounded(t *testing.T) {
 	s := owned(t)
 	var es []*fsmpb.Entry
@@ -144,7 +146,7 @@ func TestMachine_Changes_Bounded(t *testing.T) {
 	}
 	big := owned(t)
 	var ops []*fsmpb.Op
-	for range lookedAtBytes/MaxValue + 2 { // some are of two values
+	for range lookedAtBytes/MaxValue + 2 { // some changes hold two values
 		ops = append(ops, putOp("other", strings.Repeat("v", MaxValue)))
 	}
 	big.raw(batchEntry(big.stamp, ops...))
@@ -153,7 +155,7 @@ func TestMachine_Changes_Bounded(t *testing.T) {
 	}
 }
 
-// History is what happened to one key, newest first, through deletion and making again, as far as it is kept.
+// History returns the retained changes of one key, newest first, across deletion and re-creation.
 func TestMachine_History(t *testing.T) {
 	s, id := chronicle(t)
 	a1 := []string{"9 @400 a/1: z c6 m6 v1 s0 t0 > -", "6 @300 a/1: - > z c6 m6 v1 s0 t0", "5 @0 a/1: y c1 m4 v2 s0 t9 > -",
@@ -200,7 +202,8 @@ func revisionOf(t *testing.T, line string) (rev Revision) {
 	return rev
 }
 
-// A deletion of many records, and the end of a session with many, each have one revision, which no page splits.
+// Deleting many records takes one revision, and so does ending a session with many records. No page
+// splits such a revision.
 func TestMachine_Changes_WholeRevisions(t *testing.T) {
 	s := owned(t)
 	id := s.session("n")
@@ -227,7 +230,8 @@ func TestMachine_Changes_WholeRevisions(t *testing.T) {
 	}
 }
 
-// A revision that is too large for one page is split, and what Skip says goes on with its next change, without loss or repetition.
+// A revision that is too large for one page is split. Skip resumes at its next change, without loss
+// or repetition.
 func TestMachine_Changes_SplitsTheLargest(t *testing.T) {
 	s := owned(t)
 	id := s.session("n")
@@ -263,7 +267,8 @@ func TestMachine_Changes_SplitsTheLargest(t *testing.T) {
 	}
 }
 
-// Where it has to look for a change among those of other keys, also of one revision with very many, a call looks at some thousand, and says where to go on.
+// A call that searches among the changes of other keys examines a few thousand and then returns a
+// cursor, even inside one very large revision.
 func TestMachine_History_LongSearch(t *testing.T) {
 	s := owned(t)
 	id := s.session("n")
@@ -298,7 +303,8 @@ func TestMachine_History_LongSearch(t *testing.T) {
 	}
 }
 
-// A page that begins deep in the history of a key costs as much as the first one, and has what follows that.
+// A page that begins deep in a key's history costs as much as the first page, and holds the changes
+// that follow.
 func TestMachine_History_Pages(t *testing.T) {
 	const changes, page = 2000, 5
 	s := owned(t)
@@ -333,7 +339,7 @@ func TestMachine_History_Pages(t *testing.T) {
 	}
 }
 
-// Changes that are asked for by their keys alone have no values, and these do not count for the size of a page.
+// With KeysOnly, changes have no values, and values do not count toward the page size.
 func TestMachine_Changes_KeysOnly(t *testing.T) {
 	s := owned(t)
 	var want []string

@@ -10,7 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// stored are all keys and values of some kinds, as they are stored.
+// stored returns the raw keys and values of a range of kinds.
 func stored(t testing.TB, r pebble.Reader, sp space, from, to byte) (lines []string) {
 	t.Helper()
 	if err := eachBetween(r, sp.start(nil, from), sp.start(nil, to+1), func(suffix, value []byte) error {
@@ -22,8 +22,8 @@ func stored(t testing.TB, r pebble.Reader, sp space, from, to byte) (lines []str
 	return lines
 }
 
-// checkIndexes checks that the two indexes say what the records say, as does what is remembered of records and of emptied prefixes, and that what a record
-// goes with lives.
+// checkIndexes checks that both indexes and the caches of records and emptied prefixes agree with
+// the records. It also checks that the session of each ephemeral record is alive.
 func checkIndexes(t testing.TB, m *Machine, sp space) {
 	t.Helper()
 	recs := allRecords(t, m, sp)
@@ -73,7 +73,7 @@ func checkIndexes(t testing.TB, m *Machine, sp space) {
 	}
 }
 
-// allRecords reads all records by the shortest way.
+// allRecords reads all records in the most direct way.
 func allRecords(t testing.TB, m *Machine, sp space) map[string]Record {
 	t.Helper()
 	recs := map[string]Record{}
@@ -87,8 +87,8 @@ func allRecords(t testing.TB, m *Machine, sp space) map[string]Record {
 	return recs
 }
 
-// checkHistory undoes the history from its end to its begin: each change must have led to what was there, from what it says was
-// there before, and no revision is missing.
+// checkHistory undoes the history from newest to oldest. Each change must lead from its recorded
+// previous state to the state that followed, and no revision may be missing.
 func checkHistory(t testing.TB, m *Machine) {
 	t.Helper()
 	sp := m.keyspace.sp
@@ -126,7 +126,7 @@ func checkHistory(t testing.TB, m *Machine) {
 	}
 }
 
-// same compares records, but for their ages, which the history does not keep.
+// same compares records except for their ages, which the history does not keep.
 func same(a, b Record) bool {
 	return string(a.Key) == string(b.Key) && string(a.Value) == string(b.Value) && a.Create == b.Create && a.Mod == b.Mod &&
 		a.Version == b.Version && a.Session == b.Session && a.TTL == b.TTL

@@ -10,7 +10,7 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// told are the events of the last entry that concern holds, as "kind/reason name seq token".
+// told returns the last entry's events about holds, as "kind/reason name seq token".
 func (s *shard) told() []string {
 	var got []string
 	for _, e := range s.last.Events {
@@ -30,7 +30,7 @@ func tell(k EventKind, why Reason, name string, seq, token uint64) string {
 	return fmt.Sprintf("%d/%d %s %d %d", k, why, name, seq, token)
 }
 
-// A leader changes its value under the same token; nobody else does.
+// Only the leader can change its value, and its token stays the same.
 func TestMachine_SetValue(t *testing.T) {
 	s := owned(t)
 	a := s.session("a")
@@ -45,7 +45,8 @@ func TestMachine_SetValue(t *testing.T) {
 	s.want(fsmpb.Result_NOT_HELD, valueOp(fsmpb.Lock_LOCK, "e", tok, "x"))
 }
 
-// A grant is handed to the first waiter of the named node, before those who came earlier, or stays where it is.
+// A grant is transferred to the named node's first waiter, ahead of earlier waiters. Otherwise it
+// stays with its holder.
 func TestMachine_Transfer(t *testing.T) {
 	const e = fsmpb.Lock_ELECTION
 	s := owned(t)
@@ -69,8 +70,8 @@ func TestMachine_Transfer(t *testing.T) {
 	s.want(fsmpb.Result_INVALID, transferOp(fsmpb.Lock_LOCK, "x", two, "b"))
 }
 
-// A grant that is ended against its holder's will is told to it, the next is granted in the same entry, and a copy of
-// the operation no longer finds a grant.
+// A forced release notifies the holder and grants the next waiter in the same entry. Repeating the
+// operation no longer finds the grant.
 func TestMachine_Force(t *testing.T) {
 	s := owned(t)
 	a, b := s.session("a"), s.session("b")
@@ -85,7 +86,7 @@ func TestMachine_Force(t *testing.T) {
 	s.wantState(fsmpb.Lock_LOCK, "x", "held b1 waits")
 }
 
-// A request to give up reaches every holder, is found by who asks later, and takes nothing from anybody.
+// A revocation request reaches every holder, is visible to later queries, and releases nothing.
 func TestMachine_RequestRevoke(t *testing.T) {
 	s := owned(t)
 	a, b := s.session("a"), s.session("b")
@@ -109,7 +110,7 @@ func TestMachine_RequestRevoke(t *testing.T) {
 	}
 }
 
-// An owner finds the holds that it has to time, and which of them have started, until they end.
+// Until timed holds end, an owner can list them and see which have started.
 func TestMachine_TimedHolds(t *testing.T) {
 	s := owned(t)
 	a := s.session("a")
@@ -145,7 +146,7 @@ func TestMachine_TimedHolds(t *testing.T) {
 	}
 }
 
-// graced is a shard whose name x, with grace, a holds and b waits for.
+// graced returns a shard in which session a holds x with a Grace (lock-delay), and b waits for x.
 func graced(t *testing.T) (s *shard, a, b Token, tok uint64) {
 	s = owned(t)
 	a, b = s.session("a"), s.session("b")
@@ -156,8 +157,8 @@ func graced(t *testing.T) (s *shard, a, b Token, tok uint64) {
 	return s, a, b, tok
 }
 
-// After the death of a holder with a grace nobody is granted until the owner says so: for silence or by a restart, over
-// a failover, for waiters and for those who try.
+// After a holder with a Grace dies, nothing is granted until the owner ends the delay. This holds
+// for death by expiry or by restart, across a failover, and for both waiters and Try.
 func TestMachine_EndGrace(t *testing.T) {
 	for name, die := range map[string]func(a Token) *fsmpb.Op{
 		"Expired": func(a Token) *fsmpb.Op { return endOp(a) },
@@ -191,7 +192,8 @@ func TestMachine_EndGrace(t *testing.T) {
 	}
 }
 
-// No other end of a grant closes the name, nor the death of one that only waited.
+// Only the death of a holder closes the name. Other ends of a grant do not, nor does the death of a
+// waiter.
 func TestMachine_EndGrace_OnlyAfterDeath(t *testing.T) {
 	closing := endOp()
 	for name, end := range map[string]func(a Token, tok uint64) *fsmpb.Op{
@@ -217,11 +219,12 @@ func TestMachine_EndGrace_OnlyAfterDeath(t *testing.T) {
 	}
 }
 
-// What a session got from a queue without hearing of it has no Grace when it dies: nobody was working.
+// Grace does not apply if a session dies before it learns of a grant from the queue, because no
+// work had started.
 func TestMachine_EndGrace_Unheard(t *testing.T) {
 	for name, tt := range map[string]struct {
-		unheard func(tok uint64) []uint64 // of those who were granted x when a gave it back
-		same    bool                      // b dies in the entry by which it is granted
+		unheard func(tok uint64) []uint64 // among those granted x when a released it
+		same    bool                      // b dies in the entry that grants it the lock
 		want    string
 	}{
 		"Told":      {func(uint64) []uint64 { return nil }, false, "held waits c1 closed 1"},
@@ -248,15 +251,15 @@ func TestMachine_EndGrace_Unheard(t *testing.T) {
 			s.wantState(fsmpb.Lock_LOCK, "x", tt.want)
 		})
 	}
-	s, a, _, tok := graced(t) // got at once: whoever asked may have begun
+	s, a, _, tok := graced(t) // granted immediately, so the caller may have started work
 	end := endOp(a)
 	end.GetEndSessions().Unheard = []uint64{tok}
 	s.do(end)
 	s.wantState(fsmpb.Lock_LOCK, "x", "held waits b1 closed 1")
 }
 
-// Each dead permit closes the semaphore on its own, and the total stays while it is closed; each of several names is
-// closed on its own too.
+// Each dead permit holder closes the semaphore separately, and the total is kept while it is
+// closed. Each name of a multi-name lock is also closed separately.
 func TestMachine_EndGrace_Several(t *testing.T) {
 	s := owned(t)
 	a, b, c := s.session("a"), s.session("b"), s.session("c")

@@ -16,8 +16,9 @@ import (
 
 func jobOp(id Token, seq uint64, name string) *fsmpb.Op { return lockOf(fsmpb.Lock_JOB, id, seq, name) }
 
-// A job that fails or whose runner dies is run again with a higher token and attempt; once it is
-// completed, by the holder of the grant alone, everybody gets its record and nobody runs it.
+// A job that fails, or whose runner dies, runs again with a higher token and attempt number. Only
+// the holder of the grant can complete it. After that, every caller gets its record and none runs
+// it.
 //
 // See https://github.com/dkron-io/dkron/issues/998.
 func TestJob_IsCompletedOnce(t *testing.T) {
@@ -55,7 +56,8 @@ func TestJob_IsCompletedOnce(t *testing.T) {
 	}
 }
 
-// A result is answered whole, also when it is asked for in the entry that records it, but remembered only if it is short.
+// A job's result is returned in full, even within the entry that records it, but is remembered for
+// duplicates only if it is short.
 func TestMachine_JobDone_LongResult(t *testing.T) {
 	s := owned(t)
 	a, b := s.session("a"), s.session("b")
@@ -78,7 +80,8 @@ func TestMachine_JobDone_LongResult(t *testing.T) {
 	}
 }
 
-// A waiter that acknowledged its place finds nothing of it after the completion, and the record instead.
+// After the completion, a waiter that acknowledged its place in the queue finds the job's record
+// instead of that place.
 func TestMachine_JobDone_AcknowledgedWaiter(t *testing.T) {
 	s := owned(t)
 	a, b := s.session("a"), s.session("b")
@@ -92,7 +95,8 @@ func TestMachine_JobDone_AcknowledgedWaiter(t *testing.T) {
 	s.want(fsmpb.Result_DONE, jobOp(b, 3, "j"))
 }
 
-// A grant that is cancelled was never run: it counts no attempt and leaves no record. One that was given back did and does.
+// A cancelled grant never ran, so it counts no attempt and leaves no record. A released grant does
+// both.
 func TestMachine_CancelLock_CountsNoAttempt(t *testing.T) {
 	s := owned(t)
 	a, b := s.session("a"), s.session("b")
@@ -113,7 +117,8 @@ func TestMachine_CancelLock_CountsNoAttempt(t *testing.T) {
 	}
 }
 
-// A record is forgotten when nobody runs the job or waits for it, and only the completion that was meant; then it runs anew.
+// JobForget removes a record only if it names that completion and the job has no runner or waiter.
+// The job can then run again.
 func TestMachine_JobForget(t *testing.T) {
 	s := owned(t)
 	a := s.session("a")
@@ -131,8 +136,8 @@ func TestMachine_JobForget(t *testing.T) {
 	s.want(fsmpb.Result_OK, forgetOp("j", 0))
 }
 
-// Jobs are listed by name, page by page, each with its record and with who runs it and how many wait, also after the machine was
-// opened again.
+// Jobs are listed by name in pages, each with its record, its runner and its number of waiters. The
+// listing survives reopening the machine.
 func TestMachine_Jobs(t *testing.T) {
 	s := owned(t)
 	a, b := s.session("a"), s.session("b")
@@ -184,8 +189,9 @@ func TestMachine_Jobs(t *testing.T) {
 	}
 }
 
-// A record's age is never more than what owners have measured since its completion, whichever owners they were and whatever the
-// wall clock of the completion says. Records for ever are not among those to forget.
+// A record's age never exceeds the time that owners have measured since its completion, regardless
+// of which owners they were and of the completion's wall-clock time. Records that are kept forever
+// are not listed for removal.
 func TestMachine_KeptJobs(t *testing.T) {
 	s := owned(t)
 	a := s.session("a")
@@ -224,11 +230,11 @@ func TestMachine_KeptJobs(t *testing.T) {
 	s.do(passOp(0, MaxPass))
 	first := complete(1, "first", long)
 	complete(2, "for ever", 0)
-	s.do(passOp(MaxPass, MaxPass)) // it may have been completed at the end of it
+	s.do(passOp(MaxPass, MaxPass)) // the job may have completed at the end of this interval
 	second := complete(3, "second", time.Hour)
 	want(KeptJob{"first", first, long, 0}, KeptJob{"second", second, time.Hour, 0})
 	s.claim("b", 2)
-	for range 2 { // the second time a copy
+	for range 2 { // the second is a duplicate
 		s.do(passOp(2*MaxPass, time.Second), passOp(2*MaxPass+time.Second, MaxPass))
 	}
 	want(KeptJob{"first", first, long, MaxPass + time.Second}, KeptJob{"second", second, time.Hour, time.Second})
@@ -243,7 +249,8 @@ func TestMachine_KeptJobs(t *testing.T) {
 	}
 }
 
-// A session that waits for a job several times, and has other names, keeps those when the job is done, in their order.
+// A session that waits for a job several times keeps its other names, in order, when the job
+// completes.
 func TestMachine_JobDone_SeveralWaitsOfASession(t *testing.T) {
 	s := owned(t)
 	a, b := s.session("a"), s.session("b")

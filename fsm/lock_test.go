@@ -10,7 +10,8 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// A free lock is granted at once; others queue and are granted first come first served, each under a larger token.
+// A free lock is granted immediately. Other requests queue and are granted in order, each with a
+// larger token.
 func TestMachine_Lock_Queue(t *testing.T) {
 	s := owned(t)
 	var ids []Token
@@ -37,7 +38,7 @@ func TestMachine_Lock_Queue(t *testing.T) {
 	}
 }
 
-// Try answers HELD and leaves no place in the queue.
+// Try returns HELD and does not join the queue.
 func TestMachine_Lock_Try(t *testing.T) {
 	s := owned(t)
 	a, b := s.session("a"), s.session("b")
@@ -48,7 +49,8 @@ func TestMachine_Lock_Try(t *testing.T) {
 	s.want(fsmpb.Result_OK, tryOp(b, 2, "x"))
 }
 
-// A session that asks for what it has waits behind itself: each operation stands for itself.
+// A session that requests a lock it already holds waits behind itself, because operations are
+// independent.
 func TestMachine_Lock_NotReentrant(t *testing.T) {
 	s := owned(t)
 	a := s.session("a")
@@ -61,7 +63,7 @@ func TestMachine_Lock_NotReentrant(t *testing.T) {
 	}
 }
 
-// Unlock touches no grant but the one with that name and token.
+// Unlock releases only the grant with that name and token.
 func TestMachine_Unlock_NotHeld(t *testing.T) {
 	s := owned(t)
 	a := s.session("a")
@@ -74,7 +76,7 @@ func TestMachine_Unlock_NotHeld(t *testing.T) {
 	s.want(fsmpb.Result_NOT_HELD, unlockOp(0, 0, "x", x))
 }
 
-// Cancelling says what the Lock operation had come to, and undoes it in every case.
+// CancelLock reports how far the Lock operation got, and undoes it in every case.
 func TestMachine_CancelLock(t *testing.T) {
 	s := owned(t)
 	a, b, c := s.session("a"), s.session("b"), s.session("c")
@@ -104,7 +106,8 @@ func TestMachine_CancelLock(t *testing.T) {
 	s.want(fsmpb.Result_INVALID, cancelOp(0, 0, 9))
 }
 
-// A QUEUED that was acknowledged is still granted, found and cancelled by its number.
+// A request whose QUEUED result was acknowledged can still be granted, found and cancelled by its
+// sequence number.
 func TestMachine_Lock_AcknowledgedWhileQueued(t *testing.T) {
 	s := owned(t)
 	a, b := s.session("a"), s.session("b")
@@ -125,7 +128,7 @@ func TestMachine_Lock_AcknowledgedWhileQueued(t *testing.T) {
 	}
 }
 
-// Malformed lock operations are refused, and remembered as such.
+// Malformed lock operations are rejected, and the rejection is remembered.
 func TestMachine_Lock_Invalid(t *testing.T) {
 	s := owned(t)
 	a := s.session("a")
@@ -140,7 +143,8 @@ func TestMachine_Lock_Invalid(t *testing.T) {
 	s.want(fsmpb.Result_INVALID, unlockOp(a, 5, "", 1))
 }
 
-// Values are shown with holders and waiters, and a session's part of each lock is found by the session.
+// Holders and waiters are listed with their values, and a session's part in each lock can be looked
+// up by session.
 func TestMachine_Holds(t *testing.T) {
 	s := owned(t)
 	a, b := s.session("a"), s.session("b")

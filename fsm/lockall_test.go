@@ -10,7 +10,8 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// Several names are granted all at once or not at all, under one token, and freed by any of them.
+// Several names are granted together or not at all, under one token. Unlocking any of them releases
+// all.
 func TestMachine_Lock_All(t *testing.T) {
 	s := owned(t)
 	a, b, c := s.session("a"), s.session("b"), s.session("c")
@@ -20,7 +21,7 @@ func TestMachine_Lock_All(t *testing.T) {
 	s.want(fsmpb.Result_HELD, try)
 	s.wantState(fsmpb.Lock_LOCK, "w", "idle")
 	s.want(fsmpb.Result_QUEUED, allOp(b, 2, "w", "x", "y"))
-	s.wantState(fsmpb.Lock_LOCK, "w", "held waits b2") // free, but reserved for who came first
+	s.wantState(fsmpb.Lock_LOCK, "w", "held waits b2") // free, but reserved for the earlier waiter
 	s.want(fsmpb.Result_QUEUED, lockOp(c, 1, "w"))
 	s.want(fsmpb.Result_HELD, tryOp(c, 2, "y"))
 	s.want(fsmpb.Result_OK, unlockOp(0, 0, "x", x))
@@ -39,7 +40,8 @@ func TestMachine_Lock_All(t *testing.T) {
 	s.wantState(fsmpb.Lock_LOCK, "x", "idle")
 }
 
-// A waiter for several names that gives up, or whose session ends, lets through who waited behind it, in each queue.
+// When a waiter for several names cancels or its session ends, the waiters behind it in each queue
+// advance.
 func TestMachine_Lock_AllGivesUp(t *testing.T) {
 	for name, giveUp := range map[string]func(b Token) *fsmpb.Op{
 		"Cancels": func(b Token) *fsmpb.Op { return cancelOp(b, 2, 1) },
@@ -58,14 +60,15 @@ func TestMachine_Lock_AllGivesUp(t *testing.T) {
 	}
 }
 
-// Whatever names are asked for together, in whatever order, everybody is granted in the end if holders let go: there is
-// no deadlock. And nobody is granted a name before one that asked for it earlier and has not given up.
+// Requests for any names in any order never deadlock: all are granted eventually if holders
+// release. No request is granted a name ahead of an earlier request that is still waiting.
 func TestMachine_Lock_AllNeverDeadlocks(t *testing.T) {
 	for seed := range underRace[uint64](20, 3) {
 		r := rand.New(rand.NewPCG(seed, 30))
 		s := owned(t)
 		id := s.session("n")
-		granted, order := map[uint64]bool{}, map[string][]uint64{} // by name, who asked
+		// order lists the requests for each name.
+		granted, order := map[uint64]bool{}, map[string][]uint64{}
 		const asks = 40
 		for seq := uint64(1); seq <= asks; seq++ {
 			names := []string{"a", "b", "c", "d", "e"}
@@ -105,7 +108,7 @@ func note(t *testing.T, s *shard, granted map[uint64]bool, order map[string][]ui
 	}
 }
 
-// freeOne releases a random grant. It is false if there is none.
+// freeOne releases a random grant. It returns false if there is none.
 func freeOne(s *shard, r *rand.Rand) bool {
 	var held []LockState
 	for _, l := range s.m.Locks(fsmpb.Lock_LOCK, "", "", 0) {
@@ -121,8 +124,8 @@ func freeOne(s *shard, r *rand.Rand) bool {
 	return true
 }
 
-// An entry that ends sessions first takes everything from all of them, also what they hold of several names, and only
-// then grants.
+// An entry that ends sessions first releases all their holds, including multi-name holds, and only
+// then makes new grants.
 func TestMachine_EndSessions_AllNames(t *testing.T) {
 	s := owned(t)
 	a, b, c := s.session("a"), s.session("b"), s.session("c")

@@ -9,8 +9,8 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// A waiter whose session ended while it queued is never granted the lock; the next living one is,
-// in the very entry that frees it.
+// A waiter whose session ended is never granted the lock. The next live waiter is, in the same
+// entry that frees the lock.
 //
 // See https://github.com/etcd-io/etcd/issues/11456.
 func TestLock_GrantedOnlyToLiveSessions(t *testing.T) {
@@ -34,8 +34,8 @@ func TestLock_GrantedOnlyToLiveSessions(t *testing.T) {
 	}
 }
 
-// The retried Unlock of an old hold leaves the new hold alone, whether the copy is recognised or
-// not.
+// Retrying the Unlock of an old hold does not affect the new hold, whether or not the retry is
+// recognised as a duplicate.
 //
 // See https://github.com/etcd-io/etcd/issues/22082.
 func TestUnlock_RetryLeavesNewHold(t *testing.T) {
@@ -44,16 +44,17 @@ func TestUnlock_RetryLeavesNewHold(t *testing.T) {
 	first := s.want(fsmpb.Result_OK, lockOp(a, 1, "x")).Token
 	s.want(fsmpb.Result_OK, unlockOp(a, 2, "x", first))
 	second := s.want(fsmpb.Result_OK, lockOp(a, 3, "x")).Token
-	s.want(fsmpb.Result_OK, unlockOp(a, 2, "x", first))       // the copy
-	s.want(fsmpb.Result_NOT_HELD, unlockOp(a, 4, "x", first)) // the old handle again, as an operation of its own
+	s.want(fsmpb.Result_OK, unlockOp(a, 2, "x", first)) // the duplicate
+	// The old handle again, as a new operation.
+	s.want(fsmpb.Result_NOT_HELD, unlockOp(a, 4, "x", first))
 	s.want(fsmpb.Result_NOT_HELD, unlockOp(0, 0, "x", first))
 	if x, _ := s.m.Lock(fsmpb.Lock_LOCK, []byte("x")); len(x.Holders) != 1 || x.Holders[0].Token != Token(second) {
 		t.Errorf("lock: got %+v, want it held under %d", x, second)
 	}
 }
 
-// However Lock, its copies and its cancellation are ordered, nothing is held at the end, and a copy
-// that comes later changes nothing.
+// In every order of a Lock, its duplicates and its cancellation, nothing is held at the end, and a
+// later duplicate changes nothing.
 //
 // See https://github.com/apache/curator/issues/600.
 func TestLock_CancelInAnyOrderLeavesNoOrphan(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// values lists the records as they were at a revision, from a key on: at most limit, if that is not zero.
+// values lists the records at a revision, starting from a key. A nonzero limit bounds their number.
 func values(t *testing.T, m *Machine, at Revision, from string, limit int) string {
 	t.Helper()
 	page, err := m.List(ListQuery{From: []byte(from), At: at, Limit: limit})
@@ -23,8 +23,8 @@ func values(t *testing.T, m *Machine, at Revision, from string, limit int) strin
 	return strings.Join(got, " ")
 }
 
-// The next page of a listing reads what has changed since the page before it, and nothing that one has read: a listing of many pages in a busy shard would take longer
-// and longer for each.
+// Each page of a listing reads only the changes since the previous page. Otherwise each page of a
+// long listing in a busy shard would be slower than the last.
 func TestMachine_List_ReadsChangesOnce(t *testing.T) {
 	s := owned(t)
 	s.do(putOp("a", "old"), putOp("b", "old"), putOp("c", "old"), putOp("d", "old"))
@@ -42,7 +42,8 @@ func TestMachine_List_ReadsChangesOnce(t *testing.T) {
 	}
 }
 
-// What the machine remembers between the pages of a listing is not taken for a state that a snapshot has brought since.
+// What the machine caches between the pages of a listing is not reused after a snapshot is
+// restored.
 func TestMachine_List_ForgetsAtRestore(t *testing.T) {
 	shards := [2]*shard{owned(t), owned(t)}
 	for i, changed := range []string{"b", "c"} {
@@ -59,7 +60,7 @@ func TestMachine_List_ForgetsAtRestore(t *testing.T) {
 	}
 }
 
-// What is remembered is bounded in number and in size, and the last page's is kept.
+// The cache is bounded in count and in size, and keeps the entry of the latest page.
 func TestLookbacks_Bounded(t *testing.T) {
 	var s lookbacks
 	for at := range Revision(20) {

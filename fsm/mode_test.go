@@ -10,7 +10,7 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// token is the token of a granted operation.
+// token returns the token of a granted operation.
 func (s *shard) token(id Token, seq uint64) uint64 {
 	s.t.Helper()
 	res, ok := s.m.Result(id, seq)
@@ -20,7 +20,7 @@ func (s *shard) token(id Token, seq uint64) uint64 {
 	return res.Token
 }
 
-// state is the lock of a name, in short: the operations that hold it and those that wait.
+// state summarizes a lock: the operations that hold it and those that wait.
 func (s *shard) state(kind fsmpb.Lock_Kind, name string) string {
 	l, ok := s.m.Lock(kind, []byte(name))
 	if !ok {
@@ -47,8 +47,8 @@ func (s *shard) wantState(kind fsmpb.Lock_Kind, name, want string) {
 	}
 }
 
-// Readers share, each under a token of its own; a reader behind a waiting writer waits, so writers are not starved; and
-// all readers at the head of the queue are granted at once.
+// Readers share a lock, each with its own token. A reader waits behind a waiting writer, so writers
+// do not starve. All readers at the head of the queue are granted together.
 func TestMachine_Lock_Shared(t *testing.T) {
 	s := owned(t)
 	a, b, c := s.session("a"), s.session("b"), s.session("c")
@@ -77,7 +77,7 @@ func TestMachine_Lock_Shared(t *testing.T) {
 	s.want(fsmpb.Result_OK, shareOp(c, 2, "x"))
 }
 
-// A writer in front that gives up lets the readers behind it through.
+// When a writer at the head of the queue cancels, the readers behind it are granted.
 func TestMachine_CancelLock_LetsReadersThrough(t *testing.T) {
 	s := owned(t)
 	a, b := s.session("a"), s.session("b")
@@ -88,8 +88,8 @@ func TestMachine_CancelLock_LetsReadersThrough(t *testing.T) {
 	s.wantState(fsmpb.Lock_LOCK, "x", "held a1 a2 waits")
 }
 
-// A name has one total of permits while it is in use, and is mutex or semaphore, not both; what
-// does not fit is refused and told the present total. A second release gains nothing.
+// While a name is in use, it has one permit total and is either a mutex or a semaphore. A
+// mismatched request is rejected with the current total. A second release frees no extra permit.
 //
 // See https://github.com/apache/helix/pull/2515.
 func TestSemaphore_PermitsMismatch(t *testing.T) {
@@ -120,7 +120,8 @@ func TestSemaphore_PermitsMismatch(t *testing.T) {
 	s.want(fsmpb.Result_OK, permitOp(a, 8, "s", 5))
 }
 
-// A total that grows grants more at once; one that shrinks takes nothing and takes effect as holders leave.
+// Raising the total grants more permits immediately. Lowering it revokes nothing and takes effect
+// as holders leave.
 func TestMachine_SetPermits(t *testing.T) {
 	s := owned(t)
 	a := s.session("a")
@@ -145,7 +146,7 @@ func TestMachine_SetPermits(t *testing.T) {
 	s.want(fsmpb.Result_INVALID, permitsOp("s", MaxPermits+1))
 }
 
-// However holders die, cancel and release, permits neither leak nor multiply.
+// Permits neither leak nor multiply, however holders die, cancel and release.
 //
 // See https://github.com/apache/curator/issues/835.
 func TestSemaphore_PermitsDoNotLeak(t *testing.T) {
@@ -187,7 +188,8 @@ func TestSemaphore_PermitsDoNotLeak(t *testing.T) {
 	}
 }
 
-// Kinds are name spaces: a mutex, an election and a job of one name never meet, and a guard on one says nothing of another.
+// Kinds are namespaces. A mutex, an election and a job of the same name are independent, and so are
+// guards on them.
 func TestMachine_Lock_Kinds(t *testing.T) {
 	s := owned(t)
 	a := s.session("a")
@@ -211,7 +213,7 @@ func TestMachine_Lock_Kinds(t *testing.T) {
 	s.wantState(fsmpb.Lock_ELECTION, "x", "idle")
 }
 
-// What cannot be combined, or is beyond a limit, is refused.
+// Invalid combinations and values beyond a limit are rejected.
 func TestMachine_Lock_InvalidCombinations(t *testing.T) {
 	s := owned(t)
 	a := s.session("a")

@@ -13,7 +13,8 @@ func commonOps() []*fsmpb.Op {
 	return []*fsmpb.Op{allOp(1, 2, "x", "y"), unlockOp(1, 3, "x", 4), ttlOp("k", "v", 5e9)}
 }
 
-// An opDecoder decodes whatever it is given as parse does, whatever it had before, and changes no name or value that it has made.
+// An opDecoder decodes any input as parse does, regardless of earlier inputs, and never modifies a
+// name or value that it has returned.
 func FuzzOpDecoder(f *testing.F) {
 	all := mustEncode(f, batchEntry(1, append(commonOps(), guarded(lockOp(1, 5, "z"), fsmpb.Guard_LOCK, "x", 4), putOp("k", ""), endOp(1), &fsmpb.Op{})...))
 	claim := mustEncode(f, claimEntry(&fsmpb.Claim{Node: "a"}))
@@ -35,7 +36,7 @@ func FuzzOpDecoder(f *testing.F) {
 	})
 }
 
-// Of the common operations nothing is allocated but the names and values that may be kept.
+// Decoding the common operations allocates only the names and values that may be retained.
 func TestOpDecoder_Allocations(t *testing.T) {
 	const n = 100
 	data := mustEncode(t, batchEntry(1, slices.Repeat([]*fsmpb.Op{lockOp(1, 2, "x"), unlockOp(1, 3, "x", 4), putOp("k", "v")}, n)...))

@@ -148,7 +148,7 @@ func casOp(key string, expect uint64, value string) *fsmpb.Op {
 		Expect: expect, Value: []byte(value)}}}
 }
 
-// by makes an operation a session's.
+// by assigns an operation to a session.
 func by(id Token, seq, low uint64, op *fsmpb.Op) *fsmpb.Op {
 	op.Session, op.Seq, op.Low = uint64(id), seq, low
 	return op

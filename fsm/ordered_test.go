@@ -58,7 +58,7 @@ func TestOrdered_Random(t *testing.T) {
 	}
 }
 
-// A page begins after any name and ends with the prefix or the limit.
+// A page can begin after any name, and ends at the end of the prefix or at the limit.
 func TestMachine_Locks_Pages(t *testing.T) {
 	s := owned(t)
 	names := []string{"a", "a/", "a/1", "a/2", "a/2/x", "b", "b/1"}

@@ -40,7 +40,7 @@ func TestMachine_Apply_Stamps(t *testing.T) {
 	s.do(putOp("k", "3"))
 }
 
-// What follows a Release in its own batch is refused like any other batch, and leaves no trace.
+// Operations after a Release in the same batch are rejected like a later batch, and leave no trace.
 func TestMachine_Apply_AfterReleaseInOneBatch(t *testing.T) {
 	s := owned(t)
 	id := s.session("n")
@@ -56,7 +56,8 @@ func TestMachine_Apply_AfterReleaseInOneBatch(t *testing.T) {
 	}
 }
 
-// A refused claim changes nothing and tells whom it lost against; an accepted one mints a token unless it keeps it.
+// A rejected claim changes nothing and returns the claim that won. An accepted claim mints a new
+// token unless it keeps the old one.
 func TestMachine_Apply_Claims(t *testing.T) {
 	s := owned(t)
 	first := s.m.Claim()
@@ -82,7 +83,7 @@ func TestMachine_Apply_Claims(t *testing.T) {
 	}
 }
 
-// Claims out of bounds are refused as malformed on every replica alike.
+// Every replica rejects an out-of-bounds claim as malformed.
 func TestMachine_Apply_InvalidClaims(t *testing.T) {
 	for name, c := range map[string]*fsmpb.Claim{
 		"NoNode":       {Term: 1, Lease: 1},
@@ -103,8 +104,9 @@ func TestMachine_Apply_InvalidClaims(t *testing.T) {
 	}
 }
 
-// A session is hot under the owner that renewed it in the log; a claim without keep makes all cold,
-// and adds the wait only to those that were cold before the claim that it replaces.
+// A session is hot under the owner that renewed it in the log. A claim without Keep makes all
+// sessions cold. It adds its wait only to sessions that were already cold before the claim that it
+// replaces.
 //
 // See https://github.com/etcd-io/etcd/issues/5571.
 func TestMachine_Apply_SilenceOverClaims(t *testing.T) {
@@ -140,7 +142,7 @@ func TestMachine_Apply_SilenceOverClaims(t *testing.T) {
 	check("released", cold, false, 2*time.Second)
 }
 
-// A session that is hot when its owner releases cannot be renewed in memory any more.
+// A session that is hot when its owner releases the shard can no longer be renewed in memory.
 func TestMachine_Session_NotHotAfterRelease(t *testing.T) {
 	s := owned(t)
 	id := s.session("n")
@@ -150,7 +152,7 @@ func TestMachine_Session_NotHotAfterRelease(t *testing.T) {
 	}
 }
 
-// The version rises and never falls.
+// The version only increases.
 func TestMachine_Apply_Raise(t *testing.T) {
 	s := newShard(t, Options{MaxVersion: 3})
 	s.claim("a", 1)
@@ -162,7 +164,8 @@ func TestMachine_Apply_Raise(t *testing.T) {
 	}
 }
 
-// A checkpoint that was measured before a renewal changes nothing once the renewal is in the log, in whatever order they come.
+// A checkpoint that was measured before a renewal has no effect once the renewal is in the log, in
+// either order.
 func TestMachine_Apply_OvertakenCheckpoint(t *testing.T) {
 	s := owned(t)
 	id := s.session("n")

@@ -14,8 +14,8 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// past is a shard with a random history, and a naive model of it: all records as they were after each revision, as copied when it
-// was the last one.
+// past is a shard with a random history, and a naive model of it: a copy of all records taken after
+// each revision.
 type past struct {
 	*generator
 	states []map[string]Record // by revision
@@ -31,7 +31,7 @@ func newPast(t *testing.T, seed uint64, entries int) *past {
 	return p
 }
 
-// step applies one operation, which changes one revision at the most.
+// step applies one operation, which creates at most one revision.
 func (p *past) step() {
 	p.t.Helper()
 	id := p.anySession()
@@ -61,7 +61,7 @@ func (p *past) step() {
 	p.states[len(p.states)-1] = allRecords(p.t, p.m, p.m.keyspace.sp)
 }
 
-// list is the answer of the model.
+// list returns the model's answer to a query.
 func (p *past) list(q ListQuery, at Revision) (want []Record, more bool) {
 	for key, rec := range p.states[at] {
 		if key >= string(q.From) && (len(q.To) == 0 || key < string(q.To)) {
@@ -85,7 +85,7 @@ func (p *past) list(q ListQuery, at Revision) (want []Record, more bool) {
 	return want, false
 }
 
-// sameRecords compares records, but for ages: those of the past are not known.
+// sameRecords compares records except for their ages, which are unknown for past revisions.
 func sameRecords(a, b []Record) bool { return slices.EqualFunc(a, b, same) }
 
 func (p *past) query(at Revision) ListQuery {
@@ -95,7 +95,7 @@ func (p *past) query(at Revision) ListQuery {
 	return ListQuery{From: bound(), To: bound(), At: at, Limit: p.r.IntN(4), Bytes: p.r.IntN(3) * p.r.IntN(40), KeysOnly: p.r.IntN(3) == 0, Reverse: p.r.IntN(2) == 0}
 }
 
-// check compares everything that can be read of the past with the model.
+// check compares every read of past revisions with the model.
 func (p *past) check(m *Machine) {
 	t := p.t
 	now := Revision(len(p.states) - 1)
@@ -135,7 +135,7 @@ func (p *past) check(m *Machine) {
 	p.checkChanges(m)
 }
 
-// diff is what a revision changed, by key, according to the model.
+// diff returns the changes of a revision according to the model, sorted by key.
 func (p *past) diff(rev Revision) (cs []Change) {
 	before, after := p.states[rev-1], p.states[rev]
 	for key, rec := range after {
@@ -153,7 +153,7 @@ func (p *past) diff(rev Revision) (cs []Change) {
 	return cs
 }
 
-// sorted are changes as lines, in the order of revisions and, within one, of keys.
+// sorted formats changes as lines, sorted by revision and then by key.
 func sorted(cs []Change) []string {
 	cs = slices.Clone(cs)
 	for i := range cs {
@@ -171,7 +171,7 @@ func sorted(cs []Change) []string {
 func (p *past) checkChanges(m *Machine) {
 	t := p.t
 	byKey := map[string][]Change{}
-	var all []Change // from the oldest on
+	var all []Change // oldest first
 	for rev := m.Oldest(); rev < Revision(len(p.states)); rev++ {
 		cs := p.diff(rev)
 		all = append(all, cs...)
@@ -207,8 +207,8 @@ func (p *past) checkChanges(m *Machine) {
 	}
 }
 
-// Records at any revision, changes from any revision and histories of keys are what a copy of all states says, after whatever
-// operations, after a Compact, and on a replica that got the state by a snapshot.
+// Records at any revision, changes from any revision and key histories all match the model. This
+// holds after random operations, after a Compact, and on a replica restored from a snapshot.
 func TestMachine_List_PastIsTheModel(t *testing.T) {
 	for seed := range uint64(6) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -229,7 +229,8 @@ func TestMachine_List_PastIsTheModel(t *testing.T) {
 	}
 }
 
-// All pages of a listing at one revision are the listing, whatever happens between them, in both directions.
+// The pages of a listing at one revision add up to the whole listing, in both directions,
+// regardless of writes between pages.
 func TestMachine_List_PagesOfOneRevision(t *testing.T) {
 	for seed := range uint64(4) {
 		p := newPast(t, 50+seed, 60)
@@ -240,7 +241,7 @@ func TestMachine_List_PagesOfOneRevision(t *testing.T) {
 			for q := (ListQuery{At: at, Limit: 1 + int(seed%2), Reverse: reverse}); ; {
 				page, err := p.m.List(q)
 				if errors.Is(err, ErrCompacted) {
-					got = want // the generator has compacted it away
+					got = want // the generator has compacted that revision
 					break
 				}
 				if err != nil {

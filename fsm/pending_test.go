@@ -12,7 +12,7 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// answers are those to reads of every kind, which r chooses, as text.
+// answers performs reads of every kind, chosen by r, and returns the results as text.
 func answers(m *Machine, r *rand.Rand) (all []string) {
 	say := func(what string, got ...any) { all = append(all, fmt.Sprintf("%s: %+v", what, got)) }
 	recently := func() Revision { return m.Revision() + 2 - Revision(r.Uint64N(min(uint64(m.Revision())+2, 12))) }
@@ -38,7 +38,8 @@ func answers(m *Machine, r *rand.Rand) (all []string) {
 	return all
 }
 
-// A machine whose storage lags gives the results and answers every read as one that writes at once, after each entry, however little it keeps of records.
+// After each entry, a machine whose storage lags returns the same results and reads as one that
+// writes immediately, however small its record cache is.
 func TestMachine_Lag_Records(t *testing.T) {
 	for seed := range underRace[uint64](6, 2) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -73,7 +74,8 @@ func TestMachine_Lag_Records(t *testing.T) {
 	}
 }
 
-// A reader that is slow to look at the storage, which has been written to meanwhile, finds what is newest: another one may have seen that.
+// If storage is written while a slow reader is on its way to it, the reader finds the newest state,
+// which another reader may already have seen.
 func TestMachine_Lag_LateReader(t *testing.T) {
 	s, _ := lagging(t, 1<<20)
 	s.lazily(putOp("k", "1"))
@@ -88,7 +90,7 @@ func TestMachine_Lag_LateReader(t *testing.T) {
 	}
 }
 
-// A view shows one instant, whatever is written while it is used.
+// A view shows one instant, regardless of writes while it is in use.
 func TestMachine_Lag_ViewStays(t *testing.T) {
 	s, _ := lagging(t, 1<<20)
 	s.do(putOp("a", "1"))
@@ -105,7 +107,8 @@ func TestMachine_Lag_ViewStays(t *testing.T) {
 	}
 }
 
-// Beside Apply and Flush, readers of every kind see whole entries, all that was applied before they began, and never less than another has seen.
+// Concurrently with Apply and Flush, readers of every kind see whole entries, everything applied
+// before they began, and never less than another reader has seen.
 func TestMachine_Lag_BesideApply(t *testing.T) {
 	s, _ := lagging(t, 5*entryBytes)
 	var seen atomic.Int64
@@ -161,7 +164,7 @@ func TestMachine_Lag_BesideApply(t *testing.T) {
 	readers.Wait()
 }
 
-// What is read ahead for a DeletePrefix does not take the place of a record that the storage lacks.
+// The read-ahead for a DeletePrefix does not overwrite a record that has not reached storage yet.
 func TestMachine_Lag_ReadAhead(t *testing.T) {
 	s, _ := lagging(t, 1<<20)
 	s.do(putOp("k", "1"))
@@ -171,7 +174,7 @@ func TestMachine_Lag_ReadAhead(t *testing.T) {
 	}
 }
 
-// An age is written after the change that made its record.
+// A record's age is written after the change that created the record.
 func TestMachine_Lag_AgeOfNewRecord(t *testing.T) {
 	s := owned(t)
 	s.do(ttlOp("k", "v", time.Minute), ageOp(ref("k", 1, time.Second)))

@@ -2,5 +2,6 @@
 
 package fsm
 
-// underRace is few with the race detector, which makes the state machine ten times slower and finds little in one goroutine, and n without.
+// underRace returns few, because the race detector is on. It makes the state machine ten times
+// slower and finds little in a single goroutine.
 func underRace[T any](_, few T) T { return few }

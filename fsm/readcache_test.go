@@ -11,7 +11,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// Whatever an entry or a snapshot changes, the next Get of each record says what the storage says, though it was read before.
+// After any entry or snapshot, the next Get of each record matches storage, even if the record was
+// cached.
 func TestMachine_Get_SeesAllChanges(t *testing.T) {
 	_, es, _ := generate(t, 11, 300)
 	s := newShard(t, Options{})
@@ -24,7 +25,7 @@ func TestMachine_Get_SeesAllChanges(t *testing.T) {
 		}
 		for key := range known {
 			want, wantErr := getRecord(s.db, s.m.keyspace.sp, []byte(key))
-			for range 2 { // the second time it is remembered
+			for range 2 { // the second read is cached
 				if got, err := s.m.Get([]byte(key)); !errors.Is(err, wantErr) || !cmp.Equal(got, want) {
 					t.Fatalf("after %s, %q: got %+v, %v, want %+v, %v", after, key, got, err, want, wantErr)
 				}
@@ -54,7 +55,8 @@ func TestMachine_Get_SeesAllChanges(t *testing.T) {
 	check("a snapshot")
 }
 
-// What is read while a write is under way is not remembered: it may be from before that, while another record is seen as it is after it.
+// A value read during a write is not cached. It may predate the write, while another record already
+// shows the write.
 func TestReadCache_DuringAWrite(t *testing.T) {
 	var c readCache
 	stored := "before"
@@ -82,7 +84,8 @@ func TestReadCache_DuringAWrite(t *testing.T) {
 	}
 }
 
-// Beside Apply, each reader sees the records of one entry change together and never back, and what an Apply that has returned did.
+// Concurrently with Apply, each reader sees the records of one entry change together, never goes
+// back in time, and sees every Apply that has returned.
 func TestMachine_Get_BesideApply(t *testing.T) {
 	s := owned(t)
 	var mu sync.Mutex // guards applied
@@ -126,7 +129,8 @@ func TestMachine_Get_BesideApply(t *testing.T) {
 	readers.Wait()
 }
 
-// What is remembered is the machine's own: neither what a caller does with a record nor with its key changes it. Large records are not remembered.
+// The cache owns its data, so a caller that modifies a record or its key does not affect it. Large
+// records are not cached.
 func TestMachine_Get_Owned(t *testing.T) {
 	s := owned(t)
 	s.do(putOp("k", "value"), putOp("large", strings.Repeat("v", readBytes)))

@@ -7,7 +7,8 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// What is remembered of records stays within its bound whatever is written, and keeps what is used all the time.
+// The record cache stays within its bound under any writes, and keeps the records that are in
+// constant use.
 func TestMachine_Recent(t *testing.T) {
 	s := owned(t)
 	for i := range 300 {

@@ -12,7 +12,7 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// keys are the keys of all records, and what they depend on.
+// keys returns the keys of all records, with what each record depends on.
 func (s *shard) keys() string {
 	s.t.Helper()
 	page, err := s.m.List(ListQuery{})
@@ -40,7 +40,8 @@ func (s *shard) wantKeys(want string) {
 	}
 }
 
-// changes are the events of the last entry that tell of records, as "key revision", with a minus before what was deleted.
+// changes returns the last entry's record events as "key revision". A deletion has a leading minus
+// sign.
 func (s *shard) changes() string {
 	var got []string
 	for _, e := range s.last.Events {
@@ -52,8 +53,8 @@ func (s *shard) changes() string {
 	return strings.Join(got, ", ")
 }
 
-// What a session has written as ephemeral goes with it, in the entry that ends it, however it ends, and nothing else does: not
-// what another has taken over, nor what was written again without it.
+// A session's ephemeral records are deleted in the entry that ends the session, however it ends. A
+// record survives if another session took it over or if it was rewritten without the session.
 func TestMachine_Put_Ephemeral(t *testing.T) {
 	for name, end := range map[string]func(s *shard, a, b Token){
 		"Closed": func(s *shard, a, b Token) {
@@ -95,7 +96,8 @@ func TestMachine_Put_Ephemeral(t *testing.T) {
 	}
 }
 
-// Records of several sessions that end together go under one revision, by session and then by key, before names are granted.
+// When several sessions end together, their records are deleted in one revision, ordered by session
+// and then by key, before any lock is granted.
 func TestMachine_EndSessions_EphemeralOrder(t *testing.T) {
 	s := owned(t)
 	a, b, c := s.session("a"), s.session("b"), s.session("c")
@@ -121,7 +123,8 @@ func TestMachine_EndSessions_EphemeralOrder(t *testing.T) {
 	}
 }
 
-// A record with a TTL is expired by key and revision only; a change of any kind since makes it stay.
+// A record with a TTL is expired only by matching key and revision, so any later change keeps it
+// alive.
 func TestMachine_ExpireRecords(t *testing.T) {
 	s := owned(t)
 	s.do(ttlOp("a", "", 5), ttlOp("b", "", 5), ttlOp("c", "", 5), ttlOp("d", "", 5), putOp("plain", ""), ttlOp("n", "1", 5))
@@ -141,7 +144,8 @@ func TestMachine_ExpireRecords(t *testing.T) {
 	s.wantKeys("c plain")
 }
 
-// largeTimed writes the first n records of a shard, each as large as may be and with a TTL of 5, and returns references to them with an age.
+// largeTimed writes the first n records of a shard, each of the maximum size and with a TTL of 5.
+// It returns references to them with the given age.
 func (s *shard) largeTimed(n int, age time.Duration) (refs []*fsmpb.RecordRef) {
 	s.t.Helper()
 	var ops []*fsmpb.Op
@@ -153,7 +157,8 @@ func (s *shard) largeTimed(n int, age time.Duration) (refs []*fsmpb.RecordRef) {
 	return refs
 }
 
-// What one ExpireRecords removes is bounded by its size, whatever an owner asks for; what is left is removed by asking again.
+// One ExpireRecords removes a bounded number of bytes, however much the owner requests. Repeating
+// it removes the rest.
 func TestMachine_ExpireRecords_Bytes(t *testing.T) {
 	s := owned(t)
 	refs := s.largeTimed(10, 0)
@@ -166,8 +171,8 @@ func TestMachine_ExpireRecords_Bytes(t *testing.T) {
 	}
 }
 
-// A recorded age only rises, up to the TTL, and only while the record is as the owner saw it. It is no change: it has neither
-// revision nor event. Every change makes the record young again.
+// A recorded age only increases, up to the TTL, and only while the record is as the owner saw it.
+// Aging is not a change, so it has no revision or event. Every change resets the age.
 func TestMachine_AgeRecords(t *testing.T) {
 	s := owned(t)
 	id := s.session("n")
@@ -196,7 +201,7 @@ func TestMachine_AgeRecords(t *testing.T) {
 	}
 }
 
-// What one AgeRecords writes anew is bounded by its size; the same operation then does the rest.
+// One AgeRecords rewrites a bounded number of bytes. Repeating it handles the rest.
 func TestMachine_AgeRecords_Bytes(t *testing.T) {
 	s := owned(t)
 	refs := s.largeTimed(10, 4)
@@ -217,8 +222,8 @@ func TestMachine_AgeRecords_Bytes(t *testing.T) {
 	}
 }
 
-// A write tells the TTL, so that an owner can time it without a read. Listed are the records that have one, and no others, however
-// many there are.
+// A write's event carries the TTL, so an owner can time the record without reading it. Exactly the
+// records with a TTL are listed, however many there are.
 func TestMachine_Expiring(t *testing.T) {
 	s := owned(t)
 	s.do(ttlOp("b", "", 7), ttlOp("a", "", 5), putOp("c", ""), ttlOp("d", "", 5), ttlOp("e", "", 5))
@@ -263,8 +268,9 @@ func TestMachine_Expiring(t *testing.T) {
 	}
 }
 
-// One AgeRecords tells which records it has left, so that an owner names only those next: a record that is named is read whole. Nor are more read beforehand than one operation
-// ages or removes.
+// AgeRecords reports which records it skipped, so that the owner names only those next time. This
+// matters because each named record is read in full. The read-ahead also covers no more records
+// than one operation ages or removes.
 func TestMachine_AgeRecords_Left(t *testing.T) {
 	s := owned(t)
 	refs := s.largeTimed(12, 4)
@@ -272,7 +278,8 @@ func TestMachine_AgeRecords_Left(t *testing.T) {
 	for _, op := range []*fsmpb.Op{expireOp(refs...), ageOp(refs...)} {
 		s.m.st.recent = recent{}
 		s.m.prefetch(s.m.keyspace.sp, []command{parse(encode(t, batchEntry(s.stamp, op)))})
-		if got := len(s.m.st.recent.young); got != most+1 { // and the one that is too much
+		// The extra record is the one that exceeds the limit.
+		if got := len(s.m.st.recent.young); got != most+1 {
 			t.Errorf("read beforehand: got %d records, want %d", got, most+1)
 		}
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// A refounded shard starts a new log, in a new era, without the old claim: every token of it is above every token
-// ever granted, and the old owner's stamp means nothing.
+// After Refound, a shard has a new log, a new era and no claim. Its tokens exceed every token
+// granted before, and the old owner's stamp is invalid.
 func TestMachine_Refound(t *testing.T) {
 	mem := vfs.NewCrashableMem()
 	m, err := Open(openDB(t, mem), 7, 3, Options{})

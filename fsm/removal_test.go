@@ -10,7 +10,7 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// DeletePrefix removes exactly the keys that begin with its prefix, and never anything else that is stored beside them.
+// DeletePrefix removes exactly the keys with its prefix, and nothing that is stored next to them.
 func TestMachine_DeletePrefix(t *testing.T) {
 	for _, c := range []struct{ prefix, stays, events string }{
 		{"a/", "a a0 b \xff \xff\xff \xff\xffx", "-a/ 10, -a/1 10, -a/\xff 10"},
@@ -48,8 +48,8 @@ func TestMachine_DeletePrefix(t *testing.T) {
 	}
 }
 
-// One DeletePrefix removes MaxDeleted records and no more, the first ones, whether they were there before or came in the same
-// entry; the next one goes on.
+// One DeletePrefix removes at most the first MaxDeleted records, whether they existed before or
+// were written in the same entry. The next DeletePrefix continues from there.
 func TestMachine_DeletePrefix_Most(t *testing.T) {
 	for _, over := range []int{-1, 0, 1, MaxDeleted + 7} {
 		for _, atOnce := range []bool{false, true} {
@@ -82,8 +82,9 @@ func TestMachine_DeletePrefix_Most(t *testing.T) {
 	}
 }
 
-// What is remembered of the keys that a DeletePrefix has left is forgotten when too many are written there, and when other prefixes
-// are emptied; either way the next DeletePrefix removes all that there is.
+// The cache of the keys that a DeletePrefix left behind is dropped when too many keys are written
+// under the prefix, or when other prefixes are emptied. In both cases the next DeletePrefix removes
+// everything.
 func TestMachine_DeletePrefix_Forgets(t *testing.T) {
 	s := owned(t)
 	var puts []*fsmpb.Op
@@ -110,7 +111,8 @@ func TestMachine_DeletePrefix_Forgets(t *testing.T) {
 	}
 }
 
-// Compact forgets the same whether it deletes changes one by one or all at once, also those of its own entry.
+// Compact discards the same changes whether it deletes them one by one or all at once, including
+// the changes of its own entry.
 func TestMachine_Compact_Few(t *testing.T) {
 	for _, n := range []int{1, fewChanges, fewChanges + 1} {
 		s := owned(t)
@@ -126,11 +128,11 @@ func TestMachine_Compact_Few(t *testing.T) {
 	}
 }
 
-// Large values end a DeletePrefix earlier, but one record always goes.
+// Large values end a DeletePrefix earlier, but it always removes at least one record.
 func TestMachine_DeletePrefix_Bytes(t *testing.T) {
 	const most = MaxDeletedBytes / MaxValue
 	for _, c := range []struct {
-		records, last int // the last one's size
+		records, last int // last is the size of the last record
 		want          uint64
 	}{{most, MaxValue, most}, {most + 1, 0, most + 1}, {most + 1, 1, most}} {
 		s := owned(t)
@@ -149,7 +151,8 @@ func TestMachine_DeletePrefix_Bytes(t *testing.T) {
 	}
 }
 
-// Compact forgets what is before a revision, for good, and only that. It never goes back, nor beyond the next revision.
+// Compact permanently discards exactly the history before a revision. It never moves backward or
+// beyond the next revision.
 func TestMachine_Compact(t *testing.T) {
 	s := owned(t)
 	s.want(fsmpb.Result_OK, compactOp(0))

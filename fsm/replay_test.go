@@ -13,7 +13,8 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// generator makes a random log that hits what exists, by looking at the machine that it drives.
+// generator produces a random log. It inspects the machine that it drives, so that operations refer
+// to existing state.
 type generator struct {
 	*shard
 	r      *rand.Rand
@@ -21,10 +22,10 @@ type generator struct {
 	opened uint64
 	seqs   map[Token]uint64
 	old    []*fsmpb.Op          // operations to send again
-	rarely func(*fsmpb.Op) bool // says which operations are mostly left out; nil: none
+	rarely func(*fsmpb.Op) bool // selects operations that are mostly omitted; nil selects none
 }
 
-// generate returns n entries and what the reference machine made of each.
+// generate returns n entries and the reference machine's outcome for each.
 func generate(t testing.TB, seed uint64, n int) (*shard, []Entry, []Applied) {
 	t.Helper()
 	return newGenerator(t, seed).log(n)
@@ -161,7 +162,7 @@ func (g *generator) sessions() []*session { return slices.Collect(g.m.st.order.a
 
 func (g *generator) pick(a ...string) string { return a[g.r.IntN(len(a))] }
 
-// outcome is an Applied as text, to compare.
+// outcome formats an Applied for comparison.
 func outcome(a Applied) string {
 	s := fmt.Sprintf("%d %d err %v claim %+v events %q", a.Index, a.Attempt, a.Err, a.Claim, fmt.Sprint(a.Events))
 	if a.Claim != nil {
@@ -185,8 +186,8 @@ type replica struct {
 	id      uint64
 	synced  uint64
 	options Options
-	lagged  int  // calls of Apply after which the storage did
-	follows bool // nobody waits for results at present
+	lagged  int  // calls of Apply after which storage lagged
+	follows bool // no caller currently waits for results
 }
 
 func (p *replica) open(fs *vfs.MemFS) {
@@ -231,7 +232,7 @@ func (p *replica) restart() {
 	p.open(p.fs)
 }
 
-// moved is the state on another replica, by a snapshot.
+// moved transfers the state to another replica through a snapshot.
 func (p *replica) moved() {
 	b := stream(p.t, p.m)
 	p.id++
@@ -263,8 +264,8 @@ func (p *replica) step() {
 	}
 }
 
-// follow applies a log in calls of random lengths, some entries more than once, with whatever step does in between, and holds the results and the
-// state against those of the reference.
+// follow applies a log in calls of random length, repeats some entries, and runs step between
+// calls. It compares the results and the state with those of the reference.
 func (p *replica) follow(ref *shard, es []Entry, want []Applied) {
 	t := p.t
 	for p.m.Applied() < es[len(es)-1].Index {
@@ -273,7 +274,7 @@ func (p *replica) follow(ref *shard, es []Entry, want []Applied) {
 		for es[i].Index <= p.m.Applied() {
 			i++
 		}
-		from := max(0, i-p.r.IntN(3)) // some once more
+		from := max(0, i-p.r.IntN(3)) // repeat some entries
 		to := min(len(es), i+1+p.r.IntN(8))
 		p.follows = p.r.IntN(2) == 0
 		done, err := p.m.Apply(es[from:to])
@@ -303,8 +304,8 @@ func (p *replica) follow(ref *shard, es []Entry, want []Applied) {
 	}
 }
 
-// The same log gives the same state and the same results, however it is cut into calls, through
-// crashes that lose what was not synced, restarts, snapshots and entries that come twice.
+// The same log gives the same state and results however it is split into calls, and despite crashes
+// that lose unsynced data, restarts, snapshots and duplicate entries.
 //
 // See https://github.com/etcd-io/etcd/issues/12535.
 func TestMachine_Replay(t *testing.T) {
@@ -326,7 +327,8 @@ type waitKey struct {
 	seq     uint64
 }
 
-// Tokens strictly rise, over claims, sessions and grants, and no election or job is ever granted twice at once.
+// Tokens strictly increase across claims, sessions and grants, and no election or job ever has two
+// holders at once.
 func TestMachine_Apply_TokensRise(t *testing.T) {
 	for seed := range uint64(4) {
 		_, _, want := generate(t, 100+seed, 250)
@@ -348,7 +350,7 @@ func TestMachine_Apply_TokensRise(t *testing.T) {
 					held[name] = e.Token
 					places[fmt.Sprintf("%s %d", name, e.Token)]++
 					if grant := (waitKey{e.Session, e.Seq}); grant == several {
-						continue // of several names, under one token
+						continue // several names share one token
 					} else {
 						several = grant
 					}

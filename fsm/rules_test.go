@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// A claim is accepted only over the very claim that the claimer saw, in a newer term or by the same process in the
-// same one, and a token is kept only by the process that has it, unreleased.
+// A claim is accepted only if it replaces exactly the claim that the claimer saw, either in a newer
+// term or from the same process in the same term. Only the process that holds an unreleased token
+// can keep it.
 func TestClaim_Accepts(t *testing.T) {
 	last := Claim{Token: 5, Node: "a", Incarnation: 2, Term: 7, Lease: time.Second}
 	released := last
@@ -46,7 +47,8 @@ func TestClaim_Accepts(t *testing.T) {
 	}
 }
 
-// A claim that keeps its token changes only term and lease; any other is new from top to bottom.
+// A claim that keeps its token changes only the term and the lease. Any other claim replaces every
+// field.
 func TestClaim_After(t *testing.T) {
 	last := Claim{Token: 5, Node: "a", Incarnation: 2, Term: 7, Lease: time.Second}
 	keep := last.After(ClaimRequest{Node: "a", Incarnation: 2, Term: 9, Lease: 2 * time.Second, Keep: true}, 6)
@@ -82,8 +84,8 @@ func TestClaim_AcceptsStamp(t *testing.T) {
 	}
 }
 
-// A hot session's silence is unknown to the next owner; a cold one's grows by the wait, up to the
-// limit (failovers do not keep a dead session alive, nor do they end a live one early).
+// The next owner does not know a hot session's silence. A cold session's silence grows by the wait,
+// up to the limit. Failovers thus neither keep a dead session alive nor end a live one early.
 //
 // See https://github.com/etcd-io/etcd/issues/5571.
 func TestSilenceAfterClaim(t *testing.T) {
@@ -124,8 +126,9 @@ func TestSessionLimit(t *testing.T) {
 	}
 }
 
-// A session is hot only under the token it was renewed under; checkpoints and claims make it cold. A checkpoint that the log
-// knows better than is refused, and a claim adds no wait to what was recorded under the claim it replaces.
+// A session is hot only under the token it was renewed under, and checkpoints and claims make it
+// cold. A checkpoint is rejected if the log has newer information. A claim adds no wait to silence
+// that was recorded under the claim it replaces.
 func TestLife(t *testing.T) {
 	const ttl = 100 * time.Second
 	limit := SessionLimit(ttl)
@@ -162,7 +165,7 @@ func TestLife(t *testing.T) {
 	}
 }
 
-// The rules are called millions of times by a model checker: they do not allocate.
+// The rules do not allocate, because the model checker calls them millions of times.
 func TestRules_Allocations(t *testing.T) {
 	last := Claim{Token: 5, Node: "a", Incarnation: 2, Term: 7, Lease: time.Second}
 	next := ClaimRequest{Node: "b", Incarnation: 1, Term: 8, Replaces: 5}

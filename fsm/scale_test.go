@@ -11,17 +11,17 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// own is a lock of the session's own.
+// own requests a lock that only this session uses.
 func own(id Token) *fsmpb.Op { return lockOp(id, 2, fmt.Sprint("lock/", id)) }
 
-// crowded is one of the permits that half of the sessions get and the others wait for, with a grace.
+// crowded requests a permit, with a Grace, that half of the sessions get and the others wait for.
 func crowded(id Token) *fsmpb.Op {
 	op := permitOp(id, 2, "crowded", 50_000)
 	op.GetLock().Grace, op.GetLock().MaxHold = 1, 1
 	return op
 }
 
-// crowd is a shard with n sessions of ten nodes, each of which has asked for something.
+// crowd returns a shard with n sessions on ten nodes. Each session has made one request.
 func crowd(t testing.TB, n int, ask func(Token) *fsmpb.Op) (*Machine, Token, []Token) {
 	t.Helper()
 	m, err := Open(openDB(t, vfs.NewMem()), 7, 3, Options{})
@@ -54,7 +54,8 @@ func crowd(t testing.TB, n int, ask func(Token) *fsmpb.Op) (*Machine, Token, []T
 	return m, s.stamp, ids
 }
 
-// Ending many sessions costs what these cost, not what all do, and leaves the lists in order.
+// The cost of ending many sessions depends on their number, not on the total number of sessions.
+// The lists stay consistent.
 func TestMachine_EndSessions_Many(t *testing.T) {
 	m, stamp, ids := crowd(t, 3000, own)
 	for _, some := range [][]Token{ids[1000:2000], ids[:10], ids[2500:], ids[10:1000]} {
@@ -79,7 +80,7 @@ func TestMachine_EndSessions_Many(t *testing.T) {
 	}
 }
 
-// Locks, elections, jobs and sessions that are over leave nothing, in memory or storage.
+// Finished locks, elections, jobs and sessions leave nothing in memory or storage.
 //
 // See https://github.com/hashicorp/consul/issues/1427.
 func TestMachine_IdleNamesLeaveNoState(t *testing.T) {
@@ -112,8 +113,9 @@ func TestMachine_IdleNamesLeaveNoState(t *testing.T) {
 	}
 }
 
-// BenchmarkMachine_Sessions measures the memory that a session with one lock takes, which must be 1 KiB at the most, and the
-// end of 10,000 of 100,000 sessions in one entry, which must be done in 100 ms.
+// BenchmarkMachine_Sessions measures the memory of a session with one lock, which must not exceed 1
+// KiB. It also measures ending 10,000 of 100,000 sessions in one entry, which must finish within
+// 100 ms.
 func BenchmarkMachine_Sessions(b *testing.B) {
 	const all, some = 100_000, 10_000
 	for name, ask := range map[string]func(Token) *fsmpb.Op{"own": own, "crowded": crowded} {
@@ -162,7 +164,8 @@ func BenchmarkMachine_JobDone(b *testing.B) {
 	}
 }
 
-// stateBytes is what the memory shrinks by when the machine forgets its state, which leaves it unusable but whole.
+// stateBytes returns how much memory is freed when the machine drops its state. The machine is
+// intact but unusable afterwards.
 func stateBytes(b *testing.B, m *Machine) int64 {
 	sp := m.keyspace.sp
 	var with, without runtime.MemStats
@@ -179,7 +182,8 @@ func stateBytes(b *testing.B, m *Machine) int64 {
 	return int64(with.HeapAlloc) - int64(without.HeapAlloc)
 }
 
-// A claim writes as much over many sessions as over none, whatever it waited and however cold they are. Else it would outlast its own lease.
+// A claim writes the same amount with many sessions as with none, regardless of its wait and of how
+// cold the sessions are. Otherwise applying it could outlast its own lease.
 func TestMachine_Claim_WritesNoSession(t *testing.T) {
 	m, _, _ := crowd(t, 300, own)
 	for term, waited := range []time.Duration{time.Second, 0, time.Second, time.Second, time.Second} {

@@ -10,7 +10,8 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// The same nonce answers the same session, and renews nothing: the client counts from its first sending.
+// The same nonce returns the same session and does not renew it, because the client measures from
+// its first request.
 func TestMachine_OpenSession_Again(t *testing.T) {
 	s := owned(t)
 	id := s.session("n")
@@ -48,7 +49,7 @@ func TestMachine_OpenSession_Invalid(t *testing.T) {
 	s.m.Sessions(func(x Session) bool { t.Errorf("got session %+v, want none", x); return true })
 }
 
-// Ending sessions frees everything that hung on them, and says which existed.
+// Ending sessions releases everything attached to them, and reports which sessions existed.
 func TestMachine_EndSessions(t *testing.T) {
 	s := owned(t)
 	a, b := s.session("a"), s.session("b")
@@ -80,7 +81,7 @@ func TestMachine_EndSessions(t *testing.T) {
 	}
 }
 
-// A session may end itself; nothing is remembered for it then.
+// A session may end itself. No result is remembered for it in that case.
 func TestMachine_EndSessions_Itself(t *testing.T) {
 	s := owned(t)
 	id := s.session("n")
@@ -88,7 +89,8 @@ func TestMachine_EndSessions_Itself(t *testing.T) {
 	s.want(fsmpb.Result_NO_SESSION, by(id, 1, 0, endOp(id)))
 }
 
-// All sessions of a batch end before anything is granted: what one of them held never goes to another of them.
+// All sessions of a batch end before anything is granted, so a hold never passes from one of them
+// to another.
 func TestMachine_EndSessions_AllBeforeGrants(t *testing.T) {
 	s := owned(t)
 	a, b, c := s.session("a"), s.session("b"), s.session("c")
@@ -104,7 +106,7 @@ func TestMachine_EndSessions_AllBeforeGrants(t *testing.T) {
 	}
 }
 
-// Only smaller incarnations of that node end.
+// Only sessions of that node's earlier incarnations end.
 func TestMachine_EndFormer(t *testing.T) {
 	s := owned(t)
 	open := func(node string, inc uint64) Token {
@@ -121,7 +123,7 @@ func TestMachine_EndFormer(t *testing.T) {
 	}
 }
 
-// Renew and Checkpoint say per session whether it exists; a dead one is not revived.
+// Renew and Checkpoint report whether each session exists. A dead session is not revived.
 //
 // See https://github.com/leandromoreira/redlock-rb/issues/36.
 func TestMachine_Renew_Dead(t *testing.T) {
@@ -143,7 +145,8 @@ func TestMachine_Renew_Dead(t *testing.T) {
 	}
 }
 
-// A copy of an operation gets the first one's result and does nothing, until it is acknowledged; then it is refused.
+// A duplicate operation has no effect and gets the original's result. Once that result is
+// acknowledged, duplicates are rejected.
 func TestMachine_Apply_Copies(t *testing.T) {
 	s := owned(t)
 	id := s.session("n")
@@ -171,7 +174,8 @@ func TestMachine_Apply_Copies(t *testing.T) {
 	s.want(fsmpb.Result_NO_SESSION, by(id+100, 1, 0, touchOp()))
 }
 
-// A session that never acknowledges is refused at some number of results, instead of filling every memory.
+// A session that never acknowledges its results is rejected at a limit, so that it cannot exhaust
+// the memory of every replica.
 func TestMachine_Apply_TooManyResults(t *testing.T) {
 	s := owned(t)
 	id := s.session("n")
@@ -194,9 +198,10 @@ func TestMachine_Apply_TooManyResults(t *testing.T) {
 	}
 }
 
-// One entry ends so many former sessions and says that there are more; asked for again, all are gone.
+// One entry ends a bounded number of former sessions and reports that more remain. Repeating the
+// operation ends them all.
 func TestMachine_EndFormer_Many(t *testing.T) {
-	m, stamp, ids := crowd(t, 10*(maxFormer+50), own) // of ten nodes
+	m, stamp, ids := crowd(t, 10*(maxFormer+50), own) // spread over ten nodes
 	op := &fsmpb.Op{Kind: &fsmpb.Op_EndFormer{EndFormer: &fsmpb.EndFormer{Node: "0c6a1e8e-6a5f-4c39-9d0e-000000000003", Incarnation: 2}}}
 	for _, want := range []struct {
 		more bool
@@ -210,7 +215,8 @@ func TestMachine_EndFormer_Many(t *testing.T) {
 	checkMirror(t, m)
 }
 
-// What is acknowledged, and who leaves a queue at its begin, moves none of the others: there may be very many.
+// Acknowledging a result, or leaving the head of a queue, does not move the remaining elements, of
+// which there may be very many.
 func TestSession_Acknowledge_MovesNothing(t *testing.T) {
 	s := owned(t)
 	id := s.session("n")

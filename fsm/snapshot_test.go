@@ -16,12 +16,12 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// newSlowReader gives data in pieces, as a network does.
+// newSlowReader returns data in pieces, as a network does.
 func newSlowReader(b []byte) io.Reader {
 	return iotest.HalfReader(iotest.DataErrReader(bytes.NewReader(b)))
 }
 
-// furnished is a shard with one of everything, and some bulk.
+// furnished returns a shard with one of everything, and some bulk data.
 func furnished(t testing.TB) *shard {
 	s := newShard(t, Options{Era: 3})
 	s.claim("node-1", 4)
@@ -37,7 +37,7 @@ func furnished(t testing.TB) *shard {
 	return s
 }
 
-// A restored replica is equal to the one that the snapshot was taken of, at that instant, whatever came later.
+// A restored replica equals the source at the instant of the snapshot, regardless of later changes.
 func TestSnapshot_Save(t *testing.T) {
 	s := furnished(t)
 	want, applied := hash(t, s.m), s.m.Applied()
@@ -64,7 +64,7 @@ func TestSnapshot_Save(t *testing.T) {
 	}
 }
 
-// An older snapshot replaces newer state: what is not in it is gone.
+// An older snapshot replaces newer state. Anything that the snapshot lacks is removed.
 func TestMachine_Restore_Older(t *testing.T) {
 	s := furnished(t)
 	want, applied, b := hash(t, s.m), s.m.Applied(), stream(t, s.m)
@@ -84,8 +84,8 @@ func TestMachine_Restore_Older(t *testing.T) {
 	s.do(putOp("goes", "on"))
 }
 
-// A stream that is cut, changed in any byte, stopped or unreadable leaves the state as it was, and
-// no trace.
+// A stream that is truncated, corrupt in any byte, stopped or unreadable leaves the state unchanged
+// and leaves no trace.
 func TestMachine_Restore_Broken(t *testing.T) {
 	small := owned(t)
 	small.do(putOp("k", "v"), lockOp(small.session("n"), 1, "x"))
@@ -120,7 +120,7 @@ func TestMachine_Restore_Broken(t *testing.T) {
 	}
 }
 
-// Save ends when it is told to, or when the writer fails, and says so.
+// Save returns an error when it is stopped or when the writer fails.
 func TestSnapshot_Save_Fails(t *testing.T) {
 	s := furnished(t)
 	snap, err := s.m.Prepare()
@@ -156,12 +156,12 @@ func foreign(t testing.TB, db *pebble.DB, sp space) int {
 	return n
 }
 
-// A crash at any step of a Restore leaves the old state or the new one, whole, and nothing else.
+// A crash at any step of a Restore leaves exactly the complete old state or the complete new state.
 func TestMachine_Restore_Crash(t *testing.T) {
 	next := furnished(t)
 	b := stream(t, next.m)
 	mem := vfs.NewCrashableMem()
-	var mu sync.Mutex // guards clones and watching: the storage writes from goroutines of its own
+	var mu sync.Mutex // guards clones and watching, because storage writes from its own goroutines
 	var clones []*vfs.MemFS
 	watching := false
 	fs := errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
@@ -232,7 +232,7 @@ func goldenShard(t testing.TB) *shard {
 	return s
 }
 
-// goldenHolds adds what is held in other ways than a mutex is.
+// goldenHolds adds the holds other than a plain mutex.
 func goldenHolds(s *shard, a, b Token) {
 	c := Token(s.want(fsmpb.Result_OK, openOp("c", 1, 9e9)).Token)
 	all := lockOp(b, 10, "all/1")

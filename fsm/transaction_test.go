@@ -16,7 +16,8 @@ const (
 	eq, ne, lt, gt                    = fsmpb.Condition_EQUAL, fsmpb.Condition_NOT_EQUAL, fsmpb.Condition_LESS, fsmpb.Condition_GREATER
 )
 
-// Every target under every comparison, of a record (created at 2, changed at 4, version 2, value "m") and of an absent one.
+// Every target is tested with every comparison, against an absent record and an existing one
+// (created at 2, changed at 4, version 2, value "m").
 func TestMachine_Txn_Conditions(t *testing.T) {
 	s := owned(t)
 	s.do(putOp("before", ""), putOp("k", "a"), putOp("between", ""), putOp("k", "m"), putOp("empty", ""))
@@ -24,8 +25,8 @@ func TestMachine_Txn_Conditions(t *testing.T) {
 		target  fsmpb.Condition_Target
 		compare fsmpb.Condition_Compare
 		given   any
-		present bool // of k
-		absent  bool // of a key without a record
+		present bool // the outcome for k
+		absent  bool // the outcome for a key without a record
 	}{
 		{exists, eq, 1, true, false}, {exists, eq, 0, false, true},
 		{val, eq, "m", true, false}, {val, eq, "l", false, false}, {val, eq, "", false, false}, {val, eq, "mm", false, false},
@@ -70,7 +71,8 @@ func TestMachine_Txn_Conditions(t *testing.T) {
 	}
 }
 
-// All that a transaction changes is under one revision, each operation is answered in its place, and reads see what was before.
+// All changes of a transaction share one revision. Results are in the order of the operations, and
+// reads see the state before the transaction.
 func TestMachine_Txn(t *testing.T) {
 	s := owned(t)
 	s.do(putOp("n", "5"), putOp("gone", "x"), putOp("k", "old"))
@@ -100,7 +102,8 @@ func TestMachine_Txn(t *testing.T) {
 	s.wantKeys("else k m n new")
 }
 
-// What changes nothing has no revision of its own: its answer is as of the shard's.
+// A transaction that changes nothing creates no revision. Its result carries the shard's current
+// revision.
 func TestMachine_Txn_ChangesNothing(t *testing.T) {
 	s := owned(t)
 	s.do(putOp("a", ""), putOp("b", ""))
@@ -118,7 +121,8 @@ func TestMachine_Txn_ChangesNothing(t *testing.T) {
 	}
 }
 
-// A transaction that fails in one operation does nothing of all, wherever that stands, and says why.
+// If any operation of a transaction fails, in any position, nothing takes effect and the result
+// gives the reason.
 func TestMachine_Txn_FailsWhole(t *testing.T) {
 	s := owned(t)
 	id := s.session("n")
@@ -140,14 +144,14 @@ func TestMachine_Txn_FailsWhole(t *testing.T) {
 	}
 }
 
-// Add takes decimal numbers of 64 bits and nothing else, keeps what the record depends on, and answers the sum.
+// Add accepts only 64-bit decimal numbers, keeps what the record depends on, and returns the sum.
 func TestMachine_Add(t *testing.T) {
 	s := owned(t)
 	id := s.session("n")
 	for _, c := range []struct {
 		value string
 		delta int64
-		want  string // empty: refused
+		want  string // empty if rejected
 	}{
 		{"0", 5, "5"}, {"-3", 2, "-1"}, {"7", -7, "0"}, {"12", 0, "12"},
 		{"9223372036854775806", 1, "9223372036854775807"}, {"9223372036854775807", 1, ""}, {"9223372036854775807", math.MaxInt64, ""},
@@ -177,7 +181,8 @@ func TestMachine_Add(t *testing.T) {
 	s.wantKeys(fmt.Sprintf("e@%d new t+5/0", id))
 }
 
-// The answers of a transaction are remembered whole up to a bound, and without the values beyond it.
+// A transaction's results are remembered in full up to a limit. Beyond it, their values are
+// dropped.
 func TestMachine_Txn_Remembered(t *testing.T) {
 	s := owned(t)
 	id := s.session("n")
@@ -214,7 +219,8 @@ func TestMachine_Txn_Remembered(t *testing.T) {
 	}
 }
 
-// What a transaction reads beyond what fits into one message is left out of its first answer too, which says so.
+// Reads that do not fit into one message are also omitted from a transaction's first result, which
+// reports the omission.
 func TestMachine_Txn_LargeAnswers(t *testing.T) {
 	s := owned(t)
 	var reads []*fsmpb.TxnOp

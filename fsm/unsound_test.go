@@ -10,7 +10,7 @@ import (
 // pair is a record of a snapshot.
 type pair struct{ suffix, value []byte }
 
-// pairs are the records of a machine's snapshot.
+// pairs returns the records of a machine's snapshot.
 func pairs(t testing.TB, m *Machine) (all []pair) {
 	t.Helper()
 	d, err := newDecoder(bytes.NewReader(stream(t, m)), Version)
@@ -26,8 +26,8 @@ func pairs(t testing.TB, m *Machine) (all []pair) {
 	return all
 }
 
-// A snapshot whose records, sessions and history do not belong together is refused, and leaves the state as it was; put together
-// again as it was, it is taken.
+// A snapshot whose records, sessions and history are inconsistent is rejected and leaves the state
+// unchanged. The same snapshot reassembled without damage is accepted.
 func TestMachine_Restore_UnsoundConfig(t *testing.T) {
 	s, id := stocked(t)
 	s.do(prefixOp("p/"))
@@ -123,7 +123,7 @@ func TestMachine_Restore_UnsoundConfig(t *testing.T) {
 	}
 }
 
-// insert adds a key in its place, if it is not there.
+// insert adds a key in sorted order, unless it is already present.
 func insert(all []pair, key string) []pair {
 	for i, p := range all {
 		switch bytes.Compare([]byte(key), p.suffix) {

@@ -11,7 +11,8 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// second and firstOnly are two binaries: in the second version there is an operation more, for which Touch stands in.
+// second and firstOnly stand for two binaries. The second version has one more operation, which
+// Touch simulates.
 func second() Options {
 	return Options{MaxVersion: 2, since: func(op *fsmpb.Op) uint32 {
 		if op.GetTouch() != nil {
@@ -30,9 +31,10 @@ func firstOnly() Options {
 	}}
 }
 
-// unknownEntries are entries that firstOnly cannot understand, in every place that something new may stand.
+// unknownEntries returns entries that firstOnly cannot understand, covering every place where a
+// later version may add something.
 func unknownEntries() map[string]func() *fsmpb.Entry {
-	unknownField := func() []byte { // of a later version
+	unknownField := func() []byte { // a field of a later version
 		return protowire.AppendVarint(protowire.AppendTag(nil, 999, protowire.VarintType), 1)
 	}
 	return map[string]func() *fsmpb.Entry{
@@ -127,8 +129,8 @@ func unknownEntries() map[string]func() *fsmpb.Entry {
 	}
 }
 
-// An entry that a machine does not understand halts it there: what is before it is applied, of
-// itself nothing, and nothing after it, ever. Another machine that understands it goes on.
+// A machine halts at an entry that it does not understand. Earlier entries are applied, but no part
+// of that entry or of any later one ever is. A machine that understands the entry continues.
 //
 // See https://github.com/hashicorp/consul/issues/2889.
 func TestVersion_UnknownEntryHalts(t *testing.T) {
@@ -161,13 +163,13 @@ func TestVersion_UnknownEntryHalts(t *testing.T) {
 	}
 }
 
-// What would halt a machine is known before it is proposed, and so is what would halt older ones.
+// An operation that would halt this machine, or an older one, is detected before it is proposed.
 func TestMachine_Takes(t *testing.T) {
 	s := newShard(t, firstOnly())
 	for name, bad := range unknownEntries() {
 		e := bad()
 		b := e.GetBatch()
-		if b == nil || e.Version > 1 || unknown(b) { // that is the owner's part of an entry
+		if b == nil || e.Version > 1 || unknown(b) { // the owner sets this part of an entry
 			continue
 		}
 		for i, op := range b.Ops {
@@ -190,7 +192,7 @@ func TestMachine_Takes(t *testing.T) {
 	}
 }
 
-// What has no effect halts nobody: an operation of a refused batch may be as new as it likes.
+// An operation without effect halts no machine, so a rejected batch may contain unknown operations.
 func TestMachine_Apply_UnknownUnderStaleStamp(t *testing.T) {
 	s := newShard(t, firstOnly())
 	s.claim("a", 1)
@@ -199,7 +201,7 @@ func TestMachine_Apply_UnknownUnderStaleStamp(t *testing.T) {
 	}
 }
 
-// Entries that no version can mean anything by are refused on every replica alike, and applying goes on.
+// Every replica rejects entries that are meaningless in any version, and continues to apply.
 func TestMachine_Apply_Malformed(t *testing.T) {
 	s := owned(t)
 	before := hash(t, s.m)
@@ -220,8 +222,8 @@ func TestMachine_Apply_Malformed(t *testing.T) {
 	s.want(fsmpb.Result_OK, touchOp())
 }
 
-// Until the cluster is raised, a newer machine refuses what is new and is equal to an older one;
-// afterwards the older one has halted and refuses to open what was raised.
+// Until the cluster version is raised, a newer machine rejects new operations and behaves like an
+// older one. Afterwards the older machine halts, and refuses to open the raised state.
 //
 // See https://github.com/etcd-io/etcd/issues/13514.
 func TestVersion_OldMachineRefusesRaisedState(t *testing.T) {
@@ -246,7 +248,7 @@ func TestVersion_OldMachineRefusesRaisedState(t *testing.T) {
 	s.stamp = s.m.Claim().Token
 	both(batchEntry(s.stamp, openOp("n", 1, 1e9), putOp("k", "v")))
 
-	// Back and forth between binaries, with writes at each step, nothing is applied twice.
+	// Switch back and forth between the binaries, writing at each step. Nothing is applied twice.
 	if err := old.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -281,7 +283,8 @@ func TestVersion_OldMachineRefusesRaisedState(t *testing.T) {
 	}
 }
 
-// An entry of a version that this machine knows but the cluster was not raised to is refused and changes nothing.
+// An entry is rejected without effect if this machine knows its version but the cluster has not
+// been raised to it.
 func TestMachine_Apply_VersionNotRaised(t *testing.T) {
 	s := newShard(t, second())
 	s.claim("a", 1)
@@ -292,8 +295,8 @@ func TestMachine_Apply_VersionNotRaised(t *testing.T) {
 	}
 }
 
-// A snapshot is written in the cluster's version, whoever writes it: an older machine reads it
-// until the cluster was raised, and then refuses it without harm.
+// Every binary writes snapshots in the cluster's version. An older machine reads them until the
+// version is raised, and then rejects them without damage.
 //
 // See https://github.com/hashicorp/consul/issues/633.
 func TestVersion_SnapshotAcrossVersions(t *testing.T) {

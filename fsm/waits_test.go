@@ -10,12 +10,12 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// After any claims, renewals and checkpoints the log knows of each session what the rule says when it is applied to each at each claim, however many
-// waits stand beside them.
+// After any claims, renewals and checkpoints, each session's recorded state equals the result of
+// applying the rule to every session at every claim, however many waits are stored.
 func TestMachine_Claim_WaitsAddUp(t *testing.T) {
 	s := owned(t)
 	r := rand.New(rand.NewPCG(5, 5))
-	const ttl = 10 * time.Second // that of s.session
+	const ttl = 10 * time.Second // the TTL that s.session uses
 	lives := map[Token]Life{}
 	for i := range 300 {
 		if len(lives) < 12 && i%9 == 0 {
@@ -65,7 +65,7 @@ func TestMachine_Open_CorruptWaits(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := owned(t)
 			for i := range maxWaits + 5 {
-				s.session(fmt.Sprint(i)) // mints
+				s.session(fmt.Sprint(i)) // mints a token
 			}
 			sp := s.m.keyspace.sp
 			spoil(func(last Token, value ...byte) {

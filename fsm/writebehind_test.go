@@ -14,7 +14,7 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// lagging is a shard with a session, whose storage has all so far and may lag from now on.
+// lagging returns a shard with a session. Its storage is up to date, and may lag from now on.
 func lagging(t *testing.T, lag int) (*shard, Token) {
 	t.Helper()
 	s := owned(t)
@@ -23,7 +23,8 @@ func lagging(t *testing.T, lag int) (*shard, Token) {
 	return s, id
 }
 
-// lazily is do without the checks, which flush. It says whether the storage lags then.
+// lazily is like do but skips the checks, which would flush. It reports whether storage lags
+// afterwards.
 func (s *shard) lazily(ops ...*fsmpb.Op) bool {
 	s.t.Helper()
 	s.index++
@@ -39,19 +40,21 @@ func (s *shard) lazily(ops ...*fsmpb.Op) bool {
 	return s.m.Lags()
 }
 
-// Only sessions, what they hold, and small records may wait. What readers look for in the storage alone is there at once, with all that was before.
+// Only writes of sessions, their holds and small records may be deferred. Data that readers look up
+// only in storage is written immediately, along with everything before it.
 func TestMachine_Lag_WhatWaits(t *testing.T) {
 	for name, c := range map[string]struct {
 		op    func(Token) *fsmpb.Op
 		waits bool
 	}{
-		"Lock":       {func(id Token) *fsmpb.Op { return lockOp(id, 2, "y") }, true},
-		"Permit":     {func(id Token) *fsmpb.Op { return permitOp(id, 2, "y", 2) }, true},
-		"Renewal":    {func(id Token) *fsmpb.Op { return renewOp(id) }, true},
-		"Put":        {func(Token) *fsmpb.Op { return putOp("k", "v") }, true},
-		"LargePut":   {func(Token) *fsmpb.Op { return putOp("k", string(make([]byte, 1<<19))) }, false},
-		"TTL":        {func(Token) *fsmpb.Op { return ttlOp("k", "v", time.Minute) }, false},
-		"Compaction": {func(Token) *fsmpb.Op { return compactOp(fewChanges + 3) }, false}, // of a range, which is no key
+		"Lock":     {func(id Token) *fsmpb.Op { return lockOp(id, 2, "y") }, true},
+		"Permit":   {func(id Token) *fsmpb.Op { return permitOp(id, 2, "y", 2) }, true},
+		"Renewal":  {func(id Token) *fsmpb.Op { return renewOp(id) }, true},
+		"Put":      {func(Token) *fsmpb.Op { return putOp("k", "v") }, true},
+		"LargePut": {func(Token) *fsmpb.Op { return putOp("k", string(make([]byte, 1<<19))) }, false},
+		"TTL":      {func(Token) *fsmpb.Op { return ttlOp("k", "v", time.Minute) }, false},
+		// Deletes a range, not a single key.
+		"Compaction": {func(Token) *fsmpb.Op { return compactOp(fewChanges + 3) }, false},
 		"Job":        {func(id Token) *fsmpb.Op { return jobOp(id, 2, "j") }, false},
 		"Release":    {func(id Token) *fsmpb.Op { return releaseOp(id, time.Second) }, false},
 	} {
@@ -70,7 +73,7 @@ func TestMachine_Lag_WhatWaits(t *testing.T) {
 	}
 }
 
-// The storage is never behind by more than was allowed, however short the entries are.
+// Storage never lags by more than the limit, however short the entries are.
 func TestMachine_Lag_Bounded(t *testing.T) {
 	const entries = 10
 	s, id := lagging(t, entries*entryBytes)
@@ -81,7 +84,7 @@ func TestMachine_Lag_Bounded(t *testing.T) {
 	}
 }
 
-// Nor does it lack more changes of records than readers are to go through.
+// The number of unwritten record changes that readers must scan is bounded too.
 func TestMachine_Lag_BoundedChanges(t *testing.T) {
 	s, _ := lagging(t, 1<<20)
 	if !s.lazily(slices.Repeat([]*fsmpb.Op{putOp("k", "v")}, maxPendingEdits)...) || s.lazily(putOp("k", "v")) {
@@ -89,7 +92,8 @@ func TestMachine_Lag_BoundedChanges(t *testing.T) {
 	}
 }
 
-// A lock that comes and goes between two writes is neither written nor deleted, and nor is its result.
+// A lock that is acquired and released between two flushes is neither written nor deleted. The same
+// holds for its result.
 func TestMachine_Lag_BriefLock(t *testing.T) {
 	s, id := lagging(t, 1<<20)
 	s.lazily(lockOp(id, 1, "x"))
@@ -99,7 +103,7 @@ func TestMachine_Lag_BriefLock(t *testing.T) {
 	}
 }
 
-// Whoever takes the state as a whole gets all of it.
+// An operation that takes the whole state gets all of it, including deferred writes.
 func TestMachine_Lag_Ends(t *testing.T) {
 	for name, end := range map[string]func(*Machine) error{
 		"Flush":   (*Machine).Flush,
@@ -119,7 +123,7 @@ func TestMachine_Lag_Ends(t *testing.T) {
 	}
 }
 
-// What the storage lacked of a state is not written into the one that replaces it.
+// The deferred writes of a state are not written into the state that replaces it.
 func TestMachine_Lag_Restore(t *testing.T) {
 	s, id := lagging(t, 1<<20)
 	before := stream(t, s.m)
@@ -137,7 +141,7 @@ func TestMachine_Lag_Restore(t *testing.T) {
 	checkMirror(t, s.m)
 }
 
-// A machine that has failed has lost what it had gathered, and never says that this is durable.
+// A failed machine has lost its deferred writes, and never reports them as durable.
 func TestMachine_Lag_Failed(t *testing.T) {
 	s, id := lagging(t, 1<<20)
 	s.lazily(lockOp(id, 1, "x"))
