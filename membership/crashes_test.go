@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// A member whose processes crash again and again is shaky for a while after each start, for twice as long each time. One that took leave did not crash, and one that lasted
-// makes up for those before it.
+// A member that crashes repeatedly is shaky for a period after each start, and the period doubles
+// each time. A clean leave is not a crash, and a long-lived process cancels out earlier crashes.
 func TestTable_Shaky(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tab, r := told(t, 2), record(2, addrOf(2))

@@ -10,7 +10,8 @@ import (
 )
 
 func TestMembership_Failure(t *testing.T) {
-	// A node that dies is noticed by all others within 5 seconds, and is suspect before it is failed. Whom a node probes next is up to chance, so that is the median.
+	// All other nodes notice a dead node within 5 seconds, and it is suspect before it is failed.
+	// Probe targets are random, so the limit applies to the median.
 	t.Run("NoticedWithinSeconds", func(t *testing.T) {
 		for _, n := range []int{2, 3, 5, 9} {
 			var took []time.Duration
@@ -24,7 +25,8 @@ func TestMembership_Failure(t *testing.T) {
 			}
 		}
 	})
-	// A node that stands still for a moment is suspected, answers, and is alive again without ever having failed.
+	// A briefly paused node is suspected, refutes the suspicion, and is alive again without ever
+	// being marked failed.
 	t.Run("SuspicionIsRefuted", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			sites := w.startAll(3)
@@ -34,8 +36,8 @@ func TestMembership_Failure(t *testing.T) {
 			w.until(5*time.Second, "it is alive again", func() bool { return converged(sites) })
 		})
 	})
-	// One node that cannot be heard makes no other node look failed.
-	// See https://github.com/hashicorp/consul/issues/5928.
+	// A node that receives nothing does not make other nodes look failed. See
+	// https://github.com/hashicorp/consul/issues/5928.
 	t.Run("SickNodeSpreadsNoDoubt", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			sites := w.startAll(7)
@@ -57,15 +59,16 @@ func TestMembership_Failure(t *testing.T) {
 	})
 }
 
-// loseOne kills one of n nodes, and returns after what time all others have given it up.
+// loseOne kills one of n nodes, and returns how long it takes until all others have marked it
+// failed.
 func (w *world) loseOne(n int) time.Duration {
 	sites := w.startAll(n)
-	time.Sleep(time.Duration(n) * 130 * time.Millisecond) // some phase of the probes
+	time.Sleep(time.Duration(n) * 130 * time.Millisecond) // vary the phase of the probes
 	victim := sites[n-1].Self().ID
 	sites[n-1].kill()
 	rest := sites[:n-1]
 	start := time.Now()
-	probed := time.Duration(2*n) * defaultProbeInterval // by each of the others, at the latest
+	probed := time.Duration(2*n) * defaultProbeInterval // every other node has probed it by then
 	w.until(probed+time.Second, "one suspects it", func() bool {
 		return slices.ContainsFunc(rest, func(s *site) bool { return stateOf(s, victim) == Suspect })
 	})
@@ -80,7 +83,7 @@ func (w *world) loseOne(n int) time.Duration {
 }
 
 func TestMembership_Restart(t *testing.T) {
-	// A node that was killed and restarts at once at another address is accepted at once, by all.
+	// A killed node that restarts immediately at another address is accepted by all without delay.
 	// See https://github.com/hashicorp/memberlist/issues/157.
 	t.Run("NewAddressAtOnce", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
@@ -96,8 +99,8 @@ func TestMembership_Restart(t *testing.T) {
 			}
 		})
 	})
-	// The same after it was given up, and after a clean leave.
-	// See https://github.com/hashicorp/memberlist/issues/157.
+	// The same holds after the node was marked failed, and after a clean leave. See
+	// https://github.com/hashicorp/memberlist/issues/157.
 	t.Run("NewAddressAfterFailureOrLeave", func(t *testing.T) {
 		for _, leave := range []bool{false, true} {
 			inWorld(t, func(t *testing.T, w *world) {
@@ -114,7 +117,8 @@ func TestMembership_Restart(t *testing.T) {
 			})
 		}
 	})
-	// All nodes restart one after the other, each at the address that another one had before: nobody is mistaken for another.
+	// All nodes restart in turn, each at another node's former address. No node is mistaken for
+	// another.
 	t.Run("AddressesSwapped", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			sites := w.startAll(4)
@@ -133,7 +137,8 @@ func TestMembership_Restart(t *testing.T) {
 			w.until(15*time.Second, "all see each other", func() bool { return converged(sites) })
 		})
 	})
-	// A rolling restart of three nodes to new addresses, where each one knows only the old ones, keeps them together.
+	// Three nodes stay together through a rolling restart to new addresses, although each knows
+	// only the old addresses.
 	t.Run("RollingToNewAddresses", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			sites := w.startAll(3)
@@ -144,16 +149,17 @@ func TestMembership_Restart(t *testing.T) {
 			}
 		})
 	})
-	// An old record that is still around never replaces a newer one, even when the newer node has failed.
+	// An old record that still circulates never replaces a newer one, even after the newer process
+	// has failed.
 	t.Run("OldRecordStaysOld", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
-			sites := w.startAll(3) // the third goes on while its successor starts elsewhere
+			sites := w.startAll(3) // the third keeps running while its successor starts elsewhere
 			next := w.start(sites[2].Self().again("10.0.1.3:7400"), []string{addrOf(1)})
 			w.until(2*time.Second, "the successor is known", func() bool {
 				return addrKnown(sites[0], next.Self()) && addrKnown(sites[1], next.Self())
 			})
 			next.kill()
-			time.Sleep(2 * time.Minute) // the old one gossips all the while
+			time.Sleep(2 * time.Minute) // the old process keeps gossiping
 			for _, s := range sites[:2] {
 				if m, _ := s.Member(testID(3)); m.Incarnation != 2 {
 					t.Errorf("%s went back to incarnation %d", s.Self().Name, m.Incarnation)
@@ -164,8 +170,9 @@ func TestMembership_Restart(t *testing.T) {
 }
 
 func TestMembership_Conflict(t *testing.T) {
-	// Two processes with one ID and one incarnation, a copied directory: third nodes keep the one that they knew and spread no
-	// word of the other, which is told, again and again; the first is told only once it meets the other itself.
+	// A copied directory gives two processes the same ID and incarnation. Other nodes keep the
+	// process they already knew and do not gossip about the copy. The copy is notified repeatedly.
+	// The original is notified only when it meets the copy itself.
 	t.Run("CopyIsTold", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			var mu sync.Mutex
@@ -207,7 +214,8 @@ func TestMembership_Conflict(t *testing.T) {
 			w.until(5*time.Second, "both are told", func() bool { return count(78) > 0 && count(first.Nonce) > 0 })
 		})
 	})
-	// A node that is alive while a later start of the same ID shows up is told; the later start is not.
+	// A running node is notified when a later incarnation of its ID appears. The later incarnation
+	// is not notified.
 	t.Run("PredecessorIsTold", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			old, young := make(chan Record, 10), make(chan Record, 10)
@@ -225,8 +233,8 @@ func TestMembership_Conflict(t *testing.T) {
 }
 
 func TestMembership_Split(t *testing.T) {
-	// A split that lasts longer than the gossip library remembers the dead heals by itself.
-	// See https://github.com/uber/ringpop-go/pull/135.
+	// A partition heals by itself even if it lasts longer than memberlist remembers dead nodes. See
+	// https://github.com/uber/ringpop-go/pull/135.
 	t.Run("HealsByItself", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			sites := w.startAll(6)
@@ -247,7 +255,8 @@ func TestMembership_Split(t *testing.T) {
 			t.Log("healed after", took)
 		})
 	})
-	// A node that was cut off from all looks for them every second, so it is back at once.
+	// A node that is partitioned from all others looks for them every second, so it rejoins
+	// promptly.
 	t.Run("LoneNodeIsBackAtOnce", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			sites := w.startAll(3)

@@ -18,7 +18,7 @@ import (
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 
-// book knows member 2, which belongs to cluster 8, as this node does.
+// book knows member 2, which is in cluster 8 like this node.
 type book struct{}
 
 func (book) addr(id string) (string, bool) { return addrOf(2), id == testID(2) }
@@ -54,7 +54,7 @@ func inWire(t *testing.T, f func(t *testing.T, w *wire, peer *memnet.Endpoint)) 
 }
 
 func TestWire_WriteToAddress(t *testing.T) {
-	// Ids are resolved, real addresses are taken as they are, and nothing is ever an error for memberlist.
+	// IDs are resolved, real addresses are used unchanged, and memberlist never gets an error.
 	inWire(t, func(t *testing.T, w *wire, peer *memnet.Endpoint) {
 		for _, a := range []memberlist.Address{
 			{Addr: "[fd00::1]:0", Name: testID(2)},
@@ -77,7 +77,8 @@ func TestWire_WriteToAddress(t *testing.T) {
 	})
 }
 
-// Stop ends streams that memberlist still reads from, and lets no new ones begin, but leaves the transport open.
+// Stop ends the streams that memberlist is still reading and refuses new ones, but leaves the
+// transport open.
 func TestWire_Stop(t *testing.T) {
 	inWire(t, func(t *testing.T, w *wire, peer *memnet.Endpoint) {
 		s, err := w.DialAddressTimeout(memberlist.Address{Addr: "[::]:0", Name: testID(2)}, time.Second)
@@ -104,8 +105,8 @@ func TestWire_Stop(t *testing.T) {
 }
 
 func TestWire_Accept(t *testing.T) {
-	// The number of streams at one time is bounded; closing one makes room.
-	// See https://github.com/hashicorp/memberlist/issues/362.
+	// The number of concurrent streams is bounded, and closing one makes room. See
+	// https://github.com/hashicorp/memberlist/issues/362.
 	t.Run("StreamCap", func(t *testing.T) {
 		inWire(t, func(t *testing.T, w *wire, peer *memnet.Endpoint) {
 			var last net.Conn
@@ -126,8 +127,8 @@ func TestWire_Accept(t *testing.T) {
 			}
 		})
 	})
-	// A stream that never ends is cut off.
-	// See https://github.com/hashicorp/memberlist/issues/362.
+	// An endless stream is closed at a byte limit. See
+	// https://github.com/hashicorp/memberlist/issues/362.
 	t.Run("ByteCap", func(t *testing.T) {
 		inWire(t, func(t *testing.T, w *wire, peer *memnet.Endpoint) {
 			c := dialled(t, peer)
@@ -160,7 +161,8 @@ func dialled(t *testing.T, from *memnet.Endpoint) net.Conn {
 	return c
 }
 
-// Lines of the library get the level that fits here, a failed probe is noticed, and nothing is logged after the end.
+// memberlist's log lines are mapped to suitable levels, a failed probe is detected, and nothing is
+// logged after shutdown.
 func TestLogWriter_Write(t *testing.T) {
 	var out bytes.Buffer
 	var silent []string
@@ -186,7 +188,7 @@ func TestLogWriter_Write(t *testing.T) {
 	}
 }
 
-// Garbage and bombs from the network are survived, and are no members.
+// A node survives garbage and oversized payloads from the network, and they add no members.
 //
 // See https://github.com/hashicorp/memberlist/issues/362.
 func TestGossip_Garbage(t *testing.T) {
@@ -215,7 +217,7 @@ func TestGossip_Garbage(t *testing.T) {
 	})
 }
 
-// Over real sockets: three nodes meet, change a record, lose one and see one leave.
+// Over real sockets, three nodes meet, change a record, and see one node fail and another leave.
 func TestMembership_Sockets(t *testing.T) {
 	var all []*Membership
 	for i := 1; i <= 3; i++ {
@@ -256,7 +258,7 @@ func TestMembership_Sockets(t *testing.T) {
 	await(t, all[0], 2, func(m Member) bool { return m.State == Left })
 }
 
-// await waits until m sees member i as asked.
+// await waits until m's view of member i satisfies ok.
 func await(t *testing.T, m *Membership, i int, ok func(Member) bool) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)

@@ -22,7 +22,7 @@ func record(i int, addr string) Record {
 	return Record{ID: testID(i), Name: fmt.Sprintf("n%d", i), Addr: addr, Incarnation: 1, Nonce: uint64(i)*1000 + 1, MaxVersion: 1}
 }
 
-// again is the record of the next start at addr.
+// again returns the record of the node's next incarnation, at addr.
 func (r Record) again(addr string) Record {
 	r.Incarnation++
 	r.Nonce++
@@ -32,7 +32,7 @@ func (r Record) again(addr string) Record {
 
 func addrOf(i int) string { return fmt.Sprintf("10.0.0.%d:7400", i) }
 
-// nightly is n by day and many when the nightly run asks for it.
+// nightly returns many in the nightly run, and n otherwise.
 func nightly(n, many int) int {
 	if os.Getenv("OARLOCK_NIGHTLY") == "1" {
 		return many
@@ -40,7 +40,7 @@ func nightly(n, many int) int {
 	return n
 }
 
-// A world is some nodes in a bubble.
+// A world is a set of nodes in a bubble.
 type world struct {
 	t   *testing.T
 	net *memnet.Network
@@ -105,7 +105,7 @@ func (w *world) startAll(n int, edit ...func(*Config)) []*site {
 	return sites
 }
 
-// kill stops a node without a farewell.
+// kill stops a node without announcing that it leaves.
 func (s *site) kill() {
 	if !s.closed {
 		s.closed = true
@@ -114,7 +114,7 @@ func (s *site) kill() {
 	}
 }
 
-// until waits in virtual time and says how long it took.
+// until waits in virtual time for ok, and returns how long that took.
 func (w *world) until(limit time.Duration, what string, ok func() bool) time.Duration {
 	w.t.Helper()
 	start := time.Now()

@@ -13,12 +13,13 @@ import (
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 
-// A name server is slower than a round waits for a name. The lookup goes on, so that the next round has the answer, and Sought waits for that. No answer is used again: the name may lead
-// elsewhere by then.
+// If the name server is slower than a round's timeout, the lookup continues so that the next round
+// has the answer, and Sought waits for that round. An answer is never reused, because the name may
+// resolve differently by then.
 func TestMembership_SlowLookup(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		var leads atomic.Value // where the name leads
-		var under atomic.Int32 // lookups under way
+		var leads atomic.Value // the address that the name resolves to
+		var under atomic.Int32 // lookups in progress
 		leads.Store("10.0.0.1")
 		a := w.start(record(1, addrOf(1)), nil)
 		b := w.start(record(2, addrOf(2)), []string{"app.internal:7400"}, func(c *Config) {
@@ -57,7 +58,8 @@ func (e v4only) Dial(ctx context.Context, p transport.Proto, addr string) (net.C
 	return e.Endpoint.Dial(ctx, p, addr)
 }
 
-// A name that also has an address of a kind that the host lacks, as localhost may have ::1, holds nobody up: there cannot be anybody.
+// A name may also resolve to an address family that the host lacks, as localhost may to ::1. That
+// causes no delay, because no peer can be reached there.
 func TestMembership_Sought_WithoutIPv6(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		began := time.Now()

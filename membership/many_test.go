@@ -11,8 +11,9 @@ import (
 	"github.com/oarlock/oarlock/transport"
 )
 
-// What gossip costs a node while nobody comes or goes hardly rises with their number: probes are the same for all, and the exchange of everything is rarer the
-// more there is. All know one another soon after they came.
+// In a stable cluster, a node's gossip cost barely grows with the number of nodes. The probe rate
+// is constant, and full state exchanges become rarer as the cluster grows. All nodes know each
+// other soon after joining.
 func TestGossip_CostOfManyNodes(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		const quiet = 30 * time.Second
@@ -29,7 +30,7 @@ func TestGossip_CostOfManyNodes(t *testing.T) {
 				time.Sleep(time.Second)
 			}
 		}
-		know := 0 // so many of the sites know all
+		know := 0 // the number of sites that know all nodes
 		took := w.until(time.Minute, "all see each other", func() bool {
 			for ; know < n; know++ {
 				alive := 0
@@ -55,7 +56,8 @@ func TestGossip_CostOfManyNodes(t *testing.T) {
 	})
 }
 
-// metered counts the bytes that a node sends: its datagrams, and what either side writes to the connections that it dialled.
+// metered counts a node's traffic: the datagrams it sends, and the bytes in both directions on the
+// connections it dialled.
 type metered struct {
 	transport.Transport
 	sent *atomic.Int64

@@ -30,7 +30,7 @@ func TestMembership_Members(t *testing.T) {
 			}
 		})
 	})
-	// What is returned is a copy: changing it changes nothing.
+	// Results are copies, so modifying them has no effect.
 	t.Run("Copies", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			sites := w.startAll(2, func(c *Config) { c.Self.Tags = map[string]string{"k": "v"} })
@@ -45,8 +45,8 @@ func TestMembership_Members(t *testing.T) {
 			}
 		})
 	})
-	// Members of another cluster are shown, with their cluster; the node decides.
-	// See https://github.com/grafana/mimir/issues/6187.
+	// Members of another cluster are listed with their cluster, and the node decides what to do
+	// with them. See https://github.com/grafana/mimir/issues/6187.
 	t.Run("ForeignClusterIsVisible", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			a := w.start(record(1, addrOf(1)), nil, func(c *Config) { c.Self.Cluster = testID(100) })
@@ -60,7 +60,7 @@ func TestMembership_Members(t *testing.T) {
 }
 
 func TestMembership_Update(t *testing.T) {
-	// A change spreads to all within a second, whole.
+	// A change reaches all nodes, complete, within a second.
 	t.Run("Spreads", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			sites := w.startAll(5)
@@ -78,8 +78,8 @@ func TestMembership_Update(t *testing.T) {
 			t.Log("change spread in", took)
 		})
 	})
-	// 512 bytes are accepted, 513 are refused and change nothing, also at Open.
-	// See https://github.com/hashicorp/memberlist/issues/191.
+	// A record of 512 bytes is accepted. One of 513 is rejected without effect, also by Open. See
+	// https://github.com/hashicorp/memberlist/issues/191.
 	t.Run("LimitOf512Bytes", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			s := w.start(record(1, addrOf(1)), nil)
@@ -103,7 +103,7 @@ func TestMembership_Update(t *testing.T) {
 			}
 		})
 	})
-	// A record of 512 bytes still reaches the others, and so does its node's farewell.
+	// A record of 512 bytes still reaches the others, and so does its node's leave announcement.
 	t.Run("FullRecordTravels", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			sites := w.startAll(3)
@@ -121,7 +121,7 @@ func TestMembership_Update(t *testing.T) {
 			w.until(time.Second, "it has left", func() bool { return stateOf(sites[2], full.ID) == Left })
 		})
 	})
-	// Identity is fixed, and bad fields are refused.
+	// The identity cannot be changed, and invalid fields are rejected.
 	t.Run("Refused", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			s := w.start(record(1, addrOf(1)), nil)
@@ -144,8 +144,8 @@ func TestMembership_Update(t *testing.T) {
 }
 
 func TestMembership_Leave(t *testing.T) {
-	// Everybody sees a node that left as Left, never as Failed, also when packets are lost.
-	// See https://github.com/hashicorp/consul/issues/3706.
+	// All nodes see a node that left as Left and never as Failed, even with packet loss. See
+	// https://github.com/hashicorp/consul/issues/3706.
 	t.Run("SeenAsLeftByAll", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			sites := w.startAll(6)
@@ -165,7 +165,8 @@ func TestMembership_Leave(t *testing.T) {
 			})
 		})
 	})
-	// A node that missed the farewell, but was told that the member is gone, hears the farewell from others.
+	// A node that missed a leave announcement, but learned that the member is gone, gets the
+	// announcement from other nodes.
 	t.Run("MissedFarewellIsMadeUpFor", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			sites := w.startAll(4)
@@ -179,8 +180,8 @@ func TestMembership_Leave(t *testing.T) {
 			w.until(40*time.Second, "4 knows that 3 left", func() bool { return stateOf(sites[3], testID(3)) == Left })
 		})
 	})
-	// After Leave all calls answer at once, and a second Leave says ErrClosed.
-	// See https://github.com/hashicorp/memberlist/issues/217.
+	// After Leave, all calls return immediately, and a second Leave returns ErrClosed. See
+	// https://github.com/hashicorp/memberlist/issues/217.
 	t.Run("IsFinal", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			s := w.start(record(1, addrOf(1)), nil)
@@ -201,7 +202,7 @@ func TestMembership_Leave(t *testing.T) {
 			}
 		})
 	})
-	// A leave whose context ends closes at once and says so.
+	// If its context ends, Leave closes immediately and returns an error.
 	t.Run("ContextEnds", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			sites := w.startAll(2)
@@ -222,8 +223,8 @@ func TestMembership_Leave(t *testing.T) {
 }
 
 func TestMembership_Close(t *testing.T) {
-	// Close and Open in one process, 20 times, at the same address, always work.
-	// See https://github.com/hashicorp/memberlist/issues/217.
+	// One process can Close and Open 20 times at the same address. See
+	// https://github.com/hashicorp/memberlist/issues/217.
 	t.Run("OpenAgain", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			a := w.start(record(1, addrOf(1)), nil)
@@ -257,7 +258,7 @@ func TestMembership_Close(t *testing.T) {
 			w.until(5*time.Second, "they see each other again", func() bool { return converged([]*site{a, c}) })
 		})
 	})
-	// Close is bounded while the transport lets nothing through, and ends waits.
+	// Close returns in bounded time while the transport is partitioned, and unblocks waiting calls.
 	t.Run("BoundedWhileCutOff", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			s := w.start(record(1, addrOf(1)), []string{addrOf(2)})
@@ -274,7 +275,7 @@ func TestMembership_Close(t *testing.T) {
 	})
 }
 
-// A configuration with several mistakes is refused with all of them.
+// An invalid configuration is rejected with an error that lists all its problems.
 func TestOpen_Invalid(t *testing.T) {
 	_, err := Open(Config{
 		Self:          Record{ID: "x", Addr: "here", Founder: -1},
@@ -293,7 +294,7 @@ func TestOpen_Invalid(t *testing.T) {
 	}
 }
 
-// padded fills r's tags until it takes size bytes.
+// padded fills r's tags until the record takes size bytes.
 func padded(t *testing.T, r Record, size int) Record {
 	t.Helper()
 	r.Tags = map[string]string{}

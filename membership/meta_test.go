@@ -24,7 +24,7 @@ func full() claim {
 func cmpClaim() cmp.Option { return cmp.AllowUnexported(claim{}, badge{}) }
 
 func TestRecord_Encode(t *testing.T) {
-	// What was encoded is decoded again, all fields.
+	// All fields survive a round trip.
 	t.Run("RoundTrip", func(t *testing.T) {
 		noRoom, noLimit := full(), full()
 		noRoom.Room, noLimit.Room = 0, -1
@@ -43,7 +43,8 @@ func TestRecord_Encode(t *testing.T) {
 		}
 	})
 
-	// Neither the revision nor the farewell changes the size, so a record that fits at Open fits until the end.
+	// Neither the revision nor the leave announcement changes the size, so a record that fits at
+	// Open always fits.
 	t.Run("SizeIsConstant", func(t *testing.T) {
 		c := full()
 		c.revision, c.leaving = 1, false
@@ -60,8 +61,8 @@ func TestRecord_Encode(t *testing.T) {
 }
 
 func TestRecord_Decode(t *testing.T) {
-	// Each field of what a peer sends is checked.
-	// See https://github.com/hashicorp/memberlist/issues/362.
+	// Every field that a peer sends is validated. See
+	// https://github.com/hashicorp/memberlist/issues/362.
 	t.Run("Refused", func(t *testing.T) {
 		for name, edit := range map[string]func(*memberpb.Record){
 			"no version":      func(m *memberpb.Record) { m.Version = 0 },
@@ -101,7 +102,7 @@ func TestRecord_Decode(t *testing.T) {
 		}
 	})
 
-	// A newer version is told apart from nonsense; fields that this version does not know are ignored.
+	// A newer version is distinguished from garbage, and unknown fields are ignored.
 	t.Run("Versions", func(t *testing.T) {
 		c := full()
 		b, err := encode(c)
@@ -118,7 +119,7 @@ func TestRecord_Decode(t *testing.T) {
 	})
 }
 
-// No bytes make the decoder panic, and what it accepts can be encoded and decoded to the same.
+// No input makes the decoder panic, and accepted input survives a round trip.
 //
 // See https://github.com/hashicorp/memberlist/issues/362.
 func FuzzRecord_Decode(f *testing.F) {
@@ -136,7 +137,7 @@ func FuzzRecord_Decode(f *testing.F) {
 		}
 		again, err := encode(c)
 		if errors.Is(err, ErrTooLarge) {
-			return // phase unset on the wire is two bytes shorter
+			return // an input without a phase is two bytes shorter
 		}
 		if err != nil {
 			t.Fatalf("accepted, but cannot be encoded: %v", err)

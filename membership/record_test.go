@@ -15,7 +15,7 @@ import (
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 
-// fat is a record of node i that takes all but a few of the bytes there are, in n tags.
+// fat returns a record of node i with n tags that is within a few bytes of the size limit.
 func fat(t *testing.T, i, n int) Record {
 	t.Helper()
 	r := record(i, addrOf(i))
@@ -37,11 +37,11 @@ func fat(t *testing.T, i, n int) Record {
 	return r
 }
 
-// A narrow transport loses datagrams above an MTU, as networks do that do not fragment.
+// A narrow transport drops datagrams above an MTU, like a network that does not fragment.
 type narrow struct {
 	*memnet.Endpoint
 	mtu     int
-	largest *atomic.Int64 // datagram that was to be sent
+	largest *atomic.Int64 // size of the largest datagram offered for sending
 	lost    *atomic.Int64
 }
 
@@ -57,10 +57,9 @@ func (n narrow) WriteTo(b []byte, addr string) error {
 
 var _ transport.ContextAccepter = narrow{}
 
-// Records at their limit never make a datagram that exceeds an Ethernet's, with encryption or
-// without; and where only 576 bytes pass, all members still come to see each other's whole and
-// newest record, and nobody is taken for failed: what does not fit goes by stream. No user
-// broadcast carries anything.
+// Maximum-size records never produce a datagram above the Ethernet MTU, with or without encryption.
+// Even if only 576 bytes pass, all members get each other's complete and newest record, and none is
+// marked failed, because larger data travels by stream. User broadcasts carry nothing.
 //
 // See https://github.com/prometheus/alertmanager/issues/1412.
 func TestGossip_DatagramsFit(t *testing.T) {
@@ -109,8 +108,8 @@ func TestGossip_DatagramsFit(t *testing.T) {
 	}
 }
 
-// What a node adds to a full exchange has the same bound with 1 as with 5000 members, of which any
-// number left, and tells another what was put in.
+// The data that a node adds to a full state exchange has the same bound with 1 or 5000 members,
+// however many of them left. The receiver gets what was included.
 //
 // See https://github.com/prometheus/alertmanager/issues/1412.
 func TestGossip_ExchangeIsBounded(t *testing.T) {
@@ -160,8 +159,9 @@ func TestGossip_ExchangeIsBounded(t *testing.T) {
 	}
 }
 
-// A node that never knew B gets nothing but word of B's farewell, in any order with all that B ever
-// said; once B's newest record arrives, that is B's record, whole, and B is alive.
+// A node that never knew B receives B's leave announcement, alone or in any order with everything
+// else that B sent. Once B's newest record arrives, the node has that complete record and sees B as
+// alive.
 //
 // See https://github.com/tarantool/membership/pull/90.
 func TestLeave_OfUnknownMember(t *testing.T) {
@@ -184,15 +184,16 @@ func TestLeave_OfUnknownMember(t *testing.T) {
 	}
 	for range 1000 {
 		tab := told(t)
-		for range rng.IntN(4) { // nothing but the farewell
+		for range rng.IntN(4) { // only the leave announcement
 			[]func(*table){gone, said[5]}[rng.IntN(2)](tab)
 		}
 		if _, ok := tab.member(first.ID); ok {
 			t.Fatal("a farewell alone made a member")
 		}
-		order := append(slices.Clone(said), said[rng.IntN(len(said))], said[rng.IntN(len(said))]) // some twice
+		// Some arrive twice.
+		order := append(slices.Clone(said), said[rng.IntN(len(said))], said[rng.IntN(len(said))])
 		rng.Shuffle(len(order), func(i, k int) { order[i], order[k] = order[k], order[i] })
-		for _, say := range order[:rng.IntN(len(order)+1)] { // and some never
+		for _, say := range order[:rng.IntN(len(order)+1)] { // and some never arrive
 			say(tab)
 		}
 		alive(newest)(tab)
@@ -204,8 +205,8 @@ func TestLeave_OfUnknownMember(t *testing.T) {
 	}
 }
 
-// The same with the gossip library between, on a network that loses and reorders: a node that came
-// after B left knows no B, and when B returns all have its whole record.
+// The same holds through memberlist, on a network that drops and reorders packets. A node that
+// joined after B left does not know B. When B returns, all nodes have its complete record.
 //
 // See https://github.com/tarantool/membership/pull/90.
 func TestLeave_UnknownMemberReturns(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 )
 
 func TestMembership_Join(t *testing.T) {
-	// A DNS name stands for all its addresses: those where nobody listens, and the own one, do not matter, and names are
-	// looked up again and again, since they may change.
+	// A DNS name stands for all its addresses. Addresses without a listener and the node's own
+	// address do no harm. Names are resolved repeatedly, because they may change.
 	t.Run("NameWithSeveralAddresses", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			var mu sync.Mutex
@@ -42,7 +42,7 @@ func TestMembership_Join(t *testing.T) {
 			t.Log("found after", took)
 		})
 	})
-	// A lookup that hangs does not keep the other seeds from being tried for long, nor Close from returning.
+	// A hanging lookup delays the other seeds only briefly, and does not block Close.
 	t.Run("HangingLookup", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			a := w.start(record(1, addrOf(1)), nil)
@@ -60,7 +60,7 @@ func TestMembership_Join(t *testing.T) {
 			}
 		})
 	})
-	// Whoever starts first waits for the others, for ever: the seed may come last.
+	// The first node to start waits for the others indefinitely, because the seed may start last.
 	t.Run("SeedComesLast", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			seeds := []string{addrOf(1), addrOf(2), addrOf(3)}
@@ -72,7 +72,7 @@ func TestMembership_Join(t *testing.T) {
 			w.until(3*time.Second, "all see each other", func() bool { return converged([]*site{a, b, c}) })
 		})
 	})
-	// No more than some addresses are tried at one time, but all get their turn.
+	// Only a limited number of addresses is tried at once, but all are tried eventually.
 	t.Run("ManySeeds", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			var seeds []string
@@ -84,7 +84,8 @@ func TestMembership_Join(t *testing.T) {
 			w.until(time.Minute, "they see each other", func() bool { return converged([]*site{a, b}) })
 		})
 	})
-	// A seed is not tried behind the last addresses of many that are gone for good, where nobody answers, and is tried again while these are waited for.
+	// A seed does not queue behind the silent former addresses of many dead members, and is retried
+	// while those attempts are pending.
 	t.Run("SilentPeers", func(t *testing.T) {
 		for _, late := range []time.Duration{0, 3 * time.Second} {
 			inWorld(t, func(t *testing.T, w *world) {
@@ -109,8 +110,8 @@ func TestMembership_Secret(t *testing.T) {
 	with := func(secret []byte, olds ...[]byte) func(*Config) {
 		return func(c *Config) { c.Secret, c.OldSecrets = secret, olds }
 	}
-	// Nodes with one secret see each other, another or no secret sees nothing and is not seen.
-	// See https://github.com/hashicorp/memberlist/issues/371.
+	// Nodes with the same secret see each other. A node with another secret, or none, neither sees
+	// nor is seen. See https://github.com/hashicorp/memberlist/issues/371.
 	t.Run("SeparatesStrangers", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			sites := w.startAll(3, with(old))
@@ -128,7 +129,7 @@ func TestMembership_Secret(t *testing.T) {
 			}
 		})
 	})
-	// A secret is replaced one node at a time, in three rounds, and no member is ever failed.
+	// A secret is rotated one node at a time, in three rounds, and no member is ever marked failed.
 	// See https://github.com/hashicorp/serf/issues/579.
 	t.Run("Rotation", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// told is a table that heard of the members with the given numbers.
+// told returns a table that knows the members with the given numbers.
 func told(t *testing.T, ids ...int) *table {
 	t.Helper()
 	self := claim{Record: record(1, addrOf(1)), revision: 1}
@@ -42,7 +42,7 @@ func state(tab *table, i int) State {
 }
 
 func TestTable_State(t *testing.T) {
-	// What others say is not enough to be Failed; an own unanswered ping is not either; both are.
+	// A member is Failed only if others report it dead and this node's own ping goes unanswered.
 	// See https://github.com/hashicorp/consul/issues/5928.
 	t.Run("NeedsBothEvidences", func(t *testing.T) {
 		for _, order := range [][]func(*table, string){{(*table).gone, (*table).silent}, {(*table).silent, (*table).gone}} {
@@ -57,7 +57,7 @@ func TestTable_State(t *testing.T) {
 			}
 		}
 	})
-	// A member that was given up does not count as alive because it answers: it has to clear itself.
+	// A failed member does not become alive merely by answering. It must refute the failure itself.
 	t.Run("AnswerDoesNotRevive", func(t *testing.T) {
 		tab := told(t, 2)
 		tab.gone(testID(2))
@@ -72,7 +72,8 @@ func TestTable_State(t *testing.T) {
 	})
 }
 
-// The gossip library says which record of this node it tells the others: it may have dropped the last one.
+// memberlist reports which of this node's records it is spreading, because it may have dropped the
+// latest one.
 func TestTable_Spreads(t *testing.T) {
 	tab := told(t)
 	old := tab.claim()
@@ -103,7 +104,8 @@ func TestTable_Vet(t *testing.T) {
 			t.Errorf("address: got %s, want %s", addr, young.Addr)
 		}
 	})
-	// A newer record counts at once, but does not say that the node is up: it may be an old rumour.
+	// A newer record takes effect immediately, but does not mark the node alive, because it may be
+	// old gossip.
 	t.Run("NewerRecordDoesNotRevive", func(t *testing.T) {
 		tab := told(t, 2)
 		tab.gone(testID(2))
@@ -116,8 +118,7 @@ func TestTable_Vet(t *testing.T) {
 			t.Errorf("got %v at %s, want failed at %s", m.State, m.Addr, addrOf(9))
 		}
 	})
-	// What cannot be read is refused, and there is one notice for each sender, however often it
-	// comes.
+	// Unreadable records are rejected, with one log message per sender however often they arrive.
 	// See https://github.com/hashicorp/memberlist/issues/362.
 	t.Run("NonsenseIsLoggedOnce", func(t *testing.T) {
 		tab := told(t)
@@ -135,8 +136,9 @@ func TestTable_Vet(t *testing.T) {
 	})
 }
 
-// Of the processes that claim one node the latest start counts, of one start the first that was heard of, whether by gossip or because it
-// introduced itself, and no number of strangers changes that.
+// Among processes that claim one node, the latest incarnation wins. Within an incarnation, the
+// first process seen wins, whether through gossip or a direct introduction. No number of unknown
+// nodes changes that.
 func TestTable_Admit(t *testing.T) {
 	const gossip, hello = "gossip", "hello"
 	steps := []struct {
@@ -188,8 +190,8 @@ func TestTable_Admit(t *testing.T) {
 }
 
 func TestTable_Limit(t *testing.T) {
-	// No more than maxMembers are kept: those that are gone make room, those that are up do not.
-	// See https://github.com/hashicorp/memberlist/issues/371.
+	// At most maxMembers are kept. Members that are gone are evicted to make room, but live members
+	// are not. See https://github.com/hashicorp/memberlist/issues/371.
 	t.Run("MemberCap", func(t *testing.T) {
 		tab := told(t)
 		for i := 2; i <= maxMembers; i++ {

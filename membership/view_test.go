@@ -54,7 +54,8 @@ func TestMembership_Watch(t *testing.T) {
 			}
 		})
 	})
-	// A reader that pauses gets, for each member, only the latest state; nothing waits for it meanwhile.
+	// A paused reader gets only the latest state of each member, and blocks nothing in the
+	// meantime.
 	t.Run("SlowReaderGetsLatest", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			sites := w.startAll(3)
