@@ -19,13 +19,14 @@ import (
 	"github.com/oarlock/oarlock/node/fence"
 )
 
-// They have the connection strings of servers that the tests may make schemas on.
+// These environment variables hold the connection strings of servers on which the tests may create
+// schemas.
 const (
 	postgresEnv = "OARLOCK_POSTGRES"
-	mysqlEnv    = "OARLOCK_MYSQL" // of MySQL or MariaDB
+	mysqlEnv    = "OARLOCK_MYSQL" // for MySQL or MariaDB
 )
 
-// database is a database with a table of tokens and a log of writes, of one test alone.
+// database is private to one test. It has a table of tokens and a log of writes.
 type database struct {
 	db    *sql.DB
 	fence fence.SQL
@@ -146,7 +147,8 @@ func (d *database) mustDo(t *testing.T, resource string, token uint64) {
 	}
 }
 
-// written lists the tokens of the writes in their order. It fails the test if two of them did not see each other.
+// written lists the tokens of the writes in order. It fails the test if two writes ran without one
+// seeing the other.
 func (d *database) written(t *testing.T) (tokens []uint64) {
 	t.Helper()
 	rows, err := d.db.QueryContext(t.Context(), "SELECT n, token FROM "+d.log+" ORDER BY n")
@@ -178,7 +180,7 @@ func (d *database) wantWritten(t *testing.T, want ...uint64) {
 	}
 }
 
-// again tells whether the database did nothing and asks to try again.
+// again reports whether the database did nothing and asks for a retry.
 func (d *database) again(err error) bool {
 	if my, ok := errors.AsType[*mysql.MySQLError](err); ok {
 		return my.Number == 1213 // deadlock
@@ -187,7 +189,7 @@ func (d *database) again(err error) bool {
 	return ok && pg.Code == "40001"
 }
 
-// backend is the process of PostgreSQL that serves tx, 0 for another database.
+// backend returns the PostgreSQL process that serves tx, or 0 for other databases.
 func (d *database) backend(t *testing.T, tx *sql.Tx) (pid int) {
 	t.Helper()
 	if d.fence.Dialect != fence.Postgres {
@@ -199,8 +201,9 @@ func (d *database) backend(t *testing.T, tx *sql.Tx) (pid int) {
 	return pid
 }
 
-// awaitBlocked returns when somebody waits for a lock of the backend, or need not wait any more as told is closed. Other databases
-// cannot tell: there it returns at once, and who asks may wait already, or be about to.
+// awaitBlocked returns when another transaction waits for a lock of the backend, or when told is
+// closed. Databases other than PostgreSQL cannot report this. For them it returns immediately, and
+// the other transaction may or may not be waiting yet.
 func (d *database) awaitBlocked(t *testing.T, backend int, told <-chan struct{}) {
 	t.Helper()
 	for blocked := backend == 0; !blocked; {

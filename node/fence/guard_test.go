@@ -16,7 +16,8 @@ import (
 	"github.com/oarlock/oarlock/node/fence"
 )
 
-// wantStale fails the test unless err says that token was refused on resource because seen had been seen.
+// wantStale fails the test unless err reports that token was rejected on resource because of the
+// larger token seen.
 func wantStale(t *testing.T, err error, resource string, token, seen uint64) {
 	t.Helper()
 	var stale *fence.StaleError
@@ -35,12 +36,12 @@ func mustCheck(t *testing.T, g *fence.Guard, resource string, token uint64) {
 	}
 }
 
-// A smaller token is refused, with what was seen; an equal one is accepted, a larger one is
-// remembered.
+// A smaller token is rejected, and the error has the highest token seen. An equal token is
+// accepted, and a larger one is remembered.
 func TestGuard_Check_Order(t *testing.T) {
 	var g fence.Guard
 	for _, c := range []struct {
-		token, seen uint64 // seen 0: accepted
+		token, seen uint64 // seen is 0 if the token is accepted
 	}{
 		{33, 0}, {33, 0}, {34, 0}, {33, 34}, {34, 0}, {1, 34}, {fence.MaxToken, 0}, {fence.MaxToken - 1, fence.MaxToken}, {fence.MaxToken, 0},
 	} {
@@ -56,7 +57,7 @@ func TestGuard_Check_Order(t *testing.T) {
 	}
 }
 
-// Resources are apart: a large token of one says nothing about another.
+// Resources are independent: a large token on one does not affect another.
 func TestGuard_Check_ResourcesApart(t *testing.T) {
 	var g fence.Guard
 	mustCheck(t, &g, "a", 9)
@@ -65,7 +66,7 @@ func TestGuard_Check_ResourcesApart(t *testing.T) {
 	wantStale(t, g.Check("b", 1), "b", 1, 2)
 }
 
-// What is no token or no name is refused as such and changes nothing.
+// An invalid token or name is rejected as invalid and changes nothing.
 func TestGuard_Check_Invalid(t *testing.T) {
 	var g fence.Guard
 	mustCheck(t, &g, "a", 2)
@@ -88,7 +89,7 @@ func TestGuard_Check_Invalid(t *testing.T) {
 	mustCheck(t, &g, "a", 2)
 }
 
-// Do runs fn for equal and larger tokens only, and hands its error and ctx through.
+// Do runs fn only for an equal or larger token. It passes ctx to fn and returns fn's error.
 func TestGuard_Do_RunsOnlyIfCurrent(t *testing.T) {
 	type key struct{}
 	var g fence.Guard
@@ -112,13 +113,14 @@ func TestGuard_Do_RunsOnlyIfCurrent(t *testing.T) {
 	if err := do(6, full); !errors.Is(err, full) {
 		t.Errorf("got %v, want fn's error", err)
 	}
-	wantStale(t, do(5, nil), "r", 5, 6) // the failed write counts: its token exists
+	wantStale(t, do(5, nil), "r", 5, 6) // the failed write counts, because its token exists
 	if diff := cmp.Diff([]uint64{5, 5, 6}, ran); diff != "" {
 		t.Errorf("fn ran for these tokens: %s", diff)
 	}
 }
 
-// While fn runs, a newer holder waits, so that its write comes last; whoever is older and waits is refused, not let in first.
+// While fn runs, a newer holder waits, so its write comes last. An older holder that is waiting is
+// rejected instead of going first.
 func TestGuard_Do_NothingSlipsIn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var g fence.Guard
@@ -168,7 +170,7 @@ func TestGuard_Do_NothingSlipsIn(t *testing.T) {
 	})
 }
 
-// Waiting ends with ctx and its cause; the token it showed counts all the same.
+// A wait ends with ctx and returns its cause. The waiter's token still counts as seen.
 func TestGuard_Do_WaitEndsWithContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var g fence.Guard
@@ -195,7 +197,7 @@ func TestGuard_Do_WaitEndsWithContext(t *testing.T) {
 	})
 }
 
-// A panic of fn goes to its caller and frees the resource.
+// A panic in fn reaches the caller and releases the resource.
 func TestGuard_Do_PanicFrees(t *testing.T) {
 	var g fence.Guard
 	func() {
@@ -211,7 +213,8 @@ func TestGuard_Do_PanicFrees(t *testing.T) {
 	}
 }
 
-// Above Limit unknown resources are refused and known ones served; Forget makes room, and forgets.
+// At Limit, new resources are rejected and known ones are still served. Forget drops a resource's
+// token and makes room.
 func TestGuard_Limit(t *testing.T) {
 	g := fence.Guard{Limit: 2}
 	mustCheck(t, &g, "a", 5)
@@ -227,7 +230,7 @@ func TestGuard_Limit(t *testing.T) {
 	}
 }
 
-// Under many concurrent writers, what was written last in a resource has never a smaller token than what was before it.
+// With many concurrent writers, the tokens of a resource's writes never decrease.
 func TestGuard_Do_TokensNeverFall(t *testing.T) {
 	var g fence.Guard
 	const writers, tokens = 8, 300
@@ -261,8 +264,9 @@ func TestGuard_Do_TokensNeverFall(t *testing.T) {
 	}
 }
 
-// pausedHolders gives out grants by mint, one after the other. Each holder is paused before its write until the next one has
-// written. It returns nil if every holder in turn got its write through, and every late write was refused.
+// pausedHolders issues successive grants with mint. Each holder pauses before a write until the
+// next holder has written. It returns nil if every current holder's write succeeded and every late
+// write was rejected.
 func pausedHolders(mint func() uint64) error {
 	var g fence.Guard
 	var late uint64
@@ -281,9 +285,8 @@ func pausedHolders(mint func() uint64) error {
 	return nil
 }
 
-// The guard protects by the order of the tokens and nothing else: with rising ones each late write
-// is refused, and with random ones instead the same story goes wrong, as with the "fencing" by
-// unordered lock ids.
+// The guard relies only on the order of tokens. With increasing tokens, every late write is
+// rejected. With random tokens the same scenario fails, as does "fencing" with unordered lock IDs.
 func TestGuard_Check_NeedsRisingTokens(t *testing.T) {
 	var rising uint64
 	if err := pausedHolders(func() uint64 { rising += 1 + rand.Uint64N(1000); return rising }); err != nil {

@@ -14,7 +14,7 @@ func request(values ...string) *http.Request {
 	return &http.Request{Header: http.Header{fence.Header: values}}
 }
 
-// What SetToken writes, Token reads; it replaces what was there.
+// Token reads what SetToken writes. SetToken replaces an existing value.
 func TestToken_RoundTrip(t *testing.T) {
 	for _, token := range []uint64{1, 9, 10, 33, 1 << 52, fence.MaxToken} {
 		r := request("5", "6")
@@ -25,7 +25,7 @@ func TestToken_RoundTrip(t *testing.T) {
 	}
 }
 
-// A token has one spelling: everything else is invalid, and no header at all is told apart from it.
+// A token has exactly one valid spelling. A missing header is distinguished from an invalid one.
 func TestToken_Strict(t *testing.T) {
 	for _, values := range [][]string{
 		{""}, {"0"}, {"00"}, {"033"}, {"+33"}, {"-33"}, {" 33"}, {"33 "}, {"3 3"}, {"3_3"}, {"0x21"}, {"33.0"}, {"1e3"}, {"３３"}, {"33,34"},

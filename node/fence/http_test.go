@@ -18,7 +18,7 @@ import (
 
 func byPath(r *http.Request) string { return strings.TrimPrefix(r.URL.Path, "/") }
 
-// ask sends a request with the header values to h, and returns the answer.
+// ask sends a request with the given header values to h, and returns the response.
 func ask(h http.Handler, path string, values ...string) *http.Response {
 	w := httptest.NewRecorder()
 	r := httptest.NewRequest(http.MethodPut, path, http.NoBody)
@@ -29,7 +29,8 @@ func ask(h http.Handler, path string, values ...string) *http.Response {
 	return resp
 }
 
-// Each outcome of the check has its status, and only what is let in reaches the handler; the refusal says what was seen.
+// Each outcome of the check has its own status, and only accepted requests reach the handler. A
+// rejection reports the highest token seen.
 func TestHTTP_Handler_Statuses(t *testing.T) {
 	var ran []string
 	next := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -69,7 +70,8 @@ func TestHTTP_Handler_Statuses(t *testing.T) {
 	}
 }
 
-// Handlers that share a Guard refuse by what any of them saw; those that share none are apart.
+// Handlers that share a Guard reject tokens based on what any of them has seen. Other handlers are
+// independent.
 func TestHTTP_Handler_SharedGuard(t *testing.T) {
 	next := http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
 	for _, shared := range []bool{true, false} {
@@ -86,7 +88,7 @@ func TestHTTP_Handler_SharedGuard(t *testing.T) {
 	}
 }
 
-// The handler is alone on its resource while it runs, and no longer than that, also if it panics.
+// The handler has exclusive use of its resource while it runs and no longer, even if it panics.
 func TestHTTP_Handler_AloneOnResource(t *testing.T) {
 	g := &fence.Guard{}
 	abort := false
@@ -113,7 +115,7 @@ func TestHTTP_Handler_AloneOnResource(t *testing.T) {
 	}
 }
 
-// A missing Resource is a mistake in the program, told when the handler is made.
+// A missing Resource is a programming error, which is reported when the handler is created.
 func TestHTTP_Handler_NilResource(t *testing.T) {
 	defer func() {
 		if recover() == nil {
@@ -134,7 +136,7 @@ type seqNo uint64
 func (l *lease) Token() seqNo { return l.token }
 func (l *lease) Check() error { return l.err }
 
-// closer is a body that knows whether it was closed.
+// closer is a body that records whether it was closed.
 type closer struct {
 	io.Reader
 	closed bool
@@ -142,7 +144,8 @@ type closer struct {
 
 func (c *closer) Close() error { c.closed = true; return nil }
 
-// Client and server agree: a request under a hold carries its token, the older one's is refused, Refused reads the verdict.
+// Client and server work together: a request under a hold carries its token, an older holder's
+// request is rejected, and Refused decodes the rejection.
 func TestTransport_Refused(t *testing.T) {
 	h := fence.HTTP{Resource: byPath}.Handler(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	server := httptest.NewServer(h)
@@ -176,7 +179,7 @@ func TestTransport_Refused(t *testing.T) {
 	}
 }
 
-// A 412 that is about something else than tokens, or says nothing useful, is no refusal of the token.
+// A 412 response is not a token rejection if it is about something else or has no usable details.
 func TestRefused_OtherAnswers(t *testing.T) {
 	for _, seen := range []string{"", "x", "0"} {
 		resp := &http.Response{StatusCode: http.StatusPreconditionFailed, Header: http.Header{fence.HeaderSeen: {seen}}}
@@ -186,7 +189,7 @@ func TestRefused_OtherAnswers(t *testing.T) {
 	}
 	for _, resp := range []*http.Response{
 		{StatusCode: http.StatusOK, Header: http.Header{fence.HeaderSeen: {"34"}}},
-		{StatusCode: http.StatusPreconditionRequired}, // of a handler that wants If-Match
+		{StatusCode: http.StatusPreconditionRequired}, // from a handler that requires If-Match
 	} {
 		if err := fence.Refused(resp); err != nil {
 			t.Errorf("%d: got %v, want nil", resp.StatusCode, err)
@@ -194,8 +197,8 @@ func TestRefused_OtherAnswers(t *testing.T) {
 	}
 }
 
-// Nothing is sent under a hold that is lost or was never there; the body is closed and the cause is
-// told.
+// No request is sent under a hold that is lost or never existed. The body is closed and the cause
+// is returned.
 //
 // See https://github.com/go-redsync/redsync/issues/158.
 func TestTransport_LostIsNotSent(t *testing.T) {

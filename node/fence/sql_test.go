@@ -14,13 +14,13 @@ import (
 	"github.com/oarlock/oarlock/node/fence"
 )
 
-// Check refuses smaller tokens, accepts equal ones, remembers what was committed and nothing else,
-// each resource apart.
+// Check rejects smaller tokens and accepts equal ones. It remembers only committed tokens,
+// separately for each resource.
 func TestSQL_Check_Order(t *testing.T) {
 	eachDatabase(t, func(t *testing.T, d *database) {
 		for _, c := range []struct {
 			resource    string
-			token, seen uint64 // seen 0: accepted
+			token, seen uint64 // seen is 0 if the token is accepted
 			commit      bool
 		}{
 			{"a", 33, 0, true}, {"a", 33, 0, true}, {"a", 34, 0, true}, {"a", 33, 34, true}, {"a", 34, 0, true},
@@ -46,7 +46,7 @@ func TestSQL_Check_Order(t *testing.T) {
 	})
 }
 
-// What is no token, no name, no table or no dialect is refused before the database is asked.
+// An invalid token, name, table or dialect is rejected before the database is queried.
 func TestSQL_Invalid(t *testing.T) {
 	eachDatabase(t, func(t *testing.T, d *database) {
 		tx := d.begin(t, nil)
@@ -74,7 +74,8 @@ func TestSQL_Invalid(t *testing.T) {
 	})
 }
 
-// Several processes may set the table up at once, and again later, and keep what it has.
+// Several processes can run Setup concurrently, and again later, without losing the table's
+// contents.
 func TestSQL_Setup_Concurrent(t *testing.T) {
 	eachDatabase(t, func(t *testing.T, d *database) {
 		d.mustDo(t, "a", 5)
@@ -93,7 +94,7 @@ func TestSQL_Setup_Concurrent(t *testing.T) {
 	})
 }
 
-// Do writes in one transaction with the check: an error or a panic of fn undoes both.
+// Do runs the check and the write in one transaction. An error or a panic in fn rolls back both.
 func TestSQL_Do_AllOrNothing(t *testing.T) {
 	eachDatabase(t, func(t *testing.T, d *database) {
 		d.mustDo(t, "a", 5)
@@ -121,7 +122,8 @@ func TestSQL_Do_AllOrNothing(t *testing.T) {
 	})
 }
 
-// While a transaction that was let in is open, nobody else is let in, with whatever token; when it ends they are.
+// While an accepted transaction is open, no other is accepted, whatever its token. Others proceed
+// when it ends.
 func TestSQL_Check_HoldsTheRow(t *testing.T) {
 	eachDatabase(t, func(t *testing.T, d *database) {
 		d.mustDo(t, "a", 1)
@@ -145,9 +147,9 @@ func TestSQL_Check_HoldsTheRow(t *testing.T) {
 	})
 }
 
-// Two transactions race, at each level of isolation: the older token waits for the newer one's end,
-// and is refused if that committed. If it rolled back, the older one is let in, or told to try
-// again.
+// Two transactions race at each isolation level. The older token waits for the newer transaction to
+// end, and is rejected if that committed. If it rolled back, the older token is accepted or told to
+// retry.
 func TestSQL_Check_Race(t *testing.T) {
 	eachDatabase(t, func(t *testing.T, d *database) {
 		levels := []sql.IsolationLevel{sql.LevelDefault}
@@ -178,8 +180,9 @@ func TestSQL_Check_Race(t *testing.T) {
 	})
 }
 
-// race lets 34 in, has 33 wait behind it in a transaction that began before, ends the first and returns what 33 was told. In
-// the end 33 is known, if it was not refused.
+// race accepts token 34, and makes token 33 wait behind it in a transaction that began earlier. It
+// then ends the transaction of 34 and returns the result for 33. Unless it was rejected, 33 is
+// recorded at the end.
 func (d *database) race(t *testing.T, resource string, o *sql.TxOptions, commit bool) (old error) {
 	t.Helper()
 	newer, older := d.begin(t, o), d.begin(t, o)
@@ -212,7 +215,7 @@ func (d *database) race(t *testing.T, resource string, o *sql.TxOptions, commit 
 	return old
 }
 
-// With many writers, no write follows one with a larger token, and every refusal was right.
+// With many writers, no write follows one with a larger token, and every rejection is justified.
 func TestSQL_Do_TokensNeverFall(t *testing.T) {
 	eachDatabase(t, func(t *testing.T, d *database) {
 		const writers, tokens = 6, 20
@@ -240,7 +243,8 @@ func TestSQL_Do_TokensNeverFall(t *testing.T) {
 	})
 }
 
-// MySQL ends a transaction at a deadlock, and the token and the row's lock with it. Do does not say of a writer that passed over the error that all was done.
+// On a deadlock, MySQL rolls back the transaction, including the token and the row lock. Do must
+// not report success for a writer that ignored that error.
 func TestSQL_Do_DeadlockPassedOver(t *testing.T) {
 	dsn := os.Getenv(mysqlEnv)
 	if dsn == "" {
@@ -261,7 +265,8 @@ func TestSQL_Do_DeadlockPassedOver(t *testing.T) {
 		return err
 	}
 	other := d.begin(t, nil)
-	if err := set(other, "id > 1", 1); err != nil { // more than the other side, so that this one goes on
+	// Change more rows than the other side, so that this side survives.
+	if err := set(other, "id > 1", 1); err != nil {
 		t.Fatal(err)
 	}
 	others := make(chan error, 1)
