@@ -7,7 +7,7 @@ import (
 	"github.com/oarlock/oarlock/fsm"
 )
 
-// A wait for another's lease is longer by the margin of two clocks' rates.
+// A wait for another node's lease is extended by a margin for the difference in clock rates.
 func TestStretch(t *testing.T) {
 	for _, c := range []struct{ d, want time.Duration }{
 		{0, 0},
@@ -22,8 +22,8 @@ func TestStretch(t *testing.T) {
 	}
 }
 
-// A read proves that this node led only if what is published says so before and after, in one term, and the group's
-// members were the same throughout (claim step 1).
+// A read proves that this node was the leader only if Raft publishes it as leader before and after
+// the read, in the same term, and the group's membership did not change (claim step 1).
 func TestConfirmed(t *testing.T) {
 	led := View{Self: true, Term: 4, Change: 9}
 	for _, c := range []struct {
@@ -44,7 +44,7 @@ func TestConfirmed(t *testing.T) {
 	}
 }
 
-// Leading means to be published as the leader, in that very term.
+// A node leads only if Raft publishes it as the leader in exactly that term.
 func TestLeads(t *testing.T) {
 	for _, c := range []struct {
 		v    View
@@ -62,8 +62,9 @@ func TestLeads(t *testing.T) {
 	}
 }
 
-// Another's claim is waited for by the lease written in it, stretched. There is no wait when there is no claim, when it was
-// released, or when it is this process's own: kept while its lease is good, replaced by a new token when not (claim step 2).
+// A claimer waits for the stretched lease that is recorded in another process's claim. It does not
+// wait if there is no claim, if the claim was released, or if the claim is its own. Its own token
+// is kept while the lease is valid, and is replaced otherwise (claim step 2).
 func TestPlanClaim(t *testing.T) {
 	const lease, wait = 297 * time.Millisecond, 300 * time.Millisecond
 	me := ID{Node: "a", Incarnation: 2}
@@ -102,7 +103,7 @@ func TestPlanClaim(t *testing.T) {
 	}
 }
 
-// The wait counts from the start of the confirmation, to the instant (claim step 2).
+// The wait is measured exactly from the start of the confirmation (claim step 2).
 func TestMayClaim(t *testing.T) {
 	p := Plan{Wait: 303}
 	for _, c := range []struct {
@@ -122,7 +123,8 @@ func TestMayClaim(t *testing.T) {
 	}
 }
 
-// Only the attempt that was itself accepted makes an owner, and only one that leads the claim's term still (claim step 4).
+// A node becomes the owner only if this attempt was accepted and the node is still the leader in
+// the claim's term (claim step 4).
 func TestOwns(t *testing.T) {
 	leads := View{Self: true, Term: 4}
 	for _, c := range []struct {
@@ -145,7 +147,7 @@ func TestOwns(t *testing.T) {
 	}
 }
 
-// A confirmation extends only the token whose accepted claim has its term (lease).
+// A confirmation extends a token's lease only if the token's accepted claim has the same term.
 func TestExtends(t *testing.T) {
 	for _, c := range []struct {
 		claim, term uint64

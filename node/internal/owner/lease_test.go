@@ -6,14 +6,15 @@ import (
 	"time"
 )
 
-// A confirmation is worth a lease from its start, whenever it ended (lease).
+// A lease is measured from the start of its confirmation, regardless of when the confirmation
+// ended.
 func TestLeaseUntil(t *testing.T) {
 	if got := LeaseUntil(1000, 300); got != 1300 {
 		t.Errorf("LeaseUntil(1000, 300): got %d, want 1300", got)
 	}
 }
 
-// A lease is trusted before its deadline, not at it, and never once it ended.
+// A lease is valid before its deadline, but not at the deadline, and never after it has ended.
 func TestGood(t *testing.T) {
 	for _, c := range []struct {
 		word int64
@@ -34,7 +35,7 @@ func TestGood(t *testing.T) {
 	}
 }
 
-// An ended or lapsed token is never revived, and a deadline never moves back (lease).
+// An ended or expired lease is never revived, and a deadline never moves backward.
 func TestExtend(t *testing.T) {
 	for _, c := range []struct {
 		name       string
@@ -56,7 +57,7 @@ func TestExtend(t *testing.T) {
 	}
 }
 
-// The lease in use follows the same rules, and lapsing is as final as ending: an extension that comes too late ends it.
+// Lease follows the same rules. Expiry is as final as End: a late extension ends the lease.
 func TestLease_Extend(t *testing.T) {
 	var l Lease
 	if l.Good(0) || l.Extend(0, 100) {
@@ -85,7 +86,7 @@ func TestLease_End(t *testing.T) {
 	}
 }
 
-// Extensions in flight on many goroutines neither revive a lease that ended meanwhile nor move its deadline back.
+// Concurrent extensions neither revive a lease that has ended nor move its deadline backward.
 func TestLease_Extend_RacingEnd(t *testing.T) {
 	const workers, rounds = 4, 2000
 	for range 20 {
@@ -158,7 +159,8 @@ func BenchmarkLease_Extend(b *testing.B) {
 	}
 }
 
-// A lease that was seen lapsed stays so, whatever clock reading an extension in flight has.
+// Once a lease is seen as expired, it stays expired, even if a pending extension read the clock
+// earlier.
 func TestLease_Good_SeenLapsedIsFinal(t *testing.T) {
 	var l Lease
 	l.Start(100)

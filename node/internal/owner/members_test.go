@@ -9,7 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// apply is what a group becomes by a step.
+// apply returns the group's membership after a step.
 func apply(t *testing.T, m Members, s Step) Members {
 	t.Helper()
 	m.Voters, m.Learners = maps.Clone(m.Voters), maps.Clone(m.Learners)
@@ -35,8 +35,9 @@ func apply(t *testing.T, m Members, s Step) Members {
 	return m
 }
 
-// Whatever a group's members are, steps bring them to those wanted: never with fewer voters on the way than before or after, never by removing the
-// owner itself, and what one step does none undoes.
+// The steps take any membership to the wanted one. The number of voters never drops below the
+// smaller of its initial and final values, the owner never removes itself, and no step undoes
+// another.
 func TestNextStep_Converges(t *testing.T) {
 	set := func(ids ...uint64) map[uint64]string {
 		m := map[uint64]string{}
@@ -63,7 +64,7 @@ func TestNextStep_Converges(t *testing.T) {
 			m, self := Members{Voters: tt.voters, Learners: tt.learners}, uint64(1)
 			least := min(len(tt.voters), len(tt.wanted))
 			if tt.wanted[53] != "" {
-				least-- // its node's former replica has to go first
+				least-- // the node's former replica must be removed first
 			}
 			for n := 0; ; n++ {
 				s := NextStep(tt.wanted, m, self)
@@ -93,8 +94,8 @@ func TestNextStep_Converges(t *testing.T) {
 	}
 }
 
-// Whatever is wanted, also nothing or replicas that never were, no step removes a group's last
-// voter, nor the owner's own replica.
+// No step removes a group's last voter or the owner's own replica, even if the wanted set is empty
+// or names replicas that never existed.
 //
 // See https://github.com/lni/dragonboat/issues/75.
 func TestMembers_LastVoterStays(t *testing.T) {
@@ -124,8 +125,9 @@ func TestMembers_LastVoterStays(t *testing.T) {
 	}
 }
 
-// A node's former replica, which has to go before the new one comes, does not stand in the way of a replica that makes up for a dead one: as long as that is
-// missing the group cannot do without the former one.
+// A node's former replica must be removed before its new one is added, but that must not delay the
+// replacement of a dead replica. Until the replacement exists, the group needs the former replica
+// for its quorum.
 func TestNextStep_FormerReplicaLast(t *testing.T) {
 	const dead, former = 1, 3
 	m := Members{Voters: map[uint64]string{dead: "a", 2: "b", former: "c"}, Learners: map[uint64]string{}}

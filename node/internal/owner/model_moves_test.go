@@ -47,10 +47,10 @@ var moveNames = [moves]string{"tick", "elect", "append, answer lost", "append", 
 	"lapse", "propose", "write", "release", "expire", "checkpoint", "restart", "deliver forwarded", "lose forwarded", "holder sends", "deliver", "owner notes renewal",
 	"holder receives", "lose message"}
 
-// even is a tick on which no clock drifts.
+// even marks a tick in which no clock drifts.
 const even = 255
 
-// An action is a move and what it is about: nodes, slots, messages.
+// An action is a move with its arguments: nodes, slots or messages.
 type action struct {
 	move    move
 	a, b, c uint8
@@ -64,7 +64,7 @@ func act(mv move, args ...int) action {
 	return action{mv, x[0], x[1], x[2]}
 }
 
-// String names the action; numbers count from 0, a 3 among clocks is the holder's.
+// String describes the action. Indexes start at 0, and clock 3 is the session holder's.
 func (a action) String() string {
 	if a.move == tick && a.a == even {
 		return "tick"
@@ -72,7 +72,7 @@ func (a action) String() string {
 	return fmt.Sprintf("%s (%d, %d, %d)", moveNames[a.move], a.a, a.b, a.c)
 }
 
-// A model is the rules, the bounds, and what follows from them.
+// A model combines the rules with the bounds of a search.
 type model struct {
 	bounds
 	rules rules
@@ -109,7 +109,7 @@ func (m *model) enabled(s *state, add func(action)) {
 	}
 }
 
-// do takes the step, and says what guarantee it broke, "" if none.
+// do takes the step. It returns the guarantee that the step violated, or "" if there is none.
 func (m *model) do(s *state, x action) (breach string) {
 	i, j := int(x.a), int(x.b)
 	switch x.move {
@@ -162,7 +162,7 @@ func (m *model) do(s *state, x action) (breach string) {
 	return breach
 }
 
-// settle lets nodes that have nothing going on publish and apply at once: nobody sees there how long that takes.
+// settle makes idle nodes publish and apply immediately, because a delay there is not observable.
 func (m *model) settle(s *state) (breach string) {
 	for i := range s.nodes {
 		n := &s.nodes[i]
@@ -226,7 +226,7 @@ func (n *member) slot(which uint8) *slot {
 	return &n.batch
 }
 
-// ticked lets every clock go on; who's gains or loses on the others.
+// ticked advances every clock. The clock with index who gains or loses time against the others.
 func (m *model) ticked(s *state, who int, gains uint8) {
 	if s.calm > 0 {
 		s.calm--
@@ -253,7 +253,8 @@ func (m *model) ticked(s *state, who int, gains uint8) {
 	s.holder.now += step(members)
 }
 
-// check says which guarantee does not hold in s. A good owner's state is what a read would answer.
+// check returns the guarantee that s violates, or "". The state of an owner with a valid lease is
+// what a read would return.
 func (m *model) check(s *state) string {
 	owner := -1
 	for i := range s.nodes {
@@ -276,7 +277,7 @@ func (m *model) check(s *state) string {
 	return ""
 }
 
-// String is the state for a reader of a trace.
+// String formats the state for a trace.
 func (s *state) String() string {
 	var b strings.Builder
 	for i := range s.nodes {

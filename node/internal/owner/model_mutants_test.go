@@ -6,17 +6,17 @@ import (
 	"github.com/oarlock/oarlock/fsm"
 )
 
-// A mutant takes one rule out. It must break a guarantee within its walks.
+// A mutant removes one rule. Its walks must find a violation of a guarantee.
 type mutant struct {
 	name   string
-	breaks string // the guarantee that falls
+	breaks string // the guarantee that is violated
 	change func(*rules)
 	bounds func(*bounds)
 	walks  int
 	steps  int
 }
 
-// two is two terms, and no other faults than lost messages and pauses.
+// two allows two terms, and no faults other than lost messages and pauses.
 func two(b *bounds) { b.terms, b.writes, b.releases, b.drifts, b.length = 2, 0, 0, 0, 8 }
 
 func sessions(b *bounds) {
@@ -24,28 +24,29 @@ func sessions(b *bounds) {
 	b.sessions = true
 }
 
-// one is a single owner for ever, on clocks that may drift.
+// one allows a single owner for the whole search, with clocks that may drift.
 func one(b *bounds) {
 	sessions(b)
 	b.terms, b.drifts = 1, 1
 }
 
-// uneven is two terms on clocks of which some run at 0.99 of the others' rate for ever: at the end of its lease, or its holder's session, of
-// uneven length, a slow clock shows one unit less when the others have gone 1.01 times as far.
+// These constants describe clocks of which some always run at 0.99 of the others' rate. For a lease
+// or session of unevenLength, a slow clock is still one unit short of the end when the fast clocks
+// have advanced 1.01 times that length.
 const (
 	fast         = 10_000
 	slow         = 9_900
 	unevenLength = 2*slow + 1
 )
 
-// slowOwner is a first owner whose clock is slow.
+// slowOwner gives the first owner a slow clock.
 func slowOwner(b *bounds) {
 	two(b)
 	b.lease = [members]int32{unevenLength, unevenLength, unevenLength}
 	b.step = [members + 1]int32{slow, fast, fast, fast}
 }
 
-// slowHolder is a holder whose clock is slow, with a patient owner.
+// slowHolder gives the session holder a slow clock, and the owner a long lease.
 func slowHolder(b *bounds) {
 	one(b)
 	b.drifts, b.ttl = 0, unevenLength
@@ -53,13 +54,15 @@ func slowHolder(b *bounds) {
 	b.step = [members + 1]int32{fast, fast, fast, slow}
 }
 
-// hundredth is d and one per cent of it, rounded up: too little for a clock that runs at 0.99 of another's rate.
+// hundredth returns d plus one percent, rounded up. That margin is too small for a clock that runs
+// at 0.99 of another's rate.
 func hundredth(d time.Duration) time.Duration { return d + (d+99)/100 }
 
-// patient nodes have leases of four ticks.
+// patient gives all nodes a lease of four ticks.
 func patient(b *bounds) { b.lease = [members]int32{400, 400, 400} }
 
-// silent is a session of the given TTL that has not been renewed for a while, which the owner knows.
+// silent starts with a session of the given TTL that the owner knows has not been renewed for the
+// duration silence.
 func silent(b *bounds, ttl, silence int32) {
 	sessions(b)
 	b.ttl, b.messages = ttl, 1
@@ -69,7 +72,7 @@ func silent(b *bounds, ttl, silence int32) {
 	}
 }
 
-// unopened is a start before the session is opened.
+// unopened starts before the session is opened.
 func unopened(b *bounds) {
 	one(b)
 	b.messages = 2
@@ -83,25 +86,28 @@ func unopened(b *bounds) {
 	}
 }
 
-// succeeded is a start at which the second node has become the owner, and the first, whose lease lapsed, does not know it.
+// succeeded is a script that makes the second node the owner. The first node's lease has expired,
+// and that node does not know of its successor.
 func succeeded() []action {
 	return []action{act(elect, 1, 2), act(appendOK, 1, 2), act(claimStart, 1, 1), act(appendOK, 1, 2), act(applyNext, 1), act(readDone, 1),
 		act(tick, even), act(tick, even), act(tick, even), act(claimPropose, 1, 1), act(appendOK, 1, 2), act(applyNext, 1), act(look, 1, 0)}
 }
 
-// overtaken is a start at which a renewal went into the log before a checkpoint that was measured before it.
+// overtaken is a script in which a renewal enters the log ahead of a checkpoint that was measured
+// before the renewal.
 func overtaken() []action {
 	return []action{act(checkpoint, 0), act(send, 0), act(deliver, 0, 0), act(proposeQueued, 0, 1, 1), act(appendOK, 0, 1), act(applyNext, 0),
 		act(look, 0, 1), act(account, 0), act(receive, 0), act(proposeQueued, 0, 1, 0), act(appendOK, 0, 1), act(appendOK, 0, 2)}
 }
 
-// renewing is a start at which the holder's renewal was applied, and the owner has not looked yet.
+// renewing is a script after which the holder's renewal is applied, but the owner has not yet seen
+// the outcome.
 func renewing() []action {
 	return []action{act(checkpoint, 0), act(proposeQueued, 0, 1, 0), act(appendOK, 0, 1), act(applyNext, 0), act(look, 0, 1),
 		act(send, 0), act(deliver, 0, 0), act(proposeQueued, 0, 1, 0), act(appendOK, 0, 1), act(applyNext, 0), act(look, 0, 1)}
 }
 
-// released is a start at which the first node has given the shard up, and leads on.
+// released prepares a state in which the first node has released the shard and is still the leader.
 func released(s *state) {
 	s.end(0)
 	for i := range s.nodes {
@@ -112,8 +118,9 @@ func released(s *state) {
 	}
 }
 
-// unanswered is a start at which the second node's claim was committed without its knowing, the third was elected and has read that
-// claim, and the second, which does not know that either, has claimed again.
+// unanswered is a script in which the second node's claim commits without that node learning of it.
+// The third node is then elected and reads the claim. The second node, unaware of the election too,
+// claims again.
 func unanswered() []action {
 	return []action{act(elect, 1, 2), act(appendOK, 1, 2), act(claimStart, 1, 1), act(appendOK, 1, 2), act(applyNext, 1), act(readDone, 1),
 		act(claimPropose, 1, 1), act(appendLost, 1, 2), act(giveUp, 1, 0), act(claimStart, 1, 1), act(appendOK, 1, 2), act(readDone, 1),
@@ -228,7 +235,7 @@ func mutants() []mutant {
 	}
 }
 
-// newerTermOnly refuses a claim in the last claim's own term, also of the same process.
+// newerTermOnly rejects a claim in the same term as the last claim, even from the same process.
 func newerTermOnly(accepts func(fsm.Claim, fsm.ClaimRequest) bool) func(fsm.Claim, fsm.ClaimRequest) bool {
 	return func(c fsm.Claim, q fsm.ClaimRequest) bool { return q.Term > c.Term && accepts(c, q) }
 }

@@ -4,8 +4,8 @@ package owner
 
 import "testing"
 
-// Each rule is needed: without it a guarantee breaks, in a walk that is found again each time. With the rules as they are, the same walks
-// break nothing.
+// Every rule is necessary: without it, a reproducible walk violates a guarantee. With the real
+// rules, walks from the same seed violate nothing.
 func TestModel_Mutants(t *testing.T) {
 	for _, x := range mutants() {
 		t.Run(x.name, func(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 func (m *model) ownerMoves(s *state, i int, add func(action)) {
 	n := &s.nodes[i]
 	v := s.view(i)
-	both := func(mv move, args ...int) { // Raft takes it later, or at once as leader
+	both := func(mv move, args ...int) { // Raft takes the request later, or immediately on a leader
 		add(act(mv, append([]int{i, 0}, args...)...))
 		if n.raft.leads && n.raft.room(m) {
 			add(act(mv, append([]int{i, 1}, args...)...))
@@ -54,7 +54,8 @@ func (m *model) ownerMoves(s *state, i int, add func(action)) {
 	}
 }
 
-// workMoves are those of a node that believes, or did until its lease lapsed a moment ago.
+// workMoves adds the moves of a node that believes it is the owner, or whose lease has just
+// expired.
 func (m *model) workMoves(s *state, i int, add func(action), both func(move, ...int)) {
 	n := &s.nodes[i]
 	room := n.queue[0].kind == 0 || n.queue[1].kind == 0
@@ -77,7 +78,8 @@ func (m *model) workMoves(s *state, i int, add func(action), both func(move, ...
 	if !n.own.known || !room {
 		return
 	}
-	// An owner adds to the deadline what its loop was late by: that only puts the end off, so no lateness stands for every one (TestExpires_LatenessPutsOff).
+	// An owner adds its loop's lateness to the deadline. That only delays the expiry, so zero
+	// lateness covers every case (see TestExpires_LatenessPutsOff).
 	if m.rules.session.expires(n.own.session, unit(n.now), 0) || n.own.doubt && n.batch.e.kind != expireEntry && !n.queued(expireEntry) {
 		add(act(expire, i))
 	}
@@ -97,7 +99,7 @@ func (n *member) enqueue(e entry) {
 	n.queue[0] = e
 }
 
-// from is the instant that a confirmation counts from.
+// from returns the instant from which a confirmation is measured.
 func (m *model) from(t0, now int32) int32 {
 	if m.rules.broken.leaseFromDone {
 		return now
@@ -110,7 +112,7 @@ func (m *model) extend(s *state, i int, t0 int32) {
 	n.own.word = m.rules.lease.extend(n.own.word, unit(n.now), LeaseUntil(unit(m.from(t0, n.now)), unit(m.lease[i])))
 }
 
-// readDone is a confirmation that has come to its end, of the lease or before a claim.
+// readDone completes a confirmation, which either extends the lease or precedes a claim.
 func (m *model) readDone(s *state, i int) {
 	n := &s.nodes[i]
 	r := n.read
@@ -147,7 +149,8 @@ func (m *model) proposeClaim(s *state, i int, atOnce bool) {
 	m.propose(s, i, &n.claim.slot, e, n.claim.term, atOnce)
 }
 
-// handOver ends the lease, and only then proposes the release with what is known of the session.
+// handOver ends the lease, and only then proposes the release with what the owner knows about the
+// session.
 func (m *model) handOver(s *state, i int, atOnce bool) {
 	n := &s.nodes[i]
 	e := entry{kind: releaseEntry, stamp: n.own.token}
@@ -163,7 +166,8 @@ func (m *model) handOver(s *state, i int, atOnce bool) {
 	m.propose(s, i, &n.batch, e, term, atOnce)
 }
 
-// applyNext applies one entry at node i. What its observer does happens at once; the proposer looks later.
+// applyNext applies one entry at node i. The observer runs immediately, and the proposer sees the
+// outcome later.
 func (m *model) applyNext(s *state, i int) (breach string) {
 	n := &s.nodes[i]
 	e := n.raft.log[n.raft.at]
@@ -195,7 +199,7 @@ func (m *model) applyNext(s *state, i int) (breach string) {
 	return ""
 }
 
-// look is the proposer learning what came of its entry, maybe long after it was applied.
+// look lets the proposer learn the outcome of its entry, possibly long after the entry was applied.
 func (m *model) look(s *state, i, which int) (breach string) {
 	n := &s.nodes[i]
 	if which == 0 {
@@ -251,7 +255,7 @@ func (m *model) lookAtClaim(s *state, i int) (breach string) {
 	return ""
 }
 
-// gone is a proposal that was dropped, or of which nothing was heard in time.
+// gone handles a proposal that was dropped or that timed out.
 func (m *model) gone(s *state, i int, x *slot, unknown bool) {
 	e := x.e
 	*x = slot{}
@@ -262,7 +266,7 @@ func (m *model) gone(s *state, i int, x *slot, unknown bool) {
 	m.unanswered(s, i, e, unknown)
 }
 
-// restarted is a new incarnation: only the log and the state are left.
+// restarted starts a new incarnation of node i. Only the log and the replicated state survive.
 func (s *state) restarted(i int) {
 	s.restarts++
 	s.release(i)

@@ -1,7 +1,8 @@
 package owner
 
-// Raft, abstractly: an election is one step, with the vote of one other member; an append brings a follower the leader's whole
-// log in one step, and its acknowledgement is lost or arrives.
+// This file is an abstract Raft. An election is one step and needs the vote of one other member. An
+// append gives a follower the leader's whole log in one step, and its acknowledgement either
+// arrives or is lost.
 
 func (r *replica) follow(term, leader uint8) (deposed bool) {
 	if r.term == term && !r.leads {
@@ -20,10 +21,10 @@ func (s *state) follow(i int, term, leader uint8) {
 	}
 }
 
-// published says whether GetLeaderID says what is so.
+// published reports whether GetLeaderID returns the replica's actual leader and term.
 func (r *replica) published() bool { return r.pubLeader == r.leader && r.pubTerm == r.term }
 
-// ready says whether a leader has committed an entry of its term: before that it answers no reads.
+// ready reports whether a leader has committed an entry of its term. Until then it serves no reads.
 func (r *replica) ready() bool { return r.leads && r.log[r.commit-1].raftTerm == r.term }
 
 func (r *replica) room(m *model) bool { return r.length < m.length }
@@ -120,7 +121,7 @@ func (m *model) appended(s *state, i, j int, answered bool) (breach string) {
 	return ""
 }
 
-// ask asks for a linearizable read; at once: Raft takes it from its queue in the same step.
+// ask requests a linearizable read. If atOnce is set, Raft dequeues the read in the same step.
 func (s *state) ask(i int, forClaim, atOnce bool) {
 	n := &s.nodes[i]
 	n.read = read{phase: readQueued, forClaim: forClaim, term: n.raft.pubTerm, t0: n.now}
@@ -149,7 +150,8 @@ func (s *state) dropRead(i int) {
 	n.read = read{}
 }
 
-// serveRead is the leader k answering node i's forwarded read after member j acknowledged that it leads.
+// serveRead makes leader k answer node i's forwarded read, after member j has confirmed k's
+// leadership.
 func (s *state) serveRead(i, k, j int) {
 	l := &s.nodes[k].raft
 	s.follow(j, l.term, uint8(k+1))
@@ -158,7 +160,8 @@ func (s *state) serveRead(i, k, j int) {
 	n.read.phase, n.read.index = readAcked, l.commit
 }
 
-// propose puts an entry into a slot; attempts are told apart from all that may yet be applied.
+// propose puts an entry into a slot. Its attempt number differs from that of every entry that may
+// still be applied.
 func (m *model) propose(s *state, i int, x *slot, e entry, term uint8, atOnce bool) {
 	n := &s.nodes[i]
 	e.node, e.incarnation, e.attempt = uint8(i), n.incarnation, 1
@@ -190,7 +193,7 @@ func (s *state) inUse(e entry) bool {
 	return s.network[0].attemptOf(e) || s.network[1].attemptOf(e)
 }
 
-// takeable says whether Raft can take the slot's proposal from its queue now.
+// takeable reports whether Raft can dequeue a proposal of node i now.
 func (m *model) takeable(s *state, i int) bool {
 	r := &s.nodes[i].raft
 	switch {
@@ -212,7 +215,8 @@ func (s *state) freeNetwork(m *model) int {
 	return -1
 }
 
-// takeProposal appends it as leader, forwards it as follower, or drops it.
+// takeProposal appends the proposal on a leader, forwards it on a follower, or drops it if no
+// leader is known.
 func (m *model) takeProposal(s *state, i int, x *slot) {
 	r := &s.nodes[i].raft
 	switch {

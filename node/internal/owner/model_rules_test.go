@@ -6,7 +6,7 @@ import (
 	"github.com/oarlock/oarlock/fsm"
 )
 
-// rules are the functions that the node uses. A mutant has one of them replaced.
+// rules holds the functions that the node uses. A mutant replaces one of them.
 type rules struct {
 	claim   claimRules
 	lease   leaseRules
@@ -44,19 +44,19 @@ type applyRules struct {
 	claimed      func(l fsm.Life, last fsm.Token, waited, ttl time.Duration) fsm.Life
 }
 
-// steps are what a mutant does in another order, or leaves out, where no single function stands for the rule.
+// steps selects what a mutant reorders or omits where no single function implements the rule.
 type steps struct {
-	leaseFromDone   bool // a confirmation counts from its end
-	sessionFromDone bool // a renewal counts from its answer
-	openFromLast    bool // a session counts from the last time it was asked for
-	endAfterRelease bool // the lease goes on while the release is proposed
-	endAfterClaim   bool // the local token goes on while a claim for another is proposed
-	oneAttempt      bool // attempts are not told apart
-	answerEarly     bool // a logged renewal is answered before it was applied
-	spareUnknown    bool // an expiry of unknown outcome is forgotten
-	silentFromOlder bool // the time that a claim adds counts from when a claim before the last one was applied
-	releaseRenewing bool // a release records a silence also while a renewal is on its way through the log
-	forwardEarly    bool // dragonboat: forwards in a new term before it publishes it
+	leaseFromDone   bool // a lease is measured from the end of its confirmation
+	sessionFromDone bool // a renewal is measured from its reply
+	openFromLast    bool // a session is measured from the last request to open it
+	endAfterRelease bool // the lease stays valid while the release is proposed
+	endAfterClaim   bool // the local token stays valid while a new one is claimed
+	oneAttempt      bool // attempts are not distinguished
+	answerEarly     bool // a logged renewal is answered before it is applied
+	spareUnknown    bool // an expiry with an unknown outcome is forgotten
+	silentFromOlder bool // a claim adds silence since a claim older than the last one
+	releaseRenewing bool // a release records silence while a renewal is in flight
+	forwardEarly    bool // dragonboat forwards in a new term before publishing the term
 }
 
 func shipped() rules {
@@ -68,14 +68,15 @@ func shipped() rules {
 	}
 }
 
-// applied is what came of an entry.
+// applied is the outcome of an entry.
 type applied struct {
 	accepted bool
 	expired  bool
 	breach   string
 }
 
-// apply is the state machine: the rules that hold at apply, around a write counter and one session.
+// apply is the model's state machine. It runs the apply-time rules over a write counter and one
+// session.
 func (m *model) apply(sm *machine, e entry) (a applied) {
 	ttl := unit(m.ttl)
 	switch e.kind {

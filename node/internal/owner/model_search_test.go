@@ -7,16 +7,16 @@ import (
 	"strings"
 )
 
-// A result is what a search came to.
+// A result is the outcome of a search.
 type result struct {
 	breach string   // "" if the guarantees held
-	trace  []action // to the breach, or to the goal
-	states int      // seen, by the complete search
-	steps  int      // taken
-	whole  bool     // every state was seen
+	trace  []action // the path to the violation or the goal
+	states int      // states visited by the exhaustive search
+	steps  int      // steps taken
+	whole  bool     // every state was visited
 }
 
-// report is the result for a person to read: each step of the trace and the states around the end.
+// report formats a result: each step of the trace, and the last few states.
 func (m *model) report(r result) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s, after %d steps:\n", r.breach, len(r.trace))
@@ -31,18 +31,19 @@ func (m *model) report(r result) string {
 	return b.String()
 }
 
-// drift is the kind of a tick on which a clock drifts, to a walk.
+// drift is the kind of step that a walk uses for a tick in which a clock drifts.
 const drift = moves
 
-// A taste is how a walk chooses: each draws its own, so that in some a kind of step is rare or absent. An eager node takes
-// steps of some kinds as soon as it can, as most do most of the time; what is not eager comes at any time, or never.
+// A taste determines how a walk chooses steps. Each walk draws its own taste, so that some kinds of
+// step are rare or absent in some walks. An eager node takes certain kinds of step as soon as it
+// can, as real nodes usually do. Other steps happen at any time, or never.
 type taste struct {
 	weight [moves + 1]int
 	eager  [members][moves + 1]bool
 	link   [members][members]bool // eager appends
 }
 
-// eagerness is how many tastes in ten are eager for a kind of step.
+// eagerness is the number of tastes, out of ten, that are eager for each kind of step.
 var eagerness = [moves]int{
 	publish: 7, take: 8, applyNext: 8, look: 8, readHandle: 8, readDone: 8, appendOK: 8, proposeQueued: 7, confirmStart: 5, claimStart: 5,
 	claimPropose: 6, deliver: 4, account: 7, receive: 4, send: 3, expire: 5, checkpoint: 3, carry: 2, readServe: 2,
@@ -68,7 +69,7 @@ func draw(rng *rand.Rand) (w taste) {
 	return w
 }
 
-// wants says whether the step would be taken at once.
+// wants reports whether the step would be taken immediately.
 func (w *taste) wants(m *model, s *state, a action) bool {
 	i := int(a.a)
 	switch a.move {
@@ -94,7 +95,8 @@ func (a action) kind() move {
 	return a.move
 }
 
-// pick chooses an eager step if there is one, else a kind of step by weight, and one of that kind evenly.
+// pick chooses an eager step if there is one. Otherwise it chooses a kind of step by weight, and
+// then a step of that kind uniformly.
 func (w *taste) pick(rng *rand.Rand, m *model, s *state, can []action) (a action, ok bool) {
 	eager := 0
 	for k, a := range can {
@@ -156,7 +158,8 @@ func (m *model) walk(rng *rand.Rand, steps int, path []action) (breach string, t
 	return "", path
 }
 
-// walks makes walks until a guarantee breaks: each from its own seed, so that what is found is found again.
+// walks runs up to count walks and stops at the first violation. Each walk has its own seed, so
+// every finding is reproducible.
 func (m *model) walks(seed uint64, count, steps int) (r result) {
 	path := make([]action, 0, steps)
 	for n := range count {
@@ -170,8 +173,8 @@ func (m *model) walks(seed uint64, count, steps int) (r result) {
 	return r
 }
 
-// all takes every step from every state that can be reached, depth first, until it saw limit states. goal, if not nil, ends
-// the search where it holds.
+// all explores every step from every reachable state, depth first, until it has visited limit
+// states. If goal is not nil, the search ends at the first state that satisfies it.
 func (m *model) all(limit int, goal func(*state) bool) (r result) {
 	seen := map[uint64]struct{}{}
 	hash := maphash.MakeSeed()
@@ -219,7 +222,8 @@ func (m *model) all(limit int, goal func(*state) bool) (r result) {
 	return r
 }
 
-// canonical makes states equal that no rule can tell apart: instants count from now, and an age that is past every wait is one.
+// canonical maps states that no rule can distinguish to the same value. Instants become relative to
+// now, and all ages beyond the longest wait become equal.
 func (m *model) canonical(s state) state {
 	lease, limit := int32(0), m.ttl+tickUnits
 	for _, l := range m.lease {

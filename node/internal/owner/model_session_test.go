@@ -2,7 +2,7 @@ package owner
 
 import "github.com/oarlock/oarlock/fsm"
 
-// adopt is the owner's first knowledge of the session, at its claim or at the session's opening.
+// adopt loads the session into the owner's memory, after a claim or when the session is opened.
 func (m *model) adopt(s *state, i int) {
 	n := &s.nodes[i]
 	l := n.machine.life
@@ -42,10 +42,10 @@ func (m *model) sessionMoves(s *state, add func(action)) {
 	}
 }
 
-// openable says whether the session may still be asked for: not once it ended.
+// openable reports whether the session may still be requested, which is true until it has ended.
 func (m *model) openable(s *state) bool { return !s.expired }
 
-// takes says whether node i would do something with the message.
+// takes reports whether node i would act on the message.
 func (m *model) takes(s *state, i int, x message) bool {
 	n := &s.nodes[i]
 	if n.own.token == 0 || n.own.word == ended {
@@ -98,7 +98,7 @@ func (m *model) delivered(s *state, k, i int) {
 	n.enqueue(entry{kind: renewEntry})
 }
 
-// received is the holder learning that its renewal, or its opening, was accepted.
+// received lets the holder learn that its renewal or its open request was accepted.
 func (m *model) received(s *state, k int) {
 	h, x := &s.holder, s.messages[k]
 	s.messages[k] = message{}
@@ -114,7 +114,7 @@ func (m *model) received(s *state, k int) {
 	}
 }
 
-// answer is what the owner does once its operation was applied.
+// answer performs the owner's reaction after its operation is applied.
 func (m *model) answer(s *state, i int, e entry) {
 	n := &s.nodes[i]
 	switch e.kind {
@@ -127,7 +127,8 @@ func (m *model) answer(s *state, i int, e entry) {
 	}
 }
 
-// accounted is the owner noting a logged renewal in its memory, and answering it, which it does also if it has ended meanwhile.
+// accounted makes the owner record a logged renewal in memory and answer it. The owner answers even
+// if its ownership has ended in the meantime.
 func (m *model) accounted(s *state, k int) {
 	x := &s.messages[k]
 	n := &s.nodes[x.at]
@@ -138,7 +139,7 @@ func (m *model) accounted(s *state, k int) {
 	*x = message{phase: renewalAnswered, sent: x.sent}
 }
 
-// unanswered is what it does when the operation was dropped, or when its outcome is unknown.
+// unanswered performs the owner's reaction when an operation is dropped or its outcome is unknown.
 func (m *model) unanswered(s *state, i int, e entry, unknown bool) {
 	n := &s.nodes[i]
 	if e.kind == openEntry {
@@ -156,12 +157,12 @@ func (m *model) unanswered(s *state, i int, e entry, unknown bool) {
 		case m.rules.broken.spareUnknown, !unknown && !n.own.doubt:
 			n.own.session.Expiring = false
 		default:
-			n.own.doubt = true // it is proposed again
+			n.own.doubt = true // the expiry is proposed again
 		}
 	}
 }
 
-// reply moves the messages that node i holds on.
+// reply moves the messages that node i holds from one phase to another.
 func (s *state) reply(i int, from, to uint8) {
 	for k := range s.messages {
 		if x := &s.messages[k]; x.phase == from && int(x.at) == i {

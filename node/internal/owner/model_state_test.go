@@ -1,14 +1,19 @@
 package owner
 
-// This and the other model_*_test.go files are an executable specification of a shard's ownership: an abstract Raft group of
-// three nodes with real logs, forwarding, stale views and slow application, the owner's loops around it, one session with its
-// holder, and everything that may go wrong: lost messages, lost answers, elections at any time, restarts, pauses (a node
-// just takes no step) and clocks that drift. A search takes the steps in every order, or in many random ones, and checks
-// the guarantees after each. All decisions are those of this package and of fsm's rules: a mutant replaces one of them.
+// The model_*_test.go files are an executable specification of shard ownership. They model an
+// abstract Raft group of three nodes with real logs, forwarding, stale views and slow application,
+// the owner's loops around that group, and one session with its holder. The faults are lost
+// messages, lost replies, elections at any time, restarts, pauses (a node takes no step) and clock
+// drift.
 //
-// Time is discrete: a tick is 100 units on every clock. A drift event makes one clock gain or lose driftUnits within one tick,
-// and then all are even for calmTicks: that is one per cent of a lease of two ticks. That is coarse; what Stretch has to cover to
-// the unit is searched with clocks that run at their own rates throughout (bounds.step).
+// A search takes the steps in every order, or in many random orders, and checks the guarantees
+// after each step. Every decision is made by the real rules of this package and of fsm. A mutant
+// replaces one of those rules.
+//
+// Time is discrete: a tick is 100 units on every clock. A drift event makes one clock gain or lose
+// driftUnits within one tick, which is one percent of a lease of two ticks. No clock then drifts
+// for calmTicks. This is coarse, so the exact margin of Stretch is checked with clocks that run at
+// their own rates throughout (bounds.step).
 
 import (
 	"time"
@@ -24,7 +29,7 @@ const (
 	calmTicks  = 5
 )
 
-// unit is how the model's instants become the rules' durations.
+// unit converts a model instant to the duration type that the rules use.
 func unit(t int32) time.Duration { return time.Duration(t) }
 
 var names = [members]string{"a", "b", "c"}
@@ -44,15 +49,17 @@ const (
 
 var kindNames = [...]string{"", "noop", "claim", "release", "write", "open", "renew", "checkpoint", "expire"}
 
-// An entry is in a log, in the network, or on its way to it. raftTerm is the term it was appended in, which the state machine
-// does not see; the zero entry is none.
+// An entry is in a log, in the network, or waiting to be sent. raftTerm is the term in which it was
+// appended, which the state machine does not see. The zero value means no entry.
 type entry struct {
-	kind                         kind
-	raftTerm                     uint8
-	node, incarnation, attempt   uint8
-	term, replaces, stamp, about uint8 // of a claim; of anything else; about: what a checkpoint is about
+	kind                       kind
+	raftTerm                   uint8
+	node, incarnation, attempt uint8
+	// term and replaces belong to a claim, and stamp to any other entry. about is the Life.Heard
+	// that a checkpoint refers to.
+	term, replaces, stamp, about uint8
 	keep                         bool
-	span                         int16 // waited, or silent
+	span                         int16 // time waited, or silence
 }
 
 // A machine is the replicated state.
@@ -70,12 +77,12 @@ const (
 	endedSession
 )
 
-// replica is a node's part in Raft.
+// replica is a node's Raft state.
 type replica struct {
 	term, leader       uint8 // leader: index + 1, 0 if unknown
 	leads              bool
-	pubLeader, pubTerm uint8 // what GetLeaderID says
-	length, commit, at uint8 // at: applied
+	pubLeader, pubTerm uint8 // what GetLeaderID returns
+	length, commit, at uint8 // at is the applied index
 	log                [maxLog]entry
 }
 
@@ -83,7 +90,7 @@ type replica struct {
 type read struct {
 	phase    uint8 // readIdle …
 	forClaim bool
-	term     uint8 // published when it was asked for
+	term     uint8 // the published term when the read was requested
 	index    uint8
 	t0       int32
 }
@@ -100,10 +107,10 @@ const (
 type slot struct {
 	phase    uint8 // slotFree …
 	e        entry
-	term     uint8 // of the ownership, or the claim, when it was proposed
+	term     uint8 // of the ownership or claim at the time of the proposal
 	t0       int32
 	accepted bool
-	token    uint8 // that stood after it was applied
+	token    uint8 // the current token after the entry was applied
 	version  uint8
 }
 
@@ -111,15 +118,15 @@ const (
 	slotFree uint8 = iota
 	slotQueued
 	slotAway
-	slotApplied // and nobody has looked yet
+	slotApplied // the proposer has not seen the outcome yet
 )
 
-// claiming is a node's attempt to own.
+// claiming is a node's attempt to become the owner.
 type claiming struct {
 	phase uint8 // claimIdle …
 	term  uint8
 	t0    int32
-	since int32 // when the claim that it replaces was applied here
+	since int32 // when this node applied the claim that is being replaced
 	plan  Plan
 	slot  slot
 }
@@ -131,12 +138,12 @@ const (
 	claimProposed
 )
 
-// owning is a node's belief.
+// owning is what a node believes about its ownership.
 type owning struct {
 	token, term uint8
 	word        int64 // of the lease
 	known       bool  // the session is in memory
-	doubt       bool  // an expiry's outcome is not known
+	doubt       bool  // the outcome of an expiry is unknown
 	session     Session
 }
 
@@ -146,7 +153,7 @@ type member struct {
 	incarnation uint8
 	raft        replica
 	machine     machine
-	claimedAt   int32 // when it applied the last claim, on its clock
+	claimedAt   int32 // when the node applied the last claim, on its own clock
 	read        read
 	claim       claiming
 	own         owning
@@ -154,33 +161,33 @@ type member struct {
 	queue       [2]entry // operations that wait to be proposed, in any order
 }
 
-// A message is between the holder and an owner.
+// A message travels between the session holder and an owner.
 type message struct {
-	phase, at, token uint8 // token: of the owner that holds it
+	phase, at, token uint8 // token is that of the owner that holds the message
 	sent             int32
 }
 
 const (
 	noMessage uint8 = iota
 	renewalSent
-	renewalHeld  // until it is applied
-	renewalKnown // applied, and not yet in the owner's memory
+	renewalHeld  // held until the renewal is applied
+	renewalKnown // applied, but not yet in the owner's memory
 	renewalAnswered
 	openSent
 	openHeld
 	openAnswered
 )
 
-// holder is the process that has the session.
+// holder is the process that holds the session.
 type holder struct {
 	now   int32
-	first int32 // when it first asked for the session
+	first int32 // when the holder first requested the session
 	asked bool
 	has   bool
 	word  int64
 }
 
-// state is everything. It is comparable and copied freely.
+// state is the whole state of the model. It is comparable and can be copied freely.
 type state struct {
 	nodes                              [members]member
 	holder                             holder
@@ -189,26 +196,29 @@ type state struct {
 	maxTerm                            uint8
 	calm                               uint8 // ticks until a clock may drift again
 	seen                               uint8 // the largest version that was acknowledged or read
-	believed                           uint8 // the largest token that anyone believed in
-	expired                            bool  // the session's end was applied somewhere
+	believed                           uint8 // the largest token that any node believed it owned
+	expired                            bool  // some node has applied the end of the session
 	writes, releases, restarts, drifts uint8
 }
 
-// bounds are a search's limits and its start.
+// bounds holds the limits and the initial state of a search.
 type bounds struct {
 	lease                      [members]int32
 	ttl                        int32
 	terms, length              uint8
 	writes, releases, restarts uint8
 	drifts, forwards, messages uint8
-	step                       [members + 1]int32 // of each clock in a tick, the holder's last; 0: tickUnits, and drifts
-	sessions                   bool
-	eager                      bool         // see settle
-	script                     []action     // the first steps of every path
-	prepare                    func(*state) // changes the start
+	// step is how far each clock advances in a tick, with the holder's clock last. Zero means
+	// tickUnits, subject to drift.
+	step     [members + 1]int32
+	sessions bool
+	eager    bool         // see settle
+	script   []action     // the first steps of every path
+	prepare  func(*state) // modifies the initial state
 }
 
-// start is a group whose first node owns the shard, under token 1 in term 1, with a hot session if there are sessions.
+// start returns a group whose first node owns the shard with token 1 in term 1. If sessions are
+// enabled, there is one hot session.
 func (m *model) start() state {
 	s := state{maxTerm: 1, believed: 1}
 	for i := range s.nodes {
@@ -240,7 +250,7 @@ func (m *model) start() state {
 	return s
 }
 
-// view is what the node's Raft publishes now.
+// view returns what the node's Raft currently publishes.
 func (s *state) view(i int) View {
 	r := &s.nodes[i].raft
 	return View{Self: int(r.pubLeader) == i+1, Term: uint64(r.pubTerm)}
@@ -250,13 +260,13 @@ func (m *model) me(s *state, i int) ID {
 	return ID{Node: names[i], Incarnation: uint64(s.nodes[i].incarnation)}
 }
 
-// good says whether node i trusts its lease.
+// good reports whether node i considers its lease valid.
 func (m *model) good(s *state, i int) bool {
 	n := &s.nodes[i]
 	return n.own.token != 0 && m.rules.lease.good(n.own.word, unit(n.now))
 }
 
-// end ends what node i believes, for ever: what it had in flight is left to itself.
+// end permanently ends node i's ownership. The node abandons its proposals in flight.
 func (s *state) end(i int) {
 	n := &s.nodes[i]
 	n.own.word = ended
@@ -265,7 +275,7 @@ func (s *state) end(i int) {
 	s.release(i)
 }
 
-// release lets the messages that node i holds go unanswered.
+// release drops the messages that node i holds, without answering them.
 func (s *state) release(i int) {
 	for k := range s.messages {
 		x := &s.messages[k]

@@ -5,15 +5,15 @@ import (
 	"testing"
 )
 
-// fixed are the bounds that scenarios and mutants start from.
+// fixed returns the bounds that scenarios and mutants start from.
 func fixed() bounds {
 	return bounds{lease: [members]int32{200, 200, 200}, ttl: 300, terms: 4, length: 10, writes: 1, releases: 1, drifts: 9, forwards: 1, messages: 2}
 }
 
-// nightly says that the long searches are asked for.
+// nightly reports whether the long searches are enabled.
 func nightly() bool { return os.Getenv("OARLOCK_NIGHTLY") != "" }
 
-// A scenario is what may go wrong in a search.
+// A scenario selects the faults that may occur in a search.
 type scenario struct {
 	name   string
 	bounds func(*bounds)
@@ -36,8 +36,13 @@ func scenarios() []scenario {
 	}
 }
 
-// The guarantees hold whatever may go wrong: at most one owner (1), stamps (2), rising tokens (3), no hold outlived (4), reads of what
-// was seen (5); in random walks, from fixed seeds.
+// Random walks from fixed seeds check that the guarantees hold under all faults:
+//
+//  1. A shard has at most one owner.
+//  2. An entry with a stale stamp changes nothing.
+//  3. Tokens increase.
+//  4. No hold is ended while its holder still trusts it.
+//  5. A read reflects everything that was seen before it.
 func TestModel_Walks(t *testing.T) {
 	count := 10_000
 	switch {
@@ -60,8 +65,8 @@ func TestModel_Walks(t *testing.T) {
 	}
 }
 
-// The guarantees hold in every state that can be reached in one term, where the owner lapses and claims again and again; every night,
-// also across an election.
+// The guarantees hold in every state that is reachable in one term, in which the owner's lease
+// repeatedly expires and is claimed again. The nightly run also covers an election.
 func TestModel_EveryState(t *testing.T) {
 	for _, x := range []struct {
 		name    string
@@ -92,8 +97,9 @@ func TestModel_EveryState(t *testing.T) {
 	}
 }
 
-// A leader whose lease lapsed, or who released, becomes the owner again in the same term: else the shard would never have one. A state
-// machine that asked for a newer term would leave it without.
+// A leader whose lease expired, or that released the shard, becomes the owner again in the same
+// term. Otherwise the shard would stay without an owner, as it does with a state machine that
+// requires a newer term.
 func TestModel_ClaimsAgain(t *testing.T) {
 	lapsed := func(s *state) { s.end(0) }
 	for name, prepare := range map[string]func(*state){"Lapsed": lapsed, "Released": released} {

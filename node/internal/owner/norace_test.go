@@ -2,5 +2,5 @@
 
 package owner
 
-// underRace: see race_test.go.
+// underRace reports whether the race detector is on. See race_test.go.
 const underRace = false

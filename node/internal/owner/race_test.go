@@ -2,5 +2,6 @@
 
 package owner
 
-// underRace says that the race detector slows every step down; the model, in one goroutine, has nothing for it to find.
+// underRace reports whether the race detector is on. It slows every step, and has nothing to find
+// in the model, which runs in one goroutine.
 const underRace = true

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// Under a new token every session is cold, and what the state machine knew of its silence counts.
+// Under a new token every session is cold, and the silence that the state machine recorded counts
+// toward its TTL.
 func TestAdopted(t *testing.T) {
 	want := Session{TTL: 1000, Renewed: 4700}
 	if got := Adopted(1000, 300, 5000); got != want {
@@ -14,7 +15,8 @@ func TestAdopted(t *testing.T) {
 	}
 }
 
-// An owner ends a session a TTL and its margin after the last renewal, or after its claim less the silence known then.
+// An owner ends a session one TTL plus the margin after the last renewal. Without a renewal, it
+// measures from its claim minus the silence that was known at that time.
 func TestSessionDeadline(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -32,7 +34,8 @@ func TestSessionDeadline(t *testing.T) {
 	}
 }
 
-// Hot sessions are renewed in memory and only under a good lease, any other through the log, and none whose end was proposed.
+// A hot session is renewed in memory, but only under a valid lease. Other sessions are renewed
+// through the log. A session whose end was proposed is not renewed.
 func TestRenew(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -54,7 +57,7 @@ func TestRenew(t *testing.T) {
 	}
 }
 
-// A renewal moves the deadline on, never back; one that was applied makes the session hot.
+// A renewal moves the deadline forward, never backward. An applied renewal makes the session hot.
 func TestAfterRenewal(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -73,8 +76,8 @@ func TestAfterRenewal(t *testing.T) {
 	}
 }
 
-// A session's end is proposed at its deadline, later by what the owner's loop was late, once, and not while a renewal is on
-// its way through the log.
+// A session's end is proposed once, at its deadline plus the lateness of the owner's loop. It is
+// not proposed while a renewal is passing through the log.
 func TestExpires(t *testing.T) {
 	s := Session{TTL: 1000, Renewed: 5000}
 	renewing, expiring := s, s
@@ -98,7 +101,8 @@ func TestExpires(t *testing.T) {
 	}
 }
 
-// A checkpoint is due after half the TTL, for hot sessions whose end was not proposed; from then on it is cold: once.
+// A checkpoint is due after half the TTL for a hot session whose end was not proposed. The session
+// is then cold, so the checkpoint is due only once.
 func TestCheckpoints(t *testing.T) {
 	hot := Session{TTL: 1000, Renewed: 5000, Hot: true}
 	expiring := hot
@@ -121,7 +125,7 @@ func TestCheckpoints(t *testing.T) {
 	}
 }
 
-// From the proposing of a checkpoint on, renewals go through the log.
+// Once a checkpoint is proposed, renewals go through the log.
 func TestCheckpointing(t *testing.T) {
 	s := Checkpointing(Session{TTL: 1000, Renewed: 5000, Hot: true})
 	if want := (Session{TTL: 1000, Renewed: 5000}); s != want {
@@ -132,7 +136,7 @@ func TestCheckpointing(t *testing.T) {
 	}
 }
 
-// A checkpoint records no more silence than there was.
+// A checkpoint never records more silence than has elapsed.
 func TestSilence(t *testing.T) {
 	s := Session{TTL: 1000, Renewed: 5000}
 	for _, c := range []struct{ now, want time.Duration }{{5300, 300}, {5000, 0}, {4000, 0}} {
@@ -142,7 +146,8 @@ func TestSilence(t *testing.T) {
 	}
 }
 
-// Nothing is due before the next look, whatever state a session is in, and at it something is.
+// In every state of a session, nothing is due before the time that NextLook returns, and something
+// is due at that time.
 func TestNextLook(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range 10_000 {
@@ -158,7 +163,8 @@ func TestNextLook(t *testing.T) {
 	}
 }
 
-// Lateness only puts a session's end off, by just so much: what the model shows of an owner that is never late holds of every one.
+// Lateness only delays a session's end, by exactly that amount. What the model proves for an owner
+// that is never late therefore holds for every owner.
 func TestExpires_LatenessPutsOff(t *testing.T) {
 	rng := rand.New(rand.NewPCG(6, 7))
 	span := func() time.Duration { return time.Duration(rng.Int64N(int64(time.Hour))) }
