@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// BenchmarkNext is the time of one decision: when nothing is to be done, when a node is gone, when one has come, and when three nodes
-// become a zone of their own, which is more work than any other change.
+// BenchmarkNext measures one decision in four cases: nothing to do, a node is gone, a node has
+// joined, and three nodes form a new zone. The last case takes more work than any other change.
 func BenchmarkNext(b *testing.B) {
 	for _, size := range []struct{ nodes, shards int }{{50, 512}, {1000, 10000}} {
 		c := newSpread(size.nodes, 2, size.shards)

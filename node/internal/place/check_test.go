@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// check returns the first rule that moves break as an answer to in.
+// check returns the first rule that moves violate as a plan for in.
 func check(in Input, moves []Move) error {
 	left := in.Moves
 	for _, s := range in.Shards {
@@ -40,7 +40,7 @@ func check(in Input, moves []Move) error {
 	return nil
 }
 
-// tally says of nodes how many there are, are alive, and are usable.
+// tally counts all nodes, the live nodes and the usable nodes.
 type tally struct{ all, alive, usable int }
 
 func count(state map[string]State, nodes []string) (c tally) {

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// nodes reads "a/z1 b/z2*2 c!gone": names with a zone, a weight and a state, if they differ from "", 1 and usable.
+// nodes parses text such as "a/z1 b/z2*2 c!gone". Each name may have a zone, a weight and a state,
+// which default to "", 1 and usable.
 func nodes(t *testing.T, text string) (all []Node) {
 	t.Helper()
 	for _, f := range strings.Fields(text) {
@@ -38,7 +39,8 @@ func nodes(t *testing.T, text string) (all []Node) {
 	return all
 }
 
-// shards reads "a,b,c a!busy a!stuck b@a a,b^b": the nodes of each shard, who votes, and who got no replica in time.
+// shards parses text such as "a,b,c a!busy a!stuck b@a a,b^b": each shard's nodes, its voters, and
+// the nodes that did not get their replica in time.
 func shards(text string) (all []Shard) {
 	for _, f := range strings.Fields(text) {
 		f, slow, _ := strings.Cut(f, "^")
@@ -53,14 +55,15 @@ func shards(text string) (all []Shard) {
 	return all
 }
 
-// TestNext: each rule by the smallest cluster that shows it. Shard 0 is out of the way where it can be: busy.
+// Each rule is tested on the smallest cluster that shows it. Where possible, shard 0 is marked busy
+// so that it does not interfere.
 func TestNext(t *testing.T) {
 	for _, c := range []struct {
 		name          string
 		nodes, shards string
-		replicas      int    // 3 if it is 0
-		moves         int    // 9 if it is 0
-		want          string // "shard:nodes why" of each move, with | between them
+		replicas      int    // zero means 3
+		moves         int    // zero means 9
+		want          string // "shard:nodes why" for each move, separated by |
 	}{
 		{name: "nothing to do", nodes: "a b c", shards: "a,b,c b,c,a c,a,b"},
 		{name: "no nodes", shards: "a,b,c"},

@@ -9,7 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// source gives small numbers out of bytes, and zeros when they are used up.
+// source turns bytes into small numbers. It returns zeros once the bytes are used up.
 type source []byte
 
 func (s *source) next(n int) int {
@@ -21,7 +21,8 @@ func (s *source) next(n int) int {
 	return int(b) % n
 }
 
-// input makes any input out of bytes, also ones that no caller should give: even goals, nodes named twice or unknown, empty shards.
+// input builds an arbitrary Input, which may be one that no caller should pass: an even replica
+// goal, duplicate or unknown nodes, or empty shards.
 func (s *source) input() Input {
 	in := Input{Replicas: s.next(9) - 1, Moves: s.next(8)}
 	for range s.next(12) {
@@ -39,7 +40,8 @@ func (s *source) input() Input {
 	return in
 }
 
-// holds checks that the answer to any input keeps the rules, is the same for nodes in another order, and comes to an end.
+// holds checks that the plan for any input follows the rules, does not depend on the order of the
+// nodes, and converges.
 func holds(t *testing.T, b []byte) {
 	s := source(b)
 	in := s.input()
@@ -65,13 +67,13 @@ func holds(t *testing.T, b []byte) {
 	}
 }
 
-// FuzzNext: no input makes it panic, and each answer keeps the rules.
+// No input makes Next panic, and every plan follows the rules.
 func FuzzNext(f *testing.F) {
 	f.Add([]byte{4, 4, 5, 1, 1, 1, 0, 2, 2, 1, 0, 3, 3, 1, 4, 4, 0, 1, 0, 5, 1, 1, 0, 3, 0, 3, 1, 2, 3, 0, 3, 2, 3, 4})
 	f.Fuzz(holds)
 }
 
-// TestNext_Random: the same for so many random inputs, in every run.
+// TestNext_Random checks the properties of FuzzNext on random inputs in every test run.
 func TestNext_Random(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for range 5000 {
@@ -83,9 +85,8 @@ func TestNext_Random(t *testing.T) {
 	}
 }
 
-// TestNext_Flapping: whichever nodes are away, a settled cluster stays as it is; and a new node
-// that comes and goes all the time gets what it would have got anyway, with at most two changes of
-// a shard.
+// A settled cluster does not change, whichever nodes are temporarily away. A new node that keeps
+// flapping gets the replicas it would have got anyway, with at most two changes per shard.
 //
 // See https://github.com/aio-libs/aiokafka/issues/1176.
 func TestNext_Flapping(t *testing.T) {
@@ -125,7 +126,7 @@ func TestNext_Flapping(t *testing.T) {
 	}
 }
 
-// Whatever the order in which nodes are told, every planner decides the same.
+// Every planner makes the same decision, regardless of the order in which nodes are listed.
 //
 // See https://github.com/grafana/dskit/issues/438.
 func TestPlan_NodeOrderDoesNotMatter(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// replicas counts those on the given nodes.
+// replicas counts the replicas on the given nodes.
 func (c *cluster) replicas(nodes ...int) (sum int) {
 	for _, s := range c.Shards {
 		for _, n := range nodes {
@@ -19,8 +19,9 @@ func (c *cluster) replicas(nodes ...int) (sum int) {
 	return sum
 }
 
-// balanced returns what is wrong with a settled cluster whose nodes all have weight 1: replicas of a shard in one zone, a node with
-// more than 1.25 times the mean of its zone (the next whole number if that is more), one that is first for too many or too few.
+// balanced checks a settled cluster whose nodes all have weight 1. It returns an error if replicas
+// of a shard share a zone, if a node has more than 1.25 times its zone's mean (or the next whole
+// number, if that is larger), or if a node is listed first for too many or too few shards.
 func (c *cluster) balanced(zones int) error {
 	type group struct{ nodes, load int }
 	usable, in, load, first := 0, map[string]group{}, map[string]int{}, map[string]int{}
@@ -66,9 +67,8 @@ func (c *cluster) balanced(zones int) error {
 	return nil
 }
 
-// TestNext_Scenarios: nodes come, go, drain, and a zone is lost, in clusters of all sizes. Each
-// time the cluster comes to rest well balanced, and no more than 1.2 times the replicas move that
-// have to.
+// In clusters of all sizes, nodes join, leave and drain, and a zone is lost. Each time the cluster
+// settles in balance, and moves at most 1.2 times the necessary number of replicas.
 //
 // See https://github.com/aio-libs/aiokafka/issues/1176.
 func TestNext_Scenarios(t *testing.T) {
@@ -99,7 +99,7 @@ func scenario(t *testing.T, nodes, shards, zones int) {
 	step("spread", total()*(1-3/float64(nodes)), zones)
 
 	c.Nodes = append(c.Nodes, Node{ID: "new", Zone: "z0", Weight: 1})
-	mates := (nodes+zones-1)/zones + 1 // in its zone
+	mates := (nodes+zones-1)/zones + 1 // nodes in its zone
 	w := step("join", total()/float64(zones*mates), zones)
 	if least := math.Ceil(float64(shards) / float64(nodes+1)); float64(w.firsts) > 1.6*least+1 {
 		t.Errorf("join: %d shards have another owner, want at most 1.6 times %.0f", w.firsts, least)
@@ -108,7 +108,7 @@ func scenario(t *testing.T, nodes, shards, zones int) {
 	step("drain", float64(c.replicas(nodes)), zones)
 	c.Nodes = c.Nodes[:nodes]
 
-	if nodes == 3 { // there is nothing to replace a node with
+	if nodes == 3 { // no spare node can replace a lost one
 		return
 	}
 	c.set(Gone, 1)
@@ -129,7 +129,7 @@ func scenario(t *testing.T, nodes, shards, zones int) {
 	step("zone back", float64(shards), zones)
 }
 
-// TestNext_Large: a thousand nodes that lose a fifth, a zone, come to rest as well.
+// A cluster of a thousand nodes also settles after it loses a zone, which is a fifth of its nodes.
 func TestNext_Large(t *testing.T) {
 	c := newSpread(1000, 5, 10000)
 	c.Moves = 500
@@ -153,8 +153,9 @@ func TestNext_Large(t *testing.T) {
 	}
 }
 
-// TestNext_Growth: from one node to 3, 5 and more, and back to one by draining, each shard has as many replicas as fit, and an odd
-// number at every step; but three do not become one while two nodes stay.
+// A cluster grows from one node to 3, 5 and more, and is drained back to one. At every step each
+// shard has the largest odd number of replicas that fits. However, three replicas do not shrink to
+// one while two nodes remain.
 func TestNext_Growth(t *testing.T) {
 	c := newCluster(1, 1, 16)
 	c.Replicas = 5
@@ -175,7 +176,8 @@ func TestNext_Growth(t *testing.T) {
 	}
 	for n := range 6 {
 		c.set(Leaving, n)
-		if stay := 6 - n; stay == 2 { // the one that leaves is one of three, and nobody can take its place: it is better than none
+		// The leaving node has one of three replicas and no replacement, so it keeps that replica.
+		if stay := 6 - n; stay == 2 {
 			want[stay] = 3
 			expect(stay)
 			c.set(Gone, n)

@@ -6,10 +6,11 @@ import (
 	"testing"
 )
 
-// cluster is a cluster that carries out moves at once.
+// cluster simulates a cluster that carries out moves immediately.
 type cluster struct{ Input }
 
-// newCluster has nodes n0, n1, … in so many zones, and all shards on the first three of them, or on the first.
+// newCluster returns nodes n0, n1, … in the given number of zones. All shards are on the first
+// three nodes, or on the first node.
 func newCluster(nodes, zones, shards int) *cluster {
 	c := &cluster{Input{Replicas: 3, Moves: 8, Shards: make([]Shard, shards)}}
 	for i := range nodes {
@@ -26,17 +27,17 @@ func newCluster(nodes, zones, shards int) *cluster {
 	return c
 }
 
-// set gives some nodes a state.
+// set sets the state of the given nodes.
 func (c *cluster) set(s State, nodes ...int) {
 	for _, n := range nodes {
 		c.Nodes[n].State = s
 	}
 }
 
-// work is what it took to settle.
+// work counts the effort that a cluster needed to settle.
 type work struct{ rounds, moves, replicas, firsts int }
 
-// settle carries out moves until there are none, and holds each to the rules.
+// settle carries out moves until none remain, and checks each against the rules.
 func (c *cluster) settle(t testing.TB) (w work) {
 	t.Helper()
 	for {
@@ -67,7 +68,8 @@ func (c *cluster) settle(t testing.TB) (w work) {
 	}
 }
 
-// newSpread is newCluster with three replicas of each shard on nodes that follow each other, so that it is nearly settled.
+// newSpread is like newCluster but puts three replicas of each shard on consecutive nodes, so the
+// cluster is nearly settled.
 func newSpread(nodes, zones, shards int) *cluster {
 	c := newCluster(nodes, zones, shards)
 	for i := range c.Shards {

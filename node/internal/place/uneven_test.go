@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// TestNext_Weights: nodes get replicas and are first in proportion to their weights, also after one has come and one has gone.
+// Nodes get replicas, and are listed first, in proportion to their weights. This still holds after
+// one node joins and one leaves.
 func TestNext_Weights(t *testing.T) {
 	c := newSpread(12, 1, 256)
 	for i := range c.Nodes {
@@ -45,7 +46,8 @@ func TestNext_Weights(t *testing.T) {
 	balanced("gone")
 }
 
-// TestNext_SmallZone: the only node of a third zone has a replica of each shard where that is bearable, and not where it is not.
+// The only node of a third zone has a replica of every shard if it can bear that load, and not
+// otherwise.
 func TestNext_SmallZone(t *testing.T) {
 	for _, size := range []struct{ nodes, want int }{{5, 240}, {11, 240}, {41, 4 * 3 * 240 / 41}} {
 		c := newSpread(size.nodes, 2, 240)
@@ -64,7 +66,8 @@ func TestNext_SmallZone(t *testing.T) {
 	}
 }
 
-// TestNext_ZonesToldOneByOne: nodes that restart with a zone, one after the other, cause not many more moves than all at once.
+// Restarting nodes with a zone one by one causes only slightly more moves than setting all zones at
+// once.
 func TestNext_ZonesToldOneByOne(t *testing.T) {
 	unzoned := func() *cluster {
 		c := newCluster(12, 3, 64)
