@@ -15,7 +15,7 @@ import (
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 
-// startAlone starts replica 1 of shard 1 where it reaches nobody. It campaigns by itself only after a minute.
+// startAlone starts replica 1 of shard 1 with no reachable peers. Its election timeout is a minute.
 func startAlone(t *testing.T, disk vfs.FS, files raftvfs.FS, members map[uint64]string, known bool) (h *Host, stop func()) {
 	t.Helper()
 	tr, err := memnet.New(memnet.Options{}).Listen("127.0.0.1:7400")
@@ -46,12 +46,13 @@ func startAlone(t *testing.T, disk vfs.FS, files raftvfs.FS, members map[uint64]
 	}
 }
 
-// The only voter of a group leads it at once, also after a restart, and not when an election timeout has passed. One of two waits: it may campaign against a leader.
+// The only voter of a group becomes leader without waiting for an election timeout, even after a
+// restart. One of two voters waits, because it might campaign against an existing leader.
 func TestHost_LeadAlone(t *testing.T) {
-	defer logbridge.Attach(hclog.NewNullLogger())() // else dragonboat prints
+	defer logbridge.Attach(hclog.NewNullLogger())() // silence dragonboat
 	for name, c := range map[string]struct {
 		members map[uint64]string
-		want    uint64 // who leads
+		want    uint64 // the expected leader
 	}{
 		"One": {map[uint64]string{1: nodeOf(1)}, 1},
 		"Two": {map[uint64]string{1: nodeOf(1), 2: nodeOf(2)}, 0},

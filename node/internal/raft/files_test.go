@@ -35,13 +35,14 @@ func (f *fullFS) Create(name string) (raftvfs.File, error) {
 	return f.FS.Create(name)
 }
 
-// A disk that is full when dragonboat writes one of its own files fails the host with the reason.
-// The process lives, and Close returns, though what the host holds is lost to it.
+// If the disk is full when dragonboat writes one of its own files, the host fails with that reason.
+// The process survives and Close returns, although the host's resources are not freed.
 //
 // See https://github.com/cockroachdb/cockroach/pull/32605.
 func TestHost_FullDisk(t *testing.T) {
 	guard := storage.NewGuard(hclog.NewNullLogger(), nil)
-	db, err := pebble.Open("/db", &pebble.Options{FS: vfs.NewMem(), Logger: guard}) // stays open: the host may use it still
+	// Stays open, because the host may still use it.
+	db, err := pebble.Open("/db", &pebble.Options{FS: vfs.NewMem(), Logger: guard})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -76,7 +77,8 @@ func TestHost_FullDisk(t *testing.T) {
 			}
 			done = true
 		default:
-			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second) // once the host has failed its proposals have no other end
+			// After the host fails, only this timeout ends its proposals.
+			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 			err := h.Propose(ctx, 1, []byte{1}, time.Second)
 			cancel()
 			if err != nil && len(failed) == 0 {
@@ -93,7 +95,8 @@ func TestHost_FullDisk(t *testing.T) {
 	h.Wait()
 }
 
-// While a replica is started, errors of its files are for who starts it, with those of what all share; another replica's fail the host, as always.
+// While a replica is starting, errors from its files and from shared files go to the caller that
+// starts it. Errors from another replica's files fail the host as usual.
 func TestFiles_Check(t *testing.T) {
 	var failed []error
 	f := &files{fail: func(err error) { failed = append(failed, err) }}
@@ -117,7 +120,7 @@ func TestFiles_Check(t *testing.T) {
 	check(shared, true)
 }
 
-// busyFS has no file descriptor left for a while.
+// busyFS temporarily has no free file descriptors.
 type busyFS struct {
 	raftvfs.FS
 	until time.Time
@@ -130,7 +133,9 @@ func (f busyFS) Create(name string) (raftvfs.File, error) {
 	return f.FS.Create(name)
 }
 
-// dragonboat's workers wait for a file descriptor. Who starts or erases a replica hears at once that there is none: dragonboat holds a lock meanwhile that stops all groups of the node.
+// dragonboat's workers wait for a free file descriptor. A caller that starts or erases a replica
+// gets the error immediately, because dragonboat then holds a lock that stalls all groups of the
+// node.
 func TestFiles_NoDescriptors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()

@@ -11,7 +11,8 @@ import (
 	"github.com/google/uuid"
 )
 
-// What a replica that left has on the disk still, such as half a snapshot, is gone after the next start, and that of others is not; also if the process died while its data was erased.
+// The next start removes the leftover files of a removed replica, such as a partial snapshot, and
+// keeps those of other replicas. This holds even if the process died while erasing the data.
 func TestHost_Erase_LeavesNothing(t *testing.T) {
 	t.Run("Whole", func(t *testing.T) {
 		leavesNothing(t, func(h *Host) error { return h.Erase(t.Context(), 2, FirstJoined) })

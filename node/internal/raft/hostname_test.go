@@ -10,7 +10,7 @@ import (
 	raftvfs "github.com/lni/vfs"
 )
 
-// writeRecord makes a log as dragonboat lays it out: a record, and a folder of the host's name.
+// writeRecord creates a log in dragonboat's layout: a record, and a folder named after the host.
 func writeRecord(t *testing.T, fs raftvfs.FS, dir, host string) {
 	t.Helper()
 	if err := fs.MkdirAll(filepath.Join(dir, host, "00000000000000000007"), 0o755); err != nil {
@@ -26,7 +26,7 @@ func writeRecord(t *testing.T, fs raftvfs.FS, dir, host string) {
 	}
 }
 
-// recorded is the host name on record.
+// recorded returns the host name in the record.
 func recorded(t *testing.T, fs raftvfs.FS, dir string) string {
 	t.Helper()
 	f, err := fs.Open(filepath.Join(dir, flagFile))
@@ -45,8 +45,9 @@ func recorded(t *testing.T, fs raftvfs.FS, dir string) string {
 	return s.Hostname
 }
 
-// A log of a machine that was renamed is found under the new name, also if only letters' case changed, and dragonboat's record no
-// longer names another; a second run changes nothing; a machine that kept its name keeps everything.
+// After a machine is renamed, even only in letter case, its log is found under the new name and
+// dragonboat's record no longer has the old one. A second run changes nothing, and neither does a
+// run on a machine that kept its name.
 func TestAdoptHostname(t *testing.T) {
 	for host, record := range map[string]string{"new": "", "old": "old", "OLD": "old"} {
 		t.Run(host, func(t *testing.T) {
@@ -71,7 +72,7 @@ func TestAdoptHostname(t *testing.T) {
 	}
 }
 
-// A directory that does not exist yet is no error; a damaged record is one, and so are the logs of two machines.
+// A missing directory is not an error. A damaged record is, and so are logs from two machines.
 func TestAdoptHostname_Unusual(t *testing.T) {
 	fs := raftvfs.NewStrictMem()
 	if err := adoptHostname(fs, "/none", "h"); err != nil {

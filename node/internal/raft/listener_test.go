@@ -9,7 +9,8 @@ import (
 	"github.com/lni/dragonboat/v4/raftio"
 )
 
-// Raft's library tells of a new leader before it publishes it. One who looks only when told must see it nevertheless, and soon.
+// dragonboat announces a new leader before it publishes the leader. A caller that checks only when
+// notified must still see the leader promptly.
 func TestListener_TellsWhatIsPublishedLate(t *testing.T) {
 	for _, late := range []time.Duration{0, 500 * time.Microsecond, 5 * time.Millisecond, 50 * time.Millisecond} {
 		synctest.Test(t, func(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/storage"
 )
 
-// An error of the log is returned. dragonboat would panic with it, in whatever goroutine asks.
+// A log error is returned to the caller. dragonboat would panic with it in the calling goroutine.
 func TestHost_Found_LogFails(t *testing.T) {
 	broken := errors.New("disk is broken")
 	reads := &errorfs.Toggle{Injector: errorfs.InjectorFunc(func(op errorfs.Op) error {
@@ -38,7 +38,7 @@ func TestHost_Found_LogFails(t *testing.T) {
 		t.Errorf("got %v, %v, want replica 2 of shard 1", got, err)
 	}
 	reads.On()
-	if err := db.Flush(); err != nil { // from memory to a table
+	if err := db.Flush(); err != nil { // moves the data from memory to a table
 		t.Fatal(err)
 	}
 	if got, err := h.Found(); !errors.Is(err, broken) {

@@ -37,14 +37,15 @@ func (inert) SaveSnapshot(any, io.Writer, <-chan struct{}) error   { return nil 
 func (inert) RecoverFromSnapshot(io.Reader, <-chan struct{}) error { return nil }
 func (inert) Close() error                                         { return nil }
 
-// heartbeats lets a node's Raft hear only some replicas' answers to heartbeats, which are what confirms a read, and notes whose came.
+// heartbeats passes only selected replicas' heartbeat responses to a node's Raft, and records which
+// arrived. These responses are what confirms a read.
 type heartbeats struct {
 	inner *raftnet.Factory
 
 	mu    sync.Mutex // guards the fields below
 	deaf  bool
-	from  map[uint64]bool // whose answers pass although deaf
-	heard map[uint64]int  // answers to reads that passed, by replica
+	from  map[uint64]bool // replicas whose responses pass even when deaf
+	heard map[uint64]int  // responses to reads that passed, by replica
 }
 
 func (h *heartbeats) Validate(addr string) bool { return h.inner.Validate(addr) }
@@ -77,7 +78,7 @@ func (h *heartbeats) passes(m pb.Message) bool {
 	return true
 }
 
-// hear lets only the answers of the given replicas pass from now on, and forgets whose came.
+// hear passes only the responses of the given replicas from now on, and resets the counts.
 func (h *heartbeats) hear(from ...uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -93,7 +94,7 @@ func (h *heartbeats) count(replica uint64) int {
 	return h.heard[replica]
 }
 
-// five are hosts of one group of five voters.
+// five holds the hosts of one group of five voters.
 type five struct {
 	t     *testing.T
 	hosts map[uint64]*Host
@@ -162,7 +163,7 @@ func (f *five) leader() uint64 {
 	return 0
 }
 
-// change is the group's config-change id, which a removal must name.
+// change returns the group's config-change ID, which a removal must specify.
 func (f *five) change(leader uint64) uint64 {
 	f.t.Helper()
 	ctx, cancel := context.WithTimeout(f.t.Context(), 5*time.Second)
@@ -174,24 +175,26 @@ func (f *five) change(leader uint64) uint64 {
 	return m.ConfigChangeID
 }
 
-// reading begins a read on the leader; the channel gets its end.
+// reading starts a read on the leader. The channel receives its result.
 func (f *five) reading(leader uint64) <-chan error {
 	done := make(chan error, 1)
 	go func() { done <- f.hosts[leader].Read(f.t.Context(), 1, 500*time.Millisecond) }() // stops when the read completes or times out
 	return done
 }
 
-// dragonboat counts the answer of a voter that was removed while the read was pending: in a group of five a read completes with the answer of
-// one of the four voters that are left, where two are needed beside the leader. A confirmation made of such a read is refused, since the group's
-// config-change id moved. With the same answers and nobody removed no read completes.
+// dragonboat counts the response of a voter that was removed while the read was pending. In a group
+// of five, a read then completes with a response from only one of the remaining voters, although
+// two are needed besides the leader. A confirmation based on such a read is rejected, because the
+// group's config-change ID changed. With the same responses and no removal, the read does not
+// complete.
 func TestDragonboat_CompletesAReadWithARemovedVoter(t *testing.T) {
-	defer logbridge.Attach(hclog.NewNullLogger())() // else dragonboat prints
+	defer logbridge.Attach(hclog.NewNullLogger())() // silence dragonboat
 	for _, removes := range []bool{false, true} {
 		t.Run(fmt.Sprintf("Removed=%v", removes), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := startFive(t)
 				leader := f.leader()
-				time.Sleep(time.Second) // its first entry is committed everywhere
+				time.Sleep(time.Second) // the leader's first entry is committed everywhere
 				removed, left := leader%5+1, (leader+1)%5+1
 				host, hears := f.hosts[leader], f.hears[leader]
 				change := f.change(leader)

@@ -10,8 +10,9 @@ import (
 	"github.com/google/uuid"
 )
 
-// What dragonboat panics over is an error here: a replica whose log is gone, one that runs already
-// or gives no start to its group, and an initial group with one node twice or a replica 0.
+// Start returns an error in the cases where dragonboat would panic: a replica whose log is missing,
+// that is already running or that has no way to start its group, and an initial group with a
+// duplicate node or a replica 0.
 //
 // See https://github.com/lni/dragonboat/issues/381.
 func TestHost_Start(t *testing.T) {
@@ -22,7 +23,7 @@ func TestHost_Start(t *testing.T) {
 		shard, replica uint64
 		members        map[uint64]string
 		known          bool
-		want           error // nil: any
+		want           error // nil means any error
 	}{
 		"LogIsGone":   {2, 1, map[uint64]string{1: id}, true, ErrDataMissing},
 		"RunsAlready": {1, 1, map[uint64]string{1: id}, true, nil},
@@ -35,11 +36,11 @@ func TestHost_Start(t *testing.T) {
 			t.Errorf("%s: got %v, want an error: %v", name, err, x.want)
 		}
 	}
-	awaitLeader(t, h) // the first replica is well
+	awaitLeader(t, h) // the first replica is healthy
 }
 
-// Calls of all kinds that race Close, which is called from several goroutines, end with errors of
-// the documented kinds and panic nowhere; after Close nothing reaches dragonboat.
+// Calls of every kind race with Close, which several goroutines call. They return the documented
+// errors and never panic. After Close, no call reaches dragonboat.
 //
 // See https://github.com/lni/dragonboat/issues/381.
 func TestHost_Close(t *testing.T) {
@@ -87,8 +88,8 @@ func TestHost_Close(t *testing.T) {
 	}
 }
 
-// A late heartbeat to a replica that was stopped, or removed with its log, is not taken for a log that has gone back, which would fail the log; nor is
-// one about an entry that is there.
+// A late heartbeat to a replica that was stopped, or removed with its log, is not mistaken for a
+// log rollback, which would fail the log. Neither is a heartbeat about an existing entry.
 func TestHost_Lacks(t *testing.T) {
 	id := uuid.NewString()
 	h, _, end := openHost(t, t.TempDir(), id, false)
@@ -108,8 +109,8 @@ func TestHost_Lacks(t *testing.T) {
 	}
 }
 
-// While Erase waits for a replica to be unloaded, an error of the library's files is the host's failure for everybody else: a worker of the library that
-// got it would end the process.
+// While Erase waits for a replica to be unloaded, any other caller's error from dragonboat's files
+// fails the host. A dragonboat worker that received the error would crash the process.
 func TestHost_Erase_Waits(t *testing.T) {
 	h, _, end := openHost(t, t.TempDir(), uuid.NewString(), false)
 	defer end()
@@ -117,7 +118,7 @@ func TestHost_Erase_Waits(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
 	erased := make(chan error, 1)
-	go func() { erased <- h.Erase(ctx, 1, 1) }() // stops with ctx: the replica runs
+	go func() { erased <- h.Erase(ctx, 1, 1) }() // stops with ctx, because the replica is running
 	for looks, free := 1, 0; ; looks++ {
 		select {
 		case err := <-erased:

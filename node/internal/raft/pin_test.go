@@ -11,8 +11,9 @@ import (
 	"testing"
 )
 
-// What the ownership rules take from dragonboat is not part of its interface, so a newer version may change it without a word.
-// These tests read the very source that is compiled in, and fail then: read it again, and change the model with it.
+// The ownership rules rely on dragonboat behaviour that is not part of its API, so a newer version
+// may change it silently. These tests inspect the source that is compiled in. If one fails, read
+// that source again and update the model to match.
 
 // source parses a file of the dragonboat that go.mod names.
 func source(t *testing.T, name string) *ast.File {
@@ -58,9 +59,10 @@ func names(fn *ast.FuncDecl) []string {
 	return list
 }
 
-// In one step of a replica, what changed of (leader, term) is published before any message but a leader's own appends leaves: so a
-// proposal or a read that is forwarded in a new term leaves a node that no longer says it leads (the model's mutant
-// ForwardedBeforePublished shows what this carries).
+// Within one step of a replica, a change of (leader, term) is published before any message is sent,
+// except a leader's own appends. A node that forwards a proposal or a read in a new term therefore
+// no longer reports itself as leader. The model's mutant ForwardedBeforePublished shows what
+// depends on this.
 func TestDragonboat_PublishesBeforeItForwards(t *testing.T) {
 	steps := names(function(t, source(t, "engine.go"), "processSteps"))
 	published, sent := slices.Index(steps, "processLeaderUpdate"), slices.Index(steps, "processRaftUpdate")
@@ -80,8 +82,9 @@ func TestDragonboat_PublishesBeforeItForwards(t *testing.T) {
 	}
 }
 
-// A read is confirmed by any replica that answered, whether or not it is a voter still: with five voters or more a removed one may make
-// up a majority that is none. So View carries the config-change id of such groups. Once dragonboat asks who answers, that may go.
+// Any replica that responded counts toward confirming a read, even if it is no longer a voter. With
+// five or more voters, a removed voter can complete a false quorum, so View carries the
+// config-change ID of such groups. That can be removed once dragonboat checks who responds.
 func TestDragonboat_CountsRemovedVoters(t *testing.T) {
 	confirm := names(function(t, source(t, "internal/raft/readindex.go"), "confirm"))
 	handle := names(function(t, source(t, "internal/raft/raft.go"), "handleReadIndexLeaderConfirmation"))
@@ -92,8 +95,9 @@ func TestDragonboat_CountsRemovedVoters(t *testing.T) {
 	}
 }
 
-// The log holds workers of a failed node until the transport is closed, and lets them go on then: that is safe as long as replicas are stopped
-// first and the workers are waited for last. And what a step acknowledges must leave after it was saved.
+// The log blocks the workers of a failed node until the transport is closed. This is safe as long
+// as dragonboat stops the replicas first and waits for the workers last. In addition, a step must
+// send its acknowledgements only after it has saved the data.
 func TestDragonboat_ClosesTransportBeforeWorkers(t *testing.T) {
 	steps := names(function(t, source(t, "nodehost.go"), "Close"))
 	stopped, engine := slices.Index(steps, "stopNode"), slices.Index(steps, "engine")
@@ -107,8 +111,10 @@ func TestDragonboat_ClosesTransportBeforeWorkers(t *testing.T) {
 	}
 }
 
-// After a snapshot that failed the library holds back the messages of that target, and tells by dates for how long: so a machine's clock that is set back would cut them off for as long.
-// registry.Registry gives such a replica a new target. Once the breaker goes by a monotonic clock that may go.
+// After a failed snapshot, dragonboat holds back messages to that target for a period measured on
+// the wall clock. Setting the clock back would block them for that much longer, so
+// registry.Registry gives such a replica a new target. That can be removed once the circuit breaker
+// uses a monotonic clock.
 func TestDragonboat_BreakerGoesByDates(t *testing.T) {
 	f := source(t, "internal/transport/transport.go")
 	if got := names(function(t, f, "send")); !slices.Contains(got, "GetCircuitBreaker") {

@@ -2,7 +2,8 @@ package raft
 
 import "testing"
 
-// defaults are what the library has before this package changes it: variables are made before any init runs.
+// defaults holds dragonboat's settings before this package changes them. Variables are initialized
+// before any init function runs.
 var defaults = [6]uint64{receivedMessages, proposals, entriesInMemory, freeInMemory, bytesToApply, bytesToSend}
 
 func TestQueues(t *testing.T) {
@@ -11,7 +12,8 @@ func TestQueues(t *testing.T) {
 	}
 }
 
-// The slices' sizes are set before a program can run a Raft host of its own, which reads them without a lock; and its queues stay as they are.
+// The slice sizes are set before a program can run its own Raft host, which reads them without a
+// lock. The queues of that host stay unchanged.
 func TestQueues_OfOthers(t *testing.T) {
 	if got, want := [4]uint64{receivedMessages, proposals, entriesInMemory, freeInMemory}, [4]uint64{defaults[0], defaults[1], 4, 1}; got != want {
 		t.Errorf("before any host is open: got sizes of %d, want %d", got, want)

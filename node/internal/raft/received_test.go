@@ -20,7 +20,8 @@ import (
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 
-// inMemory starts a lone replica of shard 1 with its log and files in memory, and tells of the host's failure. end closes what the host uses.
+// inMemory starts a single replica of shard 1 with its log and files in memory. failed receives the
+// host's failure, and end closes the host's resources.
 func inMemory(t *testing.T, disk raftvfs.FS, machine sm.IOnDiskStateMachine) (h *Host, failed <-chan error, end func() error) {
 	t.Helper()
 	guard := storage.NewGuard(hclog.NewNullLogger(), nil)
@@ -32,7 +33,8 @@ func inMemory(t *testing.T, disk raftvfs.FS, machine sm.IOnDiskStateMachine) (h 
 	if err != nil {
 		t.Fatal(err)
 	}
-	id, failure := uuid.NewString(), make(chan error, 16) // who writes to the log later tells it again
+	// Later writes to the log report the failure again.
+	id, failure := uuid.NewString(), make(chan error, 16)
 	h, err = Open(Config{
 		Dir: "/raft", FS: disk, Node: id, Cluster: "c", Format: 1, ElectionTimeout: 300 * time.Millisecond,
 		Log:       raftlog.New(raftlog.Config{DB: db, Guard: guard, Fail: func(err error) { failure <- err }}),
@@ -56,13 +58,15 @@ func inMemory(t *testing.T, disk raftvfs.FS, machine sm.IOnDiskStateMachine) (h 
 	}
 }
 
-// A disk that is full when a snapshot is received ends a goroutine of ours, and none of dragonboat's workers: Close closes all, so that the database can be
-// closed and the directory opened again.
+// A full disk while a snapshot is received ends one of this module's goroutines, and none of
+// dragonboat's workers. Close then releases everything, so the database can be closed and the
+// directory reopened.
 func TestHost_Close_FullWhileReceiving(t *testing.T) {
 	disk := &fullFS{FS: raftvfs.NewMem()}
 	h, failed, end := inMemory(t, disk, counter{make(chan uint64, 1)})
 	disk.full.Store(true)
-	go func() { _, _ = h.files.Create("/raft/snapshot-1-1/x.receiving") }() // as the receiver of a chunk does; ends with the error
+	// Like a chunk receiver; stops at the error.
+	go func() { _, _ = h.files.Create("/raft/snapshot-1-1/x.receiving") }()
 	if err := <-failed; !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("the host's failure: got %v, want ENOSPC", err)
 	}
@@ -74,11 +78,11 @@ func TestHost_Close_FullWhileReceiving(t *testing.T) {
 	}
 }
 
-// hanging is a state machine on a disk that hangs from some time on.
+// hanging is a state machine whose disk hangs from some point on.
 type hanging struct {
 	counter
 	hangs atomic.Bool
-	begun chan struct{} // gets an element with each Sync that waits
+	begun chan struct{} // receives a value for each Sync that blocks
 	free  chan struct{}
 }
 
@@ -90,7 +94,8 @@ func (h *hanging) Sync() error {
 	return nil
 }
 
-// Members ends with its ctx, though the state machine, which dragonboat asks for them, waits for the disk.
+// Members returns when its ctx ends, even if the state machine that dragonboat queries is blocked
+// on the disk.
 func TestHost_Members_DiskHangs(t *testing.T) {
 	m := &hanging{counter: counter{make(chan uint64, 1)}, begun: make(chan struct{}, 9), free: make(chan struct{})}
 	h, _, end := inMemory(t, raftvfs.NewMem(), m)

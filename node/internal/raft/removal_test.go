@@ -54,12 +54,13 @@ func startPair(t *testing.T, n *memnet.Network, disk func(replica uint64) vfs.FS
 	return hosts
 }
 
-// A voter that is removed goes on while the leader has not saved that it is: if the leader loses power then, it needs that vote once more.
+// A removed voter keeps running until the leader has saved the removal. If the leader loses power
+// before that, it needs that vote once more.
 func TestHost_Change_RemovedWhenSaved(t *testing.T) {
-	defer logbridge.Attach(hclog.NewNullLogger())() // else dragonboat prints
+	defer logbridge.Attach(hclog.NewNullLogger())() // silence dragonboat
 	synctest.Test(t, func(t *testing.T) {
 		const delay = 50 * time.Millisecond
-		var hangs atomic.Uint64 // whose disk
+		var hangs atomic.Uint64 // the replica whose disk hangs
 		goesOn := make(chan struct{})
 		hosts := startPair(t, memnet.New(memnet.Options{Delay: delay}), func(r uint64) vfs.FS {
 			return errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
@@ -72,12 +73,12 @@ func TestHost_Change_RemovedWhenSaved(t *testing.T) {
 		f := &five{t: t, hosts: hosts}
 		leader := f.leader()
 		removed := 3 - leader
-		time.Sleep(time.Second) // its first entry is committed everywhere
+		time.Sleep(time.Second) // the leader's first entry is committed everywhere
 		change, done := f.change(leader), make(chan error, 1)
 		go func() { // stops when the removal is applied
 			done <- hosts[leader].Change(t.Context(), 1, change, owner.Step{Kind: owner.Remove, Replica: removed}, 10*time.Second)
 		}()
-		time.Sleep(delay * 3 / 2) // the removal is on both disks, and the leader has not heard of that
+		time.Sleep(delay * 3 / 2) // the removal is on both disks, but the leader does not know yet
 		hangs.Store(leader)
 		time.Sleep(10 * delay)
 		if _, _, _, err := hosts[removed].nh.GetLeaderID(1); err != nil {
@@ -93,9 +94,10 @@ func TestHost_Change_RemovedWhenSaved(t *testing.T) {
 	})
 }
 
-// A replica whose removal was refused, and that has a later change of members, leads again after restarts. With both changes above its commit index dragonboat would end the process.
+// A replica with a rejected removal and a later membership change becomes leader again after
+// restarts. If both changes were above its commit index, dragonboat would crash the process.
 func TestHost_Change_RemovalRefused(t *testing.T) {
-	defer logbridge.Attach(hclog.NewNullLogger())() // else dragonboat prints
+	defer logbridge.Attach(hclog.NewNullLogger())() // silence dragonboat
 	synctest.Test(t, func(t *testing.T) {
 		disk, files, members := vfs.NewMem(), raftvfs.NewMem(), map[uint64]string{1: nodeOf(1)}
 		h, stop := startAlone(t, disk, files, members, false)
@@ -114,7 +116,7 @@ func TestHost_Change_RemovalRefused(t *testing.T) {
 		stop()
 
 		_, stop = startAlone(t, disk, files, members, true)
-		time.Sleep(time.Second) // it reads its log again, and hears of no leader
+		time.Sleep(time.Second) // the replica rereads its log and hears from no leader
 		stop()
 
 		h, stop = startAlone(t, disk, files, members, true)

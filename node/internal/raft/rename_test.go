@@ -61,7 +61,7 @@ func openLog(t *testing.T, fs vfs.FS, dir string) (log *raftlog.Log, end func())
 	}
 }
 
-// openHost opens a real host in dir, whose one replica is the whole group.
+// openHost opens a real host in dir, with a group of one replica.
 func openHost(t *testing.T, dir, id string, known bool) (h *Host, applied chan uint64, end func()) {
 	t.Helper()
 	net, err := memnet.New(memnet.Options{}).Listen("127.0.0.1:7400")
@@ -151,13 +151,14 @@ func awaitLeader(t *testing.T, h *Host) {
 	}
 }
 
-// A log that was written under another machine's name is opened under this one's, with everything in it, as often as the name changes.
+// A log written under another host name opens intact under the current name, however often the name
+// changes.
 func TestHost_Renamed(t *testing.T) {
 	dir, id := t.TempDir(), uuid.NewString()
 	count := 0
 	for start := range 3 {
 		h, applied, end := openHost(t, dir, id, start > 0)
-		for range count { // what former starts wrote is replayed: the machine keeps nothing
+		for range count { // earlier entries are replayed, because the machine stores nothing
 			await(t, applied)
 		}
 		awaitLeader(t, h)
@@ -171,7 +172,8 @@ func TestHost_Renamed(t *testing.T) {
 	}
 }
 
-// A crash in the very first start can leave a file of the library half written. The next one writes it anew.
+// A crash during the first start can leave a dragonboat file half written. The next start rewrites
+// it.
 func TestHost_FirstStartCutShort(t *testing.T) {
 	for _, file := range []string{flagFile, idFile} {
 		for _, size := range []int{0, 8, 20} {

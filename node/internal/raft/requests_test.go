@@ -13,13 +13,14 @@ import (
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 
-// A read that was never sent is told from one whose answer did not come in time: only then does it help to wait longer.
+// A read that was never sent is distinguished from one that timed out, because waiting longer helps
+// only in the second case.
 func TestHost_Read_Fails(t *testing.T) {
-	defer logbridge.Attach(hclog.NewNullLogger())() // else dragonboat prints
+	defer logbridge.Attach(hclog.NewNullLogger())() // silence dragonboat
 	synctest.Test(t, func(t *testing.T) {
 		const delay = 150 * time.Millisecond
 		hosts := startPair(t, memnet.New(memnet.Options{Delay: delay}), func(uint64) vfs.FS { return vfs.NewMem() })
-		time.Sleep(delay) // it has started, and no election is over yet
+		time.Sleep(delay) // the replica has started, but no election has finished
 		if err := hosts[1].Read(t.Context(), 1, delay); !errors.Is(err, ErrNotAppended) {
 			t.Errorf("without a leader: got %v, want ErrNotAppended", err)
 		}
