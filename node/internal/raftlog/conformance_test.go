@@ -12,7 +12,8 @@ import (
 	pb "github.com/lni/dragonboat/v4/raftpb"
 )
 
-// The contract of a log store, written from raftio and from how dragonboat calls it. All of it holds for the stores that come with dragonboat too.
+// These tests state the contract of a log store, derived from raftio and from how dragonboat calls
+// it. dragonboat's own stores satisfy all of it too.
 
 func (s *store) save(us ...pb.Update) {
 	s.t.Helper()
@@ -21,10 +22,10 @@ func (s *store) save(us ...pb.Update) {
 	}
 }
 
-// wantEntries checks what reading [low, high) gives.
+// wantEntries checks the result of reading [low, high).
 func (s *store) wantEntries(shard, low, high, maxSize uint64, want []pb.Entry) {
 	s.t.Helper()
-	before := []pb.Entry{{Index: low - 1, Term: 1}} // the answer is appended
+	before := []pb.Entry{{Index: low - 1, Term: 1}} // the result is appended to this
 	got, size, err := s.IterateEntries(before, 7, shard, 2, low, high, maxSize)
 	if err != nil {
 		s.t.Fatalf("entries [%d, %d): %v", low, high, err)
@@ -46,7 +47,7 @@ func (s *store) wantState(shard, last uint64, want raftio.RaftState) {
 	}
 }
 
-// twice runs a check on the store as it is and after it was opened again.
+// twice runs a check on the store, reopens the store, and runs the check again.
 func (s *store) twice(check func()) {
 	s.t.Helper()
 	check()
@@ -54,11 +55,12 @@ func (s *store) twice(check func()) {
 	check()
 }
 
-// Entries come back as they were saved, of each replica its own, and as many as the limits say: with the one that exceeds the size.
+// Each replica reads back its own entries as they were saved, up to the limits. The entry that
+// exceeds the size limit is included.
 func TestLog_Entries(t *testing.T) {
 	eachStore(t, func(t *testing.T, s *store) {
 		a, b := entries(1, 9, 1), entries(1, 4, 3)
-		a[4] = pb.Entry{Index: 5, Term: 1, Key: 1} // as a new leader's
+		a[4] = pb.Entry{Index: 5, Term: 1, Key: 1} // like a new leader's first entry
 		a[5] = pb.Entry{Index: 6, Term: 1, Type: pb.ConfigChangeEntry, Key: math.MaxUint64, Cmd: make([]byte, 300)}
 		s.save(up(1, pb.State{Term: 1, Vote: 2, Commit: 3}, a[:6]), up(2, pb.State{Term: 3, Vote: 1}, b))
 		s.save(up(1, pb.State{}, a[6:]))
@@ -76,7 +78,7 @@ func TestLog_Entries(t *testing.T) {
 	})
 }
 
-// A new leader's entries replace those of older terms, and what was behind them is gone.
+// A new leader's entries replace those of older terms, and the entries after them are removed.
 func TestLog_Overwrite(t *testing.T) {
 	eachStore(t, func(t *testing.T, s *store) {
 		old, newer := entries(1, 9, 1), entries(4, 6, 2)
@@ -88,12 +90,14 @@ func TestLog_Overwrite(t *testing.T) {
 			s.wantEntries(1, 5, 10, math.MaxUint64, want[4:])
 			s.wantState(1, 0, raftio.RaftState{State: pb.State{Term: 2, Commit: 3}, FirstIndex: 1, EntryCount: 6})
 		})
-		s.save(up(1, pb.State{}, entries(7, 7, 2))) // what was there must not come back behind it
+		// The old entries after this one must not reappear.
+		s.save(up(1, pb.State{}, entries(7, 7, 2)))
 		s.twice(func() { s.wantEntries(1, 6, 10, math.MaxUint64, append(newer[2:3:3], entries(7, 7, 2)...)) })
 	})
 }
 
-// A replica that has saved nothing says so; a bootstrap record alone is no state.
+// The store reports when a replica has saved nothing. A bootstrap record alone does not count as
+// state.
 func TestLog_New(t *testing.T) {
 	eachStore(t, func(t *testing.T, s *store) {
 		check := func() {
@@ -135,7 +139,8 @@ func (s *store) wantReplicas(want ...raftio.NodeInfo) {
 	}
 }
 
-// A replica's own snapshot leaves the log as it is; then it may be cut. After a restart the log is read from the snapshot on.
+// A replica's own snapshot leaves the log unchanged, and allows it to be compacted. After a
+// restart, the log is read from the snapshot onward.
 func TestLog_Compaction(t *testing.T) {
 	eachStore(t, func(t *testing.T, s *store) {
 		es := entries(1, 20, 1)
@@ -162,7 +167,8 @@ func TestLog_Compaction(t *testing.T) {
 	})
 }
 
-// The log is cut by one worker while another appends to it and reads it: neither undoes what the other did.
+// One worker compacts the log while another appends to it and reads it. Neither undoes the other's
+// work.
 func TestLog_CompactionBesideAppends(t *testing.T) {
 	eachStore(t, func(t *testing.T, s *store) {
 		const last, kept = 300, 5
@@ -202,7 +208,8 @@ func (s *store) wantSnapshot(want pb.Snapshot) {
 	}
 }
 
-// A snapshot that another replica sent is ahead of the log: the log goes on behind it. An older one changes nothing.
+// A snapshot from another replica is ahead of the log, and the log continues after it. An older
+// snapshot changes nothing.
 func TestLog_SnapshotAhead(t *testing.T) {
 	eachStore(t, func(t *testing.T, s *store) {
 		s.save(up(1, pb.State{Term: 1, Commit: 5}, entries(1, 9, 1)))
@@ -225,7 +232,7 @@ func TestLog_SnapshotAhead(t *testing.T) {
 	})
 }
 
-// What is removed leaves nothing, and others as they are.
+// Removing a replica leaves none of its data and does not affect other replicas.
 func TestLog_RemoveNodeData(t *testing.T) {
 	eachStore(t, func(t *testing.T, s *store) {
 		for shard := uint64(1); shard <= 2; shard++ {
@@ -251,14 +258,15 @@ func TestLog_RemoveNodeData(t *testing.T) {
 	})
 }
 
-// An imported snapshot replaces everything: the replica is one that joined and goes on behind it.
+// An imported snapshot replaces everything. The replica counts as one that joined, and continues
+// after the snapshot.
 func TestLog_ImportSnapshot(t *testing.T) {
 	eachStore(t, func(t *testing.T, s *store) {
 		s.save(up(1, pb.State{Term: 9, Vote: 2, Commit: 5}, entries(1, 9, 1)))
 		if err := s.ImportSnapshot(snapshot(30, 4), 2); err != nil {
 			t.Fatal(err)
 		}
-		s.reopen() // as the tool does that imports
+		s.reopen() // as the import tool does
 		s.twice(func() {
 			s.wantSnapshot(snapshot(30, 4))
 			s.wantState(1, 30, raftio.RaftState{State: pb.State{Term: 4, Commit: 30}, FirstIndex: 30})

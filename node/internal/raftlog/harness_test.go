@@ -41,7 +41,8 @@ func (s *store) close() {
 	}
 }
 
-// eachStore runs a test on this package's log, and on the default one of dragonboat to prove the test.
+// eachStore runs a test on this package's log, and on dragonboat's default store to validate the
+// test.
 func eachStore(t *testing.T, f func(t *testing.T, s *store)) {
 	run := func(name string, s *store) {
 		t.Run(name, func(t *testing.T) {
@@ -71,7 +72,7 @@ func ours(fs vfs.FS) *store {
 	}
 }
 
-// A database is closed by its guard, which ends its own goroutines then.
+// A database is closed through its guard, which then stops its own goroutines.
 type database struct {
 	*pebble.DB
 	end func() error
@@ -79,14 +80,14 @@ type database struct {
 
 func (d database) Close() error { return d.end() }
 
-// openLog opens the log in a database on fs, which is the caller's to close after the log.
+// openLog opens the log in a database on fs. The caller must close the database after the log.
 func openLog(t *testing.T, fs vfs.FS) (*Log, database) {
 	t.Helper()
 	l, db, end := openFailing(t, fs, func(err error) { t.Errorf("log failed: %v", err) })
 	return l, database{db, end}
 }
 
-// openFailing is openLog for logs that may fail. Their database is closed by end.
+// openFailing is like openLog for a log that may fail. end closes the database.
 func openFailing(t *testing.T, fs vfs.FS, fail func(error)) (l *Log, db *pebble.DB, end func() error) {
 	t.Helper()
 	guard := storage.NewGuard(hclog.NewNullLogger(), nil)
@@ -97,7 +98,8 @@ func openFailing(t *testing.T, fs vfs.FS, fail func(error)) (l *Log, db *pebble.
 	return New(Config{DB: db, Guard: guard, Fail: fail}), db, func() error { return guard.Close(db.Close) }
 }
 
-// theirs is dragonboat's default store. All that is exported of it is a pair of it and another one, for comparison: it is taken out of that.
+// theirs returns dragonboat's default store. dragonboat exports it only as part of a pair of stores
+// for comparison, so it is extracted from that pair.
 func theirs(dir string) *store {
 	var pair raftio.ILogDB
 	return &store{
@@ -117,7 +119,7 @@ func theirs(dir string) *store {
 	}
 }
 
-// A half of a pair is closed with the other.
+// A half is one store of a pair. Closing it closes both.
 type half struct {
 	raftio.ILogDB
 	pair raftio.ILogDB
@@ -125,7 +127,7 @@ type half struct {
 
 func (h *half) Close() error { return h.pair.Close() }
 
-// entries are those of [first, last], of one term.
+// entries returns the entries [first, last] of one term.
 func entries(first, last, term uint64) (es []pb.Entry) {
 	for i := first; i <= last; i++ {
 		es = append(es, pb.Entry{Index: i, Term: term, Key: i*7 + 1, Type: pb.EncodedEntry, ClientID: 3, SeriesID: 1 << 60, Cmd: fmt.Appendf(nil, "entry %d of term %d", i, term)})
@@ -133,13 +135,13 @@ func entries(first, last, term uint64) (es []pb.Entry) {
 	return es
 }
 
-// removal is an entry of term 1 that removes a replica from the group.
+// removal returns an entry of term 1 that removes a replica from the group.
 func removal(index, replica uint64) pb.Entry {
 	c := pb.ConfigChange{Type: pb.RemoveNode, ReplicaID: replica}
 	return pb.Entry{Index: index, Term: 1, Type: pb.ConfigChangeEntry, Cmd: pb.MustMarshal(&c)}
 }
 
-// up is an update of replica 2 of a shard.
+// up returns an update for replica 2 of a shard.
 func up(shard uint64, st pb.State, es []pb.Entry) pb.Update {
 	return pb.Update{ShardID: shard, ReplicaID: 2, State: st, EntriesToSave: es}
 }

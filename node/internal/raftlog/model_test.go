@@ -15,14 +15,14 @@ import (
 	pb "github.com/lni/dragonboat/v4/raftpb"
 )
 
-// A shadow is what the log of one replica should have.
+// A shadow is the expected content of one replica's log.
 type shadow struct {
 	state    pb.State
 	snapshot pb.Snapshot
-	entries  []pb.Entry // contiguous, and the first no later than after the snapshot
+	entries  []pb.Entry // contiguous, with no gap after the snapshot
 }
 
-// next is the index after the last entry.
+// next returns the index after the last entry.
 func (s shadow) next() uint64 {
 	if n := len(s.entries); n > 0 {
 		return s.entries[n-1].Index + 1
@@ -30,7 +30,7 @@ func (s shadow) next() uint64 {
 	return s.snapshot.Index + 1
 }
 
-// from is the entries from index on.
+// from returns the entries starting at index.
 func (s shadow) from(index uint64) []pb.Entry {
 	for i := range s.entries {
 		if s.entries[i].Index >= index {
@@ -40,10 +40,11 @@ func (s shadow) from(index uint64) []pb.Entry {
 	return nil
 }
 
-// A model is what the logs of some shards should have, each with replica 2.
+// A model is the expected content of the logs of several shards, each for replica 2.
 type model map[uint64]shadow
 
-// step does one random thing that dragonboat might do to the store, and returns the model of what the store then has.
+// step performs one random operation that dragonboat might perform on the store, and returns the
+// updated model.
 func (m model) step(r *rand.Rand, l raftio.ILogDB) (model, error) {
 	to := maps.Clone(m)
 	shard := r.Uint64N(4) + 1
@@ -72,7 +73,7 @@ func (m model) step(r *rand.Rand, l raftio.ILogDB) (model, error) {
 	return to, nil
 }
 
-// update makes a random update, and changes the model by it.
+// update returns a random update and applies it to the model.
 func (m model) update(r *rand.Rand, shard uint64) pb.Update {
 	s := m[shard]
 	u := pb.Update{ShardID: shard, ReplicaID: 2}
@@ -86,7 +87,7 @@ func (m model) update(r *rand.Rand, shard uint64) pb.Update {
 		u.Snapshot = s.snapshot
 	case k < 14:
 		first := s.next()
-		if r.IntN(5) == 0 { // a new leader has others
+		if r.IntN(5) == 0 { // a new leader has different entries
 			s.state.Term++
 			first -= r.Uint64N(first - s.state.Commit)
 		}
@@ -102,8 +103,8 @@ func (m model) update(r *rand.Rand, shard uint64) pb.Update {
 	return u
 }
 
-// check compares the store with the model. After a crash a commit index may be older, and removed entries may have come back; the model then
-// takes on what is there.
+// check compares the store with the model. After a crash, a commit index may be older and removed
+// entries may reappear. The model then adopts the store's content.
 func (m model) check(l raftio.ILogDB, crashed bool) error {
 	for shard := uint64(1); shard <= 4; shard++ {
 		s, ok := m[shard]
@@ -137,7 +138,8 @@ func (m model) check(l raftio.ILogDB, crashed bool) error {
 		}
 		es, _, err := l.IterateEntries(nil, 0, shard, 2, low, s.next()+9, math.MaxUint64)
 		same := func(a, b pb.Entry) bool { return a.Index == b.Index && a.Term == b.Term && bytes.Equal(a.Cmd, b.Cmd) }
-		if err != nil || !slices.EqualFunc(s.entries, es, same) { // a diff of thousands takes long
+		// A diff of thousands of entries is slow.
+		if err != nil || !slices.EqualFunc(s.entries, es, same) {
 			return fmt.Errorf("shard %d: entries: %w, -want +got:\n%s", shard, err, cmp.Diff(s.entries, es))
 		}
 	}

@@ -2,5 +2,5 @@
 
 package raftlog
 
-// underRace is few with the race detector, and n without.
+// underRace returns n, because the race detector is off. See race_test.go.
 func underRace[T any](n, _ T) T { return n }

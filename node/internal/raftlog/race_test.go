@@ -2,5 +2,5 @@
 
 package raftlog
 
-// underRace is few with the race detector, which finds little in one goroutine, and n without.
+// underRace returns few, because the race detector is on and finds little in a single goroutine.
 func underRace[T any](_, few T) T { return few }

@@ -14,7 +14,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/storage"
 )
 
-// nightly is n in `go test`, and more when there is time.
+// nightly returns more in the nightly run, and n otherwise.
 func nightly(n, more int) int {
 	if os.Getenv("OARLOCK_NIGHTLY") == "1" {
 		return more
@@ -22,12 +22,12 @@ func nightly(n, more int) int {
 	return n
 }
 
-// Whatever dragonboat does, and however often the store is opened anew, it has what it should.
+// The store matches the model after any operations and any number of reopenings.
 func TestLog_Random(t *testing.T) {
 	eachStore(t, func(t *testing.T, s *store) {
 		steps := nightly(underRace(5000, 2000), 1_000_000)
 		if _, ours := s.ILogDB.(*Log); !ours {
-			steps = 500 // each is a sync of a disk
+			steps = 500 // each step syncs a real disk
 		}
 		r, m := rand.New(rand.NewPCG(1, 2)), model{}
 		for i := range steps {
@@ -35,7 +35,9 @@ func TestLog_Random(t *testing.T) {
 			if err != nil {
 				t.Fatalf("step %d: %v", i, err)
 			}
-			if len(next) < len(m) || r.IntN(200) == 0 { // dragonboat's store remembers a removed replica until then: none comes back
+			// Dragonboat's store remembers a removed replica until it is reopened, so none can
+			// return before then.
+			if len(next) < len(m) || r.IntN(200) == 0 {
 				s.reopen()
 			}
 			m = next
@@ -48,9 +50,9 @@ func TestLog_Random(t *testing.T) {
 	})
 }
 
-// A crash at any write or sync leaves the log as it was before the call that it cut short or as it
-// was to be after it, for all replicas in the call alike: also while the database goes on to a new
-// write-ahead log or one that it uses again, and when any blocks of what was not synced are there.
+// A crash at any write or sync leaves the log as it was either before or after the interrupted
+// call, consistently for all replicas in that call. This also holds while the database switches to
+// a new or recycled write-ahead log, and when arbitrary unsynced blocks survive.
 //
 // See https://github.com/etcd-io/etcd/issues/13766.
 func TestLog_Crashes(t *testing.T) {
@@ -67,13 +69,13 @@ func TestLog_Crashes(t *testing.T) {
 	}
 }
 
-// A crashingFS keeps what a crash at one of its writes or syncs would leave.
+// A crashingFS captures the state that a crash at one of its writes or syncs would leave.
 type crashingFS struct {
 	*vfs.MemFS
 	lose vfs.CrashCloneCfg
 
-	mu   sync.Mutex // guards the fields below: some writes are pebble's own
-	left int        // until the crash
+	mu   sync.Mutex // guards the fields below, because Pebble also writes on its own
+	left int        // operations until the crash
 	then *vfs.MemFS
 }
 
@@ -86,7 +88,9 @@ func (c *crashingFS) before(op errorfs.Op) error {
 	if c.left--; c.left != 0 {
 		return nil
 	}
-	// Blocks are kept at random, names are not: as with a journal, none is there without those made before it. Else pebble may lose a new manifest that its marker names.
+	// Blocks survive at random, but file names do not. As in a journaling file system, a name
+	// survives only with all names created before it. Otherwise Pebble could lose a new manifest
+	// that its marker refers to.
 	if dir, err := c.OpenDir("/db"); err == nil && c.lose.UnsyncedDataPercent > 0 {
 		_ = errors.Join(dir.Sync(), dir.Close()) // nothing fails in memory
 	}
@@ -94,9 +98,9 @@ func (c *crashingFS) before(op errorfs.Op) error {
 	return nil
 }
 
-// ReuseForWrite has the file's writes counted, which errorfs leaves out.
+// ReuseForWrite makes the file's writes count, which errorfs omits.
 func (c *crashingFS) ReuseForWrite(old, name string, category vfs.DiskWriteCategory) (vfs.File, error) {
-	c.mu.Lock() // it takes the disk's read lock twice: no crash may come between
+	c.mu.Lock() // the call takes the disk's read lock twice, and no crash may come in between
 	defer c.mu.Unlock()
 	f, err := c.MemFS.ReuseForWrite(old, name, category)
 	if err != nil {
@@ -105,7 +109,7 @@ func (c *crashingFS) ReuseForWrite(old, name string, category vfs.DiskWriteCateg
 	return errorfs.WrapFile(f, errorfs.InjectorFunc(c.before)), nil
 }
 
-// crashed is nil until the crash.
+// crashed returns nil until the crash.
 func (c *crashingFS) crashed() *vfs.MemFS {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -124,7 +128,7 @@ func crash(t *testing.T, r *rand.Rand, disk *vfs.MemFS, m model) (*vfs.MemFS, mo
 		switch r.IntN(10) {
 		case 0:
 			err = db.Flush()
-		case 1: // as a state machine's, which the next sync has several blocks of
+		case 1: // like a state machine's write, so that the next sync covers several blocks
 			err = db.Set([]byte("state"), make([]byte, 10<<10), pebble.NoSync)
 		default:
 			m, err = m.step(r, l)

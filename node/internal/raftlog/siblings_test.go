@@ -13,15 +13,15 @@ import (
 	pb "github.com/lni/dragonboat/v4/raftpb"
 )
 
-// syncTime is what a sync of a slowLog takes.
+// syncTime is the duration of a slowLog's sync.
 const syncTime = 10 * siblingTime
 
-// A slowLog has entry 1 of the shards 1 to 4, each saved by the worker of its number.
+// A slowLog starts with entry 1 of shards 1 to 4, each saved by the worker with the same number.
 type slowLog struct {
 	*Log
 	t     *testing.T
 	disk  *vfs.MemFS
-	syncs atomic.Int32 // since then
+	syncs atomic.Int32 // syncs since the setup
 }
 
 func withSlowLog(t *testing.T, f func(t *testing.T, l *slowLog)) {
@@ -45,7 +45,7 @@ func withSlowLog(t *testing.T, f func(t *testing.T, l *slowLog)) {
 	})
 }
 
-// add has a worker save an entry, which a crash right after that must leave.
+// add makes a worker save an entry, which must survive an immediate crash.
 func (l *slowLog) add(worker, index uint64) {
 	if err := l.SaveRaftState([]pb.Update{up(worker, pb.State{Term: 1}, entries(index, index, 1))}, worker); err != nil {
 		l.t.Error(err)
@@ -57,13 +57,14 @@ func (l *slowLog) add(worker, index uint64) {
 	}
 }
 
-// A worker leaves the sync to one that is expected with entries, and waits for no longer than that one is of use.
+// A worker leaves the sync to another worker that is expected to bring entries, and waits only as
+// long as that is useful.
 func TestLog_Expect(t *testing.T) {
 	const soon = siblingTime / 2
 	for name, c := range map[string]struct {
-		shard uint64           // of the replica that is expected
-		other func(l *slowLog) // what happens soon after worker 1 has come
-		took  time.Duration    // worker 1's save, which is one sync in all
+		shard uint64           // the shard of the expected replica
+		other func(l *slowLog) // what happens shortly after worker 1 arrives
+		took  time.Duration    // the duration of worker 1's save, with one sync in total
 	}{
 		"Comes":        {2, func(l *slowLog) { l.add(2, 2) }, soon + syncTime},
 		"ComesEmpty":   {2, func(l *slowLog) { _ = l.SaveRaftState(nil, 2) }, soon + syncTime},
@@ -79,7 +80,7 @@ func TestLog_Expect(t *testing.T) {
 				l.Expect(c.shard, 2)
 				var other sync.WaitGroup
 				defer other.Wait()
-				other.Go(func() { // stops when it has done that
+				other.Go(func() { // stops when the action returns
 					time.Sleep(soon)
 					c.other(l)
 				})
@@ -98,7 +99,8 @@ func TestLog_Expect(t *testing.T) {
 	}
 }
 
-// However workers come, expected or not, what one has saved survives a crash, and it has waited for two syncs at most.
+// However workers arrive, expected or not, each save survives a crash and waits for at most two
+// syncs.
 func TestLog_Expect_AtRandom(t *testing.T) {
 	withSlowLog(t, func(t *testing.T, l *slowLog) {
 		var all sync.WaitGroup

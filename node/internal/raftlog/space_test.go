@@ -15,7 +15,8 @@ import (
 	"github.com/oarlock/oarlock/node/internal/storage"
 )
 
-// noise is entries of so many random bytes: what compresses would take no space if it stayed.
+// noise returns entries of size random bytes. Compressible entries would take no space even if they
+// were never removed.
 func noise(random *rand.ChaCha8, first, last uint64, size int) []pb.Entry {
 	es := entries(first, last, 1)
 	for i := range es {
@@ -25,7 +26,7 @@ func noise(random *rand.ChaCha8, first, last uint64, size int) []pb.Entry {
 	return es
 }
 
-// A log that is cut as dragonboat cuts it takes no more and more space.
+// The disk usage of a log levels off when it is compacted as dragonboat does.
 //
 // See https://github.com/lni/dragonboat/issues/146.
 func TestLog_SpacePlateau(t *testing.T) {
@@ -57,16 +58,16 @@ func TestLog_SpacePlateau(t *testing.T) {
 	t.Logf("at most %d KiB for %d KiB of entries", most>>10, kept*size>>10)
 }
 
-// The space of removed entries is given back once their replica is quiet, however they went; what
-// stays is as it was, and is not compacted again.
+// The space of removed entries is reclaimed once their replica is idle, however they were removed.
+// The remaining entries are unchanged and are not compacted again.
 //
 // See https://github.com/lni/dragonboat/issues/146.
 func TestLog_Reclaim(t *testing.T) {
 	const last, large = 2 * quietEntries, 2 * worthFreeing
 	for name, c := range map[string]struct {
 		remove func(l *Log) error
-		busy   bool // at the first look
-		stays  int  // of the entries
+		busy   bool // busy at the first check
+		stays  int  // number of entries that remain
 	}{
 		"Cut":     {func(l *Log) error { return l.RemoveEntriesTo(1, 2, last) }, true, 1},
 		"Removed": {func(l *Log) error { return l.RemoveNodeData(1, 2) }, false, 0},

@@ -21,8 +21,8 @@ func syncsLog(op errorfs.Op) bool {
 	return strings.HasSuffix(op.Path, ".log") && (op.Kind == errorfs.OpFileSync || op.Kind == errorfs.OpFileSyncData || op.Kind == errorfs.OpFileSyncTo)
 }
 
-// Each save syncs once if it has entries, a term or a vote, for however many replicas, and not at all for a commit index; a state machine's sync
-// costs nothing if the log was synced since it was written.
+// A save with entries, a term or a vote syncs once, for any number of replicas. A save of only a
+// commit index does not sync. A state machine's sync is free if the log was synced after its write.
 func TestLog_Syncs(t *testing.T) {
 	var syncs atomic.Int32
 	l, db := openLog(t, errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
@@ -68,7 +68,7 @@ func TestLog_Syncs(t *testing.T) {
 	}
 }
 
-// What workers save while a sync is under way shares the next one, and none of them returns before that.
+// Saves that arrive during a sync share the next sync, and none returns before that sync.
 func TestLog_WorkersShareASync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const workers = 5
@@ -107,7 +107,8 @@ func TestLog_WorkersShareASync(t *testing.T) {
 	})
 }
 
-// After a crash the commit index may be behind, but never behind the snapshot: dragonboat would panic.
+// After a crash the commit index may be stale, but never below the snapshot, which would make
+// dragonboat panic.
 func TestLog_CommitBehindSnapshot(t *testing.T) {
 	disk := vfs.NewCrashableMem()
 	l, db := openLog(t, disk)
@@ -130,8 +131,9 @@ func TestLog_CommitBehindSnapshot(t *testing.T) {
 	}
 }
 
-// A leader tells a replica that it is removed only when a crash no longer makes it forget that, also if it had the removal in its log when it started. Others hear of
-// it at once.
+// A leader tells a replica of its removal only once the leader cannot forget the removal in a
+// crash. This also holds if the removal was already in the leader's log at startup. Other replicas
+// are told immediately.
 func TestLog_MayTell(t *testing.T) {
 	const removed, other = 3, 4
 	disk := vfs.NewCrashableMem()
@@ -140,7 +142,7 @@ func TestLog_MayTell(t *testing.T) {
 	for _, x := range []struct {
 		what     string
 		save     pb.Update
-		tell     uint64 // to the removed one
+		tell     uint64 // sent to the removed replica
 		tellsAll uint64
 	}{
 		{"a removal", up(1, pb.State{Term: 1, Commit: 4}, append(entries(1, 4, 1), removal(5, removed))), 4, 5},
@@ -170,8 +172,10 @@ func TestLog_MayTell(t *testing.T) {
 	}
 }
 
-// After a crash a replica has at most one change of members above its commit index, or dragonboat would panic when it leads. Its own removal stays uncommitted only while that is
-// the last one, also when the log is read again, and however far the commit index was ahead.
+// After a crash, a replica has at most one membership change above its commit index. Otherwise
+// dragonboat would panic when the replica becomes leader. Its own removal stays uncommitted only
+// while that is the last change, even when the log is reread, and however far ahead the commit
+// index was.
 func TestLog_OwnRemoval(t *testing.T) {
 	own, next := removal(5, 2), removal(7, 3)
 	applied := func(es ...pb.Entry) pb.Update { return pb.Update{ShardID: 1, ReplicaID: 2, CommittedEntries: es} }
@@ -203,8 +207,8 @@ func TestLog_OwnRemoval(t *testing.T) {
 	}
 }
 
-// Once a sync has failed no save returns, whatever is in it, until Release; then all do, and what
-// they saved is on no disk.
+// After a sync fails, every save blocks until Release, regardless of its content. Then all saves
+// return, and their data is not on disk.
 //
 // See https://github.com/cockroachdb/cockroach/pull/32605.
 func TestLog_HoldsAfterFailure(t *testing.T) {
@@ -242,7 +246,7 @@ func TestLog_HoldsAfterFailure(t *testing.T) {
 				returned.Add(1)
 			}()
 			synctest.Wait()
-			toggle.Off() // a disk that is well again changes nothing
+			toggle.Off() // a recovered disk changes nothing
 		}
 		if got := returned.Load(); got != 0 || failed.Load() == 0 {
 			t.Errorf("after a failed sync: got %d answers and %d reports, want none and some", got, failed.Load())
@@ -251,7 +255,7 @@ func TestLog_HoldsAfterFailure(t *testing.T) {
 		if err := l.SaveSnapshots([]pb.Update{installed}); !errors.Is(err, sm.ErrSnapshotStopped) {
 			t.Errorf("save of a snapshot's record: got %v, want %v", err, sm.ErrSnapshotStopped)
 		}
-		go func() { // ends by Abandon
+		go func() { // stops at Abandon
 			_ = l.SaveRaftState([]pb.Update{installed}, 1)
 			t.Error("a worker that installs a snapshot was given back: it would look for the record")
 		}()
@@ -277,8 +281,8 @@ func TestLog_HoldsAfterFailure(t *testing.T) {
 	})
 }
 
-// Entries that cannot be read are never taken for missing: who asks gets no answer, and the log
-// says that it is stuck.
+// Unreadable entries are never treated as missing. The reader blocks, and the log reports that it
+// is stuck.
 //
 // See https://github.com/nats-io/nats-server/issues/5382.
 func TestLog_DamagedEntry(t *testing.T) {

@@ -7,7 +7,8 @@ import (
 	pb "github.com/lni/dragonboat/v4/raftpb"
 )
 
-// What was saved counts until it is applied, or until other entries take its place; and for nothing that is never applied.
+// Saved entries count as unapplied until they are applied or overwritten. Entries that are never
+// applied do not count.
 func TestUnapplied(t *testing.T) {
 	var u unapplied
 	for _, step := range []struct {
@@ -34,7 +35,8 @@ func TestUnapplied(t *testing.T) {
 	}
 }
 
-// A replica that is removed saves no commit index that covers that: the others may need its vote again after a crash. Any other change of members is covered.
+// A replica does not save a commit index that covers its own removal, because the others may need
+// its vote again after a crash. The commit index does cover any other membership change.
 func TestLog_CommitOfMembers(t *testing.T) {
 	for removed, want := range map[uint64]uint64{2: 4, 3: 5} {
 		disk := vfs.NewCrashableMem()
