@@ -9,7 +9,8 @@ import (
 	pb "github.com/lni/dragonboat/v4/raftpb"
 )
 
-// An acknowledgement that only repeats the last one waits for the next message, and goes before it. One that the leader may need does not wait.
+// An acknowledgement that only repeats the previous one is held until the next message and is sent
+// before it. An acknowledgement that the leader may need is sent immediately.
 func TestConn_RepeatedAcknowledgement(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, _, a, b := pair(t)

@@ -8,15 +8,16 @@ import (
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 
-// A peer that refuses at once is dialled less and less often, at most twice a second in the end, whatever Raft has to send; and when it
-// is back, at its address or another, messages flow within the longest wait. Dials that followed each other at once would keep a core busy.
+// Dials to a peer that refuses immediately back off to at most two per second, however much Raft
+// has to send. Without backoff they would keep a core busy. When the peer returns, at any address,
+// messages flow within the longest backoff interval.
 func TestConn_RefusedAtOnce(t *testing.T) {
 	for name, back := range map[string]string{"SameAddress": "b:1", "NewAddress": "b:2"} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				n, addrs := memnet.New(memnet.Options{}), new(book)
 				a := newHost(t, listen(t, n, "a:1"), addrs, nodeA, clusterX)
-				addrs.set(nodeB, "b:1") // nobody listens there
+				addrs.set(nodeB, "b:1") // nothing listens there
 				c := a.connect(nodeB)
 				for i := range uint64(3000) {
 					a.send(c, nodeA, i)

@@ -10,7 +10,8 @@ import (
 	"github.com/oarlock/oarlock/transport"
 )
 
-// What a batch costs from one node to another over loopback TCP, by how many entries of 128 bytes it carries.
+// BenchmarkConn_SendMessageBatch measures sending a batch between two nodes over loopback TCP, for
+// different numbers of 128-byte entries.
 func BenchmarkConn_SendMessageBatch(b *testing.B) {
 	for _, entries := range []int{1, 64, 1024} {
 		b.Run(fmt.Sprintf("entries=%d", entries), func(b *testing.B) {

@@ -11,7 +11,7 @@ import (
 	"github.com/oarlock/oarlock/transport"
 )
 
-// A hello survives the wire, and every cut or lengthened one is refused.
+// A hello survives a round trip, and every truncated or extended hello is rejected.
 func TestHello_RoundTrip(t *testing.T) {
 	h := hello{format: 300, boot: Boot{7, 1 << 63}, cluster: clusterX, node: nodeA, meantTo: nodeB}
 	wire := h.append(nil)
@@ -29,7 +29,7 @@ func TestHello_RoundTrip(t *testing.T) {
 	}
 }
 
-// Each answer means to the dialler what the receiver meant by it.
+// The dialler interprets each reply as the receiver intended.
 func TestHello_Answers(t *testing.T) {
 	ours := hello{format: 1, cluster: clusterX, node: nodeA, meantTo: nodeB}
 	here := NewFactory(Config{Cluster: clusterX, Self: nodeA}).c
@@ -68,7 +68,7 @@ func TestHello_Answers(t *testing.T) {
 	}
 }
 
-// Too large a message is refused before memory is taken for it.
+// An oversized message is rejected before memory is allocated for it.
 func TestEncode_TooLarge(t *testing.T) {
 	chunk := chunkOf(0, 1, chunkLimit)
 	if _, err := encode(nil, frameChunk, &chunk, chunkLimit); !errors.Is(err, transport.ErrFrameTooLarge) {
@@ -76,7 +76,7 @@ func TestEncode_TooLarge(t *testing.T) {
 	}
 }
 
-// A buffer is used again, and one that a rare large frame made is not kept.
+// Buffers are reused, but a buffer that grew for a rare large frame is dropped.
 func TestEncode_Buffers(t *testing.T) {
 	batch := batchOf(nodeA, 1)
 	first, err := encode(nil, frameBatch, &batch, batchLimit)
@@ -92,7 +92,8 @@ func TestEncode_Buffers(t *testing.T) {
 	}
 }
 
-// No bytes make decodeBatch panic, and whatever it accepts is fit for dragonboat and encodes again.
+// No input makes decodeBatch panic. Accepted input is safe to pass to dragonboat and can be encoded
+// again.
 func FuzzDecodeBatch(f *testing.F) {
 	batch := batchOf(nodeA, 1)
 	seed, err := batch.Marshal()
@@ -118,7 +119,7 @@ func FuzzDecodeBatch(f *testing.F) {
 	})
 }
 
-// No bytes make decodeChunk panic, and what it accepts encodes again.
+// No input makes decodeChunk panic, and accepted input can be encoded again.
 func FuzzDecodeChunk(f *testing.F) {
 	chunk := chunkOf(0, 1, 8)
 	seed, err := chunk.Marshal()
@@ -137,7 +138,7 @@ func FuzzDecodeChunk(f *testing.F) {
 	})
 }
 
-// No bytes make decodeHello panic, and what it accepts is canonical but for the varint.
+// No input makes decodeHello panic, and accepted input is canonical except for the varint.
 func FuzzDecodeHello(f *testing.F) {
 	f.Add(hello{format: 1, cluster: clusterX, node: nodeA, meantTo: nodeB}.append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -152,7 +153,7 @@ func FuzzDecodeHello(f *testing.F) {
 	})
 }
 
-// Only a welcome lets a connection go on.
+// A connection proceeds only after a welcome.
 func FuzzHelloAnswer(f *testing.F) {
 	f.Add(Boot{1, 2}.append([]byte{welcome}))
 	f.Add(append([]byte{foreign}, clusterX...))

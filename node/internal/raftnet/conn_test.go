@@ -15,7 +15,7 @@ import (
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 
-// Batches arrive whole, in order, and as they were sent, large ones too.
+// Batches, including large ones, arrive complete, unchanged and in order.
 func TestConn_Delivery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, _, a, b := pair(t)
@@ -41,7 +41,8 @@ func TestConn_Delivery(t *testing.T) {
 	})
 }
 
-// The first message after GetConnection arrives: an election's votes are not lost to a dial that is under way.
+// The first message after GetConnection arrives, so an election's votes are not lost while the dial
+// is in progress.
 func TestConn_FirstMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, _, a, b := pair(t)
@@ -52,7 +53,8 @@ func TestConn_FirstMessage(t *testing.T) {
 	})
 }
 
-// Heartbeats and their answers wait a moment for others and go together. Nothing else waits, and what does goes before it.
+// Heartbeats and their responses are delayed briefly so that they can be batched. Other messages
+// are not delayed, and pending heartbeats are sent before them.
 func TestConn_Heartbeats(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, _, a, b := pair(t)
@@ -89,16 +91,17 @@ func TestConn_Heartbeats(t *testing.T) {
 	})
 }
 
-// A leader that lost its last other voter is told that the read is confirmed that it asked that one about last.
+// A leader that lost its last other voter gets a confirmation of the last read that it sent to that
+// voter.
 func TestFactory_Confirm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, _, a, _ := pair(t)
 		c := a.connect(nodeB)
-		a.f.Confirm(3, 1, 4, 5) // there is none
+		a.f.Confirm(3, 1, 4, 5) // there is no read to confirm
 		for hint := range uint64(3) {
 			m := batchOf(nodeA, 1)
 			m.Requests[0].Type, m.Requests[0].Entries, m.Requests[0].Hint, m.Requests[0].HintHigh = pb.Heartbeat, nil, 2-hint, 7
-			if err := c.SendMessageBatch(m); err != nil { // the last one asks nothing
+			if err := c.SendMessageBatch(m); err != nil { // the last message carries no read
 				t.Fatal(err)
 			}
 		}
@@ -114,7 +117,8 @@ func TestFactory_Confirm(t *testing.T) {
 	})
 }
 
-// A peer that cannot be reached is no error and does not block; when it is back messages flow within a redial.
+// Sending to an unreachable peer neither fails nor blocks. When the peer returns, messages flow
+// within one redial.
 func TestConn_RedialAfterReset(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, _, a, b := pair(t)
@@ -141,8 +145,8 @@ func TestConn_RedialAfterReset(t *testing.T) {
 	})
 }
 
-// A node that restarts at another address gets its messages there, whether its old address refuses
-// or swallows.
+// A node that restarts at a new address gets its messages there, whether the old address refuses
+// connections or drops traffic.
 //
 // See https://github.com/lni/dragonboat/issues/256.
 func TestConn_AddressChange(t *testing.T) {
@@ -177,7 +181,8 @@ func TestConn_UnknownAddress(t *testing.T) {
 	})
 }
 
-// A silent cut blocks no send for long, is noticed without a word from TCP, also when nothing is sent, and heals by itself.
+// A silent partition blocks no send for long. It is detected without any TCP error, even on an idle
+// connection, and the connection recovers by itself.
 func TestConn_SilentCut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, _, a, b := pair(t)
@@ -213,7 +218,7 @@ func TestConn_SilentCut(t *testing.T) {
 	})
 }
 
-// An idle connection stays up: pings are answered.
+// An idle connection stays up, because pings are answered.
 func TestConn_Idle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, _, a, b := pair(t)
@@ -227,7 +232,8 @@ func TestConn_Idle(t *testing.T) {
 	})
 }
 
-// Sends into a cut connection end within two stall limits in all, also while heartbeats wait beside them, and messages flow again once it heals.
+// Sends on a partitioned connection finish within two stall limits in total, even with heartbeats
+// pending. Messages flow again once the partition heals.
 func TestConn_HeartbeatsIntoACut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, _, a, b := pair(t)

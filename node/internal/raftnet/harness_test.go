@@ -25,7 +25,7 @@ const (
 	clusterY = "22222222-2222-4222-8222-222222222222"
 )
 
-// A book says at which address each node is.
+// A book maps each node to its address.
 type book struct {
 	mu    sync.Mutex
 	addrs map[string]string
@@ -47,7 +47,7 @@ func (b *book) resolve(node string) (string, bool) {
 	return addr, ok
 }
 
-// A host is a node with handlers that note what arrives.
+// A host is a node whose handlers record what arrives.
 type host struct {
 	t   *testing.T
 	tr  transport.Transport
@@ -57,7 +57,7 @@ type host struct {
 
 	batches chan pb.MessageBatch
 	chunks  chan pb.Chunk
-	onBatch func(pb.MessageBatch) // replaces noting, if set before a batch arrives
+	onBatch func(pb.MessageBatch) // replaces recording, if set before a batch arrives
 	onChunk func(pb.Chunk) bool
 }
 
@@ -79,7 +79,8 @@ func (s *safeBuffer) String() string {
 	return s.b.String()
 }
 
-// newHost starts a host of cluster at a transport and writes its address into the book. The test's end closes it.
+// newHost starts a host of the cluster on a transport and adds its address to the book. The host is
+// closed when the test ends.
 func newHost(t *testing.T, tr transport.Transport, b *book, node, cluster string, edit ...func(*Config)) *host {
 	t.Helper()
 	h := &host{t: t, tr: tr, batches: make(chan pb.MessageBatch, 4096), chunks: make(chan pb.Chunk, 64)}
@@ -121,7 +122,7 @@ func (h *host) close() {
 	}
 }
 
-// connect asks for a connection to node; the test's end closes it.
+// connect returns a connection to node, which is closed when the test ends.
 func (h *host) connect(node string) raftio.IConnection {
 	h.t.Helper()
 	c, err := h.net.GetConnection(context.Background(), node)
@@ -132,7 +133,7 @@ func (h *host) connect(node string) raftio.IConnection {
 	return c
 }
 
-// send sends one message with the given index from node, and fails the test on an error: there must never be one.
+// send sends one message with the given index from node. Sending must never return an error.
 func (h *host) send(c raftio.IConnection, node string, index uint64) {
 	h.t.Helper()
 	if err := c.SendMessageBatch(batchOf(node, index)); err != nil {
@@ -140,7 +141,8 @@ func (h *host) send(c raftio.IConnection, node string, index uint64) {
 	}
 }
 
-// expect waits for the batch with the given index and fails the test if it is not there within limit.
+// expect waits for the batch with the given index, and fails the test if it does not arrive within
+// limit.
 func (h *host) expect(index uint64, limit time.Duration) {
 	h.t.Helper()
 	after := time.NewTimer(limit)
@@ -158,7 +160,8 @@ func (h *host) expect(index uint64, limit time.Duration) {
 	}
 }
 
-// arrived are the indexes of the messages that have come since it was last asked, in a bubble.
+// arrived returns the indexes of the messages received since the last call. It must run in a
+// bubble.
 func (h *host) arrived() (indexes []uint64) {
 	synctest.Wait()
 	for len(h.batches) > 0 {
@@ -169,7 +172,8 @@ func (h *host) arrived() (indexes []uint64) {
 	return indexes
 }
 
-// flows sends until something sent now arrives, and returns how long that took, or fails the test after limit.
+// flows sends until a new message arrives, and returns how long that took. It fails the test after
+// limit.
 func (h *host) flows(c raftio.IConnection, from string, to *host, limit time.Duration) time.Duration {
 	h.t.Helper()
 	begun := time.Now()
@@ -194,7 +198,7 @@ func batchOf(node string, index uint64) pb.MessageBatch {
 	}
 }
 
-// listen opens an endpoint of a network in memory.
+// listen opens an endpoint on an in-memory network.
 func listen(t *testing.T, n *memnet.Network, addr string) *memnet.Endpoint {
 	t.Helper()
 	e, err := n.Listen(addr)
@@ -204,7 +208,7 @@ func listen(t *testing.T, n *memnet.Network, addr string) *memnet.Endpoint {
 	return e
 }
 
-// pair starts hosts a and b of one cluster on a network in memory.
+// pair starts hosts a and b of one cluster on an in-memory network.
 func pair(t *testing.T) (n *memnet.Network, addrs *book, a, b *host) {
 	t.Helper()
 	n, addrs = memnet.New(memnet.Options{}), new(book)

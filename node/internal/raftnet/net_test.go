@@ -18,7 +18,7 @@ import (
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 
-// Two clusters never talk: no message arrives, both sides say why, and not more than once a minute.
+// No message passes between two clusters. Both sides log the reason, at most once a minute.
 func TestNet_ForeignCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, addrs := memnet.New(memnet.Options{}), new(book)
@@ -67,8 +67,8 @@ func TestNet_ReusedAddress(t *testing.T) {
 	})
 }
 
-// Close may come without Start, twice, and at once with everything else; afterwards no handler runs
-// and nothing is left running, which the end of the bubble checks.
+// Close may be called without Start, twice, and concurrently with everything else. Afterwards no
+// handler runs and no goroutine remains, which the end of the bubble checks.
 //
 // See https://github.com/lni/dragonboat/issues/322.
 func TestNet_Close(t *testing.T) {
@@ -85,7 +85,7 @@ func TestNet_Close(t *testing.T) {
 		}
 		c := a.connect(nodeB)
 		var senders sync.WaitGroup
-		senders.Go(func() { // stops when its loop is through
+		senders.Go(func() { // stops when its loop ends
 			for i := range uint64(200) {
 				a.send(c, nodeA, i)
 				time.Sleep(time.Millisecond)
@@ -125,7 +125,8 @@ func TestNet_Close(t *testing.T) {
 	})
 }
 
-// What is no hello is closed with one line in the log, however often it comes, and others are served on.
+// Connections that do not start with a hello are closed, with one log line however many there are.
+// Other connections are still served.
 func TestNet_Garbage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, _, a, b := pair(t)
@@ -181,8 +182,8 @@ func TestNet_Garbage(t *testing.T) {
 	})
 }
 
-// Messages that dragonboat would panic over, or that claim to come from another node, close their
-// connection unheard.
+// A message that would make dragonboat panic, or that claims to come from another node, is not
+// delivered and closes its connection.
 func TestNet_Malformed(t *testing.T) {
 	for name, spoil := range map[string]func(*pb.MessageBatch){
 		"no receiver":      func(m *pb.MessageBatch) { m.Requests[0].To = 0 },
@@ -211,7 +212,8 @@ func TestNet_Malformed(t *testing.T) {
 	}
 }
 
-// A panic of dragonboat's handler costs the connection, not the process; the next one is served.
+// A panic in dragonboat's handler closes the connection but does not crash the process. The next
+// connection is served.
 func TestNet_HandlerPanic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, _, a, b := pair(t)
@@ -232,7 +234,8 @@ func TestNet_HandlerPanic(t *testing.T) {
 	})
 }
 
-// With Learn, dragonboat's registry hears nothing of sources, and Learn hears the node that the connection proved.
+// If Learn is set, message sources are hidden from dragonboat's registry, and Learn receives the
+// node that the connection identified.
 func TestNet_Learn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, _, a, b := pair(t)
@@ -253,8 +256,12 @@ func TestNet_Learn(t *testing.T) {
 	})
 }
 
-// A request to give the leadership away is for the replica that was asked: a former leader's does not reach the new one. Nor does a follower's to slow down: it
-// would stop a shard that has a majority without it. A replica that has too much to apply gets no more entries.
+// Three kinds of message are filtered:
+//
+//   - A leadership transfer request that was meant for a former leader does not reach the new one.
+//   - A follower's request to slow down is dropped, because it would stall a shard that has a
+//     quorum without that follower.
+//   - A replica with too many unapplied entries gets no more.
 func TestNet_LeavesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, _, a, b := pair(t)
@@ -277,7 +284,7 @@ func TestNet_LeavesOut(t *testing.T) {
 	})
 }
 
-// UUIDs and host:port are addresses to dragonboat; nothing else is.
+// Only UUIDs and host:port pairs are valid addresses for dragonboat.
 func TestFactory_Validate(t *testing.T) {
 	f := NewFactory(Config{})
 	for addr, want := range map[string]bool{

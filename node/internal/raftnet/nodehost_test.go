@@ -29,7 +29,7 @@ import (
 
 const cluster = "11111111-1111-4111-8111-111111111111"
 
-// counter is a state machine "on disk" that counts entries: memory outlives its replica only.
+// counter is a nominally on-disk state machine that counts entries. Its state is only in memory.
 type counter struct {
 	mu    sync.Mutex // guards State
 	State struct {
@@ -88,7 +88,7 @@ func (c *counter) RecoverFromSnapshot(r io.Reader, _ <-chan struct{}) error {
 	return json.Unmarshal(b, &c.State)
 }
 
-// cast is a cluster of real NodeHosts on a network in memory.
+// cast is a cluster of real NodeHosts on an in-memory network.
 type cast struct {
 	t     *testing.T
 	net   *memnet.Network
@@ -96,8 +96,8 @@ type cast struct {
 	addrs map[string]string
 	hosts map[uint64]*dragonboat.NodeHost
 	facts map[uint64]*raftnet.Factory
-	disk  *vfs.MemFS                 // of the replica that was started last
-	full  func(raftnet.Arrival) bool // the next one's Config.NoRoom
+	disk  *vfs.MemFS                 // of the most recently started replica
+	full  func(raftnet.Arrival) bool // Config.NoRoom of the next replica
 }
 
 func newCast(t *testing.T) *cast {
@@ -113,7 +113,7 @@ func (c *cast) resolve(node string) (string, bool) {
 	return a, ok
 }
 
-// start runs replica of shard 1 at addr; members is nil for one that joins.
+// start runs a replica of shard 1 at addr. members is nil for a replica that joins.
 func (c *cast) start(replica uint64, addr string, members map[uint64]string) {
 	c.t.Helper()
 	tr, err := c.net.Listen(addr)
@@ -149,7 +149,7 @@ func (c *cast) start(replica uint64, addr string, members map[uint64]string) {
 	}
 }
 
-// leader waits until a node of those asked names a leader other than not.
+// leader waits until one of the given hosts reports a leader whose ID differs from not.
 func (c *cast) leader(of map[uint64]*dragonboat.NodeHost, not uint64) uint64 {
 	c.t.Helper()
 	for begun := time.Now(); time.Since(begun) < 30*time.Second; time.Sleep(10 * time.Millisecond) {
@@ -175,8 +175,8 @@ func (c *cast) propose(replica uint64, from, to int) {
 	}
 }
 
-// count reads linearizably on replica how many entries it has seen. Attempts are short: one that the leader drops is never
-// answered.
+// count returns the number of entries through a linearizable read on replica. Each attempt is
+// short, because a read that the leader drops is never answered.
 func (c *cast) count(replica uint64) int {
 	c.t.Helper()
 	for begun := time.Now(); ; {
@@ -189,14 +189,15 @@ func (c *cast) count(replica uint64) int {
 		if time.Since(begun) > 10*time.Second {
 			c.t.Fatalf("read on %d: %v", replica, err)
 		}
-		time.Sleep(10 * time.Millisecond) // without a leader it is refused at once
+		time.Sleep(10 * time.Millisecond) // without a leader the read fails immediately
 	}
 }
 
-// Real NodeHosts elect, replicate, fail over when their leader is cut off, take it back, and bring a new replica up to date,
-// which begins with a snapshot, over this transport and registry.
+// Over this transport and registry, real NodeHosts elect a leader, replicate, fail over when the
+// leader is partitioned, and take it back. They also catch up a new replica, starting with a
+// snapshot.
 func TestNodeHosts(t *testing.T) {
-	defer logbridge.Attach(hclog.NewNullLogger())() // else dragonboat prints
+	defer logbridge.Attach(hclog.NewNullLogger())() // silence dragonboat
 	synctest.Test(t, func(t *testing.T) {
 		c := newCast(t)
 		members := map[uint64]string{1: uuidOf(1), 2: uuidOf(2), 3: uuidOf(3)}
@@ -242,7 +243,7 @@ func TestNodeHosts(t *testing.T) {
 	})
 }
 
-// parts counts the snapshots that a host is receiving into directories below dir.
+// parts counts the partial snapshots in the directories below dir.
 func (c *cast) parts(dir string) (n int) {
 	c.t.Helper()
 	names, err := c.disk.List(dir)
@@ -260,10 +261,10 @@ func (c *cast) parts(dir string) (n int) {
 	return n
 }
 
-// What has come of a snapshot that breaks off, or that is refused in the middle, is deleted at once: it is tried again and again, each time with a newer one, and the parts would fill
-// the disk.
+// A partial snapshot is deleted as soon as its transfer is interrupted or rejected. The transfer is
+// retried indefinitely, each time with a newer snapshot, so the parts would fill the disk.
 func TestNodeHosts_SnapshotBreaksOff(t *testing.T) {
-	defer logbridge.Attach(hclog.NewNullLogger())() // else dragonboat prints
+	defer logbridge.Attach(hclog.NewNullLogger())() // silence dragonboat
 	synctest.Test(t, func(t *testing.T) {
 		c := newCast(t)
 		c.full = func(a raftnet.Arrival) bool { return a.Bytes > 3*2<<20 } // three chunks fit
@@ -280,7 +281,7 @@ func TestNodeHosts_SnapshotBreaksOff(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			for id := range 3 + try%2 { // every second one is refused
+			for id := range 3 + try%2 { // every second transfer is rejected
 				err := s.SendChunk(pb.Chunk{
 					ShardID: 1, ReplicaID: 1, From: 2, Index: 100 + try, ChunkId: id, FileChunkId: id, DeploymentId: 7, BinVer: raftio.TransportBinVersion,
 					Filepath: "snapshot", HasFileInfo: true, Data: []byte("state"),
@@ -293,7 +294,7 @@ func TestNodeHosts_SnapshotBreaksOff(t *testing.T) {
 				}
 			}
 			s.Close()
-			time.Sleep(time.Second) // the receiver hears of it
+			time.Sleep(time.Second) // the receiver notices the failure
 			if got := c.parts("/"); got != 0 {
 				t.Errorf("try %d: %d parts of snapshots are left", try, got)
 			}

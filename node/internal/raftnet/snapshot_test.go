@@ -31,7 +31,8 @@ func (h *host) snapshotTo(node string) raftio.ISnapshotConnection {
 	return c
 }
 
-// Success of a chunk means that the receiver has taken it: nothing is lost by closing the connection right after the last.
+// A successful send means that the receiver has accepted the chunk, so closing the connection right
+// after the last chunk loses nothing.
 func TestSnapshot_Delivery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, _, a, b := pair(t)
@@ -60,8 +61,8 @@ func TestSnapshot_Delivery(t *testing.T) {
 	})
 }
 
-// A chunk that the receiver refuses, or panics over because its disk is full, is an error at the
-// sender, and the next snapshot gets through.
+// The sender gets an error if the receiver rejects a chunk, or panics because its disk is full. The
+// next snapshot gets through.
 //
 // See https://github.com/k3s-io/k3s/pull/2399.
 func TestSnapshot_Refused(t *testing.T) {
@@ -92,7 +93,8 @@ func TestSnapshot_Refused(t *testing.T) {
 	}
 }
 
-// A snapshot that the receiver's replica has overtaken in the meantime is acknowledged, and dragonboat does not get it.
+// A snapshot that the receiving replica has already overtaken is acknowledged but not passed to
+// dragonboat.
 func TestSnapshot_Overtaken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, _, a, b := pair(t)
@@ -113,7 +115,7 @@ func TestSnapshot_Overtaken(t *testing.T) {
 	})
 }
 
-// A receiver that cannot be reached, is unknown or goes away is an error, in bounded time.
+// Sending fails in bounded time if the receiver is unreachable, is unknown or disappears.
 func TestSnapshot_Unreachable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, addrs, a, b := pair(t)
@@ -146,7 +148,7 @@ func TestSnapshot_Unreachable(t *testing.T) {
 	})
 }
 
-// The end of the caller's context ends a chunk that is being sent.
+// Cancelling the caller's context aborts a chunk that is being sent.
 func TestSnapshot_Context(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, _, a, b := pair(t)
@@ -167,7 +169,7 @@ func TestSnapshot_Context(t *testing.T) {
 	})
 }
 
-// A pause of minutes between chunks, while the snapshot is made, breaks nothing.
+// A transfer survives a pause of minutes between chunks while the snapshot is produced.
 func TestSnapshot_Pause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, _, a, _ := pair(t)
@@ -181,7 +183,8 @@ func TestSnapshot_Pause(t *testing.T) {
 	})
 }
 
-// Close during a transfer waits for the handler and leaves nothing behind; the sender gets an error.
+// Close during a transfer waits for the handler and leaves nothing behind. The sender gets an
+// error.
 func TestSnapshot_CloseDuring(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, addrs := memnet.New(memnet.Options{}), new(book)
@@ -191,10 +194,11 @@ func TestSnapshot_CloseDuring(t *testing.T) {
 		b.onChunk = func(pb.Chunk) bool { close(running); <-release; return true }
 		c := a.snapshotTo(nodeB)
 		sent := make(chan error, 1)
-		go func() { sent <- c.SendChunk(chunkOf(0, 1, 10)) }() // stops with the send; the test receives
+		// stops when the send returns; the test waits for it
+		go func() { sent <- c.SendChunk(chunkOf(0, 1, 10)) }()
 		<-running
 		closed := make(chan struct{})
-		go func() { // stops when Close returns; the test receives
+		go func() { // stops when Close returns; the test waits for it
 			defer close(closed)
 			b.close()
 		}()

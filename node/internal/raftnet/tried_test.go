@@ -8,7 +8,8 @@ import (
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 
-// The end of each snapshot is told with its target, also of one that could not begin.
+// The end of each snapshot transfer is reported with its target, even if the transfer could not
+// start.
 func TestSnapshot_Tried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, addrs := memnet.New(memnet.Options{}), new(book)

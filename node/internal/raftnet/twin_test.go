@@ -9,8 +9,8 @@ import (
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 
-// A process whose node another process speaks for gets nothing through, over new connections and over those it has, and is told;
-// messages and snapshots alike.
+// If another process has taken over a node's identity, the superseded process is notified. None of
+// its messages or snapshots get through, on new or existing connections.
 func TestNet_Twin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, addrs := memnet.New(memnet.Options{}), new(book)
@@ -48,7 +48,7 @@ func TestNet_Twin(t *testing.T) {
 			t.Error("told while it was the right one")
 		}
 
-		known.Store(2) // the other process was heard
+		known.Store(2) // the other process is now known
 		if err := snap.SendChunk(chunkOf(1, 2, 10)); err == nil {
 			t.Error("a chunk came through")
 		}
@@ -56,7 +56,8 @@ func TestNet_Twin(t *testing.T) {
 			a.send(c, nodeA, 2+i)
 			time.Sleep(time.Second)
 		}
-		if got := len(b.batches) + len(b.chunks); got != 2 { // the chunk from before, and the end of its snapshot
+		// The earlier chunk, and the end of its snapshot.
+		if got := len(b.batches) + len(b.chunks); got != 2 {
 			t.Errorf("%d messages and chunks came through", got-2)
 		}
 		if told.Load() == 0 {
@@ -69,7 +70,8 @@ func TestNet_Twin(t *testing.T) {
 	})
 }
 
-// Messages do not go to another process of the node than the one that is known, though it sits at the node's address.
+// Messages go only to the known process of a node, even if another process of that node is at its
+// address.
 func TestNet_TwinAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, addrs := memnet.New(memnet.Options{}), new(book)
