@@ -12,7 +12,8 @@ import (
 	"github.com/oarlock/oarlock/fsm"
 )
 
-// plainStore is a database that never fails. It notes up to which entry that had the state at the last sync.
+// plainStore is a database that never fails. It records the last entry that the stored state
+// included at the latest sync.
 type plainStore struct {
 	Store
 	stored func() uint64
@@ -34,7 +35,8 @@ type nobody struct{ Observer }
 func (nobody) Opened(*fsm.Machine)                 {}
 func (nobody) Applied(*fsm.Machine, []fsm.Applied) {}
 
-// What the machine has put off is in the database after a second, before a sync, and when the replica is closed; each time anew.
+// The machine's deferred writes reach the database after a second, before a sync, and when the
+// replica is closed. This holds every time, not only the first.
 func TestReplica_Lag(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db, err := pebble.Open("db", &pebble.Options{FS: vfs.NewMem()})

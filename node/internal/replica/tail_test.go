@@ -12,7 +12,7 @@ import (
 
 const mib = 1 << 20
 
-// modelLog is a log that is cut as its tail says.
+// modelLog is a log that is compacted as its tail directs.
 type modelLog struct {
 	tail    *tail
 	state   uint64
@@ -20,7 +20,8 @@ type modelLog struct {
 	bytes   int
 }
 
-// write adds so many MiB in entries of that size, and returns how many MiB the log had at least, after a cut, and at most. Without a cut the least is 0.
+// write appends mibs MiB in entries of the given size. It returns the log's smallest size after a
+// compaction and its largest size, in MiB. least is 0 if there was no compaction.
 func (l *modelLog) write(mibs, size int) (least, most int) {
 	for range mibs * mib / size {
 		l.tail.add(size)
@@ -40,8 +41,8 @@ func (l *modelLog) write(mibs, size int) (least, most int) {
 	return least, most
 }
 
-// The log stays between what the state takes, or 32 MiB, and 16 MiB more, whatever sizes its
-// entries have.
+// For any entry size, the log stays between a lower bound (the size of the state, or 32 MiB) and 16
+// MiB above that bound.
 //
 // See https://github.com/lni/dragonboat/issues/146.
 func TestTail_Plateau(t *testing.T) {
@@ -55,8 +56,8 @@ func TestTail_Plateau(t *testing.T) {
 	}
 }
 
-// For a replica that was sent the state four times as much is kept, for long but not for ever; nor
-// more if it is sent the state again and again.
+// After a snapshot is sent to a replica, four times as much log is kept, for a long but limited
+// time. Repeated snapshots do not increase the amount.
 //
 // See https://github.com/hashicorp/consul/pull/6186.
 func TestTail_Sent(t *testing.T) {
@@ -73,7 +74,8 @@ func TestTail_Sent(t *testing.T) {
 	}
 }
 
-// The log is cut though its replica never runs for as long as it takes to write from one cut to the next.
+// The log is compacted even if its replica always restarts before a full compaction interval has
+// been written.
 func TestTail_Restarts(t *testing.T) {
 	l := &modelLog{}
 	for start := range 200 {
@@ -97,7 +99,8 @@ type cutter struct {
 
 func (c *cutter) LogGrew(entries uint64) { c.keep = entries }
 
-// A replica has the log that it finds cut, and less so once it has sent its state.
+// A replica compacts the log that it finds at startup, and keeps more of it after sending a
+// snapshot.
 func TestReplica_Cuts(t *testing.T) {
 	for sends, want := range map[bool]uint64{false: 32, true: 128} {
 		db, err := pebble.Open("db", &pebble.Options{FS: vfs.NewMem()})
