@@ -8,7 +8,7 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// A cluster of three founds itself, elects an owner, and goes on when it is killed.
+// A cluster of three bootstraps, elects an owner, and keeps working when the owner is killed.
 func TestCluster_Kill(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 3, nil)
@@ -30,7 +30,8 @@ func TestCluster_Kill(t *testing.T) {
 	})
 }
 
-// Two clusters may be in one bubble: while one of them runs its goroutines are no leak of the other.
+// Two clusters can share a bubble. The goroutines of the running cluster do not count as leaks of
+// the other.
 func TestNew_TwoClusters(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -42,7 +43,7 @@ func TestNew_TwoClusters(t *testing.T) {
 	})
 }
 
-// A callback of Own that failed runs again under the same ownership, and may track that again.
+// A failed Own callback runs again under the same ownership, and may track that ownership again.
 func TestCluster_Track_SameAgain(t *testing.T) {
 	three(t, nil, func(t *testing.T, c *nodetest.Cluster) {
 		o, ok := c.Node(c.AwaitOwner(1)).ShardAt(1).Owned()

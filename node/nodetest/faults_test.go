@@ -13,7 +13,7 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// three runs f with a cluster of three that is ready.
+// three runs f with a ready cluster of three nodes.
 func three(t *testing.T, o *nodetest.Options, f func(t *testing.T, c *nodetest.Cluster)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -42,7 +42,7 @@ func get(t *testing.T, c *nodetest.Cluster, i int, key, want string) {
 	}
 }
 
-// What was acknowledged outlives a loss of power of all nodes at one instant, again and again.
+// Acknowledged writes survive repeated simultaneous power losses on all nodes.
 func TestCluster_KillAll(t *testing.T) {
 	three(t, nil, func(t *testing.T, c *nodetest.Cluster) {
 		for k := range 6 {
@@ -59,7 +59,8 @@ func TestCluster_KillAll(t *testing.T) {
 	})
 }
 
-// A killed node keeps what it wrote and did not sync only if its disk is told so, and its disk's faults outlive it.
+// A killed node keeps unsynced writes only if its disk is configured to. Disk faults persist after
+// the node is killed.
 func TestDisk_LoseUnsynced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 1, nil)
@@ -80,7 +81,8 @@ func TestDisk_LoseUnsynced(t *testing.T) {
 	})
 }
 
-// A node whose disk breaks, is full or hangs holds nobody up: the others go on, no process ends, and with a sound disk it comes back.
+// A node whose disk fails, fills up or hangs does not block the others, and no process crashes. The
+// node comes back once its disk is healthy.
 func TestDisk_Fail(t *testing.T) {
 	for name, hurt := range map[string]func(*nodetest.Disk){
 		"Broken": func(d *nodetest.Disk) { d.Fail(errors.New("broken")) },
@@ -103,7 +105,8 @@ func TestDisk_Fail(t *testing.T) {
 	}
 }
 
-// A node comes back at another address, and as a new one with an empty disk, and the cluster takes it.
+// The cluster accepts a node that returns at another address, and one that returns as a new node
+// with an empty disk.
 func TestCluster_MoveAndWipe(t *testing.T) {
 	three(t, nil, func(t *testing.T, c *nodetest.Cluster) {
 		put(t, c, 0, "k", "v")
@@ -125,7 +128,7 @@ func TestCluster_MoveAndWipe(t *testing.T) {
 	})
 }
 
-// A clone has the node's disk, so its identity: it is refused beside the node.
+// A clone has the node's disk and therefore its identity, so it is rejected while the node runs.
 func TestCluster_Clone(t *testing.T) {
 	three(t, nil, func(t *testing.T, c *nodetest.Cluster) {
 		put(t, c, 0, "k", "v")
@@ -149,7 +152,7 @@ func TestCluster_Clone(t *testing.T) {
 	})
 }
 
-// Names given to nodes in Join resolve as the test says.
+// Host names in Join resolve as the test configures them.
 func TestCluster_Host(t *testing.T) {
 	three(t, nil, func(t *testing.T, c *nodetest.Cluster) {
 		c.Host("app.internal", "127.0.0.1", "127.0.0.2")
@@ -161,7 +164,8 @@ func TestCluster_Host(t *testing.T) {
 	})
 }
 
-// Silent and loud parts of the network, delays and losses hold up a majority no longer than an election, and a minority gets nothing done.
+// Partitions (silent or not), delays and packet loss block a quorum for no longer than an election.
+// A minority makes no progress.
 func TestCluster_Network(t *testing.T) {
 	three(t, &nodetest.Options{Seed: 7}, func(t *testing.T, c *nodetest.Cluster) {
 		for name, part := range map[string]func(i int){
@@ -181,7 +185,9 @@ func TestCluster_Network(t *testing.T) {
 			}
 			c.Heal()
 			c.AwaitReady()
-			time.Sleep(2 * time.Second) // the session of the one that was cut off is about to end, unless it is renewed before the next fault
+			// The partitioned node's session is about to expire, so let it renew before the next
+			// fault.
+			time.Sleep(2 * time.Second)
 		}
 		for i := range 3 {
 			c.Loss(i, (i+1)%3, 0.2)
@@ -206,7 +212,7 @@ func TestCluster_KillPaused(t *testing.T) {
 	})
 }
 
-// Replicas without a majority need not come to the same.
+// Replicas without a quorum are not required to converge.
 func TestCluster_EndsWithoutMajority(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 5, &nodetest.Options{Replicas: 5})
@@ -221,7 +227,8 @@ func TestCluster_EndsWithoutMajority(t *testing.T) {
 	})
 }
 
-// A service may end its own node, as those in production do. It is down then: nobody waits for it, and it can be started again.
+// A service may stop its own node, as production services do. The node then counts as down: the
+// cluster does not wait for it, and it can be started again.
 func TestCluster_ServiceEndsItsNode(t *testing.T) {
 	three(t, nil, func(t *testing.T, c *nodetest.Cluster) {
 		i := (c.AwaitOwner(1) + 1) % 3
@@ -240,13 +247,13 @@ func TestCluster_ServiceEndsItsNode(t *testing.T) {
 		if err := c.Node(i).Close(); err != nil {
 			t.Fatal(err)
 		}
-		put(t, c, other, "k", "w") // its replica never gets there
+		put(t, c, other, "k", "w") // the stopped node's replica never gets this write
 	})
 }
 
 // Once a cluster has settled its shards stay where they are.
 func TestCluster_AwaitSettled(t *testing.T) {
-	for range 3 { // which node is preferred is up to chance
+	for range 3 { // the preferred node is random
 		synctest.Test(t, func(t *testing.T) {
 			c := nodetest.New(t, 3, nil)
 			c.AwaitSettled()
@@ -259,7 +266,8 @@ func TestCluster_AwaitSettled(t *testing.T) {
 	}
 }
 
-// A pause that a machine hides from its clocks makes two owners. That is what such a test is about, and no fault that a Cluster reports.
+// A pause that is hidden from a machine's clocks produces two owners. That is the purpose of such a
+// test, so the Cluster does not report it.
 func TestCluster_Freeze_Owner(t *testing.T) {
 	three(t, nil, func(t *testing.T, c *nodetest.Cluster) {
 		i := c.AwaitOwner(1)
@@ -283,7 +291,7 @@ func TestCluster_Freeze_Owner(t *testing.T) {
 	})
 }
 
-// A node that has failed runs no more.
+// A failed node no longer counts as running.
 func TestCluster_AwaitReady_BesideAFailedNode(t *testing.T) {
 	three(t, nil, func(t *testing.T, c *nodetest.Cluster) {
 		c.Disk(0).Fail(syscall.EIO)

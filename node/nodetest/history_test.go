@@ -11,7 +11,8 @@ import (
 	"github.com/oarlock/oarlock/node/internal/env"
 )
 
-// An error that has the kind of an answer only because ctx ended with that error of another call, as errgroup has it, is no answer.
+// An error is not a call's answer if it only looks like one because ctx was cancelled with another
+// call's error, as errgroup does.
 func TestHistory_ErrorOfAnotherCall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k, r := planted(t)
@@ -26,7 +27,7 @@ func TestHistory_ErrorOfAnotherCall(t *testing.T) {
 	})
 }
 
-// A write that has not returned when the test ends may have been seen, and is noted once.
+// A write that is still in flight when the test ends may have been observed, and is recorded once.
 func TestHistory_InFlight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k, r := planted(t)
@@ -43,7 +44,7 @@ func TestHistory_InFlight(t *testing.T) {
 	})
 }
 
-// Very many writes of unknown outcome do not keep a history from being checked, nor hide what is wrong in it.
+// Many writes with unknown outcomes neither prevent checking a history nor hide its violations.
 func TestHistory_ManyUnknown(t *testing.T) {
 	for _, read := range []string{"first", "40", "never written"} {
 		t.Run(read, func(t *testing.T) {
@@ -68,7 +69,8 @@ func TestHistory_ManyUnknown(t *testing.T) {
 	}
 }
 
-// A write that was acknowledged and is lost is found also when its key has had more operations than a history keeps.
+// The loss of an acknowledged write is detected even if its key has had more operations than a
+// history keeps.
 func TestHistory_LostBeyondItsRoom(t *testing.T) {
 	for _, lost := range []bool{false, true} {
 		r := plant(t, func(*Cluster, *env.Env) {}, func(c *Cluster) {
@@ -78,14 +80,15 @@ func TestHistory_LostBeyondItsRoom(t *testing.T) {
 			for range maxHistory {
 				h.call(ctx, "get", s, "k", record{kind: opGet})(node.Record{}, node.ErrNotFound)
 			}
-			time.Sleep(time.Millisecond) // else those reads may have seen what follows
+			time.Sleep(time.Millisecond) // otherwise those reads could have seen the next write
 			if _, err := h.Put(ctx, s, "k", "v"); err != nil {
 				t.Error(err)
 			}
 			if !lost {
 				return
 			}
-			if _, err := s.Delete(ctx, "k"); err != nil { // the history does not know of it
+			// The history does not record this deletion.
+			if _, err := s.Delete(ctx, "k"); err != nil {
 				t.Error(err)
 			}
 		})
@@ -101,8 +104,9 @@ func TestHistory_LostBeyondItsRoom(t *testing.T) {
 func TestHistory_Lost(t *testing.T) {
 	found := func(value string, at node.Revision) node.Record { return node.Record{Value: []byte(value), Mod: at} }
 	for what, tt := range map[string]struct {
-		deletes []error // what Deletes after the put at revision 5 returned; the one that was done is at revision 6
-		open    bool    // another one has not returned
+		// Results of the Deletes after the put at revision 5; a successful one is at revision 6.
+		deletes []error
+		open    bool // another Delete has not returned
 		got     node.Record
 		want    bool
 	}{

@@ -17,10 +17,10 @@ import (
 	"github.com/oarlock/oarlock/node/internal/env"
 )
 
-// recorder is a testing.TB that keeps what is reported.
+// recorder is a testing.TB that records what is reported.
 type recorder struct {
 	testing.TB
-	own bool // end runs the cleanups, not the test
+	own bool // end runs the cleanups instead of the test
 
 	mu       sync.Mutex // guards the fields below
 	errors   []string
@@ -44,7 +44,7 @@ func (r *recorder) atEnd(f func()) {
 	r.cleanups = append([]func(){f}, r.cleanups...)
 }
 
-// end runs what Cleanup was given, the last first.
+// end runs the functions passed to Cleanup, in reverse order.
 func (r *recorder) end() {
 	r.mu.Lock()
 	all := r.cleanups
@@ -83,7 +83,7 @@ func (r *recorder) quiet(t *testing.T) {
 	}
 }
 
-// planted is a checker without nodes, and what it reports.
+// planted returns a checker without nodes, and the recorder of its reports.
 func planted(t *testing.T) (*checker, *recorder) {
 	r := &recorder{TB: t}
 	c := &Cluster{t: r, o: Options{Shards: 1}}
@@ -91,7 +91,7 @@ func planted(t *testing.T) (*checker, *recorder) {
 	return c.checks, r
 }
 
-// fakeHold is a hold that says what it is told to.
+// fakeHold is a hold whose answers the test sets.
 type fakeHold struct {
 	token node.Token
 	err   error
@@ -102,7 +102,7 @@ func (h *fakeHold) Check() error                              { return h.err }
 func (h *fakeHold) Done() <-chan struct{}                     { return nil }
 func (h *fakeHold) Context(p context.Context) context.Context { return p }
 
-// Two nodes that own a shard at one instant are reported; one after the other is not.
+// Two simultaneous owners of a shard are reported. Successive owners are not.
 func TestChecker_Owners(t *testing.T) {
 	k, r := planted(t)
 	a, b := &fakeHold{token: 3}, &fakeHold{token: 4}
@@ -114,7 +114,8 @@ func TestChecker_Owners(t *testing.T) {
 	r.saw(t, "nodes 0 and 1 both own shard 1")
 }
 
-// A session that is trusted for its TTL or longer after its last renewal was sent is reported; one that is lost by then is not.
+// A session is reported if it is still trusted a full TTL after its last renewal was sent. A
+// session that is lost by then is not.
 func TestChecker_Sessions(t *testing.T) {
 	k, r := planted(t)
 	const ttl, sent = 5 * time.Second, time.Minute
@@ -125,7 +126,8 @@ func TestChecker_Sessions(t *testing.T) {
 	r.saw(t, "node 1 trusts session 7 of shard 1")
 }
 
-// An ownership with a smaller token than one seen before is reported, and so is another one with the same.
+// An ownership is reported if its token is smaller than an earlier one, or equal to that of another
+// ownership.
 func TestChecker_OwnersTokens(t *testing.T) {
 	for _, token := range []node.Token{3, 4} {
 		k, r := planted(t)
@@ -139,7 +141,8 @@ func TestChecker_OwnersTokens(t *testing.T) {
 	}
 }
 
-// Tracked holds of one thing: two trusted ones, a token that does not rise and a lost one that is trusted again are reported.
+// Among tracked holds of the same thing, the cluster reports two trusted holds at once, a token
+// that does not increase, and a lost hold that is trusted again.
 func TestCluster_Track(t *testing.T) {
 	k, r := planted(t)
 	a, b := &fakeHold{token: 1}, &fakeHold{token: 2}
@@ -157,7 +160,7 @@ func TestCluster_Track(t *testing.T) {
 	r.saw(t, "granted with token 3 after token 3")
 }
 
-// Replicas that differ at the same index are found; at different indexes they may differ.
+// Replicas that differ at the same index are reported. At different indexes they may differ.
 func TestChecker_States(t *testing.T) {
 	if _, _, found := differ([]state{{0, 5, 1}, {1, 6, 2}, {2, 5, 1}}); found {
 		t.Error("differ found a difference among equal replicas")
@@ -184,7 +187,8 @@ func TestResource_Write(t *testing.T) {
 	}
 }
 
-// ops makes a history out of inputs, one after the other; each with r.unknown or g.maybe has no end.
+// ops builds a sequential history from inputs. An operation with r.unknown or g.maybe never
+// returns.
 func ops(ins ...any) []porcupine.Operation {
 	var all []porcupine.Operation
 	for i, in := range ins {
@@ -204,8 +208,9 @@ func ops(ins ...any) []porcupine.Operation {
 	return all
 }
 
-// The model of a key takes what a register with revisions may do, and nothing else: lost writes, stale reads, swaps that should
-// have failed and wrong revisions are found, and an unknown write may be seen or not.
+// The model of a key accepts exactly the behaviour of a register with revisions. It detects lost
+// writes, stale reads, swaps that should have failed and wrong revisions. A write with an unknown
+// outcome may or may not be visible.
 func TestHistory_RecordModel(t *testing.T) {
 	put := func(v string, rev node.Revision) record { return record{kind: opPut, value: v, rev: rev} }
 	maybe := func(v string) record { return record{kind: opPut, value: v, unknown: true} }
@@ -244,7 +249,7 @@ func TestHistory_RecordModel(t *testing.T) {
 	}
 }
 
-// The model of a lock refuses two holders and tokens that fall.
+// The model of a lock rejects two simultaneous holders and decreasing tokens.
 func TestHistory_LockModel(t *testing.T) {
 	take := func(n node.Token) grant { return grant{token: n} }
 	free := func(n node.Token) grant { return grant{token: n, end: true} }
@@ -268,7 +273,8 @@ func TestHistory_LockModel(t *testing.T) {
 	}
 }
 
-// A history reports errors of no documented kind, calls that outlast their deadline, and at its end what is not linearizable.
+// A history reports undocumented errors and calls that outlast their deadline. At the end it
+// reports linearizability violations.
 func TestHistory_Reports(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k, r := planted(t)

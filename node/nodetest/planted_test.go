@@ -17,8 +17,8 @@ import (
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 
-// plant runs a cluster of one node with what change does to its surroundings, and f, if not nil, before its end. It returns what was
-// reported, once everything has ended.
+// plant runs a one-node cluster whose environment is modified by change. If f is not nil, it runs
+// before the cluster ends. plant returns the reports once everything has stopped.
 func plant(t *testing.T, change func(c *Cluster, e *env.Env), f func(c *Cluster)) *recorder {
 	r := &recorder{TB: t, own: true}
 	synctest.Test(t, func(t *testing.T) {
@@ -34,7 +34,7 @@ func plant(t *testing.T, change func(c *Cluster, e *env.Env), f func(c *Cluster)
 	return r
 }
 
-// A slowEndpoint takes its time to close.
+// A slowEndpoint is slow to close.
 type slowEndpoint struct {
 	*memnet.Endpoint
 	d time.Duration
@@ -45,7 +45,7 @@ func (s slowEndpoint) Close() error {
 	return s.Endpoint.Close()
 }
 
-// listening wraps what a node listens with.
+// listening wraps the transport that a node listens on.
 func listening(c *Cluster, e *env.Env, wrap func(*memnet.Endpoint, hclog.Logger) transport.Transport) {
 	e.Listen = func(bind, _ string, log hclog.Logger) (transport.Transport, error) {
 		p, err := c.net.Listen(bind)
@@ -53,7 +53,8 @@ func listening(c *Cluster, e *env.Env, wrap func(*memnet.Endpoint, hclog.Logger)
 	}
 }
 
-// The helper reports nothing of a cluster in which nothing is planted: what follows is not its own doing.
+// The helper reports nothing if no fault is planted, so the reports in the following tests come
+// from the planted faults.
 func TestPlanted_Nothing(t *testing.T) {
 	plant(t, func(*Cluster, *env.Env) {}, (*Cluster).AwaitReady).quiet(t)
 }
@@ -79,7 +80,8 @@ func TestPlanted_Slow(t *testing.T) {
 	plant(t, closing(patience+closeLimit+time.Second), func(c *Cluster) { c.Shutdown(0) }).saw(t, "shut node 0 down: did not return")
 }
 
-// A call that hangs beyond its deadline is reported while it hangs; one that returns in time, or has no deadline, is not.
+// A call that hangs past its deadline is reported while it hangs. A call that returns in time, or
+// has no deadline, is not.
 func TestPlanted_HangingCall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k, r := planted(t)
@@ -99,7 +101,8 @@ func TestPlanted_HangingCall(t *testing.T) {
 	})
 }
 
-// A port, a file of the state, one of the Raft log, a lock and a goroutine that a closed node leaves behind are reported, each.
+// Each leak of a closed node is reported: a port, a state file, a Raft log file, a lock and a
+// goroutine.
 func TestPlanted_Leaks(t *testing.T) {
 	var left []io.Closer // so that the bubble can end
 	keep := func(c io.Closer, err error) {
@@ -135,13 +138,13 @@ func TestPlanted_Leaks(t *testing.T) {
 	}
 }
 
-// plantThen is plant, and calls then in the bubble when the helper is through.
+// plantThen is like plant, but calls then inside the bubble after the helper has finished.
 func plantThen(t *testing.T, change func(*Cluster, *env.Env), then func()) *recorder {
 	return plant(t, change, func(c *Cluster) { c.t.(*recorder).atEnd(then) })
 }
 
-// A node that fails on a sound disk, and a panic of the Raft library, also one that was recovered, are reported; where the test makes a
-// node fail they are not.
+// A node failure on a healthy disk is reported, and so is a dragonboat panic, even a recovered one.
+// Neither is reported if the test made the node fail.
 func TestPlanted_Failures(t *testing.T) {
 	fails := func(c *Cluster, e *env.Env) {
 		listening(c, e, func(p *memnet.Endpoint, log hclog.Logger) transport.Transport {
@@ -166,12 +169,12 @@ func TestPlanted_Failures(t *testing.T) {
 	r.saw(t, "node 0 failed: gave up")
 }
 
-// A rotten node finds something wrong with its database.
+// A rotten node finds a problem in its database.
 type rotten struct{ env.Inspector }
 
 func (rotten) Scan() error { return errors.New("entry 7 follows 5") }
 
-// What a node finds wrong with its database is reported.
+// A problem that a node finds in its database is reported.
 func TestPlanted_Store(t *testing.T) {
 	plant(t, func(_ *Cluster, e *env.Env) {
 		inspect := e.Inspect
@@ -179,7 +182,8 @@ func TestPlanted_Store(t *testing.T) {
 	}, (*Cluster).AwaitReady).saw(t, "the database of node 0: entry 7 follows 5")
 }
 
-// A watch that goes back, repeats, skips a change, or tells progress too early is reported.
+// A watch is reported if it goes backward, repeats or skips a change, or signals progress too
+// early.
 func TestPlanted_Watch(t *testing.T) {
 	put := func(key string, at, before node.Revision) node.Event {
 		e := node.Event{Type: node.EventPut, Revision: at, Record: node.Record{Key: key, Mod: at}}
@@ -202,7 +206,7 @@ func TestPlanted_Watch(t *testing.T) {
 	}
 	for what, tt := range map[string]struct {
 		then []node.Event
-		want string // "": nothing is wrong
+		want string // empty if nothing is wrong
 	}{
 		"Sound":         {[]node.Event{put("a", 6, 3), put("c", 6, 0), gone("b", 8, 5), mark(node.EventProgress, 9), put("b", 10, 0)}, ""},
 		"Relisted":      {[]node.Event{listed("a", 9, 9), missing, mark(node.EventSynced, 9), put("a", 10, 9)}, ""},

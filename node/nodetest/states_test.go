@@ -8,11 +8,12 @@ import (
 	"github.com/oarlock/oarlock/node/internal/env"
 )
 
-// A liar is a node whose replicas seem to differ from all others from the end of the test on, and to be elsewhere in the log while their shard has no leader.
+// A liar is a node whose replicas appear to differ from all others once the test has ended. While
+// their shard has no leader, they also appear to be at another log index.
 type liar struct {
 	env.Inspector
 	i   uint64
-	end *atomic.Pointer[Cluster] // nil before
+	end *atomic.Pointer[Cluster] // nil until the test ends
 }
 
 func (l liar) Applied(shard int) (uint64, bool) {
@@ -31,7 +32,8 @@ func (l liar) Hash(shard int) (uint64, bool) {
 	return hash, ok
 }
 
-// Replicas are compared at the end though their shard has no leader then, since the test ended with its owner's crash: it is given time to elect one.
+// Replicas are compared at the end even if the test ended with the owner's crash. The shard is
+// given time to elect a new leader.
 func TestChecker_States_OwnerCrashedLast(t *testing.T) {
 	r := &recorder{TB: t, own: true}
 	synctest.Test(t, func(*testing.T) {

@@ -5,12 +5,12 @@ import (
 	"testing"
 )
 
-// Both ends of a connection say who they are in the form that handlers and proxies expect.
+// Both ends of a connection report their addresses in the form that handlers and proxies expect.
 func TestWeb_Addresses(t *testing.T) {
 	var w Web
 	l := w.Listen("app-0:80")
 	accepted := make(chan net.Conn)
-	go func() { // stops when it has one
+	go func() { // stops after accepting one connection
 		c, err := l.Accept()
 		if err != nil {
 			t.Error(err)
