@@ -15,7 +15,7 @@ import (
 	"github.com/oarlock/oarlock/transport/internal/limit"
 )
 
-// A brokenListener gives errors, then one connection, then nothing until it is closed.
+// A brokenListener returns errors, then one connection, and then blocks until it is closed.
 type brokenListener struct {
 	errors int
 	tries  atomic.Int64
@@ -37,8 +37,8 @@ func (l *brokenListener) Accept() (net.Conn, error) {
 func (l *brokenListener) Close() error   { close(l.done); return nil }
 func (l *brokenListener) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 7400} }
 
-// While no file descriptor is free the listener tries again, ever less often, and serves the first connection that it
-// gets afterwards: it neither ends nor spins.
+// While no file descriptor is free, the listener retries with backoff, and neither stops nor spins.
+// It serves the first connection that it gets afterwards.
 func TestTCP_Accept_GoesOnAfterErrors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, err := Config{Bind: "127.0.0.1:0"}.withDefaults()
@@ -49,7 +49,7 @@ func TestTCP_Accept_GoesOnAfterErrors(t *testing.T) {
 		l := &brokenListener{errors: 20, good: theirs, done: make(chan struct{})}
 		x := newTCP(c, l)
 		start := time.Now()
-		x.wg.Go(x.acceptLoop) // stops when x is closed, which waits
+		x.wg.Go(x.acceptLoop) // stops when x is closed; Close waits for it
 		if _, err := ours.Write(appendHeader(nil, Gossip)); err != nil {
 			t.Fatal(err)
 		}
@@ -59,7 +59,7 @@ func TestTCP_Accept_GoesOnAfterErrors(t *testing.T) {
 		if got, want := x.Stats().AcceptErrors, uint64(20); got != want {
 			t.Errorf("got %d errors counted, want %d", got, want)
 		}
-		// 5, 10, 20 … 640 ms, then a second each, twelve times.
+		// The delays are 5, 10, 20 … 640 ms, and then one second twelve times.
 		if got, want := time.Since(start), 1275*time.Millisecond+12*time.Second; got != want {
 			t.Errorf("20 errors took %v, want %v", got, want)
 		}
@@ -69,7 +69,8 @@ func TestTCP_Accept_GoesOnAfterErrors(t *testing.T) {
 	})
 }
 
-// The deadline for the header is gone once the header has come: a connection that stays silent afterwards is left alone.
+// The header deadline is cleared once the header arrives, so the connection may stay silent
+// afterwards.
 func TestTCP_Accept_HeaderDeadlineIsLifted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, err := Config{Bind: "127.0.0.1:0"}.withDefaults()
@@ -78,7 +79,7 @@ func TestTCP_Accept_HeaderDeadlineIsLifted(t *testing.T) {
 		}
 		ours, theirs := net.Pipe()
 		x := newTCP(c, &brokenListener{good: theirs, done: make(chan struct{})})
-		x.wg.Go(x.acceptLoop) // stops when x is closed, which waits
+		x.wg.Go(x.acceptLoop) // stops when x is closed; Close waits for it
 		if _, err := ours.Write(appendHeader(nil, RPC)); err != nil {
 			t.Fatal(err)
 		}
@@ -114,7 +115,8 @@ func (l *pipeListener) Accept() (net.Conn, error) {
 func (l *pipeListener) Close() error   { close(l.done); return nil }
 func (l *pipeListener) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 7400} }
 
-// Connections that say nothing, however many, keep none out that speaks: the oldest of them goes.
+// No number of silent connections keeps out one that sends data. The oldest silent connection is
+// closed to make room.
 func TestTCP_Accept_BesideSilentOnes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, err := Config{Bind: "127.0.0.1:0", HeaderTimeout: time.Hour}.withDefaults()
@@ -123,7 +125,7 @@ func TestTCP_Accept_BesideSilentOnes(t *testing.T) {
 		}
 		l := &pipeListener{conns: make(chan net.Conn), done: make(chan struct{})}
 		x := newTCP(c, l)
-		x.wg.Go(x.acceptLoop) // stops when x is closed, which waits
+		x.wg.Go(x.acceptLoop) // stops when x is closed; Close waits for it
 		connect := func() net.Conn {
 			ours, theirs := net.Pipe()
 			l.conns <- theirs
@@ -158,7 +160,7 @@ func TestTCP_Accept_BesideSilentOnes(t *testing.T) {
 	})
 }
 
-// Close does not wait for the listener's rest.
+// Close does not wait for the listener's backoff.
 func TestTCP_Close_DuringRest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, err := Config{Bind: "127.0.0.1:0"}.withDefaults()
@@ -167,7 +169,7 @@ func TestTCP_Close_DuringRest(t *testing.T) {
 		}
 		l := &brokenListener{errors: 1 << 30, done: make(chan struct{})}
 		x := newTCP(c, l)
-		x.wg.Go(x.acceptLoop) // stops when x is closed, which waits
+		x.wg.Go(x.acceptLoop) // stops when x is closed; Close waits for it
 		time.Sleep(10 * time.Second)
 		start := time.Now()
 		if err := x.Close(); err != nil {
@@ -179,7 +181,7 @@ func TestTCP_Close_DuringRest(t *testing.T) {
 	})
 }
 
-// Every fault of a Config is told at once, each with its field.
+// All problems of a Config are reported together, each with its field.
 func TestConfig_WithDefaults_AllFaults(t *testing.T) {
 	_, err := Listen(Config{Bind: "nowhere", Advertise: "host:http", HeaderTimeout: -1})
 	if !errors.Is(err, ErrInvalid) {
@@ -192,10 +194,10 @@ func TestConfig_WithDefaults_AllFaults(t *testing.T) {
 	}
 }
 
-// A port that another process uses for UDP alone is an error when it was asked for, and its TCP half is given back.
+// Listen fails if another process uses the requested port for UDP only, and releases the TCP port.
 func TestListen_UDPPortTaken(t *testing.T) {
 	var err error
-	for range 20 { // other programs may take the TCP half of a port meanwhile, but not of every one
+	for range 20 { // other programs may take the TCP port in the meantime, but not in every attempt
 		if err = listenWithUDPTaken(t); err == nil {
 			return
 		}
@@ -203,7 +205,8 @@ func TestListen_UDPPortTaken(t *testing.T) {
 	t.Fatalf("the TCP port is still taken, each time: %v", err)
 }
 
-// listenWithUDPTaken fails to listen at a port whose UDP half is taken, then listens at its TCP half alone.
+// listenWithUDPTaken checks that Listen fails on a port that is taken for UDP, and then listens on
+// that port for TCP only.
 func listenWithUDPTaken(t *testing.T) error {
 	u, err := net.ListenPacket("udp", "127.0.0.1:0")
 	if err != nil {

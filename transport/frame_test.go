@@ -11,7 +11,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// What is written is read back, frame by frame, in one reused buffer, and the end between frames is a clean io.EOF.
+// Frames are read back one by one into a reused buffer. The end of input between frames is a plain
+// io.EOF.
 func TestReadFrame_RoundTrip(t *testing.T) {
 	payloads := [][]byte{{}, []byte("a"), bytes.Repeat([]byte("xy"), 1<<20), []byte("last")}
 	var stream bytes.Buffer
@@ -35,7 +36,8 @@ func TestReadFrame_RoundTrip(t *testing.T) {
 	}
 }
 
-// The bound holds exactly: limit bytes pass and limit+1 are refused, by writer and reader, and nothing goes out.
+// The limit is exact. Writer and reader accept limit bytes and reject limit+1, and nothing of a
+// rejected frame is written.
 func TestWriteFrame_Limit(t *testing.T) {
 	for _, n := range []int{99, 100, 101} {
 		var stream bytes.Buffer
@@ -57,7 +59,8 @@ func TestWriteFrame_Limit(t *testing.T) {
 	}
 }
 
-// A false length below the bound costs no more memory than arrives, in steps.
+// A false length below the limit costs little memory, because the buffer grows in steps as data
+// arrives.
 //
 // See https://github.com/hashicorp/memberlist/issues/362.
 func TestReadFrame_FalseLengthAllocatesLittle(t *testing.T) {
@@ -75,7 +78,7 @@ func TestReadFrame_FalseLengthAllocatesLittle(t *testing.T) {
 	}
 }
 
-// Any single flipped bit is found: the frame is refused, or its length no longer fits.
+// Any single flipped bit is detected: the frame is rejected, or its length no longer matches.
 func TestReadFrame_BitFlips(t *testing.T) {
 	good, err := AppendFrame(nil, []byte("the quick brown fox"), 100)
 	if err != nil {
@@ -106,8 +109,8 @@ func TestEndFrame_SameAsAppend(t *testing.T) {
 	}
 }
 
-// Whatever the bytes, ReadFrame neither panics nor returns more than its limit, and what it accepts
-// encodes to what it read.
+// On any input, ReadFrame neither panics nor returns more than its limit, and an accepted frame
+// encodes to the bytes that were read.
 //
 // See https://github.com/hashicorp/memberlist/issues/362.
 func FuzzReadFrame(f *testing.F) {

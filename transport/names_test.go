@@ -11,7 +11,8 @@ import (
 	"time"
 )
 
-// A name server that answers, fails or hangs: packets go where the name led last, and none waits but the first.
+// Whether the name server answers, fails or hangs, packets go to the last resolved address, and
+// only the first packet waits.
 func TestNames_Find(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex // guards the variables below, since lookups go on in the background
@@ -54,7 +55,8 @@ func TestNames_Find(t *testing.T) {
 			}
 		})
 
-		change(func() { addr = netip.MustParseAddr("10.0.0.2") }) // the name moves on
+		// The name now resolves to another address.
+		change(func() { addr = netip.MustParseAddr("10.0.0.2") })
 		time.Sleep(nameAge + time.Second)
 		expect("a:7400", "10.0.0.1:7400")
 		synctest.Wait()
@@ -79,10 +81,11 @@ func TestNames_Find(t *testing.T) {
 	})
 }
 
-// A dial goes to where a name led last only while the name server is slow or silent, and that is known. Else the name itself is dialled: it may lead elsewhere, or to more addresses.
+// A dial uses the last resolved address only while the name server is known to be slow or silent.
+// Otherwise the name itself is dialled, because it may resolve to other or additional addresses.
 func TestNames_Late(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var takes atomic.Int64 // nanoseconds, each answer
+		var takes atomic.Int64 // nanoseconds per answer
 		n := &names{lookup: func(ctx context.Context, _ string) (netip.Addr, error) {
 			select {
 			case <-time.After(time.Duration(takes.Load())):
@@ -122,7 +125,8 @@ func TestNames_Late(t *testing.T) {
 	})
 }
 
-// A peer that is known by name is dialled where that led last while the name server is silent.
+// While the name server is silent, a peer that is known by name is dialled at its last resolved
+// address.
 func TestTCP_Dial_NameServerIsSilent(t *testing.T) {
 	x, err := Listen(Config{Bind: "127.0.0.1:0"})
 	if err != nil {
@@ -140,7 +144,7 @@ func TestTCP_Dial_NameServerIsSilent(t *testing.T) {
 	_ = c.Close()
 }
 
-// A packet goes to an address of the host that its sender's socket can send to.
+// A packet goes to one of the host's addresses that the sender's socket can reach.
 func TestReachable(t *testing.T) {
 	four, six := netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("fd00::1")
 	for _, c := range []struct {

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// slowConn takes some bytes before each deadline.
+// slowConn accepts a few bytes before each deadline.
 type slowConn struct {
 	net.Conn
 	takes, took int
@@ -25,8 +25,8 @@ func (c *slowConn) Write(b []byte) (int, error) {
 	return n, nil
 }
 
-// A large message gets through a link that takes less than a piece before each deadline. A link that
-// takes nothing is given up.
+// A large message gets through a link that accepts less than one piece before each deadline. The
+// write fails on a link that accepts nothing.
 func TestWriteSteadily_SlowLink(t *testing.T) {
 	const size = 3*steadyPiece + 7
 	c := &slowConn{takes: steadyPiece / 10}

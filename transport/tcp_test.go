@@ -54,7 +54,7 @@ func conformance(t *testing.T, c transport.Config) {
 	})
 }
 
-// The transport on sockets has every property of the suite.
+// The socket transport passes the conformance suite.
 func TestTCP_Conformance(t *testing.T) {
 	conformance(t, transport.Config{Bind: "127.0.0.1:0"})
 }
@@ -70,7 +70,7 @@ func TestTCP_ConformanceWithTLS(t *testing.T) {
 	}})
 }
 
-// tlsConfigs are a client's and a server's configuration that trust one fresh certificate.
+// tlsConfigs returns a client and a server configuration that trust one fresh certificate.
 func tlsConfigs(t *testing.T) (client, server *tls.Config) {
 	t.Helper()
 	pub, key, err := ed25519.GenerateKey(nil)
@@ -92,7 +92,7 @@ func tlsConfigs(t *testing.T) (client, server *tls.Config) {
 		&tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}}
 }
 
-// A log that tests can read while it is written.
+// A logBuffer is a log that tests can read while it is written.
 type logBuffer struct {
 	mu sync.Mutex // guards b
 	b  bytes.Buffer
@@ -126,8 +126,8 @@ func wantClosed(t *testing.T, c net.Conn) {
 	}
 }
 
-// Garbage, a wrong version and an unknown protocol are closed, with one log line for the whole
-// series, and do not disturb the next good connection.
+// Connections with garbage, a wrong version or an unknown protocol are closed, with one log line
+// for all of them. The next valid connection is unaffected.
 //
 // See https://github.com/hashicorp/memberlist/issues/362.
 func TestTCP_AcceptGarbage(t *testing.T) {
@@ -163,7 +163,7 @@ func TestTCP_AcceptGarbage(t *testing.T) {
 	}
 }
 
-// A client that connects and says nothing, or half a header, is closed after HeaderTimeout.
+// A client that sends nothing, or half a header, is disconnected after HeaderTimeout.
 func TestTCP_AcceptSlowHeader(t *testing.T) {
 	x := listen(t, transport.Config{HeaderTimeout: 50 * time.Millisecond})
 	for _, in := range []string{"", "oar"} {
@@ -182,7 +182,8 @@ func TestTCP_AcceptSlowHeader(t *testing.T) {
 	}
 }
 
-// Silent clients are bounded in number: for one beyond the bound another is closed at once, long before its timeout.
+// The number of silent clients is bounded. A client beyond the bound causes another to be
+// disconnected immediately, long before its timeout.
 func TestTCP_AcceptPendingIsBounded(t *testing.T) {
 	x := listen(t, transport.Config{HeaderTimeout: time.Hour})
 	ended := make(chan struct{}, 300)
@@ -204,13 +205,14 @@ func TestTCP_AcceptPendingIsBounded(t *testing.T) {
 	if got, want := x.Stats().Refused, uint64(300-256); got != want {
 		t.Errorf("got %d refused connections, want %d", got, want)
 	}
-	if err := x.Close(); err != nil { // ends the others
+	if err := x.Close(); err != nil { // closes the remaining connections
 		t.Fatal(err)
 	}
 	wg.Wait()
 }
 
-// Addr tells the real port in place of port 0, and Advertise's host and port where they are given.
+// Addr returns the real port in place of port 0, and the host and port of Advertise if they are
+// set.
 func TestTCP_Addr(t *testing.T) {
 	plain := listen(t, transport.Config{})
 	_, port, err := net.SplitHostPort(plain.Addr())
@@ -264,7 +266,7 @@ func TestTCP_Dial_HandshakeHangs(t *testing.T) {
 	}
 }
 
-// A peer that fails the handshake, or speaks plain to a secured port, is refused, and counted.
+// A peer that fails the handshake, or sends plaintext to a secured port, is rejected and counted.
 //
 // See https://github.com/ArcadeData/arcadedb/issues/3890.
 func TestTCP_Accept_PlainToSecured(t *testing.T) {
