@@ -27,7 +27,7 @@ func pair(t *testing.T, n *memnet.Network) (a, b *memnet.Endpoint) {
 	return a, b
 }
 
-// The network in memory behaves as sockets do, in real time.
+// The in-memory network behaves like sockets, in real time.
 func TestEndpoint_Conformance(t *testing.T) {
 	var n *memnet.Network
 	transporttest.Run(t, func(t *testing.T) (transport.Transport, transport.Transport) {
@@ -40,7 +40,8 @@ func TestEndpoint_Conformance(t *testing.T) {
 	})
 }
 
-// The same holds in a bubble of virtual time, without and with delay; a bubble ends only when no goroutine is left.
+// The same holds in virtual time, with and without delay. The bubble ends only if no goroutine is
+// left.
 func TestEndpoint_ConformanceInBubble(t *testing.T) {
 	for name, o := range map[string]memnet.Options{"plain": {}, "delayed": {Delay: 3e6, Jitter: 5e6}} {
 		t.Run(name, func(t *testing.T) {

@@ -72,7 +72,7 @@ func expect(t *testing.T, c net.Conn, s string) time.Duration {
 	return time.Since(start)
 }
 
-// silent expects that nothing comes for an hour, not even an error.
+// silent checks that nothing arrives for an hour, not even an error.
 func silent(t *testing.T, c net.Conn) {
 	t.Helper()
 	if err := c.SetReadDeadline(time.Now().Add(time.Hour)); err != nil {
@@ -97,8 +97,8 @@ func received(e *memnet.Endpoint) int {
 	}
 }
 
-// A partition breaks connections at once on both sides, also those who wait, refuses dials and swallows packets; after
-// Heal dials work and broken connections stay broken.
+// A partition immediately breaks connections on both sides, including blocked calls. It refuses
+// dials and drops packets. After Heal, dials work and broken connections stay broken.
 func TestNetwork_Partition(t *testing.T) {
 	inLab(t, memnet.Options{}, func(t *testing.T, l *lab) {
 		var wg sync.WaitGroup
@@ -133,8 +133,9 @@ func TestNetwork_Partition(t *testing.T) {
 	})
 }
 
-// A one-way cut swallows that direction without an error and leaves the other; once healed everything arrives, in
-// order, as if TCP had sent it again. What had arrived before the cut can be read during it.
+// A one-way cut silently blocks one direction and leaves the other working. After healing,
+// everything arrives in order, as if TCP had retransmitted it. Data that arrived before the cut
+// stays readable.
 func TestNetwork_Cut(t *testing.T) {
 	inLab(t, memnet.Options{}, func(t *testing.T, l *lab) {
 		send(t, l.ca, "before ")
@@ -157,7 +158,7 @@ func TestNetwork_Cut(t *testing.T) {
 	})
 }
 
-// A reader that waits at the cut gets the bytes at the instant of the healing, not later.
+// A reader that is blocked by a cut gets the bytes at the instant the cut heals.
 func TestNetwork_Heal_WakesReader(t *testing.T) {
 	inLab(t, memnet.Options{}, func(t *testing.T, l *lab) {
 		l.Drop(l.addrA, l.addrB)
@@ -169,7 +170,8 @@ func TestNetwork_Heal_WakesReader(t *testing.T) {
 	})
 }
 
-// Writes into a cut succeed until the buffers are full, then block, until a deadline or the healing; not a byte is lost.
+// Writes into a cut succeed until the buffers are full, and then block until a deadline or until
+// the cut heals. No byte is lost.
 func TestNetwork_Cut_FillsBuffer(t *testing.T) {
 	inLab(t, memnet.Options{}, func(t *testing.T, l *lab) {
 		l.Cut(l.addrA, l.addrB)
@@ -200,7 +202,8 @@ func TestNetwork_Cut_FillsBuffer(t *testing.T) {
 	})
 }
 
-// The news of a close does not pass a cut: the peer hears nothing until it is healed, then the rest and the end.
+// A close does not cross a cut. The peer sees nothing until the cut heals, and then gets the
+// remaining data and the end of the stream.
 func TestNetwork_Cut_HidesClose(t *testing.T) {
 	inLab(t, memnet.Options{}, func(t *testing.T, l *lab) {
 		l.Isolate(l.addrA)
@@ -253,7 +256,7 @@ func TestEndpoint_Dial_IntoCut(t *testing.T) {
 	}
 }
 
-// Hold keeps everything back, streams, packets and closes, and Resume delivers it in order, without loss.
+// Hold delays all streams, packets and closes. Resume delivers them in order, without loss.
 func TestNetwork_Hold(t *testing.T) {
 	inLab(t, memnet.Options{}, func(t *testing.T, l *lab) {
 		l.Hold(l.addrB)

@@ -15,7 +15,7 @@ import (
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 
-// Delay holds for each direction; jitter reorders packets but never a stream.
+// Delay applies in each direction. Jitter reorders packets but never a stream.
 func TestNetwork_Delay(t *testing.T) {
 	inLab(t, memnet.Options{}, func(t *testing.T, l *lab) {
 		l.Delay(l.addrA, l.addrB, 30*time.Millisecond, 0)
@@ -65,7 +65,7 @@ func TestNetwork_Delay(t *testing.T) {
 	})
 }
 
-// Loss takes about its share of packets, and makes streams late but never wrong.
+// Loss drops about the configured share of packets. It delays streams but never corrupts them.
 func TestNetwork_Loss(t *testing.T) {
 	inLab(t, memnet.Options{Seed: 1}, func(t *testing.T, l *lab) {
 		l.Loss(l.addrA, l.addrB, 0.3)
@@ -87,7 +87,7 @@ func TestNetwork_Loss(t *testing.T) {
 	})
 }
 
-// Faults of one pair leave all others alone.
+// Faults between one pair of endpoints do not affect other pairs.
 func TestNetwork_FaultsAreLocal(t *testing.T) {
 	inLab(t, memnet.Options{}, func(t *testing.T, l *lab) {
 		c, err := l.Listen("10.0.0.3:1")
@@ -111,7 +111,7 @@ func TestNetwork_FaultsAreLocal(t *testing.T) {
 	})
 }
 
-// Addresses: port 0 picks free ones, one address cannot be had twice, nonsense is refused.
+// Port 0 picks a free port, an address cannot be bound twice, and invalid addresses are rejected.
 func TestNetwork_Listen(t *testing.T) {
 	n := memnet.New(memnet.Options{})
 	seen := map[string]bool{}
@@ -136,7 +136,7 @@ func TestNetwork_Listen(t *testing.T) {
 	}
 }
 
-// Two writers at once do not mix their bytes, also when each has to wait for room.
+// The bytes of two concurrent writers are not interleaved, even when both wait for buffer space.
 func TestConn_Write_Concurrent(t *testing.T) {
 	inLab(t, memnet.Options{Delay: time.Millisecond}, func(t *testing.T, l *lab) {
 		const size = 300 << 10 // more than the buffer
