@@ -11,7 +11,8 @@ import (
 	"github.com/oarlock/oarlock/transport/rpc"
 )
 
-// Calls of 128 bytes over loopback TCP, client and server in one process.
+// BenchmarkClient_Call makes 128-byte calls over loopback TCP, with client and server in one
+// process.
 func BenchmarkClient_Call(b *testing.B) {
 	for _, callers := range []int{1, 64, 512} {
 		b.Run(fmt.Sprintf("callers=%d", callers), func(b *testing.B) {

@@ -12,10 +12,11 @@ import (
 	"github.com/oarlock/oarlock/transport/rpc"
 )
 
-// The handler's context ends when the caller gives up, at the caller's deadline (also when the peer cannot be told),
-// when the connection breaks and when either side closes, at that instant; the caller learns that the outcome is unknown.
+// The handler's context ends immediately when the caller cancels, when the connection breaks and
+// when either side closes. It also ends at the caller's deadline, even if the peer cannot be
+// notified. The caller learns that the outcome is unknown.
 func TestHandler_ContextEnds(t *testing.T) {
-	const limit = 2 * time.Second // less than it takes to find a connection dead
+	const limit = 2 * time.Second // less than it takes to detect a dead connection
 	causes := map[string]struct {
 		end  func(w *world, cancel func())
 		took time.Duration
@@ -24,7 +25,8 @@ func TestHandler_ContextEnds(t *testing.T) {
 	}{
 		"cancelled": {func(_ *world, cancel func()) { cancel() }, 0, context.Canceled,
 			[]error{rpc.ErrInterrupted, context.Canceled}},
-		"deadline": {func(*world, func()) {}, limit, nil, // at one instant the time is up and the caller gives up
+		// The deadline passes and the caller cancels at the same instant.
+		"deadline": {func(*world, func()) {}, limit, nil,
 			[]error{rpc.ErrInterrupted, context.DeadlineExceeded}},
 		"deadline in a cut": {func(w *world, _ func()) { w.net.Drop(clientAddr, serverAddr) }, limit, context.DeadlineExceeded,
 			[]error{rpc.ErrInterrupted, context.DeadlineExceeded}},
@@ -63,8 +65,8 @@ func TestHandler_ContextEnds(t *testing.T) {
 	}
 }
 
-// A silent cut, in either direction or both, bounds callers by their contexts, is noticed within twice Dead, and the
-// connection is replaced after the path is healed, without anybody's help.
+// During a silent cut in one or both directions, calls end with their contexts. The cut is detected
+// within twice Dead, and the connection is replaced automatically after the path heals.
 func TestClient_Call_SilentCut(t *testing.T) {
 	cuts := map[string]func(w *world){
 		"both":      func(w *world) { w.net.Drop(clientAddr, serverAddr) },
@@ -97,8 +99,8 @@ func TestClient_Call_SilentCut(t *testing.T) {
 	}
 }
 
-// While a connection is silent, calls that its writer has not taken are known not to be sent, so they may be repeated;
-// those taken are not.
+// On a silent connection, calls that the writer has not picked up are known to be unsent, so they
+// may be retried. Calls that it has picked up are not.
 func TestClient_Call_NotSentWhileWriterIsStuck(t *testing.T) {
 	inBubble(t, nil, func(t *testing.T, w *world) {
 		if _, _, err := w.timed(time.Second, methodEcho, nil); err != nil {
@@ -107,7 +109,7 @@ func TestClient_Call_NotSentWhileWriterIsStuck(t *testing.T) {
 		w.net.Cut(clientAddr, serverAddr)
 		var wg sync.WaitGroup
 		wg.Go(func() { // stops at its deadline
-			// Larger than what the path's buffers swallow: it keeps the writer busy.
+			// The body is larger than the path's buffers, so it keeps the writer busy.
 			if _, _, err := w.timed(time.Second, methodEcho, make([]byte, 1<<20)); !errors.Is(err, rpc.ErrInterrupted) {
 				t.Errorf("the first: got %v, want ErrInterrupted", err)
 			}
@@ -135,7 +137,7 @@ func TestClient_Call_NotSentWhileWriterIsStuck(t *testing.T) {
 	})
 }
 
-// A request that was taken back before it left never runs, although its connection goes on.
+// A request that is withdrawn before it is sent never runs, although its connection stays open.
 func TestClient_Call_TakenBackNeverRuns(t *testing.T) {
 	inBubble(t, nil, func(t *testing.T, w *world) {
 		if _, _, err := w.timed(time.Second, methodEcho, nil); err != nil {
@@ -166,7 +168,7 @@ func TestClient_Call_TakenBackNeverRuns(t *testing.T) {
 	})
 }
 
-// A short pause of the peer, shorter than Dead, breaks nothing: the call is answered afterwards.
+// A pause of the peer that is shorter than Dead breaks nothing. The call is answered afterwards.
 func TestClient_Call_ShortPause(t *testing.T) {
 	inBubble(t, nil, func(t *testing.T, w *world) {
 		w.net.Hold(serverAddr)
@@ -177,8 +179,8 @@ func TestClient_Call_ShortPause(t *testing.T) {
 	})
 }
 
-// Handlers that take long neither break the connection nor hold up others; beyond MaxInFlight callers wait, however
-// long, and then go on over the same connection.
+// Slow handlers neither break the connection nor block other calls. Beyond MaxInFlight, callers
+// wait as long as necessary and then continue on the same connection.
 func TestServer_MaxInFlight_BackPressure(t *testing.T) {
 	inBubble(t, &rpc.Options{MaxInFlight: 2}, func(t *testing.T, w *world) {
 		var wg sync.WaitGroup
@@ -197,7 +199,7 @@ func TestServer_MaxInFlight_BackPressure(t *testing.T) {
 	})
 }
 
-// A peer whose handlers are all stuck holds up nobody but its own callers, who keep their deadlines.
+// A peer whose handlers are all stuck blocks only its own callers, and their deadlines still apply.
 func TestClient_Call_StuckPeer(t *testing.T) {
 	inBubble(t, &rpc.Options{MaxInFlight: 1}, func(t *testing.T, w *world) {
 		other := rpc.Serve(w.listen(t, "10.0.0.3:1"), w.handle, nil)
@@ -239,7 +241,7 @@ func TestClient_Call_Idle(t *testing.T) {
 	})
 }
 
-// Calls that meet a connection at the moment when it ends as idle get another one; none fails.
+// Calls that race with the idle close of a connection get a new connection, and none fails.
 func TestClient_Call_RacesIdleEnd(t *testing.T) {
 	inBubble(t, &rpc.Options{Idle: time.Second, Dead: 300 * time.Millisecond}, func(t *testing.T, w *world) {
 		for range 200 {
@@ -260,7 +262,7 @@ func TestClient_Call_RacesIdleEnd(t *testing.T) {
 	})
 }
 
-// A server that restarts at its address is reached again by the next call but one at the latest.
+// After a server restarts at the same address, the second call at the latest reaches it.
 func TestClient_Call_ServerRestarts(t *testing.T) {
 	inBubble(t, nil, func(t *testing.T, w *world) {
 		for i := range 20 {
@@ -298,7 +300,8 @@ func TestServer_Close_WaitsForHandlers(t *testing.T) {
 	})
 }
 
-// An answer that finds no room gives up its slot when its caller has given up, so later requests run.
+// A reply that is waiting for buffer space releases its slot once its caller has given up, so later
+// requests run.
 func TestServer_LateAnswersAreDropped(t *testing.T) {
 	inBubble(t, &rpc.Options{MaxInFlight: 4}, func(t *testing.T, w *world) {
 		if _, _, err := w.timed(time.Second, methodEcho, nil); err != nil {

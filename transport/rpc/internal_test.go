@@ -15,7 +15,7 @@ import (
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 
-// What a frame of each kind says is what was put in.
+// A frame of each kind survives a round trip.
 func TestMessage_RoundTrip(t *testing.T) {
 	for _, want := range []message{
 		{kind: kindPing, body: []byte{}},
@@ -65,7 +65,8 @@ func TestMessage_Limits(t *testing.T) {
 	}
 }
 
-// A frame that was taken back becomes a ping, those around it stay, and the stream stays in step.
+// A retracted frame becomes a ping. The frames around it are unchanged, and the stream stays in
+// sync.
 func TestOutbox_Retract(t *testing.T) {
 	o := newOutbox(100)
 	put := func(id uint64) ticket {
@@ -114,8 +115,8 @@ func TestOutbox_Retract(t *testing.T) {
 	}
 }
 
-// A full outbox makes senders wait until the writer has taken what is there, or the outbox has failed; what must go in
-// goes in.
+// A full outbox blocks senders until the writer drains it or the outbox fails. Mandatory frames are
+// accepted regardless.
 func TestOutbox_Full(t *testing.T) {
 	o := newOutbox(highWater)
 	m := &message{kind: kindRequest, body: make([]byte, highWater)}
@@ -142,7 +143,7 @@ func TestOutbox_Full(t *testing.T) {
 	}
 }
 
-// Whatever a peer sends, the parser neither panics nor reads outside, and what it accepts encodes
+// On any input, the parser neither panics nor reads out of bounds, and an accepted message encodes
 // to the same bytes.
 //
 // See https://github.com/hashicorp/memberlist/issues/362.
@@ -168,7 +169,7 @@ func FuzzParseMessage(f *testing.F) {
 		again, err := appendMessage(nil, &m, max(len(in), maxText))
 		if err != nil {
 			if len(in) > maxText {
-				return // a long error text is accepted, not sent
+				return // a long error text is accepted, but is never sent
 			}
 			t.Fatal(err)
 		}
@@ -178,8 +179,8 @@ func FuzzParseMessage(f *testing.F) {
 	})
 }
 
-// Whatever bytes arrive on a connection, server and client break it or go on, and still serve
-// others.
+// On any input, server and client either close the connection or continue, and they still serve
+// other connections.
 //
 // See https://github.com/hashicorp/memberlist/issues/362.
 func FuzzServer(f *testing.F) {

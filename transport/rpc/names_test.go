@@ -14,7 +14,7 @@ import (
 	"github.com/oarlock/oarlock/transport/rpc"
 )
 
-// A named transport dials where its one name leads.
+// A named transport dials the address that its single name resolves to.
 type named struct {
 	transport.Transport
 	host atomic.Value // a string
@@ -26,8 +26,9 @@ func (n *named) Dial(ctx context.Context, p transport.Proto, _ string) (net.Conn
 	return n.Transport.Dial(ctx, p, net.JoinHostPort(n.leads(), "7400"))
 }
 
-// A name leads elsewhere while somebody still answers at its old address. Calls follow it, though the connection is never idle; those that are under way get their answers,
-// or end with the client.
+// A name resolves to a new address while a server still answers at the old one. Calls follow the
+// name, although the connection is never idle. Calls in flight get their replies, or end when the
+// client closes.
 func TestClient_Call_FollowsName(t *testing.T) {
 	inBubble(t, nil, func(t *testing.T, w *world) {
 		other := rpc.Serve(w.listen(t, "10.0.0.3:7400"), func(context.Context, rpc.Request) ([]byte, error) { return []byte("new"), nil }, nil)

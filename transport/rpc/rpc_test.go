@@ -41,20 +41,20 @@ const (
 	methodSleep = 5 // sleeps for the nanoseconds in the body, whatever its context says
 )
 
-// A world is a client and a server on a network in memory.
+// A world is a client and a server on an in-memory network.
 type world struct {
 	net     *memnet.Network
 	server  *rpc.Server
 	client  *rpc.Client
 	from    sync.Map     // the remote addresses that called, one for each connection
-	ran     atomic.Int64 // handlers that have begun
-	dials   atomic.Int64 // that the client has begun
+	ran     atomic.Int64 // handlers that have started
+	dials   atomic.Int64 // dials that the client has started
 	ended   chan error   // the context's cause of each methodWait that ended
 	servers transport.Transport
 	clients transport.Transport
 }
 
-// inBubble runs f with a fresh world in virtual time. Nothing may be left of it afterwards.
+// inBubble runs f with a fresh world in virtual time. No goroutine may remain afterwards.
 func inBubble(t *testing.T, o *rpc.Options, f func(t *testing.T, w *world)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -125,7 +125,7 @@ func (w *world) callers() (n int) {
 
 func sleepBody(d time.Duration) []byte { return binary.LittleEndian.AppendUint64(nil, uint64(d)) }
 
-// timed runs one call under a timeout and says how long it took.
+// timed runs one call with a timeout and also returns how long it took.
 func (w *world) timed(d time.Duration, method uint16, body []byte) ([]byte, time.Duration, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), d)
 	defer cancel()
@@ -134,7 +134,7 @@ func (w *world) timed(d time.Duration, method uint16, body []byte) ([]byte, time
 	return b, time.Since(start), err
 }
 
-// Bodies of all sizes come back, errors keep code and text.
+// Bodies of all sizes are echoed, and errors keep their code and text.
 func TestClient_Call_Answers(t *testing.T) {
 	inBubble(t, &rpc.Options{MaxBody: 1 << 20}, func(t *testing.T, w *world) {
 		for _, n := range []int{0, 1, 127, 4 << 10, 300 << 10, 1 << 20} {
@@ -157,7 +157,8 @@ func TestClient_Call_Answers(t *testing.T) {
 	})
 }
 
-// A body above the bound is refused before it is sent, an answer above it is an error and leaves the connection good.
+// An oversized request is rejected before it is sent. An oversized reply is an error and leaves the
+// connection usable.
 func TestClient_Call_MaxBody(t *testing.T) {
 	o := &rpc.Options{MaxBody: 100}
 	inBubble(t, o, func(t *testing.T, w *world) {
@@ -179,7 +180,7 @@ func TestClient_Call_MaxBody(t *testing.T) {
 	})
 }
 
-// A thousand callers at once, some slow, each get their own answer, over one connection.
+// A thousand concurrent callers on one connection, some of them slow, each get their own reply.
 func TestClient_Call_Concurrent(t *testing.T) {
 	inBubble(t, nil, func(t *testing.T, w *world) {
 		var wg sync.WaitGroup
@@ -206,7 +207,7 @@ func TestClient_Call_Concurrent(t *testing.T) {
 	})
 }
 
-// Nobody at the address: the call was certainly not sent, and says so at once.
+// If nothing listens at the address, the call immediately reports that it was not sent.
 func TestClient_Call_Refused(t *testing.T) {
 	inBubble(t, nil, func(t *testing.T, w *world) {
 		start := time.Now()
@@ -217,7 +218,8 @@ func TestClient_Call_Refused(t *testing.T) {
 	})
 }
 
-// A failed dial is not repeated for DialRest, then it is: a server that comes up is found without a long breaker.
+// A failed dial is retried after DialRest and not before, so a server that comes up is found
+// without a long circuit-breaker delay.
 func TestClient_Call_DialRest(t *testing.T) {
 	inBubble(t, nil, func(t *testing.T, w *world) {
 		if err := errors.Join(w.server.Close(), w.servers.Close()); err != nil {
@@ -237,8 +239,8 @@ func TestClient_Call_DialRest(t *testing.T) {
 	})
 }
 
-// Dials into the void are shared and bounded by DialTimeout; each waiting caller is bounded by its
-// own context, and calls to others are not delayed.
+// Unanswered dials are shared between callers and bounded by DialTimeout. Each waiting caller is
+// bounded by its own context, and calls to other peers are not delayed.
 //
 // See https://github.com/NVIDIA/nvcf/pull/1547.
 func TestClient_Call_DialHangs(t *testing.T) {
