@@ -11,7 +11,7 @@ BENCHSTAT = v0.0.0-20260908200009-22c9c6c9d4da
 
 .PHONY: test race lint generate bench bench-compare bench-results chaos-short nightly repeat fuzz ci
 
-test: ## everything but the long runs, under 3 minutes
+test: ## everything but the long runs, about 5 minutes
 	$(GO) test ./...
 
 race: ## the library under the race detector, about 8 minutes
@@ -49,7 +49,7 @@ chaos-short: ## real processes, killed KILLS times
 nightly: ## hours: long randomized runs and many kills
 	OARLOCK_NIGHTLY=1 OARLOCK_KILLS=50 $(GO) test -count=1 -timeout 6h ./...
 
-repeat: ## the whole suite RUNS times in a row, 2 to 3 minutes each
+repeat: ## the whole suite RUNS times in a row, about 5 minutes each
 	.ci/repeat $(RUNS)
 
 fuzz: ## each fuzz target for FUZZTIME

@@ -1,4 +1,4 @@
-package disk_test
+package diskfaults_test
 
 import (
 	"bytes"

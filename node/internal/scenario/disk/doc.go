@@ -1,3 +1,0 @@
-// Package disk tests failing, full and damaged disks, crashes at any write, and closing or shutting
-// down a node.
-package disk
