@@ -14,8 +14,8 @@ BENCHSTAT = v0.0.0-20260908200009-22c9c6c9d4da
 test: ## everything but the long runs, about 5 minutes
 	$(GO) test ./...
 
-race: ## the library under the race detector, about 8 minutes
-	.ci/race
+race: ## the library under the race detector, about 15 minutes
+	.ci/race all
 
 lint: ## gofmt, vet and, where .ci/run has built it, golangci-lint
 	@out=$$(gofmt -l $$(git ls-files '*.go')); if [ -n "$$out" ]; then echo "gofmt:"; echo "$$out"; exit 1; fi
@@ -46,7 +46,7 @@ bench-results: ## hours: all of bench and of bench/peers, written to bench/resul
 chaos-short: ## real processes, killed KILLS times
 	OARLOCK_KILLS=$(KILLS) $(GO) test -count=1 -timeout 5m -run 'TestProcess' ./examples/...
 
-nightly: ## hours: long randomized runs and many kills
+nightly: race ## hours: long randomized runs and many kills
 	OARLOCK_NIGHTLY=1 OARLOCK_KILLS=50 $(GO) test -count=1 -timeout 6h ./...
 
 repeat: ## the whole suite RUNS times in a row, about 5 minutes each
