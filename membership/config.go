@@ -64,6 +64,9 @@ type Config struct {
 	// or a later incarnation, and again every ten seconds while that process is seen. It runs
 	// without a lock, on a goroutine that Close waits for, so it must not call Close or Leave.
 	OnConflict func(Record)
+	// OnPing, if set, is called with the ID of each member that answers a direct probe, and the
+	// round-trip time. The next probe waits for it.
+	OnPing func(id string, rtt time.Duration)
 }
 
 // check reports all that is wrong with the configuration.

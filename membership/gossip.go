@@ -52,7 +52,7 @@ func openGossip(c Config, t *table, out *logWriter) (*gossip, error) {
 	conf.GossipInterval = gossipInterval
 	conf.TCPTimeout = streamTimeout
 	conf.EnableCompression = false
-	conf.Delegate, conf.Events, conf.Alive, conf.Ping = d, d, d, d
+	conf.Delegate, conf.Events, conf.Alive, conf.Ping = d, d, d, pingDelegate{t, c.OnPing}
 	conf.Logger = log.New(out, "", 0)
 	list, err := memberlist.Create(conf)
 	if err != nil {
@@ -103,9 +103,18 @@ func (d delegate) NotifyJoin(n *memberlist.Node)        { d.t.heard(n.Name, n.Me
 func (d delegate) NotifyUpdate(n *memberlist.Node)      { d.t.heard(n.Name, n.Meta) }
 func (d delegate) NotifyLeave(n *memberlist.Node)       { d.t.gone(n.Name) }
 
-func (d delegate) AckPayload() []byte { return nil }
-func (d delegate) NotifyPingComplete(n *memberlist.Node, _ time.Duration, _ []byte) {
+// A pingDelegate receives memberlist's answered probes.
+type pingDelegate struct {
+	t      *table
+	onPing func(id string, rtt time.Duration) // may be nil
+}
+
+func (d pingDelegate) AckPayload() []byte { return nil }
+func (d pingDelegate) NotifyPingComplete(n *memberlist.Node, rtt time.Duration, _ []byte) {
 	d.t.answered(n.Name)
+	if d.onPing != nil {
+		d.onPing(n.Name, rtt)
+	}
 }
 
 // NodeMeta returns this node's record, which is never larger than memberlist's limit: it is the

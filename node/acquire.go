@@ -48,10 +48,11 @@ func checkName(what, name string) error {
 
 // acquire obtains a grant. A result that is neither OK nor an error common to all requests, such as
 // a job that is already done, is returned unchanged and without a grant.
-func (s *Shard) acquire(ctx context.Context, r *session.Request) (*session.Grant, *fsmpb.Result, error) {
+func (s *Shard) acquire(ctx context.Context, r *session.Request) (_ *session.Grant, _ *fsmpb.Result, err error) {
 	if err := s.validateRequest(r); err != nil {
 		return nil, nil, err
 	}
+	defer s.observe(ctx, r.What, r.Name, !r.Bounded).End(&err)
 	r.Op.Name = []byte(r.Name)
 	ctx, end, err := callctx.Begin(ctx, s.n.rt, r.Bounded)
 	if err != nil {

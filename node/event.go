@@ -110,7 +110,8 @@ func (s *Shard) History(ctx context.Context, key string) iter.Seq2[Event, error]
 	}
 }
 
-func (s *Shard) fetchHistoryPage(ctx context.Context, q *wire.Former) (*wire.ChangesPage, error) {
+func (s *Shard) fetchHistoryPage(ctx context.Context, q *wire.Former) (_ *wire.ChangesPage, err error) {
+	defer s.observe(ctx, "history", string(q.GetKey()), false).End(&err)
 	ctx, end, err := callctx.Begin(ctx, s.n.rt, true)
 	if err != nil {
 		return nil, fmt.Errorf("history: %w", err)

@@ -80,7 +80,8 @@ func (s *Shard) Jobs(ctx context.Context, prefix string) iter.Seq2[JobInfo, erro
 	}
 }
 
-func (s *Shard) fetchJobsPage(ctx context.Context, prefix string, after []byte) (*wire.JobsPage, error) {
+func (s *Shard) fetchJobsPage(ctx context.Context, prefix string, after []byte) (_ *wire.JobsPage, err error) {
+	defer s.observe(ctx, "list jobs", prefix, false).End(&err)
 	ctx, end, err := callctx.Begin(ctx, s.n.rt, true)
 	if err != nil {
 		return nil, fmt.Errorf("list jobs: %w", err)

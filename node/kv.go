@@ -61,10 +61,11 @@ type PutOptions struct {
 //
 // Get returns [ErrNotFound] if there is no record, and [ErrNoQuorum] if no owner was reached in
 // time. It can also fail with [ErrTooLarge], [ErrInvalid] or [ErrClosed].
-func (s *Shard) Get(ctx context.Context, key string) (Record, error) {
+func (s *Shard) Get(ctx context.Context, key string) (_ Record, err error) {
 	if err := checkKey("get", key); err != nil {
 		return Record{}, err
 	}
+	defer s.observe(ctx, "get", key, false).End(&err)
 	// Skip the fast path once ctx has ended. Otherwise a loop that relies on the resulting error
 	// would keep running, but only on the owner.
 	if ctx.Err() == nil {

@@ -137,7 +137,8 @@ func (l *Listing) nextPageRequest(page *wire.RecordsPage) *wire.ListRecords {
 }
 
 // fetchPage fetches one page. If the listing has a limit, the page has at most left records.
-func (l *Listing) fetchPage(q *wire.ListRecords, left int) (*wire.RecordsPage, error) {
+func (l *Listing) fetchPage(q *wire.ListRecords, left int) (_ *wire.RecordsPage, err error) {
+	defer l.s.observe(l.ctx, "list", "", false).End(&err)
 	q.Limit = query.PageRecords
 	if l.limit > 0 {
 		q.Limit = uint32(min(query.PageRecords, left))

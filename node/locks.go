@@ -66,7 +66,8 @@ func (s *Shard) Locks(ctx context.Context, prefix string) iter.Seq2[LockInfo, er
 	}
 }
 
-func (s *Shard) fetchLocksPage(ctx context.Context, prefix, after string) (*wire.LocksPage, error) {
+func (s *Shard) fetchLocksPage(ctx context.Context, prefix, after string) (_ *wire.LocksPage, err error) {
+	defer s.observe(ctx, "list locks", prefix, false).End(&err)
 	ctx, end, err := callctx.Begin(ctx, s.n.rt, true)
 	if err != nil {
 		return nil, fmt.Errorf("list locks: %w", err)

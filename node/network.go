@@ -105,6 +105,7 @@ func (n *Node) openNetwork(ctx context.Context) error {
 		Transport:    n.net.transport,
 		Logger:       n.rt.Log.Named("gossip"),
 		ProbeTimeout: min(max(minProbeTimeout, n.cfg.ElectionTimeout/8), maxProbeTimeout),
+		OnPing:       n.rt.Observers.Ping,
 		OnConflict: func(other membership.Record) {
 			n.rt.Tasks.Go(func() { // Stops after the challenge times out, or with the node.
 				<-n.life.opened // Gossip hears from peers before Open has returned.

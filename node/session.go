@@ -30,13 +30,14 @@ var _ Hold = (*Session)(nil)
 // Session returns [ErrNoQuorum] if no session was obtained in time, [ErrFenced] if the view's guard
 // is no longer current, [ErrInvalid], or [ErrClosed]. If a session was opened but the reply was
 // lost, that session expires by itself.
-func (s *Shard) Session(ctx context.Context, ttl time.Duration) (*Session, error) {
+func (s *Shard) Session(ctx context.Context, ttl time.Duration) (_ *Session, err error) {
 	if ttl == 0 {
 		ttl = s.n.cfg.SessionTTL
 	}
 	if err := s.n.checkTTL(ttl); err != nil {
 		return nil, fmt.Errorf("open session: %w", err)
 	}
+	defer s.observe(ctx, "open session", "", false).End(&err)
 	ctx, end, err := callctx.Begin(ctx, s.n.rt, true)
 	if err != nil {
 		return nil, fmt.Errorf("open session: %w", err)

@@ -223,7 +223,8 @@ func (s *Shard) resolve(ctx context.Context) (*shardParts, error) {
 
 // write commits op under the view's session. If the implicit session ends before op is applied, it
 // retries with a new session.
-func (s *Shard) write(ctx context.Context, what string, op *fsmpb.Op) (*fsmpb.Result, error) {
+func (s *Shard) write(ctx context.Context, what string, op *fsmpb.Op) (_ *fsmpb.Result, err error) {
+	defer s.observeWrite(ctx, what, op).End(&err)
 	ctx, end, err := callctx.Begin(ctx, s.n.rt, true)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", what, err)

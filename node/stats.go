@@ -80,6 +80,9 @@ type SessionStats struct {
 	// OldestHold is the age of the oldest of those holds, in nanoseconds. A leaked hold shows up
 	// here.
 	OldestHold time.Duration `json:"oldest_hold"`
+	// OldestLock is like OldestHold for locks and permits alone, and OldestRun for runs of jobs.
+	OldestLock time.Duration `json:"oldest_lock"`
+	OldestRun  time.Duration `json:"oldest_run"`
 	// RenewalsSent counts renewal messages. One message carries all sessions that were due with one
 	// node.
 	RenewalsSent uint64 `json:"renewals_sent"`
@@ -137,6 +140,8 @@ func (n *Node) Stats() Stats {
 		for _, g := range cl.parts {
 			sessions, holds, oldest := g.sessions.Count(now)
 			s.Sessions, s.Holds, s.OldestHold = s.Sessions+sessions, s.Holds+holds, max(s.OldestHold, oldest)
+			lock, run := g.sessions.Oldest(now)
+			s.OldestLock, s.OldestRun = max(s.OldestLock, lock), max(s.OldestRun, run)
 		}
 	}
 	return s

@@ -263,7 +263,8 @@ func checkBranch(what string, branch []Op) (size int, err error) {
 }
 
 // getAt reads a record as of an earlier revision.
-func (s *Shard) getAt(ctx context.Context, key string, at Revision) (Record, error) {
+func (s *Shard) getAt(ctx context.Context, key string, at Revision) (_ Record, err error) {
+	defer s.observe(ctx, "get", key, false).End(&err)
 	ctx, end, err := callctx.Begin(ctx, s.n.rt, true)
 	if err != nil {
 		return Record{}, fmt.Errorf("get %q: %w", key, err)

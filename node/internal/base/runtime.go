@@ -25,6 +25,8 @@ type Runtime struct {
 	ID     owner.ID // this node and its current incarnation
 	Stats  Counters
 
+	Observers Observers
+
 	// Log writes in the background, so a logger that hangs delays no shard.
 	Log hclog.Logger
 	// DirectLog writes in the caller's goroutine.
@@ -73,6 +75,13 @@ func (rt *Runtime) BeginStop(err error) bool {
 	return true
 }
 
+// Stopping reports whether BeginStop has been called.
+func (rt *Runtime) Stopping() bool {
+	rt.mu.Lock()
+	defer rt.mu.Unlock()
+	return rt.stopping
+}
+
 // Cancel ends Ctx with ClosedErr as the cause.
 func (rt *Runtime) Cancel() { rt.cancel(rt.ClosedErr()) }
 
@@ -108,10 +117,7 @@ func (rt *Runtime) Err() error {
 // SessionEndedErr returns the error for a call whose session ended: ErrClosed if the node is
 // stopping, and ErrLost otherwise.
 func (rt *Runtime) SessionEndedErr() error {
-	rt.mu.Lock()
-	stopping := rt.stopping
-	rt.mu.Unlock()
-	if stopping || rt.Retired.Load() {
+	if rt.Stopping() || rt.Retired.Load() {
 		return rt.ClosedErr()
 	}
 	return fmt.Errorf("%w: the session ended", ErrLost)

@@ -80,6 +80,7 @@ func storeOptions(files vfs.FS) *pebble.Options {
 func (s *Store) Open() error {
 	dir := s.dir.Path(datadir.StateDir)
 	s.Guard = storage.NewGuard(s.rt.Log.Named("state"), s.rt.Fail)
+	s.Guard.OnSync(s.rt.Observers.Sync)
 	if err := s.rt.Env.FS.MkdirAll(dir, datadir.Mode); err != nil { // Pebble would use 0755.
 		return fmt.Errorf("open state in %s: %w", dir, err)
 	}

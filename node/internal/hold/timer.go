@@ -22,19 +22,20 @@ type ExpiryTimer struct {
 	timer   env.Timer
 }
 
-func (l *ExpiryTimer) fireAt() time.Duration { return l.Lease.Deadline() - l.Length/20 }
+// FireAt returns when the lease counts as expired, unless it is extended first.
+func (l *ExpiryTimer) FireAt() time.Duration { return l.Lease.Deadline() - l.Length/20 }
 
 // Arm starts the timer, unless it has been stopped.
 func (l *ExpiryTimer) Arm() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.stopped {
-		l.timer = l.Clock.AfterFunc(l.fireAt(), l.fire)
+		l.timer = l.Clock.AfterFunc(l.FireAt(), l.fire)
 	}
 }
 
 func (l *ExpiryTimer) fire() {
-	if l.Clock.Now() < l.fireAt() {
+	if l.Clock.Now() < l.FireAt() {
 		l.Arm()
 		return
 	}

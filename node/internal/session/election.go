@@ -12,10 +12,11 @@ import (
 )
 
 // Proclaim changes the value that a leadership shows.
-func (g *Grant) Proclaim(ctx context.Context, value []byte) error {
+func (g *Grant) Proclaim(ctx context.Context, value []byte) (err error) {
 	if err := g.hold.CheckStrict(); err != nil {
 		return fmt.Errorf("proclaim: %w", err)
 	}
+	defer g.session.rt.Observers.Call(ctx, "proclaim", int(g.session.Shard()), g.name, false).End(&err)
 	ctx, end, err := callctx.Begin(ctx, g.session.rt, true)
 	if err != nil {
 		return fmt.Errorf("proclaim: %w", err)

@@ -29,7 +29,7 @@ type releaseState struct {
 // the cluster may grant the name to another holder before the reply arrives. The call may be
 // repeated after an error. A grant that was already lost or released is reported as such without
 // contacting the owner.
-func (g *Grant) release(ctx context.Context, op *fsmpb.Op) (*fsmpb.Result, error) {
+func (g *Grant) release(ctx context.Context, op *fsmpb.Op) (_ *fsmpb.Result, err error) {
 	switch {
 	case g == nil:
 		return nil, base.ErrNotHeld
@@ -39,6 +39,7 @@ func (g *Grant) release(ctx context.Context, op *fsmpb.Op) (*fsmpb.Result, error
 	case g.released.Load():
 		return nil, base.ErrNotHeld
 	}
+	defer g.session.rt.Observers.Call(ctx, "release", int(g.session.Shard()), g.name, false).End(&err)
 	ctx, end, err := callctx.Begin(ctx, g.session.rt, true)
 	if err != nil {
 		return nil, err

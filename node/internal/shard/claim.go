@@ -98,6 +98,7 @@ func (rep *Replica) claim(ctx context.Context, term uint64) error {
 	}
 	o = newOwnership(rep, a.Claim.Current.Token, term, lease)
 	if rep.beginOwnership(o, proposed) {
+		o.announce(last)
 		return nil
 	}
 	// This node began to leave during the claim, when there was nothing to hand over yet.

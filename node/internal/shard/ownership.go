@@ -48,6 +48,8 @@ type Ownership struct {
 	done    chan struct{} // closed when the ownership has ended
 	mu      sync.Mutex    // held by End
 	endedAt atomic.Int64  // since boot; 0 while the ownership lasts
+
+	announced bool // the observers know of the ownership; guarded by mu
 }
 
 func newOwnership(rep *Replica, token fsm.Token, term uint64, length time.Duration) *Ownership {
@@ -126,6 +128,7 @@ func (o *Ownership) Good() bool { return o.lease.Good(o.rt.Clock.Now()) }
 // End ends the ownership permanently, with the cause that its hold will report. It returns false if
 // the ownership had already ended.
 func (o *Ownership) End(cause error) bool {
+	expiresAt := o.expiryTimer.FireAt()
 	o.lease.End()
 	o.Hold.End(cause)
 	o.mu.Lock()
@@ -136,6 +139,7 @@ func (o *Ownership) End(cause error) bool {
 	now := o.rt.Clock.Now()
 	o.endedAt.Store(int64(max(now, 1)))
 	o.replica.failures.recordOwnershipEnd(now - o.startedAt)
+	o.announceEndLocked(cause, now < expiresAt)
 	o.expiryTimer.Stop()
 	o.cancel()
 	o.queue.Close()

@@ -104,6 +104,8 @@ type timing struct {
 	steps Steps
 	mu    sync.Mutex // guards syncs; never held during an operation
 	syncs Syncs
+
+	onSync func(took time.Duration) // may be nil
 }
 
 // step runs call as a tracked operation. If sync is set, the duration is added to syncs.
@@ -114,6 +116,9 @@ func (t *timing) step(sync bool, call func() error) error {
 	if !sync {
 		return err
 	}
+	if t.onSync != nil {
+		t.onSync(took)
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.syncs.Count++
@@ -121,6 +126,9 @@ func (t *timing) step(sync bool, call func() error) error {
 	t.syncs.Longest = max(t.syncs.Longest, took)
 	return err
 }
+
+// OnSync reports the duration of each sync to f. Call it before the store is opened.
+func (g *Guard) OnSync(f func(took time.Duration)) { g.timing.onSync = f }
 
 // Syncs returns the store's sync statistics. It never waits for the disk.
 func (g *Guard) Syncs() Syncs {

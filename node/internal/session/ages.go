@@ -1,0 +1,24 @@
+package session
+
+import (
+	"time"
+
+	"github.com/oarlock/oarlock/fsm/fsmpb"
+)
+
+// Oldest returns the ages of the oldest lock or permit, and of the oldest run of a job.
+func (m *Manager) Oldest(now time.Duration) (lock, run time.Duration) {
+	for _, s := range m.live() {
+		s.mu.Lock()
+		for g := range s.holds {
+			switch g.kind {
+			case fsmpb.Lock_LOCK:
+				lock = max(lock, now-g.since)
+			case fsmpb.Lock_JOB:
+				run = max(run, now-g.since)
+			}
+		}
+		s.mu.Unlock()
+	}
+	return lock, run
+}

@@ -1,0 +1,197 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/oarlock/oarlock/fsm/fsmpb"
+	"github.com/oarlock/oarlock/node/internal/base"
+)
+
+// An Observer receives events of one node, for metrics and tracing. Any field may be nil. The
+// functions may run concurrently. Except for Ownership, they run inside the work that they report,
+// so they must return quickly and must not call the node.
+type Observer struct {
+	// Call runs in the caller's goroutine when a call to a shard begins. The context is the
+	// caller's, so it has the caller's trace. The returned function may be nil. Otherwise it runs
+	// once, in the same goroutine, when the call ends.
+	//
+	// A method that makes several requests, such as a listing with many pages, reports each of
+	// them. Watches, and calls whose arguments are rejected at once, are not reported.
+	Call func(ctx context.Context, c Call) (end func(Outcome, error))
+	// Ownership runs after this node has gained or lost a shard. Changes arrive in order, in a
+	// goroutine that the node never waits for, so the last ones may arrive after [Node.Close].
+	Ownership func(OwnershipChange)
+	// Sync runs after each sync of the database's log.
+	Sync func(took time.Duration)
+	// Ping runs when the peer with the given UUID has answered a gossip probe. A node probes about
+	// two peers a second.
+	Ping func(peer string, rtt time.Duration)
+}
+
+// A Call describes a call for [Observer.Call].
+type Call struct {
+	// Op is the kind of call, such as "get", "put", "lock" or "release". There are few kinds, so Op
+	// is suitable as a label.
+	Op string
+	// Shard is the shard's number, or 0 if the node does not know the number of shards yet.
+	Shard int
+	// Name is the key, prefix, lock, election or job, if the call has one. It may have any bytes.
+	Name string
+	// Waits reports whether the call queues behind other holders, so that its duration says nothing
+	// about the speed of the cluster. For Lead and RunOnce, the call ends before the callback runs.
+	Waits bool
+}
+
+// An Outcome classifies the result of a call. Later versions may add outcomes.
+type Outcome string
+
+// The outcomes. Most stand for the error of the same name.
+const (
+	OutcomeOK       Outcome = "ok"
+	OutcomeNotFound Outcome = "not_found" // also ErrNotHeld and ErrCompacted
+	OutcomeHeld     Outcome = "held"      // also a deadline that passed in a lock's queue
+	OutcomeConflict Outcome = "conflict"
+	OutcomeFenced   Outcome = "fenced"
+	OutcomeInvalid  Outcome = "invalid"  // also ErrTooLarge and ErrForeignCluster
+	OutcomeCanceled Outcome = "canceled" // the caller gave up, or its context had already ended
+	OutcomeClosed   Outcome = "closed"
+
+	OutcomeNoQuorum Outcome = "no_quorum"
+	OutcomeUnknown  Outcome = "unknown"
+	OutcomeNoSpace  Outcome = "no_space"
+	OutcomeLost     Outcome = "lost"
+	OutcomeError    Outcome = "error" // any other error
+)
+
+// Failed reports whether the cluster failed to serve the call. An answer such as [ErrHeld] or
+// [ErrConflict] is not a failure, and neither is a cancellation or a closed node.
+func (o Outcome) Failed() bool {
+	switch o {
+	case OutcomeNoQuorum, OutcomeUnknown, OutcomeNoSpace, OutcomeLost, OutcomeError:
+		return true
+	}
+	return false
+}
+
+// An OwnershipChange reports that this node gained or lost a shard. Shard 0 is the system shard.
+type OwnershipChange struct {
+	Shard  int
+	Token  Token
+	Gained bool
+	Cause  OwnershipCause
+	At     time.Time // for display only
+}
+
+// An OwnershipCause says why a node gained or lost a shard. Later versions may add causes.
+type OwnershipCause string
+
+// The causes of gaining a shard.
+const (
+	CauseFirst    OwnershipCause = base.CauseFirst    // the shard never had an owner
+	CauseHandover OwnershipCause = base.CauseHandover // the previous owner released the shard
+	CauseFailover OwnershipCause = base.CauseFailover // the previous owner died or lost its lease
+)
+
+// The causes of losing a shard. A node that crashes reports nothing.
+const (
+	CauseRebalance    OwnershipCause = base.CauseRebalance    // handed over to a more suitable node
+	CauseDrain        OwnershipCause = base.CauseDrain        // handed over during a drain
+	CauseShutdown     OwnershipCause = base.CauseShutdown     // handed over by a node that stops
+	CauseLeaseExpired OwnershipCause = base.CauseLeaseExpired // no quorum confirmed the lease in time
+	CauseDiskStalled  OwnershipCause = base.CauseDiskStalled  // see [Config.StallTimeout]
+	CauseSuperseded   OwnershipCause = base.CauseSuperseded   // the replica learned of a later owner
+	CauseStopped      OwnershipCause = base.CauseStopped      // the node was closed or failed
+)
+
+// AddObserver reports the node's events to o from now on, until remove is called. A node can have
+// any number of observers. Events that are being reported may still arrive after remove returns.
+func (n *Node) AddObserver(o Observer) (remove func()) {
+	inner := &base.Observer{Sync: o.Sync, Ping: o.Ping}
+	if o.Ownership != nil {
+		inner.Ownership = func(c base.OwnershipChange) {
+			gained := c.Cause == base.CauseFirst || c.Cause == base.CauseHandover || c.Cause == base.CauseFailover
+			o.Ownership(OwnershipChange{Shard: c.Shard, Token: Token(c.Token), Gained: gained, Cause: OwnershipCause(c.Cause), At: c.At})
+		}
+	}
+	if o.Call != nil {
+		inner.Call = func(ctx context.Context, op string, shard int, name string, waits bool) func(error) {
+			end := o.Call(ctx, Call{Op: op, Shard: shard, Name: name, Waits: waits})
+			if end == nil {
+				return nil
+			}
+			late := ctx.Err() != nil
+			return func(err error) { end(outcomeOf(ctx, err, late, waits), err) }
+		}
+	}
+	return n.rt.Observers.Add(inner)
+}
+
+// outcomeOf classifies the error of a call. The call is late if its context had ended before it
+// began. The context is checked before the error, because the error wraps the context's cause, which
+// may be the error of another call.
+func outcomeOf(ctx context.Context, err error, late, waits bool) Outcome {
+	is := func(target error) bool { return errors.Is(err, target) }
+	switch {
+	case err == nil:
+		return OutcomeOK
+	case late, ctx.Err() == context.Canceled:
+		return OutcomeCanceled
+	case is(ErrClosed):
+		return OutcomeClosed
+	case is(ErrNoSpace):
+		return OutcomeNoSpace
+	case is(ErrUnknown):
+		return OutcomeUnknown
+	case is(ErrNoQuorum):
+		return OutcomeNoQuorum
+	case is(ErrHeld), waits && ctx.Err() != nil:
+		return OutcomeHeld
+	case is(ErrLost):
+		return OutcomeLost
+	case is(ErrNotFound), is(ErrNotHeld), is(ErrCompacted):
+		return OutcomeNotFound
+	case is(ErrConflict):
+		return OutcomeConflict
+	case is(ErrFenced):
+		return OutcomeFenced
+	case is(ErrInvalid), is(ErrTooLarge), is(ErrForeignCluster):
+		return OutcomeInvalid
+	}
+	return OutcomeError
+}
+
+// observe reports the beginning of a call to the observers. The library's own calls to the system
+// shard are left out.
+func (s *Shard) observe(ctx context.Context, op, name string, waits bool) base.Span {
+	if !s.n.rt.Observers.Any() || s.system {
+		return nil
+	}
+	return s.n.rt.Observers.Call(ctx, op, s.ID(), name, waits)
+}
+
+// observeWrite is observe for a write. It extracts the name only if there is an observer.
+func (s *Shard) observeWrite(ctx context.Context, what string, op *fsmpb.Op) base.Span {
+	if !s.n.rt.Observers.Any() {
+		return nil
+	}
+	var name []byte
+	switch k := op.GetKind().(type) {
+	case *fsmpb.Op_Put:
+		name = k.Put.GetKey()
+	case *fsmpb.Op_Delete:
+		name = k.Delete.GetKey()
+	case *fsmpb.Op_CompareAndSwap:
+		name = k.CompareAndSwap.GetKey()
+	case *fsmpb.Op_Force:
+		name = k.Force.GetName()
+	case *fsmpb.Op_RequestRevoke:
+		name = k.RequestRevoke.GetName()
+	case *fsmpb.Op_SetPermits:
+		name = k.SetPermits.GetName()
+	case *fsmpb.Op_JobForget:
+		name = k.JobForget.GetName()
+	}
+	return s.observe(ctx, what, string(name), false)
+}
