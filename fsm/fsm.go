@@ -18,6 +18,9 @@ type Options struct {
 	// Version. A smaller value makes the machine act like an older binary. A greater value lets it
 	// follow a Raise to an unknown version, and is meant for tests.
 	MaxVersion uint32
+	// FirstVersion is the format version of a shard that starts empty. Zero means 1. Existing state
+	// keeps its version.
+	FirstVersion uint32
 	// Era is the token era of a shard that starts empty, from 0 to MaxEra. Existing state keeps its
 	// era.
 	Era uint64
@@ -85,6 +88,9 @@ func Open(db *pebble.DB, shard, replica uint64, o Options) (*Machine, error) {
 	if o.Era > MaxEra {
 		return nil, fmt.Errorf("open state machine: era %d is beyond %d: %w", o.Era, uint64(MaxEra), ErrInvalid)
 	}
+	if o.FirstVersion > o.MaxVersion {
+		return nil, fmt.Errorf("open state machine: %w: first version is %d, this machine knows up to %d", ErrVersion, o.FirstVersion, o.MaxVersion)
+	}
 	m := &Machine{db: db, shard: shard, replica: replica, options: o}
 	m.decoders.New = func() any { return new(opDecoder) }
 	if err := m.open(); err != nil {
@@ -98,7 +104,7 @@ func (m *Machine) open() error {
 	if err != nil {
 		return err
 	}
-	if err := initialise(m.db, sp, counters{version: 1, tokens: FirstToken(m.options.Era), oldest: 1}); err != nil {
+	if err := initialise(m.db, sp, counters{version: max(1, m.options.FirstVersion), tokens: FirstToken(m.options.Era), oldest: 1}); err != nil {
 		return err
 	}
 	st, applied, err := load(m.db, sp, m.options.MaxVersion)

@@ -74,12 +74,12 @@ func TestState_Manifest(t *testing.T) {
 			}
 			return old
 		}
-		good := fmt.Sprintf(`{"format":1,"node":%q,"cluster":%q}`, id, cluster)
+		good := fmt.Sprintf(`{"format":2,"node":%q,"cluster":%q}`, id, cluster)
 		if got := set(good); got != good {
 			t.Errorf("manifest: got %s, want %s", got, good)
 		}
 		for v, want := range map[string][]string{
-			fmt.Sprintf(`{"format":2,"node":%q,"more":1}`, id):           {"format = 2", "newer binary"},
+			fmt.Sprintf(`{"format":9,"node":%q,"more":1}`, id):           {"format = 9", "newer binary"},
 			fmt.Sprintf(`{"node":%q}`, id):                               {"format = 0"},
 			fmt.Sprintf(`{"format":1,"node":%q,"more":1}`, id):           {`"more"`, "newer binary"},
 			fmt.Sprintf(`{"format":1,"node":"x","cluster":%q}`, cluster): {`node = "x"`, id, "restore the whole directory"},

@@ -84,10 +84,11 @@ func (s *Set) OpenRaft(c raft.Config, log *raftlog.Log) (*raft.Host, error) {
 	c.Machine = func(shard, id uint64) sm.IOnDiskStateMachine {
 		rep := s.Locals[shard].Replica()
 		return replica.New(s.store.DB, shard, id, fsm.Options{
-			MaxVersion: s.rt.MaxFormat(),
-			Wanted:     rep.awaits,
-			Recent:     disk.RecentRecords / len(s.Locals),
-			Lag:        disk.StateLag,
+			MaxVersion:   s.rt.MaxFormat(),
+			FirstVersion: c.Format,
+			Wanted:       rep.awaits,
+			Recent:       disk.RecentRecords / len(s.Locals),
+			Lag:          disk.StateLag,
 		}, log, rep)
 	}
 	c.Leader = func(shard uint64) {
