@@ -2978,7 +2978,8 @@ type Plan struct {
 	Nodes         []string               `protobuf:"bytes,6,rep,name=nodes,proto3" json:"nodes,omitempty"` // the founders' UUIDs, sorted
 	Sets          []*ReplicaSet          `protobuf:"bytes,7,rep,name=sets,proto3" json:"sets,omitempty"`   // by shard, from 0 on
 	Proposer      string                 `protobuf:"bytes,8,opt,name=proposer,proto3" json:"proposer,omitempty"`
-	Layout        []*ReplicaSet          `protobuf:"bytes,9,rep,name=layout,proto3" json:"layout,omitempty"` // by shard: where its replicas are to be by now, as far as it was heard; for ever empty until the cluster is founded
+	Layout        []*ReplicaSet          `protobuf:"bytes,9,rep,name=layout,proto3" json:"layout,omitempty"`      // by shard: where its replicas are to be by now, as far as it was heard; for ever empty until the cluster is founded
+	Restored      *Restored              `protobuf:"bytes,10,opt,name=restored,proto3" json:"restored,omitempty"` // set if the cluster was restored from a backup; since format 2
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3076,6 +3077,90 @@ func (x *Plan) GetLayout() []*ReplicaSet {
 	return nil
 }
 
+func (x *Plan) GetRestored() *Restored {
+	if x != nil {
+		return x.Restored
+	}
+	return nil
+}
+
+// Restored describes the restore that created a cluster.
+type Restored struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	FromCluster   string                 `protobuf:"bytes,1,opt,name=from_cluster,json=fromCluster,proto3" json:"from_cluster,omitempty"`
+	Time          int64                  `protobuf:"varint,2,opt,name=time,proto3" json:"time,omitempty"`                                  // Unix nanoseconds
+	BackupTime    int64                  `protobuf:"varint,3,opt,name=backup_time,json=backupTime,proto3" json:"backup_time,omitempty"`    // of the oldest backup that was used
+	Base          uint64                 `protobuf:"varint,4,opt,name=base,proto3" json:"base,omitempty"`                                  // all new tokens and revisions are greater
+	JobsResumed   bool                   `protobuf:"varint,5,opt,name=jobs_resumed,json=jobsResumed,proto3" json:"jobs_resumed,omitempty"` // this node has learned that the job hold has ended
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Restored) Reset() {
+	*x = Restored{}
+	mi := &file_node_internal_wire_wire_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Restored) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Restored) ProtoMessage() {}
+
+func (x *Restored) ProtoReflect() protoreflect.Message {
+	mi := &file_node_internal_wire_wire_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Restored.ProtoReflect.Descriptor instead.
+func (*Restored) Descriptor() ([]byte, []int) {
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *Restored) GetFromCluster() string {
+	if x != nil {
+		return x.FromCluster
+	}
+	return ""
+}
+
+func (x *Restored) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
+func (x *Restored) GetBackupTime() int64 {
+	if x != nil {
+		return x.BackupTime
+	}
+	return 0
+}
+
+func (x *Restored) GetBase() uint64 {
+	if x != nil {
+		return x.Base
+	}
+	return 0
+}
+
+func (x *Restored) GetJobsResumed() bool {
+	if x != nil {
+		return x.JobsResumed
+	}
+	return false
+}
+
 // ReplicaSet is where a shard's replicas are to be. The system shard's config has one for each shard that has changed since the founding.
 type ReplicaSet struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3089,7 +3174,7 @@ type ReplicaSet struct {
 
 func (x *ReplicaSet) Reset() {
 	*x = ReplicaSet{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[40]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3101,7 +3186,7 @@ func (x *ReplicaSet) String() string {
 func (*ReplicaSet) ProtoMessage() {}
 
 func (x *ReplicaSet) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[40]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3114,7 +3199,7 @@ func (x *ReplicaSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaSet.ProtoReflect.Descriptor instead.
 func (*ReplicaSet) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{40}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ReplicaSet) GetReplicas() []*Replica {
@@ -3155,7 +3240,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[41]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3167,7 +3252,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[41]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3180,7 +3265,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{41}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Replica) GetId() uint64 {
@@ -3208,7 +3293,7 @@ type PlanRequest struct {
 
 func (x *PlanRequest) Reset() {
 	*x = PlanRequest{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[42]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3220,7 +3305,7 @@ func (x *PlanRequest) String() string {
 func (*PlanRequest) ProtoMessage() {}
 
 func (x *PlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[42]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3233,7 +3318,7 @@ func (x *PlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRequest.ProtoReflect.Descriptor instead.
 func (*PlanRequest) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{42}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *PlanRequest) GetHeader() *Header {
@@ -3262,7 +3347,7 @@ type PlanReply struct {
 
 func (x *PlanReply) Reset() {
 	*x = PlanReply{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[43]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3274,7 +3359,7 @@ func (x *PlanReply) String() string {
 func (*PlanReply) ProtoMessage() {}
 
 func (x *PlanReply) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[43]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3287,7 +3372,7 @@ func (x *PlanReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanReply.ProtoReflect.Descriptor instead.
 func (*PlanReply) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{43}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *PlanReply) GetStored() bool {
@@ -3329,7 +3414,7 @@ type ClusterRequest struct {
 
 func (x *ClusterRequest) Reset() {
 	*x = ClusterRequest{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[44]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3341,7 +3426,7 @@ func (x *ClusterRequest) String() string {
 func (*ClusterRequest) ProtoMessage() {}
 
 func (x *ClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[44]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3354,7 +3439,7 @@ func (x *ClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterRequest.ProtoReflect.Descriptor instead.
 func (*ClusterRequest) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{44}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ClusterRequest) GetHeader() *Header {
@@ -3380,7 +3465,7 @@ type ClusterReply struct {
 
 func (x *ClusterReply) Reset() {
 	*x = ClusterReply{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[45]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3392,7 +3477,7 @@ func (x *ClusterReply) String() string {
 func (*ClusterReply) ProtoMessage() {}
 
 func (x *ClusterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[45]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3405,7 +3490,7 @@ func (x *ClusterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterReply.ProtoReflect.Descriptor instead.
 func (*ClusterReply) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{45}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ClusterReply) GetPlan() *Plan {
@@ -3626,7 +3711,7 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\x04wait\x18\a \x01(\x03R\x04wait\"t\n" +
 	"\fChangesReply\x122\n" +
 	"\aoutcome\x18\x01 \x01(\x0e2\x18.oarlock.wire.v1.OutcomeR\aoutcome\x120\n" +
-	"\x04page\x18\x02 \x01(\v2\x1c.oarlock.wire.v1.ChangesPageR\x04page\"\x94\x02\n" +
+	"\x04page\x18\x02 \x01(\v2\x1c.oarlock.wire.v1.ChangesPageR\x04page\"\xcb\x02\n" +
 	"\x04Plan\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x16\n" +
@@ -3636,7 +3721,16 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\x05nodes\x18\x06 \x03(\tR\x05nodes\x12/\n" +
 	"\x04sets\x18\a \x03(\v2\x1b.oarlock.wire.v1.ReplicaSetR\x04sets\x12\x1a\n" +
 	"\bproposer\x18\b \x01(\tR\bproposer\x123\n" +
-	"\x06layout\x18\t \x03(\v2\x1b.oarlock.wire.v1.ReplicaSetR\x06layout\"\xaa\x01\n" +
+	"\x06layout\x18\t \x03(\v2\x1b.oarlock.wire.v1.ReplicaSetR\x06layout\x125\n" +
+	"\brestored\x18\n" +
+	" \x01(\v2\x19.oarlock.wire.v1.RestoredR\brestored\"\x99\x01\n" +
+	"\bRestored\x12!\n" +
+	"\ffrom_cluster\x18\x01 \x01(\tR\vfromCluster\x12\x12\n" +
+	"\x04time\x18\x02 \x01(\x03R\x04time\x12\x1f\n" +
+	"\vbackup_time\x18\x03 \x01(\x03R\n" +
+	"backupTime\x12\x12\n" +
+	"\x04base\x18\x04 \x01(\x04R\x04base\x12!\n" +
+	"\fjobs_resumed\x18\x05 \x01(\bR\vjobsResumed\"\xaa\x01\n" +
 	"\n" +
 	"ReplicaSet\x124\n" +
 	"\breplicas\x18\x01 \x03(\v2\x18.oarlock.wire.v1.ReplicaR\breplicas\x12\x1e\n" +
@@ -3681,7 +3775,7 @@ func file_node_internal_wire_wire_proto_rawDescGZIP() []byte {
 }
 
 var file_node_internal_wire_wire_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_node_internal_wire_wire_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
+var file_node_internal_wire_wire_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
 var file_node_internal_wire_wire_proto_goTypes = []any{
 	(Outcome)(0),           // 0: oarlock.wire.v1.Outcome
 	(RenewReply_Answer)(0), // 1: oarlock.wire.v1.RenewReply.Answer
@@ -3725,20 +3819,21 @@ var file_node_internal_wire_wire_proto_goTypes = []any{
 	(*ChangesRequest)(nil), // 39: oarlock.wire.v1.ChangesRequest
 	(*ChangesReply)(nil),   // 40: oarlock.wire.v1.ChangesReply
 	(*Plan)(nil),           // 41: oarlock.wire.v1.Plan
-	(*ReplicaSet)(nil),     // 42: oarlock.wire.v1.ReplicaSet
-	(*Replica)(nil),        // 43: oarlock.wire.v1.Replica
-	(*PlanRequest)(nil),    // 44: oarlock.wire.v1.PlanRequest
-	(*PlanReply)(nil),      // 45: oarlock.wire.v1.PlanReply
-	(*ClusterRequest)(nil), // 46: oarlock.wire.v1.ClusterRequest
-	(*ClusterReply)(nil),   // 47: oarlock.wire.v1.ClusterReply
-	(*fsmpb.Op)(nil),       // 48: oarlock.fsm.v1.Op
-	(*fsmpb.Result)(nil),   // 49: oarlock.fsm.v1.Result
-	(*fsmpb.Record)(nil),   // 50: oarlock.fsm.v1.Record
-	(*fsmpb.Job)(nil),      // 51: oarlock.fsm.v1.Job
+	(*Restored)(nil),       // 42: oarlock.wire.v1.Restored
+	(*ReplicaSet)(nil),     // 43: oarlock.wire.v1.ReplicaSet
+	(*Replica)(nil),        // 44: oarlock.wire.v1.Replica
+	(*PlanRequest)(nil),    // 45: oarlock.wire.v1.PlanRequest
+	(*PlanReply)(nil),      // 46: oarlock.wire.v1.PlanReply
+	(*ClusterRequest)(nil), // 47: oarlock.wire.v1.ClusterRequest
+	(*ClusterReply)(nil),   // 48: oarlock.wire.v1.ClusterReply
+	(*fsmpb.Op)(nil),       // 49: oarlock.fsm.v1.Op
+	(*fsmpb.Result)(nil),   // 50: oarlock.fsm.v1.Result
+	(*fsmpb.Record)(nil),   // 51: oarlock.fsm.v1.Record
+	(*fsmpb.Job)(nil),      // 52: oarlock.fsm.v1.Job
 }
 var file_node_internal_wire_wire_proto_depIdxs = []int32{
 	2,  // 0: oarlock.wire.v1.OwnerRequest.header:type_name -> oarlock.wire.v1.Header
-	48, // 1: oarlock.wire.v1.OwnerRequest.op:type_name -> oarlock.fsm.v1.Op
+	49, // 1: oarlock.wire.v1.OwnerRequest.op:type_name -> oarlock.fsm.v1.Op
 	7,  // 2: oarlock.wire.v1.OwnerRequest.await:type_name -> oarlock.wire.v1.Await
 	8,  // 3: oarlock.wire.v1.OwnerRequest.read:type_name -> oarlock.wire.v1.Read
 	15, // 4: oarlock.wire.v1.OwnerRequest.identify:type_name -> oarlock.wire.v1.Identify
@@ -3751,7 +3846,7 @@ var file_node_internal_wire_wire_proto_depIdxs = []int32{
 	17, // 11: oarlock.wire.v1.OwnerRequest.belongs:type_name -> oarlock.wire.v1.Belongs
 	19, // 12: oarlock.wire.v1.OwnerRequest.preview:type_name -> oarlock.wire.v1.Preview
 	0,  // 13: oarlock.wire.v1.OwnerReply.outcome:type_name -> oarlock.wire.v1.Outcome
-	49, // 14: oarlock.wire.v1.OwnerReply.result:type_name -> oarlock.fsm.v1.Result
+	50, // 14: oarlock.wire.v1.OwnerReply.result:type_name -> oarlock.fsm.v1.Result
 	9,  // 15: oarlock.wire.v1.OwnerReply.read:type_name -> oarlock.wire.v1.ReadResult
 	16, // 16: oarlock.wire.v1.OwnerReply.identity:type_name -> oarlock.wire.v1.Identity
 	23, // 17: oarlock.wire.v1.OwnerReply.leader:type_name -> oarlock.wire.v1.Leader
@@ -3765,10 +3860,10 @@ var file_node_internal_wire_wire_proto_depIdxs = []int32{
 	30, // 25: oarlock.wire.v1.OwnerReply.behind:type_name -> oarlock.wire.v1.LockParty
 	2,  // 26: oarlock.wire.v1.BatchRequest.header:type_name -> oarlock.wire.v1.Header
 	4,  // 27: oarlock.wire.v1.BatchReply.replies:type_name -> oarlock.wire.v1.OwnerReply
-	50, // 28: oarlock.wire.v1.ReadResult.record:type_name -> oarlock.fsm.v1.Record
-	50, // 29: oarlock.wire.v1.RecordsPage.records:type_name -> oarlock.fsm.v1.Record
-	50, // 30: oarlock.wire.v1.Change.record:type_name -> oarlock.fsm.v1.Record
-	50, // 31: oarlock.wire.v1.Change.prev:type_name -> oarlock.fsm.v1.Record
+	51, // 28: oarlock.wire.v1.ReadResult.record:type_name -> oarlock.fsm.v1.Record
+	51, // 29: oarlock.wire.v1.RecordsPage.records:type_name -> oarlock.fsm.v1.Record
+	51, // 30: oarlock.wire.v1.Change.record:type_name -> oarlock.fsm.v1.Record
+	51, // 31: oarlock.wire.v1.Change.prev:type_name -> oarlock.fsm.v1.Record
 	13, // 32: oarlock.wire.v1.ChangesPage.changes:type_name -> oarlock.wire.v1.Change
 	21, // 33: oarlock.wire.v1.Moves.moves:type_name -> oarlock.wire.v1.Move
 	25, // 34: oarlock.wire.v1.Notices.notices:type_name -> oarlock.wire.v1.Notice
@@ -3776,7 +3871,7 @@ var file_node_internal_wire_wire_proto_depIdxs = []int32{
 	30, // 36: oarlock.wire.v1.LockInfo.holders:type_name -> oarlock.wire.v1.LockParty
 	30, // 37: oarlock.wire.v1.LockInfo.waiters:type_name -> oarlock.wire.v1.LockParty
 	33, // 38: oarlock.wire.v1.JobsPage.jobs:type_name -> oarlock.wire.v1.JobInfo
-	51, // 39: oarlock.wire.v1.JobInfo.job:type_name -> oarlock.fsm.v1.Job
+	52, // 39: oarlock.wire.v1.JobInfo.job:type_name -> oarlock.fsm.v1.Job
 	2,  // 40: oarlock.wire.v1.RenewRequest.header:type_name -> oarlock.wire.v1.Header
 	35, // 41: oarlock.wire.v1.RenewRequest.sessions:type_name -> oarlock.wire.v1.SessionRef
 	1,  // 42: oarlock.wire.v1.RenewReply.answers:type_name -> oarlock.wire.v1.RenewReply.Answer
@@ -3785,20 +3880,21 @@ var file_node_internal_wire_wire_proto_depIdxs = []int32{
 	2,  // 45: oarlock.wire.v1.ChangesRequest.header:type_name -> oarlock.wire.v1.Header
 	0,  // 46: oarlock.wire.v1.ChangesReply.outcome:type_name -> oarlock.wire.v1.Outcome
 	14, // 47: oarlock.wire.v1.ChangesReply.page:type_name -> oarlock.wire.v1.ChangesPage
-	42, // 48: oarlock.wire.v1.Plan.sets:type_name -> oarlock.wire.v1.ReplicaSet
-	42, // 49: oarlock.wire.v1.Plan.layout:type_name -> oarlock.wire.v1.ReplicaSet
-	43, // 50: oarlock.wire.v1.ReplicaSet.replicas:type_name -> oarlock.wire.v1.Replica
-	43, // 51: oarlock.wire.v1.ReplicaSet.leaving:type_name -> oarlock.wire.v1.Replica
-	2,  // 52: oarlock.wire.v1.PlanRequest.header:type_name -> oarlock.wire.v1.Header
-	41, // 53: oarlock.wire.v1.PlanRequest.plan:type_name -> oarlock.wire.v1.Plan
-	41, // 54: oarlock.wire.v1.PlanReply.plan:type_name -> oarlock.wire.v1.Plan
-	2,  // 55: oarlock.wire.v1.ClusterRequest.header:type_name -> oarlock.wire.v1.Header
-	41, // 56: oarlock.wire.v1.ClusterReply.plan:type_name -> oarlock.wire.v1.Plan
-	57, // [57:57] is the sub-list for method output_type
-	57, // [57:57] is the sub-list for method input_type
-	57, // [57:57] is the sub-list for extension type_name
-	57, // [57:57] is the sub-list for extension extendee
-	0,  // [0:57] is the sub-list for field type_name
+	43, // 48: oarlock.wire.v1.Plan.sets:type_name -> oarlock.wire.v1.ReplicaSet
+	43, // 49: oarlock.wire.v1.Plan.layout:type_name -> oarlock.wire.v1.ReplicaSet
+	42, // 50: oarlock.wire.v1.Plan.restored:type_name -> oarlock.wire.v1.Restored
+	44, // 51: oarlock.wire.v1.ReplicaSet.replicas:type_name -> oarlock.wire.v1.Replica
+	44, // 52: oarlock.wire.v1.ReplicaSet.leaving:type_name -> oarlock.wire.v1.Replica
+	2,  // 53: oarlock.wire.v1.PlanRequest.header:type_name -> oarlock.wire.v1.Header
+	41, // 54: oarlock.wire.v1.PlanRequest.plan:type_name -> oarlock.wire.v1.Plan
+	41, // 55: oarlock.wire.v1.PlanReply.plan:type_name -> oarlock.wire.v1.Plan
+	2,  // 56: oarlock.wire.v1.ClusterRequest.header:type_name -> oarlock.wire.v1.Header
+	41, // 57: oarlock.wire.v1.ClusterReply.plan:type_name -> oarlock.wire.v1.Plan
+	58, // [58:58] is the sub-list for method output_type
+	58, // [58:58] is the sub-list for method input_type
+	58, // [58:58] is the sub-list for extension type_name
+	58, // [58:58] is the sub-list for extension extendee
+	0,  // [0:58] is the sub-list for field type_name
 }
 
 func init() { file_node_internal_wire_wire_proto_init() }
@@ -3839,7 +3935,7 @@ func file_node_internal_wire_wire_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_node_internal_wire_wire_proto_rawDesc), len(file_node_internal_wire_wire_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   46,
+			NumMessages:   47,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
