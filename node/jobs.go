@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"strings"
 	"time"
 
 	"github.com/oarlock/oarlock/fsm"
@@ -59,8 +60,17 @@ type JobInfo struct {
 //
 // An error ends the sequence. It matches [ErrNoQuorum] or [ErrClosed].
 func (s *Shard) Jobs(ctx context.Context, prefix string) iter.Seq2[JobInfo, error] {
+	return s.JobsAfter(ctx, prefix, "")
+}
+
+// JobsAfter is like [Shard.Jobs], but yields only names greater than after. Use it to continue a
+// listing.
+func (s *Shard) JobsAfter(ctx context.Context, prefix, after string) iter.Seq2[JobInfo, error] {
 	return func(yield func(JobInfo, error) bool) {
-		var after []byte
+		if after > prefix && !strings.HasPrefix(after, prefix) {
+			return // All names with the prefix come earlier.
+		}
+		after := []byte(after)
 		for {
 			page, err := s.fetchJobsPage(ctx, prefix, after)
 			if err != nil {

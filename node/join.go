@@ -117,6 +117,7 @@ func (n *Node) startClusterTasks(cl *cluster, log *raftlog.Log) {
 	start(func(ctx context.Context) { n.peers.RememberAddresses(ctx, cl.Plan.GetCluster(), cl.Nodes) })
 	start(cl.FollowLayout)
 	start(n.logOwners)
+	start(n.noteReplicas)
 	start(n.stopWhenRemoved)
 	start(cl.PollLayout)
 	start(cl.reconciler.Run)

@@ -45,8 +45,14 @@ type LockInfo struct {
 //
 // An error ends the sequence. It matches [ErrNoQuorum] or [ErrClosed].
 func (s *Shard) Locks(ctx context.Context, prefix string) iter.Seq2[LockInfo, error] {
+	return s.LocksAfter(ctx, prefix, "")
+}
+
+// LocksAfter is like [Shard.Locks], but yields only names greater than after. Use it to continue a
+// listing.
+func (s *Shard) LocksAfter(ctx context.Context, prefix, after string) iter.Seq2[LockInfo, error] {
 	return func(yield func(LockInfo, error) bool) {
-		after := ""
+		after := after
 		for {
 			page, err := s.fetchLocksPage(ctx, prefix, after)
 			if err != nil {

@@ -43,6 +43,7 @@ type Node struct {
 
 	callbacks    session.Callbacks // of Lead and RunOnce
 	detachLogger func()            // from dragonboat's log
+	timeline     timeline
 
 	raft         *raft.Host              // nil until the node joins a cluster
 	cluster      atomic.Pointer[cluster] // nil until the node belongs to a cluster

@@ -52,6 +52,8 @@ func (n *Node) serve(ctx context.Context, r rpc.Request) ([]byte, error) {
 			}
 			return n.forwards.HandleStart(q), nil
 		})
+	case wire.MethodDrain:
+		return handle(n, r, func(q *wire.DrainRequest) (wire.Message, error) { return n.handleDrain(ctx, q) })
 	case wire.MethodPlan:
 		return handle(n, r, func(q *wire.PlanRequest) (wire.Message, error) {
 			return n.bootstrap.Answer(q)

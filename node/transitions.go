@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"time"
 
@@ -17,8 +16,14 @@ func (n *Node) logMembers(ctx context.Context) {
 		state       MemberState
 		incarnation uint64
 	}
-	last := map[string]seen{}
+	last, draining := map[string]seen{}, map[string]bool{}
 	for m := range n.peers.Gossip.Watch(ctx) {
+		if !m.Drains {
+			delete(draining, m.ID)
+		} else if !draining[m.ID] {
+			draining[m.ID] = true
+			n.noteMember(TimelineDraining, m.ID)
+		}
 		was, known := last[m.ID]
 		now := seen{m.State, m.Incarnation}
 		if m.State != MemberAlive { // A restarted node's record arrives before it counts as alive.
@@ -32,19 +37,25 @@ func (n *Node) logMembers(ctx context.Context) {
 		switch {
 		case m.State == MemberFailed:
 			n.rt.Log.Warn("member failed", kv...)
+			n.noteMember(TimelineFailed, m.ID)
 		case m.State == MemberLeft:
 			n.rt.Log.Info("member left", kv...)
+			n.noteMember(TimelineLeft, m.ID)
 		case !known:
 			n.rt.Log.Info("member joined", kv...)
+			n.noteMember(TimelineJoined, m.ID)
 			for id := range last { // Forget the nodes that gossip has forgotten.
 				if _, ok := n.peers.Gossip.Addr(id); !ok {
 					delete(last, id)
+					delete(draining, id)
 				}
 			}
 		case m.Incarnation != was.incarnation:
 			n.rt.Log.Info("member restarted", kv...)
+			n.noteMember(TimelineRestarted, m.ID)
 		default:
 			n.rt.Log.Info("member is reachable again", kv...)
+			n.noteMember(TimelineReachable, m.ID)
 		}
 	}
 }
@@ -52,7 +63,6 @@ func (n *Node) logMembers(ctx context.Context) {
 // logOwners logs each new owner of the shards that have a replica on this node, until ctx ends.
 func (n *Node) logOwners(ctx context.Context) {
 	cl := n.cluster.Load()
-	name := func(id string) string { return cmp.Or(n.peers.Name(id), id) }
 	last := make([]ShardStatus, len(cl.parts))
 	for {
 		changed := cl.shards.OwnersChanged()
@@ -61,11 +71,12 @@ func (n *Node) logOwners(ctx context.Context) {
 			if now.Owner == "" || now.Token <= last[i].Token {
 				continue
 			}
-			kv := []any{"shard", i, "owner", name(now.Owner), "token", uint64(now.Token)}
+			kv := []any{"shard", i, "owner", n.label(now.Owner), "token", uint64(now.Token)}
 			if last[i].Owner != "" {
-				kv = append(kv, "previous", name(last[i].Owner))
+				kv = append(kv, "previous", n.label(last[i].Owner))
 			}
 			n.rt.Log.Info("shard has a new owner", kv...)
+			n.noteOwner(i, now.Owner, now.Token)
 			last[i] = now
 		}
 		select {

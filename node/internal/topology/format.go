@@ -9,6 +9,12 @@ import (
 	"github.com/oarlock/oarlock/node/internal/peer"
 )
 
+// WasRemoved reports whether another node is known to have been removed from the cluster.
+func (c *Cluster) WasRemoved(id string) bool {
+	_, removed := c.removed.Load(id)
+	return removed
+}
+
 // departed reports whether a node was removed and has been down for Config.ReplaceAfter, and so
 // will never return. A removed node that still runs may be needed until its replicas have moved,
 // and it may be partitioned for a while.

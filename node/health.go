@@ -1,0 +1,259 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/oarlock/oarlock/node/internal/callctx"
+	"github.com/oarlock/oarlock/node/internal/peer"
+	"github.com/oarlock/oarlock/node/internal/wire"
+)
+
+// A Verdict summarizes the health of a cluster.
+type Verdict string
+
+// The verdicts.
+const (
+	// VerdictHealthy means that every shard has an owner and all of its replicas.
+	VerdictHealthy Verdict = "healthy"
+	// VerdictDegraded means that every shard has an owner, but a node with replicas is down or has
+	// a disk problem.
+	VerdictDegraded Verdict = "degraded"
+	// VerdictUnavailable means that the owner of some shard did not answer, or that this node
+	// belongs to no cluster.
+	VerdictUnavailable Verdict = "unavailable"
+)
+
+// Health describes the whole cluster, as one node can observe it.
+type Health struct {
+	Verdict Verdict
+	// FailureTolerance is how many more nodes may fail, whichever they are, before some shard loses
+	// its quorum. It is 0 if the cluster is unavailable.
+	FailureTolerance int
+	// Problems explains a verdict other than healthy. Warnings lists what deserves attention but
+	// does not affect the verdict. The texts are for people and may change.
+	Problems, Warnings []string
+	Members            []MemberHealth // sorted by name
+	Shards             []ShardHealth  // by number, starting with the system shard
+}
+
+// MemberHealth describes a node and its part in the cluster.
+type MemberHealth struct {
+	Member
+	// Up reports whether the node counts toward quorums: gossip sees it alive, its disk responds,
+	// and it is not shutting down.
+	Up          bool
+	NoReplicas  bool // see Config.NoReplicas
+	Removed     bool // see Node.Remove
+	DiskLow     bool // see ErrNoSpace
+	DiskStalled bool // see Config.StallTimeout
+	// Format is the newest cluster format version that the node offers.
+	Format uint32
+	// Owned and Replicas count the node's shards and replicas, including the system shard.
+	Owned, Replicas int
+}
+
+// ShardHealth describes a shard. Owner is empty, and Token and Revision are zero, if no owner
+// answered.
+type ShardHealth struct {
+	Shard    int
+	Owner    string // UUID
+	Token    Token
+	Revision Revision
+	// FailureTolerance is how many more of the shard's voters may fail.
+	FailureTolerance int
+	Replicas         []ReplicaHealth
+}
+
+// ReplicaHealth describes one replica of a shard.
+type ReplicaHealth struct {
+	Node string // UUID
+	Role ReplicaRole
+	Up   bool // see MemberHealth.Up
+}
+
+// A ReplicaRole is the part that a replica has in its shard's Raft group.
+type ReplicaRole string
+
+// The replica roles.
+const (
+	ReplicaVoter   ReplicaRole = "voter"
+	ReplicaJoining ReplicaRole = "joining" // catching up, and not yet voting
+	ReplicaLeaving ReplicaRole = "leaving" // being replaced
+)
+
+// Health asks the owners of all shards at once for their voters, and combines the answers with
+// gossip. A node that has just failed counts as up until gossip suspects it, within a few seconds.
+//
+// Health waits up to three election timeouts for a shard, so an ordinary failover delays the result
+// instead of making the cluster unavailable. An unhealthy cluster is not an error: Health fails
+// only if ctx ends or with [ErrClosed].
+func (n *Node) Health(ctx context.Context) (Health, error) {
+	ctx, end, err := callctx.Begin(ctx, n.rt, false)
+	if err != nil {
+		return Health{}, fmt.Errorf("health: %w", err)
+	}
+	defer end()
+	cl := n.cluster.Load()
+	if cl == nil {
+		problems := append([]string{"this node does not belong to a cluster yet"}, n.problems()...)
+		return Health{Verdict: VerdictUnavailable, Problems: problems, Members: n.memberHealth(nil)}, nil
+	}
+	owners := n.identifyOwners(ctx, cl)
+	if ctx.Err() != nil {
+		return Health{}, fmt.Errorf("health: %w", context.Cause(ctx))
+	}
+	h := Health{Members: n.memberHealth(cl)}
+	members := map[string]*MemberHealth{}
+	for i := range h.Members {
+		members[h.Members[i].ID] = &h.Members[i]
+	}
+	up := func(id string) bool { return members[id] != nil && members[id].Up }
+	for i, owner := range owners {
+		s := shardHealth(i, cl.Shards[i].Layout(), owner, up)
+		for _, r := range s.Replicas {
+			if m := members[r.Node]; m != nil {
+				m.Replicas++
+			}
+		}
+		if m := members[s.Owner]; m != nil {
+			m.Owned++
+			n.noteOwner(i, s.Owner, s.Token) // The local logs cover only shards with a replica here.
+		}
+		h.Shards = append(h.Shards, s)
+	}
+	h.judge(int(cl.Plan.GetReplicas()))
+	for _, foreign := range cl.Foreign() {
+		h.Warnings = append(h.Warnings, "gossip sees a node of another cluster: "+foreign)
+	}
+	if h.Verdict == VerdictUnavailable {
+		h.Problems = append(h.Problems, n.problems()...)
+	}
+	return h, nil
+}
+
+// identifyOwners returns the answer of each shard's owner, or nil where none answered.
+func (n *Node) identifyOwners(ctx context.Context, cl *cluster) []*wire.Identity {
+	ctx, cancel := context.WithTimeout(ctx, 2*n.rt.AttemptTimeout())
+	defer cancel()
+	owners := make([]*wire.Identity, len(cl.parts))
+	var wg sync.WaitGroup
+	for i, g := range cl.parts {
+		wg.Go(func() { // Stops when the owner answers or ctx ends.
+			if id, err := g.router.Identify(ctx, 0); err == nil {
+				owners[i] = id
+			}
+		})
+	}
+	wg.Wait()
+	return owners
+}
+
+func (n *Node) memberHealth(cl *cluster) []MemberHealth {
+	var all []MemberHealth
+	for _, m := range n.clusterMembers() {
+		all = append(all, MemberHealth{
+			Member: n.member(m), Up: peer.Healthy(m) && !m.Leaves, Removed: cl != nil && cl.WasRemoved(m.ID),
+			NoReplicas: m.NoReplicas, DiskLow: m.Low, DiskStalled: m.Stalled, Format: m.MaxVersion,
+		})
+	}
+	slices.SortFunc(all, func(a, b MemberHealth) int {
+		return cmp.Or(cmp.Compare(a.Label(), b.Label()), cmp.Compare(a.ID, b.ID))
+	})
+	return all
+}
+
+// shardHealth combines a shard's layout with the voters that its owner reported. Without a report,
+// the wanted replicas are taken for the voters.
+func shardHealth(shard int, layout *wire.ReplicaSet, owner *wire.Identity, up func(id string) bool) ShardHealth {
+	s := ShardHealth{Shard: shard, Owner: owner.GetNode(), Token: Token(owner.GetToken()), Revision: Revision(owner.GetRevision())}
+	add := func(node string, role ReplicaRole) {
+		if !slices.ContainsFunc(s.Replicas, func(r ReplicaHealth) bool { return r.Node == node }) {
+			s.Replicas = append(s.Replicas, ReplicaHealth{Node: node, Role: role, Up: up(node)})
+		}
+	}
+	voters := owner.GetVoters()
+	if len(voters) == 0 {
+		for _, r := range layout.GetReplicas() {
+			voters = append(voters, r.GetNode())
+		}
+	}
+	for _, r := range layout.GetReplicas() {
+		if slices.Contains(voters, r.GetNode()) {
+			add(r.GetNode(), ReplicaVoter)
+		} else {
+			add(r.GetNode(), ReplicaJoining)
+		}
+	}
+	for _, r := range layout.GetLeaving() {
+		add(r.GetNode(), ReplicaLeaving)
+	}
+	alive := 0
+	for _, id := range voters {
+		add(id, ReplicaLeaving) // A voter that the layout no longer has is yet to be removed.
+		if up(id) {
+			alive++
+		}
+	}
+	if s.Owner != "" {
+		s.FailureTolerance = max(0, alive-(len(voters)/2+1))
+	}
+	return s
+}
+
+// judge sets the verdict, the failure tolerance and their reasons from the members and shards.
+func (h *Health) judge(wantReplicas int) {
+	h.Verdict, h.FailureTolerance = VerdictHealthy, h.Shards[0].FailureTolerance
+	ownerless, short := 0, 0
+	for _, s := range h.Shards {
+		h.FailureTolerance = min(h.FailureTolerance, s.FailureTolerance)
+		if s.Shard > 0 && s.Owner == "" {
+			ownerless++
+		}
+		if s.Shard > 0 && len(s.Replicas) < wantReplicas {
+			short++
+		}
+	}
+	if ownerless > 0 {
+		h.Problems = append(h.Problems, fmt.Sprintf("no owner answers for %d of %d shards", ownerless, len(h.Shards)-1))
+	}
+	if h.Shards[0].Owner == "" {
+		h.Problems = append(h.Problems, "no owner answers for the system shard, so replicas cannot move")
+	}
+	if len(h.Problems) > 0 {
+		h.Verdict = VerdictUnavailable
+	}
+	for _, m := range h.Members {
+		if trouble := m.trouble(); trouble != "" && m.Replicas > 0 {
+			h.Problems = append(h.Problems, fmt.Sprintf("node %s %s", m.Label(), trouble))
+		}
+	}
+	if h.Verdict == VerdictHealthy && len(h.Problems) > 0 {
+		h.Verdict = VerdictDegraded
+	}
+	if short > 0 {
+		h.Warnings = append(h.Warnings, fmt.Sprintf("%d of %d shards have fewer than %d replicas: add nodes", short, len(h.Shards)-1, wantReplicas))
+	}
+}
+
+// trouble completes a sentence about what is wrong with the node, or returns "".
+func (m MemberHealth) trouble() string {
+	switch {
+	case m.State == MemberSuspect:
+		return "does not respond"
+	case m.State == MemberFailed:
+		return "has failed"
+	case m.State == MemberLeft:
+		return "is shut down"
+	case m.DiskStalled:
+		return "has a stalled disk"
+	case !m.Up:
+		return "is shutting down"
+	case m.DiskLow:
+		return "has a nearly full disk"
+	}
+	return ""
+}

@@ -1,0 +1,37 @@
+package compat_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/compat/rig"
+)
+
+// Health works with nodes of release 0.1.0, and DrainNode says why it cannot drain them.
+func TestMixed_OperateOldNodes(t *testing.T) {
+	rig.Require(t)
+	c := rig.New(t, 3, rig.BuildRelease(t, "0.1.0"), nil)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	n, err := node.Open(ctx, node.Config{
+		Name: "operator", Dir: t.TempDir(), Bind: "127.0.0.1:0", Join: []string{c.Addr(0)},
+		NoReplicas: true, Logger: hclog.NewNullLogger(),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer n.Close()
+	var h node.Health
+	c.Await("the cluster is healthy and tolerates a failure", func() bool {
+		h, err = n.Health(ctx)
+		return err == nil && h.Verdict == node.VerdictHealthy && h.FailureTolerance == 1
+	})
+	if err := n.DrainNode(ctx, h.Shards[1].Owner); !errors.Is(err, errors.ErrUnsupported) {
+		t.Errorf("drain a node of release 0.1.0: got %v, want ErrUnsupported", err)
+	}
+}
