@@ -3,6 +3,7 @@
 //	go run ./bench          the main workloads, under 5 minutes
 //	go run ./bench -full    all workloads, under 90 minutes
 //	go run ./bench -store   a million records and an hour of writes, about 150 minutes
+//	go run ./bench -stress  heavy loads beside an unrelated shard, about 7 minutes
 //	go run ./bench -check   every workload for an instant, as a smoke test
 //	go run ./bench -run 'takeover|handover' -rounds 20
 //

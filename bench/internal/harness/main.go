@@ -25,6 +25,8 @@ type Program struct {
 	// Draw, if not nil, writes charts of the rows to files whose names begin with path, and returns
 	// the names.
 	Draw func(path string, rows []Row) ([]string, error)
+	// Stress is what -stress runs.
+	Stress Stress
 }
 
 // options are the command-line flags.
@@ -34,13 +36,13 @@ type options struct {
 	systems            string
 	run                *regexp.Regexp
 	rounds             int
-	keep               bool
+	keep, stress       bool
 	profile            string
 }
 
 // Main is the main function of the program. It returns the exit status.
 func Main(p Program) int {
-	if Worker(p.Systems...) {
+	if Worker(slices.Concat(p.Systems, p.Stress.Systems)...) {
 		return 0
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -70,6 +72,7 @@ func parse(args []string) (o options, err error) {
 	f.BoolVar(&o.check, "check", false, "every workload for an instant, to see that all systems work; the numbers mean nothing")
 	f.BoolVar(&o.full, "full", false, "everything, under 90 minutes")
 	f.BoolVar(&o.store, "store", false, "what a million records take, and an hour of writes; about 150 minutes")
+	f.BoolVar(&o.stress, "stress", false, "heavy loads beside an unrelated shard, about 7 minutes; -run selects scenarios, and -check makes them tiny")
 	f.StringVar(&o.json, "json", "", "write the results to this `file`, too, as a JSON array")
 	f.StringVar(&o.results, "results", "", "write text, JSON and charts into this `directory`")
 	f.StringVar(&o.dir, "dir", "", "keep the data of all systems in this `directory` while they run; it decides which disk is measured")
@@ -83,6 +86,9 @@ func parse(args []string) (o options, err error) {
 	}
 	if f.NArg() > 0 {
 		return o, fmt.Errorf("unknown arguments: %q", f.Args())
+	}
+	if o.stress && (o.full || o.store || o.json != "" || o.results != "" || o.systems != "" || o.rounds != 0) {
+		return o, errors.New("-stress can be combined only with -run, -check, -dir, -keep and -profile")
 	}
 	if o.run, err = regexp.Compile(*only); err != nil {
 		return o, fmt.Errorf("-run: %w", err)
@@ -128,6 +134,9 @@ func (p Program) run(ctx context.Context, o options, out io.Writer) (err error) 
 		}
 		err = errors.Join(err, os.RemoveAll(dir))
 	}()
+	if o.stress {
+		return p.stress(ctx, o, dir, out)
+	}
 	report := &report{systems: p.choose(o.systems), plan: plan, results: newResults()}
 	if len(report.systems) == 0 {
 		return fmt.Errorf("none of the systems %q can run here", o.systems)

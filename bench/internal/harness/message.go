@@ -1,6 +1,9 @@
 package harness
 
-import "time"
+import (
+	"encoding/json"
+	"time"
+)
 
 // Kinds of orders to a worker.
 const (
@@ -11,6 +14,7 @@ const (
 	doLead     = "lead"     // do the work of the first of Shards, under Name
 	doLock     = "lock"     // hold the lock Name in the first of Shards
 	doHold     = "hold"     // hold Count locks, spread over Shards
+	doTask     = "task"     // run the task Name with Args; see Tasker
 	doShutdown = "shutdown" // hand over, stop and exit
 )
 
@@ -24,6 +28,8 @@ type order struct {
 	Shards []int   `json:"shards,omitempty"`
 	Name   string  `json:"name,omitempty"`
 	Count  int     `json:"count,omitempty"`
+
+	Args json.RawMessage `json:"args,omitempty"`
 }
 
 // An answer is one line from a worker.
@@ -34,6 +40,8 @@ type answer struct {
 	Shards      []int  `json:"shards,omitempty"`
 	Tally       *tally `json:"tally,omitempty"`
 	Usage       *usage `json:"usage,omitempty"`
+
+	Result json.RawMessage `json:"result,omitempty"`
 }
 
 // A load is what the clients in one process do.

@@ -176,6 +176,8 @@ func (w *worker) obey(ctx context.Context, o order) outcome {
 		})}
 	case doHold:
 		return outcome{err: hold(ctx, s, o)}
+	case doTask:
+		return runTask(ctx, s, o)
 	case doShutdown:
 		return outcome{err: s.Shutdown(ctx)}
 	}
