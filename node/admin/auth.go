@@ -1,0 +1,140 @@
+package admin
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+)
+
+// minTokenLength keeps out tokens that could be guessed, because attempts are not limited.
+const minTokenLength = 16
+
+// A Permission allows a group of routes. Permissions are flat: none implies another.
+type Permission string
+
+// The permissions.
+const (
+	// PermStatus allows reading health, members, shards, the plan and the timeline.
+	PermStatus Permission = "status"
+	// PermRead allows reading keys, values, locks, jobs, schedules and services.
+	PermRead Permission = "read"
+	// PermWrite allows putting and deleting records.
+	PermWrite Permission = "write"
+	// PermOperate allows releasing locks, changing jobs and schedules, and draining and removing
+	// nodes.
+	PermOperate Permission = "operate"
+	// PermBackup allows downloading a backup, which contains all data.
+	PermBackup Permission = "backup"
+)
+
+// AllPermissions returns every permission.
+func AllPermissions() []Permission {
+	return []Permission{PermStatus, PermRead, PermWrite, PermOperate, PermBackup}
+}
+
+// Access says who has sent a request and what the sender may do.
+type Access struct {
+	User        string // for the audit log
+	Permissions []Permission
+}
+
+// Has reports whether the access includes p.
+func (a Access) Has(p Permission) bool { return slices.Contains(a.Permissions, p) }
+
+// An Authorizer identifies the sender of a request. It is called concurrently for every request,
+// and again every 15 s during a watch. It must not read the body.
+//
+// An error refuses the request with status 401, or 403 if it matches [ErrForbidden]. The sender
+// sees the error's text.
+type Authorizer func(*http.Request) (Access, error)
+
+// BearerTokens returns an Authorizer that accepts the header "Authorization: Bearer TOKEN" with the
+// tokens in the map. The entry for the empty token, if any, applies to requests without the header.
+// The map is copied.
+//
+// BearerTokens panics if a token is shorter than 16 bytes or has other than visible ASCII
+// characters, or if a permission is unknown. It also panics if the empty token has a User or any
+// permission but [PermStatus] and [PermRead], so that an unset variable cannot open the cluster.
+func BearerTokens(tokens map[string]Access) Authorizer {
+	// Looking up the hash takes a time that reveals nothing about the tokens.
+	byHash := map[[sha256.Size]byte]Access{}
+	for token, access := range tokens {
+		if err := checkToken(token, access); err != nil {
+			panic(fmt.Sprintf("admin.BearerTokens: user %q: %v", access.User, err))
+		}
+		access.Permissions = slices.Clone(access.Permissions)
+		byHash[sha256.Sum256([]byte(token))] = access
+	}
+	return func(r *http.Request) (Access, error) {
+		header := r.Header.Get("Authorization")
+		scheme, token, _ := strings.Cut(header, " ")
+		if header != "" && !strings.EqualFold(scheme, "Bearer") {
+			return Access{}, errors.New("the Authorization header must have the scheme Bearer")
+		}
+		access, ok := byHash[sha256.Sum256([]byte(strings.TrimSpace(token)))]
+		switch {
+		case ok:
+			return access, nil
+		case token == "":
+			return Access{}, errors.New("a bearer token is required")
+		}
+		return Access{}, errors.New("the bearer token is not valid")
+	}
+}
+
+func checkToken(token string, access Access) error {
+	for _, p := range access.Permissions {
+		if !slices.Contains(AllPermissions(), p) {
+			return fmt.Errorf("unknown permission %q", p)
+		}
+		if token == "" && p != PermStatus && p != PermRead {
+			return fmt.Errorf("the token is empty, and the permission %q needs one", p)
+		}
+	}
+	switch {
+	case token == "" && access.User != "":
+		return errors.New("the token is empty")
+	case token != "" && len(token) < minTokenLength:
+		return fmt.Errorf("the token has %d bytes, and at least %d are needed", len(token), minTokenLength)
+	case strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }):
+		return errors.New("the token has whitespace or characters other than ASCII")
+	}
+	return nil
+}
+
+// authenticate asks the hook who has sent the request.
+func (c *call) authenticate() (Access, error) {
+	if c.authorize == nil {
+		return Access{Permissions: []Permission{PermStatus}}, nil
+	}
+	access, err := c.authorize(c.r)
+	switch {
+	case err == nil:
+		return access, nil
+	case errors.Is(err, ErrForbidden), errors.Is(err, ErrUnauthenticated):
+		return Access{}, err
+	}
+	// The hook's error is not wrapped, because the sentinels in it would select another status.
+	return Access{}, fmt.Errorf("%w: %s", ErrUnauthenticated, err.Error())
+}
+
+// admit authenticates the sender, and then requires the permission.
+func (c *call) admit(p Permission) (err error) {
+	if c.access, err = c.authenticate(); err != nil {
+		return err
+	}
+	return c.require(p)
+}
+
+func (c *call) require(p Permission) error {
+	switch {
+	case c.access.Has(p):
+		return nil
+	case c.authorize == nil:
+		return fmt.Errorf("%w: this handler serves only status, because admin.Options.Authorize is not set", ErrForbidden)
+	}
+	return fmt.Errorf("%w: this needs the permission %q", ErrForbidden, p)
+}

@@ -1,0 +1,127 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+)
+
+// maxQuery fits the longest key, prefix and cursor with every byte escaped.
+const maxQuery = 16 << 10
+
+// A call is one request. Its parameter methods keep the first problem in err, so a route reads all
+// of its parameters and then checks err once.
+type call struct {
+	*handler
+	w      http.ResponseWriter
+	r      *http.Request
+	access Access
+	query  url.Values
+	body   []byte
+	err    error
+
+	streaming bool // the route has begun the response itself
+	repeated  bool // the call only continued an earlier change
+}
+
+func (c *call) ctx() context.Context { return c.r.Context() }
+
+// parseQuery refuses unknown parameters, because a misspelled condition would be silently ignored.
+func (c *call) parseQuery(params string) (err error) {
+	if size := len(c.r.URL.RawQuery); size > maxQuery {
+		return fmt.Errorf("%w: the query has %d bytes, at most %d are allowed", node.ErrTooLarge, size, maxQuery)
+	}
+	if c.query, err = url.ParseQuery(c.r.URL.RawQuery); err != nil {
+		return fmt.Errorf("%w: query: %w", node.ErrInvalid, err)
+	}
+	known := strings.Fields(params)
+	for name, values := range c.query {
+		if !slices.Contains(known, name) {
+			return fmt.Errorf("%w: unknown parameter %s: this route accepts %q", node.ErrInvalid, quote(name), known)
+		}
+		if len(values) > 1 {
+			return fmt.Errorf("%w: the parameter %s is repeated", node.ErrInvalid, name)
+		}
+	}
+	return nil
+}
+
+func (c *call) reject(param, advice string) {
+	c.err = cmp.Or(c.err, fmt.Errorf("%w: %s = %s: %s", node.ErrInvalid, param, quote(c.query.Get(param)), advice))
+}
+
+// quote quotes the beginning of a text from the sender.
+func quote(s string) string { return fmt.Sprintf("%.80q", s) }
+
+func (c *call) required(param string) string {
+	if c.query.Get(param) == "" {
+		c.reject(param, "this parameter is required")
+	}
+	return c.query.Get(param)
+}
+
+// parsed returns a parameter's value, or zero if the parameter is absent.
+func parsed[T any](c *call, param, advice string, parse func(string) (T, error)) (v T) {
+	if !c.query.Has(param) {
+		return v
+	}
+	v, err := parse(c.query.Get(param))
+	if err != nil {
+		c.reject(param, advice)
+	}
+	return v
+}
+
+func (c *call) flag(param string) bool {
+	return parsed(c, param, "give true or false", strconv.ParseBool)
+}
+
+func (c *call) number(param string) uint64 {
+	return parsed(c, param, "give a whole number", func(s string) (uint64, error) { return strconv.ParseUint(s, 10, 63) })
+}
+
+func (c *call) duration(param string) time.Duration {
+	return parsed(c, param, "give a duration such as 30s", time.ParseDuration)
+}
+
+// selectedShard returns the shard that the parameters select, or nil if they select none.
+func (c *call) selectedShard() *node.Shard {
+	switch byNumber, byKey := c.query.Has("shard"), c.query.Has("shard_key"); {
+	case byNumber && byKey:
+		c.reject("shard", "give shard or shard_key, not both")
+	case byKey:
+		return c.node.Shard(c.query.Get("shard_key"))
+	case byNumber:
+		return c.node.ShardAt(int(c.number("shard")))
+	}
+	return nil
+}
+
+// requiredShard is for locks and jobs, where a guess could hit a namesake in another shard.
+func (c *call) requiredShard() *node.Shard {
+	s := c.selectedShard()
+	if s == nil {
+		c.reject("shard", "give shard or shard_key")
+	}
+	return s
+}
+
+// selectedShards returns the selected shard, or else all shards.
+func (c *call) selectedShards() []*node.Shard {
+	all := slices.Collect(c.node.Shards())
+	if len(all) == 0 {
+		c.err = cmp.Or(c.err, fmt.Errorf("%w: this node does not belong to a cluster yet", node.ErrNoQuorum))
+	}
+	if s := c.selectedShard(); s != nil {
+		return []*node.Shard{s}
+	}
+	return all
+}

@@ -1,0 +1,78 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+)
+
+// An Event is an entry of the timeline of the node that answered.
+type Event struct {
+	Time time.Time `json:"time"`
+	// Kind is a [node.TimelineKind], or "admin" for a change made through this handler.
+	Kind    string `json:"kind"`
+	Node    string `json:"node,omitempty"` // name of the node concerned
+	Shards  []int  `json:"shards,omitempty"`
+	Text    string `json:"text"` // for people; may change
+	Warning bool   `json:"warning,omitempty"`
+}
+
+// Events returns the recent events, newest first. Changes made through the API name keys and locks,
+// so they are included only with [PermRead].
+func (c *Client) Events(ctx context.Context) ([]Event, error) {
+	return getItems[Event](ctx, c, "events")
+}
+
+func (c *call) events() ([]Event, error) {
+	var events []Event
+	for _, e := range c.node.Timeline() {
+		events = append(events, Event{
+			Time: e.Time, Kind: string(e.Kind), Node: e.Member.Label(), Shards: e.Shards,
+			Text: describeEvent(e), Warning: e.Kind == node.TimelineFailed,
+		})
+	}
+	if c.access.Has(PermRead) {
+		events = append(events, c.changes.list()...)
+	}
+	slices.SortStableFunc(events, func(a, b Event) int { return a.Time.Compare(b.Time) })
+	slices.Reverse(events)
+	return events, nil
+}
+
+func describeEvent(e node.TimelineEvent) string {
+	name, shards := Printable(e.Member.Label()), describeShards(e.Shards)
+	switch e.Kind {
+	case node.TimelineReachable:
+		return name + " is reachable again"
+	case node.TimelineDraining:
+		return name + " began to drain"
+	case node.TimelineReplicaAdded:
+		return fmt.Sprintf("%s was assigned %s", name, shards)
+	case node.TimelineReplicaRemoved:
+		return fmt.Sprintf("%s is no longer assigned %s", name, shards)
+	case node.TimelineOwner:
+		switch e.Previous.ID {
+		case "":
+			return fmt.Sprintf("%s owns %s", name, shards)
+		case e.Member.ID:
+			return fmt.Sprintf("%s regained %s", name, shards)
+		}
+		return fmt.Sprintf("%s took over %s from %s", name, shards, Printable(e.Previous.Label()))
+	}
+	return name + " " + string(e.Kind)
+}
+
+// describeShards names a few shards, and counts many.
+func describeShards(shards []int) string {
+	const named = 8
+	switch {
+	case len(shards) == 1:
+		return "shard " + Ranges(shards)
+	case len(shards) <= named:
+		return "shards " + Ranges(shards)
+	}
+	return count(len(shards), "shard")
+}

@@ -1,0 +1,158 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+)
+
+// reservedPrefix begins the keys of packages such as cron. Changing those records can make a
+// schedule run again, so it needs PermOperate as well.
+const reservedPrefix = "oarlock/"
+
+// A Record is an entry in a shard's key-value store; see [node.Record].
+type Record struct {
+	Shard     int           `json:"shard"`
+	Key       Text          `json:"key"`
+	Value     *Text         `json:"value,omitempty"` // nil in a listing without Query.Values
+	Create    node.Revision `json:"create,string"`
+	Mod       node.Revision `json:"mod,string"`
+	Version   int64         `json:"version"`
+	Ephemeral bool          `json:"ephemeral,omitempty"`
+	TTL       Seconds       `json:"ttl_seconds,omitempty"`
+}
+
+// Written is the result of a put or a delete.
+type Written struct {
+	Shard    int           `json:"shard"`
+	Revision node.Revision `json:"revision,string"` // 0 if the deleted key did not exist
+}
+
+// PutOptions configures [Client.Put]. A nil pointer selects the defaults.
+type PutOptions struct {
+	TTL time.Duration // see node.PutOptions.TTL
+	// IfRevision makes the put fail with node.ErrConflict unless the record was last changed at
+	// this revision. Revision 0 means that the key must not exist.
+	IfRevision *node.Revision
+}
+
+// Records returns a page of records.
+func (c *Client) Records(ctx context.Context, q Query) (Page[Record], error) {
+	return get[Page[Record]](ctx, c, "records", q.values())
+}
+
+// Get returns a record with its value, or [node.ErrNotFound].
+func (c *Client) Get(ctx context.Context, w Where, key string) (Record, error) {
+	return get[Record](ctx, c, "record", w.values("key", key))
+}
+
+// Put writes a record. If the error matches [node.ErrUnknown], the write may have been done.
+func (c *Client) Put(ctx context.Context, w Where, key string, value []byte, o *PutOptions) (Written, error) {
+	query := w.values("key", key)
+	if o != nil && o.TTL != 0 {
+		query.Set("ttl", o.TTL.String())
+	}
+	if o != nil && o.IfRevision != nil {
+		query.Set("if_revision", strconv.FormatUint(uint64(*o.IfRevision), 10))
+	}
+	return send[Written](ctx, c, http.MethodPut, "record", query, value)
+}
+
+// Delete removes a record. If the error matches [node.ErrUnknown], that may have been done.
+func (c *Client) Delete(ctx context.Context, w Where, key string) (Written, error) {
+	return send[Written](ctx, c, http.MethodDelete, "record", w.values("key", key), nil)
+}
+
+func (r Record) position() position { return position{r.Shard, string(r.Key)} }
+
+func (r Record) size() int {
+	if r.Value == nil {
+		return itemOverhead + len(r.Key)
+	}
+	return itemOverhead + len(r.Key) + len(*r.Value)
+}
+
+func recordOf(shard int, r node.Record, withValue bool) Record {
+	rec := Record{Shard: shard, Key: Text(r.Key), Create: r.Create, Mod: r.Mod, Version: r.Version, Ephemeral: r.Ephemeral, TTL: seconds(r.TTL)}
+	if withValue {
+		rec.Value = new(Text(r.Value))
+	}
+	return rec
+}
+
+func (c *call) records() (Page[Record], error) {
+	prefix, values, limit := c.query.Get("prefix"), c.flag("values"), c.limit()
+	return listing[node.Record, Record]{
+		read: func(ctx context.Context, s *node.Shard, after string) iter.Seq2[node.Record, error] {
+			list, err := s.List(ctx, prefix, &node.ListOptions{From: after + "\x00", Limit: limit + 1, KeysOnly: !values})
+			if err != nil {
+				return func(yield func(node.Record, error) bool) { yield(node.Record{}, err) }
+			}
+			return list.All()
+		},
+		convert: func(shard int, r node.Record) (Record, bool) { return recordOf(shard, r, values), true },
+	}.page(c)
+}
+
+// recordKey returns the key that the request names, and its shard. By default the key itself
+// selects the shard.
+func (c *call) recordKey() (*node.Shard, string) {
+	key := c.required("key")
+	if s := c.selectedShard(); s != nil {
+		return s, key
+	}
+	return c.node.Shard(key), key
+}
+
+func (c *call) getRecord() (Record, error) {
+	s, key := c.recordKey()
+	if c.err != nil {
+		return Record{}, c.err
+	}
+	rec, err := s.Get(c.ctx(), key)
+	if err != nil {
+		return Record{}, fmt.Errorf("shard %d: %w", s.ID(), err)
+	}
+	return recordOf(s.ID(), rec, true), nil
+}
+
+func (c *call) putRecord() (Written, error) {
+	s, key := c.recordKey()
+	o, old := &node.PutOptions{TTL: c.duration("ttl")}, node.Revision(c.number("if_revision"))
+	err := c.checkWrite(key)
+	if err != nil {
+		return Written{}, err
+	}
+	var rev node.Revision
+	if c.query.Has("if_revision") {
+		rev, err = s.CompareAndSwap(c.ctx(), key, old, c.body, o)
+	} else {
+		rev, err = s.Put(c.ctx(), key, c.body, o)
+	}
+	return Written{Shard: s.ID(), Revision: rev}, err
+}
+
+func (c *call) deleteRecord() (Written, error) {
+	s, key := c.recordKey()
+	if err := c.checkWrite(key); err != nil {
+		return Written{}, err
+	}
+	rev, err := s.Delete(c.ctx(), key)
+	return Written{Shard: s.ID(), Revision: rev}, err
+}
+
+func (c *call) checkWrite(key string) error {
+	if c.err != nil || !strings.HasPrefix(key, reservedPrefix) {
+		return c.err
+	}
+	if err := c.require(PermOperate); err != nil {
+		return fmt.Errorf("keys under %q belong to oarlock: %w", reservedPrefix, err)
+	}
+	return nil
+}

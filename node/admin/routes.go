@@ -1,0 +1,71 @@
+package admin
+
+import "net/http"
+
+// A route is one operation of the API, at PREFIX/v1/name. Routes, parameters and JSON fields may be
+// added, but never removed or changed.
+type route struct {
+	method, name string
+	permission   Permission
+	params       string // the query parameters that the route accepts, separated by spaces
+	hasBody      bool
+	serve        func(*call) (any, error)
+}
+
+// Parameters that several routes share.
+const (
+	whereParams = "shard shard_key "
+	listParams  = whereParams + "prefix cursor limit values "
+)
+
+func routes() []route {
+	const get, put, post, del = http.MethodGet, http.MethodPut, http.MethodPost, http.MethodDelete
+	return []route{
+		{get, "status", PermStatus, "", false, answer((*call).status)},
+		{get, "members", PermStatus, "", false, items((*call).members)},
+		{get, "shards", PermStatus, "", false, items((*call).shards)},
+		{get, "plan", PermStatus, "", false, items((*call).plan)},
+		{get, "events", PermStatus, "", false, items((*call).events)},
+
+		{get, "locks", PermRead, listParams + "waiting", false, answer((*call).locks)},
+		{get, "lock-summary", PermRead, "", false, answer((*call).summarizeLocks)},
+		{get, "jobs", PermRead, listParams + "state", false, answer((*call).jobs)},
+		{get, "schedules", PermRead, "", false, answer((*call).schedules)},
+		{get, "services", PermRead, "", false, items((*call).services)},
+		{get, "records", PermRead, listParams, false, answer((*call).records)},
+		{get, "record", PermRead, whereParams + "key", false, answer((*call).getRecord)},
+		{get, "watch", PermRead, whereParams + "prefix from initial progress", false, done((*call).watch)},
+
+		{put, "record", PermWrite, whereParams + "key ttl if_revision", true, answer((*call).putRecord)},
+		{del, "record", PermWrite, whereParams + "key", false, answer((*call).deleteRecord)},
+
+		{post, "force-release", PermOperate, whereParams + "name token", false, done((*call).forceRelease)},
+		{post, "request-revoke", PermOperate, whereParams + "name", false, done((*call).requestRevoke)},
+		{post, "forget-job", PermOperate, whereParams + "name", false, done((*call).forgetJob)},
+		{post, "pause-schedule", PermOperate, "name", false, done((*call).pauseSchedule)},
+		{post, "resume-schedule", PermOperate, "name", false, done((*call).resumeSchedule)},
+		{post, "trigger-schedule", PermOperate, "name", false, done((*call).triggerSchedule)},
+		{post, "delete-schedule", PermOperate, "name", false, done((*call).deleteSchedule)},
+		{post, "drain", PermOperate, "node wait", false, answer((*call).drain)},
+		{post, "remove", PermOperate, "node force", false, done((*call).remove)},
+	}
+}
+
+// answer adapts a function whose result is the answer.
+func answer[T any](f func(*call) (T, error)) func(*call) (any, error) {
+	return func(c *call) (any, error) { return f(c) }
+}
+
+// items adapts a function that returns a complete list. The list is wrapped in an object, so that
+// fields can be added later.
+func items[T any](f func(*call) ([]T, error)) func(*call) (any, error) {
+	return func(c *call) (any, error) {
+		list, err := f(c)
+		return Page[T]{Items: append([]T{}, list...)}, err
+	}
+}
+
+// done adapts a function without a result.
+func done(f func(*call) error) func(*call) (any, error) {
+	return func(c *call) (any, error) { return struct{}{}, f(c) }
+}

@@ -1,0 +1,197 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"regexp"
+	"slices"
+
+	"github.com/oarlock/oarlock/node"
+)
+
+// Status summarizes the cluster. Its size does not depend on the number of shards. See
+// [node.Health] for the verdict and the failure tolerance.
+type Status struct {
+	Verdict          node.Verdict `json:"verdict"`
+	Healthy          bool         `json:"healthy"`
+	FailureTolerance int          `json:"failure_tolerance"`
+	Problems         []string     `json:"problems,omitempty"`
+	Warnings         []string     `json:"warnings,omitempty"`
+
+	Cluster     string `json:"cluster"` // UUID
+	ClusterName string `json:"cluster_name,omitempty"`
+	Node        string `json:"node"`   // name of the node that answered
+	Format      uint32 `json:"format"` // cluster format in use
+
+	// The counts leave out the system shard.
+	Shards             int `json:"shards"`
+	ShardsWithoutOwner int `json:"shards_without_owner"`
+	ShardsDegraded     int `json:"shards_degraded"` // with an owner and a replica that is down
+	ShardsMoving       int `json:"shards_moving"`   // with a replica that is joining or leaving
+
+	Members []Member `json:"members"`
+}
+
+// A Member is a node of the cluster; see [node.MemberHealth].
+type Member struct {
+	ID         string            `json:"id"`
+	Name       string            `json:"name"` // the UUID if the name is unknown
+	Addr       string            `json:"addr"`
+	Zone       string            `json:"zone,omitempty"`
+	Tags       map[string]string `json:"tags,omitempty"`
+	State      string            `json:"state"` // alive, suspect, failed or left
+	Up         bool              `json:"up"`
+	Draining   bool              `json:"draining,omitempty"`
+	NoReplicas bool              `json:"no_replicas,omitempty"`
+	Removed    bool              `json:"removed,omitempty"`
+	Disk       string            `json:"disk,omitempty"` // low, stalled or empty
+	Security   string            `json:"security,omitempty"`
+	Format     uint32            `json:"format"`
+	// Owned and Replicas include the system shard.
+	Owned    int `json:"owned"`
+	Replicas int `json:"replicas"`
+}
+
+// A Shard describes a shard's owner and replicas. Shard 0 is the system shard.
+type Shard struct {
+	Shard            int           `json:"shard"`
+	Owner            string        `json:"owner"` // node name; empty if no owner answered
+	Token            node.Token    `json:"token,string"`
+	Revision         node.Revision `json:"revision,string"`
+	FailureTolerance int           `json:"failure_tolerance"`
+	Replicas         []Replica     `json:"replicas"`
+}
+
+// A Replica is a shard's copy on one node.
+type Replica struct {
+	Node  string `json:"node"` // name
+	ID    string `json:"id"`   // the node's UUID
+	Role  string `json:"role"` // voter, joining or leaving
+	Up    bool   `json:"up"`
+	Owner bool   `json:"owner,omitempty"`
+}
+
+// A Move is a [node.Move] with node names in place of UUIDs.
+type Move struct {
+	Shard int      `json:"shard"`
+	From  []string `json:"from"`
+	To    []string `json:"to"`
+	Why   string   `json:"why"`
+	Busy  bool     `json:"busy"`
+}
+
+// Status returns the health of the cluster. An unhealthy cluster is not an error.
+func (c *Client) Status(ctx context.Context) (Status, error) {
+	return get[Status](ctx, c, "status", nil)
+}
+
+// Members returns the nodes of the cluster, sorted by name.
+func (c *Client) Members(ctx context.Context) ([]Member, error) {
+	return getItems[Member](ctx, c, "members")
+}
+
+// Shards returns all shards, starting with the system shard.
+func (c *Client) Shards(ctx context.Context) ([]Shard, error) {
+	return getItems[Shard](ctx, c, "shards")
+}
+
+// Plan returns the replica moves that are in progress or due; see [node.Node.Plan].
+func (c *Client) Plan(ctx context.Context) ([]Move, error) { return getItems[Move](ctx, c, "plan") }
+
+func (c *call) clusterHealth() (node.Health, error) { return c.health.get(c.ctx(), c.node.Health) }
+
+func (c *call) status() (Status, error) {
+	h, err := c.clusterHealth()
+	return c.statusOf(h), err
+}
+
+func (c *call) statusOf(h node.Health) Status {
+	local := c.node.Status()
+	s := Status{
+		Verdict: h.Verdict, Healthy: h.Verdict == node.VerdictHealthy, FailureTolerance: h.FailureTolerance,
+		Problems: h.Problems, Warnings: h.Warnings, Members: membersOf(h),
+		Cluster: local.Cluster, ClusterName: local.ClusterName, Node: local.Name, Format: local.FormatInUse,
+	}
+	for _, shard := range h.Shards[min(1, len(h.Shards)):] {
+		s.Shards++
+		if shard.Owner == "" {
+			s.ShardsWithoutOwner++
+		} else if slices.ContainsFunc(shard.Replicas, func(r node.ReplicaHealth) bool { return !r.Up }) {
+			s.ShardsDegraded++
+		}
+		if slices.ContainsFunc(shard.Replicas, func(r node.ReplicaHealth) bool { return r.Role != node.ReplicaVoter }) {
+			s.ShardsMoving++
+		}
+	}
+	return s
+}
+
+func (c *call) members() ([]Member, error) {
+	h, err := c.clusterHealth()
+	return membersOf(h), err
+}
+
+func membersOf(h node.Health) []Member {
+	var members []Member
+	for _, m := range h.Members {
+		member := Member{
+			ID: m.ID, Name: m.Label(), Addr: m.Addr, Zone: m.Zone, Tags: m.Tags, State: m.State.String(),
+			Up: m.Up, Draining: m.Draining, NoReplicas: m.NoReplicas, Removed: m.Removed,
+			Security: string(m.Security), Format: m.Format, Owned: m.Owned, Replicas: m.Replicas,
+		}
+		if m.DiskStalled {
+			member.Disk = "stalled"
+		} else if m.DiskLow {
+			member.Disk = "low"
+		}
+		members = append(members, member)
+	}
+	return members
+}
+
+func (c *call) shards() ([]Shard, error) {
+	h, err := c.clusterHealth()
+	return c.shardsOf(h), err
+}
+
+func (c *call) shardsOf(h node.Health) []Shard {
+	name := c.nodeNames()
+	var shards []Shard
+	for _, s := range h.Shards {
+		shard := Shard{Shard: s.Shard, Owner: name(s.Owner), Token: s.Token, Revision: s.Revision, FailureTolerance: s.FailureTolerance}
+		for _, r := range s.Replicas {
+			shard.Replicas = append(shard.Replicas, Replica{Node: name(r.Node), ID: r.Node, Role: string(r.Role), Up: r.Up, Owner: r.Node == s.Owner})
+		}
+		shards = append(shards, shard)
+	}
+	return shards
+}
+
+func (c *call) plan() ([]Move, error) { return c.planWithin(c.ctx()) }
+
+func (c *call) planWithin(ctx context.Context) ([]Move, error) {
+	planned, err := c.node.Plan(ctx)
+	name := c.nodeNames()
+	names := func(ids []string) []string {
+		all := []string{}
+		for _, id := range ids {
+			all = append(all, name(id))
+		}
+		return all
+	}
+	uuids := regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
+	var moves []Move
+	for _, m := range planned {
+		moves = append(moves, Move{Shard: m.Shard, From: names(m.From), To: names(m.To), Why: uuids.ReplaceAllStringFunc(m.Why, name), Busy: m.Busy})
+	}
+	return moves, err
+}
+
+// nodeNames returns a function that maps a node's UUID to its name, if that is known.
+func (c *call) nodeNames() func(id string) string {
+	names := map[string]string{}
+	for m := range c.node.Members() {
+		names[m.ID] = m.Name
+	}
+	return func(id string) string { return cmp.Or(names[id], id) }
+}
