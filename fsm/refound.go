@@ -8,10 +8,12 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// Refound prepares the state for a new log, after a backup was restored or a shard that lost its
-// quorum was repaired. It durably clears the last claim and its term, starts the tokens of the new
-// era, and sets the applied index from which the new log continues. Records, sessions and locks
-// remain, and the sessions expire as usual.
+// Refound prepares the state for a new log. It durably clears the last claim and its term, starts
+// the tokens of the new era, and sets the applied index from which the new log continues. Records,
+// sessions and locks remain, and the sessions expire as usual.
+//
+// Revisions do not change, so a reader may mistake a new revision for one that was lost. To restore
+// older state, use [Snapshot.Export] and an [Importer], which raises revisions too.
 //
 // Refound is not a command. Call it offline, with the same arguments on every replica that starts
 // the new log. It returns ErrInvalid unless era is above the era of every existing token, and can

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 
+	"github.com/oarlock/oarlock/node/internal/backup"
 	"github.com/oarlock/oarlock/node/internal/balance"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/feed"
@@ -21,6 +22,7 @@ type cluster struct {
 	*topology.Cluster
 	shards     *shard.Set
 	routers    *router.Set
+	backups    *backup.Server
 	renewer    *session.Renewer
 	balancer   *balance.Balancer
 	reconciler *reconcile.Reconciler
@@ -56,6 +58,7 @@ func (n *Node) newCluster(plan *wire.Plan) *cluster {
 		},
 	})
 	cl.routers = router.NewSet(n.rt, n.peers, cl.shards)
+	cl.backups = backup.NewServer(n.rt, n.store)
 	cl.renewer = session.NewRenewer(n.rt, cl.routers)
 	cl.balancer = balance.New(n.rt, n.peers, cl.shards, n.workers)
 	for id, r := range cl.routers.Routers {

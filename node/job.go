@@ -35,9 +35,9 @@ type JobOptions struct {
 	// A job that was started but never completed stays on record, in the memory of every replica,
 	// until ForgetJob is called.
 	Keep time.Duration
-	// Wait limits how long RunOnce waits while another caller runs the job. After that it fails
-	// with [ErrHeld]. Zero means that only the context limits the wait. The time needed to reach
-	// the shard's owner is always limited by the context alone.
+	// Wait limits how long RunOnce waits while another caller runs the job, or while jobs are held.
+	// After that it fails with [ErrHeld]. Zero means that only the context limits the wait. The time
+	// needed to reach the shard's owner is always limited by the context alone.
 	Wait time.Duration
 	// TTL is how long the run outlives a process that dies, before another caller may run the job.
 	// A restart of the process's node can end the run sooner. See [LockOptions.TTL].
@@ -68,7 +68,8 @@ func (r *Run) Attempt() int {
 
 // RunOnce runs fn unless a completed run of the job is on record from any node. If there is one,
 // RunOnce returns that run's full result and [ErrAlreadyDone]. While another caller is running the
-// job, RunOnce waits. The job's name must be 1 to 1024 bytes.
+// job, RunOnce waits. It also waits while a restored cluster holds jobs; see [Node.JobsHeld]. The
+// job's name must be 1 to 1024 bytes.
 //
 // When fn returns a nil error, RunOnce records its result, at most 64 KiB, and releases the run in
 // one step, guarded by the run's token. It does so even if ctx has ended in the meantime, or if
@@ -130,7 +131,14 @@ func (s *Shard) RunOnce(ctx context.Context, job string, o *JobOptions, fn func(
 	if err := o.validate(); err != nil {
 		return nil, err
 	}
-	g, done, err := s.acquire(ctx, &session.Request{What: "run once", Name: job, Op: &fsmpb.Lock{Kind: fsmpb.Lock_JOB}, TTL: o.TTL, Wait: o.Wait})
+	request := &session.Request{What: "run once", Name: job, Op: &fsmpb.Lock{Kind: fsmpb.Lock_JOB}, TTL: o.TTL, Wait: o.Wait}
+	if err := s.validateRequest(request); err != nil {
+		return nil, err
+	}
+	if result, err := s.awaitJobHold(ctx, job, o.Wait); err != nil {
+		return result, err
+	}
+	g, done, err := s.acquire(ctx, request)
 	switch {
 	case err != nil:
 		return nil, maskAlreadyDone(err)

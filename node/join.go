@@ -117,6 +117,8 @@ func (n *Node) startClusterTasks(cl *cluster, log *raftlog.Log) {
 	start(func(ctx context.Context) { n.peers.RememberAddresses(ctx, cl.Plan.GetCluster(), cl.Nodes) })
 	start(cl.FollowLayout)
 	start(n.logOwners)
+	start(cl.backups.Run)
+	start(n.followJobHold)
 	start(n.noteReplicas)
 	start(n.stopWhenRemoved)
 	start(cl.PollLayout)

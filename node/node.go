@@ -42,6 +42,7 @@ type Node struct {
 	forwards  *forward.Service
 
 	callbacks    session.Callbacks // of Lead and RunOnce
+	jobHold      jobHold           // of a restored cluster
 	detachLogger func()            // from dragonboat's log
 	timeline     timeline
 

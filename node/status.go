@@ -104,6 +104,11 @@ type Status struct {
 	Security SecurityPhase `json:"security"`
 	// Insecure is Config.Insecure: whoever reaches the port can read and change everything.
 	Insecure bool `json:"insecure,omitempty"`
+
+	// Restored describes the restore that created the cluster. It is nil if there was none.
+	Restored *Restoration `json:"restored,omitempty"`
+	// JobsHeld means that no job runs until an operator calls [Node.ResumeJobs].
+	JobsHeld bool `json:"jobs_held,omitempty"`
 }
 
 // ShardStatus describes one shard as this node sees it.
@@ -150,6 +155,9 @@ func (n *Node) Status() Status {
 	s.Security = SecurityPhase(n.peers.Gossip.Self().Security.String())
 	if plan, founded := n.dir.Plan(); plan != nil && !founded {
 		s.Pending = slices.Clone(plan.GetNodes())
+	}
+	if r, ok := n.Restoration(); ok {
+		s.Restored, s.JobsHeld = &r, n.JobsHeld()
 	}
 	s.Problems, s.SeedErrors = n.problems(), n.seedErrors()
 	cl := n.cluster.Load()

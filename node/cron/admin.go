@@ -17,7 +17,8 @@ type Status struct {
 	Name     string
 	Schedule string // description of the Schedule, if it has a String method
 	Paused   bool
-	Nodes    int // number of nodes that are calling Run
+	Held     bool // nothing runs, because the cluster was restored; see node.Node.JobsHeld
+	Nodes    int  // number of nodes that are calling Run
 
 	// Next is the oldest due time that is neither completed nor skipped, or zero if there is none.
 	Next time.Time
@@ -57,7 +58,7 @@ func Get(ctx context.Context, n *node.Node, name string) (Status, error) {
 		if snap.state == nil {
 			return node.ErrNotFound
 		}
-		status = snap.status(name)
+		status = snap.status(n, name)
 		return nil
 	})
 	return status, err
@@ -85,7 +86,7 @@ func List(ctx context.Context, n *node.Node) ([]Status, error) {
 		for _, name := range names {
 			snap, err := storeIn(n.ShardAt(id), name).read(ctx)
 			if note(err); err == nil && snap.state != nil {
-				all = append(all, snap.status(name))
+				all = append(all, snap.status(n, name))
 			}
 		}
 	}
@@ -111,10 +112,10 @@ func scheduleNames(ctx context.Context, s *node.Shard) ([]string, error) {
 	return names, nil
 }
 
-func (s *snapshot) status(name string) Status {
+func (s *snapshot) status(n *node.Node, name string) Status {
 	st := s.state
 	status := Status{
-		Name: name, Schedule: st.Schedule, Paused: st.Paused, Nodes: len(s.clocks),
+		Name: name, Schedule: st.Schedule, Paused: st.Paused, Held: n.JobsHeld(), Nodes: len(s.clocks),
 		Next: st.due(st.Next), Attempts: st.Attempt.Count, Running: s.clocks[st.Attempt.Node].Name,
 		Last: st.Last, LastToken: st.LastToken, Completed: st.Completed,
 		LastError: st.Error, LastErrorDue: st.ErrorDue, Skipped: st.Skipped,

@@ -62,7 +62,7 @@ func (r *runner) begin(ctx context.Context, run *node.Run, now time.Time) (*Job,
 		next := r.dueTimes(st)
 		st.Schedule, st.Next = r.describe(), next(st.Cursor)
 		due := st.due(st.Next)
-		if st.Paused || due.IsZero() || due.After(now) || r.backoffLeft(st.Attempt) > 0 {
+		if st.Paused || !st.Marked.IsZero() || due.IsZero() || due.After(now) || r.backoffLeft(st.Attempt) > 0 {
 			return errUnchanged
 		}
 		before := st.Skipped

@@ -42,6 +42,7 @@ type runner struct {
 
 	began     time.Time // of Run, for the monotonic clock
 	announced bool      // the stored schedule was brought in line with this one
+	heldDue   time.Time // the last due time that was logged as held
 	broken    error     // the Schedule broke its contract
 
 	// The latest failed attempt, and when this node first saw it. Each node measures the backoff
@@ -131,6 +132,8 @@ func (r *runner) step(ctx context.Context) (time.Duration, error) {
 		err := r.store.update(ctx, r.announce)
 		r.announced = err == nil
 		return 0, err
+	case !snap.state.Marked.IsZero():
+		return 0, r.store.update(ctx, r.completeMarked)
 	}
 
 	if len(snap.clocks) > 1 {
@@ -155,6 +158,11 @@ func (r *runner) step(ctx context.Context) (time.Duration, error) {
 	idle := wake.Sub(now)
 	if st.Paused || due.IsZero() || due.After(now) {
 		return idle, nil
+	}
+	// Waiting inside RunOnce would start the attempt with an outdated time.
+	if r.clocks.node.JobsHeld() {
+		r.warnHeld(due)
+		return min(idle, retryDelay), nil
 	}
 	if wait := r.backoffLeft(st.Attempt); wait > 0 {
 		return min(idle, wait), nil

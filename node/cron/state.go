@@ -21,6 +21,7 @@ type state struct {
 	Cursor   time.Time `json:"cursor"`           // every due time up to here is completed or skipped
 	Next     time.Time `json:"next,omitzero"`    // the schedule's first due time after Cursor
 	Trigger  time.Time `json:"trigger,omitzero"` // an extra due time after Cursor
+	Marked   time.Time `json:"marked,omitzero"`  // Complete's date, until Cursor has caught up
 	Paused   bool      `json:"paused,omitzero"`
 	Attempt  attempt   `json:"attempt,omitzero"`
 

@@ -29,12 +29,19 @@ type Options struct {
 	// Min is the smallest ID that the Generator returns. Zero means 1. Use it to continue an
 	// existing sequence.
 	Min int64
+	// NoJump keeps the sequence from jumping after a restore. A restored counter has forgotten the
+	// blocks that were reserved after the backup, so by default IDs continue above
+	// node.Restoration.Base, which is about 2^61. With NoJump, IDs repeat after a restore unless Min
+	// exceeds all IDs in use. Set it on every Generator of the sequence or on none.
+	NoJump bool
 }
 
 // A Generator hands out the IDs of one sequence. Create one for each process and keep it. It is
 // safe for concurrent use and needs no closing.
 type Generator struct {
+	node      *node.Node
 	shard     *node.Shard
+	noJump    bool
 	name      string
 	size, min int64
 	block     chan block // holds the current block; receiving it takes the lock
@@ -61,7 +68,7 @@ func New(n *node.Node, name string, o *Options) (*Generator, error) {
 		return nil, fmt.Errorf("ids %q: %w", name, err)
 	}
 	g := &Generator{
-		shard: n.Shard(name), name: name,
+		node: n, shard: n.Shard(name), name: name, noJump: o.NoJump,
 		size: int64(cmp.Or(o.Block, defaultBlock)), min: max(o.Min, 1),
 		block: make(chan block, 1),
 	}
@@ -98,8 +105,12 @@ func (g *Generator) reserve(ctx context.Context) (block, error) {
 		if err != nil {
 			return block{}, err
 		}
-		if last >= g.min {
-			return block{last: last, left: min(g.size, last-g.min+1)}, nil
+		least := g.min
+		if r, ok := g.node.Restoration(); ok && !g.noJump { // known now that the node has a cluster
+			least = max(least, int64(r.Base)+1)
+		}
+		if last >= least {
+			return block{last: last, left: min(g.size, last-least+1)}, nil
 		}
 		// Adding the difference instead would overshoot when several nodes do so at once.
 		_, err = g.shard.Update(ctx, key, func(old []byte) ([]byte, error) {
@@ -107,7 +118,7 @@ func (g *Generator) reserve(ctx context.Context) (block, error) {
 			if err != nil {
 				return nil, fmt.Errorf("%w: the counter is not a number: %w", node.ErrInvalid, err)
 			}
-			return strconv.AppendInt(nil, max(reserved, g.min-1), 10), nil
+			return strconv.AppendInt(nil, max(reserved, least-1), 10), nil
 		})
 		if err != nil {
 			return block{}, err

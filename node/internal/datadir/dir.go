@@ -111,6 +111,9 @@ func Open(e *env.Env, typed string, maxFormat uint32) (*Dir, error) {
 }
 
 func (d *Dir) beginIncarnation(e *env.Env, maxFormat uint32) error {
+	if err := d.checkRestored(); err != nil {
+		return err
+	}
 	switch err := d.load(); {
 	case errors.Is(err, fs.ErrNotExist):
 		if err := d.checkEmpty(); err != nil {

@@ -5,6 +5,9 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+
+	"github.com/lni/dragonboat/v4/raftio"
 )
 
 // prepareDir adapts the directory if the machine was renamed, and removes the leftovers of former
@@ -19,10 +22,12 @@ func (h *Host) prepareDir() error {
 	if err != nil {
 		return err
 	}
-	if _, err := c.FS.Stat(filepath.Join(dir, flagFile)); len(replicas) > 0 && errors.Is(err, os.ErrNotExist) {
+	// A restore writes logs but no directory.
+	ran := slices.ContainsFunc(replicas, func(id raftio.NodeInfo) bool { return !c.Log.OnlySeeded(id) })
+	if _, err := c.FS.Stat(filepath.Join(dir, flagFile)); ran && errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("%w: the log has %d replicas and %s no %s", ErrDataMissing, len(replicas), dir, flagFile)
 	}
-	if len(replicas) == 0 { // no replica ever ran here, but the first start may have crashed
+	if !ran { // no replica ever ran here, but the first start may have crashed
 		if err := errors.Join(dropDamaged(c.FS, filepath.Join(dir, flagFile)), dropDamaged(c.FS, filepath.Join(dir, idFile))); err != nil {
 			return err
 		}

@@ -1,0 +1,98 @@
+package fsm
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+
+	"github.com/cockroachdb/pebble/v2"
+)
+
+// An Importer writes the first state of a shard in a new cluster from exported jobs and records.
+// The state has no claim, sessions, locks or history. It is not safe for concurrent use.
+type Importer struct {
+	db       *pebble.DB
+	sp       space
+	batch    *pebble.Batch
+	start    Summary
+	key, val []byte
+}
+
+// NewImporter begins the state of a replica that has no data in db. The state gets the Version,
+// Applied, Token, Revision and Passed of start, so all later tokens and revisions are greater.
+// Call Close when done.
+func NewImporter(db *pebble.DB, shard, replica uint64, start Summary) (*Importer, error) {
+	if start.Version == 0 || start.Token > math.MaxInt64 || start.Revision > math.MaxInt64 || start.Passed < 0 {
+		return nil, fmt.Errorf("import shard %d: %w: %+v", shard, ErrInvalid, start)
+	}
+	im := &Importer{db: db, sp: newSpace(shard, replica, 1), batch: db.NewBatch(), start: start}
+	c := counters{version: start.Version, tokens: start.Token, revision: start.Revision, oldest: start.Revision + 1}
+	err := errors.Join(
+		im.batch.Set(im.sp.start(nil, kindApplied), binary.BigEndian.AppendUint64(nil, start.Applied), nil),
+		im.batch.Set(im.sp.start(nil, kindCounters), appendCounters(nil, c), nil),
+	)
+	if start.Passed > 0 {
+		err = errors.Join(err, im.batch.Set(im.sp.start(nil, kindPassed), appendPassed(nil, start.Passed), nil))
+	}
+	if err != nil {
+		return nil, errors.Join(err, im.Close())
+	}
+	return im, nil
+}
+
+// Job adds the record of a job.
+func (im *Importer) Job(x ExportedJob) error {
+	j := &job{attempt: x.Attempt, done: x.Done, token: x.Token, keep: x.Keep, born: x.Passed}
+	if x.Done != 0 {
+		j.at = x.At.UnixNano()
+	}
+	im.key, im.val = append(im.sp.start(im.key[:0], kindJob), x.Name...), appendJob(im.val[:0], j, x.Result)
+	return im.set()
+}
+
+// Record adds a record, which must not be ephemeral. Its Mod becomes the state's revision, so that
+// no Mod from the old cluster matches it.
+func (im *Importer) Record(rec Record) error {
+	if rec.Session != 0 || rec.Create == 0 || rec.Create > im.start.Revision {
+		return fmt.Errorf("import record %q: %w: session %d, created at revision %d", rec.Key, ErrInvalid, rec.Session, rec.Create)
+	}
+	rec.Mod = im.start.Revision
+	if rec.TTL != 0 {
+		im.key, im.val = im.sp.timed(im.key[:0], rec.Key), appendTimed(im.val[:0], &rec)
+		if err := im.set(); err != nil {
+			return err
+		}
+	}
+	im.key, im.val = im.sp.record(im.key[:0], rec.Key), appendRecord(im.val[:0], &rec)
+	return im.set()
+}
+
+// set writes the scratch value under the scratch key.
+func (im *Importer) set() error {
+	if err := im.batch.Set(im.key, im.val, nil); err != nil || im.batch.Len() < restoreBatch {
+		return err
+	}
+	return im.flush()
+}
+
+func (im *Importer) flush() error {
+	if err := im.batch.Commit(pebble.NoSync); err != nil {
+		return err
+	}
+	im.batch.Reset()
+	return nil
+}
+
+// Finish writes what is left, without syncing. It returns ErrCorrupt if Open would reject the
+// state.
+func (im *Importer) Finish() error {
+	if err := im.flush(); err != nil {
+		return err
+	}
+	_, _, err := load(im.db, im.sp, im.start.Version)
+	return err
+}
+
+// Close frees the importer. It does not remove what was written.
+func (im *Importer) Close() error { return im.batch.Close() }

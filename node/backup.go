@@ -1,0 +1,184 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/oarlock/oarlock/node/internal/backup"
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/env"
+	"github.com/oarlock/oarlock/node/internal/wire"
+	"github.com/oarlock/oarlock/transport/rpc"
+)
+
+// ErrBadBackup means that a file is not a backup, is truncated or altered, or has a format that is
+// too new for this binary. The error's text says which.
+var ErrBadBackup = backup.ErrBad
+
+// lastBackupKey is the system shard's record with the date of the last live backup.
+const lastBackupKey = "backup/last"
+
+// BackupOptions configures [Node.Backup]. A nil pointer selects the defaults.
+type BackupOptions struct {
+	// Stale takes the backup without a quorum, from the most advanced replica of each shard that
+	// answers. The last acknowledged writes may be missing, and a shard of which no replica answers
+	// is left out. If the nodes can be stopped, [Salvage] recovers more.
+	Stale bool
+	// Progress, if not nil, is called on the caller's goroutine after each shard and about every
+	// MiB.
+	Progress func(BackupProgress)
+}
+
+// BackupProgress is how far a backup or a restore has come.
+type BackupProgress struct {
+	ShardsDone int   `json:"shards_done"`
+	Shards     int   `json:"shards"`
+	Bytes      int64 `json:"bytes"` // written by a backup, or loaded by a restore
+}
+
+// Backup streams the records and jobs of all shards to w. It works on any node, also one without
+// replicas. Each shard is copied at one instant, with every write that was acknowledged before the
+// call. Shards are copied one after another, so they are not consistent with each other.
+//
+// Backup has no default deadline. A slow w delays nothing else and costs no memory, but keeps one
+// node's disk from reclaiming space. Backup cannot interrupt a blocked w, and does not sync or close
+// it. The output is neither compressed nor encrypted.
+//
+// The error matches [ErrNoQuorum] if a shard had no quorum for [Config.RequestTimeout], or its
+// replicas kept failing. It can also match [ErrClosed], the cause of ctx or an error from w. After
+// an error the output is incomplete, and [Inspect] and [Restore] reject it.
+func (n *Node) Backup(ctx context.Context, w io.Writer, o *BackupOptions) (BackupInfo, error) {
+	if w == nil {
+		return BackupInfo{}, fmt.Errorf("back up: %w: the writer is nil", ErrInvalid)
+	}
+	if o == nil {
+		o = &BackupOptions{}
+	}
+	ctx, end := n.rt.Bind(ctx)
+	defer end()
+	info, err := n.takeBackup(ctx, w, o)
+	if err != nil {
+		return BackupInfo{}, fmt.Errorf("back up: %w", err)
+	}
+	n.rt.Log.Info("wrote a backup", "source", info.Source, "bytes", info.Bytes, "took", n.rt.Env.Date().Sub(info.Time))
+	if info.Source == backup.Live {
+		ctx, cancel := context.WithTimeout(ctx, n.cfg.RequestTimeout)
+		defer cancel()
+		if _, err := n.systemShard().Put(ctx, lastBackupKey, []byte(info.Time.Format(time.RFC3339Nano)), nil); err != nil {
+			n.rt.Log.Warn("the backup is complete, but its time was not recorded", "err", err)
+		}
+	}
+	return backupInfoOf(info), nil
+}
+
+func (n *Node) takeBackup(ctx context.Context, w io.Writer, o *BackupOptions) (*backup.Info, error) {
+	if n.rt.Ctx.Err() != nil {
+		return nil, n.rt.ClosedErr()
+	}
+	joining, cancel := context.WithTimeout(ctx, n.cfg.RequestTimeout)
+	defer cancel()
+	cl, err := n.waitCluster(joining)
+	if err != nil {
+		return nil, err
+	}
+	t := &backup.Taker{
+		Runtime: n.rt, Peers: n.peers, Server: cl.backups, Shards: cl.shards.Locals, Progress: progressFunc(o.Progress),
+		Header: backup.Header{
+			Source: backup.Live, Time: n.rt.Env.Date().UTC(), Cluster: cl.Plan.GetCluster(), ClusterName: n.cfg.ClusterName,
+			Node: n.ID(), Shards: cl.UserShards(), Replicas: int(cl.Plan.GetReplicas()),
+		},
+	}
+	if o.Stale {
+		t.Header.Source = backup.Stale
+	}
+	return t.Take(ctx, w)
+}
+
+// serveBackup answers a request of another node's backup.
+func (n *Node) serveBackup(ctx context.Context, q *wire.BackupRequest) (wire.Message, error) {
+	g, err := n.shardForRequest(q.GetHeader(), q.GetShard())
+	if err != nil {
+		return nil, err
+	}
+	reply, err := n.cluster.Load().backups.Handle(ctx, g.local, q)
+	if err != nil {
+		return nil, &rpc.RemoteError{Code: wire.CodeInvalid, Text: err.Error()}
+	}
+	return reply, nil
+}
+
+// LastBackup returns when the last complete [Node.Backup] of this cluster began, on any node and by
+// that node's clock. Stale backups do not count. The result is zero if there was none, also after
+// a restore. It does not show whether the caller of Backup stored the output safely.
+//
+// The answer may be a few seconds old. The errors are those of [Shard.Get].
+func (n *Node) LastBackup(ctx context.Context) (time.Time, error) {
+	rec, err := n.systemShard().Stale(5*time.Second).Get(ctx, lastBackupKey)
+	if base.IsShardReply(err, ErrNotFound) {
+		return time.Time{}, nil
+	}
+	var at time.Time
+	if err == nil {
+		at, err = time.Parse(time.RFC3339Nano, string(rec.Value))
+	}
+	if err != nil {
+		return time.Time{}, fmt.Errorf("read the time of the last backup: %w", err)
+	}
+	return at, nil
+}
+
+// Salvage writes a backup of the replicas in the data directory of a stopped node. It changes no
+// file, and needs neither a quorum nor the node's configuration. It replays each replica's log to
+// the end, so the backup has every write that reached this disk, acknowledged or not.
+//
+// Shards of which the node has no readable replica are listed in [BackupInfo.Missing]. Salvage
+// every surviving directory, and give all results to [Restore].
+//
+// The error matches [ErrDirLocked] if a node runs in dir, and [ErrInvalid] if dir holds no
+// replicas. It can also be the cause of ctx, or come from the disk or w. After an error the output
+// is incomplete.
+func Salvage(ctx context.Context, dir string, w io.Writer) (BackupInfo, error) {
+	if w == nil {
+		return BackupInfo{}, fmt.Errorf("salvage %q: %w: the writer is nil", dir, ErrInvalid)
+	}
+	info, err := offline(ctx, func(e *env.Env) (*backup.Info, error) { return backup.Salvage(ctx, e, dir, w) })
+	if err != nil {
+		return BackupInfo{}, fmt.Errorf("salvage %q: %w", dir, err)
+	}
+	return backupInfoOf(info), nil
+}
+
+// Inspect reads a backup to its end, verifies every byte, and describes it. The error matches
+// [ErrBadBackup], or comes from r. Checksums detect accidents, not forgery.
+func Inspect(r io.Reader) (BackupInfo, error) {
+	if r == nil {
+		return BackupInfo{}, fmt.Errorf("inspect: %w: the reader is nil", ErrInvalid)
+	}
+	info, err := backup.Inspect(context.Background(), r)
+	if err != nil {
+		return BackupInfo{}, fmt.Errorf("inspect: %w", err)
+	}
+	return backupInfoOf(info), nil
+}
+
+// offline calls f with the environment of ctx, for work on a directory without a node.
+func offline[T any](ctx context.Context, f func(*env.Env) (*T, error)) (*T, error) {
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
+	e, err := env.From(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer e.Clock.Close()
+	return f(e)
+}
+
+func progressFunc(report func(BackupProgress)) func(backup.Progress) {
+	if report == nil {
+		return nil
+	}
+	return func(p backup.Progress) { report(BackupProgress(p)) }
+}
