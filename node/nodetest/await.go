@@ -36,6 +36,15 @@ func (c *Cluster) Replicas(shard int) []int {
 	return nodes
 }
 
+// Term returns the Raft term of node i's replica of the shard, or 0 if the node is down or has no
+// replica. Every election raises the term.
+func (c *Cluster) Term(shard, i int) (term uint64) {
+	if n, inside := c.member(i).look(); n != nil && !ended(n) {
+		_, term = inside.Leads(shard)
+	}
+	return term
+}
+
 // AwaitOwner waits until a node owns the shard and returns that node's index. In a cluster's first
 // seconds, and after a node returns, rebalancing may soon move the shard; see AwaitSettled.
 func (c *Cluster) AwaitOwner(shard int) int {

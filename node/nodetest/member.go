@@ -121,6 +121,7 @@ func (m *member) start() error {
 		Lookup:      m.c.lookup,
 		Here:        func() bool { return bubble() == m.c.bubble },
 	}
+	e.SnapshotEntries, e.KeptEntries = m.c.o.SnapshotEntries, (m.c.o.SnapshotEntries+4)/5
 	var inside env.Inspector
 	e.Inspect = func(i env.Inspector) { inside = i }
 	if m.c.o.Env != nil {

@@ -33,6 +33,9 @@ type Options struct {
 	// Formats holds, by node index, the newest cluster format version that each node supports. A
 	// zero or missing entry means the version of this build. See Cluster.Binary.
 	Formats []uint32
+	// SnapshotEntries, if not zero, makes each replica take a snapshot after that many log entries
+	// and discard most of them, so that a replica that falls behind needs a snapshot.
+	SnapshotEntries uint64
 	// Seed seeds the random delays and losses. It does not make a run exactly repeatable.
 	Seed uint64
 	// Each message takes Delay plus a random duration up to Jitter. Zero means 500 µs for each.
