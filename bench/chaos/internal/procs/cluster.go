@@ -1,0 +1,196 @@
+// Package procs runs the nodes of the lab as real processes.
+package procs
+
+import (
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/oarlock/oarlock/bench/chaos/internal/history"
+	"github.com/oarlock/oarlock/bench/chaos/internal/schedule"
+	"github.com/oarlock/oarlock/bench/chaos/internal/worker"
+)
+
+// Config describes a Cluster.
+type Config struct {
+	Machines      Machines
+	Nodes, Shards int
+	// Binary is the worker of this tree. Release, if not empty, is the worker of a release.
+	// Each start of a node then picks one of the two at random.
+	Binary, Release string
+	Seed            uint64
+	Secret          []byte
+	SnapshotEntries uint64
+	Load            float64
+	// Patience limits the wait for a node to open or to shut down.
+	Patience time.Duration
+	// Interrupted, when closed, ends those waits.
+	Interrupted <-chan struct{}
+	Log         *history.Log
+	LogDir      string
+}
+
+// A Cluster implements schedule.Cluster. Its methods must be called from one goroutine.
+type Cluster struct {
+	Config
+	epoch     time.Duration
+	rand      *rand.Rand
+	members   []member
+	processes uint32
+	recorder  *history.Recorder
+}
+
+// A member is a node, up or down.
+type member struct {
+	process  *process // nil before the first start
+	addr     string   // where the node last listened; empty after a move
+	replaces string   // its UUID before the last wipe
+}
+
+// New returns a cluster whose nodes are all down.
+func New(config Config) *Cluster {
+	c := &Cluster{
+		Config: config, epoch: worker.Clock(), rand: rand.New(rand.NewPCG(config.Seed, 1)),
+		members: make([]member, config.Nodes), processes: 1,
+	}
+	c.recorder = &history.Recorder{Process: c.processes, Now: c.Now, Emit: c.Log.Add}
+	return c
+}
+
+// Now returns the time since New.
+func (c *Cluster) Now() time.Duration { return worker.Clock() - c.epoch }
+
+// Faults returns all faults that the cluster supports.
+func (c *Cluster) Faults() []schedule.Fault {
+	filled := func(i int) { c.members[i].process.mayFail.Store(true) }
+	return append(schedule.ProcessFaults(c), c.Machines.Faults(filled)...)
+}
+
+// Start starts node i unless it is running, and waits until it has opened.
+func (c *Cluster) Start(i int) error {
+	m := &c.members[i]
+	if m.process.running() && m.process.stopping.Load() {
+		c.await(m.process, nil)
+	}
+	if m.process.running() {
+		return nil
+	}
+	binary := c.Binary
+	if c.Release != "" && (m.process == nil && i%2 == 1 || m.process != nil && c.rand.IntN(2) == 0) {
+		binary = c.Release
+	}
+	config, err := json.Marshal(c.nodeConfig(i, binary == c.Release))
+	if err != nil {
+		return err
+	}
+	c.processes++
+	p, err := c.spawn(binary, worker.Spec{
+		Node: i, Process: c.processes, Config: config, SnapshotEntries: c.SnapshotEntries,
+		Shards: c.Shards, Load: c.Load, Replaces: m.replaces, Epoch: c.epoch,
+	})
+	if err != nil {
+		return err
+	}
+	m.process, m.addr = p, c.await(p, p.opened)
+	return nil
+}
+
+// await waits until the process has exited or has sent its address, which await returns.
+func (c *Cluster) await(p *process, opened <-chan string) (addr string) {
+	select {
+	case addr = <-opened:
+	case <-p.exited:
+	case <-c.Interrupted:
+	case <-time.After(c.Patience):
+		p.abort()
+	}
+	return addr
+}
+
+// nodeConfig returns the fields of node.Config for the next start of node i.
+func (c *Cluster) nodeConfig(i int, release bool) map[string]any {
+	var seeds []string
+	for k, m := range c.members {
+		if k != i && m.addr != "" {
+			seeds = append(seeds, m.addr)
+		}
+	}
+	bind := c.Machines.Addr(i)
+	if old := c.members[i].addr; strings.HasSuffix(bind, ":0") && old != "" && free(old) {
+		bind = old
+	}
+	config := map[string]any{"Name": fmt.Sprint("node-", i), "Dir": c.Machines.Dir(i), "Bind": bind, "Join": seeds}
+	if c.members[i].process == nil {
+		config["Bootstrap"], config["Shards"] = c.Nodes, c.Shards
+	}
+	if c.Release != "" {
+		config["Insecure"] = true // 0.1.0 has no secret, so the other nodes must accept plaintext
+	}
+	if !release {
+		config["Secret"] = c.Secret
+		if c.Release != "" {
+			config["MaxFormat"] = 1
+		}
+	}
+	return config
+}
+
+// free reports whether a node can listen at a loopback address again. Another program may have
+// taken the port while the node was down.
+func free(addr string) bool {
+	l, err := net.Listen("tcp", addr)
+	if err != nil {
+		return false
+	}
+	defer l.Close()
+	p, err := net.ListenPacket("udp", addr)
+	return err == nil && p.Close() == nil
+}
+
+func (c *Cluster) crashed(i int, cause string) {
+	e := c.recorder.New(history.Event{Kind: history.Crashed, Note: cause})
+	e.Node = i
+	c.recorder.Finish(e, history.Failed)
+}
+
+// Kill sends SIGKILL to node i and waits until its process has exited.
+func (c *Cluster) Kill(i int) { c.members[i].process.kill() }
+
+// Shutdown sends SIGTERM to node i.
+func (c *Cluster) Shutdown(i int) {
+	p := c.members[i].process
+	p.stopping.Store(true)
+	p.signal(syscall.SIGTERM)
+}
+
+// Pause sends SIGSTOP or SIGCONT to node i.
+func (c *Cluster) Pause(i int, on bool) {
+	if on {
+		c.members[i].process.signal(syscall.SIGSTOP)
+	} else {
+		c.members[i].process.signal(syscall.SIGCONT)
+	}
+}
+
+// Wipe empties the disk of node i. At its next start, the node removes its former identity.
+func (c *Cluster) Wipe(i int) error {
+	c.members[i].replaces = c.Log.NodeID(i)
+	return c.Machines.Wipe(i)
+}
+
+// Move gives node i a new address.
+func (c *Cluster) Move(i int) error {
+	c.members[i].addr = ""
+	return c.Machines.Move(i)
+}
+
+// Close kills all nodes. Afterwards the log is complete.
+func (c *Cluster) Close() {
+	for i := range c.members {
+		c.Kill(i)
+	}
+}

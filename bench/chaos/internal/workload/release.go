@@ -1,0 +1,5 @@
+//go:build release
+
+package workload
+
+func current() []func(*Client) { return nil }

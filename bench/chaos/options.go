@@ -1,0 +1,86 @@
+package main
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/oarlock/oarlock/bench/chaos/internal/schedule"
+)
+
+// Values of -network.
+const (
+	auto       = "auto"
+	namespaces = "namespaces"
+	loopback   = "loopback"
+)
+
+type options struct {
+	duration, recoverWithin       time.Duration
+	seed, snapshotEntries         uint64
+	nodes, shards                 int
+	load                          float64
+	faults, network, release, out string
+}
+
+func parseOptions(args []string, stderr io.Writer) (o options, err error) {
+	f := flag.NewFlagSet("chaos", flag.ContinueOnError)
+	f.SetOutput(stderr)
+	f.DurationVar(&o.duration, "time", time.Minute, "how long to inject faults")
+	f.Uint64Var(&o.seed, "seed", 0, "seed of the fault schedule (default random)")
+	f.StringVar(&o.faults, "faults", "", "comma-separated `names` of the faults to inject (default all)")
+	f.IntVar(&o.nodes, "nodes", 5, "number of nodes, 3 to 9")
+	f.IntVar(&o.shards, "shards", 4, "number of shards, 1 to 64")
+	f.Float64Var(&o.load, "load", 1, "factor for the rate of calls, 0.1 to 100")
+	f.Uint64Var(&o.snapshotEntries, "snapshot-entries", 50, "log entries between snapshots; 0 is as in production")
+	f.StringVar(&o.release, "release", "", "mix in the binary of this `version`, such as 0.1.0")
+	f.StringVar(&o.network, "network", auto, "namespaces, loopback, or auto for namespaces where they work")
+	f.DurationVar(&o.recoverWithin, "recover-within", 2*time.Minute, "how long the cluster may take to recover after healing")
+	f.StringVar(&o.out, "out", "", "`directory` for the timeline and the logs (default a new temporary one)")
+	if err := f.Parse(args); err != nil {
+		return o, err
+	}
+	if o.seed == 0 {
+		o.seed = 1 + rand.Uint64N(1e9)
+	}
+	require := func(ok bool, format string, args ...any) {
+		if !ok {
+			err = errors.Join(err, fmt.Errorf(format, args...))
+		}
+	}
+	require(f.NArg() == 0, "unexpected argument %q: give flags only", f.Arg(0))
+	require(o.duration > 0, "-time is %v: give a positive duration", o.duration)
+	require(o.recoverWithin > 0, "-recover-within is %v: give a positive duration", o.recoverWithin)
+	require(o.nodes >= 3 && o.nodes <= 9, "-nodes is %d: give 3 to 9", o.nodes)
+	require(o.shards >= 1 && o.shards <= 64, "-shards is %d: give 1 to 64", o.shards)
+	require(o.load >= 0.1 && o.load <= 100, "-load is %v: give 0.1 to 100", o.load)
+	require(slices.Contains([]string{auto, namespaces, loopback}, o.network), "-network is %q: give auto, namespaces or loopback", o.network)
+	return o, err
+}
+
+// selectFaults returns the faults with the given comma-separated names, or all if there are none.
+func selectFaults(all []schedule.Fault, list string) (selected []schedule.Fault, err error) {
+	if list == "" {
+		return all, nil
+	}
+	wanted := strings.Split(strings.ReplaceAll(list, " ", ""), ",")
+	for _, name := range wanted {
+		if !slices.Contains(names(all), name) {
+			return nil, fmt.Errorf("-faults: %q is not available: give some of %s", name, strings.Join(names(all), ", "))
+		}
+	}
+	// A name that is given twice counts once: two wipes in one episode would destroy a quorum.
+	return slices.DeleteFunc(all, func(f schedule.Fault) bool { return !slices.Contains(wanted, f.Name) }), nil
+}
+
+func names(faults []schedule.Fault) (all []string) {
+	for _, f := range faults {
+		all = append(all, f.Name)
+	}
+	return all
+}
