@@ -1,0 +1,195 @@
+# Alert rules for oarlock. Each scrape job is taken to be one cluster. The thresholds suit the
+# default timeouts and a daily backup; see docs/metrics.md.
+groups:
+  - name: oarlock
+    rules:
+      - alert: OarlockShardsUnavailable
+        expr: min by (job) (oarlock_shards_without_owner) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: No node reaches an owner for some shards.
+          runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockshardsunavailable
+
+      - alert: OarlockNodePartitioned
+        expr: |
+          oarlock_shards_without_owner > 0
+            and on (job) min by (job) (oarlock_shards_without_owner) == 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: The node does not reach shards that other nodes reach.
+          runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlocknodepartitioned
+
+      - alert: OarlockNoFailureTolerance
+        expr: |
+          max by (job) (oarlock_failure_tolerance) == 0
+            and on (job) min by (job) (oarlock_shards_without_owner) == 0
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: One more failed node makes shards unavailable.
+          runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlocknofailuretolerance
+
+      - alert: OarlockShardsDegraded
+        expr: min by (job) (oarlock_shards_degraded) > 0
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: Replicas on a node that is down have not been rebuilt.
+          runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockshardsdegraded
+
+      - alert: OarlockNodeStopped
+        expr: max by (job, instance) (oarlock_node_state{state=~"failed|removed"}) == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: The node has stopped, but its process still runs.
+          runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlocknodestopped
+
+      - alert: OarlockNodeWithoutCluster
+        expr: max by (job, instance) (oarlock_node_state{state="starting"}) == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The node has neither joined nor bootstrapped a cluster.
+          runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlocknodewithoutcluster
+
+      - alert: OarlockCallsFailing
+        expr: |
+          sum by (job, instance) (rate(oarlock_call_failures_total[5m]))
+            / sum by (job, instance) (rate(oarlock_calls_total[5m])) > 0.05
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: More than 5% of the node's calls fail.
+          runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockcallsfailing
+
+      - alert: OarlockLeasesExpiring
+        expr: sum by (job, instance) (increase(oarlock_ownership_changes_total{cause="lease_expired"}[10m])) > 0
+        for: 20m
+        labels:
+          severity: warning
+        annotations:
+          summary: The node keeps losing shards because its leases expire.
+          runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockleasesexpiring
+
+      - alert: OarlockShardsWaiting
+        expr: oarlock_shards_waiting > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: The node owns shards on which no Own callback runs.
+          runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockshardswaiting
+
+      - alert: OarlockDiskProblem
+        expr: oarlock_disk_problem == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: The disk is stalled or nearly full.
+          runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockdiskproblem
+
+      - alert: OarlockDiskFilling
+        expr: oarlock_disk_free_bytes / oarlock_disk_size_bytes < 0.1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: Less than 10% of the disk is free.
+          runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockdiskfilling
+
+      - alert: OarlockDiskSlow
+        expr: |
+          rate(oarlock_disk_sync_duration_seconds_sum[5m])
+            / rate(oarlock_disk_sync_duration_seconds_count[5m]) > 0.1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: Syncs take more than 100 ms on average.
+          runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockdiskslow
+
+      - alert: OarlockPeersSlow
+        expr: |
+          rate(oarlock_peer_rtt_seconds_sum[5m])
+            / rate(oarlock_peer_rtt_seconds_count[5m]) > 0.1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: Round trips to peers take more than 100 ms on average.
+          runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockpeersslow
+
+      - alert: OarlockPeersRefused
+        expr: |
+          rate(oarlock_handshakes_failed_total[5m])
+            + rate(oarlock_cluster_name_mismatches_total[5m]) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: A peer keeps using a wrong secret, certificate or cluster name.
+          runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockpeersrefused
+
+      - alert: OarlockLockHeldTooLong
+        expr: oarlock_oldest_lock_age_seconds > 3600
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The node has held a lock for more than an hour.
+          runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlocklockheldtoolong
+
+      - alert: OarlockJobRunningTooLong
+        expr: oarlock_oldest_run_age_seconds > 6 * 3600
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: A job has been running for more than six hours.
+          runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockjobrunningtoolong
+
+      - alert: OarlockCronOverdue
+        expr: max by (job) (max_over_time(oarlock_cron_overdue_seconds{state="waiting"}[10m])) > 3600
+        labels:
+          severity: critical
+        annotations:
+          summary: A schedule is more than an hour late, and is failing or not running.
+          runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockcronoverdue
+
+      - alert: OarlockJobsHeld
+        expr: max by (job) (oarlock_jobs_held) == 1
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: Jobs have not been resumed since a restore.
+          runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockjobsheld
+
+      - alert: OarlockBackupTooOld
+        expr: time() - max by (job) (oarlock_last_backup_timestamp_seconds) > 26 * 3600
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: The cluster has had no complete backup for 26 hours.
+          runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockbackuptooold
+
+      - alert: OarlockMetricsIncomplete
+        expr: min by (job, instance) (oarlock_source_up) == 0
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: Some metrics cannot be read, so their alerts cannot fire.
+          runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockmetricsincomplete

@@ -1,0 +1,12 @@
+// Package metrics exports a node's metrics to Prometheus.
+//
+//	c := metrics.New(n, nil)
+//	defer c.Close()
+//	prometheus.MustRegister(c)
+//
+// All names begin with oarlock_. No label depends on a key, a lock, a job or a shard, so the number
+// of series does not grow with the data. Every node reports its own view, and a scrape succeeds
+// even while the cluster has no quorum or the disk hangs.
+//
+// docs/metrics.md lists the metrics. The file alerts.yml in this directory has alert rules.
+package metrics

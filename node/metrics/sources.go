@@ -1,0 +1,114 @@
+package metrics
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/cron"
+)
+
+// sources returns the groups of metrics that are read from the disk or from other nodes.
+func sources() []*source {
+	return []*source{healthSource(), diskSource(), cronSource(), backupSource()}
+}
+
+func healthSource() *source {
+	var (
+		verdict   = gauge("oarlock_health", "1 for the cluster's verdict, as this node sees it.", "verdict")
+		tolerance = gauge("oarlock_failure_tolerance", "How many more nodes may fail before a shard loses its quorum.")
+		ownerless = gauge("oarlock_shards_without_owner", "Shards whose owner does not answer this node.")
+		degraded  = gauge("oarlock_shards_degraded", "Shards with a replica on a node that is down.")
+	)
+	read := func(ctx context.Context, n *node.Node) ([]prometheus.Metric, error) {
+		h, err := n.Health(ctx)
+		if err != nil {
+			return nil, err
+		}
+		var samples []prometheus.Metric
+		for _, v := range []node.Verdict{node.VerdictHealthy, node.VerdictDegraded, node.VerdictUnavailable} {
+			samples = append(samples, verdict.sample(oneIf(h.Verdict == v), string(v)))
+		}
+		if len(h.Shards) == 0 {
+			// Zeros from a node without a cluster would hide an outage that all other nodes report.
+			return samples, nil
+		}
+		var without, down float64
+		for _, s := range h.Shards {
+			without += oneIf(s.Owner == "")
+			down += oneIf(slices.ContainsFunc(s.Replicas, func(r node.ReplicaHealth) bool { return !r.Up }))
+		}
+		return append(samples, tolerance.sample(float64(h.FailureTolerance)), ownerless.sample(without), degraded.sample(down)), nil
+	}
+	return &source{name: "health", families: []family{verdict, tolerance, ownerless, degraded}, read: read}
+}
+
+func diskSource() *source {
+	var (
+		database = gauge("oarlock_disk_used_bytes", "Size of the node's database.")
+		free     = gauge("oarlock_disk_free_bytes", "Free space on the volume of the data directory.")
+		total    = gauge("oarlock_disk_size_bytes", "Size of the volume of the data directory.")
+	)
+	read := func(_ context.Context, n *node.Node) ([]prometheus.Metric, error) {
+		u, err := n.DiskUsage()
+		if err != nil {
+			return nil, err
+		}
+		return []prometheus.Metric{database.sample(float64(u.Database)), free.sample(float64(u.Free)), total.sample(float64(u.Total))}, nil
+	}
+	return &source{name: "disk", families: []family{database, free, total}, read: read}
+}
+
+func cronSource() *source {
+	var (
+		schedules = gauge("oarlock_cron_schedules", "Schedules of the cluster.", "state")
+		overdue   = gauge("oarlock_cron_overdue_schedules", "Schedules whose due time has passed without a completed run.", "state")
+		longest   = gauge("oarlock_cron_overdue_seconds", "How long the most overdue schedule has been due.", "state")
+	)
+	read := func(ctx context.Context, n *node.Node) ([]prometheus.Metric, error) {
+		all, err := cron.List(ctx, n)
+		if err != nil && len(all) == 0 {
+			return nil, err
+		}
+		var samples []prometheus.Metric
+		for _, state := range []string{"waiting", "running", "paused"} {
+			var (
+				count, late float64
+				most        time.Duration
+			)
+			for _, s := range all {
+				if scheduleState(s) == state {
+					count, late, most = count+1, late+oneIf(s.Overdue > 0), max(most, s.Overdue)
+				}
+			}
+			samples = append(samples, schedules.sample(count, state), overdue.sample(late, state), longest.sample(most.Seconds(), state))
+		}
+		return samples, err
+	}
+	return &source{name: "cron", families: []family{schedules, overdue, longest}, read: read}
+}
+
+func scheduleState(s cron.Status) string {
+	switch {
+	case s.Running != "":
+		return "running"
+	case s.Paused:
+		return "paused"
+	}
+	return "waiting"
+}
+
+func backupSource() *source {
+	last := gauge("oarlock_last_backup_timestamp_seconds", "When the cluster's last complete backup began, or 0 if there is none.")
+	read := func(ctx context.Context, n *node.Node) ([]prometheus.Metric, error) {
+		t, err := n.LastBackup(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return []prometheus.Metric{last.sample(float64(max(t.Unix(), 0)))}, nil
+	}
+	return &source{name: "backup", families: []family{last}, read: read}
+}

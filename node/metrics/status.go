@@ -1,0 +1,90 @@
+package metrics
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/printable"
+)
+
+// local is what a node knows without asking its disk or other nodes.
+type local struct {
+	node.Status
+	node.Stats
+}
+
+// A statusFamily is a metric that is computed from the node's own memory.
+type statusFamily struct {
+	family
+	values func(v local, emit emitFunc)
+}
+
+type emitFunc func(value float64, labels ...string)
+
+func (f statusFamily) collect(ch chan<- prometheus.Metric, v local) {
+	f.values(v, func(value float64, labels ...string) { ch <- f.sample(value, labels...) })
+}
+
+// single returns a family with one series.
+func single[T int | uint32 | uint64 | float64](f family, value func(local) T) statusFamily {
+	return statusFamily{f, func(v local, emit emitFunc) { emit(float64(value(v))) }}
+}
+
+// shards returns a family that counts the shards that match, including the system shard.
+func shards(name, help string, match func(node.ShardStatus) bool) statusFamily {
+	return single(gauge(name, help), func(v local) (count int) {
+		for _, s := range v.Shards {
+			if match(s) {
+				count++
+			}
+		}
+		return count
+	})
+}
+
+func statusFamilies() []statusFamily {
+	return []statusFamily{
+		{gauge("oarlock_node_info", "Always 1. The labels identify the node.", "node", "node_id", "cluster_id"), func(v local, emit emitFunc) {
+			emit(1, printable.Quote(v.Name), printable.Quote(v.ID), printable.Quote(v.Cluster))
+		}},
+		{gauge("oarlock_node_state", "1 for the state that the node is in.", "state"), func(v local, emit emitFunc) {
+			for s := node.StateStarting; s <= node.StateClosed; s++ {
+				emit(oneIf(s == v.State), s.String())
+			}
+		}},
+		{gauge("oarlock_members", "Nodes that this node knows of, by their state in gossip.", "state"), members},
+		single(gauge("oarlock_insecure", "1 if the node accepts plaintext."), func(v local) float64 { return oneIf(v.Insecure) }),
+		single(gauge("oarlock_jobs_held", "1 while jobs are held after a restore."), func(v local) float64 { return oneIf(v.JobsHeld) }),
+		single(gauge("oarlock_format_version", "The cluster's format version."), func(v local) uint32 { return v.FormatInUse }),
+
+		shards("oarlock_shards", "Shards of the cluster.", func(node.ShardStatus) bool { return true }),
+		shards("oarlock_shards_owned", "Shards that this node owns.", func(s node.ShardStatus) bool { return s.Owned }),
+		shards("oarlock_shards_waiting", "Shards of this node for which an Own callback cannot start.", func(s node.ShardStatus) bool { return s.Waits }),
+
+		single(gauge("oarlock_sessions", "Sessions that this node has open."), func(v local) int { return v.Sessions }),
+		single(gauge("oarlock_holds", "Locks, permits, leaderships and runs that this node holds."), func(v local) int { return v.Holds }),
+		single(gauge("oarlock_oldest_lock_age_seconds", "Age of the oldest lock or permit that this node holds."), func(v local) float64 { return v.OldestLock.Seconds() }),
+		single(gauge("oarlock_oldest_run_age_seconds", "Age of the oldest run of a job on this node."), func(v local) float64 { return v.OldestRun.Seconds() }),
+		single(counter("oarlock_sessions_lost_total", "Sessions of this node that were lost."), func(v local) uint64 { return v.SessionsLost }),
+		single(counter("oarlock_holds_lost_total", "Holds lost with their session, by MaxHold or by a forced release."), func(v local) uint64 { return v.HoldsLost }),
+
+		single(counter("oarlock_call_retries_total", "Attempts of calls beyond the first."), func(v local) uint64 { return v.Retries }),
+		single(counter("oarlock_entries_proposed_total", "Log entries that this node proposed."), func(v local) uint64 { return v.Proposals }),
+		single(counter("oarlock_entries_applied_total", "Log entries that this node's replicas applied."), func(v local) uint64 { return v.Entries }),
+		single(counter("oarlock_handshakes_failed_total", "Connections that failed because of a secret or certificate."), func(v local) uint64 { return v.HandshakesFailed }),
+		single(counter("oarlock_cluster_name_mismatches_total", "Gossip that was refused because of ClusterName."), func(v local) uint64 { return v.ClusterNameMismatches }),
+
+		single(gauge("oarlock_disk_problem", "1 while the disk is stalled or nearly full."), func(v local) float64 { return oneIf(v.Disk != "") }),
+		single(counter("oarlock_disk_stalls_total", "Disk waits longer than StallTimeout."), func(v local) uint64 { return v.DiskStalls }),
+	}
+}
+
+func members(v local, emit emitFunc) {
+	count := map[node.MemberState]float64{node.MemberAlive: 0, node.MemberSuspect: 0, node.MemberFailed: 0, node.MemberLeft: 0}
+	for _, m := range v.Members {
+		count[m.State]++
+	}
+	for state, n := range count {
+		emit(n, state.String())
+	}
+}

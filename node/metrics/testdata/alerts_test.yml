@@ -1,0 +1,303 @@
+# Tests for `promtool test rules`. In each test, the alert must fire for job a and for no other job.
+rule_files:
+  - ../alerts.yml
+evaluation_interval: 1m
+tests:
+  # Job b has only one node that reaches no owner, and job c has a short failover.
+  - interval: 1m
+    input_series:
+      - {series: 'oarlock_shards_without_owner{job="a",instance="a1"}', values: '2x9'}
+      - {series: 'oarlock_shards_without_owner{job="a",instance="a2"}', values: '3x9'}
+      - {series: 'oarlock_shards_without_owner{job="b",instance="b1"}', values: '17x9'}
+      - {series: 'oarlock_shards_without_owner{job="b",instance="b2"}', values: '0x9'}
+      - {series: 'oarlock_shards_without_owner{job="c",instance="c1"}', values: '0x4 1 0x4'}
+    alert_rule_test:
+      - alertname: OarlockShardsUnavailable
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {job: a, severity: critical}
+            exp_annotations:
+              summary: No node reaches an owner for some shards.
+              runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockshardsunavailable
+
+  # Job b is down as a whole, which is another alert.
+  - interval: 1m
+    input_series:
+      - {series: 'oarlock_shards_without_owner{job="a",instance="a1"}', values: '17x9'}
+      - {series: 'oarlock_shards_without_owner{job="a",instance="a2"}', values: '0x9'}
+      - {series: 'oarlock_shards_without_owner{job="b",instance="b1"}', values: '2x9'}
+      - {series: 'oarlock_shards_without_owner{job="b",instance="b2"}', values: '2x9'}
+    alert_rule_test:
+      - alertname: OarlockNodePartitioned
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {job: a, instance: a1, severity: warning}
+            exp_annotations:
+              summary: The node does not reach shards that other nodes reach.
+              runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlocknodepartitioned
+
+  # Job b has only a partitioned node, and job c has a rolling restart.
+  - interval: 1m
+    input_series:
+      - {series: 'oarlock_failure_tolerance{job="a",instance="a1"}', values: '0x20'}
+      - {series: 'oarlock_shards_without_owner{job="a",instance="a1"}', values: '0x20'}
+      - {series: 'oarlock_failure_tolerance{job="b",instance="b1"}', values: '0x20'}
+      - {series: 'oarlock_failure_tolerance{job="b",instance="b2"}', values: '1x20'}
+      - {series: 'oarlock_shards_without_owner{job="b",instance="b2"}', values: '0x20'}
+      - {series: 'oarlock_failure_tolerance{job="c",instance="c1"}', values: '1x11 0x8'}
+      - {series: 'oarlock_shards_without_owner{job="c",instance="c1"}', values: '0x20'}
+    alert_rule_test:
+      - alertname: OarlockNoFailureTolerance
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {job: a, severity: critical}
+            exp_annotations:
+              summary: One more failed node makes shards unavailable.
+              runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlocknofailuretolerance
+
+  # Job b has rebuilt its replicas.
+  - interval: 1m
+    input_series:
+      - {series: 'oarlock_shards_degraded{job="a",instance="a1"}', values: '5x40'}
+      - {series: 'oarlock_shards_degraded{job="b",instance="b1"}', values: '5x10 0x29'}
+    alert_rule_test:
+      - alertname: OarlockShardsDegraded
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: {job: a, severity: warning}
+            exp_annotations:
+              summary: Replicas on a node that is down have not been rebuilt.
+              runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockshardsdegraded
+
+  # Job b is running.
+  - interval: 1m
+    input_series:
+      - {series: 'oarlock_node_state{job="a",instance="a1",state="failed"}', values: '1x9'}
+      - {series: 'oarlock_node_state{job="b",instance="b1",state="failed"}', values: '0x9'}
+      - {series: 'oarlock_node_state{job="b",instance="b1",state="running"}', values: '1x9'}
+    alert_rule_test:
+      - alertname: OarlockNodeStopped
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {job: a, instance: a1, severity: critical}
+            exp_annotations:
+              summary: The node has stopped, but its process still runs.
+              runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlocknodestopped
+
+  # Job b has joined.
+  - interval: 1m
+    input_series:
+      - {series: 'oarlock_node_state{job="a",instance="a1",state="starting"}', values: '1x9'}
+      - {series: 'oarlock_node_state{job="b",instance="b1",state="starting"}', values: '1 1 0x7'}
+    alert_rule_test:
+      - alertname: OarlockNodeWithoutCluster
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {job: a, instance: a1, severity: warning}
+            exp_annotations:
+              summary: The node has neither joined nor bootstrapped a cluster.
+              runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlocknodewithoutcluster
+
+  # In job b, most locks are held, which is no failure. Job c is idle.
+  - interval: 1m
+    input_series:
+      - {series: 'oarlock_call_failures_total{job="a",instance="a1",op="put"}', values: '0+10x20'}
+      - {series: 'oarlock_calls_total{job="a",instance="a1",op="put",outcome="ok"}', values: '0+100x20'}
+      - {series: 'oarlock_call_failures_total{job="b",instance="b1",op="lock"}', values: '0+1x20'}
+      - {series: 'oarlock_calls_total{job="b",instance="b1",op="lock",outcome="held"}', values: '0+100x20'}
+      - {series: 'oarlock_call_failures_total{job="c",instance="c1"}', values: '7x20'}
+      - {series: 'oarlock_calls_total{job="c",instance="c1"}', values: '7x20'}
+    alert_rule_test:
+      - alertname: OarlockCallsFailing
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {job: a, instance: a1, severity: critical}
+            exp_annotations:
+              summary: More than 5% of the node's calls fail.
+              runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockcallsfailing
+
+  # Job b had one stall, and rebalances all the time.
+  - interval: 1m
+    input_series:
+      - {series: 'oarlock_ownership_changes_total{job="a",instance="a1",cause="lease_expired"}', values: '0+1x40'}
+      - {series: 'oarlock_ownership_changes_total{job="b",instance="b1",cause="lease_expired"}', values: '0x24 100x15'}
+      - {series: 'oarlock_ownership_changes_total{job="b",instance="b1",cause="rebalance"}', values: '0+1x40'}
+    alert_rule_test:
+      - alertname: OarlockLeasesExpiring
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: a, instance: a1, severity: warning}
+            exp_annotations:
+              summary: The node keeps losing shards because its leases expire.
+              runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockleasesexpiring
+
+  - interval: 1m
+    input_series:
+      - {series: 'oarlock_shards_waiting{job="a",instance="a1"}', values: '1x20'}
+      - {series: 'oarlock_shards_waiting{job="b",instance="b1"}', values: '0x20'}
+    alert_rule_test:
+      - alertname: OarlockShardsWaiting
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {job: a, instance: a1, severity: warning}
+            exp_annotations:
+              summary: The node owns shards on which no Own callback runs.
+              runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockshardswaiting
+
+  - interval: 1m
+    input_series:
+      - {series: 'oarlock_disk_problem{job="a",instance="a1"}', values: '1x9'}
+      - {series: 'oarlock_disk_problem{job="b",instance="b1"}', values: '0x9'}
+    alert_rule_test:
+      - alertname: OarlockDiskProblem
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {job: a, instance: a1, severity: critical}
+            exp_annotations:
+              summary: The disk is stalled or nearly full.
+              runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockdiskproblem
+
+  - interval: 1m
+    input_series:
+      - {series: 'oarlock_disk_free_bytes{job="a",instance="a1"}', values: '9x20'}
+      - {series: 'oarlock_disk_size_bytes{job="a",instance="a1"}', values: '100x20'}
+      - {series: 'oarlock_disk_free_bytes{job="b",instance="b1"}', values: '11x20'}
+      - {series: 'oarlock_disk_size_bytes{job="b",instance="b1"}', values: '100x20'}
+    alert_rule_test:
+      - alertname: OarlockDiskFilling
+        eval_time: 18m
+        exp_alerts:
+          - exp_labels: {job: a, instance: a1, severity: warning}
+            exp_annotations:
+              summary: Less than 10% of the disk is free.
+              runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockdiskfilling
+
+  - interval: 1m
+    input_series:
+      - {series: 'oarlock_disk_sync_duration_seconds_sum{job="a",instance="a1"}', values: '0+20x20'}
+      - {series: 'oarlock_disk_sync_duration_seconds_count{job="a",instance="a1"}', values: '0+100x20'}
+      - {series: 'oarlock_disk_sync_duration_seconds_sum{job="b",instance="b1"}', values: '0+5x20'}
+      - {series: 'oarlock_disk_sync_duration_seconds_count{job="b",instance="b1"}', values: '0+100x20'}
+    alert_rule_test:
+      - alertname: OarlockDiskSlow
+        eval_time: 18m
+        exp_alerts:
+          - exp_labels: {job: a, instance: a1, severity: warning}
+            exp_annotations:
+              summary: Syncs take more than 100 ms on average.
+              runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockdiskslow
+
+  - interval: 1m
+    input_series:
+      - {series: 'oarlock_peer_rtt_seconds_sum{job="a",instance="a1"}', values: '0+20x20'}
+      - {series: 'oarlock_peer_rtt_seconds_count{job="a",instance="a1"}', values: '0+100x20'}
+      - {series: 'oarlock_peer_rtt_seconds_sum{job="b",instance="b1"}', values: '0+5x20'}
+      - {series: 'oarlock_peer_rtt_seconds_count{job="b",instance="b1"}', values: '0+100x20'}
+    alert_rule_test:
+      - alertname: OarlockPeersSlow
+        eval_time: 18m
+        exp_alerts:
+          - exp_labels: {job: a, instance: a1, severity: warning}
+            exp_annotations:
+              summary: Round trips to peers take more than 100 ms on average.
+              runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockpeersslow
+
+  # Job b refused peers long ago.
+  - interval: 1m
+    input_series:
+      - {series: 'oarlock_handshakes_failed_total{job="a",instance="a1"}', values: '0x25'}
+      - {series: 'oarlock_cluster_name_mismatches_total{job="a",instance="a1"}', values: '0+1x25'}
+      - {series: 'oarlock_handshakes_failed_total{job="b",instance="b1"}', values: '9x25'}
+      - {series: 'oarlock_cluster_name_mismatches_total{job="b",instance="b1"}', values: '0x25'}
+    alert_rule_test:
+      - alertname: OarlockPeersRefused
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: a, instance: a1, severity: warning}
+            exp_annotations:
+              summary: A peer keeps using a wrong secret, certificate or cluster name.
+              runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockpeersrefused
+
+  - interval: 1m
+    input_series:
+      - {series: 'oarlock_oldest_lock_age_seconds{job="a",instance="a1"}', values: '3601+60x9'}
+      - {series: 'oarlock_oldest_lock_age_seconds{job="b",instance="b1"}', values: '0+60x9'}
+    alert_rule_test:
+      - alertname: OarlockLockHeldTooLong
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {job: a, instance: a1, severity: warning}
+            exp_annotations:
+              summary: The node has held a lock for more than an hour.
+              runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlocklockheldtoolong
+
+  - interval: 1m
+    input_series:
+      - {series: 'oarlock_oldest_run_age_seconds{job="a",instance="a1"}', values: '21601+60x9'}
+      - {series: 'oarlock_oldest_run_age_seconds{job="b",instance="b1"}', values: '7200+60x9'}
+    alert_rule_test:
+      - alertname: OarlockJobRunningTooLong
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {job: a, instance: a1, severity: warning}
+            exp_annotations:
+              summary: A job has been running for more than six hours.
+              runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockjobrunningtoolong
+
+  # Job a is between retries only some of the time. Job b has a long run and a paused schedule.
+  - interval: 1m
+    input_series:
+      - {series: 'oarlock_cron_overdue_seconds{job="a",instance="a1",state="waiting"}', values: '4000 0 4120 0 0 0'}
+      - {series: 'oarlock_cron_overdue_seconds{job="b",instance="b1",state="waiting"}', values: '0x5'}
+      - {series: 'oarlock_cron_overdue_seconds{job="b",instance="b1",state="running"}', values: '9000x5'}
+      - {series: 'oarlock_cron_overdue_seconds{job="b",instance="b1",state="paused"}', values: '9000x5'}
+    alert_rule_test:
+      - alertname: OarlockCronOverdue
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {job: a, severity: critical}
+            exp_annotations:
+              summary: A schedule is more than an hour late, and is failing or not running.
+              runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockcronoverdue
+
+  - interval: 1m
+    input_series:
+      - {series: 'oarlock_jobs_held{job="a",instance="a1"}', values: '1x40'}
+      - {series: 'oarlock_jobs_held{job="b",instance="b1"}', values: '1x20 0x19'}
+    alert_rule_test:
+      - alertname: OarlockJobsHeld
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: {job: a, severity: warning}
+            exp_annotations:
+              summary: Jobs have not been resumed since a restore.
+              runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockjobsheld
+
+  # In job b, one node knows of a recent backup.
+  - interval: 1m
+    input_series:
+      - {series: 'oarlock_last_backup_timestamp_seconds{job="a",instance="a1"}', values: '-100000x70'}
+      - {series: 'oarlock_last_backup_timestamp_seconds{job="b",instance="b1"}', values: '-100000x70'}
+      - {series: 'oarlock_last_backup_timestamp_seconds{job="b",instance="b2"}', values: '-3600x70'}
+    alert_rule_test:
+      - alertname: OarlockBackupTooOld
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: {job: a, severity: warning}
+            exp_annotations:
+              summary: The cluster has had no complete backup for 26 hours.
+              runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockbackuptooold
+
+  - interval: 1m
+    input_series:
+      - {series: 'oarlock_source_up{job="a",instance="a1",source="cron"}', values: '0x40'}
+      - {series: 'oarlock_source_up{job="a",instance="a1",source="disk"}', values: '1x40'}
+      - {series: 'oarlock_source_up{job="b",instance="b1",source="cron"}', values: '1x40'}
+    alert_rule_test:
+      - alertname: OarlockMetricsIncomplete
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: {job: a, instance: a1, severity: warning}
+            exp_annotations:
+              summary: Some metrics cannot be read, so their alerts cannot fire.
+              runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockmetricsincomplete
