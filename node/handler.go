@@ -49,7 +49,7 @@ func (n *Node) Handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { writeProbeResult(w, n.Healthy()) })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) { writeProbeResult(w, n.caughtUp(r.Context())) })
-	mux.HandleFunc("GET /startupz", func(w http.ResponseWriter, r *http.Request) { writeProbeResult(w, n.checkStartup(r.Context())) })
+	mux.HandleFunc("GET /startupz", func(w http.ResponseWriter, r *http.Request) { writeProbeResult(w, n.CheckStartup(r.Context())) })
 	mux.HandleFunc("GET /status", func(w http.ResponseWriter, _ *http.Request) {
 		b, err := json.MarshalIndent(struct {
 			Status

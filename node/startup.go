@@ -23,8 +23,9 @@ const (
 	startupGossipDelay = 15 * time.Second
 )
 
-// checkStartup returns nil once the next node of a rollout may be restarted.
-func (n *Node) checkStartup(ctx context.Context) error {
+// CheckStartup returns nil once the next node of a rollout may be restarted, and otherwise the
+// reason. It is the /startupz probe of [Node.Handler], and blocks for up to 10 s.
+func (n *Node) CheckStartup(ctx context.Context) error {
 	ctx, end, err := callctx.Begin(ctx, n.rt, false)
 	if err != nil {
 		return err

@@ -26,9 +26,11 @@ func routes() []route {
 		{get, "shards", PermStatus, "", false, items((*call).shards)},
 		{get, "plan", PermStatus, "", false, items((*call).plan)},
 		{get, "events", PermStatus, "", false, items((*call).events)},
+		{get, "startup", PermStatus, "", false, answer((*call).startup)},
 
 		{get, "locks", PermRead, listParams + "waiting", false, answer((*call).locks)},
 		{get, "lock-summary", PermRead, "", false, answer((*call).summarizeLocks)},
+		{get, "election", PermRead, whereParams + "name", false, answer((*call).election)},
 		{get, "jobs", PermRead, listParams + "state", false, answer((*call).jobs)},
 		{get, "schedules", PermRead, "", false, answer((*call).schedules)},
 		{get, "services", PermRead, "", false, items((*call).services)},
