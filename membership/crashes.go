@@ -5,6 +5,7 @@ import "time"
 // Parameters for Member.Shaky.
 const (
 	shortLife  = time.Hour   // a process that lasts this long resets the crash count
+	briefLife  = time.Minute // a process that leaves sooner counts like a crash
 	spared     = 2           // consecutive crashes that are tolerated
 	firstDoubt = time.Minute // time as shaky after the next crash; doubles with each further one
 	doublings  = 5           // maximum number of doublings
@@ -14,6 +15,7 @@ const (
 type lives struct {
 	since   time.Time // when the current process was first seen
 	crashes int       // earlier processes that crashed after a short life
+	brief   int       // consecutive earlier processes that left after a brief life
 }
 
 func (t *table) age(id string) time.Duration {
@@ -32,10 +34,17 @@ func (l *lives) next(now time.Time, left bool) {
 	} else if !left {
 		l.crashes++
 	}
+	// A rolling restart stops a node once, whereas a restart loop disturbs as much as a crash loop.
+	if now.Sub(l.since) >= briefLife {
+		l.brief = 0
+	} else if left {
+		l.brief++
+	}
 	l.since = now
 }
 
-// shaky reports whether the current process is likely to crash soon, like the previous ones.
+// shaky reports whether the current process is likely to end soon, like the previous ones.
 func (l *lives) shaky(now time.Time) bool {
-	return l.crashes > spared && now.Sub(l.since) < firstDoubt<<min(l.crashes-spared-1, doublings)
+	ends := l.crashes + l.brief
+	return ends > spared && now.Sub(l.since) < firstDoubt<<min(ends-spared-1, doublings)
 }

@@ -48,3 +48,29 @@ func TestTable_Shaky(t *testing.T) {
 		}
 	})
 }
+
+// A member that keeps leaving soon after its start is shaky like one that crashes. Restarts that are
+// a minute apart never count, and one such life ends the doubt.
+func TestTable_ShakyAfterCleanRestarts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tab, r := told(t, 2), record(2, addrOf(2))
+		const brief, normal = 5 * time.Second, time.Minute
+		for i, c := range []struct {
+			lived time.Duration
+			want  bool
+		}{
+			{normal, false}, {normal, false}, {normal, false}, {normal, false},
+			{brief, false}, {brief, false}, {brief, true}, {brief, true}, {normal, false},
+		} {
+			time.Sleep(c.lived)
+			r.Leaves = true
+			hear(t, tab, claim{Record: r, revision: 2})
+			r.Leaves = false
+			r = r.again(addrOf(2))
+			hear(t, tab, claim{Record: r, revision: 1})
+			if m, _ := tab.member(r.ID); m.Shaky != c.want {
+				t.Errorf("restart %d after %v: got shaky %v, want %v", i+1, c.lived, m.Shaky, c.want)
+			}
+		}
+	})
+}

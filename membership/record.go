@@ -122,8 +122,9 @@ type Record struct {
 type Member struct {
 	Record
 	State State
-	// Shaky means that the member's last processes each crashed within an hour, and that the
-	// current one has not yet run long enough to be trusted. Watch does not report when this ends.
+	// Shaky means that the member's last processes each crashed within an hour or left within a
+	// minute, and that the current one has not yet run long enough to be trusted.
+	// Watch does not report when this ends.
 	Shaky bool
 }
 

@@ -7,17 +7,24 @@ import (
 )
 
 // Successor returns the replica that should take over a shard when this node leaves, or 0 if none
-// appears to be alive. A replica on a node that is also leaving is the last choice.
+// appears to be alive. A node that keeps restarting is avoided, and one that is also leaving is the
+// last choice.
 func (b *Balancer) Successor(local *shard.Local) uint64 {
-	var candidates, leaving []candidate
+	var candidates, shaky, leaving []candidate
 	for _, r := range local.Replica().Voters() {
-		switch id := r.GetNode(); {
+		id := r.GetNode()
+		switch m, _ := b.peers.Gossip.Member(id); {
 		case id == b.rt.ID.Node:
+		case b.peers.Stays(id) && m.Shaky:
+			shaky = append(shaky, b.candidateOf(local, id))
 		case b.peers.Stays(id):
 			candidates = append(candidates, b.candidateOf(local, id))
 		case b.peers.Alive(id):
 			leaving = append(leaving, b.candidateOf(local, id))
 		}
+	}
+	if len(candidates) == 0 {
+		candidates = shaky
 	}
 	if len(candidates) == 0 {
 		candidates = leaving

@@ -76,3 +76,21 @@ func TestBalancer_CrashingNode(t *testing.T) {
 		}
 	})
 }
+
+// A node that restarts cleanly every 5 s gets its shard back twice, and then not until it stays up.
+func TestBalancer_RestartingNode(t *testing.T) {
+	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+		first, returns := c.AwaitOwner(1), 0
+		for range 6 {
+			c.Shutdown(first)
+			c.Restart(first)
+			time.Sleep(5 * time.Second)
+			if c.AwaitOwner(1) == first {
+				returns++
+			}
+		}
+		if returns != 2 {
+			t.Errorf("the shard returned after %d of 6 restarts, want 2", returns)
+		}
+	})
+}
