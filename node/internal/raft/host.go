@@ -92,10 +92,6 @@ const longestHeartbeat = 200 * time.Millisecond
 // last snapshot, however recent the state is. A snapshot costs a record and a few syncs.
 const snapshotEntries = 10_000
 
-// maxUnapplied is the approximate size in bytes of the entries that a replica may hold in memory
-// before it gets no more. A leader sends a lagging replica everything that it lacks.
-const maxUnapplied = 128 << 20
-
 // Tick is the Raft clock's tick for an election timeout.
 func Tick(election time.Duration) time.Duration {
 	return max(min(100*time.Millisecond, election/10), time.Millisecond).Truncate(time.Millisecond)
@@ -123,7 +119,7 @@ func Open(c Config) (h *Host, err error) {
 		NodeHostID:          c.Node,
 		DeploymentID:        deployment(c.Cluster),
 		RaftEventListener:   listener{c.Leader},
-		MaxSendQueueSize:    64 << 20,
+		MaxSendQueueSize:    maxSendQueue,
 		MaxReceiveQueueSize: 64 << 20,
 	}
 	h.files = &files{FS: c.FS, fail: c.Log.Abandon, uses: c.Uses}
@@ -132,7 +128,6 @@ func Open(c Config) (h *Host, err error) {
 	// Sending a replica's state occupies one of SnapshotShards throughout, and a new node may be
 	// slow. The extra workers keep some free for the other shards.
 	nc.Expert.Engine = config.EngineConfig{CommitShards: 4, ApplyShards: 4, SnapshotShards: 16, CloseShards: 4}
-	nc.Expert.LogDBFactory = c.Log
 	nodes := registry.NewFactory()
 	nodes.Logger = c.Logger
 	h.net = raftnet.NewFactory(raftnet.Config{
@@ -146,7 +141,7 @@ func Open(c Config) (h *Host, err error) {
 		Resolve:   c.Resolve,
 		Lacks:     h.lacks,
 		MayTell:   c.Log.MayTell,
-		Full:      func(shard, replica uint64) bool { return c.Log.Unapplied(shard, replica) > maxUnapplied },
+		Full:      h.full,
 		Has:       func(shard, replica, index uint64) bool { return c.Log.Committed(shard, replica) >= index },
 		NoRoom:    c.NoRoom,
 		Expect:    c.Log.Expect,
@@ -156,6 +151,7 @@ func Open(c Config) (h *Host, err error) {
 		Closed:    c.Log.Release,
 		Logger:    c.Logger,
 	})
+	nc.Expert.LogDBFactory = meteredLog{c.Log, &h.net.Window}
 	nc.Expert.NodeRegistryFactory, nc.Expert.TransportFactory = nodes, h.net
 	defer func() {
 		if p := recover(); p != nil {

@@ -40,6 +40,7 @@ func init() {
 	freeInMemory = 1
 	entriesInMemory = 4
 	bytesToApply = 4 << 20
+	// The two sizes must differ; see meteredLog.
 	bytesToSend = 8 << 20 // in a quiet shard, the next message waits for a heartbeat
 }
 

@@ -198,6 +198,17 @@ func (l *Log) Unapplied(shard, replica uint64) uint64 {
 	return r.unapplied.bytes(h.state.Commit)
 }
 
+// TotalUnapplied returns the sum of Unapplied over all replicas.
+func (l *Log) TotalUnapplied() (bytes uint64) {
+	l.mu.Lock()
+	ids := slices.Collect(maps.Keys(l.replicas))
+	l.mu.Unlock()
+	for _, id := range ids {
+		bytes += l.Unapplied(id.ShardID, id.ReplicaID)
+	}
+	return bytes
+}
+
 // known is the replica, nil if there is none.
 func (l *Log) known(shard, replica uint64) *replica {
 	l.mu.Lock()

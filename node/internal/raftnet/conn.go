@@ -132,8 +132,10 @@ func (c *conn) writeLate() {
 
 func (c *conn) write(batch pb.MessageBatch) {
 	count := &c.n.f.count
+	c.n.f.Window.sending(batch.Requests)
 	l := c.live.Load()
 	if l == nil {
+		c.n.f.Window.dropped(batch.Requests)
 		count.dropped.Add(uint64(len(batch.Requests)))
 		return
 	}
@@ -277,7 +279,7 @@ func (l *link) ping() error {
 func (l *link) touch() { l.heard.Store(int64(time.Since(l.born))) }
 
 // bulk is the message size that marks a replica as far behind. Dragonboat sends such a replica up
-// to 8 MiB at a time, and sends again before that has arrived.
+// to 8 MiB at a time; see Window.
 const bulk = 2 << 20
 
 // piece is the size from which a frame may keep the link busy for so long that pongs come late.

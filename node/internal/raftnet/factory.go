@@ -75,6 +75,9 @@ type Config struct {
 
 // A Factory makes dragonboat's transport. It is safe for concurrent use.
 type Factory struct {
+	// Window is kept up to date with the messages that are sent and received.
+	Window Window
+
 	c     Config
 	count counters
 	lines lineLimit

@@ -101,14 +101,15 @@ func (n *Net) takeBatch(b []byte, h hello) error {
 		batch.SourceAddress = "" // otherwise dragonboat would register it with a log's authority
 	}
 	n.f.count.received.Add(uint64(len(batch.Requests)))
+	n.f.Window.received(batch.Requests)
 	batch.Requests = slices.DeleteFunc(batch.Requests, func(m pb.Message) bool {
 		switch m.Type {
 		case pb.Heartbeat:
 			// The commit covers only acknowledged entries.
 			return n.f.c.Lacks(m.ShardID, m.To, m.Commit)
 		case pb.Replicate:
-			// The leader sends a lagging replica all that it lacks, however slowly the replica
-			// applies it. Dropped entries are resent.
+			// The leader sends more once entries are saved, however slowly the replica applies
+			// them. Dropped entries are resent.
 			return n.f.c.Full(m.ShardID, m.To)
 		case pb.RateLimit:
 			// A follower with a slow disk would stop all writes of the shard for 11 election

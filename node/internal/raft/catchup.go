@@ -1,0 +1,61 @@
+package raft
+
+import (
+	"github.com/lni/dragonboat/v4/config"
+	"github.com/lni/dragonboat/v4/raftio"
+	pb "github.com/lni/dragonboat/v4/raftpb"
+
+	"github.com/oarlock/oarlock/node/internal/raftlog"
+	"github.com/oarlock/oarlock/node/internal/raftnet"
+)
+
+// Limits on the memory that Raft entries take while replicas catch up. See also raftnet.Window.
+const (
+	// maxSendQueue is the size of the messages that may wait for one connection. It is larger than
+	// the window, so that only a replica that falls behind loses messages, and not one that catches
+	// up.
+	maxSendQueue = 32 << 20
+	// While a node's replicas together have more than maxUnapplied bytes of entries to apply, those
+	// with more than unappliedShare get no more.
+	maxUnapplied   = 32 << 20
+	unappliedShare = 2 << 20
+)
+
+// full reports whether a replica should get no more entries until it has applied some.
+func (h *Host) full(shard, replica uint64) bool {
+	return h.c.Log.Unapplied(shard, replica) > unappliedShare && h.c.Log.TotalUnapplied() > maxUnapplied
+}
+
+// meteredLog is the log as dragonboat sees it. It hands out entries for lagging replicas only while
+// the window has room.
+type meteredLog struct {
+	*raftlog.Log
+	window *raftnet.Window
+}
+
+// Create gives dragonboat the log.
+func (l meteredLog) Create(config.NodeHostConfig, config.LogDBCallback, []string, []string) (raftio.ILogDB, error) {
+	return l, nil
+}
+
+// IterateEntries is that of the log, except that a read for sending may return fewer entries or
+// none. Dragonboat then sends a shorter or an empty message, and reads again at the next heartbeat.
+// Only such reads have the limit bytesToSend.
+func (l meteredLog) IterateEntries(ents []pb.Entry, size, shard, replica, low, high, maxSize uint64) ([]pb.Entry, uint64, error) {
+	if maxSize != bytesToSend {
+		return l.Log.IterateEntries(ents, size, shard, replica, low, high, maxSize)
+	}
+	// A size above the limit tells dragonboat that the result is short on purpose.
+	short := maxSize + 1
+	room := min(l.window.Room(shard), maxSize)
+	if room == 0 {
+		return ents, short, nil
+	}
+	ents, size, err := l.Log.IterateEntries(ents, size, shard, replica, low, high, room)
+	if size <= room {
+		l.window.Take(shard, ents)
+		return ents, size, err
+	}
+	l.window.Take(shard, ents[:max(len(ents)-1, 1)]) // Dragonboat drops the entry that was too much.
+	return ents, short, err
+}
