@@ -30,7 +30,7 @@ func TestErrors_EveryOneIsClassified(t *testing.T) {
 	classes := map[string]string{
 		"ErrClosed": notDone, "ErrLost": notDone, "ErrHandedOver": never, "ErrUnknown": unknown, "ErrNotHeld": notDone, "ErrFenced": notDone, "ErrHeld": notDone,
 		"ErrAlreadyDone": notDone, "ErrCompacted": never, "ErrConflict": notDone, "ErrNotFound": notDone, "ErrBadValue": notDone, "ErrTooLarge": notDone,
-		"ErrInvalid": notDone, "ErrNoQuorum": notDone, "ErrNoSpace": notDone, "ErrForeignCluster": notDone, "ErrDirLocked": never, "ErrRemoved": never,
+		"ErrInvalid": notDone, "ErrNoQuorum": notDone, "ErrOverloaded": notDone, "ErrNoSpace": notDone, "ErrForeignCluster": notDone, "ErrDirLocked": never, "ErrRemoved": never,
 	}
 	paths, err := filepath.Glob("*.go")
 	if err != nil {

@@ -98,11 +98,14 @@ func (w *watch) emitListed(at Revision, r Record) bool {
 	return w.yield(Event{Type: EventPut, Revision: at, Record: r, More: true, Listed: true}, nil)
 }
 
-// retryUntilOwner runs an operation that needs the shard's owner, retrying until there is one.
+// retryUntilOwner fetches a page of a listing from the shard's owner, retrying until there is one.
 // Before the watch has started, it tries only once.
 func (w *watch) retryUntilOwner(ctx context.Context, do func() error) error {
 	for {
-		err := do()
+		err := w.subscription.PaceListing(ctx)
+		if err == nil {
+			err = do()
+		}
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}

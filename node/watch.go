@@ -1,6 +1,7 @@
 package node
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"iter"
@@ -60,7 +61,11 @@ type WatchOptions struct {
 // behind the history (see [Config.History]), the watch ends with [ErrCompacted], unless
 // [WatchOptions.Relist] is set.
 //
-// The other errors are [ErrInvalid] and, only before the first event, [ErrNoQuorum].
+// Eight or more watches of one prefix on one node share their reads, and together with other such
+// watches get about a sixth of the node's processors. If that is not enough, they fall behind.
+//
+// The other errors are [ErrInvalid] and, only before the first event, [ErrNoQuorum] and
+// [ErrOverloaded].
 func (s *Shard) Watch(ctx context.Context, prefix string, o *WatchOptions) iter.Seq2[Event, error] {
 	var options WatchOptions
 	if o != nil {
@@ -85,6 +90,8 @@ type watch struct {
 	yield  func(Event, error) bool
 
 	g                *shardParts
+	subscription     *feed.Subscription     // nil until the watch has started
+	shared           bool                   // changes may be shared with other watches
 	next             Revision               // revision of the first change not yet read
 	skip             uint32                 // changes of that revision already read
 	held             *wire.Change           // the last change read, until it is known whether it ends its revision
@@ -105,6 +112,10 @@ func (w *watch) run(ctx context.Context) error {
 		return err
 	}
 	w.g = g
+	if !g.feed.Watches.Take(1, base.MaxWatches) {
+		return base.Overloaded(base.MaxWatches, "watches", g.local.ID)
+	}
+	defer g.feed.Watches.Return(1)
 	if w.o.Relist {
 		w.knownRecords = map[string]knownRecord{}
 	}
@@ -118,12 +129,14 @@ func (w *watch) run(ctx context.Context) error {
 	}
 	wait := g.feed.Join(w.prefix)
 	defer wait.Leave()
+	w.subscription = wait
 	attempt := feed.NewAdaptiveTimeout(w.s.n.rt.AttemptTimeout(), w.s.n.rt.MaxAttemptTimeout())
 	for {
 		next := wait.Next()
 		q := &wire.ChangesRequest{Prefix: []byte(w.prefix), From: uint64(w.next), Skip: w.skip}
 		start := time.Now()
-		page, err := g.feed.Changes(ctx, q, attempt.Limit)
+		page, shared, err := wait.Changes(ctx, next, q, attempt.Limit)
+		w.shared = w.shared || shared
 		attempt.Observe(err, time.Since(start))
 		switch {
 		case ctx.Err() != nil:
@@ -239,6 +252,9 @@ func (w *watch) emitPage(ctx context.Context, page *wire.ChangesPage) (more bool
 func (w *watch) emit(c *wire.Change, more bool) bool {
 	e := eventOf(c)
 	e.More = more
+	if w.shared { // The consumer owns the values.
+		e.Record.Value, e.Prev.Value = bytes.Clone(e.Record.Value), bytes.Clone(e.Prev.Value)
+	}
 	w.g.router.Saw(e.Revision)
 	if !w.yield(e, nil) {
 		return false

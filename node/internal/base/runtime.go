@@ -38,6 +38,8 @@ type Runtime struct {
 	Tasks syncx.Tasks
 	// Calls counts the public calls and peer requests in progress. Closing waits for them.
 	Calls *syncx.Gate
+	// Watchers paces the watches of crowded prefixes, in all shards.
+	Watchers syncx.Pacer
 	// Retired is set once a graceful shutdown has begun to end the node's sessions.
 	Retired atomic.Bool
 	// Fail stops the node because it cannot continue. It does not block.
@@ -56,6 +58,7 @@ type Runtime struct {
 // directory is open.
 func NewRuntime(c Config, e *env.Env, log hclog.Logger, fail func(error)) *Runtime {
 	rt := &Runtime{Config: c, Env: e, Clock: e.Clock, Calls: syncx.NewGate(), Fail: fail}
+	rt.Watchers.Init()
 	rt.Ctx, rt.cancel = context.WithCancelCause(context.Background())
 	// The limit comes before the queue, so that repeats do not displace other lines.
 	rt.Log = rt.repeats.Logger(rt.lines.Logger(log))

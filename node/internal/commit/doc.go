@@ -4,7 +4,8 @@
 // An operation is either taken for an entry or abandoned by its caller, never both. An abandoned
 // operation is certainly not applied and ends with ErrNotOwner. A taken one without an answer ends
 // with ErrMaybe. Session openings and the owner's urgent operations (see Sessions) do not wait
-// behind other operations, so a long queue of callers cannot cost a session.
+// behind other operations, so a long queue of callers cannot cost a session. The queue is
+// bounded: when it is full, writes of records end with ErrFull.
 //
 // One goroutine, the commit loop, takes operations. Any goroutine may push them.
 package commit

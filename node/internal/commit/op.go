@@ -12,14 +12,16 @@ import (
 
 // Errors of an operation that was submitted to an owner.
 var (
-	ErrNotOwner = errors.New("not the owner")   // the operation was not applied
-	ErrMaybe    = errors.New("may be done yet") // proposed, with an unknown outcome
+	ErrNotOwner = errors.New("not the owner")     // the operation was not applied
+	ErrMaybe    = errors.New("may be done yet")   // proposed, with an unknown outcome
+	ErrFull     = errors.New("the queue is full") // the operation was not applied
 )
 
 // Op is an operation that is queued for the Raft log.
 type Op struct {
 	Op *fsmpb.Op
 	*receipt
+	size int // encoded; set by Push
 }
 
 // receipt delivers the outcome of a queued operation. It may be reused once the caller has the
@@ -46,7 +48,7 @@ type Outcome struct {
 }
 
 // NewOp returns an operation that can be pushed.
-func NewOp(op *fsmpb.Op) Op { return Op{op, newReceipt()} }
+func NewOp(op *fsmpb.Op) Op { return Op{Op: op, receipt: newReceipt()} }
 
 // Wait returns the outcome of a queued operation. It abandons the operation when ctx ends or the
 // channel, which may be nil, is closed. An operation that is abandoned before it was taken for an

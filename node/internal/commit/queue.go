@@ -16,6 +16,12 @@ const (
 	maxBatchDelay = 2 * time.Millisecond // longest ordinary wait for more operations
 )
 
+// Limits on the callers' operations in a queue, beyond which writes of records are rejected.
+const (
+	maxQueuedOps   = 1 << 17
+	maxQueuedBytes = 512 << 20
+)
+
 // Queue collects operations for the next entry while a proposal is in flight.
 type Queue struct {
 	countEphemeral func(session uint64) int // counts a session's ephemeral records; set before use
@@ -24,8 +30,9 @@ type Queue struct {
 	sharedTimer    sharedTimer
 	receipts       sync.Pool // receipts of answered operations, for reuse
 
-	mu  sync.Mutex // guards the fields below
-	ops []Op       // callers' operations
+	mu    sync.Mutex // guards the fields below
+	ops   []Op       // callers' operations
+	bytes int        // of ops
 	// Operations that open sessions. They go into the next entry, because a session's TTL is
 	// already running while the operation waits.
 	sessionOpens []Op
@@ -52,7 +59,7 @@ const MaxSessions = 256
 
 // Prepare is NewOp with a receipt that Recycle may have returned.
 func (q *Queue) Prepare(op *fsmpb.Op) Op {
-	x := Op{op, q.receipts.Get().(*receipt)}
+	x := Op{Op: op, receipt: q.receipts.Get().(*receipt)}
 	x.state.Store(opWaiting)
 	return x
 }
@@ -70,8 +77,11 @@ func (q *Queue) Await(ctx, owning context.Context, stop <-chan struct{}, op Op) 
 	return op.Wait(ctx, stop)
 }
 
-// Push queues an operation. It returns false if the queue is closed.
+// Push queues an operation. It returns false if the queue is closed. If the queue is full, a write
+// of records is answered with ErrFull instead. Other operations are never rejected, because they
+// may release something, and their callers limit their number.
 func (q *Queue) Push(op Op) bool {
+	op.size = op.Op.SizeVT()
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.closed {
@@ -82,8 +92,11 @@ func (q *Queue) Push(op Op) bool {
 		q.ownerOps = append(q.ownerOps, op)
 	case op.Op.GetOpenSession() != nil:
 		q.sessionOpens = append(q.sessionOpens, op)
+	case (len(q.ops) >= maxQueuedOps || q.bytes+op.size > maxQueuedBytes) && writesRecords(op.Op):
+		op.Answer(Outcome{Err: ErrFull})
+		return true
 	default:
-		q.ops = append(q.ops, op)
+		q.ops, q.bytes = append(q.ops, op), q.bytes+op.size
 	}
 	if q.wantedCallers > 0 && q.callersLocked() == q.wantedCallers {
 		q.wantedCallers = 0
@@ -119,13 +132,16 @@ func (q *Queue) Take(n int) []Op {
 	if q.closed {
 		return nil
 	}
-	m, sessions, limit := 0, 0, q.sessionLimit()
+	m, sessions, limit := 0, 0, q.sessionLimitLocked()
 	for m < len(q.ownerOps) {
 		sessions += Sessions(q.ownerOps[m].Op)
 		if m > 0 && sessions > limit {
 			break
 		}
 		m++
+	}
+	for _, op := range q.ops[:n] {
+		q.bytes -= op.size
 	}
 	taken := make([]Op, 0, n+m)
 	if taken, q.ops = takeFirst(taken, q.ops, n); q.ops == nil && n >= largeBatch {

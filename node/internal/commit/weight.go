@@ -96,11 +96,13 @@ func (q *Queue) readWeight(n *int, op *fsmpb.Op) (weight int) {
 // batch of sessions.
 const sessionBatchTime = 3 * time.Millisecond
 
-// sessionLimit returns the number of sessions that the next entry may cover. The limit grows with
-// the duration of the last commit, from one full batch of sessions to four. After an owner dies,
-// all sessions are renewed through the log, and that must finish before they expire, even with very
-// many sessions and slow disks.
-func (q *Queue) sessionLimit() int { return MaxSessions * int(min(max(q.Took/sessionBatchTime, 1), 4)) }
+// sessionLimitLocked returns the number of sessions that the next entry may cover. After an owner
+// dies, all sessions are renewed through the log, and that must finish before they expire, even with
+// very many sessions, slow disks and busy callers. The limit therefore grows from one full batch of
+// sessions to four with the duration of the last commit, and to sixteen with a long backlog.
+func (q *Queue) sessionLimitLocked() int {
+	return MaxSessions * max(1, int(min(q.Took/sessionBatchTime, 4)), min((len(q.ownerOps)-32)/8, 16))
+}
 
 // NextBatchSize returns how many of the callers' operations fit in one entry, and their size in
 // bytes. At least one fits if any is queued. Abandoned operations use no space.
@@ -113,7 +115,7 @@ func (q *Queue) NextBatchSize() (n, size int) {
 		if ops[n].state.Load() != opWaiting {
 			continue
 		}
-		bytes := ops[n].Op.SizeVT()
+		bytes := ops[n].size
 		// This runs outside the mutex because it may wait for the state machine.
 		weight += q.weight(ops[n].Op, bytes) + q.overwriteWeight(live, ops[n].Op) + q.readWeight(&reads, ops[n].Op)
 		if size > 0 && weight > MaxBytes {
@@ -152,4 +154,13 @@ func Sessions(op *fsmpb.Op) int {
 		}
 	}
 	return 0
+}
+
+// writesRecords reports whether op is a caller's change of records.
+func writesRecords(op *fsmpb.Op) bool {
+	switch op.GetKind().(type) {
+	case *fsmpb.Op_Put, *fsmpb.Op_CompareAndSwap, *fsmpb.Op_Add, *fsmpb.Op_Txn, *fsmpb.Op_Delete, *fsmpb.Op_DeletePrefix:
+		return true
+	}
+	return false
 }

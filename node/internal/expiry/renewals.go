@@ -105,7 +105,8 @@ func (r *sessionTracker) renewedSince(id fsm.Token, at time.Duration) bool {
 }
 
 // renew renews sessions. Hot sessions, which have a renewal under the current token in the log, are
-// renewed in memory. The others are renewed through the log, one entry after another.
+// renewed in memory. The others are renewed through the log. Their operations are all
+// queued at once, so that requests complete in order instead of all at the end.
 func (r *sessionTracker) renew(ctx context.Context, ids []fsm.Token) []wire.RenewReply_Answer {
 	answers := make([]wire.RenewReply_Answer, len(ids))
 	var needLog []int // indexes of the sessions that need the log
@@ -115,17 +116,21 @@ func (r *sessionTracker) renew(ctx context.Context, ids []fsm.Token) []wire.Rene
 			needLog = append(needLog, from+i)
 		}
 	}
+	var wg sync.WaitGroup
 	for batch := range slices.Chunk(needLog, commit.MaxSessions) {
-		logged := make([]uint64, len(batch))
-		for k, i := range batch {
-			logged[k] = uint64(ids[i])
-		}
-		for k, exists := range r.renewLogged(ctx, logged) {
-			if answers[batch[k]] = wire.RenewReply_GONE; exists {
-				answers[batch[k]] = wire.RenewReply_RENEWED
+		wg.Go(func() { // Stops when its entry has been applied or abandoned.
+			logged := make([]uint64, len(batch))
+			for k, i := range batch {
+				logged[k] = uint64(ids[i])
 			}
-		}
+			for k, exists := range r.renewLogged(ctx, logged) {
+				if answers[batch[k]] = wire.RenewReply_GONE; exists {
+					answers[batch[k]] = wire.RenewReply_RENEWED
+				}
+			}
+		})
 	}
+	wg.Wait()
 	return answers
 }
 

@@ -2,6 +2,7 @@ package feed
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base"
@@ -34,6 +35,11 @@ func (p *AdaptiveTimeout) Observe(err error, took time.Duration) {
 // sync, local or remote, are the last resort. Each attempt has the given timeout. The page may be
 // empty.
 func (f *Feed) Changes(ctx context.Context, q *wire.ChangesRequest, limit time.Duration) (*wire.ChangesPage, error) {
+	return f.changesVia(ctx, q, limit, f.router.Detour())
+}
+
+// changesVia is Changes. If detour is not empty, that node is asked first to relay q.
+func (f *Feed) changesVia(ctx context.Context, q *wire.ChangesRequest, limit time.Duration, detour string) (*wire.ChangesPage, error) {
 	if !f.local.OutOfSync() {
 		if page := f.localChanges(ctx, q); page != nil {
 			return page, nil
@@ -44,7 +50,12 @@ func (f *Feed) Changes(ctx context.Context, q *wire.ChangesRequest, limit time.D
 	q.Header, q.Shard = f.peers.Header(), uint32(f.local.ID)
 	err := base.ErrNoQuorum
 	var stalePage *wire.ChangesPage
-	for _, node := range f.changeSources() {
+	sources := f.changeSources()
+	if detour != "" {
+		sources = slices.Insert(sources, 0, detour)
+	}
+	for _, node := range sources {
+		q.Relay = node == detour
 		reply := &wire.ChangesReply{}
 		actx, cancel := context.WithTimeout(ctx, limit)
 		failed := f.peers.Call(actx, node, wire.MethodChanges, q, reply)
@@ -54,8 +65,11 @@ func (f *Feed) Changes(ctx context.Context, q *wire.ChangesRequest, limit time.D
 			return nil, context.Cause(ctx)
 		case failed != nil:
 			err = failed
+			f.router.Unanswered()
 		case reply.GetOutcome() == wire.Outcome_DONE:
-			f.lastSource.Store(&node)
+			if !q.GetRelay() {
+				f.lastSource.Store(&node)
+			}
 			return reply.GetPage(), nil
 		case reply.GetOutcome() == wire.Outcome_UNKNOWN && (stalePage == nil || reply.GetPage().GetRevision() > stalePage.GetRevision()):
 			stalePage = reply.GetPage()
@@ -89,6 +103,17 @@ func (f *Feed) localBacklog(q *wire.ChangesRequest) *wire.ChangesPage {
 
 // Handle answers q for another node.
 func (f *Feed) Handle(ctx context.Context, q *wire.ChangesRequest) *wire.ChangesReply {
+	if q.GetRelay() && f.local.OutOfSync() {
+		limit := feedAttemptTimeout
+		if end, ok := ctx.Deadline(); ok { // The caller's timeout grows on a slow network.
+			limit = max(limit, time.Until(end)/2)
+		}
+		page, err := f.changesVia(ctx, q, limit, "")
+		if err != nil {
+			return &wire.ChangesReply{Outcome: wire.Outcome_NOT_OWNER}
+		}
+		return &wire.ChangesReply{Outcome: wire.Outcome_DONE, Page: page}
+	}
 	page := f.localChanges(ctx, q)
 	if page == nil {
 		return &wire.ChangesReply{Outcome: wire.Outcome_NOT_OWNER}

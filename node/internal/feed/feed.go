@@ -1,6 +1,7 @@
 package feed
 
 import (
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -35,6 +36,9 @@ type Feed struct {
 	router     *router.Router
 	lastSource atomic.Pointer[string] // the remote replica that answered last
 	revision   revisionCache
+	processors int
+	// Watches counts the running watches.
+	Watches base.Quota
 
 	mu      sync.Mutex // guards the fields below
 	m       map[string]*Subscription
@@ -53,8 +57,9 @@ type Feed struct {
 type Subscription struct {
 	f       *Feed
 	prefix  string
-	next    *Change // replaced when the change arrives
-	waiters int
+	next    *Change      // replaced when the change arrives
+	waiters atomic.Int64 // changed only under the feed's mutex
+	crowd   crowd
 }
 
 // Change represents the next change under a prefix. Nothing under the prefix changes between its
@@ -73,6 +78,7 @@ func newNextChange(since fsm.Revision) *Change {
 func New(rt *base.Runtime, peers *peer.Client, r *router.Router) *Feed {
 	f := &Feed{rt: rt, peers: peers, local: r.Local, router: r, m: map[string]*Subscription{}, lengths: map[int]int{}}
 	f.revision.mu.Init()
+	f.processors = runtime.GOMAXPROCS(0)
 	return f
 }
 
@@ -91,10 +97,11 @@ func (f *Feed) Join(prefix string) *Subscription {
 	w := f.m[prefix]
 	if w == nil {
 		w = &Subscription{f: f, prefix: prefix, next: newNextChange(max(f.announced, f.maxAnnounced))}
+		w.crowd.turn.Init()
 		f.m[prefix] = w
 		f.lengths[len(prefix)]++
 	}
-	w.waiters++
+	w.waiters.Add(1)
 	return w
 }
 
@@ -137,7 +144,10 @@ func (w *Subscription) Leave() {
 	f := w.f
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if w.waiters--; w.waiters > 0 {
+	if left := w.waiters.Add(-1); left > 0 {
+		if left == crowdSize-1 {
+			w.crowd.clear()
+		}
 		return
 	}
 	delete(f.m, w.prefix)

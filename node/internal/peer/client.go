@@ -29,8 +29,10 @@ type Client struct {
 	client    *rpc.Client
 	// Long polls use their own connections, so thousands of them delay no other call.
 	longPollClient *rpc.Client
-	nonce          uint64        // distinguishes this process from one in a copy of the directory
-	openedAt       time.Duration // since boot
+	// So do renewals, which must not wait behind large writes or replies.
+	renewClient *rpc.Client
+	nonce       uint64        // distinguishes this process from one in a copy of the directory
+	openedAt    time.Duration // since boot
 
 	cluster atomic.Pointer[clusterHeader] // nil until the node belongs to a cluster
 }
@@ -45,13 +47,15 @@ type clusterHeader struct {
 func New(rt *base.Runtime, dir *datadir.Dir, t transport.Transport, o *rpc.Options) *Client {
 	return &Client{
 		rt: rt, dir: dir, transport: t,
-		client: rpc.NewClient(t, o), longPollClient: rpc.NewClient(t, o),
+		client: rpc.NewClient(t, o), longPollClient: rpc.NewClient(t, o), renewClient: rpc.NewClient(t, o),
 		nonce: rand.Uint64(), openedAt: rt.Clock.Now(),
 	}
 }
 
 // Close ends all calls. It does not close gossip or the transport.
-func (c *Client) Close() error { return errors.Join(c.client.Close(), c.longPollClient.Close()) }
+func (c *Client) Close() error {
+	return errors.Join(c.client.Close(), c.longPollClient.Close(), c.renewClient.Close())
+}
 
 // Addr returns the address at which peers reach this node.
 func (c *Client) Addr() string { return c.transport.Addr() }
@@ -113,6 +117,8 @@ func (c *Client) CallAddr(ctx context.Context, addr string, method uint16, q, re
 	client := c.client
 	if q, ok := q.(*wire.OwnerRequest); ok && IsLongPoll(q) {
 		client = c.longPollClient
+	} else if method == wire.MethodRenew {
+		client = c.renewClient
 	}
 	body, err := client.Call(ctx, addr, method, b)
 	if err != nil {

@@ -16,16 +16,19 @@ import (
 func (r *Router) Handle(ctx context.Context, q *wire.OwnerRequest) *wire.OwnerReply {
 	o := r.Local.Serving()
 	if o == nil {
-		likely := r.Likely()
-		if q.GetRelay() && likely != r.rt.ID.Node {
-			q.Relay = false
-			reply := r.sendTo(ctx, likely, q)
-			if reply.GetOutcome() == wire.Outcome_DONE {
-				reply.Hint = likely
-			}
-			return reply
+		if !q.GetRelay() {
+			return notOwner(r.Likely())
 		}
-		return notOwner(likely)
+		q.Relay = false
+		reply := notOwner(r.rt.ID.Node)
+		owner := r.relay(ctx, func(node string) (served bool, hint string) {
+			reply = r.sendTo(ctx, node, q)
+			return reply.GetOutcome() != wire.Outcome_NOT_OWNER && reply.GetOutcome() != wire.Outcome_UNKNOWN, reply.GetHint()
+		})
+		if reply.GetOutcome() == wire.Outcome_DONE {
+			reply.Hint = owner
+		}
+		return reply
 	}
 	hint := "" // the node that the caller may contact directly from now on
 	if q.GetRelay() {
@@ -66,6 +69,8 @@ func (r *Router) replyTo(o *shard.Ownership, op *fsmpb.Op, res *fsmpb.Result, er
 		return &wire.OwnerReply{Outcome: wire.Outcome_DONE, Answer: &wire.OwnerReply_Result{Result: res}, Behind: o.Waiters.BlockerOf(op, res)}
 	case errors.Is(err, commit.ErrMaybe):
 		return &wire.OwnerReply{Outcome: wire.Outcome_UNKNOWN}
+	case errors.Is(err, commit.ErrFull):
+		return &wire.OwnerReply{Outcome: wire.Outcome_OVERLOADED}
 	default:
 		return notOwner(r.Likely())
 	}

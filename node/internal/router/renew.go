@@ -2,6 +2,7 @@ package router
 
 import (
 	"context"
+	"slices"
 	"sync"
 
 	"github.com/oarlock/oarlock/fsm"
@@ -20,70 +21,57 @@ func (s *Set) Renew(ctx context.Context, node string, q *wire.RenewRequest) (*wi
 }
 
 // HandleRenew renews the sessions of the shards that this node owns. It relays the others if the
-// request allows that.
+// request allows that. Of each shard's sessions, only the last one gets a hint.
 func (s *Set) HandleRenew(ctx context.Context, q *wire.RenewRequest) *wire.RenewReply {
 	refs := q.GetSessions()
 	reply := &wire.RenewReply{Answers: make([]wire.RenewReply_Answer, len(refs)), Hints: make([]string, len(refs))}
-	byShard, elsewhere := map[uint32][]int{}, map[string][]int{}
+	byShard := map[uint32][]int{}
 	for i, ref := range refs {
-		r := s.router(int(ref.GetShard()))
-		switch {
-		case r == nil:
-			reply.Answers[i] = wire.RenewReply_NOT_OWNER
-		case r.Local.Owned() == nil:
-			likely := r.Likely()
-			reply.Answers[i], reply.Hints[i] = wire.RenewReply_NOT_OWNER, likely
-			if q.GetRelay() && likely != s.rt.ID.Node {
-				elsewhere[likely] = append(elsewhere[likely], i)
-			}
-		default:
-			reply.Hints[i] = s.rt.ID.Node
-			byShard[ref.GetShard()] = append(byShard[ref.GetShard()], i)
-		}
+		reply.Answers[i] = wire.RenewReply_NOT_OWNER
+		byShard[ref.GetShard()] = append(byShard[ref.GetShard()], i)
 	}
 	var wg sync.WaitGroup
 	for shard, indexes := range byShard {
-		// Stops when its entry, if any, has been applied or abandoned.
-		wg.Go(func() { s.renewOwned(ctx, s.router(int(shard)), refs, indexes, reply) })
-	}
-	for node, indexes := range elsewhere {
-		// Stops when answered or when ctx ends.
-		wg.Go(func() { s.renewRelayed(ctx, node, refs, indexes, reply) })
+		r := s.router(int(shard))
+		if r == nil {
+			continue
+		}
+		wg.Go(func() { // Stops when its entries are applied or abandoned, or its relayed call ends.
+			own := make([]*wire.SessionRef, len(indexes))
+			for k, i := range indexes {
+				own[k] = refs[i]
+			}
+			answers, hint := s.renewShard(ctx, r, own, q.GetRelay())
+			for k, a := range answers {
+				reply.Answers[indexes[k]] = a
+			}
+			reply.Hints[indexes[len(indexes)-1]] = hint
+		})
 	}
 	wg.Wait()
 	return reply
 }
 
-// renewOwned renews the sessions at the given indexes of refs. All of them belong to the shard g.
-func (s *Set) renewOwned(ctx context.Context, r *Router, refs []*wire.SessionRef, indexes []int, reply *wire.RenewReply) {
-	o := r.Local.Owned()
-	if o == nil {
-		for _, i := range indexes {
-			reply.Answers[i] = wire.RenewReply_NOT_OWNER
+// renewShard renews sessions of the shard of r. It returns no answers if no owner was reached, and
+// in any case the node that appears to own the shard.
+func (s *Set) renewShard(ctx context.Context, r *Router, refs []*wire.SessionRef, relay bool) (answers []wire.RenewReply_Answer, hint string) {
+	if o := r.Local.Owned(); o != nil {
+		ids := make([]fsm.Token, len(refs))
+		for i, ref := range refs {
+			ids[i] = fsm.Token(ref.GetSession())
 		}
-		return
+		return o.Timers.Renew(ctx, ids), s.rt.ID.Node
 	}
-	ids := make([]fsm.Token, len(indexes))
-	for k, i := range indexes {
-		ids[k] = fsm.Token(refs[i].GetSession())
+	if !relay {
+		return nil, r.Likely()
 	}
-	for k, a := range o.Timers.Renew(ctx, ids) {
-		reply.Answers[indexes[k]] = a
-	}
-}
-
-// renewRelayed asks node to renew the sessions at the given indexes of refs. If that fails, their
-// answers in reply stay unchanged.
-func (s *Set) renewRelayed(ctx context.Context, node string, refs []*wire.SessionRef, indexes []int, reply *wire.RenewReply) {
-	q := &wire.RenewRequest{Sessions: make([]*wire.SessionRef, len(indexes))}
-	for k, i := range indexes {
-		q.Sessions[k] = refs[i]
-	}
-	r, err := s.Renew(ctx, node, q)
-	if err != nil || len(r.GetAnswers()) != len(indexes) {
-		return
-	}
-	for k, i := range indexes {
-		reply.Answers[i] = r.GetAnswers()[k]
-	}
+	hint = r.relay(ctx, func(node string) (served bool, hint string) {
+		reply, err := s.Renew(ctx, node, &wire.RenewRequest{Sessions: refs})
+		if err != nil || len(reply.GetAnswers()) != len(refs) || len(reply.GetHints()) != len(refs) {
+			return false, ""
+		}
+		answers = reply.GetAnswers()
+		return slices.ContainsFunc(answers, func(a wire.RenewReply_Answer) bool { return a != wire.RenewReply_NOT_OWNER }), reply.GetHints()[len(refs)-1]
+	})
+	return answers, hint
 }

@@ -15,8 +15,8 @@ import (
 
 // Ask sends q to the shard's owner, local or remote, and retries until an attempt has the outcome
 // DONE or ctx ends. The boolean result reports whether an earlier attempt may have been executed. A
-// non-nil error wraps either the cause of ctx or ErrNoSpace. No other goroutine may use q during
-// the call.
+// non-nil error wraps the cause of ctx, ErrNoSpace or ErrOverloaded. No other goroutine may use q
+// during the call.
 func (r *Router) Ask(ctx context.Context, what string, q *wire.OwnerRequest) (reply *wire.OwnerReply, mayBeApplied bool, err error) {
 	return r.callOwnerWithTimeout(ctx, r.rt.AttemptTimeout(), what, q, false)
 }
@@ -60,6 +60,10 @@ func (r *Router) callOwnerWithTimeout(ctx context.Context, limit time.Duration, 
 				return nil, mayBeApplied, fmt.Errorf("%s: %w: %w", what, base.ErrUnknown, base.ErrNoSpace)
 			}
 			return nil, mayBeApplied, fmt.Errorf("%s: %w", what, base.ErrNoSpace)
+		case wire.Outcome_OVERLOADED:
+			if !mayBeApplied { // Otherwise only a retry can tell the outcome.
+				return nil, false, fmt.Errorf("%s: %w: the queue of writes at the owner of shard %d is full", what, base.ErrOverloaded, r.Local.ID)
+			}
 		case wire.Outcome_UNKNOWN:
 			mayBeApplied = true
 		}

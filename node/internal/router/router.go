@@ -22,6 +22,7 @@ type Router struct {
 	rt    *base.Runtime
 	peers *peer.Client
 	relayState
+	detour
 	batcher      requestBatcher
 	releasing    atomic.Int64  // calls in progress that release something
 	seenRevision atomic.Uint64 // the newest revision that a watch on this node has reported
@@ -110,6 +111,9 @@ func (r *Router) Likely() string {
 // relay the call. While the local node owns the shard it is always the target, however slow it is,
 // because no other node can serve the shard.
 func (r *Router) target() (node string, relay bool) {
+	if via := r.Detour(); via != "" && r.Local.Serving() == nil {
+		return via, true
+	}
 	if r.misses.Load() == 0 || r.Local.Serving() != nil {
 		return r.Likely(), false
 	}
@@ -131,6 +135,7 @@ func (r *Router) TargetAvoiding(unresponsive []string) (node string, relay bool)
 	if node == r.rt.ID.Node || !slices.Contains(unresponsive, node) {
 		return node, relay
 	}
+	r.Unanswered()
 	for i, c := range r.Candidates() {
 		if !slices.Contains(unresponsive, c) {
 			return c, i > 0
@@ -143,6 +148,9 @@ func (r *Router) TargetAvoiding(unresponsive []string) (node string, relay bool)
 // replied is reachable, and is usually a leader that does not own the shard yet. It may be probed
 // again at once, so that calls are not relayed for longer than necessary.
 func (r *Router) Missed(node string, answered bool) {
+	if !answered {
+		r.Unanswered()
+	}
 	if c := r.Candidates(); len(c) > 0 && c[int(r.misses.Load())%len(c)] == node {
 		r.misses.Add(1)
 		r.relayed.Store(false)

@@ -32,6 +32,10 @@ func (m *Manager) Acquire(ctx context.Context, v View, r *Request) (*Grant, *fsm
 	failed := func(err error) (*Grant, *fsmpb.Result, error) {
 		return nil, nil, fmt.Errorf("%s %q: %w", r.What, r.Name, err)
 	}
+	if !m.acquisitions.Take(1, base.MaxAcquisitions) {
+		return failed(base.Overloaded(base.MaxAcquisitions, "calls that wait for a lock, election or job", m.shard))
+	}
+	defer m.acquisitions.Return(1)
 	for limit := m.rt.AttemptTimeout(); ; {
 		s, err := m.sessionForGrant(ctx, v, r.TTL)
 		if err == nil && m.rt.Retired.Load() { // Nothing would release a grant made from now on.

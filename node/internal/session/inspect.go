@@ -10,15 +10,12 @@ import (
 
 // Sessions describes all sessions that are being renewed.
 func (r *Renewer) Sessions() []env.Session {
-	r.mu.Lock()
+	r.mu.Lock() // No renewal is accepted meanwhile.
 	defer r.mu.Unlock()
-	all := make([]env.Session, 0, len(r.sessions))
-	for s := range r.sessions {
-		x := env.Session{Shard: int(s.shard), Token: uint64(s.ID()), TTL: s.ttl, Trusted: s.hold.Check() == nil}
-		s.mu.Lock() // After the check, so a renewal in between only makes the session younger.
-		x.Renewed = s.lastRenewed
-		s.mu.Unlock()
-		all = append(all, x)
+	all := make([]env.Session, 0, len(r.schedules))
+	for _, x := range r.schedules {
+		s := x.session
+		all = append(all, env.Session{Shard: int(s.shard), Token: uint64(s.ID()), TTL: s.ttl, Trusted: s.hold.Check() == nil, Renewed: x.lastRenewed})
 	}
 	return all
 }

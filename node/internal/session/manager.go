@@ -34,6 +34,11 @@ type Manager struct {
 	*scope
 	listener noticeListener
 	releases atomic.Int64 // releases of grants and sessions that continue in the background
+	// overdueAt has the nodes with an unanswered renewal, and the time from which other nodes should
+	// be asked instead. The renewer's mutex guards it.
+	overdueAt map[string]time.Duration
+
+	writes, writeBytes, acquisitions, opens base.Quota // of the calls in progress
 
 	mu       sync.Mutex // guards the fields below
 	all      map[*Session]struct{}
@@ -52,8 +57,9 @@ type pendingOpen struct {
 // the callbacks.
 func NewManager(rt *base.Runtime, peers *peer.Client, r *router.Router, renewer *Renewer, callbacks *Callbacks) *Manager {
 	m := &Manager{
-		scope: &scope{rt: rt, peers: peers, shard: r.Local.ID, router: r, renewer: renewer, callbacks: callbacks},
-		all:   map[*Session]struct{}{},
+		scope:     &scope{rt: rt, peers: peers, shard: r.Local.ID, router: r, renewer: renewer, callbacks: callbacks},
+		all:       map[*Session]struct{}{},
+		overdueAt: map[string]time.Duration{},
 	}
 	m.listener.init(m)
 	return m
@@ -156,7 +162,7 @@ func (m *Manager) getOnce(ctx context.Context) (*Session, error) {
 func (m *Manager) open(o *pendingOpen) {
 	ctx, cancel := context.WithTimeout(m.rt.Ctx, m.rt.MaxAttemptTimeout())
 	defer cancel()
-	s, err := m.Open(ctx, nil, m.rt.Config.SessionTTL)
+	s, err := m.openInTime(ctx, nil, m.rt.Config.SessionTTL)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	o.s, o.err = s, err
@@ -168,8 +174,21 @@ func (m *Manager) open(o *pendingOpen) {
 }
 
 // Open opens a session with the given TTL, if the guards allow it, and registers it for renewal.
-// If the session expires before the reply arrives, it opens another, until ctx ends.
+// It returns ErrOverloaded if the node has too many sessions. The implicit session is exempt.
 func (m *Manager) Open(ctx context.Context, guards []*fsmpb.Guard, ttl time.Duration) (*Session, error) {
+	m.mu.Lock()
+	open := len(m.all)
+	m.mu.Unlock()
+	if !m.opens.Take(1, base.MaxSessions-open) {
+		return nil, fmt.Errorf("open session: %w", base.Overloaded(base.MaxSessions, "sessions", m.shard))
+	}
+	defer m.opens.Return(1)
+	return m.openInTime(ctx, guards, ttl)
+}
+
+// openInTime opens a session. If it expires before the reply arrives, openInTime opens another,
+// until ctx ends.
+func (m *Manager) openInTime(ctx context.Context, guards []*fsmpb.Guard, ttl time.Duration) (*Session, error) {
 	for {
 		s, err := m.openOnce(ctx, guards, ttl)
 		if !errors.Is(err, errSessionOpenTooSlow) || ctx.Err() != nil {

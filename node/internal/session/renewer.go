@@ -30,28 +30,57 @@ type Renewer struct {
 	rt      *base.Runtime
 	routers *router.Set
 
-	mu       sync.Mutex // guards the fields below
-	sessions map[*Session]struct{}
-	next     time.Duration // no session is due before this time
+	mu sync.Mutex // guards the fields below, Session.slot and Manager.overdueAt
+	// The schedules lie in one array, so that a scan of very many takes no lock and follows no
+	// pointer for each.
+	schedules []schedule
+	next      time.Duration // no session is due before this time
+}
+
+// A schedule says when a session must be renewed.
+type schedule struct {
+	session     *Session
+	manager     *Manager
+	ttl         time.Duration
+	lastAttempt time.Duration // when the last renewal was sent
+	lastRenewed time.Duration // when the last accepted renewal was sent
+}
+
+// dueAt returns the latest time for the next renewal. A renewal is due a quarter of the TTL after
+// the last accepted one. It is then retried frequently, so that a single failure costs little.
+func (x *schedule) dueAt() time.Duration {
+	return max(x.lastRenewed+x.ttl/4, x.lastAttempt+x.ttl/20)
+}
+
+// nearlyDueAt returns the time from which the session is renewed along with one that is due.
+func (x *schedule) nearlyDueAt() time.Duration {
+	return max(x.lastRenewed+x.ttl/8, x.lastAttempt+x.ttl/20)
 }
 
 // NewRenewer returns a renewer without sessions.
 func NewRenewer(rt *base.Runtime, routers *router.Set) *Renewer {
-	return &Renewer{rt: rt, routers: routers, sessions: map[*Session]struct{}{}, next: syncx.Never}
+	return &Renewer{rt: rt, routers: routers, next: syncx.Never}
 }
 
 func (r *Renewer) add(s *Session) {
-	_, next := s.due(r.rt.Clock.Now())
+	x := schedule{session: s, manager: s.manager, ttl: s.ttl, lastAttempt: s.openedAt, lastRenewed: s.openedAt}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.sessions[s] = struct{}{}
-	r.next = min(r.next, next)
+	r.schedules = append(r.schedules, x)
+	s.slot = len(r.schedules)
+	r.next = min(r.next, x.dueAt())
 }
 
 func (r *Renewer) remove(s *Session) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.sessions, s)
+	if s.slot == 0 {
+		return
+	}
+	last := len(r.schedules) - 1
+	moved := r.schedules[last]
+	r.schedules[s.slot-1], moved.session.slot = moved, s.slot
+	r.schedules, s.slot = slices.Delete(r.schedules, last, last+1), 0
 }
 
 // Run sends renewals as they become due, until ctx ends. An unanswered message delays no other.
@@ -83,67 +112,86 @@ type renewTarget struct {
 	shard *Manager
 }
 
-// sessionsIfDue returns all sessions, or nil if none is due.
-func (r *Renewer) sessionsIfDue(now time.Duration) []*Session {
+// due returns the sessions to renew now, grouped by target node, and records the attempts.
+func (r *Renewer) due(now time.Duration) map[renewTarget][]*Session {
+	shards := r.dueShards(now)
+	if len(shards) == 0 {
+		return nil
+	}
+	// Choose the targets without the mutex, because the router may wait for Raft.
+	hasDue := map[renewTarget]bool{}
+	for m, d := range shards {
+		if d.to.node, d.to.relay = m.router.TargetAvoiding(d.overdue); d.to.relay {
+			d.to.shard = m
+		}
+		hasDue[d.to] = hasDue[d.to] || d.hasDue
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.next = syncx.Never
+	for i := range r.schedules {
+		x := &r.schedules[i]
+		if now >= x.nearlyDueAt() {
+			if d := shards[x.manager]; d != nil && (d.hasDue || hasDue[d.to]) {
+				x.lastAttempt = now
+				d.sessions, d.minTTL = append(d.sessions, x.session), min(d.minTTL, x.ttl)
+			}
+		}
+		r.next = min(r.next, x.dueAt())
+	}
+	byTarget := map[renewTarget][]*Session{}
+	for m, d := range shards {
+		if len(d.sessions) == 0 {
+			continue
+		}
+		byTarget[d.to] = append(byTarget[d.to], d.sessions...)
+		at := now + max(d.minTTL/20, minRenewHedgeDelay)
+		if earlier, waits := m.overdueAt[d.to.node]; !waits || at < earlier {
+			m.overdueAt[d.to.node] = at
+		}
+	}
+	return byTarget
+}
+
+// A dueShard is a shard with sessions that are due or nearly due.
+type dueShard struct {
+	hasDue   bool     // a session is due
+	overdue  []string // nodes whose replies are overdue but may still arrive
+	to       renewTarget
+	sessions []*Session
+	minTTL   time.Duration
+}
+
+// dueShards returns the shards with sessions that are due or nearly due, or nil if none is due.
+func (r *Renewer) dueShards(now time.Duration) map[*Manager]*dueShard {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if now < r.next {
 		return nil
 	}
-	r.next = syncx.Never // The caller computes the real time. A session added meanwhile may lower it.
-	all := make([]*Session, 0, len(r.sessions))
-	for s := range r.sessions {
-		all = append(all, s)
-	}
-	return all
-}
-
-// due returns the sessions to renew now, grouped by target node.
-func (r *Renewer) due(now time.Duration) map[renewTarget][]*Session {
-	all := r.sessionsIfDue(now)
-	if len(all) == 0 {
-		return nil
-	}
-	targets := map[*Manager]renewTarget{}
-	byTarget := map[renewTarget][]*Session{} // sessions that are due or nearly due
-	hasDue := map[renewTarget]bool{}         // targets with at least one session that is due
-	next := syncx.Never
-	overdue := map[*Manager][]string{} // nodes whose replies are overdue but may still arrive
-	for _, s := range all {
-		if nodes := s.overdueNodes(now); len(nodes) > 0 {
-			overdue[s.manager] = append(overdue[s.manager], nodes...)
-		}
-	}
-	for _, s := range all {
-		when, at := s.due(now)
-		if when != renewLater {
-			to, ok := targets[s.manager]
-			if !ok {
-				if to.node, to.relay = s.router.TargetAvoiding(overdue[s.manager]); to.relay {
-					to.shard = s.manager
-				}
-				targets[s.manager] = to
-			}
-			byTarget[to] = append(byTarget[to], s)
-			hasDue[to] = hasDue[to] || when == renewNow
-		}
-		if when != renewNow {
-			next = min(next, at)
-		}
-	}
-	for to, due := range byTarget {
-		if !hasDue[to] {
-			delete(byTarget, to)
+	r.next = syncx.Never
+	shards := map[*Manager]*dueShard{}
+	for i := range r.schedules {
+		x := &r.schedules[i]
+		if r.next = min(r.next, x.dueAt()); now < x.nearlyDueAt() {
 			continue
 		}
-		for _, s := range due {
-			next = min(next, s.recordAttempt(now, to.node))
+		d := shards[x.manager]
+		if d == nil {
+			d = &dueShard{minTTL: x.ttl}
+			for node, at := range x.manager.overdueAt {
+				if now >= at {
+					d.overdue = append(d.overdue, node)
+				}
+			}
+			shards[x.manager] = d
 		}
+		d.hasDue = d.hasDue || now >= x.dueAt()
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.next = min(r.next, max(next, now+1))
-	return byTarget
+	if now < r.next {
+		return nil
+	}
+	return shards
 }
 
 // send renews the sessions at the target node. Their new deadlines count from before the request
@@ -152,42 +200,62 @@ func (r *Renewer) send(ctx context.Context, to renewTarget, due []*Session) {
 	ctx, cancel := context.WithTimeout(ctx, r.rt.Config.ElectionTimeout)
 	defer cancel()
 	sent := r.rt.Clock.Now()
-	refs := make([]*wire.SessionRef, len(due))
+	refs, memory := make([]*wire.SessionRef, len(due)), make([]wire.SessionRef, len(due))
 	for i, s := range due {
-		refs[i] = &wire.SessionRef{Shard: uint32(s.shard), Session: uint64(s.ID())}
+		refs[i] = &memory[i]
+		refs[i].Shard, refs[i].Session = uint32(s.shard), uint64(s.ID())
 	}
-	c := &r.rt.Stats.Sessions
-	c.Sent.Add(1)
+	r.rt.Stats.Sessions.Sent.Add(1)
 	reply, err := r.routers.Renew(ctx, to.node, &wire.RenewRequest{Relay: to.relay, Sessions: refs})
-	answers := reply.GetAnswers()
-	if err != nil || len(answers) != len(due) {
-		answers = slices.Repeat([]wire.RenewReply_Answer{wire.RenewReply_NOT_OWNER}, len(due))
+	if err != nil || len(reply.GetAnswers()) != len(due) {
+		reply = &wire.RenewReply{Answers: slices.Repeat([]wire.RenewReply_Answer{wire.RenewReply_NOT_OWNER}, len(due))}
 	}
-	// Owner hints by shard; "" if there is none.
-	served, missed := map[*Manager]string{}, map[*Manager]string{}
-	for i, s := range due {
-		s.recordAnswer(to.node)
-		hint := ""
-		if i < len(reply.GetHints()) {
-			hint = reply.GetHints()[i]
+	// The sessions of a shard are adjacent, and the hint of the last one stands for all.
+	for from, end := 0, 1; end <= len(due); end++ {
+		if end < len(due) && due[end].manager == due[from].manager {
+			continue
 		}
+		hint := ""
+		if end <= len(reply.GetHints()) {
+			hint = reply.GetHints()[end-1]
+		}
+		r.handleAnswers(to, sent, due[from:end], reply.GetAnswers()[from:end], hint)
+		from = end
+	}
+}
+
+// handleAnswers handles the answers for sessions of one shard.
+func (r *Renewer) handleAnswers(to renewTarget, sent time.Duration, sessions []*Session, answers []wire.RenewReply_Answer, hint string) {
+	m, now := sessions[0].manager, r.rt.Clock.Now()
+	var lost []*Session
+	served, missed, failed := false, false, 0
+	r.mu.Lock()
+	delete(m.overdueAt, to.node)
+	for i, s := range sessions {
 		switch answers[i] {
 		case wire.RenewReply_RENEWED:
-			s.renewedAt(sent)
-			served[s.manager] = hint
-			continue
+			if served = true; !s.extend(now, sent) {
+				lost = append(lost, s)
+			} else if s.slot != 0 {
+				x := &r.schedules[s.slot-1]
+				x.lastRenewed = max(x.lastRenewed, sent)
+			}
 		case wire.RenewReply_GONE:
-			s.end(base.ErrLost)
-			continue
-		case wire.RenewReply_NOT_OWNER:
-			missed[s.manager] = hint
+			lost = append(lost, s)
+		default:
+			missed = missed || answers[i] == wire.RenewReply_NOT_OWNER
+			failed++
 		}
-		c.Failed.Add(1)
 	}
-	for m, hint := range served {
+	r.mu.Unlock()
+	r.rt.Stats.Sessions.Failed.Add(uint64(failed))
+	for _, s := range lost {
+		s.end(base.ErrLost)
+	}
+	if served {
 		m.router.Served(to.node, to.relay, hint)
 	}
-	for m, hint := range missed {
+	if missed {
 		m.router.Missed(to.node, hint != "")
 		m.router.Local.SetHint(hint)
 	}

@@ -9,7 +9,6 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/hold"
 	"github.com/oarlock/oarlock/node/internal/owner"
-	"github.com/oarlock/oarlock/node/internal/syncx"
 )
 
 // Session is this node's lease with one shard. Everything that the node holds in the shard is
@@ -19,25 +18,24 @@ type Session struct {
 	*scope
 	manager     *Manager
 	ttl         time.Duration
+	openedAt    time.Duration // when the request that opened it was sent
+	slot        int           // 1-based index in the renewer, which guards it; 0 if absent
 	lease       owner.Lease
 	hold        hold.Hold // its token is the session's ID
 	expiryTimer hold.ExpiryTimer
 	seqs        sequence
 	sessionClose
 
-	mu              sync.Mutex // guards the fields below
-	ended           bool
-	holds           map[*Grant]struct{}
-	graceGrants     []*Grant                 // grants with a Grace that were attached when the session ended
-	lastAttempt     time.Duration            // when the last renewal was sent
-	unansweredSince map[string]time.Duration // nodes with an unanswered renewal, and since when
-	lastRenewed     time.Duration            // when the last accepted renewal was sent
+	mu          sync.Mutex // guards the fields below
+	ended       bool
+	holds       map[*Grant]struct{}
+	graceGrants []*Grant // grants with a Grace that were attached when the session ended
 }
 
 func newSession(m *Manager, id fsm.Token, ttl, sent time.Duration) *Session {
 	s := &Session{
-		scope: m.scope, manager: m, ttl: ttl, lastAttempt: sent, lastRenewed: sent,
-		holds: map[*Grant]struct{}{}, unansweredSince: map[string]time.Duration{},
+		scope: m.scope, manager: m, ttl: ttl, openedAt: sent,
+		holds: map[*Grant]struct{}{},
 	}
 	s.closeMu.Init()
 	s.hold.Init(m.rt.Clock, id, &s.lease)
@@ -52,74 +50,10 @@ func (s *Session) ID() fsm.Token { return s.hold.Token() }
 
 func (s *Session) valid() bool { return s.lease.Good(s.rt.Clock.Now()) }
 
-// renewedAt extends the lease after a renewal that was sent at the given time has been accepted.
-func (s *Session) renewedAt(sent time.Duration) {
-	if !s.lease.Extend(s.rt.Clock.Now(), owner.LeaseUntil(sent, s.ttl)) {
-		s.end(base.ErrLost)
-		return
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.lastRenewed = max(s.lastRenewed, sent)
-}
-
-// renewUrgency says how urgently a session must be renewed.
-type renewUrgency uint8
-
-const (
-	renewLater renewUrgency = iota
-	renewSoon               // only along with another session that has the same owner
-	renewNow
-)
-
-// overdueNodes returns the nodes whose renewal replies are so overdue that other nodes should be
-// asked. The replies may still arrive.
-func (s *Session) overdueNodes(now time.Duration) (nodes []string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for node, since := range s.unansweredSince {
-		if !s.ended && now-since >= max(s.ttl/20, minRenewHedgeDelay) {
-			nodes = append(nodes, node)
-		}
-	}
-	return nodes
-}
-
-// recordAnswer records that a node has answered a renewal, or that the request was abandoned.
-func (s *Session) recordAnswer(node string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.unansweredSince, node)
-}
-
-// due returns how urgently the session must be renewed at now, and the latest time for the renewal.
-// A renewal is due a quarter of the TTL after the last accepted one. It is then retried frequently,
-// so that a single failure costs little.
-func (s *Session) due(now time.Duration) (when renewUrgency, at time.Duration) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	at = max(s.lastRenewed+s.ttl/4, s.lastAttempt+s.ttl/20)
-	switch {
-	case s.ended:
-		return renewLater, syncx.Never
-	case now >= at:
-		return renewNow, at
-	case now-s.lastRenewed >= s.ttl/8 && now-s.lastAttempt >= s.ttl/20:
-		return renewSoon, at
-	}
-	return renewLater, at
-}
-
-// recordAttempt records that a renewal is sent to a node at now. It returns when the next renewal
-// is due if this one fails.
-func (s *Session) recordAttempt(now time.Duration, node string) time.Duration {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if _, waits := s.unansweredSince[node]; !waits {
-		s.unansweredSince[node] = now
-	}
-	s.lastAttempt = now
-	return max(s.lastRenewed+s.ttl/4, now+s.ttl/20)
+// extend extends the lease after a renewal that was sent at the given time has been accepted. It
+// returns false if the lease had already expired.
+func (s *Session) extend(now, sent time.Duration) bool {
+	return s.lease.Extend(now, owner.LeaseUntil(sent, s.ttl))
 }
 
 // end permanently ends the session, and all grants attached to it, on this node.

@@ -31,6 +31,7 @@ const (
 	Outcome_NOT_OWNER           Outcome = 2 // nothing was done here
 	Outcome_UNKNOWN             Outcome = 3 // proposed, and not known what came of it: ask again with the same (session, seq)
 	Outcome_NO_SPACE            Outcome = 4 // nothing was done here: the owner's disk is nearly full
+	Outcome_OVERLOADED          Outcome = 5 // nothing was done here: the owner's queue is full; 0.1.0 treats it like NOT_OWNER
 )
 
 // Enum value maps for Outcome.
@@ -41,6 +42,7 @@ var (
 		2: "NOT_OWNER",
 		3: "UNKNOWN",
 		4: "NO_SPACE",
+		5: "OVERLOADED",
 	}
 	Outcome_value = map[string]int32{
 		"OUTCOME_UNSPECIFIED": 0,
@@ -48,6 +50,7 @@ var (
 		"NOT_OWNER":           2,
 		"UNKNOWN":             3,
 		"NO_SPACE":            4,
+		"OVERLOADED":          5,
 	}
 )
 
@@ -2644,7 +2647,7 @@ func (x *SessionRef) GetSession() uint64 {
 type RenewReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Answers       []RenewReply_Answer    `protobuf:"varint,1,rep,packed,name=answers,proto3,enum=oarlock.wire.v1.RenewReply_Answer" json:"answers,omitempty"` // in the order of the request
-	Hints         []string               `protobuf:"bytes,2,rep,name=hints,proto3" json:"hints,omitempty"`
+	Hints         []string               `protobuf:"bytes,2,rep,name=hints,proto3" json:"hints,omitempty"`                                                    // likewise; the hint of a shard's last session stands for all of them
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2831,7 +2834,8 @@ type ChangesRequest struct {
 	From          uint64                 `protobuf:"varint,4,opt,name=from,proto3" json:"from,omitempty"` // revision
 	Skip          uint32                 `protobuf:"varint,5,opt,name=skip,proto3" json:"skip,omitempty"` // so many of its changes are known
 	KeysOnly      bool                   `protobuf:"varint,6,opt,name=keys_only,json=keysOnly,proto3" json:"keys_only,omitempty"`
-	Wait          int64                  `protobuf:"varint,7,opt,name=wait,proto3" json:"wait,omitempty"` // nanoseconds to wait for the first one
+	Wait          int64                  `protobuf:"varint,7,opt,name=wait,proto3" json:"wait,omitempty"`   // nanoseconds to wait for the first one
+	Relay         bool                   `protobuf:"varint,8,opt,name=relay,proto3" json:"relay,omitempty"` // a node without a replica in sync may pass it on, once; 0.1.0 does not
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2913,6 +2917,13 @@ func (x *ChangesRequest) GetWait() int64 {
 		return x.Wait
 	}
 	return 0
+}
+
+func (x *ChangesRequest) GetRelay() bool {
+	if x != nil {
+		return x.Relay
+	}
+	return false
 }
 
 type ChangesReply struct {
@@ -3700,7 +3711,7 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\aoutcome\x18\x01 \x01(\x0e2\x18.oarlock.wire.v1.OutcomeR\aoutcome\x12\x18\n" +
 	"\aapplied\x18\x02 \x01(\x04R\aapplied\x12\x1a\n" +
 	"\bunsteady\x18\x03 \x01(\bR\bunsteady\x12\x12\n" +
-	"\x04busy\x18\x04 \x01(\bR\x04busy\"\xc8\x01\n" +
+	"\x04busy\x18\x04 \x01(\bR\x04busy\"\xde\x01\n" +
 	"\x0eChangesRequest\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.oarlock.wire.v1.HeaderR\x06header\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\rR\x05shard\x12\x16\n" +
@@ -3708,7 +3719,8 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\x04from\x18\x04 \x01(\x04R\x04from\x12\x12\n" +
 	"\x04skip\x18\x05 \x01(\rR\x04skip\x12\x1b\n" +
 	"\tkeys_only\x18\x06 \x01(\bR\bkeysOnly\x12\x12\n" +
-	"\x04wait\x18\a \x01(\x03R\x04wait\"t\n" +
+	"\x04wait\x18\a \x01(\x03R\x04wait\x12\x14\n" +
+	"\x05relay\x18\b \x01(\bR\x05relay\"t\n" +
 	"\fChangesReply\x122\n" +
 	"\aoutcome\x18\x01 \x01(\x0e2\x18.oarlock.wire.v1.OutcomeR\aoutcome\x120\n" +
 	"\x04page\x18\x02 \x01(\v2\x1c.oarlock.wire.v1.ChangesPageR\x04page\"\xcb\x02\n" +
@@ -3754,13 +3766,15 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\x06header\x18\x01 \x01(\v2\x17.oarlock.wire.v1.HeaderR\x06header\x12\x10\n" +
 	"\x03age\x18\x02 \x01(\x04R\x03age\"9\n" +
 	"\fClusterReply\x12)\n" +
-	"\x04plan\x18\x01 \x01(\v2\x15.oarlock.wire.v1.PlanR\x04plan*V\n" +
+	"\x04plan\x18\x01 \x01(\v2\x15.oarlock.wire.v1.PlanR\x04plan*f\n" +
 	"\aOutcome\x12\x17\n" +
 	"\x13OUTCOME_UNSPECIFIED\x10\x00\x12\b\n" +
 	"\x04DONE\x10\x01\x12\r\n" +
 	"\tNOT_OWNER\x10\x02\x12\v\n" +
 	"\aUNKNOWN\x10\x03\x12\f\n" +
-	"\bNO_SPACE\x10\x04B/Z-github.com/oarlock/oarlock/node/internal/wireb\x06proto3"
+	"\bNO_SPACE\x10\x04\x12\x0e\n" +
+	"\n" +
+	"OVERLOADED\x10\x05B/Z-github.com/oarlock/oarlock/node/internal/wireb\x06proto3"
 
 var (
 	file_node_internal_wire_wire_proto_rawDescOnce sync.Once

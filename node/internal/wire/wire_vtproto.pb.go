@@ -2734,6 +2734,16 @@ func (m *ChangesRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Relay {
+		i--
+		if m.Relay {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x40
+	}
 	if m.Wait != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Wait))
 		i--
@@ -4503,6 +4513,9 @@ func (m *ChangesRequest) SizeVT() (n int) {
 	}
 	if m.Wait != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Wait))
+	}
+	if m.Relay {
+		n += 2
 	}
 	n += len(m.unknownFields)
 	return n
@@ -10969,6 +10982,26 @@ func (m *ChangesRequest) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 8:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Relay", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Relay = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

@@ -1,0 +1,158 @@
+package router
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/oarlock/oarlock/node/internal/peer"
+	"github.com/oarlock/oarlock/node/internal/wire"
+)
+
+// relaysPerWave is the number of nodes without a replica that a survey asks at a time.
+const relaysPerWave = 4
+
+// detour is the state with which a node reaches a shard although it reaches none of its replicas.
+// Calls never search for such a route themselves, because that would slow down every ordinary
+// failover. A survey in the background finds it.
+type detour struct {
+	via        atomic.Pointer[string] // a node without a replica that reaches the owner, or nil
+	surveying  atomic.Bool
+	surveyedAt atomic.Int64  // when the last survey began, as time since boot
+	nextRelay  atomic.Uint32 // makes successive surveys ask different nodes
+}
+
+// Detour returns the node through which this node reaches the shard while it reaches none of the
+// replicas, or "".
+func (r *Router) Detour() string {
+	via := r.via.Load()
+	if via == nil {
+		return ""
+	}
+	r.surveyAfter(directProbeDelay)
+	return *via
+}
+
+// Unanswered reports that a node did not answer a request for this shard. It does not block.
+func (r *Router) Unanswered() { r.surveyAfter(r.waveDelay()) }
+
+// waveDelay is how long a survey waits for an answer before it asks further nodes.
+func (r *Router) waveDelay() time.Duration { return r.rt.Config.ElectionTimeout / 5 }
+
+// surveyAfter starts a survey, unless one is running or began less than gap ago.
+func (r *Router) surveyAfter(gap time.Duration) {
+	now := int64(r.rt.Clock.Fast())
+	if now-r.surveyedAt.Load() < int64(gap) || !r.surveying.CompareAndSwap(false, true) {
+		return
+	}
+	r.surveyedAt.Store(now)
+	r.rt.Tasks.Go(func() { // Stops within an attempt timeout.
+		defer r.surveying.Store(false)
+		r.survey()
+	})
+}
+
+// survey ends the detour if any replica answers. While none does, it asks the other nodes in waves
+// to relay a request, and makes the first that reaches the owner the detour.
+func (r *Router) survey() {
+	replicas := slices.DeleteFunc(r.Local.Present(), func(x *wire.Replica) bool { return x.GetNode() == r.rt.ID.Node })
+	relays := r.possibleRelays(replicas)
+	if len(replicas) == 0 || len(relays) == 0 {
+		r.via.Store(nil)
+		return
+	}
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	ctx, cancel := context.WithTimeout(r.rt.Ctx, r.rt.AttemptTimeout())
+	defer cancel()
+	found := make(chan string, 1) // the first node that succeeds, or "" for a replica
+	ask := func(node string, relay bool) {
+		wg.Go(func() { // Stops when answered or when ctx ends.
+			q := &wire.OwnerRequest{Header: r.peers.Header(), Shard: uint32(r.Local.ID), Relay: relay, Ask: &wire.OwnerRequest_Identify{Identify: &wire.Identify{}}}
+			reply := &wire.OwnerReply{}
+			if r.peers.Call(ctx, node, wire.MethodOwner, q, reply) != nil || relay && reply.GetOutcome() != wire.Outcome_DONE {
+				return
+			}
+			if !relay {
+				node = ""
+			}
+			select {
+			case found <- node:
+			default:
+			}
+		})
+	}
+	for _, x := range replicas {
+		ask(x.GetNode(), false)
+	}
+	waves := time.NewTicker(r.waveDelay())
+	defer waves.Stop()
+	for {
+		select {
+		case node := <-found:
+			r.setDetour(node)
+			return
+		case <-waves.C:
+			for range min(relaysPerWave, len(relays)) {
+				ask(relays[r.nextRelay.Add(1)%uint32(len(relays))], true)
+			}
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// setDetour makes node the detour. With "", it ends the detour.
+func (r *Router) setDetour(node string) {
+	switch {
+	case node != "":
+		if r.via.Swap(&node) == nil {
+			r.rt.Log.Warn("no replica is reachable, relaying calls", "shard", r.Local.ID, "peer", r.peers.Name(node))
+		}
+	case r.via.Swap(nil) != nil:
+		r.misses.Store(0)
+		r.rt.Log.Info("a replica is reachable again", "shard", r.Local.ID)
+	}
+}
+
+// possibleRelays returns the other live nodes of the cluster that have none of the replicas.
+func (r *Router) possibleRelays(replicas []*wire.Replica) (nodes []string) {
+	for _, m := range r.peers.Gossip.Members() {
+		hasReplica := slices.ContainsFunc(replicas, func(x *wire.Replica) bool { return x.GetNode() == m.ID })
+		if peer.Healthy(m) && m.Cluster == r.peers.Cluster() && m.ID != r.rt.ID.Node && !hasReplica {
+			nodes = append(nodes, m.ID)
+		}
+	}
+	return nodes
+}
+
+// relay passes a peer's request to the likely owner through send, which reports whether the node
+// served it and which owner it named. relay returns the node that it tried last.
+//
+// A node with a replica knows the leader. Any other node has only a hint, which it may never use
+// for calls of its own, so it corrects the hint here and follows one redirection.
+func (r *Router) relay(ctx context.Context, send func(node string) (served bool, hint string)) (node string) {
+	for range 2 {
+		if node = r.Likely(); node == r.rt.ID.Node {
+			break
+		}
+		served, hint := send(node)
+		if served || r.Local.Replica() != nil {
+			break
+		}
+		if hint == "" || hint == node {
+			present := r.Local.Present()
+			i := slices.IndexFunc(present, func(x *wire.Replica) bool { return x.GetNode() == node })
+			r.Local.SetHint(present[(i+1)%len(present)].GetNode())
+		} else {
+			r.Local.SetHint(hint)
+		}
+		// Without an answer, the request may have been executed, and the peer must learn that.
+		if hint == "" || ctx.Err() != nil {
+			break
+		}
+	}
+	return node
+}

@@ -1,0 +1,50 @@
+package routing_test
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/scenario/harness"
+)
+
+// A write past the limit on pending bytes fails at once and names the limit. Small writes and
+// releases are still accepted, and the room comes back when the pending writes end.
+func TestShard_Put_Overloaded(t *testing.T) {
+	harness.RunGated(t, nil, func(t *testing.T, h *harness.Gated) {
+		s := h.Node(h.AwaitOwner(1)).ShardAt(1)
+		l, value := harness.MustLock(t, s, "l"), make([]byte, 512<<10)
+		end := h.DelayEntries(300 * time.Millisecond)
+		var wg sync.WaitGroup
+		wg.Go(func() { harness.MustPut(t, s, "first", "") }) // stops after its entry
+		time.Sleep(time.Millisecond)
+		ctx, cancel := context.WithCancel(t.Context())
+		for range 511 { // With their keys, 512 values exceed 256 MiB.
+			wg.Go(func() { // stops when cancelled
+				if _, err := s.Put(ctx, "k", value, nil); !errors.Is(err, context.Canceled) {
+					t.Errorf("a put within the limit: got %v, want it to wait", err)
+				}
+			})
+		}
+		time.Sleep(time.Millisecond)
+		began := time.Now()
+		_, err := s.Put(t.Context(), "rejected", value, nil)
+		if !errors.Is(err, node.ErrOverloaded) || !errors.Is(err, node.ErrNoQuorum) || !strings.Contains(err.Error(), "256 MiB") || time.Since(began) > 0 {
+			t.Errorf("a put past the limit: got %v after %v, want ErrOverloaded and ErrNoQuorum at once", err, time.Since(began))
+		}
+		wg.Go(func() { harness.MustPut(t, s, "small", "") })                       // stops after its entry
+		wg.Go(func() { harness.WantErr(t, "unlock", l.Unlock(t.Context()), nil) }) // likewise
+		time.Sleep(time.Millisecond)
+		cancel()
+		wg.Wait()
+		end()
+		harness.MustPut(t, s, "k", string(value))
+		if harness.Has(t, s, "rejected") {
+			t.Error("the rejected put was applied")
+		}
+	})
+}
