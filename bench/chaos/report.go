@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -64,15 +65,19 @@ func report(out *log.Logger, h history.Events, faults []string, title, dir strin
 	return status, err
 }
 
-// summarize describes what the run covered, in one line for each topic.
+// summarize describes what the run covered, in one line for each topic. It counts the named faults,
+// or those that occurred if there are no names.
 func summarize(h history.Events, faults []string) []string {
 	injected := map[string]int{}
 	for _, e := range h.Of(history.Fault) {
 		injected[e.Name]++
 	}
+	if faults == nil {
+		faults = slices.Sorted(maps.Keys(injected))
+	}
 	var counts []string
 	for _, name := range faults {
-		counts = append(counts, fmt.Sprint(name, " ", injected[name]))
+		counts = append(counts, fmt.Sprint(injected[name], " ", name))
 	}
 	outcomes := map[history.Outcome]int{}
 	for _, e := range h.Of(history.Get, history.Put, history.Swap, history.Guarded, history.Acquire, history.Job) {
@@ -102,8 +107,8 @@ func summarize(h history.Events, faults []string) []string {
 			}
 		}
 		if sum.Fault != nil {
-			facts = append(facts, fmt.Sprintf("During %s (%d times): %d elections, %d changes of owner; most elections of a shard in one fault: %d",
-				name, injected[name], sum.Elections, sum.OwnerChanges, sum.WorstShard))
+			facts = append(facts, fmt.Sprintf("During %s: elections %d, changes of owner %d, most elections of one shard in one fault %d",
+				name, sum.Elections, sum.OwnerChanges, sum.WorstShard))
 		}
 	}
 	return facts

@@ -48,7 +48,7 @@ type Cluster struct {
 type member struct {
 	process  *process // nil before the first start
 	addr     string   // where the node last listened; empty after a move
-	replaces string   // its UUID before the last wipe
+	replaces string   // its UUID before a wipe; kept until the next stop, which follows a recovery
 }
 
 // New returns a cluster whose nodes are all down.
@@ -158,10 +158,14 @@ func (c *Cluster) crashed(i int, cause string) {
 }
 
 // Kill sends SIGKILL to node i and waits until its process has exited.
-func (c *Cluster) Kill(i int) { c.members[i].process.kill() }
+func (c *Cluster) Kill(i int) {
+	c.members[i].replaces = ""
+	c.members[i].process.kill()
+}
 
 // Shutdown sends SIGTERM to node i.
 func (c *Cluster) Shutdown(i int) {
+	c.members[i].replaces = ""
 	p := c.members[i].process
 	p.stopping.Store(true)
 	p.signal(syscall.SIGTERM)

@@ -72,8 +72,8 @@ type injected struct {
 	event  history.Event
 }
 
-// episode injects the next faults and heals them. A second fault starts at a random time during the
-// first, and strikes another node.
+// episode injects the next faults and heals them. A second fault starts during the first half of
+// the episode, and strikes another node.
 func (s *Schedule) episode(ctx context.Context) error {
 	faults := s.draw()
 	length := s.duration(shortestEpisode, longestEpisode)
@@ -91,7 +91,7 @@ func (s *Schedule) episode(ctx context.Context) error {
 		active = append(active, x)
 		wait := length
 		if k < len(faults)-1 {
-			wait = s.duration(0, length)
+			wait = s.duration(0, length/2)
 		}
 		length -= wait
 		if !sleep(ctx, wait) {

@@ -28,7 +28,7 @@ type Client struct {
 	Load float64
 	// Term returns the Raft term of the local replica of a shard, or 0.
 	Term func(shard int) uint64
-	// Replaces is the UUID that the node had before its disk was last wiped, if it ever was.
+	// Replaces is the UUID that the node had before its disk was wiped, if that has just happened.
 	Replaces string
 
 	tasks []func(context.Context)
