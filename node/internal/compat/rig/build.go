@@ -37,10 +37,11 @@ func Releases(t *testing.T) (versions []string) {
 	return versions
 }
 
-// BuildTree builds the worker against the working tree and returns the binary's path.
-func BuildTree(t *testing.T) string {
+// BuildTree builds the worker against the working tree, with extra flags for go build, and returns
+// the binary's path.
+func BuildTree(t *testing.T, flags ...string) string {
 	t.Helper()
-	return build(t, root(t), "tree")
+	return build(t, root(t), "tree", flags...)
 }
 
 // BuildRelease builds the working tree's worker against a release, with extra flags for go build,

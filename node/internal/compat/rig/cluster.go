@@ -34,6 +34,16 @@ type Cluster struct {
 // if the test fails.
 func New(t *testing.T, n int, binary string, config Config) *Cluster {
 	t.Helper()
+	c := Stopped(t, n)
+	for i := range n {
+		c.Start(i, binary, config)
+	}
+	c.AwaitReady()
+	return c
+}
+
+// Stopped returns a cluster of n nodes that have never run.
+func Stopped(t *testing.T, n int) *Cluster {
 	c := &Cluster{t: t, dir: t.TempDir(), addrs: make([]string, n), procs: make([]atomic.Pointer[process], n)}
 	t.Cleanup(func() {
 		for i := range n {
@@ -43,10 +53,6 @@ func New(t *testing.T, n int, binary string, config Config) *Cluster {
 			}
 		}
 	})
-	for i := range n {
-		c.Start(i, binary, config)
-	}
-	c.AwaitReady()
 	return c
 }
 

@@ -54,6 +54,8 @@ func (w *worker) do(ctx context.Context, q protocol.Request) (r protocol.Reply, 
 		return w.lock(ctx, n.Shard(q.Key), q)
 	case "job", "begin-job":
 		return job(ctx, n.Shard(q.Key), q)
+	case "backup", "held-jobs", "complete-job", "resume-jobs":
+		return recovery(ctx, n, q)
 	}
 	return record(ctx, n.Shard(q.Key), q)
 }
