@@ -29,6 +29,7 @@ type call struct {
 	err    error
 
 	streaming bool // the route has begun the response itself
+	broken    bool // that response is incomplete, and has no way to say so
 	repeated  bool // the call only continued an earlier change
 }
 

@@ -108,7 +108,7 @@ func send[T any](ctx context.Context, c *Client, method, route string, query url
 		err = json.Unmarshal(b, &answer)
 	}
 	if err != nil {
-		return answer, maybeDone(method, fmt.Errorf("read the answer: %w", err))
+		return answer, maybeDone(method, route, fmt.Errorf("read the answer: %w", err))
 	}
 	return answer, nil
 }
@@ -141,7 +141,7 @@ func (c *Client) open(ctx context.Context, method, route string, query url.Value
 		if _, standard := client.Transport.(*http.Transport); (standard || client.Transport == nil) && !connected.Load() {
 			return nil, err
 		}
-		return nil, maybeDone(method, err)
+		return nil, maybeDone(method, route, err)
 	}
 	if resp.StatusCode == http.StatusOK && strings.HasPrefix(resp.Header.Get("Content-Type"), contentType) {
 		return resp.Body, nil
@@ -154,14 +154,14 @@ func (c *Client) open(ctx context.Context, method, route string, query url.Value
 	}
 	err = fmt.Errorf("%s answered with status %d, and not as the admin API does: check the URL and its path", base.Redacted(), resp.StatusCode)
 	if resp.StatusCode >= http.StatusInternalServerError { // A proxy may have passed the request on.
-		return nil, maybeDone(method, err)
+		return nil, maybeDone(method, route, err)
 	}
 	return nil, err
 }
 
 // maybeDone marks the failure of a change whose answer was lost.
-func maybeDone(method string, err error) error {
-	if method == http.MethodGet {
+func maybeDone(method, route string, err error) error {
+	if method == http.MethodGet || route == "backup" {
 		return err
 	}
 	return fmt.Errorf("%w: %w", node.ErrUnknown, err)

@@ -9,8 +9,12 @@ import (
 	"github.com/oarlock/oarlock/node/cron"
 )
 
-// surveyTimeout limits a call that reads all shards one after another.
-const surveyTimeout = 10 * time.Second
+const (
+	// surveyTimeout limits a call that reads all shards one after another.
+	surveyTimeout = 10 * time.Second
+	// cronPrefix begins the name of the job that the attempts of a schedule share.
+	cronPrefix = reservedPrefix + "cron/"
+)
 
 // A Schedule is the status of a schedule of package cron; see [cron.Status].
 type Schedule struct {

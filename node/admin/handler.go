@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"html/template"
 	"io"
 	"log/slog"
 	"net/http"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/oarlock/oarlock/fsm"
@@ -33,6 +35,7 @@ type handler struct {
 	audit     *slog.Logger
 	origins   *http.CrossOriginProtection
 	routes    []route
+	templates func() map[string]*template.Template // by file name
 
 	health      cached[node.Health]
 	lockSummary cached[LockSummary]
@@ -50,6 +53,7 @@ func Handler(n *node.Node, o *Options) http.Handler {
 	}
 	o = cmp.Or(o, &Options{})
 	h := &handler{node: n, authorize: o.Authorize, audit: o.Audit, origins: http.NewCrossOriginProtection(), routes: routes()}
+	h.templates = sync.OnceValue(parseTemplates)
 	h.health.maxAge, h.lockSummary.maxAge = time.Second, 10*time.Second
 	for _, origin := range o.TrustedOrigins {
 		if err := h.origins.AddTrustedOrigin(origin); err != nil {
@@ -73,8 +77,15 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case section == "v1" && name != "":
 		c.serveAPI(name)
+	case section == "ui" && name != "":
+		c.serveDashboard(name)
+	case name == "":
+		c.redirect(pathToDashboard(r, section) + homePage)
 	default:
 		c.writeError(fmt.Errorf("%w: %s", errNoRoute, quote(r.URL.Path)))
+	}
+	if c.broken {
+		panic(http.ErrAbortHandler) // The server breaks the connection, so the client sees a failure.
 	}
 }
 

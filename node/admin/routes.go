@@ -32,6 +32,7 @@ func routes() []route {
 		{get, "lock-summary", PermRead, "", false, answer((*call).summarizeLocks)},
 		{get, "election", PermRead, whereParams + "name", false, answer((*call).election)},
 		{get, "jobs", PermRead, listParams + "state", false, answer((*call).jobs)},
+		{get, "held-jobs", PermRead, "", false, items((*call).heldJobs)},
 		{get, "schedules", PermRead, "", false, answer((*call).schedules)},
 		{get, "services", PermRead, "", false, items((*call).services)},
 		{get, "records", PermRead, listParams, false, answer((*call).records)},
@@ -44,12 +45,17 @@ func routes() []route {
 		{post, "force-release", PermOperate, whereParams + "name token", false, done((*call).forceRelease)},
 		{post, "request-revoke", PermOperate, whereParams + "name", false, done((*call).requestRevoke)},
 		{post, "forget-job", PermOperate, whereParams + "name", false, done((*call).forgetJob)},
+		{post, "complete-job", PermOperate, whereParams + "name keep", true, done((*call).completeJob)},
+		{post, "resume-jobs", PermOperate, "", false, done((*call).resumeJobs)},
+		{post, "complete-schedule", PermOperate, "name through", false, done((*call).completeSchedule)},
 		{post, "pause-schedule", PermOperate, "name", false, done((*call).pauseSchedule)},
 		{post, "resume-schedule", PermOperate, "name", false, done((*call).resumeSchedule)},
 		{post, "trigger-schedule", PermOperate, "name", false, done((*call).triggerSchedule)},
 		{post, "delete-schedule", PermOperate, "name", false, done((*call).deleteSchedule)},
 		{post, "drain", PermOperate, "node wait", false, answer((*call).drain)},
 		{post, "remove", PermOperate, "node force", false, done((*call).remove)},
+
+		{post, "backup", PermBackup, "stale", false, done((*call).backup)},
 	}
 }
 

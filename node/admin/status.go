@@ -5,9 +5,13 @@ import (
 	"context"
 	"regexp"
 	"slices"
+	"time"
 
 	"github.com/oarlock/oarlock/node"
 )
+
+// systemPatience keeps a summary from waiting for a new owner of the system shard.
+const systemPatience = time.Second
 
 // Status summarizes the cluster. Its size does not depend on the number of shards. See
 // [node.Health] for the verdict and the failure tolerance.
@@ -23,6 +27,14 @@ type Status struct {
 	Node        string `json:"node"`   // name of the node that answered
 	Format      uint32 `json:"format"` // cluster format in use
 
+	// JobsHeld means that the cluster was restored and runs no job until [Client.ResumeJobs].
+	JobsHeld bool      `json:"jobs_held"`
+	Restored *Restored `json:"restored,omitempty"`
+	// LastBackup is zero if there was no backup, or if the system shard does not answer.
+	LastBackup time.Time `json:"last_backup,omitzero"`
+	// Pending is [node.Status.Pending].
+	Pending []string `json:"pending,omitempty"`
+
 	// The counts leave out the system shard.
 	Shards             int `json:"shards"`
 	ShardsWithoutOwner int `json:"shards_without_owner"`
@@ -30,6 +42,13 @@ type Status struct {
 	ShardsMoving       int `json:"shards_moving"`   // with a replica that is joining or leaving
 
 	Members []Member `json:"members"`
+}
+
+// Restored describes the restore that created the cluster; see [node.Restoration].
+type Restored struct {
+	FromCluster string    `json:"from_cluster"`
+	Time        time.Time `json:"time"`
+	BackupTime  time.Time `json:"backup_time,omitzero"`
 }
 
 // A Member is a node of the cluster; see [node.MemberHealth].
@@ -111,6 +130,18 @@ func (c *call) statusOf(h node.Health) Status {
 		Verdict: h.Verdict, Healthy: h.Verdict == node.VerdictHealthy, FailureTolerance: h.FailureTolerance,
 		Problems: h.Problems, Warnings: h.Warnings, Members: membersOf(h),
 		Cluster: local.Cluster, ClusterName: local.ClusterName, Node: local.Name, Format: local.FormatInUse,
+		JobsHeld: local.JobsHeld, Pending: local.Pending,
+	}
+	if r := local.Restored; r != nil {
+		s.Restored = &Restored{FromCluster: r.FromCluster, Time: r.Time, BackupTime: r.BackupTime}
+	}
+	if s.JobsHeld {
+		s.Warnings = append([]string{"jobs are held after a restore: none runs until they are resumed"}, s.Warnings...)
+	}
+	if hasSystemOwner(h) {
+		ctx, cancel := context.WithTimeout(c.ctx(), systemPatience)
+		defer cancel()
+		s.LastBackup, _ = c.node.LastBackup(ctx) // The status is useful without it.
 	}
 	for _, shard := range h.Shards[min(1, len(h.Shards)):] {
 		s.Shards++
@@ -125,6 +156,8 @@ func (c *call) statusOf(h node.Health) Status {
 	}
 	return s
 }
+
+func hasSystemOwner(h node.Health) bool { return len(h.Shards) > 0 && h.Shards[0].Owner != "" }
 
 func (c *call) members() ([]Member, error) {
 	h, err := c.clusterHealth()

@@ -136,7 +136,7 @@ func (c *call) watchStarts(shards []*node.Shard, o node.WatchOptions) ([]node.Wa
 }
 
 func (c *call) streamChanges(ctx context.Context, changes <-chan Change) error {
-	out := &stream{c, "application/x-ndjson"}
+	out := &stream{c: c, contentType: "application/x-ndjson"}
 	ticker := time.NewTicker(heartbeat)
 	defer ticker.Stop()
 	for line := []byte(nil); ; {
@@ -175,6 +175,7 @@ func changeOf(shard int, e node.Event) Change {
 type stream struct {
 	c           *call
 	contentType string
+	fileName    string // makes the response a download
 }
 
 func (s *stream) Write(b []byte) (int, error) {
@@ -183,6 +184,9 @@ func (s *stream) Write(b []byte) (int, error) {
 		s.c.streaming = true
 		w.Header().Set("Content-Type", s.contentType)
 		w.Header().Set("X-Accel-Buffering", "no")
+		if s.fileName != "" {
+			w.Header().Set("Content-Disposition", "attachment; filename="+s.fileName)
+		}
 	}
 	// Middleware may hide deadlines and flushing. The stream still works then, with delays.
 	control := http.NewResponseController(w)

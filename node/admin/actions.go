@@ -1,0 +1,154 @@
+package admin
+
+import (
+	"cmp"
+	"net/http"
+	"strings"
+
+	"github.com/oarlock/oarlock/fsm"
+)
+
+// An action is a route of the API as the dashboard offers it. GET of PREFIX/ui/name asks for
+// confirmation, and POST runs the route. Both carry the route's parameters in the query, because
+// form fields cannot hold arbitrary bytes.
+type action struct {
+	Title       string // also labels the button
+	Consequence string
+	Back        string // the page to return to
+	done        string // the message on that page
+	method      string // of the route; empty means POST
+	route       string // empty means the action's own name
+}
+
+func actions() map[string]action {
+	return map[string]action{
+		"force-release": {
+			Title: "Force release", Back: "locks", done: "The hold was released.",
+			Consequence: "The holder may be in the middle of its work, and the next waiter starts at once. Only a check of the fencing token at the resource keeps the former holder out.",
+		},
+		"request-revoke": {
+			Title: "Ask to release", Back: "locks", done: "The holders were asked to release the lock.",
+			Consequence: "The holders are notified. They keep the lock until they release it themselves.",
+		},
+		"forget-job": {
+			Title: "Forget job", Back: "jobs", done: "The job was forgotten.",
+			Consequence: "The record is deleted, so the job runs again when it is next requested, even if it has completed.",
+		},
+		"complete-job": {
+			Title: "Mark complete", Back: "jobs", done: "The job is marked complete.",
+			Consequence: "The job is recorded as completed, with an empty result, and does not run. Do this only if its work was done.",
+		},
+		"complete-schedule": {
+			Title: "Mark complete", Back: "cron", done: "The due time is marked complete.",
+			Consequence: "Every due time up to and including this one is recorded as completed, and does not run. Do this only if their work was done.",
+		},
+		"resume-jobs": {
+			Title: "Resume jobs", Back: homePage, done: "Jobs are running again.",
+			Consequence: "Every job and due time that completed after the backup runs a second time, unless it was marked complete. This cannot be undone.",
+		},
+		"backup": {
+			Title: "Download backup", Back: homePage,
+			Consequence: "The file contains all records and job results, and is not encrypted.",
+		},
+		"pause-schedule": {
+			Title: "Pause schedule", Back: "cron", done: "The schedule is paused.",
+			Consequence: "No new run starts until the schedule is resumed. A run in progress continues.",
+		},
+		"resume-schedule": {
+			Title: "Resume schedule", Back: "cron", done: "The schedule was resumed.",
+			Consequence: "The due times that passed during the pause run now, up to the schedule's catch-up limit.",
+		},
+		"trigger-schedule": {
+			Title: "Run now", Back: "cron", done: "A run was requested.",
+			Consequence: "This adds an extra run. If a due time has failed, that due time is retried instead.",
+		},
+		"delete-schedule": {
+			Title: "Delete schedule", Back: "cron", done: "The schedule was deleted.",
+			Consequence: "If the schedule is started again, it repeats every due time since its configured start.",
+		},
+		"drain": {
+			Title: "Drain node", Back: "nodes", done: "The node is drained and can be stopped.",
+			Consequence: "All replicas move to other nodes. Keep the page open until the drain is done: the node stops draining two minutes after you leave.",
+		},
+		"remove": {
+			Title: "Remove node", Back: "nodes", done: "The node was removed.",
+			Consequence: "The node can never rejoin with its current directory. Its replicas are rebuilt on other nodes.",
+		},
+		"put-record": {
+			Title: "Save record", Back: "keys", done: "The record was saved.", method: http.MethodPut, route: "record",
+		},
+		"delete-record": {
+			Title: "Delete record", Back: "keys", done: "The record was deleted.", method: http.MethodDelete, route: "record",
+			Consequence: "Watchers see the deletion at once.",
+		},
+	}
+}
+
+// confirmation is the data of the page that asks before an action, and shows a drain's progress.
+type confirmation struct {
+	action
+	Target string // the address to post to
+	Fields [][2]string
+	Drain  *Drain
+}
+
+func (c *call) routeOf(name string, a action) (route, error) {
+	return c.findRoute(cmp.Or(a.method, http.MethodPost), cmp.Or(a.route, name))
+}
+
+func (c *call) confirm(name string, a action) {
+	rt, err := c.routeOf(name, a)
+	if err == nil {
+		err = c.admit(rt.permission)
+	}
+	if err == nil {
+		err = c.parseQuery(rt.params)
+	}
+	if err != nil {
+		c.renderError(page{Title: a.Title, Parent: a.Back}, err)
+		return
+	}
+	c.showConfirmation(name, a, rt, nil)
+}
+
+// showConfirmation shows every parameter, so that a link cannot hide what it does.
+func (c *call) showConfirmation(name string, a action, rt route, d *Drain) {
+	data := confirmation{action: a, Target: name + "?" + c.query.Encode(), Drain: d}
+	for _, param := range strings.Fields(rt.params) {
+		value := Printable(c.query.Get(param))
+		if m, err := c.node.FindMember(c.query.Get(param)); param == "node" && err == nil {
+			value = m.Label() + " (" + m.ID + ")"
+		}
+		if c.query.Has(param) {
+			data.Fields = append(data.Fields, [2]string{param, value})
+		}
+	}
+	v := c.newView(page{Title: a.Title, Parent: a.Back})
+	v.Data = data
+	c.render(v, "confirm")
+}
+
+func (c *call) perform(name string, a action) {
+	var result any
+	rt, err := c.routeOf(name, a)
+	if err == nil {
+		result, err = c.run(rt, func() ([]byte, error) {
+			if a.method != http.MethodPut {
+				return nil, nil
+			}
+			// A browser sends each line break as %0D%0A.
+			value, err := c.formValue("value", 6*fsm.MaxValue)
+			return []byte(strings.ReplaceAll(value, "\r\n", "\n")), err
+		})
+	}
+	d, isDrain := result.(Drain)
+	switch {
+	case c.streaming:
+	case err != nil:
+		c.renderError(page{Title: a.Title, Parent: a.Back}, err)
+	case isDrain && !d.Done:
+		c.showConfirmation(name, a, rt, &d)
+	default:
+		c.redirect(a.Back + "?done=" + name)
+	}
+}

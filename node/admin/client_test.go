@@ -1,0 +1,168 @@
+package admin_test
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/admin"
+	"github.com/oarlock/oarlock/node/cron"
+	"github.com/oarlock/oarlock/node/internal/scenario/harness"
+	"github.com/oarlock/oarlock/node/nodetest"
+)
+
+// An operator finds a stuck lock and frees it, and manages jobs and schedules.
+func TestClient_LocksJobsAndSchedules(t *testing.T) {
+	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+		s, ctx, where := serve(t, c.Node(0), tokens()), t.Context(), admin.Where{ShardKey: "any"}
+		stuck := harness.MustLock(t, c.Node(1).ShardAt(1), "stuck")
+		harness.MustLock(t, c.Node(1).ShardAt(1), "idle")
+		granted := make(chan *node.Lock)
+		go func() { granted <- must(c.Node(2).ShardAt(1).Lock(ctx, "stuck", nil)) }()
+		time.Sleep(3 * time.Second)
+
+		found := must(s.Locks(ctx, admin.Query{Waiting: true})).Items
+		if len(found) != 1 || found[0].Holders[0].Node != "node-1" || found[0].Holders[0].Age < 2 || found[0].Waiters[0].Node != "node-2" {
+			t.Fatalf("got %+v, want the lock that node-1 holds and node-2 awaits", found)
+		}
+		if got := must(s.LockSummary(ctx)); got.Locks != 2 || got.Waiters != 1 || got.ByNode["node-1"] != 2 || got.MostWaiters[0].Name != "stuck" {
+			t.Errorf("summary: got %+v, want 2 locks of node-1 and 1 waiter", got)
+		}
+		check(s.RequestRevoke(ctx, where, "stuck"))
+		<-stuck.Revoked()
+		harness.WantErr(t, "release without a shard", s.ForceRelease(ctx, admin.Where{}, "stuck", stuck.Token()), node.ErrInvalid)
+		check(s.ForceRelease(ctx, where, "stuck", found[0].Holders[0].Token))
+		next := <-granted
+		harness.WantErr(t, "release with the old token", s.ForceRelease(ctx, where, "stuck", stuck.Token()), node.ErrNotHeld)
+		check(next.Check())
+
+		harness.MustRun(t, c.Node(1).ShardAt(1), "job", nil)
+		check(s.ForgetJob(ctx, where, "job"))
+		harness.WantErr(t, "forget twice", s.ForgetJob(ctx, where, "job"), node.ErrNotFound)
+
+		running, stop := context.WithCancel(ctx)
+		go cron.Run(running, c.Node(1), "billing", cron.Every(240*time.Hour), nil, func(context.Context, cron.Job) error { return nil })
+		schedule := func() admin.Schedule { return append(must(s.Schedules(ctx)).Items, admin.Schedule{})[0] }
+		c.Await("the schedule is listed", func() bool { return schedule().Nodes == 1 })
+		check(s.PauseSchedule(ctx, "billing"))
+		harness.WantErr(t, "trigger while paused", s.TriggerSchedule(ctx, "billing"), node.ErrConflict)
+		check(s.ResumeSchedule(ctx, "billing"))
+		check(s.TriggerSchedule(ctx, "billing"))
+		c.Await("the run has completed", func() bool { return schedule().Completed == 1 })
+		harness.WantErr(t, "delete while it runs", s.DeleteSchedule(ctx, "billing"), node.ErrHeld)
+		stop()
+		c.Await("the schedule is deleted", func() bool { return s.DeleteSchedule(ctx, "billing") == nil })
+	})
+}
+
+// An operator replaces one node and removes a dead one, by name and through a third node.
+func TestClient_DrainAndRemove(t *testing.T) {
+	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+		s, ctx := serve(t, c.Node(0), tokens()), t.Context()
+		if got := must(s.Status(ctx)); !got.Healthy || got.FailureTolerance != 1 || got.Shards != 1 || len(got.Members) != 3 {
+			t.Errorf("got %+v, want a healthy cluster of 3 nodes", got)
+		}
+		if got, want := must(s.Shards(ctx))[1].Owner, c.Node(c.Owner(1)).Name(); got != want {
+			t.Errorf("got the owner %q, want %q", got, want)
+		}
+		harness.WantErr(t, "remove a running node", s.Remove(ctx, "node-2", false), node.ErrConflict)
+		harness.WantErr(t, "drain an unknown node", s.Drain(ctx, "node-9", nil), node.ErrNotFound)
+
+		short, cancel := context.WithTimeout(ctx, 7*time.Second)
+		defer cancel()
+		if err := s.Drain(short, "node-2", nil); err == nil || !strings.Contains(err.Error(), "2 replicas left: shards have 3 replicas") {
+			t.Errorf("drain without a spare node: got %v, want the obstacle", err)
+		}
+		if got := s.audit.Count("node=node-2\" outcome=ok") + s.audit.Count(c.Node(2).ID()+"\" outcome=ok"); got != 1 {
+			t.Errorf("got %d audit lines for the polls of one drain, want 1", got)
+		}
+		if got := must(s.Plan(ctx)); len(got) != 2 || !strings.Contains(got[0].Why, "node-2") {
+			t.Errorf("plan: got %+v, want 2 moves that name node-2", got)
+		}
+		s.want("POST ui/drain?node=node-2", "", 200, "data-repeat")
+		s.want("GET ui/overview", "", 200, "node node-2 leaves")
+		c.Add(nil)
+		var last admin.Drain
+		if err := s.Drain(ctx, "node-2", func(d admin.Drain) { last = d }); err != nil || !last.Done || c.Node(2).Status().Drain != node.DrainComplete {
+			t.Fatalf("drain with a spare node: got %v after %+v", err, last)
+		}
+		c.Shutdown(2)
+
+		c.Add(nil)
+		c.Kill(1)
+		c.Await("node-1 has failed", func() bool { return must(s.Members(ctx))[1].State == "failed" })
+		check(s.Remove(ctx, "node-1", false))
+		c.Await("the cluster is healthy again", func() bool { return must(s.Status(ctx)).Healthy })
+		if got := must(s.Members(ctx))[1]; !got.Removed || got.Replicas != 0 {
+			t.Errorf("got %+v, want a removed node without replicas", got)
+		}
+		s.want("GET v1/events", "", 200, "node-1 failed")
+	})
+}
+
+// A watch delivers the changes of all shards, and ends when its permission does.
+func TestClient_Watch(t *testing.T) {
+	harness.Run(t, 1, &nodetest.Options{Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
+		var revoked atomic.Bool
+		s, ctx := serve(t, c.Node(0), func(r *http.Request) (admin.Access, error) {
+			if revoked.Load() {
+				return admin.Access{}, errors.New("revoked")
+			}
+			return tokens()(r)
+		}), t.Context()
+		first := must(s.Put(ctx, admin.Where{Shard: 1}, "k/old", nil, &admin.PutOptions{IfRevision: new(node.Revision)}))
+		next, stop := iter.Pull2(s.Watch(ctx, admin.WatchQuery{Prefix: "k/"}))
+		defer stop()
+		time.AfterFunc(time.Second, func() {
+			must(s.Put(ctx, admin.Where{Shard: 2}, "k/"+binary, []byte(binary), &admin.PutOptions{TTL: time.Hour}))
+			time.Sleep(time.Second)
+			must(s.Delete(ctx, admin.Where{Shard: 1}, "k/old"))
+		})
+		if got, err, _ := next(); err != nil || got.Shard != 2 || *got.Record.Value != binary || got.Record.TTL.Duration() != time.Hour {
+			t.Errorf("got %+v, %v; want the put in shard 2", got, err)
+		}
+		if got, err, _ := next(); err != nil || got.Type != "delete" || got.Prev.Mod != first.Revision {
+			t.Errorf("got %+v, %v; want the delete in shard 1", got, err)
+		}
+		for got, err := range s.Watch(ctx, admin.WatchQuery{Where: admin.Where{Shard: 1}, From: first.Revision}) {
+			if err != nil || got.Type != "put" || got.Revision != first.Revision {
+				t.Errorf("from a revision: got %+v, %v; want the first put", got, err)
+			}
+			break
+		}
+		s.want("GET v1/watch?from=1", "", 400, "needs shard")
+		revoked.Store(true)
+		_, err, _ := next()
+		harness.WantErr(t, "watch with a revoked token", err, admin.ErrUnauthenticated)
+	})
+}
+
+// A change whose answer is lost has an unknown outcome. One that was never sent has not.
+func TestClient_LostAnswers(t *testing.T) {
+	harness.InBubble(t, func(t *testing.T) {
+		web := listen(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			switch strings.Split(r.URL.Path, "/")[1] {
+			case "proxy":
+				w.WriteHeader(http.StatusGatewayTimeout)
+			case "crash":
+				panic(http.ErrAbortHandler)
+			default:
+				w.Write([]byte("<html>another application</html>"))
+			}
+		}))
+		for url, unknown := range map[string]bool{
+			"http://app.test/proxy": true, "http://app.test/crash": true, "http://app.test/other": false, "http://down.test": false,
+		} {
+			_, err := (&admin.Client{URL: url, HTTP: web}).Put(t.Context(), admin.Where{}, "k", nil, nil)
+			if err == nil || errors.Is(err, node.ErrUnknown) != unknown {
+				t.Errorf("%s: got %v, want an error with unknown outcome = %v", url, err, unknown)
+			}
+		}
+	})
+}

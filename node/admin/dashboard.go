@@ -1,0 +1,115 @@
+package admin
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"path"
+	"slices"
+	"strings"
+)
+
+const homePage = "overview"
+
+// A page is one screen of the dashboard, at PREFIX/ui/name. Its template is ui/name.html.
+type page struct {
+	Name, Title string
+	Parent      string // the page in the navigation that this page belongs to; empty for those pages
+	permission  Permission
+	params      string
+	load        func(*call) (any, error)
+}
+
+func pages() []page {
+	return []page{
+		{homePage, "Overview", "", PermStatus, "", answer((*call).overview)},
+		{"nodes", "Nodes", "", PermStatus, "", answer((*call).members)},
+		{"shards", "Shards", "", PermStatus, "", answer((*call).shardTable)},
+		{"locks", "Locks", "", PermRead, listParams + "waiting", answer((*call).lockTables)},
+		{"jobs", "Jobs", "", PermRead, listParams + "state", answer((*call).jobTables)},
+		{"cron", "Cron", "", PermRead, "", answer((*call).schedules)},
+		{"services", "Services", "", PermRead, "", answer((*call).services)},
+		{"keys", "Keys", "", PermRead, listParams, answer((*call).records)},
+		{"record", "Record", "keys", PermRead, whereParams + "key", answer((*call).recordView)},
+		{"timeline", "Timeline", "", PermStatus, "", answer((*call).events)},
+	}
+}
+
+// serveDashboard serves everything under PREFIX/ui/. All links are relative, so the prefix can be
+// anything, and a proxy may rewrite it.
+func (c *call) serveDashboard(name string) {
+	c.useSession()
+	reading := c.r.Method == http.MethodGet || c.r.Method == http.MethodHead
+	all := pages()
+	at := slices.IndexFunc(all, func(p page) bool { return p.Name == name })
+	a, isAction := actions()[name]
+	switch {
+	case reading && slices.Contains([]string{".css", ".js", ".svg"}, path.Ext(name)):
+		http.ServeFileFS(c.w, c.r, files, "ui/"+name)
+	case reading && at >= 0:
+		c.showPage(all[at])
+	case reading && isAction:
+		c.confirm(name, a)
+	case reading && name == "sign-in":
+		c.render(c.newView(page{Title: "Sign in"}), "sign-in")
+	case c.r.Method == http.MethodPost && isAction:
+		c.perform(name, a)
+	case c.r.Method == http.MethodPost && name == "sign-in":
+		c.signIn()
+	case c.r.Method == http.MethodPost && name == "sign-out":
+		c.signOut()
+	default:
+		c.access, _ = c.authenticate() // Only the navigation depends on the result.
+		c.renderError(page{Title: "Not found"}, fmt.Errorf("%w: %s", errNoRoute, quote(name)))
+	}
+}
+
+func (c *call) showPage(p page) {
+	c.dropEmptyParams()
+	err := c.admit(p.permission)
+	if err == nil {
+		err = c.parseQuery(p.params + " done")
+	}
+	var data any
+	if err == nil {
+		data, err = p.load(c)
+	}
+	if err != nil {
+		c.renderError(p, err)
+		return
+	}
+	v := c.newView(p)
+	v.Data, v.Live, v.Flash = data, p.Parent == "", actions()[c.query.Get("done")].done
+	c.render(v, p.Name)
+}
+
+// dropEmptyParams removes the fields that a filter form sends although they were left blank.
+func (c *call) dropEmptyParams() {
+	if query, err := url.ParseQuery(c.r.URL.RawQuery); err == nil {
+		maps.DeleteFunc(query, func(_ string, values []string) bool { return values[0] == "" })
+		c.r.URL.RawQuery = query.Encode()
+	}
+}
+
+// redirect sends the browser to a relative address. http.Redirect would make the address absolute,
+// without the prefix that was stripped.
+func (c *call) redirect(to string) {
+	c.w.Header().Set("Location", to)
+	c.w.WriteHeader(http.StatusSeeOther)
+}
+
+// pathToDashboard returns the relative path from a request for a folder to PREFIX/ui/.
+func pathToDashboard(r *http.Request, folder string) string {
+	if folder == "ui" {
+		return ""
+	}
+	if r.URL.Path == "" { // The stripped prefix may lack its final slash.
+		requested, _, _ := strings.Cut(cmp.Or(r.RequestURI, "/"), "?")
+		if !strings.HasSuffix(requested, "/") {
+			return "./" + path.Base(requested) + "/ui/"
+		}
+	}
+	return "ui/"
+}

@@ -1,0 +1,169 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/oarlock/oarlock/node"
+)
+
+const (
+	numberedCells  = 65 // a grid with more shards has small cells without numbers
+	overviewEvents = 8
+	overviewMoves  = 6
+)
+
+type overview struct {
+	Up, Nodes int // of the nodes that are part of the cluster
+	Dense     bool
+	Rows      []gridRow
+	Ownerless []int
+	Moves     moveTable
+	Events    []Event
+}
+
+// A gridRow shows the part that one node has in each shard.
+type gridRow struct {
+	Member
+	Cells []string // by shard: owner, a replica's role, down, or empty
+}
+
+type moveTable struct {
+	Moves   []Move
+	More    int // moves that are not shown
+	Unknown bool
+}
+
+func (c *call) overview() (overview, error) {
+	h, err := c.clusterHealth()
+	if err != nil {
+		return overview{}, err
+	}
+	o := overview{Dense: len(h.Shards) > numberedCells, Moves: c.moveTable(h, overviewMoves)}
+	cells := map[string][]string{}
+	for _, m := range membersOf(h) {
+		if m.Up {
+			o.Up++
+		}
+		if m.Up || m.Replicas > 0 {
+			o.Nodes++
+		}
+		if m.Replicas > 0 || m.Up && !m.NoReplicas {
+			cells[m.ID] = make([]string, len(h.Shards))
+			o.Rows = append(o.Rows, gridRow{m, cells[m.ID]})
+		}
+	}
+	for _, s := range h.Shards {
+		if s.Owner == "" {
+			o.Ownerless = append(o.Ownerless, s.Shard)
+		}
+		for _, r := range s.Replicas {
+			switch row := cells[r.Node]; {
+			case row == nil:
+			case r.Node == s.Owner:
+				row[s.Shard] = "owner"
+			case !r.Up:
+				row[s.Shard] = "down"
+			default:
+				row[s.Shard] = string(r.Role)
+			}
+		}
+	}
+	o.Events, err = c.events()
+	o.Events = o.Events[:min(len(o.Events), overviewEvents)]
+	return o, err
+}
+
+func (c *call) moveTable(h node.Health, limit int) moveTable {
+	if !hasSystemOwner(h) {
+		return moveTable{Unknown: true}
+	}
+	ctx, cancel := context.WithTimeout(c.ctx(), systemPatience)
+	defer cancel()
+	moves, err := c.planWithin(ctx)
+	return moveTable{Moves: moves[:min(len(moves), limit)], More: max(0, len(moves)-limit), Unknown: err != nil}
+}
+
+type shardTable struct {
+	Shards []Shard
+	Moves  moveTable
+}
+
+// shardTable lists the shards with the worst first.
+func (c *call) shardTable() (shardTable, error) {
+	h, err := c.clusterHealth()
+	if err != nil {
+		return shardTable{}, err
+	}
+	severity := func(s Shard) int {
+		switch {
+		case s.Owner == "":
+			return 2
+		case slices.ContainsFunc(s.Replicas, func(r Replica) bool { return !r.Up }):
+			return 1
+		}
+		return 0
+	}
+	shards := c.shardsOf(h)
+	slices.SortStableFunc(shards, func(a, b Shard) int { return severity(b) - severity(a) })
+	return shardTable{shards, c.moveTable(h, len(shards))}, nil
+}
+
+type lockTables struct {
+	Page[Lock]
+	Summary *LockSummary // only on the first page of the unfiltered listing
+}
+
+func (c *call) lockTables() (lockTables, error) {
+	page, err := c.locks()
+	if err != nil || slices.ContainsFunc(strings.Fields(whereParams+"prefix cursor waiting"), c.query.Has) {
+		return lockTables{Page: page}, err
+	}
+	summary, err := c.summarizeLocks()
+	return lockTables{page, &summary}, err
+}
+
+type jobTables struct {
+	Page[Job]
+	Held     []HeldJob // the first of them
+	MoreHeld int
+}
+
+func (c *call) jobTables() (jobTables, error) {
+	page, err := c.jobs()
+	if err != nil {
+		return jobTables{}, err
+	}
+	held, err := c.heldJobs()
+	return jobTables{page, held[:min(len(held), defaultLimit)], max(0, len(held)-defaultLimit)}, err
+}
+
+type recordView struct {
+	Record
+	Exists bool
+	Size   int
+	Shown  string
+	// Plain reports whether Shown is the value itself, which a text field can then edit without loss.
+	Plain bool
+}
+
+func (c *call) recordView() (recordView, error) {
+	rec, err := c.getRecord()
+	if errors.Is(err, node.ErrNotFound) {
+		s, key := c.recordKey()
+		return recordView{Record: Record{Shard: s.ID(), Key: Text(key)}, Plain: true}, nil
+	}
+	if err != nil {
+		return recordView{}, err
+	}
+	value := string(*rec.Value)
+	v := recordView{Record: rec, Exists: true, Size: len(value), Shown: value}
+	if v.Plain = utf8.ValidString(value) && !strings.ContainsFunc(value, invisible); !v.Plain {
+		v.Shown = strconv.Quote(value)
+	}
+	return v, nil
+}
