@@ -1,0 +1,88 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/cron"
+	"github.com/oarlock/oarlock/node/discovery"
+	"github.com/oarlock/oarlock/node/internal/syncx"
+)
+
+// startDemo runs a sample service on n, so that there is something to look at and to operate. Its
+// calls fail whenever a failure is tried, so each part ignores errors and starts again.
+func startDemo(n *node.Node) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var wg sync.WaitGroup
+	for _, part := range []func(context.Context, *node.Node) error{demoConfig, demoLock, demoLeader, demoBilling, demoService} {
+		wg.Go(func() { // Stops with ctx.
+			for ctx.Err() == nil {
+				_ = part(ctx, n)
+				syncx.Sleep(ctx, time.Second)
+			}
+		})
+	}
+	return func() {
+		cancel()
+		wg.Wait()
+	}
+}
+
+func demoConfig(ctx context.Context, n *node.Node) error {
+	const key = "config/billing"
+	_, _ = n.Shard(key).CompareAndSwap(ctx, key, 0, []byte(`{"currency": "EUR", "retries": 3}`), nil)
+	for ctx.Err() == nil {
+		key := "heartbeat/" + n.Name()
+		if _, err := n.Shard(key).Put(ctx, key, []byte(date(time.Now())), &node.PutOptions{Ephemeral: true}); err != nil {
+			return err
+		}
+		syncx.Sleep(ctx, 5*time.Second)
+	}
+	return nil
+}
+
+// demoLock holds a lock for minutes, while the other nodes wait for it.
+func demoLock(ctx context.Context, n *node.Node) error {
+	const name = "reports/monthly"
+	l, err := n.Shard(name).Lock(ctx, name, nil)
+	if err != nil {
+		return err
+	}
+	select {
+	case <-time.After(5 * time.Minute):
+	case <-l.Revoked():
+	case <-l.Done():
+	case <-ctx.Done():
+	}
+	return l.Unlock(ctx)
+}
+
+func demoLeader(ctx context.Context, n *node.Node) error {
+	return n.Shard("scheduler").Lead(ctx, "scheduler", func(ctx context.Context, _ *node.Leadership) error {
+		<-ctx.Done()
+		return nil
+	})
+}
+
+func demoBilling(ctx context.Context, n *node.Node) error {
+	o := &cron.Options{Logger: slog.New(slog.DiscardHandler)}
+	return cron.Run(ctx, n, "billing", cron.Every(time.Minute), o, func(ctx context.Context, job cron.Job) error {
+		name := "invoice/acme/" + date(job.Due)
+		_, err := n.Shard("acme").RunOnce(ctx, name, &node.JobOptions{Keep: time.Hour}, func(context.Context, *node.Run) ([]byte, error) {
+			return []byte("sent"), nil
+		})
+		if errors.Is(err, node.ErrAlreadyDone) {
+			return nil
+		}
+		return err
+	})
+}
+
+func demoService(ctx context.Context, n *node.Node) error {
+	return discovery.Register(ctx, n, discovery.Service{Name: "billing", Addr: n.Addr(), Tags: map[string]string{"demo": "true"}},
+		&discovery.RegisterOptions{Linger: time.Millisecond})
+}

@@ -1,0 +1,13 @@
+// Package cli is the oarlock command line. The program node/cmd/oarlock runs it alone, and a
+// service can mount it in its own cobra command:
+//
+//	root.AddCommand(cli.New(&cli.Options{Name: "cluster"}))
+//	os.Exit(cli.ExitCode(root.Execute()))
+//
+// The commands talk to the handler of package admin. They define no one-letter flags and no
+// persistent hooks, so they do not collide with those of the parent command, and they never exit
+// the process. Everything that they print is escaped, except for a value that get writes to a file
+// or a pipe.
+//
+// docs/cli.md describes the commands.
+package cli

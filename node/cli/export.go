@@ -1,0 +1,188 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/url"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/admin"
+	"github.com/oarlock/oarlock/node/internal/topology"
+)
+
+const exportVersion = 1
+
+// An export is the file that moves data to a cluster with another number of shards.
+type export struct {
+	Version int            `json:"oarlock_export"`
+	Shards  int            `json:"shards"`
+	Records []admin.Record `json:"records"`
+	Jobs    []admin.Job    `json:"jobs"`
+}
+
+func (a *app) exportCommand() *cobra.Command {
+	return a.remote(&cobra.Command{
+		Use:   "export FILE",
+		Short: "Save the records and completed jobs as JSON",
+		Long: `Save the records and completed jobs as JSON, to import them into a cluster with
+another number of shards. An export is not a snapshot, so stop the service's own
+work first. For anything else, use backup.`,
+		Args: cobra.ExactArgs(1), ValidArgsFunction: completeFiles,
+	}, func(r *run) error {
+		status, err := ask(r, r.client.Status)
+		if err != nil {
+			return err
+		}
+		records, err := fetch(r, r.client.Records, admin.Query{Values: true}, 0, func(x admin.Record) bool {
+			return !x.Ephemeral && !strings.HasPrefix(string(x.Key), "oarlock/cron//") // These belong to no schedule.
+		})
+		if err != nil {
+			return err
+		}
+		jobs, err := fetch(r, r.client.Jobs, admin.Query{Values: true}, 0, nil)
+		if err := cmp.Or(err, incomplete(append(records.Unavailable, jobs.Unavailable...))); err != nil {
+			return err
+		}
+		if i := slices.IndexFunc(jobs.Items, func(j admin.Job) bool { return j.State == "running" }); i >= 0 {
+			return fmt.Errorf("job %q is running, and would run again after an import: stop the service's work first", string(jobs.Items[i].Name))
+		}
+		x := export{exportVersion, status.Shards, records.Items, slices.DeleteFunc(jobs.Items, func(j admin.Job) bool { return j.State != "done" })}
+		if err := r.saveFile(r.arg(0), func(f *os.File) error { return newStream(f).printJSON(x, " ") }); err != nil {
+			return err
+		}
+		return r.done("Exported %v and %v to %v.", count(len(x.Records), "record"), count(len(x.Jobs), "job"), r.arg(0))
+	})
+}
+
+func (a *app) importCommand() *cobra.Command {
+	var patterns []string
+	cmd := a.remote(&cobra.Command{
+		Use:   "import FILE",
+		Short: "Write an export into a new cluster",
+		Long: `Write the records and completed jobs of an export. Whatever exists already is left
+unchanged, so an interrupted import can be repeated.
+
+Each name must go to the shard of the key that the service passes to Node.Shard.
+That key is the first group of the first --pattern that matches the name, or else
+the whole name. Schedules, barriers and IDs need no pattern. Nothing is written
+unless every key leads to the shard that its name had in the old cluster.
+That check finds most mistakes, but fewer if the old cluster had few shards.`,
+		Example: `  oarlock import data.json --pattern '^invoice/([^/]+)/' --pattern '^(config)/'`,
+		Args:    cobra.ExactArgs(1), ValidArgsFunction: completeFiles,
+	}, func(r *run) error {
+		x, err := readExport(r.arg(0))
+		if err != nil {
+			return err
+		}
+		keys, err := x.shardKeys(patterns)
+		if err != nil {
+			return err
+		}
+		if err := r.confirm("%v and %v are written. The service's own work must be stopped until this ends.",
+			count(len(x.Records), "record"), count(len(x.Jobs), "completed job")); err != nil {
+			return err
+		}
+		p, existing := r.progress("Importing"), 0
+		defer p.clear()
+		for i, key := range keys {
+			err := r.do(func(ctx context.Context) error { return x.write(ctx, r.client, i, admin.Where{ShardKey: key}) })
+			if errors.Is(err, node.ErrConflict) || errors.Is(err, node.ErrAlreadyDone) {
+				existing++
+			} else if err != nil {
+				return fmt.Errorf("the import stopped after %d of %d, and can be repeated: %w", i, len(keys), err)
+			}
+			p.update(i+1, len(keys), text("%v of %v", i+1, len(keys)))
+		}
+		p.clear()
+		return r.done("Imported %v; %v existed already.", len(keys)-existing, existing)
+	})
+	cmd.Flags().StringArrayVar(&patterns, "pattern", nil, "`REGEXP` whose first group is a name's shard key; may be repeated")
+	return cmd
+}
+
+func readExport(path string) (x export, err error) {
+	b, err := os.ReadFile(path)
+	if err != nil {
+		return x, err
+	}
+	if err := json.Unmarshal(b, &x); err != nil {
+		return x, fmt.Errorf("%s is not a complete export: %w", path, err)
+	}
+	if x.Version != exportVersion || x.Shards < 1 {
+		return x, fmt.Errorf("%s is not an export of version %d", path, exportVersion)
+	}
+	return x, nil
+}
+
+// write writes item i, counting the records first and then the jobs.
+func (x export) write(ctx context.Context, c *admin.Client, i int, w admin.Where) error {
+	if i >= len(x.Records) {
+		j := x.Jobs[i-len(x.Records)]
+		return c.CompleteJob(ctx, w, string(j.Name), []byte(j.Result), j.Keep.Duration())
+	}
+	rec := &x.Records[i]
+	_, err := c.Put(ctx, w, string(rec.Key), []byte(valueOf(rec)), &admin.PutOptions{TTL: rec.TTL.Duration(), IfRevision: new(node.Revision)})
+	return err
+}
+
+// shardKeys returns the shard key of each item, in the order of write. A completed job in the wrong
+// shard would run again, so each key is checked against the item's old shard.
+func (x export) shardKeys(patterns []string) (keys []string, err error) {
+	var rules []*regexp.Regexp
+	for _, p := range patterns {
+		rule, err := regexp.Compile(p)
+		if err != nil {
+			return nil, fmt.Errorf("--pattern: %w", err)
+		}
+		if rule.NumSubexp() == 0 {
+			return nil, fmt.Errorf("--pattern %q has no group: put the shard key in parentheses", p)
+		}
+		rules = append(rules, rule)
+	}
+	var wrong []admin.Text
+	add := func(name admin.Text, shard int) {
+		key := shardKey(string(name), rules)
+		if keys = append(keys, key); key == "" || topology.ShardOf(key, x.Shards) != shard {
+			wrong = append(wrong, name)
+		}
+	}
+	for _, rec := range x.Records {
+		add(rec.Key, rec.Shard)
+	}
+	for _, j := range x.Jobs {
+		add(j.Name, j.Shard)
+	}
+	if len(wrong) > 0 {
+		return nil, errors.New(string(text("nothing was written: give a --pattern that finds the shard key of %v", joinSome(wrong, 5))))
+	}
+	return keys, nil
+}
+
+// shardKey returns the key that selects the shard of a record or job.
+func shardKey(name string, rules []*regexp.Regexp) string {
+	if sequence, ok := strings.CutPrefix(name, "oarlock/ids/"); ok {
+		return sequence
+	}
+	// In these packages' keys, the escaped name is the given element of the path.
+	for prefix, element := range map[string]int{"oarlock/cron/": 2, "oarlock/barrier/": 3} {
+		if path := strings.Split(name, "/"); strings.HasPrefix(name, prefix) && len(path) > element {
+			key, _ := url.PathUnescape(path[element]) // An error leaves no key, which is reported.
+			return key
+		}
+	}
+	for _, rule := range rules {
+		if m := rule.FindStringSubmatch(name); m != nil {
+			return m[1]
+		}
+	}
+	return name
+}

@@ -1,0 +1,165 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/admin"
+)
+
+const (
+	maxStatusMembers = 15
+	waitPoll         = 500 * time.Millisecond
+)
+
+// A verdictError carries an unhealthy verdict to ExitCode.
+type verdictError struct{ verdict node.Verdict }
+
+func (e *verdictError) Error() string { return "the cluster is " + string(e.verdict) }
+
+func (a *app) statusCommand() *cobra.Command {
+	return a.remote(&cobra.Command{
+		Use:   "status",
+		Short: "Show whether the cluster is healthy, and how many nodes may fail",
+		Long: `Show whether the cluster is healthy, and how many more nodes may fail.
+
+The exit code is 0 if the cluster is healthy, 2 if it is degraded, 3 if a shard
+is unavailable, and 1 if the node did not answer.`,
+	}, func(r *run) error {
+		s, err := ask(r, r.client.Status)
+		if err != nil {
+			return err
+		}
+		if err := r.result(s, func() { r.out.status(s) }); err != nil || s.Healthy {
+			return err
+		}
+		r.cmd.SilenceErrors = true // The first line has said it.
+		return &verdictError{s.Verdict}
+	})
+}
+
+// headline returns the verdict and the failure tolerance.
+func (s *stream) headline(st admin.Status) safe {
+	word, colour, detail := "Healthy", "32", count(st.FailureTolerance, "node")+" may fail"
+	if st.FailureTolerance <= 0 {
+		detail = "no node may fail"
+	}
+	switch {
+	case st.Healthy:
+	case st.Verdict == node.VerdictDegraded:
+		word, colour = "Degraded", "33"
+	case st.Cluster == "":
+		word, colour, detail = "Unavailable", "31", "the node belongs to no cluster"
+	default:
+		word, colour, detail = "Unavailable", "31", count(st.ShardsWithoutOwner, "shard")+" without an owner"
+		if st.ShardsWithoutOwner == 0 {
+			detail = "the system shard has no owner"
+		}
+	}
+	if s.styled() && os.Getenv("NO_COLOR") == "" {
+		word = "\x1b[1;" + colour + "m" + word + "\x1b[0m"
+	}
+	return text("%v: %v (failure tolerance %v)", safe(word), detail, max(st.FailureTolerance, 0))
+}
+
+// status prints a summary whose length does not depend on the number of shards.
+func (s *stream) status(st admin.Status) {
+	s.line("%v", s.headline(st))
+	notes(s, "Problems", st.Problems)
+	notes(s, "Warnings", st.Warnings)
+	s.line("")
+	if st.Cluster != "" {
+		s.line("Cluster:  %v, format %v", clusterLabel(st.ClusterName, st.Cluster), st.Format)
+		s.line("Shards:   %v, and the system shard; %v without an owner, %v degraded, %v moving",
+			st.Shards, st.ShardsWithoutOwner, st.ShardsDegraded, st.ShardsMoving)
+		if !st.LastBackup.IsZero() {
+			s.line("Backup:   %v", date(st.LastBackup))
+		}
+	}
+	if st.Restored != nil {
+		s.line("Restored: %v, from a backup of %v", date(st.Restored.Time), date(st.Restored.BackupTime))
+	}
+	if len(st.Pending) > 0 {
+		s.line("Pending:  a bootstrap that needs the nodes %v", joinSome(st.Pending, 7))
+	}
+	s.line("Seen by:  %v\n", st.Node)
+
+	// The members that need attention come first, in case the list is cut.
+	members := st.Members
+	if len(members) > maxStatusMembers {
+		fine := func(m admin.Member) bool { return m.Up && len(memberNotes(m)) == 0 }
+		members = slices.Concat(
+			slices.DeleteFunc(slices.Clone(members), fine),
+			slices.DeleteFunc(slices.Clone(members), func(m admin.Member) bool { return !fine(m) }))
+	}
+	t := s.table("NODE STATE ADDRESS ZONE OWNS REPLICAS NOTES")
+	for _, m := range members[:min(len(members), maxStatusMembers)] {
+		t.row(memberName(m), m.State, m.Addr, m.Zone, m.Owned, m.Replicas, join(memberNotes(m)))
+	}
+	t.flush()
+	if more := len(members) - maxStatusMembers; more > 0 {
+		s.line("and %v more; the members command lists them all", more)
+	}
+}
+
+func (a *app) waitCommand() *cobra.Command {
+	var available bool
+	cmd := a.remote(&cobra.Command{
+		Use:   "wait",
+		Short: "Wait until it is safe to stop the next node",
+		Long: `Wait until the node at --url has caught up, the cluster is healthy and no replica
+has to move. After a restart, point --url at the restarted node. A node that does
+not answer yet is tried again. Without --timeout, the command waits indefinitely.`,
+	}, func(r *run) error {
+		p := r.progress("Waiting")
+		defer p.clear()
+		var reason error
+		for {
+			s, err := r.settled(available)
+			switch {
+			case err == nil:
+				p.clear()
+				return r.result(s, func() { r.out.line("%v", r.out.headline(s)) })
+			case errors.Is(err, admin.ErrUnauthenticated), errors.Is(err, admin.ErrForbidden):
+				return err
+			case r.ctx.Err() == nil || reason == nil:
+				reason = err
+			}
+			p.update(0, 0, reason)
+			select {
+			case <-time.After(waitPoll):
+			case <-r.ctx.Done():
+				return fmt.Errorf("gave up waiting: %w", reason)
+			}
+		}
+	})
+	cmd.Flags().BoolVar(&available, "available", false, "wait only until every shard has an owner")
+	return cmd
+}
+
+// settled returns an error that says what the wait command is still waiting for.
+func (r *run) settled(availableOnly bool) (admin.Status, error) {
+	s, err := ask(r, r.client.Status)
+	switch {
+	case err != nil:
+		return s, err
+	case availableOnly && s.Verdict != node.VerdictUnavailable:
+		return s, nil
+	case !s.Healthy:
+		return s, fmt.Errorf("%w: %s", &verdictError{s.Verdict}, joinSome(s.Problems, 1))
+	}
+	if err := r.do(r.client.Startup); err != nil {
+		return s, err
+	}
+	moves, err := ask(r, r.client.Plan)
+	if err == nil && len(moves) > 0 {
+		err = fmt.Errorf("%s left to move: %s", count(len(moves), "shard"), moves[0].Why)
+	}
+	return s, err
+}
