@@ -41,7 +41,7 @@ type Log struct {
 	events   Events
 	open     map[uint64]*Event                // events with an unknown outcome, by ID
 	progress map[int]map[string]time.Duration // by node and activity
-	owners   map[int]*Event                   // by shard: the ownership with the highest token
+	holds    map[string]*Event                // by name: the hold with the highest token
 	ids      map[int]string                   // by node: its latest UUID
 }
 
@@ -51,7 +51,7 @@ func (l *Log) Add(e Event) {
 	defer l.mu.Unlock()
 	if l.open == nil {
 		l.open, l.progress = map[uint64]*Event{}, map[int]map[string]time.Duration{}
-		l.owners, l.ids = map[int]*Event{}, map[int]string{}
+		l.holds, l.ids = map[string]*Event{}, map[int]string{}
 	}
 	if e.Kind == Progress {
 		if l.progress[e.Node] == nil {
@@ -78,18 +78,18 @@ func (l *Log) Add(e Event) {
 	case e.Kind == Started:
 		l.ids[e.Node] = e.Value
 		delete(l.progress, e.Node) // the new process declares its own activities
-	case e.Kind == Hold && e.Name == ShardName(e.Shard):
-		if old := l.owners[e.Shard]; old == nil || old.Token < e.Token {
-			l.owners[e.Shard] = stored
+	case e.Kind == Hold:
+		if old := l.holds[e.Name]; old == nil || old.Token < e.Token {
+			l.holds[e.Name] = stored
 		}
 	}
 }
 
-// Owner returns the node that last owned the shard, or 0 if no node has owned it.
-func (l *Log) Owner(shard int) int {
+// Holder returns the node that last had the named hold, or 0 if no node has had it.
+func (l *Log) Holder(name string) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if e := l.owners[shard]; e != nil {
+	if e := l.holds[name]; e != nil {
 		return e.Node
 	}
 	return 0

@@ -3,7 +3,8 @@
 // A run is a series of episodes. Each injects one or two faults, heals them, and waits until every
 // activity of the workloads has made progress. The faults are drawn like cards from a shuffled
 // deck, so every kind occurs before any is repeated. The seed decides their order and timing. Most
-// faults strike the current owner of a shard, so two runs with one seed are similar but not equal.
+// faults strike the current owner of a shard or the holder of a lock, so two runs with one seed are
+// similar but not equal.
 package schedule
 
 import (
@@ -15,6 +16,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/bench/chaos/internal/history"
+	"github.com/oarlock/oarlock/bench/chaos/internal/workload"
 )
 
 const (
@@ -139,8 +141,14 @@ func (s *Schedule) draw() []Fault {
 func (s *Schedule) target(spared int) Target {
 	r := rand.New(rand.NewPCG(s.rand.Uint64(), 0))
 	order := r.Perm(s.Nodes)
-	node := s.Log.Owner(1 + r.IntN(s.Shards))
-	if r.IntN(4) == 0 || node == spared {
+	node := spared
+	switch r.IntN(6) {
+	case 0, 1, 2:
+		node = s.Log.Holder(history.ShardName(1 + r.IntN(s.Shards)))
+	case 3, 4:
+		node = s.Log.Holder(workload.LongLock)
+	}
+	if node == spared {
 		node = order[slices.IndexFunc(order, func(i int) bool { return i != spared })]
 	}
 	return Target{Node: node, Others: slices.DeleteFunc(order, func(i int) bool { return i == node }), Rand: r}
