@@ -90,6 +90,10 @@ func (n *Node) Forward(key func(*http.Request) string, opts *ForwardOptions, h h
 	if key == nil || h == nil {
 		panic("node: Forward needs a key and a handler")
 	}
+	return n.forwards.NewHandler(n.forwardConfig(key, opts, h))
+}
+
+func (n *Node) forwardConfig(key func(*http.Request) string, opts *ForwardOptions, h http.Handler) forward.Config {
 	c := forward.Config{
 		Key:     key,
 		Handler: h,
@@ -107,7 +111,7 @@ func (n *Node) Forward(key func(*http.Request) string, opts *ForwardOptions, h h
 	if opts != nil {
 		c.Tag, c.Transport = opts.Tag, opts.Transport
 	}
-	return n.forwards.NewHandler(c)
+	return c
 }
 
 type ownershipKey struct{}

@@ -5,6 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
 
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/bootstrap"
@@ -43,6 +46,8 @@ type Node struct {
 
 	callbacks    session.Callbacks // of Lead and RunOnce
 	jobHold      jobHold           // of a restored cluster
+	topics       topics            // of Answer
+	hooks        shutdownHooks     // of OnShutdown
 	detachLogger func()            // from dragonboat's log
 	timeline     timeline
 
@@ -142,6 +147,13 @@ func (n *Node) ID() string { return n.rt.ID.Node }
 
 // Name returns [Config.Name].
 func (n *Node) Name() string { return n.cfg.Name }
+
+// Logger returns a logger that writes to [Config.Logger] without blocking, and limits repeated
+// lines. It is meant for packages that build on a node.
+func (n *Node) Logger() hclog.Logger { return n.rt.Log }
+
+// DrainTimeout returns [Config.DrainTimeout], or its default.
+func (n *Node) DrainTimeout() time.Duration { return n.cfg.DrainTimeout }
 
 // Addr returns the host:port at which peers reach the node. If the configured port is 0, Addr has
 // the port that was chosen.

@@ -56,6 +56,8 @@ func (n *Node) serve(ctx context.Context, r rpc.Request) ([]byte, error) {
 		return handle(n, r, func(q *wire.DrainRequest) (wire.Message, error) { return n.handleDrain(ctx, q) })
 	case wire.MethodBackup:
 		return handle(n, r, func(q *wire.BackupRequest) (wire.Message, error) { return n.serveBackup(ctx, q) })
+	case wire.MethodAsk:
+		return handle(n, r, func(q *wire.AskRequest) (wire.Message, error) { return n.serveAsk(ctx, q) })
 	case wire.MethodPlan:
 		return handle(n, r, func(q *wire.PlanRequest) (wire.Message, error) {
 			return n.bootstrap.Answer(q)

@@ -108,6 +108,8 @@ func (s *Shard) Owned() (Ownership, bool) {
 // result are fenced too. The exception is a result that [Shard.RunOnce] goes on to record in the
 // background. Releasing is never fenced.
 //
+// A hold of another package, such as a pool's partition, guards through its method Unwrap() Hold.
+//
 // Views can be combined. If h cannot serve as a guard, every call on the view fails with
 // [ErrInvalid]. If h belongs to another cluster, every call fails with [ErrForeignCluster], because
 // tokens of different clusters are not comparable.
@@ -188,6 +190,8 @@ func guardOf(h Hold) (pb *fsmpb.Guard, id uint64, clusterID string, err error) {
 		if x.o != nil {
 			return &fsmpb.Guard{Kind: fsmpb.Guard_OWNERSHIP, Token: uint64(x.Token())}, x.o.Local().ID, x.n.peers.Cluster(), nil
 		}
+	case interface{ Unwrap() Hold }:
+		return guardOf(x.Unwrap())
 	}
 	if held != nil {
 		g := held.inner()

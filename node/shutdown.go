@@ -14,6 +14,8 @@ import (
 // callbacks return promptly. If ctx ends first, the remaining steps are cut short and the error
 // includes the cause of ctx. The node is closed in every case.
 //
+// The functions registered with [Node.OnShutdown] run first. Pools hand their partitions over there.
+//
 // The callbacks of [Node.Own], [Shard.Lead] and [Shard.RunOnce] get [Config.DrainTimeout] to
 // return. If a callback of Own takes longer, the error says so, and its shard has to wait for the
 // lease to expire. Do not call Shutdown from one of these callbacks or from a handler of
@@ -33,9 +35,9 @@ import (
 // remain after that, the error says so. They are lost with the directory and must be re-replicated
 // on other nodes before the next node stops.
 func (n *Node) Shutdown(ctx context.Context) error {
-	var err error
+	err := n.runShutdownHooks(ctx)
 	if n.cfg.Ephemeral && n.cluster.Load() != nil {
-		err = n.drainBeforeShutdown(ctx)
+		err = errors.Join(err, n.drainBeforeShutdown(ctx))
 	}
 	if !n.rt.Calls.Enter() {
 		return errors.Join(err, n.Close())
@@ -60,6 +62,7 @@ func (n *Node) retire(ctx context.Context) error {
 	var drained sync.WaitGroup
 	// Stops within the drain timeout or when ctx ends.
 	drained.Go(func() { n.callbacks.Drain(ctx, n.cfg.DrainTimeout) })
+	drained.Go(func() { n.forwards.PrepareToClose(ctx) }) // Stops within one attempt's timeout.
 	var err error
 	if cl := n.cluster.Load(); cl != nil {
 		err = cl.shards.HandOverAll(ctx, cl.balancer.Successor)

@@ -6,10 +6,8 @@ import (
 	"errors"
 	"net/http"
 	"os"
-	"strconv"
 	"time"
 
-	"github.com/oarlock/oarlock/node/internal/shard"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
@@ -26,14 +24,14 @@ func (f *Handler) accept(w http.ResponseWriter, hop *http.Request, cl Cluster) {
 	if route == nil {
 		return
 	}
-	if s := hop.Header.Get(shardHeader); s != "" && s != strconv.FormatUint(route.Local.ID, 10) {
+	if s := hop.Header.Get(shardHeader); s != "" && s != route.Name() {
 		f.rt.Log.Error("a forwarded request has a different key here than on the forwarding node: the key must be the same on every node", "path", r.URL.Path)
 		// Otherwise the server would wait for the body, which the forwarding node withholds.
 		w.Header().Set("Connection", "close")
 		http.Error(w, "the request's key changed when it was forwarded", http.StatusInternalServerError)
 		return
 	}
-	o := route.Local.Enter()
+	o := route.Enter()
 	if o == nil {
 		respondNotOwner(w, route.Likely())
 		return
@@ -81,10 +79,10 @@ func (f *Handler) authenticate(hop *http.Request) (*http.Request, *wire.ForwardO
 // withdraw the request. Once a handover of o begins, it waits for at most one attempt timeout. The
 // handover waits for the request, and the handler is not yet running and so cannot end the request
 // itself.
-func (f *Handler) awaitStart(w http.ResponseWriter, r *http.Request, o *shard.Ownership, origin *wire.ForwardOrigin) (*arrivingBody, error) {
+func (f *Handler) awaitStart(w http.ResponseWriter, r *http.Request, o *Admission, origin *wire.ForwardOrigin) (*arrivingBody, error) {
 	conn, set := http.NewResponseController(w), make(chan struct{})
 	// This runs once, unless the body arrives first.
-	stop := context.AfterFunc(o.Hold.Context(r.Context()), func() {
+	stop := context.AfterFunc(o.Draining(r.Context()), func() {
 		defer close(set)
 		_ = conn.SetReadDeadline(time.Now().Add(f.rt.AttemptTimeout()))
 	})

@@ -1,4 +1,5 @@
-// Package forward runs an HTTP request on the node that owns the shard of its key.
+// Package forward runs an HTTP request on the node that owns its key: the owner of the key's shard,
+// or the node that a Route leads to.
 //
 // The handler runs at most once per request. The forwarding node holds the body back until the
 // receiver, having checked that it owns the shard, asks for it. Until then the request can be

@@ -29,6 +29,9 @@ type Config struct {
 	Tag       string
 	Transport http.RoundTripper
 
+	// Route, if set, returns the way to a key's owner. Otherwise that is the owner of the key's shard.
+	Route func(key string) Route
+
 	// Cluster waits until the node belongs to a cluster.
 	Cluster func(context.Context) (Cluster, error)
 	// WithOwnership returns the context under which Handler runs.
@@ -63,7 +66,11 @@ func (s *Service) NewHandler(c Config) *Handler {
 	if _, err := httpAddress(peers.Gossip.Self().Tags[c.Tag], peers.Addr()); err != nil {
 		rt.DirectLog.Warn("other nodes cannot forward requests to this node: check Config.Tags", "err", err)
 	}
-	s.keys.startPrefetch()
+	if c.Route == nil {
+		s.keys.startPrefetch()
+	} else {
+		s.anyNodeServes.Store(true)
+	}
 	return &Handler{Service: s, cfg: c, proxyLog: rt.DirectLog.StandardLogger(nil)}
 }
 
@@ -89,11 +96,16 @@ func (f *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// route returns the router of the request's shard. If the request cannot be forwarded, it responds
-// and returns nil.
-func (f *Handler) route(w http.ResponseWriter, r *http.Request, cl Cluster) *router.Router {
-	routers := cl.Routers.Routers
-	route := routers[topology.ShardOf(f.cfg.Key(r), len(routers)-1)]
+// route returns the way to the owner of the request's key. If the request cannot be forwarded, it
+// responds and returns nil.
+func (f *Handler) route(w http.ResponseWriter, r *http.Request, cl Cluster) *keyRoute {
+	key, routers := f.cfg.Key(r), cl.Routers.Routers
+	route := &keyRoute{shard: routers[topology.ShardOf(key, len(routers)-1)]}
+	if f.cfg.Route != nil {
+		route.Route = f.cfg.Route(key)
+	} else {
+		route.Route = shardRoute{route.shard, cl.Shards, f.cfg.WithOwnership}
+	}
 	if len(r.PostForm) > 0 || r.MultipartForm != nil {
 		f.rt.DirectLog.Error("a request's body was read before Forward, by the key function or by middleware, so the request cannot be forwarded", "path", r.URL.Path)
 		http.Error(w, "the request's body was read before it could be forwarded", http.StatusInternalServerError)
@@ -103,7 +115,7 @@ func (f *Handler) route(w http.ResponseWriter, r *http.Request, cl Cluster) *rou
 }
 
 // deliver runs a client's request here or on another node. It looks for the owner until ctx ends.
-func (f *Handler) deliver(ctx context.Context, w http.ResponseWriter, r *http.Request, cl Cluster, route *router.Router) {
+func (f *Handler) deliver(ctx context.Context, w http.ResponseWriter, r *http.Request, cl Cluster, route *keyRoute) {
 	if r.Header[shardHeader] != nil || r.Header[originHeader] != nil || r.Header[forwardedHeader] != nil {
 		r = withoutInternalHeaders(r)
 	}
@@ -112,8 +124,8 @@ func (f *Handler) deliver(ctx context.Context, w http.ResponseWriter, r *http.Re
 	timeout, timedOut := f.rt.AttemptTimeout(), map[string]bool{}
 	pause := time.Duration(0) // The first hint is followed at once.
 	for i := 0; ; i++ {
-		moved := cl.Shards.OwnersChanged()
-		if o := route.Local.Enter(); o != nil {
+		moved := route.Changed()
+		if o := route.Enter(); o != nil {
 			f.serve(w, r, o)
 			return
 		}
@@ -123,8 +135,8 @@ func (f *Handler) deliver(ctx context.Context, w http.ResponseWriter, r *http.Re
 			node = c[i%len(c)]
 		}
 		began := time.Now()
-		if last = f.forward(ctx, w, r, target{cl.ID, route.Local.ID, node}, timeout); last.answered {
-			route.Local.SetHint(node)
+		if last = f.forward(ctx, w, r, target{cl.ID, route.Name(), node}, timeout); last.answered {
+			route.Served(node)
 			return
 		}
 		if ctx.Err() == nil || failures[node] == nil { // An attempt that was cut short says little.
@@ -136,31 +148,31 @@ func (f *Handler) deliver(ctx context.Context, w http.ResponseWriter, r *http.Re
 			}
 			timedOut[node] = true
 		}
-		route.Waiting.Add(1)
+		route.shard.Waiting.Add(1)
 		active := syncx.SleepOrWake(ctx, moved, pause)
-		route.Waiting.Add(-1)
+		route.shard.Waiting.Add(-1)
 		if !active {
-			f.rt.DirectLog.Debug("request found no owner", "shard", route.Local.ID, "err", context.Cause(ctx))
+			f.rt.DirectLog.Debug("request found no owner", "shard", route.shard.Local.ID, "err", context.Cause(ctx))
 			for node, err := range failures {
 				if err != nil {
 					f.rt.DirectLog.Warn("cannot forward a request: check that the peer serves HTTP at the address in its tag",
-						"peer", cmp.Or(f.peers.Name(node), node), "tag", f.cfg.Tag, "shard", route.Local.ID, "err", err)
+						"peer", cmp.Or(f.peers.Name(node), node), "tag", f.cfg.Tag, "shard", route.shard.Local.ID, "err", err)
 				}
 			}
 			respondUnavailable(w)
 			return
 		}
-		pause = syncx.Backoff(pause, base.FirstPause, route.CrowdedPause())
+		pause = syncx.Backoff(pause, base.FirstPause, route.shard.CrowdedPause())
 	}
 }
 
 // serve runs the handler under o. A handover waits for the handler, so its context is cancelled
 // only when the ownership ends, not when the handover begins.
-func (f *Handler) serve(w http.ResponseWriter, r *http.Request, o *shard.Ownership) {
+func (f *Handler) serve(w http.ResponseWriter, r *http.Request, o *Admission) {
 	defer o.Leave()
-	ctx, cancel := context.WithCancelCause(f.cfg.WithOwnership(r.Context(), o))
+	ctx, cancel := context.WithCancelCause(o.Attach(r.Context()))
 	defer cancel(nil)
 	// This runs once, unless the handler returns first.
-	defer context.AfterFunc(o.Context(), func() { cancel(base.ErrLost) })()
+	defer context.AfterFunc(o.Lost, func() { cancel(base.ErrLost) })()
 	f.cfg.Handler.ServeHTTP(w, r.WithContext(ctx))
 }

@@ -96,7 +96,7 @@ func (k *keyring) startPrefetch() {
 		k.rt.Tasks.Go(func() { // Stops with the node.
 			for {
 				changed := k.peers.Gossip.Changed()
-				if !syncx.SleepOrWake(k.rt.Ctx, changed, k.refresh()) {
+				if !syncx.SleepOrWake(k.rt.Ctx, changed, k.refresh(k.rt.Ctx, false)) {
 					return
 				}
 			}
@@ -105,19 +105,19 @@ func (k *keyring) startPrefetch() {
 }
 
 // refresh fetches the keys that are missing or old, and drops those of forgotten nodes. It returns
-// when to run again.
-func (k *keyring) refresh() time.Duration {
+// when to run again. Unless all is set, it skips the nodes without replicas.
+func (k *keyring) refresh(ctx context.Context, all bool) time.Duration {
 	cluster := k.peers.Cluster()
 	if cluster == "" {
 		return k.rt.AttemptTimeout()
 	}
-	ctx, cancel := context.WithTimeout(k.rt.Ctx, k.rt.AttemptTimeout())
+	ctx, cancel := context.WithTimeout(ctx, k.rt.AttemptTimeout())
 	defer cancel()
 	var wg sync.WaitGroup
 	next, members := keyRefresh, map[string]bool{}
 	for _, m := range k.peers.Gossip.Members() {
 		members[m.ID] = true
-		if m.ID == k.rt.ID.Node || m.Cluster != cluster || m.NoReplicas || m.State > membership.Suspect {
+		if m.ID == k.rt.ID.Node || m.Cluster != cluster || m.NoReplicas && !all || m.State > membership.Suspect {
 			continue
 		}
 		if key, _, current := k.cached(m); !current || k.peers.Age()-key.fetched >= keyRefresh {

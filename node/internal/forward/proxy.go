@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"net/http/httputil"
 	"net/url"
-	"strconv"
 	"time"
 
 	"github.com/oarlock/oarlock/membership"
@@ -30,7 +29,7 @@ const attemptIDSize = 16
 // target is where one attempt sends a request.
 type target struct {
 	cluster string
-	shard   uint64
+	name    string // Route.Name
 	node    string
 }
 
@@ -130,7 +129,7 @@ type attempt struct {
 // prepare builds and signs the outgoing request.
 func (a *attempt) prepare(p *httputil.ProxyRequest) {
 	rewrite(p, a.to, &a.body)
-	line := requestLine{p.Out.Method, p.Out.URL.RequestURI(), strconv.FormatUint(a.shard, 10)}
+	line := requestLine{p.Out.Method, p.Out.URL.RequestURI(), a.name}
 	signed := unsigned
 	if a.key.secret != nil {
 		o := describe(p.In, p.Out)

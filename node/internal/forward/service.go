@@ -3,6 +3,7 @@ package forward
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base"
@@ -18,6 +19,8 @@ type Service struct {
 	peers    *peer.Client
 	keys     keyring
 	verifier *verifier
+	// anyNodeServes is set once a handler has a Route, which may lead to a node without replicas.
+	anyNodeServes atomic.Bool
 
 	mu      sync.Mutex               // guards waiting
 	waiting map[string]chan struct{} // requests that wait for their body, by attempt
@@ -30,6 +33,14 @@ func NewService(rt *base.Runtime, peers *peer.Client) *Service {
 		keys:     keyring{rt: rt, peers: peers, keys: map[string]peerKey{}},
 		verifier: newVerifier(rt.MaxAttemptTimeout()),
 		waiting:  map[string]chan struct{}{},
+	}
+}
+
+// PrepareToClose fetches the keys that the handlers with a Route need once the node has closed.
+// Keeping them fresh all the time would connect every node to every other.
+func (s *Service) PrepareToClose(ctx context.Context) {
+	if s.anyNodeServes.Load() {
+		s.keys.refresh(ctx, true)
 	}
 }
 

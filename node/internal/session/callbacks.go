@@ -107,3 +107,9 @@ func (x *Callbacks) Drain(ctx context.Context, timeout time.Duration) {
 	case <-ctx.Done():
 	}
 }
+
+// EnterCallback admits a callback under the grant, unless the node is shutting down.
+func (g *Grant) EnterCallback() (leave func(), ok bool) {
+	callbacks := g.session.callbacks
+	return func() { callbacks.Leave(g) }, callbacks.Enter(g)
+}

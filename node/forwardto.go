@@ -1,0 +1,81 @@
+package node
+
+import (
+	"context"
+	"net/http"
+	"strconv"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/oarlock/oarlock/node/internal/forward"
+)
+
+// A Router tells [Node.ForwardTo] which node serves a key. Package node/pool implements it for
+// partitions. Its methods are called concurrently, also after the node has closed, and must not
+// block.
+type Router interface {
+	// Admit admits a request if this node holds the key and is not handing it over. Admit alone
+	// decides where a request runs.
+	Admit(key string) (Admission, bool)
+	// Candidates returns the UUIDs of the nodes that may hold the key, the most likely first. They
+	// are tried in turn. A node that refuses a request names its own first candidate.
+	Candidates(key string) []string
+	// Changed returns a channel that is closed when the answers of Admit or Candidates may have
+	// changed. Waiting requests are then retried early.
+	Changed() <-chan struct{}
+}
+
+// An Admission lets one request run under a hold. All of its fields must be set.
+type Admission struct {
+	// Hold is what the request runs under. Its Done channel is closed when a handover begins.
+	Hold Hold
+	// Lost ends when the hold is lost or released. The request's context ends with it.
+	Lost context.Context
+	// Attach returns the handler's context, given the request's.
+	Attach func(context.Context) context.Context
+	// Leave is called once, when the request has ended. A handover should wait for that.
+	Leave func()
+}
+
+// ForwardTo is like [Node.Forward], and gives the same guarantees, but runs h on the node where
+// the router admits the request. That may be a node without replicas. Within h, [OwnershipOf]
+// returns the zero Ownership. ForwardTo panics if router, key or h is nil.
+func (n *Node) ForwardTo(router Router, key func(*http.Request) string, opts *ForwardOptions, h http.Handler) http.Handler {
+	if router == nil || key == nil || h == nil {
+		panic("node: ForwardTo needs a router, a key and a handler")
+	}
+	c := n.forwardConfig(key, opts, h)
+	c.Route = func(key string) forward.Route { return routerRoute{router, key} }
+	return n.forwards.NewHandler(c)
+}
+
+// routerRoute is the route that a Router gives for one key.
+type routerRoute struct {
+	router Router
+	key    string
+}
+
+// Name identifies the key itself, because two nodes' routers may group keys differently for a while.
+func (r routerRoute) Name() string { return "key-" + strconv.FormatUint(xxhash.Sum64String(r.key), 16) }
+
+func (r routerRoute) Enter() *forward.Admission {
+	a, ok := r.router.Admit(r.key)
+	if !ok {
+		return nil
+	}
+	return &forward.Admission{
+		Good:     func() bool { return a.Hold.Check() == nil },
+		Draining: a.Hold.Context, Lost: a.Lost, Attach: a.Attach, Leave: a.Leave,
+	}
+}
+
+func (r routerRoute) Candidates() []string {
+	if nodes := r.router.Candidates(r.key); len(nodes) > 0 {
+		return nodes
+	}
+	return []string{""} // No node has this UUID, so the request waits.
+}
+
+func (r routerRoute) Likely() string           { return r.Candidates()[0] }
+func (r routerRoute) Served(string)            {}
+func (r routerRoute) Changed() <-chan struct{} { return r.router.Changed() }

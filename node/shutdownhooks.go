@@ -1,0 +1,91 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+)
+
+// shutdownHooks holds the functions that OnShutdown has registered.
+type shutdownHooks struct {
+	mu   sync.Mutex // guards the fields below
+	fns  map[*func(context.Context) error]struct{}
+	done chan struct{} // closed when the functions have returned; nil until they begin
+}
+
+// OnShutdown registers fn to run once at the start of [Node.Shutdown], while the node still works,
+// unless remove was called before. Shutdown runs all such functions concurrently, waits for them,
+// and includes their errors in its own. Each must return when its context ends. [Node.Close] does
+// not run them.
+//
+// OnShutdown returns [ErrClosed] once Shutdown has begun, and [ErrInvalid] if fn is nil.
+func (n *Node) OnShutdown(fn func(context.Context) error) (remove func(), err error) {
+	if fn == nil {
+		return nil, fmt.Errorf("on shutdown: %w: fn is nil", ErrInvalid)
+	}
+	h := &n.hooks
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.done != nil || n.rt.Ctx.Err() != nil {
+		return nil, fmt.Errorf("on shutdown: %w", n.rt.ClosedErr())
+	}
+	if h.fns == nil {
+		h.fns = map[*func(context.Context) error]struct{}{}
+	}
+	h.fns[&fn] = struct{}{}
+	return func() {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		delete(h.fns, &fn)
+	}, nil
+}
+
+// runShutdownHooks runs the hooks, or waits for the call of Shutdown that is running them.
+func (n *Node) runShutdownHooks(ctx context.Context) error {
+	ctx, end := n.rt.Bind(ctx) // Close cuts this short.
+	defer end()
+	h := &n.hooks
+	h.mu.Lock()
+	first := h.done == nil
+	if first {
+		h.done = make(chan struct{})
+	}
+	fns, done := slices.Collect(maps.Keys(h.fns)), h.done
+	h.mu.Unlock()
+	if !first || n.rt.Ctx.Err() != nil {
+		select {
+		case <-done:
+		case <-ctx.Done():
+		}
+		return nil
+	}
+	defer close(done)
+	errs := make([]error, len(fns))
+	var wg sync.WaitGroup
+	for i, fn := range fns {
+		wg.Go(func() { errs[i] = (*fn)(ctx) }) // Stops at the latest when ctx ends.
+	}
+	wg.Wait()
+	return errors.Join(errs...)
+}
+
+// BeginWork declares that work runs under the lock until end is called, and gives that work the
+// protection that the callback of [Shard.Lead] has. [Node.Shutdown] closes the lock's Done channel
+// and waits for end for up to [Config.DrainTimeout]. If the work lasts longer, neither Shutdown nor
+// a restart in the same process frees the lock, which is left to expire.
+//
+// Release the lock first, and then call end. BeginWork returns [ErrClosed] if the node is shutting
+// down, and the error of Check if the lock is not held.
+func (l *Lock) BeginWork() (end func(), err error) {
+	if err := l.Check(); err != nil {
+		return nil, fmt.Errorf("begin work: %w", err)
+	}
+	leave, ok := l.inner().EnterCallback()
+	if !ok {
+		return nil, fmt.Errorf("begin work: %w", ErrClosed)
+	}
+	return sync.OnceFunc(leave), nil
+}
