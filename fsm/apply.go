@@ -214,6 +214,8 @@ func (t *txn) doConfig(s *session, op *fsmpb.Op) *fsmpb.Result {
 		return t.ageRecords(k.AgeRecords.Records)
 	case *fsmpb.Op_Compact:
 		return t.compact(Revision(k.Compact.Oldest))
+	case *fsmpb.Op_Sweep:
+		return t.sweep()
 	}
 	return nil
 }

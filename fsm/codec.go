@@ -19,6 +19,10 @@ const (
 	longer = 2
 
 	bundled = 3 // several results: see bundle
+
+	// From format 2 on, counters and config records may have further fields. These come first, and
+	// one of the first two layouts follows them.
+	extended = 4
 )
 
 // A reader decodes a stored value. The first error is sticky, and done reports it.
@@ -33,12 +37,6 @@ func read(b []byte) *reader {
 		r.bad = true
 	}
 	return r
-}
-
-// readEither is like read for values with two layouts. It reports whether b has the longer one.
-func readEither(b []byte) (*reader, bool) {
-	r := &reader{b: b}
-	return r, r.longer()
 }
 
 // longer reads a layout byte and reports whether the longer layout follows.
@@ -80,6 +78,21 @@ func (r *reader) uint() uint64 {
 func (r *reader) int() int64 {
 	u := r.uint()
 	return int64(u>>1) ^ -int64(u&1)
+}
+
+func (r *reader) uint32() uint32 {
+	u := r.uint()
+	r.bad = r.bad || u > math.MaxUint32
+	return uint32(u)
+}
+
+// extended consumes the layout byte if it is the extended one, and reports whether it was.
+func (r *reader) extended() bool {
+	if len(r.b) == 0 || r.b[0] != extended {
+		return false
+	}
+	r.b = r.b[1:]
+	return true
 }
 
 // revision rejects values that no counter can have reached.
@@ -148,8 +161,14 @@ func decodeClaim(b []byte) (Claim, error) {
 	return c, r.done("claim")
 }
 
-// appendCounters appends the longer layout if there is any history.
+// appendCounters appends the longer layout if there is any history, and extends it while
+// deletions are unfinished.
 func appendCounters(b []byte, c counters) []byte {
+	if c.needSweep() {
+		b = binary.AppendUvarint(append(b, extended), uint64(c.unswept.rev))
+		b = binary.AppendUvarint(b, uint64(c.unswept.n))
+		b = binary.AppendUvarint(b, uint64(c.endings))
+	}
 	history := c.oldest <= c.revision
 	if history {
 		b = append(b, longer)
@@ -166,14 +185,23 @@ func appendCounters(b []byte, c counters) []byte {
 }
 
 func decodeCounters(b []byte) (counters, error) {
-	r, history := readEither(b)
+	var c counters
+	r := &reader{b: b}
+	more := r.extended()
+	if more {
+		c.unswept, c.endings = place{r.revision(), r.uint32()}, r.uint32()
+	}
+	history := r.longer()
 	version := r.uint()
 	r.bad = r.bad || version == 0 || version > 1<<31
-	c := counters{version: uint32(version), tokens: Token(r.uint()), revision: r.revision()}
+	c.version, c.tokens, c.revision = uint32(version), Token(r.uint()), r.revision()
 	c.oldest = c.revision + 1
 	if history {
 		c.oldest = r.revision()
 		r.bad = r.bad || c.oldest == 0 || c.oldest > c.revision
+	}
+	if more {
+		r.bad = r.bad || version < 2 || !c.needSweep() || c.unswept.rev >= c.oldest || c.unswept.rev == 0 && c.unswept.n != 0
 	}
 	return c, r.done("counters")
 }

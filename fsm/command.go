@@ -92,8 +92,11 @@ func validText(op *fsmpb.Op) bool {
 
 // since returns the version that introduced the operation's kind, or zero if the kind is unknown.
 func since(op *fsmpb.Op) uint32 {
-	if body(op) == nil {
+	switch {
+	case body(op) == nil:
 		return 0
+	case op.GetSweep() != nil:
+		return 2
 	}
 	return 1
 }

@@ -25,7 +25,7 @@ func TestMachine_Put(t *testing.T) {
 	if res := s.want(fsmpb.Result_OK, deleteOp("k")); res.Revision != 5 {
 		t.Errorf("delete: got revision %d, want 5", res.Revision)
 	}
-	if diff := cmp.Diff([]Event{{Kind: Changed, Name: []byte("k"), Revision: 5, Deleted: true}}, s.last.Events); diff != "" {
+	if diff := cmp.Diff([]Event{{Kind: Changed, Name: []byte("k"), Revision: 5, Deleted: true, Size: changeBytes + 2}}, s.last.Events); diff != "" {
 		t.Errorf("events (-want +got):\n%s", diff)
 	}
 	if _, err := s.m.Get([]byte("k")); !errors.Is(err, ErrNotFound) {

@@ -23,6 +23,8 @@ func bodyOfConfig(op *fsmpb.Op) proto.Message {
 		return k.AgeRecords
 	case *fsmpb.Op_Compact:
 		return k.Compact
+	case *fsmpb.Op_Sweep:
+		return k.Sweep
 	}
 	return nil
 }

@@ -45,14 +45,18 @@
 // is kept with the previous record until a Compact, so a reader can get all changes since a
 // revision, or the records as of a revision. The owner decides when a record's TTL has expired.
 //
+// From format 2 on, a long value is stored once and shared by its record and the history. Also,
+// ending a session and compacting the history take effect at once but do only a bounded amount of
+// work. The owner proposes Sweep operations for the rest; see [Machine.NeedsSweep].
+//
 // # Reads
 //
 // Any goroutine may read while Apply runs, and reads see only whole entries. Config records, their
 // history and job results are read from the storage and the deferred changes, without waiting.
 // Everything else is mirrored in memory. Reads of memory wait for a running Apply, which holds its
 // lock until the change is also visible to reads of the storage. So no sequence of reads goes back
-// in time. The exceptions are Revision, LastClaim and Applied, which never wait and may be slightly
-// behind other reads.
+// in time. The exceptions are Revision, Complete, LastClaim and Applied, which never wait and may
+// be slightly behind other reads.
 //
 // # Failure
 //

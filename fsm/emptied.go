@@ -10,8 +10,9 @@ import (
 // operations emptied. This cache is dropped with the rest of the state in memory, and affects only
 // speed.
 const (
-	maxEmptied = 4        // prefixes
-	maxSince   = 64 << 10 // bytes of keys written since, for each
+	maxEmptied  = 4        // prefixes that were emptied completely
+	maxEmptying = 64       // all prefixes, including those whose deletion continues
+	maxSince    = 64 << 10 // bytes of keys written since, for each
 )
 
 // emptied records that the keys with a prefix, up to a given key, have no records except those that
@@ -40,16 +41,26 @@ func (st *state) emptiedBy(prefix []byte) *emptied {
 // empty notes that the keys with prefix, up to upto, have no records except those already noted as
 // written since. An empty upto covers the whole prefix.
 func (st *state) empty(prefix []byte, upto string) {
-	if e := st.emptiedBy(prefix); e != nil {
-		if upto == "" || e.upto != "" && upto > e.upto {
-			e.upto = upto
-		}
-		return
+	if e := st.emptiedBy(prefix); e == nil {
+		st.emptied = append(st.emptied, &emptied{prefix: string(prefix), upto: upto})
+	} else if upto == "" || e.upto != "" && upto > e.upto {
+		e.upto = upto
 	}
-	if len(st.emptied) == maxEmptied {
+	// A deletion that continues keeps its range. Without it, each step would have to skip the
+	// tombstones of all earlier steps.
+	complete := 0
+	for i, e := range slices.Backward(st.emptied) {
+		if e.upto != "" {
+			continue
+		}
+		if complete++; complete > maxEmptied {
+			st.emptied = slices.Delete(st.emptied, i, i+1)
+			break
+		}
+	}
+	if len(st.emptied) > maxEmptying {
 		st.emptied = slices.Delete(st.emptied, 0, 1)
 	}
-	st.emptied = append(st.emptied, &emptied{prefix: string(prefix), upto: upto})
 }
 
 // noteChange updates the emptied ranges for a changed key. It drops a range with too many writes.

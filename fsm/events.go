@@ -17,7 +17,7 @@ const (
 	Freed                              // a grant ended: Of, Session, Seq, Token, Name, Reason
 	SessionOpened                      // Session
 	SessionEnded                       // Session, Expired (not ended by its holder)
-	Changed                            // a record changed: Name (key), Revision, Deleted, TTL
+	Changed                            // a record changed: Name (key), Revision, Deleted, TTL, Size
 	Raised                             // the cluster's version rose; see Machine.Version
 	Answered                           // a waiter got DONE, not a grant: Of, Session, Seq, Name
 
@@ -55,6 +55,7 @@ type Event struct {
 	Expired  bool
 	Deleted  bool
 	Graced   bool
+	Size     uint32 // approximate bytes that the change adds to the history
 	Session  Token
 	Seq      uint64
 	Token    Token
@@ -81,6 +82,9 @@ type Applied struct {
 	Claim   *ClaimResult    // set for a claim
 	Results []*fsmpb.Result // set for a batch, one per operation
 	Events  []Event
+	// Completed reports that the entry removed the last records of a session that an earlier
+	// operation had ended, so that [Machine.Complete] may have passed further revisions.
+	Completed bool
 }
 
 // manyEvents is the number of operations from which an entry's Events are preallocated.

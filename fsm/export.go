@@ -150,12 +150,11 @@ func exportHold(suffix, value []byte, v Visitor) (items int, err error) {
 }
 
 func (s *Snapshot) exportRecords(from []byte, size int, v Visitor) (next []byte, err error) {
-	now, err := readCounters(s.view, s.sp)
-	if err != nil {
-		return nil, err
-	}
-	q := ListQuery{From: from, At: now.revision, Bytes: size, Limit: exportRecords}
-	page, err := view{snap: s.view, sp: s.sp, now: now}.list(q)
+	var page RecordPage
+	err = withView(s.view, s.sp, nil, new(lookbacks), func(x view) (err error) {
+		page, err = x.list(ListQuery{From: from, At: x.now.revision, Bytes: size, Limit: exportRecords})
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}

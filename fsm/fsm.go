@@ -43,6 +43,8 @@ type Options struct {
 	// since returns the version that introduced an operation, or zero if this machine does not know
 	// it. Tests replace it to simulate a second version.
 	since func(*fsmpb.Op) uint32
+	// sweepStep replaces the constant of that name in tests.
+	sweepStep int
 }
 
 // A Machine is one replica of a shard's state. Only one goroutine at a time may call Apply,
@@ -54,6 +56,7 @@ type Machine struct {
 	applied        atomic.Uint64
 	shown          atomic.Pointer[Claim]        // see LastClaim
 	revision       atomic.Uint64                // see Revision
+	complete       atomic.Uint64                // see Complete
 	pending        atomic.Pointer[pendingEdits] // see loadPending
 	keyspace       keyspaceGuard
 	lookbacks      lookbacks // used inside keyspace; Restore drops them
@@ -81,6 +84,9 @@ func Open(db *pebble.DB, shard, replica uint64, o Options) (*Machine, error) {
 	}
 	if o.since == nil {
 		o.since = since
+	}
+	if o.sweepStep == 0 {
+		o.sweepStep = sweepStep
 	}
 	if o.Recent == 0 {
 		o.Recent = defaultRecent

@@ -240,25 +240,28 @@ func rewrite(suffix, value []byte) ([]byte, error) {
 		d, err := decodePassed(value)
 		return appendPassed(nil, d), err
 	case kindRecord:
-		rec, err := decodeRecord(rest, value)
-		return appendRecord(nil, &rec), err
-	case kindHistory:
-		rev, _, err := parseChange(rest)
+		rec, err := decodeRow(rest, value)
+		return appendRow(nil, rec), err
+	case kindEnding:
+		e, err := decodeEnding(rest, value)
 		if err != nil {
 			return nil, err
 		}
-		c, err := decodeChange(rev, value)
+		return appendEnding(nil, e), nil
+	case kindHistory:
+		rev, n, err := parseChange(rest)
+		if err != nil {
+			return nil, err
+		}
+		e, err := decodeEdit(rev, n, value)
 		if err != nil {
 			return nil, err
 		}
 		key, flags, err := peekChange(value)
-		if err != nil || !bytes.Equal(key, c.Record.Key) || flags&changedTo == 0 != c.Deleted || flags&changedFrom == 0 != (c.Prev == nil) {
-			return nil, fmt.Errorf("peeked %q, %d of %+v: %w", key, flags, c, err)
+		if err != nil || !bytes.Equal(key, e.key) || flags != e.flags() {
+			return nil, fmt.Errorf("peeked %q, %d of %+v: %w", key, flags, e, err)
 		}
-		if c.Deleted {
-			return appendChange(nil, key, c.At, c.Prev, nil), nil
-		}
-		return appendChange(nil, key, c.At, c.Prev, &c.Record), nil
+		return appendEdit(nil, &e), nil
 	case kindTimed:
 		x, err := decodeTimed(rest, value)
 		return appendTimed(nil, &Record{Mod: x.Mod, TTL: x.TTL, Age: x.Age}), err

@@ -27,6 +27,8 @@ func goldens() []golden {
 		{file: "v1.snapshot", hash: 0x1f4689f5213571a0, applied: 6, build: goldenShard, oldest: 4, frozen: true},
 		// This snapshot has a history, ephemeral and expiring records, and every kind of result.
 		{file: "v1-history.snapshot", hash: 0x8b8eb8088bfa2665, applied: 16, build: goldenConfig, oldest: 3, frozen: true},
+		// This snapshot has separate values, an unfinished ending and unswept history.
+		{file: "v2.snapshot", hash: 0xf3d6034e1c8612b8, applied: 21, build: goldenFormat2, oldest: 19},
 	}
 }
 
@@ -52,6 +54,18 @@ func goldenConfig(t testing.TB) *shard {
 	s.do(end)
 	s.do(compactOp(3))
 	s.do(by(a, 25, 0, casOp("k", 1, "conflict")))
+	return s
+}
+
+// goldenFormat2 raises goldenConfig to format 2 and uses every form that it adds.
+func goldenFormat2(t testing.TB) *shard {
+	s := goldenConfig(t)
+	s.m.options.sweepStep = 1
+	s.do(putOp("long", long("inline")), raiseOp(2), putOp("long", long("first")), ttlOp("long", long("second"), 5e9))
+	id := s.session("ends")
+	s.do(ephemeralOp(id, 1, "end/1", "short"), ephemeralOp(id, 2, "end/2", long("dead")), ephemeralOp(id, 3, "end/3", long("replaced")))
+	s.do(endOp(id), putOp("end/3", long("alive")))
+	s.do(compactOp(19))
 	return s
 }
 

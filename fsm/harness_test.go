@@ -162,6 +162,7 @@ type dump struct {
 	Jobs     []Job
 	Kept     []KeptJob
 	Passed   time.Duration
+	Unswept  string
 }
 
 type dumpedSession struct {
@@ -201,6 +202,10 @@ func dumpState(st *state) dump {
 	}
 	slices.SortFunc(d.Jobs, func(a, b Job) int { return cmp.Compare(a.Name, b.Name) })
 	d.Kept, d.Passed = m.KeptJobs(0, math.MaxInt), st.passed
+	d.Unswept = fmt.Sprint(st.counters.unswept, st.counters.endings)
+	for e := range st.endings.order.all {
+		d.Unswept += fmt.Sprint(" ", e.session, e.rev, e.at, e.next, e.left)
+	}
 	return d
 }
 

@@ -46,10 +46,12 @@ type ChangesQuery struct {
 // A page that crosses a long run of other keys may be empty without being the last. A page is the
 // last if Next is greater than Revision.
 type ChangePage struct {
-	Changes  []Change // in the order they were made; owned by the caller
-	Next     Revision // From for the next page
-	Skip     uint32   // Skip for the next page
-	Revision Revision // the shard's revision when the page was read
+	Changes []Change // in the order they were made; owned by the caller
+	Next    Revision // From for the next page
+	Skip    uint32   // Skip for the next page
+	// Revision is the shard's revision when the page was read. If a revision from From on is not
+	// complete yet, it is the one before that; see [Machine.Complete].
+	Revision Revision
 }
 
 // Changes returns a consistent page of the history. One call scans up to a few thousand changes. It
@@ -88,11 +90,13 @@ func (m *Machine) Changes(q ChangesQuery) (page ChangePage, err error) {
 func (m *Machine) History(key []byte, before Revision, limit int) (changes []Change, next Revision, err error) {
 	err = m.look(func(v view) (err error) {
 		s := search{before: before}
-		next, err = v.trace(key, v.now.oldest, before, s, func(c Change) bool {
-			if before == 0 || c.Revision < before {
-				changes = append(changes, c)
+		next, err = v.trace(key, v.now.oldest, before, s, func(e edit) (bool, error) {
+			if before != 0 && e.rev >= before {
+				return true, nil
 			}
-			return limit <= 0 || len(changes) < limit
+			c, err := v.change(e)
+			changes = append(changes, c)
+			return limit <= 0 || len(changes) < limit, err
 		})
 		return err
 	})
@@ -125,51 +129,10 @@ func (m *Machine) Oldest() Revision {
 	return m.st.counters.oldest
 }
 
-// view is the config records and their history at one instant.
-type view struct {
-	snap      source
-	later     pendingEdits // newer than everything in snap; included in now
-	sp        space
-	now       counters
-	lookbacks *lookbacks
-}
-
-// look calls fn with a current view whose snap includes the pending edits.
-func (m *Machine) look(fn func(view) error) error {
-	sp, err := m.keyspace.enter()
-	if err != nil {
-		return err
-	}
-	defer m.keyspace.leave()
-	if u := m.loadPending(); len(u) > 0 {
-		return m.withOverlay(sp, u, fn)
-	}
-	return m.beside(sp, nil, fn)
-}
-
-// beside calls fn with a view of the storage and u.
-func (m *Machine) beside(sp space, u pendingEdits, fn func(view) error) error {
-	snap := m.db.NewSnapshot()
-	defer snap.Close()
-	v, err := m.viewOf(snap, sp, u)
-	if err != nil {
-		return err
-	}
-	return fn(v)
-}
-
-// viewOf returns a view of snap and of the edits in u that are newer than snap.
-func (m *Machine) viewOf(snap source, sp space, u pendingEdits) (view, error) {
-	now, err := readCounters(snap, sp)
-	if u = u.after(now.revision); len(u) > 0 {
-		now.revision = u[len(u)-1].rev
-	}
-	return view{snap: snap, later: u, sp: sp, now: now, lookbacks: &m.lookbacks}, err
-}
-
 // changes returns a page of changes, which normally ends at a revision boundary.
 func (v view) changes(q ChangesQuery) (ChangePage, error) {
-	page := ChangePage{Next: v.now.revision + 1, Revision: v.now.revision}
+	top := v.endings.complete(q.From, v.now.revision)
+	page := ChangePage{Next: top + 1, Revision: top}
 	if q.From == page.Next {
 		page.Skip = q.Skip // another replica has already returned part of the revision
 	}
@@ -178,6 +141,8 @@ func (v view) changes(q ChangesQuery) (ChangePage, error) {
 	err := v.eachChange(q.From, q.Skip, func(rev Revision, n uint32, stored []byte) (bool, error) {
 		full := q.Limit > 0 && len(page.Changes) >= q.Limit || q.Bytes > 0 && size >= q.Bytes
 		switch {
+		case rev > top:
+			return false, nil
 		case rev != last && (full || looked >= lookedAt || lookedBytes >= lookedAtBytes):
 			page.Next = rev
 			return false, nil
@@ -195,9 +160,18 @@ func (v view) changes(q ChangesQuery) (ChangePage, error) {
 			size += len(key)
 			return true, nil
 		}
-		c, err := decodeChange(rev, stored)
+		e, err := decodeEdit(rev, n, stored)
+		if err != nil {
+			return false, err
+		}
+		c, err := v.change(e)
 		page.Changes = append(page.Changes, c)
 		size += len(stored) + len(key) // the key is also returned with the previous record
+		for _, r := range [...]*row{e.old, e.rec} {
+			if r.separate() {
+				size += r.ref.size
+			}
+		}
 		return true, err
 	})
 	return page, err
@@ -224,7 +198,7 @@ func (v view) eachChange(from Revision, skip uint32, fn func(rev Revision, n uin
 	var stored []byte
 	for u := v.later.after(from - 1); len(u) > 0 && more && err == nil; u = u[1:] {
 		if e := &u[0]; e.rev > from || e.n >= skip {
-			stored = appendChange(stored[:0], e.key, e.at, e.old, e.rec)
+			stored = appendEdit(stored[:0], e)
 			more, err = fn(e.rev, e.n, stored)
 		}
 	}
@@ -250,14 +224,21 @@ func changeAt(it *pebble.Iterator) (Revision, uint32, []byte, error) {
 // down to floor, until yield returns false. A change of an existing record points to the previous
 // change. Otherwise all changes have to be scanned. The remaining changes are below next, which is
 // zero if none remain.
-func (v view) trace(key []byte, floor, top Revision, s search, yield func(Change) bool) (next Revision, err error) {
+func (v view) trace(key []byte, floor, top Revision, s search, yield func(edit) (bool, error)) (next Revision, err error) {
+	rec, err := getRow(v.snap, v.sp, key)
+	if err != nil {
+		return 0, err
+	}
+	if e := v.endings.of(rec); e != nil && e.rev >= floor && (top == 0 || e.rev <= top) {
+		// The history does not have this deletion yet.
+		if more, err := yield(edit{rev: e.rev, at: e.at, key: rec.Key, old: rec}); !more || err != nil {
+			return e.rev, err
+		}
+	}
 	below := v.now.revision + 1
 	var at Revision // revision of the next change; zero if unknown
-	switch rec, err := getRecord(v.snap, v.sp, key); {
-	case err == nil:
+	if rec != nil {
 		at = rec.Mod
-	case !errors.Is(err, ErrNotFound):
-		return 0, err
 	}
 	if top != 0 && top < below && (at == 0 || at > top) {
 		below, at = top+1, 0
@@ -274,12 +255,12 @@ func (v view) trace(key []byte, floor, top Revision, s search, yield func(Change
 		if next = rest; c == nil {
 			break
 		}
-		below, at, next = c.Revision, 0, c.Revision
-		if c.Prev != nil {
-			at = c.Prev.Mod
+		below, at, next = c.rev, 0, c.rev
+		if c.old != nil {
+			at = c.old.Mod
 		}
-		if !yield(*c) {
-			break
+		if more, err := yield(*c); !more || err != nil {
+			return next, errors.Join(err, it.Close())
 		}
 		next = 0
 	}
@@ -289,13 +270,13 @@ func (v view) trace(key []byte, floor, top Revision, s search, yield func(Change
 // before returns the last change of a key below a revision. It returns nil if none is kept, or if s
 // reached its limit first, in which case any such change is below next. If at is not zero, the
 // change must be at that revision.
-func (v view) before(it *pebble.Iterator, key []byte, below, at Revision, s *search) (c *Change, next Revision, err error) {
+func (v view) before(it *pebble.Iterator, key []byte, below, at Revision, s *search) (c *edit, next Revision, err error) {
 	if at != 0 {
 		below = at + 1
 	}
 	over := false
 	for ok := it.SeekLT(v.sp.change(nil, below, 0)); ok; ok = it.Prev() {
-		rev, _, stored, err := changeAt(it)
+		rev, n, stored, err := changeAt(it)
 		if err != nil {
 			return nil, 0, err
 		}
@@ -311,7 +292,7 @@ func (v view) before(it *pebble.Iterator, key []byte, below, at Revision, s *sea
 			return nil, 0, err
 		}
 		if bytes.Equal(k, key) {
-			c, err := decodeChange(rev, stored)
+			c, err := decodeEdit(rev, n, stored)
 			return &c, 0, err
 		}
 		over = at == 0 && s.over(rev, stored)

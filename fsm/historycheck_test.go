@@ -23,18 +23,18 @@ func stored(t testing.TB, r pebble.Reader, sp space, from, to byte) (lines []str
 }
 
 // checkIndexes checks that both indexes and the caches of records and emptied prefixes agree with
-// the records. It also checks that the session of each ephemeral record is alive.
+// the records. It also checks that the session of each ephemeral record is alive or ending.
 func checkIndexes(t testing.TB, m *Machine, sp space) {
 	t.Helper()
-	recs := allRecords(t, m, sp)
+	recs := storedRecords(t, m, sp)
 	remembered := maps.Clone(m.st.recent.old)
 	if remembered == nil {
-		remembered = map[string]*Record{}
+		remembered = map[string]*row{}
 	}
 	maps.Copy(remembered, m.st.recent.young)
 	for key, rec := range remembered {
 		is, exists := recs[key]
-		if exists != (rec != nil) || exists && string(appendRecord(nil, rec)) != string(appendRecord(nil, &is)) {
+		if exists != (rec != nil) || exists && string(appendRecord(nil, recordOf(t, m, rec))) != string(appendRecord(nil, &is)) {
 			t.Fatalf("check: record %q: remembered %+v, stored %+v", key, rec, is)
 		}
 	}
@@ -53,7 +53,7 @@ func checkIndexes(t testing.TB, m *Machine, sp space) {
 	var want []string
 	for _, rec := range recs {
 		if rec.Session != 0 {
-			if m.st.sessions[rec.Session] == nil {
+			if m.st.sessions[rec.Session] == nil && m.st.endings.bySession[rec.Session] == nil {
 				t.Fatalf("check: record %q goes with session %d, which is dead", rec.Key, rec.Session)
 			}
 			want = append(want, fmt.Sprintf("%q ", sp.ephemeral(nil, rec.Session, rec.Key)[spaceLen:]))
@@ -73,13 +73,28 @@ func checkIndexes(t testing.TB, m *Machine, sp space) {
 	}
 }
 
-// allRecords reads all records in the most direct way.
-func allRecords(t testing.TB, m *Machine, sp space) map[string]Record {
+// recordOf returns the record of a row, with its value. It returns nil for a nil row.
+func recordOf(t testing.TB, m *Machine, r *row) *Record {
+	t.Helper()
+	if r == nil {
+		return nil
+	}
+	r, err := withValue(m.db, m.keyspace.sp, r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &r.Record
+}
+
+// storedRecords reads all stored records, including dead ones, in the most direct way.
+func storedRecords(t testing.TB, m *Machine, sp space) map[string]Record {
 	t.Helper()
 	recs := map[string]Record{}
 	if err := eachBetween(m.db, sp.start(nil, kindRecord), sp.start(nil, kindRecord+1), func(suffix, value []byte) error {
-		rec, err := decodeRecord(suffix[1:], value)
-		recs[string(rec.Key)] = rec
+		rec, err := decodeRow(suffix[1:], value)
+		if err == nil {
+			recs[string(rec.Key)] = *recordOf(t, m, rec)
+		}
 		return err
 	}); err != nil {
 		t.Fatal(err)
@@ -87,43 +102,86 @@ func allRecords(t testing.TB, m *Machine, sp space) map[string]Record {
 	return recs
 }
 
+// allRecords reads the records of living sessions and those without a session.
+func allRecords(t testing.TB, m *Machine, sp space) map[string]Record {
+	t.Helper()
+	recs := storedRecords(t, m, sp)
+	maps.DeleteFunc(recs, func(_ string, r Record) bool { return r.Session != 0 && m.st.sessions[r.Session] == nil })
+	return recs
+}
+
 // checkHistory undoes the history from newest to oldest. Each change must lead from its recorded
-// previous state to the state that followed, and no revision may be missing.
+// previous state to the state that followed, and no change may be missing. Every separate value
+// must belong to a record that exists, or existed before a stored change.
 func checkHistory(t testing.TB, m *Machine) {
 	t.Helper()
 	sp := m.keyspace.sp
-	recs := allRecords(t, m, sp)
-	var changes []Change
-	last, number := m.st.counters.oldest-1, uint32(0)
+	recs := storedRecords(t, m, sp)
+	var changes []edit
+	for e := range m.st.endings.order.all { // the changes that Sweep has yet to store
+		n := e.next
+		for key, rec := range recs {
+			if rec.Session == e.session {
+				changes, n = append(changes, edit{rev: e.rev, n: n, key: rec.Key, old: mustRow(t, m, key)}), n+1
+				delete(recs, key)
+			}
+		}
+	}
 	if err := eachBetween(m.db, sp.start(nil, kindHistory), sp.start(nil, kindHistory+1), func(suffix, value []byte) error {
 		rev, n, err := parseChange(suffix[1:])
 		if err != nil {
 			return err
 		}
-		if (rev != last+1 || n != 0) && (rev != last || n != number+1) {
-			t.Fatalf("check: change %d.%d after %d.%d", rev, n, last, number)
-		}
-		last, number = rev, n
-		c, err := decodeChange(rev, value)
-		changes = append(changes, c)
+		e, err := decodeEdit(rev, n, value)
+		changes = append(changes, e)
 		return err
 	}); err != nil {
 		t.Fatal(err)
 	}
+	slices.SortFunc(changes, func(a, b edit) int { return place{a.rev, a.n}.compare(place{b.rev, b.n}) })
+	next, last, values := m.st.counters.firstStored(), m.st.counters.oldest-1, 0
+	for i, e := range changes {
+		if p := (place{e.rev, e.n}); p != next && (i == 0 || p != place{rev: last + 1}) {
+			t.Fatalf("check: change %v, want %v or the next revision", p, next)
+		}
+		next, last = place{e.rev, e.n + 1}, e.rev
+		if e.old.separate() {
+			values++
+		}
+	}
 	if last != m.st.counters.revision {
 		t.Fatalf("check: history ends at %d, the shard is at %d", last, m.st.counters.revision)
 	}
-	for _, c := range slices.Backward(changes) {
-		key := string(c.Record.Key)
-		rec, found := recs[key]
-		if found == c.Deleted || found && !same(rec, c.Record) {
-			t.Fatalf("check: change %d left %+v, there is %v, %+v", c.Revision, c, found, rec)
-		}
-		delete(recs, key)
-		if c.Prev != nil {
-			recs[key] = *c.Prev
+	for key, rec := range recs {
+		if len(rec.Value) >= minSeparate && mustRow(t, m, key).separate() {
+			values++
 		}
 	}
+	got := 0
+	err := eachBetween(m.db, sp.start(nil, kindValue), sp.end(), func([]byte, []byte) error { got++; return nil })
+	if err != nil || got != values {
+		t.Fatalf("check: %d separate values are stored, %d are needed: %v", got, values, err)
+	}
+	for _, e := range slices.Backward(changes) {
+		key := string(e.key)
+		rec, found := recs[key]
+		if found != (e.rec != nil) || found && !same(rec, *recordOf(t, m, e.rec)) {
+			t.Fatalf("check: change %d left %+v, there is %v, %+v", e.rev, e.rec, found, rec)
+		}
+		delete(recs, key)
+		if e.old != nil {
+			recs[key] = *recordOf(t, m, e.old)
+		}
+	}
+}
+
+func mustRow(t testing.TB, m *Machine, key string) *row {
+	t.Helper()
+	r, err := getRow(m.db, m.keyspace.sp, []byte(key))
+	if r == nil {
+		t.Fatalf("read %q: %v", key, err)
+	}
+	return r
 }
 
 // same compares records except for their ages, which the history does not keep.

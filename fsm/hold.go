@@ -131,7 +131,7 @@ func (t *txn) endGrace(x *fsmpb.EndGrace) *fsmpb.Result {
 		return status(fsmpb.Result_OK)
 	}
 	l.closures[i].over = true
-	l.closures = slices.Delete(l.closures, i, i+1)
+	l.closures = without(l.closures, i)
 	t.st.closed.noteGone(1)
 	t.unset(t.sp.named(t.key[:0], kindClosure, l.key, x.Token))
 	t.tell(Event{Kind: Reopened, Of: x.Kind, Token: Token(x.Token), Name: []byte(l.key.name)})

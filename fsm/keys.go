@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 
@@ -26,6 +27,7 @@ const (
 
 	kindApplied  = 'a' // index of the last applied entry
 	kindClaim    = 'c' // the last claim
+	kindEnding   = 'e' // id → ended session whose records are not all removed; format 2
 	kindCounters = 'n' // version, tokens, revision
 	kindJob      = 'j' // name → run-once job, with its result
 	kindPassed   = 'p' // time for which the shard has had owners
@@ -37,6 +39,7 @@ const (
 	kindClosure  = 'w' // kind of lock, name, token → lock-delay after that grant expired
 	kindRecord   = 'x' // key → config record
 	kindHistory  = 'y' // revision, number within it → change of a config record
+	kindValue    = 'z' // revision, number within it → value that this change wrote; format 2
 )
 
 // spaceLen is the length of a generation's prefix: two bytes, shard, replica, generation.
@@ -102,6 +105,19 @@ func (s space) timed(b, key []byte) []byte { return append(s.start(b, kindTimed)
 func (s space) change(b []byte, rev Revision, n uint32) []byte {
 	return binary.BigEndian.AppendUint32(s.number(b, kindHistory, uint64(rev)), n)
 }
+
+// value appends the key of a separate value.
+func (s space) value(b []byte, p place) []byte {
+	return binary.BigEndian.AppendUint32(s.number(b, kindValue, uint64(p.rev)), p.n)
+}
+
+// A place is where a change stands in the history.
+type place struct {
+	rev Revision
+	n   uint32 // within the revision
+}
+
+func (p place) compare(q place) int { return cmp.Or(cmp.Compare(p.rev, q.rev), cmp.Compare(p.n, q.n)) }
 
 // pointerKey is the key under which a replica's current generation is stored.
 func pointerKey(shard, replica uint64) []byte {

@@ -39,6 +39,10 @@ const (
 // removes, or that one AgeRecords rewrites. The first record is processed whatever its size.
 const MaxDeletedBytes = 4 << 20
 
+// sweepStep is the number of ephemeral records that one operation removes from format 2 on. It
+// removes twice as many compacted changes.
+const sweepStep = 4096
+
 // keptValue is the size limit for a conflicting record's value, or a job's result, in a remembered
 // result.
 const keptValue = 1 << 10

@@ -2,10 +2,8 @@ package fsm
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 )
@@ -37,8 +35,8 @@ type RecordPage struct {
 //
 // A page at an older revision is reconstructed from the history, which requires reading all later
 // changes. Records that have changed since then have an Age of zero. Between pages the machine
-// caches the changed keys, in up to 8 MiB for all listings, so the next page reads only newer
-// changes.
+// caches the changed keys, so the next page reads only newer changes. The cache takes up to 32 MiB,
+// or as much as the latest listing needs.
 //
 // List can return a *CompactedError, ErrFuture, ErrClosed, ErrCorrupt or a storage error.
 func (m *Machine) List(q ListQuery) (page RecordPage, err error) {
@@ -67,20 +65,8 @@ func (m *Machine) GetAt(key []byte, at Revision) (rec Record, err error) {
 		if err := v.reaches(at); err != nil {
 			return err
 		}
-		rec, err = getRecord(v.snap, v.sp, key)
-		if at == v.now.revision || err == nil && rec.Mod <= at || err != nil && !errors.Is(err, ErrNotFound) {
-			return err
-		}
-		found := err == nil
-		if _, err := v.trace(key, at+1, 0, search{endless: true}, func(c Change) bool {
-			if found = c.Prev != nil; found {
-				rec = *c.Prev
-			}
-			return true
-		}); err != nil || found {
-			return err
-		}
-		return ErrNotFound
+		rec, err = v.recordAt(key, at)
+		return err
 	})
 	if err != nil {
 		return Record{}, err
@@ -130,26 +116,22 @@ func (v view) list(q ListQuery) (RecordPage, error) {
 // A listing iterates, in either direction, over the records as of a revision.
 type listing struct {
 	view
-	q      ListQuery
-	it     *pebble.Iterator    // over the present records
-	valid  bool                // the iterator is at a record
-	step   func() bool         // advances the iterator
-	back   *lookback           // nil: nothing has changed since
-	undo   map[string]position // the first change of each key after that revision
-	former []string            // unvisited keys in undo that had a record then, in order
-}
-
-// position is where a change stands in the history.
-type position struct {
-	rev Revision
-	n   uint32
-	had bool // there was a record before
+	q     ListQuery
+	it    *pebble.Iterator // over the present records
+	valid bool             // the iterator is at a record
+	step  func() bool      // advances the iterator
+	back  *lookback        // nil: nothing has changed since
+	undo  undo             // the next changed key; empty if there is none
 }
 
 func (v view) listing(q ListQuery) (*listing, error) {
 	l := &listing{view: v, q: q}
-	if err := l.lookBack(); err != nil {
-		return nil, err
+	if q.At < v.now.revision {
+		l.back = v.lookbacks.take(q, v.progress())
+		if err := l.back.update(v); err != nil {
+			return nil, err
+		}
+		l.undo = l.back.next(&q, "")
 	}
 	o := pebble.IterOptions{LowerBound: v.sp.record(nil, q.From), UpperBound: v.sp.start(nil, kindRecord+1)}
 	if len(q.To) > 0 {
@@ -168,99 +150,79 @@ func (v view) listing(q ListQuery) (*listing, error) {
 	return l, nil
 }
 
-// lookBack reads the changes since q.At that the previous page has not read. It keeps no values,
-// because a page needs few of them.
-func (l *listing) lookBack() error {
-	if l.q.At == l.now.revision {
-		return nil
-	}
-	b := l.lookbacks.take(l.q, l.now.revision)
-	err := l.eachChange(b.upTo+1, 0, func(rev Revision, n uint32, stored []byte) (bool, error) {
-		key, flags, err := peekChange(stored)
-		if err != nil || !l.q.covers(key) {
-			return true, err
-		}
-		if _, later := b.undo[string(key)]; !later {
-			b.undo[string(key)] = position{rev, n, flags&changedFrom != 0}
-		}
-		return true, nil
-	})
-	b.upTo, b.from, b.to, b.size = l.now.revision, bytes.Clone(l.q.From), bytes.Clone(l.q.To), 0
-	for key, at := range b.undo {
-		if !l.q.covers([]byte(key)) { // an earlier page had it
-			delete(b.undo, key)
-			continue
-		}
-		b.size += len(key) + undoBytes
-		if at.had {
-			l.former = append(l.former, key)
-		}
-	}
-	slices.SortFunc(l.former, l.compare)
-	l.back, l.undo = b, b.undo
-	return err
-}
-
 func (q *ListQuery) covers(key []byte) bool {
 	return bytes.Compare(key, q.From) >= 0 && (len(q.To) == 0 || bytes.Compare(key, q.To) < 0)
 }
 
-// compare compares keys in the direction of the walk.
-func (l *listing) compare(a, b string) int {
-	if l.q.Reverse {
-		return cmp.Compare(b, a)
-	}
-	return cmp.Compare(a, b)
-}
-
 // next is the next record, nil if there is none.
 func (l *listing) next() (*Record, error) {
-	for ; l.valid; l.valid = l.step() {
-		if _, changed := l.undo[string(l.it.Key()[spaceLen+1:])]; !changed {
-			break
-		}
-	}
-	if !l.valid {
-		if err := l.it.Error(); err != nil {
+	for l.valid || l.undo.key != "" {
+		r, err := l.visit()
+		switch {
+		case err != nil:
 			return nil, err
+		case r == nil || l.endings.dead(r, l.q.At):
+			continue
+		case l.q.KeysOnly:
+			r.Value = nil
+		default:
+			r.Record, err = l.whole(r)
 		}
+		return &r.Record, err
 	}
-	if len(l.former) > 0 && (!l.valid || l.compare(l.former[0], string(l.it.Key()[spaceLen+1:])) < 0) {
-		key := l.former[0]
-		l.former = l.former[1:]
-		return l.restored(key)
-	}
-	if !l.valid {
-		return nil, nil
-	}
-	v, err := l.it.ValueAndErr()
-	if err != nil {
+	return nil, l.it.Error()
+}
+
+// visit advances to the next key that has a record or has changed. It returns the record that the
+// key had at the listing's revision, or nil if it had none.
+func (l *listing) visit() (*row, error) {
+	if err := l.it.Error(); err != nil {
 		return nil, err
 	}
-	rec, err := decodeRecord(l.it.Key()[spaceLen+1:], v)
-	if l.q.KeysOnly {
-		rec.Value = nil
+	order := l.order()
+	if order > 0 {
+		v, err := l.it.ValueAndErr()
+		if err != nil {
+			return nil, err
+		}
+		r, err := decodeRow(l.it.Key()[spaceLen+1:], v)
+		l.valid = l.step()
+		return r, err
 	}
-	l.valid = l.step()
-	return &rec, err
+	if order == 0 {
+		l.valid = l.step()
+	}
+	u := l.undo
+	l.undo = l.back.next(&l.q, u.key)
+	if !u.had {
+		return nil, nil
+	}
+	return l.restored(u)
+}
+
+// order compares the next changed key with the iterator's key, in the direction of the listing. A
+// key that does not exist comes last.
+func (l *listing) order() int {
+	switch {
+	case l.undo.key == "":
+		return 1
+	case !l.valid:
+		return -1
+	case l.q.Reverse:
+		return bytes.Compare(l.it.Key()[spaceLen+1:], []byte(l.undo.key))
+	}
+	return bytes.Compare([]byte(l.undo.key), l.it.Key()[spaceLen+1:])
 }
 
 // restored is the record that a later change has replaced or removed.
-func (l *listing) restored(key string) (*Record, error) {
-	at := l.undo[key]
-	stored, found, err := get(l.snap, l.sp.change(nil, at.rev, at.n))
-	if err != nil || !found {
-		return nil, errors.Join(err, fmt.Errorf("%w: change %d.%d is missing", ErrCorrupt, at.rev, at.n))
-	}
-	c, err := decodeChange(at.rev, stored)
+func (l *listing) restored(u undo) (*row, error) {
+	stored, err := l.seeker.get(l.sp.change(l.seeker.key[:0], u.rev, u.n))
 	if err != nil {
 		return nil, err
 	}
-	if c.Prev == nil {
-		return nil, fmt.Errorf("%w: change %d.%d changed", ErrCorrupt, at.rev, at.n)
+	e, err := decodeEdit(u.rev, u.n, stored)
+	if err == nil && e.old == nil {
+		err = fmt.Errorf("%w: change %d.%d changed", ErrCorrupt, u.rev, u.n)
 	}
-	if l.q.KeysOnly {
-		c.Prev.Value = nil
-	}
-	return c.Prev, nil
+	return e.old, err
 }

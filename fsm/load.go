@@ -22,15 +22,18 @@ func load(r pebble.Reader, sp space, maxVersion uint32) (*state, uint64, error) 
 	if err != nil {
 		return nil, 0, err
 	}
-	l := loader{newState(c.version, c.tokens)}
+	l := loader{newState(c.version, c.tokens), map[Token]uint32{}}
 	l.st.counters = c
+	if l.st.endings, err = readEndings(r, sp, c); err != nil {
+		return nil, 0, err
+	}
 	if err := eachBetween(r, sp.start(nil, kindApplied+1), sp.start(nil, kindRecord), l.record); err != nil {
 		return nil, 0, err
 	}
 	if err := eachBetween(r, sp.start(nil, kindEphemeral), sp.start(nil, kindEphemeral+1), l.ephemeral); err != nil {
 		return nil, 0, err
 	}
-	if err := l.finish(); err != nil {
+	if err := errors.Join(l.finish(), l.checkEndings()); err != nil {
 		return nil, 0, err
 	}
 	return l.st, applied, nil
@@ -38,7 +41,10 @@ func load(r pebble.Reader, sp space, maxVersion uint32) (*state, uint64, error) 
 
 // A loader builds a state from stored records in key order, in which sessions come before
 // everything that is attached to them.
-type loader struct{ st *state }
+type loader struct {
+	st   *state
+	dead map[Token]uint32 // number of records of each unfinished ending
+}
 
 func (l loader) record(suffix, value []byte) error {
 	rest := suffix[1:]
@@ -49,6 +55,10 @@ func (l loader) record(suffix, value []byte) error {
 		return errors.Join(err, l.minted(c.Token))
 	case kindCounters:
 		return nil // load has read them
+	case kindEnding:
+		if l.st.counters.endings > 0 {
+			return nil // load has read them
+		}
 	case kindPassed:
 		var err error
 		l.st.passed, err = decodePassed(value)
@@ -131,10 +141,27 @@ func (l loader) ephemeral(suffix, _ []byte) error {
 		return fmt.Errorf("%w: index key of %d bytes", ErrCorrupt, len(suffix))
 	}
 	id, _, err := parseNumbers(suffix[1:1+8], 1)
+	if l.st.endings.bySession[Token(id)] != nil {
+		l.dead[Token(id)]++
+		return err
+	}
 	s := l.st.sessions[Token(id)]
 	if s == nil {
 		return errors.Join(err, fmt.Errorf("%w: record %q goes with session %d, which is not there", ErrCorrupt, suffix[1+8:], id))
 	}
 	s.ephemeral++
 	return err
+}
+
+// checkEndings checks that each ending belongs to an ended session and has counted its records.
+func (l loader) checkEndings() error {
+	for e := range l.st.endings.order.all {
+		if l.st.sessions[e.session] != nil || l.dead[e.session] != e.left {
+			return fmt.Errorf("%w: end of session %d, which is alive or does not have %d records", ErrCorrupt, e.session, e.left)
+		}
+		if err := l.minted(e.session); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -74,7 +74,13 @@ func TestLookbacks_Bounded(t *testing.T) {
 		t.Errorf("%d are kept beside a large one, want 2 in all", n)
 	}
 	s.keep(&lookback{at: 21, size: maxLookbackBytes + 1})
-	if n := len(s.all); n != 0 {
-		t.Errorf("%d are kept after one that is too large, want none", n)
+	if n := len(s.all); n != 1 || s.all[0].at != 21 {
+		t.Errorf("%d are kept after a very large one, want that alone", n)
+	}
+	if s.forget(22); len(s.all) != 1 {
+		t.Error("a lookback that the history still reaches was dropped")
+	}
+	if s.forget(23); len(s.all) != 0 {
+		t.Error("a lookback of a compacted revision is kept")
 	}
 }

@@ -40,6 +40,8 @@ func releaseOp(id Token, silence time.Duration) *fsmpb.Op {
 		{Id: uint64(id), Silence: int64(silence)}}}}}
 }
 
+func sweepOp() *fsmpb.Op { return &fsmpb.Op{Kind: &fsmpb.Op_Sweep{Sweep: &fsmpb.Sweep{}}} }
+
 func raiseOp(version uint32) *fsmpb.Op {
 	return &fsmpb.Op{Kind: &fsmpb.Op_Raise{Raise: &fsmpb.Raise{Version: version}}}
 }

@@ -97,6 +97,11 @@ func (p *past) query(at Revision) ListQuery {
 
 // check compares every read of past revisions with the model.
 func (p *past) check(m *Machine) {
+	p.checkRecords(m)
+	p.checkChanges(m)
+}
+
+func (p *past) checkRecords(m *Machine) {
 	t := p.t
 	now := Revision(len(p.states) - 1)
 	for at := Revision(1); at <= now+2; at++ {
@@ -132,7 +137,6 @@ func (p *past) check(m *Machine) {
 			t.Fatalf("get at %d: got %v, want %v", at, err, want)
 		}
 	}
-	p.checkChanges(m)
 }
 
 // diff returns the changes of a revision according to the model, sorted by key.

@@ -14,23 +14,23 @@ import (
 // them.
 const maxPendingEdits = 512
 
-// An edit is a change of a config record that is not encoded yet. It is immutable.
+// An edit is a change of a config record in decoded form. It is immutable.
 type edit struct {
 	rev      Revision
 	n        uint32 // within the revision
 	at       int64
 	key      []byte
-	old, rec *Record // before and after; nil if the record does not exist
+	old, rec *row // before and after; nil if the record does not exist
 }
 
 // size returns the approximate size of the edit and its record in the storage.
 func (e *edit) size() int {
 	n := 2 * (spaceLen + len(e.key) + 20)
 	if e.old != nil {
-		n += len(e.old.Value)
+		n += len(e.old.Value) // a separate value is not written again, but takes memory
 	}
 	if e.rec != nil {
-		n += 2 * len(e.rec.Value)
+		n += 2*len(e.rec.Value) - e.rec.ref.size
 	}
 	return n
 }
@@ -52,6 +52,14 @@ func (p pendingEdits) after(rev Revision) pendingEdits {
 	return p[i:]
 }
 
+// at returns the edit at a place, or nil.
+func (p pendingEdits) at(x place) *edit {
+	if i, ok := slices.BinarySearchFunc(p, x, func(e edit, x place) int { return place{e.rev, e.n}.compare(x) }); ok {
+		return &p[i]
+	}
+	return nil
+}
+
 // last returns the latest edit of key, or nil.
 func (p pendingEdits) last(key []byte) *edit {
 	for i := len(p) - 1; i >= 0; i-- {
@@ -62,10 +70,10 @@ func (p pendingEdits) last(key []byte) *edit {
 	return nil
 }
 
-// write adds to b the final record of each key, and all edits as history.
+// write adds to b the final record of each key, all edits as history, and their separate values.
 func (p pendingEdits) write(b *pebble.Batch, sp space) (err error) {
 	var key, value []byte
-	seen := make(map[string]struct{})
+	seen := make(map[string]struct{}, len(p))
 	for i := len(p) - 1; i >= 0 && err == nil; i-- {
 		e := &p[i]
 		if _, ok := seen[string(e.key)]; ok {
@@ -76,15 +84,21 @@ func (p pendingEdits) write(b *pebble.Batch, sp space) (err error) {
 			err = b.Delete(key, nil)
 			continue
 		}
-		value = appendRecord(value[:0], e.rec)
+		value = appendRow(value[:0], e.rec)
 		err = b.Set(key, value, nil)
 	}
 	// The history keys are written together and in order, because Pebble inserts adjacent keys
 	// fastest.
 	for i := 0; i < len(p) && err == nil; i++ {
 		e := &p[i]
-		key, value = sp.change(key[:0], e.rev, e.n), appendChange(value[:0], e.key, e.at, e.old, e.rec)
+		key, value = sp.change(key[:0], e.rev, e.n), appendEdit(value[:0], e)
 		err = b.Set(key, value, nil)
+	}
+	for i := 0; i < len(p) && err == nil; i++ {
+		if rec := p[i].rec; rec.separate() {
+			key = sp.value(key[:0], rec.place())
+			err = b.Set(key, rec.Value, nil)
+		}
 	}
 	return err
 }
@@ -111,7 +125,22 @@ func (m *Machine) currentRecord(sp space, key []byte) (Record, error) {
 			return e.rec.of(key), nil
 		}
 	}
-	return getRecord(m.db, sp, key)
+	r, err := getRow(m.db, sp, key)
+	switch {
+	case err != nil:
+		return Record{}, err
+	case r == nil:
+		return Record{}, ErrNotFound
+	case r.Session == 0 && !r.separate():
+		return r.Record, nil
+	}
+	// The record depends on other keys, so all of them are read from one instant.
+	var rec Record
+	err = m.beside(sp, nil, func(v view) (err error) {
+		rec, err = v.recordAt(key, v.now.revision)
+		return err
+	})
+	return rec, err
 }
 
 // A source provides reads: the database, a snapshot, a batch or an overlay.
@@ -154,13 +183,11 @@ func (m *Machine) withOverlay(sp space, p pendingEdits, fn func(view) error) err
 		return err
 	}
 	defer root.Close()
-	v, err := m.viewOf(overlay{root}, sp, p)
-	if err != nil {
-		return err
-	}
-	if err := v.later.write(b, sp); err != nil {
-		return err
-	}
-	v.later = nil // it is in snap now
-	return fn(v)
+	return withView(overlay{root}, sp, p, &m.lookbacks, func(v view) error {
+		if err := v.later.write(b, sp); err != nil {
+			return err
+		}
+		v.later = nil // it is in snap now
+		return fn(v)
+	})
 }

@@ -1,8 +1,6 @@
 package fsm
 
 import (
-	"errors"
-
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
@@ -15,17 +13,26 @@ const prefetchBytes = 32 << 20
 // does not fit is skipped. It is then read, or fails, where it is needed.
 func (m *Machine) prefetch(sp space, cmds []command) {
 	size, most := 0, prefetchBytes
-	one := func(key []byte) {
-		if _, ok := m.st.recent.get(key); ok || size >= most {
+	one := func(key []byte, needsValue bool) {
+		if size >= most {
 			return
 		}
-		rec, err := getRecord(m.db, sp, key)
-		switch {
-		case err == nil:
-			m.st.recent.put(key, &rec)
+		rec, ok := m.st.recent.get(key)
+		if ok && !(needsValue && rec.lacksValue()) {
+			return
+		}
+		var err error
+		if !ok {
+			rec, err = getRow(m.db, sp, key)
+		}
+		if err == nil && needsValue {
+			rec, err = withValue(m.db, sp, rec)
+		}
+		if err != nil {
+			return
+		}
+		if m.st.recent.put(key, rec); rec != nil {
 			size += len(rec.Value)
-		case errors.Is(err, ErrNotFound):
-			m.st.recent.put(key, nil)
 		}
 	}
 	for _, c := range cmds {
@@ -49,11 +56,11 @@ func (m *Machine) prefetch(sp space, cmds []command) {
 
 // prefetchPrefix calls one for the keys that are known to be in the prefix's emptied range, and
 // returns the first records after that range.
-func (m *Machine) prefetchPrefix(sp space, prefix []byte, one func([]byte)) []*Record {
+func (m *Machine) prefetchPrefix(sp space, prefix []byte, one func([]byte, bool)) []*row {
 	e := m.st.emptiedBy(prefix)
 	if e != nil {
 		for _, key := range e.since {
-			one([]byte(key))
+			one([]byte(key), false)
 		}
 		if e.upto == "" {
 			return nil
@@ -64,34 +71,35 @@ func (m *Machine) prefetchPrefix(sp space, prefix []byte, one func([]byte)) []*R
 	return f.recs
 }
 
-// keysOf calls yield for each key of a config record that an operation names.
-func keysOf(op *fsmpb.Op, yield func([]byte)) {
+// keysOf calls yield for each key of a config record that an operation names, and says whether the
+// operation is likely to need the value.
+func keysOf(op *fsmpb.Op, yield func(key []byte, needsValue bool)) {
 	switch k := op.Kind.(type) {
 	case *fsmpb.Op_Put:
-		yield(k.Put.Key)
+		yield(k.Put.Key, false)
 	case *fsmpb.Op_Delete:
-		yield(k.Delete.Key)
+		yield(k.Delete.Key, false)
 	case *fsmpb.Op_CompareAndSwap:
-		yield(k.CompareAndSwap.Key)
+		yield(k.CompareAndSwap.Key, false)
 	case *fsmpb.Op_Add:
-		yield(k.Add.Key)
+		yield(k.Add.Key, true)
 	case *fsmpb.Op_Txn:
 		for _, c := range k.Txn.If {
-			yield(c.Key)
+			yield(c.Key, c.Target == fsmpb.Condition_VALUE)
 		}
 		for _, x := range k.Txn.Then {
-			yield(keyIn(x))
+			yield(keyIn(x), readsValue(x))
 		}
 		for _, x := range k.Txn.Else {
-			yield(keyIn(x))
+			yield(keyIn(x), readsValue(x))
 		}
 	case *fsmpb.Op_ExpireRecords:
 		for _, x := range k.ExpireRecords.Records {
-			yield(x.Key)
+			yield(x.Key, false)
 		}
 	case *fsmpb.Op_AgeRecords:
 		for _, x := range k.AgeRecords.Records {
-			yield(x.Key)
+			yield(x.Key, false)
 		}
 	}
 }

@@ -148,6 +148,36 @@ func (l *lock) purge() {
 	l.waiters = slices.DeleteFunc(l.waiters, (*claimant).isGone)
 }
 
+// A lockPlace is a claimant's place among the holders or waiters of one lock.
+type lockPlace struct {
+	lock     *lock
+	claimant *claimant
+}
+
+// fewPlaces is the number of claimants up to which removing each is cheaper than a purge, which
+// visits every claimant of the lock.
+const fewPlaces = 16
+
+// vacate takes claimants that are gone off their locks, and returns those locks sorted by key.
+func vacate(places []lockPlace) (locks []*lock) {
+	slices.SortFunc(places, func(a, b lockPlace) int { return byKey(a.lock, b.lock) })
+	for len(places) > 0 {
+		l, n := places[0].lock, 1
+		for n < len(places) && places[n].lock == l {
+			n++
+		}
+		if n > fewPlaces {
+			l.purge()
+		} else {
+			for _, p := range places[:n] {
+				l.remove(p.claimant)
+			}
+		}
+		locks, places = append(locks, l), places[n:]
+	}
+	return locks
+}
+
 // pop takes the first waiter off the queue, without moving the others.
 func (l *lock) pop() {
 	l.waiters[0] = nil

@@ -37,10 +37,11 @@ func (m *Machine) Claim() Claim {
 // waits, even if the storage hangs during an Apply.
 func (m *Machine) LastClaim() Claim { return *m.shown.Load() }
 
-// show publishes the current values for LastClaim and Revision. The caller must hold mu, unless the
-// machine is not shared yet.
+// show publishes the current values for LastClaim, Revision and Complete. The caller must hold mu,
+// unless the machine is not shared yet.
 func (m *Machine) show() {
 	m.revision.Store(uint64(m.st.counters.revision))
+	m.complete.Store(uint64(m.st.endings.complete(0, m.st.counters.revision)))
 	if was := m.shown.Load(); was == nil || *was != m.st.claim {
 		c := m.st.claim
 		m.shown.Store(&c)
@@ -57,6 +58,12 @@ func (m *Machine) Version() uint32 {
 // Revision returns the revision of the shard's last config change. It never waits for an Apply,
 // which may be blocked on the disk.
 func (m *Machine) Revision() Revision { return Revision(m.revision.Load()) }
+
+// Complete returns the revision up to which the history is complete. That is Revision, except while
+// Sweep operations remove the records of a session that had very many. Changes stops before an
+// incomplete revision, and the events of that revision come after those of later ones. Complete
+// never waits for an Apply.
+func (m *Machine) Complete() Revision { return Revision(m.complete.Load()) }
 
 // Session returns the living session with that id.
 func (m *Machine) Session(id Token) (Session, bool) {

@@ -24,8 +24,8 @@ func TestMachine_Get_SeesAllChanges(t *testing.T) {
 			known[string(rec.Key)] = true
 		}
 		for key := range known {
-			want, wantErr := getRecord(s.db, s.m.keyspace.sp, []byte(key))
-			for range 2 { // the second read is cached
+			want, wantErr := s.m.GetAt([]byte(key), 0) // never cached
+			for range 2 {                              // the second read is cached
 				if got, err := s.m.Get([]byte(key)); !errors.Is(err, wantErr) || !cmp.Equal(got, want) {
 					t.Fatalf("after %s, %q: got %+v, %v, want %+v, %v", after, key, got, err, want, wantErr)
 				}

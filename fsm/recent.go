@@ -11,11 +11,11 @@ const recordBytes = 256
 // the next write, and evicts nothing before then because the storage lacks the changes. Only Apply
 // uses it.
 type recent struct {
-	young, old map[string]*Record // young takes precedence
-	size       int                // bytes of young
+	young, old map[string]*row // young takes precedence
+	size       int             // bytes of young
 }
 
-func (r *recent) get(key []byte) (rec *Record, ok bool) {
+func (r *recent) get(key []byte) (rec *row, ok bool) {
 	if rec, ok = r.young[string(key)]; ok {
 		return rec, true
 	}
@@ -26,9 +26,9 @@ func (r *recent) get(key []byte) (rec *Record, ok bool) {
 }
 
 // put caches the record of key. The record must not be modified afterwards.
-func (r *recent) put(key []byte, rec *Record) {
+func (r *recent) put(key []byte, rec *row) {
 	if r.young == nil {
-		r.young = map[string]*Record{}
+		r.young = map[string]*row{}
 	}
 	if was, ok := r.young[string(key)]; ok {
 		r.size -= sizeOf(key, was)
@@ -38,7 +38,7 @@ func (r *recent) put(key []byte, rec *Record) {
 }
 
 // sizeOf returns the approximate memory that a cached record takes.
-func sizeOf(key []byte, rec *Record) int {
+func sizeOf(key []byte, rec *row) int {
 	if rec == nil {
 		return recordBytes + len(key)
 	}

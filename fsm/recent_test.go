@@ -14,7 +14,7 @@ func TestMachine_Recent(t *testing.T) {
 	for i := range 300 {
 		s.do(putOp("hot", fmt.Sprint(i)), putOp(fmt.Sprint("cold/", i), string(make([]byte, i*20))))
 		size := 0
-		for _, m := range []map[string]*Record{s.m.st.recent.young, s.m.st.recent.old} {
+		for _, m := range []map[string]*row{s.m.st.recent.young, s.m.st.recent.old} {
 			for key, rec := range m {
 				size += sizeOf([]byte(key), rec)
 			}

@@ -52,6 +52,9 @@ func (m *Machine) ValueLength(key []byte) int {
 		return 0
 	}
 	defer closer.Close()
+	if r := (&reader{b: v}); r.extended() {
+		return r.ref().size
+	}
 	return len(v)
 }
 

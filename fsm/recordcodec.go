@@ -27,8 +27,41 @@ func appendRecord(b []byte, rec *Record) []byte {
 	return appendBytes(b, rec.Value)
 }
 
+// appendRow appends a row. A row with a separate value is a reference and a record without value.
+func appendRow(b []byte, r *row) []byte {
+	if !r.separate() {
+		return appendRecord(b, &r.Record)
+	}
+	rec := r.Record
+	rec.Value = nil
+	return appendRecord(appendRef(append(b, extended), r.ref), &rec)
+}
+
+func decodeRow(key, b []byte) (x *row, err error) {
+	x = new(row)
+	r := &reader{b: b}
+	if r.extended() {
+		x.ref = r.ref()
+	}
+	if x.Record, err = decodeRecord(key, r.b); err == nil && (r.bad || x.separate() && x.Value != nil) {
+		err = fmt.Errorf("%w: config record with a separate value", ErrCorrupt)
+	}
+	return x, err
+}
+
+func appendRef(b []byte, ref valueRef) []byte {
+	return binary.AppendUvarint(binary.AppendUvarint(b, uint64(ref.n)), uint64(ref.size))
+}
+
+func (r *reader) ref() valueRef {
+	n, size := r.uint32(), r.uint32()
+	r.bad = r.bad || size == 0 || size > MaxValue
+	return valueRef{n, int(size)}
+}
+
 func decodeRecord(key, b []byte) (Record, error) {
-	r, timed := readEither(b)
+	r := &reader{b: b}
+	timed := r.longer()
 	rec := Record{Key: append([]byte(nil), key...), Create: r.revision(), Mod: r.revision()}
 	version := r.uint()
 	r.bad = r.bad || version > math.MaxInt64 || len(key) == 0 || len(key) > MaxKey
@@ -57,29 +90,33 @@ func decodeTimed(key, b []byte) (Timed, error) {
 	return x, r.done("expiring record")
 }
 
-// Flags of a stored change: changedTo means that a record exists after it, and changedFrom that one
-// existed before it.
+// Flags of a stored change.
 const (
-	changedTo   = 1
-	changedFrom = 2
+	changedTo    = 1 // a record exists after the change
+	changedFrom  = 2 // a record existed before it
+	separateTo   = 4 // the new record has a separate value; format 2
+	separateFrom = 8 // the old record has a separate value; format 2
 )
 
-// appendChange appends a change from old to rec, either of which may be nil. The revision is in the
-// change's key, and fields that follow from the revision and old are not stored.
-func appendChange(b, key []byte, at int64, old, rec *Record) []byte {
-	flags := byte(0)
-	if rec != nil {
-		flags |= changedTo
+// flags returns the flags of the stored change.
+func (e *edit) flags() (flags byte) {
+	for i, set := range [...]bool{e.rec != nil, e.old != nil, e.rec.separate(), e.old.separate()} {
+		if set {
+			flags |= 1 << i
+		}
 	}
-	if old != nil {
-		flags |= changedFrom
+	return flags
+}
+
+// appendEdit appends a change. Its place is in its key, and fields that follow from the revision
+// and the old record are not stored.
+func appendEdit(b []byte, e *edit) []byte {
+	b = appendBytes(append(b, layout, e.flags()), e.key)
+	b = binary.AppendUvarint(b, uint64(e.at))
+	if e.rec != nil {
+		b = appendPart(b, e.rec)
 	}
-	b = appendBytes(append(b, layout, flags), key)
-	b = binary.AppendUvarint(b, uint64(at))
-	if rec != nil {
-		b = appendPart(b, rec)
-	}
-	if old != nil {
+	if old := e.old; old != nil {
 		b = binary.AppendUvarint(b, uint64(old.Create))
 		b = binary.AppendUvarint(b, uint64(old.Mod))
 		b = binary.AppendUvarint(b, uint64(old.Version))
@@ -88,30 +125,28 @@ func appendChange(b, key []byte, at int64, old, rec *Record) []byte {
 	return b
 }
 
-// decodeChange takes apart the change of a revision.
-func decodeChange(rev Revision, b []byte) (Change, error) {
+// decodeEdit decodes the change at a place. The result shares no memory with b.
+func decodeEdit(rev Revision, n uint32, b []byte) (edit, error) {
 	r := read(b)
 	flags := r.byte()
-	key := r.bytes(MaxKey)
-	r.bad = r.bad || flags == 0 || flags > changedTo|changedFrom || len(key) == 0
-	c := Change{Revision: rev, At: int64(r.uint()), Deleted: flags&changedTo == 0}
-	c.Record = Record{Key: key, Mod: rev}
-	if !c.Deleted {
-		r.part(&c.Record)
-		c.Record.Create, c.Record.Version = rev, 1
+	e := edit{rev: rev, n: n, key: r.bytes(MaxKey), at: int64(r.uint())}
+	if flags&changedTo != 0 {
+		e.rec = &row{Record: Record{Key: e.key, Create: rev, Mod: rev, Version: 1}}
+		r.part(e.rec, flags&separateTo != 0)
+		r.bad = r.bad || e.rec.separate() && e.rec.ref.n != n
 	}
-	if flags&changedFrom == 0 {
-		return c, r.done("change")
+	if flags&changedFrom != 0 {
+		old := &row{Record: Record{Key: e.key, Create: r.revision(), Mod: r.revision()}}
+		version := r.uint()
+		r.bad = r.bad || version == 0 || version >= math.MaxInt64 || old.Create == 0 || old.Create > old.Mod || old.Mod >= rev
+		old.Version = int64(version)
+		r.part(old, flags&separateFrom != 0)
+		if e.old = old; e.rec != nil {
+			e.rec.Create, e.rec.Version = old.Create, old.Version+1
+		}
 	}
-	c.Prev = &Record{Key: key, Create: r.revision(), Mod: r.revision()}
-	version := r.uint()
-	r.bad = r.bad || version == 0 || version >= math.MaxInt64 || c.Prev.Create == 0 || c.Prev.Create > c.Prev.Mod || c.Prev.Mod >= rev
-	c.Prev.Version = int64(version)
-	r.part(c.Prev)
-	if !c.Deleted {
-		c.Record.Create, c.Record.Version = c.Prev.Create, c.Prev.Version+1
-	}
-	return c, r.done("change")
+	r.bad = r.bad || flags == 0 || flags != e.flags() || len(e.key) == 0
+	return e, r.done("change")
 }
 
 // peekChange returns the key of a stored change, which is a part of b, and its flags.
@@ -126,15 +161,23 @@ func peekChange(b []byte) (key []byte, flags byte, err error) {
 }
 
 // appendPart appends the fields that a change stores for both the old and the new record.
-func appendPart(b []byte, rec *Record) []byte {
+func appendPart(b []byte, rec *row) []byte {
 	b = binary.AppendUvarint(b, uint64(rec.Session))
 	b = binary.AppendUvarint(b, uint64(rec.TTL))
+	if rec.separate() {
+		return appendRef(b, rec.ref)
+	}
 	return appendBytes(b, rec.Value)
 }
 
-func (r *reader) part(rec *Record) {
-	rec.Session, rec.TTL, rec.Value = Token(r.uint()), r.duration(MaxRecordTTL), r.bytes(MaxValue)
+func (r *reader) part(rec *row, separate bool) {
+	rec.Session, rec.TTL = Token(r.uint()), r.duration(MaxRecordTTL)
 	r.bad = r.bad || rec.Session != 0 && rec.TTL != 0
+	if separate {
+		rec.ref = r.ref()
+	} else {
+		rec.Value = r.bytes(MaxValue)
+	}
 }
 
 // toMessage and fromMessage share the key and the value.

@@ -164,7 +164,7 @@ func (g *generator) pick(a ...string) string { return a[g.r.IntN(len(a))] }
 
 // outcome formats an Applied for comparison.
 func outcome(a Applied) string {
-	s := fmt.Sprintf("%d %d err %v claim %+v events %q", a.Index, a.Attempt, a.Err, a.Claim, fmt.Sprint(a.Events))
+	s := fmt.Sprintf("%d %d err %v claim %+v events %q %v", a.Index, a.Attempt, a.Err, a.Claim, fmt.Sprint(a.Events), a.Completed)
 	if a.Claim != nil {
 		s += fmt.Sprintf("%+v", *a.Claim)
 	}

@@ -12,7 +12,7 @@ import (
 func knownKinds() []byte {
 	return []byte{
 		kindEphemeral, kindTimed, kindApplied, kindClaim, kindCounters, kindJob, kindPassed, kindWait, kindSession, kindResult, kindClaimant,
-		kindTotal, kindClosure, kindRecord, kindHistory,
+		kindTotal, kindClosure, kindRecord, kindHistory, kindValue, kindEnding,
 	}
 }
 

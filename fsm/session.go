@@ -67,12 +67,14 @@ func (t *txn) endFormer(e *fsmpb.EndFormer) *fsmpb.Result {
 // granted what another one held. A lock-delay applies if the holder died, but not if it ended the
 // session itself. end returns the revision under which records were deleted.
 func (t *txn) end(ended []*session, expired bool, unheard []uint64) uint64 {
-	var freed []*lock
+	var freed []lockPlace
 	for _, s := range ended {
 		s.ended = true
 		for _, r := range s.refs {
-			t.leave(r.claimant, t.ending(r.claimant, expired, unheard))
-			freed = append(freed, r.locks...)
+			t.leave(r.claimant, t.reason(r.claimant, expired, unheard))
+			for _, l := range r.locks {
+				freed = append(freed, lockPlace{l, r.claimant})
+			}
 		}
 		s.refs = nil
 		for _, r := range s.results {
@@ -83,20 +85,15 @@ func (t *txn) end(ended []*session, expired bool, unheard []uint64) uint64 {
 	}
 	rev := t.deleteEphemeral(ended)
 	t.st.remove(ended)
-	slices.SortFunc(freed, func(a, b *lock) int { return a.key.compare(b.key) })
-	freed = slices.Compact(freed)
-	for _, l := range freed {
-		l.purge()
-	}
-	for _, l := range freed {
+	for _, l := range vacate(freed) {
 		t.grant(l)
 	}
 	return rev
 }
 
-// ending returns the reason why a grant ends with its session. A grant that the current entry made
+// reason returns why a grant ends with its session. A grant that the current entry made
 // from a queue counts as unheard.
-func (t *txn) ending(c *claimant, expired bool, unheard []uint64) Reason {
+func (t *txn) reason(c *claimant, expired bool, unheard []uint64) Reason {
 	if !expired {
 		return Unlocked
 	}

@@ -26,16 +26,29 @@ type state struct {
 	kept     tombstoneList[*job] // completed jobs with a Keep, in order of completion
 	passed   time.Duration       // lower bound on the time with an owner
 	emptied  []*emptied          // ranges emptied by recent DeletePrefix operations
+	endings  endings             // ended sessions whose records are not all removed
 	recent   recent              // config records
 	ok       *fsmpb.Result       // the result that all Unlocks share
 }
 
-// counters are the shard's numbers that only rise.
+// counters are the shard's numbers.
 type counters struct {
 	version  uint32
 	tokens   Token // the last one minted
 	revision Revision
 	oldest   Revision // the first one whose history is kept, revision + 1 if there is none
+	unswept  place    // the first compacted change that is still stored; zero if there is none
+	endings  uint32   // number of unfinished endings
+}
+
+func (c counters) needSweep() bool { return c.unswept.rev != 0 || c.endings > 0 }
+
+// firstStored returns the place at which the stored history begins.
+func (c counters) firstStored() place {
+	if c.unswept.rev != 0 {
+		return c.unswept
+	}
+	return place{rev: c.oldest}
 }
 
 // member is a node that has sessions. They share its name.

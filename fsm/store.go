@@ -136,18 +136,19 @@ func get(r source, key []byte) (value []byte, found bool, err error) {
 	return append([]byte(nil), v...), true, closer.Close()
 }
 
-func getRecord(r source, sp space, key []byte) (Record, error) {
+// getRow returns the stored record of key, which may be dead, or nil if there is none.
+func getRow(r source, sp space, key []byte) (*row, error) {
 	if len(key) == 0 || len(key) > MaxKey {
-		return Record{}, ErrNotFound
+		return nil, nil
 	}
 	v, closer, err := r.Get(sp.record(make([]byte, 0, spaceLen+1+len(key)), key))
 	if errors.Is(err, pebble.ErrNotFound) {
-		return Record{}, ErrNotFound
+		return nil, nil
 	}
 	if err != nil {
-		return Record{}, err
+		return nil, err
 	}
-	rec, err := decodeRecord(key, v)
+	rec, err := decodeRow(key, v)
 	return rec, errors.Join(err, closer.Close())
 }
 
@@ -179,7 +180,7 @@ func eachRecord(r pebble.Reader, sp space, fn func(suffix, value []byte) error) 
 	return eachBetween(r, sp.start(nil, kindApplied+1), sp.end(), fn)
 }
 
-func eachBetween(r pebble.Reader, low, high []byte, fn func(suffix, value []byte) error) error {
+func eachBetween(r source, low, high []byte, fn func(suffix, value []byte) error) error {
 	it, err := r.NewIter(&pebble.IterOptions{LowerBound: low, UpperBound: high})
 	if err != nil {
 		return err

@@ -10,7 +10,7 @@ import (
 // step is one change that a transaction will make.
 type step struct {
 	key      []byte
-	old, rec *Record
+	old, rec *row
 }
 
 // transact applies one branch of a transaction, or nothing if any of its operations fails. No
@@ -19,7 +19,7 @@ type step struct {
 func (t *txn) transact(s *session, x *fsmpb.Txn) *fsmpb.Result {
 	res := &fsmpb.Result{Status: fsmpb.Result_OK, Succeeded: true}
 	for _, c := range x.If {
-		rec, err := t.record(c.Key)
+		rec, err := t.recordFor(c.Key, c.Target == fsmpb.Condition_VALUE)
 		if err != nil {
 			return t.broken(err)
 		}
@@ -31,7 +31,7 @@ func (t *txn) transact(s *session, x *fsmpb.Txn) *fsmpb.Result {
 	}
 	var steps []step
 	for _, op := range ops {
-		old, err := t.record(keyIn(op))
+		old, err := t.recordFor(keyIn(op), readsValue(op))
 		if err != nil {
 			return t.broken(err)
 		}
@@ -56,7 +56,7 @@ func (t *txn) transact(s *session, x *fsmpb.Txn) *fsmpb.Result {
 
 // plan returns the answer to one operation of a transaction and the record that it writes, or the
 // reason why it fails. old is nil if the key is absent.
-func plan(s *session, op *fsmpb.TxnOp, old *Record) (answer *fsmpb.TxnAnswer, rec *Record, reason string) {
+func plan(s *session, op *fsmpb.TxnOp, old *row) (answer *fsmpb.TxnAnswer, rec *row, reason string) {
 	answer = &fsmpb.TxnAnswer{}
 	switch k := op.Kind.(type) {
 	case *fsmpb.TxnOp_Put:
@@ -67,14 +67,14 @@ func plan(s *session, op *fsmpb.TxnOp, old *Record) (answer *fsmpb.TxnAnswer, re
 		rec, answer.Number, reason = sum(old, k.Add)
 	case *fsmpb.TxnOp_Read:
 		if old != nil {
-			answer.Found, answer.Record = true, toMessage(old)
+			answer.Found, answer.Record = true, toMessage(&old.Record)
 		}
 	}
 	return answer, rec, reason
 }
 
 // holds reports whether a condition holds for rec, which is nil if the key is absent.
-func holds(c *fsmpb.Condition, rec *Record) bool {
+func holds(c *fsmpb.Condition, rec *row) bool {
 	var n int64
 	switch {
 	case c.Target == fsmpb.Condition_VALUE && rec == nil:
@@ -106,6 +106,9 @@ func compares(want fsmpb.Condition_Compare, order int) bool {
 	}
 	return order == 0
 }
+
+// readsValue reports whether an operation of a transaction needs the record's current value.
+func readsValue(op *fsmpb.TxnOp) bool { return op.GetRead() != nil || op.GetAdd() != nil }
 
 // keyIn returns the key that an operation of a transaction names, or nil if it has no kind.
 func keyIn(op *fsmpb.TxnOp) []byte {

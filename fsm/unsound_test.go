@@ -44,7 +44,14 @@ func TestMachine_Restore_UnsoundConfig(t *testing.T) {
 	gone := func([]byte) []byte { return nil }
 	old := Record{Create: 1, Mod: 1, Version: 1}
 	changed := func(old, rec *Record) func([]byte) []byte {
-		return func([]byte) []byte { return appendChange(nil, []byte("n"), 0, old, rec) }
+		e := edit{key: []byte("n")}
+		if old != nil {
+			e.old = &row{Record: *old}
+		}
+		if rec != nil {
+			e.rec = &row{Record: *rec}
+		}
+		return func([]byte) []byte { return appendEdit(nil, &e) }
 	}
 	noHistory := map[string]func([]byte) []byte{}
 	for rev := Revision(1); rev <= 6; rev++ {

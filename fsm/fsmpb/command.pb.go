@@ -377,7 +377,7 @@ func (x Result_Status) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Result_Status.Descriptor instead.
 func (Result_Status) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{42, 0}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{43, 0}
 }
 
 // Entry is the content of one log entry.
@@ -733,6 +733,7 @@ type Op struct {
 	//	*Op_AgeRecords
 	//	*Op_Compact
 	//	*Op_PassTime
+	//	*Op_Sweep
 	Kind          isOp_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1073,6 +1074,15 @@ func (x *Op) GetPassTime() *PassTime {
 	return nil
 }
 
+func (x *Op) GetSweep() *Sweep {
+	if x != nil {
+		if x, ok := x.Kind.(*Op_Sweep); ok {
+			return x.Sweep
+		}
+	}
+	return nil
+}
+
 type isOp_Kind interface {
 	isOp_Kind()
 }
@@ -1197,6 +1207,10 @@ type Op_PassTime struct {
 	PassTime *PassTime `protobuf:"bytes,48,opt,name=pass_time,json=passTime,proto3,oneof"`
 }
 
+type Op_Sweep struct {
+	Sweep *Sweep `protobuf:"bytes,49,opt,name=sweep,proto3,oneof"`
+}
+
 func (*Op_OpenSession) isOp_Kind() {}
 
 func (*Op_EndSessions) isOp_Kind() {}
@@ -1256,6 +1270,8 @@ func (*Op_AgeRecords) isOp_Kind() {}
 func (*Op_Compact) isOp_Kind() {}
 
 func (*Op_PassTime) isOp_Kind() {}
+
+func (*Op_Sweep) isOp_Kind() {}
 
 // OpenSession makes a session and answers its id. The same nonce again answers the same session and renews nothing.
 type OpenSession struct {
@@ -3284,7 +3300,7 @@ func (x *AgeRecords) GetRecords() []*RecordRef {
 }
 
 // Compact forgets the history before a revision. If that is forgotten already, nothing happens; beyond the revision after the
-// shard's it is INVALID.
+// shard's it is INVALID. It stops at a revision that Sweep has yet to complete.
 type Compact struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Oldest        uint64                 `protobuf:"varint,1,opt,name=oldest,proto3" json:"oldest,omitempty"` // the first revision whose history stays
@@ -3329,6 +3345,44 @@ func (x *Compact) GetOldest() uint64 {
 	return 0
 }
 
+// Sweep does a bounded part of the deletions that an end of sessions or a Compact has left unfinished. The answer is in more.
+// Since version 2.
+type Sweep struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Sweep) Reset() {
+	*x = Sweep{}
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Sweep) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Sweep) ProtoMessage() {}
+
+func (x *Sweep) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Sweep.ProtoReflect.Descriptor instead.
+func (*Sweep) Descriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{39}
+}
+
 // Touch changes nothing: an entry for its own sake.
 type Touch struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3338,7 +3392,7 @@ type Touch struct {
 
 func (x *Touch) Reset() {
 	*x = Touch{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[39]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3350,7 +3404,7 @@ func (x *Touch) String() string {
 func (*Touch) ProtoMessage() {}
 
 func (x *Touch) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[39]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3363,7 +3417,7 @@ func (x *Touch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Touch.ProtoReflect.Descriptor instead.
 func (*Touch) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{39}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{40}
 }
 
 // Record is a config record.
@@ -3383,7 +3437,7 @@ type Record struct {
 
 func (x *Record) Reset() {
 	*x = Record{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[40]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3395,7 +3449,7 @@ func (x *Record) String() string {
 func (*Record) ProtoMessage() {}
 
 func (x *Record) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[40]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3408,7 +3462,7 @@ func (x *Record) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Record.ProtoReflect.Descriptor instead.
 func (*Record) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{40}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Record) GetKey() []byte {
@@ -3483,7 +3537,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[41]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3495,7 +3549,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[41]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3508,7 +3562,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{41}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Job) GetName() []byte {
@@ -3574,7 +3628,7 @@ type Result struct {
 	Attempt       uint64                 `protobuf:"varint,9,opt,name=attempt,proto3" json:"attempt,omitempty"`      // Lock of a job: OK is its attempt of that number
 	Job           *Job                   `protobuf:"bytes,10,opt,name=job,proto3" json:"job,omitempty"`              // DONE
 	Number        int64                  `protobuf:"varint,11,opt,name=number,proto3" json:"number,omitempty"`       // Add: the sum. AgeRecords with more: the index of the first record that was left
-	More          bool                   `protobuf:"varint,12,opt,name=more,proto3" json:"more,omitempty"`           // DeletePrefix, ExpireRecords, AgeRecords: there is more to do
+	More          bool                   `protobuf:"varint,12,opt,name=more,proto3" json:"more,omitempty"`           // DeletePrefix, ExpireRecords, AgeRecords, Sweep: there is more to do
 	Deleted       uint64                 `protobuf:"varint,13,opt,name=deleted,proto3" json:"deleted,omitempty"`     // DeletePrefix, ExpireRecords: how many
 	Succeeded     bool                   `protobuf:"varint,14,opt,name=succeeded,proto3" json:"succeeded,omitempty"` // Txn: its conditions held
 	Answers       []*TxnAnswer           `protobuf:"bytes,15,rep,name=answers,proto3" json:"answers,omitempty"`      // Txn: one for each operation of the list that was done
@@ -3584,7 +3638,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[42]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3596,7 +3650,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[42]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3609,7 +3663,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{42}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Result) GetStatus() Result_Status {
@@ -3728,7 +3782,7 @@ type Checkpoint_Silence struct {
 
 func (x *Checkpoint_Silence) Reset() {
 	*x = Checkpoint_Silence{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[43]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3740,7 +3794,7 @@ func (x *Checkpoint_Silence) String() string {
 func (*Checkpoint_Silence) ProtoMessage() {}
 
 func (x *Checkpoint_Silence) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[43]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3810,7 +3864,7 @@ const file_fsm_fsmpb_command_proto_rawDesc = "" +
 	"\tOWNERSHIP\x10\x02\x12\v\n" +
 	"\aSESSION\x10\x03\x12\f\n" +
 	"\bELECTION\x10\x04\x12\a\n" +
-	"\x03JOB\x10\x05\"\x90\x0e\n" +
+	"\x03JOB\x10\x05\"\xbf\x0e\n" +
 	"\x02Op\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x10\n" +
@@ -3852,7 +3906,8 @@ const file_fsm_fsmpb_command_proto_rawDesc = "" +
 	"\vage_records\x18+ \x01(\v2\x1a.oarlock.fsm.v1.AgeRecordsH\x00R\n" +
 	"ageRecords\x123\n" +
 	"\acompact\x18, \x01(\v2\x17.oarlock.fsm.v1.CompactH\x00R\acompact\x127\n" +
-	"\tpass_time\x180 \x01(\v2\x18.oarlock.fsm.v1.PassTimeH\x00R\bpassTimeB\x06\n" +
+	"\tpass_time\x180 \x01(\v2\x18.oarlock.fsm.v1.PassTimeH\x00R\bpassTime\x12-\n" +
+	"\x05sweep\x181 \x01(\v2\x15.oarlock.fsm.v1.SweepH\x00R\x05sweepB\x06\n" +
 	"\x04kind\"k\n" +
 	"\vOpenSession\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12 \n" +
@@ -4015,6 +4070,7 @@ const file_fsm_fsmpb_command_proto_rawDesc = "" +
 	"\arecords\x18\x01 \x03(\v2\x19.oarlock.fsm.v1.RecordRefR\arecords\"!\n" +
 	"\aCompact\x12\x16\n" +
 	"\x06oldest\x18\x01 \x01(\x04R\x06oldest\"\a\n" +
+	"\x05Sweep\"\a\n" +
 	"\x05Touch\"\xb2\x01\n" +
 	"\x06Record\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x14\n" +
@@ -4087,7 +4143,7 @@ func file_fsm_fsmpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_fsm_fsmpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_fsm_fsmpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
+var file_fsm_fsmpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
 var file_fsm_fsmpb_command_proto_goTypes = []any{
 	(Guard_Kind)(0),            // 0: oarlock.fsm.v1.Guard.Kind
 	(Lock_Kind)(0),             // 1: oarlock.fsm.v1.Lock.Kind
@@ -4134,11 +4190,12 @@ var file_fsm_fsmpb_command_proto_goTypes = []any{
 	(*ExpireRecords)(nil),      // 42: oarlock.fsm.v1.ExpireRecords
 	(*AgeRecords)(nil),         // 43: oarlock.fsm.v1.AgeRecords
 	(*Compact)(nil),            // 44: oarlock.fsm.v1.Compact
-	(*Touch)(nil),              // 45: oarlock.fsm.v1.Touch
-	(*Record)(nil),             // 46: oarlock.fsm.v1.Record
-	(*Job)(nil),                // 47: oarlock.fsm.v1.Job
-	(*Result)(nil),             // 48: oarlock.fsm.v1.Result
-	(*Checkpoint_Silence)(nil), // 49: oarlock.fsm.v1.Checkpoint.Silence
+	(*Sweep)(nil),              // 45: oarlock.fsm.v1.Sweep
+	(*Touch)(nil),              // 46: oarlock.fsm.v1.Touch
+	(*Record)(nil),             // 47: oarlock.fsm.v1.Record
+	(*Job)(nil),                // 48: oarlock.fsm.v1.Job
+	(*Result)(nil),             // 49: oarlock.fsm.v1.Result
+	(*Checkpoint_Silence)(nil), // 50: oarlock.fsm.v1.Checkpoint.Silence
 }
 var file_fsm_fsmpb_command_proto_depIdxs = []int32{
 	7,  // 0: oarlock.fsm.v1.Entry.claim:type_name -> oarlock.fsm.v1.Claim
@@ -4159,7 +4216,7 @@ var file_fsm_fsmpb_command_proto_depIdxs = []int32{
 	31, // 15: oarlock.fsm.v1.Op.put:type_name -> oarlock.fsm.v1.Put
 	32, // 16: oarlock.fsm.v1.Op.delete:type_name -> oarlock.fsm.v1.Delete
 	33, // 17: oarlock.fsm.v1.Op.compare_and_swap:type_name -> oarlock.fsm.v1.CompareAndSwap
-	45, // 18: oarlock.fsm.v1.Op.touch:type_name -> oarlock.fsm.v1.Touch
+	46, // 18: oarlock.fsm.v1.Op.touch:type_name -> oarlock.fsm.v1.Touch
 	21, // 19: oarlock.fsm.v1.Op.set_permits:type_name -> oarlock.fsm.v1.SetPermits
 	22, // 20: oarlock.fsm.v1.Op.set_value:type_name -> oarlock.fsm.v1.SetValue
 	23, // 21: oarlock.fsm.v1.Op.transfer:type_name -> oarlock.fsm.v1.Transfer
@@ -4176,38 +4233,39 @@ var file_fsm_fsmpb_command_proto_depIdxs = []int32{
 	43, // 32: oarlock.fsm.v1.Op.age_records:type_name -> oarlock.fsm.v1.AgeRecords
 	44, // 33: oarlock.fsm.v1.Op.compact:type_name -> oarlock.fsm.v1.Compact
 	30, // 34: oarlock.fsm.v1.Op.pass_time:type_name -> oarlock.fsm.v1.PassTime
-	49, // 35: oarlock.fsm.v1.Checkpoint.sessions:type_name -> oarlock.fsm.v1.Checkpoint.Silence
-	49, // 36: oarlock.fsm.v1.Release.sessions:type_name -> oarlock.fsm.v1.Checkpoint.Silence
-	1,  // 37: oarlock.fsm.v1.Lock.kind:type_name -> oarlock.fsm.v1.Lock.Kind
-	2,  // 38: oarlock.fsm.v1.Lock.mode:type_name -> oarlock.fsm.v1.Lock.Mode
-	1,  // 39: oarlock.fsm.v1.Unlock.kind:type_name -> oarlock.fsm.v1.Lock.Kind
-	1,  // 40: oarlock.fsm.v1.SetValue.kind:type_name -> oarlock.fsm.v1.Lock.Kind
-	1,  // 41: oarlock.fsm.v1.Transfer.kind:type_name -> oarlock.fsm.v1.Lock.Kind
-	1,  // 42: oarlock.fsm.v1.Force.kind:type_name -> oarlock.fsm.v1.Lock.Kind
-	1,  // 43: oarlock.fsm.v1.RequestRevoke.kind:type_name -> oarlock.fsm.v1.Lock.Kind
-	1,  // 44: oarlock.fsm.v1.Started.kind:type_name -> oarlock.fsm.v1.Lock.Kind
-	1,  // 45: oarlock.fsm.v1.EndGrace.kind:type_name -> oarlock.fsm.v1.Lock.Kind
-	3,  // 46: oarlock.fsm.v1.Condition.target:type_name -> oarlock.fsm.v1.Condition.Target
-	4,  // 47: oarlock.fsm.v1.Condition.compare:type_name -> oarlock.fsm.v1.Condition.Compare
-	31, // 48: oarlock.fsm.v1.TxnOp.put:type_name -> oarlock.fsm.v1.Put
-	32, // 49: oarlock.fsm.v1.TxnOp.delete:type_name -> oarlock.fsm.v1.Delete
-	35, // 50: oarlock.fsm.v1.TxnOp.add:type_name -> oarlock.fsm.v1.Add
-	37, // 51: oarlock.fsm.v1.TxnOp.read:type_name -> oarlock.fsm.v1.Read
-	36, // 52: oarlock.fsm.v1.Txn.if:type_name -> oarlock.fsm.v1.Condition
-	38, // 53: oarlock.fsm.v1.Txn.then:type_name -> oarlock.fsm.v1.TxnOp
-	38, // 54: oarlock.fsm.v1.Txn.else:type_name -> oarlock.fsm.v1.TxnOp
-	46, // 55: oarlock.fsm.v1.TxnAnswer.record:type_name -> oarlock.fsm.v1.Record
-	41, // 56: oarlock.fsm.v1.ExpireRecords.records:type_name -> oarlock.fsm.v1.RecordRef
-	41, // 57: oarlock.fsm.v1.AgeRecords.records:type_name -> oarlock.fsm.v1.RecordRef
-	5,  // 58: oarlock.fsm.v1.Result.status:type_name -> oarlock.fsm.v1.Result.Status
-	46, // 59: oarlock.fsm.v1.Result.record:type_name -> oarlock.fsm.v1.Record
-	47, // 60: oarlock.fsm.v1.Result.job:type_name -> oarlock.fsm.v1.Job
-	40, // 61: oarlock.fsm.v1.Result.answers:type_name -> oarlock.fsm.v1.TxnAnswer
-	62, // [62:62] is the sub-list for method output_type
-	62, // [62:62] is the sub-list for method input_type
-	62, // [62:62] is the sub-list for extension type_name
-	62, // [62:62] is the sub-list for extension extendee
-	0,  // [0:62] is the sub-list for field type_name
+	45, // 35: oarlock.fsm.v1.Op.sweep:type_name -> oarlock.fsm.v1.Sweep
+	50, // 36: oarlock.fsm.v1.Checkpoint.sessions:type_name -> oarlock.fsm.v1.Checkpoint.Silence
+	50, // 37: oarlock.fsm.v1.Release.sessions:type_name -> oarlock.fsm.v1.Checkpoint.Silence
+	1,  // 38: oarlock.fsm.v1.Lock.kind:type_name -> oarlock.fsm.v1.Lock.Kind
+	2,  // 39: oarlock.fsm.v1.Lock.mode:type_name -> oarlock.fsm.v1.Lock.Mode
+	1,  // 40: oarlock.fsm.v1.Unlock.kind:type_name -> oarlock.fsm.v1.Lock.Kind
+	1,  // 41: oarlock.fsm.v1.SetValue.kind:type_name -> oarlock.fsm.v1.Lock.Kind
+	1,  // 42: oarlock.fsm.v1.Transfer.kind:type_name -> oarlock.fsm.v1.Lock.Kind
+	1,  // 43: oarlock.fsm.v1.Force.kind:type_name -> oarlock.fsm.v1.Lock.Kind
+	1,  // 44: oarlock.fsm.v1.RequestRevoke.kind:type_name -> oarlock.fsm.v1.Lock.Kind
+	1,  // 45: oarlock.fsm.v1.Started.kind:type_name -> oarlock.fsm.v1.Lock.Kind
+	1,  // 46: oarlock.fsm.v1.EndGrace.kind:type_name -> oarlock.fsm.v1.Lock.Kind
+	3,  // 47: oarlock.fsm.v1.Condition.target:type_name -> oarlock.fsm.v1.Condition.Target
+	4,  // 48: oarlock.fsm.v1.Condition.compare:type_name -> oarlock.fsm.v1.Condition.Compare
+	31, // 49: oarlock.fsm.v1.TxnOp.put:type_name -> oarlock.fsm.v1.Put
+	32, // 50: oarlock.fsm.v1.TxnOp.delete:type_name -> oarlock.fsm.v1.Delete
+	35, // 51: oarlock.fsm.v1.TxnOp.add:type_name -> oarlock.fsm.v1.Add
+	37, // 52: oarlock.fsm.v1.TxnOp.read:type_name -> oarlock.fsm.v1.Read
+	36, // 53: oarlock.fsm.v1.Txn.if:type_name -> oarlock.fsm.v1.Condition
+	38, // 54: oarlock.fsm.v1.Txn.then:type_name -> oarlock.fsm.v1.TxnOp
+	38, // 55: oarlock.fsm.v1.Txn.else:type_name -> oarlock.fsm.v1.TxnOp
+	47, // 56: oarlock.fsm.v1.TxnAnswer.record:type_name -> oarlock.fsm.v1.Record
+	41, // 57: oarlock.fsm.v1.ExpireRecords.records:type_name -> oarlock.fsm.v1.RecordRef
+	41, // 58: oarlock.fsm.v1.AgeRecords.records:type_name -> oarlock.fsm.v1.RecordRef
+	5,  // 59: oarlock.fsm.v1.Result.status:type_name -> oarlock.fsm.v1.Result.Status
+	47, // 60: oarlock.fsm.v1.Result.record:type_name -> oarlock.fsm.v1.Record
+	48, // 61: oarlock.fsm.v1.Result.job:type_name -> oarlock.fsm.v1.Job
+	40, // 62: oarlock.fsm.v1.Result.answers:type_name -> oarlock.fsm.v1.TxnAnswer
+	63, // [63:63] is the sub-list for method output_type
+	63, // [63:63] is the sub-list for method input_type
+	63, // [63:63] is the sub-list for extension type_name
+	63, // [63:63] is the sub-list for extension extendee
+	0,  // [0:63] is the sub-list for field type_name
 }
 
 func init() { file_fsm_fsmpb_command_proto_init() }
@@ -4250,6 +4308,7 @@ func file_fsm_fsmpb_command_proto_init() {
 		(*Op_AgeRecords)(nil),
 		(*Op_Compact)(nil),
 		(*Op_PassTime)(nil),
+		(*Op_Sweep)(nil),
 	}
 	file_fsm_fsmpb_command_proto_msgTypes[32].OneofWrappers = []any{
 		(*TxnOp_Put)(nil),
@@ -4263,7 +4322,7 @@ func file_fsm_fsmpb_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_fsmpb_command_proto_rawDesc), len(file_fsm_fsmpb_command_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   44,
+			NumMessages:   45,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
