@@ -17,13 +17,15 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
 // The directories of a killed cluster of each release open with everything that was acknowledged.
-// Held locks stay held until their sessions expire, and tokens go on rising.
+// Held locks stay held until their sessions expire, and tokens go on rising. The cluster
+// moves to the newest format without losing anything.
 func TestGolden_Cluster(t *testing.T) {
 	for _, file := range goldenFiles(t, "cluster.zip") {
 		t.Run(path.Base(path.Dir(file)), func(t *testing.T) {
@@ -43,7 +45,8 @@ func TestGolden_Cluster(t *testing.T) {
 				checkRecords(t, n, acked)
 				checkHeld(t, n, acked)
 				time.Sleep(goldenTTL + 15*time.Second)
-				checkExpired(t, n, acked)
+				checkMigrated(t, c, &acked)
+				checkExpired(t, c.Node(0), acked)
 			})
 		})
 	}
@@ -52,10 +55,15 @@ func TestGolden_Cluster(t *testing.T) {
 // openGolden starts a cluster in memory on copies of the archived directories.
 func openGolden(t *testing.T, archive fs.FS) *nodetest.Cluster {
 	var dir string
+	var extracted [goldenNodes]bool
 	c := nodetest.New(t, goldenNodes, &nodetest.Options{
 		Shards: goldenShards,
 		Config: func(_ int, c *node.Config) { dir = c.Dir },
 		Env: func(i int, e *env.Env) {
+			if extracted[i] {
+				return // a restart
+			}
+			extracted[i] = true
 			if err := extract(archive, fmt.Sprint("node-", i), e, dir); err != nil {
 				t.Fatal(err)
 			}
@@ -126,6 +134,33 @@ func checkRecords(t *testing.T, n *node.Node, acked acknowledged) {
 	if !errors.Is(err, node.ErrAlreadyDone) || string(result) != "result" {
 		t.Errorf("completed job: got %q, %v, want its result and ErrAlreadyDone", result, err)
 	}
+}
+
+// checkMigrated checks that the cluster has moved to the newest format. It continues a record's old
+// history in the new form, and checks everything again after a restart of all nodes.
+func checkMigrated(t *testing.T, c *nodetest.Cluster, acked *acknowledged) {
+	for i, n := range c.Nodes() {
+		if got := n.Status().FormatInUse; got != fsm.Version {
+			t.Fatalf("node %d: got format %d, want %d", i, got, fsm.Version)
+		}
+	}
+	for _, letter := range []string{"a", "b"} {
+		value := strings.Repeat(letter, 1024)
+		rev, err := c.Node(0).Shard(changedKey).Put(t.Context(), changedKey, []byte(value), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		acked.Records[changedKey] = write{value, uint64(rev)}
+		acked.Changes = append(acked.Changes, acked.Records[changedKey])
+	}
+	for i := range goldenNodes {
+		c.Close(i)
+	}
+	for i := range goldenNodes {
+		c.Restart(i)
+	}
+	c.AwaitReady()
+	checkRecords(t, c.Node(0), *acked)
 }
 
 // checkHeld checks what lasts until a TTL ends. The nodes start on another boot of their machines,

@@ -3,12 +3,14 @@ package compat_test
 import (
 	"testing"
 
+	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node/internal/compat/rig"
 )
 
-// Three processes roll from each release to the working tree and back, under load. Nothing is
-// lost, tokens rise and held locks survive. The rollback kills the processes, as a failed upgrade
-// might, so the release must also recover what the working tree left in its write-ahead log.
+// Three processes roll from each release to the working tree and back, under load. They then roll
+// forward again and lift the hold. Nothing is lost, tokens rise and held locks survive. The rollback
+// kills the processes, as a failed upgrade might, so the release must also recover what the working
+// tree left in its write-ahead log.
 func TestMixed_UpgradeAndRollback(t *testing.T) {
 	rig.Require(t)
 	tree := rig.BuildTree(t)
@@ -21,9 +23,35 @@ func TestMixed_UpgradeAndRollback(t *testing.T) {
 
 			load := c.StartLoad()
 			load.AwaitProgress()
-			load.Roll(c.Stop, tree, rig.Config{"MaxFormat": status.Format})
+			hold := rig.Config{"MaxFormat": status.Format}
+			load.Roll(c.Stop, tree, hold)
 			load.Roll(c.Kill, release, nil)
+
+			// One node is enough to hold the format, so a single further restart lifts the hold.
+			load.Restart(0, c.Stop, tree, hold)
+			load.Restart(1, c.Stop, tree, nil)
+			load.Restart(2, c.Stop, tree, nil)
+			if !usesFormat(c, status.Format) {
+				t.Fatal("the format has risen although a node holds it")
+			}
+			load.Restart(0, c.Stop, tree, nil)
+			c.Await("the format rises", func() bool { return usesFormat(c, fsm.Version) })
+			load.AwaitProgress()
+			load.Restart(1, c.Kill, tree, nil)
 			load.Verify()
 		})
 	}
+}
+
+// usesFormat reports whether every node's directory is at that format.
+func usesFormat(c *rig.Cluster, format uint32) bool {
+	for i := range c.Len() {
+		var status struct {
+			InUse uint32 `json:"format_in_use"`
+		}
+		if c.Status(i, &status); status.InUse != format {
+			return false
+		}
+	}
+	return true
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,6 +16,7 @@ const (
 	pause          = 20 * time.Millisecond // between two operations of a client
 	progressRounds = 12                    // successes of each client that count as progress
 	contendedKeys  = 8                     // counters and locks that the clients share
+	longValue      = 1024                  // bytes; format 2 stores such a value separately
 )
 
 // A Load is a set of clients that write records, add to counters, run jobs and contend for locks
@@ -113,6 +115,7 @@ func (l *Load) do(i int, q protocol.Request) protocol.Reply {
 
 func (l *Load) put(i, round int) bool {
 	key, value := fmt.Sprintf("record/%d/%d", i, round), fmt.Sprint("value ", i, round)
+	value += strings.Repeat(".", round%2*longValue)
 	if l.do(i, protocol.Request{Op: "put", Key: key, Value: value}).Kind != "" {
 		return false
 	}

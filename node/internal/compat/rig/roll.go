@@ -11,22 +11,36 @@ import (
 // Roll restarts the nodes one at a time with another binary or config, while the load runs. stop is
 // Cluster.Stop or Cluster.Kill.
 //
-// Locks that the other nodes hold must survive each restart. Before the next restart, the new
-// process must own a shard and the load must make progress on all nodes, so that old and new
-// processes are sure to call each other.
+// Before the next restart, the new process must own a shard, so that old and new processes are sure
+// to call each other.
 func (l *Load) Roll(stop func(i int), binary string, config Config) {
 	c := l.c
 	c.t.Helper()
 	for i := range c.Len() {
-		c.t.Logf("restarting node %d as %s", i, filepath.Base(binary))
-		verify := c.holdLocks(i)
-		stop(i)
-		c.Start(i, binary, config)
-		c.AwaitReady()
-		c.Await(fmt.Sprintf("node %d owns a shard", i), func() bool { return c.ownsShard(i) })
-		l.AwaitProgress()
-		verify()
+		l.restart(i, stop, binary, config, func() bool { return c.ownsShard(i) })
 	}
+}
+
+// Restart restarts one node as Roll does, but does not wait until the node owns a shard. A node
+// that has restarted several times is given none for a while.
+func (l *Load) Restart(i int, stop func(i int), binary string, config Config) {
+	l.c.t.Helper()
+	l.restart(i, stop, binary, config, func() bool { return true })
+}
+
+// restart restarts node i, and waits until it has settled and the load makes progress on all nodes.
+// Locks that the other nodes hold must survive.
+func (l *Load) restart(i int, stop func(i int), binary string, config Config, settled func() bool) {
+	c := l.c
+	c.t.Helper()
+	c.t.Logf("restarting node %d as %s", i, filepath.Base(binary))
+	verify := c.holdLocks(i)
+	stop(i)
+	c.Start(i, binary, config)
+	c.AwaitReady()
+	c.Await(fmt.Sprintf("node %d has settled", i), settled)
+	l.AwaitProgress()
+	verify()
 }
 
 // holdLocks has every node but the restarted one acquire locks. The returned function verifies
