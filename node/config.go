@@ -115,16 +115,22 @@ type Config struct {
 	// however many records it changes. The value of the shard's owner applies, so set the same
 	// value on all nodes.
 	//
-	// A shard may retain up to a tenth more, plus 10 s of writes. Revisions are also discarded once
-	// a single owner has seen them grow older than 7 days, measured by its clock since boot.
-	//
-	// Each revision stores the old and the new value. At the default, a shard with 10 KiB values
-	// therefore uses about 2 GiB of disk on each replica, before compression.
+	// A shard may retain up to a tenth more, plus 10 s of writes. It retains fewer revisions if they
+	// exceed HistoryBytes. Revisions are also discarded once a single owner has seen them grow older
+	// than 7 days, measured by its clock since boot.
 	//
 	// While a disk is nearly full, the shards that reject new records (see [ErrNoSpace]) retain
-	// only a tenth of History, and at least 100 revisions. Watches that are further behind end with
-	// [ErrCompacted], or list the records again if [WatchOptions.Relist] is set.
+	// only a tenth of History, but at least 100 revisions, and a tenth of HistoryBytes. Watches that
+	// are further behind end with [ErrCompacted], or list the records again if [WatchOptions.Relist]
+	// is set.
 	History int
+	// HistoryBytes limits the size of each shard's history, before compression. It must be at least
+	// 1 MiB. Zero means an eighth of the volume that holds Dir, divided evenly among all shards and
+	// the system shard. The value and the volume of the shard's owner apply.
+	//
+	// The history counts keys and replaced or deleted values, not the current records. A shard may
+	// exceed the limit by about an eighth, and by one large revision.
+	HistoryBytes int64
 	// Tags are key/value pairs that are gossiped to the other nodes. There may be at most 64, and
 	// they must be printable. Name, Zone, the address and all tags share 400 bytes, of which each
 	// tag uses 8 in addition to its key and value.
@@ -244,6 +250,7 @@ func (c Config) settings() base.Config {
 		NoReplicas:        c.NoReplicas,
 		MaxMoves:          c.MaxMoves,
 		History:           c.History,
+		HistoryBytes:      c.HistoryBytes,
 		MaxFormat:         c.MaxFormat,
 		Bootstrap:         c.Bootstrap,
 		Shards:            c.Shards,

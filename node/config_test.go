@@ -75,6 +75,7 @@ func badConfigs() []badConfig {
 		{"Weight", func(c *Config) { c.Weight = 1001 }, "1001", "use 1 to 1000"},
 		{"MaxMoves", func(c *Config) { c.MaxMoves = -1 }, "-1", "use 1 to 1000"},
 		{"History", func(c *Config) { c.History = -1 }, "-1", "use 100 to 10000000"},
+		{"HistoryBytes", func(c *Config) { c.HistoryBytes = 100 }, "100", "at least 1048576"},
 		{"Tags", func(c *Config) { c.Tags = map[string]string{"": "v"} }, `""`, "key"},
 		{"Tags", func(c *Config) { c.Tags = map[string]string{"k": "a\nb"} }, `"a\nb"`, "printable"},
 		{"Tags", func(c *Config) { c.Tags = map[string]string{"k": strings.Repeat("v", 500)} }, "bytes", "at most 400"},

@@ -141,6 +141,9 @@ func (c Config) validateCluster(p *configErrors) {
 	if c.History < base.MinHistory || c.History > maxHistory {
 		p.add("History", c.History, fmt.Sprintf("use %d to %d, or zero for %d", base.MinHistory, maxHistory, defaultHistory))
 	}
+	if c.HistoryBytes != 0 && c.HistoryBytes < base.MinHistoryBytes {
+		p.add("HistoryBytes", c.HistoryBytes, fmt.Sprintf("use at least %d, or zero for a share of the volume", base.MinHistoryBytes))
+	}
 	for field, v := range map[string]int{"Weight": c.Weight, "MaxMoves": c.MaxMoves} {
 		if v < 0 || v > maxWeight {
 			p.add(field, v, fmt.Sprintf("use 1 to %d, or zero for the default", maxWeight))

@@ -13,6 +13,8 @@ type Config struct {
 	MaxMoves   int
 	History    int
 	MaxFormat  uint32
+	// HistoryBytes is zero if the limit follows from the size of the disk.
+	HistoryBytes int64
 	// LoopbackOnly means that the node has no permission to talk to other machines.
 	LoopbackOnly bool
 

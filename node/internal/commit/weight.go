@@ -132,8 +132,8 @@ func (q *Queue) NextBatchSize() (n, size int) {
 //
 // The owner's other urgent operations count as one, so that they do not wait behind a long queue of
 // callers. These are the Touch that checks whether a replica keeps up, the record ages written
-// before a handover, and the ends of MaxHold and Grace periods, for which the session expiry loop
-// waits.
+// before a handover, the ends of MaxHold and Grace periods, for which the session expiry loop
+// waits, and a Sweep, for which watches may wait.
 func Sessions(op *fsmpb.Op) int {
 	switch k := op.GetKind().(type) {
 	case *fsmpb.Op_Touch, *fsmpb.Op_EndGrace, *fsmpb.Op_Force:
@@ -141,7 +141,7 @@ func Sessions(op *fsmpb.Op) int {
 		if op.GetSession() == 0 && len(op.GetGuards()) == 0 {
 			return 1
 		}
-	case *fsmpb.Op_AgeRecords:
+	case *fsmpb.Op_AgeRecords, *fsmpb.Op_Sweep:
 		return 1
 	case *fsmpb.Op_Renew:
 		return len(k.Renew.GetIds())

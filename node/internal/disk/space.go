@@ -1,11 +1,13 @@
 package disk
 
 import (
+	"cmp"
 	"context"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/raftlog"
 	"github.com/oarlock/oarlock/node/internal/syncx"
 )
@@ -22,6 +24,10 @@ const (
 	// uses a twentieth of its size instead. The margin is enough for the work that continues, and
 	// to notice the shortage in time.
 	lowSpaceBytes = 256 << 20
+	// By default the histories of all shards share an eighth of the disk. The rest is for records,
+	// Raft logs, snapshots, and deleted data that Pebble has yet to reclaim.
+	historyDivisor = 8
+	assumedVolume  = 8 << 30 // while the size of the disk is unknown
 )
 
 // WatchSpace tracks whether the disk is nearly full, until ctx ends.
@@ -38,6 +44,7 @@ func (s *Store) WatchSpace(ctx context.Context, hooks SpaceHooks) {
 		u, err := s.rt.Env.FS.GetDiskUsage(s.dir.Path())
 		use.End()
 		if err == nil { // On an error the usage is unknown.
+			s.volume.Store(u.TotalBytes)
 			s.updateLowSpace(u)
 
 			if now := s.rt.Clock.Now(); s.Low() && now >= nextCompaction {
@@ -86,6 +93,12 @@ type SpaceHooks struct {
 
 // Low reports whether the disk is nearly full.
 func (s *Store) Low() bool { return s.low.Load() }
+
+// HistoryBytes returns the limit on the history of one shard, in a cluster with that many shards.
+func (s *Store) HistoryBytes(shards int) int64 {
+	share := cmp.Or(s.volume.Load(), assumedVolume) / historyDivisor / uint64(shards)
+	return cmp.Or(s.rt.Config.HistoryBytes, max(int64(share), base.MinHistoryBytes))
+}
 
 // ReclaimLogSpace periodically frees the space of compacted Raft log entries, until ctx ends.
 func (s *Store) ReclaimLogSpace(ctx context.Context, log *raftlog.Log) {

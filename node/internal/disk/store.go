@@ -24,6 +24,7 @@ type Store struct {
 	dir      *datadir.Dir
 	stalled  atomic.Bool
 	low      atomic.Bool
+	volume   atomic.Uint64 // size of the disk in bytes; zero while it is unknown
 	incoming incomingSnapshots
 }
 

@@ -7,41 +7,89 @@ import (
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/syncx"
 )
 
 const (
 	trimTick               = 10 * time.Second
 	maxHistoryAge          = 7 * 24 * time.Hour // older changes are compacted away
 	revisionSampleInterval = time.Hour          // granularity of that age limit
-	// The history may exceed Config.History by a tenth, so that it is not compacted constantly.
+	// The history may exceed its limits by a tenth, so that it is not compacted constantly.
 	trimSlackDivisor       = 10
-	lowSpaceHistoryDivisor = 10 // A tenth of Config.History is kept while a disk is nearly full.
+	lowSpaceHistoryDivisor = 10 // A tenth of the history is kept while a disk is nearly full.
 )
 
-// trimLoop compacts the record history to Config.History revisions and 7 days, until ctx ends with
-// the ownership.
-//
-// It keeps less while the shard rejects writes for lack of space. All replicas have the same
-// history, so their disks fill up together, and nothing else would free space.
-func (t *Timers) trimLoop(ctx context.Context) {
+// historyKeeper compacts the record history, and finishes the deletions that the state machine does
+// in steps.
+type historyKeeper struct {
+	*scope
+	grown   chan struct{} // signaled when the history has grown by a span
+	ended   chan struct{} // signaled when a session has ended
+	size    historySize
+	samples revisionSamples // used only by loop
+}
+
+// loop runs until ctx ends with the ownership.
+func (k *historyKeeper) loop(ctx context.Context) {
 	timer := time.NewTicker(trimTick)
 	defer timer.Stop()
-	samples := revisionSamples{}
 	for {
+		k.sweep(ctx)
 		select {
 		case <-timer.C:
+			k.trim(ctx)
+		case <-k.grown:
+			k.trim(ctx)
+		case <-k.ended:
 		case <-ctx.Done():
 			return
 		}
-		keep := t.rt.Config.History
-		if t.owner.LowSpace() {
-			keep = max(keep/lowSpaceHistoryDivisor, base.MinHistory)
+	}
+}
+
+// changed counts a change of a record. It is called from an apply worker.
+func (k *historyKeeper) changed(e fsm.Event) {
+	if k.size.add(e.Revision, e.Size) {
+		signal(k.grown)
+	}
+}
+
+// sweep proposes one step at a time until no deletion is unfinished, so that other operations run
+// between the steps.
+func (k *historyKeeper) sweep(ctx context.Context) {
+	for ctx.Err() == nil && k.owner.Machine().NeedsSweep() {
+		res, err := k.owner.Submit(ctx, &fsmpb.Op{Kind: &fsmpb.Op_Sweep{Sweep: &fsmpb.Sweep{}}})
+		if err != nil || res.GetStatus() != fsmpb.Result_OK {
+			syncx.Sleep(ctx, base.MaxPause)
 		}
-		m := t.owner.Machine()
-		old := samples.sample(t.rt.Clock.Now(), m.Revision())
-		if to := trimTo(m.Oldest(), m.Revision(), old, fsm.Revision(keep)); to > m.Oldest() {
-			_, _ = t.owner.Submit(ctx, &fsmpb.Op{Kind: &fsmpb.Op_Compact{Compact: &fsmpb.Compact{Oldest: uint64(to)}}})
-		}
+	}
+}
+
+// trim compacts the history to Config.History revisions, its limit in bytes, and 7 days.
+//
+// It keeps less while the shard rejects writes for lack of space. All replicas have the same
+// history, so their disks fill up together, and nothing else would free space.
+func (k *historyKeeper) trim(ctx context.Context) {
+	keep, bytes := k.rt.Config.History, k.owner.HistoryBytes()
+	m := k.owner.Machine()
+	if err := k.size.measure(ctx, m, bytes); err != nil {
+		return // The ownership has ended, or the state machine will fail at its next entry.
+	}
+	if k.owner.LowSpace() {
+		keep, bytes = max(keep/lowSpaceHistoryDivisor, base.MinHistory), bytes/lowSpaceHistoryDivisor
+	}
+	oldest, last := m.Oldest(), m.Revision()
+	old := k.samples.sample(k.rt.Clock.Now(), last)
+	if to := max(trimTo(oldest, last, old, fsm.Revision(keep)), k.size.trimTo(oldest, bytes)); to > oldest {
+		_, _ = k.owner.Submit(ctx, &fsmpb.Op{Kind: &fsmpb.Op_Compact{Compact: &fsmpb.Compact{Oldest: uint64(to)}}})
+	}
+}
+
+// signal wakes the receiver of a channel with a buffer of one, without blocking.
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
 	}
 }
 

@@ -46,3 +46,39 @@ func TestTrimTo(t *testing.T) {
 		}
 	}
 }
+
+// The history is trimmed to its limit in bytes once it exceeds that by a tenth. A revision that is
+// larger than the limit stays until newer changes fill the limit, even if its parts arrive late.
+func TestHistorySize_TrimTo(t *testing.T) {
+	const limit = 6400
+	h := historySize{limit: limit}
+	rev := fsm.Revision(0)
+	write := func(n int) {
+		for range n {
+			rev++
+			h.add(rev, 100)
+		}
+	}
+	expect := func(step string, oldest fsm.Revision, limit int64, want fsm.Revision) {
+		t.Helper()
+		if got := h.trimTo(oldest, limit); got != want {
+			t.Errorf("%s: got revision %d, want %d", step, got, want)
+		}
+	}
+	write(70)
+	expect("within the slack", 1, limit, 1)
+	write(1)
+	expect("beyond the slack", 1, limit, 8)
+	expect("after the compaction", 8, limit, 8)
+	write(3)
+	for range 10 {
+		h.add(72, limit)
+	}
+	expect("large revision", 8, limit, 72)
+	write(62)
+	expect("large revision has been followed", 72, limit, 73)
+	expect("low space", 73, limit/10, 130)
+	if len(h.spans) != 64 {
+		t.Errorf("got %d spans, want the 64 that are retained", len(h.spans))
+	}
+}

@@ -23,6 +23,8 @@ type Owner interface {
 	Leaving() bool
 	// LowSpace reports whether the shard writes to a disk that is nearly full.
 	LowSpace() bool
+	// HistoryBytes returns the limit on the size of the shard's history.
+	HistoryBytes() int64
 	// Submit commits an operation and waits for the result.
 	Submit(ctx context.Context, op *fsmpb.Op) (*fsmpb.Result, error)
 	// Push queues an operation. It returns false if the ownership has ended.
@@ -44,6 +46,7 @@ type Timers struct {
 	holds    holdDeadlines
 	jobs     jobRetention
 	ttls     ttlTimers
+	history  historyKeeper
 }
 
 // New returns the timers of an ownership with that lease. Call Adopt, then run Loops.
@@ -54,6 +57,8 @@ func New(rt *base.Runtime, shard uint64, lease *owner.Lease, o Owner) *Timers {
 	t.holds = holdDeadlines{scope: s, renewals: &t.sessions, m: map[holdDeadlineKey]*holdDeadline{}}
 	t.jobs = jobRetention{scope: s, wake: make(chan struct{}, 1)}
 	t.ttls = ttlTimers{scope: s, wake: make(chan struct{}, 1), m: map[string]*ttlTimer{}}
+	t.history = historyKeeper{scope: s, grown: make(chan struct{}, 1), ended: make(chan struct{}, 1)}
+	t.history.size.limit = o.HistoryBytes()
 	return t
 }
 
@@ -66,7 +71,7 @@ func (t *Timers) Adopt(m *fsm.Machine) {
 
 // Loops returns the functions to run, each in its own goroutine, until the ownership ends.
 func (t *Timers) Loops() []func(context.Context) {
-	return []func(context.Context){t.sessions.loop, t.jobs.loop, t.ttls.loop, t.trimLoop}
+	return []func(context.Context){t.sessions.loop, t.jobs.loop, t.ttls.loop, t.history.loop}
 }
 
 // Observe updates the timers for an applied event. It runs on an apply worker and does not block.
@@ -78,10 +83,12 @@ func (t *Timers) Observe(m *fsm.Machine, e fsm.Event, now func() time.Duration) 
 		t.jobs.completed(m, e.Name)
 	case fsm.Changed:
 		t.ttls.changed(e, now)
+		t.history.changed(e)
 	case fsm.SessionOpened:
 		t.sessions.opened(m, e.Session)
 	case fsm.SessionEnded:
 		t.sessions.forget(e.Session)
+		signal(t.history.ended)
 	}
 }
 

@@ -181,10 +181,7 @@ func (t *ttlTimers) addLocked(key string, mod fsm.Revision, length, age, now tim
 	first := t.deadlines.next()
 	t.deadlines.put(x, x.nextCheck())
 	if x.at < first {
-		select {
-		case t.wake <- struct{}{}:
-		default:
-		}
+		signal(t.wake)
 	}
 }
 

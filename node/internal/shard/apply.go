@@ -1,6 +1,8 @@
 package shard
 
 import (
+	"slices"
+
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/datadir"
@@ -19,6 +21,13 @@ func (rep *Replica) Opened(m *fsm.Machine) {
 func (rep *Replica) Applied(m *fsm.Machine, as []fsm.Applied) {
 	rep.rt.Stats.Entries.Add(uint64(len(as)))
 	own := rep.ownership.Load()
+	// While a large session's records are being removed, its revision is incomplete. The feed hears
+	// nothing of that revision or later ones, as if the replica lagged, and is then reset. The reset
+	// comes first, or a watch that a later change wakes would skip the revision.
+	complete := m.Complete()
+	if slices.ContainsFunc(as, func(a fsm.Applied) bool { return a.Completed }) {
+		rep.local.feed.Reset(0, complete)
+	}
 	for _, a := range as {
 		if a.Claim != nil && a.Claim.Accepted {
 			rep.onClaim(own, a.Claim.Current)
@@ -39,14 +48,16 @@ func (rep *Replica) Applied(m *fsm.Machine, as []fsm.Applied) {
 			case fsm.Raised:
 				rep.noteFormat(m.Version())
 			case fsm.Changed:
-				rep.local.feed.Changed(e.Name, e.Revision)
+				if e.Revision <= complete {
+					rep.local.feed.Changed(e.Name, e.Revision)
+				}
 			}
 		}
 		if own != nil {
 			own.observe(m, a.Events)
 		}
 	}
-	rep.local.feed.Passed(m.Revision())
+	rep.local.feed.Passed(complete)
 }
 
 func (rep *Replica) onClaim(own *Ownership, c fsm.Claim) {

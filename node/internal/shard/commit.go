@@ -53,6 +53,9 @@ func (o *Ownership) Push(op commit.Op) bool { return o.queue.Push(op) }
 // a quorum depends on.
 func (o *Ownership) LowSpace() bool { return o.store.Low() || o.local.Full.Load() }
 
+// HistoryBytes returns the limit on the size of the shard's history.
+func (o *Ownership) HistoryBytes() int64 { return o.store.HistoryBytes(o.shards) }
+
 // LacksSpaceFor reports whether op must be rejected because it adds records to a nearly full disk,
 // either the owner's or one that is needed for a quorum. A retry of a completed operation is not
 // rejected, because it has a stored result. Neither is a write to the shard map, which may move

@@ -43,6 +43,7 @@ type shared struct {
 	workers Workers
 	grants  GrantCallbacks
 	duties  func(*Ownership) []Duty
+	shards  int // in the cluster, including the system shard
 
 	attemptSeq    atomic.Uint64       // numbers proposals; starts at a random value
 	large         *semaphore.Weighted // bytes of large entries in flight to other replicas
@@ -65,7 +66,7 @@ type Set struct {
 func NewSet(c Config) *Set {
 	s := &Set{shared: &shared{
 		rt: c.Runtime, peers: c.Peers, dir: c.Dir, store: c.Store,
-		workers: c.Workers, grants: c.Grants, duties: c.Duties,
+		workers: c.Workers, grants: c.Grants, duties: c.Duties, shards: len(c.Cluster.Shards),
 		large: semaphore.NewWeighted(maxLargeBytesInFlight),
 	}}
 	s.attemptSeq.Store(rand.Uint64())
