@@ -36,6 +36,7 @@ type moveTable struct {
 	Moves   []Move
 	More    int // moves that are not shown
 	Unknown bool
+	Absent  bool // some node with replicas is down
 }
 
 func (c *call) overview() (overview, error) {
@@ -85,7 +86,8 @@ func (c *call) moveTable(h node.Health, limit int) moveTable {
 	ctx, cancel := context.WithTimeout(c.ctx(), systemPatience)
 	defer cancel()
 	moves, err := c.planWithin(ctx)
-	return moveTable{Moves: moves[:min(len(moves), limit)], More: max(0, len(moves)-limit), Unknown: err != nil}
+	absent := slices.ContainsFunc(h.Members, func(m node.MemberHealth) bool { return !m.Up && m.Replicas > 0 })
+	return moveTable{Absent: absent, Moves: moves[:min(len(moves), limit)], More: max(0, len(moves)-limit), Unknown: err != nil}
 }
 
 type shardTable struct {

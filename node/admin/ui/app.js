@@ -74,7 +74,7 @@ async function keepFresh(form) {
   let paused = false;
   byId("pause")?.addEventListener("click", (event) => {
     paused = !paused;
-    event.target.textContent = paused ? "Paused: resume" : "Pause";
+    event.target.textContent = paused ? "Resume updates" : "Pause updates";
     event.target.classList.toggle("primary", paused);
   });
   byId("pause")?.removeAttribute("hidden");

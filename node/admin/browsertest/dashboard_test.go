@@ -1,0 +1,124 @@
+package browsertest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/chromedp/chromedp"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/cron"
+	"github.com/oarlock/oarlock/node/discovery"
+)
+
+const hostile = "<img src=x onerror='window.injected=1'>\x1b[31m\xff"
+
+// An operator signs in, frees a stuck lock with the keyboard, and watches a node die.
+func TestDashboard(t *testing.T) {
+	cl := newCluster(t, 4, patientConfig(16))
+	populate(t, cl)
+	stuck := must(cl.nodes[1].Shard("acme").Lock(t.Context(), "invoice/acme", nil))
+	granted := make(chan error, 1)
+	go func() { // stops when the lock is granted or the test ends
+		_, err := cl.nodes[2].Shard("acme").Lock(t.Context(), "invoice/acme", nil)
+		granted <- err
+	}()
+
+	b := newBrowser(t)
+	b.open(cl.url + "/#token=" + token)
+	b.await("the cluster is healthy", "document.querySelector('#health.healthy') && !location.hash")
+	b.await("the victim owns shards", "document.querySelector('[data-node=app-3] .owner') && !document.querySelector('#grid .down')")
+	b.screenshot("healthy")
+	visitPages(b, cl)
+
+	b.open(cl.url + "/ui/locks?waiting=true")
+	b.awaitText("app-2")
+	b.press("a[href^=force-release]")
+	b.awaitText("Force release?")
+	b.screenshot("confirm")
+	if err := stuck.Check(); err != nil {
+		t.Fatalf("before the confirmation: got %v, want the lock held", err)
+	}
+	b.press("#confirm")
+	b.awaitText("The hold was released.")
+	<-stuck.Done()
+	if err := <-granted; err != nil || !errors.Is(stuck.Check(), node.ErrLost) {
+		t.Errorf("got %v for the waiter and %v for the holder, want nil and ErrLost", err, stuck.Check())
+	}
+
+	b.open(cl.url + "/ui/overview")
+	run(b, chromedp.Evaluate[bool]("window.samePage = true"))
+	check(cl.victim.Kill())
+	b.await("the grid shows the failure without a reload", `window.samePage
+		&& document.querySelector('#health.degraded') && document.querySelector('[data-node=app-3] .down')
+		&& !document.querySelector('[data-node=app-3] .owner') && document.querySelectorAll('#grid .owner').length == 17`)
+	b.awaitText("app-3 failed")
+	b.screenshot("degraded")
+	background := "getComputedStyle(document.body).backgroundColor"
+	light := run(b, chromedp.Evaluate[string](background))
+	b.press("#theme")
+	b.await("the theme has changed", background+" != '"+light+"'")
+	b.screenshot("dark")
+
+	// No node can take the replicas, so the page keeps the drain going and shows the obstacle.
+	b.open(cl.url + "/ui/drain?node=app-2")
+	b.press("#confirm")
+	b.awaitText("start another")
+	b.await("the page repeats the request", "performance.getEntriesByType('resource').some(r => r.name.includes('drain?'))")
+	b.open(cl.url + "/ui/overview")
+	b.awaitText("app-2 began to drain")
+	b.screenshot("draining")
+
+	cl.server.Close()
+	b.awaitText("the node does not answer")
+}
+
+// visitPages checks on a desktop and on a phone that hostile text stays text, that nothing comes
+// from another origin, and that no page is wider than the screen.
+func visitPages(b *browser, cl *cluster) {
+	for _, width := range []int64{360, 1200} {
+		run(b, chromedp.EmulateViewport(width, 700))
+		for _, page := range []struct{ name, query, text string }{
+			{"overview", "", "Shards by node"},
+			{"nodes", "", "zone-d"},
+			{"shards", "", "(system)"},
+			{"locks", "", "<img src=x"},
+			{"jobs", "", "<img src=x"},
+			{"cron", "", "nightly-billing"},
+			{"services", "", "version=1.4.2"},
+			{"keys", "", "<img src=x"},
+			{"record", "?key=config/limits", "Revision"},
+			{"timeline", "", "app-1 joined"},
+		} {
+			b.open(cl.url + "/ui/" + page.name + page.query)
+			b.awaitText(page.text)
+			for problem, expression := range map[string]string{
+				"has injected markup":       "Boolean(window.injected || document.querySelector('main img'))",
+				"loads from another origin": "performance.getEntriesByType('resource').some(r => !r.name.startsWith(location.origin))",
+				"is wider than the screen":  "document.documentElement.scrollWidth > innerWidth",
+			} {
+				if run(b, chromedp.Evaluate[bool](expression)) {
+					b.t.Errorf("at %d pixels, the page %s %s", width, page.name, problem)
+				}
+			}
+			b.screenshot(fmt.Sprint(page.name, "-", width))
+		}
+	}
+}
+
+// populate gives every page something to show. The goroutines stop when the test ends.
+func populate(t *testing.T, cl *cluster) {
+	ctx := t.Context()
+	for i, name := range []string{"config/limits", "export/2026-11", hostile} {
+		n := cl.nodes[i]
+		must(n.Shard(name).Put(ctx, name, []byte("{\n  \"rate\": 100\n}\n"), nil))
+		must(n.Shard(name).Lock(ctx, name, nil))
+		must(n.Shard(name).RunOnce(ctx, name, nil, func(context.Context, *node.Run) ([]byte, error) { return nil, nil }))
+		service := discovery.Service{Name: "invoices", Addr: fmt.Sprint("127.0.0.1:", 8080+i), Tags: map[string]string{"version": "1.4.2"}}
+		go discovery.Register(ctx, n, service, nil)
+		go cron.Run(ctx, n, "nightly-billing", cron.Daily(2, 30, time.UTC), nil, func(context.Context, cron.Job) error { return nil })
+	}
+}

@@ -1,0 +1,76 @@
+package browsertest
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/oarlock/oarlock/node/admin"
+)
+
+// With 512 shards and 100,000 locks, the answers stay small and paging finds every lock. The test
+// logs the time of each request.
+func TestDashboard_Scale(t *testing.T) {
+	if os.Getenv("OARLOCK_NIGHTLY") == "" {
+		t.Skip("set OARLOCK_NIGHTLY=1 to run 512 shards")
+	}
+	const shards, locks = 512, 100_000
+	c := patientConfig(shards)
+	c.ElectionTimeout = 10 * time.Second
+	cl, ctx := newCluster(t, 3, c), t.Context()
+	var wg sync.WaitGroup
+	const callers = 2048
+	for caller := range callers {
+		wg.Go(func() { // stops after its share of the locks
+			for i := caller; i < locks; i += callers {
+				must(cl.nodes[i%2].ShardAt(1+i%shards).TryLock(ctx, fmt.Sprint("invoice/", i), nil))
+			}
+		})
+	}
+	wg.Wait()
+	for i := range 6 {
+		go cl.nodes[0].ShardAt(shards-i/2).Lock(ctx, fmt.Sprint("invoice/", shards-1-i/2), nil) // stops with the test
+	}
+
+	client := &admin.Client{URL: cl.url, Token: token}
+	began, found := time.Now(), 0
+	for q := (admin.Query{Limit: 1000}); ; {
+		page := must(client.Locks(ctx, q))
+		found += len(page.Items)
+		if q.Cursor = page.Next; page.Next == "" {
+			break
+		}
+	}
+	t.Logf("%-24s %8v", "all pages of locks", time.Since(began).Round(time.Millisecond))
+	if found != locks {
+		t.Errorf("got %d locks, want %d", found, locks)
+	}
+	for _, path := range []string{
+		"v1/status", "v1/shards", "v1/locks", "v1/locks?waiting=true", "v1/lock-summary",
+		"ui/overview", "ui/shards", "ui/locks", "ui/jobs", "ui/keys", "ui/cron", "ui/services",
+	} {
+		req := must(http.NewRequestWithContext(ctx, http.MethodGet, cl.url+"/"+path, nil))
+		req.Header.Set("Authorization", "Bearer "+token)
+		began := time.Now()
+		resp, err := http.DefaultClient.Do(req)
+		check(err)
+		size := must(io.Copy(io.Discard, resp.Body))
+		resp.Body.Close()
+		t.Logf("%-24s %8v %7d bytes", path, time.Since(began).Round(time.Millisecond), size)
+		if resp.StatusCode != http.StatusOK || size > 400<<10 {
+			t.Errorf("%s: got status %d and %d bytes, want 200 and at most 400 KiB", path, resp.StatusCode, size)
+		}
+	}
+
+	b := newBrowser(t)
+	b.open(cl.url + "/#token=" + token)
+	b.await("every shard has an owner", "document.querySelectorAll('#grid .owner').length == 513")
+	b.screenshot("scale-overview")
+	b.open(cl.url + "/ui/locks")
+	b.awaitText("100,000")
+	b.screenshot("scale-locks")
+}
