@@ -41,7 +41,7 @@ type ID struct {
 type Plan struct {
 	Replaces fsm.Token     // the last claim; the new one is refused if it is no longer the last
 	Keep     bool          // keep the token: the last claim is ours and its lease never expired
-	Wait     time.Duration // counted from the start of the confirmation
+	Wait     time.Duration // counted from the instant that WaitFrom returns
 }
 
 // PlanClaim decides how the confirmed leader me replaces the last claim, which it read after the
@@ -69,8 +69,8 @@ func PlanClaim(last fsm.Claim, me ID, held fsm.Token, formerDead bool) Plan {
 	return p
 }
 
-// MayClaim reports whether a claim may be proposed now, given that its confirmation began at t0.
-func MayClaim(p Plan, t0, now time.Duration) bool { return now >= t0+p.Wait }
+// MayClaim reports whether a claim may be proposed now, given that its wait counts from from.
+func MayClaim(p Plan, from, now time.Duration) bool { return now >= from+p.Wait }
 
 // Owns reports whether an applied claim makes its proposer the owner. This very attempt must have
 // been accepted, and the view taken after it was applied must still show the proposer as the leader

@@ -39,13 +39,14 @@ const (
 	account
 	receive
 	drop
+	preVote // only in a mutant
 	moves
 )
 
 var moveNames = [moves]string{"tick", "elect", "append, answer lost", "append", "publish", "apply", "raft takes read", "leader serves read", "read done",
 	"read given up", "begin claim", "begin confirmation", "propose claim", "give claim up", "raft takes proposal", "proposal given up", "look at outcome",
 	"lapse", "propose", "write", "release", "expire", "checkpoint", "restart", "deliver forwarded", "lose forwarded", "holder sends", "deliver", "owner notes renewal",
-	"holder receives", "lose message"}
+	"holder receives", "lose message", "pre-vote"}
 
 // even marks a tick in which no clock drifts.
 const even = 255
@@ -117,6 +118,8 @@ func (m *model) do(s *state, x action) (breach string) {
 		m.ticked(s, i, x.b)
 	case elect:
 		m.elected(s, i, j)
+	case preVote:
+		m.vote(s, i, j)
 	case appendLost, appendOK:
 		breach = m.appended(s, i, j, x.move == appendOK)
 	case publish:
@@ -214,7 +217,7 @@ func (m *model) doOwner(s *state, x action) (breach string) {
 	case checkpoint:
 		m.checkpoint(s, i)
 	case restart:
-		s.restarted(i)
+		m.restarted(s, i)
 	}
 	return breach
 }
@@ -290,6 +293,7 @@ func (s *state) String() string {
 		for _, e := range n.raft.log[:n.raft.length] {
 			fmt.Fprintf(&b, " %s", e)
 		}
+		fmt.Fprintf(&b, "; heard at %d, voter %d at %d", n.raft.heard, int(n.raft.voter)-1, n.raft.voterHeard)
 		c := n.machine.claim
 		fmt.Fprintf(&b, "; claim {%d %s term %d released %v}, life %+v", c.Token, c.Node, c.Term, c.Released, n.machine.life)
 		if n.own.token != 0 {

@@ -7,7 +7,7 @@ import "testing"
 // Every rule is necessary: without it, a reproducible walk violates a guarantee. With the real
 // rules, walks from the same seed violate nothing.
 func TestModel_Mutants(t *testing.T) {
-	for _, x := range mutants() {
+	for _, x := range append(mutants(), voteMutants()...) {
 		t.Run(x.name, func(t *testing.T) {
 			t.Parallel()
 			m := &model{bounds: fixed(), rules: shipped()}

@@ -134,6 +134,7 @@ func (m *model) readDone(s *state, i int) {
 	}
 	n.claim.phase, n.claim.since = claimWaiting, n.claimedAt
 	n.claim.plan = m.rules.claim.plan(n.machine.claim, m.me(s, i), held, false)
+	n.claim.t0 = m.waitFrom(s, i)
 }
 
 func (m *model) proposeClaim(s *state, i int, atOnce bool) {
@@ -267,12 +268,16 @@ func (m *model) gone(s *state, i int, x *slot, unknown bool) {
 }
 
 // restarted starts a new incarnation of node i. Only the log and the replicated state survive.
-func (s *state) restarted(i int) {
+func (m *model) restarted(s *state, i int) {
 	s.restarts++
 	s.release(i)
 	s.reply(i, renewalKnown, noMessage)
 	n := &s.nodes[i]
 	r := n.raft
 	r.leader, r.leads, r.pubLeader, r.pubTerm = 0, false, 0, 0
+	r.heard, r.voter, r.voterHeard = n.now, 0, 0
+	if m.rules.broken.restartForgets {
+		r.heard = longAgo
+	}
 	*n = member{now: n.now, incarnation: n.incarnation + 1, raft: r, machine: n.machine, claimedAt: n.now}
 }

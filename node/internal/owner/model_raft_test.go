@@ -2,7 +2,8 @@ package owner
 
 // This file is an abstract Raft. An election is one step and needs the vote of one other member. An
 // append gives a follower the leader's whole log in one step, and its acknowledgement either
-// arrives or is lost.
+// arrives or is lost. An election may happen at any time, so the model also covers elections that
+// a refused connection starts against a live leader.
 
 func (r *replica) follow(term, leader uint8) (deposed bool) {
 	if r.term == term && !r.leads {
@@ -49,6 +50,9 @@ func (m *model) raftMoves(s *state, i int, add func(action)) {
 		}
 		if s.maxTerm < m.terms && r.room(m) && upToDate(r, &s.nodes[j].raft) {
 			add(act(elect, i, j))
+			if m.rules.broken.reportAtPreVote && !r.leads {
+				add(act(preVote, i, j))
+			}
 		}
 		if b := &s.nodes[j].raft; r.leads && b.term <= r.term {
 			news := b.term != r.term || int(b.leader) != i+1 || b.length != r.length || b.commit != r.commit
@@ -97,6 +101,30 @@ func (m *model) elected(s *state, i, j int) {
 	r := &s.nodes[i].raft
 	r.leads, r.pubLeader, r.pubTerm = true, uint8(i+1), s.maxTerm
 	r.push(entry{kind: noop})
+	if !m.rules.broken.reportAtPreVote || int(r.voter) != j+1 {
+		m.vote(s, i, j)
+	}
+}
+
+// vote tells node i how long node j has not heard from a leader. The vote is not delayed, because a
+// delay only makes the leader wait longer.
+func (m *model) vote(s *state, i, j int) {
+	n, v := &s.nodes[i], &s.nodes[j]
+	silence := v.now - v.raft.heard
+	if m.old[j] {
+		silence = 0
+	}
+	n.raft.voter, n.raft.voterHeard = uint8(j+1), int32(m.rules.claim.lastHeard(unit(n.now), unit(silence)))
+}
+
+// waitFrom returns the instant from which node i waits out the last claim.
+func (m *model) waitFrom(s *state, i int) int32 {
+	n := &s.nodes[i]
+	if m.old[i] || n.raft.voter == 0 {
+		return n.claim.t0
+	}
+	votes := []Vote{{uint64(i + 1), unit(n.raft.heard)}, {uint64(n.raft.voter), unit(n.raft.voterHeard)}}
+	return int32(m.rules.claim.waitFrom(unit(n.claim.t0), n.machine.claim.Node, voters, votes))
 }
 
 func (m *model) appended(s *state, i, j int, answered bool) (breach string) {
@@ -105,6 +133,9 @@ func (m *model) appended(s *state, i, j int, answered bool) (breach string) {
 		if k >= a.raft.length || a.raft.log[k] != b.raft.log[k] {
 			return "the model's Raft lost a committed entry"
 		}
+	}
+	if entries := b.raft.log != a.raft.log; entries && !m.rules.broken.entriesUnheard || !entries && !m.rules.broken.beatsUnheard {
+		b.raft.heard = b.now
 	}
 	s.follow(j, a.raft.term, uint8(i+1))
 	b.raft.log, b.raft.length = a.raft.log, a.raft.length
@@ -154,6 +185,7 @@ func (s *state) dropRead(i int) {
 // leadership.
 func (s *state) serveRead(i, k, j int) {
 	l := &s.nodes[k].raft
+	s.nodes[j].raft.heard = s.nodes[j].now
 	s.follow(j, l.term, uint8(k+1))
 	s.follow(i, l.term, uint8(k+1))
 	n := &s.nodes[i]

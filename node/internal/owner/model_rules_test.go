@@ -18,7 +18,9 @@ type rules struct {
 type claimRules struct {
 	confirmed func(before, after View) bool
 	plan      func(fsm.Claim, ID, fsm.Token, bool) Plan
-	mayClaim  func(p Plan, t0, now time.Duration) bool
+	waitFrom  func(t0 time.Duration, owner string, voters map[uint64]string, votes []Vote) time.Duration
+	lastHeard func(received, silence time.Duration) time.Duration
+	mayClaim  func(p Plan, from, now time.Duration) bool
 	owns      func(applied, attempt uint64, accepted bool, after View, term uint64) bool
 }
 
@@ -57,11 +59,15 @@ type steps struct {
 	silentFromOlder bool // a claim adds silence since a claim older than the last one
 	releaseRenewing bool // a release records silence while a renewal is in flight
 	forwardEarly    bool // dragonboat forwards in a new term before publishing the term
+	entriesUnheard  bool // only heartbeats count as contact with a leader
+	beatsUnheard    bool // only entries count as contact with a leader
+	restartForgets  bool // a restarted voter reports that it has never heard from a leader
+	reportAtPreVote bool // a voter reports its silence before it has left the old term
 }
 
 func shipped() rules {
 	return rules{
-		claim:   claimRules{Confirmed, PlanClaim, MayClaim, Owns},
+		claim:   claimRules{Confirmed, PlanClaim, WaitFrom, LastHeard, MayClaim, Owns},
 		lease:   leaseRules{Good, Extend, Extends, Leads},
 		session: sessionRules{Adopted, Renew, Expires, Checkpoints, Checkpointing},
 		apply:   applyRules{fsm.Claim.Accepts, fsm.Claim.AcceptsStamp, fsm.Life.Checkpointed, fsm.Life.Claimed},

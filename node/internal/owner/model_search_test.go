@@ -240,6 +240,14 @@ func (m *model) canonical(s state) state {
 	for i := range s.nodes {
 		n := &s.nodes[i]
 		ago(&n.claimedAt, n.now, limit)
+		ago(&n.raft.heard, n.now, lease+tickUnits)
+		ago(&n.raft.voterHeard, n.now, lease+tickUnits)
+		if n.raft.voter == 0 {
+			n.raft.voterHeard = 0
+			if s.maxTerm == m.terms { // The node will neither vote nor be elected.
+				n.raft.heard = 0
+			}
+		}
 		if !m.sessions {
 			n.claimedAt, n.claim.since = 0, 0
 		}

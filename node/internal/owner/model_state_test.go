@@ -27,12 +27,16 @@ const (
 	tickUnits  = 100
 	driftUnits = 2
 	calmTicks  = 5
+	longAgo    = -1 << 20
 )
 
 // unit converts a model instant to the duration type that the rules use.
 func unit(t int32) time.Duration { return time.Duration(t) }
 
 var names = [members]string{"a", "b", "c"}
+
+// voters is the group's membership. A replica's ID is its node's index + 1.
+var voters = map[uint64]string{1: names[0], 2: names[1], 3: names[2]}
 
 type kind uint8
 
@@ -84,6 +88,12 @@ type replica struct {
 	pubLeader, pubTerm uint8 // what GetLeaderID returns
 	length, commit, at uint8 // at is the applied index
 	log                [maxLog]entry
+	// heard is when a leader's message last arrived, or when the process started.
+	heard int32
+	// voter is the replica that elected this leader (index + 1, 0 if none), and voterHeard is what
+	// its vote reported, on this node's clock.
+	voter      uint8
+	voterHeard int32
 }
 
 // A read is the one linearizable read that a node has in flight.
@@ -125,7 +135,7 @@ const (
 type claiming struct {
 	phase uint8 // claimIdle …
 	term  uint8
-	t0    int32
+	t0    int32 // the start of the confirmation, and then the instant from which the wait counts
 	since int32 // when this node applied the claim that is being replaced
 	plan  Plan
 	slot  slot
@@ -211,6 +221,7 @@ type bounds struct {
 	// step is how far each clock advances in a tick, with the holder's clock last. Zero means
 	// tickUnits, subject to drift.
 	step     [members + 1]int32
+	old      [members]bool // the node runs release 0.1.0, whose votes report no silence
 	sessions bool
 	eager    bool         // see settle
 	script   []action     // the first steps of every path

@@ -23,6 +23,8 @@ func scenarios() []scenario {
 	return []scenario{
 		{"Owner", func(b *bounds) { b.writes, b.releases, b.restarts, b.forwards = 2, 2, 1, 2 }},
 		{"OwnerOfUnevenLeases", func(b *bounds) { b.lease = [members]int32{400, 200, 300} }},
+		{"OwnerAfterSilence", func(b *bounds) { b.restarts, b.writes, b.script = 2, 2, unheard() }},
+		{"OwnerBesideOldNodes", func(b *bounds) { b.restarts, b.old[2], b.script = 1, true, unheard() }},
 		{"Session", func(b *bounds) { b.sessions, b.writes = true, 0 }},
 		{"SessionInOneTerm", one},
 		{"SessionOpened", func(b *bounds) { unopened(b); b.terms, b.releases = 3, 1 }},
@@ -30,6 +32,7 @@ func scenarios() []scenario {
 		{"SilentSession", func(b *bounds) { silent(b, 800, 600); b.releases, b.forwards, b.terms = 1, 2, 3 }},
 		{"SilentSessionOfLongLeases", func(b *bounds) { silent(b, 1200, 600); patient(b); b.releases, b.terms = 1, 3 }},
 		{"Succeeded", func(b *bounds) { sessions(b); b.ttl, b.script, b.terms = 500, succeeded(), 3 }},
+		{"SessionAfterSilence", func(b *bounds) { b.sessions, b.writes, b.ttl, b.script = true, 0, 400, unheard() }},
 		{"SlowOwner", slowOwner},
 		{"SlowHolder", slowHolder},
 		{"Overtaken", func(b *bounds) { silent(b, 800, 700); patient(b); b.script, b.releases = overtaken(), 1 }},
