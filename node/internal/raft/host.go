@@ -42,7 +42,10 @@ type Config struct {
 	Admit   func(node string, b raftnet.Boot) bool
 	Refused func(peer string)
 	NoRoom  func(a raftnet.Arrival) bool
-	Machine func(shard, replica uint64) sm.IOnDiskStateMachine
+	// Now and PortClosed: see raftnet.Config.
+	Now        func() time.Duration
+	PortClosed func()
+	Machine    func(shard, replica uint64) sm.IOnDiskStateMachine
 	// Stored is the index of the last entry in a replica's state on the disk.
 	Stored func(shard, replica uint64) (uint64, error)
 	// Leader is called when a shard's published leader changes, and a few more times in the next
@@ -131,25 +134,27 @@ func Open(c Config) (h *Host, err error) {
 	nodes := registry.NewFactory()
 	nodes.Logger = c.Logger
 	h.net = raftnet.NewFactory(raftnet.Config{
-		Transport: c.Transport,
-		Self:      c.Node,
-		Cluster:   c.Cluster,
-		Boot:      c.Boot,
-		Format:    c.Format,
-		Admit:     c.Admit,
-		Refused:   c.Refused,
-		Resolve:   c.Resolve,
-		Lacks:     h.lacks,
-		MayTell:   c.Log.MayTell,
-		Full:      h.full,
-		Has:       func(shard, replica, index uint64) bool { return c.Log.Committed(shard, replica) >= index },
-		NoRoom:    c.NoRoom,
-		Expect:    c.Log.Expect,
-		Learn:     nodes.Learn,
-		Bulk:      nodes.Bulk,
-		Tried:     nodes.Tried,
-		Closed:    c.Log.Release,
-		Logger:    c.Logger,
+		Transport:  c.Transport,
+		Self:       c.Node,
+		Cluster:    c.Cluster,
+		Boot:       c.Boot,
+		Format:     c.Format,
+		Admit:      c.Admit,
+		Refused:    c.Refused,
+		Resolve:    c.Resolve,
+		Lacks:      h.lacks,
+		MayTell:    c.Log.MayTell,
+		Full:       h.full,
+		Has:        func(shard, replica, index uint64) bool { return c.Log.Committed(shard, replica) >= index },
+		NoRoom:     c.NoRoom,
+		Expect:     c.Log.Expect,
+		Learn:      nodes.Learn,
+		Bulk:       nodes.Bulk,
+		Tried:      nodes.Tried,
+		Closed:     c.Log.Release,
+		Now:        c.Now,
+		PortClosed: c.PortClosed,
+		Logger:     c.Logger,
 	})
 	nc.Expert.LogDBFactory = meteredLog{c.Log, &h.net.Window}
 	nc.Expert.NodeRegistryFactory, nc.Expert.TransportFactory = nodes, h.net

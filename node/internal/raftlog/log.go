@@ -226,6 +226,16 @@ func (l *Log) Committed(shard, replica uint64) uint64 {
 	return 0
 }
 
+// Last returns the index of the last entry in the replica's log, or 0 if it has no log.
+func (l *Log) Last(shard, replica uint64) uint64 {
+	if r := l.known(shard, replica); r != nil {
+		if h := r.hot.Load(); h != nil {
+			return max(h.next, 1) - 1
+		}
+	}
+	return 0
+}
+
 // Length returns the number of entries in the replica's log and their approximate size on disk, or
 // zeros if they are unknown.
 func (l *Log) Length(shard, replica uint64) (entries, bytes uint64) {

@@ -53,12 +53,27 @@ func (f *Factory) Campaign(shard, replica uint64) {
 	f.tell(pb.Message{Type: pb.TimeoutNow, ShardID: shard, To: replica, From: replica})
 }
 
-// tell delivers a locally created message to a replica here.
-func (f *Factory) tell(m pb.Message) {
+// Replace makes the replica here campaign at once against the lost leader, unless the replica has
+// moved past term. Other voters do not insist on their leader, as in a leadership transfer.
+//
+// A candidate would ignore the request. If the replica may be one, it is first moved to the next
+// term, which makes it a follower.
+func (f *Factory) Replace(shard, replica, lost, term uint64, maybeCandidate bool) {
+	campaign := pb.Message{Type: pb.TimeoutNow, ShardID: shard, To: replica, From: lost, Term: term}
+	if !maybeCandidate {
+		f.tell(campaign)
+		return
+	}
+	campaign.Term++
+	f.tell(pb.Message{Type: pb.NoOP, ShardID: shard, To: replica, From: lost, Term: campaign.Term}, campaign)
+}
+
+// tell delivers locally created messages to replicas here.
+func (f *Factory) tell(m ...pb.Message) {
 	n := f.net.Load()
 	if n == nil {
 		return
 	}
-	batch := pb.MessageBatch{DeploymentId: n.deployment, BinVer: raftio.TransportBinVersion, Requests: []pb.Message{m}}
+	batch := pb.MessageBatch{DeploymentId: n.deployment, BinVer: raftio.TransportBinVersion, Requests: m}
 	n.goRun(func() { _ = guarded(func() { n.messages(batch) }) }) // stops after delivery
 }

@@ -77,6 +77,7 @@ func (c *conn) SendMessageBatch(batch pb.MessageBatch) error {
 	c.n.f.asked.note(&batch)
 	had := len(c.late)
 	c.late = append(c.late, batch.Requests...)
+	c.n.f.contacts.sending(c.late[had:])
 	c.last = batch
 	c.last.Requests = nil
 	beats := false
@@ -178,6 +179,9 @@ func (c *conn) run() {
 	for c.ctx.Err() == nil {
 		begun := time.Now()
 		nc, addr, err := c.n.dial(c.ctx, transport.Raft, c.target)
+		if c.n.f.ports.dialled(c.target, err) {
+			c.n.f.c.PortClosed()
+		}
 		if err == nil {
 			l := &link{nc: nc, addr: addr, turn: make(chan struct{}, 1), born: time.Now()}
 			c.live.Store(l)

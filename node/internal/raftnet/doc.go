@@ -17,6 +17,13 @@
 // send blocks while the peer accepts bytes, and for at most two seconds without progress. A ping
 // every second detects a vanished peer after 3 s, without waiting for TCP.
 //
+// # Contact with leaders
+//
+// The transport notes when each replica last received anything from a leader, and a granted vote
+// carries the time since then in a field that dragonboat leaves unused. A new leader shortens its
+// wait for the old lease by that time, so safety depends on it; see owner.WaitFrom. The transport
+// also notes which nodes refuse connections, which may start an election and proves nothing.
+//
 // # Snapshots
 //
 // Each snapshot has its own connection. The receiver acknowledges each chunk after accepting it, so

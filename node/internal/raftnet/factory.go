@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/google/uuid"
 	"github.com/hashicorp/go-hclog"
@@ -16,7 +17,7 @@ import (
 )
 
 // Config configures a Factory. All fields are required except Boot, Lacks, Full, Expect, Has,
-// NoRoom, Bulk, Tried, MayTell, Admit, Refused, Learn, Closed and Logger.
+// NoRoom, Bulk, Tried, MayTell, Admit, Refused, Learn, Closed, Now, PortClosed and Logger.
 type Config struct {
 	Transport transport.Transport
 	Self      string // this node's UUID
@@ -70,7 +71,12 @@ type Config struct {
 	// Closed, if set, is called when a Net is closed. By then dragonboat has stopped its replicas,
 	// and nothing that it does reaches a peer or a client.
 	Closed func()
-	Logger hclog.Logger // nil: silent
+	// Now, if set, reads the clock of leases. Without it, votes report no silence, as in release
+	// 0.1.0, and Contact and Votes know nothing.
+	Now func() time.Duration
+	// PortClosed, if set, is called when a node begins to refuse connections. It must not block.
+	PortClosed func()
+	Logger     hclog.Logger // nil: silent
 }
 
 // A Factory makes dragonboat's transport. It is safe for concurrent use.
@@ -78,12 +84,14 @@ type Factory struct {
 	// Window is kept up to date with the messages that are sent and received.
 	Window Window
 
-	c     Config
-	count counters
-	lines lineLimit
-	loops sync.WaitGroup // goroutines that accept
-	asked asked
-	net   atomic.Pointer[Net] // the last one made
+	c        Config
+	count    counters
+	lines    lineLimit
+	loops    sync.WaitGroup // goroutines that accept
+	asked    asked
+	contacts *contacts
+	ports    ports
+	net      atomic.Pointer[Net] // the last one made
 }
 
 var _ config.TransportFactory = (*Factory)(nil)
@@ -127,7 +135,10 @@ func NewFactory(c Config) *Factory {
 	if c.Closed == nil {
 		c.Closed = func() {}
 	}
-	return &Factory{c: c}
+	if c.PortClosed == nil {
+		c.PortClosed = func() {}
+	}
+	return &Factory{c: c, contacts: newContacts(c.Now)}
 }
 
 // Create is called by dragonboat while its NodeHost starts.

@@ -100,6 +100,8 @@ func (n *Net) takeBatch(b []byte, h hello) error {
 		}
 		batch.SourceAddress = "" // otherwise dragonboat would register it with a log's authority
 	}
+	n.f.ports.heard(node, h.boot)
+	n.f.contacts.received(node, batch.Requests) // before dragonboat can acknowledge anything
 	n.f.count.received.Add(uint64(len(batch.Requests)))
 	n.f.Window.received(batch.Requests)
 	batch.Requests = slices.DeleteFunc(batch.Requests, func(m pb.Message) bool {
@@ -152,6 +154,7 @@ func (n *Net) readChunks(c net.Conn, h hello) error {
 		if !n.f.c.Admit(h.node, h.boot) {
 			return errTwin
 		}
+		n.f.contacts.receivedSnapshot(h.node, chunk.ShardID, chunk.From)
 		ok := n.f.c.Has(chunk.ShardID, chunk.ReplicaID, chunk.Index) // already caught up from a log
 		if !ok && !n.f.c.NoRoom(Arrival{chunk.ShardID, chunk.ReplicaID, chunk.OnDiskIndex, (chunk.ChunkId + 1) * snapshotChunk, chunk.IsLastChunk()}) {
 			// If dragonboat refuses this chunk, the data that it holds may belong to another

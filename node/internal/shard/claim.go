@@ -63,7 +63,11 @@ func (rep *Replica) claim(ctx context.Context, term uint64) error {
 	last := rep.machine.Load().Claim()
 	since := rep.lastClaim.firstSeen(last.Token, rep.now())
 	plan := owner.PlanClaim(last, rep.rt.ID, rep.heldToken(), rep.dir.Dead(last.Incarnation) && rep.raft.Alone(rep.local.ID))
-	if !rep.waitClaim(ctx, plan, t0, term) {
+	from := t0
+	if plan.Wait > 0 {
+		from = owner.WaitFrom(t0, last.Node, rep.raft.Voters(rep.local.ID), rep.raft.Votes(rep.local.ID, term))
+	}
+	if !rep.waitClaim(ctx, plan, from, term) {
 		return errClaimAborted
 	}
 	o := rep.ownership.Load()
@@ -122,14 +126,14 @@ func (rep *Replica) heldToken() fsm.Token {
 
 // waitClaim waits until the planned claim may be proposed. It returns false if ctx ends, this node
 // stops leading in term, or claims are suppressed.
-func (rep *Replica) waitClaim(ctx context.Context, p owner.Plan, t0 time.Duration, term uint64) bool {
+func (rep *Replica) waitClaim(ctx context.Context, p owner.Plan, from time.Duration, term uint64) bool {
 	for {
 		now := rep.now()
-		if owner.MayClaim(p, t0, now) {
+		if owner.MayClaim(p, from, now) {
 			return true
 		}
 		due := make(chan struct{})
-		timer := rep.rt.Clock.AfterFunc(t0+p.Wait, func() { close(due) })
+		timer := rep.rt.Clock.AfterFunc(from+p.Wait, func() { close(due) })
 		select {
 		case <-due:
 		case <-rep.wakeLeaderLoop:

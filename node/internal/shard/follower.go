@@ -17,12 +17,17 @@ func (o *Ownership) Follows(ctx context.Context, to uint64) bool {
 // replica has applied it. A stalled disk, a partition and replication lag all fail this check, and
 // gossip detects none of them. The reply also says whether the node is fit to own the shard.
 func (o *Ownership) CheckFollower(ctx context.Context, to uint64) (reply *wire.FollowReply, follows bool) {
-	local := o.local
 	ctx, cancel := context.WithTimeout(ctx, o.rt.Config.ElectionTimeout)
 	defer cancel()
 	if _, err := o.Submit(ctx, &fsmpb.Op{Kind: &fsmpb.Op_Touch{Touch: &fsmpb.Touch{}}}); err != nil {
 		return nil, false
 	}
+	return o.askFollower(ctx, to)
+}
+
+// askFollower waits until a replica has applied what is applied here, and reports whether it has.
+func (o *Ownership) askFollower(ctx context.Context, to uint64) (reply *wire.FollowReply, follows bool) {
+	local := o.local
 	// Read the index before asking, so that later writes do not count as lag.
 	applied := o.Machine().Applied()
 	node := local.NodeOf(to)

@@ -11,10 +11,8 @@ import (
 	"github.com/oarlock/oarlock/node/internal/syncx"
 )
 
-// handoverApplyDelay is the time that the other replicas get to apply the last entry, usually the
-// release, before one of them is asked to lead. While an entry is committed but not applied,
-// dragonboat skips the campaign, and it then refuses another transfer request for an election
-// timeout.
+// handoverApplyDelay is the time that the other replicas get to apply the last entry when no
+// successor confirms that it has.
 const handoverApplyDelay = 20 * time.Millisecond
 
 // transferTries is the number of attempts to transfer Raft leadership.
@@ -89,7 +87,7 @@ func (o *Ownership) HandOver(ctx context.Context, to uint64) error {
 	case good:
 		o.release(ctx, silences)
 	}
-	syncx.Sleep(ctx, handoverApplyDelay)
+	o.awaitApplied(ctx, to)
 	o.transfer(ctx, to)
 	return err
 }
@@ -121,6 +119,21 @@ func (o *Ownership) release(ctx context.Context, silences []*fsmpb.Checkpoint_Si
 	if _, err := o.replica.propose(ctx, e); err != nil {
 		o.rt.Log.Debug("release not known to be applied", "shard", o.local.ID, "err", err)
 	}
+}
+
+// awaitApplied waits until the successor has applied the last entry, usually the release. While an
+// entry is committed but not applied, dragonboat skips the campaign, and it then refuses another
+// transfer request for an election timeout.
+func (o *Ownership) awaitApplied(ctx context.Context, to uint64) {
+	began := time.Now()
+	if to != 0 {
+		soon, cancel := context.WithTimeout(ctx, o.rt.Config.ElectionTimeout/4)
+		defer cancel()
+		if _, applied := o.askFollower(soon, to); applied {
+			return
+		}
+	}
+	syncx.Sleep(ctx, handoverApplyDelay-time.Since(began))
 }
 
 // transfer asks Raft to transfer the leadership to another replica and waits until that has

@@ -72,17 +72,21 @@ func (rep *Replica) leaderChanged() {
 }
 
 // followLeadership follows the shard's Raft leadership until ctx ends. While this node is the
-// leader, it claims the shard and keeps the lease confirmed.
+// leader, it claims the shard and keeps the lease confirmed. Otherwise it watches the leader.
 func (rep *Replica) followLeadership(ctx context.Context) {
 	// Poll as well, because a hint may be lost. Safety does not depend on hints.
 	poll := env.NewBeat(rep.rt.Clock, rep.rt.Config.ElectionTimeout/4)
 	defer poll.Stop()
+	var watch leaderWatch
 	for ctx.Err() == nil {
 		rep.updateSyncState()
 		if v := rep.View(); v.Self && rep.machine.Load() != nil {
 			rep.lead(ctx, v.Term)
+			watch.dismiss(rep)
 		}
+		silent := watch.check(ctx, rep)
 		select {
+		case <-silent:
 		case <-rep.wakeLeaderLoop:
 		case <-poll.C:
 			poll.Ticked()

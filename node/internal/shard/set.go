@@ -99,6 +99,9 @@ func (s *Set) OpenRaft(c raft.Config, log *raftlog.Log) (*raft.Host, error) {
 			}
 		}
 	}
+	if !s.likeFirstRelease() {
+		c.Now, c.PortClosed = s.rt.Clock.Now, s.wakeReplicas
+	}
 	var err error
 	s.raft, err = raft.Open(c)
 	return s.raft, err

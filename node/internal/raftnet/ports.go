@@ -1,0 +1,64 @@
+package raftnet
+
+import (
+	"errors"
+	"sync"
+	"syscall"
+	"time"
+)
+
+// falseAlarmPause is how long the refusals of a process are ignored after it has turned out to be
+// alive. A firewall that comes and goes would otherwise cause an election each time.
+const falseAlarmPause = time.Minute
+
+// ports records which nodes refuse connections. The zero value is ready to use.
+type ports struct {
+	mu    sync.Mutex // guards nodes and what it points to
+	nodes map[string]*port
+}
+
+// A port is what is known about the process of a node that was last heard.
+type port struct {
+	boot        Boot
+	refused     bool // the last dial that got an answer was refused
+	silent      bool // nothing has arrived since that refusal
+	ignoreUntil time.Time
+}
+
+// heard records that a process of the node has sent messages.
+func (p *ports) heard(node string, boot Boot) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if x := p.nodes[node]; x != nil && x.boot == boot {
+		x.silent = false
+		return
+	}
+	if p.nodes == nil {
+		p.nodes = map[string]*port{}
+	}
+	p.nodes[node] = &port{boot: boot}
+}
+
+// dialled records the outcome of a dial, and reports whether the node's port has just closed.
+func (p *ports) dialled(node string, err error) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch x := p.nodes[node]; {
+	case x == nil:
+	case err == nil && x.refused:
+		// If a new process has answered, its first message lifts the pause.
+		x.refused, x.silent, x.ignoreUntil = false, false, time.Now().Add(falseAlarmPause)
+	case errors.Is(err, syscall.ECONNREFUSED) && !x.silent:
+		x.refused, x.silent = true, !time.Now().Before(x.ignoreUntil)
+		return x.silent
+	}
+	return false
+}
+
+// closed reports whether the node refuses connections and has sent nothing since.
+func (p *ports) closed(node string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	x := p.nodes[node]
+	return x != nil && x.silent
+}

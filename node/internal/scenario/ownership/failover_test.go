@@ -1,0 +1,149 @@
+package ownership_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/oarlock/oarlock/node/internal/scenario/harness"
+	"github.com/oarlock/oarlock/node/nodetest"
+)
+
+// electionTimeout is the default of Config.ElectionTimeout.
+const electionTimeout = time.Second
+
+// failover breaks the owner of shard 1 and returns how long it takes until another node owns the
+// shard. The cluster itself checks that the two ownerships do not overlap.
+func failover(c *nodetest.Cluster, fault func(owner int)) time.Duration {
+	old := c.AwaitOwner(1)
+	time.Sleep(4 * time.Second) // Connections that have just been made are redialled more slowly.
+	began := time.Now()
+	fault(old)
+	c.Await("another owner", func() bool {
+		for _, i := range harness.Others(c, old) {
+			if _, ok := c.Node(i).ShardAt(1).Owned(); ok {
+				return true
+			}
+		}
+		return false
+	})
+	return time.Since(began)
+}
+
+func rejectAll(c *nodetest.Cluster, i int) {
+	for _, k := range harness.Others(c, i) {
+		c.Reject(i, k)
+	}
+}
+
+// A closed port starts an election at once, and silence starts one after the election timeout. In
+// both cases the old lease is waited out, but only from the last contact with the old owner.
+func TestFailover_Time(t *testing.T) {
+	const heartbeat = electionTimeout / 5
+	for name, x := range map[string]struct {
+		nodes int
+		fault func(c *nodetest.Cluster, i int)
+		most  time.Duration
+	}{
+		"Crash":       {3, (*nodetest.Cluster).Kill, 900 * time.Millisecond},
+		"Firewall":    {3, rejectAll, 900 * time.Millisecond},
+		"Silence":     {3, (*nodetest.Cluster).Isolate, 1500 * time.Millisecond},
+		"CrashOfFive": {5, (*nodetest.Cluster).Kill, 900 * time.Millisecond},
+	} {
+		t.Run(name, func(t *testing.T) {
+			harness.Run(t, x.nodes, &nodetest.Options{Replicas: x.nodes}, func(t *testing.T, c *nodetest.Cluster) {
+				took := failover(c, func(i int) { x.fault(c, i) })
+				t.Log(took)
+				if least := harness.OwnerLease - heartbeat; took < least || took > x.most {
+					t.Errorf("got a new owner after %v, want %v to %v", took, least, x.most)
+				}
+			})
+		})
+	}
+}
+
+// If a voter behaves like release 0.1.0, the election waits for dragonboat's timer, and the winner
+// then waits for a whole lease.
+func TestFailover_OldVoterMeansFullWait(t *testing.T) {
+	for name, old := range map[string]int{"OneSurvivor": 1, "BothSurvivors": 2} {
+		t.Run(name, func(t *testing.T) {
+			harness.Run(t, 3, &nodetest.Options{Formats: []uint32{1, 1, 1}}, func(t *testing.T, c *nodetest.Cluster) {
+				owner := c.AwaitOwner(1)
+				c.PinOwner(1, owner)
+				for _, i := range harness.Others(c, owner)[old:] {
+					c.Shutdown(i)
+					c.Binary(i, 0)
+					c.Restart(i)
+					c.AwaitReady()
+				}
+				c.AwaitOwnedBy(1, owner)
+				// The last heartbeat and the phase of Raft's tick may each shorten the timeout.
+				least := electionTimeout*7/10 + harness.OwnerLease
+				if took := failover(c, c.Kill); took < least {
+					t.Errorf("got a new owner after %v, want %v at least", took, least)
+				}
+			})
+		})
+	}
+}
+
+// A follower that has lost the owner long ago must not count from its own last contact while the
+// other follower keeps the lease alive.
+func TestFailover_WaitsForTheLatestContact(t *testing.T) {
+	for name, restart := range map[string]bool{"VoterRuns": false, "VoterRestarts": true} {
+		t.Run(name, func(t *testing.T) {
+			harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+				owner := c.AwaitOwner(1)
+				others := harness.Others(c, owner)
+				c.Drop(owner, others[0])
+				took := failover(c, func(int) {
+					c.Reject(owner, others[1])
+					if restart {
+						c.Kill(others[1])
+						c.Restart(others[1])
+					}
+				})
+				if least := harness.OwnerLease - electionTimeout/5; took < least {
+					t.Errorf("got a new owner after %v, want %v at least", took, least)
+				}
+			})
+		})
+	}
+}
+
+// Refused connections to a live leader cause no election while a majority reaches that leader.
+func TestFailover_RejectedMinorityElectsNobody(t *testing.T) {
+	harness.RunGated(t, nil, func(t *testing.T, h *harness.Gated) {
+		owner := h.AwaitOwner(1)
+		term, own := h.Term(owner), h.MustOwn(owner)
+		for _, i := range harness.Others(h.Cluster, owner) {
+			for range 2 {
+				h.Reject(owner, i)
+				time.Sleep(2500 * time.Millisecond)
+				h.Heal()
+				time.Sleep(time.Second)
+			}
+		}
+		if got := h.Term(owner); got != term || own.Check() != nil {
+			t.Errorf("got term %d and ownership error %v, want term %d and none", got, own.Check(), term)
+		}
+	})
+}
+
+// A firewall that briefly rejects whichever node leads, again and again, causes at most one
+// election for each node. Afterwards the refusals of that node are ignored.
+func TestFailover_FlappingFirewallCausesNoStorm(t *testing.T) {
+	harness.RunGated(t, nil, func(t *testing.T, h *harness.Gated) {
+		first := h.Term(h.AwaitOwner(1))
+		const flaps = 12
+		for range flaps {
+			time.Sleep(3500 * time.Millisecond)
+			rejectAll(h.Cluster, h.AwaitOwner(1))
+			time.Sleep(150 * time.Millisecond)
+			h.Heal()
+		}
+		// Each election may be followed by a handover back to the preferred owner.
+		if got := h.Term(h.AwaitOwner(1)) - first; got < 1 || got > 2*3 {
+			t.Errorf("got %d new terms after %d flaps, want 1 to 6", got, flaps)
+		}
+	})
+}

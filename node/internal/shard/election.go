@@ -1,0 +1,170 @@
+package shard
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/oarlock/oarlock/node/internal/raftnet"
+	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/wire"
+)
+
+// This file starts an election sooner than dragonboat would. It decides only when an election
+// happens, so no lease or session depends on it.
+
+const (
+	// maxCampaigns is the number of early campaigns for one lost leader.
+	maxCampaigns = 3
+	// firstCanvassPause is the pause after the first canvass without a majority. The voters notice
+	// a crash within a few milliseconds of each other.
+	firstCanvassPause = 5 * time.Millisecond
+)
+
+// leaderWatch makes one attempt to replace each leader that a replica loses.
+type leaderWatch struct {
+	handled time.Time // the contact after which an attempt was made
+}
+
+// check tries to replace the leader if it is lost. If the leader will count as lost before the next
+// poll, check returns a channel that fires at that time. Otherwise it returns nil.
+func (w *leaderWatch) check(ctx context.Context, rep *Replica) <-chan time.Time {
+	c, timeout := rep.raft.Contact(rep.local.ID), rep.rt.Config.ElectionTimeout
+	left := timeout - time.Since(c.At)
+	switch {
+	case c.Leader == 0 || c.At.Equal(w.handled):
+	case rep.lost(c):
+		w.handled = c.At
+		rep.replaceLeader(ctx, c.Leader)
+		rep.leaderChanged() // The attempt may have consumed a hint.
+	case left < timeout/2:
+		return time.After(left)
+	}
+	return nil
+}
+
+// dismiss forgets the last leader, because this replica has led since.
+func (w *leaderWatch) dismiss(rep *Replica) { w.handled = rep.raft.Contact(rep.local.ID).At }
+
+// lost reports whether the leader of the last contact seems to be gone.
+func (rep *Replica) lost(c raftnet.Contact) bool {
+	return c.Refused || time.Since(c.At) >= rep.rt.Config.ElectionTimeout
+}
+
+// replaceLeader campaigns if the voters agree that the leader is lost and this replica is the best
+// candidate. It returns once there is a leader, and at the latest after about an election timeout.
+func (rep *Replica) replaceLeader(ctx context.Context, lost uint64) {
+	timeout := rep.rt.Config.ElectionTimeout
+	_, term := rep.raft.Leader(rep.local.ID)
+	var notBefore time.Time // An election that is under way gets time to finish.
+	pause, campaigns := firstCanvassPause, 0
+	for began := time.Now(); time.Since(began) < timeout && campaigns < maxCampaigns; {
+		own := rep.local.Canvass(rep.ID)
+		switch {
+		case own.GetOpinion() != wire.CanvassReply_LEADER_LOST:
+			return
+		case own.GetTerm() != term:
+			term, notBefore = own.GetTerm(), time.Now().Add(timeout/4)
+		case !time.Now().Before(notBefore) && rep.winsCanvass(ctx, own) && rep.lost(rep.raft.Contact(rep.local.ID)):
+			rep.rt.Log.Info("leader is lost: starting an election", "shard", rep.local.ID, "replica", lost, "term", term)
+			rep.raft.Replace(rep.local.ID, rep.ID, lost, term)
+			campaigns, notBefore = campaigns+1, time.Now().Add(timeout/4)
+		}
+		select {
+		case <-time.After(pause):
+			pause = syncx.Backoff(pause, 0, timeout/10)
+		case <-rep.wakeLeaderLoop:
+		case <-rep.removed:
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// winsCanvass asks the other voters for their opinions, and reports whether this replica should
+// campaign. The lost leader is asked too, because after a pause of the whole cluster every follower
+// finds it silent.
+func (rep *Replica) winsCanvass(ctx context.Context, own *wire.CanvassReply) bool {
+	ctx, cancel := context.WithTimeout(ctx, rep.rt.Config.ElectionTimeout/10)
+	defer cancel()
+	voters := rep.Voters()
+	for _, r := range rep.otherVoters() {
+		if !rep.local.Wanted(r.GetId()) {
+			voters = append(voters, r)
+		}
+	}
+	self := slices.IndexFunc(voters, func(r *wire.Replica) bool { return r.GetId() == rep.ID })
+	if self < 0 { // This replica is a learner, or has left the shard map.
+		return false
+	}
+	replies := make([]*wire.CanvassReply, len(voters))
+	replies[self] = own
+	done := make(chan struct{})
+	for i, r := range voters {
+		if i == self {
+			continue
+		}
+		go func() { // Stops when answered or when ctx ends. This function waits for it.
+			defer func() { done <- struct{}{} }()
+			q, reply := &wire.CanvassRequest{Header: rep.peers.Header(), Shard: uint32(rep.local.ID), Replica: r.GetId()}, &wire.CanvassReply{}
+			if rep.peers.Call(ctx, r.GetNode(), wire.MethodCanvass, q, reply) == nil {
+				replies[i] = reply
+			}
+		}()
+	}
+	for range len(voters) - 1 {
+		<-done
+	}
+	return shouldCampaign(replies, self)
+}
+
+// shouldCampaign reports whether the voter at index self should campaign. replies has an element
+// for every voter, in the order of preference, which is nil if the voter did not answer.
+func shouldCampaign(replies []*wire.CanvassReply, self int) bool {
+	own, agree := replies[self], 0
+	for i, r := range replies {
+		switch r.GetOpinion() {
+		case wire.CanvassReply_LEADER_ALIVE:
+			return false
+		case wire.CanvassReply_LEADER_LOST:
+			better := r.GetLastIndex() > own.GetLastIndex() || r.GetLastIndex() == own.GetLastIndex() && i < self
+			if better || r.GetTerm() > own.GetTerm() {
+				return false
+			}
+			agree++
+		}
+	}
+	return 2*agree > len(replies)
+}
+
+// Canvass returns the opinion of the local replica on the shard's leader. A replica that should not
+// lead abstains, and so does one that has not heard from a leader since it started.
+func (local *Local) Canvass(replica uint64) *wire.CanvassReply {
+	rep := local.Replica()
+	if rep == nil || rep.ID != replica || local.likeFirstRelease() || local.store.Stalled() {
+		return &wire.CanvassReply{}
+	}
+	v, c := rep.View(), local.raft.Contact(local.ID)
+	reply := &wire.CanvassReply{Term: v.Term, LastIndex: local.raft.LastIndex(local.ID, rep.ID)}
+	switch {
+	case v.Self || c.Leader != 0 && !rep.lost(c):
+		reply.Opinion = wire.CanvassReply_LEADER_ALIVE
+	case c.Leader != 0 && rep.local.Wanted(rep.ID) && !rep.suppression.leaving():
+		reply.Opinion = wire.CanvassReply_LEADER_LOST
+	}
+	return reply
+}
+
+// wakeReplicas makes every replica check its leader.
+func (s *Set) wakeReplicas() {
+	for _, local := range s.Locals {
+		if rep := local.Replica(); rep != nil {
+			rep.leaderChanged()
+		}
+	}
+}
+
+// likeFirstRelease reports whether the node simulates release 0.1.0, the only binary that is
+// limited to format 1. That release starts no early elections, and its votes report no silence.
+func (s *shared) likeFirstRelease() bool { return s.rt.Env.MaxFormat == 1 }
