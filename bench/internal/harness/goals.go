@@ -38,15 +38,17 @@ type timeGoal struct {
 	workload string
 	election time.Duration // 0: any
 	most     time.Duration
+	median   bool // most limits the median instead
 	value    float64
 }
 
 func timeGoals(ttl time.Duration) []timeGoal {
 	return []timeGoal{
-		{workload: TakeoverOwner, election: time.Second, most: 4 * time.Second},
+		{workload: TakeoverOwner, election: time.Second, most: 1200 * time.Millisecond},
+		{workload: TakeoverSilent, election: time.Second, most: 1800 * time.Millisecond},
 		{workload: TakeoverOwner, election: 300 * time.Millisecond, most: 1500 * time.Millisecond},
-		{workload: TakeoverLock, election: time.Second, most: ttl*101/100 + 4*time.Second},
-		{workload: Handover, election: time.Second, most: 100 * time.Millisecond},
+		{workload: TakeoverLock, election: time.Second, most: ttl + 1300*time.Millisecond},
+		{workload: Handover, election: time.Second, most: 25 * time.Millisecond, median: true},
 		{workload: IdleCPU, value: 2},
 	}
 }
@@ -71,7 +73,11 @@ func (r *report) goals(w *strings.Builder, rows []Row) {
 				fmt.Fprintf(w, "%s\tat most %.3g %s\t%.3g\t%s\n", row.label(), g.value, row.Unit, row.Value, verdict(row.Value <= g.value))
 				continue
 			}
-			fmt.Fprintf(w, "%s\tp99 at most %v\t%s\t%s\n", row.label(), g.most, ofMicros(row.P99), verdict(row.P99 <= micros(g.most)))
+			quantile, took := "p99", row.P99
+			if g.median {
+				quantile, took = "p50", row.P50
+			}
+			fmt.Fprintf(w, "%s\t%s at most %v\t%s\t%s\n", row.label(), quantile, g.most, ofMicros(took), verdict(took <= micros(g.most)))
 		}
 	}
 }

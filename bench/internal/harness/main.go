@@ -36,6 +36,8 @@ type options struct {
 	systems            string
 	run                *regexp.Regexp
 	rounds             int
+	failover           bool
+	clusters           int
 	keep, stress       bool
 	profile            string
 }
@@ -73,6 +75,8 @@ func parse(args []string) (o options, err error) {
 	f.BoolVar(&o.full, "full", false, "everything, under 90 minutes")
 	f.BoolVar(&o.store, "store", false, "what a million records take, and an hour of writes; about 150 minutes")
 	f.BoolVar(&o.stress, "stress", false, "heavy loads beside an unrelated shard, about 7 minutes; -run selects scenarios, and -check makes them tiny")
+	f.BoolVar(&o.failover, "failover", false, "20 kills, freezes and graceful shutdowns, at the default and the shortest timeouts")
+	f.IntVar(&o.clusters, "clusters", 1, "with -failover, kill and freeze members in this many clusters at once")
 	f.StringVar(&o.json, "json", "", "write the results to this `file`, too, as a JSON array")
 	f.StringVar(&o.results, "results", "", "write text, JSON and charts into this `directory`")
 	f.StringVar(&o.dir, "dir", "", "keep the data of all systems in this `directory` while they run; it decides which disk is measured")
@@ -80,15 +84,18 @@ func parse(args []string) (o options, err error) {
 	f.IntVar(&o.rounds, "rounds", 0, "so many rounds of everything instead of the plan's, however long that takes")
 	f.BoolVar(&o.keep, "keep", false, "keep the directory with the logs of the systems")
 	f.StringVar(&o.profile, "profile", "", "have each member write a CPU profile into this `directory` when it ends in order")
-	only := f.String("run", "", "only what matches this `regexp`: put, get, lock, handoff, campaign, watch, each with its case, as in 'put owner, 64 clients'; idle, takeover, handover, held, footprint, fill, churn")
+	only := f.String("run", "", "only what matches this `regexp`: put, get, lock, handoff, campaign, watch, each with its case, as in 'put owner, 64 clients'; idle, takeover, takeover-silent, handover, held, footprint, fill, churn")
 	if err := f.Parse(args); err != nil {
 		return o, err
 	}
 	if f.NArg() > 0 {
 		return o, fmt.Errorf("unknown arguments: %q", f.Args())
 	}
-	if o.stress && (o.full || o.store || o.json != "" || o.results != "" || o.systems != "" || o.rounds != 0) {
+	if o.stress && (o.full || o.store || o.failover || o.json != "" || o.results != "" || o.systems != "" || o.rounds != 0) {
 		return o, errors.New("-stress can be combined only with -run, -check, -dir, -keep and -profile")
+	}
+	if o.clusters < 1 {
+		return o, fmt.Errorf("-clusters is %d, want at least 1", o.clusters)
 	}
 	if o.run, err = regexp.Compile(*only); err != nil {
 		return o, fmt.Errorf("-run: %w", err)
@@ -106,6 +113,8 @@ func (o options) plan() plan {
 		p = full()
 	case o.store:
 		p = store()
+	case o.failover:
+		p = failover()
 	}
 	if o.rounds > 0 {
 		p.rounds, p.exact, p.limit = o.rounds, true, 24*time.Hour
@@ -152,7 +161,7 @@ func (p Program) run(ctx context.Context, o options, out io.Writer) (err error) 
 func (p Program) measure(ctx context.Context, o options, report *report, dir string) (rows []Row, err error) {
 	limited, cancel := context.WithTimeoutCause(ctx, report.plan.limit, errors.New("the time for the whole run is over"))
 	defer cancel()
-	r := &runner{systems: report.systems, plan: report.plan, dir: dir, only: o.run, results: report.results}
+	r := &runner{systems: report.systems, plan: report.plan, dir: dir, only: o.run, clusters: o.clusters, results: report.results}
 	err = r.run(limited)
 	if p.Also != nil && limited.Err() == nil && o.full && o.run.MatchString("footprint") {
 		report.results.begin(0)
@@ -163,7 +172,7 @@ func (p Program) measure(ctx context.Context, o options, report *report, dir str
 	if err == nil && len(report.results.order) == 0 {
 		err = errors.New("nothing was measured")
 	}
-	rows = report.results.rows()
+	rows, report.clusters = report.results.rows(), o.clusters
 	if limited.Err() != nil {
 		report.results.notes = append(report.results.notes, "the run is not complete: "+context.Cause(limited).Error())
 		err = context.Cause(ctx) // reaching the time limit is not an error

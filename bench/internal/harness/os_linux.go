@@ -17,6 +17,9 @@ func childAttr() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 }
 
+// freeze stops a process without closing its connections.
+func freeze(p *os.Process) error { return p.Signal(syscall.SIGSTOP) }
+
 // cpuOf returns the CPU time of all of a process's threads. The ID of that clock is ^pid<<3 | 2;
 // see clock_getcpuclockid(3).
 func cpuOf(pid int) (time.Duration, error) {

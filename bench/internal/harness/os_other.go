@@ -3,12 +3,15 @@
 package harness
 
 import (
+	"errors"
 	"os"
 	"syscall"
 	"time"
 )
 
 func childAttr() *syscall.SysProcAttr { return nil }
+
+func freeze(*os.Process) error { return errors.ErrUnsupported }
 
 // CPU time and memory of other processes are measured on Linux only; elsewhere they are 0 and not printed.
 func cpuOf(int) (time.Duration, error) { return 0, nil }

@@ -16,6 +16,7 @@ type batch struct {
 	spec     Spec
 	rounds   int      // 0 means the plan's number of rounds
 	only     []string // the systems to measure; nil means all
+	sleeps   bool     // the clusters mostly wait for timeouts, so several may run at once
 	measures []measure
 }
 
@@ -55,7 +56,7 @@ func check() plan {
 			return []batch{{name: "all", spec: spec, measures: concat(
 				p.loads(Put, []int{1, 4}, []int{64}, 8), p.loads(Get, []int{1}, []int{64}, 1), p.loads(Lock, []int{1}, nil, 8),
 				p.loadsAt(Spread, Handoff, 1, 0, 3), p.loadsAt(Spread, Campaign, 1, 0, 1), p.loadsAt(Spread, Watch, 1, 0, 4),
-				[]measure{idle(10 * time.Millisecond), held(30, 10*time.Millisecond), departures(1, true), departures(1, false)},
+				[]measure{idle(10 * time.Millisecond), held(30, 10*time.Millisecond), departures(1, killed), departures(1, graceful)},
 				[]measure{churn(1, 1, time.Millisecond).of(ours()), fill(64, 8, 1).of(ours())},
 			)}}
 		},
@@ -70,7 +71,7 @@ func quick() plan {
 				{name: "work", spec: defaults(), measures: concat(
 					p.loads(Put, []int{1}, []int{64}, 1, 64, 512), p.loadsAt(Spread, Put, 16, 64, 512), p.loads(Get, []int{1}, []int{64}, 1),
 					p.loads(Lock, []int{1}, nil, 64), p.loadsAt(Spread, Handoff, 1, 0, 3, 65), p.loadsAt(Spread, Campaign, 1, 0, 1), p.loadsAt(Spread, Watch, 1, 0, 4),
-					[]measure{idle(500 * time.Millisecond), departures(1, true).of(sessions()), departures(1, false).of(sessions())},
+					[]measure{idle(500 * time.Millisecond), departures(1, killed).of(sessions()), departures(1, graceful).of(sessions())},
 				)},
 			}
 		},
@@ -98,8 +99,8 @@ func full() plan {
 					[]measure{idle(5 * time.Second)},
 				)},
 				{name: "writing on", spec: defaults(), rounds: 3, only: []string{"oarlock", "etcd"}, measures: p.lasting(64, 1024)},
-				{name: "takeover", spec: defaults(), only: sessions(), measures: []measure{departures(4, true), departures(4, false)}},
-				{name: "takeover, short timeouts", spec: fast, only: []string{"oarlock", "etcd"}, measures: []measure{departures(4, true)}},
+				{name: "takeover", spec: defaults(), only: sessions(), measures: []measure{departures(4, killed), departures(4, graceful)}},
+				{name: "takeover, short timeouts", spec: fast, only: []string{"oarlock", "etcd"}, measures: []measure{departures(4, killed)}},
 				{name: "many shards", spec: many, only: ours(), measures: p.loads(Put, []int{64}, []int{64}, 512)},
 			}
 			for _, n := range []int{1, 5, 7} {
@@ -109,7 +110,7 @@ func full() plan {
 			}
 			return append(all,
 				batch{name: "held locks", spec: defaults(), rounds: 1, only: ours(), measures: []measure{held(100_000, 10*time.Second)}},
-				batch{name: "takeover, etcd's default TTL", spec: slowest, rounds: 1, only: []string{"etcd"}, measures: []measure{departures(3, true)}},
+				batch{name: "takeover, etcd's default TTL", spec: slowest, rounds: 1, only: []string{"etcd"}, measures: []measure{departures(3, killed)}},
 			)
 		},
 	}
@@ -170,15 +171,12 @@ func (p plan) load(k Case) measure {
 	}}
 }
 
-// departures measures kills or graceful shutdowns of members.
-func departures(n int, kill bool) measure {
-	name := Handover
-	if kill {
-		name = "takeover"
-	}
+// departures measures n departures of members.
+func departures(n int, how fault) measure {
+	name := map[fault]string{graceful: Handover, killed: "takeover", frozen: TakeoverSilent}[how]
 	return measure{name, func(ctx context.Context, c *cluster, r *results) error {
 		for i := range n {
-			if err := c.depart(ctx, r, fmt.Sprintf("%s-%d", name, i), kill); err != nil {
+			if err := c.depart(ctx, r, fmt.Sprintf("%s-%d", name, i), how); err != nil {
 				return err
 			}
 		}

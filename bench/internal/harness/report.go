@@ -11,10 +11,11 @@ import (
 
 // report is the human-readable output.
 type report struct {
-	systems []System
-	plan    plan
-	machine machine
-	results *results
+	systems  []System
+	plan     plan
+	machine  machine
+	results  *results
+	clusters int // how many clusters ran at once while members were killed or frozen
 }
 
 // print writes ratios first and absolute numbers second.
@@ -137,6 +138,9 @@ func (r *report) settings(b *strings.Builder) {
 	fmt.Fprintf(b, "\nMACHINE AND SETTINGS\n\n%s", r.machine)
 	fmt.Fprintf(b, "run       %s: %d rounds, in each every system once; each load %v after a warm-up of %v; a process for each member, all on this machine\n",
 		r.plan.name, r.plan.rounds, r.plan.each, r.plan.warm)
+	if r.clusters > 1 && r.plan.name == failover().name {
+		fmt.Fprintf(b, "          members were killed and frozen in up to %d clusters at once\n", r.clusters)
+	}
 	for _, s := range r.systems {
 		fmt.Fprintf(b, "\n%s", s.Name)
 		if s.Note != "" {

@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"maps"
 	"slices"
 	"time"
 )
@@ -77,6 +78,27 @@ func (r *results) of(system string, c Case) *series {
 
 // begin begins a round.
 func (r *results) begin(round int) { r.round, r.most = round, max(r.most, round+1) }
+
+// merge adds the results of a turn. What the turn measured in its round replaces the same case of
+// an earlier batch, except for times, which accumulate.
+func (r *results) merge(turn *results) {
+	r.begin(turn.round)
+	for system, n := range turn.repeats {
+		r.repeats[system] += n
+	}
+	r.notes = append(r.notes, turn.notes...)
+	for _, k := range turn.order {
+		from, to := turn.series[k], r.of(k.system, k.Case)
+		for round, t := range from.rounds {
+			if earlier := to.rounds[round]; earlier != nil && t.Took == 0 {
+				t.Latency.Merge(earlier.Latency)
+			}
+			to.rounds[round] = t
+		}
+		maps.Copy(to.values, from.values)
+		to.unit = from.unit
+	}
+}
 
 // load adds what a load did in this round.
 func (r *results) load(system string, c Case, t *tally) { r.of(system, c).rounds[r.round] = t }

@@ -8,18 +8,20 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"sync"
 	"time"
 )
 
 // runner measures a plan.
 type runner struct {
-	systems []System
-	plan    plan
-	dir     string
-	only    *regexp.Regexp
-	results *results
-	left    map[string]bool // measures that a system does not support
-	rounds  int             // so far, in all batches
+	systems  []System
+	plan     plan
+	dir      string
+	only     *regexp.Regexp
+	results  *results
+	clusters int      // how many clusters of a batch that mostly sleeps run at once
+	left     sync.Map // measures that a system does not support
+	rounds   int      // so far, in all batches
 }
 
 // turn is one system's part of one round.
@@ -48,23 +50,22 @@ func (r *runner) turns(b batch) (all []turn) {
 
 // run measures until all is done or ctx ends. A system that fails is left out for the rest of its turn, and a note says why.
 func (r *runner) run(ctx context.Context) error {
-	r.left = map[string]bool{}
 	for _, b := range r.plan.batches(r.plan) {
 		b.measures = slices.DeleteFunc(b.measures, func(m measure) bool { return !r.only.MatchString(m.name) })
 		if len(b.measures) == 0 {
 			continue
 		}
-		for _, t := range r.turns(b) {
-			fmt.Fprintf(os.Stderr, "%s, round %d: %s\n", b.name, t.round+1, t.system.Name)
-			r.results.begin(t.round)
-			err := r.take(ctx, t)
+		for _, turns := range r.groups(b) {
+			errs := r.takeAll(ctx, turns)
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
-			if err != nil {
-				note := fmt.Sprintf("%s, %s, round %d: %v", t.system.Name, b.name, t.round+1, err)
-				fmt.Fprintln(os.Stderr, note)
-				r.results.notes = append(r.results.notes, note)
+			for i, t := range turns {
+				if errs[i] != nil {
+					note := fmt.Sprintf("%s, %s, round %d: %v", t.system.Name, b.name, t.round+1, errs[i])
+					fmt.Fprintln(os.Stderr, note)
+					r.results.notes = append(r.results.notes, note)
+				}
 			}
 		}
 	}
@@ -74,31 +75,32 @@ func (r *runner) run(ctx context.Context) error {
 	return nil
 }
 
-// take runs one turn: it bootstraps a cluster, measures it, stops it and removes its data.
-func (r *runner) take(ctx context.Context, t turn) (err error) {
+// bootstrap starts the cluster of a turn.
+func (r *runner) bootstrap(ctx context.Context, t turn) (*cluster, error) {
 	r.rounds++
 	dir := filepath.Join(r.dir, fmt.Sprintf("%03d-%s", r.rounds, t.system.Name))
-	c, err := found(ctx, t.system, t.batch.spec, dir)
-	if err != nil {
-		return err
-	}
+	return found(ctx, t.system, t.batch.spec, dir)
+}
+
+// take runs one turn: it measures the cluster, stops it and removes its data.
+func (r *runner) take(ctx context.Context, t turn, c *cluster, into *results) (err error) {
 	defer func() {
-		r.results.repeats[t.system.Name] += c.repeats
+		into.repeats[t.system.Name] += c.repeats
 		c.end()
 		err = errors.Join(err, c.removeData())
 	}()
-	r.results.took(t.system.Name, c.timing(Found), c.founded)
+	into.took(t.system.Name, c.timing(Found), c.founded)
 	if err := c.runIn(ctx, r.plan.run); err != nil {
 		return err
 	}
 	for i, m := range t.batch.measures {
 		id := fmt.Sprint(t.system.Name, t.batch.name, i)
-		if r.left[id] {
+		if _, left := r.left.Load(id); left {
 			continue
 		}
-		err := m.run(ctx, c, r.results)
+		err := m.run(ctx, c, into)
 		if errors.Is(err, errors.ErrUnsupported) {
-			r.left[id] = true
+			r.left.Store(id, true)
 		} else if err != nil {
 			return fmt.Errorf("%s: %w", m.name, err)
 		}

@@ -12,14 +12,24 @@ import (
 // Measurements of a member's departure. The victim is the member that leads the most shards, except
 // as System.Elects describes.
 const (
-	TakeoverOwner = "takeover-owner" // from SIGKILL until other processes work on all its shards
-	TakeoverLock  = "takeover-lock"  // from SIGKILL until another process holds its lock
-	Handover      = "handover"       // from the order to stop until others work on all its shards
-	Restart       = "restart"        // from its restart until it serves again
-	Found         = "found"          // from the start of the first process until all serve
+	TakeoverOwner  = "takeover-owner"  // from SIGKILL until other processes work on all its shards
+	TakeoverLock   = "takeover-lock"   // from SIGKILL until another process holds its lock
+	TakeoverSilent = "takeover-silent" // from SIGSTOP until other processes work on all its shards
+	Handover       = "handover"        // from the order to stop until others work on all its shards
+	Restart        = "restart"         // from its restart until it serves again
+	Found          = "found"           // from the start of the first process until all serve
 )
 
-// departure is the kill or graceful shutdown of one member.
+// A fault is the way in which a member departs.
+type fault int
+
+const (
+	graceful fault = iota
+	killed         // its ports close
+	frozen         // its connections stay open and silent, as when its machine is lost
+)
+
+// departure is the kill, freeze or graceful shutdown of one member.
 type departure struct {
 	c      *cluster
 	name   string // of elections and the lock, new for each departure
@@ -108,10 +118,12 @@ const queued = 200 * time.Millisecond
 type heirs struct{ shards, locks []<-chan inheritance }
 
 // prepare lets the victim take a lock, and the others wait for that and for its shards.
-func (d *departure) prepare(ctx context.Context, kill bool) (h heirs, err error) {
+func (d *departure) prepare(ctx context.Context, how fault) (h heirs, err error) {
 	wait := queued
-	if kill {
-		wait += rand.N(d.c.spec.TTL / 3) // otherwise the kill always hits a fresh session, the worst case
+	if how != graceful {
+		wait += rand.N(d.c.spec.TTL / 3) // otherwise the fault always hits a fresh session, the worst case
+	}
+	if how == killed {
 		lock := order{Do: doLock, Name: d.name + "/lock", Shards: d.led[:1]}
 		switch _, err := d.c.members[d.victim].ask(ctx, lock); {
 		case err == nil:
@@ -139,31 +151,39 @@ var errMoved = errors.New("a shard was moved meanwhile")
 
 // depart measures one departure and restarts the victim. If the system rebalances shards, depart
 // waits until that has finished.
-func (c *cluster) depart(ctx context.Context, r *results, name string, kill bool) error {
+func (c *cluster) depart(ctx context.Context, r *results, name string, how fault) error {
 	ctx, cancel := context.WithTimeout(ctx, c.spec.TTL+2*slow)
 	defer cancel()
 	for try := 0; ; try++ {
 		var h heirs
 		d, err := c.departure(ctx, fmt.Sprintf("%s.%d", name, try))
 		if err == nil {
-			h, err = d.prepare(ctx, kill)
+			h, err = d.prepare(ctx, how)
 		}
 		switch {
 		case err == nil:
-			return d.measure(ctx, r, h, kill)
+			return d.measure(ctx, r, h, how)
 		case !errors.Is(err, errMoved):
 			return err
 		}
 	}
 }
 
-func (d *departure) measure(ctx context.Context, r *results, h heirs, kill bool) error {
+func (d *departure) measure(ctx context.Context, r *results, h heirs, how fault) error {
 	c, victim := d.c, d.c.members[d.victim]
 	workload, begun := Handover, time.Now()
-	if kill {
+	var err error
+	switch how {
+	case killed:
 		workload = TakeoverOwner
 		victim.kill()
-	} else if _, err := victim.ask(ctx, order{Do: doShutdown}); err != nil {
+	case frozen:
+		workload, err = TakeoverSilent, freeze(victim.cmd.Process)
+		defer victim.kill()
+	case graceful:
+		_, err = victim.ask(ctx, order{Do: doShutdown})
+	}
+	if err != nil {
 		return err
 	}
 	took, err := d.last(begun, h.shards)
@@ -176,6 +196,9 @@ func (d *departure) measure(ctx context.Context, r *results, h heirs, kill bool)
 			return fmt.Errorf("%s: %w", TakeoverLock, err)
 		}
 		r.took(c.system.Name, c.timing(TakeoverLock), took)
+	}
+	if how == frozen {
+		victim.kill()
 	}
 	victim.end()
 	begun = time.Now()

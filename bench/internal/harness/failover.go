@@ -1,0 +1,67 @@
+package harness
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+)
+
+// failover returns the plan that measures each kind of departure 20 times.
+func failover() plan {
+	return plan{
+		name: "failover", rounds: 5, limit: 30 * time.Minute,
+		batches: func(plan) []batch {
+			both := []string{"oarlock", "etcd"}
+			// etcd raises a TTL to one and a half election timeouts, rounded up to seconds.
+			shortTTL, shortest := defaults(), defaults()
+			shortTTL.TTL = 2 * time.Second
+			shortest.TTL, shortest.Election = time.Second, 300*time.Millisecond
+			faults := func() []measure { return []measure{departures(4, killed), departures(4, frozen)} }
+			return []batch{
+				{name: "faults", spec: defaults(), only: both, sleeps: true, measures: faults()},
+				{name: "faults, etcd's shortest TTL", spec: shortTTL, only: []string{"etcd"}, sleeps: true, measures: faults()},
+				{name: "faults, shortest timeouts", spec: shortest, only: both, sleeps: true, measures: faults()},
+				{name: "handover", spec: defaults(), only: both, measures: []measure{departures(4, graceful)}},
+			}
+		},
+	}
+}
+
+// groups splits a batch's turns into groups that run at the same time. A group has several turns
+// only if the batch mostly sleeps, and those turns are of one system.
+func (r *runner) groups(b batch) (groups [][]turn) {
+	turns := r.turns(b)
+	if !b.sleeps || r.clusters <= 1 {
+		return slices.Collect(slices.Chunk(turns, 1))
+	}
+	for _, s := range r.systems {
+		own := slices.DeleteFunc(slices.Clone(turns), func(t turn) bool { return t.system.Name != s.Name })
+		groups = slices.AppendSeq(groups, slices.Chunk(own, r.clusters))
+	}
+	return groups
+}
+
+// takeAll runs the turns at the same time, and returns the error of each. The clusters are
+// bootstrapped one after another, so that no two of them choose the same ports.
+func (r *runner) takeAll(ctx context.Context, turns []turn) []error {
+	errs := make([]error, len(turns))
+	clusters, parts := make([]*cluster, len(turns)), make([]*results, len(turns))
+	for i, t := range turns {
+		fmt.Fprintf(os.Stderr, "%s, round %d: %s\n", t.batch.name, t.round+1, t.system.Name)
+		parts[i] = newResults()
+		parts[i].begin(t.round)
+		clusters[i], errs[i] = r.bootstrap(ctx, t)
+	}
+	_ = together(len(turns), func(i int) error {
+		if errs[i] == nil {
+			errs[i] = r.take(ctx, turns[i], clusters[i], parts[i])
+		}
+		return nil
+	})
+	for _, part := range parts {
+		r.results.merge(part)
+	}
+	return errs
+}
