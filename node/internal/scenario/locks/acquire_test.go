@@ -48,9 +48,12 @@ func TestShard_TryLock_BehindItself(t *testing.T) {
 		owner := h.AwaitOwner(1)
 		left := harness.Others(h.Cluster, owner)
 		granted, got := h.TryLockWithoutReply(owner, left[0], time.Minute)
-		until := time.Now().Add(10 * time.Second)
+		expired, until := time.Now().Add(1500*time.Millisecond), time.Now().Add(10*time.Second)
 		for _, i := range left {
 			h.Gates[i].OnPropose(func(e *fsmpb.Entry, next func() error) error {
+				if e.GetClaim() != nil && time.Now().Before(expired) { // The failover outlasts the TTL.
+					return raft.ErrNotAppended
+				}
 				for _, op := range e.GetBatch().GetOps() {
 					if op.GetEndSessions() != nil && time.Now().Before(until) {
 						return raft.ErrNotAppended
