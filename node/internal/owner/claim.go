@@ -44,6 +44,11 @@ type Plan struct {
 	Wait     time.Duration // counted from the instant that WaitFrom returns
 }
 
+// NeedsConfirmation reports whether a leader must confirm its leadership before it plans to replace
+// last, the latest claim that it has applied. A released claim has no lease to wait for. If that
+// claim is no longer the latest, the state machine rejects the new one.
+func NeedsConfirmation(last fsm.Claim) bool { return !last.Released }
+
 // PlanClaim decides how the confirmed leader me replaces the last claim, which it read after the
 // confirmation. held is the token for which this process has a valid lease, or 0. formerDead means
 // that the former incarnations of me are known to have ended. That is known only in a group of one

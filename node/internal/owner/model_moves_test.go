@@ -188,7 +188,11 @@ func (m *model) doOwner(s *state, x action) (breach string) {
 	switch x.move {
 	case claimStart:
 		n.claim = claiming{phase: claimConfirming, term: n.raft.pubTerm, t0: n.now}
-		s.ask(i, true, atOnce)
+		if x.c == unconfirmed {
+			m.plan(s, i)
+		} else {
+			s.ask(i, true, atOnce)
+		}
 	case confirmStart:
 		s.ask(i, false, atOnce)
 	case claimPropose:

@@ -100,11 +100,16 @@ func overtaken() []action {
 		act(look, 0, 1), act(account, 0), act(receive, 0), act(proposeQueued, 0, 1, 0), act(appendOK, 0, 1), act(appendOK, 0, 2)}
 }
 
+// checkpointed is a script after which the session is cold, with its silence in the log.
+func checkpointed() []action {
+	return []action{act(checkpoint, 0), act(proposeQueued, 0, 1, 0), act(appendOK, 0, 1), act(applyNext, 0), act(look, 0, 1)}
+}
+
 // renewing is a script after which the holder's renewal is applied, but the owner has not yet seen
 // the outcome.
 func renewing() []action {
-	return []action{act(checkpoint, 0), act(proposeQueued, 0, 1, 0), act(appendOK, 0, 1), act(applyNext, 0), act(look, 0, 1),
-		act(send, 0), act(deliver, 0, 0), act(proposeQueued, 0, 1, 0), act(appendOK, 0, 1), act(applyNext, 0), act(look, 0, 1)}
+	return append(checkpointed(),
+		act(send, 0), act(deliver, 0, 0), act(proposeQueued, 0, 1, 0), act(appendOK, 0, 1), act(applyNext, 0), act(look, 0, 1))
 }
 
 // released prepares a state in which the first node has released the shard and is still the leader.
@@ -153,6 +158,12 @@ func mutants() []mutant {
 		}, func(b *bounds) { two(b); patient(b) }, 200000, 50},
 		{"LeaseFromTheEndOfItsConfirmation", "(a)", func(r *rules) { r.broken.leaseFromDone = true }, two, 100000, 50},
 		{"AnyAttemptOwns", "(a)", func(r *rules) { r.broken.oneAttempt = true }, func(b *bounds) { two(b); b.terms, b.prepare, b.script = 3, released, unanswered() }, 150000, 50},
+		{"OutdatedReleaseBelieved", "(a)", func(r *rules) {
+			r.apply.accepts = func(c fsm.Claim, q fsm.ClaimRequest) bool {
+				q.Replaces = c.Token
+				return c.Accepts(q)
+			}
+		}, func(b *bounds) { two(b); patient(b); b.prepare = released }, 150000, 50},
 		{"OwnsWithoutLeading", "(a)", func(r *rules) {
 			r.claim.owns = func(applied, attempt uint64, accepted bool, _ View, _ uint64) bool {
 				return applied == attempt && accepted
@@ -181,7 +192,7 @@ func mutants() []mutant {
 				return Renew(s, good)
 			}
 		}, func(b *bounds) { silent(b, 800, 600) }, 150000, 56},
-		{"AnsweredBeforeApplied", "(d)", func(r *rules) { r.broken.answerEarly = true }, func(b *bounds) { silent(b, 300, 200) }, 150000, 56},
+		{"AnsweredBeforeApplied", "(d)", func(r *rules) { r.broken.answerEarly = true }, func(b *bounds) { silent(b, 300, 200); b.script = checkpointed() }, 150000, 56},
 		{"CheckpointLeavesHot", "(d)", func(r *rules) { r.session.checkpointing = func(s Session) Session { return s } }, func(b *bounds) { silent(b, 800, 600) }, 150000, 56},
 		{"SessionWithoutMargin", "(d)", func(r *rules) {
 			r.session.expires = func(s Session, now, late time.Duration) bool {

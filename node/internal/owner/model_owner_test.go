@@ -18,6 +18,9 @@ func (m *model) ownerMoves(s *state, i int, add func(action)) {
 	if v.Self && n.read.phase == readIdle {
 		if n.claim.phase == claimIdle && !(m.good(s, i) && m.rules.lease.extends(uint64(n.own.term), v.Term)) {
 			both(claimStart)
+			if !NeedsConfirmation(n.machine.claim) {
+				add(act(claimStart, i, 0, unconfirmed))
+			}
 		}
 		if n.own.token != 0 && n.own.word != ended && m.rules.lease.leads(v, uint64(n.own.term)) {
 			both(confirmStart)
@@ -128,6 +131,15 @@ func (m *model) readDone(s *state, i int) {
 		n.claim = claiming{}
 		return
 	}
+	m.plan(s, i)
+}
+
+// unconfirmed marks the start of a claim that skips the confirmation.
+const unconfirmed = 1
+
+// plan decides how node i replaces the last claim that it has applied.
+func (m *model) plan(s *state, i int) {
+	n := &s.nodes[i]
 	held := fsm.Token(0)
 	if m.good(s, i) {
 		held = fsm.Token(n.own.token)

@@ -23,6 +23,7 @@ func scenarios() []scenario {
 	return []scenario{
 		{"Owner", func(b *bounds) { b.writes, b.releases, b.restarts, b.forwards = 2, 2, 1, 2 }},
 		{"OwnerOfUnevenLeases", func(b *bounds) { b.lease = [members]int32{400, 200, 300} }},
+		{"OwnerAfterRelease", func(b *bounds) { b.restarts, b.releases, b.forwards, b.prepare = 1, 2, 2, released }},
 		{"OwnerAfterSilence", func(b *bounds) { b.restarts, b.writes, b.script = 2, 2, unheard() }},
 		{"OwnerBesideOldNodes", func(b *bounds) { b.restarts, b.old[2], b.script = 1, true, unheard() }},
 		{"Session", func(b *bounds) { b.sessions, b.writes = true, 0 }},

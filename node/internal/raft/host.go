@@ -202,7 +202,7 @@ type listener struct{ leader func(shard uint64) }
 // change. An immediate check may still see the former leader, so the hint is repeated.
 func (l listener) LeaderUpdated(i raftio.LeaderInfo) {
 	l.leader(i.ShardID)
-	for _, later := range []time.Duration{time.Millisecond, 10 * time.Millisecond, 100 * time.Millisecond} {
+	for _, later := range []time.Duration{time.Millisecond, 3 * time.Millisecond, 10 * time.Millisecond, 100 * time.Millisecond} {
 		time.AfterFunc(later, func() { l.leader(i.ShardID) }) // runs once
 	}
 }

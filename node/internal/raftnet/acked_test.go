@@ -36,6 +36,7 @@ func TestConn_RepeatedAcknowledgement(t *testing.T) {
 		send("the same again", ack(1, 4, 10))
 		send("a later one", ack(1, 4, 11), 10, 11)
 		send("that again", ack(1, 4, 11))
+		time.Sleep(awakeFor)
 		send("the answer to a heartbeat", answer)
 		time.Sleep(2 * pulseDelay)
 		if got, want := b.arrived(), []uint64{11, 0}; !slices.Equal(got, want) {

@@ -38,6 +38,7 @@ type conn struct {
 	late  []pb.Message    // delayed heartbeats, heartbeat responses and repeated acks
 	last  pb.MessageBatch // the last batch, without its messages
 	acked acked
+	busy  time.Time // when a message that cannot wait was last written
 }
 
 var _ raftio.IConnection = (*conn)(nil)
@@ -68,9 +69,9 @@ func (c *conn) Close() {
 
 // SendMessageBatch writes the batch, or drops it if the connection is down or breaks. It always
 // returns nil, because Raft resends what matters. Heartbeats wait up to pulseDelay for other
-// messages to share a write with. An acknowledgement that repeats the last one waits for the next
-// message. The call blocks while the peer accepts bytes, and for at most two seconds while it does
-// not. It does not keep batch.
+// messages to share a write with, unless the connection is busy. An acknowledgement that repeats the
+// last one waits for the next message. The call blocks while the peer accepts bytes, and for at most
+// two seconds while it does not. It does not keep batch.
 func (c *conn) SendMessageBatch(batch pb.MessageBatch) error {
 	c.turn <- struct{}{}
 	defer func() { <-c.turn }()
@@ -86,11 +87,14 @@ func (c *conn) SendMessageBatch(batch pb.MessageBatch) error {
 		case m.Type == pb.Heartbeat, m.Type == pb.HeartbeatResp:
 			beats = true
 		case !c.acked.repeats(c.live.Load(), m):
+			c.busy = time.Now()
 			c.writeLate()
 			return nil
 		}
 	}
-	if beats {
+	if beats && time.Since(c.busy) < awakeFor {
+		c.writeLate()
+	} else if beats {
 		select {
 		case c.pulses <- struct{}{}:
 		default:
@@ -281,6 +285,10 @@ func (l *link) ping() error {
 }
 
 func (l *link) touch() { l.heard.Store(int64(time.Since(l.born))) }
+
+// awakeFor is how long after other traffic heartbeats are not delayed. The peer is awake anyway,
+// and a handover waits for the reads that these heartbeats confirm.
+const awakeFor = 10 * time.Millisecond
 
 // bulk is the message size that marks a replica as far behind. Dragonboat sends such a replica up
 // to 8 MiB at a time; see Window.

@@ -53,8 +53,8 @@ func TestConn_FirstMessage(t *testing.T) {
 	})
 }
 
-// Heartbeats and their responses are delayed briefly so that they can be batched. Other messages
-// are not delayed, and pending heartbeats are sent before them.
+// Heartbeats and their responses are delayed briefly so that they can be batched, except just after
+// other messages. Those are not delayed, and pending heartbeats are sent before them.
 func TestConn_Heartbeats(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, _, a, b := pair(t)
@@ -87,7 +87,10 @@ func TestConn_Heartbeats(t *testing.T) {
 		send(pb.ReplicateResp, 6)
 		arrive(pulseDelay, 6)
 		send(pb.Heartbeat, 7)
-		arrive(2*pulseDelay, 7)
+		arrive(pulseDelay, 7)
+		time.Sleep(awakeFor)
+		send(pb.Heartbeat, 8)
+		arrive(2*pulseDelay+awakeFor, 8)
 	})
 }
 

@@ -8,8 +8,9 @@
 // # Messages
 //
 // All shards share one connection to a node, except for replicas that are far behind, which share a
-// second one. Heartbeats wait a millisecond to be batched, so that an idle node wakes less often.
-// An acknowledgement that only repeats the previous one waits for the next message.
+// second one. On an idle connection, heartbeats wait a millisecond to be batched, so that the peer
+// wakes less often. An acknowledgement that only repeats the previous one waits for the next
+// message.
 //
 // Raft resends lost messages, so a send either writes or drops them and never fails. An error would
 // trip dragonboat's circuit breaker, which would refuse the target for up to 750 ms after it is

@@ -56,11 +56,14 @@ var (
 // claim makes one attempt to become the owner in term, or to carry the current token into that
 // term.
 func (rep *Replica) claim(ctx context.Context, term uint64) error {
-	t0, ok := rep.confirmLeadership(ctx, term)
-	if !ok {
-		return errNotConfirmed
+	t0, last := rep.now(), rep.machine.Load().Claim()
+	if owner.NeedsConfirmation(last) {
+		var ok bool
+		if t0, ok = rep.confirmLeadership(ctx, term); !ok {
+			return errNotConfirmed
+		}
+		last = rep.machine.Load().Claim()
 	}
-	last := rep.machine.Load().Claim()
 	since := rep.lastClaim.firstSeen(last.Token, rep.now())
 	plan := owner.PlanClaim(last, rep.rt.ID, rep.heldToken(), rep.dir.Dead(last.Incarnation) && rep.raft.Alone(rep.local.ID))
 	from := t0
