@@ -5,6 +5,7 @@
 //	go run ./bench -store   a million records and an hour of writes, about 150 minutes
 //	go run ./bench -stress  heavy loads beside an unrelated shard, about 7 minutes
 //	go run ./bench -check   every workload for an instant, as a smoke test
+//	go run ./bench -failover -clusters 5
 //	go run ./bench -run 'takeover|handover' -rounds 20
 //
 // The program in bench/peers runs the same workloads against etcd and other systems too. It is a
@@ -52,6 +53,8 @@
 //     Own. Their victim holds those elections but does not lead the store, so they measure session
 //     expiry.
 //   - takeover-lock: the time from that SIGKILL until another process gets the victim's lock.
+//   - takeover-silent (-failover): like takeover-owner, but from SIGSTOP, which leaves the
+//     victim's connections open.
 //   - handover: like takeover-owner, but from a graceful Shutdown.
 //   - restart: the time from starting a process in its directory until its node is ready.
 //   - found: the time from starting a new cluster's first process until all nodes are ready.

@@ -83,7 +83,7 @@ func (s *story) kill(ctx context.Context) error {
 	if err := f.until(ctx, "a new owner for each of its shards", func() bool { return f.takenOver(before) }); err != nil {
 		return err
 	}
-	s.show.say("The others noticed its silence and took over. After %s each shard has an owner with a higher token:", since(killed))
+	s.show.say("The others noticed and took over. After %s each shard has an owner with a higher token:", since(killed))
 	s.showTakeover(before, killed)
 	return s.untilBilled(ctx, untilKill)
 }

@@ -52,7 +52,6 @@ func TestFailover_Time(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			harness.Run(t, x.nodes, &nodetest.Options{Replicas: x.nodes}, func(t *testing.T, c *nodetest.Cluster) {
 				took := failover(c, func(i int) { x.fault(c, i) })
-				t.Log(took)
 				if least := harness.OwnerLease - heartbeat; took < least || took > x.most {
 					t.Errorf("got a new owner after %v, want %v to %v", took, least, x.most)
 				}
@@ -86,8 +85,8 @@ func TestFailover_OldVoterMeansFullWait(t *testing.T) {
 	}
 }
 
-// A follower that has lost the owner long ago must not count from its own last contact while the
-// other follower keeps the lease alive.
+// One follower lost the owner long ago, while the other kept the lease alive. The wait counts from
+// the later contact, even if that follower has forgotten it in a restart.
 func TestFailover_WaitsForTheLatestContact(t *testing.T) {
 	for name, restart := range map[string]bool{"VoterRuns": false, "VoterRestarts": true} {
 		t.Run(name, func(t *testing.T) {
@@ -95,6 +94,7 @@ func TestFailover_WaitsForTheLatestContact(t *testing.T) {
 				owner := c.AwaitOwner(1)
 				others := harness.Others(c, owner)
 				c.Drop(owner, others[0])
+				harness.MustPut(t, c.Node(owner).ShardAt(1), "k", "v") // Only the other follower can win.
 				took := failover(c, func(int) {
 					c.Reject(owner, others[1])
 					if restart {
