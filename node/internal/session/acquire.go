@@ -188,7 +188,7 @@ func (a *acquisition) finishAcquire(res *fsmpb.Result) (*Grant, *fsmpb.Result, e
 		return a.handleRefusal(res)
 	}
 	now := a.session.rt.Clock.Now() // Read the clock once; it is a system call.
-	g := &Grant{session: a.session, kind: a.req.Op.GetKind(), name: a.req.Name, guards: a.guards, dedicatedSession: a.dedicatedSession, attempt: res.GetAttempt(), since: now}
+	g := &Grant{session: a.session, seq: a.seq, kind: a.req.Op.GetKind(), name: a.req.Name, guards: a.guards, dedicatedSession: a.dedicatedSession, attempt: res.GetAttempt(), since: now}
 	if a.req.Op.GetGrace() > 0 {
 		g.graceNames = append([][]byte{a.req.Op.GetName()}, a.req.Op.GetNames()...)
 	}
@@ -260,6 +260,8 @@ func (a *acquisition) awaitGrant(ctx context.Context) (*fsmpb.Result, error) {
 		ctx, cancel = context.WithTimeoutCause(ctx, a.req.Wait, errWaitTimeout)
 		defer cancel()
 	}
+	a.session.manager.listener.queued.Add(1)
+	defer a.session.manager.listener.queued.Add(-1)
 	for confirmed := false; ; {
 		reply, _, err := a.session.router.Ask(ctx, "wait for "+a.req.What, &wire.OwnerRequest{Ask: &wire.OwnerRequest_Await{Await: &wire.Await{Session: uint64(a.session.ID()), Seq: a.seq, Took: confirmed}}})
 		res := reply.GetResult()

@@ -17,6 +17,7 @@ import (
 type Grant struct {
 	hold    hold.Hold
 	session *Session
+	seq     uint64 // of the operation that requested the grant
 	kind    fsmpb.Lock_Kind
 	name    string // the first name, if there are several
 	// graceNames lists all names of the grant if a Grace blocks them when the holder dies. It is

@@ -3,6 +3,7 @@ package session
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node/internal/base"
@@ -22,6 +23,9 @@ const maxEarlyNotices = 1024
 // round may already have ended, so the listener asks the owner about it.
 type noticeListener struct {
 	*scope
+	// queued counts the calls that wait in a queue. A running listener stays for them, because each
+	// restart has the owner list all of the node's grants.
+	queued atomic.Int64
 
 	mu     sync.Mutex // guards the fields below
 	grants map[fsm.Token]*Grant
@@ -73,7 +77,7 @@ func (w *noticeListener) add(g *Grant, round uint64) bool {
 		}
 	}
 	if !w.running {
-		// The goroutine stops when no grant is left or the node ends.
+		// The goroutine stops when no grant is held or awaited, or the node ends.
 		w.running = w.rt.Tasks.Go(w.run)
 	}
 	return true
@@ -101,11 +105,11 @@ func (w *noticeListener) notifyLocked(g *Grant, ended bool) {
 
 // beginPoll prepares a poll. It returns the poll's context and the grants that are known before it
 // is sent. If notices may have been missed for some grants, it returns only those. If there are no
-// grants, it returns a nil context, and the listener stops.
+// grants and none is awaited, it returns a nil context, and the listener stops.
 func (w *noticeListener) beginPoll() (ctx context.Context, cancel context.CancelFunc, before map[fsm.Token]bool, unsure bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if len(w.grants) == 0 {
+	if len(w.grants) == 0 && w.queued.Load() == 0 {
 		w.running = false
 		w.nextRoundLocked()
 		return nil, nil, nil, false
@@ -121,6 +125,24 @@ func (w *noticeListener) beginPoll() (ctx context.Context, cancel context.Cancel
 		before[t] = true
 	}
 	return ctx, cancel, before, false
+}
+
+// operationsOf returns the operations that requested the grants. It returns nil, which asks about
+// all grants, if they are too many to name.
+func (w *noticeListener) operationsOf(tokens map[fsm.Token]bool) (ops []*wire.Await) {
+	if len(tokens) > maxEarlyNotices {
+		return nil
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for t := range tokens {
+		op := &wire.Await{} // A grant that was released meanwhile matches nothing.
+		if g := w.grants[t]; g != nil {
+			op.Session, op.Seq = uint64(g.session.ID()), g.seq
+		}
+		ops = append(ops, op)
+	}
+	return ops
 }
 
 // endPoll records that no poll is in progress.
@@ -139,8 +161,8 @@ func (w *noticeListener) run() {
 		}
 		ask := q
 		if unsure {
-			// A request without a cursor returns everything that is held.
-			ask = &wire.Listen{Node: q.Node}
+			// A request without a cursor returns what is held.
+			ask = &wire.Listen{Node: q.Node, Only: w.operationsOf(before)}
 		}
 		answer, _, err := w.router.Ask(ctx, "listen for notices", &wire.OwnerRequest{Ask: &wire.OwnerRequest_Listen{Listen: ask}})
 		w.endPoll()

@@ -84,3 +84,28 @@ func TestListener_GrantDuringGap(t *testing.T) {
 func newGrant() *Grant {
 	return &Grant{session: &Session{scope: &scope{rt: &base.Runtime{}}}}
 }
+
+// While calls wait in a queue, the listener keeps its round between their grants. It asks the owner
+// only about a doubtful grant, and not about all that the node holds or waits for.
+func TestListener_LongQueue(t *testing.T) {
+	w := &noticeListener{running: true}
+	w.init(&Manager{scope: &scope{rt: &base.Runtime{Ctx: t.Context()}}})
+	w.queued.Add(1)
+	round := w.round()
+	ctx, cancel, _, _ := w.beginPoll()
+	if ctx == nil || w.round() != round {
+		t.Fatal("the listener stopped or began a new round while a call was queued")
+	}
+	defer cancel()
+	for token, round := range map[fsm.Token]uint64{1: round, 2: round - 1} {
+		g := newGrant()
+		g.seq = 10 * uint64(token)
+		g.hold.Init(nil, token, nil)
+		w.add(g, round)
+	}
+	_, cancel, before, unsure := w.beginPoll()
+	defer cancel()
+	if ops := w.operationsOf(before); !unsure || len(ops) != 1 || ops[0].GetSeq() != 20 {
+		t.Errorf("got a question about %v, want one about operation 20 alone", ops)
+	}
+}

@@ -72,7 +72,7 @@ func (tab *Table) Listen(ctx context.Context, q *wire.Listen) *wire.Notices {
 		found, next, ok := tab.notices.since(q.GetCursor(), q.GetNode())
 		reply.Notices, reply.Cursor = found, next
 		if !ok || q.GetEpoch() != uint64(tab.token) {
-			tab.resync(q.GetNode(), reply)
+			tab.resync(q, reply)
 		}
 		if len(found) > 0 || reply.GetResync() {
 			return reply
@@ -89,19 +89,24 @@ func (tab *Table) Listen(ctx context.Context, q *wire.Listen) *wire.Notices {
 	}
 }
 
-// resync puts all grants of the node's sessions into the reply. The grants are read after the
-// reply's cursor, so no change is missed.
-func (tab *Table) resync(node string, reply *wire.Notices) {
+// resync puts the grants that q asks about into the reply, or else all grants of the node's sessions.
+// The grants are read after the reply's cursor, so no change is missed.
+func (tab *Table) resync(q *wire.Listen, reply *wire.Notices) {
 	reply.Resync, reply.Notices = true, nil
 	m := tab.machine()
-	for _, id := range m.SessionsOf(node) {
-		for _, l := range m.Holds(id) {
-			for _, h := range l.Holders {
-				reply.Held = append(reply.Held, uint64(h.Token))
-				if h.RevokeRequested {
-					reply.Revoke = append(reply.Revoke, uint64(h.Token))
-				}
-			}
+	var grants []fsm.Claimant
+	for _, op := range q.GetOnly() {
+		grants = append(grants, m.Grants(fsm.Token(op.GetSession()), op.GetSeq())...)
+	}
+	if len(q.GetOnly()) == 0 {
+		for _, id := range m.SessionsOf(q.GetNode()) {
+			grants = append(grants, m.Grants(id)...)
+		}
+	}
+	for _, g := range grants {
+		reply.Held = append(reply.Held, uint64(g.Token))
+		if g.RevokeRequested {
+			reply.Revoke = append(reply.Revoke, uint64(g.Token))
 		}
 	}
 }

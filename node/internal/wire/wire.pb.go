@@ -1902,6 +1902,7 @@ type Listen struct {
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`    // whose sessions
 	Epoch         uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"` // token of the ownership that the cursor belongs to; 0: none
 	Cursor        uint64                 `protobuf:"varint,3,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	Only          []*Await               `protobuf:"bytes,4,rep,name=only,proto3" json:"only,omitempty"` // if set, a resync may leave out the grants of other operations; 0.1.0 does not
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1955,6 +1956,13 @@ func (x *Listen) GetCursor() uint64 {
 		return x.Cursor
 	}
 	return 0
+}
+
+func (x *Listen) GetOnly() []*Await {
+	if x != nil {
+		return x.Only
+	}
+	return nil
 }
 
 type Notice struct {
@@ -3640,11 +3648,12 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\x06Leader\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x04R\x05token\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x14\n" +
-	"\x05value\x18\x03 \x01(\fR\x05value\"J\n" +
+	"\x05value\x18\x03 \x01(\fR\x05value\"v\n" +
 	"\x06Listen\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x16\n" +
-	"\x06cursor\x18\x03 \x01(\x04R\x06cursor\"4\n" +
+	"\x06cursor\x18\x03 \x01(\x04R\x06cursor\x12*\n" +
+	"\x04only\x18\x04 \x03(\v2\x16.oarlock.wire.v1.AwaitR\x04only\"4\n" +
 	"\x06Notice\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x04R\x05token\x12\x14\n" +
 	"\x05ended\x18\x02 \x01(\bR\x05ended\"\xae\x01\n" +
@@ -3880,35 +3889,36 @@ var file_node_internal_wire_wire_proto_depIdxs = []int32{
 	51, // 31: oarlock.wire.v1.Change.prev:type_name -> oarlock.fsm.v1.Record
 	13, // 32: oarlock.wire.v1.ChangesPage.changes:type_name -> oarlock.wire.v1.Change
 	21, // 33: oarlock.wire.v1.Moves.moves:type_name -> oarlock.wire.v1.Move
-	25, // 34: oarlock.wire.v1.Notices.notices:type_name -> oarlock.wire.v1.Notice
-	29, // 35: oarlock.wire.v1.LocksPage.locks:type_name -> oarlock.wire.v1.LockInfo
-	30, // 36: oarlock.wire.v1.LockInfo.holders:type_name -> oarlock.wire.v1.LockParty
-	30, // 37: oarlock.wire.v1.LockInfo.waiters:type_name -> oarlock.wire.v1.LockParty
-	33, // 38: oarlock.wire.v1.JobsPage.jobs:type_name -> oarlock.wire.v1.JobInfo
-	52, // 39: oarlock.wire.v1.JobInfo.job:type_name -> oarlock.fsm.v1.Job
-	2,  // 40: oarlock.wire.v1.RenewRequest.header:type_name -> oarlock.wire.v1.Header
-	35, // 41: oarlock.wire.v1.RenewRequest.sessions:type_name -> oarlock.wire.v1.SessionRef
-	1,  // 42: oarlock.wire.v1.RenewReply.answers:type_name -> oarlock.wire.v1.RenewReply.Answer
-	2,  // 43: oarlock.wire.v1.FollowRequest.header:type_name -> oarlock.wire.v1.Header
-	0,  // 44: oarlock.wire.v1.FollowReply.outcome:type_name -> oarlock.wire.v1.Outcome
-	2,  // 45: oarlock.wire.v1.ChangesRequest.header:type_name -> oarlock.wire.v1.Header
-	0,  // 46: oarlock.wire.v1.ChangesReply.outcome:type_name -> oarlock.wire.v1.Outcome
-	14, // 47: oarlock.wire.v1.ChangesReply.page:type_name -> oarlock.wire.v1.ChangesPage
-	43, // 48: oarlock.wire.v1.Plan.sets:type_name -> oarlock.wire.v1.ReplicaSet
-	43, // 49: oarlock.wire.v1.Plan.layout:type_name -> oarlock.wire.v1.ReplicaSet
-	42, // 50: oarlock.wire.v1.Plan.restored:type_name -> oarlock.wire.v1.Restored
-	44, // 51: oarlock.wire.v1.ReplicaSet.replicas:type_name -> oarlock.wire.v1.Replica
-	44, // 52: oarlock.wire.v1.ReplicaSet.leaving:type_name -> oarlock.wire.v1.Replica
-	2,  // 53: oarlock.wire.v1.PlanRequest.header:type_name -> oarlock.wire.v1.Header
-	41, // 54: oarlock.wire.v1.PlanRequest.plan:type_name -> oarlock.wire.v1.Plan
-	41, // 55: oarlock.wire.v1.PlanReply.plan:type_name -> oarlock.wire.v1.Plan
-	2,  // 56: oarlock.wire.v1.ClusterRequest.header:type_name -> oarlock.wire.v1.Header
-	41, // 57: oarlock.wire.v1.ClusterReply.plan:type_name -> oarlock.wire.v1.Plan
-	58, // [58:58] is the sub-list for method output_type
-	58, // [58:58] is the sub-list for method input_type
-	58, // [58:58] is the sub-list for extension type_name
-	58, // [58:58] is the sub-list for extension extendee
-	0,  // [0:58] is the sub-list for field type_name
+	7,  // 34: oarlock.wire.v1.Listen.only:type_name -> oarlock.wire.v1.Await
+	25, // 35: oarlock.wire.v1.Notices.notices:type_name -> oarlock.wire.v1.Notice
+	29, // 36: oarlock.wire.v1.LocksPage.locks:type_name -> oarlock.wire.v1.LockInfo
+	30, // 37: oarlock.wire.v1.LockInfo.holders:type_name -> oarlock.wire.v1.LockParty
+	30, // 38: oarlock.wire.v1.LockInfo.waiters:type_name -> oarlock.wire.v1.LockParty
+	33, // 39: oarlock.wire.v1.JobsPage.jobs:type_name -> oarlock.wire.v1.JobInfo
+	52, // 40: oarlock.wire.v1.JobInfo.job:type_name -> oarlock.fsm.v1.Job
+	2,  // 41: oarlock.wire.v1.RenewRequest.header:type_name -> oarlock.wire.v1.Header
+	35, // 42: oarlock.wire.v1.RenewRequest.sessions:type_name -> oarlock.wire.v1.SessionRef
+	1,  // 43: oarlock.wire.v1.RenewReply.answers:type_name -> oarlock.wire.v1.RenewReply.Answer
+	2,  // 44: oarlock.wire.v1.FollowRequest.header:type_name -> oarlock.wire.v1.Header
+	0,  // 45: oarlock.wire.v1.FollowReply.outcome:type_name -> oarlock.wire.v1.Outcome
+	2,  // 46: oarlock.wire.v1.ChangesRequest.header:type_name -> oarlock.wire.v1.Header
+	0,  // 47: oarlock.wire.v1.ChangesReply.outcome:type_name -> oarlock.wire.v1.Outcome
+	14, // 48: oarlock.wire.v1.ChangesReply.page:type_name -> oarlock.wire.v1.ChangesPage
+	43, // 49: oarlock.wire.v1.Plan.sets:type_name -> oarlock.wire.v1.ReplicaSet
+	43, // 50: oarlock.wire.v1.Plan.layout:type_name -> oarlock.wire.v1.ReplicaSet
+	42, // 51: oarlock.wire.v1.Plan.restored:type_name -> oarlock.wire.v1.Restored
+	44, // 52: oarlock.wire.v1.ReplicaSet.replicas:type_name -> oarlock.wire.v1.Replica
+	44, // 53: oarlock.wire.v1.ReplicaSet.leaving:type_name -> oarlock.wire.v1.Replica
+	2,  // 54: oarlock.wire.v1.PlanRequest.header:type_name -> oarlock.wire.v1.Header
+	41, // 55: oarlock.wire.v1.PlanRequest.plan:type_name -> oarlock.wire.v1.Plan
+	41, // 56: oarlock.wire.v1.PlanReply.plan:type_name -> oarlock.wire.v1.Plan
+	2,  // 57: oarlock.wire.v1.ClusterRequest.header:type_name -> oarlock.wire.v1.Header
+	41, // 58: oarlock.wire.v1.ClusterReply.plan:type_name -> oarlock.wire.v1.Plan
+	59, // [59:59] is the sub-list for method output_type
+	59, // [59:59] is the sub-list for method input_type
+	59, // [59:59] is the sub-list for extension type_name
+	59, // [59:59] is the sub-list for extension extendee
+	0,  // [0:59] is the sub-list for field type_name
 }
 
 func init() { file_node_internal_wire_wire_proto_init() }
