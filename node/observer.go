@@ -58,18 +58,19 @@ const (
 	OutcomeCanceled Outcome = "canceled" // the caller gave up, or its context had already ended
 	OutcomeClosed   Outcome = "closed"
 
-	OutcomeNoQuorum Outcome = "no_quorum"
-	OutcomeUnknown  Outcome = "unknown"
-	OutcomeNoSpace  Outcome = "no_space"
-	OutcomeLost     Outcome = "lost"
-	OutcomeError    Outcome = "error" // any other error
+	OutcomeNoQuorum   Outcome = "no_quorum"
+	OutcomeUnknown    Outcome = "unknown"
+	OutcomeNoSpace    Outcome = "no_space"
+	OutcomeOverloaded Outcome = "overloaded"
+	OutcomeLost       Outcome = "lost"
+	OutcomeError      Outcome = "error" // any other error
 )
 
 // Failed reports whether the cluster failed to serve the call. An answer such as [ErrHeld] or
 // [ErrConflict] is not a failure, and neither is a cancellation or a closed node.
 func (o Outcome) Failed() bool {
 	switch o {
-	case OutcomeNoQuorum, OutcomeUnknown, OutcomeNoSpace, OutcomeLost, OutcomeError:
+	case OutcomeNoQuorum, OutcomeUnknown, OutcomeNoSpace, OutcomeOverloaded, OutcomeLost, OutcomeError:
 		return true
 	}
 	return false
@@ -144,6 +145,8 @@ func outcomeOf(ctx context.Context, err error, late, waits bool) Outcome {
 		return OutcomeNoSpace
 	case is(ErrUnknown):
 		return OutcomeUnknown
+	case is(ErrOverloaded):
+		return OutcomeOverloaded
 	case is(ErrNoQuorum):
 		return OutcomeNoQuorum
 	case is(ErrHeld), waits && ctx.Err() != nil:

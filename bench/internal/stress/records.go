@@ -82,7 +82,7 @@ func burst(ctx context.Context, s *node.Shard, a args) (result, error) {
 	r, err := drive(ctx, args{Callers: a.Count, Count: a.Count}, func(ctx context.Context, _, _ int) error {
 		began := time.Now()
 		_, err := s.Put(ctx, a.Prefix, value, nil)
-		if !errors.Is(err, node.ErrNoQuorum) {
+		if !errors.Is(err, node.ErrOverloaded) {
 			return err
 		}
 		mu.Lock()

@@ -20,6 +20,7 @@ type ExpiryTimer struct {
 	mu      sync.Mutex // guards the fields below
 	stopped bool
 	timer   env.Timer
+	armedAt time.Duration // when the timer fires
 }
 
 // FireAt returns when the lease counts as expired, unless it is extended first.
@@ -30,12 +31,18 @@ func (l *ExpiryTimer) Arm() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.stopped {
-		l.timer = l.Clock.AfterFunc(l.FireAt(), l.fire)
+		l.armedAt = l.FireAt()
+		l.timer = l.Clock.AfterFunc(l.armedAt, l.fire)
 	}
 }
 
 func (l *ExpiryTimer) fire() {
-	if l.Clock.Now() < l.FireAt() {
+	l.mu.Lock()
+	armedAt := l.armedAt
+	l.mu.Unlock()
+	// A lease that was extended needs no clock reading, which is a system call and adds up with very
+	// many sessions. If its new time has passed too, the timer fires again at once.
+	if l.FireAt() > armedAt || l.Clock.Now() < l.FireAt() {
 		l.Arm()
 		return
 	}
