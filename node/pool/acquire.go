@@ -1,0 +1,187 @@
+package pool
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+)
+
+// revokeAfter is how long a worker waits for a lock before it asks the holder to release it.
+const revokeAfter = 2 * time.Second
+
+// errSuperseded means that the pool has been doubled, and the partition must not be used again.
+var errSuperseded = errors.New("the partition has been split")
+
+// acquire returns the partition's lock once no other holder of any of its keys is left.
+//
+// Each size of a pool has its own locks, so a lock alone does not exclude the holder of a partition
+// that was split, or of one of its halves. Each shard therefore stores a floor, which only rises,
+// and every worker takes these steps in this order:
+//
+//  1. Raise the floor to its size.
+//  2. Acquire its lock.
+//  3. Wait until each lock of a smaller size for the same keys has been free since step 1.
+//  4. Read the floor, and give up if it is above its size.
+//
+// Take two workers that get past step 4 with a common key, one at a smaller size than the other.
+// The first read the floor before the second's step 1, so it had its lock before that too. The
+// second's token is therefore larger, and its step 3 lasts until the first has released or lost its
+// lock. Both locks and the floor are in one shard, whose log orders these events. Nothing depends on
+// what either worker believes about the plan.
+func (s *slot) acquire(ctx context.Context) (*node.Lock, error) {
+	older, err := s.prepare(ctx)
+	if err != nil {
+		return nil, err
+	}
+	lock, err := s.queue(ctx, s.id, s.shard.Lock)
+	if err != nil {
+		return nil, err
+	}
+	err = s.awaitAncestors(ctx, older)
+	if err == nil {
+		err = s.checkFloor(ctx)
+	}
+	if err != nil {
+		release(lock)
+		return nil, err
+	}
+	return lock, nil
+}
+
+// A split is what a worker knows about the doublings in one shard.
+type split struct {
+	turn chan struct{} // has an element while the fields below are in use
+	size int           // the floor is at least this
+	// older has the names of the locks of smaller sizes that may have been in use ever since the
+	// floor was raised.
+	older *sync.Map
+}
+
+// prepare raises the shard's floor, and returns the older locks to wait for. The slots of a shard
+// share that work.
+func (s *slot) prepare(ctx context.Context) (older *sync.Map, err error) {
+	initial := s.view.Load().Initial
+	if s.id.size == initial {
+		return nil, nil
+	}
+	known := &s.splits[s.shard.ID()]
+	select {
+	case known.turn <- struct{}{}:
+		defer func() { <-known.turn }()
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	if known.size > s.id.size {
+		return nil, errSuperseded
+	} else if known.size == s.id.size {
+		return known.older, nil
+	}
+	if err := s.raiseFloor(ctx); err != nil {
+		return nil, err
+	}
+	older = &sync.Map{}
+	for size := initial; size < s.id.size; size *= 2 {
+		for info, err := range s.shard.Locks(ctx, s.keys.locks(size)) {
+			if err != nil {
+				return nil, err
+			}
+			older.Store(info.Name, nil)
+		}
+	}
+	known.size, known.older = s.id.size, older
+	return older, nil
+}
+
+func (s *slot) raiseFloor(ctx context.Context) error {
+	for {
+		floor, revision, err := s.readFloor(ctx)
+		if err != nil || floor >= s.id.size {
+			return err
+		}
+		result, err := s.shard.Txn(ctx, node.Txn{
+			If:   []node.Cond{node.ModIs(s.keys.key(floorKey), revision)},
+			Then: []node.Op{node.PutOp(s.keys.key(floorKey), []byte(strconv.Itoa(s.id.size)), nil)},
+		})
+		if err != nil || result.Succeeded {
+			return err
+		}
+	}
+}
+
+func (s *slot) checkFloor(ctx context.Context) error {
+	floor, _, err := s.readFloor(ctx)
+	if err == nil && floor > s.id.size {
+		return errSuperseded
+	}
+	return err
+}
+
+// readFloor returns zero for a shard that has seen no doubling.
+func (s *slot) readFloor(ctx context.Context) (int, node.Revision, error) {
+	record, err := s.shard.Get(ctx, s.keys.key(floorKey))
+	if isAbsent(err) {
+		return 0, 0, nil
+	} else if err != nil {
+		return 0, 0, err
+	}
+	floor, err := strconv.Atoi(string(record.Value))
+	if err != nil {
+		return 0, 0, fmt.Errorf("%w: %s is %.100q", node.ErrBadValue, record.Key, record.Value)
+	}
+	return floor, record.Mod, nil
+}
+
+// awaitAncestors passes through the queue of each older lock for the partition's keys. It takes the
+// locks in shared mode, so that the two halves do not wait for each other.
+func (s *slot) awaitAncestors(ctx context.Context, older *sync.Map) error {
+	for size := s.view.Load().Initial; size < s.id.size; size *= 2 {
+		ancestor := s.id.ancestor(size)
+		if _, ok := older.Load(s.keys.lock(ancestor)); !ok {
+			continue
+		}
+		lock, err := s.queue(ctx, ancestor, s.shard.RLock)
+		if err != nil {
+			return err
+		}
+		older.Delete(s.keys.lock(ancestor))
+		release(lock)
+	}
+	return nil
+}
+
+// queue waits for a lock. A holder normally leaves when it sees the new plan. If it is partitioned
+// from the plan's shard, it never does, so the waiter asks it to leave after a while.
+func (s *slot) queue(ctx context.Context, id partitionID, lock func(context.Context, string, *node.LockOptions) (*node.Lock, error)) (*node.Lock, error) {
+	waiting, stop := context.WithCancel(ctx)
+	var asker sync.WaitGroup
+	defer asker.Wait()
+	defer stop()
+	asker.Go(func() { // Stops when the wait ends.
+		for asked := node.Token(0); sleep(waiting, revokeAfter); {
+			if !s.member.current() {
+				continue
+			}
+			info, err := s.inspect(waiting, id)
+			if err != nil || len(info.Holders) == 0 {
+				continue
+			}
+			if h := info.Holders[0]; h.Token != asked && h.Member.ID != s.n.ID() && s.shard.RequestRevoke(waiting, info.Name) == nil {
+				asked = h.Token
+			}
+		}
+	})
+	return lock(ctx, s.keys.lock(id), nil)
+}
+
+// inspect returns the state of a lock in the slot's shard. It is zero if the lock is free.
+func (s *slot) inspect(ctx context.Context, id partitionID) (node.LockInfo, error) {
+	for info, err := range s.shard.Locks(ctx, s.keys.lock(id)) {
+		return info, err
+	}
+	return node.LockInfo{}, nil
+}

@@ -1,0 +1,231 @@
+package assign
+
+import (
+	"cmp"
+	"slices"
+)
+
+// A State says what a worker can be given.
+type State uint8
+
+// The states of a worker.
+const (
+	Active     State = iota // takes its share
+	Leaving                 // gives up all of its partitions
+	Restarting              // keeps its partitions, and gets no more
+)
+
+// A Worker is a process that can hold partitions.
+type Worker struct {
+	ID     string
+	Zone   string
+	Weight int // at least 1
+	Max    int // most partitions; 0 means no limit
+	State  State
+}
+
+// Input is everything that a plan depends on.
+type Input struct {
+	Table   Table
+	Workers []Worker
+	// Loads has the load of each partition. Nil means that only the counts matter.
+	Loads []float64
+	// DeadBand is the fraction by which a worker's load may exceed its share before it is relieved.
+	DeadBand float64
+	// Price is the load by which a move must lower the busier of its two workers.
+	Price float64
+	// OnlyRepair skips the passes that balance. It is for a planner that does not know the loads yet.
+	OnlyRepair bool
+}
+
+// A bin is an active worker and its partitions during planning.
+type bin struct {
+	Worker
+	order      int   // position among the bins, which breaks ties
+	partitions []int // lightest first, once the passes that balance begin
+	load       float64
+	quota      int     // its share of the partitions
+	share      float64 // its share of the load
+}
+
+// pressure is the bin's load relative to its weight, if extra were added.
+func (b *bin) pressure(extra float64) float64 { return (b.load + extra) / float64(b.Weight) }
+
+// An orphan is a partition that needs a worker.
+type orphan struct {
+	partition int
+	from      *Worker // nil if the worker is unknown
+	reason    Reason
+}
+
+// A planner is the state of one call of Plan.
+type planner struct {
+	Input
+	next Table
+	bins []*bin
+}
+
+// Plan returns the moves that lead to a balanced table, in order of their partitions. Without
+// loads, each active worker ends within one partition of its exact share by weight, and so does each
+// zone. No worker exceeds its cap; partitions for which there is no room get no worker.
+func Plan(in Input) []Move {
+	p := &planner{Input: in, next: slices.Clone(in.Table)}
+	if p.Loads == nil {
+		p.Loads = make([]float64, len(in.Table))
+	}
+	orphans := p.collect()
+	p.setShares(orphans)
+	p.place(orphans)
+	if !in.OnlyRepair {
+		for _, b := range p.bins {
+			slices.SortFunc(b.partitions, p.lighter)
+		}
+		p.evenCounts()
+		p.relieve()
+	}
+	var moves []Move
+	for partition, slot := range p.next {
+		if slot.Worker != in.Table[partition].Worker {
+			moves = append(moves, Move{partition, slot})
+		}
+	}
+	return moves
+}
+
+// collect fills the bins from the table, and returns the partitions that must move.
+func (p *planner) collect() (orphans []orphan) {
+	all := make([]*bin, len(p.Workers))
+	for i, w := range p.Workers {
+		all[i] = &bin{Worker: w}
+	}
+	slices.SortFunc(all, func(a, b *bin) int { return cmp.Compare(a.ID, b.ID) })
+	byID := make(map[string]*bin, len(all))
+	for i, b := range all {
+		if b.order, byID[b.ID] = i, b; b.State == Active {
+			p.bins = append(p.bins, b)
+		}
+	}
+	for partition, slot := range p.Table {
+		switch b := byID[slot.Worker]; {
+		case slot.Worker == "":
+			orphans = append(orphans, orphan{partition, nil, Placed})
+		case b == nil:
+			orphans = append(orphans, orphan{partition, nil, Failed})
+		case b.State == Leaving:
+			orphans = append(orphans, orphan{partition, &b.Worker, Left})
+		case b.State == Restarting:
+		case b.Max > 0 && len(b.partitions) >= b.Max:
+			orphans = append(orphans, orphan{partition, &b.Worker, OverCap})
+		default:
+			b.partitions = append(b.partitions, partition)
+			b.load += p.Loads[partition]
+		}
+	}
+	return orphans
+}
+
+// setShares gives each bin its quota of the partitions and its share of the load.
+func (p *planner) setShares(orphans []orphan) {
+	count, load, weight := len(orphans), 0.0, 0
+	for _, o := range orphans {
+		load += p.Loads[o.partition]
+	}
+	for _, b := range p.bins {
+		count, load, weight = count+len(b.partitions), load+b.load, weight+b.Weight
+	}
+	for _, b := range p.bins {
+		b.share = load * float64(b.Weight) / float64(weight)
+	}
+	setQuotas(p.bins, count)
+}
+
+// place gives each orphan to the least busy worker below its quota, in the orphan's zone if there
+// is one. The heaviest orphans go first. Partitions that had a worker come before those that had
+// none, in case there is no room for all.
+func (p *planner) place(orphans []orphan) {
+	slices.SortStableFunc(orphans, func(a, b orphan) int {
+		return cmp.Or(
+			compareBool(a.reason == Placed, b.reason == Placed),
+			cmp.Compare(p.Loads[b.partition], p.Loads[a.partition]))
+	})
+	open := newVacancies(p.bins)
+	for _, o := range orphans {
+		to := open.best(o.from, func(*bin) bool { return true })
+		if to == nil {
+			p.next[o.partition] = Slot{"", NoRoom}
+			continue
+		}
+		to.partitions = append(to.partitions, o.partition)
+		to.load += p.Loads[o.partition]
+		p.next[o.partition] = Slot{to.ID, o.reason}
+		open.filled(to)
+	}
+}
+
+// evenCounts moves partitions from workers above their quota to workers below it, as long as the
+// receiver's load stays within its share. A busy donor gives its heaviest partition that fits, and
+// any other donor its lightest.
+func (p *planner) evenCounts() {
+	open := newVacancies(p.bins)
+	for _, from := range p.busiestFirst() {
+		for len(from.partitions) > from.quota {
+			lightest := p.Loads[from.partitions[0]]
+			to := open.best(&from.Worker, func(b *bin) bool { return b.load+lightest <= b.share*(1+rounding) })
+			if to == nil {
+				break
+			}
+			limit := max(min(to.share-to.load, from.load-from.share), lightest)
+			p.move(from, p.countUpTo(from, limit)-1, to, Count)
+			open.filled(to)
+		}
+	}
+}
+
+// rounding is the relative error that sums of loads may have.
+const rounding = 1e-9
+
+// move moves the donor's partition at position i, and keeps both bins sorted.
+func (p *planner) move(from *bin, i int, to *bin, why Reason) {
+	partition := from.partitions[i]
+	from.partitions = slices.Delete(from.partitions, i, i+1)
+	at, _ := slices.BinarySearchFunc(to.partitions, partition, p.lighter)
+	to.partitions = slices.Insert(to.partitions, at, partition)
+	from.load -= p.Loads[partition]
+	to.load += p.Loads[partition]
+	if p.next[partition].Worker != p.Table[partition].Worker {
+		why = p.next[partition].Reason // The first reason is the one that the move has.
+	}
+	p.next[partition] = Slot{to.ID, why}
+}
+
+// countUpTo returns how many of the bin's partitions have at most the given load.
+func (p *planner) countUpTo(b *bin, load float64) int {
+	n, _ := slices.BinarySearchFunc(b.partitions, load, func(partition int, load float64) int {
+		if p.Loads[partition] <= load {
+			return -1
+		}
+		return 1
+	})
+	return n
+}
+
+func (p *planner) lighter(a, b int) int {
+	return cmp.Or(cmp.Compare(p.Loads[a], p.Loads[b]), cmp.Compare(a, b))
+}
+
+func (p *planner) busiestFirst() []*bin {
+	return slices.SortedStableFunc(slices.Values(p.bins), func(a, b *bin) int {
+		return cmp.Compare(b.pressure(0), a.pressure(0))
+	})
+}
+
+// compareBool orders false before true.
+func compareBool(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return 1
+	}
+	return -1
+}

@@ -1,0 +1,82 @@
+package assign
+
+import (
+	"cmp"
+	"slices"
+)
+
+// A claim is the fraction of a partition by which a worker's or a zone's exact share exceeds its
+// quota.
+type claim struct {
+	fraction int  // in units of one partition divided by the total weight
+	occupied bool // rounding up would spare a move
+	bin      *bin // the worker that gets the partition if the claim is rounded up
+}
+
+// strongerFirst orders the claims that spare a move first, so that a balanced table stays as it is.
+func strongerFirst(a, b claim) int {
+	return cmp.Or(compareBool(b.occupied, a.occupied), cmp.Compare(b.fraction, a.fraction))
+}
+
+// setQuotas divides count partitions among the bins by weight, within their caps. It rounds the
+// zones first and then the workers within each zone, so that both are within one of their share.
+func setQuotas(bins []*bin, count int) {
+	bins, count, weight := fillCapped(bins, count)
+	left := count
+	var zones []string
+	byZone := map[string][]claim{}
+	for _, b := range bins {
+		exact := int64(count) * int64(b.Weight)
+		b.quota = int(exact / int64(weight))
+		left -= b.quota
+		if fraction := int(exact % int64(weight)); fraction > 0 {
+			if byZone[b.Zone] == nil {
+				zones = append(zones, b.Zone)
+			}
+			byZone[b.Zone] = append(byZone[b.Zone], claim{fraction, len(b.partitions) > b.quota, b})
+		}
+	}
+	var zoneClaims []claim
+	for _, zone := range zones {
+		claims, sum := byZone[zone], 0
+		slices.SortStableFunc(claims, strongerFirst)
+		for _, c := range claims {
+			sum += c.fraction
+		}
+		whole := sum / weight
+		for _, c := range claims[:whole] {
+			c.bin.quota++
+		}
+		if left -= whole; sum%weight > 0 {
+			zoneClaims = append(zoneClaims, claim{sum % weight, claims[whole].occupied, claims[whole].bin})
+		}
+	}
+	slices.SortStableFunc(zoneClaims, strongerFirst)
+	for _, c := range zoneClaims[:min(left, len(zoneClaims))] {
+		c.bin.quota++
+	}
+}
+
+// fillCapped gives the bins whose share reaches their cap that cap as their quota. It returns the
+// other bins, the partitions that remain for them, and their total weight.
+func fillCapped(bins []*bin, count int) (rest []*bin, left, weight int) {
+	rest = slices.Clone(bins)
+	for {
+		weight, left = 0, count
+		for _, b := range rest {
+			weight += b.Weight
+		}
+		before := len(rest)
+		rest = slices.DeleteFunc(rest, func(b *bin) bool {
+			full := b.Max > 0 && int64(count)*int64(b.Weight) >= int64(b.Max)*int64(weight)
+			if full {
+				b.quota, left = b.Max, left-b.Max
+			}
+			return full
+		})
+		if len(rest) == before {
+			return rest, left, weight
+		}
+		count = left
+	}
+}

@@ -1,0 +1,226 @@
+package pool
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/pool/internal/assign"
+)
+
+// shardTimeout is how long Describe waits for the locks of one shard.
+const shardTimeout = 3 * time.Second
+
+// A Reason says why the planner last moved a partition, or why the partition has no worker.
+type Reason string
+
+// The reasons.
+const (
+	ReasonNoWorkers    Reason = "no_workers"    // the pool has no worker to plan for
+	ReasonNoRoom       Reason = "no_room"       // every worker has reached its OwnOptions.Max
+	ReasonPlaced       Reason = "placed"        // the partition had no worker
+	ReasonWorkerFailed Reason = "worker_failed" // the previous worker was gone
+	ReasonWorkerLeft   Reason = "worker_left"   // the previous worker was leaving
+	ReasonCount        Reason = "count"         // the previous worker had more than its share of partitions
+	ReasonLoad         Reason = "load"          // the previous worker had more than its share of the load
+	ReasonSplit        Reason = "split"         // the partition stayed with its worker in a doubling
+	ReasonMax          Reason = "max"           // the previous worker had more than its OwnOptions.Max
+)
+
+// A Plan describes a pool: where each partition belongs and why, and who holds it now. Its parts are
+// read one after another, so it is not an atomic snapshot.
+type Plan struct {
+	Name string `json:"name"`
+	// Planner is the UUID of the worker that leads the planner, or "".
+	Planner    string       `json:"planner,omitempty"`
+	Workers    []Worker     `json:"workers"`    // sorted by name
+	Partitions []Assignment `json:"partitions"` // by index
+	// Unavailable lists the shards that did not answer. Their partitions show no holder.
+	Unavailable []int `json:"unavailable,omitempty"`
+}
+
+// A Worker is a node that runs [Pool.Own].
+type Worker struct {
+	ID     string      `json:"id"`
+	Name   string      `json:"name"`
+	Zone   string      `json:"zone,omitempty"`
+	Weight int         `json:"weight"`
+	Max    int         `json:"max,omitempty"`
+	State  WorkerState `json:"state"`
+	// Assigned and Held count the partitions that the worker should hold and that it does hold.
+	Assigned int `json:"assigned"`
+	Held     int `json:"held"`
+	// Load is the sum of the loads of its assigned partitions.
+	Load float64 `json:"load"`
+}
+
+// An Assignment describes one partition. It is moving while Holder differs from Worker.
+type Assignment struct {
+	Partition int `json:"partition"`
+	Shard     int `json:"shard"`
+	// Worker is the UUID of the node that should hold the partition, or "".
+	Worker string `json:"worker,omitempty"`
+	Reason Reason `json:"reason"`
+	// Holder is the UUID of the node that has the partition's lock, or "". Token is its token.
+	Holder string     `json:"holder,omitempty"`
+	Token  node.Token `json:"token,omitempty"`
+	// Load is the planner's estimate of the load per second. It is zero without [OwnOptions.Load],
+	// and if the planner did not answer.
+	Load float64 `json:"load,omitempty"`
+}
+
+// Plan calls [Describe] for this pool.
+func (p *Pool) Plan(ctx context.Context) (Plan, error) { return Describe(ctx, p.n, p.name) }
+
+// Describe returns the plan of the named pool, on any node and without opening the pool. It reads
+// every partition's lock, so call it every few seconds at most.
+//
+// It returns node.ErrNotFound if there is no such pool, and node.ErrNoQuorum if the shard with the
+// pool's records does not answer. It can also fail with node.ErrInvalid or node.ErrClosed.
+func Describe(ctx context.Context, n *node.Node, name string) (Plan, error) {
+	var v *view
+	err := validate(n, name)
+	if err == nil {
+		v, err = readView(ctx, n, name)
+	}
+	if err != nil {
+		return Plan{}, fmt.Errorf("describe pool %.200q: %w", name, err)
+	}
+	plan := Plan{Name: name, Partitions: v.assignments(countShards(n))}
+	var reading sync.WaitGroup
+	reading.Go(func() { plan.readLoads(ctx, n) }) // Stops at its timeout.
+	plan.readHolders(ctx, n)
+	reading.Wait()
+	plan.Workers = v.summarize(plan.Partitions)
+	return plan, nil
+}
+
+func (v *view) assignments(shards int) []Assignment {
+	reasons := [...]Reason{
+		assign.NoRoom: ReasonNoRoom, assign.Placed: ReasonPlaced, assign.Failed: ReasonWorkerFailed,
+		assign.Left: ReasonWorkerLeft, assign.Count: ReasonCount, assign.Load: ReasonLoad,
+		assign.Split: ReasonSplit, assign.OverCap: ReasonMax,
+	}
+	assignments := make([]Assignment, v.Partitions)
+	for index, slot := range v.table.Resized(v.Partitions) {
+		a := Assignment{Partition: index, Shard: v.shardOf(index, shards), Worker: slot.Worker, Reason: reasons[slot.Reason]}
+		if len(v.workers) == 0 {
+			a.Worker, a.Reason = "", ReasonNoWorkers
+		}
+		assignments[index] = a
+	}
+	return assignments
+}
+
+// readHolders fills in the holders, and the shards that did not answer.
+func (p *Plan) readHolders(ctx context.Context, n *node.Node) {
+	ctx, cancel := context.WithTimeout(ctx, shardTimeout)
+	defer cancel()
+	prefix, failed := keyspaceOf(p.Name).locks(len(p.Partitions)), make([]bool, countShards(n)+1)
+	var reading sync.WaitGroup
+	for shard := range n.Shards() {
+		reading.Go(func() { // Stops at the timeout.
+			for info, err := range shard.Locks(ctx, prefix) {
+				failed[shard.ID()] = err != nil
+				index, err := strconv.Atoi(strings.TrimPrefix(info.Name, prefix))
+				if err != nil || index < 0 || index >= len(p.Partitions) || len(info.Holders) == 0 {
+					continue
+				}
+				if a := &p.Partitions[index]; a.Shard == shard.ID() {
+					a.Holder, a.Token = info.Holders[0].Member.ID, info.Holders[0].Token
+				}
+			}
+		})
+	}
+	reading.Wait()
+	for shard, failed := range failed {
+		if failed {
+			p.Unavailable = append(p.Unavailable, shard)
+		}
+	}
+}
+
+// readLoads fills in the planner and its estimates, as far as they can be had in time.
+func (p *Plan) readLoads(ctx context.Context, n *node.Node) {
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	keys := keyspaceOf(p.Name)
+	for leader := range n.Shard(p.Name).Observe(ctx, keys.key(plannerElection)) {
+		p.Planner = leader.Member.ID
+		break
+	}
+	if p.Planner == "" {
+		return
+	}
+	if report, err := askReport(ctx, n, p.Planner, keys, askEstimates); err == nil && report.Size == len(p.Partitions) {
+		for _, rate := range report.Rates {
+			p.Partitions[rate.Partition].Load = float64(rate.Load)
+		}
+	}
+}
+
+func (v *view) summarize(assignments []Assignment) []Worker {
+	workers := make([]Worker, 0, len(v.workers))
+	for id, r := range v.workers {
+		workers = append(workers, Worker{ID: id, Name: r.Name, Zone: r.Zone, Weight: r.Weight, Max: r.Max, State: r.State})
+	}
+	slices.SortFunc(workers, func(a, b Worker) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID)) })
+	byID := make(map[string]*Worker, len(workers))
+	for i := range workers {
+		byID[workers[i].ID] = &workers[i]
+	}
+	for _, a := range assignments {
+		if w := byID[a.Worker]; w != nil {
+			w.Assigned++
+			w.Load += a.Load
+		}
+		if w := byID[a.Holder]; w != nil {
+			w.Held++
+		}
+	}
+	return workers
+}
+
+// Names returns the names of the cluster's pools, sorted. If some shards do not answer, it returns
+// the names from the others together with the error of one of them, such as node.ErrNoQuorum.
+func Names(ctx context.Context, n *node.Node) ([]string, error) {
+	if n == nil {
+		return nil, fmt.Errorf("list pools: %w: the node is nil", node.ErrInvalid)
+	}
+	shards := max(countShards(n), 1) // A call to the first shard waits until the node has a cluster.
+	names, errs := make([][]string, shards), make([]error, shards)
+	var reading sync.WaitGroup
+	for i := range shards {
+		reading.Go(func() { names[i], errs[i] = namesIn(ctx, n.ShardAt(i+1)) }) // Stops with the call.
+	}
+	reading.Wait()
+	if countShards(n) > shards {
+		return Names(ctx, n)
+	}
+	all := slices.Concat(names...)
+	slices.Sort(all)
+	if err := cmp.Or(errs...); err != nil {
+		return all, fmt.Errorf("list pools: %w", err)
+	}
+	return all, nil
+}
+
+func namesIn(ctx context.Context, shard *node.Shard) (names []string, err error) {
+	listing, err := shard.List(ctx, indexPrefix, &node.ListOptions{KeysOnly: true})
+	if err != nil {
+		return nil, err
+	}
+	for record, err := range listing.All() {
+		if err != nil {
+			return names, err
+		}
+		names = append(names, strings.TrimPrefix(record.Key, indexPrefix))
+	}
+	return names, nil
+}

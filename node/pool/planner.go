@@ -1,0 +1,104 @@
+package pool
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/pool/internal/assign"
+)
+
+const (
+	// gather is how long the planner waits after a change, so that one plan covers several.
+	gather = 20 * time.Millisecond
+	// maxSteps is the most steps that are stored. One transaction must be able to delete them.
+	maxSteps = 100
+)
+
+// campaign runs the planner whenever this worker leads, until ctx ends.
+func (w *worker) campaign(ctx context.Context, session *node.Session) {
+	err := w.home.In(session).Lead(ctx, w.keys.key(plannerElection), w.plan)
+	w.log.Debug("the worker no longer campaigns for the planner", "err", err)
+}
+
+// plan revises the plan after each change of the pool and each round of load reports.
+func (w *worker) plan(ctx context.Context, lead *node.Leadership) error {
+	ctx, cancel := context.WithCancel(ctx)
+	var collector sync.WaitGroup
+	defer w.loads.reset()
+	defer collector.Wait()
+	defer cancel()
+	if w.opts.Load != nil {
+		collector.Go(func() { w.collectLoads(ctx) }) // Stops when ctx ends.
+	}
+	for {
+		changed, reported := w.viewChanged.next(), w.loads.reported.next()
+		v := w.view.Load()
+		if txn, ok := v.revise(w.keys, w.planInput(v)); ok {
+			result, err := w.home.Guarded(lead).Txn(ctx, txn)
+			if err != nil {
+				if ctx.Err() == nil {
+					w.log.Warn("cannot store the pool's plan", "err", err)
+				}
+				return err
+			}
+			if !result.Succeeded {
+				w.log.Debug("the pool's plan has changed since it was read")
+			}
+		}
+		select {
+		case <-changed:
+		case <-reported:
+		case <-ctx.Done():
+		}
+		if !sleep(ctx, gather) {
+			return context.Cause(ctx)
+		}
+	}
+}
+
+func (w *worker) planInput(v *view) assign.Input {
+	in := v.planInput()
+	if o := w.opts.Load; o != nil {
+		// Without the loads, a new planner would undo what the previous one has balanced.
+		in.Loads = w.loads.estimates(v.Partitions)
+		in.DeadBand, in.Price, in.OnlyRepair = o.DeadBand, o.MoveCost/payback.Seconds(), in.Loads == nil
+	}
+	return in
+}
+
+func (v *view) planInput() assign.Input {
+	in := assign.Input{Table: v.table.Resized(v.Partitions)}
+	for id, r := range v.workers {
+		in.Workers = append(in.Workers, r.forPlanner(id))
+	}
+	return in
+}
+
+// revise returns the transaction that stores the next step, if the plan should change. It fails if
+// the view is out of date. Once the steps outweigh a full one, it replaces them with a full one.
+func (v *view) revise(keys keyspace, in assign.Input) (node.Txn, bool) {
+	step := assign.Step{Size: len(in.Table), Moves: assign.Plan(in)}
+	whole := len(v.steps) == 0 || v.unreadable != nil
+	if len(step.Moves) == 0 && step.Size == len(v.table) && !whole {
+		return node.Txn{}, false
+	}
+	key, value := keys.step(v.lastStep()+1), step.Encode()
+	txn := node.Txn{If: []node.Cond{node.KeyAbsent(key)}}
+	if len(v.steps) > 0 {
+		txn.If = append(txn.If, node.KeyExists(keys.step(v.lastStep())))
+	}
+	var obsolete []uint64
+	if whole || len(v.steps) >= maxSteps || len(value) > v.room {
+		for _, m := range step.Moves {
+			in.Table[m.Partition] = m.Slot
+		}
+		value, obsolete = assign.FullStep(in.Table).Encode(), v.steps[:min(len(v.steps), maxSteps)]
+	}
+	txn.Then = []node.Op{node.PutOp(key, value, nil)}
+	for _, number := range obsolete {
+		txn.Then = append(txn.Then, node.DeleteOp(keys.step(number)))
+	}
+	return txn, true
+}

@@ -1,0 +1,183 @@
+package pool
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/oarlock/oarlock/node"
+)
+
+// retryInterval is the pause after a failed call to the cluster.
+const retryInterval = 200 * time.Millisecond
+
+// A Pool is one node's handle to a named set of partitions. It follows the pool's plan in the
+// background, and is safe for concurrent use.
+type Pool struct {
+	n      *node.Node
+	name   string
+	keys   keyspace
+	home   *node.Shard // has the definition, the workers and the plan
+	shards int
+	log    hclog.Logger
+
+	life context.Context // ends at Close and with the node
+	stop context.CancelCauseFunc
+	done chan struct{} // closed when the updates have ended
+
+	view        atomic.Pointer[view]
+	viewChanged signal
+	held        sync.Map // from a partitionID to the *Partition, until its handover begins
+	rerouted    signal   // fires with viewChanged, and when held gains a partition
+}
+
+// Open returns the pool with the given name, which is 1 to 200 bytes of printable text without a
+// slash. It waits for a quorum, and ctx bounds only that wait.
+//
+// If the pool does not exist, Open creates it with that many partitions, 1 to [MaxPartitions].
+// Choose a multiple of Config.Shards; see [Pool.Shard]. If the pool exists, partitions may be:
+//
+//   - its number of partitions, or a number that it had before, which changes nothing;
+//   - twice its number, which doubles the pool as [Pool.Resize] does;
+//   - zero, which never creates or changes a pool, and gives node.ErrNotFound if there is none.
+//
+// Any other number gives [ErrMismatch]. A rolling restart with a doubled number therefore works,
+// and so does its rollback: every worker uses the pool's current number, whatever it requested.
+//
+// The other errors are those of node.Shard.Put. Open can be repeated after any of them.
+func Open(ctx context.Context, n *node.Node, name string, partitions int) (*Pool, error) {
+	p, err := open(ctx, n, name, partitions)
+	if err != nil {
+		return nil, fmt.Errorf("open pool %.200q: %w", name, err)
+	}
+	return p, nil
+}
+
+func open(ctx context.Context, n *node.Node, name string, partitions int) (*Pool, error) {
+	if err := validate(n, name); err != nil {
+		return nil, err
+	}
+	if _, err := define(ctx, n, name, partitions); err != nil {
+		return nil, err
+	}
+	v, err := readView(ctx, n, name)
+	if err != nil {
+		return nil, err
+	}
+	p := &Pool{
+		n: n, name: name, keys: keyspaceOf(name), home: n.Shard(name), shards: countShards(n),
+		log: n.Logger().With("pool", name), done: make(chan struct{}),
+	}
+	p.view.Store(v)
+	p.life, p.stop = context.WithCancelCause(context.WithoutCancel(ctx))
+	go func() { // Stops at Close, which waits for it, or with the node.
+		defer close(p.done)
+		p.stop(p.follow(p.life))
+	}()
+	return p, nil
+}
+
+// Name returns the pool's name.
+func (p *Pool) Name() string { return p.name }
+
+// Partitions returns the current number of partitions, as far as this node knows.
+func (p *Pool) Partitions() int { return p.view.Load().Partitions }
+
+// PartitionOf returns the partition of a key, from 0 to Partitions()-1. It is the key's 64-bit
+// xxHash modulo the number of partitions. In a callback, use [Partition.Contains] instead, because
+// the pool may be doubled at any time.
+func (p *Pool) PartitionOf(key string) int {
+	return partitionOf(xxhash.Sum64String(key), p.Partitions()).index
+}
+
+// Shard returns the shard that has the lock of the key's partition. Only records in that shard can
+// be guarded by the partition. The result never changes. If the pool was created with a multiple of
+// Config.Shards as its number of partitions, the result is the same as that of node.Node.Shard.
+func (p *Pool) Shard(key string) *node.Shard { return p.shardOf(p.PartitionOf(key)) }
+
+func (p *Pool) shardOf(index int) *node.Shard {
+	return p.n.ShardAt(p.view.Load().shardOf(index, p.shards))
+}
+
+// Resize doubles the pool if partitions is twice its current number. Partition i of N then splits
+// into i and i+N. Its holder drains it as in a handover, and both halves start with larger tokens.
+// Resize returns once the new number is stored, and the workers follow within moments.
+//
+// A number that the pool has or had changes nothing, so Resize can be repeated after any error.
+// Any other number gives [ErrMismatch]. The other errors are those of node.Shard.Put.
+func (p *Pool) Resize(ctx context.Context, partitions int) error {
+	if partitions == 0 {
+		return fmt.Errorf("resize pool %q: %w: 0 partitions: give twice the current number", p.name, node.ErrInvalid)
+	}
+	if _, err := define(ctx, p.n, p.name, partitions); err != nil {
+		return fmt.Errorf("resize pool %q: %w", p.name, err)
+	}
+	return nil
+}
+
+// Close stops following the plan, and ends [Pool.Own] and [Pool.WatchOwners] with node.ErrClosed.
+// It does not wait for them. A pool also closes with its node. Close is idempotent.
+func (p *Pool) Close() {
+	p.stop(node.ErrClosed)
+	<-p.done
+}
+
+// bind returns a context that also ends when the pool is closed.
+func (p *Pool) bind(ctx context.Context) (context.Context, context.CancelCauseFunc) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	stop := context.AfterFunc(p.life, func() { cancel(context.Cause(p.life)) }) // Runs at most once.
+	return ctx, func(cause error) {
+		stop()
+		cancel(cause)
+	}
+}
+
+// A signal wakes goroutines at a change. A waiter calls next, checks its condition and then waits.
+// The zero value is ready to use.
+type signal struct {
+	mu sync.Mutex // guards ch
+	ch chan struct{}
+}
+
+func (s *signal) next() <-chan struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ch == nil {
+		s.ch = make(chan struct{})
+	}
+	return s.ch
+}
+
+func (s *signal) fire() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ch != nil {
+		close(s.ch)
+		s.ch = nil
+	}
+}
+
+// sleep waits for d. It returns false if ctx ends first.
+func sleep(ctx context.Context, d time.Duration) bool {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}
+
+// await waits for c. It returns false if ctx ends first.
+func await(ctx context.Context, c <-chan struct{}) bool {
+	select {
+	case <-c:
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}

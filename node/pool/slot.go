@@ -1,0 +1,188 @@
+package pool
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+)
+
+// Delays before a failed callback runs again, as in node.Node.Own.
+const (
+	minBackoff = 100 * time.Millisecond
+	maxBackoff = 10 * time.Second
+)
+
+// A slot holds one partition for as long as the plan assigns it to this node. It acquires the lock
+// again after a loss.
+type slot struct {
+	*worker
+	id      partitionID
+	shard   *node.Shard
+	earlier []chan struct{} // closed when the earlier slots for the same keys have ended
+}
+
+// startSlot starts a slot, and returns the function that retires it. The callback's context is
+// derived from ctx.
+func (w *worker) startSlot(ctx context.Context, id partitionID, slots *sync.WaitGroup) context.CancelFunc {
+	s, ended := &slot{worker: w, id: id, shard: w.shardOf(id.index)}, make(chan struct{})
+	w.mu.Lock()
+	for size := w.view.Load().Initial; size <= id.size; size *= 2 {
+		if c := w.last[id.ancestor(size)]; c != nil {
+			s.earlier = append(s.earlier, c)
+		}
+	}
+	w.last[id] = ended
+	w.mu.Unlock()
+
+	assigned, retire := context.WithCancel(ctx)
+	slots.Go(func() { // Stops when it is retired and its callback has returned.
+		s.run(ctx, assigned)
+		for _, c := range s.earlier { // A later slot waits only for this one.
+			<-c
+		}
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if close(ended); w.last[id] == ended {
+			delete(w.last, id)
+		}
+	})
+	return retire
+}
+
+func (s *slot) run(ctx, assigned context.Context) {
+	for s.member.await(assigned) {
+		lock, err := s.acquire(assigned)
+		if err == nil {
+			err = s.hold(ctx, assigned, lock)
+		}
+		switch {
+		case errors.Is(err, errSuperseded), errors.Is(err, node.ErrClosed):
+			return
+		case err != nil && assigned.Err() == nil:
+			s.log.Debug("cannot acquire a partition", "partition", s.id.index, "err", err)
+			sleep(assigned, retryInterval)
+		}
+	}
+}
+
+// hold runs the callback under the lock until the slot is retired, or the lock is lost or revoked.
+// It returns when the lock is released and all work under it has ended.
+func (s *slot) hold(ctx, assigned context.Context, lock *node.Lock) error {
+	endWork, err := lock.BeginWork()
+	if err != nil {
+		release(lock)
+		return err
+	}
+	defer endWork()
+	if !s.awaitTurn(assigned, lock) {
+		release(lock)
+		return nil
+	}
+	if s.running != nil {
+		defer func() { <-s.running }()
+	}
+	part := newPartition(s.id, s.shard, lock)
+	s.held.Store(s.id, part)
+	s.rerouted.fire()
+	if part.enter() {
+		go func() { // Stops when the callback returns. This function waits for that, through idle.
+			defer part.leave()
+			s.call(part.Context(ctx), part)
+		}()
+	}
+
+	select {
+	case <-assigned.Done():
+		s.awaitSuccessor(part.Context(ctx))
+	case <-lock.Revoked():
+	case <-lock.Done():
+	}
+	part.drain()
+	s.held.CompareAndDelete(s.id, part)
+	timeout := time.NewTimer(s.n.DrainTimeout())
+	defer timeout.Stop()
+	select {
+	case <-part.idle:
+	case <-timeout.C:
+		s.log.Warn("a partition's callback or request outlasted Config.DrainTimeout", "partition", s.id.index, "token", uint64(lock.Token()))
+	}
+	if release(lock) {
+		endWork() // Shutdown need not keep the session for work that holds nothing.
+	}
+	<-part.idle
+	return nil
+}
+
+// awaitTurn waits for the earlier callbacks for the same keys, and takes a place under
+// OwnOptions.Max. It returns false if the lock should be released instead.
+func (s *slot) awaitTurn(assigned context.Context, lock *node.Lock) bool {
+	ctx := lock.Context(assigned)
+	for _, c := range s.earlier {
+		if !await(ctx, c) {
+			return false
+		}
+	}
+	if ctx.Err() != nil || s.running == nil {
+		return ctx.Err() == nil
+	}
+	select {
+	case s.running <- struct{}{}:
+		return true
+	case <-lock.Revoked():
+	case <-ctx.Done():
+	}
+	return false
+}
+
+// call runs the callback until it succeeds or ctx ends.
+func (s *slot) call(ctx context.Context, part *Partition) {
+	for pause := time.Duration(0); ctx.Err() == nil; sleep(ctx, pause) {
+		began := time.Now()
+		err := s.fn(ctx, part)
+		if err == nil || ctx.Err() != nil {
+			return
+		}
+		if time.Since(began) > maxBackoff {
+			pause = 0
+		}
+		pause = min(max(2*pause, minBackoff), maxBackoff)
+		s.log.Warn("a partition's callback failed", "partition", s.id.index, "token", uint64(part.Token()), "err", err)
+	}
+}
+
+// awaitSuccessor keeps the partition running until its next holder is in the lock's queue, so that
+// the release and the next grant are one log entry. It does not wait if no holder is expected.
+func (s *slot) awaitSuccessor(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, courtesy)
+	defer cancel()
+	for pause := 10 * time.Millisecond; s.expectsSuccessor() && sleep(ctx, pause); pause = min(2*pause, 100*time.Millisecond) {
+		if info, err := s.inspect(ctx, s.id); err != nil || info.Waiting > 0 {
+			return
+		}
+	}
+}
+
+func (s *slot) expectsSuccessor() bool {
+	v, self := s.view.Load(), s.n.ID()
+	if next := v.assignee(s.id.index); next != self || len(v.table) != s.id.size {
+		return next != ""
+	}
+	// This worker is leaving, and the planner has yet to react.
+	for id, r := range v.workers {
+		if id != self && r.State == WorkerActive {
+			return !s.restarts()
+		}
+	}
+	return false
+}
+
+// release releases a lock, and reports whether the cluster confirmed that in time. Otherwise the
+// lock was lost, or the node continues the release in the background.
+func release(lock *node.Lock) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), courtesy)
+	defer cancel()
+	return lock.Unlock(ctx) == nil
+}

@@ -1,0 +1,215 @@
+package pool
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/pool/internal/assign"
+)
+
+// A view is the decoded content of a pool's records at one revision. A published view is immutable.
+type view struct {
+	definition
+	revision node.Revision
+	workers  map[string]registration // by node UUID
+
+	table assign.Table // empty until there is a plan; shorter than Partitions early in a doubling
+	steps []uint64     // numbers of the stored steps, in order
+	// room is the size of the last full step minus the sizes of the later steps.
+	room int
+	// unreadable says why the table is out of date. The next full step repairs it.
+	unreadable error
+}
+
+// readView reads a pool's records from the owner of their shard.
+func readView(ctx context.Context, n *node.Node, name string) (*view, error) {
+	keys := keyspaceOf(name)
+	listing, err := n.Shard(name).List(ctx, string(keys), nil)
+	if err != nil {
+		return nil, err
+	}
+	v := &view{revision: listing.Revision, workers: map[string]registration{}}
+	for record, err := range listing.All() {
+		if err == nil {
+			err = v.put(record.Key[len(keys):], record.Value)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	if v.Initial == 0 {
+		return nil, fmt.Errorf("%w: there is no such pool", node.ErrNotFound)
+	}
+	return v, nil
+}
+
+// follow keeps the pool's view up to date until ctx ends or the node stops, and returns the reason.
+func (p *Pool) follow(ctx context.Context) error {
+	for {
+		err := p.watch(ctx)
+		if errors.Is(err, node.ErrCompacted) {
+			err = p.reread(ctx)
+		}
+		switch {
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case errors.Is(err, node.ErrNoQuorum) && !errors.Is(err, node.ErrClosed), errors.Is(err, node.ErrCompacted):
+			sleep(ctx, retryInterval)
+		case err != nil:
+			return err
+		}
+	}
+}
+
+// watch applies the changes after the current view, and publishes a view for each revision.
+func (p *Pool) watch(ctx context.Context) error {
+	next := p.view.Load().clone()
+	for event, err := range p.home.Watch(ctx, string(p.keys), &node.WatchOptions{From: next.revision + 1}) {
+		if err != nil {
+			return err
+		}
+		if key := event.Record.Key[len(p.keys):]; event.Type == node.EventDelete {
+			next.delete(key)
+		} else if err := next.put(key, event.Record.Value); err != nil {
+			return err
+		}
+		if !event.More {
+			next.revision = event.Revision
+			p.publish(next)
+			next = next.clone()
+		}
+	}
+	return nil
+}
+
+// reread replaces a view that is older than the shard's history.
+func (p *Pool) reread(ctx context.Context) error {
+	v, err := readView(ctx, p.n, p.name)
+	if err == nil {
+		err = p.view.Load().checkSuccessor(v.definition)
+	}
+	if err == nil {
+		p.publish(v)
+	}
+	return err
+}
+
+func (p *Pool) publish(v *view) {
+	if v.unreadable != nil {
+		p.log.Warn("cannot read the pool's plan", "err", v.unreadable)
+	}
+	p.view.Store(v)
+	p.viewChanged.fire()
+	p.rerouted.fire()
+}
+
+// awaitView waits until this node has seen the given revision. It returns false if ctx ends first.
+func (p *Pool) awaitView(ctx context.Context, revision node.Revision) bool {
+	for {
+		changed := p.viewChanged.next()
+		if p.view.Load().revision >= revision {
+			return true
+		}
+		if !await(ctx, changed) {
+			return false
+		}
+	}
+}
+
+// clone returns a copy that can be changed. The table is shared, because a step replaces it.
+func (v *view) clone() *view {
+	c := *v
+	c.workers, c.steps = maps.Clone(v.workers), slices.Clone(v.steps)
+	return &c
+}
+
+// put applies a record, given its key without the pool's prefix. An error means that the pool can
+// no longer be used safely.
+func (v *view) put(key string, value []byte) error {
+	if key == definitionKey {
+		d, err := decodeDefinition(value)
+		if err == nil {
+			err = v.checkSuccessor(d)
+		}
+		v.definition = d
+		return err
+	}
+	if id, ok := strings.CutPrefix(key, workerPrefix); ok {
+		var r registration
+		if delete(v.workers, id); id != "" && json.Unmarshal(value, &r) == nil {
+			v.workers[id] = r
+		}
+	} else if number, ok := stepNumber(key); ok && number > v.lastStep() {
+		v.unreadable = v.applyStep(number, value)
+		v.steps = append(v.steps, number)
+	}
+	return nil
+}
+
+func (v *view) delete(key string) {
+	if id, ok := strings.CutPrefix(key, workerPrefix); ok {
+		delete(v.workers, id)
+	} else if number, ok := stepNumber(key); ok {
+		v.steps = slices.DeleteFunc(v.steps, func(n uint64) bool { return n == number })
+	}
+}
+
+// checkSuccessor rejects a definition that doubling cannot have made from this one.
+func (d definition) checkSuccessor(next definition) error {
+	if d.Initial != 0 && (next.Initial != d.Initial || next.Partitions < d.Partitions) {
+		return fmt.Errorf("%w: it had %d, and was replaced by a pool with %d", ErrMismatch, d.Partitions, next.Partitions)
+	}
+	return nil
+}
+
+func (v *view) applyStep(number uint64, value []byte) error {
+	step, err := assign.DecodeStep(value)
+	switch {
+	case err != nil:
+		return err
+	case !v.hasHad(step.Size):
+		return fmt.Errorf("step %d is for %d partitions, but the pool has %d", number, step.Size, v.Partitions)
+	case !step.Full && v.unreadable != nil:
+		return v.unreadable
+	case !step.Full && number != v.lastStep()+1:
+		return fmt.Errorf("step %d is missing", number-1)
+	}
+	table, err := step.Apply(v.table)
+	if err != nil {
+		return err
+	}
+	if v.table, v.room = table, v.room-len(value); step.Full {
+		v.room = len(value)
+	}
+	return nil
+}
+
+// lastStep returns the number of the newest step, or 0.
+func (v *view) lastStep() uint64 {
+	if len(v.steps) == 0 {
+		return 0
+	}
+	return v.steps[len(v.steps)-1]
+}
+
+func stepNumber(key string) (uint64, bool) {
+	digits, ok := strings.CutPrefix(key, stepPrefix)
+	number, err := strconv.ParseUint(digits, 10, 64)
+	return number, ok && err == nil
+}
+
+// assignee returns the worker to which the plan assigns a partition, or "". For a partition that
+// has been split, it is the worker of the first half.
+func (v *view) assignee(index int) string {
+	if len(v.table) == 0 {
+		return ""
+	}
+	return v.table[index%len(v.table)].Worker
+}
