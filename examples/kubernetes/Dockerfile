@@ -1,0 +1,11 @@
+# Build from the root of the repository:
+#   docker build -f examples/kubernetes/Dockerfile -t oarlock-example:dev .
+FROM golang:1.26 AS build
+WORKDIR /src
+COPY . .
+RUN CGO_ENABLED=0 go build -o /app ./examples/kubernetes
+
+FROM scratch
+COPY --from=build /app /app
+USER 65532:65532
+ENTRYPOINT ["/app"]

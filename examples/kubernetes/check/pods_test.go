@@ -1,0 +1,145 @@
+//go:build unix
+
+package check
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+)
+
+// pod is the example's process, with loopback ports and a folder in place of a pod's own.
+type pod struct {
+	name, root, peer, http string
+	secret                 map[string]string
+}
+
+// command runs the program with the container's environment, and its arguments unless args has any.
+func (p pod) command(ctx context.Context, program, seeds string, c corev1.Container, args ...string) *exec.Cmd {
+	local := strings.NewReplacer(
+		"$(POD_NAME)", p.name, "$(POD_IP)]:7400", strings.Replace(p.peer, ":", "]:", 1),
+		"app-peers:7400", seeds, ":7400", p.peer, "127.0.0.1:8080", p.http, ":8080", p.http,
+		"/data", p.root+"/data", "/etc/oarlock", p.root)
+	if args == nil {
+		for _, arg := range c.Args {
+			args = append(args, local.Replace(arg))
+		}
+	}
+	cmd := exec.CommandContext(ctx, program, args...)
+	for _, e := range c.Env {
+		value := local.Replace(e.Value)
+		if e.ValueFrom != nil && e.ValueFrom.SecretKeyRef != nil {
+			value = p.secret[e.ValueFrom.SecretKeyRef.Key]
+		}
+		cmd.Env = append(cmd.Env, e.Name+"="+value)
+	}
+	return cmd
+}
+
+// newPods prepares the StatefulSet's pods, with its Secret after the given substitutions.
+func newPods(t *testing.T, set *appsv1.StatefulSet, values *strings.Replacer) (pods []pod, seeds string) {
+	t.Helper()
+	secret := find[*corev1.Secret](t, set.Spec.Template.Spec.Volumes[0].Secret.SecretName)
+	for key, value := range secret.StringData {
+		secret.StringData[key] = values.Replace(value)
+	}
+	for i := range *set.Spec.Replicas {
+		p := pod{name: fmt.Sprintf("%s-%d", set.Name, i), root: t.TempDir(), secret: secret.StringData}
+		for _, addr := range []*string{&p.peer, &p.http} {
+			l, err := net.Listen("tcp", "127.0.0.1:0")
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer l.Close()
+			*addr = l.Addr().String()
+		}
+		for name, value := range secret.StringData {
+			if err := os.WriteFile(filepath.Join(p.root, name), []byte(value), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		pods, seeds = append(pods, p), seeds+","+p.peer
+	}
+	return pods, seeds[1:]
+}
+
+// await polls a route until it returns 200, and returns the body.
+func (p pod) await(ctx context.Context, t *testing.T, path string) string {
+	t.Helper()
+	for tick := time.Tick(100 * time.Millisecond); ; <-tick {
+		var body []byte
+		response, err := http.Get("http://" + p.http + path)
+		if err == nil {
+			body, err = io.ReadAll(response.Body)
+			response.Body.Close()
+			if err == nil && response.StatusCode == http.StatusOK {
+				return string(body)
+			}
+		}
+		if ctx.Err() != nil {
+			t.Fatalf("%s %s: got %q, error %v", p.name, path, body, err)
+		}
+	}
+}
+
+// The example runs with the manifests' arguments, environment, Secret and probes.
+func TestPods(t *testing.T) {
+	program := filepath.Join(t.TempDir(), "app")
+	if out, err := exec.Command("go", "-C", "..", "build", "-o", program, ".").CombinedOutput(); err != nil {
+		t.Fatalf("go build: %v\n%s", err, out)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	set := find[*appsv1.StatefulSet](t, "app")
+	container := set.Spec.Template.Spec.Containers[0]
+
+	pods, seeds := newPods(t, set, strings.NewReplacer())
+	if out, err := pods[0].command(ctx, program, seeds, container).CombinedOutput(); err == nil || !strings.Contains(string(out), "at least 32") {
+		t.Fatalf("with the Secret's placeholders: got %v, %q, want an error about the secret's length", err, out)
+	}
+
+	pods, seeds = newPods(t, set, strings.NewReplacer("${SECRET}", rand.Text()+rand.Text(), "${TOKEN}", rand.Text()+rand.Text()))
+	var processes []*exec.Cmd
+	for _, p := range pods {
+		cmd := p.command(ctx, program, seeds, container)
+		cmd.Stderr = t.Output()
+		if err := cmd.Start(); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { cmd.Wait() }) // ctx has killed the process by then
+		processes = append(processes, cmd)
+	}
+	for _, p := range pods {
+		for _, probe := range []*corev1.Probe{container.StartupProbe, container.LivenessProbe, container.ReadinessProbe} {
+			p.await(ctx, t, probe.HTTPGet.Path)
+		}
+	}
+	if body := pods[0].await(ctx, t, "/metrics"); !strings.Contains(body, "\noarlock_") {
+		t.Errorf("/metrics has none of oarlock's metrics:\n%s", body)
+	}
+	if out, err := pods[0].command(ctx, program, seeds, container, "oarlock", "put", "greeting", "hello").CombinedOutput(); err != nil {
+		t.Fatalf("oarlock put: %v\n%s", err, out)
+	}
+	if err := processes[0].Process.Signal(syscall.SIGTERM); err != nil {
+		t.Fatal(err)
+	}
+	if err := processes[0].Wait(); err != nil {
+		t.Errorf("after SIGTERM: got %v, want exit code 0", err)
+	}
+	if out, err := pods[1].command(ctx, program, seeds, container, "oarlock", "get", "greeting").CombinedOutput(); err != nil || !strings.Contains(string(out), "hello") {
+		t.Errorf("oarlock get: got %v, %q, want hello", err, out)
+	}
+}

@@ -1,0 +1,22 @@
+# Nodes find each other through this name, before any of them is ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: app-peers
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {app: app}
+  ports:
+    - {name: peers-tcp, port: 7400, targetPort: peers-tcp, protocol: TCP}
+    - {name: peers-udp, port: 7400, targetPort: peers-udp, protocol: UDP}
+---
+# The admin API and the dashboard of any ready pod.
+apiVersion: v1
+kind: Service
+metadata:
+  name: app-admin
+spec:
+  selector: {app: app}
+  ports:
+    - {name: http, port: 8080, targetPort: http, protocol: TCP}
