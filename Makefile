@@ -2,7 +2,7 @@
 
 GO       ?= go
 FUZZTIME ?= 30s
-KILLS    ?= 3
+KILLS    ?= 50
 BENCH    ?= .
 PKGS     ?= ./...
 COUNT    ?= 6
@@ -43,11 +43,13 @@ bench-results: ## hours: all of bench and of bench/peers, written to bench/resul
 	$(GO) run ./bench -full -results bench/results
 	cd bench/peers && $(GO) run . -full -results ../results
 
-chaos-short: ## real processes, killed KILLS times
-	OARLOCK_KILLS=$(KILLS) $(GO) test -count=1 -timeout 5m -run 'TestProcess' ./examples/...
+chaos-short: ## the fault lab for 30 s
+	$(GO) run ./bench/chaos -time 30s
 
 nightly: race ## hours: long randomized runs and many kills
-	OARLOCK_NIGHTLY=1 OARLOCK_KILLS=50 $(GO) test -count=1 -timeout 6h ./...
+	OARLOCK_NIGHTLY=1 OARLOCK_MIXED=1 OARLOCK_KILLS=$(KILLS) $(GO) test -count=1 -timeout 6h ./...
+	OARLOCK_NIGHTLY=1 $(GO) -C node/admin/browsertest test -count=1 -timeout 30m ./...
+	$(GO) run ./bench/chaos -time 30m
 
 repeat: ## the whole suite RUNS times in a row, about 5 minutes each
 	.ci/repeat $(RUNS)

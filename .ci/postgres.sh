@@ -15,26 +15,6 @@ postgres_bin() {
 	[ -n "$found" ] && [ -x "$found/initdb" ] && [ -x "$found/pg_ctl" ] && echo "$found"
 }
 
-# debian_install installs a server's package. It needs root and Debian. policy-rc.d prevents the
-# package from starting its own server.
-debian_install() {
-	local package=$1 log=$2 policy=/usr/sbin/policy-rc.d ours= status=0
-	[ "$(id -u)" = 0 ] && command -v apt-get >/dev/null || return 1
-	echo "--- $package: installing Debian's package (a minute, once)"
-	if [ ! -e "$policy" ]; then
-		printf '#!/bin/sh\nexit 101\n' >"$policy"
-		chmod 755 "$policy"
-		ours=1
-	fi
-	export DEBIAN_FRONTEND=noninteractive
-	{
-		timeout 2m apt-get update -q
-		timeout 5m apt-get install -y -q --no-install-recommends "$package"
-	} >"$log" 2>&1 </dev/null || status=1
-	[ -z "$ours" ] || rm -f "$policy"
-	return "$status"
-}
-
 # postgres_as runs a command as a non-root user, because the server refuses to run as root.
 postgres_as() {
 	if [ "$(id -u)" = 0 ]; then

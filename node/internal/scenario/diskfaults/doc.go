@@ -1,3 +1,3 @@
-// Package diskfaults tests failing, full and damaged disks, crashes at any write, and closing or shutting
-// down a node.
+// Package diskfaults tests failing, full and damaged disks, crashes at any write, and closing or
+// shutting down a node.
 package diskfaults
