@@ -15,8 +15,12 @@ import (
 
 // No exported identifier of a public package mentions a dependency's type. Types from the standard
 // library and this module are allowed. So is go-hclog, deliberately, for Config.Logger and
-// nodetest's log level.
+// nodetest's log level, and the library that a package exists to plug into.
 func TestSurface(t *testing.T) {
+	plugsInto := map[string]string{
+		module + "/node/metrics": "github.com/prometheus/client_golang/prometheus",
+		module + "/node/cli":     "github.com/spf13/cobra",
+	}
 	exports := map[string]string{}
 	var public []string
 	for _, p := range goList(t, "-e", "-export", "-deps", "-json=ImportPath,Export", "./node/...") {
@@ -33,7 +37,9 @@ func TestSurface(t *testing.T) {
 			continue
 		}
 		for _, leak := range leaks(pkg) {
-			t.Error(leak)
+			if !strings.Contains(leak, " mentions "+plugsInto[path]+".") {
+				t.Error(leak)
+			}
 		}
 	}
 }

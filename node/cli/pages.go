@@ -101,7 +101,7 @@ func find[T any](r *run, get pageFunc[T], w admin.Where, kind, name string, iden
 	case err != nil:
 		return item, false, err
 	case len(page.Unavailable) > 0:
-		return item, false, fmt.Errorf("find %s %q: %w", kind, name, incomplete(page.Unavailable))
+		return item, false, fmt.Errorf("find %s %q: %w: choose its shard with --shard", kind, name, incomplete(page.Unavailable))
 	case len(shards) > 1:
 		return item, false, fmt.Errorf("there is a %s %q in %s: choose one with --shard", kind, name, shardList(shards))
 	}
