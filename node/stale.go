@@ -15,8 +15,8 @@ import (
 // Writes and watches are not affected. Views can be combined.
 //
 // A max of [math.MaxInt64] accepts the replica in any state, however old. Even an empty replica
-// answers, so Get then returns [ErrNotFound]. This is meant for salvaging data after a majority of
-// the replicas have lost their disks.
+// answers, so Get then returns [ErrNotFound]. This is meant for inspecting a shard that has no
+// quorum. To recover its data, use [Salvage].
 func (s *Shard) Stale(max time.Duration) *Shard {
 	v := *s
 	v.stale = max

@@ -1,0 +1,190 @@
+//go:build linux
+
+package main
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"runtime/debug"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+)
+
+// batchRecords is the number of records in one transaction of the fill, which is both systems'
+// limit.
+const batchRecords = 128
+
+// A system is one member of oarlock or etcd.
+type system interface {
+	open(ctx context.Context) error
+	put(ctx context.Context, shard int, keys []string, values [][]byte) error
+	has(ctx context.Context, shard int, key string) bool
+	// hold takes leases that last until the process ends, and lost counts those that it has lost.
+	hold(ctx context.Context) error
+	lost() uint64
+	backup(ctx context.Context, w io.Writer) error
+	// restore works without open.
+	restore(ctx context.Context, file, dir string) error
+	// count returns the number of filled records in a restored directory.
+	count(ctx context.Context, dir string) (int, error)
+}
+
+type request struct{ Op, File, Dir string }
+
+type reply struct {
+	Seconds, MiB, FileMiB float64
+	Lost                  uint64
+}
+
+// serve answers requests until the standard input ends. It leaves closing to the exit.
+func serve(ctx context.Context, s settings) error {
+	var sys system = &oarlock{s: s}
+	if s.child == "etcd" {
+		sys = &etcd{s: s}
+	}
+	out := json.NewEncoder(os.Stdout)
+	for in := json.NewDecoder(os.Stdin); ; {
+		var q request
+		if in.Decode(&q) != nil {
+			return nil
+		}
+		r, err := answer(ctx, s, sys, q)
+		if err == nil {
+			err = out.Encode(r)
+		}
+		if err != nil {
+			return fmt.Errorf("%s %d: %s: %w", s.child, s.index, q.Op, err)
+		}
+	}
+}
+
+func answer(ctx context.Context, s settings, sys system, q request) (r reply, err error) {
+	switch q.Op {
+	case "open":
+		return r, sys.open(ctx)
+	case "fill":
+		return r, fill(ctx, s, sys)
+	case "settle":
+		settle()
+		return r, nil
+	case "load":
+		go write(ctx, s, sys) // stops with the process
+		return r, sys.hold(ctx)
+	case "lost":
+		return reply{Lost: sys.lost()}, nil
+	case "backup":
+		return backup(ctx, sys, q.File)
+	}
+	if r, err = measure(func() error { return sys.restore(ctx, q.File, q.Dir) }); err != nil {
+		return r, err
+	}
+	if n, err := sys.count(ctx, q.Dir); err != nil || n != s.records() {
+		return r, fmt.Errorf("found %d of %d records: %v", n, s.records(), err)
+	}
+	return r, nil
+}
+
+// fill writes this member's share of the records. Consecutive batches go to consecutive shards.
+func fill(ctx context.Context, s settings, sys system) error {
+	var g errgroup.Group
+	g.SetLimit(2)
+	for batch := s.index; batch*batchRecords < s.records(); batch += members {
+		g.Go(func() (err error) {
+			var keys []string
+			var values [][]byte
+			for i := batch * batchRecords; i < min((batch+1)*batchRecords, s.records()); i++ {
+				value := make([]byte, s.value)
+				_, _ = rand.Read(value) // It never fails.
+				keys, values = append(keys, fmt.Sprintf("data/%09d", i)), append(values, value)
+			}
+			// An interrupted run, or an attempt that timed out, may have written the batch.
+			shard := 1 + batch%shards
+			for range 10 {
+				if sys.has(ctx, shard, keys[0]) {
+					return nil
+				}
+				if err = sys.put(ctx, shard, keys, values); err == nil {
+					break
+				}
+				time.Sleep(time.Second)
+			}
+			return err
+		})
+	}
+	return g.Wait()
+}
+
+// settle waits until the process uses less than a tenth of a core, for at most 30 s.
+func settle() {
+	cpu := func() time.Duration {
+		var u syscall.Rusage
+		_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u) // It fails only for a bad argument.
+		return time.Duration(u.Utime.Nano() + u.Stime.Nano())
+	}
+	for range 30 {
+		before := cpu()
+		if time.Sleep(time.Second); cpu()-before < time.Second/10 {
+			return
+		}
+	}
+}
+
+func write(ctx context.Context, s settings, sys system) {
+	for i := 0; ctx.Err() == nil; i++ {
+		_ = sys.put(ctx, 1+i%shards, []string{fmt.Sprint("load/", s.index)}, [][]byte{[]byte("x")}) // It is only load.
+		time.Sleep(20 * time.Millisecond)
+	}
+}
+
+func backup(ctx context.Context, sys system, path string) (reply, error) {
+	f, err := os.Create(path)
+	if err != nil {
+		return reply{}, err
+	}
+	defer f.Close()
+	r, err := measure(func() error { return errors.Join(sys.backup(ctx, f), f.Sync()) })
+	size, _ := f.Seek(0, io.SeekCurrent)
+	r.FileMiB = float64(size) / (1 << 20)
+	return r, err
+}
+
+// measure returns the duration of f and the largest rise in memory. It first returns free memory to
+// the system, so that f cannot reuse it unnoticed.
+func measure(f func() error) (reply, error) {
+	debug.FreeOSMemory()
+	before, peak := residentKiB(), int64(0)
+	var done atomic.Bool
+	sampled := make(chan struct{})
+	go func() { // stops when f has returned
+		defer close(sampled)
+		for ; !done.Load(); time.Sleep(5 * time.Millisecond) {
+			peak = max(peak, residentKiB())
+		}
+	}()
+	began := time.Now()
+	err := f()
+	took := time.Since(began)
+	done.Store(true)
+	<-sampled
+	if before == 0 {
+		err = errors.Join(err, errors.New("/proc/self/status has no RssAnon"))
+	}
+	return reply{Seconds: took.Seconds(), MiB: float64(max(peak-before, 0)) / (1 << 10)}, err
+}
+
+// residentKiB returns the process's anonymous resident memory, or 0 if it is unknown.
+func residentKiB() (kib int64) {
+	status, _ := os.ReadFile("/proc/self/status")
+	_, rest, _ := strings.Cut(string(status), "RssAnon:")
+	_, _ = fmt.Sscan(rest, &kib)
+	return kib
+}

@@ -1,0 +1,131 @@
+//go:build linux
+
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"syscall"
+	"time"
+)
+
+// A cluster is the member processes of one system, with its results.
+type cluster struct {
+	system  string
+	s       settings
+	members []*process
+	rounds  []round
+	lost    uint64
+}
+
+// start starts the members, fills them unless an earlier run has, and starts their load.
+func (c *cluster) start(ctx context.Context) error {
+	for i := range members {
+		p, err := startProcess(ctx, c.s, c.system, i)
+		if err != nil {
+			return err
+		}
+		c.members = append(c.members, p)
+	}
+	if _, err := c.askAll("open"); err != nil {
+		return err
+	}
+	filled := filepath.Join(c.s.dir, fmt.Sprintf("%s-filled-%d-%d", c.system, c.s.mib, c.s.value))
+	if _, err := os.Stat(filled); err != nil {
+		fmt.Fprintln(os.Stderr, "filling", c.system)
+		if _, err := c.askAll("fill"); err != nil {
+			return err
+		}
+		if err := os.WriteFile(filled, nil, 0o600); err != nil {
+			return err
+		}
+	}
+	if c.s.rounds == 0 {
+		return nil
+	}
+	if _, err := c.askAll("settle"); err != nil {
+		return err
+	}
+	_, err := c.askAll("load")
+	return err
+}
+
+// askAll sends all members a request at once, and returns the sum of their lost leases.
+func (c *cluster) askAll(op string) (lost uint64, err error) {
+	for _, p := range c.members {
+		if err := p.in.Encode(request{Op: op}); err != nil {
+			return 0, err
+		}
+	}
+	for _, p := range c.members {
+		r, failed := p.reply()
+		lost, err = lost+r.Lost, errors.Join(err, failed)
+	}
+	return lost, err
+}
+
+func (c *cluster) leasesLost() (uint64, error) { return c.askAll("lost") }
+
+func (c *cluster) stop() {
+	for _, p := range c.members {
+		_ = p.stdin.Close()
+	}
+	for _, p := range c.members {
+		p.stop()
+	}
+}
+
+// A process is a child that answers requests in order.
+type process struct {
+	cmd   *exec.Cmd
+	stdin io.Closer
+	in    *json.Encoder
+	out   *json.Decoder
+}
+
+func startProcess(ctx context.Context, s settings, system string, index int) (*process, error) {
+	self, err := os.Executable()
+	if err != nil {
+		return nil, err
+	}
+	cmd := exec.CommandContext(ctx, self, "-child", system, "-index", strconv.Itoa(index), "-dir", s.dir,
+		"-mib", strconv.Itoa(s.mib), "-value", strconv.Itoa(s.value), "-port", strconv.Itoa(s.port))
+	cmd.Stderr, cmd.SysProcAttr = os.Stderr, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	stdin, err := cmd.StdinPipe()
+	if err != nil {
+		return nil, err
+	}
+	stdout, err := cmd.StdoutPipe()
+	if err != nil {
+		return nil, err
+	}
+	return &process{cmd, stdin, json.NewEncoder(stdin), json.NewDecoder(stdout)}, cmd.Start()
+}
+
+func (p *process) ask(q request) (reply, error) {
+	if err := p.in.Encode(q); err != nil {
+		return reply{}, err
+	}
+	return p.reply()
+}
+
+func (p *process) reply() (r reply, err error) {
+	if err := p.out.Decode(&r); err != nil {
+		return r, fmt.Errorf("a process has ended: %w", err)
+	}
+	return r, nil
+}
+
+func (p *process) stop() {
+	_ = p.stdin.Close()
+	kill := time.AfterFunc(10*time.Second, func() { _ = p.cmd.Process.Kill() })
+	defer kill.Stop()
+	_ = p.cmd.Wait() // The child has printed its error.
+}

@@ -1,0 +1,169 @@
+//go:build linux
+
+// Backup measures oarlock's backup and restore beside etcd's snapshot and restore:
+//
+//	cd bench/peers && go run ./backup
+//
+// Each system runs three processes, which are filled with the same random values. In every round,
+// each system in turn writes a backup to a synced file, and a new process restores that file into a
+// synced directory. Both check their checksums when they restore. Meanwhile every member holds
+// leases of 2 s and writes a record every 20 ms.
+//
+// Memory is the largest rise in a process's anonymous resident memory during the operation, sampled
+// every 5 ms. It excludes mapped files, through which etcd reads its database. The exit status is 1
+// if oarlock needs more than 64 MiB or loses a lease.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"syscall"
+	"text/tabwriter"
+	"time"
+)
+
+const (
+	members     = 3
+	shards      = 16
+	leaseTTL    = 2 * time.Second
+	memoryLimit = 64 // MiB
+)
+
+// settings are the flags. Child processes get the same.
+type settings struct {
+	dir          string
+	mib, value   int
+	rounds, port int
+	child        string
+	index        int
+}
+
+func (s settings) records() int { return s.mib << 20 / s.value }
+
+func main() {
+	var s settings
+	flag.StringVar(&s.dir, "dir", "", "keep the filled clusters in this `directory`, and reuse them; by default they are temporary")
+	flag.IntVar(&s.mib, "mib", 1024, "size of all values in MiB")
+	flag.IntVar(&s.value, "value", 4000, "size of one value in bytes, 16 to 4096")
+	flag.IntVar(&s.rounds, "rounds", 5, "number of rounds; 0 only fills the clusters")
+	flag.IntVar(&s.port, "port", 17410, "first of 9 loopback ports")
+	flag.StringVar(&s.child, "child", "", "internal: be a process of this system")
+	flag.IntVar(&s.index, "index", 0, "internal: the member's number")
+	flag.Parse()
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	var err error
+	switch {
+	case s.mib < 1 || s.value < 16 || s.value > 4096 || s.rounds < 0:
+		err = errors.New("-mib must be positive, -value 16 to 4096, and -rounds not negative")
+	case s.child != "":
+		err = serve(ctx, s)
+	default:
+		runtime.LockOSThread() // The kernel kills the children when the thread that started them exits.
+		err = run(ctx, s)
+	}
+	stop()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "backup:", err)
+		os.Exit(1)
+	}
+}
+
+// A round is one system's backup and restore.
+type round struct{ backup, restore reply }
+
+func run(ctx context.Context, s settings) (err error) {
+	if s.dir == "" {
+		if s.dir, err = os.MkdirTemp("", "oarlock-backup-"); err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, os.RemoveAll(s.dir)) }()
+	}
+	var clusters []*cluster
+	for _, system := range []string{"oarlock", "etcd"} {
+		c := &cluster{system: system, s: s}
+		defer c.stop()
+		if err := c.start(ctx); err != nil {
+			return fmt.Errorf("%s: %w", system, err)
+		}
+		clusters = append(clusters, c)
+	}
+	for i := range s.rounds {
+		for _, c := range clusters {
+			if err := c.measure(ctx, i); err != nil {
+				return fmt.Errorf("%s: %w", c.system, err)
+			}
+		}
+	}
+	if s.rounds == 0 {
+		return nil
+	}
+	return report(s, clusters[0], clusters[1])
+}
+
+// measure runs one round. The members take turns at the backup.
+func (c *cluster) measure(ctx context.Context, number int) (err error) {
+	file, dir := filepath.Join(c.s.dir, "backup"), filepath.Join(c.s.dir, "restored")
+	defer func() { err = errors.Join(err, os.RemoveAll(file), os.RemoveAll(dir)) }()
+	before, err := c.leasesLost()
+	if err != nil {
+		return err
+	}
+	var r round
+	if r.backup, err = c.members[number%members].ask(request{Op: "backup", File: file}); err != nil {
+		return err
+	}
+	p, err := startProcess(ctx, c.s, c.system, 0)
+	if err != nil {
+		return err
+	}
+	defer p.stop()
+	if r.restore, err = p.ask(request{Op: "restore", File: file, Dir: dir}); err != nil {
+		return err
+	}
+	after, err := c.leasesLost()
+	c.rounds, c.lost = append(c.rounds, r), c.lost+after-before
+	fmt.Fprintf(os.Stderr, "round %d, %s: backup %.1f s, %.0f MiB; restore %.1f s, %.0f MiB\n",
+		number+1, c.system, r.backup.Seconds, r.backup.MiB, r.restore.Seconds, r.restore.MiB)
+	return err
+}
+
+func report(s settings, oarlock, etcd *cluster) error {
+	fmt.Printf("%d records of %d bytes, %d rounds: median (smallest to largest)\n\n", s.records(), s.value, s.rounds)
+	w := tabwriter.NewWriter(os.Stdout, 0, 0, 3, ' ', 0)
+	_, _ = fmt.Fprintln(w, "\toarlock\tetcd\tetcd / oarlock")
+	for _, row := range []struct {
+		name string
+		of   func(round) float64
+	}{
+		{"backup, s", func(r round) float64 { return r.backup.Seconds }},
+		{"restore, s", func(r round) float64 { return r.restore.Seconds }},
+		{"backup, extra MiB", func(r round) float64 { return r.backup.MiB }},
+		{"restore, extra MiB", func(r round) float64 { return r.restore.MiB }},
+		{"file, MiB", func(r round) float64 { return r.backup.FileMiB }},
+	} {
+		var ours, theirs, ratios []float64
+		for i := range oarlock.rounds {
+			a, b := row.of(oarlock.rounds[i]), row.of(etcd.rounds[i])
+			ours, theirs, ratios = append(ours, a), append(theirs, b), append(ratios, b/a)
+		}
+		_, _ = fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", row.name, summary(ours), summary(theirs), summary(ratios))
+	}
+	_, _ = fmt.Fprintf(w, "leases lost\t%d\t%d\t\n", oarlock.lost, etcd.lost)
+	err := w.Flush()
+	if oarlock.lost > 0 || slices.ContainsFunc(oarlock.rounds, func(r round) bool { return max(r.backup.MiB, r.restore.MiB) > memoryLimit }) {
+		err = errors.Join(err, fmt.Errorf("oarlock missed its goal of at most %d MiB and no lost lease", memoryLimit))
+	}
+	return err
+}
+
+func summary(xs []float64) string {
+	slices.Sort(xs)
+	return fmt.Sprintf("%.1f (%.1f to %.1f)", xs[len(xs)/2], xs[0], xs[len(xs)-1])
+}
