@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/pool/internal/assign"
 )
@@ -73,6 +75,14 @@ type Assignment struct {
 	// Load is the planner's estimate of the load per second. It is zero without [OwnOptions.Load],
 	// and if the planner did not answer.
 	Load float64 `json:"load,omitempty"`
+}
+
+// For returns the assignment of a key's partition. It is zero for a zero Plan.
+func (p Plan) For(key string) Assignment {
+	if len(p.Partitions) == 0 {
+		return Assignment{}
+	}
+	return p.Partitions[partitionOf(xxhash.Sum64String(key), len(p.Partitions)).index]
 }
 
 // Plan calls [Describe] for this pool.
@@ -150,15 +160,10 @@ func (p *Plan) readHolders(ctx context.Context, n *node.Node) {
 func (p *Plan) readLoads(ctx context.Context, n *node.Node) {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
-	keys := keyspaceOf(p.Name)
-	for leader := range n.Shard(p.Name).Observe(ctx, keys.key(plannerElection)) {
-		p.Planner = leader.Member.ID
-		break
-	}
-	if p.Planner == "" {
+	if p.Planner, _ = PlannerOf(ctx, n, p.Name); p.Planner == "" {
 		return
 	}
-	if report, err := askReport(ctx, n, p.Planner, keys, askEstimates); err == nil && report.Size == len(p.Partitions) {
+	if report, err := askReport(ctx, n, p.Planner, keyspaceOf(p.Name), askEstimates); err == nil && report.Size == len(p.Partitions) {
 		for _, rate := range report.Rates {
 			p.Partitions[rate.Partition].Load = float64(rate.Load)
 		}
@@ -185,42 +190,4 @@ func (v *view) summarize(assignments []Assignment) []Worker {
 		}
 	}
 	return workers
-}
-
-// Names returns the names of the cluster's pools, sorted. If some shards do not answer, it returns
-// the names from the others together with the error of one of them, such as node.ErrNoQuorum.
-func Names(ctx context.Context, n *node.Node) ([]string, error) {
-	if n == nil {
-		return nil, fmt.Errorf("list pools: %w: the node is nil", node.ErrInvalid)
-	}
-	shards := max(countShards(n), 1) // A call to the first shard waits until the node has a cluster.
-	names, errs := make([][]string, shards), make([]error, shards)
-	var reading sync.WaitGroup
-	for i := range shards {
-		reading.Go(func() { names[i], errs[i] = namesIn(ctx, n.ShardAt(i+1)) }) // Stops with the call.
-	}
-	reading.Wait()
-	if countShards(n) > shards {
-		return Names(ctx, n)
-	}
-	all := slices.Concat(names...)
-	slices.Sort(all)
-	if err := cmp.Or(errs...); err != nil {
-		return all, fmt.Errorf("list pools: %w", err)
-	}
-	return all, nil
-}
-
-func namesIn(ctx context.Context, shard *node.Shard) (names []string, err error) {
-	listing, err := shard.List(ctx, indexPrefix, &node.ListOptions{KeysOnly: true})
-	if err != nil {
-		return nil, err
-	}
-	for record, err := range listing.All() {
-		if err != nil {
-			return names, err
-		}
-		names = append(names, strings.TrimPrefix(record.Key, indexPrefix))
-	}
-	return names, nil
 }
