@@ -29,6 +29,7 @@ func pages() []page {
 		{"shards", "Shards", "", PermStatus, "", answer((*call).shardTable)},
 		{"locks", "Locks", "", PermRead, listParams + "waiting", answer((*call).lockTables)},
 		{"jobs", "Jobs", "", PermRead, listParams + "state", answer((*call).jobTables)},
+		{"pools", "Pools", "", PermRead, "", answer((*call).pools)},
 		{"cron", "Cron", "", PermRead, "", answer((*call).schedules)},
 		{"services", "Services", "", PermRead, "", answer((*call).services)},
 		{"keys", "Keys", "", PermRead, listParams, answer((*call).records)},

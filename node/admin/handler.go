@@ -39,6 +39,7 @@ type handler struct {
 
 	health      cached[node.Health]
 	lockSummary cached[LockSummary]
+	poolSummary cached[Pools]
 	changes     changeLog
 }
 
@@ -55,6 +56,7 @@ func Handler(n *node.Node, o *Options) http.Handler {
 	h := &handler{node: n, authorize: o.Authorize, audit: o.Audit, origins: http.NewCrossOriginProtection(), routes: routes()}
 	h.templates = sync.OnceValue(parseTemplates)
 	h.health.maxAge, h.lockSummary.maxAge = time.Second, 10*time.Second
+	h.poolSummary.maxAge = 10 * time.Second
 	for _, origin := range o.TrustedOrigins {
 		if err := h.origins.AddTrustedOrigin(origin); err != nil {
 			panic(fmt.Sprintf("admin.Handler: Options.TrustedOrigins: %v", err))

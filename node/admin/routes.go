@@ -35,6 +35,8 @@ func routes() []route {
 		{get, "held-jobs", PermRead, "", false, items((*call).heldJobs)},
 		{get, "schedules", PermRead, "", false, answer((*call).schedules)},
 		{get, "services", PermRead, "", false, items((*call).services)},
+		{get, "pools", PermRead, "", false, answer((*call).pools)},
+		{get, "partitions", PermRead, "pool key", false, answer((*call).partitions)},
 		{get, "records", PermRead, listParams, false, answer((*call).records)},
 		{get, "record", PermRead, whereParams + "key", false, answer((*call).getRecord)},
 		{get, "watch", PermRead, whereParams + "prefix from initial progress", false, done((*call).watch)},

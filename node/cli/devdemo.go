@@ -11,6 +11,7 @@ import (
 	"github.com/oarlock/oarlock/node/cron"
 	"github.com/oarlock/oarlock/node/discovery"
 	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/pool"
 )
 
 // startDemo runs a sample service on n, so that there is something to look at and to operate. Its
@@ -18,7 +19,7 @@ import (
 func startDemo(n *node.Node) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
-	for _, part := range []func(context.Context, *node.Node) error{demoConfig, demoLock, demoLeader, demoBilling, demoService} {
+	for _, part := range []func(context.Context, *node.Node) error{demoConfig, demoLock, demoLeader, demoBilling, demoService, demoPool} {
 		wg.Go(func() { // Stops with ctx.
 			for ctx.Err() == nil {
 				_ = part(ctx, n)
@@ -85,4 +86,18 @@ func demoBilling(ctx context.Context, n *node.Node) error {
 func demoService(ctx context.Context, n *node.Node) error {
 	return discovery.Register(ctx, n, discovery.Service{Name: "billing", Addr: n.Addr(), Tags: map[string]string{"demo": "true"}},
 		&discovery.RegisterOptions{Linger: time.Millisecond})
+}
+
+func demoPool(ctx context.Context, n *node.Node) error {
+	p, err := pool.Open(ctx, n, "tenants", 64)
+	if err != nil {
+		return err
+	}
+	defer p.Close()
+	return p.Own(ctx, &pool.OwnOptions{Load: &pool.LoadOptions{}}, func(ctx context.Context, part *pool.Partition) error {
+		for syncx.Sleep(ctx, time.Second) {
+			part.AddLoad(100 / float64(part.Index()+1))
+		}
+		return nil
+	})
 }

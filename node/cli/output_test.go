@@ -90,11 +90,13 @@ func TestOutput_HostileText(t *testing.T) {
 		"status": filled[admin.Status](), "members": pageOf[admin.Member](), "shards": pageOf[admin.Shard](),
 		"plan": pageOf[admin.Move](), "events": pageOf[admin.Event](), "locks": pageOf[admin.Lock](),
 		"lock-summary": filled[admin.LockSummary](), "jobs": pageOf[admin.Job](), "schedules": filled[admin.Schedules](),
+		"pools": filled[admin.Pools](), "partitions": pageOf[admin.Partition](),
 		"services": pageOf[admin.Service](), "records": pageOf[admin.Record](), "election": filled[admin.Election](),
 	})
 	s.Start()
 	for _, line := range []string{
 		"status", "members", "shards", "plan", "events", "locks list", "locks summary", "jobs list", "cron list",
+		"pools list", "pools show @", "pools partitions x",
 		"services", "list --values", "leader @", "locks release @ 1", "jobs forget @", "cron pause x", "delete @", "drain @",
 	} {
 		for _, format := range []string{"--json=false", "--json"} {

@@ -81,7 +81,7 @@ To try the commands, start a local cluster with the dev command.`
 	}
 	section("Cluster", a.statusCommand(), a.waitCommand(), a.membersCommand(), a.shardsCommand(), a.planCommand(),
 		a.eventsCommand(), a.drainCommand(), a.removeCommand())
-	section("Work", a.locksCommand(), a.leaderCommand(), a.jobsCommand(), a.cronCommand(), a.servicesCommand())
+	section("Work", a.locksCommand(), a.leaderCommand(), a.jobsCommand(), a.poolsCommand(), a.cronCommand(), a.servicesCommand())
 	section("Records", a.getCommand(), a.putCommand(), a.deleteCommand(), a.listCommand(), a.watchCommand())
 	section("Backups", a.backupCommand(), a.inspectCommand(), a.salvageCommand(), a.restoreCommand(),
 		a.exportCommand(), a.importCommand())
