@@ -45,6 +45,10 @@ func hold(start, end int, token uint64) *history.Event {
 	return withToken(history.Hold, start, end, token)
 }
 
+func partition(start, end int, token uint64, index, size int) *history.Event {
+	return call(history.Hold, start, end, history.Event{Name: history.PartitionName("p", index, size), Token: token})
+}
+
 func guarded(token, revision uint64) *history.Event {
 	return call(history.Guarded, 1, 2, history.Event{Token: token, Revision: revision})
 }
@@ -92,6 +96,11 @@ func TestChecks(t *testing.T) {
 		{"grant below an earlier hold", "rising tokens", "follows", history.Events{hold(1, 2, 5), withToken(history.Acquire, 3, 4, 4)}},
 		{"fenced write is applied", "rising tokens", "applied after", history.Events{guarded(2, 1), guarded(1, 2), badClock}},
 		{"slow answer with an older token", "", "", history.Events{hold(2, 3, 5), withToken(history.Acquire, 1, 4, 4)}},
+
+		{"half beside its whole", "safe splits", "before the end", history.Events{partition(1, 5, 1, 1, 2), partition(4, 6, 2, 3, 4)}},
+		{"whole after its quarter", "safe splits", "before the end", history.Events{partition(1, 2, 2, 5, 8), partition(4, 6, 1, 1, 2)}},
+		{"token falls at a split", "safe splits", "no larger token", history.Events{partition(1, 2, 5, 1, 2), partition(3, 4, 4, 3, 4), badClock}},
+		{"halves in turn, other keys at once", "", "", history.Events{partition(1, 4, 2, 1, 2), partition(4, 6, 3, 3, 4), partition(2, 6, 1, 2, 4)}},
 
 		{"gap", "gapless watches", "skips", watched(watch(1), change("a", 0, 1), change("c", 2, 3))},
 		{"late start", "gapless watches", "skips", watched(watch(1), change("b", 1, 2))},

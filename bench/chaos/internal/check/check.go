@@ -33,6 +33,7 @@ func All(h history.Events) (results []Result) {
 		{"linearizability", linearizability},
 		{"no overlap", overlap},
 		{"rising tokens", tokens},
+		{"safe splits", splits},
 		{"gapless watches", watches},
 		{"one completion", completions},
 		{"recovery", recovery},
