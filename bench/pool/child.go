@@ -1,0 +1,187 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"math"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/pool"
+)
+
+const (
+	poolName   = "bench"
+	replicas   = 3
+	sessionTTL = 5 * time.Second // the default
+)
+
+// The orders that a child reads from its input. It answers each with its status.
+const (
+	orderStatus   = "status"
+	orderPlanner  = "planner"  // also name the planner
+	orderSkew     = "skew"     // begin to report a skewed load
+	orderDouble   = "double"   // double the pool
+	orderShutdown = "shutdown" // shut the node down, and keep serving HTTP
+)
+
+// A childConfig describes one process. A process without partitions keeps replicas instead.
+type childConfig struct {
+	Name, Dir, Bind string
+	Join            []string
+	Partitions      int
+}
+
+// A status is a child's answer.
+type status struct {
+	ID, Addr, HTTP, Planner, Err string
+	Ready                        bool
+	Running                      map[int]int // callbacks, by the pool's size
+	Starts                       int
+	LastStart                    time.Time
+	Load                         float64 // the true sum of skewedLoad, not the planner's estimate
+	Entries, Requests            uint64
+}
+
+// A child is one process of the benchmark.
+type child struct {
+	node *node.Node
+	http *http.Server
+	addr string // of HTTP
+
+	mu        sync.Mutex // guards the fields below
+	ready     bool
+	err       error
+	running   map[*pool.Partition]bool
+	starts    int
+	lastStart time.Time
+}
+
+// runChild runs a process until its input ends.
+func runChild(config string, in io.Reader, out io.Writer) error {
+	var c childConfig
+	if err := json.Unmarshal([]byte(config), &c); err != nil {
+		return err
+	}
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return err
+	}
+	conf := node.Config{Name: c.Name, Dir: c.Dir, Bind: c.Bind, Join: c.Join, Tags: map[string]string{"http": l.Addr().String()}}
+	if conf.NoReplicas = c.Partitions > 0; !conf.NoReplicas {
+		conf.Bootstrap, conf.Shards = replicas, 4
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	n, err := node.Open(ctx, conf)
+	if err != nil {
+		return err
+	}
+	x := &child{node: n, http: &http.Server{ReadTimeout: 8 * time.Second}, addr: l.Addr().String(), running: map[*pool.Partition]bool{}}
+	go func() { // Stops with the node, or with the process.
+		if err := x.run(ctx, c.Partitions, l); !errors.Is(err, node.ErrClosed) {
+			x.update(func() { x.err = err })
+		}
+	}()
+	for orders, answers := json.NewDecoder(in), json.NewEncoder(out); ; {
+		var order string
+		if orders.Decode(&order) != nil || answers.Encode(x.obey(ctx, order)) != nil {
+			stopping, cancel := context.WithTimeout(ctx, 2*time.Second)
+			defer cancel()
+			return errors.Join(x.http.Shutdown(stopping), n.Close())
+		}
+	}
+}
+
+func (x *child) run(ctx context.Context, partitions int, l net.Listener) error {
+	if err := x.node.Ready(ctx); err != nil {
+		return err
+	}
+	if partitions == 0 {
+		x.update(func() { x.ready = true })
+		return nil
+	}
+	p, err := pool.Open(ctx, x.node, poolName, partitions)
+	if err != nil {
+		return err
+	}
+	x.http.Handler = p.Forward(func(r *http.Request) string { return r.URL.Path }, nil, http.HandlerFunc(count))
+	go func() { _ = x.http.Serve(l) }() // Stops when the server is shut down.
+	x.update(func() { x.ready = true })
+	return p.Own(ctx, &pool.OwnOptions{Load: &pool.LoadOptions{}}, func(ctx context.Context, part *pool.Partition) error {
+		x.update(func() { x.running[part], x.starts, x.lastStart = true, x.starts+1, time.Now() })
+		<-ctx.Done()
+		x.update(func() { delete(x.running, part) })
+		return nil
+	})
+}
+
+// count serves a request with a guarded write.
+func count(w http.ResponseWriter, r *http.Request) {
+	part := pool.FromContext(r.Context())
+	if _, err := part.Shard().Guarded(part).Add(r.Context(), r.URL.Path, 1); err != nil {
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+	}
+}
+
+func (x *child) update(f func()) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	f()
+}
+
+func (x *child) obey(ctx context.Context, order string) status {
+	var err error
+	s := status{ID: x.node.ID(), Addr: x.node.Addr(), HTTP: x.addr, Running: map[int]int{}}
+	switch order {
+	case orderPlanner:
+		s.Planner, err = pool.PlannerOf(ctx, x.node, poolName)
+	case orderSkew:
+		go x.reportLoad() // Stops with the process.
+	case orderDouble:
+		var p *pool.Pool
+		if p, err = pool.Open(ctx, x.node, poolName, 0); err == nil {
+			err = p.Resize(ctx, 2*p.Partitions())
+			p.Close()
+		}
+	case orderShutdown:
+		err = x.node.Shutdown(ctx)
+	}
+	stats := x.node.Stats()
+	s.Entries, s.Requests = stats.Entries, stats.RequestsSent
+	x.update(func() {
+		s.Ready, s.Starts, s.LastStart, err = x.ready, x.starts, x.lastStart, errors.Join(err, x.err)
+		for part := range x.running {
+			s.Running[part.Of()]++
+			s.Load += skewedLoad(part)
+		}
+	})
+	if err != nil {
+		s.Err = err.Error()
+	}
+	return s
+}
+
+// reportLoad reports each partition's load twice a second, with up to 30% of noise.
+func (x *child) reportLoad() {
+	for range time.Tick(time.Second / 2) {
+		x.update(func() {
+			for part := range x.running {
+				part.AddLoad(skewedLoad(part) / 2 * (0.7 + 0.6*rand.Float64()))
+			}
+		})
+	}
+}
+
+// skewedLoad follows Zipf's law with exponent 0.75. Of 4,096 partitions, the busiest has 3.5% of
+// the load. A large prime scatters the ranks.
+func skewedLoad(part *pool.Partition) float64 {
+	rank := int64(part.Index()) * 1_000_003 % int64(part.Of())
+	return 2000 / math.Pow(float64(rank+1), 0.75)
+}

@@ -1,0 +1,192 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"time"
+)
+
+const (
+	pollInterval = 200 * time.Millisecond
+	patience     = 90 * time.Second
+)
+
+// A process is a child, with its last status. It can be restarted in the same directory.
+type process struct {
+	status
+	config  childConfig
+	cmd     *exec.Cmd // nil while it is down
+	orders  io.WriteCloser
+	answers *json.Decoder
+}
+
+// start starts the process and waits until it listens. It keeps its address across restarts.
+func (p *process) start() error {
+	binary, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	log, err := os.OpenFile(p.config.Dir+".log", os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	config, _ := json.Marshal(p.config) // Strings and an integer always encode.
+	cmd := exec.Command(binary, "-child", string(config))
+	cmd.Stderr = log
+	if p.orders, err = cmd.StdinPipe(); err != nil {
+		return err
+	}
+	out, err := cmd.StdoutPipe()
+	if err != nil {
+		return err
+	}
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	p.cmd, p.answers = cmd, json.NewDecoder(out)
+	err = p.tell(orderStatus)
+	p.config.Bind = p.Addr
+	return err
+}
+
+// tell sends an order and stores the status with which the process answers.
+func (p *process) tell(order string) error {
+	p.status = status{}
+	err := json.NewEncoder(p.orders).Encode(order)
+	if err == nil {
+		err = p.answers.Decode(&p.status)
+	}
+	if err == nil && p.Err != "" {
+		err = errors.New(p.Err)
+	}
+	if err != nil {
+		return fmt.Errorf("%s of %s: %w", order, p.config.Name, err)
+	}
+	return nil
+}
+
+// exit lets the process finish its requests and exit.
+func (p *process) exit() {
+	_ = p.orders.Close()
+	_ = p.cmd.Wait() // The benchmark judges requests and partitions, not exits.
+	p.cmd = nil
+}
+
+func (p *process) kill() {
+	_ = p.cmd.Process.Kill() // An error means that it has exited.
+	p.exit()
+}
+
+// A fleet is the processes of a run.
+type fleet struct {
+	dir               string
+	size              int // the pool's current number of partitions
+	replicas, workers []*process
+}
+
+// add starts a new process. With zero partitions, it keeps replicas.
+func (f *fleet) add(partitions int) (*process, error) {
+	list, kind := &f.workers, "worker"
+	if partitions == 0 {
+		list, kind = &f.replicas, "replica"
+	}
+	name := fmt.Sprintf("%s-%d", kind, len(*list)+1)
+	p := &process{config: childConfig{Name: name, Dir: filepath.Join(f.dir, name), Bind: "127.0.0.1:0", Partitions: partitions}}
+	for _, r := range f.replicas {
+		p.config.Join = append(p.config.Join, r.Addr)
+	}
+	*list = append(*list, p)
+	return p, p.start()
+}
+
+func (f *fleet) close() {
+	for _, p := range up(f.workers, f.replicas) {
+		p.kill()
+	}
+}
+
+// up returns the processes that run.
+func up(lists ...[]*process) []*process {
+	return slices.DeleteFunc(slices.Concat(lists...), func(p *process) bool { return p.cmd == nil })
+}
+
+func (f *fleet) tellAll(order string) error {
+	for _, p := range up(f.replicas, f.workers) {
+		if err := p.tell(order); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// await polls all processes until cond holds.
+func (f *fleet) await(ctx context.Context, what string, cond func() bool) error {
+	for began := time.Now(); ; {
+		if err := f.tellAll(orderStatus); err != nil || cond() {
+			return err
+		}
+		if time.Since(began) > patience {
+			return fmt.Errorf("waited %v for %s", patience, what)
+		}
+		if err := sleep(ctx, pollInterval); err != nil {
+			return err
+		}
+	}
+}
+
+// settle waits until every partition runs, the counts are within one, and nothing has just started.
+func (f *fleet) settle(ctx context.Context) error {
+	return f.await(ctx, "even counts", func() bool {
+		total, least, most := f.counts()
+		ready := !slices.ContainsFunc(up(f.replicas), func(p *process) bool { return !p.Ready })
+		return ready && total == f.size && most-least <= 1 && time.Since(f.lastStart()) > pollInterval
+	})
+}
+
+// counts returns the number of running partitions, and the fewest and the most on one worker.
+func (f *fleet) counts() (total, least, most int) {
+	least = f.size
+	for _, p := range up(f.workers) {
+		n := p.Running[f.size]
+		total, least, most = total+n, min(least, n), max(most, n)
+	}
+	return total, least, most
+}
+
+func (f *fleet) lastStart() (last time.Time) {
+	for _, p := range up(f.workers) {
+		if p.LastStart.After(last) {
+			last = p.LastStart
+		}
+	}
+	return last
+}
+
+// sum adds a value over the processes that run.
+func sum[T int | uint64 | float64](list []*process, value func(*process) T) (total T) {
+	for _, p := range up(list) {
+		total += value(p)
+	}
+	return total
+}
+
+func starts(p *process) int      { return p.Starts }
+func entries(p *process) uint64  { return p.Entries }
+func requests(p *process) uint64 { return p.Requests }
+
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}

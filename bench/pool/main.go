@@ -1,0 +1,49 @@
+// Pool measures package node/pool with real processes on this machine: three nodes with replicas,
+// and workers without. It prints each figure beside its goal, and exits with status 1 if a goal is
+// missed. docs/scaling.md explains the results.
+//
+//	go run ./bench/pool
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+)
+
+// options are the sizes of a run.
+type options struct {
+	partitions, workers, rounds int
+	idle                        time.Duration
+}
+
+func main() {
+	var o options
+	flag.IntVar(&o.partitions, "partitions", 4096, "number of partitions")
+	flag.IntVar(&o.workers, "workers", 24, "number of worker processes")
+	flag.IntVar(&o.rounds, "rounds", 5, "how often a worker joins, leaves and is killed")
+	flag.DurationVar(&o.idle, "idle", 20*time.Second, "how long the idle cluster is measured")
+	child := flag.String("child", "", "internal: run one process with this configuration")
+	flag.Parse()
+
+	var err error
+	switch {
+	case *child != "":
+		err = runChild(*child, os.Stdin, os.Stdout)
+	case o.workers < 2 || o.partitions <= o.workers || o.rounds < 1 || o.idle <= 0:
+		err = errors.New("give at least 2 workers, more partitions than workers, 1 round and an idle time")
+	default:
+		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+		err = measure(ctx, o, os.Stdout)
+		stop()
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+}

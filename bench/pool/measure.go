@@ -1,0 +1,241 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/oarlock/oarlock/bench/internal/harness"
+)
+
+// skewTime is how long the planner gets to balance a skewed load: four of its intervals.
+const skewTime = 20 * time.Second
+
+var errMissed = errors.New("a goal was missed")
+
+// A run is one execution of the benchmark.
+type run struct {
+	fleet
+	o      options
+	out    io.Writer
+	missed bool
+}
+
+func measure(ctx context.Context, o options, out io.Writer) error {
+	dir, err := os.MkdirTemp("", "oarlock-bench-pool-")
+	if err != nil {
+		return err
+	}
+	r := &run{fleet: fleet{dir: dir, size: o.partitions}, o: o, out: out}
+	for _, phase := range []func(context.Context) error{r.begin, r.idle, r.joinAndLeave, r.kill, r.roll, r.skew, r.double} {
+		if err = phase(ctx); err != nil {
+			break
+		}
+	}
+	r.close()
+	if err == nil && r.missed {
+		err = errMissed
+	}
+	if err != nil && ctx.Err() == nil {
+		return fmt.Errorf("%w\nThe logs of the processes are in %s", err, dir)
+	}
+	return errors.Join(err, os.RemoveAll(dir))
+}
+
+func (r *run) figure(name, format string, args ...any) {
+	_, _ = fmt.Fprintf(r.out, "%-16s %s\n", name, fmt.Sprintf(format, args...))
+}
+
+func (r *run) goal(met bool, goal string) string {
+	if r.missed = r.missed || !met; met {
+		return "[met: " + goal + "]"
+	}
+	return "[MISSED: " + goal + "]"
+}
+
+func (r *run) begin(ctx context.Context) error {
+	for range replicas {
+		if _, err := r.add(0); err != nil {
+			return err
+		}
+	}
+	if err := r.await(ctx, "a cluster", func() bool { return r.replicas[0].Ready }); err != nil {
+		return err
+	}
+	began := time.Now()
+	for range r.o.workers {
+		if _, err := r.add(r.size); err != nil {
+			return err
+		}
+	}
+	if err := r.settle(ctx); err != nil {
+		return err
+	}
+	_, least, most := r.counts()
+	r.figure("start", "%d partitions on %d workers after %.1f s, %d to %d each %s",
+		r.size, r.o.workers, r.lastStart().Sub(began).Seconds(), least, most, r.goal(most-least <= 1, "within 1"))
+	return nil
+}
+
+// usage returns the mean CPU time, and the mean memory in MiB, of some processes.
+func usage(list []*process) (cpu time.Duration, memory float64, err error) {
+	for _, p := range list {
+		c, m, err := harness.Usage(p.cmd.Process.Pid)
+		if err != nil {
+			return 0, 0, err
+		}
+		cpu, memory = cpu+c/time.Duration(len(list)), memory+float64(m)/(1<<20)/float64(len(list))
+	}
+	return cpu, memory, nil
+}
+
+func (r *run) idle(ctx context.Context) error {
+	// The shards of a new cluster move to their preferred owners in its first seconds.
+	if err := errors.Join(sleep(ctx, 10*time.Second), r.tellAll(orderStatus)); err != nil {
+		return err
+	}
+	logged, sent := sum(r.replicas, entries), sum(r.workers, requests)
+	replicaBefore, _, err1 := usage(r.replicas)
+	workerBefore, _, err2 := usage(r.workers)
+	err3 := sleep(ctx, r.o.idle)
+	replicaCPU, replicaMemory, err4 := usage(r.replicas)
+	workerCPU, workerMemory, err5 := usage(r.workers)
+	if err := errors.Join(err1, err2, err3, err4, err5, r.tellAll(orderStatus)); err != nil {
+		return err
+	}
+	logged, percent := sum(r.replicas, entries)-logged, 100/r.o.idle.Seconds()
+	r.figure("idle", "%d log entries in %v %s", logged/replicas, r.o.idle, r.goal(logged == 0, "none"))
+	r.figure("idle replica", "%.2f%% of a core, %.0f MiB", (replicaCPU-replicaBefore).Seconds()*percent, replicaMemory)
+	r.figure("idle worker", "%.2f%% of a core, %.0f MiB, %.1f requests/s", (workerCPU-workerBefore).Seconds()*percent, workerMemory,
+		float64(sum(r.workers, requests)-sent)/float64(r.o.workers)/r.o.idle.Seconds())
+	return nil
+}
+
+// joinAndLeave counts the callbacks that start when a worker comes and another goes.
+func (r *run) joinAndLeave(ctx context.Context) error {
+	var joins, leaves, perMove, took []float64
+	for range r.o.rounds {
+		before, sent := sum(r.workers, starts), sum(r.workers, requests)
+		if _, err := r.add(r.size); err != nil {
+			return err
+		}
+		if err := r.settle(ctx); err != nil {
+			return err
+		}
+		moves := float64(sum(r.workers, starts) - before)
+		joins = append(joins, moves/float64(r.size/(r.o.workers+1)))
+		perMove = append(perMove, float64(sum(r.workers, requests)-sent)/moves)
+
+		leaver := up(r.workers)[1]
+		before, held, began := sum(r.workers, starts)-leaver.Starts, leaver.Running[r.size], time.Now()
+		if err := leaver.tell(orderShutdown); err != nil {
+			return err
+		}
+		leaver.exit()
+		if err := r.settle(ctx); err != nil {
+			return err
+		}
+		leaves = append(leaves, float64(sum(r.workers, starts)-before)/float64(held))
+		took = append(took, r.lastStart().Sub(began).Seconds())
+	}
+	r.figure("join", "%.2f times the fewest moves, with %.0f requests a move %s", joins, perMove, r.goal(slices.Max(joins) <= 1.2, "at most 1.2"))
+	r.figure("leave", "%.2f times the fewest moves, in %.2f s %s", leaves, took, r.goal(slices.Max(leaves) <= 1.2, "at most 1.2"))
+	return nil
+}
+
+// kill measures how long a killed worker's partitions pause. Every second victim is the planner.
+func (r *run) kill(ctx context.Context) error {
+	var took []float64
+	for round := range r.o.rounds {
+		workers := up(r.workers)
+		if err := workers[0].tell(orderPlanner); err != nil {
+			return err
+		}
+		i := slices.IndexFunc(workers, func(p *process) bool { return (p.ID == workers[0].Planner) == (round%2 == 0) })
+		victim, began := workers[max(i, 0)], time.Now()
+		victim.kill()
+		if err := r.settle(ctx); err != nil {
+			return err
+		}
+		took = append(took, r.lastStart().Sub(began).Seconds())
+		if err := victim.start(); err != nil {
+			return err
+		}
+		if err := r.settle(ctx); err != nil {
+			return err
+		}
+	}
+	r.figure("kill", "all partitions run again after %.2f s %s", took, r.goal(slices.Max(took) <= sessionTTL.Seconds()+1, "TTL + 1 s = 6 s"))
+	return nil
+}
+
+// roll restarts every process, the replica nodes too, while clients send requests.
+func (r *run) roll(ctx context.Context) error {
+	c := startClients(ctx, up(r.workers))
+	defer c.finish()
+	for _, p := range up(r.workers, r.replicas) {
+		serves := p.config.Partitions > 0
+		if err := p.tell(orderShutdown); err != nil {
+			return err
+		}
+		if serves {
+			c.remove(p.HTTP)
+		}
+		p.exit()
+		if err := p.start(); err != nil {
+			return err
+		}
+		if err := r.settle(ctx); err != nil {
+			return err
+		}
+		if serves {
+			c.add(p.HTTP)
+		}
+	}
+	ok, summary := c.finish()
+	r.figure("rolling restart", "%s %s", summary, r.goal(ok, "none fails"))
+	return nil
+}
+
+func (r *run) skew(ctx context.Context) error {
+	imbalance := func() float64 {
+		most := 0.0
+		for _, p := range up(r.workers) {
+			most = max(most, p.Load)
+		}
+		return most * float64(r.o.workers) / sum(r.workers, func(p *process) float64 { return p.Load })
+	}
+	if err := r.tellAll(orderSkew); err != nil {
+		return err
+	}
+	before, moves := imbalance(), sum(r.workers, starts)
+	if err := sleep(ctx, skewTime); err != nil {
+		return err
+	}
+	if err := r.await(ctx, "all partitions", func() bool { total, _, _ := r.counts(); return total == r.size }); err != nil {
+		return err
+	}
+	r.figure("skewed load", "busiest/mean %.2f, and %.2f after %v and %d moves %s",
+		before, imbalance(), skewTime, sum(r.workers, starts)-moves, r.goal(imbalance() <= 1.25, "at most 1.25"))
+	return nil
+}
+
+func (r *run) double(ctx context.Context) error {
+	c := startClients(ctx, up(r.workers))
+	defer c.finish()
+	began := time.Now()
+	if err := r.replicas[0].tell(orderDouble); err != nil {
+		return err
+	}
+	r.size *= 2
+	if err := r.await(ctx, "the halves", func() bool { total, _, _ := r.counts(); return total == r.size }); err != nil {
+		return err
+	}
+	ok, summary := c.finish()
+	r.figure("doubling", "%d partitions run after %.1f s; %s %s", r.size, r.lastStart().Sub(began).Seconds(), summary, r.goal(ok, "none fails"))
+	return nil
+}
