@@ -20,8 +20,10 @@ func TestDashboard_Scale(t *testing.T) {
 	}
 	const shards, locks = 512, 100_000
 	c := patientConfig(shards)
-	c.ElectionTimeout = 10 * time.Second
+	// With three replicas of each shard, the nodes alone would saturate a small machine.
+	c.Replicas, c.ElectionTimeout = 1, 10*time.Second
 	cl, ctx := newCluster(t, 3, c), t.Context()
+	t.Log("the cluster is ready")
 	var wg sync.WaitGroup
 	const callers = 2048
 	for caller := range callers {
@@ -32,6 +34,7 @@ func TestDashboard_Scale(t *testing.T) {
 		})
 	}
 	wg.Wait()
+	t.Log("the locks are held")
 	for i := range 6 {
 		go cl.nodes[0].ShardAt(shards-i/2).Lock(ctx, fmt.Sprint("invoice/", shards-1-i/2), nil) // stops with the test
 	}
