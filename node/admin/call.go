@@ -28,6 +28,8 @@ type call struct {
 	body   []byte
 	err    error
 
+	seenHealth *node.Health // see clusterHealth
+
 	streaming bool // the route has begun the response itself
 	broken    bool // that response is incomplete, and has no way to say so
 	repeated  bool // the call only continued an earlier change

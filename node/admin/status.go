@@ -117,7 +117,17 @@ func (c *Client) Shards(ctx context.Context) ([]Shard, error) {
 // Plan returns the replica moves that are in progress or due; see [node.Node.Plan].
 func (c *Client) Plan(ctx context.Context) ([]Move, error) { return getItems[Move](ctx, c, "plan") }
 
-func (c *call) clusterHealth() (node.Health, error) { return c.health.get(c.ctx(), c.node.Health) }
+// clusterHealth returns the same result throughout a call, so that the parts of a page agree.
+func (c *call) clusterHealth() (node.Health, error) {
+	if c.seenHealth == nil {
+		h, err := c.health.get(c.ctx(), c.node.Health)
+		if err != nil {
+			return h, err
+		}
+		c.seenHealth = &h
+	}
+	return *c.seenHealth, nil
+}
 
 func (c *call) status() (Status, error) {
 	h, err := c.clusterHealth()
