@@ -242,11 +242,14 @@ func (m *model) canonical(s state) state {
 		ago(&n.claimedAt, n.now, limit)
 		ago(&n.raft.heard, n.now, lease+tickUnits)
 		ago(&n.raft.voterHeard, n.now, lease+tickUnits)
-		if n.raft.voter == 0 {
-			n.raft.voterHeard = 0
-			if s.maxTerm == m.terms { // The node will neither vote nor be elected.
-				n.raft.heard = 0
-			}
+		switch r := &n.raft; {
+		case r.voter == 0 && s.maxTerm == m.terms: // The node will neither vote nor be elected.
+			r.heard, r.voterHeard = 0, 0
+		case r.voter == 0:
+			r.voterHeard = 0
+		case s.maxTerm == m.terms: // Only the later contact matters now.
+			r.heard = max(r.heard, r.voterHeard)
+			r.voterHeard = r.heard
 		}
 		if !m.sessions {
 			n.claimedAt, n.claim.since = 0, 0
