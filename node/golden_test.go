@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -26,6 +27,12 @@ import (
 // goldenRecords is how many records a golden directory has: enough for snapshots and a log that was
 // cut.
 const goldenRecords = 60
+
+// goldenLongValues returns the successive values of a record that directories have from format 2
+// on. They are stored separately.
+func goldenLongValues() []string {
+	return []string{strings.Repeat("a", 1024), strings.Repeat("b", 1024)}
+}
 
 // writeGolden creates a node's directory with every kind of durable state and archives it.
 func writeGolden(t *testing.T, file string) {
@@ -45,6 +52,11 @@ func writeGolden(t *testing.T, file string) {
 	s := n.ShardAt(1)
 	for i := range goldenRecords {
 		if _, err := s.Put(t.Context(), "k"+strconv.Itoa(i), []byte("v"+strconv.Itoa(i)), nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, value := range goldenLongValues() {
+		if _, err := s.Put(t.Context(), "long", []byte(value), nil); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -173,12 +185,29 @@ func TestState_Golden(t *testing.T) {
 				n := m.open(t, memAddr(0), nil)
 				awaitReady(t, n)
 				useGolden(t, n.ShardAt(1))
+				if format >= 2 {
+					useGoldenLongValues(t, n.ShardAt(1))
+				}
 				if err := (inspector{n}).Scan(); err != nil {
 					t.Error(err)
 				}
 				mustClose(t, n)
 			}
 		})
+	}
+}
+
+func useGoldenLongValues(t *testing.T, s *Shard) {
+	t.Helper()
+	var got []string
+	for e, err := range s.History(t.Context(), "long") {
+		if err != nil {
+			t.Fatal(err)
+		}
+		got = slices.Insert(got, 0, string(e.Record.Value))
+	}
+	if want := goldenLongValues(); !slices.Equal(got, want) {
+		t.Errorf("history of the long record: got %.5q, want %.5q", got, want)
 	}
 }
 
