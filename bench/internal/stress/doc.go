@@ -1,9 +1,11 @@
 // Package stress runs loads that are heavy but allowed, and measures what they cost others.
 //
-// Each scenario gets a new cluster of five processes at the default settings: three with replicas
-// and two clients without. The load goes to one shard, usually from the process that owns it.
-// Meanwhile a bystander on a client holds a lock in an unrelated shard and writes to that shard
-// every 10 ms. The unrelated shard has the same owner, unless the scenario kills that owner.
+// Each scenario gets a new cluster of five processes at the default settings, except for
+// HistoryBytes: three with replicas and two clients without.
+//
+// The load goes to one shard, usually from the process that owns it. Meanwhile a bystander on a
+// client holds a lock in an unrelated shard and writes to that shard every 10 ms. The unrelated
+// shard has the same owner, unless the scenario kills that owner.
 //
 // A row shows the load's rate, the bystander's worst latency, the ownership leases that expired,
 // the sessions that were lost, and the peak memory of the largest process, which includes the load
@@ -15,9 +17,9 @@
 //     five alternating rounds.
 //   - ephemeral: a session with 100,000 ephemeral records ends beside a writer and a watch.
 //   - sessions: the clients hold 100,000 sessions, and the shard's owner is killed.
-//   - history: one record of 512 KiB is rewritten 2,000 times.
+//   - history: one record of 512 KiB is rewritten 600 times, with HistoryBytes of 64 MiB.
 //   - list: 200,000 records are listed before and after 50,000 of them change, at one revision.
-//   - catch-up: a node misses 1,600 values of 256 KiB in 15 shards, and then catches up while such
+//   - catch-up: a node misses 800 values of 256 KiB in 15 shards, and then catches up while such
 //     values are written at 2 MiB/s.
 //   - puts: 512 writers put 1 KiB each for 20 s.
 //   - restarts: a node shuts down and starts again every 5 s.

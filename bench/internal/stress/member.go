@@ -15,6 +15,9 @@ import (
 	"github.com/oarlock/oarlock/node"
 )
 
+// historyBytes replaces the default, which depends on the size of the volume.
+const historyBytes = 64 << 20
+
 // args are the arguments of all tasks. Each task says which ones it uses.
 type args struct {
 	Shard                 int
@@ -74,7 +77,8 @@ func system(gated bool) harness.System {
 func open(ctx context.Context, at harness.Member, gated bool) (_ harness.Server, err error) {
 	c := node.Config{
 		Name: fmt.Sprint("stress-", at.Index), Dir: at.Dir, Bind: at.Addr(at.Index, 0), NoReplicas: at.Index >= replicas,
-		Logger: hclog.New(&hclog.LoggerOptions{Level: hclog.Warn}),
+		HistoryBytes: historyBytes,
+		Logger:       hclog.New(&hclog.LoggerOptions{Level: hclog.Warn}),
 	}
 	for i := range replicas {
 		if i != at.Index {

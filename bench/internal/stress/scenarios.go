@@ -62,7 +62,7 @@ func sessions(t *trial) finding {
 }
 
 func history(t *trial) finding {
-	r := t.do(t.owner, "put", args{Callers: 1, Bytes: 512 << 10, Count: t.size(2000)})
+	r := t.do(t.owner, "put", args{Callers: 1, Bytes: 512 << 10, Count: t.size(600)})
 	disk := t.do(t.owner, "disk", args{}).Count
 	return finding{r.rate(), "writes", fmt.Sprintf("the directory has %d MiB after %d MiB of values", disk>>20, r.Count/2)}
 }
@@ -77,7 +77,7 @@ func list(t *trial) finding {
 }
 
 func catchUp(t *trial) finding {
-	write := args{Bytes: 256 << 10, Callers: 4, Count: t.size(1600)}
+	write := args{Bytes: 256 << 10, Callers: 4, Count: t.size(800)}
 	for shard := 1; shard <= t.shards; shard++ {
 		if shard != t.unrelated {
 			write.Shards = append(write.Shards, shard)

@@ -17,8 +17,8 @@ const (
 	maxSendQueue = 32 << 20
 	// While a node's replicas together have more than maxUnapplied bytes of entries to apply, those
 	// with more than unappliedShare get no more.
-	maxUnapplied   = 32 << 20
-	unappliedShare = 2 << 20
+	maxUnapplied   = 16 << 20
+	unappliedShare = 1 << 20
 )
 
 // full reports whether a replica should get no more entries until it has applied some.

@@ -137,7 +137,7 @@ func (c *conn) writeLate() {
 
 func (c *conn) write(batch pb.MessageBatch) {
 	count := &c.n.f.count
-	c.n.f.Window.sending(batch.Requests)
+	c.n.f.Window.sending(batch.Requests, c.n.f.c.Bulk)
 	l := c.live.Load()
 	if l == nil {
 		c.n.f.Window.dropped(batch.Requests)
@@ -291,7 +291,7 @@ func (l *link) touch() { l.heard.Store(int64(time.Since(l.born))) }
 const awakeFor = 10 * time.Millisecond
 
 // bulk is the message size that marks a replica as far behind. Dragonboat sends such a replica up
-// to 8 MiB at a time; see Window.
+// to a Window at a time.
 const bulk = 2 << 20
 
 // piece is the size from which a frame may keep the link busy for so long that pongs come late.

@@ -11,8 +11,8 @@ import (
 
 const (
 	// windowBytes is how much of its logs a node sends to lagging replicas before it waits for
-	// acknowledgements.
-	windowBytes = 16 << 20
+	// acknowledgements. The receiver needs several times as much memory to save it.
+	windowBytes = 4 << 20
 	// trickleBytes is what a shard with nothing in flight may send although the window is full.
 	trickleBytes = 64 << 10
 	// After these times, entries that were not written, or not acknowledged, count as lost.
@@ -69,14 +69,18 @@ func (w *Window) Take(shard uint64, entries []pb.Entry) {
 	w.busy.Store(true)
 }
 
-// sending learns the receivers of flights from messages that are about to be written.
-func (w *Window) sending(messages []pb.Message) {
+// sending learns the receivers of flights from messages that are about to be written. It reports
+// the receivers of large flights to bulk.
+func (w *Window) sending(messages []pb.Message, bulk func(shard, replica uint64)) {
 	w.each(messages, func(m *pb.Message) {
 		if m.Type != pb.Replicate || len(m.Entries) == 0 {
 			return
 		}
 		if i := slices.IndexFunc(w.flights, func(f flight) bool { return f.shard == m.ShardID && f.to == 0 && f.first == m.LogIndex+1 }); i >= 0 {
 			w.flights[i].to, w.flights[i].expires = m.To, time.Now().Add(unackedFor)
+			if w.flights[i].bytes >= piece {
+				bulk(m.ShardID, m.To)
+			}
 		}
 	})
 }

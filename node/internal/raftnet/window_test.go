@@ -33,8 +33,12 @@ func TestWindow(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var w Window
+			var bulk uint64
 			w.Take(1, entries)
-			w.sending([]pb.Message{{Type: pb.Replicate, ShardID: 1, To: 2, LogIndex: 10, Entries: entries}})
+			w.sending([]pb.Message{{Type: pb.Replicate, ShardID: 1, To: 2, LogIndex: 10, Entries: entries}}, func(_, replica uint64) { bulk = replica })
+			if bulk != 2 {
+				t.Errorf("%s: replica 2 was not moved to the bulk connection", name)
+			}
 			c.event(&w)
 			want := [2]uint64{0, trickleBytes}
 			if c.frees {
