@@ -65,7 +65,7 @@ func TestModel_SilenceCountsAsWaiting(t *testing.T) {
 // which the owner's membership is up to one step away from the new leader's. Whichever majority
 // confirmed the lease, and whichever nodes voted, the wait never starts before that confirmation.
 func TestWaitFrom_EveryMembership(t *testing.T) {
-	if group, quorum, voted, found := earlyWait(WaitFrom); found {
+	if group, quorum, voted, found := earlyWait(WaitFrom, 0, false); found {
 		t.Errorf("voters %05b, confirmed by %05b, votes of %05b: the wait starts before the confirmation", group, quorum, voted)
 	}
 	for name, mutant := range map[string]waitRule{
@@ -91,9 +91,21 @@ func TestWaitFrom_EveryMembership(t *testing.T) {
 			return latest
 		},
 	} {
-		if _, _, _, found := earlyWait(mutant); !found {
+		if _, _, _, found := earlyWait(mutant, 0, false); !found {
 			t.Errorf("mutant %s broke nothing", name)
 		}
+	}
+}
+
+// A deposed owner with a valid lease can change the membership any number of times, because its
+// proposals are forwarded. The voters that confirmed its lease may then all be gone. The wait rests
+// on the quorum that committed the last change, which includes a leader that received no append.
+func TestWaitFrom_ForwardedChanges(t *testing.T) {
+	if group, quorum, voted, found := earlyWait(WaitFrom, 1, true); found {
+		t.Errorf("voters %05b, changed by %05b, votes of %05b: the wait starts before the confirmation", group, quorum, voted)
+	}
+	if _, _, _, found := earlyWait(WaitFrom, 1, false); !found {
+		t.Error("mutant ForwardedChangeIsNoContact broke nothing")
 	}
 }
 
@@ -107,8 +119,9 @@ func hasVote(votes []Vote, replica uint64) bool {
 }
 
 // earlyWait searches for a case in which rule starts the wait before the owner's last confirmation.
-// Sets of nodes are bit masks, and node 0 is the owner.
-func earlyWait(rule waitRule) (group, quorum, voted uint, found bool) {
+// Since that confirmation began, a quorum has acknowledged a message of the node leader, which has a
+// contact of its own only if leaderHeard is set. Sets of nodes are bit masks. Node 0 is the owner.
+func earlyWait(rule waitRule, leader uint, leaderHeard bool) (group, quorum, voted uint, found bool) {
 	const nodes, confirmed, t0 = 5, 1, 2
 	for group = 1; group < 1<<nodes; group++ {
 		voters := map[uint64]string{}
@@ -119,15 +132,19 @@ func earlyWait(rule waitRule) (group, quorum, voted uint, found bool) {
 		}
 		for step := range nodes + 1 {
 			owners := (group ^ 1<<step) & (1<<nodes - 1) // The last step changes nothing.
-			for quorum = 1; quorum < 1<<nodes; quorum += 2 {
-				if quorum&^owners != 0 || 2*bits.OnesCount(quorum) <= bits.OnesCount(owners) {
+			for quorum = range uint(1 << nodes) {
+				if quorum>>leader&1 == 0 || quorum&^owners != 0 || 2*bits.OnesCount(quorum) <= bits.OnesCount(owners) {
 					continue
+				}
+				heard := quorum
+				if !leaderHeard {
+					heard &^= 1 << leader
 				}
 				for voted = range uint(1 << nodes) {
 					var votes []Vote
 					for i := range uint64(nodes) {
-						if voted>>i&1 == 1 { // The owner does not hear from itself.
-							votes = append(votes, Vote{i, time.Duration(quorum &^ 1 >> i & 1 * confirmed)})
+						if voted>>i&1 == 1 {
+							votes = append(votes, Vote{i, time.Duration(heard >> i & 1 * confirmed)})
 						}
 					}
 					if rule(t0, "a", voters, votes) < confirmed {

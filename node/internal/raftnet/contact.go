@@ -2,6 +2,7 @@ package raftnet
 
 import (
 	"math"
+	"slices"
 	"sync"
 	"time"
 
@@ -98,8 +99,8 @@ func (t *contacts) silence(c *contact) time.Duration {
 	return max(min(t.now()-c.heard.lease, time.Since(c.heard.mono)), 0)
 }
 
-// received records the leaders' messages and the votes in a batch from node. It must be called
-// before dragonboat gets the batch.
+// received records the contacts and the votes in a batch from node. It must be called before
+// dragonboat gets the batch.
 func (t *contacts) received(node string, messages []pb.Message) {
 	if t.now == nil {
 		return
@@ -108,7 +109,7 @@ func (t *contacts) received(node string, messages []pb.Message) {
 	for i := range messages {
 		m := &messages[i]
 		fromLeader := m.Type == pb.Heartbeat || m.Type == pb.Replicate
-		if !fromLeader && !grantsVote(m) {
+		if !fromLeader && !grantsVote(m) && !forwardsChange(m) {
 			continue
 		}
 		if at.mono.IsZero() {
@@ -116,11 +117,14 @@ func (t *contacts) received(node string, messages []pb.Message) {
 			defer t.mu.Unlock()
 			at = t.read() // under the mutex, so that contacts never move back
 		}
-		if c := t.shardLocked(m.ShardID); fromLeader {
+		switch c := t.shardLocked(m.ShardID); {
+		case fromLeader:
 			c.heard, c.leader, c.node = at, m.From, node
 			c.noteChanges(m)
-		} else {
+		case grantsVote(m):
 			c.noteVote(m, at.lease)
+		default:
+			c.heard = at
 		}
 	}
 }
@@ -173,3 +177,11 @@ func (c *contact) noteVote(m *pb.Message, at time.Duration) {
 }
 
 func grantsVote(m *pb.Message) bool { return m.Type == pb.RequestVoteResp && !m.Reject }
+
+// forwardsChange reports whether m is a membership change that a deposed owner has proposed. Such
+// changes may remove every voter that confirmed the owner's lease. The leader that commits them
+// receives no append, so the proposal is its contact.
+func forwardsChange(m *pb.Message) bool {
+	isChange := func(e pb.Entry) bool { return e.Type == pb.ConfigChangeEntry }
+	return m.Type == pb.Propose && slices.ContainsFunc(m.Entries, isChange)
+}

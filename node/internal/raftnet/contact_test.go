@@ -27,6 +27,8 @@ func TestContacts_Silence(t *testing.T) {
 		"OtherShard":        {heard: []pb.Message{{Type: pb.Heartbeat, ShardID: 2}}, want: 4 * time.Second},
 		"ChangePending":     {heard: []pb.Message{change, {Type: pb.Heartbeat, Commit: 6}}, want: 0},
 		"ChangeCommitted":   {heard: []pb.Message{change, {Type: pb.Heartbeat, Commit: 7}}, want: time.Second},
+		"ForwardedChange":   {heard: []pb.Message{{Type: pb.Propose, Entries: []pb.Entry{{Type: pb.ConfigChangeEntry}}}}, want: time.Second},
+		"ForwardedWrite":    {heard: []pb.Message{{Type: pb.Propose, Entries: []pb.Entry{{}}}}, want: 4 * time.Second},
 		"LeaseClockJumps":   {skew: time.Hour, want: 4 * time.Second},
 		"LeaseClockSlower":  {skew: -time.Second, want: 3 * time.Second},
 	} {
