@@ -129,8 +129,8 @@ func (c *cluster) measure(ctx context.Context, number int) (err error) {
 	}
 	after, err := c.leasesLost()
 	c.rounds, c.lost = append(c.rounds, r), c.lost+after-before
-	fmt.Fprintf(os.Stderr, "round %d, %s: backup %.1f s, %.0f MiB; restore %.1f s, %.0f MiB\n",
-		number+1, c.system, r.backup.Seconds, r.backup.MiB, r.restore.Seconds, r.restore.MiB)
+	fmt.Fprintf(os.Stderr, "round %d, %s: backup %.1f s, %.0f MiB; restore %.1f s, %.0f MiB; %d leases lost\n",
+		number+1, c.system, r.backup.Seconds, r.backup.MiB, r.restore.Seconds, r.restore.MiB, after-before)
 	return err
 }
 
