@@ -29,8 +29,9 @@ func (a *app) connect() (*admin.Client, error) {
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
 		return nil, errors.New("the address of the admin API is not valid: give a URL such as https://host:port/admin")
 	}
-	// The dashboard's address, as the dev command prints it, works too.
-	token := cmp.Or(os.Getenv("OARLOCK_TOKEN"), fragmentToken(u))
+	// The dashboard's address, as the dev command prints it, works too. Its token comes first,
+	// because the variable may hold the token of another cluster.
+	token := cmp.Or(fragmentToken(u), os.Getenv("OARLOCK_TOKEN"))
 	u.Fragment, u.RawFragment = "", ""
 	if a.tokenFile != "" {
 		b, err := os.ReadFile(a.tokenFile)

@@ -6,9 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/url"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -16,7 +14,6 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/admin"
-	"github.com/oarlock/oarlock/node/internal/topology"
 )
 
 const exportVersion = 1
@@ -42,9 +39,7 @@ work first. For anything else, use backup.`,
 		if err != nil {
 			return err
 		}
-		records, err := fetch(r, r.client.Records, admin.Query{Values: true}, 0, func(x admin.Record) bool {
-			return !x.Ephemeral && !strings.HasPrefix(string(x.Key), "oarlock/cron//") // These belong to no schedule.
-		})
+		records, err := fetch(r, r.client.Records, admin.Query{Values: true}, 0, portable)
 		if err != nil {
 			return err
 		}
@@ -63,6 +58,13 @@ work first. For anything else, use backup.`,
 	})
 }
 
+// portable reports whether a record can move to a cluster with another number of shards. The records
+// of pools describe the old nodes and shards, and those under oarlock/cron// belong to no schedule.
+func portable(x admin.Record) bool {
+	under := func(prefix string) bool { return strings.HasPrefix(string(x.Key), prefix) }
+	return !x.Ephemeral && !under("oarlock/cron//") && !under("oarlock/pool/") && !under("oarlock/pools/")
+}
+
 func (a *app) importCommand() *cobra.Command {
 	var patterns []string
 	cmd := a.remote(&cobra.Command{
@@ -72,10 +74,14 @@ func (a *app) importCommand() *cobra.Command {
 unchanged, so an interrupted import can be repeated.
 
 Each name must go to the shard of the key that the service passes to Node.Shard.
-That key is the first group of the first --pattern that matches the name, or else
-the whole name. Schedules, barriers and IDs need no pattern. Nothing is written
-unless every key leads to the shard that its name had in the old cluster.
-That check finds most mistakes, but fewer if the old cluster had few shards.`,
+That key is the first group of the first --pattern that matches the name. End
+with '(.*)' if the remaining names are their own keys. Schedules, barriers and
+IDs need no pattern.
+
+Nothing is written unless every name has a pattern, every pattern has a name,
+and every key leads to the shard that its name had in the old cluster. The
+command shows an example of each pattern, and warns if the old cluster had too
+few shards to verify it.`,
 		Example: `  oarlock import data.json --pattern '^invoice/([^/]+)/' --pattern '^(config)/'`,
 		Args:    cobra.ExactArgs(1), ValidArgsFunction: completeFiles,
 	}, func(r *run) error {
@@ -83,10 +89,15 @@ That check finds most mistakes, but fewer if the old cluster had few shards.`,
 		if err != nil {
 			return err
 		}
-		keys, err := x.shardKeys(patterns)
+		rules, err := parseKeyRules(patterns)
 		if err != nil {
 			return err
 		}
+		keys, err := x.shardKeys(rules)
+		if err != nil {
+			return err
+		}
+		r.log.keyRules(rules, x.Shards)
 		if err := r.confirm("%v and %v are written. The service's own work must be stopped until this ends.",
 			count(len(x.Records), "record"), count(len(x.Jobs), "completed job")); err != nil {
 			return err
@@ -132,57 +143,4 @@ func (x export) write(ctx context.Context, c *admin.Client, i int, w admin.Where
 	rec := &x.Records[i]
 	_, err := c.Put(ctx, w, string(rec.Key), []byte(valueOf(rec)), &admin.PutOptions{TTL: rec.TTL.Duration(), IfRevision: new(node.Revision)})
 	return err
-}
-
-// shardKeys returns the shard key of each item, in the order of write. A completed job in the wrong
-// shard would run again, so each key is checked against the item's old shard.
-func (x export) shardKeys(patterns []string) (keys []string, err error) {
-	var rules []*regexp.Regexp
-	for _, p := range patterns {
-		rule, err := regexp.Compile(p)
-		if err != nil {
-			return nil, fmt.Errorf("--pattern: %w", err)
-		}
-		if rule.NumSubexp() == 0 {
-			return nil, fmt.Errorf("--pattern %q has no group: put the shard key in parentheses", p)
-		}
-		rules = append(rules, rule)
-	}
-	var wrong []admin.Text
-	add := func(name admin.Text, shard int) {
-		key := shardKey(string(name), rules)
-		if keys = append(keys, key); key == "" || topology.ShardOf(key, x.Shards) != shard {
-			wrong = append(wrong, name)
-		}
-	}
-	for _, rec := range x.Records {
-		add(rec.Key, rec.Shard)
-	}
-	for _, j := range x.Jobs {
-		add(j.Name, j.Shard)
-	}
-	if len(wrong) > 0 {
-		return nil, errors.New(string(text("nothing was written: give a --pattern that finds the shard key of %v", joinSome(wrong, 5))))
-	}
-	return keys, nil
-}
-
-// shardKey returns the key that selects the shard of a record or job.
-func shardKey(name string, rules []*regexp.Regexp) string {
-	if sequence, ok := strings.CutPrefix(name, "oarlock/ids/"); ok {
-		return sequence
-	}
-	// In these packages' keys, the escaped name is the given element of the path.
-	for prefix, element := range map[string]int{"oarlock/cron/": 2, "oarlock/barrier/": 3} {
-		if path := strings.Split(name, "/"); strings.HasPrefix(name, prefix) && len(path) > element {
-			key, _ := url.PathUnescape(path[element]) // An error leaves no key, which is reported.
-			return key
-		}
-	}
-	for _, rule := range rules {
-		if m := rule.FindStringSubmatch(name); m != nil {
-			return m[1]
-		}
-	}
-	return name
 }

@@ -158,6 +158,25 @@ func TestConnect_TLS(t *testing.T) {
 	}
 }
 
+// The token in a dashboard's address is meant for that cluster. A token from the environment may
+// belong to another one.
+func TestConnect_TokenInURL(t *testing.T) {
+	t.Setenv("OARLOCK_TOKEN", "production")
+	client, err := (&app{url: "http://127.0.0.1:1/#token=local"}).connect()
+	if err != nil || client.Token != "local" {
+		t.Errorf("got %+v, %v; want the token of the address", client, err)
+	}
+}
+
+// The status of a stuck bootstrap shows which of its nodes is missing.
+func TestOutput_PendingBootstrap(t *testing.T) {
+	var b bytes.Buffer
+	newStream(&b).status(admin.Status{Pending: []string{"id-a", "id-lost"}, Members: []admin.Member{{ID: "id-a", Name: "a"}}})
+	if want := "needs the nodes a, id-lost (not seen)\n"; !strings.Contains(b.String(), want) {
+		t.Errorf("want %q in:\n%s", want, &b)
+	}
+}
+
 // A bar is drawn only on a terminal, and is gone afterwards.
 func TestProgress(t *testing.T) {
 	t.Setenv("TERM", "xterm")

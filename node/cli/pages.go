@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -20,6 +21,16 @@ func whereFlags(cmd *cobra.Command, w *admin.Where) {
 	cmd.Flags().IntVar(&w.Shard, "shard", 0, "use the shard with number `N`")
 	cmd.Flags().StringVar(&w.ShardKey, "shard-key", "", "use the shard of `KEY`, as in Node.Shard(KEY)")
 	cmd.MarkFlagsMutuallyExclusive("shard", "shard-key")
+	// The zero values select no shard, so an unset variable would send a change to another record.
+	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
+		switch {
+		case cmd.Flags().Changed("shard") && w.Shard < 1:
+			return fmt.Errorf("--shard %d: give 1 or more, because shard 0 is the system shard", w.Shard)
+		case cmd.Flags().Changed("shard-key") && w.ShardKey == "":
+			return errors.New("--shard-key is empty")
+		}
+		return nil
+	}
 }
 
 // A listing is the flags of a command that lists locks, jobs or records.

@@ -23,7 +23,10 @@ import (
 	"github.com/oarlock/oarlock/node/admin"
 	"github.com/oarlock/oarlock/node/cron"
 	"github.com/oarlock/oarlock/node/discovery"
+	"github.com/oarlock/oarlock/node/internal/datadir"
+	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/node/internal/printable"
+	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
 const scriptTimeout = 2 * time.Minute
@@ -55,14 +58,15 @@ func TestMixed_Runbooks(t *testing.T) {
 func runScripts(t *testing.T, dir string) {
 	testscript.Run(t, testscript.Params{
 		Dir: dir,
-		Setup: func(env *testscript.Env) error {
-			env.Values[stageKey{}] = &stage{}
-			env.Setenv("GORACE", "atexit_sleep_ms=0")
+		Setup: func(e *testscript.Env) error {
+			e.Values[stageKey{}] = &stage{}
+			e.Setenv("GORACE", "atexit_sleep_ms=0")
 			return nil
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"cluster": staged((*stage).open), "node": staged((*stage).node), "serve": staged((*stage).serve),
 			"exits": cmdExits, "until": cmdUntil, "capture": cmdCapture, "unescape": cmdUnescape, "harmless": cmdHarmless,
+			"stuck-bootstrap": cmdStuckBootstrap,
 		},
 	})
 }
@@ -79,8 +83,8 @@ func staged(f func(*stage, *testscript.TestScript, []string)) func(*testscript.T
 	return func(ts *testscript.TestScript, _ bool, args []string) { f(ts.Value(stageKey{}).(*stage), ts, args) }
 }
 
-// cluster DIR NODES SHARDS starts a cluster in place of the previous one, and points the commands
-// at it. $READER is a token that cannot change anything.
+// cluster DIR NODES SHARDS [unready] starts a cluster in place of the previous one, and points the
+// commands at it. $READER is a token that cannot change anything. With unready, it only opens node-1.
 func (s *stage) open(ts *testscript.TestScript, args []string) {
 	if s.cluster != nil {
 		ts.Check(s.cluster.close())
@@ -101,20 +105,46 @@ func (s *stage) open(ts *testscript.TestScript, args []string) {
 		c.close()
 		server.Close()
 	})
-	ts.Check(c.open(ctx))
+	if slices.Contains(args, "unready") {
+		ts.Check(c.start(ctx, "node-1", node.Config{}))
+	} else {
+		ts.Check(c.open(ctx))
+	}
 	s.cluster, s.ctx = c, ctx
 	ts.Setenv("OARLOCK_URL", server.URL)
 	ts.Setenv("OARLOCK_TOKEN", token)
 	ts.Setenv("READER", reader)
 }
 
-// node start|stop|kill NAME does what the console of the dev command does.
+// node start|stop|kill NAME does what the console of the dev command does. node bootstrap NAME
+// starts a node that creates a cluster by itself.
 func (s *stage) node(ts *testscript.TestScript, args []string) {
-	if args[0] == "start" {
+	switch args[0] {
+	case "start":
 		ts.Check(s.cluster.start(s.ctx, args[1], node.Config{}))
-		return
+	case "bootstrap":
+		ts.Check(s.cluster.start(s.ctx, args[1], node.Config{Bootstrap: 1, Shards: 1, Replicas: 1}))
+	default:
+		ts.Check(s.cluster.stop(s.ctx, args[1], args[0] == "stop"))
 	}
-	ts.Check(s.cluster.stop(s.ctx, args[1], args[0] == "stop"))
+}
+
+// stuck-bootstrap DIR creates the directory of a node whose bootstrap plan needs a lost node.
+func cmdStuckBootstrap(ts *testscript.TestScript, _ bool, args []string) {
+	e, err := env.System()
+	ts.Check(err)
+	defer e.Clock.Close()
+	dir, err := datadir.Open(e, ts.MkAbs(args[0]), 1)
+	ts.Check(err)
+	defer dir.Close()
+	ts.Check(dir.Update(func(st *datadir.State) bool {
+		set := &wire.ReplicaSet{Replicas: []*wire.Replica{{Id: 1, Node: st.ID}, {Id: 2, Node: "lost-node"}}}
+		st.Plan = &wire.Plan{
+			Id: "plan", Cluster: "cluster", Format: 1, Shards: 1, Replicas: 3,
+			Nodes: []string{st.ID, "lost-node"}, Proposer: st.ID, Sets: []*wire.ReplicaSet{set, set},
+		}
+		return true
+	}))
 }
 
 // serve NODE KIND SHARDKEY NAME starts a piece of the service's own work in the background.

@@ -86,7 +86,7 @@ func (s *stream) status(st admin.Status) {
 		s.line("Restored: %v, from a backup of %v", date(st.Restored.Time), date(st.Restored.BackupTime))
 	}
 	if len(st.Pending) > 0 {
-		s.line("Pending:  a bootstrap that needs the nodes %v", joinSome(st.Pending, 7))
+		s.line("Pending:  a bootstrap that needs the nodes %v", joinSome(pendingNames(st), 7))
 	}
 	s.line("Seen by:  %v\n", st.Node)
 
@@ -106,6 +106,16 @@ func (s *stream) status(st admin.Status) {
 	if more := len(members) - maxStatusMembers; more > 0 {
 		s.line("and %v more; the members command lists them all", more)
 	}
+}
+
+// pendingNames returns the names of the nodes that a pending bootstrap needs.
+func pendingNames(st admin.Status) []string {
+	return namesOf(st.Pending, func(id string) string {
+		if i := slices.IndexFunc(st.Members, func(m admin.Member) bool { return m.ID == id }); i >= 0 {
+			return memberName(st.Members[i])
+		}
+		return id + " (not seen)"
+	})
 }
 
 func (a *app) waitCommand() *cobra.Command {
