@@ -2,6 +2,7 @@ package node_test
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"testing"
@@ -92,6 +93,21 @@ func TestObserver_OwnershipCauses(t *testing.T) {
 		{node.CauseShutdown, node.CauseHandover, func(c *nodetest.Cluster, i int) { c.Shutdown(i) }},
 		{node.CauseStopped, node.CauseFailover, (*nodetest.Cluster).Close},
 		{node.CauseLeaseExpired, node.CauseFailover, (*nodetest.Cluster).Isolate},
+		{node.CauseDrain, node.CauseHandover, func(c *nodetest.Cluster, i int) {
+			c.Add(nil)
+			c.Await("the node is drained", func() bool { return c.Node(i).Drain(context.Background()) == nil })
+		}},
+		{node.CauseStopped, node.CauseFailover, func(c *nodetest.Cluster, i int) {
+			c.Disk(i).Fail(errors.New("broken disk"))
+			c.Node(i).ShardAt(1).Put(context.Background(), "k", nil, nil)
+		}},
+		// Only a node whose clock stood still has a valid lease when it learns of its successor.
+		{node.CauseSuperseded, node.CauseFailover, func(c *nodetest.Cluster, i int) {
+			c.Freeze(i)
+			c.Isolate(i)
+			time.Sleep(5 * time.Second)
+			c.Heal()
+		}},
 	} {
 		t.Run(string(tc.lost), func(t *testing.T) {
 			harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
@@ -114,7 +130,7 @@ func TestObserver_OwnershipCauses(t *testing.T) {
 				c.Await("a loss and a gain", func() bool {
 					mu.Lock()
 					defer mu.Unlock()
-					two = slices.Clone(got)
+					two = slices.SortedStableFunc(slices.Values(got), func(a, b node.OwnershipChange) int { return int(a.Token) - int(b.Token) })
 					return len(two) >= 2
 				})
 				if loss, gain := two[0], two[1]; loss.Gained || loss.Cause != tc.lost || !gain.Gained || gain.Cause != tc.gained || gain.Token <= loss.Token {
