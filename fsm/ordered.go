@@ -3,6 +3,7 @@ package fsm
 import (
 	"iter"
 	"slices"
+	"strings"
 
 	"github.com/google/btree"
 )
@@ -43,10 +44,19 @@ func (o *ordered) remove(l *lock) {
 
 // from yields the locks whose keys are k or greater, in order. It does not modify o, so readers may
 // call it concurrently.
-func (o *ordered) from(k lockKey) iter.Seq[*lock] {
+func (o *ordered) from(k lockKey) iter.Seq[*lock] { return o.fromWithin(k, "") }
+
+// fromWithin is like from, but may omit locks whose names lack the prefix. A reader of one name then
+// does not pay for sorting all new locks.
+func (o *ordered) fromWithin(k lockKey, prefix string) iter.Seq[*lock] {
 	return func(yield func(*lock) bool) {
 		first := &lock{key: k}
-		rest := slices.DeleteFunc(slices.Clone(o.unsorted), func(l *lock) bool { return byKey(l, first) < 0 })
+		var rest []*lock
+		for _, l := range o.unsorted {
+			if strings.HasPrefix(l.key.name, prefix) && byKey(l, first) >= 0 {
+				rest = append(rest, l)
+			}
+		}
 		slices.SortFunc(rest, byKey)
 		more := true
 		o.tree.AscendGreaterOrEqual(first, func(l *lock) bool {

@@ -11,8 +11,14 @@ import (
 	"github.com/oarlock/oarlock/node"
 )
 
-// revokeAfter is how long a worker waits for a lock before it asks the holder to release it.
-const revokeAfter = 2 * time.Second
+const (
+	// revokeAfter is how long a worker waits for a lock before it asks the holder to release it.
+	revokeAfter = 2 * time.Second
+	// maxAcquiring is how many acquisitions a worker has in progress in one shard. One that has
+	// lasted for slowAcquisition no longer counts, because it is probably waiting for a holder.
+	maxAcquiring    = 4
+	slowAcquisition = 200 * time.Millisecond
+)
 
 // errSuperseded means that the pool has been doubled, and the partition must not be used again.
 var errSuperseded = errors.New("the partition has been split")
@@ -34,6 +40,15 @@ var errSuperseded = errors.New("the partition has been split")
 // lock. Both locks and the floor are in one shard, whose log orders these events. Nothing depends on
 // what either worker believes about the plan.
 func (s *slot) acquire(ctx context.Context) (*node.Lock, error) {
+	select {
+	case s.lane.acquiring <- struct{}{}:
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	makeRoom := sync.OnceFunc(func() { <-s.lane.acquiring })
+	defer makeRoom()
+	defer time.AfterFunc(slowAcquisition, makeRoom).Stop()
+
 	older, err := s.prepare(ctx)
 	if err != nil {
 		return nil, err
@@ -53,13 +68,21 @@ func (s *slot) acquire(ctx context.Context) (*node.Lock, error) {
 	return lock, nil
 }
 
-// A split is what a worker knows about the doublings in one shard.
-type split struct {
+// A lane is what a worker's slots in one shard share.
+type lane struct {
+	// acquiring and inspecting have an element for each acquisition and each read of a lock in
+	// progress. Thousands at once would delay the lease of the shard's owner.
+	acquiring, inspecting chan struct{}
+
 	turn chan struct{} // has an element while the fields below are in use
 	size int           // the floor is at least this
 	// older has the names of the locks of smaller sizes that may have been in use ever since the
 	// floor was raised.
 	older *sync.Map
+}
+
+func newLane() lane {
+	return lane{acquiring: make(chan struct{}, maxAcquiring), inspecting: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
 }
 
 // prepare raises the shard's floor, and returns the older locks to wait for. The slots of a shard
@@ -69,7 +92,7 @@ func (s *slot) prepare(ctx context.Context) (older *sync.Map, err error) {
 	if s.id.size == initial {
 		return nil, nil
 	}
-	known := &s.splits[s.shard.ID()]
+	known := s.lane
 	select {
 	case known.turn <- struct{}{}:
 		defer func() { <-known.turn }()
@@ -180,6 +203,12 @@ func (s *slot) queue(ctx context.Context, id partitionID, lock func(context.Cont
 
 // inspect returns the state of a lock in the slot's shard. It is zero if the lock is free.
 func (s *slot) inspect(ctx context.Context, id partitionID) (node.LockInfo, error) {
+	select {
+	case s.lane.inspecting <- struct{}{}:
+	case <-ctx.Done():
+		return node.LockInfo{}, context.Cause(ctx)
+	}
+	defer func() { <-s.lane.inspecting }()
 	for info, err := range s.shard.Locks(ctx, s.keys.lock(id)) {
 		return info, err
 	}

@@ -21,8 +21,7 @@ import (
 func acquireAs(t *testing.T, p *Pool, id partitionID, wait time.Duration) (*node.Lock, error) {
 	ctx, cancel := context.WithTimeout(t.Context(), wait)
 	defer cancel()
-	s := &slot{worker: newWorker(p, OwnOptions{}, nil), id: id, shard: p.shardOf(id.index)}
-	return s.acquire(ctx)
+	return newWorker(p, OwnOptions{}, nil).newSlot(id).acquire(ctx)
 }
 
 // The locks alone keep the sizes apart, whatever the workers believe. The pool's size is not a

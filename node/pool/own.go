@@ -67,7 +67,7 @@ type worker struct {
 	fn   func(context.Context, *Partition) error
 
 	member  membership
-	splits  []split       // by shard
+	lanes   []lane        // by shard
 	running chan struct{} // has an element for each running partition; nil without a limit
 	loads   loadTable
 
@@ -80,11 +80,11 @@ type worker struct {
 
 func newWorker(p *Pool, opts OwnOptions, fn func(context.Context, *Partition) error) *worker {
 	w := &worker{
-		Pool: p, opts: opts, fn: fn, splits: make([]split, p.shards+1),
+		Pool: p, opts: opts, fn: fn, lanes: make([]lane, p.shards+1),
 		shuttingDown: make(chan struct{}), finished: make(chan struct{}), last: map[partitionID]chan struct{}{},
 	}
-	for i := range w.splits {
-		w.splits[i].turn = make(chan struct{}, 1)
+	for i := range w.lanes {
+		w.lanes[i] = newLane()
 	}
 	if opts.Max > 0 {
 		w.running = make(chan struct{}, opts.Max)

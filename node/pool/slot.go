@@ -21,13 +21,19 @@ type slot struct {
 	*worker
 	id      partitionID
 	shard   *node.Shard
+	lane    *lane
 	earlier []chan struct{} // closed when the earlier slots for the same keys have ended
+}
+
+func (w *worker) newSlot(id partitionID) *slot {
+	shard := w.shardOf(id.index)
+	return &slot{worker: w, id: id, shard: shard, lane: &w.lanes[shard.ID()]}
 }
 
 // startSlot starts a slot, and returns the function that retires it. The callback's context is
 // derived from ctx.
 func (w *worker) startSlot(ctx context.Context, id partitionID, slots *sync.WaitGroup) context.CancelFunc {
-	s, ended := &slot{worker: w, id: id, shard: w.shardOf(id.index)}, make(chan struct{})
+	s, ended := w.newSlot(id), make(chan struct{})
 	w.mu.Lock()
 	for size := w.view.Load().Initial; size <= id.size; size *= 2 {
 		if c := w.last[id.ancestor(size)]; c != nil {
