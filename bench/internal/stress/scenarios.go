@@ -166,7 +166,7 @@ func jobs(t *trial, a args) result { return t.do(t.owner, "jobs", a) }
 
 func expiry(t *trial, a args) result {
 	// All records must be written before the first expires.
-	a.For = t.span(time.Duration(a.Count)*80*time.Microsecond) + time.Second
+	a.For = t.span(time.Duration(a.Count)*200*time.Microsecond) + time.Second
 	return t.do(t.owner, "expire", a)
 }
 
