@@ -166,3 +166,11 @@ func TestClient_LostAnswers(t *testing.T) {
 		}
 	})
 }
+
+// An overloaded cluster has its quorum, so the answer must not send an operator to look for it.
+func TestError_Overloaded(t *testing.T) {
+	got := admin.ErrorOf(node.ErrOverloaded)
+	if got.Code != "overloaded" || !errors.Is(got, node.ErrOverloaded) || !errors.Is(got, node.ErrNoQuorum) {
+		t.Errorf("got the code %q, want overloaded, which matches ErrOverloaded and ErrNoQuorum", got.Code)
+	}
+}

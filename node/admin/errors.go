@@ -74,6 +74,7 @@ func errorKinds() []errorKind {
 		{node.ErrNoSpace, "no_space", http.StatusInsufficientStorage},
 		{errors.ErrUnsupported, "unsupported", http.StatusNotImplemented},
 		{node.ErrClosed, "closed", http.StatusServiceUnavailable},
+		{node.ErrOverloaded, "overloaded", http.StatusServiceUnavailable},
 		{node.ErrNoQuorum, "no_quorum", http.StatusServiceUnavailable},
 		{context.DeadlineExceeded, "timeout", http.StatusServiceUnavailable},
 		{context.Canceled, "canceled", http.StatusServiceUnavailable},

@@ -18,3 +18,6 @@ func Screens() (all []string) {
 	}
 	return all
 }
+
+// ErrorOf returns the answer that describes err.
+func ErrorOf(err error) *Error { return errorOf(err) }
