@@ -54,10 +54,7 @@ func newCluster(t *testing.T, size int, c node.Config) *cluster {
 			cl.victim = startProcess(t, c)
 			break
 		}
-		local := c
-		local.Logger = hclog.NewNullLogger()
-		n := must(node.Open(t.Context(), local))
-		t.Cleanup(func() { n.Close() })
+		n := open(t, c)
 		cl.nodes, c.Join = append(cl.nodes, n), append(c.Join, n.Addr())
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
@@ -65,13 +62,24 @@ func newCluster(t *testing.T, size int, c node.Config) *cluster {
 	for _, n := range cl.nodes {
 		check(n.Ready(ctx))
 	}
-	cl.server = httptest.NewServer(http.StripPrefix("/ops/admin", admin.Handler(cl.nodes[0], &admin.Options{
+	cl.server, cl.url = serve(t, cl.nodes[0])
+	return cl
+}
+
+func open(t *testing.T, c node.Config) *node.Node {
+	c.Logger = hclog.NewNullLogger()
+	n := must(node.Open(t.Context(), c))
+	t.Cleanup(func() { n.Close() })
+	return n
+}
+
+func serve(t *testing.T, n *node.Node) (server *httptest.Server, url string) {
+	server = httptest.NewServer(http.StripPrefix("/ops/admin", admin.Handler(n, &admin.Options{
 		Authorize: admin.BearerTokens(map[string]admin.Access{token: {User: "oncall", Permissions: admin.AllPermissions()}}),
 		Audit:     slog.New(slog.DiscardHandler),
 	})))
-	t.Cleanup(cl.server.Close)
-	cl.url = cl.server.URL + "/ops/admin"
-	return cl
+	t.Cleanup(server.Close)
+	return server, server.URL + "/ops/admin"
 }
 
 func startProcess(t *testing.T, c node.Config) *os.Process {

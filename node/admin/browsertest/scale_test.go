@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -13,17 +14,19 @@ import (
 )
 
 // With 512 shards and 100,000 locks, the answers stay small and paging finds every lock. The test
-// logs the time of each request.
+// logs the time of each request, which goes to a new handler so that no result is cached.
 func TestDashboard_Scale(t *testing.T) {
 	if os.Getenv("OARLOCK_NIGHTLY") == "" {
 		t.Skip("set OARLOCK_NIGHTLY=1 to run 512 shards")
 	}
 	const shards, locks = 512, 100_000
-	c := patientConfig(shards)
-	// With three replicas of each shard, the nodes alone would saturate a small machine.
-	c.Replicas, c.ElectionTimeout = 1, 10*time.Second
+	c, began := patientConfig(shards), time.Now()
+	// Three replicas of each shard take most of two cores, so they need a machine without other load.
+	if os.Getenv("OARLOCK_REPLICATED") == "" {
+		c.Replicas, c.ElectionTimeout = 1, 10*time.Second
+	}
 	cl, ctx := newCluster(t, 3, c), t.Context()
-	t.Log("the cluster is ready")
+	t.Logf("the cluster is ready after %v", time.Since(began))
 	var wg sync.WaitGroup
 	const callers = 2048
 	for caller := range callers {
@@ -34,7 +37,7 @@ func TestDashboard_Scale(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	t.Log("the locks are held")
+	t.Logf("the locks are held after %v", time.Since(began))
 	for i := range 6 {
 		go cl.nodes[0].ShardAt(shards-i/2).Lock(ctx, fmt.Sprint("invoice/", shards-1-i/2), nil) // stops with the test
 	}
@@ -56,17 +59,23 @@ func TestDashboard_Scale(t *testing.T) {
 		"v1/status", "v1/shards", "v1/locks", "v1/locks?waiting=true", "v1/lock-summary",
 		"ui/overview", "ui/shards", "ui/locks", "ui/jobs", "ui/keys", "ui/cron", "ui/services",
 	} {
-		req := must(http.NewRequestWithContext(ctx, http.MethodGet, cl.url+"/"+path, nil))
-		req.Header.Set("Authorization", "Bearer "+token)
-		began := time.Now()
-		resp, err := http.DefaultClient.Do(req)
-		check(err)
-		size := must(io.Copy(io.Discard, resp.Body))
-		resp.Body.Close()
-		t.Logf("%-24s %8v %7d bytes", path, time.Since(began).Round(time.Millisecond), size)
-		if resp.StatusCode != http.StatusOK || size > 400<<10 {
-			t.Errorf("%s: got status %d and %d bytes, want 200 and at most 400 KiB", path, resp.StatusCode, size)
+		var times []time.Duration
+		for range 5 {
+			_, url := serve(t, cl.nodes[0])
+			req := must(http.NewRequestWithContext(ctx, http.MethodGet, url+"/"+path, nil))
+			req.Header.Set("Authorization", "Bearer "+token)
+			began := time.Now()
+			resp, err := http.DefaultClient.Do(req)
+			check(err)
+			size := must(io.Copy(io.Discard, resp.Body))
+			resp.Body.Close()
+			times = append(times, time.Since(began).Round(time.Millisecond))
+			if resp.StatusCode != http.StatusOK || size > 400<<10 {
+				t.Errorf("%s: got status %d and %d bytes, want 200 and at most 400 KiB", path, resp.StatusCode, size)
+			}
 		}
+		slices.Sort(times)
+		t.Logf("%-24s %v", path, times)
 	}
 
 	b := newBrowser(t)
