@@ -1,9 +1,12 @@
 package browsertest
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"os"
 	"testing"
 	"time"
 
@@ -74,6 +77,57 @@ func TestDashboard(t *testing.T) {
 
 	cl.server.Close()
 	b.awaitText("the node does not answer")
+}
+
+// After a restore, every page shows the job hold until an operator resumes the jobs. The page of a
+// drain waits for a new node, and then reports the end.
+func TestDashboard_RestoreAndDrain(t *testing.T) {
+	if os.Getenv("OARLOCK_NIGHTLY") == "" {
+		t.Skip("set OARLOCK_NIGHTLY=1 to wait for a new node's replicas")
+	}
+	ctx, c := t.Context(), patientConfig(1)
+	c.Name, c.Bind, c.Dir, c.Bootstrap, c.Replicas = "old", "127.0.0.1:0", t.TempDir(), 1, 1
+	old := open(t, c)
+	check(old.Ready(ctx))
+	var file bytes.Buffer
+	must(old.Backup(ctx, &file, nil))
+	check(old.Close())
+	c.Name, c.Dir, c.Bootstrap = "restored", t.TempDir(), 0
+	must(node.Restore(ctx, c.Dir, []io.ReadSeeker{bytes.NewReader(file.Bytes())}, nil))
+	n := open(t, c)
+	check(n.Ready(ctx))
+	ran := make(chan error, 1)
+	go func() { // stops once the job has run or the test ends
+		_, err := n.ShardAt(1).RunOnce(ctx, "invoice/may", nil, func(context.Context, *node.Run) ([]byte, error) { return nil, nil })
+		ran <- err
+	}()
+
+	_, url := serve(t, n)
+	b := newBrowser(t)
+	b.open(url + "/ui/jobs#token=" + token)
+	b.awaitText("Jobs are held")
+	b.awaitText("invoice/may")
+	b.screenshot("held")
+	b.press("a[href=resume-jobs]")
+	b.awaitText("Resume jobs?")
+	if len(ran) > 0 {
+		t.Fatal("the job ended before the confirmation")
+	}
+	b.press("#confirm")
+	b.awaitText("Jobs are running again.")
+	b.await("the banner is gone", "!document.querySelector('.hold')")
+	check(<-ran)
+
+	b.open(url + "/ui/drain?node=restored")
+	b.press("#confirm")
+	b.awaitText("2 replicas left")
+	c.Name, c.Dir, c.Join = "new", t.TempDir(), []string{n.Addr()}
+	open(t, c)
+	b.awaitText("The node is drained")
+	b.screenshot("drained")
+	if got := n.Status().Drain; got != node.DrainComplete {
+		t.Errorf("got the drain state %v, want it complete", got)
+	}
 }
 
 // visitPages checks on a desktop and on a phone that hostile text stays text, that nothing comes
