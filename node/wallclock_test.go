@@ -23,13 +23,17 @@ func TestWallClock_IsUsedOnlyForDates(t *testing.T) {
 	// Each entry is a top-level folder and a function, which may be in any package below it.
 	want := []string{
 		"node eventOf", "node Complete", "node jobInfo", "node Jobs", "node commit", "node date",
+		"node Backup", "node takeBackup", "node Restoration", "node ResumeJobs", "node report", "fsm Job",
 		"fsm view", "transport dial", "transport verificationDate",
 		"node Err", // discovery.List.Err rounds a duration, not a date
 	}
+	// These packages take no part in leases or sessions. A restore derives its first token from the
+	// date, as docs/backup.md explains.
+	exempt := []string{"nodetest", "scenario", "fence", "cron", "admin", "cli", "metrics", "backup"}
 	var got []string
 	for _, dir := range []string{"node", "fsm", "membership", "transport"} {
 		err := filepath.WalkDir(filepath.Join("..", dir), func(path string, d fs.DirEntry, err error) error {
-			if err != nil || d.IsDir() && (d.Name() == "nodetest" || d.Name() == "scenario" || d.Name() == "fence" || d.Name() == "cron") {
+			if err != nil || d.IsDir() && slices.Contains(exempt, d.Name()) {
 				return filepath.SkipDir
 			}
 			if !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {

@@ -74,11 +74,11 @@ func (l *Log) Add(e Event) {
 	} else {
 		delete(l.open, e.ID)
 	}
-	switch {
-	case e.Kind == Started:
+	switch e.Kind {
+	case Started:
 		l.ids[e.Node] = e.Value
 		delete(l.progress, e.Node) // the new process declares its own activities
-	case e.Kind == Hold:
+	case Hold:
 		if old := l.holds[e.Name]; old == nil || old.Token < e.Token {
 			l.holds[e.Name] = stored
 		}

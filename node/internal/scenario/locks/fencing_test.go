@@ -39,11 +39,12 @@ func classes() map[any]map[string]string {
 		&node.Shard{}: {
 			"ID": local, "Owned": local, "Guarded": local, "In": local, "Stale": local,
 			"Get": reads, "List": reads, "Watch": reads, "History": reads, "Locks": reads, "Observe": reads, "Jobs": reads,
+			"LocksAfter": reads, "JobsAfter": reads, "CompleteJob": guarded,
 			"Put": guarded, "Delete": guarded, "CompareAndSwap": guarded, "Txn": guarded, "Update": guarded, "Add": guarded, "DeletePrefix": guarded,
 			"Lock": guarded, "TryLock": guarded, "RLock": guarded, "LockAll": guarded, "Semaphore": guarded, "SetPermits": guarded,
 			"ForceRelease": guarded, "RequestRevoke": guarded, "Campaign": guarded, "Lead": guarded, "RunOnce": guarded, "ForgetJob": guarded, "Session": guarded,
 		},
-		&node.Lock{}:       hold(map[string]string{"Revoked": local, "Unlock": returns}),
+		&node.Lock{}:       hold(map[string]string{"Revoked": local, "BeginWork": local, "Unlock": returns}),
 		&node.Permit{}:     hold(map[string]string{"Release": returns}),
 		&node.Leadership{}: hold(map[string]string{"Proclaim": guarded, "Transfer": guarded, "Resign": returns}),
 		&node.Run{}:        hold(map[string]string{"Attempt": local}),
@@ -101,8 +102,9 @@ func writes(ctx context.Context, token node.Token) map[string]func(*node.Shard) 
 			_, err := s.RunOnce(ctx, "free", nil, func(context.Context, *node.Run) ([]byte, error) { return nil, nil })
 			return err
 		},
-		"ForgetJob": func(s *node.Shard) error { return s.ForgetJob(ctx, "done") },
-		"Session":   func(s *node.Shard) error { _, err := s.Session(ctx, 0); return err },
+		"CompleteJob": func(s *node.Shard) error { return s.CompleteJob(ctx, "free", nil, 0) },
+		"ForgetJob":   func(s *node.Shard) error { return s.ForgetJob(ctx, "done") },
+		"Session":     func(s *node.Shard) error { _, err := s.Session(ctx, 0); return err },
 	}
 }
 
