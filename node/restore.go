@@ -23,7 +23,8 @@ type RestoreOptions struct {
 	// if the backup's date is the wrong one.
 	IgnoreClock bool
 	// MinToken is a token that all new tokens exceed. It is needed only if an earlier restore of the
-	// same data ran with a clock that was ahead, and these backups predate that restore.
+	// same data ran with a clock or a MinToken that was ahead. Never reuse a value: two restores with
+	// the same MinToken may issue the same tokens.
 	MinToken Token
 	// Progress, if not nil, is called on the caller's goroutine after each shard and about every MiB.
 	// The first call comes after the backups have been verified.

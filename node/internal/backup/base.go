@@ -51,8 +51,10 @@ func chooseBase(now time.Time, from []*Info, o *RestoreOptions) (chosen uint64, 
 			return 0, nil, fmt.Errorf("%w: %s: new tokens come from the clock, so correct it, "+
 				"or set IgnoreClock if the backup's date is the wrong one", base.ErrInvalid, dates)
 		case now.Before(info.Time):
-			// The time since the backup is unknown, so skip to the next era and more.
-			chosen = max(chosen, used+2*uint64(fsm.FirstToken(1))+clock>>11)
+			if used+aheadMargin >= clock {
+				// The time since the backup is unknown, so skip to the next era and more.
+				chosen = max(chosen, used+2*uint64(fsm.FirstToken(1))+clock>>11)
+			}
 			warnings = append(warnings, dates+": if the cluster was restored before, check that the base exceeds that restore's tokens")
 		case used >= then:
 			// An earlier restore had a fast clock or a MinToken. Keep its lead over the clock.
@@ -65,6 +67,11 @@ func chooseBase(now time.Time, from []*Info, o *RestoreOptions) (chosen uint64, 
 	if chosen >= maxBase {
 		return 0, nil, fmt.Errorf("%w: new tokens would start at %d, too close to the largest token: check MinToken and this machine's clock, which shows %s",
 			base.ErrInvalid, chosen, now.UTC().Format(time.RFC3339))
+	}
+	if chosen > clock {
+		warnings = append(warnings, fmt.Sprintf("new tokens start ahead of this machine's clock, so they may repeat those of another restore: "+
+			"if this data was restored before, and for every restore until %s, set MinToken above the largest token in use",
+			now.Add(time.Duration(chosen-clock)).UTC().Format(time.RFC3339)))
 	}
 	return chosen, warnings, nil
 }

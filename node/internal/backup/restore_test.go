@@ -3,6 +3,7 @@ package backup
 import (
 	"errors"
 	"math"
+	"strings"
 	"testing"
 	"time"
 
@@ -31,8 +32,8 @@ func TestChooseBase(t *testing.T) {
 	}{
 		{name: "first restore", taken: date, token: 1000, now: date.Add(day)},
 		{name: "restored cluster", taken: date, token: onClock(date.Add(-day)) + perDay, now: date.Add(day)},
-		{name: "cluster that was restored with a fast clock", taken: date, token: onClock(future), now: date.Add(day)},
-		{name: "backup with a date in the future", taken: future, token: onClock(future), now: date, options: RestoreOptions{IgnoreClock: true}, warnings: 1},
+		{name: "cluster that was restored with a fast clock", taken: date, token: onClock(future), now: date.Add(day), warnings: 1},
+		{name: "backup with a date in the future", taken: future, token: onClock(future), now: date, options: RestoreOptions{IgnoreClock: true}, warnings: 2},
 		{name: "machines without a date", taken: time.Unix(1, 0), token: 1000, now: time.Unix(86_401, 0)},
 		{name: "fast clock", taken: date, token: 1000, now: future, warnings: 1},
 	} {
@@ -45,6 +46,32 @@ func TestChooseBase(t *testing.T) {
 	}
 	if got, _, err := chooseBase(date, backupAt(date, 1), &RestoreOptions{MinToken: 1 << 62}); got != 1<<62 {
 		t.Errorf("MinToken 2^62: got %d, %v", got, err)
+	}
+}
+
+// A wrong date on a backup of a restored cluster does not put the base ahead of a correct clock,
+// where the next restore would fall below it.
+func TestChooseBase_BackupWithWrongDate(t *testing.T) {
+	const day = 24 * time.Hour
+	from := backupAt(date.Add(day), onClock(date.Add(-day)))
+	first, _, err1 := chooseBase(date, from, &RestoreOptions{IgnoreClock: true})
+	second, _, err2 := chooseBase(date.Add(2*day), from, &RestoreOptions{})
+	if err := errors.Join(err1, err2); err != nil || first < onClock(date) || second <= first {
+		t.Errorf("got the bases %d and then %d, error %v; want them to rise from %d", first, second, err, onClock(date))
+	}
+}
+
+// The clock does not order restores whose base is ahead of it, so the report must ask for MinToken.
+func TestChooseBase_WarnsAheadOfClock(t *testing.T) {
+	ahead := onClock(date.AddDate(1, 0, 0))
+	for name, c := range map[string]struct{ used, minToken uint64 }{
+		"cluster that is ahead":  {used: ahead},
+		"MinToken that is ahead": {used: 1000, minToken: ahead},
+	} {
+		_, warnings, err := chooseBase(date, backupAt(date, c.used), &RestoreOptions{MinToken: fsm.Token(c.minToken)})
+		if err != nil || len(warnings) != 1 || !strings.Contains(warnings[0], "MinToken") || !strings.Contains(warnings[0], "2031-01-01") {
+			t.Errorf("%s: got warnings %q, error %v; want one that asks for MinToken until 2031-01-01", name, warnings, err)
+		}
 	}
 }
 
