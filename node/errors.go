@@ -53,9 +53,10 @@ var (
 	// [context.Canceled], the caller gave up, which says nothing about the health of the cluster.
 	ErrNoQuorum = base.ErrNoQuorum
 	// ErrOverloaded means that the call was rejected at once, because this node or the shard's owner
-	// has too much in progress. Nothing was done; try again later. The message names the limit, and
-	// docs/limits.md lists them all. The error also matches [ErrNoQuorum], so any call that can fail
-	// with that error may return it. Releases and renewals are never rejected.
+	// has too much in progress. Nothing was done, unless [Shard.DeletePrefix] also wraps [ErrUnknown].
+	// Try again later. The message names the limit, and docs/limits.md lists them all. The error also
+	// matches [ErrNoQuorum], so any call that can fail with that error may return it. Releases and
+	// renewals are never rejected.
 	ErrOverloaded = base.ErrOverloaded
 	// ErrNoSpace means that a disk that the shard depends on is nearly full. It is either the
 	// owner's disk, or the disk of another node with a replica if some shard needs that node for

@@ -21,15 +21,17 @@ type View struct {
 // Write commits op under the view's session. If the implicit session ends before anything was
 // applied, Write opens another and tries again.
 func (m *Manager) Write(ctx context.Context, v View, what string, op *fsmpb.Op) (*fsmpb.Result, error) {
-	if !m.writes.Take(1, base.MaxPendingWrites) {
-		return nil, fmt.Errorf("%s: %w", what, base.Overloaded(base.MaxPendingWrites, "pending writes", m.shard))
+	if op.GetForce() == nil { // A release is never rejected.
+		if !m.writes.Take(1, base.MaxPendingWrites) {
+			return nil, fmt.Errorf("%s: %w", what, base.Overloaded(base.MaxPendingWrites, "pending writes", m.shard))
+		}
+		defer m.writes.Return(1)
+		size := op.SizeVT()
+		if !m.writeBytes.Take(size, base.MaxPendingBytes) {
+			return nil, fmt.Errorf("%s: %w", what, base.Overloaded(base.MaxPendingBytes>>20, "MiB of pending writes", m.shard))
+		}
+		defer m.writeBytes.Return(size)
 	}
-	defer m.writes.Return(1)
-	size := op.SizeVT()
-	if !m.writeBytes.Take(size, base.MaxPendingBytes) {
-		return nil, fmt.Errorf("%s: %w", what, base.Overloaded(base.MaxPendingBytes>>20, "MiB of pending writes", m.shard))
-	}
-	defer m.writeBytes.Return(size)
 	ephemeral, implicit := writesEphemeral(op), v.Session == nil
 	for {
 		s, err := m.sessionFor(ctx, v)

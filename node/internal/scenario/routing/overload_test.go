@@ -48,3 +48,34 @@ func TestShard_Put_Overloaded(t *testing.T) {
 		}
 	})
 }
+
+// Only writes of records count as pending, so an operator can still free a lock at the limit.
+func TestShard_ForceRelease_Overloaded(t *testing.T) {
+	harness.RunGated(t, nil, func(t *testing.T, h *harness.Gated) {
+		s := h.Node(h.AwaitOwner(1)).ShardAt(1)
+		l, value := harness.MustLock(t, s, "billing"), make([]byte, 512<<10)
+		end := h.DelayEntries(300 * time.Millisecond)
+		var wg sync.WaitGroup
+		wg.Go(func() { harness.MustPut(t, s, "first", "") }) // stops after its entry
+		time.Sleep(time.Millisecond)
+		ctx, cancel := context.WithCancel(t.Context())
+		// Ever smaller values use up the limit on pending bytes.
+		for size := len(value); size > 0; {
+			done := make(chan struct{})
+			wg.Go(func() { // stops when rejected or cancelled
+				defer close(done)
+				_, _ = s.Put(ctx, "k", value[:size], nil)
+			})
+			select {
+			case <-done:
+				size /= 2
+			case <-time.After(time.Microsecond):
+			}
+		}
+		wg.Go(func() { harness.WantErr(t, "force release", s.ForceRelease(t.Context(), "billing", l.Token()), nil) }) // stops after its entry
+		time.Sleep(time.Millisecond)
+		cancel()
+		wg.Wait()
+		end()
+	})
+}
