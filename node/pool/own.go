@@ -35,7 +35,7 @@ const courtesy = time.Second
 // The context passed to fn is canceled when ctx ends, when the partition is lost, and at every
 // handover, which includes a doubling and Node.Shutdown. A handover waits for fn, and for the
 // requests of [Pool.Forward], for up to Config.DrainTimeout. The partition is held until then, and
-// released afterwards even if they are still running.
+// released afterwards even if they are still running. The context also ends when fn returns.
 //
 // # Results of fn
 //

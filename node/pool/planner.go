@@ -16,8 +16,11 @@ const (
 	maxSteps = 100
 )
 
-// campaign runs the planner whenever this worker leads, until ctx ends.
+// campaign runs the planner whenever this worker leads, until ctx ends or the pool is closed. A
+// closed pool's view no longer changes, so its planner would freeze the plan for all workers.
 func (w *worker) campaign(ctx context.Context, session *node.Session) {
+	ctx, cancel := w.bind(ctx)
+	defer cancel(nil)
 	err := w.home.In(session).Lead(ctx, w.keys.key(plannerElection), w.plan)
 	w.log.Debug("the worker no longer campaigns for the planner", "err", err)
 }

@@ -64,8 +64,15 @@ func (s *slot) run(ctx, assigned context.Context) {
 		if err == nil {
 			err = s.hold(ctx, assigned, lock)
 		}
+		if errors.Is(err, errSuperseded) {
+			// This normally changes nothing. But a backup copies the shards one after another, so a
+			// restored definition can lack a doubling that a restored floor has.
+			if _, err = define(assigned, s.n, s.name, 2*s.id.size); err == nil {
+				return
+			}
+		}
 		switch {
-		case errors.Is(err, errSuperseded), errors.Is(err, node.ErrClosed):
+		case errors.Is(err, node.ErrClosed):
 			return
 		case err != nil && assigned.Err() == nil:
 			s.log.Debug("cannot acquire a partition", "partition", s.id.index, "err", err)
@@ -143,11 +150,11 @@ func (s *slot) awaitTurn(assigned context.Context, lock *node.Lock) bool {
 	return false
 }
 
-// call runs the callback until it succeeds or ctx ends.
+// call runs the callback until it succeeds, ctx ends or the partition is lost.
 func (s *slot) call(ctx context.Context, part *Partition) {
-	for pause := time.Duration(0); ctx.Err() == nil; sleep(ctx, pause) {
+	for pause := time.Duration(0); ctx.Err() == nil && part.Check() == nil; sleep(ctx, pause) {
 		began := time.Now()
-		err := s.fn(ctx, part)
+		err := s.callOnce(ctx, part)
 		if err == nil || ctx.Err() != nil {
 			return
 		}
@@ -157,6 +164,14 @@ func (s *slot) call(ctx context.Context, part *Partition) {
 		pause = min(max(2*pause, minBackoff), maxBackoff)
 		s.log.Warn("a partition's callback failed", "partition", s.id.index, "token", uint64(part.Token()), "err", err)
 	}
+}
+
+// callOnce ends the callback's context when the callback returns, so that the work which a failed
+// call has started does not continue beside the retry.
+func (s *slot) callOnce(ctx context.Context, part *Partition) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	return s.fn(ctx, part)
 }
 
 // awaitSuccessor keeps the partition running until its next holder is in the lock's queue, so that
