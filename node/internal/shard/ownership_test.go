@@ -8,6 +8,7 @@ import (
 
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/disk"
 	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/node/internal/topology"
 )
@@ -29,7 +30,7 @@ func TestOwnership_Observe_Readings(t *testing.T) {
 	clock := &readClock{Virtual: env.NewVirtual(time.Now())}
 	clock.Freeze()
 	rt := base.NewRuntime(base.Config{}, &env.Env{Clock: clock}, hclog.NewNullLogger(), nil)
-	s := &shared{rt: rt, duties: func(*Ownership) []Duty { return nil }}
+	s := &shared{rt: rt, store: disk.New(rt, nil), shards: 1, duties: func(*Ownership) []Duty { return nil }}
 	o := newOwnership(newReplica(&Local{shared: s, Shard: &topology.Shard{}}, 1), 1, 1, time.Second)
 	defer o.cancel()
 	for seq := range uint64(3) {
