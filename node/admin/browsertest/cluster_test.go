@@ -84,7 +84,8 @@ func serve(t *testing.T, n *node.Node) (server *httptest.Server, url string) {
 
 func startProcess(t *testing.T, c node.Config) *os.Process {
 	cmd := exec.CommandContext(t.Context(), must(os.Executable()))
-	cmd.Env, cmd.Stderr = append(os.Environ(), configVariable+"="+string(must(json.Marshal(c)))), os.Stderr
+	config := must(json.Marshal(c)) //nolint:staticcheck // TLS cannot be marshaled, but it is nil
+	cmd.Env, cmd.Stderr = append(os.Environ(), configVariable+"="+string(config)), os.Stderr
 	must(cmd.StdinPipe())
 	check(cmd.Start())
 	t.Cleanup(func() { cmd.Wait() })
