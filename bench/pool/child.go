@@ -83,7 +83,7 @@ func runChild(config string, in io.Reader, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	x := &child{node: n, http: &http.Server{ReadTimeout: 8 * time.Second}, addr: l.Addr().String(), running: map[*pool.Partition]bool{}}
+	x := &child{node: n, http: &http.Server{ReadTimeout: serverTimeout}, addr: l.Addr().String(), running: map[*pool.Partition]bool{}}
 	go func() { // Stops with the node, or with the process.
 		if err := x.run(ctx, c.Partitions, l); !errors.Is(err, node.ErrClosed) {
 			x.update(func() { x.err = err })

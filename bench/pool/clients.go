@@ -15,6 +15,9 @@ const (
 	clientCount = 4
 	clientPause = 25 * time.Millisecond
 	tenants     = 10_000
+
+	// serverTimeout is the ReadTimeout of the workers, which also limits their idle connections.
+	serverTimeout = 8 * time.Second
 )
 
 // clients send requests for random keys through random workers, as a load balancer would. They
@@ -37,7 +40,10 @@ type target struct {
 }
 
 func startClients(ctx context.Context, workers []*process) *clients {
-	c := &clients{http: http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: clientCount}, Timeout: 30 * time.Second}}
+	// A request fails if the server closes its idle connection at that moment, so the client closes
+	// idle connections first.
+	transport := &http.Transport{MaxIdleConnsPerHost: clientCount, IdleConnTimeout: serverTimeout / 2}
+	c := &clients{http: http.Client{Transport: transport, Timeout: 30 * time.Second}}
 	for _, p := range workers {
 		c.add(p.HTTP)
 	}
