@@ -14,16 +14,16 @@ import (
 const (
 	// revokeAfter is how long a worker waits for a lock before it asks the holder to release it.
 	revokeAfter = 2 * time.Second
-	// maxAcquiring is how many acquisitions a worker has in progress in one shard. One that has
-	// lasted for slowAcquisition no longer counts, because it is probably waiting for a holder.
-	maxAcquiring    = 4
-	slowAcquisition = 200 * time.Millisecond
+	// maxTrying is how many locks a worker tries at once in one shard. Every acquisition begins with
+	// a try, so a busy shard slows the worker down. Waiting for a holder does not count.
+	maxTrying = 2
 )
 
 // errSuperseded means that the pool has been doubled, and the partition must not be used again.
 var errSuperseded = errors.New("the partition has been split")
 
-// acquire returns the partition's lock once no other holder of any of its keys is left.
+// acquire returns the partition's lock once no other holder of any of its keys is left, and this
+// node's earlier callbacks for those keys have returned.
 //
 // Each size of a pool has its own locks, so a lock alone does not exclude the holder of a partition
 // that was split, or of one of its halves. Each shard therefore stores a floor, which only rises,
@@ -40,24 +40,24 @@ var errSuperseded = errors.New("the partition has been split")
 // lock. Both locks and the floor are in one shard, whose log orders these events. Nothing depends on
 // what either worker believes about the plan.
 func (s *slot) acquire(ctx context.Context) (*node.Lock, error) {
-	select {
-	case s.lane.acquiring <- struct{}{}:
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
-	}
-	makeRoom := sync.OnceFunc(func() { <-s.lane.acquiring })
-	defer makeRoom()
-	defer time.AfterFunc(slowAcquisition, makeRoom).Stop()
-
 	older, err := s.prepare(ctx)
 	if err != nil {
 		return nil, err
 	}
-	lock, err := s.queue(ctx, s.id, s.shard.Lock)
+	lock, err := s.try(ctx)
+	if errors.Is(err, node.ErrHeld) {
+		lock, err = s.queue(ctx, s.id, s.shard.Lock)
+	}
 	if err != nil {
 		return nil, err
 	}
-	err = s.awaitAncestors(ctx, older)
+	s.markReady()
+	if held := lock.Context(ctx); !awaitAll(held, s.earlier) {
+		err = context.Cause(held)
+	}
+	if err == nil {
+		err = s.awaitAncestors(ctx, older)
+	}
 	if err == nil {
 		err = s.checkFloor(ctx)
 	}
@@ -68,11 +68,22 @@ func (s *slot) acquire(ctx context.Context) (*node.Lock, error) {
 	return lock, nil
 }
 
+// try acquires the partition's lock if it is free.
+func (s *slot) try(ctx context.Context) (*node.Lock, error) {
+	select {
+	case s.lane.trying <- struct{}{}:
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	defer func() { <-s.lane.trying }()
+	return s.shard.TryLock(ctx, s.keys.lock(s.id), nil)
+}
+
 // A lane is what a worker's slots in one shard share.
 type lane struct {
-	// acquiring and inspecting have an element for each acquisition and each read of a lock in
-	// progress. Thousands at once would delay the lease of the shard's owner.
-	acquiring, inspecting chan struct{}
+	// trying and inspecting have an element for each try and each read of a lock in progress.
+	// Thousands at once would delay the lease of the shard's owner.
+	trying, inspecting chan struct{}
 
 	turn chan struct{} // has an element while the fields below are in use
 	size int           // the floor is at least this
@@ -82,7 +93,7 @@ type lane struct {
 }
 
 func newLane() lane {
-	return lane{acquiring: make(chan struct{}, maxAcquiring), inspecting: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
+	return lane{trying: make(chan struct{}, maxTrying), inspecting: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
 }
 
 // prepare raises the shard's floor, and returns the older locks to wait for. The slots of a shard

@@ -7,6 +7,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -88,6 +89,39 @@ func TestPool_Resize_StaleHolder(t *testing.T) {
 		}
 		if time.Sleep(time.Second); f.takeStarts() != 1 {
 			t.Error("the revoked partition did not start again")
+		}
+	})
+}
+
+// A doubling that takes long stops each key only briefly.
+func TestPool_Resize_Gradual(t *testing.T) {
+	withFleet(t, 1, 1, func(t *testing.T, f *fleet) {
+		const size, latency, step = 64, 100 * time.Millisecond, 20 * time.Millisecond
+		worker := f.work(1, size, nil, nil)
+		f.awaitCounts(size, size)
+		f.Delay(0, 1, latency, 0)
+		f.Delay(1, 0, latency, 0)
+		if err := f.open(0, size).Resize(t.Context(), 2*size); err != nil {
+			t.Fatal(err)
+		}
+		paused := map[string]time.Duration{}
+		began := time.Now()
+		for !slices.Equal(f.counts(2*size), []int{2 * size}) && time.Since(began) < time.Minute {
+			time.Sleep(step)
+			for _, key := range testKeys() {
+				if _, ok := worker.Held(key); !ok {
+					paused[key] += step
+				}
+			}
+		}
+		f.awaitCounts(2*size, 2*size)
+		for key, d := range paused {
+			if roundTrips := int(d / (2 * latency)); roundTrips > 5 {
+				t.Errorf("key %q had no holder for %d round trips, want at most 5", key, roundTrips)
+			}
+		}
+		if len(paused) != len(testKeys()) {
+			t.Errorf("only the keys %v were handed over", paused)
 		}
 	})
 }

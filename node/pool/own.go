@@ -74,14 +74,14 @@ type worker struct {
 	shuttingDown chan struct{} // closed when Node.Shutdown begins
 	finished     chan struct{} // closed when the worker has left the pool
 
-	mu   sync.Mutex                    // guards last
-	last map[partitionID]chan struct{} // closed when the partition's latest slot has ended
+	mu   sync.Mutex            // guards last
+	last map[partitionID]*slot // each partition's latest slot, until it has ended
 }
 
 func newWorker(p *Pool, opts OwnOptions, fn func(context.Context, *Partition) error) *worker {
 	w := &worker{
 		Pool: p, opts: opts, fn: fn, lanes: make([]lane, p.shards+1),
-		shuttingDown: make(chan struct{}), finished: make(chan struct{}), last: map[partitionID]chan struct{}{},
+		shuttingDown: make(chan struct{}), finished: make(chan struct{}), last: map[partitionID]*slot{},
 	}
 	for i := range w.lanes {
 		w.lanes[i] = newLane()
@@ -135,15 +135,16 @@ func (w *worker) followPlan(ctx context.Context, slots *sync.WaitGroup) error {
 	for self := w.n.ID(); ; {
 		changed := w.viewChanged.next()
 		table := w.view.Load().table
+		for index, slot := range table {
+			if id := (partitionID{len(table), index}); slot.Worker == self && retire[id] == nil {
+				retire[id] = w.startSlot(ctx, id, slots)
+			}
+		}
+		// A split partition is retired after its halves have started, because it waits for them.
 		for id, cancel := range retire {
 			if id.size != len(table) || table[id.index].Worker != self {
 				cancel()
 				delete(retire, id)
-			}
-		}
-		for index, slot := range table {
-			if id := (partitionID{len(table), index}); slot.Worker == self && retire[id] == nil {
-				retire[id] = w.startSlot(ctx, id, slots)
 			}
 		}
 		select {

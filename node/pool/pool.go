@@ -181,3 +181,11 @@ func await(ctx context.Context, c <-chan struct{}) bool {
 	}
 	return ctx.Err() == nil
 }
+
+// awaitAll waits for all channels. It returns false if ctx ends first.
+func awaitAll(ctx context.Context, channels []chan struct{}) bool {
+	for _, c := range channels {
+		await(ctx, c)
+	}
+	return ctx.Err() == nil
+}

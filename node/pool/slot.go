@@ -23,35 +23,50 @@ type slot struct {
 	shard   *node.Shard
 	lane    *lane
 	earlier []chan struct{} // closed when the earlier slots for the same keys have ended
+
+	// ready is closed by markReady once the slot has had its lock, or no longer wants it.
+	ready     chan struct{}
+	markReady func()
+	ended     chan struct{}   // closed when this slot and the earlier ones have ended
+	halves    []chan struct{} // the ready channels of the slots that split this one; guarded by mu
 }
 
 func (w *worker) newSlot(id partitionID) *slot {
-	shard := w.shardOf(id.index)
-	return &slot{worker: w, id: id, shard: shard, lane: &w.lanes[shard.ID()]}
+	shard, ready := w.shardOf(id.index), make(chan struct{})
+	return &slot{
+		worker: w, id: id, shard: shard, lane: &w.lanes[shard.ID()],
+		ready: ready, markReady: sync.OnceFunc(func() { close(ready) }), ended: make(chan struct{}),
+	}
 }
 
 // startSlot starts a slot, and returns the function that retires it. The callback's context is
 // derived from ctx.
 func (w *worker) startSlot(ctx context.Context, id partitionID, slots *sync.WaitGroup) context.CancelFunc {
-	s, ended := w.newSlot(id), make(chan struct{})
+	s := w.newSlot(id)
 	w.mu.Lock()
 	for size := w.view.Load().Initial; size <= id.size; size *= 2 {
-		if c := w.last[id.ancestor(size)]; c != nil {
-			s.earlier = append(s.earlier, c)
+		earlier := w.last[id.ancestor(size)]
+		if earlier == nil {
+			continue
+		}
+		s.earlier = append(s.earlier, earlier.ended)
+		if size < id.size {
+			earlier.halves = append(earlier.halves, s.ready)
 		}
 	}
-	w.last[id] = ended
+	w.last[id] = s
 	w.mu.Unlock()
 
 	assigned, retire := context.WithCancel(ctx)
 	slots.Go(func() { // Stops when it is retired and its callback has returned.
 		s.run(ctx, assigned)
+		s.markReady()
 		for _, c := range s.earlier { // A later slot waits only for this one.
 			<-c
 		}
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		if close(ended); w.last[id] == ended {
+		if close(s.ended); w.last[id] == s {
 			delete(w.last, id)
 		}
 	})
@@ -109,7 +124,9 @@ func (s *slot) hold(ctx, assigned context.Context, lock *node.Lock) error {
 
 	select {
 	case <-assigned.Done():
-		s.awaitSuccessor(part.Context(ctx))
+		if !s.awaitHalves(part.Context(ctx), lock) {
+			s.awaitSuccessor(part.Context(ctx))
+		}
 	case <-lock.Revoked():
 	case <-lock.Done():
 	}
@@ -129,15 +146,10 @@ func (s *slot) hold(ctx, assigned context.Context, lock *node.Lock) error {
 	return nil
 }
 
-// awaitTurn waits for the earlier callbacks for the same keys, and takes a place under
-// OwnOptions.Max. It returns false if the lock should be released instead.
+// awaitTurn takes a place under OwnOptions.Max. It returns false if the lock should be released
+// instead.
 func (s *slot) awaitTurn(assigned context.Context, lock *node.Lock) bool {
 	ctx := lock.Context(assigned)
-	for _, c := range s.earlier {
-		if !await(ctx, c) {
-			return false
-		}
-	}
 	if ctx.Err() != nil || s.running == nil {
 		return ctx.Err() == nil
 	}
@@ -172,6 +184,23 @@ func (s *slot) callOnce(ctx context.Context, part *Partition) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	return s.fn(ctx, part)
+}
+
+// awaitHalves keeps a split partition running until its halves on this node have their locks. A
+// doubling thus stops each partition briefly, however long it takes for all. awaitHalves returns
+// false if neither half is on this node.
+func (s *slot) awaitHalves(ctx context.Context, lock *node.Lock) bool {
+	s.mu.Lock()
+	halves := s.halves
+	s.mu.Unlock()
+	for _, ready := range halves {
+		select {
+		case <-ready:
+		case <-lock.Revoked():
+		case <-ctx.Done():
+		}
+	}
+	return len(halves) > 0
 }
 
 // awaitSuccessor keeps the partition running until its next holder is in the lock's queue, so that
