@@ -46,6 +46,10 @@ type BackupProgress struct {
 // node's disk from reclaiming space. Backup cannot interrupt a blocked w, and does not sync or close
 // it. The output is neither compressed nor encrypted.
 //
+// If w is an *os.File, Backup sends it to the disk in small pieces on Linux, so that the caller's
+// final sync is short. Syncing hundreds of MiB at once can stall a node on the same disk until its
+// leases expire. If w wraps a file on such a disk, sync that file every few MiB.
+//
 // The error matches [ErrNoQuorum] if a shard had no quorum for [Config.RequestTimeout], or its
 // replicas kept failing. It can also match [ErrClosed], the cause of ctx or an error from w. After
 // an error the output is incomplete, and [Inspect] and [Restore] reject it.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/cron"
+	"github.com/oarlock/oarlock/node/internal/writeback"
 )
 
 const (
@@ -42,7 +43,7 @@ func (c *Client) Backup(ctx context.Context, w io.Writer, o *BackupOptions) (nod
 		return node.BackupInfo{}, err
 	}
 	defer body.Close()
-	info, err := node.Inspect(io.TeeReader(body, w))
+	info, err := node.Inspect(io.TeeReader(body, writeback.Paced(w)))
 	if err != nil {
 		return node.BackupInfo{}, fmt.Errorf("the backup broke off (if the node failed, its audit log has the cause): %w", err)
 	}

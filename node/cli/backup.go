@@ -12,6 +12,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/admin"
+	"github.com/oarlock/oarlock/node/internal/writeback"
 )
 
 func completeFiles(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
@@ -52,7 +53,7 @@ func (r *run) saveBackup(path, title string, write func(io.Writer) (node.BackupI
 	copyTo := func(dst io.Writer) (err error) {
 		p := r.progress("%v", title)
 		defer p.clear()
-		info, err = write(io.MultiWriter(dst, &meter{r: r, p: p}))
+		info, err = write(io.MultiWriter(writeback.Paced(dst), &meter{r: r, p: p}))
 		return err
 	}
 	if path != "-" {
@@ -64,7 +65,7 @@ func (r *run) saveBackup(path, title string, write func(io.Writer) (node.BackupI
 	if r.out.terminal {
 		return errors.New("a backup is not text: give a file, or redirect the output")
 	}
-	if err := copyTo(r.out); err != nil {
+	if err := copyTo(r.out.w); err != nil {
 		return err
 	}
 	r.log.backup("Standard output", info)

@@ -45,6 +45,10 @@ type reply struct {
 	Lost                  uint64
 }
 
+func (r reply) String() string {
+	return fmt.Sprintf("%.1f s, %.0f MiB, %d leases lost", r.Seconds, r.MiB, r.Lost)
+}
+
 // serve answers requests until the standard input ends. It leaves closing to the exit.
 func serve(ctx context.Context, s settings) error {
 	var sys system = &oarlock{s: s}

@@ -22,7 +22,6 @@ type cluster struct {
 	s       settings
 	members []*process
 	rounds  []round
-	lost    uint64
 }
 
 // start starts the members, fills them unless an earlier run has, and starts their load.
@@ -71,7 +70,29 @@ func (c *cluster) askAll(op string) (lost uint64, err error) {
 	return lost, err
 }
 
-func (c *cluster) leasesLost() (uint64, error) { return c.askAll("lost") }
+// observe sends p a request, and adds to the reply how many leases the members lost meanwhile.
+func (c *cluster) observe(p *process, q request) (reply, error) {
+	before, err := c.askAll("lost")
+	if err != nil {
+		return reply{}, err
+	}
+	r, err := p.ask(q)
+	if err != nil {
+		return reply{}, err
+	}
+	time.Sleep(leaseTTL) // A lease that is not renewed lasts this long.
+	after, err := c.askAll("lost")
+	r.Lost = after - before
+	return r, err
+}
+
+// leasesLost returns the sums of all rounds.
+func (c *cluster) leasesLost() (lost struct{ backup, restore uint64 }) {
+	for _, r := range c.rounds {
+		lost.backup, lost.restore = lost.backup+r.backup.Lost, lost.restore+r.restore.Lost
+	}
+	return lost
+}
 
 func (c *cluster) stop() {
 	for _, p := range c.members {

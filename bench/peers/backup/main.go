@@ -111,12 +111,8 @@ func run(ctx context.Context, s settings) (err error) {
 func (c *cluster) measure(ctx context.Context, number int) (err error) {
 	file, dir := filepath.Join(c.s.dir, "backup"), filepath.Join(c.s.dir, "restored")
 	defer func() { err = errors.Join(err, os.RemoveAll(file), os.RemoveAll(dir)) }()
-	before, err := c.leasesLost()
-	if err != nil {
-		return err
-	}
 	var r round
-	if r.backup, err = c.members[number%members].ask(request{Op: "backup", File: file}); err != nil {
+	if r.backup, err = c.observe(c.members[number%members], request{Op: "backup", File: file}); err != nil {
 		return err
 	}
 	p, err := startProcess(ctx, c.s, c.system, 0)
@@ -124,14 +120,12 @@ func (c *cluster) measure(ctx context.Context, number int) (err error) {
 		return err
 	}
 	defer p.stop()
-	if r.restore, err = p.ask(request{Op: "restore", File: file, Dir: dir}); err != nil {
+	if r.restore, err = c.observe(p, request{Op: "restore", File: file, Dir: dir}); err != nil {
 		return err
 	}
-	after, err := c.leasesLost()
-	c.rounds, c.lost = append(c.rounds, r), c.lost+after-before
-	fmt.Fprintf(os.Stderr, "round %d, %s: backup %.1f s, %.0f MiB; restore %.1f s, %.0f MiB; %d leases lost\n",
-		number+1, c.system, r.backup.Seconds, r.backup.MiB, r.restore.Seconds, r.restore.MiB, after-before)
-	return err
+	c.rounds = append(c.rounds, r)
+	fmt.Fprintf(os.Stderr, "round %d, %s: backup %v; restore %v\n", number+1, c.system, r.backup, r.restore)
+	return nil
 }
 
 func report(s settings, oarlock, etcd *cluster) error {
@@ -155,9 +149,11 @@ func report(s settings, oarlock, etcd *cluster) error {
 		}
 		_, _ = fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", row.name, summary(ours), summary(theirs), summary(ratios))
 	}
-	_, _ = fmt.Fprintf(w, "leases lost\t%d\t%d\t\n", oarlock.lost, etcd.lost)
+	ours, theirs := oarlock.leasesLost(), etcd.leasesLost()
+	_, _ = fmt.Fprintf(w, "backup, leases lost in all rounds\t%d\t%d\t\n", ours.backup, theirs.backup)
+	_, _ = fmt.Fprintf(w, "restore, leases lost in all rounds\t%d\t%d\t\n", ours.restore, theirs.restore)
 	err := w.Flush()
-	if oarlock.lost > 0 || slices.ContainsFunc(oarlock.rounds, func(r round) bool { return max(r.backup.MiB, r.restore.MiB) > memoryLimit }) {
+	if ours.backup+ours.restore > 0 || slices.ContainsFunc(oarlock.rounds, func(r round) bool { return max(r.backup.MiB, r.restore.MiB) > memoryLimit }) {
 		err = errors.Join(err, fmt.Errorf("oarlock missed its goal of at most %d MiB and no lost lease", memoryLimit))
 	}
 	return err

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"io"
+
+	"github.com/oarlock/oarlock/node/internal/writeback"
 )
 
 // maxWarning is the length limit of a warning in bytes, so that all fit into the end frame.
@@ -24,7 +26,7 @@ type writer struct {
 }
 
 func newWriter(w io.Writer, h Header, progress func(Progress)) (*writer, error) {
-	out := &writer{frames: frameWriter{w: w}, info: &Info{Header: h, Version: Version}}
+	out := &writer{frames: frameWriter{w: writeback.Paced(w)}, info: &Info{Header: h, Version: Version}}
 	out.meter = meter{report: progress, Progress: Progress{Shards: h.Shards}}
 	if err := out.frames.preamble(); err != nil {
 		return nil, err
