@@ -1,6 +1,6 @@
-# Sourced by run. postgres_start starts a private PostgreSQL server and exports OARLOCK_POSTGRES. It
-# installs Debian's package if necessary and possible. If no server can be started, it prints a
-# message and returns 1. postgres_stop stops only that server.
+# Sourced by run, after debian.sh. postgres_start starts a private PostgreSQL server and exports
+# OARLOCK_POSTGRES. It installs Debian's package if necessary and possible. If no server can be
+# started, it prints a message and returns 1. postgres_stop stops only that server.
 
 postgres_dir=
 postgres_log=.ci/tools/postgres.log

@@ -24,7 +24,7 @@ func runStress(t *testing.T, pattern string) (string, error) {
 
 // Every stress scenario works with real processes and prints its four figures.
 func TestMixed_Stress(t *testing.T) {
-	if os.Getenv("OARLOCK_MIXED") != "1" {
+	if os.Getenv("OARLOCK_MIXED") == "" {
 		t.Skip("set OARLOCK_MIXED=1")
 	}
 	out, err := runStress(t, "")

@@ -3,6 +3,7 @@ package shard
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/raftnet"
@@ -100,22 +101,19 @@ func (rep *Replica) winsCanvass(ctx context.Context, own *wire.CanvassReply) boo
 	}
 	replies := make([]*wire.CanvassReply, len(voters))
 	replies[self] = own
-	done := make(chan struct{})
+	var asking sync.WaitGroup
 	for i, r := range voters {
 		if i == self {
 			continue
 		}
-		go func() { // Stops when answered or when ctx ends. This function waits for it.
-			defer func() { done <- struct{}{} }()
+		asking.Go(func() { // Stops when answered or when ctx ends.
 			q, reply := &wire.CanvassRequest{Header: rep.peers.Header(), Shard: uint32(rep.local.ID), Replica: r.GetId()}, &wire.CanvassReply{}
 			if rep.peers.Call(ctx, r.GetNode(), wire.MethodCanvass, q, reply) == nil {
 				replies[i] = reply
 			}
-		}()
+		})
 	}
-	for range len(voters) - 1 {
-		<-done
-	}
+	asking.Wait()
 	return shouldCampaign(replies, self)
 }
 
