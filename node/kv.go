@@ -1,7 +1,6 @@
 package node
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"time"
@@ -167,9 +166,9 @@ func (s *Shard) CompareAndSwap(ctx context.Context, key string, old Revision, va
 	return Revision(res.GetRevision()), err
 }
 
-// putMessage builds the command for a Put. It copies its arguments.
+// putMessage builds the command for a Put. Shard.write copies the value.
 func putMessage(key string, value []byte, o *PutOptions) *fsmpb.Put {
-	m := &fsmpb.Put{Key: []byte(key), Value: bytes.Clone(value)}
+	m := &fsmpb.Put{Key: []byte(key), Value: value}
 	if o != nil {
 		m.Ttl, m.Ephemeral = int64(o.TTL), o.Ephemeral
 	}

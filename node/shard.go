@@ -226,7 +226,7 @@ func (s *Shard) resolve(ctx context.Context) (*shardParts, error) {
 }
 
 // write commits op under the view's session. If the implicit session ends before op is applied, it
-// retries with a new session.
+// retries with a new session. The values in op may be the caller's, because they are copied.
 func (s *Shard) write(ctx context.Context, what string, op *fsmpb.Op) (_ *fsmpb.Result, err error) {
 	defer s.observeWrite(ctx, what, op).End(&err)
 	ctx, end, err := callctx.Begin(ctx, s.n.rt, true)

@@ -142,7 +142,7 @@ func (s *Shard) Txn(ctx context.Context, t Txn) (TxnResult, error) {
 	for _, c := range t.If {
 		msg.If = append(msg.If, &fsmpb.Condition{
 			Key: []byte(c.Key), Target: fsmpb.Condition_Target(c.Target), Compare: fsmpb.Condition_Compare(c.Compare),
-			Value: bytes.Clone(c.Value), Number: c.Number,
+			Value: c.Value, Number: c.Number,
 		})
 	}
 	res, err := s.write(ctx, "transaction", &fsmpb.Op{Kind: &fsmpb.Op_Txn{Txn: msg}})

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -20,6 +21,9 @@ type View struct {
 
 // Write commits op under the view's session. If the implicit session ends before anything was
 // applied, Write opens another and tries again.
+//
+// Write replaces the values in op with copies, because the operation may outlive the call. It does
+// so only within the limits on pending writes, so that a rejection costs next to nothing.
 func (m *Manager) Write(ctx context.Context, v View, what string, op *fsmpb.Op) (*fsmpb.Result, error) {
 	if op.GetForce() == nil { // A release is never rejected.
 		if !m.writes.Take(1, base.MaxPendingWrites) {
@@ -32,6 +36,7 @@ func (m *Manager) Write(ctx context.Context, v View, what string, op *fsmpb.Op) 
 		}
 		defer m.writeBytes.Return(size)
 	}
+	copyValues(op)
 	ephemeral, implicit := writesEphemeral(op), v.Session == nil
 	for {
 		s, err := m.sessionFor(ctx, v)
@@ -68,6 +73,27 @@ func (m *Manager) sessionFor(ctx context.Context, v View) (*Session, error) {
 		return nil, m.rt.SessionEndedErr()
 	}
 	return v.Session, nil
+}
+
+// copyValues makes op independent of the caller's memory.
+func copyValues(op *fsmpb.Op) {
+	switch k := op.GetKind().(type) {
+	case *fsmpb.Op_Put:
+		k.Put.Value = bytes.Clone(k.Put.GetValue())
+	case *fsmpb.Op_CompareAndSwap:
+		k.CompareAndSwap.Value = bytes.Clone(k.CompareAndSwap.GetValue())
+	case *fsmpb.Op_Txn:
+		for _, c := range k.Txn.GetIf() {
+			c.Value = bytes.Clone(c.GetValue())
+		}
+		for _, branch := range [][]*fsmpb.TxnOp{k.Txn.GetThen(), k.Txn.GetElse()} {
+			for _, x := range branch {
+				if put := x.GetPut(); put != nil {
+					put.Value = bytes.Clone(put.GetValue())
+				}
+			}
+		}
+	}
 }
 
 // writesEphemeral reports whether op writes a record that is deleted with its session.

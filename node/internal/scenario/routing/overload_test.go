@@ -3,13 +3,16 @@ package routing_test
 import (
 	"context"
 	"errors"
+	"runtime"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
+	"github.com/oarlock/oarlock/node/nodetest"
 )
 
 // A write past the limit on pending bytes fails at once and names the limit. Small writes and
@@ -45,6 +48,37 @@ func TestShard_Put_Overloaded(t *testing.T) {
 		harness.MustPut(t, s, "k", string(value))
 		if harness.Has(t, s, "rejected") {
 			t.Error("the rejected put was applied")
+		}
+	})
+}
+
+// A rejected write does not copy its value. A burst of such copies would delay the node's leases.
+// The test is not parallel, because it counts the allocations of the whole process.
+func TestShard_Put_OverloadedCopiesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.New(t, 2, &nodetest.Options{Shards: 1, NoReplicas: 1})
+		c.AwaitReady()
+		s, value := c.Node(1).ShardAt(1), make([]byte, 512<<10)
+		c.Isolate(1)
+		ctx, cancel := context.WithCancel(t.Context())
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		defer cancel()
+		for range 511 {
+			wg.Go(func() { _, _ = s.Put(ctx, "k", value, nil) }) // stops when cancelled
+		}
+		synctest.Wait()
+
+		const rejections = 100
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		for range rejections {
+			_, err := s.Put(ctx, "k", value, nil)
+			harness.WantErr(t, "a put past the limit", err, node.ErrOverloaded)
+		}
+		runtime.ReadMemStats(&after)
+		if each := (after.TotalAlloc - before.TotalAlloc) / rejections; each > uint64(len(value))/10 {
+			t.Errorf("a rejected put of %d bytes allocated %d bytes", len(value), each)
 		}
 	})
 }
