@@ -91,7 +91,7 @@ func (t *txn) sweepHistory(from place) error {
 		if err != nil {
 			return errors.Join(err, it.Close())
 		}
-		if count == 2*t.m.options.sweepStep || size >= lookedAtBytes {
+		if count == t.m.options.compactStep || size >= lookedAtBytes {
 			to = place{rev, n}
 			c.unswept = to
 			break

@@ -18,7 +18,7 @@ import (
 // format2 returns an owned shard at format 2 that removes step records per operation. Zero selects
 // the real step.
 func format2(t testing.TB, step int) *shard {
-	s := newShard(t, Options{FirstVersion: 2, sweepStep: step})
+	s := newShard(t, Options{FirstVersion: 2, sweepStep: step, compactStep: 2 * step})
 	s.claim("a", 1)
 	return s
 }
@@ -95,7 +95,7 @@ func TestMachine_EndSessions_InSteps(t *testing.T) {
 
 // At format 1 a session ends in one step, as in release 0.1.0, and Sweep is refused.
 func TestMachine_EndSessions_Format1(t *testing.T) {
-	s := newShard(t, Options{sweepStep: 1})
+	s := newShard(t, Options{sweepStep: 1, compactStep: 2})
 	s.claim("a", 1)
 	s.do(endOp(s.ephemerals("e", 5, long("v"))))
 	if got := stored(t, s.db, s.m.keyspace.sp, kindRecord, kindRecord); len(got) > 0 || s.m.NeedsSweep() || s.m.Takes(sweepOp()) {
@@ -135,7 +135,7 @@ func (g *generator) format2Op() *fsmpb.Op {
 func TestFormat2_BehavesLikeFormat1(t *testing.T) {
 	for seed := range uint64(underRace(2, 1)) {
 		p := newPast(t, 200+seed, 0)
-		s := newShard(t, Options{sweepStep: 1})
+		s := newShard(t, Options{sweepStep: 1, compactStep: 2})
 		s.claim("a", 1)
 		unfinished := 0
 		for i := range 150 {
@@ -192,7 +192,7 @@ func (p *past) checkGets(m *Machine) {
 // Replicas at format 2 agree on every result and on the state, whatever their batching, caches,
 // deferred writes, crashes and snapshots.
 func TestFormat2_Replay(t *testing.T) {
-	g := &generator{shard: newShard(t, Options{sweepStep: 1}), r: rand.New(rand.NewPCG(7, 2)), seqs: map[Token]uint64{}}
+	g := &generator{shard: newShard(t, Options{sweepStep: 1, compactStep: 2}), r: rand.New(rand.NewPCG(7, 2)), seqs: map[Token]uint64{}}
 	var es []Entry
 	var want []Applied
 	add := func(e *fsmpb.Entry) {
@@ -208,7 +208,7 @@ func TestFormat2_Replay(t *testing.T) {
 		add(batchEntry(g.m.Claim().Token, ops...))
 	}
 	for i, o := range []Options{{Recent: 1}, {Lag: 64 << 10}, {Lag: 64 << 10, Recent: 4 << 10}} {
-		o.sweepStep = 1
+		o.sweepStep, o.compactStep = 1, 2
 		p := &replica{t: t, r: rand.New(rand.NewPCG(7, uint64(i))), id: 1, options: o}
 		p.open(vfs.NewCrashableMem())
 		p.follow(g.shard, es, want)

@@ -43,8 +43,8 @@ type Options struct {
 	// since returns the version that introduced an operation, or zero if this machine does not know
 	// it. Tests replace it to simulate a second version.
 	since func(*fsmpb.Op) uint32
-	// sweepStep replaces the constant of that name in tests.
-	sweepStep int
+	// sweepStep and compactStep replace the constants of those names in tests.
+	sweepStep, compactStep int
 }
 
 // A Machine is one replica of a shard's state. Only one goroutine at a time may call Apply,
@@ -86,7 +86,7 @@ func Open(db *pebble.DB, shard, replica uint64, o Options) (*Machine, error) {
 		o.since = since
 	}
 	if o.sweepStep == 0 {
-		o.sweepStep = sweepStep
+		o.sweepStep, o.compactStep = sweepStep, compactStep
 	}
 	if o.Recent == 0 {
 		o.Recent = defaultRecent

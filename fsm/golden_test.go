@@ -60,7 +60,7 @@ func goldenConfig(t testing.TB) *shard {
 // goldenFormat2 raises goldenConfig to format 2 and uses every form that it adds.
 func goldenFormat2(t testing.TB) *shard {
 	s := goldenConfig(t)
-	s.m.options.sweepStep = 1
+	s.m.options.sweepStep, s.m.options.compactStep = 1, 2
 	s.do(putOp("long", long("inline")), raiseOp(2), putOp("long", long("first")), ttlOp("long", long("second"), 5e9))
 	id := s.session("ends")
 	s.do(ephemeralOp(id, 1, "end/1", "short"), ephemeralOp(id, 2, "end/2", long("dead")), ephemeralOp(id, 3, "end/3", long("replaced")))

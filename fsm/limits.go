@@ -39,9 +39,11 @@ const (
 // removes, or that one AgeRecords rewrites. The first record is processed whatever its size.
 const MaxDeletedBytes = 4 << 20
 
-// sweepStep is the number of ephemeral records that one operation removes from format 2 on. It
-// removes twice as many compacted changes.
-const sweepStep = 4096
+// The most that one operation removes from format 2 on. All replicas must agree on these numbers.
+const (
+	sweepStep   = 1024 // ephemeral records
+	compactStep = 8192 // compacted changes
+)
 
 // keptValue is the size limit for a conflicting record's value, or a job's result, in a remembered
 // result.
