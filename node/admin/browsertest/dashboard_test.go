@@ -15,6 +15,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/cron"
 	"github.com/oarlock/oarlock/node/discovery"
+	"github.com/oarlock/oarlock/node/pool"
 )
 
 const hostile = "<img src=x onerror='window.injected=1'>\x1b[31m\xff"
@@ -143,6 +144,7 @@ func visitPages(b *browser, cl *cluster) {
 			{"jobs", "", "<img src=x"},
 			{"cron", "", "nightly-billing"},
 			{"services", "", "version=1.4.2"},
+			{"pools", "", "32 partitions on 3 workers"},
 			{"keys", "", "<img src=x"},
 			{"record", "?key=config/limits", "Revision"},
 			{"timeline", "", "app-1 joined"},
@@ -174,5 +176,7 @@ func populate(t *testing.T, cl *cluster) {
 		service := discovery.Service{Name: "invoices", Addr: fmt.Sprint("127.0.0.1:", 8080+i), Tags: map[string]string{"version": "1.4.2"}}
 		go discovery.Register(ctx, n, service, nil)
 		go cron.Run(ctx, n, "nightly-billing", cron.Daily(2, 30, time.UTC), nil, func(context.Context, cron.Job) error { return nil })
+		tenants := must(pool.Open(ctx, n, "tenants", 32))
+		go tenants.Own(ctx, nil, func(context.Context, *pool.Partition) error { return nil })
 	}
 }
