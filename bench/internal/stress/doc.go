@@ -33,6 +33,7 @@
 //   - delete-prefix: DeletePrefix of 10,000 and 100,000 records.
 //   - transactions: 64 callers, with 12 and 120 puts in each transaction.
 //   - lock-queue: 1,000 and 10,000 callers on a client wait for one lock, and each gets it once.
+//   - session-locks: a client closes a session with 10,000 and 100,000 locks.
 //   - jobs: 2,000 and 20,000 jobs run once.
 //   - ttl: 10,000 and 100,000 records expire within the same second.
 //   - snapshots: a restarted node receives a state of 20,000 and 200,000 records.

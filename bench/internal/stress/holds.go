@@ -58,6 +58,24 @@ func endSession(ctx context.Context, s *node.Shard, a args) (result, error) {
 	return r, err
 }
 
+// endLocks closes a session with Count locks.
+func endLocks(ctx context.Context, s *node.Shard, a args) (result, error) {
+	x, err := s.Session(ctx, 0)
+	if err != nil {
+		return result{}, err
+	}
+	held := s.In(x)
+	if _, err := drive(ctx, args{Callers: 128, Count: a.Count}, func(ctx context.Context, _, i int) error {
+		_, err := held.Lock(ctx, key(a.Prefix, i), nil)
+		return err
+	}); err != nil {
+		return result{}, err
+	}
+	began := time.Now()
+	err = x.Close(ctx)
+	return result{Count: a.Count, Took: time.Since(began)}, err
+}
+
 // lock takes a lock until unlock.
 func (m *member) lock(ctx context.Context, s *node.Shard, a args) (_ result, err error) {
 	m.held, err = s.Lock(ctx, a.Prefix, nil)

@@ -146,7 +146,7 @@ func (m *member) Task(ctx context.Context, name string, encoded json.RawMessage)
 		"put": m.put, "burst": burst, "fill": fill, "list": listAt, "transact": transact, "grow-log": growLog,
 		"delete-prefix": deleteAll, "expire": expire, "watch": m.watch, "unwatch": m.unwatch,
 		"open-sessions": m.openSessions, "close-sessions": m.closeSessions, "end-session": endSession,
-		"lock": m.lock, "unlock": m.unlock, "queue": queue, "jobs": runJobs,
+		"end-locks": endLocks, "lock": m.lock, "unlock": m.unlock, "queue": queue, "jobs": runJobs,
 	}[name]
 	if task == nil {
 		return nil, errors.ErrUnsupported

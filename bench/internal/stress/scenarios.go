@@ -21,6 +21,7 @@ func scenarios() []scenario {
 		{name: "delete-prefix", run: tenfold("records", 10_000, deletePrefix)},
 		{name: "transactions", run: tenfold("puts", 12, transactions)},
 		{name: "lock-queue", run: tenfold("grants", 1000, lockQueue)},
+		{name: "session-locks", run: tenfold("locks", 10_000, sessionLocks)},
 		{name: "jobs", run: tenfold("jobs", 2000, jobs)},
 		{name: "ttl", run: tenfold("records", 10_000, expiry)},
 		{name: "snapshots", run: tenfold("records", 20_000, snapshot)},
@@ -161,6 +162,8 @@ func transactions(t *trial, a args) result {
 }
 
 func lockQueue(t *trial, a args) result { return t.do(client, "queue", a) }
+
+func sessionLocks(t *trial, a args) result { return t.do(client, "end-locks", a) }
 
 func jobs(t *trial, a args) result { return t.do(t.owner, "jobs", a) }
 
