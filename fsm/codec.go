@@ -103,15 +103,18 @@ func (r *reader) revision() Revision {
 }
 
 // bytes returns a copy, nil if it is empty.
-func (r *reader) bytes(limit int) []byte {
+func (r *reader) bytes(limit int) []byte { return append([]byte(nil), r.peekBytes(limit)...) }
+
+// peekBytes is like bytes, but the result points into the input.
+func (r *reader) peekBytes(limit int) []byte {
 	n := r.uint()
 	if r.bad || n > uint64(limit) || n > uint64(len(r.b)) {
 		r.bad = true
 		return nil
 	}
-	c := append([]byte(nil), r.b[:n]...)
+	b := r.b[:n:n]
 	r.b = r.b[n:]
-	return c
+	return b
 }
 
 func (r *reader) duration(limit time.Duration) time.Duration {

@@ -34,7 +34,8 @@ type ExportedGrant struct {
 }
 
 // A Visitor receives the content of a shard, independently of how it is stored. Jobs arrive in
-// name order and records in key order. Slices are valid only during a call. An error ends the walk.
+// name order and records in key order. Slices are valid only during a call, and must not be
+// changed. An error ends the walk.
 type Visitor interface {
 	Job(ExportedJob) error
 	Session(id Token, node string) error
@@ -42,10 +43,8 @@ type Visitor interface {
 	Record(Record) error
 }
 
-const (
-	exportOverhead = 64   // bytes that each item counts for in a page, beyond its content
-	exportRecords  = 4096 // records in a page, however small they are
-)
+// exportOverhead is the number of bytes that each item counts for in a page, beyond its content.
+const exportOverhead = 64
 
 var errPageFull = errors.New("page is full")
 
@@ -82,9 +81,20 @@ func (s *Snapshot) Export(position []byte, size int, v Visitor) (next []byte, er
 		position = []byte{kindJob}
 	}
 	if position[0] == kindRecord {
-		next, err = s.exportRecords(position[1:], size, v)
+		err = withView(s.view, s.sp, nil, nil, func(x view) (err error) {
+			next, err = s.exportPage(position, kindRecord, size, func(suffix, value []byte) (int, error) {
+				return x.exportRecord(suffix[1:], value, v)
+			})
+			return err
+		})
 	} else {
-		next, err = s.exportHolds(position, size, v)
+		next, err = s.exportPage(position, kindClaimant, size, func(suffix, value []byte) (int, error) {
+			items, err := exportHold(suffix, value, v)
+			return items * exportOverhead, err
+		})
+		if next == nil {
+			next = []byte{kindRecord}
+		}
 	}
 	if err != nil {
 		return nil, fmt.Errorf("export snapshot: %w", err)
@@ -92,17 +102,18 @@ func (s *Snapshot) Export(position []byte, size int, v Visitor) (next []byte, er
 	return next, nil
 }
 
-// exportHolds exports a page of everything that precedes the records.
-func (s *Snapshot) exportHolds(position []byte, size int, v Visitor) (next []byte, err error) {
-	next = []byte{kindRecord}
-	low := append(s.sp.start(nil, position[0]), position[1:]...)
-	err = eachBetween(s.view, low, s.sp.start(nil, kindClaimant+1), func(suffix, value []byte) error {
-		if size <= 0 {
+// exportPage calls export for a page of the keys from position through the kind last, and returns
+// the next position or nil. export returns how many bytes the key counts for beyond what is stored
+// under it.
+func (s *Snapshot) exportPage(position []byte, last byte, size int, export func(suffix, value []byte) (int, error)) (next []byte, err error) {
+	low, used := append(s.sp.start(nil, position[0]), position[1:]...), 0
+	err = eachBetween(s.view, low, s.sp.start(nil, last+1), func(suffix, value []byte) error {
+		if used > 0 && used >= size {
 			next = bytes.Clone(suffix)
 			return errPageFull
 		}
-		items, err := exportHold(suffix, value, v)
-		size -= len(suffix) + len(value) + items*exportOverhead
+		extra, err := export(suffix, value)
+		used += len(suffix) + len(value) + extra
 		return err
 	})
 	if errors.Is(err, errPageFull) {
@@ -149,22 +160,17 @@ func exportHold(suffix, value []byte, v Visitor) (items int, err error) {
 	return 0, nil
 }
 
-func (s *Snapshot) exportRecords(from []byte, size int, v Visitor) (next []byte, err error) {
-	var page RecordPage
-	err = withView(s.view, s.sp, nil, new(lookbacks), func(x view) (err error) {
-		page, err = x.list(ListQuery{From: from, At: x.now.revision, Bytes: size, Limit: exportRecords})
-		return err
-	})
-	if err != nil {
-		return nil, err
+// exportRecord passes one stored record to visitor without copying it. Garbage as large as the data
+// would make the heap of the whole process grow.
+func (v view) exportRecord(key, stored []byte, visitor Visitor) (extra int, err error) {
+	r, err := peekRow(key, stored)
+	if err != nil || v.endings.dead(&r, v.now.revision) {
+		return 0, err
 	}
-	for _, rec := range page.Records {
-		if err := v.Record(rec); err != nil {
-			return nil, err
+	if r.separate() {
+		if r.Value, err = v.peekValue(&r); err != nil {
+			return 0, err
 		}
 	}
-	if !page.More {
-		return nil, nil
-	}
-	return append(append([]byte{kindRecord}, page.Records[len(page.Records)-1].Key...), 0), nil
+	return exportOverhead + r.ref.size, visitor.Record(r.Record)
 }

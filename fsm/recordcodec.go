@@ -37,13 +37,19 @@ func appendRow(b []byte, r *row) []byte {
 	return appendRecord(appendRef(append(b, extended), r.ref), &rec)
 }
 
-func decodeRow(key, b []byte) (x *row, err error) {
-	x = new(row)
+func decodeRow(key, b []byte) (*row, error) {
+	x, err := peekRow(key, b)
+	x.Record = x.owned()
+	return &x, err
+}
+
+// peekRow is like decodeRow, but the row's key and value point into the arguments.
+func peekRow(key, b []byte) (x row, err error) {
 	r := &reader{b: b}
 	if r.extended() {
 		x.ref = r.ref()
 	}
-	if x.Record, err = decodeRecord(key, r.b); err == nil && (r.bad || x.separate() && x.Value != nil) {
+	if x.Record, err = peekRecord(key, r.b); err == nil && (r.bad || x.separate() && len(x.Value) > 0) {
 		err = fmt.Errorf("%w: config record with a separate value", ErrCorrupt)
 	}
 	return x, err
@@ -59,10 +65,17 @@ func (r *reader) ref() valueRef {
 	return valueRef{n, int(size)}
 }
 
-func decodeRecord(key, b []byte) (Record, error) {
+// owned returns the record with copies of its key and value. An empty value becomes nil.
+func (r Record) owned() Record {
+	r.Key, r.Value = append([]byte(nil), r.Key...), append([]byte(nil), r.Value...)
+	return r
+}
+
+// peekRecord decodes a record whose key and value point into the arguments.
+func peekRecord(key, b []byte) (Record, error) {
 	r := &reader{b: b}
 	timed := r.longer()
-	rec := Record{Key: append([]byte(nil), key...), Create: r.revision(), Mod: r.revision()}
+	rec := Record{Key: key, Create: r.revision(), Mod: r.revision()}
 	version := r.uint()
 	r.bad = r.bad || version > math.MaxInt64 || len(key) == 0 || len(key) > MaxKey
 	rec.Version, rec.Session = int64(version), Token(r.uint())
@@ -71,7 +84,7 @@ func decodeRecord(key, b []byte) (Record, error) {
 		rec.Age = r.duration(rec.TTL)
 		r.bad = r.bad || rec.TTL == 0 || rec.Session != 0
 	}
-	rec.Value = r.bytes(MaxValue)
+	rec.Value = r.peekBytes(MaxValue)
 	return rec, r.done("config record")
 }
 

@@ -132,10 +132,11 @@ func (r *reader) record() (*fsmpb.Record, error) {
 	if !r.flag() {
 		return nil, nil
 	}
-	rec, err := decodeRecord(r.bytes(MaxKey), r.bytes(len(r.b)))
+	rec, err := peekRecord(r.peekBytes(MaxKey), r.peekBytes(len(r.b)))
 	if err != nil {
 		return nil, err
 	}
+	rec = rec.owned()
 	return toMessage(&rec), nil
 }
 

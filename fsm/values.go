@@ -67,18 +67,20 @@ func (v view) whole(r *row) (Record, error) {
 	if !r.lacksValue() {
 		return r.Record, nil
 	}
-	var value []byte
-	if e := v.later.at(r.place()); e != nil {
-		value = e.rec.Value
-	} else {
-		var err error
-		if value, err = v.seeker.get(v.sp.value(v.seeker.key[:0], r.place())); err != nil {
-			return Record{}, err
-		}
-	}
+	value, err := v.peekValue(r)
 	rec := r.Record
 	rec.Value = bytes.Clone(value)
-	return rec, r.checkValue(value)
+	return rec, err
+}
+
+// peekValue returns the separate value of a row. The value is valid until the view's next read.
+func (v view) peekValue(r *row) (value []byte, err error) {
+	if e := v.later.at(r.place()); e != nil {
+		value = e.rec.Value
+	} else if value, err = v.seeker.get(v.sp.value(v.seeker.key[:0], r.place())); err != nil {
+		return nil, err
+	}
+	return value, r.checkValue(value)
 }
 
 // A seeker reads single keys that must exist. It keeps one iterator open, which is much faster than
