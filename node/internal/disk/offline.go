@@ -35,6 +35,11 @@ func Create(files vfs.FS, dir string, st *datadir.State) (*Offline, error) {
 	db, err := openOffline(files, dir, func(o *pebble.Options) {
 		o.DisableWAL, o.ErrorIfExists = true, true
 		o.MemTableStopWritesThreshold = 2 // bounds the memory if the disk is slower than the input
+		// Keys mostly arrive in order, so tables rarely overlap. Pebble moves such a table to the next
+		// level without rewriting it, but only if the compaction has no second table. So each flush
+		// makes one table, which starts a compaction at once. The other levels keep their default size.
+		o.TargetFileSizes[0], o.TargetFileSizes[1] = 2*memTableBytes, 4<<20
+		o.L0CompactionFileThreshold = 1
 	})
 	if err != nil {
 		return nil, err
