@@ -41,8 +41,9 @@ type system interface {
 type request struct{ Op, File, Dir string }
 
 type reply struct {
-	Seconds, MiB, FileMiB float64
-	Lost                  uint64
+	Seconds, MiB        float64
+	FileMiB, WrittenMiB float64
+	Lost                uint64
 }
 
 func (r reply) String() string {
@@ -161,8 +162,8 @@ func backup(ctx context.Context, sys system, path string) (reply, error) {
 	return r, err
 }
 
-// measure returns the duration of f and the largest rise in memory. It first returns free memory to
-// the system, so that f cannot reuse it unnoticed.
+// measure returns the duration of f, the largest rise in memory, and what the process wrote to files.
+// It first returns free memory to the system, so that f cannot reuse it unnoticed.
 func measure(f func() error) (reply, error) {
 	debug.FreeOSMemory()
 	before, peak := residentKiB(), int64(0)
@@ -174,7 +175,7 @@ func measure(f func() error) (reply, error) {
 			peak = max(peak, residentKiB())
 		}
 	}()
-	began := time.Now()
+	began, written := time.Now(), writtenBytes()
 	err := f()
 	took := time.Since(began)
 	done.Store(true)
@@ -182,13 +183,22 @@ func measure(f func() error) (reply, error) {
 	if before == 0 {
 		err = errors.Join(err, errors.New("/proc/self/status has no RssAnon"))
 	}
-	return reply{Seconds: took.Seconds(), MiB: float64(max(peak-before, 0)) / (1 << 10)}, err
+	return reply{
+		Seconds: took.Seconds(), MiB: float64(max(peak-before, 0)) / (1 << 10),
+		WrittenMiB: float64(writtenBytes()-written) / (1 << 20),
+	}, err
 }
 
-// residentKiB returns the process's anonymous resident memory, or 0 if it is unknown.
-func residentKiB() (kib int64) {
-	status, _ := os.ReadFile("/proc/self/status")
-	_, rest, _ := strings.Cut(string(status), "RssAnon:")
-	_, _ = fmt.Sscan(rest, &kib)
-	return kib
+// residentKiB returns the process's anonymous resident memory.
+func residentKiB() int64 { return procValue("status", "RssAnon:") }
+
+// writtenBytes returns how much the process has written to files.
+func writtenBytes() int64 { return procValue("io", "write_bytes:") }
+
+// procValue returns the number after a label in a file of /proc/self, or 0 if it is unknown.
+func procValue(file, label string) (value int64) {
+	text, _ := os.ReadFile("/proc/self/" + file)
+	_, rest, _ := strings.Cut(string(text), label)
+	_, _ = fmt.Sscan(rest, &value)
+	return value
 }

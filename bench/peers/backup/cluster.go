@@ -24,7 +24,7 @@ type cluster struct {
 	rounds  []round
 }
 
-// start starts the members, fills them unless an earlier run has, and starts their load.
+// start starts the members, fills them unless they are filled, and starts their load.
 func (c *cluster) start(ctx context.Context) error {
 	for i := range members {
 		p, err := startProcess(ctx, c.s, c.system, i)
@@ -101,6 +101,7 @@ func (c *cluster) stop() {
 	for _, p := range c.members {
 		p.stop()
 	}
+	c.members = nil
 }
 
 // A process is a child that answers requests in order.

@@ -4,10 +4,13 @@
 //
 //	cd bench/peers && go run ./backup
 //
-// Each system runs three processes, which are filled with the same random values. In every round,
-// each system in turn writes a backup to a synced file, and a new process restores that file into a
+// Each system runs three processes, which are filled with random values. In every round, each
+// system in turn writes a backup to a synced file, and a new process restores that file into a
 // synced directory. Both check their checksums when they restore. Meanwhile every member holds
 // leases of 2 s and writes a record every 20 ms.
+//
+// A cluster runs only during its own turn, so that its background work on the shared disk cannot
+// expire the other system's leases. The first turn follows the fill without a restart.
 //
 // Memory is the largest rise in a process's anonymous resident memory during the operation, sampled
 // every 5 ms. It excludes mapped files, through which etcd reads its database. The exit status is 1
@@ -85,18 +88,10 @@ func run(ctx context.Context, s settings) (err error) {
 		}
 		defer func() { err = errors.Join(err, os.RemoveAll(s.dir)) }()
 	}
-	var clusters []*cluster
-	for _, system := range []string{"oarlock", "etcd"} {
-		c := &cluster{system: system, s: s}
-		defer c.stop()
-		if err := c.start(ctx); err != nil {
-			return fmt.Errorf("%s: %w", system, err)
-		}
-		clusters = append(clusters, c)
-	}
-	for i := range s.rounds {
+	clusters := []*cluster{{system: "oarlock", s: s}, {system: "etcd", s: s}}
+	for i := range max(s.rounds, 1) {
 		for _, c := range clusters {
-			if err := c.measure(ctx, i); err != nil {
+			if err := c.turn(ctx, i); err != nil {
 				return fmt.Errorf("%s: %w", c.system, err)
 			}
 		}
@@ -107,10 +102,15 @@ func run(ctx context.Context, s settings) (err error) {
 	return report(s, clusters[0], clusters[1])
 }
 
-// measure runs one round. The members take turns at the backup.
-func (c *cluster) measure(ctx context.Context, number int) (err error) {
+// turn starts the cluster, measures one round and stops the cluster. Each round asks the next member
+// for the backup.
+func (c *cluster) turn(ctx context.Context, number int) (err error) {
 	file, dir := filepath.Join(c.s.dir, "backup"), filepath.Join(c.s.dir, "restored")
 	defer func() { err = errors.Join(err, os.RemoveAll(file), os.RemoveAll(dir)) }()
+	defer c.stop()
+	if err := c.start(ctx); err != nil || c.s.rounds == 0 {
+		return err
+	}
 	var r round
 	if r.backup, err = c.observe(c.members[number%members], request{Op: "backup", File: file}); err != nil {
 		return err
@@ -140,6 +140,7 @@ func report(s settings, oarlock, etcd *cluster) error {
 		{"restore, s", func(r round) float64 { return r.restore.Seconds }},
 		{"backup, extra MiB", func(r round) float64 { return r.backup.MiB }},
 		{"restore, extra MiB", func(r round) float64 { return r.restore.MiB }},
+		{"restore, MiB written", func(r round) float64 { return r.restore.WrittenMiB }},
 		{"file, MiB", func(r round) float64 { return r.backup.FileMiB }},
 	} {
 		var ours, theirs, ratios []float64
