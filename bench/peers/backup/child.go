@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/oarlock/oarlock/bench/internal/harness"
 )
 
 // batchRecords is the number of records in one transaction of the fill, which is both systems'
@@ -166,39 +168,36 @@ func backup(ctx context.Context, sys system, path string) (reply, error) {
 // It first returns free memory to the system, so that f cannot reuse it unnoticed.
 func measure(f func() error) (reply, error) {
 	debug.FreeOSMemory()
-	before, peak := residentKiB(), int64(0)
+	before, err := harness.Memory()
+	if err != nil {
+		return reply{}, err
+	}
+	peak := before
 	var done atomic.Bool
 	sampled := make(chan struct{})
 	go func() { // stops when f has returned
 		defer close(sampled)
 		for ; !done.Load(); time.Sleep(5 * time.Millisecond) {
-			peak = max(peak, residentKiB())
+			now, _ := harness.Memory() // The same call has succeeded above.
+			peak = max(peak, now)
 		}
 	}()
 	began, written := time.Now(), writtenBytes()
-	err := f()
+	err = f()
 	took := time.Since(began)
 	done.Store(true)
 	<-sampled
-	if before == 0 {
-		err = errors.Join(err, errors.New("/proc/self/status has no RssAnon"))
-	}
 	return reply{
-		Seconds: took.Seconds(), MiB: float64(max(peak-before, 0)) / (1 << 10),
+		Seconds: took.Seconds(), MiB: float64(peak-before) / (1 << 20),
 		WrittenMiB: float64(writtenBytes()-written) / (1 << 20),
 	}, err
 }
 
-// residentKiB returns the process's anonymous resident memory.
-func residentKiB() int64 { return procValue("status", "RssAnon:") }
-
-// writtenBytes returns how much the process has written to files.
-func writtenBytes() int64 { return procValue("io", "write_bytes:") }
-
-// procValue returns the number after a label in a file of /proc/self, or 0 if it is unknown.
-func procValue(file, label string) (value int64) {
-	text, _ := os.ReadFile("/proc/self/" + file)
-	_, rest, _ := strings.Cut(string(text), label)
-	_, _ = fmt.Sscan(rest, &value)
-	return value
+// writtenBytes returns how much the process has written to files, or 0 if that is unknown.
+// harness.WrittenTo would also count the members' writes.
+func writtenBytes() (n int64) {
+	text, _ := os.ReadFile("/proc/self/io")
+	_, rest, _ := strings.Cut(string(text), "write_bytes:")
+	_, _ = fmt.Sscan(rest, &n)
+	return n
 }
