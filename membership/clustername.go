@@ -18,30 +18,31 @@ var errClusterName = errors.New("cluster names differ")
 // A clusterName is Config.ClusterName.
 type clusterName string
 
-// A badge is what a record says about its node's cluster name. A record has no room for the name.
-type badge struct {
+// A clusterNameTag stands for the cluster name in a record, which has no room for the name itself.
+// The tag is zero exactly if the node has no cluster name.
+type clusterNameTag struct {
 	digest       uint32 // zero for a node without a name
 	joinsUnnamed bool
 }
 
-func newBadge(c Config) badge {
+func newClusterNameTag(c Config) clusterNameTag {
 	if c.ClusterName == "" {
-		return badge{}
+		return clusterNameTag{}
 	}
 	sum := sha256.Sum256([]byte(c.ClusterName))
-	return badge{digest: max(binary.BigEndian.Uint32(sum[:]), 1), joinsUnnamed: c.JoinUnnamed}
+	return clusterNameTag{digest: max(binary.BigEndian.Uint32(sum[:]), 1), joinsUnnamed: c.JoinUnnamed}
 }
 
 // accepts reports whether two nodes may gossip with each other. It is symmetric. A named and an
 // unnamed node may do so if they already belong to one cluster, which is then adopting a name.
-func (c claim) accepts(other claim) bool {
+func (rec versionedRecord) accepts(other versionedRecord) bool {
 	switch {
-	case c.digest == other.digest:
+	case rec.digest == other.digest:
 		return true
-	case c.digest != 0 && other.digest != 0:
+	case rec.digest != 0 && other.digest != 0:
 		return false
 	}
-	return c.joinsUnnamed || other.joinsUnnamed || c.Cluster != "" && c.Cluster == other.Cluster
+	return rec.joinsUnnamed || other.joinsUnnamed || rec.Cluster != "" && rec.Cluster == other.Cluster
 }
 
 // The first byte of Record.security in record.proto.
@@ -52,29 +53,29 @@ const (
 
 // encodeSecurity returns nothing for a plaintext node without a name, whose record is then that of
 // release 0.1.0.
-func encodeSecurity(p secure.Phase, b badge) []byte {
+func encodeSecurity(p secure.Phase, tag clusterNameTag) []byte {
 	flags := byte(p) & phaseMask
-	if b.joinsUnnamed {
+	if tag.joinsUnnamed {
 		flags |= joinsUnnamedBit
 	}
 	switch {
-	case b.digest != 0:
-		return binary.BigEndian.AppendUint32([]byte{flags}, b.digest)
+	case tag.digest != 0:
+		return binary.BigEndian.AppendUint32([]byte{flags}, tag.digest)
 	case flags != 0:
 		return []byte{flags}
 	}
 	return nil
 }
 
-func parseSecurity(field []byte) (p secure.Phase, b badge) {
+func parseSecurity(field []byte) (p secure.Phase, tag clusterNameTag) {
 	if len(field) >= 5 {
-		b = badge{digest: binary.BigEndian.Uint32(field[1:])}
-		b.joinsUnnamed = b.digest != 0 && field[0]&joinsUnnamedBit != 0
+		tag = clusterNameTag{digest: binary.BigEndian.Uint32(field[1:])}
+		tag.joinsUnnamed = tag.digest != 0 && field[0]&joinsUnnamedBit != 0
 	}
 	if len(field) > 0 {
 		p = secure.Phase(field[0] & phaseMask)
 	}
-	return p, b
+	return p, tag
 }
 
 func (n clusterName) String() string {
@@ -84,13 +85,13 @@ func (n clusterName) String() string {
 	return fmt.Sprintf("the cluster name %q", string(n))
 }
 
-// mismatch describes why the node with record c is not accepted.
-func (n clusterName) mismatch(c claim) error {
+// mismatch describes why the node with record rec is not accepted.
+func (n clusterName) mismatch(rec versionedRecord) error {
 	theirs := "another cluster name"
-	if c.digest == 0 {
+	if rec.digest == 0 {
 		theirs = clusterName("").String()
 	}
-	return fmt.Errorf("%w: node %q at %s has %s, and this node has %v", errClusterName, c.Name, c.Addr, theirs, n)
+	return fmt.Errorf("%w: node %q at %s has %s, and this node has %v", errClusterName, rec.Name, rec.Addr, theirs, n)
 }
 
 // refusal is the text that tells a peer why it is not accepted.
@@ -98,8 +99,8 @@ func (n clusterName) refusal() string {
 	return fmt.Sprintf("%v: the peer has %v", errClusterName, n)
 }
 
-// refusedBy returns an error if text is a peer's refusal.
-func (n clusterName) refusedBy(text string) error {
+// parseRefusal returns an error if text is a peer's refusal.
+func (n clusterName) parseRefusal(text string) error {
 	rest, ok := strings.CutPrefix(text, errClusterName.Error())
 	if !ok {
 		return nil
@@ -113,41 +114,42 @@ func (n clusterName) refusedBy(text string) error {
 // clusterName returns the name of this node's cluster, which never changes.
 func (t *table) clusterName() clusterName { return t.name }
 
-// vetExchange refuses a full exchange that lists other nodes, of which this node accepts none. Such
-// a peer must not learn the members from the answer: release 0.1.0 would join them.
-func (t *table) vetExchange(records [][]byte) (err error) {
-	self := t.claim()
+// validateExchange refuses a full exchange that lists other nodes, of which this node accepts none.
+// Such a peer must not learn the members from the answer: release 0.1.0 would join them.
+func (t *table) validateExchange(records [][]byte) (err error) {
+	self := t.selfRecord()
 	for _, record := range records {
-		switch c, malformed := parse(record); {
-		case malformed != nil || c.ID == self.ID:
-		case self.accepts(c):
+		switch rec, malformed := decodeRecord(record); {
+		case malformed != nil || rec.ID == self.ID:
+		case self.accepts(rec):
 			return nil
 		default:
-			err = t.name.mismatch(c)
+			err = t.name.mismatch(rec)
 		}
 	}
 	return err
 }
 
-// refused counts gossip from addr that was refused, and logs the first of its kind from that host.
-func (t *table) refused(addr string, err error) {
+// onRefused counts gossip from addr that was refused, and logs the first of its kind from that
+// host.
+func (t *table) onRefused(addr string, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.refusedLocked(addr, err)
+	t.onRefusedLocked(addr, err)
 }
 
-func (t *table) refusedLocked(addr string, err error) {
+func (t *table) onRefusedLocked(addr string, err error) {
 	host, _, splitErr := net.SplitHostPort(addr)
 	if splitErr != nil {
 		host = addr
 	}
 	if errors.Is(err, errClusterName) {
 		t.stats.ClusterNameMismatches++
-		t.complainLocked("name "+host, "ignoring a node with a different ClusterName", "peer", host, "err", err)
+		t.warnOnceLocked("name "+host, "ignoring a node with a different ClusterName", "peer", host, "err", err)
 		return
 	}
 	t.stats.Malformed++
-	t.complainLocked("malformed "+host, "refused gossip", "peer", host, "err", err)
+	t.warnOnceLocked("malformed "+host, "refused gossip", "peer", host, "err", err)
 }
 
 // Stats are counters of refused gossip since Open.

@@ -69,11 +69,11 @@ type Config struct {
 	OnPing func(id string, rtt time.Duration)
 }
 
-// check reports all that is wrong with the configuration.
-func (c *Config) check() error {
+// validate reports every problem in the configuration.
+func (c *Config) validate() error {
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
-	if err := c.Self.check(); err != nil {
+	if err := c.Self.validate(); err != nil {
 		bad("Self: %w", err)
 	}
 	if c.Transport == nil {

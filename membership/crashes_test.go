@@ -10,10 +10,10 @@ import (
 // each time. A clean leave is not a crash, and a long-lived process cancels out earlier crashes.
 func TestTable_Shaky(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		tab, r := told(t, 2), record(2, addrOf(2))
+		tab, r := tableWith(t, 2), record(2, addrOf(2))
 		restart := func() {
-			r = r.again(addrOf(2))
-			hear(t, tab, claim{Record: r, revision: 1})
+			r = r.restarted(addrOf(2))
+			receiveAlive(t, tab, versionedRecord{Record: r, revision: 1})
 		}
 		shaky := func() (d time.Duration) {
 			for m, _ := tab.member(r.ID); m.Shaky; m, _ = tab.member(r.ID) {
@@ -33,7 +33,7 @@ func TestTable_Shaky(t *testing.T) {
 			time.Sleep(c.lived)
 			if c.left {
 				r.Leaves = true
-				hear(t, tab, claim{Record: r, revision: 2})
+				receiveAlive(t, tab, versionedRecord{Record: r, revision: 2})
 				r.Leaves = false
 			}
 			if restart(); shaky() != c.want {
@@ -49,11 +49,11 @@ func TestTable_Shaky(t *testing.T) {
 	})
 }
 
-// A member that keeps leaving soon after its start is shaky like one that crashes. Restarts that are
-// a minute apart never count, and one such life ends the doubt.
+// A member that keeps leaving soon after its start is shaky like one that crashes. Restarts that
+// are a minute apart never count, and one such life ends the doubt.
 func TestTable_ShakyAfterCleanRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		tab, r := told(t, 2), record(2, addrOf(2))
+		tab, r := tableWith(t, 2), record(2, addrOf(2))
 		const brief, normal = 5 * time.Second, time.Minute
 		for i, c := range []struct {
 			lived time.Duration
@@ -64,10 +64,10 @@ func TestTable_ShakyAfterCleanRestarts(t *testing.T) {
 		} {
 			time.Sleep(c.lived)
 			r.Leaves = true
-			hear(t, tab, claim{Record: r, revision: 2})
+			receiveAlive(t, tab, versionedRecord{Record: r, revision: 2})
 			r.Leaves = false
-			r = r.again(addrOf(2))
-			hear(t, tab, claim{Record: r, revision: 1})
+			r = r.restarted(addrOf(2))
+			receiveAlive(t, tab, versionedRecord{Record: r, revision: 1})
 			if m, _ := tab.member(r.ID); m.Shaky != c.want {
 				t.Errorf("restart %d after %v: got shaky %v, want %v", i+1, c.lived, m.Shaky, c.want)
 			}

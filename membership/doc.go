@@ -2,6 +2,9 @@
 // be down. It wraps the gossip library memberlist, and runs over a transport.Transport that it
 // shares with the rest of the node.
 //
+// This package implements package node. It stays compatible, but applications should use package
+// node, where node.MemberState is an alias of [State].
+//
 // # Gossip decides nothing
 //
 // The information in this package is late, possibly wrong, and different on each node. A member

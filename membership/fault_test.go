@@ -16,7 +16,7 @@ func TestMembership_Failure(t *testing.T) {
 		for _, n := range []int{2, 3, 5, 9} {
 			var took []time.Duration
 			for range 7 {
-				inWorld(t, func(t *testing.T, w *world) { took = append(took, w.loseOne(n)) })
+				withCluster(t, func(t *testing.T, w *testCluster) { took = append(took, w.loseOne(n)) })
 			}
 			slices.Sort(took)
 			t.Logf("%d nodes: given up by all after %v", n, took)
@@ -28,7 +28,7 @@ func TestMembership_Failure(t *testing.T) {
 	// A briefly paused node is suspected, refutes the suspicion, and is alive again without ever
 	// being marked failed.
 	t.Run("SuspicionIsRefuted", func(t *testing.T) {
-		inWorld(t, func(t *testing.T, w *world) {
+		withCluster(t, func(t *testing.T, w *testCluster) {
 			sites := w.startAll(3)
 			w.net.Hold(addrOf(3))
 			w.until(5*time.Second, "it is suspected", func() bool { return stateOf(sites[0], testID(3)) == Suspect })
@@ -39,7 +39,7 @@ func TestMembership_Failure(t *testing.T) {
 	// A node that receives nothing does not make other nodes look failed. See
 	// https://github.com/hashicorp/consul/issues/5928.
 	t.Run("SickNodeSpreadsNoDoubt", func(t *testing.T) {
-		inWorld(t, func(t *testing.T, w *world) {
+		withCluster(t, func(t *testing.T, w *testCluster) {
 			sites := w.startAll(7)
 			for i := 1; i <= 6; i++ {
 				w.net.Cut(addrOf(i), addrOf(7)) // it sends, but receives nothing
@@ -61,7 +61,7 @@ func TestMembership_Failure(t *testing.T) {
 
 // loseOne kills one of n nodes, and returns how long it takes until all others have marked it
 // failed.
-func (w *world) loseOne(n int) time.Duration {
+func (w *testCluster) loseOne(n int) time.Duration {
 	sites := w.startAll(n)
 	time.Sleep(time.Duration(n) * 130 * time.Millisecond) // vary the phase of the probes
 	victim := sites[n-1].Self().ID
@@ -70,10 +70,10 @@ func (w *world) loseOne(n int) time.Duration {
 	start := time.Now()
 	probed := time.Duration(2*n) * defaultProbeInterval // every other node has probed it by then
 	w.until(probed+time.Second, "one suspects it", func() bool {
-		return slices.ContainsFunc(rest, func(s *site) bool { return stateOf(s, victim) == Suspect })
+		return slices.ContainsFunc(rest, func(s *testNode) bool { return stateOf(s, victim) == Suspect })
 	})
 	w.until(probed+7*time.Second, "all gave it up", func() bool {
-		return !slices.ContainsFunc(rest, func(s *site) bool { return stateOf(s, victim) != Failed })
+		return !slices.ContainsFunc(rest, func(s *testNode) bool { return stateOf(s, victim) != Failed })
 	})
 	took := time.Since(start)
 	if !addrKnown(rest[0], sites[n-1].Self()) {
@@ -86,10 +86,10 @@ func TestMembership_Restart(t *testing.T) {
 	// A killed node that restarts immediately at another address is accepted by all without delay.
 	// See https://github.com/hashicorp/memberlist/issues/157.
 	t.Run("NewAddressAtOnce", func(t *testing.T) {
-		inWorld(t, func(t *testing.T, w *world) {
+		withCluster(t, func(t *testing.T, w *testCluster) {
 			sites := w.startAll(5)
 			sites[4].kill()
-			back := w.start(sites[4].Self().again("10.0.1.5:7400"), []string{addrOf(1)})
+			back := w.start(sites[4].Self().restarted("10.0.1.5:7400"), []string{addrOf(1)})
 			sites[4] = back
 			took := w.until(2*time.Second, "all know the new address", func() bool { return converged(sites) })
 			t.Log("all know the new address after", took)
@@ -103,7 +103,7 @@ func TestMembership_Restart(t *testing.T) {
 	// https://github.com/hashicorp/memberlist/issues/157.
 	t.Run("NewAddressAfterFailureOrLeave", func(t *testing.T) {
 		for _, leave := range []bool{false, true} {
-			inWorld(t, func(t *testing.T, w *world) {
+			withCluster(t, func(t *testing.T, w *testCluster) {
 				sites := w.startAll(4)
 				want := Failed
 				if leave {
@@ -112,7 +112,7 @@ func TestMembership_Restart(t *testing.T) {
 				}
 				sites[3].kill()
 				w.until(6*time.Second, "it is gone", func() bool { return stateOf(sites[1], testID(4)) == want })
-				sites[3] = w.start(sites[3].Self().again("10.0.1.4:7400"), []string{addrOf(2)})
+				sites[3] = w.start(sites[3].Self().restarted("10.0.1.4:7400"), []string{addrOf(2)})
 				w.until(2*time.Second, "all know the new address", func() bool { return converged(sites) })
 			})
 		}
@@ -120,7 +120,7 @@ func TestMembership_Restart(t *testing.T) {
 	// All nodes restart in turn, each at another node's former address. No node is mistaken for
 	// another.
 	t.Run("AddressesSwapped", func(t *testing.T) {
-		inWorld(t, func(t *testing.T, w *world) {
+		withCluster(t, func(t *testing.T, w *testCluster) {
 			sites := w.startAll(4)
 			var records []Record
 			for _, s := range sites {
@@ -131,7 +131,7 @@ func TestMembership_Restart(t *testing.T) {
 			}
 			seeds := []string{addrOf(1), addrOf(2), addrOf(3), addrOf(4)}
 			for i := range sites {
-				sites[i] = w.start(records[i].again(addrOf((i+1)%4+1)), seeds)
+				sites[i] = w.start(records[i].restarted(addrOf((i+1)%4+1)), seeds)
 				time.Sleep(300 * time.Millisecond)
 			}
 			w.until(15*time.Second, "all see each other", func() bool { return converged(sites) })
@@ -140,11 +140,11 @@ func TestMembership_Restart(t *testing.T) {
 	// Three nodes stay together through a rolling restart to new addresses, although each knows
 	// only the old addresses.
 	t.Run("RollingToNewAddresses", func(t *testing.T) {
-		inWorld(t, func(t *testing.T, w *world) {
+		withCluster(t, func(t *testing.T, w *testCluster) {
 			sites := w.startAll(3)
 			for i := range sites {
 				sites[i].kill()
-				sites[i] = w.start(sites[i].Self().again("10.0.2."+addrOf(i + 1)[7:]), []string{sites[(i+1)%3].Self().Addr})
+				sites[i] = w.start(sites[i].Self().restarted("10.0.2."+addrOf(i + 1)[7:]), []string{sites[(i+1)%3].Self().Addr})
 				w.until(15*time.Second, "all see each other", func() bool { return converged(sites) })
 			}
 		})
@@ -152,9 +152,9 @@ func TestMembership_Restart(t *testing.T) {
 	// An old record that still circulates never replaces a newer one, even after the newer process
 	// has failed.
 	t.Run("OldRecordStaysOld", func(t *testing.T) {
-		inWorld(t, func(t *testing.T, w *world) {
+		withCluster(t, func(t *testing.T, w *testCluster) {
 			sites := w.startAll(3) // the third keeps running while its successor starts elsewhere
-			next := w.start(sites[2].Self().again("10.0.1.3:7400"), []string{addrOf(1)})
+			next := w.start(sites[2].Self().restarted("10.0.1.3:7400"), []string{addrOf(1)})
 			w.until(2*time.Second, "the successor is known", func() bool {
 				return addrKnown(sites[0], next.Self()) && addrKnown(sites[1], next.Self())
 			})
@@ -174,7 +174,7 @@ func TestMembership_Conflict(t *testing.T) {
 	// process they already knew and do not gossip about the copy. The copy is notified repeatedly.
 	// The original is notified only when it meets the copy itself.
 	t.Run("CopyIsTold", func(t *testing.T) {
-		inWorld(t, func(t *testing.T, w *world) {
+		withCluster(t, func(t *testing.T, w *testCluster) {
 			var mu sync.Mutex
 			told := map[uint64][]Record{}
 			tell := func(c *Config) {
@@ -217,10 +217,10 @@ func TestMembership_Conflict(t *testing.T) {
 	// A running node is notified when a later incarnation of its ID appears. The later incarnation
 	// is not notified.
 	t.Run("PredecessorIsTold", func(t *testing.T) {
-		inWorld(t, func(t *testing.T, w *world) {
+		withCluster(t, func(t *testing.T, w *testCluster) {
 			old, young := make(chan Record, 10), make(chan Record, 10)
 			a := w.start(record(1, addrOf(1)), nil, func(c *Config) { c.OnConflict = func(r Record) { old <- r } })
-			w.start(a.Self().again(addrOf(2)), []string{addrOf(1)}, func(c *Config) { c.OnConflict = func(r Record) { young <- r } })
+			w.start(a.Self().restarted(addrOf(2)), []string{addrOf(1)}, func(c *Config) { c.OnConflict = func(r Record) { young <- r } })
 			if r := <-old; r.Incarnation != 2 || r.Addr != addrOf(2) {
 				t.Errorf("told of %+v", r)
 			}
@@ -236,7 +236,7 @@ func TestMembership_Split(t *testing.T) {
 	// A partition heals by itself even if it lasts longer than memberlist remembers dead nodes. See
 	// https://github.com/uber/ringpop-go/pull/135.
 	t.Run("HealsByItself", func(t *testing.T) {
-		inWorld(t, func(t *testing.T, w *world) {
+		withCluster(t, func(t *testing.T, w *testCluster) {
 			sites := w.startAll(6)
 			each := func(f func(a, b string)) {
 				for i := 1; i <= 3; i++ {
@@ -258,7 +258,7 @@ func TestMembership_Split(t *testing.T) {
 	// A node that is partitioned from all others looks for them every second, so it rejoins
 	// promptly.
 	t.Run("LoneNodeIsBackAtOnce", func(t *testing.T) {
-		inWorld(t, func(t *testing.T, w *world) {
+		withCluster(t, func(t *testing.T, w *testCluster) {
 			sites := w.startAll(3)
 			for i := 1; i <= 2; i++ {
 				w.net.Partition(addrOf(i), addrOf(3))
@@ -272,17 +272,17 @@ func TestMembership_Split(t *testing.T) {
 	})
 	// Nodes that know no seed find each other through the addresses that Peers returns.
 	t.Run("PeersAreTried", func(t *testing.T) {
-		inWorld(t, func(t *testing.T, w *world) {
+		withCluster(t, func(t *testing.T, w *testCluster) {
 			a := w.start(record(1, addrOf(1)), nil)
 			b := w.start(record(2, addrOf(2)), nil, func(c *Config) {
 				c.Peers = func() []string { return []string{"garbage", addrOf(1), addrOf(2)} }
 			})
-			w.until(5*time.Second, "they see each other", func() bool { return converged([]*site{a, b}) })
+			w.until(5*time.Second, "they see each other", func() bool { return converged([]*testNode{a, b}) })
 		})
 	})
 	// Heavy loss delays gossip but does not stop it.
 	t.Run("LossyNetwork", func(t *testing.T) {
-		inWorld(t, func(t *testing.T, w *world) {
+		withCluster(t, func(t *testing.T, w *testCluster) {
 			w.net = memnet.New(memnet.Options{Delay: 5 * time.Millisecond, Jitter: 20 * time.Millisecond})
 			sites := w.startAll(4)
 			for i := 1; i <= 4; i++ {
@@ -294,7 +294,7 @@ func TestMembership_Split(t *testing.T) {
 				t.Fatal(err)
 			}
 			w.until(30*time.Second, "the change is everywhere", func() bool {
-				return !slices.ContainsFunc(sites, func(s *site) bool { m, _ := s.Member(testID(1)); return m.Zone != "z" })
+				return !slices.ContainsFunc(sites, func(s *testNode) bool { m, _ := s.Member(testID(1)); return m.Zone != "z" })
 			})
 		})
 	})

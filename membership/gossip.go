@@ -13,23 +13,23 @@ import (
 
 // Settings for memberlist.
 const (
-	gossipInterval = 100 * time.Millisecond
-	syncInterval   = 5 * time.Second // between full exchanges, which repair missed gossip
-	streamTimeout  = 5 * time.Second
-	maxPacket      = 1400
-	maxFarewells   = 32 // records of members that left, in a full exchange
+	gossipInterval  = 100 * time.Millisecond
+	syncInterval    = 5 * time.Second // between full exchanges, which repair missed gossip
+	streamTimeout   = 5 * time.Second
+	maxPacket       = 1400
+	maxLeaveRecords = 32 // records of members that left, in a full exchange
 
-	// atOnce bounds calls that queue a broadcast and then would wait until it was sent.
-	atOnce = time.Nanosecond
+	// noWait bounds calls that queue a broadcast and then would wait until it was sent.
+	noWait = time.Nanosecond
 )
 
 // A gossip runs memberlist. memberlist knows each member by its ID, at a fixed address derived from
-// the ID, and the wire translates IDs into real addresses. So a restart at another address is not a
-// conflict for memberlist. The member sees old claims about itself and refutes them with a higher
-// number, as after any restart.
+// the ID, and the gossipTransport translates IDs into real addresses. So a restart at another
+// address is not a conflict for memberlist. The member sees old messages about itself and refutes
+// them with a higher number, as after any restart.
 type gossip struct {
-	list *memberlist.Memberlist
-	wire *wire
+	list      *memberlist.Memberlist
+	transport *gossipTransport
 }
 
 // openGossip starts memberlist. It does not wait for other nodes.
@@ -38,16 +38,16 @@ func openGossip(c Config, t *table, out *logWriter) (*gossip, error) {
 	if err != nil {
 		return nil, fmt.Errorf("membership: derive keys: %w", err)
 	}
-	w := newWire(c.Transport, c.Self.ID, t, keys)
+	gt := newGossipTransport(c.Transport, c.Self.ID, t, keys)
 	d := delegate{t}
 	conf := memberlist.DefaultLANConfig()
 	conf.Name = c.Self.ID
-	conf.Transport = w
+	conf.Transport = gt
 	conf.BindPort, conf.AdvertisePort = 0, 0 // port 0 says: look the id up
 	conf.ProbeInterval, conf.ProbeTimeout = c.ProbeInterval, c.ProbeTimeout
 	conf.SuspicionMaxTimeoutMult = 3 // an unconfirmed suspicion lasts 3 x 2 s instead of 2 s
 	conf.RetransmitMult = 6
-	conf.UDPBufferSize = maxPacket - addressee - keyringOverhead - secure.PacketOverhead
+	conf.UDPBufferSize = maxPacket - recipientLen - keyringOverhead - secure.PacketOverhead
 	conf.PushPullInterval = syncInterval
 	conf.GossipInterval = gossipInterval
 	conf.TCPTimeout = streamTimeout
@@ -56,16 +56,17 @@ func openGossip(c Config, t *table, out *logWriter) (*gossip, error) {
 	conf.Logger = log.New(out, "", 0)
 	list, err := memberlist.Create(conf)
 	if err != nil {
-		w.stop()
+		gt.stop()
 		return nil, fmt.Errorf("membership: start gossip: %w", err)
 	}
-	return &gossip{list: list, wire: w}, nil
+	return &gossip{list: list, transport: gt}, nil
 }
 
 // join exchanges all members with the node at addr. A plain host:port reaches whichever node is
-// there, and an address from lostAt only the intended one. It takes at most twice streamTimeout.
+// there, and an address from formatTarget only the intended one. It takes at most twice
+// streamTimeout.
 func (g *gossip) join(addr string) error {
-	// memberlist hands the name before the slash to the wire and does not look at it.
+	// memberlist hands the name before the slash to the transport and does not look at it.
 	_, err := g.list.Join([]string{addr + "/" + unresolved})
 	return err
 }
@@ -73,16 +74,16 @@ func (g *gossip) join(addr string) error {
 // announce gossips the current record of this node.
 func (g *gossip) announce() {
 	// An error would only mean that the update has not been sent yet.
-	_ = g.list.UpdateNode(atOnce)
+	_ = g.list.UpdateNode(noWait)
 }
 
 // leave gossips that this node is gone. It must not be called after shutdown: memberlist would
 // panic.
-func (g *gossip) leave() { _ = g.list.Leave(atOnce) }
+func (g *gossip) leave() { _ = g.list.Leave(noWait) }
 
 // ping reports whether node id answers a direct ping.
 func (g *gossip) ping(id string) bool {
-	_, err := g.list.Ping(id, wireAddr(unresolved))
+	_, err := g.list.Ping(id, gossipAddr(unresolved))
 	return err == nil
 }
 
@@ -98,10 +99,10 @@ func (g *gossip) shutdown() error {
 // A delegate hands memberlist's callbacks to the table. They run under memberlist's lock.
 type delegate struct{ t *table }
 
-func (d delegate) NotifyAlive(n *memberlist.Node) error { return d.t.vet(n.Name, n.Meta) }
-func (d delegate) NotifyJoin(n *memberlist.Node)        { d.t.heard(n.Name, n.Meta) }
-func (d delegate) NotifyUpdate(n *memberlist.Node)      { d.t.heard(n.Name, n.Meta) }
-func (d delegate) NotifyLeave(n *memberlist.Node)       { d.t.gone(n.Name) }
+func (d delegate) NotifyAlive(n *memberlist.Node) error { return d.t.validateAlive(n.Name, n.Meta) }
+func (d delegate) NotifyJoin(n *memberlist.Node)        { d.t.onAlive(n.Name, n.Meta) }
+func (d delegate) NotifyUpdate(n *memberlist.Node)      { d.t.onAlive(n.Name, n.Meta) }
+func (d delegate) NotifyLeave(n *memberlist.Node)       { d.t.onDown(n.Name) }
 
 // A pingDelegate receives memberlist's answered probes.
 type pingDelegate struct {
@@ -111,7 +112,7 @@ type pingDelegate struct {
 
 func (d pingDelegate) AckPayload() []byte { return nil }
 func (d pingDelegate) NotifyPingComplete(n *memberlist.Node, rtt time.Duration, _ []byte) {
-	d.t.answered(n.Name)
+	d.t.onProbeAck(n.Name)
 	if d.onPing != nil {
 		d.onPing(n.Name, rtt)
 	}
@@ -119,17 +120,17 @@ func (d pingDelegate) NotifyPingComplete(n *memberlist.Node, rtt time.Duration, 
 
 // NodeMeta returns this node's record, which is never larger than memberlist's limit: it is the
 // same 512 bytes.
-func (d delegate) NodeMeta(int) []byte { return d.t.encoded() }
+func (d delegate) NodeMeta(int) []byte { return d.t.encodedSelf() }
 
 func (d delegate) NotifyMsg([]byte)                {}
 func (d delegate) GetBroadcasts(int, int) [][]byte { return nil }
 
-// LocalState adds the farewells (last records) of members that left to a full exchange, each with a
-// two-byte length prefix. memberlist's own exchange says that they are gone, but not that they left
-// on purpose.
+// LocalState adds the final records of members that left to a full exchange, each with a two-byte
+// length prefix. memberlist's own exchange says that they are gone, but not that they left on
+// purpose.
 func (d delegate) LocalState(bool) []byte {
 	var b []byte
-	for _, f := range d.t.farewells(maxFarewells) {
+	for _, f := range d.t.leaveRecords(maxLeaveRecords) {
 		b = binary.BigEndian.AppendUint16(b, uint16(len(f)))
 		b = append(b, f...)
 	}
@@ -137,7 +138,7 @@ func (d delegate) LocalState(bool) []byte {
 }
 
 func (d delegate) MergeRemoteState(b []byte, _ bool) {
-	for range maxFarewells {
+	for range maxLeaveRecords {
 		if len(b) < 2 {
 			return
 		}
@@ -145,7 +146,7 @@ func (d delegate) MergeRemoteState(b []byte, _ bool) {
 		if b = b[2:]; n > len(b) {
 			return
 		}
-		d.t.departed(b[:n])
+		d.t.mergeLeaveRecord(b[:n])
 		b = b[n:]
 	}
 }

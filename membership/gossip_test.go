@@ -18,23 +18,23 @@ import (
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 
-// book knows member 2, which is in cluster 8 like this node.
-type book struct{}
+// fakeAddressBook knows member 2, which is in cluster 8 like this node.
+type fakeAddressBook struct{}
 
-func (book) addr(id string) (string, bool) { return addrOf(2), id == testID(2) }
-func (book) addressee(id string) (c [16]byte) {
+func (fakeAddressBook) addr(id string) (string, bool) { return addrOf(2), id == testID(2) }
+func (fakeAddressBook) recipient(id string) (c [16]byte) {
 	if id == testID(2) {
 		c, _ = parseUUID(testID(8))
 	}
 	return c
 }
-func (b book) home() [16]byte           { return b.addressee(testID(2)) }
-func (book) clusterName() clusterName   { return "" }
-func (book) vetExchange([][]byte) error { return nil }
-func (book) refused(string, error)      {}
+func (b fakeAddressBook) clusterID() [16]byte           { return b.recipient(testID(2)) }
+func (fakeAddressBook) clusterName() clusterName        { return "" }
+func (fakeAddressBook) validateExchange([][]byte) error { return nil }
+func (fakeAddressBook) onRefused(string, error)         {}
 
-// inWire runs f in a bubble with a wire at address 1 and an endpoint at address 2.
-func inWire(t *testing.T, f func(t *testing.T, w *wire, peer *memnet.Endpoint)) {
+// withGossipTransport runs f in a bubble with a wire at address 1 and an endpoint at address 2.
+func withGossipTransport(t *testing.T, f func(t *testing.T, w *gossipTransport, peer *memnet.Endpoint)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		n := memnet.New(memnet.Options{})
@@ -46,16 +46,16 @@ func inWire(t *testing.T, f func(t *testing.T, w *wire, peer *memnet.Endpoint)) 
 		if err != nil {
 			t.Fatal(err)
 		}
-		w := newWire(own, testID(1), book{}, nil)
+		w := newGossipTransport(own, testID(1), fakeAddressBook{}, nil)
 		f(t, w, peer)
 		w.stop()
 		_, _ = own.Close(), peer.Close()
 	})
 }
 
-func TestWire_WriteToAddress(t *testing.T) {
+func TestGossipTransport_WriteToAddress(t *testing.T) {
 	// IDs are resolved, real addresses are used unchanged, and memberlist never gets an error.
-	inWire(t, func(t *testing.T, w *wire, peer *memnet.Endpoint) {
+	withGossipTransport(t, func(t *testing.T, w *gossipTransport, peer *memnet.Endpoint) {
 		for _, a := range []memberlist.Address{
 			{Addr: "[fd00::1]:0", Name: testID(2)},
 			{Addr: addrOf(2)},
@@ -79,8 +79,8 @@ func TestWire_WriteToAddress(t *testing.T) {
 
 // Stop ends the streams that memberlist is still reading and refuses new ones, but leaves the
 // transport open.
-func TestWire_Stop(t *testing.T) {
-	inWire(t, func(t *testing.T, w *wire, peer *memnet.Endpoint) {
+func TestGossipTransport_Stop(t *testing.T) {
+	withGossipTransport(t, func(t *testing.T, w *gossipTransport, peer *memnet.Endpoint) {
 		s, err := w.DialAddressTimeout(memberlist.Address{Addr: "[::]:0", Name: testID(2)}, time.Second)
 		if err != nil {
 			t.Fatal(err)
@@ -98,17 +98,17 @@ func TestWire_Stop(t *testing.T) {
 		if _, err := w.DialTimeout(addrOf(2), time.Second); err == nil {
 			t.Error("dialled through a stopped wire")
 		}
-		if _, err := w.t.Dial(t.Context(), transport.Gossip, addrOf(2)); err != nil {
+		if _, err := w.base.Dial(t.Context(), transport.Gossip, addrOf(2)); err != nil {
 			t.Errorf("the transport: %v", err)
 		}
 	})
 }
 
-func TestWire_Accept(t *testing.T) {
+func TestGossipTransport_Accept(t *testing.T) {
 	// The number of concurrent streams is bounded, and closing one makes room. See
 	// https://github.com/hashicorp/memberlist/issues/362.
 	t.Run("StreamCap", func(t *testing.T) {
-		inWire(t, func(t *testing.T, w *wire, peer *memnet.Endpoint) {
+		withGossipTransport(t, func(t *testing.T, w *gossipTransport, peer *memnet.Endpoint) {
 			var last net.Conn
 			for range maxStreams {
 				dialled(t, peer)
@@ -130,10 +130,10 @@ func TestWire_Accept(t *testing.T) {
 	// An endless stream is closed at a byte limit. See
 	// https://github.com/hashicorp/memberlist/issues/362.
 	t.Run("ByteCap", func(t *testing.T) {
-		inWire(t, func(t *testing.T, w *wire, peer *memnet.Endpoint) {
+		withGossipTransport(t, func(t *testing.T, w *gossipTransport, peer *memnet.Endpoint) {
 			c := dialled(t, peer)
 			go func() { // stops when the reader closes the stream
-				_, _ = c.Write(append(make([]byte, addressee), exchangeHeader(maxExchanged, 0)...))
+				_, _ = c.Write(append(make([]byte, recipientLen), exchangeHeader(maxExchangeMembers, 0)...))
 				field := errorMessage(strings.Repeat("x", maxFieldBytes))[2:]
 				member := append([]byte{0x82}, bytes.Repeat(field, 2)...)
 				for {
@@ -192,7 +192,7 @@ func TestLogWriter_Write(t *testing.T) {
 //
 // See https://github.com/hashicorp/memberlist/issues/362.
 func TestGossip_Garbage(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
+	withCluster(t, func(t *testing.T, w *testCluster) {
 		sites := w.startAll(2)
 		enemy, err := w.net.Listen("10.0.0.66:7400")
 		if err != nil {

@@ -23,14 +23,14 @@ type flipping struct{ *memnet.Endpoint }
 
 func (f flipping) WriteTo(b []byte, addr string) error {
 	altered := bytes.Clone(b)
-	altered[addressee] ^= 1
+	altered[recipientLen] ^= 1
 	f.Endpoint.WriteTo(altered, addr)
 	return f.Endpoint.WriteTo(b, addr)
 }
 
 // A flipped version bit makes memberlist's own decryption panic. Such packets are refused.
 func TestKeyring_FlippedVersion(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
+	withCluster(t, func(t *testing.T, w *testCluster) {
 		sites := w.startAll(2, func(c *Config) {
 			c.Secret, c.Transport = []byte(testSecret), flipping{c.Transport.(*memnet.Endpoint)}
 		})
@@ -41,45 +41,46 @@ func TestKeyring_FlippedVersion(t *testing.T) {
 	})
 }
 
-// unscreened is the transport of release 0.1.0: it adds and strips the addressee, and leaves the
+// rawTransport is the transport of release 0.1.0: it adds and strips the addressee, and leaves the
 // encryption to memberlist.
-type unscreened struct {
+type rawTransport struct {
 	end     *memnet.Endpoint
 	packets chan *memberlist.Packet
 }
 
-func (u unscreened) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
+func (u rawTransport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 	return net.IPv4(10, 0, 0, 2), 7400, nil
 }
 
-func (u unscreened) WriteTo(b []byte, _ string) (time.Time, error) {
-	return time.Now(), u.end.WriteTo(append(make([]byte, addressee), b...), addrOf(1))
+func (u rawTransport) WriteTo(b []byte, _ string) (time.Time, error) {
+	return time.Now(), u.end.WriteTo(append(make([]byte, recipientLen), b...), addrOf(1))
 }
 
-func (u unscreened) DialTimeout(string, time.Duration) (net.Conn, error) {
+func (u rawTransport) DialTimeout(string, time.Duration) (net.Conn, error) {
 	c, err := u.end.Dial(context.Background(), transport.Gossip, addrOf(1))
 	if err == nil {
-		_, err = c.Write(make([]byte, addressee))
+		_, err = c.Write(make([]byte, recipientLen))
 	}
 	return c, err
 }
 
-func (u unscreened) PacketCh() <-chan *memberlist.Packet { return u.packets }
-func (u unscreened) StreamCh() <-chan net.Conn           { return nil }
-func (u unscreened) Shutdown() error                     { return u.end.Close() }
+func (u rawTransport) PacketCh() <-chan *memberlist.Packet { return u.packets }
+func (u rawTransport) StreamCh() <-chan net.Conn           { return nil }
+func (u rawTransport) Shutdown() error                     { return u.end.Close() }
 
-// Release 0.1.0 encrypts with memberlist's keyring. Both directions of streams and packets still work.
+// Release 0.1.0 encrypts with memberlist's keyring. Both directions of streams and packets still
+// work.
 func TestKeyring_SpeaksMemberlistsFormat(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
+	withCluster(t, func(t *testing.T, w *testCluster) {
 		w.start(record(1, addrOf(1)), nil, func(c *Config) { c.Secret = []byte(testSecret) })
 		end, err := w.net.Listen(addrOf(2))
 		if err != nil {
 			t.Fatal(err)
 		}
-		old := unscreened{end, make(chan *memberlist.Packet, 100)}
+		old := rawTransport{end, make(chan *memberlist.Packet, 100)}
 		go func() { // stops when the endpoint is closed
 			for p := range end.Packets() {
-				old.packets <- &memberlist.Packet{Buf: p.Data[addressee:], From: wireAddr(p.From), Timestamp: p.At}
+				old.packets <- &memberlist.Packet{Buf: p.Data[recipientLen:], From: gossipAddr(p.From), Timestamp: p.At}
 			}
 		}()
 		conf := memberlist.DefaultLANConfig()
@@ -93,7 +94,7 @@ func TestKeyring_SpeaksMemberlistsFormat(t *testing.T) {
 		if _, err := list.Join([]string{addrOf(1)}); err != nil || list.NumMembers() != 2 {
 			t.Errorf("join: got %d members and %v, want 2", list.NumMembers(), err)
 		}
-		if _, err := list.Ping(testID(1), wireAddr(addrOf(1))); err != nil {
+		if _, err := list.Ping(testID(1), gossipAddr(addrOf(1))); err != nil {
 			t.Errorf("ping: %v", err)
 		}
 	})

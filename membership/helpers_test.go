@@ -22,8 +22,8 @@ func record(i int, addr string) Record {
 	return Record{ID: testID(i), Name: fmt.Sprintf("n%d", i), Addr: addr, Incarnation: 1, Nonce: uint64(i)*1000 + 1, MaxVersion: 1}
 }
 
-// again returns the record of the node's next incarnation, at addr.
-func (r Record) again(addr string) Record {
+// restarted returns the record of the node's next incarnation, at addr.
+func (r Record) restarted(addr string) Record {
 	r.Incarnation++
 	r.Nonce++
 	r.Addr = addr
@@ -40,40 +40,40 @@ func nightly(n, many int) int {
 	return n
 }
 
-// A world is a set of nodes in a bubble.
-type world struct {
+// A testCluster is a set of nodes in a bubble.
+type testCluster struct {
 	t   *testing.T
 	net *memnet.Network
 	log hclog.Logger
-	all []*site
+	all []*testNode
 }
 
-// A site is one running node.
-type site struct {
+// A testNode is one running node.
+type testNode struct {
 	*Membership
 	end    *memnet.Endpoint
 	closed bool
 }
 
-// inWorld runs f in a bubble and stops all sites afterwards.
-func inWorld(t *testing.T, f func(t *testing.T, w *world)) {
+// withCluster runs f in a bubble and stops all sites afterwards.
+func withCluster(t *testing.T, f func(t *testing.T, w *testCluster)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{t: t, net: memnet.New(memnet.Options{Delay: time.Millisecond}), log: hclog.NewNullLogger()}
+		w := &testCluster{t: t, net: memnet.New(memnet.Options{Delay: time.Millisecond}), log: hclog.NewNullLogger()}
 		defer time.Sleep(lingering)
 		defer w.stop()
 		f(t, w)
 	})
 }
 
-func (w *world) stop() {
+func (w *testCluster) stop() {
 	for _, s := range w.all {
 		s.kill()
 	}
 }
 
 // start opens a node whose configuration may be changed by edit.
-func (w *world) start(r Record, join []string, edit ...func(*Config)) *site {
+func (w *testCluster) start(r Record, join []string, edit ...func(*Config)) *testNode {
 	w.t.Helper()
 	end, err := w.net.Listen(r.Addr)
 	if err != nil {
@@ -89,15 +89,15 @@ func (w *world) start(r Record, join []string, edit ...func(*Config)) *site {
 		_ = end.Close()
 		w.t.Fatal(err)
 	}
-	s := &site{Membership: m, end: end}
+	s := &testNode{Membership: m, end: end}
 	w.all = append(w.all, s)
 	return s
 }
 
 // startAll opens n nodes that know the first one and waits until all see each other.
-func (w *world) startAll(n int, edit ...func(*Config)) []*site {
+func (w *testCluster) startAll(n int, edit ...func(*Config)) []*testNode {
 	w.t.Helper()
-	var sites []*site
+	var sites []*testNode
 	for i := 1; i <= n; i++ {
 		sites = append(sites, w.start(record(i, addrOf(i)), []string{addrOf(1)}, edit...))
 	}
@@ -106,7 +106,7 @@ func (w *world) startAll(n int, edit ...func(*Config)) []*site {
 }
 
 // kill stops a node without announcing that it leaves.
-func (s *site) kill() {
+func (s *testNode) kill() {
 	if !s.closed {
 		s.closed = true
 		_ = s.Close()
@@ -115,7 +115,7 @@ func (s *site) kill() {
 }
 
 // until waits in virtual time for ok, and returns how long that took.
-func (w *world) until(limit time.Duration, what string, ok func() bool) time.Duration {
+func (w *testCluster) until(limit time.Duration, what string, ok func() bool) time.Duration {
 	w.t.Helper()
 	start := time.Now()
 	for !ok() {
@@ -131,7 +131,7 @@ func (w *world) until(limit time.Duration, what string, ok func() bool) time.Dur
 }
 
 // states maps names to states as s sees them.
-func states(s *site) map[string]string {
+func states(s *testNode) map[string]string {
 	m := map[string]string{}
 	for _, member := range s.Members() {
 		m[member.Name] = fmt.Sprintf("%v %s #%d", member.State, member.Addr, member.Incarnation)
@@ -139,7 +139,7 @@ func states(s *site) map[string]string {
 	return m
 }
 
-func converged(sites []*site) bool {
+func converged(sites []*testNode) bool {
 	for _, s := range sites {
 		for _, other := range sites {
 			if stateOf(s, other.Self().ID) != Alive || !addrKnown(s, other.Self()) {
@@ -150,12 +150,12 @@ func converged(sites []*site) bool {
 	return true
 }
 
-func addrKnown(s *site, r Record) bool {
+func addrKnown(s *testNode, r Record) bool {
 	addr, ok := s.Addr(r.ID)
 	return ok && addr == r.Addr
 }
 
-func stateOf(s *site, id string) State {
+func stateOf(s *testNode, id string) State {
 	m, _ := s.Member(id)
 	return m.State
 }

@@ -8,10 +8,10 @@ import (
 // Limits of the table. A failed member is kept for a long time, because its address is needed to
 // find it again.
 const (
-	maxMembers = 4096
-	maxNotices = 256 // queued notices, and remembered complaints
-	keepLeft   = time.Hour
-	keepFailed = 72 * time.Hour
+	maxMembers      = 4096
+	maxWarnings     = 256 // queued warnings, and remembered warning keys
+	leftRetention   = time.Hour
+	failedRetention = 72 * time.Hour
 )
 
 func (t *table) wakeLocked() {
@@ -21,32 +21,32 @@ func (t *table) wakeLocked() {
 	}
 }
 
-// complainLocked queues a notice unless there was one for key. It forgets all keys when there are
+// warnOnceLocked queues a warning unless there was one for key. It forgets all keys when there are
 // too many.
-func (t *table) complainLocked(key, text string, args ...any) bool {
-	if _, ok := t.complaint[key]; ok {
+func (t *table) warnOnceLocked(key, text string, args ...any) bool {
+	if _, ok := t.warned[key]; ok {
 		return false
 	}
-	if len(t.complaint) >= maxNotices {
-		clear(t.complaint)
+	if len(t.warned) >= maxWarnings {
+		clear(t.warned)
 	}
-	t.complaint[key] = struct{}{}
-	if len(t.notices) < maxNotices {
-		t.notices = append(t.notices, notice{text, args})
+	t.warned[key] = struct{}{}
+	if len(t.warnings) < maxWarnings {
+		t.warnings = append(t.warnings, warning{text, args})
 	}
 	t.wakeLocked()
 	return true
 }
 
-// roomLocked makes room for one more member, if necessary by forgetting the one that has been down
-// longest.
-func (t *table) roomLocked() bool {
+// reserveMemberLocked makes room for one more member, if necessary by forgetting the one that has
+// been down longest.
+func (t *table) reserveMemberLocked() bool {
 	if len(t.entries)+1 < maxMembers {
 		return true
 	}
 	var oldest *entry
 	for _, e := range t.entries {
-		if !e.up && (oldest == nil || e.since.Before(oldest.since)) {
+		if !e.up && (oldest == nil || e.downSince.Before(oldest.downSince)) {
 			oldest = e
 		}
 	}
@@ -54,41 +54,42 @@ func (t *table) roomLocked() bool {
 		return false
 	}
 	delete(t.entries, oldest.ID)
-	t.bumpLocked()
+	t.notifyLocked()
 	return true
 }
 
-// forget drops members that have been down for longer than keepFailed or keepLeft.
-func (t *table) forget(now time.Time) {
+// prune drops members that have been down for longer than failedRetention or leftRetention.
+func (t *table) prune(now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for id, e := range t.entries {
-		keep := keepFailed
+		keep := failedRetention
 		if e.leaving {
-			keep = keepLeft
+			keep = leftRetention
 		}
-		if !e.up && now.Sub(e.since) > keep {
+		if !e.up && now.Sub(e.downSince) > keep {
 			delete(t.entries, id)
-			t.bumpLocked()
+			t.notifyLocked()
 		}
 	}
 }
 
-// departed records a member's farewell from a third node, in case this node missed it.
-func (t *table) departed(meta []byte) {
+// mergeLeaveRecord stores the final record of a member that left. A third node relays the record,
+// in case this node missed it.
+func (t *table) mergeLeaveRecord(meta []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	c, err := parse(meta)
-	if err != nil || !c.leaving || t.frozen {
+	rec, err := decodeRecord(meta)
+	if err != nil || !rec.leaving || t.frozen {
 		return
 	}
-	if e := t.entries[c.ID]; e != nil && t.bootLocked(c.ID, c.boot()) == nil {
-		t.takeLocked(e, c, meta)
+	if e := t.entries[rec.ID]; e != nil && t.admitLocked(rec.ID, rec.processID()) == nil {
+		t.updateLocked(e, rec, meta)
 	}
 }
 
-// farewells returns the encoded records of up to n members that left most recently.
-func (t *table) farewells(n int) [][]byte {
+// leaveRecords returns the encoded records of up to n members that left most recently.
+func (t *table) leaveRecords(n int) [][]byte {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var gone []*entry
@@ -97,7 +98,7 @@ func (t *table) farewells(n int) [][]byte {
 			gone = append(gone, e)
 		}
 	}
-	slices.SortFunc(gone, func(a, b *entry) int { return b.since.Compare(a.since) })
+	slices.SortFunc(gone, func(a, b *entry) int { return b.downSince.Compare(a.downSince) })
 	var metas [][]byte
 	for _, e := range gone[:min(n, len(gone))] {
 		metas = append(metas, e.meta)

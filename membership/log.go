@@ -11,17 +11,17 @@ import (
 // A logWriter forwards memberlist's log lines to a logger. It also detects from them that a member
 // did not answer a probe, which memberlist reports in no other way.
 type logWriter struct {
-	log    hclog.Logger
-	silent func(id string)
-	probe  *regexp.Regexp
-	closed atomic.Bool // later lines are dropped: the library's goroutines outlive it
+	log           hclog.Logger
+	onProbeFailed func(id string)
+	probe         *regexp.Regexp
+	closed        atomic.Bool // drops later lines, because memberlist's goroutines outlive Close
 }
 
-func newLogWriter(log hclog.Logger, silent func(id string)) *logWriter {
+func newLogWriter(log hclog.Logger, onProbeFailed func(id string)) *logWriter {
 	return &logWriter{
-		log:    log,
-		silent: silent,
-		probe:  regexp.MustCompile(`^memberlist: Suspect (\S+) has failed, no acks received$`),
+		log:           log,
+		onProbeFailed: onProbeFailed,
+		probe:         regexp.MustCompile(`^memberlist: Suspect (\S+) has failed, no acks received$`),
 	}
 }
 
@@ -32,9 +32,9 @@ func (w *logWriter) Write(line []byte) (int, error) {
 	if w.closed.Load() {
 		return n, nil
 	}
-	level, text := split(bytes.TrimRight(line, "\n"))
+	level, text := splitLevel(bytes.TrimRight(line, "\n"))
 	if m := w.probe.FindSubmatch(text); m != nil {
-		w.silent(string(m[1]))
+		w.onProbeFailed(string(m[1]))
 	}
 	if w.log.GetLevel() > level && w.log.GetLevel() != hclog.NoLevel {
 		return n, nil
@@ -43,8 +43,8 @@ func (w *logWriter) Write(line []byte) (int, error) {
 	return n, nil
 }
 
-// split takes the level off a line.
-func split(line []byte) (hclog.Level, []byte) {
+// splitLevel takes the level off a line.
+func splitLevel(line []byte) (hclog.Level, []byte) {
 	if bytes.Contains(line, []byte("ignoring alive message")) {
 		line = bytes.TrimPrefix(line, []byte("[WARN] ")) // the table has logged it once
 		return hclog.Debug, line
@@ -52,7 +52,7 @@ func split(line []byte) (hclog.Level, []byte) {
 	if bytes.Contains(line, []byte("Refuting a dead message")) { // peers remember the last stop
 		return hclog.Debug, bytes.TrimPrefix(line, []byte("[WARN] "))
 	}
-	if bytes.Contains(line, []byte(errNotMeant.Error())) { // a peer seeks this address's former node
+	if bytes.Contains(line, []byte(errWrongRecipient.Error())) { // meant for a former node at this address
 		return hclog.Debug, line
 	}
 	if bytes.Contains(line, []byte(errBadGossip.Error())) || bytes.Contains(line, []byte(errClusterName.Error())) {

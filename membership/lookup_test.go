@@ -17,7 +17,7 @@ import (
 // has the answer, and Sought waits for that round. An answer is never reused, because the name may
 // resolve differently by then.
 func TestMembership_SlowLookup(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
+	withCluster(t, func(t *testing.T, w *testCluster) {
 		var leads atomic.Value // the address that the name resolves to
 		var under atomic.Int32 // lookups in progress
 		leads.Store("10.0.0.1")
@@ -44,7 +44,7 @@ func TestMembership_SlowLookup(t *testing.T) {
 		leads.Store("10.0.0.3")
 		a.kill()
 		c := w.start(record(3, addrOf(3)), nil)
-		w.until(time.Minute, "they see each other", func() bool { return converged([]*site{b, c}) })
+		w.until(time.Minute, "they see each other", func() bool { return converged([]*testNode{b, c}) })
 	})
 }
 
@@ -61,7 +61,7 @@ func (e v4only) Dial(ctx context.Context, p transport.Proto, addr string) (net.C
 // A name may also resolve to an address family that the host lacks, as localhost may to ::1. That
 // causes no delay, because no peer can be reached there.
 func TestMembership_Sought_WithoutIPv6(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
+	withCluster(t, func(t *testing.T, w *testCluster) {
 		began := time.Now()
 		s := w.start(record(1, addrOf(1)), []string{"localhost:7400"}, func(c *Config) {
 			c.Transport = v4only{c.Transport.(*memnet.Endpoint)}

@@ -15,11 +15,11 @@ import (
 // is constant, and full state exchanges become rarer as the cluster grows. All nodes know each
 // other soon after joining.
 func TestGossip_CostOfManyNodes(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
+	withCluster(t, func(t *testing.T, w *testCluster) {
 		const quiet = 30 * time.Second
 		n := nightly(30, 300)
 		var sent atomic.Int64
-		var sites []*site
+		var sites []*testNode
 		for i := 1; i <= n; i++ {
 			r := record(i, fmt.Sprintf("10.0.%d.%d:7400", i/200, i%200+1))
 			r.Zone = "zone-" + fmt.Sprint(i%3)

@@ -11,38 +11,38 @@ import (
 )
 
 const (
-	// leaveRounds is the number of gossip rounds for each of the two messages of a farewell, which
-	// is enough for a dozen copies.
+	// leaveRounds is the number of gossip rounds for each of the two messages of Leave, which is
+	// enough for a dozen copies.
 	leaveRounds = 4
-	// maxAnnounced bounds the attempts to announce a new record. memberlist drops the record and
-	// keeps the old one if it refutes a suspicion of this node at the same moment.
-	maxAnnounced = 10
-	// maxAsked is how many suspects are asked at one time.
-	maxAsked = 4 * parallel
+	// maxAnnounceAttempts bounds the attempts to announce a new record. memberlist drops the record
+	// and keeps the old one if it refutes a suspicion of this node at the same moment.
+	maxAnnounceAttempts = 10
+	// maxSuspectPings is how many suspects are pinged in one round.
+	maxSuspectPings = 4 * maxParallel
 )
 
 // A Membership is this node's part in gossip. Its methods are safe for concurrent use. Close ends
 // it.
 type Membership struct {
-	config Config
-	table  *table
-	gossip *gossip
-	out    *logWriter
-	log    hclog.Logger
-	done   chan struct{} // closed by Close
-	sought chan struct{} // see Sought
-	names  questions
-	seeds  seedResults
-	wg     sync.WaitGroup
+	config     Config
+	table      *table
+	gossip     *gossip
+	logWriter  *logWriter
+	log        hclog.Logger
+	done       chan struct{} // closed by Close
+	seedsTried chan struct{} // see Sought
+	lookups    pendingLookups
+	seeds      seedResults
+	wg         sync.WaitGroup
 
-	// turn holds an element while this node's record changes, and while it leaves or closes.
+	// updateSem holds an element while this node's record changes, and while it leaves or closes.
 	// Leaving and closing must exclude each other, because memberlist panics if it is told to leave
-	// after it was stopped. turn also guards leaving and stopped.
-	turn    chan struct{} // not a mutex: memberlist may be slow, and a mutex wait stops virtual time
-	leaving bool
-	stopped bool
-	once    sync.Once
-	err     error // of Close
+	// after it was stopped. updateSem also guards leaving and stopped.
+	updateSem chan struct{} // not a mutex: memberlist may be slow, and a mutex wait stops virtual time
+	leaving   bool
+	stopped   bool
+	once      sync.Once
+	err       error // of Close
 }
 
 // Open starts gossiping and looking for other nodes. It does not wait for them or for name lookups.
@@ -50,30 +50,30 @@ type Membership struct {
 // caller must call Close before closing the transport.
 func Open(c Config) (*Membership, error) {
 	c = c.withDefaults()
-	if err := c.check(); err != nil {
+	if err := c.validate(); err != nil {
 		return nil, err
 	}
-	self := claim{Record: c.Self, badge: newBadge(c), revision: 1}
-	meta, err := encode(self)
+	self := versionedRecord{Record: c.Self, clusterNameTag: newClusterNameTag(c), revision: 1}
+	meta, err := encodeRecord(self)
 	if err != nil {
 		return nil, err
 	}
 	t := newTable(self, meta)
 	t.name = clusterName(c.ClusterName)
-	out := newLogWriter(c.Logger, t.silent)
+	out := newLogWriter(c.Logger, t.onProbeFailed)
 	g, err := openGossip(c, t, out)
 	if err != nil {
 		return nil, err
 	}
-	m := &Membership{config: c, table: t, gossip: g, out: out, log: c.Logger, done: make(chan struct{}), sought: make(chan struct{}), turn: make(chan struct{}, 1), names: questions{m: map[string]*question{}}}
+	m := &Membership{config: c, table: t, gossip: g, logWriter: out, log: c.Logger, done: make(chan struct{}), seedsTried: make(chan struct{}), updateSem: make(chan struct{}, 1), lookups: pendingLookups{byHost: map[string]*hostLookup{}}}
 	ctx, cancel := context.WithCancel(context.Background())
 	// Stops when done is closed; Close waits for it.
 	m.wg.Go(func() {
 		defer cancel()
-		m.attend()
+		m.maintenanceLoop()
 	})
-	// Stops when attend returns and cancels ctx; Close waits for it.
-	m.wg.Go(func() { m.seek(ctx) })
+	// Stops when maintenanceLoop returns and cancels ctx; Close waits for it.
+	m.wg.Go(func() { m.rejoinLoop(ctx) })
 	return m, nil
 }
 
@@ -81,12 +81,12 @@ func Open(c Config) (*Membership, error) {
 // answer. ID, Incarnation and Nonce cannot change. After ErrTooLarge, ErrInvalid or ErrClosed,
 // nothing has changed. Calls are serialised, and f must not call the Membership.
 func (m *Membership) Update(f func(*Record)) error {
-	m.turn <- struct{}{}
-	defer func() { <-m.turn }()
+	m.updateSem <- struct{}{}
+	defer func() { <-m.updateSem }()
 	if m.leaving || m.stopped {
 		return ErrClosed
 	}
-	next := m.table.claim()
+	next := m.table.selfRecord()
 	old := next.Record.clone()
 	f(&next.Record)
 	next.Tags = maps.Clone(next.Tags)
@@ -96,16 +96,16 @@ func (m *Membership) Update(f func(*Record)) error {
 	return m.publishLocked(next)
 }
 
-// publishLocked makes c this node's claim. The caller must hold the turn.
-func (m *Membership) publishLocked(c claim) error {
-	c.revision++
-	meta, err := encode(c)
+// publishLocked makes rec this node's record and gossips it. The caller must hold updateSem.
+func (m *Membership) publishLocked(rec versionedRecord) error {
+	rec.revision++
+	meta, err := encodeRecord(rec)
 	if err != nil {
 		return err
 	}
-	m.table.setSelf(c, meta)
-	for range maxAnnounced {
-		if m.gossip.announce(); m.table.spreads() {
+	m.table.setSelf(rec, meta)
+	for range maxAnnounceAttempts {
+		if m.gossip.announce(); m.table.isAnnounced() {
 			return nil
 		}
 	}
@@ -116,11 +116,11 @@ func (m *Membership) publishLocked(c claim) error {
 // Sought returns a channel that is closed once every address of Config.Join has been tried, so that
 // the nodes there are known. If some addresses cannot be resolved or reached, it is closed after
 // half a minute.
-func (m *Membership) Sought() <-chan struct{} { return m.sought }
+func (m *Membership) Sought() <-chan struct{} { return m.seedsTried }
 
 // Self returns this node's own record as it is gossiped. The copy is the caller's. It never blocks
 // on the network, and keeps answering after Close.
-func (m *Membership) Self() Record { return m.table.claim().Record }
+func (m *Membership) Self() Record { return m.table.selfRecord().Record }
 
 // Members returns all known members, including this node, sorted by ID. Failed members are kept for
 // three days, and members that left for an hour. The caller owns the copies. Members never blocks
@@ -144,28 +144,28 @@ func (m *Membership) Addr(id string) (string, bool) { return m.table.addr(id) }
 // and returns the context's error. It returns ErrClosed if the Membership is already closed or
 // leaving.
 func (m *Membership) Leave(ctx context.Context) error {
-	m.turn <- struct{}{}
+	m.updateSem <- struct{}{}
 	if m.leaving || m.stopped {
-		<-m.turn
+		<-m.updateSem
 		return ErrClosed
 	}
 	m.leaving = true
-	c := m.table.claim()
-	c.leaving = true
-	err := m.publishLocked(c)
-	<-m.turn
+	rec := m.table.selfRecord()
+	rec.leaving = true
+	err := m.publishLocked(rec)
+	<-m.updateSem
 	if err != nil {
 		return err
 	}
 	// The record says that the node is leaving on purpose, and memberlist's message says that it is
 	// gone. The record would be lost if the message overtook it, so it gets a head start.
-	if m.spread(ctx) {
-		m.turn <- struct{}{}
+	if m.awaitPropagation(ctx) {
+		m.updateSem <- struct{}{}
 		if !m.stopped {
 			m.gossip.leave()
 		}
-		<-m.turn
-		m.spread(ctx)
+		<-m.updateSem
+		m.awaitPropagation(ctx)
 	}
 	if err := m.Close(); err != nil {
 		return err
@@ -173,8 +173,8 @@ func (m *Membership) Leave(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// spread waits for a few gossip rounds, and reports whether the caller should continue.
-func (m *Membership) spread(ctx context.Context) bool {
+// awaitPropagation waits for a few gossip rounds, and reports whether the caller should continue.
+func (m *Membership) awaitPropagation(ctx context.Context) bool {
 	if m.alone() {
 		return true
 	}
@@ -195,13 +195,13 @@ func (m *Membership) spread(ctx context.Context) bool {
 // more seconds, but they hold no port and reach no peer.
 func (m *Membership) Close() error {
 	m.once.Do(func() {
-		m.turn <- struct{}{}
+		m.updateSem <- struct{}{}
 		m.stopped = true
 		close(m.done)
 		m.err = m.gossip.shutdown()
-		<-m.turn
+		<-m.updateSem
 		m.wg.Wait()
-		m.out.closed.Store(true)
+		m.logWriter.closed.Store(true)
 		m.table.freeze()
 	})
 	return m.err
@@ -216,23 +216,23 @@ func (m *Membership) closed() bool {
 	}
 }
 
-// attend logs, reports rivals, and asks suspects again, until done is closed.
-func (m *Membership) attend() {
+// maintenanceLoop logs warnings, reports duplicates and pings suspects, until done is closed.
+func (m *Membership) maintenanceLoop() {
 	var tick <-chan time.Time // while there are suspects
 	for {
 		select {
 		case <-m.table.wake:
 		case <-tick:
 			tick = nil
-			m.ask()
+			m.pingSuspects()
 		case <-m.done:
 			return
 		}
-		notices, rivals := m.table.drain()
-		for _, n := range notices {
+		warnings, duplicates := m.table.takeReports()
+		for _, n := range warnings {
 			m.log.Warn(n.text, n.args...)
 		}
-		for _, r := range rivals {
+		for _, r := range duplicates {
 			m.config.OnConflict(r)
 		}
 		switch {
@@ -244,15 +244,15 @@ func (m *Membership) attend() {
 	}
 }
 
-// ask pings some suspects. memberlist does not report that a suspicion was refuted, and it believes
-// any node that declares a member dead.
-func (m *Membership) ask() {
+// pingSuspects pings some suspects. memberlist does not report that a suspicion was refuted, and it
+// believes any node that declares a member dead.
+func (m *Membership) pingSuspects() {
 	ids := m.table.suspects()
-	each(ids[:min(len(ids), maxAsked)], func(id string) {
+	forEachParallel(ids[:min(len(ids), maxSuspectPings)], func(id string) {
 		if m.gossip.ping(id) {
-			m.table.answered(id)
+			m.table.onProbeAck(id)
 		} else if !m.closed() {
-			m.table.silent(id)
+			m.table.onProbeFailed(id)
 		}
 	})
 }

@@ -15,7 +15,7 @@ import (
 func TestMembership_Members(t *testing.T) {
 	// Five nodes that know one seed see each other, with equal records, sorted by ID.
 	t.Run("FiveConverge", func(t *testing.T) {
-		inWorld(t, func(t *testing.T, w *world) {
+		withCluster(t, func(t *testing.T, w *testCluster) {
 			start := time.Now()
 			sites := w.startAll(5)
 			t.Log("five nodes see each other after", time.Since(start))
@@ -32,7 +32,7 @@ func TestMembership_Members(t *testing.T) {
 	})
 	// Results are copies, so modifying them has no effect.
 	t.Run("Copies", func(t *testing.T) {
-		inWorld(t, func(t *testing.T, w *world) {
+		withCluster(t, func(t *testing.T, w *testCluster) {
 			sites := w.startAll(2, func(c *Config) { c.Self.Tags = map[string]string{"k": "v"} })
 			for _, m := range sites[0].Members() {
 				m.Tags["k"] = "changed"
@@ -48,10 +48,10 @@ func TestMembership_Members(t *testing.T) {
 	// Members of another cluster are listed with their cluster, and the node decides what to do
 	// with them. See https://github.com/grafana/mimir/issues/6187.
 	t.Run("ForeignClusterIsVisible", func(t *testing.T) {
-		inWorld(t, func(t *testing.T, w *world) {
+		withCluster(t, func(t *testing.T, w *testCluster) {
 			a := w.start(record(1, addrOf(1)), nil, func(c *Config) { c.Self.Cluster = testID(100) })
 			b := w.start(record(2, addrOf(2)), []string{addrOf(1)}, func(c *Config) { c.Self.Cluster = testID(200) })
-			w.until(5*time.Second, "they see each other", func() bool { return converged([]*site{a, b}) })
+			w.until(5*time.Second, "they see each other", func() bool { return converged([]*testNode{a, b}) })
 			if m, _ := a.Member(testID(2)); m.Cluster != testID(200) {
 				t.Errorf("cluster of 2 seen by 1: got %q, want %q", m.Cluster, testID(200))
 			}
@@ -62,7 +62,7 @@ func TestMembership_Members(t *testing.T) {
 func TestMembership_Update(t *testing.T) {
 	// A change reaches all nodes, complete, within a second.
 	t.Run("Spreads", func(t *testing.T) {
-		inWorld(t, func(t *testing.T, w *world) {
+		withCluster(t, func(t *testing.T, w *testCluster) {
 			sites := w.startAll(5)
 			err := sites[2].Update(func(r *Record) { r.Cluster, r.Tags, r.Runs = testID(9), map[string]string{"a": "b"}, true })
 			if err != nil {
@@ -70,7 +70,7 @@ func TestMembership_Update(t *testing.T) {
 			}
 			want := sites[2].Self()
 			took := w.until(time.Second, "all have the change", func() bool {
-				return !slices.ContainsFunc(sites, func(s *site) bool {
+				return !slices.ContainsFunc(sites, func(s *testNode) bool {
 					m, _ := s.Member(want.ID)
 					return !cmp.Equal(m.Record, want)
 				})
@@ -81,7 +81,7 @@ func TestMembership_Update(t *testing.T) {
 	// A record of 512 bytes is accepted. One of 513 is rejected without effect, also by Open. See
 	// https://github.com/hashicorp/memberlist/issues/191.
 	t.Run("LimitOf512Bytes", func(t *testing.T) {
-		inWorld(t, func(t *testing.T, w *world) {
+		withCluster(t, func(t *testing.T, w *testCluster) {
 			s := w.start(record(1, addrOf(1)), nil)
 			for _, size := range []int{MaxRecord - 1, MaxRecord, MaxRecord + 1} {
 				before := s.Self()
@@ -105,7 +105,7 @@ func TestMembership_Update(t *testing.T) {
 	})
 	// A record of 512 bytes still reaches the others, and so does its node's leave announcement.
 	t.Run("FullRecordTravels", func(t *testing.T) {
-		inWorld(t, func(t *testing.T, w *world) {
+		withCluster(t, func(t *testing.T, w *testCluster) {
 			sites := w.startAll(3)
 			full := padded(t, sites[1].Self(), MaxRecord)
 			if err := sites[1].Update(func(r *Record) { *r = full }); err != nil {
@@ -123,7 +123,7 @@ func TestMembership_Update(t *testing.T) {
 	})
 	// The identity cannot be changed, and invalid fields are rejected.
 	t.Run("Refused", func(t *testing.T) {
-		inWorld(t, func(t *testing.T, w *world) {
+		withCluster(t, func(t *testing.T, w *testCluster) {
 			s := w.start(record(1, addrOf(1)), nil)
 			before := s.Self()
 			for name, f := range map[string]func(*Record){
@@ -147,7 +147,7 @@ func TestMembership_Leave(t *testing.T) {
 	// All nodes see a node that left as Left and never as Failed, even with packet loss. See
 	// https://github.com/hashicorp/consul/issues/3706.
 	t.Run("SeenAsLeftByAll", func(t *testing.T) {
-		inWorld(t, func(t *testing.T, w *world) {
+		withCluster(t, func(t *testing.T, w *testCluster) {
 			sites := w.startAll(6)
 			for i := 1; i <= 6; i++ {
 				for j := i + 1; j <= 6; j++ {
@@ -161,14 +161,14 @@ func TestMembership_Leave(t *testing.T) {
 			t.Log("leave took", time.Since(start))
 			_ = sites[5].end.Close()
 			w.until(30*time.Second, "all see it left", func() bool {
-				return !slices.ContainsFunc(sites, func(s *site) bool { return stateOf(s, testID(6)) != Left })
+				return !slices.ContainsFunc(sites, func(s *testNode) bool { return stateOf(s, testID(6)) != Left })
 			})
 		})
 	})
 	// A node that missed a leave announcement, but learned that the member is gone, gets the
 	// announcement from other nodes.
 	t.Run("MissedFarewellIsMadeUpFor", func(t *testing.T) {
-		inWorld(t, func(t *testing.T, w *world) {
+		withCluster(t, func(t *testing.T, w *testCluster) {
 			sites := w.startAll(4)
 			w.net.Isolate(addrOf(4))
 			if err := sites[2].Leave(t.Context()); err != nil {
@@ -183,7 +183,7 @@ func TestMembership_Leave(t *testing.T) {
 	// After Leave, all calls return immediately, and a second Leave returns ErrClosed. See
 	// https://github.com/hashicorp/memberlist/issues/217.
 	t.Run("IsFinal", func(t *testing.T) {
-		inWorld(t, func(t *testing.T, w *world) {
+		withCluster(t, func(t *testing.T, w *testCluster) {
 			s := w.start(record(1, addrOf(1)), nil)
 			if err := s.Leave(t.Context()); err != nil {
 				t.Fatal(err)
@@ -204,7 +204,7 @@ func TestMembership_Leave(t *testing.T) {
 	})
 	// If its context ends, Leave closes immediately and returns an error.
 	t.Run("ContextEnds", func(t *testing.T) {
-		inWorld(t, func(t *testing.T, w *world) {
+		withCluster(t, func(t *testing.T, w *testCluster) {
 			sites := w.startAll(2)
 			ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 			defer cancel()
@@ -226,22 +226,22 @@ func TestMembership_Close(t *testing.T) {
 	// One process can Close and Open 20 times at the same address. See
 	// https://github.com/hashicorp/memberlist/issues/217.
 	t.Run("OpenAgain", func(t *testing.T) {
-		inWorld(t, func(t *testing.T, w *world) {
+		withCluster(t, func(t *testing.T, w *testCluster) {
 			a := w.start(record(1, addrOf(1)), nil)
 			r := record(2, addrOf(2))
 			for range 20 {
 				b := w.start(r, []string{addrOf(1)})
-				w.until(5*time.Second, "they see each other", func() bool { return converged([]*site{a, b}) })
+				w.until(5*time.Second, "they see each other", func() bool { return converged([]*testNode{a, b}) })
 				b.kill()
-				r = r.again(r.Addr)
+				r = r.restarted(r.Addr)
 			}
 		})
 	})
 	// The transport stays open, a second Membership on it works, and both Close calls are quick.
 	t.Run("LeavesTransportOpen", func(t *testing.T) {
-		inWorld(t, func(t *testing.T, w *world) {
+		withCluster(t, func(t *testing.T, w *testCluster) {
 			a, b := w.start(record(1, addrOf(1)), nil), w.start(record(2, addrOf(2)), []string{addrOf(1)})
-			w.until(5*time.Second, "they see each other", func() bool { return converged([]*site{a, b}) })
+			w.until(5*time.Second, "they see each other", func() bool { return converged([]*testNode{a, b}) })
 			start := time.Now()
 			if err := errors.Join(b.Close(), b.Close()); err != nil {
 				t.Fatal(err)
@@ -249,18 +249,18 @@ func TestMembership_Close(t *testing.T) {
 			if took := time.Since(start); took > 100*time.Millisecond {
 				t.Errorf("close took %v", took)
 			}
-			m, err := Open(Config{Self: b.Self().again(addrOf(2)), Join: []string{addrOf(1)}, Transport: b.end})
+			m, err := Open(Config{Self: b.Self().restarted(addrOf(2)), Join: []string{addrOf(1)}, Transport: b.end})
 			if err != nil {
 				t.Fatal(err)
 			}
-			c := &site{Membership: m, end: b.end}
+			c := &testNode{Membership: m, end: b.end}
 			w.all = append(w.all, c)
-			w.until(5*time.Second, "they see each other again", func() bool { return converged([]*site{a, c}) })
+			w.until(5*time.Second, "they see each other again", func() bool { return converged([]*testNode{a, c}) })
 		})
 	})
 	// Close returns in bounded time while the transport is partitioned, and unblocks waiting calls.
 	t.Run("BoundedWhileCutOff", func(t *testing.T) {
-		inWorld(t, func(t *testing.T, w *world) {
+		withCluster(t, func(t *testing.T, w *testCluster) {
 			s := w.start(record(1, addrOf(1)), []string{addrOf(2)})
 			w.net.Hold(addrOf(1))
 			changed := s.Changed()
@@ -299,7 +299,7 @@ func padded(t *testing.T, r Record, size int) Record {
 	t.Helper()
 	r.Tags = map[string]string{}
 	for i := 0; ; i++ {
-		b, err := encode(claim{Record: r, revision: 1})
+		b, err := encodeRecord(versionedRecord{Record: r, revision: 1})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -13,63 +13,64 @@ import (
 // it.
 const recordVersion = 1
 
-// A claim is a record as it is gossiped, with its position among the records of the same node.
-type claim struct {
+// A versionedRecord is a Record as it is gossiped. Incarnation and revision order the records of a
+// node, and a process never gossips two different records with the same revision.
+type versionedRecord struct {
 	Record
-	badge
+	clusterNameTag
 	revision uint64 // from 1 in each incarnation, raised by each change
 	leaving  bool   // the node announced that it leaves
 }
 
-// newer reports whether c replaces old, a claim of the same process or an earlier one.
-func (c claim) newer(old claim) bool {
-	if c.Incarnation != old.Incarnation {
-		return c.Incarnation > old.Incarnation
+// supersedes reports whether rec replaces old, which is a record of the same node.
+func (rec versionedRecord) supersedes(old versionedRecord) bool {
+	if rec.Incarnation != old.Incarnation {
+		return rec.Incarnation > old.Incarnation
 	}
-	return c.Nonce == old.Nonce && c.revision > old.revision
+	return rec.Nonce == old.Nonce && rec.revision > old.revision
 }
 
-// encode encodes a claim deterministically. Neither revision nor leaving affects the size, so a
-// record that fits once always fits.
-func encode(c claim) ([]byte, error) {
-	if err := c.check(); err != nil {
+// encodeRecord encodes a record deterministically. Neither revision nor leaving affects the size,
+// so a record that fits once always fits.
+func encodeRecord(rec versionedRecord) ([]byte, error) {
+	if err := rec.validate(); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
-	id, _ := parseUUID(c.ID) // checked
+	id, _ := parseUUID(rec.ID) // validated above
 	m := &memberpb.Record{
 		Version:     recordVersion,
 		Id:          id[:],
-		Name:        c.Name,
-		Addr:        c.Addr,
-		Zone:        c.Zone,
-		Tags:        c.Tags,
-		Incarnation: c.Incarnation,
-		Nonce:       c.Nonce,
-		Founder:     uint32(c.Founder),
-		MinVersion:  c.MinVersion,
-		MaxVersion:  c.MaxVersion,
-		Runs:        c.Runs,
-		NoReplicas:  c.NoReplicas,
-		Drains:      c.Drains,
-		Low:         c.Low,
-		Stalled:     c.Stalled,
-		Leaves:      c.Leaves,
-		Ephemeral:   c.Ephemeral,
-		Weight:      c.Weight,
-		Shards:      c.Shards,
-		Replicas:    c.Replicas,
-		Security:    encodeSecurity(c.Security, c.badge),
-		Revision:    c.revision,
+		Name:        rec.Name,
+		Addr:        rec.Addr,
+		Zone:        rec.Zone,
+		Tags:        rec.Tags,
+		Incarnation: rec.Incarnation,
+		Nonce:       rec.Nonce,
+		Founder:     uint32(rec.Founder),
+		MinVersion:  rec.MinVersion,
+		MaxVersion:  rec.MaxVersion,
+		Runs:        rec.Runs,
+		NoReplicas:  rec.NoReplicas,
+		Drains:      rec.Drains,
+		Low:         rec.Low,
+		Stalled:     rec.Stalled,
+		Leaves:      rec.Leaves,
+		Ephemeral:   rec.Ephemeral,
+		Weight:      rec.Weight,
+		Shards:      rec.Shards,
+		Replicas:    rec.Replicas,
+		Security:    encodeSecurity(rec.Security, rec.clusterNameTag),
+		Revision:    rec.revision,
 		Phase:       memberpb.Phase_PHASE_UP,
 	}
-	if c.Cluster != "" {
-		u, _ := parseUUID(c.Cluster) // checked
+	if rec.Cluster != "" {
+		u, _ := parseUUID(rec.Cluster) // validated above
 		m.Cluster = u[:]
 	}
-	if c.Runs && c.Room >= 0 {
-		m.Room = proto.Uint32(uint32(c.Room))
+	if rec.Runs && rec.Room >= 0 {
+		m.Room = proto.Uint32(uint32(rec.Room))
 	}
-	if c.leaving {
+	if rec.leaving {
 		m.Phase = memberpb.Phase_PHASE_LEAVING
 	}
 	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(m)
@@ -82,31 +83,32 @@ func encode(c claim) ([]byte, error) {
 	return b, nil
 }
 
-// decode parses the record of the node called name.
-func decode(name string, b []byte) (claim, error) {
-	c, err := parse(b)
-	if err == nil && c.ID != name {
-		err = fmt.Errorf("%w: of %s, sent as %s", errMalformed, c.ID, short(name))
+// decodeRecordOf parses the record of the node called name.
+func decodeRecordOf(name string, b []byte) (versionedRecord, error) {
+	rec, err := decodeRecord(b)
+	if err == nil && rec.ID != name {
+		err = fmt.Errorf("%w: of %s, sent as %s", errMalformed, rec.ID, truncateForLog(name))
 	}
-	return c, err
+	return rec, err
 }
 
-// parse accepts only what encode could have written, plus fields added by later versions.
-func parse(b []byte) (claim, error) {
+// decodeRecord accepts only what encodeRecord could have written, plus fields added by later
+// versions.
+func decodeRecord(b []byte) (versionedRecord, error) {
 	if len(b) > MaxRecord {
-		return claim{}, fmt.Errorf("%w: %d bytes", errMalformed, len(b))
+		return versionedRecord{}, fmt.Errorf("%w: %d bytes", errMalformed, len(b))
 	}
 	var m memberpb.Record
 	if err := proto.Unmarshal(b, &m); err != nil {
-		return claim{}, fmt.Errorf("%w: %w", errMalformed, err)
+		return versionedRecord{}, fmt.Errorf("%w: %w", errMalformed, err)
 	}
 	if m.GetVersion() > recordVersion {
-		return claim{}, fmt.Errorf("%w: %d, this node reads %d", errVersion, m.GetVersion(), recordVersion)
+		return versionedRecord{}, fmt.Errorf("%w: %d, this node reads %d", errVersion, m.GetVersion(), recordVersion)
 	}
 	if m.GetVersion() == 0 || len(m.GetId()) != 16 || m.GetRevision() == 0 {
-		return claim{}, fmt.Errorf("%w: version %d, %d bytes of id, revision %d", errMalformed, m.GetVersion(), len(m.GetId()), m.GetRevision())
+		return versionedRecord{}, fmt.Errorf("%w: version %d, %d bytes of id, revision %d", errMalformed, m.GetVersion(), len(m.GetId()), m.GetRevision())
 	}
-	c := claim{
+	rec := versionedRecord{
 		Record: Record{
 			ID:          uuid.UUID(m.GetId()).String(),
 			Name:        m.GetName(),
@@ -132,22 +134,22 @@ func parse(b []byte) (claim, error) {
 		revision: m.GetRevision(),
 		leaving:  m.GetPhase() == memberpb.Phase_PHASE_LEAVING,
 	}
-	c.Security, c.badge = parseSecurity(m.GetSecurity())
+	rec.Security, rec.clusterNameTag = parseSecurity(m.GetSecurity())
 	switch len(m.GetCluster()) {
 	case 0:
 	case 16:
-		c.Cluster = uuid.UUID(m.GetCluster()).String()
+		rec.Cluster = uuid.UUID(m.GetCluster()).String()
 	default:
-		return claim{}, fmt.Errorf("%w: %d bytes of cluster", errMalformed, len(m.GetCluster()))
+		return versionedRecord{}, fmt.Errorf("%w: %d bytes of cluster", errMalformed, len(m.GetCluster()))
 	}
 	switch {
 	case m.Room != nil:
-		c.Room = int(m.GetRoom())
-	case c.Runs:
-		c.Room = -1
+		rec.Room = int(m.GetRoom())
+	case rec.Runs:
+		rec.Room = -1
 	}
-	if err := c.check(); err != nil {
-		return claim{}, fmt.Errorf("%w: %w", errMalformed, err)
+	if err := rec.validate(); err != nil {
+		return versionedRecord{}, fmt.Errorf("%w: %w", errMalformed, err)
 	}
-	return c, nil
+	return rec, nil
 }

@@ -12,32 +12,32 @@ import (
 	"github.com/oarlock/oarlock/membership/memberpb"
 )
 
-func full() claim {
+func fullRecord() versionedRecord {
 	r := record(7, "[2001:db8::7]:7400")
 	r.Zone, r.Tags = "zone-a", map[string]string{"a": "1", "b": "", "c": "ü"}
 	r.Incarnation, r.Nonce, r.Cluster, r.Founder = 1<<60, 1<<63, testID(99), 3
 	r.MinVersion, r.MaxVersion, r.Runs, r.Room, r.NoReplicas, r.Drains, r.Weight = 2, 5, true, 9, true, true, 7
 	r.Shards, r.Replicas, r.Ephemeral = 512, 7, true
-	return claim{Record: r, revision: 1 << 40, leaving: true}
+	return versionedRecord{Record: r, revision: 1 << 40, leaving: true}
 }
 
-func cmpClaim() cmp.Option { return cmp.AllowUnexported(claim{}, badge{}) }
+func cmpRecord() cmp.Option { return cmp.AllowUnexported(versionedRecord{}, clusterNameTag{}) }
 
 func TestRecord_Encode(t *testing.T) {
 	// All fields survive a round trip.
 	t.Run("RoundTrip", func(t *testing.T) {
-		noRoom, noLimit := full(), full()
+		noRoom, noLimit := fullRecord(), fullRecord()
 		noRoom.Room, noLimit.Room = 0, -1
-		for _, want := range []claim{full(), noRoom, noLimit, {Record: record(1, addrOf(1)), revision: 1}} {
-			b, err := encode(want)
+		for _, want := range []versionedRecord{fullRecord(), noRoom, noLimit, {Record: record(1, addrOf(1)), revision: 1}} {
+			b, err := encodeRecord(want)
 			if err != nil {
 				t.Fatal(err)
 			}
-			got, err := decode(want.ID, b)
+			got, err := decodeRecordOf(want.ID, b)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if diff := cmp.Diff(want, got, cmpClaim()); diff != "" {
+			if diff := cmp.Diff(want, got, cmpRecord()); diff != "" {
 				t.Errorf("(-want +got):\n%s", diff)
 			}
 		}
@@ -46,14 +46,14 @@ func TestRecord_Encode(t *testing.T) {
 	// Neither the revision nor the leave announcement changes the size, so a record that fits at
 	// Open always fits.
 	t.Run("SizeIsConstant", func(t *testing.T) {
-		c := full()
+		c := fullRecord()
 		c.revision, c.leaving = 1, false
-		a, err := encode(c)
+		a, err := encodeRecord(c)
 		if err != nil {
 			t.Fatal(err)
 		}
 		c.revision, c.leaving = 1<<63, true
-		b, err := encode(c)
+		b, err := encodeRecord(c)
 		if err != nil || len(a) != len(b) {
 			t.Errorf("sizes %d and %d, error %v", len(a), len(b), err)
 		}
@@ -82,8 +82,8 @@ func TestRecord_Decode(t *testing.T) {
 			"huge founder":    func(m *memberpb.Record) { m.Founder = 1 << 31 },
 			"versions turned": func(m *memberpb.Record) { m.MinVersion = m.MaxVersion + 1 },
 		} {
-			c := full()
-			b, err := encode(c)
+			c := fullRecord()
+			b, err := encodeRecord(c)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -96,7 +96,7 @@ func TestRecord_Decode(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if _, err := decode(c.ID, b); !errors.Is(err, errMalformed) {
+			if _, err := decodeRecordOf(c.ID, b); !errors.Is(err, errMalformed) {
 				t.Errorf("%s: got %v, want %v", name, err, errMalformed)
 			}
 		}
@@ -104,16 +104,16 @@ func TestRecord_Decode(t *testing.T) {
 
 	// A newer version is distinguished from garbage, and unknown fields are ignored.
 	t.Run("Versions", func(t *testing.T) {
-		c := full()
-		b, err := encode(c)
+		c := fullRecord()
+		b, err := encodeRecord(c)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := decode(c.ID, append(bytes.Clone(b), 0x08, 2)); !errors.Is(err, errVersion) { // the last value of a field counts
+		if _, err := decodeRecordOf(c.ID, append(bytes.Clone(b), 0x08, 2)); !errors.Is(err, errVersion) { // the last value of a field counts
 			t.Errorf("version 2: got %v, want %v", err, errVersion)
 		}
-		got, err := decode(c.ID, append(bytes.Clone(b), 0xf8, 0x06, 1)) // field 111
-		if diff := cmp.Diff(c, got, cmpClaim()); err != nil || diff != "" {
+		got, err := decodeRecordOf(c.ID, append(bytes.Clone(b), 0xf8, 0x06, 1)) // field 111
+		if diff := cmp.Diff(c, got, cmpRecord()); err != nil || diff != "" {
 			t.Errorf("unknown field: error %v (-want +got):\n%s", err, diff)
 		}
 	})
@@ -123,7 +123,7 @@ func TestRecord_Decode(t *testing.T) {
 //
 // See https://github.com/hashicorp/memberlist/issues/362.
 func FuzzRecord_Decode(f *testing.F) {
-	b, err := encode(full())
+	b, err := encodeRecord(fullRecord())
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -131,25 +131,25 @@ func FuzzRecord_Decode(f *testing.F) {
 	f.Add([]byte{})
 	f.Add(bytes.Repeat([]byte{0xff}, MaxRecord+1))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		c, err := parse(b)
+		c, err := decodeRecord(b)
 		if err != nil {
 			return
 		}
-		again, err := encode(c)
+		again, err := encodeRecord(c)
 		if errors.Is(err, ErrTooLarge) {
 			return // an input without a phase is two bytes shorter
 		}
 		if err != nil {
 			t.Fatalf("accepted, but cannot be encoded: %v", err)
 		}
-		got, err := decode(c.ID, again)
+		got, err := decodeRecordOf(c.ID, again)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if len(c.Tags) == 0 {
 			c.Tags, got.Tags = nil, nil
 		}
-		if diff := cmp.Diff(c, got, cmpClaim()); diff != "" {
+		if diff := cmp.Diff(c, got, cmpRecord()); diff != "" {
 			t.Errorf("(-want +got):\n%s", diff)
 		}
 	})

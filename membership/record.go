@@ -133,8 +133,8 @@ func (r Record) clone() Record {
 	return r
 }
 
-// check reports every field that is out of bounds.
-func (r Record) check() error {
+// validate reports every field that is out of bounds.
+func (r Record) validate() error {
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
 	if _, err := parseUUID(r.ID); err != nil {

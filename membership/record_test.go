@@ -15,8 +15,8 @@ import (
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 
-// fat returns a record of node i with n tags that is within a few bytes of the size limit.
-func fat(t *testing.T, i, n int) Record {
+// largeRecord returns a record of node i with n tags that is within a few bytes of the size limit.
+func largeRecord(t *testing.T, i, n int) Record {
 	t.Helper()
 	r := record(i, addrOf(i))
 	r.Cluster, r.Zone, r.Tags = testID(99), "zone", map[string]string{}
@@ -26,12 +26,12 @@ func fat(t *testing.T, i, n int) Record {
 	for k := 0; ; k = (k + 1) % n {
 		next := r.clone()
 		next.Tags[fmt.Sprint("k", k)] += "v"
-		if _, err := encode(claim{Record: next, revision: 1 << 60}); err != nil || len(next.Tags["k0"]) >= maxText {
+		if _, err := encodeRecord(versionedRecord{Record: next, revision: 1 << 60}); err != nil || len(next.Tags["k0"]) >= maxText {
 			break
 		}
 		r = next
 	}
-	if b, err := encode(claim{Record: r, revision: 1}); err != nil || len(b) < MaxRecord-MaxRecord/2 {
+	if b, err := encodeRecord(versionedRecord{Record: r, revision: 1}); err != nil || len(b) < MaxRecord-MaxRecord/2 {
 		t.Fatalf("a record of %d bytes, %v", len(b), err)
 	}
 	return r
@@ -66,11 +66,11 @@ func TestGossip_DatagramsFit(t *testing.T) {
 	for _, mtu := range []int{1400, 576} {
 		for _, secret := range [][]byte{nil, []byte("a secret of some length")} {
 			t.Run(fmt.Sprintf("mtu %d, secret %v", mtu, secret != nil), func(t *testing.T) {
-				inWorld(t, func(t *testing.T, w *world) {
+				withCluster(t, func(t *testing.T, w *testCluster) {
 					var largest, lost atomic.Int64
-					var sites []*site
+					var sites []*testNode
 					for i := 1; i <= 6; i++ {
-						sites = append(sites, w.start(fat(t, i, 1+5*i), []string{addrOf(1)}, func(c *Config) {
+						sites = append(sites, w.start(largeRecord(t, i, 1+5*i), []string{addrOf(1)}, func(c *Config) {
 							c.Secret = secret
 							c.Transport = narrow{c.Transport.(*memnet.Endpoint), mtu, &largest, &lost}
 						}))
@@ -114,33 +114,33 @@ func TestGossip_DatagramsFit(t *testing.T) {
 // See https://github.com/prometheus/alertmanager/issues/1412.
 func TestGossip_ExchangeIsBounded(t *testing.T) {
 	rng := rand.New(rand.NewPCG(7, 5))
-	sizes := []int{1, 2, maxFarewells, maxFarewells + 1, 127, 128, 255, 256, 300, 5000}
+	sizes := []int{1, 2, maxLeaveRecords, maxLeaveRecords + 1, 127, 128, 255, 256, 300, 5000}
 	for range nightly(1, 100) {
 		sizes = append(sizes, 1+rng.IntN(nightly(1000, 5000)))
 	}
-	thick := fat(t, 2, 2)
+	thick := largeRecord(t, 2, 2)
 	for _, n := range sizes {
-		from, to := told(t), told(t)
+		from, to := tableWith(t), tableWith(t)
 		want := 0
 		for i := range n {
 			r := thick
 			r.ID, r.Nonce = testID(i+10), uint64(i)
-			b := coded(t, claim{Record: r, revision: 1})
+			b := mustEncode(t, versionedRecord{Record: r, revision: 1})
 			for _, tab := range []*table{from, to} {
-				if tab.vet(r.ID, b) == nil {
-					tab.heard(r.ID, b)
+				if tab.validateAlive(r.ID, b) == nil {
+					tab.onAlive(r.ID, b)
 				}
 			}
 			if rng.IntN(4) == 0 && i < maxMembers-1 {
-				hear(t, from, claim{Record: r, revision: 2, leaving: true})
-				from.gone(r.ID)
-				to.gone(r.ID)
+				receiveAlive(t, from, versionedRecord{Record: r, revision: 2, leaving: true})
+				from.onDown(r.ID)
+				to.onDown(r.ID)
 				want++
 			}
 		}
-		want = min(want, maxFarewells)
+		want = min(want, maxLeaveRecords)
 		state := (delegate{from}).LocalState(true)
-		if limit := maxFarewells * (2 + MaxRecord); len(state) > limit {
+		if limit := maxLeaveRecords * (2 + MaxRecord); len(state) > limit {
 			t.Errorf("%d members: %d bytes, want at most %d", n, len(state), limit)
 		}
 		(delegate{to}).MergeRemoteState(state, true)
@@ -166,24 +166,24 @@ func TestGossip_ExchangeIsBounded(t *testing.T) {
 // See https://github.com/tarantool/membership/pull/90.
 func TestLeave_OfUnknownMember(t *testing.T) {
 	rng := rand.New(rand.NewPCG(8, 0))
-	first, second := fat(t, 2, 3), fat(t, 2, 5).again(addrOf(7))
-	newest := claim{Record: second, revision: 2}
-	alive := func(c claim) func(*table) {
+	first, second := largeRecord(t, 2, 3), largeRecord(t, 2, 5).restarted(addrOf(7))
+	newest := versionedRecord{Record: second, revision: 2}
+	alive := func(c versionedRecord) func(*table) {
 		return func(tab *table) {
-			if b := coded(t, c); tab.vet(c.ID, b) == nil {
-				tab.heard(c.ID, b)
+			if b := mustEncode(t, c); tab.validateAlive(c.ID, b) == nil {
+				tab.onAlive(c.ID, b)
 			}
 		}
 	}
-	farewell := claim{Record: first, revision: 3, leaving: true}
-	gone := func(tab *table) { tab.gone(first.ID) }
+	farewell := versionedRecord{Record: first, revision: 3, leaving: true}
+	gone := func(tab *table) { tab.onDown(first.ID) }
 	said := []func(*table){
-		alive(claim{Record: first, revision: 1}), alive(claim{Record: first, revision: 2}), alive(farewell), gone, gone,
-		func(tab *table) { tab.departed(coded(t, farewell)) }, func(tab *table) { tab.silent(first.ID) },
-		alive(claim{Record: second, revision: 1}), alive(newest),
+		alive(versionedRecord{Record: first, revision: 1}), alive(versionedRecord{Record: first, revision: 2}), alive(farewell), gone, gone,
+		func(tab *table) { tab.mergeLeaveRecord(mustEncode(t, farewell)) }, func(tab *table) { tab.onProbeFailed(first.ID) },
+		alive(versionedRecord{Record: second, revision: 1}), alive(newest),
 	}
 	for range 1000 {
-		tab := told(t)
+		tab := tableWith(t)
 		for range rng.IntN(4) { // only the leave announcement
 			[]func(*table){gone, said[5]}[rng.IntN(2)](tab)
 		}
@@ -197,7 +197,7 @@ func TestLeave_OfUnknownMember(t *testing.T) {
 			say(tab)
 		}
 		alive(newest)(tab)
-		tab.answered(first.ID)
+		tab.onProbeAck(first.ID)
 		m, _ := tab.member(first.ID)
 		if d := cmp.Diff(second, m.Record); d != "" || m.State != Alive {
 			t.Fatalf("%v, (-want +got):\n%s", m.State, d)
@@ -211,7 +211,7 @@ func TestLeave_OfUnknownMember(t *testing.T) {
 // See https://github.com/tarantool/membership/pull/90.
 func TestLeave_UnknownMemberReturns(t *testing.T) {
 	for seed := range nightly(2, 30) {
-		inWorld(t, func(t *testing.T, w *world) {
+		withCluster(t, func(t *testing.T, w *testCluster) {
 			w.net = memnet.New(memnet.Options{Seed: uint64(seed), Delay: 5 * time.Millisecond, Jitter: 50 * time.Millisecond})
 			sites := w.startAll(3)
 			for i := 1; i <= 5; i++ {
@@ -225,12 +225,12 @@ func TestLeave_UnknownMemberReturns(t *testing.T) {
 			}
 			b.kill()
 			late := w.start(record(4, addrOf(4)), []string{addrOf(1), addrOf(2)})
-			w.until(30*time.Second, "the late one is in", func() bool { return converged([]*site{sites[0], sites[1], late}) })
+			w.until(30*time.Second, "the late one is in", func() bool { return converged([]*testNode{sites[0], sites[1], late}) })
 			time.Sleep(20 * time.Second)
 			if m, ok := late.Member(testID(3)); ok {
 				t.Errorf("the late one made %+v of a farewell", m)
 			}
-			r := fat(t, 3, 4)
+			r := largeRecord(t, 3, 4)
 			r.Incarnation, r.Nonce, r.Addr = 2, 77, addrOf(5)
 			sites[2] = w.start(r, []string{addrOf(1)})
 			w.until(time.Minute, "B is back everywhere", func() bool {

@@ -9,7 +9,7 @@ import (
 )
 
 // memberlist allocates whatever a message announces, and decompresses up to 40 MiB from a few
-// bytes. Every message is therefore screened first. It passes only if it has a type that members
+// bytes. Every message is therefore validated first. It passes only if it has a type that members
 // send, and if everything that it announces is bounded and has arrived.
 
 // The message types of memberlist's wire format.
@@ -29,21 +29,21 @@ const (
 )
 
 const (
-	maxFieldBytes = 2 * MaxRecord  // of one string
-	maxExchanged  = 2 * maxMembers // members in a full exchange, which also lists dead ones
-	maxUserState  = 64 << 10       // bytes of farewells in a full exchange
+	maxFieldBytes      = 2 * MaxRecord  // of one string
+	maxExchangeMembers = 2 * maxMembers // members in a full exchange, which also lists dead ones
+	maxUserState       = 64 << 10       // bytes of leave records in a full exchange
 )
 
-// errBadGossip says that a message did not pass the screen.
+// errBadGossip reports a message that failed validation.
 var errBadGossip = errors.New("malformed gossip")
 
-// screenPacket returns an error unless memberlist may be given the packet.
-func screenPacket(b []byte) error {
+// validatePacket returns an error unless memberlist may be given the packet.
+func validatePacket(b []byte) error {
 	if len(b) >= 5 && b[0] == msgChecksum {
 		b = b[5:]
 	}
 	if len(b) == 0 || b[0] != msgCompound {
-		return screenPart(b)
+		return validatePacketPart(b)
 	}
 	if len(b) < 2 || len(b) < 2+2*int(b[1]) {
 		return fmt.Errorf("%w: truncated compound message", errBadGossip)
@@ -54,7 +54,7 @@ func screenPacket(b []byte) error {
 		if n > len(parts) {
 			return fmt.Errorf("%w: truncated compound message", errBadGossip)
 		}
-		if err := screenPart(parts[:n]); err != nil {
+		if err := validatePacketPart(parts[:n]); err != nil {
 			return err
 		}
 		parts = parts[n:]
@@ -62,11 +62,11 @@ func screenPacket(b []byte) error {
 	return nil
 }
 
-func screenPart(b []byte) error {
+func validatePacketPart(b []byte) error {
 	s := scanner{buf: b}
 	switch kind := s.uint(1); kind {
 	case msgPing, msgIndirectPing, msgAck, msgNack, msgSuspect, msgAlive, msgDead:
-		s.fields(func(string, value) {})
+		s.fields(func(string, scalar) {})
 	default:
 		s.fail("packet of type %d", kind)
 	}
@@ -80,15 +80,15 @@ type streamMessage struct {
 	refusal string   // of an error message
 }
 
-// screenStream reads one message. It returns errBadGossip, or the error of r.
-func screenStream(r io.Reader) (streamMessage, error) {
+// readStreamMessage reads one message. It returns errBadGossip, or the error of r.
+func readStreamMessage(r io.Reader) (streamMessage, error) {
 	var m streamMessage
 	s := scanner{more: r}
 	switch kind := s.uint(1); kind {
 	case msgPing, msgAck:
-		s.fields(func(string, value) {})
+		s.fields(func(string, scalar) {})
 	case msgError:
-		s.fields(func(_ string, v value) { m.refusal = string(v.bytes) })
+		s.fields(func(_ string, v scalar) { m.refusal = string(v.bytes) })
 	case msgPushPull:
 		m.records = s.exchange()
 	default:
@@ -107,8 +107,8 @@ type scanner struct {
 	err  error
 }
 
-// A value is an integer or a string. Negative integers appear as large ones.
-type value struct {
+// A scalar is an integer or a string. Negative integers appear as large ones.
+type scalar struct {
 	number uint64
 	bytes  []byte
 }
@@ -116,17 +116,17 @@ type value struct {
 // exchange scans a full exchange, and returns the records in it.
 func (s *scanner) exchange() (records [][]byte) {
 	var members, userState uint64
-	s.fields(func(name string, v value) {
+	s.fields(func(name string, v scalar) {
 		switch name {
 		case "Nodes":
-			members = s.bounded(name, v.number, maxExchanged)
+			members = s.bounded(name, v.number, maxExchangeMembers)
 		case "UserStateLen":
 			userState = s.bounded(name, v.number, maxUserState)
 		}
 	})
 	for ; members > 0 && s.err == nil; members-- {
 		var record []byte
-		s.fields(func(name string, v value) {
+		s.fields(func(name string, v scalar) {
 			if name == "Meta" {
 				record = v.bytes
 			}
@@ -138,34 +138,34 @@ func (s *scanner) exchange() (records [][]byte) {
 }
 
 // fields scans a map and calls visit for each entry.
-func (s *scanner) fields(visit func(name string, v value)) {
+func (s *scanner) fields(visit func(name string, v scalar)) {
 	head := s.uint(1)
 	if head&0xf0 != 0x80 { // a map of at most 15 entries
 		s.fail("0x%02x where a map should be", head)
 	}
 	for n := head & 0x0f; n > 0 && s.err == nil; n-- {
-		name := string(s.value().bytes)
-		if v := s.value(); s.err == nil {
+		name := string(s.scalar().bytes)
+		if v := s.scalar(); s.err == nil {
 			visit(name, v)
 		}
 	}
 }
 
-func (s *scanner) value() value {
+func (s *scanner) scalar() scalar {
 	switch head := s.uint(1); {
 	case head < 0x80:
-		return value{number: head}
+		return scalar{number: head}
 	case head >= 0xa0 && head <= 0xbf:
-		return value{bytes: s.next(head & 0x1f)}
+		return scalar{bytes: s.next(head & 0x1f)}
 	case head == 0xda: // a string after two bytes of length
-		return value{bytes: s.next(s.bounded("string length", s.uint(2), maxFieldBytes))}
+		return scalar{bytes: s.next(s.bounded("string length", s.uint(2), maxFieldBytes))}
 	case head == 0xc0, head == 0xc2, head == 0xc3: // nil, false, true
-		return value{}
+		return scalar{}
 	case head >= 0xcc && head <= 0xd3: // unsigned and signed integers of 1, 2, 4 and 8 bytes
-		return value{number: s.uint(1 << ((head - 0xcc) % 4))}
+		return scalar{number: s.uint(1 << ((head - 0xcc) % 4))}
 	default:
 		s.fail("value of type 0x%02x", head)
-		return value{}
+		return scalar{}
 	}
 }
 

@@ -37,7 +37,7 @@ func compound(part []byte) []byte {
 const ping = "\x00\x81\xa5SeqNo\x07"
 
 // Small messages that announce or expand to many megabytes are refused without that allocation.
-func TestScreen_OversizedMessages(t *testing.T) {
+func TestValidate_OversizedMessages(t *testing.T) {
 	bomb := compressed(8 << 20)
 	streams := [][]byte{
 		exchangeHeader(1<<20, 0),
@@ -48,7 +48,7 @@ func TestScreen_OversizedMessages(t *testing.T) {
 		append([]byte{244, 1, 'x'}, bomb...), // behind a label
 	}
 	packets := [][]byte{bomb, compound(bomb), compound(compound([]byte(ping)))}
-	inWorld(t, func(t *testing.T, w *world) {
+	withCluster(t, func(t *testing.T, w *testCluster) {
 		sites := w.startAll(2)
 		sender, err := w.net.Listen(addrOf(9))
 		if err != nil {
@@ -62,12 +62,12 @@ func TestScreen_OversizedMessages(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			c.Write(append(make([]byte, addressee), b...))
+			c.Write(append(make([]byte, recipientLen), b...))
 			io.Copy(io.Discard, c)
 			c.Close()
 		}
 		for _, b := range packets {
-			sender.WriteTo(append(make([]byte, addressee), b...), addrOf(1))
+			sender.WriteTo(append(make([]byte, recipientLen), b...), addrOf(1))
 		}
 		time.Sleep(time.Second)
 		runtime.ReadMemStats(&after)
@@ -83,9 +83,10 @@ func TestScreen_OversizedMessages(t *testing.T) {
 	})
 }
 
-// The screen refuses nothing that members send, including suspicions, indirect probes and farewells.
-func TestScreen_PassesGenuineGossip(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
+// The screen refuses nothing that members send, including suspicions, indirect probes and
+// farewells.
+func TestValidate_PassesGenuineGossip(t *testing.T) {
+	withCluster(t, func(t *testing.T, w *testCluster) {
 		sites := w.startAll(5)
 		w.net.Drop(addrOf(1), addrOf(2))
 		sites[4].kill()
@@ -104,7 +105,7 @@ func FuzzScreenPacket(f *testing.F) {
 	f.Add(append([]byte{msgChecksum, 0, 0, 0, 0}, compound([]byte(ping))...))
 	f.Add(compressed(100))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if err := screenPacket(b); err != nil && !errors.Is(err, errBadGossip) {
+		if err := validatePacket(b); err != nil && !errors.Is(err, errBadGossip) {
 			t.Errorf("got %v, want errBadGossip", err)
 		}
 	})
@@ -116,17 +117,17 @@ func FuzzScreenStream(f *testing.F) {
 	f.Add(append(exchangeHeader(1, 2), "\x81\xa4Meta\xa1xab"...))
 	f.Add(errorMessage(clusterName("billing").refusal()))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		m, err := screenStream(bytes.NewReader(b))
+		m, err := readStreamMessage(bytes.NewReader(b))
 		if len(m.raw) > len(b)+maxUserState {
 			t.Errorf("buffered %d bytes for %d", len(m.raw), len(b))
 		}
 		if err != nil {
 			return
 		}
-		if _, err := screenStream(bytes.NewReader(m.raw)); err != nil || !bytes.HasPrefix(b, m.raw) {
+		if _, err := readStreamMessage(bytes.NewReader(m.raw)); err != nil || !bytes.HasPrefix(b, m.raw) {
 			t.Errorf("passed %q of %q, and then got %v", m.raw, b, err)
 		}
-		if err := clusterName("a").refusedBy(m.refusal); err != nil && strings.Contains(err.Error(), "\n") {
+		if err := clusterName("a").parseRefusal(m.refusal); err != nil && strings.Contains(err.Error(), "\n") {
 			t.Errorf("a peer wrote a line into the log: %q", err)
 		}
 	})
@@ -134,10 +135,10 @@ func FuzzScreenStream(f *testing.F) {
 
 // The farewells in a full exchange never add a member.
 func FuzzMergeRemoteState(f *testing.F) {
-	farewell, _ := encode(claim{Record: record(2, addrOf(2)), revision: 2, leaving: true})
+	farewell, _ := encodeRecord(versionedRecord{Record: record(2, addrOf(2)), revision: 2, leaving: true})
 	f.Add(append(binary.BigEndian.AppendUint16(nil, uint16(len(farewell))), farewell...))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		tab := told(t, 2)
+		tab := tableWith(t, 2)
 		delegate{tab}.MergeRemoteState(b, false)
 		if got := tab.members(); len(got) != 2 {
 			t.Errorf("got members %+v, want two", got)

@@ -26,6 +26,7 @@ type seedResults struct {
 	joins   map[string]error // by address
 }
 
+// A seedLookup is the result of resolving one entry of Config.Join. After an error, addrs is empty.
 type seedLookup struct {
 	addrs []string
 	err   error
@@ -47,7 +48,7 @@ func (m *Membership) Seeds() []Seed {
 func (r *seedResults) seedLocked(entry string, own, up []string) Seed {
 	lookup, ok := r.lookups[entry]
 	if !ok {
-		return Seed{Entry: entry, Err: errLate}
+		return Seed{Entry: entry, Err: errPending}
 	}
 	s := Seed{Entry: entry, Err: lookup.err}
 	isOwn := func(addr string) bool { return slices.Contains(own, addr) }
@@ -63,9 +64,9 @@ func (r *seedResults) seedLocked(entry string, own, up []string) Seed {
 		case slices.Contains(up, addr), tried && err == nil:
 			return Seed{Entry: entry}
 		case !tried:
-			err = errLate
+			err = errPending
 		}
-		if s.Err == nil || errors.Is(s.Err, errLate) {
+		if s.Err == nil || errors.Is(s.Err, errPending) {
 			s.Err = err
 		}
 	}
@@ -73,8 +74,8 @@ func (r *seedResults) seedLocked(entry string, own, up []string) Seed {
 	return s
 }
 
-// lookedUp records the addresses of an entry, and forgets the results for its former addresses.
-func (r *seedResults) lookedUp(entry string, addrs []string, err error) {
+// recordLookup records the addresses of an entry, and forgets the results for its former addresses.
+func (r *seedResults) recordLookup(entry string, addrs []string, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.lookups == nil {
@@ -87,8 +88,8 @@ func (r *seedResults) lookedUp(entry string, addrs []string, err error) {
 	r.lookups[entry] = seedLookup{addrs, err}
 }
 
-// joined records the result of an exchange with an address that lookedUp has recorded.
-func (r *seedResults) joined(addr string, err error) {
+// recordJoin records the result of an exchange with an address that recordLookup has recorded.
+func (r *seedResults) recordJoin(addr string, err error) {
 	if err != nil {
 		// memberlist returns a list, in which each error follows a placeholder address.
 		if _, cause, ok := strings.Cut(err.Error(), unresolved+": "); ok {

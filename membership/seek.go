@@ -15,91 +15,91 @@ import (
 
 // How often the node looks for other nodes, and the limits of one round.
 const (
-	aloneInterval = time.Second
-	seekInterval  = 15 * time.Second
-	maxTargets    = 64 // addresses in one round, of Config.Join or of others
-	maxDown       = 16 // of them, those of members that went down
-	parallel      = 8
-	soughtAtMost  = 30 * time.Second // wait for seeds that do not resolve or answer
+	aloneInterval    = time.Second
+	rejoinInterval   = 15 * time.Second
+	maxTargets       = 64 // addresses in one round, of Config.Join or of others
+	maxFailedTargets = 16 // addresses of failed members in one round
+	maxParallel      = 8
+	maxSeedWait      = 30 * time.Second // wait for seeds that do not resolve or answer
 )
 
-// seek contacts the addresses of nodes that are not known to be up, until ctx ends. memberlist does
-// not retry dead members, so without this a partition would never heal. The seeds in Config.Join
-// have priority and are retried constantly, because most other addresses may be permanently dead
-// and an unanswered attempt takes seconds.
-func (m *Membership) seek(ctx context.Context) {
-	var peers pace
-	beside := make(chan struct{}, 1) // holds an element while the others are tried
-	began, sought := time.Now(), false
+// rejoinLoop contacts the addresses of nodes that are not known to be up, until ctx ends.
+// memberlist does not retry dead members, so without this a partition would never heal. The seeds
+// in Config.Join have priority and are retried constantly, because most other addresses may be
+// permanently dead and an unanswered attempt takes seconds.
+func (m *Membership) rejoinLoop(ctx context.Context) {
+	var peers peerBackoff
+	busy := make(chan struct{}, 1) // holds an element while rejoinFailed runs
+	began, seedsTried := time.Now(), false
 	for ctx.Err() == nil {
-		m.table.forget(time.Now())
-		var unsure atomic.Bool
-		seeds := m.resolve(ctx, m.config.Join, &unsure)
+		m.table.prune(time.Now())
+		var incomplete atomic.Bool
+		seeds := m.resolve(ctx, m.config.Join, &incomplete)
 		select {
-		case beside <- struct{}{}:
+		case busy <- struct{}{}:
 			m.wg.Go(func() {
 				// Stops with ctx, or after one round, which the timeouts of lookups and streams
 				// bound. Close waits for it.
-				defer func() { <-beside }()
-				m.seekGone(ctx, &peers, seeds)
+				defer func() { <-busy }()
+				m.rejoinFailed(ctx, &peers, seeds)
 			})
 		default:
 		}
-		m.join(ctx, seeds, &unsure)
-		if !sought && (!unsure.Load() || time.Since(began) > soughtAtMost) {
-			sought = true
-			close(m.sought)
+		m.join(ctx, seeds, &incomplete)
+		if !seedsTried && (!incomplete.Load() || time.Since(began) > maxSeedWait) {
+			seedsTried = true
+			close(m.seedsTried)
 		}
-		m.rest(ctx, !sought)
+		m.awaitNextRound(ctx, !seedsTried)
 	}
 }
 
-// seekGone tries the last addresses of members that went down, and Config.Peers when they are due.
-// It skips seeds, which seek tries.
-func (m *Membership) seekGone(ctx context.Context, peers *pace, seeds []string) {
-	gone := m.down()
+// rejoinFailed tries the last addresses of members that went down, and Config.Peers when they are
+// due. It skips seeds, which rejoinLoop tries.
+func (m *Membership) rejoinFailed(ctx context.Context, peers *peerBackoff, seeds []string) {
+	gone := m.failedTargets()
 	if peers.due(time.Now(), m.alone()) {
 		for _, addr := range m.resolve(ctx, m.config.Peers(), nil) {
-			gone = append(gone, lostAt(m.table.home(), addr))
+			gone = append(gone, formatTarget(m.table.clusterID(), addr))
 		}
 	}
 	gone = slices.DeleteFunc(gone, func(x string) bool {
-		_, addr := foundAt(x)
+		_, addr := parseTarget(x)
 		return slices.Contains(seeds, addr)
 	})
 	m.join(ctx, gone, nil)
 }
 
-// A pace decides when Config.Peers are tried. While other nodes are up, rounds are rare and every
-// round tries them. While the node is alone, the interval grows to seekInterval, because most of
-// these addresses may be permanently dead.
-type pace struct {
+// A peerBackoff decides when Config.Peers are tried. While other nodes are up, rounds are rare and
+// every round tries them. While the node is alone, the interval grows to rejoinInterval, because
+// most of these addresses may be permanently dead.
+type peerBackoff struct {
 	last time.Time
 	wait time.Duration
 }
 
-func (p *pace) due(now time.Time, alone bool) bool {
+func (p *peerBackoff) due(now time.Time, alone bool) bool {
 	switch {
 	case !alone:
 		p.wait = 0
 	case now.Sub(p.last) < p.wait:
 		return false
 	default:
-		p.wait = min(max(2*p.wait, aloneInterval), seekInterval)
+		p.wait = min(max(2*p.wait, aloneInterval), rejoinInterval)
 	}
 	p.last = now
 	return true
 }
 
-// rest waits between two rounds. The wait is short while the node is alone or Sought is still open,
-// and ends early if the node becomes alone.
-func (m *Membership) rest(ctx context.Context, seeks bool) {
+// awaitNextRound waits between two rounds. The wait is short while the node is alone or Sought is
+// still open, and ends early if the node becomes alone.
+func (m *Membership) awaitNextRound(ctx context.Context, seedsPending bool) {
 	start := time.Now()
-	long := seekInterval*4/5 + rand.N(seekInterval*2/5)
+	long := rejoinInterval*4/5 + rand.N(rejoinInterval*2/5)
 	for {
 		changed := m.table.changes()
 		interval := long
-		if seeks || m.alone() {
+		if seedsPending || m.alone() {
 			interval = aloneInterval
 		}
 		timer := time.NewTimer(time.Until(start.Add(interval)))
@@ -120,25 +120,25 @@ func (m *Membership) alone() bool {
 	return len(up) == 0
 }
 
-// down are last addresses of some members that went down.
-func (m *Membership) down() []string {
+// failedTargets returns the last addresses of a random sample of the members that are down.
+func (m *Membership) failedTargets() []string {
 	_, down := m.table.peers()
 	rand.Shuffle(len(down), func(i, j int) { down[i], down[j] = down[j], down[i] })
-	return down[:min(len(down), maxDown)]
+	return down[:min(len(down), maxFailedTargets)]
 }
 
 // resolve replaces each DNS name with all its addresses. If a name cannot be resolved, resolve sets
-// unsure, unless that is nil, and the next round tries again.
-func (m *Membership) resolve(ctx context.Context, targets []string, unsure *atomic.Bool) []string {
+// incomplete, unless that is nil, and the next round tries again.
+func (m *Membership) resolve(ctx context.Context, targets []string, incomplete *atomic.Bool) []string {
 	targets = slices.Compact(slices.Sorted(slices.Values(targets)))
 	var mu sync.Mutex // guards addrs
 	var addrs []string
-	each(targets, func(target string) {
+	forEachParallel(targets, func(target string) {
 		found, err := m.lookup(ctx, target)
-		if unsure != nil { // The targets are seeds.
-			m.seeds.lookedUp(target, found, err)
+		if incomplete != nil { // The targets are seeds.
+			m.seeds.recordLookup(target, found, err)
 			if err != nil {
-				unsure.Store(true)
+				incomplete.Store(true)
 			}
 		}
 		mu.Lock()
@@ -152,7 +152,7 @@ func (m *Membership) resolve(ctx context.Context, targets []string, unsure *atom
 func (m *Membership) lookup(ctx context.Context, target string) ([]string, error) {
 	host, port, err := net.SplitHostPort(target)
 	if err != nil {
-		return nil, err // of Peers; the others were checked
+		return nil, err // only from Config.Peers, because Config.Join was validated
 	}
 	if _, err := netip.ParseAddr(host); err == nil {
 		return []string{target}, nil
@@ -170,45 +170,45 @@ func (m *Membership) lookup(ctx context.Context, target string) ([]string, error
 }
 
 // join exchanges members at every address except this node's own and those of members that are up.
-// An address from lostAt reaches only its intended recipient. If an address may have a node but
-// could not be reached, join sets unsure, unless that is nil.
-func (m *Membership) join(ctx context.Context, addrs []string, unsure *atomic.Bool) {
+// An address from formatTarget reaches only its intended recipient. If an address may have a node
+// but could not be reached, join sets incomplete, unless that is nil.
+func (m *Membership) join(ctx context.Context, addrs []string, incomplete *atomic.Bool) {
 	up, _ := m.table.peers()
 	known := append(up, m.Self().Addr, m.config.Transport.Addr())
 	addrs = slices.DeleteFunc(slices.Clone(addrs), func(x string) bool {
-		_, a := foundAt(x)
+		_, a := parseTarget(x)
 		return slices.Contains(known, a)
 	})
 	rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
-	each(addrs[:min(len(addrs), maxTargets)], func(addr string) {
+	forEachParallel(addrs[:min(len(addrs), maxTargets)], func(addr string) {
 		if ctx.Err() != nil {
 			return
 		}
 		err := m.gossip.join(addr)
-		if unsure != nil { // The addresses are seeds.
-			m.seeds.joined(addr, err)
+		if incomplete != nil { // The addresses are seeds.
+			m.seeds.recordJoin(addr, err)
 		}
 		if err != nil {
-			if unsure != nil && !nobody(err) {
-				unsure.Store(true)
+			if incomplete != nil && !isNoListener(err) {
+				incomplete.Store(true)
 			}
 			m.log.Debug("no members found at an address", "addr", addr, "err", err)
 		}
 	})
 }
 
-// nobody reports whether a failed exchange shows that no node is at the address: the connection was
-// refused, or this host lacks the address family, as for ::1 without IPv6. It matches text, because
-// memberlist keeps only the text of an error.
-func nobody(err error) bool {
+// isNoListener reports whether a failed exchange shows that no node is at the address: the
+// connection was refused, or this host lacks the address family, as for ::1 without IPv6. It
+// matches text, because memberlist keeps only the text of an error.
+func isNoListener(err error) bool {
 	return slices.ContainsFunc([]syscall.Errno{syscall.ECONNREFUSED, syscall.EADDRNOTAVAIL, syscall.EAFNOSUPPORT}, func(e syscall.Errno) bool {
 		return strings.Contains(err.Error(), e.Error())
 	})
 }
 
-// each calls f for all items, with bounded concurrency, and waits.
-func each(items []string, f func(string)) {
-	slots := make(chan struct{}, parallel)
+// forEachParallel calls f for all items, with bounded concurrency, and waits.
+func forEachParallel(items []string, f func(string)) {
+	slots := make(chan struct{}, maxParallel)
 	var wg sync.WaitGroup
 	for _, item := range items {
 		slots <- struct{}{}

@@ -14,7 +14,7 @@ func TestMembership_Join(t *testing.T) {
 	// A DNS name stands for all its addresses. Addresses without a listener and the node's own
 	// address do no harm. Names are resolved repeatedly, because they may change.
 	t.Run("NameWithSeveralAddresses", func(t *testing.T) {
-		inWorld(t, func(t *testing.T, w *world) {
+		withCluster(t, func(t *testing.T, w *testCluster) {
 			var mu sync.Mutex
 			known := []string{"10.0.0.99", "10.0.0.2"}
 			names := func(c *Config) {
@@ -38,13 +38,13 @@ func TestMembership_Join(t *testing.T) {
 			mu.Lock()
 			known = append(known, "10.0.0.1")
 			mu.Unlock()
-			took := w.until(3*time.Second, "they see each other", func() bool { return converged([]*site{a, b}) })
+			took := w.until(3*time.Second, "they see each other", func() bool { return converged([]*testNode{a, b}) })
 			t.Log("found after", took)
 		})
 	})
 	// A hanging lookup delays the other seeds only briefly, and does not block Close.
 	t.Run("HangingLookup", func(t *testing.T) {
-		inWorld(t, func(t *testing.T, w *world) {
+		withCluster(t, func(t *testing.T, w *testCluster) {
 			a := w.start(record(1, addrOf(1)), nil)
 			b := w.start(record(2, addrOf(2)), []string{"hang.internal:7400", addrOf(1)}, func(c *Config) {
 				c.Lookup = func(ctx context.Context, _ string) ([]string, error) {
@@ -52,7 +52,7 @@ func TestMembership_Join(t *testing.T) {
 					return nil, ctx.Err()
 				}
 			})
-			w.until(2*lookupWait, "they see each other", func() bool { return converged([]*site{a, b}) })
+			w.until(2*lookupWait, "they see each other", func() bool { return converged([]*testNode{a, b}) })
 			start := time.Now()
 			_ = b.Close()
 			if took := time.Since(start); took > time.Second {
@@ -62,33 +62,33 @@ func TestMembership_Join(t *testing.T) {
 	})
 	// The first node to start waits for the others indefinitely, because the seed may start last.
 	t.Run("SeedComesLast", func(t *testing.T) {
-		inWorld(t, func(t *testing.T, w *world) {
+		withCluster(t, func(t *testing.T, w *testCluster) {
 			seeds := []string{addrOf(1), addrOf(2), addrOf(3)}
 			c := w.start(record(3, addrOf(3)), seeds)
 			time.Sleep(time.Hour)
 			b := w.start(record(2, addrOf(2)), seeds)
 			time.Sleep(time.Minute)
 			a := w.start(record(1, addrOf(1)), seeds)
-			w.until(3*time.Second, "all see each other", func() bool { return converged([]*site{a, b, c}) })
+			w.until(3*time.Second, "all see each other", func() bool { return converged([]*testNode{a, b, c}) })
 		})
 	})
 	// Only a limited number of addresses is tried at once, but all are tried eventually.
 	t.Run("ManySeeds", func(t *testing.T) {
-		inWorld(t, func(t *testing.T, w *world) {
+		withCluster(t, func(t *testing.T, w *testCluster) {
 			var seeds []string
 			for i := range 3 * maxTargets {
 				seeds = append(seeds, "10.1.0.1:"+strconv.Itoa(1000+i))
 			}
 			b := w.start(record(2, addrOf(2)), append(seeds, addrOf(1)))
 			a := w.start(record(1, addrOf(1)), nil)
-			w.until(time.Minute, "they see each other", func() bool { return converged([]*site{a, b}) })
+			w.until(time.Minute, "they see each other", func() bool { return converged([]*testNode{a, b}) })
 		})
 	})
 	// A seed does not queue behind the silent former addresses of many dead members, and is retried
 	// while those attempts are pending.
 	t.Run("SilentPeers", func(t *testing.T) {
 		for _, late := range []time.Duration{0, 3 * time.Second} {
-			inWorld(t, func(t *testing.T, w *world) {
+			withCluster(t, func(t *testing.T, w *testCluster) {
 				var gone []string
 				for i := range 128 {
 					gone = append(gone, "10.2.0.1:"+strconv.Itoa(1000+i))
@@ -99,7 +99,7 @@ func TestMembership_Join(t *testing.T) {
 				})
 				time.Sleep(late)
 				a := w.start(record(1, addrOf(1)), nil)
-				w.until(3*time.Second, "they see each other", func() bool { return converged([]*site{a, b}) })
+				w.until(3*time.Second, "they see each other", func() bool { return converged([]*testNode{a, b}) })
 			})
 		}
 	})
@@ -113,7 +113,7 @@ func TestMembership_Secret(t *testing.T) {
 	// Nodes with the same secret see each other. A node with another secret, or none, neither sees
 	// nor is seen. See https://github.com/hashicorp/memberlist/issues/371.
 	t.Run("SeparatesStrangers", func(t *testing.T) {
-		inWorld(t, func(t *testing.T, w *world) {
+		withCluster(t, func(t *testing.T, w *testCluster) {
 			sites := w.startAll(3, with(old))
 			for i, edit := range []func(*Config){with(young), with(nil)} {
 				s := w.start(record(4+i, addrOf(4+i)), []string{addrOf(1), addrOf(2)}, edit)
@@ -132,12 +132,12 @@ func TestMembership_Secret(t *testing.T) {
 	// A secret is rotated one node at a time, in three rounds, and no member is ever marked failed.
 	// See https://github.com/hashicorp/serf/issues/579.
 	t.Run("Rotation", func(t *testing.T) {
-		inWorld(t, func(t *testing.T, w *world) {
+		withCluster(t, func(t *testing.T, w *testCluster) {
 			sites := w.startAll(3, with(old))
 			for _, round := range []func(*Config){with(old, young), with(young, old), with(young)} {
 				for i := range sites {
 					sites[i].kill()
-					sites[i] = w.start(sites[i].Self().again(addrOf(i+1)), []string{addrOf(1), addrOf(2), addrOf(3)}, round)
+					sites[i] = w.start(sites[i].Self().restarted(addrOf(i+1)), []string{addrOf(1), addrOf(2), addrOf(3)}, round)
 					w.until(2*time.Second, "all see each other", func() bool { return converged(sites) })
 				}
 			}

@@ -9,19 +9,19 @@ import (
 )
 
 // A stream is a gossip connection. It carries one message in each direction, and its reader gets
-// that message only after it has passed the screen.
+// that message only after it has been validated.
 type stream struct {
 	net.Conn
-	wire     *wire
-	accepted bool
-	head     []byte    // belongs to the writer: the addressee, until it is sent
-	message  io.Reader // belongs to the reader: nil until the message has arrived
+	transport *gossipTransport
+	accepted  bool
+	recipient []byte    // used by Write only: the prefix of the stream, until it is sent
+	message   io.Reader // used by Read only: nil until the message has arrived
 }
 
 // Write sends one whole message, which is how memberlist writes.
 func (s *stream) Write(b []byte) (int, error) {
-	out := s.wire.keys.sealStream(s.head, b)
-	s.head = nil
+	out := s.transport.keys.sealStream(s.recipient, b)
+	s.recipient = nil
 	if _, err := s.Conn.Write(out); err != nil {
 		return 0, err
 	}
@@ -34,7 +34,7 @@ func (s *stream) Read(b []byte) (int, error) {
 		s.message = bytes.NewReader(nil)
 		raw, err := s.receive()
 		if errors.Is(err, errBadGossip) || errors.Is(err, errClusterName) {
-			s.wire.table.refused(s.RemoteAddr().String(), err)
+			s.transport.table.onRefused(s.RemoteAddr().String(), err)
 		}
 		if err != nil {
 			return 0, err
@@ -46,18 +46,18 @@ func (s *stream) Read(b []byte) (int, error) {
 
 func (s *stream) receive() ([]byte, error) {
 	limited := &io.LimitedReader{R: s.Conn, N: maxStreamBytes}
-	m, err := s.screen(bufio.NewReader(limited))
+	m, err := s.readMessage(bufio.NewReader(limited))
 	switch {
 	case err != nil && limited.N == 0:
 		return nil, errTooLong
 	case err != nil:
 		return nil, err
 	}
-	name := s.wire.table.clusterName()
-	if err := name.refusedBy(m.refusal); err != nil {
+	name := s.transport.table.clusterName()
+	if err := name.parseRefusal(m.refusal); err != nil {
 		return nil, err
 	}
-	if err := s.wire.table.vetExchange(m.records); err != nil {
+	if err := s.transport.table.validateExchange(m.records); err != nil {
 		if s.accepted {
 			_, _ = s.Write(errorMessage(name.refusal())) // the peer logs it, if it still listens
 		}
@@ -66,25 +66,25 @@ func (s *stream) receive() ([]byte, error) {
 	return m.raw, nil
 }
 
-func (s *stream) screen(r io.Reader) (streamMessage, error) {
+func (s *stream) readMessage(r io.Reader) (streamMessage, error) {
 	if s.accepted {
-		var to [addressee]byte
+		var to [recipientLen]byte
 		if _, err := io.ReadFull(r, to[:]); err != nil {
 			return streamMessage{}, err
 		}
-		if !s.wire.meant(to) {
-			return streamMessage{}, errNotMeant
+		if !s.transport.isRecipient(to) {
+			return streamMessage{}, errWrongRecipient
 		}
 	}
-	r, err := s.wire.keys.openStream(r)
+	r, err := s.transport.keys.openStream(r)
 	if err != nil {
 		return streamMessage{}, err
 	}
-	return screenStream(r)
+	return readStreamMessage(r)
 }
 
 // Close closes the connection.
 func (s *stream) Close() error {
-	s.wire.untrack(s)
+	s.transport.untrack(s)
 	return s.Conn.Close()
 }

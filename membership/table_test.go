@@ -7,33 +7,33 @@ import (
 	"time"
 )
 
-// told returns a table that knows the members with the given numbers.
-func told(t *testing.T, ids ...int) *table {
+// tableWith returns a table that knows the members with the given numbers.
+func tableWith(t *testing.T, ids ...int) *table {
 	t.Helper()
-	self := claim{Record: record(1, addrOf(1)), revision: 1}
-	tab := newTable(self, coded(t, self))
+	self := versionedRecord{Record: record(1, addrOf(1)), revision: 1}
+	tab := newTable(self, mustEncode(t, self))
 	for _, i := range ids {
-		hear(t, tab, claim{Record: record(i, "10.0.0.2:7400"), revision: 1})
+		receiveAlive(t, tab, versionedRecord{Record: record(i, "10.0.0.2:7400"), revision: 1})
 	}
 	return tab
 }
 
-func coded(t *testing.T, c claim) []byte {
+func mustEncode(t *testing.T, c versionedRecord) []byte {
 	t.Helper()
-	b, err := encode(c)
+	b, err := encodeRecord(c)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return b
 }
 
-func hear(t *testing.T, tab *table, c claim) {
+func receiveAlive(t *testing.T, tab *table, c versionedRecord) {
 	t.Helper()
-	b := coded(t, c)
-	if err := tab.vet(c.ID, b); err != nil {
+	b := mustEncode(t, c)
+	if err := tab.validateAlive(c.ID, b); err != nil {
 		t.Fatal(err)
 	}
-	tab.heard(c.ID, b)
+	tab.onAlive(c.ID, b)
 }
 
 func state(tab *table, i int) State {
@@ -45,8 +45,8 @@ func TestTable_State(t *testing.T) {
 	// A member is Failed only if others report it dead and this node's own ping goes unanswered.
 	// See https://github.com/hashicorp/consul/issues/5928.
 	t.Run("NeedsBothEvidences", func(t *testing.T) {
-		for _, order := range [][]func(*table, string){{(*table).gone, (*table).silent}, {(*table).silent, (*table).gone}} {
-			tab := told(t, 2)
+		for _, order := range [][]func(*table, string){{(*table).onDown, (*table).onProbeFailed}, {(*table).onProbeFailed, (*table).onDown}} {
+			tab := tableWith(t, 2)
 			var got []State
 			for _, f := range order {
 				f(tab, testID(2))
@@ -59,13 +59,13 @@ func TestTable_State(t *testing.T) {
 	})
 	// A failed member does not become alive merely by answering. It must refute the failure itself.
 	t.Run("AnswerDoesNotRevive", func(t *testing.T) {
-		tab := told(t, 2)
-		tab.gone(testID(2))
-		tab.answered(testID(2))
+		tab := tableWith(t, 2)
+		tab.onDown(testID(2))
+		tab.onProbeAck(testID(2))
 		if got := state(tab, 2); got != Suspect {
 			t.Errorf("got %v, want suspect", got)
 		}
-		hear(t, tab, claim{Record: record(2, addrOf(2)), revision: 1})
+		receiveAlive(t, tab, versionedRecord{Record: record(2, addrOf(2)), revision: 1})
 		if got := state(tab, 2); got != Alive {
 			t.Errorf("after it cleared itself: got %v, want alive", got)
 		}
@@ -74,32 +74,32 @@ func TestTable_State(t *testing.T) {
 
 // memberlist reports which of this node's records it is spreading, because it may have dropped the
 // latest one.
-func TestTable_Spreads(t *testing.T) {
-	tab := told(t)
-	old := tab.claim()
+func TestTable_IsAnnounced(t *testing.T) {
+	tab := tableWith(t)
+	old := tab.selfRecord()
 	next := old
 	next.revision++
-	tab.setSelf(next, coded(t, next))
-	for _, c := range []claim{old, next} {
-		tab.heard(c.ID, coded(t, c))
-		if got, want := tab.spreads(), c.revision == next.revision; got != want {
+	tab.setSelf(next, mustEncode(t, next))
+	for _, c := range []versionedRecord{old, next} {
+		tab.onAlive(c.ID, mustEncode(t, c))
+		if got, want := tab.isAnnounced(), c.revision == next.revision; got != want {
 			t.Errorf("revision %d of %d is told: got spreads = %v, want %v", c.revision, next.revision, got, want)
 		}
 	}
 }
 
-func TestTable_Vet(t *testing.T) {
+func TestTable_ValidateAlive(t *testing.T) {
 	// A record of an earlier incarnation is refused, and one of an earlier revision changes nothing.
 	t.Run("Order", func(t *testing.T) {
-		tab := told(t)
-		young := claim{Record: record(2, addrOf(2)).again(addrOf(3)), revision: 5}
-		hear(t, tab, young)
-		if err := tab.vet(testID(2), coded(t, claim{Record: record(2, addrOf(2)), revision: 9})); !errors.Is(err, errStale) {
+		tab := tableWith(t)
+		young := versionedRecord{Record: record(2, addrOf(2)).restarted(addrOf(3)), revision: 5}
+		receiveAlive(t, tab, young)
+		if err := tab.validateAlive(testID(2), mustEncode(t, versionedRecord{Record: record(2, addrOf(2)), revision: 9})); !errors.Is(err, errStale) {
 			t.Errorf("earlier incarnation: got %v, want %v", err, errStale)
 		}
 		before := young
 		before.revision, before.Addr = 4, addrOf(4)
-		hear(t, tab, before)
+		receiveAlive(t, tab, before)
 		if addr, _ := tab.addr(testID(2)); addr != young.Addr {
 			t.Errorf("address: got %s, want %s", addr, young.Addr)
 		}
@@ -107,11 +107,11 @@ func TestTable_Vet(t *testing.T) {
 	// A newer record takes effect immediately, but does not mark the node alive, because it may be
 	// old gossip.
 	t.Run("NewerRecordDoesNotRevive", func(t *testing.T) {
-		tab := told(t, 2)
-		tab.gone(testID(2))
-		tab.silent(testID(2))
-		next := claim{Record: record(2, addrOf(2)).again(addrOf(9)), revision: 1}
-		if err := tab.vet(testID(2), coded(t, next)); err != nil {
+		tab := tableWith(t, 2)
+		tab.onDown(testID(2))
+		tab.onProbeFailed(testID(2))
+		next := versionedRecord{Record: record(2, addrOf(2)).restarted(addrOf(9)), revision: 1}
+		if err := tab.validateAlive(testID(2), mustEncode(t, next)); err != nil {
 			t.Fatal(err)
 		}
 		if m, _ := tab.member(testID(2)); m.State != Failed || m.Addr != addrOf(9) {
@@ -121,17 +121,17 @@ func TestTable_Vet(t *testing.T) {
 	// Unreadable records are rejected, with one log message per sender however often they arrive.
 	// See https://github.com/hashicorp/memberlist/issues/362.
 	t.Run("NonsenseIsLoggedOnce", func(t *testing.T) {
-		tab := told(t)
+		tab := tableWith(t)
 		for range 3 {
-			if err := tab.vet(testID(2), []byte("nonsense")); !errors.Is(err, errMalformed) {
+			if err := tab.validateAlive(testID(2), []byte("nonsense")); !errors.Is(err, errMalformed) {
 				t.Errorf("got %v, want %v", err, errMalformed)
 			}
 		}
-		for i := range 10 * maxNotices {
-			_ = tab.vet(testID(i+10), nil)
+		for i := range 10 * maxWarnings {
+			_ = tab.validateAlive(testID(i+10), nil)
 		}
-		if n, _ := tab.drain(); len(n) != maxNotices {
-			t.Errorf("got %d notices, want %d", len(n), maxNotices)
+		if n, _ := tab.takeReports(); len(n) != maxWarnings {
+			t.Errorf("got %d notices, want %d", len(n), maxWarnings)
 		}
 	})
 }
@@ -151,18 +151,18 @@ func TestTable_Admit(t *testing.T) {
 		{gossip, 2, 7, true}, {gossip, 3, 9, true}, {hello, 3, 9, true}, {hello, 3, 7, false}, {hello, 2, 7, false}, {gossip, 2, 7, false},
 		{hello, 5, 1, true}, {gossip, 3, 9, false}, {gossip, 5, 1, true},
 	}
-	tab := told(t)
+	tab := tableWith(t)
 	meet := func(how string, incarnation, nonce uint64) bool {
 		if how == hello {
-			return tab.admit(testID(2), boot{incarnation, nonce})
+			return tab.admit(testID(2), processID{incarnation, nonce})
 		}
 		r := record(2, addrOf(2))
 		r.Incarnation, r.Nonce = incarnation, nonce
-		b := coded(t, claim{Record: r, revision: 1})
-		if tab.vet(r.ID, b) != nil {
+		b := mustEncode(t, versionedRecord{Record: r, revision: 1})
+		if tab.validateAlive(r.ID, b) != nil {
 			return false
 		}
-		tab.heard(r.ID, b)
+		tab.onAlive(r.ID, b)
 		return true
 	}
 	for _, c := range steps {
@@ -174,17 +174,17 @@ func TestTable_Admit(t *testing.T) {
 		t.Errorf("the member is start %d, nonce %d, want 5 and 1", m.Incarnation, m.Nonce)
 	}
 	for i := range 2 * maxMembers {
-		if !tab.admit(testID(i+10), boot{1, 1}) {
+		if !tab.admit(testID(i+10), processID{1, 1}) {
 			t.Fatalf("stranger %d was refused", i)
 		}
 	}
 	if meet(hello, 5, 2) {
 		t.Error("strangers made it forget a member's process")
 	}
-	if len(tab.boots) > maxMembers {
-		t.Errorf("it remembers %d processes, want at most %d", len(tab.boots), maxMembers)
+	if len(tab.processes) > maxMembers {
+		t.Errorf("it remembers %d processes, want at most %d", len(tab.processes), maxMembers)
 	}
-	if self := tab.self; !tab.admit(self.ID, self.boot()) || tab.admit(self.ID, boot{self.Incarnation, self.Nonce + 1}) || tab.admit(self.ID, boot{self.Incarnation + 1, self.Nonce}) {
+	if self := tab.self; !tab.admit(self.ID, self.processID()) || tab.admit(self.ID, processID{self.Incarnation, self.Nonce + 1}) || tab.admit(self.ID, processID{self.Incarnation + 1, self.Nonce}) {
 		t.Error("of this node itself only this process counts")
 	}
 }
@@ -193,16 +193,16 @@ func TestTable_Limit(t *testing.T) {
 	// At most maxMembers are kept. Members that are gone are evicted to make room, but live members
 	// are not. See https://github.com/hashicorp/memberlist/issues/371.
 	t.Run("MemberCap", func(t *testing.T) {
-		tab := told(t)
+		tab := tableWith(t)
 		for i := 2; i <= maxMembers; i++ {
-			hear(t, tab, claim{Record: record(i, addrOf(2)), revision: 1})
+			receiveAlive(t, tab, versionedRecord{Record: record(i, addrOf(2)), revision: 1})
 		}
-		more := claim{Record: record(maxMembers+1, addrOf(2)), revision: 1}
-		if err := tab.vet(more.ID, coded(t, more)); !errors.Is(err, errFull) {
+		more := versionedRecord{Record: record(maxMembers+1, addrOf(2)), revision: 1}
+		if err := tab.validateAlive(more.ID, mustEncode(t, more)); !errors.Is(err, errFull) {
 			t.Errorf("all up: got %v, want %v", err, errFull)
 		}
-		tab.gone(testID(7))
-		hear(t, tab, more)
+		tab.onDown(testID(7))
+		receiveAlive(t, tab, more)
 		if _, ok := tab.member(testID(7)); ok {
 			t.Error("the one that is gone is still there")
 		}
@@ -213,15 +213,15 @@ func TestTable_Limit(t *testing.T) {
 	// Members that left are forgotten after an hour, failed ones after three days, others never.
 	// See https://github.com/grafana/dskit/issues/207.
 	t.Run("Forget", func(t *testing.T) {
-		tab := told(t, 2, 3, 4)
-		hear(t, tab, claim{Record: record(3, addrOf(2)), revision: 2, leaving: true})
-		tab.gone(testID(2))
-		tab.gone(testID(3))
+		tab := tableWith(t, 2, 3, 4)
+		receiveAlive(t, tab, versionedRecord{Record: record(3, addrOf(2)), revision: 2, leaving: true})
+		tab.onDown(testID(2))
+		tab.onDown(testID(3))
 		for _, c := range []struct {
 			after time.Duration
 			left  int
-		}{{keepLeft - time.Minute, 4}, {keepLeft + time.Minute, 3}, {keepFailed - time.Minute, 3}, {keepFailed + time.Minute, 2}} {
-			tab.forget(time.Now().Add(c.after))
+		}{{leftRetention - time.Minute, 4}, {leftRetention + time.Minute, 3}, {failedRetention - time.Minute, 3}, {failedRetention + time.Minute, 2}} {
+			tab.prune(time.Now().Add(c.after))
 			if n := len(tab.members()); n != c.left {
 				t.Errorf("after %v: got %d members, want %d", c.after, n, c.left)
 			}

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// selfMemberLocked is this node as a member.
+// selfMemberLocked returns this node as a member.
 func (t *table) selfMemberLocked() Member {
 	m := Member{Record: t.self.Record.clone(), State: Alive}
 	if t.left {
@@ -51,36 +51,36 @@ func (t *table) addr(id string) (string, bool) {
 	return "", false
 }
 
-// addressee returns the recipient for messages to member id: the member's cluster, or the member
+// recipient returns the recipient for messages to member id: the member's cluster, or the member
 // itself if it has none. For an unknown member it returns zeros, which any node accepts.
-func (t *table) addressee(id string) [addressee]byte {
+func (t *table) recipient(id string) [recipientLen]byte {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if e := t.entries[id]; e != nil {
-		return e.addressee()
+		return e.recipient()
 	}
-	return [addressee]byte{}
+	return [recipientLen]byte{}
 }
 
-func (c claim) addressee() [addressee]byte {
-	if c.Cluster == "" {
-		u, _ := parseUUID(c.ID) // checked
+func (rec versionedRecord) recipient() [recipientLen]byte {
+	if rec.Cluster == "" {
+		u, _ := parseUUID(rec.ID) // checked
 		return u
 	}
-	u, _ := parseUUID(c.Cluster) // checked
+	u, _ := parseUUID(rec.Cluster) // checked
 	return u
 }
 
-// home is the cluster that this node says it belongs to, zeros if there is none.
-func (t *table) home() [addressee]byte {
+// clusterID returns the UUID of this node's cluster, or zeros if it has none.
+func (t *table) clusterID() [recipientLen]byte {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	u, _ := parseUUID(t.self.Cluster)
 	return u
 }
 
-// peers are the addresses of the other members that gossip counts as up, and of those that went
-// down without leaving, marked as lost.
+// peers returns the addresses of the other members that are up, and the targets (see formatTarget)
+// of those that went down without leaving.
 func (t *table) peers() (up, down []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -89,8 +89,8 @@ func (t *table) peers() (up, down []string) {
 		case e.up:
 			up = append(up, e.Addr)
 		case !e.leaving && (t.self.Cluster == "" || e.Cluster == "" || e.Cluster == t.self.Cluster):
-			// Members of other clusters are not sought.
-			down = append(down, lostAt(e.addressee(), e.Addr))
+			// Members of other clusters are not contacted.
+			down = append(down, formatTarget(e.recipient(), e.Addr))
 		}
 	}
 	return up, down
@@ -115,13 +115,13 @@ func (t *table) changes() <-chan struct{} {
 	return t.changed
 }
 
-// drain hands out what is to be logged and reported.
-func (t *table) drain() ([]notice, []Record) {
+// takeReports removes and returns the queued warnings and duplicates.
+func (t *table) takeReports() ([]warning, []Record) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	n := t.notices
-	t.notices = nil
-	return n, t.rivals.take()
+	n := t.warnings
+	t.warnings = nil
+	return n, t.duplicates.take()
 }
 
 // A cursor reads the changes of a table. It holds a position, not a queue, so it skips superseded
@@ -154,7 +154,7 @@ func (c *cursor) next() (Member, <-chan struct{}) {
 		}
 		c.upTo = c.t.version
 		c.fillLocked()
-		if c.t.own > c.seen {
+		if c.t.selfVersion > c.seen {
 			return c.t.selfMemberLocked(), nil
 		}
 	}

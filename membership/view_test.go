@@ -11,7 +11,7 @@ import (
 func TestMembership_Watch(t *testing.T) {
 	// The current members come first, then each change, until the context ends.
 	t.Run("CurrentThenChanges", func(t *testing.T) {
-		inWorld(t, func(t *testing.T, w *world) {
+		withCluster(t, func(t *testing.T, w *testCluster) {
 			sites := w.startAll(3)
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
@@ -57,7 +57,7 @@ func TestMembership_Watch(t *testing.T) {
 	// A paused reader gets only the latest state of each member, and blocks nothing in the
 	// meantime.
 	t.Run("SlowReaderGetsLatest", func(t *testing.T) {
-		inWorld(t, func(t *testing.T, w *world) {
+		withCluster(t, func(t *testing.T, w *testCluster) {
 			sites := w.startAll(3)
 			var got []Member
 			paused := false
@@ -92,7 +92,7 @@ func TestMembership_Watch(t *testing.T) {
 	})
 	// Close ends all watches.
 	t.Run("EndsWithClose", func(t *testing.T) {
-		inWorld(t, func(t *testing.T, w *world) {
+		withCluster(t, func(t *testing.T, w *testCluster) {
 			s := w.start(record(1, addrOf(1)), nil)
 			ended := make(chan struct{})
 			go func() { // stops at Close; the receive below waits for it
@@ -109,7 +109,7 @@ func TestMembership_Watch(t *testing.T) {
 
 // A change between getting the channel and waiting for it is not missed.
 func TestMembership_Changed(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
+	withCluster(t, func(t *testing.T, w *testCluster) {
 		s := w.start(record(1, addrOf(1)), nil)
 		changed := s.Changed()
 		if err := s.Update(func(r *Record) { r.Zone = "z" }); err != nil {
