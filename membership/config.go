@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -109,12 +110,8 @@ func (c *Config) validate() error {
 
 // withDefaults fills in what was left zero.
 func (c Config) withDefaults() Config {
-	if c.ProbeInterval == 0 {
-		c.ProbeInterval = max(defaultProbeInterval, 2*c.ProbeTimeout)
-	}
-	if c.ProbeTimeout == 0 {
-		c.ProbeTimeout = min(defaultProbeTimeout, c.ProbeInterval/2)
-	}
+	c.ProbeInterval = cmp.Or(c.ProbeInterval, max(defaultProbeInterval, 2*c.ProbeTimeout))
+	c.ProbeTimeout = cmp.Or(c.ProbeTimeout, min(defaultProbeTimeout, c.ProbeInterval/2))
 	if c.Lookup == nil {
 		c.Lookup = net.DefaultResolver.LookupHost
 	}

@@ -41,7 +41,7 @@ func TestKeyring_FlippedVersion(t *testing.T) {
 	})
 }
 
-// rawTransport is the transport of release 0.1.0: it adds and strips the addressee, and leaves the
+// rawTransport is the transport of release 0.1.0: it adds and strips the recipient, and leaves the
 // encryption to memberlist.
 type rawTransport struct {
 	end     *memnet.Endpoint

@@ -55,7 +55,7 @@ type testNode struct {
 	closed bool
 }
 
-// withCluster runs f in a bubble and stops all sites afterwards.
+// withCluster runs f in a bubble and stops all nodes afterwards.
 func withCluster(t *testing.T, f func(t *testing.T, w *testCluster)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {

@@ -30,7 +30,7 @@ func TestGossip_CostOfManyNodes(t *testing.T) {
 				time.Sleep(time.Second)
 			}
 		}
-		know := 0 // the number of sites that know all nodes
+		know := 0 // the number of nodes that know all nodes
 		took := w.until(time.Minute, "all see each other", func() bool {
 			for ; know < n; know++ {
 				alive := 0

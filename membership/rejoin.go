@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // How often the node looks for other nodes, and the limits of one round.
@@ -102,14 +104,11 @@ func (m *Membership) awaitNextRound(ctx context.Context, seedsPending bool) {
 		if seedsPending || m.alone() {
 			interval = aloneInterval
 		}
-		timer := time.NewTimer(time.Until(start.Add(interval)))
 		select {
 		case <-changed:
-			timer.Stop()
-		case <-timer.C:
+		case <-time.After(time.Until(start.Add(interval))):
 			return
 		case <-ctx.Done():
-			timer.Stop()
 			return
 		}
 	}
@@ -208,16 +207,11 @@ func isNoListener(err error) bool {
 
 // forEachParallel calls f for all items, with bounded concurrency, and waits.
 func forEachParallel(items []string, f func(string)) {
-	slots := make(chan struct{}, maxParallel)
-	var wg sync.WaitGroup
+	var g errgroup.Group
+	g.SetLimit(maxParallel)
 	for _, item := range items {
-		slots <- struct{}{}
-		// Stops when f returns, which is bounded by the timeouts of lookups and streams; each waits
-		// for it.
-		wg.Go(func() {
-			defer func() { <-slots }()
-			f(item)
-		})
+		// Stops when f returns, which the timeouts of lookups and streams bound.
+		g.Go(func() error { f(item); return nil })
 	}
-	wg.Wait()
+	_ = g.Wait()
 }

@@ -146,16 +146,15 @@ func (t *table) detectDuplicateLocked(meta []byte) {
 }
 
 // updateLocked replaces the record of e with rec if rec is newer.
-func (t *table) updateLocked(e *entry, rec versionedRecord, meta []byte) bool {
+func (t *table) updateLocked(e *entry, rec versionedRecord, meta []byte) {
 	if !rec.supersedes(e.versionedRecord) {
-		return false
+		return
 	}
 	if rec.Incarnation != e.Incarnation {
 		e.restarts.recordRestart(time.Now(), e.leaving || e.Leaves)
 	}
 	e.versionedRecord, e.meta = rec, bytes.Clone(meta)
 	t.markChangedLocked(e)
-	return true
 }
 
 // onAlive is called when memberlist counts node name as up.

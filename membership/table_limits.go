@@ -23,9 +23,9 @@ func (t *table) wakeLocked() {
 
 // warnOnceLocked queues a warning unless there was one for key. It forgets all keys when there are
 // too many.
-func (t *table) warnOnceLocked(key, text string, args ...any) bool {
+func (t *table) warnOnceLocked(key, text string, args ...any) {
 	if _, ok := t.warned[key]; ok {
-		return false
+		return
 	}
 	if len(t.warned) >= maxWarnings {
 		clear(t.warned)
@@ -35,7 +35,6 @@ func (t *table) warnOnceLocked(key, text string, args ...any) bool {
 		t.warnings = append(t.warnings, warning{text, args})
 	}
 	t.wakeLocked()
-	return true
 }
 
 // reserveMemberLocked makes room for one more member, if necessary by forgetting the one that has

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"slices"
@@ -63,11 +64,7 @@ func (t *table) recipient(id string) [recipientLen]byte {
 }
 
 func (rec versionedRecord) recipient() [recipientLen]byte {
-	if rec.Cluster == "" {
-		u, _ := parseUUID(rec.ID) // checked
-		return u
-	}
-	u, _ := parseUUID(rec.Cluster) // checked
+	u, _ := parseUUID(cmp.Or(rec.Cluster, rec.ID)) // validated when the record was decoded
 	return u
 }
 

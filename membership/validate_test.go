@@ -83,8 +83,8 @@ func TestValidate_OversizedMessages(t *testing.T) {
 	})
 }
 
-// The screen refuses nothing that members send, including suspicions, indirect probes and
-// farewells.
+// Validation refuses nothing that members send, including suspicions, indirect probes and
+// leave records.
 func TestValidate_PassesGenuineGossip(t *testing.T) {
 	withCluster(t, func(t *testing.T, w *testCluster) {
 		sites := w.startAll(5)
@@ -133,7 +133,7 @@ func FuzzScreenStream(f *testing.F) {
 	})
 }
 
-// The farewells in a full exchange never add a member.
+// The leave records in a full exchange never add a member.
 func FuzzMergeRemoteState(f *testing.F) {
 	farewell, _ := encodeRecord(versionedRecord{Record: record(2, addrOf(2)), revision: 2, leaving: true})
 	f.Add(append(binary.BigEndian.AppendUint16(nil, uint16(len(farewell))), farewell...))
