@@ -1,8 +1,10 @@
 package secure
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"unicode/utf8"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -70,12 +72,21 @@ func (c Config) check() error {
 	return errors.Join(errs...)
 }
 
-// secrets returns all secrets without their surrounding whitespace.
+// secrets returns all secrets without their surrounding whitespace. A text secret in another
+// encoding or with other line endings also counts in its plain form, as far as a hello has room.
+// The literal form stays, because nodes of release 0.2.0 know no other.
 func (c Config) secrets() [][]byte {
 	var all [][]byte
-	for _, s := range append([][]byte{c.Secret}, c.OldSecrets...) {
+	given := append([][]byte{c.Secret}, c.OldSecrets...)
+	for _, s := range given {
 		if len(s) > 0 {
 			all = append(all, trim(s))
+		}
+	}
+	for _, s := range given {
+		plain := trim(unixLines(DecodeText(s)))
+		if len(all) <= MaxOldSecrets && len(plain) >= MinSecret && utf8.Valid(plain) && !bytes.Equal(plain, trim(s)) {
+			all = append(all, plain)
 		}
 	}
 	return all

@@ -5,8 +5,6 @@ import (
 	"crypto/rand"
 	"encoding/base64"
 	"fmt"
-	"io"
-	"os"
 	"unicode"
 	"unicode/utf8"
 )
@@ -27,23 +25,20 @@ func GenerateSecret() []byte {
 // CRLF, and a byte order mark. It also reads the UTF-16 files that Windows PowerShell writes. It
 // returns an error if the file cannot be read or the secret is too short.
 func ReadSecret(path string) ([]byte, error) {
-	f, err := os.Open(path)
+	b, err := readFile(path, maxSecretFile)
 	if err != nil {
 		return nil, fmt.Errorf("read secret: %w", err)
 	}
-	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, maxSecretFile+1))
-	if err != nil {
-		return nil, fmt.Errorf("read secret: %w", err)
+	// Running clusters derive their keys from the result, so no further encoding may be decoded
+	// here. Config.secrets makes the other encodings equivalent.
+	text := DecodeText(b)
+	if isMarkedUTF16(b, text) {
+		b = text
 	}
-	if len(b) > maxSecretFile {
-		return nil, fmt.Errorf("read secret: %s has more than %d bytes", path, maxSecretFile)
-	}
-	b = fromUTF16(b)
 	if err := CheckSecret(b); err != nil {
 		return nil, fmt.Errorf("read secret: %s: %w", path, err)
 	}
-	if utf8.Valid(b) {
+	if utf8.Valid(b) && bytes.HasSuffix(b, text) { // Trimming UTF-16 would split a character.
 		return trim(b), nil
 	}
 	return b, nil
@@ -65,30 +60,12 @@ func CheckSecret(secret []byte) error {
 
 // trim removes surrounding whitespace and byte order marks.
 func trim(secret []byte) []byte {
-	return bytes.TrimFunc(secret, func(r rune) bool { return unicode.IsSpace(r) || r == '\uFEFF' })
+	return bytes.TrimFunc(secret, func(r rune) bool { return unicode.IsSpace(r) || r == byteOrderMark })
 }
 
-// fromUTF16 decodes ASCII text that is stored as UTF-16 with a byte order mark. It returns anything
-// else unchanged.
-func fromUTF16(b []byte) []byte {
-	var low int // index of the low byte in each pair
-	switch {
-	case len(b)%2 != 0:
-		return b
-	case bytes.HasPrefix(b, []byte{0xff, 0xfe}):
-	case bytes.HasPrefix(b, []byte{0xfe, 0xff}):
-		low = 1
-	default:
-		return b
-	}
-	var text []byte
-	for i := 2; i < len(b); i += 2 {
-		if b[i+1-low] != 0 || b[i+low] >= utf8.RuneSelf {
-			return b
-		}
-		text = append(text, b[i+low])
-	}
-	return text
+// isMarkedUTF16 reports whether file holds the ASCII text as UTF-16 with a byte order mark.
+func isMarkedUTF16(file, text []byte) bool {
+	return len(file) == 2+2*len(text) && file[0] >= 0xfe && utf8.RuneCount(text) == len(text)
 }
 
 func random(n int) []byte {
