@@ -16,7 +16,7 @@ const alpn = "oarlock/1"
 type Certificates struct {
 	// CertFile and KeyFile hold the node's certificate chain and key, for use as both server and
 	// client. CAFile holds the authorities that peers are verified against. The files are read again
-	// every few seconds, and changes apply to new connections.
+	// every few seconds, and changes apply to new connections. See Transport.CertificateError.
 	CertFile, KeyFile, CAFile string
 	// Server is for accepted connections and Client for dialled ones. Both must verify the peer. To
 	// reload them, use their callbacks. Copies are made, which require TLS 1.3 and a client
@@ -106,6 +106,9 @@ func (c configs) harden(name string) configs {
 	if name != "" {
 		client.ServerName = name
 	}
+	if c.server.EncryptedClientHelloKeys == nil && c.server.GetEncryptedClientHelloKeys == nil {
+		client.EncryptedClientHelloConfigList = nil // It is meant for other servers, and peers would fail it.
+	}
 	server := hardenServer(c.server, name)
 	if choose := c.server.GetConfigForClient; choose != nil {
 		server.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
@@ -137,7 +140,8 @@ func harden(c *tls.Config, name string) *tls.Config {
 	h := c.Clone()
 	h.MinVersion = tls.VersionTLS13
 	h.NextProtos = []string{alpn}
-	h.SessionTicketsDisabled = true // a resumed session would outlive a replaced authority
+	h.SessionTicketsDisabled = true        // a resumed session would outlive a replaced authority
+	h.Renegotiation = tls.RenegotiateNever // any other value disables the export of packet keys
 	h.DynamicRecordSizingDisabled = true
 	verify := c.VerifyConnection
 	h.VerifyConnection = func(s tls.ConnectionState) error {

@@ -59,7 +59,7 @@ func New(inner transport.Transport, c Config) (*Transport, error) {
 		return nil, err
 	}
 	carrier.CarryTLS() // early, so that a peer that is already dialling waits and is not refused
-	cr, err := newCredentials(c)
+	cr, err := newCredentials(c, inner.Addr())
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", transport.ErrInvalid, err)
 	}
@@ -99,8 +99,8 @@ func (t *Transport) start() {
 		t.tasks.run(func() { t.acceptLoop(p, func(c net.Conn) { t.admitPlaintext(c, p) }) })
 	}
 	t.tasks.run(t.packetLoop)
-	if t.credentials.files != nil {
-		t.tasks.run(func() { t.credentials.watch(t.ctx, t.log) })
+	if r := t.credentials.reloader; r != nil {
+		t.tasks.run(func() { r.watch(t.ctx, t.log) })
 	}
 }
 
