@@ -132,6 +132,7 @@ func (n *Node) open(ctx context.Context) error {
 	if err := n.store.Open(); err != nil {
 		return err
 	}
+	n.store.Guard.SimulateSyncs(n.rt.Env.AwaitSync)
 	if err := n.openNetwork(ctx); err != nil {
 		return err
 	}

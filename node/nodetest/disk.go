@@ -1,9 +1,11 @@
 package nodetest
 
 import (
+	"errors"
 	"fmt"
 	"sync"
 	"syscall"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	raftvfs "github.com/lni/vfs"
@@ -13,6 +15,10 @@ import (
 //
 // A fault lasts until Heal, even across restarts of the node. Faults do not affect the few files in
 // which dragonboat records its snapshots, but a crash does.
+//
+// Stall and Slow delay the syncs that a node waits for: those of its Raft log and its own files, and
+// those of its start and stop. They spare the database's background work and the syncs of snapshots,
+// which run under mutexes and would stop virtual time.
 type Disk struct {
 	open openFiles
 
@@ -33,16 +39,15 @@ func newDisk() *Disk {
 }
 
 // Stall blocks every sync until Resume, like a hung disk.
-func (d *Disk) Stall() {
-	d.faults(func(f *faults) {
-		if f.stalled == nil {
-			f.stalled = make(chan struct{})
-		}
-	})
-}
+func (d *Disk) Stall() { d.faults(func(f *faults) { f.stalled = true }) }
 
 // Resume ends Stall.
-func (d *Disk) Resume() { d.faults((*faults).resumeLocked) }
+func (d *Disk) Resume() { d.faults(func(f *faults) { f.stalled = false }) }
+
+// Slow makes every sync take the given time, like an overloaded disk; Slow(0) ends the fault. The
+// new time also applies to syncs that are in progress. A node treats a sync that takes longer than
+// its Config.StallTimeout as a stall.
+func (d *Disk) Slow(delay time.Duration) { d.faults(func(f *faults) { f.delay = delay }) }
 
 // Fail makes every write and sync fail with err; Fail(nil) ends the fault. A node fails after a
 // failed write, and its Err method returns the cause.
@@ -69,14 +74,10 @@ func (d *Disk) LoseUnsynced(on bool) {
 	d.keep = !on
 }
 
-// Heal ends Stall, Fail, Full, Low and SetCapacity.
-func (d *Disk) Heal() {
-	d.faults(func(f *faults) {
-		f.resumeLocked()
-		f.err, f.full, f.low, f.capacity = nil, nil, false, 0
-	})
-}
+// Heal ends Stall, Slow, Fail, Full, Low and SetCapacity.
+func (d *Disk) Heal() { d.faults(func(f *faults) { f.condition = condition{} }) }
 
+// faults calls change with the current faults, and then wakes the syncs that are waiting.
 func (d *Disk) faults(change func(f *faults)) {
 	d.mu.Lock()
 	f := d.cur
@@ -84,11 +85,18 @@ func (d *Disk) faults(change func(f *faults)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	change(f)
+	f.wakeLocked()
 }
 
 // hangs reports whether the disk is stalled.
 func (d *Disk) hangs() (yes bool) {
-	d.faults(func(f *faults) { yes = f.stalled != nil })
+	d.faults(func(f *faults) { yes = f.stalled })
+	return yes
+}
+
+// delays reports whether the disk is stalled or slow.
+func (d *Disk) delays() (yes bool) {
+	d.faults(func(f *faults) { yes = f.stalled || f.delay > 0 })
 	return yes
 }
 
@@ -100,7 +108,7 @@ func (d *Disk) failed() bool {
 }
 
 // mount returns the file systems for a node's start.
-func (d *Disk) mount() (vfs.FS, raftvfs.FS) {
+func (d *Disk) mount() (*stateFS, raftvfs.FS) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return &stateFS{FS: d.state, f: d.cur}, logFS{d.log, &d.open}
@@ -117,15 +125,25 @@ func (d *Disk) crash() {
 		d.state = d.state.CrashClone(vfs.CrashCloneCfg{})
 		d.log.SetIgnoreSyncs(true)
 	}
+	d.detachLocked(nil)
+}
+
+// timeOut makes all operations of the running node fail, including those that are waiting.
+func (d *Disk) timeOut() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.detachLocked(errors.New("the disk is stalled or too slow: call Disk.Heal first"))
+}
+
+// detachLocked keeps the faults for the node's next start. The operations of the running node no
+// longer wait, and return err.
+func (d *Disk) detachLocked(err error) {
 	old := d.cur
 	old.mu.Lock()
 	defer old.mu.Unlock()
-	d.cur = &faults{d: d, err: old.err, full: old.full, low: old.low, capacity: old.capacity}
-	if old.stalled != nil {
-		d.cur.stalled = make(chan struct{})
-	}
-	old.resumeLocked()
-	old.err, old.full, old.capacity = nil, nil, 0
+	d.cur = &faults{d: d, condition: old.condition}
+	old.condition = condition{err: err, low: old.low}
+	old.wakeLocked()
 }
 
 // settle completes a crash once the crashed node is closed.
@@ -169,17 +187,24 @@ func (d *Disk) copyTo(to *Disk) error {
 type faults struct {
 	d *Disk
 
-	mu        sync.Mutex // guards the fields below
-	stalled   chan struct{}
+	mu sync.Mutex // guards the fields below
+	condition
+	changed chan struct{} // closed when the condition changes; nil if no sync has waited since
+}
+
+// A condition is the set of faults that a test has injected. The zero value is a healthy disk.
+type condition struct {
+	stalled   bool
+	delay     time.Duration // of each sync
 	err, full error
 	low       bool
 	capacity  uint64 // in bytes; zero means unlimited
 }
 
-func (f *faults) resumeLocked() {
-	if f.stalled != nil {
-		close(f.stalled)
-		f.stalled = nil
+func (f *faults) wakeLocked() {
+	if f.changed != nil {
+		close(f.changed)
+		f.changed = nil
 	}
 }
 
@@ -194,16 +219,37 @@ func (f *faults) write() error {
 	return f.met(err)
 }
 
-// sync is called before each sync.
+// sync returns the error of a sync.
 func (f *faults) sync() error {
-	for {
+	f.mu.Lock()
+	err := f.err
+	f.mu.Unlock()
+	return f.met(err)
+}
+
+// await blocks for as long as one sync takes. The caller must hold no sync.Mutex, because virtual
+// time stops while another goroutine waits for that mutex.
+func (f *faults) await() {
+	for began := time.Now(); ; {
 		f.mu.Lock()
-		stalled, err := f.stalled, f.err
-		f.mu.Unlock()
-		if stalled == nil {
-			return f.met(err)
+		stalled, left := f.stalled, f.delay-time.Since(began)
+		if !stalled && left <= 0 {
+			f.mu.Unlock()
+			return
 		}
-		<-stalled
+		if f.changed == nil {
+			f.changed = make(chan struct{})
+		}
+		changed := f.changed
+		f.mu.Unlock()
+		var done <-chan time.Time
+		if !stalled {
+			done = time.After(left)
+		}
+		select {
+		case <-changed:
+		case <-done:
+		}
 	}
 }
 

@@ -2,9 +2,12 @@ package nodetest
 
 import (
 	"io"
+	"path"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	raftvfs "github.com/lni/vfs"
+
+	"github.com/oarlock/oarlock/node/internal/datadir"
 )
 
 // logFS is the file system for dragonboat's files.
@@ -76,6 +79,7 @@ func (s *stateFS) OpenDir(name string) (vfs.File, error) {
 }
 
 func (s *stateFS) Lock(name string) (io.Closer, error) {
+	s.f.await() // stands for the syncs with which the database opens
 	l, err := s.FS.Lock(name)
 	if err != nil {
 		return nil, err
@@ -111,6 +115,11 @@ func (s *stateFS) GetDiskUsage(string) (vfs.DiskUsage, error) { return s.f.usage
 
 func (s *stateFS) Unwrap() vfs.FS { return s.FS }
 
+// inDatabase reports whether name is the database's directory or a file in it.
+func inDatabase(name string) bool {
+	return path.Base(name) == datadir.StateDir || path.Base(path.Dir(name)) == datadir.StateDir
+}
+
 // stateFile is an open file of a stateFS.
 type stateFile struct {
 	vfs.File
@@ -118,6 +127,8 @@ type stateFile struct {
 	f      *faults
 	closed func()
 	offset int64 // of the next Write
+
+	database bool // see inDatabase
 }
 
 func (s *stateFile) Close() error {
@@ -141,8 +152,17 @@ func (s *stateFile) WriteAt(b []byte, off int64) (int, error) {
 	return s.File.WriteAt(b, off)
 }
 
+// beforeSync applies the disk's faults to a sync. The database does not wait here but in
+// env.Env.AwaitSync.
+func (s *stateFile) beforeSync() error {
+	if !s.database {
+		s.f.await()
+	}
+	return s.f.sync()
+}
+
 func (s *stateFile) Sync() error {
-	if err := s.f.sync(); err != nil {
+	if err := s.beforeSync(); err != nil {
 		return err
 	}
 	s.f.d.gate.RLock()
@@ -151,7 +171,7 @@ func (s *stateFile) Sync() error {
 }
 
 func (s *stateFile) SyncData() error {
-	if err := s.f.sync(); err != nil {
+	if err := s.beforeSync(); err != nil {
 		return err
 	}
 	s.f.d.gate.RLock()
@@ -160,7 +180,7 @@ func (s *stateFile) SyncData() error {
 }
 
 func (s *stateFile) SyncTo(length int64) (full bool, err error) {
-	if err := s.f.sync(); err != nil {
+	if err := s.beforeSync(); err != nil {
 		return false, err
 	}
 	s.f.d.gate.RLock()

@@ -16,8 +16,8 @@
 //
 // Nodes are identified by index, in the order they were created. A test can kill, shut down,
 // restart, pause, move and wipe a node. It can partition the network, delay messages and lose
-// packets. It can freeze or step a node's clock, and make its disk stall, fill up or fail.
-// [Cluster.Kill] discards unsynced writes to the state and the Raft log at the same instant.
+// packets. It can freeze or step a node's clock, and make its disk slow down, stall, fill up or
+// fail. [Cluster.Kill] discards unsynced writes to the state and the Raft log at the same instant.
 //
 // # Invariants
 //

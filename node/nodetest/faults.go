@@ -30,7 +30,7 @@ func (c *Cluster) Shutdown(i int) time.Duration {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	defer c.checks.within(patience+closeLimit, m.disk.hangs, "shut node %d down", i)()
+	defer c.checks.within(patience+closeLimit, m.disk.delays, "shut node %d down", i)()
 	began := time.Now()
 	if err := n.Shutdown(ctx); err != nil {
 		c.t.Fatalf("shut node %d down: %v", i, err)
@@ -235,14 +235,18 @@ func (c *Cluster) Pause(i int) {
 	c.net.Hold(c.Addr(i))
 	m := c.member(i)
 	m.mu.Lock()
-	m.paused = !m.disk.hangs()
+	m.paused = m.paused || !m.disk.hangs()
 	m.mu.Unlock()
 	m.disk.Stall()
 }
 
 // Resume ends Pause.
 func (c *Cluster) Resume(i int) {
-	c.Disk(i).Resume()
+	m := c.member(i)
+	m.mu.Lock()
+	m.paused = false
+	m.mu.Unlock()
+	m.disk.Resume()
 	c.net.Resume(c.Addr(i))
 }
 

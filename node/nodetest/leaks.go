@@ -190,5 +190,5 @@ func (s *stateFS) wrap(name string, f vfs.File, err error) (vfs.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &stateFile{File: f, fs: s.FS, f: s.f, closed: s.f.d.open.opened(name)}, nil
+	return &stateFile{File: f, fs: s.FS, f: s.f, closed: s.f.d.open.opened(name), database: inDatabase(name)}, nil
 }

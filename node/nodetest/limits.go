@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Time limits of the cluster's own calls, in virtual time, unless the disk is stalled.
+// Time limits of the cluster's own calls, in virtual time, unless the disk is stalled or slow.
 const (
 	openLimit  = 10 * time.Second // Open, which waits for no peer
 	closeLimit = 20 * time.Second // Close, and what Shutdown takes beyond its ctx

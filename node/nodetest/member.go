@@ -113,6 +113,7 @@ func (m *member) start() error {
 	e := &env.Env{
 		Clock:       m.clock,
 		FS:          fs,
+		AwaitSync:   fs.f.await,
 		RaftFS:      raftFS,
 		BootID:      fmt.Sprintf("machine %d boot %d", m.i, boot),
 		MaxFormat:   format,
@@ -129,7 +130,8 @@ func (m *member) start() error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	stop := m.c.checks.within(openLimit, m.disk.hangs, "start node %d", m.i)
+	stop := m.c.checks.within(openLimit, m.disk.delays, "start node %d", m.i)
+	defer time.AfterFunc(waits, m.disk.timeOut).Stop() // ctx does not interrupt a sync
 	n, err := node.Open(env.With(ctx, e), config)
 	stop()
 	if err != nil {
@@ -192,7 +194,7 @@ func (m *member) close() error {
 
 // closeNode closes n, which must not take long.
 func (m *member) closeNode(n *node.Node) error {
-	defer m.c.checks.within(closeLimit, m.disk.hangs, "close node %d", m.i)()
+	defer m.c.checks.within(closeLimit, m.disk.delays, "close node %d", m.i)()
 	return n.Close()
 }
 

@@ -43,6 +43,9 @@ type Env struct {
 	BootID string     // identifies the machine's current boot
 	Listen func(bind, advertise string, log hclog.Logger) (transport.Transport, error)
 	Lookup func(ctx context.Context, host string) ([]string, error)
+	// AwaitSync, if set, blocks for as long as a sync of the database takes on a simulated disk. See
+	// storage.Guard.SimulateSyncs.
+	AwaitSync func()
 	// Wall returns the date, which is recorded for people to read and affects no decision. Nil
 	// means time.Now.
 	Wall func() time.Time

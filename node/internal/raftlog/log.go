@@ -23,6 +23,8 @@ var ErrCorrupt = errors.New("raft log is corrupt")
 
 // A Guard keeps its callers from being stuck in a database that has failed.
 type Guard interface {
+	// AwaitSync spends the time of the next sync, if the disk is simulated.
+	AwaitSync()
 	// Do runs call, which uses the database. Once the database has failed permanently, Do returns
 	// the failure and may abandon call.
 	Do(call func() error) error
@@ -105,18 +107,23 @@ func (l *Log) Mark() uint64 { return l.begun.Load() }
 
 // SyncAfter makes everything durable that was written to the database before mark was taken. If any
 // replica's entries were synced since then it has nothing to do.
-func (l *Log) SyncAfter(mark uint64) error {
+func (l *Log) SyncAfter(mark uint64) error { return l.syncAfter(0, mark) }
+
+func (l *Log) syncAfter(by workers, mark uint64) error {
 	if l.syncedAfter(mark) {
 		return nil
 	}
-	return l.synced(func() error { return l.c.DB.LogData(nil, pebble.Sync) })
+	return l.synced(by, func() error { return l.c.DB.LogData(nil, pebble.Sync) })
 }
 
 func (l *Log) syncedAfter(mark uint64) bool { return l.done.Load() > mark }
 
 // synced runs a write that syncs, which also makes all earlier writes durable.
-func (l *Log) synced(write func() error) error {
+func (l *Log) synced(by workers, write func() error) error {
 	n := l.begun.Add(1)
+	if by != 0 { // Only step workers are known to hold no mutex.
+		l.c.Guard.AwaitSync()
+	}
 	if err := l.c.Guard.Do(write); err != nil {
 		return err
 	}

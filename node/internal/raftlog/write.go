@@ -134,14 +134,14 @@ func (w *write) synced() error {
 	l := w.l
 	defer l.siblings.leave(w.by)
 	if !l.siblings.come(w.by) {
-		return l.synced(func() error { return w.batch.Commit(pebble.Sync) })
+		return l.synced(w.by, func() error { return w.batch.Commit(pebble.Sync) })
 	}
 	if err := w.unsynced(); err != nil {
 		return err
 	}
 	mark := l.Mark()
 	l.siblings.await(w.by, func() bool { return l.syncedAfter(mark) })
-	return l.SyncAfter(mark)
+	return l.syncAfter(w.by, mark)
 }
 
 func (w *write) unsynced() error {

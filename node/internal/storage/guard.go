@@ -143,6 +143,7 @@ func (g *Guard) Close(closeStore func() error) error {
 	done := make(chan error, 1)
 	go func() { // stops when the store is closed; Close waits unless the store is frozen
 		g.calls.Wait()
+		g.AwaitSync()
 		done <- closeStore()
 	}()
 	select {

@@ -106,6 +106,9 @@ type timing struct {
 	syncs Syncs
 
 	onSync func(took time.Duration) // may be nil
+
+	awaitSync func()       // nil on a real disk; see Guard.SimulateSyncs
+	awaited   atomic.Int64 // the duration of the last awaitSync, until a sync is charged with it
 }
 
 // step runs call as a tracked operation. If sync is set, the duration is added to syncs.
@@ -116,6 +119,7 @@ func (t *timing) step(sync bool, call func() error) error {
 	if !sync {
 		return err
 	}
+	took += time.Duration(t.awaited.Swap(0))
 	if t.onSync != nil {
 		t.onSync(took)
 	}
@@ -129,6 +133,23 @@ func (t *timing) step(sync bool, call func() error) error {
 
 // OnSync reports the duration of each sync to f. Call it before the store is opened.
 func (g *Guard) OnSync(f func(took time.Duration)) { g.timing.onSync = f }
+
+// SimulateSyncs makes AwaitSync call await, which may be nil. Call it before the first AwaitSync.
+//
+// A disk in virtual time cannot block inside a sync. Pebble and dragonboat hold mutexes during some
+// syncs, and virtual time stops while a goroutine waits for a mutex. Such a disk therefore syncs at
+// once, and the callers that hold no mutex spend the time beforehand.
+func (g *Guard) SimulateSyncs(await func()) { g.timing.awaitSync = await }
+
+// AwaitSync spends the time of the next sync of a simulated disk. On a real disk it does nothing.
+// The caller must hold no sync.Mutex.
+func (g *Guard) AwaitSync() {
+	if t := &g.timing; t.awaitSync != nil && g.Err() == nil {
+		done := t.steps.Begin()
+		t.awaitSync()
+		t.awaited.Store(int64(done()))
+	}
+}
 
 // Syncs returns the store's sync statistics. It never waits for the disk.
 func (g *Guard) Syncs() Syncs {
