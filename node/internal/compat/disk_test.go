@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"os"
 	"path"
 	"slices"
 	"strings"
@@ -29,27 +30,79 @@ import (
 func TestGolden_Cluster(t *testing.T) {
 	for _, file := range goldenFiles(t, "cluster.zip") {
 		t.Run(path.Base(path.Dir(file)), func(t *testing.T) {
-			z, err := zip.OpenReader(file)
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer z.Close()
-			var acked acknowledged
-			b, err := fs.ReadFile(z, "acknowledged.json")
-			if err := errors.Join(err, json.Unmarshal(b, &acked)); err != nil || len(acked.Records) == 0 {
-				t.Fatalf("read acknowledged.json: %d records, %v", len(acked.Records), err)
-			}
+			z, acked := readArchive(t, file)
 			synctest.Test(t, func(t *testing.T) {
+				time.Sleep(time.Until(acked.Killed))
 				c := openGolden(t, z)
 				n := c.Node(0)
 				checkRecords(t, n, acked)
+				checkHistory(t, n, acked)
 				checkHeld(t, n, acked)
+				if acked.Packages != nil {
+					acked.Packages.checkHeld(t, n)
+				}
 				time.Sleep(goldenTTL + 15*time.Second)
 				checkMigrated(t, c, &acked)
 				checkExpired(t, c.Node(0), acked)
+				if acked.Packages != nil {
+					acked.Packages.checkContinues(t, c.Node(0))
+				}
 			})
 		})
 	}
+}
+
+// The backup of each release restores with its records and jobs, and the packages that build on a
+// node continue from it.
+func TestGolden_Backup(t *testing.T) {
+	for _, file := range goldenFiles(t, "cluster.backup") {
+		t.Run(path.Base(path.Dir(file)), func(t *testing.T) {
+			_, acked := readArchive(t, path.Join(path.Dir(file), "cluster.zip"))
+			synctest.Test(t, func(t *testing.T) {
+				time.Sleep(time.Until(acked.Killed))
+				n := restoreGolden(t, file).Node(0)
+				for key, want := range acked.Records {
+					if r, err := n.Shard(key).Get(t.Context(), key); err != nil || string(r.Value) != want.Value || uint64(r.Mod) <= want.Revision {
+						t.Fatalf("record %s: got %+v, %v, want %v with a higher revision", key, r, err, want)
+					}
+				}
+				checkDoneJob(t, n)
+				must(t, n.ResumeJobs(t.Context()))
+				time.Sleep(goldenTTL + 15*time.Second)
+				checkExpired(t, n, acked)
+				acked.Packages.checkContinues(t, n)
+			})
+		})
+	}
+}
+
+func readArchive(t *testing.T, file string) (archive fs.FS, acked acknowledged) {
+	z, err := zip.OpenReader(file)
+	must(t, err)
+	t.Cleanup(func() { z.Close() })
+	b, err := fs.ReadFile(z, "acknowledged.json")
+	if err := errors.Join(err, json.Unmarshal(b, &acked)); err != nil || len(acked.Records) == 0 {
+		t.Fatalf("read acknowledged.json: %d records, %v", len(acked.Records), err)
+	}
+	return z, acked
+}
+
+// restoreGolden starts one node in memory from a backup.
+func restoreGolden(t *testing.T, file string) *nodetest.Cluster {
+	backup, err := os.Open(file)
+	must(t, err)
+	defer backup.Close()
+	var dir string
+	c := nodetest.New(t, 1, &nodetest.Options{
+		Shards: goldenShards,
+		Config: func(_ int, c *node.Config) { dir = c.Dir },
+		Env: func(_ int, e *env.Env) {
+			_, err := node.Restore(env.With(t.Context(), &env.Env{FS: e.FS, Clock: env.NewVirtual(time.Now())}), dir, []io.ReadSeeker{backup}, &node.RestoreOptions{Replicas: 1})
+			must(t, err)
+		},
+	})
+	c.AwaitReady()
+	return c
 }
 
 // openGolden starts a cluster in memory on copies of the archived directories.
@@ -104,7 +157,7 @@ func extract(archive fs.FS, from string, e *env.Env, to string) error {
 	})
 }
 
-// checkRecords checks records, history and the completed job. It also pins the shard of each key.
+// checkRecords checks the records and the completed job. It also pins the shard of each key.
 func checkRecords(t *testing.T, n *node.Node, acked acknowledged) {
 	ctx := t.Context()
 	for key, want := range acked.Records {
@@ -116,9 +169,12 @@ func checkRecords(t *testing.T, n *node.Node, acked acknowledged) {
 	if _, err := n.Shard(deletedKey).Get(ctx, deletedKey); !errors.Is(err, node.ErrNotFound) {
 		t.Errorf("deleted record: got %v, want ErrNotFound", err)
 	}
+	checkDoneJob(t, n)
+}
 
+func checkHistory(t *testing.T, n *node.Node, acked acknowledged) {
 	var changes []write
-	for e, err := range n.Shard(changedKey).History(ctx, changedKey) {
+	for e, err := range n.Shard(changedKey).History(t.Context(), changedKey) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -127,8 +183,10 @@ func checkRecords(t *testing.T, n *node.Node, acked acknowledged) {
 	if slices.Reverse(changes); !slices.Equal(changes, acked.Changes) {
 		t.Errorf("history: got %v, want %v", changes, acked.Changes)
 	}
+}
 
-	result, err := n.Shard(doneJob).RunOnce(ctx, doneJob, nil, func(context.Context, *node.Run) ([]byte, error) {
+func checkDoneJob(t *testing.T, n *node.Node) {
+	result, err := n.Shard(doneJob).RunOnce(t.Context(), doneJob, nil, func(context.Context, *node.Run) ([]byte, error) {
 		return []byte("ran again"), nil
 	})
 	if !errors.Is(err, node.ErrAlreadyDone) || string(result) != "result" {
@@ -161,6 +219,7 @@ func checkMigrated(t *testing.T, c *nodetest.Cluster, acked *acknowledged) {
 	}
 	c.AwaitReady()
 	checkRecords(t, c.Node(0), *acked)
+	checkHistory(t, c.Node(0), *acked)
 }
 
 // checkHeld checks what lasts until a TTL ends. The nodes start on another boot of their machines,
@@ -224,7 +283,8 @@ func checkExpired(t *testing.T, n *node.Node, acked acknowledged) {
 }
 
 // Release 0.1.0 drops the fields of node.json that it does not know. A node at format 1 must
-// therefore write no other field, or a rollback would lose it.
+// therefore write no other field, or a rollback would lose it. The exception is the optional
+// cluster_name, which each start writes again.
 func TestNodeJSON_HasOnlyFormat1Fields(t *testing.T) {
 	known := strings.Fields(`format id incarnation boot_id boot_since founded refused started joined newest new
 		plan.id plan.cluster plan.format plan.shards plan.replicas plan.nodes plan.sets plan.proposer plan.layout`)

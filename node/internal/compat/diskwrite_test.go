@@ -37,6 +37,9 @@ type acknowledged struct {
 	Changes   []write          // of changedKey, oldest first
 	LockToken uint64           // of heldLock, which node-1 holds
 	JobToken  uint64           // of runningJob, which node-2 runs
+
+	Packages *packageState // nil for release 0.1.0
+	Killed   time.Time     // zero for release 0.1.0
 }
 
 type write struct {
@@ -45,13 +48,14 @@ type write struct {
 }
 
 // With OARLOCK_GOLDEN=VERSION, three processes of that release fill their directories and are
-// killed. The archive has the directories as the processes left them.
+// killed. The archive has the directories as the processes left them, and the backup has the same
+// contents.
 func TestWriteGoldenCluster(t *testing.T) {
 	version := os.Getenv("OARLOCK_GOLDEN")
 	if version == "" {
 		t.Skip("set OARLOCK_GOLDEN to write the golden files of a release")
 	}
-	binary := rig.BuildRelease(t, version, "-tags=snapshots")
+	binary := rig.BuildRelease(t, version, "snapshots")
 	config := rig.Config{"Shards": goldenShards, "SessionTTL": goldenTTL}
 	c := rig.New(t, goldenNodes, binary, config)
 	acked := acknowledged{Records: map[string]write{}}
@@ -64,6 +68,7 @@ func TestWriteGoldenCluster(t *testing.T) {
 		for range records {
 			put(fmt.Sprint("key/", len(acked.Records)), strings.Repeat("v", len(acked.Records)))
 		}
+		put(fmt.Sprint("long/", len(acked.Records)), strings.Repeat("v", 2048)) // format 2 stores it separately
 		acked.Changes = append(acked.Changes, put(changedKey, fmt.Sprint("change ", len(acked.Changes))))
 	}
 
@@ -77,14 +82,18 @@ func TestWriteGoldenCluster(t *testing.T) {
 	}
 	acked.LockToken = c.Must(1, protocol.Request{Op: "lock", Key: heldLock, Value: "note"}).Number
 	c.Must(0, protocol.Request{Op: "put", Key: expiringKey, TTL: goldenTTL})
+	acked.Packages = writePackages(t, c)
 	fill(150) // enough for more snapshots, which then contain the lock
 	c.Must(0, protocol.Request{Op: "delete", Key: deletedKey})
 	c.Must(0, protocol.Request{Op: "put", Key: ephemeralKey, Ephemeral: true})
 	acked.JobToken = c.Must(2, protocol.Request{Op: "begin-job", Key: runningJob}).Number
 	fill(10)
+	backup := takeBackup(t, c, 0)
 	for i := range goldenNodes {
 		c.Kill(i)
 	}
+	acked.Killed = time.Now().UTC()
+	writeGolden(t, version, "cluster.backup", backup)
 	writeGolden(t, version, "cluster.zip", archive(t, c, acked))
 }
 

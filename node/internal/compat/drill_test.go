@@ -2,8 +2,6 @@ package compat_test
 
 import (
 	"bytes"
-	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"io"
@@ -13,8 +11,6 @@ import (
 	"slices"
 	"testing"
 	"time"
-
-	_ "modernc.org/sqlite" // the driver of SQLite
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/fence"
@@ -28,31 +24,15 @@ const drillShards = 3
 type drill struct {
 	t      *testing.T
 	binary string
-	config rig.Config // of every node
-	db     *sql.DB
-	fence  fence.SQL
+	config rig.Config  // of every node
+	ledger fence.Guard // a resource outside the cluster
 
 	keys     []string // acknowledged records that must survive; each value is its key
-	oldToken uint64   // the last token that the database accepted from the old cluster
+	oldToken uint64   // the last token that the ledger accepted from the old cluster
 }
 
 func newDrill(t *testing.T, binary string) *drill {
-	d := &drill{t: t, binary: binary, config: rig.Config{"Shards": drillShards}, fence: fence.SQL{Dialect: fence.SQLite}}
-	var err error
-	d.db, err = sql.Open("sqlite", filepath.Join(t.TempDir(), "ledger.db"))
-	d.must(err)
-	t.Cleanup(func() { d.db.Close() })
-	d.must(d.fence.Setup(t.Context(), d.db))
-	_, err = d.db.Exec("CREATE TABLE ledger (token INTEGER)")
-	d.must(err)
-	return d
-}
-
-func (d *drill) must(err error) {
-	d.t.Helper()
-	if err != nil {
-		d.t.Fatal(err)
-	}
+	return &drill{t: t, binary: binary, config: rig.Config{"Shards": drillShards}}
 }
 
 func (d *drill) status(c *rig.Cluster, i int) (s node.Status) {
@@ -73,17 +53,12 @@ func (d *drill) bill(c *rig.Cluster, i int, night string) {
 	c.Must(i, protocol.Request{Op: "job", Key: night, Value: "billed before"})
 }
 
-func (d *drill) writeLedger(token uint64) error {
-	return d.fence.Do(d.t.Context(), d.db, "ledger", token, func(ctx context.Context, tx *sql.Tx) error {
-		_, err := tx.ExecContext(ctx, "INSERT INTO ledger VALUES (?)", int64(token))
-		return err
-	})
-}
+func (d *drill) writeLedger(token uint64) error { return d.ledger.Check("ledger", token) }
 
-// lockAndWrite writes to the database under a lock of the old cluster, which stays held.
+// lockAndWrite writes to the ledger under a lock of the old cluster, which stays held.
 func (d *drill) lockAndWrite(c *rig.Cluster, i int) {
 	d.oldToken = c.Must(i, protocol.Request{Op: "lock", Key: "ledger"}).Number
-	d.must(d.writeLedger(d.oldToken))
+	must(d.t, d.writeLedger(d.oldToken))
 }
 
 func (d *drill) wantRefused(token uint64) {
@@ -93,17 +68,17 @@ func (d *drill) wantRefused(token uint64) {
 	}
 }
 
-func (d *drill) backup(c *rig.Cluster, i int) []byte {
-	path := filepath.Join(d.t.TempDir(), "backup")
+func takeBackup(t *testing.T, c *rig.Cluster, i int) []byte {
+	path := filepath.Join(t.TempDir(), "backup")
 	c.Must(i, protocol.Request{Op: "backup", Value: path})
 	file, err := os.ReadFile(path)
-	d.must(err)
+	must(t, err)
 	return file
 }
 
 func (d *drill) loseDisk(c *rig.Cluster, i int) {
 	c.Kill(i)
-	d.must(os.RemoveAll(c.Dir(i)))
+	must(d.t, os.RemoveAll(c.Dir(i)))
 }
 
 func (d *drill) start(c *rig.Cluster, i int, extra rig.Config) {
@@ -117,7 +92,7 @@ func (d *drill) start(c *rig.Cluster, i int, extra rig.Config) {
 // restore inspects the backup, does a dry run, restores it, and starts the first node.
 func (d *drill) restore(extra rig.Config, file []byte) *rig.Cluster {
 	_, err := node.Inspect(bytes.NewReader(file))
-	d.must(err)
+	must(d.t, err)
 	c := rig.Stopped(d.t, 3)
 	for _, dry := range []bool{true, false} {
 		report, err := node.Restore(d.t.Context(), c.Dir(0), []io.ReadSeeker{bytes.NewReader(file)}, &node.RestoreOptions{DryRun: dry})
@@ -170,17 +145,13 @@ func (d *drill) resumeJobs(c *rig.Cluster, forgotten ...string) {
 	}
 }
 
-// verify checks the records and the database's fence.
+// verify checks the records and the ledger's fence.
 func (d *drill) verify(c *rig.Cluster) {
 	for _, key := range d.keys {
 		if got := c.Must(2, protocol.Request{Op: "get", Key: key}).Value; got != key {
 			d.t.Errorf("record %s: got %q", key, got)
 		}
 	}
-	d.must(d.writeLedger(c.Must(1, protocol.Request{Op: "lock", Key: "ledger"}).Number))
+	must(d.t, d.writeLedger(c.Must(1, protocol.Request{Op: "lock", Key: "ledger"}).Number))
 	d.wantRefused(d.oldToken)
-	var rows int
-	if err := d.db.QueryRow("SELECT count(*) FROM ledger").Scan(&rows); err != nil || rows != 2 {
-		d.t.Errorf("ledger: got %d rows, %v, want one from each cluster", rows, err)
-	}
 }

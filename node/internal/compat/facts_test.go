@@ -6,13 +6,25 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/oarlock/oarlock/node/internal/compat/rig"
 )
+
+const oldestRelease = "0.1.0"
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
 
 // wantFacts checks that every line of testdata/*/name is among the facts of the working tree. New
 // facts are allowed. With OARLOCK_GOLDEN=VERSION it first writes that release's file.
 func wantFacts(t *testing.T, name string, facts []string) {
 	t.Helper()
 	slices.Sort(facts)
+	facts = slices.Compact(facts)
 	if version := os.Getenv("OARLOCK_GOLDEN"); version != "" {
 		writeGolden(t, version, name, []byte(strings.Join(facts, "\n")+"\n"))
 	}
@@ -29,15 +41,17 @@ func wantFacts(t *testing.T, name string, facts []string) {
 	}
 }
 
-// goldenFiles returns the file of that name for each release.
+// goldenFiles returns the file of that name for each release in .ci/releases. Release 0.1.0 had no
+// backups, commands or metrics. Any other missing file fails the test that opens it.
 func goldenFiles(t *testing.T, name string) (files []string) {
 	t.Helper()
-	releases, err := filepath.Glob("testdata/[0-9]*")
-	if err != nil || len(releases) == 0 {
-		t.Fatalf("testdata has no release: %v", err)
+	for _, version := range rig.Releases(t) {
+		if version != oldestRelease || slices.Contains([]string{"cluster.zip", "handler.txt", "protobuf.txt"}, name) {
+			files = append(files, filepath.Join("testdata", version, name))
+		}
 	}
-	for _, dir := range releases {
-		files = append(files, filepath.Join(dir, name))
+	if len(files) == 0 {
+		t.Fatalf("no release has %s", name)
 	}
 	return files
 }

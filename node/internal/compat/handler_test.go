@@ -67,8 +67,9 @@ func valueFacts(path string, v any) (facts []string) {
 			facts = append(facts, valueFacts(path+"."+name, field)...)
 		}
 	case []any:
-		if len(v) > 0 {
-			facts = valueFacts(path+"[]", v[0])
+		facts = append(facts, path+" array")
+		for _, element := range v {
+			facts = append(facts, valueFacts(path+"[]", element)...)
 		}
 	default:
 		facts = append(facts, fmt.Sprintf("%s %T", path, v))
@@ -81,6 +82,8 @@ func typeFacts(path string, t reflect.Type) (facts []string) {
 	switch {
 	case t.Implements(reflect.TypeFor[encoding.TextMarshaler]()):
 		return []string{path + " text"}
+	case t.Kind() == reflect.Pointer:
+		return typeFacts(path, t.Elem())
 	case t.Kind() == reflect.Slice:
 		return typeFacts(path+"[]", t.Elem())
 	case t.Kind() == reflect.Map:

@@ -12,10 +12,19 @@ import (
 	"github.com/oarlock/oarlock/node/internal/compat/rig"
 )
 
-// Health works with nodes of release 0.1.0, and DrainNode says why it cannot drain them.
+// Health works with the nodes of each release. DrainNode drains them, or says why it cannot.
 func TestMixed_OperateOldNodes(t *testing.T) {
 	rig.Require(t)
-	c := rig.New(t, 3, rig.BuildRelease(t, "0.1.0"), nil)
+	for _, version := range rig.Releases(t) {
+		t.Run(version, func(t *testing.T) {
+			t.Parallel()
+			operate(t, version)
+		})
+	}
+}
+
+func operate(t *testing.T, version string) {
+	c := rig.New(t, 4, rig.BuildRelease(t, version), rig.Config{"Shards": 2})
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	n, err := node.Open(ctx, node.Config{
@@ -31,7 +40,11 @@ func TestMixed_OperateOldNodes(t *testing.T) {
 		h, err = n.Health(ctx)
 		return err == nil && h.Verdict == node.VerdictHealthy && h.FailureTolerance == 1
 	})
-	if err := n.DrainNode(ctx, h.Shards[1].Owner); !errors.Is(err, errors.ErrUnsupported) {
-		t.Errorf("drain a node of release 0.1.0: got %v, want ErrUnsupported", err)
+	var want error
+	if version == oldestRelease {
+		want = errors.ErrUnsupported
+	}
+	if err := n.DrainNode(ctx, h.Shards[1].Owner); !errors.Is(err, want) {
+		t.Errorf("drain a node of the release: got %v, want %v", err, want)
 	}
 }

@@ -12,25 +12,35 @@ import (
 	"github.com/oarlock/oarlock/node/internal/compat/worker/protocol"
 )
 
-// Requests are forwarded in both directions between 0.1.0 and the working tree, and each runs once.
-// The handler sees the client's address once both nodes are upgraded.
+// Requests are forwarded in both directions between each release and the working tree, and each runs
+// once. The handler sees the client's address unless one of the two nodes runs 0.1.0.
 func TestMixed_Forward(t *testing.T) {
 	rig.Require(t)
-	config := rig.Config{"Tags": map[string]string{"http": "127.0.0.1:0"}}
 	tree := rig.BuildTree(t)
-	c := rig.New(t, 3, rig.BuildRelease(t, "0.1.0"), config)
+	for _, version := range rig.Releases(t) {
+		t.Run(version, func(t *testing.T) {
+			t.Parallel()
+			forwardBeside(t, version, tree)
+		})
+	}
+}
+
+func forwardBeside(t *testing.T, version, tree string) {
+	config := rig.Config{"Tags": map[string]string{"http": "127.0.0.1:0"}}
+	c := rig.New(t, 3, rig.BuildRelease(t, version), config)
 	runs := map[int]int{} // by owner
 	for upgraded := 1; upgraded <= 2; upgraded++ {
 		c.Stop(upgraded - 1)
 		c.Start(upgraded-1, tree, config)
 		c.AwaitReady()
 		runs[upgraded-1] = 0
+		oldest := func(i int) bool { return version == oldestRelease && i >= upgraded }
 		seen, k := map[[2]int]bool{}, 0
 		c.Await("every node has forwarded to every other", func() bool {
 			k++
 			for from := range c.Len() {
 				// A 0.1.0 node repeats a request if a 0.1.0 handler sets Oarlock-Owner.
-				setOwner := from < upgraded || upgraded == c.Len()-1
+				setOwner := !oldest(from) || upgraded == c.Len()-1
 				sent := strings.Repeat("x", k%2)
 				client, text := post(t, fmt.Sprintf("http://%s/%d", c.Must(from, protocol.Request{Op: "http"}).Value, k), sent, setOwner)
 				if strings.Contains(text, "nothing was done") {
@@ -44,7 +54,7 @@ func TestMixed_Forward(t *testing.T) {
 				if runs[owner]++; run != runs[owner] {
 					t.Fatalf("from node %d to %d: the handler has run %d times for %d requests", from, owner, run, runs[owner])
 				}
-				if from < upgraded && owner < upgraded && addr != client {
+				if !oldest(from) && !oldest(owner) && addr != client {
 					t.Errorf("from node %d to %d: the handler saw %s, want %s", from, owner, addr, client)
 				}
 				seen[[2]int{from, owner}] = true

@@ -12,13 +12,18 @@ import (
 )
 
 // Each drill follows its runbook in docs/runbooks.md with real processes. Afterwards the data is
-// there, a fenced database accepts only the new cluster's tokens, and no night is billed twice.
+// there, a fenced resource accepts only the new cluster's tokens, and no night is billed twice.
 func TestMixed_RecoveryDrills(t *testing.T) {
 	rig.Require(t)
-	tree := rig.BuildTree(t, "-tags", "recovery")
+	tree := rig.BuildTree(t)
+	for _, version := range rig.Releases(t) {
+		t.Run("TwoOfThreeDisksLost/"+version, func(t *testing.T) {
+			t.Parallel()
+			drillLostQuorum(newDrill(t, tree), version)
+		})
+	}
 	for name, run := range map[string]func(*drill){
 		"YesterdaysBackupWhileOldNodesRun": drillOldNodesRun,
-		"TwoOfThreeDisksLost":              drillLostQuorum,
 		"AllDisksLost":                     drillAllDisksLost,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -34,7 +39,7 @@ func drillOldNodesRun(d *drill) {
 	old := rig.New(d.t, 3, d.binary, d.config)
 	d.write(old, 1, "kept")
 	d.bill(old, 1, "monday")
-	file := d.backup(old, 2)
+	file := takeBackup(d.t, old, 2)
 	d.bill(old, 1, "tuesday")
 	old.Must(1, protocol.Request{Op: "put", Key: "lost", Value: "after the backup"})
 	d.lockAndWrite(old, 1)
@@ -65,10 +70,10 @@ func drillOldNodesRun(d *drill) {
 	}
 }
 
-// drillLostQuorum follows "Recover from a lost quorum", for a cluster of the oldest release. The
+// drillLostQuorum follows "Recover from a lost quorum", for a cluster of the given release. The
 // first lost disk makes the survivor part of every quorum, so no acknowledged write may be missing.
-func drillLostQuorum(d *drill) {
-	old := rig.New(d.t, 3, rig.BuildRelease(d.t, rig.Releases(d.t)[0]), d.config)
+func drillLostQuorum(d *drill, version string) {
+	old := rig.New(d.t, 3, rig.BuildRelease(d.t, version), d.config)
 	d.write(old, 0, "early")
 	d.loseDisk(old, 0)
 	d.write(old, 1, "late")
@@ -99,7 +104,7 @@ func drillAllDisksLost(d *drill) {
 	old := rig.New(d.t, 3, d.binary, d.config)
 	d.write(old, 0, "kept")
 	d.bill(old, 0, "monday")
-	file := d.backup(old, 1)
+	file := takeBackup(d.t, old, 1)
 	d.bill(old, 0, "tuesday")
 	d.lockAndWrite(old, 2)
 	for i := range old.Len() {

@@ -16,6 +16,7 @@ func TestMixed_UpgradeAndRollback(t *testing.T) {
 	tree := rig.BuildTree(t)
 	for _, version := range rig.Releases(t) {
 		t.Run(version, func(t *testing.T) {
+			t.Parallel()
 			release := rig.BuildRelease(t, version)
 			c := rig.New(t, 3, release, nil)
 			var status struct{ Format uint32 }

@@ -23,13 +23,19 @@ func TestGolden_Protobuf(t *testing.T) {
 		"method Cluster": wire.MethodCluster, "method Follow": wire.MethodFollow,
 		"method Changes": wire.MethodChanges, "method Batch": wire.MethodBatch,
 		"method ForwardKey": wire.MethodForwardKey, "method ForwardStart": wire.MethodForwardStart,
+		"method Ask": wire.MethodAsk, "method Backup": wire.MethodBackup, "method Drain": wire.MethodDrain,
+		"method Canvass": wire.MethodCanvass,
 		"code Foreign": wire.CodeForeign, "code Version": wire.CodeVersion, "code Invalid": wire.CodeInvalid,
 		"code Closing": wire.CodeClosing, "code Twin": wire.CodeTwin,
 	} {
 		facts = append(facts, fmt.Sprint(name, " ", number))
 	}
-	for _, m := range []proto.Message{&wire.Header{}, &wire.ForwardOrigin{}, &fsmpb.Entry{}, &memberpb.Record{}} {
-		facts = append(facts, schemaFacts(t, m.ProtoReflect().Descriptor().ParentFile())...)
+	for _, m := range []proto.Message{&wire.Header{}, &fsmpb.Entry{}, &memberpb.Record{}} {
+		pkg := m.ProtoReflect().Descriptor().ParentFile().Package()
+		protoregistry.GlobalFiles.RangeFilesByPackage(pkg, func(f protoreflect.FileDescriptor) bool {
+			facts = append(facts, schemaFacts(t, f)...)
+			return true
+		})
 	}
 	wantFacts(t, "protobuf.txt", facts)
 }

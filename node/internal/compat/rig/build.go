@@ -37,16 +37,15 @@ func Releases(t *testing.T) (versions []string) {
 	return versions
 }
 
-// BuildTree builds the worker against the working tree, with extra flags for go build, and returns
-// the binary's path.
-func BuildTree(t *testing.T, flags ...string) string {
+// BuildTree builds the worker against the working tree, and returns the binary's path.
+func BuildTree(t *testing.T) string {
 	t.Helper()
-	return build(t, root(t), "tree", flags...)
+	return build(t, root(t), "tree")
 }
 
-// BuildRelease builds the working tree's worker against a release, with extra flags for go build,
-// and returns the binary's path.
-func BuildRelease(t *testing.T, version string, flags ...string) string {
+// BuildRelease builds the working tree's worker against a release, and returns the binary's path.
+// The build has the given tags, and one that names the release, such as release0.1.0.
+func BuildRelease(t *testing.T, version string, tags ...string) string {
 	t.Helper()
 	tree := root(t)
 	release := run(t, tree, filepath.Join(tree, ".ci", "checkout"), version)
@@ -70,7 +69,7 @@ func BuildRelease(t *testing.T, version string, flags ...string) string {
 	if err := os.WriteFile(overlay, marshal(t, map[string]any{"Replace": replace}), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	return build(t, release, version, append([]string{"-overlay", overlay}, flags...)...)
+	return build(t, release, version, "-overlay", overlay, "-tags", strings.Join(append(tags, "release"+version), ","))
 }
 
 func build(t *testing.T, dir, name string, flags ...string) string {

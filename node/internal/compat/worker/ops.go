@@ -56,8 +56,10 @@ func (w *worker) do(ctx context.Context, q protocol.Request) (r protocol.Reply, 
 		return job(ctx, n.Shard(q.Key), q)
 	case "backup", "held-jobs", "complete-job", "resume-jobs":
 		return recovery(ctx, n, q)
+	case "put", "get", "delete", "add":
+		return record(ctx, n.Shard(q.Key), q)
 	}
-	return record(ctx, n.Shard(q.Key), q)
+	return packages(ctx, n, q)
 }
 
 // open opens the node and returns its address.

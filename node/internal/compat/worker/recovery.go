@@ -1,4 +1,4 @@
-//go:build recovery
+//go:build !release0.1.0
 
 package main
 

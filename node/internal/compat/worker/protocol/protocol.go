@@ -21,6 +21,10 @@ type Request struct {
 	Wait time.Duration
 	// Token names a lock that the worker holds.
 	Token uint64
+	// Count is the size of a pool, a latch, a double barrier or a block of IDs.
+	Count int
+	// Start is the start of a schedule. Runs that are due after a nonzero FailAfter fail.
+	Start, FailAfter time.Time
 	// Config is decoded into node.Config by "open". Unknown fields are errors.
 	Config json.RawMessage `json:",omitempty"`
 }

@@ -1,0 +1,94 @@
+package compat_test
+
+import (
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/oarlock/oarlock/node/cron"
+	"github.com/oarlock/oarlock/node/discovery"
+	"github.com/oarlock/oarlock/node/internal/compat/rig"
+	"github.com/oarlock/oarlock/node/internal/compat/worker/protocol"
+	"github.com/oarlock/oarlock/node/pool"
+)
+
+// Three processes share a pool, a schedule, a service, a barrier and a sequence while they roll from
+// a release to the working tree and back. The cluster format does not cover the records of these
+// packages, so each version must read what the other wrote.
+func TestMixed_Packages(t *testing.T) {
+	rig.Require(t)
+	tree := rig.BuildTree(t)
+	for _, version := range rig.Releases(t)[1:] { // 0.1.0 has none of the packages
+		t.Run(version, func(t *testing.T) {
+			t.Parallel()
+			release := rig.BuildRelease(t, version)
+			c := rig.New(t, 3, release, rig.Config{"Shards": 2})
+			var status struct{ Format uint32 }
+			c.Status(0, &status)
+			u := packageUser{t: t, c: c, start: time.Now().Truncate(time.Second)}
+			for i := range c.Len() {
+				u.begin(i)
+			}
+			u.verify()
+			for _, binary := range []string{tree, release} {
+				for i := range c.Len() {
+					c.Stop(i)
+					c.Start(i, binary, rig.Config{"Shards": 2, "MaxFormat": status.Format})
+					c.AwaitReady()
+					u.begin(i)
+					u.verify()
+				}
+			}
+		})
+	}
+}
+
+// A packageUser uses the packages on all nodes, and remembers the values that must not fall.
+type packageUser struct {
+	t      *testing.T
+	c      *rig.Cluster
+	start  time.Time // of the schedule, which is due every second
+	plan   pool.Plan
+	lastID uint64
+}
+
+func (u *packageUser) begin(i int) {
+	u.c.Must(i, protocol.Request{Op: "own-pool", Key: poolName, Count: partitions})
+	u.c.Must(i, protocol.Request{Op: "run-schedule", Key: scheduleName, Value: "* * * * * *", Start: u.start})
+	u.c.Must(i, protocol.Request{Op: "register", Key: serviceName, Value: u.c.Addr(i)})
+}
+
+// verify checks every package through every node.
+func (u *packageUser) verify() {
+	t, c, began := u.t, u.c, time.Now()
+	for i := range c.Len() {
+		plan := await(t, c, i, "pool", poolName, func(p pool.Plan) bool { return balanced(p, partitions, c.Len()) })
+		for k, old := range u.plan.Partitions {
+			if now := plan.Partitions[k]; now.Token < old.Token || now.Token == old.Token && now.Holder != old.Holder {
+				t.Errorf("node %d: got partition %+v after %+v", i, now, old)
+			}
+		}
+		u.plan = plan
+
+		s := await(t, c, i, "schedule", scheduleName, func(s cron.Status) bool { return s.Nodes == c.Len() && s.Last.After(began) })
+		if want := int64(s.Last.Sub(u.start) / time.Second); s.Completed != want {
+			t.Errorf("node %d: got %d completed runs, want %d, one for each due time", i, s.Completed, want)
+		}
+		await(t, c, i, "service", serviceName, func(all []discovery.Instance) bool { return len(all) == c.Len() })
+
+		id := c.Must(i, protocol.Request{Op: "id", Key: sequenceName, Count: idBlock}).Number
+		if id <= u.lastID {
+			t.Errorf("node %d: got the ID %d, want one above %d", i, id, u.lastID)
+		}
+		u.lastID = id + idBlock - 1
+	}
+	var parties sync.WaitGroup
+	for i := range c.Len() {
+		parties.Go(func() { // stops with the request
+			if r := c.Do(i, protocol.Request{Op: "double-barrier", Key: barrierName, Count: c.Len()}); r.Kind != "" {
+				t.Errorf("node %d: double barrier: %s", i, r.Err)
+			}
+		})
+	}
+	parties.Wait()
+}
