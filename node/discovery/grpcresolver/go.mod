@@ -4,7 +4,7 @@ module github.com/oarlock/oarlock/node/discovery/grpcresolver
 go 1.26.0
 
 require (
-	github.com/oarlock/oarlock v0.1.0
+	github.com/oarlock/oarlock v0.0.0-20261227124138-f6774953d094 // release 0.2.0
 	google.golang.org/grpc v1.85.0
 )
 
