@@ -13,9 +13,11 @@ BENCHSTAT = v0.0.0-20260908200009-22c9c6c9d4da
 
 test: ## everything but the long runs, about 5 minutes
 	$(GO) test ./...
+	$(GO) -C node/fence/sqltest test ./...
 
 race: ## the library under the race detector, about 15 minutes
 	.ci/race all
+	$(GO) -C node/fence/sqltest test -race ./...
 
 lint: ## gofmt, vet and, where .ci/run has built it, golangci-lint
 	@out=$$(gofmt -l $$(git ls-files '*.go')); if [ -n "$$out" ]; then echo "gofmt:"; echo "$$out"; exit 1; fi

@@ -1,4 +1,4 @@
-package fence_test
+package sqltest_test
 
 import (
 	"context"
@@ -217,5 +217,16 @@ func (d *database) awaitBlocked(t *testing.T, backend int, told <-chan struct{})
 		if err != nil {
 			t.Fatal(err)
 		}
+	}
+}
+
+func wantStale(t *testing.T, err error, resource string, token, seen uint64) {
+	t.Helper()
+	var stale *fence.StaleError
+	if !errors.As(err, &stale) || !errors.Is(err, fence.ErrStale) {
+		t.Fatalf("token %d after %d on %q: got %v, want a *StaleError", token, seen, resource, err)
+	}
+	if diff := cmp.Diff(&fence.StaleError{Resource: resource, Token: token, Seen: seen}, stale); diff != "" {
+		t.Errorf("what the refusal says: %s", diff)
 	}
 }

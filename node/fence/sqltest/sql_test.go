@@ -1,4 +1,4 @@
-package fence_test
+package sqltest_test
 
 import (
 	"context"
