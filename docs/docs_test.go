@@ -147,12 +147,13 @@ func TestLinks_Checker(t *testing.T) {
 	}
 }
 
-// The README links to every page of the manual.
+// The index links to every page of the manual.
 func TestIndex(t *testing.T) {
+	const index = "docs/README.md"
 	pages := readPages(t)
 	for path := range pages {
-		if filepath.Dir(path) == "docs" && !strings.Contains(pages["README.md"].prose, "]("+path+")") {
-			t.Errorf("README.md has no link to %s", path)
+		if filepath.Dir(path) == "docs" && path != index && !strings.Contains(pages[index].prose, "]("+filepath.Base(path)+")") {
+			t.Errorf("%s has no link to %s", index, path)
 		}
 	}
 }
