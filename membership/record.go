@@ -116,6 +116,10 @@ type Record struct {
 	Weight uint32
 	// Security is how the node protects its traffic. It is information for operators only.
 	Security secure.Phase
+	// Unfit is a code for the reason why the node is unfit for work, or 0. HasProblems means that the
+	// node has problems to report. Peers do not see these two fields if the others fill the record.
+	Unfit       uint8
+	HasProblems bool
 }
 
 // A Member is a node's record together with this node's view of its state.

@@ -2,6 +2,7 @@ package membership
 
 import (
 	"fmt"
+	"math"
 
 	"github.com/google/uuid"
 	"google.golang.org/protobuf/proto"
@@ -56,6 +57,8 @@ func encodeRecord(rec versionedRecord) ([]byte, error) {
 		Stalled:     rec.Stalled,
 		Leaves:      rec.Leaves,
 		Ephemeral:   rec.Ephemeral,
+		Unfit:       uint32(rec.Unfit),
+		HasProblems: rec.HasProblems,
 		Weight:      rec.Weight,
 		Shards:      rec.Shards,
 		Replicas:    rec.Replicas,
@@ -72,6 +75,9 @@ func encodeRecord(rec versionedRecord) ([]byte, error) {
 	}
 	if rec.leaving {
 		m.Phase = memberpb.Phase_PHASE_LEAVING
+	}
+	if proto.Size(m) > MaxRecord {
+		m.Unfit, m.HasProblems = 0, false
 	}
 	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(m)
 	if err != nil {
@@ -127,6 +133,8 @@ func decodeRecord(b []byte) (versionedRecord, error) {
 			Stalled:     m.GetStalled(),
 			Leaves:      m.GetLeaves(),
 			Ephemeral:   m.GetEphemeral(),
+			Unfit:       uint8(min(m.GetUnfit(), math.MaxUint8)),
+			HasProblems: m.GetHasProblems(),
 			Weight:      m.GetWeight(),
 			Shards:      m.GetShards(),
 			Replicas:    m.GetReplicas(),

@@ -106,7 +106,10 @@ type Record struct {
 	// One byte of flags: the security phase in the low four bits, and 0x10 for JoinUnnamed. Then, if
 	// the node has a cluster name, the first four bytes of the name's SHA-256. The field takes the
 	// last 8 bytes that a record of the largest allowed tags has to spare.
-	Security      []byte `protobuf:"bytes,26,opt,name=security,proto3" json:"security,omitempty"`
+	Security []byte `protobuf:"bytes,26,opt,name=security,proto3" json:"security,omitempty"`
+	// The fields below are advice. They are left out of a record that has no room for them.
+	Unfit         uint32 `protobuf:"varint,27,opt,name=unfit,proto3" json:"unfit,omitempty"`                                // why the node is unfit for work; none: it is fit
+	HasProblems   bool   `protobuf:"varint,28,opt,name=has_problems,json=hasProblems,proto3" json:"has_problems,omitempty"` // the node has problems to report
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -323,11 +326,25 @@ func (x *Record) GetSecurity() []byte {
 	return nil
 }
 
+func (x *Record) GetUnfit() uint32 {
+	if x != nil {
+		return x.Unfit
+	}
+	return 0
+}
+
+func (x *Record) GetHasProblems() bool {
+	if x != nil {
+		return x.HasProblems
+	}
+	return false
+}
+
 var File_membership_memberpb_record_proto protoreflect.FileDescriptor
 
 const file_membership_memberpb_record_proto_rawDesc = "" +
 	"\n" +
-	" membership/memberpb/record.proto\x12\x15oarlock.membership.v1\"\x9b\x06\n" +
+	" membership/memberpb/record.proto\x12\x15oarlock.membership.v1\"\xd4\x06\n" +
 	"\x06Record\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\x12\x12\n" +
@@ -358,7 +375,9 @@ const file_membership_memberpb_record_proto_rawDesc = "" +
 	"\x06leaves\x18\x17 \x01(\bR\x06leaves\x12\x18\n" +
 	"\astalled\x18\x18 \x01(\bR\astalled\x12\x1c\n" +
 	"\tephemeral\x18\x19 \x01(\bR\tephemeral\x12\x1a\n" +
-	"\bsecurity\x18\x1a \x01(\fR\bsecurity\x1a7\n" +
+	"\bsecurity\x18\x1a \x01(\fR\bsecurity\x12\x14\n" +
+	"\x05unfit\x18\x1b \x01(\rR\x05unfit\x12!\n" +
+	"\fhas_problems\x18\x1c \x01(\bR\vhasProblems\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\a\n" +
