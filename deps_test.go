@@ -207,7 +207,7 @@ var levels = [][]string{
 	{"base", "query"},
 	{"hold", "datadir"},
 	{"callctx", "disk", "peer"},
-	{"commit", "topology", "bootstrap"},
+	{"commit", "topology", "bootstrap", "fitness"},
 	{"expiry", "waiters"},
 	{"shard"},
 	{"router", "worker"},

@@ -46,7 +46,7 @@ func (n *Node) newCluster(plan *wire.Plan) *cluster {
 	cl := &cluster{Cluster: topology.New(n.rt, n.peers, n.dir, shardMap, plan)}
 	cl.shards = shard.NewSet(shard.Config{
 		Runtime: n.rt, Peers: n.peers, Dir: n.dir, Store: n.store, Cluster: cl.Cluster,
-		Workers: n.workers, Grants: &n.callbacks,
+		Workers: n.workers, Grants: &n.callbacks, Fitness: n.net.fitness,
 		Duties: func(o *shard.Ownership) []shard.Duty {
 			duties := []shard.Duty{cl.reconciler.Members(o)}
 			if o.Local().ID == 0 {
@@ -60,7 +60,7 @@ func (n *Node) newCluster(plan *wire.Plan) *cluster {
 	cl.routers = router.NewSet(n.rt, n.peers, cl.shards)
 	cl.backups = backup.NewServer(n.rt, n.store)
 	cl.renewer = session.NewRenewer(n.rt, cl.routers)
-	cl.balancer = balance.New(n.rt, n.peers, cl.shards, n.workers)
+	cl.balancer = balance.New(n.rt, n.peers, cl.shards, n.workers, n.net.fitness)
 	for id, r := range cl.routers.Routers {
 		g := &shardParts{
 			local:    r.Local,

@@ -63,8 +63,8 @@ var (
 	// its quorum. With three nodes, one nearly full disk and a restart of another node are enough.
 	//
 	// Until the condition clears, the shard rejects all record writes except deletions. Locks,
-	// sessions and jobs keep working. The write was not done, unless the error also wraps
-	// [ErrUnknown].
+	// sessions and jobs keep working, and so do the packages of this module, such as pool and cron.
+	// The write was not done, unless the error also wraps [ErrUnknown].
 	ErrNoSpace = base.ErrNoSpace
 	// ErrForeignCluster means that a peer or the data directory belongs to another cluster.
 	ErrForeignCluster = base.ErrForeignCluster

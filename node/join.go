@@ -103,6 +103,7 @@ func (n *Node) startClusterTasks(cl *cluster, log *raftlog.Log) {
 	cl.shards.Run()
 	start := func(f func(context.Context)) { n.rt.Tasks.Go(func() { f(n.rt.Ctx) }) }
 	start(cl.renewer.Run)
+	start(n.net.fitness.Run)
 	start(func(ctx context.Context) {
 		cl.balancer.Run(ctx, func(ctx context.Context) {
 			cl.WarnForeign()

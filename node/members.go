@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/oarlock/oarlock/membership"
+	"github.com/oarlock/oarlock/node/internal/fitness"
 )
 
 // A MemberState is the state of a node according to gossip. It is advisory: only a shard's log ends
@@ -36,6 +37,8 @@ type Member struct {
 	Security SecurityPhase `json:"security,omitempty"`
 	// Draining reports whether the node is being drained or has been drained.
 	Draining bool `json:"draining,omitempty"`
+	// Unfit says why the node is unfit for work. It is empty if the node is fit.
+	Unfit UnfitReason `json:"unfit,omitempty"`
 }
 
 // Members yields the nodes that this node knows of, including itself, sorted by ID.
@@ -82,6 +85,7 @@ func (n *Node) member(m membership.Member) Member {
 		Security: SecurityPhase(m.Security.String()),
 		Agreed:   n.inShardMap(m.ID),
 		Draining: m.Drains,
+		Unfit:    unfitReason(fitness.Of(m)),
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/bootstrap"
+	"github.com/oarlock/oarlock/node/internal/fitness"
 	"github.com/oarlock/oarlock/node/internal/forward"
 	"github.com/oarlock/oarlock/node/internal/logbridge"
 	"github.com/oarlock/oarlock/node/internal/peer"
@@ -31,11 +32,12 @@ const (
 	maxProbeTimeout = time.Second
 )
 
-// network holds the listeners of a node.
+// network holds the listeners of a node, and the monitor that they feed.
 type network struct {
 	transport transport.Transport
 	gossip    *membership.Membership
 	server    *rpc.Server
+	fitness   *fitness.Monitor
 
 	closeOnce sync.Once
 	closeErr  error
@@ -75,6 +77,16 @@ func (n *Node) openNetwork(ctx context.Context) error {
 	if err := n.peers.ProbeFormer(ctx); err != nil {
 		return err
 	}
+	probeTimeout := min(max(minProbeTimeout, n.cfg.ElectionTimeout/8), maxProbeTimeout)
+	n.net.fitness = fitness.New(n.rt, n.peers, n.store, 2*probeTimeout)
+	if _, err := n.Answer(fitness.Topic, n.net.fitness.Answer); err != nil {
+		return err
+	}
+	return n.openGossip(probeTimeout)
+}
+
+// openGossip starts gossip with this node's record.
+func (n *Node) openGossip(probeTimeout time.Duration) (err error) {
 	self := membership.Record{
 		ID:          n.ID(),
 		Name:        n.cfg.Name,
@@ -96,16 +108,20 @@ func (n *Node) openNetwork(ctx context.Context) error {
 		self.Founder, self.Shards, self.Replicas = n.cfg.Bootstrap, uint32(n.cfg.shards()), uint32(n.cfg.replicas())
 	}
 	n.net.gossip, err = membership.Open(membership.Config{
-		Self:         self,
-		Join:         n.rt.Config.Join,
-		ClusterName:  n.cfg.ClusterName,
-		JoinUnnamed:  n.cfg.JoinUnnamed,
-		Peers:        n.peers.Known.All,
-		Lookup:       bootstrap.Lookup(n.rt),
-		Transport:    n.net.transport,
-		Logger:       n.rt.Log.Named("gossip"),
-		ProbeTimeout: min(max(minProbeTimeout, n.cfg.ElectionTimeout/8), maxProbeTimeout),
-		OnPing:       n.rt.Observers.Ping,
+		Self:          self,
+		Join:          n.rt.Config.Join,
+		ClusterName:   n.cfg.ClusterName,
+		JoinUnnamed:   n.cfg.JoinUnnamed,
+		Peers:         n.peers.Known.All,
+		Lookup:        bootstrap.Lookup(n.rt),
+		Transport:     n.net.transport,
+		Logger:        n.rt.Log.Named("gossip"),
+		ProbeTimeout:  probeTimeout,
+		ProbeInterval: 2 * probeTimeout,
+		OnPing: func(id string, rtt time.Duration) {
+			n.net.fitness.Pinged(rtt)
+			n.rt.Observers.Ping(id, rtt)
+		},
 		OnConflict: func(other membership.Record) {
 			n.rt.Tasks.Go(func() { // Stops after the challenge times out, or with the node.
 				<-n.life.opened // Gossip hears from peers before Open has returned.

@@ -27,6 +27,8 @@ const (
 	TimelineReachable      TimelineKind = "reachable" // Member is back without a restart
 	TimelineLeft           TimelineKind = "left"
 	TimelineDraining       TimelineKind = "draining"
+	TimelineUnfit          TimelineKind = "unfit"           // Member.Unfit has the reason
+	TimelineFit            TimelineKind = "fit"             // Member is fit for work again
 	TimelineOwner          TimelineKind = "owner"           // Member became the owner of Shards
 	TimelineReplicaAdded   TimelineKind = "replica_added"   // replicas of Shards were assigned to Member
 	TimelineReplicaRemoved TimelineKind = "replica_removed" // replicas of Shards were taken from Member

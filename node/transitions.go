@@ -16,8 +16,9 @@ func (n *Node) logMembers(ctx context.Context) {
 		state       MemberState
 		incarnation uint64
 	}
-	last, draining := map[string]seen{}, map[string]bool{}
+	last, draining, unfit := map[string]seen{}, map[string]bool{}, map[string]UnfitReason{}
 	for m := range n.peers.Gossip.Watch(ctx) {
+		n.noteFitness(m, unfit)
 		if !m.Drains {
 			delete(draining, m.ID)
 		} else if !draining[m.ID] {
@@ -48,6 +49,7 @@ func (n *Node) logMembers(ctx context.Context) {
 				if _, ok := n.peers.Gossip.Addr(id); !ok {
 					delete(last, id)
 					delete(draining, id)
+					delete(unfit, id)
 				}
 			}
 		case m.Incarnation != was.incarnation:

@@ -2,10 +2,10 @@ package balance
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/fitness"
 	"github.com/oarlock/oarlock/node/internal/peer"
 	"github.com/oarlock/oarlock/node/internal/shard"
 	"github.com/oarlock/oarlock/node/internal/syncx"
@@ -21,6 +21,7 @@ type Balancer struct {
 	peers   *peer.Client
 	shards  *shard.Set
 	workers *worker.Registry
+	fitness *fitness.Monitor
 
 	// Only the goroutine in Run uses the fields below.
 	aliveSince       map[string]time.Duration        // since when each node has been continuously alive
@@ -32,9 +33,9 @@ type Balancer struct {
 }
 
 // New returns the balancer of a node.
-func New(rt *base.Runtime, peers *peer.Client, shards *shard.Set, workers *worker.Registry) *Balancer {
+func New(rt *base.Runtime, peers *peer.Client, shards *shard.Set, workers *worker.Registry, fitness *fitness.Monitor) *Balancer {
 	return &Balancer{
-		rt: rt, peers: peers, shards: shards, workers: workers,
+		rt: rt, peers: peers, shards: shards, workers: workers, fitness: fitness,
 		aliveSince:       map[string]time.Duration{},
 		freeSlotSince:    map[string]time.Duration{},
 		pendingTransfers: map[string]pendingTransfer{},
@@ -103,10 +104,14 @@ func (b *Balancer) handOver(ctx context.Context, local *shard.Local, to uint64) 
 	if o == nil {
 		return
 	}
-	if takes, busy := b.canTakeOver(ctx, o, to); !takes {
-		// Retry soon if the shard is waiting for a slot, because nothing works on it meanwhile.
-		b.recordResult(handoverResult{local: local, to: to, busy: busy || b.workers.Waits(local)})
-		return
+	// A slow node could not check a healthy target in time, and would take long over each shard.
+	hurry := b.fitness.Verdict().Slow()
+	if !hurry {
+		if takes, busy := b.canTakeOver(ctx, o, to); !takes {
+			// Retry soon if the shard is waiting for a slot, because nothing works on it meanwhile.
+			b.recordResult(handoverResult{local: local, to: to, busy: busy || b.workers.Waits(local)})
+			return
+		}
 	}
 	b.inProgress[local.ID] = local.NodeOf(to)
 	// Stops within the drain timeout or soon after ctx ends.
@@ -115,7 +120,7 @@ func (b *Balancer) handOver(ctx context.Context, local *shard.Local, to uint64) 
 	})
 	t := time.NewTimer(shard.StableFor)
 	defer t.Stop()
-	for b.inProgress[local.ID] != "" {
+	for !hurry && b.inProgress[local.ID] != "" {
 		select {
 		case x := <-b.results:
 			b.recordResult(x)
@@ -128,7 +133,7 @@ func (b *Balancer) handOver(ctx context.Context, local *shard.Local, to uint64) 
 }
 
 // recordResult records the result of a handover. Each failure doubles the backoff, unless the
-// obstacle is a callback, which may return at any moment.
+// obstacle is a callback, which may return at any moment, or this node's own slowness.
 func (b *Balancer) recordResult(x handoverResult) {
 	delete(b.inProgress, x.local.ID)
 	to := handoverKey{x.local.ID, x.local.NodeOf(x.to)}
@@ -138,7 +143,7 @@ func (b *Balancer) recordResult(x handoverResult) {
 		return
 	}
 	pause := shard.RetryMove
-	if !x.busy {
+	if !x.busy && !b.fitness.Verdict().Slow() {
 		pause = syncx.Backoff(b.backoffs[to].delay, shard.RetryMove, shard.MaxRetryMove)
 	}
 	b.backoffs[to] = handoverBackoff{pause, b.rt.Clock.Now() + pause} // Meanwhile the next best replica is tried.
@@ -146,10 +151,9 @@ func (b *Balancer) recordResult(x handoverResult) {
 	b.rt.Log.Debug("preferred replica cannot take the shard over", "shard", x.local.ID, "replica", x.to)
 }
 
-// canTakeOver reports whether the replica can and should take over the shard. A node that is
-// flapping or crash-looping should do so only if it is better than this node by more than its
-// position in the layout. Crash loops are read from gossip, because the node's current process does
-// not know of them.
+// canTakeOver reports whether the replica can and should take over the shard. A node that has
+// recently lost a lease should do so only if it is better than this node by more than its position
+// in the layout.
 //
 // If the answer is no, busy reports whether the reason is a callback still running on the target.
 func (b *Balancer) canTakeOver(ctx context.Context, o *shard.Ownership, to uint64) (takes, busy bool) {
@@ -163,10 +167,10 @@ func (b *Balancer) canTakeOver(ctx context.Context, o *shard.Ownership, to uint6
 	if runs, _ := b.workers.Room(); reply.GetBusy() && runs && (local.Wanted(o.Replica().ID) || b.backoffs[handoverKey{local.ID, local.NodeOf(to)}].delay == 0) {
 		return false, true
 	}
-	if m, _ := b.peers.Gossip.Member(local.NodeOf(to)); !reply.GetUnsteady() && !m.Shaky {
+	if !reply.GetUnsteady() {
 		return true, false
 	}
-	return !local.Wanted(o.Replica().ID) || b.ownCandidate(local).rank() != b.candidateOf(local, local.NodeOf(to)).rank(), false
+	return !local.Wanted(o.Replica().ID) || b.ownCandidate(local).score() != b.candidateOf(local, local.NodeOf(to)).score(), false
 }
 
 // observe records since when each node has been alive and since when it has had a free slot.
@@ -175,6 +179,9 @@ func (b *Balancer) observe() {
 	alive, room := map[string]bool{}, map[string]bool{}
 	for _, m := range b.peers.Gossip.Members() {
 		alive[m.ID] = peer.Healthy(m)
+		if b.fitness.Verdict().Slow() { // This node's gossip suspects healthy peers.
+			alive[m.ID] = (alive[m.ID] || b.fitness.Reaches(m.ID)) && !m.Stalled && !m.Leaves
+		}
 		room[m.ID] = alive[m.ID] && m.Runs && m.Room != 0
 	}
 	peer.TrackSince(b.aliveSince, alive, now)
@@ -237,15 +244,7 @@ func (b *Balancer) targetNode(local *shard.Local, now time.Duration) string {
 			candidates = append(candidates, s)
 		}
 	}
-	candidates = b.pinned(local, candidates)
-	if b.shards.FlapsRepeatedly() {
-		mine := b.ownCandidate(local).rank()
-		// If this replica is leaving the layout, any other will do.
-		wanted := local.Wanted(local.Replica().ID)
-		others := slices.DeleteFunc(candidates, func(s candidate) bool { return s.node == b.rt.ID.Node || wanted && s.rank() < mine })
-		return chooseOwner(others, "")
-	}
-	best := chooseOwner(candidates, b.rt.ID.Node)
+	best := chooseOwner(b.pinned(local, candidates), b.rt.ID.Node)
 	if best == b.rt.ID.Node {
 		return ""
 	}

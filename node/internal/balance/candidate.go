@@ -2,21 +2,23 @@ package balance
 
 import (
 	"math"
+	"slices"
 
+	"github.com/oarlock/oarlock/node/internal/fitness"
 	"github.com/oarlock/oarlock/node/internal/shard"
 )
 
 // Successor returns the replica that should take over a shard when this node leaves, or 0 if none
-// appears to be alive. A node that keeps restarting is avoided, and one that is also leaving is the
+// appears to be alive. An unfit node is avoided, and one that is also leaving is the
 // last choice.
 func (b *Balancer) Successor(local *shard.Local) uint64 {
-	var candidates, shaky, leaving []candidate
+	var candidates, unfit, leaving []candidate
 	for _, r := range local.Replica().Voters() {
 		id := r.GetNode()
 		switch m, _ := b.peers.Gossip.Member(id); {
 		case id == b.rt.ID.Node:
-		case b.peers.Stays(id) && m.Shaky:
-			shaky = append(shaky, b.candidateOf(local, id))
+		case b.peers.Stays(id) && fitness.Of(m) != fitness.Fit:
+			unfit = append(unfit, b.candidateOf(local, id))
 		case b.peers.Stays(id):
 			candidates = append(candidates, b.candidateOf(local, id))
 		case b.peers.Alive(id):
@@ -24,7 +26,7 @@ func (b *Balancer) Successor(local *shard.Local) uint64 {
 		}
 	}
 	if len(candidates) == 0 {
-		candidates = shaky
+		candidates = unfit
 	}
 	if len(candidates) == 0 {
 		candidates = leaving
@@ -39,6 +41,7 @@ type candidate struct {
 	// The number of free slots. For the shard's current owner, it is nonzero if every Own call
 	// there runs for this shard.
 	freeSlots int
+	unfit     bool
 }
 
 // Ranks of candidate owners. Higher is better.
@@ -59,29 +62,33 @@ func (s candidate) rank() int {
 	}
 }
 
+// score orders candidates by rank, and then by fitness. Work that no fit node has room for thus
+// stays on an unfit node.
+func (s candidate) score() int {
+	if s.unfit {
+		return 2 * s.rank()
+	}
+	return 2*s.rank() + 1
+}
+
 // chooseOwner returns the node that should own a shard, or "" if there is none. The candidates are
 // in order of preference. The argument self is the current owner, or "" if the current owner does
 // not count.
 //
-// A shard moves to a candidate of higher rank. It moves to one of equal rank only if that candidate
-// is preferred and the move cannot cause a move back. So a shard never moves from one full node to
-// another, or into a node's last free slot, which another owner may have chosen too.
+// A shard moves to a candidate of higher score. It moves to one of equal score only if that candidate
+// is preferred and the move cannot cause a move back. So a shard never moves from one full or unfit
+// node to another, or into a node's last free slot, which another owner may have chosen too.
 func chooseOwner(candidates []candidate, self string) string {
-	best, selfRank := rankIdle, -1
+	best := 0
 	for _, s := range candidates {
-		best = max(best, s.rank())
-		if s.node == self {
-			selfRank = s.rank()
-		}
+		best = max(best, s.score())
 	}
-	if selfRank == rankFull && best == rankFull {
+	i := slices.IndexFunc(candidates, func(s candidate) bool { return s.node == self && s.score() == best })
+	if i >= 0 && (candidates[i].rank() == rankFull || candidates[i].unfit) {
 		return self
 	}
 	for _, s := range candidates {
-		if s.rank() != best {
-			continue
-		}
-		if s.node == self || selfRank != best || best == rankIdle || s.freeSlots != 1 {
+		if s.score() == best && (s.node == self || i < 0 || s.rank() == rankIdle || s.freeSlots != 1) {
 			return s.node
 		}
 	}
@@ -91,7 +98,7 @@ func chooseOwner(candidates []candidate, self string) string {
 // ownCandidate describes this node as a candidate for a shard that it owns.
 func (b *Balancer) ownCandidate(local *shard.Local) candidate {
 	runs, _ := b.workers.Room()
-	s := candidate{node: b.rt.ID.Node, runsOwn: runs && local.ID != 0, freeSlots: math.MaxInt}
+	s := candidate{node: b.rt.ID.Node, runsOwn: runs && local.ID != 0, freeSlots: math.MaxInt, unfit: b.fitness.Verdict() != fitness.Fit}
 	if b.workers.Waits(local) {
 		s.freeSlots = 0
 	}
@@ -100,8 +107,9 @@ func (b *Balancer) ownCandidate(local *shard.Local) candidate {
 
 // candidateOf describes another node as a candidate for a shard, according to gossip.
 func (b *Balancer) candidateOf(local *shard.Local, node string) candidate {
-	s := candidate{node: node}
-	if m, ok := b.peers.Gossip.Member(node); ok && m.Runs && local.ID != 0 {
+	m, _ := b.peers.Gossip.Member(node)
+	s := candidate{node: node, unfit: fitness.Of(m) != fitness.Fit}
+	if m.Runs && local.ID != 0 {
 		s.runsOwn, s.freeSlots = true, m.Room
 		if s.freeSlots < 0 {
 			s.freeSlots = math.MaxInt

@@ -26,6 +26,8 @@ type Store struct {
 	low      atomic.Bool
 	volume   atomic.Uint64 // size of the disk in bytes; zero while it is unknown
 	incoming incomingSnapshots
+	// slowestSync is the longest sync since TakeSlowestSync, or zero if there was none.
+	slowestSync atomic.Int64
 }
 
 // New returns the store of an open data directory. Call Open next.
@@ -81,7 +83,7 @@ func storeOptions(files vfs.FS) *pebble.Options {
 func (s *Store) Open() error {
 	dir := s.dir.Path(datadir.StateDir)
 	s.Guard = storage.NewGuard(s.rt.Log.Named("state"), s.rt.Fail)
-	s.Guard.OnSync(s.rt.Observers.Sync)
+	s.Guard.OnSync(s.onSync)
 	if err := s.rt.Env.FS.MkdirAll(dir, datadir.Mode); err != nil { // Pebble would use 0755.
 		return fmt.Errorf("open state in %s: %w", dir, err)
 	}

@@ -100,26 +100,42 @@ var ErrNoAddress = errors.New("no address is known")
 // Call calls a method on another node. It returns the errors of rpc.Client.Call, or an error if the
 // node's address is unknown.
 func (c *Client) Call(ctx context.Context, node string, method uint16, q, reply wire.Message) error {
-	addr, ok := c.Gossip.Addr(node)
-	if !ok {
-		return fmt.Errorf("node %s: %w", node, ErrNoAddress)
-	}
-	return c.CallAddr(ctx, addr, method, q, reply)
+	return c.callNode(ctx, c.clientFor(method, q), node, method, q, reply)
+}
+
+// CallUrgent is Call over the connections of renewals, for a small request that is answered at once.
+func (c *Client) CallUrgent(ctx context.Context, node string, method uint16, q, reply wire.Message) error {
+	return c.callNode(ctx, c.renewClient, node, method, q, reply)
 }
 
 // CallAddr is Call for whichever node listens at addr.
 func (c *Client) CallAddr(ctx context.Context, addr string, method uint16, q, reply wire.Message) error {
+	return c.call(ctx, c.clientFor(method, q), addr, method, q, reply)
+}
+
+func (c *Client) clientFor(method uint16, q wire.Message) *rpc.Client {
+	if q, ok := q.(*wire.OwnerRequest); ok && IsLongPoll(q) {
+		return c.longPollClient
+	} else if method == wire.MethodRenew {
+		return c.renewClient
+	}
+	return c.client
+}
+
+func (c *Client) callNode(ctx context.Context, client *rpc.Client, node string, method uint16, q, reply wire.Message) error {
+	addr, ok := c.Gossip.Addr(node)
+	if !ok {
+		return fmt.Errorf("node %s: %w", node, ErrNoAddress)
+	}
+	return c.call(ctx, client, addr, method, q, reply)
+}
+
+func (c *Client) call(ctx context.Context, client *rpc.Client, addr string, method uint16, q, reply wire.Message) error {
 	b, err := q.MarshalVT()
 	if err != nil {
 		return fmt.Errorf("encode request: %w", err)
 	}
 	c.rt.Stats.RequestsSent.Add(1)
-	client := c.client
-	if q, ok := q.(*wire.OwnerRequest); ok && IsLongPoll(q) {
-		client = c.longPollClient
-	} else if method == wire.MethodRenew {
-		client = c.renewClient
-	}
 	body, err := client.Call(ctx, addr, method, b)
 	if err != nil {
 		var remote *rpc.RemoteError

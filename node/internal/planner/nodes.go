@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/membership"
+	"github.com/oarlock/oarlock/node/internal/fitness"
 	"github.com/oarlock/oarlock/node/internal/peer"
 	"github.com/oarlock/oarlock/node/internal/place"
 	"github.com/oarlock/oarlock/node/internal/topology"
@@ -23,8 +24,8 @@ func (p *Planner) knownNodes(m *topology.Map, used, votes map[string]bool) (all 
 	// The version that the shards are at or will soon be raised to.
 	format := max(p.o.Machine().Version(), p.cluster.CommonFormat())
 	for _, x := range p.peers.Gossip.Members() {
-		unfit := x.NoReplicas || !used[x.ID] && x.MaxVersion < format
-		if x.Cluster != p.cluster.Plan.GetCluster() || unfit && !used[x.ID] && !votes[x.ID] {
+		ineligible := x.NoReplicas || !used[x.ID] && x.MaxVersion < format
+		if x.Cluster != p.cluster.Plan.GetCluster() || ineligible && !used[x.ID] && !votes[x.ID] {
 			continue
 		}
 		alive[x.ID] = x.State <= membership.Suspect && !x.Stalled // A stalled node counts as away.
@@ -34,10 +35,10 @@ func (p *Planner) knownNodes(m *topology.Map, used, votes map[string]bool) (all 
 			state = place.Leaving // Until it stops, the node helps to move its replicas.
 		case x.Drains && (x.State == membership.Left || x.Stalled): // The node has left permanently.
 			state = place.Gone
-		case x.Drains || unfit:
+		case x.Drains || ineligible:
 			state = place.Leaving
 		}
-		all[x.ID] = place.Node{ID: x.ID, Zone: x.Zone, Weight: max(int(x.Weight), 1), State: state, New: x.Shaky, NoRoom: x.Low}
+		all[x.ID] = place.Node{ID: x.ID, Zone: x.Zone, Weight: max(int(x.Weight), 1), State: state, New: fitness.Of(x) != fitness.Fit, NoRoom: x.Low}
 	}
 	for id, x := range all {
 		if m.Removed[id] && !alive[id] {

@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"slices"
@@ -68,15 +69,15 @@ func (o *Ownership) LacksSpaceFor(op *fsmpb.Op) bool {
 	return !done
 }
 
-// growsRecords reports whether op may add records or make them larger.
+// growsRecords reports whether op may add records of the application or make them larger. The
+// library's own records are small, and existing work stops if they cannot be written.
 func growsRecords(op *fsmpb.Op) bool {
-	switch k := op.GetKind().(type) {
-	case *fsmpb.Op_Put, *fsmpb.Op_CompareAndSwap, *fsmpb.Op_Add:
-		return true
-	case *fsmpb.Op_Txn:
-		return slices.ContainsFunc(slices.Concat(k.Txn.GetThen(), k.Txn.GetElse()), func(x *fsmpb.TxnOp) bool { return x.GetPut() != nil || x.GetAdd() != nil })
+	grows := func(keys ...[]byte) bool {
+		return slices.ContainsFunc(keys, func(key []byte) bool { return len(key) > 0 && !bytes.HasPrefix(key, []byte("oarlock/")) })
 	}
-	return false
+	inTxn := func(x *fsmpb.TxnOp) bool { return grows(x.GetPut().GetKey(), x.GetAdd().GetKey()) }
+	return grows(op.GetPut().GetKey(), op.GetCompareAndSwap().GetKey(), op.GetAdd().GetKey()) ||
+		slices.ContainsFunc(op.GetTxn().GetThen(), inTxn) || slices.ContainsFunc(op.GetTxn().GetElse(), inTxn)
 }
 
 // Submit commits op under this ownership. The not-owner error means that op was not applied and

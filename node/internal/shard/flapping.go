@@ -51,11 +51,3 @@ func (u *flapDetector) recent(now time.Duration) bool {
 	defer u.mu.Unlock()
 	return now < u.until
 }
-
-// repeated reports whether the node is flapping after more than one loss. Such a node also hands
-// its shards over to a stable node that is otherwise as good.
-func (u *flapDetector) repeated(now time.Duration) bool {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	return now < u.until && u.period > minFlapPeriod
-}

@@ -19,9 +19,6 @@ func TestFlapDetector(t *testing.T) {
 		if end := now + want*time.Minute; !u.recent(end-time.Nanosecond) || u.recent(end) {
 			t.Errorf("loss %d: want it unsteady for %d minutes, has %v", i+1, want, u.until-now)
 		}
-		if u.repeated(now) != (i > 0) {
-			t.Errorf("loss %d: repeats %v", i+1, u.repeated(now))
-		}
 		now = u.until + time.Second
 	}
 	now = u.until + maxFlapPeriod + time.Second

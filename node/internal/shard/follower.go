@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
+	"github.com/oarlock/oarlock/node/internal/fitness"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
@@ -51,5 +52,7 @@ func (local *Local) Follow(ctx context.Context, replica uint64) *wire.FollowRepl
 		local.raft.Read(ctx, local.ID, local.rt.Config.ElectionTimeout/2) != nil {
 		return &wire.FollowReply{Outcome: wire.Outcome_NOT_OWNER}
 	}
-	return &wire.FollowReply{Outcome: wire.Outcome_DONE, Applied: rep.machine.Load().Applied(), Unsteady: local.flapping.recent(rep.now()), Busy: local.workers.Runs(local)}
+	// Owners of earlier releases learn only from this that the node is unfit.
+	unsteady := local.flapping.recent(rep.now()) || local.fitness.Verdict() != fitness.Fit
+	return &wire.FollowReply{Outcome: wire.Outcome_DONE, Applied: rep.machine.Load().Applied(), Unsteady: unsteady, Busy: local.workers.Runs(local)}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/datadir"
 	"github.com/oarlock/oarlock/node/internal/disk"
+	"github.com/oarlock/oarlock/node/internal/fitness"
 	"github.com/oarlock/oarlock/node/internal/peer"
 	"github.com/oarlock/oarlock/node/internal/raft"
 	"github.com/oarlock/oarlock/node/internal/raftlog"
@@ -27,6 +28,7 @@ type Config struct {
 	Dir     *datadir.Dir
 	Store   *disk.Store
 	Cluster *topology.Cluster
+	Fitness *fitness.Monitor
 	Workers Workers
 	Grants  GrantCallbacks
 	// Duties returns the controllers that run for as long as the ownership lasts.
@@ -40,6 +42,7 @@ type shared struct {
 	dir     *datadir.Dir
 	store   *disk.Store
 	raft    *raft.Host // set by OpenRaft, before any replica starts
+	fitness *fitness.Monitor
 	workers Workers
 	grants  GrantCallbacks
 	duties  func(*Ownership) []Duty
@@ -65,7 +68,7 @@ type Set struct {
 // start the replicas, and then call Run.
 func NewSet(c Config) *Set {
 	s := &Set{shared: &shared{
-		rt: c.Runtime, peers: c.Peers, dir: c.Dir, store: c.Store,
+		rt: c.Runtime, peers: c.Peers, dir: c.Dir, store: c.Store, fitness: c.Fitness,
 		workers: c.Workers, grants: c.Grants, duties: c.Duties, shards: len(c.Cluster.Shards),
 		large: semaphore.NewWeighted(maxLargeBytesInFlight),
 	}}
@@ -119,9 +122,6 @@ func (s *Set) Run() {
 
 // OwnersChanged returns a channel that is closed when the owner of any shard may have changed.
 func (s *Set) OwnersChanged() <-chan struct{} { return s.ownersChanged.Next() }
-
-// FlapsRepeatedly reports whether this node's leases have expired more than once recently.
-func (s *Set) FlapsRepeatedly() bool { return s.flapping.repeated(s.rt.Clock.Now()) }
 
 // FillNetwork takes the whole budget for large entries until free is called. It is for tests.
 func (s *Set) FillNetwork() (free func()) {

@@ -9,9 +9,12 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/disk"
+	"github.com/oarlock/oarlock/node/internal/fitness"
 	"github.com/oarlock/oarlock/node/internal/owner"
 	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
 // yieldLeadership transfers the shard's leadership to a node whose disk works, as far as Raft can
@@ -199,12 +202,10 @@ func (rep *Replica) requestTransfer(why error) bool {
 	var others []uint64
 	// The number of candidates in the layout. They come first; the rest are about to be replaced.
 	wanted := 0
-	for _, r := range rep.otherVoters() {
-		if rep.peers.Stays(r.GetNode()) {
-			others = append(others, r.GetId())
-			if rep.local.Wanted(r.GetId()) {
-				wanted++
-			}
+	for _, r := range rep.transferTargets(why) {
+		others = append(others, r.GetId())
+		if rep.local.Wanted(r.GetId()) {
+			wanted++
 		}
 	}
 	first := rep.failures.transferCount()
@@ -227,4 +228,29 @@ func (rep *Replica) requestTransfer(why error) bool {
 		}
 	}
 	return false
+}
+
+// transferTargets returns the voters that may be asked to lead. The first request goes to a fit
+// node. A leader that cannot own the shard does not trust its own gossip, in which a slow network
+// makes every peer look dead.
+func (rep *Replica) transferTargets(why error) []*wire.Replica {
+	var fit, staying, doubtful []*wire.Replica
+	for _, r := range rep.otherVoters() {
+		switch m, _ := rep.peers.Gossip.Member(r.GetNode()); {
+		case m.Leaves || m.Stalled || m.State == membership.Left:
+		case m.State == membership.Alive || rep.fitness.Reaches(m.ID):
+			if staying = append(staying, r); fitness.Of(m) == fitness.Fit {
+				fit = append(fit, r)
+			}
+		case !errors.Is(why, errHandingOver):
+			doubtful = append(doubtful, r)
+		}
+	}
+	switch {
+	case len(fit) > 0 && rep.failures.transferCount() == 0:
+		return fit
+	case len(staying) > 0:
+		return staying
+	}
+	return doubtful
 }

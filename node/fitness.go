@@ -1,0 +1,72 @@
+package node
+
+import (
+	"github.com/oarlock/oarlock/membership"
+	"github.com/oarlock/oarlock/node/internal/fitness"
+)
+
+// An UnfitReason says why a node is unfit for work. It is empty for a fit node. A node is unfit if
+// it has a lasting fault that its peers do not share. Shards, partitions and scheduled runs then
+// move to fit nodes that have room. Fitness is advisory: it never ends a lease or a session.
+type UnfitReason string
+
+// The reasons. Later releases may add more.
+const (
+	UnfitRestarts UnfitReason = "restarts"
+	UnfitPauses   UnfitReason = "pauses"
+	UnfitNetwork  UnfitReason = "network"
+	UnfitSlowDisk UnfitReason = "slow_disk"
+	UnfitLeases   UnfitReason = "leases"
+	UnfitFullDisk UnfitReason = "full_disk"
+)
+
+// Describe returns a clause about the node, such as "its disk is nearly full". The text is for
+// people and may change.
+func (r UnfitReason) Describe() string {
+	switch r {
+	case UnfitRestarts:
+		return "its process keeps restarting"
+	case UnfitPauses:
+		return "its process keeps pausing"
+	case UnfitNetwork:
+		return "its network is slow or unreliable"
+	case UnfitSlowDisk:
+		return "its disk is slow"
+	case UnfitLeases:
+		return "its leases keep expiring"
+	case UnfitFullDisk:
+		return "its disk is nearly full"
+	}
+	return string(r)
+}
+
+// Unfit returns why this node is unfit for work, or "" if it is fit. It never blocks.
+// [Member.Unfit] has the same verdict for every node.
+func (n *Node) Unfit() UnfitReason { return unfitReason(n.net.fitness.Verdict()) }
+
+func unfitReason(r fitness.Reason) UnfitReason {
+	names := [...]UnfitReason{
+		fitness.Restarts: UnfitRestarts, fitness.Pauses: UnfitPauses, fitness.Network: UnfitNetwork,
+		fitness.SlowDisk: UnfitSlowDisk, fitness.Leases: UnfitLeases, fitness.FullDisk: UnfitFullDisk,
+	}
+	if int(r) >= len(names) {
+		return "other" // The reason is from a later release.
+	}
+	return names[r]
+}
+
+// noteFitness logs a change of a member's fitness. unfit has the reasons that were last logged.
+func (n *Node) noteFitness(m membership.Member, unfit map[string]UnfitReason) {
+	switch reason := unfitReason(fitness.Of(m)); {
+	case reason == unfit[m.ID]:
+	case reason != "":
+		unfit[m.ID] = reason
+		n.rt.Log.Warn("member is unfit for work", "peer", m.Name, "id", m.ID, "reason", reason.Describe())
+		n.noteMember(TimelineUnfit, m.ID)
+	default:
+		if delete(unfit, m.ID); m.State == MemberAlive || m.State == MemberSuspect {
+			n.rt.Log.Info("member is fit for work again", "peer", m.Name, "id", m.ID)
+			n.noteMember(TimelineFit, m.ID)
+		}
+	}
+}

@@ -1,0 +1,185 @@
+package fitness
+
+import "time"
+
+const (
+	// margin is how many times longer than a peer's a node's delays must be.
+	margin = 3
+	// fresh is how long a symptom or a peer's answer counts as current.
+	fresh = 15 * time.Second
+	// fullFor is how long a disk must be nearly full, so that disks that fill together count as equal.
+	fullFor = 3 * time.Second
+
+	// A node is fit again once it has had no symptom for the recovery time, which doubles with each
+	// relapse within maxRecovery.
+	minRecovery = time.Minute
+	maxRecovery = 16 * time.Minute
+)
+
+// vitals is a node's answer to a probe. It sums the node's delays over the period in which both
+// nodes were running. Nodes of different releases exchange it, so fields may only be added.
+type vitals struct {
+	Period  time.Duration `json:"period"`
+	Pauses  time.Duration `json:"pauses"`
+	Network time.Duration `json:"network"` // of the best link
+	Disk    time.Duration `json:"disk"`
+	Syncs   int           `json:"syncs"` // the number of delays in Disk
+	Leases  time.Duration `json:"leases"`
+	// AskerRestarts means that the node has seen the asker restart repeatedly.
+	AskerRestarts bool `json:"asker_restarts"`
+}
+
+// A link is what this node knows about one process of a peer that it compares itself with.
+type link struct {
+	incarnation uint64
+	sameRole    bool      // both nodes have replicas, or neither has
+	full        bool      // the peer's disk is nearly full
+	chosen      time.Time // when the peer was last chosen for comparison
+	probing     bool      // a probe is in flight
+	waiting     time.Time // when the first unanswered probe was sent, or zero
+	answered    time.Time
+	roundTrips  delays
+	vitals      *vitals // nil if the peer's release does not report them
+}
+
+// A judge holds the evidence and derives the verdict. It has no clock, network or goroutine.
+type judge struct {
+	limits               limits
+	pauses, disk, leases delays
+	fullSince            time.Time // zero unless the disk is nearly full
+	links                map[string]*link
+
+	verdict     Reason
+	lastSymptom time.Time
+	recovery    time.Duration
+}
+
+// decide updates the verdict and returns it. Becoming unfit takes a comparison with the peers. The
+// verdict then stands while the symptom lasts, so that a peer's restart does not bring work back.
+func (j *judge) decide(now time.Time) Reason {
+	reason, at := Fit, time.Time{}
+	for r := Pauses; r < reasons && reason == Fit; r++ {
+		if at = j.symptom(r, now, window); now.Sub(at) < fresh && (r == j.verdict || j.standsOut(r, now)) {
+			reason = r
+		}
+	}
+	switch {
+	case reason != Fit:
+		if j.verdict == Fit {
+			if now.Sub(j.lastSymptom) > j.recovery+maxRecovery {
+				j.recovery = 0
+			}
+			j.recovery = min(max(2*j.recovery, minRecovery), maxRecovery)
+		}
+		j.verdict, j.lastSymptom = reason, later(j.lastSymptom, at)
+	case j.verdict != Fit && now.Sub(j.lastSymptom) >= j.recovery:
+		j.verdict = Fit
+	}
+	for _, l := range j.answering(now) { // The peers time the recovery from a crash loop.
+		if l.vitals != nil && l.vitals.AskerRestarts {
+			return Restarts
+		}
+	}
+	return j.verdict
+}
+
+// symptom returns when the node last had a symptom within the given period, or the zero time.
+func (j *judge) symptom(r Reason, now time.Time, period time.Duration) time.Time {
+	if r != FullDisk {
+		return j.delaysOf(r, now, period).lastSymptom(j.limits)
+	}
+	if j.fullSince.IsZero() || now.Sub(j.fullSince) < fullFor {
+		return time.Time{}
+	}
+	return now
+}
+
+// delaysOf returns the delays of one kind within the given period. The network is as good as its
+// best link, so that a sick peer does not count against this node.
+func (j *judge) delaysOf(r Reason, now time.Time, period time.Duration) (d delays) {
+	from := now.Add(-period)
+	switch r {
+	case Pauses:
+		return j.pauses.after(from)
+	case SlowDisk:
+		return j.disk.after(from)
+	case Leases:
+		return j.leases.after(from)
+	}
+	for i, l := range j.answering(now) {
+		if trips := l.roundTrips.after(from); i == 0 || trips.total(j.limits) < d.total(j.limits) {
+			d = trips
+		}
+	}
+	return d
+}
+
+// standsOut reports whether most peers are clearly better than this node. If some peers have this
+// node's role, only those count, because all workers may be busier or farther away than the replicas.
+func (j *judge) standsOut(r Reason, now time.Time) bool {
+	links := j.answering(now)
+	if r == Network && len(links) < 2 {
+		return false // One link does not show which of its ends is at fault.
+	}
+	var alike, all struct{ better, count int }
+	for _, l := range links {
+		better, ok := j.compare(r, l, now)
+		if !ok {
+			continue
+		}
+		tally := &all
+		if l.sameRole {
+			tally = &alike
+		}
+		if tally.count++; better {
+			tally.better++
+		}
+	}
+	if alike.count > 0 {
+		all = alike
+	}
+	return 2*all.better > all.count
+}
+
+// compare reports whether a peer is clearly better than this node, if the two can be compared.
+func (j *judge) compare(r Reason, l *link, now time.Time) (better, ok bool) {
+	v := l.vitals
+	if r == FullDisk {
+		return !l.full, l.sameRole
+	} else if v == nil {
+		return false, false
+	}
+	own := j.delaysOf(r, now, v.Period)
+	theirs := v.Pauses
+	switch r {
+	case Network:
+		theirs = max(v.Pauses, v.Network)
+	case SlowDisk:
+		if 2*v.Syncs < len(own) {
+			return false, false // An idle disk shows nothing.
+		}
+		theirs = v.Disk
+	case Leases: // A lease also expires if the peers are slow.
+		theirs = max(v.Pauses, v.Network, v.Disk, v.Leases)
+	}
+	return !own.lastSymptom(j.limits).IsZero() && own.total(j.limits) >= margin*theirs, true
+}
+
+// answering returns the links whose peers have answered recently.
+func (j *judge) answering(now time.Time) (links []*link) {
+	for _, l := range j.links {
+		if now.Sub(l.answered) < fresh {
+			links = append(links, l)
+		}
+	}
+	return links
+}
+
+// report returns this node's vitals for the given period.
+func (j *judge) report(now time.Time, period time.Duration) vitals {
+	total := func(r Reason) time.Duration { return j.delaysOf(r, now, period).total(j.limits) }
+	return vitals{
+		Period: period, Pauses: total(Pauses), Network: total(Network), Leases: total(Leases),
+		Disk: total(SlowDisk), Syncs: len(j.delaysOf(SlowDisk, now, period)),
+	}
+}

@@ -1,0 +1,146 @@
+package fitness
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/oarlock/oarlock/membership"
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/disk"
+	"github.com/oarlock/oarlock/node/internal/env"
+	"github.com/oarlock/oarlock/node/internal/peer"
+)
+
+const (
+	// The monitor wakes every beat to measure pauses, and judges once in each round.
+	beat  = 250 * time.Millisecond
+	round = time.Second
+	// probeFor is how long the peers are probed after the last sign of trouble.
+	probeFor = 20 * time.Second
+)
+
+// A Monitor collects the evidence about this node and gossips the verdict. It is safe for
+// concurrent use.
+type Monitor struct {
+	rt           *base.Runtime
+	peers        *peer.Client
+	store        *disk.Store
+	pingInterval time.Duration // of gossip
+	verdict      atomic.Uint32
+
+	mu         sync.Mutex // guards the fields below
+	judge      judge
+	started    time.Time
+	promptPing time.Time // when a peer last answered gossip promptly
+	suspected  time.Time // the last sign of trouble
+	expired    uint64    // leases that have been recorded
+}
+
+// New returns the monitor of a node whose gossip pings a peer at the given interval.
+func New(rt *base.Runtime, peers *peer.Client, store *disk.Store, pingInterval time.Duration) *Monitor {
+	return &Monitor{
+		rt: rt, peers: peers, store: store, pingInterval: pingInterval, started: time.Now(),
+		judge: judge{limits: limitsFor(rt.Config.ElectionTimeout), links: map[string]*link{}},
+	}
+}
+
+// Verdict returns why this node is unfit, or Fit.
+func (m *Monitor) Verdict() Reason { return Reason(m.verdict.Load()) }
+
+// Pinged records that a peer has answered gossip. The limit is well below that of a symptom, so
+// that peers that are nearly as slow as this node measure their links too.
+func (m *Monitor) Pinged(rtt time.Duration) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if rtt < m.judge.limits.slow/margin {
+		m.promptPing = time.Now()
+	}
+}
+
+// Run judges the node until ctx ends. Call it once the node belongs to a cluster.
+func (m *Monitor) Run(ctx context.Context) {
+	m.mu.Lock()
+	m.promptPing = time.Now()
+	if m.rt.ID.Incarnation > 3 { // Only the peers know whether the earlier processes crashed.
+		m.suspected = time.Now()
+	}
+	m.mu.Unlock()
+	t := env.NewBeat(m.rt.Clock, beat)
+	defer t.Stop()
+	var paused time.Duration
+	for woke, judged := time.Now(), time.Now(); ; {
+		select {
+		case <-t.C:
+			t.Ticked()
+		case <-ctx.Done():
+			return
+		}
+		now := time.Now()
+		paused, woke = max(paused, now.Sub(woke)-beat), now
+		began := m.checkPings(now)
+		if now.Sub(judged) < round-beat/2 && !began {
+			continue
+		}
+		verdict, suspects := m.endRound(now, paused)
+		judged, paused = now, 0
+		m.publish(verdict)
+		if suspects {
+			m.probeAll(ctx)
+		}
+	}
+}
+
+// checkPings suspects trouble if a ping of gossip was late or lost. It reports whether the
+// suspicion is new.
+func (m *Monitor) checkPings(now time.Time) (began bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if now.Sub(m.promptPing) > m.pingInterval*3/2 {
+		began, m.suspected = now.Sub(m.suspected) >= probeFor, now
+	}
+	return began
+}
+
+// endRound records the local evidence of a round. It returns the verdict, and whether the peers
+// should be probed.
+func (m *Monitor) endRound(now time.Time, paused time.Duration) (verdict Reason, suspects bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	j := &m.judge
+	record := func(d *delays, took time.Duration) {
+		if d.add(now, took); took >= j.limits.slow {
+			m.suspected = now
+		}
+	}
+	record(&j.pauses, paused)
+	if expired := m.rt.Stats.LeasesExpired.Load(); expired != m.expired {
+		m.expired = expired
+		record(&j.leases, maxWeight*j.limits.stall)
+	}
+	if !m.rt.Config.NoReplicas { // Otherwise no work depends on the disk.
+		if took, synced := m.store.TakeSlowestSync(); synced {
+			record(&j.disk, took)
+		}
+		if !m.store.Low() {
+			j.fullSince = time.Time{}
+		} else if m.suspected = now; j.fullSince.IsZero() {
+			j.fullSince = now
+		}
+	}
+	verdict = j.decide(now)
+	return verdict, verdict != Fit || now.Sub(m.suspected) < probeFor
+}
+
+// publish gossips the verdict if it has changed. After a failure, the next round tries again.
+func (m *Monitor) publish(verdict Reason) {
+	if verdict == m.Verdict() {
+		return
+	}
+	if err := m.peers.Gossip.Update(func(r *membership.Record) { r.Unfit = uint8(verdict) }); err != nil {
+		m.rt.Log.Debug("cannot announce the node's fitness by gossip", "err", err)
+		return
+	}
+	m.verdict.Store(uint32(verdict))
+}

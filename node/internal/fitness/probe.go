@@ -1,0 +1,120 @@
+package fitness
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/oarlock/oarlock/membership"
+	"github.com/oarlock/oarlock/node/internal/wire"
+	"github.com/oarlock/oarlock/transport/rpc"
+)
+
+// Topic is the topic of node.Node.Ask under which nodes probe each other.
+const Topic = "oarlock/fitness"
+
+// maxPeers is how many peers a node compares itself with.
+const maxPeers = 4
+
+// A probe asks a peer for its vitals. The round trip measures the link.
+type probe struct {
+	Age time.Duration `json:"age"` // of the asker's process
+}
+
+// Answer answers a peer's probe.
+func (m *Monitor) Answer(_ context.Context, from string, question []byte) ([]byte, error) {
+	var q probe
+	if err := json.Unmarshal(question, &q); err != nil {
+		return nil, err
+	}
+	asker, _ := m.peers.Gossip.Member(from)
+	m.mu.Lock()
+	v := m.judge.report(time.Now(), min(q.Age, time.Since(m.started), window))
+	m.mu.Unlock()
+	v.AskerRestarts = asker.Shaky
+	return json.Marshal(v)
+}
+
+// Reaches reports whether a peer has just answered a probe. Unlike gossip, probes wait long enough
+// for a slow node to see its peers.
+func (m *Monitor) Reaches(id string) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	l := m.judge.links[id]
+	return l != nil && time.Since(l.answered) < 3*round
+}
+
+// probeAll probes the peers that this node compares itself with, in the background.
+func (m *Monitor) probeAll(ctx context.Context) {
+	members, now := m.peers.Gossip.Members(), time.Now()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	links := m.judge.links
+	maps.DeleteFunc(links, func(_ string, l *link) bool { return now.Sub(l.chosen) > window })
+	// A slow node's gossip declares its peers failed, and a lost quorum looks the same. A peer is
+	// therefore probed for as long as it is not known to have left and no better one is at hand.
+	for _, p := range choosePeers(members, m.rt.ID.Node, func(id string) bool { return links[id] != nil && now.Sub(links[id].answered) < fresh }) {
+		l := links[p.ID]
+		if l == nil || l.incarnation != p.Incarnation {
+			l = &link{incarnation: p.Incarnation, sameRole: p.NoReplicas == m.rt.Config.NoReplicas}
+			links[p.ID] = l
+		}
+		resumed := now.Sub(l.chosen) > fresh
+		if l.chosen, l.full = now, p.Low; l.probing {
+			continue
+		}
+		if l.probing = true; l.waiting.IsZero() || resumed {
+			l.waiting = now
+		}
+		m.rt.Tasks.Go(func() { m.probe(ctx, p.ID, l) }) // Stops at its timeout, or with the node.
+	}
+}
+
+// choosePeers returns up to maxPeers members of the node's cluster. It prefers those that seem to be
+// up, then those with the node's role, and then those that follow it in the list, which spreads the
+// probes of many nodes.
+func choosePeers(members []membership.Member, self string, answers func(id string) bool) []membership.Member {
+	i := slices.IndexFunc(members, func(p membership.Member) bool { return p.ID == self })
+	own := members[i]
+	peers := slices.DeleteFunc(slices.Concat(members[i+1:], members[:i]), func(p membership.Member) bool {
+		return p.Cluster != own.Cluster || p.State == membership.Left
+	})
+	rank := func(p membership.Member) int {
+		switch {
+		case p.State == membership.Failed && !answers(p.ID):
+			return 2
+		case p.NoReplicas != own.NoReplicas:
+			return 1
+		}
+		return 0
+	}
+	slices.SortStableFunc(peers, func(a, b membership.Member) int { return rank(a) - rank(b) })
+	return peers[:min(len(peers), maxPeers)]
+}
+
+// probe asks one peer. Consecutive probes without an answer count as one delay, so that a single
+// outage is a single incident however long it lasts.
+func (m *Monitor) probe(ctx context.Context, id string, l *link) {
+	ctx, cancel := context.WithTimeout(ctx, fresh)
+	defer cancel()
+	body, _ := json.Marshal(probe{Age: time.Since(m.started)}) // An integer always encodes.
+	q, reply := &wire.AskRequest{Header: m.peers.Header(), To: id, Topic: []byte(Topic), Body: body}, &wire.AskReply{}
+	err := m.peers.CallUrgent(ctx, id, wire.MethodAsk, q, reply)
+
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	l.probing = false
+	// Release 0.1.0 rejects the method, which still measures the link.
+	if remote, _ := errors.AsType[*rpc.RemoteError](err); err != nil && (remote == nil || remote.Code != wire.CodeInvalid) {
+		return
+	}
+	now := time.Now()
+	l.roundTrips.add(now, now.Sub(l.waiting))
+	l.answered, l.waiting, l.vitals = now, time.Time{}, nil
+	if v := new(vitals); !reply.GetFailed() && json.Unmarshal(reply.GetBody(), v) == nil {
+		l.vitals = v
+	}
+}

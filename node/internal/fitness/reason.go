@@ -1,0 +1,34 @@
+package fitness
+
+import "github.com/oarlock/oarlock/membership"
+
+// A Reason says why a node is unfit. The values are gossiped and never change. If several reasons
+// apply, the lowest is reported, because it tends to cause the later ones.
+type Reason uint8
+
+// The reasons.
+const (
+	Fit Reason = iota
+	Restarts
+	Pauses
+	Network
+	SlowDisk
+	Leases
+	FullDisk
+	reasons // the number of values above
+)
+
+// Of returns the verdict on a member. A crash loop counts before the member's new process has heard
+// of it.
+func Of(m membership.Member) Reason {
+	switch {
+	case m.State == membership.Left:
+		return Fit
+	case m.Shaky:
+		return Restarts
+	}
+	return Reason(m.Unfit)
+}
+
+// Slow reports whether the node's own timeouts, and so its view of its peers, are unreliable.
+func (r Reason) Slow() bool { return r >= Pauses && r <= Leases }
