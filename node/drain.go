@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -52,10 +53,11 @@ func (n *Node) Plan(ctx context.Context) ([]Move, error) {
 	return moves, nil
 }
 
-// Drain moves everything off this node: it hands over the node's shards gracefully and moves its
-// replicas to other nodes. It returns nil when nothing is left. The node can then be closed
-// permanently and its directory deleted. A drained node receives no replicas until it restarts, but
-// otherwise remains fully usable.
+// Drain moves everything off this node: it hands over the node's shards and its partitions of
+// pools gracefully, and moves its replicas to other nodes. It returns nil when nothing is left. The
+// node can then be closed permanently and its directory deleted. Until it restarts, a drained node
+// receives no replicas, and only partitions that no other worker has room for. It otherwise remains
+// fully usable.
 //
 // If ctx ends first, the error says what is blocking the drain, such as too few other nodes. The
 // node keeps draining for two more minutes, during which Drain may be called again. After that it
@@ -74,7 +76,24 @@ func (n *Node) Drain(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return cl.reconciler.Drain(ctx)
+	return cl.reconciler.Drain(ctx, n.runDrainChecks)
+}
+
+// AddDrainCheck makes [Node.Drain] also wait until check returns nil, unless remove was called. It
+// is for packages that move their own work off a node that is [Member.Draining], as package pool
+// does. Drain calls check repeatedly, so check must not block. Its error says what is left.
+func (n *Node) AddDrainCheck(check func() error) (remove func()) {
+	if check != nil {
+		n.hooks.drainChecks.Store(&check, nil)
+	}
+	return func() { n.hooks.drainChecks.Delete(&check) }
+}
+
+func (n *Node) runDrainChecks() (err error) {
+	for check := range n.hooks.drainChecks.Range {
+		err = errors.Join(err, (*check.(*func() error))())
+	}
+	return err
 }
 
 // drainBeforeShutdown drains an ephemeral node at the start of Shutdown. It leaves a third of the

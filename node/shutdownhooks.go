@@ -9,8 +9,10 @@ import (
 	"sync"
 )
 
-// shutdownHooks holds the functions that OnShutdown has registered.
+// shutdownHooks holds the functions that OnShutdown and AddDrainCheck have registered.
 type shutdownHooks struct {
+	drainChecks sync.Map // has a *func() error as each key
+
 	mu   sync.Mutex // guards the fields below
 	fns  map[*func(context.Context) error]struct{}
 	done chan struct{} // closed when the functions have returned; nil until they begin

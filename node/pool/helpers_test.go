@@ -85,6 +85,11 @@ func (f *fleet) record(i int, part *Partition) (end func()) {
 			f.Track(key, part)
 		}
 	}
+	return f.count(i, part)
+}
+
+// count counts a callback as running until end is called.
+func (f *fleet) count(i int, part *Partition) (end func()) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.running[part] = i

@@ -3,6 +3,7 @@ package pool
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
@@ -63,6 +64,8 @@ func (m *meter) read(window time.Duration) (rate float32, ok bool) {
 func (w *worker) answer(_ context.Context, _ string, question []byte) ([]byte, error) {
 	report := assign.Report{Size: w.view.Load().Partitions}
 	switch string(question) {
+	case askSurplus:
+		return json.Marshal(w.surplusElsewhere())
 	case askRates:
 		window := cmp.Or(w.opts.Load, &LoadOptions{Interval: defaultInterval}).Interval / 2
 		for _, value := range w.held.Range {

@@ -70,6 +70,8 @@ type worker struct {
 	lanes   []lane        // by shard
 	running chan struct{} // has an element for each running partition; nil without a limit
 	loads   loadTable
+	// tiersChanged fires only while this worker leads the planner.
+	tiersChanged signal
 
 	shuttingDown chan struct{} // closed when Node.Shutdown begins
 	finished     chan struct{} // closed when the worker has left the pool
@@ -106,6 +108,9 @@ func (w *worker) run(ctx context.Context) error {
 		return err
 	}
 	defer unhook()
+	defer w.n.AddDrainCheck(w.checkDrained)()
+	localWorkers.Store(w, nil)
+	defer localWorkers.Delete(w)
 
 	ctx, cancel := w.bind(ctx)
 	defer cancel(nil)

@@ -28,7 +28,7 @@ const (
 	ReasonNoRoom       Reason = "no_room"       // every worker has reached its OwnOptions.Max
 	ReasonPlaced       Reason = "placed"        // the partition had no worker
 	ReasonWorkerFailed Reason = "worker_failed" // the previous worker was gone
-	ReasonWorkerLeft   Reason = "worker_left"   // the previous worker was leaving
+	ReasonWorkerLeft   Reason = "worker_left"   // the previous worker was leaving, draining or unfit
 	ReasonCount        Reason = "count"         // the previous worker had more than its share of partitions
 	ReasonLoad         Reason = "load"          // the previous worker had more than its share of the load
 	ReasonSplit        Reason = "split"         // the partition stayed with its worker in a doubling

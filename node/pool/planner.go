@@ -2,6 +2,7 @@ package pool
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -16,6 +17,9 @@ const (
 	maxSteps = 100
 )
 
+// errOutranked makes a worker pass the planner on, because it would plan slowly or stop soon.
+var errOutranked = errors.New("another worker is better suited to plan")
+
 // campaign runs the planner whenever this worker leads, until ctx ends or the pool is closed. A
 // closed pool's view no longer changes, so its planner would freeze the plan for all workers.
 func (w *worker) campaign(ctx context.Context, session *node.Session) {
@@ -25,34 +29,34 @@ func (w *worker) campaign(ctx context.Context, session *node.Session) {
 	w.log.Debug("the worker no longer campaigns for the planner", "err", err)
 }
 
-// plan revises the plan after each change of the pool and each round of load reports.
+// plan revises the plan after each change of the pool or its workers' tiers, and after each round of
+// load reports.
 func (w *worker) plan(ctx context.Context, lead *node.Leadership) error {
 	ctx, cancel := context.WithCancel(ctx)
-	var collector sync.WaitGroup
+	var helpers sync.WaitGroup
 	defer w.loads.reset()
-	defer collector.Wait()
+	defer helpers.Wait()
 	defer cancel()
+	// These goroutines stop when ctx ends.
+	helpers.Go(func() { watchTiers(ctx, w.n, &w.tiersChanged) })
+	helpers.Go(func() { w.spread(ctx, lead) })
 	if w.opts.Load != nil {
-		collector.Go(func() { w.collectLoads(ctx) }) // Stops when ctx ends.
+		helpers.Go(func() { w.collectLoads(ctx) })
 	}
 	for {
-		changed, reported := w.viewChanged.next(), w.loads.reported.next()
+		changed, reported, tiers := w.viewChanged.next(), w.loads.reported.next(), w.tiersChanged.next()
 		v := w.view.Load()
-		if txn, ok := v.revise(w.keys, w.planInput(v)); ok {
-			result, err := w.home.Guarded(lead).Txn(ctx, txn)
-			if err != nil {
-				if ctx.Err() == nil {
-					w.log.Warn("cannot store the pool's plan", "err", err)
-				}
-				return err
-			}
-			if !result.Succeeded {
-				w.log.Debug("the pool's plan has changed since it was read")
-			}
+		in := w.planInput(v)
+		if err := w.store(ctx, lead, v, in); err != nil {
+			return err
+		}
+		if outranked(in.Workers, w.n.ID()) {
+			return errOutranked
 		}
 		select {
 		case <-changed:
 		case <-reported:
+		case <-tiers:
 		case <-ctx.Done():
 		}
 		if !sleep(ctx, gather) {
@@ -61,8 +65,23 @@ func (w *worker) plan(ctx context.Context, lead *node.Leadership) error {
 	}
 }
 
+// store stores the next step of the plan, if there is one and the view is still current.
+func (w *worker) store(ctx context.Context, lead *node.Leadership, v *view, in assign.Input) error {
+	txn, ok := v.revise(w.keys, in)
+	if !ok {
+		return nil
+	}
+	result, err := w.home.Guarded(lead).Txn(ctx, txn)
+	if err != nil && ctx.Err() == nil {
+		w.log.Warn("cannot store the pool's plan", "err", err)
+	} else if err == nil && !result.Succeeded {
+		w.log.Debug("the pool's plan has changed since it was read")
+	}
+	return err
+}
+
 func (w *worker) planInput(v *view) assign.Input {
-	in := v.planInput()
+	in := v.planInput(tiersOf(w.n))
 	if o := w.opts.Load; o != nil {
 		// Without the loads, a new planner would undo what the previous one has balanced.
 		in.Loads = w.loads.estimates(v.Partitions)
@@ -71,10 +90,12 @@ func (w *worker) planInput(v *view) assign.Input {
 	return in
 }
 
-func (v *view) planInput() assign.Input {
+func (v *view) planInput(tiers map[string]int) assign.Input {
 	in := assign.Input{Table: v.table.Resized(v.Partitions)}
 	for id, r := range v.workers {
-		in.Workers = append(in.Workers, r.forPlanner(id))
+		w := r.forPlanner(id)
+		w.Tier = tiers[id]
+		in.Workers = append(in.Workers, w)
 	}
 	return in
 }

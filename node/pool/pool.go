@@ -2,6 +2,7 @@ package pool
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -37,7 +38,7 @@ type Pool struct {
 }
 
 // Open returns the pool with the given name, which is 1 to 200 bytes of printable text without a
-// slash. It waits for a quorum, and ctx bounds only that wait.
+// slash. It waits for a quorum until ctx ends, and ctx bounds only that wait.
 //
 // If the pool does not exist, Open creates it with that many partitions, 1 to [MaxPartitions].
 // Choose a multiple of Config.Shards; see [Pool.Shard]. If the pool exists, partitions may be:
@@ -52,10 +53,21 @@ type Pool struct {
 // The other errors are those of node.Shard.Put. Open can be repeated after any of them.
 func Open(ctx context.Context, n *node.Node, name string, partitions int) (*Pool, error) {
 	p, err := open(ctx, n, name, partitions)
+	for isTransient(err) && sleep(ctx, retryInterval) { // Each call gives up after RequestTimeout.
+		p, err = open(ctx, n, name, partitions)
+	}
+	if cause := context.Cause(ctx); isTransient(err) && !errors.Is(err, cause) {
+		err = fmt.Errorf("%w: %w", err, cause)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("open pool %.200q: %w", name, err)
 	}
 	return p, nil
+}
+
+// isTransient reports whether a call failed for lack of a quorum on a node that still runs.
+func isTransient(err error) bool {
+	return (errors.Is(err, node.ErrNoQuorum) || errors.Is(err, node.ErrUnknown)) && !errors.Is(err, node.ErrClosed)
 }
 
 func open(ctx context.Context, n *node.Node, name string, partitions int) (*Pool, error) {

@@ -68,7 +68,7 @@ func (s *simulation) fail(workers ...int) {
 func (s *simulation) settle() {
 	for {
 		began, before := time.Now(), s.view.table.Resized(s.view.Partitions)
-		in := s.view.planInput()
+		in := s.view.planInput(nil)
 		in.Loads, in.DeadBand, in.Price = s.loads, defaultDeadBand, defaultMoveCost/payback.Seconds()
 		txn, changed := s.view.revise(s.keys, in)
 		if !changed {

@@ -60,7 +60,7 @@ func (p *Pool) follow(ctx context.Context) error {
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
-		case errors.Is(err, node.ErrNoQuorum) && !errors.Is(err, node.ErrClosed), errors.Is(err, node.ErrCompacted):
+		case isTransient(err), errors.Is(err, node.ErrCompacted):
 			sleep(ctx, retryInterval)
 		case err != nil:
 			return err

@@ -38,8 +38,9 @@ type drainState struct {
 // Drained reports whether a call of Drain has succeeded. It never blocks.
 func (rc *Reconciler) Drained() bool { return rc.drains.completed.Load() }
 
-// Drain asks the cluster to move all replicas off this node, and waits until none is left.
-func (rc *Reconciler) Drain(ctx context.Context) error {
+// Drain asks the cluster to move all replicas off this node, and waits until none is left and
+// otherWork returns nil.
+func (rc *Reconciler) Drain(ctx context.Context, otherWork func() error) error {
 	announcedAt, err := rc.beginDrain()
 	if err != nil {
 		return fmt.Errorf("drain: %w", err)
@@ -47,9 +48,9 @@ func (rc *Reconciler) Drain(ctx context.Context) error {
 	completed := false
 	defer func() { rc.endDrain(completed) }()
 	for last := -1; ; {
-		left := rc.ReplicasLeft()
+		left, other := rc.ReplicasLeft(), otherWork()
 		// Until the planner has seen the announcement, it may still assign replicas to this node.
-		if len(left) == 0 && (rc.rt.Config.NoReplicas || time.Since(announcedAt) > 2*planner.Interval) {
+		if len(left) == 0 && other == nil && (rc.rt.Config.NoReplicas || time.Since(announcedAt) > 2*planner.Interval) {
 			completed = true
 			rc.rt.Log.Info("drained")
 			return nil
@@ -61,11 +62,13 @@ func (rc *Reconciler) Drain(ctx context.Context) error {
 		if syncx.Sleep(ctx, drainPoll) {
 			continue
 		}
-		if len(left) == 0 {
+		if len(left) == 0 && other != nil {
+			return fmt.Errorf("drain: %w: %w", other, context.Cause(ctx))
+		} else if len(left) == 0 {
 			return fmt.Errorf("drain: other nodes may not know of the drain yet: %w", context.Cause(ctx))
 		}
 		stuck := fmt.Errorf("drain: this node still has replicas of shards %s: %s", strings.Join(left, ", "), rc.drainObstacle())
-		return errors.Join(stuck, context.Cause(ctx))
+		return errors.Join(stuck, other, context.Cause(ctx))
 	}
 }
 

@@ -10,5 +10,8 @@
 //  3. Even out the counts, unless that would raise a worker's load above its share.
 //  4. Relieve the workers whose load exceeds their share by more than the dead band.
 //
+// Only the lowest tier of workers is balanced. Each later tier keeps or gets the partitions that
+// the earlier tiers have no room for.
+//
 // The third pass never creates work for the fourth, so constant inputs lead to a plan that stays.
 package assign

@@ -22,6 +22,11 @@ type Worker struct {
 	Weight int // at least 1
 	Max    int // most partitions; 0 means no limit
 	State  State
+	// Tier ranks the active workers. A worker has partitions only if those of lower tiers are full.
+	Tier int
+	// Surplus is how many partitions more than its exact share the worker has in other pools. The
+	// partitions that do not divide evenly go to the workers with the least.
+	Surplus float64
 }
 
 // Input is everything that a plan depends on.
@@ -62,7 +67,7 @@ type orphan struct {
 type planner struct {
 	Input
 	next Table
-	bins []*bin
+	bins []*bin // of the tier that is being planned
 }
 
 // Plan returns the moves that lead to a balanced table, in order of their partitions. Without
@@ -73,15 +78,22 @@ func Plan(in Input) []Move {
 	if p.Loads == nil {
 		p.Loads = make([]float64, len(in.Table))
 	}
-	orphans := p.collect()
-	p.setShares(orphans)
-	p.place(orphans)
-	if !in.OnlyRepair {
-		for _, b := range p.bins {
-			slices.SortFunc(b.partitions, p.lighter)
+	rest, orphans := p.collect()
+	for balance := !in.OnlyRepair; len(rest) > 0; balance = false {
+		p.bins, rest = firstTier(rest)
+		orphans = p.evict(rest, orphans)
+		p.setShares(orphans)
+		orphans = p.place(orphans)
+		if balance {
+			for _, b := range p.bins {
+				slices.SortFunc(b.partitions, p.lighter)
+			}
+			p.evenCounts()
+			p.relieve()
 		}
-		p.evenCounts()
-		p.relieve()
+	}
+	for _, o := range orphans {
+		p.next[o.partition] = Slot{"", NoRoom}
 	}
 	var moves []Move
 	for partition, slot := range p.next {
@@ -92,17 +104,18 @@ func Plan(in Input) []Move {
 	return moves
 }
 
-// collect fills the bins from the table, and returns the partitions that must move.
-func (p *planner) collect() (orphans []orphan) {
+// collect returns the active workers with their partitions, by tier, and the partitions that must
+// move.
+func (p *planner) collect() (bins []*bin, orphans []orphan) {
 	all := make([]*bin, len(p.Workers))
 	for i, w := range p.Workers {
 		all[i] = &bin{Worker: w}
 	}
-	slices.SortFunc(all, func(a, b *bin) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(all, func(a, b *bin) int { return cmp.Or(cmp.Compare(a.Tier, b.Tier), cmp.Compare(a.ID, b.ID)) })
 	byID := make(map[string]*bin, len(all))
 	for i, b := range all {
 		if b.order, byID[b.ID] = i, b; b.State == Active {
-			p.bins = append(p.bins, b)
+			bins = append(bins, b)
 		}
 	}
 	for partition, slot := range p.Table {
@@ -119,6 +132,31 @@ func (p *planner) collect() (orphans []orphan) {
 		default:
 			b.partitions = append(b.partitions, partition)
 			b.load += p.Loads[partition]
+		}
+	}
+	return bins, orphans
+}
+
+// firstTier splits bins that are sorted by tier.
+func firstTier(bins []*bin) (first, rest []*bin) {
+	n := 1
+	for n < len(bins) && bins[n].Tier == bins[0].Tier {
+		n++
+	}
+	return bins[:n], bins[n:]
+}
+
+// evict takes as many partitions from the workers of later tiers as this tier has room for beside
+// the orphans, and returns them with the orphans. The last tier gives first.
+func (p *planner) evict(later []*bin, orphans []orphan) []orphan {
+	room := 0
+	for _, b := range p.bins {
+		room += cmp.Or(b.Max, len(p.Table)) - len(b.partitions)
+	}
+	for _, b := range slices.Backward(later) {
+		for len(b.partitions) > 0 && len(orphans) < room {
+			orphans = append(orphans, orphan{b.partitions[0], &b.Worker, Left})
+			b.load, b.partitions = b.load-p.Loads[b.partitions[0]], b.partitions[1:]
 		}
 	}
 	return orphans
@@ -141,8 +179,8 @@ func (p *planner) setShares(orphans []orphan) {
 
 // place gives each orphan to the least busy worker below its quota, in the orphan's zone if there
 // is one. The heaviest orphans go first. Partitions that had a worker come before those that had
-// none, in case there is no room for all.
-func (p *planner) place(orphans []orphan) {
+// none, in case there is no room for all. It returns the orphans that are left.
+func (p *planner) place(orphans []orphan) (left []orphan) {
 	slices.SortStableFunc(orphans, func(a, b orphan) int {
 		return cmp.Or(
 			compareBool(a.reason == Placed, b.reason == Placed),
@@ -152,7 +190,7 @@ func (p *planner) place(orphans []orphan) {
 	for _, o := range orphans {
 		to := open.best(o.from, func(*bin) bool { return true })
 		if to == nil {
-			p.next[o.partition] = Slot{"", NoRoom}
+			left = append(left, o)
 			continue
 		}
 		to.partitions = append(to.partitions, o.partition)
@@ -160,6 +198,7 @@ func (p *planner) place(orphans []orphan) {
 		p.next[o.partition] = Slot{to.ID, o.reason}
 		open.filled(to)
 	}
+	return left
 }
 
 // evenCounts moves partitions from workers above their quota to workers below it, as long as the
@@ -170,7 +209,11 @@ func (p *planner) evenCounts() {
 	for _, from := range p.busiestFirst() {
 		for len(from.partitions) > from.quota {
 			lightest := p.Loads[from.partitions[0]]
-			to := open.best(&from.Worker, func(b *bin) bool { return b.load+lightest <= b.share*(1+rounding) })
+			to := open.best(&from.Worker, func(b *bin) bool {
+				// With fewer partitions than workers, each partition exceeds a worker's share of the load.
+				swaps := len(b.partitions) == 0 && b.Weight >= from.Weight && b.Surplus < from.Surplus
+				return swaps || b.load+lightest <= b.share*(1+rounding)
+			})
 			if to == nil {
 				break
 			}

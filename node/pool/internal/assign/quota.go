@@ -13,9 +13,17 @@ type claim struct {
 	bin      *bin // the worker that gets the partition if the claim is rounded up
 }
 
-// strongerFirst orders the claims that spare a move first, so that a balanced table stays as it is.
+// cost is lower for a stronger claim. Sparing a move is worth half a partition, so that a balanced
+// table stays as it is.
+func (c claim) cost() float64 {
+	if c.occupied {
+		return c.bin.Surplus - 0.5
+	}
+	return c.bin.Surplus
+}
+
 func strongerFirst(a, b claim) int {
-	return cmp.Or(compareBool(b.occupied, a.occupied), cmp.Compare(b.fraction, a.fraction))
+	return cmp.Or(cmp.Compare(a.cost(), b.cost()), compareBool(b.occupied, a.occupied), cmp.Compare(b.fraction, a.fraction))
 }
 
 // setQuotas divides count partitions among the bins by weight, within their caps. It rounds the

@@ -11,7 +11,7 @@ const (
 	NoRoom  Reason = iota // no worker can take the partition
 	Placed                // the partition had no worker
 	Failed                // its worker was gone
-	Left                  // its worker was leaving
+	Left                  // its worker was leaving, or of a later tier
 	Count                 // its worker had more than its quota
 	Load                  // its worker was too busy
 	Split                 // it follows the partition that it was split from

@@ -1,0 +1,95 @@
+package pool
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+)
+
+// Many small pools are spread over their workers, whichever worker starts first, and then stay.
+func TestPool_SmallPools(t *testing.T) {
+	for _, c := range []struct {
+		name        string
+		pools, size int
+		stagger     time.Duration
+		load        *LoadOptions
+	}{
+		{"OnePartition", 18, 1, 10 * time.Second, nil},
+		{"Together", 9, 2, 0, nil},
+		{"OddPartition", 9, 4, time.Second, nil},
+		{"WithLoad", 9, 1, 10 * time.Second, &LoadOptions{}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			withFleet(t, 1, 2, func(t *testing.T, f *fleet) {
+				var workers sync.WaitGroup
+				t.Cleanup(workers.Wait)
+				for i := range 3 {
+					for k := range c.pools {
+						p, err := Open(t.Context(), f.Node(i), fmt.Sprint("small-", k), c.size)
+						if err != nil {
+							t.Fatal(err)
+						}
+						workers.Go(func() {
+							defer p.Close()
+							_ = p.Own(t.Context(), &OwnOptions{Load: c.load}, func(ctx context.Context, part *Partition) error {
+								defer f.count(i, part)()
+								for sleep(ctx, time.Second) {
+									part.AddLoad(100)
+								}
+								return nil
+							})
+						})
+					}
+					time.Sleep(c.stagger)
+				}
+				f.awaitCounts(c.size, slices.Repeat([]int{c.pools * c.size / 3}, 3)...)
+				f.wantIdle()
+			})
+		})
+	}
+}
+
+// Drain returns only after a worker's partitions have moved. They keep running until there is room.
+func TestPool_Drain(t *testing.T) {
+	withFleet(t, 1, 2, func(t *testing.T, f *fleet) {
+		f.work(1, 8, nil, nil)
+		f.work(0, 8, &OwnOptions{Max: 5}, nil)
+		f.awaitCounts(8, 4, 4)
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		if err := f.Node(1).Drain(ctx); !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), `3 partitions of pool "p": no other worker has room`) {
+			t.Errorf("got %v, want the partitions that are left", err)
+		}
+		f.awaitCounts(8, 3, 5)
+		f.work(2, 8, nil, nil)
+		if err := f.Node(0).DrainNode(t.Context(), f.Node(1).ID()); err != nil {
+			t.Fatal(err)
+		}
+		plan, drained := f.plan(), f.Node(1).ID()
+		if plan.Planner == drained || slices.ContainsFunc(plan.Partitions, func(a Assignment) bool { return a.Holder == drained }) {
+			t.Errorf("got %+v, want nothing on %s", plan, drained)
+		}
+		f.awaitCounts(8, 4, 4)
+	})
+}
+
+// Open waits for a quorum for longer than RequestTimeout, until its context ends.
+func TestOpen_WaitsForQuorum(t *testing.T) {
+	withFleet(t, 1, 1, func(t *testing.T, f *fleet) {
+		f.Isolate(0)
+		ctx, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(10100*time.Millisecond, cancel)
+		if _, err := Open(ctx, f.Node(1), "p", 2); !errors.Is(err, context.Canceled) || !errors.Is(err, node.ErrNoQuorum) {
+			t.Errorf("got %v, want ErrNoQuorum and the context's error", err)
+		}
+		time.AfterFunc(25*time.Second, f.Heal)
+		f.open(1, 2)
+	})
+}

@@ -1,0 +1,125 @@
+package pool
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/pool/internal/assign"
+)
+
+// This file balances small pools against each other. Each pool is balanced to within one partition
+// for each worker, but without it the same workers would get the odd partitions of every pool.
+
+const (
+	// askSurplus is the question for assign.Worker.Surplus. The answer is a JSON number.
+	askSurplus = "surplus"
+	// spreadLock makes the planners of all pools take turns. Otherwise they would all choose the same
+	// idle worker.
+	spreadLock = indexPrefix + "spread"
+	// smallPool is the number of partitions for each worker from which one more does not matter.
+	smallPool = 10
+	// A planner compares the pools spreadRounds times after each change of its pool, with spreadPause
+	// before each round, because the other planners react to the same change.
+	spreadRounds = 3
+	spreadPause  = 2 * time.Second
+)
+
+// localWorkers has each running *worker of this process as a key. It is a package variable because
+// the pools of a node have nothing else in common.
+var localWorkers sync.Map
+
+// surplusElsewhere returns how many partitions more than its exact share this node has in its other
+// small pools.
+func (w *worker) surplusElsewhere() (sum float64) {
+	tiers := tiersOf(w.n)
+	for key := range localWorkers.Range {
+		if other := key.(*worker); other.n == w.n && other != w {
+			if v := other.view.Load(); v.small() {
+				sum += assign.Surplus(v.planInput(tiers), w.n.ID())
+			}
+		}
+	}
+	return sum
+}
+
+func (v *view) small() bool { return len(v.workers) > 1 && v.Partitions < smallPool*len(v.workers) }
+
+// spread moves the pool's odd partitions to the workers with the fewest of other pools, whenever
+// the pool has changed and come to rest. It runs until ctx ends.
+func (w *worker) spread(ctx context.Context, lead *node.Leadership) {
+	for rounds := 0; ctx.Err() == nil; {
+		changed, tiers := w.viewChanged.next(), w.tiersChanged.next()
+		var due <-chan time.Time
+		if rounds < spreadRounds {
+			due = time.After(spreadPause)
+		}
+		select {
+		case <-changed:
+			rounds = 0
+		case <-tiers:
+			rounds = 0
+		case <-due:
+			rounds++
+			if err := w.spreadOnce(ctx, lead); err != nil {
+				w.log.Debug("cannot balance the pool against other pools", "err", err)
+			}
+		case <-ctx.Done():
+		}
+	}
+}
+
+// spreadOnce looks first without the lock, so that balanced pools write nothing to the log.
+func (w *worker) spreadOnce(ctx context.Context, lead *node.Leadership) error {
+	v := w.view.Load()
+	if !v.small() {
+		return nil
+	}
+	if in, err := w.inputWithSurplus(ctx, v); err != nil || len(assign.Plan(in)) == 0 {
+		return err
+	}
+	lock, err := w.n.Shard(spreadLock).Lock(ctx, spreadLock, nil)
+	if err != nil {
+		return err
+	}
+	defer release(lock)
+	in, err := w.inputWithSurplus(ctx, v)
+	if err != nil || w.view.Load() != v {
+		return err
+	}
+	err = w.store(ctx, lead, v, in)
+	sleep(ctx, gather) // The workers should see this step before the next planner asks them.
+	return err
+}
+
+// inputWithSurplus asks the fit workers for their surplus. It fails during a rollout, and while a
+// worker runs a release that cannot answer.
+func (w *worker) inputWithSurplus(ctx context.Context, v *view) (assign.Input, error) {
+	in := w.planInput(v)
+	if slices.ContainsFunc(in.Workers, func(x assign.Worker) bool { return x.State != assign.Active }) {
+		return in, errors.New("a worker is leaving or restarting")
+	}
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	var asking errgroup.Group
+	asking.SetLimit(maxAsking)
+	for i, x := range in.Workers {
+		if x.Tier != tierFit {
+			continue
+		}
+		asking.Go(func() error { // Stops at the timeout.
+			answer, err := w.n.Ask(ctx, x.ID, string(w.keys), []byte(askSurplus))
+			if err != nil {
+				return err
+			}
+			return json.Unmarshal(answer, &in.Workers[i].Surplus)
+		})
+	}
+	return in, asking.Wait()
+}
