@@ -18,7 +18,7 @@ const (
 // acceptLoop hands each connection to its own goroutine. It continues after errors, such as running
 // out of file descriptors.
 func (t *TCP) acceptLoop() {
-	var rest time.Duration
+	var backoff time.Duration
 	for {
 		c, err := t.listener.Accept()
 		if t.ctx.Err() != nil {
@@ -29,20 +29,20 @@ func (t *TCP) acceptLoop() {
 		}
 		if err != nil {
 			t.stats.acceptErrors.Add(1)
-			if rest == 0 {
+			if backoff == 0 {
 				t.log.Warn("cannot accept connections, trying again", "err", err)
 			}
-			rest = min(max(2*rest, minBackoff), maxBackoff)
-			t.rest(rest)
+			backoff = min(max(2*backoff, minBackoff), maxBackoff)
+			t.sleep(backoff)
 			continue
 		}
-		rest = 0
+		backoff = 0
 		t.admit(c)
 	}
 }
 
-// rest waits for d or until Close is called.
-func (t *TCP) rest(d time.Duration) {
+// sleep waits for d or until Close is called.
+func (t *TCP) sleep(d time.Duration) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
@@ -65,18 +65,18 @@ func (t *TCP) admit(raw net.Conn) {
 	}
 	if evicted := t.pending.Enter(raw); evicted != nil {
 		t.refuse(evicted, errPending)
-		evicted.Close() // this ends its call of greet
+		evicted.Close() // this ends its call of readHeader
 	}
 	// Stops when the header arrives, its deadline passes, or the connection is closed by Close or
 	// evicted by a newer connection. Close waits for it.
 	t.wg.Go(func() {
-		p, err := t.greet(c)
+		p, err := t.readHeader(c)
 		if !t.pending.Leave(raw) { // evicted by a newer connection
 			c.Close()
 			return
 		}
 		if err == nil {
-			err = t.offer(c, p)
+			err = t.enqueue(c, p)
 		}
 		if err != nil {
 			if t.ctx.Err() == nil {
@@ -87,8 +87,8 @@ func (t *TCP) admit(raw net.Conn) {
 	})
 }
 
-// greet secures an accepted connection and reads which protocol it speaks.
-func (t *TCP) greet(c *conn) (Proto, error) {
+// readHeader secures an accepted connection and reads which protocol it speaks.
+func (t *TCP) readHeader(c *trackedConn) (Proto, error) {
 	if err := c.SetDeadline(time.Now().Add(t.config.HeaderTimeout)); err != nil {
 		return 0, err
 	}
@@ -107,13 +107,13 @@ func (t *TCP) greet(c *conn) (Proto, error) {
 		if !t.carriesTLS.Load() {
 			return 0, errTLS
 		}
-		c.Conn = &rewound{Conn: c.Conn, head: head[:]}
+		c.Conn = &replayConn{Conn: c.Conn, head: head[:]}
 	}
 	return p, c.SetDeadline(time.Time{})
 }
 
-// offer queues a connection for the Accept call of its protocol.
-func (t *TCP) offer(c *conn, p Proto) error {
+// enqueue queues a connection for the Accept call of its protocol.
+func (t *TCP) enqueue(c *trackedConn, p Proto) error {
 	select {
 	case t.accepts[p] <- c:
 		return nil

@@ -42,14 +42,14 @@ type Config struct {
 
 // withDefaults returns c with its zero values filled in, and an error that lists every problem.
 func (c Config) withDefaults() (Config, error) {
-	var faults []error
+	var errs []error
 	check := func(field, addr string) {
 		_, port, err := net.SplitHostPort(addr)
 		if err == nil {
 			_, err = strconv.ParseUint(port, 10, 16)
 		}
 		if err != nil {
-			faults = append(faults, fmt.Errorf("%w: %s %q: give host:port with a numeric port: %w", ErrInvalid, field, addr, err))
+			errs = append(errs, fmt.Errorf("%w: %s %q: give host:port with a numeric port: %w", ErrInvalid, field, addr, err))
 		}
 	}
 	check("Bind", c.Bind)
@@ -57,13 +57,13 @@ func (c Config) withDefaults() (Config, error) {
 		check("Advertise", c.Advertise)
 	}
 	if c.HeaderTimeout < 0 {
-		faults = append(faults, fmt.Errorf("%w: HeaderTimeout %v: give 0 or more", ErrInvalid, c.HeaderTimeout))
+		errs = append(errs, fmt.Errorf("%w: HeaderTimeout %v: give 0 or more", ErrInvalid, c.HeaderTimeout))
 	}
 	if c.HeaderTimeout == 0 {
 		c.HeaderTimeout = DefaultHeaderTimeout
 	}
 	if c.MaxConnections < 0 {
-		faults = append(faults, fmt.Errorf("%w: MaxConnections %d: give 0 or more", ErrInvalid, c.MaxConnections))
+		errs = append(errs, fmt.Errorf("%w: MaxConnections %d: give 0 or more", ErrInvalid, c.MaxConnections))
 	}
 	if c.MaxConnections == 0 {
 		c.MaxConnections = DefaultMaxConnections
@@ -71,11 +71,11 @@ func (c Config) withDefaults() (Config, error) {
 	if c.Logger == nil {
 		c.Logger = hclog.NewNullLogger()
 	}
-	return c, errors.Join(faults...)
+	return c, errors.Join(errs...)
 }
 
-// address returns the address to advertise, given the listener's actual address.
-func (c Config) address(real net.Addr) string {
+// advertiseAddr returns the address to advertise, given the listener's actual address.
+func (c Config) advertiseAddr(real net.Addr) string {
 	if c.Advertise == "" {
 		return real.String()
 	}

@@ -6,15 +6,15 @@ import (
 	"sync"
 )
 
-// A conn is a connection that the transport tracks, so that Close can close it.
-type conn struct {
+// A trackedConn is a connection that the transport tracks, so that Close can close it.
+type trackedConn struct {
 	net.Conn          // what users read and write: raw, or the result of Wrap
 	raw      net.Conn // the socket
 	set      *connSet
 }
 
 // secure replaces the socket with the connection that wrap returns.
-func (c *conn) secure(wrap func(net.Conn, bool) (net.Conn, error), server bool) error {
+func (c *trackedConn) secure(wrap func(net.Conn, bool) (net.Conn, error), server bool) error {
 	if wrap == nil {
 		return nil
 	}
@@ -27,24 +27,24 @@ func (c *conn) secure(wrap func(net.Conn, bool) (net.Conn, error), server bool) 
 }
 
 // Close closes the connection and forgets it. Later calls do nothing.
-func (c *conn) Close() error {
+func (c *trackedConn) Close() error {
 	if !c.set.remove(c) {
 		return nil
 	}
 	return c.Conn.Close()
 }
 
-// A connSet is the open connections of a transport.
+// A connSet holds the open connections of a transport. Once closed, it stays empty.
 type connSet struct {
 	mu     sync.Mutex // guards the fields below
-	open   map[*conn]struct{}
+	open   map[*trackedConn]struct{}
 	closed bool
 }
 
 // add registers a socket. If the set is already closed, add closes the socket and returns
 // net.ErrClosed.
-func (s *connSet) add(raw net.Conn) (*conn, error) {
-	c := &conn{Conn: raw, raw: raw, set: s}
+func (s *connSet) add(raw net.Conn) (*trackedConn, error) {
+	c := &trackedConn{Conn: raw, raw: raw, set: s}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
@@ -62,7 +62,7 @@ func (s *connSet) len() int {
 }
 
 // remove removes c and reports whether it was still in the set.
-func (s *connSet) remove(c *conn) bool {
+func (s *connSet) remove(c *trackedConn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	_, ok := s.open[c]

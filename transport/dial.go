@@ -60,7 +60,7 @@ func (t *TCP) dial(ctx context.Context, p Proto, addr string) (net.Conn, error) 
 // failing, or is so slow that most dials would time out.
 func (t *TCP) connect(ctx context.Context, addr string) (net.Conn, error) {
 	d := net.Dialer{KeepAliveConfig: KeepAlive()}
-	if to, late := t.udp.names.late(t.ctx, addr); late {
+	if to, ok := t.udp.dns.fallbackAddr(t.ctx, addr); ok {
 		if c, err := d.DialContext(ctx, "tcp", to.String()); err == nil {
 			return c, nil
 		}

@@ -1,6 +1,9 @@
 // Package transport moves bytes between the processes of a cluster. It knows nothing about Raft or
 // gossip.
 //
+// This package implements package node. It stays compatible, but applications should use package
+// node.
+//
 // One address carries all traffic: a TCP port and the UDP port with the same number. Each TCP
 // connection begins with a six-byte header that holds a magic number, a version and the
 // connection's Proto. The accepting side hands the connection to the caller of Accept for that

@@ -16,7 +16,8 @@ import (
 // frames.
 const FrameHeader = 8
 
-// frameStep is how much is allocated at a time for a payload that has been announced but has not arrived.
+// frameStep is how much is allocated at a time for a payload that has been announced but has not
+// arrived.
 const frameStep = 1 << 20
 
 // Errors of the frame helpers. After either error a stream is out of sync and must be closed.
@@ -87,11 +88,11 @@ func ReadFrame(r io.Reader, buf []byte, limit int) ([]byte, error) {
 	if uint64(size) > uint64(max(limit, 0)) {
 		return buf, fmt.Errorf("%w: %d bytes announced, at most %d", ErrFrameTooLarge, size, limit)
 	}
-	buf, err := readSteps(r, buf[:0], int(size))
+	buf, err := readIncrementally(r, buf[:0], int(size))
 	if err != nil {
 		return buf, err
 	}
-	if frameSum(buf) != sum {
+	if frameChecksum(buf) != sum {
 		return buf, ErrFrameCorrupt
 	}
 	return buf, nil
@@ -100,8 +101,8 @@ func ReadFrame(r io.Reader, buf []byte, limit int) ([]byte, error) {
 // maxFrame is the longest payload that the length field can announce.
 const maxFrame = min(math.MaxUint32, math.MaxInt)
 
-// readSteps reads n bytes from r into buf[:0] and grows it only as they arrive.
-func readSteps(r io.Reader, buf []byte, n int) ([]byte, error) {
+// readIncrementally reads n bytes from r into buf[:0] and grows it only as they arrive.
+func readIncrementally(r io.Reader, buf []byte, n int) ([]byte, error) {
 	for len(buf) < n {
 		have := len(buf)
 		step := min(n-have, max(frameStep, cap(buf)-have))
@@ -118,11 +119,11 @@ func readSteps(r io.Reader, buf []byte, n int) ([]byte, error) {
 
 func putFrameHeader(h, payload []byte) {
 	binary.LittleEndian.PutUint32(h, uint32(len(payload)))
-	binary.LittleEndian.PutUint32(h[4:], frameSum(payload))
+	binary.LittleEndian.PutUint32(h[4:], frameChecksum(payload))
 }
 
-// frameSum returns a frame's checksum, which covers the encoded length and then the payload.
-func frameSum(payload []byte) uint32 {
+// frameChecksum returns a frame's checksum, which covers the encoded length and then the payload.
+func frameChecksum(payload []byte) uint32 {
 	table := crc32.MakeTable(crc32.Castagnoli) // crc32 caches this table after the first call
 	var size [4]byte
 	binary.LittleEndian.PutUint32(size[:], uint32(len(payload)))

@@ -18,7 +18,7 @@ func TestNames_Find(t *testing.T) {
 		var mu sync.Mutex // guards the variables below, since lookups go on in the background
 		addr, hangs, lookups := netip.MustParseAddr("10.0.0.1"), false, 0
 		var fails error
-		n := &names{lookup: func(ctx context.Context, host string) (netip.Addr, error) {
+		n := &dnsCache{lookup: func(ctx context.Context, host string) (netip.Addr, error) {
 			mu.Lock()
 			a, err, wait := addr, fails, hangs
 			lookups++
@@ -36,7 +36,7 @@ func TestNames_Find(t *testing.T) {
 		}
 		find := func(name string) (string, time.Duration, error) {
 			began := time.Now()
-			a, err := n.find(t.Context(), name)
+			a, err := n.resolve(t.Context(), name)
 			return a.String(), time.Since(began), err
 		}
 		expect := func(name, want string) {
@@ -57,7 +57,7 @@ func TestNames_Find(t *testing.T) {
 
 		// The name now resolves to another address.
 		change(func() { addr = netip.MustParseAddr("10.0.0.2") })
-		time.Sleep(nameAge + time.Second)
+		time.Sleep(dnsRefreshInterval + time.Second)
 		expect("a:7400", "10.0.0.1:7400")
 		synctest.Wait()
 		expect("a:7400", "10.0.0.2:7400")
@@ -67,8 +67,8 @@ func TestNames_Find(t *testing.T) {
 			expect("a:7400", "10.0.0.2:7400")
 			time.Sleep(time.Second)
 		}
-		if _, took, err := find("b:7400"); err == nil || took != nameWait {
-			t.Errorf("find an unknown name while the server hangs: got %v after %v, want an error after %v", err, took, nameWait)
+		if _, took, err := find("b:7400"); err == nil || took != firstLookupWait {
+			t.Errorf("find an unknown name while the server hangs: got %v after %v, want an error after %v", err, took, firstLookupWait)
 		}
 
 		broken := errors.New("no such host")
@@ -86,7 +86,7 @@ func TestNames_Find(t *testing.T) {
 func TestNames_Late(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var takes atomic.Int64 // nanoseconds per answer
-		n := &names{lookup: func(ctx context.Context, _ string) (netip.Addr, error) {
+		n := &dnsCache{lookup: func(ctx context.Context, _ string) (netip.Addr, error) {
 			select {
 			case <-time.After(time.Duration(takes.Load())):
 				return netip.MustParseAddr("10.0.0.1"), nil
@@ -96,7 +96,7 @@ func TestNames_Late(t *testing.T) {
 		}}
 		expect := func(when string, want bool) {
 			t.Helper()
-			to, got := n.late(t.Context(), "a:7400")
+			to, got := n.fallbackAddr(t.Context(), "a:7400")
 			if got != want || got && to.String() != "10.0.0.1:7400" {
 				t.Errorf("%s: got %v, %v, want %v", when, to, got, want)
 			}
@@ -109,17 +109,17 @@ func TestNames_Late(t *testing.T) {
 		expect("the answer took 6 s", true)
 
 		takes.Store(int64(time.Millisecond))
-		time.Sleep(nameAge)
+		time.Sleep(dnsRefreshInterval)
 		expect("it is asked again", true)
 		time.Sleep(time.Second)
 		expect("the answer took a millisecond", false)
 
 		takes.Store(int64(time.Hour))
-		time.Sleep(nameAge)
+		time.Sleep(dnsRefreshInterval)
 		expect("the server has just fallen silent", false)
 		time.Sleep(2 * time.Second)
 		expect("it is silent", true)
-		if _, late := n.late(t.Context(), "10.0.0.2:7400"); late {
+		if _, late := n.fallbackAddr(t.Context(), "10.0.0.2:7400"); late {
 			t.Error("an address was looked up")
 		}
 	})
@@ -134,7 +134,7 @@ func TestTCP_Dial_NameServerIsSilent(t *testing.T) {
 	}
 	defer x.Close()
 	const peer = "peer.invalid:7400"
-	x.udp.names.m = map[string]*name{peer: {addr: netip.MustParseAddrPort(x.Addr()), looked: time.Now(), slow: true}}
+	x.udp.dns.entries = map[string]*dnsEntry{peer: {addr: netip.MustParseAddrPort(x.Addr()), finishedAt: time.Now(), slow: true}}
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	c, err := x.Dial(ctx, Raft, peer)
@@ -160,7 +160,7 @@ func TestReachable(t *testing.T) {
 		{"::", []netip.Addr{six}, six},
 		{"::", []netip.Addr{netip.MustParseAddr("::ffff:10.0.0.1")}, four},
 	} {
-		if got := reachable(c.ips, netip.MustParseAddr(c.from)); got != c.want {
+		if got := pickAddr(c.ips, netip.MustParseAddr(c.from)); got != c.want {
 			t.Errorf("from %s to a host with %v: got %v, want %v", c.from, c.ips, got, c.want)
 		}
 	}

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// steadyPiece is how much WriteSteadily writes under one deadline.
-const steadyPiece = 256 << 10
+// writeChunk is how much WriteSteadily writes under one deadline.
+const writeChunk = 256 << 10
 
 // A SteadyWriter is a connection that implements WriteSteadily itself. A TLS connection has to: a
 // write timeout breaks its stream, so progress must be judged below the encryption.
@@ -27,7 +27,7 @@ func WriteSteadily(c net.Conn, b []byte, stall time.Duration) error {
 		if err := c.SetWriteDeadline(time.Now().Add(stall)); err != nil {
 			return err
 		}
-		n, err := c.Write(b[:min(len(b), steadyPiece)])
+		n, err := c.Write(b[:min(len(b), writeChunk)])
 		if err != nil && (n == 0 || !errors.Is(err, os.ErrDeadlineExceeded)) {
 			return err
 		}

@@ -28,8 +28,8 @@ func (c *slowConn) Write(b []byte) (int, error) {
 // A large message gets through a link that accepts less than one piece before each deadline. The
 // write fails on a link that accepts nothing.
 func TestWriteSteadily_SlowLink(t *testing.T) {
-	const size = 3*steadyPiece + 7
-	c := &slowConn{takes: steadyPiece / 10}
+	const size = 3*writeChunk + 7
+	c := &slowConn{takes: writeChunk / 10}
 	if err := WriteSteadily(c, make([]byte, size), time.Second); err != nil || c.took != size {
 		t.Errorf("slow link: got %d bytes and %v, want %d", c.took, err, size)
 	}

@@ -26,7 +26,7 @@ type TCP struct {
 	log      hclog.Logger
 	addr     string
 	listener net.Listener
-	udp      datagrams
+	udp      udpSocket
 	accepts  map[Proto]chan net.Conn
 	pending  limit.Pending // connections whose header is awaited
 	refusals limit.Lines
@@ -71,11 +71,11 @@ func newTCP(c Config, listener net.Listener) *TCP {
 	t := &TCP{
 		config:   c,
 		log:      c.Logger,
-		addr:     c.address(listener.Addr()),
+		addr:     c.advertiseAddr(listener.Addr()),
 		listener: listener,
 		accepts:  make(map[Proto]chan net.Conn),
-		udp:      datagrams{packets: make(chan Packet, packetQueue), names: names{lookup: lookupFrom(listener.Addr())}},
-		conns:    connSet{open: make(map[*conn]struct{})},
+		udp:      udpSocket{packets: make(chan Packet, packetQueue), dns: dnsCache{lookup: lookupFrom(listener.Addr())}},
+		conns:    connSet{open: make(map[*trackedConn]struct{})},
 		closed:   make(chan struct{}),
 	}
 	t.ctx, t.cancel = context.WithCancel(context.Background())

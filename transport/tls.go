@@ -20,13 +20,14 @@ var _ TLSCarrier = (*TCP)(nil)
 // CarryTLS implements TLSCarrier.
 func (t *TCP) CarryTLS() { t.carriesTLS.Store(true) }
 
-// A rewound connection returns bytes that were already read from it once more.
-type rewound struct {
+// A replayConn returns head, the bytes that were read to detect the protocol, before the rest of
+// the stream. Its reader therefore sees the stream from the first byte.
+type replayConn struct {
 	net.Conn
 	head []byte
 }
 
-func (r *rewound) Read(b []byte) (int, error) {
+func (r *replayConn) Read(b []byte) (int, error) {
 	if len(r.head) == 0 {
 		return r.Conn.Read(b)
 	}

@@ -8,31 +8,31 @@ import (
 	"time"
 )
 
-// datagrams are the UDP side of a transport.
-type datagrams struct {
+// A udpSocket is the UDP side of a transport. Only packetLoop sends on packets.
+type udpSocket struct {
 	conn    *net.UDPConn // nil in some tests
 	packets chan Packet
-	names   names
+	dns     dnsCache
 }
 
 // packetLoop reads datagrams into one buffer and delivers a copy of each.
 func (t *TCP) packetLoop() {
 	buf := make([]byte, MaxPacket)
-	var rest time.Duration
+	var backoff time.Duration
 	for {
 		n, from, err := t.udp.conn.ReadFromUDPAddrPort(buf)
 		if t.ctx.Err() != nil {
 			return
 		}
 		if err != nil {
-			if rest == 0 {
+			if backoff == 0 {
 				t.log.Warn("cannot read packets, trying again", "err", err)
 			}
-			rest = min(max(2*rest, minBackoff), maxBackoff)
-			t.rest(rest)
+			backoff = min(max(2*backoff, minBackoff), maxBackoff)
+			t.sleep(backoff)
 			continue
 		}
-		rest = 0
+		backoff = 0
 		from = netip.AddrPortFrom(from.Addr().Unmap(), from.Port())
 		select {
 		case t.udp.packets <- Packet{Data: bytes.Clone(buf[:n]), From: from.String(), At: time.Now()}:
@@ -56,7 +56,7 @@ func (t *TCP) WriteTo(b []byte, addr string) error {
 	if t.ctx.Err() != nil {
 		return t.errClosed("write a packet")
 	}
-	to, err := t.udp.names.find(t.ctx, addr)
+	to, err := t.udp.dns.resolve(t.ctx, addr)
 	if err != nil {
 		return fmt.Errorf("transport: write a packet to %s: %w", addr, err)
 	}

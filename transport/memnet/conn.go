@@ -25,8 +25,8 @@ type conn struct {
 func connectLocked(from, to *Endpoint) (dialler, listener *conn) {
 	host, _, _ := net.SplitHostPort(from.addr) // Listen made it, so it splits
 	n, p := from.n, path{from.addr, to.addr}
-	there, back := newStream(n, p), newStream(n, p.back())
-	local, remote := address(n.freeLocked(host)), address(to.addr)
+	there, back := newStream(n, p), newStream(n, p.reverse())
+	local, remote := address(n.freeAddrLocked(host)), address(to.addr)
 	dialler = &conn{owner: from, in: back, out: there, local: local, remote: remote}
 	listener = &conn{owner: to, in: there, out: back, local: remote, remote: local}
 	from.conns[dialler] = struct{}{}
@@ -67,10 +67,10 @@ func (c *conn) SetDeadline(t time.Time) error {
 func (c *conn) SetReadDeadline(t time.Time) error {
 	c.owner.n.mu.Lock()
 	defer c.owner.n.mu.Unlock()
-	if c.in.end.gone {
+	if c.in.end.readerClosed {
 		return c.wrap("set", net.ErrClosed)
 	}
-	c.in.reads.setLocked(c.in, t)
+	c.in.readDeadline.setLocked(c.in, t)
 	return nil
 }
 
@@ -80,7 +80,7 @@ func (c *conn) SetWriteDeadline(t time.Time) error {
 	if c.out.end.fin {
 		return c.wrap("set", net.ErrClosed)
 	}
-	c.out.writes.setLocked(c.out, t)
+	c.out.writeDeadline.setLocked(c.out, t)
 	return nil
 }
 

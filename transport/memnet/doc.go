@@ -2,6 +2,9 @@
 // and no goroutines of its own. It waits only on condition variables, channels and timers, so it
 // runs in virtual time in a testing/synctest bubble.
 //
+// This package supports the tests of package node. It stays compatible, but applications should use
+// package nodetest.
+//
 // A Network holds endpoints and the state of the paths between them. A fault names addresses as
 // they were given to or returned by Listen, and applies to one direction unless documented
 // otherwise. It takes effect at one instant, also on existing connections. It lasts until it is

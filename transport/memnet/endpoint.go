@@ -110,13 +110,13 @@ func (e *Endpoint) Dial(ctx context.Context, p transport.Proto, addr string) (ne
 			return nil, e.wrap("dial", addr, net.ErrClosed)
 		case ctx.Err() != nil:
 			return nil, e.wrap("dial", addr, ctx.Err())
-		case n.refusedLocked(to) || n.refusedLocked(to.back()):
+		case n.refusedLocked(to) || n.refusedLocked(to.reverse()):
 			return nil, e.wrap("dial", addr, syscall.ECONNREFUSED)
-		case !n.openLocked(to) || !n.openLocked(to.back()):
+		case !n.openLocked(to) || !n.openLocked(to.reverse()):
 			n.dialers.Wait()
 			continue
 		}
-		if trip := e.tripLocked(to); !travelled && trip > 0 {
+		if trip := e.roundTripLocked(to); !travelled && trip > 0 {
 			travelled = true
 			n.mu.Unlock()
 			e.pause(ctx, trip)
@@ -127,10 +127,10 @@ func (e *Endpoint) Dial(ctx context.Context, p transport.Proto, addr string) (ne
 	}
 }
 
-// tripLocked draws how long a handshake takes.
-func (e *Endpoint) tripLocked(to path) time.Duration {
+// roundTripLocked draws how long a handshake takes.
+func (e *Endpoint) roundTripLocked(to path) time.Duration {
 	n := e.n
-	return n.delayLocked(to) + n.retransmitLocked(to) + n.delayLocked(to.back()) + n.retransmitLocked(to.back())
+	return n.delayLocked(to) + n.retransmitLocked(to) + n.delayLocked(to.reverse()) + n.retransmitLocked(to.reverse())
 }
 
 func (e *Endpoint) pause(ctx context.Context, d time.Duration) {

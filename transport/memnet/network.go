@@ -36,7 +36,7 @@ type Network struct {
 	rng       *rand.Rand
 	opts      Options
 	endpoints map[string]*Endpoint
-	paths     map[path]rule
+	paths     map[path]pathFaults
 	isolated  map[string]bool
 	held      map[string]bool
 	streams   map[*stream]struct{} // one for each direction of each open connection
@@ -51,7 +51,7 @@ func New(o Options) *Network {
 		rng:       rand.New(rand.NewPCG(o.Seed, 0x6d656d6e6574)),
 		opts:      o,
 		endpoints: make(map[string]*Endpoint),
-		paths:     make(map[path]rule),
+		paths:     make(map[path]pathFaults),
 		isolated:  make(map[string]bool),
 		held:      make(map[string]bool),
 		streams:   make(map[*stream]struct{}),
@@ -80,7 +80,7 @@ func (n *Network) Listen(addr string) (*Endpoint, error) {
 	defer n.mu.Unlock()
 	full := net.JoinHostPort(host, strconv.Itoa(int(num)))
 	if num == 0 {
-		full = n.freeLocked(host)
+		full = n.freeAddrLocked(host)
 	}
 	if n.endpoints[full] != nil {
 		return nil, fmt.Errorf("memnet: listen at %s: %w", full, syscall.EADDRINUSE)
@@ -90,8 +90,9 @@ func (n *Network) Listen(addr string) (*Endpoint, error) {
 	return e, nil
 }
 
-// freeLocked returns an unused address of host. A test has fewer endpoints than there are ports.
-func (n *Network) freeLocked(host string) string {
+// freeAddrLocked returns an unused address of host. A test has fewer endpoints than there are
+// ports.
+func (n *Network) freeAddrLocked(host string) string {
 	for {
 		addr := net.JoinHostPort(host, strconv.Itoa(n.port))
 		n.port++
@@ -108,7 +109,7 @@ func (n *Network) freeLocked(host string) string {
 func (n *Network) delayLocked(p path) time.Duration {
 	d, jitter := n.opts.Delay, n.opts.Jitter
 	r := n.paths[p]
-	if r.slow {
+	if r.hasDelay {
 		d, jitter = r.delay, r.jitter
 	}
 	if p.from == p.to {
@@ -141,12 +142,12 @@ const (
 	maxRTO = 10 * time.Second
 )
 
-// settleLocked delivers the due data of all streams. It runs before paths change, so that a new cut
-// does not withhold data that has already arrived.
-func (n *Network) settleLocked() {
+// deliverDueLocked delivers the due data of all streams. It runs before paths change, so that a new
+// cut does not withhold data that has already arrived.
+func (n *Network) deliverDueLocked() {
 	now := time.Now()
 	for s := range n.streams {
-		s.settleLocked(now)
+		s.deliverDueLocked(now)
 	}
 }
 

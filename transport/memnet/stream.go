@@ -15,32 +15,33 @@ const bufferSize = 256 << 10
 // A stream is one direction of a connection. Bytes in flight arrive when they are due and the path
 // is open. Arrival is computed on demand, so no goroutine carries them.
 type stream struct {
-	n       *Network
-	path    path
-	cond    *sync.Cond // on the network's lock: anything about this stream changed
-	buf     []byte     // arrived bytes, then those on their way
-	arrived int        // how many of buf have arrived
-	marks   []mark     // when the rest of buf is due
-	timer   *time.Timer
-	reads   deadline
-	writes  deadline
-	end     ending
+	n             *Network
+	path          path
+	cond          *sync.Cond // on the network's lock: anything about this stream changed
+	buf           []byte     // arrived bytes, then those on their way
+	arrived       int        // how many of buf have arrived
+	inFlight      []segment  // when the rest of buf is due
+	timer         *time.Timer
+	readDeadline  deadline
+	writeDeadline deadline
+	end           closeState
 }
 
-// A mark says when the next size bytes are due.
-type mark struct {
+// A segment says when the next size bytes are due. The segments of a stream cover exactly the bytes
+// in flight.
+type segment struct {
 	size int
 	due  time.Time
 }
 
-// An ending is the shutdown state of a stream.
-type ending struct {
-	reset   bool      // broken by the network; both sides see it
-	fin     bool      // the writer closed
-	finDue  time.Time // when the reader may learn that
-	eof     bool      // the reader may know that
-	gone    bool      // the reader closed
-	writing bool      // a Write is in progress; others wait, so that two never mix
+// A closeState is the shutdown state of a stream.
+type closeState struct {
+	reset        bool      // broken by the network; both sides see it
+	fin          bool      // the writer closed
+	finDue       time.Time // when the reader may learn that
+	eof          bool      // the reader may know that
+	readerClosed bool      // the reader closed
+	writing      bool      // a Write is in progress; others wait, so that two never mix
 }
 
 func newStream(n *Network, p path) *stream {
@@ -55,13 +56,13 @@ func (s *stream) read(b []byte) (int, error) {
 	defer s.n.mu.Unlock()
 	for {
 		now := time.Now()
-		s.settleLocked(now)
+		s.deliverDueLocked(now)
 		switch {
-		case s.end.gone:
+		case s.end.readerClosed:
 			return 0, net.ErrClosed
 		case s.end.reset:
 			return 0, syscall.ECONNRESET
-		case s.reads.passed(now):
+		case s.readDeadline.passed(now):
 			return 0, os.ErrDeadlineExceeded
 		case len(b) == 0:
 			return 0, nil
@@ -105,9 +106,9 @@ func (s *stream) write(b []byte) (int, error) {
 			return done, net.ErrClosed
 		case s.end.reset:
 			return done, syscall.ECONNRESET
-		case s.writes.passed(now):
+		case s.writeDeadline.passed(now):
 			return done, os.ErrDeadlineExceeded
-		case s.end.gone && s.n.openLocked(s.path) && s.n.openLocked(s.path.back()):
+		case s.end.readerClosed && s.n.openLocked(s.path) && s.n.openLocked(s.path.reverse()):
 			return done, syscall.EPIPE
 		case s.end.writing && !mine:
 			s.cond.Wait()
@@ -133,10 +134,10 @@ func (s *stream) sendLocked(b []byte, now time.Time) {
 	}
 	s.buf = append(s.buf, b...)
 	due := s.dueLocked(now)
-	if i := len(s.marks) - 1; i >= 0 && s.marks[i].due.Equal(due) {
-		s.marks[i].size += len(b)
+	if i := len(s.inFlight) - 1; i >= 0 && s.inFlight[i].due.Equal(due) {
+		s.inFlight[i].size += len(b)
 	} else {
-		s.marks = append(s.marks, mark{size: len(b), due: due})
+		s.inFlight = append(s.inFlight, segment{size: len(b), due: due})
 	}
 	s.cond.Broadcast()
 }
@@ -147,17 +148,17 @@ func (s *stream) dueLocked(now time.Time) time.Time {
 	return now.Add(s.n.delayLocked(s.path) + s.n.retransmitLocked(s.path))
 }
 
-// settleLocked lets everything arrive that is due, if the path is open.
-func (s *stream) settleLocked(now time.Time) {
-	if len(s.marks) == 0 && !s.end.fin || !s.n.openLocked(s.path) {
+// deliverDueLocked lets everything arrive that is due, if the path is open.
+func (s *stream) deliverDueLocked(now time.Time) {
+	if len(s.inFlight) == 0 && !s.end.fin || !s.n.openLocked(s.path) {
 		return
 	}
 	i := 0
-	for ; i < len(s.marks) && !s.marks[i].due.After(now); i++ {
-		s.arrived += s.marks[i].size
+	for ; i < len(s.inFlight) && !s.inFlight[i].due.After(now); i++ {
+		s.arrived += s.inFlight[i].size
 	}
-	s.marks = s.marks[i:]
-	if len(s.marks) == 0 && s.end.fin && !s.end.finDue.After(now) {
+	s.inFlight = s.inFlight[i:]
+	if len(s.inFlight) == 0 && s.end.fin && !s.end.finDue.After(now) {
 		s.end.eof = true
 	}
 }
@@ -169,8 +170,8 @@ func (s *stream) armLocked(now time.Time) {
 	switch {
 	case !s.n.openLocked(s.path):
 		return
-	case len(s.marks) > 0:
-		due = s.marks[0].due
+	case len(s.inFlight) > 0:
+		due = s.inFlight[0].due
 	case s.end.fin:
 		due = s.end.finDue
 	default:
@@ -194,14 +195,14 @@ func (s *stream) closeWriteLocked(now time.Time) {
 	if !s.end.fin {
 		s.end.fin, s.end.finDue = true, s.dueLocked(now)
 	}
-	s.writes.stop()
+	s.writeDeadline.stop()
 	s.doneLocked()
 }
 
 // closeReadLocked is the reader's close: what is in the stream is lost.
 func (s *stream) closeReadLocked() {
-	s.end.gone = true
-	s.reads.stop()
+	s.end.readerClosed = true
+	s.readDeadline.stop()
 	if s.timer != nil {
 		s.timer.Stop()
 	}
@@ -215,9 +216,9 @@ func (s *stream) resetLocked() {
 }
 
 func (s *stream) doneLocked() {
-	if s.end.reset || s.end.fin && s.end.gone {
+	if s.end.reset || s.end.fin && s.end.readerClosed {
 		delete(s.n.streams, s)
-		s.buf, s.marks, s.arrived = nil, nil, 0
+		s.buf, s.inFlight, s.arrived = nil, nil, 0
 	}
 	s.cond.Broadcast()
 }

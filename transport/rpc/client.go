@@ -14,12 +14,12 @@ import (
 // A Client makes calls over one connection per address, which it dials on demand and closes when
 // idle. It is safe for concurrent use. Create it with NewClient and release it with Close.
 type Client struct {
-	t      transport.Transport
-	o      Options
-	ctx    context.Context // ends when Close begins; bounds the dials
-	cancel context.CancelFunc
-	calls  sync.Pool // of *call
-	wg     sync.WaitGroup
+	transport transport.Transport
+	opts      Options
+	ctx       context.Context // ends when Close begins; bounds the dials
+	cancel    context.CancelFunc
+	calls     sync.Pool // of *call
+	wg        sync.WaitGroup
 
 	mu     sync.RWMutex     // guards the fields below
 	peers  map[string]*peer // by address
@@ -29,9 +29,9 @@ type Client struct {
 // NewClient returns a client that dials through t. It opens no connection yet. Close the client
 // before closing t.
 func NewClient(t transport.Transport, o *Options) *Client {
-	c := &Client{t: t, o: o.withDefaults(), peers: make(map[string]*peer)}
+	c := &Client{transport: t, opts: o.withDefaults(), peers: make(map[string]*peer)}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
-	c.calls.New = func() any { return &call{answer: make(chan answer, 1)} }
+	c.calls.New = func() any { return &call{response: make(chan response, 1)} }
 	return c
 }
 
@@ -43,8 +43,8 @@ func NewClient(t transport.Transport, o *Options) *Client {
 // not, and ErrInterrupted that it may have run. Both wrap the reason, such as ctx.Err() or, after
 // Close, net.ErrClosed.
 func (c *Client) Call(ctx context.Context, addr string, method uint16, body []byte) ([]byte, error) {
-	if len(body) > c.o.MaxBody {
-		return nil, notSent(addr, fmt.Errorf("%w: a body of %d bytes, at most %d", transport.ErrFrameTooLarge, len(body), c.o.MaxBody))
+	if len(body) > c.opts.MaxBody {
+		return nil, notSent(addr, fmt.Errorf("%w: a body of %d bytes, at most %d", transport.ErrFrameTooLarge, len(body), c.opts.MaxBody))
 	}
 	m := message{kind: kindRequest, code: method, body: body}
 	for range 2 { // a connection that ended just now, as idle or broken, is replaced once
@@ -53,7 +53,7 @@ func (c *Client) Call(ctx context.Context, addr string, method uint16, body []by
 		}
 		conn, err := c.connection(ctx, addr)
 		if err == nil {
-			err = m.budget(ctx)
+			err = m.setTimeout(ctx)
 		}
 		if err != nil {
 			return nil, notSent(addr, err)
@@ -65,8 +65,8 @@ func (c *Client) Call(ctx context.Context, addr string, method uint16, body []by
 	return nil, notSent(addr, errRetired)
 }
 
-// budget sets the message's timeout to the time that ctx has left, or fails if none is left.
-func (m *message) budget(ctx context.Context) error {
+// setTimeout sets the message's timeout to the time that ctx has left, or fails if none is left.
+func (m *message) setTimeout(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}

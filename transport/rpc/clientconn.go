@@ -11,41 +11,42 @@ import (
 )
 
 // A clientConn is a client's connection to one address, and the calls that wait for an answer on
-// it.
+// it. No call is registered once broken is set.
 type clientConn struct {
-	client *Client
-	addr   string
-	link   *link
-	looked time.Time // time of creation or of the last DNS lookup; used by the writer
+	client     *Client
+	addr       string
+	link       *link
+	resolvedAt time.Time // time of creation or of the last DNS lookup; used by the writer
 
-	mu     sync.Mutex       // guards the fields below
-	calls  map[uint64]*call // by id
-	lastID uint64
-	used   time.Time // when the last call ended
-	left   bool      // new calls go over another connection
-	broken error     // why there will be no more calls
+	mu       sync.Mutex       // guards the fields below
+	calls    map[uint64]*call // by id
+	lastID   uint64
+	lastUsed time.Time // when the last call ended
+	draining bool      // new calls go over another connection
+	broken   error     // why there will be no more calls
 }
 
-// A call waits for a single answer. Calls are pooled.
+// A call waits for a single response. Calls are pooled, and the channel of a pooled call is empty.
 type call struct {
-	answer chan answer // one slot
+	response chan response // one slot
 }
 
-type answer struct {
-	body []byte
-	err  *RemoteError
-	cut  error // the connection broke
+// A response is the outcome of a call. At most one field is set.
+type response struct {
+	body    []byte
+	err     *RemoteError
+	connErr error // the connection broke
 }
 
 func newClientConn(c *Client, nc net.Conn, addr string) *clientConn {
 	now := time.Now()
-	return &clientConn{client: c, addr: addr, link: newLink(nc, &c.o), looked: now, calls: make(map[uint64]*call), used: now}
+	return &clientConn{client: c, addr: addr, link: newLink(nc, &c.opts), resolvedAt: now, calls: make(map[uint64]*call), lastUsed: now}
 }
 
 // call sends m and waits. It returns an unwrapped errRetired if the connection had already ended.
 func (c *clientConn) call(ctx context.Context, m message) ([]byte, error) {
 	w := c.client.calls.Get().(*call)
-	if m.id = c.enter(w); m.id == 0 {
+	if m.id = c.register(w); m.id == 0 {
 		c.client.calls.Put(w)
 		// The goroutine that noticed the end also drops the connection, but it must be gone before
 		// the caller looks for another one.
@@ -58,11 +59,11 @@ func (c *clientConn) call(ctx context.Context, m message) ([]byte, error) {
 		err = ctx.Err()
 		fallthrough
 	case err != nil:
-		c.leave(m.id, w)
+		c.unregister(m.id, w)
 		return nil, notSent(c.addr, err)
 	}
 	select {
-	case a := <-w.answer:
+	case a := <-w.response:
 		c.client.calls.Put(w)
 		return c.result(a, at)
 	case <-ctx.Done():
@@ -71,12 +72,12 @@ func (c *clientConn) call(ctx context.Context, m message) ([]byte, error) {
 }
 
 // result turns an answer into what Call returns.
-func (c *clientConn) result(a answer, at ticket) ([]byte, error) {
+func (c *clientConn) result(a response, at frameOffset) ([]byte, error) {
 	switch {
-	case a.cut != nil && c.link.out.retract(at):
-		return nil, notSent(c.addr, a.cut)
-	case a.cut != nil:
-		return nil, interrupted(c.addr, a.cut)
+	case a.connErr != nil && c.link.out.retract(at):
+		return nil, notSent(c.addr, a.connErr)
+	case a.connErr != nil:
+		return nil, interrupted(c.addr, a.connErr)
 	case a.err != nil:
 		return nil, a.err
 	}
@@ -85,21 +86,21 @@ func (c *clientConn) result(a answer, at ticket) ([]byte, error) {
 
 // abandon ends a call whose context has ended. It retracts the request if it is still queued, and
 // otherwise sends a cancellation.
-func (c *clientConn) abandon(ctx context.Context, id uint64, w *call, at ticket) ([]byte, error) {
-	if a, answered := c.leave(id, w); answered {
+func (c *clientConn) abandon(ctx context.Context, id uint64, w *call, at frameOffset) ([]byte, error) {
+	if a, answered := c.unregister(id, w); answered {
 		return c.result(a, at)
 	}
 	if c.link.out.retract(at) {
 		return nil, notSent(c.addr, ctx.Err())
 	}
-	// The cancellation is queued even if the outbox is full, because it is small and there is at
+	// The cancellation is queued even if the queue is full, because it is small and there is at
 	// most one per sent request. A broken link refuses it and does not need it.
 	_, _, _ = c.link.out.put(&message{kind: kindCancel, id: id}, true)
 	return nil, interrupted(c.addr, ctx.Err())
 }
 
-// enter registers a call and returns its id, or 0 if the connection has ended.
-func (c *clientConn) enter(w *call) uint64 {
+// register registers a call and returns its id, or 0 if the connection has ended.
+func (c *clientConn) register(w *call) uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.broken != nil {
@@ -110,15 +111,16 @@ func (c *clientConn) enter(w *call) uint64 {
 	return c.lastID
 }
 
-// leave withdraws a call and returns it to the pool. If the answer arrived first, leave returns it.
-func (c *clientConn) leave(id uint64, w *call) (a answer, answered bool) {
+// unregister withdraws a call and returns it to the pool. If the answer arrived first, unregister
+// returns it.
+func (c *clientConn) unregister(id uint64, w *call) (a response, answered bool) {
 	c.mu.Lock()
 	_, waiting := c.calls[id]
 	delete(c.calls, id)
-	c.used = time.Now()
+	c.lastUsed = time.Now()
 	c.mu.Unlock()
 	if !waiting {
-		a = <-w.answer // it was put there before the call was taken out
+		a = <-w.response // it was put there before the call was taken out
 	}
 	c.client.calls.Put(w)
 	return a, !waiting
@@ -130,31 +132,31 @@ func (c *clientConn) readLoop() {
 	for {
 		m, b, err := c.link.read(buf)
 		if err != nil {
-			c.end(err)
+			c.fail(err)
 			return
 		}
 		buf = b
 		switch m.kind {
 		case kindResponse:
 			body := m.body
-			if cap(b) > keepSize {
+			if cap(b) > maxReusedBuffer {
 				buf = nil // too large to keep: the caller may have it
 			} else {
 				body = bytes.Clone(body)
 			}
-			c.deliver(m.id, answer{body: body})
+			c.deliver(m.id, response{body: body})
 		case kindError:
-			c.deliver(m.id, answer{err: &RemoteError{Code: m.code, Text: string(m.body)}})
+			c.deliver(m.id, response{err: &RemoteError{Code: m.code, Text: string(m.body)}})
 		case kindPing:
 		default:
-			c.end(errProtocol)
+			c.fail(errProtocol)
 			return
 		}
 	}
 }
 
 // deliver gives an answer to its call, unless the caller has left.
-func (c *clientConn) deliver(id uint64, a answer) {
+func (c *clientConn) deliver(id uint64, a response) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	w := c.calls[id]
@@ -162,14 +164,14 @@ func (c *clientConn) deliver(id uint64, a answer) {
 		return
 	}
 	delete(c.calls, id)
-	w.answer <- a
+	w.response <- a
 	if len(c.calls) == 0 {
-		c.used = time.Now()
+		c.lastUsed = time.Now()
 	}
 }
 
-// end breaks the link and ends all calls.
-func (c *clientConn) end(err error) {
+// fail breaks the link and ends all calls.
+func (c *clientConn) fail(err error) {
 	c.link.close(err)
 	err = c.link.err // the first reason, if there was one
 	c.mu.Lock()
@@ -179,31 +181,31 @@ func (c *clientConn) end(err error) {
 	}
 	for id, w := range c.calls {
 		delete(c.calls, id)
-		w.answer <- answer{cut: err}
+		w.response <- response{connErr: err}
 	}
 	switch {
 	case errors.Is(err, errProtocol):
-		c.client.o.Logger.Warn("broke a connection", "peer", c.addr, "err", err)
+		c.client.opts.Logger.Warn("broke a connection", "peer", c.addr, "err", err)
 	case !errors.Is(err, errIdle) && !errors.Is(err, net.ErrClosed):
-		c.client.o.Logger.Debug("connection broken", "peer", c.addr, "err", err)
+		c.client.opts.Logger.Debug("connection broken", "peer", c.addr, "err", err)
 	}
 }
 
-// tend runs at each tick of the writer.
-func (c *clientConn) tend() {
-	c.retireIdle()
-	if c.client.o.Lookup != nil && time.Since(c.looked) >= c.client.o.Idle {
-		c.looked = time.Now()
-		c.client.wg.Go(c.follow) // stops with the link at the latest; Close waits for it
+// onTick runs at each tick of the writer.
+func (c *clientConn) onTick() {
+	c.closeIfIdle()
+	if c.client.opts.Lookup != nil && time.Since(c.resolvedAt) >= c.client.opts.Idle {
+		c.resolvedAt = time.Now()
+		c.client.wg.Go(c.drainIfMoved) // stops with the link at the latest; Close waits for it
 	}
 }
 
-// retireIdle closes the connection if it has no calls and has been idle for long or replaced.
-func (c *clientConn) retireIdle() {
+// closeIfIdle closes the connection if it has no calls and has been idle for long or replaced.
+func (c *clientConn) closeIfIdle() {
 	c.mu.Lock()
-	idle := len(c.calls) == 0 && (c.left || time.Since(c.used) >= c.client.o.Idle)
+	idle := len(c.calls) == 0 && (c.draining || time.Since(c.lastUsed) >= c.client.opts.Idle)
 	if idle && c.broken == nil {
-		c.broken = errIdle // from here on no call enters
+		c.broken = errIdle // no call can register from here on
 	}
 	c.mu.Unlock()
 	if idle {
@@ -211,18 +213,18 @@ func (c *clientConn) retireIdle() {
 	}
 }
 
-// follow retires the connection if its host name now resolves to another address. Calls in progress
-// finish on it. Otherwise a node that took over the old address could answer without knowing that
-// another node is meant.
-func (c *clientConn) follow() {
-	if !c.moved() {
+// drainIfMoved retires the connection if its host name now resolves to another address. Calls in
+// progress finish on it. Otherwise a node that took over the old address could answer without
+// knowing that another node is meant.
+func (c *clientConn) drainIfMoved() {
+	if !c.hostMoved() {
 		return
 	}
 	c.mu.Lock()
-	again := c.left
-	c.left = true
+	wasDraining := c.draining
+	c.draining = true
 	c.mu.Unlock()
-	if again {
+	if wasDraining {
 		return
 	}
 	c.client.drop(c)
@@ -233,19 +235,19 @@ func (c *clientConn) follow() {
 	}
 }
 
-// moved reports whether the address has a host name that now resolves elsewhere. A name that cannot
-// be resolved has not moved.
-func (c *clientConn) moved() bool {
+// hostMoved reports whether the address has a host name that now resolves elsewhere. A name that
+// cannot be resolved has not moved.
+func (c *clientConn) hostMoved() bool {
 	host, _, err := net.SplitHostPort(c.addr)
 	if err != nil || net.ParseIP(host) != nil {
 		return false
 	}
-	here, _, err := net.SplitHostPort(c.link.nc.RemoteAddr().String())
+	connected, _, err := net.SplitHostPort(c.link.nc.RemoteAddr().String())
 	if err != nil {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(c.client.ctx, c.client.o.DialTimeout)
+	ctx, cancel := context.WithTimeout(c.client.ctx, c.client.opts.DialTimeout)
 	defer cancel()
-	addrs, err := c.client.o.Lookup(ctx, host)
-	return err == nil && !slices.Contains(addrs, here)
+	addrs, err := c.client.opts.Lookup(ctx, host)
+	return err == nil && !slices.Contains(addrs, connected)
 }

@@ -3,6 +3,9 @@
 // methods are numbers, bodies are bytes, and there is no discovery, retry or load balancing. Only
 // the callers know what is safe to repeat.
 //
+// This package implements package node. It stays compatible, but applications should use package
+// node.
+//
 // # Contract
 //
 // A failed Call says whether the handler may have run. After [ErrNotSent] it has not run and will

@@ -35,8 +35,8 @@ func (e *RemoteError) Error() string {
 	return fmt.Sprintf("rpc: remote error %d: %s", e.Code, e.Text)
 }
 
-// remote converts a handler's error to the form in which it is sent.
-func remote(err error) *RemoteError {
+// toRemoteError converts a handler's error to the form in which it is sent.
+func toRemoteError(err error) *RemoteError {
 	if e, ok := errors.AsType[*RemoteError](err); ok {
 		return e
 	}

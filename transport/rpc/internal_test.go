@@ -43,7 +43,8 @@ func TestMessage_RoundTrip(t *testing.T) {
 	}
 }
 
-// The longest body of each kind fits the frame that the reader accepts; one byte more is refused and changes nothing.
+// The longest body of each kind fits the frame that the reader accepts; one byte more is refused
+// and changes nothing.
 func TestMessage_Limits(t *testing.T) {
 	for _, maxBody := range []int{1, 100, 1 << 20} {
 		for _, k := range []kind{kindRequest, kindResponse} {
@@ -68,8 +69,8 @@ func TestMessage_Limits(t *testing.T) {
 // A retracted frame becomes a ping. The frames around it are unchanged, and the stream stays in
 // sync.
 func TestOutbox_Retract(t *testing.T) {
-	o := newOutbox(100)
-	put := func(id uint64) ticket {
+	o := newSendQueue(100)
+	put := func(id uint64) frameOffset {
 		at, full, err := o.put(&message{kind: kindRequest, id: id, body: fmt.Append(nil, "body ", id)}, false)
 		if full != nil || err != nil {
 			t.Fatal(full, err)
@@ -80,7 +81,7 @@ func TestOutbox_Retract(t *testing.T) {
 	if got := len(o.take(nil)); got == 0 {
 		t.Fatal("nothing to take")
 	}
-	var at []ticket
+	var at []frameOffset
 	for id := range uint64(3) {
 		at = append(at, put(10+id))
 	}
@@ -118,7 +119,7 @@ func TestOutbox_Retract(t *testing.T) {
 // A full outbox blocks senders until the writer drains it or the outbox fails. Mandatory frames are
 // accepted regardless.
 func TestOutbox_Full(t *testing.T) {
-	o := newOutbox(highWater)
+	o := newSendQueue(highWater)
 	m := &message{kind: kindRequest, body: make([]byte, highWater)}
 	if _, full, err := o.put(m, false); full != nil || err != nil {
 		t.Fatal(full, err)

@@ -15,13 +15,13 @@ import (
 // readBuffer is how much a connection reads at a time: a whole batch of small frames.
 const readBuffer = 32 << 10
 
-// A link is the part of a connection that both sides have in common: an outbox with its writer,
+// A link is the part of a connection that both sides have in common: a sendQueue with its writer,
 // pings, and a reader that detects silence. Its owner runs writeLoop in one goroutine and calls
 // read from another.
 type link struct {
 	nc   net.Conn
-	o    *Options
-	out  *outbox
+	opts *Options
+	out  *sendQueue
 	in   *bufio.Reader
 	done chan struct{} // closed when the link is broken
 	once sync.Once
@@ -29,8 +29,8 @@ type link struct {
 }
 
 func newLink(nc net.Conn, o *Options) *link {
-	l := &link{nc: nc, o: o, out: newOutbox(o.MaxBody), done: make(chan struct{})}
-	l.in = bufio.NewReaderSize(&ear{nc: nc, dead: o.Dead}, readBuffer)
+	l := &link{nc: nc, opts: o, out: newSendQueue(o.MaxBody), done: make(chan struct{})}
+	l.in = bufio.NewReaderSize(&idleTimeoutReader{nc: nc, timeout: o.Dead}, readBuffer)
 	return l
 }
 
@@ -47,7 +47,7 @@ func (l *link) close(err error) {
 
 // send queues m, waiting for room until the link breaks or quit is closed. If quit is closed first,
 // stopped is true and m is not queued.
-func (l *link) send(m *message, quit <-chan struct{}) (at ticket, stopped bool, err error) {
+func (l *link) send(m *message, quit <-chan struct{}) (at frameOffset, stopped bool, err error) {
 	for {
 		at, full, err := l.out.put(m, false)
 		if full == nil {
@@ -64,7 +64,7 @@ func (l *link) send(m *message, quit <-chan struct{}) (at ticket, stopped bool, 
 // writeLoop writes queued frames in batches until the link breaks. At each tick it calls onTick and
 // then queues a ping.
 func (l *link) writeLoop(onTick func()) {
-	tick := time.NewTicker(l.o.Dead / pings)
+	tick := time.NewTicker(l.opts.Dead / pingsPerTimeout)
 	defer tick.Stop()
 	for {
 		select {
@@ -89,7 +89,7 @@ func (l *link) writeLoop(onTick func()) {
 
 // read returns the next message and the buffer that holds its body, which is buf if it fits.
 func (l *link) read(buf []byte) (message, []byte, error) {
-	buf, err := transport.ReadFrame(l.in, buf, maxPayload(l.o.MaxBody))
+	buf, err := transport.ReadFrame(l.in, buf, maxPayload(l.opts.MaxBody))
 	if err != nil {
 		if errors.Is(err, os.ErrDeadlineExceeded) {
 			err = errDead
@@ -100,21 +100,21 @@ func (l *link) read(buf []byte) (message, []byte, error) {
 	return m, buf, err
 }
 
-// An ear reads a connection and fails when nothing arrives for too long. A deliberate pause in
-// reading does not count, so it does not make the peer look dead.
-type ear struct {
-	nc   net.Conn
-	dead time.Duration
-	set  time.Time // when the deadline was last moved
+// An idleTimeoutReader reads a connection and fails when nothing arrives for too long. A deliberate
+// pause in reading does not count, so it does not make the peer look dead.
+type idleTimeoutReader struct {
+	nc         net.Conn
+	timeout    time.Duration
+	extendedAt time.Time // when the deadline was last moved
 }
 
-func (r *ear) Read(b []byte) (int, error) {
+func (r *idleTimeoutReader) Read(b []byte) (int, error) {
 	// Moving the deadline at every read would cost more than the read, so it may be an eighth late.
-	if now := time.Now(); now.Sub(r.set) > r.dead/8 {
-		if err := r.nc.SetReadDeadline(now.Add(r.dead + r.dead/8)); err != nil {
+	if now := time.Now(); now.Sub(r.extendedAt) > r.timeout/8 {
+		if err := r.nc.SetReadDeadline(now.Add(r.timeout + r.timeout/8)); err != nil {
 			return 0, err
 		}
-		r.set = now
+		r.extendedAt = now
 	}
 	return r.nc.Read(b)
 }

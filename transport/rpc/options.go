@@ -32,8 +32,8 @@ type Options struct {
 	Logger hclog.Logger
 }
 
-// pings is how many pings fit into Options.Dead.
-const pings = 3
+// pingsPerTimeout is how many pings fit into Options.Dead.
+const pingsPerTimeout = 3
 
 // withDefaults returns a copy with the zero fields filled in.
 func (o *Options) withDefaults() Options {
@@ -41,20 +41,20 @@ func (o *Options) withDefaults() Options {
 	if o != nil {
 		c = *o
 	}
-	c.MaxBody = or(c.MaxBody, 8<<20)
-	c.Dead = or(c.Dead, 3*time.Second)
-	c.Idle = or(c.Idle, time.Minute)
-	c.DialTimeout = or(c.DialTimeout, 2*time.Second)
-	c.DialRest = or(c.DialRest, 50*time.Millisecond)
-	c.MaxInFlight = or(c.MaxInFlight, 4096)
+	c.MaxBody = positiveOr(c.MaxBody, 8<<20)
+	c.Dead = positiveOr(c.Dead, 3*time.Second)
+	c.Idle = positiveOr(c.Idle, time.Minute)
+	c.DialTimeout = positiveOr(c.DialTimeout, 2*time.Second)
+	c.DialRest = positiveOr(c.DialRest, 50*time.Millisecond)
+	c.MaxInFlight = positiveOr(c.MaxInFlight, 4096)
 	if c.Logger == nil {
 		c.Logger = hclog.NewNullLogger()
 	}
 	return c
 }
 
-// or is v, or def if v is zero or negative.
-func or[T int | time.Duration](v, def T) T {
+// positiveOr returns v, or def if v is zero or negative.
+func positiveOr[T int | time.Duration](v, def T) T {
 	if v > 0 {
 		return v
 	}

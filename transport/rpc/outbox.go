@@ -8,13 +8,13 @@ import (
 )
 
 const (
-	highWater = 1 << 20 // senders wait when this much is queued
-	keepSize  = 1 << 18 // larger buffers are not kept for the next round
+	highWater       = 1 << 20 // senders wait when this much is queued
+	maxReusedBuffer = 1 << 18 // larger buffers are not kept for the next round
 )
 
-// An outbox gathers the frames that wait for a connection's writer, which takes all of them at
+// A sendQueue gathers the frames that wait for a connection's writer, which takes all of them at
 // once. It knows for each frame whether the writer has taken it.
-type outbox struct {
+type sendQueue struct {
 	maxBody int
 	wake    chan struct{} // one slot: there is something to take
 
@@ -26,36 +26,36 @@ type outbox struct {
 	err   error         // why no more frames are accepted
 }
 
-// A ticket identifies a frame by its offset among all bytes that have gone through the outbox.
-type ticket uint64
+// A frameOffset identifies a frame by its offset among all bytes that have gone through the queue.
+type frameOffset uint64
 
-func newOutbox(maxBody int) *outbox {
-	return &outbox{maxBody: maxBody, wake: make(chan struct{}, 1)}
+func newSendQueue(maxBody int) *sendQueue {
+	return &sendQueue{maxBody: maxBody, wake: make(chan struct{}, 1)}
 }
 
-// put queues m. If the outbox is full and must is false, it queues nothing and returns a channel
+// put queues m. If the queue is full and force is false, it queues nothing and returns a channel
 // that is closed when there is room.
-func (o *outbox) put(m *message, must bool) (ticket, <-chan struct{}, error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.err != nil {
-		return 0, nil, o.err
+func (q *sendQueue) put(m *message, force bool) (frameOffset, <-chan struct{}, error) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.err != nil {
+		return 0, nil, q.err
 	}
-	if len(o.buf) >= highWater && !must {
-		if o.space == nil {
-			o.space = make(chan struct{})
+	if len(q.buf) >= highWater && !force {
+		if q.space == nil {
+			q.space = make(chan struct{})
 		}
-		return 0, o.space, nil
+		return 0, q.space, nil
 	}
-	at := ticket(o.base + uint64(len(o.buf)))
-	empty := len(o.buf) == 0
+	at := frameOffset(q.base + uint64(len(q.buf)))
+	empty := len(q.buf) == 0
 	var err error
-	if o.buf, err = appendMessage(o.buf, m, o.maxBody); err != nil {
+	if q.buf, err = appendMessage(q.buf, m, q.maxBody); err != nil {
 		return 0, nil, err
 	}
 	if empty {
 		select {
-		case o.wake <- struct{}{}:
+		case q.wake <- struct{}{}:
 		default:
 		}
 	}
@@ -64,39 +64,39 @@ func (o *outbox) put(m *message, must bool) (ticket, <-chan struct{}, error) {
 
 // take returns all queued frames, or nil, and the writer then owns them. used is the buffer from
 // the previous call.
-func (o *outbox) take(used []byte) []byte {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if cap(used) > 0 && cap(used) <= keepSize {
-		o.spare = used[:0]
+func (q *sendQueue) take(used []byte) []byte {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if cap(used) > 0 && cap(used) <= maxReusedBuffer {
+		q.spare = used[:0]
 	}
-	if o.err != nil || len(o.buf) == 0 {
+	if q.err != nil || len(q.buf) == 0 {
 		return nil
 	}
-	b := o.buf
-	o.base += uint64(len(b))
-	o.buf, o.spare = o.spare, nil
-	if o.space != nil {
-		close(o.space)
-		o.space = nil
+	b := q.buf
+	q.base += uint64(len(b))
+	q.buf, q.spare = q.spare, nil
+	if q.space != nil {
+		close(q.space)
+		q.space = nil
 	}
 	return b
 }
 
 // retract withdraws a request unless the writer has taken it. If it returns true, the request will
 // never be sent.
-func (o *outbox) retract(t ticket) bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if uint64(t) < o.base {
+func (q *sendQueue) retract(t frameOffset) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if uint64(t) < q.base {
 		return false
 	}
-	if o.err != nil {
+	if q.err != nil {
 		return true
 	}
-	at := int(uint64(t) - o.base)
-	size := int(binary.LittleEndian.Uint32(o.buf[at:]))
-	frame := o.buf[at : at+transport.FrameHeader+size]
+	at := int(uint64(t) - q.base)
+	size := int(binary.LittleEndian.Uint32(q.buf[at:]))
+	frame := q.buf[at : at+transport.FrameHeader+size]
 	frame[transport.FrameHeader] = byte(kindPing)
 	// Its length has not changed, so it is within its bound.
 	_ = transport.EndFrame(frame, 0, size)
@@ -104,15 +104,15 @@ func (o *outbox) retract(t ticket) bool {
 }
 
 // fail rejects all later frames with err. Frames that were not taken will never be sent.
-func (o *outbox) fail(err error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.err == nil {
-		o.err = err
+func (q *sendQueue) fail(err error) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.err == nil {
+		q.err = err
 	}
-	o.spare = nil
-	if o.space != nil {
-		close(o.space)
-		o.space = nil
+	q.spare = nil
+	if q.space != nil {
+		close(q.space)
+		q.space = nil
 	}
 }

@@ -53,16 +53,16 @@ func (c *Client) shareDial(addr string) *dial {
 	p := c.peers[addr]
 	switch {
 	case c.closed:
-		return ended(nil, net.ErrClosed)
+		return finishedDial(nil, net.ErrClosed)
 	case p == nil:
 	case p.conn != nil:
-		return ended(p.conn, nil)
+		return finishedDial(p.conn, nil)
 	case p.dial != nil:
 		return p.dial
 	case now.Before(p.until):
 		return p.failed
 	}
-	c.forgetLocked(now)
+	c.pruneFailedLocked(now)
 	d := &dial{done: make(chan struct{})}
 	c.peers[addr] = &peer{dial: d}
 	// Stops when the dial has succeeded or failed, DialTimeout or Close at the latest; Close waits
@@ -71,14 +71,15 @@ func (c *Client) shareDial(addr string) *dial {
 	return d
 }
 
-func ended(conn *clientConn, err error) *dial {
+func finishedDial(conn *clientConn, err error) *dial {
 	d := &dial{done: make(chan struct{}), conn: conn, err: err}
 	close(d.done)
 	return d
 }
 
-// forgetLocked drops expired failures, so that the addresses of nodes that moved do not accumulate.
-func (c *Client) forgetLocked(now time.Time) {
+// pruneFailedLocked drops expired failures, so that the addresses of nodes that moved do not
+// accumulate.
+func (c *Client) pruneFailedLocked(now time.Time) {
 	for addr, p := range c.peers {
 		if p.failed != nil && !now.Before(p.until) {
 			delete(c.peers, addr)
@@ -88,9 +89,9 @@ func (c *Client) forgetLocked(now time.Time) {
 
 // runDial dials and records the outcome.
 func (c *Client) runDial(d *dial, addr string) {
-	ctx, cancel := context.WithTimeout(c.ctx, c.o.DialTimeout)
+	ctx, cancel := context.WithTimeout(c.ctx, c.opts.DialTimeout)
 	defer cancel()
-	nc, err := c.t.Dial(ctx, transport.RPC, addr)
+	nc, err := c.transport.Dial(ctx, transport.RPC, addr)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	defer close(d.done)
@@ -102,7 +103,7 @@ func (c *Client) runDial(d *dial, addr string) {
 		d.err = net.ErrClosed
 	case err != nil:
 		d.err = fmt.Errorf("rpc: dial: %w", err)
-		c.peers[addr] = &peer{failed: d, until: time.Now().Add(c.o.DialRest)}
+		c.peers[addr] = &peer{failed: d, until: time.Now().Add(c.opts.DialRest)}
 	default:
 		d.conn = newClientConn(c, nc, addr)
 		c.peers[addr] = &peer{conn: d.conn}
@@ -113,7 +114,7 @@ func (c *Client) runDial(d *dial, addr string) {
 // startLocked starts the two goroutines of a connection.
 func (c *Client) startLocked(conn *clientConn) {
 	// Stops when the link breaks, at the latest at Close, which waits for it.
-	c.wg.Go(func() { conn.link.writeLoop(conn.tend) })
+	c.wg.Go(func() { conn.link.writeLoop(conn.onTick) })
 	// Stops when the link breaks, at the latest at Close, which waits for it.
 	c.wg.Go(func() {
 		conn.readLoop()

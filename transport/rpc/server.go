@@ -26,29 +26,29 @@ type Handler func(ctx context.Context, r Request) (body []byte, err error)
 // A Server accepts connections of protocol RPC and runs a handler for each request. Create it with
 // Serve and stop it with Close.
 type Server struct {
-	t      transport.Transport
-	h      Handler
-	o      Options
-	ctx    context.Context // ends when Close begins
-	cancel context.CancelFunc
-	tasks  sync.Pool     // of *task
-	next   chan *task    // to an idle goroutine
-	idle   chan struct{} // has an element for each idle goroutine
-	wg     sync.WaitGroup
+	transport transport.Transport
+	handler   Handler
+	opts      Options
+	ctx       context.Context // ends when Close begins
+	cancel    context.CancelFunc
+	tasks     sync.Pool     // of *task
+	next      chan *task    // to an idle goroutine
+	idle      chan struct{} // has an element for each idle goroutine
+	wg        sync.WaitGroup
 }
 
 // maxIdle is how many goroutines are kept for later requests, because a new goroutine has to grow
 // its stack first.
 const maxIdle = 64
 
-// acceptRest is how long the server waits after an Accept error while the transport is open.
-const acceptRest = 50 * time.Millisecond
+// acceptBackoff is how long the server waits after an Accept error while the transport is open.
+const acceptBackoff = 50 * time.Millisecond
 
 // Serve starts answering the calls that arrive at t with h. It does not block. Close the server
 // before closing t. Closing t stops the server from accepting, but only Close ends all its
 // goroutines.
 func Serve(t transport.Transport, h Handler, o *Options) *Server {
-	s := &Server{t: t, h: h, o: o.withDefaults(), next: make(chan *task), idle: make(chan struct{}, maxIdle)}
+	s := &Server{transport: t, handler: h, opts: o.withDefaults(), next: make(chan *task), idle: make(chan struct{}, maxIdle)}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.tasks.New = func() any { return new(task) }
 	// Stops when Close begins or t is closed; Close waits for it.
@@ -67,7 +67,7 @@ func (s *Server) Close() error {
 
 func (s *Server) acceptLoop() {
 	for {
-		nc, err := transport.AcceptContext(s.ctx, s.t, transport.RPC)
+		nc, err := transport.AcceptContext(s.ctx, s.transport, transport.RPC)
 		switch {
 		case err == nil && s.ctx.Err() == nil:
 			s.start(nc)
@@ -77,14 +77,14 @@ func (s *Server) acceptLoop() {
 		case s.ctx.Err() != nil || errors.Is(err, net.ErrClosed):
 			return
 		default:
-			s.o.Logger.Warn("cannot accept calls, trying again", "err", err)
-			s.rest(acceptRest)
+			s.opts.Logger.Warn("cannot accept calls, trying again", "err", err)
+			s.sleep(acceptBackoff)
 		}
 	}
 }
 
-// rest waits, but not beyond Close.
-func (s *Server) rest(d time.Duration) {
+// sleep waits, but not beyond Close.
+func (s *Server) sleep(d time.Duration) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
@@ -96,13 +96,13 @@ func (s *Server) rest(d time.Duration) {
 // start serves one connection.
 func (s *Server) start(nc net.Conn) {
 	c := newServerConn(s, nc)
-	// Close breaks the link through this; it is undone when the link breaks first.
-	undo := context.AfterFunc(s.ctx, func() { c.link.close(net.ErrClosed) })
+	// Close breaks the link through this callback, which is removed if the link breaks first.
+	stop := context.AfterFunc(s.ctx, func() { c.link.close(net.ErrClosed) })
 	// Stops when the link breaks, at the latest at Close, which waits for it.
 	s.wg.Go(func() { c.link.writeLoop(func() {}) })
 	// Stops when the link breaks, at the latest at Close, which waits for it.
 	s.wg.Go(func() {
-		defer undo()
+		defer stop()
 		c.readLoop()
 	})
 }

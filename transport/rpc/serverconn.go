@@ -35,8 +35,8 @@ func newServerConn(s *Server, nc net.Conn) *serverConn {
 	c := &serverConn{
 		server:  s,
 		from:    nc.RemoteAddr().String(),
-		link:    newLink(nc, &s.o),
-		slots:   make(chan struct{}, s.o.MaxInFlight),
+		link:    newLink(nc, &s.opts),
+		slots:   make(chan struct{}, s.opts.MaxInFlight),
 		running: make(map[uint64]context.CancelFunc),
 	}
 	// The context is not a child of the server's. Handlers must not see it end before the link is
@@ -50,11 +50,11 @@ func newServerConn(s *Server, nc net.Conn) *serverConn {
 func (c *serverConn) readLoop() {
 	defer c.cancel()
 	for {
-		k := c.server.tasks.Get().(*task)
+		t := c.server.tasks.Get().(*task)
 		var err error
-		k.msg, k.buf, err = c.link.read(k.buf)
+		t.msg, t.buf, err = c.link.read(t.buf)
 		if err == nil {
-			err = c.receive(k)
+			err = c.receive(t)
 		}
 		if err != nil {
 			c.link.close(err)
@@ -65,69 +65,69 @@ func (c *serverConn) readLoop() {
 }
 
 // receive acts on one message. An error breaks the link.
-func (c *serverConn) receive(k *task) error {
-	switch k.msg.kind {
+func (c *serverConn) receive(t *task) error {
+	switch t.msg.kind {
 	case kindRequest:
-		return c.begin(k)
+		return c.startHandler(t)
 	case kindCancel:
 		c.mu.Lock()
-		cancel := c.running[k.msg.id]
+		cancel := c.running[t.msg.id]
 		c.mu.Unlock()
 		if cancel != nil {
 			cancel()
 		}
 	case kindPing:
 	default:
-		return fmt.Errorf("%w: a message of kind %d from a caller", errProtocol, k.msg.kind)
+		return fmt.Errorf("%w: a message of kind %d from a caller", errProtocol, t.msg.kind)
 	}
-	c.server.recycle(k)
+	c.server.recycle(t)
 	return nil
 }
 
-// begin waits for a free slot and starts the handler.
-func (c *serverConn) begin(k *task) error {
+// startHandler waits for a free slot and starts the handler.
+func (c *serverConn) startHandler(t *task) error {
 	select {
 	case c.slots <- struct{}{}:
 	case <-c.link.done:
 		return c.link.err
 	}
-	k.conn = c
-	if k.msg.timeout > 0 {
-		k.ctx, k.cancel = context.WithTimeout(c.ctx, k.msg.timeout)
+	t.conn = c
+	if t.msg.timeout > 0 {
+		t.ctx, t.cancel = context.WithTimeout(c.ctx, t.msg.timeout)
 	} else {
-		k.ctx, k.cancel = context.WithCancel(c.ctx)
+		t.ctx, t.cancel = context.WithCancel(c.ctx)
 	}
 	c.mu.Lock()
-	_, twice := c.running[k.msg.id]
-	if !twice {
-		c.running[k.msg.id] = k.cancel
+	_, duplicate := c.running[t.msg.id]
+	if !duplicate {
+		c.running[t.msg.id] = t.cancel
 	}
 	c.mu.Unlock()
-	if twice {
-		k.cancel()
-		return fmt.Errorf("%w: two requests with id %d", errProtocol, k.msg.id)
+	if duplicate {
+		t.cancel()
+		return fmt.Errorf("%w: two requests with id %d", errProtocol, t.msg.id)
 	}
 	select {
-	case c.server.next <- k:
+	case c.server.next <- t:
 	default:
 		// Stops when Close begins, or after a request if enough other goroutines are idle. A
 		// request is over when its answer is queued or no longer awaited. Close waits for it.
-		c.server.wg.Go(func() { c.server.work(k) })
+		c.server.wg.Go(func() { c.server.work(t) })
 	}
 	return nil
 }
 
 // work runs a task, and then those that come while it is idle.
-func (s *Server) work(k *task) {
+func (s *Server) work(t *task) {
 	for {
-		k.run()
+		t.run()
 		select {
 		case s.idle <- struct{}{}:
 		default:
 			return
 		}
 		select {
-		case k = <-s.next:
+		case t = <-s.next:
 			<-s.idle
 		case <-s.ctx.Done():
 			return
@@ -136,51 +136,51 @@ func (s *Server) work(k *task) {
 }
 
 // run runs the handler and queues its answer.
-func (k *task) run() {
-	c := k.conn
-	body, err := c.server.h(k.ctx, Request{Method: k.msg.code, From: c.from, Body: k.msg.body})
-	m := message{kind: kindResponse, id: k.msg.id, body: body}
-	if len(body) > c.server.o.MaxBody && err == nil {
-		err = fmt.Errorf("rpc: the answer has %d bytes, at most %d", len(body), c.server.o.MaxBody)
+func (t *task) run() {
+	c := t.conn
+	body, err := c.server.handler(t.ctx, Request{Method: t.msg.code, From: c.from, Body: t.msg.body})
+	m := message{kind: kindResponse, id: t.msg.id, body: body}
+	if len(body) > c.server.opts.MaxBody && err == nil {
+		err = fmt.Errorf("rpc: the answer has %d bytes, at most %d", len(body), c.server.opts.MaxBody)
 	}
 	if err != nil {
-		e := remote(err)
-		m = message{kind: kindError, id: k.msg.id, code: e.Code, body: []byte(e.Text[:min(len(e.Text), maxText)])}
+		e := toRemoteError(err)
+		m = message{kind: kindError, id: t.msg.id, code: e.Code, body: []byte(e.Text[:min(len(e.Text), maxText)])}
 	}
 	// An error from the handler's ended context is not sent. It says nothing about the outcome, the
 	// caller gives up at the same moment, and an answer would suggest that the handler had run to
 	// completion. The wait for room also ends if the caller gives up or the link breaks.
-	if ended := k.ctx.Err(); ended == nil || !errors.Is(err, ended) {
-		_, _, _ = c.link.send(&m, k.ctx.Done())
+	if ended := t.ctx.Err(); ended == nil || !errors.Is(err, ended) {
+		_, _, _ = c.link.send(&m, t.ctx.Done())
 	}
 	c.mu.Lock()
-	delete(c.running, k.msg.id)
+	delete(c.running, t.msg.id)
 	c.mu.Unlock()
-	k.cancel()
+	t.cancel()
 	<-c.slots
-	c.server.recycle(k)
+	c.server.recycle(t)
 }
 
-// keepRequest is the largest buffer that a task keeps, because very many requests may wait in their
-// handlers for a long time.
-const keepRequest = 4 << 10
+// maxTaskBuffer is the largest buffer that a task keeps, because very many requests may wait in
+// their handlers for a long time.
+const maxTaskBuffer = 4 << 10
 
 // recycle keeps a task for the next request.
-func (s *Server) recycle(k *task) {
-	buf := k.buf
-	if cap(buf) > keepRequest {
+func (s *Server) recycle(t *task) {
+	buf := t.buf
+	if cap(buf) > maxTaskBuffer {
 		buf = nil
 	}
-	*k = task{buf: buf}
-	s.tasks.Put(k)
+	*t = task{buf: buf}
+	s.tasks.Put(t)
 }
 
 // log logs why a link was broken, unless it was closed normally.
 func (c *serverConn) log(err error) {
 	switch {
 	case errors.Is(err, errProtocol):
-		c.server.o.Logger.Warn("broke a connection", "peer", c.from, "err", err)
+		c.server.opts.Logger.Warn("broke a connection", "peer", c.from, "err", err)
 	case !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed):
-		c.server.o.Logger.Debug("connection broken", "peer", c.from, "err", err)
+		c.server.opts.Logger.Debug("connection broken", "peer", c.from, "err", err)
 	}
 }

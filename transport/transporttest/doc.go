@@ -2,4 +2,7 @@
 // sockets, in memory, and in memory with virtual time, so that results from in-memory tests also
 // hold on a real network. The suite needs only the interface. Faults are tested by the
 // implementations that can inject them.
+//
+// This package supports the tests of package node. It stays compatible, but applications should use
+// package nodetest.
 package transporttest

@@ -17,8 +17,8 @@ func TestLines_Note(t *testing.T) {
 		unlogged int
 		log      bool
 	}{
-		{"a", 0, 0, true}, {"a", 0, 0, false}, {"b", 0, 0, true}, {"a", lineEvery - 1, 0, false},
-		{"a", 1, 2, true}, {"a", 1, 0, false}, {"a", lineEvery, 1, true},
+		{"a", 0, 0, true}, {"a", 0, 0, false}, {"b", 0, 0, true}, {"a", logInterval - 1, 0, false},
+		{"a", 1, 2, true}, {"a", 1, 0, false}, {"a", logInterval, 1, true},
 	}
 	for i, s := range steps {
 		now = now.Add(s.after)
@@ -32,7 +32,7 @@ func TestLines_Note(t *testing.T) {
 	if len(r.keys) > maxKeys {
 		t.Errorf("%d hosts are remembered, want at most %d", len(r.keys), maxKeys)
 	}
-	if _, log := r.Note("new", now.Add(lineEvery)); !log {
+	if _, log := r.Note("new", now.Add(logInterval)); !log {
 		t.Error("a minute after a flood a new host is not logged")
 	}
 }

@@ -6,19 +6,20 @@ import (
 )
 
 const (
-	lineEvery = time.Minute // one line for each key
-	maxKeys   = 1024        // further keys within a minute are not logged
+	logInterval = time.Minute // one line for each key
+	maxKeys     = 1024        // further keys within a minute are not logged
 )
 
 // Lines decides which events are logged, so that a port scanner or a misconfigured peer does not
 // flood the log. The zero value is ready to use, and safe for concurrent use.
 type Lines struct {
 	mu    sync.Mutex // guards the fields below
-	keys  map[string]*line
+	keys  map[string]*keyState
 	swept time.Time // when expired keys were last removed
 }
 
-type line struct {
+// A keyState counts the events of one key that were suppressed since its last log line.
+type keyState struct {
 	logged   time.Time
 	unlogged int
 }
@@ -37,12 +38,12 @@ func (l *Lines) Note(key string, now time.Time) (unlogged int, log bool) {
 			return 0, false
 		}
 		if l.keys == nil {
-			l.keys = make(map[string]*line)
+			l.keys = make(map[string]*keyState)
 		}
-		l.keys[key] = &line{logged: now}
+		l.keys[key] = &keyState{logged: now}
 		return 0, true
 	}
-	if now.Sub(last.logged) < lineEvery {
+	if now.Sub(last.logged) < logInterval {
 		last.unlogged++
 		return 0, false
 	}
@@ -55,7 +56,7 @@ func (l *Lines) Note(key string, now time.Time) (unlogged int, log bool) {
 func (l *Lines) sweepLocked(now time.Time) {
 	l.swept = now
 	for key, last := range l.keys {
-		if now.Sub(last.logged) >= lineEvery {
+		if now.Sub(last.logged) >= logInterval {
 			delete(l.keys, key)
 		}
 	}

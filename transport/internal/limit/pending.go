@@ -13,11 +13,12 @@ const MaxPending = 256
 // is ready to use, and safe for concurrent use.
 type Pending struct {
 	mu    sync.Mutex     // guards the fields below
-	conns []waiting      // oldest first
+	conns []pendingConn  // oldest first
 	hosts map[string]int // number of conns by remote host
 }
 
-type waiting struct {
+// A pendingConn is a connection in a Pending. It counts once in Pending.hosts.
+type pendingConn struct {
 	conn net.Conn
 	host string
 }
@@ -42,7 +43,7 @@ func (p *Pending) Enter(c net.Conn) (evicted net.Conn) {
 	if p.hosts == nil {
 		p.hosts = make(map[string]int)
 	}
-	p.conns = append(p.conns, waiting{c, host})
+	p.conns = append(p.conns, pendingConn{c, host})
 	p.hosts[host]++
 	return evicted
 }
@@ -51,7 +52,7 @@ func (p *Pending) Enter(c net.Conn) (evicted net.Conn) {
 func (p *Pending) Leave(c net.Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	i := slices.IndexFunc(p.conns, func(w waiting) bool { return w.conn == c })
+	i := slices.IndexFunc(p.conns, func(w pendingConn) bool { return w.conn == c })
 	if i >= 0 {
 		p.removeLocked(i)
 	}
