@@ -12,43 +12,43 @@ import (
 // encodings do not use protobuf, because replicas compare hashes of the stored bytes and protobuf
 // promises no canonical form.
 //
-// The longer layout is for counters, config records and results that use a rare field. All others
+// The long layout is for counters, config records and results that use a rare field. All others
 // must use the short layout, so that equal state has equal bytes.
 const (
-	layout = 1
-	longer = 2
+	layoutShort = 1
+	layoutLong  = 2
 
-	bundled = 3 // several results: see bundle
+	layoutBatch = 3 // several results; see resultBatch
 
 	// From format 2 on, counters and config records may have further fields. These come first, and
 	// one of the first two layouts follows them.
-	extended = 4
+	layoutExtended = 4
 )
 
-// A reader decodes a stored value. The first error is sticky, and done reports it.
+// A reader decodes a stored value. The first error is sticky, and finish reports it.
 type reader struct {
-	b   []byte
-	bad bool
+	b       []byte
+	corrupt bool
 }
 
-func read(b []byte) *reader {
+func newReader(b []byte) *reader {
 	r := &reader{b: b}
-	if r.byte() != layout {
-		r.bad = true
+	if r.byte() != layoutShort {
+		r.corrupt = true
 	}
 	return r
 }
 
-// longer reads a layout byte and reports whether the longer layout follows.
-func (r *reader) longer() bool {
+// longLayout reads a layout byte and reports whether the long layout follows.
+func (r *reader) longLayout() bool {
 	l := r.byte()
-	r.bad = r.bad || l != layout && l != longer
-	return l == longer
+	r.corrupt = r.corrupt || l != layoutShort && l != layoutLong
+	return l == layoutLong
 }
 
 func (r *reader) byte() byte {
 	if len(r.b) == 0 {
-		r.bad = true
+		r.corrupt = true
 		return 0
 	}
 	c := r.b[0]
@@ -58,7 +58,7 @@ func (r *reader) byte() byte {
 
 func (r *reader) flag() bool {
 	c := r.byte()
-	r.bad = r.bad || c > 1
+	r.corrupt = r.corrupt || c > 1
 	return c == 1
 }
 
@@ -67,7 +67,7 @@ func (r *reader) flag() bool {
 func (r *reader) uint() uint64 {
 	v, n := binary.Uvarint(r.b)
 	if n <= 0 || n > 1 && r.b[n-1] == 0 {
-		r.bad = true
+		r.corrupt = true
 		return 0
 	}
 	r.b = r.b[n:]
@@ -82,13 +82,13 @@ func (r *reader) int() int64 {
 
 func (r *reader) uint32() uint32 {
 	u := r.uint()
-	r.bad = r.bad || u > math.MaxUint32
+	r.corrupt = r.corrupt || u > math.MaxUint32
 	return uint32(u)
 }
 
-// extended consumes the layout byte if it is the extended one, and reports whether it was.
-func (r *reader) extended() bool {
-	if len(r.b) == 0 || r.b[0] != extended {
+// extendedLayout consumes the layout byte if it is the extended one, and reports whether it was.
+func (r *reader) extendedLayout() bool {
+	if len(r.b) == 0 || r.b[0] != layoutExtended {
 		return false
 	}
 	r.b = r.b[1:]
@@ -98,7 +98,7 @@ func (r *reader) extended() bool {
 // revision rejects values that no counter can have reached.
 func (r *reader) revision() Revision {
 	u := r.uint()
-	r.bad = r.bad || u > math.MaxInt64
+	r.corrupt = r.corrupt || u > math.MaxInt64
 	return Revision(u)
 }
 
@@ -108,8 +108,8 @@ func (r *reader) bytes(limit int) []byte { return append([]byte(nil), r.peekByte
 // peekBytes is like bytes, but the result points into the input.
 func (r *reader) peekBytes(limit int) []byte {
 	n := r.uint()
-	if r.bad || n > uint64(limit) || n > uint64(len(r.b)) {
-		r.bad = true
+	if r.corrupt || n > uint64(limit) || n > uint64(len(r.b)) {
+		r.corrupt = true
 		return nil
 	}
 	b := r.b[:n:n]
@@ -120,14 +120,14 @@ func (r *reader) peekBytes(limit int) []byte {
 func (r *reader) duration(limit time.Duration) time.Duration {
 	d := r.uint()
 	if d > uint64(limit) {
-		r.bad = true
+		r.corrupt = true
 		return 0
 	}
 	return time.Duration(d)
 }
 
-func (r *reader) done(what string) error {
-	if r.bad || len(r.b) > 0 {
+func (r *reader) finish(what string) error {
+	if r.corrupt || len(r.b) > 0 {
 		return fmt.Errorf("%w: %s", ErrCorrupt, what)
 	}
 	return nil
@@ -149,7 +149,7 @@ func appendFlag(b []byte, v bool) []byte {
 }
 
 func appendClaim(b []byte, c Claim) []byte {
-	b = binary.AppendUvarint(append(b, layout), uint64(c.Token))
+	b = binary.AppendUvarint(append(b, layoutShort), uint64(c.Token))
 	b = appendString(b, c.Node)
 	b = binary.AppendUvarint(b, c.Incarnation)
 	b = binary.AppendUvarint(b, c.Term)
@@ -158,25 +158,25 @@ func appendClaim(b []byte, c Claim) []byte {
 }
 
 func decodeClaim(b []byte) (Claim, error) {
-	r := read(b)
+	r := newReader(b)
 	c := Claim{Token: Token(r.uint()), Node: string(r.bytes(MaxNode)), Incarnation: r.uint(), Term: r.uint()}
 	c.Lease, c.Released = r.duration(MaxLease), r.flag()
-	return c, r.done("claim")
+	return c, r.finish("claim")
 }
 
-// appendCounters appends the longer layout if there is any history, and extends it while
-// deletions are unfinished.
+// appendCounters appends the long layout if there is any history, and extends it while deletions
+// are unfinished.
 func appendCounters(b []byte, c counters) []byte {
 	if c.needSweep() {
-		b = binary.AppendUvarint(append(b, extended), uint64(c.unswept.rev))
+		b = binary.AppendUvarint(append(b, layoutExtended), uint64(c.unswept.rev))
 		b = binary.AppendUvarint(b, uint64(c.unswept.n))
-		b = binary.AppendUvarint(b, uint64(c.endings))
+		b = binary.AppendUvarint(b, uint64(c.cleanups))
 	}
 	history := c.oldest <= c.revision
 	if history {
-		b = append(b, longer)
+		b = append(b, layoutLong)
 	} else {
-		b = append(b, layout)
+		b = append(b, layoutShort)
 	}
 	b = binary.AppendUvarint(b, uint64(c.version))
 	b = binary.AppendUvarint(b, uint64(c.tokens))
@@ -190,27 +190,27 @@ func appendCounters(b []byte, c counters) []byte {
 func decodeCounters(b []byte) (counters, error) {
 	var c counters
 	r := &reader{b: b}
-	more := r.extended()
+	more := r.extendedLayout()
 	if more {
-		c.unswept, c.endings = place{r.revision(), r.uint32()}, r.uint32()
+		c.unswept, c.cleanups = historyPos{r.revision(), r.uint32()}, r.uint32()
 	}
-	history := r.longer()
+	history := r.longLayout()
 	version := r.uint()
-	r.bad = r.bad || version == 0 || version > 1<<31
+	r.corrupt = r.corrupt || version == 0 || version > 1<<31
 	c.version, c.tokens, c.revision = uint32(version), Token(r.uint()), r.revision()
 	c.oldest = c.revision + 1
 	if history {
 		c.oldest = r.revision()
-		r.bad = r.bad || c.oldest == 0 || c.oldest > c.revision
+		r.corrupt = r.corrupt || c.oldest == 0 || c.oldest > c.revision
 	}
 	if more {
-		r.bad = r.bad || version < 2 || !c.needSweep() || c.unswept.rev >= c.oldest || c.unswept.rev == 0 && c.unswept.n != 0
+		r.corrupt = r.corrupt || version < 2 || !c.needSweep() || c.unswept.rev >= c.oldest || c.unswept.rev == 0 && c.unswept.n != 0
 	}
-	return c, r.done("counters")
+	return c, r.finish("counters")
 }
 
 func appendSession(b []byte, s *session) []byte {
-	b = appendString(append(b, layout), s.node)
+	b = appendString(append(b, layoutShort), s.node)
 	b = binary.AppendUvarint(b, s.incarnation)
 	b = binary.AppendUvarint(b, uint64(s.ttl))
 	b = append(b, s.nonce[:]...)
@@ -220,13 +220,13 @@ func appendSession(b []byte, s *session) []byte {
 }
 
 func decodeSession(id Token, b []byte) (*session, error) {
-	r := read(b)
+	r := newReader(b)
 	s := &session{id: id, node: string(r.bytes(MaxNode)), incarnation: r.uint(), ttl: r.duration(MaxTTL)}
 	if len(r.b) >= NonceSize {
 		r.b = r.b[copy(s.nonce[:], r.b):]
 	} else {
-		r.bad = true
+		r.corrupt = true
 	}
 	s.life.Heard, s.life.Silence, s.low = Token(r.uint()), r.duration(SessionLimit(MaxTTL)), r.uint()
-	return s, r.done("session")
+	return s, r.finish("session")
 }

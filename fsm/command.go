@@ -15,9 +15,9 @@ type command struct {
 	entry *fsmpb.Entry // nil: cannot be decoded
 }
 
-// parse decodes an entry. If the generated decoder rejects it, the protobuf library's decoder
+// parseEntry decodes an entry. If the generated decoder rejects it, the protobuf library's decoder
 // decides: a known field with a different wire type counts as unknown, not as malformed.
-func parse(data []byte) command {
+func parseEntry(data []byte) command {
 	e := new(fsmpb.Entry)
 	if e.UnmarshalVT(data) != nil && proto.Unmarshal(data, e) != nil {
 		return command{}
@@ -37,7 +37,7 @@ func (c command) admit(max, current uint32) error {
 	switch {
 	case e.Version > max:
 		return fmt.Errorf("%w: entry has version %d, this machine knows up to %d", ErrVersion, e.Version, max)
-	case unknown(e), unknown(e.GetClaim()), unknown(e.GetBatch()):
+	case hasUnknown(e), hasUnknown(e.GetClaim()), hasUnknown(e.GetBatch()):
 		return fmt.Errorf("%w: entry holds something unknown", ErrVersion)
 	case e.Version == 0:
 		return fmt.Errorf("%w: entry has no version", ErrInvalid)
@@ -49,10 +49,10 @@ func (c command) admit(max, current uint32) error {
 	return nil
 }
 
-// understand checks that a batch's operations are all known to this machine.
-func (o Options) understand(b *fsmpb.Batch) error {
+// checkSupported checks that a batch's operations are all known to this machine.
+func (o Options) checkSupported(b *fsmpb.Batch) error {
 	for i, op := range b.Ops {
-		if !o.knows(op) {
+		if !o.supports(op) {
 			return fmt.Errorf("%w: operation %d is unknown or holds something unknown", ErrVersion, i)
 		}
 		if r := op.GetRaise(); r != nil && r.Version > o.MaxVersion {
@@ -62,13 +62,13 @@ func (o Options) understand(b *fsmpb.Batch) error {
 	return nil
 }
 
-// knows reports whether this machine knows every part of an operation. An operation without a kind
-// is malformed, not unknown.
-func (o Options) knows(op *fsmpb.Op) bool {
+// supports reports whether this machine knows every part of an operation. An operation without a
+// kind is malformed, not unknown.
+func (o Options) supports(op *fsmpb.Op) bool {
 	if op.Kind == nil {
-		return !unknown(op)
+		return !hasUnknown(op)
 	}
-	return o.since(op) != 0 && !unknown(op) && !unknownInside(op)
+	return o.minVersion(op) != 0 && !hasUnknown(op) && !hasUnknownInside(op)
 }
 
 // Takes reports whether an operation may be proposed. That requires that this machine understands
@@ -76,10 +76,10 @@ func (o Options) knows(op *fsmpb.Op) bool {
 // understands it. Any other operation would halt the replicas that do not. Takes reads only a few
 // fields, and waits for a running Apply only if the operation is newer than version 1.
 func (m *Machine) Takes(op *fsmpb.Op) bool {
-	if !m.options.knows(op) || !validText(op) || op.GetRaise().GetVersion() > m.options.MaxVersion {
+	if !m.options.supports(op) || !validText(op) || op.GetRaise().GetVersion() > m.options.MaxVersion {
 		return false
 	}
-	v := m.options.since(op)
+	v := m.options.minVersion(op)
 	return v <= 1 || v <= m.Version()
 }
 
@@ -90,10 +90,11 @@ func validText(op *fsmpb.Op) bool {
 	return utf8.ValidString(op.GetOpenSession().GetNode()) && utf8.ValidString(op.GetEndFormer().GetNode()) && utf8.ValidString(op.GetTransfer().GetNode())
 }
 
-// since returns the version that introduced the operation's kind, or zero if the kind is unknown.
-func since(op *fsmpb.Op) uint32 {
+// minVersionOf returns the version that introduced the operation's kind, or zero if the kind is
+// unknown.
+func minVersionOf(op *fsmpb.Op) uint32 {
 	switch {
-	case body(op) == nil:
+	case opBody(op) == nil:
 		return 0
 	case op.GetSweep() != nil:
 		return 2
@@ -101,8 +102,8 @@ func since(op *fsmpb.Op) uint32 {
 	return 1
 }
 
-// body is the message of the operation's kind.
-func body(op *fsmpb.Op) proto.Message {
+// opBody returns the message of the operation's kind, or nil if the kind is unknown.
+func opBody(op *fsmpb.Op) proto.Message {
 	switch k := op.Kind.(type) {
 	case *fsmpb.Op_OpenSession:
 		return k.OpenSession
@@ -133,43 +134,43 @@ func body(op *fsmpb.Op) proto.Message {
 	case *fsmpb.Op_Touch:
 		return k.Touch
 	}
-	if m := bodyOfConfig(op); m != nil {
+	if m := recordOpBody(op); m != nil {
 		return m
 	}
-	return bodyOfHold(op)
+	return lockOpBody(op)
 }
 
-func unknown(m proto.Message) bool {
+func hasUnknown(m proto.Message) bool {
 	if x, ok := m.(interface{ HasUnknown() bool }); ok {
 		return x.HasUnknown()
 	}
 	return len(m.ProtoReflect().GetUnknown()) > 0
 }
 
-// unknownInside reports whether a message nested in an operation contains anything unknown.
-func unknownInside(op *fsmpb.Op) bool {
+// hasUnknownInside reports whether a message nested in an operation contains anything unknown.
+func hasUnknownInside(op *fsmpb.Op) bool {
 	for _, g := range op.Guards {
-		if unknown(g) || g.Kind > fsmpb.Guard_JOB {
+		if hasUnknown(g) || g.Kind > fsmpb.Guard_JOB {
 			return true
 		}
 	}
 	for _, s := range op.GetCheckpoint().GetSessions() {
-		if unknown(s) {
+		if hasUnknown(s) {
 			return true
 		}
 	}
 	for _, s := range op.GetRelease().GetSessions() {
-		if unknown(s) {
+		if hasUnknown(s) {
 			return true
 		}
 	}
-	m := body(op)
-	k, ok := m.(kinded)
-	return unknown(m) || unknownInConfig(op) || ok && k.GetKind() > fsmpb.Lock_JOB || op.GetLock().GetMode() > fsmpb.Lock_PERMIT
+	m := opBody(op)
+	k, ok := m.(opWithKind)
+	return hasUnknown(m) || recordOpHasUnknown(op) || ok && k.GetKind() > fsmpb.Lock_JOB || op.GetLock().GetMode() > fsmpb.Lock_PERMIT
 }
 
-// request turns a claim's entry into plain values, and checks their bounds.
-func request(c *fsmpb.Claim) (ClaimRequest, error) {
+// claimRequest turns a claim's entry into plain values, and checks their bounds.
+func claimRequest(c *fsmpb.Claim) (ClaimRequest, error) {
 	r := ClaimRequest{Node: c.Node, Incarnation: c.Incarnation, Term: c.Term, Lease: time.Duration(c.Lease),
 		Replaces: Token(c.Replaces), Keep: c.Keep, Waited: time.Duration(c.Waited)}
 	switch {
@@ -183,8 +184,8 @@ func request(c *fsmpb.Claim) (ClaimRequest, error) {
 	return r, nil
 }
 
-// faultIn returns the reason why an operation is malformed, or "" if it is well formed.
-func faultIn(op *fsmpb.Op) string {
+// validateOp returns the reason why an operation is malformed, or "" if it is well formed.
+func validateOp(op *fsmpb.Op) string {
 	for _, g := range op.Guards {
 		if g.Kind <= fsmpb.Guard_KIND_UNSPECIFIED {
 			return "guard without a kind"
@@ -195,68 +196,68 @@ func faultIn(op *fsmpb.Op) string {
 		return "no kind"
 	case *fsmpb.Op_OpenSession:
 		o := k.OpenSession
-		return first(within("node", len(o.Node), 1, MaxNode), within("nonce", len(o.Nonce), NonceSize, NonceSize),
-			positive("ttl", o.Ttl, MaxTTL))
+		return firstReason(validateSize("node", len(o.Node), 1, MaxNode), validateSize("nonce", len(o.Nonce), NonceSize, NonceSize),
+			validatePositive("ttl", o.Ttl, MaxTTL))
 	case *fsmpb.Op_EndSessions:
-		return tooMany(max(len(k.EndSessions.Ids), len(k.EndSessions.Unheard)))
+		return validateSessionCount(max(len(k.EndSessions.Ids), len(k.EndSessions.Unheard)))
 	case *fsmpb.Op_Renew:
-		return tooMany(len(k.Renew.Ids))
+		return validateSessionCount(len(k.Renew.Ids))
 	case *fsmpb.Op_EndFormer:
-		return first(within("node", len(k.EndFormer.Node), 1, MaxNode), tooMany(len(k.EndFormer.Unheard)))
+		return firstReason(validateSize("node", len(k.EndFormer.Node), 1, MaxNode), validateSessionCount(len(k.EndFormer.Unheard)))
 	case *fsmpb.Op_Checkpoint:
-		return faultInSilences(k.Checkpoint.Sessions)
+		return validateSilences(k.Checkpoint.Sessions)
 	case *fsmpb.Op_Release:
-		return faultInSilences(k.Release.Sessions)
+		return validateSilences(k.Release.Sessions)
 	case *fsmpb.Op_Lock:
-		return first(needsSession(op), faultInLock(k.Lock))
+		return firstReason(requireSession(op), validateLock(k.Lock))
 	case *fsmpb.Op_CancelLock:
 		if k.CancelLock.Seq == 0 || k.CancelLock.Seq == op.Seq {
 			return "cancels nothing or itself"
 		}
-		return needsSession(op)
+		return requireSession(op)
 	}
-	return first(faultInConfig(op), faultInHold(op))
+	return firstReason(validateRecordOp(op), validateLockOp(op))
 }
 
-func faultInSilences(ss []*fsmpb.Checkpoint_Silence) string {
+func validateSilences(ss []*fsmpb.Checkpoint_Silence) string {
 	for _, s := range ss {
 		if s.Silence < 0 {
 			return "negative silence"
 		}
 	}
-	return tooMany(len(ss))
+	return validateSessionCount(len(ss))
 }
 
-func tooMany(ids int) string {
+func validateSessionCount(ids int) string {
 	if ids > MaxIDs {
 		return fmt.Sprintf("%d sessions, not up to %d", ids, MaxIDs)
 	}
 	return ""
 }
 
-func needsSession(op *fsmpb.Op) string {
+func requireSession(op *fsmpb.Op) string {
 	if op.Session == 0 {
 		return "needs a session"
 	}
 	return ""
 }
 
-func within(what string, n, low, high int) string {
+func validateSize(what string, n, low, high int) string {
 	if n < low || n > high {
 		return fmt.Sprintf("%s of %d bytes, not %d to %d", what, n, low, high)
 	}
 	return ""
 }
 
-func positive(what string, ns int64, limit time.Duration) string {
+func validatePositive(what string, ns int64, limit time.Duration) string {
 	if ns <= 0 || ns > int64(limit) {
 		return fmt.Sprintf("%s of %v, not up to %v", what, time.Duration(ns), limit)
 	}
 	return ""
 }
 
-// first is the first reason that is not empty.
-func first(reasons ...string) string {
+// firstReason is the first reason that is not empty.
+func firstReason(reasons ...string) string {
 	for _, r := range reasons {
 		if r != "" {
 			return r

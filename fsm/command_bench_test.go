@@ -169,7 +169,7 @@ func BenchmarkEntry(b *testing.B) {
 	b.Run("decode", func(b *testing.B) {
 		b.ReportAllocs()
 		for b.Loop() {
-			if parse(data).entry == nil {
+			if parseEntry(data).entry == nil {
 				b.Fatal("not decoded")
 			}
 		}

@@ -17,13 +17,13 @@ func FuzzParse(f *testing.F) {
 	f.Add([]byte{0x78, 1})    // an unknown field
 	f.Add([]byte{0x0a, 1, 1}) // a known field with the wrong wire type
 	f.Fuzz(func(t *testing.T, data []byte) {
-		parse(data)
+		parseEntry(data)
 		want := new(fsmpb.Entry)
 		if proto.Unmarshal(data, want) != nil {
 			return
 		}
 		b := mustEncode(t, want)
-		got := parse(b).entry
+		got := parseEntry(b).entry
 		clear(b)
 		if !proto.Equal(got, want) {
 			t.Errorf("%x: got %v, want %v", data, got, want)
@@ -49,7 +49,7 @@ func FuzzMachine_Takes(f *testing.F) {
 			return
 		}
 		b, got := mustEncode(t, batchEntry(1, op)), new(fsmpb.Entry)
-		if err, want := proto.Unmarshal(b, got), parse(b).entry; err != nil || !proto.Equal(got, want) {
+		if err, want := proto.Unmarshal(b, got), parseEntry(b).entry; err != nil || !proto.Equal(got, want) {
 			t.Errorf("%x: got %v, %v, want %v", data, got, err, want)
 		}
 	})

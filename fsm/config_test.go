@@ -65,9 +65,9 @@ func TestMachine_CompareAndSwap(t *testing.T) {
 	if res.Record == nil || string(res.Record.Value) != "1" || res.Record.Mod != 1 {
 		t.Errorf("conflict: got %v, want the record at 1", res.Record)
 	}
-	s.want(fsmpb.Result_OK, casOp("k", 1, strings.Repeat("v", keptValue+1)))
+	s.want(fsmpb.Result_OK, casOp("k", 1, strings.Repeat("v", maxCachedValue+1)))
 	big := s.want(fsmpb.Result_CONFLICT, by(id, 1, 0, casOp("k", 1, "x")))
-	if len(big.Record.Value) != keptValue+1 || big.Trimmed {
+	if len(big.Record.Value) != maxCachedValue+1 || big.Trimmed {
 		t.Errorf("large conflict: got %d bytes, trimmed %v; want all", len(big.Record.Value), big.Trimmed)
 	}
 	kept := s.want(fsmpb.Result_CONFLICT, by(id, 1, 0, casOp("k", 1, "x")))

@@ -63,12 +63,12 @@ func TestMachine_Apply_ConfigGuardsAndCopies(t *testing.T) {
 			fenced := func(seq uint64) *fsmpb.Op {
 				return guarded(by(id, seq, seq-1, op()), fsmpb.Guard_LOCK, "x", 99)
 			}
-			before := stored(t, s.db, s.m.keyspace.sp, kindRecord, kindHistory)
-			counters := s.m.st.counters
+			before := stored(t, s.db, s.m.keyspace.gen, kindRecord, kindHistory)
+			counters := s.m.state.counters
 			s.want(fsmpb.Result_FENCED, fenced(2))
 			s.want(fsmpb.Result_FENCED, fenced(2))
-			if diff := cmp.Diff(before, stored(t, s.db, s.m.keyspace.sp, kindRecord, kindHistory)); diff != "" || s.m.st.counters != counters || s.last.Events != nil {
-				t.Fatalf("fenced: counters %+v, events %v (-before +after):\n%s", s.m.st.counters, s.last.Events, diff)
+			if diff := cmp.Diff(before, stored(t, s.db, s.m.keyspace.gen, kindRecord, kindHistory)); diff != "" || s.m.state.counters != counters || s.last.Events != nil {
+				t.Fatalf("fenced: counters %+v, events %v (-before +after):\n%s", s.m.state.counters, s.last.Events, diff)
 			}
 			current := func() *fsmpb.Op { return guarded(by(id, 3, 2, op()), fsmpb.Guard_SESSION, "", id) }
 			h := hash(t, s.m)
@@ -165,7 +165,7 @@ func TestMachine_Apply_ConfigInOneCall(t *testing.T) {
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("cut %d (-want +got):\n%s", cut, diff)
 		}
-		got = append(got, stored(t, s.db, s.m.keyspace.sp, kindRecord, kindHistory)...)
+		got = append(got, stored(t, s.db, s.m.keyspace.gen, kindRecord, kindHistory)...)
 		if cut == 0 {
 			first = got
 		} else if diff := cmp.Diff(first, got); diff != "" {

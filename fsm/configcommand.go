@@ -8,8 +8,8 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// bodyOfConfig returns the message of an operation on config records other than a plain write.
-func bodyOfConfig(op *fsmpb.Op) proto.Message {
+// recordOpBody returns the message of an operation on config records other than a plain write.
+func recordOpBody(op *fsmpb.Op) proto.Message {
 	switch k := op.Kind.(type) {
 	case *fsmpb.Op_DeletePrefix:
 		return k.DeletePrefix
@@ -29,83 +29,83 @@ func bodyOfConfig(op *fsmpb.Op) proto.Message {
 	return nil
 }
 
-// unknownInConfig is the part of unknownInside for operations on config records.
-func unknownInConfig(op *fsmpb.Op) bool {
+// recordOpHasUnknown is the part of hasUnknownInside for operations on config records.
+func recordOpHasUnknown(op *fsmpb.Op) bool {
 	for _, x := range op.GetExpireRecords().GetRecords() {
-		if unknown(x) {
+		if hasUnknown(x) {
 			return true
 		}
 	}
 	for _, x := range op.GetAgeRecords().GetRecords() {
-		if unknown(x) {
+		if hasUnknown(x) {
 			return true
 		}
 	}
 	x := op.GetTxn()
 	for _, c := range x.GetIf() {
-		if unknown(c) || c.Target > fsmpb.Condition_CREATE || c.Compare > fsmpb.Condition_GREATER {
+		if hasUnknown(c) || c.Target > fsmpb.Condition_CREATE || c.Compare > fsmpb.Condition_GREATER {
 			return true
 		}
 	}
 	for _, o := range x.GetThen() {
-		if unknownInTxn(o) {
+		if txnOpHasUnknown(o) {
 			return true
 		}
 	}
 	for _, o := range x.GetElse() {
-		if unknownInTxn(o) {
+		if txnOpHasUnknown(o) {
 			return true
 		}
 	}
 	return false
 }
 
-func unknownInTxn(o *fsmpb.TxnOp) bool {
-	return unknown(o) || unknown(o.GetPut()) || unknown(o.GetDelete()) || unknown(o.GetAdd()) || unknown(o.GetRead())
+func txnOpHasUnknown(o *fsmpb.TxnOp) bool {
+	return hasUnknown(o) || hasUnknown(o.GetPut()) || hasUnknown(o.GetDelete()) || hasUnknown(o.GetAdd()) || hasUnknown(o.GetRead())
 }
 
-// faultInConfig is the part of faultIn for operations on config records.
-func faultInConfig(op *fsmpb.Op) string {
+// validateRecordOp is the part of validateOp for operations on config records.
+func validateRecordOp(op *fsmpb.Op) string {
 	switch k := op.Kind.(type) {
 	case *fsmpb.Op_Put:
-		return faultInPut(op, k.Put)
+		return validatePut(op, k.Put)
 	case *fsmpb.Op_Delete:
-		return faultInKey(k.Delete.Key)
+		return validateKey(k.Delete.Key)
 	case *fsmpb.Op_CompareAndSwap:
 		x := k.CompareAndSwap
-		return faultInPut(op, &fsmpb.Put{Key: x.Key, Value: x.Value, Ttl: x.Ttl, Ephemeral: x.Ephemeral})
+		return validatePut(op, &fsmpb.Put{Key: x.Key, Value: x.Value, Ttl: x.Ttl, Ephemeral: x.Ephemeral})
 	case *fsmpb.Op_DeletePrefix:
-		return within("prefix", len(k.DeletePrefix.Prefix), 0, MaxKey)
+		return validateSize("prefix", len(k.DeletePrefix.Prefix), 0, MaxKey)
 	case *fsmpb.Op_Add:
-		return faultInKey(k.Add.Key)
+		return validateKey(k.Add.Key)
 	case *fsmpb.Op_Txn:
-		return faultInTxn(op, k.Txn)
+		return validateTxn(op, k.Txn)
 	case *fsmpb.Op_ExpireRecords:
-		return faultInRefs(k.ExpireRecords.Records)
+		return validateRefs(k.ExpireRecords.Records)
 	case *fsmpb.Op_AgeRecords:
-		return faultInRefs(k.AgeRecords.Records)
+		return validateRefs(k.AgeRecords.Records)
 	}
 	return ""
 }
 
-func faultInKey(key []byte) string { return within("key", len(key), 1, MaxKey) }
+func validateKey(key []byte) string { return validateSize("key", len(key), 1, MaxKey) }
 
-func faultInPut(op *fsmpb.Op, x *fsmpb.Put) string {
+func validatePut(op *fsmpb.Op, x *fsmpb.Put) string {
 	if x.Ephemeral && x.Ttl != 0 {
 		return "both ephemeral and with a ttl"
 	}
 	if x.Ephemeral && op.Session == 0 {
 		return "needs a session"
 	}
-	return first(faultInKey(x.Key), within("value", len(x.Value), 0, MaxValue), span("ttl", x.Ttl, MaxRecordTTL))
+	return firstReason(validateKey(x.Key), validateSize("value", len(x.Value), 0, MaxValue), validateDuration("ttl", x.Ttl, MaxRecordTTL))
 }
 
-func faultInRefs(refs []*fsmpb.RecordRef) string {
+func validateRefs(refs []*fsmpb.RecordRef) string {
 	if len(refs) > MaxRefs {
 		return fmt.Sprintf("%d records, not up to %d", len(refs), MaxRefs)
 	}
 	for _, x := range refs {
-		if reason := faultInKey(x.Key); reason != "" {
+		if reason := validateKey(x.Key); reason != "" {
 			return reason
 		}
 		if x.Age < 0 {
@@ -115,13 +115,13 @@ func faultInRefs(refs []*fsmpb.RecordRef) string {
 	return ""
 }
 
-func faultInTxn(op *fsmpb.Op, x *fsmpb.Txn) string {
+func validateTxn(op *fsmpb.Op, x *fsmpb.Txn) string {
 	if n := len(x.If) + max(len(x.Then), len(x.Else)); n > MaxTxnOps {
 		return fmt.Sprintf("%d conditions and operations, not up to %d", n, MaxTxnOps)
 	}
 	size := 0
 	for _, c := range x.If {
-		if reason := faultInCondition(c); reason != "" {
+		if reason := validateCondition(c); reason != "" {
 			return reason
 		}
 		size += len(c.Key) + len(c.Value)
@@ -129,10 +129,10 @@ func faultInTxn(op *fsmpb.Op, x *fsmpb.Txn) string {
 	for _, ops := range [][]*fsmpb.TxnOp{x.Then, x.Else} {
 		changes := map[string]bool{}
 		for _, o := range ops {
-			if reason := faultInTxnOp(op, o); reason != "" {
+			if reason := validateTxnOp(op, o); reason != "" {
 				return reason
 			}
-			key := keyIn(o)
+			key := txnOpKey(o)
 			size += len(key) + len(o.GetPut().GetValue())
 			if o.GetRead() != nil {
 				continue
@@ -149,17 +149,17 @@ func faultInTxn(op *fsmpb.Op, x *fsmpb.Txn) string {
 	return ""
 }
 
-func faultInTxnOp(op *fsmpb.Op, o *fsmpb.TxnOp) string {
+func validateTxnOp(op *fsmpb.Op, o *fsmpb.TxnOp) string {
 	if o.Kind == nil {
 		return "operation without a kind"
 	}
 	if x := o.GetPut(); x != nil {
-		return faultInPut(op, x)
+		return validatePut(op, x)
 	}
-	return faultInKey(keyIn(o))
+	return validateKey(txnOpKey(o))
 }
 
-func faultInCondition(c *fsmpb.Condition) string {
+func validateCondition(c *fsmpb.Condition) string {
 	switch {
 	case c.Target < 0 || c.Compare < 0:
 		return "negative target or comparison"
@@ -168,5 +168,5 @@ func faultInCondition(c *fsmpb.Condition) string {
 	case c.Target == fsmpb.Condition_VALUE && c.Number != 0, c.Target != fsmpb.Condition_VALUE && len(c.Value) > 0:
 		return "a value's condition with a number, or a number's with a value"
 	}
-	return first(faultInKey(c.Key), within("value", len(c.Value), 0, MaxValue))
+	return firstReason(validateKey(c.Key), validateSize("value", len(c.Value), 0, MaxValue))
 }

@@ -36,7 +36,7 @@ func (g *generator) configOp(id Token, seq uint64) *fsmpb.Op {
 	case 14:
 		return deleteOp(g.key())
 	}
-	return putOp(g.key(), string(make([]byte, g.r.IntN(2*keptValue))))
+	return putOp(g.key(), string(make([]byte, g.r.IntN(2*maxCachedValue))))
 }
 
 func (g *generator) key() string { return g.pick("k", "l", "l/1", "l/2", "m/1", "m/1/2") }

@@ -4,6 +4,9 @@
 // owner's stamp is valid at a time, that each operation is applied once, and that each exclusive
 // lock has one holder.
 //
+// This package implements package node. It stays compatible, but applications should use package
+// node, where node.Token and node.Revision are aliases of [Token] and [Revision].
+//
 // The machine is deterministic. It uses no clock, network or goroutine, and knows nothing of Raft.
 // Replicas that apply the same entries return the same results and have the same state, which
 // [Machine.Hash] can verify. Time enters only as numbers in commands. The shard's owner, not the

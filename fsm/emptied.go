@@ -10,76 +10,76 @@ import (
 // operations emptied. This cache is dropped with the rest of the state in memory, and affects only
 // speed.
 const (
-	maxEmptied  = 4        // prefixes that were emptied completely
-	maxEmptying = 64       // all prefixes, including those whose deletion continues
-	maxSince    = 64 << 10 // bytes of keys written since, for each
+	maxClearedPrefixes = 4        // prefixes that were emptied completely
+	maxClearedRanges   = 64       // all prefixes, including those whose deletion continues
+	maxRewrittenBytes  = 64 << 10 // bytes of keys written since, for each
 )
 
-// emptied records that the keys with a prefix, up to a given key, have no records except those that
-// were written since.
-type emptied struct {
-	prefix string
-	upto   string   // last key of the range; empty for the whole prefix
-	since  []string // keys in the range that have a record, sorted
-	size   int      // bytes of since
+// A clearedRange is a range of keys that DeletePrefix has emptied. The only records in the range
+// are those listed in rewritten.
+type clearedRange struct {
+	prefix    string
+	upto      string   // last key of the range; empty for the whole prefix
+	rewritten []string // keys in the range that have a record, sorted
+	size      int      // bytes of rewritten
 }
 
-func (e *emptied) covers(key string) bool {
-	return strings.HasPrefix(key, e.prefix) && (e.upto == "" || key <= e.upto)
+func (cr *clearedRange) covers(key string) bool {
+	return strings.HasPrefix(key, cr.prefix) && (cr.upto == "" || key <= cr.upto)
 }
 
-// emptiedBy returns the emptied range of a prefix, or nil.
-func (st *state) emptiedBy(prefix []byte) *emptied {
-	for _, e := range st.emptied {
-		if e.prefix == string(prefix) {
-			return e
+// clearedRangeOf returns the cleared range of a prefix, or nil.
+func (st *state) clearedRangeOf(prefix []byte) *clearedRange {
+	for _, cr := range st.cleared {
+		if cr.prefix == string(prefix) {
+			return cr
 		}
 	}
 	return nil
 }
 
-// empty notes that the keys with prefix, up to upto, have no records except those already noted as
-// written since. An empty upto covers the whole prefix.
-func (st *state) empty(prefix []byte, upto string) {
-	if e := st.emptiedBy(prefix); e == nil {
-		st.emptied = append(st.emptied, &emptied{prefix: string(prefix), upto: upto})
-	} else if upto == "" || e.upto != "" && upto > e.upto {
-		e.upto = upto
+// markCleared notes that the keys with prefix, up to upto, have no records except those already
+// noted as written since. An empty upto covers the whole prefix.
+func (st *state) markCleared(prefix []byte, upto string) {
+	if cr := st.clearedRangeOf(prefix); cr == nil {
+		st.cleared = append(st.cleared, &clearedRange{prefix: string(prefix), upto: upto})
+	} else if upto == "" || cr.upto != "" && upto > cr.upto {
+		cr.upto = upto
 	}
 	// A deletion that continues keeps its range. Without it, each step would have to skip the
 	// tombstones of all earlier steps.
 	complete := 0
-	for i, e := range slices.Backward(st.emptied) {
-		if e.upto != "" {
+	for i, cr := range slices.Backward(st.cleared) {
+		if cr.upto != "" {
 			continue
 		}
-		if complete++; complete > maxEmptied {
-			st.emptied = slices.Delete(st.emptied, i, i+1)
+		if complete++; complete > maxClearedPrefixes {
+			st.cleared = slices.Delete(st.cleared, i, i+1)
 			break
 		}
 	}
-	if len(st.emptied) > maxEmptying {
-		st.emptied = slices.Delete(st.emptied, 0, 1)
+	if len(st.cleared) > maxClearedRanges {
+		st.cleared = slices.Delete(st.cleared, 0, 1)
 	}
 }
 
-// noteChange updates the emptied ranges for a changed key. It drops a range with too many writes.
+// noteChange updates the cleared ranges for a changed key. It drops a range with too many writes.
 func (st *state) noteChange(key []byte, exists bool) {
-	for i := len(st.emptied) - 1; i >= 0; i-- {
-		e := st.emptied[i]
-		if !e.covers(string(key)) {
+	for i := len(st.cleared) - 1; i >= 0; i-- {
+		cr := st.cleared[i]
+		if !cr.covers(string(key)) {
 			continue
 		}
-		switch at, known := slices.BinarySearch(e.since, string(key)); {
+		switch at, known := slices.BinarySearch(cr.rewritten, string(key)); {
 		case exists && !known:
-			e.since = slices.Insert(e.since, at, string(key))
-			e.size += len(key)
+			cr.rewritten = slices.Insert(cr.rewritten, at, string(key))
+			cr.size += len(key)
 		case !exists && known:
-			e.since = slices.Delete(e.since, at, at+1)
-			e.size -= len(key)
+			cr.rewritten = slices.Delete(cr.rewritten, at, at+1)
+			cr.size -= len(key)
 		}
-		if e.size > maxSince {
-			st.emptied = slices.Delete(st.emptied, i, i+1)
+		if cr.size > maxRewrittenBytes {
+			st.cleared = slices.Delete(st.cleared, i, i+1)
 		}
 	}
 }

@@ -11,141 +11,144 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// An ending is the deletion of an ended session's ephemeral records.
+// A sessionCleanup is the deletion of an ended session's ephemeral records.
 //
 // The records cease to exist at the revision of the session's end. But from format 2 on, one
 // operation removes only a bounded number of them from the storage, and Sweep operations remove the
 // rest. Until then the remaining records are dead, and these rules keep the end atomic:
 //
 //   - Reads at or after the revision skip dead records.
-//   - An operation that meets a dead record removes it first, under the revision of the ending.
+//   - An operation that meets a dead record removes it first, under the revision of the cleanup.
 //   - The revision's history is incomplete. Changes stops before it, and Compact does not pass it.
-type ending struct {
-	session Token
-	rev     Revision
-	at      int64  // wall clock of the batch that ended the session
-	next    uint32 // number of the next change; each session of a revision has its own range
-	left    uint32 // records that are still stored
+type sessionCleanup struct {
+	session   Token
+	rev       Revision
+	at        int64  // wall clock of the batch that ended the session
+	next      uint32 // number of the next change; each session of a revision has its own range
+	remaining uint32 // records that are still stored
 	// after is a key up to which all records have been removed. It only saves skipping their
 	// tombstones, and is not stored.
 	after []byte
 }
 
-func (e *ending) isGone() bool { return e.left == 0 }
+func (sc *sessionCleanup) isGone() bool { return sc.remaining == 0 }
 
-// endings are the unfinished endings. The zero value is empty.
-type endings struct {
-	bySession map[Token]*ending
-	order     tombstoneList[*ending] // by revision, then by session
+// A cleanupSet holds the unfinished session cleanups. Both fields list the same cleanups, each of
+// which has records remaining. The zero value is empty.
+type cleanupSet struct {
+	bySession map[Token]*sessionCleanup
+	order     tombstoneList[*sessionCleanup] // by revision, then by session
 }
 
-func (s *endings) add(e *ending) {
+func (s *cleanupSet) add(sc *sessionCleanup) {
 	if s.bySession == nil {
-		s.bySession = map[Token]*ending{}
+		s.bySession = map[Token]*sessionCleanup{}
 	}
-	s.bySession[e.session] = e
-	s.order.add(e)
+	s.bySession[sc.session] = sc
+	s.order.add(sc)
 }
 
-// of returns the ending that has deleted a stored record, or nil if the record is alive or nil.
-func (s *endings) of(r *row) *ending {
+// of returns the cleanup that has deleted a stored record, or nil if the record is alive or nil.
+func (s *cleanupSet) of(r *row) *sessionCleanup {
 	if r == nil || r.Session == 0 {
 		return nil
 	}
 	return s.bySession[r.Session]
 }
 
-// dead reports whether a stored record had been deleted by revision at.
-func (s *endings) dead(r *row, at Revision) bool {
-	e := s.of(r)
-	return e != nil && e.rev <= at
+// isDead reports whether a stored record had been deleted by revision at.
+func (s *cleanupSet) isDead(r *row, at Revision) bool {
+	sc := s.of(r)
+	return sc != nil && sc.rev <= at
 }
 
-// complete returns the last revision, up to now, such that the history from revision from to that
-// revision is complete.
-func (s *endings) complete(from, now Revision) Revision {
-	for e := range s.order.all {
-		if e.rev >= from {
-			return e.rev - 1
+// completeRevision returns the last revision, up to now, such that the history from revision from
+// to that revision is complete.
+func (s *cleanupSet) completeRevision(from, now Revision) Revision {
+	for sc := range s.order.all {
+		if sc.rev >= from {
+			return sc.rev - 1
 		}
 	}
 	return now
 }
 
-// A budget is the work that one operation may still do for endings.
-type budget struct{ records, bytes int }
+// A sweepBudget is the work that one operation may still do for session cleanups. It counts records
+// and bytes, never time, so that all replicas stop at the same record.
+type sweepBudget struct{ records, bytes int }
 
-func (b *budget) spent() bool { return b.records <= 0 || b.bytes <= 0 }
+func (b *sweepBudget) spent() bool { return b.records <= 0 || b.bytes <= 0 }
 
-func (t *txn) newBudget() *budget {
-	if t.st.counters.version < 2 {
-		return &budget{math.MaxInt, math.MaxInt}
+func (ab *applyBatch) newBudget() *sweepBudget {
+	if ab.state.counters.version < 2 {
+		return &sweepBudget{math.MaxInt, math.MaxInt}
 	}
-	return &budget{t.m.options.sweepStep, MaxDeletedBytes}
+	return &sweepBudget{ab.m.options.sweepStep, MaxDeletedBytes}
 }
 
 // deleteEphemeral deletes the records attached to the ended sessions, ordered by session and key,
 // under one revision. It returns that revision, or zero if there were no records.
-func (t *txn) deleteEphemeral(ended []*session) uint64 {
+func (ab *applyBatch) deleteEphemeral(ended []*session) uint64 {
 	owners := slices.DeleteFunc(slices.Clone(ended), func(s *session) bool { return s.ephemeral == 0 })
 	if len(owners) == 0 {
 		return 0
 	}
 	slices.SortFunc(owners, func(a, b *session) int { return cmp.Compare(a.id, b.id) })
-	t.readable()
-	rev, b, n := t.revise(), t.newBudget(), uint32(0)
+	ab.makeReadable()
+	rev, b, n := ab.nextRevision(), ab.newBudget(), uint32(0)
 	for _, s := range owners {
-		e := &ending{session: s.id, rev: Revision(rev), at: t.edits.at, next: n, left: uint32(s.ephemeral)}
-		n += e.left
-		if t.advance(e, b); e.left > 0 {
-			t.st.endings.add(e)
-			t.st.counters.endings++
-			t.keepEnding(e)
+		sc := &sessionCleanup{session: s.id, rev: Revision(rev), at: ab.editCursor.at, next: n, remaining: uint32(s.ephemeral)}
+		n += sc.remaining
+		if ab.advanceCleanup(sc, b); sc.remaining > 0 {
+			ab.state.cleanups.add(sc)
+			ab.state.counters.cleanups++
+			ab.saveCleanup(sc)
 		}
 	}
 	return rev
 }
 
-// sweepEndings continues the oldest endings.
-func (t *txn) sweepEndings() {
-	t.readable()
-	b := t.newBudget()
-	for e := range t.st.endings.order.all {
-		if b.spent() || t.err != nil {
+// sweepSessions continues the oldest session cleanups.
+func (ab *applyBatch) sweepSessions() {
+	ab.makeReadable()
+	b := ab.newBudget()
+	for sc := range ab.state.cleanups.order.all {
+		if b.spent() || ab.err != nil {
 			return
 		}
-		t.advance(e, b)
-		t.keepEnding(e)
+		ab.advanceCleanup(sc, b)
+		ab.saveCleanup(sc)
 	}
 }
 
-// advance removes as many records of an ending as the budget allows. The batch must be readable.
-func (t *txn) advance(e *ending, b *budget) {
+// advanceCleanup removes as many records of a cleanup as the budget allows. The batch must be
+// readable.
+func (ab *applyBatch) advanceCleanup(sc *sessionCleanup, b *sweepBudget) {
 	if b.spent() {
 		return
 	}
-	rows, err := t.attached(e, b)
+	rows, err := ab.nextDeadRows(sc, b)
 	if err != nil {
-		t.broken(err)
+		ab.fail(err)
 		return
 	}
-	e.after = rows[len(rows)-1].Key
-	t.bury(e, rows...)
+	sc.after = rows[len(rows)-1].Key
+	ab.purgeDead(sc, rows...)
 }
 
-// attached returns the next records of an ending, at least one, and charges them to the budget.
-func (t *txn) attached(e *ending, b *budget) (rows []*row, err error) {
-	it, err := t.batch.NewIter(&pebble.IterOptions{
-		LowerBound: t.sp.ephemeral(nil, e.session, e.after), UpperBound: Successor(t.sp.ephemeral(nil, e.session, nil)),
+// nextDeadRows returns the next records of a cleanup, at least one, and charges them to the budget.
+func (ab *applyBatch) nextDeadRows(sc *sessionCleanup, b *sweepBudget) (rows []*row, err error) {
+	it, err := ab.batch.NewIter(&pebble.IterOptions{
+		LowerBound: ab.gen.ephemeralKey(nil, sc.session, sc.after), UpperBound: Successor(ab.gen.ephemeralKey(nil, sc.session, nil)),
 	})
 	if err != nil {
 		return nil, err
 	}
-	records := seeker{src: t.batch}
+	records := seeker{src: ab.batch}
 	defer func() { err = errors.Join(records.closeAfter(err), it.Close()) }()
 	for ok := it.First(); ok; ok = it.Next() {
-		key := it.Key()[spaceLen+1+8:]
-		stored, err := records.get(t.sp.record(records.key[:0], key))
+		key := it.Key()[prefixLen+1+8:]
+		stored, err := records.get(ab.gen.recordKey(records.key[:0], key))
 		if err != nil {
 			return nil, err
 		}
@@ -155,91 +158,93 @@ func (t *txn) attached(e *ending, b *budget) (rows []*row, err error) {
 		}
 		rows = append(rows, r)
 		b.records, b.bytes = b.records-1, b.bytes-len(r.Value)
-		if b.spent() || len(rows) == int(e.left) {
+		if b.spent() || len(rows) == int(sc.remaining) {
 			return rows, nil
 		}
 	}
-	return nil, cmp.Or(it.Error(), fmt.Errorf("%w: session %d lacks %d of its records", ErrCorrupt, e.session, int(e.left)-len(rows)))
+	return nil, cmp.Or(it.Error(), fmt.Errorf("%w: session %d lacks %d of its records", ErrCorrupt, sc.session, int(sc.remaining)-len(rows)))
 }
 
-// bury removes dead records of an ending and adds their deletion to its revision. The changes go
-// straight into the batch, because pending edits must be in the order of their revisions.
-func (t *txn) bury(e *ending, rows ...*row) {
+// purgeDead removes dead records of a cleanup and adds their deletion to its revision. The changes
+// go straight into the batch, because pending edits must be in the order of their revisions.
+func (ab *applyBatch) purgeDead(sc *sessionCleanup, rows ...*row) {
 	changes := make(pendingEdits, len(rows))
 	for i, r := range rows {
-		changes[i] = edit{e.rev, e.next, e.at, r.Key, r, nil}
-		e.next, e.left = e.next+1, e.left-1
-		t.unset(t.sp.ephemeral(t.key[:0], e.session, r.Key))
-		t.announce(&changes[i])
+		changes[i] = edit{sc.rev, sc.next, sc.at, r.Key, r, nil}
+		sc.next, sc.remaining = sc.next+1, sc.remaining-1
+		ab.delete(ab.gen.ephemeralKey(ab.key[:0], sc.session, r.Key))
+		ab.emitChange(&changes[i])
 	}
-	if err := changes.write(t.batch, t.sp); err != nil {
-		t.broken(err)
+	if err := changes.write(ab.batch, ab.gen); err != nil {
+		ab.fail(err)
 	}
 }
 
-// alive returns a stored record unless it is dead. It buries a dead record and returns nil.
-func (t *txn) alive(r *row) *row {
-	e := t.st.endings.of(r)
-	if e == nil {
+// purgeIfDead returns a stored record unless it is dead. It purges a dead record and returns nil.
+func (ab *applyBatch) purgeIfDead(r *row) *row {
+	sc := ab.state.cleanups.of(r)
+	if sc == nil {
 		return r
 	}
-	t.bury(e, r)
-	t.keepEnding(e)
+	ab.purgeDead(sc, r)
+	ab.saveCleanup(sc)
 	return nil
 }
 
-// keepEnding writes an ending that the state lists, or forgets it if it has finished.
-func (t *txn) keepEnding(e *ending) {
-	key := t.sp.number(t.key[:0], kindEnding, uint64(e.session))
-	if e.left > 0 {
-		t.val = appendEnding(t.val[:0], e)
-		t.set(key)
+// saveCleanup writes a cleanup that the state lists, or deletes it if it has finished.
+func (ab *applyBatch) saveCleanup(sc *sessionCleanup) {
+	key := ab.gen.idKey(ab.key[:0], kindCleanup, uint64(sc.session))
+	if sc.remaining > 0 {
+		ab.val = appendCleanup(ab.val[:0], sc)
+		ab.set(key)
 		return
 	}
-	t.unset(key)
-	delete(t.st.endings.bySession, e.session)
-	t.st.endings.order.noteGone(1)
-	t.st.counters.endings--
-	t.out.Completed = true
+	ab.delete(key)
+	delete(ab.state.cleanups.bySession, sc.session)
+	ab.state.cleanups.order.noteGone(1)
+	ab.state.counters.cleanups--
+	ab.out.Completed = true
 }
 
-func appendEnding(b []byte, e *ending) []byte {
-	b = binary.AppendUvarint(append(b, layout), uint64(e.rev))
-	b = binary.AppendUvarint(b, uint64(e.at))
-	b = binary.AppendUvarint(b, uint64(e.next))
-	return binary.AppendUvarint(b, uint64(e.left))
+func appendCleanup(b []byte, sc *sessionCleanup) []byte {
+	b = binary.AppendUvarint(append(b, layoutShort), uint64(sc.rev))
+	b = binary.AppendUvarint(b, uint64(sc.at))
+	b = binary.AppendUvarint(b, uint64(sc.next))
+	return binary.AppendUvarint(b, uint64(sc.remaining))
 }
 
-func decodeEnding(rest, value []byte) (*ending, error) {
+func decodeCleanup(rest, value []byte) (*sessionCleanup, error) {
 	id, _, err := parseNumbers(rest, 1)
 	if err != nil {
 		return nil, err
 	}
-	r := read(value)
-	e := &ending{session: Token(id), rev: r.revision(), at: int64(r.uint()), next: r.uint32(), left: r.uint32()}
-	r.bad = r.bad || id == 0 || e.left == 0 || e.next+e.left < e.next
-	return e, r.done("end of a session")
+	r := newReader(value)
+	sc := &sessionCleanup{session: Token(id), rev: r.revision(), at: int64(r.uint()), next: r.uint32(), remaining: r.uint32()}
+	r.corrupt = r.corrupt || id == 0 || sc.remaining == 0 || sc.next+sc.remaining < sc.next
+	return sc, r.finish("session cleanup")
 }
 
-// readEndings reads the endings that belong to the counters c.
-func readEndings(src source, sp space, c counters) (s endings, err error) {
-	if c.endings == 0 {
+// readCleanups reads the session cleanups that belong to the counters c.
+func readCleanups(src source, gen generationPrefix, c counters) (s cleanupSet, err error) {
+	if c.cleanups == 0 {
 		return s, nil
 	}
-	err = eachBetween(src, sp.start(nil, kindEnding), sp.start(nil, kindEnding+1), func(suffix, value []byte) error {
-		e, err := decodeEnding(suffix[1:], value)
+	err = eachBetween(src, gen.key(nil, kindCleanup), gen.key(nil, kindCleanup+1), func(suffix, value []byte) error {
+		sc, err := decodeCleanup(suffix[1:], value)
 		if err != nil {
 			return err
 		}
-		if e.rev < c.oldest || e.rev > c.revision {
-			return fmt.Errorf("%w: session %d ended at revision %d, outside the history", ErrCorrupt, e.session, e.rev)
+		if sc.rev < c.oldest || sc.rev > c.revision {
+			return fmt.Errorf("%w: session %d ended at revision %d, outside the history", ErrCorrupt, sc.session, sc.rev)
 		}
-		s.add(e)
+		s.add(sc)
 		return nil
 	})
-	if n := s.order.len(); err == nil && n != int(c.endings) {
-		err = fmt.Errorf("%w: %d unfinished ends of sessions, not %d", ErrCorrupt, n, c.endings)
+	if n := s.order.len(); err == nil && n != int(c.cleanups) {
+		err = fmt.Errorf("%w: %d unfinished session cleanups, not %d", ErrCorrupt, n, c.cleanups)
 	}
-	s.order.sort(func(a, b *ending) int { return cmp.Or(cmp.Compare(a.rev, b.rev), cmp.Compare(a.session, b.session)) })
+	s.order.sort(func(a, b *sessionCleanup) int {
+		return cmp.Or(cmp.Compare(a.rev, b.rev), cmp.Compare(a.session, b.session))
+	})
 	return s, err
 }

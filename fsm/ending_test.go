@@ -98,7 +98,7 @@ func TestMachine_EndSessions_Format1(t *testing.T) {
 	s := newShard(t, Options{sweepStep: 1, compactStep: 2})
 	s.claim("a", 1)
 	s.do(endOp(s.ephemerals("e", 5, long("v"))))
-	if got := stored(t, s.db, s.m.keyspace.sp, kindRecord, kindRecord); len(got) > 0 || s.m.NeedsSweep() || s.m.Takes(sweepOp()) {
+	if got := stored(t, s.db, s.m.keyspace.gen, kindRecord, kindRecord); len(got) > 0 || s.m.NeedsSweep() || s.m.Takes(sweepOp()) {
 		t.Errorf("got records %q, needs sweep %v, takes it %v", got, s.m.NeedsSweep(), s.m.Takes(sweepOp()))
 	}
 }
@@ -109,7 +109,7 @@ func (g *generator) format2Op() *fsmpb.Op {
 	g.seqs[id]++
 	seq, value := g.seqs[id], g.pick("1", long(fmt.Sprint(g.index)), strings.Repeat("0", minSeparate))
 	switch n := g.r.IntN(24); {
-	case id == 12345 || n == 0 && g.m.st.order.len() < 2:
+	case id == 12345 || n == 0 && g.m.state.sessionsByAge.len() < 2:
 		g.opened++
 		return openOp(fmt.Sprint("n", g.opened), 1, 5e9)
 	case n < 3:
@@ -130,8 +130,8 @@ func (g *generator) format2Op() *fsmpb.Op {
 	return by(id, seq, seq-1, g.configOp(id, seq))
 }
 
-// A shard that is raised to format 2 gives the same results and reads as one that stays at format 1,
-// where values are copied and nothing is left for Sweep. So do its snapshots.
+// A shard that is raised to format 2 gives the same results and reads as one that stays at format
+// 1, where values are copied and nothing is left for Sweep. So do its snapshots.
 func TestFormat2_BehavesLikeFormat1(t *testing.T) {
 	for seed := range uint64(underRace(2, 1)) {
 		p := newPast(t, 200+seed, 0)
@@ -152,9 +152,9 @@ func TestFormat2_BehavesLikeFormat1(t *testing.T) {
 					t.Fatalf("seed %d, %v: got %v, want %v", seed, op, got, want)
 				}
 			}
-			p.states = append(p.states[:p.m.Revision()], allRecords(t, p.m, p.m.keyspace.sp))
+			p.states = append(p.states[:p.m.Revision()], allRecords(t, p.m, p.m.keyspace.gen))
 			p.checkGets(s.m)
-			if s.m.st.counters.endings > 0 && i%5 == 0 {
+			if s.m.state.counters.cleanups > 0 && i%5 == 0 {
 				unfinished++
 				r := newShard(t, Options{})
 				if err := r.m.Restore(bytes.NewReader(stream(t, s.m)), nil); err != nil {

@@ -87,8 +87,8 @@ type Applied struct {
 	Completed bool
 }
 
-// manyEvents is the number of operations from which an entry's Events are preallocated.
-const manyEvents = 8
+// preallocEventsFrom is the number of operations from which an entry's Events are preallocated.
+const preallocEventsFrom = 8
 
 // Recycle clears the Events of each Applied.
 //

@@ -50,12 +50,12 @@ var errPageFull = errors.New("page is full")
 
 // Summary describes the snapshot. It can return ErrCorrupt or a storage error.
 func (s *Snapshot) Summary() (Summary, error) {
-	c, err := readCounters(s.view, s.sp)
+	c, err := readCounters(s.view, s.gen)
 	if err != nil {
 		return Summary{}, err
 	}
 	sum := Summary{Version: c.version, Applied: s.applied, Token: c.tokens, Revision: c.revision}
-	v, found, err := get(s.view, s.sp.start(nil, kindClaim))
+	v, found, err := get(s.view, s.gen.key(nil, kindClaim))
 	if found && err == nil {
 		var claim Claim
 		claim, err = decodeClaim(v)
@@ -64,7 +64,7 @@ func (s *Snapshot) Summary() (Summary, error) {
 	if err != nil {
 		return Summary{}, err
 	}
-	if v, found, err = get(s.view, s.sp.start(nil, kindPassed)); found && err == nil {
+	if v, found, err = get(s.view, s.gen.key(nil, kindPassed)); found && err == nil {
 		sum.Passed, err = decodePassed(v)
 	}
 	return sum, err
@@ -81,7 +81,7 @@ func (s *Snapshot) Export(position []byte, size int, v Visitor) (next []byte, er
 		position = []byte{kindJob}
 	}
 	if position[0] == kindRecord {
-		err = withView(s.view, s.sp, nil, nil, func(x view) (err error) {
+		err = withView(s.view, s.gen, nil, nil, func(x view) (err error) {
 			next, err = s.exportPage(position, kindRecord, size, func(suffix, value []byte) (int, error) {
 				return x.exportRecord(suffix[1:], value, v)
 			})
@@ -89,7 +89,7 @@ func (s *Snapshot) Export(position []byte, size int, v Visitor) (next []byte, er
 		})
 	} else {
 		next, err = s.exportPage(position, kindClaimant, size, func(suffix, value []byte) (int, error) {
-			items, err := exportHold(suffix, value, v)
+			items, err := exportItems(suffix, value, v)
 			return items * exportOverhead, err
 		})
 		if next == nil {
@@ -106,8 +106,8 @@ func (s *Snapshot) Export(position []byte, size int, v Visitor) (next []byte, er
 // the next position or nil. export returns how many bytes the key counts for beyond what is stored
 // under it.
 func (s *Snapshot) exportPage(position []byte, last byte, size int, export func(suffix, value []byte) (int, error)) (next []byte, err error) {
-	low, used := append(s.sp.start(nil, position[0]), position[1:]...), 0
-	err = eachBetween(s.view, low, s.sp.start(nil, last+1), func(suffix, value []byte) error {
+	low, used := append(s.gen.key(nil, position[0]), position[1:]...), 0
+	err = eachBetween(s.view, low, s.gen.key(nil, last+1), func(suffix, value []byte) error {
 		if used > 0 && used >= size {
 			next = bytes.Clone(suffix)
 			return errPageFull
@@ -122,15 +122,15 @@ func (s *Snapshot) exportPage(position []byte, last byte, size int, export func(
 	return next, err
 }
 
-// exportHold passes the items of one stored value to v, and returns their number.
-func exportHold(suffix, value []byte, v Visitor) (items int, err error) {
+// exportItems passes the items of one stored value to v, and returns their number.
+func exportItems(suffix, value []byte, v Visitor) (items int, err error) {
 	switch suffix[0] {
 	case kindJob:
 		j, result, err := decodeJob(suffix[1:], value)
 		if err != nil {
 			return 0, err
 		}
-		return 1, v.Job(ExportedJob{Job: j.view(result), Passed: j.born})
+		return 1, v.Job(ExportedJob{Job: j.view(result), Passed: j.passedAtDone})
 	case kindSession:
 		id, _, err := parseNumbers(suffix[1:], 1)
 		if err != nil {
@@ -164,7 +164,7 @@ func exportHold(suffix, value []byte, v Visitor) (items int, err error) {
 // would make the heap of the whole process grow.
 func (v view) exportRecord(key, stored []byte, visitor Visitor) (extra int, err error) {
 	r, err := peekRow(key, stored)
-	if err != nil || v.endings.dead(&r, v.now.revision) {
+	if err != nil || v.cleanups.isDead(&r, v.counters.revision) {
 		return 0, err
 	}
 	if r.separate() {

@@ -46,12 +46,12 @@ func TestSnapshot_Export_Records(t *testing.T) {
 	s.do(endOp(s.ephemerals("ended", 10, long("e"))))
 	s.ephemerals("open", 3, "e")
 	want, err := s.m.List(ListQuery{})
-	if n := len(stored(t, s.db, s.m.keyspace.sp, kindRecord, kindRecord)); err != nil || n <= len(want.Records) {
+	if n := len(stored(t, s.db, s.m.keyspace.gen, kindRecord, kindRecord)); err != nil || n <= len(want.Records) {
 		t.Fatalf("got %v and %d stored records, want more than the %d that are listed", err, n, len(want.Records))
 	}
 	for _, size := range []int{0, 1, 500, 1 << 20} {
 		var got []Record
-		s.export(t, size, func(r Record) { got = append(got, r.owned()) })
+		s.export(t, size, func(r Record) { got = append(got, r.clone()) })
 		if diff := cmp.Diff(want.Records, got); diff != "" {
 			t.Errorf("pages of %d bytes (-want +got):\n%s", size, diff)
 		}

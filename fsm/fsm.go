@@ -40,9 +40,9 @@ type Options struct {
 	// until a Sync. The deferred changes take about Lag bytes of memory.
 	Lag int
 
-	// since returns the version that introduced an operation, or zero if this machine does not know
-	// it. Tests replace it to simulate a second version.
-	since func(*fsmpb.Op) uint32
+	// minVersion returns the version that introduced an operation, or zero if this machine does not
+	// know it. Tests replace it to simulate a second version.
+	minVersion func(*fsmpb.Op) uint32
 	// sweepStep and compactStep replace the constants of those names in tests.
 	sweepStep, compactStep int
 }
@@ -54,23 +54,23 @@ type Machine struct {
 	shard, replica uint64
 	options        Options
 	applied        atomic.Uint64
-	shown          atomic.Pointer[Claim]        // see LastClaim
+	lastClaim      atomic.Pointer[Claim]        // see LastClaim
 	revision       atomic.Uint64                // see Revision
 	complete       atomic.Uint64                // see Complete
 	pending        atomic.Pointer[pendingEdits] // see loadPending
 	keyspace       keyspaceGuard
-	lookbacks      lookbacks // used inside keyspace; Restore drops them
-	reads          readCache
+	listCache      changedKeysCache // used inside keyspace; Restore clears it
+	readCache      readCache
 	decoders       sync.Pool // holds one opDecoder, which an idle shard frees
 
-	// mu guards the fields below. Apply holds it from changing st until the change is visible in
+	// mu guards the fields below. Apply holds it from changing state until the change is visible in
 	// the storage or in pending. So a reader that alternates between memory and the storage never
 	// goes back in time.
 	mu          sync.RWMutex
-	st          *state
-	uncommitted *txn  // changes of st that are not in the storage yet, or nil
-	lastEdits   int   // number of edits in the last write
-	stopped     error // ErrHalted or ErrFailed, with the reason
+	state       *state
+	uncommitted *applyBatch // changes of state that are not in the storage yet, or nil
+	lastEdits   int         // number of edits in the last write
+	stopped     error       // ErrHalted or ErrFailed, with the reason
 }
 
 // Open loads the state of a shard's replica from db, or starts with an empty state. It also removes
@@ -82,8 +82,8 @@ func Open(db *pebble.DB, shard, replica uint64, o Options) (*Machine, error) {
 	if o.MaxVersion == 0 {
 		o.MaxVersion = Version
 	}
-	if o.since == nil {
-		o.since = since
+	if o.minVersion == nil {
+		o.minVersion = minVersionOf
 	}
 	if o.sweepStep == 0 {
 		o.sweepStep, o.compactStep = sweepStep, compactStep
@@ -106,24 +106,24 @@ func Open(db *pebble.DB, shard, replica uint64, o Options) (*Machine, error) {
 }
 
 func (m *Machine) open() error {
-	sp, err := currentSpace(m.db, m.shard, m.replica)
+	gen, err := currentGeneration(m.db, m.shard, m.replica)
 	if err != nil {
 		return err
 	}
-	if err := initialise(m.db, sp, counters{version: max(1, m.options.FirstVersion), tokens: FirstToken(m.options.Era), oldest: 1}); err != nil {
+	if err := initialise(m.db, gen, counters{version: max(1, m.options.FirstVersion), tokens: FirstToken(m.options.Era), oldest: 1}); err != nil {
 		return err
 	}
-	st, applied, err := load(m.db, sp, m.options.MaxVersion)
+	st, applied, err := load(m.db, gen, m.options.MaxVersion)
 	if err != nil {
 		return err
 	}
-	if err := sweep(m.db, sp); err != nil {
+	if err := deleteOtherGenerations(m.db, gen); err != nil {
 		return err
 	}
-	m.st = st
+	m.state = st
 	m.applied.Store(applied)
-	m.show()
-	m.keyspace.move(sp)
+	m.publish()
+	m.keyspace.set(gen)
 	return nil
 }
 
@@ -140,7 +140,7 @@ const applyBytes = 32 << 20
 // Applied. All earlier entries were applied, no part of that entry was, and later calls return
 // ErrHalted. The other errors are ErrHalted, ErrFailed and ErrClosed, which come with no Applied.
 func (m *Machine) Apply(es []Entry) ([]Applied, error) {
-	sp, err := m.keyspace.enter()
+	gen, err := m.keyspace.enter()
 	if err != nil {
 		return nil, err
 	}
@@ -155,8 +155,8 @@ func (m *Machine) Apply(es []Entry) ([]Applied, error) {
 	for _, e := range es {
 		cmds = append(cmds, d.parse(e.Data))
 	}
-	m.prefetch(sp, cmds)
-	jobs := m.prefetchJobs(sp, cmds)
+	m.prefetch(gen, cmds)
+	jobs := m.prefetchJobs(gen, cmds)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.stopped != nil {
@@ -164,7 +164,7 @@ func (m *Machine) Apply(es []Entry) ([]Applied, error) {
 	}
 	done := make([]Applied, 0, len(es))
 	for {
-		n, err := m.write(sp, es, cmds, jobs, &done)
+		n, err := m.applySome(gen, es, cmds, jobs, &done)
 		es, cmds = es[n:], cmds[n:]
 		switch {
 		case err != nil && !errors.Is(err, ErrVersion):
@@ -178,27 +178,28 @@ func (m *Machine) Apply(es []Entry) ([]Applied, error) {
 	}
 }
 
-// write applies entries as one write to the storage, or as part of a deferred write. It stops at
-// applyBytes and returns the number of entries applied. Its error comes from run or the storage.
-func (m *Machine) write(sp space, es []Entry, cmds []command, jobs map[string][]byte, done *[]Applied) (n int, err error) {
+// applySome applies entries as one write to the storage, or as part of a deferred write. It stops
+// at applyBytes and returns the number of entries applied. Its error comes from applyEntries or the
+// storage.
+func (m *Machine) applySome(gen generationPrefix, es []Entry, cmds []command, jobs map[string][]byte, done *[]Applied) (n int, err error) {
 	if m.uncommitted == nil {
-		m.uncommitted = m.begin(sp)
+		m.uncommitted = m.newApplyBatch(gen)
 	}
-	t := m.uncommitted
-	t.jobs = jobs
-	n, err = t.run(es, cmds, done)
-	t.jobs, t.out = nil, nil
+	ab := m.uncommitted
+	ab.jobResults = jobs
+	n, err = ab.applyEntries(es, cmds, done)
+	ab.jobResults, ab.out = nil, nil
 	if err != nil && !errors.Is(err, ErrVersion) {
 		return n, err
 	}
-	if err == nil && n == len(es) && t.mayDefer() {
+	if err == nil && n == len(es) && ab.mayDefer() {
 		m.deferLocked()
 	} else if cerr := m.commitLocked(); cerr != nil {
 		return n, cerr
 	}
-	t.st.recent.age(m.options.Recent)
-	m.applied.Store(t.index)
-	m.show()
+	ab.state.records.evict(m.options.Recent)
+	m.applied.Store(ab.index)
+	m.publish()
 	return n, err
 }
 
@@ -207,8 +208,8 @@ func (m *Machine) write(sp space, es []Entry, cmds []command, jobs map[string][]
 func (m *Machine) fail(err error) error {
 	m.stopped = fmt.Errorf("%w: %w", ErrFailed, err)
 	m.dropLocked()
-	m.st = newState(m.st.counters.version, m.st.counters.tokens)
-	m.show()
+	m.state = newState(m.state.counters.version, m.state.counters.tokens)
+	m.publish()
 	return m.stopped
 }
 

@@ -33,20 +33,26 @@ func TestOpen_Era(t *testing.T) {
 
 // State that this package cannot have written is rejected, and never partly loaded.
 func TestOpen_Corrupt(t *testing.T) {
-	for name, spoil := range map[string]func(db *pebble.DB, sp space) error{
-		"CountersMissing": func(db *pebble.DB, sp space) error { return db.Delete(sp.start(nil, kindCounters), nil) },
-		"CountersShort":   func(db *pebble.DB, sp space) error { return db.Set(sp.start(nil, kindCounters), []byte{layout}, nil) },
-		"AppliedShort":    func(db *pebble.DB, sp space) error { return db.Set(sp.start(nil, kindApplied), []byte{1}, nil) },
-		"Claim": func(db *pebble.DB, sp space) error {
-			return db.Set(sp.start(nil, kindClaim), []byte{layout, 1, 200}, nil)
+	for name, spoil := range map[string]func(db *pebble.DB, sp generationPrefix) error{
+		"CountersMissing": func(db *pebble.DB, sp generationPrefix) error { return db.Delete(sp.key(nil, kindCounters), nil) },
+		"CountersShort": func(db *pebble.DB, sp generationPrefix) error {
+			return db.Set(sp.key(nil, kindCounters), []byte{layoutShort}, nil)
 		},
-		"UnknownKind":    func(db *pebble.DB, sp space) error { return db.Set(sp.start(nil, 'q'), nil, nil) },
-		"UnknownLayout":  func(db *pebble.DB, sp space) error { return db.Set(sp.start(nil, kindClaim), []byte{layout + 1}, nil) },
-		"SessionMissing": func(db *pebble.DB, sp space) error { return db.Delete(sp.number(nil, kindSession, 2), nil) },
-		"HolderMissing": func(db *pebble.DB, sp space) error {
-			return db.Delete(sp.pair(nil, kindClaimant, 2, 1), nil)
+		"AppliedShort": func(db *pebble.DB, sp generationPrefix) error {
+			return db.Set(sp.key(nil, kindApplied), []byte{1}, nil)
 		},
-		"Pointer": func(db *pebble.DB, sp space) error { return db.Set(pointerKey(7, 3), []byte{1}, nil) },
+		"Claim": func(db *pebble.DB, sp generationPrefix) error {
+			return db.Set(sp.key(nil, kindClaim), []byte{layoutShort, 1, 200}, nil)
+		},
+		"UnknownKind": func(db *pebble.DB, sp generationPrefix) error { return db.Set(sp.key(nil, 'q'), nil, nil) },
+		"UnknownLayout": func(db *pebble.DB, sp generationPrefix) error {
+			return db.Set(sp.key(nil, kindClaim), []byte{layoutShort + 1}, nil)
+		},
+		"SessionMissing": func(db *pebble.DB, sp generationPrefix) error { return db.Delete(sp.idKey(nil, kindSession, 2), nil) },
+		"HolderMissing": func(db *pebble.DB, sp generationPrefix) error {
+			return db.Delete(sp.pairKey(nil, kindClaimant, 2, 1), nil)
+		},
+		"Pointer": func(db *pebble.DB, sp generationPrefix) error { return db.Set(pointerKey(7, 3), []byte{1}, nil) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := owned(t)
@@ -55,7 +61,7 @@ func TestOpen_Corrupt(t *testing.T) {
 			if a != 2 {
 				t.Fatalf("session a: got %d, want 2", a)
 			}
-			if err := spoil(s.db, s.m.keyspace.sp); err != nil {
+			if err := spoil(s.db, s.m.keyspace.gen); err != nil {
 				t.Fatal(err)
 			}
 			if _, err := Open(s.db, 7, 3, Options{}); !errors.Is(err, ErrCorrupt) {
@@ -99,7 +105,7 @@ func TestDestroy(t *testing.T) {
 	}
 	after := openDB(t, mem.CrashClone(vfs.CrashCloneCfg{}))
 	m, err := Open(after, 7, 255, Options{})
-	if err != nil || m.Applied() != 0 || m.Claim() != (Claim{}) || m.keyspace.sp.generation() != 1 {
+	if err != nil || m.Applied() != 0 || m.Claim() != (Claim{}) || m.keyspace.gen.generation() != 1 {
 		t.Errorf("destroyed: got applied %d, claim %+v, %v; want nothing", m.Applied(), m.Claim(), err)
 	}
 }
@@ -351,7 +357,7 @@ func TestMachine_Apply_Pieces(t *testing.T) {
 	}
 	at.m.mu.Lock()
 	var done []Applied
-	first, err := at.m.write(sp, es, cmds, nil, &done)
+	first, err := at.m.applySome(sp, es, cmds, nil, &done)
 	at.m.mu.Unlock()
 	at.m.keyspace.leave()
 	if most := applyBytes/(2*MaxValue) + 1; err != nil || first == 0 || first > most || len(done) != first {

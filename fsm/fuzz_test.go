@@ -68,7 +68,7 @@ func FuzzDecoder(f *testing.F) {
 	f.Add(good)
 	f.Add(good[:len(good)/2])
 	f.Fuzz(func(t *testing.T, data []byte) {
-		d, err := newDecoder(bytes.NewReader(data), Version)
+		d, err := newSnapshotDecoder(bytes.NewReader(data), Version)
 		for err == nil {
 			_, _, err = d.record()
 		}
@@ -85,7 +85,7 @@ func FuzzDecoder(f *testing.F) {
 // of it as a consistent state that can be saved again.
 func FuzzMachine_Restore(f *testing.F) {
 	good := bytes.NewReader(stream(f, goldenConfig(f).m))
-	d, err := newDecoder(good, Version)
+	d, err := newSnapshotDecoder(good, Version)
 	var seed []byte
 	for err == nil {
 		var suffix, value []byte
@@ -98,11 +98,11 @@ func FuzzMachine_Restore(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		n += 2
 		var b bytes.Buffer
-		e, err := newEncoder(&b, 1, 5)
+		e, err := newSnapshotEncoder(&b, 1, 5)
 		if err != nil {
 			t.Fatal(err)
 		}
-		in := decoder{rest: data}
+		in := snapshotDecoder{rest: data}
 		for {
 			suffix, ok1 := in.take(maxSuffix)
 			value, ok2 := in.take(maxStored)
@@ -160,8 +160,8 @@ func readAll(t *testing.T, m *Machine) {
 // Each decoder either rejects a stored value of arbitrary bytes or decodes it to something that
 // encodes to the same bytes.
 func FuzzDecodeStored(f *testing.F) {
-	f.Add([]byte{kindTimed, 'k'}, appendTimed(nil, &Record{Mod: 7, TTL: 5, Age: 3}))
-	d, err := newDecoder(bytes.NewReader(stream(f, goldenConfig(f).m)), Version)
+	f.Add([]byte{kindTTL, 'k'}, appendTimed(nil, &Record{Mod: 7, TTL: 5, Age: 3}))
+	d, err := newSnapshotDecoder(bytes.NewReader(stream(f, goldenConfig(f).m)), Version)
 	for err == nil {
 		var suffix, value []byte
 		if suffix, value, err = d.record(); err == nil {
@@ -195,9 +195,9 @@ func rewrite(suffix, value []byte) ([]byte, error) {
 	case kindCounters:
 		c, err := decodeCounters(value)
 		return appendCounters(nil, c), err
-	case kindWait:
-		w, err := decodeWait(rest, value)
-		return binary.AppendUvarint([]byte{layout}, uint64(w.waited)), err
+	case kindClaimWait:
+		w, err := decodeClaimWait(rest, value)
+		return binary.AppendUvarint([]byte{layoutShort}, uint64(w.waited)), err
 	case kindSession:
 		id, _, err := parseNumbers(rest, 1)
 		if err != nil {
@@ -210,11 +210,11 @@ func rewrite(suffix, value []byte) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		rs, err := decodeBundle(first, value)
+		rs, err := decodeResultBatch(first, value)
 		if err != nil {
 			return nil, err
 		}
-		return appendBundle(nil, first, rs), err
+		return appendResultBatch(nil, first, rs), err
 	case kindClaimant:
 		c, keys, err := decodeClaimant(value)
 		if err != nil {
@@ -224,15 +224,15 @@ func rewrite(suffix, value []byte) ([]byte, error) {
 			c.locks = append(c.locks, &lock{key: k})
 		}
 		return appendClaimant(nil, c), nil
-	case kindTotal:
-		n, err := decodeTotal(value)
-		return appendTotal(nil, n), err
-	case kindClosure:
-		if _, _, err := parseNamed(rest); err != nil {
+	case kindPermits:
+		n, err := decodePermits(value)
+		return appendPermits(nil, n), err
+	case kindLockDelay:
+		if _, _, err := parseNamedKey(rest); err != nil {
 			return nil, err
 		}
-		d, err := decodeClosure(value)
-		return appendClosure(nil, d), err
+		d, err := decodeLockDelay(value)
+		return appendLockDelay(nil, d), err
 	case kindJob:
 		j, result, err := decodeJob(rest, value)
 		return appendJob(nil, j, result), err
@@ -242,14 +242,14 @@ func rewrite(suffix, value []byte) ([]byte, error) {
 	case kindRecord:
 		rec, err := decodeRow(rest, value)
 		return appendRow(nil, rec), err
-	case kindEnding:
-		e, err := decodeEnding(rest, value)
+	case kindCleanup:
+		e, err := decodeCleanup(rest, value)
 		if err != nil {
 			return nil, err
 		}
-		return appendEnding(nil, e), nil
+		return appendCleanup(nil, e), nil
 	case kindHistory:
-		rev, n, err := parseChange(rest)
+		rev, n, err := parseChangeKey(rest)
 		if err != nil {
 			return nil, err
 		}
@@ -262,7 +262,7 @@ func rewrite(suffix, value []byte) ([]byte, error) {
 			return nil, fmt.Errorf("peeked %q, %d of %+v: %w", key, flags, e, err)
 		}
 		return appendEdit(nil, &e), nil
-	case kindTimed:
+	case kindTTL:
 		x, err := decodeTimed(rest, value)
 		return appendTimed(nil, &Record{Mod: x.Mod, TTL: x.TTL, Age: x.Age}), err
 	}

@@ -48,7 +48,7 @@ func (g *generator) holdOp(id Token, seq uint64) *fsmpb.Op {
 		}
 	}
 	name, token = g.grantOf(fsmpb.Lock_JOB)
-	return doneOp(0, 0, name, token, string(make([]byte, g.r.IntN(2*keptValue))), time.Duration(g.r.Int64N(2)), 7)
+	return doneOp(0, 0, name, token, string(make([]byte, g.r.IntN(2*maxCachedValue))), time.Duration(g.r.Int64N(2)), 7)
 }
 
 // askOp requests a lock of a random kind, mode and number of names.

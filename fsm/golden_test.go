@@ -35,7 +35,7 @@ func goldens() []golden {
 // goldenConfig extends goldenShard with every feature of config records.
 func goldenConfig(t testing.TB) *shard {
 	s := goldenShard(t)
-	a, b := s.m.st.order.list[0].id, s.m.st.order.list[1].id
+	a, b := s.m.state.sessionsByAge.list[0].id, s.m.state.sessionsByAge.list[1].id
 	e := batchEntry(s.stamp, ttlOp("ttl/1", "x", 5e9), ttlOp("ttl/2", "y", 7e9), ephemeralOp(a, 20, "eph/1", "here"),
 		ephemeralOp(b, 20, "eph/2", "there"), by(b, 21, 0, addOp("n", -3)))
 	e.GetBatch().At = 1_700_000_000_000_000_000
@@ -94,11 +94,11 @@ func TestMachine_Restore_Golden(t *testing.T) {
 			checkMirror(t, s.m)
 			checkHistory(t, s.m)
 			want := g.build(t)
-			want.m.st.counters.oldest = g.oldest
-			if diff := cmp.Diff(dumpState(want.m.st), dumpState(s.m.st)); diff != "" {
+			want.m.state.counters.oldest = g.oldest
+			if diff := cmp.Diff(dumpState(want.m.state), dumpState(s.m.state)); diff != "" {
 				t.Errorf("state (-want +got):\n%s", diff)
 			}
-			if diff := cmp.Diff(stored(t, want.db, want.m.keyspace.sp, kindRecord, kindRecord), stored(t, s.db, s.m.keyspace.sp, kindRecord, kindRecord)); diff != "" {
+			if diff := cmp.Diff(stored(t, want.db, want.m.keyspace.gen, kindRecord, kindRecord), stored(t, s.db, s.m.keyspace.gen, kindRecord, kindRecord)); diff != "" {
 				t.Errorf("records (-want +got):\n%s", diff)
 			}
 			if got := hash(t, s.m); got != g.hash || s.m.Applied() != g.applied || s.m.Oldest() != g.oldest {
@@ -106,7 +106,7 @@ func TestMachine_Restore_Golden(t *testing.T) {
 			}
 			s.index, s.stamp = s.m.Applied(), s.m.Claim().Token
 			s.want(fsmpb.Result_OK, putOp("k", "goes on"))
-			s.do(prefixOp(""), ephemeralOp(s.m.st.order.list[0].id, 99, "e", ""))
+			s.do(prefixOp(""), ephemeralOp(s.m.state.sessionsByAge.list[0].id, 99, "e", ""))
 		})
 	}
 }

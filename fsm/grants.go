@@ -5,7 +5,7 @@ package fsm
 func (m *Machine) Grants(id Token, seqs ...uint64) (grants []Claimant) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	s := m.st.sessions[id]
+	s := m.state.sessions[id]
 	if s == nil {
 		return nil
 	}
@@ -15,10 +15,10 @@ func (m *Machine) Grants(id Token, seqs ...uint64) (grants []Claimant) {
 		}
 	}
 	for _, seq := range seqs {
-		add(s.ref(seq))
+		add(s.claimant(seq))
 	}
 	if len(seqs) == 0 {
-		for _, r := range s.refs {
+		for _, r := range s.claimants {
 			add(r.claimant)
 		}
 	}

@@ -60,7 +60,7 @@ func TestMachine_List_Linear(t *testing.T) {
 // Ending one session visits only its own places in a long queue.
 func TestMachine_EndSessions_LeavesQueueAlone(t *testing.T) {
 	m, stamp, ids := crowd(t, 100, func(id Token) *fsmpb.Op { return lockOp(id, 2, "x") })
-	l := m.st.locks[lockKey{name: "x"}]
+	l := m.state.locks[lockKey{name: "x"}]
 	l.waiters[len(l.waiters)-1].gone = true // a scan of the queue would drop this waiter
 	if _, err := m.Apply([]Entry{{m.Applied() + 1, encode(t, batchEntry(stamp, endOp(ids[0]), endOp(ids[5])))}}); err != nil {
 		t.Fatal(err)
@@ -74,18 +74,18 @@ func TestMachine_EndSessions_LeavesQueueAlone(t *testing.T) {
 // keys that they have deleted.
 func TestState_Empty_KeepsUnfinishedRanges(t *testing.T) {
 	st := newState(2, 0)
-	for i := range 10 * maxEmptied {
-		st.empty(fmt.Append(nil, "busy/", i), "upto")
-		st.empty(fmt.Append(nil, "done/", i), "")
+	for i := range 10 * maxClearedPrefixes {
+		st.markCleared(fmt.Append(nil, "busy/", i), "upto")
+		st.markCleared(fmt.Append(nil, "done/", i), "")
 	}
-	if n := len(st.emptied); n != 11*maxEmptied || st.emptiedBy([]byte("busy/0")) == nil {
-		t.Errorf("got %d ranges, want all unfinished ones and %d others", n, maxEmptied)
+	if n := len(st.cleared); n != 11*maxClearedPrefixes || st.clearedRangeOf([]byte("busy/0")) == nil {
+		t.Errorf("got %d ranges, want all unfinished ones and %d others", n, maxClearedPrefixes)
 	}
-	for i := range 2 * maxEmptying {
-		st.empty(fmt.Append(nil, "more/", i), "upto")
+	for i := range 2 * maxClearedRanges {
+		st.markCleared(fmt.Append(nil, "more/", i), "upto")
 	}
-	if n := len(st.emptied); n != maxEmptying {
-		t.Errorf("got %d ranges, want %d", n, maxEmptying)
+	if n := len(st.cleared); n != maxClearedRanges {
+		t.Errorf("got %d ranges, want %d", n, maxClearedRanges)
 	}
 }
 

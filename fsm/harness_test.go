@@ -177,19 +177,19 @@ type dumpedSession struct {
 func dumpState(st *state) dump {
 	d := dump{Claim: st.claim, Counters: [4]uint64{uint64(st.counters.version), uint64(st.counters.tokens),
 		uint64(st.counters.revision), uint64(st.counters.oldest)}, Refs: map[Token]int{}}
-	for s := range st.order.all {
+	for s := range st.sessionsByAge.all {
 		ds := dumpedSession{Session: st.view(s), Life: st.lifeOf(s), Records: s.ephemeral, Nonce: string(s.nonce[:])}
 		for _, r := range s.results {
-			ds.Results = append(ds.Results, fmt.Sprint(r.seq, " ", prototext.MarshalOptions{}.Format(r.answer())))
+			ds.Results = append(ds.Results, fmt.Sprint(r.seq, " ", prototext.MarshalOptions{}.Format(r.message())))
 		}
 		d.Refs[s.id] = 0
-		for _, c := range s.refs {
+		for _, c := range s.claimants {
 			ds.Refs = append(ds.Refs, fmt.Sprint(c.seq, " ", c.locks[0].key))
 			d.Refs[s.id] += len(c.locks)
 		}
 		d.Sessions = append(d.Sessions, ds)
 	}
-	m := &Machine{st: st}
+	m := &Machine{state: st}
 	for kind := fsmpb.Lock_LOCK; kind <= fsmpb.Lock_JOB; kind++ {
 		d.Locks = append(d.Locks, m.Locks(kind, "", "", 0)...)
 	}
@@ -202,9 +202,9 @@ func dumpState(st *state) dump {
 	}
 	slices.SortFunc(d.Jobs, func(a, b Job) int { return cmp.Compare(a.Name, b.Name) })
 	d.Kept, d.Passed = m.KeptJobs(0, math.MaxInt), st.passed
-	d.Unswept = fmt.Sprint(st.counters.unswept, st.counters.endings)
-	for e := range st.endings.order.all {
-		d.Unswept += fmt.Sprint(" ", e.session, e.rev, e.at, e.next, e.left)
+	d.Unswept = fmt.Sprint(st.counters.unswept, st.counters.cleanups)
+	for e := range st.cleanups.order.all {
+		d.Unswept += fmt.Sprint(" ", e.session, e.rev, e.at, e.next, e.remaining)
 	}
 	return d
 }
@@ -229,7 +229,7 @@ func checkMirror(t testing.TB, m *Machine) {
 	if applied != m.Applied() {
 		t.Fatalf("check: stored applied index %d, in memory %d", applied, m.Applied())
 	}
-	d := dumpState(m.st)
+	d := dumpState(m.state)
 	// This runs after every entry of every test, where Diff would take a quarter of the time.
 	if want := dumpState(stored); !reflect.DeepEqual(want, d) {
 		t.Fatalf("check: memory differs from storage (-stored +memory):\n%s", gocmp.Diff(want, d))

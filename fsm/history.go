@@ -10,11 +10,11 @@ import (
 
 // Limits on how much one call of Changes scans, so that a long run of other keys does not stall it.
 const (
-	lookedAt      = 4096    // changes
-	lookedAtBytes = 8 << 20 // of their stored form
+	maxScanChanges = 4096    // changes
+	maxScanBytes   = 8 << 20 // of their stored form
 
 	// Even a single revision is split after this many changes scanned, or bytes found.
-	splitAt      = 4 * lookedAt
+	splitAt      = 4 * maxScanChanges
 	splitAtBytes = 4 << 20
 )
 
@@ -61,18 +61,18 @@ type ChangePage struct {
 // ErrFuture if From is beyond the next revision. It can also return ErrClosed, ErrCorrupt or a
 // storage error.
 func (m *Machine) Changes(q ChangesQuery) (page ChangePage, err error) {
-	sp, err := m.keyspace.enter()
+	gen, err := m.keyspace.enter()
 	if err != nil {
 		return page, err
 	}
 	defer m.keyspace.leave()
-	err = m.beside(sp, m.loadPending(), func(v view) error {
+	err = m.withSnapshotView(gen, m.loadPending(), func(v view) error {
 		// An overlay is avoided here, because every watch would rebuild it for every entry.
-		if q.From > v.now.revision+1 {
+		if q.From > v.counters.revision+1 {
 			return ErrFuture
 		}
-		if q.From < v.now.oldest {
-			return &CompactedError{v.now.oldest}
+		if q.From < v.counters.oldest {
+			return &CompactedError{v.counters.oldest}
 		}
 		page, err = v.changes(q)
 		return err
@@ -88,9 +88,9 @@ func (m *Machine) Changes(q ChangesQuery) (page ChangePage, err error) {
 // scan all changes, and scans a few thousand per call. It reads the storage without waiting for
 // Apply. It can return ErrClosed, ErrCorrupt or a storage error.
 func (m *Machine) History(key []byte, before Revision, limit int) (changes []Change, next Revision, err error) {
-	err = m.look(func(v view) (err error) {
-		s := search{before: before}
-		next, err = v.trace(key, v.now.oldest, before, s, func(e edit) (bool, error) {
+	err = m.withCurrentView(func(v view) (err error) {
+		s := scanLimit{before: before}
+		next, err = v.walkKeyHistory(key, v.counters.oldest, before, s, func(e edit) (bool, error) {
 			if before != 0 && e.rev >= before {
 				return true, nil
 			}
@@ -103,22 +103,22 @@ func (m *Machine) History(key []byte, before Revision, limit int) (changes []Cha
 	return changes, next, err
 }
 
-// A search bounds the scan for a key's changes. Unless it is endless, it ends after lookedAt
-// changes of other keys or lookedAtBytes of them, plus the rest of the last revision. Changes at or
-// after the revision before do not count, because the previous search has covered them.
-type search struct {
-	endless       bool
-	before        Revision // zero: all count
-	looked, bytes int
+// A scanLimit bounds the scan for a key's changes. Unless it is unlimited, it ends after
+// maxScanChanges changes of other keys or maxScanBytes of them, plus the rest of the last revision.
+// Changes at or after the revision before do not count, because the previous scan has covered them.
+type scanLimit struct {
+	unlimited      bool
+	before         Revision // zero: all count
+	scanned, bytes int
 }
 
-// over counts a change of another key and reports whether the search has reached its limit.
-func (s *search) over(rev Revision, stored []byte) bool {
-	if s.endless || s.before != 0 && rev >= s.before {
+// charge counts a change of another key and reports whether the search has reached its limit.
+func (s *scanLimit) charge(rev Revision, stored []byte) bool {
+	if s.unlimited || s.before != 0 && rev >= s.before {
 		return false
 	}
-	s.looked, s.bytes = s.looked+1, s.bytes+len(stored)
-	return s.looked >= lookedAt || s.bytes >= lookedAtBytes
+	s.scanned, s.bytes = s.scanned+1, s.bytes+len(stored)
+	return s.scanned >= maxScanChanges || s.bytes >= maxScanBytes
 }
 
 // Oldest returns the first revision whose history is kept, or the next revision if there is no
@@ -126,31 +126,31 @@ func (s *search) over(rev Revision, stored []byte) bool {
 func (m *Machine) Oldest() Revision {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.st.counters.oldest
+	return m.state.counters.oldest
 }
 
 // changes returns a page of changes, which normally ends at a revision boundary.
 func (v view) changes(q ChangesQuery) (ChangePage, error) {
-	top := v.endings.complete(q.From, v.now.revision)
+	top := v.cleanups.completeRevision(q.From, v.counters.revision)
 	page := ChangePage{Next: top + 1, Revision: top}
 	if q.From == page.Next {
 		page.Skip = q.Skip // another replica has already returned part of the revision
 	}
-	looked, lookedBytes, size := 0, 0, 0
+	scanned, scannedBytes, size := 0, 0, 0
 	last := q.From
 	err := v.eachChange(q.From, q.Skip, func(rev Revision, n uint32, stored []byte) (bool, error) {
 		full := q.Limit > 0 && len(page.Changes) >= q.Limit || q.Bytes > 0 && size >= q.Bytes
 		switch {
 		case rev > top:
 			return false, nil
-		case rev != last && (full || looked >= lookedAt || lookedBytes >= lookedAtBytes):
+		case rev != last && (full || scanned >= maxScanChanges || scannedBytes >= maxScanBytes):
 			page.Next = rev
 			return false, nil
-		case rev == last && (size >= splitAtBytes || looked >= splitAt || lookedBytes >= 2*lookedAtBytes):
+		case rev == last && (size >= splitAtBytes || scanned >= splitAt || scannedBytes >= 2*maxScanBytes):
 			page.Next, page.Skip = rev, n
 			return false, nil
 		}
-		last, looked, lookedBytes = rev, looked+1, lookedBytes+len(stored)
+		last, scanned, scannedBytes = rev, scanned+1, scannedBytes+len(stored)
 		key, _, err := peekChange(stored)
 		if err != nil || !bytes.HasPrefix(key, q.Prefix) {
 			return true, err
@@ -181,7 +181,7 @@ func (v view) changes(q ChangesQuery) (ChangePage, error) {
 // skip changes, until fn returns false.
 func (v view) eachChange(from Revision, skip uint32, fn func(rev Revision, n uint32, stored []byte) (bool, error)) error {
 	more := true
-	it, err := v.iterate(from, skip)
+	it, err := v.historyIter(from, skip)
 	if err != nil {
 		return err
 	}
@@ -196,8 +196,8 @@ func (v view) eachChange(from Revision, skip uint32, fn func(rev Revision, n uin
 	}
 	err = it.Close()
 	var stored []byte
-	for u := v.later.after(from - 1); len(u) > 0 && more && err == nil; u = u[1:] {
-		if e := &u[0]; e.rev > from || e.n >= skip {
+	for pending := v.pending.after(from - 1); len(pending) > 0 && more && err == nil; pending = pending[1:] {
+		if e := &pending[0]; e.rev > from || e.n >= skip {
 			stored = appendEdit(stored[:0], e)
 			more, err = fn(e.rev, e.n, stored)
 		}
@@ -205,37 +205,37 @@ func (v view) eachChange(from Revision, skip uint32, fn func(rev Revision, n uin
 	return err
 }
 
-// iterate returns an iterator over the stored changes, starting after skip changes of from.
-func (v view) iterate(from Revision, skip uint32) (*pebble.Iterator, error) {
-	return v.snap.NewIter(&pebble.IterOptions{LowerBound: v.sp.change(nil, from, skip), UpperBound: v.sp.start(nil, kindHistory+1)})
+// historyIter returns an iterator over the stored changes, starting after skip changes of from.
+func (v view) historyIter(from Revision, skip uint32) (*pebble.Iterator, error) {
+	return v.snap.NewIter(&pebble.IterOptions{LowerBound: v.gen.changeKey(nil, from, skip), UpperBound: v.gen.key(nil, kindHistory+1)})
 }
 
-// changeAt is the stored change at which an iterator stands.
+// changeAt returns the stored change at the iterator's position.
 func changeAt(it *pebble.Iterator) (Revision, uint32, []byte, error) {
 	stored, err := it.ValueAndErr()
 	if err != nil {
 		return 0, 0, nil, err
 	}
-	rev, n, err := parseChange(it.Key()[spaceLen+1:])
+	rev, n, err := parseChangeKey(it.Key()[prefixLen+1:])
 	return rev, n, stored, err
 }
 
-// trace calls yield for the changes of a key, newest first, from revision top (unless it is zero)
-// down to floor, until yield returns false. A change of an existing record points to the previous
-// change. Otherwise all changes have to be scanned. The remaining changes are below next, which is
-// zero if none remain.
-func (v view) trace(key []byte, floor, top Revision, s search, yield func(edit) (bool, error)) (next Revision, err error) {
-	rec, err := getRow(v.snap, v.sp, key)
+// walkKeyHistory calls yield for the changes of a key, newest first, from revision top (unless it
+// is zero) down to floor, until yield returns false. A change of an existing record points to the
+// previous change. Otherwise all changes have to be scanned. The remaining changes are below next,
+// which is zero if none remain.
+func (v view) walkKeyHistory(key []byte, floor, top Revision, s scanLimit, yield func(edit) (bool, error)) (next Revision, err error) {
+	rec, err := getRow(v.snap, v.gen, key)
 	if err != nil {
 		return 0, err
 	}
-	if e := v.endings.of(rec); e != nil && e.rev >= floor && (top == 0 || e.rev <= top) {
+	if sc := v.cleanups.of(rec); sc != nil && sc.rev >= floor && (top == 0 || sc.rev <= top) {
 		// The history does not have this deletion yet.
-		if more, err := yield(edit{rev: e.rev, at: e.at, key: rec.Key, old: rec}); !more || err != nil {
-			return e.rev, err
+		if more, err := yield(edit{rev: sc.rev, at: sc.at, key: rec.Key, old: rec}); !more || err != nil {
+			return sc.rev, err
 		}
 	}
-	below := v.now.revision + 1
+	below := v.counters.revision + 1
 	var at Revision // revision of the next change; zero if unknown
 	if rec != nil {
 		at = rec.Mod
@@ -243,12 +243,12 @@ func (v view) trace(key []byte, floor, top Revision, s search, yield func(edit) 
 	if top != 0 && top < below && (at == 0 || at > top) {
 		below, at = top+1, 0
 	}
-	it, err := v.iterate(floor, 0)
+	it, err := v.historyIter(floor, 0)
 	if err != nil {
 		return 0, err
 	}
 	for at == 0 || at >= floor {
-		c, rest, err := v.before(it, key, below, at, &s)
+		c, rest, err := v.previousChange(it, key, below, at, &s)
 		if err != nil {
 			return 0, errors.Join(err, it.Close())
 		}
@@ -267,15 +267,15 @@ func (v view) trace(key []byte, floor, top Revision, s search, yield func(edit) 
 	return next, it.Close()
 }
 
-// before returns the last change of a key below a revision. It returns nil if none is kept, or if s
-// reached its limit first, in which case any such change is below next. If at is not zero, the
-// change must be at that revision.
-func (v view) before(it *pebble.Iterator, key []byte, below, at Revision, s *search) (c *edit, next Revision, err error) {
+// previousChange returns the last change of a key below a revision. It returns nil if none is kept,
+// or if s reached its limit first, in which case any such change is below next. If at is not zero,
+// the change must be at that revision.
+func (v view) previousChange(it *pebble.Iterator, key []byte, below, at Revision, s *scanLimit) (c *edit, next Revision, err error) {
 	if at != 0 {
 		below = at + 1
 	}
-	over := false
-	for ok := it.SeekLT(v.sp.change(nil, below, 0)); ok; ok = it.Prev() {
+	exhausted := false
+	for ok := it.SeekLT(v.gen.changeKey(nil, below, 0)); ok; ok = it.Prev() {
 		rev, n, stored, err := changeAt(it)
 		if err != nil {
 			return nil, 0, err
@@ -283,7 +283,7 @@ func (v view) before(it *pebble.Iterator, key []byte, below, at Revision, s *sea
 		if rev < at {
 			break
 		}
-		if over && rev < below {
+		if exhausted && rev < below {
 			return nil, rev + 1, nil
 		}
 		below = rev
@@ -295,7 +295,7 @@ func (v view) before(it *pebble.Iterator, key []byte, below, at Revision, s *sea
 			c, err := decodeEdit(rev, n, stored)
 			return &c, 0, err
 		}
-		over = at == 0 && s.over(rev, stored)
+		exhausted = at == 0 && s.charge(rev, stored)
 	}
 	if err := it.Error(); err != nil || at == 0 {
 		return nil, 0, err

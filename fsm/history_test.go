@@ -127,7 +127,7 @@ func TestMachine_Changes_Bounded(t *testing.T) {
 	var es []*fsmpb.Entry
 	for range 3 {
 		var ops []*fsmpb.Op
-		for range lookedAt {
+		for range maxScanChanges {
 			ops = append(ops, putOp("other", "v"))
 		}
 		es = append(es, batchEntry(s.stamp, ops...))
@@ -136,7 +136,7 @@ func TestMachine_Changes_Bounded(t *testing.T) {
 	calls, found := 0, 0
 	for next := Revision(1); next <= s.m.Revision(); calls++ {
 		page, err := s.m.Changes(ChangesQuery{Prefix: []byte("mine"), From: next})
-		if err != nil || page.Next <= next || page.Next-next > lookedAt {
+		if err != nil || page.Next <= next || page.Next-next > maxScanChanges {
 			t.Fatalf("from %d: got next %d, %v", next, page.Next, err)
 		}
 		found, next = found+len(page.Changes), page.Next
@@ -146,12 +146,12 @@ func TestMachine_Changes_Bounded(t *testing.T) {
 	}
 	big := owned(t)
 	var ops []*fsmpb.Op
-	for range lookedAtBytes/MaxValue + 2 { // some changes hold two values
+	for range maxScanBytes/MaxValue + 2 { // some changes hold two values
 		ops = append(ops, putOp("other", strings.Repeat("v", MaxValue)))
 	}
 	big.raw(batchEntry(big.stamp, ops...))
-	if page, err := big.m.Changes(ChangesQuery{Prefix: []byte("mine"), From: 1}); err != nil || page.Next > lookedAtBytes/MaxValue+1 {
-		t.Errorf("large values: got next %d, %v; want it to end before %d", page.Next, err, lookedAtBytes/MaxValue+1)
+	if page, err := big.m.Changes(ChangesQuery{Prefix: []byte("mine"), From: 1}); err != nil || page.Next > maxScanBytes/MaxValue+1 {
+		t.Errorf("large values: got next %d, %v; want it to end before %d", page.Next, err, maxScanBytes/MaxValue+1)
 	}
 }
 
@@ -273,16 +273,16 @@ func TestMachine_History_LongSearch(t *testing.T) {
 	s := owned(t)
 	id := s.session("n")
 	s.do(putOp("k", "first"), &fsmpb.Op{Kind: &fsmpb.Op_Delete{Delete: &fsmpb.Delete{Key: []byte("k")}}})
-	for i := range 3 * lookedAt / 128 {
+	for i := range 3 * maxScanChanges / 128 {
 		ops := make([]*fsmpb.Op, 128)
 		for k := range ops {
-			if ops[k] = putOp("other", "v"); i < lookedAt/128+1 {
+			if ops[k] = putOp("other", "v"); i < maxScanChanges/128+1 {
 				ops[k] = ephemeralOp(id, uint64(i*128+k)+1, fmt.Sprint("e/", i, "/", k), "v")
 			}
 		}
 		s.raw(batchEntry(s.stamp, ops...))
 	}
-	s.raw(batchEntry(s.stamp, endOp(id))) // one revision with more than lookedAt changes
+	s.raw(batchEntry(s.stamp, endOp(id))) // one revision with more than maxScanChanges changes
 	s.do(putOp("k", "last"))
 	var got []string
 	calls := 0

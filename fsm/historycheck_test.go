@@ -11,9 +11,9 @@ import (
 )
 
 // stored returns the raw keys and values of a range of kinds.
-func stored(t testing.TB, r pebble.Reader, sp space, from, to byte) (lines []string) {
+func stored(t testing.TB, r pebble.Reader, sp generationPrefix, from, to byte) (lines []string) {
 	t.Helper()
-	if err := eachBetween(r, sp.start(nil, from), sp.start(nil, to+1), func(suffix, value []byte) error {
+	if err := eachBetween(r, sp.key(nil, from), sp.key(nil, to+1), func(suffix, value []byte) error {
 		lines = append(lines, fmt.Sprintf("%q %x", suffix, value))
 		return nil
 	}); err != nil {
@@ -24,21 +24,21 @@ func stored(t testing.TB, r pebble.Reader, sp space, from, to byte) (lines []str
 
 // checkIndexes checks that both indexes and the caches of records and emptied prefixes agree with
 // the records. It also checks that the session of each ephemeral record is alive or ending.
-func checkIndexes(t testing.TB, m *Machine, sp space) {
+func checkIndexes(t testing.TB, m *Machine, sp generationPrefix) {
 	t.Helper()
 	recs := storedRecords(t, m, sp)
-	remembered := maps.Clone(m.st.recent.old)
+	remembered := maps.Clone(m.state.records.old)
 	if remembered == nil {
 		remembered = map[string]*row{}
 	}
-	maps.Copy(remembered, m.st.recent.young)
+	maps.Copy(remembered, m.state.records.young)
 	for key, rec := range remembered {
 		is, exists := recs[key]
 		if exists != (rec != nil) || exists && string(appendRecord(nil, recordOf(t, m, rec))) != string(appendRecord(nil, &is)) {
 			t.Fatalf("check: record %q: remembered %+v, stored %+v", key, rec, is)
 		}
 	}
-	for _, e := range m.st.emptied {
+	for _, e := range m.state.cleared {
 		var exist []string
 		for key := range recs {
 			if e.covers(key) {
@@ -46,27 +46,27 @@ func checkIndexes(t testing.TB, m *Machine, sp space) {
 			}
 		}
 		slices.Sort(exist)
-		if !slices.Equal(exist, e.since) {
-			t.Fatalf("check: records that begin with %q up to %q: remembered %q, stored %q", e.prefix, e.upto, e.since, exist)
+		if !slices.Equal(exist, e.rewritten) {
+			t.Fatalf("check: records that begin with %q up to %q: remembered %q, stored %q", e.prefix, e.upto, e.rewritten, exist)
 		}
 	}
 	var want []string
 	for _, rec := range recs {
 		if rec.Session != 0 {
-			if m.st.sessions[rec.Session] == nil && m.st.endings.bySession[rec.Session] == nil {
+			if m.state.sessions[rec.Session] == nil && m.state.cleanups.bySession[rec.Session] == nil {
 				t.Fatalf("check: record %q goes with session %d, which is dead", rec.Key, rec.Session)
 			}
-			want = append(want, fmt.Sprintf("%q ", sp.ephemeral(nil, rec.Session, rec.Key)[spaceLen:]))
+			want = append(want, fmt.Sprintf("%q ", sp.ephemeralKey(nil, rec.Session, rec.Key)[prefixLen:]))
 		}
 		if rec.TTL != 0 {
-			want = append(want, fmt.Sprintf("%q %x", sp.timed(nil, rec.Key)[spaceLen:], appendTimed(nil, &rec)))
+			want = append(want, fmt.Sprintf("%q %x", sp.ttlKey(nil, rec.Key)[prefixLen:], appendTimed(nil, &rec)))
 		}
 		if rec.Session != 0 && rec.TTL != 0 || rec.Age > rec.TTL || rec.Create > rec.Mod || rec.Version < 1 {
 			t.Fatalf("check: record %+v", rec)
 		}
 	}
 	slices.Sort(want)
-	got := stored(t, m.db, sp, kindEphemeral, kindTimed)
+	got := stored(t, m.db, sp, kindEphemeral, kindTTL)
 	slices.Sort(got)
 	if !slices.Equal(want, got) {
 		t.Fatalf("check: indexes (-of the records +stored):\n%s", cmp.Diff(want, got))
@@ -79,7 +79,7 @@ func recordOf(t testing.TB, m *Machine, r *row) *Record {
 	if r == nil {
 		return nil
 	}
-	r, err := withValue(m.db, m.keyspace.sp, r)
+	r, err := withValue(m.db, m.keyspace.gen, r)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -87,10 +87,10 @@ func recordOf(t testing.TB, m *Machine, r *row) *Record {
 }
 
 // storedRecords reads all stored records, including dead ones, in the most direct way.
-func storedRecords(t testing.TB, m *Machine, sp space) map[string]Record {
+func storedRecords(t testing.TB, m *Machine, sp generationPrefix) map[string]Record {
 	t.Helper()
 	recs := map[string]Record{}
-	if err := eachBetween(m.db, sp.start(nil, kindRecord), sp.start(nil, kindRecord+1), func(suffix, value []byte) error {
+	if err := eachBetween(m.db, sp.key(nil, kindRecord), sp.key(nil, kindRecord+1), func(suffix, value []byte) error {
 		rec, err := decodeRow(suffix[1:], value)
 		if err == nil {
 			recs[string(rec.Key)] = *recordOf(t, m, rec)
@@ -103,10 +103,10 @@ func storedRecords(t testing.TB, m *Machine, sp space) map[string]Record {
 }
 
 // allRecords reads the records of living sessions and those without a session.
-func allRecords(t testing.TB, m *Machine, sp space) map[string]Record {
+func allRecords(t testing.TB, m *Machine, sp generationPrefix) map[string]Record {
 	t.Helper()
 	recs := storedRecords(t, m, sp)
-	maps.DeleteFunc(recs, func(_ string, r Record) bool { return r.Session != 0 && m.st.sessions[r.Session] == nil })
+	maps.DeleteFunc(recs, func(_ string, r Record) bool { return r.Session != 0 && m.state.sessions[r.Session] == nil })
 	return recs
 }
 
@@ -115,10 +115,10 @@ func allRecords(t testing.TB, m *Machine, sp space) map[string]Record {
 // must belong to a record that exists, or existed before a stored change.
 func checkHistory(t testing.TB, m *Machine) {
 	t.Helper()
-	sp := m.keyspace.sp
+	sp := m.keyspace.gen
 	recs := storedRecords(t, m, sp)
 	var changes []edit
-	for e := range m.st.endings.order.all { // the changes that Sweep has yet to store
+	for e := range m.state.cleanups.order.all { // the changes that Sweep has yet to store
 		n := e.next
 		for key, rec := range recs {
 			if rec.Session == e.session {
@@ -127,8 +127,8 @@ func checkHistory(t testing.TB, m *Machine) {
 			}
 		}
 	}
-	if err := eachBetween(m.db, sp.start(nil, kindHistory), sp.start(nil, kindHistory+1), func(suffix, value []byte) error {
-		rev, n, err := parseChange(suffix[1:])
+	if err := eachBetween(m.db, sp.key(nil, kindHistory), sp.key(nil, kindHistory+1), func(suffix, value []byte) error {
+		rev, n, err := parseChangeKey(suffix[1:])
 		if err != nil {
 			return err
 		}
@@ -138,19 +138,19 @@ func checkHistory(t testing.TB, m *Machine) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	slices.SortFunc(changes, func(a, b edit) int { return place{a.rev, a.n}.compare(place{b.rev, b.n}) })
-	next, last, values := m.st.counters.firstStored(), m.st.counters.oldest-1, 0
+	slices.SortFunc(changes, func(a, b edit) int { return historyPos{a.rev, a.n}.compare(historyPos{b.rev, b.n}) })
+	next, last, values := m.state.counters.firstStored(), m.state.counters.oldest-1, 0
 	for i, e := range changes {
-		if p := (place{e.rev, e.n}); p != next && (i == 0 || p != place{rev: last + 1}) {
+		if p := (historyPos{e.rev, e.n}); p != next && (i == 0 || p != historyPos{rev: last + 1}) {
 			t.Fatalf("check: change %v, want %v or the next revision", p, next)
 		}
-		next, last = place{e.rev, e.n + 1}, e.rev
+		next, last = historyPos{e.rev, e.n + 1}, e.rev
 		if e.old.separate() {
 			values++
 		}
 	}
-	if last != m.st.counters.revision {
-		t.Fatalf("check: history ends at %d, the shard is at %d", last, m.st.counters.revision)
+	if last != m.state.counters.revision {
+		t.Fatalf("check: history ends at %d, the shard is at %d", last, m.state.counters.revision)
 	}
 	for key, rec := range recs {
 		if len(rec.Value) >= minSeparate && mustRow(t, m, key).separate() {
@@ -158,7 +158,7 @@ func checkHistory(t testing.TB, m *Machine) {
 		}
 	}
 	got := 0
-	err := eachBetween(m.db, sp.start(nil, kindValue), sp.end(), func([]byte, []byte) error { got++; return nil })
+	err := eachBetween(m.db, sp.key(nil, kindValue), sp.end(), func([]byte, []byte) error { got++; return nil })
 	if err != nil || got != values {
 		t.Fatalf("check: %d separate values are stored, %d are needed: %v", got, values, err)
 	}
@@ -177,7 +177,7 @@ func checkHistory(t testing.TB, m *Machine) {
 
 func mustRow(t testing.TB, m *Machine, key string) *row {
 	t.Helper()
-	r, err := getRow(m.db, m.keyspace.sp, []byte(key))
+	r, err := getRow(m.db, m.keyspace.gen, []byte(key))
 	if r == nil {
 		t.Fatalf("read %q: %v", key, err)
 	}

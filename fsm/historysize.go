@@ -23,9 +23,9 @@ func (e *edit) historySize() uint32 {
 // for Apply, and holds no lock while yield runs. It can return ErrClosed, ErrCorrupt or a storage
 // error.
 func (m *Machine) HistorySizes(below Revision, yield func(rev Revision, size uint32) bool) error {
-	for to := (place{rev: below}); ; {
+	for to := (historyPos{rev: below}); ; {
 		var chunk []sizedChange
-		err := m.look(func(v view) (err error) {
+		err := m.withCurrentView(func(v view) (err error) {
 			chunk, err = v.sizesBefore(to)
 			return err
 		})
@@ -33,26 +33,27 @@ func (m *Machine) HistorySizes(below Revision, yield func(rev Revision, size uin
 			return err
 		}
 		for _, c := range chunk {
-			if to = c.place; !yield(c.rev, c.size) {
+			if to = c.historyPos; !yield(c.rev, c.size) {
 				return nil
 			}
 		}
 	}
 }
 
+// A sizedChange is the position of a retained change, with the Size that its Event had.
 type sizedChange struct {
-	place
+	historyPos
 	size uint32
 }
 
-// sizesBefore returns a bounded number of the changes that precede a place, newest first.
-func (v view) sizesBefore(to place) (chunk []sizedChange, err error) {
-	it, err := v.iterate(v.now.oldest, 0)
+// sizesBefore returns a bounded number of the changes that precede a position, newest first.
+func (v view) sizesBefore(to historyPos) (chunk []sizedChange, err error) {
+	it, err := v.historyIter(v.counters.oldest, 0)
 	if err != nil {
 		return nil, err
 	}
 	size := 0
-	for ok := it.SeekLT(v.sp.change(nil, to.rev, to.n)); ok && len(chunk) < lookedAt && size < lookedAtBytes; ok = it.Prev() {
+	for ok := it.SeekLT(v.gen.changeKey(nil, to.rev, to.n)); ok && len(chunk) < maxScanChanges && size < maxScanBytes; ok = it.Prev() {
 		rev, n, stored, err := changeAt(it)
 		if err != nil {
 			return nil, errors.Join(err, it.Close())
@@ -61,7 +62,7 @@ func (v view) sizesBefore(to place) (chunk []sizedChange, err error) {
 		if err != nil {
 			return nil, errors.Join(err, it.Close())
 		}
-		chunk, size = append(chunk, sizedChange{place{rev, n}, e.historySize()}), size+len(stored)
+		chunk, size = append(chunk, sizedChange{historyPos{rev, n}, e.historySize()}), size+len(stored)
 	}
 	return chunk, it.Close()
 }

@@ -9,37 +9,37 @@ import (
 
 // setPermits changes the total of a semaphore that is in use. Current holders keep their permits,
 // so a smaller total takes effect as holders leave.
-func (t *txn) setPermits(x *fsmpb.SetPermits) *fsmpb.Result {
-	l := t.st.locks[lockKey{fsmpb.Lock_LOCK, string(x.Name)}]
+func (ab *applyBatch) setPermits(x *fsmpb.SetPermits) *fsmpb.Result {
+	l := ab.state.locks[lockKey{fsmpb.Lock_LOCK, string(x.Name)}]
 	switch {
 	case l == nil:
 		return status(fsmpb.Result_NOT_HELD)
 	case l.permits == 0:
 		return status(fsmpb.Result_MISMATCH)
 	}
-	t.total(l, x.Permits)
-	t.grant(l)
+	ab.savePermits(l, x.Permits)
+	ab.grantWaiters(l)
 	return status(fsmpb.Result_OK)
 }
 
 // setValue changes the value that a grant shows.
-func (t *txn) setValue(x *fsmpb.SetValue) *fsmpb.Result {
-	c := t.st.holder(x.Kind, x.Name, x.Token)
+func (ab *applyBatch) setValue(x *fsmpb.SetValue) *fsmpb.Result {
+	c := ab.state.holder(x.Kind, x.Name, x.Token)
 	if c == nil {
 		return status(fsmpb.Result_NOT_HELD)
 	}
 	c.value = x.Value
-	t.markClaimant(c)
+	ab.markClaimant(c)
 	for _, l := range c.locks {
-		t.tell(l.event(ValueChanged, c, 0))
+		ab.emit(l.event(ValueChanged, c, 0))
 	}
 	return status(fsmpb.Result_OK)
 }
 
 // transfer hands a grant to the node's first eligible waiter, ahead of all other waiters. If there
 // is none, it changes nothing.
-func (t *txn) transfer(x *fsmpb.Transfer) *fsmpb.Result {
-	c := t.st.holder(x.Kind, x.Name, x.Token)
+func (ab *applyBatch) transfer(x *fsmpb.Transfer) *fsmpb.Result {
+	c := ab.state.holder(x.Kind, x.Name, x.Token)
 	switch {
 	case c == nil:
 		return status(fsmpb.Result_NOT_HELD)
@@ -54,87 +54,87 @@ func (t *txn) transfer(x *fsmpb.Transfer) *fsmpb.Result {
 		return status(fsmpb.Result_NOT_FOUND)
 	}
 	w := l.waiters[i]
-	t.leave(c, Transferred)
-	c.session.unrefer(c)
+	ab.endClaimant(c, Transferred)
+	c.session.removeClaimant(c)
 	l.remove(c)
 	l.remove(w)
-	res := t.hold(w, status(fsmpb.Result_OK))
-	t.update(w.session, w.seq, res)
-	t.grant(l)
+	res := ab.makeHolder(w, status(fsmpb.Result_OK))
+	ab.updateResult(w.session, w.seq, res)
+	ab.grantWaiters(l)
 	return res
 }
 
-// force ends a grant, or the lock-delay of a grant whose holder died. It also updates the
-// remembered result, so that a duplicate of the Lock is not given a grant that has ended.
-func (t *txn) force(x *fsmpb.Force) *fsmpb.Result {
-	c := t.st.holder(x.Kind, x.Name, x.Token)
+// force ends a grant, or the lock-delay of a grant whose holder died. It also updates the cached
+// result, so that a duplicate of the Lock is not given a grant that has ended.
+func (ab *applyBatch) force(x *fsmpb.Force) *fsmpb.Result {
+	c := ab.state.holder(x.Kind, x.Name, x.Token)
 	if c == nil {
-		if res := t.endGrace(&fsmpb.EndGrace{Kind: x.Kind, Name: x.Name, Token: x.Token}); res.Status == fsmpb.Result_OK {
+		if res := ab.endGrace(&fsmpb.EndGrace{Kind: x.Kind, Name: x.Name, Token: x.Token}); res.Status == fsmpb.Result_OK {
 			return res
 		}
 		return status(fsmpb.Result_NOT_HELD)
 	}
-	t.update(c.session, c.seq, status(fsmpb.Result_CANCELLED))
-	t.drop(c, Forced)
+	ab.updateResult(c.session, c.seq, status(fsmpb.Result_CANCELLED))
+	ab.removeClaimant(c, Forced)
 	return status(fsmpb.Result_OK)
 }
 
 // requestRevoke marks the holders of a name and emits an event for each. That includes holders that
 // were already marked, because they may have missed the earlier event.
-func (t *txn) requestRevoke(x *fsmpb.RequestRevoke) *fsmpb.Result {
-	l := t.st.locks[lockKey{x.Kind, string(x.Name)}]
+func (ab *applyBatch) requestRevoke(x *fsmpb.RequestRevoke) *fsmpb.Result {
+	l := ab.state.locks[lockKey{x.Kind, string(x.Name)}]
 	if l == nil || len(l.holders) == 0 {
 		return status(fsmpb.Result_NOT_HELD)
 	}
 	for _, c := range l.holders {
 		if !c.revoke {
 			c.revoke = true
-			t.markClaimant(c)
+			ab.markClaimant(c)
 		}
-		t.tell(l.event(RevokeRequested, c, 0))
+		ab.emit(l.event(RevokeRequested, c, 0))
 	}
 	return status(fsmpb.Result_OK)
 }
 
-// started records that the holder knows of its grant.
-func (t *txn) started(x *fsmpb.Started) *fsmpb.Result {
-	c := t.st.holder(x.Kind, x.Name, x.Token)
+// markStarted records that the holder knows of its grant.
+func (ab *applyBatch) markStarted(x *fsmpb.Started) *fsmpb.Result {
+	c := ab.state.holder(x.Kind, x.Name, x.Token)
 	if c == nil {
 		return status(fsmpb.Result_NOT_HELD)
 	}
 	if !c.started {
 		c.started = true
-		t.markClaimant(c)
+		ab.markClaimant(c)
 		e := c.locks[0].event(HoldStarted, c, 0)
 		e.Length, e.Graced = c.maxHold, c.grace > 0
-		t.tell(e)
+		ab.emit(e)
 	}
 	return status(fsmpb.Result_OK)
 }
 
 // endGrace ends one lock-delay, which reopens the name unless it has another. If the operation has
 // time left, endGrace records that time instead.
-func (t *txn) endGrace(x *fsmpb.EndGrace) *fsmpb.Result {
-	l := t.st.locks[lockKey{x.Kind, string(x.Name)}]
+func (ab *applyBatch) endGrace(x *fsmpb.EndGrace) *fsmpb.Result {
+	l := ab.state.locks[lockKey{x.Kind, string(x.Name)}]
 	if l == nil {
 		return status(fsmpb.Result_NOT_FOUND)
 	}
-	i, ok := slices.BinarySearchFunc(l.closures, Token(x.Token), closureAt)
+	i, ok := slices.BinarySearchFunc(l.delays, Token(x.Token), delayByToken)
 	if !ok {
 		return status(fsmpb.Result_NOT_FOUND)
 	}
-	if c, left := l.closures[i], time.Duration(x.Left); left > 0 {
-		if left < c.grace {
-			c.grace = left
-			t.keepClosure(c)
+	if d, left := l.delays[i], time.Duration(x.Left); left > 0 {
+		if left < d.grace {
+			d.grace = left
+			ab.saveLockDelay(d)
 		}
 		return status(fsmpb.Result_OK)
 	}
-	l.closures[i].over = true
-	l.closures = without(l.closures, i)
-	t.st.closed.noteGone(1)
-	t.unset(t.sp.named(t.key[:0], kindClosure, l.key, x.Token))
-	t.tell(Event{Kind: Reopened, Of: x.Kind, Token: Token(x.Token), Name: []byte(l.key.name)})
-	t.grant(l)
+	l.delays[i].ended = true
+	l.delays = removeAt(l.delays, i)
+	ab.state.lockDelays.noteGone(1)
+	ab.delete(ab.gen.namedKey(ab.key[:0], kindLockDelay, l.key, x.Token))
+	ab.emit(Event{Kind: Reopened, Of: x.Kind, Token: Token(x.Token), Name: []byte(l.key.name)})
+	ab.grantWaiters(l)
 	return status(fsmpb.Result_OK)
 }

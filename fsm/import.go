@@ -13,7 +13,7 @@ import (
 // The state has no claim, sessions, locks or history. It is not safe for concurrent use.
 type Importer struct {
 	db       *pebble.DB
-	sp       space
+	gen      generationPrefix
 	batch    *pebble.Batch
 	start    Summary
 	key, val []byte
@@ -26,14 +26,14 @@ func NewImporter(db *pebble.DB, shard, replica uint64, start Summary) (*Importer
 	if start.Version == 0 || start.Token > math.MaxInt64 || start.Revision > math.MaxInt64 || start.Passed < 0 {
 		return nil, fmt.Errorf("import shard %d: %w: %+v", shard, ErrInvalid, start)
 	}
-	im := &Importer{db: db, sp: newSpace(shard, replica, 1), batch: db.NewBatch(), start: start}
+	im := &Importer{db: db, gen: newGenerationPrefix(shard, replica, 1), batch: db.NewBatch(), start: start}
 	c := counters{version: start.Version, tokens: start.Token, revision: start.Revision, oldest: start.Revision + 1}
 	err := errors.Join(
-		im.batch.Set(im.sp.start(nil, kindApplied), binary.BigEndian.AppendUint64(nil, start.Applied), nil),
-		im.batch.Set(im.sp.start(nil, kindCounters), appendCounters(nil, c), nil),
+		im.batch.Set(im.gen.key(nil, kindApplied), binary.BigEndian.AppendUint64(nil, start.Applied), nil),
+		im.batch.Set(im.gen.key(nil, kindCounters), appendCounters(nil, c), nil),
 	)
 	if start.Passed > 0 {
-		err = errors.Join(err, im.batch.Set(im.sp.start(nil, kindPassed), appendPassed(nil, start.Passed), nil))
+		err = errors.Join(err, im.batch.Set(im.gen.key(nil, kindPassed), appendPassed(nil, start.Passed), nil))
 	}
 	if err != nil {
 		return nil, errors.Join(err, im.Close())
@@ -43,11 +43,11 @@ func NewImporter(db *pebble.DB, shard, replica uint64, start Summary) (*Importer
 
 // Job adds the record of a job.
 func (im *Importer) Job(x ExportedJob) error {
-	j := &job{attempt: x.Attempt, done: x.Done, token: x.Token, keep: x.Keep, born: x.Passed}
+	j := &job{attempt: x.Attempt, done: x.Done, token: x.Token, keep: x.Keep, passedAtDone: x.Passed}
 	if x.Done != 0 {
 		j.at = x.At.UnixNano()
 	}
-	im.key, im.val = append(im.sp.start(im.key[:0], kindJob), x.Name...), appendJob(im.val[:0], j, x.Result)
+	im.key, im.val = append(im.gen.key(im.key[:0], kindJob), x.Name...), appendJob(im.val[:0], j, x.Result)
 	return im.set()
 }
 
@@ -59,12 +59,12 @@ func (im *Importer) Record(rec Record) error {
 	}
 	rec.Mod = im.start.Revision
 	if rec.TTL != 0 {
-		im.key, im.val = im.sp.timed(im.key[:0], rec.Key), appendTimed(im.val[:0], &rec)
+		im.key, im.val = im.gen.ttlKey(im.key[:0], rec.Key), appendTimed(im.val[:0], &rec)
 		if err := im.set(); err != nil {
 			return err
 		}
 	}
-	im.key, im.val = im.sp.record(im.key[:0], rec.Key), appendRecord(im.val[:0], &rec)
+	im.key, im.val = im.gen.recordKey(im.key[:0], rec.Key), appendRecord(im.val[:0], &rec)
 	return im.set()
 }
 
@@ -90,7 +90,7 @@ func (im *Importer) Finish() error {
 	if err := im.flush(); err != nil {
 		return err
 	}
-	_, _, err := load(im.db, im.sp, im.start.Version)
+	_, _, err := load(im.db, im.gen, im.start.Version)
 	return err
 }
 

@@ -259,7 +259,7 @@ func TestMachine_JobDone_SeveralWaitsOfASession(t *testing.T) {
 	s.want(fsmpb.Result_OK, doneOp(0, 0, "j", tok, "r", 0, 0))
 	for id, want := range map[Token][]uint64{a: {2, 5}, b: {2}} {
 		var got []uint64
-		for _, c := range s.m.st.sessions[id].refs {
+		for _, c := range s.m.state.sessions[id].claimants {
 			got = append(got, c.seq)
 		}
 		if !slices.Equal(got, want) {

@@ -43,12 +43,12 @@ type KeptJob struct {
 // Apply and sees only whole entries. It can return ErrNotFound, ErrClosed, ErrCorrupt or a storage
 // error.
 func (m *Machine) Job(name []byte) (Job, error) {
-	sp, err := m.keyspace.enter()
+	gen, err := m.keyspace.enter()
 	if err != nil {
 		return Job{}, err
 	}
 	defer m.keyspace.leave()
-	j, result, err := getJob(m.db, sp, name)
+	j, result, err := getJob(m.db, gen, name)
 	if err != nil {
 		return Job{}, err
 	}
@@ -61,17 +61,17 @@ func (m *Machine) Job(name []byte) (Job, error) {
 //
 // Jobs blocks Apply while it runs. It can return ErrClosed, ErrCorrupt or a storage error.
 func (m *Machine) Jobs(prefix, after []byte, limit, size int) (jobs []JobState, more bool, err error) {
-	sp, err := m.keyspace.enter()
+	gen, err := m.keyspace.enter()
 	if err != nil {
 		return nil, false, err
 	}
 	defer m.keyspace.leave()
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	low := append(sp.start(nil, kindJob), prefix...)
+	low := append(gen.key(nil, kindJob), prefix...)
 	high := Successor(low)
 	if string(after) >= string(prefix) && len(after) > 0 {
-		low = append(append(sp.start(nil, kindJob), after...), 0)
+		low = append(append(gen.key(nil, kindJob), after...), 0)
 	}
 	it, err := m.db.NewIter(&pebble.IterOptions{LowerBound: low, UpperBound: high})
 	if err != nil {
@@ -86,11 +86,11 @@ func (m *Machine) Jobs(prefix, after []byte, limit, size int) (jobs []JobState, 
 		if err != nil {
 			return nil, false, errors.Join(err, it.Close())
 		}
-		j, result, err := decodeJob(it.Key()[spaceLen+1:], v)
+		j, result, err := decodeJob(it.Key()[prefixLen+1:], v)
 		if err != nil {
 			return nil, false, errors.Join(err, it.Close())
 		}
-		jobs, sum = append(jobs, m.st.jobState(j, result)), sum+len(result)
+		jobs, sum = append(jobs, m.state.jobState(j, result)), sum+len(result)
 	}
 	return jobs, false, it.Close()
 }
@@ -111,7 +111,7 @@ func (st *state) jobState(j *job, result []byte) JobState {
 func (m *Machine) Passed() time.Duration {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.st.passed
+	return m.state.passed
 }
 
 // KeptJobs returns up to limit completed jobs that have a Keep and whose Done is greater than
@@ -120,7 +120,7 @@ func (m *Machine) Passed() time.Duration {
 func (m *Machine) KeptJobs(after Token, limit int) []KeptJob {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	list := m.st.kept.list
+	list := m.state.retainedJobs.list
 	i, _ := slices.BinarySearchFunc(list, after+1, func(j *job, t Token) int { return cmp.Compare(j.done, t) })
 	var kept []KeptJob
 	for _, j := range list[i:] {
@@ -128,7 +128,7 @@ func (m *Machine) KeptJobs(after Token, limit int) []KeptJob {
 			break
 		}
 		if !j.isGone() {
-			kept = append(kept, m.st.keptView(j))
+			kept = append(kept, m.state.keptView(j))
 		}
 	}
 	return kept
@@ -138,15 +138,15 @@ func (m *Machine) KeptJobs(after Token, limit int) []KeptJob {
 func (m *Machine) KeptJob(name []byte) (KeptJob, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	j := m.st.jobs[string(name)]
+	j := m.state.jobs[string(name)]
 	if j == nil || j.keep == 0 {
 		return KeptJob{}, false
 	}
-	return m.st.keptView(j), true
+	return m.state.keptView(j), true
 }
 
 func (st *state) keptView(j *job) KeptJob {
-	return KeptJob{Name: j.name, Done: j.done, Keep: j.keep, Age: st.age(j)}
+	return KeptJob{Name: j.name, Done: j.done, Keep: j.keep, Age: st.jobAge(j)}
 }
 
 func (j *job) view(result []byte) Job {

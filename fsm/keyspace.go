@@ -6,27 +6,28 @@ import "sync"
 // bracketed by enter and leave. Switching to another generation and closing both wait until all
 // users have left.
 type keyspaceGuard struct {
-	mu     sync.RWMutex // held for reading while the database is used; guards sp and closed
-	sp     space
+	mu     sync.RWMutex // held for reading while the database is used; guards gen and closed
+	gen    generationPrefix
 	closed bool
 }
 
-// enter returns the current space. The space stays current, and the database open, until leave.
-func (g *keyspaceGuard) enter() (space, error) {
+// enter returns the current generation. The generation stays current, and the database open, until
+// leave.
+func (g *keyspaceGuard) enter() (generationPrefix, error) {
 	g.mu.RLock()
 	if g.closed {
 		g.mu.RUnlock()
-		return space{}, ErrClosed
+		return generationPrefix{}, ErrClosed
 	}
-	return g.sp, nil
+	return g.gen, nil
 }
 
 func (g *keyspaceGuard) leave() { g.mu.RUnlock() }
 
-func (g *keyspaceGuard) move(sp space) {
+func (g *keyspaceGuard) set(gen generationPrefix) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.sp = sp
+	g.gen = gen
 }
 
 func (g *keyspaceGuard) close() {

@@ -45,13 +45,14 @@ const (
 	compactStep = 8192 // compacted changes
 )
 
-// keptValue is the size limit for a conflicting record's value, or a job's result, in a remembered
+// maxCachedValue is the size limit for a conflicting record's value, or a job's result, in a cached
 // result.
-const keptValue = 1 << 10
+const maxCachedValue = 1 << 10
 
 // maxAnswers is the limit, in bytes, on the values that a transaction's reads return. A node has to
 // fit them into one message.
 const maxAnswers = 4 << 20
 
-// keptAnswers is the limit, in bytes, on the values that are remembered from a transaction's reads.
-const keptAnswers = 64 << 10
+// maxCachedAnswers is the limit, in bytes, on the values that are cached from a transaction's
+// reads.
+const maxCachedAnswers = 64 << 10

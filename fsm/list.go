@@ -40,11 +40,11 @@ type RecordPage struct {
 //
 // List can return a *CompactedError, ErrFuture, ErrClosed, ErrCorrupt or a storage error.
 func (m *Machine) List(q ListQuery) (page RecordPage, err error) {
-	err = m.look(func(v view) error {
+	err = m.withCurrentView(func(v view) error {
 		if q.At == 0 {
-			q.At = v.now.revision
+			q.At = v.counters.revision
 		}
-		if err := v.reaches(q.At); err != nil {
+		if err := v.checkReadable(q.At); err != nil {
 			return err
 		}
 		page, err = v.list(q)
@@ -58,11 +58,11 @@ func (m *Machine) List(q ListQuery) (page RecordPage, err error) {
 // key had no record then, and can also return a *CompactedError, ErrFuture, ErrClosed, ErrCorrupt
 // or a storage error.
 func (m *Machine) GetAt(key []byte, at Revision) (rec Record, err error) {
-	err = m.look(func(v view) error {
+	err = m.withCurrentView(func(v view) error {
 		if at == 0 {
-			at = v.now.revision
+			at = v.counters.revision
 		}
-		if err := v.reaches(at); err != nil {
+		if err := v.checkReadable(at); err != nil {
 			return err
 		}
 		rec, err = v.recordAt(key, at)
@@ -74,21 +74,21 @@ func (m *Machine) GetAt(key []byte, at Revision) (rec Record, err error) {
 	return rec, nil
 }
 
-// reaches returns an error unless the state can be read as of a revision.
-func (v view) reaches(at Revision) error {
+// checkReadable returns an error unless the state can be read as of a revision.
+func (v view) checkReadable(at Revision) error {
 	switch {
-	case at > v.now.revision:
+	case at > v.counters.revision:
 		return ErrFuture
-	case at < v.now.oldest-1:
-		return &CompactedError{v.now.oldest}
+	case at < v.counters.oldest-1:
+		return &CompactedError{v.counters.oldest}
 	}
 	return nil
 }
 
-// list is a page of the records as of q.At.
+// list returns a page of the records as of q.At.
 func (v view) list(q ListQuery) (RecordPage, error) {
 	page := RecordPage{Revision: q.At}
-	l, err := v.listing(q)
+	l, err := v.newRecordIter(q)
 	if err != nil {
 		return RecordPage{}, err
 	}
@@ -107,35 +107,36 @@ func (v view) list(q ListQuery) (RecordPage, error) {
 		size += len(rec.Key) + len(rec.Value)
 		page.Records = append(page.Records, *rec)
 	}
-	if page.More && l.back != nil {
-		v.lookbacks.keep(l.back)
+	if page.More && l.changed != nil {
+		v.listCache.put(l.changed)
 	}
 	return page, l.it.Close()
 }
 
-// A listing iterates, in either direction, over the records as of a revision.
-type listing struct {
+// A recordIter iterates, in either direction, over the records as of a revision. It merges the
+// current records with the keys that have changed since, and visits each key once.
+type recordIter struct {
 	view
-	q     ListQuery
-	it    *pebble.Iterator // over the present records
-	valid bool             // the iterator is at a record
-	step  func() bool      // advances the iterator
-	back  *lookback        // nil: nothing has changed since
-	undo  undo             // the next changed key; empty if there is none
+	q           ListQuery
+	it          *pebble.Iterator // over the present records
+	valid       bool             // the iterator is at a record
+	step        func() bool      // advances the iterator
+	changed     *changedKeys     // nil: nothing has changed since
+	nextChanged firstChange      // the next changed key; empty if there is none
 }
 
-func (v view) listing(q ListQuery) (*listing, error) {
-	l := &listing{view: v, q: q}
-	if q.At < v.now.revision {
-		l.back = v.lookbacks.take(q, v.progress())
-		if err := l.back.update(v); err != nil {
+func (v view) newRecordIter(q ListQuery) (*recordIter, error) {
+	l := &recordIter{view: v, q: q}
+	if q.At < v.counters.revision {
+		l.changed = v.listCache.take(q, v.version())
+		if err := l.changed.update(v); err != nil {
 			return nil, err
 		}
-		l.undo = l.back.next(&q, "")
+		l.nextChanged = l.changed.next(&q, "")
 	}
-	o := pebble.IterOptions{LowerBound: v.sp.record(nil, q.From), UpperBound: v.sp.start(nil, kindRecord+1)}
+	o := pebble.IterOptions{LowerBound: v.gen.recordKey(nil, q.From), UpperBound: v.gen.key(nil, kindRecord+1)}
 	if len(q.To) > 0 {
-		o.UpperBound = v.sp.record(nil, q.To)
+		o.UpperBound = v.gen.recordKey(nil, q.To)
 	}
 	it, err := v.snap.NewIter(&o)
 	if err != nil {
@@ -154,19 +155,19 @@ func (q *ListQuery) covers(key []byte) bool {
 	return bytes.Compare(key, q.From) >= 0 && (len(q.To) == 0 || bytes.Compare(key, q.To) < 0)
 }
 
-// next is the next record, nil if there is none.
-func (l *listing) next() (*Record, error) {
-	for l.valid || l.undo.key != "" {
+// next returns the next record, or nil at the end.
+func (l *recordIter) next() (*Record, error) {
+	for l.valid || l.nextChanged.key != "" {
 		r, err := l.visit()
 		switch {
 		case err != nil:
 			return nil, err
-		case r == nil || l.endings.dead(r, l.q.At):
+		case r == nil || l.cleanups.isDead(r, l.q.At):
 			continue
 		case l.q.KeysOnly:
 			r.Value = nil
 		default:
-			r.Record, err = l.whole(r)
+			r.Record, err = l.fullRecord(r)
 		}
 		return &r.Record, err
 	}
@@ -175,54 +176,54 @@ func (l *listing) next() (*Record, error) {
 
 // visit advances to the next key that has a record or has changed. It returns the record that the
 // key had at the listing's revision, or nil if it had none.
-func (l *listing) visit() (*row, error) {
+func (l *recordIter) visit() (*row, error) {
 	if err := l.it.Error(); err != nil {
 		return nil, err
 	}
-	order := l.order()
+	order := l.compareKeys()
 	if order > 0 {
 		v, err := l.it.ValueAndErr()
 		if err != nil {
 			return nil, err
 		}
-		r, err := decodeRow(l.it.Key()[spaceLen+1:], v)
+		r, err := decodeRow(l.it.Key()[prefixLen+1:], v)
 		l.valid = l.step()
 		return r, err
 	}
 	if order == 0 {
 		l.valid = l.step()
 	}
-	u := l.undo
-	l.undo = l.back.next(&l.q, u.key)
-	if !u.had {
+	fc := l.nextChanged
+	l.nextChanged = l.changed.next(&l.q, fc.key)
+	if !fc.existed {
 		return nil, nil
 	}
-	return l.restored(u)
+	return l.rowBefore(fc)
 }
 
-// order compares the next changed key with the iterator's key, in the direction of the listing. A
-// key that does not exist comes last.
-func (l *listing) order() int {
+// compareKeys compares the next changed key with the iterator's key, in the direction of the
+// listing. A key that does not exist comes last.
+func (l *recordIter) compareKeys() int {
 	switch {
-	case l.undo.key == "":
+	case l.nextChanged.key == "":
 		return 1
 	case !l.valid:
 		return -1
 	case l.q.Reverse:
-		return bytes.Compare(l.it.Key()[spaceLen+1:], []byte(l.undo.key))
+		return bytes.Compare(l.it.Key()[prefixLen+1:], []byte(l.nextChanged.key))
 	}
-	return bytes.Compare([]byte(l.undo.key), l.it.Key()[spaceLen+1:])
+	return bytes.Compare([]byte(l.nextChanged.key), l.it.Key()[prefixLen+1:])
 }
 
-// restored is the record that a later change has replaced or removed.
-func (l *listing) restored(u undo) (*row, error) {
-	stored, err := l.seeker.get(l.sp.change(l.seeker.key[:0], u.rev, u.n))
+// rowBefore returns the record that the change replaced or deleted.
+func (l *recordIter) rowBefore(fc firstChange) (*row, error) {
+	stored, err := l.seeker.get(l.gen.changeKey(l.seeker.key[:0], fc.rev, fc.n))
 	if err != nil {
 		return nil, err
 	}
-	e, err := decodeEdit(u.rev, u.n, stored)
+	e, err := decodeEdit(fc.rev, fc.n, stored)
 	if err == nil && e.old == nil {
-		err = fmt.Errorf("%w: change %d.%d changed", ErrCorrupt, u.rev, u.n)
+		err = fmt.Errorf("%w: change %d.%d changed", ErrCorrupt, fc.rev, fc.n)
 	}
 	return e.old, err
 }

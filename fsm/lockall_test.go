@@ -87,8 +87,8 @@ func TestMachine_Lock_AllNeverDeadlocks(t *testing.T) {
 		for freeOne(s, r) {
 			note(t, s, granted, order)
 		}
-		if len(granted) != asks || len(s.m.st.locks) != 0 {
-			t.Errorf("seed %d: %d of %d were granted, %d names are left", seed, len(granted), asks, len(s.m.st.locks))
+		if len(granted) != asks || len(s.m.state.locks) != 0 {
+			t.Errorf("seed %d: %d of %d were granted, %d names are left", seed, len(granted), asks, len(s.m.state.locks))
 		}
 	}
 }

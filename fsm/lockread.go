@@ -58,14 +58,14 @@ type Hold struct {
 func (m *Machine) Result(id Token, seq uint64) (*fsmpb.Result, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	s := m.st.sessions[id]
+	s := m.state.sessions[id]
 	if s == nil {
 		return nil, false
 	}
-	if i, ok := s.find(seq); ok {
-		return s.results[i].answer(), true
+	if i, ok := s.findResult(seq); ok {
+		return s.results[i].message(), true
 	}
-	c := s.ref(seq)
+	c := s.claimant(seq)
 	switch {
 	case c == nil:
 		return nil, false
@@ -74,7 +74,7 @@ func (m *Machine) Result(id Token, seq uint64) (*fsmpb.Result, bool) {
 	}
 	res := &fsmpb.Result{Status: fsmpb.Result_OK, Token: uint64(c.token)}
 	if k := c.locks[0].key; k.kind == fsmpb.Lock_JOB {
-		res.Attempt = m.st.jobs[k.name].attempt
+		res.Attempt = m.state.jobs[k.name].attempt
 	}
 	return res, true
 }
@@ -84,7 +84,7 @@ func (m *Machine) Result(id Token, seq uint64) (*fsmpb.Result, bool) {
 func (m *Machine) Lock(kind fsmpb.Lock_Kind, name []byte) (LockState, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	l := m.st.locks[lockKey{kind, string(name)}]
+	l := m.state.locks[lockKey{kind, string(name)}]
 	if l == nil {
 		return LockState{}, false
 	}
@@ -95,7 +95,7 @@ func (m *Machine) Lock(kind fsmpb.Lock_Kind, name []byte) (LockState, bool) {
 func (m *Machine) Holder(kind fsmpb.Lock_Kind, name []byte) (Claimant, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	l := m.st.locks[lockKey{kind, string(name)}]
+	l := m.state.locks[lockKey{kind, string(name)}]
 	if l == nil || len(l.holders) == 0 {
 		return Claimant{}, false
 	}
@@ -107,11 +107,11 @@ func (m *Machine) Holder(kind fsmpb.Lock_Kind, name []byte) (Claimant, bool) {
 func (m *Machine) Blocker(id Token, seq uint64) (Claimant, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	s := m.st.sessions[id]
+	s := m.state.sessions[id]
 	if s == nil {
 		return Claimant{}, false
 	}
-	c := s.ref(seq)
+	c := s.claimant(seq)
 	if c == nil || c.token != 0 {
 		return Claimant{}, false
 	}
@@ -130,7 +130,7 @@ func (m *Machine) Locks(kind fsmpb.Lock_Kind, prefix, after string, limit int) [
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	var views []LockState
-	for l := range m.st.names.fromWithin(lockKey{kind, max(prefix, after)}, prefix) {
+	for l := range m.state.lockIndex.fromWithin(lockKey{kind, max(prefix, after)}, prefix) {
 		if l.key.kind != kind || !strings.HasPrefix(l.key.name, prefix) && l.key.name > prefix || limit > 0 && len(views) == limit {
 			break
 		}
@@ -147,12 +147,12 @@ func (m *Machine) Locks(kind fsmpb.Lock_Kind, prefix, after string, limit int) [
 func (m *Machine) Holds(id Token) []LockState {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	s := m.st.sessions[id]
+	s := m.state.sessions[id]
 	if s == nil {
 		return nil
 	}
 	var views []LockState
-	for _, c := range s.refs {
+	for _, c := range s.claimants {
 		l := c.locks[0]
 		v := LockState{Kind: l.key.kind, Name: l.key.name, Permits: l.permits}
 		if c.token != 0 {
@@ -170,12 +170,12 @@ func (m *Machine) Holds(id Token) []LockState {
 func (m *Machine) Graced(id, after Token) []Claimant {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	s := m.st.sessions[id]
+	s := m.state.sessions[id]
 	if s == nil {
 		return nil
 	}
 	var cs []Claimant
-	for _, c := range s.refs {
+	for _, c := range s.claimants {
 		if c.grace > 0 && c.token > after && c.ticket != c.token {
 			cs = append(cs, c.view())
 		}
@@ -189,7 +189,7 @@ func (m *Machine) TimedHolds() []Hold {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	var holds []Hold
-	for c := range m.st.timed.all {
+	for c := range m.state.timedHolds.all {
 		k := c.locks[0].key
 		holds = append(holds, Hold{Kind: k.kind, Name: k.name, Claimant: c.view()})
 	}
@@ -201,8 +201,8 @@ func (m *Machine) Graces() []Grace {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	var graces []Grace
-	for x := range m.st.closed.all {
-		graces = append(graces, x.view())
+	for d := range m.state.lockDelays.all {
+		graces = append(graces, d.view())
 	}
 	return graces
 }
@@ -215,8 +215,8 @@ func (l *lock) view() LockState {
 	for _, c := range l.waiters {
 		v.Waiters = append(v.Waiters, c.view())
 	}
-	for _, x := range l.closures {
-		v.Graces = append(v.Graces, x.view())
+	for _, d := range l.delays {
+		v.Graces = append(v.Graces, d.view())
 	}
 	return v
 }
@@ -232,6 +232,6 @@ func (c *claimant) view() Claimant {
 	return v
 }
 
-func (x *closure) view() Grace {
-	return Grace{Kind: x.lock.key.kind, Name: x.lock.key.name, Token: x.token, Length: x.grace}
+func (d *lockDelay) view() Grace {
+	return Grace{Kind: d.lock.key.kind, Name: d.lock.key.name, Token: d.token, Length: d.grace}
 }

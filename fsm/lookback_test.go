@@ -34,7 +34,7 @@ func TestMachine_List_ReadsChangesOnce(t *testing.T) {
 		t.Errorf("first page: got %s, want %s", got, want)
 	}
 	s.do(putOp("c", "newer"), deleteOp("d"))
-	if err := s.db.Set(s.m.keyspace.sp.change(nil, at+1, 0), []byte("not to be read again"), pebble.NoSync); err != nil {
+	if err := s.db.Set(s.m.keyspace.gen.changeKey(nil, at+1, 0), []byte("not to be read again"), pebble.NoSync); err != nil {
 		t.Fatal(err)
 	}
 	if got, want := values(t, s.m, at, "a\x00", 0), "b=old c=old d=old"; got != want {
@@ -62,25 +62,25 @@ func TestMachine_List_ForgetsAtRestore(t *testing.T) {
 
 // The cache is bounded in count and in size, and keeps the entry of the latest page.
 func TestLookbacks_Bounded(t *testing.T) {
-	var s lookbacks
+	var s changedKeysCache
 	for at := range Revision(20) {
-		s.keep(&lookback{at: at, size: 1})
+		s.put(&changedKeys{at: at, size: 1})
 	}
-	if n := len(s.all); n != maxLookbacks || s.all[n-1].at != 19 {
-		t.Errorf("%d are kept, want the last %d", n, maxLookbacks)
+	if n := len(s.all); n != maxListCacheEntries || s.all[n-1].at != 19 {
+		t.Errorf("%d are kept, want the last %d", n, maxListCacheEntries)
 	}
-	s.keep(&lookback{at: 20, size: maxLookbackBytes - 1})
+	s.put(&changedKeys{at: 20, size: maxListCacheBytes - 1})
 	if n := len(s.all); n != 2 {
 		t.Errorf("%d are kept beside a large one, want 2 in all", n)
 	}
-	s.keep(&lookback{at: 21, size: maxLookbackBytes + 1})
+	s.put(&changedKeys{at: 21, size: maxListCacheBytes + 1})
 	if n := len(s.all); n != 1 || s.all[0].at != 21 {
 		t.Errorf("%d are kept after a very large one, want that alone", n)
 	}
-	if s.forget(22); len(s.all) != 1 {
+	if s.evictBefore(22); len(s.all) != 1 {
 		t.Error("a lookback that the history still reaches was dropped")
 	}
-	if s.forget(23); len(s.all) != 0 {
+	if s.evictBefore(23); len(s.all) != 0 {
 		t.Error("a lookback of a compacted revision is kept")
 	}
 }

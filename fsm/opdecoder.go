@@ -15,39 +15,39 @@ const (
 	fieldPut    = 26
 )
 
-// An opDecoder is like parse, but its operations are valid only until the next reset, because it
-// decodes the most common ones into reused memory. Names, keys and values are newly allocated and
-// may be retained, except for the name in an Unlock. The zero value is ready to use.
+// An opDecoder is like parseEntry, but its operations are valid only until the next reset, because
+// it decodes the most common ones into reused memory. Names, keys and values are newly allocated
+// and may be retained, except for the name in an Unlock. The zero value is ready to use.
 type opDecoder struct {
 	list    []*fsmpb.Op // of all entries, one after the other
 	ops     slab[fsmpb.Op]
-	locks   slab[kind[fsmpb.Op_Lock, fsmpb.Lock]]
-	unlocks slab[unlocking]
-	puts    slab[kind[fsmpb.Op_Put, fsmpb.Put]]
+	locks   slab[oneof[fsmpb.Op_Lock, fsmpb.Lock]]
+	unlocks slab[unlockBuffer]
+	puts    slab[oneof[fsmpb.Op_Put, fsmpb.Put]]
 }
 
-// kind holds an operation's oneof wrapper together with its body.
-type kind[W, B any] struct {
+// A oneof holds an operation's protobuf wrapper together with the body that the wrapper points to.
+type oneof[W, B any] struct {
 	wrapper W
 	body    B
 }
 
-// unlocking is an Unlock with room for a short name.
-type unlocking struct {
-	kind[fsmpb.Op_Unlock, fsmpb.Unlock]
+// An unlockBuffer is an Unlock with room for a short name.
+type unlockBuffer struct {
+	oneof[fsmpb.Op_Unlock, fsmpb.Unlock]
 	name [40]byte
 }
 
-// parse decodes an entry. It leaves malformed entries to the package-level parse.
+// parse decodes an entry. It leaves malformed entries to parseEntry.
 func (d *opDecoder) parse(data []byte) command {
 	e := new(fsmpb.Entry)
-	ok := split(data, e, fieldBatch, func(batch []byte) bool {
+	ok := splitField(data, e, fieldBatch, func(batch []byte) bool {
 		if e.GetBatch() == nil {
 			e.Body = &fsmpb.Entry_Batch{Batch: &fsmpb.Batch{}}
 		}
 		b := e.GetBatch()
 		first := len(d.list) - len(b.Ops) // the batch may come in parts
-		return split(batch, b, fieldOps, func(data []byte) bool {
+		return splitField(batch, b, fieldOps, func(data []byte) bool {
 			op := d.op(data)
 			d.list = append(d.list, op)
 			b.Ops = d.list[first:len(d.list):len(d.list)]
@@ -55,7 +55,7 @@ func (d *opDecoder) parse(data []byte) command {
 		})
 	})
 	if !ok {
-		return parse(data)
+		return parseEntry(data)
 	}
 	return command{e}
 }
@@ -96,9 +96,9 @@ func (d *opDecoder) reset() {
 	d.puts.reset()
 }
 
-// split passes the messages in one field of data to each, and decodes the other fields into m, all
-// in order. It reports whether it succeeded.
-func split(data []byte, m interface{ UnmarshalVT([]byte) error }, field protowire.Number, each func([]byte) bool) bool {
+// splitField passes the messages in one field of data to each, and decodes the other fields into m,
+// all in order. It reports whether it succeeded.
+func splitField(data []byte, m interface{ UnmarshalVT([]byte) error }, field protowire.Number, each func([]byte) bool) bool {
 	for len(data) > 0 {
 		number, typ, tag := protowire.ConsumeTag(data)
 		if tag < 0 {

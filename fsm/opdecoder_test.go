@@ -27,7 +27,7 @@ func FuzzOpDecoder(f *testing.F) {
 		ops := d.parse(before).entry.GetBatch().GetOps()
 		name, value := ops[len(ops)-3].GetLock().GetName(), ops[len(ops)-1].GetPut().GetValue()
 		d.reset()
-		if got, want := d.parse(data).entry, parse(data).entry; !proto.Equal(got, want) {
+		if got, want := d.parse(data).entry, parseEntry(data).entry; !proto.Equal(got, want) {
 			t.Errorf("%x: got %v, want %v", data, got, want)
 		}
 		if string(name) != "x" || string(value) != "v" {

@@ -10,56 +10,56 @@ import (
 
 const (
 	treeDegree  = 32
-	maxUnsorted = 1024 // locks that an ordered keeps outside its tree
+	maxUnsorted = 1024 // locks that a lockIndex keeps outside its tree
 )
 
-// ordered indexes locks by key, so that a page of them can be listed without reading the others.
-// New locks stay unsorted at first: most are released before anyone lists them, and so never pay
-// for a place in the tree.
-type ordered struct {
+// A lockIndex orders locks by key, so that a page of them can be listed without reading the others.
+// Each lock is either in tree or in unsorted. New locks stay unsorted at first: most are released
+// before anyone lists them, and so never pay for a place in the tree.
+type lockIndex struct {
 	tree     *btree.BTreeG[*lock]
 	unsorted indexedSet[*lock]
 }
 
-func newOrdered() ordered {
-	return ordered{tree: btree.NewG(treeDegree, func(a, b *lock) bool { return byKey(a, b) < 0 })}
+func newLockIndex() lockIndex {
+	return lockIndex{tree: btree.NewG(treeDegree, func(a, b *lock) bool { return byKey(a, b) < 0 })}
 }
 
 // add inserts a lock that is not in the index.
-func (o *ordered) add(l *lock) {
-	if len(o.unsorted) == maxUnsorted {
-		for _, x := range o.unsorted.take() {
-			o.tree.ReplaceOrInsert(x)
+func (idx *lockIndex) add(l *lock) {
+	if len(idx.unsorted) == maxUnsorted {
+		for _, x := range idx.unsorted.take() {
+			idx.tree.ReplaceOrInsert(x)
 		}
 	}
-	o.unsorted.add(l)
+	idx.unsorted.add(l)
 }
 
 // remove deletes a lock that is in the index.
-func (o *ordered) remove(l *lock) {
-	if !o.unsorted.remove(l) {
-		o.tree.Delete(l)
+func (idx *lockIndex) remove(l *lock) {
+	if !idx.unsorted.remove(l) {
+		idx.tree.Delete(l)
 	}
 }
 
 // from yields the locks whose keys are k or greater, in order. It does not modify o, so readers may
 // call it concurrently.
-func (o *ordered) from(k lockKey) iter.Seq[*lock] { return o.fromWithin(k, "") }
+func (idx *lockIndex) from(k lockKey) iter.Seq[*lock] { return idx.fromWithin(k, "") }
 
-// fromWithin is like from, but may omit locks whose names lack the prefix. A reader of one name then
-// does not pay for sorting all new locks.
-func (o *ordered) fromWithin(k lockKey, prefix string) iter.Seq[*lock] {
+// fromWithin is like from, but may omit locks whose names lack the prefix. A reader of one name
+// then does not pay for sorting all new locks.
+func (idx *lockIndex) fromWithin(k lockKey, prefix string) iter.Seq[*lock] {
 	return func(yield func(*lock) bool) {
 		first := &lock{key: k}
 		var rest []*lock
-		for _, l := range o.unsorted {
+		for _, l := range idx.unsorted {
 			if strings.HasPrefix(l.key.name, prefix) && byKey(l, first) >= 0 {
 				rest = append(rest, l)
 			}
 		}
 		slices.SortFunc(rest, byKey)
 		more := true
-		o.tree.AscendGreaterOrEqual(first, func(l *lock) bool {
+		idx.tree.AscendGreaterOrEqual(first, func(l *lock) bool {
 			for ; more && len(rest) > 0 && byKey(rest[0], l) < 0; rest = rest[1:] {
 				more = yield(rest[0])
 			}

@@ -17,7 +17,7 @@ import (
 // anywhere.
 func TestOrdered_Random(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 3))
-	o := newOrdered()
+	o := newLockIndex()
 	in := map[lockKey]*lock{}
 	for round := range 20_000 {
 		k := lockKey{fsmpb.Lock_Kind(rng.IntN(3)), fmt.Sprint(rng.IntN(3000))}
@@ -89,7 +89,7 @@ func TestMachine_Locks_Pages(t *testing.T) {
 // BenchmarkOrdered replaces the oldest of n held locks, and lists a page of 100.
 func BenchmarkOrdered(b *testing.B) {
 	for _, n := range []int{512, 100_000} {
-		o, locks := newOrdered(), make([]*lock, n)
+		o, locks := newLockIndex(), make([]*lock, n)
 		for i, x := range rand.New(rand.NewPCG(1, 2)).Perm(n) {
 			locks[i] = &lock{key: lockKey{name: fmt.Sprintf("lock/%d", x)}}
 			o.add(locks[i])

@@ -58,7 +58,7 @@ func (p *past) step() {
 	} else if rev != Revision(len(p.states)-1) {
 		p.t.Fatalf("%v: revision %d after %d", op, rev, len(p.states)-1)
 	}
-	p.states[len(p.states)-1] = allRecords(p.t, p.m, p.m.keyspace.sp)
+	p.states[len(p.states)-1] = allRecords(p.t, p.m, p.m.keyspace.gen)
 }
 
 // list returns the model's answer to a query.

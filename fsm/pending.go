@@ -25,7 +25,7 @@ type edit struct {
 
 // size returns the approximate size of the edit and its record in the storage.
 func (e *edit) size() int {
-	n := 2 * (spaceLen + len(e.key) + 20)
+	n := 2 * (prefixLen + len(e.key) + 20)
 	if e.old != nil {
 		n += len(e.old.Value) // a separate value is not written again, but takes memory
 	}
@@ -37,8 +37,8 @@ func (e *edit) size() int {
 
 // pendingEdits are changes that are not yet in the storage, or were written only a moment ago. They
 // cover whole entries, in order. A reader loads them first, then reads the storage, and skips the
-// edits that the storage has by then. Readers so never block, and see everything that was applied
-// before they began.
+// edits that the storage has by then. Readers therefore never block, and see everything that was
+// applied before they began.
 type pendingEdits []edit
 
 // after returns the edits with a revision above rev.
@@ -52,9 +52,9 @@ func (p pendingEdits) after(rev Revision) pendingEdits {
 	return p[i:]
 }
 
-// at returns the edit at a place, or nil.
-func (p pendingEdits) at(x place) *edit {
-	if i, ok := slices.BinarySearchFunc(p, x, func(e edit, x place) int { return place{e.rev, e.n}.compare(x) }); ok {
+// at returns the edit at a position, or nil.
+func (p pendingEdits) at(x historyPos) *edit {
+	if i, ok := slices.BinarySearchFunc(p, x, func(e edit, x historyPos) int { return historyPos{e.rev, e.n}.compare(x) }); ok {
 		return &p[i]
 	}
 	return nil
@@ -71,7 +71,7 @@ func (p pendingEdits) last(key []byte) *edit {
 }
 
 // write adds to b the final record of each key, all edits as history, and their separate values.
-func (p pendingEdits) write(b *pebble.Batch, sp space) (err error) {
+func (p pendingEdits) write(b *pebble.Batch, gen generationPrefix) (err error) {
 	var key, value []byte
 	seen := make(map[string]struct{}, len(p))
 	for i := len(p) - 1; i >= 0 && err == nil; i-- {
@@ -80,7 +80,7 @@ func (p pendingEdits) write(b *pebble.Batch, sp space) (err error) {
 			continue
 		}
 		seen[string(e.key)] = struct{}{}
-		if key = sp.record(key[:0], e.key); e.rec == nil {
+		if key = gen.recordKey(key[:0], e.key); e.rec == nil {
 			err = b.Delete(key, nil)
 			continue
 		}
@@ -91,12 +91,12 @@ func (p pendingEdits) write(b *pebble.Batch, sp space) (err error) {
 	// fastest.
 	for i := 0; i < len(p) && err == nil; i++ {
 		e := &p[i]
-		key, value = sp.change(key[:0], e.rev, e.n), appendEdit(value[:0], e)
+		key, value = gen.changeKey(key[:0], e.rev, e.n), appendEdit(value[:0], e)
 		err = b.Set(key, value, nil)
 	}
 	for i := 0; i < len(p) && err == nil; i++ {
 		if rec := p[i].rec; rec.separate() {
-			key = sp.value(key[:0], rec.place())
+			key = gen.valueKey(key[:0], rec.valuePos())
 			err = b.Set(key, rec.Value, nil)
 		}
 	}
@@ -112,9 +112,9 @@ func (m *Machine) loadPending() pendingEdits {
 }
 
 // currentRecord reads the record of key, taking pending edits into account.
-func (m *Machine) currentRecord(sp space, key []byte) (Record, error) {
+func (m *Machine) currentRecord(gen generationPrefix, key []byte) (Record, error) {
 	if e := m.loadPending().last(key); e != nil {
-		stored, err := readCounters(m.db, sp)
+		stored, err := readCounters(m.db, gen)
 		switch {
 		case err != nil:
 			return Record{}, err
@@ -122,10 +122,10 @@ func (m *Machine) currentRecord(sp space, key []byte) (Record, error) {
 		case e.rec == nil:
 			return Record{}, ErrNotFound
 		default:
-			return e.rec.of(key), nil
+			return e.rec.cloneWithKey(key), nil
 		}
 	}
-	r, err := getRow(m.db, sp, key)
+	r, err := getRow(m.db, gen, key)
 	switch {
 	case err != nil:
 		return Record{}, err
@@ -136,8 +136,8 @@ func (m *Machine) currentRecord(sp space, key []byte) (Record, error) {
 	}
 	// The record depends on other keys, so all of them are read from one instant.
 	var rec Record
-	err = m.beside(sp, nil, func(v view) (err error) {
-		rec, err = v.recordAt(key, v.now.revision)
+	err = m.withSnapshotView(gen, nil, func(v view) (err error) {
+		rec, err = v.recordAt(key, v.counters.revision)
 		return err
 	})
 	return rec, err
@@ -175,7 +175,7 @@ func (o overlay) Get(key []byte) ([]byte, io.Closer, error) {
 }
 
 // withOverlay calls fn with a view of the storage with p applied.
-func (m *Machine) withOverlay(sp space, p pendingEdits, fn func(view) error) error {
+func (m *Machine) withOverlay(gen generationPrefix, p pendingEdits, fn func(view) error) error {
 	b := m.db.NewIndexedBatch()
 	defer b.Close()
 	root, err := b.NewIter(nil)
@@ -183,11 +183,11 @@ func (m *Machine) withOverlay(sp space, p pendingEdits, fn func(view) error) err
 		return err
 	}
 	defer root.Close()
-	return withView(overlay{root}, sp, p, &m.lookbacks, func(v view) error {
-		if err := v.later.write(b, sp); err != nil {
+	return withView(overlay{root}, gen, p, &m.listCache, func(v view) error {
+		if err := v.pending.write(b, gen); err != nil {
 			return err
 		}
-		v.later = nil // it is in snap now
+		v.pending = nil // it is in snap now
 		return fn(v)
 	})
 }

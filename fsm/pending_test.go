@@ -46,7 +46,7 @@ func TestMachine_Lag_Records(t *testing.T) {
 			t.Parallel()
 			g := newGenerator(t, 200+seed)
 			g.rarely = func(op *fsmpb.Op) bool {
-				return op.GetLock() != nil || op.GetOpenSession() != nil && g.m.st.order.len() > 2
+				return op.GetLock() != nil || op.GetOpenSession() != nil && g.m.state.sessionsByAge.len() > 2
 			}
 			s := newShard(t, Options{Lag: 1 << 20, Recent: []int{0, 4 * recordBytes}[seed%2]})
 			lagged := 0
@@ -95,9 +95,9 @@ func TestMachine_Lag_ViewStays(t *testing.T) {
 	s, _ := lagging(t, 1<<20)
 	s.do(putOp("a", "1"))
 	s.lazily(putOp("b", "1"))
-	if err := s.m.look(func(v view) error {
+	if err := s.m.withCurrentView(func(v view) error {
 		s.do(putOp("a", "2"), putOp("c", "2"))
-		page, err := v.list(ListQuery{At: v.now.revision})
+		page, err := v.list(ListQuery{At: v.counters.revision})
 		if len(page.Records) != 2 || string(page.Records[0].Value) != "1" {
 			t.Errorf("got %+v, want a and b as they were", page)
 		}

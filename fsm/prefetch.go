@@ -9,43 +9,43 @@ const prefetchBytes = 32 << 20
 
 // prefetch reads the records that cmds will change before the machine is locked, so that readers of
 // memory do not wait for the disk. This is safe because records that a concurrent Flush writes are
-// already in the recent cache, and nothing else changes records. A record that cannot be read or
+// already in the record cache, and nothing else changes records. A record that cannot be read or
 // does not fit is skipped. It is then read, or fails, where it is needed.
-func (m *Machine) prefetch(sp space, cmds []command) {
-	size, most := 0, prefetchBytes
-	one := func(key []byte, needsValue bool) {
-		if size >= most {
+func (m *Machine) prefetch(gen generationPrefix, cmds []command) {
+	size, limit := 0, prefetchBytes
+	fetch := func(key []byte, needsValue bool) {
+		if size >= limit {
 			return
 		}
-		rec, ok := m.st.recent.get(key)
+		rec, ok := m.state.records.get(key)
 		if ok && !(needsValue && rec.lacksValue()) {
 			return
 		}
 		var err error
 		if !ok {
-			rec, err = getRow(m.db, sp, key)
+			rec, err = getRow(m.db, gen, key)
 		}
 		if err == nil && needsValue {
-			rec, err = withValue(m.db, sp, rec)
+			rec, err = withValue(m.db, gen, rec)
 		}
 		if err != nil {
 			return
 		}
-		if m.st.recent.put(key, rec); rec != nil {
+		if m.state.records.put(key, rec); rec != nil {
 			size += len(rec.Value)
 		}
 	}
 	for _, c := range cmds {
 		for _, op := range c.entry.GetBatch().GetOps() {
-			most = prefetchBytes
+			limit = prefetchBytes
 			if op.GetExpireRecords() != nil || op.GetAgeRecords() != nil {
-				most = min(most, size+MaxDeletedBytes+1) // the next operation handles the rest
+				limit = min(limit, size+MaxDeletedBytes+1) // the next operation handles the rest
 			}
-			keysOf(op, one)
+			keysOf(op, fetch)
 			if x := op.GetDeletePrefix(); x != nil && size < prefetchBytes {
-				for _, rec := range m.prefetchPrefix(sp, x.Prefix, one) {
-					if _, ok := m.st.recent.get(rec.Key); !ok { // a cached record may be newer
-						m.st.recent.put(rec.Key, rec)
+				for _, rec := range m.prefetchPrefix(gen, x.Prefix, fetch) {
+					if _, ok := m.state.records.get(rec.Key); !ok { // a cached record may be newer
+						m.state.records.put(rec.Key, rec)
 						size += len(rec.Value)
 					}
 				}
@@ -54,20 +54,20 @@ func (m *Machine) prefetch(sp space, cmds []command) {
 	}
 }
 
-// prefetchPrefix calls one for the keys that are known to be in the prefix's emptied range, and
+// prefetchPrefix calls fetch for the keys that are known to be in the prefix's cleared range, and
 // returns the first records after that range.
-func (m *Machine) prefetchPrefix(sp space, prefix []byte, one func([]byte, bool)) []*row {
-	e := m.st.emptiedBy(prefix)
-	if e != nil {
-		for _, key := range e.since {
-			one([]byte(key), false)
+func (m *Machine) prefetchPrefix(gen generationPrefix, prefix []byte, fetch func([]byte, bool)) []*row {
+	cr := m.state.clearedRangeOf(prefix)
+	if cr != nil {
+		for _, key := range cr.rewritten {
+			fetch([]byte(key), false)
 		}
-		if e.upto == "" {
+		if cr.upto == "" {
 			return nil
 		}
 	}
-	var f firstRecords
-	_ = f.read(m.db, sp, prefix, e)
+	var f deletePage
+	_ = f.read(m.db, gen, prefix, cr)
 	return f.recs
 }
 
@@ -88,10 +88,10 @@ func keysOf(op *fsmpb.Op, yield func(key []byte, needsValue bool)) {
 			yield(c.Key, c.Target == fsmpb.Condition_VALUE)
 		}
 		for _, x := range k.Txn.Then {
-			yield(keyIn(x), readsValue(x))
+			yield(txnOpKey(x), readsValue(x))
 		}
 		for _, x := range k.Txn.Else {
-			yield(keyIn(x), readsValue(x))
+			yield(txnOpKey(x), readsValue(x))
 		}
 	case *fsmpb.Op_ExpireRecords:
 		for _, x := range k.ExpireRecords.Records {

@@ -19,14 +19,14 @@ type lockKey struct {
 // it has a holder, a waiter or a lock-delay. A free lock can have a waiter that also needs other
 // names.
 type lock struct {
-	key      lockKey
-	name     []byte       // key.name, shared by all events
-	holders  []*claimant  // by token
-	first    [1]*claimant // initial backing array of holders
-	waiters  []*claimant  // by ticket: first come, first served
-	permits  uint32       // total of a semaphore; zero for other locks
-	closures []*closure   // by token; while there is one, nobody is granted
-	unsorted int          // its position in ordered.unsorted; zero: it is in the tree
+	key         lockKey
+	name        []byte       // key.name, shared by all events
+	holders     []*claimant  // by token
+	inline      [1]*claimant // initial backing array of holders
+	waiters     []*claimant  // by ticket: first come, first served
+	permits     uint32       // total of a semaphore; zero for other locks
+	delays      []*lockDelay // by token; nothing is granted while there is a lock-delay
+	unsortedPos int          // position in lockIndex.unsorted; zero if the lock is in the tree
 }
 
 // A claimant is a holder or a waiter. It has a place in the queue of each of its names, all under
@@ -38,40 +38,41 @@ type lock struct {
 // deadlock, whatever the order of names, provided that holders wait for nothing. A holder that asks
 // for another name may end up behind a waiter for the name that it holds.
 type claimant struct {
-	session *session
-	seq     uint64
-	locks   []*lock  // in the order of the operation that asked for them
-	first   [1]*lock // backing array of locks for a single name
-	ticket  Token    // place in the order of arrival
-	token   Token    // of the grant; zero: it waits
-	mode    fsmpb.Lock_Mode
-	value   []byte // shared with readers and never changed in place
-	maxHold time.Duration
-	grace   time.Duration
-	started bool // the holder knows of the grant
-	revoke  bool // the holder was asked to release
-	gone    bool // neither holds nor waits any more
-	stored  bool // the storage has it, possibly in an older form
-	dirty   int  // its place in writeBehind.claimants
+	session  *session
+	seq      uint64
+	locks    []*lock  // in the order of the operation that asked for them
+	inline   [1]*lock // backing array of locks for a single name
+	ticket   Token    // place in the order of arrival
+	token    Token    // of the grant; zero: it waits
+	mode     fsmpb.Lock_Mode
+	value    []byte // shared with readers and never changed in place
+	maxHold  time.Duration
+	grace    time.Duration
+	started  bool // the holder knows of the grant
+	revoke   bool // the holder was asked to release
+	gone     bool // neither holds nor waits any more
+	stored   bool // the storage has it, possibly in an older form
+	dirtyPos int  // position in writeBehind.claimants
 }
 
-// A closure is a lock-delay: it keeps a name closed after the death of a holder with a grace.
-type closure struct {
+// A lockDelay blocks all grants of a name after the death of a holder that asked for a grace
+// period. Only a log entry ends the delay.
+type lockDelay struct {
 	lock  *lock
 	token Token // of the dead grant
 	grace time.Duration
-	over  bool
+	ended bool
 }
 
-func (l *lock) position() *int     { return &l.unsorted }
-func (c *claimant) position() *int { return &c.dirty }
+func (l *lock) position() *int     { return &l.unsortedPos }
+func (c *claimant) position() *int { return &c.dirtyPos }
 
-func (c *claimant) isGone() bool { return c.gone }
-func (x *closure) isGone() bool  { return x.over }
+func (c *claimant) isGone() bool  { return c.gone }
+func (d *lockDelay) isGone() bool { return d.ended }
 
-func byToken(c *claimant, t Token) int  { return cmp.Compare(c.token, t) }
-func byTicket(c *claimant, t Token) int { return cmp.Compare(c.ticket, t) }
-func closureAt(c *closure, t Token) int { return cmp.Compare(c.token, t) }
+func byToken(c *claimant, t Token) int       { return cmp.Compare(c.token, t) }
+func byTicket(c *claimant, t Token) int      { return cmp.Compare(c.ticket, t) }
+func delayByToken(d *lockDelay, t Token) int { return cmp.Compare(d.token, t) }
 
 func (a lockKey) compare(b lockKey) int {
 	if a.kind != b.kind {
@@ -88,7 +89,7 @@ func (l *lock) admits(mode fsmpb.Lock_Mode, leaving *claimant) bool {
 		n--
 	}
 	switch {
-	case len(l.closures) > 0:
+	case len(l.delays) > 0:
 		return false
 	case mode == fsmpb.Lock_PERMIT:
 		return n < int(l.permits)
@@ -98,8 +99,8 @@ func (l *lock) admits(mode fsmpb.Lock_Mode, leaving *claimant) bool {
 	return n == 0
 }
 
-// free reports whether a new claimant of that mode would be granted the lock at once.
-func (l *lock) free(mode fsmpb.Lock_Mode) bool { return len(l.waiters) == 0 && l.admits(mode, nil) }
+// isFree reports whether a new claimant of that mode would be granted the lock at once.
+func (l *lock) isFree(mode fsmpb.Lock_Mode) bool { return len(l.waiters) == 0 && l.admits(mode, nil) }
 
 // grantable reports whether a waiter is first in all its queues and all its locks admit it.
 func (c *claimant) grantable() bool {
@@ -123,17 +124,17 @@ func (l *lock) holder(token Token) *claimant {
 // remove takes a claimant off the lock.
 func (l *lock) remove(c *claimant) {
 	if i, ok := slices.BinarySearchFunc(l.holders, c.token, byToken); ok && l.holders[i] == c {
-		l.holders = without(l.holders, i)
+		l.holders = removeAt(l.holders, i)
 		return
 	}
 	if i, ok := slices.BinarySearchFunc(l.waiters, c.ticket, byTicket); ok && l.waiters[i] == c {
-		l.waiters = without(l.waiters, i)
+		l.waiters = removeAt(l.waiters, i)
 	}
 }
 
-// without removes element i from s. It shifts the shorter side, because most removals are near the
+// removeAt removes element i from s. It shifts the shorter side, because most removals are near the
 // front and s may be very long.
-func without[T any](s []T, i int) []T {
+func removeAt[T any](s []T, i int) []T {
 	if i >= len(s)/2 {
 		return slices.Delete(s, i, i+1)
 	}
@@ -148,38 +149,39 @@ func (l *lock) purge() {
 	l.waiters = slices.DeleteFunc(l.waiters, (*claimant).isGone)
 }
 
-// A lockPlace is a claimant's place among the holders or waiters of one lock.
-type lockPlace struct {
+// A queueSlot is a claimant's place among the holders or waiters of one lock.
+type queueSlot struct {
 	lock     *lock
 	claimant *claimant
 }
 
-// fewPlaces is the number of claimants up to which removing each is cheaper than a purge, which
-// visits every claimant of the lock.
-const fewPlaces = 16
+// maxSingleRemovals is the number of claimants up to which removing each is cheaper than a purge,
+// which visits every claimant of the lock.
+const maxSingleRemovals = 16
 
-// vacate takes claimants that are gone off their locks, and returns those locks sorted by key.
-func vacate(places []lockPlace) (locks []*lock) {
-	slices.SortFunc(places, func(a, b lockPlace) int { return byKey(a.lock, b.lock) })
-	for len(places) > 0 {
-		l, n := places[0].lock, 1
-		for n < len(places) && places[n].lock == l {
+// removeFromQueues takes claimants that are gone off their locks, and returns those locks sorted by
+// key.
+func removeFromQueues(slots []queueSlot) (locks []*lock) {
+	slices.SortFunc(slots, func(a, b queueSlot) int { return byKey(a.lock, b.lock) })
+	for len(slots) > 0 {
+		l, n := slots[0].lock, 1
+		for n < len(slots) && slots[n].lock == l {
 			n++
 		}
-		if n > fewPlaces {
+		if n > maxSingleRemovals {
 			l.purge()
 		} else {
-			for _, p := range places[:n] {
+			for _, p := range slots[:n] {
 				l.remove(p.claimant)
 			}
 		}
-		locks, places = append(locks, l), places[n:]
+		locks, slots = append(locks, l), slots[n:]
 	}
 	return locks
 }
 
-// pop takes the first waiter off the queue, without moving the others.
-func (l *lock) pop() {
+// popWaiter takes the first waiter off the queue, without moving the others.
+func (l *lock) popWaiter() {
 	l.waiters[0] = nil
 	l.waiters = l.waiters[1:]
 	if len(l.waiters) == 0 {
@@ -187,8 +189,8 @@ func (l *lock) pop() {
 	}
 }
 
-// idle reports whether nothing is left of the lock.
-func (l *lock) idle() bool { return len(l.holders) == 0 && len(l.waiters) == 0 && len(l.closures) == 0 }
+// isIdle reports whether nothing is left of the lock.
+func (l *lock) isIdle() bool { return len(l.holders) == 0 && len(l.waiters) == 0 && len(l.delays) == 0 }
 
 // holder returns the name's holder with that token, or nil.
 func (st *state) holder(kind fsmpb.Lock_Kind, name []byte, token uint64) *claimant {
@@ -199,54 +201,55 @@ func (st *state) holder(kind fsmpb.Lock_Kind, name []byte, token uint64) *claima
 	return l.holder(Token(token))
 }
 
-// at returns the lock with that name, creating it if necessary. A new lock retains name.
-func (st *state) at(kind fsmpb.Lock_Kind, name []byte) *lock {
+// getOrCreateLock returns the lock with that name, creating it if necessary. A new lock retains
+// name.
+func (st *state) getOrCreateLock(kind fsmpb.Lock_Kind, name []byte) *lock {
 	l := st.locks[lockKey{kind, string(name)}]
 	if l == nil {
 		l = &lock{key: lockKey{kind, string(name)}, name: name}
-		l.holders = l.first[:0]
+		l.holders = l.inline[:0]
 		st.locks[l.key] = l
-		st.names.add(l)
+		st.lockIndex.add(l)
 	}
 	return l
 }
 
-// A sessionRef is a session's reference to a claimant. It repeats the claimant's seq, so that a
+// A claimantRef is a session's reference to a claimant. It repeats the claimant's seq, so that a
 // search follows no pointers.
-type sessionRef struct {
+type claimantRef struct {
 	seq uint64
 	*claimant
 }
 
-// refAt is the position of operation seq among the session's refs, and whether it is there.
-func (s *session) refAt(seq uint64) (int, bool) {
-	if n := len(s.refs); n == 0 || s.refs[n-1].seq < seq {
+// findClaimant returns the position of operation seq in s.claimants, and whether it is there.
+func (s *session) findClaimant(seq uint64) (int, bool) {
+	if n := len(s.claimants); n == 0 || s.claimants[n-1].seq < seq {
 		return n, false // the usual case of a new one
 	}
-	return slices.BinarySearchFunc(s.refs, seq, func(r sessionRef, seq uint64) int { return cmp.Compare(r.seq, seq) })
+	return slices.BinarySearchFunc(s.claimants, seq, func(r claimantRef, seq uint64) int { return cmp.Compare(r.seq, seq) })
 }
 
-// refer adds a claimant to its session, in order of seq.
-func (s *session) refer(c *claimant) {
-	i, _ := s.refAt(c.seq)
-	s.refs = slices.Insert(s.refs, i, sessionRef{c.seq, c})
+// addClaimant adds a claimant to its session, in order of seq.
+func (s *session) addClaimant(c *claimant) {
+	i, _ := s.findClaimant(c.seq)
+	s.claimants = slices.Insert(s.claimants, i, claimantRef{c.seq, c})
 }
 
-// unrefer drops a claimant.
-func (s *session) unrefer(c *claimant) {
-	if i, ok := s.refAt(c.seq); ok {
-		s.refs = without(s.refs, i)
+// removeClaimant removes a claimant from its session.
+func (s *session) removeClaimant(c *claimant) {
+	if i, ok := s.findClaimant(c.seq); ok {
+		s.claimants = removeAt(s.claimants, i)
 	}
 }
 
 // purge drops all claimants that are gone, at once.
-func (s *session) purge() { s.refs = slices.DeleteFunc(s.refs, sessionRef.isGone) }
+func (s *session) purge() { s.claimants = slices.DeleteFunc(s.claimants, claimantRef.isGone) }
 
-// ref returns the claimant of operation seq, or nil.
-func (s *session) ref(seq uint64) *claimant {
-	i, ok := s.refAt(seq)
+// claimant returns the claimant of operation seq, or nil.
+func (s *session) claimant(seq uint64) *claimant {
+	i, ok := s.findClaimant(seq)
 	if !ok {
 		return nil
 	}
-	return s.refs[i].claimant
+	return s.claimants[i].claimant
 }

@@ -30,21 +30,21 @@ func (m *Machine) Applied() uint64 { return m.applied.Load() }
 func (m *Machine) Claim() Claim {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.st.claim
+	return m.state.claim
 }
 
 // LastClaim returns the claim as of the end of the last write to the storage. Unlike Claim it never
 // waits, even if the storage hangs during an Apply.
-func (m *Machine) LastClaim() Claim { return *m.shown.Load() }
+func (m *Machine) LastClaim() Claim { return *m.lastClaim.Load() }
 
-// show publishes the current values for LastClaim, Revision and Complete. The caller must hold mu,
+// publish stores the current values for LastClaim, Revision and Complete. The caller must hold mu,
 // unless the machine is not shared yet.
-func (m *Machine) show() {
-	m.revision.Store(uint64(m.st.counters.revision))
-	m.complete.Store(uint64(m.st.endings.complete(0, m.st.counters.revision)))
-	if was := m.shown.Load(); was == nil || *was != m.st.claim {
-		c := m.st.claim
-		m.shown.Store(&c)
+func (m *Machine) publish() {
+	m.revision.Store(uint64(m.state.counters.revision))
+	m.complete.Store(uint64(m.state.cleanups.completeRevision(0, m.state.counters.revision)))
+	if prev := m.lastClaim.Load(); prev == nil || *prev != m.state.claim {
+		c := m.state.claim
+		m.lastClaim.Store(&c)
 	}
 }
 
@@ -52,7 +52,7 @@ func (m *Machine) show() {
 func (m *Machine) Version() uint32 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.st.counters.version
+	return m.state.counters.version
 }
 
 // Revision returns the revision of the shard's last config change. It never waits for an Apply,
@@ -69,11 +69,11 @@ func (m *Machine) Complete() Revision { return Revision(m.complete.Load()) }
 func (m *Machine) Session(id Token) (Session, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	s := m.st.sessions[id]
+	s := m.state.sessions[id]
 	if s == nil {
 		return Session{}, false
 	}
-	return m.st.view(s), true
+	return m.state.view(s), true
 }
 
 // Sessions calls yield for each live session, oldest first, until yield returns false. The sessions
@@ -90,7 +90,7 @@ func (m *Machine) Sessions(yield func(Session) bool) {
 func (m *Machine) SessionsOf(node string) []Token {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	x := m.st.members[node]
+	x := m.state.nodes[node]
 	if x == nil {
 		return nil
 	}
@@ -104,9 +104,9 @@ func (m *Machine) SessionsOf(node string) []Token {
 func (m *Machine) sessionViews() []Session {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	views := make([]Session, 0, m.st.order.len())
-	for s := range m.st.order.all {
-		views = append(views, m.st.view(s))
+	views := make([]Session, 0, m.state.sessionsByAge.len())
+	for s := range m.state.sessionsByAge.all {
+		views = append(views, m.state.view(s))
 	}
 	return views
 }
@@ -116,14 +116,14 @@ func (m *Machine) sessionViews() []Session {
 func (m *Machine) Current(g *fsmpb.Guard) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.st.current(g)
+	return m.state.guardHolds(g)
 }
 
 // Hash returns a hash of the whole state except the applied index. It is equal on all replicas that
 // applied the same entries. Hash flushes, then reads all data from one snapshot without blocking
 // other calls. It can return ErrClosed, ErrFailed or a storage error.
 func (m *Machine) Hash() (uint64, error) {
-	sp, err := m.keyspace.enter()
+	gen, err := m.keyspace.enter()
 	if err != nil {
 		return 0, err
 	}
@@ -135,7 +135,7 @@ func (m *Machine) Hash() (uint64, error) {
 	defer snap.Close()
 	h := xxhash.New()
 	var b []byte
-	err = eachRecord(snap, sp, func(suffix, value []byte) error {
+	err = eachRecord(snap, gen, func(suffix, value []byte) error {
 		b = appendBytes(appendBytes(b[:0], suffix), value)
 		_, err := h.Write(b)
 		return err

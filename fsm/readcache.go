@@ -17,41 +17,41 @@ const (
 // cached, because it may predate the write. The zero value is empty.
 type readCache struct {
 	writes atomic.Uint64 // odd while a write is in progress
-	slots  [readSlots]atomic.Pointer[readRecord]
+	slots  [readSlots]atomic.Pointer[readCacheEntry]
 }
 
-// A readRecord is a cached record. It is immutable.
-type readRecord struct {
+// A readCacheEntry is a cached record. It is immutable.
+type readCacheEntry struct {
 	rec    Record
-	sp     space
+	gen    generationPrefix
 	writes uint64
 }
 
 var readSeed = maphash.MakeSeed()
 
-// writing runs a write to the storage.
-func (c *readCache) writing(write func() error) error {
+// invalidateDuring runs a write to the storage.
+func (c *readCache) invalidateDuring(write func() error) error {
 	c.writes.Add(1)
 	defer c.writes.Add(1)
 	return write()
 }
 
 // get returns the record of key, which the caller owns. It calls read on a cache miss.
-func (c *readCache) get(sp space, key []byte, read func() (Record, error)) (Record, error) {
+func (c *readCache) get(gen generationPrefix, key []byte, read func() (Record, error)) (Record, error) {
 	slot := &c.slots[maphash.Bytes(readSeed, key)%readSlots]
 	writes := c.writes.Load()
-	if r := slot.Load(); r != nil && r.writes == writes && r.sp == sp && bytes.Equal(r.rec.Key, key) {
-		return r.rec.of(key), nil
+	if r := slot.Load(); r != nil && r.writes == writes && r.gen == gen && bytes.Equal(r.rec.Key, key) {
+		return r.rec.cloneWithKey(key), nil
 	}
 	rec, err := read()
 	if err == nil && writes%2 == 0 && len(key)+len(rec.Value) <= readBytes {
-		slot.Store(&readRecord{rec.of(bytes.Clone(key)), sp, writes})
+		slot.Store(&readCacheEntry{rec.cloneWithKey(bytes.Clone(key)), gen, writes})
 	}
 	return rec, err
 }
 
-// of returns a copy of r that uses key as its Key.
-func (r Record) of(key []byte) Record {
+// cloneWithKey returns a copy of r that uses key as its Key.
+func (r Record) cloneWithKey(key []byte) Record {
 	r.Key, r.Value = key, bytes.Clone(r.Value)
 	return r
 }

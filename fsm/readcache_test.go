@@ -20,7 +20,7 @@ func TestMachine_Get_SeesAllChanges(t *testing.T) {
 	changed := 0
 	check := func(after string) {
 		t.Helper()
-		for _, rec := range allRecords(t, s.m, s.m.keyspace.sp) {
+		for _, rec := range allRecords(t, s.m, s.m.keyspace.gen) {
 			known[string(rec.Key)] = true
 		}
 		for key := range known {
@@ -61,13 +61,13 @@ func TestReadCache_DuringAWrite(t *testing.T) {
 	var c readCache
 	stored := "before"
 	get := func() string {
-		rec, err := c.get(space{}, []byte("k"), func() (Record, error) { return Record{Key: []byte("k"), Value: []byte(stored)}, nil })
+		rec, err := c.get(generationPrefix{}, []byte("k"), func() (Record, error) { return Record{Key: []byte("k"), Value: []byte(stored)}, nil })
 		if err != nil {
 			t.Fatal(err)
 		}
 		return string(rec.Value)
 	}
-	if err := c.writing(func() error {
+	if err := c.invalidateDuring(func() error {
 		get()
 		stored = "after"
 		if got := get(); got != stored {
@@ -151,8 +151,8 @@ func TestMachine_Get_Owned(t *testing.T) {
 		t.Fatal(err)
 	}
 	held := 0
-	for i := range s.m.reads.slots {
-		if s.m.reads.slots[i].Load() != nil {
+	for i := range s.m.readCache.slots {
+		if s.m.readCache.slots[i].Load() != nil {
 			held++
 		}
 	}

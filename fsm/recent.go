@@ -6,16 +6,16 @@ const defaultRecent = 128 << 10
 // recordBytes is the approximate memory overhead of a cached record.
 const recordBytes = 256
 
-// recent caches the config records that were last read or written, with nil for an absent key, so
-// that repeated changes to the same keys do not wait for the storage. It reflects the storage as of
-// the next write, and evicts nothing before then because the storage lacks the changes. Only Apply
-// uses it.
-type recent struct {
+// A recordCache holds the config records that were last read or written, with nil for an absent
+// key, so that repeated changes to the same keys do not wait for the storage. It reflects the
+// storage as of the next write, and evicts nothing before then because the storage lacks the
+// changes. Only Apply uses it.
+type recordCache struct {
 	young, old map[string]*row // young takes precedence
 	size       int             // bytes of young
 }
 
-func (r *recent) get(key []byte) (rec *row, ok bool) {
+func (r *recordCache) get(key []byte) (rec *row, ok bool) {
 	if rec, ok = r.young[string(key)]; ok {
 		return rec, true
 	}
@@ -26,27 +26,27 @@ func (r *recent) get(key []byte) (rec *row, ok bool) {
 }
 
 // put caches the record of key. The record must not be modified afterwards.
-func (r *recent) put(key []byte, rec *row) {
+func (r *recordCache) put(key []byte, rec *row) {
 	if r.young == nil {
 		r.young = map[string]*row{}
 	}
-	if was, ok := r.young[string(key)]; ok {
-		r.size -= sizeOf(key, was)
+	if prev, ok := r.young[string(key)]; ok {
+		r.size -= cachedSize(key, prev)
 	}
 	r.young[string(key)] = rec
-	r.size += sizeOf(key, rec)
+	r.size += cachedSize(key, rec)
 }
 
-// sizeOf returns the approximate memory that a cached record takes.
-func sizeOf(key []byte, rec *row) int {
+// cachedSize returns the approximate memory that a cached record takes.
+func cachedSize(key []byte, rec *row) int {
 	if rec == nil {
 		return recordBytes + len(key)
 	}
 	return recordBytes + len(key) + len(rec.Value)
 }
 
-// age evicts the least recently used generation if the young one exceeds limit.
-func (r *recent) age(limit int) {
+// evict drops the least recently used generation if the young one exceeds limit.
+func (r *recordCache) evict(limit int) {
 	if r.size <= limit {
 		return
 	}

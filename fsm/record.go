@@ -31,28 +31,28 @@ type Timed struct {
 // storage, or a cache that every write invalidates, without waiting for Apply, and sees only whole
 // entries. It can return ErrNotFound, ErrClosed, ErrCorrupt or a storage error.
 func (m *Machine) Get(key []byte) (Record, error) {
-	sp, err := m.keyspace.enter()
+	gen, err := m.keyspace.enter()
 	if err != nil {
 		return Record{}, err
 	}
 	defer m.keyspace.leave()
-	return m.reads.get(sp, key, func() (Record, error) { return m.currentRecord(sp, key) })
+	return m.readCache.get(gen, key, func() (Record, error) { return m.currentRecord(gen, key) })
 }
 
 // ValueLength returns the approximate length of key's value in the storage, which may lag. It
 // returns 0 if the record is absent or cannot be read. It does not copy the value.
 func (m *Machine) ValueLength(key []byte) int {
-	sp, err := m.keyspace.enter()
+	gen, err := m.keyspace.enter()
 	if err != nil {
 		return 0
 	}
 	defer m.keyspace.leave()
-	v, closer, err := m.db.Get(sp.record(nil, key))
+	v, closer, err := m.db.Get(gen.recordKey(nil, key))
 	if err != nil {
 		return 0
 	}
 	defer closer.Close()
-	if r := (&reader{b: v}); r.extended() {
+	if r := (&reader{b: v}); r.extendedLayout() {
 		return r.ref().size
 	}
 	return len(v)
@@ -75,35 +75,35 @@ func (m *Machine) Expiring(yield func(Timed, error) bool) {
 			yield(Timed{}, err)
 			return
 		}
-		if len(xs) < expiringPiece {
+		if len(xs) < expiringChunk {
 			return
 		}
 	}
 }
 
-// expiringPiece is how many records Expiring reads at once.
-const expiringPiece = 1000
+// expiringChunk is how many records Expiring reads at once.
+const expiringChunk = 1000
 
 func (m *Machine) expiringAfter(after []byte) (xs []Timed, err error) {
-	sp, err := m.keyspace.enter()
+	gen, err := m.keyspace.enter()
 	if err != nil {
 		return nil, err
 	}
 	defer m.keyspace.leave()
-	low := sp.timed(nil, after)
+	low := gen.ttlKey(nil, after)
 	if len(after) > 0 {
 		low = append(low, 0)
 	}
-	it, err := m.db.NewIter(&pebble.IterOptions{LowerBound: low, UpperBound: sp.start(nil, kindTimed+1)})
+	it, err := m.db.NewIter(&pebble.IterOptions{LowerBound: low, UpperBound: gen.key(nil, kindTTL+1)})
 	if err != nil {
 		return nil, err
 	}
-	for ok := it.First(); ok && len(xs) < expiringPiece; ok = it.Next() {
+	for ok := it.First(); ok && len(xs) < expiringChunk; ok = it.Next() {
 		v, err := it.ValueAndErr()
 		if err != nil {
 			return xs, errors.Join(err, it.Close())
 		}
-		x, err := decodeTimed(it.Key()[spaceLen+1:], v)
+		x, err := decodeTimed(it.Key()[prefixLen+1:], v)
 		if err != nil {
 			return xs, errors.Join(err, it.Close())
 		}

@@ -243,7 +243,7 @@ func TestMachine_Expiring(t *testing.T) {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 	var ops []*fsmpb.Op
-	for i := range 2*expiringPiece + 1 {
+	for i := range 2*expiringChunk + 1 {
 		ops = append(ops, ttlOp(fmt.Sprintf("many/%05d", i), "", 1))
 	}
 	s.do(ops...)
@@ -254,7 +254,7 @@ func TestMachine_Expiring(t *testing.T) {
 		}
 		n, last = n+1, x.Key
 	}
-	if want := 2*expiringPiece + 3; n != want {
+	if want := 2*expiringChunk + 3; n != want {
 		t.Errorf("got %d records, want %d", n, want)
 	}
 	n = 0
@@ -276,10 +276,10 @@ func TestMachine_AgeRecords_Left(t *testing.T) {
 	refs := s.largeTimed(12, 4)
 	const most = MaxDeletedBytes / MaxValue
 	for _, op := range []*fsmpb.Op{expireOp(refs...), ageOp(refs...)} {
-		s.m.st.recent = recent{}
-		s.m.prefetch(s.m.keyspace.sp, []command{parse(encode(t, batchEntry(s.stamp, op)))})
+		s.m.state.records = recordCache{}
+		s.m.prefetch(s.m.keyspace.gen, []command{parseEntry(encode(t, batchEntry(s.stamp, op)))})
 		// The extra record is the one that exceeds the limit.
-		if got := len(s.m.st.recent.young); got != most+1 {
+		if got := len(s.m.state.records.young); got != most+1 {
 			t.Errorf("read beforehand: got %d records, want %d", got, most+1)
 		}
 	}

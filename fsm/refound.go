@@ -26,7 +26,7 @@ func (m *Machine) Refound(era, applied uint64) error {
 }
 
 func (m *Machine) refound(era, applied uint64) error {
-	sp, err := m.keyspace.enter()
+	gen, err := m.keyspace.enter()
 	if err != nil {
 		return err
 	}
@@ -36,7 +36,7 @@ func (m *Machine) refound(era, applied uint64) error {
 	if m.stopped != nil {
 		return m.stopped
 	}
-	c := m.st.counters
+	c := m.state.counters
 	if era > MaxEra || era <= c.tokens.Era() {
 		return fmt.Errorf("%w: era %d, must be above %d and up to %d", ErrInvalid, era, c.tokens.Era(), uint64(MaxEra))
 	}
@@ -47,14 +47,14 @@ func (m *Machine) refound(era, applied uint64) error {
 	b := m.db.NewBatch()
 	defer b.Close()
 	if err := errors.Join(
-		b.Delete(sp.start(nil, kindClaim), nil),
-		b.Set(sp.start(nil, kindCounters), appendCounters(nil, c), nil),
-		b.Set(sp.start(nil, kindApplied), binary.BigEndian.AppendUint64(nil, applied), nil),
+		b.Delete(gen.key(nil, kindClaim), nil),
+		b.Set(gen.key(nil, kindCounters), appendCounters(nil, c), nil),
+		b.Set(gen.key(nil, kindApplied), binary.BigEndian.AppendUint64(nil, applied), nil),
 		b.Commit(pebble.Sync),
 	); err != nil {
 		return m.fail(err)
 	}
-	m.st.claim, m.st.counters = Claim{}, c
+	m.state.claim, m.state.counters = Claim{}, c
 	m.applied.Store(applied)
 	return nil
 }

@@ -11,37 +11,37 @@ import (
 )
 
 // deletePrefix removes the first records whose keys begin with prefix.
-func (t *txn) deletePrefix(prefix []byte) *fsmpb.Result {
-	recs, more, err := t.first(prefix)
+func (ab *applyBatch) deletePrefix(prefix []byte) *fsmpb.Result {
+	recs, more, err := ab.rowsToDelete(prefix)
 	if err != nil {
-		return t.broken(err)
+		return ab.fail(err)
 	}
 	res := &fsmpb.Result{Status: fsmpb.Result_OK, More: more}
 	for _, rec := range recs {
-		if t.alive(rec) == nil {
+		if ab.purgeIfDead(rec) == nil {
 			continue
 		}
 		if res.Deleted++; res.Deleted == 1 {
-			res.Revision = t.revise()
+			res.Revision = ab.nextRevision()
 		}
-		t.change(rec.Key, rec, nil)
+		ab.changeRecord(rec.Key, rec, nil)
 	}
 	upto := ""
 	if more {
 		upto = string(recs[len(recs)-1].Key)
 	}
-	t.st.empty(prefix, upto)
+	ab.state.markCleared(prefix, upto)
 	return res
 }
 
-// first returns the first records whose keys begin with prefix, as many as one operation may
+// rowsToDelete returns the first records whose keys begin with prefix, as many as one operation may
 // remove, and reports whether there are more. Dead records count, because they take as much work.
-func (t *txn) first(prefix []byte) ([]*row, bool, error) {
-	e := t.st.emptiedBy(prefix)
-	var f firstRecords
-	if e != nil {
-		for _, key := range e.since {
-			rec, err := t.stored([]byte(key))
+func (ab *applyBatch) rowsToDelete(prefix []byte) ([]*row, bool, error) {
+	cr := ab.state.clearedRangeOf(prefix)
+	var f deletePage
+	if cr != nil {
+		for _, key := range cr.rewritten {
+			rec, err := ab.storedRow([]byte(key))
 			if err == nil && rec == nil {
 				err = fmt.Errorf("%w: no record %q, which was written", ErrCorrupt, key)
 			}
@@ -49,24 +49,25 @@ func (t *txn) first(prefix []byte) ([]*row, bool, error) {
 				return f.recs, f.more, err
 			}
 		}
-		if e.upto == "" {
+		if cr.upto == "" {
 			return f.recs, false, nil
 		}
 	}
-	t.readable()
-	err := f.read(t.batch, t.sp, prefix, e)
+	ab.makeReadable()
+	err := f.read(ab.batch, ab.gen, prefix, cr)
 	return f.recs, f.more, err
 }
 
-// firstRecords gathers as many records as one operation may remove.
-type firstRecords struct {
+// A deletePage collects the records that one DeletePrefix removes. It holds at most MaxDeleted
+// records, and only a single record may exceed MaxDeletedBytes.
+type deletePage struct {
 	recs []*row
 	size int  // of their values
 	more bool // there are others
 }
 
 // add reports whether there was room.
-func (f *firstRecords) add(rec *row) bool {
+func (f *deletePage) add(rec *row) bool {
 	f.size += rec.size()
 	f.more = len(f.recs) == MaxDeleted || len(f.recs) > 0 && f.size > MaxDeletedBytes
 	if !f.more {
@@ -75,12 +76,12 @@ func (f *firstRecords) add(rec *row) bool {
 	return !f.more
 }
 
-// read adds the records whose keys begin with prefix, skipping the range that e covers.
-func (f *firstRecords) read(r pebble.Reader, sp space, prefix []byte, e *emptied) error {
-	low := sp.record(nil, prefix)
+// read adds the records whose keys begin with prefix, skipping the range that cr covers.
+func (f *deletePage) read(r pebble.Reader, gen generationPrefix, prefix []byte, cr *clearedRange) error {
+	low := gen.recordKey(nil, prefix)
 	end := Successor(low)
-	if e != nil {
-		low = append(sp.record(nil, []byte(e.upto)), 0)
+	if cr != nil {
+		low = append(gen.recordKey(nil, []byte(cr.upto)), 0)
 	}
 	it, err := r.NewIter(&pebble.IterOptions{LowerBound: low, UpperBound: end})
 	if err != nil {
@@ -91,7 +92,7 @@ func (f *firstRecords) read(r pebble.Reader, sp space, prefix []byte, e *emptied
 		if err != nil {
 			return errors.Join(err, it.Close())
 		}
-		rec, err := decodeRow(it.Key()[spaceLen+1:], v)
+		rec, err := decodeRow(it.Key()[prefixLen+1:], v)
 		if err != nil {
 			return errors.Join(err, it.Close())
 		}
@@ -103,13 +104,13 @@ func (f *firstRecords) read(r pebble.Reader, sp space, prefix []byte, e *emptied
 }
 
 // expireRecords removes records that have not changed since an owner saw their TTL expire.
-func (t *txn) expireRecords(refs []*fsmpb.RecordRef) *fsmpb.Result {
+func (ab *applyBatch) expireRecords(refs []*fsmpb.RecordRef) *fsmpb.Result {
 	res := status(fsmpb.Result_OK)
 	size := 0
 	for _, ref := range refs {
-		rec, err := t.timed(ref)
+		rec, err := ab.rowWithTTL(ref)
 		if err != nil {
-			return t.broken(err)
+			return ab.fail(err)
 		}
 		if rec == nil {
 			continue
@@ -119,10 +120,10 @@ func (t *txn) expireRecords(refs []*fsmpb.RecordRef) *fsmpb.Result {
 			break
 		}
 		if res.Deleted == 0 {
-			res.Revision = t.revise()
+			res.Revision = ab.nextRevision()
 		}
 		res.Deleted++
-		t.change(rec.Key, rec, nil)
+		ab.changeRecord(rec.Key, rec, nil)
 	}
 	return res
 }
@@ -130,13 +131,13 @@ func (t *txn) expireRecords(refs []*fsmpb.RecordRef) *fsmpb.Result {
 // ageRecords records the age of records with a TTL, for the next owner. The age is capped at the
 // TTL. A record may be rewritten with its value, so the work is bounded. To finish, repeat the
 // operation or send one that names only the remaining records.
-func (t *txn) ageRecords(refs []*fsmpb.RecordRef) *fsmpb.Result {
+func (ab *applyBatch) ageRecords(refs []*fsmpb.RecordRef) *fsmpb.Result {
 	res := status(fsmpb.Result_OK)
 	size := 0
 	for i, ref := range refs {
-		rec, err := t.timed(ref)
+		rec, err := ab.rowWithTTL(ref)
 		if err != nil {
-			return t.broken(err)
+			return ab.fail(err)
 		}
 		if rec == nil || time.Duration(ref.Age) <= rec.Age || rec.Age == rec.TTL {
 			continue
@@ -147,30 +148,30 @@ func (t *txn) ageRecords(refs []*fsmpb.RecordRef) *fsmpb.Result {
 		}
 		aged := *rec
 		aged.Age = min(time.Duration(ref.Age), rec.TTL)
-		t.rewrite(&aged)
+		ab.rewrite(&aged)
 	}
 	return res
 }
 
-// timed returns the record that ref names, or nil if it has changed since or has no TTL.
-func (t *txn) timed(ref *fsmpb.RecordRef) (*row, error) {
-	rec, err := t.record(ref.Key)
+// rowWithTTL returns the record that ref names, or nil if it has changed since or has no TTL.
+func (ab *applyBatch) rowWithTTL(ref *fsmpb.RecordRef) (*row, error) {
+	rec, err := ab.liveRow(ref.Key)
 	if err != nil || rec == nil || uint64(rec.Mod) != ref.Mod || rec.TTL == 0 {
 		return nil, err
 	}
 	return rec, nil
 }
 
-// readable makes the changes collected so far readable through the batch. An indexed batch slows
-// every write and few operations need one, so it is created on demand.
-func (t *txn) readable() {
-	t.writeEdits()
-	if t.batch.Indexed() {
+// makeReadable makes the changes collected so far readable through the batch. An indexed batch
+// slows every write and few operations need one, so it is created on demand.
+func (ab *applyBatch) makeReadable() {
+	ab.writeEdits()
+	if ab.batch.Indexed() {
 		return
 	}
-	b := t.m.db.NewIndexedBatch()
-	if err := errors.Join(b.Apply(t.batch, nil), t.batch.Close()); err != nil {
-		t.broken(err)
+	b := ab.m.db.NewIndexedBatch()
+	if err := errors.Join(b.Apply(ab.batch, nil), ab.batch.Close()); err != nil {
+		ab.fail(err)
 	}
-	t.batch = b
+	ab.batch = b
 }

@@ -88,7 +88,7 @@ func TestMachine_DeletePrefix_Most(t *testing.T) {
 func TestMachine_DeletePrefix_Forgets(t *testing.T) {
 	s := owned(t)
 	var puts []*fsmpb.Op
-	for i := range maxSince / MaxKey {
+	for i := range maxRewrittenBytes / MaxKey {
 		puts = append(puts, putOp(fmt.Sprintf("p/%0*d", MaxKey-2, i), ""))
 	}
 	for i, c := range []struct {
@@ -97,8 +97,8 @@ func TestMachine_DeletePrefix_Forgets(t *testing.T) {
 	}{{nil, true}, {puts, true}, {append(puts, putOp("p/more", "")), false}, {[]*fsmpb.Op{prefixOp("a"), prefixOp("b"), prefixOp("c"), prefixOp("d")}, false}} {
 		s.do(append([]*fsmpb.Op{prefixOp("p/")}, c.ops...)...)
 		checkMirror(t, s.m)
-		if knows := s.m.st.emptiedBy([]byte("p/")) != nil; knows != c.knows || len(s.m.st.emptied) > maxEmptied {
-			t.Errorf("%d: got %v of %d prefixes, want %v", i, knows, len(s.m.st.emptied), c.knows)
+		if knows := s.m.state.clearedRangeOf([]byte("p/")) != nil; knows != c.knows || len(s.m.state.cleared) > maxClearedPrefixes {
+			t.Errorf("%d: got %v of %d prefixes, want %v", i, knows, len(s.m.state.cleared), c.knows)
 		}
 		want := len(c.ops)
 		if i == 3 {
@@ -114,7 +114,7 @@ func TestMachine_DeletePrefix_Forgets(t *testing.T) {
 // Compact discards the same changes whether it deletes them one by one or all at once, including
 // the changes of its own entry.
 func TestMachine_Compact_Few(t *testing.T) {
-	for _, n := range []int{1, fewChanges, fewChanges + 1} {
+	for _, n := range []int{1, maxPointDeletes, maxPointDeletes + 1} {
 		s := owned(t)
 		s.do(putOp("k", "0"))
 		var ops []*fsmpb.Op
@@ -122,7 +122,7 @@ func TestMachine_Compact_Few(t *testing.T) {
 			ops = append(ops, putOp("k", "v"))
 		}
 		s.do(append(ops, compactOp(Revision(n+1)))...)
-		if got := len(stored(t, s.db, s.m.keyspace.sp, kindHistory, kindHistory)); got != 1 {
+		if got := len(stored(t, s.db, s.m.keyspace.gen, kindHistory, kindHistory)); got != 1 {
 			t.Errorf("%d changes: got %d left, want the last", n, got)
 		}
 	}
@@ -185,7 +185,7 @@ func TestMachine_Compact(t *testing.T) {
 		if err != nil || len(page.Changes) != int(6-c.oldest) {
 			t.Errorf("changes from %d: got %+v, %v; want all that are left", c.oldest, page, err)
 		}
-		if got := len(stored(t, s.db, s.m.keyspace.sp, kindHistory, kindHistory)); got != int(6-c.oldest) {
+		if got := len(stored(t, s.db, s.m.keyspace.gen, kindHistory, kindHistory)); got != int(6-c.oldest) {
 			t.Errorf("stored: got %d changes, want %d", got, 6-c.oldest)
 		}
 	}

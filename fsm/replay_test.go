@@ -152,13 +152,13 @@ func (g *generator) sessionOp(id Token, seq uint64) *fsmpb.Op {
 }
 
 func (g *generator) anySession() Token {
-	if n := g.m.st.order.len(); n > 0 {
+	if n := g.m.state.sessionsByAge.len(); n > 0 {
 		return g.sessions()[g.r.IntN(n)].id
 	}
 	return 12345
 }
 
-func (g *generator) sessions() []*session { return slices.Collect(g.m.st.order.all) }
+func (g *generator) sessions() []*session { return slices.Collect(g.m.state.sessionsByAge.all) }
 
 func (g *generator) pick(a ...string) string { return a[g.r.IntN(len(a))] }
 

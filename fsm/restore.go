@@ -34,30 +34,30 @@ func (m *Machine) restore(r io.Reader, stop <-chan struct{}) error {
 	if err != nil {
 		return err
 	}
-	sp := old.next()
-	st, applied, err := m.stage(sp, r, stop)
+	gen := old.next()
+	st, applied, err := m.stage(gen, r, stop)
 	if err != nil {
-		err = errors.Join(err, sweep(m.db, old))
+		err = errors.Join(err, deleteOtherGenerations(m.db, old))
 	} else {
-		err = m.flip(sp)
+		err = m.switchGeneration(gen)
 	}
 	m.keyspace.leave()
 	if err != nil {
 		return err
 	}
-	return m.adopt(sp, st, applied)
+	return m.installState(gen, st, applied)
 }
 
-// stage writes a snapshot into an unused space and loads it from there.
-func (m *Machine) stage(sp space, r io.Reader, stop <-chan struct{}) (*state, uint64, error) {
-	d, err := newDecoder(r, m.options.MaxVersion)
+// stage writes a snapshot into an unused generation and loads it from there.
+func (m *Machine) stage(gen generationPrefix, r io.Reader, stop <-chan struct{}) (*state, uint64, error) {
+	d, err := newSnapshotDecoder(r, m.options.MaxVersion)
 	if err != nil {
 		return nil, 0, err
 	}
-	if err := clearRange(m.db, sp[:], sp.end()); err != nil {
+	if err := clearRange(m.db, gen[:], gen.end()); err != nil {
 		return nil, 0, err
 	}
-	w := stager{db: m.db, sp: sp, batch: m.db.NewBatch(), holes: map[place]uint32{}}
+	w := stager{db: m.db, gen: gen, batch: m.db.NewBatch(), holes: map[historyPos]uint32{}}
 	defer func() { w.batch.Close() }()
 	for {
 		if stopped(stop) {
@@ -77,18 +77,18 @@ func (m *Machine) stage(sp space, r io.Reader, stop <-chan struct{}) (*state, ui
 	if err := w.finish(d.applied); err != nil {
 		return nil, 0, err
 	}
-	st, applied, err := load(m.db, sp, m.options.MaxVersion)
+	st, applied, err := load(m.db, gen, m.options.MaxVersion)
 	if err == nil && st.counters.version != d.version {
 		err = fmt.Errorf("%w: format version %d, state's %d", ErrCorrupt, d.version, st.counters.version)
 	}
 	return st, applied, err
 }
 
-// flip makes a staged space current on disk, in one synced write. The staged data precedes that
-// write in the storage's log, so it becomes durable too. If the write fails, it is unknown which
-// space is current, so the machine stops.
-func (m *Machine) flip(sp space) error {
-	pointer := binary.BigEndian.AppendUint64(nil, sp.generation())
+// switchGeneration makes a staged generation current on disk, in one synced write. The staged data
+// precedes that write in the storage's log, so it becomes durable too. If the write fails, it is
+// unknown which generation is current, so the machine stops.
+func (m *Machine) switchGeneration(gen generationPrefix) error {
+	pointer := binary.BigEndian.AppendUint64(nil, gen.generation())
 	if err := m.db.Set(pointerKey(m.shard, m.replica), pointer, pebble.Sync); err != nil {
 		m.mu.Lock()
 		defer m.mu.Unlock()
@@ -97,28 +97,28 @@ func (m *Machine) flip(sp space) error {
 	return nil
 }
 
-// adopt makes a staged space current in memory once the old one has no readers, and then deletes
-// the old one. Readers wait for neither the preceding sync nor the deletion. If the deletion is
-// lost, Open repeats it.
-func (m *Machine) adopt(sp space, st *state, applied uint64) error {
+// installState makes a staged generation current in memory once the old one has no readers, and
+// then deletes the old one. Readers wait for neither the preceding sync nor the deletion. If the
+// deletion is lost, Open repeats it.
+func (m *Machine) installState(gen generationPrefix, st *state, applied uint64) error {
 	m.keyspace.mu.Lock()
 	if m.keyspace.closed {
 		m.keyspace.mu.Unlock()
 		return ErrClosed
 	}
-	m.keyspace.sp = sp
-	m.lookbacks.all = nil // no reader is in the keyspace
+	m.keyspace.gen = gen
+	m.listCache.all = nil // no reader is in the keyspace
 	m.mu.Lock()
 	m.dropLocked()
 	m.pending.Store(nil)
-	m.st = st
+	m.state = st
 	m.applied.Store(applied)
-	m.show()
+	m.publish()
 	m.mu.Unlock()
 	m.keyspace.mu.Unlock()
 	if _, err := m.keyspace.enter(); err != nil {
-		return nil // closed meanwhile: Open sweeps
+		return nil // closed meanwhile; Open deletes the old generation
 	}
 	defer m.keyspace.leave()
-	return sweep(m.db, sp)
+	return deleteOtherGenerations(m.db, gen)
 }

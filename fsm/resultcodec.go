@@ -7,14 +7,14 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// appendResult appends a result. It uses the longer layout for fields that only operations on
-// several records or on numbers return.
+// appendResult appends a result. It uses the long layout for fields that only operations on several
+// records or on numbers return.
 func appendResult(b []byte, res *fsmpb.Result) []byte {
-	long := isLong(res)
+	long := needsLongLayout(res)
 	if long {
-		b = append(b, longer)
+		b = append(b, layoutLong)
 	} else {
-		b = append(b, layout)
+		b = append(b, layoutShort)
 	}
 	b = append(b, byte(res.Status))
 	b = binary.AppendUvarint(b, res.Token)
@@ -27,7 +27,7 @@ func appendResult(b []byte, res *fsmpb.Result) []byte {
 	for _, e := range res.Exists {
 		b = appendFlag(b, e)
 	}
-	b = appendRecordOf(b, res.Record)
+	b = appendOptionalRecord(b, res.Record)
 	b = appendFlag(b, res.Job != nil)
 	if res.Job != nil {
 		b = appendJobMessage(b, res.Job)
@@ -44,19 +44,19 @@ func decodeResult(b []byte) (*fsmpb.Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	return res, r.done("result")
+	return res, r.finish("result")
 }
 
 // result reads what appendResult wrote.
 func (r *reader) result() (*fsmpb.Result, error) {
-	long := r.longer()
+	long := r.longLayout()
 	res := &fsmpb.Result{Status: fsmpb.Result_Status(r.byte()), Token: r.uint(), Revision: r.uint()}
 	res.Trimmed, res.Reason = r.flag(), string(r.bytes(len(r.b)))
 	permits := r.uint()
-	r.bad = r.bad || permits > MaxPermits
+	r.corrupt = r.corrupt || permits > MaxPermits
 	res.Permits, res.Attempt = uint32(permits), r.uint()
 	n := r.uint()
-	if r.bad || n > uint64(len(r.b)) {
+	if r.corrupt || n > uint64(len(r.b)) {
 		return nil, fmt.Errorf("%w: result", ErrCorrupt)
 	}
 	for range n {
@@ -75,16 +75,16 @@ func (r *reader) result() (*fsmpb.Result, error) {
 		if err := r.answers(res); err != nil {
 			return nil, err
 		}
-		r.bad = r.bad || !isLong(res)
+		r.corrupt = r.corrupt || !needsLongLayout(res)
 	}
-	if r.bad {
+	if r.corrupt {
 		return nil, fmt.Errorf("%w: result", ErrCorrupt)
 	}
 	return res, nil
 }
 
-// isLong reports whether a result has to be stored in the longer layout.
-func isLong(res *fsmpb.Result) bool {
+// needsLongLayout reports whether a result has to be stored in the long layout.
+func needsLongLayout(res *fsmpb.Result) bool {
 	return res.Number != 0 || res.More || res.Deleted != 0 || res.Succeeded || len(res.Answers) > 0
 }
 
@@ -96,7 +96,7 @@ func appendAnswers(b []byte, res *fsmpb.Result) []byte {
 	for _, a := range res.Answers {
 		b = appendFlag(appendFlag(b, a.Found), a.Deleted)
 		b = binary.AppendVarint(b, a.Number)
-		b = appendRecordOf(b, a.Record)
+		b = appendOptionalRecord(b, a.Record)
 	}
 	return b
 }
@@ -105,7 +105,7 @@ func (r *reader) answers(res *fsmpb.Result) error {
 	res.More, res.Succeeded = r.flag(), r.flag()
 	res.Number, res.Deleted = r.int(), r.uint()
 	n := r.uint()
-	if r.bad || n > MaxTxnOps {
+	if r.corrupt || n > MaxTxnOps {
 		return fmt.Errorf("%w: result of %d answers", ErrCorrupt, n)
 	}
 	for range n {
@@ -119,8 +119,8 @@ func (r *reader) answers(res *fsmpb.Result) error {
 	return nil
 }
 
-// appendRecordOf appends a record that a result may have.
-func appendRecordOf(b []byte, rec *fsmpb.Record) []byte {
+// appendOptionalRecord appends a record that a result may have.
+func appendOptionalRecord(b []byte, rec *fsmpb.Record) []byte {
 	b = appendFlag(b, rec != nil)
 	if rec == nil {
 		return b
@@ -136,26 +136,26 @@ func (r *reader) record() (*fsmpb.Record, error) {
 	if err != nil {
 		return nil, err
 	}
-	rec = rec.owned()
+	rec = rec.clone()
 	return toMessage(&rec), nil
 }
 
-// trim returns the form of a result that is remembered. It omits a large value of a conflicting
+// trimForCache returns the form of a result that is cached. It omits a large value of a conflicting
 // record and a large job result, because copies of other nodes' values would fill the memory. It
 // also omits all values that a transaction read if their total is large.
-func trim(res *fsmpb.Result) *fsmpb.Result {
-	if j := res.Job; j != nil && len(j.Result) > keptValue {
+func trimForCache(res *fsmpb.Result) *fsmpb.Result {
+	if j := res.Job; j != nil && len(j.Result) > maxCachedValue {
 		short := &fsmpb.Job{Name: j.Name, Attempt: j.Attempt, Done: j.Done, Token: j.Token, Keep: j.Keep, At: j.At}
 		return &fsmpb.Result{Status: res.Status, Job: short, Trimmed: true}
 	}
-	if res.Record != nil && len(res.Record.Value) > keptValue {
+	if res.Record != nil && len(res.Record.Value) > maxCachedValue {
 		return &fsmpb.Result{Status: res.Status, Record: withoutValue(res.Record), Trimmed: true}
 	}
-	return bounded(res, keptAnswers)
+	return trimAnswers(res, maxCachedAnswers)
 }
 
-// bounded omits the values that a transaction read if they exceed limit bytes in total.
-func bounded(res *fsmpb.Result, limit int) *fsmpb.Result {
+// trimAnswers omits the values that a transaction read if they exceed limit bytes in total.
+func trimAnswers(res *fsmpb.Result, limit int) *fsmpb.Result {
 	size := 0
 	for _, a := range res.Answers {
 		size += len(a.GetRecord().GetValue())

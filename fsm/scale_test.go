@@ -66,17 +66,17 @@ func TestMachine_EndSessions_Many(t *testing.T) {
 		checkMirror(t, m)
 	}
 	n, members := 0, 0
-	for s := range m.st.order.all {
+	for s := range m.state.sessionsByAge.all {
 		if s.id != ids[2000+n] {
 			t.Fatalf("session %d: got %d, want %d", n, s.id, ids[2000+n])
 		}
 		n++
 	}
-	for _, x := range m.st.members {
+	for _, x := range m.state.nodes {
 		members += x.sessions.len()
 	}
-	if n != 500 || m.st.order.len() != 500 || members != 500 || len(m.st.locks) != 500 {
-		t.Errorf("left: got %d sessions, %d counted, %d with nodes, %d locks; want 500", n, m.st.order.len(), members, len(m.st.locks))
+	if n != 500 || m.state.sessionsByAge.len() != 500 || members != 500 || len(m.state.locks) != 500 {
+		t.Errorf("left: got %d sessions, %d counted, %d with nodes, %d locks; want 500", n, m.state.sessionsByAge.len(), members, len(m.state.locks))
 	}
 }
 
@@ -86,7 +86,7 @@ func TestMachine_EndSessions_Many(t *testing.T) {
 func TestMachine_IdleNamesLeaveNoState(t *testing.T) {
 	s := owned(t)
 	keys := func() (n int) {
-		if err := eachRecord(s.db, s.m.keyspace.sp, func([]byte, []byte) error { n++; return nil }); err != nil {
+		if err := eachRecord(s.db, s.m.keyspace.gen, func([]byte, []byte) error { n++; return nil }); err != nil {
 			t.Fatal(err)
 		}
 		return n
@@ -106,9 +106,9 @@ func TestMachine_IdleNamesLeaveNoState(t *testing.T) {
 	if got := keys(); got != before {
 		t.Errorf("stored: got %d records, want the %d there were before", got, before)
 	}
-	st := s.m.st
-	if n := len(st.sessions) + len(st.members) + len(st.nonces) + len(st.locks) + st.names.tree.Len() + len(st.names.unsorted) + len(st.jobs) + len(st.order.list) +
-		len(st.timed.list) + len(st.closed.list) + len(st.kept.list); n != 0 {
+	st := s.m.state
+	if n := len(st.sessions) + len(st.nodes) + len(st.nonces) + len(st.locks) + st.lockIndex.tree.Len() + len(st.lockIndex.unsorted) + len(st.jobs) + len(st.sessionsByAge.list) +
+		len(st.timedHolds.list) + len(st.lockDelays.list) + len(st.retainedJobs.list); n != 0 {
 		t.Errorf("in memory: got %d things, want none", n)
 	}
 }
@@ -140,7 +140,8 @@ func BenchmarkMachine_Sessions(b *testing.B) {
 	}
 }
 
-// BenchmarkMachine_JobDone measures the completion of a job that one session waits for 60,000 times.
+// BenchmarkMachine_JobDone measures the completion of a job that one session waits for 60,000
+// times.
 func BenchmarkMachine_JobDone(b *testing.B) {
 	const waits = 60_000
 	for range b.N {
@@ -167,18 +168,18 @@ func BenchmarkMachine_JobDone(b *testing.B) {
 // stateBytes returns how much memory is freed when the machine drops its state. The machine is
 // intact but unusable afterwards.
 func stateBytes(b *testing.B, m *Machine) int64 {
-	sp := m.keyspace.sp
+	sp := m.keyspace.gen
 	var with, without runtime.MemStats
 	runtime.GC()
 	runtime.ReadMemStats(&with)
-	m.st = nil
+	m.state = nil
 	runtime.GC()
 	runtime.ReadMemStats(&without)
 	st, _, err := load(m.db, sp, Version)
 	if err != nil {
 		b.Fatal(err)
 	}
-	m.st = st
+	m.state = st
 	return int64(with.HeapAlloc) - int64(without.HeapAlloc)
 }
 
@@ -187,7 +188,7 @@ func stateBytes(b *testing.B, m *Machine) int64 {
 func TestMachine_Claim_WritesNoSession(t *testing.T) {
 	m, _, _ := crowd(t, 300, own)
 	for term, waited := range []time.Duration{time.Second, 0, time.Second, time.Second, time.Second} {
-		x := m.begin(m.keyspace.sp)
+		x := m.newApplyBatch(m.keyspace.gen)
 		x.out = &Applied{}
 		q := &fsmpb.Claim{Node: "next", Incarnation: 1, Term: uint64(term) + 2, Lease: 1, Replaces: uint64(m.Claim().Token), Waited: int64(waited)}
 		if err := x.claim(q); err != nil || !x.out.Claim.Accepted || len(x.behind.sessions) != 0 || x.batch.Count() > 2 {

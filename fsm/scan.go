@@ -11,8 +11,8 @@ import (
 // knownKinds has each kind of record once.
 func knownKinds() []byte {
 	return []byte{
-		kindEphemeral, kindTimed, kindApplied, kindClaim, kindCounters, kindJob, kindPassed, kindWait, kindSession, kindResult, kindClaimant,
-		kindTotal, kindClosure, kindRecord, kindHistory, kindValue, kindEnding,
+		kindEphemeral, kindTTL, kindApplied, kindClaim, kindCounters, kindJob, kindPassed, kindClaimWait, kindSession, kindResult, kindClaimant,
+		kindPermits, kindLockDelay, kindRecord, kindHistory, kindValue, kindCleanup,
 	}
 }
 
@@ -26,14 +26,14 @@ func Scan(r pebble.Reader, found func(shard, replica, applied uint64)) error {
 		return fmt.Errorf("scan state: %w", err)
 	}
 	kinds := knownKinds()
-	var replicas []space // the first existing generation of each replica
+	var replicas []generationPrefix // the first existing generation of each replica
 	for ok := it.First(); ok; ok = it.Next() {
 		k := it.Key()
 		switch {
-		case len(k) == 2+2*8 && k[1] == pointerSpace:
-		case len(k) > spaceLen && k[1] == dataSpace && bytes.IndexByte(kinds, k[spaceLen]) >= 0:
-			if n := len(replicas); n == 0 || !bytes.HasPrefix(k, replicas[n-1][:spaceLen-8]) {
-				replicas = append(replicas, space(k[:spaceLen]))
+		case len(k) == 2+2*8 && k[1] == pointerTag:
+		case len(k) > prefixLen && k[1] == dataTag && bytes.IndexByte(kinds, k[prefixLen]) >= 0:
+			if n := len(replicas); n == 0 || !bytes.HasPrefix(k, replicas[n-1][:prefixLen-8]) {
+				replicas = append(replicas, generationPrefix(k[:prefixLen]))
 			}
 		default:
 			return errors.Join(fmt.Errorf("scan state: %w: key %x is of no known kind", ErrCorrupt, k), it.Close())
@@ -43,18 +43,18 @@ func Scan(r pebble.Reader, found func(shard, replica, applied uint64)) error {
 		return fmt.Errorf("scan state: %w", err)
 	}
 	for _, x := range replicas {
-		shard, replica, err := parseNumbers(x[2:spaceLen-8], 2)
+		shard, replica, err := parseNumbers(x[2:prefixLen-8], 2)
 		if err != nil {
 			return err
 		}
-		sp, err := currentSpace(r, shard, replica)
+		gen, err := currentGeneration(r, shard, replica)
 		if err == nil {
-			_, err = readCounters(r, sp)
+			_, err = readCounters(r, gen)
 		}
 		if err != nil {
 			return fmt.Errorf("scan state of shard %d, replica %d: %w", shard, replica, err)
 		}
-		applied, err := readApplied(r, sp)
+		applied, err := readApplied(r, gen)
 		if err != nil {
 			return fmt.Errorf("scan state of shard %d, replica %d: %w", shard, replica, err)
 		}

@@ -10,44 +10,44 @@ import (
 // openSession creates a session that is hot under the current token, since creation counts as the
 // first renewal. A repeated nonce returns the same session without renewing it, so a client must
 // count the TTL from before it first sent the nonce.
-func (t *txn) openSession(o *fsmpb.OpenSession) *fsmpb.Result {
+func (ab *applyBatch) openSession(o *fsmpb.OpenSession) *fsmpb.Result {
 	nonce := [NonceSize]byte(o.Nonce)
-	if s := t.st.nonces[nonce]; s != nil {
+	if s := ab.state.nonces[nonce]; s != nil {
 		if s.node != o.Node || s.incarnation != o.Incarnation || s.ttl != time.Duration(o.Ttl) {
 			return invalid("nonce is another session's")
 		}
 		return &fsmpb.Result{Status: fsmpb.Result_OK, Token: uint64(s.id)}
 	}
-	s := &session{id: t.mint(), node: o.Node, incarnation: o.Incarnation, ttl: time.Duration(o.Ttl), nonce: nonce}
+	s := &session{id: ab.nextToken(), node: o.Node, incarnation: o.Incarnation, ttl: time.Duration(o.Ttl), nonce: nonce}
 	s.life = s.life.Renewed(s.id)
-	t.st.add(s)
-	t.markSession(s)
-	t.tell(Event{Kind: SessionOpened, Session: s.id})
+	ab.state.addSession(s)
+	ab.markSession(s)
+	ab.emit(Event{Kind: SessionOpened, Session: s.id})
 	return &fsmpb.Result{Status: fsmpb.Result_OK, Token: uint64(s.id)}
 }
 
-func (t *txn) endSessions(e *fsmpb.EndSessions) *fsmpb.Result {
+func (ab *applyBatch) endSessions(e *fsmpb.EndSessions) *fsmpb.Result {
 	res := &fsmpb.Result{Status: fsmpb.Result_OK, Exists: make([]bool, len(e.Ids))}
 	var ended []*session
 	for i, id := range e.Ids {
-		s := t.st.sessions[Token(id)]
+		s := ab.state.sessions[Token(id)]
 		res.Exists[i] = s != nil
 		if s != nil && !s.ended {
 			s.ended = true // named twice, it still ends once
 			ended = append(ended, s)
 		}
 	}
-	res.Revision = t.end(ended, e.Expired, e.Unheard)
+	res.Revision = ab.removeSessions(ended, e.Expired, e.Unheard)
 	return res
 }
 
 // endFormer ends up to maxFormer of the oldest sessions of a node's former incarnations, starting
 // at e.Since, and reports whether there are more. The limit keeps one entry from stalling the
 // shard.
-func (t *txn) endFormer(e *fsmpb.EndFormer) *fsmpb.Result {
+func (ab *applyBatch) endFormer(e *fsmpb.EndFormer) *fsmpb.Result {
 	var ended []*session
 	more := false
-	if m := t.st.members[e.Node]; m != nil {
+	if m := ab.state.nodes[e.Node]; m != nil {
 		for s := range m.sessions.all {
 			if s.incarnation >= e.Incarnation || s.incarnation < e.Since {
 				continue
@@ -58,47 +58,48 @@ func (t *txn) endFormer(e *fsmpb.EndFormer) *fsmpb.Result {
 			ended = append(ended, s)
 		}
 	}
-	rev := t.end(ended, true, e.Unheard)
+	rev := ab.removeSessions(ended, true, e.Unheard)
 	return &fsmpb.Result{Status: fsmpb.Result_OK, Revision: rev, Exists: []bool{more}}
 }
 
-// end ends sessions in two steps. It first removes all the sessions and everything attached to
-// them, including records, and only then grants the freed names. So no session in the batch can be
-// granted what another one held. A lock-delay applies if the holder died, but not if it ended the
-// session itself. end returns the revision under which records were deleted.
-func (t *txn) end(ended []*session, expired bool, unheard []uint64) uint64 {
-	var freed []lockPlace
+// removeSessions ends sessions in two steps. It first removes all the sessions and everything
+// attached to them, including records, and only then grants the freed names. So no session in the
+// batch can be granted what another one held. A lock-delay applies if the holder died, but not if
+// it ended the session itself. removeSessions returns the revision under which records were
+// deleted.
+func (ab *applyBatch) removeSessions(ended []*session, expired bool, unheard []uint64) uint64 {
+	var freed []queueSlot
 	for _, s := range ended {
 		s.ended = true
-		for _, r := range s.refs {
-			t.leave(r.claimant, t.reason(r.claimant, expired, unheard))
+		for _, r := range s.claimants {
+			ab.endClaimant(r.claimant, ab.endReason(r.claimant, expired, unheard))
 			for _, l := range r.locks {
-				freed = append(freed, lockPlace{l, r.claimant})
+				freed = append(freed, queueSlot{l, r.claimant})
 			}
 		}
-		s.refs = nil
+		s.claimants = nil
 		for _, r := range s.results {
-			t.unbundle(r)
+			ab.releaseResult(r)
 		}
-		t.unset(t.sp.number(t.key[:0], kindSession, uint64(s.id)))
-		t.tell(Event{Kind: SessionEnded, Session: s.id, Expired: expired})
+		ab.delete(ab.gen.idKey(ab.key[:0], kindSession, uint64(s.id)))
+		ab.emit(Event{Kind: SessionEnded, Session: s.id, Expired: expired})
 	}
-	rev := t.deleteEphemeral(ended)
-	t.st.remove(ended)
-	for _, l := range vacate(freed) {
-		t.grant(l)
+	rev := ab.deleteEphemeral(ended)
+	ab.state.removeSessions(ended)
+	for _, l := range removeFromQueues(freed) {
+		ab.grantWaiters(l)
 	}
 	return rev
 }
 
-// reason returns why a grant ends with its session. A grant that the current entry made
+// endReason returns why a grant ends with its session. A grant that the current entry made
 // from a queue counts as unheard.
-func (t *txn) reason(c *claimant, expired bool, unheard []uint64) Reason {
+func (ab *applyBatch) endReason(c *claimant, expired bool, unheard []uint64) Reason {
 	if !expired {
 		return Unlocked
 	}
 	if c.grace > 0 && c.ticket != c.token {
-		if _, ok := slices.BinarySearch(unheard, uint64(c.token)); ok || c.token > t.before {
+		if _, ok := slices.BinarySearch(unheard, uint64(c.token)); ok || c.token > ab.tokenBeforeEntry {
 			return Cancelled
 		}
 	}
@@ -106,28 +107,28 @@ func (t *txn) reason(c *claimant, expired bool, unheard []uint64) Reason {
 }
 
 // renew makes sessions hot under the current claim's token.
-func (t *txn) renew(ids []uint64) *fsmpb.Result {
+func (ab *applyBatch) renew(ids []uint64) *fsmpb.Result {
 	res := &fsmpb.Result{Status: fsmpb.Result_OK, Exists: make([]bool, len(ids))}
-	heard := t.mint()
+	heard := ab.nextToken()
 	for i, id := range ids {
-		s := t.st.sessions[Token(id)]
+		s := ab.state.sessions[Token(id)]
 		if s == nil {
 			continue
 		}
 		res.Exists[i] = true
 		s.life = s.life.Renewed(heard)
-		t.markSession(s)
+		ab.markSession(s)
 	}
 	return res
 }
 
 // checkpoint makes sessions cold and records their silence, if the log has not heard of them since
 // that was measured.
-func (t *txn) checkpoint(silences []*fsmpb.Checkpoint_Silence) *fsmpb.Result {
+func (ab *applyBatch) checkpoint(silences []*fsmpb.Checkpoint_Silence) *fsmpb.Result {
 	res := &fsmpb.Result{Status: fsmpb.Result_OK, Exists: make([]bool, len(silences))}
-	heard := t.mint()
+	heard := ab.nextToken()
 	for i, c := range silences {
-		s := t.st.sessions[Token(c.Id)]
+		s := ab.state.sessions[Token(c.Id)]
 		if s == nil {
 			continue
 		}
@@ -135,22 +136,22 @@ func (t *txn) checkpoint(silences []*fsmpb.Checkpoint_Silence) *fsmpb.Result {
 		life, ok := s.life.Checkpointed(Token(c.Heard), heard, time.Duration(c.Silence), s.ttl)
 		if ok {
 			s.life = life
-			t.markSession(s)
+			ab.markSession(s)
 		}
 	}
 	return res
 }
 
 // acknowledge raises the session's low-water mark and forgets the results at or below it.
-func (t *txn) acknowledge(s *session, low uint64) {
+func (ab *applyBatch) acknowledge(s *session, low uint64) {
 	if low <= s.low {
 		return
 	}
 	s.low = low
-	t.markSession(s)
+	ab.markSession(s)
 	n := 0
 	for ; n < len(s.results) && s.results[n].seq <= low; n++ {
-		t.unbundle(s.results[n])
+		ab.releaseResult(s.results[n])
 	}
 	if n >= len(s.results)-n {
 		s.results = slices.Delete(s.results, 0, n) // keeps the array for the next ones

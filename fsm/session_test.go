@@ -16,7 +16,7 @@ func TestMachine_OpenSession_Again(t *testing.T) {
 	s := owned(t)
 	id := s.session("n")
 	s.do(checkpointOp(id, 4*time.Second))
-	heard := s.m.st.counters.tokens
+	heard := s.m.state.counters.tokens
 	if again := s.session("n"); again != id {
 		t.Errorf("same nonce: got session %d, want %d", again, id)
 	}
@@ -208,8 +208,8 @@ func TestMachine_EndFormer_Many(t *testing.T) {
 		left int
 	}{{true, len(ids) - maxFormer}, {false, len(ids) - maxFormer - 50}, {false, len(ids) - maxFormer - 50}} {
 		done, err := m.Apply([]Entry{{m.Applied() + 1, encode(t, batchEntry(stamp, op))}})
-		if err != nil || done[0].Results[0].GetExists()[0] != want.more || m.st.order.len() != want.left {
-			t.Fatalf("end former: got %+v, %v, %d left, want more %v and %d left", done, err, m.st.order.len(), want.more, want.left)
+		if err != nil || done[0].Results[0].GetExists()[0] != want.more || m.state.sessionsByAge.len() != want.left {
+			t.Fatalf("end former: got %+v, %v, %d left, want more %v and %d left", done, err, m.state.sessionsByAge.len(), want.more, want.left)
 		}
 	}
 	checkMirror(t, m)
@@ -223,7 +223,7 @@ func TestSession_Acknowledge_MovesNothing(t *testing.T) {
 	for seq := range uint64(10) {
 		s.do(by(id, seq+1, 0, putOp("k", "v")))
 	}
-	x := s.m.st.sessions[id]
+	x := s.m.state.sessions[id]
 	second := &x.results[1]
 	s.do(by(id, 11, 1, putOp("k", "v")))
 	if &x.results[0] != second || len(x.results) != 10 {
@@ -231,7 +231,7 @@ func TestSession_Acknowledge_MovesNothing(t *testing.T) {
 	}
 	for i := range 5 {
 		list := []int{0, 1, 2, 3, 4}
-		if diff := cmp.Diff(slices.Delete([]int{0, 1, 2, 3, 4}, i, i+1), without(list, i)); diff != "" {
+		if diff := cmp.Diff(slices.Delete([]int{0, 1, 2, 3, 4}, i, i+1), removeAt(list, i)); diff != "" {
 			t.Errorf("without element %d (-want +got):\n%s", i, diff)
 		}
 	}

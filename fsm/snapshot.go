@@ -11,7 +11,7 @@ import (
 // Only one goroutine at a time may use it. It must be closed before the database.
 type Snapshot struct {
 	view    *pebble.Snapshot
-	sp      space
+	gen     generationPrefix
 	version uint32
 	applied uint64
 }
@@ -19,7 +19,7 @@ type Snapshot struct {
 // Prepare flushes and then takes a snapshot of the applied state in constant time. It can return
 // ErrClosed, ErrFailed or a storage error.
 func (m *Machine) Prepare() (*Snapshot, error) {
-	sp, err := m.keyspace.enter()
+	gen, err := m.keyspace.enter()
 	if err != nil {
 		return nil, err
 	}
@@ -27,11 +27,11 @@ func (m *Machine) Prepare() (*Snapshot, error) {
 	if err := m.flush(); err != nil {
 		return nil, fmt.Errorf("prepare snapshot: %w", err)
 	}
-	s := &Snapshot{view: m.db.NewSnapshot(), sp: sp}
-	c, err := readCounters(s.view, sp)
+	s := &Snapshot{view: m.db.NewSnapshot(), gen: gen}
+	c, err := readCounters(s.view, gen)
 	if err == nil {
 		s.version = c.version
-		s.applied, err = readApplied(s.view, sp)
+		s.applied, err = readApplied(s.view, gen)
 	}
 	if err != nil {
 		s.view.Close()
@@ -47,11 +47,11 @@ func (s *Snapshot) Applied() uint64 { return s.applied }
 // it. It blocks while w blocks, and may be called again. A failed Save leaves a stream that Restore
 // rejects. It returns ErrStopped once stop is closed, or an error from w or the storage.
 func (s *Snapshot) Save(w io.Writer, stop <-chan struct{}) error {
-	e, err := newEncoder(w, s.version, s.applied)
+	e, err := newSnapshotEncoder(w, s.version, s.applied)
 	if err != nil {
 		return fmt.Errorf("save snapshot: %w", err)
 	}
-	err = eachRecord(s.view, s.sp, func(suffix, value []byte) error {
+	err = eachRecord(s.view, s.gen, func(suffix, value []byte) error {
 		if stopped(stop) {
 			return ErrStopped
 		}

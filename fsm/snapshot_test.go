@@ -46,7 +46,7 @@ func TestSnapshot_Save(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer snap.Close()
-	s.do(putOp("k", "later"), endOp(s.m.st.order.list[0].id))
+	s.do(putOp("k", "later"), endOp(s.m.state.sessionsByAge.list[0].id))
 	s.m.Close() // a closed machine's snapshot stays usable
 	for range 2 {
 		var b bytes.Buffer
@@ -100,7 +100,7 @@ func TestMachine_Restore_Broken(t *testing.T) {
 		if got := hash(t, s.m); got != want {
 			t.Fatalf("%s: the state changed", what)
 		}
-		if n := foreign(t, s.db, s.m.keyspace.sp); n != 0 {
+		if n := foreign(t, s.db, s.m.keyspace.gen); n != 0 {
 			t.Fatalf("%s: %d keys left behind", what, n)
 		}
 	}
@@ -142,12 +142,12 @@ func TestSnapshot_Save_Fails(t *testing.T) {
 }
 
 // foreign counts the keys of the replica that are not in its current space.
-func foreign(t testing.TB, db *pebble.DB, sp space) int {
+func foreign(t testing.TB, db *pebble.DB, sp generationPrefix) int {
 	t.Helper()
 	n := 0
 	all := sp
-	clear(all[spaceLen-8:])
-	if err := eachBetween(db, all[:], Successor(all[:spaceLen-8]), func([]byte, []byte) error { n++; return nil }); err != nil {
+	clear(all[prefixLen-8:])
+	if err := eachBetween(db, all[:], Successor(all[:prefixLen-8]), func([]byte, []byte) error { n++; return nil }); err != nil {
 		t.Fatal(err)
 	}
 	if err := eachBetween(db, sp[:], sp.end(), func([]byte, []byte) error { n--; return nil }); err != nil {
@@ -205,7 +205,7 @@ func TestMachine_Restore_Crash(t *testing.T) {
 		checkMirror(t, m)
 		last = hash(t, m)
 		seen[last]++
-		if n := foreign(t, db, m.keyspace.sp); n != 0 {
+		if n := foreign(t, db, m.keyspace.gen); n != 0 {
 			t.Errorf("crash %d: %d keys left behind", i, n)
 		}
 	}
@@ -222,7 +222,7 @@ func goldenShard(t testing.TB) *shard {
 	s := newShard(t, Options{Era: 5})
 	s.claim("node-1", 4)
 	s.do(openOp("a", 2, 5e9), openOp("b", 1, 9e9))
-	a, b := s.m.st.order.list[0].id, s.m.st.order.list[1].id
+	a, b := s.m.state.sessionsByAge.list[0].id, s.m.state.sessionsByAge.list[1].id
 	show := lockOp(a, 1, "held")
 	show.GetLock().Value = []byte("value")
 	s.do(show, lockOp(b, 1, "held"), lockOp(b, 2, "other"), by(a, 3, 1, putOp("k", "1")), by(a, 4, 1, casOp("k", 9, "2")),

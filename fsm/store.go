@@ -13,8 +13,8 @@ import (
 func Destroy(db *pebble.DB, shard, replica uint64) error {
 	b := db.NewBatch()
 	defer b.Close()
-	all := newSpace(shard, replica, 0)
-	prefix := all[:spaceLen-8]
+	all := newGenerationPrefix(shard, replica, 0)
+	prefix := all[:prefixLen-8]
 	if err := errors.Join(
 		b.DeleteRange(prefix, Successor(prefix), nil),
 		b.Delete(pointerKey(shard, replica), nil),
@@ -28,86 +28,87 @@ func Destroy(db *pebble.DB, shard, replica uint64) error {
 // Size estimates the compressed size on disk, in bytes, of a shard's replica. It omits very recent
 // writes.
 func Size(db *pebble.DB, shard, replica uint64) (uint64, error) {
-	all := newSpace(shard, replica, 0)
-	prefix := all[:spaceLen-8]
+	all := newGenerationPrefix(shard, replica, 0)
+	prefix := all[:prefixLen-8]
 	return db.EstimateDiskUsage(prefix, Successor(prefix))
 }
 
 // Stored returns the applied index that r stores for a shard's replica, or 0 if there is none. It
 // can return ErrCorrupt or an error from r.
 func Stored(r pebble.Reader, shard, replica uint64) (uint64, error) {
-	sp, err := currentSpace(r, shard, replica)
+	gen, err := currentGeneration(r, shard, replica)
 	if err != nil {
 		return 0, err
 	}
-	return readApplied(r, sp)
+	return readApplied(r, gen)
 }
 
 // Replicas calls found for each replica that has data in r, by shard and id.
 func Replicas(r pebble.Reader, found func(shard, replica uint64)) error {
-	it, err := r.NewIter(&pebble.IterOptions{LowerBound: []byte{KeyPrefix, dataSpace}, UpperBound: []byte{KeyPrefix, dataSpace + 1}})
+	it, err := r.NewIter(&pebble.IterOptions{LowerBound: []byte{KeyPrefix, dataTag}, UpperBound: []byte{KeyPrefix, dataTag + 1}})
 	if err != nil {
 		return fmt.Errorf("find replicas: %w", err)
 	}
 	for ok := it.First(); ok && err == nil; {
 		var shard, replica uint64
-		if k := it.Key(); len(k) < spaceLen {
+		if k := it.Key(); len(k) < prefixLen {
 			err = fmt.Errorf("find replicas: %w: key %x", ErrCorrupt, k)
 		} else {
 			shard, replica = binary.BigEndian.Uint64(k[2:]), binary.BigEndian.Uint64(k[10:])
 			found(shard, replica)
-			ok = it.SeekGE(Successor(k[:spaceLen-8]))
+			ok = it.SeekGE(Successor(k[:prefixLen-8]))
 		}
 	}
 	return errors.Join(err, it.Close())
 }
 
-// currentSpace follows the pointer to the current generation. Without a pointer it is the first
-// one.
-func currentSpace(r pebble.Reader, shard, replica uint64) (space, error) {
+// currentGeneration follows the pointer to the current generation. Without a pointer it is the
+// first one.
+func currentGeneration(r pebble.Reader, shard, replica uint64) (generationPrefix, error) {
 	v, found, err := get(r, pointerKey(shard, replica))
 	if err != nil {
-		return space{}, err
+		return generationPrefix{}, err
 	}
 	if !found {
-		return newSpace(shard, replica, 1), nil
+		return newGenerationPrefix(shard, replica, 1), nil
 	}
 	if len(v) != 8 {
-		return space{}, fmt.Errorf("%w: pointer of %d bytes", ErrCorrupt, len(v))
+		return generationPrefix{}, fmt.Errorf("%w: pointer of %d bytes", ErrCorrupt, len(v))
 	}
-	return newSpace(shard, replica, binary.BigEndian.Uint64(v)), nil
+	return newGenerationPrefix(shard, replica, binary.BigEndian.Uint64(v)), nil
 }
 
 // initialise writes the first counters of a replica that has none. No sync is needed, because
 // everything that is applied later follows them in the storage's log.
-func initialise(db *pebble.DB, sp space, first counters) error {
-	key := sp.start(nil, kindCounters)
+func initialise(db *pebble.DB, gen generationPrefix, first counters) error {
+	key := gen.key(nil, kindCounters)
 	_, found, err := get(db, key)
 	if err != nil || found {
 		return err
 	}
-	if err := emptyBefore(db, sp); err != nil {
+	if err := checkEmpty(db, gen); err != nil {
 		return err
 	}
 	return db.Set(key, appendCounters(nil, first), pebble.NoSync)
 }
 
-// emptyBefore makes sure that a space without counters has nothing else either.
-func emptyBefore(r pebble.Reader, sp space) error {
-	return eachRecord(r, sp, func(suffix, _ []byte) error {
+// checkEmpty checks that a generation without counters has no other records either.
+func checkEmpty(r pebble.Reader, gen generationPrefix) error {
+	return eachRecord(r, gen, func(suffix, _ []byte) error {
 		return fmt.Errorf("%w: counters are missing", ErrCorrupt)
 	})
 }
 
-// sweep removes the other generations of the space's replica: leftovers of interrupted restores.
-func sweep(db *pebble.DB, sp space) error {
-	prefix := sp[:spaceLen-8]
-	first := sp
-	clear(first[spaceLen-8:])
-	if err := clearRange(db, first[:], sp[:]); err != nil {
+// deleteOtherGenerations deletes all generations of the replica except gen. Restores leave them
+// behind.
+func deleteOtherGenerations(db *pebble.DB, gen generationPrefix) error {
+	prefix := gen[:prefixLen-8]
+	first := gen
+	clear(first[prefixLen-8:])
+	if err := clearRange(db, first[:], gen[:]); err != nil {
 		return err
 	}
-	return clearRange(db, sp.end(), Successor(prefix))
+	return clearRange(db, gen.end(), Successor(prefix))
 }
 
 // clearRange deletes a range unless it is empty, because a needless range deletion slows later
@@ -137,11 +138,11 @@ func get(r source, key []byte) (value []byte, found bool, err error) {
 }
 
 // getRow returns the stored record of key, which may be dead, or nil if there is none.
-func getRow(r source, sp space, key []byte) (*row, error) {
+func getRow(r source, gen generationPrefix, key []byte) (*row, error) {
 	if len(key) == 0 || len(key) > MaxKey {
 		return nil, nil
 	}
-	v, closer, err := r.Get(sp.record(make([]byte, 0, spaceLen+1+len(key)), key))
+	v, closer, err := r.Get(gen.recordKey(make([]byte, 0, prefixLen+1+len(key)), key))
 	if errors.Is(err, pebble.ErrNotFound) {
 		return nil, nil
 	}
@@ -152,8 +153,8 @@ func getRow(r source, sp space, key []byte) (*row, error) {
 	return rec, errors.Join(err, closer.Close())
 }
 
-func readCounters(r source, sp space) (counters, error) {
-	v, found, err := get(r, sp.start(nil, kindCounters))
+func readCounters(r source, gen generationPrefix) (counters, error) {
+	v, found, err := get(r, gen.key(nil, kindCounters))
 	if err != nil {
 		return counters{}, err
 	}
@@ -163,8 +164,8 @@ func readCounters(r source, sp space) (counters, error) {
 	return decodeCounters(v)
 }
 
-func readApplied(r pebble.Reader, sp space) (uint64, error) {
-	v, found, err := get(r, sp.start(nil, kindApplied))
+func readApplied(r pebble.Reader, gen generationPrefix) (uint64, error) {
+	v, found, err := get(r, gen.key(nil, kindApplied))
 	if err != nil || !found {
 		return 0, err
 	}
@@ -174,10 +175,10 @@ func readApplied(r pebble.Reader, sp space) (uint64, error) {
 	return binary.BigEndian.Uint64(v), nil
 }
 
-// eachRecord calls fn for every record of a space whose kind comes after kindApplied, in key order.
-// The slices are valid only during the call.
-func eachRecord(r pebble.Reader, sp space, fn func(suffix, value []byte) error) error {
-	return eachBetween(r, sp.start(nil, kindApplied+1), sp.end(), fn)
+// eachRecord calls fn for every record of a generation whose kind comes after kindApplied, in key
+// order. The slices are valid only during the call.
+func eachRecord(r pebble.Reader, gen generationPrefix, fn func(suffix, value []byte) error) error {
+	return eachBetween(r, gen.key(nil, kindApplied+1), gen.end(), fn)
 }
 
 func eachBetween(r source, low, high []byte, fn func(suffix, value []byte) error) error {
@@ -188,7 +189,7 @@ func eachBetween(r source, low, high []byte, fn func(suffix, value []byte) error
 	for ok := it.First(); ok; ok = it.Next() {
 		v, err := it.ValueAndErr()
 		if err == nil {
-			err = fn(it.Key()[spaceLen:], v)
+			err = fn(it.Key()[prefixLen:], v)
 		}
 		if err != nil {
 			return errors.Join(err, it.Close())

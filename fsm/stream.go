@@ -19,51 +19,51 @@ import (
 //	trailer: zero (4), record count (8), xxhash of header and payloads (8), CRC-32C of these (4)
 //
 // A payload holds whole records. Each record is a key and a value, both preceded by their length as
-// a uvarint. Keys omit their space's prefix and are strictly increasing. The applied index appears
-// only in the header.
+// a uvarint. Keys omit their generation's prefix and are strictly increasing. The applied index
+// appears only in the header.
 const (
-	streamMagic = "oarlkfsm"
-	headerLen   = 8 + 4 + 8 + 4
-	trailerLen  = 8 + 8 + 4     // after its zero
-	frameGoal   = 64 << 10      // a frame is ended once it is longer
-	maxStored   = 1<<20 + 4<<10 // longest stored value: a change between two long values
-	maxFrame    = frameGoal + maxStored + maxSuffix + 2*binary.MaxVarintLen64
+	streamMagic      = "oarlkfsm"
+	headerLen        = 8 + 4 + 8 + 4
+	trailerLen       = 8 + 8 + 4     // after its zero
+	targetFrameBytes = 64 << 10      // a frame is ended once it is longer
+	maxStored        = 1<<20 + 4<<10 // longest stored value: a change between two long values
+	maxFrame         = targetFrameBytes + maxStored + maxSuffix + 2*binary.MaxVarintLen64
 )
 
 func checksum(b []byte) uint32 { return crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)) }
 
-// encoder writes a snapshot stream.
-type encoder struct {
+// A snapshotEncoder writes a snapshot stream. It never splits a record between frames.
+type snapshotEncoder struct {
 	w       io.Writer
 	payload []byte
 	count   uint64
 	hash    *xxhash.Digest
 }
 
-func newEncoder(w io.Writer, version uint32, applied uint64) (*encoder, error) {
+func newSnapshotEncoder(w io.Writer, version uint32, applied uint64) (*snapshotEncoder, error) {
 	h := append(make([]byte, 0, headerLen), streamMagic...)
 	h = binary.BigEndian.AppendUint32(h, version)
 	h = binary.BigEndian.AppendUint64(h, applied)
 	h = binary.BigEndian.AppendUint32(h, checksum(h))
-	e := &encoder{w: w, hash: xxhash.New()}
+	e := &snapshotEncoder{w: w, hash: xxhash.New()}
 	_, _ = e.hash.Write(h)
 	_, err := w.Write(h)
 	return e, err
 }
 
-func (e *encoder) record(suffix, value []byte) error {
+func (e *snapshotEncoder) record(suffix, value []byte) error {
 	if len(suffix) > maxSuffix || len(value) > maxStored {
 		return fmt.Errorf("%w: record of %d and %d bytes", ErrCorrupt, len(suffix), len(value))
 	}
 	e.payload = appendBytes(appendBytes(e.payload, suffix), value)
 	e.count++
-	if len(e.payload) < frameGoal {
+	if len(e.payload) < targetFrameBytes {
 		return nil
 	}
 	return e.flush()
 }
 
-func (e *encoder) flush() error {
+func (e *snapshotEncoder) flush() error {
 	if len(e.payload) == 0 {
 		return nil
 	}
@@ -78,7 +78,7 @@ func (e *encoder) flush() error {
 	return err
 }
 
-func (e *encoder) finish() error {
+func (e *snapshotEncoder) finish() error {
 	if err := e.flush(); err != nil {
 		return err
 	}
@@ -89,8 +89,9 @@ func (e *encoder) finish() error {
 	return err
 }
 
-// decoder reads a snapshot stream. It allocates no more than one frame, whatever the stream says.
-type decoder struct {
+// A snapshotDecoder reads a snapshot stream. It allocates no more than one frame, whatever the
+// stream says.
+type snapshotDecoder struct {
 	r       io.Reader
 	version uint32
 	applied uint64
@@ -101,8 +102,8 @@ type decoder struct {
 	hash    *xxhash.Digest
 }
 
-// newDecoder reads the header. A format version above max is ErrVersion.
-func newDecoder(r io.Reader, max uint32) (*decoder, error) {
+// newSnapshotDecoder reads the header. A format version above max is ErrVersion.
+func newSnapshotDecoder(r io.Reader, max uint32) (*snapshotDecoder, error) {
 	h := make([]byte, headerLen)
 	if err := readFull(r, h); err != nil {
 		return nil, err
@@ -110,7 +111,7 @@ func newDecoder(r io.Reader, max uint32) (*decoder, error) {
 	if string(h[:8]) != streamMagic || binary.BigEndian.Uint32(h[20:]) != checksum(h[:20]) {
 		return nil, fmt.Errorf("%w: not a snapshot's header", ErrCorrupt)
 	}
-	d := &decoder{r: r, version: binary.BigEndian.Uint32(h[8:]), applied: binary.BigEndian.Uint64(h[12:]), hash: xxhash.New()}
+	d := &snapshotDecoder{r: r, version: binary.BigEndian.Uint32(h[8:]), applied: binary.BigEndian.Uint64(h[12:]), hash: xxhash.New()}
 	_, _ = d.hash.Write(h)
 	switch {
 	case d.version == 0:
@@ -123,7 +124,7 @@ func newDecoder(r io.Reader, max uint32) (*decoder, error) {
 
 // record returns the next record, valid until the next call. It returns io.EOF after the last one,
 // once the trailer has confirmed all of them.
-func (d *decoder) record() (suffix, value []byte, err error) {
+func (d *snapshotDecoder) record() (suffix, value []byte, err error) {
 	if len(d.rest) == 0 {
 		if err := d.frame(); err != nil {
 			return nil, nil, err
@@ -143,7 +144,7 @@ func (d *decoder) record() (suffix, value []byte, err error) {
 }
 
 // take returns the next length-prefixed byte string.
-func (d *decoder) take(limit uint64) ([]byte, bool) {
+func (d *snapshotDecoder) take(limit uint64) ([]byte, bool) {
 	n, k := binary.Uvarint(d.rest)
 	if k <= 0 || n > limit || n > uint64(len(d.rest)-k) {
 		return nil, false
@@ -153,7 +154,7 @@ func (d *decoder) take(limit uint64) ([]byte, bool) {
 	return b, true
 }
 
-func (d *decoder) frame() error {
+func (d *snapshotDecoder) frame() error {
 	var head [8]byte
 	if err := readFull(d.r, head[:4]); err != nil {
 		return err
@@ -182,7 +183,7 @@ func (d *decoder) frame() error {
 	return nil
 }
 
-func (d *decoder) trailer() error {
+func (d *snapshotDecoder) trailer() error {
 	t := make([]byte, trailerLen)
 	if err := readFull(d.r, t); err != nil {
 		return err

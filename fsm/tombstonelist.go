@@ -3,7 +3,8 @@ package fsm
 import "slices"
 
 // A tombstoneList keeps elements in insertion order. A removed element stays as a tombstone, which
-// reads skip, until tombstones make up half of the list. Removal so takes amortised constant time.
+// reads skip, until tombstones make up half of the list. Removal therefore takes amortised constant
+// time.
 type tombstoneList[T interface{ isGone() bool }] struct {
 	list []T
 	gone int

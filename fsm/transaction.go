@@ -7,8 +7,9 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// step is one change that a transaction will make.
-type step struct {
+// A plannedChange is a change that a transaction will make once all its operations have succeeded.
+// At least one of old and rec is set.
+type plannedChange struct {
 	key      []byte
 	old, rec *row
 }
@@ -16,55 +17,55 @@ type step struct {
 // transact applies one branch of a transaction, or nothing if any of its operations fails. No
 // branch changes a key twice, so all changes follow from the previous state and are planned before
 // any is made.
-func (t *txn) transact(s *session, x *fsmpb.Txn) *fsmpb.Result {
+func (ab *applyBatch) transact(s *session, x *fsmpb.Txn) *fsmpb.Result {
 	res := &fsmpb.Result{Status: fsmpb.Result_OK, Succeeded: true}
 	for _, c := range x.If {
-		rec, err := t.recordFor(c.Key, c.Target == fsmpb.Condition_VALUE)
+		rec, err := ab.liveRowFor(c.Key, c.Target == fsmpb.Condition_VALUE)
 		if err != nil {
-			return t.broken(err)
+			return ab.fail(err)
 		}
-		res.Succeeded = res.Succeeded && holds(c, rec)
+		res.Succeeded = res.Succeeded && conditionHolds(c, rec)
 	}
 	ops := x.Then
 	if !res.Succeeded {
 		ops = x.Else
 	}
-	var steps []step
+	var steps []plannedChange
 	for _, op := range ops {
-		old, err := t.recordFor(keyIn(op), readsValue(op))
+		old, err := ab.liveRowFor(txnOpKey(op), readsValue(op))
 		if err != nil {
-			return t.broken(err)
+			return ab.fail(err)
 		}
-		answer, rec, reason := plan(s, op, old)
+		answer, rec, reason := planTxnOp(s, op, old)
 		if reason != "" {
 			return invalid(reason)
 		}
 		res.Answers = append(res.Answers, answer)
 		if rec != nil || answer.Deleted {
-			steps = append(steps, step{keyIn(op), old, rec})
+			steps = append(steps, plannedChange{txnOpKey(op), old, rec})
 		}
 	}
 	if len(steps) > 0 {
-		t.revise()
+		ab.nextRevision()
 	}
 	for _, c := range steps {
-		t.change(c.key, c.old, c.rec)
+		ab.changeRecord(c.key, c.old, c.rec)
 	}
-	res.Revision = uint64(t.st.counters.revision)
-	return bounded(res, maxAnswers)
+	res.Revision = uint64(ab.state.counters.revision)
+	return trimAnswers(res, maxAnswers)
 }
 
-// plan returns the answer to one operation of a transaction and the record that it writes, or the
-// reason why it fails. old is nil if the key is absent.
-func plan(s *session, op *fsmpb.TxnOp, old *row) (answer *fsmpb.TxnAnswer, rec *row, reason string) {
+// planTxnOp returns the answer to one operation of a transaction and the record that it writes, or
+// the reason why it fails. old is nil if the key is absent.
+func planTxnOp(s *session, op *fsmpb.TxnOp, old *row) (answer *fsmpb.TxnAnswer, rec *row, reason string) {
 	answer = &fsmpb.TxnAnswer{}
 	switch k := op.Kind.(type) {
 	case *fsmpb.TxnOp_Put:
-		rec = written(s, k.Put)
+		rec = rowFromPut(s, k.Put)
 	case *fsmpb.TxnOp_Delete:
 		answer.Deleted = old != nil
 	case *fsmpb.TxnOp_Add:
-		rec, answer.Number, reason = sum(old, k.Add)
+		rec, answer.Number, reason = addToRow(old, k.Add)
 	case *fsmpb.TxnOp_Read:
 		if old != nil {
 			answer.Found, answer.Record = true, toMessage(&old.Record)
@@ -73,14 +74,14 @@ func plan(s *session, op *fsmpb.TxnOp, old *row) (answer *fsmpb.TxnAnswer, rec *
 	return answer, rec, reason
 }
 
-// holds reports whether a condition holds for rec, which is nil if the key is absent.
-func holds(c *fsmpb.Condition, rec *row) bool {
+// conditionHolds reports whether a condition holds for rec, which is nil if the key is absent.
+func conditionHolds(c *fsmpb.Condition, rec *row) bool {
 	var n int64
 	switch {
 	case c.Target == fsmpb.Condition_VALUE && rec == nil:
 		return c.Compare == fsmpb.Condition_NOT_EQUAL
 	case c.Target == fsmpb.Condition_VALUE:
-		return compares(c.Compare, bytes.Compare(rec.Value, c.Value))
+		return satisfies(c.Compare, bytes.Compare(rec.Value, c.Value))
 	case rec == nil:
 	case c.Target == fsmpb.Condition_EXISTS:
 		n = 1
@@ -91,11 +92,11 @@ func holds(c *fsmpb.Condition, rec *row) bool {
 	case c.Target == fsmpb.Condition_CREATE:
 		n = int64(rec.Create)
 	}
-	return compares(c.Compare, cmp.Compare(n, c.Number))
+	return satisfies(c.Compare, cmp.Compare(n, c.Number))
 }
 
-// compares reports whether order, a result of cmp.Compare, satisfies want.
-func compares(want fsmpb.Condition_Compare, order int) bool {
+// satisfies reports whether order, a result of cmp.Compare, satisfies want.
+func satisfies(want fsmpb.Condition_Compare, order int) bool {
 	switch want {
 	case fsmpb.Condition_NOT_EQUAL:
 		return order != 0
@@ -110,8 +111,8 @@ func compares(want fsmpb.Condition_Compare, order int) bool {
 // readsValue reports whether an operation of a transaction needs the record's current value.
 func readsValue(op *fsmpb.TxnOp) bool { return op.GetRead() != nil || op.GetAdd() != nil }
 
-// keyIn returns the key that an operation of a transaction names, or nil if it has no kind.
-func keyIn(op *fsmpb.TxnOp) []byte {
+// txnOpKey returns the key that an operation of a transaction names, or nil if it has no kind.
+func txnOpKey(op *fsmpb.TxnOp) []byte {
 	switch k := op.Kind.(type) {
 	case *fsmpb.TxnOp_Put:
 		return k.Put.Key

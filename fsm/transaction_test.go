@@ -127,7 +127,7 @@ func TestMachine_Txn_FailsWhole(t *testing.T) {
 	s := owned(t)
 	id := s.session("n")
 	s.do(putOp("text", "five"), putOp("top", fmt.Sprint(math.MaxInt64)), putOp("k", "old"))
-	before := stored(t, s.db, s.m.keyspace.sp, kindRecord, kindHistory)
+	before := stored(t, s.db, s.m.keyspace.gen, kindRecord, kindHistory)
 	for i, bad := range []*fsmpb.Op{addOp("text", 1), addOp("top", 1)} {
 		for at := range 3 {
 			parts := []*fsmpb.TxnOp{part(putOp("k", "new")), part(deleteOp("k2")), part(addOp("n", 1))}
@@ -139,7 +139,7 @@ func TestMachine_Txn_FailsWhole(t *testing.T) {
 			s.want(fsmpb.Result_INVALID, by(id, uint64(10*i+at+1), 0, txnOp(nil, parts...)))
 		}
 	}
-	if diff := cmp.Diff(before, stored(t, s.db, s.m.keyspace.sp, kindRecord, kindHistory)); diff != "" || s.m.Revision() != 3 {
+	if diff := cmp.Diff(before, stored(t, s.db, s.m.keyspace.gen, kindRecord, kindHistory)); diff != "" || s.m.Revision() != 3 {
 		t.Errorf("at %d (-before +after):\n%s", s.m.Revision(), diff)
 	}
 }
@@ -186,7 +186,7 @@ func TestMachine_Add(t *testing.T) {
 func TestMachine_Txn_Remembered(t *testing.T) {
 	s := owned(t)
 	id := s.session("n")
-	s.do(putOp("a", strings.Repeat("v", keptAnswers-1)), putOp("b", "v"), putOp("c", "v"))
+	s.do(putOp("a", strings.Repeat("v", maxCachedAnswers-1)), putOp("b", "v"), putOp("c", "v"))
 	for i, c := range []struct {
 		keys    []string
 		trimmed bool
@@ -199,7 +199,7 @@ func TestMachine_Txn_Remembered(t *testing.T) {
 			return by(id, uint64(i)+1, 0, op)
 		}
 		first := s.want(fsmpb.Result_OK, op())
-		if first.Trimmed || len(first.Answers[1].Record.Value) != keptAnswers-1 {
+		if first.Trimmed || len(first.Answers[1].Record.Value) != maxCachedAnswers-1 {
 			t.Errorf("%v: first answer is trimmed: %v", c.keys, first.Trimmed)
 		}
 		kept := s.want(fsmpb.Result_OK, op())

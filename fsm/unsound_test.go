@@ -13,7 +13,7 @@ type pair struct{ suffix, value []byte }
 // pairs returns the records of a machine's snapshot.
 func pairs(t testing.TB, m *Machine) (all []pair) {
 	t.Helper()
-	d, err := newDecoder(bytes.NewReader(stream(t, m)), Version)
+	d, err := newSnapshotDecoder(bytes.NewReader(stream(t, m)), Version)
 	for err == nil {
 		var suffix, value []byte
 		if suffix, value, err = d.record(); err == nil {
@@ -31,12 +31,12 @@ func pairs(t testing.TB, m *Machine) (all []pair) {
 func TestMachine_Restore_UnsoundConfig(t *testing.T) {
 	s, id := stocked(t)
 	s.do(prefixOp("p/"))
-	sp := s.m.keyspace.sp
-	key := func(b []byte) string { return string(b[spaceLen:]) }
-	change := func(rev Revision, n uint32) string { return key(sp.change(nil, rev, n)) }
-	record := func(k string) string { return key(sp.record(nil, []byte(k))) }
+	sp := s.m.keyspace.gen
+	key := func(b []byte) string { return string(b[prefixLen:]) }
+	change := func(rev Revision, n uint32) string { return key(sp.changeKey(nil, rev, n)) }
+	record := func(k string) string { return key(sp.recordKey(nil, []byte(k))) }
 	counted := func(c counters) func([]byte) []byte { return func([]byte) []byte { return appendCounters(nil, c) } }
-	c := s.m.st.counters
+	c := s.m.state.counters
 	c.oldest = 2
 	late, early := c, c
 	late.revision, early.revision = c.revision+1, c.revision-1
@@ -67,10 +67,10 @@ func TestMachine_Restore_UnsoundConfig(t *testing.T) {
 		"PartOfOneMissing":    {change(7, 1): gone},
 		"FirstPartMissing":    {change(7, 0): gone},
 		"AllMissing":          noHistory,
-		"BeforeTheOldest":     {key(sp.start(nil, kindCounters)): counted(c)},
-		"BeyondTheRevision":   {key(sp.start(nil, kindCounters)): counted(early)},
-		"ShortOfTheRevision":  {key(sp.start(nil, kindCounters)): counted(late)},
-		"SessionMissing":      {key(sp.number(nil, kindSession, uint64(id))): gone, key(sp.pair(nil, kindResult, uint64(id), 1)): gone},
+		"BeforeTheOldest":     {key(sp.key(nil, kindCounters)): counted(c)},
+		"BeyondTheRevision":   {key(sp.key(nil, kindCounters)): counted(early)},
+		"ShortOfTheRevision":  {key(sp.key(nil, kindCounters)): counted(late)},
+		"SessionMissing":      {key(sp.idKey(nil, kindSession, uint64(id))): gone, key(sp.pairKey(nil, kindResult, uint64(id), 1)): gone},
 		"SessionOfTheDead":    {record("n"): remade(Record{Create: 2, Mod: 2, Version: 1, Session: 99})},
 		"RecordOfTheFuture":   {record("n"): remade(Record{Create: 2, Mod: 8, Version: 1})},
 		"RecordBeforeItsMake": {record("n"): remade(Record{Create: 3, Mod: 2, Version: 1})},
@@ -84,13 +84,13 @@ func TestMachine_Restore_UnsoundConfig(t *testing.T) {
 		"ChangeWithBoth":      {change(2, 0): changed(nil, &Record{TTL: 1, Session: id})},
 		"ChangeOfNoVersion":   {change(3, 0): changed(&Record{Create: 1, Mod: 1}, &old)},
 		"ChangeCut":           {change(2, 0): func(b []byte) []byte { return b[:len(b)-1] }},
-		"KeyCut":              {change(2, 0)[:12]: func([]byte) []byte { return []byte{layout} }},
-		"Index":               {key(sp.timed(nil, []byte("n"))): func([]byte) []byte { return appendTimed(nil, &Record{Mod: 2, TTL: 5}) }},
+		"KeyCut":              {change(2, 0)[:12]: func([]byte) []byte { return []byte{layoutShort} }},
+		"Index":               {key(sp.ttlKey(nil, []byte("n"))): func([]byte) []byte { return appendTimed(nil, &Record{Mod: 2, TTL: 5}) }},
 		"Good":                {},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var b bytes.Buffer
-			e, err := newEncoder(&b, 1, 5)
+			e, err := newSnapshotEncoder(&b, 1, 5)
 			if err != nil {
 				t.Fatal(err)
 			}

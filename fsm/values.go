@@ -8,15 +8,15 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// From format 2 on, a value of at least minSeparate bytes is stored once, under the place of the
+// From format 2 on, a value of at least minSeparate bytes is stored once, under the position of the
 // change that wrote it. The record, that change and the change that later replaces the record only
 // refer to the value. It is deleted together with the replacing change; see sweepHistory.
 //
 // Shorter values are copied, because a copy costs less than a second read.
 const minSeparate = 256
 
-// A valueRef describes a value that is stored separately. The revision of its place is the record's
-// Mod. The zero valueRef means that the value is stored inline.
+// A valueRef describes a value that is stored separately. The revision of its position is the
+// record's Mod. The zero valueRef means that the value is stored inline.
 type valueRef struct {
 	n    uint32 // number of the change within the revision
 	size int
@@ -38,15 +38,15 @@ func (r *row) lacksValue() bool { return r.separate() && r.Value == nil }
 // size returns the length of the value, whether or not it has been read.
 func (r *row) size() int { return max(r.ref.size, len(r.Value)) }
 
-// place returns the place of a separate value.
-func (r *row) place() place { return place{r.Mod, r.ref.n} }
+// valuePos returns the position of a separate value.
+func (r *row) valuePos() historyPos { return historyPos{r.Mod, r.ref.n} }
 
 // withValue returns r, or a copy of r with the value from src if r lacks its value.
-func withValue(src source, sp space, r *row) (*row, error) {
+func withValue(src source, gen generationPrefix, r *row) (*row, error) {
 	if !r.lacksValue() {
 		return r, nil
 	}
-	value, _, err := get(src, sp.value(nil, r.place()))
+	value, _, err := get(src, gen.valueKey(nil, r.valuePos()))
 	if err != nil {
 		return nil, err
 	}
@@ -62,8 +62,9 @@ func (r *row) checkValue(value []byte) error {
 	return nil
 }
 
-// whole returns the record of a row with its value. The caller owns the value if it owns the row.
-func (v view) whole(r *row) (Record, error) {
+// fullRecord returns the record of a row with its value. The caller owns the value if it owns the
+// row.
+func (v view) fullRecord(r *row) (Record, error) {
 	if !r.lacksValue() {
 		return r.Record, nil
 	}
@@ -75,9 +76,9 @@ func (v view) whole(r *row) (Record, error) {
 
 // peekValue returns the separate value of a row. The value is valid until the view's next read.
 func (v view) peekValue(r *row) (value []byte, err error) {
-	if e := v.later.at(r.place()); e != nil {
+	if e := v.pending.at(r.valuePos()); e != nil {
 		value = e.rec.Value
-	} else if value, err = v.seeker.get(v.sp.value(v.seeker.key[:0], r.place())); err != nil {
+	} else if value, err = v.seeker.get(v.gen.valueKey(v.seeker.key[:0], r.valuePos())); err != nil {
 		return nil, err
 	}
 	return value, r.checkValue(value)
@@ -95,8 +96,8 @@ type seeker struct {
 func (s *seeker) get(key []byte) ([]byte, error) {
 	s.key = key
 	if s.it == nil {
-		sp := space(key[:spaceLen])
-		it, err := s.src.NewIter(&pebble.IterOptions{LowerBound: sp[:], UpperBound: sp.end()})
+		gen := generationPrefix(key[:prefixLen])
+		it, err := s.src.NewIter(&pebble.IterOptions{LowerBound: gen[:], UpperBound: gen.end()})
 		if err != nil {
 			return nil, err
 		}
@@ -106,7 +107,7 @@ func (s *seeker) get(key []byte) ([]byte, error) {
 		if err := s.it.Error(); err != nil {
 			return nil, err
 		}
-		return nil, fmt.Errorf("%w: key %q is missing", ErrCorrupt, key[spaceLen:])
+		return nil, fmt.Errorf("%w: key %q is missing", ErrCorrupt, key[prefixLen:])
 	}
 	return s.it.ValueAndErr()
 }

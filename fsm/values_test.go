@@ -34,7 +34,7 @@ func TestMachine_Put_WritesValueOnce(t *testing.T) {
 	if n := s.written(func() { s.do(ageOp(ref("k", 3, 5)), deleteOp("k"), compactOp(5)) }); n > overhead {
 		t.Errorf("age, delete and compact: wrote %d bytes", n)
 	}
-	if got := stored(t, s.db, s.m.keyspace.sp, kindRecord, kindValue); len(got) > 0 {
+	if got := stored(t, s.db, s.m.keyspace.gen, kindRecord, kindValue); len(got) > 0 {
 		t.Errorf("%d keys are left, want none", len(got))
 	}
 }
@@ -57,7 +57,7 @@ func TestMachine_Compact_InSteps(t *testing.T) {
 	for op, left := compactOp(n+1), n; left > 0; op = sweepOp() {
 		s.do(op)
 		left -= 2 * step
-		if got := len(stored(t, s.db, s.m.keyspace.sp, kindHistory, kindHistory)); got != left || s.m.NeedsSweep() != (left > 0) {
+		if got := len(stored(t, s.db, s.m.keyspace.gen, kindHistory, kindHistory)); got != left || s.m.NeedsSweep() != (left > 0) {
 			t.Fatalf("got %d stored changes, needs sweep %v, want %d", got, s.m.NeedsSweep(), left)
 		}
 		if _, err := s.m.Changes(ChangesQuery{From: n}); !errors.Is(err, ErrCompacted) {
@@ -74,7 +74,7 @@ func TestMachine_Changes_DeferredValues(t *testing.T) {
 	s := newShard(t, Options{FirstVersion: 2, Lag: 1 << 20})
 	s.claim("a", 1)
 	s.do(putOp("k", long("1")))
-	s.m.st.recent = recent{}
+	s.m.state.records = recordCache{}
 	s.applied(putOp("k", long("2")), putOp("k", long("3")))
 	if !s.m.Lags() {
 		t.Fatal("nothing is deferred")
@@ -118,7 +118,7 @@ func TestMachine_Restore_IncompleteFormat2(t *testing.T) {
 	all := pairs(t, g.m)
 	restore := func(skip int, extra []byte) error {
 		var b bytes.Buffer
-		e, _ := newEncoder(&b, 2, 5)
+		e, _ := newSnapshotEncoder(&b, 2, 5)
 		for i, p := range all {
 			if i != skip {
 				e.record(p.suffix, p.value)
@@ -133,11 +133,11 @@ func TestMachine_Restore_IncompleteFormat2(t *testing.T) {
 	if err := restore(-1, nil); err != nil {
 		t.Fatal(err)
 	}
-	if err := restore(-1, g.m.keyspace.sp.value(nil, place{rev: 999})[spaceLen:]); !errors.Is(err, ErrCorrupt) {
+	if err := restore(-1, g.m.keyspace.gen.valueKey(nil, historyPos{rev: 999})[prefixLen:]); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("value without a record: got %v, want ErrCorrupt", err)
 	}
 	for i, p := range all {
-		if k := p.suffix[0]; k == kindValue || k == kindEnding || k == kindRecord && p.value[0] == extended {
+		if k := p.suffix[0]; k == kindValue || k == kindCleanup || k == kindRecord && p.value[0] == layoutExtended {
 			if err := restore(i, nil); !errors.Is(err, ErrCorrupt) {
 				t.Errorf("without %q: got %v, want ErrCorrupt", p.suffix, err)
 			}

@@ -14,20 +14,20 @@ import (
 // second and firstOnly stand for two binaries. The second version has one more operation, which
 // Touch simulates.
 func second() Options {
-	return Options{MaxVersion: 2, since: func(op *fsmpb.Op) uint32 {
+	return Options{MaxVersion: 2, minVersion: func(op *fsmpb.Op) uint32 {
 		if op.GetTouch() != nil {
 			return 2
 		}
-		return since(op)
+		return minVersionOf(op)
 	}}
 }
 
 func firstOnly() Options {
-	return Options{MaxVersion: 1, since: func(op *fsmpb.Op) uint32 {
+	return Options{MaxVersion: 1, minVersion: func(op *fsmpb.Op) uint32 {
 		if op.GetTouch() != nil {
 			return 0
 		}
-		return since(op)
+		return minVersionOf(op)
 	}}
 }
 
@@ -169,7 +169,7 @@ func TestMachine_Takes(t *testing.T) {
 	for name, bad := range unknownEntries() {
 		e := bad()
 		b := e.GetBatch()
-		if b == nil || e.Version > 1 || unknown(b) { // the owner sets this part of an entry
+		if b == nil || e.Version > 1 || hasUnknown(b) { // the owner sets this part of an entry
 			continue
 		}
 		for i, op := range b.Ops {

@@ -1,58 +1,60 @@
 package fsm
 
-// view is the config records and their history at one instant.
+// A view reads the config records and their history as of one instant between two entries. It is
+// valid only during the callback that receives it.
 type view struct {
 	snap      source
-	later     pendingEdits // newer than everything in snap; included in now
-	sp        space
-	now       counters
-	endings   endings
+	pending   pendingEdits // newer than everything in snap; included in counters
+	gen       generationPrefix
+	counters  counters
+	cleanups  cleanupSet
 	seeker    *seeker // reads from snap
-	lookbacks *lookbacks
+	listCache *changedKeysCache
 }
 
-// look calls fn with a current view whose snap includes the pending edits.
-func (m *Machine) look(fn func(view) error) error {
-	sp, err := m.keyspace.enter()
+// withCurrentView calls fn with a current view whose snap includes the pending edits.
+func (m *Machine) withCurrentView(fn func(view) error) error {
+	gen, err := m.keyspace.enter()
 	if err != nil {
 		return err
 	}
 	defer m.keyspace.leave()
-	if u := m.loadPending(); len(u) > 0 {
-		return m.withOverlay(sp, u, fn)
+	if pending := m.loadPending(); len(pending) > 0 {
+		return m.withOverlay(gen, pending, fn)
 	}
-	return m.beside(sp, nil, fn)
+	return m.withSnapshotView(gen, nil, fn)
 }
 
-// beside calls fn with a view of the storage and u.
-func (m *Machine) beside(sp space, u pendingEdits, fn func(view) error) error {
+// withSnapshotView calls fn with a view of a storage snapshot. The pending edits stay in
+// view.pending, so reads of view.snap do not see them.
+func (m *Machine) withSnapshotView(gen generationPrefix, pending pendingEdits, fn func(view) error) error {
 	snap := m.db.NewSnapshot()
 	defer snap.Close()
-	return withView(snap, sp, u, &m.lookbacks, fn)
+	return withView(snap, gen, pending, &m.listCache, fn)
 }
 
-// withView calls fn with a view of snap and of the edits in u that are newer than snap.
-func withView(snap source, sp space, u pendingEdits, cache *lookbacks, fn func(view) error) error {
-	now, err := readCounters(snap, sp)
+// withView calls fn with a view of snap and of the pending edits that are newer than snap.
+func withView(snap source, gen generationPrefix, pending pendingEdits, cache *changedKeysCache, fn func(view) error) error {
+	now, err := readCounters(snap, gen)
 	if err != nil {
 		return err
 	}
-	ends, err := readEndings(snap, sp, now)
+	cleanups, err := readCleanups(snap, gen, now)
 	if err != nil {
 		return err
 	}
-	if u = u.after(now.revision); len(u) > 0 {
-		now.revision = u[len(u)-1].rev
+	if pending = pending.after(now.revision); len(pending) > 0 {
+		now.revision = pending[len(pending)-1].rev
 	}
-	v := view{snap: snap, later: u, sp: sp, now: now, endings: ends, seeker: &seeker{src: snap}, lookbacks: cache}
+	v := view{snap: snap, pending: pending, gen: gen, counters: now, cleanups: cleanups, seeker: &seeker{src: snap}, listCache: cache}
 	return v.seeker.closeAfter(fn(v))
 }
 
 // recordAt returns the record of key as of a revision that the view reaches, or ErrNotFound.
 func (v view) recordAt(key []byte, at Revision) (Record, error) {
-	r, err := getRow(v.snap, v.sp, key)
-	if err == nil && at < v.now.revision && (r == nil || r.Mod > at) {
-		_, err = v.trace(key, at+1, 0, search{endless: true}, func(e edit) (bool, error) {
+	r, err := getRow(v.snap, v.gen, key)
+	if err == nil && at < v.counters.revision && (r == nil || r.Mod > at) {
+		_, err = v.walkKeyHistory(key, at+1, 0, scanLimit{unlimited: true}, func(e edit) (bool, error) {
 			r = e.old
 			return true, nil
 		})
@@ -60,24 +62,24 @@ func (v view) recordAt(key []byte, at Revision) (Record, error) {
 	switch {
 	case err != nil:
 		return Record{}, err
-	case r == nil || v.endings.dead(r, at):
+	case r == nil || v.cleanups.isDead(r, at):
 		return Record{}, ErrNotFound
 	}
-	return v.whole(r)
+	return v.fullRecord(r)
 }
 
 // change returns a decoded change with its values.
 func (v view) change(e edit) (c Change, err error) {
 	c = Change{Revision: e.rev, At: e.at, Deleted: e.rec == nil, Record: Record{Key: e.key, Mod: e.rev}}
 	if e.old != nil {
-		prev, err := v.whole(e.old)
+		prev, err := v.fullRecord(e.old)
 		if err != nil {
 			return c, err
 		}
 		c.Prev = &prev
 	}
 	if e.rec != nil {
-		c.Record, err = v.whole(e.rec)
+		c.Record, err = v.fullRecord(e.rec)
 	}
 	return c, err
 }

@@ -26,11 +26,11 @@ func TestMachine_Claim_WaitsAddUp(t *testing.T) {
 			switch r.IntN(60) {
 			case 0:
 				s.do(renewOp(id))
-				lives[id] = l.Renewed(s.m.st.counters.tokens)
+				lives[id] = l.Renewed(s.m.state.counters.tokens)
 			case 1, 2:
 				silence := time.Duration(r.Int64N(int64(ttl)))
 				s.do(checkpointOp(id, silence))
-				lives[id], _ = l.Checkpointed(l.Heard, s.m.st.counters.tokens, silence, ttl)
+				lives[id], _ = l.Checkpointed(l.Heard, s.m.state.counters.tokens, silence, ttl)
 			}
 		}
 		last := s.m.Claim()
@@ -44,7 +44,7 @@ func TestMachine_Claim_WaitsAddUp(t *testing.T) {
 			}
 		}
 	}
-	if n := len(s.m.st.waits); n == 0 || n > maxWaits {
+	if n := len(s.m.state.waits); n == 0 || n > maxWaits {
 		t.Errorf("got %d waits, want 1 to %d", n, maxWaits)
 	}
 }
@@ -54,12 +54,12 @@ func TestMachine_Open_CorruptWaits(t *testing.T) {
 	for name, spoil := range map[string]func(set func(last Token, value ...byte)){
 		"TooMany": func(set func(Token, ...byte)) {
 			for i := range Token(maxWaits + 1) {
-				set(i+1, layout, 5)
+				set(i+1, layoutShort, 5)
 			}
 		},
-		"NotMinted":   func(set func(Token, ...byte)) { set(1<<40, layout, 5) },
-		"OfNoClaim":   func(set func(Token, ...byte)) { set(0, layout, 5) },
-		"OfNothing":   func(set func(Token, ...byte)) { set(1, layout, 0) },
+		"NotMinted":   func(set func(Token, ...byte)) { set(1<<40, layoutShort, 5) },
+		"OfNoClaim":   func(set func(Token, ...byte)) { set(0, layoutShort, 5) },
+		"OfNothing":   func(set func(Token, ...byte)) { set(1, layoutShort, 0) },
 		"OtherLayout": func(set func(Token, ...byte)) { set(1, 9, 5) },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -67,9 +67,9 @@ func TestMachine_Open_CorruptWaits(t *testing.T) {
 			for i := range maxWaits + 5 {
 				s.session(fmt.Sprint(i)) // mints a token
 			}
-			sp := s.m.keyspace.sp
+			sp := s.m.keyspace.gen
 			spoil(func(last Token, value ...byte) {
-				if err := s.db.Set(sp.number(nil, kindWait, uint64(last)), value, nil); err != nil {
+				if err := s.db.Set(sp.idKey(nil, kindClaimWait, uint64(last)), value, nil); err != nil {
 					t.Fatal(err)
 				}
 			})

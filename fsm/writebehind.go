@@ -13,14 +13,14 @@ const entryBytes = 1 << 10
 // that comes and goes between two writes to the storage is never written. A record that changes
 // many times is written once, together with its history.
 type writeBehind struct {
-	index      uint64                // the applied index in the storage
-	counters   counters              // the counters in the storage
-	logBytes   int                   // size of the entries applied since index
-	due        bool                  // a change must not be deferred
-	sessions   []*session            // dirty sessions, each listed once
-	claimants  indexedSet[*claimant] // dirty claimants
-	bundles    indexedSet[*bundle]   // dirty bundles of results
-	valueBytes int                   // approximate size of claimants and bundles
+	index      uint64                   // the applied index in the storage
+	counters   counters                 // the counters in the storage
+	logBytes   int                      // size of the entries applied since index
+	mustCommit bool                     // a change must not be deferred
+	sessions   []*session               // dirty sessions, each listed once
+	claimants  indexedSet[*claimant]    // dirty claimants
+	results    indexedSet[*resultBatch] // dirty result batches
+	valueBytes int                      // approximate size of claimants and results
 	edits      pendingEdits
 	editBytes  int // approximate size of edits
 }
@@ -29,79 +29,79 @@ type writeBehind struct {
 // from the storage. Other kinds that only Open reads are too rare to matter. Records and their
 // history are deferred separately, as pendingEdits, which readers can see.
 func deferrable(kind byte) bool {
-	return kind == kindSession || kind == kindResult || kind == kindClaimant || kind == kindTotal
+	return kind == kindSession || kind == kindResult || kind == kindClaimant || kind == kindPermits
 }
 
-// mayDefer reports whether the commit of t may be left to a later Apply. A new format version is
+// mayDefer reports whether the commit of ab may be left to a later Apply. A new format version is
 // written at once, so that an older binary refuses the state. So are changes that the cache of
 // recent records might otherwise evict before the storage has them.
-func (t *txn) mayDefer() bool {
-	o := &t.m.options
-	return !t.behind.due && t.st.counters.version == t.behind.counters.version &&
-		max(t.behind.logBytes, t.size()) < o.Lag && len(t.behind.edits) <= maxPendingEdits &&
-		t.st.recent.size <= o.Recent
+func (ab *applyBatch) mayDefer() bool {
+	o := &ab.m.options
+	return !ab.behind.mustCommit && ab.state.counters.version == ab.behind.counters.version &&
+		max(ab.behind.logBytes, ab.size()) < o.Lag && len(ab.behind.edits) <= maxPendingEdits &&
+		ab.state.records.size <= o.Recent
 }
 
 // addEdit queues a change of a record for writing.
-func (t *txn) addEdit(e edit) {
-	if t.behind.edits == nil {
+func (ab *applyBatch) addEdit(e edit) {
+	if ab.behind.edits == nil {
 		// Readers may still hold the previous slice, so it cannot be reused.
-		t.behind.edits = make(pendingEdits, 0, t.m.lastEdits+t.m.lastEdits/8+1)
+		ab.behind.edits = make(pendingEdits, 0, ab.m.lastEdits+ab.m.lastEdits/8+1)
 	}
-	t.behind.edits = append(t.behind.edits, e)
-	t.behind.editBytes += e.size()
+	ab.behind.edits = append(ab.behind.edits, e)
+	ab.behind.editBytes += e.size()
 }
 
 // writeEdits moves the pending edits into the batch. Readers cannot see the batch, so its commit
 // can then no longer be deferred.
-func (t *txn) writeEdits() {
-	if err := t.behind.edits.write(t.batch, t.sp); err != nil {
-		t.broken(err)
+func (ab *applyBatch) writeEdits() {
+	if err := ab.behind.edits.write(ab.batch, ab.gen); err != nil {
+		ab.fail(err)
 	}
-	t.m.lastEdits = min(len(t.behind.edits), 2*maxPendingEdits)
-	t.behind.edits, t.behind.editBytes, t.behind.due = nil, 0, true
+	ab.m.lastEdits = min(len(ab.behind.edits), 2*maxPendingEdits)
+	ab.behind.edits, ab.behind.editBytes, ab.behind.mustCommit = nil, 0, true
 }
 
 // markSession marks a session as dirty.
-func (t *txn) markSession(s *session) {
+func (ab *applyBatch) markSession(s *session) {
 	if !s.dirty {
 		s.dirty = true
-		t.behind.sessions = append(t.behind.sessions, s)
+		ab.behind.sessions = append(ab.behind.sessions, s)
 	}
 }
 
 // markClaimant marks a claimant as dirty.
-func (t *txn) markClaimant(c *claimant) {
-	t.behind.valueBytes += len(c.value)
-	t.behind.claimants.add(c)
+func (ab *applyBatch) markClaimant(c *claimant) {
+	ab.behind.valueBytes += len(c.value)
+	ab.behind.claimants.add(c)
 }
 
 // deleteClaimant cancels a claimant's pending write, and deletes the claimant from the storage if
 // it was ever written.
-func (t *txn) deleteClaimant(c *claimant) {
-	t.behind.claimants.remove(c)
+func (ab *applyBatch) deleteClaimant(c *claimant) {
+	ab.behind.claimants.remove(c)
 	if c.stored {
-		t.unset(t.sp.pair(t.key[:0], kindClaimant, uint64(c.session.id), c.seq))
+		ab.delete(ab.gen.pairKey(ab.key[:0], kindClaimant, uint64(c.session.id), c.seq))
 	}
 }
 
-// writeMarked adds the dirty sessions, results and claimants to the batch.
-func (t *txn) writeMarked() {
-	for _, s := range t.behind.sessions {
+// writeDirty adds the dirty sessions, results and claimants to the batch.
+func (ab *applyBatch) writeDirty() {
+	for _, s := range ab.behind.sessions {
 		s.dirty = false
 		if !s.ended {
-			t.val = appendSession(t.val[:0], s)
-			t.set(t.sp.number(t.key[:0], kindSession, uint64(s.id)))
+			ab.val = appendSession(ab.val[:0], s)
+			ab.set(ab.gen.idKey(ab.key[:0], kindSession, uint64(s.id)))
 		}
 	}
-	for _, b := range t.behind.bundles.take() {
-		t.val, b.packed, b.stored = b.packed, nil, true
-		t.set(t.sp.pair(t.key[:0], kindResult, uint64(b.session.id), b.first))
+	for _, b := range ab.behind.results.take() {
+		ab.val, b.encoded, b.stored = b.encoded, nil, true
+		ab.set(ab.gen.pairKey(ab.key[:0], kindResult, uint64(b.session.id), b.first))
 	}
-	for _, c := range t.behind.claimants.take() {
+	for _, c := range ab.behind.claimants.take() {
 		c.stored = true
-		t.val = appendClaimant(t.val[:0], c)
-		t.set(t.sp.pair(t.key[:0], kindClaimant, uint64(c.session.id), c.seq))
+		ab.val = appendClaimant(ab.val[:0], c)
+		ab.set(ab.gen.pairKey(ab.key[:0], kindClaimant, uint64(c.session.id), c.seq))
 	}
 }
 
@@ -143,7 +143,7 @@ func (m *Machine) commitLocked() error {
 		return nil
 	}
 	defer m.dropLocked()
-	return m.reads.writing(func() error {
+	return m.readCache.invalidateDuring(func() error {
 		err := m.uncommitted.commit()
 		if err == nil { // after an error, readers must not go back in time
 			m.pending.Store(nil)
@@ -154,9 +154,9 @@ func (m *Machine) commitLocked() error {
 
 // deferLocked leaves the uncommitted changes for later, and publishes their edits to readers.
 func (m *Machine) deferLocked() {
-	if u := m.uncommitted.behind.edits; len(u) > len(m.loadPending()) {
-		_ = m.reads.writing(func() error { // cannot fail
-			m.pending.Store(&u)
+	if pending := m.uncommitted.behind.edits; len(pending) > len(m.loadPending()) {
+		_ = m.readCache.invalidateDuring(func() error { // cannot fail
+			m.pending.Store(&pending)
 			return nil
 		})
 	}

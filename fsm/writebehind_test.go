@@ -33,7 +33,7 @@ func (s *shard) lazily(ops ...*fsmpb.Op) bool {
 		s.t.Fatalf("apply entry %d: %v, %+v", s.index, err, done)
 	}
 	s.last = done[0]
-	stored, err := readApplied(s.db, s.m.keyspace.sp)
+	stored, err := readApplied(s.db, s.m.keyspace.gen)
 	if err != nil || s.m.Applied() != s.index || s.m.Lags() != (stored < s.index) {
 		s.t.Fatalf("entry %d: applied %d, stored %d, %v, lags %v", s.index, s.m.Applied(), stored, err, s.m.Lags())
 	}
@@ -54,13 +54,13 @@ func TestMachine_Lag_WhatWaits(t *testing.T) {
 		"LargePut": {func(Token) *fsmpb.Op { return putOp("k", string(make([]byte, 1<<19))) }, false},
 		"TTL":      {func(Token) *fsmpb.Op { return ttlOp("k", "v", time.Minute) }, false},
 		// Deletes a range, not a single key.
-		"Compaction": {func(Token) *fsmpb.Op { return compactOp(fewChanges + 3) }, false},
+		"Compaction": {func(Token) *fsmpb.Op { return compactOp(maxPointDeletes + 3) }, false},
 		"Job":        {func(id Token) *fsmpb.Op { return jobOp(id, 2, "j") }, false},
 		"Release":    {func(id Token) *fsmpb.Op { return releaseOp(id, time.Second) }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, id := lagging(t, 1<<20)
-			for range fewChanges + 2 {
+			for range maxPointDeletes + 2 {
 				s.raw(batchEntry(s.stamp, putOp("k", "v")))
 			}
 			checkMirror(t, s.m)
@@ -98,8 +98,8 @@ func TestMachine_Lag_BriefLock(t *testing.T) {
 	s, id := lagging(t, 1<<20)
 	s.lazily(lockOp(id, 1, "x"))
 	s.lazily(by(id, 2, 1, unlockOp(id, 2, "x", s.last.Results[0].Token)))
-	if x := s.m.uncommitted; s.last.Results[0].Status != fsmpb.Result_OK || !x.batch.Empty() || len(x.behind.claimants) > 0 || len(x.behind.bundles) != 1 {
-		t.Errorf("got %v, %d keys, %d claimants and %d results to write, want the last result alone", s.last.Results[0], x.batch.Count(), len(x.behind.claimants), len(x.behind.bundles))
+	if x := s.m.uncommitted; s.last.Results[0].Status != fsmpb.Result_OK || !x.batch.Empty() || len(x.behind.claimants) > 0 || len(x.behind.results) != 1 {
+		t.Errorf("got %v, %d keys, %d claimants and %d results to write, want the last result alone", s.last.Results[0], x.batch.Count(), len(x.behind.claimants), len(x.behind.results))
 	}
 }
 
@@ -145,26 +145,27 @@ func TestMachine_Lag_Restore(t *testing.T) {
 func TestMachine_Lag_Failed(t *testing.T) {
 	s, id := lagging(t, 1<<20)
 	s.lazily(lockOp(id, 1, "x"))
-	if err := s.db.Set(s.m.keyspace.sp.record(nil, []byte("k")), []byte("damaged"), nil); err != nil {
+	if err := s.db.Set(s.m.keyspace.gen.recordKey(nil, []byte("k")), []byte("damaged"), nil); err != nil {
 		t.Fatal(err)
 	}
 	_, err := s.m.Apply([]Entry{{s.index + 1, encode(t, batchEntry(s.stamp, lockOp(id, 2, "y"), putOp("k", "v")))}})
 	if synced := s.m.Sync(); !errors.Is(err, ErrFailed) || !errors.Is(synced, ErrFailed) {
 		t.Errorf("got %v from Apply and %v from Sync, want ErrFailed", err, synced)
 	}
-	if st, _, err := load(s.db, s.m.keyspace.sp, Version); err != nil || len(st.locks) > 0 {
+	if st, _, err := load(s.db, s.m.keyspace.gen, Version); err != nil || len(st.locks) > 0 {
 		t.Errorf("got %d locks in the storage, %v, want none", len(st.locks), err)
 	}
 }
 
-// A log of mostly locks and puts gives the same results and the same state however far the storage lags, through crashes, restarts and snapshots.
+// A log of mostly locks and puts gives the same results and the same state however far the storage
+// lags, through crashes, restarts and snapshots.
 func TestMachine_Lag_Replay(t *testing.T) {
 	for seed := range underRace[uint64](6, 2) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			g := newGenerator(t, seed)
 			g.rarely = func(op *fsmpb.Op) bool {
-				return bodyOfConfig(op) != nil || op.GetLock().GetKind() == fsmpb.Lock_JOB
+				return recordOpBody(op) != nil || op.GetLock().GetKind() == fsmpb.Lock_JOB
 			}
 			ref, es, want := g.log(300)
 			p := &replica{t: t, r: rand.New(rand.NewPCG(seed, 3)), id: 1, options: Options{Lag: 8 << 10 << (2 * seed)}}
