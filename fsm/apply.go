@@ -7,6 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
+	"github.com/oarlock/oarlock/fsm/internal/command"
 )
 
 // An applyBatch is one write to the storage. It may cover part of an Apply call or several calls.
@@ -39,7 +40,7 @@ func (m *Machine) newApplyBatch(gen generationPrefix) *applyBatch {
 // applyEntries applies entries in order until the batch is large enough, and returns how many it
 // finished. It stops when the storage fails, or at the first entry that it cannot understand. That
 // entry's error is also in its Applied.
-func (ab *applyBatch) applyEntries(es []Entry, cmds []command, done *[]Applied) (n int, err error) {
+func (ab *applyBatch) applyEntries(es []Entry, cmds []*fsmpb.Entry, done *[]Applied) (n int, err error) {
 	for i, e := range es {
 		if e.Index <= ab.index {
 			continue
@@ -47,7 +48,7 @@ func (ab *applyBatch) applyEntries(es []Entry, cmds []command, done *[]Applied) 
 		if ab.size() >= applyBytes {
 			return i, nil
 		}
-		*done = append(*done, Applied{Index: e.Index, Attempt: cmds[i].entry.GetAttempt()})
+		*done = append(*done, Applied{Index: e.Index, Attempt: cmds[i].GetAttempt()})
 		ab.out, ab.tokenBeforeEntry = &(*done)[len(*done)-1], ab.state.counters.tokens
 		ab.scratchResult = nil
 		if wanted := ab.m.options.Wanted; wanted != nil && !wanted(ab.out.Attempt) {
@@ -72,14 +73,14 @@ func (ab *applyBatch) size() int {
 	return ab.batch.Len() + ab.behind.valueBytes + ab.behind.editBytes
 }
 
-func (ab *applyBatch) applyEntry(c command) error {
-	if err := c.admit(ab.m.options.MaxVersion, ab.state.counters.version); err != nil {
+func (ab *applyBatch) applyEntry(c *fsmpb.Entry) error {
+	if err := admit(c, ab.m.options.MaxVersion, ab.state.counters.version); err != nil {
 		return err
 	}
-	if claim := c.entry.GetClaim(); claim != nil {
+	if claim := c.GetClaim(); claim != nil {
 		return ab.claim(claim)
 	}
-	b := c.entry.GetBatch()
+	b := c.GetBatch()
 	if !ab.state.claim.AcceptsStamp(Token(b.Stamp)) {
 		return ErrStale
 	}
@@ -149,7 +150,7 @@ func (ab *applyBatch) applyOp(stamp Token, op *fsmpb.Op) *fsmpb.Result {
 // applyNew applies an operation that is not a duplicate. The operation must be well formed and
 // known in the cluster's version, and its guards must be current.
 func (ab *applyBatch) applyNew(s *session, op *fsmpb.Op) *fsmpb.Result {
-	if reason := validateOp(op); reason != "" {
+	if reason := command.Validate(op); reason != "" {
 		return invalid(reason)
 	}
 	if ab.m.options.minVersion(op) > ab.state.counters.version {
@@ -245,7 +246,7 @@ func (ab *applyBatch) dispatchLockOp(op *fsmpb.Op) *fsmpb.Result {
 	case *fsmpb.Op_PassTime:
 		return ab.passTime(k.PassTime)
 	}
-	return invalid("no kind") // validateOp has refused it
+	return invalid("no kind") // command.Validate has refused it
 }
 
 // guardHolds reports whether the grant that a guard names is current.
@@ -315,6 +316,8 @@ func (ab *applyBatch) emit(e Event) { ab.out.Events = append(ab.out.Events, e) }
 
 func status(s fsmpb.Result_Status) *fsmpb.Result { return &fsmpb.Result{Status: s} }
 
+// invalid returns the result of a rejected operation. Sessions store the reason, so rewording one
+// makes replicas of different versions diverge.
 func invalid(reason string) *fsmpb.Result {
 	return &fsmpb.Result{Status: fsmpb.Result_INVALID, Reason: reason}
 }

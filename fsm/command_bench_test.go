@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
+	"github.com/oarlock/oarlock/fsm/internal/command"
 )
 
 // script generates operations round by round, and predicts the tokens and revisions they will get.
@@ -169,7 +170,7 @@ func BenchmarkEntry(b *testing.B) {
 	b.Run("decode", func(b *testing.B) {
 		b.ReportAllocs()
 		for b.Loop() {
-			if parseEntry(data).entry == nil {
+			if command.Parse(data) == nil {
 				b.Fatal("not decoded")
 			}
 		}

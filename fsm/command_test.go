@@ -6,10 +6,11 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
+	"github.com/oarlock/oarlock/fsm/internal/command"
 )
 
-// parse gives the same result as the protobuf library, which binaries without the generated decoder
-// use. Otherwise replicas would diverge. parse does not retain its input.
+// Parse gives the same result as the protobuf library, which binaries without the generated decoder
+// use. Otherwise replicas would diverge. Parse does not retain its input.
 func FuzzParse(f *testing.F) {
 	for _, op := range []*fsmpb.Op{putOp("k", "v"), ttlOp("k", "", 5e9), addOp("n", -3), endOp(1), txnOp(nil, readPart("n"), part(deleteOp("k"))), {}} {
 		f.Add(mustEncode(f, batchEntry(1, op)))
@@ -17,13 +18,13 @@ func FuzzParse(f *testing.F) {
 	f.Add([]byte{0x78, 1})    // an unknown field
 	f.Add([]byte{0x0a, 1, 1}) // a known field with the wrong wire type
 	f.Fuzz(func(t *testing.T, data []byte) {
-		parseEntry(data)
+		command.Parse(data)
 		want := new(fsmpb.Entry)
 		if proto.Unmarshal(data, want) != nil {
 			return
 		}
 		b := mustEncode(t, want)
-		got := parseEntry(b).entry
+		got := command.Parse(b)
 		clear(b)
 		if !proto.Equal(got, want) {
 			t.Errorf("%x: got %v, want %v", data, got, want)
@@ -49,7 +50,7 @@ func FuzzMachine_Takes(f *testing.F) {
 			return
 		}
 		b, got := mustEncode(t, batchEntry(1, op)), new(fsmpb.Entry)
-		if err, want := proto.Unmarshal(b, got), parseEntry(b).entry; err != nil || !proto.Equal(got, want) {
+		if err, want := proto.Unmarshal(b, got), command.Parse(b); err != nil || !proto.Equal(got, want) {
 			t.Errorf("%x: got %v, %v, want %v", data, got, err, want)
 		}
 	})

@@ -5,7 +5,7 @@ import (
 	"go/parser"
 	"go/token"
 	"math/rand/v2"
-	"os"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"strconv"
@@ -40,24 +40,22 @@ func TestDeterminism_SameLogSameResults(t *testing.T) {
 func TestDeterminism_DependsOnlyOnTheLog(t *testing.T) {
 	imports := []string{"math/rand", "math/rand/v2", "crypto/rand", "os", "net", "runtime", "syscall", "maps"}
 	clocks := []string{"Now", "Since", "Until", "After", "AfterFunc", "NewTimer", "NewTicker", "Tick", "Sleep"}
-	files, err := os.ReadDir(".")
-	if err != nil {
-		t.Fatal(err)
-	}
+	own, _ := filepath.Glob("*.go")
+	internal, _ := filepath.Glob("internal/*/*.go")
 	looked := 0
-	for _, f := range files {
-		if !strings.HasSuffix(f.Name(), ".go") || strings.HasSuffix(f.Name(), "_test.go") {
+	for _, f := range slices.Concat(own, internal) {
+		if strings.HasSuffix(f, "_test.go") {
 			continue
 		}
 		looked++
 		set := token.NewFileSet()
-		file, err := parser.ParseFile(set, f.Name(), nil, 0)
+		file, err := parser.ParseFile(set, f, nil, 0)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, i := range file.Imports {
 			if path, _ := strconv.Unquote(i.Path.Value); slices.Contains(imports, path) {
-				t.Errorf("%s imports %s", f.Name(), path)
+				t.Errorf("%s imports %s", f, path)
 			}
 		}
 		ast.Inspect(file, func(n ast.Node) bool {

@@ -27,7 +27,7 @@ func goldens() []golden {
 		{file: "v1.snapshot", hash: 0x1f4689f5213571a0, applied: 6, build: goldenShard, oldest: 4, frozen: true},
 		// This snapshot has a history, ephemeral and expiring records, and every kind of result.
 		{file: "v1-history.snapshot", hash: 0x8b8eb8088bfa2665, applied: 16, build: goldenConfig, oldest: 3, frozen: true},
-		// This snapshot has separate values, an unfinished ending and unswept history.
+		// This snapshot has separate values, an unfinished session cleanup and unswept history.
 		{file: "v2.snapshot", hash: 0xf3d6034e1c8612b8, applied: 21, build: goldenFormat2, oldest: 19},
 	}
 }

@@ -152,10 +152,10 @@ func (ab *applyBatch) saveJob(j *job, result []byte) {
 
 // prefetchJobs reads the results of the jobs that cmds ask for, for the same reason as prefetch. It
 // omits jobs that are absent or not completed.
-func (m *Machine) prefetchJobs(gen generationPrefix, cmds []command) map[string][]byte {
+func (m *Machine) prefetchJobs(gen generationPrefix, cmds []*fsmpb.Entry) map[string][]byte {
 	results := map[string][]byte{}
 	for _, c := range cmds {
-		for _, op := range c.entry.GetBatch().GetOps() {
+		for _, op := range c.GetBatch().GetOps() {
 			k := op.GetLock()
 			if k == nil || k.Kind != fsmpb.Lock_JOB {
 				continue

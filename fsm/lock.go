@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
+	"github.com/oarlock/oarlock/fsm/internal/command"
 )
 
 // lock grants names at once or joins their queues. Locks are not reentrant: a session that asks
@@ -16,7 +17,7 @@ func (ab *applyBatch) lock(s *session, seq uint64, k *fsmpb.Lock) *fsmpb.Result 
 		}
 	}
 	free := true
-	for name := range lockNames(k) {
+	for name := range command.LockNames(k) {
 		l := ab.state.locks[lockKey{k.Kind, string(name)}]
 		if l == nil {
 			continue
@@ -34,7 +35,7 @@ func (ab *applyBatch) lock(s *session, seq uint64, k *fsmpb.Lock) *fsmpb.Result 
 		maxHold: time.Duration(k.MaxHold), grace: time.Duration(k.Grace),
 	}
 	c.locks = c.inline[:0]
-	for name := range lockNames(k) {
+	for name := range command.LockNames(k) {
 		c.locks = append(c.locks, ab.state.getOrCreateLock(k.Kind, name))
 	}
 	ab.savePermits(c.locks[0], k.Permits)
@@ -191,18 +192,4 @@ func (ab *applyBatch) saveLockDelay(d *lockDelay) {
 // event returns an event about a claimant of the lock.
 func (l *lock) event(k EventKind, c *claimant, reason Reason) Event {
 	return Event{Kind: k, Of: l.key.kind, Reason: reason, Session: c.session.id, Seq: c.seq, Token: c.token, Name: l.name}
-}
-
-// lockNames yields all names that a Lock asks for.
-func lockNames(k *fsmpb.Lock) func(yield func([]byte) bool) {
-	return func(yield func([]byte) bool) {
-		if !yield(k.Name) {
-			return
-		}
-		for _, name := range k.Names {
-			if !yield(name) {
-				return
-			}
-		}
-	}
 }

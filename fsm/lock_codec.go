@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
+	"github.com/oarlock/oarlock/fsm/internal/command"
 )
 
 func appendClaimant(b []byte, c *claimant) []byte {
@@ -33,7 +34,7 @@ func decodeClaimant(b []byte) (*claimant, []lockKey, error) {
 	n := r.uint()
 	if r.corrupt || n == 0 || n > 1+MaxNames || c.ticket == 0 || c.token != 0 && c.token < c.ticket ||
 		c.token == 0 && (c.started || c.revoke) ||
-		kind > fsmpb.Lock_JOB || mode > fsmpb.Lock_PERMIT || !validLockMode(kind, mode, int(n)) {
+		kind > fsmpb.Lock_JOB || mode > fsmpb.Lock_PERMIT || !command.ValidLockMode(kind, mode, int(n)) {
 		return nil, nil, fmt.Errorf("%w: lock's claimant", ErrCorrupt)
 	}
 	keys := make([]lockKey, 0, n)
@@ -45,11 +46,6 @@ func decodeClaimant(b []byte) (*claimant, []lockKey, error) {
 		keys = append(keys, lockKey{kind, name})
 	}
 	return c, keys, r.finish("lock's claimant")
-}
-
-// validLockMode reports whether a kind of lock supports that mode and that number of names.
-func validLockMode(kind fsmpb.Lock_Kind, mode fsmpb.Lock_Mode, names int) bool {
-	return mode == fsmpb.Lock_EXCLUSIVE && (names == 1 || kind == fsmpb.Lock_LOCK) || kind == fsmpb.Lock_LOCK && names == 1
 }
 
 func appendPermits(b []byte, permits uint32) []byte {

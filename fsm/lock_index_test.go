@@ -15,7 +15,7 @@ import (
 
 // After any additions and removals, locks are listed in order from any key, and a listing can stop
 // anywhere.
-func TestOrdered_Random(t *testing.T) {
+func TestLockIndex_Random(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 3))
 	o := newLockIndex()
 	in := map[lockKey]*lock{}
@@ -86,8 +86,8 @@ func TestMachine_Locks_Pages(t *testing.T) {
 	}
 }
 
-// BenchmarkOrdered replaces the oldest of n held locks, and lists a page of 100.
-func BenchmarkOrdered(b *testing.B) {
+// BenchmarkLockIndex replaces the oldest of n held locks, and lists a page of 100.
+func BenchmarkLockIndex(b *testing.B) {
 	for _, n := range []int{512, 100_000} {
 		o, locks := newLockIndex(), make([]*lock, n)
 		for i, x := range rand.New(rand.NewPCG(1, 2)).Perm(n) {

@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
+	"github.com/oarlock/oarlock/fsm/internal/command"
 )
 
 // Options configures a Machine. All replicas of a shard must use the same options, except for
@@ -61,7 +62,7 @@ type Machine struct {
 	keyspace       keyspaceGuard
 	listCache      changedKeysCache // used inside keyspace; Restore clears it
 	readCache      readCache
-	decoders       sync.Pool // holds one opDecoder, which an idle shard frees
+	decoders       sync.Pool // holds one command.Decoder, which an idle shard frees
 
 	// mu guards the fields below. Apply holds it from changing state until the change is visible in
 	// the storage or in pending. So a reader that alternates between memory and the storage never
@@ -83,7 +84,7 @@ func Open(db *pebble.DB, shard, replica uint64, o Options) (*Machine, error) {
 		o.MaxVersion = Version
 	}
 	if o.minVersion == nil {
-		o.minVersion = minVersionOf
+		o.minVersion = command.MinVersion
 	}
 	if o.sweepStep == 0 {
 		o.sweepStep, o.compactStep = sweepStep, compactStep
@@ -98,7 +99,7 @@ func Open(db *pebble.DB, shard, replica uint64, o Options) (*Machine, error) {
 		return nil, fmt.Errorf("open state machine: %w: first version is %d, this machine knows up to %d", ErrVersion, o.FirstVersion, o.MaxVersion)
 	}
 	m := &Machine{db: db, shard: shard, replica: replica, options: o}
-	m.decoders.New = func() any { return new(opDecoder) }
+	m.decoders.New = func() any { return new(command.Decoder) }
 	if err := m.open(); err != nil {
 		return nil, fmt.Errorf("open state machine of shard %d, replica %d: %w", shard, replica, err)
 	}
@@ -145,15 +146,16 @@ func (m *Machine) Apply(es []Entry) ([]Applied, error) {
 		return nil, err
 	}
 	defer m.keyspace.leave()
-	cmds := make([]command, 0, len(es))
+	cmds := make([]*fsmpb.Entry, 0, len(es))
 	for len(es) > 0 && es[0].Index <= m.Applied() {
 		es = es[1:]
 	}
-	d := m.decoders.Get().(*opDecoder)
+	// Decoding needs no state, so it is done before the machine is locked.
+	d := m.decoders.Get().(*command.Decoder)
 	defer m.decoders.Put(d)
-	defer d.reset()
+	defer d.Reset()
 	for _, e := range es {
-		cmds = append(cmds, d.parse(e.Data))
+		cmds = append(cmds, d.Parse(e.Data))
 	}
 	m.prefetch(gen, cmds)
 	jobs := m.prefetchJobs(gen, cmds)
@@ -181,7 +183,7 @@ func (m *Machine) Apply(es []Entry) ([]Applied, error) {
 // applySome applies entries as one write to the storage, or as part of a deferred write. It stops
 // at applyBytes and returns the number of entries applied. Its error comes from applyEntries or the
 // storage.
-func (m *Machine) applySome(gen generationPrefix, es []Entry, cmds []command, jobs map[string][]byte, done *[]Applied) (n int, err error) {
+func (m *Machine) applySome(gen generationPrefix, es []Entry, cmds []*fsmpb.Entry, jobs map[string][]byte, done *[]Applied) (n int, err error) {
 	if m.uncommitted == nil {
 		m.uncommitted = m.newApplyBatch(gen)
 	}

@@ -344,11 +344,11 @@ func TestMachine_Apply_Pieces(t *testing.T) {
 	const n = applyBytes/(2*MaxValue) + 4
 	at, one := owned(t), owned(t)
 	var es []Entry
-	var cmds []command
+	var cmds []*fsmpb.Entry
 	for i := range n {
 		e := batchEntry(at.stamp, putOp(fmt.Sprint(i), strings.Repeat("v", MaxValue)))
 		es = append(es, Entry{at.index + 1 + uint64(i), encode(t, e)})
-		cmds = append(cmds, command{e})
+		cmds = append(cmds, e)
 		one.raw(e)
 	}
 	sp, err := at.m.keyspace.enter()

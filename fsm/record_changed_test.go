@@ -61,7 +61,7 @@ func TestMachine_List_ForgetsAtRestore(t *testing.T) {
 }
 
 // The cache is bounded in count and in size, and keeps the entry of the latest page.
-func TestLookbacks_Bounded(t *testing.T) {
+func TestChangedKeysCache_Bounded(t *testing.T) {
 	var s changedKeysCache
 	for at := range Revision(20) {
 		s.put(&changedKeys{at: at, size: 1})

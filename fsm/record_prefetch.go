@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
+	"github.com/oarlock/oarlock/fsm/internal/command"
 )
 
 // prefetchBytes bounds the size of the records that one prefetch caches.
@@ -11,7 +12,7 @@ const prefetchBytes = 32 << 20
 // memory do not wait for the disk. This is safe because records that a concurrent Flush writes are
 // already in the record cache, and nothing else changes records. A record that cannot be read or
 // does not fit is skipped. It is then read, or fails, where it is needed.
-func (m *Machine) prefetch(gen generationPrefix, cmds []command) {
+func (m *Machine) prefetch(gen generationPrefix, cmds []*fsmpb.Entry) {
 	size, limit := 0, prefetchBytes
 	fetch := func(key []byte, needsValue bool) {
 		if size >= limit {
@@ -36,7 +37,7 @@ func (m *Machine) prefetch(gen generationPrefix, cmds []command) {
 		}
 	}
 	for _, c := range cmds {
-		for _, op := range c.entry.GetBatch().GetOps() {
+		for _, op := range c.GetBatch().GetOps() {
 			limit = prefetchBytes
 			if op.GetExpireRecords() != nil || op.GetAgeRecords() != nil {
 				limit = min(limit, size+MaxDeletedBytes+1) // the next operation handles the rest
@@ -88,10 +89,10 @@ func keysOf(op *fsmpb.Op, yield func(key []byte, needsValue bool)) {
 			yield(c.Key, c.Target == fsmpb.Condition_VALUE)
 		}
 		for _, x := range k.Txn.Then {
-			yield(txnOpKey(x), readsValue(x))
+			yield(command.TxnOpKey(x), readsValue(x))
 		}
 		for _, x := range k.Txn.Else {
-			yield(txnOpKey(x), readsValue(x))
+			yield(command.TxnOpKey(x), readsValue(x))
 		}
 	case *fsmpb.Op_ExpireRecords:
 		for _, x := range k.ExpireRecords.Records {

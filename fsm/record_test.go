@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
+	"github.com/oarlock/oarlock/fsm/internal/command"
 )
 
 // keys returns the keys of all records, with what each record depends on.
@@ -277,7 +278,7 @@ func TestMachine_AgeRecords_Left(t *testing.T) {
 	const most = MaxDeletedBytes / MaxValue
 	for _, op := range []*fsmpb.Op{expireOp(refs...), ageOp(refs...)} {
 		s.m.state.records = recordCache{}
-		s.m.prefetch(s.m.keyspace.gen, []command{parseEntry(encode(t, batchEntry(s.stamp, op)))})
+		s.m.prefetch(s.m.keyspace.gen, []*fsmpb.Entry{command.Parse(encode(t, batchEntry(s.stamp, op)))})
 		// The extra record is the one that exceeds the limit.
 		if got := len(s.m.state.records.young); got != most+1 {
 			t.Errorf("read beforehand: got %d records, want %d", got, most+1)

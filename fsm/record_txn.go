@@ -5,6 +5,7 @@ import (
 	"cmp"
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
+	"github.com/oarlock/oarlock/fsm/internal/command"
 )
 
 // A plannedChange is a change that a transaction will make once all its operations have succeeded.
@@ -32,7 +33,7 @@ func (ab *applyBatch) transact(s *session, x *fsmpb.Txn) *fsmpb.Result {
 	}
 	var steps []plannedChange
 	for _, op := range ops {
-		old, err := ab.liveRowFor(txnOpKey(op), readsValue(op))
+		old, err := ab.liveRowFor(command.TxnOpKey(op), readsValue(op))
 		if err != nil {
 			return ab.fail(err)
 		}
@@ -42,7 +43,7 @@ func (ab *applyBatch) transact(s *session, x *fsmpb.Txn) *fsmpb.Result {
 		}
 		res.Answers = append(res.Answers, answer)
 		if rec != nil || answer.Deleted {
-			steps = append(steps, plannedChange{txnOpKey(op), old, rec})
+			steps = append(steps, plannedChange{command.TxnOpKey(op), old, rec})
 		}
 	}
 	if len(steps) > 0 {
@@ -110,18 +111,3 @@ func satisfies(want fsmpb.Condition_Compare, order int) bool {
 
 // readsValue reports whether an operation of a transaction needs the record's current value.
 func readsValue(op *fsmpb.TxnOp) bool { return op.GetRead() != nil || op.GetAdd() != nil }
-
-// txnOpKey returns the key that an operation of a transaction names, or nil if it has no kind.
-func txnOpKey(op *fsmpb.TxnOp) []byte {
-	switch k := op.Kind.(type) {
-	case *fsmpb.TxnOp_Put:
-		return k.Put.Key
-	case *fsmpb.TxnOp_Delete:
-		return k.Delete.Key
-	case *fsmpb.TxnOp_Add:
-		return k.Add.Key
-	case *fsmpb.TxnOp_Read:
-		return k.Read.Key
-	}
-	return nil
-}

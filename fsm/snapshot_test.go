@@ -141,7 +141,7 @@ func TestSnapshot_Save_Fails(t *testing.T) {
 	}
 }
 
-// foreign counts the keys of the replica that are not in its current space.
+// foreign counts the keys of the replica that are not in its current generation.
 func foreign(t testing.TB, db *pebble.DB, sp generationPrefix) int {
 	t.Helper()
 	n := 0

@@ -165,7 +165,11 @@ func TestMachine_Lag_Replay(t *testing.T) {
 			t.Parallel()
 			g := newGenerator(t, seed)
 			g.rarely = func(op *fsmpb.Op) bool {
-				return recordOpBody(op) != nil || op.GetLock().GetKind() == fsmpb.Lock_JOB
+				switch op.Kind.(type) {
+				case *fsmpb.Op_DeletePrefix, *fsmpb.Op_Add, *fsmpb.Op_Txn, *fsmpb.Op_ExpireRecords, *fsmpb.Op_AgeRecords, *fsmpb.Op_Compact, *fsmpb.Op_Sweep:
+					return true
+				}
+				return op.GetLock().GetKind() == fsmpb.Lock_JOB
 			}
 			ref, es, want := g.log(300)
 			p := &replica{t: t, r: rand.New(rand.NewPCG(seed, 3)), id: 1, options: Options{Lag: 8 << 10 << (2 * seed)}}

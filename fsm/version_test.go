@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
+	"github.com/oarlock/oarlock/fsm/internal/command"
 )
 
 // second and firstOnly stand for two binaries. The second version has one more operation, which
@@ -18,7 +19,7 @@ func second() Options {
 		if op.GetTouch() != nil {
 			return 2
 		}
-		return minVersionOf(op)
+		return command.MinVersion(op)
 	}}
 }
 
@@ -27,7 +28,7 @@ func firstOnly() Options {
 		if op.GetTouch() != nil {
 			return 0
 		}
-		return minVersionOf(op)
+		return command.MinVersion(op)
 	}}
 }
 
@@ -169,7 +170,7 @@ func TestMachine_Takes(t *testing.T) {
 	for name, bad := range unknownEntries() {
 		e := bad()
 		b := e.GetBatch()
-		if b == nil || e.Version > 1 || hasUnknown(b) { // the owner sets this part of an entry
+		if b == nil || e.Version > 1 || command.HasUnknown(b) { // the owner sets this part of an entry
 			continue
 		}
 		for i, op := range b.Ops {

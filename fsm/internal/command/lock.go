@@ -1,4 +1,4 @@
-package fsm
+package command
 
 import (
 	"fmt"
@@ -42,7 +42,7 @@ func lockOpBody(op *fsmpb.Op) proto.Message {
 	return nil
 }
 
-// validateLockOp is the part of validateOp for operations on a lock, an election or a job.
+// validateLockOp is the part of Validate for operations on a lock, an election or a job.
 func validateLockOp(op *fsmpb.Op) string {
 	m := opBody(op)
 	if x, ok := m.(opWithKind); ok && x.GetKind() < 0 {
@@ -78,7 +78,7 @@ func validateLock(k *fsmpb.Lock) string {
 	if len(k.Names) > MaxNames {
 		return fmt.Sprintf("%d further names, not up to %d", len(k.Names), MaxNames)
 	}
-	if k.Kind < 0 || k.Mode < 0 || !validLockMode(k.Kind, k.Mode, 1+len(k.Names)) {
+	if k.Kind < 0 || k.Mode < 0 || !ValidLockMode(k.Kind, k.Mode, 1+len(k.Names)) {
 		return "kind, mode and number of names do not combine"
 	}
 	if reason := validateNames(k); reason != "" {
@@ -100,7 +100,7 @@ func validateNames(k *fsmpb.Lock) string {
 		return validateSize("name", len(k.Name), 1, MaxName)
 	}
 	seen := make(map[string]bool, len(k.Names))
-	for name := range lockNames(k) {
+	for name := range LockNames(k) {
 		if reason := validateSize("name", len(name), 1, MaxName); reason != "" {
 			return reason
 		}
@@ -125,4 +125,23 @@ func validateDuration(what string, ns int64, limit time.Duration) string {
 		return fmt.Sprintf("%s of %v, not 0 to %v", what, time.Duration(ns), limit)
 	}
 	return ""
+}
+
+// ValidLockMode reports whether a kind of lock supports that mode and that number of names.
+func ValidLockMode(kind fsmpb.Lock_Kind, mode fsmpb.Lock_Mode, names int) bool {
+	return mode == fsmpb.Lock_EXCLUSIVE && (names == 1 || kind == fsmpb.Lock_LOCK) || kind == fsmpb.Lock_LOCK && names == 1
+}
+
+// LockNames yields all names that a Lock asks for.
+func LockNames(k *fsmpb.Lock) func(yield func([]byte) bool) {
+	return func(yield func([]byte) bool) {
+		if !yield(k.Name) {
+			return
+		}
+		for _, name := range k.Names {
+			if !yield(name) {
+				return
+			}
+		}
+	}
 }

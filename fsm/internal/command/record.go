@@ -1,4 +1,4 @@
-package fsm
+package command
 
 import (
 	"fmt"
@@ -29,21 +29,21 @@ func recordOpBody(op *fsmpb.Op) proto.Message {
 	return nil
 }
 
-// recordOpHasUnknown is the part of hasUnknownInside for operations on config records.
+// recordOpHasUnknown is the part of HasUnknownInside for operations on config records.
 func recordOpHasUnknown(op *fsmpb.Op) bool {
 	for _, x := range op.GetExpireRecords().GetRecords() {
-		if hasUnknown(x) {
+		if HasUnknown(x) {
 			return true
 		}
 	}
 	for _, x := range op.GetAgeRecords().GetRecords() {
-		if hasUnknown(x) {
+		if HasUnknown(x) {
 			return true
 		}
 	}
 	x := op.GetTxn()
 	for _, c := range x.GetIf() {
-		if hasUnknown(c) || c.Target > fsmpb.Condition_CREATE || c.Compare > fsmpb.Condition_GREATER {
+		if HasUnknown(c) || c.Target > fsmpb.Condition_CREATE || c.Compare > fsmpb.Condition_GREATER {
 			return true
 		}
 	}
@@ -61,10 +61,10 @@ func recordOpHasUnknown(op *fsmpb.Op) bool {
 }
 
 func txnOpHasUnknown(o *fsmpb.TxnOp) bool {
-	return hasUnknown(o) || hasUnknown(o.GetPut()) || hasUnknown(o.GetDelete()) || hasUnknown(o.GetAdd()) || hasUnknown(o.GetRead())
+	return HasUnknown(o) || HasUnknown(o.GetPut()) || HasUnknown(o.GetDelete()) || HasUnknown(o.GetAdd()) || HasUnknown(o.GetRead())
 }
 
-// validateRecordOp is the part of validateOp for operations on config records.
+// validateRecordOp is the part of Validate for operations on config records.
 func validateRecordOp(op *fsmpb.Op) string {
 	switch k := op.Kind.(type) {
 	case *fsmpb.Op_Put:
@@ -132,7 +132,7 @@ func validateTxn(op *fsmpb.Op, x *fsmpb.Txn) string {
 			if reason := validateTxnOp(op, o); reason != "" {
 				return reason
 			}
-			key := txnOpKey(o)
+			key := TxnOpKey(o)
 			size += len(key) + len(o.GetPut().GetValue())
 			if o.GetRead() != nil {
 				continue
@@ -156,7 +156,7 @@ func validateTxnOp(op *fsmpb.Op, o *fsmpb.TxnOp) string {
 	if x := o.GetPut(); x != nil {
 		return validatePut(op, x)
 	}
-	return validateKey(txnOpKey(o))
+	return validateKey(TxnOpKey(o))
 }
 
 func validateCondition(c *fsmpb.Condition) string {
@@ -169,4 +169,19 @@ func validateCondition(c *fsmpb.Condition) string {
 		return "a value's condition with a number, or a number's with a value"
 	}
 	return firstReason(validateKey(c.Key), validateSize("value", len(c.Value), 0, MaxValue))
+}
+
+// TxnOpKey returns the key that an operation of a transaction names, or nil if it has no kind.
+func TxnOpKey(op *fsmpb.TxnOp) []byte {
+	switch k := op.Kind.(type) {
+	case *fsmpb.TxnOp_Put:
+		return k.Put.Key
+	case *fsmpb.TxnOp_Delete:
+		return k.Delete.Key
+	case *fsmpb.TxnOp_Add:
+		return k.Add.Key
+	case *fsmpb.TxnOp_Read:
+		return k.Read.Key
+	}
+	return nil
 }

@@ -28,7 +28,7 @@ func pairs(t testing.TB, m *Machine) (all []pair) {
 
 // A snapshot whose records, sessions and history are inconsistent is rejected and leaves the state
 // unchanged. The same snapshot reassembled without damage is accepted.
-func TestMachine_Restore_UnsoundConfig(t *testing.T) {
+func TestMachine_Restore_CorruptRecords(t *testing.T) {
 	s, id := stocked(t)
 	s.do(prefixOp("p/"))
 	sp := s.m.keyspace.gen

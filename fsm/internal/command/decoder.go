@@ -1,4 +1,4 @@
-package fsm
+package command
 
 import (
 	"google.golang.org/protobuf/encoding/protowire"
@@ -15,10 +15,10 @@ const (
 	fieldPut    = 26
 )
 
-// An opDecoder is like parseEntry, but its operations are valid only until the next reset, because
+// A Decoder is like Parse, but its operations are valid only until the next Reset, because
 // it decodes the most common ones into reused memory. Names, keys and values are newly allocated
 // and may be retained, except for the name in an Unlock. The zero value is ready to use.
-type opDecoder struct {
+type Decoder struct {
 	list    []*fsmpb.Op // of all entries, one after the other
 	ops     slab[fsmpb.Op]
 	locks   slab[oneof[fsmpb.Op_Lock, fsmpb.Lock]]
@@ -38,8 +38,8 @@ type unlockBuffer struct {
 	name [40]byte
 }
 
-// parse decodes an entry. It leaves malformed entries to parseEntry.
-func (d *opDecoder) parse(data []byte) command {
+// Parse decodes an entry. It leaves malformed entries to the function [Parse].
+func (d *Decoder) Parse(data []byte) *fsmpb.Entry {
 	e := new(fsmpb.Entry)
 	ok := splitField(data, e, fieldBatch, func(batch []byte) bool {
 		if e.GetBatch() == nil {
@@ -55,14 +55,14 @@ func (d *opDecoder) parse(data []byte) command {
 		})
 	})
 	if !ok {
-		return parseEntry(data)
+		return Parse(data)
 	}
-	return command{e}
+	return e
 }
 
 // op returns an empty operation to decode data into. If a common kind follows the leading varint
 // fields of data, the operation has an empty body of that kind, which the generated decoder fills.
-func (d *opDecoder) op(data []byte) *fsmpb.Op {
+func (d *Decoder) op(data []byte) *fsmpb.Op {
 	number, typ, tag := protowire.ConsumeTag(data)
 	for tag > 0 && typ == protowire.VarintType {
 		_, n := protowire.ConsumeVarint(data[tag:])
@@ -84,8 +84,8 @@ func (d *opDecoder) op(data []byte) *fsmpb.Op {
 	return op
 }
 
-// reset invalidates all decoded operations.
-func (d *opDecoder) reset() {
+// Reset invalidates all decoded operations.
+func (d *Decoder) Reset() {
 	clear(d.list)
 	if d.list = d.list[:0]; cap(d.list) > 2*maxSlab {
 		d.list = nil

@@ -1,0 +1,191 @@
+package command
+
+import (
+	"fmt"
+	"time"
+	"unicode/utf8"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/oarlock/oarlock/fsm/fsmpb"
+)
+
+// Parse decodes an entry, or returns nil if it is malformed. If the generated decoder rejects it,
+// the protobuf library's decoder decides: a known field with a different wire type counts as
+// unknown, not as malformed.
+func Parse(data []byte) *fsmpb.Entry {
+	e := new(fsmpb.Entry)
+	if e.UnmarshalVT(data) != nil && proto.Unmarshal(data, e) != nil {
+		return nil
+	}
+	return e
+}
+
+// ValidText reports whether the strings of an operation are UTF-8, as protobuf requires. The
+// generated codec does not check this, and a binary without that codec would reject an entry that
+// other replicas apply.
+func ValidText(op *fsmpb.Op) bool {
+	return utf8.ValidString(op.GetOpenSession().GetNode()) && utf8.ValidString(op.GetEndFormer().GetNode()) && utf8.ValidString(op.GetTransfer().GetNode())
+}
+
+// MinVersion returns the version that introduced the operation's kind, or zero if the kind is
+// unknown.
+func MinVersion(op *fsmpb.Op) uint32 {
+	switch {
+	case opBody(op) == nil:
+		return 0
+	case op.GetSweep() != nil:
+		return 2
+	}
+	return 1
+}
+
+// opBody returns the message of the operation's kind, or nil if the kind is unknown.
+func opBody(op *fsmpb.Op) proto.Message {
+	switch k := op.Kind.(type) {
+	case *fsmpb.Op_OpenSession:
+		return k.OpenSession
+	case *fsmpb.Op_EndSessions:
+		return k.EndSessions
+	case *fsmpb.Op_EndFormer:
+		return k.EndFormer
+	case *fsmpb.Op_Renew:
+		return k.Renew
+	case *fsmpb.Op_Checkpoint:
+		return k.Checkpoint
+	case *fsmpb.Op_Release:
+		return k.Release
+	case *fsmpb.Op_Raise:
+		return k.Raise
+	case *fsmpb.Op_Lock:
+		return k.Lock
+	case *fsmpb.Op_Unlock:
+		return k.Unlock
+	case *fsmpb.Op_CancelLock:
+		return k.CancelLock
+	case *fsmpb.Op_Put:
+		return k.Put
+	case *fsmpb.Op_Delete:
+		return k.Delete
+	case *fsmpb.Op_CompareAndSwap:
+		return k.CompareAndSwap
+	case *fsmpb.Op_Touch:
+		return k.Touch
+	}
+	if m := recordOpBody(op); m != nil {
+		return m
+	}
+	return lockOpBody(op)
+}
+
+// HasUnknown reports whether m itself has a field that this version does not know.
+func HasUnknown(m proto.Message) bool {
+	if x, ok := m.(interface{ HasUnknown() bool }); ok {
+		return x.HasUnknown()
+	}
+	return len(m.ProtoReflect().GetUnknown()) > 0
+}
+
+// HasUnknownInside reports whether a message nested in an operation contains anything unknown.
+func HasUnknownInside(op *fsmpb.Op) bool {
+	for _, g := range op.Guards {
+		if HasUnknown(g) || g.Kind > fsmpb.Guard_JOB {
+			return true
+		}
+	}
+	for _, s := range op.GetCheckpoint().GetSessions() {
+		if HasUnknown(s) {
+			return true
+		}
+	}
+	for _, s := range op.GetRelease().GetSessions() {
+		if HasUnknown(s) {
+			return true
+		}
+	}
+	m := opBody(op)
+	k, ok := m.(opWithKind)
+	return HasUnknown(m) || recordOpHasUnknown(op) || ok && k.GetKind() > fsmpb.Lock_JOB || op.GetLock().GetMode() > fsmpb.Lock_PERMIT
+}
+
+// Validate returns the reason why an operation is malformed, or "" if it is well formed.
+func Validate(op *fsmpb.Op) string {
+	for _, g := range op.Guards {
+		if g.Kind <= fsmpb.Guard_KIND_UNSPECIFIED {
+			return "guard without a kind"
+		}
+	}
+	switch k := op.Kind.(type) {
+	case nil:
+		return "no kind"
+	case *fsmpb.Op_OpenSession:
+		o := k.OpenSession
+		return firstReason(validateSize("node", len(o.Node), 1, MaxNode), validateSize("nonce", len(o.Nonce), NonceSize, NonceSize),
+			validatePositive("ttl", o.Ttl, MaxTTL))
+	case *fsmpb.Op_EndSessions:
+		return validateSessionCount(max(len(k.EndSessions.Ids), len(k.EndSessions.Unheard)))
+	case *fsmpb.Op_Renew:
+		return validateSessionCount(len(k.Renew.Ids))
+	case *fsmpb.Op_EndFormer:
+		return firstReason(validateSize("node", len(k.EndFormer.Node), 1, MaxNode), validateSessionCount(len(k.EndFormer.Unheard)))
+	case *fsmpb.Op_Checkpoint:
+		return validateSilences(k.Checkpoint.Sessions)
+	case *fsmpb.Op_Release:
+		return validateSilences(k.Release.Sessions)
+	case *fsmpb.Op_Lock:
+		return firstReason(requireSession(op), validateLock(k.Lock))
+	case *fsmpb.Op_CancelLock:
+		if k.CancelLock.Seq == 0 || k.CancelLock.Seq == op.Seq {
+			return "cancels nothing or itself"
+		}
+		return requireSession(op)
+	}
+	return firstReason(validateRecordOp(op), validateLockOp(op))
+}
+
+func validateSilences(ss []*fsmpb.Checkpoint_Silence) string {
+	for _, s := range ss {
+		if s.Silence < 0 {
+			return "negative silence"
+		}
+	}
+	return validateSessionCount(len(ss))
+}
+
+func validateSessionCount(ids int) string {
+	if ids > MaxIDs {
+		return fmt.Sprintf("%d sessions, not up to %d", ids, MaxIDs)
+	}
+	return ""
+}
+
+func requireSession(op *fsmpb.Op) string {
+	if op.Session == 0 {
+		return "needs a session"
+	}
+	return ""
+}
+
+func validateSize(what string, n, low, high int) string {
+	if n < low || n > high {
+		return fmt.Sprintf("%s of %d bytes, not %d to %d", what, n, low, high)
+	}
+	return ""
+}
+
+func validatePositive(what string, ns int64, limit time.Duration) string {
+	if ns <= 0 || ns > int64(limit) {
+		return fmt.Sprintf("%s of %v, not up to %v", what, time.Duration(ns), limit)
+	}
+	return ""
+}
+
+// firstReason is the first reason that is not empty.
+func firstReason(reasons ...string) string {
+	for _, r := range reasons {
+		if r != "" {
+			return r
+		}
+	}
+	return ""
+}
