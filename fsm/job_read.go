@@ -2,11 +2,8 @@ package fsm
 
 import (
 	"cmp"
-	"errors"
 	"slices"
 	"time"
-
-	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
@@ -73,26 +70,19 @@ func (m *Machine) Jobs(prefix, after []byte, limit, size int) (jobs []JobState, 
 	if string(after) >= string(prefix) && len(after) > 0 {
 		low = append(append(gen.key(nil, kindJob), after...), 0)
 	}
-	it, err := m.db.NewIter(&pebble.IterOptions{LowerBound: low, UpperBound: high})
+	sum := 0
+	err = eachBetween(m.db, low, high, func(suffix, value []byte) error {
+		if more = limit > 0 && len(jobs) == limit || size > 0 && sum >= size; more {
+			return errStopScan
+		}
+		j, result, err := decodeJob(suffix[1:], value)
+		jobs, sum = append(jobs, m.state.jobState(j, result)), sum+len(result)
+		return err
+	})
 	if err != nil {
 		return nil, false, err
 	}
-	sum := 0
-	for ok := it.First(); ok; ok = it.Next() {
-		if limit > 0 && len(jobs) == limit || size > 0 && sum >= size {
-			return jobs, true, it.Close()
-		}
-		v, err := it.ValueAndErr()
-		if err != nil {
-			return nil, false, errors.Join(err, it.Close())
-		}
-		j, result, err := decodeJob(it.Key()[prefixLen+1:], v)
-		if err != nil {
-			return nil, false, errors.Join(err, it.Close())
-		}
-		jobs, sum = append(jobs, m.state.jobState(j, result)), sum+len(result)
-	}
-	return jobs, false, it.Close()
+	return jobs, more, nil
 }
 
 func (st *state) jobState(j *job, result []byte) JobState {

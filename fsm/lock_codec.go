@@ -20,7 +20,7 @@ func appendClaimant(b []byte, c *claimant) []byte {
 	b = appendBytes(b, c.value)
 	b = binary.AppendUvarint(b, uint64(len(c.locks)))
 	for _, l := range c.locks {
-		b = appendString(b, l.key.name)
+		b = appendBytes(b, l.key.name)
 	}
 	return b
 }

@@ -42,13 +42,10 @@ func (idx *lockIndex) remove(l *lock) {
 	}
 }
 
-// from yields the locks whose keys are k or greater, in order. It does not modify o, so readers may
-// call it concurrently.
-func (idx *lockIndex) from(k lockKey) iter.Seq[*lock] { return idx.fromWithin(k, "") }
-
-// fromWithin is like from, but may omit locks whose names lack the prefix. A reader of one name
-// then does not pay for sorting all new locks.
-func (idx *lockIndex) fromWithin(k lockKey, prefix string) iter.Seq[*lock] {
+// from yields the locks whose keys are k or greater, in order. It may omit locks whose names lack
+// the prefix, so that a reader of one name does not pay for sorting all new locks. Readers may call
+// it concurrently.
+func (idx *lockIndex) from(k lockKey, prefix string) iter.Seq[*lock] {
 	return func(yield func(*lock) bool) {
 		first := &lock{key: k}
 		var rest []*lock

@@ -38,7 +38,7 @@ func TestLockIndex_Random(t *testing.T) {
 				want = append(want, x)
 			}
 		}
-		for l := range o.from(k) {
+		for l := range o.from(k, "") {
 			got = append(got, l.key)
 		}
 		if diff := cmp.Diff(want, got, cmp.AllowUnexported(lockKey{})); diff != "" {
@@ -46,7 +46,7 @@ func TestLockIndex_Random(t *testing.T) {
 		}
 		for _, stop := range []int{0, len(want) / 3, len(want) / 2, len(want) - 1} {
 			n := 0
-			for range o.from(k) { // panics if from yields again after the break
+			for range o.from(k, "") { // panics if from yields again after the break
 				if n++; n > stop {
 					break
 				}
@@ -103,7 +103,7 @@ func BenchmarkLockIndex(b *testing.B) {
 		b.Run(fmt.Sprintf("page/%d", n), func(b *testing.B) {
 			for i := 0; b.Loop(); i++ {
 				left := 100
-				for range o.from(locks[i%n].key) {
+				for range o.from(locks[i%n].key, "") {
 					if left--; left == 0 {
 						break
 					}

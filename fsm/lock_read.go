@@ -130,7 +130,7 @@ func (m *Machine) Locks(kind fsmpb.Lock_Kind, prefix, after string, limit int) [
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	var views []LockState
-	for l := range m.state.lockIndex.fromWithin(lockKey{kind, max(prefix, after)}, prefix) {
+	for l := range m.state.lockIndex.from(lockKey{kind, max(prefix, after)}, prefix) {
 		if l.key.kind != kind || !strings.HasPrefix(l.key.name, prefix) && l.key.name > prefix || limit > 0 && len(views) == limit {
 			break
 		}

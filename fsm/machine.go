@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"sync"
@@ -80,17 +81,12 @@ type Machine struct {
 // If the state was raised beyond MaxVersion, Open changes nothing and returns ErrVersion. It can
 // also return ErrCorrupt or a storage error.
 func Open(db *pebble.DB, shard, replica uint64, o Options) (*Machine, error) {
-	if o.MaxVersion == 0 {
-		o.MaxVersion = Version
-	}
+	o.MaxVersion, o.Recent = cmp.Or(o.MaxVersion, Version), cmp.Or(o.Recent, defaultRecent)
 	if o.minVersion == nil {
 		o.minVersion = command.MinVersion
 	}
 	if o.sweepStep == 0 {
 		o.sweepStep, o.compactStep = sweepStep, compactStep
-	}
-	if o.Recent == 0 {
-		o.Recent = defaultRecent
 	}
 	if o.Era > MaxEra {
 		return nil, fmt.Errorf("open state machine: era %d is beyond %d: %w", o.Era, uint64(MaxEra), ErrInvalid)

@@ -1,11 +1,6 @@
 package fsm
 
-import (
-	"errors"
-	"time"
-
-	"github.com/cockroachdb/pebble/v2"
-)
+import "time"
 
 // A Record is one config record.
 type Record struct {
@@ -94,20 +89,15 @@ func (m *Machine) expiringAfter(after []byte) (xs []Timed, err error) {
 	if len(after) > 0 {
 		low = append(low, 0)
 	}
-	it, err := m.db.NewIter(&pebble.IterOptions{LowerBound: low, UpperBound: gen.key(nil, kindTTL+1)})
-	if err != nil {
-		return nil, err
-	}
-	for ok := it.First(); ok && len(xs) < expiringChunk; ok = it.Next() {
-		v, err := it.ValueAndErr()
-		if err != nil {
-			return xs, errors.Join(err, it.Close())
+	err = eachBetween(m.db, low, gen.key(nil, kindTTL+1), func(suffix, value []byte) error {
+		if len(xs) == expiringChunk {
+			return errStopScan
 		}
-		x, err := decodeTimed(it.Key()[prefixLen+1:], v)
-		if err != nil {
-			return xs, errors.Join(err, it.Close())
+		x, err := decodeTimed(suffix[1:], value)
+		if err == nil {
+			xs = append(xs, x)
 		}
-		xs = append(xs, x)
-	}
-	return xs, it.Close()
+		return err
+	})
+	return xs, err
 }

@@ -83,24 +83,13 @@ func (f *deletePage) read(r pebble.Reader, gen generationPrefix, prefix []byte, 
 	if cr != nil {
 		low = append(gen.recordKey(nil, []byte(cr.upto)), 0)
 	}
-	it, err := r.NewIter(&pebble.IterOptions{LowerBound: low, UpperBound: end})
-	if err != nil {
+	return eachBetween(r, low, end, func(suffix, value []byte) error {
+		rec, err := decodeRow(suffix[1:], value)
+		if err == nil && !f.add(rec) {
+			return errStopScan
+		}
 		return err
-	}
-	for ok := it.First(); ok; ok = it.Next() {
-		v, err := it.ValueAndErr()
-		if err != nil {
-			return errors.Join(err, it.Close())
-		}
-		rec, err := decodeRow(it.Key()[prefixLen+1:], v)
-		if err != nil {
-			return errors.Join(err, it.Close())
-		}
-		if !f.add(rec) {
-			break
-		}
-	}
-	return it.Close()
+	})
 }
 
 // expireRecords removes records that have not changed since an owner saw their TTL expire.

@@ -20,7 +20,7 @@ func appendResult(b []byte, res *fsmpb.Result) []byte {
 	b = binary.AppendUvarint(b, res.Token)
 	b = binary.AppendUvarint(b, res.Revision)
 	b = appendFlag(b, res.Trimmed)
-	b = appendString(b, res.Reason)
+	b = appendBytes(b, res.Reason)
 	b = binary.AppendUvarint(b, uint64(res.Permits))
 	b = binary.AppendUvarint(b, res.Attempt)
 	b = binary.AppendUvarint(b, uint64(len(res.Exists)))

@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"time"
 
@@ -45,8 +44,6 @@ type Visitor interface {
 
 // exportOverhead is the number of bytes that each item counts for in a page, beyond its content.
 const exportOverhead = 64
-
-var errPageFull = errors.New("page is full")
 
 // Summary describes the snapshot. It can return ErrCorrupt or a storage error.
 func (s *Snapshot) Summary() (Summary, error) {
@@ -110,15 +107,12 @@ func (s *Snapshot) exportPage(position []byte, last byte, size int, export func(
 	err = eachBetween(s.view, low, s.gen.key(nil, last+1), func(suffix, value []byte) error {
 		if used > 0 && used >= size {
 			next = bytes.Clone(suffix)
-			return errPageFull
+			return errStopScan
 		}
 		extra, err := export(suffix, value)
 		used += len(suffix) + len(value) + extra
 		return err
 	})
-	if errors.Is(err, errPageFull) {
-		err = nil
-	}
 	return next, err
 }
 

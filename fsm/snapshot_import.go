@@ -73,21 +73,13 @@ func (im *Importer) set() error {
 	if err := im.batch.Set(im.key, im.val, nil); err != nil || im.batch.Len() < restoreBatch {
 		return err
 	}
-	return im.flush()
-}
-
-func (im *Importer) flush() error {
-	if err := im.batch.Commit(pebble.NoSync); err != nil {
-		return err
-	}
-	im.batch.Reset()
-	return nil
+	return flushBatch(im.batch)
 }
 
 // Finish writes what is left, without syncing. It returns ErrCorrupt if Open would reject the
 // state.
 func (im *Importer) Finish() error {
-	if err := im.flush(); err != nil {
+	if err := flushBatch(im.batch); err != nil {
 		return err
 	}
 	_, _, err := load(im.db, im.gen, im.start.Version)

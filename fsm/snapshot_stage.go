@@ -38,7 +38,7 @@ func (w *stager) add(suffix, value []byte) error {
 	if w.batch.Len() < restoreBatch {
 		return nil
 	}
-	return w.flush()
+	return flushBatch(w.batch)
 }
 
 // check validates config records and their history, which load does not read. load validates
@@ -131,11 +131,12 @@ func hashValue(p historyPos, size int) uint64 {
 	return xxhash.Sum64(b[:])
 }
 
-func (w *stager) flush() error {
-	if err := w.batch.Commit(pebble.NoSync); err != nil {
+// flushBatch commits b without syncing, and resets it for further writes.
+func flushBatch(b *pebble.Batch) error {
+	if err := b.Commit(pebble.NoSync); err != nil {
 		return err
 	}
-	w.batch.Reset()
+	b.Reset()
 	return nil
 }
 
@@ -151,5 +152,5 @@ func (w *stager) finish(applied uint64) error {
 	if err := w.batch.Set(w.key, binary.BigEndian.AppendUint64(nil, applied), nil); err != nil {
 		return err
 	}
-	return w.flush()
+	return flushBatch(w.batch)
 }

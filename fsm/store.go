@@ -181,6 +181,10 @@ func eachRecord(r pebble.Reader, gen generationPrefix, fn func(suffix, value []b
 	return eachBetween(r, gen.key(nil, kindApplied+1), gen.end(), fn)
 }
 
+// errStopScan ends eachBetween early and successfully.
+var errStopScan = errors.New("stop the scan")
+
+// eachBetween is like eachRecord for the keys in [low, high), which lie in one generation.
 func eachBetween(r source, low, high []byte, fn func(suffix, value []byte) error) error {
 	it, err := r.NewIter(&pebble.IterOptions{LowerBound: low, UpperBound: high})
 	if err != nil {
@@ -190,6 +194,9 @@ func eachBetween(r source, low, high []byte, fn func(suffix, value []byte) error
 		v, err := it.ValueAndErr()
 		if err == nil {
 			err = fn(it.Key()[prefixLen:], v)
+		}
+		if err == errStopScan {
+			break
 		}
 		if err != nil {
 			return errors.Join(err, it.Close())

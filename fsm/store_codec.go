@@ -133,11 +133,7 @@ func (r *reader) finish(what string) error {
 	return nil
 }
 
-func appendBytes(b, v []byte) []byte {
-	return append(binary.AppendUvarint(b, uint64(len(v))), v...)
-}
-
-func appendString(b []byte, v string) []byte {
+func appendBytes[T string | []byte](b []byte, v T) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(v))), v...)
 }
 
@@ -150,7 +146,7 @@ func appendFlag(b []byte, v bool) []byte {
 
 func appendClaim(b []byte, c Claim) []byte {
 	b = binary.AppendUvarint(append(b, layoutShort), uint64(c.Token))
-	b = appendString(b, c.Node)
+	b = appendBytes(b, c.Node)
 	b = binary.AppendUvarint(b, c.Incarnation)
 	b = binary.AppendUvarint(b, c.Term)
 	b = binary.AppendUvarint(b, uint64(c.Lease))
@@ -210,7 +206,7 @@ func decodeCounters(b []byte) (counters, error) {
 }
 
 func appendSession(b []byte, s *session) []byte {
-	b = appendString(append(b, layoutShort), s.node)
+	b = appendBytes(append(b, layoutShort), s.node)
 	b = binary.AppendUvarint(b, s.incarnation)
 	b = binary.AppendUvarint(b, uint64(s.ttl))
 	b = append(b, s.nonce[:]...)

@@ -43,10 +43,8 @@ func (t *TCP) acceptLoop() {
 
 // sleep waits for d or until Close is called.
 func (t *TCP) sleep(d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
 	select {
-	case <-timer.C:
+	case <-time.After(d):
 	case <-t.ctx.Done():
 	}
 }

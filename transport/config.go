@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -59,15 +60,11 @@ func (c Config) withDefaults() (Config, error) {
 	if c.HeaderTimeout < 0 {
 		errs = append(errs, fmt.Errorf("%w: HeaderTimeout %v: give 0 or more", ErrInvalid, c.HeaderTimeout))
 	}
-	if c.HeaderTimeout == 0 {
-		c.HeaderTimeout = DefaultHeaderTimeout
-	}
+	c.HeaderTimeout = cmp.Or(c.HeaderTimeout, DefaultHeaderTimeout)
 	if c.MaxConnections < 0 {
 		errs = append(errs, fmt.Errorf("%w: MaxConnections %d: give 0 or more", ErrInvalid, c.MaxConnections))
 	}
-	if c.MaxConnections == 0 {
-		c.MaxConnections = DefaultMaxConnections
-	}
+	c.MaxConnections = cmp.Or(c.MaxConnections, DefaultMaxConnections)
 	if c.Logger == nil {
 		c.Logger = hclog.NewNullLogger()
 	}

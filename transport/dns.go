@@ -53,11 +53,9 @@ func (c *dnsCache) resolve(ctx context.Context, addr string) (netip.AddrPort, er
 		return netip.AddrPort{}, err
 	}
 	if first != nil {
-		t := time.NewTimer(firstLookupWait)
-		defer t.Stop()
 		select {
 		case <-first:
-		case <-t.C:
+		case <-time.After(firstLookupWait):
 		}
 	}
 	c.mu.Lock()

@@ -85,10 +85,8 @@ func (s *Server) acceptLoop() {
 
 // sleep waits, but not beyond Close.
 func (s *Server) sleep(d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
 	select {
-	case <-timer.C:
+	case <-time.After(d):
 	case <-s.ctx.Done():
 	}
 }

@@ -1,7 +1,9 @@
 package command
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"time"
 	"unicode/utf8"
 
@@ -86,6 +88,10 @@ func HasUnknown(m proto.Message) bool {
 	return len(m.ProtoReflect().GetUnknown()) > 0
 }
 
+func anyUnknown[M proto.Message](ms []M) bool {
+	return slices.ContainsFunc(ms, func(m M) bool { return HasUnknown(m) })
+}
+
 // HasUnknownInside reports whether a message nested in an operation contains anything unknown.
 func HasUnknownInside(op *fsmpb.Op) bool {
 	for _, g := range op.Guards {
@@ -93,15 +99,8 @@ func HasUnknownInside(op *fsmpb.Op) bool {
 			return true
 		}
 	}
-	for _, s := range op.GetCheckpoint().GetSessions() {
-		if HasUnknown(s) {
-			return true
-		}
-	}
-	for _, s := range op.GetRelease().GetSessions() {
-		if HasUnknown(s) {
-			return true
-		}
+	if anyUnknown(op.GetCheckpoint().GetSessions()) || anyUnknown(op.GetRelease().GetSessions()) {
+		return true
 	}
 	m := opBody(op)
 	k, ok := m.(opWithKind)
@@ -120,27 +119,27 @@ func Validate(op *fsmpb.Op) string {
 		return "no kind"
 	case *fsmpb.Op_OpenSession:
 		o := k.OpenSession
-		return firstReason(validateSize("node", len(o.Node), 1, MaxNode), validateSize("nonce", len(o.Nonce), NonceSize, NonceSize),
+		return cmp.Or(validateSize("node", len(o.Node), 1, MaxNode), validateSize("nonce", len(o.Nonce), NonceSize, NonceSize),
 			validatePositive("ttl", o.Ttl, MaxTTL))
 	case *fsmpb.Op_EndSessions:
 		return validateSessionCount(max(len(k.EndSessions.Ids), len(k.EndSessions.Unheard)))
 	case *fsmpb.Op_Renew:
 		return validateSessionCount(len(k.Renew.Ids))
 	case *fsmpb.Op_EndFormer:
-		return firstReason(validateSize("node", len(k.EndFormer.Node), 1, MaxNode), validateSessionCount(len(k.EndFormer.Unheard)))
+		return cmp.Or(validateSize("node", len(k.EndFormer.Node), 1, MaxNode), validateSessionCount(len(k.EndFormer.Unheard)))
 	case *fsmpb.Op_Checkpoint:
 		return validateSilences(k.Checkpoint.Sessions)
 	case *fsmpb.Op_Release:
 		return validateSilences(k.Release.Sessions)
 	case *fsmpb.Op_Lock:
-		return firstReason(requireSession(op), validateLock(k.Lock))
+		return cmp.Or(requireSession(op), validateLock(k.Lock))
 	case *fsmpb.Op_CancelLock:
 		if k.CancelLock.Seq == 0 || k.CancelLock.Seq == op.Seq {
 			return "cancels nothing or itself"
 		}
 		return requireSession(op)
 	}
-	return firstReason(validateRecordOp(op), validateLockOp(op))
+	return cmp.Or(validateRecordOp(op), validateLockOp(op))
 }
 
 func validateSilences(ss []*fsmpb.Checkpoint_Silence) string {
@@ -176,16 +175,6 @@ func validateSize(what string, n, low, high int) string {
 func validatePositive(what string, ns int64, limit time.Duration) string {
 	if ns <= 0 || ns > int64(limit) {
 		return fmt.Sprintf("%s of %v, not up to %v", what, time.Duration(ns), limit)
-	}
-	return ""
-}
-
-// firstReason is the first reason that is not empty.
-func firstReason(reasons ...string) string {
-	for _, r := range reasons {
-		if r != "" {
-			return r
-		}
 	}
 	return ""
 }

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -91,7 +92,7 @@ func validateLock(k *fsmpb.Lock) string {
 	} else if k.Permits != 0 {
 		return "permits of what is no semaphore"
 	}
-	return firstReason(validateSize("value", len(k.Value), 0, MaxLockValue), validateDuration("max hold", k.MaxHold, MaxHold),
+	return cmp.Or(validateSize("value", len(k.Value), 0, MaxLockValue), validateDuration("max hold", k.MaxHold, MaxHold),
 		validateDuration("grace", k.Grace, MaxGrace))
 }
 

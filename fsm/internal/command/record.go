@@ -1,7 +1,9 @@
 package command
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -31,33 +33,14 @@ func recordOpBody(op *fsmpb.Op) proto.Message {
 
 // recordOpHasUnknown is the part of HasUnknownInside for operations on config records.
 func recordOpHasUnknown(op *fsmpb.Op) bool {
-	for _, x := range op.GetExpireRecords().GetRecords() {
-		if HasUnknown(x) {
-			return true
-		}
-	}
-	for _, x := range op.GetAgeRecords().GetRecords() {
-		if HasUnknown(x) {
-			return true
-		}
-	}
 	x := op.GetTxn()
 	for _, c := range x.GetIf() {
 		if HasUnknown(c) || c.Target > fsmpb.Condition_CREATE || c.Compare > fsmpb.Condition_GREATER {
 			return true
 		}
 	}
-	for _, o := range x.GetThen() {
-		if txnOpHasUnknown(o) {
-			return true
-		}
-	}
-	for _, o := range x.GetElse() {
-		if txnOpHasUnknown(o) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(x.GetThen(), txnOpHasUnknown) || slices.ContainsFunc(x.GetElse(), txnOpHasUnknown) ||
+		anyUnknown(op.GetExpireRecords().GetRecords()) || anyUnknown(op.GetAgeRecords().GetRecords())
 }
 
 func txnOpHasUnknown(o *fsmpb.TxnOp) bool {
@@ -97,7 +80,7 @@ func validatePut(op *fsmpb.Op, x *fsmpb.Put) string {
 	if x.Ephemeral && op.Session == 0 {
 		return "needs a session"
 	}
-	return firstReason(validateKey(x.Key), validateSize("value", len(x.Value), 0, MaxValue), validateDuration("ttl", x.Ttl, MaxRecordTTL))
+	return cmp.Or(validateKey(x.Key), validateSize("value", len(x.Value), 0, MaxValue), validateDuration("ttl", x.Ttl, MaxRecordTTL))
 }
 
 func validateRefs(refs []*fsmpb.RecordRef) string {
@@ -168,7 +151,7 @@ func validateCondition(c *fsmpb.Condition) string {
 	case c.Target == fsmpb.Condition_VALUE && c.Number != 0, c.Target != fsmpb.Condition_VALUE && len(c.Value) > 0:
 		return "a value's condition with a number, or a number's with a value"
 	}
-	return firstReason(validateKey(c.Key), validateSize("value", len(c.Value), 0, MaxValue))
+	return cmp.Or(validateKey(c.Key), validateSize("value", len(c.Value), 0, MaxValue))
 }
 
 // TxnOpKey returns the key that an operation of a transaction names, or nil if it has no kind.
