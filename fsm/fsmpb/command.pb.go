@@ -4,9 +4,9 @@
 // 	protoc        v3.21.12
 // source: fsm/fsmpb/command.proto
 
-// Commands of a shard's log and the results of its operations. Field numbers are for ever. Something new is a new
-// field or a new kind, used only once the cluster's version says that every replica knows it: an entry that holds
-// anything unknown halts the machine that does not know it.
+// The commands of a shard's log, and the results of its operations. Field numbers never change. A
+// feature adds a field or a kind, which is used only once the cluster's version shows that every
+// replica knows it. A machine halts at an entry that contains anything unknown.
 
 package fsmpb
 
@@ -31,7 +31,7 @@ const (
 	Guard_KIND_UNSPECIFIED Guard_Kind = 0
 	Guard_LOCK             Guard_Kind = 1 // name is held under token, in whatever mode
 	Guard_OWNERSHIP        Guard_Kind = 2 // token is the unreleased claim's
-	Guard_SESSION          Guard_Kind = 3 // the session whose id is token lives
+	Guard_SESSION          Guard_Kind = 3 // the session whose id is token is alive
 	Guard_ELECTION         Guard_Kind = 4 // the election name is led under token
 	Guard_JOB              Guard_Kind = 5 // the job name runs under token
 )
@@ -137,8 +137,8 @@ type Lock_Mode int32
 
 const (
 	Lock_EXCLUSIVE Lock_Mode = 0
-	Lock_SHARED    Lock_Mode = 1 // beside others that are SHARED; only of LOCK
-	Lock_PERMIT    Lock_Mode = 2 // beside permits - 1 others; only of LOCK
+	Lock_SHARED    Lock_Mode = 1 // held together with other SHARED grants; only for LOCK
+	Lock_PERMIT    Lock_Mode = 2 // held together with up to permits - 1 others; only for LOCK
 )
 
 // Enum value maps for Lock_Mode.
@@ -186,8 +186,8 @@ type Condition_Target int32
 
 const (
 	Condition_EXISTS  Condition_Target = 0 // 1 or 0; only EQUAL
-	Condition_VALUE   Condition_Target = 1 // as bytes. That of an absent record is NOT_EQUAL to everything, and neither LESS nor GREATER
-	Condition_VERSION Condition_Target = 2 // this one, and those below, of an absent record: 0
+	Condition_VALUE   Condition_Target = 1 // compared as bytes; an absent record satisfies only NOT_EQUAL
+	Condition_VERSION Condition_Target = 2 // this and the following targets are 0 for an absent record
 	Condition_MOD     Condition_Target = 3
 	Condition_CREATE  Condition_Target = 4
 )
@@ -242,7 +242,7 @@ type Condition_Compare int32
 const (
 	Condition_EQUAL     Condition_Compare = 0
 	Condition_NOT_EQUAL Condition_Compare = 1
-	Condition_LESS      Condition_Compare = 2 // the record's is less than the given
+	Condition_LESS      Condition_Compare = 2 // the record's field is less than the given one
 	Condition_GREATER   Condition_Compare = 3
 )
 
@@ -295,20 +295,20 @@ const (
 	Result_STATUS_UNSPECIFIED Result_Status = 0
 	Result_OK                 Result_Status = 1  // done
 	Result_QUEUED             Result_Status = 2  // Lock: waits
-	Result_HELD               Result_Status = 3  // Lock with try: somebody has it, or waits for it, or it is closed. JobForget: somebody runs it or waits for it
+	Result_HELD               Result_Status = 3  // Lock with try: the name has a holder, waiter or lock-delay. JobForget: the job has a holder or waiter
 	Result_NOT_HELD           Result_Status = 4  // there is no such grant
-	Result_CONFLICT           Result_Status = 5  // CompareAndSwap: record is the current one, none if the key is absent. PassTime: a copy
+	Result_CONFLICT           Result_Status = 5  // CompareAndSwap: record is the current one, none if the key is absent. PassTime: a duplicate
 	Result_FENCED             Result_Status = 6  // a guard's grant is not current
-	Result_NO_SESSION         Result_Status = 7  // the operation's session has ended or never was
-	Result_BELOW              Result_Status = 8  // a copy of an operation whose result was acknowledged
+	Result_NO_SESSION         Result_Status = 7  // the operation's session has ended or never existed
+	Result_BELOW              Result_Status = 8  // a duplicate of an operation whose result was acknowledged
 	Result_CANCELLED          Result_Status = 9  // Lock: cancelled, before or after it arrived, or its grant was forced to end
 	Result_INVALID            Result_Status = 10 // not well formed or beyond a limit; reason says what
 	Result_REMOVED            Result_Status = 11 // CancelLock: it waited
 	Result_RELEASED           Result_Status = 12 // CancelLock: it was granted meanwhile
-	Result_UNSEEN             Result_Status = 13 // CancelLock: it had not arrived, and will find itself cancelled
-	Result_MISMATCH           Result_Status = 14 // Lock, SetPermits: the name is used as a semaphore of another total, which is in permits, or 0: as a mutex
+	Result_UNSEEN             Result_Status = 13 // CancelLock: the Lock has not arrived, and will be CANCELLED
+	Result_MISMATCH           Result_Status = 14 // Lock, SetPermits: the name is in use with another total; see permits
 	Result_DONE               Result_Status = 15 // Lock of a job: it is completed, job is its record
-	Result_NOT_FOUND          Result_Status = 16 // Transfer: no such waiter. EndGrace: not closed so. JobForget: no such record
+	Result_NOT_FOUND          Result_Status = 16 // Transfer: no such waiter. EndGrace: no such lock-delay. JobForget: no such record
 )
 
 // Enum value maps for Result_Status.
@@ -384,7 +384,7 @@ func (Result_Status) EnumDescriptor() ([]byte, []int) {
 type Entry struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Version uint32                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"` // the cluster version it is written in, 1 or more
-	Attempt uint64                 `protobuf:"varint,2,opt,name=attempt,proto3" json:"attempt,omitempty"` // tells this attempt to propose apart from every other
+	Attempt uint64                 `protobuf:"varint,2,opt,name=attempt,proto3" json:"attempt,omitempty"` // identifies this proposal among all others
 	// Types that are valid to be assigned to Body:
 	//
 	//	*Entry_Claim
@@ -486,9 +486,9 @@ type Claim struct {
 	Incarnation   uint64                 `protobuf:"varint,2,opt,name=incarnation,proto3" json:"incarnation,omitempty"` // its count of starts
 	Term          uint64                 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`               // the Raft term in which it leads
 	Lease         int64                  `protobuf:"varint,4,opt,name=lease,proto3" json:"lease,omitempty"`             // nanoseconds that a successor has to wait
-	Replaces      uint64                 `protobuf:"varint,5,opt,name=replaces,proto3" json:"replaces,omitempty"`       // token of the claim it replaces, 0: there was none
-	Keep          bool                   `protobuf:"varint,6,opt,name=keep,proto3" json:"keep,omitempty"`               // the same token goes on
-	Waited        int64                  `protobuf:"varint,7,opt,name=waited,proto3" json:"waited,omitempty"`           // nanoseconds since the claimer applied the claim that it replaces, at least
+	Replaces      uint64                 `protobuf:"varint,5,opt,name=replaces,proto3" json:"replaces,omitempty"`       // token of the claim that it replaces; 0 if there was none
+	Keep          bool                   `protobuf:"varint,6,opt,name=keep,proto3" json:"keep,omitempty"`               // the claimer keeps its token
+	Waited        int64                  `protobuf:"varint,7,opt,name=waited,proto3" json:"waited,omitempty"`           // lower bound on the nanoseconds since the claimer applied the replaced claim
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -697,7 +697,7 @@ func (x *Guard) GetToken() uint64 {
 // Op is one operation.
 type Op struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
-	Session uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"` // 0: none, and no copy is recognised
+	Session uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"` // 0 means no session, and then duplicates are not detected
 	Seq     uint64                 `protobuf:"varint,2,opt,name=seq,proto3" json:"seq,omitempty"`         // 1 and up, unique in the session
 	Low     uint64                 `protobuf:"varint,3,opt,name=low,proto3" json:"low,omitempty"`         // the results of all seq <= low are acknowledged; less than seq
 	Guards  []*Guard               `protobuf:"bytes,4,rep,name=guards,proto3" json:"guards,omitempty"`
@@ -1273,7 +1273,8 @@ func (*Op_PassTime) isOp_Kind() {}
 
 func (*Op_Sweep) isOp_Kind() {}
 
-// OpenSession makes a session and answers its id. The same nonce again answers the same session and renews nothing.
+// OpenSession creates a session and returns its id. A repeated nonce returns the same session
+// without renewing it.
 type OpenSession struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
@@ -1346,8 +1347,8 @@ func (x *OpenSession) GetNonce() []byte {
 type EndSessions struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Ids           []uint64               `protobuf:"varint,1,rep,packed,name=ids,proto3" json:"ids,omitempty"`
-	Expired       bool                   `protobuf:"varint,2,opt,name=expired,proto3" json:"expired,omitempty"`        // not given back by the holder: ended by the owner for silence, or by its node, which leaves while it is in use
-	Unheard       []uint64               `protobuf:"varint,3,rep,packed,name=unheard,proto3" json:"unheard,omitempty"` // rising tokens of grants with a Grace that were waited for, and of which nobody was told: there is nothing that their Grace is for
+	Expired       bool                   `protobuf:"varint,2,opt,name=expired,proto3" json:"expired,omitempty"`        // the session timed out, or its node is leaving while the session is in use
+	Unheard       []uint64               `protobuf:"varint,3,rep,packed,name=unheard,proto3" json:"unheard,omitempty"` // ascending tokens of queued grants that no caller learned of; they need no lock-delay
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1403,7 +1404,8 @@ func (x *EndSessions) GetUnheard() []uint64 {
 	return nil
 }
 
-// EndFormer ends the sessions of a node's smaller incarnations from since on: those that are known to be dead.
+// EndFormer ends the sessions of a node's earlier incarnations, starting at since. These
+// incarnations are known to be dead.
 type EndFormer struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
@@ -1517,7 +1519,7 @@ func (x *Renew) GetIds() []uint64 {
 	return nil
 }
 
-// Checkpoint makes sessions cold and records for how long at least they have been silent.
+// Checkpoint makes sessions cold and records a lower bound on their silence.
 type Checkpoint struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Sessions      []*Checkpoint_Silence  `protobuf:"bytes,1,rep,name=sessions,proto3" json:"sessions,omitempty"`
@@ -1562,7 +1564,7 @@ func (x *Checkpoint) GetSessions() []*Checkpoint_Silence {
 	return nil
 }
 
-// Release gives the ownership up, after recording the silences.
+// Release records the silences and then releases the ownership.
 type Release struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Sessions      []*Checkpoint_Silence  `protobuf:"bytes,1,rep,name=sessions,proto3" json:"sessions,omitempty"`
@@ -1822,7 +1824,8 @@ func (x *Unlock) GetKind() Lock_Kind {
 	return Lock_LOCK
 }
 
-// CancelLock undoes the session's Lock operation seq, whatever became of it, or keeps it from ever being applied.
+// CancelLock undoes the session's Lock operation seq. If that operation has not arrived, it will
+// never be applied.
 type CancelLock struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Seq           uint64                 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
@@ -1867,7 +1870,7 @@ func (x *CancelLock) GetSeq() uint64 {
 	return 0
 }
 
-// SetPermits changes the total of a semaphore that is in use. What is held stays held.
+// SetPermits changes the total of a semaphore that is in use. Current holders keep their permits.
 type SetPermits struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          []byte                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -1989,8 +1992,8 @@ func (x *SetValue) GetValue() []byte {
 	return nil
 }
 
-// Transfer ends a grant of one name in favour of the first waiter of a node, who gets a fresh token. NOT_FOUND: no such
-// waiter can have it, and the grant stays.
+// Transfer hands a grant of one name to the first waiter of a node, under a new token. If the node
+// has no eligible waiter, the result is NOT_FOUND and the grant stays.
 type Transfer struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Kind          Lock_Kind              `protobuf:"varint,1,opt,name=kind,proto3,enum=oarlock.fsm.v1.Lock_Kind" json:"kind,omitempty"`
@@ -2120,7 +2123,7 @@ func (x *Force) GetToken() uint64 {
 	return 0
 }
 
-// RequestRevoke asks all holders of a name to give it up. It takes nothing from them.
+// RequestRevoke asks all holders of a name to release it. Their grants stay valid.
 type RequestRevoke struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Kind          Lock_Kind              `protobuf:"varint,1,opt,name=kind,proto3,enum=oarlock.fsm.v1.Lock_Kind" json:"kind,omitempty"`
@@ -2234,13 +2237,13 @@ func (x *Started) GetToken() uint64 {
 	return 0
 }
 
-// EndGrace opens a name that the death of the grant with that token has closed.
+// EndGrace ends the lock-delay that began when the grant with that token expired.
 type EndGrace struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Kind          Lock_Kind              `protobuf:"varint,1,opt,name=kind,proto3,enum=oarlock.fsm.v1.Lock_Kind" json:"kind,omitempty"`
 	Name          []byte                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Token         uint64                 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
-	Left          int64                  `protobuf:"varint,4,opt,name=left,proto3" json:"left,omitempty"` // nanoseconds, if it is not over yet: so much of it is left for the next owner to time
+	Left          int64                  `protobuf:"varint,4,opt,name=left,proto3" json:"left,omitempty"` // if positive, the delay continues with this many nanoseconds left
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2303,13 +2306,14 @@ func (x *EndGrace) GetLeft() int64 {
 	return 0
 }
 
-// JobDone records the completion of the job that runs under that token, and ends the grant. Who waits for it gets DONE.
+// JobDone records the completion of the job that runs under that token, and ends the grant. All
+// waiters get DONE.
 type JobDone struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          []byte                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Token         uint64                 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`
 	Result        []byte                 `protobuf:"bytes,3,opt,name=result,proto3" json:"result,omitempty"`
-	Keep          int64                  `protobuf:"varint,4,opt,name=keep,proto3" json:"keep,omitempty"` // nanoseconds that the record is wanted, 0: no limit; only recorded
+	Keep          int64                  `protobuf:"varint,4,opt,name=keep,proto3" json:"keep,omitempty"` // retention of the record in nanoseconds, 0: no limit; only recorded
 	At            int64                  `protobuf:"varint,5,opt,name=at,proto3" json:"at,omitempty"`     // wall clock in Unix nanoseconds, as the proposer sees it; only recorded
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2384,7 +2388,7 @@ func (x *JobDone) GetAt() int64 {
 type JobForget struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          []byte                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Done          uint64                 `protobuf:"varint,2,opt,name=done,proto3" json:"done,omitempty"` // only the completion of that number, 0: any, or none
+	Done          uint64                 `protobuf:"varint,2,opt,name=done,proto3" json:"done,omitempty"` // if not 0, the job must have this completion token
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2433,11 +2437,12 @@ func (x *JobForget) GetDone() uint64 {
 	return 0
 }
 
-// PassTime adds to the time for which the shard has had owners, as they measure it. Nothing else tells the age of a record.
+// PassTime adds to the time for which the shard has had owners, as they measure it. The age of job
+// records is derived from this time alone.
 type PassTime struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Time          int64                  `protobuf:"varint,1,opt,name=time,proto3" json:"time,omitempty"`   // nanoseconds since the owner's last one, or its claim
-	After         int64                  `protobuf:"varint,2,opt,name=after,proto3" json:"after,omitempty"` // nanoseconds that had passed before, or it is a copy and does nothing
+	Time          int64                  `protobuf:"varint,1,opt,name=time,proto3" json:"time,omitempty"`   // nanoseconds since the owner's last PassTime, or since its claim
+	After         int64                  `protobuf:"varint,2,opt,name=after,proto3" json:"after,omitempty"` // the total before this operation; a mismatch marks a duplicate, which has no effect
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2486,13 +2491,13 @@ func (x *PassTime) GetAfter() int64 {
 	return 0
 }
 
-// Put writes a config record, with all that it depends on.
+// Put writes a config record, and replaces its TTL and session.
 type Put struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Key           []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
 	Value         []byte                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
 	Ttl           int64                  `protobuf:"varint,3,opt,name=ttl,proto3" json:"ttl,omitempty"`             // nanoseconds after this change at which the owner expires it, 0: never
-	Ephemeral     bool                   `protobuf:"varint,4,opt,name=ephemeral,proto3" json:"ephemeral,omitempty"` // it goes with the operation's session; not together with ttl
+	Ephemeral     bool                   `protobuf:"varint,4,opt,name=ephemeral,proto3" json:"ephemeral,omitempty"` // attaches the record to the operation's session; excludes ttl
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2677,11 +2682,12 @@ func (x *CompareAndSwap) GetEphemeral() bool {
 	return false
 }
 
-// DeletePrefix removes records whose keys begin with prefix, the first ones if there are many: up to 1024, and up to 4 MiB of
-// values but at least one, all under one revision. The answer is in deleted and more.
+// DeletePrefix removes the first records whose keys begin with prefix, under one revision. It
+// removes up to 1024 records and up to 4 MiB of values, but at least one record. The result sets
+// deleted and more.
 type DeletePrefix struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Prefix        []byte                 `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"` // empty: all records. It never touches anything else
+	Prefix        []byte                 `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"` // empty means all config records
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2723,8 +2729,9 @@ func (x *DeletePrefix) GetPrefix() []byte {
 	return nil
 }
 
-// Add adds to a record whose value is a decimal number, 0 if it is absent, and keeps what the record depends on. The answer is
-// in number; INVALID: it is no number, or the sum is beyond 64 bits.
+// Add adds to a record whose value is a decimal number. An absent record counts as 0. The record
+// keeps its TTL and session. The result has the sum in number, or is INVALID if the value is not a
+// number or the sum overflows 64 bits.
 type Add struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Key           []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
@@ -2777,7 +2784,7 @@ func (x *Add) GetDelta() int64 {
 	return 0
 }
 
-// Condition compares something of a record with what is given.
+// Condition compares a field of a record with a given value or number.
 type Condition struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Key           []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
@@ -3014,9 +3021,11 @@ func (*TxnOp_Add) isTxnOp_Kind() {}
 
 func (*TxnOp_Read) isTxnOp_Kind() {}
 
-// Txn does one of two lists of operations, whole, under one revision: then if all conditions hold, else the other. Conditions
-// and the longer list are up to 128 together, all keys and values up to 1 MiB, and no list changes a key twice. If an operation
-// is INVALID, nothing is done. The answer is in succeeded, answers and revision, which is the shard's if nothing changed.
+// Txn atomically applies one of two branches under one revision: then if all conditions hold, and
+// else otherwise. The conditions and the longer branch may have 128 elements together, and all keys
+// and values 1 MiB. No branch may change a key twice. If an operation is INVALID, nothing is
+// applied. The result sets succeeded, answers and revision, which is the shard's revision if
+// nothing changed.
 type Txn struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	If            []*Condition           `protobuf:"bytes,1,rep,name=if,proto3" json:"if,omitempty"`
@@ -3077,13 +3086,13 @@ func (x *Txn) GetElse() []*TxnOp {
 	return nil
 }
 
-// TxnAnswer is what one operation of a transaction came to.
+// TxnAnswer is the result of one operation of a transaction.
 type TxnAnswer struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Found         bool                   `protobuf:"varint,1,opt,name=found,proto3" json:"found,omitempty"`     // Read
 	Record        *Record                `protobuf:"bytes,2,opt,name=record,proto3" json:"record,omitempty"`    // Read
 	Number        int64                  `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`   // Add: the sum
-	Deleted       bool                   `protobuf:"varint,4,opt,name=deleted,proto3" json:"deleted,omitempty"` // Delete: there was one
+	Deleted       bool                   `protobuf:"varint,4,opt,name=deleted,proto3" json:"deleted,omitempty"` // Delete: the record existed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3146,7 +3155,7 @@ func (x *TxnAnswer) GetDeleted() bool {
 	return false
 }
 
-// RecordRef names a record as one change has left it.
+// RecordRef names a record as of one change.
 type RecordRef struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Key           []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
@@ -3207,8 +3216,9 @@ func (x *RecordRef) GetAge() int64 {
 	return 0
 }
 
-// ExpireRecords removes those of the records that have a ttl and did not change since, up to 4 MiB of values but at least one,
-// under one revision. The answer is in deleted, and in more: some were left for their size.
+// ExpireRecords removes the listed records that have a TTL and are unchanged, under one revision.
+// It removes up to 4 MiB of values, but at least one record. The result sets deleted, and more if
+// the size limit was reached.
 type ExpireRecords struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Records       []*RecordRef           `protobuf:"bytes,1,rep,name=records,proto3" json:"records,omitempty"` // up to 4096
@@ -3253,8 +3263,9 @@ func (x *ExpireRecords) GetRecords() []*RecordRef {
 	return nil
 }
 
-// AgeRecords raises the recorded age of those of the records that have a ttl and did not change since, up to 4 MiB of values but at least one. It
-// is no change: it has no revision. The answer is in more: some were left for their size, those from number on, which the same operation does next.
+// AgeRecords raises the recorded age of the listed records that have a TTL and are unchanged. It
+// creates no revision. It handles up to 4 MiB of values, but at least one record. At that limit the
+// result sets more, and number is the index of the first record that remains.
 type AgeRecords struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Records       []*RecordRef           `protobuf:"bytes,1,rep,name=records,proto3" json:"records,omitempty"` // up to 4096
@@ -3299,8 +3310,8 @@ func (x *AgeRecords) GetRecords() []*RecordRef {
 	return nil
 }
 
-// Compact forgets the history before a revision. If that is forgotten already, nothing happens; beyond the revision after the
-// shard's it is INVALID. It stops at a revision that Sweep has yet to complete.
+// Compact discards the history before a revision, unless it is already discarded. A revision beyond
+// the shard's next revision is INVALID. Compact stops at a revision that Sweep has yet to complete.
 type Compact struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Oldest        uint64                 `protobuf:"varint,1,opt,name=oldest,proto3" json:"oldest,omitempty"` // the first revision whose history stays
@@ -3383,7 +3394,7 @@ func (*Sweep) Descriptor() ([]byte, []int) {
 	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{39}
 }
 
-// Touch changes nothing: an entry for its own sake.
+// Touch adds an entry to the log and changes nothing.
 type Touch struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -3425,12 +3436,12 @@ type Record struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Key           []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
 	Value         []byte                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
-	Create        uint64                 `protobuf:"varint,3,opt,name=create,proto3" json:"create,omitempty"`   // revision that made the key
+	Create        uint64                 `protobuf:"varint,3,opt,name=create,proto3" json:"create,omitempty"`   // revision that created the key
 	Mod           uint64                 `protobuf:"varint,4,opt,name=mod,proto3" json:"mod,omitempty"`         // revision of the last change
-	Version       int64                  `protobuf:"varint,5,opt,name=version,proto3" json:"version,omitempty"` // changes since it was made, from 1
-	Session       uint64                 `protobuf:"varint,6,opt,name=session,proto3" json:"session,omitempty"` // that it goes with, 0: none
+	Version       int64                  `protobuf:"varint,5,opt,name=version,proto3" json:"version,omitempty"` // number of writes since creation, from 1
+	Session       uint64                 `protobuf:"varint,6,opt,name=session,proto3" json:"session,omitempty"` // the session that the record is attached to, 0: none
 	Ttl           int64                  `protobuf:"varint,7,opt,name=ttl,proto3" json:"ttl,omitempty"`         // nanoseconds after its last change at which it expires, 0: never
-	Age           int64                  `protobuf:"varint,8,opt,name=age,proto3" json:"age,omitempty"`         // of one with a ttl: nanoseconds since its last change, at least, as an owner has recorded them
+	Age           int64                  `protobuf:"varint,8,opt,name=age,proto3" json:"age,omitempty"`         // with a ttl, the recorded lower bound on the nanoseconds since the last change
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3614,18 +3625,18 @@ func (x *Job) GetAt() int64 {
 	return 0
 }
 
-// Result is what an operation came to.
+// Result is the outcome of an operation.
 type Result struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Status        Result_Status          `protobuf:"varint,1,opt,name=status,proto3,enum=oarlock.fsm.v1.Result_Status" json:"status,omitempty"`
 	Token         uint64                 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`          // Lock, Transfer: of the grant. OpenSession: the session's id. JobDone: number of the completion
 	Revision      uint64                 `protobuf:"varint,3,opt,name=revision,proto3" json:"revision,omitempty"`    // of the change of config records, 0: nothing changed. Txn: then the shard's
 	Record        *Record                `protobuf:"bytes,4,opt,name=record,proto3" json:"record,omitempty"`         // CONFLICT
-	Trimmed       bool                   `protobuf:"varint,5,opt,name=trimmed,proto3" json:"trimmed,omitempty"`      // a remembered CONFLICT, DONE or Txn whose value, result or values were too large to keep
+	Trimmed       bool                   `protobuf:"varint,5,opt,name=trimmed,proto3" json:"trimmed,omitempty"`      // a cached CONFLICT, DONE or Txn result whose values were too large to keep
 	Exists        []bool                 `protobuf:"varint,6,rep,packed,name=exists,proto3" json:"exists,omitempty"` // Renew, Checkpoint, Release, EndSessions: per session, whether it was there. EndFormer: whether there are more
 	Reason        string                 `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`         // INVALID
-	Permits       uint32                 `protobuf:"varint,8,opt,name=permits,proto3" json:"permits,omitempty"`      // MISMATCH: the present total, 0: it is no semaphore
-	Attempt       uint64                 `protobuf:"varint,9,opt,name=attempt,proto3" json:"attempt,omitempty"`      // Lock of a job: OK is its attempt of that number
+	Permits       uint32                 `protobuf:"varint,8,opt,name=permits,proto3" json:"permits,omitempty"`      // MISMATCH: the current total, or 0 for a mutex
+	Attempt       uint64                 `protobuf:"varint,9,opt,name=attempt,proto3" json:"attempt,omitempty"`      // Lock of a job: the number of this attempt
 	Job           *Job                   `protobuf:"bytes,10,opt,name=job,proto3" json:"job,omitempty"`              // DONE
 	Number        int64                  `protobuf:"varint,11,opt,name=number,proto3" json:"number,omitempty"`       // Add: the sum. AgeRecords with more: the index of the first record that was left
 	More          bool                   `protobuf:"varint,12,opt,name=more,proto3" json:"more,omitempty"`           // DeletePrefix, ExpireRecords, AgeRecords, Sweep: there is more to do
@@ -3775,7 +3786,7 @@ type Checkpoint_Silence struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	Silence       int64                  `protobuf:"varint,2,opt,name=silence,proto3" json:"silence,omitempty"` // nanoseconds
-	Heard         uint64                 `protobuf:"varint,3,opt,name=heard,proto3" json:"heard,omitempty"`     // what the log had last heard of it when that was measured; if it has since, nothing is recorded
+	Heard         uint64                 `protobuf:"varint,3,opt,name=heard,proto3" json:"heard,omitempty"`     // the session's Heard token at the measurement; if it has changed, nothing is recorded
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
