@@ -38,8 +38,8 @@ func (f *Feed) Changes(ctx context.Context, q *wire.ChangesRequest, limit time.D
 	return f.changesVia(ctx, q, limit, f.router.Detour())
 }
 
-// changesVia is Changes. If detour is not empty, that node is asked first to relay q.
-func (f *Feed) changesVia(ctx context.Context, q *wire.ChangesRequest, limit time.Duration, detour string) (*wire.ChangesPage, error) {
+// changesVia is Changes. If relay is not empty, that node is asked first to relay q.
+func (f *Feed) changesVia(ctx context.Context, q *wire.ChangesRequest, limit time.Duration, relay string) (*wire.ChangesPage, error) {
 	if !f.local.OutOfSync() {
 		if page := f.localChanges(ctx, q); page != nil {
 			return page, nil
@@ -51,11 +51,11 @@ func (f *Feed) changesVia(ctx context.Context, q *wire.ChangesRequest, limit tim
 	err := base.ErrNoQuorum
 	var stalePage *wire.ChangesPage
 	sources := f.changeSources()
-	if detour != "" {
-		sources = slices.Insert(sources, 0, detour)
+	if relay != "" {
+		sources = slices.Insert(sources, 0, relay)
 	}
 	for _, node := range sources {
-		q.Relay = node == detour
+		q.Relay = node == relay
 		reply := &wire.ChangesReply{}
 		actx, cancel := context.WithTimeout(ctx, limit)
 		failed := f.peers.Call(actx, node, wire.MethodChanges, q, reply)

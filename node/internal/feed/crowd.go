@@ -13,35 +13,36 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// crowdSize is the number of watches of one prefix from which they share pages and are paced. Fewer
-// watches multiply the work of a write only a little.
-const crowdSize = 8
+// minGroupSize is the number of watches of one prefix from which they share pages and are paced.
+// Fewer watches multiply the work of a write only a little.
+const minGroupSize = 8
 
-// Limits on the pages that a crowd retains for its slower watches.
+// Limits on the pages that a group retains for its slower watches.
 const (
 	maxSharedPages = 256
 	maxSharedMiB   = 32  // and at most 1 MiB per watch
 	changeOverhead = 300 // bytes of memory for a decoded change, besides its keys and values
 )
 
-// The estimated CPU time of a watch's steps. The crowds of a node together get one part in
-// crowdShare of its processors. Estimates are used because a measured time would include the time
-// for which a consumer blocks.
+// The estimated CPU time of a watch's steps. The groups of a node together get one part in
+// groupCPUShare of its processors. Estimates are used because a measured time would include the
+// time for which a consumer blocks.
 const (
-	crowdShare = 6
-	turnCost   = 2 * time.Microsecond
-	readCost   = 30 * time.Microsecond
-	eventCost  = 200 * time.Nanosecond
-	decodeCost = time.Microsecond // of a change or a listed record
-	kibCost    = 300 * time.Nanosecond
+	groupCPUShare = 6
+	turnCost      = 2 * time.Microsecond
+	readCost      = 30 * time.Microsecond
+	eventCost     = 200 * time.Nanosecond
+	decodeCost    = time.Microsecond // of a change or a listed record
+	kibCost       = 300 * time.Nanosecond
 )
 
 var errSharedRead = errors.New("another watch could not read the changes")
 
-// A crowd is the state that the watches of one prefix share.
-type crowd struct {
+// A watchGroup is the state that the watches of one prefix share. Its bytes field is the total size
+// of the pages that it retains.
+type watchGroup struct {
 	// turn lets one watch at a time wait at the node's pacer, so that prefixes take turns and a large
-	// crowd does not delay a small one.
+	// group does not delay a small one.
 	turn syncx.Mutex
 
 	mu    sync.Mutex    // guards the fields below, and sharedPage.unread
@@ -49,7 +50,7 @@ type crowd struct {
 	bytes int
 }
 
-// A sharedPage is one read of the history. The fields page and bytes are set, under the crowd's
+// A sharedPage is one read of the history. The fields page and bytes are set, under the group's
 // mutex, before done is closed.
 type sharedPage struct {
 	from   uint64
@@ -65,16 +66,16 @@ type sharedPage struct {
 // what it hands out.
 func (w *Subscription) Changes(ctx context.Context, next *Change, q *wire.ChangesRequest, limit time.Duration) (page *wire.ChangesPage, shared bool, err error) {
 	watches := int(w.waiters.Load())
-	if watches < crowdSize {
+	if watches < minGroupSize {
 		page, err = w.f.Changes(ctx, q, limit)
 		return page, false, err
 	}
-	p, mine := w.crowd.find(q, watches)
+	p, mine := w.group.find(q, watches)
 	if mine {
 		if err = w.pace(ctx, readCost); err == nil {
 			page, err = w.f.Changes(ctx, q, limit)
 		}
-		w.crowd.finish(p, page, min(watches, maxSharedMiB)<<20)
+		w.group.finish(p, page, min(watches, maxSharedMiB)<<20)
 		if err != nil {
 			return nil, false, err
 		}
@@ -99,10 +100,10 @@ func (w *Subscription) Changes(ctx context.Context, next *Change, q *wire.Change
 	return page, true, w.pace(ctx, cost)
 }
 
-// PaceListing waits until a watch may fetch a page of a listing. A crowd falls behind the history
+// PaceListing waits until a watch may fetch a page of a listing. A group falls behind the history
 // together, and would otherwise list all at once.
 func (w *Subscription) PaceListing(ctx context.Context) error {
-	if w == nil || w.waiters.Load() < crowdSize {
+	if w == nil || w.waiters.Load() < minGroupSize {
 		return nil
 	}
 	return w.pace(ctx, query.PageRecords*decodeCost)
@@ -110,59 +111,59 @@ func (w *Subscription) PaceListing(ctx context.Context) error {
 
 // pace waits until the watch may do work of the given cost.
 func (w *Subscription) pace(ctx context.Context, cost time.Duration) error {
-	if err := w.crowd.turn.Lock(ctx); err != nil {
+	if err := w.group.turn.Lock(ctx); err != nil {
 		return err
 	}
-	defer w.crowd.turn.Unlock()
-	return w.f.rt.Watchers.Wait(ctx, cost*crowdShare/time.Duration(w.f.processors))
+	defer w.group.turn.Unlock()
+	return w.f.rt.Watchers.Wait(ctx, cost*groupCPUShare/time.Duration(w.f.processors))
 }
 
 // find returns a page that answers q. If there is none, it returns a new page, which the caller
 // must read and finish.
-func (c *crowd) find(q *wire.ChangesRequest, watches int) (p *sharedPage, mine bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, p := range slices.Backward(c.pages) {
+func (g *watchGroup) find(q *wire.ChangesRequest, watches int) (p *sharedPage, mine bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, p := range slices.Backward(g.pages) {
 		if p.from == q.GetFrom() && p.skip == q.GetSkip() || q.GetSkip() == 0 && p.from < q.GetFrom() && q.GetFrom() < p.page.GetNext() {
 			if p.unread--; p.unread <= 0 {
-				c.dropLocked(p)
+				g.dropLocked(p)
 			}
 			return p, false
 		}
 	}
 	p = &sharedPage{from: q.GetFrom(), skip: q.GetSkip(), done: make(chan struct{}), unread: watches - 1}
-	c.pages = append(c.pages, p)
+	g.pages = append(g.pages, p)
 	return p, true
 }
 
 // finish publishes the result of a read. Only a page that moves a watch forward is retained,
 // because any other is outdated by the next change.
-func (c *crowd) finish(p *sharedPage, page *wire.ChangesPage, maxBytes int) {
+func (g *watchGroup) finish(p *sharedPage, page *wire.ChangesPage, maxBytes int) {
 	bytes := page.SizeVT() + len(page.GetChanges())*changeOverhead
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	g.mu.Lock()
+	defer g.mu.Unlock()
 	defer close(p.done)
 	if page.GetNext() <= p.from && page.GetSkip() <= p.skip {
-		c.dropLocked(p)
+		g.dropLocked(p)
 	}
-	if p.page, p.bytes = page, bytes; slices.Contains(c.pages, p) {
-		c.bytes += bytes
+	if p.page, p.bytes = page, bytes; slices.Contains(g.pages, p) {
+		g.bytes += bytes
 	}
-	for len(c.pages) > maxSharedPages || c.bytes > maxBytes {
-		c.dropLocked(c.pages[0])
+	for len(g.pages) > maxSharedPages || g.bytes > maxBytes {
+		g.dropLocked(g.pages[0])
 	}
 }
 
 // clear drops all pages.
-func (c *crowd) clear() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.pages, c.bytes = nil, 0
+func (g *watchGroup) clear() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.pages, g.bytes = nil, 0
 }
 
-func (c *crowd) dropLocked(p *sharedPage) {
-	if i := slices.Index(c.pages, p); i >= 0 {
-		c.pages, c.bytes = slices.Delete(c.pages, i, i+1), c.bytes-p.bytes
+func (g *watchGroup) dropLocked(p *sharedPage) {
+	if i := slices.Index(g.pages, p); i >= 0 {
+		g.pages, g.bytes = slices.Delete(g.pages, i, i+1), g.bytes-p.bytes
 	}
 }
 

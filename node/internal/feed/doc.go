@@ -6,7 +6,7 @@
 // feed prefers the local replica, and polls a remote one while there is none or it is out of sync.
 // Wake-ups carry no data, so a slow watch holds up nothing.
 //
-// Many watches of one prefix form a crowd. A crowd reads and decodes each change once, and all
-// crowds of a node share a fixed part of its processors. Under load the watches fall behind, while
+// Many watches of one prefix form a group. A group reads and decodes each change once, and all
+// groups of a node share a fixed part of its processors. Under load the watches fall behind, while
 // writes and renewals keep their pace.
 package feed

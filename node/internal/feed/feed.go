@@ -59,7 +59,7 @@ type Subscription struct {
 	prefix  string
 	next    *Change      // replaced when the change arrives
 	waiters atomic.Int64 // changed only under the feed's mutex
-	crowd   crowd
+	group   watchGroup
 }
 
 // Change represents the next change under a prefix. Nothing under the prefix changes between its
@@ -97,7 +97,7 @@ func (f *Feed) Join(prefix string) *Subscription {
 	w := f.m[prefix]
 	if w == nil {
 		w = &Subscription{f: f, prefix: prefix, next: newNextChange(max(f.announced, f.maxAnnounced))}
-		w.crowd.turn.Init()
+		w.group.turn.Init()
 		f.m[prefix] = w
 		f.lengths[len(prefix)]++
 	}
@@ -145,8 +145,8 @@ func (w *Subscription) Leave() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if left := w.waiters.Add(-1); left > 0 {
-		if left == crowdSize-1 {
-			w.crowd.clear()
+		if left == minGroupSize-1 {
+			w.group.clear()
 		}
 		return
 	}

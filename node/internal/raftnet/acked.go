@@ -2,7 +2,7 @@ package raftnet
 
 import pb "github.com/lni/dragonboat/v4/raftpb"
 
-// acked holds the last acknowledgement written to a link for each shard. A leader announces a
+// lastAcks holds the last acknowledgement written to a link for each shard. A leader announces a
 // commit in a message without entries, and its followers acknowledge the same entries again. That
 // tells the leader nothing new, and costs both sides about as much as the first time. So a repeated
 // acknowledgement waits for the next message, which at the latest is a heartbeat response.
@@ -11,23 +11,23 @@ import pb "github.com/lni/dragonboat/v4/raftpb"
 // acknowledgement that the leader may need is never delayed: after a heartbeat response the leader
 // asks again for what it is missing, and after a rejection it may send nothing until it gets an
 // answer.
-type acked struct {
+type lastAcks struct {
 	link *link
 	last map[uint64]ack
 }
 
-// ack is what an acknowledgement says of its shard.
+// An ack is the content of an acknowledgement. Two equal acks tell a leader the same thing.
 type ack struct{ from, to, term, index uint64 }
 
 func ackOf(m *pb.Message) ack { return ack{m.From, m.To, m.Term, m.LogIndex} }
 
-// repeats reports whether m is an acknowledgement that repeats the last one on the link.
-func (a *acked) repeats(l *link, m *pb.Message) bool {
+// isRepeat reports whether m is an acknowledgement that repeats the last one on the link.
+func (a *lastAcks) isRepeat(l *link, m *pb.Message) bool {
 	return m.Type == pb.ReplicateResp && !m.Reject && l == a.link && a.last[m.ShardID] == ackOf(m)
 }
 
 // note notes what was written to the link.
-func (a *acked) note(l *link, messages []pb.Message) {
+func (a *lastAcks) note(l *link, messages []pb.Message) {
 	if l != a.link {
 		a.link, a.last = l, map[uint64]ack{}
 	}

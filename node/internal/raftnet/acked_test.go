@@ -36,9 +36,9 @@ func TestConn_RepeatedAcknowledgement(t *testing.T) {
 		send("the same again", ack(1, 4, 10))
 		send("a later one", ack(1, 4, 11), 10, 11)
 		send("that again", ack(1, 4, 11))
-		time.Sleep(awakeFor)
+		time.Sleep(busyPeriod)
 		send("the answer to a heartbeat", answer)
-		time.Sleep(2 * pulseDelay)
+		time.Sleep(2 * heartbeatDelay)
 		if got, want := b.arrived(), []uint64{11, 0}; !slices.Equal(got, want) {
 			t.Errorf("with the answer to a heartbeat: got messages of indexes %v, want %v", got, want)
 		}

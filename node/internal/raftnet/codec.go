@@ -19,9 +19,9 @@ const (
 
 // What a receiver answers, in single bytes.
 const (
-	pong    byte = 1 // to a ping
-	taken   byte = 2 // the chunk was taken
-	refused byte = 3 // the chunk was refused; the connection ends
+	pong          byte = 1 // to a ping
+	chunkAccepted byte = 2
+	chunkRefused  byte = 3 // the connection ends
 )
 
 const (
@@ -31,8 +31,8 @@ const (
 	// chunkLimit bounds a frame with a chunk: dragonboat cuts snapshots into 2 MiB, and adds
 	// membership and file names.
 	chunkLimit = 16 << 20
-	// keptBuffer is the largest buffer that a connection keeps for its next frame.
-	keptBuffer = 1 << 20
+	// maxReusedBuffer is the largest buffer that a connection keeps for its next frame.
+	maxReusedBuffer = 1 << 20
 )
 
 var errMalformed = errors.New("raftnet: malformed message")
@@ -59,9 +59,9 @@ func encode(buf []byte, kind byte, m message, limit int) ([]byte, error) {
 	return b, transport.EndFrame(b, 0, limit)
 }
 
-// keep returns b for reuse by the next frame, or nil if b is too large to be worth retaining.
-func keep(b []byte) []byte {
-	if cap(b) > keptBuffer {
+// reusable returns b for reuse by the next frame, or nil if b is too large to be worth retaining.
+func reusable(b []byte) []byte {
+	if cap(b) > maxReusedBuffer {
 		return nil
 	}
 	return b[:0]
@@ -77,17 +77,17 @@ func decodeBatch(b []byte, node string) (batch pb.MessageBatch, err error) {
 		return batch, fmt.Errorf("%w: from %q over a connection of %s", errMalformed, batch.SourceAddress, node)
 	}
 	for _, m := range batch.Requests {
-		if m.To == 0 || m.From == 0 || !travels(m.Type) {
+		if m.To == 0 || m.From == 0 || !isWireType(m.Type) {
 			return batch, fmt.Errorf("%w: type %d from replica %d to %d", errMalformed, m.Type, m.From, m.To)
 		}
 	}
 	return batch, nil
 }
 
-// travels reports whether nodes send messages of that type to each other. It excludes undefined
+// isWireType reports whether nodes send messages of that type to each other. It excludes undefined
 // types, and dragonboat's local types, which make dragonboat panic if they arrive. Snapshots travel
 // in chunks.
-func travels(t pb.MessageType) bool {
+func isWireType(t pb.MessageType) bool {
 	switch t {
 	case pb.NoOP, pb.Ping, pb.Pong, pb.Propose, pb.Replicate, pb.ReplicateResp, pb.RequestVote, pb.RequestVoteResp,
 		pb.Heartbeat, pb.HeartbeatResp, pb.ReadIndex, pb.ReadIndexResp, pb.Quiesce, pb.SnapshotReceived,

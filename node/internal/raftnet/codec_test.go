@@ -13,7 +13,7 @@ import (
 
 // A hello survives a round trip, and every truncated or extended hello is rejected.
 func TestHello_RoundTrip(t *testing.T) {
-	h := hello{format: 300, boot: Boot{7, 1 << 63}, cluster: clusterX, node: nodeA, meantTo: nodeB}
+	h := hello{format: 300, boot: Boot{7, 1 << 63}, cluster: clusterX, node: nodeA, target: nodeB}
 	wire := h.append(nil)
 	got, err := decodeHello(wire)
 	if diff := cmp.Diff(h, got, cmp.AllowUnexported(hello{})); err != nil || diff != "" {
@@ -31,7 +31,7 @@ func TestHello_RoundTrip(t *testing.T) {
 
 // The dialler interprets each reply as the receiver intended.
 func TestHello_Answers(t *testing.T) {
-	ours := hello{format: 1, cluster: clusterX, node: nodeA, meantTo: nodeB}
+	ours := hello{format: 1, cluster: clusterX, node: nodeA, target: nodeB}
 	here := NewFactory(Config{Cluster: clusterX, Self: nodeA}).c
 	for _, c := range []struct {
 		cluster, self string
@@ -41,29 +41,29 @@ func TestHello_Answers(t *testing.T) {
 		{clusterX, nodeB, true, nil, nil},
 		{clusterY, nodeB, true, ErrForeignCluster, ErrForeignCluster},
 		{clusterX, nodeC, true, errWrongNode, errWrongNode},
-		{clusterX, nodeB, false, errTwin, errIsTwin},
-		{clusterX, nodeC, false, errTwin, errIsTwin},
+		{clusterX, nodeB, false, errDuplicatePeer, errDuplicateSelf},
+		{clusterX, nodeC, false, errDuplicatePeer, errDuplicateSelf},
 		{clusterY, nodeB, false, ErrForeignCluster, ErrForeignCluster},
 	} {
 		there := NewFactory(Config{Cluster: c.cluster, Self: c.self, Boot: Boot{3, 4}, Admit: func(string, Boot) bool { return c.admitted }}).c
-		answer, refusal := there.judge(ours)
-		if got := here.judged(answer, nodeB); !errors.Is(refusal, c.want) || !errors.Is(got, c.heard) {
+		answer, refusal := there.checkHello(ours)
+		if got := here.checkHelloReply(answer, nodeB); !errors.Is(refusal, c.want) || !errors.Is(got, c.heard) {
 			t.Errorf("%+v: receiver %v, dialler %v", c, refusal, got)
 		}
 	}
 	for _, answer := range [][]byte{nil, {0}, {77}} {
-		if err := here.judged(answer, nodeB); !errors.Is(err, errRefused) {
+		if err := here.checkHelloReply(answer, nodeB); !errors.Is(err, errRefused) {
 			t.Errorf("%v: got %v, want errRefused", answer, err)
 		}
 	}
-	good := Boot{3, 4}.append([]byte{welcome})
+	good := Boot{3, 4}.append([]byte{helloAccepted})
 	for _, answer := range [][]byte{good[:1], good[:len(good)-1], append(good, 0)} {
-		if err := here.judged(answer, nodeB); !errors.Is(err, errNotHello) {
+		if err := here.checkHelloReply(answer, nodeB); !errors.Is(err, errNotHello) {
 			t.Errorf("%v: got %v, want errNotHello", answer, err)
 		}
 	}
 	here.Admit = func(node string, b Boot) bool { return node != nodeB || b != Boot{3, 4} }
-	if err := here.judged(good, nodeB); !errors.Is(err, errTwin) {
+	if err := here.checkHelloReply(good, nodeB); !errors.Is(err, errDuplicatePeer) {
 		t.Errorf("welcome by another process of the peer: got %v, want errTwin", err)
 	}
 }
@@ -83,11 +83,11 @@ func TestEncode_Buffers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	second, err := encode(keep(first), frameBatch, &batch, batchLimit)
+	second, err := encode(reusable(first), frameBatch, &batch, batchLimit)
 	if err != nil || &first[0] != &second[0] {
 		t.Errorf("got another buffer, %v", err)
 	}
-	if got := keep(make([]byte, keptBuffer+1)); got != nil {
+	if got := reusable(make([]byte, maxReusedBuffer+1)); got != nil {
 		t.Errorf("kept %d bytes", cap(got))
 	}
 }
@@ -140,7 +140,7 @@ func FuzzDecodeChunk(f *testing.F) {
 
 // No input makes decodeHello panic, and accepted input is canonical except for the varint.
 func FuzzDecodeHello(f *testing.F) {
-	f.Add(hello{format: 1, cluster: clusterX, node: nodeA, meantTo: nodeB}.append(nil))
+	f.Add(hello{format: 1, cluster: clusterX, node: nodeA, target: nodeB}.append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		h, err := decodeHello(b)
 		if err != nil {
@@ -155,11 +155,11 @@ func FuzzDecodeHello(f *testing.F) {
 
 // A connection proceeds only after a welcome.
 func FuzzHelloAnswer(f *testing.F) {
-	f.Add(Boot{1, 2}.append([]byte{welcome}))
-	f.Add(append([]byte{foreign}, clusterX...))
+	f.Add(Boot{1, 2}.append([]byte{helloAccepted}))
+	f.Add(append([]byte{wrongCluster}, clusterX...))
 	c := &Config{Admit: func(string, Boot) bool { return true }}
 	f.Fuzz(func(t *testing.T, answer []byte) {
-		if err := c.judged(answer, nodeB); err == nil && answer[0] != welcome {
+		if err := c.checkHelloReply(answer, nodeB); err == nil && answer[0] != helloAccepted {
 			t.Errorf("went on after the answer %q", answer)
 		}
 	})

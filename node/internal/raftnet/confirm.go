@@ -7,26 +7,26 @@ import (
 	pb "github.com/lni/dragonboat/v4/raftpb"
 )
 
-// asked records, for each shard, the last read that a leader here asked the other replicas to
-// confirm by heartbeat. The zero value is ready to use.
-type asked struct {
+// pendingReads records, for each shard, the last read that a leader here asked the other replicas
+// to confirm by heartbeat. The zero value is ready to use.
+type pendingReads struct {
 	mu   sync.Mutex // guards last
-	last map[uint64]read
+	last map[uint64]readID
 }
 
-// read is dragonboat's identifier for a read.
-type read struct{ hint, high uint64 }
+// A readID is dragonboat's identifier for a read.
+type readID struct{ hint, high uint64 }
 
 // note records the reads in an outgoing batch.
-func (a *asked) note(batch *pb.MessageBatch) {
+func (p *pendingReads) note(batch *pb.MessageBatch) {
 	for i := range batch.Requests {
 		if m := &batch.Requests[i]; m.Type == pb.Heartbeat && m.Hint != 0 {
-			a.mu.Lock()
-			if a.last == nil {
-				a.last = map[uint64]read{}
+			p.mu.Lock()
+			if p.last == nil {
+				p.last = map[uint64]readID{}
 			}
-			a.last[m.ShardID] = read{m.Hint, m.HintHigh}
-			a.mu.Unlock()
+			p.last[m.ShardID] = readID{m.Hint, m.HintHigh}
+			p.mu.Unlock()
 		}
 	}
 }
@@ -38,11 +38,11 @@ func (a *asked) note(batch *pb.MessageBatch) {
 // voter forever. Meanwhile dragonboat sends no heartbeats to learners, so they would never catch
 // up.
 func (f *Factory) Confirm(shard, replica, term, from uint64) {
-	f.asked.mu.Lock()
-	r, ok := f.asked.last[shard]
-	f.asked.mu.Unlock()
+	f.reads.mu.Lock()
+	r, ok := f.reads.last[shard]
+	f.reads.mu.Unlock()
 	if ok {
-		f.tell(pb.Message{Type: pb.HeartbeatResp, ShardID: shard, To: replica, From: from, Term: term, Hint: r.hint, HintHigh: r.high})
+		f.deliverLocal(pb.Message{Type: pb.HeartbeatResp, ShardID: shard, To: replica, From: from, Term: term, Hint: r.hint, HintHigh: r.high})
 	}
 }
 
@@ -50,7 +50,7 @@ func (f *Factory) Confirm(shard, replica, term, from uint64) {
 // the Raft thesis). The replica must be the only voter, so that there is no other leader to
 // disturb.
 func (f *Factory) Campaign(shard, replica uint64) {
-	f.tell(pb.Message{Type: pb.TimeoutNow, ShardID: shard, To: replica, From: replica})
+	f.deliverLocal(pb.Message{Type: pb.TimeoutNow, ShardID: shard, To: replica, From: replica})
 }
 
 // Replace makes the replica here campaign at once against the lost leader, unless the replica has
@@ -61,19 +61,19 @@ func (f *Factory) Campaign(shard, replica uint64) {
 func (f *Factory) Replace(shard, replica, lost, term uint64, maybeCandidate bool) {
 	campaign := pb.Message{Type: pb.TimeoutNow, ShardID: shard, To: replica, From: lost, Term: term}
 	if !maybeCandidate {
-		f.tell(campaign)
+		f.deliverLocal(campaign)
 		return
 	}
 	campaign.Term++
-	f.tell(pb.Message{Type: pb.NoOP, ShardID: shard, To: replica, From: lost, Term: campaign.Term}, campaign)
+	f.deliverLocal(pb.Message{Type: pb.NoOP, ShardID: shard, To: replica, From: lost, Term: campaign.Term}, campaign)
 }
 
-// tell delivers locally created messages to replicas here.
-func (f *Factory) tell(m ...pb.Message) {
+// deliverLocal delivers locally created messages to replicas here.
+func (f *Factory) deliverLocal(m ...pb.Message) {
 	n := f.net.Load()
 	if n == nil {
 		return
 	}
 	batch := pb.MessageBatch{DeploymentId: n.deployment, BinVer: raftio.TransportBinVersion, Requests: m}
-	n.goRun(func() { _ = guarded(func() { n.messages(batch) }) }) // stops after delivery
+	n.goRun(func() { _ = catchPanic(func() { n.messages(batch) }) }) // stops after delivery
 }

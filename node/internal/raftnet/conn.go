@@ -24,37 +24,37 @@ var (
 // A conn sends messages to one node and keeps itself connected. dragonboat calls SendMessageBatch
 // from one goroutine.
 type conn struct {
-	n      *Net
-	target string
-	ctx    context.Context // ends when the conn or the Net is closed, or with its parent
-	cancel context.CancelFunc
-	tried  chan struct{} // closed when the first dial has succeeded or failed
-	done   chan struct{} // closed when run has ended
-	live   atomic.Pointer[link]
-	pulses chan struct{} // tells pulse that heartbeats wait
+	n          *Net
+	target     string
+	ctx        context.Context // ends when the conn or the Net is closed, or with its parent
+	cancel     context.CancelFunc
+	tried      chan struct{} // closed when the first dial has succeeded or failed
+	done       chan struct{} // closed when run has ended
+	live       atomic.Pointer[link]
+	heartbeats chan struct{} // tells heartbeatLoop that heartbeats wait
 
-	turn  chan struct{} // holds one token while somebody writes, and guards the fields below
-	buf   []byte
-	late  []pb.Message    // delayed heartbeats, heartbeat responses and repeated acks
-	last  pb.MessageBatch // the last batch, without its messages
-	acked acked
-	busy  time.Time // when a message that cannot wait was last written
+	writeSem chan struct{} // holds one token while somebody writes, and guards the fields below
+	buf      []byte
+	delayed  []pb.Message    // delayed heartbeats, heartbeat responses and repeated acks
+	last     pb.MessageBatch // the last batch, without its messages
+	acks     lastAcks
+	busy     time.Time // when a message that cannot wait was last written
 }
 
 var _ raftio.IConnection = (*conn)(nil)
 
 // A link is one established connection of a conn.
 type link struct {
-	nc    net.Conn
-	addr  string
-	turn  chan struct{} // holds a token while the sender or the watcher writes
-	bulk  atomic.Bool   // a large frame is being written, which delays pongs
-	heard atomic.Int64  // when the peer was last heard, in nanoseconds since born
-	born  time.Time
+	nc       net.Conn
+	addr     string
+	writeSem chan struct{} // holds a token while the sender or the watcher writes
+	bulk     atomic.Bool   // a large frame is being written, which delays pongs
+	heard    atomic.Int64  // when the peer was last heard, in nanoseconds since openedAt
+	openedAt time.Time
 }
 
 func newConn(ctx context.Context, n *Net, target string) *conn {
-	c := &conn{n: n, target: target, tried: make(chan struct{}), done: make(chan struct{}), pulses: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
+	c := &conn{n: n, target: target, tried: make(chan struct{}), done: make(chan struct{}), heartbeats: make(chan struct{}, 1), writeSem: make(chan struct{}, 1)}
 	ctx, cancel := context.WithCancel(ctx)
 	stop := context.AfterFunc(n.ctx, cancel)
 	c.ctx, c.cancel = ctx, func() { stop(); cancel() }
@@ -68,71 +68,71 @@ func (c *conn) Close() {
 }
 
 // SendMessageBatch writes the batch, or drops it if the connection is down or breaks. It always
-// returns nil, because Raft resends what matters. Heartbeats wait up to pulseDelay for other
-// messages to share a write with, unless the connection is busy. An acknowledgement that repeats the
-// last one waits for the next message. The call blocks while the peer accepts bytes, and for at most
-// two seconds while it does not. It does not keep batch.
+// returns nil, because Raft resends what matters. Heartbeats wait up to heartbeatDelay for other
+// messages to share a write with, unless the connection is busy. An acknowledgement that repeats
+// the last one waits for the next message. The call blocks while the peer accepts bytes, and for at
+// most two seconds while it does not. It does not keep batch.
 func (c *conn) SendMessageBatch(batch pb.MessageBatch) error {
-	c.turn <- struct{}{}
-	defer func() { <-c.turn }()
-	c.n.f.asked.note(&batch)
-	had := len(c.late)
-	c.late = append(c.late, batch.Requests...)
-	c.n.f.contacts.sending(c.late[had:])
+	c.writeSem <- struct{}{}
+	defer func() { <-c.writeSem }()
+	c.n.f.reads.note(&batch)
+	had := len(c.delayed)
+	c.delayed = append(c.delayed, batch.Requests...)
+	c.n.f.contacts.sending(c.delayed[had:])
 	c.last = batch
 	c.last.Requests = nil
 	beats := false
-	for i := had; i < len(c.late); i++ {
-		switch m := &c.late[i]; {
+	for i := had; i < len(c.delayed); i++ {
+		switch m := &c.delayed[i]; {
 		case m.Type == pb.Heartbeat, m.Type == pb.HeartbeatResp:
 			beats = true
-		case !c.acked.repeats(c.live.Load(), m):
+		case !c.acks.isRepeat(c.live.Load(), m):
 			c.busy = time.Now()
-			c.writeLate()
+			c.flushDelayed()
 			return nil
 		}
 	}
-	if beats && time.Since(c.busy) < awakeFor {
-		c.writeLate()
+	if beats && time.Since(c.busy) < busyPeriod {
+		c.flushDelayed()
 	} else if beats {
 		select {
-		case c.pulses <- struct{}{}:
+		case c.heartbeats <- struct{}{}:
 		default:
 		}
 	}
 	return nil
 }
 
-// pulse writes the heartbeats that have waited for pulseDelay, until the context ends. The replicas
-// on a node send their heartbeats at nearly the same time, so an idle peer is woken once for all of
-// them.
-func (c *conn) pulse() {
+// heartbeatLoop writes the heartbeats that have waited for heartbeatDelay, until the context ends.
+// The replicas on a node send their heartbeats at nearly the same time, so an idle peer is woken
+// once for all of them.
+func (c *conn) heartbeatLoop() {
 	for {
 		select {
-		case <-c.pulses:
-			pause(c.ctx, pulseDelay)
-			c.turn <- struct{}{}
-			if len(c.late) > 0 {
-				c.writeLate()
+		case <-c.heartbeats:
+			pause(c.ctx, heartbeatDelay)
+			c.writeSem <- struct{}{}
+			if len(c.delayed) > 0 {
+				c.flushDelayed()
 			}
-			<-c.turn
+			<-c.writeSem
 		case <-c.ctx.Done():
 			return
 		}
 	}
 }
 
-// writeLate writes the delayed messages. As for write, the caller must hold the turn.
-func (c *conn) writeLate() {
+// flushDelayed writes the delayed messages. As for write, the caller must hold writeSem.
+func (c *conn) flushDelayed() {
 	select {
-	case <-c.pulses: // for a heartbeat that goes now
+	case <-c.heartbeats: // for a heartbeat that goes now
 	default:
 	}
 	batch := c.last
-	batch.Requests = c.late
+	batch.Requests = c.delayed
 	c.write(batch)
-	clear(c.late)
-	c.late = c.late[:0]
+	clear(c.delayed)
+	c.delayed = c.delayed[:0]
 }
 
 func (c *conn) write(batch pb.MessageBatch) {
@@ -150,15 +150,15 @@ func (c *conn) write(batch pb.MessageBatch) {
 		}
 	}
 	frame, err := encode(c.buf, frameBatch, &batch, batchLimit)
-	c.buf = keep(frame)
+	c.buf = reusable(frame)
 	if err != nil {
 		count.dropped.Add(uint64(len(batch.Requests)))
 		c.n.f.lines.error(c.n.f.c.Logger, "cannot send messages", "peer", c.target, "err", err)
 		return
 	}
-	if len(frame) > bulk {
+	if len(frame) > bulkMessageBytes {
 		for _, m := range batch.Requests {
-			if m.Type == pb.Replicate && m.Size() > bulk {
+			if m.Type == pb.Replicate && m.Size() > bulkMessageBytes {
 				c.n.f.c.Bulk(m.ShardID, m.To)
 			}
 		}
@@ -168,7 +168,7 @@ func (c *conn) write(batch pb.MessageBatch) {
 		l.nc.Close() // the watcher notices, and dials again
 		return
 	}
-	c.acked.note(l, batch.Requests)
+	c.acks.note(l, batch.Requests)
 	count.sent.Add(uint64(len(batch.Requests)))
 	count.sentBytes.Add(uint64(len(frame)))
 }
@@ -176,9 +176,9 @@ func (c *conn) write(batch pb.MessageBatch) {
 // run dials, watches, and dials again, until the conn's context ends.
 func (c *conn) run() {
 	defer close(c.done)
-	var pulse sync.WaitGroup
-	defer pulse.Wait()
-	pulse.Go(c.pulse) // stops when c is closed
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(c.heartbeatLoop) // stops when c is closed
 	wait, tried := redialMin, false
 	for c.ctx.Err() == nil {
 		begun := time.Now()
@@ -187,15 +187,15 @@ func (c *conn) run() {
 			c.n.f.c.PortClosed()
 		}
 		if err == nil {
-			l := &link{nc: nc, addr: addr, turn: make(chan struct{}, 1), born: time.Now()}
+			l := &link{nc: nc, addr: addr, writeSem: make(chan struct{}, 1), openedAt: time.Now()}
 			c.live.Store(l)
-			c.n.reach(c.target, 1)
+			c.n.countConn(c.target, 1)
 			if !tried {
 				close(c.tried)
 				tried = true
 			}
 			err = c.watch(l)
-			c.n.reach(c.target, -1)
+			c.n.countConn(c.target, -1)
 			c.live.Store(nil)
 			c.n.drop(nc)
 		}
@@ -219,35 +219,35 @@ func (c *conn) watch(l *link) error {
 	stop := context.AfterFunc(c.ctx, func() { l.nc.Close() })
 	defer stop()
 	var pongs [16]byte
-	pinged := l.born
+	pinged := l.openedAt
 	for {
 		if err := l.nc.SetReadDeadline(time.Now().Add(watchEvery)); err != nil {
-			return c.broke(l, err)
+			return c.noteBroken(l, err)
 		}
 		n, err := l.nc.Read(pongs[:])
 		if n > 0 {
 			l.touch()
 		}
 		if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
-			return c.broke(l, err)
+			return c.noteBroken(l, err)
 		}
-		if silence := time.Since(l.born) - time.Duration(l.heard.Load()); silence > silenceLimit && !l.bulk.Load() {
-			return c.broke(l, fmt.Errorf("%w for %v", errSilent, silence))
+		if silence := time.Since(l.openedAt) - time.Duration(l.heard.Load()); silence > silenceLimit && !l.bulk.Load() {
+			return c.noteBroken(l, fmt.Errorf("%w for %v", errSilent, silence))
 		}
 		if addr, ok := c.n.f.c.Resolve(c.target); ok && addr != l.addr {
-			return c.broke(l, fmt.Errorf("%w: %s", errMoved, addr))
+			return c.noteBroken(l, fmt.Errorf("%w: %s", errMoved, addr))
 		}
 		if time.Since(pinged) >= pingEvery {
 			pinged = time.Now()
 			if err := l.ping(); err != nil {
-				return c.broke(l, err)
+				return c.noteBroken(l, err)
 			}
 		}
 	}
 }
 
-// broke records that the link has ended, unless Close ended it.
-func (c *conn) broke(l *link, err error) error {
+// noteBroken records that the link has ended, unless Close ended it.
+func (c *conn) noteBroken(l *link, err error) error {
 	if c.ctx.Err() == nil {
 		c.n.f.count.broken.Add(1)
 		c.n.f.lines.debug(c.n.f.c.Logger, "connection to peer broke", "peer", c.target, "addr", l.addr, "err", err)
@@ -255,11 +255,11 @@ func (c *conn) broke(l *link, err error) error {
 	return err
 }
 
-// send waits for its turn and writes a frame. A ping holds the turn for at most a second.
+// send waits for writeSem and writes a frame. A ping holds writeSem for at most a second.
 func (l *link) send(frame []byte) error {
-	l.turn <- struct{}{}
-	defer func() { <-l.turn }()
-	if len(frame) <= piece {
+	l.writeSem <- struct{}{}
+	defer func() { <-l.writeSem }()
+	if len(frame) <= largeFrameBytes {
 		return transport.WriteSteadily(l.nc, frame, stallLimit)
 	}
 	l.bulk.Store(true)
@@ -272,8 +272,8 @@ func (l *link) send(frame []byte) error {
 // ping writes a ping, unless another write is in progress, which tests the peer just as well.
 func (l *link) ping() error {
 	select {
-	case l.turn <- struct{}{}:
-		defer func() { <-l.turn }()
+	case l.writeSem <- struct{}{}:
+		defer func() { <-l.writeSem }()
 	default:
 		return nil
 	}
@@ -284,18 +284,19 @@ func (l *link) ping() error {
 	return transport.WriteSteadily(l.nc, frame, stallLimit)
 }
 
-func (l *link) touch() { l.heard.Store(int64(time.Since(l.born))) }
+func (l *link) touch() { l.heard.Store(int64(time.Since(l.openedAt))) }
 
-// awakeFor is how long after other traffic heartbeats are not delayed. The peer is awake anyway,
+// busyPeriod is how long after other traffic heartbeats are not delayed. The peer is awake anyway,
 // and a handover waits for the reads that these heartbeats confirm.
-const awakeFor = 10 * time.Millisecond
+const busyPeriod = 10 * time.Millisecond
 
-// bulk is the message size that marks a replica as far behind. Dragonboat sends such a replica up
-// to a Window at a time.
-const bulk = 2 << 20
+// bulkMessageBytes is the message size that marks a replica as far behind. Dragonboat sends such a
+// replica up to a Window at a time.
+const bulkMessageBytes = 2 << 20
 
-// piece is the size from which a frame may keep the link busy for so long that pongs come late.
-const piece = 256 << 10
+// largeFrameBytes is the size from which a frame may keep the link busy for so long that pongs come
+// late.
+const largeFrameBytes = 256 << 10
 
 // pause waits for d or until ctx ends.
 func pause(ctx context.Context, d time.Duration) {

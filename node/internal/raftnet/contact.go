@@ -55,6 +55,8 @@ type contacts struct {
 	shards map[uint64]*contact
 }
 
+// A contact is the state of one shard in contacts. Its heard time never moves back, and all its
+// votes belong to one term and candidate.
 type contact struct {
 	heard  instant
 	leader uint64

@@ -35,18 +35,18 @@ func (n *Net) dial(ctx context.Context, p transport.Proto, target string) (c net
 		c.Close()
 		return nil, addr, ErrClosed
 	}
-	if err := n.introduce(ctx, c, target); err != nil {
+	if err := n.sendHello(ctx, c, target); err != nil {
 		n.drop(c)
 		return nil, addr, fmt.Errorf("introduce to %s: %w", addr, err)
 	}
 	return c, addr, nil
 }
 
-// introduce sends the hello and waits for the answer, until ctx ends.
-func (n *Net) introduce(ctx context.Context, c net.Conn, target string) error {
+// sendHello sends the hello and waits for the answer, until ctx ends.
+func (n *Net) sendHello(ctx context.Context, c net.Conn, target string) error {
 	stop := context.AfterFunc(ctx, func() { c.Close() })
 	defer stop()
-	h := hello{format: n.f.c.Format, boot: n.f.c.Boot, cluster: n.f.c.Cluster, node: n.f.c.Self, meantTo: target}
+	h := hello{format: n.f.c.Format, boot: n.f.c.Boot, cluster: n.f.c.Cluster, node: n.f.c.Self, target: target}
 	if err := transport.WriteFrame(c, h.append(nil), helloLimit); err != nil {
 		return err
 	}
@@ -54,7 +54,7 @@ func (n *Net) introduce(ctx context.Context, c net.Conn, target string) error {
 	if err != nil {
 		return err
 	}
-	if err := n.f.c.judged(answer, target); err != nil {
+	if err := n.f.c.checkHelloReply(answer, target); err != nil {
 		return err
 	}
 	if !stop() {
@@ -63,9 +63,9 @@ func (n *Net) introduce(ctx context.Context, c net.Conn, target string) error {
 	return nil
 }
 
-// greet is the receiver's side: it reads the hello and answers it. The error of a peer that is
-// refused says why.
-func (n *Net) greet(c net.Conn) (hello, error) {
+// answerHello is the receiver's side: it reads the hello and answers it. The error of a peer that
+// is refused says why.
+func (n *Net) answerHello(c net.Conn) (hello, error) {
 	if err := c.SetDeadline(time.Now().Add(helloTimeout)); err != nil {
 		return hello{}, err
 	}
@@ -76,7 +76,7 @@ func (n *Net) greet(c net.Conn) (hello, error) {
 	h, err := decodeHello(b)
 	answer := []byte{wrongVersion}
 	if err == nil {
-		answer, err = n.f.c.judge(h)
+		answer, err = n.f.c.checkHello(h)
 	} else if !errors.Is(err, errWireVersion) {
 		return h, err
 	}
@@ -97,10 +97,10 @@ func (n *Net) logDial(target, addr string, err error) {
 	case errors.Is(err, ErrForeignCluster), errors.Is(err, errWireVersion):
 		n.f.count.refused.Add(1)
 		n.f.lines.error(n.f.c.Logger, "peer refused this node", "peer", target, "addr", addr, "err", err)
-	case errors.Is(err, errIsTwin):
+	case errors.Is(err, errDuplicateSelf):
 		n.f.count.refused.Add(1)
 		n.f.c.Refused(target)
-	case errors.Is(err, errTwin):
+	case errors.Is(err, errDuplicatePeer):
 		n.f.lines.error(n.f.c.Logger, "refused a peer", "peer", target, "addr", addr, "err", err)
 	case errors.Is(err, errWrongNode):
 		n.f.lines.warn(n.f.c.Logger, "another node is at the address of a peer", "peer", target, "addr", addr)

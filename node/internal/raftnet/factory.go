@@ -86,9 +86,9 @@ type Factory struct {
 
 	c        Config
 	count    counters
-	lines    lineLimit
+	lines    logLimiter
 	loops    sync.WaitGroup // goroutines that accept
-	asked    asked
+	reads    pendingReads
 	contacts *contacts
 	ports    ports
 	net      atomic.Pointer[Net] // the last one made

@@ -15,7 +15,7 @@ import (
 // dragonboat's encoding, which an update of that dependency could change.
 
 func TestGolden_Hello(t *testing.T) {
-	h := hello{format: 1, boot: Boot{300, 1<<63 + 1}, cluster: clusterX, node: nodeA, meantTo: nodeB}
+	h := hello{format: 1, boot: Boot{300, 1<<63 + 1}, cluster: clusterX, node: nodeA, target: nodeB}
 	got, err := decodeHello(wantGolden(t, h.append(nil), ""+
 		"0101ac0201000000000000802431313131313131312d313131312d343131312d383131312d313131"+
 		"3131313131313131312461616161616161612d616161612d346161612d386161612d616161616161"+
@@ -36,13 +36,13 @@ func TestGolden_Hello(t *testing.T) {
 		{clusterX, nodeB, false, "05"},
 	} {
 		receiver := Config{Cluster: c.cluster, Self: c.self, Boot: Boot{3, 4}, Admit: func(string, Boot) bool { return c.admitted }}
-		answer, _ := receiver.judge(h)
+		answer, _ := receiver.checkHello(h)
 		wantGolden(t, answer, c.golden)
 	}
 }
 
 func TestGolden_SingleBytes(t *testing.T) {
-	wantGolden(t, []byte{wrongVersion, framePing, pong, taken, refused}, "0402010203")
+	wantGolden(t, []byte{wrongVersion, framePing, pong, chunkAccepted, chunkRefused}, "0402010203")
 }
 
 func TestGolden_Messages(t *testing.T) {
@@ -73,7 +73,7 @@ func TestGolden_Messages(t *testing.T) {
 		pb.Heartbeat, pb.HeartbeatResp, pb.ReadIndex, pb.ReadIndexResp, pb.Quiesce, pb.SnapshotReceived,
 		pb.LeaderTransfer, pb.TimeoutNow, pb.RateLimit, pb.RequestPreVote, pb.RequestPreVoteResp,
 	} {
-		if travels(m) {
+		if isWireType(m) {
 			types = append(types, byte(m))
 		}
 	}

@@ -17,13 +17,13 @@ const helloLimit = 1 << 10
 var ErrForeignCluster = errors.New("raftnet: peer belongs to another cluster")
 
 var (
-	errWrongNode   = errors.New("raftnet: another node is at that address")
-	errWireVersion = errors.New("raftnet: peer speaks another version of the protocol")
-	errNotHello    = errors.New("raftnet: not a hello")
-	errUnknownAddr = errors.New("raftnet: address of node unknown")
-	errRefused     = errors.New("raftnet: peer refused the connection")
-	errTwin        = errors.New("raftnet: another process of that node is known")
-	errIsTwin      = errors.New("raftnet: peer knows another process of this node")
+	errWrongNode     = errors.New("raftnet: another node is at that address")
+	errWireVersion   = errors.New("raftnet: peer speaks another version of the protocol")
+	errNotHello      = errors.New("raftnet: not a hello")
+	errUnknownAddr   = errors.New("raftnet: address of node unknown")
+	errRefused       = errors.New("raftnet: peer refused the connection")
+	errDuplicatePeer = errors.New("raftnet: another process of that node is known")
+	errDuplicateSelf = errors.New("raftnet: peer knows another process of this node")
 )
 
 // A Boot identifies one process of a node. The nonce distinguishes it from a copy with the same
@@ -47,27 +47,27 @@ func cutBoot(from []byte) (b Boot, rest []byte, ok bool) {
 // A hello opens a connection. On the wire: wireVersion, format as a varint, the boot, then the
 // three strings, each after its length as one byte.
 type hello struct {
-	format        uint32
-	boot          Boot
-	cluster       string
-	node, meantTo string
+	format       uint32
+	boot         Boot
+	cluster      string
+	node, target string
 }
 
-// The answer to a hello is one of these bytes. The receiver's cluster follows foreign, and its boot
-// follows welcome.
+// The answer to a hello is one of these bytes. The receiver's cluster follows wrongCluster, and its
+// boot follows helloAccepted.
 const (
-	welcome byte = iota + 1
-	foreign
+	helloAccepted byte = iota + 1
+	wrongCluster
 	wrongNode
 	wrongVersion
-	twin // another process of the caller's node is known: the caller must stop
+	duplicateNode // another process of the caller's node is known: the caller must stop
 )
 
 func (h hello) append(b []byte) []byte {
 	b = append(b, wireVersion)
 	b = binary.AppendUvarint(b, uint64(h.format))
 	b = h.boot.append(b)
-	for _, s := range []string{h.cluster, h.node, h.meantTo} {
+	for _, s := range []string{h.cluster, h.node, h.target} {
 		b = append(b, byte(len(s)))
 		b = append(b, s...)
 	}
@@ -92,55 +92,55 @@ func decodeHello(b []byte) (h hello, err error) {
 	if h.boot, b, ok = cutBoot(b[1+n:]); !ok {
 		return h, errNotHello
 	}
-	for _, s := range []*string{&h.cluster, &h.node, &h.meantTo} {
+	for _, s := range []*string{&h.cluster, &h.node, &h.target} {
 		if len(b) == 0 || len(b) < 1+int(b[0]) {
 			return h, errNotHello
 		}
 		*s = string(b[1 : 1+int(b[0])])
 		b = b[1+int(b[0]):]
 	}
-	if len(b) != 0 || !isUUID(h.cluster) || !isUUID(h.node) || !isUUID(h.meantTo) {
+	if len(b) != 0 || !isUUID(h.cluster) || !isUUID(h.node) || !isUUID(h.target) {
 		return h, errNotHello
 	}
 	return h, nil
 }
 
-// judge decides what the receiver answers, and whether the connection may go on.
-func (c *Config) judge(h hello) (answer []byte, err error) {
+// checkHello decides what the receiver answers, and whether the connection may go on.
+func (c *Config) checkHello(h hello) (answer []byte, err error) {
 	switch {
 	case h.cluster != c.Cluster:
-		return append([]byte{foreign}, c.Cluster...), fmt.Errorf("%w: theirs is %s, ours %s", ErrForeignCluster, h.cluster, c.Cluster)
+		return append([]byte{wrongCluster}, c.Cluster...), fmt.Errorf("%w: theirs is %s, ours %s", ErrForeignCluster, h.cluster, c.Cluster)
 	case !c.Admit(h.node, h.boot):
-		return []byte{twin}, fmt.Errorf("%w: this is its start %d", errTwin, h.boot.Incarnation)
-	case h.meantTo != c.Self:
-		return []byte{wrongNode}, fmt.Errorf("%w: they looked for %s", errWrongNode, h.meantTo)
+		return []byte{duplicateNode}, fmt.Errorf("%w: this is its start %d", errDuplicatePeer, h.boot.Incarnation)
+	case h.target != c.Self:
+		return []byte{wrongNode}, fmt.Errorf("%w: they looked for %s", errWrongNode, h.target)
 	}
-	return c.Boot.append([]byte{welcome}), nil
+	return c.Boot.append([]byte{helloAccepted}), nil
 }
 
-// judged interprets the answer that the node target gave to our hello.
-func (c *Config) judged(answer []byte, target string) error {
+// checkHelloReply interprets the answer that the node target gave to our hello.
+func (c *Config) checkHelloReply(answer []byte, target string) error {
 	if len(answer) == 0 {
 		return errRefused
 	}
 	switch answer[0] {
-	case welcome:
+	case helloAccepted:
 		b, rest, ok := cutBoot(answer[1:])
 		if !ok || len(rest) > 0 {
 			return errNotHello
 		}
 		if !c.Admit(target, b) { // that process is told when it dials this node
-			return fmt.Errorf("%w: its start %d is at that address", errTwin, b.Incarnation)
+			return fmt.Errorf("%w: its start %d is at that address", errDuplicatePeer, b.Incarnation)
 		}
 		return nil
-	case foreign:
+	case wrongCluster:
 		return fmt.Errorf("%w: theirs is %q, ours %s", ErrForeignCluster, answer[1:], c.Cluster)
 	case wrongNode:
 		return errWrongNode
 	case wrongVersion:
 		return errWireVersion
-	case twin:
-		return errIsTwin
+	case duplicateNode:
+		return errDuplicateSelf
 	}
 	return errRefused
 }

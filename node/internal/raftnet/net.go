@@ -23,18 +23,18 @@ const (
 	dialTimeout  = 1500 * time.Millisecond // to connect and be welcomed
 	// firstDial is how long GetConnection waits for the first dial, so that the first messages are
 	// not lost.
-	firstDial    = 250 * time.Millisecond
-	redialMin    = 20 * time.Millisecond
-	redialMax    = 500 * time.Millisecond
-	pulseDelay   = time.Millisecond       // how long a heartbeat waits for others
-	stallLimit   = time.Second            // a message write without progress
-	watchEvery   = 500 * time.Millisecond // between checks of the peer's address and silence
-	pingEvery    = time.Second
-	silenceLimit = 3 * time.Second  // no pong: the peer is gone
-	idleLimit    = 10 * time.Second // no frame, not even a ping: the sender is gone
-	chunkStall   = 30 * time.Second // a chunk write without progress; allows for a slow disk
-	ackTimeout   = 2 * time.Minute  // for a chunk's ack; the last is checked and synced first
-	chunkIdle    = 15 * time.Minute // between chunks: a snapshot in the making may pause
+	firstDial      = 250 * time.Millisecond
+	redialMin      = 20 * time.Millisecond
+	redialMax      = 500 * time.Millisecond
+	heartbeatDelay = time.Millisecond       // how long a heartbeat waits for others
+	stallLimit     = time.Second            // a message write without progress
+	watchEvery     = 500 * time.Millisecond // between checks of the peer's address and silence
+	pingEvery      = time.Second
+	silenceLimit   = 3 * time.Second  // no pong: the peer is gone
+	idleLimit      = 10 * time.Second // no frame, not even a ping: the sender is gone
+	chunkStall     = 30 * time.Second // a chunk write without progress; allows for a slow disk
+	ackTimeout     = 2 * time.Minute  // for a chunk's ack; the last is checked and synced first
+	chunkIdle      = 15 * time.Minute // between chunks: a snapshot in the making may pause
 )
 
 // A Net is dragonboat's transport between Start and Close. It is safe for concurrent use.
@@ -176,8 +176,8 @@ func (n *Net) track(c net.Conn) bool {
 	return true
 }
 
-// reach adjusts the number of established conns to the node.
-func (n *Net) reach(node string, by int) {
+// countConn adjusts the number of established conns to the node.
+func (n *Net) countConn(node string, by int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.reached[node] += by; n.reached[node] == 0 {

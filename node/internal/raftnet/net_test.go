@@ -137,7 +137,7 @@ func TestNet_Garbage(t *testing.T) {
 			}
 			return f
 		}
-		good := frame(hello{format: 1, cluster: clusterX, node: nodeA, meantTo: nodeB}.append(nil))
+		good := frame(hello{format: 1, cluster: clusterX, node: nodeA, target: nodeB}.append(nil))
 		damaged := frame([]byte("payload"))
 		damaged[len(damaged)-1] ^= 1
 		for _, garbage := range [][]byte{

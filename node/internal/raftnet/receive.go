@@ -49,7 +49,7 @@ func (n *Net) serve(c net.Conn, p transport.Proto) bool {
 // receive greets the peer and reads what it sends until the connection ends.
 func (n *Net) receive(c net.Conn, p transport.Proto) {
 	from := c.RemoteAddr().String()
-	h, err := n.greet(c)
+	h, err := n.answerHello(c)
 	if err == nil {
 		n.f.c.Logger.Debug("peer connected", "peer", h.node, "addr", from, "proto", p.String(), "format", h.format)
 		if p == transport.Snapshot {
@@ -81,7 +81,7 @@ func (n *Net) readMessages(c net.Conn, h hello) error {
 		if err != nil {
 			return err
 		}
-		buf = keep(b)
+		buf = reusable(b)
 	}
 }
 
@@ -92,7 +92,7 @@ func (n *Net) takeBatch(b []byte, h hello) error {
 		return err
 	}
 	if !n.f.c.Admit(node, h.boot) { // the node has restarted; this process is told when it redials
-		return errTwin
+		return errDuplicatePeer
 	}
 	if learn := n.f.c.Learn; learn != nil {
 		for _, m := range batch.Requests {
@@ -129,7 +129,7 @@ func (n *Net) takeBatch(b []byte, h hello) error {
 			n.f.c.Expect(m.ShardID, m.To)
 		}
 	}
-	return guarded(func() { n.messages(batch) })
+	return catchPanic(func() { n.messages(batch) })
 }
 
 // readChunks hands chunks to dragonboat and acknowledges each.
@@ -152,7 +152,7 @@ func (n *Net) readChunks(c net.Conn, h hello) error {
 		}
 		buf = b[:0] // at most chunkLimit, and the next chunk needs it
 		if !n.f.c.Admit(h.node, h.boot) {
-			return errTwin
+			return errDuplicatePeer
 		}
 		n.f.contacts.receivedSnapshot(h.node, chunk.ShardID, chunk.From)
 		ok := n.f.c.Has(chunk.ShardID, chunk.ReplicaID, chunk.Index) // already caught up from a log
@@ -160,17 +160,17 @@ func (n *Net) readChunks(c net.Conn, h hello) error {
 			// If dragonboat refuses this chunk, the data that it holds may belong to another
 			// connection.
 			part = pb.Chunk{}
-			err = guarded(func() { ok = n.chunks(chunk) })
+			err = catchPanic(func() { ok = n.chunks(chunk) })
 			if ok && !chunk.IsLastChunk() {
 				part = chunk
 				part.Data = nil
 			}
 		}
 		if err != nil || !ok {
-			return errors.Join(err, answer(c, refused))
+			return errors.Join(err, answer(c, chunkRefused))
 		}
 		n.f.count.takenChunks.Add(1)
-		if err := answer(c, taken); err != nil {
+		if err := answer(c, chunkAccepted); err != nil {
 			return err
 		}
 	}
@@ -191,13 +191,13 @@ func (n *Net) discard(part pb.Chunk) {
 	part.ChunkId, part.ChunkCount = 0, 1
 	part.FileChunkId, part.FileChunkCount = 0, 1
 	part.Data, part.HasFileInfo = nil, true // dragonboat then expects no header
-	_ = guarded(func() { n.chunks(part) })
+	_ = catchPanic(func() { n.chunks(part) })
 }
 
 // readFrame reads a non-empty frame, and fails if nothing arrives for idle. The timeout restarts
 // with each read, so a frame may take as long as its bytes keep coming.
 func readFrame(c net.Conn, r *bufio.Reader, buf []byte, limit int, idle time.Duration) ([]byte, error) {
-	b, err := transport.ReadFrame(&patient{c, r, idle}, buf, limit)
+	b, err := transport.ReadFrame(&idleTimeoutReader{c, r, idle}, buf, limit)
 	if err != nil {
 		return b, err
 	}
@@ -207,20 +207,20 @@ func readFrame(c net.Conn, r *bufio.Reader, buf []byte, limit int, idle time.Dur
 	return b, nil
 }
 
-// patient is a reader that waits up to idle for each read, not for all of them together.
-type patient struct {
+// An idleTimeoutReader waits up to idle for each read, not for all reads together.
+type idleTimeoutReader struct {
 	c    net.Conn
 	r    *bufio.Reader
 	idle time.Duration
 }
 
-func (p *patient) Read(b []byte) (int, error) {
-	if p.r.Buffered() == 0 {
-		if err := p.c.SetReadDeadline(time.Now().Add(p.idle)); err != nil {
+func (ir *idleTimeoutReader) Read(b []byte) (int, error) {
+	if ir.r.Buffered() == 0 {
+		if err := ir.c.SetReadDeadline(time.Now().Add(ir.idle)); err != nil {
 			return 0, err
 		}
 	}
-	return p.r.Read(b)
+	return ir.r.Read(b)
 }
 
 // answer writes one byte to a peer that always reads.
@@ -228,10 +228,10 @@ func answer(c net.Conn, b byte) error {
 	return transport.WriteSteadily(c, []byte{b}, stallLimit)
 }
 
-// guarded runs a dragonboat handler and turns a panic into an error. Dragonboat panics on failures
-// such as a full disk; the peer then loses its connection and the process continues. The handlers
-// release their locks in deferred calls, so recovery is safe.
-func guarded(handler func()) (err error) {
+// catchPanic runs a dragonboat handler and turns a panic into an error. Dragonboat panics on
+// failures such as a full disk; the peer then loses its connection and the process continues. The
+// handlers release their locks in deferred calls, so recovery is safe.
+func catchPanic(handler func()) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("%w: %v", errHandler, p)
@@ -249,7 +249,7 @@ func (n *Net) logReceive(node, from string, err error) {
 	log, lines, count := n.f.c.Logger, &n.f.lines, &n.f.count
 	var timeout net.Error
 	switch {
-	case errors.Is(err, ErrForeignCluster), errors.Is(err, errWireVersion), errors.Is(err, errTwin):
+	case errors.Is(err, ErrForeignCluster), errors.Is(err, errWireVersion), errors.Is(err, errDuplicatePeer):
 		count.refused.Add(1)
 		lines.error(log, "refused a peer", "peer", hostOf(from), "node", node, "err", err)
 	case errors.Is(err, errWrongNode):

@@ -47,7 +47,7 @@ func (s *snapshotConn) SendChunk(chunk pb.Chunk) error {
 	if _, err := s.nc.Read(ack[:]); err != nil {
 		return fmt.Errorf("send chunk %d: %w", chunk.ChunkId, err)
 	}
-	if ack[0] != taken {
+	if ack[0] != chunkAccepted {
 		s.n.f.lines.warn(s.n.f.c.Logger, "peer takes no snapshot; its disk may be nearly full", "peer", s.peer)
 		return fmt.Errorf("send chunk %d: %w", chunk.ChunkId, errChunkRefused)
 	}

@@ -35,32 +35,32 @@ func (c *counters) stats() Stats {
 	}
 }
 
-// lineEvery is the minimum interval between identical log messages about the same peer.
-const lineEvery = time.Minute
+// logInterval is the minimum interval between identical log messages about the same peer.
+const logInterval = time.Minute
 
-// maxLines bounds the size of a lineLimit, whose keys peers can influence. A full lineLimit is
+// maxLines bounds the size of a logLimiter, whose keys peers can influence. A full logLimiter is
 // cleared.
 const maxLines = 256
 
-// A lineLimit keeps repeated messages from flooding the log. The zero value is ready to use.
-type lineLimit struct {
+// A logLimiter keeps repeated messages from flooding the log. The zero value is ready to use.
+type logLimiter struct {
 	mu   sync.Mutex // guards last
 	last map[string]time.Time
 }
 
-func (l *lineLimit) error(to hclog.Logger, msg string, pairs ...any) {
+func (l *logLimiter) error(to hclog.Logger, msg string, pairs ...any) {
 	l.log(to, hclog.Error, msg, pairs)
 }
-func (l *lineLimit) warn(to hclog.Logger, msg string, pairs ...any) {
+func (l *logLimiter) warn(to hclog.Logger, msg string, pairs ...any) {
 	l.log(to, hclog.Warn, msg, pairs)
 }
-func (l *lineLimit) debug(to hclog.Logger, msg string, pairs ...any) {
+func (l *logLimiter) debug(to hclog.Logger, msg string, pairs ...any) {
 	l.log(to, hclog.Debug, msg, pairs)
 }
 
 // log writes the line unless the same message with the same first pair was written within
-// lineEvery.
-func (l *lineLimit) log(to hclog.Logger, level hclog.Level, msg string, pairs []any) {
+// logInterval.
+func (l *logLimiter) log(to hclog.Logger, level hclog.Level, msg string, pairs []any) {
 	if level < to.GetLevel() {
 		return
 	}
@@ -73,7 +73,7 @@ func (l *lineLimit) log(to hclog.Logger, level hclog.Level, msg string, pairs []
 	now := time.Now()
 	l.mu.Lock()
 	at, seen := l.last[key]
-	show := !seen || now.Sub(at) >= lineEvery
+	show := !seen || now.Sub(at) >= logInterval
 	if show {
 		if l.last == nil || len(l.last) >= maxLines {
 			l.last = map[string]time.Time{}

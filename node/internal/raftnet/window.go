@@ -78,7 +78,7 @@ func (w *Window) sending(messages []pb.Message, bulk func(shard, replica uint64)
 		}
 		if i := slices.IndexFunc(w.flights, func(f flight) bool { return f.shard == m.ShardID && f.to == 0 && f.first == m.LogIndex+1 }); i >= 0 {
 			w.flights[i].to, w.flights[i].expires = m.To, time.Now().Add(unackedFor)
-			if w.flights[i].bytes >= piece {
+			if w.flights[i].bytes >= largeFrameBytes {
 				bulk(m.ShardID, m.To)
 			}
 		}

@@ -11,17 +11,17 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// relaysPerWave is the number of nodes without a replica that a survey asks at a time.
+// relaysPerWave is the number of nodes without a replica that a search asks at a time.
 const relaysPerWave = 4
 
-// detour is the state with which a node reaches a shard although it reaches none of its replicas.
-// Calls never search for such a route themselves, because that would slow down every ordinary
-// failover. A survey in the background finds it.
-type detour struct {
+// A fallbackRoute lets a node reach a shard although it reaches none of its replicas. Calls never
+// search for such a route themselves, because that would slow down every ordinary failover. At most
+// one search runs at a time, in the background.
+type fallbackRoute struct {
 	via        atomic.Pointer[string] // a node without a replica that reaches the owner, or nil
-	surveying  atomic.Bool
-	surveyedAt atomic.Int64  // when the last survey began, as time since boot
-	nextRelay  atomic.Uint32 // makes successive surveys ask different nodes
+	searching  atomic.Bool
+	searchedAt atomic.Int64  // when the last search began, as time since boot
+	nextRelay  atomic.Uint32 // makes successive searches ask different nodes
 }
 
 // Detour returns the node through which this node reaches the shard while it reaches none of the
@@ -31,32 +31,32 @@ func (r *Router) Detour() string {
 	if via == nil {
 		return ""
 	}
-	r.surveyAfter(directProbeDelay)
+	r.searchAfter(directProbeDelay)
 	return *via
 }
 
 // Unanswered reports that a node did not answer a request for this shard. It does not block.
-func (r *Router) Unanswered() { r.surveyAfter(r.waveDelay()) }
+func (r *Router) Unanswered() { r.searchAfter(r.waveDelay()) }
 
-// waveDelay is how long a survey waits for an answer before it asks further nodes.
+// waveDelay is how long a search waits for an answer before it asks further nodes.
 func (r *Router) waveDelay() time.Duration { return r.rt.Config.ElectionTimeout / 5 }
 
-// surveyAfter starts a survey, unless one is running or began less than gap ago.
-func (r *Router) surveyAfter(gap time.Duration) {
+// searchAfter starts a search, unless one is running or began less than gap ago.
+func (r *Router) searchAfter(gap time.Duration) {
 	now := int64(r.rt.Clock.Fast())
-	if now-r.surveyedAt.Load() < int64(gap) || !r.surveying.CompareAndSwap(false, true) {
+	if now-r.searchedAt.Load() < int64(gap) || !r.searching.CompareAndSwap(false, true) {
 		return
 	}
-	r.surveyedAt.Store(now)
+	r.searchedAt.Store(now)
 	r.rt.Tasks.Go(func() { // Stops within an attempt timeout.
-		defer r.surveying.Store(false)
-		r.survey()
+		defer r.searching.Store(false)
+		r.searchRoute()
 	})
 }
 
-// survey ends the detour if any replica answers. While none does, it asks the other nodes in waves
-// to relay a request, and makes the first that reaches the owner the detour.
-func (r *Router) survey() {
+// searchRoute drops the fallback route if any replica answers. While none does, it asks the other
+// nodes in waves to relay a request, and routes through the first node that reaches the owner.
+func (r *Router) searchRoute() {
 	replicas := slices.DeleteFunc(r.Local.Present(), func(x *wire.Replica) bool { return x.GetNode() == r.rt.ID.Node })
 	relays := r.possibleRelays(replicas)
 	if len(replicas) == 0 || len(relays) == 0 {
@@ -92,7 +92,7 @@ func (r *Router) survey() {
 	for {
 		select {
 		case node := <-found:
-			r.setDetour(node)
+			r.setFallback(node)
 			return
 		case <-waves.C:
 			for range min(relaysPerWave, len(relays)) {
@@ -104,8 +104,8 @@ func (r *Router) survey() {
 	}
 }
 
-// setDetour makes node the detour. With "", it ends the detour.
-func (r *Router) setDetour(node string) {
+// setFallback routes calls through node. With "", it drops the fallback route.
+func (r *Router) setFallback(node string) {
 	switch {
 	case node != "":
 		if r.via.Swap(&node) == nil {

@@ -22,7 +22,7 @@ type Router struct {
 	rt    *base.Runtime
 	peers *peer.Client
 	relayState
-	detour
+	fallbackRoute
 	batcher      requestBatcher
 	releasing    atomic.Int64  // calls in progress that release something
 	seenRevision atomic.Uint64 // the newest revision that a watch on this node has reported
