@@ -20,12 +20,18 @@ var ErrBadBackup = backup.ErrBad
 // lastBackupKey is the system shard's record with the date of the last live backup.
 const lastBackupKey = "backup/last"
 
+// maxBackupSkew is how far the clock of the node that took a backup may be ahead.
+const maxBackupSkew = time.Hour
+
 // BackupOptions configures [Node.Backup]. A nil pointer selects the defaults.
 type BackupOptions struct {
 	// Stale takes the backup without a quorum, from the most advanced replica of each shard that
 	// answers. The last acknowledged writes may be missing, and a shard of which no replica answers
 	// is left out. If the nodes can be stopped, [Salvage] recovers more.
 	Stale bool
+	// Unconfirmed keeps the backup from counting for [Node.LastBackup] until [Node.ConfirmBackup].
+	// Set it if storing the output can still fail after the last write, as a flush or an upload can.
+	Unconfirmed bool
 	// Progress, if not nil, is called on the caller's goroutine after each shard and about every
 	// MiB.
 	Progress func(BackupProgress)
@@ -67,14 +73,44 @@ func (n *Node) Backup(ctx context.Context, w io.Writer, o *BackupOptions) (Backu
 		return BackupInfo{}, fmt.Errorf("back up: %w", err)
 	}
 	n.rt.Log.Info("wrote a backup", "source", info.Source, "bytes", info.Bytes, "took", n.rt.Env.Date().Sub(info.Time))
-	if info.Source == backup.Live {
-		ctx, cancel := context.WithTimeout(ctx, n.cfg.RequestTimeout)
-		defer cancel()
-		if _, err := n.systemShard().Put(ctx, lastBackupKey, []byte(info.Time.Format(time.RFC3339Nano)), nil); err != nil {
+	result := backupInfoOf(info)
+	if !o.Unconfirmed {
+		if err := n.ConfirmBackup(ctx, result); err != nil {
 			n.rt.Log.Warn("the backup is complete, but its time was not recorded", "err", err)
 		}
 	}
-	return backupInfoOf(info), nil
+	return result, nil
+}
+
+// ConfirmBackup records that a backup taken with [BackupOptions.Unconfirmed] is stored safely, so
+// that [Node.LastBackup] returns its time. It works on any node, and ignores a backup that is stale,
+// salvaged or older than the last one.
+//
+// The error matches [ErrInvalid] if info is not of this cluster or is dated in the future. Other
+// errors are those of [Shard.Put], and it is safe to call again after any of them.
+func (n *Node) ConfirmBackup(ctx context.Context, info BackupInfo) error {
+	latest := n.rt.Env.Date().Add(maxBackupSkew)
+	switch {
+	case info.Cluster == "" || info.Cluster != n.dir.State().Plan.GetCluster():
+		return fmt.Errorf("confirm backup: %w: the node does not belong to the backup's cluster %.40q", ErrInvalid, info.Cluster)
+	case info.Source != BackupLive:
+		return nil
+	case info.Time.After(latest):
+		return fmt.Errorf("confirm backup: %w: its time %s is in the future", ErrInvalid, info.Time.Format(time.RFC3339))
+	}
+	ctx, cancel := context.WithTimeout(ctx, n.cfg.RequestTimeout)
+	defer cancel()
+	_, err := n.systemShard().Update(ctx, lastBackupKey, func(old []byte) ([]byte, error) {
+		// A time from a clock that was far ahead is replaced, because it would silence the alert.
+		if last, err := time.Parse(time.RFC3339Nano, string(old)); err == nil && last.After(info.Time) && last.Before(latest) {
+			return old, nil
+		}
+		return []byte(info.Time.UTC().Format(time.RFC3339Nano)), nil
+	})
+	if err != nil {
+		return fmt.Errorf("confirm backup: %w", err)
+	}
+	return nil
 }
 
 func (n *Node) takeBackup(ctx context.Context, w io.Writer, o *BackupOptions) (*backup.Info, error) {
@@ -115,7 +151,7 @@ func (n *Node) serveBackup(ctx context.Context, q *wire.BackupRequest) (wire.Mes
 
 // LastBackup returns when the last complete [Node.Backup] of this cluster began, on any node and by
 // that node's clock. Stale backups do not count. The result is zero if there was none, also after
-// a restore. It does not show whether the caller of Backup stored the output safely.
+// a restore. To count only backups that were stored safely, use [BackupOptions.Unconfirmed].
 //
 // The answer may be a few seconds old. The errors are those of [Shard.Get].
 func (n *Node) LastBackup(ctx context.Context) (time.Time, error) {
