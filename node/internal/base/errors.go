@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
@@ -63,9 +64,18 @@ func CheckResult(what string, res *fsmpb.Result, err error) (*fsmpb.Result, erro
 	case fsmpb.Result_FENCED:
 		return nil, fmt.Errorf("%s: %w", what, ErrFenced)
 	case fsmpb.Result_INVALID:
-		return nil, fmt.Errorf("%s: %w: %s", what, ErrInvalid, res.GetReason())
+		return nil, fmt.Errorf("%s: %w: %s", what, ErrInvalid, explain(res.GetReason()))
 	case fsmpb.Result_CONFLICT:
 		return nil, fmt.Errorf("%s: %w: it is at revision %d", what, ErrConflict, res.GetRecord().GetMod())
 	}
 	return res, nil
+}
+
+// explain adds a likely cause to a reason. The state machine's own texts are part of the replicated
+// results, so they change only with the format.
+func explain(reason string) string {
+	if strings.HasSuffix(reason, "not a number") {
+		return reason + ": a counter is a 64-bit decimal integer without spaces or a final newline, such as echo adds"
+	}
+	return reason
 }
