@@ -7,10 +7,15 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+
+	"github.com/oarlock/oarlock/transport/secure"
 )
 
 // minTokenLength keeps out tokens that could be guessed, because attempts are not limited.
 const minTokenLength = 16
+
+// tokenHeader carries the bearer token past a proxy that needs the Authorization header for itself.
+const tokenHeader = "Oarlock-Token"
 
 // A Permission allows a group of routes. Permissions are flat: none implies another.
 type Permission string
@@ -47,34 +52,41 @@ func (a Access) Has(p Permission) bool { return slices.Contains(a.Permissions, p
 // An Authorizer identifies the sender of a request. It is called concurrently for every request,
 // and again every 15 s during a watch. It must not read the body.
 //
+// The token of a dashboard session or of the header Oarlock-Token is presented as "Authorization:
+// Bearer TOKEN". If the request has an Authorization header too, both may be tried in turn.
+//
 // An error refuses the request with status 401, or 403 if it matches [ErrForbidden]. The sender
 // sees the error's text.
 type Authorizer func(*http.Request) (Access, error)
 
 // BearerTokens returns an Authorizer that accepts the header "Authorization: Bearer TOKEN" with the
-// tokens in the map. The entry for the empty token, if any, applies to requests without the header.
-// The map is copied.
+// tokens in the map. The entry for the empty token, if any, applies to requests without a bearer
+// token. The map is copied. A token may be the contents of a text file: surrounding whitespace and a
+// byte order mark are ignored, and UTF-16 is decoded.
 //
-// BearerTokens panics if a token is shorter than 16 bytes or has other than visible ASCII
-// characters, or if a permission is unknown. It also panics if the empty token has a User or any
-// permission but [PermStatus] and [PermRead], so that an unset variable cannot open the cluster.
+// BearerTokens panics if a token is repeated, is shorter than 16 bytes or has other than visible
+// ASCII characters, or if a permission is unknown. It also panics if the empty token has a User or
+// any permission but [PermStatus] and [PermRead], so that an unset variable cannot open the cluster.
 func BearerTokens(tokens map[string]Access) Authorizer {
 	// Looking up the hash takes a time that reveals nothing about the tokens.
 	byHash := map[[sha256.Size]byte]Access{}
-	for token, access := range tokens {
-		if err := checkToken(token, access); err != nil {
+	for text, access := range tokens {
+		token := cleanToken(text)
+		hash, err := sha256.Sum256([]byte(token)), checkToken(token, access)
+		if other, taken := byHash[hash]; taken {
+			err = fmt.Errorf("user %q has the same token", other.User)
+		} else if token == "" && text != "" {
+			err = errors.New("the token is blank")
+		}
+		if err != nil {
 			panic(fmt.Sprintf("admin.BearerTokens: user %q: %v", access.User, err))
 		}
 		access.Permissions = slices.Clone(access.Permissions)
-		byHash[sha256.Sum256([]byte(token))] = access
+		byHash[hash] = access
 	}
 	return func(r *http.Request) (Access, error) {
-		header := r.Header.Get("Authorization")
-		scheme, token, _ := strings.Cut(header, " ")
-		if header != "" && !strings.EqualFold(scheme, "Bearer") {
-			return Access{}, errors.New("the Authorization header must have the scheme Bearer")
-		}
-		access, ok := byHash[sha256.Sum256([]byte(strings.TrimSpace(token)))]
+		token := bearerToken(r)
+		access, ok := byHash[sha256.Sum256([]byte(token))]
 		switch {
 		case ok:
 			return access, nil
@@ -83,6 +95,18 @@ func BearerTokens(tokens map[string]Access) Authorizer {
 		}
 		return Access{}, errors.New("the bearer token is not valid")
 	}
+}
+
+// bearerToken returns the token in the Authorization header, or "" if that has another scheme.
+func bearerToken(r *http.Request) string {
+	if scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " "); strings.EqualFold(scheme, "Bearer") {
+		return strings.TrimSpace(token)
+	}
+	return ""
+}
+
+func cleanToken(text string) string {
+	return strings.TrimSpace(string(secure.DecodeText([]byte(text))))
 }
 
 func checkToken(token string, access Access) error {
@@ -105,12 +129,38 @@ func checkToken(token string, access Access) error {
 	return nil
 }
 
-// authenticate asks the hook who has sent the request.
+// authenticate identifies the sender by c.token or by the Authorization header. The header may be
+// meant for a proxy, so it comes first only if it has a bearer token.
 func (c *call) authenticate() (Access, error) {
+	if c.token == "" {
+		return c.identify(c.r)
+	}
+	first, second := withToken(c.r, c.token), c.r
+	if bearerToken(c.r) != "" {
+		first, second = second, first
+	}
+	access, err := c.identify(first)
+	if errors.Is(err, ErrUnauthenticated) && c.r.Header.Get("Authorization") != "" {
+		if access, err := c.identify(second); err == nil {
+			return access, nil
+		}
+	}
+	return access, err
+}
+
+// withToken returns a copy of r with the given bearer token.
+func withToken(r *http.Request, token string) *http.Request {
+	r = r.Clone(r.Context())
+	r.Header.Set("Authorization", "Bearer "+token)
+	return r
+}
+
+// identify asks the hook who has sent r.
+func (c *call) identify(r *http.Request) (Access, error) {
 	if c.authorize == nil {
 		return Access{Permissions: []Permission{PermStatus}}, nil
 	}
-	access, err := c.authorize(c.r)
+	access, err := c.authorize(r)
 	switch {
 	case err == nil:
 		return access, nil

@@ -20,7 +20,7 @@ func routePermissions() map[string]admin.Permission {
 	return byPermission(map[admin.Permission]string{
 		admin.PermStatus: "GET status,GET members,GET shards,GET plan,GET events,GET startup",
 		admin.PermRead:   "GET locks,GET lock-summary,GET jobs,GET schedules,GET services,GET pools,GET partitions,GET records,GET record,GET watch,GET election,GET held-jobs",
-		admin.PermBackup: "POST backup",
+		admin.PermBackup: "POST backup,POST confirm-backup",
 		admin.PermWrite:  "PUT record,DELETE record",
 		admin.PermOperate: "POST force-release,POST request-revoke,POST forget-job,POST drain,POST remove," +
 			"POST pause-schedule,POST resume-schedule,POST trigger-schedule,POST delete-schedule," +
@@ -32,7 +32,7 @@ func routePermissions() map[string]admin.Permission {
 func screenPermissions() map[string]admin.Permission {
 	return byPermission(map[admin.Permission]string{
 		admin.PermStatus: "overview,nodes,shards,timeline",
-		admin.PermRead:   "locks,jobs,pools,cron,services,keys,record",
+		admin.PermRead:   "locks,jobs,pools,cron,services,keys,record,locate",
 		admin.PermWrite:  "put-record,delete-record",
 		admin.PermOperate: "force-release,request-revoke,forget-job,drain,remove," +
 			"pause-schedule,resume-schedule,trigger-schedule,delete-schedule,complete-job,complete-schedule,resume-jobs",
@@ -163,7 +163,7 @@ func TestBearerTokens_BadTokens(t *testing.T) {
 	for token, access := range map[string]admin.Access{
 		"":                       {Permissions: admin.AllPermissions()},
 		"short":                  {User: "a"},
-		"long-enough-but-ends\n": {User: "a"},
+		"long-enough\ntwo-lines": {User: "a"},
 		rootToken:                {User: "a", Permissions: []admin.Permission{"opreate"}},
 	} {
 		func() {

@@ -2,9 +2,12 @@ package admin
 
 import (
 	"bufio"
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -20,11 +23,21 @@ const (
 	backupType = "application/octet-stream"
 	// backupBuffer delays the response, so that an early failure is still reported with its cause.
 	backupBuffer = 1 << 20
+	// willConfirmHeader says that the client calls confirm-backup once it has the whole backup. It
+	// is not a parameter, because release 0.2.0 would refuse that.
+	willConfirmHeader = "Oarlock-Will-Confirm"
+	// deliveryWait is how long any other client must stay connected after the last byte was sent.
+	// Sending proves little, because the network's buffers hold megabytes.
+	deliveryWait = time.Second
+	// confirmTimeout limits a confirmation, because the context of a backup often has no deadline.
+	confirmTimeout = 30 * time.Second
 )
 
 // BackupOptions configures [Client.Backup]. A nil pointer selects the defaults.
 type BackupOptions struct {
 	Stale bool // see node.BackupOptions.Stale
+	// Unconfirmed keeps the backup from counting as the last one until [Client.ConfirmBackup].
+	Unconfirmed bool
 }
 
 // A HeldJob is a job for which calls wait while jobs are held; see [node.Node.JobsHeld].
@@ -35,19 +48,38 @@ type HeldJob struct {
 }
 
 // Backup streams a backup of the cluster to w, verifies it on the way, and returns its description;
-// see [node.Node.Backup]. After an error the output is incomplete.
+// see [node.Node.Backup]. After an error the output is incomplete, and does not count as the
+// cluster's last backup.
 func (c *Client) Backup(ctx context.Context, w io.Writer, o *BackupOptions) (node.BackupInfo, error) {
-	query := url.Values{"stale": {strconv.FormatBool(o != nil && o.Stale)}}
-	body, err := c.open(ctx, http.MethodPost, "backup", query, nil, backupType)
+	o = cmp.Or(o, &BackupOptions{})
+	query := url.Values{"stale": {strconv.FormatBool(o.Stale)}}
+	resp, err := c.open(ctx, http.MethodPost, "backup", query, nil, backupType)
 	if err != nil {
 		return node.BackupInfo{}, err
 	}
-	defer body.Close()
-	info, err := node.Inspect(io.TeeReader(body, writeback.Paced(w)))
+	defer resp.Body.Close()
+	info, err := node.Inspect(io.TeeReader(resp.Body, writeback.Paced(w)))
 	if err != nil {
 		return node.BackupInfo{}, fmt.Errorf("the backup broke off (if the node failed, its audit log has the cause): %w", err)
 	}
+	if !o.Unconfirmed {
+		_ = c.ConfirmBackup(ctx, info) // The backup is good even if the cluster does not learn of it.
+	}
 	return info, nil
+}
+
+// ConfirmBackup records that a backup is stored safely; see [node.Node.ConfirmBackup].
+func (c *Client) ConfirmBackup(ctx context.Context, info node.BackupInfo) error {
+	if info.Source != node.BackupLive {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+	defer cancel()
+	err := post(ctx, c, "confirm-backup", url.Values{"cluster": {info.Cluster}, "time": {info.Time.Format(time.RFC3339Nano)}})
+	if errors.Is(err, errNoRoute) { // Release 0.2.0 has recorded the backup already.
+		return nil
+	}
+	return err
 }
 
 // HeldJobs returns the jobs for which calls wait on the node that answers.
@@ -71,18 +103,43 @@ func (c *Client) CompleteSchedule(ctx context.Context, name string, through time
 func (c *Client) ResumeJobs(ctx context.Context) error { return post(ctx, c, "resume-jobs", nil) }
 
 func (c *call) backup() error {
-	o := &node.BackupOptions{Stale: c.flag("stale")}
+	o := &node.BackupOptions{Stale: c.flag("stale"), Unconfirmed: true}
 	if c.err != nil {
 		return c.err
 	}
 	name := time.Now().UTC().Format("oarlock-20060102T150405Z.backup")
 	out := bufio.NewWriterSize(&stream{c: c, contentType: backupType, fileName: name}, backupBuffer)
-	_, err := c.node.Backup(c.ctx(), out, o)
+	info, err := c.node.Backup(c.ctx(), out, o)
 	if err == nil {
 		err = out.Flush()
 	}
+	if err == nil && !o.Stale && c.r.Header.Get(willConfirmHeader) != "true" {
+		err = c.awaitDelivery(info)
+	}
 	c.broken = err != nil && c.streaming
 	return err
+}
+
+// awaitDelivery confirms a backup for a client that will not. The response has not ended yet, so a
+// client that disconnects has given up.
+func (c *call) awaitDelivery(info node.BackupInfo) error {
+	select {
+	case <-c.ctx().Done():
+		return fmt.Errorf("the download was not completed: %w", context.Cause(c.ctx()))
+	case <-time.After(deliveryWait):
+	}
+	if err := c.node.ConfirmBackup(c.ctx(), info); err != nil {
+		cmp.Or(c.audit, slog.Default()).WarnContext(c.ctx(), "the backup is complete, but its time was not recorded", "err", err)
+	}
+	return nil
+}
+
+func (c *call) confirmBackup() error {
+	info := node.BackupInfo{Source: node.BackupLive, Cluster: c.required("cluster"), Time: c.requiredTime("time")}
+	if c.err != nil {
+		return c.err
+	}
+	return c.node.ConfirmBackup(c.ctx(), info)
 }
 
 func (c *call) heldJobs() ([]HeldJob, error) {
@@ -105,10 +162,7 @@ func (c *call) completeJob() error {
 }
 
 func (c *call) completeSchedule() error {
-	c.required("through")
-	through := parsed(c, "through", "give a time such as 2030-01-31T02:30:00Z", func(s string) (time.Time, error) {
-		return time.Parse(time.RFC3339, s)
-	})
+	through := c.requiredTime("through")
 	if c.err != nil {
 		return c.err
 	}

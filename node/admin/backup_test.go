@@ -100,3 +100,49 @@ func TestClient_BackupFails(t *testing.T) {
 		}
 	})
 }
+
+// A fullDisk fails after a while, by which time the node has sent a small backup completely.
+type fullDisk struct{}
+
+func (fullDisk) Write([]byte) (int, error) {
+	time.Sleep(5 * time.Second)
+	return 0, io.ErrShortWrite
+}
+
+// Only a backup that has arrived counts as the last backup.
+func TestClient_BackupNotDelivered(t *testing.T) {
+	harness.Run(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
+		s, ctx := serve(t, c.Node(0), tokens()), t.Context()
+		wantLast := func(after string, want time.Time) {
+			t.Helper()
+			time.Sleep(6 * time.Second)
+			if got := must(c.Node(0).LastBackup(ctx)); !got.Equal(want) {
+				t.Errorf("after %s: got the last backup at %v, want %v", after, got, want)
+			}
+		}
+		for _, size := range []int{10, 500 << 10} {
+			must(s.Put(ctx, admin.Where{}, "k", make([]byte, size), nil))
+			_, err := s.Backup(ctx, fullDisk{}, nil)
+			harness.WantErr(t, "backup to a full disk", err, io.ErrShortWrite)
+			wantLast("a failed write", time.Time{})
+			resp, err := s.HTTP.Do(s.newRequest(rootToken, "POST v1/backup", ""))
+			check(err)
+			must(io.CopyN(io.Discard, resp.Body, 10))
+			resp.Body.Close()
+			wantLast("an abandoned download", time.Time{})
+		}
+		must(s.Backup(ctx, io.Discard, &admin.BackupOptions{Stale: true}))
+		wantLast("a stale backup", time.Time{})
+		first := must(s.Backup(ctx, io.Discard, nil))
+		wantLast("a complete download", first.Time)
+
+		second := must(s.Backup(ctx, io.Discard, &admin.BackupOptions{Unconfirmed: true}))
+		wantLast("an unconfirmed download", first.Time)
+		check(s.ConfirmBackup(ctx, second))
+		check(s.ConfirmBackup(ctx, first))
+		wantLast("confirmations in the wrong order", second.Time)
+		first.Cluster, second.Time = "other", time.Now().Add(24*time.Hour)
+		harness.WantErr(t, "confirm another cluster's backup", s.ConfirmBackup(ctx, first), node.ErrInvalid)
+		harness.WantErr(t, "confirm a future backup", s.ConfirmBackup(ctx, second), node.ErrInvalid)
+	})
+}

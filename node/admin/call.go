@@ -23,6 +23,7 @@ type call struct {
 	*handler
 	w      http.ResponseWriter
 	r      *http.Request
+	token  string // from tokenHeader or the session's cookie
 	access Access
 	query  url.Values
 	body   []byte
@@ -95,6 +96,13 @@ func (c *call) duration(param string) time.Duration {
 	return parsed(c, param, "give a duration such as 30s", time.ParseDuration)
 }
 
+func (c *call) requiredTime(param string) time.Time {
+	c.required(param)
+	return parsed(c, param, "give a time such as 2030-01-31T02:30:00Z", func(s string) (time.Time, error) {
+		return time.Parse(time.RFC3339, s)
+	})
+}
+
 // selectedShard returns the shard that the parameters select, or nil if they select none.
 func (c *call) selectedShard() *node.Shard {
 	switch byNumber, byKey := c.query.Has("shard"), c.query.Has("shard_key"); {
@@ -121,7 +129,7 @@ func (c *call) requiredShard() *node.Shard {
 func (c *call) selectedShards() []*node.Shard {
 	all := slices.Collect(c.node.Shards())
 	if len(all) == 0 {
-		c.err = cmp.Or(c.err, fmt.Errorf("%w: this node does not belong to a cluster yet", node.ErrNoQuorum))
+		c.err = cmp.Or(c.err, errNoCluster)
 	}
 	if s := c.selectedShard(); s != nil {
 		return []*node.Shard{s}

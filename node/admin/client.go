@@ -4,9 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
+	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
@@ -15,12 +14,7 @@ import (
 	"sync/atomic"
 
 	"github.com/oarlock/oarlock/node"
-)
-
-// Limits of the answers that a client reads.
-const (
-	maxAnswer      = 256 << 20
-	maxErrorAnswer = 64 << 10
+	"github.com/oarlock/oarlock/node/internal/printable"
 )
 
 // A Client calls the API of one node. It is safe for concurrent use.
@@ -28,9 +22,11 @@ const (
 // An answer of the API that reports a failure is an [*Error]. If a change fails with an error that
 // matches [node.ErrUnknown], the change may have been made. After any other error it was not.
 type Client struct {
-	// URL is where the handler is mounted, such as "https://app-0:8080/admin".
+	// URL is where the handler is mounted, such as "https://app-0:8080/admin". A user and password
+	// in it are for a proxy with Basic authentication.
 	URL string
-	// Token is sent as a bearer token, unless it is empty.
+	// Token is sent as a bearer token, unless it is empty. As in [BearerTokens], it may be the
+	// contents of a text file.
 	Token string
 	// HTTP sends the requests. Nil means http.DefaultClient. Redirects are never followed.
 	HTTP *http.Client
@@ -98,28 +94,50 @@ func post(ctx context.Context, c *Client, route string, query url.Values) error 
 
 // send makes a request and decodes its answer.
 func send[T any](ctx context.Context, c *Client, method, route string, query url.Values, body []byte) (answer T, err error) {
-	r, err := c.open(ctx, method, route, query, body, "application/json")
+	resp, err := c.open(ctx, method, route, query, body, "application/json")
 	if err != nil {
 		return answer, err
 	}
-	defer r.Close()
-	b, err := io.ReadAll(io.LimitReader(r, maxAnswer))
-	if err == nil {
-		err = json.Unmarshal(b, &answer)
-	}
-	if err != nil {
-		return answer, maybeDone(method, route, fmt.Errorf("read the answer: %w", err))
+	defer resp.Body.Close()
+	change := isChange(method, route)
+	if answer, err = decodeAnswer[T](resp, change); err != nil {
+		return answer, maybeDone(change, fmt.Errorf("read the answer: %w", err))
 	}
 	return answer, nil
 }
 
-// open makes a request, and returns the body of a successful answer.
-func (c *Client) open(ctx context.Context, method, route string, query url.Values, body []byte, contentType string) (io.ReadCloser, error) {
+// open makes a request, and returns the answer if it is successful.
+func (c *Client) open(ctx context.Context, method, route string, query url.Values, body []byte, contentType string) (*http.Response, error) {
+	req, err := c.newRequest(ctx, method, route, query, body)
+	if err != nil {
+		return nil, err
+	}
+	change := isChange(method, route)
+	resp, err := c.do(req, change)
+	if err == nil && c.Token != "" && req.URL.User != nil && asksForPassword(resp) {
+		resp.Body.Close()
+		req = req.Clone(ctx)
+		req.Body, _ = req.GetBody()     // The body is in memory.
+		req.Header.Del("Authorization") // net/http fills it in from the URL.
+		req.Header.Set(tokenHeader, cleanToken(c.Token))
+		resp, err = c.do(req, change)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if resp.StatusCode == http.StatusOK && strings.HasPrefix(resp.Header.Get("Content-Type"), contentType) {
+		return resp, nil
+	}
+	defer resp.Body.Close()
+	return nil, c.failure(resp, change)
+}
+
+func (c *Client) newRequest(ctx context.Context, method, route string, query url.Values, body []byte) (*http.Request, error) {
 	base, err := url.Parse(c.URL)
 	if err != nil || base.Scheme != "http" && base.Scheme != "https" || base.Host == "" {
-		return nil, fmt.Errorf("%w: the URL is %s: give one such as http://127.0.0.1:8080/admin", node.ErrInvalid, quote(c.URL))
+		return nil, fmt.Errorf("%w: the URL is %s: give one such as http://127.0.0.1:8080/admin", node.ErrInvalid, quote(printable.URL(c.URL)))
 	}
-	if strings.ContainsFunc(c.Token, unprintable) {
+	if strings.ContainsFunc(cleanToken(c.Token), unprintable) {
 		return nil, fmt.Errorf("%w: the token has a line break or another control character", node.ErrInvalid)
 	}
 	target := base.JoinPath("v1", route)
@@ -129,40 +147,35 @@ func (c *Client) open(ctx context.Context, method, route string, query url.Value
 		return nil, err
 	}
 	if c.Token != "" {
-		req.Header.Set("Authorization", "Bearer "+c.Token)
+		req.Header.Set("Authorization", "Bearer "+cleanToken(c.Token))
 	}
+	if route == "backup" {
+		req.Header.Set(willConfirmHeader, "true")
+	}
+	return req, nil
+}
+
+// do sends a request once.
+func (c *Client) do(req *http.Request, change bool) (*http.Response, error) {
 	client := *cmp.Or(c.HTTP, http.DefaultClient)
 	client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	var connected atomic.Bool
 	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
-	resp, err := client.Do(req.WithContext(httptrace.WithClientTrace(ctx, trace)))
-	if err != nil {
-		// A transport that is not the standard one may report no connections.
-		if _, standard := client.Transport.(*http.Transport); (standard || client.Transport == nil) && !connected.Load() {
-			return nil, err
-		}
-		return nil, maybeDone(method, route, err)
+	resp, err := client.Do(req.WithContext(httptrace.WithClientTrace(req.Context(), trace)))
+	if err == nil {
+		return resp, nil
 	}
-	if resp.StatusCode == http.StatusOK && strings.HasPrefix(resp.Header.Get("Content-Type"), contentType) {
-		return resp.Body, nil
+	if e, ok := errors.AsType[*url.Error](err); ok && req.URL.User != nil {
+		e.URL = printable.URL(e.URL)
 	}
-	defer resp.Body.Close()
-	var failure errorBody
-	if json.NewDecoder(io.LimitReader(resp.Body, maxErrorAnswer)).Decode(&failure) == nil && failure.Error != nil && failure.Error.Code != "" {
-		failure.Error.Status = resp.StatusCode
-		return nil, failure.Error
-	}
-	err = fmt.Errorf("%s answered with status %d, and not as the admin API does: check the URL and its path", base.Redacted(), resp.StatusCode)
-	if resp.StatusCode >= http.StatusInternalServerError { // A proxy may have passed the request on.
-		return nil, maybeDone(method, route, err)
-	}
-	return nil, err
+	// A transport that is not the standard one may report no connections.
+	_, standard := client.Transport.(*http.Transport)
+	unsent := (standard || client.Transport == nil) && !connected.Load()
+	return nil, maybeDone(change && !unsent, err)
 }
 
-// maybeDone marks the failure of a change whose answer was lost.
-func maybeDone(method, route string, err error) error {
-	if method == http.MethodGet || route == "backup" {
-		return err
-	}
-	return fmt.Errorf("%w: %w", node.ErrUnknown, err)
+// asksForPassword reports whether a proxy has refused a request for lack of Basic credentials.
+func asksForPassword(resp *http.Response) bool {
+	challenges := strings.ToLower(strings.Join(resp.Header.Values("WWW-Authenticate"), ","))
+	return resp.StatusCode == http.StatusUnauthorized && strings.Contains(challenges, "basic")
 }

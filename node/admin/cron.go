@@ -21,6 +21,7 @@ type Schedule struct {
 	Name         string     `json:"name"`
 	Schedule     string     `json:"schedule"`
 	Paused       bool       `json:"paused"`
+	Held         bool       `json:"held,omitempty"` // see Status.JobsHeld
 	Nodes        int        `json:"nodes"`
 	Next         time.Time  `json:"next,omitzero"`
 	Overdue      Seconds    `json:"overdue_seconds"`
@@ -79,7 +80,7 @@ func (c *call) schedules() (Schedules, error) {
 	}
 	for _, s := range list {
 		all.Items = append(all.Items, Schedule{
-			Name: s.Name, Schedule: s.Schedule, Paused: s.Paused, Nodes: s.Nodes,
+			Name: s.Name, Schedule: s.Schedule, Paused: s.Paused, Held: c.node.JobsHeld(), Nodes: s.Nodes,
 			Next: s.Next, Overdue: seconds(s.Overdue), Attempts: s.Attempts, Running: s.Running,
 			Last: s.Last, LastToken: s.LastToken, Completed: s.Completed, Skipped: s.Skipped,
 			LastError: s.LastError, LastErrorDue: s.LastErrorDue,

@@ -25,6 +25,7 @@ type page struct {
 func pages() []page {
 	return []page{
 		{homePage, "Overview", "", PermStatus, "", answer((*call).overview)},
+		{"locate", "Find a key", homePage, PermRead, "key", answer((*call).locate)},
 		{"nodes", "Nodes", "", PermStatus, "", answer((*call).members)},
 		{"shards", "Shards", "", PermStatus, "", answer((*call).shardTable)},
 		{"locks", "Locks", "", PermRead, listParams + "waiting", answer((*call).lockTables)},
@@ -90,6 +91,7 @@ func (c *call) showPage(p page) {
 func (c *call) dropEmptyParams() {
 	if query, err := url.ParseQuery(c.r.URL.RawQuery); err == nil {
 		maps.DeleteFunc(query, func(_ string, values []string) bool { return values[0] == "" })
+		c.r = c.r.Clone(c.ctx())
 		c.r.URL.RawQuery = query.Encode()
 	}
 }

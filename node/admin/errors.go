@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"strings"
 
@@ -17,8 +18,9 @@ var (
 	// another origin. Nothing was done.
 	ErrForbidden = errors.New("forbidden")
 
-	errNoRoute = errors.New("no such route")
-	errMethod  = errors.New("method not allowed")
+	errNoRoute   = errors.New("no such route")
+	errMethod    = errors.New("method not allowed")
+	errNoCluster = fmt.Errorf("%w: this node does not belong to a cluster yet", node.ErrNoQuorum)
 )
 
 // An Error is the API's answer to a request that failed. With [errors.Is] it matches the error of

@@ -2,12 +2,14 @@ package admin
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"html/template"
 	"io"
 	"log/slog"
 	"net/http"
+	"runtime"
 	"strings"
 	"sync"
 	"time"
@@ -15,6 +17,10 @@ import (
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node"
 )
+
+// contentPolicy lets a page load only the handler's own files. See also fromHandler.
+const contentPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; " +
+	"connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
 
 // Options configures [Handler]. A nil pointer selects the defaults.
 type Options struct {
@@ -27,6 +33,9 @@ type Options struct {
 	// TrustedOrigins lists other origins from which browsers may send changes, such as
 	// "https://ops.example.com".
 	TrustedOrigins []string
+	// NoGraphs leaves the graphs of the last hour out of the dashboard. The handler then does not
+	// observe the node, which saves each call an allocation and two readings of the clock.
+	NoGraphs bool
 }
 
 type handler struct {
@@ -41,6 +50,7 @@ type handler struct {
 	lockSummary cached[LockSummary]
 	poolSummary cached[Pools]
 	changes     changeLog
+	activity    *activity // nil with Options.NoGraphs
 }
 
 // Handler returns a handler that serves the API at PREFIX/v1/ and the dashboard at PREFIX/. It works
@@ -62,6 +72,11 @@ func Handler(n *node.Node, o *Options) http.Handler {
 			panic(fmt.Sprintf("admin.Handler: Options.TrustedOrigins: %v", err))
 		}
 	}
+	if !o.NoGraphs {
+		h.activity = &activity{}
+		// A handler has no Close, so it observes the node for as long as it is reachable.
+		runtime.AddCleanup(h, func(remove func()) { remove() }, n.AddObserver(h.activity.observer()))
+	}
 	return h
 }
 
@@ -70,10 +85,12 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	header.Set("Cache-Control", "no-store")
 	header.Set("X-Content-Type-Options", "nosniff")
 	header.Set("Referrer-Policy", "same-origin")
-	header.Set("Content-Security-Policy", "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; "+
-		"connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'")
+	header.Set("Content-Security-Policy", contentPolicy)
+	if r.Method == http.MethodGet {
+		r = r.WithContext(context.WithValue(r.Context(), ownRead{}, true))
+	}
 
-	c := &call{handler: h, w: w, r: r}
+	c := &call{handler: h, w: w, r: r, token: r.Header.Get(tokenHeader)}
 	segments := strings.Split("/"+r.URL.Path, "/")
 	section, name := segments[len(segments)-2], segments[len(segments)-1]
 	switch {
@@ -103,7 +120,7 @@ func (c *call) serveAPI(name string) {
 	case err != nil:
 		c.writeError(err)
 	default:
-		c.writeJSON(http.StatusOK, answer)
+		c.writeJSON(http.StatusOK, outcomeOK, answer)
 	}
 }
 
@@ -176,16 +193,17 @@ func (c *call) writeError(err error) {
 	if e.Status == http.StatusUnauthorized {
 		c.w.Header().Set("WWW-Authenticate", `Bearer realm="oarlock"`)
 	}
-	c.writeJSON(e.Status, errorBody{e})
+	c.writeJSON(e.Status, e.Code, errorBody{e})
 }
 
-func (c *call) writeJSON(status int, v any) {
+func (c *call) writeJSON(status int, outcome string, v any) {
 	b, err := marshal(v)
 	if err != nil {
 		c.writeError(err)
 		return
 	}
 	c.w.Header().Set("Content-Type", "application/json")
+	c.w.Header().Set(outcomeHeader, outcome)
 	c.w.WriteHeader(status)
 	_, _ = c.w.Write(append(b, '\n')) // An error means that the client is gone.
 }

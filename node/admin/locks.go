@@ -30,6 +30,8 @@ type Lock struct {
 	Waiting int     `json:"waiting"` // number of waiters
 	// Closed is the token of a dead holder whose lock-delay keeps the lock unavailable.
 	Closed node.Token `json:"closed,omitempty,string"`
+	// Library marks a lock of oarlock's own packages, such as a pool's partition.
+	Library bool `json:"library,omitempty"`
 }
 
 // A Party is a holder of a lock or a waiter for it.
@@ -51,6 +53,17 @@ type LockSummary struct {
 	MostWaiters []Lock         `json:"most_waiters"` // at most 10
 	Oldest      []Lock         `json:"oldest"`       // at most 10
 	Unavailable []int          `json:"unavailable,omitempty"`
+	// Service counts only the service's locks, without those that have [Lock.Library]. MostWaiters
+	// and Oldest list only these. It is nil in an answer of release 0.2.0.
+	Service *LockCounts `json:"service,omitempty"`
+}
+
+// LockCounts are the counts of a [LockSummary] for some of its locks.
+type LockCounts struct {
+	Locks     int `json:"locks"`
+	Contended int `json:"contended"`
+	Waiters   int `json:"waiters"`
+	Closed    int `json:"closed"`
 }
 
 // Locks returns a page of the locks that are held, awaited or in a lock-delay.
@@ -93,14 +106,16 @@ func (l Lock) age() (oldest Seconds) {
 	return oldest
 }
 
-func (c *call) locks() (Page[Lock], error) {
+func (c *call) locks() (Page[Lock], error) { return c.listLocks(true) }
+
+func (c *call) listLocks(withLibrary bool) (Page[Lock], error) {
 	prefix, waiting, values := c.query.Get("prefix"), c.flag("waiting"), c.flag("values")
 	return listing[node.LockInfo, Lock]{
 		read: func(ctx context.Context, s *node.Shard, after string) iter.Seq2[node.LockInfo, error] {
 			return s.LocksAfter(ctx, prefix, after)
 		},
 		convert: func(shard int, l node.LockInfo) (Lock, bool) {
-			if waiting && l.Waiting == 0 {
+			if waiting && l.Waiting == 0 || !withLibrary && reserved(l.Name) {
 				return Lock{}, false
 			}
 			return lockOf(shard, l, l.Name == prefix, values), true
@@ -123,7 +138,7 @@ func lockOf(shard int, l node.LockInfo, allParties, values bool) Lock {
 		return to
 	}
 	return Lock{
-		Shard: shard, Name: Text(l.Name), Permits: l.Permits, Closed: l.Closed,
+		Shard: shard, Name: Text(l.Name), Permits: l.Permits, Closed: l.Closed, Library: reserved(l.Name),
 		Holders: parties(l.Holders), Waiters: parties(l.Waiters), Holding: len(l.Holders), Waiting: l.Waiting,
 	}
 }
@@ -134,7 +149,7 @@ func (c *call) summarizeLocks() (LockSummary, error) {
 		return LockSummary{}, c.err
 	}
 	return c.lockSummary.get(c.ctx(), func(ctx context.Context) (LockSummary, error) {
-		sum := LockSummary{ByNode: map[string]int{}, MostWaiters: []Lock{}, Oldest: []Lock{}}
+		sum := LockSummary{ByNode: map[string]int{}, MostWaiters: []Lock{}, Oldest: []Lock{}, Service: &LockCounts{}}
 		errs := make([]error, len(shards))
 		var mu sync.Mutex // guards sum
 		forEach(shards, func(i int, s *node.Shard) {
@@ -160,20 +175,32 @@ func (c *call) summarizeLocks() (LockSummary, error) {
 
 func (s *LockSummary) add(shard int, info node.LockInfo) {
 	l := lockOf(shard, info, false, false)
-	s.Locks++
-	s.Waiters += l.Waiting
-	if l.Closed != 0 {
-		s.Closed++
-	}
+	all := LockCounts{s.Locks, s.Contended, s.Waiters, s.Closed}
+	all.add(l)
+	s.Locks, s.Contended, s.Waiters, s.Closed = all.Locks, all.Contended, all.Waiters, all.Closed
 	for _, p := range info.Holders {
 		s.ByNode[p.Member.Label()]++
 	}
+	if l.Library {
+		return
+	}
+	s.Service.add(l)
 	if l.Waiting > 0 {
-		s.Contended++
 		s.MostWaiters = rank(s.MostWaiters, l, func(l Lock) float64 { return float64(l.Waiting) })
 	}
 	if l.Holding > 0 {
 		s.Oldest = rank(s.Oldest, l, func(l Lock) float64 { return float64(l.age()) })
+	}
+}
+
+func (n *LockCounts) add(l Lock) {
+	n.Locks++
+	n.Waiters += l.Waiting
+	if l.Waiting > 0 {
+		n.Contended++
+	}
+	if l.Closed != 0 {
+		n.Closed++
 	}
 }
 

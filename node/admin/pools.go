@@ -68,31 +68,39 @@ func (c *Client) Partitions(ctx context.Context, name, key string) (Page[Partiti
 
 func (c *call) pools() (Pools, error) {
 	return c.poolSummary.get(c.ctx(), func(ctx context.Context) (Pools, error) {
-		listing, cancel := context.WithTimeout(ctx, surveyTimeout/2)
-		defer cancel()
-		names, err := pool.Names(listing, c.node)
-		if err != nil && len(names) == 0 {
+		plans, err := c.poolPlans(ctx)
+		if plans == nil {
 			return Pools{}, err
 		}
-		ctx, cancel = context.WithTimeout(ctx, surveyTimeout)
-		defer cancel()
-		plans, errs := make([]pool.Plan, len(names)), make([]error, len(names))
-		var reading sync.WaitGroup
-		for i, name := range names {
-			reading.Go(func() { plans[i], errs[i] = pool.Describe(ctx, c.node, name) }) // Stops at the timeout.
-		}
-		reading.Wait()
 		all := Pools{Items: []Pool{}}
-		for i, plan := range plans {
-			if err = cmp.Or(err, errs[i]); errs[i] == nil {
-				all.Items = append(all.Items, c.summarizePool(plan))
-			}
+		for _, plan := range plans {
+			all.Items = append(all.Items, c.summarizePool(plan))
 		}
 		if err != nil {
 			all.Incomplete = errorOf(err).Message
 		}
 		return all, nil
 	})
+}
+
+// poolPlans returns the plans that can be read, and the first error. The plans are nil only if the
+// pools cannot even be listed.
+func (c *call) poolPlans(ctx context.Context) ([]pool.Plan, error) {
+	listing, cancel := context.WithTimeout(ctx, surveyTimeout/2)
+	defer cancel()
+	names, err := pool.Names(listing, c.node)
+	if err != nil && len(names) == 0 {
+		return nil, err
+	}
+	ctx, cancel = context.WithTimeout(ctx, surveyTimeout)
+	defer cancel()
+	plans, errs := make([]pool.Plan, len(names)), make([]error, len(names))
+	var reading sync.WaitGroup
+	for i, name := range names {
+		reading.Go(func() { plans[i], errs[i] = pool.Describe(ctx, c.node, name) }) // Stops at the timeout.
+	}
+	reading.Wait()
+	return slices.DeleteFunc(plans, func(p pool.Plan) bool { return p.Name == "" }), cmp.Or(err, cmp.Or(errs...))
 }
 
 func (c *call) summarizePool(plan pool.Plan) Pool {

@@ -148,7 +148,7 @@ func (c *call) deleteRecord() (Written, error) {
 }
 
 func (c *call) checkWrite(key string) error {
-	if c.err != nil || !strings.HasPrefix(key, reservedPrefix) {
+	if c.err != nil || !reserved(key) {
 		return c.err
 	}
 	if err := c.require(PermOperate); err != nil {
@@ -156,3 +156,5 @@ func (c *call) checkWrite(key string) error {
 	}
 	return nil
 }
+
+func reserved(name string) bool { return strings.HasPrefix(name, reservedPrefix) }

@@ -58,6 +58,7 @@ func routes() []route {
 		{post, "remove", PermOperate, "node force", false, done((*call).remove)},
 
 		{post, "backup", PermBackup, "stale", false, done((*call).backup)},
+		{post, "confirm-backup", PermBackup, "cluster time", false, done((*call).confirmBackup)},
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strings"
 
 	"github.com/oarlock/oarlock/node"
 )
@@ -18,15 +17,14 @@ const (
 	maxSignIn     = 8 << 10 // bytes of the form
 )
 
-// useSession replaces the request by a copy that presents the cookie's token to the Authorizer.
+// useSession takes the call's token from the cookie.
 func (c *call) useSession() {
-	c.r = c.r.Clone(c.ctx())
 	cookie, err := c.r.Cookie(sessionCookie)
-	if err != nil || c.r.Header.Get("Authorization") != "" {
+	if err != nil || c.token != "" {
 		return
 	}
 	if token, err := base64.RawURLEncoding.DecodeString(cookie.Value); err == nil {
-		c.r.Header.Set("Authorization", "Bearer "+string(token))
+		c.token = string(token)
 	}
 }
 
@@ -53,9 +51,8 @@ func (c *call) checkSignIn() (token string, err error) {
 	if token, err = c.formValue("token", maxSignIn); err != nil {
 		return "", err
 	}
-	token = strings.TrimSpace(token)
-	c.r.Header.Set("Authorization", "Bearer "+token)
-	c.access, err = c.authenticate()
+	token = cleanToken(token)
+	c.access, err = c.identify(withToken(c.r, token))
 	return token, err
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/oarlock/oarlock/node"
@@ -24,6 +25,8 @@ type overview struct {
 	Ownerless []int
 	Moves     moveTable
 	Events    []Event
+	Pools     Pools
+	Graphs    []graph
 }
 
 // A gridRow shows the part that one node has in each shard.
@@ -74,9 +77,28 @@ func (c *call) overview() (overview, error) {
 			}
 		}
 	}
+	if c.activity != nil {
+		o.Graphs = c.activity.graphs(time.Now(), c.node.Timeline())
+	}
+	o.Pools = c.overviewPools(h)
 	o.Events, err = c.events()
 	o.Events = o.Events[:min(len(o.Events), overviewEvents)]
 	return o, err
+}
+
+// overviewPools does not wait for shards without an owner, because the overview matters most then.
+func (c *call) overviewPools(h node.Health) Pools {
+	if !c.access.Has(PermRead) {
+		return Pools{}
+	}
+	if h.Verdict == node.VerdictUnavailable {
+		return Pools{Incomplete: "some shards have no owner"}
+	}
+	all, err := c.pools()
+	if err != nil {
+		all.Incomplete = errorOf(err).Message
+	}
+	return all
 }
 
 func (c *call) moveTable(h node.Health, limit int) moveTable {
@@ -118,15 +140,19 @@ func (c *call) shardTable() (shardTable, error) {
 type lockTables struct {
 	Page[Lock]
 	Summary *LockSummary // only on the first page of the unfiltered listing
+	Library int          // locks in Summary that the listing leaves out
 }
 
 func (c *call) lockTables() (lockTables, error) {
-	page, err := c.locks()
+	page, err := c.listLocks(reserved(c.query.Get("prefix") + "/"))
 	if err != nil || slices.ContainsFunc(strings.Fields(whereParams+"prefix cursor waiting"), c.query.Has) {
 		return lockTables{Page: page}, err
 	}
 	summary, err := c.summarizeLocks()
-	return lockTables{page, &summary}, err
+	if err != nil {
+		return lockTables{}, err
+	}
+	return lockTables{page, &summary, summary.Locks - summary.Service.Locks}, nil
 }
 
 type jobTables struct {

@@ -49,13 +49,13 @@ func (c *Client) Watch(ctx context.Context, q WatchQuery) iter.Seq2[Change, erro
 	query := q.values("prefix", q.Prefix, "from", strconv.FormatUint(uint64(q.From), 10),
 		"initial", strconv.FormatBool(q.Initial), "progress", strconv.FormatBool(q.Progress))
 	return func(yield func(Change, error) bool) {
-		body, err := c.open(ctx, http.MethodGet, "watch", query, nil, "application/x-ndjson")
+		resp, err := c.open(ctx, http.MethodGet, "watch", query, nil, "application/x-ndjson")
 		if err != nil {
 			yield(Change{}, err)
 			return
 		}
-		defer body.Close()
-		for lines := json.NewDecoder(body); ; {
+		defer resp.Body.Close()
+		for lines := json.NewDecoder(resp.Body); ; {
 			var line struct {
 				Change
 				Error *Error `json:"error"`
