@@ -77,10 +77,12 @@ type SessionStats struct {
 	// Holds is the current number of locks, permits, leaderships and runs attached to those
 	// sessions.
 	Holds int `json:"holds"`
-	// OldestHold is the age of the oldest of those holds, in nanoseconds. A leaked hold shows up
-	// here.
+	// OldestHold is the age of the oldest of those holds, in nanoseconds. It includes leaderships
+	// and a pool's partitions, which are meant to last.
 	OldestHold time.Duration `json:"oldest_hold"`
 	// OldestLock is like OldestHold for locks and permits alone, and OldestRun for runs of jobs.
+	// A leaked lock shows up here. The locks of pools and barriers, whose names begin with "oarlock/",
+	// do not count.
 	OldestLock time.Duration `json:"oldest_lock"`
 	OldestRun  time.Duration `json:"oldest_run"`
 	// RenewalsSent counts renewal messages. One message carries all sessions that were due with one

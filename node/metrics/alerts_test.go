@@ -39,9 +39,12 @@ func describedNames() (names []string) {
 	return names
 }
 
-// Each alert fires when it should and stays quiet otherwise. CI sets OARLOCK_PROMTOOL to the
-// program's path, so that it cannot be missing there.
-func TestAlerts_Promtool(t *testing.T) {
+// Each alert fires when it should and stays quiet otherwise.
+func TestAlerts_Promtool(t *testing.T) { testRules(t, "testdata/alerts_test.yml") }
+
+// testRules runs a file of rule tests. CI sets OARLOCK_PROMTOOL to the program's path, so that it
+// cannot be missing there.
+func testRules(t *testing.T, path string) {
 	promtool := os.Getenv("OARLOCK_PROMTOOL")
 	if promtool == "" {
 		var err error
@@ -50,8 +53,8 @@ func TestAlerts_Promtool(t *testing.T) {
 		}
 	}
 	read(t, "alerts.yml") // Opening the files keeps go test from caching the result across changes.
-	read(t, "testdata/alerts_test.yml")
-	if out, err := exec.Command(promtool, "test", "rules", "testdata/alerts_test.yml").CombinedOutput(); err != nil {
+	read(t, path)
+	if out, err := exec.Command(promtool, "test", "rules", path).CombinedOutput(); err != nil {
 		t.Errorf("promtool: %v\n%s", err, out)
 	}
 }

@@ -63,7 +63,7 @@ func statusFamilies() []statusFamily {
 
 		single(gauge("oarlock_sessions", "Sessions that this node has open."), func(v local) int { return v.Sessions }),
 		single(gauge("oarlock_holds", "Locks, permits, leaderships and runs that this node holds."), func(v local) int { return v.Holds }),
-		single(gauge("oarlock_oldest_lock_age_seconds", "Age of the oldest lock or permit that this node holds."), func(v local) float64 { return v.OldestLock.Seconds() }),
+		single(gauge("oarlock_oldest_lock_age_seconds", "Age of the oldest lock or permit that the service holds on this node."), func(v local) float64 { return v.OldestLock.Seconds() }),
 		single(gauge("oarlock_oldest_run_age_seconds", "Age of the oldest run of a job on this node."), func(v local) float64 { return v.OldestRun.Seconds() }),
 		single(counter("oarlock_sessions_lost_total", "Sessions of this node that were lost."), func(v local) uint64 { return v.SessionsLost }),
 		single(counter("oarlock_holds_lost_total", "Holds lost with their session, by MaxHold or by a forced release."), func(v local) uint64 { return v.HoldsLost }),

@@ -1,19 +1,23 @@
 package session
 
 import (
+	"strings"
 	"time"
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
-// Oldest returns the ages of the oldest lock or permit, and of the oldest run of a job.
+// Oldest returns the ages of the oldest lock or permit, and of the oldest run of a job. It
+// leaves out the locks of the library's packages, which are held for as long as a worker runs.
 func (m *Manager) Oldest(now time.Duration) (lock, run time.Duration) {
 	for _, s := range m.live() {
 		s.mu.Lock()
 		for g := range s.holds {
 			switch g.kind {
 			case fsmpb.Lock_LOCK:
-				lock = max(lock, now-g.since)
+				if !strings.HasPrefix(g.name, "oarlock/") {
+					lock = max(lock, now-g.since)
+				}
 			case fsmpb.Lock_JOB:
 				run = max(run, now-g.since)
 			}
