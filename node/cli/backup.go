@@ -20,7 +20,7 @@ func completeFiles(*cobra.Command, []string, string) ([]string, cobra.ShellCompD
 }
 
 func (a *app) backupCommand() *cobra.Command {
-	var o admin.BackupOptions
+	o := admin.BackupOptions{Unconfirmed: true}
 	cmd := a.remote(&cobra.Command{
 		Use:   "backup FILE",
 		Short: "Save a backup of the running cluster",
@@ -28,7 +28,14 @@ func (a *app) backupCommand() *cobra.Command {
 the backup goes to standard output.`,
 		Args: cobra.ExactArgs(1), ValidArgsFunction: completeFiles,
 	}, func(r *run) error {
-		return r.saveBackup(r.arg(0), "Backing up", func(w io.Writer) (node.BackupInfo, error) { return r.client.Backup(r.ctx, w, &o) })
+		info, err := r.saveBackup(r.arg(0), "Backing up", func(w io.Writer) (node.BackupInfo, error) { return r.client.Backup(r.ctx, w, &o) })
+		if err != nil {
+			return err
+		}
+		if err := r.client.ConfirmBackup(r.ctx, info); err != nil {
+			r.log.line("Warning: the backup is saved, but the cluster may not have recorded its time: %v", err)
+		}
+		return r.describeSaved(r.arg(0), info)
 	})
 	cmd.Flags().BoolVar(&o.Stale, "stale", false, "need no quorum; the last writes, and whole shards, may be missing")
 	return cmd
@@ -40,36 +47,41 @@ func (a *app) salvageCommand() *cobra.Command {
 		Short: "Make a backup from the directory of a stopped node",
 		Long: `Make a backup from the data directory of a stopped node, after a lost quorum. The
 directory is not changed. The backup has only the shards of that node, and may
-lack their last writes, so salvage every directory that is left.`,
+lack their last writes, so salvage every directory that is left. If FILE is -, the
+backup goes to standard output.`,
 		Args: cobra.ExactArgs(2),
 	}, func(r *run) error {
-		return r.saveBackup(r.arg(1), "Salvaging", func(w io.Writer) (node.BackupInfo, error) { return node.Salvage(r.ctx, r.arg(0), w) })
+		if err := checkDir(r.arg(0)); err != nil {
+			return err
+		}
+		info, err := r.saveBackup(r.arg(1), "Salvaging", func(w io.Writer) (node.BackupInfo, error) { return node.Salvage(r.ctx, r.arg(0), w) })
+		if err != nil {
+			return err
+		}
+		return r.describeSaved(r.arg(1), info)
 	})
 }
 
-// saveBackup stores what write produces, and describes it.
-func (r *run) saveBackup(path, title string, write func(io.Writer) (node.BackupInfo, error)) error {
-	var info node.BackupInfo
-	copyTo := func(dst io.Writer) (err error) {
+// saveBackup stores what write produces.
+func (r *run) saveBackup(path, title string, write func(io.Writer) (node.BackupInfo, error)) (info node.BackupInfo, err error) {
+	if path == standardStream && r.out.terminal {
+		return info, errors.New("a backup is not text: give a file, or redirect the output")
+	}
+	err = r.save(path, func(dst io.Writer) (err error) {
 		p := r.progress("%v", title)
 		defer p.clear()
 		info, err = write(io.MultiWriter(writeback.Paced(dst), &meter{r: r, p: p}))
 		return err
+	})
+	return info, err
+}
+
+func (r *run) describeSaved(path string, info node.BackupInfo) error {
+	if path == standardStream {
+		r.log.backup("Standard output", info)
+		return nil
 	}
-	if path != "-" {
-		if err := r.saveFile(path, func(f *os.File) error { return copyTo(f) }); err != nil {
-			return err
-		}
-		return r.report(info, func() { r.out.backup(path, info) })
-	}
-	if r.out.terminal {
-		return errors.New("a backup is not text: give a file, or redirect the output")
-	}
-	if err := copyTo(r.out.w); err != nil {
-		return err
-	}
-	r.log.backup("Standard output", info)
-	return nil
+	return r.report(info, func() { r.out.backup(path, info) })
 }
 
 func (a *app) inspectCommand() *cobra.Command {
@@ -80,24 +92,22 @@ func (a *app) inspectCommand() *cobra.Command {
 		Long:  "Verify every byte of a backup and describe it. If FILE is -, standard input is read.",
 		Args:  cobra.ExactArgs(1),
 	}, func(r *run) error {
-		in, m := r.in, &meter{r: r, p: r.progress("Verifying")}
-		if r.arg(0) != "-" {
-			f, err := os.Open(r.arg(0))
-			if err != nil {
-				return err
-			}
-			defer f.Close()
-			if stat, err := f.Stat(); err == nil {
+		in, err := r.openBackup(r.arg(0))
+		if err != nil {
+			return err
+		}
+		m := &meter{r: r, p: r.progress("Verifying")}
+		if f, ok := in.(*os.File); ok {
+			if stat, err := f.Stat(); err == nil && stat.Mode().IsRegular() {
 				m.total = stat.Size()
 			}
-			in = f
 		}
 		info, err := node.Inspect(io.TeeReader(in, m))
 		if m.p.clear(); err != nil {
-			return fmt.Errorf("%s: %w", r.arg(0), err)
+			return fmt.Errorf("%s: %w", inputName(r.arg(0)), err)
 		}
 		return r.report(info, func() {
-			r.out.backup(r.arg(0), info)
+			r.out.backup(inputName(r.arg(0)), info)
 			if !shards {
 				return
 			}
@@ -130,12 +140,14 @@ func (s *stream) backup(name string, info node.BackupInfo) {
 }
 
 // report is like result for the reports of package node. As in the admin API, their tokens and
-// revisions become JSON strings, because many programs would round them.
+// revisions become JSON strings, because many programs would round them. Raft terms and
+// indexes were released as numbers, so they get a second field.
 func (r *run) report(v any, plain func()) error {
 	b, err := json.Marshal(v)
 	if err != nil {
 		return err
 	}
+	b = regexp.MustCompile(`"(term|index)":(\d+)`).ReplaceAll(b, []byte(`$0,"${1}_str":"$2"`))
 	numbers := regexp.MustCompile(`("(?:token|revision|base|id|session)":)(\d+)`)
 	return r.result(json.RawMessage(numbers.ReplaceAll(b, []byte(`$1"$2"`))), plain)
 }

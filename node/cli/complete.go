@@ -23,13 +23,14 @@ type namesFunc func(ctx context.Context, c *admin.Client, prefix string) []strin
 // printable, because the shell would print them.
 func (a *app) completeWith(names namesFunc) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
-		client, err := a.connect()
-		if err != nil {
-			return nil, cobra.ShellCompDirectiveNoFileComp
-		}
 		ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
 		defer cancel()
-		found := slices.DeleteFunc(names(ctx, client, prefix), func(s string) bool {
+		r := &run{app: a, ctx: ctx, stdinTaken: true} // The input belongs to the shell.
+		defer r.cleanUp()
+		if r.connect() != nil || r.chooseNode() != nil {
+			return nil, cobra.ShellCompDirectiveNoFileComp
+		}
+		found := slices.DeleteFunc(names(ctx, r.client, prefix), func(s string) bool {
 			return !strings.HasPrefix(s, prefix) || !printable.Is(s) || strings.ContainsAny(s, shellSyntax)
 		})
 		slices.Sort(found)

@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"net/http"
@@ -12,36 +11,58 @@ import (
 	"strings"
 
 	"github.com/oarlock/oarlock/node/admin"
+	"github.com/oarlock/oarlock/node/internal/printable"
+	"github.com/oarlock/oarlock/transport/secure"
 )
 
-// connect returns the client that the flags, the environment and the options describe, in that
-// order of precedence. There is no flag for the token itself, because other users can read a
-// process's arguments.
-func (a *app) connect() (*admin.Client, error) {
-	address := strings.TrimSpace(cmp.Or(a.url, os.Getenv("OARLOCK_URL"), a.opts.URL))
-	if address == "" {
-		return nil, errors.New("no cluster is selected: set OARLOCK_URL or --url to the address of a node's admin API")
+// connect sets r.clients from the flags, the environment and the options, in that order of
+// precedence. There is no flag for the token itself, because other users can read a process's
+// arguments.
+func (r *run) connect() error {
+	addresses := splitAddresses(cmp.Or(r.url, os.Getenv("OARLOCK_URL"), r.opts.URL))
+	if len(addresses) == 0 {
+		return errors.New("no cluster is selected: set OARLOCK_URL or --url to the address of a node's admin API")
 	}
-	if !strings.Contains(address, "://") {
-		address = "http://" + address
+	token, err := r.readToken()
+	if err != nil {
+		return fmt.Errorf("read the token: %w", err)
 	}
-	u, err := url.Parse(address)
-	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-		return nil, errors.New("the address of the admin API is not valid: give a URL such as https://host:port/admin")
+	client, err := r.httpClient()
+	if err != nil {
+		return err
 	}
-	// The dashboard's address, as the dev command prints it, works too. Its token comes first,
-	// because the variable may hold the token of another cluster.
-	token := cmp.Or(fragmentToken(u), os.Getenv("OARLOCK_TOKEN"))
-	u.Fragment, u.RawFragment = "", ""
-	if a.tokenFile != "" {
-		b, err := os.ReadFile(a.tokenFile)
-		if err != nil {
-			return nil, fmt.Errorf("read the token: %w", err)
+	r.atEnd(client.CloseIdleConnections)
+	scheme := "http"
+	for _, address := range addresses {
+		if !strings.Contains(address, "://") {
+			address = scheme + "://" + address
 		}
-		token = strings.TrimPrefix(string(b), "\ufeff")
+		u, err := url.Parse(address)
+		if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
+			return fmt.Errorf("the address %q is not valid: give a URL such as https://host:port/admin", printable.URL(address))
+		}
+		scheme = u.Scheme // "https://a:1,b:1" must not send the token to b in plaintext.
+		if r.tokenFile == "" {
+			// The dashboard's address, as the dev command prints it, works too. Its token comes
+			// first, because the variable may hold the token of another cluster.
+			token = cmp.Or(fragmentToken(u), token)
+		}
+		u.Fragment, u.RawFragment = "", ""
+		r.clients = append(r.clients, &admin.Client{URL: strings.TrimSuffix(u.String(), "/"), Token: token, HTTP: client})
 	}
-	client, err := a.httpClient()
-	return &admin.Client{URL: strings.TrimSuffix(u.String(), "/"), Token: strings.TrimSpace(token), HTTP: client}, err
+	return nil
+}
+
+func (r *run) readToken() (string, error) {
+	if r.tokenFile == "" {
+		return strings.TrimSpace(os.Getenv("OARLOCK_TOKEN")), nil
+	}
+	b, err := r.readText(r.tokenFile)
+	token := strings.TrimSpace(string(b))
+	if !printable.Is(token) {
+		return "", fmt.Errorf("%s has a line break or an invisible character inside the token: it must hold one token and nothing else", inputName(r.tokenFile))
+	}
+	return token, err
 }
 
 func fragmentToken(u *url.URL) string {
@@ -51,27 +72,35 @@ func fragmentToken(u *url.URL) string {
 	return ""
 }
 
-func (a *app) httpClient() (*http.Client, error) {
-	ca := cmp.Or(a.caFile, os.Getenv("OARLOCK_CA_FILE"))
-	cert, key := cmp.Or(a.certFile, os.Getenv("OARLOCK_CERT_FILE")), cmp.Or(a.keyFile, os.Getenv("OARLOCK_KEY_FILE"))
-	if a.opts.HTTP != nil {
-		if ca+cert+key != "" {
-			return nil, errors.New("this program has its own TLS settings: give no certificate files")
+func (r *run) httpClient() (_ *http.Client, err error) {
+	ca := cmp.Or(r.caFile, os.Getenv("OARLOCK_CA_FILE"))
+	cert, key := cmp.Or(r.certFile, os.Getenv("OARLOCK_CERT_FILE")), cmp.Or(r.keyFile, os.Getenv("OARLOCK_KEY_FILE"))
+	switch {
+	case r.opts.HTTP != nil && ca+cert+key != "":
+		return nil, errors.New("this program has its own TLS settings: give no certificate files")
+	case r.opts.HTTP != nil:
+		return r.opts.HTTP, nil
+	case cert == "" && key != "":
+		return nil, errors.New("a client key needs its certificate: set OARLOCK_CERT_FILE or --cert-file")
+	case key == cert:
+		key = ""
+	}
+	for _, path := range []*string{&ca, &cert, &key} {
+		if *path == standardStream {
+			if _, err := r.stdin(); err != nil {
+				return nil, err
+			}
+			*path = os.Stdin.Name()
 		}
-		return a.opts.HTTP, nil
 	}
 	config := &tls.Config{}
 	if ca != "" {
-		pem, err := os.ReadFile(ca)
-		if err != nil {
+		if config.RootCAs, err = secure.ReadAuthorities(ca); err != nil {
 			return nil, fmt.Errorf("read the authorities: %w", err)
 		}
-		if config.RootCAs = x509.NewCertPool(); !config.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("read the authorities: %s has no PEM certificate", ca)
-		}
 	}
-	if cert+key != "" {
-		pair, err := tls.LoadX509KeyPair(cert, cmp.Or(key, cert))
+	if cert != "" {
+		pair, err := secure.ReadKeyPair(cert, cmp.Or(key, cert))
 		if err != nil {
 			return nil, fmt.Errorf("read the client certificate: %w", err)
 		}

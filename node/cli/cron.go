@@ -77,6 +77,8 @@ func scheduleState(s admin.Schedule) safe {
 		return "paused"
 	case s.Nodes == 0:
 		return "no node runs it"
+	case s.Held:
+		return "held"
 	case failing(s):
 		return "failing"
 	}

@@ -61,6 +61,9 @@ func (r *run) dev(o devOptions) (err error) {
 	case o.nodes < 1 || o.nodes > maxDevNodes:
 		return fmt.Errorf("--nodes %d: give 1 to %d", o.nodes, maxDevNodes)
 	}
+	if err := checkDir(o.dir); err != nil {
+		return err
+	}
 	listener, err := listenOnLoopback(o.listen)
 	if err != nil {
 		return err
@@ -90,6 +93,7 @@ func (r *run) dev(o devOptions) (err error) {
 	go func() { served <- server.Serve(listener) }() // Stops when the server is closed.
 	defer server.Close()
 	r.announce("http://"+listener.Addr().String(), token, c.addrs())
+	r.log.jobHold(c.running()[0].JobsHeld())
 	return r.devConsole(c, served)
 }
 

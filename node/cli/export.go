@@ -6,7 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
+	"io"
 	"slices"
 	"strings"
 
@@ -32,7 +32,7 @@ func (a *app) exportCommand() *cobra.Command {
 		Short: "Save the records and completed jobs as JSON",
 		Long: `Save the records and completed jobs as JSON, to import them into a cluster with
 another number of shards. An export is not a snapshot, so stop the service's own
-work first. For anything else, use backup.`,
+work first. For anything else, use backup. If FILE is -, the JSON is printed.`,
 		Args: cobra.ExactArgs(1), ValidArgsFunction: completeFiles,
 	}, func(r *run) error {
 		status, err := ask(r, r.client.Status)
@@ -51,8 +51,12 @@ work first. For anything else, use backup.`,
 			return fmt.Errorf("job %q is running, and would run again after an import: stop the service's work first", string(jobs.Items[i].Name))
 		}
 		x := export{exportVersion, status.Shards, records.Items, slices.DeleteFunc(jobs.Items, func(j admin.Job) bool { return j.State != "done" })}
-		if err := r.saveFile(r.arg(0), func(f *os.File) error { return newStream(f).printJSON(x, " ") }); err != nil {
+		if err := r.save(r.arg(0), func(w io.Writer) error { return newStream(w).printJSON(x, " ") }); err != nil {
 			return err
+		}
+		if r.arg(0) == standardStream {
+			r.log.line("Exported %v and %v.", count(len(x.Records), "record"), count(len(x.Jobs), "job"))
+			return nil
 		}
 		return r.done("Exported %v and %v to %v.", count(len(x.Records), "record"), count(len(x.Jobs), "job"), r.arg(0))
 	})
@@ -71,7 +75,8 @@ func (a *app) importCommand() *cobra.Command {
 		Use:   "import FILE",
 		Short: "Write an export into a new cluster",
 		Long: `Write the records and completed jobs of an export. Whatever exists already is left
-unchanged, so an interrupted import can be repeated.
+unchanged, so an interrupted import can be repeated. If FILE is -, standard
+input is read.
 
 Each name must go to the shard of the key that the service passes to Node.Shard.
 That key is the first group of the first --pattern that matches the name. End
@@ -85,7 +90,7 @@ few shards to verify it.`,
 		Example: `  oarlock import data.json --pattern '^invoice/([^/]+)/' --pattern '^(config)/'`,
 		Args:    cobra.ExactArgs(1), ValidArgsFunction: completeFiles,
 	}, func(r *run) error {
-		x, err := readExport(r.arg(0))
+		x, err := r.readExport(r.arg(0))
 		if err != nil {
 			return err
 		}
@@ -120,16 +125,16 @@ few shards to verify it.`,
 	return cmd
 }
 
-func readExport(path string) (x export, err error) {
-	b, err := os.ReadFile(path)
+func (r *run) readExport(path string) (x export, err error) {
+	b, err := r.readText(path)
 	if err != nil {
 		return x, err
 	}
 	if err := json.Unmarshal(b, &x); err != nil {
-		return x, fmt.Errorf("%s is not a complete export: %w", path, err)
+		return x, fmt.Errorf("%s is not a complete export: %w", inputName(path), err)
 	}
 	if x.Version != exportVersion || x.Shards < 1 {
-		return x, fmt.Errorf("%s is not an export of version %d", path, exportVersion)
+		return x, fmt.Errorf("%s is not an export of version %d", inputName(path), exportVersion)
 	}
 	return x, nil
 }

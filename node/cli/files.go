@@ -3,20 +3,25 @@ package cli
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 )
 
-// saveFile creates a file that only its owner can read. The file appears under its name only once
-// write has succeeded and the data is on disk, so a failure never damages an earlier file.
-func (r *run) saveFile(path string, write func(*os.File) error) error {
+// save writes to standard output, or to a file that only its owner can read. The file appears under
+// its name only once write has succeeded and the data is on disk, so a failure never damages an
+// earlier file.
+func (r *run) save(path string, write func(io.Writer) error) error {
+	if path == standardStream {
+		return write(r.out.w)
+	}
 	switch info, err := os.Lstat(path); {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
 		return err
 	case !info.Mode().IsRegular():
-		return fmt.Errorf("%s exists and is not a regular file", path)
+		return fmt.Errorf("%s exists and is not a regular file: give another name, or - for standard output", path)
 	default:
 		if err := r.confirm("%v exists and is replaced.", path); err != nil {
 			return err
@@ -31,6 +36,7 @@ func (r *run) saveFile(path string, write func(*os.File) error) error {
 	if err := write(f); err != nil {
 		return err
 	}
+	r.setOwner(f, path)
 	if err := errors.Join(f.Sync(), f.Close()); err != nil {
 		return err
 	}
@@ -42,6 +48,13 @@ func (r *run) saveFile(path string, write func(*os.File) error) error {
 		_ = dir.Sync() // Not every system can sync a directory.
 	}
 	return nil
+}
+
+// setOwner only warns of a failure, because some volumes do not let even root change an owner.
+func (r *run) setOwner(f *os.File, path string) {
+	if err := inheritOwner(f, path); err != nil {
+		r.log.line("Warning: %v", err)
+	}
 }
 
 // A meter reports the bytes that pass through it, and fails once the command is interrupted.

@@ -97,6 +97,9 @@ backup from which the cluster was restored. Give the shard in which the service
 runs the job: a record in another shard does not stop it.`,
 		Args: cobra.ExactArgs(1),
 	}, func(r *run) error {
+		if err := r.checkLifetime("keep", keep); err != nil {
+			return err
+		}
 		if err := r.confirm("Job %v counts as completed and will not run.", r.arg(0)); err != nil {
 			return err
 		}

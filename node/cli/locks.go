@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -23,11 +24,28 @@ func (a *app) locksListCommand() *cobra.Command {
 	cmd := a.remote(&cobra.Command{
 		Use: "list [PREFIX]", Short: "List locks and semaphores with their holders and waiters", Args: cobra.MaximumNArgs(1),
 	}, func(r *run) error {
-		return list(r, r.client.Locks, &l, nil, func(locks []admin.Lock) { r.end(r.out.locks(locks), "No locks.") })
+		all, hidden := r.json || strings.HasPrefix(r.arg(0)+"/", "oarlock/"), 0
+		shown := func(l admin.Lock) bool {
+			if l.Library && !all {
+				hidden++
+				return false
+			}
+			return true
+		}
+		return list(r, r.client.Locks, &l, shown, func(locks []admin.Lock) {
+			r.end(r.out.locks(locks), "No locks.")
+			r.log.libraryLocks(hidden)
+		})
 	})
 	l.flags(cmd)
 	cmd.Flags().BoolVar(&l.Waiting, "waiting", false, "only locks that have waiters")
 	return cmd
+}
+
+func (s *stream) libraryLocks(n int) {
+	if n > 0 {
+		s.line(`Not shown: %v of oarlock itself, such as partitions of pools. See "locks list oarlock/".`, count(n, "lock"))
+	}
 }
 
 // locks returns a table with a row for each holder.
@@ -69,7 +87,9 @@ func (a *app) locksSummaryCommand() *cobra.Command {
 			return err
 		}
 		return cmp.Or(r.result(s, func() {
-			r.out.line("%v, %v with waiters, %v in their grace period", count(s.Locks, "lock"), s.Contended, s.Closed)
+			n := cmp.Or(s.Service, &admin.LockCounts{Locks: s.Locks, Contended: s.Contended, Closed: s.Closed})
+			r.out.line("%v, %v with waiters, %v in their grace period", count(n.Locks, "lock"), n.Contended, n.Closed)
+			r.log.libraryLocks(s.Locks - n.Locks)
 			if len(s.Oldest) > 0 {
 				r.out.line("\nOldest:")
 				r.out.locks(s.Oldest).flush()

@@ -162,9 +162,9 @@ func TestConnect_TLS(t *testing.T) {
 // belong to another one.
 func TestConnect_TokenInURL(t *testing.T) {
 	t.Setenv("OARLOCK_TOKEN", "production")
-	client, err := (&app{url: "http://127.0.0.1:1/#token=local"}).connect()
-	if err != nil || client.Token != "local" {
-		t.Errorf("got %+v, %v; want the token of the address", client, err)
+	r := &run{app: &app{url: "http://127.0.0.1:1/#token=local"}}
+	if err := r.connect(); err != nil || r.clients[0].Token != "local" {
+		t.Errorf("got %+v, %v; want the token of the address", r.clients, err)
 	}
 }
 

@@ -47,12 +47,18 @@ func (l *listing) flags(cmd *cobra.Command) {
 // A pageFunc is a method of admin.Client that returns one page.
 type pageFunc[T any] func(context.Context, admin.Query) (admin.Page[T], error)
 
+// fetched holds the items of several pages.
+type fetched[T any] struct {
+	Items       []T
+	Unavailable []int
+	more        bool // the limit may have left items out
+}
+
 // fetch returns up to limit items that match, or all if limit is 0. A nil match accepts every item.
-// The result has a Next if there may be more.
-func fetch[T any](r *run, get pageFunc[T], q admin.Query, limit int, match func(T) bool) (admin.Page[T], error) {
-	all := admin.Page[T]{Items: []T{}}
+func fetch[T any](r *run, get pageFunc[T], q admin.Query, limit int, match func(T) bool) (fetched[T], error) {
+	all := fetched[T]{Items: []T{}}
 	for {
-		if q.Limit = maxPage; limit > 0 {
+		if q.Limit = maxPage; limit > 0 && match == nil {
 			q.Limit = min(maxPage, limit-len(all.Items))
 		}
 		page, err := ask(r, func(ctx context.Context) (admin.Page[T], error) { return get(ctx, q) })
@@ -65,7 +71,11 @@ func fetch[T any](r *run, get pageFunc[T], q admin.Query, limit int, match func(
 			}
 		}
 		all.Unavailable = append(all.Unavailable, page.Unavailable...)
-		if all.Next, q.Cursor = page.Next, page.Next; page.Next == "" || limit > 0 && len(all.Items) >= limit {
+		if limit > 0 && len(all.Items) > limit {
+			all.Items, all.more = all.Items[:limit], true
+			return all, nil
+		}
+		if all.more, q.Cursor = page.Next != "", page.Next; !all.more || limit > 0 && len(all.Items) == limit {
 			return all, nil
 		}
 	}
@@ -90,7 +100,7 @@ func list[T any](r *run, get pageFunc[T], l *listing, match func(T) bool, print 
 	if err := r.result(page.Items, func() { print(page.Items) }); err != nil {
 		return err
 	}
-	if page.Next != "" {
+	if page.more {
 		r.log.line("Stopped after %v. Give a longer prefix, or --limit 0 for all.", count(len(page.Items), "result"))
 	}
 	return incomplete(page.Unavailable)

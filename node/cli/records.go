@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -13,6 +14,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/admin"
 	"github.com/oarlock/oarlock/node/internal/printable"
+	"github.com/oarlock/oarlock/transport/secure"
 )
 
 const shardHelp = `
@@ -66,14 +68,16 @@ func (a *app) putCommand() *cobra.Command {
 	cmd := a.remote(&cobra.Command{
 		Use:   "put KEY VALUE",
 		Short: "Write a record",
-		Long:  `Write a record. If VALUE is -, the value is read from standard input.` + shardHelp,
-		Args:  cobra.ExactArgs(2), ValidArgsFunction: a.completeFirst(recordKeys),
-	}, func(r *run) (err error) {
-		value := []byte(r.arg(1))
-		if r.arg(1) == "-" {
-			if value, err = io.ReadAll(io.LimitReader(r.in, fsm.MaxValue+1)); err != nil {
-				return fmt.Errorf("read the value: %w", err)
-			}
+		Long: `Write a record. If VALUE is -, the value is the exact bytes of standard input,
+including a final line break. Put -- before a value that begins with a dash.` + shardHelp,
+		Args: cobra.ExactArgs(2), ValidArgsFunction: a.completeFirst(recordKeys),
+	}, func(r *run) error {
+		if err := r.checkLifetime("ttl", o.TTL); err != nil {
+			return err
+		}
+		value, err := r.readValue(r.arg(1))
+		if err != nil {
+			return fmt.Errorf("read the value: %w", err)
 		}
 		if len(value) > fsm.MaxValue {
 			return fmt.Errorf("the value is %w: at most %s are allowed", node.ErrTooLarge, size(fsm.MaxValue))
@@ -85,12 +89,36 @@ func (a *app) putCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if number := paddedNumber(value); number != "" {
+			r.log.line("Warning: the value is %v, so Add refuses it. For a counter, write %v with printf or as an argument.", clip(admin.Text(value)), number)
+		}
 		return r.result(written, func() { r.out.line("Wrote %v in shard %v at revision %v.", r.arg(0), written.Shard, written.Revision) })
 	})
 	whereFlags(cmd, &w)
-	cmd.Flags().DurationVar(&o.TTL, "ttl", 0, "delete the record after this long")
+	cmd.Flags().DurationVar(&o.TTL, "ttl", 0, "delete the record after this long (default never)")
 	cmd.Flags().Uint64Var(&revision, "if-revision", 0, "write only if the record is at `REVISION`; 0 means that it must not exist")
 	return cmd
+}
+
+func (r *run) readValue(arg string) ([]byte, error) {
+	if arg != standardStream {
+		return []byte(arg), nil
+	}
+	in, err := r.stdin()
+	if err != nil {
+		return nil, err
+	}
+	return io.ReadAll(io.LimitReader(in, fsm.MaxValue+1))
+}
+
+// paddedNumber returns the number in a value that only whitespace or its encoding keeps from being
+// a counter. For any other value it returns "".
+func paddedNumber(value []byte) string {
+	number := strings.TrimSpace(string(secure.DecodeText(value)))
+	if _, err := strconv.ParseInt(number, 10, 64); err != nil || number == string(value) {
+		return ""
+	}
+	return number
 }
 
 func (a *app) deleteCommand() *cobra.Command {
@@ -188,7 +216,7 @@ line is an object.`,
 	})
 	whereFlags(cmd, &q.Where)
 	cmd.Flags().BoolVar(&q.Initial, "initial", false, "print the existing records first")
-	cmd.Flags().Uint64Var(&from, "from", 0, "start at `REVISION` of one shard")
+	cmd.Flags().Uint64Var(&from, "from", 0, "start at `REVISION` of one shard; 0 means now")
 	cmd.Flags().IntVar(&limit, "limit", 0, "exit after `N` changes")
 	return cmd
 }

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"io"
-	"os"
 
 	"github.com/spf13/cobra"
 
@@ -19,43 +18,15 @@ func (a *app) restoreCommand() *cobra.Command {
 		Short: "Create the first node of a new cluster from backups",
 		Long: `Create the first node of a new cluster in the empty directory DIR. With several
 backups, each shard comes from its newest copy. The command shows what would be
-lost, and asks before it writes.
+lost, and asks before it writes. If a FILE is -, standard input is read. A pipe
+is first copied to a temporary file.
 
 The old cluster must be stopped for good. In the new one, jobs and schedules are
 held until you run "jobs resume".`,
 		Args: cobra.MinimumNArgs(2),
 	}, func(r *run) error {
-		dir, paths := r.args[0], r.args[1:]
 		o.MinToken = node.Token(minToken)
-		if !o.DryRun && !r.yes {
-			preview := o
-			preview.DryRun = true
-			report, err := r.restore(dir, paths, preview)
-			if err != nil {
-				return err
-			}
-			r.log.restoreReport(report, paths)
-			if err := r.confirm("\nA new cluster is created in %v. The old cluster must never run again.", dir); err != nil {
-				return err
-			}
-		}
-		report, err := r.restore(dir, paths, o)
-		if err != nil {
-			return err
-		}
-		return r.report(report, func() {
-			if o.DryRun || r.yes {
-				r.out.restoreReport(report, paths)
-				r.out.line("")
-			}
-			if o.DryRun {
-				r.out.line("This was a dry run. Nothing was written.")
-				return
-			}
-			r.out.line("Restored into %v as cluster %v.", dir, report.Cluster)
-			r.out.line("Start a node in that directory, and join the others with empty directories.")
-			r.out.line(`Jobs are held until you run "jobs resume".`)
-		})
+		return r.confirmAndRestore(r.args[0], r.args[1:], o)
 	})
 	f := cmd.Flags()
 	f.BoolVar(&o.DryRun, "dry-run", false, "verify and report, but write nothing")
@@ -66,16 +37,52 @@ held until you run "jobs resume".`,
 	return cmd
 }
 
-func (r *run) restore(dir string, paths []string, o node.RestoreOptions) (node.RestoreReport, error) {
-	var from []io.ReadSeeker
-	for _, path := range paths {
-		f, err := os.Open(path)
-		if err != nil {
-			return node.RestoreReport{}, err
-		}
-		defer f.Close()
-		from = append(from, f)
+func (r *run) confirmAndRestore(dir string, paths []string, o node.RestoreOptions) error {
+	if err := checkDir(dir); err != nil {
+		return err
 	}
+	from, names := make([]io.ReadSeeker, len(paths)), namesOf(paths, inputName)
+	for i, path := range paths {
+		in, err := r.openBackup(path)
+		if err == nil {
+			from[i], err = r.rewindable(in)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if !o.DryRun && !r.yes {
+		preview := o
+		preview.DryRun = true
+		report, err := r.restore(dir, from, preview)
+		if err != nil {
+			return err
+		}
+		r.log.restoreReport(report, names)
+		if err := r.confirm("\nA new cluster is created in %v. The old cluster must never run again.", dir); err != nil {
+			return err
+		}
+	}
+	report, err := r.restore(dir, from, o)
+	if err != nil {
+		return err
+	}
+	return r.report(report, func() {
+		if o.DryRun || r.yes {
+			r.out.restoreReport(report, names)
+			r.out.line("")
+		}
+		if o.DryRun {
+			r.out.line("This was a dry run. Nothing was written.")
+			return
+		}
+		r.out.line("Restored into %v as cluster %v.", dir, report.Cluster)
+		r.out.line("Start a node in that directory, and join the others with empty directories.")
+		r.out.line(`Jobs are held until you run "jobs resume".`)
+	})
+}
+
+func (r *run) restore(dir string, from []io.ReadSeeker, o node.RestoreOptions) (node.RestoreReport, error) {
 	p := r.progress("Restoring")
 	if o.DryRun {
 		p = r.progress("Verifying")

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -34,7 +35,8 @@ const defaultTimeout = 30 * time.Second
 type Options struct {
 	// Name is the name of the command. Empty means "oarlock".
 	Name string
-	// URL is where the admin handler is served, unless --url or OARLOCK_URL says otherwise.
+	// URL is where the admin handler is served, unless --url or OARLOCK_URL says otherwise. It
+	// may list several nodes, separated by commas.
 	URL string
 	// HTTP sends the requests, for example with the service's own credentials. Nil means a client
 	// that the TLS flags configure.
@@ -63,7 +65,7 @@ func New(o *Options) *cobra.Command {
 Set OARLOCK_URL to the address of the API and OARLOCK_TOKEN to your token.
 To try the commands, start a local cluster with the dev command.`
 	f := root.PersistentFlags()
-	f.StringVar(&a.url, "url", "", "`URL` of a node's admin API (default $OARLOCK_URL)")
+	f.StringVar(&a.url, "url", "", "`URL` of a node's admin API, or several separated by commas (default $OARLOCK_URL)")
 	f.StringVar(&a.tokenFile, "token-file", "", "read the bearer token from `FILE` instead of $OARLOCK_TOKEN")
 	f.StringVar(&a.caFile, "ca-file", "", "trust the authorities in `FILE` (default $OARLOCK_CA_FILE)")
 	f.StringVar(&a.certFile, "cert-file", "", "client certificate `FILE` (default $OARLOCK_CERT_FILE)")
@@ -81,11 +83,15 @@ To try the commands, start a local cluster with the dev command.`
 	}
 	section("Cluster", a.statusCommand(), a.waitCommand(), a.membersCommand(), a.shardsCommand(), a.planCommand(),
 		a.eventsCommand(), a.drainCommand(), a.removeCommand())
-	section("Work", a.locksCommand(), a.leaderCommand(), a.jobsCommand(), a.poolsCommand(), a.cronCommand(), a.servicesCommand())
+	section("Work", a.locksCommand(), a.leaderCommand(), affectedByHold(a.jobsCommand()), a.poolsCommand(),
+		affectedByHold(a.cronCommand()), a.servicesCommand())
 	section("Records", a.getCommand(), a.putCommand(), a.deleteCommand(), a.listCommand(), a.watchCommand())
 	section("Backups", a.backupCommand(), a.inspectCommand(), a.salvageCommand(), a.restoreCommand(),
-		a.exportCommand(), a.importCommand())
-	section("Setup", a.devCommand(), a.keygenCommand(), a.forgetPlanCommand())
+		affectedByHold(a.exportCommand()), affectedByHold(a.importCommand()))
+	section("Setup", a.devCommand(), a.keygenCommand(), a.forgetPlanCommand(), a.versionCommand())
+	a.addVersionFlag(root)
+	readDecimals(root)
+	explainDashes(root)
 	return root
 }
 
@@ -127,10 +133,24 @@ func group(name, short string, commands ...*cobra.Command) *cobra.Command {
 type run struct {
 	*app
 	console
-	cmd    *cobra.Command
-	ctx    context.Context // ends on an interrupt, or after --timeout
-	args   []string
-	client *admin.Client // nil in a local command
+	cmd  *cobra.Command
+	ctx  context.Context // ends on an interrupt, or after --timeout
+	args []string
+
+	clients []*admin.Client // one for each address; nil in a local command
+	client  *admin.Client   // the one that chooseNode has chosen
+
+	stdinTaken bool
+	cleanups   []func()
+}
+
+// atEnd defers f until the end of the command.
+func (r *run) atEnd(f func()) { r.cleanups = append(r.cleanups, f) }
+
+func (r *run) cleanUp() {
+	for _, f := range slices.Backward(r.cleanups) {
+		f()
+	}
 }
 
 // local completes a command that needs no cluster.
@@ -144,6 +164,10 @@ func (a *app) local(cmd *cobra.Command, f func(*run) error) *cobra.Command {
 		defer stop()
 		context.AfterFunc(ctx, stop) // A second interrupt ends the process.
 		r := &run{app: a, console: newConsole(cmd), cmd: cmd, ctx: ctx, args: args}
+		defer r.cleanUp()
+		if a.timeout < 0 {
+			return fmt.Errorf("--timeout %v is negative", a.timeout)
+		}
 		if a.timeout > 0 {
 			var cancel context.CancelFunc
 			r.ctx, cancel = context.WithTimeout(ctx, a.timeout)
@@ -162,11 +186,17 @@ func (a *app) remote(cmd *cobra.Command, f func(*run) error) *cobra.Command {
 	if cmd.ValidArgsFunction == nil {
 		cmd.ValidArgsFunction = cobra.NoFileCompletions
 	}
-	return a.local(cmd, func(r *run) (err error) {
-		if r.client, err = a.connect(); err != nil {
+	return a.local(cmd, func(r *run) error {
+		if err := r.connect(); err != nil {
 			return err
 		}
-		defer r.client.HTTP.CloseIdleConnections()
+		if err := r.chooseNode(); err != nil {
+			return err
+		}
+		if r.client != r.clients[0] {
+			r.log.line("Using %v", printable.URL(r.client.URL))
+		}
+		defer r.remindOfHold()
 		return f(r)
 	})
 }

@@ -17,11 +17,11 @@ func (a *app) keygenCommand() *cobra.Command {
 		Short: "Generate a cluster secret or an admin token",
 		Long: `Generate a random secret for Config.Secret, or a token for the admin API. With
 FILE, the secret goes into a new file that only its owner can read. An existing
-file is never replaced.`,
+file is never replaced. If FILE is - or is omitted, the secret is printed.`,
 		Args: cobra.MaximumNArgs(1),
 	}, func(r *run) error {
 		secret := string(node.GenerateSecret())
-		if r.arg(0) == "" {
+		if r.arg(0) == "" || r.arg(0) == standardStream {
 			return r.result(map[string]string{"secret": secret}, func() { r.out.line("%v", secret) })
 		}
 		f, err := os.OpenFile(r.arg(0), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
@@ -30,6 +30,7 @@ file is never replaced.`,
 		} else if err != nil {
 			return err
 		}
+		r.setOwner(f, r.arg(0))
 		_, err = fmt.Fprintln(f, secret)
 		if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
 			return errors.Join(err, os.Remove(r.arg(0)))
@@ -46,6 +47,9 @@ func (a *app) forgetPlanCommand() *cobra.Command {
 node of the plan was lost for good before the bootstrap was complete.`,
 		Args: cobra.ExactArgs(1),
 	}, func(r *run) error {
+		if err := checkDir(r.arg(0)); err != nil {
+			return err
+		}
 		if err := r.confirm("The bootstrap plan in %v is discarded. The lost node must never return.", r.arg(0)); err != nil {
 			return err
 		}

@@ -1,11 +1,8 @@
 package cli
 
 import (
-	"errors"
-	"fmt"
 	"os"
 	"slices"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -13,10 +10,7 @@ import (
 	"github.com/oarlock/oarlock/node/admin"
 )
 
-const (
-	maxStatusMembers = 15
-	waitPoll         = 500 * time.Millisecond
-)
+const maxStatusMembers = 15
 
 // A verdictError carries an unhealthy verdict to ExitCode.
 type verdictError struct{ verdict node.Verdict }
@@ -116,60 +110,4 @@ func pendingNames(st admin.Status) []string {
 		}
 		return id + " (not seen)"
 	})
-}
-
-func (a *app) waitCommand() *cobra.Command {
-	var available bool
-	cmd := a.remote(&cobra.Command{
-		Use:   "wait",
-		Short: "Wait until it is safe to stop the next node",
-		Long: `Wait until the node at --url has caught up, the cluster is healthy and no replica
-has to move. After a restart, point --url at the restarted node. A node that does
-not answer yet is tried again. Without --timeout, the command waits indefinitely.`,
-	}, func(r *run) error {
-		p := r.progress("Waiting")
-		defer p.clear()
-		var reason error
-		for {
-			s, err := r.settled(available)
-			switch {
-			case err == nil:
-				p.clear()
-				return r.result(s, func() { r.out.line("%v", r.out.headline(s)) })
-			case errors.Is(err, admin.ErrUnauthenticated), errors.Is(err, admin.ErrForbidden):
-				return err
-			case r.ctx.Err() == nil || reason == nil:
-				reason = err
-			}
-			p.update(0, 0, reason)
-			select {
-			case <-time.After(waitPoll):
-			case <-r.ctx.Done():
-				return fmt.Errorf("gave up waiting: %w", reason)
-			}
-		}
-	})
-	cmd.Flags().BoolVar(&available, "available", false, "wait only until every shard has an owner")
-	return cmd
-}
-
-// settled returns an error that says what the wait command is still waiting for.
-func (r *run) settled(availableOnly bool) (admin.Status, error) {
-	s, err := ask(r, r.client.Status)
-	switch {
-	case err != nil:
-		return s, err
-	case availableOnly && s.Verdict != node.VerdictUnavailable:
-		return s, nil
-	case !s.Healthy:
-		return s, fmt.Errorf("%w: %s", &verdictError{s.Verdict}, joinSome(s.Problems, 1))
-	}
-	if err := r.do(r.client.Startup); err != nil {
-		return s, err
-	}
-	moves, err := ask(r, r.client.Plan)
-	if err == nil && len(moves) > 0 {
-		err = fmt.Errorf("%s left to move: %s", count(len(moves), "shard"), moves[0].Why)
-	}
-	return s, err
 }

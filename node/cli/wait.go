@@ -1,0 +1,107 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/admin"
+	"github.com/oarlock/oarlock/node/internal/printable"
+)
+
+const (
+	waitPoll = 500 * time.Millisecond
+	// silence is how long one of several nodes may take to answer before it counts as down.
+	silence = 10 * time.Second
+)
+
+func (a *app) waitCommand() *cobra.Command {
+	var available bool
+	cmd := a.local(&cobra.Command{
+		Use:   "wait",
+		Short: "Wait until it is safe to stop the next node",
+		Long: `Wait until the node at --url has caught up, the cluster is healthy and no replica
+has to move. After a restart, point --url at the restarted node. A node that does
+not answer yet is tried again. Without --timeout, the command waits indefinitely.
+
+If --url has several nodes, each of them that answers must have caught up.`,
+		ValidArgsFunction: cobra.NoFileCompletions,
+	}, func(r *run) error {
+		if err := r.connect(); err != nil {
+			return err
+		}
+		p := r.progress("Waiting")
+		defer p.clear()
+		var reason error
+		reminded := false
+		for {
+			s, silent, err := r.settled(available)
+			if s.JobsHeld && !reminded {
+				p.clear()
+				r.log.jobHold(true)
+				reminded = true
+			}
+			switch {
+			case err == nil:
+				p.clear()
+				for _, url := range silent {
+					r.log.line("%v does not answer, and was not checked.", url)
+				}
+				return r.result(s, func() { r.out.line("%v", r.out.headline(s)) })
+			case errors.Is(err, admin.ErrUnauthenticated), errors.Is(err, admin.ErrForbidden):
+				return err
+			case r.ctx.Err() == nil || reason == nil:
+				reason = err
+			}
+			p.update(0, 0, reason)
+			select {
+			case <-time.After(waitPoll):
+			case <-r.ctx.Done():
+				return fmt.Errorf("gave up waiting: %w", reason)
+			}
+		}
+	})
+	cmd.Flags().BoolVar(&available, "available", false, "wait only until every shard has an owner")
+	return cmd
+}
+
+// settled returns an error that says what the wait command is still waiting for. Otherwise it
+// returns the addresses that it could not check.
+func (r *run) settled(availableOnly bool) (s admin.Status, silent []string, err error) {
+	if err = r.chooseNode(); err == nil {
+		s, err = ask(r, r.client.Status)
+	}
+	switch {
+	case err != nil:
+		return s, nil, err
+	case availableOnly && s.Verdict != node.VerdictUnavailable:
+		return s, nil, nil
+	case !s.Healthy:
+		return s, nil, fmt.Errorf("%w: %s", &verdictError{s.Verdict}, joinSome(s.Problems, 1))
+	}
+	for _, c := range r.clients {
+		if c != r.client && !r.answers(c) {
+			silent = append(silent, printable.URL(c.URL))
+		} else if err := r.do(c.Startup); err != nil {
+			return s, nil, err
+		}
+	}
+	moves, err := ask(r, r.client.Plan)
+	if err == nil && len(moves) > 0 {
+		err = fmt.Errorf("%s left to move: %s", count(len(moves), "shard"), moves[0].Why)
+	}
+	return s, silent, err
+}
+
+// answers reports whether a node's admin API answers at all.
+func (r *run) answers(c *admin.Client) bool {
+	ctx, cancel := context.WithTimeout(r.ctx, silence)
+	defer cancel()
+	_, err := c.Status(ctx)
+	_, refused := errors.AsType[*admin.Error](err)
+	return err == nil || refused
+}
