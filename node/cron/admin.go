@@ -51,12 +51,9 @@ type Skip struct {
 func Get(ctx context.Context, n *node.Node, name string) (Status, error) {
 	var status Status
 	err := administer(n, "get", name, func(s store) error {
-		snap, err := s.read(ctx)
+		snap, err := s.readStored(ctx)
 		if err != nil {
 			return err
-		}
-		if snap.state == nil {
-			return node.ErrNotFound
 		}
 		status = snap.status(n, name)
 		return nil
@@ -180,12 +177,10 @@ func Trigger(ctx context.Context, n *node.Node, name string) error {
 func Delete(ctx context.Context, n *node.Node, name string) error {
 	return administer(n, "delete", name, func(s store) error {
 		for {
-			snap, err := s.read(ctx)
+			snap, err := s.readStored(ctx)
 			switch {
 			case err != nil:
 				return err
-			case snap.state == nil:
-				return node.ErrNotFound
 			case len(snap.clocks) > 0:
 				return fmt.Errorf("%w: %d nodes are calling Run", node.ErrHeld, len(snap.clocks))
 			}

@@ -33,8 +33,9 @@ func (r *runner) attempt(ctx context.Context, now time.Time) error {
 			return nil, err
 		}
 		if job != nil {
+			began := time.Now()
 			result := r.call(held, *job)
-			outcome = r.finish(ctx, *job, result, held.Err() != nil)
+			outcome = r.finish(ctx, *job, result, time.Since(began), held.Err() != nil)
 		}
 		return nil, errRelease
 	})
@@ -57,16 +58,14 @@ func (r *runner) begin(ctx context.Context, run *node.Run, now time.Time) (*Job,
 		skipped int64
 	)
 	guarded := store{shard: r.store.shard.Guarded(run), prefix: r.store.prefix}
-	err := guarded.update(ctx, func(st *state) error {
+	err := r.update(ctx, guarded, func(st *state) error {
 		job, skipped = nil, 0
-		next := r.dueTimes(st)
-		st.Schedule, st.Next = r.describe(), next(st.Cursor)
 		due := st.due(st.Next)
 		if st.Paused || !st.Marked.IsZero() || due.IsZero() || due.After(now) || r.backoffLeft(st.Attempt) > 0 {
 			return errUnchanged
 		}
 		before := st.Skipped
-		trimmed := r.opts.MaxCatchUp == 0 || st.trimBacklog(now, r.opts.MaxCatchUp, next)
+		trimmed := r.opts.MaxCatchUp == 0 || st.trimBacklog(now, r.opts.MaxCatchUp, r.line.dueTimes(st))
 		if skipped = st.Skipped - before; !trimmed {
 			return nil
 		}
@@ -75,7 +74,8 @@ func (r *runner) begin(ctx context.Context, run *node.Run, now time.Time) (*Job,
 			Due: due, Token: run.Token(), Node: r.clocks.node.ID(),
 			Count: st.Attempt.Count + 1, Failures: st.Attempt.Failures,
 		}
-		loc := r.location(st)
+		st.noteStart(r.clocks.node.Name(), r.opts.now())
+		loc := r.line.own.loc
 		job = &Job{
 			Due: due.In(loc), Prev: latest(st.Start, st.Last).In(loc), Attempt: st.Attempt.Count,
 			Triggered: st.triggered(), Token: run.Token(), Hold: run,
@@ -111,7 +111,7 @@ func (r *runner) call(ctx context.Context, job Job) (err error) {
 //
 // The token in the record fences the write, not the grant. A node that lost its session during an
 // outage can therefore still record finished work, as long as no later attempt has begun.
-func (r *runner) finish(ctx context.Context, job Job, result error, interrupted bool) error {
+func (r *runner) finish(ctx context.Context, job Job, result error, took time.Duration, interrupted bool) error {
 	err := r.record(ctx, func(st *state) error {
 		switch {
 		case st.LastToken == job.Token && st.Last.Equal(job.Due):
@@ -121,11 +121,14 @@ func (r *runner) finish(ctx context.Context, job Job, result error, interrupted 
 		case st.Attempt.Node == "":
 			return errUnchanged // an earlier try has committed
 		case result == nil:
-			st.complete(r.dueTimes(st))
+			st.noteEnd(OutcomeCompleted, took, nil)
+			st.complete(r.line)
 		case interrupted:
+			st.noteEnd(OutcomeInterrupted, took, result)
 			st.Attempt.Node = ""
 		default:
-			st.fail(result, r.opts.MaxFailures, r.dueTimes(st))
+			st.noteEnd(OutcomeFailed, took, result)
+			st.fail(result, r.opts.MaxFailures, r.line.dueTimes(st))
 		}
 		return nil
 	})
@@ -152,7 +155,7 @@ func (r *runner) record(ctx context.Context, change func(*state) error) error {
 		cancel()
 	})()
 	for unknown := false; ; sleep(lasting, retryDelay, nil) {
-		err := r.store.update(lasting, change)
+		err := r.update(lasting, r.store, change)
 		unknown = unknown || errors.Is(err, node.ErrUnknown)
 		switch {
 		case err == nil:

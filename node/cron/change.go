@@ -1,61 +1,142 @@
 package cron
 
-import "time"
+import (
+	"context"
+	"strings"
+	"time"
+)
 
-// announce stores this node's schedule, which may be newer than the stored one. A changed schedule
-// applies from now on, so that it adds no missed runs from the past. The exception is a run that
-// was still to come today and has moved to a time that has passed: its date must not be left out.
-func (r *runner) announce(st *state) error {
-	next := r.dueTimes(st)
-	changed := !next(st.Cursor).Equal(st.Next)
-	if !changed && st.Schedule == r.describe() {
-		return errUnchanged
-	}
-	if from := r.opts.now(); changed && st.Attempt.Count == 0 && from.Before(st.due(st.Next)) {
-		if moved := r.onlyDueTime(st.Next.In(r.location(st))); !moved.IsZero() {
-			from = earliest(from, moved.Add(-1))
+// announce stores this node's schedule, which may differ from the stored one.
+func (r *runner) announce(ctx context.Context) error {
+	var (
+		line   *timeline
+		before state
+	)
+	err := r.store.update(ctx, func(st *state) error {
+		before = *st
+		line = loadTimeline(st, r.describe(), series{r.next, r.schedule.Next(st.Start).Location()})
+		if line.matches(st) {
+			return errUnchanged
 		}
-		st.Cursor = latest(st.Cursor, from)
+		line.replace(st, r.startTime())
+		return r.broken
+	})
+	if err != nil {
+		return err
 	}
-	st.Schedule, st.Next = r.describe(), next(st.Cursor)
-	return r.broken
+	r.line = line
+	if !line.matches(&before) && !before.Next.IsZero() && before.Next.Before(r.startTime()) {
+		r.opts.Logger.Warn("cron schedule changed while a run of the old schedule is outstanding",
+			"old", before.Schedule, "new", line.description, "due", before.Next)
+	}
+	return nil
 }
 
-// dueTimes returns the due times that count for st. If an earlier schedule has completed a run on a
-// date on which this schedule is due only once, that due time is left out. Otherwise, moving a
-// nightly run from 02:00 to 03:00 could run one date twice.
-//
-// The result reads st at each call, so it also covers a completion that is being recorded.
-func (r *runner) dueTimes(st *state) nextFunc {
-	return func(after time.Time) time.Time {
-		const longestDate = 48 * time.Hour // generous, for changes of the UTC offset
-		t, last := r.next(after), st.LastScheduled
-		if t.IsZero() || t.Sub(last) > longestDate || r.next(last.Add(-1)).Equal(last) {
-			return t
-		}
-		if t.Equal(r.onlyDueTime(last.In(r.location(st)))) {
-			return r.next(t)
-		}
-		return t
-	}
+// startTime returns when Run was called, on the wall clock as it is set now.
+func (r *runner) startTime() time.Time { return r.opts.now().Add(-time.Since(r.began)) }
+
+// update changes the state as seen through this node's timeline.
+func (r *runner) update(ctx context.Context, s store, change func(*state) error) error {
+	return s.update(ctx, func(st *state) error {
+		r.line.writeTo(st)
+		return change(st)
+	})
 }
 
-// onlyDueTime returns the schedule's due time on the date of t, in the location of t. It returns
-// the zero time if that date has no due time or several.
-func (r *runner) onlyDueTime(t time.Time) time.Time {
-	year, month, day := t.Date()
-	onDate := func(due time.Time) bool {
-		y, m, d := due.In(t.Location()).Date()
-		return y == year && m == month && d == day
+// mustAdopt reports whether the record describes a schedule that no caller has, as at the end of a
+// rollout. Its due times would count as missed. A node adopts once for each position of the cursor,
+// because schedules with one description can still disagree, as with time.Local.
+func (r *runner) mustAdopt(snap snapshot) bool {
+	for _, caller := range snap.clocks {
+		if caller.Schedule != r.line.description {
+			return false
+		}
 	}
-	first := r.next(time.Date(year, month, day, 0, 0, 0, 0, t.Location()).Add(-1))
-	if first.IsZero() || !onDate(first) || onDate(r.next(first)) {
-		return time.Time{}
+	if len(snap.clocks) == 0 { // All sessions have expired, so the callers are not known.
+		return false
 	}
-	return first
+	st := snap.state
+	return st.Schedule != r.line.description || !r.line.matches(st) && !r.adopted.Equal(st.Cursor)
 }
 
-// location returns the time zone of the schedule.
-func (r *runner) location(st *state) *time.Location {
-	return r.schedule.Next(st.Start).Location()
+// adopt stores this node's timeline.
+func (r *runner) adopt(ctx context.Context, cursor time.Time) error {
+	err := r.update(ctx, r.store, func(*state) error { return r.broken })
+	if err == nil {
+		r.adopted = cursor
+	}
+	return err
+}
+
+// loadTimeline returns the timeline of a node that begins to run the given schedule.
+func loadTimeline(st *state, description string, own series) *timeline {
+	l := &timeline{description: description, own: own, storedZone: own.loc}
+	if stored, ok := parseDescription(st.Schedule, own.loc); ok {
+		l.storedZone = stored.loc
+	}
+	for _, p := range st.Earlier {
+		if p.Until.After(st.Cursor) {
+			l.add(p)
+		}
+	}
+	return l
+}
+
+// replace ends the stored schedule at start, and stores the own schedule in its place.
+func (l *timeline) replace(st *state, start time.Time) {
+	p := period{Schedule: st.Schedule, Cursor: st.Cursor, First: st.Next, Until: start}
+	overdue := !start.Before(st.due(st.Next))
+	switch stored, known := parseDescription(st.Schedule, l.own.loc); {
+	case len(l.earlier) > 0:
+		p.First = time.Time{}
+		if known {
+			p.First = stored.next(l.earlier[len(l.earlier)-1].Until)
+		}
+	case !known && overdue && st.Next.Equal(l.own.next(st.Cursor)):
+		p.Until = st.Cursor // As far as can be seen, only the description has changed.
+	case known && st.Schedule == l.description && !stored.contains(st.Next) && overdue:
+		p.First = stored.next(st.Cursor) // Only the rules of the time zone have changed.
+	case !known || st.Schedule == l.description || !stored.contains(st.Next):
+		p.Schedule = "" // The description does not explain the stored due time.
+	}
+	if len(l.earlier) == maxPeriods {
+		l.earlier[maxPeriods-1].Until = start
+	} else {
+		l.add(p)
+	}
+	l.applyFrom(start)
+	// Release 0.2.0 ignores periods, so move the cursor if that alone excludes the past.
+	if next := l.dueTimes(st)(st.Cursor); !overdue && st.Attempt.Count == 0 && !next.IsZero() {
+		st.Cursor = latest(st.Cursor, earliest(start, next.Add(-1)))
+	}
+	l.writeTo(st)
+}
+
+func (l *timeline) add(p period) {
+	var known bool
+	if p.series, known = parseDescription(p.Schedule, l.own.loc); !known {
+		p.series = series{loc: l.storedZone, next: func(after time.Time) time.Time {
+			if p.First.After(after) {
+				return p.First
+			}
+			return time.Time{}
+		}}
+	}
+	l.earlier = append(l.earlier, p)
+}
+
+// parseDescription reverses the String method of this package's schedules. It prefers loc to
+// another zone of the same name.
+func parseDescription(description string, loc *time.Location) (series, bool) {
+	expr, zone, zoned := strings.Cut(description, " in ")
+	if !zoned {
+		loc = time.UTC
+	} else if zone != loc.String() {
+		loc, _ = time.LoadLocation(zone) // Parse refuses a nil location.
+	}
+	s, err := Parse(expr, loc)
+	if _, isCalendar := s.(calendar); err != nil || isCalendar != zoned {
+		return series{}, false
+	}
+	return series{func(after time.Time) time.Time { return s.Next(after).UTC() }, loc}, true
 }

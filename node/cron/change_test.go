@@ -91,3 +91,48 @@ func TestRun_SameDateStillRuns(t *testing.T) {
 		}
 	})
 }
+
+// A restart across a due time makes that one run, and none of the new schedule's past due times.
+func TestRun_NewScheduleSkipsThePast(t *testing.T) {
+	withFleet(t, nightly, func(t *testing.T, f *fleet) {
+		f.options.Start, f.poll = night(-1), 250*time.Millisecond
+		f.jumpTo(night(0).Add(-10 * time.Second))
+		f.startAll()()
+		f.runs.Wait()
+		f.jumpTo(night(0).Add(10 * time.Second))
+		f.schedule = cron.Every(time.Hour)
+		f.startAll()
+		time.Sleep(2 * time.Second)
+		f.wantBegun(1)
+		next := night(0).Add(30 * time.Minute)
+		f.jumpTo(next)
+		if done := f.awaitCompleted(2); !done[0].Due.Equal(night(0)) || !done[1].Due.Equal(next) {
+			t.Errorf("got %+v, want runs for %v and %v", done, night(0), next)
+		}
+	})
+}
+
+// When the last node with the old schedule stops, its due times no longer count as missed, even if
+// that node made the last run.
+func TestRun_RolloutEnds(t *testing.T) {
+	withFleet(t, cron.Every(10*time.Minute), func(t *testing.T, f *fleet) {
+		f.options.Start, f.poll = f.now(), 250*time.Millisecond
+		stopOld := f.start(0)
+		f.status()
+		f.schedule = nightly
+		f.start(1, 2)
+		time.Sleep(time.Second)
+		f.jumpTo(f.now().Add(10 * time.Minute))
+		f.awaitCompleted(1)
+		f.jumpTo(f.now().Add(10 * time.Minute))
+		f.awaitCompleted(2)
+		stopOld()
+		f.awaitStatus("the new schedule", func(s cron.Status) bool {
+			return s.Schedule == "30 2 * * * in UTC" && s.Next.Equal(night(1))
+		})
+		f.jumpTo(f.now().Add(time.Hour))
+		f.start(0)
+		time.Sleep(2 * time.Second)
+		f.wantBegun(2)
+	})
+}

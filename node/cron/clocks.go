@@ -24,12 +24,14 @@ const (
 // Each caller publishes a reading of its clock in an ephemeral record, and renews it when the clock
 // passes a due time. A reading is a lower bound, so an old reading can only delay a run.
 type clocks struct {
-	node  *node.Node
-	store store
-	now   func() time.Time
-	log   *slog.Logger
+	node     *node.Node
+	store    store
+	now      func() time.Time
+	log      *slog.Logger
+	schedule string // description, for the other nodes
 
 	session    *node.Session // owns this node's record
+	published  bool          // the record was written at least once
 	aloneSince time.Time     // since when no second clock was found; zero if one was
 	warned     time.Time     // the due time of the last warning
 }
@@ -43,12 +45,13 @@ func (c *clocks) publish(ctx context.Context) error {
 		}
 		c.session = session
 	}
-	value, err := json.Marshal(reading{Version: version, Name: c.node.Name(), Time: c.now()})
+	value, err := json.Marshal(reading{Version: version, Name: c.node.Name(), Time: c.now(), Schedule: c.schedule})
 	if err != nil {
 		return err
 	}
 	key := c.store.prefix + clockKey + c.node.ID()
 	_, err = c.store.shard.In(c.session).Put(ctx, key, value, &node.PutOptions{Ephemeral: true})
+	c.published = c.published || err == nil
 	return err
 }
 

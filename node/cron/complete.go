@@ -38,8 +38,6 @@ func (r *runner) completeMarked(st *state) error {
 	if st.Marked.IsZero() {
 		return errUnchanged
 	}
-	next := r.dueTimes(st)
-	st.Next = next(st.Cursor)
 	for range batch {
 		due := st.due(st.Next)
 		if due.IsZero() || due.After(st.Marked) {
@@ -47,7 +45,7 @@ func (r *runner) completeMarked(st *state) error {
 			break
 		}
 		st.Attempt = attempt{Due: due}
-		st.complete(next)
+		st.complete(r.line)
 	}
 	return r.broken
 }

@@ -7,8 +7,8 @@
 //			return bill(ctx, job.Prev, job.Due, job.Token)
 //		})
 //
-// [List], [Get], [Pause], [Resume], [Trigger] and [Delete] work on any node, also on one that does
-// not have the schedule's code.
+// [List], [Get], [History], [Pause], [Resume], [Trigger] and [Delete] work on any node, also on one
+// that does not have the schedule's code.
 //
 // # Guarantees
 //

@@ -22,6 +22,9 @@ const retryDelay = time.Second
 // context of fn ends with ctx, at Options.Timeout, when the node loses its session and when a
 // shutdown begins. Run waits for fn, and after ctx ends it tries for up to 30 s to record the result.
 //
+// Give each function a name of its own. Calls with one name share the due times, and Run logs a
+// warning if two of them are on the same node.
+//
 // Run returns early with node.ErrInvalid for a bad argument, node.ErrBadValue if the stored
 // schedule is damaged or has a newer format, and node.ErrNotFound if it was deleted meanwhile.
 func Run(ctx context.Context, n *node.Node, name string, s Schedule, o *Options, fn func(context.Context, Job) error) error {
@@ -40,10 +43,11 @@ type runner struct {
 	opts     Options
 	fn       func(context.Context, Job) error
 
-	began     time.Time // of Run, for the monotonic clock
-	announced bool      // the stored schedule was brought in line with this one
-	heldDue   time.Time // the last due time that was logged as held
-	broken    error     // the Schedule broke its contract
+	began   time.Time // of Run, for the monotonic clock
+	line    *timeline // nil until this node has announced its schedule
+	adopted time.Time // the cursor at the last call of adopt
+	heldDue time.Time // the last due time that was logged as held
+	broken  error     // the Schedule broke its contract
 
 	// The latest failed attempt, and when this node first saw it. Each node measures the backoff
 	// on its own monotonic clock.
@@ -66,12 +70,18 @@ func newRunner(n *node.Node, name string, s Schedule, o *Options, fn func(contex
 		err = errors.Join(err, invalid("fn", nil, "pass a function"))
 	}
 	r.opts.Logger = r.opts.Logger.With("schedule", name)
-	r.clocks = &clocks{node: n, store: r.store, now: r.opts.now, log: r.opts.Logger}
+	r.clocks = &clocks{node: n, store: r.store, now: r.opts.now, log: r.opts.Logger, schedule: r.describe()}
 	return r, err
 }
 
 func (r *runner) run(ctx context.Context) error {
+	if c, ok := r.schedule.(calendar); ok {
+		for _, warning := range c.expr.Warnings {
+			r.opts.Logger.Warn("cron expression may not mean what was intended", "expression", c.expr.Text, "reason", warning)
+		}
+	}
 	defer r.clocks.withdraw(ctx)
+	defer r.claimName()()
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
 	watchCtx, stop := context.WithCancel(ctx)
@@ -102,6 +112,18 @@ func (r *runner) run(ctx context.Context) error {
 	}
 }
 
+// claimName warns if another call of Run on this node has the same name. The claim is a topic,
+// because a node registers each topic only once.
+func (r *runner) claimName() (release func()) {
+	silent := func(context.Context, string, []byte) ([]byte, error) { return nil, nil }
+	release, err := r.clocks.node.Answer(r.store.jobName(), silent)
+	if err != nil {
+		r.opts.Logger.Warn("cron schedule is already running on this node, and each due time goes to only one function: give each function its own name")
+		return func() {}
+	}
+	return release
+}
+
 // watch signals when a record of the schedule changes, or the node closes.
 func (r *runner) watch(ctx context.Context, changed chan<- struct{}) {
 	for ctx.Err() == nil {
@@ -124,23 +146,32 @@ func (r *runner) step(ctx context.Context) (time.Duration, error) {
 	switch {
 	case err != nil:
 		return 0, err
-	case snap.state == nil && r.announced:
+	case snap.state == nil && r.line != nil:
 		return 0, fmt.Errorf("the schedule was deleted: %w", node.ErrNotFound)
 	case snap.state == nil:
 		return r.create(ctx, snap)
-	case !r.announced:
-		err := r.store.update(ctx, r.announce)
-		r.announced = err == nil
-		return 0, err
-	case !snap.state.Marked.IsZero():
-		return 0, r.store.update(ctx, r.completeMarked)
+	case !r.clocks.published: // The other nodes keep a schedule only if they see its caller.
+		return 0, r.clocks.publish(ctx)
+	case r.line == nil:
+		return 0, r.announce(ctx)
 	}
+	r.line.applyFrom(r.startTime())
+	switch {
+	case !snap.state.Marked.IsZero():
+		return 0, r.update(ctx, r.store, r.completeMarked)
+	case r.mustAdopt(snap):
+		return 0, r.adopt(ctx, snap.state.Cursor)
+	}
+	return r.runDue(ctx, snap)
+}
 
+// runDue attempts the oldest due time if nothing stands in its way. Its result is that of step.
+func (r *runner) runDue(ctx context.Context, snap snapshot) (time.Duration, error) {
 	if len(snap.clocks) > 1 {
 		r.clocks.aloneSince = time.Time{}
 	}
 	st, now := snap.state, r.opts.now()
-	due := st.due(r.dueTimes(st)(st.Cursor))
+	due := st.due(r.line.dueTimes(st)(st.Cursor))
 	// The other nodes need a new reading whenever this clock passes a due time. The stored Next
 	// differs from the local one while a change of the schedule is rolled out.
 	published := snap.clocks[r.clocks.node.ID()].Time
@@ -168,9 +199,12 @@ func (r *runner) step(ctx context.Context) (time.Duration, error) {
 		return min(idle, wait), nil
 	}
 	agreed, _, err := r.clocks.median(ctx, snap)
-	switch {
+	switch stored := st.due(st.Next); {
 	case err != nil || agreed.IsZero():
 		return min(idle, retryDelay), err
+	case agreed.Before(due) && (stored.IsZero() || stored.After(due)):
+		// Nodes with another schedule confirm a due time only if they find it in the record.
+		return 0, r.adopt(ctx, st.Cursor)
 	case agreed.Before(due):
 		r.clocks.warnIfAhead(due)
 		return min(idle, max(due.Sub(agreed), retryDelay/10)), nil

@@ -3,6 +3,7 @@ package cron_test
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"strings"
 	"testing"
 	"time"
@@ -234,6 +235,31 @@ func TestRun_ChangedSchedule(t *testing.T) {
 		if s := f.status(); s.Schedule != "30 3 * * * in UTC" || !s.Next.Equal(night(1).Add(time.Hour)) {
 			t.Errorf("got %+v, want 03:30 tomorrow", s)
 		}
+	})
+}
+
+// Run warns about a name that is in use on the same node, and about an ambiguous expression.
+func TestRun_Warnings(t *testing.T) {
+	withFleet(t, nightly, func(t *testing.T, f *fleet) {
+		wantLog := func(i int, s cron.Schedule, want string) {
+			t.Helper()
+			var log strings.Builder
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			o := &cron.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))}
+			err := cron.Run(ctx, f.Node(i), name, s, o, func(context.Context, cron.Job) error { return nil })
+			wantError(t, "Run", err, context.DeadlineExceeded)
+			if got := log.String(); !strings.Contains(got, want) || want == "" && got != "" {
+				t.Errorf("got log %q, want %q", got, want)
+			}
+		}
+		f.start(0)
+		wantLog(1, nightly, "")
+		wantLog(1, nightly, "")
+		wantLog(0, nightly, "already running on this node")
+		quartz, err := cron.Parse("0 0 9 ? * 2-6", time.UTC)
+		must(t, err)
+		wantLog(1, quartz, "Quartz")
 	})
 }
 

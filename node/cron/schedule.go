@@ -2,16 +2,14 @@ package cron
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
-	crontab "github.com/robfig/cron/v3"
-
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/cronexpr"
 )
 
 // A Schedule is a fixed series of due times. It must be the same on every node. If it has a String
-// method, Status.Schedule shows the result.
+// method, Status.Schedule shows the result, and Run uses it to notice a changed schedule.
 type Schedule interface {
 	// Next returns the first due time that is later than after, or the zero time if there is none.
 	Next(after time.Time) time.Time
@@ -46,41 +44,25 @@ func Every(d time.Duration) Schedule {
 
 // Parse returns the schedule of a cron expression in loc. An expression has five fields (minute,
 // hour, day of month, month, day of week) or six, with seconds first. It can also be a descriptor
-// such as "@monthly" or "@every 5m". Errors wrap node.ErrInvalid.
+// such as "@monthly" or "@every 1d". Sunday is 0 or 7, ranges may wrap around, and the day fields
+// accept L, W and #. If both day fields are restricted, a date needs to match only one.
+//
+// Errors wrap node.ErrInvalid and name the cause, such as the dialect of another scheduler.
 //
 // An expression that matches every hour follows elapsed time when daylight saving time changes.
 // Any other expression follows the rules of Daily, and its times within one gap become one run.
 func Parse(expr string, loc *time.Location) (Schedule, error) {
-	expr = strings.Join(strings.Fields(expr), " ")
-	bad := func(why any) error { return invalid("expression", fmt.Sprintf("%q", expr), why) }
 	if loc == nil {
 		return nil, invalid("location", nil, "use time.UTC or the result of time.LoadLocation")
 	}
-	if strings.Contains(expr, "TZ=") {
-		return nil, bad("pass the time zone as the location argument")
+	parsed, err := cronexpr.Parse(expr)
+	switch {
+	case err != nil:
+		return nil, invalid("expression", fmt.Sprintf("%q", expr), err)
+	case parsed.Interval > 0:
+		return interval(parsed.Interval), nil
 	}
-	if text, ok := strings.CutPrefix(expr, "@every "); ok {
-		d, err := time.ParseDuration(text)
-		if err != nil || d < time.Second {
-			return nil, bad("use a duration of at least 1s")
-		}
-		return interval(d), nil
-	}
-	const fields = crontab.SecondOptional | crontab.Minute | crontab.Hour | crontab.Dom |
-		crontab.Month | crontab.Dow | crontab.Descriptor
-	parsed, err := crontab.NewParser(fields).Parse(expr)
-	if err != nil {
-		return nil, bad(err)
-	}
-	spec, ok := parsed.(*crontab.SpecSchedule)
-	if !ok || min(spec.Second, spec.Minute, spec.Hour, spec.Dom, spec.Month, spec.Dow) == 0 {
-		return nil, bad("a field is empty")
-	}
-	c := calendar{spec: *spec, loc: loc, expr: expr}
-	if c.match(time.Unix(0, 0), 0).IsZero() {
-		return nil, bad("no date matches")
-	}
-	return c, nil
+	return calendar{expr: parsed, loc: loc}, nil
 }
 
 // invalid returns the error for a bad argument.
@@ -101,21 +83,18 @@ func (i interval) Next(after time.Time) time.Time {
 
 func (i interval) String() string { return "@every " + time.Duration(i).String() }
 
-// calendar is a cron expression in a time zone. The library only ever sees a fixed UTC offset,
-// because it drops the times in a daylight saving gap and doubles the times in an overlap.
+// calendar is a cron expression in a time zone. The expression only ever sees a fixed UTC offset.
 type calendar struct {
-	spec crontab.SpecSchedule
 	loc  *time.Location
-	expr string
+	expr *cronexpr.Expr
 }
 
-func (c calendar) String() string { return c.expr + " in " + c.loc.String() }
+func (c calendar) String() string { return c.expr.Text + " in " + c.loc.String() }
 
 // Next searches one period of constant UTC offset after another.
 func (c calendar) Next(after time.Time) time.Time {
-	const allHours = 1<<24 - 1
-	hourly := c.spec.Hour&allHours == allHours
-	for at := after.In(c.loc); at.Year() < after.Year()+10; {
+	hourly := c.expr.EveryHour()
+	for at := after.In(c.loc); at.Year() <= after.Year()+cronexpr.Horizon; {
 		start, end := at.ZoneBounds()
 		if !end.IsZero() && !end.After(at) { // ZoneBounds ends a leap year a day early
 			end = at.Add(time.Hour)
@@ -125,7 +104,7 @@ func (c calendar) Next(after time.Time) time.Time {
 			from = latest(from, start.Add(overlap-1))
 		}
 		_, offset := at.Zone()
-		next := c.match(from, offset)
+		next := c.expr.Next(from.In(time.FixedZone("", offset)))
 		if next.IsZero() {
 			break
 		}
@@ -144,12 +123,6 @@ func (c calendar) Next(after time.Time) time.Time {
 		at = end
 	}
 	return time.Time{}
-}
-
-// match returns the first match later than after, at a fixed offset in seconds east of UTC.
-func (c calendar) match(after time.Time, offset int) time.Time {
-	c.spec.Location = time.FixedZone("", offset)
-	return c.spec.Next(after.In(c.spec.Location))
 }
 
 // shift returns how far the clocks in the location of t are set forward at t.

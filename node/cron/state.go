@@ -35,6 +35,12 @@ type state struct {
 	Skips     []skip     `json:"skips,omitzero"`
 	Error     string     `json:"error,omitzero"`
 	ErrorDue  time.Time  `json:"errorDue,omitzero"`
+
+	// Release 0.2.0 drops the fields below when it writes the record. A running node restores the
+	// first two from its timeline.
+	LastDate date           `json:"lastDate,omitzero"` // of LastScheduled, as the function saw it
+	Earlier  []period       `json:"earlier,omitempty"`
+	History  []historyEntry `json:"history,omitempty"` // newest first
 }
 
 // attempt is the latest attempt for a due time that is not complete. Only the attempt with this
@@ -82,19 +88,18 @@ func (s *state) triggered() bool {
 }
 
 // complete records the completion of the current attempt.
-func (s *state) complete(next nextFunc) {
+func (s *state) complete(line *timeline) {
 	s.Last, s.LastToken = s.Attempt.Due, s.Attempt.Token
 	if !s.triggered() {
-		s.LastScheduled = s.Last
+		s.LastScheduled, s.LastDate = s.Last, line.own.dateOf(s.Last)
 	}
 	s.Completed++
-	s.advance(s.Last, next)
+	s.advance(s.Last, line.dueTimes(s))
 }
 
 // fail records the failure of the current attempt, and skips its due time after maxFailures.
 func (s *state) fail(cause error, maxFailures int, next nextFunc) {
-	text := cause.Error()
-	s.Error = strings.ToValidUTF8(text[:min(len(text), maxErrorText)], "")
+	s.Error = errorText(cause, maxErrorText)
 	s.ErrorDue = s.Attempt.Due
 	s.Attempt.Node, s.Attempt.Backoff = "", true
 	s.Attempt.Failures++
@@ -137,4 +142,10 @@ func (s *state) trimBacklog(now time.Time, keep int, next nextFunc) bool {
 		lead = step(lead)
 	}
 	return !passed(lead)
+}
+
+// errorText returns at most limit bytes of the text of err.
+func errorText(err error, limit int) string {
+	text := err.Error()
+	return strings.ToValidUTF8(text[:min(len(text), limit)], "")
 }

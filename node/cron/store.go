@@ -34,6 +34,8 @@ type reading struct {
 	Version int       `json:"v"`
 	Name    string    `json:"name"`
 	Time    time.Time `json:"time"`
+	// Schedule describes the node's schedule. Release 0.2.0 leaves it empty.
+	Schedule string `json:"schedule,omitzero"`
 }
 
 // A snapshot holds the records of one schedule at one revision.
@@ -117,6 +119,15 @@ func (s store) read(ctx context.Context) (snapshot, error) {
 		}
 	}
 	return snap, nil
+}
+
+// readStored is like read, but fails with node.ErrNotFound if the schedule is not stored.
+func (s store) readStored(ctx context.Context) (snapshot, error) {
+	snap, err := s.read(ctx)
+	if err == nil && snap.state == nil {
+		err = node.ErrNotFound
+	}
+	return snap, err
 }
 
 // create stores a new schedule, unless another node was faster.
