@@ -34,7 +34,7 @@ func (a *app) cronCommand() *cobra.Command {
 			"%v runs now. Unless its last attempt failed, this is an extra run.", "Triggered %v.", (*admin.Client).TriggerSchedule),
 		change("delete", "Delete a retired schedule",
 			"%v is deleted. If a node runs it again, it repeats all due times since its start.", "Deleted %v.", (*admin.Client).DeleteSchedule),
-		a.cronCompleteCommand())
+		a.cronCompleteCommand(), a.cronExplainCommand())
 }
 
 func (a *app) cronListCommand() *cobra.Command {
