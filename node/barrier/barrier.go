@@ -59,7 +59,7 @@ func hold(ctx context.Context, s space, fn func(context.Context, node.Token) err
 func Wait(ctx context.Context, n *node.Node, name string) error {
 	s, err := newSpace(n, "single", name)
 	if err == nil {
-		err = s.follow(ctx, func(records map[string]record) (bool, error) {
+		err = s.await(ctx, func(records map[string]record) (bool, error) {
 			last, closed := records[closedKey]
 			if _, held := records[holderKey]; closed && !held {
 				return false, fmt.Errorf("%w: its holder on node %q did not finish", ErrBroken, last.Node)

@@ -8,8 +8,9 @@
 // Config.SessionTTL. The others then get [ErrBroken]. They neither wait forever nor continue as if
 // the work were done. A Latch has no participants: what has counted down stays counted.
 //
-// Calls block until their condition holds or their context ends. They fail with node.ErrNoQuorum
-// if they cannot reach the shard at the start, and with node.ErrInvalid for a bad argument.
+// Hold, Double and both Wait calls block until their condition holds or their context ends, also
+// while the cluster is forming or has no quorum. The other calls are single requests, which can fail
+// with node.ErrNoQuorum. A bad argument gives node.ErrInvalid.
 //
 // Names have 1 to 200 bytes, and each of the three kinds has its own namespace. The records are in
 // Node.Shard(name), under the key prefix "oarlock/barrier/".

@@ -65,7 +65,7 @@ func (p *party) run(ctx context.Context, fn func(context.Context, int) error) er
 	decided := make(chan struct{})
 	go func() { // stops when the round is decided or run returns
 		defer close(decided)
-		verdict = p.space.follow(ctx, func(records map[string]record) (bool, error) {
+		verdict = p.space.await(ctx, func(records map[string]record) (bool, error) {
 			return p.check(ctx, records)
 		})
 		cancel(verdict)

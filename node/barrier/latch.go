@@ -43,7 +43,7 @@ func (l *Latch) CountDown(ctx context.Context, part string) error {
 
 // Wait blocks until the latch is open or ctx ends.
 func (l *Latch) Wait(ctx context.Context) error {
-	err := l.space.follow(ctx, func(parts map[string]record) (bool, error) {
+	err := l.space.await(ctx, func(parts map[string]record) (bool, error) {
 		return len(parts) >= l.count, nil
 	})
 	return describe("wait for latch", l.name, err)

@@ -19,6 +19,8 @@ const (
 	keyPrefix = "oarlock/barrier/"
 	maxName   = 200 // bytes
 	version   = 1   // of the records' format
+
+	retryDelay = 100 * time.Millisecond // after a call that did not reach the shard
 )
 
 // record is the stored value of every key of this package.
@@ -53,6 +55,9 @@ func newSpace(n *node.Node, kind, name string) (space, error) {
 // dies. The context of fn ends if the session is lost.
 func (s space) inSession(ctx context.Context, fn func(context.Context, space, node.Token) error) error {
 	session, err := s.shard.Session(ctx, 0)
+	for retry(ctx, err) {
+		session, err = s.shard.Session(ctx, 0)
+	}
 	if err != nil {
 		return err
 	}
@@ -72,6 +77,33 @@ func (s space) put(ctx context.Context, key string, r record, ephemeral bool) er
 		_, err = s.shard.Put(ctx, s.prefix+key, value, &node.PutOptions{Ephemeral: ephemeral})
 	}
 	return err
+}
+
+// await is like follow, but waits for a quorum at the start until ctx ends.
+func (s space) await(ctx context.Context, check func(map[string]record) (bool, error)) error {
+	for started := false; ; {
+		err := s.follow(ctx, func(records map[string]record) (bool, error) {
+			started = true
+			return check(records)
+		})
+		if started || !retry(ctx, err) {
+			return err
+		}
+	}
+}
+
+// retry reports whether a call that returned err should be repeated, and pauses if so. If ctx ends
+// during the pause, the repeated call returns its cause.
+func retry(ctx context.Context, err error) bool {
+	unreachable := errors.Is(err, node.ErrNoQuorum) || errors.Is(err, node.ErrOverloaded)
+	if !unreachable || errors.Is(err, node.ErrClosed) || ctx.Err() != nil {
+		return false
+	}
+	select {
+	case <-time.After(retryDelay):
+	case <-ctx.Done():
+	}
+	return true
 }
 
 // follow calls check with the current records, and again after each change, until check returns
