@@ -21,34 +21,45 @@ const Scheme = "oarlock"
 // firstListTimeout is how long calls wait for the first list before they fail with the reason.
 const firstListTimeout = 10 * time.Second
 
+// freshListTimeout is how long calls wait for a current list if the target has an earlier one.
+// Using the earlier list at once would send calls to instances that were delisted meanwhile.
+const freshListTimeout = 500 * time.Millisecond
+
 // NewBuilder returns a resolver for grpc.WithResolvers that looks services up through n. If the
 // target is invalid, or no quorum answers the first lookup within 10 s, calls fail with
-// codes.Unavailable and the reason. NewBuilder panics if n is nil.
+// codes.Unavailable and the reason, unless they use grpc.WaitForReady. The lookup goes on until the
+// connection closes. NewBuilder panics if n is nil.
 func NewBuilder(n *node.Node) resolver.Builder {
 	if n == nil {
 		panic("grpcresolver: NewBuilder needs a node")
 	}
-	return builder{n}
+	return &builder{node: n}
 }
 
-type builder struct{ node *node.Node }
+type builder struct {
+	node *node.Node
+	// last maps each target to its latest []discovery.Instance. It outlives the watchers, because
+	// gRPC closes the resolver of an idle connection and builds another at the next call.
+	last sync.Map
+}
 
-func (builder) Scheme() string { return Scheme }
+func (*builder) Scheme() string { return Scheme }
 
-func (b builder) Build(target resolver.Target, conn resolver.ClientConn, _ resolver.BuildOptions) (resolver.Resolver, error) {
+func (b *builder) Build(target resolver.Target, conn resolver.ClientConn, _ resolver.BuildOptions) (resolver.Resolver, error) {
 	tags, err := parseTags(target.URL)
 	if err != nil {
 		return nil, fmt.Errorf("%w: target = %q: %w", node.ErrInvalid, target.URL.String(), err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	w := &watcher{node: b.node, conn: conn, name: target.Endpoint(), tags: tags, cancel: cancel}
+	w := &watcher{builder: b, conn: conn, target: target.URL.String(), name: target.Endpoint(), tags: tags, cancel: cancel}
 	w.wg.Go(func() { w.run(ctx) }) // stops at Close, which waits for it, or with the node
 	return w, nil
 }
 
 // A watcher passes the changes of one service on to one gRPC connection.
 type watcher struct {
-	node   *node.Node
+	*builder
+	target string
 	conn   resolver.ClientConn
 	name   string
 	tags   map[string]string
@@ -73,7 +84,9 @@ func (w *watcher) run(ctx context.Context) {
 	for {
 		changed := list.Changed()
 		err := list.Err()
-		_ = w.conn.UpdateState(stateOf(list.Instances())) // It fails for an empty list; a change will follow.
+		instances := list.Instances()
+		w.last.Store(w.target, instances)
+		_ = w.conn.UpdateState(stateOf(instances)) // It fails for an empty list; a change will follow.
 		if err != nil && !errors.Is(err, node.ErrNoQuorum) || errors.Is(err, node.ErrClosed) {
 			w.conn.ReportError(err) // gRPC keeps using the last addresses.
 			return
@@ -88,14 +101,25 @@ func (w *watcher) run(ctx context.Context) {
 
 // open waits for the first list. It returns nil if ctx has ended or the error is permanent.
 func (w *watcher) open(ctx context.Context) *discovery.List {
+	stored, _ := w.last.Load(w.target)
+	earlier, _ := stored.([]discovery.Instance)
 	for {
-		attempt, cancel := context.WithTimeout(ctx, firstListTimeout)
+		timeout := firstListTimeout
+		if len(earlier) > 0 {
+			timeout = freshListTimeout
+		}
+		attempt, cancel := context.WithTimeout(ctx, timeout)
 		list, err := discovery.Watch(attempt, w.node, w.name, &discovery.WatchOptions{Tags: w.tags})
 		cancel()
 		if err == nil || ctx.Err() != nil {
 			return list
 		}
-		w.conn.ReportError(err)
+		if len(earlier) > 0 {
+			_ = w.conn.UpdateState(stateOf(earlier)) // After an error, only a new list can help.
+			earlier = nil
+		} else {
+			w.conn.ReportError(err)
+		}
 		if !errors.Is(err, context.DeadlineExceeded) {
 			return nil
 		}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/health"
 	"google.golang.org/grpc/health/grpc_health_v1"
@@ -21,6 +22,8 @@ import (
 	"github.com/oarlock/oarlock/node/discovery/grpcresolver"
 	"github.com/oarlock/oarlock/node/nodetest"
 )
+
+const idleTimeout = 30 * time.Second
 
 // serve runs a registered gRPC server. The result delists it, while it goes on serving.
 func serve(t *testing.T, web *nodetest.Web, n *node.Node, addr, version string) (delist func()) {
@@ -43,6 +46,7 @@ func dial(t *testing.T, web *nodetest.Web, n *node.Node, target string) *grpc.Cl
 	conn, err := grpc.NewClient(target,
 		grpc.WithResolvers(grpcresolver.NewBuilder(n)),
 		grpc.WithDefaultServiceConfig(`{"loadBalancingConfig": [{"round_robin": {}}]}`),
+		grpc.WithIdleTimeout(idleTimeout),
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
 			return web.DialContext(ctx, "tcp", addr)
@@ -112,6 +116,37 @@ func TestResolver_FollowsInstances(t *testing.T) {
 
 		c.Close(0)
 		wantServers(t, all, time.Second, "b:80")
+	})
+}
+
+// A connection that was idle uses the current instances, or the last ones if it cannot get those.
+func TestResolver_AfterIdleTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.New(t, 3, nil)
+		c.AwaitReady()
+		var web nodetest.Web
+		delist := serve(t, &web, c.Node(1), "a:80", "1")
+		conn := dial(t, &web, c.Node(0), "oarlock:///orders")
+		wantServers(t, conn, time.Second, "a:80")
+		awaitIdle := func() { c.Await("an idle connection", func() bool { return conn.GetState() == connectivity.Idle }) }
+
+		awaitIdle()
+		delist()
+		delist = serve(t, &web, c.Node(1), "b:80", "1")
+		wantServers(t, conn, time.Second, "b:80")
+
+		c.Isolate(0)
+		awaitIdle()
+		wantServers(t, conn, 0, "b:80")
+		wantServers(t, conn, 15*time.Second, "b:80")
+		delist()
+		serve(t, &web, c.Node(1), "c:80", "1")
+		c.Heal()
+		wantServers(t, conn, 20*time.Second, "c:80")
+
+		c.Close(0)
+		awaitIdle()
+		wantServers(t, conn, 0, "c:80")
 	})
 }
 
