@@ -2,7 +2,8 @@
 //
 // A server calls [Register], which lists it while it is healthy. A client calls [Watch] for a live
 // [List] of a service's instances, and then uses [List.Pick] or [NewTransport] to spread its calls.
-// Processes outside the cluster, such as Prometheus, ask [Handler] over HTTP.
+// Processes outside the cluster, such as Prometheus, ask [Handler] over HTTP. [Unhealthy] says why
+// an instance is not listed.
 //
 // # Guarantees
 //

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"net/http"
 	"net/url"
 	"slices"
@@ -29,7 +30,8 @@ const (
 //
 // With ?revision=N, a lookup of one service first waits until the service changes after that
 // revision, for at most ?wait=30s. Any node accepts the revisions of any other. ?tag=key=value
-// filters instances, and ?service=name limits /prometheus; both may be repeated.
+// filters instances, and ?service=name limits /prometheus; both may be repeated. A revision can
+// exceed 2^53, so the answer also has it as the string "revision_str".
 //
 // Every answer is a linearizable read. Without a quorum the status is 503, so an empty list always
 // means that no instance is registered. The handler has no access control. It panics if n is nil.
@@ -75,9 +77,10 @@ func (h *handler) service(r *http.Request, query url.Values) (any, error) {
 		return nil, err
 	}
 	return struct {
-		Revision  node.Revision `json:"revision"`
-		Instances []Instance    `json:"instances"`
-	}{revision, tables[name].instances()}, nil
+		Revision    node.Revision `json:"revision"`
+		RevisionStr node.Revision `json:"revision_str,string"`
+		Instances   []Instance    `json:"instances"`
+	}{revision, revision, tables[name].instances()}, nil
 }
 
 // awaitChange returns when a record of the service changes after the given revision, or after wait.
@@ -180,6 +183,11 @@ func parseTags(query url.Values) (map[string]string, error) {
 
 // parsePoll returns a zero wait if the request is no long poll.
 func parsePoll(query url.Values) (after node.Revision, wait time.Duration, err error) {
+	for _, name := range []string{"revision", "wait"} {
+		if values := slices.Compact(slices.Clone(query[name])); len(values) > 1 {
+			return 0, 0, invalid(name, quote(strings.Join(values, ", ")), "give one value")
+		}
+	}
 	wait = defaultWait
 	if query.Has("wait") {
 		if wait, err = time.ParseDuration(query.Get("wait")); err != nil || wait < 0 || wait > maxWait {
@@ -189,9 +197,9 @@ func parsePoll(query url.Values) (after node.Revision, wait time.Duration, err e
 	if !query.Has("revision") {
 		return 0, 0, nil
 	}
-	revision, err := strconv.ParseUint(query.Get("revision"), 10, 62)
-	if err != nil {
-		return 0, 0, invalid("revision", quote(query.Get("revision")), "give the revision of an earlier answer")
+	revision, err := strconv.ParseUint(query.Get("revision"), 10, 64)
+	if err != nil || revision == math.MaxUint64 { // No revision can follow the largest.
+		return 0, 0, invalid("revision", quote(query.Get("revision")), "give the revision_str of an earlier answer")
 	}
 	return node.Revision(revision), wait, nil
 }

@@ -36,7 +36,7 @@ func TestHandler_Answers(t *testing.T) {
 			}
 		}
 		want("/services", `{"services":[]}`)
-		want("/services/orders", `{"revision":0,"instances":[]}`)
+		want("/services/orders", `{"revision":0,"revision_str":"0","instances":[]}`)
 		want("/prometheus", `[]`)
 
 		other := "a"
@@ -56,9 +56,9 @@ func TestHandler_Answers(t *testing.T) {
 				`"__meta_oarlock_weight":"3","__meta_oarlock_zone":"east"}}`
 		)
 		want("/services", `{"services":["`+other+`","orders"]}`)
-		want("/services/orders", `{"revision":1,"instances":[`+instance+`]}`)
-		want("/services/orders?tag=app.version=2", `{"revision":1,"instances":[`+instance+`]}`)
-		want("/services/orders?tag=app.version=1", `{"revision":1,"instances":[]}`)
+		want("/services/orders", `{"revision":1,"revision_str":"1","instances":[`+instance+`]}`)
+		want("/services/orders?tag=app.version=2", `{"revision":1,"revision_str":"1","instances":[`+instance+`]}`)
+		want("/services/orders?tag=app.version=1", `{"revision":1,"revision_str":"1","instances":[]}`)
 		want("/prometheus?service=orders&service=orders&service=none", `[`+target+`]`)
 		want("/prometheus?tag=app.version%3D2", `[`+target+`]`)
 		if _, got := get(n, "/prometheus"); strings.Count(got, "targets") != 2 {
@@ -93,6 +93,8 @@ func TestHandler_LongPoll(t *testing.T) {
 		revision := poll(0, 0, 2*time.Second, "a:80")
 		register(t, c.Node(0), discovery.Service{Name: "other", Addr: "b:80"}, nil)
 		revision = poll(1, revision, 5*time.Second, "a:80")
+		poll(1, 1<<62+1, 0, "a:80") // as after a restore with a large MinToken
+		poll(1, 1<<64-2, 0, "a:80")
 		poll(1, 0, 0, "a:80")
 		poll(1, revision+100, 0, "a:80")
 		time.AfterFunc(time.Second, r.cancel)

@@ -107,3 +107,47 @@ func TestHTTPCheckAndTCPCheck(t *testing.T) {
 		t.Error("the TCP check passed after the server was closed")
 	}
 }
+
+// Another node learns the latest reason of each unlisted instance, until the instance recovers or
+// its call of Register ends. A node that does not answer hides no other node's instances.
+func TestUnhealthy(t *testing.T) {
+	withCluster(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+		var problem atomic.Value
+		o := &discovery.RegisterOptions{Check: func(context.Context) error {
+			if text, _ := problem.Load().(string); text != "" {
+				return errors.New(text)
+			}
+			return nil
+		}}
+		want := func(reason string, addrs ...string) []discovery.UnhealthyInstance {
+			t.Helper()
+			problem.Store(reason)
+			time.Sleep(4 * time.Second)
+			all, err := discovery.Unhealthy(t.Context(), c.Node(1))
+			if err != nil || len(all["orders"]) != len(addrs) {
+				t.Fatalf("got %v, %v, want %q", all, err, addrs)
+			}
+			for i, u := range all["orders"] {
+				if u.Addr != addrs[i] || u.Reason != "health check: "+reason || u.Node != c.Node(0).Name() {
+					t.Errorf("got %+v, want %s with %q", u, addrs[i], reason)
+				}
+			}
+			return all["orders"]
+		}
+		first := register(t, c.Node(0), orders("b:80"), o)
+		register(t, c.Node(0), orders("a:80"), o)
+		since := want("no database", "a:80", "b:80")[0].Since
+		first.stop()
+		if got := want("no cache", "a:80")[0].Since; !got.Equal(since) {
+			t.Errorf("Since: got %v, want %v", got, since)
+		}
+		want("")
+		if got := want("no disk", "a:80")[0].Since; !got.After(since) {
+			t.Errorf("Since after a recovery: got %v, want a later time", got)
+		}
+		c.Isolate(2)
+		if all, err := discovery.Unhealthy(t.Context(), c.Node(1)); err == nil || len(all["orders"]) != 1 {
+			t.Errorf("with an isolated node: got %v, %v, want one instance and an error", all, err)
+		}
+	})
+}

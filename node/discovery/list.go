@@ -117,7 +117,7 @@ func (l *List) follow(ctx context.Context, shard *node.Shard, synced func()) err
 		next := time.Now().Add(retryInterval)
 		for event, err := range shard.Watch(ctx, servicePrefix(l.name), opts) {
 			switch {
-			case errors.Is(err, node.ErrNoQuorum) && !permanent(err):
+			case (errors.Is(err, node.ErrNoQuorum) || errors.Is(err, node.ErrOverloaded)) && !permanent(err):
 				// This happens only before the first event, so the table is still empty.
 			case err != nil:
 				return cmp.Or(context.Cause(ctx), err)

@@ -86,11 +86,12 @@ func Register(ctx context.Context, n *node.Node, s Service, opts *RegisterOption
 	if err := errors.Join(validateNode(n), s.validate(), o.validate()); err != nil {
 		return fmt.Errorf("register %s: %w", quote(s.Name), err)
 	}
-	value, err := json.Marshal(newInstance(n, s))
+	instance := newInstance(n, s)
+	value, err := json.Marshal(instance)
 	if err != nil {
 		return fmt.Errorf("register %q: %w", s.Name, err)
 	}
-	r := &registrar{shard: n.Shard(s.Name), name: s.Name, value: value, opts: o.withDefaults()}
+	r := &registrar{shard: n.Shard(s.Name), name: s.Name, value: value, opts: o.withDefaults(), reporter: newReporter(n, instance)}
 
 	ctx, cancel := context.WithCancelCause(ctx)
 	var wg sync.WaitGroup
@@ -114,10 +115,11 @@ func Register(ctx context.Context, n *node.Node, s Service, opts *RegisterOption
 
 // A registrar is the state of one call of Register.
 type registrar struct {
-	shard *node.Shard
-	name  string
-	value []byte
-	opts  RegisterOptions
+	shard    *node.Shard
+	name     string
+	value    []byte
+	opts     RegisterOptions
+	reporter *reporter
 
 	reported, listed bool      // whether OnChange was called, and what it was told last
 	delistedAt       time.Time // when the last session that may have had a record was closed
@@ -126,6 +128,7 @@ type registrar struct {
 
 // run alternates between waiting for health and being listed.
 func (r *registrar) run(ctx context.Context) error {
+	defer r.reporter.post(nil)
 	health := &monitor{opts: &r.opts}
 	for {
 		err := health.awaitRise(ctx, func(err error) { r.report(false, err) })
@@ -197,8 +200,9 @@ func (r *registrar) delist(ctx context.Context, session *node.Session) {
 	r.delistedAt, r.delistErr = time.Now(), err
 }
 
-// report calls OnChange unless it would repeat the last state.
+// report keeps the reason for Unhealthy, and calls OnChange unless it would repeat the last state.
 func (r *registrar) report(listed bool, reason error) {
+	r.reporter.post(reason)
 	if r.opts.OnChange == nil || r.reported && r.listed == listed {
 		return
 	}

@@ -22,6 +22,7 @@ const (
 // NewTransport returns a RoundTripper that sends each request for the list's service, such as
 // http://orders/path, to an instance chosen by Pick. The Host header keeps the service's name.
 // Requests for other hosts go to base unchanged, so transports for several services can be nested.
+// The address of a chosen instance is never taken for the name of a service.
 //
 // If no connection can be made, the request is tried on other instances, five in all. A request
 // that got a connection may have been sent, and this transport never repeats it.
@@ -51,9 +52,15 @@ type transport struct {
 	base http.RoundTripper
 }
 
+// resolved is a context key that marks a request to an instance. The key names the destination,
+// because middleware may use the same context for requests of its own.
+type resolved struct{ addr string }
+
+func isResolved(req *http.Request) bool { return req.Context().Value(resolved{req.URL.Host}) != nil }
+
 // RoundTrip implements http.RoundTripper.
 func (t *transport) RoundTrip(req *http.Request) (*http.Response, error) {
-	if req.URL == nil || !strings.EqualFold(req.URL.Hostname(), t.list.name) {
+	if req.URL == nil || !strings.EqualFold(req.URL.Hostname(), t.list.name) || isResolved(req) {
 		return t.base.RoundTrip(req)
 	}
 	body := &requestBody{req: req}
@@ -93,7 +100,8 @@ func (t *transport) RoundTrip(req *http.Request) (*http.Response, error) {
 // connection, try again by itself, and return only the error of its last dial.
 func (t *transport) send(req *http.Request, body *requestBody, addr string) (_ *http.Response, unsent bool, err error) {
 	var asked, connected atomic.Bool
-	out := req.WithContext(httptrace.WithClientTrace(req.Context(), &httptrace.ClientTrace{
+	ctx := context.WithValue(req.Context(), resolved{addr}, true)
+	out := req.WithContext(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		GetConn: func(string) { asked.Store(true) },
 		GotConn: func(httptrace.GotConnInfo) { connected.Store(true) },
 	}))
@@ -119,7 +127,12 @@ func track(resp *http.Response, done func(reachable bool)) *http.Response {
 	switch body := resp.Body.(type) {
 	case nil:
 		done(true)
-	case io.ReadWriteCloser: // The connection was upgraded, and must stay writable.
+	case writeHalf: // The connection was upgraded, and must stay writable.
+		resp.Body = struct {
+			io.ReadCloser
+			writeHalf
+		}{&responseBody{resp.Body, done}, body}
+	case io.ReadWriteCloser:
 		resp.Body = struct {
 			io.ReadCloser
 			io.Writer
@@ -128,6 +141,12 @@ func track(resp *http.Response, done func(reachable bool)) *http.Response {
 		resp.Body = &responseBody{body, done}
 	}
 	return resp
+}
+
+// writeHalf is the sending side of a connection that can be closed on its own.
+type writeHalf interface {
+	io.Writer
+	CloseWrite() error
 }
 
 type responseBody struct {

@@ -225,3 +225,79 @@ func TestTransport_Responses(t *testing.T) {
 		}
 	})
 }
+
+// An instance's host may have the name of another service. Middleware between nested transports can
+// still call that service.
+func TestTransport_Nested(t *testing.T) {
+	withCluster(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
+		var web nodetest.Web
+		lists := map[string]*discovery.List{}
+		for name, addr := range map[string]string{"orders": "users:9090", "users": "ORDERS:80"} {
+			serve(t, &web, addr, func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, name) })
+			register(t, c.Node(0), discovery.Service{Name: name, Addr: addr}, nil)
+			l, err := discovery.Watch(t.Context(), c.Node(0), name, nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer l.Close()
+			await(t, l, addr)
+			lists[name] = l
+		}
+		for outer, inner := range map[string]string{"orders": "users", "users": "orders"} {
+			base := discovery.NewTransport(lists[inner], &http.Transport{DialContext: web.DialContext})
+			rt := discovery.NewTransport(lists[outer], roundTripFunc(func(r *http.Request) (*http.Response, error) {
+				login, _ := http.NewRequestWithContext(r.Context(), "GET", "http://"+inner+"/login", nil)
+				resp, err := base.RoundTrip(login)
+				if err != nil {
+					return nil, err
+				}
+				resp.Body.Close()
+				return base.RoundTrip(r.Clone(r.Context()))
+			}))
+			for name := range lists {
+				if got, err := call(rt, "GET", "http://"+name+"/", nil); got != name {
+					t.Errorf("%s around %s: got %q, %v, want an answer from %s", outer, inner, got, err, name)
+				}
+			}
+		}
+	})
+}
+
+// A loopConn returns what was written to it.
+type loopConn struct {
+	*io.PipeReader
+	w *io.PipeWriter
+}
+
+func (c loopConn) Write(p []byte) (int, error) { return c.w.Write(p) }
+func (c loopConn) CloseWrite() error           { return c.w.Close() }
+
+// The sending side of an upgraded connection can be closed while the answer is still being read.
+func TestTransport_CloseWrite(t *testing.T) {
+	withCluster(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
+		rt := discovery.NewTransport(listOf(t, c.Node(0), "a:80"), roundTripFunc(func(*http.Request) (*http.Response, error) {
+			r, w := io.Pipe()
+			return &http.Response{StatusCode: http.StatusSwitchingProtocols, Body: loopConn{r, w}}, nil
+		}))
+		req, _ := http.NewRequest("GET", "http://orders/", nil)
+		resp, err := rt.RoundTrip(req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer resp.Body.Close()
+		conn, ok := resp.Body.(interface {
+			io.Writer
+			CloseWrite() error
+		})
+		if !ok {
+			t.Fatal("the upgraded connection has no CloseWrite")
+		}
+		go func() {
+			io.WriteString(conn, "hello")
+			conn.CloseWrite()
+		}()
+		if got, err := io.ReadAll(resp.Body); string(got) != "hello" || err != nil {
+			t.Errorf("got %q, %v, want hello", got, err)
+		}
+	})
+}
