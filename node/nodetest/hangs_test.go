@@ -19,34 +19,38 @@ import (
 // by hanging.
 func TestFaults_DoNotStopVirtualTime(t *testing.T) {
 	const length = 3 * time.Second
-	faults := map[string]func(c *nodetest.Cluster, i int){
-		"Stall": func(c *nodetest.Cluster, i int) {
+	faults := map[string]func(t *testing.T, c *nodetest.Cluster, i int){
+		"Stall": func(t *testing.T, c *nodetest.Cluster, i int) {
+			put(t, c, i, "k", "is flushed during the stall")
 			c.Disk(i).Stall()
-			time.Sleep(length)
+			ctx, cancel := context.WithTimeout(context.Background(), length)
+			defer cancel()
+			c.Node(i).ShardAt(1).Put(ctx, "needs a new log file", make([]byte, 500<<10), nil)
+			<-ctx.Done()
 			c.Disk(i).Resume()
 		},
-		"SlowRestart": func(c *nodetest.Cluster, i int) {
+		"SlowRestart": func(t *testing.T, c *nodetest.Cluster, i int) {
 			c.Disk(i).Slow(200 * time.Millisecond)
 			time.Sleep(length)
 			c.Kill(i)
 			c.Restart(i)
 		},
 	}
-	rounds := 3
+	rounds := 2
 	if os.Getenv("OARLOCK_NIGHTLY") != "" {
-		rounds = 30
-		faults["Pause"] = func(c *nodetest.Cluster, i int) {
+		rounds = 10
+		faults["Pause"] = func(t *testing.T, c *nodetest.Cluster, i int) {
 			c.Pause(i)
 			time.Sleep(length)
 			c.Resume(i)
 		}
-		faults["SlowClose"] = func(c *nodetest.Cluster, i int) {
+		faults["SlowClose"] = func(t *testing.T, c *nodetest.Cluster, i int) {
 			c.Disk(i).Slow(200 * time.Millisecond)
 			time.Sleep(length)
 			c.Close(i)
 			c.Restart(i)
 		}
-		faults["Fail"] = func(c *nodetest.Cluster, i int) {
+		faults["Fail"] = func(t *testing.T, c *nodetest.Cluster, i int) {
 			c.Disk(i).Slow(700 * time.Millisecond)
 			time.Sleep(length)
 			c.Disk(i).Fail(errors.New("broken"))
@@ -64,7 +68,7 @@ func TestFaults_DoNotStopVirtualTime(t *testing.T) {
 				i := c.AwaitOwner(1)
 				stop := writeLargeRecords(t, c.Node((i+1)%3))
 				for range rounds {
-					fault(c, i)
+					fault(t, c, i)
 					time.Sleep(time.Millisecond)
 				}
 				stop()

@@ -255,11 +255,8 @@ func TestLog_HoldsAfterFailure(t *testing.T) {
 		if err := l.SaveSnapshots([]pb.Update{installed}); !errors.Is(err, sm.ErrSnapshotStopped) {
 			t.Errorf("save of a snapshot's record: got %v, want %v", err, sm.ErrSnapshotStopped)
 		}
-		go func() { // stops at Abandon
-			_ = l.SaveRaftState([]pb.Update{installed}, 1)
-			t.Error("a worker that installs a snapshot was given back: it would look for the record")
-		}()
-		<-l.Stuck()
+		installing := []pb.Update{installed}
+		go l.SaveRaftState(installing, 1) // stops at Release
 		if err := l.SaveBootstrapInfo(3, 2, pb.Bootstrap{}); !errors.Is(err, broken) {
 			t.Errorf("save of a bootstrap record: got %v, want %v", err, broken)
 		}
@@ -267,6 +264,9 @@ func TestLog_HoldsAfterFailure(t *testing.T) {
 		synctest.Wait()
 		if got := returned.Load(); int(got) != len(calls) {
 			t.Errorf("after Release: got %d answers, want %d", got, len(calls))
+		}
+		if got := installing[0]; !pb.IsEmptySnapshot(got.Snapshot) || got.ShardID != installed.ShardID {
+			t.Errorf("after Release: got the update %+v, want its shard without the snapshot that was not saved", got)
 		}
 		if err := errors.Join(l.Close(), end()); !errors.Is(err, broken) {
 			t.Errorf("close: got %v, want %v", err, broken)

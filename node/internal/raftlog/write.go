@@ -14,8 +14,7 @@ import (
 
 // SaveRaftState saves the entries, states and snapshots of any number of replicas in one write.
 // Everything except commit indexes is durable when it returns. After a failure it blocks until
-// Release. If the updates include a snapshot it never returns, because dragonboat would look for
-// the snapshot's record and end the process.
+// Release, and empties the updates.
 func (l *Log) SaveRaftState(updates []pb.Update, workerID uint64) error {
 	by := worker(workerID)
 	switch { // yield first, because a sync occupies its processor
@@ -27,12 +26,13 @@ func (l *Log) SaveRaftState(updates []pb.Update, workerID uint64) error {
 	err := l.save(updates, by, func(w *write, u *pb.Update, h *hot) error {
 		return errors.Join(w.snapshot(u, h, true), w.entries(u, h), w.state(u, h))
 	})
-	switch {
-	case err == nil:
-	case slices.ContainsFunc(updates, func(u pb.Update) bool { return !pb.IsEmptySnapshot(u.Snapshot) }):
-		l.Abandon(err)
-	default:
+	if err != nil {
 		l.hold(err)
+		// Dragonboat goes on with this slice. It would look for the record of a snapshot that was not
+		// saved, and end the process.
+		for i, u := range updates {
+			updates[i] = pb.Update{ShardID: u.ShardID, ReplicaID: u.ReplicaID}
+		}
 	}
 	return nil
 }
