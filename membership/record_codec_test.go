@@ -154,3 +154,27 @@ func FuzzRecord_Decode(f *testing.F) {
 		}
 	})
 }
+
+// Advice reaches the peers, and never makes a record too large.
+func TestRecord_Advice(t *testing.T) {
+	plain := versionedRecord{Record: record(1, addrOf(1)), revision: 1}
+	plain.Zone = strings.Repeat("z", maxText)
+	for n := range maxText {
+		plain.Name = strings.Repeat("n", n)
+		without, err := encodeRecord(plain)
+		if err != nil {
+			return
+		}
+		advised := plain
+		advised.Unfit, advised.HasProblems = 5, true
+		b, err := encodeRecord(advised)
+		if err != nil {
+			t.Fatalf("%d bytes without advice: %v", len(without), err)
+		}
+		got, err := decodeRecord(b)
+		if fits := len(without)+6 <= MaxRecord; err != nil || fits != (got.Unfit == 5 && got.HasProblems) {
+			t.Fatalf("%d bytes without advice: got %d, %v, %v", len(without), got.Unfit, got.HasProblems, err)
+		}
+	}
+	t.Error("the record never reached its limit")
+}

@@ -11,6 +11,10 @@ func TestChooseOwner(t *testing.T) {
 	idle, full := candidate{}, candidate{runsOwn: true}
 	free := func(room int) candidate { return candidate{runsOwn: true, freeSlots: room} }
 	here := free(math.MaxInt) // the owner runs for the shard
+	unfit := func(c candidate) candidate {
+		c.unfit = true
+		return c
+	}
 	for name, c := range map[string]struct {
 		seats []candidate // of a, b, c
 		self  string
@@ -31,6 +35,10 @@ func TestChooseOwner(t *testing.T) {
 		"LeavingTakesAFullOne":         {[]candidate{idle, full, idle}, "", "b"},
 		"LeavingTakesAnyone":           {[]candidate{idle, idle, idle}, "", "a"},
 		"LeavingTakesThePreferredFree": {[]candidate{free(1), free(9), idle}, "", "a"},
+		"OffAnUnfitNode":               {[]candidate{unfit(here), idle, free(1)}, "a", "c"},
+		"NotToAnUnfitNode":             {[]candidate{unfit(free(9)), here, idle}, "b", "b"},
+		"UnfitWithoutRoomElsewhere":    {[]candidate{full, unfit(here), idle}, "b", "b"},
+		"NotFromUnfitToUnfit":          {[]candidate{unfit(free(9)), unfit(here), idle}, "b", "b"},
 		"Nobody":                       {nil, "", ""},
 	} {
 		for i := range c.seats {

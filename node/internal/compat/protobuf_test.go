@@ -25,7 +25,7 @@ func TestGolden_Protobuf(t *testing.T) {
 		"method ForwardKey": wire.MethodForwardKey, "method ForwardStart": wire.MethodForwardStart,
 		"method Ask": wire.MethodAsk, "method Backup": wire.MethodBackup, "method Drain": wire.MethodDrain,
 		"method Canvass": wire.MethodCanvass,
-		"code Foreign": wire.CodeForeign, "code Version": wire.CodeVersion, "code Invalid": wire.CodeInvalid,
+		"code Foreign":   wire.CodeForeign, "code Version": wire.CodeVersion, "code Invalid": wire.CodeInvalid,
 		"code Closing": wire.CodeClosing, "code Twin": wire.CodeTwin,
 	} {
 		facts = append(facts, fmt.Sprint(name, " ", number))

@@ -72,12 +72,14 @@ func (s *Store) updateLowSpace(u vfs.DiskUsage) {
 		threshold += threshold / 4
 	}
 	low := u.AvailBytes < threshold
-	if s.low.Swap(low) == low {
+	if s.Low() == low {
 		return
 	}
-	if low {
+	if now := time.Now(); low {
+		s.lowSince.Store(&now)
 		s.rt.Log.Error("disk is nearly full: shards that this node owns reject new records: free some space", "count", u.AvailBytes)
 	} else {
+		s.lowSince.Store(nil)
 		s.rt.Log.Warn("disk has free space again", "count", u.AvailBytes)
 	}
 }
@@ -92,7 +94,10 @@ type SpaceHooks struct {
 }
 
 // Low reports whether the disk is nearly full.
-func (s *Store) Low() bool { return s.low.Load() }
+func (s *Store) Low() bool { return s.lowSince.Load() != nil }
+
+// LowSince returns since when the disk is nearly full, or the zero time.
+func (s *Store) LowSince() time.Time { return *cmp.Or(s.lowSince.Load(), &time.Time{}) }
 
 // HistoryBytes returns the limit on the history of one shard, in a cluster with that many shards.
 func (s *Store) HistoryBytes(shards int) int64 {

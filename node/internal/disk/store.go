@@ -23,8 +23,8 @@ type Store struct {
 	rt       *base.Runtime
 	dir      *datadir.Dir
 	stalled  atomic.Bool
-	low      atomic.Bool
-	volume   atomic.Uint64 // size of the disk in bytes; zero while it is unknown
+	lowSince atomic.Pointer[time.Time] // nil unless the disk is nearly full
+	volume   atomic.Uint64             // size of the disk in bytes; zero while it is unknown
 	incoming incomingSnapshots
 	// slowestSync is the longest sync since TakeSlowestSync, or zero if there was none.
 	slowestSync atomic.Int64

@@ -7,8 +7,9 @@ const (
 	margin = 3
 	// fresh is how long a symptom or a peer's answer counts as current.
 	fresh = 15 * time.Second
-	// fullFor is how long a disk must be nearly full, so that disks that fill together count as equal.
-	fullFor = 3 * time.Second
+	// fullFor is how long a disk must be nearly full, so that gossip can show the peers whose disks
+	// have filled at the same time.
+	fullFor = 2250 * time.Millisecond
 
 	// A node is fit again once it has had no symptom for the recovery time, which doubles with each
 	// relapse within maxRecovery.

@@ -83,12 +83,11 @@ func (m *Monitor) Run(ctx context.Context) {
 		if now.Sub(judged) < round-beat/2 && !began {
 			continue
 		}
-		verdict, suspects := m.endRound(now, paused)
-		judged, paused = now, 0
-		m.publish(verdict)
-		if suspects {
+		if m.endRound(now, paused) {
 			m.probeAll(ctx)
 		}
+		judged, paused = now, 0
+		m.publish(now)
 	}
 }
 
@@ -103,9 +102,8 @@ func (m *Monitor) checkPings(now time.Time) (began bool) {
 	return began
 }
 
-// endRound records the local evidence of a round. It returns the verdict, and whether the peers
-// should be probed.
-func (m *Monitor) endRound(now time.Time, paused time.Duration) (verdict Reason, suspects bool) {
+// endRound records the local evidence of a round. It reports whether the peers should be probed.
+func (m *Monitor) endRound(now time.Time, paused time.Duration) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	j := &m.judge
@@ -123,18 +121,19 @@ func (m *Monitor) endRound(now time.Time, paused time.Duration) (verdict Reason,
 		if took, synced := m.store.TakeSlowestSync(); synced {
 			record(&j.disk, took)
 		}
-		if !m.store.Low() {
-			j.fullSince = time.Time{}
-		} else if m.suspected = now; j.fullSince.IsZero() {
-			j.fullSince = now
+		if j.fullSince = m.store.LowSince(); !j.fullSince.IsZero() {
+			m.suspected = now
 		}
 	}
-	verdict = j.decide(now)
-	return verdict, verdict != Fit || now.Sub(m.suspected) < probeFor
+	return m.Verdict() != Fit || now.Sub(m.suspected) < probeFor
 }
 
-// publish gossips the verdict if it has changed. After a failure, the next round tries again.
-func (m *Monitor) publish(verdict Reason) {
+// publish decides, and gossips the verdict if it has changed. After a failure, the next round tries
+// again.
+func (m *Monitor) publish(now time.Time) {
+	m.mu.Lock()
+	verdict := m.judge.decide(now)
+	m.mu.Unlock()
 	if verdict == m.Verdict() {
 		return
 	}

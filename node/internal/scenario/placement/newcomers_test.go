@@ -20,7 +20,7 @@ func TestHealing_NewcomerIsLost(t *testing.T) {
 		i := c.Add(nil)
 		id := c.Node(i).ID()
 		for k := range i {
-			c.Delay(i, k, 200*time.Millisecond, 0) // so that it does not catch up at once
+			c.Delay(i, k, 90*time.Millisecond, 0) // It does not catch up at once, but is still fit.
 		}
 		wanted := func() bool { return harness.HasReplicas(c, 0, id) }
 		c.Await("replicas for the newcomer", wanted)

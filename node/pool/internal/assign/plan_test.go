@@ -150,11 +150,11 @@ func TestPlan_Reasons(t *testing.T) {
 			[]Move{{1, Slot{"a", OverCap}}},
 		},
 		"LeftWithinZone": {
-			Input{Table: table("c", "d"), Workers: []Worker{a, b, {"c", "y", 1, 0, Leaving}, {"d", "x", 1, 0, Leaving}}},
+			Input{Table: table("c", "d"), Workers: []Worker{a, b, {ID: "c", Zone: "y", Weight: 1, State: Leaving}, {ID: "d", Zone: "x", Weight: 1, State: Leaving}}},
 			[]Move{{0, Slot{"b", Left}}, {1, Slot{"a", Left}}},
 		},
 		"Restarting": {
-			Input{Table: table("c", "c", "z"), Workers: []Worker{a, {"c", "", 1, 0, Restarting}}},
+			Input{Table: table("c", "c", "z"), Workers: []Worker{a, {ID: "c", Weight: 1, State: Restarting}}},
 			[]Move{{2, Slot{"a", Failed}}},
 		},
 		"Load": {
@@ -240,6 +240,35 @@ func TestPlan_Settles(t *testing.T) {
 			if got := counts(in.Table)[w.ID]; w.Max > 0 && got > w.Max {
 				t.Errorf("seed %d: %+v has %d partitions", seed, w, got)
 			}
+		}
+	}
+}
+
+// A later tier keeps only what the earlier tiers have no room for, and nothing else moves.
+func TestPlan_Tiers(t *testing.T) {
+	for name, c := range map[string]struct {
+		tiers, caps, want [3]int
+		moves             int
+	}{
+		"Room":           {[3]int{1, 0, 0}, [3]int{}, [3]int{0, 6, 6}, 4},
+		"SomeRoom":       {[3]int{1, 0, 0}, [3]int{0, 4, 5}, [3]int{3, 4, 5}, 1},
+		"NoRoom":         {[3]int{1, 0, 0}, [3]int{0, 4, 4}, [3]int{4, 4, 4}, 0},
+		"Overflow":       {[3]int{1, 0, 0}, [3]int{0, 2, 4}, [3]int{6, 2, 4}, 2},
+		"AllAlike":       {[3]int{1, 1, 1}, [3]int{}, [3]int{4, 4, 4}, 0},
+		"LastTierFirst":  {[3]int{2, 1, 0}, [3]int{0, 0, 6}, [3]int{0, 6, 6}, 4},
+		"LaterTierStays": {[3]int{1, 1, 0}, [3]int{0, 0, 7}, [3]int{4, 1, 7}, 3},
+	} {
+		in := Input{Table: make(Table, 12), Workers: equalWorkers(3, 1)}
+		settle(t, &in)
+		for i := range in.Workers {
+			in.Workers[i].Tier, in.Workers[i].Max = c.tiers[i], c.caps[i]
+		}
+		moves, got := settle(t, &in), [3]int{}
+		for i, w := range in.Workers {
+			got[i] = counts(in.Table)[w.ID]
+		}
+		if got != c.want || moves != c.moves {
+			t.Errorf("%s: got %v after %d moves, want %v after %d", name, got, moves, c.want, c.moves)
 		}
 	}
 }

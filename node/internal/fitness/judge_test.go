@@ -1,0 +1,122 @@
+package fitness
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/oarlock/oarlock/membership"
+)
+
+const ms, sec = time.Millisecond, time.Second
+
+// A pattern returns the delay of node i that ends in the given second.
+type pattern func(i, second int) time.Duration
+
+// every delays the given nodes by d once in each period, each at another phase.
+func every(period int, d time.Duration, nodes ...int) pattern {
+	return func(i, second int) time.Duration {
+		if slices.Contains(nodes, i) && second%period == (1+7*i)%period {
+			return d
+		}
+		return ms
+	}
+}
+
+// simulate runs the judges of a cluster, and returns each change of a verdict as "second:node:reason".
+// The nodes from 3 on have no replicas.
+func simulate(nodes, seconds int, kind Reason, delay pattern) (changes []string) {
+	judges, start := make([]judge, nodes), time.Unix(0, 0)
+	for i := range judges {
+		judges[i] = judge{limits: limitsFor(sec), links: map[string]*link{}}
+		for k := range nodes {
+			if k != i {
+				judges[i].links[fmt.Sprint(k)] = &link{sameRole: i < 3 == (k < 3)}
+			}
+		}
+	}
+	for second := 1; second <= seconds; second++ {
+		now := start.Add(time.Duration(second) * sec)
+		for i := range judges {
+			j := &judges[i]
+			if d := map[Reason]*delays{Pauses: &j.pauses, SlowDisk: &j.disk, Leases: &j.leases}[kind]; d != nil && delay(i, second) > 0 {
+				d.add(now, delay(i, second))
+			}
+			for k := range judges {
+				if l := j.links[fmt.Sprint(k)]; l != nil {
+					v := judges[k].report(now, min(now.Sub(start), window))
+					if l.answered, l.vitals = now, &v; kind == Network {
+						l.roundTrips.add(now, max(delay(i, second), delay(k, second)))
+					}
+				}
+			}
+			if was := j.verdict; j.decide(now) != was {
+				changes = append(changes, fmt.Sprintf("%d:%d:%d", second, i, j.verdict))
+			}
+		}
+	}
+	return changes
+}
+
+// during limits a pattern to the 20 s after each of the given seconds.
+func during(p pattern, starts ...int) pattern {
+	return func(i, second int) time.Duration {
+		if slices.ContainsFunc(starts, func(s int) bool { return second > s && second <= s+20 }) {
+			return p(i, second)
+		}
+		return ms
+	}
+}
+
+// A node is unfit while it has a lasting fault that its peers do not share.
+func TestJudge(t *testing.T) {
+	for name, c := range map[string]struct {
+		nodes int
+		kind  Reason
+		delay pattern
+		want  string
+	}{
+		"Pauses":            {3, Pauses, every(8, 3*sec, 0), "[17:0:2]"},
+		"RarePauses":        {3, Pauses, every(90, 3*sec, 0), "[91:0:2 151:0:0 181:0:2]"},
+		"OneLongPause":      {3, Pauses, every(1000, time.Hour, 0), "[]"},
+		"AllPauseInTurn":    {3, Pauses, every(30, 2*sec, 0, 1, 2), "[]"},
+		"AllWorkersPause":   {5, Pauses, every(8, 2*sec, 3, 4), "[]"},
+		"OnlyWorkerPauses":  {4, Pauses, every(1, 300*ms, 3), "[12:3:2]"},
+		"SlowLinks":         {3, Network, every(1, 800*ms, 1), "[12:1:3]"},
+		"SlightlySlowLinks": {3, Network, every(1, 150*ms, 1), "[]"},
+		"OneLinkOnly":       {2, Network, every(1, 800*ms, 1), "[]"},
+		"SlowDisk":          {3, SlowDisk, every(1, 300*ms, 2), "[12:2:4]"},
+		"NearlyEqualDisks":  {3, SlowDisk, func(i, _ int) time.Duration { return time.Duration(140+50*i) * ms }, "[]"},
+		"OtherDisksAreIdle": {3, SlowDisk, func(i, _ int) time.Duration { return time.Duration(i/2) * sec }, "[]"},
+		"Leases":            {3, Leases, every(20, 2*sec, 0), "[21:0:5]"},
+		"Relapse":           {3, Pauses, during(every(1, 300*ms, 0), 0, 200), "[12:0:2 80:0:0 212:0:2 340:0:0]"},
+	} {
+		if got := fmt.Sprint(simulate(c.nodes, 360, c.kind, c.delay)); got != c.want {
+			t.Errorf("%s: got changes %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+// A node prefers live peers of its own role, and believes its probes over its gossip.
+func TestChoosePeers(t *testing.T) {
+	member := func(id, cluster string, state membership.State, noReplicas bool) membership.Member {
+		return membership.Member{Record: membership.Record{ID: id, Cluster: cluster, NoReplicas: noReplicas}, State: state}
+	}
+	var got []string
+	for _, p := range choosePeers([]membership.Member{
+		member("before", "c", membership.Alive, false),
+		member("self", "c", membership.Alive, false),
+		member("dead", "c", membership.Failed, false),
+		member("left", "c", membership.Left, false),
+		member("foreign", "x", membership.Alive, false),
+		member("worker", "c", membership.Alive, true),
+		member("answers", "c", membership.Failed, false),
+		member("suspect", "c", membership.Suspect, false),
+	}, "self", func(id string) bool { return id == "answers" }) {
+		got = append(got, p.ID)
+	}
+	if want := []string{"answers", "suspect", "before", "worker"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
