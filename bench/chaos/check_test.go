@@ -57,6 +57,19 @@ func job(start, end int, token uint64, result string) *history.Event {
 	return call(history.Job, start, end, history.Event{Token: token, Value: result})
 }
 
+func cronRun(token, due uint64) *history.Event {
+	return call(history.CronRun, 1, 2, history.Event{Token: token, Revision: due, Previous: due - 1, Value: history.WorkDone})
+}
+
+func unfinished(e *history.Event) *history.Event {
+	e.Value = ""
+	return as(history.Unknown, e)
+}
+
+func cronStatus(token, due uint64, completions string) *history.Event {
+	return call(history.CronStatus, 3, 4, history.Event{Token: token, Revision: due, Value: completions})
+}
+
 func as(o history.Outcome, e *history.Event) *history.Event {
 	e.Outcome = o
 	return e
@@ -68,6 +81,7 @@ func TestChecks(t *testing.T) {
 	const unknown, failed, conflict = history.Unknown, history.Failed, history.Conflict
 	reject := call(history.Fault, 2, 4, history.Event{Name: "reject"})
 	badClock := call(history.BadClock, 2, 9, history.Event{})
+	reserved := withToken(history.Reserved, 2, 5, 1)
 	writes := history.Events{put(1, 2, "a", 1), put(3, 4, "b", 2), put(5, 6, "c", 3)}
 	watched := func(events ...*history.Event) history.Events { return slices.Concat(writes, events) }
 	for _, c := range []struct {
@@ -87,6 +101,13 @@ func TestChecks(t *testing.T) {
 		{"unseen write causes a conflict", "", "", watched(as(unknown, put(1, 0, "d", 0)), as(conflict, swap(7, 8, "e", 3, 0)))},
 		{"stale read under a wrong clock", "", "", watched(badClock, get(7, 8, "b", 2))},
 
+		{"retry is applied again", "applied once", "also", history.Events{put(1, 2, "a", 2), watch(1), change("a", 0, 1), change("a", 1, 2)}},
+
+		{"grant within a lease", "no early grant", "1s before", history.Events{hold(1, 3, 1), reserved, hold(4, 6, 2)}},
+		{"grant at the end of a lease", "", "", history.Events{hold(1, 3, 1), reserved, hold(5, 6, 2)}},
+		{"early grant under a wrong clock", "", "", history.Events{reserved, hold(4, 6, 2), badClock}},
+
+		{"overlap between two samples", "no overlap", "while token 1", history.Events{hold(1, 3, 1), call(history.Hold, 4, 5, history.Event{Token: 2, Previous: 1})}},
 		{"two holders", "no overlap", "overlaps", history.Events{hold(1, 5, 1), hold(4, 6, 2)}},
 		{"holder within another", "no overlap", "token 3 overlaps", history.Events{hold(1, 20, 1), hold(2, 3, 2), hold(12, 12, 3), badClock}},
 		{"holders in turn", "", "", history.Events{hold(1, 4, 1), hold(4, 6, 2)}},
@@ -105,7 +126,7 @@ func TestChecks(t *testing.T) {
 		{"gap", "gapless watches", "skips", watched(watch(1), change("a", 0, 1), change("c", 2, 3))},
 		{"late start", "gapless watches", "skips", watched(watch(1), change("b", 1, 2))},
 		{"duplicate", "gapless watches", "repeated", watched(watch(1), change("a", 0, 1), change("a", 0, 1))},
-		{"other value", "gapless watches", "contradicts", watched(watch(1), change("b", 0, 1))},
+		{"other value", "gapless watches", "contradicts", watched(watch(1), change("x", 0, 1))},
 		{"failed write is delivered", "gapless watches", "no write", history.Events{as(failed, put(1, 2, "a", 0)), watch(1), change("a", 0, 1)}},
 		{"gap that no call saw", "gapless watches", "skips revision 1", history.Events{put(1, 2, "b", 2), watch(1), change("b", 1, 2)}},
 		{"wrong predecessor", "gapless watches", "instead of 2", watched(watch(3), change("c", 1, 3))},
@@ -115,6 +136,19 @@ func TestChecks(t *testing.T) {
 		{"run after completion", "one completion", "ran after", history.Events{job(1, 2, 1, "1"), as(unknown, job(3, 0, 2, ""))}},
 		{"invented result", "one completion", "no run", history.Events{as(conflict, job(1, 2, 0, "7"))}},
 		{"second attempt completes", "", "", history.Events{as(failed, job(1, 9, 1, "")), job(2, 3, 2, "2"), as(conflict, job(4, 5, 0, "2"))}},
+
+		{"due time completes twice", "cron in order", "after its completion", history.Events{cronRun(1, 7), cronRun(2, 7)}},
+		{"due time is left out", "cron in order", "follows", history.Events{cronRun(1, 7), cronRun(2, 9)}},
+		{"cursor moves back", "cron in order", "follows", history.Events{cronRun(1, 7), cronRun(2, 6)}},
+		{"attempts share a token", "cron in order", "same token", history.Events{cronRun(1, 7), cronRun(1, 8)}},
+		{"unfinished work counts", "cron in order", "did not complete", history.Events{unfinished(cronRun(1, 7)), cronRun(2, 8)}},
+		{"refused completion counts", "cron in order", "did not complete", history.Events{as(failed, cronRun(1, 7)), cronRun(2, 8)}},
+		{"gap after Prev", "cron in order", "was told", history.Events{call(history.CronRun, 1, 2, history.Event{Revision: 7, Previous: 5})}},
+		{"wrong count", "cron in order", "count 2", history.Events{cronRun(1, 7), cronRun(2, 8), cronStatus(2, 8, "3")}},
+		{"earlier attempt is recorded", "cron in order", "last attempt", history.Events{as(unknown, cronRun(1, 7)), cronRun(2, 7), cronStatus(1, 7, "1")}},
+		{"unfinished work is recorded", "cron in order", "last attempt", history.Events{unfinished(cronRun(1, 7)), cronStatus(1, 7, "1")}},
+		{"completion without a run", "cron in order", "last attempt", history.Events{cronStatus(1, 7, "1")}},
+		{"retry and unreported completion", "", "", history.Events{unfinished(cronRun(1, 7)), as(unknown, cronRun(2, 7)), cronRun(3, 8), cronStatus(3, 8, "2")}},
 
 		{"no progress", "recovery", "no progress", history.Events{as(failed, call(history.Recovery, 1, 9, history.Event{}))}},
 		{"crash", "recovery", "without a fault", history.Events{call(history.Crashed, 1, 1, history.Event{})}},

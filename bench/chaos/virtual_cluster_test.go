@@ -22,6 +22,8 @@ type virtualCluster struct {
 	c         *nodetest.Cluster
 	shards    int
 	log       *history.Log
+	only      []func(*workload.Client)
+	holds     workload.Holds
 	epoch     time.Time
 	members   []virtualMember
 	processes uint32
@@ -30,15 +32,21 @@ type virtualCluster struct {
 }
 
 type virtualMember struct {
-	stop     func()        // ends the workloads at once; nil while they do not run
-	stopping chan struct{} // not nil during a graceful shutdown, and closed after it
-	addr     string        // the address of the next start after a move
-	replaces string        // its UUID before a wipe
+	client   *workload.Client // of its latest start
+	stop     func()           // ends the workloads at once; nil while they do not run
+	stopping chan struct{}    // not nil during a graceful shutdown, and closed after it
+	addr     string           // the address of the next start after a move
+	replaces string           // its UUID before a wipe
 }
 
-func newVirtualCluster(t *testing.T, nodes int, o nodetest.Options, log *history.Log) *virtualCluster {
-	v := &virtualCluster{t: t, shards: o.Shards, log: log, epoch: time.Now(), members: make([]virtualMember, nodes)}
+// newVirtualCluster starts the nodes with the given workloads, or with all if none is given.
+func newVirtualCluster(t *testing.T, nodes int, o nodetest.Options, log *history.Log, only ...func(*workload.Client)) *virtualCluster {
+	v := &virtualCluster{t: t, shards: o.Shards, log: log, only: only, epoch: time.Now(), members: make([]virtualMember, nodes)}
+	configure := o.Config
 	o.Config = func(i int, c *node.Config) {
+		if configure != nil {
+			configure(i, c)
+		}
 		if v.c == nil {
 			return // the first start
 		}
@@ -71,10 +79,12 @@ func (v *virtualCluster) runWorkloads(i int) {
 				v.log.Add(e)
 			}
 		}},
+		Holds: &v.holds, Only: v.only,
 		N: v.c.Node(i), Shards: v.shards, Load: virtualLoad, Replaces: v.members[i].replaces,
 		Term: func(shard int) uint64 { return v.c.Term(shard, i) },
 	}
 	ctx, cancel := context.WithCancel(context.Background())
+	v.members[i].client = c
 	v.members[i].stop = func() { dead.Store(true); cancel() }
 	v.tasks.Go(func() { c.Run(ctx) }) // stops with ctx
 }

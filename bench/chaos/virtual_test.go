@@ -22,12 +22,13 @@ const (
 )
 
 // seeds returns the range of seeds to run. OARLOCK_SEEDS is one seed, or a range such as 1-100.
-func seeds(t *testing.T) (first, last uint64) {
+// Without it, the arguments say how many seeds run.
+func seeds(t *testing.T, usual, nightly uint64) (first, last uint64) {
 	text := os.Getenv("OARLOCK_SEEDS")
 	if text == "" && os.Getenv("OARLOCK_NIGHTLY") != "" {
-		return 1, 1000
+		return 1, nightly
 	} else if text == "" {
-		return 1, 4
+		return 1, usual
 	}
 	from, to, isRange := strings.Cut(text, "-")
 	if !isRange {
@@ -43,7 +44,7 @@ func seeds(t *testing.T) (first, last uint64) {
 
 // Random schedules of all faults violate no guarantee, and none of nodetest's invariants.
 func TestVirtual(t *testing.T) {
-	first, last := seeds(t)
+	first, last := seeds(t, 4, 1000)
 	for seed := first; seed <= last; seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()

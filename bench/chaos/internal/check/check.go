@@ -31,11 +31,14 @@ func All(h history.Events) (results []Result) {
 		check func(history.Events, *Result)
 	}{
 		{"linearizability", linearizability},
+		{"applied once", appliedOnce},
 		{"no overlap", overlap},
+		{"no early grant", earlyGrants},
 		{"rising tokens", tokens},
 		{"safe splits", splits},
 		{"gapless watches", watches},
 		{"one completion", completions},
+		{"cron in order", cronOrder},
 		{"recovery", recovery},
 		{"no election storm", storms},
 	} {
@@ -85,5 +88,7 @@ func sortedBy[K cmp.Ordered](h history.Events, key func(*history.Event) K) histo
 func start(e *history.Event) time.Duration { return e.Start }
 
 func end(e *history.Event) time.Duration { return e.End }
+
+func token(e *history.Event) uint64 { return e.Token }
 
 func revision(e *history.Event) uint64 { return e.Revision }

@@ -9,6 +9,9 @@ func overlap(h history.Events, r *Result) {
 		r.Checked += len(holds)
 		holds = sortedBy(holds, start)
 		for i, a := range holds {
+			if a.Previous != 0 && !during(badClocks, a.Start, a.Start) {
+				r.failf(a.Start, "%v began while token %d was trusted", a, a.Previous)
+			}
 			for _, b := range holds[i+1:] {
 				if b.Start >= a.End {
 					break
@@ -16,6 +19,23 @@ func overlap(h history.Events, r *Result) {
 				if b.End > a.Start && !during(badClocks, b.Start, b.Start) {
 					r.failf(b.Start, "%v overlaps %v", b, a)
 				}
+			}
+		}
+	}
+}
+
+// earlyGrants checks that no hold begins while its name is reserved for an earlier hold. A holder
+// gives up 5% before its lease ends, so overlap misses a wait that is only a little too short.
+func earlyGrants(h history.Events, r *Result) {
+	holds, badClocks := h.Of(history.Hold), h.Of(history.BadClock)
+	for _, reserved := range h.Of(history.Reserved) {
+		for _, e := range holds {
+			if e.Name != reserved.Name || e.Token <= reserved.Token {
+				continue
+			}
+			r.Checked++
+			if e.Start < reserved.End && !during(badClocks, reserved.Start, reserved.End) {
+				r.failf(e.Start, "%v began %v before the end of %v", e, reserved.End-e.Start, reserved)
 			}
 		}
 	}

@@ -18,11 +18,25 @@ const (
 	Swap    Kind = "swap"    // like Put, on the condition that the key is at revision Previous
 	Guarded Kind = "guarded" // a write at Revision, guarded by hold Name with Token
 	Acquire Kind = "acquire" // a call for lock Name, which was granted with Token
-	Hold    Kind = "hold"    // Name was trusted under Token from Start to End, or for longer
 	Job     Kind = "job"     // a RunOnce of Name that returned Value; with a Token, it ran the job
 	Watch   Kind = "watch"   // the start of a watch of key Name from Revision; ID names its Stream
 	Change  Kind = "change"  // Stream delivered Value at Revision, after revision Previous
 	Term    Kind = "term"    // a replica of Shard has reached the Raft term in Token
+
+	// Hold says that Name was trusted under Token from Start to End, or for longer. Previous, if not
+	// zero, is the token of another hold of Name that was still trusted at Start.
+	Hold Kind = "hold"
+	// Reserved says that no successor of the hold Name with Token may begin before End, even if that
+	// hold ends sooner. The reason is a lease from Start, or a callback that a hand-over waits for.
+	Reserved Kind = "reservation"
+
+	// CronRun is an attempt of schedule Name under Token. Due times are numbered consecutively:
+	// Revision is the number of Job.Due, and Previous that of Job.Prev. Value is WorkDone once the
+	// function has succeeded. The outcome is that of recording the completion.
+	CronRun Kind = "cron run"
+	// CronStatus says that schedule Name last completed due time Revision, under Token. Value is the
+	// number of its completions.
+	CronStatus Kind = "cron status"
 
 	// Progress says that activity Name completed a round that began at Start. The Log keeps only
 	// the latest time of each activity.
@@ -55,6 +69,9 @@ const NoNode = -1
 
 // AllNodes is the Note of a Fault that strikes every node.
 const AllNodes = "and all others"
+
+// WorkDone is the Value of a CronRun whose function has succeeded.
+const WorkDone = "done"
 
 // An Event is a call, an interval or an instant. An event whose outcome is Unknown can be emitted
 // again with the same ID, which replaces it.

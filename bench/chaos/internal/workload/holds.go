@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"sync"
 	"time"
 
 	"github.com/oarlock/oarlock/bench/chaos/internal/history"
@@ -18,14 +19,33 @@ const (
 	LongLock = "long lock"
 )
 
+// Holds has the latest hold of each name. If the clients share a process, it lets a new holder ask
+// the previous hold at the instant of the grant. The zero value is empty.
+type Holds struct{ latest sync.Map }
+
+// replace stores h and returns the previous hold, if there is one. A nil Holds stores nothing.
+func (s *Holds) replace(name string, h node.Hold) node.Hold {
+	if s == nil {
+		return nil
+	}
+	old, _ := s.latest.Swap(name, h)
+	previous, _ := old.(node.Hold)
+	return previous
+}
+
 // Track records for how long h is trusted, under the given name, until stop is called.
 //
 // It reads the clock before each check. The hold is therefore certainly trusted during the recorded
 // interval, however long the process is paused between any two steps.
 func (c *Client) Track(name string, shard int, h node.Hold) (stop func()) {
 	e := c.New(history.Event{Kind: history.Hold, Shard: shard, Name: name, Token: uint64(h.Token())})
+	previous := c.Holds.replace(name, h)
 	if h.Check() != nil {
 		return func() {}
+	}
+	// A lost hold stays lost, so the previous hold was also trusted during the check above.
+	if previous != nil && previous.Token() != h.Token() && previous.Check() == nil {
+		e.Previous = uint64(previous.Token())
 	}
 	e.End = e.Start
 	ctx, cancel := context.WithCancel(context.Background())
@@ -49,8 +69,8 @@ func (c *Client) Track(name string, shard int, h node.Hold) (stop func()) {
 	return func() { cancel(); <-done }
 }
 
-// guarded makes a write that is guarded by the hold with the given name.
-func (c *Client) guarded(ctx context.Context, name string, shard int, h node.Hold) bool {
+// Guarded makes a write that is guarded by the hold with the given name.
+func (c *Client) Guarded(ctx context.Context, name string, shard int, h node.Hold) bool {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	e := c.New(history.Event{Kind: history.Guarded, Shard: shard, Name: name, Token: uint64(h.Token())})
@@ -74,7 +94,7 @@ func owners(c *Client) {
 			defer c.Track(name, shard, o)()
 			for more := true; more; {
 				more = c.Pause(owned, 500*time.Millisecond)
-				if began := c.Now(); c.guarded(ctx, name, shard, o) {
+				if began := c.Now(); c.Guarded(ctx, name, shard, o) {
 					progress[shard](began)
 				}
 			}
@@ -114,7 +134,7 @@ func (c *Client) lock(ctx context.Context, name string, shard int, keep time.Dur
 	c.Finish(e, history.OK)
 	stop := c.Track(name, shard, l)
 	for sleep(ctx, rand.N(keep)) {
-		if wrote = c.guarded(ctx, name, shard, l); wrote || l.Check() != nil {
+		if wrote = c.Guarded(ctx, name, shard, l); wrote || l.Check() != nil {
 			break
 		}
 	}

@@ -73,11 +73,11 @@ func (c *Client) holdPartition(ctx, held context.Context, name string, part *poo
 	defer running.Delete(hold)
 	key := fmt.Sprintf("key %d of %s", part.Index(), name)
 	for more := true; more; more = c.Pause(held, 2*time.Second) {
-		if c.guarded(ctx, key, shard, part) {
+		if c.Guarded(ctx, key, shard, part) {
 			running.Store(hold, nil)
 		}
 		part.AddLoad(float64(10 * (part.Index() + 1)))
 	}
 	c.Pause(ctx, 200*time.Millisecond) // A holder that drains slowly gives an overlap time to show.
-	c.guarded(ctx, key, shard, part)
+	c.Guarded(ctx, key, shard, part)
 }

@@ -32,7 +32,7 @@ func registers(c *Client) {
 		})
 		c.Loop(fmt.Sprint("write shard ", shard), 600*time.Millisecond, func(ctx context.Context) bool {
 			if rand.IntN(2) == 0 {
-				return c.write(ctx, history.Event{Kind: history.Put, Shard: shard})
+				return c.Put(ctx, shard)
 			}
 			old, ok := c.get(ctx, shard)
 			return ok && c.Pause(ctx, 20*time.Millisecond) && // gives other writers time to interfere
@@ -53,6 +53,11 @@ func (c *Client) get(ctx context.Context, shard int) (revision uint64, ok bool) 
 	e.Value, e.Revision = string(r.Value), uint64(r.Mod)
 	c.Finish(e, outcome(err))
 	return e.Revision, err == nil
+}
+
+// Put writes a new value to the shard's register, and reports whether that succeeded.
+func (c *Client) Put(ctx context.Context, shard int) bool {
+	return c.write(ctx, history.Event{Kind: history.Put, Shard: shard})
 }
 
 // write makes the Put or Swap that e describes.

@@ -26,6 +26,10 @@ type Client struct {
 	Shards int
 	// Load multiplies the rate of calls. 1 is the default of the lab.
 	Load float64
+	// Holds, if not nil, is shared by all clients.
+	Holds *Holds
+	// Only, if not empty, replaces the workloads.
+	Only []func(*Client)
 	// Term returns the Raft term of the local replica of a shard, or 0.
 	Term func(shard int) uint64
 	// Replaces is the UUID that the node had before its disk was wiped, if that has just happened.
@@ -38,7 +42,11 @@ type Client struct {
 func (c *Client) Run(ctx context.Context) {
 	c.Record(history.Event{Kind: history.Started, Name: c.N.Addr(), Value: c.N.ID()})
 	workloads := []func(*Client){membership, terms, registers, watches, owners, locks, jobs}
-	for _, declare := range append(workloads, current()...) {
+	workloads = append(workloads, current()...)
+	if len(c.Only) > 0 {
+		workloads = c.Only
+	}
+	for _, declare := range workloads {
 		declare(c)
 	}
 	var wg sync.WaitGroup
