@@ -36,9 +36,11 @@ func ReadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
 	if err != nil {
 		return tls.Certificate{}, err
 	}
-	key, err := readPEM(keyFile)
-	if err != nil {
-		return tls.Certificate{}, err
+	key := cert
+	if keyFile != certFile { // A pipe can be read only once.
+		if key, err = readPEM(keyFile); err != nil {
+			return tls.Certificate{}, err
+		}
 	}
 	pair, _, err := keyPair(cert, key)
 	return pair, err
