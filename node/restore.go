@@ -90,6 +90,8 @@ type DroppedLock struct {
 // nil, the directory is durable. After an error, everything that Restore created has been removed.
 // If the process is killed, [Open] refuses the directory and Restore can be run again.
 //
+// If the process runs as root, the new files go to the owner of dir, or of its nearest existing parent.
+//
 // The error matches [ErrBadBackup], [ErrForeignCluster] if the backups are of different clusters,
 // [ErrInvalid], [ErrDirLocked] or the cause of ctx, or comes from a reader or the disk.
 func Restore(ctx context.Context, dir string, from []io.ReadSeeker, o *RestoreOptions) (RestoreReport, error) {

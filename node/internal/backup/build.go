@@ -54,7 +54,10 @@ func (b *builder) build(ctx context.Context, files vfs.FS, path string) error {
 	if err != nil {
 		return errors.Join(err, draft.Discard())
 	}
-	return draft.Commit(st)
+	if err = draft.Commit(st); draft.OwnerErr != nil {
+		b.report.Warnings = append(b.report.Warnings, "change the owner of the files before the service starts: "+draft.OwnerErr.Error())
+	}
+	return err
 }
 
 // fill durably writes the state and the log of every shard. The system shard starts empty.

@@ -70,6 +70,9 @@ func (s *Stopped) Close() error {
 // A Draft is a new data directory that a restore is writing. End it with Commit or Discard.
 type Draft struct {
 	Path string
+	// OwnerErr says why Commit could not give the files to the directory's owner. Some file systems
+	// refuse that, and the restore is valid nevertheless.
+	OwnerErr error
 
 	d       *Dir
 	created []string // directories that did not exist, the innermost first
@@ -150,6 +153,7 @@ func (t *Draft) Commit(st State) error {
 	t.d.state = st
 	err := t.d.save()
 	if err == nil {
+		t.OwnerErr = t.giveToOwner()
 		err = t.d.fs.Remove(t.d.Path(restoringFile))
 	}
 	if err == nil {

@@ -51,7 +51,7 @@ func ForgetPlan(e *env.Env, dir string) error {
 	if err != nil {
 		return fmt.Errorf("forget plan: %w", err)
 	}
-	return errors.Join(d.forgetPlan(), d.Close())
+	return errors.Join(d.forgetPlan(), giveToOwner(e.FS, path, path), d.Close())
 }
 
 func (d *Dir) forgetPlan() error {
