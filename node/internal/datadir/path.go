@@ -54,7 +54,8 @@ func isLiteral(path string, exists func(...string) bool) bool {
 	for !exists(path) {
 		parent := filepath.Dir(path)
 		expanded, _ := expand(parent)
-		if expanded == parent || parent == path || variable.MatchString(filepath.Base(path)) {
+		last, _ := expandVariables(filepath.Base(path))
+		if expanded == parent || parent == path || last != filepath.Base(path) {
 			return false
 		}
 		path = parent
@@ -75,33 +76,43 @@ func expand(typed string) (string, error) {
 		return "", errors.New("use a path on a local disk, not a URL")
 	case runtime.GOOS != "windows" && drive.MatchString(path):
 		return "", errors.New("this is a Windows path: use a path of this system")
-	case strings.Contains(variable.ReplaceAllString(path, ""), "${"):
+	case strings.Contains("/"+filepath.ToSlash(variable.ReplaceAllString(path, "_")), "/${"):
 		return "", errors.New("only variables of the form ${NAME} are expanded")
 	}
-	var errs []error
 	home := ""
 	if rest, ok := strings.CutPrefix(path, "~"); ok {
 		if rest != "" && !os.IsPathSeparator(rest[0]) {
 			return "", errors.New("~user is not expanded: use the full path")
 		}
 		var err error
-		home, err = os.UserHomeDir()
-		path, errs = rest, append(errs, err)
+		if home, err = os.UserHomeDir(); err != nil {
+			return "", err
+		}
+		path = rest
 	}
+	path, err := expandVariables(path)
+	return home + path, err
+}
+
+// expandVariables replaces the variables that are set. An unset variable is an error at the start of
+// a path element, and literal text elsewhere.
+func expandVariables(path string) (string, error) {
 	_, notEncoded := url.PathUnescape(path)
-	path = variable.ReplaceAllStringFunc(path, func(ref string) string {
-		name := strings.Trim(ref, "${}()%")
-		value := os.Getenv(name)
-		if value == "" && ref[0] == '%' && notEncoded == nil {
-			return ref // This is percent-encoding, such as %C3%A9.
+	var out strings.Builder
+	done := 0
+	for _, m := range variable.FindAllStringIndex(path, -1) {
+		name := strings.Trim(path[m[0]:m[1]], "${}()%")
+		switch value := os.Getenv(name); {
+		case value != "":
+			out.WriteString(path[done:m[0]] + value)
+			done = m[1]
+		case path[m[0]] == '%' && notEncoded == nil: // This is percent-encoding, such as %C3%A9.
+		case m[0] == 0 || os.IsPathSeparator(path[m[0]-1]):
+			return "", fmt.Errorf("the environment variable %s is not set: "+
+				"set it, or create the directory first if that is its literal name", name)
 		}
-		if value == "" {
-			errs = append(errs, fmt.Errorf("the environment variable %s is not set: "+
-				"set it, or create the directory first if that is its literal name", name))
-		}
-		return value
-	})
-	return home + path, errors.Join(errs...)
+	}
+	return out.String() + path[done:], nil
 }
 
 // absolute makes path independent of the working directory. Unlike filepath.Abs, it agrees with

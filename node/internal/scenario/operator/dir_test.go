@@ -130,6 +130,7 @@ func TestDir_AsTyped(t *testing.T) {
 		}
 	}
 	for typed, why := range map[string]string{
+		"a/${UNSET}b": "UNSET is not set",
 		"$UNSET/data": "UNSET is not set", "~alice/data": "~user", " ": "blank", "file:///data": "URL",
 		`C:\data`: "Windows", "da\nta": "control character", "${STATE:-x}/data": "${NAME}",
 	} {
@@ -145,7 +146,7 @@ func TestDir_AsTyped(t *testing.T) {
 	for _, parent := range []string{"$UNSET-a", "$STATE-b"} {
 		must(t, os.Mkdir(filepath.Join(home, parent), 0o700))
 	}
-	for _, name := range []string{"%C3%A9t%C3%A9", "$UNSET-a/data", "$STATE-b/new/data"} {
+	for _, name := range []string{"%C3%A9t%C3%A9", "data$UNSET", "a${UNSET}/b%UNSET%", "a${b", "$UNSET-a/data", "$STATE-b/new/data"} {
 		_, err := open(filepath.Join(home, name))
 		if _, missing := os.Stat(filepath.Join(home, name, "node.json")); err != nil || missing != nil {
 			t.Errorf("new Dir %q: got %v and %v, want a node at the literal path", name, err, missing)
