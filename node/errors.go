@@ -52,8 +52,9 @@ var (
 	// was not done, unless the error also wraps [ErrUnknown]. If the error matches
 	// [context.Canceled], the caller gave up, which says nothing about the health of the cluster.
 	ErrNoQuorum = base.ErrNoQuorum
-	// ErrOverloaded means that the call was rejected at once, because this node or the shard's owner
-	// has too much in progress. Nothing was done, unless [Shard.DeletePrefix] also wraps [ErrUnknown].
+	// ErrOverloaded means that this node or the shard's owner has too much in progress. The call was
+	// rejected at once, or it was a write whose context ended while it waited for room. Nothing was
+	// done, unless [Shard.DeletePrefix] also wraps [ErrUnknown].
 	// Try again later. The message names the limit, and docs/limits.md lists them all. The error also
 	// matches [ErrNoQuorum], so any call that can fail with that error may return it. Releases and
 	// renewals are never rejected.

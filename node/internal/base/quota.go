@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 )
 
-// ErrOverloaded means that a call was rejected at once because of a limit. It also matches
+// ErrOverloaded means that a call was rejected because of a limit. It also matches
 // ErrNoQuorum, which callers that predate it take to mean "not done, try again later".
 var ErrOverloaded error = overloaded{}
 

@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 	"github.com/oarlock/oarlock/node/internal/base"
@@ -38,7 +40,8 @@ type Manager struct {
 	// be asked instead. The renewer's mutex guards it.
 	overdueAt map[string]time.Duration
 
-	writes, writeBytes, acquisitions, opens base.Quota // of the calls in progress
+	writes, acquisitions, opens base.Quota          // of the calls in progress
+	writeBytes                  *semaphore.Weighted // of the writes whose values were copied
 
 	mu       sync.Mutex // guards the fields below
 	all      map[*Session]struct{}
@@ -57,9 +60,10 @@ type pendingOpen struct {
 // the callbacks.
 func NewManager(rt *base.Runtime, peers *peer.Client, r *router.Router, renewer *Renewer, callbacks *Callbacks) *Manager {
 	m := &Manager{
-		scope:     &scope{rt: rt, peers: peers, shard: r.Local.ID, router: r, renewer: renewer, callbacks: callbacks},
-		all:       map[*Session]struct{}{},
-		overdueAt: map[string]time.Duration{},
+		scope:      &scope{rt: rt, peers: peers, shard: r.Local.ID, router: r, renewer: renewer, callbacks: callbacks},
+		all:        map[*Session]struct{}{},
+		writeBytes: semaphore.NewWeighted(base.MaxPendingBytes),
+		overdueAt:  map[string]time.Duration{},
 	}
 	m.listener.init(m)
 	return m

@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/callctx"
+	"github.com/oarlock/oarlock/node/internal/syncx"
 )
 
 // View says under which session and guards a call is made.
@@ -22,21 +24,41 @@ type View struct {
 // Write commits op under the view's session. If the implicit session ends before anything was
 // applied, Write opens another and tries again.
 //
-// Write replaces the values in op with copies, because the operation may outlive the call. It does
-// so only within the limits on pending writes, so that a rejection costs next to nothing.
+// Write replaces the values in op with copies, because the operation may outlive the call. It first
+// waits for room within the limit on pending bytes, so that a waiting call costs next to nothing.
 func (m *Manager) Write(ctx context.Context, v View, what string, op *fsmpb.Op) (*fsmpb.Result, error) {
 	if op.GetForce() == nil { // A release is never rejected.
 		if !m.writes.Take(1, base.MaxPendingWrites) {
 			return nil, fmt.Errorf("%s: %w", what, base.Overloaded(base.MaxPendingWrites, "pending writes", m.shard))
 		}
 		defer m.writes.Return(1)
-		size := op.SizeVT()
-		if !m.writeBytes.Take(size, base.MaxPendingBytes) {
-			return nil, fmt.Errorf("%s: %w", what, base.Overloaded(base.MaxPendingBytes>>20, "MiB of pending writes", m.shard))
+		size := int64(op.SizeVT())
+		// TryAcquire comes first, because Acquire makes ctx allocate its channel.
+		if !m.writeBytes.TryAcquire(size) && m.writeBytes.Acquire(ctx, size) != nil {
+			full := base.Overloaded(base.MaxPendingBytes>>20, "MiB of pending writes", m.shard)
+			return nil, fmt.Errorf("%s: %w: %w", what, full, context.Cause(ctx))
 		}
-		defer m.writeBytes.Return(size)
+		defer m.writeBytes.Release(size)
 	}
 	copyValues(op)
+	return untilAdmitted(ctx, func() (*fsmpb.Result, error) { return m.write(ctx, v, what, op) })
+}
+
+// untilAdmitted repeats a write that the owner rejects because the writes of all nodes together have
+// filled its queue. The pauses are long, because each attempt sends the value again.
+func untilAdmitted(ctx context.Context, write func() (*fsmpb.Result, error)) (*fsmpb.Result, error) {
+	for pause := time.Duration(0); ; {
+		res, err := write()
+		if !errors.Is(err, base.ErrOverloaded) || ctx.Err() != nil {
+			return res, err
+		}
+		if pause = syncx.Backoff(pause, base.MaxPause, time.Second); !syncx.Sleep(ctx, pause) {
+			return nil, fmt.Errorf("%w: %w", err, context.Cause(ctx))
+		}
+	}
+}
+
+func (m *Manager) write(ctx context.Context, v View, what string, op *fsmpb.Op) (*fsmpb.Result, error) {
 	ephemeral, implicit := writesEphemeral(op), v.Session == nil
 	for {
 		s, err := m.sessionFor(ctx, v)

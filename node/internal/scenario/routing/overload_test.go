@@ -15,8 +15,8 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// A write past the limit on pending bytes fails at once and names the limit. Small writes and
-// releases are still accepted, and the room comes back when the pending writes end.
+// A write past the limit on pending bytes waits for room. If its context ends first, the error names
+// the limit. Releases do not wait.
 func TestShard_Put_Overloaded(t *testing.T) {
 	harness.RunGated(t, nil, func(t *testing.T, h *harness.Gated) {
 		s := h.Node(h.AwaitOwner(1)).ShardAt(1)
@@ -34,11 +34,11 @@ func TestShard_Put_Overloaded(t *testing.T) {
 			})
 		}
 		time.Sleep(time.Millisecond)
-		began := time.Now()
-		_, err := s.Put(t.Context(), "rejected", value, nil)
-		if !errors.Is(err, node.ErrOverloaded) || !errors.Is(err, node.ErrNoQuorum) || !strings.Contains(err.Error(), "256 MiB") || time.Since(began) > 0 {
-			t.Errorf("a put past the limit: got %v after %v, want ErrOverloaded and ErrNoQuorum at once", err, time.Since(began))
+		_, err := s.Put(harness.Within(t, time.Millisecond), "rejected", value, nil)
+		if !errors.Is(err, node.ErrOverloaded) || !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "256 MiB") {
+			t.Errorf("a put past the limit: got %v, want ErrOverloaded at its deadline", err)
 		}
+		wg.Go(func() { harness.MustPut(t, s, "waits", string(value)) })            // stops once there is room
 		wg.Go(func() { harness.MustPut(t, s, "small", "") })                       // stops after its entry
 		wg.Go(func() { harness.WantErr(t, "unlock", l.Unlock(t.Context()), nil) }) // likewise
 		time.Sleep(time.Millisecond)
@@ -52,7 +52,7 @@ func TestShard_Put_Overloaded(t *testing.T) {
 	})
 }
 
-// A rejected write does not copy its value. A burst of such copies would delay the node's leases.
+// A waiting write does not copy its value. A burst of such copies would delay the node's leases.
 // The test is not parallel, because it counts the allocations of the whole process.
 func TestShard_Put_OverloadedCopiesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -73,7 +73,7 @@ func TestShard_Put_OverloadedCopiesNothing(t *testing.T) {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		for range rejections {
-			_, err := s.Put(ctx, "k", value, nil)
+			_, err := s.Put(harness.Within(t, time.Millisecond), "k", value, nil)
 			harness.WantErr(t, "a put past the limit", err, node.ErrOverloaded)
 		}
 		runtime.ReadMemStats(&after)
@@ -93,20 +93,16 @@ func TestShard_ForceRelease_Overloaded(t *testing.T) {
 		wg.Go(func() { harness.MustPut(t, s, "first", "") }) // stops after its entry
 		time.Sleep(time.Millisecond)
 		ctx, cancel := context.WithCancel(t.Context())
-		// Ever smaller values use up the limit on pending bytes.
-		for size := len(value); size > 0; {
-			done := make(chan struct{})
-			wg.Go(func() { // stops when rejected or cancelled
-				defer close(done)
-				_, _ = s.Put(ctx, "k", value[:size], nil)
-			})
-			select {
-			case <-done:
-				size /= 2
-			case <-time.After(time.Microsecond):
-			}
+		for range 513 {
+			wg.Go(func() { _, _ = s.Put(ctx, "k", value, nil) }) // stops when cancelled
 		}
-		wg.Go(func() { harness.WantErr(t, "force release", s.ForceRelease(t.Context(), "billing", l.Token()), nil) }) // stops after its entry
+		time.Sleep(time.Millisecond)
+		wg.Go(func() { // stops after its entry
+			if err := s.ForceRelease(harness.Within(t, time.Microsecond), "billing", l.Token()); errors.Is(err, node.ErrOverloaded) {
+				t.Errorf("got %v, want a release not to wait for room", err)
+			}
+			harness.WantErr(t, "force release", s.ForceRelease(t.Context(), "billing", l.Token()), nil)
+		})
 		time.Sleep(time.Millisecond)
 		cancel()
 		wg.Wait()
