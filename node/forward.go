@@ -41,7 +41,8 @@ type ForwardOptions struct {
 //
 // Nothing that runs before h may read the body, so key must not call [http.Request.FormValue], for
 // example. A request whose form has been read gets a 500 response. So does a request whose key
-// differs on the owner.
+// differs on the owner. A request that net/http refuses to send, for example because of an invalid
+// header, gets a 400 response at once.
 //
 // # What the handler sees
 //

@@ -47,6 +47,13 @@ func (n *Node) serve(ctx context.Context, r rpc.Request) ([]byte, error) {
 			}
 			return n.forwards.HandleKey(), nil
 		})
+	case wire.MethodForwardOrigin:
+		return handle(n, r, func(q *wire.ForwardOriginRequest) (wire.Message, error) {
+			if _, err := n.shardForRequest(q.GetHeader(), 0); err != nil {
+				return nil, err
+			}
+			return n.forwards.HandleOrigin(q)
+		})
 	case wire.MethodForwardStart:
 		return handle(n, r, func(q *wire.ForwardStartRequest) (wire.Message, error) {
 			if _, err := n.shardForRequest(q.GetHeader(), 0); err != nil {

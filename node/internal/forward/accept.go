@@ -17,7 +17,7 @@ func (f *Handler) accept(w http.ResponseWriter, hop *http.Request, cl Cluster) {
 	r, origin, err := f.authenticate(hop)
 	if err != nil {
 		f.rt.DirectLog.Debug("forwarded request was rejected", "addr", hop.RemoteAddr, "err", err)
-		respondRejected(w)
+		respondRejected(w, err)
 		return
 	}
 	route := f.route(w, r, cl)
@@ -68,6 +68,9 @@ func (f *Handler) authenticate(hop *http.Request) (*http.Request, *wire.ForwardO
 	}
 	line := requestLine{hop.Method, cmp.Or(hop.RequestURI, hop.URL.RequestURI()), hop.Header.Get(shardHeader)}
 	origin, err := f.verifier.verify(hop.Header.Get(originHeader), line, f.peers.Age())
+	if ticket := hop.Header.Get(ticketHeader); ticket != "" && errors.Is(err, errSignature) {
+		origin, err = f.redeem(hop.Context(), ticket, line)
+	}
 	if err != nil {
 		return nil, nil, err
 	}

@@ -12,4 +12,10 @@
 // such as the client's address, travels in a header. That header is signed with a key that the
 // receiving process hands out only on its RPC port, and is accepted once. Nodes of release 0.1.0
 // neither send nor read the header.
+//
+// That header is of no use if it is too large for the receiver's server, or if a transport or proxy
+// changes the URI that it is signed for. A request therefore also carries a short signed ticket. With
+// the ticket, the receiver fetches the same data by RPC, which succeeds only while the attempt waits
+// for its response. Nodes of release 0.2.0 get no ticket, and closed nodes send none. A rejected
+// request is then signed again for the URI that the transport has sent.
 package forward

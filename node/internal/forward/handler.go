@@ -116,10 +116,10 @@ func (f *Handler) route(w http.ResponseWriter, r *http.Request, cl Cluster) *key
 
 // deliver runs a client's request here or on another node. It looks for the owner until ctx ends.
 func (f *Handler) deliver(ctx context.Context, w http.ResponseWriter, r *http.Request, cl Cluster, route *keyRoute) {
-	if r.Header[shardHeader] != nil || r.Header[originHeader] != nil || r.Header[forwardedHeader] != nil {
+	if r.Header[shardHeader] != nil || r.Header[originHeader] != nil || r.Header[ticketHeader] != nil || r.Header[forwardedHeader] != nil {
 		r = withoutInternalHeaders(r)
 	}
-	failures := map[string]error{} // by node
+	failures, corrections := map[string]error{}, map[string]correction{} // by node
 	var last forwardResult
 	timeout, timedOut := f.rt.AttemptTimeout(), map[string]bool{}
 	pause := time.Duration(0) // The first hint is followed at once.
@@ -135,10 +135,13 @@ func (f *Handler) deliver(ctx context.Context, w http.ResponseWriter, r *http.Re
 			node = c[i%len(c)]
 		}
 		began := time.Now()
-		if last = f.forward(ctx, w, r, target{cl.ID, route.Name(), node}, timeout); last.answered {
-			route.Served(node)
+		if last = f.forward(ctx, w, r, target{cl.ID, route.Name(), node, corrections[node]}, timeout); last.answered {
+			if last.err == nil {
+				route.Served(node)
+			}
 			return
 		}
+		corrections[node] = last.correction
 		if ctx.Err() == nil || failures[node] == nil { // An attempt that was cut short says little.
 			failures[node] = last.err
 		}

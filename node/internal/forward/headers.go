@@ -2,6 +2,7 @@ package forward
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"net/http"
 	"slices"
@@ -17,6 +18,8 @@ const (
 	shardHeader = "Oarlock-Shard"
 	// originHeader, in a forwarded request, holds a signed wire.ForwardOrigin.
 	originHeader = "Oarlock-Origin"
+	// ticketHeader, in a forwarded request, lets the receiver fetch the origin by RPC instead.
+	ticketHeader = "Oarlock-Ticket"
 	// ownerHeader, in a refusal, names the node that may own the shard.
 	ownerHeader = "Oarlock-Owner"
 	// replyHeader, in the response to a request with an originHeader, lists the words below.
@@ -27,10 +30,11 @@ const (
 
 // The words of a replyHeader.
 const (
-	replyRejected = "rejected" // the originHeader was not accepted
-	replyRan      = "ran"      // the response is the handler's, and includes the sender's headers
-	replyLength   = "length"   // the handler set Content-Length
-	replyClose    = "close"    // the handler set Connection: close
+	replyRejected  = "rejected"  // the originHeader was not accepted
+	replyUnfetched = "unfetched" // and the origin for the ticket could not be fetched
+	replyRan       = "ran"       // the response is the handler's, and includes the sender's headers
+	replyLength    = "length"    // the handler set Content-Length
+	replyClose     = "close"     // the handler set Connection: close
 )
 
 // unavailableText is the body of a refusal. It is part of the protocol, and must not change.
@@ -53,8 +57,12 @@ func respondNotOwner(w http.ResponseWriter, owner string) {
 
 // respondRejected responds that the originHeader was not accepted. It does not claim that nothing
 // was done, because the request may be a copy of one that ran.
-func respondRejected(w http.ResponseWriter) {
-	w.Header().Set(replyHeader, replyRejected)
+func respondRejected(w http.ResponseWriter, cause error) {
+	reply := replyRejected
+	if errors.Is(cause, errUnfetched) {
+		reply += " " + replyUnfetched
+	}
+	w.Header().Set(replyHeader, reply)
 	w.Header().Set("Connection", "close")
 	http.Error(w, "the forwarded request has no valid signature", http.StatusForbidden)
 }

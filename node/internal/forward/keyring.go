@@ -26,6 +26,8 @@ type peerKey struct {
 	ahead    time.Duration // that process's age minus this one's
 	fetched  time.Duration // this process's age at the time
 	rejected bool
+
+	takesTickets bool // the process is newer than 0.2.0
 }
 
 // keyring fetches and caches the keys of other nodes.
@@ -81,6 +83,7 @@ func (k *keyring) fetch(ctx context.Context, m membership.Member) (peerKey, erro
 	case reply.GetNode() != m.ID:
 		return peerKey{}, fmt.Errorf("fetch the forwarding key: node %s is at that address now", reply.GetNode())
 	default:
+		key.takesTickets = reply.GetTakesTickets()
 		key.secret, key.nonce, key.ahead = reply.GetKey(), reply.GetNonce(), time.Duration(reply.GetAge())-k.peers.Age()
 	}
 	k.mu.Lock()

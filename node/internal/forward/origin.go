@@ -63,7 +63,7 @@ func restore(r *http.Request, o *wire.ForwardOrigin) (*http.Request, error) {
 func withoutInternalHeaders(r *http.Request) *http.Request {
 	r = r.WithContext(r.Context())
 	r.Header = r.Header.Clone()
-	for _, name := range []string{forwardedHeader, shardHeader, originHeader} {
+	for _, name := range []string{forwardedHeader, shardHeader, originHeader, ticketHeader} {
 		r.Header.Del(name)
 	}
 	return r

@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"net/http/httputil"
 	"net/url"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/oarlock/oarlock/membership"
@@ -28,9 +30,10 @@ const attemptIDSize = 16
 
 // target is where one attempt sends a request.
 type target struct {
-	cluster string
-	name    string // Route.Name
-	node    string
+	cluster    string
+	name       string // Route.Name
+	node       string
+	correction correction
 }
 
 // newTransport returns the default transport for forwarded requests.
@@ -49,9 +52,10 @@ func newTransport(rt *base.Runtime, dial func(ctx context.Context, network, addr
 // forwardResult is the result of one attempt to forward a request. Either the client has its
 // response, or the request did not run.
 type forwardResult struct {
-	answered bool
-	hint     string // the node that may own the shard
-	err      error  // why the node was not reached
+	answered   bool
+	hint       string     // the node that may own the shard
+	err        error      // why the node was not reached
+	correction correction // for the next attempt with this node
 }
 
 // ownerGoneTimeout is how long gossip must report a node as failed before its response is
@@ -105,6 +109,7 @@ func (f *Handler) forward(ctx context.Context, w http.ResponseWriter, r *http.Re
 	}
 	// This is deferred because the proxy panics if the owner dies in the middle of its response.
 	defer func() {
+		a.origins.Delete(a.ticket)
 		if a.result.answered {
 			a.body.limitDrain(w, f.rt.AttemptTimeout())
 		}
@@ -124,32 +129,40 @@ type attempt struct {
 	body   heldBody
 	proxy  httputil.ReverseProxy
 	result forwardResult
+
+	prepared bool   // the proxy has accepted the request
+	ticket   string // the key in Service.origins, if any
 }
 
 // prepare builds and signs the outgoing request.
 func (a *attempt) prepare(p *httputil.ProxyRequest) {
+	a.prepared = true
 	rewrite(p, a.to, &a.body)
-	line := requestLine{p.Out.Method, p.Out.URL.RequestURI(), a.name}
-	signed := unsigned
-	if a.key.secret != nil {
-		o := describe(p.In, p.Out)
-		o.Attempt, o.Age = random(attemptIDSize), int64(a.peers.Age()+a.key.ahead)
-		o.ResponseHeader = encodeHeader(a.out.ResponseWriter.Header())
-		signed = sign(a.key.secret, line, o)
-		if !a.body.empty {
-			a.body.onSilence = func(ctx context.Context) { a.sendStart(ctx, a.node, o.GetAttempt()) }
-		}
-	}
+	o := describe(p.In, p.Out)
 	p.Out.Header.Set(forwardedHeader, a.cluster)
-	p.Out.Header.Set(shardHeader, line.shard)
-	p.Out.Header.Set(originHeader, signed)
+	p.Out.Header.Set(shardHeader, a.name)
+	p.Out.Header.Set(originHeader, unsigned)
+	if a.key.secret == nil {
+		return
+	}
+	o.Attempt, o.Age = random(attemptIDSize), int64(a.peers.Age()+a.key.ahead)
+	o.ResponseHeader = encodeHeader(a.out.ResponseWriter.Header())
+	a.attachOrigin(p.Out, requestLine{p.Out.Method, cmp.Or(a.correction.uri, requestURI(p.Out)), a.name}, o)
+	if !a.body.empty {
+		a.body.onSilence = func(ctx context.Context) { a.sendStart(ctx, a.node, o.GetAttempt()) }
+	}
 }
 
 // inspect returns an error unless the response is one for the client.
 func (a *attempt) inspect(res *http.Response) error {
+	a.origins.Delete(a.ticket)
 	switch {
 	case replied(res.Header, replyRejected):
 		a.keys.reject(a.node)
+		a.result.correction.noTicket = replied(res.Header, replyUnfetched)
+		if res.Request != nil {
+			a.result.correction.uri = requestURI(res.Request)
+		}
 		return errRejected
 	case isRefusal(res, &a.body):
 		a.result.hint = res.Header.Get(ownerHeader)
@@ -166,6 +179,13 @@ func (a *attempt) inspect(res *http.Response) error {
 
 // fail responds to the client, unless the request did not run and can be sent again.
 func (a *attempt) fail(_ http.ResponseWriter, _ *http.Request, err error) {
+	w := a.out.ResponseWriter
+	if (!a.prepared || isUnsendable(err)) && a.body.withhold() {
+		a.result.err = err
+		a.body.closeConnIfUnread(a.in, w.Header())
+		http.Error(w, fmt.Sprintf("the request cannot be forwarded, and did not run: %v", err), http.StatusBadRequest)
+		return
+	}
 	refused := errors.Is(err, errPeerNotOwner)
 	if a.body.withhold() || refused && a.body.empty {
 		if errors.Is(err, context.Canceled) {
@@ -176,7 +196,6 @@ func (a *attempt) fail(_ http.ResponseWriter, _ *http.Request, err error) {
 		}
 		return
 	}
-	w := a.out.ResponseWriter
 	a.body.closeConnIfUnread(a.in, w.Header())
 	switch {
 	case refused:
@@ -191,6 +210,26 @@ func (a *attempt) fail(_ http.ResponseWriter, _ *http.Request, err error) {
 	}
 }
 
+// isUnsendable reports whether a transport has refused the request itself, so that no other attempt
+// can succeed. net/http has no types for these errors.
+func isUnsendable(err error) bool {
+	return slices.ContainsFunc([]string{
+		"net/http: invalid ", "net/http: can't write control character", "http: invalid Host header", "idna: ",
+		"invalid Trailer key", "http2: invalid ", "request header list larger",
+	}, func(text string) bool { return strings.Contains(err.Error(), text) })
+}
+
+// namesAuthority reports whether the request line of r has a host and port in place of a path.
+func namesAuthority(r *http.Request) bool { return r.Method == http.MethodConnect && r.URL.Path == "" }
+
+// requestURI returns what a transport writes into the request line of r.
+func requestURI(r *http.Request) string {
+	if namesAuthority(r) {
+		return cmp.Or(r.Host, r.URL.Host)
+	}
+	return r.URL.RequestURI()
+}
+
 // rewrite builds the outgoing request for the target node. The X-Forwarded headers are for the
 // middleware on that node, and for the handler if the node runs 0.1.0.
 func rewrite(p *httputil.ProxyRequest, to *url.URL, body *heldBody) {
@@ -198,7 +237,7 @@ func rewrite(p *httputil.ProxyRequest, to *url.URL, body *heldBody) {
 	out.URL.RawQuery = in.URL.RawQuery
 	// Send the original URI. Middleware may have stripped a prefix, and will do so again on the
 	// owner.
-	if sent, err := url.ParseRequestURI(in.RequestURI); err == nil {
+	if sent, err := url.ParseRequestURI(in.RequestURI); err == nil && !namesAuthority(in) {
 		out.URL = sent
 	}
 	out.URL.Scheme, out.URL.Host = to.Scheme, to.Host

@@ -17,8 +17,9 @@ import (
 type Service struct {
 	rt       *base.Runtime
 	peers    *peer.Client
-	keys     keyring
+	keys     *keyring // behind a pointer, so that fmt does not reach the keys from a Node
 	verifier *verifier
+	origins  sync.Map // from each attempt that has sent a ticket to its *wire.ForwardOrigin
 	// anyNodeServes is set once a handler has a Route, which may lead to a node without replicas.
 	anyNodeServes atomic.Bool
 
@@ -30,7 +31,7 @@ type Service struct {
 func NewService(rt *base.Runtime, peers *peer.Client) *Service {
 	return &Service{
 		rt: rt, peers: peers,
-		keys:     keyring{rt: rt, peers: peers, keys: map[string]peerKey{}},
+		keys:     &keyring{rt: rt, peers: peers, keys: map[string]peerKey{}},
 		verifier: newVerifier(rt.MaxAttemptTimeout()),
 		waiting:  map[string]chan struct{}{},
 	}
@@ -46,7 +47,7 @@ func (s *Service) PrepareToClose(ctx context.Context) {
 
 // HandleKey returns the key with which peers sign requests for this process.
 func (s *Service) HandleKey() *wire.ForwardKeyReply {
-	return &wire.ForwardKeyReply{Node: s.rt.ID.Node, Nonce: s.peers.Nonce(), Key: s.verifier.key, Age: int64(s.peers.Age())}
+	return &wire.ForwardKeyReply{Node: s.rt.ID.Node, Nonce: s.peers.Nonce(), Key: s.verifier.key, Age: int64(s.peers.Age()), TakesTickets: true}
 }
 
 // HandleStart lets a request that waits for its body run.

@@ -14,7 +14,8 @@ import (
 )
 
 // unsigned is the originHeader for a node that is believed to run 0.1.0. A newer node rejects it,
-// so a stale belief cannot make a handler take the forwarding node for the client.
+// so a stale belief cannot make a handler take the forwarding node for the client. It also takes
+// the place of an origin that is too large, beside a ticket.
 const unsigned = "none"
 
 // Reasons why an originHeader is rejected.

@@ -100,6 +100,8 @@ type clientWriter struct {
 	header http.Header
 	// complete says that the owner's response already includes this node's header.
 	complete bool
+	// keepsPreset says that this node's header was too large to be sent to the owner.
+	keepsPreset bool
 }
 
 func (w *clientWriter) Header() http.Header { return w.header }
@@ -112,9 +114,10 @@ func (w *clientWriter) WriteHeader(status int) {
 	preset := maps.Clone(h)
 	clear(h)
 	maps.Copy(h, w.header)
-	if !w.complete {
+	if !w.complete || w.keepsPreset {
 		fillIn(h, preset)
-	} else if h["Content-Type"] == nil && h["Content-Encoding"] == nil {
+	}
+	if w.complete && h["Content-Type"] == nil && h["Content-Encoding"] == nil {
 		h["Content-Type"] = nil // The owner's server did not guess a type, so this one must not.
 	}
 	w.ResponseWriter.WriteHeader(status)

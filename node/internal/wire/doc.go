@@ -13,8 +13,9 @@ const (
 	MethodChanges uint16 = 6 // ChangesRequest, ChangesReply
 	MethodBatch   uint16 = 7 // BatchRequest, BatchReply
 
-	MethodForwardKey   uint16 = 8 // ForwardKeyRequest, ForwardKeyReply; unknown to 0.1.0
-	MethodForwardStart uint16 = 9 // ForwardStartRequest, ForwardStartReply; unknown to 0.1.0
+	MethodForwardKey    uint16 = 8  // ForwardKeyRequest, ForwardKeyReply; unknown to 0.1.0
+	MethodForwardStart  uint16 = 9  // ForwardStartRequest, ForwardStartReply; unknown to 0.1.0
+	MethodForwardOrigin uint16 = 10 // ForwardOriginRequest, ForwardOrigin; unknown to 0.2.0
 
 	MethodAsk uint16 = 45 // AskRequest, AskReply; unknown to 0.1.0
 

@@ -71,7 +71,8 @@ type ForwardKeyReply struct {
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`     // the callee, because its address may have passed to another node
 	Nonce         uint64                 `protobuf:"fixed64,2,opt,name=nonce,proto3" json:"nonce,omitempty"` // the callee's process
 	Key           []byte                 `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
-	Age           int64                  `protobuf:"varint,4,opt,name=age,proto3" json:"age,omitempty"` // nanoseconds since the callee was opened
+	Age           int64                  `protobuf:"varint,4,opt,name=age,proto3" json:"age,omitempty"`                                       // nanoseconds since the callee was opened
+	TakesTickets  bool                   `protobuf:"varint,5,opt,name=takes_tickets,json=takesTickets,proto3" json:"takes_tickets,omitempty"` // the callee can send a ForwardOriginRequest
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -132,6 +133,13 @@ func (x *ForwardKeyReply) GetAge() int64 {
 		return x.Age
 	}
 	return 0
+}
+
+func (x *ForwardKeyReply) GetTakesTickets() bool {
+	if x != nil {
+		return x.TakesTickets
+	}
+	return false
 }
 
 // ForwardStartRequest lets a forwarded request run before the first byte of its body has arrived.
@@ -231,6 +239,59 @@ func (x *ForwardStartReply) GetStarted() bool {
 	return false
 }
 
+// ForwardOriginRequest asks the forwarding node for the ForwardOrigin that a ticket stands for.
+type ForwardOriginRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Header        *Header                `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Attempt       []byte                 `protobuf:"bytes,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForwardOriginRequest) Reset() {
+	*x = ForwardOriginRequest{}
+	mi := &file_node_internal_wire_forward_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForwardOriginRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForwardOriginRequest) ProtoMessage() {}
+
+func (x *ForwardOriginRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_node_internal_wire_forward_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForwardOriginRequest.ProtoReflect.Descriptor instead.
+func (*ForwardOriginRequest) Descriptor() ([]byte, []int) {
+	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *ForwardOriginRequest) GetHeader() *Header {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *ForwardOriginRequest) GetAttempt() []byte {
+	if x != nil {
+		return x.Attempt
+	}
+	return nil
+}
+
 // ForwardOrigin holds the parts of an HTTP request that forwarding changes. It travels in a signed
 // HTTP header.
 type ForwardOrigin struct {
@@ -249,13 +310,14 @@ type ForwardOrigin struct {
 	Tls              *ForwardTLS            `protobuf:"bytes,12,opt,name=tls,proto3" json:"tls,omitempty"`
 	RequestHeader    []*ForwardField        `protobuf:"bytes,13,rep,name=request_header,json=requestHeader,proto3" json:"request_header,omitempty"`    // a field without values was absent
 	ResponseHeader   []*ForwardField        `protobuf:"bytes,14,rep,name=response_header,json=responseHeader,proto3" json:"response_header,omitempty"` // set by middleware on the forwarding node
+	Sender           string                 `protobuf:"bytes,15,opt,name=sender,proto3" json:"sender,omitempty"`                                       // only in a ticket, which also has attempt and age
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
 
 func (x *ForwardOrigin) Reset() {
 	*x = ForwardOrigin{}
-	mi := &file_node_internal_wire_forward_proto_msgTypes[4]
+	mi := &file_node_internal_wire_forward_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -267,7 +329,7 @@ func (x *ForwardOrigin) String() string {
 func (*ForwardOrigin) ProtoMessage() {}
 
 func (x *ForwardOrigin) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_forward_proto_msgTypes[4]
+	mi := &file_node_internal_wire_forward_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -280,7 +342,7 @@ func (x *ForwardOrigin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardOrigin.ProtoReflect.Descriptor instead.
 func (*ForwardOrigin) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{4}
+	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ForwardOrigin) GetAttempt() []byte {
@@ -381,6 +443,13 @@ func (x *ForwardOrigin) GetResponseHeader() []*ForwardField {
 	return nil
 }
 
+func (x *ForwardOrigin) GetSender() string {
+	if x != nil {
+		return x.Sender
+	}
+	return ""
+}
+
 type ForwardField struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -391,7 +460,7 @@ type ForwardField struct {
 
 func (x *ForwardField) Reset() {
 	*x = ForwardField{}
-	mi := &file_node_internal_wire_forward_proto_msgTypes[5]
+	mi := &file_node_internal_wire_forward_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -403,7 +472,7 @@ func (x *ForwardField) String() string {
 func (*ForwardField) ProtoMessage() {}
 
 func (x *ForwardField) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_forward_proto_msgTypes[5]
+	mi := &file_node_internal_wire_forward_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -416,7 +485,7 @@ func (x *ForwardField) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardField.ProtoReflect.Descriptor instead.
 func (*ForwardField) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{5}
+	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ForwardField) GetName() string {
@@ -449,7 +518,7 @@ type ForwardTLS struct {
 
 func (x *ForwardTLS) Reset() {
 	*x = ForwardTLS{}
-	mi := &file_node_internal_wire_forward_proto_msgTypes[6]
+	mi := &file_node_internal_wire_forward_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -461,7 +530,7 @@ func (x *ForwardTLS) String() string {
 func (*ForwardTLS) ProtoMessage() {}
 
 func (x *ForwardTLS) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_forward_proto_msgTypes[6]
+	mi := &file_node_internal_wire_forward_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -474,7 +543,7 @@ func (x *ForwardTLS) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardTLS.ProtoReflect.Descriptor instead.
 func (*ForwardTLS) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{6}
+	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ForwardTLS) GetVersion() uint32 {
@@ -542,7 +611,7 @@ type ForwardChain struct {
 
 func (x *ForwardChain) Reset() {
 	*x = ForwardChain{}
-	mi := &file_node_internal_wire_forward_proto_msgTypes[7]
+	mi := &file_node_internal_wire_forward_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -554,7 +623,7 @@ func (x *ForwardChain) String() string {
 func (*ForwardChain) ProtoMessage() {}
 
 func (x *ForwardChain) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_forward_proto_msgTypes[7]
+	mi := &file_node_internal_wire_forward_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -567,7 +636,7 @@ func (x *ForwardChain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardChain.ProtoReflect.Descriptor instead.
 func (*ForwardChain) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{7}
+	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ForwardChain) GetCertificates() [][]byte {
@@ -583,17 +652,21 @@ const file_node_internal_wire_forward_proto_rawDesc = "" +
 	"\n" +
 	" node/internal/wire/forward.proto\x12\x0foarlock.wire.v1\x1a\x1dnode/internal/wire/wire.proto\"D\n" +
 	"\x11ForwardKeyRequest\x12/\n" +
-	"\x06header\x18\x01 \x01(\v2\x17.oarlock.wire.v1.HeaderR\x06header\"_\n" +
+	"\x06header\x18\x01 \x01(\v2\x17.oarlock.wire.v1.HeaderR\x06header\"\x84\x01\n" +
 	"\x0fForwardKeyReply\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05nonce\x18\x02 \x01(\x06R\x05nonce\x12\x10\n" +
 	"\x03key\x18\x03 \x01(\fR\x03key\x12\x10\n" +
-	"\x03age\x18\x04 \x01(\x03R\x03age\"`\n" +
+	"\x03age\x18\x04 \x01(\x03R\x03age\x12#\n" +
+	"\rtakes_tickets\x18\x05 \x01(\bR\ftakesTickets\"`\n" +
 	"\x13ForwardStartRequest\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.oarlock.wire.v1.HeaderR\x06header\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\fR\aattempt\"-\n" +
 	"\x11ForwardStartReply\x12\x18\n" +
-	"\astarted\x18\x01 \x01(\bR\astarted\"\x8e\x04\n" +
+	"\astarted\x18\x01 \x01(\bR\astarted\"a\n" +
+	"\x14ForwardOriginRequest\x12/\n" +
+	"\x06header\x18\x01 \x01(\v2\x17.oarlock.wire.v1.HeaderR\x06header\x12\x18\n" +
+	"\aattempt\x18\x02 \x01(\fR\aattempt\"\xa6\x04\n" +
 	"\rForwardOrigin\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\fR\aattempt\x12\x10\n" +
 	"\x03age\x18\x02 \x01(\x03R\x03age\x12\x1f\n" +
@@ -613,7 +686,8 @@ const file_node_internal_wire_forward_proto_rawDesc = "" +
 	"\x05close\x18\v \x01(\bR\x05close\x12-\n" +
 	"\x03tls\x18\f \x01(\v2\x1b.oarlock.wire.v1.ForwardTLSR\x03tls\x12D\n" +
 	"\x0erequest_header\x18\r \x03(\v2\x1d.oarlock.wire.v1.ForwardFieldR\rrequestHeader\x12F\n" +
-	"\x0fresponse_header\x18\x0e \x03(\v2\x1d.oarlock.wire.v1.ForwardFieldR\x0eresponseHeader\":\n" +
+	"\x0fresponse_header\x18\x0e \x03(\v2\x1d.oarlock.wire.v1.ForwardFieldR\x0eresponseHeader\x12\x16\n" +
+	"\x06sender\x18\x0f \x01(\tR\x06sender\":\n" +
 	"\fForwardField\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06values\x18\x02 \x03(\fR\x06values\"\xa4\x02\n" +
@@ -643,31 +717,33 @@ func file_node_internal_wire_forward_proto_rawDescGZIP() []byte {
 	return file_node_internal_wire_forward_proto_rawDescData
 }
 
-var file_node_internal_wire_forward_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_node_internal_wire_forward_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_node_internal_wire_forward_proto_goTypes = []any{
-	(*ForwardKeyRequest)(nil),   // 0: oarlock.wire.v1.ForwardKeyRequest
-	(*ForwardKeyReply)(nil),     // 1: oarlock.wire.v1.ForwardKeyReply
-	(*ForwardStartRequest)(nil), // 2: oarlock.wire.v1.ForwardStartRequest
-	(*ForwardStartReply)(nil),   // 3: oarlock.wire.v1.ForwardStartReply
-	(*ForwardOrigin)(nil),       // 4: oarlock.wire.v1.ForwardOrigin
-	(*ForwardField)(nil),        // 5: oarlock.wire.v1.ForwardField
-	(*ForwardTLS)(nil),          // 6: oarlock.wire.v1.ForwardTLS
-	(*ForwardChain)(nil),        // 7: oarlock.wire.v1.ForwardChain
-	(*Header)(nil),              // 8: oarlock.wire.v1.Header
+	(*ForwardKeyRequest)(nil),    // 0: oarlock.wire.v1.ForwardKeyRequest
+	(*ForwardKeyReply)(nil),      // 1: oarlock.wire.v1.ForwardKeyReply
+	(*ForwardStartRequest)(nil),  // 2: oarlock.wire.v1.ForwardStartRequest
+	(*ForwardStartReply)(nil),    // 3: oarlock.wire.v1.ForwardStartReply
+	(*ForwardOriginRequest)(nil), // 4: oarlock.wire.v1.ForwardOriginRequest
+	(*ForwardOrigin)(nil),        // 5: oarlock.wire.v1.ForwardOrigin
+	(*ForwardField)(nil),         // 6: oarlock.wire.v1.ForwardField
+	(*ForwardTLS)(nil),           // 7: oarlock.wire.v1.ForwardTLS
+	(*ForwardChain)(nil),         // 8: oarlock.wire.v1.ForwardChain
+	(*Header)(nil),               // 9: oarlock.wire.v1.Header
 }
 var file_node_internal_wire_forward_proto_depIdxs = []int32{
-	8, // 0: oarlock.wire.v1.ForwardKeyRequest.header:type_name -> oarlock.wire.v1.Header
-	8, // 1: oarlock.wire.v1.ForwardStartRequest.header:type_name -> oarlock.wire.v1.Header
-	6, // 2: oarlock.wire.v1.ForwardOrigin.tls:type_name -> oarlock.wire.v1.ForwardTLS
-	5, // 3: oarlock.wire.v1.ForwardOrigin.request_header:type_name -> oarlock.wire.v1.ForwardField
-	5, // 4: oarlock.wire.v1.ForwardOrigin.response_header:type_name -> oarlock.wire.v1.ForwardField
-	7, // 5: oarlock.wire.v1.ForwardTLS.peer:type_name -> oarlock.wire.v1.ForwardChain
-	7, // 6: oarlock.wire.v1.ForwardTLS.verified:type_name -> oarlock.wire.v1.ForwardChain
-	7, // [7:7] is the sub-list for method output_type
-	7, // [7:7] is the sub-list for method input_type
-	7, // [7:7] is the sub-list for extension type_name
-	7, // [7:7] is the sub-list for extension extendee
-	0, // [0:7] is the sub-list for field type_name
+	9, // 0: oarlock.wire.v1.ForwardKeyRequest.header:type_name -> oarlock.wire.v1.Header
+	9, // 1: oarlock.wire.v1.ForwardStartRequest.header:type_name -> oarlock.wire.v1.Header
+	9, // 2: oarlock.wire.v1.ForwardOriginRequest.header:type_name -> oarlock.wire.v1.Header
+	7, // 3: oarlock.wire.v1.ForwardOrigin.tls:type_name -> oarlock.wire.v1.ForwardTLS
+	6, // 4: oarlock.wire.v1.ForwardOrigin.request_header:type_name -> oarlock.wire.v1.ForwardField
+	6, // 5: oarlock.wire.v1.ForwardOrigin.response_header:type_name -> oarlock.wire.v1.ForwardField
+	8, // 6: oarlock.wire.v1.ForwardTLS.peer:type_name -> oarlock.wire.v1.ForwardChain
+	8, // 7: oarlock.wire.v1.ForwardTLS.verified:type_name -> oarlock.wire.v1.ForwardChain
+	8, // [8:8] is the sub-list for method output_type
+	8, // [8:8] is the sub-list for method input_type
+	8, // [8:8] is the sub-list for extension type_name
+	8, // [8:8] is the sub-list for extension extendee
+	0, // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_node_internal_wire_forward_proto_init() }
@@ -682,7 +758,7 @@ func file_node_internal_wire_forward_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_node_internal_wire_forward_proto_rawDesc), len(file_node_internal_wire_forward_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
