@@ -33,6 +33,7 @@ const (
 	maxHistory             = 10_000_000
 	maxName                = 64
 	maxBootstrap           = 1024
+	maxTagText             = 255 // bytes of a key or value; peers refuse a gossip record with more
 	maxTags                = 64
 	// maxRecordText is the number of bytes in the gossip record that name, zone, address and tags
 	// share.
@@ -43,6 +44,9 @@ const (
 // Config configures a [Node]: its name, its data directory, its addresses and the cluster that it
 // joins. Only Name, Dir and Bind are always required. [Open] reports all problems with a Config at
 // once.
+//
+// A Config prints without its secrets. A struct that embeds a Config inherits the methods that do
+// so, and prints only the Config. Use an exported, named field instead.
 type Config struct {
 	// Name is the node's human-readable name, 1 to 64 printable bytes. It need not be unique and
 	// may change at a restart, because the node's identity is a UUID stored in Dir.
@@ -52,7 +56,8 @@ type Config struct {
 	// node fails if the directory is deleted, replaced or unmounted.
 	//
 	// [Open] resolves a relative path once. It removes surrounding whitespace and quotes, and
-	// expands a leading ~ and environment variables, unless a directory has that literal name.
+	// expands a leading ~ and environment variables, unless a directory has that literal name. An
+	// unset variable is an error at the start of a path element, and literal text elsewhere.
 	//
 	// The directory must belong to this node alone. Never start a node from a copy of it. A copy is
 	// rejected with [ErrDirLocked] once the original or another node notices it.
@@ -132,8 +137,8 @@ type Config struct {
 	// exceed the limit by about an eighth, and by one large revision.
 	HistoryBytes int64
 	// Tags are key/value pairs that are gossiped to the other nodes. There may be at most 64, and
-	// they must be printable. Name, Zone, the address and all tags share 400 bytes, of which each
-	// tag uses 8 in addition to its key and value.
+	// they must be printable. A key or value has at most 255 bytes. Name, Zone, the address and all
+	// tags share 400 bytes, of which each tag uses 8 in addition to its key and value.
 	Tags map[string]string
 	// ClusterName keeps services apart: nodes with different names never join each other, and log
 	// why. It has at most 64 printable bytes. An existing cluster adopts a name by a rolling restart.
@@ -244,6 +249,7 @@ func (c Config) settings() base.Config {
 	return base.Config{
 		Dir:               c.Dir,
 		Zone:              c.Zone,
+		Bind:              c.Bind,
 		Advertise:         c.Advertise,
 		Join:              c.seeds(),
 		LoopbackOnly:      !c.allowsRemote(),

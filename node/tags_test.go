@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
@@ -65,4 +66,16 @@ func TestNode_SetTags(t *testing.T) {
 		c.Restart(0)
 		c.Await("the peer sees Config.Tags", func() bool { return maps.Equal(tagsSeenBy(1), configured) })
 	})
+}
+
+// A key or value may have 255 bytes. Open refuses more as an invalid setting.
+func TestOpen_LongTag(t *testing.T) {
+	c, long := harness.RealConfig(t.TempDir()), strings.Repeat("x", 256)
+	for _, c.Tags = range []map[string]string{{"k": long}, {long: "v"}} {
+		if _, err := node.Open(t.Context(), c); !errors.Is(err, node.ErrInvalid) || !strings.Contains(err.Error(), "at most 255") {
+			t.Errorf("got %v, want ErrInvalid with the limit", err)
+		}
+	}
+	c.Tags, c.Bootstrap = map[string]string{"k": long[1:]}, 0
+	harness.MustOpen(t, c)
 }

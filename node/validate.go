@@ -75,6 +75,9 @@ func (c Config) validateTags(p *configErrors) {
 		if k == "" || !printable(k) || !printable(v) {
 			p.add("Tags", strconv.Quote(k)+": "+strconv.Quote(v), "use a non-empty key and printable text")
 		}
+		if size := max(len(k), len(v)); size > maxTagText {
+			p.add("Tags", fmt.Sprintf("(%d bytes in tag %.40q)", size, k), fmt.Sprintf("use at most %d bytes for a key or value", maxTagText))
+		}
 		text += tagOverheadBytes + len(k) + len(v)
 	}
 	if len(c.Tags) > 0 && text > maxRecordText {

@@ -7,6 +7,7 @@ import "time"
 type Config struct {
 	Dir        string
 	Zone       string
+	Bind       string
 	Advertise  string
 	Join       []string // one address each
 	NoReplicas bool

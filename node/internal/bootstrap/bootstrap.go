@@ -39,6 +39,7 @@ type Bootstrapper struct {
 	peers *peer.Client
 
 	blocked      atomic.Pointer[string] // why the last attempt found no cluster, if known
+	loopback     atomic.Pointer[string] // the latest loopbackProblem of an isolated node
 	advertiseErr atomic.Pointer[error]  // why the node cannot call itself, or nil
 
 	// Only the goroutine in Run uses the fields below.

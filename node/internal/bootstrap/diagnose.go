@@ -23,9 +23,12 @@ const diagnoseInterval = 5 * time.Second
 // never blocks.
 func (b *Bootstrapper) Problems() []string {
 	var all []string
+	if p := b.loopback.Load(); p != nil {
+		all = append(all, *p)
+	}
 	for _, s := range b.peers.Gossip.Seeds() {
 		if s.Err != nil {
-			all = append(all, fmt.Sprintf("Config.Join entry %q: %v%s", s.Entry, s.Err, seedHint(s.Err)))
+			all = append(all, fmt.Sprintf("Config.Join entry %q: %v%s", s.Entry, s.Err, b.seedHint(s.Err)))
 		}
 	}
 	all = append(all, b.addressProblems()...)
@@ -37,13 +40,15 @@ func (b *Bootstrapper) Problems() []string {
 
 // seedHint returns advice for a failed seed, in parentheses, or "". memberlist keeps only the text
 // of an error.
-func seedHint(err error) string {
+func (b *Bootstrapper) seedHint(err error) string {
 	has := func(parts ...string) bool {
 		return slices.ContainsFunc(parts, func(p string) bool { return strings.Contains(err.Error(), p) })
 	}
 	switch {
 	case errors.As(err, new(*net.DNSError)):
 		return " (check the spelling and the DNS record)"
+	case b.loopback.Load() != nil:
+		return " (correct this node's Bind first)"
 	case has("connection refused"):
 		return " (check that a node runs there, and that its Bind has this port and is reachable from here)"
 	case has("timeout", "deadline exceeded", "unreachable", "no route"):
@@ -106,6 +111,13 @@ func (b *Bootstrapper) LogProblems(ctx context.Context, isolated func() bool) {
 	// Peers that start at the same time get a moment to open their ports.
 	for wait := seedWaitTimeout; syncx.Sleep(ctx, wait); wait = diagnoseInterval {
 		previous, current = current, map[string]bool{}
+		var loopback *string
+		if isolated() {
+			loopback = b.loopbackProblem(ctx)
+		}
+		if b.loopback.Store(loopback); loopback != nil {
+			logOnce(hclog.Warn, "loopback", *loopback)
+		}
 		b.probeAdvertised(ctx, isolated())
 		if ctx.Err() != nil {
 			return
@@ -117,7 +129,7 @@ func (b *Bootstrapper) LogProblems(ctx context.Context, isolated func() bool) {
 		for _, s := range seeds {
 			if s.Err != nil {
 				// The error's text is no key, because it may contain a different port each time.
-				hint := seedHint(s.Err)
+				hint := b.seedHint(s.Err)
 				key := fmt.Sprint(s.Entry, hint, errors.Is(s.Err, errRemoteSeed))
 				logOnce(level, key, "cannot reach an entry of Config.Join"+hint, "addr", s.Entry, "err", s.Err)
 			}
