@@ -32,8 +32,8 @@
 //
 // A call blocks until it is answered or its context ends. A context without a deadline gets
 // [Config.RequestTimeout]. The exceptions are Lock, RLock, LockAll, Semaphore, Campaign, Lead,
-// RunOnce, Ready and Drain. Without a deadline they wait indefinitely, even while no quorum can be
-// reached, so give them a deadline.
+// RunOnce, Session, Ready, Drain, DrainNode and Backup. Without a deadline they wait indefinitely,
+// even while no quorum can be reached, so give them a deadline.
 //
 // A deadline on [Shard.Lead] or [Shard.RunOnce] also cancels fn, which receives the same context.
 // Work that takes longer than the deadline is then restarted forever. To limit only the wait,
@@ -42,8 +42,8 @@
 // Never exit a process because [Node.Ready] failed. Other nodes may be waiting for it, and
 // processes that exit and are restarted with growing delays never run at the same time.
 //
-// Watch, Observe and Live run for as long as their context lasts. They begin only once the node
-// belongs to a cluster, so wait for Ready first.
+// Watch, Observe and Live run for as long as their context lasts. They too wait for a cluster and a
+// quorum, so a service can open them before the node is ready.
 //
 // # What to do after an error
 //

@@ -46,10 +46,6 @@ func (w *watch) listOnce(ctx context.Context) (more bool, err error) {
 		o.To = w.prefix + "\x00" // the smallest key after this one
 	}
 	timeout := w.s.n.rt.MaxAttemptTimeout()
-	// A user is waiting to learn whether the watch starts. The node's own watches would only retry.
-	if !w.started && !w.s.system {
-		timeout = w.s.n.cfg.RequestTimeout
-	}
 	var l *Listing
 	if err := w.retryUntilOwner(ctx, func() (err error) { l, err = fresh.list(ctx, w.prefix, o, timeout); return err }); err != nil {
 		return false, err
@@ -99,17 +95,18 @@ func (w *watch) emitListed(at Revision, r Record) bool {
 }
 
 // retryUntilOwner fetches a page of a listing from the shard's owner, retrying until there is one.
-// Before the watch has started, it tries only once.
 func (w *watch) retryUntilOwner(ctx context.Context, do func() error) error {
 	for {
 		err := w.subscription.PaceListing(ctx)
 		if err == nil {
 			err = do()
 		}
-		if ctx.Err() != nil {
+		switch {
+		case ctx.Err() != nil && !w.started:
+			return w.g.router.GaveUp(ctx, "list", false)
+		case ctx.Err() != nil:
 			return context.Cause(ctx)
-		}
-		if !w.started || !errors.Is(err, ErrNoQuorum) {
+		case !errors.Is(err, ErrNoQuorum):
 			return err
 		}
 		syncx.Sleep(ctx, base.MaxPause)

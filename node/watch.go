@@ -64,8 +64,9 @@ type WatchOptions struct {
 // Eight or more watches of one prefix on one node share their reads, and together with other such
 // watches get about a sixth of the node's processors. If that is not enough, they fall behind.
 //
-// The other errors are [ErrInvalid] and, only before the first event, [ErrNoQuorum] and
-// [ErrOverloaded].
+// A watch waits for a cluster and a quorum before it begins. If ctx ends first, the error also matches
+// [ErrNoQuorum]. Without Initial or From, changes during that wait are not reported. The other errors
+// are [ErrInvalid] and, only before the first event, [ErrOverloaded].
 func (s *Shard) Watch(ctx context.Context, prefix string, o *WatchOptions) iter.Seq2[Event, error] {
 	var options WatchOptions
 	if o != nil {
@@ -95,7 +96,7 @@ type watch struct {
 	next             Revision               // revision of the first change not yet read
 	skip             uint32                 // changes of that revision already read
 	held             *wire.Change           // the last change read, until it is known whether it ends its revision
-	started          bool                   // once set, the watch waits for an owner instead of failing
+	started          bool                   // the start revision is known
 	startUnverified  bool                   // the start revision is the caller's and may be in the future
 	knownRecords     map[string]knownRecord // with Relist, the records that the consumer knows
 	listings         int                    // number of listings so far
@@ -179,8 +180,6 @@ func (w *watch) start(ctx context.Context) (more bool, err error) {
 		w.next, w.started, w.startUnverified = w.o.From, true, true
 		return true, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, w.s.n.cfg.RequestTimeout)
-	defer cancel()
 	r, err := w.g.router.Revision(ctx, 0)
 	w.next, w.started = r+1, true
 	return err == nil, err
