@@ -20,7 +20,7 @@ const (
 	// VerdictHealthy means that every shard has an owner and all of its replicas.
 	VerdictHealthy Verdict = "healthy"
 	// VerdictDegraded means that every shard has an owner, but a node with replicas is down or has
-	// a disk problem.
+	// a disk problem, or some node reports a [Node.CertificateError] or [Node.BadValues].
 	VerdictDegraded Verdict = "degraded"
 	// VerdictUnavailable means that the owner of some shard did not answer, or that this node
 	// belongs to no cluster.
@@ -99,10 +99,12 @@ func (n *Node) Health(ctx context.Context) (Health, error) {
 	defer end()
 	cl := n.cluster.Load()
 	if cl == nil {
-		problems := append([]string{"this node does not belong to a cluster yet"}, n.problems()...)
+		problems := slices.Concat([]string{"this node does not belong to a cluster yet"}, n.ownProblems(), n.problems())
 		return Health{Verdict: VerdictUnavailable, Problems: problems, Members: n.memberHealth(nil)}, nil
 	}
-	owners := n.identifyOwners(ctx, cl)
+	reported := make(chan []string, 1)
+	go func() { reported <- n.memberProblems(ctx) }() // Stops within one attempt.
+	owners, problems := n.identifyOwners(ctx, cl), <-reported
 	if ctx.Err() != nil {
 		return Health{}, fmt.Errorf("health: %w", context.Cause(ctx))
 	}
@@ -126,6 +128,9 @@ func (n *Node) Health(ctx context.Context) (Health, error) {
 		h.Shards = append(h.Shards, s)
 	}
 	h.judge(int(cl.Plan.GetReplicas()))
+	if h.Problems = append(h.Problems, problems...); len(problems) > 0 && h.Verdict == VerdictHealthy {
+		h.Verdict = VerdictDegraded
+	}
 	for _, foreign := range cl.Foreign() {
 		h.Warnings = append(h.Warnings, "gossip sees a node of another cluster: "+foreign)
 	}

@@ -31,7 +31,7 @@ import (
 // The library never exits or blocks the process. A node that cannot continue enters [StateFailed],
 // which [Node.Done] and [Node.Err] report.
 type Node struct {
-	cfg  Config
+	cfg  Config // without credentials once the node is open
 	rt   *base.Runtime
 	life lifetime
 
@@ -49,6 +49,7 @@ type Node struct {
 	topics       topics            // of Answer
 	hooks        shutdownHooks     // of OnShutdown
 	detachLogger func()            // from dragonboat's log
+	badValues    badValues         // of Live
 	timeline     timeline
 
 	raft         *raft.Host              // nil until the node joins a cluster
@@ -95,6 +96,8 @@ func Open(ctx context.Context, c Config) (*Node, error) {
 	n.rt.Tasks.Go(func() { n.store.WatchPresence(n.rt.Ctx) })
 	n.rt.Tasks.Go(func() { n.bootstrap.LogProblems(n.rt.Ctx, n.isolated) })
 	n.rt.Tasks.Go(func() { n.logMembers(n.rt.Ctx) })
+	// Stops with the node.
+	n.rt.Tasks.Go(func() { n.announceProblems(n.rt.Ctx, c.TLS != nil && c.TLS.CertFile != "") })
 	// Stops after the lookup or when the node stops.
 	n.rt.Tasks.Go(func() { n.checkAdvertised(n.rt.Ctx) })
 	if e.Inspect != nil {
@@ -134,6 +137,11 @@ func (n *Node) open(ctx context.Context) error {
 	}
 	n.store.Guard.SimulateSyncs(n.rt.Env.AwaitSync)
 	if err := n.openNetwork(ctx); err != nil {
+		return err
+	}
+	// Printing a Node shows its fields, and fmt calls no methods of unexported ones.
+	n.cfg.Secret, n.cfg.OldSecrets, n.cfg.TLS = nil, nil, nil
+	if _, err := n.Answer(problemsTopic, n.answerProblems); err != nil {
 		return err
 	}
 	n.bootstrap = bootstrap.New(n.rt, n.dir, n.peers)

@@ -32,12 +32,22 @@ type TLSConfig struct {
 	Server, Client *tls.Config
 	// CertFile and KeyFile hold the node's PEM certificate chain and key, for use as both server and
 	// client. CAFile holds the authorities that peers are verified against. The files are read again
-	// every two seconds, and changes apply to new connections.
+	// every two seconds, and changes apply to new connections. See [Node.CertificateError].
 	CertFile, KeyFile, CAFile string
 	// ServerName is a name that the certificate of every peer must have, whichever side dials. If it
 	// is empty, a dialled peer must have Client.ServerName or else the dialled host, and any client
 	// certificate from a trusted authority is accepted.
 	ServerName string
+}
+
+// CertificateError returns why this node does not use the changed files of [TLSConfig], or why peers
+// refuse the certificate that it uses. It returns nil if the files are in order or there are none.
+// [Node.Health] reports the error on every node. CertificateError never blocks.
+func (n *Node) CertificateError() error {
+	if t, ok := n.net.transport.(*secure.Transport); ok {
+		return t.CertificateError()
+	}
+	return nil
 }
 
 // A SecurityPhase says how a node protects its traffic. During a migration, all nodes must reach one

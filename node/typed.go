@@ -1,13 +1,15 @@
 package node
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"iter"
-	"sync/atomic"
+	"unicode/utf8"
 
-	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/transport/secure"
 )
 
 // Typed reads and writes records as values of type T. The default encoding is JSON, so only Shard
@@ -21,6 +23,7 @@ import (
 type Typed[T any] struct {
 	Shard *Shard
 	// Encode and Decode convert values to and from bytes. If one is nil, JSON is used in its place.
+	// JSON may have a byte order mark or be UTF-16. A Decode function gets the bytes unchanged.
 	Encode func(T) ([]byte, error)
 	Decode func([]byte) (T, error)
 	// Validate, if not nil, rejects a value by returning an error. It is called before each write
@@ -53,7 +56,7 @@ func (t Typed[T]) decode(b []byte) (v T, err error) {
 		if t.Decode != nil {
 			v, err = t.Decode(b)
 		} else {
-			err = json.Unmarshal(b, &v)
+			err = decodeJSON(b, &v)
 		}
 		if err == nil && t.Validate != nil {
 			err = t.Validate(v)
@@ -65,6 +68,19 @@ func (t Typed[T]) decode(b []byte) (v T, err error) {
 		return zero, fmt.Errorf("%w: %w", ErrBadValue, err)
 	}
 	return v, nil
+}
+
+// decodeJSON is json.Unmarshal for a value that may come from a text file.
+func decodeJSON[T any](b []byte, v *T) error {
+	b = secure.DecodeText(b)
+	if err := json.Unmarshal(b, v); err != nil || utf8.Valid(b) {
+		return err
+	}
+	// Unmarshal silently replaces invalid bytes, unless T ignores them or keeps them raw.
+	if decoded, _ := json.Marshal(v); bytes.Contains(decoded, []byte(string(utf8.RuneError))) {
+		return errors.New("the JSON text is not valid Unicode: save it as UTF-8")
+	}
+	return nil
 }
 
 // catchPanic calls fn and returns its panic as an error. Every node reads the same records, so a
@@ -168,109 +184,3 @@ func (t Typed[T]) event(e Event) TypedEvent[T] {
 	}
 	return te
 }
-
-// Live is the value of one key, kept up to date in the background. Create it with [Typed.Live]. A
-// bad value does not replace the last good one.
-//
-// Its methods are safe for concurrent use, do not contact other nodes and never block.
-type Live[T any] struct {
-	state   atomic.Pointer[liveState[T]]
-	changed syncx.Notifier
-}
-
-type liveState[T any] struct {
-	value    T
-	revision Revision
-	err      error
-}
-
-// Live returns the value of key and keeps it up to date until ctx ends or the node stops. The value
-// is initial while the key has no record, including after a deletion.
-//
-// The context is the lifetime of the value, not a timeout for this call. A timeout or a deferred
-// cancel freezes the value, and only [Live.Err] reports that.
-//
-// Live returns once the current record has been read, or with an error of [Shard.List]. It waits
-// while the node belongs to no cluster; see [Node.Ready].
-func (t Typed[T]) Live(ctx context.Context, key string, initial T) (*Live[T], error) {
-	if err := checkKey("live", key); err != nil {
-		return nil, err
-	}
-	l := &Live[T]{}
-	l.state.Store(&liveState[T]{value: initial})
-	if n := t.Shard.n; n.rt.Ctx.Err() != nil {
-		return nil, n.rt.ClosedErr()
-	}
-	synced := make(chan error, 1)
-	// Stops when ctx ends or the node stops. Close does not wait for it, because Decode and
-	// Validate may call Close.
-	go func() {
-		for e, err := range t.Shard.Watch(ctx, key, &WatchOptions{Initial: true, Relist: true, exact: true}) {
-			switch {
-			case err != nil:
-				l.fail(err)
-				trySend(synced, err)
-			case e.Type == EventSynced:
-				trySend(synced, nil)
-			default:
-				l.apply(t.event(e), initial)
-			}
-		}
-	}()
-	select {
-	case err := <-synced:
-		if err != nil {
-			return nil, err
-		}
-		return l, nil
-	case <-ctx.Done():
-		return nil, fmt.Errorf("live %q: %w", key, context.Cause(ctx))
-	}
-}
-
-// trySend sends err unless the channel already holds an unreceived value.
-func trySend(ch chan<- error, err error) {
-	select {
-	case ch <- err:
-	default:
-	}
-}
-
-func (l *Live[T]) apply(e TypedEvent[T], initial T) {
-	next := &liveState[T]{value: e.Value, revision: e.Record.Mod}
-	switch {
-	case e.Type == EventDelete:
-		next.value, next.revision = initial, 0
-	case e.Err != nil:
-		was := l.state.Load()
-		next.value, next.revision, next.err = was.value, was.revision, e.Err
-	}
-	l.state.Store(next)
-	l.changed.Notify()
-}
-
-func (l *Live[T]) fail(err error) {
-	was := *l.state.Load()
-	was.err = err
-	l.state.Store(&was)
-	l.changed.Notify()
-}
-
-// Load returns the last good value.
-func (l *Live[T]) Load() T { return l.state.Load().value }
-
-// Revision returns the revision of the record whose value [Live.Load] returns, or 0 for the initial
-// value.
-func (l *Live[T]) Revision() Revision { return l.state.Load().revision }
-
-// Err returns nil while [Live.Load] reflects the record. It returns [ErrBadValue] if the record was
-// changed to a bad value; Load then returns the last good one. Any other error means that updates
-// have stopped.
-//
-// A partitioned node keeps its last value and reports no error. Use [Typed.Get] before any action
-// that must not rely on a stale value.
-func (l *Live[T]) Err() error { return l.state.Load().err }
-
-// Changed returns a channel that is closed at the next change. To miss no change, get the channel
-// first, then call [Live.Load], and then wait on the channel.
-func (l *Live[T]) Changed() <-chan struct{} { return l.changed.Next() }

@@ -1,0 +1,129 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/syncx"
+)
+
+// Live is the value of one key, kept up to date in the background. Create it with [Typed.Live]. A
+// bad value does not replace the last good one. The node logs it, and reports it in
+// [Node.BadValues] and [Node.Health].
+//
+// Its methods are safe for concurrent use, do not contact other nodes and never block.
+type Live[T any] struct {
+	state   atomic.Pointer[liveState[T]]
+	changed syncx.Notifier
+}
+
+type liveState[T any] struct {
+	value    T
+	revision Revision
+	err      error
+}
+
+// Live returns the value of key and keeps it up to date until ctx ends or the node stops. The value
+// is initial while the key has no record, including after a deletion.
+//
+// The context is the lifetime of the value, not a timeout for this call. A timeout or a deferred
+// cancel freezes the value, and only [Live.Err] reports that.
+//
+// Live returns once the current record has been read. It waits for a cluster and a quorum until ctx
+// ends. Its errors are those of [Shard.Watch].
+func (t Typed[T]) Live(ctx context.Context, key string, initial T) (*Live[T], error) {
+	if err := checkKey("live", key); err != nil {
+		return nil, err
+	}
+	l := &Live[T]{}
+	l.state.Store(&liveState[T]{value: initial})
+	if n := t.Shard.n; n.rt.Ctx.Err() != nil {
+		return nil, n.rt.ClosedErr()
+	}
+	synced := make(chan error, 1)
+	// Stops when ctx ends or the node stops. Close does not wait for it, because Decode and
+	// Validate may call Close.
+	go l.follow(ctx, t, key, synced)
+	select {
+	case err := <-synced:
+		if err != nil {
+			return nil, err
+		}
+		return l, nil
+	case <-ctx.Done():
+		return nil, base.ContextError(ctx, fmt.Sprintf("live %q", key), false)
+	}
+}
+
+// follow applies the changes of key until the watch ends. It sends the result of the first read to
+// synced.
+func (l *Live[T]) follow(ctx context.Context, t Typed[T], key string, synced chan<- error) {
+	n, initial := t.Shard.n, l.Load()
+	var reported *BadValue
+	report := func(v *BadValue) {
+		n.badValues.replace(reported, v)
+		reported = v
+	}
+	for e, err := range t.Shard.Watch(ctx, key, &WatchOptions{Initial: true, Relist: true, exact: true}) {
+		switch e := t.event(e); {
+		case err != nil:
+			report(nil)
+			l.fail(err)
+			trySend(synced, err)
+		case e.Type == EventSynced:
+			trySend(synced, nil)
+		case e.Err != nil:
+			n.rt.Log.Warn("a Live value is invalid, keeping the last good value or the default",
+				"shard", t.Shard.ID(), "key", key, "revision", uint64(e.Record.Mod), "err", e.Err)
+			report(&BadValue{Shard: t.Shard.ID(), Key: key, Revision: e.Record.Mod, Err: e.Err})
+			l.fail(e.Err)
+		case e.Type == EventDelete:
+			report(nil)
+			l.set(initial, 0)
+		default:
+			report(nil)
+			l.set(e.Value, e.Record.Mod)
+		}
+	}
+}
+
+// trySend sends err unless the channel already holds an unreceived value.
+func trySend(ch chan<- error, err error) {
+	select {
+	case ch <- err:
+	default:
+	}
+}
+
+func (l *Live[T]) set(value T, revision Revision) {
+	l.state.Store(&liveState[T]{value: value, revision: revision})
+	l.changed.Notify()
+}
+
+func (l *Live[T]) fail(err error) {
+	was := *l.state.Load()
+	was.err = err
+	l.state.Store(&was)
+	l.changed.Notify()
+}
+
+// Load returns the last good value.
+func (l *Live[T]) Load() T { return l.state.Load().value }
+
+// Revision returns the revision of the record whose value [Live.Load] returns, or 0 for the initial
+// value.
+func (l *Live[T]) Revision() Revision { return l.state.Load().revision }
+
+// Err returns nil while [Live.Load] reflects the record. It returns [ErrBadValue] if the record was
+// changed to a bad value; Load then returns the last good one. Any other error means that updates
+// have stopped.
+//
+// A partitioned node keeps its last value and reports no error. Use [Typed.Get] before any action
+// that must not rely on a stale value.
+func (l *Live[T]) Err() error { return l.state.Load().err }
+
+// Changed returns a channel that is closed at the next change. To miss no change, get the channel
+// first, then call [Live.Load], and then wait on the channel.
+func (l *Live[T]) Changed() <-chan struct{} { return l.changed.Next() }
