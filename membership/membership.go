@@ -65,6 +65,7 @@ func Open(c Config) (*Membership, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.Secret, c.OldSecrets = nil, nil // Printing a Membership shows its config.
 	m := &Membership{config: c, table: t, gossip: g, logWriter: out, log: c.Logger, done: make(chan struct{}), seedsTried: make(chan struct{}), updateSem: make(chan struct{}, 1), lookups: pendingLookups{byHost: map[string]*hostLookup{}}}
 	ctx, cancel := context.WithCancel(context.Background())
 	// Stops when done is closed; Close waits for it.

@@ -29,3 +29,10 @@ func (c Config) redacted() redactedConfig {
 	}
 	return r
 }
+
+// String formats c like the verb %+v. Without this method, the verbs %s and %q would follow Server
+// and Client to their private keys.
+func (c TLSConfig) String() string {
+	type fields TLSConfig
+	return fmt.Sprintf("%+v", fields(c))
+}

@@ -23,8 +23,9 @@ const (
 // Methods that can fail call t.Fatal, so call those from the test's own goroutine.
 type Cluster struct {
 	t      testing.TB
-	bubble string // the bubble in which the cluster runs
-	o      Options
+	bubble string        // the bubble in which the cluster runs
+	o      Options       // without Secret
+	secret func() []byte // a function, so that printing the Cluster does not show the secret
 	net    *memnet.Network
 	checks *checker
 	pins   sync.Map // from a shard (uint64) to the UUID of its pinned owner
@@ -48,6 +49,7 @@ func New(t testing.TB, n int, o *Options) *Cluster {
 		t.Fatalf("nodetest.Options.NoReplicas = %d: give 0 to %d for a cluster of %d nodes", d.NoReplicas, n-1, n)
 	}
 	c := &Cluster{t: t, bubble: bubble(), o: d, hosts: map[string][]string{}, isolated: map[string]bool{}, dying: map[string]bool{}}
+	c.o.Secret, c.secret = nil, func() []byte { return d.Secret }
 	c.net = memnet.New(memnet.Options{Seed: d.Seed, Delay: d.Delay, Jitter: d.Jitter})
 	synctest.Wait() // panics with a clear message outside a bubble
 	c.checks = newChecker(c)
@@ -94,7 +96,7 @@ func (c *Cluster) Add(change func(*node.Config)) int {
 	c.t.Helper()
 	m := c.grow()
 	if change != nil {
-		change(&m.config)
+		change(m.config)
 	}
 	if err := m.start(); err != nil {
 		c.t.Fatalf("start node %d: %v", m.i, err)

@@ -24,11 +24,11 @@ type member struct {
 	disk  *Disk
 	clock *env.Virtual
 
-	mu      sync.Mutex // guards the fields below
-	config  node.Config
-	boot    int        // counts the machine's boots
-	format  uint32     // see Cluster.Binary
-	node    *node.Node // nil while down
+	mu      sync.Mutex   // guards the fields below
+	config  *node.Config // a pointer, so that printing the Cluster does not show the secret
+	boot    int          // counts the machine's boots
+	format  uint32       // see Cluster.Binary
+	node    *node.Node   // nil while down
 	inside  env.Inspector
 	closing chan struct{} // non-nil once a killed node starts closing; closed when it is done
 	fails   bool          // the test expects the node to fail
@@ -39,7 +39,7 @@ type member struct {
 
 func newMember(c *Cluster, i int) *member {
 	m := &member{c: c, i: i, disk: newDisk(), clock: env.NewVirtual(time.Now())}
-	m.config = node.Config{Name: fmt.Sprintf("node-%d", i), Dir: dir, Bind: addrOf(i), Secret: c.o.Secret}
+	m.config = &node.Config{Name: fmt.Sprintf("node-%d", i), Dir: dir, Bind: addrOf(i), Secret: c.secret()}
 	if i < len(c.o.Formats) {
 		m.format = c.o.Formats[i]
 	}
@@ -97,7 +97,7 @@ func (m *member) start() error {
 	}
 	m.mu.Lock()
 	closing := m.closing
-	config := m.config
+	config := *m.config
 	boot, format := m.boot, m.format
 	m.mu.Unlock()
 	if closing != nil {

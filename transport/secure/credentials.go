@@ -10,9 +10,11 @@ import (
 
 // credentials are what a process authenticates with.
 type credentials struct {
-	current   atomic.Pointer[configs]
-	derived   bool      // the certificates come from the secrets
-	proofKeys [][]byte  // one for each secret, if the user's certificates are combined with secrets
+	current atomic.Pointer[configs]
+	derived bool // the certificates come from the secrets
+	// proofKeys has one key for each secret, if the user's certificates are combined with secrets.
+	// fmt does not follow these pointers when it prints a Transport.
+	proofKeys []*[32]byte
 	reloader  *reloader // nil unless the certificates come from files
 }
 
@@ -28,7 +30,7 @@ func newCredentials(c Config, addr string) (*credentials, error) {
 		if err != nil {
 			return nil, fmt.Errorf("derive a key: %w", err)
 		}
-		cr.proofKeys = append(cr.proofKeys, key)
+		cr.proofKeys = append(cr.proofKeys, (*[32]byte)(key))
 	}
 	own := *c.Certificates
 	if own.Server != nil {

@@ -112,7 +112,7 @@ func (c *credentials) proofs(stream *tls.Conn, role string) ([][sha256.Size]byte
 	}
 	var proofs [][sha256.Size]byte
 	for _, key := range c.proofKeys {
-		mac := hmac.New(sha256.New, key)
+		mac := hmac.New(sha256.New, key[:])
 		mac.Write(binding)
 		proofs = append(proofs, [sha256.Size]byte(mac.Sum(nil)))
 	}
