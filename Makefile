@@ -9,7 +9,7 @@ COUNT    ?= 6
 RUNS     ?= 50
 BENCHSTAT = v0.0.0-20260908200009-22c9c6c9d4da
 
-.PHONY: test race lint generate bench bench-compare bench-results chaos-short nightly repeat fuzz ci
+.PHONY: test race lint generate bench bench-compare bench-results chaos-short mutants nightly repeat fuzz ci
 
 test: ## everything but the long runs, about 5 minutes
 	$(GO) test ./...
@@ -48,7 +48,10 @@ bench-results: ## hours: all of bench and of bench/peers, written to bench/resul
 chaos-short: ## the fault lab for 30 s
 	$(GO) run ./bench/chaos -time 30s
 
-nightly: race ## hours: long randomized runs and many kills
+mutants: ## breaks one safety rule at a time and expects the fault lab to notice, about 10 minutes
+	$(GO) run ./bench/chaos/mutants
+
+nightly: race mutants ## hours: long randomized runs and many kills
 	OARLOCK_NIGHTLY=1 OARLOCK_MIXED=1 OARLOCK_KILLS=$(KILLS) $(GO) test -count=1 -timeout 6h ./...
 	OARLOCK_NIGHTLY=1 $(GO) -C node/admin/browsertest test -count=1 -timeout 30m ./...
 	$(GO) run ./bench/chaos -time 30m

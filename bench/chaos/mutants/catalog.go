@@ -1,0 +1,133 @@
+package main
+
+import "slices"
+
+// The names of the checks that catch mutants.
+const (
+	earlyGrant  = "no early grant"
+	overlap     = "no overlap"
+	tokens      = "rising tokens"
+	appliedOnce = "applied once"
+	splits      = "safe splits"
+	cronOrder   = "cron in order"
+)
+
+func catalog() []mutant {
+	return slices.Concat(leaseMutants(), logMutants(), sessionMutants(), featureMutants())
+}
+
+// leaseMutants break the wait for the previous owner.
+func leaseMutants() []mutant {
+	return []mutant{{
+		name: "lease-wait-300ms-short", pkg: "node/internal/owner", run: "refused-owner", check: earlyGrant,
+		from: "p.Wait = Stretch(last.Lease)",
+		to:   "p.Wait = Stretch(last.Lease) - 300*time.Millisecond",
+	}, {
+		name: "lease-wait-uses-own-setting", pkg: "node/internal/shard", run: "lagging-voter", check: overlap,
+		from: "plan := owner.PlanClaim(",
+		to:   "last.Lease = rep.rt.Config.OwnerLease; plan := owner.PlanClaim(",
+	}, {
+		name: "lease-counts-from-reply", pkg: "node/internal/shard", run: "distant-owner", check: overlap,
+		from: "owner.LeaseUntil(t0, o.leaseDuration)",
+		to:   "owner.LeaseUntil(o.rt.Clock.Now(), o.leaseDuration)",
+	}, {
+		name: "lease-ignores-drift", pkg: "node/internal/owner", run: "refused-owner", check: earlyGrant,
+		from: "return fsm.Outlast(d)",
+		to:   "return d", // 8 ms too short
+	}, {
+		name: "earliest-contact-counts", pkg: "node/internal/owner", run: "lagging-voter", check: earlyGrant,
+		from: "max(latest, v.Heard)",
+		to:   "min(latest, v.Heard)",
+	}, {
+		name: "restart-forgets-contact", pkg: "node/internal/raftnet", run: "restarted-voters", check: earlyGrant,
+		from: "&contact{heard: t.started}",
+		to:   "&contact{}",
+	}, {
+		name: "owner-vote-counts-as-silence", pkg: "node/internal/owner", run: "voting-owner", check: overlap,
+		from: "!ok || node == owner",
+		to:   `!ok || node == ""`,
+	}, {
+		name: "hand-over-keeps-lease", pkg: "node/internal/shard", run: "shard-hand-over", check: overlap,
+		from: "o.End(base.ErrHandedOver)\n\tvar err error",
+		to:   "var err error",
+	}, {
+		name: "hand-over-skips-drain", pkg: "node/internal/shard", run: "shard-hand-over", check: earlyGrant,
+		from: "drained := o.drain(ctx, o.rt.Config.DrainTimeout)",
+		to:   "drained := true",
+	}}
+}
+
+// logMutants make the state machine apply what it must reject.
+func logMutants() []mutant {
+	return []mutant{{
+		name: "old-stamp-accepted", pkg: "fsm", run: "late-release", check: overlap,
+		from: "t == c.Token && !c.Released",
+		to:   "t <= c.Token && !c.Released",
+	}, {
+		name: "lock-guard-ignored", pkg: "fsm", run: "frozen-holder", check: tokens,
+		from: "(fsmpb.Lock_LOCK, g.Name, g.Token) != nil",
+		to:   "(fsmpb.Lock_LOCK, g.Name, g.Token) != nil || true",
+	}, {
+		name: "retry-applied-again", pkg: "fsm", run: "lost-replies", check: appliedOnce,
+		from: "ab.cacheResult(s, op.Seq, trimForCache(res))",
+		to:   "",
+	}}
+}
+
+// sessionMutants end a session while its holder may trust it.
+func sessionMutants() []mutant {
+	return []mutant{{
+		name: "session-ignores-drift", pkg: "node/internal/owner", run: "isolated-holder", check: earlyGrant,
+		from: "s.Renewed + fsm.SessionLimit(s.TTL)",
+		to:   "s.Renewed + min(s.TTL, fsm.SessionLimit(s.TTL))",
+	}, {
+		name: "session-counts-from-reply", pkg: "node/internal/session", run: "distant-holder", check: overlap,
+		from: "owner.LeaseUntil(sent, s.ttl)",
+		to:   "owner.LeaseUntil(now, s.ttl)",
+	}, {
+		name: "failover-shortens-session", pkg: "node/internal/expiry", run: "holder-in-failover", check: overlap,
+		from: "r.addLocked(s, now)",
+		to:   "r.addLocked(s, now-s.TTL*3/4)",
+	}}
+}
+
+// featureMutants break pools, cron and restores.
+func featureMutants() []mutant {
+	return []mutant{{
+		name: "pool-hand-over-skips-drain", pkg: "node/pool", run: "slow-pool", check: earlyGrant,
+		from: "part.drain()",
+		to:   "part.drain(); release(lock)",
+	}, {
+		name: "pool-half-ignores-whole", pkg: "node/pool", run: "slow-pool", check: splits,
+		from: "err = s.awaitAncestors(ctx, older)",
+		to:   "_ = older",
+	}, {
+		name: "cron-cursor-stays", pkg: "node/cron", run: "late-cron", check: cronOrder,
+		from: "s.advance(s.Last,",
+		to:   "s.advance(s.Cursor,",
+	}, {
+		name: "cron-cursor-skips", pkg: "node/cron", run: "late-cron", check: cronOrder,
+		from: "s.advance(s.Last,",
+		to:   "s.advance(line.dueTimes(s)(s.Last),",
+	}, {
+		name: "cron-late-attempt-completes", pkg: "node/cron", run: "late-cron", check: cronOrder,
+		from: "case st.Attempt.Token != job.Token:",
+		to:   "case !st.Attempt.Due.Equal(job.Due):",
+	}, {
+		name: "cron-interruption-completes", pkg: "node/cron", run: "late-cron", check: cronOrder,
+		from: "case result == nil:",
+		to:   "case result == nil || interrupted:",
+	}, {
+		name: "restore-continues-tokens", pkg: "node/internal/backup", run: "restores", check: tokens,
+		from: "start.Passed = s.Section.Passed",
+		to:   "start.Passed, start.Token = s.Section.Passed, s.Section.Token",
+	}, {
+		name: "restore-continues-revisions", pkg: "node/internal/backup", run: "restores", check: tokens,
+		from: "start.Passed = s.Section.Passed",
+		to:   "start.Passed, start.Revision = s.Section.Passed, s.Section.Revision",
+	}, {
+		name: "restores-share-tokens", pkg: "node/internal/backup", run: "restores", check: tokens,
+		from: "clock := onClock(now)",
+		to:   "clock := onClock(from[0].Time)",
+	}}
+}
