@@ -8,8 +8,8 @@ import (
 	"sync"
 
 	"github.com/oarlock/oarlock/node/internal/callctx"
+	"github.com/oarlock/oarlock/node/internal/peer"
 	"github.com/oarlock/oarlock/node/internal/wire"
-	"github.com/oarlock/oarlock/transport/rpc"
 )
 
 // maxAskBytes limits a question and its answer.
@@ -55,8 +55,8 @@ func (n *Node) Ask(ctx context.Context, to, topic string, question []byte) ([]by
 		return nil, err
 	}
 	reply, err := n.ask(ctx, &wire.AskRequest{To: to, Topic: []byte(topic), Body: bytes.Clone(question)})
-	switch remote, _ := errors.AsType[*rpc.RemoteError](err); {
-	case remote != nil && remote.Code == wire.CodeInvalid:
+	switch {
+	case peer.UnknownMethod(err):
 		err = errors.ErrUnsupported
 	case err != nil:
 	case !reply.GetFound():

@@ -9,6 +9,7 @@ import (
 
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/callctx"
+	"github.com/oarlock/oarlock/node/internal/peer"
 	"github.com/oarlock/oarlock/node/internal/syncx"
 	"github.com/oarlock/oarlock/node/internal/wire"
 	"github.com/oarlock/oarlock/transport/rpc"
@@ -52,13 +53,12 @@ func (n *Node) drainPeer(ctx context.Context, cl *cluster, id string) error {
 			return fmt.Errorf("%w: the node is down: start it, or remove it instead", ErrConflict)
 		}
 		reply, err := n.askToDrain(ctx, id)
-		var remote *rpc.RemoteError
 		switch {
 		case err == nil && reply.GetDone():
 			return nil
 		case err == nil:
 			obstacle = reply.GetObstacle()
-		case errors.As(err, &remote) && remote.Code == wire.CodeInvalid:
+		case peer.UnknownMethod(err):
 			return fmt.Errorf("%w: the node runs release 0.1.0, which other nodes cannot drain: upgrade it, or call Drain in its process", errors.ErrUnsupported)
 		case ctx.Err() == nil && !errors.Is(err, context.DeadlineExceeded):
 			obstacle = "the node does not answer: " + err.Error()

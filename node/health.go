@@ -234,6 +234,8 @@ func (h *Health) judge(wantReplicas int) {
 	for _, m := range h.Members {
 		if trouble := m.trouble(); trouble != "" && m.Replicas > 0 {
 			h.Problems = append(h.Problems, fmt.Sprintf("node %s %s", m.Label(), trouble))
+		} else if m.Unfit != "" && m.State != MemberFailed {
+			h.Warnings = append(h.Warnings, fmt.Sprintf("node %s %s", m.Label(), trouble))
 		}
 	}
 	if h.Verdict == VerdictHealthy && len(h.Problems) > 0 {
@@ -246,6 +248,20 @@ func (h *Health) judge(wantReplicas int) {
 
 // trouble completes a sentence about what is wrong with the node, or returns "".
 func (m MemberHealth) trouble() string {
+	switch condition := m.condition(); {
+	case m.Unfit == "":
+		return condition
+	case condition == "":
+		return "is unfit for work: " + m.Unfit.Describe()
+	case m.Unfit == UnfitFullDisk && m.Up:
+		return condition + ", and is unfit for work"
+	default:
+		return condition + ", and is unfit for work: " + m.Unfit.Describe()
+	}
+}
+
+// condition is trouble without the node's fitness.
+func (m MemberHealth) condition() string {
 	switch {
 	case m.State == MemberSuspect:
 		return "does not respond"

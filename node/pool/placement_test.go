@@ -93,3 +93,18 @@ func TestOpen_WaitsForQuorum(t *testing.T) {
 		f.open(1, 2)
 	})
 }
+
+// A fault counts against a worker only if most workers do not share it.
+func TestView_Tiers(t *testing.T) {
+	v := &view{workers: map[string]registration{"a": {}, "b": {}, "c": {}}}
+	for want, members := range map[string][]node.Member{
+		"map[a:1]":     {{ID: "a", Unfit: node.UnfitRestarts}, {ID: "other", Unfit: node.UnfitRestarts}},
+		"map[]":        {{ID: "a", Unfit: node.UnfitRestarts}, {ID: "b", Unfit: node.UnfitRestarts}},
+		"map[a:1 b:1]": {{ID: "a", Unfit: node.UnfitRestarts}, {ID: "b", Unfit: node.UnfitNetwork}},
+		"map[a:2 b:1]": {{ID: "a", Draining: true}, {ID: "b", Unfit: node.UnfitNetwork}},
+	} {
+		if got := fmt.Sprint(v.tiers(slices.Values(members))); got != want {
+			t.Errorf("%+v: got %s, want %s", members, got, want)
+		}
+	}
+}

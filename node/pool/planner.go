@@ -38,7 +38,7 @@ func (w *worker) plan(ctx context.Context, lead *node.Leadership) error {
 	defer helpers.Wait()
 	defer cancel()
 	// These goroutines stop when ctx ends.
-	helpers.Go(func() { watchTiers(ctx, w.n, &w.tiersChanged) })
+	helpers.Go(func() { w.watchTiers(ctx) })
 	helpers.Go(func() { w.spread(ctx, lead) })
 	if w.opts.Load != nil {
 		helpers.Go(func() { w.collectLoads(ctx) })
@@ -50,7 +50,7 @@ func (w *worker) plan(ctx context.Context, lead *node.Leadership) error {
 		if err := w.store(ctx, lead, v, in); err != nil {
 			return err
 		}
-		if outranked(in.Workers, w.n.ID()) {
+		if outranked(in.Workers, w.n.ID()) && w.othersFollowTiers(ctx, in) {
 			return errOutranked
 		}
 		select {
@@ -81,7 +81,7 @@ func (w *worker) store(ctx context.Context, lead *node.Leadership, v *view, in a
 }
 
 func (w *worker) planInput(v *view) assign.Input {
-	in := v.planInput(tiersOf(w.n))
+	in := v.planInput(v.tiers(w.n.Members()))
 	if o := w.opts.Load; o != nil {
 		// Without the loads, a new planner would undo what the previous one has balanced.
 		in.Loads = w.loads.estimates(v.Partitions)

@@ -38,11 +38,11 @@ var localWorkers sync.Map
 // surplusElsewhere returns how many partitions more than its exact share this node has in its other
 // small pools.
 func (w *worker) surplusElsewhere() (sum float64) {
-	tiers := tiersOf(w.n)
+	members := slices.Values(slices.Collect(w.n.Members()))
 	for key := range localWorkers.Range {
 		if other := key.(*worker); other.n == w.n && other != w {
 			if v := other.view.Load(); v.small() {
-				sum += assign.Surplus(v.planInput(tiers), w.n.ID())
+				sum += assign.Surplus(v.planInput(v.tiers(members)), w.n.ID())
 			}
 		}
 	}
@@ -98,18 +98,23 @@ func (w *worker) spreadOnce(ctx context.Context, lead *node.Leadership) error {
 	return err
 }
 
-// inputWithSurplus asks the fit workers for their surplus. It fails during a rollout, and while a
-// worker runs a release that cannot answer.
+// inputWithSurplus returns the planner's input with the surpluses. It fails during a rollout, and
+// while a worker runs a release that cannot answer.
 func (w *worker) inputWithSurplus(ctx context.Context, v *view) (assign.Input, error) {
 	in := w.planInput(v)
 	if slices.ContainsFunc(in.Workers, func(x assign.Worker) bool { return x.State != assign.Active }) {
 		return in, errors.New("a worker is leaving or restarting")
 	}
+	return in, w.askSurpluses(ctx, in.Workers)
+}
+
+// askSurpluses fills in the surplus of each fit worker.
+func (w *worker) askSurpluses(ctx context.Context, workers []assign.Worker) error {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	var asking errgroup.Group
 	asking.SetLimit(maxAsking)
-	for i, x := range in.Workers {
+	for i, x := range workers {
 		if x.Tier != tierFit {
 			continue
 		}
@@ -118,8 +123,8 @@ func (w *worker) inputWithSurplus(ctx context.Context, v *view) (assign.Input, e
 			if err != nil {
 				return err
 			}
-			return json.Unmarshal(answer, &in.Workers[i].Surplus)
+			return json.Unmarshal(answer, &workers[i].Surplus)
 		})
 	}
-	return in, asking.Wait()
+	return asking.Wait()
 }

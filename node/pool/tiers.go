@@ -2,9 +2,12 @@ package pool
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/oarlock/oarlock/node"
@@ -21,26 +24,37 @@ const (
 // tierInterval is how often the planner looks at the tiers. A crash loop ends without an event.
 const tierInterval = time.Second
 
-// tiersOf returns the tier of each node by its UUID, and leaves out those in tierFit.
-func tiersOf(n *node.Node) map[string]int {
-	tiers := map[string]int{}
-	for m := range n.Members() {
-		if m.Draining {
+// tiers returns the tier of each worker by its UUID, and leaves out those in tierFit. A fault that
+// most workers share is ignored. Otherwise the first worker to recover would get every partition.
+func (v *view) tiers(members iter.Seq[node.Member]) map[string]int {
+	tiers, unfit := map[string]int{}, map[node.UnfitReason][]string{}
+	for m := range members {
+		switch _, works := v.workers[m.ID]; {
+		case !works:
+		case m.Draining:
 			tiers[m.ID] = tierDraining
-		} else if m.Unfit != "" {
-			tiers[m.ID] = tierUnfit
+		case m.Unfit != "":
+			unfit[m.Unfit] = append(unfit[m.Unfit], m.ID)
+		}
+	}
+	staying := len(v.workers) - len(tiers)
+	for _, ids := range unfit {
+		for _, id := range ids {
+			if 2*len(ids) <= staying {
+				tiers[id] = tierUnfit
+			}
 		}
 	}
 	return tiers
 }
 
-// watchTiers fires changed whenever the tiers may have changed, until ctx ends.
-func watchTiers(ctx context.Context, n *node.Node, changed *signal) {
+// watchTiers fires tiersChanged whenever the tiers may have changed, until ctx ends.
+func (w *worker) watchTiers(ctx context.Context) {
 	var last map[string]int
 	for sleep(ctx, tierInterval) {
-		if tiers := tiersOf(n); last == nil || !maps.Equal(tiers, last) {
+		if tiers := w.view.Load().tiers(w.n.Members()); last == nil || !maps.Equal(tiers, last) {
 			last = tiers
-			changed.fire()
+			w.tiersChanged.fire()
 		}
 	}
 }
@@ -53,6 +67,13 @@ func outranked(workers []assign.Worker, id string) bool {
 	})
 }
 
+// othersFollowTiers returns false if some worker is known to run release 0.2.0. As the planner, that
+// worker would give this one its partitions back.
+func (w *worker) othersFollowTiers(ctx context.Context, in assign.Input) bool {
+	err := w.askSurpluses(ctx, in.Workers)
+	return err == nil || !strings.Contains(err.Error(), errors.ErrUnsupported.Error()) // Ask returns only the text.
+}
+
 // checkDrained returns nil once the worker neither holds nor wants a partition.
 func (w *worker) checkDrained() error {
 	w.mu.Lock()
@@ -61,7 +82,7 @@ func (w *worker) checkDrained() error {
 	if left == 0 {
 		return nil
 	}
-	in, why := w.planInput(w.view.Load()), "they are being handed over"
+	in, why := w.planInput(w.view.Load()), "they are being handed over, or their callbacks have not returned"
 	for _, m := range assign.Plan(in) {
 		in.Table[m.Partition] = m.Slot
 	}

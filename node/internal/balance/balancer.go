@@ -60,8 +60,8 @@ type handoverResult struct {
 	local     *shard.Local
 	to        uint64
 	succeeded bool
-	// The handover did not start and is retried soon. Either a callback of an earlier ownership
-	// still runs on the target, or the shard is waiting for a slot on this node.
+	// The handover did not start and is retried soon. A callback of an earlier ownership still runs
+	// on the target, the shard is waiting for a slot on this node, or this node is slow.
 	busy bool
 }
 
@@ -104,7 +104,7 @@ func (b *Balancer) handOver(ctx context.Context, local *shard.Local, to uint64) 
 	if o == nil {
 		return
 	}
-	// A slow node could not check a healthy target in time, and would take long over each shard.
+	// A slow node would fail the usual check of a healthy target, and would take long over each shard.
 	hurry := b.fitness.Verdict().Slow()
 	if !hurry {
 		if takes, busy := b.canTakeOver(ctx, o, to); !takes {
@@ -116,6 +116,10 @@ func (b *Balancer) handOver(ctx context.Context, local *shard.Local, to uint64) 
 	b.inProgress[local.ID] = local.NodeOf(to)
 	// Stops within the drain timeout or soon after ctx ends.
 	b.rt.Tasks.Go(func() {
+		if hurry && (!o.HasLog(ctx, to) || !o.Good()) {
+			b.results <- handoverResult{local: local, to: to, busy: true}
+			return
+		}
 		b.results <- handoverResult{local: local, to: to, succeeded: o.HandOver(ctx, to) == nil && !o.Replica().View().Self}
 	})
 	t := time.NewTimer(shard.StableFor)
@@ -133,7 +137,7 @@ func (b *Balancer) handOver(ctx context.Context, local *shard.Local, to uint64) 
 }
 
 // recordResult records the result of a handover. Each failure doubles the backoff, unless the
-// obstacle is a callback, which may return at any moment, or this node's own slowness.
+// obstacle is a callback, which may return at any moment.
 func (b *Balancer) recordResult(x handoverResult) {
 	delete(b.inProgress, x.local.ID)
 	to := handoverKey{x.local.ID, x.local.NodeOf(x.to)}
@@ -143,7 +147,7 @@ func (b *Balancer) recordResult(x handoverResult) {
 		return
 	}
 	pause := shard.RetryMove
-	if !x.busy && !b.fitness.Verdict().Slow() {
+	if !x.busy {
 		pause = syncx.Backoff(b.backoffs[to].delay, shard.RetryMove, shard.MaxRetryMove)
 	}
 	b.backoffs[to] = handoverBackoff{pause, b.rt.Clock.Now() + pause} // Meanwhile the next best replica is tried.

@@ -48,23 +48,6 @@ func (s *Store) oldestWriteAge() time.Duration {
 	return age
 }
 
-// onSync records a completed sync.
-func (s *Store) onSync(took time.Duration) {
-	s.rt.Observers.Sync(took)
-	for {
-		was := s.slowestSync.Load()
-		if s.slowestSync.CompareAndSwap(was, max(was, int64(took), 1)) {
-			return
-		}
-	}
-}
-
-// TakeSlowestSync returns the longest sync that has completed since the last call, if any has.
-func (s *Store) TakeSlowestSync() (took time.Duration, ok bool) {
-	took = time.Duration(s.slowestSync.Swap(0))
-	return took, took > 0
-}
-
 // Stalled reports whether a write or sync has hung for longer than the stall timeout.
 func (s *Store) Stalled() bool { return s.stalled.Load() }
 

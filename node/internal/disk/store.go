@@ -12,6 +12,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/datadir"
 	"github.com/oarlock/oarlock/node/internal/storage"
+	"github.com/oarlock/oarlock/node/internal/syncx"
 )
 
 // Store is the node's Pebble database and the state of the disk below it.
@@ -19,6 +20,8 @@ type Store struct {
 	// DB and Guard are set by Open. Guard is set even if Open fails.
 	DB    *pebble.DB
 	Guard *storage.Guard
+	// Syncs times the syncs of the database.
+	Syncs syncx.Longest
 
 	rt       *base.Runtime
 	dir      *datadir.Dir
@@ -26,8 +29,6 @@ type Store struct {
 	lowSince atomic.Pointer[time.Time] // nil unless the disk is nearly full
 	volume   atomic.Uint64             // size of the disk in bytes; zero while it is unknown
 	incoming incomingSnapshots
-	// slowestSync is the longest sync since TakeSlowestSync, or zero if there was none.
-	slowestSync atomic.Int64
 }
 
 // New returns the store of an open data directory. Call Open next.
@@ -83,7 +84,10 @@ func storeOptions(files vfs.FS) *pebble.Options {
 func (s *Store) Open() error {
 	dir := s.dir.Path(datadir.StateDir)
 	s.Guard = storage.NewGuard(s.rt.Log.Named("state"), s.rt.Fail)
-	s.Guard.OnSync(s.onSync)
+	s.Guard.OnSync(func(took time.Duration) {
+		s.Syncs.Add(took)
+		s.rt.Observers.Sync(took)
+	})
 	if err := s.rt.Env.FS.MkdirAll(dir, datadir.Mode); err != nil { // Pebble would use 0755.
 		return fmt.Errorf("open state in %s: %w", dir, err)
 	}

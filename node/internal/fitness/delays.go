@@ -47,10 +47,13 @@ func (d delays) after(t time.Time) delays {
 	return d
 }
 
-// total returns the sum of the delays, each of which counts for at most maxWeight stalls.
+// total returns the sum of the delays, each of which counts for at most maxWeight stalls. It leaves
+// ordinary latency out, which would add up to more than a few stalls.
 func (d delays) total(l limits) (sum time.Duration) {
 	for _, x := range d {
-		sum += min(x.took, maxWeight*l.stall)
+		if x.took >= l.slow/margin {
+			sum += min(x.took, maxWeight*l.stall)
+		}
 	}
 	return sum
 }

@@ -35,6 +35,7 @@ type link struct {
 	incarnation uint64
 	sameRole    bool      // both nodes have replicas, or neither has
 	full        bool      // the peer's disk is nearly full
+	unfit       Reason    // the verdict on the peer
 	chosen      time.Time // when the peer was last chosen for comparison
 	probing     bool      // a probe is in flight
 	waiting     time.Time // when the first unanswered probe was sent, or zero
@@ -76,12 +77,22 @@ func (j *judge) decide(now time.Time) Reason {
 	case j.verdict != Fit && now.Sub(j.lastSymptom) >= j.recovery:
 		j.verdict = Fit
 	}
-	for _, l := range j.answering(now) { // The peers time the recovery from a crash loop.
-		if l.vitals != nil && l.vitals.AskerRestarts {
-			return Restarts
-		}
+	if j.restarts(now) { // The peers time the recovery from a crash loop.
+		return Restarts
 	}
 	return j.verdict
+}
+
+// restarts reports whether most peers have seen this node restart repeatedly. One sick peer may have
+// missed its clean shutdowns.
+func (j *judge) restarts(now time.Time) bool {
+	links, witnesses := j.answering(now), 0
+	for _, l := range links {
+		if l.vitals != nil && l.vitals.AskerRestarts {
+			witnesses++
+		}
+	}
+	return 2*witnesses > len(links)
 }
 
 // symptom returns when the node last had a symptom within the given period, or the zero time.
@@ -145,10 +156,13 @@ func (j *judge) standsOut(r Reason, now time.Time) bool {
 // compare reports whether a peer is clearly better than this node, if the two can be compared.
 func (j *judge) compare(r Reason, l *link, now time.Time) (better, ok bool) {
 	v := l.vitals
-	if r == FullDisk {
+	switch {
+	case r == FullDisk:
 		return !l.full, l.sameRole
-	} else if v == nil {
-		return false, false
+	case r == l.unfit && r != Network:
+		return false, true // The peer may be better only because this node has its load.
+	case v == nil: // An earlier release gives its shards away after two expired leases too.
+		return true, r == Leases
 	}
 	own := j.delaysOf(r, now, v.Period)
 	theirs := v.Pauses
@@ -179,8 +193,16 @@ func (j *judge) answering(now time.Time) (links []*link) {
 // report returns this node's vitals for the given period.
 func (j *judge) report(now time.Time, period time.Duration) vitals {
 	total := func(r Reason) time.Duration { return j.delaysOf(r, now, period).total(j.limits) }
-	return vitals{
+	v := vitals{
 		Period: period, Pauses: total(Pauses), Network: total(Network), Leases: total(Leases),
 		Disk: total(SlowDisk), Syncs: len(j.delaysOf(SlowDisk, now, period)),
 	}
+	if len(j.answering(now)) == 0 { // After a shared outage, the asker may be the first to reconnect.
+		for _, l := range j.links {
+			if now.Sub(l.chosen) < fresh && !l.waiting.IsZero() {
+				v.Network = max(v.Network, l.roundTrips.total(j.limits)+now.Sub(l.waiting))
+			}
+		}
+	}
+	return v
 }

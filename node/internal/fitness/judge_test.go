@@ -46,7 +46,7 @@ func simulate(nodes, seconds int, kind Reason, delay pattern) (changes []string)
 			for k := range judges {
 				if l := j.links[fmt.Sprint(k)]; l != nil {
 					v := judges[k].report(now, min(now.Sub(start), window))
-					if l.answered, l.vitals = now, &v; kind == Network {
+					if l.answered, l.vitals, l.unfit = now, &v, judges[k].verdict; kind == Network {
 						l.roundTrips.add(now, max(delay(i, second), delay(k, second)))
 					}
 				}
@@ -77,20 +77,21 @@ func TestJudge(t *testing.T) {
 		delay pattern
 		want  string
 	}{
-		"Pauses":            {3, Pauses, every(8, 3*sec, 0), "[17:0:2]"},
-		"RarePauses":        {3, Pauses, every(90, 3*sec, 0), "[91:0:2 151:0:0 181:0:2]"},
-		"OneLongPause":      {3, Pauses, every(1000, time.Hour, 0), "[]"},
-		"AllPauseInTurn":    {3, Pauses, every(30, 2*sec, 0, 1, 2), "[]"},
-		"AllWorkersPause":   {5, Pauses, every(8, 2*sec, 3, 4), "[]"},
-		"OnlyWorkerPauses":  {4, Pauses, every(1, 300*ms, 3), "[12:3:2]"},
-		"SlowLinks":         {3, Network, every(1, 800*ms, 1), "[12:1:3]"},
-		"SlightlySlowLinks": {3, Network, every(1, 150*ms, 1), "[]"},
-		"OneLinkOnly":       {2, Network, every(1, 800*ms, 1), "[]"},
-		"SlowDisk":          {3, SlowDisk, every(1, 300*ms, 2), "[12:2:4]"},
-		"NearlyEqualDisks":  {3, SlowDisk, func(i, _ int) time.Duration { return time.Duration(140+50*i) * ms }, "[]"},
-		"OtherDisksAreIdle": {3, SlowDisk, func(i, _ int) time.Duration { return time.Duration(i/2) * sec }, "[]"},
-		"Leases":            {3, Leases, every(20, 2*sec, 0), "[21:0:5]"},
-		"Relapse":           {3, Pauses, during(every(1, 300*ms, 0), 0, 200), "[12:0:2 80:0:0 212:0:2 340:0:0]"},
+		"Pauses":              {3, Pauses, every(8, 3*sec, 0), "[17:0:2]"},
+		"RarePauses":          {3, Pauses, every(90, 3*sec, 0), "[91:0:2 151:0:0 181:0:2]"},
+		"OneLongPause":        {3, Pauses, every(1000, time.Hour, 0), "[]"},
+		"AllPauseInTurn":      {3, Pauses, every(30, 2*sec, 0, 1, 2), "[]"},
+		"AllWorkersPause":     {5, Pauses, every(8, 2*sec, 3, 4), "[]"},
+		"OnlyWorkerPauses":    {4, Pauses, every(1, 300*ms, 3), "[12:3:2]"},
+		"SlowLinks":           {3, Network, every(1, 800*ms, 1), "[12:1:3]"},
+		"SlightlySlowLinks":   {3, Network, every(1, 150*ms, 1), "[]"},
+		"OneLinkOnly":         {2, Network, every(1, 800*ms, 1), "[]"},
+		"SlowDisk":            {3, SlowDisk, every(1, 300*ms, 2), "[12:2:4]"},
+		"NearlyEqualDisks":    {3, SlowDisk, func(i, _ int) time.Duration { return time.Duration(140+50*i) * ms }, "[]"},
+		"OtherDisksAreIdle":   {3, SlowDisk, func(i, _ int) time.Duration { return time.Duration(i/2) * sec }, "[]"},
+		"StallsBesideLatency": {3, SlowDisk, func(i, s int) time.Duration { return max(30*ms, every(50, 4*sec, 0)(i, s)) }, "[51:0:4]"},
+		"Leases":              {3, Leases, every(20, 2*sec, 0), "[21:0:5]"},
+		"Relapse":             {3, Pauses, during(every(1, 300*ms, 0), 0, 200), "[12:0:2 80:0:0 212:0:2 340:0:0]"},
 	} {
 		if got := fmt.Sprint(simulate(c.nodes, 360, c.kind, c.delay)); got != c.want {
 			t.Errorf("%s: got changes %s, want %s", name, got, c.want)
@@ -118,5 +119,30 @@ func TestChoosePeers(t *testing.T) {
 	}
 	if want := []string{"answers", "suspect", "before", "worker"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// Evidence that comes from a peer's own trouble does not make this node unfit.
+func TestJudge_TroubledPeers(t *testing.T) {
+	now, l := time.Unix(1000, 0), limitsFor(sec)
+	stalls := delays{{now.Add(-time.Minute), 5 * sec}, {now, 20 * sec}}
+	well := &vitals{Period: window}
+	cutOff := (&judge{limits: l, links: map[string]*link{"": {chosen: now, waiting: now.Add(-20 * sec)}}}).report(now, window)
+	for name, c := range map[string]struct {
+		own  judge
+		a, b link
+		want Reason
+	}{
+		"HealthyPeers":     {judge{pauses: stalls}, link{vitals: well}, link{vitals: well}, Pauses},
+		"RelievedPeer":     {judge{pauses: stalls}, link{vitals: well, unfit: Pauses}, link{vitals: well}, Fit},
+		"OneWitness":       {judge{}, link{vitals: &vitals{AskerRestarts: true}}, link{vitals: well}, Fit},
+		"FirstToReconnect": {judge{}, link{vitals: &cutOff, roundTrips: stalls}, link{vitals: &cutOff, roundTrips: stalls}, Fit},
+		"EarlierRelease":   {judge{leases: stalls}, link{}, link{}, Leases},
+	} {
+		c.a.answered, c.b.answered = now, now
+		c.own.limits, c.own.links = l, map[string]*link{"a": &c.a, "b": &c.b}
+		if got := c.own.decide(now); got != c.want {
+			t.Errorf("%s: got reason %d, want %d", name, got, c.want)
+		}
 	}
 }

@@ -113,12 +113,15 @@ func (m *Monitor) endRound(now time.Time, paused time.Duration) bool {
 		}
 	}
 	record(&j.pauses, paused)
+	if m.peers.Renewals.Take() >= j.limits.slow/margin { // Gossip's pings miss a fault of TCP alone.
+		m.suspected = now
+	}
 	if expired := m.rt.Stats.LeasesExpired.Load(); expired != m.expired {
 		m.expired = expired
 		record(&j.leases, maxWeight*j.limits.stall)
 	}
 	if !m.rt.Config.NoReplicas { // Otherwise no work depends on the disk.
-		if took, synced := m.store.TakeSlowestSync(); synced {
+		if took := m.store.Syncs.Take(); took > 0 {
 			record(&j.disk, took)
 		}
 		if j.fullSince = m.store.LowSince(); !j.fullSince.IsZero() {

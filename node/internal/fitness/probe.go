@@ -3,14 +3,13 @@ package fitness
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/oarlock/oarlock/membership"
+	"github.com/oarlock/oarlock/node/internal/peer"
 	"github.com/oarlock/oarlock/node/internal/wire"
-	"github.com/oarlock/oarlock/transport/rpc"
 )
 
 // Topic is the topic of node.Node.Ask under which nodes probe each other.
@@ -63,7 +62,7 @@ func (m *Monitor) probeAll(ctx context.Context) {
 			links[p.ID] = l
 		}
 		resumed := now.Sub(l.chosen) > fresh
-		if l.chosen, l.full = now, p.Low; l.probing {
+		if l.chosen, l.full, l.unfit = now, p.Low, Of(p); l.probing {
 			continue
 		}
 		if l.probing = true; l.waiting.IsZero() || resumed {
@@ -74,8 +73,8 @@ func (m *Monitor) probeAll(ctx context.Context) {
 }
 
 // choosePeers returns up to maxPeers members of the node's cluster. It prefers those that seem to be
-// up, then those with the node's role, and then those that follow it in the list, which spreads the
-// probes of many nodes.
+// up, then those with the node's role, then those in its zone, and then those that follow it in the
+// list, which spreads the probes of many nodes.
 func choosePeers(members []membership.Member, self string, answers func(id string) bool) []membership.Member {
 	i := slices.IndexFunc(members, func(p membership.Member) bool { return p.ID == self })
 	own := members[i]
@@ -85,8 +84,10 @@ func choosePeers(members []membership.Member, self string, answers func(id strin
 	rank := func(p membership.Member) int {
 		switch {
 		case p.State == membership.Failed && !answers(p.ID):
-			return 2
+			return 3
 		case p.NoReplicas != own.NoReplicas:
+			return 2
+		case p.Zone != own.Zone:
 			return 1
 		}
 		return 0
@@ -108,7 +109,7 @@ func (m *Monitor) probe(ctx context.Context, id string, l *link) {
 	defer m.mu.Unlock()
 	l.probing = false
 	// Release 0.1.0 rejects the method, which still measures the link.
-	if remote, _ := errors.AsType[*rpc.RemoteError](err); err != nil && (remote == nil || remote.Code != wire.CodeInvalid) {
+	if err != nil && !peer.UnknownMethod(err) {
 		return
 	}
 	now := time.Now()

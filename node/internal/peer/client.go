@@ -11,6 +11,7 @@ import (
 	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/datadir"
+	"github.com/oarlock/oarlock/node/internal/syncx"
 	"github.com/oarlock/oarlock/node/internal/wire"
 	"github.com/oarlock/oarlock/transport"
 	"github.com/oarlock/oarlock/transport/rpc"
@@ -22,6 +23,8 @@ type Client struct {
 	Gossip *membership.Membership
 	// Known has the last known addresses of the cluster's nodes. ProbeFormer sets it.
 	Known *datadir.AddressBook
+	// Renewals times the calls that renew sessions.
+	Renewals syncx.Longest
 
 	rt        *base.Runtime
 	dir       *datadir.Dir
@@ -136,6 +139,9 @@ func (c *Client) call(ctx context.Context, client *rpc.Client, addr string, meth
 		return fmt.Errorf("encode request: %w", err)
 	}
 	c.rt.Stats.RequestsSent.Add(1)
+	if method == wire.MethodRenew {
+		defer func(began time.Time) { c.Renewals.Add(time.Since(began)) }(time.Now())
+	}
 	body, err := client.Call(ctx, addr, method, b)
 	if err != nil {
 		var remote *rpc.RemoteError
@@ -154,6 +160,12 @@ func (c *Client) call(ctx context.Context, client *rpc.Client, addr string, meth
 func NotDone(err error) bool {
 	var remote *rpc.RemoteError
 	return errors.Is(err, rpc.ErrNotSent) || errors.Is(err, ErrNoAddress) || errors.As(err, &remote)
+}
+
+// UnknownMethod reports whether a request failed because the peer runs a release without its method.
+func UnknownMethod(err error) bool {
+	remote, ok := errors.AsType[*rpc.RemoteError](err)
+	return ok && remote.Code == wire.CodeInvalid
 }
 
 // InvalidRequest returns the error for a request that cannot be decoded or makes no sense.

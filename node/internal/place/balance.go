@@ -84,7 +84,7 @@ func (p *plan) fullestIn(nodes []int, zone int) int {
 func (p *plan) spreadLoad() {
 	zones := make([][]int, p.zones) // usable nodes that are not new, least loaded first
 	for i, n := range p.nodes {
-		if n.State == Usable && !n.New && !n.NoRoom {
+		if n.State == Usable && !n.New && !n.Unfit && !n.NoRoom {
 			zones[n.zone] = append(zones[n.zone], i)
 		}
 	}

@@ -10,15 +10,15 @@ import (
 // nodes within a tenth of the least load.
 //
 // Full nodes rank after the others. New nodes come next, because a node that has just joined, as in
-// a failing rollout, often disappears with its disk. Nodes on which a replica of the shard failed
-// to catch up come last.
+// a failing rollout, often disappears with its disk. Unfit nodes rank like new ones. Nodes on which
+// a replica of the shard failed to catch up come last.
 func (p *plan) pick(s int, nodes []int) int {
 	rank := func(n int) int {
 		r := p.inZone(nodes, p.nodes[n].zone)
 		if p.full(n) {
 			r += len(nodes) + 1
 		}
-		if p.nodes[n].New {
+		if p.nodes[n].New || p.nodes[n].Unfit {
 			r += 2 * (len(nodes) + 1)
 		}
 		if p.isSlow(s, n) {

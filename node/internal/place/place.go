@@ -10,6 +10,7 @@ type Node struct {
 	// healthy replica.
 	New    bool
 	Brief  bool // Away only briefly: keeps its replicas, whichever other node leaves
+	Unfit  bool // has a lasting fault: gets no replicas for balance, and others only as a last resort
 	NoRoom bool // its disk is nearly full: keeps its replicas and gets none
 }
 

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/oarlock/oarlock/node/internal/fitness"
 	"github.com/oarlock/oarlock/node/internal/peer"
 	"github.com/oarlock/oarlock/node/internal/place"
 	"github.com/oarlock/oarlock/node/internal/router"
@@ -44,7 +43,7 @@ func (p *Planner) preview(ctx context.Context) *wire.Moves {
 		}
 	}
 	in.Moves = len(in.Shards)
-	moves := p.nextMoves(in, p.unfitNodes(in))
+	moves := p.nextMoves(in, p.crashLooping(in))
 	for _, m := range moves {
 		out.Moves = append(out.Moves, &wire.Move{Shard: uint32(m.Shard), From: in.Shards[m.Shard].Nodes, To: m.Nodes, Why: m.Why})
 	}
@@ -77,16 +76,16 @@ func (p *Planner) Settled(ctx context.Context) bool {
 	return len(p.nextMoves(in, nil)) == 0
 }
 
-// unfitNodes returns the nodes that may never be fit for long enough to get replicas. Listing
+// crashLooping returns the nodes that will probably never be up long enough to get replicas. Listing
 // moves to them would hold up the startup probes of healthy nodes. The result is empty while a shard
 // still has to grow from a single replica, because a rollout must wait for that.
-func (p *Planner) unfitNodes(in place.Input) map[string]bool {
+func (p *Planner) crashLooping(in place.Input) map[string]bool {
 	if in.Replicas > 1 && slices.ContainsFunc(in.Shards, func(s place.Shard) bool { return len(s.Nodes) == 1 }) {
 		return nil
 	}
 	all := map[string]bool{}
 	for _, m := range p.peers.Gossip.Members() {
-		all[m.ID] = fitness.Of(m) != fitness.Fit
+		all[m.ID] = m.Shaky
 	}
 	return all
 }

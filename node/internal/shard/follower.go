@@ -5,6 +5,7 @@ import (
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 	"github.com/oarlock/oarlock/node/internal/fitness"
+	"github.com/oarlock/oarlock/node/internal/peer"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
@@ -24,6 +25,18 @@ func (o *Ownership) CheckFollower(ctx context.Context, to uint64) (reply *wire.F
 		return nil, false
 	}
 	return o.askFollower(ctx, to)
+}
+
+// HasLog reports whether a replica has stored what is applied here. Unlike CheckFollower, it needs
+// only one round trip and no write, so it suits an owner that is slow itself. A node of release
+// 0.1.0 cannot answer, and passes.
+func (o *Ownership) HasLog(ctx context.Context, to uint64) bool {
+	ctx, cancel := context.WithTimeout(ctx, maxClaimElectionTimeouts*o.rt.Config.ElectionTimeout)
+	defer cancel()
+	applied := o.Machine().Applied()
+	q, reply := &wire.CanvassRequest{Header: o.peers.Header(), Shard: uint32(o.local.ID), Replica: to}, &wire.CanvassReply{}
+	err := o.peers.Call(ctx, o.local.NodeOf(to), wire.MethodCanvass, q, reply)
+	return peer.UnknownMethod(err) || err == nil && reply.GetLastIndex() >= applied
 }
 
 // askFollower waits until a replica has applied what is applied here, and reports whether it has.
