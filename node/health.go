@@ -19,8 +19,8 @@ type Verdict string
 const (
 	// VerdictHealthy means that every shard has an owner and all of its replicas.
 	VerdictHealthy Verdict = "healthy"
-	// VerdictDegraded means that every shard has an owner, but a node with replicas is down or has
-	// a disk problem, or some node reports a [Node.CertificateError] or [Node.BadValues].
+	// VerdictDegraded means that every shard has an owner, but a node with replicas is down, is unfit
+	// or has a disk problem, or some node reports a [Node.CertificateError] or [Node.BadValues].
 	VerdictDegraded Verdict = "degraded"
 	// VerdictUnavailable means that the owner of some shard did not answer, or that this node
 	// belongs to no cluster.
