@@ -16,23 +16,28 @@ const recordGrace = 30 * time.Second
 // errRelease makes RunOnce release the job without completing it.
 var errRelease = errors.New("release the job")
 
-// attempt runs the oldest due time if that has passed at now.
+// attempt runs the oldest due time if that has passed at now. A node that was fit and has become
+// unfit while it waited for its turn gives that turn up.
 //
 // All attempts of a schedule hold the same RunOnce job. The job makes them exclusive, supplies the
 // token and makes Shutdown wait. It is never completed: the completion is the move of the cursor,
 // so nothing is stored per due time.
-func (r *runner) attempt(ctx context.Context, now time.Time) error {
+func (r *runner) attempt(ctx context.Context, now time.Time, wasFit bool) error {
 	var (
 		job     *Job
 		outcome error
 	)
 	name := r.store.jobName()
 	_, err := r.store.shard.RunOnce(ctx, name, nil, func(held context.Context, run *node.Run) ([]byte, error) {
+		if wasFit && r.clocks.node.Unfit() != "" {
+			return nil, errRelease
+		}
 		var err error
 		if job, err = r.begin(held, run, now); err != nil {
 			return nil, err
 		}
 		if job != nil {
+			r.standby.seen = job.Token
 			began := time.Now()
 			result := r.call(held, *job)
 			outcome = r.finish(ctx, *job, result, time.Since(began), held.Err() != nil)

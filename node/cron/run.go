@@ -46,6 +46,7 @@ type runner struct {
 	began   time.Time // of Run, for the monotonic clock
 	line    *timeline // nil until this node has announced its schedule
 	adopted time.Time // the cursor at the last call of adopt
+	standby standby
 	heldDue time.Time // the last due time that was logged as held
 	broken  error     // the Schedule broke its contract
 
@@ -209,7 +210,11 @@ func (r *runner) runDue(ctx context.Context, snap snapshot) (time.Duration, erro
 		r.clocks.warnIfAhead(due)
 		return min(idle, max(due.Sub(agreed), retryDelay/10)), nil
 	}
-	return 0, r.attempt(ctx, earliest(agreed, now))
+	fit := r.clocks.node.Unfit() == ""
+	if r.awaitsVerdict(snap) || !fit && r.standby.leaves(r.clocks.node, snap, r.line.description) {
+		return min(idle, retryDelay), nil
+	}
+	return 0, r.attempt(ctx, earliest(agreed, now), fit)
 }
 
 // create stores the schedule. The default start comes from several clocks, because one clock that
