@@ -1,60 +1,183 @@
 //go:build unix
 
-// Partition is a small HTTP service that is partitioned by customer. Each of three processes
-// accepts any request and forwards it to the process that owns the customer. The example performs a
-// rolling restart under load, in which no request fails. Then it kills a process. No two processes
-// ever handle a customer at once.
+// Partition is an HTTP service that keeps an account for each customer. Any process accepts any
+// request, and forwards it to the one process that owns the customer.
 //
 //	go run ./examples/partition
 //
-// The program ends within 40 s, with exit status 0 if both claims hold, and leaves nothing behind.
-// Start with service.go, the part to copy into your own service. Then read story.go, which runs the
-// scenario, and audit.go, which checks the results.
+// With -process, the program is one process of the service. Otherwise it runs a demo. To make the
+// service your own, copy this file and delete the function script and the lines that use it.
 package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
-	"io"
+	"log/slog"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"os"
+	"os/signal"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
 	"time"
 
-	"github.com/oarlock/oarlock/examples/internal/procs"
+	"github.com/oarlock/oarlock/examples/internal/demo"
+	"github.com/oarlock/oarlock/node"
 )
 
-// Exit statuses.
-const (
-	exitDone   = 0            // all checks passed
-	exitWrong  = 1            // a rollout request failed, or a customer had two owners at once
-	exitFailed = procs.Failed // the scenario could not be completed
-)
+// balancerDelay is the time that the load balancer needs to notice that a process is not ready.
+const balancerDelay = time.Second
 
 func main() {
-	clients := flag.Int("clients", 8, "how many send requests")
-	election := flag.Duration("election", time.Second, "ElectionTimeout: longer, and a busier machine does no harm, but a kill takes longer to get over")
-	p := procs.NewProgram(40 * time.Second)
-	p.Main(
-		func(in io.Reader, out io.Writer) error { return runChild(p, *election, in, out) },
-		func(ctx context.Context, out io.Writer) int { return run(ctx, out, *clients, *election) },
-	)
+	config := node.Config{Bootstrap: 3, Shards: 6}
+	flag.StringVar(&config.Name, "process", "", "run one process with this `name`, instead of the demo")
+	flag.StringVar(&config.Dir, "dir", "", "the node's data `directory`")
+	flag.StringVar(&config.Bind, "bind", "127.0.0.1:7400", "the node's `address`")
+	join := flag.String("join", "", "comma-separated `addresses` of other nodes")
+	addr := flag.String("http", "127.0.0.1:0", "the HTTP server's `address`")
+	flag.DurationVar(&config.ElectionTimeout, "election", time.Second, "ElectionTimeout; raise it on a busy machine")
+	clients := flag.Int("clients", 8, "the demo's number of clients")
+	limit := flag.Duration("limit", 40*time.Second, "the demo's time limit")
+	flag.Parse()
+	if config.Name == "" {
+		demo.Main(*limit, func(c *demo.Cluster) { script(c, *clients) })
+	}
+	config.Join = strings.FieldsFunc(*join, func(r rune) bool { return r == ',' })
+	slog.SetDefault(slog.New(slog.NewJSONHandler(os.Stdout, nil)))
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	if err := run(ctx, config, *addr); err != nil && !errors.Is(err, context.Canceled) {
+		slog.Error("stopped", "err", err)
+		os.Exit(2)
+	}
 }
 
-// run runs the scenario and returns the exit status. It leaves no processes or files behind, except
-// for the logs of a failed run.
-func run(ctx context.Context, out io.Writer, clients int, election time.Duration) int {
-	err := procs.Tell(ctx, "partition", nil, func(binary, dir string) error {
-		s := newStory(out, binary, dir, clients, election)
-		defer s.cast.End()
-		return s.tell(ctx)
-	})
-	switch {
-	case errors.Is(err, errTwo) || errors.Is(err, errFailed):
-		_, _ = fmt.Fprintf(out, "FAILED: %v\n", err)
-		return exitWrong
-	case err != nil:
-		_, _ = fmt.Fprintf(out, "The story ends here: %v\n", err)
-		return exitFailed
+// run serves the accounts until ctx ends.
+func run(ctx context.Context, config node.Config, addr string) error {
+	l, err := net.Listen("tcp", addr)
+	if err != nil {
+		return err
 	}
-	return exitDone
+	defer l.Close()
+	config.Tags = map[string]string{"http": l.Addr().String()} // Other nodes forward to this address.
+	n, err := node.Open(ctx, config)
+	if err != nil {
+		return err
+	}
+	defer n.Close()
+	slog.Info("listening", "node", n.Addr(), "http", l.Addr().String())
+
+	// ReadTimeout is below DrainTimeout, so a stalled client cannot delay a hand-over.
+	server := &http.Server{Handler: routes(n), ReadTimeout: 5 * time.Second}
+	failed := make(chan error, 1)
+	go func() { failed <- server.Serve(l) }() // stops with the server
+	defer server.Close()
+	if err := n.Ready(ctx); err != nil {
+		return err
+	}
+	slog.Info("ready")
+	select {
+	case err := <-failed:
+		return err
+	case <-n.Done():
+		return n.Err()
+	case <-ctx.Done():
+	}
+
+	// Hand the customers over while the server still forwards requests.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 20*time.Second)
+	defer cancel()
+	err = n.Shutdown(ctx)
+	time.Sleep(balancerDelay)
+	return errors.Join(err, server.Shutdown(ctx))
+}
+
+func routes(n *node.Node) http.Handler {
+	customer := func(r *http.Request) string { return r.PathValue("customer") }
+	mux := http.NewServeMux()
+	mux.Handle("POST /customers/{customer}", n.Forward(customer, nil, &accounts{process: n.Name()}))
+	mux.HandleFunc("GET /ready", func(w http.ResponseWriter, r *http.Request) {
+		if err := n.Ready(r.Context()); err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		}
+	})
+	return mux
+}
+
+// accounts handles the requests for the customers that this process owns.
+type accounts struct {
+	process string
+	locks   sync.Map // a *sync.Mutex for each customer
+}
+
+// ServeHTTP adds an amount to the customer's balance. No other process handles this customer now, so
+// a mutex is enough. If this process is paused until another takes over, the guard rejects its write.
+func (a *accounts) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	customer := r.PathValue("customer")
+	amount, err := strconv.Atoi(r.FormValue("amount"))
+	if err != nil {
+		http.Error(w, "the amount must be a whole number", http.StatusBadRequest)
+		return
+	}
+	lock, _ := a.locks.LoadOrStore(customer, &sync.Mutex{})
+	lock.(*sync.Mutex).Lock()
+	defer lock.(*sync.Mutex).Unlock()
+
+	o := node.OwnershipOf(r.Context())
+	balance, err := add(r.Context(), o.Shard().Guarded(o), "balances/"+customer, amount)
+	switch {
+	case errors.Is(err, node.ErrUnknown): // The amount may have been booked.
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+	case err != nil: // Nothing was booked.
+		w.Header().Set("Retry-After", "1")
+		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+	default:
+		_ = json.NewEncoder(w).Encode(booking{balance, a.process, o.Token()}) // fails if the client is gone
+	}
+}
+
+// A booking is the answer to a request.
+type booking struct {
+	Balance int
+	By      string
+	Token   node.Token
+}
+
+// add is a plain read-modify-write that does not need to consider concurrent writers.
+func add(ctx context.Context, s *node.Shard, key string, amount int) (balance int, err error) {
+	record, err := s.Get(ctx, key)
+	if err == nil {
+		balance, err = strconv.Atoi(string(record.Value))
+	}
+	if err != nil && !errors.Is(err, node.ErrNotFound) {
+		return 0, err
+	}
+	balance += amount
+	_, err = s.Put(ctx, key, []byte(strconv.Itoa(balance)), nil)
+	return balance, err
+}
+
+// script is the demo: a rolling restart under load, and then a crash.
+func script(c *demo.Cluster, clients int) {
+	all := []string{"app-1", "app-2", "app-3"}
+	anyCustomer := func() string { return fmt.Sprintf("/customers/%d?amount=1", rand.IntN(20)) }
+	c.Start(all...)
+	c.Load(clients, anyCustomer, func() {
+		for _, name := range all {
+			c.Stop(name)
+			c.Start(name)
+			c.Request(name, "POST", "/customers/42?amount=10", "", http.StatusOK)
+		}
+	})
+	c.Load(clients, anyCustomer, func() {
+		c.Kill("app-2")
+		c.Start("app-2")
+	})
+	c.Request("app-2", "POST", "/customers/42?amount=10", "", http.StatusOK)
 }

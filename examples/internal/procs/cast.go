@@ -11,6 +11,7 @@ import (
 	"runtime"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 )
 
@@ -34,7 +35,7 @@ type Member struct {
 	Addr  string // its address, which the scenario sets once reported; later members join it
 	Alive bool   // it was started, and Next has not yet reported its exit
 
-	doomed bool // Kill or Stop was called, so its exit is expected
+	doomed bool // Kill or Terminate was called, so its exit is expected
 }
 
 // Heard is a report from a member. If Over is set, the member has exited and no reports follow.
@@ -93,14 +94,14 @@ func (m *Member) Kill() error {
 	return m.Signal(os.Kill)
 }
 
-// Stop asks the member to exit by closing its stdin. Next reports the exit later, without an error.
-func (m *Member) Stop() error {
+// Terminate sends SIGTERM to the member. Next reports the exit later, without an error.
+func (m *Member) Terminate() error {
 	m.doomed = true
-	return m.stdin.Close()
+	return m.Signal(syscall.SIGTERM)
 }
 
 // Next returns the next report. It returns an error if ctx ends, or if a member exits without a
-// call to Kill or Stop.
+// call to Kill or Terminate.
 func (c *Cast[R]) Next(ctx context.Context) (Heard[R], error) {
 	select {
 	case h := <-c.heard:

@@ -59,9 +59,15 @@ func (p *Program) Main(process func(in io.Reader, out io.Writer) error, story fu
 		}
 		os.Exit(0)
 	}
+	Run(p.limit, story)
+}
+
+// Run calls story and exits with the status that it returns. The story's ctx ends on an interrupt or
+// at the time limit.
+func Run(limit time.Duration, story func(ctx context.Context, out io.Writer) int) {
 	runtime.LockOSThread() // the kernel kills the children when their starting thread exits
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	ctx, cancel := context.WithTimeoutCause(ctx, p.limit, fmt.Errorf("not done after %v", p.limit))
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("not done after %v", limit))
 	status := story(ctx, os.Stdout)
 	cancel()
 	stop()
