@@ -27,13 +27,14 @@ func runLab(ctx context.Context, o options, stdout io.Writer) (status int, err e
 	config := procs.Config{
 		Nodes: o.nodes, Shards: o.shards, Seed: o.seed, Secret: []byte(rand.Text() + rand.Text()),
 		SnapshotEntries: o.snapshotEntries, Load: o.load, Patience: o.recoverWithin,
-		Interrupted: ctx.Done(), Log: &history.Log{},
+		Interrupted: ctx.Done(), Log: &history.Log{}, Steady: o.lasting != "", Severity: schedule.Severity(o.severity),
 	}
 	if config.Binary, err = os.Executable(); err != nil {
 		return exitBroken, err
 	}
 	if o.release != "" {
 		out.Printf("Building release %s.", o.release)
+		config.ReleaseFormat = releaseFormat(o.release)
 		if config.Release, err = buildRelease(ctx, o.release, work); err != nil {
 			return exitBroken, fmt.Errorf("build release %s: %w", o.release, err)
 		}
@@ -42,10 +43,21 @@ func runLab(ctx context.Context, o options, stdout io.Writer) (status int, err e
 		return exitBroken, err
 	}
 	defer config.Machines.Close()
-	cluster := procs.New(config)
+	return runSchedule(ctx, o, procs.New(config), out)
+}
+
+// runSchedule injects the faults that the options select, and reports the result.
+func runSchedule(ctx context.Context, o options, cluster *procs.Cluster, out *log.Logger) (status int, err error) {
 	faults, err := selectFaults(cluster.Faults(), o.faults)
 	if err != nil {
 		return exitBroken, err
+	}
+	lasting, err := selectLasting(cluster.LastingFaults(), o.lasting)
+	if err != nil {
+		return exitBroken, err
+	}
+	if lasting != nil {
+		faults = nil
 	}
 	if cluster.LogDir, err = outputDir(o.out); err != nil {
 		return exitBroken, err
@@ -57,11 +69,11 @@ func runLab(ctx context.Context, o options, stdout io.Writer) (status int, err e
 	out.Printf("%s. Logs are in %s.", title, cluster.LogDir)
 	s := schedule.Schedule{
 		Cluster: cluster, Nodes: o.nodes, Shards: o.shards, Faults: faults, Seed: o.seed, Duration: o.duration,
-		RecoverWithin: o.recoverWithin, Log: config.Log, Now: cluster.Now, Logf: out.Printf,
+		RecoverWithin: o.recoverWithin, Lasting: lasting, Log: cluster.Log, Now: cluster.Now, Logf: out.Printf,
 	}
 	runErr := s.Run(ctx)
 	cluster.Close()
-	status, err = report(out, config.Log.Events(), names(faults), title, cluster.LogDir)
+	status, err = report(out, cluster.Log.Events(), names(faults), title, cluster.LogDir)
 	switch err = errors.Join(runErr, err); {
 	case status == exitViolation:
 		out.Printf("FAIL. Repeat the schedule with the same flags and -seed %d.", o.seed)
@@ -92,6 +104,9 @@ func machines(o options, dir string, out *log.Logger) (procs.Machines, error) {
 		out.Printf("Cannot use namespaces and nftables: %v", err)
 	}
 	missing := names(append(schedule.NetworkFaults(nil), schedule.DiskFaults(nil)...))
+	for _, f := range schedule.Severity(1).HardwareFaults(nil) {
+		missing = append(missing, f.Name)
+	}
 	out.Printf("Running on loopback, which leaves out these faults: %s.", strings.Join(missing, ", "))
 	return procs.Loopback(dir), nil
 }

@@ -35,6 +35,9 @@ func TestRun_BadFlags(t *testing.T) {
 		"-time 0s":                            "-time is 0s",
 		"-load NaN":                           "-load is NaN",
 		"-network wifi":                       `-network is "wifi"`,
+		"-lasting flu":                        `"flu" is not available: give one of dead`,
+		"-lasting dead -faults kill":          "-lasting cannot be combined",
+		"-lasting dead -severity 3":           "-severity is 3",
 		"60s":                                 `unexpected argument "60s"`,
 		"-network loopback -faults partition": `"partition" is not available`,
 	} {

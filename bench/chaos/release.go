@@ -19,6 +19,17 @@ import "github.com/oarlock/oarlock/bench/chaos/internal/worker"
 func main() { worker.Main() }
 `
 
+// firstRelease lacks pools, cron, discovery and the secret.
+const firstRelease = "0.1.0"
+
+// releaseFormat returns a cluster format that the release supports.
+func releaseFormat(version string) uint32 {
+	if version == firstRelease {
+		return 1
+	}
+	return 2
+}
+
 // buildRelease builds this tree's worker against a release and returns the binary's path, which is
 // in dir. An overlay adds the worker's packages to the release's source.
 func buildRelease(ctx context.Context, version, dir string) (string, error) {
@@ -56,7 +67,11 @@ func buildRelease(ctx context.Context, version, dir string) (string, error) {
 			return "", err
 		}
 	}
-	_, err = output(ctx, release, "go", "build", "-buildvcs=false", "-ldflags=-w", "-tags=release", "-overlay", overlayFile, "-o", binary, "./"+mainPackage)
+	tags := ""
+	if version == firstRelease {
+		tags = "release"
+	}
+	_, err = output(ctx, release, "go", "build", "-buildvcs=false", "-ldflags=-w", "-tags="+tags, "-overlay", overlayFile, "-o", binary, "./"+mainPackage)
 	return binary, err
 }
 

@@ -80,7 +80,7 @@ func summarize(h history.Events, faults []string) []string {
 		counts = append(counts, fmt.Sprint(injected[name], " ", name))
 	}
 	outcomes := map[history.Outcome]int{}
-	for _, e := range h.Of(history.Get, history.Put, history.Swap, history.Guarded, history.Acquire, history.Job) {
+	for _, e := range h.Of(history.Get, history.Put, history.Swap, history.Guarded, history.Acquire, history.Job, history.Request) {
 		outcomes[e.Outcome]++
 	}
 	facts := []string{
@@ -111,7 +111,7 @@ func summarize(h history.Events, faults []string) []string {
 				name, sum.Elections, sum.OwnerChanges, sum.WorstShard))
 		}
 	}
-	return facts
+	return append(facts, summarizeLasting(h)...)
 }
 
 func writeFile(path string, content func(io.Writer) error) error {

@@ -24,6 +24,7 @@ type virtualCluster struct {
 	log       *history.Log
 	only      []func(*workload.Client)
 	holds     workload.Holds
+	web       nodetest.Web
 	epoch     time.Time
 	members   []virtualMember
 	processes uint32
@@ -33,6 +34,7 @@ type virtualCluster struct {
 
 type virtualMember struct {
 	client   *workload.Client // of its latest start
+	web      *workload.Web    // of its latest start
 	stop     func()           // ends the workloads at once; nil while they do not run
 	stopping chan struct{}    // not nil during a graceful shutdown, and closed after it
 	addr     string           // the address of the next start after a move
@@ -44,6 +46,9 @@ func newVirtualCluster(t *testing.T, nodes int, o nodetest.Options, log *history
 	v := &virtualCluster{t: t, shards: o.Shards, log: log, only: only, epoch: time.Now(), members: make([]virtualMember, nodes)}
 	configure := o.Config
 	o.Config = func(i int, c *node.Config) {
+		addr := fmt.Sprintf("node-%d:%d", i, 8000+v.processes)
+		v.members[i].web = &workload.Web{Listener: v.web.Listen(addr), Dial: v.web.DialContext}
+		c.Tags = v.members[i].web.Tags()
 		if configure != nil {
 			configure(i, c)
 		}
@@ -79,7 +84,7 @@ func (v *virtualCluster) runWorkloads(i int) {
 				v.log.Add(e)
 			}
 		}},
-		Holds: &v.holds, Only: v.only,
+		Holds: &v.holds, Only: v.only, Web: v.members[i].web,
 		N: v.c.Node(i), Shards: v.shards, Load: virtualLoad, Replaces: v.members[i].replaces,
 		Term: func(shard int) uint64 { return v.c.Term(shard, i) },
 	}

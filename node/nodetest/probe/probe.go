@@ -1,6 +1,7 @@
 // Package probe opens a node for tests with real processes. The node uses the machine's clock, disk
-// and network, as with node.Open. In addition, the test can force snapshots and read Raft terms.
-// Package nodetest offers the same in virtual time. Do not use this package in production.
+// and network, as with node.Open. In addition, the test can force snapshots, slow down the disk and
+// read Raft terms. Package nodetest offers the same in virtual time. Do not use this package in
+// production.
 package probe
 
 import (
@@ -15,6 +16,7 @@ import (
 type Node struct {
 	*node.Node
 	inside env.Inspector
+	disk   *slowFS
 }
 
 // Open is like node.Open. If snapshotEntries is not zero, each replica takes a snapshot after that
@@ -24,7 +26,8 @@ func Open(ctx context.Context, c node.Config, snapshotEntries uint64) (*Node, er
 	if err != nil {
 		return nil, fmt.Errorf("open: %w", err)
 	}
-	n := &Node{}
+	n := &Node{disk: &slowFS{FS: e.FS}}
+	e.FS = n.disk
 	e.Inspect = func(i env.Inspector) { n.inside = i }
 	e.SnapshotEntries, e.KeptEntries = snapshotEntries, (snapshotEntries+4)/5
 	if n.Node, err = node.Open(env.With(ctx, e), c); err != nil {

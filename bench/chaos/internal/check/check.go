@@ -1,5 +1,5 @@
-// Package check judges a history. The checkers compare only the order of events, and never assume
-// that anything is fast, so a slow machine causes no false alarm.
+// Package check judges a history. The safety checkers compare only the order of events, and never
+// assume that anything is fast, so a slow machine causes no false alarm.
 package check
 
 import (
@@ -39,6 +39,10 @@ func All(h history.Events) (results []Result) {
 		{"gapless watches", watches},
 		{"one completion", completions},
 		{"cron in order", cronOrder},
+		{"one delivery", deliveries},
+		{"no lost update", increments},
+		{"true listings", listings},
+		{"availability", availability},
 		{"recovery", recovery},
 		{"no election storm", storms},
 	} {

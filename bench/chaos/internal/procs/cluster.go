@@ -22,6 +22,11 @@ type Config struct {
 	// Binary is the worker of this tree. Release, if not empty, is the worker of a release.
 	// Each start of a node then picks one of the two at random.
 	Binary, Release string
+	// ReleaseFormat is the newest cluster format that the release supports.
+	ReleaseFormat uint32
+	// Steady adds the workload that is measured during a lasting fault of the given Severity.
+	Steady          bool
+	Severity        schedule.Severity
 	Seed            uint64
 	Secret          []byte
 	SnapshotEntries uint64
@@ -70,6 +75,23 @@ func (c *Cluster) Faults() []schedule.Fault {
 	return append(schedule.ProcessFaults(c), c.Machines.Faults(filled)...)
 }
 
+// LastingFaults returns all lasting faults that the cluster supports.
+func (c *Cluster) LastingFaults() []schedule.LastingFault {
+	faults := c.Severity.ProcessFaults(c, c.slowDisk)
+	if hardware, ok := c.Machines.(schedule.Hardware); ok {
+		faults = append(faults, c.Severity.HardwareFaults(hardware)...)
+	}
+	return faults
+}
+
+func (c *Cluster) slowDisk(i int, on bool) {
+	if on {
+		c.members[i].process.signal(worker.SlowDisk)
+	} else {
+		c.members[i].process.signal(worker.HealDisk)
+	}
+}
+
 // Start starts node i unless it is running, and waits until it has opened.
 func (c *Cluster) Start(i int) error {
 	m := &c.members[i]
@@ -91,6 +113,7 @@ func (c *Cluster) Start(i int) error {
 	p, err := c.spawn(binary, worker.Spec{
 		Node: i, Process: c.processes, Config: config, SnapshotEntries: c.SnapshotEntries,
 		Shards: c.Shards, Load: c.Load, Replaces: m.replaces, Epoch: c.epoch,
+		Steady: c.Steady, SyncDelay: c.Severity.SyncDelay(),
 	})
 	if err != nil {
 		return err
@@ -127,14 +150,10 @@ func (c *Cluster) nodeConfig(i int, release bool) map[string]any {
 	if c.members[i].process == nil {
 		config["Bootstrap"], config["Shards"] = c.Nodes, c.Shards
 	}
-	if c.Release != "" {
-		config["Insecure"] = true // 0.1.0 has no secret, so the other nodes must accept plaintext
-	}
-	if !release {
-		config["Secret"] = c.Secret
-		if c.Release != "" {
-			config["MaxFormat"] = 1
-		}
+	plaintext := c.ReleaseFormat == 1 // 0.1.0 has no secret, so the other nodes must accept plaintext
+	config["Insecure"] = plaintext
+	if !release || !plaintext {
+		config["Secret"], config["MaxFormat"] = c.Secret, c.ReleaseFormat
 	}
 	return config
 }

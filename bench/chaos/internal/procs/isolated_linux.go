@@ -22,7 +22,8 @@ type isolated struct {
 	mount  string // where each namespace mounts its own disk
 	router *namespace
 	nodes  []*namespace
-	moves  []int // by node: how often its address has changed
+	moves  []int          // by node: how often its address has changed
+	relays map[int]*relay // by node, while its links are degraded
 }
 
 // Isolated creates machines in private namespaces, whose disks are mounted at the directory. It
@@ -32,7 +33,7 @@ func Isolated(dir string, nodes int) (Machines, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := &isolated{mount: dir, router: router, moves: make([]int, nodes)}
+	m := &isolated{mount: dir, router: router, moves: make([]int, nodes), relays: map[int]*relay{}}
 	if err := m.create(nodes); err != nil {
 		m.Close()
 		return nil, err
@@ -131,6 +132,9 @@ func (m *isolated) Reject(i int, peers []int) error {
 func (m *isolated) Heal() error { return m.router.nft("flush chain ip lab faults\n") }
 
 func (m *isolated) Close() {
+	for _, r := range m.relays {
+		r.close()
+	}
 	for _, ns := range append(m.nodes, m.router) {
 		ns.close()
 	}

@@ -5,6 +5,8 @@
 // deck, so every kind occurs before any is repeated. The seed decides their order and timing. Most
 // faults strike the current owner of a shard or the holder of a lock, so two runs with one seed are
 // similar but not equal.
+//
+// A run can instead have one lasting fault, during which all work must go on.
 package schedule
 
 import (
@@ -37,7 +39,10 @@ type Schedule struct {
 	Nodes, Shards int
 	Faults        []Fault
 	Seed          uint64
-	// Duration is the time after which no further episode starts.
+	// Lasting, if not nil, is injected instead of the episodes.
+	Lasting *LastingFault
+	// Duration is the time after which no further episode starts, or for which a lasting fault is
+	// measured.
 	Duration time.Duration
 	// RecoverWithin limits each wait for progress. The run ends if the limit is exceeded.
 	RecoverWithin time.Duration
@@ -58,6 +63,9 @@ func (s *Schedule) Run(ctx context.Context) error {
 	s.recorder = &history.Recorder{Node: history.NoNode, Now: s.Now, Emit: s.Log.Add}
 	s.rand = rand.New(rand.NewPCG(s.Seed, 0))
 	recovered, err := s.awaitRecovery(ctx)
+	if recovered && s.Lasting != nil {
+		return s.runLasting(ctx)
+	}
 	for end := s.Now() + s.Duration; recovered && sleep(ctx, s.duration(0, longestCalm)) && s.Now() < end; {
 		if err := s.episode(ctx); err != nil {
 			return err

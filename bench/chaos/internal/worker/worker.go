@@ -11,6 +11,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"os/signal"
 	"strings"
@@ -33,6 +34,9 @@ const (
 	// ExitFailed is the exit status after the node has reported an error. A panic has status 2.
 	ExitFailed = 3
 
+	// SlowDisk is the signal that makes each sync take Spec.SyncDelay, until HealDisk.
+	SlowDisk, HealDisk = syscall.SIGUSR1, syscall.SIGUSR2
+
 	shutdownTimeout = 20 * time.Second
 )
 
@@ -46,6 +50,8 @@ type Spec struct {
 	Shards          int
 	Load            float64
 	Replaces        string
+	Steady          bool // also run workload.Steady
+	SyncDelay       time.Duration
 	// Epoch is the reading of Clock at the start of the run.
 	Epoch time.Duration
 }
@@ -83,13 +89,21 @@ func run() error {
 	if err := d.Decode(&config); err != nil {
 		return fmt.Errorf("decode node.Config: %w", err)
 	}
+	web, err := listen(config.Bind)
+	if err != nil {
+		return err
+	}
 	r := recorder(spec)
-	config.Logger = logger(r)
+	config.Logger, config.Tags = logger(r), web.Tags()
 	n, err := probe.Open(context.Background(), config, spec.SnapshotEntries)
 	if err != nil {
 		return err
 	}
-	c := &workload.Client{Recorder: r, N: n.Node, Shards: spec.Shards, Load: spec.Load, Term: n.Term, Replaces: spec.Replaces}
+	c := &workload.Client{Recorder: r, N: n.Node, Web: web, Shards: spec.Shards, Load: spec.Load, Term: n.Term, Replaces: spec.Replaces}
+	if spec.Steady {
+		c.Only = append(workload.All(), workload.Steady)
+	}
+	slowOnSignal(n, spec.SyncDelay)
 	go c.Run(context.Background()) // stops with the process
 	select {
 	case <-n.Done():
@@ -102,6 +116,31 @@ func run() error {
 		config.Logger.Warn("shutdown was not graceful", "err", err)
 	}
 	return nil
+}
+
+// listen opens a port for HTTP on the host that the node binds.
+func listen(bind string) (*workload.Web, error) {
+	host, _, err := net.SplitHostPort(bind)
+	if err != nil {
+		return nil, err
+	}
+	l, err := net.Listen("tcp", net.JoinHostPort(host, "0"))
+	return &workload.Web{Listener: l, Dial: new(net.Dialer).DialContext}, err
+}
+
+// slowOnSignal lets the lab slow down and heal the node's disk.
+func slowOnSignal(n *probe.Node, delay time.Duration) {
+	signals := make(chan os.Signal, 2)
+	signal.Notify(signals, SlowDisk, HealDisk)
+	go func() { // stops with the process
+		for s := range signals {
+			if s == SlowDisk {
+				n.SlowDisk(delay)
+			} else {
+				n.SlowDisk(0)
+			}
+		}
+	}()
 }
 
 // recorder writes each event without buffering, so that the event survives a kill.

@@ -3,3 +3,6 @@
 package workload
 
 func current() []func(*Client) { return nil }
+
+// Steady needs pools and cron, so the lab refuses lasting faults beside a release.
+func Steady(*Client) { panic("the steady workload is not available in this release") }

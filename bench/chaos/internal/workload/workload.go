@@ -1,8 +1,8 @@
 // Package workload is the load that runs inside every node's process, in real and in virtual time.
 // It records what it sees and judges nothing.
 //
-// The package is also compiled against releases, with the build tag "release". A workload that
-// needs a newer API belongs in a file that this tag excludes, and in the list in current.go.
+// The package is also compiled against releases, for 0.1.0 with the build tag "release". A workload
+// that needs the API of 0.2.0 belongs in a file that this tag excludes, and in the list in current.go.
 package workload
 
 import (
@@ -23,6 +23,7 @@ const callTimeout = 2 * time.Second
 type Client struct {
 	*history.Recorder
 	N      *node.Node
+	Web    *Web
 	Shards int
 	// Load multiplies the rate of calls. 1 is the default of the lab.
 	Load float64
@@ -38,11 +39,15 @@ type Client struct {
 	tasks []func(context.Context)
 }
 
+// All returns the workloads that run by default.
+func All() []func(*Client) {
+	return append([]func(*Client){membership, terms, registers, watches, owners, locks, jobs, Forwarding}, current()...)
+}
+
 // Run runs all workloads until ctx ends.
 func (c *Client) Run(ctx context.Context) {
 	c.Record(history.Event{Kind: history.Started, Name: c.N.Addr(), Value: c.N.ID()})
-	workloads := []func(*Client){membership, terms, registers, watches, owners, locks, jobs}
-	workloads = append(workloads, current()...)
+	workloads := All()
 	if len(c.Only) > 0 {
 		workloads = c.Only
 	}

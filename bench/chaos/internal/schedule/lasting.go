@@ -1,0 +1,93 @@
+package schedule
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/oarlock/oarlock/bench/chaos/internal/history"
+)
+
+const (
+	// settleTime lets owners and partitions reach their places before a lasting fault begins.
+	settleTime = 15 * time.Second
+	// adaptTime is the part of a lasting fault that precedes the measurement.
+	adaptTime = time.Minute
+)
+
+// runLasting injects the lasting fault into the owner of shard 1, measures, heals the fault and
+// waits for recovery.
+func (s *Schedule) runLasting(ctx context.Context) error {
+	if !sleep(ctx, settleTime+s.duration(0, longestCalm)) {
+		return nil
+	}
+	f := s.Lasting
+	e := s.recorder.New(history.Event{Kind: history.Fault, Name: f.Name, Note: f.Details})
+	e.Node = s.Log.Holder(history.ShardName(1))
+	s.logf(e.Start, fmt.Sprintf("%s: node %d %s", f.Name, e.Node, f.Details))
+	err := s.measure(ctx, &cycle{phases: f.Phases, node: e.Node, now: s.Now})
+	s.recorder.Finish(e, history.OK)
+	if f.Heal != nil {
+		err = errors.Join(err, f.Heal(e.Node))
+	}
+	if err != nil {
+		return fmt.Errorf("inject %s on node %d: %w", f.Name, e.Node, err)
+	}
+	_, err = s.awaitRecovery(ctx)
+	return err
+}
+
+// measure keeps the fault going for adaptTime and Duration. The fault then continues until every
+// activity of the cluster and of the healthy nodes has made progress in the second half of Duration
+// or later.
+func (s *Schedule) measure(ctx context.Context, fault *cycle) error {
+	if err := fault.run(ctx, adaptTime); err != nil || ctx.Err() != nil {
+		return err
+	}
+	e := s.recorder.New(history.Event{Kind: history.Measured, Name: s.Lasting.Name, Outcome: history.OK})
+	s.logf(e.Start, fmt.Sprint("measuring for ", s.Duration))
+	err := fault.run(ctx, s.Duration)
+	e.End = s.Now()
+	sick := fmt.Sprintf("node %d:", fault.node)
+	for waited := time.Duration(0); err == nil && ctx.Err() == nil; waited += pollInterval {
+		stalled := slices.DeleteFunc(s.Log.Stalled(s.Nodes, e.Start+s.Duration/2), func(activity string) bool {
+			return strings.HasPrefix(activity, sick)
+		})
+		if len(stalled) == 0 || waited >= s.RecoverWithin {
+			e.Note = strings.Join(stalled, ", ")
+			break
+		}
+		err = fault.run(ctx, pollInterval)
+	}
+	if e.End-e.Start >= time.Second { // An interrupt may have left nothing to judge.
+		s.Log.Add(e)
+	}
+	return err
+}
+
+// A cycle repeats the phases of a lasting fault.
+type cycle struct {
+	phases []Phase
+	node   int
+	now    func() time.Duration
+
+	begun int           // the number of phases so far
+	next  time.Duration // when the next phase begins
+}
+
+// run continues the cycle for d, or until ctx ends.
+func (c *cycle) run(ctx context.Context, d time.Duration) error {
+	for end := c.now() + d; ctx.Err() == nil && c.now() < end; sleep(ctx, min(c.next, end)-c.now()) {
+		if c.now() >= c.next {
+			phase := c.phases[c.begun%len(c.phases)]
+			if err := phase.Begin(c.node); err != nil {
+				return err
+			}
+			c.begun, c.next = c.begun+1, c.now()+phase.Length
+		}
+	}
+	return nil
+}
