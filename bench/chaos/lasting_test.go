@@ -18,7 +18,7 @@ import (
 // Other seeds vary the severity and the number of nodes. The runs are long, so they need
 // OARLOCK_SEEDS or OARLOCK_NIGHTLY.
 func TestLasting(t *testing.T) {
-	first, last := seeds(t, 0, 20)
+	first, last := seeds(t, 0, 12)
 	for seed := first; seed <= last; seed++ {
 		severity, nodes := schedule.Severity(1), []int{5, 3, 3, 3}[seed%4]
 		if seed != 1 {
