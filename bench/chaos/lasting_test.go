@@ -11,6 +11,7 @@ import (
 	"github.com/oarlock/oarlock/bench/chaos/internal/history"
 	"github.com/oarlock/oarlock/bench/chaos/internal/schedule"
 	"github.com/oarlock/oarlock/bench/chaos/internal/workload"
+	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
@@ -43,7 +44,10 @@ func TestLasting(t *testing.T) {
 func runLasting(t *testing.T, nodes, shards int, seed uint64, workloads []func(*workload.Client), choose func(*schedule.Schedule, *virtualCluster)) history.Events {
 	var events history.Log
 	synctest.Test(t, func(t *testing.T) {
-		v := newVirtualCluster(t, nodes, nodetest.Options{Shards: shards, Seed: seed, SnapshotEntries: 1000}, &events, workloads...)
+		// nodetest hashes each replica with its history every second.
+		shortHistory := func(_ int, c *node.Config) { c.History = 200 }
+		o := nodetest.Options{Shards: shards, Seed: seed, SnapshotEntries: 1000, Config: shortHistory}
+		v := newVirtualCluster(t, nodes, o, &events, workloads...)
 		s := &schedule.Schedule{
 			Cluster: v, Nodes: nodes, Shards: shards, Seed: seed, Duration: 100 * time.Second,
 			RecoverWithin: time.Minute, Log: &events, Now: v.now, Logf: t.Logf,

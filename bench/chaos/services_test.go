@@ -68,7 +68,7 @@ func TestChecks_Services(t *testing.T) {
 func TestServices_RollingRestart(t *testing.T) {
 	t.Parallel()
 	var events history.Log
-	var began time.Duration
+	var began, ended time.Duration
 	busy := func(c *workload.Client) { c.Load = 5 }
 	synctest.Test(t, func(t *testing.T) {
 		v := newVirtualCluster(t, 3, nodetest.Options{Shards: 2}, &events, busy, workload.Forwarding, workload.Discovery, workload.Cursors)
@@ -83,13 +83,14 @@ func TestServices_RollingRestart(t *testing.T) {
 			}
 			v.c.AwaitSettled()
 		}
+		ended = v.now()
 	})
 	h := events.Events()
 	wantViolation(t, h, "")
 	succeeded := map[string]int{}
 	for _, e := range h.Of(history.Request, history.Increment) {
 		switch {
-		case e.End < began: // The cluster was starting, or the client's own process has ended.
+		case e.End < began || e.End >= ended: // The cluster was starting or stopping, or the client has exited.
 		case e.Outcome == history.OK:
 			succeeded[e.Name]++
 		case e.Kind == history.Request || e.Outcome == history.Failed:
