@@ -12,6 +12,7 @@ import (
 	goredis9 "github.com/redis/go-redis/v9"
 
 	"github.com/oarlock/oarlock/bench/internal/harness"
+	"github.com/oarlock/oarlock/bench/internal/proc"
 )
 
 func redis() harness.System {
@@ -35,7 +36,7 @@ func redis() harness.System {
 
 type redisServer struct {
 	harness.Unsupported
-	server *child // at the first member, else nil
+	server *proc.Process // at the first member, else nil
 	client *goredis9.Client
 	locks  *redsync.Redsync
 }
@@ -44,7 +45,7 @@ func openRedis(_ context.Context, m harness.Member) (harness.Server, error) {
 	s := &redisServer{}
 	if m.Index == 0 {
 		var err error
-		if s.server, err = startChild(m.Dir, "redis-server", "--port", strconv.Itoa(m.Ports[0][0]), "--bind", "127.0.0.1"); err != nil {
+		if s.server, err = startServer(m.Dir, "redis-server", "--port", strconv.Itoa(m.Ports[0][0]), "--bind", "127.0.0.1"); err != nil {
 			return nil, err
 		}
 	}
@@ -94,7 +95,7 @@ func (s *redisServer) Children() []int {
 	if s.server == nil {
 		return nil
 	}
-	return []int{s.server.cmd.Process.Pid}
+	return []int{s.server.Pid()}
 }
 
 func (s *redisServer) Shutdown(context.Context) error { return s.Close() }
@@ -102,7 +103,7 @@ func (s *redisServer) Shutdown(context.Context) error { return s.Close() }
 func (s *redisServer) Close() error {
 	err := s.client.Close()
 	if s.server != nil {
-		s.server.end()
+		stopServer(s.server)
 	}
 	return err
 }

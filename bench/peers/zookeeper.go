@@ -16,6 +16,7 @@ import (
 	"github.com/go-zookeeper/zk"
 
 	"github.com/oarlock/oarlock/bench/internal/harness"
+	"github.com/oarlock/oarlock/bench/internal/proc"
 )
 
 // zookeeperJar is where Debian's package installs the jar. Its manifest lists its dependencies.
@@ -48,7 +49,7 @@ func zookeeper() harness.System {
 
 type zookeeperServer struct {
 	harness.Unsupported
-	server *child
+	server *proc.Process
 	conn   *zk.Conn
 	addr   string
 }
@@ -70,13 +71,13 @@ func openZookeeper(_ context.Context, m harness.Member) (harness.Server, error) 
 	if err != nil {
 		return nil, err
 	}
-	server, err := startChild(m.Dir, "java", "-cp", zookeeperJar, "org.apache.zookeeper.server.quorum.QuorumPeerMain", file)
+	server, err := startServer(m.Dir, "java", "-cp", zookeeperJar, "org.apache.zookeeper.server.quorum.QuorumPeerMain", file)
 	if err != nil {
 		return nil, err
 	}
 	s := &zookeeperServer{server: server, addr: m.Addr(m.Index, 0)}
 	if s.conn, _, err = zk.Connect([]string{s.addr}, m.TTL, zk.WithLogInfo(false)); err != nil {
-		server.end()
+		stopServer(server)
 		return nil, err
 	}
 	return s, nil
@@ -85,7 +86,7 @@ func openZookeeper(_ context.Context, m harness.Member) (harness.Server, error) 
 func (s *zookeeperServer) Ready(ctx context.Context) error {
 	for s.conn.State() != zk.StateHasSession {
 		select {
-		case <-s.server.gone:
+		case <-s.server.Done():
 			return errors.New("the server has ended")
 		default:
 		}
@@ -187,13 +188,13 @@ func (s *zookeeperServer) Watch(ctx context.Context, shard int, prefix string, h
 	}
 }
 
-func (s *zookeeperServer) Children() []int { return []int{s.server.cmd.Process.Pid} }
+func (s *zookeeperServer) Children() []int { return []int{s.server.Pid()} }
 
 // Shutdown ends the session, which immediately releases what it holds, and then stops the server.
 func (s *zookeeperServer) Shutdown(context.Context) error { return s.Close() }
 
 func (s *zookeeperServer) Close() error {
 	s.conn.Close()
-	s.server.end()
+	stopServer(s.server)
 	return nil
 }

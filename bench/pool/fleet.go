@@ -5,12 +5,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"time"
+
+	"github.com/oarlock/oarlock/bench/internal/proc"
 )
 
 const (
@@ -21,37 +20,17 @@ const (
 // A process is a child, with its last status. It can be restarted in the same directory.
 type process struct {
 	status
-	config  childConfig
-	cmd     *exec.Cmd // nil while it is down
-	orders  io.WriteCloser
-	answers *json.Decoder
+	config childConfig
+	child  *proc.Process // nil while it is down
 }
 
 // start starts the process and waits until it listens. It keeps its address across restarts.
-func (p *process) start() error {
-	binary, err := os.Executable()
-	if err != nil {
-		return err
-	}
-	log, err := os.OpenFile(p.config.Dir+".log", os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	defer log.Close()
+func (p *process) start() (err error) {
 	config, _ := json.Marshal(p.config) // Strings and an integer always encode.
-	cmd := exec.Command(binary, "-child", string(config))
-	cmd.Stderr = log
-	if p.orders, err = cmd.StdinPipe(); err != nil {
+	cmd := proc.Self(context.Background(), "-child", string(config))
+	if p.child, err = proc.Start(cmd, proc.Options{Log: p.config.Dir + ".log"}); err != nil {
 		return err
 	}
-	out, err := cmd.StdoutPipe()
-	if err != nil {
-		return err
-	}
-	if err := cmd.Start(); err != nil {
-		return err
-	}
-	p.cmd, p.answers = cmd, json.NewDecoder(out)
 	err = p.tell(orderStatus)
 	p.config.Bind = p.Addr
 	return err
@@ -60,9 +39,9 @@ func (p *process) start() error {
 // tell sends an order and stores the status with which the process answers.
 func (p *process) tell(order string) error {
 	p.status = status{}
-	err := json.NewEncoder(p.orders).Encode(order)
+	err := p.child.Send(order)
 	if err == nil {
-		err = p.answers.Decode(&p.status)
+		err = p.child.Receive(&p.status)
 	}
 	if err == nil && p.Err != "" {
 		err = errors.New(p.Err)
@@ -75,14 +54,13 @@ func (p *process) tell(order string) error {
 
 // exit lets the process finish its requests and exit.
 func (p *process) exit() {
-	_ = p.orders.Close()
-	_ = p.cmd.Wait() // The benchmark judges requests and partitions, not exits.
-	p.cmd = nil
+	p.child.Stop(nil, patience)
+	p.child = nil
 }
 
 func (p *process) kill() {
-	_ = p.cmd.Process.Kill() // An error means that it has exited.
-	p.exit()
+	p.child.Kill()
+	p.child = nil
 }
 
 // A fleet is the processes of a run.
@@ -115,7 +93,7 @@ func (f *fleet) close() {
 
 // up returns the processes that run.
 func up(lists ...[]*process) []*process {
-	return slices.DeleteFunc(slices.Concat(lists...), func(p *process) bool { return p.cmd == nil })
+	return slices.DeleteFunc(slices.Concat(lists...), func(p *process) bool { return p.child == nil })
 }
 
 func (f *fleet) tellAll(order string) error {

@@ -84,7 +84,7 @@ func (r *run) begin(ctx context.Context) error {
 // usage returns the mean CPU time, and the mean memory in MiB, of some processes.
 func usage(list []*process) (cpu time.Duration, memory float64, err error) {
 	for _, p := range list {
-		c, m, err := harness.Usage(p.cmd.Process.Pid)
+		c, m, err := harness.Usage(p.child.Pid())
 		if err != nil {
 			return 0, 0, err
 		}

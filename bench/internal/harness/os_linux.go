@@ -11,14 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// childAttr puts a process in its own process group, so that a terminal interrupt reaches only the
-// parent, which then ends its children. If the parent is killed, the kernel kills the process.
-func childAttr() *syscall.SysProcAttr {
-	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
-}
-
 // freeze stops a process without closing its connections.
-func freeze(p *os.Process) error { return p.Signal(syscall.SIGSTOP) }
+func freeze(p *process) error { return p.Signal(syscall.SIGSTOP) }
 
 // cpuOf returns the CPU time of all of a process's threads. The ID of that clock is ^pid<<3 | 2;
 // see clock_getcpuclockid(3).

@@ -5,15 +5,13 @@ package harness
 import (
 	"errors"
 	"os"
-	"syscall"
 	"time"
 )
 
-func childAttr() *syscall.SysProcAttr { return nil }
+func freeze(*process) error { return errors.ErrUnsupported }
 
-func freeze(*os.Process) error { return errors.ErrUnsupported }
-
-// CPU time and memory of other processes are measured on Linux only; elsewhere they are 0 and not printed.
+// CPU time and memory of other processes are measured on Linux only; elsewhere they are 0 and not
+// printed.
 func cpuOf(int) (time.Duration, error) { return 0, nil }
 func memoryOf(int) (int64, error)      { return 0, nil }
 

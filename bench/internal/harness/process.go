@@ -7,10 +7,11 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/oarlock/oarlock/bench/internal/proc"
 )
 
 // Environment variables that give a worker its system and the file for its profile.
@@ -19,53 +20,32 @@ const (
 	profileEnv = "OARLOCK_BENCH_PROFILE"
 )
 
-// patience is how long a process may take to end by itself once its stdin is closed.
-const patience = 5 * time.Second
+// exitTimeout is how long a process may take to end by itself once its stdin is closed.
+const exitTimeout = 5 * time.Second
 
 // A process is one run of a worker, seen from the parent. It is safe for concurrent use.
 type process struct {
-	cmd  *exec.Cmd
-	log  string        // the file that its stderr is appended to
-	gone chan struct{} // closed when it has exited and all its answers were delivered
+	*proc.Process
+	log string // the file that its stderr is appended to
 
-	mu      sync.Mutex // guards what follows, and writing to stdin
-	stdin   io.WriteCloser
-	last    int // the ID of the last order
+	mu      sync.Mutex // guards what follows
+	last    int        // the ID of the last order
 	waiting map[int]chan<- answer
 }
 
-// startProcess starts a worker for a system. If the parent is killed, the kernel kills the worker
-// when the thread that started it exits.
-func startProcess(system, log string) (*process, error) {
-	binary, err := os.Executable()
-	if err != nil {
+// startProcess starts a worker for a system.
+func startProcess(system, log string) (p *process, err error) {
+	p = &process{log: log, waiting: map[int]chan<- answer{}}
+	cmd := proc.Self(context.Background())
+	cmd.Env = append(os.Environ(), workerEnv+"="+system)
+	if p.Process, err = proc.Start(cmd, proc.Options{Log: log, Read: p.listen}); err != nil {
 		return nil, err
 	}
-	file, err := os.OpenFile(log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		return nil, err
-	}
-	defer file.Close()
-	p := &process{cmd: exec.Command(binary), log: log, gone: make(chan struct{}), waiting: map[int]chan<- answer{}}
-	p.cmd.Env = append(os.Environ(), workerEnv+"="+system)
-	p.cmd.Stderr, p.cmd.SysProcAttr = file, childAttr()
-	if p.stdin, err = p.cmd.StdinPipe(); err != nil {
-		return nil, err
-	}
-	stdout, err := p.cmd.StdoutPipe()
-	if err != nil {
-		return nil, err
-	}
-	if err := p.cmd.Start(); err != nil {
-		return nil, fmt.Errorf("start a process for %s: %w", system, err)
-	}
-	go p.listen(stdout) // stops when the process ends, which end waits for
 	return p, nil
 }
 
 // listen delivers answers to the waiting callers.
 func (p *process) listen(stdout io.Reader) {
-	defer close(p.gone)
 	for d := json.NewDecoder(stdout); ; {
 		var a answer
 		if err := d.Decode(&a); err != nil {
@@ -79,7 +59,6 @@ func (p *process) listen(stdout io.Reader) {
 			to <- a
 		}
 	}
-	_ = p.cmd.Wait() // the status does not matter: waiting callers learn of the exit
 }
 
 // ask sends an order and waits for the answer. The error wraps errors.ErrUnsupported if the system
@@ -90,7 +69,7 @@ func (p *process) ask(ctx context.Context, o order) (answer, error) {
 	p.last++
 	o.ID = p.last
 	p.waiting[o.ID] = heard
-	err := json.NewEncoder(p.stdin).Encode(o)
+	err := p.Send(o)
 	p.mu.Unlock()
 	if err != nil {
 		return answer{}, p.died(o.Do)
@@ -98,7 +77,7 @@ func (p *process) ask(ctx context.Context, o order) (answer, error) {
 	select {
 	case a := <-heard:
 		return a, a.failure(o.Do)
-	case <-p.gone:
+	case <-p.Done():
 	case <-ctx.Done():
 		return answer{}, fmt.Errorf("%s: %w", o.Do, context.Cause(ctx))
 	}
@@ -130,22 +109,5 @@ func (p *process) died(do string) error {
 	return fmt.Errorf("%s: the process has ended:\n%s", do, strings.Join(lines[max(0, len(lines)-8):], "\n"))
 }
 
-// kill ends the process without warning and waits until it is gone.
-func (p *process) kill() {
-	_ = p.cmd.Process.Kill() // an error means that the process has already exited
-	<-p.gone
-}
-
-// end asks the process to end, and kills it if it does not.
-func (p *process) end() {
-	p.mu.Lock()
-	_ = p.stdin.Close()
-	p.mu.Unlock()
-	t := time.NewTimer(patience)
-	defer t.Stop()
-	select {
-	case <-p.gone:
-	case <-t.C:
-		p.kill()
-	}
-}
+// end asks the process to exit, and kills it if it does not.
+func (p *process) end() { p.Stop(nil, exitTimeout) }

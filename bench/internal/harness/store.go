@@ -108,7 +108,7 @@ func (c *cluster) fill(ctx context.Context, r *results, k Case, each int) (usage
 // the start it waits for the others to take over the member's shards, and afterwards for the
 // cluster to settle.
 func (c *cluster) restart(ctx context.Context, i int) (time.Duration, error) {
-	c.members[i].kill()
+	c.members[i].Kill()
 	if err := pause(ctx, 4*c.spec.Election); err != nil {
 		return 0, err
 	}

@@ -88,10 +88,10 @@ func (c *Cluster) Leaders(ctx context.Context) ([]int, error) {
 }
 
 // Pid returns the process ID of member i.
-func (c *Cluster) Pid(i int) int { return c.c.members[i].cmd.Process.Pid }
+func (c *Cluster) Pid(i int) int { return c.c.members[i].Pid() }
 
 // Kill ends member i without warning.
-func (c *Cluster) Kill(i int) { c.c.members[i].kill() }
+func (c *Cluster) Kill(i int) { c.c.members[i].Kill() }
 
 // Shutdown stops member i gracefully and waits until it has exited.
 func (c *Cluster) Shutdown(ctx context.Context, i int) error {

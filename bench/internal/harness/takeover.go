@@ -176,10 +176,10 @@ func (d *departure) measure(ctx context.Context, r *results, h heirs, how fault)
 	switch how {
 	case killed:
 		workload = TakeoverOwner
-		victim.kill()
+		victim.Kill()
 	case frozen:
-		workload, err = TakeoverSilent, freeze(victim.cmd.Process)
-		defer victim.kill()
+		workload, err = TakeoverSilent, freeze(victim)
+		defer victim.Kill()
 	case graceful:
 		_, err = victim.ask(ctx, order{Do: doShutdown})
 	}
@@ -198,7 +198,7 @@ func (d *departure) measure(ctx context.Context, r *results, h heirs, how fault)
 		r.took(c.system.Name, c.timing(TakeoverLock), took)
 	}
 	if how == frozen {
-		victim.kill()
+		victim.Kill()
 	}
 	victim.end()
 	begun = time.Now()

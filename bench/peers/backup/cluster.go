@@ -4,16 +4,15 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
-	"syscall"
+	"sync"
 	"time"
+
+	"github.com/oarlock/oarlock/bench/internal/proc"
 )
 
 // A cluster is the member processes of one system, with its results.
@@ -59,7 +58,7 @@ func (c *cluster) start(ctx context.Context) error {
 // askAll sends all members a request at once, and returns the sum of their lost leases.
 func (c *cluster) askAll(op string) (lost uint64, err error) {
 	for _, p := range c.members {
-		if err := p.in.Encode(request{Op: op}); err != nil {
+		if err := p.Send(request{Op: op}); err != nil {
 			return 0, err
 		}
 	}
@@ -95,59 +94,36 @@ func (c *cluster) leasesLost() (lost struct{ backup, restore uint64 }) {
 }
 
 func (c *cluster) stop() {
+	var wg sync.WaitGroup
 	for _, p := range c.members {
-		_ = p.stdin.Close()
+		wg.Go(p.stop) // Stops when the process has exited.
 	}
-	for _, p := range c.members {
-		p.stop()
-	}
+	wg.Wait()
 	c.members = nil
 }
 
 // A process is a child that answers requests in order.
-type process struct {
-	cmd   *exec.Cmd
-	stdin io.Closer
-	in    *json.Encoder
-	out   *json.Decoder
-}
+type process struct{ *proc.Process }
 
 func startProcess(ctx context.Context, s settings, system string, index int) (*process, error) {
-	self, err := os.Executable()
-	if err != nil {
-		return nil, err
-	}
-	cmd := exec.CommandContext(ctx, self, "-child", system, "-index", strconv.Itoa(index), "-dir", s.dir,
+	cmd := proc.Self(ctx, "-child", system, "-index", strconv.Itoa(index), "-dir", s.dir,
 		"-mib", strconv.Itoa(s.mib), "-value", strconv.Itoa(s.value), "-port", strconv.Itoa(s.port))
-	cmd.Stderr, cmd.SysProcAttr = os.Stderr, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	stdin, err := cmd.StdinPipe()
-	if err != nil {
-		return nil, err
-	}
-	stdout, err := cmd.StdoutPipe()
-	if err != nil {
-		return nil, err
-	}
-	return &process{cmd, stdin, json.NewEncoder(stdin), json.NewDecoder(stdout)}, cmd.Start()
+	p, err := proc.Start(cmd, proc.Options{})
+	return &process{p}, err
 }
 
 func (p *process) ask(q request) (reply, error) {
-	if err := p.in.Encode(q); err != nil {
+	if err := p.Send(q); err != nil {
 		return reply{}, err
 	}
 	return p.reply()
 }
 
 func (p *process) reply() (r reply, err error) {
-	if err := p.out.Decode(&r); err != nil {
+	if err := p.Receive(&r); err != nil {
 		return r, fmt.Errorf("a process has ended: %w", err)
 	}
 	return r, nil
 }
 
-func (p *process) stop() {
-	_ = p.stdin.Close()
-	kill := time.AfterFunc(10*time.Second, func() { _ = p.cmd.Process.Kill() })
-	defer kill.Stop()
-	_ = p.cmd.Wait() // The child has printed its error.
-}
+func (p *process) stop() { p.Stop(nil, 10*time.Second) }

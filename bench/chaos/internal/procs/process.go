@@ -14,13 +14,14 @@ import (
 
 	"github.com/oarlock/oarlock/bench/chaos/internal/history"
 	"github.com/oarlock/oarlock/bench/chaos/internal/worker"
+	"github.com/oarlock/oarlock/bench/internal/proc"
 )
 
 // A process is one run of a worker.
 type process struct {
-	cmd    *exec.Cmd
-	opened chan string   // receives the node's address
-	exited chan struct{} // closed once all events are in the log
+	child  *proc.Process
+	opened chan string     // receives the node's address
+	exited <-chan struct{} // closed once all events are in the log
 
 	killed   atomic.Bool // the lab has sent SIGKILL
 	stopping atomic.Bool // the lab has sent SIGTERM
@@ -38,28 +39,23 @@ func (c *Cluster) spawn(binary string, spec worker.Spec) (*process, error) {
 	if _, err := fmt.Fprintf(logFile, "--- %.1fs: starting %s\n", c.Now().Seconds(), filepath.Base(binary)); err != nil {
 		return nil, err
 	}
-	p := &process{cmd: exec.Command(binary), opened: make(chan string, 1), exited: make(chan struct{})}
-	p.cmd.Env, p.cmd.Stderr, p.cmd.SysProcAttr = append(os.Environ(), worker.Variable+"=1"), logFile, childAttributes()
-	in, err := p.cmd.StdinPipe()
+	p, cmd := &process{opened: make(chan string, 1)}, exec.Command(binary)
+	cmd.Env, cmd.SysProcAttr = append(os.Environ(), worker.Variable+"=1"), childAttributes()
+	p.child, err = proc.Start(cmd, proc.Options{
+		Log:   path,
+		Start: func(cmd *exec.Cmd) error { return c.Machines.Start(spec.Node, cmd) },
+		Read:  func(out io.Reader) { p.collect(out, c.Log) },
+		Exited: func(state *os.ProcessState) {
+			if !p.expects(state.ExitCode()) {
+				c.crashed(spec.Node, fmt.Sprintf("%s; see %s", state, path))
+			}
+		},
+	})
 	if err != nil {
 		return nil, err
 	}
-	out, err := p.cmd.StdoutPipe()
-	if err != nil {
-		return nil, err
-	}
-	if err := c.Machines.Start(spec.Node, p.cmd); err != nil {
-		return nil, err
-	}
-	_ = json.NewEncoder(in).Encode(spec) // fails only if the process has exited, which is reported
-
-	go func() { // stops when the process has exited
-		defer close(p.exited)
-		p.collect(out, c.Log)
-		if cause := p.wait(); cause != "" {
-			c.crashed(spec.Node, fmt.Sprintf("%s; see %s", cause, path))
-		}
-	}()
+	p.exited = p.child.Done()
+	_ = p.child.Send(spec) // fails only if the process has exited, which is reported
 	return p, nil
 }
 
@@ -77,15 +73,9 @@ func (p *process) collect(out io.Reader, log *history.Log) {
 	}
 }
 
-// wait waits for the process. It returns how the process ended, unless a fault explains that. No
-// fault explains a panic.
-func (p *process) wait() (cause string) {
-	_ = p.cmd.Wait() // ProcessState has the result
-	switch status := p.cmd.ProcessState.ExitCode(); {
-	case status == -1 && p.killed.Load(), status == 0 && p.stopping.Load(), status == worker.ExitFailed && p.mayFail.Load():
-		return ""
-	}
-	return p.cmd.ProcessState.String()
+// expects reports whether a fault explains the exit status. No fault explains a panic.
+func (p *process) expects(status int) bool {
+	return status == -1 && p.killed.Load() || status == 0 && p.stopping.Load() || status == worker.ExitFailed && p.mayFail.Load()
 }
 
 func (p *process) running() bool {
@@ -102,25 +92,16 @@ func (p *process) running() bool {
 
 func (p *process) signal(s syscall.Signal) {
 	if p.running() {
-		_ = p.cmd.Process.Signal(s) // fails only if the process has exited
+		_ = p.child.Signal(s) // fails only if the process has exited
 	}
 }
 
 func (p *process) kill() {
 	if p.running() {
 		p.killed.Store(true)
-		p.signal(syscall.SIGKILL)
-		<-p.exited
+		p.child.Kill()
 	}
 }
 
 // abort ends a process that hangs. It dumps its goroutines to the log, and counts as crashed.
-func (p *process) abort() {
-	p.signal(syscall.SIGQUIT)
-	select {
-	case <-p.exited:
-	case <-time.After(time.Minute):
-		p.signal(syscall.SIGKILL)
-		<-p.exited
-	}
-}
+func (p *process) abort() { p.child.Stop(syscall.SIGQUIT, time.Minute) }
