@@ -2,23 +2,21 @@ package rig
 
 import (
 	"encoding/json"
+	"io"
 	"os"
 	"os/exec"
 	"sync"
 	"sync/atomic"
 
 	"github.com/oarlock/oarlock/node/internal/compat/worker/protocol"
+	"github.com/oarlock/oarlock/node/internal/testproc"
 )
 
 // A process is one run of a worker. It is safe for concurrent use.
 type process struct {
-	cmd     *exec.Cmd
-	exited  chan struct{}
+	child   *testproc.Process
 	lastID  atomic.Uint64
 	pending sync.Map // chan protocol.Reply by request ID
-
-	mu    sync.Mutex // guards stdin
-	stdin *json.Encoder
 }
 
 // startProcess starts a worker and appends its standard error to the log file.
@@ -28,31 +26,17 @@ func startProcess(binary, log string) (*process, error) {
 		return nil, err
 	}
 	defer file.Close()
-	p := &process{cmd: exec.Command(binary), exited: make(chan struct{})}
-	p.cmd.Stderr = file
-	stdin, err := p.cmd.StdinPipe()
-	if err != nil {
-		return nil, err
-	}
-	stdout, err := p.cmd.StdoutPipe()
-	if err != nil {
-		return nil, err
-	}
-	if err := p.cmd.Start(); err != nil {
-		return nil, err
-	}
-	p.stdin = json.NewEncoder(stdin)
-	go p.read(json.NewDecoder(stdout)) // stops when the process exits, which kill waits for
-	return p, nil
+	p, cmd := new(process), exec.Command(binary)
+	cmd.Stderr = file
+	p.child, err = testproc.Start(cmd, p.read)
+	return p, err
 }
 
-func (p *process) read(stdout *json.Decoder) {
-	defer close(p.exited)
-	for {
+func (p *process) read(stdout io.Reader) {
+	for replies := json.NewDecoder(stdout); ; {
 		var r protocol.Reply
-		if stdout.Decode(&r) != nil {
-			_ = p.cmd.Wait() // the log has the cause
-			return
+		if replies.Decode(&r) != nil {
+			return // the log has the cause
 		}
 		if waiter, ok := p.pending.Load(r.ID); ok {
 			waiter.(chan protocol.Reply) <- r
@@ -66,21 +50,16 @@ func (p *process) do(q protocol.Request) protocol.Reply {
 	reply := make(chan protocol.Reply, 1)
 	p.pending.Store(q.ID, reply)
 	defer p.pending.Delete(q.ID)
-	p.mu.Lock()
-	err := p.stdin.Encode(q)
-	p.mu.Unlock()
-	if err != nil {
+	// Encode writes once, and an os.File serialises its writes.
+	if err := json.NewEncoder(p.child.Stdin).Encode(q); err != nil {
 		return protocol.Reply{Kind: protocol.Unavailable, Err: "the process is not running: " + err.Error()}
 	}
 	select {
 	case r := <-reply:
 		return r
-	case <-p.exited:
+	case <-p.child.Done:
 		return protocol.Reply{Kind: protocol.Unknown, Err: "the process exited"}
 	}
 }
 
-func (p *process) kill() {
-	_ = p.cmd.Process.Kill() // fails only if the process has exited
-	<-p.exited
-}
+func (p *process) kill() { p.child.Kill() }

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
+	"github.com/oarlock/oarlock/node/internal/testproc"
 )
 
 // Environment variables that make this test binary play a role instead of running tests. The value
@@ -42,11 +43,7 @@ func TestMain(m *testing.M) {
 }
 
 // A selfProc is one child process that runs this test binary.
-type selfProc struct {
-	cmd   *exec.Cmd
-	stdin io.Closer
-	heard chan struct{} // closed when all that it said was heard
-}
+type selfProc struct{ *testproc.Process }
 
 // startSelf starts this binary in the role that the environment selects, and passes each line of
 // its output to hear.
@@ -56,38 +53,28 @@ func startSelf(t *testing.T, hear func(line string), environment ...string) *sel
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &selfProc{cmd: exec.Command(self), heard: make(chan struct{})}
-	p.cmd.Env = append(os.Environ(), environment...)
-	p.cmd.Stderr = os.Stderr
-	stdin, err1 := p.cmd.StdinPipe()
-	stdout, err2 := p.cmd.StdoutPipe()
-	if err1 != nil || err2 != nil {
-		t.Fatal(err1, err2)
-	}
-	p.stdin = stdin
-	if err := p.cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	go func() { // stops when the process has ended
-		defer close(p.heard)
+	cmd := exec.Command(self)
+	cmd.Env, cmd.Stderr = append(os.Environ(), environment...), os.Stderr
+	p, err := testproc.Start(cmd, func(stdout io.Reader) {
 		for lines := bufio.NewScanner(stdout); lines.Scan(); {
 			hear(lines.Text())
 		}
-	}()
-	return p
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &selfProc{p}
 }
 
 func (p *selfProc) signal(t *testing.T, s os.Signal) {
 	t.Helper()
-	if err := p.cmd.Process.Signal(s); err != nil {
+	if err := p.Signal(s); err != nil {
 		t.Fatal(err)
 	}
 }
 
 // end makes the process exit, even if a signal has stopped it, and waits for it.
 func (p *selfProc) end() error {
-	_ = p.cmd.Process.Signal(syscall.SIGCONT)
-	p.stdin.Close()
-	<-p.heard
-	return p.cmd.Wait()
+	_ = p.Signal(syscall.SIGCONT)
+	return p.Stop()
 }
