@@ -73,7 +73,7 @@ func (s *dragonboatServer) Ready(ctx context.Context) error {
 			shard++
 			continue
 		}
-		if err := sleep(ctx, 5*time.Millisecond); err != nil {
+		if err := harness.Sleep(ctx, 5*time.Millisecond); err != nil {
 			return err
 		}
 	}

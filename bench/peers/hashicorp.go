@@ -102,7 +102,7 @@ func (s *hashicorpServer) Ready(ctx context.Context) error {
 		if _, id := s.raft.LeaderWithID(); id != "" {
 			return nil
 		}
-		if err := sleep(ctx, 5*time.Millisecond); err != nil {
+		if err := harness.Sleep(ctx, 5*time.Millisecond); err != nil {
 			return err
 		}
 	}
@@ -196,14 +196,3 @@ func (m *machine) Persist(sink raft.SnapshotSink) error {
 }
 
 func (m *machine) Release() {}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}

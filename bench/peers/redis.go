@@ -56,7 +56,7 @@ func openRedis(_ context.Context, m harness.Member) (harness.Server, error) {
 
 func (s *redisServer) Ready(ctx context.Context) error {
 	for s.client.Ping(ctx).Err() != nil {
-		if err := sleep(ctx, 5*time.Millisecond); err != nil {
+		if err := harness.Sleep(ctx, 5*time.Millisecond); err != nil {
 			return err
 		}
 	}

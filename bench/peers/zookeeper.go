@@ -90,7 +90,7 @@ func (s *zookeeperServer) Ready(ctx context.Context) error {
 			return errors.New("the server has ended")
 		default:
 		}
-		if err := sleep(ctx, 5*time.Millisecond); err != nil {
+		if err := harness.Sleep(ctx, 5*time.Millisecond); err != nil {
 			return err
 		}
 	}

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/oarlock/oarlock/bench/internal/harness"
 )
 
 const (
@@ -50,7 +52,7 @@ func startClients(ctx context.Context, workers []*process) *clients {
 	ctx, c.stop = context.WithCancel(ctx)
 	for range clientCount {
 		c.running.Go(func() { // Stops at finish, or with ctx.
-			for sleep(ctx, clientPause) == nil {
+			for harness.Sleep(ctx, clientPause) == nil {
 				c.send()
 			}
 		})

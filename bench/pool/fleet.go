@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/oarlock/oarlock/bench/internal/harness"
 	"github.com/oarlock/oarlock/bench/internal/proc"
 )
 
@@ -114,7 +115,7 @@ func (f *fleet) await(ctx context.Context, what string, cond func() bool) error 
 		if time.Since(began) > patience {
 			return fmt.Errorf("waited %v for %s", patience, what)
 		}
-		if err := sleep(ctx, pollInterval); err != nil {
+		if err := harness.Sleep(ctx, pollInterval); err != nil {
 			return err
 		}
 	}
@@ -159,12 +160,3 @@ func sum[T int | uint64 | float64](list []*process, value func(*process) T) (tot
 func starts(p *process) int      { return p.Starts }
 func entries(p *process) uint64  { return p.Entries }
 func requests(p *process) uint64 { return p.Requests }
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}

@@ -95,13 +95,13 @@ func usage(list []*process) (cpu time.Duration, memory float64, err error) {
 
 func (r *run) idle(ctx context.Context) error {
 	// The shards of a new cluster move to their preferred owners in its first seconds.
-	if err := errors.Join(sleep(ctx, 10*time.Second), r.tellAll(orderStatus)); err != nil {
+	if err := errors.Join(harness.Sleep(ctx, 10*time.Second), r.tellAll(orderStatus)); err != nil {
 		return err
 	}
 	logged, sent := sum(r.replicas, entries), sum(r.workers, requests)
 	replicaBefore, _, err1 := usage(r.replicas)
 	workerBefore, _, err2 := usage(r.workers)
-	err3 := sleep(ctx, r.o.idle)
+	err3 := harness.Sleep(ctx, r.o.idle)
 	replicaCPU, replicaMemory, err4 := usage(r.replicas)
 	workerCPU, workerMemory, err5 := usage(r.workers)
 	if err := errors.Join(err1, err2, err3, err4, err5, r.tellAll(orderStatus)); err != nil {
@@ -213,7 +213,7 @@ func (r *run) skew(ctx context.Context) error {
 		return err
 	}
 	before, moves := imbalance(), sum(r.workers, starts)
-	if err := sleep(ctx, skewTime); err != nil {
+	if err := harness.Sleep(ctx, skewTime); err != nil {
 		return err
 	}
 	if err := r.await(ctx, "all partitions", func() bool { total, _, _ := r.counts(); return total == r.size }); err != nil {

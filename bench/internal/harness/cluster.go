@@ -99,7 +99,7 @@ func (c *cluster) leaders(ctx context.Context, n int) ([]int, error) {
 		if known == n {
 			return leader, nil
 		}
-		if err := pause(ctx, 20*time.Millisecond); err != nil {
+		if err := Sleep(ctx, 20*time.Millisecond); err != nil {
 			return nil, fmt.Errorf("wait until all of %d shards have a leader: %w", n, err)
 		}
 	}
@@ -160,7 +160,7 @@ func (c *cluster) settle(ctx context.Context) (time.Duration, error) {
 	last := first
 	for begun := time.Now(); time.Since(begun) < mostSettling; {
 		before := time.Now()
-		if err := pause(ctx, settled); err != nil {
+		if err := Sleep(ctx, settled); err != nil {
 			return 0, err
 		}
 		now, err := c.usage(ctx)
@@ -255,17 +255,6 @@ func (c *cluster) usage(ctx context.Context) (all usage, err error) {
 		all.add(*a.Usage)
 	}
 	return all, nil
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }
 
 // Ports are chosen below the ephemeral range, so that no outgoing connection takes a port while its

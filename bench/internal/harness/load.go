@@ -59,12 +59,8 @@ func (w window) has(t time.Time) bool { return !t.Before(w.begin) && t.Before(w.
 
 // cpuAt waits until t and returns the CPU time used so far.
 func (w window) cpuAt(ctx context.Context, s Server, t time.Time) (time.Duration, error) {
-	timer := time.NewTimer(time.Until(t))
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-		return 0, context.Cause(ctx)
+	if err := Sleep(ctx, time.Until(t)); err != nil {
+		return 0, err
 	}
 	u, err := used(s)
 	return u.CPU, err

@@ -219,7 +219,7 @@ func held(locks int, length time.Duration) measure {
 // rest measures an idle cluster, per member.
 func (c *cluster) rest(ctx context.Context, r *results, k Case, memory string, length time.Duration, without int64) error {
 	k.Nodes, k.Shards = c.spec.Nodes, c.spec.Shards
-	if err := pause(ctx, length/2); err != nil { // let the last load's background work finish
+	if err := Sleep(ctx, length/2); err != nil { // let the last load's background work finish
 		return err
 	}
 	begun := time.Now()
@@ -227,7 +227,7 @@ func (c *cluster) rest(ctx context.Context, r *results, k Case, memory string, l
 	if err != nil {
 		return err
 	}
-	if err := pause(ctx, length); err != nil {
+	if err := Sleep(ctx, length); err != nil {
 		return err
 	}
 	after, err := c.usage(ctx)

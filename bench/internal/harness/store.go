@@ -109,7 +109,7 @@ func (c *cluster) fill(ctx context.Context, r *results, k Case, each int) (usage
 // cluster to settle.
 func (c *cluster) restart(ctx context.Context, i int) (time.Duration, error) {
 	c.members[i].Kill()
-	if err := pause(ctx, 4*c.spec.Election); err != nil {
+	if err := Sleep(ctx, 4*c.spec.Election); err != nil {
 		return 0, err
 	}
 	begun := time.Now()

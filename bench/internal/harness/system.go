@@ -112,3 +112,12 @@ func (Unsupported) Lead(context.Context, int, string) error { return errors.ErrU
 
 // Children returns no processes.
 func (Unsupported) Children() []int { return nil }
+
+// Sleep waits for d or until ctx ends. It returns the cause if ctx has ended.
+func Sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+	return context.Cause(ctx)
+}

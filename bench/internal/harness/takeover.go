@@ -135,7 +135,7 @@ func (d *departure) prepare(ctx context.Context, how fault) (h heirs, err error)
 	for i := range d.led {
 		h.shards = append(h.shards, d.succession(ctx, order{Do: doLead, Name: d.name, Shards: d.led[i : i+1]}))
 	}
-	if err := pause(ctx, wait); err != nil {
+	if err := Sleep(ctx, wait); err != nil {
 		return h, err
 	}
 	for _, got := range h.shards {

@@ -204,7 +204,7 @@ func persist(ctx context.Context, f func() error) error {
 			return err
 		}
 		fmt.Fprintln(os.Stderr, "again:", err)
-		if pause(ctx, 10*time.Millisecond) != nil {
+		if Sleep(ctx, 10*time.Millisecond) != nil {
 			return err
 		}
 	}

@@ -235,12 +235,4 @@ func (t *trial) span(d time.Duration) time.Duration {
 }
 
 // sleep waits for d, and reports whether ctx is still live.
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
-}
+func sleep(ctx context.Context, d time.Duration) bool { return harness.Sleep(ctx, d) == nil }
