@@ -147,11 +147,7 @@ func (f *Feed) changeSources() []string {
 		}
 		ranks[rank] = append(ranks[rank], id)
 	}
-	var out []string
-	for _, ids := range ranks {
-		out = append(out, ids...)
-	}
-	return out
+	return slices.Concat(ranks...)
 }
 
 // localChanges answers q from the local replica, long-polling for the first change if q asks for

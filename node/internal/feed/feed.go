@@ -235,13 +235,14 @@ func (f *Feed) pollRemote() {
 			from, skip = page.GetRevision()+1, 0
 			f.Reset(fsm.Revision(page.GetRevision()), fsm.Revision(page.GetRevision()))
 		default:
-			f.applyPage(page)
+			f.ApplyPage(page)
 			from, skip = page.GetNext(), page.GetSkip()
 		}
 	}
 }
 
-func (f *Feed) applyPage(page *wire.ChangesPage) {
+// ApplyPage announces a page of changes that another node has sent.
+func (f *Feed) ApplyPage(page *wire.ChangesPage) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, c := range page.GetChanges() {

@@ -12,7 +12,7 @@ import (
 func TestFeed_HearsPartOfARevision(t *testing.T) {
 	f, p := silentFeed()
 	defer p.Leave()
-	f.applyPage(&wire.ChangesPage{Next: 8, Skip: 3})
+	f.ApplyPage(&wire.ChangesPage{Next: 8, Skip: 3})
 	if !p.Behind(7) || p.Behind(8) {
 		t.Errorf("after a part of revision 8: a look up to 7 is behind %v, one up to 8 %v; want true, false", p.Behind(7), p.Behind(8))
 	}

@@ -170,7 +170,6 @@ func (c *conn) write(batch pb.MessageBatch) {
 	}
 	c.acks.note(l, batch.Requests)
 	count.sent.Add(uint64(len(batch.Requests)))
-	count.sentBytes.Add(uint64(len(frame)))
 }
 
 // run dials, watches, and dials again, until the conn's context ends.
@@ -300,10 +299,8 @@ const largeFrameBytes = 256 << 10
 
 // pause waits for d or until ctx ends.
 func pause(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
 	select {
-	case <-t.C:
+	case <-time.After(d):
 	case <-ctx.Done():
 	}
 }

@@ -166,9 +166,6 @@ func (f *Factory) Validate(addr string) bool {
 // transport must be closed first.
 func (f *Factory) Wait() { f.loops.Wait() }
 
-// Stats returns the counters since the factory was made.
-func (f *Factory) Stats() Stats { return f.count.stats() }
-
 // Reaches reports whether there is a message connection to the node on which it has answered in the
 // last few seconds.
 func (f *Factory) Reaches(node string) bool {

@@ -111,11 +111,9 @@ func (n *Net) GetConnection(ctx context.Context, target string) (raftio.IConnect
 		c.cancel()
 		return nil, ErrClosed
 	}
-	first := time.NewTimer(firstDial)
-	defer first.Stop()
 	select {
 	case <-c.tried:
-	case <-first.C:
+	case <-time.After(firstDial):
 	case <-c.ctx.Done():
 	}
 	return c, nil

@@ -102,7 +102,6 @@ func (n *Net) takeBatch(b []byte, h hello) error {
 	}
 	n.f.ports.heard(node, h.boot)
 	n.f.contacts.received(node, batch.Requests) // before dragonboat can acknowledge anything
-	n.f.count.received.Add(uint64(len(batch.Requests)))
 	n.f.Window.received(batch.Requests)
 	batch.Requests = slices.DeleteFunc(batch.Requests, func(m pb.Message) bool {
 		switch m.Type {

@@ -52,7 +52,6 @@ func (s *snapshotConn) SendChunk(chunk pb.Chunk) error {
 		return fmt.Errorf("send chunk %d: %w", chunk.ChunkId, errChunkRefused)
 	}
 	s.n.f.count.sentChunks.Add(1)
-	s.n.f.count.sentBytes.Add(uint64(len(frame)))
 	return nil
 }
 

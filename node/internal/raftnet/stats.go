@@ -8,31 +8,14 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// Stats are counters since the Factory was made. They only rise.
-type Stats struct {
-	Dials, DialErrors       uint64 // dials, and failed ones, including those without an address
-	Broken                  uint64 // connections of ours that ended other than by Close
-	Refused                 uint64 // connections refused for their hello, by us or by the peer
-	Malformed               uint64 // connections closed for what they sent
-	HandlerPanics           uint64 // connections closed because dragonboat panicked
-	Sent, Dropped, Received uint64 // Raft messages; dropped ones found no connection
-	SentChunks, TakenChunks uint64 // snapshot chunks acknowledged by a peer, and taken from peers
-	SentBytes               uint64 // of frames of messages and chunks
-}
-
+// counters count the events of a Factory that tests cannot observe otherwise. They only rise.
 type counters struct {
-	dials, dialErrors, broken, refused, malformed, panics atomic.Uint64
-	sent, dropped, received                               atomic.Uint64
-	sentChunks, takenChunks, sentBytes                    atomic.Uint64
-}
-
-func (c *counters) stats() Stats {
-	return Stats{
-		Dials: c.dials.Load(), DialErrors: c.dialErrors.Load(), Broken: c.broken.Load(),
-		Refused: c.refused.Load(), Malformed: c.malformed.Load(), HandlerPanics: c.panics.Load(),
-		Sent: c.sent.Load(), Dropped: c.dropped.Load(), Received: c.received.Load(),
-		SentChunks: c.sentChunks.Load(), TakenChunks: c.takenChunks.Load(), SentBytes: c.sentBytes.Load(),
-	}
+	dials, dialErrors       atomic.Uint64 // errors include dials without an address
+	broken                  atomic.Uint64 // outgoing connections that ended other than by Close
+	refused                 atomic.Uint64 // connections that either side refused for their hello
+	malformed, panics       atomic.Uint64 // connections closed for their data, or for a panic
+	sent, dropped           atomic.Uint64 // Raft messages
+	sentChunks, takenChunks atomic.Uint64
 }
 
 // logInterval is the minimum interval between identical log messages about the same peer.

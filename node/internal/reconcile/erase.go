@@ -17,7 +17,7 @@ import (
 // Reasons why a replica is not removed yet.
 var (
 	errStillMember   = errors.New("the replica is still a member")
-	errStillInLayout = errors.New("the replica is in a layout that this node had not seen")
+	ErrStillInLayout = errors.New("the replica is in a layout that this node had not seen")
 )
 
 // confirmNotInLayout returns nil if the owner of the system shard confirms that the replica is not
@@ -33,14 +33,14 @@ func (rc *Reconciler) confirmNotInLayout(ctx context.Context, local *shard.Local
 	}
 	if topology.WantedIn(set)[replica] != "" {
 		rc.cluster.Learn(local.Shard, set)
-		return errStillInLayout
+		return ErrStillInLayout
 	}
 	return nil
 }
 
-// removeReplica stops the local replica and deletes its data, once a majority of the Raft group
+// RemoveReplica stops the local replica and deletes its data, once a majority of the Raft group
 // knows that the replica was removed. Until then the replica may be needed.
-func (rc *Reconciler) removeReplica(ctx context.Context, local *shard.Local, rep *shard.Replica) error {
+func (rc *Reconciler) RemoveReplica(ctx context.Context, local *shard.Local, rep *shard.Replica) error {
 	if err := rc.confirmNotInLayout(ctx, local, rep.ID); err != nil {
 		return err
 	}
@@ -63,11 +63,11 @@ func (rc *Reconciler) removeReplica(ctx context.Context, local *shard.Local, rep
 		rc.rt.Fail(fmt.Errorf("record that a replica has left: %w", err))
 		return err
 	}
-	if err := rc.eraseReplica(ctx, local.ID, rep.ID, rep.Machine()); err != nil {
+	if err := rc.EraseReplica(ctx, local.ID, rep.ID, rep.Machine()); err != nil {
 		// Stops when the data is deleted or the node stops. In that case the next start deletes it.
 		rc.rt.Tasks.Go(func() {
 			// Back off, because an attempt may block all shards on this node.
-			for pause := eraseRetryDelay; syncx.Sleep(rc.rt.Ctx, pause) && rc.eraseReplica(rc.rt.Ctx, local.ID, rep.ID, rep.Machine()) != nil; {
+			for pause := eraseRetryDelay; syncx.Sleep(rc.rt.Ctx, pause) && rc.EraseReplica(rc.rt.Ctx, local.ID, rep.ID, rep.Machine()) != nil; {
 				pause = syncx.Backoff(pause, 0, time.Hour)
 			}
 		})
@@ -79,11 +79,11 @@ func (rc *Reconciler) removeReplica(ctx context.Context, local *shard.Local, rep
 // eraseRetryDelay is the first delay after a failure to delete a replica's data.
 const eraseRetryDelay = 10 * time.Second
 
-// eraseReplica deletes the data of a replica that was removed from its Raft group and is not
+// EraseReplica deletes the data of a replica that was removed from its Raft group and is not
 // running. The argument m is its state machine, or nil if this process never opened one. The state
 // machine is closed before its state is deleted, because dragonboat closes it only some time after
 // its last use, and its deferred writes must not land after the deletion.
-func (rc *Reconciler) eraseReplica(ctx context.Context, shard, replica uint64, m *fsm.Machine) error {
+func (rc *Reconciler) EraseReplica(ctx context.Context, shard, replica uint64, m *fsm.Machine) error {
 	if err := rc.raft.Erase(ctx, shard, replica); err != nil {
 		return fmt.Errorf("delete log of shard %d: %w", shard, err)
 	}
@@ -114,7 +114,7 @@ func (rc *Reconciler) deleteOrphanedReplicas(ctx context.Context) {
 		if rep := rc.shards.Locals[r.Shard].Replica(); rep == nil || rep.ID == r.ID {
 			continue
 		}
-		if err := rc.eraseReplica(ctx, r.Shard, r.ID, nil); err != nil {
+		if err := rc.EraseReplica(ctx, r.Shard, r.ID, nil); err != nil {
 			rc.rt.Log.Warn("cannot delete the data of a removed replica", "shard", r.Shard, "replica", r.ID, "err", err)
 		}
 	}

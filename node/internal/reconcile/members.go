@@ -14,6 +14,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/peer"
 	"github.com/oarlock/oarlock/node/internal/raft"
 	"github.com/oarlock/oarlock/node/internal/shard"
+	"github.com/oarlock/oarlock/node/internal/syncx"
 	"github.com/oarlock/oarlock/node/internal/topology"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
@@ -62,14 +63,7 @@ func (c *Members) Run(ctx context.Context) {
 		if err != nil && ctx.Err() == nil {
 			c.rt.Log.Debug("Raft members do not match the layout", "shard", c.o.Local().ID, "err", err)
 		}
-		t := time.NewTimer(wait)
-		select {
-		case <-t.C:
-		case <-changed:
-		case <-ctx.Done():
-		}
-		t.Stop()
-		if ctx.Err() != nil {
+		if !syncx.SleepOrWake(ctx, changed, wait) {
 			return
 		}
 	}
@@ -141,7 +135,7 @@ func (c *Members) step(ctx context.Context) (done bool, err error) {
 		// Remove a dead voter first. Until it is gone, the live one may be needed for a quorum.
 		if id := c.removableDeadVoter(ctx, wanted, m); id != 0 {
 			s.Replica = id
-		} else if !c.hasQuorumWithout(ctx, m, s.Replica) {
+		} else if !c.HasQuorumWithout(ctx, m, s.Replica) {
 			return false, errWouldLoseQuorum
 		}
 	}
@@ -179,17 +173,17 @@ func (c *Members) laggingLearner(ctx context.Context, wanted map[uint64]string, 
 // quorum would need the new voter, and the shard would be lost if that voter died too.
 func (c *Members) removableDeadVoter(ctx context.Context, wanted map[uint64]string, m owner.Members) uint64 {
 	for _, id := range slices.Sorted(maps.Keys(m.Voters)) {
-		if wanted[id] == "" && !c.peers.Alive(m.Voters[id]) && !c.o.Follows(ctx, id) && c.hasQuorumWithout(ctx, m, id) {
+		if wanted[id] == "" && !c.peers.Alive(m.Voters[id]) && !c.o.Follows(ctx, id) && c.HasQuorumWithout(ctx, m, id) {
 			return id
 		}
 	}
 	return 0
 }
 
-// hasQuorumWithout reports whether the voters other than the given one have a quorum that is
+// HasQuorumWithout reports whether the voters other than the given one have a quorum that is
 // currently keeping up. If not, removing that voter would be the last entry the group ever commits.
 // The voters are asked directly, because gossip detects failures late.
-func (c *Members) hasQuorumWithout(ctx context.Context, m owner.Members, excluded uint64) bool {
+func (c *Members) HasQuorumWithout(ctx context.Context, m owner.Members, excluded uint64) bool {
 	if m.Voters[excluded] == "" {
 		return true
 	}

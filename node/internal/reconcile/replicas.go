@@ -100,14 +100,7 @@ func (rc *Reconciler) Run(ctx context.Context) {
 				rc.rt.Log.Debug("replica does not match the layout", "shard", local.ID, "err", err)
 			}
 		}
-		t := time.NewTimer(again)
-		select {
-		case <-changed:
-		case <-t.C:
-		case <-ctx.Done():
-		}
-		t.Stop()
-		if ctx.Err() != nil {
+		if !syncx.SleepOrWake(ctx, changed, again) {
 			return
 		}
 	}
@@ -137,16 +130,16 @@ func (rc *Reconciler) reconcileReplica(ctx context.Context, local *shard.Local) 
 	case rep == nil && wanted == 0, rep != nil && rep.ID == wanted:
 		return nil
 	case rep != nil:
-		if err := rc.removeReplica(ctx, local, rep); err != nil || wanted == 0 {
+		if err := rc.RemoveReplica(ctx, local, rep); err != nil || wanted == 0 {
 			return err
 		}
 	}
-	return rc.addReplica(local, wanted)
+	return rc.AddReplica(local, wanted)
 }
 
-// addReplica starts a replica that will join the Raft group. The replica receives entries once it
+// AddReplica starts a replica that will join the Raft group. The replica receives entries once it
 // has been added to the group.
-func (rc *Reconciler) addReplica(local *shard.Local, id uint64) error {
+func (rc *Reconciler) AddReplica(local *shard.Local, id uint64) error {
 	rep, err := rc.startReplica(local, id, false, true)
 	if err != nil {
 		return err
