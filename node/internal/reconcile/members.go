@@ -35,7 +35,7 @@ type Members struct {
 	peers   *peer.Client
 	raft    *raft.Host
 	cluster *topology.Cluster
-	o       *shard.Ownership
+	o       ownership
 
 	settledGeneration atomic.Uint64 // generation of the last layout that the members matched
 
@@ -44,6 +44,14 @@ type Members struct {
 	caughtUpGeneration atomic.Uint64
 	// laggingNode is the node of a new replica that has not caught up, or "" if there is none.
 	laggingNode atomic.Pointer[string]
+}
+
+// ownership is the part of shard.Ownership that Members uses.
+type ownership interface {
+	Local() *shard.Local
+	Replica() *shard.Replica
+	Good() bool
+	Follows(ctx context.Context, replica uint64) bool
 }
 
 // Members returns the controller that changes the Raft members of the owned shard.
