@@ -30,7 +30,7 @@
 //     a restart dragonboat delivers those entries again once they are known to be committed, and
 //     the state machine skips the ones that it has.
 //   - A worker's write needs no sync of its own if another worker's sync follows it. The write
-//     returns when a sync that began after it has finished; see siblings.
+//     returns when a sync that began after it has finished; see syncGroup.
 //
 // Dragonboat has two more requirements for the commit index that it reads. The index must not be
 // below the last snapshot, which ReadRaftState ensures. At most one membership change may lie above

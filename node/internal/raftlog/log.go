@@ -48,13 +48,13 @@ type Log struct {
 	begun atomic.Uint64 // counts syncs; see Mark
 	done  atomic.Uint64 // the highest count among the completed syncs
 
-	siblings siblings
+	syncs syncGroup
 
-	failure  atomic.Pointer[error] // of the log itself
-	releases sync.Once
-	released chan struct{}
-	lost     sync.Once
-	stuck    chan struct{}
+	failure     atomic.Pointer[error] // of the log itself
+	releaseOnce sync.Once
+	released    chan struct{}
+	stuckOnce   sync.Once
+	stuck       chan struct{}
 
 	mu       sync.Mutex // guards replicas
 	replicas map[raftio.NodeInfo]*replica
@@ -90,7 +90,7 @@ func (l *Log) Close() error {
 	l.mu.Lock()
 	ids := slices.Collect(maps.Keys(l.replicas))
 	l.mu.Unlock()
-	w := write{l: l}
+	w := writeBatch{l: l}
 	var err error
 	for _, id := range ids {
 		err = errors.Join(err, w.change(id, w.saveState))
@@ -109,7 +109,7 @@ func (l *Log) Mark() uint64 { return l.begun.Load() }
 // replica's entries were synced since then it has nothing to do.
 func (l *Log) SyncAfter(mark uint64) error { return l.syncAfter(0, mark) }
 
-func (l *Log) syncAfter(by workers, mark uint64) error {
+func (l *Log) syncAfter(by workerSet, mark uint64) error {
 	if l.syncedAfter(mark) {
 		return nil
 	}
@@ -119,7 +119,7 @@ func (l *Log) syncAfter(by workers, mark uint64) error {
 func (l *Log) syncedAfter(mark uint64) bool { return l.done.Load() > mark }
 
 // synced runs a write that syncs, which also makes all earlier writes durable.
-func (l *Log) synced(by workers, write func() error) error {
+func (l *Log) synced(by workerSet, write func() error) error {
 	n := l.begun.Add(1)
 	if by != 0 { // Only step workers are known to hold no mutex.
 		l.c.Guard.AwaitSync()
@@ -145,7 +145,7 @@ func (l *Log) err() error {
 
 // Release unblocks the dragonboat workers that are held in a failed log. Call it when the replicas
 // are stopped and nothing can be sent any more. It is idempotent.
-func (l *Log) Release() { l.releases.Do(func() { close(l.released) }) }
+func (l *Log) Release() { l.releaseOnce.Do(func() { close(l.released) }) }
 
 // MayTell returns the last entry that the replica, as leader, may report as committed to the
 // replica to. That is the last entry on its own disk, or math.MaxUint64 if nothing is known.
@@ -153,8 +153,8 @@ func (l *Log) Release() { l.releases.Do(func() { close(l.released) }) }
 // A replica stops permanently when it hears that its removal is committed. So the removal is
 // withheld from it while a crash could make this leader forget the commit and need its vote.
 func (l *Log) MayTell(shard, replica, to uint64) uint64 {
-	if r := l.known(shard, replica); r != nil {
-		if h := r.hot.Load(); h != nil {
+	if r := l.lookup(shard, replica); r != nil {
+		if h := r.current.Load(); h != nil {
 			if h.removed == to && h.removal > h.committed() {
 				return h.removal - 1
 			}
@@ -167,8 +167,8 @@ func (l *Log) MayTell(shard, replica, to uint64) uint64 {
 // Keeps reports whether the replica would still know after a crash that the entry at index is
 // committed.
 func (l *Log) Keeps(shard, replica, index uint64) bool {
-	if r := l.known(shard, replica); r != nil {
-		if h := r.hot.Load(); h != nil {
+	if r := l.lookup(shard, replica); r != nil {
+		if h := r.current.Load(); h != nil {
 			return h.committed() >= index
 		}
 	}
@@ -178,14 +178,14 @@ func (l *Log) Keeps(shard, replica, index uint64) bool {
 // Expect notes that the replica is about to get entries to save, so that others can share its sync.
 // It is a hint and does not block.
 func (l *Log) Expect(shard, replica uint64) {
-	if r := l.known(shard, replica); r != nil {
-		l.siblings.expect(workers(r.worker.Load()))
+	if r := l.lookup(shard, replica); r != nil {
+		l.syncs.expect(workerSet(r.worker.Load()))
 	}
 }
 
 // Applied notes that the replica's state has all entries up to index.
 func (l *Log) Applied(shard, replica, index uint64) {
-	if r := l.known(shard, replica); r != nil {
+	if r := l.lookup(shard, replica); r != nil {
 		r.unapplied.applied(index)
 	}
 }
@@ -194,11 +194,11 @@ func (l *Log) Applied(shard, replica, index uint64) {
 // not yet applied, which dragonboat keeps in memory. It returns 0 while none of them is known to be
 // committed, because the replica is then waiting for the commit and not for its state machine.
 func (l *Log) Unapplied(shard, replica uint64) uint64 {
-	r := l.known(shard, replica)
+	r := l.lookup(shard, replica)
 	if r == nil {
 		return 0
 	}
-	h := r.hot.Load()
+	h := r.current.Load()
 	if h == nil {
 		return 0
 	}
@@ -216,8 +216,8 @@ func (l *Log) TotalUnapplied() (bytes uint64) {
 	return bytes
 }
 
-// known is the replica, nil if there is none.
-func (l *Log) known(shard, replica uint64) *replica {
+// lookup returns the replica, or nil if there is none.
+func (l *Log) lookup(shard, replica uint64) *replica {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.replicas[raftio.NodeInfo{ShardID: shard, ReplicaID: replica}]
@@ -225,9 +225,9 @@ func (l *Log) known(shard, replica uint64) *replica {
 
 // Committed is the index up to which the replica knows its log to be committed, 0 if it has none.
 func (l *Log) Committed(shard, replica uint64) uint64 {
-	if r := l.known(shard, replica); r != nil {
-		if h := r.hot.Load(); h != nil {
-			return max(h.state.Commit, h.upTo)
+	if r := l.lookup(shard, replica); r != nil {
+		if h := r.current.Load(); h != nil {
+			return max(h.state.Commit, h.snapshotIndex)
 		}
 	}
 	return 0
@@ -235,8 +235,8 @@ func (l *Log) Committed(shard, replica uint64) uint64 {
 
 // Last returns the index of the last entry in the replica's log, or 0 if it has no log.
 func (l *Log) Last(shard, replica uint64) uint64 {
-	if r := l.known(shard, replica); r != nil {
-		if h := r.hot.Load(); h != nil {
+	if r := l.lookup(shard, replica); r != nil {
+		if h := r.current.Load(); h != nil {
 			return max(h.next, 1) - 1
 		}
 	}
@@ -254,7 +254,7 @@ func (l *Log) Length(shard, replica uint64) (entries, bytes uint64) {
 		if err != nil {
 			return err
 		}
-		h, p := r.hot.Load(), prefixOf(id)
+		h, p := r.current.Load(), prefixOf(id)
 		if h.first == h.next {
 			return nil
 		}
@@ -278,11 +278,11 @@ func (l *Log) Stuck() <-chan struct{} { return l.stuck }
 // Lacks reports whether the replica's log ends before index. That must never be true of an entry
 // that the replica has acknowledged.
 func (l *Log) Lacks(shard, replica, index uint64) bool {
-	r := l.known(shard, replica)
+	r := l.lookup(shard, replica)
 	if r == nil {
 		return false
 	}
-	h := r.hot.Load()
+	h := r.current.Load()
 	return h != nil && h.next <= index
 }
 
@@ -292,8 +292,8 @@ func (l *Log) Fail(err error) {
 	l.c.Fail(err)
 }
 
-// hold reports err and holds dragonboat's worker until Release.
-func (l *Log) hold(err error) {
+// failAndBlock reports err and holds dragonboat's worker until Release.
+func (l *Log) failAndBlock(err error) {
 	l.Fail(err)
 	<-l.released
 }
@@ -302,6 +302,6 @@ func (l *Log) hold(err error) {
 // which only the correct answer is safe and an error would end the process.
 func (l *Log) Abandon(err error) {
 	l.Fail(err)
-	l.lost.Do(func() { close(l.stuck) })
+	l.stuckOnce.Do(func() { close(l.stuck) })
 	runtime.Goexit()
 }

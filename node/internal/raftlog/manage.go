@@ -10,27 +10,27 @@ import (
 
 // SaveBootstrapInfo durably saves how the replica was created.
 func (l *Log) SaveBootstrapInfo(shard, replica uint64, b pb.Bootstrap) error {
-	return l.manage("save bootstrap record of", shard, replica, func(w *write, _ *hot) error {
-		return w.to().Set(w.p.record(kindBootstrap), pb.MustMarshal(&b), nil)
+	return l.manage("save bootstrap record of", shard, replica, func(w *writeBatch, _ *logState) error {
+		return w.ensureBatch().Set(w.p.record(kindBootstrap), pb.MustMarshal(&b), nil)
 	})
 }
 
 // RemoveNodeData forgets the replica, durably.
 func (l *Log) RemoveNodeData(shard, replica uint64) error {
-	return l.manage("remove log of", shard, replica, func(w *write, h *hot) error {
-		*h = hot{first: 1, next: 1}
-		return w.to().DeleteRange(w.p[:], w.p.end(), nil)
+	return l.manage("remove log of", shard, replica, func(w *writeBatch, h *logState) error {
+		*h = logState{first: 1, next: 1}
+		return w.ensureBatch().DeleteRange(w.p[:], w.p.end(), nil)
 	})
 }
 
 // ImportSnapshot durably resets the replica to one that joined with the snapshot and has no other
 // data.
 func (l *Log) ImportSnapshot(s pb.Snapshot, replica uint64) error {
-	return l.manage("import snapshot into", s.ShardID, replica, func(w *write, h *hot) error {
-		*h = hot{state: pb.State{Term: s.Term, Commit: s.Index}}
+	return l.manage("import snapshot into", s.ShardID, replica, func(w *writeBatch, h *logState) error {
+		*h = logState{state: pb.State{Term: s.Term, Commit: s.Index}}
 		return errors.Join(
-			w.to().DeleteRange(w.p[:], w.p.end(), nil),
-			w.to().Set(w.p.record(kindBootstrap), pb.MustMarshal(&pb.Bootstrap{Join: true, Type: s.Type}), nil),
+			w.ensureBatch().DeleteRange(w.p[:], w.p.end(), nil),
+			w.ensureBatch().Set(w.p.record(kindBootstrap), pb.MustMarshal(&pb.Bootstrap{Join: true, Type: s.Type}), nil),
 			w.snapshot(&pb.Update{Snapshot: s}, h, true),
 			w.saveState(h),
 		)
@@ -39,11 +39,11 @@ func (l *Log) ImportSnapshot(s pb.Snapshot, replica uint64) error {
 
 // manage writes to one replica for a caller that is not a dragonboat worker, so errors can be
 // returned.
-func (l *Log) manage(what string, shard, replica uint64, f func(w *write, h *hot) error) error {
+func (l *Log) manage(what string, shard, replica uint64, f func(w *writeBatch, h *logState) error) error {
 	err := l.err()
 	if err == nil {
-		w := write{l: l}
-		err = w.commit(w.change(raftio.NodeInfo{ShardID: shard, ReplicaID: replica}, func(h *hot) error { return f(&w, h) }), true)
+		w := writeBatch{l: l}
+		err = w.commit(w.change(raftio.NodeInfo{ShardID: shard, ReplicaID: replica}, func(h *logState) error { return f(&w, h) }), true)
 	}
 	if err != nil {
 		return fmt.Errorf("%s shard %d, replica %d: %w", what, shard, replica, err)
@@ -54,18 +54,18 @@ func (l *Log) manage(what string, shard, replica uint64, f func(w *write, h *hot
 // RemoveEntriesTo removes the entries up to index. That is not synced: they may come back after a
 // crash. After a failure it does not return before Release.
 func (l *Log) RemoveEntriesTo(shard, replica, index uint64) error {
-	w := write{l: l}
-	err := w.change(raftio.NodeInfo{ShardID: shard, ReplicaID: replica}, func(h *hot) error {
+	w := writeBatch{l: l}
+	err := w.change(raftio.NodeInfo{ShardID: shard, ReplicaID: replica}, func(h *logState) error {
 		first := min(index, h.next-1) + 1
 		if first <= h.first {
 			return nil
 		}
 		from := h.first
 		h.first = first
-		return w.to().DeleteRange(w.p.entry(from), w.p.entry(first), nil)
+		return w.ensureBatch().DeleteRange(w.p.entry(from), w.p.entry(first), nil)
 	})
 	if err := w.commit(err, false); err != nil {
-		l.hold(err)
+		l.failAndBlock(err)
 	}
 	return nil
 }

@@ -36,7 +36,7 @@ func (l *Log) OnlySeeded(id raftio.NodeInfo) bool {
 	if err != nil {
 		return false
 	}
-	h := r.hot.Load()
+	h := r.current.Load()
 	s, err := h.decodeSnapshot()
 	return err == nil && s.Imported && h.state.Term == s.Term && h.first == h.next
 }
@@ -50,7 +50,7 @@ type Bounds struct {
 
 // ReadBounds reads the bounds of a replica's log from r.
 func ReadBounds(r pebble.Reader, shard, replica uint64) (Bounds, error) {
-	h, err := read(r, prefixOf(raftio.NodeInfo{ShardID: shard, ReplicaID: replica}))
+	h, err := readLogState(r, prefixOf(raftio.NodeInfo{ShardID: shard, ReplicaID: replica}))
 	if err != nil {
 		return Bounds{}, err
 	}

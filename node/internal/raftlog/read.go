@@ -18,7 +18,7 @@ func (l *Log) CheckLast(shard, replica uint64) error {
 	if err != nil {
 		return err
 	}
-	if h := r.hot.Load(); h.first < h.next {
+	if h := r.current.Load(); h.first < h.next {
 		_, _, err = l.entries(prefixOf(id), nil, 0, h.next-1, h.next, math.MaxUint64)
 	}
 	return err
@@ -31,7 +31,7 @@ func (l *Log) IterateEntries(ents []pb.Entry, size, shard, replica, low, high, m
 	id := raftio.NodeInfo{ShardID: shard, ReplicaID: replica}
 	r, err := l.replica(id)
 	if err == nil {
-		high = min(high, r.hot.Load().next)
+		high = min(high, r.current.Load().next)
 		if low >= high {
 			return ents, size, nil
 		}
@@ -39,7 +39,7 @@ func (l *Log) IterateEntries(ents []pb.Entry, size, shard, replica, low, high, m
 	}
 	if err != nil {
 		err = fmt.Errorf("read entries %d to %d of shard %d, replica %d: %w", low, high, shard, replica, err)
-		l.hold(err) // holding the replica's locks, in the middle of a step
+		l.failAndBlock(err) // holding the replica's locks, in the middle of a step
 		l.Abandon(err)
 	}
 	return ents, size, nil
@@ -74,12 +74,12 @@ func (l *Log) ReadRaftState(shard, replica, last uint64) (raftio.RaftState, erro
 	if err != nil {
 		return raftio.RaftState{}, err
 	}
-	h := r.hot.Load()
+	h := r.current.Load()
 	if pb.IsEmptyState(h.state) {
 		return raftio.RaftState{}, raftio.ErrNoSavedLog
 	}
 	s := raftio.RaftState{State: h.state, FirstIndex: last}
-	s.State.Commit = max(s.State.Commit, h.upTo) // a snapshot's entries are committed, saved or not
+	s.State.Commit = max(s.State.Commit, h.snapshotIndex) // a snapshot's entries are committed, saved or not
 	if first := max(h.first, last); first < h.next && last+1 != h.next {
 		s.FirstIndex, s.EntryCount = first, h.next-first
 	}
@@ -92,7 +92,7 @@ func (l *Log) GetSnapshot(shard, replica uint64) (pb.Snapshot, error) {
 	if err != nil {
 		return pb.Snapshot{}, err
 	}
-	return r.hot.Load().decodeSnapshot()
+	return r.current.Load().decodeSnapshot()
 }
 
 // GetBootstrapInfo returns how the replica was created, or ErrNoBootstrapInfo if it was never here.

@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	quietEntries = 1000    // a replica that saved fewer between two calls of Reclaim is quiet
-	worthFreeing = 1 << 20 // bytes
+	quietEntries    = 1000    // a replica that saved fewer between two calls of Reclaim is quiet
+	minReclaimBytes = 1 << 20 // bytes
 )
 
 // Reclaim frees the space of entries that were removed from the logs of quiet replicas. The
@@ -29,7 +29,7 @@ func (l *Log) Reclaim(ctx context.Context) error {
 }
 
 func (l *Log) reclaim(ctx context.Context, p prefix, r *replica) error {
-	h := r.hot.Load()
+	h := r.current.Load()
 	if h == nil {
 		return nil
 	}
@@ -43,7 +43,7 @@ func (l *Log) reclaim(ctx context.Context, p prefix, r *replica) error {
 		to = p.entry(math.MaxUint64)
 	}
 	size, err := l.c.DB.EstimateDiskUsage(from, to)
-	if err != nil || size < worthFreeing {
+	if err != nil || size < minReclaimBytes {
 		return err
 	}
 	return l.c.DB.Compact(ctx, from, to, false)

@@ -15,32 +15,32 @@ type replica struct {
 	// write holds a token during each write of the replica, so that memory and disk change in the
 	// same order. It is not a mutex because a write may wait for a timer, and in virtual time no
 	// timer fires while a goroutine waits for a mutex.
-	write chan struct{}
-	hot   atomic.Pointer[hot] // nil until read; replaced only while holding write
+	write   chan struct{}
+	current atomic.Pointer[logState] // nil until read; replaced only while holding write
 
-	worker    atomic.Uint64 // the worker that saves it, as a workers set; 0 if none yet
+	worker    atomic.Uint64 // the worker that saves it, as a workerSet; 0 if none yet
 	unapplied unapplied
-	seen      uint64 // hot.next at the last Reclaim, which alone uses it
+	seen      uint64 // current.next at the last Reclaim, which alone uses it
 }
 
-// hot holds a replica's frequently used records. It is never modified once published.
-type hot struct {
-	state    pb.State // the newest
-	saved    pb.State // the one on disk, with an older commit index
-	snapshot []byte   // the record of the newest snapshot; nil if there is none
-	upTo     uint64   // that snapshot's index
-	first    uint64   // index of the first entry
-	next     uint64   // index after the last entry or snapshot; equals first if there are none
-	removal  uint64   // newest entry that removes another replica; 0 if none may be uncommitted
-	removed  uint64   // that replica
+// A logState holds a replica's frequently used records. It is never modified once published.
+type logState struct {
+	state         pb.State // the newest
+	saved         pb.State // the one on disk, with an older commit index
+	snapshot      []byte   // the record of the newest snapshot; nil if there is none
+	snapshotIndex uint64   // that snapshot's index
+	first         uint64   // index of the first entry
+	next          uint64   // index after the last entry or snapshot; equals first if there are none
+	removal       uint64   // newest entry that removes another replica; 0 if none may be uncommitted
+	removed       uint64   // that replica
 }
 
 // committed returns the commit index that would survive a crash.
-func (h *hot) committed() uint64 { return max(h.saved.Commit, h.upTo) }
+func (h *logState) committed() uint64 { return max(h.saved.Commit, h.snapshotIndex) }
 
 // noteRemoval notes an entry of the replica self if it removes another one.
-func (h *hot) noteRemoval(e *pb.Entry, self uint64) {
-	if r := removes(e); r != 0 && r != self {
+func (h *logState) noteRemoval(e *pb.Entry, self uint64) {
+	if r := removedReplica(e); r != 0 && r != self {
 		h.removal, h.removed = e.Index, r
 	}
 }
@@ -54,25 +54,25 @@ func (l *Log) replica(id raftio.NodeInfo) (*replica, error) {
 		l.replicas[id] = r
 	}
 	l.mu.Unlock()
-	if r.hot.Load() != nil {
+	if r.current.Load() != nil {
 		return r, nil
 	}
 	r.write <- struct{}{}
 	defer func() { <-r.write }()
-	if r.hot.Load() != nil {
+	if r.current.Load() != nil {
 		return r, nil
 	}
-	h, err := read(l.c.DB, prefixOf(id))
+	h, err := readLogState(l.c.DB, prefixOf(id))
 	if err != nil {
 		return nil, fmt.Errorf("read log of shard %d, replica %d: %w", id.ShardID, id.ReplicaID, err)
 	}
-	r.hot.Store(h)
+	r.current.Store(h)
 	return r, nil
 }
 
-// read reads the hot records from disk.
-func read(db pebble.Reader, p prefix) (*hot, error) {
-	h := &hot{}
+// readLogState reads a replica's logState from disk.
+func readLogState(db pebble.Reader, p prefix) (*logState, error) {
+	h := &logState{}
 	v, err := get(db, p.record(kindState))
 	if err != nil {
 		return nil, err
@@ -91,9 +91,9 @@ func read(db pebble.Reader, p prefix) (*hot, error) {
 		if err != nil {
 			return nil, err
 		}
-		h.upTo = s.Index
+		h.snapshotIndex = s.Index
 	}
-	h.first, h.next = h.upTo+1, h.upTo+1
+	h.first, h.next = h.snapshotIndex+1, h.snapshotIndex+1
 	it, err := db.NewIter(&pebble.IterOptions{LowerBound: p.entry(0), UpperBound: p.record(kindEntry + 1)})
 	if err != nil {
 		return nil, err
@@ -115,7 +115,7 @@ func read(db pebble.Reader, p prefix) (*hot, error) {
 // A leader appends a membership change only after the previous one is committed (Ongaro's thesis,
 // 4.1), so all but the last are committed, whatever was saved. Dragonboat panics if it becomes
 // leader with two changes that it considers uncommitted.
-func (h *hot) readUncommitted(it *pebble.Iterator, self uint64) error {
+func (h *logState) readUncommitted(it *pebble.Iterator, self uint64) error {
 	followed := false // by a change
 	for ok := it.Valid(); ok && indexOf(it.Key()) > h.committed(); ok = it.Prev() {
 		v, err := it.ValueAndErr()
@@ -138,7 +138,7 @@ func (h *hot) readUncommitted(it *pebble.Iterator, self uint64) error {
 	return nil
 }
 
-func (h *hot) decodeSnapshot() (s pb.Snapshot, err error) {
+func (h *logState) decodeSnapshot() (s pb.Snapshot, err error) {
 	if h.snapshot == nil {
 		return s, nil
 	}

@@ -20,7 +20,7 @@ func Scan(r pebble.Reader) (map[raftio.NodeInfo]uint64, error) {
 	if err != nil {
 		return nil, fmt.Errorf("scan raft log: %w", err)
 	}
-	logs := map[raftio.NodeInfo]*scan{}
+	logs := map[raftio.NodeInfo]*logChecker{}
 	var errs []error
 	for ok := it.First(); ok; ok = it.Next() {
 		k := it.Key()
@@ -31,7 +31,7 @@ func Scan(r pebble.Reader) (map[raftio.NodeInfo]uint64, error) {
 		id := prefix(k[:prefixLen]).id()
 		s := logs[id]
 		if s == nil {
-			s = &scan{}
+			s = &logChecker{}
 			logs[id] = s
 		}
 		v, err := it.ValueAndErr()
@@ -45,7 +45,7 @@ func Scan(r pebble.Reader) (map[raftio.NodeInfo]uint64, error) {
 	errs = append(errs, it.Close())
 	last := map[raftio.NodeInfo]uint64{}
 	for id, s := range logs {
-		if err := s.whole(); err != nil {
+		if err := s.finish(); err != nil {
 			errs = append(errs, fmt.Errorf("log of shard %d, replica %d: %w", id.ShardID, id.ReplicaID, err))
 		}
 		last[id] = max(s.last.Index, s.snapshot.Index)
@@ -53,17 +53,17 @@ func Scan(r pebble.Reader) (map[raftio.NodeInfo]uint64, error) {
 	return last, errors.Join(errs...)
 }
 
-// scan is what was seen of one replica.
-type scan struct {
-	began    bool
-	first    uint64   // of the entries; 0: there is none
-	last     pb.Entry // of the entries
-	snapshot pb.Snapshot
-	state    pb.State
+// A logChecker checks the records of one replica, which it must receive in key order.
+type logChecker struct {
+	hasBootstrap bool
+	first        uint64   // of the entries; 0: there is none
+	last         pb.Entry // of the entries
+	snapshot     pb.Snapshot
+	state        pb.State
 }
 
 // record looks at one record.
-func (s *scan) record(kind byte, key, value []byte) error {
+func (s *logChecker) record(kind byte, key, value []byte) error {
 	var err error
 	switch {
 	case kind == kindEntry && len(key) == entryLen:
@@ -71,7 +71,7 @@ func (s *scan) record(kind byte, key, value []byte) error {
 	case len(key) != prefixLen+1:
 		return fmt.Errorf("%w: key %x", ErrCorrupt, key)
 	case kind == kindBootstrap:
-		s.began = true
+		s.hasBootstrap = true
 		err = (&pb.Bootstrap{}).Unmarshal(value)
 	case kind == kindSnapshot:
 		err = s.snapshot.Unmarshal(value)
@@ -86,7 +86,7 @@ func (s *scan) record(kind byte, key, value []byte) error {
 	return nil
 }
 
-func (s *scan) entry(index uint64, value []byte) error {
+func (s *logChecker) entry(index uint64, value []byte) error {
 	before := s.last
 	var e pb.Entry
 	if err := e.Unmarshal(value); err != nil {
@@ -107,11 +107,11 @@ func (s *scan) entry(index uint64, value []byte) error {
 	return nil
 }
 
-// whole checks that the replica's records are consistent with each other.
-func (s *scan) whole() error {
+// finish checks that the replica's records are consistent with each other.
+func (s *logChecker) finish() error {
 	last := max(s.last.Index, s.snapshot.Index)
 	switch {
-	case !s.began:
+	case !s.hasBootstrap:
 		return fmt.Errorf("%w: there is no bootstrap record", ErrCorrupt)
 	case s.first > s.snapshot.Index+1:
 		return fmt.Errorf("%w: it begins with entry %d, and its snapshot ends with %d", ErrCorrupt, s.first, s.snapshot.Index)

@@ -5,122 +5,122 @@ import (
 	"time"
 )
 
-// siblingTime is how long a worker waits for another worker that is expected to save entries.
-const siblingTime = 2 * time.Millisecond
+// maxSyncWait is how long a worker waits for another worker that is expected to save entries.
+const maxSyncWait = 2 * time.Millisecond
 
-// siblings lets dragonboat's workers share syncs. Otherwise two busy workers alternate: each
+// A syncGroup lets dragonboat's workers share syncs. Otherwise two busy workers alternate: each
 // arrives during the other's sync, so every sync serves one worker and every worker waits for two
 // syncs. A worker that has written therefore leaves the sync to another that is known to be coming
 // with entries, as with PostgreSQL's commit_siblings.
 //
-// siblings decides only when to sync. Log.SyncAfter tracks what is durable. The zero value is ready
-// to use.
-type siblings struct {
-	mu      sync.Mutex    // guards the fields below
-	due     workers       // have been given entries since they last came
-	waiting workers       // have arrived and leave the sync to others
-	syncing workers       // have arrived and sync themselves
-	last    workers       // came last
-	changed chan struct{} // closed when a worker leaves or passes; nil if nobody waits
+// A syncGroup decides only when to sync. Log.SyncAfter tracks what is durable. The zero value is
+// ready to use.
+type syncGroup struct {
+	mu       sync.Mutex    // guards the fields below
+	expected workerSet     // have been given entries since they last arrived
+	waiting  workerSet     // have arrived and leave the sync to others
+	syncing  workerSet     // have arrived and sync themselves
+	last     workerSet     // arrived last
+	changed  chan struct{} // closed when a worker leaves or passes; nil if nobody waits
 }
 
-// workers is a set of dragonboat's workers.
-type workers uint64
+// A workerSet is a set of dragonboat's workers.
+type workerSet uint64
 
 // worker returns the set that contains only the worker with that ID.
-func worker(id uint64) workers { return 1 << (id % 64) }
+func worker(id uint64) workerSet { return 1 << (id % 64) }
 
 // expect notes that w is about to be given entries.
-func (s *siblings) expect(w workers) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.due |= w
+func (g *syncGroup) expect(w workerSet) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.expected |= w
 }
 
-// come notes that w has something to sync, and reports whether w should write without syncing and
+// arrive notes that w has something to sync, and reports whether w should write without syncing and
 // await another worker's sync. The caller must call leave afterwards. The empty set never waits.
-func (s *siblings) come(w workers) (waits bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.due, s.last = s.due&^w, w
-	if waits = w != 0 && s.hopeLocked(); waits {
-		s.waiting |= w
+func (g *syncGroup) arrive(w workerSet) (waits bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.expected, g.last = g.expected&^w, w
+	if waits = w != 0 && g.syncExpectedLocked(); waits {
+		g.waiting |= w
 	} else {
-		s.syncing |= w
+		g.syncing |= w
 	}
 	return waits
 }
 
-// cameLast reports whether the last worker to arrive is in the given set.
-func (s *siblings) cameLast(those workers) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.last&those != 0
+// arrivedLast reports whether the last worker to arrive is in the given set.
+func (g *syncGroup) arrivedLast(set workerSet) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.last&set != 0
 }
 
-// hopeLocked reports whether a worker is syncing or is about to.
-func (s *siblings) hopeLocked() bool { return s.syncing != 0 || s.due&^s.waiting != 0 }
+// syncExpectedLocked reports whether a worker is syncing or is about to.
+func (g *syncGroup) syncExpectedLocked() bool { return g.syncing != 0 || g.expected&^g.waiting != 0 }
 
 // await returns when synced returns true or when w has to sync by itself. A syncing worker always
-// leaves, even if the disk fails. Workers that are only due are awaited for siblingTime.
-func (s *siblings) await(w workers, synced func() bool) {
+// leaves, even if the disk fails. Workers that are only expected are awaited for maxSyncWait.
+func (g *syncGroup) await(w workerSet, synced func() bool) {
 	var late <-chan time.Time
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	g.mu.Lock()
+	defer g.mu.Unlock()
 	for !synced() {
-		if !s.hopeLocked() {
-			s.syncing |= w
+		if !g.syncExpectedLocked() {
+			g.syncing |= w
 			break
 		}
-		if s.syncing != 0 {
+		if g.syncing != 0 {
 			late = nil
 		} else if late == nil {
-			late = time.After(siblingTime)
+			late = time.After(maxSyncWait)
 		}
-		s.waitLocked(late)
+		g.waitLocked(late)
 	}
-	s.waiting &^= w
+	g.waiting &^= w
 }
 
 // waitLocked releases the lock until a worker leaves or passes, or until late fires. In that case
-// no worker counts as due any more.
-func (s *siblings) waitLocked(late <-chan time.Time) {
-	if s.changed == nil {
-		s.changed = make(chan struct{})
+// no worker counts as expected any more.
+func (g *syncGroup) waitLocked(late <-chan time.Time) {
+	if g.changed == nil {
+		g.changed = make(chan struct{})
 	}
-	changed := s.changed
-	s.mu.Unlock()
+	changed := g.changed
+	g.mu.Unlock()
 	select {
 	case <-changed:
-		s.mu.Lock()
+		g.mu.Lock()
 	case <-late:
-		s.mu.Lock()
-		s.due = 0
+		g.mu.Lock()
+		g.expected = 0
 	}
 }
 
-// leave notes that w has finished the write that it announced with come.
-func (s *siblings) leave(w workers) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.waiting &^= w
-	s.syncing &^= w
-	s.tellLocked()
+// leave notes that w has finished the write that it announced with arrive.
+func (g *syncGroup) leave(w workerSet) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.waiting &^= w
+	g.syncing &^= w
+	g.notifyLocked()
 }
 
 // pass notes that w has nothing to sync.
-func (s *siblings) pass(w workers) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.due&w != 0 {
-		s.due &^= w
-		s.tellLocked()
+func (g *syncGroup) pass(w workerSet) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.expected&w != 0 {
+		g.expected &^= w
+		g.notifyLocked()
 	}
 }
 
-func (s *siblings) tellLocked() {
-	if s.changed != nil {
-		close(s.changed)
-		s.changed = nil
+func (g *syncGroup) notifyLocked() {
+	if g.changed != nil {
+		close(g.changed)
+		g.changed = nil
 	}
 }

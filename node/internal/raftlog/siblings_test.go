@@ -14,7 +14,7 @@ import (
 )
 
 // syncTime is the duration of a slowLog's sync.
-const syncTime = 10 * siblingTime
+const syncTime = 10 * maxSyncWait
 
 // A slowLog starts with entry 1 of shards 1 to 4, each saved by the worker with the same number.
 type slowLog struct {
@@ -60,7 +60,7 @@ func (l *slowLog) add(worker, index uint64) {
 // A worker leaves the sync to another worker that is expected to bring entries, and waits only as
 // long as that is useful.
 func TestLog_Expect(t *testing.T) {
-	const soon = siblingTime / 2
+	const soon = maxSyncWait / 2
 	for name, c := range map[string]struct {
 		shard uint64           // the shard of the expected replica
 		other func(l *slowLog) // what happens shortly after worker 1 arrives
@@ -68,10 +68,10 @@ func TestLog_Expect(t *testing.T) {
 	}{
 		"Comes":        {2, func(l *slowLog) { l.add(2, 2) }, soon + syncTime},
 		"ComesEmpty":   {2, func(l *slowLog) { _ = l.SaveRaftState(nil, 2) }, soon + syncTime},
-		"StaysAway":    {2, func(*slowLog) {}, siblingTime + syncTime},
-		"OthersAreNot": {2, func(l *slowLog) { _ = l.SaveRaftState(nil, 3) }, siblingTime + syncTime},
-		"NextIsDue":    {2, func(l *slowLog) { l.Expect(3, 2); _ = l.SaveRaftState(nil, 2) }, siblingTime + syncTime},
-		"ReplicaIsCut": {2, func(l *slowLog) { _ = l.RemoveEntriesTo(1, 2, 1) }, siblingTime + syncTime},
+		"StaysAway":    {2, func(*slowLog) {}, maxSyncWait + syncTime},
+		"OthersAreNot": {2, func(l *slowLog) { _ = l.SaveRaftState(nil, 3) }, maxSyncWait + syncTime},
+		"NextIsDue":    {2, func(l *slowLog) { l.Expect(3, 2); _ = l.SaveRaftState(nil, 2) }, maxSyncWait + syncTime},
+		"ReplicaIsCut": {2, func(l *slowLog) { _ = l.RemoveEntriesTo(1, 2, 1) }, maxSyncWait + syncTime},
 		"Itself":       {1, func(*slowLog) {}, syncTime},
 		"Unknown":      {9, func(*slowLog) {}, syncTime},
 	} {
@@ -113,9 +113,9 @@ func TestLog_Expect_AtRandom(t *testing.T) {
 					if r.IntN(4) > 0 {
 						l.Expect(w, 2)
 					}
-					time.Sleep(time.Duration(r.IntN(4)) * siblingTime / 2)
+					time.Sleep(time.Duration(r.IntN(4)) * maxSyncWait / 2)
 					began := time.Now()
-					if l.add(w, index); time.Since(began) > 2*syncTime+4*siblingTime {
+					if l.add(w, index); time.Since(began) > 2*syncTime+4*maxSyncWait {
 						t.Errorf("worker %d: entry %d took %v", w, index, time.Since(began))
 					}
 				}

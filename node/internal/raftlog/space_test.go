@@ -63,7 +63,7 @@ func TestLog_SpacePlateau(t *testing.T) {
 //
 // See https://github.com/lni/dragonboat/issues/146.
 func TestLog_Reclaim(t *testing.T) {
-	const last, large = 2 * quietEntries, 2 * worthFreeing
+	const last, large = 2 * quietEntries, 2 * minReclaimBytes
 	for name, c := range map[string]struct {
 		remove func(l *Log) error
 		busy   bool // busy at the first check
@@ -95,7 +95,7 @@ func TestLog_Reclaim(t *testing.T) {
 				t.Error("the log of a busy replica was compacted")
 			}
 			reclaim()
-			if got, want := db.Metrics().Total().TablesSize, int64(c.stays*large+worthFreeing/10); got > want {
+			if got, want := db.Metrics().Total().TablesSize, int64(c.stays*large+minReclaimBytes/10); got > want {
 				t.Errorf("got %d bytes of tables, want %d at most", got, want)
 			}
 			got, _, err := l.IterateEntries(nil, 0, 1, 2, last+1, last+2, math.MaxUint64)

@@ -4,13 +4,13 @@ import "sync"
 
 // unapplied tracks a replica's entries that are saved but not yet applied, grouped by write.
 type unapplied struct {
-	mu    sync.Mutex // guards the fields below
-	saves []saved    // by index
+	mu    sync.Mutex   // guards the fields below
+	saves []savedBatch // by index
 	total uint64
 }
 
-// saved are the entries of one write, up to last.
-type saved struct{ last, bytes uint64 }
+// A savedBatch describes the entries of one write, up to last.
+type savedBatch struct{ last, bytes uint64 }
 
 // saved notes entries that replace everything from index first on. last is the last of them that
 // will be applied, or 0 if none will.
@@ -22,7 +22,7 @@ func (u *unapplied) saved(first, last, bytes uint64) {
 		u.saves = u.saves[:n-1]
 	}
 	if last > 0 {
-		u.saves = append(u.saves, saved{last, bytes})
+		u.saves = append(u.saves, savedBatch{last, bytes})
 		u.total += bytes
 	}
 }

@@ -20,14 +20,14 @@ func (l *Log) SaveRaftState(updates []pb.Update, workerID uint64) error {
 	switch { // yield first, because a sync occupies its processor
 	case slices.ContainsFunc(updates, replicates):
 		runtime.Gosched() // let the senders run, or the followers' syncs would start late
-	case slices.ContainsFunc(updates, hasEntries) && l.siblings.cameLast(^by):
+	case slices.ContainsFunc(updates, hasEntries) && l.syncs.arrivedLast(^by):
 		runtime.Gosched() // let other workers receive their entries and share the sync
 	}
-	err := l.save(updates, by, func(w *write, u *pb.Update, h *hot) error {
+	err := l.save(updates, by, func(w *writeBatch, u *pb.Update, h *logState) error {
 		return errors.Join(w.snapshot(u, h, true), w.entries(u, h), w.state(u, h))
 	})
 	if err != nil {
-		l.hold(err)
+		l.failAndBlock(err)
 		// Dragonboat goes on with this slice. It would look for the record of a snapshot that was not
 		// saved, and end the process.
 		for i, u := range updates {
@@ -49,7 +49,7 @@ func replicates(u pb.Update) bool {
 // failure it returns sm.ErrSnapshotStopped, and dragonboat continues as if there had been no
 // snapshot.
 func (l *Log) SaveSnapshots(updates []pb.Update) error {
-	if err := l.save(updates, 0, func(w *write, u *pb.Update, h *hot) error { return w.snapshot(u, h, false) }); err != nil {
+	if err := l.save(updates, 0, func(w *writeBatch, u *pb.Update, h *logState) error { return w.snapshot(u, h, false) }); err != nil {
 		l.Fail(err)
 		return sm.ErrSnapshotStopped
 	}
@@ -58,36 +58,37 @@ func (l *Log) SaveSnapshots(updates []pb.Update) error {
 
 // save calls change for each update and commits the result. by is the calling step worker, or the
 // empty set for other callers.
-func (l *Log) save(updates []pb.Update, by workers, change func(*write, *pb.Update, *hot) error) error {
+func (l *Log) save(updates []pb.Update, by workerSet, change func(*writeBatch, *pb.Update, *logState) error) error {
 	err := l.err()
 	if err == nil {
-		w := write{l: l, by: by}
+		w := writeBatch{l: l, by: by}
 		for i := 0; i < len(updates) && err == nil; i++ {
 			u := &updates[i]
-			err = w.change(raftio.NodeInfo{ShardID: u.ShardID, ReplicaID: u.ReplicaID}, func(h *hot) error { return change(&w, u, h) })
+			err = w.change(raftio.NodeInfo{ShardID: u.ShardID, ReplicaID: u.ReplicaID}, func(h *logState) error { return change(&w, u, h) })
 		}
 		err = w.commit(err, true)
 	}
 	return err
 }
 
-// A write is one batch for several replicas, which stay locked until it is committed.
-type write struct {
+// A writeBatch is one batch for several replicas, which stay locked until it is committed.
+type writeBatch struct {
 	l       *Log
-	by      workers       // the calling step worker; 0 if none
+	by      workerSet     // the calling step worker; 0 if none
 	batch   *pebble.Batch // nil while there is nothing to write
 	p       prefix        // of the replica that is being changed
-	changes []change
+	changes []stagedState
 }
 
-type change struct {
+// A stagedState is the next state of a locked replica. It is published only if the batch commits.
+type stagedState struct {
 	r  *replica
-	to *hot
+	to *logState
 }
 
-// change locks a replica and calls f, which updates a copy of the replica's hot records and adds
+// change locks a replica and calls f, which updates a copy of the replica's logState and adds
 // the changes to the batch.
-func (w *write) change(id raftio.NodeInfo, f func(h *hot) error) error {
+func (w *writeBatch) change(id raftio.NodeInfo, f func(h *logState) error) error {
 	r, err := w.l.replica(id)
 	if err != nil {
 		return err
@@ -96,24 +97,24 @@ func (w *write) change(id raftio.NodeInfo, f func(h *hot) error) error {
 		r.worker.Store(uint64(w.by))
 	}
 	r.write <- struct{}{}
-	next := *r.hot.Load()
-	w.changes = append(w.changes, change{r, &next})
+	next := *r.current.Load()
+	w.changes = append(w.changes, stagedState{r, &next})
 	w.p = prefixOf(id)
 	return f(&next)
 }
 
 // commit finishes the write. If err, the error from building it, is not nil, nothing is written.
-func (w *write) commit(err error, sync bool) error {
+func (w *writeBatch) commit(err error, sync bool) error {
 	defer func() {
 		for _, c := range w.changes {
 			if err == nil {
-				c.r.hot.Store(c.to)
+				c.r.current.Store(c.to)
 			}
 			<-c.r.write
 		}
 	}()
 	if err != nil || w.batch == nil {
-		w.l.siblings.pass(w.by)
+		w.l.syncs.pass(w.by)
 		return err
 	}
 	if sync {
@@ -130,26 +131,26 @@ func (w *write) commit(err error, sync bool) error {
 }
 
 // synced commits the batch durably, maybe by the sync of another worker.
-func (w *write) synced() error {
+func (w *writeBatch) synced() error {
 	l := w.l
-	defer l.siblings.leave(w.by)
-	if !l.siblings.come(w.by) {
+	defer l.syncs.leave(w.by)
+	if !l.syncs.arrive(w.by) {
 		return l.synced(w.by, func() error { return w.batch.Commit(pebble.Sync) })
 	}
 	if err := w.unsynced(); err != nil {
 		return err
 	}
 	mark := l.Mark()
-	l.siblings.await(w.by, func() bool { return l.syncedAfter(mark) })
+	l.syncs.await(w.by, func() bool { return l.syncedAfter(mark) })
 	return l.syncAfter(w.by, mark)
 }
 
-func (w *write) unsynced() error {
+func (w *writeBatch) unsynced() error {
 	return w.l.c.Guard.Do(func() error { return w.batch.Commit(pebble.NoSync) })
 }
 
-// to returns the batch, creating it if necessary.
-func (w *write) to() *pebble.Batch {
+// ensureBatch returns the batch, creating it if necessary.
+func (w *writeBatch) ensureBatch() *pebble.Batch {
 	if w.batch == nil {
 		w.batch = w.l.c.DB.NewBatch()
 	}
@@ -157,24 +158,24 @@ func (w *write) to() *pebble.Batch {
 }
 
 // snapshot adds the record of a newer snapshot. One that was installed replaces the log.
-func (w *write) snapshot(u *pb.Update, h *hot, installed bool) error {
-	if pb.IsEmptySnapshot(u.Snapshot) || u.Snapshot.Index <= h.upTo {
+func (w *writeBatch) snapshot(u *pb.Update, h *logState, installed bool) error {
+	if pb.IsEmptySnapshot(u.Snapshot) || u.Snapshot.Index <= h.snapshotIndex {
 		return nil
 	}
-	h.snapshot, h.upTo = pb.MustMarshal(&u.Snapshot), u.Snapshot.Index
-	err := w.to().Set(w.p.record(kindSnapshot), h.snapshot, nil)
+	h.snapshot, h.snapshotIndex = pb.MustMarshal(&u.Snapshot), u.Snapshot.Index
+	err := w.ensureBatch().Set(w.p.record(kindSnapshot), h.snapshot, nil)
 	if !installed {
 		return err
 	}
 	if h.first < h.next {
 		err = errors.Join(err, w.batch.DeleteRange(w.p.entry(h.first), w.p.entry(h.next), nil))
 	}
-	h.first, h.next, h.removal, h.removed = h.upTo+1, h.upTo+1, 0, 0
+	h.first, h.next, h.removal, h.removed = h.snapshotIndex+1, h.snapshotIndex+1, 0, 0
 	return err
 }
 
 // entries adds entries. They replace the log from their first index on, which was of an older term.
-func (w *write) entries(u *pb.Update, h *hot) error {
+func (w *writeBatch) entries(u *pb.Update, h *logState) error {
 	es := u.EntriesToSave
 	if len(es) == 0 {
 		return nil
@@ -190,7 +191,7 @@ func (w *write) entries(u *pb.Update, h *hot) error {
 		} else if n := len(es[i].Cmd); n > 0 {
 			bytes, last = bytes+uint64(n), es[i].Index
 		}
-		op := w.to().SetDeferred(entryLen, es[i].Size())
+		op := w.ensureBatch().SetDeferred(entryLen, es[i].Size())
 		w.p.putEntry(op.Key, es[i].Index)
 		if _, err := es[i].MarshalTo(op.Value); err != nil {
 			return fmt.Errorf("encode entry %d: %w", es[i].Index, err)
@@ -212,13 +213,13 @@ func (w *write) entries(u *pb.Update, h *hot) error {
 }
 
 // state adds the state if it must not be lost, or if the replica is written to anyway.
-func (w *write) state(u *pb.Update, h *hot) error {
+func (w *writeBatch) state(u *pb.Update, h *logState) error {
 	if !pb.IsEmptyState(u.State) {
 		h.state = u.State
 	}
 	for i := range u.CommittedEntries {
 		switch e := &u.CommittedEntries[i]; {
-		case removes(e) == u.ReplicaID:
+		case removedReplica(e) == u.ReplicaID:
 			// If the others forget the removal in a crash, they need this replica's vote again.
 			h.state.Commit = e.Index - 1
 		case changesMembers(*e): // a change that follows the removal means that it was rejected
@@ -238,8 +239,8 @@ func (w *write) state(u *pb.Update, h *hot) error {
 // vote of a replica that has been removed and deleted.
 func changesMembers(e pb.Entry) bool { return e.Type == pb.ConfigChangeEntry }
 
-// removes is the replica that e removes from the group, 0 if none.
-func removes(e *pb.Entry) uint64 {
+// removedReplica is the replica that e removes from the group, 0 if none.
+func removedReplica(e *pb.Entry) uint64 {
 	var c pb.ConfigChange
 	if !changesMembers(*e) || c.Unmarshal(e.Cmd) != nil || c.Type != pb.RemoveNode {
 		return 0
@@ -248,10 +249,10 @@ func removes(e *pb.Entry) uint64 {
 }
 
 // saveState adds the state unless it is on disk.
-func (w *write) saveState(h *hot) error {
+func (w *writeBatch) saveState(h *logState) error {
 	if pb.IsStateEqual(h.state, h.saved) {
 		return nil
 	}
 	h.saved = h.state
-	return w.to().Set(w.p.record(kindState), pb.MustMarshal(&h.state), nil)
+	return w.ensureBatch().Set(w.p.record(kindState), pb.MustMarshal(&h.state), nil)
 }
