@@ -153,13 +153,11 @@ func (l *Log) Release() { l.releaseOnce.Do(func() { close(l.released) }) }
 // A replica stops permanently when it hears that its removal is committed. So the removal is
 // withheld from it while a crash could make this leader forget the commit and need its vote.
 func (l *Log) MayTell(shard, replica, to uint64) uint64 {
-	if r := l.lookup(shard, replica); r != nil {
-		if h := r.current.Load(); h != nil {
-			if h.removed == to && h.removal > h.committed() {
-				return h.removal - 1
-			}
-			return h.next - 1
+	if h := l.cached(shard, replica); h != nil {
+		if h.removed == to && h.removal > h.committed() {
+			return h.removal - 1
 		}
+		return h.next - 1
 	}
 	return math.MaxUint64
 }
@@ -167,10 +165,8 @@ func (l *Log) MayTell(shard, replica, to uint64) uint64 {
 // Keeps reports whether the replica would still know after a crash that the entry at index is
 // committed.
 func (l *Log) Keeps(shard, replica, index uint64) bool {
-	if r := l.lookup(shard, replica); r != nil {
-		if h := r.current.Load(); h != nil {
-			return h.committed() >= index
-		}
+	if h := l.cached(shard, replica); h != nil {
+		return h.committed() >= index
 	}
 	return false
 }
@@ -223,22 +219,26 @@ func (l *Log) lookup(shard, replica uint64) *replica {
 	return l.replicas[raftio.NodeInfo{ShardID: shard, ReplicaID: replica}]
 }
 
+// cached returns the replica's state, or nil if it has not been read.
+func (l *Log) cached(shard, replica uint64) *logState {
+	if r := l.lookup(shard, replica); r != nil {
+		return r.current.Load()
+	}
+	return nil
+}
+
 // Committed is the index up to which the replica knows its log to be committed, 0 if it has none.
 func (l *Log) Committed(shard, replica uint64) uint64 {
-	if r := l.lookup(shard, replica); r != nil {
-		if h := r.current.Load(); h != nil {
-			return max(h.state.Commit, h.snapshotIndex)
-		}
+	if h := l.cached(shard, replica); h != nil {
+		return max(h.state.Commit, h.snapshotIndex)
 	}
 	return 0
 }
 
 // Last returns the index of the last entry in the replica's log, or 0 if it has no log.
 func (l *Log) Last(shard, replica uint64) uint64 {
-	if r := l.lookup(shard, replica); r != nil {
-		if h := r.current.Load(); h != nil {
-			return max(h.next, 1) - 1
-		}
+	if h := l.cached(shard, replica); h != nil {
+		return max(h.next, 1) - 1
 	}
 	return 0
 }
@@ -278,11 +278,7 @@ func (l *Log) Stuck() <-chan struct{} { return l.stuck }
 // Lacks reports whether the replica's log ends before index. That must never be true of an entry
 // that the replica has acknowledged.
 func (l *Log) Lacks(shard, replica, index uint64) bool {
-	r := l.lookup(shard, replica)
-	if r == nil {
-		return false
-	}
-	h := r.current.Load()
+	h := l.cached(shard, replica)
 	return h != nil && h.next <= index
 }
 
