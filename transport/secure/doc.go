@@ -2,6 +2,9 @@
 // is mutual TLS 1.3, and every packet is sealed with AES-256-GCM. docs/security.md has the threat
 // model.
 //
+// This package implements package node. It stays compatible, but applications should use package
+// node.
+//
 // # Credentials
 //
 // A shared secret is enough. HKDF derives a certificate authority from it, and each process issues
