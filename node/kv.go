@@ -47,8 +47,8 @@ type PutOptions struct {
 	// partition, it ends when it has not been renewed for [Config.SessionTTL], or when the node
 	// restarts in the same directory during the same boot of its machine.
 	//
-	// All records of a session are deleted in one write, so keep their total size to a few
-	// megabytes.
+	// At cluster format 1, all records of a session are deleted in one write, so keep their total
+	// size to a few megabytes.
 	Ephemeral bool
 }
 
