@@ -21,27 +21,35 @@ func TestSurface(t *testing.T) {
 		module + "/node/metrics": "github.com/prometheus/client_golang/prometheus",
 		module + "/node/cli":     "github.com/spf13/cobra",
 	}
-	exports := map[string]string{}
-	var public []string
-	for _, p := range goList(t, "-e", "-export", "-deps", "-json=ImportPath,Export", "./node/...") {
-		exports[p.ImportPath] = p.Export
-		if path := strings.TrimPrefix(p.ImportPath, module+"/"); under(path, "node") && !under(path, "node/internal") {
-			public = append(public, p.ImportPath)
-		}
-	}
-	imp := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) { return os.Open(exports[path]) })
-	for _, path := range public {
-		pkg, err := imp.Import(path)
-		if err != nil {
-			t.Errorf("%s: %v", path, err)
-			continue
-		}
+	for _, pkg := range publicPackages(t, "node") {
 		for _, leak := range leaks(pkg) {
-			if !strings.Contains(leak, " mentions "+plugsInto[path]+".") {
+			if !strings.Contains(leak, " mentions "+plugsInto[pkg.Path()]+".") {
 				t.Error(leak)
 			}
 		}
 	}
+}
+
+// publicPackages returns the packages in the top-level folders that other modules may import.
+func publicPackages(t *testing.T, folders ...string) (public []*types.Package) {
+	t.Helper()
+	args := []string{"-export", "-json=ImportPath,Export"}
+	for _, folder := range folders {
+		args = append(args, "./"+folder+"/...")
+	}
+	for _, p := range goList(t, args...) {
+		if strings.Contains(p.ImportPath+"/", "/internal/") {
+			continue
+		}
+		// A package's export data includes what it uses from its dependencies.
+		open := func(string) (io.ReadCloser, error) { return os.Open(p.Export) }
+		pkg, err := importer.ForCompiler(token.NewFileSet(), "gc", open).Import(p.ImportPath)
+		if err != nil {
+			t.Fatalf("%s: %v", p.ImportPath, err)
+		}
+		public = append(public, pkg)
+	}
+	return public
 }
 
 // The checker finds a dependency's type in a parameter, a field, a method, an alias and a slice
