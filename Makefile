@@ -53,6 +53,7 @@ mutants: ## breaks one safety rule at a time and expects the fault lab to notice
 
 nightly: race mutants ## hours: long randomized runs and many kills
 	OARLOCK_NIGHTLY=1 OARLOCK_MIXED=1 OARLOCK_KILLS=$(KILLS) $(GO) test -count=1 -timeout 6h ./...
+	.ci/released/run all
 	OARLOCK_NIGHTLY=1 $(GO) -C node/admin/browsertest test -count=1 -timeout 30m ./...
 	$(GO) run ./bench/chaos -time 30m
 

@@ -15,6 +15,7 @@ import (
 // Health works with the nodes of each release. DrainNode drains them, or says why it cannot.
 func TestMixed_OperateOldNodes(t *testing.T) {
 	rig.Require(t)
+	t.Parallel()
 	for _, version := range rig.Releases(t) {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()

@@ -16,6 +16,7 @@ import (
 // once. The handler sees the client's address unless one of the two nodes runs 0.1.0.
 func TestMixed_Forward(t *testing.T) {
 	rig.Require(t)
+	t.Parallel()
 	tree := rig.BuildTree(t)
 	for _, version := range rig.Releases(t) {
 		t.Run(version, func(t *testing.T) {

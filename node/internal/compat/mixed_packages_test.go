@@ -17,6 +17,7 @@ import (
 // packages, so each version must read what the other wrote.
 func TestMixed_Packages(t *testing.T) {
 	rig.Require(t)
+	t.Parallel()
 	tree := rig.BuildTree(t)
 	for _, version := range rig.Releases(t)[1:] { // 0.1.0 has none of the packages
 		t.Run(version, func(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 // there, a fenced resource accepts only the new cluster's tokens, and no night is billed twice.
 func TestMixed_RecoveryDrills(t *testing.T) {
 	rig.Require(t)
+	t.Parallel()
 	tree := rig.BuildTree(t)
 	for _, version := range rig.Releases(t) {
 		t.Run("TwoOfThreeDisksLost/"+version, func(t *testing.T) {
