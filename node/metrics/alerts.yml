@@ -61,6 +61,33 @@ groups:
           summary: The node has neither joined nor bootstrapped a cluster.
           runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlocknodewithoutcluster
 
+      - alert: OarlockNodeUnfit
+        expr: max by (job, member, reason) (max_over_time(oarlock_member_unfit[5m])) == 1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: Node {{ $labels.member }} is unfit for work ({{ $labels.reason }}).
+          runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlocknodeunfit
+
+      - alert: OarlockLiveValueInvalid
+        expr: max by (job, shard, key) (oarlock_live_value_invalid) == 1
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: The value of {{ $labels.key }} is invalid, so nodes may use different values.
+          runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlocklivevalueinvalid
+
+      - alert: OarlockCertificateProblem
+        expr: oarlock_certificate_problem == 1
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: The node's certificate or its renewal is unusable.
+          runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockcertificateproblem
+
       - alert: OarlockCallsFailing
         expr: |
           sum by (job, instance) (rate(oarlock_call_failures_total[5m]))

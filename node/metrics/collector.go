@@ -87,7 +87,7 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 	for _, s := range c.sources {
 		s.collect(ch)
 	}
-	view := local{Status: c.n.Status(), Stats: c.n.Stats()}
+	view := local{Status: c.n.Status(), Stats: c.n.Stats(), badValues: c.n.BadValues(), certificate: c.n.CertificateError()}
 	for _, f := range statusFamilies() {
 		f.collect(ch, view)
 	}

@@ -4,9 +4,10 @@
 //	defer c.Close()
 //	prometheus.MustRegister(c)
 //
-// All names begin with oarlock_. No label depends on a key, a lock, a job or a shard, so the number
-// of series does not grow with the data. Every node reports its own view, and a scrape succeeds
-// even while the cluster has no quorum or the disk hangs.
+// All names begin with oarlock_. Apart from a few series that name invalid Live values, no label
+// depends on a key, a lock, a job or a shard, so the number of series does not grow with the data.
+// Every node reports its own view, and a scrape succeeds even while the cluster has no quorum or the
+// disk hangs.
 //
 // docs/metrics.md lists the metrics. The file alerts.yml in this directory has alert rules.
 package metrics

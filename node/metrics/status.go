@@ -11,6 +11,8 @@ import (
 type local struct {
 	node.Status
 	node.Stats
+	badValues   []node.BadValue
+	certificate error
 }
 
 // A statusFamily is a metric that is computed from the node's own memory.
@@ -53,6 +55,9 @@ func statusFamilies() []statusFamily {
 			}
 		}},
 		{gauge("oarlock_members", "Nodes that this node knows of, by their state in gossip.", "state"), members},
+		{gauge("oarlock_member_unfit", "1 for each running node that is unfit for work.", "member", "reason"), unfitMembers},
+		{gauge("oarlock_live_value_invalid", "1 for each record that a Live value on this node refuses.", "shard", "key"), badValues},
+		single(gauge("oarlock_certificate_problem", "1 while the node's certificate or its renewal is unusable."), func(v local) float64 { return oneIf(v.certificate != nil) }),
 		single(gauge("oarlock_insecure", "1 if the node accepts plaintext."), func(v local) float64 { return oneIf(v.Insecure) }),
 		single(gauge("oarlock_jobs_held", "1 while jobs are held after a restore."), func(v local) float64 { return oneIf(v.JobsHeld) }),
 		single(gauge("oarlock_format_version", "The cluster's format version."), func(v local) uint32 { return v.FormatInUse }),

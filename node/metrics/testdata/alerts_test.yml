@@ -301,3 +301,46 @@ tests:
             exp_annotations:
               summary: Some metrics cannot be read, so their alerts cannot fire.
               runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockmetricsincomplete
+
+  # Node a2 is down during most scrapes. Node b2 recovers after two minutes.
+  - interval: 1m
+    input_series:
+      - {series: 'oarlock_member_unfit{job="a",instance="a1",member="a2",reason="restarts"}', values: '1 stale _ 1 stale _ 1 stale _ 1 stale _ 1'}
+      - {series: 'oarlock_member_unfit{job="b",instance="b1",member="b2",reason="pauses"}', values: '_x5 1 1 stale'}
+    alert_rule_test:
+      - alertname: OarlockNodeUnfit
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {job: a, member: a2, reason: restarts, severity: warning}
+            exp_annotations:
+              summary: Node a2 is unfit for work (restarts).
+              runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlocknodeunfit
+
+  # In job b, the value was corrected.
+  - interval: 1m
+    input_series:
+      - {series: 'oarlock_live_value_invalid{job="a",instance="a1",shard="3",key="rate"}', values: '1x12'}
+      - {series: 'oarlock_live_value_invalid{job="a",instance="a2",shard="3",key="rate"}', values: '1x12'}
+      - {series: 'oarlock_live_value_invalid{job="b",instance="b1",shard="3",key="rate"}', values: '1x9 stale'}
+    alert_rule_test:
+      - alertname: OarlockLiveValueInvalid
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {job: a, shard: "3", key: rate, severity: warning}
+            exp_annotations:
+              summary: The value of rate is invalid, so nodes may use different values.
+              runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlocklivevalueinvalid
+
+  # In job b, a renewal has replaced only one of its files so far.
+  - interval: 1m
+    input_series:
+      - {series: 'oarlock_certificate_problem{job="a",instance="a1"}', values: '1x12'}
+      - {series: 'oarlock_certificate_problem{job="b",instance="b1"}', values: '0x11 1'}
+    alert_rule_test:
+      - alertname: OarlockCertificateProblem
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {job: a, instance: a1, severity: critical}
+            exp_annotations:
+              summary: The node's certificate or its renewal is unusable.
+              runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockcertificateproblem

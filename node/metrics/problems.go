@@ -1,0 +1,30 @@
+package metrics
+
+import (
+	"strconv"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/printable"
+)
+
+// maxBadValues limits the series whose label is a key.
+const maxBadValues = 20
+
+// unfitMembers reports the peers too, because a sick node may not answer its own scrapes.
+func unfitMembers(v local, emit emitFunc) {
+	unfit := map[[2]string]bool{} // Names need not be unique.
+	for _, m := range v.Members {
+		if m.Unfit != "" && (m.State == node.MemberAlive || m.State == node.MemberSuspect) {
+			unfit[[2]string{printable.Quote(m.Label()), string(m.Unfit)}] = true
+		}
+	}
+	for labels := range unfit {
+		emit(1, labels[:]...)
+	}
+}
+
+func badValues(v local, emit emitFunc) {
+	for _, bad := range v.badValues[:min(len(v.badValues), maxBadValues)] {
+		emit(1, strconv.Itoa(bad.Shard), printable.Quote(bad.Key))
+	}
+}

@@ -1,0 +1,36 @@
+package metrics
+
+import (
+	"testing"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/scenario/harness"
+	"github.com/oarlock/oarlock/node/nodetest"
+)
+
+// The metrics name an invalid Live value and an unfit peer for as long as the faults last.
+func TestCollector_Problems(t *testing.T) {
+	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+		const key = "rate\xff"
+		scrape, s := collect(t, c.Node(0)), c.Node(0).ShardAt(1)
+		must(node.Typed[int]{Shard: s}.Live(t.Context(), key, 50))
+		harness.MustPut(t, s, key, "6O")
+		c.Disk(2).Low(true)
+		time.Sleep(30 * time.Second)
+		faults := series{`live_value_invalid{"rate\xff",1}`: 1, "member_unfit{node-2,full_disk}": 1}
+		scrape().want(t, faults)
+
+		c.Disk(2).Low(false)
+		time.Sleep(90 * time.Second)
+		harness.MustPut(t, s, key, "60")
+		time.Sleep(time.Second)
+		got := scrape()
+		for name := range faults {
+			if _, ok := got["oarlock_"+name]; ok {
+				t.Errorf("got %s after the repair", name)
+			}
+		}
+		got.want(t, series{"certificate_problem{}": 0})
+	})
+}
