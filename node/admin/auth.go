@@ -14,8 +14,10 @@ import (
 // minTokenLength keeps out tokens that could be guessed, because attempts are not limited.
 const minTokenLength = 16
 
-// tokenHeader carries the bearer token past a proxy that needs the Authorization header for itself.
+// tokenHeader carries the bearer token past a proxy with Basic authentication.
 const tokenHeader = "Oarlock-Token"
+
+var errUnknownToken = errors.New("the bearer token is not valid")
 
 // A Permission allows a group of routes. Permissions are flat: none implies another.
 type Permission string
@@ -53,7 +55,8 @@ func (a Access) Has(p Permission) bool { return slices.Contains(a.Permissions, p
 // and again every 15 s during a watch. It must not read the body.
 //
 // The token of a dashboard session or of the header Oarlock-Token is presented as "Authorization:
-// Bearer TOKEN". If the request has an Authorization header too, both may be tried in turn.
+// Bearer TOKEN". No proxy has checked that token, so an Authorizer must verify tokens itself. If it
+// refuses the token, it is asked again with the request's own header, such as Basic credentials.
 //
 // An error refuses the request with status 401, or 403 if it matches [ErrForbidden]. The sender
 // sees the error's text.
@@ -93,7 +96,7 @@ func BearerTokens(tokens map[string]Access) Authorizer {
 		case token == "":
 			return Access{}, errors.New("a bearer token is required")
 		}
-		return Access{}, errors.New("the bearer token is not valid")
+		return Access{}, errUnknownToken
 	}
 }
 
@@ -129,23 +132,32 @@ func checkToken(token string, access Access) error {
 	return nil
 }
 
-// authenticate identifies the sender by c.token or by the Authorization header. The header may be
-// meant for a proxy, so it comes first only if it has a bearer token.
+// authenticate identifies the sender by c.token or by the Authorization header, which may be meant
+// for a proxy.
 func (c *call) authenticate() (Access, error) {
-	if c.token == "" {
-		return c.identify(c.r)
+	if c.token == "" || bearerToken(c.r) != "" {
+		// Another Authorizer may rely on a proxy to verify bearer tokens, so only BearerTokens gets a
+		// second one.
+		access, err := c.identify(c.r)
+		if c.token == "" || !errors.Is(err, errUnknownToken) {
+			return access, err
+		}
 	}
-	first, second := withToken(c.r, c.token), c.r
-	if bearerToken(c.r) != "" {
-		first, second = second, first
-	}
-	access, err := c.identify(first)
+	access, err := c.identify(withToken(c.r, c.token))
 	if errors.Is(err, ErrUnauthenticated) && c.r.Header.Get("Authorization") != "" {
-		if access, err := c.identify(second); err == nil {
+		if access, err := c.identify(c.r); err == nil {
 			return access, nil
 		}
 	}
 	return access, err
+}
+
+// tokenBesidePassword returns the token in tokenHeader, if r has Basic credentials.
+func tokenBesidePassword(r *http.Request) string {
+	if _, _, ok := r.BasicAuth(); !ok {
+		return ""
+	}
+	return r.Header.Get(tokenHeader)
 }
 
 // withToken returns a copy of r with the given bearer token.
@@ -166,6 +178,8 @@ func (c *call) identify(r *http.Request) (Access, error) {
 		return access, nil
 	case errors.Is(err, ErrForbidden), errors.Is(err, ErrUnauthenticated):
 		return Access{}, err
+	case err == errUnknownToken:
+		return Access{}, fmt.Errorf("%w: %w", ErrUnauthenticated, err)
 	}
 	// The hook's error is not wrapped, because the sentinels in it would select another status.
 	return Access{}, fmt.Errorf("%w: %s", ErrUnauthenticated, err.Error())

@@ -56,6 +56,19 @@ func TestHandler_BehindAuthenticatingProxy(t *testing.T) {
 			}
 		}
 
+		// This Authorizer leaves it to the proxy to verify bearer tokens.
+		trusting := serve(t, c.Node(0), func(r *http.Request) (admin.Access, error) {
+			if r.Header.Get("Authorization") != "Bearer root" {
+				return admin.Access{}, admin.ErrUnauthenticated
+			}
+			return admin.Access{Permissions: admin.AllPermissions()}, nil
+		})
+		for _, x := range [][2]string{{"guest", "GET ui/keys"}, {"guest", "GET v1/status"}, {"", "GET v1/status"}} {
+			if got := trusting.request(x[0], x[1], "", "Oarlock-Token", "root", "Cookie", "oarlock_token=cm9vdA").status; got != 401 {
+				t.Errorf("%s as %q with an unverified token: got status %d, want 401", x[1], x[0], got)
+			}
+		}
+
 		public := serve(t, c.Node(0), admin.BearerTokens(map[string]admin.Access{"": {Permissions: []admin.Permission{admin.PermStatus}}}))
 		if got := public.request("", "GET v1/status", "", "Authorization", basic).status; got != 200 {
 			t.Errorf("without a token: got status %d, want 200", got)

@@ -90,7 +90,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		r = r.WithContext(context.WithValue(r.Context(), ownRead{}, true))
 	}
 
-	c := &call{handler: h, w: w, r: r, token: r.Header.Get(tokenHeader)}
+	c := &call{handler: h, w: w, r: r, token: tokenBesidePassword(r)}
 	segments := strings.Split("/"+r.URL.Path, "/")
 	section, name := segments[len(segments)-2], segments[len(segments)-1]
 	switch {
