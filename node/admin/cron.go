@@ -42,9 +42,28 @@ type Schedules struct {
 	Incomplete string `json:"incomplete,omitempty"`
 }
 
+// A ScheduleRun is one call of a schedule's function; see [cron.Attempt].
+type ScheduleRun struct {
+	Due       time.Time    `json:"due"`
+	Attempt   int          `json:"attempt"`
+	Triggered bool         `json:"triggered,omitempty"`
+	Token     node.Token   `json:"token,string"`
+	Node      string       `json:"node"` // name
+	Began     time.Time    `json:"began"`
+	Took      Seconds      `json:"took_seconds"` // zero if no end was recorded
+	Outcome   cron.Outcome `json:"outcome"`
+	Error     string       `json:"error,omitempty"`
+}
+
 // Schedules returns all schedules.
 func (c *Client) Schedules(ctx context.Context) (Schedules, error) {
 	return get[Schedules](ctx, c, "schedules", nil)
+}
+
+// ScheduleRuns returns a schedule's recent runs, newest first; see [cron.History].
+func (c *Client) ScheduleRuns(ctx context.Context, name string) ([]ScheduleRun, error) {
+	page, err := get[Page[ScheduleRun]](ctx, c, "schedule-runs", url.Values{"name": {name}})
+	return page.Items, err
 }
 
 // PauseSchedule calls [cron.Pause].
@@ -80,13 +99,24 @@ func (c *call) schedules() (Schedules, error) {
 	}
 	for _, s := range list {
 		all.Items = append(all.Items, Schedule{
-			Name: s.Name, Schedule: s.Schedule, Paused: s.Paused, Held: c.node.JobsHeld(), Nodes: s.Nodes,
+			Name: s.Name, Schedule: s.Schedule, Paused: s.Paused, Held: s.Held, Nodes: s.Nodes,
 			Next: s.Next, Overdue: seconds(s.Overdue), Attempts: s.Attempts, Running: s.Running,
 			Last: s.Last, LastToken: s.LastToken, Completed: s.Completed, Skipped: s.Skipped,
 			LastError: s.LastError, LastErrorDue: s.LastErrorDue,
 		})
 	}
 	return all, nil
+}
+
+func (c *call) scheduleRuns() (runs []ScheduleRun, err error) {
+	attempts, err := cron.History(c.ctx(), c.node, c.query.Get("name"))
+	for _, a := range attempts {
+		runs = append(runs, ScheduleRun{
+			Due: a.Due, Attempt: a.Number, Triggered: a.Triggered, Token: a.Token, Node: a.Node,
+			Began: a.Began, Took: seconds(a.Took), Outcome: a.Outcome, Error: a.Error,
+		})
+	}
+	return runs, err
 }
 
 func (c *call) pauseSchedule() error { return cron.Pause(c.ctx(), c.node, c.query.Get("name")) }

@@ -31,7 +31,7 @@ func (c *call) events() ([]Event, error) {
 	for _, e := range c.node.Timeline() {
 		events = append(events, Event{
 			Time: e.Time, Kind: string(e.Kind), Node: e.Member.Label(), Shards: e.Shards,
-			Text: describeEvent(e), Warning: e.Kind == node.TimelineFailed,
+			Text: describeEvent(e), Warning: e.Kind == node.TimelineFailed || e.Kind == node.TimelineUnfit,
 		})
 	}
 	if c.access.Has(PermRead) {
@@ -47,6 +47,10 @@ func describeEvent(e node.TimelineEvent) string {
 	switch e.Kind {
 	case node.TimelineReachable:
 		return name + " is reachable again"
+	case node.TimelineUnfit:
+		return name + " is unfit for work: " + e.Member.Unfit.Describe()
+	case node.TimelineFit:
+		return name + " is fit for work again"
 	case node.TimelineDraining:
 		return name + " began to drain"
 	case node.TimelineReplicaAdded:

@@ -2,12 +2,16 @@ package admin_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/oarlock/oarlock/node/admin"
+	"github.com/oarlock/oarlock/node/cron"
+	"github.com/oarlock/oarlock/node/discovery"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/nodetest"
 	"github.com/oarlock/oarlock/node/pool"
@@ -70,5 +74,43 @@ func TestDashboard_Graphs(t *testing.T) {
 		c.Kill(owner)
 		time.Sleep(10 * time.Second)
 		s.want("GET ui/overview", "", 200, fmt.Sprintf("%s: %d change", time.Now().UTC().Format("15:04"), moved))
+	})
+}
+
+// The pages say why a run failed, why an instance is unhealthy, and why a node gets no work.
+func TestDashboard_Reasons(t *testing.T) {
+	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+		s, ctx := serve(t, c.Node(0), tokens()), t.Context()
+		// The goroutines stop with the test.
+		go discovery.Register(ctx, c.Node(1), discovery.Service{Name: "api", Addr: ":80"}, &discovery.RegisterOptions{
+			Check: func(context.Context) error { return errors.New("no <cache>") },
+		})
+		go cron.Run(ctx, c.Node(1), "billing", cron.Every(240*time.Hour), &cron.Options{Logger: slog.New(slog.DiscardHandler)},
+			func(_ context.Context, j cron.Job) error {
+				if time.Sleep(time.Second); j.Attempt == 1 {
+					return errors.New("no <database>")
+				}
+				return nil
+			})
+		c.Await("the schedule is triggered", func() bool { return s.TriggerSchedule(ctx, "billing") == nil })
+		time.Sleep(20 * time.Second)
+		runs := must(s.ScheduleRuns(ctx, "billing"))
+		if len(runs) != 2 || runs[0].Outcome != cron.OutcomeCompleted || runs[0].Node != "node-1" || runs[0].Took < 1 || runs[1].Attempt != 1 {
+			t.Errorf("got %+v, want a completed run on node-1 after a failed one", runs)
+		}
+		s.want("GET ui/"+attribute(s.want("GET ui/cron", "", 200, "").body, "href", "schedule"), "", 200, "no &lt;database&gt;")
+		s.want("GET ui/schedule?name=other", "", 404, "not found")
+		s.want("GET ui/services", "", 200, "no &lt;cache&gt;")
+		if got := must(s.UnhealthyInstances(ctx)).Items; len(got) != 1 || got[0].Name != "api" || got[0].Node != "node-1" {
+			t.Errorf("got %+v, want the instance on node-1", got)
+		}
+
+		c.Disk(2).Low(true)
+		time.Sleep(30 * time.Second)
+		s.want("GET v1/status", "", 200, `"unfit":"full_disk"`)
+		for _, page := range []string{"overview", "nodes"} {
+			s.want("GET ui/"+page, "", 200, ">its disk is nearly full<")
+		}
+		s.want("GET ui/timeline", "", 200, "node-2 is unfit for work: its disk is nearly full")
 	})
 }

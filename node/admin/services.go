@@ -14,10 +14,23 @@ type Service struct {
 	Instances []discovery.Instance `json:"instances"`
 }
 
+// UnhealthyInstances lists the instances that are not listed as part of their services.
+type UnhealthyInstances struct {
+	Items []discovery.UnhealthyInstance `json:"items"`
+	// Incomplete says why instances may be missing. It is empty if the list is complete.
+	Incomplete string `json:"incomplete,omitempty"`
+}
+
 // Services returns all services that have instances, sorted by name. It fails if a shard does not
 // answer.
 func (c *Client) Services(ctx context.Context) ([]Service, error) {
 	return getItems[Service](ctx, c, "services")
+}
+
+// UnhealthyInstances returns the unhealthy instances with the reasons, sorted by service; see
+// [discovery.Unhealthy].
+func (c *Client) UnhealthyInstances(ctx context.Context) (UnhealthyInstances, error) {
+	return get[UnhealthyInstances](ctx, c, "unhealthy-instances", nil)
 }
 
 func (c *call) services() ([]Service, error) {
@@ -27,4 +40,16 @@ func (c *call) services() ([]Service, error) {
 		services = append(services, Service{Name: name, Instances: all[name]})
 	}
 	return services, err
+}
+
+func (c *call) unhealthyInstances() (UnhealthyInstances, error) {
+	all := UnhealthyInstances{Items: []discovery.UnhealthyInstance{}}
+	byService, err := discovery.Unhealthy(c.ctx(), c.node)
+	if err != nil {
+		all.Incomplete = errorOf(err).Message
+	}
+	for _, name := range slices.Sorted(maps.Keys(byService)) {
+		all.Items = append(all.Items, byService[name]...)
+	}
+	return all, nil
 }

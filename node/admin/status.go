@@ -63,7 +63,8 @@ type Member struct {
 	Draining   bool              `json:"draining,omitempty"`
 	NoReplicas bool              `json:"no_replicas,omitempty"`
 	Removed    bool              `json:"removed,omitempty"`
-	Disk       string            `json:"disk,omitempty"` // low, stalled or empty
+	Disk       string            `json:"disk,omitempty"`  // low, stalled or empty
+	Unfit      node.UnfitReason  `json:"unfit,omitempty"` // empty if the node is fit for work
 	Security   string            `json:"security,omitempty"`
 	Format     uint32            `json:"format"`
 	// Owned and Replicas include the system shard.
@@ -179,7 +180,7 @@ func membersOf(h node.Health) []Member {
 	for _, m := range h.Members {
 		member := Member{
 			ID: m.ID, Name: m.Label(), Addr: m.Addr, Zone: m.Zone, Tags: m.Tags, State: m.State.String(),
-			Up: m.Up, Draining: m.Draining, NoReplicas: m.NoReplicas, Removed: m.Removed,
+			Up: m.Up, Draining: m.Draining, NoReplicas: m.NoReplicas, Removed: m.Removed, Unfit: m.Unfit,
 			Security: string(m.Security), Format: m.Format, Owned: m.Owned, Replicas: m.Replicas,
 		}
 		if m.DiskStalled {

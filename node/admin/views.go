@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/discovery"
 )
 
 const (
@@ -168,6 +169,21 @@ func (c *call) jobTables() (jobTables, error) {
 	}
 	held, err := c.heldJobs()
 	return jobTables{page, held[:min(len(held), defaultLimit)], max(0, len(held)-defaultLimit)}, err
+}
+
+type serviceTables struct {
+	Services   []Service
+	Unhealthy  []discovery.UnhealthyInstance
+	Incomplete string
+}
+
+func (c *call) serviceTables() (serviceTables, error) {
+	services, err := c.services()
+	if err != nil {
+		return serviceTables{}, err
+	}
+	unhealthy, err := c.unhealthyInstances()
+	return serviceTables{services, unhealthy.Items, unhealthy.Incomplete}, err
 }
 
 type recordView struct {

@@ -90,6 +90,13 @@ func (b *browser) press(selector string) {
 	run(b, chromedp.KeyEvent("\r"))
 }
 
+// enter types a text into a field and presses Enter.
+func (b *browser) enter(selector, text string) {
+	b.t.Helper()
+	b.await("there is "+selector, "(document.querySelector(`"+selector+"`).focus(), true)")
+	run(b, chromedp.KeyEvent(text+"\r"))
+}
+
 func (b *browser) screenshot(name string) {
 	b.t.Helper()
 	if dir := os.Getenv("OARLOCK_SCREENSHOTS"); dir != "" {

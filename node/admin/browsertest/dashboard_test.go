@@ -36,6 +36,7 @@ func TestDashboard(t *testing.T) {
 	b.await("the cluster is healthy", "document.querySelector('#health.healthy') && !location.hash")
 	b.await("the victim owns shards", "document.querySelector('[data-node=app-3] .owner') && !document.querySelector('#grid .down')")
 	b.screenshot("healthy")
+	lookAround(b, cl)
 	visitPages(b, cl)
 
 	b.open(cl.url + "/ui/locks?waiting=true")
@@ -131,6 +132,23 @@ func TestDashboard_RestoreAndDrain(t *testing.T) {
 	}
 }
 
+// lookAround starts at the overview, and finds the graphs, a key's holder, a schedule's runs and
+// the reason why an instance is unhealthy.
+func lookAround(b *browser, cl *cluster) {
+	b.awaitText("all held")
+	b.await("three graphs have a bar of full height",
+		"[...document.querySelectorAll('#graphs .outer')].filter(r => r.getBoundingClientRect().height > 50).length >= 3")
+	b.enter("#key", "export/2026-11")
+	b.awaitText("held by app-1")
+	check(cron.Trigger(b.t.Context(), cl.nodes[0], "nightly-billing"))
+	b.open(cl.url + "/ui/cron")
+	b.awaitText("1 completed")
+	b.press("a[href^=schedule]")
+	b.awaitText("attempt 2, triggered")
+	b.open(cl.url + "/ui/services")
+	b.awaitText("no cache")
+}
+
 // visitPages checks on a desktop and on a phone that hostile text stays text, that nothing comes
 // from another origin, and that no page is wider than the screen.
 func visitPages(b *browser, cl *cluster) {
@@ -138,6 +156,8 @@ func visitPages(b *browser, cl *cluster) {
 		run(b, chromedp.EmulateViewport(width, 700))
 		for _, page := range []struct{ name, query, text string }{
 			{"overview", "", "Shards by node"},
+			{"locate", "?key=config/limits", "tenants"},
+			{"schedule", "?name=nightly-billing", "<img src=x"},
 			{"nodes", "", "zone-d"},
 			{"shards", "", "(system)"},
 			{"locks", "", "<img src=x"},
@@ -168,6 +188,9 @@ func visitPages(b *browser, cl *cluster) {
 // populate gives every page something to show. The goroutines stop when the test ends.
 func populate(t *testing.T, cl *cluster) {
 	ctx := t.Context()
+	go discovery.Register(ctx, cl.nodes[1], discovery.Service{Name: "search", Addr: "127.0.0.1:9200"}, &discovery.RegisterOptions{
+		Check: func(context.Context) error { return errors.New("no cache: " + hostile) },
+	})
 	for i, name := range []string{"config/limits", "export/2026-11", hostile} {
 		n := cl.nodes[i]
 		must(n.Shard(name).Put(ctx, name, []byte("{\n  \"rate\": 100\n}\n"), nil))
@@ -175,7 +198,12 @@ func populate(t *testing.T, cl *cluster) {
 		must(n.Shard(name).RunOnce(ctx, name, nil, func(context.Context, *node.Run) ([]byte, error) { return nil, nil }))
 		service := discovery.Service{Name: "invoices", Addr: fmt.Sprint("127.0.0.1:", 8080+i), Tags: map[string]string{"version": "1.4.2"}}
 		go discovery.Register(ctx, n, service, nil)
-		go cron.Run(ctx, n, "nightly-billing", cron.Daily(2, 30, time.UTC), nil, func(context.Context, cron.Job) error { return nil })
+		go cron.Run(ctx, n, "nightly-billing", cron.Daily(2, 30, time.UTC), nil, func(_ context.Context, j cron.Job) error {
+			if j.Attempt == 1 {
+				return errors.New("no database: " + hostile)
+			}
+			return nil
+		})
 		tenants := must(pool.Open(ctx, n, "tenants", 32))
 		go tenants.Own(ctx, nil, func(context.Context, *pool.Partition) error { return nil })
 	}
