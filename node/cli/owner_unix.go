@@ -10,10 +10,11 @@ import (
 )
 
 // inheritOwner makes the private file f, which root is about to store at path, readable by the user
-// it is meant for: the owner of the file that it replaces, or else the owner of the directory.
+// it is meant for: the owner of the file that it replaces, or else the owner of the directory. A
+// sticky directory is shared by all users, so root keeps a file there.
 func inheritOwner(f *os.File, path string) error {
 	model, err := os.Stat(filepath.Dir(path))
-	if err != nil || os.Geteuid() != 0 {
+	if err != nil || os.Geteuid() != 0 || model.Mode()&os.ModeSticky != 0 {
 		return err
 	}
 	// In a shared directory, anyone could have put a file there in order to be given the data.

@@ -10,7 +10,8 @@ import (
 	"testing"
 )
 
-// A new file belongs to the owner of its directory, even if root writes it.
+// A new file belongs to the owner of its directory, even if root writes it, unless the directory
+// is sticky.
 func TestFiles_Owner(t *testing.T) {
 	dir, want := t.TempDir(), cmp.Or(os.Geteuid(), 12345)
 	if err := os.Chown(dir, want, -1); err != nil {
@@ -18,8 +19,12 @@ func TestFiles_Owner(t *testing.T) {
 	}
 	s := answering(t, map[string]any{"status": nil, "records": nil, "jobs": nil})
 	s.Start()
-	for _, command := range []string{"keygen", "export", "export"} {
-		path := filepath.Join(dir, command)
+	for _, step := range [][2]string{{"keygen", "secret"}, {"export", "data"}, {"export", "data"}, {"keygen", "shared"}} {
+		command, path := step[0], filepath.Join(dir, step[1])
+		if step[1] == "shared" {
+			os.Chmod(dir, os.ModeSticky|0o777)
+			want = os.Geteuid()
+		}
 		out, _ := execute(t, s.URL, command, path, "--yes")
 		var stat syscall.Stat_t
 		if err := syscall.Stat(path, &stat); err != nil || int(stat.Uid) != want || stat.Mode&0o777 != 0o600 {
