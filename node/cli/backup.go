@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -70,8 +71,9 @@ func (r *run) saveBackup(path, title string, write func(io.Writer) (node.BackupI
 	err = r.save(path, func(dst io.Writer) (err error) {
 		p := r.progress("%v", title)
 		defer p.clear()
-		info, err = write(io.MultiWriter(writeback.Paced(dst), &meter{r: r, p: p}))
-		return err
+		out := newStream(writeback.Paced(dst))
+		info, err = write(io.MultiWriter(out, &meter{r: r, p: p}))
+		return cmp.Or(out.err, err) // A full disk here is not the node's failure.
 	})
 	return info, err
 }

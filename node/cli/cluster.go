@@ -39,6 +39,9 @@ func memberNotes(m admin.Member) (notes []string) {
 	if m.Disk != "" {
 		notes = append(notes, "disk "+m.Disk)
 	}
+	if m.Unfit != "" {
+		notes = append(notes, "unfit: "+m.Unfit.Describe())
+	}
 	if m.NoReplicas {
 		notes = append(notes, "client")
 	}
@@ -141,25 +144,4 @@ func (a *app) eventsCommand() *cobra.Command {
 	})
 	cmd.Flags().IntVar(&limit, "limit", 50, "show the last `N` events; 0 shows all")
 	return cmd
-}
-
-func (a *app) servicesCommand() *cobra.Command {
-	return a.remote(&cobra.Command{
-		Use: "services [NAME]", Short: "List the instances of registered services", Args: cobra.MaximumNArgs(1),
-	}, func(r *run) error {
-		services, err := ask(r, r.client.Services)
-		if err != nil {
-			return err
-		}
-		services = slices.DeleteFunc(services, func(s admin.Service) bool { return r.arg(0) != "" && s.Name != r.arg(0) })
-		return r.result(services, func() {
-			t := r.out.table("SERVICE ADDRESS NODE ZONE WEIGHT TAGS")
-			for _, s := range services {
-				for _, x := range s.Instances {
-					t.row(s.Name, x.Addr, x.Node, x.Zone, x.Weight, tags(x.Tags))
-				}
-			}
-			r.end(t, "No services.")
-		})
-	})
 }

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"io"
 	"slices"
 	"strings"
 	"time"
@@ -25,7 +26,7 @@ func (a *app) completeWith(names namesFunc) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
 		ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
 		defer cancel()
-		r := &run{app: a, ctx: ctx, stdinTaken: true} // The input belongs to the shell.
+		r := &run{app: a, ctx: ctx, console: console{log: newStream(io.Discard)}, stdinTaken: true} // The terminal belongs to the shell.
 		defer r.cleanUp()
 		if r.connect() != nil || r.chooseNode() != nil {
 			return nil, cobra.ShellCompDirectiveNoFileComp

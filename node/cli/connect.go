@@ -62,6 +62,9 @@ func (r *run) readToken() (string, error) {
 	if !printable.Is(token) {
 		return "", fmt.Errorf("%s has a line break or an invisible character inside the token: it must hold one token and nothing else", inputName(r.tokenFile))
 	}
+	if err == nil && token == "" {
+		r.log.line("Warning: %v is empty, so no token is sent.", inputName(r.tokenFile))
+	}
 	return token, err
 }
 

@@ -27,7 +27,7 @@ func (a *app) cronCommand() *cobra.Command {
 		})
 	}
 	return group("cron", "List and control schedules",
-		a.cronListCommand(),
+		a.cronListCommand(), a.cronHistoryCommand(),
 		change("pause", "Stop a schedule from starting runs", "", "Paused %v.", (*admin.Client).PauseSchedule),
 		change("resume", "End a pause, and catch up", "", "Resumed %v.", (*admin.Client).ResumeSchedule),
 		change("trigger", "Retry a failed run now, or add an extra run",

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -131,6 +132,9 @@ func (r *run) readExport(path string) (x export, err error) {
 		return x, err
 	}
 	if err := json.Unmarshal(b, &x); err != nil {
+		if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
+			err = fmt.Errorf("line %d: %w", 1+bytes.Count(b[:max(syntax.Offset-1, 0)], []byte("\n")), err)
+		}
 		return x, fmt.Errorf("%s is not a complete export: %w", inputName(path), err)
 	}
 	if x.Version != exportVersion || x.Shards < 1 {

@@ -51,6 +51,9 @@ func TestInput_TextFiles(t *testing.T) {
 	for _, c := range [][2]string{
 		{"status --ca-file", ca + ca[:len(ca)/2]},
 		{"status --token-file", "two\nlines"},
+		{"status --token-file", "\n"},
+		{"import", ""},
+		{"import", export + export},
 		{"status --cert-file", "no certificate"},
 		{"import", strings.Replace(export, `"v"`, "\"caf\xe9\"", 1)},
 	} {

@@ -13,6 +13,7 @@ import (
 	"path"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -90,13 +91,14 @@ func TestOutput_HostileText(t *testing.T) {
 		"status": filled[admin.Status](), "members": pageOf[admin.Member](), "shards": pageOf[admin.Shard](),
 		"plan": pageOf[admin.Move](), "events": pageOf[admin.Event](), "locks": pageOf[admin.Lock](),
 		"lock-summary": filled[admin.LockSummary](), "jobs": pageOf[admin.Job](), "schedules": filled[admin.Schedules](),
+		"schedule-runs": pageOf[admin.ScheduleRun](), "unhealthy-instances": filled[admin.UnhealthyInstances](),
 		"pools": filled[admin.Pools](), "partitions": pageOf[admin.Partition](),
 		"services": pageOf[admin.Service](), "records": pageOf[admin.Record](), "election": filled[admin.Election](),
 	})
 	s.Start()
 	for _, line := range []string{
 		"status", "members", "shards", "plan", "events", "locks list", "locks summary", "jobs list", "cron list",
-		"pools list", "pools show @", "pools partitions x",
+		"pools list", "pools show @", "pools partitions x", "cron history x", "services --unhealthy",
 		"services", "list --values", "leader @", "locks release @ 1", "jobs forget @", "cron pause x", "delete @", "drain @",
 	} {
 		for _, format := range []string{"--json=false", "--json"} {
@@ -133,6 +135,7 @@ func TestOutput_LargeCluster(t *testing.T) {
 		status.Members = append(status.Members, admin.Member{Name: fmt.Sprint("node-", i), State: "alive", Up: i != 400})
 		plan.Items = append(plan.Items, admin.Move{Shard: i + 1, From: []string{"a"}, To: []string{"b", "c"}[i%2:], Why: "drain"})
 	}
+	status.Members[500].Unfit = node.UnfitSlowDisk
 	s := answering(t, map[string]any{"status": status, "plan": plan})
 	s.Start()
 	for command, want := range map[string]string{"status": "\nnode-400 ", "plan": "\nplanned  256 "} {
@@ -140,6 +143,9 @@ func TestOutput_LargeCluster(t *testing.T) {
 		if strings.Count(out, "\n") > 40 || len(out) > 2000 || !strings.Contains(out, want) {
 			t.Errorf("%s: want a short text with %q, got:\n%s", command, want, out)
 		}
+	}
+	if out, _ := execute(t, s.URL, "status"); !regexp.MustCompile(`node-500 .* unfit: its disk is slow`).MatchString(out) {
+		t.Errorf("want the unfit node with its reason, got:\n%s", out)
 	}
 }
 

@@ -4,6 +4,7 @@ package main
 
 import (
 	"os"
+	_ "time/tzdata" // for cron explain --zone on a system without zone files
 
 	"github.com/oarlock/oarlock/node/cli"
 )
