@@ -25,6 +25,7 @@ func TestDashboard_Pool(t *testing.T) {
 		s, tenants := serve(t, n, tokens()), must(pool.Open(ctx, n, "tenants", 128))
 		go tenants.Own(ctx, nil, func(context.Context, *pool.Partition) error { return nil }) // stops with the test
 		c.Await("the partitions are held", func() bool { return n.Stats().Holds > 128 })
+		time.Sleep(time.Second) // The count includes the planner's brief lock.
 		harness.MustLock(t, n.ShardAt(1), "zebra")
 
 		if body := s.want("GET ui/locks", "", 200, ">zebra<").body; strings.Contains(body, "oarlock/pool") || !strings.Contains(body, "128 locks") {
