@@ -7,9 +7,10 @@ BENCH    ?= .
 PKGS     ?= ./...
 COUNT    ?= 6
 RUNS     ?= 50
+LASTING  ?= dead slow-links lossy-links pauses crash-loop low-disk slow-disk
 BENCHSTAT = v0.0.0-20260908200009-22c9c6c9d4da
 
-.PHONY: test race lint generate bench bench-compare bench-results chaos-short mutants nightly repeat fuzz ci
+.PHONY: test race lint generate bench bench-compare bench-results chaos-short chaos-lasting mutants nightly repeat fuzz ci
 
 test: ## everything but the long runs, about 5 minutes
 	$(GO) test ./...
@@ -48,6 +49,11 @@ bench-results: ## hours: all of bench and of bench/peers, written to bench/resul
 chaos-short: ## the fault lab for 30 s
 	$(GO) run ./bench/chaos -time 30s
 
+chaos-lasting: $(LASTING:%=chaos-lasting-%) ## each lasting fault of one node, 4 minutes each; -j runs several
+
+chaos-lasting-%:
+	$(GO) run ./bench/chaos -lasting $* -nodes 3 -shards 16 -load 0.2 -snapshot-entries 0 -time 100s
+
 mutants: ## breaks one safety rule at a time and expects the fault lab to notice, about 10 minutes
 	$(GO) run ./bench/chaos/mutants
 
@@ -56,6 +62,7 @@ nightly: race mutants ## hours: long randomized runs and many kills
 	.ci/released/run all
 	OARLOCK_NIGHTLY=1 $(GO) -C node/admin/browsertest test -count=1 -timeout 30m ./...
 	$(GO) run ./bench/chaos -time 30m
+	$(MAKE) chaos-lasting
 
 repeat: ## the whole suite RUNS times in a row, about 5 minutes each
 	.ci/repeat $(RUNS)
