@@ -60,9 +60,11 @@ func readPEM(path string) (pemFile, error) {
 	return newPEMFile(path, b), err
 }
 
-// newPEMFile takes over b. PEM is ASCII, so dropping all other bytes decodes every Unicode
-// encoding, even if files with different encodings were joined.
+// newPEMFile reduces b to ASCII. Dropping all other bytes decodes PEM in every Unicode encoding,
+// even if files with different encodings were joined.
 func newPEMFile(path string, b []byte) pemFile {
+	// Word processors replace the hyphens of a marker with dashes, which must not be dropped.
+	b = []byte(strings.NewReplacer("\u2010", "-", "\u2011", "-", "\u2013", "--", "\u2014", "---", "\u2212", "-", "\u00a0", " ").Replace(string(b)))
 	ascii := slices.DeleteFunc(b, func(c byte) bool { return c == 0 || c >= utf8.RuneSelf })
 	return pemFile{path, string(unixLines(ascii))}
 }
@@ -78,6 +80,7 @@ func (f pemFile) blocks() ([]pemBlock, error) {
 		blocks   []pemBlock
 		open     *pemBlock
 		disabled bool // the latest BEGIN marker is commented out
+		endDue   bool // that comment has no other text, so its block may have a plain END marker
 	)
 	line, end := 1, 0
 	for _, m := range marker.FindAllStringSubmatchIndex(f.text, -1) {
@@ -92,13 +95,15 @@ func (f pemFile) blocks() ([]pemBlock, error) {
 			open.body = before
 			blocks, open = append(blocks, *open), nil
 		case comment:
-			disabled = true
+			disabled, endDue = true, begins && strings.Trim(prefix, "#;/ \t") == ""
 		case begins && prefix != "":
 			return nil, f.errorAt(line, "remove the text before BEGIN %s, or comment the block out with #", kind)
 		case begins:
-			open, disabled = &pemBlock{kind: kind, line: line}, false
-		case !disabled:
-			return nil, f.errorAt(line, "the %s has no BEGIN line", kind)
+			open, disabled, endDue = &pemBlock{kind: kind, line: line}, false, false
+		case endDue:
+			disabled, endDue = false, false
+		default:
+			return nil, f.errorAt(line, "the %s has no BEGIN line, or that line is joined to a comment", kind)
 		}
 	}
 	if open != nil {

@@ -20,6 +20,8 @@ func pemForms(s string) map[string]string {
 		all[name] = strings.ReplaceAll("\n"+s, "\n", lineEnd)
 	}
 	all["no final newline"] = strings.TrimSpace(s)
+	all["no-break spaces"] = strings.ReplaceAll(s, " ", "\u00a0")
+	all["typographic dashes"] = strings.ReplaceAll(s, "-----", "\u2014\u2013")
 	all["description"] = "Bag Attributes\nsubject=CN = Zürich\n" + s
 	return all
 }
@@ -58,6 +60,8 @@ func TestReadAuthorities_Damaged(t *testing.T) {
 		{a + b[:100], "no END line"},
 		{"\n" + a[:100] + b, "line 2: the CERTIFICATE has no END line"},
 		{a + b[10:], "no BEGIN line"},
+		{a + "# a comment without a line break" + b, "no BEGIN line"},
+		{a + "#" + a + b[10:], "no BEGIN line"},
 		{a + b[:50] + "*" + b[50:], "damaged"},
 		{a + b[:50] + b[54:], "x509: malformed"},
 		{a + "old " + b, "remove the text before"},
