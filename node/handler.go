@@ -51,10 +51,7 @@ func (n *Node) Handler() http.Handler {
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) { writeProbeResult(w, n.caughtUp(r.Context())) })
 	mux.HandleFunc("GET /startupz", func(w http.ResponseWriter, r *http.Request) { writeProbeResult(w, n.CheckStartup(r.Context())) })
 	mux.HandleFunc("GET /status", func(w http.ResponseWriter, _ *http.Request) {
-		b, err := json.MarshalIndent(struct {
-			Status
-			Stats Stats `json:"stats"`
-		}{n.Status(), n.Stats()}, "", "  ")
+		b, err := json.MarshalIndent(newStatusBody(n.Status(), n.Stats()), "", "  ")
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusInternalServerError)
 			return
@@ -63,6 +60,37 @@ func (n *Node) Handler() http.Handler {
 		_, _ = w.Write(append(b, '\n')) // An error means that the client is gone.
 	})
 	return mux
+}
+
+// statusBody is the answer to /status. It repeats tokens and log indexes as strings, because
+// JavaScript rounds numbers above 2^53.
+type statusBody struct {
+	Status
+	Shards   []shardBody      `json:"shards"`
+	Restored *restorationBody `json:"restored,omitempty"`
+	Stats    Stats            `json:"stats"`
+}
+
+type shardBody struct {
+	ShardStatus
+	TokenStr   Token  `json:"token_str,omitempty,string"`
+	AppliedStr uint64 `json:"applied_str,omitempty,string"`
+}
+
+type restorationBody struct {
+	Restoration
+	BaseStr Token `json:"base_str,string"`
+}
+
+func newStatusBody(status Status, stats Stats) statusBody {
+	body := statusBody{Status: status, Stats: stats}
+	for _, s := range status.Shards {
+		body.Shards = append(body.Shards, shardBody{s, s.Token, s.Applied})
+	}
+	if r := status.Restored; r != nil {
+		body.Restored = &restorationBody{*r, r.Base}
+	}
+	return body
 }
 
 func writeProbeResult(w http.ResponseWriter, err error) {
