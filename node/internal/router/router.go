@@ -8,6 +8,7 @@ import (
 
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/fitness"
 	"github.com/oarlock/oarlock/node/internal/peer"
 	"github.com/oarlock/oarlock/node/internal/shard"
 	"github.com/oarlock/oarlock/node/internal/wire"
@@ -152,7 +153,10 @@ func (r *Router) Missed(node string, answered bool) {
 		r.Unanswered()
 	}
 	if c := r.Candidates(); len(c) > 0 && c[int(r.misses.Load())%len(c)] == node {
-		r.misses.Add(1)
+		// A slow relay would cost a whole attempt, so it is tried only if the owner is out of reach.
+		for i := int(r.misses.Add(1)) % len(c); answered && i > 0 && r.slow(c[i]); {
+			i = int(r.misses.Add(1)) % len(c)
+		}
 		r.relayed.Store(false)
 		at := r.rt.Clock.Fast()
 		if !answered {
@@ -160,6 +164,11 @@ func (r *Router) Missed(node string, answered bool) {
 		}
 		r.probeAt.Store(int64(at))
 	}
+}
+
+func (r *Router) slow(node string) bool {
+	m, _ := r.peers.Gossip.Member(node)
+	return fitness.Of(m).Slow()
 }
 
 // probe contacts the likely owner directly while calls keep using the working relay. If the calls

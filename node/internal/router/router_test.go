@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
+	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/fitness"
 	"github.com/oarlock/oarlock/node/internal/scenario/stub"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
@@ -179,4 +181,22 @@ func TestBatchable(t *testing.T) {
 			t.Errorf("%.60v: got %v, want %v", op, got, want)
 		}
 	}
+}
+
+// A slow node relays calls only if the likely owner does not answer.
+func TestRouter_Target_SlowRelay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := stub.Start(t, 3)
+		if err := nodes[2].Peers.Gossip.Update(func(r *membership.Record) { r.Unfit = uint8(fitness.Network) }); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		for answered, want := range map[bool]string{true: stub.ID(1), false: stub.ID(2)} {
+			r := routerOf(nodes[0], 1, 2)
+			r.Missed(stub.ID(1), answered)
+			if got, _ := r.target(); got != want {
+				t.Errorf("answered %v: got target %s, want %s", answered, got, want)
+			}
+		}
+	})
 }
