@@ -28,7 +28,9 @@ func goldens() []golden {
 		// This snapshot has a history, ephemeral and expiring records, and every kind of result.
 		{file: "v1-history.snapshot", hash: 0x8b8eb8088bfa2665, applied: 16, build: goldenConfig, oldest: 3, frozen: true},
 		// This snapshot has separate values, an unfinished session cleanup and unswept history.
-		{file: "v2.snapshot", hash: 0xf3d6034e1c8612b8, applied: 21, build: goldenFormat2, oldest: 19},
+		{file: "v2.snapshot", hash: 0xf3d6034e1c8612b8, applied: 21, build: goldenFormat2, oldest: 19, frozen: true},
+		// Format 3 changes only the values that package cron stores.
+		{file: "v3.snapshot", hash: 0x5ef02d02e8b692ac, applied: 22, build: goldenFormat3, oldest: 19},
 	}
 }
 
@@ -66,6 +68,12 @@ func goldenFormat2(t testing.TB) *shard {
 	s.do(ephemeralOp(id, 1, "end/1", "short"), ephemeralOp(id, 2, "end/2", long("dead")), ephemeralOp(id, 3, "end/3", long("replaced")))
 	s.do(endOp(id), putOp("end/3", long("alive")))
 	s.do(compactOp(19))
+	return s
+}
+
+func goldenFormat3(t testing.TB) *shard {
+	s := goldenFormat2(t)
+	s.do(raiseOp(3))
 	return s
 }
 

@@ -164,6 +164,10 @@ func (n *Node) Logger() hclog.Logger { return n.rt.Log }
 // DrainTimeout returns [Config.DrainTimeout], or its default.
 func (n *Node) DrainTimeout() time.Duration { return n.cfg.DrainTimeout }
 
+// ClusterFormat returns the cluster's format version, as far as this node knows. A package that builds
+// on a node stores a new form of its records only from the format that introduced it.
+func (n *Node) ClusterFormat() uint32 { return max(n.dir.FormatInUse(), n.peers.Format()) }
+
 // Addr returns the host:port at which peers reach the node. If the configured port is 0, Addr has
 // the port that was chosen.
 func (n *Node) Addr() string { return n.net.transport.Addr() }

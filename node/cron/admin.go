@@ -81,7 +81,7 @@ func List(ctx context.Context, n *node.Node) ([]Status, error) {
 		names, err := scheduleNames(ctx, n.ShardAt(id))
 		note(err)
 		for _, name := range names {
-			snap, err := storeIn(n.ShardAt(id), name).read(ctx)
+			snap, err := storeIn(n, n.ShardAt(id), name).read(ctx)
 			if note(err); err == nil && snap.state != nil {
 				all = append(all, snap.status(n, name))
 			}

@@ -62,7 +62,7 @@ func (r *runner) begin(ctx context.Context, run *node.Run, now time.Time) (*Job,
 		job     *Job
 		skipped int64
 	)
-	guarded := store{shard: r.store.shard.Guarded(run), prefix: r.store.prefix}
+	guarded := store{node: r.store.node, shard: r.store.shard.Guarded(run), prefix: r.store.prefix}
 	err := r.update(ctx, guarded, func(st *state) error {
 		job, skipped = nil, 0
 		due := st.due(st.Next)

@@ -45,7 +45,11 @@ func (c *clocks) publish(ctx context.Context) error {
 		}
 		c.session = session
 	}
-	value, err := json.Marshal(reading{Version: version, Name: c.node.Name(), Time: c.now(), Schedule: c.schedule})
+	r := reading{Version: version, Name: c.node.Name(), Time: c.now()}
+	if c.node.ClusterFormat() >= detailsFormat {
+		r.Schedule = c.schedule
+	}
+	value, err := json.Marshal(r)
 	if err != nil {
 		return err
 	}

@@ -36,8 +36,8 @@ type state struct {
 	Error     string     `json:"error,omitzero"`
 	ErrorDue  time.Time  `json:"errorDue,omitzero"`
 
-	// Release 0.2.0 drops the fields below when it writes the record. A running node restores the
-	// first two from its timeline.
+	// The fields below are stored from detailsFormat on, and release 0.2.0 drops them. A running
+	// node restores the first two from its timeline.
 	LastDate date           `json:"lastDate,omitzero"` // of LastScheduled, as the function saw it
 	Earlier  []period       `json:"earlier,omitempty"`
 	History  []historyEntry `json:"history,omitempty"` // newest first

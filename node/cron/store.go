@@ -24,6 +24,8 @@ const (
 	// version is the format of the records. A node rewrites the state without the fields that it
 	// does not know, so a new field that must survive needs a new version.
 	version = 1
+	// detailsFormat is the cluster format from which records have the fields that 0.2.0 lacks.
+	detailsFormat = 3
 )
 
 // errUnchanged ends an update without a write.
@@ -34,7 +36,7 @@ type reading struct {
 	Version int       `json:"v"`
 	Name    string    `json:"name"`
 	Time    time.Time `json:"time"`
-	// Schedule describes the node's schedule. Release 0.2.0 leaves it empty.
+	// Schedule describes the node's schedule. It is empty before detailsFormat.
 	Schedule string `json:"schedule,omitzero"`
 }
 
@@ -83,6 +85,7 @@ func decode(key string, value []byte, into any) error {
 
 // A store reads and writes the records of one schedule.
 type store struct {
+	node   *node.Node
 	shard  *node.Shard
 	prefix string
 }
@@ -94,11 +97,11 @@ func newStore(n *node.Node, name string) (store, error) {
 	if name == "" || len(name) > maxName || !utf8.ValidString(name) {
 		return store{}, invalid("name", fmt.Sprintf("%q", name), "use 1 to 200 bytes of UTF-8")
 	}
-	return storeIn(n.Shard(name), name), nil
+	return storeIn(n, n.Shard(name), name), nil
 }
 
-func storeIn(s *node.Shard, name string) store {
-	return store{shard: s, prefix: keyPrefix + url.PathEscape(name) + "/"}
+func storeIn(n *node.Node, s *node.Shard, name string) store {
+	return store{node: n, shard: s, prefix: keyPrefix + url.PathEscape(name) + "/"}
 }
 
 // jobName returns the name of the RunOnce job that every attempt holds.
@@ -130,9 +133,17 @@ func (s store) readStored(ctx context.Context) (snapshot, error) {
 	return snap, err
 }
 
+// encode returns the state in the form that the cluster's format has.
+func (s store) encode(st state) ([]byte, error) {
+	if s.node.ClusterFormat() < detailsFormat {
+		st.LastDate, st.Earlier, st.History = "", nil, nil
+	}
+	return json.Marshal(st)
+}
+
 // create stores a new schedule, unless another node was faster.
 func (s store) create(ctx context.Context, st *state) error {
-	value, err := json.Marshal(st)
+	value, err := s.encode(*st)
 	if err != nil {
 		return err
 	}
@@ -158,7 +169,7 @@ func (s store) update(ctx context.Context, change func(*state) error) error {
 		if err := change(&st); err != nil {
 			return nil, err
 		}
-		return json.Marshal(&st)
+		return s.encode(st)
 	})
 	if errors.Is(err, errUnchanged) {
 		return nil

@@ -40,6 +40,10 @@ type Client struct {
 	cluster atomic.Pointer[clusterHeader] // nil until the node belongs to a cluster
 }
 
+// newestWireFormat is the last format that changed what nodes send. Requests carry no later version,
+// so that a node without replicas still answers them if it is upgraded last.
+const newestWireFormat = 2
+
 // clusterHeader is the part of a request's header that depends on the cluster.
 type clusterHeader struct {
 	id     string
@@ -79,6 +83,14 @@ func (c *Client) Cluster() string {
 	return ""
 }
 
+// Format returns the newest format that all nodes with replicas offer, or 0 without a cluster.
+func (c *Client) Format() uint32 {
+	if cl := c.cluster.Load(); cl != nil {
+		return cl.format
+	}
+	return 0
+}
+
 // IsLongPoll reports whether q is a long poll, which the owner may hold before it replies.
 func IsLongPoll(q *wire.OwnerRequest) bool {
 	switch q.GetAsk().(type) {
@@ -92,7 +104,7 @@ func IsLongPoll(q *wire.OwnerRequest) bool {
 func (c *Client) Header() *wire.Header {
 	h := &wire.Header{From: c.rt.ID.Node, Version: 1, Incarnation: c.rt.ID.Incarnation, Nonce: c.nonce}
 	if cl := c.cluster.Load(); cl != nil {
-		h.Cluster, h.Version = cl.id, cl.format
+		h.Cluster, h.Version = cl.id, min(cl.format, newestWireFormat)
 	}
 	return h
 }
