@@ -32,7 +32,7 @@
 //
 // A call blocks until it is answered or its context ends. A context without a deadline gets
 // [Config.RequestTimeout]. The exceptions are Lock, RLock, LockAll, Semaphore, Campaign, Lead,
-// RunOnce, Session, Ready, Drain, DrainNode and Backup. Without a deadline they wait indefinitely,
+// RunOnce, Ready, Drain, DrainNode and Backup. Without a deadline they wait indefinitely,
 // even while no quorum can be reached, so give them a deadline.
 //
 // A deadline on [Shard.Lead] or [Shard.RunOnce] also cancels fn, which receives the same context.
@@ -43,7 +43,8 @@
 // processes that exit and are restarted with growing delays never run at the same time.
 //
 // Watch, Observe and Live run for as long as their context lasts. They too wait for a cluster and a
-// quorum, so a service can open them before the node is ready.
+// quorum, so a service can open them before the node is ready. A Watch needs [WatchOptions.Initial] or
+// [WatchOptions.From] for that.
 //
 // # What to do after an error
 //

@@ -27,8 +27,6 @@ var _ Hold = (*Session)(nil)
 // use. The ttl must be between 1 s and 1 h, and at least [Config.ElectionTimeout]. Zero means
 // [Config.SessionTTL].
 //
-// Session waits for a quorum until ctx ends; [Config.RequestTimeout] does not apply.
-//
 // Session returns [ErrNoQuorum] if no session was obtained in time, [ErrFenced] if the view's guard
 // is no longer current, [ErrInvalid], or [ErrClosed]. If a session was opened but the reply was
 // lost, that session expires by itself.
@@ -40,7 +38,7 @@ func (s *Shard) Session(ctx context.Context, ttl time.Duration) (_ *Session, err
 		return nil, fmt.Errorf("open session: %w", err)
 	}
 	defer s.observe(ctx, "open session", "", false).End(&err)
-	ctx, end, err := callctx.Begin(ctx, s.n.rt, false)
+	ctx, end, err := callctx.Begin(ctx, s.n.rt, true)
 	if err != nil {
 		return nil, fmt.Errorf("open session: %w", err)
 	}

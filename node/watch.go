@@ -64,9 +64,12 @@ type WatchOptions struct {
 // Eight or more watches of one prefix on one node share their reads, and together with other such
 // watches get about a sixth of the node's processors. If that is not enough, they fall behind.
 //
-// A watch waits for a cluster and a quorum before it begins. If ctx ends first, the error also matches
-// [ErrNoQuorum]. Without Initial or From, changes during that wait are not reported. The other errors
-// are [ErrInvalid] and, only before the first event, [ErrOverloaded].
+// With Initial or From, a watch waits for a cluster and a quorum until ctx ends, so a service can open
+// it at startup. A watch from now on would miss the changes made while it waits. Once the node belongs
+// to a cluster, such a watch fails if it finds no quorum within [Config.RequestTimeout].
+//
+// The other errors are [ErrInvalid] and, only before the first event, [ErrNoQuorum] and
+// [ErrOverloaded].
 func (s *Shard) Watch(ctx context.Context, prefix string, o *WatchOptions) iter.Seq2[Event, error] {
 	var options WatchOptions
 	if o != nil {
@@ -180,6 +183,8 @@ func (w *watch) start(ctx context.Context) (more bool, err error) {
 		w.next, w.started, w.startUnverified = w.o.From, true, true
 		return true, nil
 	}
+	ctx, cancel := context.WithTimeout(ctx, w.s.n.cfg.RequestTimeout)
+	defer cancel()
 	r, err := w.g.router.Revision(ctx, 0)
 	w.next, w.started = r+1, true
 	return err == nil, err

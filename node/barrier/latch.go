@@ -51,12 +51,8 @@ func (l *Latch) Wait(ctx context.Context) error {
 
 // Remaining returns how many parts must still count down. Zero means that the latch is open.
 func (l *Latch) Remaining(ctx context.Context) (int, error) {
-	remaining := l.count
-	err := l.space.follow(ctx, func(parts map[string]record) (bool, error) {
-		remaining = max(l.count-len(parts), 0)
-		return true, nil
-	})
-	return remaining, describe("read latch", l.name, err)
+	parts, err := l.space.count(ctx)
+	return max(l.count-parts, 0), describe("read latch", l.name, err)
 }
 
 // Reset forgets all parts, which closes the latch and frees its storage. Errors are those of

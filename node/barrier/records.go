@@ -79,7 +79,25 @@ func (s space) put(ctx context.Context, key string, r record, ephemeral bool) er
 	return err
 }
 
-// await is like follow, but waits for a quorum at the start until ctx ends.
+// count returns the number of records. Unlike follow, it gives up after Config.RequestTimeout.
+func (s space) count(ctx context.Context) (n int, err error) {
+	list, err := s.shard.List(ctx, s.prefix, nil)
+	if err != nil {
+		return 0, err
+	}
+	for rec, err := range list.All() {
+		if err == nil {
+			_, err = decode(rec)
+		}
+		if err != nil {
+			return 0, err
+		}
+		n++
+	}
+	return n, nil
+}
+
+// await is like follow, but also waits while the node is at its limit of watches.
 func (s space) await(ctx context.Context, check func(map[string]record) (bool, error)) error {
 	for started := false; ; {
 		err := s.follow(ctx, func(records map[string]record) (bool, error) {

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/barrier"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/nodetest"
 )
@@ -81,21 +82,16 @@ func TestLive_BadValueIsReported(t *testing.T) {
 func TestStartup_WaitsForQuorum(t *testing.T) {
 	harness.Run(t, 2, &nodetest.Options{NoReplicas: 1}, func(t *testing.T, c *nodetest.Cluster) {
 		s := c.Node(1).ShardAt(1)
-		watch := func(o node.WatchOptions) func(context.Context) error {
-			return func(ctx context.Context) error {
-				for _, err := range s.Watch(ctx, "k", &o) {
-					return err
-				}
-				return nil
-			}
-		}
 		c.Kill(0)
 		var wg sync.WaitGroup
 		for name, open := range map[string]func(context.Context) error{
-			"Live":    func(ctx context.Context) error { _, err := node.Typed[int]{Shard: s}.Live(ctx, "k", 0); return err },
-			"Session": func(ctx context.Context) error { _, err := s.Session(ctx, 0); return err },
-			"Watch":   watch(node.WatchOptions{Progress: true}),
-			"Initial": watch(node.WatchOptions{Initial: true}),
+			"Live": func(ctx context.Context) error { _, err := node.Typed[int]{Shard: s}.Live(ctx, "k", 0); return err },
+			"Initial": func(ctx context.Context) error {
+				for _, err := range s.Watch(ctx, "k", &node.WatchOptions{Initial: true}) {
+					return err
+				}
+				return nil
+			},
 		} {
 			wg.Go(func() { // Stops when the quorum is back.
 				err := open(harness.Within(t, time.Second))
@@ -106,6 +102,32 @@ func TestStartup_WaitsForQuorum(t *testing.T) {
 		}
 		time.Sleep(25 * time.Second)
 		c.Restart(0)
+		wg.Wait()
+	})
+}
+
+// Calls that a service makes while it serves a request fail after RequestTimeout. So does a watch
+// from now on, which would miss the changes made while it waits.
+func TestRequestTimeout_WithoutQuorum(t *testing.T) {
+	harness.Run(t, 2, &nodetest.Options{NoReplicas: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		s := c.Node(1).ShardAt(1)
+		latch, err := barrier.NewLatch(c.Node(1), "imports", 1)
+		harness.WantErr(t, "NewLatch", err, nil)
+		c.Kill(0)
+		ctx, cancel := context.WithCancel(t.Context()) // A deadline would replace RequestTimeout.
+		defer time.AfterFunc(11*time.Second, cancel).Stop()
+		var wg sync.WaitGroup
+		for name, call := range map[string]func() error{
+			"Session":   func() error { _, err := s.Session(ctx, 0); return err },
+			"Watch":     func() error { return harness.FirstErr(s.Watch(ctx, "k", nil)) },
+			"Remaining": func() error { _, err := latch.Remaining(ctx); return err },
+		} {
+			wg.Go(func() { // Stops with ctx at the latest.
+				err := call()
+				harness.WantErr(t, name, err, node.ErrNoQuorum)
+				harness.WantErr(t, name, err, context.DeadlineExceeded)
+			})
+		}
 		wg.Wait()
 	})
 }
