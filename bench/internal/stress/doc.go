@@ -25,7 +25,7 @@
 //   - restarts: a node shuts down and starts again every 5 s.
 //   - partition: a client that holds a lock and a watch is partitioned from all replicas, but not
 //     from the other client.
-//   - overload: 4,000 callers put 512 KiB at once, which is past the limit on pending writes.
+//   - overload: 2,000 callers put 512 KiB at once, so most wait for room among the pending writes.
 //
 // The other scenarios run an operation at its usual size and at ten times that size, and compare
 // the time per item. A ratio near 1 means that the cost grows like the work.

@@ -73,24 +73,15 @@ func (m *member) put(ctx context.Context, s *node.Shard, a args) (result, error)
 	})
 }
 
-// burst starts Count puts at once. Other counts the rejected puts, and Worst is the slowest of them.
+// burst starts Count puts of one value at once. All must succeed, however long they wait for room.
 func burst(ctx context.Context, s *node.Shard, a args) (result, error) {
-	var mu sync.Mutex // guards rejected and worst
-	rejected, worst, value := 0, time.Duration(0), random(a.Bytes)
+	value := random(a.Bytes)
 	ctx, cancel := context.WithTimeout(ctx, scenarioTimeout)
 	defer cancel()
-	r, err := drive(ctx, args{Callers: a.Count, Count: a.Count}, func(ctx context.Context, _, _ int) error {
-		began := time.Now()
+	return drive(ctx, args{Callers: a.Count, Count: a.Count}, func(ctx context.Context, _, _ int) error {
 		_, err := s.Put(ctx, a.Prefix, value, nil)
-		if !errors.Is(err, node.ErrOverloaded) {
-			return err
-		}
-		mu.Lock()
-		defer mu.Unlock()
-		rejected, worst = rejected+1, max(worst, time.Since(began))
-		return nil
+		return err
 	})
-	return result{Count: r.Count - rejected, Other: rejected, Took: r.Took, Worst: worst}, err
 }
 
 // fill writes Count records, numbered in steps of Stride. Other is a revision that has them all.

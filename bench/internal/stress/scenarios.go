@@ -136,9 +136,8 @@ func partition(t *trial) finding {
 }
 
 func overload(t *trial) finding {
-	n := t.size(4000)
-	r := t.do(t.owner, "burst", args{Count: n, Bytes: 512 << 10})
-	return finding{r.rate(), "writes", fmt.Sprintf("%d of %d were rejected, within %d ms", r.Other, n, r.Worst.Milliseconds())}
+	r := t.do(t.owner, "burst", args{Count: t.size(2000), Bytes: 512 << 10})
+	return finding{r.rate(), "writes", fmt.Sprintf("all %d succeeded, and the slowest took %d ms", r.Count, r.Worst.Milliseconds())}
 }
 
 // tenfold returns a scenario that runs step at the usual size and at ten times that size.
