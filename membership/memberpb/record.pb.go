@@ -95,7 +95,7 @@ type Record struct {
 	NoReplicas  bool                   `protobuf:"varint,14,opt,name=no_replicas,json=noReplicas,proto3" json:"no_replicas,omitempty"`
 	Revision    uint64                 `protobuf:"fixed64,15,opt,name=revision,proto3" json:"revision,omitempty"` // from 1, raised by each change in one incarnation
 	Phase       Phase                  `protobuf:"varint,16,opt,name=phase,proto3,enum=oarlock.membership.v1.Phase" json:"phase,omitempty"`
-	Shards      uint32                 `protobuf:"varint,18,opt,name=shards,proto3" json:"shards,omitempty"` // with founder: what it would found with
+	Shards      uint32                 `protobuf:"varint,18,opt,name=shards,proto3" json:"shards,omitempty"` // with founder: the setting for the bootstrap
 	Replicas    uint32                 `protobuf:"varint,19,opt,name=replicas,proto3" json:"replicas,omitempty"`
 	Weight      uint32                 `protobuf:"varint,20,opt,name=weight,proto3" json:"weight,omitempty"` // none: 1
 	Drains      bool                   `protobuf:"varint,21,opt,name=drains,proto3" json:"drains,omitempty"`

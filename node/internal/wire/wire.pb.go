@@ -139,7 +139,7 @@ func (RenewReply_Answer) EnumDescriptor() ([]byte, []int) {
 // Header opens every request. A request from a foreign cluster, or in a format version the receiver does not speak, is refused.
 type Header struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Cluster       string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`          // "" before founding
+	Cluster       string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`          // "" before the bootstrap
 	From          string                 `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"`                // the caller's node UUID
 	Version       uint32                 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`         // cluster format version it is written in
 	Incarnation   uint64                 `protobuf:"varint,4,opt,name=incarnation,proto3" json:"incarnation,omitempty"` // of the caller, and which process of it: a copied directory is refused
@@ -2986,7 +2986,7 @@ func (x *ChangesReply) GetPage() *ChangesPage {
 	return nil
 }
 
-// Plan is a founding plan. All its nodes store it before any of them starts.
+// Plan is a bootstrap plan. All its nodes store it before any of them starts.
 type Plan struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`           // of the plan
@@ -2994,10 +2994,10 @@ type Plan struct {
 	Format        uint32                 `protobuf:"varint,3,opt,name=format,proto3" json:"format,omitempty"`  // cluster format version
 	Shards        uint32                 `protobuf:"varint,4,opt,name=shards,proto3" json:"shards,omitempty"`  // user shards; shard 0 comes on top
 	Replicas      uint32                 `protobuf:"varint,5,opt,name=replicas,proto3" json:"replicas,omitempty"`
-	Nodes         []string               `protobuf:"bytes,6,rep,name=nodes,proto3" json:"nodes,omitempty"` // the founders' UUIDs, sorted
+	Nodes         []string               `protobuf:"bytes,6,rep,name=nodes,proto3" json:"nodes,omitempty"` // the UUIDs of the bootstrapping nodes, sorted
 	Sets          []*ReplicaSet          `protobuf:"bytes,7,rep,name=sets,proto3" json:"sets,omitempty"`   // by shard, from 0 on
 	Proposer      string                 `protobuf:"bytes,8,opt,name=proposer,proto3" json:"proposer,omitempty"`
-	Layout        []*ReplicaSet          `protobuf:"bytes,9,rep,name=layout,proto3" json:"layout,omitempty"`      // by shard: where its replicas are to be by now, as far as it was heard; for ever empty until the cluster is founded
+	Layout        []*ReplicaSet          `protobuf:"bytes,9,rep,name=layout,proto3" json:"layout,omitempty"`      // by shard: the last known placement of its replicas; empty until the cluster is bootstrapped
 	Restored      *Restored              `protobuf:"bytes,10,opt,name=restored,proto3" json:"restored,omitempty"` // set if the cluster was restored from a backup; since format 2
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3180,11 +3180,11 @@ func (x *Restored) GetJobsResumed() bool {
 	return false
 }
 
-// ReplicaSet is where a shard's replicas are to be. The system shard's config has one for each shard that has changed since the founding.
+// ReplicaSet is where a shard's replicas are to be. The system shard's config has one for each shard that has changed since the bootstrap.
 type ReplicaSet struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Replicas      []*Replica             `protobuf:"bytes,1,rep,name=replicas,proto3" json:"replicas,omitempty"`      // the preferred owner first
-	Generation    uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"` // rises with each change, 0: as founded
+	Generation    uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"` // rises with each change, 0: as bootstrapped
 	Next          uint64                 `protobuf:"varint,3,opt,name=next,proto3" json:"next,omitempty"`             // the least id that no replica of the shard has had, 0: that of the first one that joins
 	Leaving       []*Replica             `protobuf:"bytes,4,rep,name=leaving,proto3" json:"leaving,omitempty"`        // former replicas: they vote until the new ones have caught up, and may stay if those never do
 	unknownFields protoimpl.UnknownFields
@@ -3301,7 +3301,7 @@ func (x *Replica) GetNode() string {
 	return ""
 }
 
-// PlanRequest asks a founder to store the plan.
+// PlanRequest asks a bootstrapping node to store the plan.
 type PlanRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *Header                `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -3358,7 +3358,7 @@ type PlanReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Stored        bool                   `protobuf:"varint,1,opt,name=stored,proto3" json:"stored,omitempty"`   // the plan of the request is stored here, durably
 	Plan          *Plan                  `protobuf:"bytes,2,opt,name=plan,proto3" json:"plan,omitempty"`        // if not: what is stored here instead, or the plan of the cluster that this node belongs to
-	Founded       bool                   `protobuf:"varint,3,opt,name=founded,proto3" json:"founded,omitempty"` // plan is that of a founded cluster
+	Founded       bool                   `protobuf:"varint,3,opt,name=founded,proto3" json:"founded,omitempty"` // plan is that of a bootstrapped cluster
 	Node          string                 `protobuf:"bytes,4,opt,name=node,proto3" json:"node,omitempty"`        // who answers: the address may have passed to another node
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
