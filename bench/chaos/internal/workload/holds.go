@@ -39,12 +39,12 @@ func (s *Holds) replace(name string, h node.Hold) node.Hold {
 // interval, however long the process is paused between any two steps.
 func (c *Client) Track(name string, shard int, h node.Hold) (stop func()) {
 	e := c.New(history.Event{Kind: history.Hold, Shard: shard, Name: name, Token: uint64(h.Token())})
-	previous := c.Holds.replace(name, h)
 	if h.Check() != nil {
 		return func() {}
 	}
-	// A lost hold stays lost, so the previous hold was also trusted during the check above.
-	if previous != nil && previous.Token() != h.Token() && previous.Check() == nil {
+	previous := c.Holds.replace(name, h)
+	// A lost hold stays lost, so the previous hold was also trusted during the check of the new one.
+	if previous != nil && previous.Token() != h.Token() && h.Check() == nil && previous.Check() == nil {
 		e.Previous = uint64(previous.Token())
 	}
 	e.End = e.Start
