@@ -85,10 +85,19 @@ func (m *isolated) LowDisk(i int, on bool) error {
 		if surplus <= 0 {
 			return ballast.Truncate(max(info.Size()+surplus, 0))
 		}
-		for {
-			if err := unix.Fallocate(int(ballast.Fd()), 0, info.Size(), surplus); !errors.Is(err, unix.EINTR) {
-				return os.NewSyscallError("fallocate", err)
-			}
-		}
+		return allocate(ballast, info.Size(), info.Size()+surplus)
 	})
+}
+
+// allocate allocates a range of a file. It takes small steps, because a signal undoes a step.
+func allocate(f *os.File, from, to int64) error {
+	const step = 4 << 20
+	for from < to {
+		if err := unix.Fallocate(int(f.Fd()), 0, from, min(step, to-from)); err == nil {
+			from += step
+		} else if !errors.Is(err, unix.EINTR) {
+			return os.NewSyscallError("fallocate", err)
+		}
+	}
+	return nil
 }

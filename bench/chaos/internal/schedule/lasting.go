@@ -78,16 +78,23 @@ type cycle struct {
 	next  time.Duration // when the next phase begins
 }
 
-// run continues the cycle for d, or until ctx ends.
+// run continues the cycle for d, or until ctx ends. The time counts from when a phase that is due
+// has taken effect, because filling a disk can be slow.
 func (c *cycle) run(ctx context.Context, d time.Duration) error {
-	for end := c.now() + d; ctx.Err() == nil && c.now() < end; sleep(ctx, min(c.next, end)-c.now()) {
-		if c.now() >= c.next {
-			phase := c.phases[c.begun%len(c.phases)]
-			if err := phase.Begin(c.node); err != nil {
-				return err
-			}
-			c.begun, c.next = c.begun+1, c.now()+phase.Length
-		}
+	err := c.advance()
+	for end := c.now() + d; err == nil && sleep(ctx, min(c.next, end)-c.now()) && c.now() < end; {
+		err = c.advance()
 	}
-	return nil
+	return err
+}
+
+// advance begins the next phase if it is due.
+func (c *cycle) advance() error {
+	if c.now() < c.next {
+		return nil
+	}
+	phase := c.phases[c.begun%len(c.phases)]
+	err := phase.Begin(c.node)
+	c.begun, c.next = c.begun+1, c.now()+phase.Length
+	return err
 }
