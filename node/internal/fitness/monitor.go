@@ -62,7 +62,8 @@ func (m *Monitor) Pinged(rtt time.Duration) {
 // Run judges the node until ctx ends. Call it once the node belongs to a cluster.
 func (m *Monitor) Run(ctx context.Context) {
 	m.mu.Lock()
-	m.promptPing = time.Now().Add(2 * m.pingInterval) // Gossip begins to ping after a random delay.
+	// Gossip begins to ping after a random delay.
+	m.promptPing = time.Now().Add(2 * m.pingInterval)
 	if m.rt.ID.Incarnation > 3 { // Only the peers know whether the earlier processes crashed.
 		m.suspected = time.Now()
 	}

@@ -35,7 +35,8 @@ const (
 	ExitFailed = 3
 
 	// SlowDisk is the signal that makes each sync take Spec.SyncDelay, until HealDisk.
-	SlowDisk, HealDisk = syscall.SIGUSR1, syscall.SIGUSR2
+	SlowDisk = syscall.SIGUSR1
+	HealDisk = syscall.SIGUSR2
 
 	shutdownTimeout = 20 * time.Second
 )
