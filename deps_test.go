@@ -140,7 +140,7 @@ func forbidden(from, to string) string {
 	case under(to, "github.com/lni/dragonboat/v4") && from != "node" && !under(from, "node/internal") && !under(from, "bench"):
 		return "dragonboat stays in node and its adapters"
 	// nodetest configures the disks.
-	case from == "node/nodetest" && under(to, "github.com/cockroachdb/pebble/v2/vfs"):
+	case under(from, "node/nodetest") && under(to, "github.com/cockroachdb/pebble/v2/vfs"):
 	case under(to, "github.com/cockroachdb/pebble/v2"):
 		if !under(from, "fsm") && from != "node" && !under(from, "node/internal") && !under(from, "bench") {
 			return "pebble stays in fsm, node and its adapters"

@@ -78,7 +78,9 @@ func badConfigs() []badConfig {
 		{"HistoryBytes", func(c *Config) { c.HistoryBytes = 100 }, "100", "at least 1048576"},
 		{"Tags", func(c *Config) { c.Tags = map[string]string{"": "v"} }, `""`, "key"},
 		{"Tags", func(c *Config) { c.Tags = map[string]string{"k": "a\nb"} }, `"a\nb"`, "printable"},
-		{"Tags", func(c *Config) { c.Tags = map[string]string{"k": strings.Repeat("v", 500)} }, "bytes", "at most 400"},
+		{"Tags", func(c *Config) {
+			c.Tags = map[string]string{"k": strings.Repeat("v", 250), "l": strings.Repeat("v", 250)}
+		}, "bytes", "at most 400"},
 		{"Tags", func(c *Config) { c.Tags = manyTags(65) }, "65", "at most 64"},
 		{"Secret", func(c *Config) { c.Secret = []byte("0123456789abcdef") }, "(set)", "at least 32"},
 		{"OldSecrets", func(c *Config) { c.OldSecrets = [][]byte{nil} }, "(set)", "give a Secret"},

@@ -131,7 +131,7 @@ func TestObserver_OwnershipCauses(t *testing.T) {
 					mu.Lock()
 					defer mu.Unlock()
 					two = slices.SortedStableFunc(slices.Values(got), func(a, b node.OwnershipChange) int { return int(a.Token) - int(b.Token) })
-					return len(two) >= 2
+					return len(two) >= 2 && !two[0].Gained // The shard may move on before its old owner hears of it.
 				})
 				if loss, gain := two[0], two[1]; loss.Gained || loss.Cause != tc.lost || !gain.Gained || gain.Cause != tc.gained || gain.Token <= loss.Token {
 					t.Errorf("got %+v, want a loss by %s and then a gain by %s with a higher token", two, tc.lost, tc.gained)

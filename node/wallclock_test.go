@@ -24,12 +24,13 @@ func TestWallClock_IsUsedOnlyForDates(t *testing.T) {
 	want := []string{
 		"node eventOf", "node Complete", "node jobInfo", "node Jobs", "node commit", "node date",
 		"node Backup", "node takeBackup", "node Restoration", "node ResumeJobs", "node report", "fsm Job",
-		"fsm view", "transport dial", "transport verificationDate",
-		"node Err", // discovery.List.Err rounds a duration, not a date
+		"fsm view", "transport dial", "transport verificationDate", "node ConfirmBackup",
+		"node post", // discovery shows since when an instance is unhealthy
+		"node Err",  // discovery.List.Err rounds a duration, not a date
 	}
 	// These packages take no part in leases or sessions. A restore derives its first token from the
 	// date, as docs/backup.md explains.
-	exempt := []string{"nodetest", "scenario", "fence", "cron", "admin", "cli", "metrics", "backup"}
+	exempt := []string{"nodetest", "scenario", "fence", "cron", "cronexpr", "admin", "cli", "metrics", "backup"}
 	var got []string
 	for _, dir := range []string{"node", "fsm", "membership", "transport"} {
 		err := filepath.WalkDir(filepath.Join("..", dir), func(path string, d fs.DirEntry, err error) error {

@@ -105,5 +105,12 @@ func startService(t *testing.T, n *node.Node) *node.Lock {
 	go cron.Run(ctx, n, scheduleName, cron.Daily(2, 30, time.UTC), nil, func(context.Context, cron.Job) error { return nil })
 	go discovery.Register(ctx, n, discovery.Service{Name: serviceName, Addr: "orders:80", Tags: map[string]string{"version": "2"}}, nil)
 	time.Sleep(12 * time.Second) // for the load reports
+	// A sole caller that owns every shard waits a minute for a second clock.
+	for began := time.Now(); ; time.Sleep(time.Second) {
+		if _, err := cron.Get(ctx, n, scheduleName); err == nil || time.Since(began) > 2*time.Minute {
+			must(t, err)
+			break
+		}
+	}
 	return l
 }
