@@ -63,7 +63,7 @@ func (m *Monitor) Pinged(rtt time.Duration) {
 func (m *Monitor) Run(ctx context.Context) {
 	m.mu.Lock()
 	// Gossip begins to ping after a random delay.
-	m.promptPing = time.Now().Add(2 * m.pingInterval)
+	m.promptPing = time.Now().Add(m.pingInterval)
 	if m.rt.ID.Incarnation > 3 { // Only the peers know whether the earlier processes crashed.
 		m.suspected = time.Now()
 	}
@@ -92,12 +92,12 @@ func (m *Monitor) Run(ctx context.Context) {
 	}
 }
 
-// checkPings suspects trouble if a ping of gossip was late or lost. It reports whether the
-// suspicion is new.
+// checkPings suspects trouble if two pings of gossip in a row were late or lost. In a small cluster,
+// memberlist skips single pings by itself. checkPings reports whether the suspicion is new.
 func (m *Monitor) checkPings(now time.Time) (began bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if now.Sub(m.promptPing) > m.pingInterval*3/2 {
+	if now.Sub(m.promptPing) > m.pingInterval*5/2 {
 		began, m.suspected = now.Sub(m.suspected) >= probeFor, now
 	}
 	return began
