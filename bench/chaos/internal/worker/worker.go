@@ -36,6 +36,7 @@ const (
 
 	// SlowDisk is the signal that makes each sync take Spec.SyncDelay, until HealDisk.
 	SlowDisk = syscall.SIGUSR1
+	// HealDisk is the signal that ends SlowDisk.
 	HealDisk = syscall.SIGUSR2
 
 	shutdownTimeout = 20 * time.Second
