@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/oarlock/oarlock/membership"
@@ -90,7 +91,18 @@ func TestTypes_PrintNoSecret(t *testing.T) {
 	for _, v := range []any{nodeTLS, &nodeTLS, node.Config{TLS: &nodeTLS}, options, &options} {
 		wantHidden(t, secret, forText, v)
 	}
-	harness.Run(t, 1, &options, func(t *testing.T, c *nodetest.Cluster) {
+	harness.InBubble(t, func(t *testing.T) {
+		var values []any
+		// Printing reads all fields, so it follows the cluster's cleanup, when nothing runs.
+		t.Cleanup(func() {
+			synctest.Wait()
+			for _, v := range values {
+				wantHidden(t, secret, all, v)
+				wantHidden(t, secret, all, struct{ unexported any }{v})
+			}
+		})
+		c := nodetest.New(t, 1, &options)
+		c.AwaitReady()
 		n := c.Node(0)
 		plain, _ := memnet.New(memnet.Options{}).Listen(n.Addr())
 		secured, err := secure.New(plain, security)
@@ -102,14 +114,10 @@ func TestTypes_PrintNoSecret(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// Printing reads all fields, so nothing may run.
 		members.Close()
 		secured.Close()
 		c.Close(0)
 		time.Sleep(15 * time.Second)
-		for _, v := range []any{n, n.Shard("k"), secured, members, c} {
-			wantHidden(t, secret, all, v)
-			wantHidden(t, secret, all, struct{ unexported any }{v})
-		}
+		values = []any{n, n.Shard("k"), secured, members, c}
 	})
 }
