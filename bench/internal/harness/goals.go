@@ -20,7 +20,6 @@ func ratioGoals() []ratioGoal {
 		return ratioGoal{than, Case{Workload: workload, Placement: placement, Nodes: 3, Shards: shards, Clients: clients, Bytes: bytes}, least}
 	}
 	d := defaults()
-	takeover := Case{Workload: TakeoverOwner, Nodes: d.Nodes, Shards: d.Shards, TTLms: d.TTL.Milliseconds(), ElectionMs: d.Election.Milliseconds()}
 	return []ratioGoal{
 		of("etcd", Put, Owner, 1, 1, 64, 1.2), of("etcd", Put, Owner, 1, 64, 64, 4), of("etcd", Put, Owner, 1, 512, 64, 10), of("etcd", Put, Spread, 1, 512, 64, 5),
 		of("dragonboat", Put, Owner, 1, 64, 64, 1), of("dragonboat", Put, Owner, 1, 512, 64, 1.3),
@@ -28,7 +27,9 @@ func ratioGoals() []ratioGoal {
 		of("etcd", Lock, Owner, 1, 1, 0, 1.2), of("etcd", Lock, Owner, 1, 64, 0, 5), of("etcd", Lock, Owner, 1, 512, 0, 10),
 		of("etcd", Handoff, Spread, 1, 3, 0, 3), of("etcd", Handoff, Spread, 1, 65, 0, 3),
 		of("etcd", Get, Owner, 1, 1, 64, 100), of("etcd", Get, Spread, 1, 1, 64, 1.5),
-		{"etcd", takeover, 1},
+		of("etcd", Put, Spread, 16, 64, 64, 2), of("etcd", Lock, Spread, 16, 64, 0, 2.5),
+		{"etcd", d.timing(TakeoverOwner), 1}, {"etcd", d.timing(Found), 1}, {"etcd", d.timing(Restart), 1 / 1.2}, {"etcd", d.timing(Handover), 1 / 1.5},
+		{"etcd", Case{Workload: IdleCPU, Nodes: d.Nodes, Shards: d.Shards}, 1},
 		{"etcd", Case{Workload: IdleMemory, Nodes: d.Nodes, Shards: d.Shards}, 1},
 	}
 }
@@ -64,6 +65,7 @@ func (r *report) goals(w *strings.Builder, rows []Row) {
 			fmt.Fprintf(w, "%s\tvs %s: at least %s\t%s\t%s\n", g.label(), g.than, times(g.least), times(median), verdict(median >= g.least))
 		}
 	}
+	r.newKeyGoals(w)
 	for _, g := range timeGoals(defaults().TTL) {
 		for _, row := range rows {
 			if row.System != r.systems[0].Name || row.Workload != g.workload || g.election > 0 && row.ElectionMs != g.election.Milliseconds() {
@@ -78,6 +80,22 @@ func (r *report) goals(w *strings.Builder, rows []Row) {
 				quantile, took = "p50", row.P50
 			}
 			fmt.Fprintf(w, "%s\t%s at most %v\t%s\t%s\n", row.label(), quantile, g.most, ofMicros(took), verdict(took <= micros(g.most)))
+		}
+	}
+}
+
+// newKeyShare is the goal for the rate of new keys, as a share of the rate of rewrites.
+const newKeyShare = 0.7
+
+// newKeyGoals compares each load of new keys with the same load of rewrites.
+func (r *report) newKeyGoals(w *strings.Builder) {
+	for _, k := range r.results.order {
+		if k.system != r.systems[0].Name || k.Workload != PutNew {
+			continue
+		}
+		if median, low, high := r.results.compare(k, key{k.system, k.as(Put)}); median > 0 {
+			fmt.Fprintf(w, "%s\tvs %s: at least %s\t%s (%s to %s)\t%s\n",
+				k.label(), Put, times(newKeyShare), times(median), times(low), times(high), verdict(median >= newKeyShare))
 		}
 	}
 }

@@ -15,7 +15,8 @@ import (
 const (
 	Put      = "put"      // write a record of the client's own
 	PutOn    = "put-on"   // the same, measured only after some seconds
-	Fill     = "fill"     // write a new record
+	PutNew   = "put-new"  // write a record under a new random key
+	Fill     = "fill"     // the same, for a fixed number of records
 	Get      = "get"      // read a record linearizably
 	Lock     = "lock"     // acquire and release an uncontended lock
 	Handoff  = "handoff"  // acquire and release one shared lock; the latency is the wait
@@ -119,7 +120,7 @@ func (l *load) operation(ctx context.Context, s Server, c client) (func() (time.
 	switch l.Workload {
 	case Put, PutOn:
 		return timed(func() error { return s.Put(ctx, c.Shard, name, scramble(value)) }), nil
-	case Fill:
+	case PutNew, Fill:
 		return timed(func() error {
 			return s.Put(ctx, c.Shard, fmt.Sprintf("%s/%016x", Fill, rand.Uint64()), scramble(value))
 		}), nil

@@ -84,7 +84,7 @@ func parse(args []string) (o options, err error) {
 	f.IntVar(&o.rounds, "rounds", 0, "so many rounds of everything instead of the plan's, however long that takes")
 	f.BoolVar(&o.keep, "keep", false, "keep the directory with the logs of the systems")
 	f.StringVar(&o.profile, "profile", "", "have each member write a CPU profile into this `directory` when it ends in order")
-	only := f.String("run", "", "only what matches this `regexp`: put, get, lock, handoff, campaign, watch, each with its case, as in 'put owner, 64 clients'; idle, takeover, takeover-silent, handover, held, footprint, fill, churn")
+	only := f.String("run", "", "only what matches this `regexp`: put, put-new, get, lock, handoff, campaign, watch, each with its case, as in 'put owner, 64 clients'; idle, takeover, takeover-silent, handover, restart, held, footprint, fill, churn")
 	if err := f.Parse(args); err != nil {
 		return o, err
 	}

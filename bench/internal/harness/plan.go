@@ -63,19 +63,32 @@ func check() plan {
 	}
 }
 
+// quick returns the default plan. To keep the run short, all systems get the loads of the chart,
+// and only oarlock and etcd get the rest.
 func quick() plan {
 	return plan{
-		name: "quick", rounds: 3, run: 200 * time.Millisecond, warm: 75 * time.Millisecond, each: 200 * time.Millisecond, limit: 4*time.Minute + 50*time.Second,
+		name: "quick", rounds: 3, run: 200 * time.Millisecond, warm: 75 * time.Millisecond, each: time.Second, limit: 8 * time.Minute,
 		batches: func(p plan) []batch {
 			return []batch{
 				{name: "work", spec: defaults(), measures: concat(
-					p.loads(Put, []int{1}, []int{64}, 1, 64, 512), p.loadsAt(Spread, Put, 16, 64, 512), p.loads(Get, []int{1}, []int{64}, 1),
-					p.loads(Lock, []int{1}, nil, 64), p.loadsAt(Spread, Handoff, 1, 0, 3, 65), p.loadsAt(Spread, Campaign, 1, 0, 1), p.loadsAt(Spread, Watch, 1, 0, 4),
-					[]measure{idle(500 * time.Millisecond), departures(1, killed).of(sessions()), departures(1, graceful).of(sessions())},
+					besideEtcd(p.loadsAt(Spread, Put, 16, 64, 8, 64, 512), p.loadsAt(Spread, Lock, 16, 0, 8, 64)),
+					p.loadsAt(Owner, Put, 1, 64, 64), p.loadsAt(Spread, Put, 1, 64, 512),
+					besideEtcd(p.loadsAt(Owner, Put, 1, 64, 1), p.loadsAt(Spread, PutNew, 16, 64, 512), p.loadsAt(Owner, PutNew, 1, 64, 64)),
+					p.loads(Get, []int{1}, []int{64}, 1), p.loadsAt(Spread, Lock, 1, 0, 64), p.loadsAt(Spread, Handoff, 1, 0, 65),
+					besideEtcd(p.loadsAt(Spread, Campaign, 1, 0, 1), p.loadsAt(Spread, Watch, 1, 0, 4)),
+					[]measure{idle(time.Second), departures(1, killed).of(sessions()), departures(1, graceful).of(sessions())},
 				)},
 			}
 		},
 	}
+}
+
+// besideEtcd restricts measures to oarlock and etcd.
+func besideEtcd(all ...[]measure) (restricted []measure) {
+	for _, m := range concat(all...) {
+		restricted = append(restricted, m.of([]string{"oarlock", "oarlock-tls", "etcd", "etcd-tls"}))
+	}
+	return restricted
 }
 
 // ours lists the systems whose store is measured.
@@ -96,6 +109,7 @@ func full() plan {
 				{name: "work", spec: defaults(), measures: concat(
 					p.loads(Put, []int{1, 16}, []int{64, 1024}, 1, 8, 64, 512), p.loads(Put, []int{4}, []int{64}, 512), p.loads(Get, []int{1}, []int{64}, 1, 64),
 					p.loads(Lock, []int{1, 16}, nil, 1, 64, 512), p.loadsAt(Spread, Handoff, 1, 0, 3, 65), p.loads(Campaign, []int{1}, nil, 1, 64), p.loadsAt(Spread, Watch, 1, 0, 4),
+					besideEtcd(p.loads(PutNew, []int{1, 16}, []int{64}, 64, 512)),
 					[]measure{idle(5 * time.Second)},
 				)},
 				{name: "writing on", spec: defaults(), rounds: 3, only: []string{"oarlock", "etcd"}, measures: p.lasting(64, 1024)},
@@ -171,10 +185,10 @@ func (p plan) load(k Case) measure {
 	}}
 }
 
-// departures measures n departures of members.
+// departures measures n departures of members, and the restart after each.
 func departures(n int, how fault) measure {
 	name := map[fault]string{graceful: Handover, killed: "takeover", frozen: TakeoverSilent}[how]
-	return measure{name, func(ctx context.Context, c *cluster, r *results) error {
+	return measure{name + " " + Restart, func(ctx context.Context, c *cluster, r *results) error {
 		for i := range n {
 			if err := c.depart(ctx, r, fmt.Sprintf("%s-%d", name, i), how); err != nil {
 				return err

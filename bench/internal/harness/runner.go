@@ -89,7 +89,7 @@ func (r *runner) take(ctx context.Context, t turn, c *cluster, into *results) (e
 		c.end()
 		err = errors.Join(err, c.removeData())
 	}()
-	into.took(t.system.Name, c.timing(Found), c.founded)
+	into.took(t.system.Name, c.spec.timing(Found), c.founded)
 	if err := c.runIn(ctx, r.plan.run); err != nil {
 		return err
 	}

@@ -190,12 +190,12 @@ func (d *departure) measure(ctx context.Context, r *results, h heirs, how fault)
 	if err != nil {
 		return fmt.Errorf("%s: %w", workload, err)
 	}
-	r.took(c.system.Name, c.timing(workload), took)
+	r.took(c.system.Name, c.spec.timing(workload), took)
 	if len(h.locks) > 0 {
 		if took, err = d.last(begun, h.locks); err != nil {
 			return fmt.Errorf("%s: %w", TakeoverLock, err)
 		}
-		r.took(c.system.Name, c.timing(TakeoverLock), took)
+		r.took(c.system.Name, c.spec.timing(TakeoverLock), took)
 	}
 	if how == frozen {
 		victim.Kill()
@@ -205,13 +205,11 @@ func (d *departure) measure(ctx context.Context, r *results, h heirs, how fault)
 	if err := c.start(ctx, d.victim, true); err != nil {
 		return fmt.Errorf("%s: %w", Restart, err)
 	}
-	r.took(c.system.Name, c.timing(Restart), time.Since(begun))
+	r.took(c.system.Name, c.spec.timing(Restart), time.Since(begun))
 	return nil
 }
 
 // timing returns the Case for a duration that depends on the cluster's settings.
-func (c *cluster) timing(workload string) Case {
-	return Case{
-		Workload: workload, Nodes: c.spec.Nodes, Shards: c.spec.Shards, TTLms: c.spec.TTL.Milliseconds(), ElectionMs: c.spec.Election.Milliseconds(),
-	}
+func (s Spec) timing(workload string) Case {
+	return Case{Workload: workload, Nodes: s.Nodes, Shards: s.Shards, TTLms: s.TTL.Milliseconds(), ElectionMs: s.Election.Milliseconds()}
 }
