@@ -13,6 +13,7 @@ const prefetchBytes = 32 << 20
 // already in the record cache, and nothing else changes records. A record that cannot be read or
 // does not fit is skipped. It is then read, or fails, where it is needed.
 func (m *Machine) prefetch(gen generationPrefix, cmds []*fsmpb.Entry) {
+	m.state.filter.extend(m.db, gen, m.loadPending())
 	size, limit := 0, prefetchBytes
 	fetch := func(key []byte, needsValue bool) {
 		if size >= limit {
@@ -24,7 +25,7 @@ func (m *Machine) prefetch(gen generationPrefix, cmds []*fsmpb.Entry) {
 		}
 		var err error
 		if !ok {
-			rec, err = getRow(m.db, gen, key)
+			rec, err = m.state.filter.getRow(m.db, gen, key)
 		}
 		if err == nil && needsValue {
 			rec, err = withValue(m.db, gen, rec)

@@ -28,6 +28,7 @@ type state struct {
 	cleared       []*clearedRange     // ranges emptied by recent DeletePrefix operations
 	cleanups      cleanupSet          // ended sessions whose records are not all removed
 	records       recordCache
+	filter        keyFilter
 	ok            *fsmpb.Result // the result that all Unlocks share
 }
 
