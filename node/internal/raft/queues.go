@@ -17,6 +17,9 @@ var receivedMessages uint64 // of a replica
 //go:linkname proposals github.com/lni/dragonboat/v4.incomingProposalsMaxLen
 var proposals uint64 // of a replica
 
+//go:linkname proposalTables github.com/lni/dragonboat/v4.pendingProposalShards
+var proposalTables uint64 // of a replica; each has a random source of 5 KiB
+
 //go:linkname entriesInMemory github.com/lni/dragonboat/v4/internal/raft.entrySliceSize
 var entriesInMemory uint64 // capacity of a new slice
 
@@ -51,7 +54,7 @@ func init() {
 var starts struct {
 	mu     sync.Mutex // guards the fields below, and the library's sizes
 	count  int
-	before [2]uint64
+	before [3]uint64
 }
 
 // sizeQueues gives small queues to replicas that start before done is called.
@@ -59,15 +62,15 @@ func sizeQueues() (done func()) {
 	starts.mu.Lock()
 	defer starts.mu.Unlock()
 	if starts.count == 0 {
-		starts.before = [2]uint64{receivedMessages, proposals}
-		receivedMessages, proposals = 256, 64
+		starts.before = [3]uint64{receivedMessages, proposals, proposalTables}
+		receivedMessages, proposals, proposalTables = 256, 64, 1
 	}
 	starts.count++
 	return func() {
 		starts.mu.Lock()
 		defer starts.mu.Unlock()
 		if starts.count--; starts.count == 0 {
-			receivedMessages, proposals = starts.before[0], starts.before[1]
+			receivedMessages, proposals, proposalTables = starts.before[0], starts.before[1], starts.before[2]
 		}
 	}
 }
