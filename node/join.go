@@ -55,13 +55,18 @@ func (n *Node) join(plan *wire.Plan) error {
 		Runtime: n.rt, Peers: n.peers, Dir: n.dir, Store: n.store,
 		Raft: host, Cluster: cl.Cluster, Shards: cl.shards, Routers: cl.routers,
 	})
-	if err := cl.reconciler.Resume(); err != nil {
-		return err
-	}
+	// The news spreads while the replicas start.
 	if err := n.peers.Gossip.Update(func(r *membership.Record) {
 		r.Cluster, r.Founder, r.Shards, r.Replicas = plan.GetCluster(), 0, 0, 0
 	}); err != nil {
 		return fmt.Errorf("gossip the cluster: %w", err)
+	}
+	firstStart := !n.dir.State().Started
+	if err := cl.reconciler.Resume(); err != nil {
+		return err
+	}
+	if firstStart {
+		n.bootstrap.AwaitPeers(n.rt.Ctx, plan)
 	}
 
 	n.peers.SetCluster(plan.GetCluster(), plan.GetFormat())

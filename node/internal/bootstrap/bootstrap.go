@@ -38,6 +38,8 @@ type Bootstrapper struct {
 	dir   *datadir.Dir
 	peers *peer.Client
 
+	planStored chan struct{} // wakes Run when another node's plan has been stored
+
 	blocked      atomic.Pointer[string] // why the last attempt found no cluster, if known
 	loopback     atomic.Pointer[string] // the latest loopbackProblem of an isolated node
 	advertiseErr atomic.Pointer[error]  // why the node cannot call itself, or nil
@@ -51,7 +53,7 @@ type Bootstrapper struct {
 
 // New returns the bootstrapper of a node whose gossip is running.
 func New(rt *base.Runtime, dir *datadir.Dir, peers *peer.Client) *Bootstrapper {
-	return &Bootstrapper{rt: rt, dir: dir, peers: peers}
+	return &Bootstrapper{rt: rt, dir: dir, peers: peers, planStored: make(chan struct{}, 1)}
 }
 
 // Run blocks until this node belongs to a cluster and returns that cluster's plan. It returns nil
@@ -59,6 +61,7 @@ func New(rt *base.Runtime, dir *datadir.Dir, peers *peer.Client) *Bootstrapper {
 func (b *Bootstrapper) Run(ctx context.Context) *wire.Plan {
 	t := time.NewTicker(bootstrapInterval)
 	defer t.Stop()
+	sought := b.peers.Gossip.Sought()
 	for {
 		changed := b.peers.Gossip.Changed()
 		b.reason = ""
@@ -72,6 +75,9 @@ func (b *Bootstrapper) Run(ctx context.Context) *wire.Plan {
 			if !syncx.Sleep(ctx, bootstrapInterval/10) { // Changes come in bursts.
 				return nil
 			}
+		case <-sought:
+			sought = nil
+		case <-b.planStored:
 		case <-t.C:
 		case <-ctx.Done():
 			return nil

@@ -94,7 +94,7 @@ func (b *Bootstrapper) dropPlan(plan *wire.Plan) {
 // does not refuse it permanently either.
 func (b *Bootstrapper) Answer(q *wire.PlanRequest) (*wire.PlanReply, error) {
 	clusterKnown := len(b.clusterMembers()) > 0
-	plan, deferred := q.GetPlan(), false
+	plan, deferred, accepted := q.GetPlan(), false, false
 	if datadir.CheckPlan(plan) != nil {
 		return nil, peer.InvalidRequest(wire.MethodPlan)
 	}
@@ -114,7 +114,7 @@ func (b *Bootstrapper) Answer(q *wire.PlanRequest) (*wire.PlanReply, error) {
 			deferred = true
 			return false
 		case st.Plan == nil && b.acceptable(plan):
-			st.Plan, reply.Stored = plan, true
+			st.Plan, reply.Stored, accepted = plan, true, true
 		default:
 			st.Refused = append(st.Refused, plan.GetId())
 			reply.Plan = st.Plan
@@ -127,6 +127,12 @@ func (b *Bootstrapper) Answer(q *wire.PlanRequest) (*wire.PlanReply, error) {
 	}
 	if deferred {
 		return nil, &rpc.RemoteError{Code: wire.CodeClosing, Text: "this node already knows of a cluster"}
+	}
+	if accepted {
+		select {
+		case b.planStored <- struct{}{}:
+		default:
+		}
 	}
 	return reply, nil
 }

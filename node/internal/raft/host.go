@@ -153,6 +153,7 @@ func Open(c Config) (h *Host, err error) {
 		Tried:      nodes.Tried,
 		Closed:     c.Log.Release,
 		Now:        c.Now,
+		Announced:  h.sendHeartbeats,
 		PortClosed: c.PortClosed,
 		Logger:     c.Logger,
 	})

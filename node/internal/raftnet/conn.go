@@ -180,7 +180,7 @@ func (c *conn) run() {
 	wg.Go(c.heartbeatLoop) // stops when c is closed
 	wait, tried := redialMin, false
 	for c.ctx.Err() == nil {
-		begun := time.Now()
+		begun, announced := time.Now(), c.n.nextAnnouncement()
 		nc, addr, err := c.n.dial(c.ctx, transport.Raft, c.target)
 		if c.n.f.ports.dialled(c.target, err) {
 			c.n.f.c.PortClosed()
@@ -208,7 +208,7 @@ func (c *conn) run() {
 		if time.Since(begun) > silenceLimit || errors.Is(err, errMoved) {
 			wait = redialMin // the link was up, unlike one that was closed at once
 		}
-		pause(c.ctx, wait)
+		c.awaitRedial(wait, announced)
 		wait = min(2*wait, redialMax)
 	}
 }

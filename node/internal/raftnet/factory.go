@@ -17,7 +17,8 @@ import (
 )
 
 // Config configures a Factory. All fields are required except Boot, Lacks, Full, Expect, Has,
-// NoRoom, Bulk, Tried, MayTell, Admit, Refused, Learn, Closed, Now, PortClosed and Logger.
+// NoRoom, Bulk, Tried, MayTell, Admit, Refused, Learn, Closed, Now, Announced, PortClosed and
+// Logger.
 type Config struct {
 	Transport transport.Transport
 	Self      string // this node's UUID
@@ -74,6 +75,8 @@ type Config struct {
 	// Now, if set, reads the clock of leases. Without it, votes report no silence, as in release
 	// 0.1.0, and Contact and Votes know nothing.
 	Now func() time.Duration
+	// Announced, if set, is called when a node has started its replicas; see Factory.Announce.
+	Announced func()
 	// PortClosed, if set, is called when a node begins to refuse connections. It must not block.
 	PortClosed func()
 	Logger     hclog.Logger // nil: silent

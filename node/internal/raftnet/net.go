@@ -52,6 +52,7 @@ type Net struct {
 	closed  bool
 	open    map[net.Conn]struct{} // both ways; Close closes them
 	reached map[string]int        // number of established conns, by node
+	redial  chan struct{}         // see nextAnnouncement; may be nil
 }
 
 var _ raftio.ITransport = (*Net)(nil)

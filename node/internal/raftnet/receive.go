@@ -65,8 +65,11 @@ func (n *Net) receive(c net.Conn, p transport.Proto) {
 func (n *Net) readMessages(c net.Conn, h hello) error {
 	r := bufio.NewReaderSize(c, readBuffer)
 	var buf []byte
-	for {
+	for first := true; ; first = false {
 		b, err := readFrame(c, r, buf, batchLimit, idleLimit)
+		if first && errors.Is(err, io.EOF) {
+			n.announced(h.node)
+		}
 		if err != nil {
 			return err
 		}

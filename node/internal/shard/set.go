@@ -118,6 +118,10 @@ func (s *Set) Run() {
 			rep.Run()
 		}
 	}
+	if !s.likeFirstRelease() {
+		s.announce()
+		s.electFirstLeaders()
+	}
 }
 
 // OwnersChanged returns a channel that is closed when the owner of any shard may have changed.
