@@ -27,6 +27,8 @@ type Options struct {
 	Lookup func(ctx context.Context, host string) ([]string, error)
 	// MaxInFlight is how many handlers of one connection run at a time. Default 4096.
 	MaxInFlight int
+	// Detached, if set, selects the methods whose handlers Server.Close does not wait for.
+	Detached func(method uint16) bool
 	// Logger receives broken connections at debug level and protocol violations as warnings. Nil
 	// discards them.
 	Logger hclog.Logger

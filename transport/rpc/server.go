@@ -31,10 +31,21 @@ type Server struct {
 	opts      Options
 	ctx       context.Context // ends when Close begins
 	cancel    context.CancelFunc
-	tasks     sync.Pool     // of *task
-	next      chan *task    // to an idle goroutine
-	idle      chan struct{} // has an element for each idle goroutine
+	tasks     sync.Pool // of *task
+	workers   workers
+	detached  workers // Close does not wait for these
 	wg        sync.WaitGroup
+}
+
+// workers are the goroutines that run handlers.
+type workers struct {
+	next chan *task    // to an idle goroutine
+	idle chan struct{} // has an element for each idle goroutine
+	wg   *sync.WaitGroup
+}
+
+func newWorkers(wg *sync.WaitGroup) workers {
+	return workers{next: make(chan *task), idle: make(chan struct{}, maxIdle), wg: wg}
 }
 
 // maxIdle is how many goroutines are kept for later requests, because a new goroutine has to grow
@@ -48,7 +59,8 @@ const acceptBackoff = 50 * time.Millisecond
 // before closing t. Closing t stops the server from accepting, but only Close ends all its
 // goroutines.
 func Serve(t transport.Transport, h Handler, o *Options) *Server {
-	s := &Server{transport: t, handler: h, opts: o.withDefaults(), next: make(chan *task), idle: make(chan struct{}, maxIdle)}
+	s := &Server{transport: t, handler: h, opts: o.withDefaults()}
+	s.workers, s.detached = newWorkers(&s.wg), newWorkers(new(sync.WaitGroup))
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.tasks.New = func() any { return new(task) }
 	// Stops when Close begins or t is closed; Close waits for it.
@@ -57,8 +69,8 @@ func Serve(t transport.Transport, h Handler, o *Options) *Server {
 }
 
 // Close stops accepting, breaks all connections, ends the contexts of the handlers and waits for
-// them and for all goroutines of the server. Their callers see an interrupted call. It is
-// idempotent, and must not be called from a handler.
+// them and for all goroutines of the server, except those of [Options.Detached]. The callers see an
+// interrupted call. Close is idempotent, and must not be called from a handler that it waits for.
 func (s *Server) Close() error {
 	s.cancel()
 	s.wg.Wait()

@@ -107,28 +107,32 @@ func (c *serverConn) startHandler(t *task) error {
 		t.cancel()
 		return fmt.Errorf("%w: two requests with id %d", errProtocol, t.msg.id)
 	}
+	w := &c.server.workers
+	if detached := c.server.opts.Detached; detached != nil && detached(t.msg.code) {
+		w = &c.server.detached
+	}
 	select {
-	case c.server.next <- t:
+	case w.next <- t:
 	default:
 		// Stops when Close begins, or after a request if enough other goroutines are idle. A
-		// request is over when its answer is queued or no longer awaited. Close waits for it.
-		c.server.wg.Go(func() { c.server.work(t) })
+		// request is over when its answer is queued or no longer awaited.
+		w.wg.Go(func() { c.server.work(w, t) })
 	}
 	return nil
 }
 
 // work runs a task, and then those that come while it is idle.
-func (s *Server) work(t *task) {
+func (s *Server) work(w *workers, t *task) {
 	for {
 		t.run()
 		select {
-		case s.idle <- struct{}{}:
+		case w.idle <- struct{}{}:
 		default:
 			return
 		}
 		select {
-		case t = <-s.next:
-			<-s.idle
+		case t = <-w.next:
+			<-w.idle
 		case <-s.ctx.Done():
 			return
 		}
