@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 
+	"github.com/oarlock/oarlock/node/internal/call"
 	"github.com/oarlock/oarlock/node/internal/forward"
 	"github.com/oarlock/oarlock/node/internal/shard"
 )
@@ -106,7 +107,7 @@ func (n *Node) forwardConfig(key func(*http.Request) string, opts *ForwardOption
 			return forward.Cluster{ID: cl.Plan.GetCluster(), Shards: cl.shards, Routers: cl.routers}, nil
 		},
 		WithOwnership: func(ctx context.Context, o *shard.Ownership) context.Context {
-			return context.WithValue(ctx, ownershipKey{}, Ownership{o, n})
+			return context.WithValue(call.InForward(ctx, o.Hold.Done()), ownershipKey{}, Ownership{o, n})
 		},
 	}
 	if opts != nil {
@@ -117,8 +118,8 @@ func (n *Node) forwardConfig(key func(*http.Request) string, opts *ForwardOption
 
 type ownershipKey struct{}
 
-// OwnershipOf returns the ownership under which [Node.Forward] is running a handler, given the
-// request's context or a context derived from it.
+// OwnershipOf returns the ownership under which [Node.Forward] or package node/call is running a
+// handler, given the handler's context or a context derived from it.
 //
 // For any other context it returns the zero [Ownership], which holds nothing: its Check method
 // returns [ErrNotHeld], its Shard method returns nil, and every write that it guards fails.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/oarlock/oarlock/node/internal/call"
 	"github.com/oarlock/oarlock/node/internal/forward"
 )
 
@@ -65,7 +66,8 @@ func (r routerRoute) Enter() *forward.Admission {
 	}
 	return &forward.Admission{
 		Good:     func() bool { return a.Hold.Check() == nil },
-		Draining: a.Hold.Context, Lost: a.Lost, Attach: a.Attach, Leave: a.Leave,
+		Draining: a.Hold.Context, Lost: a.Lost, Leave: a.Leave,
+		Attach: func(ctx context.Context) context.Context { return a.Attach(call.InForward(ctx, a.Hold.Done())) },
 	}
 }
 

@@ -57,7 +57,7 @@ func (w *network) close() error {
 }
 
 func (n *Node) rpcOptions() *rpc.Options {
-	return &rpc.Options{Logger: n.rt.Log.Named("rpc"), MaxInFlight: maxInFlightCalls, Lookup: n.rt.Env.Lookup}
+	return &rpc.Options{Logger: n.rt.Log.Named("rpc"), MaxInFlight: maxInFlightCalls, Lookup: n.rt.Env.Lookup, Detached: isCall}
 }
 
 // openNetwork opens the ports and starts gossip.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/bootstrap"
+	"github.com/oarlock/oarlock/node/internal/call"
 	"github.com/oarlock/oarlock/node/internal/datadir"
 	"github.com/oarlock/oarlock/node/internal/disk"
 	"github.com/oarlock/oarlock/node/internal/env"
@@ -41,6 +42,7 @@ type Node struct {
 	net       network
 	peers     *peer.Client
 	bootstrap *bootstrap.Bootstrapper
+	calls     *call.Service
 	workers   *worker.Registry
 	forwards  *forward.Service
 
@@ -145,6 +147,7 @@ func (n *Node) open(ctx context.Context) error {
 		return err
 	}
 	n.bootstrap = bootstrap.New(n.rt, n.dir, n.peers)
+	n.calls = call.NewService(n.rt, n.peers, shardCalls{n})
 	n.workers = worker.NewRegistry(n.rt, n.peers)
 	n.net.server = rpc.Serve(n.net.transport, n.serve, n.rpcOptions())
 	return nil
@@ -163,6 +166,9 @@ func (n *Node) Logger() hclog.Logger { return n.rt.Log }
 
 // DrainTimeout returns [Config.DrainTimeout], or its default.
 func (n *Node) DrainTimeout() time.Duration { return n.cfg.DrainTimeout }
+
+// RequestTimeout returns [Config.RequestTimeout], or its default.
+func (n *Node) RequestTimeout() time.Duration { return n.cfg.RequestTimeout }
 
 // ClusterFormat returns the cluster's format version, as far as this node knows. A package that builds
 // on a node stores a new form of its records only from the format that introduced it.

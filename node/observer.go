@@ -42,6 +42,8 @@ type Call struct {
 	// Waits reports whether the call queues behind other holders, so that its duration says nothing
 	// about the speed of the cluster. For Lead and RunOnce, the call ends before the callback runs.
 	Waits bool
+	// Method is the name of the method if Op is "call", which stands for a call of package node/call.
+	Method string
 }
 
 // An Outcome classifies the result of a call. Later versions may add outcomes.
@@ -57,6 +59,8 @@ const (
 	OutcomeInvalid  Outcome = "invalid"  // also ErrTooLarge and ErrForeignCluster
 	OutcomeCanceled Outcome = "canceled" // the caller gave up, or its context had already ended
 	OutcomeClosed   Outcome = "closed"
+	// OutcomeHandlerError means that the handler of a call of package node/call returned an error.
+	OutcomeHandlerError Outcome = "handler_error"
 
 	OutcomeNoQuorum   Outcome = "no_quorum"
 	OutcomeUnknown    Outcome = "unknown"
@@ -117,13 +121,19 @@ func (n *Node) AddObserver(o Observer) (remove func()) {
 		}
 	}
 	if o.Call != nil {
-		inner.Call = func(ctx context.Context, op string, shard int, name string, waits bool) func(error) {
-			end := o.Call(ctx, Call{Op: op, Shard: shard, Name: name, Waits: waits})
+		inner.Call = func(ctx context.Context, c base.Call) func(error) {
+			end := o.Call(ctx, Call(c))
 			if end == nil {
 				return nil
 			}
 			late := ctx.Err() != nil
-			return func(err error) { end(outcomeOf(ctx, err, late, waits), err) }
+			return func(err error) {
+				if e, ok := errors.AsType[base.HandlerError](err); ok {
+					end(OutcomeHandlerError, e.Err)
+				} else {
+					end(outcomeOf(ctx, err, late, c.Waits), err)
+				}
+			}
 		}
 	}
 	return n.rt.Observers.Add(inner)

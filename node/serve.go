@@ -12,11 +12,14 @@ import (
 
 // serve dispatches a request from another node. An error means that the request was not executed.
 func (n *Node) serve(ctx context.Context, r rpc.Request) ([]byte, error) {
+	n.rt.Stats.RequestsServed.Add(1)
+	if isCall(r.Method) {
+		return n.serveCall(ctx, r)
+	}
 	if !n.rt.Calls.Enter() {
 		return nil, &rpc.RemoteError{Code: wire.CodeClosing, Text: "the node is closing"}
 	}
 	defer n.rt.Calls.Leave()
-	n.rt.Stats.RequestsServed.Add(1)
 	switch r.Method {
 	case wire.MethodOwner:
 		return handleForShard(n, r, func(g *shardParts, q *wire.OwnerRequest) wire.Message {

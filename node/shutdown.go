@@ -21,6 +21,8 @@ import (
 // lease to expire. Do not call Shutdown from one of these callbacks or from a handler of
 // [Node.Forward]: Shutdown would wait for its own caller, up to DrainTimeout.
 //
+// The calls of package node/call that this node has already sent get DrainTimeout for their replies.
+//
 // Shutdown does not wait for work under a [Lock], a [Permit], a [Leadership] from [Shard.Campaign]
 // or an [Ownership] from [Shard.Owned], so finish that work first. Anything still held becomes
 // available to others at once, or after its [LockOptions.Grace].
@@ -67,9 +69,11 @@ func (n *Node) retire(ctx context.Context) error {
 	if cl := n.cluster.Load(); cl != nil {
 		err = cl.shards.HandOverAll(ctx, cl.balancer.Successor)
 	}
+	drainCalls := n.calls.StopServing()
 	drained.Wait()
 	n.endSessions(ctx)
 	n.leaveGossip(ctx)
+	drainCalls(ctx)
 	return err
 }
 

@@ -22,6 +22,8 @@ type events struct {
 	ownerships       *prometheus.CounterVec
 	syncs, rtts      prometheus.Histogram
 	lastRTT          family
+	methodCalls      *prometheus.CounterVec
+	methodDurations  *prometheus.HistogramVec
 
 	ops   sync.Map // from opKey to *opMetrics
 	peers sync.Map // from a node's UUID to its last round-trip time
@@ -59,6 +61,9 @@ func newEvents() *events {
 		syncs:      prometheus.NewHistogram(latency("oarlock_disk_sync_duration_seconds", "Duration of the syncs that writes wait for.")),
 		rtts:       prometheus.NewHistogram(latency("oarlock_peer_rtt_seconds", "Round-trip time of gossip probes.")),
 		lastRTT:    gauge("oarlock_peer_last_rtt_seconds", "Round-trip time of the last probe that a live peer answered.", "peer"),
+
+		methodCalls:     counters("oarlock_method_calls_total", "Calls to the owner of a key that have ended on this node.", "method", "outcome"),
+		methodDurations: prometheus.NewHistogramVec(latency("oarlock_method_duration_seconds", "Duration of calls to the owner of a key, including the handler."), []string{"method"}),
 	}
 	// Prometheus misses the first increase of a series that does not start at zero.
 	for _, cause := range []node.OwnershipCause{node.CauseFirst, node.CauseHandover, node.CauseFailover} {
@@ -74,7 +79,7 @@ func newEvents() *events {
 }
 
 func (e *events) collectors() []prometheus.Collector {
-	return []prometheus.Collector{e.calls, e.failures, e.durations, e.waits, e.ownerships, e.syncs, e.rtts}
+	return []prometheus.Collector{e.calls, e.failures, e.durations, e.waits, e.ownerships, e.syncs, e.rtts, e.methodCalls, e.methodDurations}
 }
 
 func (e *events) observer() node.Observer {
@@ -101,7 +106,12 @@ func (e *events) call(ctx context.Context, c node.Call) func(node.Outcome, error
 	}
 	m, began := e.op(opKey{c.Op, c.Waits}), time.Now()
 	return func(o node.Outcome, _ error) {
-		m.duration.Observe(time.Since(began).Seconds())
+		took := time.Since(began).Seconds()
+		m.duration.Observe(took)
+		if c.Method != "" {
+			e.methodCalls.WithLabelValues(c.Method, string(o)).Inc()
+			e.methodDurations.WithLabelValues(c.Method).Observe(took)
+		}
 		if o == node.OutcomeOK {
 			m.ok.Inc()
 			return

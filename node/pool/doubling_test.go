@@ -22,7 +22,7 @@ import (
 func acquireAs(t *testing.T, p *Pool, id partitionID, wait time.Duration) (*node.Lock, error) {
 	ctx, cancel := context.WithTimeout(t.Context(), wait)
 	defer cancel()
-	return newWorker(p, OwnOptions{}, nil).newSlot(id).acquire(ctx)
+	return newWorker(p).newSlot(id).acquire(ctx)
 }
 
 // The locks alone keep the sizes apart, whatever the workers believe. The pool's size is not a

@@ -4,6 +4,7 @@ import (
 	"context"
 	"math/rand/v2"
 	"net/http"
+	"sync"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -15,7 +16,7 @@ import (
 // node.Node.Forward applies, with partitions for shards: h runs at most once for each request, a
 // handover waits for it, and a restart that begins with Node.Shutdown fails no request.
 //
-// A node runs h only while [Pool.Own] is running on the same Pool. A worker that only serves
+// A node runs h only while it is a worker through the same Pool. A worker that only serves
 // requests passes Own a function that returns nil. Nodes that are not workers can use Forward too.
 // Forward panics if key or h is nil.
 func (p *Pool) Forward(key func(*http.Request) string, opts *node.ForwardOptions, h http.Handler) http.Handler {
@@ -24,8 +25,8 @@ func (p *Pool) Forward(key func(*http.Request) string, opts *node.ForwardOptions
 
 type partitionKey struct{}
 
-// FromContext returns the partition under which [Pool.Forward] is running a handler, given the
-// request's context. For any other context it returns nil, which holds nothing.
+// FromContext returns the partition under which [Pool.Forward] or package node/call is running a
+// handler, given the handler's context. For any other context it returns nil, which holds nothing.
 func FromContext(ctx context.Context) *Partition {
 	part, _ := ctx.Value(partitionKey{}).(*Partition)
 	return part
@@ -33,10 +34,13 @@ func FromContext(ctx context.Context) *Partition {
 
 // Held returns the partition of a key if this node holds it now and is not handing it over. It uses
 // no network. Unlike with [Pool.Own] and [Pool.Forward], a handover does not wait for the caller.
-func (p *Pool) Held(key string) (*Partition, bool) {
+func (p *Pool) Held(key string) (*Partition, bool) { return p.find(&p.held, key) }
+
+// find returns the valid partition of a key among the given partitions.
+func (p *Pool) find(partitions *sync.Map, key string) (*Partition, bool) {
 	v, hash := p.view.Load(), xxhash.Sum64String(key)
 	for size := v.Partitions; size >= v.Initial; size /= 2 {
-		if part, ok := p.held.Load(partitionOf(hash, size)); ok && part.(*Partition).Check() == nil {
+		if part, ok := partitions.Load(partitionOf(hash, size)); ok && part.(*Partition).Check() == nil {
 			return part.(*Partition), true
 		}
 	}
@@ -66,5 +70,8 @@ func (r router) Candidates(key string) []string {
 		v.assignee(rand.IntN(v.Partitions)),
 	}
 }
+
+// Group returns the partition of a key. Requests for one partition wait for its holder together.
+func (r router) Group(key string) int { return r.PartitionOf(key) }
 
 func (r router) Changed() <-chan struct{} { return r.rerouted.next() }

@@ -67,7 +67,7 @@ func (w *worker) answer(_ context.Context, _ string, question []byte) ([]byte, e
 	case askSurplus:
 		return json.Marshal(w.surplusElsewhere())
 	case askRates:
-		window := cmp.Or(w.opts.Load, &LoadOptions{Interval: defaultInterval}).Interval / 2
+		window := cmp.Or(w.opts.Load().Load, &LoadOptions{Interval: defaultInterval}).Interval / 2
 		for _, value := range w.held.Range {
 			part := value.(*Partition)
 			if rate, ok := part.meter.read(window); ok && part.id.size == report.Size {
@@ -88,7 +88,12 @@ func (w *worker) answer(_ context.Context, _ string, question []byte) ([]byte, e
 // collectLoads asks all workers for their load at each interval, until ctx ends.
 func (w *worker) collectLoads(ctx context.Context) {
 	for next := time.Now(); sleep(ctx, time.Until(next)); {
-		next = time.Now().Add(w.opts.Load.Interval)
+		changed, o := w.optsChanged.next(), w.opts.Load()
+		if o.Load == nil {
+			await(ctx, changed)
+			continue
+		}
+		next = time.Now().Add(o.Load.Interval)
 		v, turns := w.view.Load(), make(chan struct{}, maxAsking)
 		var asking sync.WaitGroup
 		for id, r := range v.workers {

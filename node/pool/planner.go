@@ -40,9 +40,7 @@ func (w *worker) plan(ctx context.Context, lead *node.Leadership) error {
 	// These goroutines stop when ctx ends.
 	helpers.Go(func() { w.watchTiers(ctx) })
 	helpers.Go(func() { w.spread(ctx, lead) })
-	if w.opts.Load != nil {
-		helpers.Go(func() { w.collectLoads(ctx) })
-	}
+	helpers.Go(func() { w.collectLoads(ctx) })
 	for {
 		changed, reported, tiers := w.viewChanged.next(), w.loads.reported.next(), w.tiersChanged.next()
 		v := w.view.Load()
@@ -82,7 +80,7 @@ func (w *worker) store(ctx context.Context, lead *node.Leadership, v *view, in a
 
 func (w *worker) planInput(v *view) assign.Input {
 	in := v.planInput(v.tiers(w.n.Members()))
-	if o := w.opts.Load; o != nil {
+	if o := w.opts.Load().Load; o != nil {
 		// Without the loads, a new planner would undo what the previous one has balanced.
 		in.Loads = w.loads.estimates(v.Partitions)
 		in.DeadBand, in.Price, in.OnlyRepair = o.DeadBand, o.MoveCost/payback.Seconds(), in.Loads == nil

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/call"
 )
 
 // retryInterval is the pause after a failed call to the cluster.
@@ -35,6 +36,12 @@ type Pool struct {
 	viewChanged signal
 	held        sync.Map // from a partitionID to the *Partition, until its handover begins
 	rerouted    signal   // fires with viewChanged, and when held gains a partition
+	draining    sync.Map // like held, for the partitions whose handover has begun
+	calls       *call.Target
+
+	owning  atomic.Bool // Own is running
+	joining sync.Mutex  // guards current
+	current *worker     // the latest worker, or nil
 }
 
 // Open returns the pool with the given name, which is 1 to 200 bytes of printable text without a
@@ -86,6 +93,7 @@ func open(ctx context.Context, n *node.Node, name string, partitions int) (*Pool
 		log: n.Logger().With("pool", name), done: make(chan struct{}),
 	}
 	p.view.Store(v)
+	p.calls = (*call.Target)(n.CallTarget()).Via(name, partitionCalls{router{p}})
 	p.life, p.stop = context.WithCancelCause(context.WithoutCancel(ctx))
 	go func() { // Stops at Close, which waits for it, or with the node.
 		defer close(p.done)
@@ -99,6 +107,9 @@ func (p *Pool) Name() string { return p.name }
 
 // Partitions returns the current number of partitions, as far as this node knows.
 func (p *Pool) Partitions() int { return p.view.Load().Partitions }
+
+// InitialPartitions returns the number of partitions with which the pool was created.
+func (p *Pool) InitialPartitions() int { return p.view.Load().Initial }
 
 // PartitionOf returns the partition of a key, from 0 to Partitions()-1. It is the key's 64-bit
 // xxHash modulo the number of partitions. In a callback, use [Partition.Contains] instead, because
@@ -132,8 +143,9 @@ func (p *Pool) Resize(ctx context.Context, partitions int) error {
 	return nil
 }
 
-// Close stops following the plan, and ends [Pool.Own] and [Pool.WatchOwners] with node.ErrClosed.
-// It does not wait for them. A pool also closes with its node. Close is idempotent.
+// Close stops following the plan, and ends [Pool.Own], [Pool.Serve] and [Pool.WatchOwners] with
+// node.ErrClosed. It does not wait for them. The pool's handlers get no more calls. A pool also
+// closes with its node. Close is idempotent.
 func (p *Pool) Close() {
 	p.stop(node.ErrClosed)
 	<-p.done
@@ -192,6 +204,15 @@ func await(ctx context.Context, c <-chan struct{}) bool {
 	case <-ctx.Done():
 	}
 	return ctx.Err() == nil
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
 }
 
 // awaitAll waits for all channels. It returns false if ctx ends first.

@@ -29,11 +29,10 @@ func TestPool_Own_Retry(t *testing.T) {
 		part, _ := j.Held("any")
 		j.cancel()
 		j.wait()
-		s := &slot{worker: newWorker(j.Pool, OwnOptions{}, func(context.Context, *Partition) error {
+		newWorker(j.Pool).call(t.Context(), &task{fn: func(context.Context, *Partition) error {
 			t.Error("the callback ran for a partition that is no longer held")
 			return nil
-		})}
-		s.call(t.Context(), part)
+		}}, part)
 	})
 }
 

@@ -90,15 +90,16 @@ func (w *worker) holdSession(ctx context.Context, departing <-chan struct{}) err
 	if err != nil {
 		return err
 	}
-	r := registration{Name: w.n.Name(), Zone: zoneOf(w.n), Weight: w.opts.Weight, Max: w.opts.Max, State: WorkerActive, Session: session.Token()}
-	defer w.endSession(ctx, session, r)
+	r := registration{Name: w.n.Name(), Zone: zoneOf(w.n), State: WorkerActive, Session: session.Token()}
+	defer func() { w.endSession(ctx, session, r) }()
 	ctx, cancel := context.WithCancel(session.Context(ctx))
 	var planner sync.WaitGroup
 	defer planner.Wait()
 	defer cancel()
 
 	for campaigning := false; ; {
-		changed := w.viewChanged.next()
+		changed, optsChanged, o := w.viewChanged.next(), w.optsChanged.next(), w.opts.Load()
+		r.Weight, r.Max = o.Weight, o.Max
 		// The record is also written again if a late write of an earlier session has replaced it.
 		if w.view.Load().workers[w.n.ID()] != r {
 			revision, err := w.announce(ctx, session, r)
@@ -120,6 +121,7 @@ func (w *worker) holdSession(ctx context.Context, departing <-chan struct{}) err
 		}
 		select {
 		case <-changed:
+		case <-optsChanged:
 		case <-departing:
 			if r.State, departing = WorkerLeaving, nil; w.restarts() {
 				r.State = WorkerRestarting
@@ -133,7 +135,7 @@ func (w *worker) holdSession(ctx context.Context, departing <-chan struct{}) err
 func (w *worker) announce(ctx context.Context, session *node.Session, r registration) (node.Revision, error) {
 	o := &node.PutOptions{Ephemeral: true}
 	if r.State == WorkerRestarting {
-		o = &node.PutOptions{TTL: w.opts.RestartWait}
+		o = &node.PutOptions{TTL: w.opts.Load().RestartWait}
 	}
 	value, _ := json.Marshal(r) // Strings and integers always encode.
 	return w.home.In(session).Put(ctx, w.keys.key(workerPrefix+w.n.ID()), value, o)

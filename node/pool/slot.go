@@ -9,12 +9,6 @@ import (
 	"github.com/oarlock/oarlock/node"
 )
 
-// Delays before a failed callback runs again, as in node.Node.Own.
-const (
-	minBackoff = 100 * time.Millisecond
-	maxBackoff = 10 * time.Second
-)
-
 // A slot holds one partition for as long as the plan assigns it to this node. It acquires the lock
 // again after a loss.
 type slot struct {
@@ -39,8 +33,7 @@ func (w *worker) newSlot(id partitionID) *slot {
 	}
 }
 
-// startSlot starts a slot, and returns the function that retires it. The callback's context is
-// derived from ctx.
+// startSlot starts a slot, and returns the function that retires it.
 func (w *worker) startSlot(ctx context.Context, id partitionID, slots *sync.WaitGroup) context.CancelFunc {
 	s := w.newSlot(id)
 	w.mu.Lock()
@@ -96,7 +89,7 @@ func (s *slot) run(ctx, assigned context.Context) {
 	}
 }
 
-// hold runs the callback under the lock until the slot is retired, or the lock is lost or revoked.
+// hold runs the tasks under the lock until the slot is retired, or the lock is lost or revoked.
 // It returns when the lock is released and all work under it has ended.
 func (s *slot) hold(ctx, assigned context.Context, lock *node.Lock) error {
 	endWork, err := lock.BeginWork()
@@ -105,22 +98,13 @@ func (s *slot) hold(ctx, assigned context.Context, lock *node.Lock) error {
 		return err
 	}
 	defer endWork()
-	if !s.awaitTurn(assigned, lock) {
+	if !s.running.acquire(lock.Context(assigned), lock.Revoked()) {
 		release(lock)
 		return nil
 	}
-	if s.running != nil {
-		defer func() { <-s.running }()
-	}
+	defer s.running.release()
 	part := newPartition(s.id, s.shard, lock)
-	s.held.Store(s.id, part)
-	s.rerouted.fire()
-	if part.enter() {
-		go func() { // Stops when the callback returns. This function waits for that, through idle.
-			defer part.leave()
-			s.call(part.Context(ctx), part)
-		}()
-	}
+	s.publish(part)
 
 	select {
 	case <-assigned.Done():
@@ -130,6 +114,8 @@ func (s *slot) hold(ctx, assigned context.Context, lock *node.Lock) error {
 	case <-lock.Revoked():
 	case <-lock.Done():
 	}
+	s.draining.Store(s.id, part)
+	defer s.draining.CompareAndDelete(s.id, part)
 	part.drain()
 	s.held.CompareAndDelete(s.id, part)
 	timeout := time.NewTimer(s.n.DrainTimeout())
@@ -144,46 +130,6 @@ func (s *slot) hold(ctx, assigned context.Context, lock *node.Lock) error {
 	}
 	<-part.idle
 	return nil
-}
-
-// awaitTurn takes a place under OwnOptions.Max. It returns false if the lock should be released
-// instead.
-func (s *slot) awaitTurn(assigned context.Context, lock *node.Lock) bool {
-	ctx := lock.Context(assigned)
-	if ctx.Err() != nil || s.running == nil {
-		return ctx.Err() == nil
-	}
-	select {
-	case s.running <- struct{}{}:
-		return true
-	case <-lock.Revoked():
-	case <-ctx.Done():
-	}
-	return false
-}
-
-// call runs the callback until it succeeds, ctx ends or the partition is lost.
-func (s *slot) call(ctx context.Context, part *Partition) {
-	for pause := time.Duration(0); ctx.Err() == nil && part.Check() == nil; sleep(ctx, pause) {
-		began := time.Now()
-		err := s.callOnce(ctx, part)
-		if err == nil || ctx.Err() != nil {
-			return
-		}
-		if time.Since(began) > maxBackoff {
-			pause = 0
-		}
-		pause = min(max(2*pause, minBackoff), maxBackoff)
-		s.log.Warn("a partition's callback failed", "partition", s.id.index, "token", uint64(part.Token()), "err", err)
-	}
-}
-
-// callOnce ends the callback's context when the callback returns, so that the work which a failed
-// call has started does not continue beside the retry.
-func (s *slot) callOnce(ctx context.Context, part *Partition) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	return s.fn(ctx, part)
 }
 
 // awaitHalves keeps a split partition running until its halves on this node have their locks. A

@@ -10,11 +10,26 @@ import (
 
 // An Observer is the internal form of node.Observer, which documents it. Any field may be nil.
 type Observer struct {
-	Call      func(ctx context.Context, op string, shard int, name string, waits bool) func(error)
+	Call      func(context.Context, Call) func(error)
 	Ownership func(OwnershipChange)
 	Sync      func(took time.Duration)
 	Ping      func(peer string, rtt time.Duration)
 }
+
+// A Call is the internal form of node.Call.
+type Call struct {
+	Op     string
+	Shard  int
+	Name   string
+	Waits  bool
+	Method string
+}
+
+// A HandlerError ends the Span of a call whose handler returned an error. Such an error says nothing
+// about the cluster, whichever errors it matches.
+type HandlerError struct{ Err error }
+
+func (e HandlerError) Error() string { return e.Err.Error() }
 
 // An OwnershipChange is the beginning or the end of an ownership on this node.
 type OwnershipChange struct {
@@ -92,12 +107,17 @@ func (s Span) End(err *error) {
 }
 
 // Call reports the beginning of a public call with the caller's context.
-func (s *Observers) Call(ctx context.Context, op string, shard int, name string, waits bool) (span Span) {
+func (s *Observers) Call(ctx context.Context, op string, shard int, name string, waits bool) Span {
+	return s.Begin(ctx, Call{Op: op, Shard: shard, Name: name, Waits: waits})
+}
+
+// Begin is Call for any description of a call.
+func (s *Observers) Begin(ctx context.Context, c Call) (span Span) {
 	for _, o := range s.all() {
 		if o.Call == nil {
 			continue
 		}
-		switch outer, end := span, o.Call(ctx, op, shard, name, waits); {
+		switch outer, end := span, o.Call(ctx, c); {
 		case end == nil:
 		case outer == nil:
 			span = end

@@ -34,8 +34,10 @@ type Client struct {
 	longPollClient *rpc.Client
 	// So do renewals, which must not wait behind large writes or replies.
 	renewClient *rpc.Client
-	nonce       uint64        // distinguishes this process from one in a copy of the directory
-	openedAt    time.Duration // since boot
+	// So do the calls of package node/call, which must not delay the requests of the library.
+	callClient *rpc.Client
+	nonce      uint64        // distinguishes this process from one in a copy of the directory
+	openedAt   time.Duration // since boot
 
 	cluster atomic.Pointer[clusterHeader] // nil until the node belongs to a cluster
 }
@@ -55,13 +57,14 @@ func New(rt *base.Runtime, dir *datadir.Dir, t transport.Transport, o *rpc.Optio
 	return &Client{
 		rt: rt, dir: dir, transport: t,
 		client: rpc.NewClient(t, o), longPollClient: rpc.NewClient(t, o), renewClient: rpc.NewClient(t, o),
-		nonce: rand.Uint64(), openedAt: rt.Clock.Now(),
+		callClient: rpc.NewClient(t, o),
+		nonce:      rand.Uint64(), openedAt: rt.Clock.Now(),
 	}
 }
 
 // Close ends all calls. It does not close gossip or the transport.
 func (c *Client) Close() error {
-	return errors.Join(c.client.Close(), c.longPollClient.Close(), c.renewClient.Close())
+	return errors.Join(c.client.Close(), c.longPollClient.Close(), c.renewClient.Close(), c.callClient.Close())
 }
 
 // Addr returns the address at which peers reach this node.
@@ -133,6 +136,8 @@ func (c *Client) clientFor(method uint16, q wire.Message) *rpc.Client {
 		return c.longPollClient
 	} else if method == wire.MethodRenew {
 		return c.renewClient
+	} else if method == wire.MethodCall {
+		return c.callClient
 	}
 	return c.client
 }

@@ -1,7 +1,7 @@
 // Package wire has the messages that nodes exchange, and the numbers of the methods that carry them.
 package wire
 
-//go:generate protoc -I ../../.. --go_out=../../.. --go_opt=module=github.com/oarlock/oarlock --go-vtproto_out=../../.. --go-vtproto_opt=module=github.com/oarlock/oarlock,features=marshal+unmarshal+size node/internal/wire/wire.proto node/internal/wire/ask.proto node/internal/wire/forward.proto node/internal/wire/backup.proto node/internal/wire/drain.proto node/internal/wire/failover.proto
+//go:generate protoc -I ../../.. --go_out=../../.. --go_opt=module=github.com/oarlock/oarlock --go-vtproto_out=../../.. --go-vtproto_opt=module=github.com/oarlock/oarlock,features=marshal+unmarshal+size node/internal/wire/wire.proto node/internal/wire/ask.proto node/internal/wire/call.proto node/internal/wire/forward.proto node/internal/wire/backup.proto node/internal/wire/drain.proto node/internal/wire/failover.proto
 
 // Methods of transport/rpc.
 const (
@@ -17,7 +17,8 @@ const (
 	MethodForwardStart  uint16 = 9  // ForwardStartRequest, ForwardStartReply; unknown to 0.1.0
 	MethodForwardOrigin uint16 = 10 // ForwardOriginRequest, ForwardOrigin; unknown to 0.2.0
 
-	MethodAsk uint16 = 45 // AskRequest, AskReply; unknown to 0.1.0
+	MethodCall uint16 = 50 // CallRequest, CallReply; unknown to 0.2.0
+	MethodAsk  uint16 = 45 // AskRequest, AskReply; unknown to 0.1.0
 
 	MethodBackup uint16 = 20 // BackupRequest, BackupReply; unknown to 0.1.0
 	MethodDrain  uint16 = 42 // DrainRequest, DrainReply; unknown to 0.1.0

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/base"
@@ -16,6 +17,8 @@ import (
 type Registry struct {
 	rt    *base.Runtime
 	peers *peer.Client
+
+	handlers atomic.Int64 // of package node/call
 
 	mu     sync.Mutex // guards the fields below
 	calls  map[*worker]struct{}
@@ -64,6 +67,16 @@ func (reg *Registry) allIncludingEnding() []*worker {
 	return slices.AppendSeq(slices.Collect(maps.Keys(reg.calls)), maps.Keys(reg.ending))
 }
 
+// AddHandler counts a handler of calls as an Own call without a limit, until remove is called.
+func (reg *Registry) AddHandler() (remove func()) {
+	add := func(n int64) {
+		reg.handlers.Add(n)
+		reg.Advertise()
+	}
+	add(1)
+	return func() { add(-1) }
+}
+
 // Room reports whether any Own call is running, and returns the smallest number of free slots among
 // the calls. A result of -1 means no limit.
 func (reg *Registry) Room() (runs bool, room int) {
@@ -74,7 +87,7 @@ func (reg *Registry) Room() (runs bool, room int) {
 			room = n
 		}
 	}
-	if len(calls) == 0 {
+	if len(calls) == 0 && reg.handlers.Load() == 0 {
 		return false, 0
 	}
 	return true, room

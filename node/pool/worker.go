@@ -1,0 +1,143 @@
+package pool
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+)
+
+// courtesy limits each wait that only makes a handover smoother: for the next holder to queue, and
+// for the cluster to confirm a release or a departure.
+const courtesy = time.Second
+
+// A worker is this node's membership in a pool, from its first task until it has left.
+type worker struct {
+	*Pool
+	opts        atomic.Pointer[OwnOptions]
+	optsChanged signal
+
+	member  membership
+	lanes   []lane  // by shard
+	running limiter // applies OwnOptions.Max to the held partitions
+	loads   loadTable
+	// tiersChanged fires only while this worker leads the planner.
+	tiersChanged signal
+
+	wanted       context.Context // ends when the last task is removed
+	dismiss      context.CancelFunc
+	shuttingDown chan struct{} // closed when Node.Shutdown begins
+	finished     chan struct{} // closed when the worker has left the pool
+
+	mu    sync.Mutex // guards the fields below, and additions to held
+	tasks map[*task]struct{}
+	last  map[partitionID]*slot // each partition's latest slot, until it has ended
+}
+
+func newWorker(p *Pool) *worker {
+	w := &worker{
+		Pool: p, lanes: make([]lane, p.shards+1), shuttingDown: make(chan struct{}), finished: make(chan struct{}),
+		tasks: map[*task]struct{}{}, last: map[partitionID]*slot{},
+	}
+	w.wanted, w.dismiss = context.WithCancel(context.WithoutCancel(p.life))
+	w.opts.Store(new(OwnOptions{}.withDefaults()))
+	for i := range w.lanes {
+		w.lanes[i] = newLane()
+	}
+	return w
+}
+
+// start runs the worker in the background, unless the node cannot have another worker of the pool.
+func (w *worker) start() error {
+	stopAnswering, err := w.n.Answer(string(w.keys), w.answer)
+	if errors.Is(err, node.ErrConflict) {
+		return fmt.Errorf("%w through another Pool: open the pool once, and share it", errAlreadyWorker)
+	} else if err != nil {
+		return err
+	}
+	unhook, err := w.n.OnShutdown(w.shutdown)
+	if err != nil {
+		stopAnswering()
+		return err
+	}
+	go func() { // Stops after the last task or at Shutdown, once the callbacks have returned.
+		defer close(w.finished)
+		defer stopAnswering()
+		defer unhook()
+		w.run(w.wanted)
+	}()
+	return nil
+}
+
+func (w *worker) run(ctx context.Context) {
+	defer w.n.AddDrainCheck(w.checkDrained)()
+	localWorkers.Store(w, nil)
+	defer localWorkers.Delete(w)
+
+	// A worker that is leaving stays registered, and may plan, until its partitions are released.
+	staying, leave := context.WithCancel(context.WithoutCancel(ctx))
+	departing := make(chan struct{})
+	var registrar sync.WaitGroup
+	registrar.Go(func() { w.register(staying, departing) }) // Stops when leave is called.
+	defer registrar.Wait()
+	defer leave()
+
+	var slots sync.WaitGroup
+	defer slots.Wait()
+	defer close(departing)
+	w.followPlan(ctx, &slots)
+}
+
+// followPlan keeps a slot running for each partition that the plan assigns to this node, until ctx
+// ends or the node shuts down. It then retires all slots.
+func (w *worker) followPlan(ctx context.Context, slots *sync.WaitGroup) {
+	retire := map[partitionID]context.CancelFunc{}
+	defer func() {
+		for _, cancel := range retire {
+			cancel()
+		}
+	}()
+	for self := w.n.ID(); ; {
+		changed := w.viewChanged.next()
+		table := w.view.Load().table
+		for index, slot := range table {
+			if id := (partitionID{len(table), index}); slot.Worker == self && retire[id] == nil {
+				retire[id] = w.startSlot(ctx, id, slots)
+			}
+		}
+		// A split partition is retired after its halves have started, because it waits for them.
+		for id, cancel := range retire {
+			if id.size != len(table) || table[id.index].Worker != self {
+				cancel()
+				delete(retire, id)
+			}
+		}
+		select {
+		case <-changed:
+		case <-w.shuttingDown:
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// shutdown hands all partitions over, as the first step of Node.Shutdown.
+func (w *worker) shutdown(ctx context.Context) error {
+	close(w.shuttingDown)
+	ctx, cancel := context.WithTimeout(ctx, w.n.DrainTimeout()+4*courtesy)
+	defer cancel()
+	select {
+	case <-w.finished:
+		return nil
+	case <-ctx.Done():
+		return fmt.Errorf("pool %q: callbacks are still running", w.name)
+	}
+}
+
+// restarts reports whether the worker is shutting down and wants its partitions to wait for it.
+func (w *worker) restarts() bool { return isClosed(w.shuttingDown) && w.opts.Load().RestartWait > 0 }
