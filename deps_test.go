@@ -205,7 +205,7 @@ func forbiddenOwn(from, to string) string {
 var levels = [][]string{
 	{"syncx"},
 	{"base", "query"},
-	{"hold", "datadir"},
+	{"hold", "retry", "datadir"},
 	{"callctx", "disk", "peer"},
 	{"commit", "topology", "bootstrap", "fitness"},
 	{"expiry", "waiters"},

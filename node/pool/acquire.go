@@ -45,6 +45,9 @@ func (s *slot) acquire(ctx context.Context) (*node.Lock, error) {
 		return nil, err
 	}
 	lock, err := s.try(ctx)
+	if errors.Is(err, node.ErrHeld) || err == nil && (older != nil || len(s.earlier) > 0) {
+		defer s.markMoving()()
+	}
 	if errors.Is(err, node.ErrHeld) {
 		lock, err = s.queue(ctx, s.id, s.shard.Lock)
 	}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/call"
 )
@@ -23,7 +25,7 @@ type partitionCalls struct{ router }
 func (r partitionCalls) Enter(key string) (h call.Hold, draining bool) {
 	part, ok := r.Held(key)
 	if !ok {
-		_, draining = r.find(&r.draining, key)
+		_, draining = r.moving.Load(partitionOf(xxhash.Sum64String(key), r.Partitions()))
 		return nil, draining
 	}
 	if !part.enter() {

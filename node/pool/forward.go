@@ -4,7 +4,6 @@ import (
 	"context"
 	"math/rand/v2"
 	"net/http"
-	"sync"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -34,13 +33,10 @@ func FromContext(ctx context.Context) *Partition {
 
 // Held returns the partition of a key if this node holds it now and is not handing it over. It uses
 // no network. Unlike with [Pool.Own] and [Pool.Forward], a handover does not wait for the caller.
-func (p *Pool) Held(key string) (*Partition, bool) { return p.find(&p.held, key) }
-
-// find returns the valid partition of a key among the given partitions.
-func (p *Pool) find(partitions *sync.Map, key string) (*Partition, bool) {
+func (p *Pool) Held(key string) (*Partition, bool) {
 	v, hash := p.view.Load(), xxhash.Sum64String(key)
 	for size := v.Partitions; size >= v.Initial; size /= 2 {
-		if part, ok := partitions.Load(partitionOf(hash, size)); ok && part.(*Partition).Check() == nil {
+		if part, ok := p.held.Load(partitionOf(hash, size)); ok && part.(*Partition).Check() == nil {
 			return part.(*Partition), true
 		}
 	}

@@ -36,7 +36,7 @@ type Pool struct {
 	viewChanged signal
 	held        sync.Map // from a partitionID to the *Partition, until its handover begins
 	rerouted    signal   // fires with viewChanged, and when held gains a partition
-	draining    sync.Map // like held, for the partitions whose handover has begun
+	moving      sync.Map // from a partitionID to the *slot that waits for its handover
 	calls       *call.Target
 
 	owning  atomic.Bool // Own is running

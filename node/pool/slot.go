@@ -114,8 +114,7 @@ func (s *slot) hold(ctx, assigned context.Context, lock *node.Lock) error {
 	case <-lock.Revoked():
 	case <-lock.Done():
 	}
-	s.draining.Store(s.id, part)
-	defer s.draining.CompareAndDelete(s.id, part)
+	moved := s.markMoving()
 	part.drain()
 	s.held.CompareAndDelete(s.id, part)
 	timeout := time.NewTimer(s.n.DrainTimeout())
@@ -125,11 +124,19 @@ func (s *slot) hold(ctx, assigned context.Context, lock *node.Lock) error {
 	case <-timeout.C:
 		s.log.Warn("a partition's callback or request outlasted Config.DrainTimeout", "partition", s.id.index, "token", uint64(lock.Token()))
 	}
+	moved()
 	if release(lock) {
 		endWork() // Shutdown need not keep the session for work that holds nothing.
 	}
 	<-part.idle
 	return nil
+}
+
+// markMoving records that the slot waits for a handover, until end is called. The plan names the next
+// holder before the handover begins, so callers can learn of the handover from either side.
+func (s *slot) markMoving() (end func()) {
+	s.moving.Store(s.id, s)
+	return func() { s.moving.CompareAndDelete(s.id, s) }
 }
 
 // awaitHalves keeps a split partition running until its halves on this node have their locks. A

@@ -21,7 +21,7 @@ var (
 
 var (
 	errNoHolder    = errors.New("no node holds the key")
-	errHandingOver = errors.New("the node is handing the key over")
+	errHandingOver = errors.New("the key is being handed over")
 )
 
 // A result is the end of one attempt. It has either the reply of a handler that ran, or an error.

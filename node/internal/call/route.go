@@ -6,7 +6,7 @@ import "context"
 // block.
 type Route interface {
 	// Enter admits a call if this node holds the key. Otherwise it returns nil, and reports whether
-	// this node is handing the key over.
+	// the key is being handed over.
 	Enter(key string) (h Hold, draining bool)
 	// Group returns the number of the shard or partition with which the key moves.
 	Group(key string) int
