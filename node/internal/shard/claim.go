@@ -104,6 +104,7 @@ func (rep *Replica) claim(ctx context.Context, term uint64) error {
 		return errClaimTooLate
 	}
 	o = newOwnership(rep, a.Claim.Current.Token, term, lease)
+	o.previous = last.Token
 	if rep.beginOwnership(o, proposed) {
 		o.announce(last)
 		return nil

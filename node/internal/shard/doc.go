@@ -10,5 +10,5 @@
 //   - A handover drains the callbacks and ends the lease before it proposes the release.
 //
 // Every such decision is made by package owner or by the rules in fsm, which the model checker
-// tests. The layers above are reached only through Feed, Workers, GrantCallbacks and Duty.
+// tests. The layers above are reached only through Feed, Workers, GrantCallbacks, Duty and Volatile.
 package shard

@@ -22,7 +22,7 @@ const transferTries = 2
 // of its steps matters:
 //
 //  1. It cancels the callbacks and waits for them for up to the drain timeout.
-//  2. It stops serving and ends the lease.
+//  2. It passes on the volatile state, stops serving and ends the lease.
 //  3. Only then does it propose the release, whose outcome does not matter.
 //  4. It asks Raft to transfer the leadership.
 //
@@ -47,6 +47,9 @@ func (o *Ownership) HandOver(ctx context.Context, to uint64) error {
 	// last writes, such as the completion of a job. Wait for them first.
 	if o.grants.Closed() && !o.local.hasSuccessor() {
 		o.grants.Drain(ctx, o.rt.Config.DrainTimeout-time.Since(began))
+	}
+	if v := o.local.volatile; v != nil {
+		v.HandOver(ctx, o, to)
 	}
 	o.Timers.FinishHandOver(ctx, time.Since(began))
 	o.handingOver.Store(true)

@@ -16,6 +16,7 @@ type Local struct {
 	*topology.Shard
 
 	feed      Feed
+	volatile  Volatile // may be nil
 	replica   atomic.Pointer[Replica]
 	ownerHint atomic.Pointer[string] // the node that last served the shard or was named as its owner
 	callbacks atomic.Int64           // running callbacks of Own and Forward, under any ownership

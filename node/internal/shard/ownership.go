@@ -30,6 +30,7 @@ type Ownership struct {
 	local       *Local
 	replica     *Replica
 	token       fsm.Token
+	previous    fsm.Token
 	term        atomic.Uint64 // of the accepted claim, or of the last claim that kept the token
 	startedAt   time.Duration
 	controllers []Duty
