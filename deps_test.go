@@ -211,7 +211,7 @@ var levels = [][]string{
 	{"expiry", "waiters"},
 	{"shard"},
 	{"router", "worker"},
-	{"session", "feed", "forward", "call", "balance", "planner", "backup"},
+	{"session", "feed", "forward", "call", "balance", "planner", "backup", "ratelimit"},
 	{"reconcile"},
 }
 

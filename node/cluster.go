@@ -58,6 +58,7 @@ func (n *Node) newCluster(plan *wire.Plan) *cluster {
 		},
 	})
 	cl.routers = router.NewSet(n.rt, n.peers, cl.shards)
+	n.rateLimits.Connect(cl.routers)
 	cl.backups = backup.NewServer(n.rt, n.store)
 	cl.renewer = session.NewRenewer(n.rt, cl.routers)
 	cl.balancer = balance.New(n.rt, n.peers, cl.shards, n.workers, n.net.fitness)

@@ -21,6 +21,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/owner"
 	"github.com/oarlock/oarlock/node/internal/peer"
 	"github.com/oarlock/oarlock/node/internal/raft"
+	"github.com/oarlock/oarlock/node/internal/ratelimit"
 	"github.com/oarlock/oarlock/node/internal/session"
 	"github.com/oarlock/oarlock/node/internal/worker"
 	"github.com/oarlock/oarlock/transport/rpc"
@@ -53,6 +54,8 @@ type Node struct {
 	detachLogger func()            // from dragonboat's log
 	badValues    badValues         // of Live
 	timeline     timeline
+
+	rateLimits *ratelimit.Service // set by Open
 
 	raft         *raft.Host              // nil until the node joins a cluster
 	cluster      atomic.Pointer[cluster] // nil until the node belongs to a cluster
@@ -146,6 +149,7 @@ func (n *Node) open(ctx context.Context) error {
 	if _, err := n.Answer(problemsTopic, n.answerProblems); err != nil {
 		return err
 	}
+	n.rateLimits = ratelimit.New(n.rt, n.peers, n.bootstrapped)
 	n.bootstrap = bootstrap.New(n.rt, n.dir, n.peers)
 	n.calls = call.NewService(n.rt, n.peers, shardCalls{n})
 	n.workers = worker.NewRegistry(n.rt, n.peers)

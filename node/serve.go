@@ -64,6 +64,10 @@ func (n *Node) serve(ctx context.Context, r rpc.Request) ([]byte, error) {
 			}
 			return n.forwards.HandleStart(q), nil
 		})
+	case wire.MethodTake:
+		return handle(n, r, func(q *wire.TakeRequest) (wire.Message, error) { return n.serveTake(ctx, q) })
+	case wire.MethodBuckets:
+		return handleForShard(n, r, func(_ *shardParts, q *wire.BucketsRequest) wire.Message { return n.rateLimits.HandleBuckets(q) })
 	case wire.MethodDrain:
 		return handle(n, r, func(q *wire.DrainRequest) (wire.Message, error) { return n.handleDrain(ctx, q) })
 	case wire.MethodBackup:

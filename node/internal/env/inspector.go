@@ -6,7 +6,7 @@ import (
 )
 
 // InspectorOf returns the Inspector of a *node.Node. Package node sets the variable during
-// initialization, which gives tests in other packages access without an exported method on Node.
+// initialization, which gives tests and package ratelimit access without an exported method on Node.
 var InspectorOf func(node any) Inspector
 
 // An Inspector lets tests read a node's private state and inject faults. Nodes are named by UUID.

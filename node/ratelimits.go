@@ -1,0 +1,19 @@
+package node
+
+import (
+	"context"
+
+	"github.com/oarlock/oarlock/node/internal/ratelimit"
+	"github.com/oarlock/oarlock/node/internal/wire"
+)
+
+// RateLimits serves ratelimit.Of.
+func (i inspector) RateLimits() *ratelimit.Service { return i.n.rateLimits }
+
+// serveTake answers another node's rate limiters.
+func (n *Node) serveTake(ctx context.Context, q *wire.TakeRequest) (wire.Message, error) {
+	if _, err := n.shardForRequest(q.GetHeader(), 0); err != nil {
+		return nil, err
+	}
+	return n.rateLimits.HandleTake(ctx, q)
+}
