@@ -1,0 +1,210 @@
+package mesh
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/crdt/internal/state"
+)
+
+// flushTimeout is how long a replica that closes waits for its peers.
+const flushTimeout = 2 * time.Second
+
+// A Replica is one node's copy of a value. It is safe for concurrent use.
+type Replica struct {
+	node   *node.Node
+	topic  string
+	writer uint64
+	opened time.Time
+	peers  *peers
+	wake   chan struct{} // makes run look for work
+	closed atomic.Bool
+	close  func()
+
+	mu      sync.Mutex // guards the fields below
+	state   *state.State
+	changed chan struct{}            // nil until a caller asks for it
+	pulls   map[uint64]chan struct{} // by writer; closed when the pull of that log ends
+}
+
+// Open starts a replica, which runs until Close is called or the node stops. It chooses c.Writer.
+func Open(n *node.Node, name string, c state.Config) (*Replica, error) {
+	c.Writer = 1 + rand.Uint64N(math.MaxUint64)
+	r := &Replica{
+		node: n, topic: fmt.Sprintf("oarlock/crdt/%s/%s", c.Kind, name), writer: c.Writer, opened: time.Now(),
+		peers: &peers{self: n.ID()}, wake: make(chan struct{}, 1),
+		state: state.New(c), pulls: map[uint64]chan struct{}{},
+	}
+	stopAnswering, err := n.Answer(r.topic, r.answer)
+	if errors.Is(err, node.ErrConflict) {
+		err = fmt.Errorf("%w: it is already open on this node", node.ErrConflict)
+	}
+	if err != nil {
+		return nil, err
+	}
+	removeHook, err := n.OnShutdown(func(ctx context.Context) error {
+		r.peers.stopBatching() // Callbacks may write until the node closes.
+		r.flush(ctx)
+		return nil
+	})
+	if err != nil {
+		stopAnswering()
+		return nil, err
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() { r.run(ctx) }) // Stops when ctx ends.
+	running.Go(func() {               // Stops when ctx ends or the node stops.
+		for range n.WatchMembers(ctx) {
+			r.peers.stale.Store(true)
+			r.signal()
+		}
+		cancel()
+		r.markClosed()
+	})
+	r.close = sync.OnceFunc(func() {
+		r.markClosed()
+		r.flush(ctx)
+		cancel()
+		running.Wait()
+		removeHook()
+		stopAnswering()
+	})
+	return r, nil
+}
+
+// View calls fn with the state locked. Entries may expire or be merged in fn.
+func (r *Replica) View(fn func(s *state.State, now time.Duration)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	before := r.state.Changes()
+	fn(r.state, time.Since(r.opened))
+	if r.state.Changes() != before {
+		r.notifyLocked()
+	}
+}
+
+// Write is View for a local write, which is then sent to the peers.
+func (r *Replica) Write(fn func(s *state.State, now time.Duration) error) (err error) {
+	r.View(func(s *state.State, now time.Duration) {
+		if err = r.Err(); err == nil {
+			err = fn(s, now)
+		}
+	})
+	r.signal()
+	return err
+}
+
+// Changed returns a channel that is closed at the next change, or when the replica is closed.
+func (r *Replica) Changed() <-chan struct{} {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.changed == nil {
+		r.changed = make(chan struct{})
+	}
+	changed := r.changed
+	if r.closed.Load() {
+		r.notifyLocked()
+	}
+	return changed
+}
+
+// Sync exchanges the state with every member that seems to be running.
+func (r *Replica) Sync(ctx context.Context) error {
+	if err := r.Err(); err != nil {
+		return err
+	}
+	// Ask waits until the node has joined a cluster. The members are not known before that.
+	if _, err := r.node.Ask(ctx, r.node.ID(), r.topic, nil); err != nil {
+		return err
+	}
+	_, err := r.withAll(func(c *conversation) error { return c.sync(ctx) })
+	return err
+}
+
+// Err returns node.ErrClosed if the replica or its node is closed.
+func (r *Replica) Err() error {
+	select {
+	case <-r.node.Done():
+	default:
+		if !r.closed.Load() {
+			return nil
+		}
+	}
+	return node.ErrClosed
+}
+
+// Close sends the peers what they lack, and stops the replica. It is idempotent.
+func (r *Replica) Close() { r.close() }
+
+// flush sends the peers what they lack, including the entries of other writers.
+func (r *Replica) flush(ctx context.Context) {
+	timeout := flushTimeout
+	if deadline, ok := ctx.Deadline(); ok {
+		timeout = min(timeout, time.Until(deadline)/4) // The node still has to hand its shards over.
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	if ctx.Err() != nil || len(r.digest()) == 0 {
+		return
+	}
+	reached, err := r.withAll(func(c *conversation) error {
+		err := c.offer(ctx)
+		if err == nil {
+			// One copy is enough for repair, so a silent peer must not delay the shutdown for long.
+			time.AfterFunc(timeout/10, cancel)
+		}
+		return err
+	})
+	if reached == 0 && err != nil && !errors.Is(err, node.ErrClosed) {
+		r.node.Logger().Warn("closing a CRDT without reaching a peer: its latest writes may be lost", "name", r.topic, "err", err)
+	}
+}
+
+// withAll calls fn concurrently for the members that seem to be running, and counts the successes.
+// A member that has not opened the value is neither a success nor a failure.
+func (r *Replica) withAll(fn func(*conversation) error) (reached int, err error) {
+	results, started := make(chan error), 0
+	for m := range r.node.Members() {
+		if m.ID != r.node.ID() && (seemsUp(m) || r.peers.answers(m.ID)) {
+			started++
+			go func() { results <- fn(&conversation{Replica: r, peer: m.ID}) }() // Stops with its requests.
+		}
+	}
+	for range started {
+		if result := <-results; result == nil {
+			reached++
+		} else if !isAbsent(result) {
+			err = errors.Join(err, result)
+		}
+	}
+	return reached, err
+}
+
+func (r *Replica) markClosed() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.closed.Store(true)
+	r.notifyLocked()
+}
+
+func (r *Replica) notifyLocked() {
+	if r.changed != nil {
+		close(r.changed)
+		r.changed = nil
+	}
+}
+
+func (r *Replica) signal() {
+	select {
+	case r.wake <- struct{}{}:
+	default:
+	}
+}
