@@ -7,6 +7,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/call"
 	"github.com/oarlock/oarlock/node/internal/forward"
 	"github.com/oarlock/oarlock/node/internal/shard"
+	"github.com/oarlock/oarlock/transport/secure"
 )
 
 // ForwardOptions configures [Node.Forward]. A nil pointer selects the defaults.
@@ -15,7 +16,8 @@ type ForwardOptions struct {
 	// "http".
 	//
 	// The value can be host:port, or :port on the host at which peers reach the node, or a URL such
-	// as https://host:port, of which only the scheme and host are used.
+	// as https://host:port, of which only the scheme and host are used. [Config.Secret] does not
+	// protect these requests, so a secured node warns once if it forwards without TLS.
 	Tag string
 	// Transport sends requests to other nodes. The default uses no proxy and is closed with the
 	// node.
@@ -34,7 +36,7 @@ type ForwardOptions struct {
 //
 // The handler h runs at most once for each request. While no owner is known, the request waits for
 // up to [Config.RequestTimeout]. After that the response is 503 with Retry-After, and h did not
-// run.
+// run. If too many requests are already waiting, that response comes at once.
 //
 // A request is retried on another node only if h certainly did not run. Otherwise the response is
 // 502. To make that certain, the owner asks for the body, even an empty one, before it runs h,
@@ -96,9 +98,11 @@ func (n *Node) Forward(key func(*http.Request) string, opts *ForwardOptions, h h
 }
 
 func (n *Node) forwardConfig(key func(*http.Request) string, opts *ForwardOptions, h http.Handler) forward.Config {
+	_, secured := n.net.transport.(*secure.Transport)
 	c := forward.Config{
 		Key:     key,
 		Handler: h,
+		Secured: secured,
 		Cluster: func(ctx context.Context) (forward.Cluster, error) {
 			cl, err := n.waitCluster(ctx)
 			if err != nil {

@@ -14,6 +14,9 @@ import (
 // A Router tells [Node.ForwardTo] which node serves a key. Package node/pool implements it for
 // partitions. Its methods are called concurrently, also after the node has closed, and must not
 // block.
+//
+// Requests that wait for the same key share their retries. If keys move in groups, a Router should
+// also have the method Group(key string) int. Requests for the same group then share them.
 type Router interface {
 	// Admit admits a request if this node holds the key and is not handing it over. Admit alone
 	// decides where a request runs.
@@ -69,6 +72,13 @@ func (r routerRoute) Enter() *forward.Admission {
 		Draining: a.Hold.Context, Lost: a.Lost, Leave: a.Leave,
 		Attach: func(ctx context.Context) context.Context { return a.Attach(call.InForward(ctx, a.Hold.Done())) },
 	}
+}
+
+func (r routerRoute) Group() uint64 {
+	if g, ok := r.router.(interface{ Group(key string) int }); ok {
+		return uint64(g.Group(r.key))
+	}
+	return xxhash.Sum64String(r.key)
 }
 
 func (r routerRoute) Candidates() []string {

@@ -37,31 +37,23 @@ func (n *Node) serve(ctx context.Context, r rpc.Request) ([]byte, error) {
 	case wire.MethodChanges:
 		return handleForShard(n, r, func(g *shardParts, q *wire.ChangesRequest) wire.Message { return g.feed.Handle(ctx, q) })
 	case wire.MethodRenew:
-		return handle(n, r, func(q *wire.RenewRequest) (wire.Message, error) {
-			if _, err := n.shardForRequest(q.GetHeader(), 0); err != nil {
-				return nil, err
-			}
+		return handleForCluster(n, r, func(q *wire.RenewRequest) (wire.Message, error) {
 			return n.cluster.Load().routers.HandleRenew(ctx, q), nil
 		})
 	case wire.MethodForwardKey:
-		return handle(n, r, func(q *wire.ForwardKeyRequest) (wire.Message, error) {
-			if _, err := n.shardForRequest(q.GetHeader(), 0); err != nil {
-				return nil, err
-			}
+		return handleForCluster(n, r, func(q *wire.ForwardKeyRequest) (wire.Message, error) {
 			return n.forwards.HandleKey(), nil
 		})
 	case wire.MethodForwardOrigin:
-		return handle(n, r, func(q *wire.ForwardOriginRequest) (wire.Message, error) {
-			if _, err := n.shardForRequest(q.GetHeader(), 0); err != nil {
-				return nil, err
-			}
+		return handleForCluster(n, r, func(q *wire.ForwardOriginRequest) (wire.Message, error) {
 			return n.forwards.HandleOrigin(q)
 		})
+	case wire.MethodForwardProbe:
+		return handleForCluster(n, r, func(q *wire.ForwardProbeRequest) (wire.Message, error) {
+			return n.forwards.HandleProbe(ctx, q)
+		})
 	case wire.MethodForwardStart:
-		return handle(n, r, func(q *wire.ForwardStartRequest) (wire.Message, error) {
-			if _, err := n.shardForRequest(q.GetHeader(), 0); err != nil {
-				return nil, err
-			}
+		return handleForCluster(n, r, func(q *wire.ForwardStartRequest) (wire.Message, error) {
 			return n.forwards.HandleStart(q), nil
 		})
 	case wire.MethodTake:
@@ -114,6 +106,16 @@ func handle[T any, M message[T]](n *Node, r rpc.Request, f func(M) (wire.Message
 		return nil, err
 	}
 	return reply.MarshalVT()
+}
+
+// handleForCluster handles a request that only a node of the same cluster may send.
+func handleForCluster[T any, M message[T]](n *Node, r rpc.Request, f func(M) (wire.Message, error)) ([]byte, error) {
+	return handle(n, r, func(q M) (wire.Message, error) {
+		if _, err := n.shardForRequest(q.GetHeader(), 0); err != nil {
+			return nil, err
+		}
+		return f(q)
+	})
 }
 
 // shardMessage is a request that is addressed to one shard.

@@ -136,19 +136,12 @@ func (w *watch) run(ctx context.Context) error {
 	w.subscription = wait
 	attempt := feed.NewAdaptiveTimeout(w.s.n.rt.AttemptTimeout(), w.s.n.rt.MaxAttemptTimeout())
 	for {
-		next := wait.Next()
 		q := &wire.ChangesRequest{Prefix: []byte(w.prefix), From: uint64(w.next), Skip: w.skip}
-		start := time.Now()
-		page, shared, err := wait.Changes(ctx, next, q, attempt.Limit)
-		w.shared = w.shared || shared
-		attempt.Observe(err, time.Since(start))
-		switch {
-		case ctx.Err() != nil:
-			return context.Cause(ctx)
-		case err != nil: // No replica is reachable, or the page is large and the network is slow.
-			syncx.Sleep(ctx, base.MaxPause)
-			continue
+		page, next, shared, err := wait.Read(ctx, q, &attempt)
+		if err != nil {
+			return err
 		}
+		w.shared = w.shared || shared
 		if w.startUnverified {
 			if reached, err := w.reached(ctx, Revision(page.GetRevision())); err != nil {
 				return err

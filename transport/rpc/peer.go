@@ -9,20 +9,28 @@ import (
 	"github.com/oarlock/oarlock/transport"
 )
 
+// While dials to an address keep failing, the time between them grows from Options.DialRest to a
+// fraction of the outage so far.
+const (
+	outageFraction  = 8
+	maxDialInterval = 250 * time.Millisecond
+)
+
 // A peer is what a client knows of one address. One of the fields is set: a connection, a dial
 // under way, or a dial that failed a moment ago.
 type peer struct {
 	conn   *clientConn
 	dial   *dial
 	failed *dial
-	until  time.Time // when a failed dial is forgotten
+	until  time.Time // when the rest after a failed dial ends
 }
 
 // A dial is shared by all callers that wait for it.
 type dial struct {
-	done chan struct{} // closed when conn or err is set
-	conn *clientConn
-	err  error
+	done  chan struct{} // closed when conn or err is set
+	conn  *clientConn
+	err   error
+	since time.Time // when the first of the consecutive failures ended, or zero
 }
 
 // connection returns the connection to addr, after dialling if there is none. It waits for the dial
@@ -64,6 +72,9 @@ func (c *Client) shareDial(addr string) *dial {
 	}
 	c.pruneFailedLocked(now)
 	d := &dial{done: make(chan struct{})}
+	if p := c.peers[addr]; p != nil {
+		d.since = p.failed.since
+	}
 	c.peers[addr] = &peer{dial: d}
 	// Stops when the dial has succeeded or failed, DialTimeout or Close at the latest; Close waits
 	// for it.
@@ -81,7 +92,7 @@ func finishedDial(conn *clientConn, err error) *dial {
 // accumulate.
 func (c *Client) pruneFailedLocked(now time.Time) {
 	for addr, p := range c.peers {
-		if p.failed != nil && !now.Before(p.until) {
+		if p.failed != nil && now.Sub(p.until) >= time.Second {
 			delete(c.peers, addr)
 		}
 	}
@@ -91,6 +102,7 @@ func (c *Client) pruneFailedLocked(now time.Time) {
 func (c *Client) runDial(d *dial, addr string) {
 	ctx, cancel := context.WithTimeout(c.ctx, c.opts.DialTimeout)
 	defer cancel()
+	began := time.Now()
 	nc, err := c.transport.Dial(ctx, transport.RPC, addr)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -103,7 +115,12 @@ func (c *Client) runDial(d *dial, addr string) {
 		d.err = net.ErrClosed
 	case err != nil:
 		d.err = fmt.Errorf("rpc: dial: %w", err)
-		c.peers[addr] = &peer{failed: d, until: time.Now().Add(c.opts.DialRest)}
+		if d.since.IsZero() {
+			d.since = time.Now()
+		}
+		interval := min(began.Sub(d.since)/outageFraction, maxDialInterval)
+		rest := max(interval-time.Since(began), c.opts.DialRest)
+		c.peers[addr] = &peer{failed: d, until: time.Now().Add(rest)}
 	default:
 		d.conn = newClientConn(c, nc, addr)
 		c.peers[addr] = &peer{conn: d.conn}

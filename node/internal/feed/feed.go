@@ -9,6 +9,7 @@ import (
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/peer"
+	"github.com/oarlock/oarlock/node/internal/retry"
 	"github.com/oarlock/oarlock/node/internal/router"
 	"github.com/oarlock/oarlock/node/internal/shard"
 	"github.com/oarlock/oarlock/node/internal/syncx"
@@ -37,6 +38,7 @@ type Feed struct {
 	lastSource atomic.Pointer[string] // the remote replica that answered last
 	revision   revisionCache
 	processors int
+	retries    retry.Queue[struct{}] // of the watches that reach no replica
 	// Watches counts the running watches.
 	Watches base.Quota
 

@@ -33,6 +33,9 @@ func (f *Handler) accept(w http.ResponseWriter, hop *http.Request, cl Cluster) {
 	}
 	o := route.Enter()
 	if o == nil {
+		if origin != nil {
+			w.Header().Set(handlerHeader, f.id)
+		}
 		respondNotOwner(w, route.Likely())
 		return
 	}

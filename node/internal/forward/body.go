@@ -29,6 +29,8 @@ type heldBody struct {
 	empty bool
 	ended atomic.Bool // the body was read to its end, or there is none
 	state atomic.Int32
+	// onGiven is called whenever the body may be sent.
+	onGiven func()
 
 	// tooLarge says that middleware on this node has cut the body off at its size limit.
 	tooLarge atomic.Bool
@@ -71,7 +73,11 @@ func (b *heldBody) closeConnIfUnread(r *http.Request, answer http.Header) {
 
 // give allows the body to be sent. It returns false if the body was already withheld.
 func (b *heldBody) give() bool {
-	return b.state.CompareAndSwap(bodyHeld, bodyGiven) || b.state.Load() == bodyGiven
+	given := b.state.CompareAndSwap(bodyHeld, bodyGiven) || b.state.Load() == bodyGiven
+	if given {
+		b.onGiven()
+	}
+	return given
 }
 
 // withhold withdraws the request. It returns false if sending the body was already allowed.

@@ -18,4 +18,9 @@
 // the ticket, the receiver fetches the same data by RPC, which succeeds only while the attempt waits
 // for its response. Nodes of release 0.2.0 get no ticket, and closed nodes send none. A rejected
 // request is then signed again for the URI that the transport has sent.
+//
+// A refusal closes its connection, because the body was withheld. For a while after a refusal, the
+// forwarding node therefore asks by RPC before each attempt. The answer only saves attempts, and
+// never admits a request. Nodes of release 0.2.0 are not asked. Requests that find no owner wait in
+// a retry.Queue, and a link bounds the attempts that a peer has not accepted.
 package forward

@@ -3,15 +3,15 @@ package forward
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"log"
 	"net"
 	"net/http"
-	"time"
+	"sync"
 
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/router"
 	"github.com/oarlock/oarlock/node/internal/shard"
-	"github.com/oarlock/oarlock/node/internal/syncx"
 	"github.com/oarlock/oarlock/node/internal/topology"
 	"github.com/oarlock/oarlock/transport"
 )
@@ -28,6 +28,9 @@ type Config struct {
 	// Tag and Transport are those of node.ForwardOptions, and may be zero.
 	Tag       string
 	Transport http.RoundTripper
+
+	// Secured says that the node has a secret or certificates, so forwarding in clear gets a warning.
+	Secured bool
 
 	// Route, if set, returns the way to a key's owner. Otherwise that is the owner of the key's shard.
 	Route func(key string) Route
@@ -51,6 +54,10 @@ type Handler struct {
 	*Service
 	cfg      Config
 	proxyLog *log.Logger
+	id       string // names the handler in probes
+
+	linksMu sync.Mutex       // guards links
+	links   map[string]*link // by node
 }
 
 // NewHandler returns a handler. It warns if other nodes cannot forward to this one.
@@ -71,7 +78,9 @@ func (s *Service) NewHandler(c Config) *Handler {
 	} else {
 		s.anyNodeServes.Store(true)
 	}
-	return &Handler{Service: s, cfg: c, proxyLog: rt.DirectLog.StandardLogger(nil)}
+	f := &Handler{Service: s, cfg: c, proxyLog: rt.DirectLog.StandardLogger(nil), id: rand.Text(), links: map[string]*link{}}
+	s.register(f)
+	return f
 }
 
 // ServeHTTP runs the request here if this node owns its shard, and otherwise forwards it.
@@ -99,13 +108,7 @@ func (f *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // route returns the way to the owner of the request's key. If the request cannot be forwarded, it
 // responds and returns nil.
 func (f *Handler) route(w http.ResponseWriter, r *http.Request, cl Cluster) *keyRoute {
-	key, routers := f.cfg.Key(r), cl.Routers.Routers
-	route := &keyRoute{shard: routers[topology.ShardOf(key, len(routers)-1)]}
-	if f.cfg.Route != nil {
-		route.Route = f.cfg.Route(key)
-	} else {
-		route.Route = shardRoute{route.shard, cl.Shards, f.cfg.WithOwnership}
-	}
+	route := f.routeOf(f.cfg.Key(r), cl)
 	if len(r.PostForm) > 0 || r.MultipartForm != nil {
 		f.rt.DirectLog.Error("a request's body was read before Forward, by the key function or by middleware, so the request cannot be forwarded", "path", r.URL.Path)
 		http.Error(w, "the request's body was read before it could be forwarded", http.StatusInternalServerError)
@@ -114,59 +117,13 @@ func (f *Handler) route(w http.ResponseWriter, r *http.Request, cl Cluster) *key
 	return route
 }
 
-// deliver runs a client's request here or on another node. It looks for the owner until ctx ends.
-func (f *Handler) deliver(ctx context.Context, w http.ResponseWriter, r *http.Request, cl Cluster, route *keyRoute) {
-	if r.Header[shardHeader] != nil || r.Header[originHeader] != nil || r.Header[ticketHeader] != nil || r.Header[forwardedHeader] != nil {
-		r = withoutInternalHeaders(r)
+func (f *Handler) routeOf(key string, cl Cluster) *keyRoute {
+	routers := cl.Routers.Routers
+	r := routers[topology.ShardOf(key, len(routers)-1)]
+	if f.cfg.Route != nil {
+		return &keyRoute{f.cfg.Route(key), key, r.Local.ID}
 	}
-	failures, corrections := map[string]error{}, map[string]correction{} // by node
-	var last forwardResult
-	timeout, timedOut := f.rt.AttemptTimeout(), map[string]bool{}
-	pause := time.Duration(0) // The first hint is followed at once.
-	for i := 0; ; i++ {
-		moved := route.Changed()
-		if o := route.Enter(); o != nil {
-			f.serve(w, r, o)
-			return
-		}
-		node := last.hint
-		if node == "" {
-			c := route.Candidates()
-			node = c[i%len(c)]
-		}
-		began := time.Now()
-		if last = f.forward(ctx, w, r, target{cl.ID, route.Name(), node, corrections[node]}, timeout); last.answered {
-			if last.err == nil {
-				route.Served(node)
-			}
-			return
-		}
-		corrections[node] = last.correction
-		if ctx.Err() == nil || failures[node] == nil { // An attempt that was cut short says little.
-			failures[node] = last.err
-		}
-		if time.Since(began) >= timeout {
-			if timedOut[node] { // The middleware on that node may be slow.
-				timeout *= 2
-			}
-			timedOut[node] = true
-		}
-		route.shard.Waiting.Add(1)
-		active := syncx.SleepOrWake(ctx, moved, pause)
-		route.shard.Waiting.Add(-1)
-		if !active {
-			f.rt.DirectLog.Debug("request found no owner", "shard", route.shard.Local.ID, "err", context.Cause(ctx))
-			for node, err := range failures {
-				if err != nil {
-					f.rt.DirectLog.Warn("cannot forward a request: check that the peer serves HTTP at the address in its tag",
-						"peer", cmp.Or(f.peers.Name(node), node), "tag", f.cfg.Tag, "shard", route.shard.Local.ID, "err", err)
-				}
-			}
-			respondUnavailable(w)
-			return
-		}
-		pause = syncx.Backoff(pause, base.FirstPause, route.shard.CrowdedPause())
-	}
+	return &keyRoute{shardRoute{r, cl.Shards, f.cfg.WithOwnership}, key, r.Local.ID}
 }
 
 // serve runs the handler under o. A handover waits for the handler, so its context is cancelled

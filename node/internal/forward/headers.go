@@ -22,6 +22,8 @@ const (
 	ticketHeader = "Oarlock-Ticket"
 	// ownerHeader, in a refusal, names the node that may own the shard.
 	ownerHeader = "Oarlock-Owner"
+	// handlerHeader, in a refusal, names the handler for a wire.ForwardProbeRequest.
+	handlerHeader = "Oarlock-Handler"
 	// replyHeader, in the response to a request with an originHeader, lists the words below.
 	replyHeader = "Oarlock-Reply"
 	// escapePrefix is put before a handler's header that could be taken for one of these.

@@ -2,7 +2,6 @@ package forward
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"sync"
@@ -13,7 +12,6 @@ import (
 	"github.com/oarlock/oarlock/node/internal/peer"
 	"github.com/oarlock/oarlock/node/internal/syncx"
 	"github.com/oarlock/oarlock/node/internal/wire"
-	"github.com/oarlock/oarlock/transport/rpc"
 )
 
 // keyRefresh is how often a key is fetched again, which corrects the drift between two clocks.
@@ -75,9 +73,8 @@ func (k *keyring) fetch(ctx context.Context, m membership.Member) (peerKey, erro
 	key := peerKey{nonce: m.Nonce, fetched: k.peers.Age()}
 	var reply wire.ForwardKeyReply
 	err := k.peers.Call(ctx, m.ID, wire.MethodForwardKey, &wire.ForwardKeyRequest{Header: k.peers.Header()}, &reply)
-	var remote *rpc.RemoteError
 	switch {
-	case errors.As(err, &remote) && remote.Code == wire.CodeInvalid: // 0.1.0 lacks the method.
+	case peer.UnknownMethod(err): // 0.1.0 lacks the method.
 	case err != nil:
 		return peerKey{}, fmt.Errorf("fetch the forwarding key: %w", err)
 	case reply.GetNode() != m.ID:

@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/oarlock/oarlock/membership"
@@ -43,7 +44,7 @@ func newTransport(rt *base.Runtime, dial func(ctx context.Context, network, addr
 		// A handshake continues even after its request is withdrawn.
 		TLSHandshakeTimeout:   rt.AttemptTimeout(),
 		DisableCompression:    true, // Bodies pass through unchanged.
-		MaxIdleConnsPerHost:   64,
+		MaxIdleConnsPerHost:   maxUnaccepted,
 		IdleConnTimeout:       30 * time.Second,
 		ExpectContinueTimeout: 2 * rt.Config.RequestTimeout,
 	}
@@ -53,6 +54,7 @@ func newTransport(rt *base.Runtime, dial func(ctx context.Context, network, addr
 // response, or the request did not run.
 type forwardResult struct {
 	answered   bool
+	timedOut   bool
 	hint       string     // the node that may own the shard
 	err        error      // why the node was not reached
 	correction correction // for the next attempt with this node
@@ -77,45 +79,84 @@ func (f *Handler) awaitNodeGone(ctx context.Context, node string) bool {
 	return true
 }
 
-// forward sends the request to a node. The node must ask for the body within the given timeout and
-// before ctx ends. After that it may take as long as it needs.
-func (f *Handler) forward(ctx context.Context, w http.ResponseWriter, r *http.Request, t target, timeout time.Duration) forwardResult {
-	m, ok := f.peers.Gossip.Member(t.node)
+// forward makes one attempt with a node, unless the attempt is known to be in vain.
+func (f *Handler) forward(ctx context.Context, w http.ResponseWriter, r *http.Request, s *search, node string) forwardResult {
+	m, ok := f.peers.Gossip.Member(node)
 	// Another service may have taken over the address of a node that is gone.
-	if !ok || m.State > membership.Suspect || t.node == f.rt.ID.Node {
+	if !ok || m.State > membership.Suspect || node == f.rt.ID.Node {
 		return forwardResult{}
 	}
-	ctx, end := context.WithTimeout(ctx, timeout)
-	defer end()
+	t := target{s.cluster, s.route.Name(), node, s.visits[node].correction}
 	a := &attempt{Handler: f, target: t, in: r, out: clientWriter{ResponseWriter: w, header: http.Header{}}}
-	var err error
-	if a.to, err = httpAddress(m.Tags[f.cfg.Tag], m.Addr); err != nil {
+	// Waiting for a slot counts toward the timeout, so a silent node costs no more than one timeout.
+	limited, end := context.WithTimeout(ctx, s.timeout)
+	defer end()
+	if err := a.reserve(limited, m); err != nil {
+		return forwardResult{err: err, timedOut: limited.Err() != nil}
+	}
+	defer a.slot.release()
+	if a.probe(limited, s.route.key) {
+		return a.result
+	}
+	link := a.slot.link
+	if err := link.resting(); err != nil {
 		return forwardResult{err: err}
 	}
-	if a.key, err = f.keys.get(ctx, m); err != nil {
-		return forwardResult{err: err}
+	a.body.onGiven = sync.OnceFunc(func() {
+		a.slot.release()
+		s.place.Accepted()
+		if a.recheck {
+			link.refusals.set("")
+		}
+	})
+	a.send(limited)
+	if a.slot.dialing.Load() && !a.result.answered && ctx.Err() == nil {
+		link.dialed(a.result.err)
 	}
-	sending, cancel := context.WithCancel(r.Context())
+	a.result.timedOut = limited.Err() != nil
+	return a.result
+}
+
+// reserve gets the node's address and key, and a slot that the caller must release.
+func (a *attempt) reserve(ctx context.Context, m membership.Member) (err error) {
+	if a.to, err = httpAddress(m.Tags[a.cfg.Tag], m.Addr); err != nil {
+		return err
+	}
+	if a.key, err = a.keys.get(ctx, m); err != nil {
+		return err
+	}
+	if a.slot, err = a.linkTo(a.node).acquire(ctx); err != nil {
+		return fmt.Errorf("%s has not accepted earlier requests: %w", a.to, err)
+	}
+	return nil
+}
+
+// send sends the request. The node must ask for the body before ctx ends. After that it may take as
+// long as it needs.
+func (a *attempt) send(ctx context.Context) {
+	sending, cancel := context.WithCancel(a.slot.trace(a.in.Context()))
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { // This runs once, unless the response arrives first.
-		if a.body.withhold() || f.awaitNodeGone(sending, t.node) {
+		if a.body.withhold() || a.awaitNodeGone(sending, a.node) {
 			cancel()
 		}
 	})()
 	a.result.answered = true
 	a.proxy = httputil.ReverseProxy{
-		Transport: f.cfg.Transport, ErrorLog: f.proxyLog,
+		Transport: a.cfg.Transport, ErrorLog: a.proxyLog,
 		Rewrite: a.prepare, ModifyResponse: a.inspect, ErrorHandler: a.fail,
 	}
 	// This is deferred because the proxy panics if the owner dies in the middle of its response.
 	defer func() {
 		a.origins.Delete(a.ticket)
+		if !a.body.withhold() {
+			a.body.onGiven() // This waits for the transport's call, which uses the search.
+		}
 		if a.result.answered {
-			a.body.limitDrain(w, f.rt.AttemptTimeout())
+			a.body.limitDrain(a.out.ResponseWriter, a.rt.AttemptTimeout())
 		}
 	}()
-	a.proxy.ServeHTTP(&a.out, r.WithContext(sending))
-	return a.result
+	a.proxy.ServeHTTP(&a.out, a.in.WithContext(sending))
 }
 
 // attempt is one try to run a request on another node. Its methods are the hooks of its proxy.
@@ -124,12 +165,14 @@ type attempt struct {
 	target
 	to     *url.URL
 	key    peerKey
+	slot   *slot
 	in     *http.Request
 	out    clientWriter
 	body   heldBody
 	proxy  httputil.ReverseProxy
 	result forwardResult
 
+	recheck  bool   // the attempt is sent although its probe was refused
 	prepared bool   // the proxy has accepted the request
 	ticket   string // the key in Service.origins, if any
 }
@@ -156,6 +199,7 @@ func (a *attempt) prepare(p *httputil.ProxyRequest) {
 // inspect returns an error unless the response is one for the client.
 func (a *attempt) inspect(res *http.Response) error {
 	a.origins.Delete(a.ticket)
+	a.warnIfClear(res)
 	switch {
 	case replied(res.Header, replyRejected):
 		a.keys.reject(a.node)
@@ -166,6 +210,7 @@ func (a *attempt) inspect(res *http.Response) error {
 		return errRejected
 	case isRefusal(res, &a.body):
 		a.result.hint = res.Header.Get(ownerHeader)
+		a.slot.link.refusals.set(res.Header.Get(handlerHeader))
 		return errPeerNotOwner
 	case !a.body.give():
 		return errBodyWithheld
@@ -175,6 +220,15 @@ func (a *attempt) inspect(res *http.Response) error {
 	}
 	a.body.closeConnIfUnread(a.in, res.Header)
 	return nil
+}
+
+// warnIfClear warns once if a secured node forwards without TLS. It judges by the response, because
+// the user's transport may add TLS to a plain address.
+func (a *attempt) warnIfClear(res *http.Response) {
+	if a.cfg.Secured && res.TLS == nil && a.to.Scheme != "https" && a.warnedOfClear.CompareAndSwap(false, true) {
+		a.rt.DirectLog.Warn("forwarding HTTP requests in clear, because Config.Secret and Config.TLS cover only the cluster port: put an https URL in the tag, or use node/call",
+			"peer", cmp.Or(a.peers.Name(a.node), a.node), "tag", a.cfg.Tag, "addr", a.to.Host)
+	}
 }
 
 // fail responds to the client, unless the request did not run and can be sent again.

@@ -12,6 +12,8 @@ import (
 type Route interface {
 	// Name is the same on every node for the same key. The receiver compares it with its own.
 	Name() string
+	// Group is the same for keys that always have the same owner.
+	Group() uint64
 	// Enter admits the request if this node owns the key, and otherwise returns nil.
 	Enter() *Admission
 	// Likely returns the node that probably owns the key, or "".
@@ -37,10 +39,11 @@ type Admission struct {
 	Leave  func()
 }
 
-// keyRoute is a Route together with the router of the key's shard, which paces the attempts.
+// keyRoute is a Route together with its key and the shard of that key.
 type keyRoute struct {
 	Route
-	shard *router.Router
+	key   string
+	shard uint64
 }
 
 // shardRoute leads to the owner of a shard.
@@ -51,6 +54,7 @@ type shardRoute struct {
 }
 
 func (r shardRoute) Name() string             { return strconv.FormatUint(r.router.Local.ID, 10) }
+func (r shardRoute) Group() uint64            { return r.router.Local.ID }
 func (r shardRoute) Likely() string           { return r.router.Likely() }
 func (r shardRoute) Candidates() []string     { return r.router.Candidates() }
 func (r shardRoute) Served(node string)       { r.router.Local.SetHint(node) }

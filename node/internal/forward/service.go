@@ -5,9 +5,11 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+	"weak"
 
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/peer"
+	"github.com/oarlock/oarlock/node/internal/retry"
 	"github.com/oarlock/oarlock/node/internal/syncx"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
@@ -22,9 +24,12 @@ type Service struct {
 	origins  sync.Map // from each attempt that has sent a ticket to its *wire.ForwardOrigin
 	// anyNodeServes is set once a handler has a Route, which may lead to a node without replicas.
 	anyNodeServes atomic.Bool
+	warnedOfClear atomic.Bool
+	retries       retry.Queue[destination]
 
-	mu      sync.Mutex               // guards waiting
-	waiting map[string]chan struct{} // requests that wait for their body, by attempt
+	mu       sync.Mutex                       // guards the fields below
+	handlers map[string]weak.Pointer[Handler] // by ID
+	waiting  map[string]chan struct{}         // requests that wait for their body, by attempt
 }
 
 // NewService returns the service of a node. It does nothing until the node has a handler.
@@ -33,6 +38,8 @@ func NewService(rt *base.Runtime, peers *peer.Client) *Service {
 		rt: rt, peers: peers,
 		keys:     &keyring{rt: rt, peers: peers, keys: map[string]peerKey{}},
 		verifier: newVerifier(rt.MaxAttemptTimeout()),
+		retries:  retry.Queue[destination]{MaxEach: maxWaitingEach, MaxTotal: maxWaiting},
+		handlers: map[string]weak.Pointer[Handler]{},
 		waiting:  map[string]chan struct{}{},
 	}
 }

@@ -6,4 +6,6 @@
 // applied, and so tells ErrUnknown from ErrNoQuorum. A node that cannot reach the owner asks a peer
 // to relay the call, for one hop at most. If it reaches no replica, a node without one relays.
 // Small concurrent writes to one owner share a request.
+//
+// Calls that wait for an owner share a probe, through a retry.Queue. Renewals never wait there.
 package router

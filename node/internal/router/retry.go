@@ -35,13 +35,13 @@ func (r *Router) callOwnerWithTimeout(ctx context.Context, limit time.Duration, 
 	}
 	if peer.IsLongPoll(q) {
 		limit = 2 * base.LongPoll
-		r.Waiting.Add(1)
-		defer r.Waiting.Add(-1)
 	}
 	if isRelease(q.GetOp()) {
 		r.releasing.Add(1)
 		defer r.releasing.Add(-1)
 	}
+	place := r.enqueue(q)
+	defer place.End()
 	start := time.Now()
 	timeouts := 0             // number of attempts that timed out
 	pause := time.Duration(0) // The first hint is followed at once.
@@ -53,6 +53,7 @@ func (r *Router) callOwnerWithTimeout(ctx context.Context, limit time.Duration, 
 		switch reply.GetOutcome() {
 		case wire.Outcome_DONE:
 			r.Served(node, relay, reply.GetHint())
+			place.Accepted()
 			return reply, mayBeApplied, nil
 		case wire.Outcome_NO_SPACE:
 			r.Served(node, relay, reply.GetHint())
@@ -77,29 +78,37 @@ func (r *Router) callOwnerWithTimeout(ctx context.Context, limit time.Duration, 
 		if !callerGaveUp(ctx, q) {
 			r.Missed(node, reply.GetHint() != "")
 		}
-		if hint := reply.GetHint(); hint != "" && hint != node {
+		if r.followHint(node, reply.GetHint()) {
 			pause = min(pause, base.MaxPause)
-			r.Local.SetHint(hint)
-			// Reset only if the hint took effect. A local replica may disagree with the hint, and
-			// the same node would then be tried again.
-			if r.Likely() == hint {
-				r.misses.Store(0)
-			}
 		} else {
 			pause = max(pause, base.FirstPause)
 		}
 		r.rt.Stats.Retries.Add(1)
-		if !syncx.Sleep(ctx, pause) {
+		if err := place.Wait(ctx, pause, nil); ctx.Err() != nil {
 			return nil, mayBeApplied, r.GaveUp(ctx, what, mayBeApplied)
+		} else if err != nil { // Only reads are refused.
+			return nil, false, fmt.Errorf("%s: shard %d: %w", what, r.Local.ID, err)
 		}
 		pause = syncx.Backoff(pause, base.FirstPause, r.maxBackoff(q, time.Since(start)))
 	}
 }
 
-// maxBackoff returns the maximum backoff between two attempts. The backoff grows when very many
-// long polls are pending on this node, which would otherwise flood the replicas that are electing
-// an owner. It also grows when a request has been failing for longer than an ordinary failover
-// takes.
+// followHint reports whether node has named another node as the owner, and if so records that.
+func (r *Router) followHint(node, hint string) bool {
+	if hint == "" || hint == node {
+		return false
+	}
+	r.Local.SetHint(hint)
+	// Reset only if the hint took effect. A local replica may disagree with the hint, and the same
+	// node would then be tried again.
+	if r.Likely() == hint {
+		r.misses.Store(0)
+	}
+	return true
+}
+
+// maxBackoff returns the maximum backoff between two attempts of one request. It grows when the
+// request has been failing for longer than an ordinary failover takes.
 func (r *Router) maxBackoff(q *wire.OwnerRequest, since time.Duration) time.Duration {
 	switch {
 	case isRelease(q.GetOp()):
@@ -109,13 +118,7 @@ func (r *Router) maxBackoff(q *wire.OwnerRequest, since time.Duration) time.Dura
 	case !peer.IsLongPoll(q):
 		return base.MaxPause + min(max(since-5*time.Second, 0)/20, 20*base.MaxPause)
 	}
-	return r.CrowdedPause()
-}
-
-// CrowdedPause returns the maximum backoff for callers on this node that are waiting for an owner.
-// It grows with their number.
-func (r *Router) CrowdedPause() time.Duration {
-	return base.MaxPause + min(time.Duration(r.Waiting.Load())*time.Millisecond, 20*base.MaxPause)
+	return base.MaxPause
 }
 
 // isRelease reports whether op releases something that this node holds, or records the work done

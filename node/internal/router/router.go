@@ -10,6 +10,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/fitness"
 	"github.com/oarlock/oarlock/node/internal/peer"
+	"github.com/oarlock/oarlock/node/internal/retry"
 	"github.com/oarlock/oarlock/node/internal/shard"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
@@ -17,14 +18,13 @@ import (
 // Router sends the calls for one shard to its owner. It is safe for concurrent use.
 type Router struct {
 	Local *shard.Local
-	// Waiting counts the long polls and forwarded requests that wait for an owner.
-	Waiting atomic.Int64
 
 	rt    *base.Runtime
 	peers *peer.Client
 	relayState
 	fallbackRoute
 	batcher      requestBatcher
+	retries      retry.Queue[requestKind]
 	releasing    atomic.Int64  // calls in progress that release something
 	seenRevision atomic.Uint64 // the newest revision that a watch on this node has reported
 }
@@ -42,7 +42,7 @@ type Set struct {
 func NewSet(rt *base.Runtime, peers *peer.Client, shards *shard.Set) *Set {
 	s := &Set{rt: rt, peers: peers}
 	for _, local := range shards.Locals {
-		s.Routers = append(s.Routers, &Router{Local: local, rt: rt, peers: peers})
+		s.Routers = append(s.Routers, &Router{Local: local, rt: rt, peers: peers, retries: retry.Queue[requestKind]{MaxEach: maxWaitingReads}})
 	}
 	return s
 }

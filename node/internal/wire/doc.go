@@ -16,6 +16,7 @@ const (
 	MethodForwardKey    uint16 = 8  // ForwardKeyRequest, ForwardKeyReply; unknown to 0.1.0
 	MethodForwardStart  uint16 = 9  // ForwardStartRequest, ForwardStartReply; unknown to 0.1.0
 	MethodForwardOrigin uint16 = 10 // ForwardOriginRequest, ForwardOrigin; unknown to 0.2.0
+	MethodForwardProbe  uint16 = 75 // ForwardProbeRequest, ForwardProbeReply; unknown to 0.2.0
 
 	MethodCall uint16 = 50 // CallRequest, CallReply; unknown to 0.2.0
 	MethodAsk  uint16 = 45 // AskRequest, AskReply; unknown to 0.1.0

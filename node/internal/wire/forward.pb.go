@@ -646,6 +646,119 @@ func (x *ForwardChain) GetCertificates() [][]byte {
 	return nil
 }
 
+// ForwardProbeRequest asks whether a handler would accept a request for a key now.
+type ForwardProbeRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Header        *Header                `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Handler       []byte                 `protobuf:"bytes,2,opt,name=handler,proto3" json:"handler,omitempty"` // as named in the handler's refusal
+	Key           []byte                 `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForwardProbeRequest) Reset() {
+	*x = ForwardProbeRequest{}
+	mi := &file_node_internal_wire_forward_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForwardProbeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForwardProbeRequest) ProtoMessage() {}
+
+func (x *ForwardProbeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_node_internal_wire_forward_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForwardProbeRequest.ProtoReflect.Descriptor instead.
+func (*ForwardProbeRequest) Descriptor() ([]byte, []int) {
+	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *ForwardProbeRequest) GetHeader() *Header {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *ForwardProbeRequest) GetHandler() []byte {
+	if x != nil {
+		return x.Handler
+	}
+	return nil
+}
+
+func (x *ForwardProbeRequest) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+type ForwardProbeReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Refused       bool                   `protobuf:"varint,1,opt,name=refused,proto3" json:"refused,omitempty"`
+	Hint          string                 `protobuf:"bytes,2,opt,name=hint,proto3" json:"hint,omitempty"` // the node that may own the key
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForwardProbeReply) Reset() {
+	*x = ForwardProbeReply{}
+	mi := &file_node_internal_wire_forward_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForwardProbeReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForwardProbeReply) ProtoMessage() {}
+
+func (x *ForwardProbeReply) ProtoReflect() protoreflect.Message {
+	mi := &file_node_internal_wire_forward_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForwardProbeReply.ProtoReflect.Descriptor instead.
+func (*ForwardProbeReply) Descriptor() ([]byte, []int) {
+	return file_node_internal_wire_forward_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *ForwardProbeReply) GetRefused() bool {
+	if x != nil {
+		return x.Refused
+	}
+	return false
+}
+
+func (x *ForwardProbeReply) GetHint() string {
+	if x != nil {
+		return x.Hint
+	}
+	return ""
+}
+
 var File_node_internal_wire_forward_proto protoreflect.FileDescriptor
 
 const file_node_internal_wire_forward_proto_rawDesc = "" +
@@ -703,7 +816,14 @@ const file_node_internal_wire_forward_proto_rawDesc = "" +
 	"\x04peer\x18\a \x01(\v2\x1d.oarlock.wire.v1.ForwardChainR\x04peer\x129\n" +
 	"\bverified\x18\b \x03(\v2\x1d.oarlock.wire.v1.ForwardChainR\bverified\"2\n" +
 	"\fForwardChain\x12\"\n" +
-	"\fcertificates\x18\x01 \x03(\fR\fcertificatesB/Z-github.com/oarlock/oarlock/node/internal/wireb\x06proto3"
+	"\fcertificates\x18\x01 \x03(\fR\fcertificates\"r\n" +
+	"\x13ForwardProbeRequest\x12/\n" +
+	"\x06header\x18\x01 \x01(\v2\x17.oarlock.wire.v1.HeaderR\x06header\x12\x18\n" +
+	"\ahandler\x18\x02 \x01(\fR\ahandler\x12\x10\n" +
+	"\x03key\x18\x03 \x01(\fR\x03key\"A\n" +
+	"\x11ForwardProbeReply\x12\x18\n" +
+	"\arefused\x18\x01 \x01(\bR\arefused\x12\x12\n" +
+	"\x04hint\x18\x02 \x01(\tR\x04hintB/Z-github.com/oarlock/oarlock/node/internal/wireb\x06proto3"
 
 var (
 	file_node_internal_wire_forward_proto_rawDescOnce sync.Once
@@ -717,7 +837,7 @@ func file_node_internal_wire_forward_proto_rawDescGZIP() []byte {
 	return file_node_internal_wire_forward_proto_rawDescData
 }
 
-var file_node_internal_wire_forward_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_node_internal_wire_forward_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_node_internal_wire_forward_proto_goTypes = []any{
 	(*ForwardKeyRequest)(nil),    // 0: oarlock.wire.v1.ForwardKeyRequest
 	(*ForwardKeyReply)(nil),      // 1: oarlock.wire.v1.ForwardKeyReply
@@ -728,22 +848,25 @@ var file_node_internal_wire_forward_proto_goTypes = []any{
 	(*ForwardField)(nil),         // 6: oarlock.wire.v1.ForwardField
 	(*ForwardTLS)(nil),           // 7: oarlock.wire.v1.ForwardTLS
 	(*ForwardChain)(nil),         // 8: oarlock.wire.v1.ForwardChain
-	(*Header)(nil),               // 9: oarlock.wire.v1.Header
+	(*ForwardProbeRequest)(nil),  // 9: oarlock.wire.v1.ForwardProbeRequest
+	(*ForwardProbeReply)(nil),    // 10: oarlock.wire.v1.ForwardProbeReply
+	(*Header)(nil),               // 11: oarlock.wire.v1.Header
 }
 var file_node_internal_wire_forward_proto_depIdxs = []int32{
-	9, // 0: oarlock.wire.v1.ForwardKeyRequest.header:type_name -> oarlock.wire.v1.Header
-	9, // 1: oarlock.wire.v1.ForwardStartRequest.header:type_name -> oarlock.wire.v1.Header
-	9, // 2: oarlock.wire.v1.ForwardOriginRequest.header:type_name -> oarlock.wire.v1.Header
-	7, // 3: oarlock.wire.v1.ForwardOrigin.tls:type_name -> oarlock.wire.v1.ForwardTLS
-	6, // 4: oarlock.wire.v1.ForwardOrigin.request_header:type_name -> oarlock.wire.v1.ForwardField
-	6, // 5: oarlock.wire.v1.ForwardOrigin.response_header:type_name -> oarlock.wire.v1.ForwardField
-	8, // 6: oarlock.wire.v1.ForwardTLS.peer:type_name -> oarlock.wire.v1.ForwardChain
-	8, // 7: oarlock.wire.v1.ForwardTLS.verified:type_name -> oarlock.wire.v1.ForwardChain
-	8, // [8:8] is the sub-list for method output_type
-	8, // [8:8] is the sub-list for method input_type
-	8, // [8:8] is the sub-list for extension type_name
-	8, // [8:8] is the sub-list for extension extendee
-	0, // [0:8] is the sub-list for field type_name
+	11, // 0: oarlock.wire.v1.ForwardKeyRequest.header:type_name -> oarlock.wire.v1.Header
+	11, // 1: oarlock.wire.v1.ForwardStartRequest.header:type_name -> oarlock.wire.v1.Header
+	11, // 2: oarlock.wire.v1.ForwardOriginRequest.header:type_name -> oarlock.wire.v1.Header
+	7,  // 3: oarlock.wire.v1.ForwardOrigin.tls:type_name -> oarlock.wire.v1.ForwardTLS
+	6,  // 4: oarlock.wire.v1.ForwardOrigin.request_header:type_name -> oarlock.wire.v1.ForwardField
+	6,  // 5: oarlock.wire.v1.ForwardOrigin.response_header:type_name -> oarlock.wire.v1.ForwardField
+	8,  // 6: oarlock.wire.v1.ForwardTLS.peer:type_name -> oarlock.wire.v1.ForwardChain
+	8,  // 7: oarlock.wire.v1.ForwardTLS.verified:type_name -> oarlock.wire.v1.ForwardChain
+	11, // 8: oarlock.wire.v1.ForwardProbeRequest.header:type_name -> oarlock.wire.v1.Header
+	9,  // [9:9] is the sub-list for method output_type
+	9,  // [9:9] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_node_internal_wire_forward_proto_init() }
@@ -758,7 +881,7 @@ func file_node_internal_wire_forward_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_node_internal_wire_forward_proto_rawDesc), len(file_node_internal_wire_forward_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

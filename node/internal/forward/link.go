@@ -1,0 +1,112 @@
+package forward
+
+import (
+	"context"
+	"maps"
+	"net/http/httptrace"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/retry"
+	"github.com/oarlock/oarlock/node/internal/syncx"
+)
+
+// Limits on the attempts of one handler with one peer. docs/limits.md lists them.
+const (
+	maxUnaccepted = 256
+	// maxConnecting is lower, because TLS handshakes take processor time from each other.
+	maxConnecting = 16
+)
+
+// dialRest is the longest time between two attempts to connect to a peer that is unreachable.
+const dialRest = 200 * time.Millisecond
+
+// A link bounds what one handler's attempts cost a peer. It is safe for concurrent use.
+type link struct {
+	unaccepted, connecting *retry.Limit
+	refusals               refusals
+
+	mu       sync.Mutex // guards the fields below
+	dialErr  error      // nil unless the last attempt got no connection
+	rest     time.Duration
+	nextDial time.Time
+}
+
+// linkTo returns the link to a node.
+func (f *Handler) linkTo(node string) *link {
+	f.linksMu.Lock()
+	defer f.linksMu.Unlock()
+	l := f.links[node]
+	if l == nil {
+		maps.DeleteFunc(f.links, func(node string, _ *link) bool {
+			_, known := f.peers.Gossip.Member(node)
+			return !known
+		})
+		l = &link{unaccepted: retry.NewLimit(maxUnaccepted, maxWaiting), connecting: retry.NewLimit(maxConnecting, maxUnaccepted)}
+		f.links[node] = l
+	}
+	return l
+}
+
+// A slot is one attempt's share of a link's limits.
+type slot struct {
+	link                *link
+	accepted, connected func()
+	dialing             atomic.Bool // the transport is looking for a connection
+}
+
+// acquire waits until an attempt may start. The caller must release the slot.
+func (l *link) acquire(ctx context.Context) (*slot, error) {
+	accepted, err := l.unaccepted.Acquire(ctx)
+	if err != nil {
+		return nil, err
+	}
+	connected, err := l.connecting.Acquire(ctx)
+	if err != nil {
+		accepted()
+		return nil, err
+	}
+	return &slot{link: l, accepted: accepted, connected: connected}, nil
+}
+
+// resting returns the error of the last dial, unless the peer is reachable or the caller is chosen
+// to dial again.
+func (l *link) resting() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.dialErr == nil || time.Now().Before(l.nextDial) {
+		return l.dialErr
+	}
+	l.rest = syncx.Backoff(l.rest, base.FirstPause, dialRest)
+	l.nextDial = time.Now().Add(l.rest)
+	return nil
+}
+
+// dialed records whether an attempt got a connection.
+func (l *link) dialed(err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.dialErr = err; err == nil {
+		l.rest, l.nextDial = 0, time.Time{}
+	}
+}
+
+// trace returns a context with which the transport reports its progress to the slot.
+func (s *slot) trace(ctx context.Context) context.Context {
+	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		GetConn: func(string) { s.dialing.Store(true) },
+		GotConn: func(httptrace.GotConnInfo) {
+			s.dialing.Store(false)
+			s.link.dialed(nil)
+			s.connected()
+		},
+	})
+}
+
+// release may be called more than once.
+func (s *slot) release() {
+	s.connected()
+	s.accepted()
+}
