@@ -117,7 +117,9 @@ func (k *keyring) refresh(ctx context.Context, all bool) time.Duration {
 	next, members := keyRefresh, map[string]bool{}
 	for _, m := range k.peers.Gossip.Members() {
 		members[m.ID] = true
-		if m.ID == k.rt.ID.Node || m.Cluster != cluster || m.NoReplicas && !all || m.State > membership.Suspect {
+		// A node that has just joined may hold partitions before gossip reports its cluster.
+		foreign := m.Cluster != cluster && (m.Cluster != "" || !all)
+		if m.ID == k.rt.ID.Node || foreign || m.NoReplicas && !all || m.State > membership.Suspect {
 			continue
 		}
 		if key, _, current := k.cached(m); !current || k.peers.Age()-key.fetched >= keyRefresh {
