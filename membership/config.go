@@ -68,6 +68,13 @@ type Config struct {
 	// OnPing, if set, is called with the ID of each member that answers a direct probe, and the
 	// round-trip time. The next probe waits for it.
 	OnPing func(id string, rtt time.Duration)
+	// Retention, if set, returns how long to keep a member that has failed or left. Zero means the
+	// longest time, which Members states. Retention is never called under a lock, and must not block.
+	Retention func(Member) time.Duration
+	// Observer keeps this node out of gossip. It copies the member list from another node every few
+	// seconds, and no node learns of it. It needs no reachable address, and Leave returns at once.
+	// Sought is closed after the first answer, or when every seed has failed.
+	Observer bool
 }
 
 // validate reports every problem in the configuration.

@@ -28,7 +28,7 @@ const (
 // address is not a conflict for memberlist. The member sees old messages about itself and refutes
 // them with a higher number, as after any restart.
 type gossip struct {
-	list      *memberlist.Memberlist
+	list      *memberlist.Memberlist // nil for an observer
 	transport *gossipTransport
 }
 
@@ -39,6 +39,9 @@ func openGossip(c Config, t *table, out *logWriter) (*gossip, error) {
 		return nil, fmt.Errorf("membership: derive keys: %w", err)
 	}
 	gt := newGossipTransport(c.Transport, c.Self.ID, t, keys)
+	if c.Observer {
+		return &gossip{transport: gt}, nil
+	}
 	d := delegate{t}
 	conf := memberlist.DefaultLANConfig()
 	conf.Name = c.Self.ID
@@ -90,6 +93,9 @@ func (g *gossip) ping(id string) bool {
 // shutdown stops memberlist. Some of its goroutines may run for a few more seconds, but they cannot
 // reach the network.
 func (g *gossip) shutdown() error {
+	if g.list == nil {
+		return g.transport.Shutdown()
+	}
 	if err := g.list.Shutdown(); err != nil {
 		return fmt.Errorf("membership: stop gossip: %w", err)
 	}

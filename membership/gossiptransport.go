@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -234,6 +235,28 @@ func (gt *gossipTransport) DialAddressTimeout(a memberlist.Address, timeout time
 	}
 	s.recipient = to[:]
 	return s, nil
+}
+
+// pull fetches the members that the node at addr knows, without introducing this node.
+func (gt *gossipTransport) pull(ctx context.Context, addr string) (streamMessage, error) {
+	ctx, cancel := context.WithTimeout(ctx, streamTimeout)
+	defer cancel()
+	c, err := gt.base.Dial(ctx, transport.Gossip, addr)
+	if err != nil {
+		return streamMessage{}, err
+	}
+	defer c.Close()
+	defer context.AfterFunc(ctx, func() { c.Close() })()
+	to := gt.table.clusterID()
+	s := &stream{Conn: c, transport: gt, recipient: to[:]}
+	if _, err := s.Write([]byte(emptyExchange)); err != nil {
+		return streamMessage{}, err
+	}
+	m, err := s.receive()
+	if err == nil && len(m.records) == 0 {
+		err = errors.New("the peer sent no members")
+	}
+	return m, cmp.Or(ctx.Err(), err)
 }
 
 func (gt *gossipTransport) resolve(a memberlist.Address) (string, error) {

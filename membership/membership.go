@@ -68,6 +68,12 @@ func Open(c Config) (*Membership, error) {
 	c.Secret, c.OldSecrets = nil, nil // Printing a Membership shows its config.
 	m := &Membership{config: c, table: t, gossip: g, logWriter: out, log: c.Logger, done: make(chan struct{}), seedsTried: make(chan struct{}), updateSem: make(chan struct{}, 1), lookups: pendingLookups{byHost: map[string]*hostLookup{}}}
 	ctx, cancel := context.WithCancel(context.Background())
+	if c.Observer {
+		// Both stop when done is closed; Close waits for them.
+		m.wg.Go(func() { <-m.done; cancel() })
+		m.wg.Go(func() { m.observeLoop(ctx) })
+		return m, nil
+	}
 	// Stops when done is closed; Close waits for it.
 	m.wg.Go(func() {
 		defer cancel()
@@ -105,6 +111,9 @@ func (m *Membership) publishLocked(rec versionedRecord) error {
 		return err
 	}
 	m.table.setSelf(rec, meta)
+	if m.config.Observer {
+		return nil
+	}
 	for range maxAnnounceAttempts {
 		if m.gossip.announce(); m.table.isAnnounced() {
 			return nil
@@ -124,8 +133,8 @@ func (m *Membership) Sought() <-chan struct{} { return m.seedsTried }
 func (m *Membership) Self() Record { return m.table.selfRecord().Record }
 
 // Members returns all known members, including this node, sorted by ID. Failed members are kept for
-// three days, and members that left for an hour. The caller owns the copies. Members never blocks
-// on the network, and returns the last state after Close.
+// three days, and members that left for an hour, unless Config.Retention is shorter. The caller
+// owns the copies. Members never blocks on the network, and returns the last state after Close.
 func (m *Membership) Members() []Member { return m.table.members() }
 
 // Member returns the member with that ID, and whether it is known. The copy is the caller's. It
@@ -160,7 +169,7 @@ func (m *Membership) Leave(ctx context.Context) error {
 	}
 	// The record says that the node is leaving on purpose, and memberlist's message says that it is
 	// gone. The record would be lost if the message overtook it, so it gets a head start.
-	if m.awaitPropagation(ctx) {
+	if !m.config.Observer && m.awaitPropagation(ctx) {
 		m.updateSem <- struct{}{}
 		if !m.stopped {
 			m.gossip.leave()
@@ -217,18 +226,22 @@ func (m *Membership) closed() bool {
 	}
 }
 
-// maintenanceLoop logs warnings, reports duplicates and pings suspects, until done is closed.
+// maintenanceLoop logs warnings, reports duplicates, pings suspects and applies Config.Retention,
+// until done is closed.
 func (m *Membership) maintenanceLoop() {
-	var tick <-chan time.Time // while there are suspects
+	var tick <-chan time.Time   // while there are suspects
+	var forget <-chan time.Time // while a member's retention runs
 	for {
 		select {
 		case <-m.table.wake:
+		case <-forget:
 		case <-tick:
 			tick = nil
 			m.pingSuspects()
 		case <-m.done:
 			return
 		}
+		forget = m.table.applyRetention(m.config.Retention)
 		warnings, duplicates := m.table.takeReports()
 		for _, n := range warnings {
 			m.log.Warn(n.text, n.args...)

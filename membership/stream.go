@@ -32,38 +32,38 @@ func (s *stream) Write(b []byte) (int, error) {
 func (s *stream) Read(b []byte) (int, error) {
 	if s.message == nil {
 		s.message = bytes.NewReader(nil)
-		raw, err := s.receive()
+		m, err := s.receive()
 		if errors.Is(err, errBadGossip) || errors.Is(err, errClusterName) {
 			s.transport.table.onRefused(s.RemoteAddr().String(), err)
 		}
 		if err != nil {
 			return 0, err
 		}
-		s.message = bytes.NewReader(raw)
+		s.message = bytes.NewReader(m.raw)
 	}
 	return s.message.Read(b)
 }
 
-func (s *stream) receive() ([]byte, error) {
+func (s *stream) receive() (streamMessage, error) {
 	limited := &io.LimitedReader{R: s.Conn, N: maxStreamBytes}
 	m, err := s.readMessage(bufio.NewReader(limited))
 	switch {
 	case err != nil && limited.N == 0:
-		return nil, errTooLong
+		return streamMessage{}, errTooLong
 	case err != nil:
-		return nil, err
+		return streamMessage{}, err
 	}
 	name := s.transport.table.clusterName()
 	if err := name.parseRefusal(m.refusal); err != nil {
-		return nil, err
+		return streamMessage{}, err
 	}
 	if err := s.transport.table.validateExchange(m.records); err != nil {
 		if s.accepted {
 			_, _ = s.Write(errorMessage(name.refusal())) // the peer logs it, if it still listens
 		}
-		return nil, err
+		return streamMessage{}, err
 	}
-	return m.raw, nil
+	return m, nil
 }
 
 func (s *stream) readMessage(r io.Reader) (streamMessage, error) {

@@ -73,6 +73,52 @@ func (t *table) prune(now time.Time) {
 	}
 }
 
+// applyRetention forgets the members whose Config.Retention has passed. It returns a channel that
+// fires when the next member is due, or nil.
+func (t *table) applyRetention(retention func(Member) time.Duration) <-chan time.Time {
+	if retention == nil {
+		return nil
+	}
+	var waits []time.Duration
+	for _, e := range t.goneEntries() {
+		keep := retention(e.member())
+		if left := keep - time.Since(e.downSince); left > 0 {
+			waits = append(waits, left)
+		} else if keep > 0 {
+			t.forget(e.ID, e.version)
+		}
+	}
+	if len(waits) == 0 {
+		return nil
+	}
+	return time.After(slices.Min(waits))
+}
+
+// goneEntries returns copies of the members that have failed or left.
+func (t *table) goneEntries() (gone []entry) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, e := range t.entries {
+		if e.state() > Suspect {
+			gone = append(gone, *e)
+		}
+	}
+	return gone
+}
+
+// forget drops a member, unless it has changed since the given version. The process of a member with
+// a lasting directory stays known, so that an older copy of the directory is still refused.
+func (t *table) forget(id string, version uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if e := t.entries[id]; e != nil && e.version == version {
+		if delete(t.entries, id); e.Ephemeral {
+			delete(t.processes, id)
+		}
+		t.notifyLocked()
+	}
+}
+
 // mergeLeaveRecord stores the final record of a member that left. A third node relays the record,
 // in case this node missed it.
 func (t *table) mergeLeaveRecord(meta []byte) {

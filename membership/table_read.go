@@ -126,8 +126,11 @@ func (t *table) takeReports() ([]warning, []Record) {
 type cursor struct {
 	t    *table
 	seen uint64 // version up to which all was seen
-	todo []string
+	todo []*entry
 	upTo uint64 // version at which todo was made
+	// present has the members that the reader last saw as alive or suspect. The reader learns of
+	// their end even if the table has forgotten them in the meantime.
+	present map[string]*entry
 }
 
 // next returns the next member that changed. Without one it returns a channel that is closed at the
@@ -137,11 +140,13 @@ func (c *cursor) next() (Member, <-chan struct{}) {
 	defer c.t.mu.Unlock()
 	for {
 		for len(c.todo) > 0 {
-			id := c.todo[0]
+			e := c.todo[0]
 			c.todo = c.todo[1:]
-			e := c.t.entries[id]
-			if e == nil || e.version > c.upTo {
-				continue // forgotten, or changed again: the next round has it
+			if e.version > c.upTo {
+				continue // changed again: the next round has it
+			}
+			if delete(c.present, e.ID); e.state() <= Suspect {
+				c.present[e.ID] = e
 			}
 			return e.member(), nil
 		}
@@ -165,11 +170,15 @@ func (c *cursor) fillLocked() {
 			changed = append(changed, e)
 		}
 	}
-	slices.SortFunc(changed, func(a, b *entry) int { return int(a.version) - int(b.version) })
-	c.todo = c.todo[:0]
-	for _, e := range changed {
-		c.todo = append(c.todo, e.ID)
+	for id, e := range c.present {
+		if c.t.entries[id] == nil {
+			if delete(c.present, id); e.version > c.seen {
+				changed = append(changed, e)
+			}
+		}
 	}
+	slices.SortFunc(changed, func(a, b *entry) int { return int(a.version) - int(b.version) })
+	c.todo = changed
 }
 
 // Changed returns a channel that is closed at the next change of any member's record or state, and
@@ -180,10 +189,10 @@ func (m *Membership) Changed() <-chan struct{} { return m.table.changes() }
 // Watch yields all current members, including this node, and then the latest state of each member
 // that changes. A slow reader skips superseded states and blocks nothing. The sequence ends when
 // ctx ends, at Close, or when the loop exits, and each loop over it starts afresh. Nothing is
-// yielded when a long-departed member is forgotten.
+// yielded when a departed member is forgotten.
 func (m *Membership) Watch(ctx context.Context) iter.Seq[Member] {
 	return func(yield func(Member) bool) {
-		c := cursor{t: m.table}
+		c := cursor{t: m.table, present: map[string]*entry{}}
 		for ctx.Err() == nil && !m.closed() {
 			member, wait := c.next()
 			if wait == nil {

@@ -28,6 +28,9 @@ const (
 	msgError        = 13
 )
 
+// stateDead is the first of the states in a full exchange in which a member is down.
+const stateDead = 2
+
 const (
 	maxFieldBytes      = 2 * MaxRecord  // of one string
 	maxExchangeMembers = 2 * maxMembers // members in a full exchange, which also lists dead ones
@@ -77,6 +80,7 @@ func validatePacketPart(b []byte) error {
 type streamMessage struct {
 	raw     []byte
 	records [][]byte // of a full exchange
+	down    []bool   // for each record, whether the sender counts the member as dead or gone
 	refusal string   // of an error message
 }
 
@@ -90,7 +94,7 @@ func readStreamMessage(r io.Reader) (streamMessage, error) {
 	case msgError:
 		s.fields(func(_ string, v scalar) { m.refusal = string(v.bytes) })
 	case msgPushPull:
-		m.records = s.exchange()
+		m.records, m.down = s.exchange()
 	default:
 		s.fail("stream of type %d", kind)
 	}
@@ -113,8 +117,8 @@ type scalar struct {
 	bytes  []byte
 }
 
-// exchange scans a full exchange, and returns the records in it.
-func (s *scanner) exchange() (records [][]byte) {
+// exchange scans a full exchange, and returns the records in it and which of them are down.
+func (s *scanner) exchange() (records [][]byte, down []bool) {
 	var members, userState uint64
 	s.fields(func(name string, v scalar) {
 		switch name {
@@ -126,15 +130,20 @@ func (s *scanner) exchange() (records [][]byte) {
 	})
 	for ; members > 0 && s.err == nil; members-- {
 		var record []byte
+		var state uint64
 		s.fields(func(name string, v scalar) {
-			if name == "Meta" {
+			switch name {
+			case "Meta":
 				record = v.bytes
+			case "State":
+				state = v.number
 			}
 		})
+		down = append(down, state >= stateDead)
 		records = append(records, slices.Clone(record)) // an alias would retain each outgrown buffer
 	}
 	s.next(userState)
-	return records
+	return records, down
 }
 
 // fields scans a map and calls visit for each entry.

@@ -1,0 +1,108 @@
+package membership
+
+import (
+	"cmp"
+	"context"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// emptyExchange is a full exchange that lists no members. A node of any release answers with
+	// its own members, and learns nothing.
+	emptyExchange = "\x06\x81\xa5Nodes\x00" // msgPushPull, {"Nodes": 0}
+	// pullHeadStart is how long an observer waits for one address before it also tries the next.
+	pullHeadStart = 100 * time.Millisecond
+	// firstPullPause doubles up to syncInterval. The first node that answers may have just started,
+	// and know few members.
+	firstPullPause = 250 * time.Millisecond
+)
+
+// observeLoop copies the member list from one node after another, until ctx ends. It replaces
+// memberlist and both loops of a member.
+func (m *Membership) observeLoop(ctx context.Context) {
+	sought := sync.OnceFunc(func() { close(m.seedsTried) })
+	answered := map[string]int{} // the last round in which each address answered
+	for round, pause := 1, firstPullPause; ; round, pause = round+1, min(2*pause, syncInterval) {
+		up, _ := m.table.peers()
+		addrs := append(m.resolve(ctx, m.config.Join, new(atomic.Bool)), up...)
+		addrs = slices.Compact(slices.Sorted(slices.Values(addrs)))
+		rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
+		slices.SortStableFunc(addrs, func(a, b string) int { return cmp.Compare(answered[a], answered[b]) })
+		if len(answered) > maxMembers {
+			clear(answered)
+		}
+		if addr, ok := m.pullAny(ctx, addrs[:min(len(addrs), maxTargets)]); ok {
+			answered[addr] = round
+		} else {
+			pause = min(pause, aloneInterval)
+		}
+		sought()
+		m.table.prune(time.Now())
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// pullAny copies the member list from the first address that answers, and returns that address.
+func (m *Membership) pullAny(ctx context.Context, addrs []string) (from string, ok bool) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var first sync.Once
+	var wg sync.WaitGroup
+	for _, addr := range addrs {
+		if ctx.Err() != nil {
+			break
+		}
+		done := make(chan struct{})
+		wg.Go(func() { // Stops with the answer, after streamTimeout, or when another address answers.
+			defer close(done)
+			list, err := m.gossip.transport.pull(ctx, addr)
+			if ctx.Err() == nil {
+				m.seeds.recordJoin(addr, err)
+			}
+			if err == nil {
+				first.Do(func() {
+					m.table.adopt(list)
+					from, ok = addr, true
+					cancel()
+				})
+			}
+		})
+		select {
+		case <-done:
+		case <-time.After(pullHeadStart):
+		}
+	}
+	wg.Wait()
+	return from, ok
+}
+
+// adopt makes another node's opinion of the members this table's own. A member that the list omits
+// counts as failed, and keeps its address.
+func (t *table) adopt(list streamMessage) {
+	up := map[string]bool{}
+	for i, meta := range list.records {
+		rec, err := decodeRecord(meta)
+		if err != nil || t.validateAlive(rec.ID, meta) != nil {
+			continue
+		}
+		if _, known := t.addr(rec.ID); !known || !list.down[i] {
+			t.onAlive(rec.ID, meta)
+		}
+		up[rec.ID] = !list.down[i]
+	}
+	self := t.selfRecord().ID
+	for _, m := range t.members() {
+		if !up[m.ID] && m.ID != self {
+			t.onDown(m.ID)
+			t.onProbeFailed(m.ID)
+		}
+	}
+}
