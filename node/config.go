@@ -42,8 +42,8 @@ const (
 )
 
 // Config configures a [Node]: its name, its data directory, its addresses and the cluster that it
-// joins. Only Name, Dir and Bind are always required. [Open] reports all problems with a Config at
-// once.
+// joins. Name and Bind are always required, and Dir unless NoReplicas is set. [Open] reports all
+// problems with a Config at once.
 //
 // A Config prints without its secrets. A struct that embeds a Config inherits the methods that do
 // so, and prints only the Config. Use an exported, named field instead.
@@ -61,6 +61,9 @@ type Config struct {
 	//
 	// The directory must belong to this node alone. Never start a node from a copy of it. A copy is
 	// rejected with [ErrDirLocked] once the original or another node notices it.
+	//
+	// With NoReplicas, Dir may be empty. The node then writes no file, and has a new identity at each
+	// start. After a crash its locks stay taken until their sessions expire.
 	Dir string
 	// Bind is the host:port to listen on. The node uses one TCP and one UDP port with the same
 	// number. Port 0 picks a free port. A wildcard host requires Advertise, unless the machine has
@@ -171,7 +174,10 @@ type Config struct {
 	// happens if the node was only partitioned.
 	Ephemeral bool
 	// NoReplicas selects client mode: the node stores no replica of any shard and only makes calls.
-	// Such a node cannot bootstrap a cluster.
+	// Such a node cannot bootstrap a cluster, and needs no Dir.
+	//
+	// The member list drops a client 5 s after it has shut down. A client that has no Dir or is
+	// Ephemeral is also dropped 30 s after it has failed.
 	NoReplicas bool
 	// SessionTTL is how long locks outlive a process that dies. It must be between 1 s and 1 h, and
 	// at least ElectionTimeout. Zero means 5 s or five times ElectionTimeout, whichever is longer.

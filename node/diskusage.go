@@ -15,8 +15,11 @@ type DiskUsage struct {
 }
 
 // DiskUsage measures the node's disk. Unlike [Node.Stats], it reads the file system, so it blocks
-// for as long as the disk hangs.
+// for as long as the disk hangs. A node without [Config.Dir] reports zeros.
 func (n *Node) DiskUsage() (DiskUsage, error) {
+	if n.diskless() {
+		return DiskUsage{}, nil
+	}
 	fs, dir := n.rt.Env.FS, n.dir.Path(datadir.StateDir)
 	volume, err := fs.GetDiskUsage(dir)
 	if err != nil {

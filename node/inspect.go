@@ -72,7 +72,7 @@ func (i inspector) Propose(ctx context.Context, shard int, entry []byte) error {
 }
 
 func (i inspector) Scan() error {
-	if !i.n.rt.Calls.Enter() {
+	if i.n.diskless() || !i.n.rt.Calls.Enter() {
 		return nil
 	}
 	defer i.n.rt.Calls.Leave()
@@ -132,6 +132,9 @@ func (i inspector) Refresh(shard int) bool {
 }
 
 func (i inspector) StoredReplicas() (found []string) {
+	if i.n.diskless() {
+		return nil
+	}
 	logs, _ := i.n.raft.Found()
 	for _, r := range logs {
 		found = append(found, fmt.Sprint("log of shard ", r.Shard))

@@ -42,6 +42,9 @@ type JobOptions struct {
 	// TTL is how long the run outlives a process that dies, before another caller may run the job.
 	// A restart of the process's node can end the run sooner. See [LockOptions.TTL].
 	TTL time.Duration
+	// Grace is a lock-delay of up to 24 h: after the run's session has expired, no other caller starts
+	// the job for this long. See [LockOptions.Grace].
+	Grace time.Duration
 }
 
 func (o *JobOptions) validate() error {
@@ -131,7 +134,7 @@ func (s *Shard) RunOnce(ctx context.Context, job string, o *JobOptions, fn func(
 	if err := o.validate(); err != nil {
 		return nil, err
 	}
-	request := &session.Request{What: "run once", Name: job, Op: &fsmpb.Lock{Kind: fsmpb.Lock_JOB}, TTL: o.TTL, Wait: o.Wait}
+	request := &session.Request{What: "run once", Name: job, Op: &fsmpb.Lock{Kind: fsmpb.Lock_JOB, Grace: int64(o.Grace)}, TTL: o.TTL, Wait: o.Wait}
 	if err := s.validateRequest(request); err != nil {
 		return nil, err
 	}

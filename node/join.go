@@ -16,6 +16,9 @@ import (
 
 // bootstrapAndJoin bootstraps, joins or rejoins a cluster, and then starts this node's part of it.
 func (n *Node) bootstrapAndJoin() {
+	if n.guest() {
+		n.awaitHosts(n.rt.Ctx)
+	}
 	plan := n.bootstrap.Run(n.rt.Ctx)
 	if plan == nil {
 		return
@@ -38,22 +41,14 @@ func (n *Node) bootstrapAndJoin() {
 // join makes this node part of the plan's cluster. It starts the node's replicas and everything
 // that depends on them.
 func (n *Node) join(plan *wire.Plan) error {
-	if err := n.store.Bind(plan.GetCluster()); err != nil {
-		return err
-	}
 	cl := n.newCluster(plan)
-	log := raftlog.New(raftlog.Config{DB: n.store.DB, Guard: n.store.Guard, Fail: n.fail})
-	host, err := cl.shards.OpenRaft(n.raftConfig(plan), log)
+	log, err := n.openRaft(cl)
 	if err != nil {
 		return err
 	}
-	n.raft = host
-	if n.rt.Env.RaftFS == nil { // Otherwise the files are on another file system.
-		n.dir.Pin(n.dir.RaftPath())
-	}
 	cl.reconciler = reconcile.New(reconcile.Config{
 		Runtime: n.rt, Peers: n.peers, Dir: n.dir, Store: n.store,
-		Raft: host, Cluster: cl.Cluster, Shards: cl.shards, Routers: cl.routers,
+		Raft: n.raft, Cluster: cl.Cluster, Shards: cl.shards, Routers: cl.routers,
 	})
 	// The news spreads while the replicas start.
 	if err := n.peers.Gossip.Update(func(r *membership.Record) {
@@ -62,10 +57,11 @@ func (n *Node) join(plan *wire.Plan) error {
 		return fmt.Errorf("gossip the cluster: %w", err)
 	}
 	firstStart := !n.dir.State().Started
-	if err := cl.reconciler.Resume(); err != nil {
+	if n.diskless() {
+		n.hintLiveReplicas(cl)
+	} else if err := cl.reconciler.Resume(); err != nil {
 		return err
-	}
-	if firstStart {
+	} else if firstStart {
 		n.bootstrap.AwaitPeers(n.rt.Ctx, plan)
 	}
 
@@ -75,9 +71,36 @@ func (n *Node) join(plan *wire.Plan) error {
 	n.life.state = max(n.life.state, StateRunning)
 	n.life.mu.Unlock()
 	close(n.bootstrapped)
-	n.startClusterTasks(cl, log)
+	if n.guest() {
+		n.startGuestTasks(cl)
+	} else {
+		n.startClusterTasks(cl)
+	}
+	if !n.diskless() {
+		n.startDiskTasks(cl, log)
+	}
 	n.rt.Log.Info("belongs to cluster", "cluster", plan.GetCluster(), "node", n.ID(), "incarnation", n.rt.ID.Incarnation)
 	return nil
+}
+
+// openRaft sets n.raft and returns its log. A node without a directory has neither.
+func (n *Node) openRaft(cl *cluster) (*raftlog.Log, error) {
+	if n.diskless() {
+		return nil, nil
+	}
+	if err := n.store.Bind(cl.Plan.GetCluster()); err != nil {
+		return nil, err
+	}
+	log := raftlog.New(raftlog.Config{DB: n.store.DB, Guard: n.store.Guard, Fail: n.fail})
+	host, err := cl.shards.OpenRaft(n.raftConfig(cl.Plan), log)
+	if err != nil {
+		return nil, err
+	}
+	n.raft = host
+	if n.rt.Env.RaftFS == nil { // Otherwise the files are on another file system.
+		n.dir.Pin(n.dir.RaftPath())
+	}
+	return log, nil
 }
 
 func (n *Node) raftConfig(plan *wire.Plan) raft.Config {
@@ -104,35 +127,38 @@ func (n *Node) raftConfig(plan *wire.Plan) raft.Config {
 
 // startClusterTasks starts the goroutines that run this node's part of the cluster. All of them
 // stop when the node's context ends.
-func (n *Node) startClusterTasks(cl *cluster, log *raftlog.Log) {
+func (n *Node) startClusterTasks(cl *cluster) {
 	cl.shards.Run()
-	start := func(f func(context.Context)) { n.rt.Tasks.Go(func() { f(n.rt.Ctx) }) }
-	start(cl.renewer.Run)
-	start(n.net.fitness.Run)
-	start(func(ctx context.Context) {
+	n.start(cl.renewer.Run)
+	n.start(n.net.fitness.Run)
+	n.start(func(ctx context.Context) {
 		cl.balancer.Run(ctx, func(ctx context.Context) {
 			cl.WarnForeign()
 			cl.reconciler.UpdateFormat(ctx)
 		})
 	})
-	start(func(ctx context.Context) { n.store.WatchStalls(ctx, n.onStall) })
-	start(func(ctx context.Context) {
+	n.start(cl.FollowLayout)
+	n.start(n.logOwners)
+	n.start(n.followJobHold)
+	n.start(n.noteReplicas)
+	n.start(n.stopWhenRemoved)
+	n.start(cl.PollLayout)
+}
+
+// startDiskTasks starts the goroutines that only a node with a directory needs.
+func (n *Node) startDiskTasks(cl *cluster, log *raftlog.Log) {
+	n.start(func(ctx context.Context) { n.store.WatchStalls(ctx, n.onStall) })
+	n.start(func(ctx context.Context) {
 		n.store.WatchSpace(ctx, disk.SpaceHooks{Checked: n.onSpaceChecked, Compact: cl.shards.CompactLogs})
 	})
-	start(func(ctx context.Context) { n.store.ReclaimLogSpace(ctx, log) })
-	start(func(ctx context.Context) { n.peers.RememberAddresses(ctx, cl.Plan.GetCluster(), cl.Nodes) })
-	start(cl.FollowLayout)
-	start(n.logOwners)
-	start(cl.backups.Run)
-	start(n.followJobHold)
-	start(n.noteReplicas)
-	start(n.stopWhenRemoved)
-	start(cl.PollLayout)
-	start(cl.reconciler.Run)
+	n.start(func(ctx context.Context) { n.store.ReclaimLogSpace(ctx, log) })
+	n.start(func(ctx context.Context) { n.peers.RememberAddresses(ctx, cl.Plan.GetCluster(), cl.Nodes) })
+	n.start(cl.backups.Run)
+	n.start(cl.reconciler.Run)
 	if n.dir.Dead(n.rt.ID.Incarnation - 1) {
 		// Each shard has its own goroutine, so a shard without an owner delays no other.
 		for _, g := range cl.parts {
-			start(func(ctx context.Context) { g.sessions.EndFormer(ctx, n.dir.FirstOnBoot()) })
+			n.start(func(ctx context.Context) { g.sessions.EndFormer(ctx, n.dir.FirstOnBoot()) })
 		}
 	}
 }

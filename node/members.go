@@ -9,6 +9,7 @@ import (
 
 	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/fitness"
+	"github.com/oarlock/oarlock/node/internal/peer"
 )
 
 // A MemberState is the state of a node according to gossip. It is advisory: only a shard's log ends
@@ -97,6 +98,9 @@ func (n *Node) memberOf(id string) Member {
 	}
 	if m, ok := n.peers.Gossip.Member(id); ok {
 		return n.member(m)
+	}
+	if name := peer.GuestName(id); name != "" { // A guest appears only while it has a session.
+		return Member{ID: id, Name: name, State: MemberAlive}
 	}
 	return Member{ID: id, State: MemberFailed, Agreed: n.inShardMap(id)}
 }

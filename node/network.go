@@ -88,7 +88,7 @@ func (n *Node) openNetwork(ctx context.Context) error {
 // openGossip starts gossip with this node's record.
 func (n *Node) openGossip(probeTimeout time.Duration) (err error) {
 	self := membership.Record{
-		ID:          n.ID(),
+		ID:          n.dir.State().ID,
 		Name:        n.cfg.Name,
 		Addr:        n.net.transport.Addr(),
 		Zone:        n.cfg.Zone,
@@ -98,7 +98,7 @@ func (n *Node) openGossip(probeTimeout time.Duration) (err error) {
 		MinVersion:  base.MinFormat,
 		MaxVersion:  n.dir.OfferedFormat(n.rt),
 		NoReplicas:  n.cfg.NoReplicas,
-		Ephemeral:   n.cfg.Ephemeral,
+		Ephemeral:   n.cfg.Ephemeral || n.diskless(),
 		Weight:      uint32(n.cfg.Weight),
 		Security:    n.cfg.security().Phase(),
 	}
@@ -118,6 +118,8 @@ func (n *Node) openGossip(probeTimeout time.Duration) (err error) {
 		Logger:        n.rt.Log.Named("gossip"),
 		ProbeTimeout:  probeTimeout,
 		ProbeInterval: 2 * probeTimeout,
+		Retention:     n.memberRetention,
+		Observer:      n.guest(),
 		OnPing: func(id string, rtt time.Duration) {
 			n.net.fitness.Pinged(rtt)
 			n.rt.Observers.Ping(id, rtt)

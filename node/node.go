@@ -57,7 +57,7 @@ type Node struct {
 
 	rateLimits *ratelimit.Service // set by Open
 
-	raft         *raft.Host              // nil until the node joins a cluster
+	raft         *raft.Host              // nil until the node joins a cluster, and without a directory
 	cluster      atomic.Pointer[cluster] // nil until the node belongs to a cluster
 	bootstrapped chan struct{}           // closed when cluster is set
 }
@@ -97,19 +97,23 @@ func Open(ctx context.Context, c Config) (*Node, error) {
 	}
 	n.rt.Tasks.Go(n.rt.LogRepeats)
 	n.rt.Tasks.Go(n.bootstrapAndJoin)
-	// These three stop with the node.
-	n.rt.Tasks.Go(func() { n.store.WatchPresence(n.rt.Ctx) })
-	n.rt.Tasks.Go(func() { n.bootstrap.LogProblems(n.rt.Ctx, n.isolated) })
-	n.rt.Tasks.Go(func() { n.logMembers(n.rt.Ctx) })
-	// Stops with the node.
-	n.rt.Tasks.Go(func() { n.announceProblems(n.rt.Ctx, c.TLS != nil && c.TLS.CertFile != "") })
-	// Stops after the lookup or when the node stops.
-	n.rt.Tasks.Go(func() { n.checkAdvertised(n.rt.Ctx) })
+	if !n.diskless() {
+		n.start(n.store.WatchPresence)
+	}
+	if !n.guest() {
+		n.start(func(ctx context.Context) { n.bootstrap.LogProblems(ctx, n.isolated) })
+		n.start(n.logMembers)
+		n.start(func(ctx context.Context) { n.announceProblems(ctx, c.TLS != nil && c.TLS.CertFile != "") })
+		n.start(n.checkAdvertised)
+	}
 	if e.Inspect != nil {
 		e.Inspect(inspector{n})
 	}
 	return n, nil
 }
+
+// start runs f in a goroutine that stops with the node, or earlier.
+func (n *Node) start(f func(context.Context)) { n.rt.Tasks.Go(func() { f(n.rt.Ctx) }) }
 
 func (n *Node) open(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
@@ -119,6 +123,34 @@ func (n *Node) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if n.diskless() {
+		err = n.openInMemory()
+	} else {
+		err = n.openDisk()
+	}
+	if err != nil {
+		return err
+	}
+	if err := n.openNetwork(ctx); err != nil {
+		return err
+	}
+	// Printing a Node shows its fields, and fmt calls no methods of unexported ones.
+	n.cfg.Secret, n.cfg.OldSecrets, n.cfg.TLS = nil, nil, nil
+	if _, err := n.Answer(problemsTopic, n.answerProblems); err != nil {
+		return err
+	}
+	n.rateLimits = ratelimit.New(n.rt, n.peers, n.bootstrapped)
+	n.bootstrap = bootstrap.New(n.rt, n.dir, n.peers)
+	n.calls = call.NewService(n.rt, n.peers, shardCalls{n})
+	n.workers = worker.NewRegistry(n.rt, n.peers)
+	if !n.guest() {
+		n.net.server = rpc.Serve(n.net.transport, n.serve, n.rpcOptions())
+	}
+	return nil
+}
+
+// openDisk opens the data directory and the database.
+func (n *Node) openDisk() (err error) {
 	if n.dir, err = datadir.Open(n.rt.Env, n.cfg.Dir, n.rt.MaxFormat()); err != nil {
 		return err
 	}
@@ -141,24 +173,25 @@ func (n *Node) open(ctx context.Context) error {
 		return err
 	}
 	n.store.Guard.SimulateSyncs(n.rt.Env.AwaitSync)
-	if err := n.openNetwork(ctx); err != nil {
+	return nil
+}
+
+// openInMemory gives a client without a directory its identity. Its store is never opened.
+func (n *Node) openInMemory() (err error) {
+	if n.dir, err = datadir.InMemory(n.rt.MaxFormat()); err != nil {
 		return err
 	}
-	// Printing a Node shows its fields, and fmt calls no methods of unexported ones.
-	n.cfg.Secret, n.cfg.OldSecrets, n.cfg.TLS = nil, nil, nil
-	if _, err := n.Answer(problemsTopic, n.answerProblems); err != nil {
-		return err
+	st := n.dir.State()
+	n.rt.ID = owner.ID{Node: st.ID, Incarnation: st.Incarnation}
+	if n.guest() {
+		n.rt.ID.Node = peer.GuestID(n.rt.Env.Guest, st.ID)
 	}
-	n.rateLimits = ratelimit.New(n.rt, n.peers, n.bootstrapped)
-	n.bootstrap = bootstrap.New(n.rt, n.dir, n.peers)
-	n.calls = call.NewService(n.rt, n.peers, shardCalls{n})
-	n.workers = worker.NewRegistry(n.rt, n.peers)
-	n.net.server = rpc.Serve(n.net.transport, n.serve, n.rpcOptions())
+	n.store = disk.New(n.rt, n.dir)
 	return nil
 }
 
 // ID returns the node's UUID. The UUID is generated when the node first starts in an empty
-// directory, and it never changes.
+// directory, and it never changes. A node without a directory has a new UUID at each start.
 func (n *Node) ID() string { return n.rt.ID.Node }
 
 // Name returns [Config.Name].

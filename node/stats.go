@@ -129,8 +129,10 @@ func (n *Node) Stats() Stats {
 		WatchWakeups:       c.Wakeups.Load(),
 		SessionStats:       sessionStats(&c.Sessions),
 	}
-	syncs := n.store.Guard.Syncs()
-	s.DiskStats = DiskStats{Syncs: syncs.Count, SyncTime: syncs.Total, LongestSync: syncs.Longest, DiskStalls: c.DiskStalls.Load()}
+	if !n.diskless() {
+		syncs := n.store.Guard.Syncs()
+		s.DiskStats = DiskStats{Syncs: syncs.Count, SyncTime: syncs.Total, LongestSync: syncs.Longest, DiskStalls: c.DiskStalls.Load()}
+	}
 	if t, ok := n.net.transport.(interface{ Stats() transport.Stats }); ok {
 		ts := t.Stats()
 		s.ConnectionsRefused, s.HandshakesFailed, s.PacketsRefused = ts.Refused, ts.FailedHandshakes, ts.RefusedPackets

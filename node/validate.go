@@ -56,8 +56,8 @@ func (c Config) validateNames(p *configErrors) {
 	if len(c.Zone) > maxName || !printable(c.Zone) {
 		p.add("Zone", strconv.Quote(c.Zone), fmt.Sprintf("use at most %d printable bytes", maxName))
 	}
-	if c.Dir == "" {
-		p.add("Dir", `""`, "use a directory on a local disk")
+	if c.Dir == "" && !c.NoReplicas {
+		p.add("Dir", `""`, "use a directory on a local disk; only a node with NoReplicas needs none")
 	}
 	c.validateSecurity(p)
 }

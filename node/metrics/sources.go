@@ -54,7 +54,7 @@ func diskSource() *source {
 	)
 	read := func(_ context.Context, n *node.Node) ([]prometheus.Metric, error) {
 		u, err := n.DiskUsage()
-		if err != nil {
+		if err != nil || u == (node.DiskUsage{}) { // A node without a directory has no such series.
 			return nil, err
 		}
 		return []prometheus.Metric{database.sample(float64(u.Database)), free.sample(float64(u.Free)), total.sample(float64(u.Total))}, nil

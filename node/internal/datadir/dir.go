@@ -110,6 +110,12 @@ func Open(e *env.Env, typed string, maxFormat uint32) (*Dir, error) {
 	return d, nil
 }
 
+// InMemory returns the directory of a client without Config.Dir. It has a new identity, and is lost
+// with the process.
+func InMemory(maxFormat uint32) (*Dir, error) {
+	return Open(&env.Env{FS: vfs.NewMem()}, "/memory", maxFormat)
+}
+
 func (d *Dir) beginIncarnation(e *env.Env, maxFormat uint32) error {
 	if err := d.checkRestored(); err != nil {
 		return err

@@ -79,7 +79,8 @@ type OwnerInspector interface {
 
 // A ClientInspector reaches a node's sessions, grants and watches.
 type ClientInspector interface {
-	// Sessions returns the sessions that the node holds or held a moment ago.
+	// Sessions returns the sessions that the node holds or held a moment ago. The commands lock and
+	// once derive the deadline of their watchdog from it.
 	Sessions() []Session
 	// SessionContexts counts the contexts attached to the implicit session with the shard.
 	SessionContexts(shard int) int

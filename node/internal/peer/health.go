@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -11,10 +12,10 @@ import (
 // it receives missing replicas, and a process this old has heard of every live node.
 const Proven = 5 * time.Second
 
-// Name returns the name of a node, or "" if gossip does not know the node.
+// Name returns the name of a node or a guest, or "" if gossip does not know the node.
 func (c *Client) Name(id string) string {
 	m, _ := c.Gossip.Member(id)
-	return m.Name
+	return cmp.Or(m.Name, GuestName(id))
 }
 
 // Alive reports whether gossip sees the node as alive and its disk is not stalled.
