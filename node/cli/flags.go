@@ -1,9 +1,11 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -14,7 +16,7 @@ import (
 // "--shard 010", as a loop over seq -w produces it, would be octal and select shard 8.
 func readDecimals(cmd *cobra.Command) {
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		if kind := f.Value.Type(); kind == "int" || kind == "uint64" {
+		if kind := f.Value.Type(); strings.HasPrefix(strings.TrimPrefix(kind, "u"), "int") {
 			f.Value = decimal{f.Value}
 		}
 	})
@@ -27,7 +29,8 @@ type decimal struct{ pflag.Value }
 
 func (d decimal) Set(s string) error {
 	if d.Value.Set(regexp.MustCompile(`^0+(\d)`).ReplaceAllString(s, "$1")) != nil {
-		return errors.New("give a whole number that is not negative and fits in 64 bits")
+		bits := cmp.Or(strings.TrimLeft(d.Type(), "uint"), "64")
+		return fmt.Errorf("give a whole number that is not negative and fits in %s bits", bits)
 	}
 	return nil
 }

@@ -20,7 +20,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/printable"
 )
 
-// The exit codes that ExitCode returns.
+// The exit codes that ExitCode returns. The commands lock and once have their own; see docs/cli.md.
 const (
 	ExitOK          = 0
 	ExitError       = 1 // the command failed, or was used wrongly
@@ -85,10 +85,11 @@ To try the commands, start a local cluster with the dev command.`
 		a.eventsCommand(), a.drainCommand(), a.removeCommand())
 	section("Work", a.locksCommand(), a.leaderCommand(), affectedByHold(a.jobsCommand()), a.poolsCommand(),
 		affectedByHold(a.cronCommand()), a.servicesCommand())
+	section("Scripts", a.lockCommand(), a.onceCommand())
 	section("Records", a.getCommand(), a.putCommand(), a.deleteCommand(), a.listCommand(), a.watchCommand())
 	section("Backups", a.backupCommand(), a.inspectCommand(), a.salvageCommand(), a.restoreCommand(),
 		affectedByHold(a.exportCommand()), affectedByHold(a.importCommand()))
-	section("Setup", a.devCommand(), a.keygenCommand(), a.forgetPlanCommand(), a.versionCommand())
+	section("Setup", a.serveCommand(), a.devCommand(), a.keygenCommand(), a.forgetPlanCommand(), a.versionCommand())
 	a.addVersionFlag(root)
 	readDecimals(root)
 	explainDashes(root)
@@ -98,9 +99,12 @@ To try the commands, start a local cluster with the dev command.`
 // ExitCode returns the process's exit code for the error of a command.
 func ExitCode(err error) int {
 	var verdict *verdictError
+	var exit *exitError
 	switch {
 	case err == nil:
 		return ExitOK
+	case errors.As(err, &exit):
+		return exit.code
 	case errors.As(err, &verdict) && verdict.verdict == node.VerdictDegraded:
 		return ExitDegraded
 	case errors.As(err, &verdict):

@@ -1,0 +1,77 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/bootstrap"
+	"github.com/oarlock/oarlock/node/internal/env"
+)
+
+// A guest is the node of lock and once. See env.Env.Guest.
+type guest struct {
+	*node.Node
+	clock env.Clock
+}
+
+func openGuest(ctx context.Context, c node.Config) (*guest, error) {
+	if strings.Trim(strings.Join(c.Join, ""), ", ") == "" {
+		return nil, errors.New("no cluster is selected: set OARLOCK_JOIN or --join to the cluster port of a node")
+	}
+	// No node ever connects to a guest, so its port stays on loopback.
+	c.Name, c.NoReplicas, c.Bind = "guest", true, "127.0.0.1:0"
+	if c.Insecure || c.Secret != nil || c.TLS != nil {
+		c.Advertise = "guest.invalid:0"
+	} else if slices.ContainsFunc(seedAddresses(c.Join), isRemoteIP) {
+		return nil, errors.New("--join names another machine: give --secret-file, or --insecure for a cluster without a secret")
+	}
+	e, err := env.System()
+	if err != nil {
+		return nil, err
+	}
+	e.Guest = fmt.Sprintf("%s[%d]", hostName(), os.Getpid())
+	n, err := node.Open(env.With(ctx, e), c)
+	if err != nil {
+		e.Clock.Close()
+		return nil, err
+	}
+	return &guest{n, e.Clock}, nil
+}
+
+func isRemoteIP(addr string) bool {
+	host, _, _ := net.SplitHostPort(addr)
+	return net.ParseIP(host) != nil && !bootstrap.IsLoopback(host)
+}
+
+// remaining returns for how long the cluster is certain to keep a session.
+func (g *guest) remaining(s *node.Session) time.Duration {
+	for _, x := range env.InspectorOf(g.Node).Sessions() {
+		if node.Token(x.Token) == s.Token() {
+			return x.Renewed + x.TTL - g.clock.Now()
+		}
+	}
+	return -time.Hour // The session has ended at some time in the past.
+}
+
+// unreachable explains why no session could be opened in time.
+func (g *guest) unreachable(after time.Duration, err error) error {
+	status := g.Status()
+	if status.Cluster != "" {
+		return fmt.Errorf("the shard's owner did not answer within %v: %w", after, err)
+	}
+	err = fmt.Errorf("found no cluster within %v", after)
+	for _, s := range status.SeedErrors {
+		err = fmt.Errorf("%w\n--join %s: %s", err, s.Addr, s.Err)
+	}
+	if len(status.Members) > 1 {
+		err = fmt.Errorf("%w\nthe nodes have not formed a cluster yet, or cannot be reached at the addresses that they advertise", err)
+	}
+	return err
+}

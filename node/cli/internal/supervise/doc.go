@@ -1,0 +1,14 @@
+// Package supervise runs a command for no longer than a lease allows.
+//
+// Three processes take part, each in a process group of its own:
+//
+//	holder      this program, which renews the lease
+//	└ watchdog  this program again, which never reaches its main function
+//	  └ command with all the processes that it starts
+//
+// The holder keeps sending the lease's deadline to the watchdog. When the deadline passes or the
+// holder's socket closes, the watchdog sends SIGTERM to the command's group, and later SIGKILL. So
+// the command ends in time even if the holder is stopped or killed. If the watchdog dies instead,
+// the holder kills the group. The watchdog is the command's parent, so no command ever runs without
+// it. It writes to no stream, because a full pipe or a paused terminal would block it.
+package supervise

@@ -1,0 +1,117 @@
+//go:build unix
+
+package supervise
+
+import (
+	"os"
+	"os/signal"
+	"syscall"
+
+	"github.com/mattn/go-isatty"
+	"golang.org/x/sys/unix"
+)
+
+// A job makes the process groups of the holder and the command look like one job to a shell.
+//
+// Only one group can be in the foreground of a terminal. A command that was typed at a prompt gets
+// the terminal at once. In a script or a pipeline, other processes of the holder's group may need
+// it, so the command gets it only when the system stops the command for using it.
+type job struct {
+	send   func(report)
+	tty    int // the controlling terminal, or -1
+	holder int // the holder's process group
+	group  int // the command's process group, which is also the ID of its first process
+
+	wantsTerminal bool
+	suspending    bool // SIGTSTP was passed on
+	interrupted   bool // SIGINT was passed on
+}
+
+func newJob(send func(report)) *job {
+	j := &job{send: send, tty: -1}
+	j.holder, _ = unix.Getpgid(os.Getppid())
+	if fd, err := unix.Open("/dev/tty", unix.O_RDWR|unix.O_CLOEXEC|unix.O_NONBLOCK, 0); err == nil {
+		j.tty = fd
+	}
+	return j
+}
+
+// attributes returns those with which to start the command.
+func (j *job) attributes() *syscall.SysProcAttr {
+	if j.holder == os.Getppid() && isatty.IsTerminal(0) && isatty.IsTerminal(1) && j.inForeground(j.holder) {
+		j.wantsTerminal = true
+	}
+	a := commandAttributes()
+	if j.wantsTerminal {
+		a.Foreground, a.Ctty = true, j.tty
+	}
+	return a
+}
+
+// started records the command's first process, which is nil if the start failed.
+func (j *job) started(p *os.Process) {
+	// This lets a background process choose the foreground group. The command must not inherit it.
+	signal.Ignore(unix.SIGTTOU)
+	if p != nil {
+		j.group = p.Pid
+	} else if j.wantsTerminal {
+		_ = unix.IoctlSetPointerInt(j.tty, unix.TIOCSPGRP, j.holder)
+	}
+}
+
+func (j *job) signal(s syscall.Signal) error { return unix.Kill(-j.group, s) }
+
+// forward sends a signal to the command's group.
+func (j *job) forward(s syscall.Signal) {
+	switch s {
+	case unix.SIGCONT:
+		if j.suspending = false; j.wantsTerminal {
+			j.moveTerminal(j.holder, j.group)
+		}
+	case unix.SIGTSTP:
+		j.suspending = true
+	case unix.SIGINT:
+		j.interrupted = true
+	}
+	_ = j.signal(s)
+	if s == unix.SIGTERM || s == unix.SIGHUP || s == unix.SIGINT {
+		_ = j.signal(unix.SIGCONT) // A stopped process would not act on the signal.
+	}
+}
+
+// stopped handles a stop of the command. If job control caused it, the holder must stop too, or the
+// shell would never show its prompt.
+func (j *job) stopped(by syscall.Signal) {
+	session, _ := unix.Getsid(0)
+	switch {
+	case by == unix.SIGTTIN || by == unix.SIGTTOU:
+		if j.wantsTerminal = true; j.inForeground(j.holder) || j.inForeground(j.group) {
+			j.forward(unix.SIGCONT)
+		} else {
+			j.send(report{Raise: by, Job: true})
+		}
+	case !j.suspending && !j.inForeground(j.group): // A user or a debugger stopped only the command.
+	case j.holder == session: // There is no shell that could continue the holder.
+		j.forward(unix.SIGCONT)
+	default:
+		// The holder catches SIGTSTP, so that signal would not stop it.
+		j.send(report{Raise: unix.SIGSTOP, Job: j.moveTerminal(j.group, j.holder)})
+	}
+}
+
+// finish returns the terminal. If Ctrl-C reached only the command, a calling script gets it now.
+func (j *job) finish(code int) {
+	if j.moveTerminal(j.group, j.holder) && code == signalCode(unix.SIGINT) && !j.interrupted {
+		j.send(report{Raise: unix.SIGINT, Job: true})
+	}
+}
+
+func (j *job) inForeground(group int) bool {
+	foreground, err := unix.IoctlGetInt(j.tty, unix.TIOCGPGRP)
+	return err == nil && group > 0 && foreground == group
+}
+
+// moveTerminal reports whether the terminal belonged to one group and now belongs to the other.
+func (j *job) moveTerminal(from, to int) bool {
+	return j.inForeground(from) && unix.IoctlSetPointerInt(j.tty, unix.TIOCSPGRP, to) == nil
+}

@@ -1,0 +1,155 @@
+//go:build unix
+
+package supervise
+
+import (
+	"cmp"
+	"encoding/gob"
+	"errors"
+	"os"
+	"os/exec"
+	"os/signal"
+	"strconv"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// linger is how long the other processes of the group may outlive the command before they get
+// SIGTERM. A filter such as tee needs a moment to write the last output.
+const linger = time.Second
+
+// The watchdog takes the process over during initialization. A program that embeds the commands may
+// do anything in its main function, and may mount them under any name.
+func init() {
+	if len(os.Args) != 2 || os.Args[0] != watchdogName {
+		return
+	}
+	if fd, err := strconv.Atoi(os.Args[1]); err == nil {
+		unix.CloseOnExec(fd)
+		serve(os.NewFile(uintptr(fd), "holder"))
+	}
+	syscall.Exit(0)
+}
+
+// A watchdog supervises one command. All times are readings of sharedClock.
+type watchdog struct {
+	reports   *gob.Encoder
+	job       *job
+	killAfter time.Duration
+
+	deadline time.Duration // the end of the lease
+	exitedAt time.Duration // when the command's first process ended; zero while it runs
+	killAt   time.Duration // zero until the group has received SIGTERM
+	result   Result
+}
+
+// serve is the watchdog's main function. It returns when the holder and the command are gone.
+func serve(socket *os.File) {
+	notifyFatal(make(chan os.Signal, 1)) // A service manager signals all processes of a service.
+	children := make(chan os.Signal, 1)
+	signal.Notify(children, unix.SIGCHLD)
+	adoptOrphans()
+	w := &watchdog{reports: gob.NewEncoder(socket)}
+	w.job = newJob(w.send)
+	orders := receive[order](socket)
+	first := <-orders
+	if first.Start == nil {
+		return
+	}
+	w.deadline, w.killAfter = first.Deadline, first.Start.KillAfter
+	if first.Terminate || now() >= w.deadline {
+		w.send(report{Done: true, Result: Result{Terminated: true}})
+	} else if err := w.start(first.Start); err != nil {
+		errno, _ := errors.AsType[syscall.Errno](err)
+		w.send(report{Errno: cmp.Or(errno, unix.EINVAL)})
+	} else {
+		w.send(report{Group: w.job.group})
+		w.watch(orders, children)
+		w.job.finish(w.result.Code)
+		w.send(report{Done: true, Result: w.result})
+	}
+	for range orders { // Closing the socket with unread orders could discard the last report.
+	}
+}
+
+// send ignores errors, because a dead holder also closes the channel of orders.
+func (w *watchdog) send(r report) { _ = w.reports.Encode(r) }
+
+func (w *watchdog) start(c *Command) error {
+	command := func(path string, args []string) *exec.Cmd {
+		return &exec.Cmd{
+			Path: path, Args: args, Env: append(os.Environ(), c.Env...),
+			Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, SysProcAttr: w.job.attributes(),
+		}
+	}
+	cmd := command(c.Path, c.Args)
+	err := cmd.Start()
+	if errors.Is(err, unix.ENOEXEC) { // Like a shell, run a script that has no #! line.
+		cmd = command("/bin/sh", append([]string{"sh", c.Path}, c.Args[1:]...))
+		err = cmd.Start()
+	}
+	w.job.started(cmd.Process)
+	return err
+}
+
+// watch returns when the command's group is empty.
+func (w *watchdog) watch(orders <-chan order, children <-chan os.Signal) {
+	ticker := time.NewTicker(tick)
+	defer ticker.Stop()
+	for terminate := false; ; {
+		select {
+		case o, ok := <-orders:
+			if !ok {
+				orders = nil
+			}
+			terminate, w.deadline = terminate || !ok || o.Terminate, max(w.deadline, o.Deadline)
+			if o.Signal != 0 {
+				w.job.forward(o.Signal)
+			}
+		case <-children:
+		case <-ticker.C:
+		}
+		w.reap()
+		if w.exitedAt != 0 && errors.Is(w.job.signal(0), unix.ESRCH) {
+			return
+		}
+		w.enforce(terminate)
+	}
+}
+
+// reap collects the children that have exited or stopped.
+func (w *watchdog) reap() {
+	for {
+		var status unix.WaitStatus
+		switch pid, _ := unix.Wait4(-1, &status, unix.WNOHANG|unix.WUNTRACED, nil); {
+		case pid <= 0:
+			return
+		case pid != w.job.group:
+		case status.Exited():
+			w.exitedAt, w.result.Code = now(), status.ExitStatus()
+		case status.Signaled():
+			w.exitedAt, w.result.Code = now(), signalCode(status.Signal())
+		case w.killAt == 0:
+			w.job.stopped(status.StopSignal())
+		}
+	}
+}
+
+// enforce sends SIGTERM and SIGKILL when they are due.
+func (w *watchdog) enforce(terminate bool) {
+	t, running := now(), w.exitedAt == 0
+	if w.killAt == 0 && (terminate || t >= w.deadline || !running && t >= w.exitedAt+linger) {
+		// The lock-delay counts from the deadline, even if this process noticed it late.
+		w.killAt = min(t, w.deadline) + w.killAfter
+		w.result.Terminated, w.result.Leftovers = running, !running
+		w.job.forward(unix.SIGTERM)
+	}
+	if w.killAt != 0 && t >= w.killAt {
+		_ = w.job.signal(unix.SIGKILL)
+		if running { // The first process may have moved to another group.
+			_ = unix.Kill(w.job.group, unix.SIGKILL)
+		}
+	}
+}
