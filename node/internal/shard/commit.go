@@ -11,6 +11,7 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/commit"
+	"github.com/oarlock/oarlock/node/internal/entitykey"
 	"github.com/oarlock/oarlock/node/internal/owner"
 	"github.com/oarlock/oarlock/node/internal/raft"
 )
@@ -70,12 +71,16 @@ func (o *Ownership) LacksSpaceFor(op *fsmpb.Op) bool {
 }
 
 // growsRecords reports whether op may add records of the application or make them larger. The
-// library's own records are small, and existing work stops if they cannot be written.
+// library's own records are small, and existing work stops if they cannot be written. The records of
+// entities belong to the application.
 func growsRecords(op *fsmpb.Op) bool {
 	grows := func(keys ...[]byte) bool {
 		return slices.ContainsFunc(keys, func(key []byte) bool { return len(key) > 0 && !bytes.HasPrefix(key, []byte("oarlock/")) })
 	}
-	inTxn := func(x *fsmpb.TxnOp) bool { return grows(x.GetPut().GetKey(), x.GetAdd().GetKey()) }
+	inTxn := func(x *fsmpb.TxnOp) bool {
+		put := x.GetPut()
+		return grows(put.GetKey(), x.GetAdd().GetKey()) || entitykey.IsData(put.GetKey(), put.GetTtl() > 0)
+	}
 	return grows(op.GetPut().GetKey(), op.GetCompareAndSwap().GetKey(), op.GetAdd().GetKey()) ||
 		slices.ContainsFunc(op.GetTxn().GetThen(), inTxn) || slices.ContainsFunc(op.GetTxn().GetElse(), inTxn)
 }

@@ -1,0 +1,241 @@
+package entity
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
+	"github.com/oarlock/oarlock/node/internal/syncx"
+)
+
+// A batch with this many separate results, or bytes of them, takes no more calls. Its transaction
+// then stays within the limits of node.Txn.
+const (
+	maxBatchResults = 100
+	maxBatchBytes   = 200 << 10
+)
+
+// An activation is an entity's record in memory, from its load until a write fails or the tenure
+// ends. Handlers change the record in turn without waiting for its write. Each handler then joins
+// the open batch, and its answer waits for that batch. Batches commit one at a time, and a failed
+// batch fails the next one too.
+type activation struct {
+	t      *tenure
+	cell   *cell
+	stored committed // used only by the writer
+
+	mu        sync.Mutex // guards the fields below
+	record    *pb.Record
+	open      *batch
+	writing   *batch // not nil while the writer runs
+	unsettled bool   // a write of that batch had an unknown outcome
+	failed    bool
+}
+
+// committed describes an entity's records in the shard.
+type committed struct {
+	revision node.Revision
+	wake     int64 // the time of the entry in the alarm index, or 0
+	failing  int64 // the due time in the marker of a failing alarm, or 0
+}
+
+func committedOf(r *pb.Record, revision node.Revision) committed {
+	c := committed{revision: revision, wake: r.Wake}
+	if r.Alarm.GetFailures() > 0 {
+		c.failing = r.Alarm.Due
+	}
+	return c
+}
+
+// A batch is a group of answers that share a write, or a read if none of them changed the record.
+type batch struct {
+	dirty       bool
+	results     []node.Op // write the results that have records of their own
+	resultBytes int
+
+	done chan struct{} // closed once err is set
+	err  error
+}
+
+// activate returns the cell's activation once it can take another handler. The caller has the turn.
+func (t *tenure) activate(ctx context.Context, c *cell) (*activation, error) {
+	for a := c.active; a != nil && a.t == t; {
+		wait, failed := a.obstacle()
+		if failed {
+			break
+		} else if wait == nil {
+			return a, nil
+		}
+		select {
+		case <-wait.done:
+		case <-ctx.Done():
+			return nil, errors.New("the entity's previous write has not committed")
+		}
+	}
+	record := &pb.Record{}
+	revision, err := readStored(ctx, t.shard, t.keys.State(c.key), record)
+	if err != nil {
+		return nil, err
+	}
+	expireResults(record, t.id, t.clock())
+	c.active = &activation{t: t, cell: c, record: record, stored: committedOf(record, revision)}
+	return c.active, nil
+}
+
+// obstacle returns the batch for which the next handler must wait, if there is one.
+func (a *activation) obstacle() (wait *batch, failed bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.unsettled || a.open != nil && (len(a.open.results) >= maxBatchResults || a.open.resultBytes >= maxBatchBytes) {
+		wait = a.writing
+	}
+	return wait, a.failed
+}
+
+// newInvocation returns the input of the next handler, and the time of the alarm's index entry.
+func (a *activation) newInvocation() (inv *invocation, wake int64) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return &invocation{kind: a.t.name, key: a.cell.key, token: a.t.hold.Token(), state: a.record.State, alarm: a.record.Alarm}, a.record.Wake
+}
+
+// A change is what a handler does to the record and adds to its batch.
+type change func(*pb.Record, *batch)
+
+// join applies a change, which may be nil, and returns the batch that will commit or confirm it.
+func (a *activation) join(apply change) (*batch, error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.failed {
+		return nil, errStale
+	}
+	if a.open == nil {
+		a.open = &batch{done: make(chan struct{})}
+	}
+	b := a.open
+	if apply != nil {
+		b.dirty = true
+		apply(a.record, b)
+	}
+	if a.writing == nil {
+		a.writing = b
+		a.t.cache.retain(a.cell)
+		a.t.writers.Go(a.writeBatches) // Stops when no batch is left, or with the tenure.
+	}
+	return b, nil
+}
+
+func (a *activation) writeBatches() {
+	defer a.t.cache.release(a.cell)
+	for more := true; more; {
+		if ops, next := a.closeBatch(); ops != nil {
+			more = a.finishBatch(a.commit(ops, next))
+		} else {
+			more = a.finishBatch(a.confirm())
+		}
+	}
+}
+
+// closeBatch ends the open batch. It returns the batch's writes, if any, and what they will store.
+func (a *activation) closeBatch() (ops []node.Op, next committed) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	t, key, b := a.t, a.cell.key, a.open
+	if a.open = nil; !b.dirty {
+		return nil, next
+	}
+	expireResults(a.record, t.id, t.clock())
+	put := node.PutOp(t.keys.State(key), marshalStored(a.record), nil)
+	if a.record.State == nil {
+		put.Options.TTL = resultLifetime
+	}
+	ops, next = append([]node.Op{put}, b.results...), committedOf(a.record, 0)
+	if next.wake != a.stored.wake && a.stored.wake != 0 {
+		ops = append(ops, node.DeleteOp(t.schedule.entry(a.stored.wake, key)))
+	}
+	if next.wake != a.stored.wake && next.wake != 0 {
+		ops = append(ops, node.PutOp(t.schedule.entry(next.wake, key), nil, nil))
+	}
+	if next.failing != a.stored.failing && next.failing == 0 {
+		ops = append(ops, node.DeleteOp(t.keys.Failing(key)))
+	} else if next.failing != a.stored.failing {
+		ops = append(ops, node.PutOp(t.keys.Failing(key), marshalStored(&pb.Alarm{Due: next.failing}), nil))
+	}
+	return ops, next
+}
+
+// finishBatch releases the answers of the batch that was written, and reports whether another waits.
+func (a *activation) finishBatch(err error) (more bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.writing.err, a.failed, a.unsettled = err, err != nil, false
+	close(a.writing.done)
+	if a.failed && a.open != nil {
+		a.open.err = errors.New("an earlier write of the entity failed")
+		close(a.open.done)
+		a.open = nil
+	}
+	a.writing = a.open
+	return a.writing != nil
+}
+
+// commit writes a batch if the record is still the one that was loaded.
+//
+// After an unknown outcome it repeats the transaction, of which at most one copy can succeed. Once
+// the shard has answered, the revision or the hold has changed, so no copy can commit later.
+func (a *activation) commit(ops []node.Op, next committed) error {
+	t := a.t
+	txn := node.Txn{If: []node.Cond{node.ModIs(ops[0].Key, a.stored.revision)}, Then: ops}
+	for pause := time.Duration(0); ; {
+		result, err := t.shard.Txn(t.life, txn)
+		if err == nil && result.Succeeded {
+			next.revision = result.Revision
+			a.stored = next
+			t.schedule.notify(next.wake)
+			return nil
+		}
+		settled := err == nil || errors.Is(err, node.ErrFenced)
+		if err == nil {
+			err = errStale
+		}
+		if pause == 0 && !errors.Is(err, node.ErrUnknown) {
+			return err
+		}
+		a.mu.Lock()
+		a.unsettled = true
+		a.mu.Unlock()
+		if pause = syncx.Backoff(pause, minCallPause, maxCallPause); settled || !syncx.Sleep(t.life, pause) {
+			t.schedule.notify(next.wake)
+			return fmt.Errorf("%w: %v", node.ErrUnknown, err)
+		}
+	}
+}
+
+// confirm asks the shard's owner whether the record is still current. A valid hold does not prove
+// that, because a forced release does not wait for the holder.
+func (a *activation) confirm() error {
+	r, err := a.t.shard.Get(a.t.life, a.t.keys.State(a.cell.key))
+	if err != nil && !isAbsent(err) {
+		return err
+	} else if r.Mod != a.stored.revision {
+		return errStale
+	}
+	return nil
+}
+
+// memory estimates the bytes that the record takes. The cell must have no users.
+func (a *activation) memory() int {
+	if a == nil {
+		return 0
+	}
+	const perMessage = 200
+	size := a.record.SizeVT() * 9 / 8 // Allocations are rounded up.
+	for _, c := range a.record.Callers {
+		size += perMessage * (1 + len(c.Lanes))
+	}
+	return size
+}

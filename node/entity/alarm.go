@@ -1,0 +1,143 @@
+package entity
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math/rand/v2"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/call"
+	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
+	delivery "github.com/oarlock/oarlock/node/internal/call"
+	"github.com/oarlock/oarlock/node/internal/entitykey"
+)
+
+const (
+	minAlarmBackoff = time.Second
+	maxAlarmBackoff = 5 * time.Minute
+	// maxAlarmError is the length to which the stored error of an alarm is cut.
+	maxAlarmError = 512
+)
+
+// setAlarm replaces a record's alarm, and makes sure that its index entry is not too late.
+//
+// Postponing an alarm leaves the entry where it is, so a timeout that every call renews costs no
+// writes to the index. The entry moves when its time comes. A new entry is never in the past, so an
+// entity that keeps setting old alarms queues behind the others.
+func setAlarm(r *pb.Record, alarm *pb.Alarm) {
+	if alarm == r.Alarm {
+		return
+	}
+	if r.Alarm = alarm; alarm == nil {
+		r.Wake = 0
+	} else if wake := max(alarm.Due, time.Now().UnixNano()); r.Wake == 0 || wake < r.Wake {
+		r.Wake = wake
+	}
+}
+
+// fire deals with an entry of the alarm index. After an error, the entry may still be there.
+func (t *tenure) fire(ctx context.Context, w entitykey.Wake) error {
+	var obsolete, ran bool
+	var undecodable, failed error
+	err := t.execute(ctx, w.Key, func(a *activation) (change, error) {
+		inv, wake := a.newInvocation()
+		if obsolete = wake != w.At || inv.alarm == nil; obsolete {
+			return nil, nil
+		}
+		if due := inv.alarm.Due; due > time.Now().UnixNano() {
+			return func(r *pb.Record, _ *batch) { r.Wake = due }, nil
+		}
+		if err := a.awaitCommitted(); err != nil { // The alarm itself may not have committed yet.
+			return nil, err
+		}
+		switch failed = t.runAlarm(ctx, inv); {
+		case !inv.started:
+			undecodable = failed
+			return nil, nil
+		case t.interrupted(ctx, failed):
+			return nil, errInterrupted
+		}
+		ran = true
+		return alarmOutcome(inv, failed), nil
+	})
+	switch {
+	case err != nil || undecodable != nil:
+		t.alarms.retried.Add(1)
+		return cmp.Or(err, undecodable)
+	case obsolete:
+		return t.removeOrphan(ctx, w)
+	case failed != nil:
+		t.alarms.failed.Add(1)
+		if !errors.Is(failed, call.ErrPanic) { // A panic was logged with its stack.
+			t.log.Warn("an entity's alarm failed and will be retried", "key", w.Key, "err", failed)
+		}
+	case ran:
+		t.alarms.ok.Add(1)
+	}
+	return nil
+}
+
+// awaitCommitted waits for the batches in progress, which end with the tenure at the latest.
+func (a *activation) awaitCommitted() error {
+	for {
+		a.mu.Lock()
+		b, failed := a.writing, a.failed
+		a.mu.Unlock()
+		if failed {
+			return errStale
+		} else if b == nil {
+			return nil
+		}
+		<-b.done
+	}
+}
+
+func (t *tenure) runAlarm(ctx context.Context, inv *invocation) error {
+	inv.firing, inv.alarm = inv.alarm, nil
+	h := t.onAlarm.Load()
+	if h == nil {
+		inv.started = true
+		return errors.New("the key's holder has not called OnAlarm")
+	}
+	ctx, cancel := context.WithTimeout(delivery.InForward(ctx, t.draining), t.opts.AlarmTimeout)
+	defer cancel()
+	_, err := t.invoke(ctx, *h, inv)
+	return err
+}
+
+// alarmOutcome returns the change that records an alarm's completion or its next attempt.
+func alarmOutcome(inv *invocation, err error) change {
+	if err == nil {
+		return func(r *pb.Record, _ *batch) {
+			r.State, r.Wake = inv.state, 0
+			setAlarm(r, inv.alarm)
+		}
+	}
+	alarm, text := inv.firing, err.Error()
+	pause := min(minAlarmBackoff<<min(alarm.Failures, 16), maxAlarmBackoff)
+	return func(r *pb.Record, _ *batch) {
+		r.Alarm = &pb.Alarm{Due: alarm.Due, Id: alarm.Id, Failures: alarm.Failures + 1, Error: []byte(text[:min(len(text), maxAlarmError)])}
+		r.Wake = time.Now().Add(pause - rand.N(pause/8)).UnixNano()
+	}
+}
+
+// removeOrphan deletes an index entry to which no record refers. Such an entry remains when an
+// operator has deleted or replaced an entity's record.
+func (t *tenure) removeOrphan(ctx context.Context, w entitykey.Wake) error {
+	entry, name, record := t.keys.Wake(w), t.keys.State(w.Key), &pb.Record{}
+	if _, err := t.shard.Get(ctx, entry); isAbsent(err) {
+		return nil
+	}
+	revision, err := readStored(ctx, t.shard, name, record)
+	if err != nil || record.Wake == w.At {
+		return err
+	}
+	txn := node.Txn{If: []node.Cond{node.ModIs(name, revision)}, Then: []node.Op{node.DeleteOp(entry)}}
+	if record.Alarm.GetFailures() == 0 {
+		txn.Then = append(txn.Then, node.DeleteOp(t.keys.Failing(w.Key)))
+	}
+	_, err = t.shard.Txn(ctx, txn)
+	return err
+}

@@ -1,0 +1,137 @@
+package entity
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	mathrand "math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/call"
+	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
+	"github.com/oarlock/oarlock/node/internal/syncx"
+)
+
+// The pauses before a call is sent again to a holder that could not complete it. Package call paces
+// the retries while there is no holder.
+const (
+	minCallPause = 4 * time.Millisecond
+	maxCallPause = time.Second
+)
+
+// call sends a request until it is answered, and returns the encoded result.
+func (k *kind) call(ctx context.Context, key string, q *pb.Request) (result []byte, err error) {
+	if q.Chain, err = chainTo(ctx, k.name, key); err != nil {
+		return nil, err
+	}
+	limit := maxCallTime
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		limit = min(limit, k.n.RequestTimeout())
+	}
+	if !ok || time.Until(deadline) > limit {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, limit)
+		defer cancel()
+	}
+	if q.IdempotencyKey == nil {
+		k.caller.begin(key, q)
+		defer k.caller.end(key, q)
+	}
+	reply, err := k.retry(ctx, key, q)
+	switch {
+	case err != nil && q.Uncertain && !errors.Is(err, node.ErrUnknown):
+		return nil, fmt.Errorf("%w: %w", node.ErrUnknown, err)
+	case err != nil:
+		return nil, err
+	case reply.Status == pb.Reply_FAILED:
+		return nil, errorOf(reply, k.opts.Errors)
+	}
+	return reply.Body, nil
+}
+
+// retry returns the handler's answer, or the reason why there is none. It sets q.Uncertain once an
+// attempt may have taken effect.
+func (k *kind) retry(ctx context.Context, key string, q *pb.Request) (*pb.Reply, error) {
+	for pause := time.Duration(0); ; {
+		body, _ := q.MarshalVT() // These messages always encode.
+		body, err := k.method.Call(ctx, k.target, key, body)
+		if _, ran := errors.AsType[*call.Error](err); err != nil && !ran {
+			return nil, err
+		}
+		reply := &pb.Reply{}
+		if err = errors.Join(err, reply.UnmarshalVT(body)); err != nil {
+			return nil, fmt.Errorf("%w: %v", node.ErrUnknown, err)
+		}
+		q.Uncertain = q.Uncertain || reply.Uncertain
+		switch reply.Status {
+		case pb.Reply_OK, pb.Reply_FAILED:
+			return reply, nil
+		case pb.Reply_REFUSED:
+			return nil, errorOf(reply, nil)
+		case pb.Reply_RETRY:
+		default:
+			q.Uncertain = true
+		}
+		if pause = syncx.Backoff(pause, minCallPause, maxCallPause); !syncx.Sleep(ctx, pause-mathrand.N(pause/2)) {
+			return nil, fmt.Errorf("%w: %w: %w", node.ErrNoQuorum, errorOf(reply, nil), context.Cause(ctx))
+		}
+	}
+}
+
+// A caller numbers the calls of one opened Kind, and tells the holder which results it no longer
+// needs. An entity's record thus has about one result for each call in progress, at any rate of calls.
+//
+// Calls to one key that overlap get different lanes, and a result replaces the previous result of its
+// lane. The floor removes the results of lanes that have fallen out of use.
+type caller struct {
+	id []byte
+
+	mu    sync.Mutex // guards the fields below
+	seq   uint64
+	lanes map[string][]uint64 // by key: the number of each lane's call, or 0 if the lane is free
+}
+
+func newCaller() *caller { return &caller{id: randomID(), lanes: map[string][]uint64{}} }
+
+// begin gives q its identity.
+func (c *caller) begin(key string, q *pb.Request) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.seq++
+	lanes := c.lanes[key]
+	lane := slices.Index(lanes, 0)
+	if lane < 0 {
+		lane, lanes = len(lanes), append(lanes, 0)
+	}
+	lanes[lane], c.lanes[key] = c.seq, lanes
+	q.Caller, q.Seq, q.Lane, q.Floor = c.id, c.seq, uint32(lane), c.seq
+	for _, seq := range lanes {
+		if seq != 0 {
+			q.Floor = min(q.Floor, seq)
+		}
+	}
+}
+
+func (c *caller) end(key string, q *pb.Request) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	lanes := c.lanes[key]
+	lanes[q.Lane] = 0
+	for len(lanes) > 0 && lanes[len(lanes)-1] == 0 {
+		lanes = lanes[:len(lanes)-1]
+	}
+	if c.lanes[key] = lanes; len(lanes) == 0 {
+		delete(c.lanes, key)
+	}
+}
+
+func randomID() []byte {
+	id := make([]byte, 16)
+	_, _ = rand.Read(id) // It never fails.
+	return id
+}

@@ -1,0 +1,141 @@
+package entity
+
+import (
+	"bytes"
+	"context"
+	"encoding/hex"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
+)
+
+// An Entity is one key's state and alarm during one run of a handler. Its changes commit if the
+// handler returns no error. It must not be used concurrently, or after the handler has returned.
+type Entity[S any] struct {
+	// State is the handler's own copy of the state, or the zero value for a new entity. Only what the
+	// codec encodes is kept, so with JSON the fields must be exported.
+	State S
+
+	inv *invocation
+}
+
+// A handler is an operation or an alarm handler, wrapped in the kind's encoding.
+type handler func(ctx context.Context, inv *invocation, request []byte) (result []byte, err error)
+
+// An invocation is the input and the output of a handler. The messages are replaced, never changed.
+type invocation struct {
+	key     string
+	token   node.Token
+	kind    string
+	request *pb.Request // nil for an alarm
+	firing  *pb.Alarm   // nil for a call
+
+	started bool // the request and the state were decoded
+	deleted bool
+	state   *pb.State
+	alarm   *pb.Alarm
+}
+
+// Key returns the entity's key.
+func (e *Entity[S]) Key() string { return e.inv.key }
+
+// Token returns the fencing token of the hold under which the handler runs. Every later holder of
+// the key has a larger token.
+func (e *Entity[S]) Token() node.Token { return e.inv.token }
+
+// CallID identifies the call or the alarm, in 32 hexadecimal digits. It is the same each time the
+// handler runs for that call or alarm, so it can be the idempotency key of an outside effect.
+func (e *Entity[S]) CallID() string {
+	if e.inv.firing != nil {
+		return hex.EncodeToString(e.inv.firing.Id)
+	}
+	return callID(e.inv.kind, e.inv.key, e.inv.request)
+}
+
+// Exists reports whether the entity was stored when the handler began. An entity is stored from the
+// first change of its state or alarm until [Entity.Delete].
+func (e *Entity[S]) Exists() bool { return e.inv.state != nil }
+
+// SetAlarm makes the handler of [Kind.OnAlarm] run once the holder's clock has reached t, which may
+// be in the past. An entity has one alarm, so SetAlarm replaces any other.
+func (e *Entity[S]) SetAlarm(t time.Time) {
+	// Sub saturates where UnixNano would overflow. The value zero stands for no alarm.
+	if due := min(max(int64(t.Sub(time.Unix(0, 0))), 1), math.MaxInt64-1); due != e.inv.alarm.GetDue() {
+		e.inv.alarm = &pb.Alarm{Due: due, Id: randomID()}
+	}
+}
+
+// CancelAlarm removes the alarm, if there is one.
+func (e *Entity[S]) CancelAlarm() { e.inv.alarm = nil }
+
+// Alarm returns the time of the alarm, if there is one. An alarm that is firing does not count.
+func (e *Entity[S]) Alarm() (t time.Time, ok bool) {
+	return timeOf(e.inv.alarm.GetDue()), e.inv.alarm != nil
+}
+
+// Firing returns the time for which the firing alarm was set, and how many of its attempts are on
+// record as failed. In a call, it returns zero values.
+func (e *Entity[S]) Firing() (due time.Time, failures int) {
+	return timeOf(e.inv.firing.GetDue()), int(e.inv.firing.GetFailures())
+}
+
+// Delete removes the state and the alarm when the handler returns, whatever else it does to them.
+// The next call finds a new entity. The results of earlier calls stay until they expire.
+func (e *Entity[S]) Delete() { e.inv.deleted = true }
+
+// withState runs fn on a copy of the state, and replaces inv.state if fn has changed the copy.
+func (k *Kind[S]) withState(inv *invocation, fn func(*Entity[S]) error) error {
+	e, codec := &Entity[S]{inv: inv}, k.kind.opts.Codec
+	if err := k.decodeState(inv.state, &e.State); err != nil {
+		return fmt.Errorf("%w: cannot decode the state: %v", node.ErrBadValue, err)
+	}
+	// The stored bytes do not serve for the comparison, because other code may have written them.
+	before, beforeErr := encode(codec, &e.State)
+	inv.started = true
+	if err := fn(e); err != nil {
+		return err
+	}
+	if inv.deleted {
+		inv.state, inv.alarm = nil, nil
+		return nil
+	}
+	after, err := encode(codec, &e.State)
+	if err != nil {
+		return fmt.Errorf("%w: cannot encode the state: %v", node.ErrBadValue, err)
+	}
+	if beforeErr == nil && bytes.Equal(before, after) && (inv.state != nil || inv.alarm == nil) {
+		return nil
+	}
+	if err := checkSize("state", len(after), MaxState); err != nil {
+		return err
+	}
+	if err := decode(codec, after, new(S)); err != nil { // Storing this state would fail the key for good.
+		return fmt.Errorf("%w: the new state cannot be decoded again: %v", node.ErrBadValue, err)
+	}
+	inv.state = &pb.State{Value: after, Version: k.kind.opts.Version}
+	return nil
+}
+
+func (k *Kind[S]) decodeState(stored *pb.State, state *S) (err error) {
+	switch version, upgrade := k.kind.opts.Version, k.upgrade.Load(); {
+	case stored == nil:
+		return nil
+	case stored.Version > version:
+		return fmt.Errorf("it has version %d, but Options.Version is %d on node %s", stored.Version, version, k.kind.n.Name())
+	case stored.Version < version && upgrade != nil:
+		*state, err = (*upgrade)(stored.Version, bytes.Clone(stored.Value))
+		return err
+	}
+	return decode(k.kind.opts.Codec, stored.Value, state)
+}
+
+// timeOf converts a stored time, in which zero stands for none.
+func timeOf(nanoseconds int64) time.Time {
+	if nanoseconds == 0 {
+		return time.Time{}
+	}
+	return time.Unix(0, nanoseconds)
+}

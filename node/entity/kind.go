@@ -1,0 +1,111 @@
+package entity
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/call"
+	"github.com/oarlock/oarlock/node/internal/entitykey"
+)
+
+// A Kind is one node's handle to a named set of entities whose state has the type S. It is safe for
+// concurrent use, and need not be closed. Open each kind once on a node, and share the handle.
+type Kind[S any] struct {
+	kind    *kind
+	upgrade atomic.Pointer[func(version uint32, stored []byte) (S, error)]
+}
+
+// kind is the part of a Kind that does not depend on the state's type.
+type kind struct {
+	n         *node.Node
+	name      string
+	opts      Options
+	placement placement
+	keys      entitykey.Space
+	log       hclog.Logger
+
+	target call.Target
+	method call.Method[[]byte, []byte] // carries all operations
+	caller *caller
+
+	operations sync.Map // from a name to its *operation
+	onAlarm    atomic.Pointer[handler]
+	alarms     counters
+}
+
+// Open returns the kind with the given name, which is 1 to 128 bytes of printable text without a
+// slash. It creates the kind if necessary. It waits for a quorum until ctx ends, and ctx bounds only
+// that wait.
+//
+// Open returns [ErrMismatch] if the kind exists with another [Options.Pool]. Its other errors are
+// those of node.Shard.Put, and it can be repeated after any of them.
+func Open[S any](ctx context.Context, n *node.Node, name string, opts *Options) (*Kind[S], error) {
+	k, err := open(ctx, n, name, cmp.Or(opts, &Options{}).withDefaults())
+	if err != nil {
+		return nil, fmt.Errorf("open entities %.128q: %w", name, err)
+	}
+	return &Kind[S]{kind: k}, nil
+}
+
+func open(ctx context.Context, n *node.Node, name string, o Options) (*kind, error) {
+	if err := checkKind(n, name); err != nil {
+		return nil, err
+	}
+	if err := o.validate(n); err != nil {
+		return nil, err
+	}
+	k := &kind{
+		n: n, name: name, opts: o, placement: placementOf(n, o.Pool), keys: entitykey.SpaceOf(name),
+		log: n.Logger().With("kind", name), target: n, caller: newCaller(),
+		method: call.Method[[]byte, []byte]{Name: topic(name), Idempotent: true, Codec: call.Bytes, Propagator: o.Propagator},
+	}
+	if o.Pool != nil {
+		k.target = o.Pool
+	}
+	return k, k.placement.establish(ctx, n, name)
+}
+
+// topic names a kind's method of package call, and its topic for node.Node.Ask.
+func topic(kind string) string { return "oarlock/entity/" + kind }
+
+// Name returns the kind's name.
+func (k *Kind[S]) Name() string { return k.kind.name }
+
+// OnAlarm sets the handler of the kind's alarms. Call it before [Kind.Serve]. It panics if fn is nil.
+//
+// When fn returns nil, its changes and the alarm's completion commit together. To repeat the alarm,
+// call [Entity.SetAlarm] in fn. After an error or a panic the changes are discarded, and the alarm
+// is retried without limit, with a backoff of 1 s to 5 minutes. The context ends after
+// [Options.AlarmTimeout], when the hold is lost, and halfway through a handover's DrainTimeout.
+func (k *Kind[S]) OnAlarm(fn func(ctx context.Context, e *Entity[S]) error) {
+	if fn == nil {
+		panic("entity.OnAlarm: fn is nil")
+	}
+	k.kind.onAlarm.Store(new(handler(func(ctx context.Context, inv *invocation, _ []byte) ([]byte, error) {
+		return nil, k.withState(inv, func(e *Entity[S]) error { return fn(ctx, e) })
+	})))
+}
+
+// OnUpgrade sets the function that decodes state with a lower version than [Options.Version].
+// Without it, the codec decodes such state. The new form is stored when a handler next changes the
+// state. Call OnUpgrade before [Kind.Serve]. It panics if fn is nil.
+func (k *Kind[S]) OnUpgrade(fn func(version uint32, stored []byte) (S, error)) {
+	if fn == nil {
+		panic("entity.OnUpgrade: fn is nil")
+	}
+	k.upgrade.Store(&fn)
+}
+
+// Serve runs the calls and alarms of the keys that this node holds. Without a pool, call it on every
+// node that keeps replicas. With a pool, it makes this node a worker, and every worker must call it.
+//
+// Serve blocks until ctx ends, the pool is closed or the node stops, and then until its handlers have
+// returned. It returns the cause of ctx or node.ErrClosed. It fails at once with node.ErrConflict if
+// this node already serves the kind.
+func (k *Kind[S]) Serve(ctx context.Context) error { return newServer(k.kind).serve(ctx) }

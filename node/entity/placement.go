@@ -1,0 +1,89 @@
+package entity
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/entitykey"
+	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/pool"
+)
+
+// retryInterval is the pause after a failed call to the cluster.
+const retryInterval = 200 * time.Millisecond
+
+// A placement says who holds a kind's keys and where its records are. It is stored, because nodes
+// that disagreed about it would all have valid guards for the same key.
+type placement struct {
+	Format int    `json:"format"`
+	Pool   string `json:"pool,omitempty"`
+	// Buckets is the pool's initial number of partitions. Each has its own range of the alarm index,
+	// which its halves share after a doubling.
+	Buckets int `json:"buckets,omitempty"`
+	// Shards is the number of shards if it does not divide Buckets. Records are then not in the
+	// shards of their keys, so an import into another number of shards would misplace them.
+	Shards int `json:"shards,omitempty"`
+}
+
+func placementOf(n *node.Node, p *pool.Pool) placement {
+	if p == nil {
+		return placement{Format: storedFormat}
+	}
+	pl := placement{Format: storedFormat, Pool: p.Name(), Buckets: p.InitialPartitions()}
+	for range n.Shards() {
+		pl.Shards++
+	}
+	if pl.Buckets%pl.Shards == 0 {
+		pl.Shards = 0
+	}
+	return pl
+}
+
+func (p placement) String() string {
+	if p.Pool == "" {
+		return "the shards' owners"
+	}
+	text := fmt.Sprintf("pool %q, created with %d partitions", p.Pool, p.Buckets)
+	if p.Shards != 0 {
+		text += fmt.Sprintf(" on %d shards", p.Shards)
+	}
+	return text
+}
+
+// establish stores p as the placement of a new kind, or checks it against the stored placement.
+func (p placement) establish(ctx context.Context, n *node.Node, name string) error {
+	for {
+		stored, err := readPlacement(ctx, n, name)
+		if isAbsent(err) {
+			value, _ := json.Marshal(p) // Strings and integers always encode.
+			stored = p
+			_, err = n.Shard(entitykey.Kinds).CompareAndSwap(ctx, entitykey.Kinds+name, 0, value, nil)
+		}
+		transient := errors.Is(err, node.ErrConflict) || errors.Is(err, node.ErrNoQuorum) || errors.Is(err, node.ErrUnknown)
+		switch {
+		case err == nil && stored != p:
+			return fmt.Errorf("%w: it runs on %v, but Options.Pool selects %v", ErrMismatch, stored, p)
+		case !transient || errors.Is(err, node.ErrClosed) || ctx.Err() != nil:
+			return err
+		}
+		syncx.Sleep(ctx, retryInterval) // If ctx ends, the next read reports its cause.
+	}
+}
+
+func readPlacement(ctx context.Context, n *node.Node, name string) (placement, error) {
+	record, err := n.Shard(entitykey.Kinds).Get(ctx, entitykey.Kinds+name)
+	if isAbsent(err) {
+		return placement{}, fmt.Errorf("%w: there is no such kind", node.ErrNotFound)
+	} else if err != nil {
+		return placement{}, err
+	}
+	var p placement
+	if json.Unmarshal(record.Value, &p) != nil || p.Format != storedFormat {
+		return placement{}, fmt.Errorf("%w: the kind's placement is damaged or from a newer release: %.200q", node.ErrBadValue, record.Value)
+	}
+	return p, nil
+}

@@ -1,0 +1,189 @@
+package entity
+
+import (
+	"context"
+	"iter"
+	"math"
+	"sync"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/entitykey"
+	"github.com/oarlock/oarlock/node/internal/syncx"
+)
+
+const (
+	indexPage = 256
+	// rescanInterval is how often an idle schedule reads its index anyway. That finds imported
+	// entries, and bounds the delay after the clock was set forward.
+	rescanInterval = 5 * time.Minute
+	// maxRescanPause limits the backoff for entries whose failure could not be recorded.
+	maxRescanPause = time.Minute
+	heldPoll       = time.Second
+	never          = math.MaxInt64
+)
+
+// A schedule starts the alarms of one tenure. It keeps no alarms in memory. It reads the index up to
+// the present, and then sleeps until the next entry is due or an earlier one is written.
+type schedule struct {
+	t      *tenure
+	bucket int
+	alarms context.Context // of the alarms' handlers
+	wake   chan struct{}
+
+	mu sync.Mutex // guards the fields below
+	// next is the earliest time of an entry that may not have been started. Entries before it are
+	// not read again until rescanAt.
+	next     int64
+	rescanAt time.Time
+	pause    time.Duration // before the rescan that a failure asks for
+	troubled bool          // there was such a failure since the last rescan
+	// running has the keys whose alarms run. A value other than never is the time of an entry that
+	// was passed over meanwhile.
+	running map[string]int64
+}
+
+func newSchedule(alarms context.Context, t *tenure, bucket int) *schedule {
+	return &schedule{t: t, bucket: bucket, alarms: alarms, wake: make(chan struct{}, 1), running: map[string]int64{}}
+}
+
+func (s *schedule) entry(at int64, key string) string {
+	return s.t.keys.Wake(entitykey.Wake{Bucket: s.bucket, At: at, Key: key})
+}
+
+// run starts alarms until ctx ends.
+func (s *schedule) run(ctx context.Context) {
+	for s.t.n.JobsHeld() && ctx.Err() == nil {
+		syncx.Sleep(ctx, heldPoll)
+	}
+	for ctx.Err() == nil {
+		if from, wait := s.takeDue(); wait > 0 {
+			syncx.SleepOrWake(ctx, s.wake, wait)
+		} else if err := s.scan(ctx, from); err != nil {
+			s.notify(from)
+			syncx.Sleep(ctx, retryInterval)
+		}
+	}
+}
+
+// takeDue returns the time from which to scan now, or else how long to wait.
+func (s *schedule) takeDue() (from int64, wait time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now := time.Now()
+	if !now.Before(s.rescanAt) {
+		if !s.troubled {
+			s.pause = 0
+		}
+		s.next, s.rescanAt, s.troubled = 1, now.Add(rescanInterval), false
+	}
+	if wait = time.Duration(s.next - now.UnixNano()); wait > 0 {
+		return 0, min(wait, s.rescanAt.Sub(now))
+	}
+	from, s.next = s.next, never
+	return from, 0
+}
+
+// notify reports that the index may have an entry for the given time. Zero stands for no entry.
+func (s *schedule) notify(at int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if at != 0 && at < s.next {
+		s.next = at
+		s.signal()
+	}
+}
+
+func (s *schedule) signal() {
+	select {
+	case s.wake <- struct{}{}:
+	default:
+	}
+}
+
+// scan starts the entries from the given time to the present, and notes the time of the next entry.
+func (s *schedule) scan(ctx context.Context, from int64) error {
+	future := s.entry(time.Now().UnixNano()+1, "")
+	for r, err := range records(ctx, s.t.shard, s.entry(from, ""), future, indexPage) {
+		if err != nil || ctx.Err() != nil {
+			return err
+		}
+		if w, ok := s.t.keys.ParseWake(r.Key); ok && s.t.contains(w.Key) {
+			s.start(ctx, w)
+		}
+	}
+	for r, err := range records(ctx, s.t.shard, future, s.entry(never, ""), 1) {
+		if w, ok := s.t.keys.ParseWake(r.Key); ok || err != nil {
+			s.notify(w.At)
+			return err
+		}
+	}
+	return nil
+}
+
+// start fires an entry in the background, once fewer than Options.MaxAlarms are running.
+func (s *schedule) start(ctx context.Context, w entitykey.Wake) {
+	if !s.claim(w) {
+		return
+	}
+	select {
+	case s.t.alarmSlots <- struct{}{}:
+	case <-ctx.Done():
+		return
+	}
+	s.t.running.Enter() // The gate closes only after run has returned.
+	go func() {         // Stops when the handler returns. The tenure waits for it.
+		defer s.t.running.Leave()
+		err := errInterrupted // This stands if the handler ends its goroutine.
+		defer func() { s.finish(w.Key, err) }()
+		if err = s.t.fire(s.alarms, w); err != nil && err != errInterrupted && ctx.Err() == nil {
+			s.t.log.Warn("an entity's alarm cannot be completed and will be retried", "key", w.Key, "err", err)
+		}
+	}()
+}
+
+// claim reports whether no alarm of the key is running, so that an entity takes at most one slot.
+func (s *schedule) claim(w entitykey.Wake) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	passed, running := s.running[w.Key]
+	if s.running[w.Key] = never; running {
+		s.running[w.Key] = min(passed, w.At)
+	}
+	return !running
+}
+
+func (s *schedule) finish(key string, err error) {
+	<-s.t.alarmSlots
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err == nil {
+		s.next = min(s.next, s.running[key])
+	} else if !s.troubled {
+		s.troubled, s.pause = true, syncx.Backoff(s.pause, retryInterval, maxRescanPause)
+		s.rescanAt = time.Now().Add(s.pause)
+	}
+	delete(s.running, key)
+	s.signal()
+}
+
+// records yields the records with from <= key < to. Unlike a node.Listing, it reads each page at the
+// current revision, so a slow consumer never falls behind the history.
+func records(ctx context.Context, shard *node.Shard, from, to string, page int) iter.Seq2[node.Record, error] {
+	return func(yield func(node.Record, error) bool) {
+		for count := page; count == page && from < to; {
+			listing, err := shard.List(ctx, "", &node.ListOptions{From: from, To: to, Limit: page})
+			if err != nil {
+				yield(node.Record{}, err)
+				return
+			}
+			count = 0
+			for r, err := range listing.All() {
+				if !yield(r, err) || err != nil {
+					return
+				}
+				count, from = count+1, r.Key+"\x00"
+			}
+		}
+	}
+}

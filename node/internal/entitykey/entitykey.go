@@ -1,0 +1,99 @@
+// Package entitykey names the records of package entity. The names are stored, so they never change.
+//
+//	oarlock/entities/KIND                    the kind's placement, in the shard of the key Kinds
+//	oarlock/entity/KIND/f/KEY                marks an alarm that has failed
+//	oarlock/entity/KIND/r/CALL/KEY           a result that is not in the entity's record
+//	oarlock/entity/KIND/s/KEY                the entity's state, alarm and recent results
+//	oarlock/entity/KIND/w/BUCKET/TIME/KEY    when to look at the entity's alarm
+//
+// The alarm index sorts after the states, so an import writes no entry before its entity.
+package entitykey
+
+import (
+	"bytes"
+	"fmt"
+	"strconv"
+	"strings"
+)
+
+// Kinds is the prefix of the kinds' placements, and the key that selects their shard.
+const Kinds = "oarlock/entities/"
+
+const prefix = "oarlock/entity/"
+
+// A Space is the prefix of one kind's records.
+type Space string
+
+// SpaceOf returns the space of a kind, whose name has no slash.
+func SpaceOf(kind string) Space { return Space(prefix + kind + "/") }
+
+// State names an entity's record.
+func (s Space) State(key string) string { return string(s) + "s/" + key }
+
+// Failing names the marker of a failing alarm.
+func (s Space) Failing(key string) string { return string(s) + "f/" + key }
+
+// Result names the separate record of a call's result.
+func (s Space) Result(callID, key string) string { return string(s) + "r/" + callID + "/" + key }
+
+// Index returns the prefix of the alarm index.
+func (s Space) Index() string { return string(s) + "w/" }
+
+// A Wake is an entry of the alarm index. Entries sort by their fields, in order.
+type Wake struct {
+	Bucket int
+	At     int64 // Unix time in nanoseconds, not negative
+	Key    string
+}
+
+// Wake names an entry of the alarm index.
+func (s Space) Wake(w Wake) string {
+	return fmt.Sprintf("%sw/%06d/%019d/%s", s, w.Bucket, w.At, w.Key)
+}
+
+// ParseWake is the inverse of Wake.
+func (s Space) ParseWake(name string) (w Wake, ok bool) {
+	parts := strings.SplitN(strings.TrimPrefix(name, s.Index()), "/", 3)
+	if len(parts) != 3 {
+		return w, false
+	}
+	// A number that cannot be parsed fails the comparison below.
+	w.Bucket, _ = strconv.Atoi(parts[0])
+	w.At, _ = strconv.ParseInt(parts[1], 10, 64)
+	w.Key = parts[2]
+	return w, w.Bucket >= 0 && w.At >= 0 && s.Wake(w) == name
+}
+
+// ShardKey returns the key that selects the shard of a record, or "" if the record belongs to no
+// entity or kind.
+func ShardKey(name string) string {
+	if strings.HasPrefix(name, Kinds) {
+		return Kinds
+	}
+	class, rest := split(name)
+	count := map[string]int{"f": 1, "s": 1, "r": 2, "w": 3}[class]
+	if parts := strings.SplitN(rest, "/", count); count > 0 && len(parts) == count {
+		return parts[count-1]
+	}
+	return ""
+}
+
+// IsData reports whether writing the record adds data of the application. An entity's record has a
+// TTL only when the entity is deleted, which frees space.
+func IsData(name []byte, hasTTL bool) bool {
+	if !bytes.HasPrefix(name, []byte(prefix)) {
+		return false
+	}
+	class, _ := split(string(name))
+	return class != "s" || !hasTTL
+}
+
+// split returns the letter that follows the kind in a record's name, and the remainder.
+func split(name string) (class, rest string) {
+	if rest, ok := strings.CutPrefix(name, prefix); ok {
+		if parts := strings.SplitN(rest, "/", 3); len(parts) == 3 {
+			return parts[1], parts[2]
+		}
+	}
+	return "", ""
+}
