@@ -26,7 +26,7 @@ type Permission string
 const (
 	// PermStatus allows reading health, members, shards, the plan and the timeline.
 	PermStatus Permission = "status"
-	// PermRead allows reading keys, values, locks, jobs, pools, schedules and services.
+	// PermRead allows reading keys, values, locks, jobs, pools, entities, schedules and services.
 	PermRead Permission = "read"
 	// PermWrite allows putting and deleting records.
 	PermWrite Permission = "write"

@@ -31,6 +31,8 @@ func pages() []page {
 		{"locks", "Locks", "", PermRead, listParams + "waiting", answer((*call).lockTables)},
 		{"jobs", "Jobs", "", PermRead, listParams + "state", answer((*call).jobTables)},
 		{"pools", "Pools", "", PermRead, "", answer((*call).pools)},
+		{"entities", "Entities", "", PermRead, "", answer((*call).entityKinds)},
+		{"entity", "Entity", "entities", PermRead, "kind key", answer((*call).entity)},
 		{"cron", "Cron", "", PermRead, "", answer((*call).schedules)},
 		{"schedule", "Recent runs", "cron", PermRead, "name", answer((*call).scheduleRuns)},
 		{"services", "Services", "", PermRead, "", answer((*call).serviceTables)},

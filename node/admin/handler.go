@@ -49,6 +49,7 @@ type handler struct {
 	health      cached[node.Health]
 	lockSummary cached[LockSummary]
 	poolSummary cached[Pools]
+	kindSummary cached[[]EntityKind]
 	changes     changeLog
 	activity    *activity // nil with Options.NoGraphs
 }
@@ -67,6 +68,7 @@ func Handler(n *node.Node, o *Options) http.Handler {
 	h.templates = sync.OnceValue(parseTemplates)
 	h.health.maxAge, h.lockSummary.maxAge = time.Second, 10*time.Second
 	h.poolSummary.maxAge = 10 * time.Second
+	h.kindSummary.maxAge = 10 * time.Second
 	for _, origin := range o.TrustedOrigins {
 		if err := h.origins.AddTrustedOrigin(origin); err != nil {
 			panic(fmt.Sprintf("admin.Handler: Options.TrustedOrigins: %v", err))

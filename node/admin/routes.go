@@ -39,6 +39,8 @@ func routes() []route {
 		{get, "unhealthy-instances", PermRead, "", false, answer((*call).unhealthyInstances)},
 		{get, "pools", PermRead, "", false, answer((*call).pools)},
 		{get, "partitions", PermRead, "pool key", false, answer((*call).partitions)},
+		{get, "entity-kinds", PermRead, "", false, items((*call).entityKinds)},
+		{get, "entity", PermRead, "kind key", false, answer((*call).entity)},
 		{get, "records", PermRead, listParams, false, answer((*call).records)},
 		{get, "record", PermRead, whereParams + "key", false, answer((*call).getRecord)},
 		{get, "watch", PermRead, whereParams + "prefix from initial progress", false, done((*call).watch)},

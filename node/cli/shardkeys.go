@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/oarlock/oarlock/node/admin"
+	"github.com/oarlock/oarlock/node/internal/entitykey"
 	"github.com/oarlock/oarlock/node/internal/topology"
 )
 
@@ -74,6 +75,9 @@ func (x export) shardKeys(rules []*keyRule) (keys []string, err error) {
 
 // shardKey returns the key that selects the shard of a record or job, or "" if no rule finds one.
 func shardKey(name string, rules []*keyRule) string {
+	if key := entitykey.ShardKey(name); key != "" {
+		return key
+	}
 	if sequence, ok := strings.CutPrefix(name, "oarlock/ids/"); ok {
 		return sequence
 	}

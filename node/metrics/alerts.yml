@@ -194,6 +194,14 @@ groups:
           summary: A schedule is more than an hour late, and is failing or not running.
           runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockcronoverdue
 
+      - alert: OarlockAlarmsOverdue
+        expr: max by (job, kind) (max_over_time(oarlock_entity_overdue_seconds[5m])) > 900
+        labels:
+          severity: warning
+        annotations:
+          summary: An alarm of {{ $labels.kind }} is more than 15 minutes late, and is failing or not running.
+          runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockalarmsoverdue
+
       - alert: OarlockJobsHeld
         expr: max by (job) (oarlock_jobs_held) == 1
         for: 30m

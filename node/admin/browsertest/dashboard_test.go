@@ -15,6 +15,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/cron"
 	"github.com/oarlock/oarlock/node/discovery"
+	"github.com/oarlock/oarlock/node/entity"
 	"github.com/oarlock/oarlock/node/pool"
 )
 
@@ -165,6 +166,7 @@ func visitPages(b *browser, cl *cluster) {
 			{"cron", "", "nightly-billing"},
 			{"services", "", "version=1.4.2"},
 			{"pools", "", "32 partitions on 3 workers"},
+			{"entities", "", "carts"},
 			{"keys", "", "<img src=x"},
 			{"record", "?key=config/limits", "Revision"},
 			{"timeline", "", "app-1 joined"},
@@ -206,5 +208,6 @@ func populate(t *testing.T, cl *cluster) {
 		})
 		tenants := must(pool.Open(ctx, n, "tenants", 32))
 		go tenants.Own(ctx, nil, func(context.Context, *pool.Partition) error { return nil })
+		must(entity.Open[int](ctx, n, "carts", &entity.Options{Pool: tenants}))
 	}
 }

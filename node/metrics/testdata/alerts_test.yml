@@ -316,6 +316,20 @@ tests:
               summary: Node a2 is unfit for work (restarts).
               runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlocknodeunfit
 
+  # The shard of the late alarm has just lost its owner. The alarm of the kind orders has recovered.
+  - interval: 1m
+    input_series:
+      - {series: 'oarlock_entity_overdue_seconds{job="a",instance="a1",kind="carts"}', values: '0+60x18 0 0'}
+      - {series: 'oarlock_entity_overdue_seconds{job="a",instance="a1",kind="orders"}', values: '0+60x14 0x5'}
+    alert_rule_test:
+      - alertname: OarlockAlarmsOverdue
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: a, kind: carts, severity: warning}
+            exp_annotations:
+              summary: An alarm of carts is more than 15 minutes late, and is failing or not running.
+              runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockalarmsoverdue
+
   # In job b, the value was corrected.
   - interval: 1m
     input_series:

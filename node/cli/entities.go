@@ -1,0 +1,77 @@
+package cli
+
+import (
+	"context"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/oarlock/oarlock/node/admin"
+)
+
+func (a *app) entitiesCommand() *cobra.Command {
+	return group("entities", "Show kinds of entities, and the state and alarm of a key",
+		a.remote(&cobra.Command{Use: "list", Short: "List the kinds, with their overdue alarms"}, listKinds),
+		a.remote(&cobra.Command{
+			Use: "show KIND KEY", Short: "Show an entity's state, holder and alarm",
+			Args: cobra.ExactArgs(2), ValidArgsFunction: a.completeFirst(kindNames),
+		}, showEntity))
+}
+
+func listKinds(r *run) error {
+	kinds, err := ask(r, r.client.EntityKinds)
+	if err != nil {
+		return err
+	}
+	err = r.result(kinds, func() {
+		t := r.out.table("KIND POOL OVERDUE OLDEST DUE")
+		for _, k := range kinds {
+			var oldest admin.OverdueAlarm
+			if len(k.Oldest) > 0 {
+				oldest = k.Oldest[0]
+			}
+			t.row(k.Name, k.Pool, k.Overdue, oldest.Key, date(oldest.Due))
+		}
+		r.end(t, "No kinds of entities.")
+	})
+	if err != nil {
+		return err
+	}
+	var unavailable []int
+	for _, k := range kinds {
+		unavailable = append(unavailable, k.Unavailable...)
+	}
+	slices.Sort(unavailable)
+	return incomplete(slices.Compact(unavailable))
+}
+
+func showEntity(r *run) error {
+	e, err := ask(r, func(ctx context.Context) (admin.Entity, error) { return r.client.Entity(ctx, r.arg(0), r.arg(1)) })
+	if err != nil {
+		return err
+	}
+	return r.result(e, func() {
+		r.out.line("Shard:      %v", e.Shard)
+		if e.Partition != nil {
+			r.out.line("Partition:  %v of pool %v", *e.Partition, e.Pool)
+		}
+		holder, alarm, state := text("none"), text("none"), text("nothing is stored for this key")
+		if e.Holder != "" {
+			holder = text("%v, token %v", e.Holder, e.Token)
+		}
+		if a := e.Alarm; a != nil && a.Failures > 0 {
+			alarm = text("%v, %v, next attempt at %v\nLast error: %v", date(a.Due), count(a.Failures, "failure"), date(a.Retry), a.Error)
+		} else if a != nil {
+			alarm = show(date(a.Due))
+		}
+		if e.State != nil {
+			state = text("%v\nVersion:    %v", *e.State, e.Version)
+		}
+		r.out.line("Holder:     %v\nAlarm:      %v\nState:      %v", holder, alarm, state)
+	})
+}
+
+func kindNames(ctx context.Context, c *admin.Client, _ string) []string {
+	kinds, _ := c.EntityKinds(ctx)
+	return namesOf(kinds, func(k admin.EntityKind) string { return k.Name })
+}
