@@ -195,6 +195,9 @@ func (m *Machine) applySome(gen generationPrefix, es []Entry, cmds []*fsmpb.Entr
 	} else if cerr := m.commitLocked(); cerr != nil {
 		return n, cerr
 	}
+	if m.uncommitted == nil && n == len(es) { // Otherwise the cached records are still needed.
+		ab.state.records.dropCreated()
+	}
 	ab.state.records.evict(m.options.Recent)
 	m.applied.Store(ab.index)
 	m.publish()

@@ -6,6 +6,9 @@ const defaultRecent = 128 << 10
 // recordBytes is the approximate memory overhead of a cached record.
 const recordBytes = 256
 
+// maxCreated is the number of new records after which the cache drops those written only once.
+const maxCreated = 256
+
 // A recordCache holds the config records that were last read or written, with nil for an absent
 // key, so that repeated changes to the same keys do not wait for the storage. It reflects the
 // storage as of the next write, and evicts nothing before then because the storage lacks the
@@ -13,6 +16,7 @@ const recordBytes = 256
 type recordCache struct {
 	young, old map[string]*row // young takes precedence
 	size       int             // bytes of young
+	created    int             // records created since dropCreated last dropped any
 }
 
 func (r *recordCache) get(key []byte) (rec *row, ok bool) {
@@ -43,6 +47,22 @@ func cachedSize(key []byte, rec *row) int {
 		return recordBytes + len(key)
 	}
 	return recordBytes + len(key) + len(rec.Value)
+}
+
+// dropCreated drops the records that were written only once, if there are many. A stream of new keys
+// would otherwise fill the cache and displace the records in use. The storage must have all changes.
+func (r *recordCache) dropCreated() {
+	if r.created < maxCreated {
+		return
+	}
+	r.created = 0
+	for key, rec := range r.young {
+		if rec != nil && rec.Version == 1 {
+			r.size -= cachedSize(rec.Key, rec)
+			delete(r.young, key)
+			delete(r.old, key) // An outdated record must not reappear.
+		}
+	}
 }
 
 // evict drops the least recently used generation if the young one exceeds limit.

@@ -120,6 +120,8 @@ func (ab *applyBatch) changeRecord(key []byte, old, rec *row) {
 		rec.Create, rec.Mod, rec.Version = rev, rev, 1
 		if old != nil {
 			rec.Create, rec.Version = old.Create, old.Version+1
+		} else {
+			ab.state.records.created++
 		}
 		if len(rec.Value) >= minSeparate && ab.state.counters.version >= 2 {
 			rec.ref = valueRef{ab.editCursor.count, len(rec.Value)}
