@@ -19,7 +19,7 @@ func (h *Host) CampaignFirst(shard, replica uint64) (done bool) {
 }
 
 // Announce tells a node that the replicas here have started; see raftnet.Factory.Announce.
-func (h *Host) Announce(ctx context.Context, node string) { h.net.Announce(ctx, node) }
+func (h *Host) Announce(ctx context.Context, node string) bool { return h.net.Announce(ctx, node) }
 
 // sendHeartbeats makes the leaders here send heartbeats at once, by starting reads that nothing
 // waits for. A restarted replica cannot catch up before it has heard from its leader.

@@ -8,17 +8,19 @@ import (
 )
 
 // Announce tells a node that the replicas here have started, so that it reconnects without waiting
-// for its backoff. It blocks for one dial, and a failure is only logged.
+// for its backoff. It blocks for one dial, and reports whether the node answered.
 //
 // An announcement is a connection that is closed right after the hello, which older versions ignore.
-func (f *Factory) Announce(ctx context.Context, node string) {
+func (f *Factory) Announce(ctx context.Context, node string) bool {
 	n := f.net.Load()
 	if n == nil {
-		return
+		return false
 	}
-	if c, _, err := n.dial(ctx, transport.Raft, node); err == nil {
+	c, _, err := n.dial(ctx, transport.Raft, node)
+	if err == nil {
 		n.drop(c)
 	}
+	return err == nil
 }
 
 // announced makes broken connections redial, and calls Config.Announced once node is reached.

@@ -22,18 +22,23 @@ func (s *Set) announce() {
 		for _, r := range local.Replicas() {
 			if node := r.GetNode(); !told[node] {
 				told[node] = true
-				s.rt.Tasks.Go(func() { // Stops within an election timeout.
-					s.retryBriefly(func(ctx context.Context) bool {
-						_, known := s.peers.Gossip.Addr(node)
-						if known {
-							s.raft.Announce(ctx, node)
-						}
-						return known
-					})
-				})
+				s.rt.Tasks.Go(func() { s.announceTo(node) }) // Stops within an election timeout.
 			}
 		}
 	}
+}
+
+// announceTo tries each address that gossip reports for the node once, since the first may be stale.
+func (s *Set) announceTo(node string) {
+	tried := ""
+	s.retryBriefly(func(ctx context.Context) bool {
+		addr, known := s.peers.Gossip.Addr(node)
+		if !known || addr == tried {
+			return false
+		}
+		tried = addr
+		return s.raft.Announce(ctx, node)
+	})
 }
 
 // electFirstLeaders makes this node campaign in the new groups of which it is the preferred owner.
