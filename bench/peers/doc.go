@@ -1,6 +1,6 @@
 // Peers runs the workloads of the bench command against oarlock and its alternatives, in turn:
 //
-//	cd bench/peers && go run .         under 5 minutes, once compiled
+//	cd bench/peers && go run .         5 to 8 minutes, once compiled
 //	cd bench/peers && go run . -full   under 90 minutes
 //
 // The documentation of bench describes the method. Each system has one file here with its settings,

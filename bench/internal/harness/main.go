@@ -70,7 +70,7 @@ func (p Program) Run(ctx context.Context, args []string, out io.Writer) error {
 
 func parse(args []string) (o options, err error) {
 	f := flag.NewFlagSet("bench", flag.ContinueOnError)
-	f.Bool("quick", true, "three short rounds, under 5 minutes")
+	f.Bool("quick", true, "three rounds of the main workloads, a second each")
 	f.BoolVar(&o.check, "check", false, "every workload for an instant, to see that all systems work; the numbers mean nothing")
 	f.BoolVar(&o.full, "full", false, "everything, under 90 minutes")
 	f.BoolVar(&o.store, "store", false, "what a million records take, and an hour of writes; about 150 minutes")
