@@ -21,7 +21,8 @@ import (
 // lease to expire. Do not call Shutdown from one of these callbacks or from a handler of
 // [Node.Forward]: Shutdown would wait for its own caller, up to DrainTimeout.
 //
-// The calls of package node/call that this node has already sent get DrainTimeout for their replies.
+// The calls of package node/call that this node has begun get two election timeouts to reach an
+// owner, and then DrainTimeout for their replies.
 //
 // Shutdown does not wait for work under a [Lock], a [Permit], a [Leadership] from [Shard.Campaign]
 // or an [Ownership] from [Shard.Owned], so finish that work first. Anything still held becomes

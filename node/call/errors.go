@@ -35,7 +35,7 @@ type Error struct {
 func (e *Error) Error() string { return e.Message }
 
 // Unwrap returns the errors that e matches.
-func (e *Error) Unwrap() []error { return e.matches }
+func (e *Error) Unwrap() []error { return append([]error{call.ErrRan}, e.matches...) }
 
 // encodeError puts a handler's error into the reply.
 func encodeError(err error, declared []error, reply *wire.CallReply) {
@@ -45,7 +45,7 @@ func encodeError(err error, declared []error, reply *wire.CallReply) {
 			reply.Declared = append(reply.Declared, []byte(d.Error()))
 		}
 	}
-	if len(reply.Declared) == 0 && errors.Is(err, node.ErrUnknown) {
+	if errors.Is(err, node.ErrUnknown) {
 		reply.Status = wire.CallReply_UNKNOWN
 	}
 }

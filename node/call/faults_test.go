@@ -60,7 +60,7 @@ func TestShutdown_WaitsForSentCalls(t *testing.T) {
 			return 0, nil
 		})
 		sent := start(t.Context(), m, r.targets[client], "k", "")
-		waiting := start(t.Context(), call.Method[string, int]{Name: "missing"}, r.targets[client], "k", "")
+		waiting := start(t.Context(), missing, r.targets[client], "k", "")
 		time.Sleep(time.Second)
 		r.Shutdown(client)
 		expect(t, <-sent, done, nil)
@@ -158,7 +158,7 @@ func TestCall_FromHandlerStallsNoHandover(t *testing.T) {
 			<-r.hold(ctx).Done()
 			time.Sleep(10 * time.Millisecond)
 			inner <- <-start(ctx, where, r.targets[i], leaving, "")
-			inner <- <-start(ctx, call.Method[string, int]{Name: "missing"}, r.targets[i], staying, "")
+			inner <- <-start(ctx, missing, r.targets[i], staying, "")
 			return m.Call(ctx, r.targets[i], staying, "remote")
 		})
 		outer := start(t.Context(), m, r.targets[client], leaving, "")

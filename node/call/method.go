@@ -78,6 +78,10 @@ func (m Method[Req, Resp]) adapt(fn func(context.Context, string, Req) (Resp, er
 			reply.Status, reply.Body = wire.CallReply_BAD_REQUEST, []byte(err.Error())
 			return
 		}
+		if call.Interrupted(ctx) { // Decoding takes time.
+			reply.Status = wire.CallReply_NOT_OWNER
+			return
+		}
 		result, err := fn(extract(ctx, m.Propagator, q.Metadata), q.Key, request)
 		if err != nil {
 			encodeError(err, m.Errors, reply)
@@ -101,8 +105,8 @@ func (m Method[Req, Resp]) adapt(fn func(context.Context, string, Req) (Resp, er
 // A call has one of three outcomes:
 //
 //   - Unknown, if the error matches node.ErrUnknown. The handler may have run, or may still run.
-//     That includes a handler that returned node.ErrUnknown, or that failed after its context had
-//     ended, unless its error is in [Method.Errors].
+//     That includes a handler that returned node.ErrUnknown, or that returned an undeclared error
+//     after its context had ended.
 //   - Done, if the error is nil or wraps an [*Error]. The handler has run.
 //   - Not done otherwise. The handler has not run and will not. The error matches node.ErrNoQuorum,
 //     node.ErrOverloaded, node.ErrInvalid, node.ErrTooLarge or node.ErrClosed. If the owner lacks the

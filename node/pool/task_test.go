@@ -89,13 +89,12 @@ func TestPool_HandlerMakesWorker(t *testing.T) {
 		if _, err := (call.Method[int, int]{Name: "other"}).Handle(f.open(1, 8), fn); !errors.Is(err, node.ErrConflict) {
 			t.Errorf("a handler through a second Pool: got %v", err)
 		}
+		reopened := f.open(1, 8)
 		p.Close()
 		if _, err := m.Call(t.Context(), p, "k", 0); !errors.Is(err, node.ErrClosed) {
 			t.Errorf("a call through a closed Pool: got %v", err)
 		}
-		f.awaitCounts(8, 8)
-		time.Sleep(2 * time.Second)
-		p = f.open(1, 8)
+		p = reopened
 		handle()()
 		f.awaitCounts(8, 8)
 	})

@@ -64,8 +64,10 @@ func (w *worker) start() error {
 		stopAnswering()
 		return err
 	}
+	localWorkers.Store(w, nil)
 	go func() { // Stops after the last task or at Shutdown, once the callbacks have returned.
 		defer close(w.finished)
+		defer localWorkers.Delete(w)
 		defer stopAnswering()
 		defer unhook()
 		w.run(w.wanted)
@@ -75,8 +77,6 @@ func (w *worker) start() error {
 
 func (w *worker) run(ctx context.Context) {
 	defer w.n.AddDrainCheck(w.checkDrained)()
-	localWorkers.Store(w, nil)
-	defer localWorkers.Delete(w)
 
 	// A worker that is leaving stays registered, and may plan, until its partitions are released.
 	staying, leave := context.WithCancel(context.WithoutCancel(ctx))

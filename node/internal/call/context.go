@@ -82,6 +82,9 @@ func (c *handlerContext) interrupted() bool {
 	return c.caller.Err() != nil || time.Until(c.deadline) <= 0 || c.hold.Check() != nil
 }
 
+// Interrupted reports whether the call that a Func got ctx for can no longer begin.
+func Interrupted(ctx context.Context) bool { return ctx.(*handlerContext).interrupted() }
+
 func (c *handlerContext) end() {
 	c.mu.Lock()
 	c.returned = true

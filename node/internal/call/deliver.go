@@ -19,6 +19,9 @@ var (
 	ErrDraining  = errors.New("a call from a handler does not wait for a handover")
 )
 
+// ErrRan is matched by the error of every call whose handler has run.
+var ErrRan = errors.New("the handler has run")
+
 var (
 	errNoHolder    = errors.New("no node holds the key")
 	errHandingOver = errors.New("the key is being handed over")
@@ -64,10 +67,12 @@ func (t *Target) Call(ctx context.Context, q Request) (*wire.CallReply, error) {
 		ctx, cancel = context.WithDeadline(ctx, deadline)
 		defer cancel()
 	}
-	if s.outgoing.add(len(q.Body), maxOutgoing) {
-		defer s.outgoing.remove(len(q.Body))
-	} else if q.Idempotent = false; last.err == nil {
-		return nil, fmt.Errorf("%w: this node has reached its limit of %d calls or %d MiB of requests in progress", base.ErrOverloaded, maxOutgoing, maxBytes>>20)
+	if err := s.admit(q); err == nil {
+		defer s.dismiss(q)
+	} else if last.err == nil {
+		return nil, err
+	} else {
+		q.Idempotent = false // The local attempt keeps its outcome.
 	}
 	if last.err == nil {
 		last = t.attempt(ctx, t.route.Likely(q.Key), q, false)
@@ -75,8 +80,31 @@ func (t *Target) Call(ctx context.Context, q Request) (*wire.CallReply, error) {
 	return t.finish(ctx, q, last)
 }
 
+// admit counts a call that may leave this node or wait, until dismiss is called.
+func (s *Service) admit(q Request) error {
+	if !s.calling.Enter() {
+		return base.ErrClosed
+	}
+	if !s.outgoing.add(len(q.Body), maxOutgoing) {
+		s.calling.Leave()
+		return fmt.Errorf("%w: this node has reached its limit of %d calls or %d MiB of requests in progress", base.ErrOverloaded, maxOutgoing, maxBytes>>20)
+	}
+	return nil
+}
+
+func (s *Service) dismiss(q Request) {
+	s.outgoing.remove(len(q.Body))
+	s.calling.Leave()
+}
+
 // finish retries a request after its first attempt, for as long as that is safe and useful.
 func (t *Target) finish(ctx context.Context, q Request, last result) (*wire.CallReply, error) {
+	if last.err == nil {
+		return last.reply, nil
+	}
+	outer, _ := ctx.Value(enclosingKey{}).(enclosing)
+	searching, cancel := t.searchContext(ctx, outer.draining)
+	defer cancel()
 	for pause := time.Duration(0); last.err != nil; pause = syncx.Backoff(pause, base.FirstPause, 10*base.MaxPause) {
 		outcome := base.ErrNoQuorum
 		if q.Retried = q.Retried || last.kind == unknown; q.Retried {
@@ -85,11 +113,15 @@ func (t *Target) finish(ctx context.Context, q Request, last result) (*wire.Call
 		switch {
 		case last.kind == rejected && !q.Retried:
 			return nil, last.err
-		case last.kind == rejected, q.Retried && !q.Idempotent, !syncx.Sleep(ctx, pause):
+		case last.kind == rejected, q.Retried && !q.Idempotent:
 			return nil, t.gaveUp(ctx, outcome, last.err)
 		}
-		node, err := t.awaitHolder(ctx, q, last)
+		syncx.Sleep(searching, pause)
+		node, err := t.awaitHolder(searching, q, last, outer.isCall)
 		if err != nil {
+			if ctx.Err() == nil && errors.Is(context.Cause(searching), ErrDraining) {
+				err = fmt.Errorf("%w: %w", err, ErrDraining)
+			}
 			return nil, t.gaveUp(ctx, outcome, err)
 		}
 		t.service.rt.Stats.Retries.Add(1)
@@ -104,12 +136,22 @@ func (t *Target) gaveUp(ctx context.Context, outcome, cause error) error {
 		<-ctx.Done() // The handler's timer may have fired first.
 	}
 	err := outcome
-	for _, e := range []error{cause, t.closed(), context.Cause(ctx)} {
+	for _, e := range []error{cause, t.closed(), ctx.Err(), causeOf(ctx)} {
 		if e != nil && !errors.Is(err, e) {
 			err = fmt.Errorf("%w: %w", err, e)
 		}
 	}
 	return err
+}
+
+// causeOf returns the cause of ctx. With errgroup, that may be the error of another call, whose
+// outcome must not be taken for the outcome of this call.
+func causeOf(ctx context.Context) error {
+	cause := context.Cause(ctx)
+	if errors.Is(cause, ErrRan) || errors.Is(cause, base.ErrUnknown) {
+		return errors.New(cause.Error())
+	}
+	return cause
 }
 
 // attempt sends a request or a probe to one node, which may be this node.

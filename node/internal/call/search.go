@@ -24,18 +24,21 @@ type destination struct {
 
 // awaitHolder returns a node that has accepted a probe for the request. The calls that wait for one
 // destination take turns to probe. An error says why no node accepted.
-func (t *Target) awaitHolder(ctx context.Context, q Request, last result) (node string, err error) {
-	outer, _ := ctx.Value(enclosingKey{}).(enclosing)
-	ctx, cancel := t.searchContext(ctx, outer.draining)
-	defer cancel()
+func (t *Target) awaitHolder(ctx context.Context, q Request, last result, nested bool) (node string, err error) {
+	if !t.service.waitingBytes.Take(len(q.Body), maxWaitingBytes) {
+		return "", fmt.Errorf("%w: %w: this node has reached its limit of %d MiB of waiting requests", last.err, base.ErrOverloaded, maxWaitingBytes>>20)
+	}
+	defer t.service.waitingBytes.Return(len(q.Body))
 	place := t.service.waiting.Begin(destination{methodKey{t.scope, q.Method}, t.route.Group(q.Key)})
 	defer place.End()
 	pause, changed := base.FirstPause, t.route.Changed()
 	if last.hint != "" {
 		pause = 0
 	}
-	for ; !outer.isCall || !errors.Is(last.err, errHandingOver); pause = syncx.Backoff(pause, base.FirstPause, base.MaxPause) {
-		if err := place.Wait(ctx, pause, changed); err != nil {
+	for ; !nested || !errors.Is(last.err, errHandingOver); pause = syncx.Backoff(pause, base.FirstPause, base.MaxPause) {
+		if err := place.Wait(ctx, pause, changed); ctx.Err() != nil {
+			return "", last.err
+		} else if err != nil {
 			return "", fmt.Errorf("%w: %w", last.err, err)
 		}
 		changed = t.route.Changed()
@@ -75,6 +78,7 @@ func (t *Target) searchContext(ctx context.Context, draining <-chan struct{}) (c
 // first node that accepts, or else the most telling refusal.
 func (t *Target) probeAll(ctx context.Context, q Request, hint string) (node string, cause error) {
 	tried, queue := []string{""}, append([]string{hint}, t.route.Candidates(q.Key)...)
+	named := []string{hint, t.route.Likely(q.Key)} // Only these nodes are believed to hold the key.
 	for cause = errNoHolder; len(queue) > 0 && ctx.Err() == nil; {
 		if node, queue = queue[0], queue[1:]; slices.Contains(tried, node) {
 			continue
@@ -89,10 +93,13 @@ func (t *Target) probeAll(ctx context.Context, q Request, hint string) (node str
 			return node, nil
 		case errors.Is(r.err, errHandingOver):
 			return "", r.err
-		case weight(r.err) > weight(cause):
+		case t.scope == "" && errors.Is(r.err, ErrNoHandler): // Only the owner of a shard says this.
+			t.route.Served(q.Key, node)
+			return "", r.err
+		case weight(r.err) > weight(cause) && slices.Contains(named, node):
 			cause = r.err
 		}
-		queue = slices.Insert(queue, 0, r.hint)
+		queue, named = slices.Insert(queue, 0, r.hint), append(named, r.hint)
 	}
 	return "", cause
 }

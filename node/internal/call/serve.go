@@ -28,7 +28,7 @@ func (s *Service) Serve(ctx context.Context, q *wire.CallRequest) *wire.CallRepl
 // serve runs a request if this node holds its key, and otherwise says why not.
 func (s *Service) serve(ctx context.Context, scope string, q Request, probe bool) *wire.CallReply {
 	h, route := s.handler(scope, q.Method), s.Shards.route
-	if h != nil {
+	if h != nil && h.route.Life().Err() == nil {
 		route = h.route
 	} else if scope != "" { // Only a handler makes a pool known here.
 		return &wire.CallReply{Status: wire.CallReply_NO_METHOD}

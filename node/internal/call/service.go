@@ -28,8 +28,9 @@ const (
 	maxOutgoing = 50_000
 	maxBytes    = 256 << 20 // of the requests that count toward either limit
 
-	maxWaitingEach = 10_000 // calls that wait for one destination
-	maxWaiting     = maxOutgoing / 2
+	maxWaitingEach  = 10_000 // calls that wait for one destination
+	maxWaiting      = maxOutgoing / 2
+	maxWaitingBytes = maxBytes / 2
 )
 
 // A Func runs a request. It sets the status and the body of the reply.
@@ -49,12 +50,14 @@ type Service struct {
 	// Shards is the target whose keys are held by the owners of their shards.
 	Shards *Target
 
-	rt       *base.Runtime
-	peers    *peer.Client
-	contacts contacts
-	waiting  retry.Queue[destination]
-	outgoing load
-	sending  *syncx.Gate // the requests that wait for a peer's reply
+	rt           *base.Runtime
+	peers        *peer.Client
+	contacts     contacts
+	waiting      retry.Queue[destination]
+	waitingBytes base.Quota
+	outgoing     load
+	calling      *syncx.Gate // the calls that count as outgoing
+	sending      *syncx.Gate // the requests that wait for a peer's reply
 
 	answeredAt atomic.Int64 // when this node last answered a peer, as time since boot
 	closing    atomic.Bool
@@ -92,7 +95,7 @@ func (l *load) remove(size int) {
 
 // NewService returns a service without handlers.
 func NewService(rt *base.Runtime, peers *peer.Client, shards Route) *Service {
-	s := &Service{rt: rt, peers: peers, sending: syncx.NewGate()}
+	s := &Service{rt: rt, peers: peers, calling: syncx.NewGate(), sending: syncx.NewGate()}
 	s.handlers.Store(&map[methodKey]*handler{})
 	s.waiting.MaxEach, s.waiting.MaxTotal = maxWaitingEach, maxWaiting
 	s.Shards = &Target{service: s, route: shards}
@@ -174,8 +177,8 @@ func (t *Target) Observe(ctx context.Context, method, key string) base.Span {
 // StopServing tells peers to send no more calls. The node must have handed over all of its keys.
 //
 // The returned function waits until no call is on its way to this node. It then refuses new calls
-// of this node, and waits for the replies to the earlier ones for up to the drain timeout. Closing
-// the node afterwards leaves no outcome unknown.
+// of this node. Earlier calls get two election timeouts to find a holder, which may never come, and
+// then the drain timeout for their replies.
 func (s *Service) StopServing() (drain func(context.Context)) {
 	s.closing.Store(true)
 	quietAt := time.Duration(s.answeredAt.Load())
@@ -186,6 +189,7 @@ func (s *Service) StopServing() (drain func(context.Context)) {
 		if d := quietAt - s.rt.Clock.Fast(); d > 0 {
 			syncx.Sleep(ctx, d)
 		}
+		syncx.SleepOrWake(ctx, s.calling.Close(), 2*s.rt.Config.ElectionTimeout)
 		syncx.SleepOrWake(ctx, s.sending.Close(), s.rt.Config.DrainTimeout)
 	}
 }
