@@ -68,11 +68,15 @@ const ownerGoneTimeout = 30 * time.Second
 // returns true in the second case. A connection with unsent data to a machine that is gone can take
 // a quarter of an hour to break.
 func (f *Handler) awaitNodeGone(ctx context.Context, node string) bool {
+	failed := true // Gossip soon forgets a client, which then keeps the state that was last seen.
 	for lost := time.Duration(0); lost < ownerGoneTimeout; lost += time.Second {
 		if !syncx.Sleep(ctx, time.Second) {
 			return false
 		}
-		if m, ok := f.peers.Gossip.Member(node); !ok || m.State != membership.Failed {
+		if m, ok := f.peers.Gossip.Member(node); ok {
+			failed = m.State == membership.Failed
+		}
+		if !failed {
 			lost = 0
 		}
 	}
