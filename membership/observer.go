@@ -27,8 +27,7 @@ func (m *Membership) observeLoop(ctx context.Context) {
 	sought := sync.OnceFunc(func() { close(m.seedsTried) })
 	answered := map[string]int{} // the last round in which each address answered
 	for round, pause := 1, firstPullPause; ; round, pause = round+1, min(2*pause, syncInterval) {
-		up, _ := m.table.peers()
-		addrs := append(m.resolve(ctx, m.config.Join, new(atomic.Bool)), up...)
+		addrs := append(m.resolve(ctx, m.config.Join, new(atomic.Bool)), m.servers()...)
 		addrs = slices.Compact(slices.Sorted(slices.Values(addrs)))
 		rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
 		slices.SortStableFunc(addrs, func(a, b string) int { return cmp.Compare(answered[a], answered[b]) })
@@ -48,6 +47,17 @@ func (m *Membership) observeLoop(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// servers returns the addresses of the live members that are not clients. An observer may be unable
+// to reach the clients, which can be many.
+func (m *Membership) servers() (addrs []string) {
+	for _, x := range m.Members() {
+		if x.State == Alive && !x.NoReplicas && x.ID != m.config.Self.ID {
+			addrs = append(addrs, x.Addr)
+		}
+	}
+	return addrs
 }
 
 // pullAny copies the member list from the first address that answers, and returns that address.
