@@ -29,7 +29,7 @@ func openGuest(ctx context.Context, c node.Config) (*guest, error) {
 	c.Name, c.NoReplicas, c.Bind = "guest", true, "127.0.0.1:0"
 	if c.Insecure || c.Secret != nil || c.TLS != nil {
 		c.Advertise = "guest.invalid:0"
-	} else if slices.ContainsFunc(seedAddresses(c.Join), isRemoteIP) {
+	} else if hasRemoteSeed(ctx, c.Join) {
 		return nil, errors.New("--join names another machine: give --secret-file, or --insecure for a cluster without a secret")
 	}
 	e, err := env.System()
@@ -45,9 +45,16 @@ func openGuest(ctx context.Context, c node.Config) (*guest, error) {
 	return &guest{n, e.Clock}, nil
 }
 
-func isRemoteIP(addr string) bool {
-	host, _, _ := net.SplitHostPort(addr)
-	return net.ParseIP(host) != nil && !bootstrap.IsLoopback(host)
+// hasRemoteSeed reports whether a seed has only addresses beyond loopback. node.Open refuses that too,
+// but with advice for a node that peers must reach.
+func hasRemoteSeed(ctx context.Context, join []string) bool {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	return slices.ContainsFunc(seedAddresses(join), func(addr string) bool {
+		host, _, _ := net.SplitHostPort(addr)
+		ips, err := net.DefaultResolver.LookupHost(ctx, host)
+		return err == nil && !slices.ContainsFunc(ips, bootstrap.IsLoopback)
+	})
 }
 
 // remaining returns for how long the cluster is certain to keep a session.

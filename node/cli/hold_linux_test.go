@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/oarlock/oarlock/node"
 )
 
@@ -125,6 +127,13 @@ func (s *site) testNoOverlap(t *testing.T, n *node.Node) {
 	run := func(name string, f func(*testing.T)) { wg.Go(func() { t.Run(name, f) }) } // Stops with the case.
 	stop := func(p *process, _ int) { p.signal(syscall.SIGSTOP) }
 	kill := func(p *process, _ int) { syscall.Kill(-p.cmd.Process.Pid, syscall.SIGKILL) }
+	killWatchdog := func(p *process, watchdog int) {
+		// A forwarded signal shows that the watchdog has reported the group. Until then, its death
+		// ends only the first process, as docs/scripts.md says.
+		p.signal(syscall.SIGTERM)
+		p.expect("term\n")
+		syscall.Kill(watchdog, syscall.SIGKILL)
+	}
 	for name, c := range map[string]struct {
 		verb   string
 		fault  func(p *process, watchdog int)
@@ -135,7 +144,7 @@ func (s *site) testNoOverlap(t *testing.T, n *node.Node) {
 		"OncePaused":     {"once", stop, 123, "(?s)term\n.*lost"},
 		"LockKilled":     {"lock", kill, -1, "term\n"},
 		"OnceKilled":     {"once", kill, -1, "term\n"},
-		"WatchdogKilled": {"lock", func(_ *process, w int) { syscall.Kill(w, syscall.SIGKILL) }, 125, "watchdog died"},
+		"WatchdogKilled": {"lock", killWatchdog, 125, "watchdog died"},
 		"Leftovers":      {"lock", func(p *process, _ int) { p.send("\n") }, 0, "in the background"},
 	} {
 		run(name, func(t *testing.T) {
@@ -159,6 +168,18 @@ func (s *site) testNoOverlap(t *testing.T, n *node.Node) {
 		awaitWaiters(t, n, "queue", 1)
 		l.Unlock(t.Context())
 		p.exits(0, "^ran\n$")
+	})
+	// Only the token prevents this overlap, but the command must not count as a success.
+	run("BothPaused", func(t *testing.T) {
+		p := s.oarlock(t, "lock --ttl 3s --kill-after 0s both -- sh -c 'echo $PPID; read x'")
+		watchdog := must(strconv.Atoi(p.expect(`(\d+)\n`)))
+		p.signal(syscall.SIGSTOP)
+		unix.Waitid(unix.P_PID, p.cmd.Process.Pid, new(unix.Siginfo), unix.WSTOPPED, nil)
+		syscall.Kill(watchdog, syscall.SIGSTOP)
+		s.oarlock(t, "lock both -- true").exits(0, "^$")
+		p.send("\n")
+		p.signal(syscall.SIGCONT)
+		p.exits(123, "lost")
 	})
 	run("LongerThanTTL", func(t *testing.T) { s.oarlock(t, "lock --ttl 4s long -- sleep 5").exits(0, "^$") })
 	run("Timeout", func(t *testing.T) { s.oarlock(t, "lock --timeout 2s slow -- sleep 100").exits(124, "--timeout") })
@@ -184,8 +205,13 @@ func (s *site) testOutage(t *testing.T, n *node.Node) {
 
 	holder = s.oarlock(t, "lock --ttl 2s --kill-after 0s outage -- "+stubborn)
 	holder.expect("pids")
+	job := s.oarlock(t, `once --ttl 1h outage -- sh -c 'trap "" TERM; echo ready; read x'`)
+	job.expect("ready")
 	second := s.ownerOf(t, n, "outage")
 	second.signal(syscall.SIGTERM)
 	second.exits(0, "shutting down")
+	job.send("\n")
 	holder.exits(123, "lost")
+	eventually(func() bool { return job.cmd.Process.Signal(syscall.SIGTERM) != nil })
+	job.exits(120, "may run again")
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/oarlock/oarlock/node/cli/internal/supervise"
 )
 
-// abandonTimeout limits the attempt to leave the queue when the command has not run. The user may
-// be waiting for Ctrl-C to take effect.
+// abandonTimeout limits the last calls after a signal or --timeout, or if the command has not run.
+// The user may be waiting for Ctrl-C to take effect.
 const abandonTimeout = 2 * time.Second
 
 // An attemptFunc acquires a hold in a session's view of the shard, and calls h.execute.
@@ -149,6 +149,15 @@ func (h *holder) execute(hold node.Hold, env ...string) error {
 		Env: append(env, fmt.Sprintf("OARLOCK_FENCING_TOKEN=%d", uint64(hold.Token()))),
 	}
 	result, err := h.supervisor.Run(hold.Context(h.ctx), command, func() time.Duration { return h.guest.remaining(h.session) })
+	// Recording a job ignores the context, and may take the whole TTL while the cluster is down.
+	stop := context.AfterFunc(h.ctx, func() {
+		select {
+		case <-time.After(abandonTimeout):
+			h.guest.Close()
+		case <-h.guest.Done():
+		}
+	})
+	h.atEnd(func() { stop() })
 	if result.Leftovers {
 		h.warnings = append(h.warnings, "the command left processes running in the background, and they were terminated.")
 	}

@@ -132,7 +132,8 @@ func (w *webServer) serve(n *node.Node) (failed <-chan error, stop func()) {
 		defer cancel()
 		_ = server.Shutdown(ctx) // The node is closed, so requests only have their answers to send.
 		server.Close()
-		<-served
+		for range served { // Its error is http.ErrServerClosed.
+		}
 		collector.Close()
 	}
 }

@@ -62,6 +62,12 @@ func (s *site) testTerminal(t *testing.T) {
 	exchange("\x04", "ready")
 	exchange("three\n", "got three")
 	exchange("\x04", "code 0> ")
+	// The exit code 130 is no interrupt.
+	exchange(`sh -c 'oarlock lock tty -- sh -c "sh ask; exit 130"; exit 9'`+"\n", "ready")
+	exchange("\x04", "code 9> ")
+	// A command that can never get the terminal does not keep the lock.
+	exchange("mkfifo gate; ( (read x <gate; oarlock lock tty -- sh ask; echo ended $?) & )\n", "code 0> ")
+	exchange("echo >gate\n", "ended 143")
 	// A command that does not use the terminal leaves it to the rest of the pipeline.
 	exchange("oarlock lock tty -- sh -c 'echo; exec sleep 100' | (read x; exec sh ask)\n", "ready")
 	exchange("four\n", "got four")

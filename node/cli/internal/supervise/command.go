@@ -35,7 +35,7 @@ type Result struct {
 	Leftovers bool
 }
 
-// A SignalError is the cause with which a signal ends the wait for a command's start.
+// A SignalError is the cause with which a signal ends the context of New.
 type SignalError struct{ Signal syscall.Signal }
 
 func (e *SignalError) Error() string { return fmt.Sprintf("received the signal %q", e.Signal) }

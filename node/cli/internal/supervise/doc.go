@@ -9,6 +9,7 @@
 // The holder keeps sending the lease's deadline to the watchdog. When the deadline passes or the
 // holder's socket closes, the watchdog sends SIGTERM to the command's group, and later SIGKILL. So
 // the command ends in time even if the holder is stopped or killed. If the watchdog dies instead,
-// the holder kills the group. The watchdog is the command's parent, so no command ever runs without
-// it. It writes to no stream, because a full pipe or a paused terminal would block it.
+// the holder kills the group, whose ID the watchdog reports right after the start. The watchdog is
+// the command's parent, so no command starts without it. It writes to no stream, because a full pipe
+// or a paused terminal would block it.
 package supervise

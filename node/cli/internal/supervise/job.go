@@ -100,8 +100,8 @@ func (j *job) stopped(by syscall.Signal) {
 }
 
 // finish returns the terminal. If Ctrl-C reached only the command, a calling script gets it now.
-func (j *job) finish(code int) {
-	if j.moveTerminal(j.group, j.holder) && code == signalCode(unix.SIGINT) && !j.interrupted {
+func (j *job) finish(diedOf syscall.Signal) {
+	if j.moveTerminal(j.group, j.holder) && diedOf == unix.SIGINT && !j.interrupted {
 		j.send(report{Raise: unix.SIGINT, Job: true})
 	}
 }

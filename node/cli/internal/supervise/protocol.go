@@ -61,10 +61,15 @@ func now() time.Duration {
 	return time.Duration(t.Nano())
 }
 
-// notifyFatal catches the signals that are commonly sent to end a process. A signal that is ignored,
-// as under nohup, stays so, and the command inherits that.
+// fatalSignals returns the signals that are commonly sent to end a process.
+func fatalSignals() []os.Signal {
+	return []os.Signal{unix.SIGHUP, unix.SIGINT, unix.SIGQUIT, unix.SIGTERM, unix.SIGABRT, unix.SIGALRM}
+}
+
+// notifyFatal catches the fatal signals. A signal that is ignored, as under nohup, stays so, and the
+// command inherits that.
 func notifyFatal(c chan<- os.Signal) {
-	for _, s := range []os.Signal{unix.SIGHUP, unix.SIGINT, unix.SIGQUIT, unix.SIGTERM, unix.SIGABRT, unix.SIGALRM} {
+	for _, s := range fatalSignals() {
 		if !signal.Ignored(s) {
 			signal.Notify(c, s)
 		}

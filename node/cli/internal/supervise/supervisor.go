@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"slices"
 	"strconv"
 	"syscall"
 	"time"
@@ -29,30 +30,41 @@ type Supervisor struct {
 
 	signals chan os.Signal
 	cancel  context.CancelCauseFunc
-	// Sending to handOver makes Run the reader of signals. The goroutine that has read them until
-	// then closes waited when it stops.
-	handOver, waited chan struct{}
+	// pause stops the goroutine that reads signals outside Run, and waits for it.
+	pause func()
+	// stopDue counts the ticks within which a raised SIGTTIN or SIGTTOU must stop this process.
+	stopDue int
 }
 
-// New starts a watchdog. Until Run is called, a fatal signal ends the returned context with a
+// New starts a watchdog. Before and after Run, a fatal signal ends the returned context with a
 // *SignalError. The caller must call Close.
 func New(ctx context.Context, streams Streams) (*Supervisor, context.Context, error) {
-	s := &Supervisor{stderr: streams.Err, signals: make(chan os.Signal, 16), handOver: make(chan struct{}), waited: make(chan struct{})}
+	s := &Supervisor{stderr: streams.Err, signals: make(chan os.Signal, 16)}
 	if err := s.startWatchdog(streams); err != nil {
 		return nil, nil, fmt.Errorf("start the watchdog: %w", err)
 	}
 	ctx, s.cancel = context.WithCancelCause(ctx)
 	notifyFatal(s.signals)
-	go func() { // Stops at the first signal, in Run, or in Close, which waits for it.
-		defer close(s.waited)
-		select {
-		case sig := <-s.signals:
-			s.cancel(&SignalError{sig.(syscall.Signal)})
-		case <-s.handOver:
-		case <-ctx.Done():
+	s.cancelOnSignal()
+	return s, ctx, nil
+}
+
+// cancelOnSignal makes fatal signals end the context of New, until pause is called.
+func (s *Supervisor) cancelOnSignal() {
+	stop := make(chan struct{})
+	s.pause = func() { stop <- struct{}{} }
+	go func() { // Stops with pause.
+		for {
+			select {
+			case sig := <-s.signals:
+				if slices.Contains(fatalSignals(), sig) {
+					s.cancel(&SignalError{sig.(syscall.Signal)})
+				}
+			case <-stop:
+				return
+			}
 		}
 	}()
-	return s, ctx, nil
 }
 
 func (s *Supervisor) startWatchdog(streams Streams) error {
@@ -117,11 +129,8 @@ func inheritedFiles() (files []*os.File) {
 //
 // After an error other than ErrStart, the group was killed but may not be empty yet.
 func (s *Supervisor) Run(ctx context.Context, c Command, remaining func() time.Duration) (Result, error) {
-	select {
-	case s.handOver <- struct{}{}:
-	case <-s.waited:
-		return Result{Terminated: true}, nil
-	}
+	s.pause()
+	defer s.cancelOnSignal()
 	signal.Notify(s.signals, unix.SIGUSR1, unix.SIGUSR2, unix.SIGWINCH, unix.SIGTSTP, unix.SIGCONT)
 	// The clock is read first, so a pause between the two calls only makes the deadline earlier.
 	deadline := func() time.Duration { return now() + remaining() }
@@ -133,10 +142,14 @@ func (s *Supervisor) Run(ctx context.Context, c Command, remaining func() time.D
 		case <-ticker.C:
 			_ = s.watchdog.Process.Signal(unix.SIGCONT) // A stopped watchdog would end nothing.
 			s.send(order{Deadline: deadline()})
+			s.checkOrphaned()
 		case <-ended:
 			ended = nil
 			s.send(order{Terminate: true})
 		case sig := <-s.signals:
+			if sig == unix.SIGCONT {
+				s.stopDue = 0
+			}
 			s.send(order{Signal: sig.(syscall.Signal)})
 		case r, ok := <-s.reports:
 			group = max(group, r.Group)
@@ -170,13 +183,25 @@ func (s *Supervisor) raise(r report, remaining time.Duration) {
 	if r.Job {
 		pid = 0
 	}
+	if r.Raise == unix.SIGTTIN || r.Raise == unix.SIGTTOU {
+		s.stopDue = int(time.Second / tick)
+	}
 	_ = unix.Kill(pid, r.Raise)
+}
+
+// checkOrphaned ends a command that waits for a terminal that it will never get. The system does not
+// stop a process group that no shell controls, so the holder would keep its lease forever.
+func (s *Supervisor) checkOrphaned() {
+	if s.stopDue == 1 {
+		s.send(order{Signal: unix.SIGTERM})
+	}
+	s.stopDue = max(s.stopDue-1, 0)
 }
 
 // Close ends the watchdog, waits for the command's output, and stops catching signals.
 func (s *Supervisor) Close() {
 	s.cancel(nil)
-	<-s.waited
+	s.pause()
 	_ = s.watchdog.Process.Kill()
 	_ = unix.Shutdown(int(s.socket.Fd()), unix.SHUT_RDWR)
 	for range s.reports {

@@ -39,9 +39,10 @@ type watchdog struct {
 	job       *job
 	killAfter time.Duration
 
-	deadline time.Duration // the end of the lease
-	exitedAt time.Duration // when the command's first process ended; zero while it runs
-	killAt   time.Duration // zero until the group has received SIGTERM
+	deadline time.Duration  // the end of the lease
+	exitedAt time.Duration  // when the command's first process ended; zero while it runs
+	killAt   time.Duration  // zero until the group has received SIGTERM
+	diedOf   syscall.Signal // the signal that ended the first process, if any
 	result   Result
 }
 
@@ -67,7 +68,7 @@ func serve(socket *os.File) {
 	} else {
 		w.send(report{Group: w.job.group})
 		w.watch(orders, children)
-		w.job.finish(w.result.Code)
+		w.job.finish(w.diedOf)
 		w.send(report{Done: true, Result: w.result})
 	}
 	for range orders { // Closing the socket with unread orders could discard the last report.
@@ -111,7 +112,9 @@ func (w *watchdog) watch(orders <-chan order, children <-chan os.Signal) {
 		case <-children:
 		case <-ticker.C:
 		}
-		w.reap()
+		if w.reap(); w.exitedAt >= w.deadline { // This process was paused, so the command may have overrun.
+			w.result.Terminated = true
+		}
 		if w.exitedAt != 0 && errors.Is(w.job.signal(0), unix.ESRCH) {
 			return
 		}
@@ -130,7 +133,7 @@ func (w *watchdog) reap() {
 		case status.Exited():
 			w.exitedAt, w.result.Code = now(), status.ExitStatus()
 		case status.Signaled():
-			w.exitedAt, w.result.Code = now(), signalCode(status.Signal())
+			w.exitedAt, w.result.Code, w.diedOf = now(), signalCode(status.Signal()), status.Signal()
 		case w.killAt == 0:
 			w.job.stopped(status.StopSignal())
 		}
@@ -143,7 +146,7 @@ func (w *watchdog) enforce(terminate bool) {
 	if w.killAt == 0 && (terminate || t >= w.deadline || !running && t >= w.exitedAt+linger) {
 		// The lock-delay counts from the deadline, even if this process noticed it late.
 		w.killAt = min(t, w.deadline) + w.killAfter
-		w.result.Terminated, w.result.Leftovers = running, !running
+		w.result.Terminated, w.result.Leftovers = running || w.result.Terminated, !running
 		w.job.forward(unix.SIGTERM)
 	}
 	if w.killAt != 0 && t >= w.killAt {
