@@ -39,6 +39,9 @@ const (
 	account
 	receive
 	drop
+	callStart
+	callStep
+	callDone
 	preVote // only in a mutant
 	moves
 )
@@ -46,7 +49,7 @@ const (
 var moveNames = [moves]string{"tick", "elect", "append, answer lost", "append", "publish", "apply", "raft takes read", "leader serves read", "read done",
 	"read given up", "begin claim", "begin confirmation", "propose claim", "give claim up", "raft takes proposal", "proposal given up", "look at outcome",
 	"lapse", "propose", "write", "release", "expire", "checkpoint", "restart", "deliver forwarded", "lose forwarded", "holder sends", "deliver", "owner notes renewal",
-	"holder receives", "lose message", "pre-vote"}
+	"holder receives", "lose message", "call the roll", "voter handles roll call", "count answers", "pre-vote"}
 
 // even marks a tick in which no clock drifts.
 const even = 255
@@ -93,6 +96,9 @@ func (m *model) enabled(s *state, add func(action)) {
 	for i := range s.nodes {
 		m.raftMoves(s, i, add)
 		m.ownerMoves(s, i, add)
+		if m.rollCalls {
+			m.rollCallMoves(s, i, add)
+		}
 	}
 	for k := range s.network {
 		if s.network[k].kind == 0 {
@@ -118,6 +124,8 @@ func (m *model) do(s *state, x action) (breach string) {
 		m.ticked(s, i, x.b)
 	case elect:
 		m.elected(s, i, j)
+	case callStart, callStep, callDone:
+		m.doRollCall(s, x.move, i, j)
 	case preVote:
 		m.vote(s, i, j)
 	case appendLost, appendOK:

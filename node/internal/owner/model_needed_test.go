@@ -2,12 +2,15 @@
 
 package owner
 
-import "testing"
+import (
+	"slices"
+	"testing"
+)
 
 // Every rule is necessary: without it, a reproducible walk violates a guarantee. With the real
 // rules, walks from the same seed violate nothing.
 func TestModel_Mutants(t *testing.T) {
-	for _, x := range append(mutants(), voteMutants()...) {
+	for _, x := range slices.Concat(mutants(), voteMutants(), rollCallMutants()) {
 		t.Run(x.name, func(t *testing.T) {
 			t.Parallel()
 			m := &model{bounds: fixed(), rules: shipped()}

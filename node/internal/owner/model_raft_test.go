@@ -97,6 +97,9 @@ func (m *model) raftMoves(s *state, i int, add func(action)) {
 func (m *model) elected(s *state, i, j int) {
 	s.maxTerm++
 	s.follow(j, s.maxTerm, 0)
+	if v := &s.nodes[j].raft; m.rollCalls && !m.rules.broken.voteEarly { // Only roll calls rely on this.
+		v.pubLeader, v.pubTerm = v.leader, v.term
+	}
 	s.follow(i, s.maxTerm, uint8(i+1))
 	r := &s.nodes[i].raft
 	r.leads, r.pubLeader, r.pubTerm = true, uint8(i+1), s.maxTerm

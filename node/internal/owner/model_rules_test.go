@@ -8,11 +8,12 @@ import (
 
 // rules holds the functions that the node uses. A mutant replaces one of them.
 type rules struct {
-	claim   claimRules
-	lease   leaseRules
-	session sessionRules
-	apply   applyRules
-	broken  steps
+	claim    claimRules
+	lease    leaseRules
+	session  sessionRules
+	apply    applyRules
+	rollCall rollCallRules
+	broken   steps
 }
 
 type claimRules struct {
@@ -63,14 +64,21 @@ type steps struct {
 	beatsUnheard    bool // only entries count as contact with a leader
 	restartForgets  bool // a restarted voter reports that it has never heard from a leader
 	reportAtPreVote bool // a voter reports its silence before it has left the old term
+
+	callsUnheard      bool // a roll call is no contact with a leader
+	contactAfterCheck bool // a voter reads its position before it records the contact
+	callerUnchecked   bool // an owner calls the roll without reading its own position
+	callFromAnswer    bool // a lease is measured from the answer to a roll call
+	voteEarly         bool // dragonboat sends a vote before publishing its term
 }
 
 func shipped() rules {
 	return rules{
-		claim:   claimRules{Confirmed, PlanClaim, WaitFrom, LastHeard, MayClaim, Owns},
-		lease:   leaseRules{Good, Extend, Extends, Leads},
-		session: sessionRules{Adopted, Renew, Expires, Checkpoints, Checkpointing},
-		apply:   applyRules{fsm.Claim.Accepts, fsm.Claim.AcceptsStamp, fsm.Life.Checkpointed, fsm.Life.Claimed},
+		claim:    claimRules{Confirmed, PlanClaim, WaitFrom, LastHeard, MayClaim, Owns},
+		lease:    leaseRules{Good, Extend, Extends, Leads},
+		rollCall: rollCallRules{Present, QuorumSince},
+		session:  sessionRules{Adopted, Renew, Expires, Checkpoints, Checkpointing},
+		apply:    applyRules{fsm.Claim.Accepts, fsm.Claim.AcceptsStamp, fsm.Life.Checkpointed, fsm.Life.Claimed},
 	}
 }
 

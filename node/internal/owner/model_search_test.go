@@ -46,7 +46,7 @@ type taste struct {
 // eagerness is the number of tastes, out of ten, that are eager for each kind of step.
 var eagerness = [moves]int{
 	publish: 7, take: 8, applyNext: 8, look: 8, readHandle: 8, readDone: 8, appendOK: 8, proposeQueued: 7, confirmStart: 5, claimStart: 5,
-	claimPropose: 6, deliver: 4, account: 7, receive: 4, send: 3, expire: 5, checkpoint: 3, carry: 2, readServe: 2,
+	claimPropose: 6, deliver: 4, account: 7, receive: 4, send: 3, expire: 5, checkpoint: 3, carry: 2, readServe: 2, callStart: 5, callStep: 5, callDone: 6,
 }
 
 func draw(rng *rand.Rand) (w taste) {
@@ -78,6 +78,11 @@ func (w *taste) wants(m *model, s *state, a action) bool {
 	case confirmStart:
 		n := &s.nodes[i]
 		return w.eager[i][confirmStart] && n.own.word < int64(n.now+m.lease[i])
+	case callStart:
+		n := &s.nodes[i]
+		return w.eager[i][callStart] && n.call.token == 0 && n.own.word < int64(n.now+m.lease[i])
+	case callStep:
+		return w.eager[i][callStep] && w.link[i][a.b]
 	case send:
 		return w.eager[0][send] && a.a == 0 && (!s.holder.has || s.holder.word < int64(s.holder.now+m.ttl))
 	case deliver, account, receive, carry:
@@ -256,6 +261,9 @@ func (m *model) canonical(s state) state {
 		}
 		if n.read.phase != readIdle {
 			ago(&n.read.t0, n.now, lease)
+		}
+		if n.call.token != 0 {
+			ago(&n.call.t0, n.now, lease)
 		}
 		if n.claim.phase != claimIdle {
 			ago(&n.claim.t0, n.now, lease+tickUnits)

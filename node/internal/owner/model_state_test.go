@@ -165,6 +165,7 @@ type member struct {
 	machine     machine
 	claimedAt   int32 // when the node applied the last claim, on its own clock
 	read        read
+	call        rollCall
 	claim       claiming
 	own         owning
 	batch       slot
@@ -220,12 +221,13 @@ type bounds struct {
 	drifts, forwards, messages uint8
 	// step is how far each clock advances in a tick, with the holder's clock last. Zero means
 	// tickUnits, subject to drift.
-	step     [members + 1]int32
-	old      [members]bool // the node runs release 0.1.0, whose votes report no silence
-	sessions bool
-	eager    bool         // see settle
-	script   []action     // the first steps of every path
-	prepare  func(*state) // modifies the initial state
+	step      [members + 1]int32
+	old       [members]bool // the node runs release 0.1.0, whose votes report no silence
+	sessions  bool
+	rollCalls bool
+	eager     bool         // see settle
+	script    []action     // the first steps of every path
+	prepare   func(*state) // modifies the initial state
 }
 
 // start returns a group whose first node owns the shard with token 1 in term 1. If sessions are
