@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/node/internal/fitness"
 	"github.com/oarlock/oarlock/node/internal/peer"
 	"github.com/oarlock/oarlock/node/internal/shard"
@@ -76,11 +77,12 @@ type pendingTransfer struct {
 // but moves on if a shard's callbacks are slow to return.
 // It calls onTick before each round.
 func (b *Balancer) Run(ctx context.Context, onTick func(context.Context)) {
-	t := time.NewTicker(balanceTick)
+	t := env.NewBeat(b.rt.Clock, balanceTick)
 	defer t.Stop()
 	for {
 		select {
 		case <-t.C:
+			t.Ticked()
 		case x := <-b.results:
 			b.recordResult(x)
 		case <-ctx.Done():

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"github.com/oarlock/oarlock/node/internal/env"
 )
 
 // ErrStalled is the reason why a node with a stalled disk claims no shards and transfers its
@@ -56,16 +58,11 @@ func (s *Store) Stalled() bool { return s.stalled.Load() }
 // A disk that hangs causes no errors. Raft can confirm a leader without the disk, so the node would
 // keep shards in which nothing can be written. The monitor therefore works in memory only.
 func (s *Store) WatchStalls(ctx context.Context, onChange func(stalled bool)) {
-	t := time.NewTicker(s.rt.Config.StallTimeout / stallChecks)
+	t := env.NewBeat(s.rt.Clock, s.rt.Config.StallTimeout/stallChecks)
 	defer t.Stop()
 	detector := newStallDetector(s.rt.Config.StallTimeout)
 	var warned time.Time
-	for {
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			return
-		}
+	for t.Wait(ctx) {
 		took := s.oldestWriteAge()
 		if took > s.rt.Config.ElectionTimeout/2 && time.Since(warned) > time.Minute {
 			warned = time.Now()

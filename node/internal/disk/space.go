@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/node/internal/raftlog"
 	"github.com/oarlock/oarlock/node/internal/syncx"
 )
@@ -36,7 +37,7 @@ const (
 // that free space and those needed by leases, locks and sessions continue. The Raft logs are also
 // compacted, because they only serve replicas that were absent and may be larger than the state.
 func (s *Store) WatchSpace(ctx context.Context, hooks SpaceHooks) {
-	t := time.NewTicker(spaceCheckInterval)
+	t := env.NewBeat(s.rt.Clock, spaceCheckInterval)
 	defer t.Stop()
 	nextCompaction := time.Duration(0) // earliest time of the next compaction
 	for {
@@ -55,6 +56,7 @@ func (s *Store) WatchSpace(ctx context.Context, hooks SpaceHooks) {
 		hooks.Checked(s.Low())
 		select {
 		case <-t.C:
+			t.Ticked()
 		case <-ctx.Done():
 			return
 		}

@@ -14,7 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// refresh is how often the system clock samples the underlying clocks.
+// refresh is how long the system clock trusts a sample of the underlying clocks. The next reading
+// takes a new sample, so an idle process does not wake for it.
 const refresh = 50 * time.Millisecond
 
 // readings are the kernel's clocks and Go's clock. Tests replace them.
@@ -32,21 +33,21 @@ type readings struct {
 // CLOCK_MONOTONIC_RAW is unaffected.
 type systemClock struct {
 	readings
-	since  time.Duration // raw minus mono when the clock was created
-	slewed atomic.Int64  // how much slewing has delayed the boot clock since then
-	looked atomic.Int64  // the boot time at which slewed was last measured
-	last   atomic.Int64  // the highest reading of Now
-	offset atomic.Int64  // what Fast adds to mono
+	since   time.Duration // raw minus mono when the clock was created
+	slewed  atomic.Int64  // how much slewing has delayed the boot clock since then
+	looked  atomic.Int64  // the boot time at which slewed was last measured
+	last    atomic.Int64  // the highest reading of Now
+	offset  atomic.Int64  // what Fast adds to mono
+	sampled atomic.Int64  // the reading of mono at which offset was measured
 
 	fd   *os.File // timerfd
-	stop chan struct{}
 	wg   sync.WaitGroup
 	once sync.Once
 
 	mu      sync.Mutex // guards the fields below
 	pending timerHeap
 	seq     uint64
-	armed   int64 // the value of slewed when the timerfd was set
+	armed   time.Duration // the deadline for which the timerfd was last set
 }
 
 func newSystemClock() (*systemClock, error) {
@@ -63,7 +64,7 @@ func newClock(r readings) (*systemClock, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &systemClock{readings: r, since: raw - r.mono(), stop: make(chan struct{})}
+	c := &systemClock{readings: r, since: raw - r.mono()}
 	if err := c.follow(); err != nil {
 		return nil, err
 	}
@@ -72,9 +73,8 @@ func newClock(r readings) (*systemClock, error) {
 		return nil, fmt.Errorf("create timerfd: %w", err)
 	}
 	c.fd = os.NewFile(uintptr(fd), "timerfd")
-	c.wg.Add(2)
-	go c.refreshLoop() // stops when Close closes stop
-	go c.timerLoop()   // stops when Close closes the descriptor
+	c.wg.Add(1)
+	go c.timerLoop() // stops when Close closes the descriptor
 	return c, nil
 }
 
@@ -97,8 +97,8 @@ func (c *systemClock) Now() time.Duration {
 		// the fast reading is the best available.
 		return c.Fast()
 	}
-	if boot-time.Duration(c.looked.Load()) > 2*refresh {
-		_ = c.follow() // the process was paused, so the measured slew may be outdated
+	if boot-time.Duration(c.looked.Load()) > refresh {
+		_ = c.follow() // After a failure, the last sample is the best available.
 	}
 	now := int64(boot) + c.slewed.Load()
 	for {
@@ -114,7 +114,11 @@ func (c *systemClock) Now() time.Duration {
 
 // Fast is Go's monotonic reading plus an offset that is at most refresh old.
 func (c *systemClock) Fast() time.Duration {
-	return c.mono() + time.Duration(c.offset.Load())
+	mono := c.mono()
+	if mono-time.Duration(c.sampled.Load()) > refresh {
+		_ = c.follow() // see Now
+	}
+	return mono + time.Duration(c.offset.Load())
 }
 
 // Ticks is Go's monotonic reading.
@@ -148,32 +152,8 @@ func (c *systemClock) follow() error {
 	c.slewed.Store(int64(slewed))
 	c.offset.Store(int64(ahead + slewed))
 	c.looked.Store(int64(looked))
+	c.sampled.Store(int64(looked - ahead))
 	return nil
-}
-
-func (c *systemClock) refreshLoop() {
-	defer c.wg.Done()
-	t := NewBeat(c, refresh)
-	defer t.Stop()
-	for {
-		select {
-		case <-t.C:
-			t.Ticked()
-			_ = c.follow() // see Now
-			c.rearm()
-		case <-c.stop:
-			return
-		}
-	}
-}
-
-// rearm resets the timerfd if the clock has since been slewed enough to matter for a lease.
-func (c *systemClock) rearm() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if d := time.Duration(c.slewed.Load() - c.armed); d.Abs() > time.Millisecond {
-		c.armLocked()
-	}
 }
 
 type bootTimer struct {
@@ -205,6 +185,9 @@ func (t *bootTimer) Stop() bool {
 		return false
 	}
 	heap.Remove(&t.c.pending, t.index)
+	if len(t.c.pending) > 0 && t.c.pending[0].at != t.c.armed {
+		t.c.armLocked() // Otherwise the process would wake for nothing.
+	}
 	return true
 }
 
@@ -213,8 +196,14 @@ func (c *systemClock) armLocked() {
 	if len(c.pending) == 0 {
 		return
 	}
-	c.armed = c.slewed.Load()
-	at := max(c.pending[0].at-time.Duration(c.armed), 1) // by the boot clock; 0 would disarm
+	c.armed = c.pending[0].at
+	at := c.armed
+	// The timerfd follows the slewed clock, which may begin to run 10% slow at any time. A long wait
+	// therefore ends early, and the rest is measured again.
+	if now := c.Now(); at > now+refresh {
+		at = now + min((at-now)/8*7, time.Second)
+	}
+	at = max(at-time.Duration(c.slewed.Load()), 1) // by the boot clock; 0 would disarm
 	spec := unix.ItimerSpec{Value: unix.NsecToTimespec(int64(at))}
 	raw, err := c.fd.SyscallConn()
 	if err != nil {
@@ -253,11 +242,10 @@ func (c *systemClock) due() []func() {
 	return fs
 }
 
-// Close stops the clock's goroutines; timers that are still pending never fire.
+// Close stops the clock's goroutine; timers that are still pending never fire.
 func (c *systemClock) Close() error {
 	var err error
 	c.once.Do(func() {
-		close(c.stop)
 		err = c.fd.Close()
 		c.wg.Wait()
 	})

@@ -17,10 +17,16 @@ func (t *heapEntry) timed() *heapEntry { return t }
 
 // deadlineHeap is a heap of items ordered by deadline. It lets a loop visit only the items that are
 // due, however many others there are. It is not safe for concurrent use.
-type deadlineHeap[T interface{ timed() *heapEntry }] struct{ h deadlineOrder[T] }
+type deadlineHeap[T interface{ timed() *heapEntry }] struct {
+	h      deadlineOrder[T]
+	sooner chan struct{} // if not nil, signaled when the earliest deadline moves forward
+}
 
 // put inserts x with the given deadline, or reschedules x if it is already present.
 func (a *deadlineHeap[T]) put(x T, at time.Duration) {
+	if at < a.next() {
+		signal(a.sooner)
+	}
 	t := x.timed()
 	t.at = at
 	if t.index == 0 {

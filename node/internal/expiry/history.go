@@ -7,6 +7,7 @@ import (
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/node/internal/syncx"
 )
 
@@ -31,12 +32,13 @@ type historyKeeper struct {
 
 // loop runs until ctx ends with the ownership.
 func (k *historyKeeper) loop(ctx context.Context) {
-	timer := time.NewTicker(trimTick)
+	timer := env.NewBeat(k.rt.Clock, trimTick)
 	defer timer.Stop()
 	for {
 		k.sweep(ctx)
 		select {
 		case <-timer.C:
+			timer.Ticked()
 			k.trim(ctx)
 		case <-k.grown:
 			k.trim(ctx)

@@ -14,10 +14,13 @@ import (
 )
 
 // An owner checks for due sessions when the earliest deadline arrives, but within these minimum and
-// maximum intervals. The regular tick also lets the owner measure how late it is running.
+// maximum intervals. The regular tick also lets the owner measure how late it is running. It pauses
+// while no deadline is near.
 const (
 	minExpiryInterval = 5 * time.Millisecond
 	maxExpiryInterval = 100 * time.Millisecond
+	nearDeadline      = 500 * time.Millisecond
+	longestPause      = 10 * time.Second
 )
 
 // maxEphemeralPerExpiry limits the number of ephemeral records in the sessions that an owner ends
@@ -36,8 +39,13 @@ func (r *sessionTracker) loop(ctx context.Context) {
 		from := r.rt.Clock.Now()
 		wait := r.untilNext(from)
 		t.Reset(wait)
+		var sooner <-chan struct{}
+		if wait > maxExpiryInterval {
+			sooner = r.deadlines.sooner
+		}
 		select {
 		case <-t.C:
+		case <-sooner:
 		case <-ctx.Done():
 			return
 		}
@@ -52,11 +60,27 @@ func (r *sessionTracker) loop(ctx context.Context) {
 
 // untilNext returns how long to sleep before the next check.
 func (r *sessionTracker) untilNext(now time.Duration) time.Duration {
+	left := min(r.nextCheck(), r.holds.next()) - now
+	// All shards tick at the same moments.
+	if beat := env.UntilBeat(r.rt.Clock, nearDeadline); left-beat > nearDeadline {
+		return beat + min(left-beat-nearDeadline, longestPause).Truncate(nearDeadline)
+	}
+	return max(min(left, env.UntilBeat(r.rt.Clock, maxExpiryInterval)), minExpiryInterval)
+}
+
+// nextCheck returns when the first session may be due. A renewal in memory does not reschedule its
+// session, so nextCheck does that for the first few.
+func (r *sessionTracker) nextCheck() time.Duration {
 	r.mu.Lock()
-	next := r.deadlines.next()
-	r.mu.Unlock()
-	tick := env.UntilBeat(r.rt.Clock, maxExpiryInterval) // All shards tick at the same moments.
-	return max(min(min(next, r.holds.next())-now, tick), minExpiryInterval)
+	defer r.mu.Unlock()
+	for range min(len(r.deadlines.h), maxScanPerLock) {
+		s := r.deadlines.h[0]
+		if s.at >= owner.NextLook(s.Session, r.totalLateness-s.latenessAtRenewal) {
+			break
+		}
+		r.scheduleLocked(s)
+	}
+	return r.deadlines.next()
 }
 
 // recordLateness records how late the loop ran. A small delay is normal and is ignored, because it

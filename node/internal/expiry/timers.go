@@ -55,6 +55,8 @@ func New(rt *base.Runtime, shard uint64, lease *owner.Lease, o Owner) *Timers {
 	t := &Timers{scope: s}
 	t.sessions = sessionTracker{scope: s, holds: &t.holds, m: map[fsm.Token]*trackedSession{}}
 	t.holds = holdDeadlines{scope: s, renewals: &t.sessions, m: map[holdDeadlineKey]*holdDeadline{}}
+	sooner := make(chan struct{}, 1) // The loop of the sessions serves both heaps.
+	t.sessions.deadlines.sooner, t.holds.heap.sooner = sooner, sooner
 	t.jobs = jobRetention{scope: s, wake: make(chan struct{}, 1)}
 	t.ttls = ttlTimers{scope: s, wake: make(chan struct{}, 1), m: map[string]*ttlTimer{}}
 	t.history = historyKeeper{scope: s, grown: make(chan struct{}, 1), ended: make(chan struct{}, 1)}

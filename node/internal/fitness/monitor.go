@@ -14,8 +14,9 @@ import (
 )
 
 const (
-	// The monitor wakes every beat to measure pauses, and judges once in each round.
-	beat  = 250 * time.Millisecond
+	// The monitor wakes every beat to measure pauses, and judges once in each round. A longer
+	// beat would miss short pauses. By default the process wakes at these moments anyway.
+	beat  = 200 * time.Millisecond
 	round = time.Second
 	// probeFor is how long the peers are probed after the last sign of trouble.
 	probeFor = 20 * time.Second

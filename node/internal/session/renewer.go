@@ -16,8 +16,12 @@ import (
 // maxRenewals is the largest number of sessions that one message renews.
 const maxRenewals = 4096
 
-// renewTick is how often a node checks for sessions to renew.
-const renewTick = 50 * time.Millisecond
+// renewTick is how often a node checks for sessions to renew. It checks only every idleRenewTick
+// while none is due before then.
+const (
+	renewTick     = 50 * time.Millisecond
+	idleRenewTick = 4 * renewTick
+)
 
 // minRenewHedgeDelay is the minimum time that a node gets to answer a renewal before another node
 // is asked as well.
@@ -29,6 +33,7 @@ const minRenewHedgeDelay = 150 * time.Millisecond
 type Renewer struct {
 	rt      *base.Runtime
 	routers *router.Set
+	sooner  chan struct{} // signals that a new session is the next to be due
 
 	mu sync.Mutex // guards the fields below, Session.slot and Manager.overdueAt
 	// The schedules lie in one array, so that a scan of very many takes no lock and follows no
@@ -59,7 +64,7 @@ func (x *schedule) nearlyDueAt() time.Duration {
 
 // NewRenewer returns a renewer without sessions.
 func NewRenewer(rt *base.Runtime, routers *router.Set) *Renewer {
-	return &Renewer{rt: rt, routers: routers, next: syncx.Never}
+	return &Renewer{rt: rt, routers: routers, sooner: make(chan struct{}, 1), next: syncx.Never}
 }
 
 func (r *Renewer) add(s *Session) {
@@ -68,7 +73,13 @@ func (r *Renewer) add(s *Session) {
 	defer r.mu.Unlock()
 	r.schedules = append(r.schedules, x)
 	s.slot = len(r.schedules)
-	r.next = min(r.next, x.dueAt())
+	if x.dueAt() < r.next {
+		r.next = x.dueAt()
+		select {
+		case r.sooner <- struct{}{}:
+		default:
+		}
+	}
 }
 
 func (r *Renewer) remove(s *Session) {
@@ -85,15 +96,7 @@ func (r *Renewer) remove(s *Session) {
 
 // Run sends renewals as they become due, until ctx ends. An unanswered message delays no other.
 func (r *Renewer) Run(ctx context.Context) {
-	t := env.NewBeat(r.rt.Clock, renewTick)
-	defer t.Stop()
-	for {
-		select {
-		case <-t.C:
-			t.Ticked()
-		case <-ctx.Done():
-			return
-		}
+	for syncx.SleepOrWake(ctx, r.sooner, r.untilNext()) {
 		for to, due := range r.due(r.rt.Clock.Now()) {
 			for batch := range slices.Chunk(due, maxRenewals) {
 				// Stops when answered, after an election timeout, or when ctx ends.
@@ -101,6 +104,15 @@ func (r *Renewer) Run(ctx context.Context) {
 			}
 		}
 	}
+}
+
+// untilNext returns the time until the first tick at which a session may be due.
+func (r *Renewer) untilNext() time.Duration {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	tick := env.UntilBeat(r.rt.Clock, renewTick)
+	left := min(r.next-r.rt.Clock.Now(), env.UntilBeat(r.rt.Clock, idleRenewTick))
+	return tick + max(left-tick+renewTick-1, 0).Truncate(renewTick)
 }
 
 // renewTarget is the node that a renewal is sent to, and whether that node may relay it.
