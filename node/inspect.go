@@ -62,6 +62,10 @@ func (i inspector) Leads(shard int) (leads bool, term uint64) {
 	return v.Self, v.Term
 }
 
+func (i inspector) Asleep(shard int) bool {
+	return i.machine(shard) != nil && i.n.raft.Asleep(uint64(shard))
+}
+
 func (i inspector) Transfer(shard int, node string) error {
 	g := i.n.shardParts(shard)
 	return i.n.raft.Transfer(g.local.ID, g.local.ReplicaOn(node))

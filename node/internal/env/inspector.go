@@ -27,6 +27,8 @@ type ReplicaInspector interface {
 	Hash(shard int) (hash uint64, ok bool)
 	// Leads reports whether Raft names the local replica as the leader, and the term.
 	Leads(shard int) (leads bool, term uint64)
+	// Asleep reports whether the local replica of the shard sleeps.
+	Asleep(shard int) bool
 	// Transfer moves Raft leadership to another node without telling the owner. The ownership is
 	// not released, so the next owner waits for the lease.
 	Transfer(shard int, node string) error

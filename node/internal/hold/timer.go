@@ -36,6 +36,17 @@ func (l *ExpiryTimer) Arm() {
 	}
 }
 
+// Postpone moves a running timer to the lease's current deadline. The timer would follow by itself,
+// but would wake an idle process to do so.
+func (l *ExpiryTimer) Postpone() {
+	l.mu.Lock()
+	moved := l.timer != nil && l.timer.Stop()
+	l.mu.Unlock()
+	if moved {
+		l.Arm()
+	}
+}
+
 func (l *ExpiryTimer) fire() {
 	l.mu.Lock()
 	armedAt := l.armedAt

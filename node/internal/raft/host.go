@@ -17,7 +17,6 @@ import (
 	sm "github.com/lni/dragonboat/v4/statemachine"
 	raftvfs "github.com/lni/vfs"
 
-	"github.com/oarlock/oarlock/node/internal/owner"
 	"github.com/oarlock/oarlock/node/internal/raftlog"
 	"github.com/oarlock/oarlock/node/internal/raftnet"
 	"github.com/oarlock/oarlock/node/internal/registry"
@@ -42,10 +41,14 @@ type Config struct {
 	Admit   func(node string, b raftnet.Boot) bool
 	Refused func(peer string)
 	NoRoom  func(a raftnet.Arrival) bool
-	// Now and PortClosed: see raftnet.Config.
+	// Now, PortClosed and Attendance: see raftnet.Config.
 	Now        func() time.Duration
 	PortClosed func()
-	Machine    func(shard, replica uint64) sm.IOnDiskStateMachine
+	Attendance raftnet.Attendance
+	// UntilPoll, if set, returns the time until the process next wakes for other work. While all
+	// replicas sleep, the host checks on them at those moments.
+	UntilPoll func() time.Duration
+	Machine   func(shard, replica uint64) sm.IOnDiskStateMachine
 	// Stored is the index of the last entry in a replica's state on the disk.
 	Stored func(shard, replica uint64) (uint64, error)
 	// Leader is called when a shard's published leader changes, and a few more times in the next
@@ -70,6 +73,11 @@ type Host struct {
 	files *files
 
 	snapshots string // dragonboat's directory for the snapshots of all replicas
+
+	opened    time.Time
+	sleepers  sleepers
+	woken     chan struct{} // signals that a replica may need ticks again
+	stopTicks func()
 
 	starting sync.Mutex     // held to start (a disk write) or stop a replica; taken before mu
 	long     sync.WaitGroup // slow calls, which hold mu only to begin
@@ -105,6 +113,9 @@ func (c Config) withDefaults() Config {
 	if c.FS == nil {
 		c.FS = raftvfs.Default
 	}
+	if c.UntilPoll == nil {
+		c.UntilPoll = func() time.Duration { return c.ElectionTimeout }
+	}
 	if c.Uses == nil {
 		c.Uses = new(storage.Uses)
 	}
@@ -114,14 +125,14 @@ func (c Config) withDefaults() Config {
 // Open starts the host without replicas. It never panics: a panic in dragonboat becomes an error.
 func Open(c Config) (h *Host, err error) {
 	c = c.withDefaults()
-	h = &Host{c: c, tick: Tick(c.ElectionTimeout), replicas: map[uint64]*started{}}
+	h = &Host{c: c, tick: Tick(c.ElectionTimeout), replicas: map[uint64]*started{}, opened: time.Now(), woken: make(chan struct{}, 1)}
 	nc := config.NodeHostConfig{
 		NodeHostDir:         c.Dir,
-		RTTMillisecond:      uint64(h.tick / time.Millisecond),
+		RTTMillisecond:      uint64(nominalTick / time.Millisecond),
 		RaftAddress:         c.Node,
 		NodeHostID:          c.Node,
 		DeploymentID:        deployment(c.Cluster),
-		RaftEventListener:   listener{c.Leader},
+		RaftEventListener:   listener{func(shard uint64) { h.Wake(shard); c.Leader(shard) }},
 		MaxSendQueueSize:    maxSendQueue,
 		MaxReceiveQueueSize: 64 << 20,
 	}
@@ -155,6 +166,7 @@ func Open(c Config) (h *Host, err error) {
 		Now:        c.Now,
 		Announced:  h.sendHeartbeats,
 		PortClosed: c.PortClosed,
+		Attendance: c.Attendance,
 		Logger:     c.Logger,
 	})
 	nc.Expert.LogDBFactory = meteredLog{c.Log, &h.net.Window}
@@ -177,6 +189,7 @@ func Open(c Config) (h *Host, err error) {
 	if h.nh == nil { // dragonboat swallows its own panics that are not errors
 		return nil, fmt.Errorf("open raft log in %s: %w", c.Dir, ErrOpenFailed)
 	}
+	h.startTicks()
 	return h, nil
 }
 
@@ -271,6 +284,8 @@ func (h *Host) Start(shard, replica uint64, members map[uint64]string, known boo
 		}
 		return fmt.Errorf("start shard %d: %w", shard, err)
 	}
+	h.sleepers.set(shard, true)
+	h.resumeTicks()
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.replicas[shard] = &started{replica: replica, session: h.nh.GetNoOPSession(shard)}
@@ -289,6 +304,7 @@ func (h *Host) Stop(shard uint64) error {
 		return nil
 	}
 	delete(h.replicas, shard)
+	h.sleepers.set(shard, false)
 	err := h.nh.StopReplica(shard, s.replica)
 	if errors.Is(err, dragonboat.ErrShardNotFound) {
 		// A replica stops by itself once it has applied its own removal.
@@ -298,72 +314,6 @@ func (h *Host) Stop(shard uint64) error {
 		return fmt.Errorf("stop shard %d: %w", shard, err)
 	}
 	return nil
-}
-
-// Leader is the replica that is published as leader of the shard, 0 if none, and the term.
-func (h *Host) Leader(shard uint64) (replica, term uint64) {
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	if h.closed {
-		return 0, 0
-	}
-	id, term, ok, err := h.nh.GetLeaderID(shard)
-	if err != nil || !ok {
-		return 0, term
-	}
-	return id, term
-}
-
-// Reaches reports whether messages from the replicas here arrive at the node.
-func (h *Host) Reaches(node string) bool { return h.net.Reaches(node) }
-
-// View returns what Raft currently publishes about the shard, for a confirmation. It is expensive
-// for a group with many voters.
-func (h *Host) View(shard uint64) owner.View {
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	v := h.leadsLocked(shard)
-	if v.Self && !h.replicas[shard].size.small(v.Term) {
-		v.Change = h.infoLocked(shard).ConfigChangeIndex
-	}
-	return v
-}
-
-// Leads is View without the last change of members.
-func (h *Host) Leads(shard uint64) owner.View {
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	return h.leadsLocked(shard)
-}
-
-func (h *Host) leadsLocked(shard uint64) owner.View {
-	s := h.replicas[shard]
-	if h.closed || s == nil {
-		return owner.View{}
-	}
-	id, term, ok, err := h.nh.GetLeaderID(shard)
-	return owner.View{Self: err == nil && ok && id == s.replica, Term: term}
-}
-
-// manyVoters is the group size from which it matters that dragonboat may count the acknowledgement
-// of a removed voter. If one of four voters is removed, the leader and that voter are only half of
-// the four but count as a majority of the three, while the other two may have elected another
-// leader.
-//
-// Once a leader has read the members of a smaller group in its term, the group grows only by that
-// leader's own steps, or by one step that a former leader left behind, which is not enough to
-// matter.
-const manyVoters = 4
-
-// infoLocked returns what dragonboat publishes about the shard's replica here. The query scans all
-// shards, so small groups that are not changing avoid it.
-func (h *Host) infoLocked(shard uint64) dragonboat.ShardInfo {
-	for _, i := range h.nh.GetNodeHostInfo(dragonboat.NodeHostInfoOption{SkipLogInfo: true}).ShardInfoList {
-		if i.ShardID == shard {
-			return i
-		}
-	}
-	return dragonboat.ShardInfo{}
 }
 
 // lostAfter is how long Close waits for dragonboat once one of its workers may have ended.
@@ -401,6 +351,9 @@ func (h *Host) Close() error {
 
 func (h *Host) close() (err error) {
 	h.long.Wait()
+	if h.stopTicks != nil {
+		h.stopTicks()
+	}
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("close raft host: %v", p)

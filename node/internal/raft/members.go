@@ -26,7 +26,8 @@ func (h *Host) Members(ctx context.Context, shard uint64, timeout time.Duration)
 		return owner.Members{}, ErrClosed
 	}
 	defer h.long.Done()
-	ctx, cancel := context.WithTimeout(ctx, max(timeout, 2*h.tick))
+	defer h.beginRequest(shard).endRequest()
+	ctx, cancel := h.withTimeout(ctx, timeout)
 	defer cancel()
 	_, term := h.Leader(shard)
 	size := h.size(shard)
@@ -79,7 +80,8 @@ func (h *Host) Change(ctx context.Context, shard, from uint64, s owner.Step, tim
 	}
 	defer h.long.Done()
 	h.size(shard).step() // before the group can grow
-	ctx, cancel := context.WithTimeout(ctx, max(timeout, 2*h.tick))
+	defer h.beginProposal(shard).endRequest()
+	ctx, cancel := h.withTimeout(ctx, timeout)
 	defer cancel()
 	var err error
 	switch s.Kind {

@@ -1,7 +1,6 @@
 package raft
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"sync"
@@ -119,7 +118,7 @@ func startFive(t *testing.T) *five {
 		nodes := registry.NewFactory()
 		inner := raftnet.NewFactory(raftnet.Config{Transport: tr, Self: nodeOf(r), Cluster: nodeOf(9), Format: 1, Resolve: resolve, Learn: nodes.Learn})
 		hears := &heartbeats{inner: inner, heard: map[uint64]int{}}
-		nc := config.NodeHostConfig{NodeHostDir: fmt.Sprintf("/%d", r), RTTMillisecond: 50, RaftAddress: nodeOf(r), NodeHostID: nodeOf(r), DeploymentID: 7}
+		nc := config.NodeHostConfig{NodeHostDir: fmt.Sprintf("/%d", r), RTTMillisecond: uint64(nominalTick.Milliseconds()), RaftAddress: nodeOf(r), NodeHostID: nodeOf(r), DeploymentID: 7}
 		log, closeLog := openLog(t, vfs.NewMem(), "/log")
 		nc.Expert.FS, nc.Expert.LogDBFactory = raftvfs.NewStrictMem(), log
 		nc.Expert.NodeRegistryFactory, nc.Expert.TransportFactory = nodes, hears
@@ -128,9 +127,10 @@ func startFive(t *testing.T) *five {
 			t.Fatal(err)
 		}
 		h := &Host{
-			c:    Config{ElectionTimeout: time.Second, Log: log, Machine: func(uint64, uint64) sm.IOnDiskStateMachine { return inert{} }},
-			tick: Tick(time.Second), nh: nh, net: inner, replicas: map[uint64]*started{}, files: &files{},
+			c:    Config{ElectionTimeout: time.Second, Log: log, Machine: func(uint64, uint64) sm.IOnDiskStateMachine { return inert{} }}.withDefaults(),
+			tick: Tick(time.Second), nh: nh, net: inner, replicas: map[uint64]*started{}, files: &files{}, opened: time.Now(), woken: make(chan struct{}, 1),
 		}
+		h.startTicks()
 		f.hosts[r], f.hears[r] = h, hears
 		t.Cleanup(func() {
 			if err := h.Close(); err != nil {
@@ -166,7 +166,7 @@ func (f *five) leader() uint64 {
 // change returns the group's config-change ID, which a removal must specify.
 func (f *five) change(leader uint64) uint64 {
 	f.t.Helper()
-	ctx, cancel := context.WithTimeout(f.t.Context(), 5*time.Second)
+	ctx, cancel := f.hosts[leader].withTimeout(f.t.Context(), 5*time.Second)
 	defer cancel()
 	m, err := f.hosts[leader].nh.SyncGetShardMembership(ctx, 1)
 	if err != nil {
@@ -206,7 +206,7 @@ func TestDragonboat_CompletesAReadWithARemovedVoter(t *testing.T) {
 					t.Fatal("the voter to be removed did not answer the read")
 				}
 				if removes {
-					rs, err := host.nh.RequestDeleteReplica(1, removed, change, 2*time.Second)
+					rs, err := host.nh.RequestDeleteReplica(1, removed, change, host.timeout(2*time.Second))
 					if err != nil {
 						t.Fatal(err)
 					}

@@ -2,6 +2,7 @@ package raft
 
 import (
 	"sync"
+	"time"
 	_ "unsafe" // for go:linkname
 )
 
@@ -25,6 +26,12 @@ var entriesInMemory uint64 // capacity of a new slice
 
 //go:linkname freeInMemory github.com/lni/dragonboat/v4/internal/raft.minEntrySliceSize
 var freeInMemory uint64 // a slice with less room is replaced; must be below entriesInMemory
+
+//go:linkname syncInterval github.com/lni/dragonboat/v4.syncTaskInterval
+var syncInterval uint64 // between periodic syncs of a replica's state, in nominal milliseconds
+
+// syncTicks is that interval in ticks. It is dragonboat's three minutes with the default tick.
+const syncTicks = 1800
 
 // By default, a starting replica rereads its log, and a lagging replica is sent the log, 64 MiB at
 // a time. Across all shards that is more memory than many nodes have, and on a slow network it
@@ -54,16 +61,18 @@ func init() {
 var starts struct {
 	mu     sync.Mutex // guards the fields below, and the library's sizes
 	count  int
-	before [3]uint64
+	before [4]uint64
 }
 
-// sizeQueues gives small queues to replicas that start before done is called.
+// sizeQueues gives small queues to replicas that start before done is called. It also converts their
+// sync interval to nominal time; see nominalTick.
 func sizeQueues() (done func()) {
 	starts.mu.Lock()
 	defer starts.mu.Unlock()
 	if starts.count == 0 {
-		starts.before = [3]uint64{receivedMessages, proposals, proposalTables}
+		starts.before = [4]uint64{receivedMessages, proposals, proposalTables, syncInterval}
 		receivedMessages, proposals, proposalTables = 256, 64, 1
+		syncInterval = syncTicks * uint64(nominalTick/time.Millisecond)
 	}
 	starts.count++
 	return func() {
@@ -71,6 +80,7 @@ func sizeQueues() (done func()) {
 		defer starts.mu.Unlock()
 		if starts.count--; starts.count == 0 {
 			receivedMessages, proposals, proposalTables = starts.before[0], starts.before[1], starts.before[2]
+			syncInterval = starts.before[3]
 		}
 	}
 }

@@ -62,12 +62,13 @@ func (h *Host) runs(shard uint64, s *started) bool {
 // ErrOutcomeUnknown if no answer came within timeout. It can also return ErrClosed or the error of
 // ctx.
 func (h *Host) Read(ctx context.Context, shard uint64, timeout time.Duration) error {
+	defer h.beginRequest(shard).endRequest()
 	h.mu.RLock()
 	if h.closed {
 		h.mu.RUnlock()
 		return ErrClosed
 	}
-	rs, err := h.nh.ReadIndex(shard, max(timeout, 2*h.tick))
+	rs, err := h.nh.ReadIndex(shard, h.timeout(timeout))
 	h.mu.RUnlock()
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrNotAppended, err)
@@ -79,6 +80,7 @@ func (h *Host) Read(ctx context.Context, shard uint64, timeout time.Duration) er
 // means only that; the command's outcome goes to the replica's observer. ErrNotAppended means that
 // cmd was not applied and never will be. After any other error the entry may still be applied.
 func (h *Host) Propose(ctx context.Context, shard uint64, cmd []byte, timeout time.Duration) error {
+	defer h.beginProposal(shard).endRequest()
 	h.mu.RLock()
 	s := h.replicas[shard]
 	if h.closed || s == nil {
@@ -86,7 +88,7 @@ func (h *Host) Propose(ctx context.Context, shard uint64, cmd []byte, timeout ti
 		return fmt.Errorf("%w: %w", ErrNotAppended, ErrClosed)
 	}
 	h.c.Log.Expect(shard, s.replica)
-	rs, err := h.nh.Propose(s.session, cmd, max(timeout, 2*h.tick))
+	rs, err := h.nh.Propose(s.session, cmd, h.timeout(timeout))
 	h.mu.RUnlock()
 	if err != nil {
 		if errors.Is(err, dragonboat.ErrShardNotReady) || errors.Is(err, dragonboat.ErrSystemBusy) ||
@@ -112,8 +114,9 @@ func (h *Host) Cut(ctx context.Context, shard, keep uint64) error {
 		return ErrClosed
 	}
 	defer h.long.Done()
+	defer h.beginRequest(shard).endRequest()
 	o := dragonboat.SnapshotOption{OverrideCompactionOverhead: true, CompactionOverhead: keep}
-	rs, err := h.nh.RequestSnapshot(shard, o, 10*h.c.ElectionTimeout)
+	rs, err := h.nh.RequestSnapshot(shard, o, h.timeout(10*h.c.ElectionTimeout))
 	if err != nil {
 		return fmt.Errorf("cut log of shard %d: %w", shard, err)
 	}
@@ -154,6 +157,7 @@ func outcome(res dragonboat.RequestResult) error {
 
 // Transfer asks for replica to become the shard's leader. The request may have no effect.
 func (h *Host) Transfer(shard, replica uint64) error {
+	defer h.beginProposal(shard).endRequest()
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	if h.closed {

@@ -28,7 +28,8 @@ func (h *Host) sendHeartbeats() {
 	defer h.mu.RUnlock()
 	for shard := range h.replicas {
 		if h.leadsLocked(shard).Self {
-			_, _ = h.nh.ReadIndex(shard, h.c.ElectionTimeout) // The regular heartbeat follows anyway.
+			h.Wake(shard)
+			_, _ = h.nh.ReadIndex(shard, h.timeout(h.c.ElectionTimeout)) // The regular heartbeat follows anyway.
 		}
 	}
 }

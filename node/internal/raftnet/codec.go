@@ -15,6 +15,8 @@ const (
 	frameBatch byte = iota + 1
 	framePing
 	frameChunk
+	frameRollCall       // since format 3
+	frameRollCallAnswer // since format 3
 )
 
 // What a receiver answers, in single bytes.

@@ -32,6 +32,7 @@ type conn struct {
 	done       chan struct{} // closed when run has ended
 	live       atomic.Pointer[link]
 	heartbeats chan struct{} // tells heartbeatLoop that heartbeats wait
+	rollCalls  chan []byte   // frames for heartbeatLoop to write
 
 	writeSem chan struct{} // holds one token while somebody writes, and guards the fields below
 	buf      []byte
@@ -55,6 +56,7 @@ type link struct {
 
 func newConn(ctx context.Context, n *Net, target string) *conn {
 	c := &conn{n: n, target: target, tried: make(chan struct{}), done: make(chan struct{}), heartbeats: make(chan struct{}, 1), writeSem: make(chan struct{}, 1)}
+	c.rollCalls = make(chan []byte, 4) // a call and an answer, of two intervals
 	ctx, cancel := context.WithCancel(ctx)
 	stop := context.AfterFunc(n.ctx, cancel)
 	c.ctx, c.cancel = ctx, func() { stop(); cancel() }
@@ -105,7 +107,7 @@ func (c *conn) SendMessageBatch(batch pb.MessageBatch) error {
 
 // heartbeatLoop writes the heartbeats that have waited for heartbeatDelay, until the context ends.
 // The replicas on a node send their heartbeats at nearly the same time, so an idle peer is woken
-// once for all of them.
+// once for all of them. The loop also writes roll calls and their answers.
 func (c *conn) heartbeatLoop() {
 	for {
 		select {
@@ -116,6 +118,10 @@ func (c *conn) heartbeatLoop() {
 				c.flushDelayed()
 			}
 			<-c.writeSem
+		case frame := <-c.rollCalls:
+			if l := c.live.Load(); l != nil && l.send(frame) != nil {
+				l.nc.Close() // the watcher notices, and dials again
+			}
 		case <-c.ctx.Done():
 			return
 		}
@@ -188,13 +194,13 @@ func (c *conn) run() {
 		if err == nil {
 			l := &link{nc: nc, addr: addr, writeSem: make(chan struct{}, 1), openedAt: time.Now()}
 			c.live.Store(l)
-			c.n.countConn(c.target, 1)
+			c.n.setEstablished(c, true)
 			if !tried {
 				close(c.tried)
 				tried = true
 			}
 			err = c.watch(l)
-			c.n.countConn(c.target, -1)
+			c.n.setEstablished(c, false)
 			c.live.Store(nil)
 			c.n.drop(nc)
 		}
@@ -242,6 +248,15 @@ func (c *conn) watch(l *link) error {
 				return c.noteBroken(l, err)
 			}
 		}
+	}
+}
+
+// postponePing keeps watch waiting, because an answered roll call has just tested the link.
+func (c *conn) postponePing() {
+	l := c.live.Load()
+	if addr, _ := c.n.f.c.Resolve(c.target); l != nil && addr == l.addr {
+		l.touch()
+		_ = l.nc.SetReadDeadline(time.Now().Add(watchEvery)) // watch notices a broken link
 	}
 }
 

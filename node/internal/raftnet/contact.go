@@ -131,6 +131,17 @@ func (t *contacts) received(node string, messages []pb.Message) {
 	}
 }
 
+// called records a roll call from node as a contact of each shard that it names.
+func (t *contacts) called(node string, calls []Call) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	at := t.read()
+	for _, call := range calls {
+		c := t.shardLocked(call.Shard)
+		c.heard, c.leader, c.node = at, call.At.Leader, node
+	}
+}
+
 // receivedSnapshot records that a part of a snapshot has arrived from a leader.
 func (t *contacts) receivedSnapshot(node string, shard, leader uint64) {
 	t.received(node, []pb.Message{{Type: pb.Replicate, ShardID: shard, From: leader}})

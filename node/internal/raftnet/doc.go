@@ -25,6 +25,9 @@
 // wait for the old lease by that time, so safety depends on it; see owner.WaitFrom. The transport
 // also notes which nodes refuse connections, which may start an election and proves nothing.
 //
+// A RollCall replaces the heartbeats of idle groups, and counts as a contact too. It uses the same
+// connections as heartbeats, so a fault of the network affects both alike.
+//
 // # Snapshots
 //
 // Each snapshot has its own connection. The receiver acknowledges each chunk after accepting it, so

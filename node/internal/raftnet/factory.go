@@ -17,8 +17,8 @@ import (
 )
 
 // Config configures a Factory. All fields are required except Boot, Lacks, Full, Expect, Has,
-// NoRoom, Bulk, Tried, MayTell, Admit, Refused, Learn, Closed, Now, Announced, PortClosed and
-// Logger.
+// NoRoom, Bulk, Tried, MayTell, Admit, Refused, Learn, Closed, Now, Announced, PortClosed,
+// Attendance and Logger.
 type Config struct {
 	Transport transport.Transport
 	Self      string // this node's UUID
@@ -79,6 +79,9 @@ type Config struct {
 	Announced func()
 	// PortClosed, if set, is called when a node begins to refuse connections. It must not block.
 	PortClosed func()
+	// Attendance, if set together with Now, handles roll calls. Otherwise a roll call closes its
+	// connection, as in the releases before format 3.
+	Attendance Attendance
 	Logger     hclog.Logger // nil: silent
 }
 
@@ -173,12 +176,7 @@ func (f *Factory) Wait() { f.loops.Wait() }
 // last few seconds.
 func (f *Factory) Reaches(node string) bool {
 	n := f.net.Load()
-	if n == nil {
-		return false
-	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.reached[node] > 0
+	return n != nil && n.connTo(node) != nil
 }
 
 // isUUID accepts the canonical form only: a UUID is compared as a string everywhere.

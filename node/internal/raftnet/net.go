@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -51,7 +52,7 @@ type Net struct {
 	started bool
 	closed  bool
 	open    map[net.Conn]struct{} // both ways; Close closes them
-	reached map[string]int        // number of established conns, by node
+	reached map[string][]*conn    // established conns by node, the oldest first
 	redial  chan struct{}         // see nextAnnouncement; may be nil
 }
 
@@ -59,7 +60,7 @@ var _ raftio.ITransport = (*Net)(nil)
 
 func newNet(f *Factory, deployment uint64, messages raftio.MessageHandler, chunks raftio.ChunkHandler) *Net {
 	ctx, cancel := context.WithCancel(context.Background())
-	return &Net{f: f, deployment: deployment, messages: messages, chunks: chunks, ctx: ctx, cancel: cancel, open: map[net.Conn]struct{}{}, reached: map[string]int{}}
+	return &Net{f: f, deployment: deployment, messages: messages, chunks: chunks, ctx: ctx, cancel: cancel, open: map[net.Conn]struct{}{}, reached: map[string][]*conn{}}
 }
 
 // Name names the transport in dragonboat's log.
@@ -175,13 +176,27 @@ func (n *Net) track(c net.Conn) bool {
 	return true
 }
 
-// countConn adjusts the number of established conns to the node.
-func (n *Net) countConn(node string, by int) {
+// setEstablished records whether c has a link to its node.
+func (n *Net) setEstablished(c *conn, established bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.reached[node] += by; n.reached[node] == 0 {
-		delete(n.reached, node)
+	conns := slices.DeleteFunc(n.reached[c.target], func(x *conn) bool { return x == c })
+	if established {
+		conns = append(conns, c)
 	}
+	if n.reached[c.target] = conns; len(conns) == 0 {
+		delete(n.reached, c.target)
+	}
+}
+
+// connTo returns the oldest established conn to the node, or nil.
+func (n *Net) connTo(node string) *conn {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if conns := n.reached[node]; len(conns) > 0 {
+		return conns[0]
+	}
+	return nil
 }
 
 // drop closes c and forgets it.

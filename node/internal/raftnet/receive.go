@@ -61,10 +61,11 @@ func (n *Net) receive(c net.Conn, p transport.Proto) {
 	n.logReceive(h.node, from, err)
 }
 
-// readMessages hands batches to dragonboat and answers pings.
+// readMessages hands batches to dragonboat and answers pings and roll calls.
 func (n *Net) readMessages(c net.Conn, h hello) error {
 	r := bufio.NewReaderSize(c, readBuffer)
 	var buf []byte
+	var roll RollCall
 	for first := true; ; first = false {
 		b, err := readFrame(c, r, buf, batchLimit, idleLimit)
 		if first && errors.Is(err, io.EOF) {
@@ -78,6 +79,8 @@ func (n *Net) readMessages(c net.Conn, h hello) error {
 			err = answer(c, pong)
 		case frameBatch:
 			err = n.takeBatch(b[1:], h)
+		case frameRollCall, frameRollCallAnswer:
+			err = n.takeRollCall(b, h, &roll)
 		default:
 			err = fmt.Errorf("%w: frame of kind %d", errMalformed, b[0])
 		}

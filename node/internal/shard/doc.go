@@ -7,6 +7,7 @@
 //   - Every batch of operations carries the ownership's token, and replicas reject any other.
 //   - A new owner waits for the previous lease, unless that lease was released, belonged to this
 //     process, or belonged to a dead incarnation of this node in a shard with one replica.
+//   - An idle group sleeps only while every voter answers its owner's roll calls.
 //   - A handover drains the callbacks and ends the lease before it proposes the release.
 //
 // Every such decision is made by package owner or by the rules in fsm, which the model checker

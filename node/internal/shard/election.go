@@ -36,6 +36,7 @@ func (w *leaderWatch) check(ctx context.Context, rep *Replica) <-chan time.Time 
 	case c.Leader == 0 || c.At.Equal(w.handled):
 	case rep.lost(c):
 		w.handled = c.At
+		rep.raft.Wake(rep.local.ID)
 		rep.replaceLeader(ctx, c.Leader)
 		rep.leaderChanged() // The attempt may have consumed a hint.
 	case left < timeout/2:

@@ -9,7 +9,6 @@ import (
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/commit"
-	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/node/internal/expiry"
 	"github.com/oarlock/oarlock/node/internal/hold"
 	"github.com/oarlock/oarlock/node/internal/owner"
@@ -183,36 +182,6 @@ func (o *Ownership) onLeaseExpired() {
 	o.rt.Stats.LeasesExpired.Add(1)
 	o.flapping.recordExpiry(o.rt.Clock.Now())
 	o.rt.Log.Warn("ownership lease expired", "shard", o.local.ID, "token", uint64(o.token), "term", o.term.Load())
-}
-
-// confirmLoop confirms the lease. It starts one confirmation at once, because the claim may have
-// used up most of the lease. It then starts another every third of the lease, whether or not one is
-// pending. All shards of a node confirm at the same moments, so that their messages are batched.
-func (o *Ownership) confirmLoop(ctx context.Context) {
-	t := env.NewBeat(o.rt.Clock, o.leaseDuration/3)
-	defer t.Stop()
-	var pending sync.WaitGroup
-	defer pending.Wait()
-	for {
-		pending.Go(func() { // Stops when the read completes or times out, or when ctx ends.
-			term := o.term.Load()
-			t0, ok := o.replica.confirmLeadership(ctx, term)
-			// Retry a quick failure. Early on, the group's size may become known during the
-			// confirmation, which changes the view.
-			if !ok && o.rt.Clock.Now()-t0 < o.leaseDuration/10 {
-				t0, ok = o.replica.confirmLeadership(ctx, term)
-			}
-			if ok && owner.Extends(o.term.Load(), term) {
-				o.extend(t0)
-			}
-		})
-		select {
-		case <-t.C:
-			t.Ticked()
-		case <-ctx.Done():
-			return
-		}
-	}
 }
 
 // observe dispatches the events of an applied entry to waiters and timers. It is called from an

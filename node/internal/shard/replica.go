@@ -25,6 +25,9 @@ type Replica struct {
 	ownership      atomic.Pointer[Ownership]   // this process's latest ownership, valid or ended
 	wakeLeaderLoop chan struct{}               // signals a leader change to the leadership loop
 	wakeHandover   chan struct{}               // signals a leader change to a handover
+	pollDue        chan struct{}               // tells the leadership loop to check the leader
+	confirmDue     chan struct{}               // tells the ownership to confirm its lease through Raft
+	roll           atomic.Pointer[roll]        // nil unless this node owns the shard and it is idle
 	suppression    suppression
 	// Everything committed by this time since boot is applied here. Zero means unknown.
 	freshAt atomic.Int64
@@ -46,6 +49,8 @@ func newReplica(local *Local, replica uint64) *Replica {
 		ID:             replica,
 		wakeLeaderLoop: make(chan struct{}, 1),
 		wakeHandover:   make(chan struct{}, 1),
+		pollDue:        make(chan struct{}, 1),
+		confirmDue:     make(chan struct{}, 1),
 		removed:        make(chan struct{}),
 		proposals:      proposals{waiting: map[uint64]chan fsm.Applied{}},
 	}
@@ -63,10 +68,30 @@ func (rep *Replica) View() owner.View { return rep.raft.Leads(rep.local.ID) }
 
 // leaderChanged wakes the goroutines that watch the leadership. It is only a hint.
 func (rep *Replica) leaderChanged() {
-	for _, ch := range []chan struct{}{rep.wakeLeaderLoop, rep.wakeHandover} {
-		select {
-		case ch <- struct{}{}:
-		default:
+	signal(rep.wakeLeaderLoop)
+	signal(rep.wakeHandover)
+}
+
+// pollInterval returns how often a replica that is awake checks its leader without a hint.
+func (s *shared) pollInterval() time.Duration { return s.rt.Config.ElectionTimeout / 5 }
+
+// pollReplicas makes the replicas check their leaders until ctx ends, because a hint may be lost.
+// Safety does not depend on hints. A sleeping replica has just exchanged a roll call, and wakes more
+// than an interval before its leader can count as silent.
+func (s *Set) pollReplicas(ctx context.Context) {
+	beat := env.NewBeat(s.rt.Clock, s.pollInterval())
+	defer beat.Stop()
+	for beat.Wait(ctx) {
+		now := int64(s.rt.Clock.Now())
+		for _, local := range s.Locals {
+			switch rep := local.Replica(); {
+			case rep == nil:
+			case s.raft.Asleep(local.ID) && !rep.outOfSync.Load():
+				rep.leaderSeenAt.Store(now)
+				rep.leaderContactAt.Store(now)
+			default:
+				signal(rep.pollDue)
+			}
 		}
 	}
 }
@@ -74,9 +99,6 @@ func (rep *Replica) leaderChanged() {
 // followLeadership follows the shard's Raft leadership until ctx ends. While this node is the
 // leader, it claims the shard and keeps the lease confirmed. Otherwise it watches the leader.
 func (rep *Replica) followLeadership(ctx context.Context) {
-	// Poll as well, because a hint may be lost. Safety does not depend on hints.
-	poll := env.NewBeat(rep.rt.Clock, rep.rt.Config.ElectionTimeout/4)
-	defer poll.Stop()
 	var watch leaderWatch
 	for ctx.Err() == nil {
 		rep.updateSyncState()
@@ -88,8 +110,7 @@ func (rep *Replica) followLeadership(ctx context.Context) {
 		select {
 		case <-silent:
 		case <-rep.wakeLeaderLoop:
-		case <-poll.C:
-			poll.Ticked()
+		case <-rep.pollDue:
 		case <-rep.removed:
 			return
 		case <-ctx.Done():

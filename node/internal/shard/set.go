@@ -3,6 +3,7 @@ package shard
 import (
 	"math/rand/v2"
 	"sync/atomic"
+	"time"
 
 	sm "github.com/lni/dragonboat/v4/statemachine"
 	"golang.org/x/sync/semaphore"
@@ -11,6 +12,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/datadir"
 	"github.com/oarlock/oarlock/node/internal/disk"
+	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/node/internal/fitness"
 	"github.com/oarlock/oarlock/node/internal/peer"
 	"github.com/oarlock/oarlock/node/internal/raft"
@@ -96,11 +98,13 @@ func (s *Set) OpenRaft(c raft.Config, log *raftlog.Log) (*raft.Host, error) {
 		}, log, rep)
 	}
 	c.Leader = func(shard uint64) {
-		if shard < uint64(len(s.Locals)) {
-			if rep := s.Locals[shard].Replica(); rep != nil {
-				rep.leaderChanged()
-			}
+		if rep := s.replicaOf(shard); rep != nil {
+			rep.leaderChanged()
 		}
+	}
+	c.UntilPoll = func() time.Duration { return env.UntilBeat(s.rt.Clock, s.pollInterval()) }
+	if s.rt.MaxFormat() >= rollCallFormat {
+		c.Attendance = s
 	}
 	if !s.likeFirstRelease() {
 		c.Now, c.PortClosed = s.rt.Clock.Now, s.wakeReplicas
@@ -113,6 +117,8 @@ func (s *Set) OpenRaft(c raft.Config, log *raftlog.Log) (*raft.Host, error) {
 // Run lets the replicas that have been started claim their shards. It does not block.
 func (s *Set) Run() {
 	s.running.Store(true)
+	s.rt.Tasks.Go(func() { s.confirmLeases(s.rt.Ctx) }) // Stops with the node.
+	s.rt.Tasks.Go(func() { s.pollReplicas(s.rt.Ctx) })  // Stops with the node.
 	for _, local := range s.Locals {
 		if rep := local.Replica(); rep != nil {
 			rep.Run()

@@ -1,0 +1,98 @@
+package shard
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/oarlock/oarlock/node/internal/env"
+	"github.com/oarlock/oarlock/node/internal/owner"
+	"github.com/oarlock/oarlock/node/internal/raftnet"
+)
+
+// keepAliveInterval is how often a sleeping group confirms its lease through Raft as well.
+// Dragonboat closes a connection that it has not used for a minute. Roll calls need that connection,
+// and so does the quick detection of a crash.
+const keepAliveInterval = 20 * time.Second
+
+// confirmInterval returns the time between confirmations. With the default lease it equals
+// pollInterval, so that the process wakes once for both.
+func (s *shared) confirmInterval() time.Duration { return s.rt.Config.OwnerLease / 4 }
+
+// confirmLeases starts a confirmation of each lease in every interval, until ctx ends. The idle
+// shards share one roll call to each node. A shard that is awake confirms through Raft.
+func (s *Set) confirmLeases(ctx context.Context) {
+	beat := env.NewBeat(s.rt.Clock, s.confirmInterval())
+	defer beat.Stop()
+	calls, keptAlive := map[string][]raftnet.Call{}, time.Now()
+	for beat.Wait(ctx) {
+		keepAlive := time.Since(keptAlive) >= keepAliveInterval
+		if keepAlive {
+			keptAlive = time.Now()
+		}
+		t0 := s.rt.Clock.Now()
+		for _, local := range s.Locals {
+			if rep := local.Replica(); rep != nil && (!rep.callRoll(t0, calls) || keepAlive) {
+				signal(rep.confirmDue)
+			}
+		}
+		for node, c := range calls {
+			if len(c) == 0 {
+				delete(calls, node)
+				continue
+			}
+			s.raft.CallRoll(node, raftnet.RollCall{Began: t0, Interval: s.confirmInterval(), Calls: c})
+			calls[node] = c[:0]
+		}
+	}
+}
+
+// confirmLoop confirms the lease through Raft. It starts one confirmation at once, because the claim
+// may have used up most of the lease. It then starts another whenever one is due, whether or not one
+// is pending. After an election timeout without a proposal, it adds the shard to the roll calls.
+func (o *Ownership) confirmLoop(ctx context.Context) {
+	rep := o.replica
+	var pending sync.WaitGroup
+	defer pending.Wait()
+	defer o.raft.Wake(o.local.ID)
+	select {
+	case <-rep.confirmDue: // It became due before this ownership.
+	default:
+	}
+	for proposals, since := uint64(0), time.Now(); ; {
+		pending.Go(func() { o.confirm(ctx) }) // Stops when the read ends, or with ctx.
+		if n := o.raft.Proposals(o.local.ID); n != proposals || rep.roll.Load() != nil {
+			proposals, since = n, time.Now()
+		} else if time.Since(since) >= o.rt.Config.ElectionTimeout {
+			since = time.Now()
+			pending.Go(func() { o.openRoll(ctx, n) }) // Stops when its read ends, or with ctx.
+		}
+		select {
+		case <-rep.confirmDue:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// confirm extends the lease if Raft confirms the leadership.
+func (o *Ownership) confirm(ctx context.Context) {
+	term := o.term.Load()
+	t0, ok := o.replica.confirmLeadership(ctx, term)
+	// Retry a quick failure. Early on, the group's size may become known during the confirmation,
+	// which changes the view.
+	if !ok && o.rt.Clock.Now()-t0 < o.leaseDuration/10 {
+		t0, ok = o.replica.confirmLeadership(ctx, term)
+	}
+	if ok && owner.Extends(o.term.Load(), term) {
+		o.extend(t0)
+	}
+}
+
+// signal wakes the receiver of a channel with room for one element.
+func signal(ch chan<- struct{}) {
+	select {
+	case ch <- struct{}{}:
+	default:
+	}
+}
