@@ -13,7 +13,7 @@ const (
 )
 
 func catalog() []mutant {
-	return slices.Concat(leaseMutants(), logMutants(), sessionMutants(), featureMutants())
+	return slices.Concat(leaseMutants(), sleepMutants(), logMutants(), sessionMutants(), featureMutants())
 }
 
 // leaseMutants break the wait for the previous owner.
@@ -54,6 +54,27 @@ func leaseMutants() []mutant {
 		name: "hand-over-skips-drain", pkg: "node/internal/shard", run: "shard-hand-over", check: earlyGrant,
 		from: "drained := o.drain(ctx, o.rt.Config.DrainTimeout)",
 		to:   "drained := true",
+	}}
+}
+
+// sleepMutants break the roll calls that confirm the leases of idle shards.
+func sleepMutants() []mutant {
+	return []mutant{{
+		name: "roll-call-is-no-contact", pkg: "node/internal/raftnet", run: "sleeping-owner", check: overlap,
+		from: "c.heard, c.leader, c.node = at, call.At.Leader, node",
+		to:   "c.heard, c.leader, c.node = instant{c.heard.lease, at.mono.Add(-time.Second / 2)}, call.At.Leader, node",
+	}, {
+		name: "roll-call-needs-no-quorum", pkg: "node/internal/owner", run: "sleeping-minority", check: overlap,
+		from: "2*count > len(present)",
+		to:   "count > 1",
+	}, {
+		name: "roll-call-counts-from-answer", pkg: "node/internal/shard", run: "distant-sleeper", check: overlap,
+		from: "o.extend(since)",
+		to:   "o.extend(o.rt.Clock.Now())",
+	}, {
+		name: "live-node-is-present", pkg: "node/internal/shard", run: "deposed-sleeper", check: overlap,
+		from: " && rep.standsAt(c.At)",
+		to:   "",
 	}}
 }
 
