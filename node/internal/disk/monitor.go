@@ -53,6 +53,9 @@ func (s *Store) oldestWriteAge() time.Duration {
 // Stalled reports whether a write or sync has hung for longer than the stall timeout.
 func (s *Store) Stalled() bool { return s.stalled.Load() }
 
+// Slow reports whether a write or sync in progress has taken more than half an election timeout.
+func (s *Store) Slow() bool { return s.oldestWriteAge() > s.rt.Config.ElectionTimeout/2 }
+
 // WatchStalls calls onChange when the disk stalls and when it recovers, until ctx ends.
 //
 // A disk that hangs causes no errors. Raft can confirm a leader without the disk, so the node would

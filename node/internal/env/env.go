@@ -17,7 +17,7 @@ type Clock interface {
 	// Now is the strict reading. Granting, renewing, expiring and serving use it.
 	Now() time.Duration
 	// Fast is a cheaper reading that only Check uses. It may lag behind Now by the length of a
-	// suspend until its offset is refreshed, which happens every 50 ms, and by the 4 ms that the
+	// suspend until its offset is refreshed, which happens within 50 ms, and by the 4 ms that the
 	// machine's clocks may be slewed in that time.
 	Fast() time.Duration
 	// Ticks advances like Go's tickers, which are slewed with the machine's clock. Only Beats use

@@ -16,6 +16,8 @@ type rollCallRules struct {
 }
 
 // A rollCall is the one call that an owner has in flight. A new call replaces it, which models loss.
+// Among three voters one answer suffices, so a late answer to an older call has the same effect as if
+// the newer call had not been made.
 type rollCall struct {
 	token uint8 // of the ownership; 0 if there is no call
 	at    Position

@@ -30,9 +30,10 @@ func (s *Set) confirmLeases(ctx context.Context) {
 		if keepAlive {
 			keptAlive = time.Now()
 		}
-		t0 := s.rt.Clock.Now()
+		// A hanging write may block the Raft groups of other shards, which only Raft can show.
+		t0, slow := s.rt.Clock.Now(), s.store.Slow()
 		for _, local := range s.Locals {
-			if rep := local.Replica(); rep != nil && (!rep.callRoll(t0, calls) || keepAlive) {
+			if rep := local.Replica(); rep != nil && (slow || !rep.callRoll(t0, calls) || keepAlive) {
 				signal(rep.confirmDue)
 			}
 		}

@@ -161,3 +161,18 @@ func TestSleep_NeedsEveryReplica(t *testing.T) {
 		})
 	}
 }
+
+// A sleeping shard does not wait for the stall timeout when another shard's write blocks its Raft
+// worker. Shards 1 and 3 share a worker.
+func TestSleep_BlockedOwnerIsReplaced(t *testing.T) {
+	o := &nodetest.Options{Shards: 3, Config: func(_ int, c *node.Config) { c.StallTimeout = time.Minute }}
+	harness.Run(t, 3, o, func(t *testing.T, c *nodetest.Cluster) {
+		took := failover(c, func(owner int) {
+			c.Disk(owner).Stall()
+			harness.MustPut(t, c.Node(c.AwaitOwner(3)).ShardAt(3), "k", "v")
+		})
+		if took > 4*electionTimeout {
+			t.Errorf("got a new owner after %v, want %v at most", took, 4*electionTimeout)
+		}
+	})
+}
