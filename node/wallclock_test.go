@@ -15,7 +15,8 @@ import (
 )
 
 // The wall clock is used only to record or display dates, and where dragonboat depends on it. All
-// other times are differences on monotonic clocks.
+// other times are differences on monotonic clocks. Periodic timers take their phase from the date,
+// which this test does not see, and which never makes an interval longer.
 //
 // See https://github.com/kubernetes/kubernetes/pull/114872.
 func TestWallClock_IsUsedOnlyForDates(t *testing.T) {

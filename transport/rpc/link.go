@@ -64,13 +64,14 @@ func (l *link) send(m *message, quit <-chan struct{}) (at frameOffset, stopped b
 // writeLoop writes queued frames in batches until the link breaks. At each tick it calls onTick and
 // then queues a ping.
 func (l *link) writeLoop(onTick func()) {
-	tick := time.NewTicker(l.opts.Dead / pingsPerTimeout)
+	tick := time.NewTimer(l.untilPing())
 	defer tick.Stop()
 	for {
 		select {
 		case <-l.done:
 			return
 		case <-tick.C:
+			tick.Reset(l.untilPing())
 			onTick()
 			// On a broken link it is refused, and the loop ends.
 			_, _, _ = l.out.put(&message{kind: kindPing}, true)
@@ -85,6 +86,13 @@ func (l *link) writeLoop(onTick func()) {
 			}
 		}
 	}
+}
+
+// untilPing returns the time until the next ping. The time is shortened by up to a fifth to end at a
+// round date, at which other links and the node's timers wake an idle process too.
+func (l *link) untilPing() time.Duration {
+	now, interval := time.Now(), l.opts.Dead/pingsPerTimeout
+	return interval - now.Sub(now.Truncate(interval/5))
 }
 
 // read returns the next message and the buffer that holds its body, which is buf if it fits.

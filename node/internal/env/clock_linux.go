@@ -51,7 +51,10 @@ type systemClock struct {
 }
 
 func newSystemClock() (*systemClock, error) {
-	base := time.Now()
+	// Ticks count from a whole second of the date. Nodes whose dates agree then have their beats
+	// together, and receive each other's messages while they are awake anyway.
+	now := time.Now()
+	base := now.Add(now.Truncate(time.Second).Sub(now)) // keeps the monotonic reading
 	return newClock(readings{
 		boot: func() (time.Duration, error) { return read(unix.CLOCK_BOOTTIME) },
 		raw:  func() (time.Duration, error) { return read(unix.CLOCK_MONOTONIC_RAW) },

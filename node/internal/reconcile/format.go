@@ -31,6 +31,9 @@ func (rc *Reconciler) raiseFormat(ctx context.Context, local *shard.Local) {
 		return // The membership will be known shortly.
 	}
 	now := o.Machine().Version()
+	if now >= rc.rt.MaxFormat() {
+		return
+	}
 	ids := slices.AppendSeq(slices.Collect(maps.Values(m.Voters)), maps.Values(m.Learners))
 	for _, r := range local.Present() {
 		ids = append(ids, r.GetNode())
