@@ -76,7 +76,7 @@ func quick() plan {
 					besideEtcd(p.loadsAt(Owner, Put, 1, 64, 1), p.loadsAt(Spread, PutNew, 16, 64, 512), p.loadsAt(Owner, PutNew, 1, 64, 64)),
 					p.loads(Get, []int{1}, []int{64}, 1), p.loadsAt(Spread, Lock, 1, 0, 64), p.loadsAt(Spread, Handoff, 1, 0, 65),
 					besideEtcd(p.loadsAt(Spread, Campaign, 1, 0, 1), p.loadsAt(Spread, Watch, 1, 0, 4)),
-					[]measure{idle(time.Second), departures(1, killed).of(sessions()), departures(1, graceful).of(sessions())},
+					[]measure{idle(4 * time.Second), departures(1, killed).of(sessions()), departures(1, graceful).of(sessions())},
 				)},
 			}
 		},
