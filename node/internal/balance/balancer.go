@@ -79,8 +79,13 @@ type pendingTransfer struct {
 func (b *Balancer) Run(ctx context.Context, onTick func(context.Context)) {
 	t := env.NewBeat(b.rt.Clock, balanceTick)
 	defer t.Stop()
+	owners := b.shards.OwnersChanged()
 	for {
 		select {
+		case <-owners:
+			owners = b.shards.OwnersChanged()
+			b.passToWorkers(ctx)
+			continue
 		case <-t.C:
 			t.Ticked()
 		case x := <-b.results:
@@ -90,6 +95,7 @@ func (b *Balancer) Run(ctx context.Context, onTick func(context.Context)) {
 		}
 		b.workers.Advertise()
 		b.observe()
+		b.passToWorkers(ctx)
 		onTick(ctx)
 		for _, local := range b.shards.Locals {
 			if to := b.targetReplica(local); to != 0 && ctx.Err() == nil {
@@ -102,6 +108,23 @@ func (b *Balancer) Run(ctx context.Context, onTick func(context.Context)) {
 // handOver hands the shard over to the given replica if that replica can take it, and waits briefly
 // for the result.
 func (b *Balancer) handOver(ctx context.Context, local *shard.Local, to uint64) {
+	b.startHandover(ctx, local, to)
+	t := time.NewTimer(shard.StableFor)
+	defer t.Stop()
+	for !b.fitness.Verdict().Slow() && b.inProgress[local.ID] != "" {
+		select {
+		case x := <-b.results:
+			b.recordResult(x)
+		case <-t.C:
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// startHandover is like handOver, but does not wait for the result.
+func (b *Balancer) startHandover(ctx context.Context, local *shard.Local, to uint64) {
 	o := local.Owned()
 	if o == nil {
 		return
@@ -124,18 +147,6 @@ func (b *Balancer) handOver(ctx context.Context, local *shard.Local, to uint64) 
 		}
 		b.results <- handoverResult{local: local, to: to, succeeded: o.HandOver(ctx, to) == nil && !o.Replica().View().Self}
 	})
-	t := time.NewTimer(shard.StableFor)
-	defer t.Stop()
-	for !hurry && b.inProgress[local.ID] != "" {
-		select {
-		case x := <-b.results:
-			b.recordResult(x)
-		case <-t.C:
-			return
-		case <-ctx.Done():
-			return
-		}
-	}
 }
 
 // recordResult records the result of a handover. Each failure doubles the backoff, unless the
@@ -186,7 +197,7 @@ func (b *Balancer) observe() {
 	for _, m := range b.peers.Gossip.Members() {
 		alive[m.ID] = peer.Healthy(m)
 		if b.fitness.Verdict().Slow() { // This node's gossip suspects healthy peers.
-			alive[m.ID] = (alive[m.ID] || b.fitness.Reaches(m.ID)) && !m.Stalled && !m.Leaves
+			alive[m.ID] = b.fitness.Available(m)
 		}
 		room[m.ID] = alive[m.ID] && m.Runs && m.Room != 0
 	}
@@ -223,16 +234,24 @@ func (b *Balancer) incomingShards(node string, now time.Duration) int {
 func (b *Balancer) targetReplica(local *shard.Local) uint64 {
 	o := local.Owned()
 	now := b.rt.Clock.Now()
-	// While an old callback is finishing, a move would start a second callback alongside it.
-	if o == nil || now-o.Since() < shard.StableFor || b.inProgress[local.ID] != "" || b.workers.Lingers(local) {
+	if o == nil || now-o.Since() < shard.StableFor || !b.mayMove(local) {
 		return 0
 	}
-	return local.ReplicaOn(b.targetNode(local, now))
+	if best := chooseOwner(b.candidates(local, now), b.rt.ID.Node); best != b.rt.ID.Node {
+		return local.ReplicaOn(best)
+	}
+	return 0
 }
 
-// targetNode returns the node that should own the shard, among those that have been alive for a
-// while. It returns "" if the shard should stay.
-func (b *Balancer) targetNode(local *shard.Local, now time.Duration) string {
+// mayMove reports whether a handover may start. While an old callback is finishing, a move would
+// start a second callback alongside it.
+func (b *Balancer) mayMove(local *shard.Local) bool {
+	return b.inProgress[local.ID] == "" && !b.workers.Lingers(local)
+}
+
+// candidates returns this node and the voters that have been alive for a while, in order of
+// preference.
+func (b *Balancer) candidates(local *shard.Local, now time.Duration) []candidate {
 	var candidates []candidate
 	for _, r := range local.Replica().Voters() {
 		id := r.GetNode()
@@ -250,9 +269,5 @@ func (b *Balancer) targetNode(local *shard.Local, now time.Duration) string {
 			candidates = append(candidates, s)
 		}
 	}
-	best := chooseOwner(b.pinned(local, candidates), b.rt.ID.Node)
-	if best == b.rt.ID.Node {
-		return ""
-	}
-	return best
+	return b.pinned(local, candidates)
 }

@@ -127,8 +127,8 @@ func (p *plan) relieves(a, b int) bool {
 // whose preferred owner it is, and otherwise one whose preferred owner it is not. One interruption
 // then does the work of two.
 func (p *plan) suits(from, s, a, t, b int) bool {
-	x := (p.shards[s].nodes[0] == from) == (p.excess(from)-p.excess(a) > p.weight)
-	y := (p.shards[t].nodes[0] == from) == (p.excess(from)-p.excess(b) > p.weight)
+	x := (p.shards[s].nodes[0] == from) == (p.excess(from)-p.excess(a) > p.ownerWeight)
+	y := (p.shards[t].nodes[0] == from) == (p.excess(from)-p.excess(b) > p.ownerWeight)
 	return x && !y || x == y && p.cost(s, a) < p.cost(t, b)
 }
 
@@ -139,21 +139,18 @@ func (p *plan) relief(from int, zones [][]int) (shard, to int) {
 	shard, to = -1, -1
 	for _, s := range p.on[from] {
 		nodes := p.shards[s].nodes
-		// A single replica stays if its shard is only waiting for more nodes, because others will
-		// soon join it.
-		if p.shards[s].locked || len(nodes) == 1 && p.wanted(s) > 1 {
+		if !p.movable(s) {
 			continue
 		}
-		here := p.crowded(nodes, from)
 		for z, low := range zones {
-			if z != p.nodes[from].zone && p.inZone(nodes, z) >= here {
+			if !p.keepsZones(nodes, from, z) {
 				continue
 			}
 			for _, n := range low {
 				if !p.relieves(from, n) || to >= 0 && p.byLoad(n, to) > 0 {
 					break
 				}
-				if !p.free(nodes, n) || p.isSlow(s, n) {
+				if !p.free(nodes, n) || p.isSlow(s, n) || p.losesWorker(s, from, n) {
 					continue
 				}
 				if to < 0 || p.byLoad(n, to) < 0 || p.suits(from, s, n, shard, to) {
@@ -164,4 +161,16 @@ func (p *plan) relief(from int, zones [][]int) (shard, to int) {
 		}
 	}
 	return shard, to
+}
+
+// movable reports whether a replica of shard s may move for balance. A single replica stays if its
+// shard is only waiting for more nodes, because others will soon join it.
+func (p *plan) movable(s int) bool {
+	return !p.shards[s].locked && (len(p.shards[s].nodes) != 1 || p.wanted(s) == 1)
+}
+
+// keepsZones reports whether a shard is spread over zones at least as well after its replica on the
+// node from has moved to zone.
+func (p *plan) keepsZones(nodes []int, from, zone int) bool {
+	return zone == p.nodes[from].zone || p.inZone(nodes, zone) < p.crowded(nodes, from)
 }

@@ -11,8 +11,10 @@
 //  2. The shard has too few replicas.
 //  3. The shard has too many replicas.
 //  4. Two replicas share a zone.
-//  5. A node has clearly more replicas than another.
-//  6. A node is the preferred owner of too many shards.
+//  5. The shard has a replica on an idle node, and fewer than two on nodes that run Own.
+//  6. A node has clearly more replicas than another.
+//  7. An idle node comes before a node that runs Own.
+//  8. A node is the preferred owner of too many shards.
 //
 // Each rebalancing move decreases a cluster-wide sum, whichever nodes are away at the time, so no
 // shard is ever moved back and forth.

@@ -1,35 +1,56 @@
 package place
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // excess returns how far node n is above its share of preferred ownerships, in units of which
-// p.weight make one shard.
+// p.ownerWeight make one shard.
 func (p *plan) excess(n int) int {
-	if p.nodes[n].lost() {
-		return p.nodes[n].first * p.weight
+	if !p.nodes[n].works() {
+		return p.nodes[n].first * p.ownerWeight
 	}
-	return p.nodes[n].first*p.weight - len(p.shards)*p.nodes[n].Weight
+	return p.nodes[n].first*p.ownerWeight - p.ownerships*p.nodes[n].Weight
 }
 
-// over reports whether node n is the preferred owner of more than one shard too many, and under
-// whether of more than one too few.
-func (p *plan) over(n int) bool  { return p.excess(n) > p.weight }
-func (p *plan) under(n int) bool { return p.excess(n) < -p.weight }
+// over reports whether node n is the preferred owner of too many shards, and under whether of too
+// few.
+func (p *plan) over(n int) bool  { return p.excess(n) > p.tolerance() }
+func (p *plan) under(n int) bool { return p.excess(n) < -p.tolerance() }
 
-// lead puts the preferred owner of shard s at the front of its new nodes. The current one stays,
-// unless it is lost or another node would even out the preferred ownerships.
+// canTake and canGive report whether node n can gain or lose a shard without becoming over or under.
+func (p *plan) canTake(n int) bool { return p.excess(n)+p.ownerWeight <= p.tolerance() }
+func (p *plan) canGive(n int) bool { return p.excess(n)-p.ownerWeight >= -p.tolerance() }
+
+// tolerance is how far a node may be from its share: one shard, or just less than that beside idle
+// nodes, which must not keep even one.
+func (p *plan) tolerance() int {
+	if p.mixed {
+		return p.ownerWeight - 1
+	}
+	return p.ownerWeight
+}
+
+// lead puts the preferred owner of shard s at the front of its new nodes, followed by the workers.
+// The current one stays, unless it is lost or idle, or another node would even out the preferred
+// ownerships.
 func (p *plan) lead(s int, nodes []int) []int {
 	now, best := p.shards[s].nodes[0], -1
 	for _, n := range nodes {
-		if p.nodes[n].State == Usable && n != now && (best < 0 || p.excess(n) < p.excess(best)) {
+		if p.nodes[n].State == Usable && n != now && (best < 0 || cmp.Or(p.byIdleness(n, best), p.excess(n)-p.excess(best)) < 0) {
 			best = n
 		}
 	}
-	if slices.Contains(nodes, now) && (best < 0 || !p.nodes[now].lost() &&
-		!(p.over(now) && p.excess(best) <= 0) && !(p.under(best) && p.excess(now) >= 0)) {
+	if slices.Contains(nodes, now) && (best < 0 || !p.yields(now, best)) {
 		best = now
 	}
-	return inFront(nodes, best)
+	return inFront(slices.SortedStableFunc(slices.Values(nodes), p.byIdleness), best)
+}
+
+// yields reports whether node to should replace node from as a shard's preferred owner.
+func (p *plan) yields(from, to int) bool {
+	return p.nodes[from].lost() || p.byIdleness(to, from) < 0 || p.over(from) && p.canTake(to) || p.under(to) && p.canGive(from)
 }
 
 // inFront returns a copy of nodes with n first, or nodes itself if it lacks n.
@@ -95,7 +116,7 @@ func (p *plan) chain(push bool) []hop {
 	for len(queue) > 0 {
 		n := queue[0]
 		queue = queue[1:]
-		if from[n] >= 0 && (push && p.excess(n) <= 0 || !push && p.excess(n) >= 0) {
+		if from[n] >= 0 && (push && p.canTake(n) || !push && p.canGive(n)) {
 			var hops []hop
 			for ; from[n] >= 0; n = from[n] {
 				hops = append(hops, by[n])
@@ -104,7 +125,7 @@ func (p *plan) chain(push bool) []hop {
 		}
 		for _, s := range p.on[n] {
 			nodes := p.shards[s].nodes
-			if p.shards[s].locked || push != (nodes[0] == n) {
+			if p.shards[s].locked || push != (nodes[0] == n) || !p.shared(s, nodes) {
 				continue
 			}
 			next := nodes[:1] // the one that could give it to n
@@ -112,7 +133,7 @@ func (p *plan) chain(push bool) []hop {
 				next = nodes[1:] // those that could take it
 			}
 			for _, m := range next {
-				if seen[m] {
+				if seen[m] || p.nodes[m].Idle {
 					continue
 				}
 				seen[m], from[m], by[m] = true, n, hop{s, n}

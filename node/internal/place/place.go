@@ -12,6 +12,9 @@ type Node struct {
 	Brief  bool // Away only briefly: keeps its replicas, whichever other node leaves
 	Unfit  bool // has a lasting fault: gets no replicas for balance, and others only as a last resort
 	NoRoom bool // its disk is nearly full: keeps its replicas and gets none
+	// Idle marks a node that runs no Own. The other nodes are workers. If no worker stays, Idle has no
+	// effect.
+	Idle bool
 }
 
 // State is what may be done with a node's replicas.
@@ -75,7 +78,9 @@ func Next(in Input) []Move {
 	p.replaceFirst()
 	p.lockUnwell()
 	p.spreadZones()
+	p.spreadToWorkers()
 	p.spreadLoad()
+	p.orderWorkersFirst()
 	p.spreadFirst()
 	return p.moves
 }

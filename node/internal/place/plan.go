@@ -22,6 +22,10 @@ type plan struct {
 	total    int     // replicas that all shards should have
 	left     int     // moves that may still be made
 	moves    []Move
+
+	mixed       bool // there are both workers and idle nodes
+	ownerWeight int  // total weight of the nodes among which ownerships are divided
+	ownerships  int  // shards that are divided among those nodes
 }
 
 type node struct {
@@ -52,6 +56,7 @@ func (s *shard) voting() []int {
 func newPlan(in Input) *plan {
 	p := &plan{replicas: in.Replicas, left: in.Moves, shards: make([]shard, len(in.Shards))}
 	index := p.addNodes(in.Nodes)
+	p.findWorkers()
 	total := 0
 	for _, s := range in.Shards {
 		total += len(s.Nodes)
@@ -85,7 +90,7 @@ func newPlan(in Input) *plan {
 		x := shard{nodes: nodes, voters: voters, slow: slow, lost: lost}
 		x.locked = s.Busy && len(lost) == 0 || !p.majority(x.voting())
 		p.shards[i] = x
-		p.count(nodes, 1)
+		p.count(i, nodes, 1)
 		p.total += p.goal(i)
 	}
 	p.on = make([][]int, len(p.nodes))
@@ -164,10 +169,14 @@ func (p *plan) alive(nodes []int) int {
 
 // count adds by to the load of each of a shard's nodes, and to the first node's number of preferred
 // ownerships.
-func (p *plan) count(nodes []int, by int) {
+func (p *plan) count(s int, nodes []int, by int) {
+	shared := p.shared(s, nodes)
+	if shared {
+		p.ownerships += by
+	}
 	for i, n := range nodes {
 		p.nodes[n].load += by
-		if i == 0 {
+		if i == 0 && shared {
 			p.nodes[n].first += by
 		}
 	}
@@ -175,8 +184,8 @@ func (p *plan) count(nodes []int, by int) {
 
 // move gives shard s a new layout.
 func (p *plan) move(s int, nodes []int, why string) {
-	p.count(p.shards[s].nodes, -1)
-	p.count(nodes, 1)
+	p.count(s, p.shards[s].nodes, -1)
+	p.count(s, nodes, 1)
 	p.shards[s] = shard{nodes: nodes, locked: true}
 	ids := make([]string, len(nodes))
 	for i, n := range nodes {

@@ -55,6 +55,7 @@ type Planner struct {
 	// counts.
 	slowNodes         map[int]map[string]time.Duration
 	unansweredSurveys map[int]int // by shard, consecutive surveys in which no owner answered
+	workers           workerHistory
 }
 
 // absence records since when a node has been away, and how long it was away shortly before.
@@ -70,6 +71,7 @@ func New(rt *base.Runtime, peers *peer.Client, cluster *topology.Cluster, store 
 		progress:             map[int]*layoutProgress{},
 		slowNodes:            map[int]map[string]time.Duration{},
 		unansweredSurveys:    map[int]int{},
+		workers:              workerHistory{},
 	}
 	p.mu.Init()
 	return p
@@ -144,6 +146,7 @@ func (p *Planner) survey(ctx context.Context) (in place.Input, m *topology.Map, 
 	if in.Nodes, err = p.nodes(ctx, m, in.Shards); err != nil {
 		return in, nil, nil, err
 	}
+	p.workers.markIdle(in, p.peers.Gossip.Member, p.rt.Clock.Now())
 	gone := maps.Clone(m.Removed)
 	for _, x := range in.Nodes {
 		gone[x.ID] = gone[x.ID] || x.State == place.Gone

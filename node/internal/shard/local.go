@@ -53,6 +53,9 @@ func (local *Local) Leader() uint64 {
 	return leader
 }
 
+// FormerLeader returns the node of the last leader that the local replica followed, or "".
+func (local *Local) FormerLeader() string { return local.NodeOf(local.raft.Contact(local.ID).Leader) }
+
 // Hint returns the node that last served the shard or was named as its owner, or "".
 func (local *Local) Hint() string {
 	if h := local.ownerHint.Load(); h != nil {

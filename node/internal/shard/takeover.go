@@ -9,7 +9,6 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/disk"
 	"github.com/oarlock/oarlock/node/internal/fitness"
 	"github.com/oarlock/oarlock/node/internal/owner"
@@ -237,8 +236,8 @@ func (rep *Replica) transferTargets(why error) []*wire.Replica {
 	var fit, staying, doubtful []*wire.Replica
 	for _, r := range rep.otherVoters() {
 		switch m, _ := rep.peers.Gossip.Member(r.GetNode()); {
-		case m.Leaves || m.Stalled || m.State == membership.Left:
-		case m.State == membership.Alive || rep.fitness.Reaches(m.ID):
+		case !fitness.Willing(m):
+		case rep.fitness.Available(m):
 			if staying = append(staying, r); fitness.Of(m) == fitness.Fit {
 				fit = append(fit, r)
 			}

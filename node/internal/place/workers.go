@@ -1,0 +1,103 @@
+package place
+
+import (
+	"fmt"
+	"slices"
+)
+
+// wantedWorkers is how many of a shard's replicas should be on workers: one to own the shard, and
+// one to take it over.
+const wantedWorkers = 2
+
+// findWorkers notes whether the cluster has both workers and idle nodes, and what the workers share.
+func (p *plan) findWorkers() {
+	for _, n := range p.nodes {
+		if n.works() {
+			p.ownerWeight += n.Weight
+		}
+	}
+	if p.mixed = p.ownerWeight > 0 && p.ownerWeight < p.weight; !p.mixed {
+		p.ownerWeight = p.weight
+		for i := range p.nodes {
+			p.nodes[i].Idle = false
+		}
+	}
+}
+
+// works reports whether n is a worker that stays.
+func (n *node) works() bool { return !n.Idle && !n.lost() }
+
+// workers counts the workers among nodes.
+func (p *plan) workers(nodes []int) (sum int) {
+	for _, n := range nodes {
+		if p.nodes[n].works() {
+			sum++
+		}
+	}
+	return sum
+}
+
+// shared reports whether shard s counts when ownerships are divided. Beside idle nodes, only the
+// shards that a worker can work on count, which excludes the system shard.
+func (p *plan) shared(s int, nodes []int) bool { return !p.mixed || s > 0 && p.workers(nodes) > 0 }
+
+// losesWorker reports whether moving a replica of shard s would leave the shard too few workers.
+func (p *plan) losesWorker(s, from, to int) bool {
+	return s > 0 && p.nodes[to].Idle && !p.nodes[from].Idle && p.workers(p.shards[s].nodes) <= wantedWorkers
+}
+
+// spreadToWorkers moves replicas from idle nodes to workers, first for shards without any worker.
+func (p *plan) spreadToWorkers() {
+	for have := 0; p.mixed && have < wantedWorkers; have++ {
+		for s := 1; s < len(p.shards) && p.left > 0; s++ {
+			nodes := p.shards[s].nodes
+			if !p.movable(s) || p.workers(nodes) != have {
+				continue
+			}
+			if from, to := p.workerFor(s); to >= 0 {
+				why := fmt.Sprintf("balance: from node %s, which runs no Own, to %s", p.nodes[from].ID, p.nodes[to].ID)
+				p.move(s, p.lead(s, append(without(nodes, from), to)), why)
+			}
+		}
+	}
+}
+
+// workerFor returns the least loaded worker that can take a replica of shard s from an idle node,
+// and the fullest such idle node. Both are -1 if there is none. A new node may yet become a worker,
+// so it keeps its replicas.
+func (p *plan) workerFor(s int) (from, to int) {
+	from, to = -1, -1
+	nodes := p.shards[s].nodes
+	for n, x := range p.nodes {
+		if x.Idle || x.New || x.Unfit || !p.free(nodes, n) || p.full(n) || p.isSlow(s, n) || to >= 0 && p.byLoad(n, to) >= 0 {
+			continue
+		}
+		for _, old := range nodes {
+			if p.nodes[old].Idle && !p.nodes[old].New && p.keepsZones(nodes, old, x.zone) && (to != n || p.byLoad(old, from) > 0) {
+				from, to = old, n
+			}
+		}
+	}
+	return from, to
+}
+
+// orderWorkersFirst puts each shard's workers before its idle nodes. The order also decides which
+// replica campaigns when the owner fails.
+func (p *plan) orderWorkersFirst() {
+	for s := 1; p.mixed && s < len(p.shards) && p.left > 0; s++ {
+		if nodes := p.shards[s].nodes; !p.shards[s].locked && !slices.IsSortedFunc(nodes, p.byIdleness) {
+			p.move(s, p.lead(s, nodes), "balance: prefer nodes that run Own")
+		}
+	}
+}
+
+// byIdleness orders workers before idle nodes.
+func (p *plan) byIdleness(a, b int) int {
+	switch x, y := p.nodes[a].Idle, p.nodes[b].Idle; {
+	case x == y:
+		return 0
+	case x:
+		return 1
+	}
+	return -1
+}
