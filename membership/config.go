@@ -29,6 +29,10 @@ type Config struct {
 	// resolve to several addresses. The seeds are retried for as long as the node runs, and may
 	// include the node's own address.
 	Join []string
+	// Discover, if set, supplies further seeds. It is called at once and then at intervals that grow
+	// to 15 seconds, one call at a time. Its addresses replace its earlier ones unless there are none,
+	// even if it also returns an error. Close cancels the call, but does not wait for it.
+	Discover func(context.Context) ([]string, error) `json:"-"`
 	// Peers, if set, returns addresses to try in addition to Join, such as the last known addresses
 	// of Raft members. They are tried at once and then indefinitely, at intervals that grow to 15
 	// seconds. Peers is never called under a lock, and must not block.

@@ -68,6 +68,7 @@ func Open(c Config) (*Membership, error) {
 	c.Secret, c.OldSecrets = nil, nil // Printing a Membership shows its config.
 	m := &Membership{config: c, table: t, gossip: g, logWriter: out, log: c.Logger, done: make(chan struct{}), seedsTried: make(chan struct{}), updateSem: make(chan struct{}, 1), lookups: pendingLookups{byHost: map[string]*hostLookup{}}}
 	ctx, cancel := context.WithCancel(context.Background())
+	m.startDiscovery(ctx)
 	if c.Observer {
 		// Both stop when done is closed; Close waits for them.
 		m.wg.Go(func() { <-m.done; cancel() })
@@ -125,7 +126,7 @@ func (m *Membership) publishLocked(rec versionedRecord) error {
 
 // Sought returns a channel that is closed once every address of Config.Join has been tried, so that
 // the nodes there are known. If some addresses cannot be resolved or reached, it is closed after
-// half a minute.
+// half a minute. With Config.Discover, the wait begins with its first addresses and includes them.
 func (m *Membership) Sought() <-chan struct{} { return m.seedsTried }
 
 // Self returns this node's own record as it is gossiped. The copy is the caller's. It never blocks

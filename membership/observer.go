@@ -27,7 +27,8 @@ func (m *Membership) observeLoop(ctx context.Context) {
 	sought := sync.OnceFunc(func() { close(m.seedsTried) })
 	answered := map[string]int{} // the last round in which each address answered
 	for round, pause := 1, firstPullPause; ; round, pause = round+1, min(2*pause, syncInterval) {
-		addrs := append(m.resolve(ctx, m.config.Join, new(atomic.Bool)), m.servers()...)
+		entries, complete := m.currentSeeds()
+		addrs := append(m.resolve(ctx, entries, new(atomic.Bool)), m.servers()...)
 		addrs = slices.Compact(slices.Sorted(slices.Values(addrs)))
 		rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
 		slices.SortStableFunc(addrs, func(a, b string) int { return cmp.Compare(answered[a], answered[b]) })
@@ -39,10 +40,13 @@ func (m *Membership) observeLoop(ctx context.Context) {
 		} else {
 			pause = min(pause, aloneInterval)
 		}
-		sought()
+		if complete {
+			sought()
+		}
 		m.table.prune(time.Now())
 		select {
 		case <-time.After(pause):
+		case <-m.seeds.changed:
 		case <-ctx.Done():
 			return
 		}

@@ -32,11 +32,16 @@ const (
 func (m *Membership) rejoinLoop(ctx context.Context) {
 	var peers peerBackoff
 	busy := make(chan struct{}, 1) // holds an element while rejoinFailed runs
-	began, seedsTried := time.Now(), false
+	var began time.Time            // of the first round with all seeds
+	seedsTried := false
 	for ctx.Err() == nil {
 		m.table.prune(time.Now())
 		var incomplete atomic.Bool
-		seeds := m.resolve(ctx, m.config.Join, &incomplete)
+		entries, complete := m.currentSeeds()
+		if complete && began.IsZero() {
+			began = time.Now()
+		}
+		seeds := m.resolve(ctx, entries, &incomplete)
 		select {
 		case busy <- struct{}{}:
 			m.wg.Go(func() {
@@ -48,11 +53,11 @@ func (m *Membership) rejoinLoop(ctx context.Context) {
 		default:
 		}
 		m.join(ctx, seeds, &incomplete)
-		if !seedsTried && (!incomplete.Load() || time.Since(began) > maxSeedWait) {
+		if !seedsTried && complete && (!incomplete.Load() || time.Since(began) > maxSeedWait) {
 			seedsTried = true
 			close(m.seedsTried)
 		}
-		m.awaitNextRound(ctx, !seedsTried)
+		m.awaitNextRound(ctx, complete && !seedsTried)
 	}
 }
 
@@ -94,7 +99,7 @@ func (p *peerBackoff) due(now time.Time, alone bool) bool {
 }
 
 // awaitNextRound waits between two rounds. The wait is short while the node is alone or Sought is
-// still open, and ends early if the node becomes alone.
+// still open, and ends early if the node becomes alone or the seeds change.
 func (m *Membership) awaitNextRound(ctx context.Context, seedsPending bool) {
 	start := time.Now()
 	long := rejoinInterval*4/5 + rand.N(rejoinInterval*2/5)
@@ -106,6 +111,8 @@ func (m *Membership) awaitNextRound(ctx context.Context, seedsPending bool) {
 		}
 		select {
 		case <-changed:
+		case <-m.seeds.changed:
+			return
 		case <-time.After(time.Until(start.Add(interval))):
 			return
 		case <-ctx.Done():
@@ -151,7 +158,7 @@ func (m *Membership) resolve(ctx context.Context, targets []string, incomplete *
 func (m *Membership) lookup(ctx context.Context, target string) ([]string, error) {
 	host, port, err := net.SplitHostPort(target)
 	if err != nil {
-		return nil, err // only from Config.Peers, because Config.Join was validated
+		return nil, err // not from Config.Join, which was validated
 	}
 	if _, err := netip.ParseAddr(host); err == nil {
 		return []string{target}, nil

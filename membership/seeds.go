@@ -8,9 +8,10 @@ import (
 	"sync"
 )
 
-// A Seed is the outcome of the latest attempt to contact one entry of Config.Join.
+// A Seed is the outcome of the latest attempt to contact one seed.
 type Seed struct {
-	// Entry is the entry of Config.Join.
+	// Entry is an entry of Config.Join or an address from Config.Discover. It is "Discover" if Err
+	// is the result of calling Config.Discover.
 	Entry string
 	// Self reports whether the entry leads to this node's own address and to no other node.
 	Self bool
@@ -21,9 +22,13 @@ type Seed struct {
 
 // seedResults holds the latest result for each entry of Config.Join and each of its addresses.
 type seedResults struct {
-	mu      sync.Mutex // guards the fields below
-	lookups map[string]seedLookup
-	joins   map[string]error // by address
+	changed chan struct{} // signals new discovered addresses; nil without Config.Discover
+
+	mu          sync.Mutex // guards the fields below
+	lookups     map[string]seedLookup
+	joins       map[string]error // by address
+	discovered  []string         // the latest addresses from Config.Discover, sorted
+	discoverErr error            // of the latest call
 }
 
 // A seedLookup is the result of resolving one entry of Config.Join. After an error, addrs is empty.
@@ -32,15 +37,20 @@ type seedLookup struct {
 	err   error
 }
 
-// Seeds returns the state of each entry of Config.Join, in order. It never blocks on the network.
+// Seeds returns the state of each entry of Config.Join, in order, and then of Config.Discover and
+// its addresses. It never blocks on the network.
 func (m *Membership) Seeds() []Seed {
 	up, _ := m.table.peers()
 	own := []string{m.Self().Addr, m.config.Transport.Addr()}
 	m.seeds.mu.Lock()
 	defer m.seeds.mu.Unlock()
-	all := make([]Seed, len(m.config.Join))
-	for i, entry := range m.config.Join {
+	entries := m.seeds.entriesLocked(m.config.Join)
+	all := make([]Seed, len(entries))
+	for i, entry := range entries {
 		all[i] = m.seeds.seedLocked(entry, own, up)
+	}
+	if err := m.seeds.discoverErr; err != nil {
+		all = slices.Insert(all, len(m.config.Join), Seed{Entry: discoverEntry, Err: err})
 	}
 	return all
 }

@@ -2,6 +2,7 @@ package node
 
 import (
 	"cmp"
+	"context"
 	"log/slog"
 	"maps"
 	"slices"
@@ -83,6 +84,13 @@ type Config struct {
 	// An element may hold several addresses, separated by commas, semicolons or whitespace. Quotes
 	// and empty elements are ignored. [Status.SeedErrors] lists the seeds that fail.
 	Join []string
+	// Discover, if set, supplies seeds beside Join and in the same form, for example from a cloud
+	// provider's API. It is called in the background, one call at a time: at once, and then at
+	// intervals that grow to 15 s. Its context ends after 30 s or with the node.
+	//
+	// After an error or an empty answer, the previous seeds stay in use and [Status.SeedErrors] has
+	// the cause. The node takes no part in a bootstrap until one answer has had a valid address.
+	Discover func(context.Context) ([]string, error) `json:"-" toml:"-" yaml:"-"`
 	// Bootstrap is the number of nodes that create a new cluster together. Zero means that the node
 	// only joins an existing cluster, and waits for one as long as it takes. A node that already
 	// belongs to a cluster ignores Bootstrap. Once the cluster exists, deploy with zero.
@@ -258,6 +266,7 @@ func (c Config) settings() base.Config {
 		Bind:              c.Bind,
 		Advertise:         c.Advertise,
 		Join:              c.seeds(),
+		Discovers:         c.Discover != nil,
 		LoopbackOnly:      !c.allowsRemote(),
 		NoReplicas:        c.NoReplicas,
 		MaxMoves:          c.MaxMoves,

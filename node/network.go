@@ -110,6 +110,7 @@ func (n *Node) openGossip(probeTimeout time.Duration) (err error) {
 	n.net.gossip, err = membership.Open(membership.Config{
 		Self:          self,
 		Join:          n.rt.Config.Join,
+		Discover:      n.checkedDiscover(),
 		ClusterName:   n.cfg.ClusterName,
 		JoinUnnamed:   n.cfg.JoinUnnamed,
 		Peers:         n.peers.Known.All,

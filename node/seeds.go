@@ -1,6 +1,9 @@
 package node
 
 import (
+	"cmp"
+	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -10,9 +13,9 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base"
 )
 
-// A SeedError describes an entry of [Config.Join] that leads to no node.
+// A SeedError describes a seed that leads to no node, or a failure of [Config.Discover].
 type SeedError struct {
-	Addr string `json:"addr"` // the entry, as host:port
+	Addr string `json:"addr"` // the seed as host:port, or "Discover"
 	Err  string `json:"err"`  // the result of the latest attempt
 }
 
@@ -47,21 +50,51 @@ func (c Config) validateJoin(p *configErrors, advertisedHost string) {
 	for i, list := range c.Join {
 		field := fmt.Sprintf("Join[%d]", i)
 		for _, addr := range splitSeeds(list) {
-			host, port, err := splitAddr(addr)
-			_, notIP := netip.ParseAddr(host)
-			switch {
-			case err != nil:
+			if err := checkSeed(addr, advertisedHost); err != nil {
 				p.add(field, strconv.Quote(addr), err.Error())
-			case host == "" || port == 0:
-				p.add(field, strconv.Quote(addr), "use host:port with a port above zero")
-			case notIP == nil && !isLoopback(host) && isLoopback(advertisedHost):
-				p.add(field, strconv.Quote(addr), "join loopback addresses only, or set a Bind or Advertise that other machines can reach")
 			}
 		}
 	}
 }
 
-// seedErrors returns the entries of Config.Join that currently fail.
+func checkSeed(addr, advertisedHost string) error {
+	host, port, err := splitAddr(addr)
+	_, notIP := netip.ParseAddr(host)
+	switch {
+	case err != nil:
+		return err
+	case host == "" || port == 0:
+		return errors.New("use host:port with a port above zero")
+	case notIP == nil && !isLoopback(host) && isLoopback(advertisedHost):
+		return errors.New("join loopback addresses only, or set a Bind or Advertise that other machines can reach")
+	}
+	return nil
+}
+
+// checkedDiscover returns Config.Discover under the rules for Config.Join, or nil. The function
+// returns the valid addresses together with an error for the first invalid one.
+func (n *Node) checkedDiscover() func(context.Context) ([]string, error) {
+	if n.cfg.Discover == nil {
+		return nil
+	}
+	advertisedHost, _, _ := splitAddr(n.Addr())
+	return func(ctx context.Context) (valid []string, invalid error) {
+		answer, err := n.cfg.Discover(ctx)
+		if err != nil {
+			return nil, err // A partial answer may lack the existing cluster.
+		}
+		for _, addr := range (Config{Join: answer}).seeds() {
+			if err := checkSeed(addr, advertisedHost); err != nil {
+				invalid = cmp.Or(invalid, fmt.Errorf("address %q: %w", addr, err))
+			} else {
+				valid = append(valid, addr)
+			}
+		}
+		return valid, invalid
+	}
+}
+
+// seedErrors returns the seeds that currently fail.
 func (n *Node) seedErrors() (all []SeedError) {
 	for _, s := range n.peers.Gossip.Seeds() {
 		if s.Err != nil {

@@ -71,7 +71,7 @@ type Status struct {
 	// Problems lists the likely causes while the node has no cluster or reaches none of its peers.
 	// The texts are for people and may change.
 	Problems []string `json:"problems,omitempty"`
-	// SeedErrors lists the entries of [Config.Join] that lead to no node.
+	// SeedErrors lists the seeds that lead to no node, and the failure of [Config.Discover].
 	SeedErrors []SeedError `json:"seed_errors,omitempty"`
 	// Disk describes a problem with the node's disk: it is stalled (see [Config.StallTimeout]) or
 	// nearly full (see [ErrNoSpace]).

@@ -10,6 +10,7 @@ type Config struct {
 	Bind       string
 	Advertise  string
 	Join       []string // one address each
+	Discovers  bool     // Config.Discover is set
 	NoReplicas bool
 	MaxMoves   int
 	History    int
@@ -33,3 +34,6 @@ type Config struct {
 	ReplaceAfter    time.Duration
 	StallTimeout    time.Duration
 }
+
+// HasSeeds reports whether the node has been told where to look for other nodes.
+func (c Config) HasSeeds() bool { return len(c.Join) > 0 || c.Discovers }

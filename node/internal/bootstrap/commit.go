@@ -90,10 +90,10 @@ func (b *Bootstrapper) dropPlan(plan *wire.Plan) {
 }
 
 // Answer serves a request to store a plan. Whatever the reply states is already on disk. If this
-// node knows of an existing cluster, as the second argument says, it does not store the plan but
+// node knows of an existing cluster, or waits for Config.Discover, it does not store the plan but
 // does not refuse it permanently either.
 func (b *Bootstrapper) Answer(q *wire.PlanRequest) (*wire.PlanReply, error) {
-	clusterKnown := len(b.clusterMembers()) > 0
+	mustWait := b.awaitsDiscovery() || len(b.clusterMembers()) > 0
 	plan, deferred, accepted := q.GetPlan(), false, false
 	if datadir.CheckPlan(plan) != nil {
 		return nil, peer.InvalidRequest(wire.MethodPlan)
@@ -110,7 +110,7 @@ func (b *Bootstrapper) Answer(q *wire.PlanRequest) (*wire.PlanReply, error) {
 		case slices.Contains(st.Refused, plan.GetId()):
 			reply.Plan = st.Plan
 			return false
-		case st.Plan == nil && b.acceptable(plan) && clusterKnown:
+		case st.Plan == nil && b.acceptable(plan) && mustWait:
 			deferred = true
 			return false
 		case st.Plan == nil && b.acceptable(plan):
@@ -126,7 +126,7 @@ func (b *Bootstrapper) Answer(q *wire.PlanRequest) (*wire.PlanReply, error) {
 		return nil, &rpc.RemoteError{Code: wire.CodeClosing, Text: "the plan cannot be stored"}
 	}
 	if deferred {
-		return nil, &rpc.RemoteError{Code: wire.CodeClosing, Text: "this node already knows of a cluster"}
+		return nil, &rpc.RemoteError{Code: wire.CodeClosing, Text: "this node already knows of a cluster, or is still looking for one"}
 	}
 	if accepted {
 		select {

@@ -27,8 +27,10 @@ func (b *Bootstrapper) Problems() []string {
 		all = append(all, *p)
 	}
 	for _, s := range b.peers.Gossip.Seeds() {
-		if s.Err != nil {
-			all = append(all, fmt.Sprintf("Config.Join entry %q: %v%s", s.Entry, s.Err, b.seedHint(s.Err)))
+		if isDiscoverFailure(s) {
+			all = append(all, fmt.Sprintf("Config.Discover: %v", s.Err))
+		} else if s.Err != nil {
+			all = append(all, fmt.Sprintf("%s entry %q: %v%s", b.sourceOf(s), s.Entry, s.Err, b.seedHint(s.Err)))
 		}
 	}
 	all = append(all, b.addressProblems()...)
@@ -88,7 +90,7 @@ func (b *Bootstrapper) addressProblems() (all []string) {
 	case len(seeds) == 0:
 		add("Config.Join is empty, and no other node has contacted this one at %s", own)
 	case !slices.ContainsFunc(seeds, func(s membership.Seed) bool { return !s.Self }):
-		add("Config.Join leads only to this node's own address, %s: add the addresses of other nodes", own)
+		add("%s leads only to this node's own address, %s: add the addresses of other nodes", b.sourceOf(seeds[0]), own)
 	}
 	return all
 }
@@ -127,11 +129,13 @@ func (b *Bootstrapper) LogProblems(ctx context.Context, isolated func() bool) {
 			level = hclog.Info // One seed is enough.
 		}
 		for _, s := range seeds {
-			if s.Err != nil {
+			if isDiscoverFailure(s) {
+				logOnce(hclog.Warn, s.Entry, "cannot get seeds from Config.Discover", "err", s.Err)
+			} else if s.Err != nil {
 				// The error's text is no key, because it may contain a different port each time.
 				hint := b.seedHint(s.Err)
 				key := fmt.Sprint(s.Entry, hint, errors.Is(s.Err, errRemoteSeed))
-				logOnce(level, key, "cannot reach an entry of Config.Join"+hint, "addr", s.Entry, "err", s.Err)
+				logOnce(level, key, "cannot reach an entry of "+b.sourceOf(s)+hint, "addr", s.Entry, "err", s.Err)
 			}
 		}
 		if isolated() {

@@ -107,13 +107,13 @@ func (b *Bootstrapper) awaitSeeds(ctx context.Context) bool {
 // cluster. It also returns nil on a node that has stored a plan, which relies on that plan's nodes
 // instead.
 func (b *Bootstrapper) planFromSeeds(ctx context.Context) *wire.Plan {
-	if stored, _ := b.dir.Plan(); stored != nil {
+	if stored, _ := b.dir.Plan(); stored != nil || b.awaitsDiscovery() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, seedWaitTimeout)
 	defer cancel()
 	var common *wire.Plan
-	for _, seed := range b.rt.Config.Join {
+	for _, seed := range b.seedAddrs() {
 		host, port, _ := net.SplitHostPort(seed) // validated by Open
 		hosts, err := Lookup(b.rt)(ctx, host)
 		if err != nil {

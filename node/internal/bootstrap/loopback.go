@@ -20,7 +20,7 @@ func (b *Bootstrapper) loopbackProblem(ctx context.Context) *string {
 	if len(own) == 0 || slices.ContainsFunc(own, remote) {
 		return nil
 	}
-	for _, seed := range c.Join {
+	for _, seed := range b.seedAddrs() {
 		hosts := b.resolve(ctx, seed)
 		if i := slices.IndexFunc(hosts, remote); i >= 0 {
 			return new(fmt.Sprintf("this node listens on loopback while its seeds are elsewhere: "+

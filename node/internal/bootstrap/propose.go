@@ -23,7 +23,7 @@ func (b *Bootstrapper) propose() *wire.Plan {
 	}
 	// Wait until the seeds have been tried. This node may have lost its disk while the cluster that
 	// it once bootstrapped is still running.
-	if len(b.rt.Config.Join) > 0 {
+	if b.rt.Config.HasSeeds() {
 		select {
 		case <-b.peers.Gossip.Sought():
 			if len(b.clusterMembers()) > 0 {

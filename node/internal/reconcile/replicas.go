@@ -82,7 +82,7 @@ func (rc *Reconciler) startReplica(local *shard.Local, id uint64, ranBefore, add
 		return nil, err
 	}
 	// No other node is known, except for those that left permanently.
-	if len(rc.rt.Config.Join) == 0 && len(rc.peers.Known.Peers()) == 0 && len(local.Present()) == 1 {
+	if !rc.rt.Config.HasSeeds() && len(rc.peers.Known.Peers()) == 0 && len(local.Present()) == 1 {
 		rc.raft.LeadAlone(local.ID)
 	}
 	return rep, nil
