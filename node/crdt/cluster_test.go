@@ -1,6 +1,7 @@
 package crdt_test
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -183,6 +184,69 @@ func TestTraffic(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		if got := served(2, false); got > baseline+10 {
 			t.Errorf("a node with two idle values served %d requests, want at most %d", got, baseline+10)
+		}
+	})
+}
+
+// Sync on a restarted node does not succeed before the node has found its peers.
+func TestSync_AfterRestart(t *testing.T) {
+	withFleet(t, 2, func(t *testing.T, f *fleet) {
+		f.open(time.Hour, 0)
+		f.add(0, "a")
+		f.Kill(1)
+		f.Reject(0, 1)
+		f.Restart(1)
+		f.open(time.Hour, 1)
+		if err := f.sets[1].Sync(t.Context()); err == nil || !strings.Contains(err.Error(), "no other node") {
+			t.Errorf("got %v, want an error for the isolated node", err)
+		}
+		f.Heal()
+		must(t, f.sets[1].Sync(t.Context()))
+		must(t, f.counters[1].Sync(t.Context()))
+		f.expect(0, "1 [a]", 1)
+	})
+}
+
+// fill adds or renews elements that are so long that 250 of them fill a page.
+func (f *fleet) fill(i, elements int) {
+	for k := range elements {
+		must(f.t, f.sets[i].Add(fmt.Sprint(strings.Repeat("x", 1000), k)))
+	}
+}
+
+// Transfers end although the writer changes several pages in each round trip.
+func TestSync_FastWriter(t *testing.T) {
+	withFleet(t, 2, func(t *testing.T, f *fleet) {
+		f.Delay(0, 1, 20*time.Millisecond, 0)
+		f.open(time.Hour, 0, 1)
+		f.fill(0, 600)
+		results := make(chan error, 2)
+		for i := range 2 {
+			go func() { results <- f.sets[i].Sync(t.Context()) }()
+		}
+		for began := time.Now(); len(results) < 2; time.Sleep(30 * time.Millisecond) {
+			if f.fill(0, 600); time.Since(began) > 3*time.Second {
+				t.Fatal("Sync does not return")
+			}
+		}
+		must(t, errors.Join(<-results, <-results))
+		if got := f.sets[1].Len(); got != 600 {
+			t.Errorf("got %d elements, want 600", got)
+		}
+	})
+}
+
+// Close finishes its transfer to a slow peer, although another peer already has everything.
+func TestClose_WaitsForSlowPeer(t *testing.T) {
+	withFleet(t, 3, func(t *testing.T, f *fleet) {
+		f.open(time.Hour, 0, 1, 2)
+		time.Sleep(time.Second)
+		f.Delay(0, 2, 40*time.Millisecond, 0)
+		f.Drop(1, 2)
+		f.fill(0, 1500)
+		f.sets[0].Close()
+		if got := f.sets[2].Len(); got != 1500 {
+			t.Errorf("got %d elements, want 1500", got)
 		}
 	})
 }

@@ -83,8 +83,9 @@ func (v *value) Changed() <-chan struct{} { return v.replica.Changed() }
 // and each of those that have opened the value have what the other had before the call. It is
 // optional, and needs no quorum, so it also succeeds in a minority.
 //
-// Sync waits until the node has joined a cluster. It fails if ctx ends or a node does not answer
-// within 5 seconds. The exchanges with the other nodes still take effect.
+// Sync waits until the node has joined a cluster. It fails if ctx ends, if this node is isolated
+// for 5 seconds, or if a node does not answer within that time. The exchanges with the other nodes
+// still take effect.
 func (v *value) Sync(ctx context.Context) error { return v.wrap("sync", v.replica.Sync(ctx)) }
 
 // Err returns [node.ErrClosed] once the value or its node is closed, and nil before.

@@ -64,15 +64,6 @@ func (c *conversation) sync(ctx context.Context) error {
 	return nil
 }
 
-// offer sends the peer everything that it lacks.
-func (c *conversation) offer(ctx context.Context) error {
-	theirs, err := c.peerDigest(ctx, false)
-	if err != nil {
-		return err
-	}
-	return c.pushMissing(ctx, theirs)
-}
-
 // peerDigest exchanges clock readings, and returns the peer's versions by writer.
 func (c *conversation) peerDigest(ctx context.Context, hello bool) (map[uint64]*crdtpb.Version, error) {
 	q := &crdtpb.Request{WantDigest: true, Hello: hello}
@@ -98,16 +89,24 @@ func (c *conversation) pushMissing(ctx context.Context, theirs map[uint64]*crdtp
 
 // push sends the part of a writer's log that follows base.
 func (c *conversation) push(ctx context.Context, writer, base uint64) error {
-	for cursor := (&crdtpb.Cursor{Writer: writer, Base: base}); ; {
-		q := &crdtpb.Request{}
-		c.View(func(s *state.State, now time.Duration) { q.Push = s.Page(cursor, pageBytes, now) })
-		if _, err := c.ask(ctx, q); err != nil {
-			return err
-		}
-		if cursor = q.Push.Next; cursor == nil {
-			return nil
+	end := c.through(writer)
+	for cursor := (&crdtpb.Cursor{Writer: writer, Base: base}); cursor != nil; {
+		var pages []*crdtpb.Delta
+		c.View(func(s *state.State, now time.Duration) {
+			// What was written during the transfer is taken in one piece. Otherwise a fast writer could
+			// stay ahead of the cursor forever.
+			for len(pages) == 0 || cursor != nil && cursor.After >= end {
+				page := s.Page(cursor, pageBytes, now)
+				pages, cursor = append(pages, page), page.Next
+			}
+		})
+		for _, page := range pages {
+			if _, err := c.ask(ctx, &crdtpb.Request{Push: page}); err != nil {
+				return err
+			}
 		}
 	}
+	return nil
 }
 
 // pull is like tryPull, but waits for its turn.
@@ -144,6 +143,9 @@ func (c *conversation) tryPull(ctx context.Context, theirs *crdtpb.Version) (bus
 		var reply *crdtpb.Reply
 		reply, err = c.ask(ctx, &crdtpb.Request{Pull: cursor})
 		cursor = reply.GetDelta().GetNext()
+		if theirs.Extra == 0 && c.through(id) >= theirs.Through {
+			break // The writer's own push was faster.
+		}
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -222,4 +224,10 @@ func (r *Replica) checksum() uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.state.Checksum()
+}
+
+func (r *Replica) through(writer uint64) uint64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.state.Through(writer)
 }

@@ -14,9 +14,6 @@ import (
 	"github.com/oarlock/oarlock/node/crdt/internal/state"
 )
 
-// flushTimeout is how long a replica that closes waits for its peers.
-const flushTimeout = 2 * time.Second
-
 // A Replica is one node's copy of a value. It is safe for concurrent use.
 type Replica struct {
 	node   *node.Node
@@ -116,19 +113,6 @@ func (r *Replica) Changed() <-chan struct{} {
 	return changed
 }
 
-// Sync exchanges the state with every member that seems to be running.
-func (r *Replica) Sync(ctx context.Context) error {
-	if err := r.Err(); err != nil {
-		return err
-	}
-	// Ask waits until the node has joined a cluster. The members are not known before that.
-	if _, err := r.node.Ask(ctx, r.node.ID(), r.topic, nil); err != nil {
-		return err
-	}
-	_, err := r.withAll(func(c *conversation) error { return c.sync(ctx) })
-	return err
-}
-
 // Err returns node.ErrClosed if the replica or its node is closed.
 func (r *Replica) Err() error {
 	select {
@@ -143,50 +127,6 @@ func (r *Replica) Err() error {
 
 // Close sends the peers what they lack, and stops the replica. It is idempotent.
 func (r *Replica) Close() { r.close() }
-
-// flush sends the peers what they lack, including the entries of other writers.
-func (r *Replica) flush(ctx context.Context) {
-	timeout := flushTimeout
-	if deadline, ok := ctx.Deadline(); ok {
-		timeout = min(timeout, time.Until(deadline)/4) // The node still has to hand its shards over.
-	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	if ctx.Err() != nil || len(r.digest()) == 0 {
-		return
-	}
-	reached, err := r.withAll(func(c *conversation) error {
-		err := c.offer(ctx)
-		if err == nil {
-			// One copy is enough for repair, so a silent peer must not delay the shutdown for long.
-			time.AfterFunc(timeout/10, cancel)
-		}
-		return err
-	})
-	if reached == 0 && err != nil && !errors.Is(err, node.ErrClosed) {
-		r.node.Logger().Warn("closing a CRDT without reaching a peer: its latest writes may be lost", "name", r.topic, "err", err)
-	}
-}
-
-// withAll calls fn concurrently for the members that seem to be running, and counts the successes.
-// A member that has not opened the value is neither a success nor a failure.
-func (r *Replica) withAll(fn func(*conversation) error) (reached int, err error) {
-	results, started := make(chan error), 0
-	for m := range r.node.Members() {
-		if m.ID != r.node.ID() && (seemsUp(m) || r.peers.answers(m.ID)) {
-			started++
-			go func() { results <- fn(&conversation{Replica: r, peer: m.ID}) }() // Stops with its requests.
-		}
-	}
-	for range started {
-		if result := <-results; result == nil {
-			reached++
-		} else if !isAbsent(result) {
-			err = errors.Join(err, result)
-		}
-	}
-	return reached, err
-}
 
 func (r *Replica) markClosed() {
 	r.mu.Lock()
