@@ -146,7 +146,7 @@ func (p *Planner) survey(ctx context.Context) (in place.Input, m *topology.Map, 
 	if in.Nodes, err = p.nodes(ctx, m, in.Shards); err != nil {
 		return in, nil, nil, err
 	}
-	p.workers.markIdle(in, p.peers.Gossip.Member, p.rt.Clock.Now())
+	p.workers.markIdle(in, p.peers.Gossip.Member, p.age, p.rt.Clock.Now())
 	gone := maps.Clone(m.Removed)
 	for _, x := range in.Nodes {
 		gone[x.ID] = gone[x.ID] || x.State == place.Gone

@@ -16,10 +16,10 @@ const workerGrace = 30 * time.Second
 // workerHistory holds the time at which each node last counted as running Own.
 type workerHistory map[string]time.Duration
 
-// markIdle marks the nodes that run no Own, provided that some other node runs one.
-func (h workerHistory) markIdle(in place.Input, member func(id string) (membership.Member, bool), now time.Duration) {
+// markIdle marks the nodes that run no Own, provided that some other node is a worker.
+func (h workerHistory) markIdle(in place.Input, member func(id string) (membership.Member, bool), age func(id string) time.Duration, now time.Duration) {
 	maps.DeleteFunc(h, func(_ string, at time.Duration) bool { return now-at > workerGrace })
-	if !slices.ContainsFunc(in.Nodes, func(x place.Node) bool { m, _ := member(x.ID); return m.Runs }) {
+	if len(h) == 0 && !slices.ContainsFunc(in.Nodes, func(x place.Node) bool { m, _ := member(x.ID); return m.Runs }) {
 		return
 	}
 	for i, x := range in.Nodes {
@@ -31,6 +31,8 @@ func (h workerHistory) markIdle(in place.Input, member func(id string) (membersh
 			h[x.ID] = now
 		}
 		_, works := h[x.ID]
+		// A new planner has no history of a node that has just restarted.
+		works = works || m.Incarnation > 1 && age(x.ID) < workerGrace && slices.ContainsFunc(in.Shards[1:], prefers)
 		in.Nodes[i].Idle = !works
 	}
 }
