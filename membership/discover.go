@@ -78,8 +78,9 @@ func (r *seedResults) recordDiscovery(addrs []string, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.discoverErr = err
-	if len(addrs) > 0 && !slices.Equal(addrs, r.discovered) {
-		r.discovered = addrs
+	answered := r.answered || err == nil
+	if len(addrs) > 0 && (answered != r.answered || !slices.Equal(addrs, r.discovered)) {
+		r.discovered, r.answered = addrs, answered
 		select {
 		case r.changed <- struct{}{}:
 		default:
@@ -88,7 +89,7 @@ func (r *seedResults) recordDiscovery(addrs []string, err error) {
 }
 
 // currentSeeds returns the entries to try now, and forgets the results of all others. The list is
-// complete unless Config.Discover has yet to supply an address.
+// complete unless Config.Discover has yet to supply addresses without an error.
 func (m *Membership) currentSeeds() (entries []string, complete bool) {
 	r := &m.seeds
 	r.mu.Lock()
@@ -103,7 +104,7 @@ func (m *Membership) currentSeeds() (entries []string, complete bool) {
 	}
 	maps.DeleteFunc(r.lookups, func(entry string, _ seedLookup) bool { return !inUse[entry] })
 	maps.DeleteFunc(r.joins, func(addr string, _ error) bool { return !inUse[addr] })
-	return entries, m.config.Discover == nil || len(r.discovered) > 0
+	return entries, m.config.Discover == nil || r.answered
 }
 
 // entriesLocked returns the fixed seeds, followed by the other discovered ones.

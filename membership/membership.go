@@ -126,7 +126,7 @@ func (m *Membership) publishLocked(rec versionedRecord) error {
 
 // Sought returns a channel that is closed once every address of Config.Join has been tried, so that
 // the nodes there are known. If some addresses cannot be resolved or reached, it is closed after
-// half a minute. With Config.Discover, the wait begins with its first addresses and includes them.
+// half a minute. With Config.Discover, the wait begins once it has returned addresses and no error.
 func (m *Membership) Sought() <-chan struct{} { return m.seedsTried }
 
 // Self returns this node's own record as it is gossiped. The copy is the caller's. It never blocks

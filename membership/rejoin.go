@@ -186,6 +186,9 @@ func (m *Membership) join(ctx context.Context, addrs []string, incomplete *atomi
 		return slices.Contains(known, a)
 	})
 	rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
+	if incomplete != nil && m.seeds.untriedFirst(addrs) > maxTargets {
+		incomplete.Store(true)
+	}
 	forEachParallel(addrs[:min(len(addrs), maxTargets)], func(addr string) {
 		if ctx.Err() != nil {
 			return

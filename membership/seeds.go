@@ -29,6 +29,7 @@ type seedResults struct {
 	joins       map[string]error // by address
 	discovered  []string         // the latest addresses from Config.Discover, sorted
 	discoverErr error            // of the latest call
+	answered    bool             // some call has returned addresses and no error
 }
 
 // A seedLookup is the result of resolving one entry of Config.Join. After an error, addrs is empty.
@@ -109,4 +110,17 @@ func (r *seedResults) recordJoin(addr string, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.joins[addr] = err
+}
+
+// untriedFirst moves the addresses without a result to the front, and returns their number.
+func (r *seedResults) untriedFirst(addrs []string) (untried int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for i, addr := range addrs {
+		if _, tried := r.joins[addr]; !tried {
+			addrs[i], addrs[untried] = addrs[untried], addr
+			untried++
+		}
+	}
+	return untried
 }

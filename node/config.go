@@ -89,7 +89,7 @@ type Config struct {
 	// intervals that grow to 15 s. Its context ends after 30 s or with the node.
 	//
 	// After an error or an empty answer, the previous seeds stay in use and [Status.SeedErrors] has
-	// the cause. The node takes no part in a bootstrap until one answer has had a valid address.
+	// the cause. The node takes no part in a bootstrap until one answer has had addresses, all valid.
 	Discover func(context.Context) ([]string, error) `json:"-" toml:"-" yaml:"-"`
 	// Bootstrap is the number of nodes that create a new cluster together. Zero means that the node
 	// only joins an existing cluster, and waits for one as long as it takes. A node that already

@@ -47,7 +47,7 @@ func TestDiscover_WaitsAndJoins(t *testing.T) {
 		waitsBecause("no addresses")
 		p.set(errors.New("throttled"), n.Addr())
 		waitsBecause("throttled")
-		p.set(nil, "", "127.0.0.1")
+		p.set(nil, "", n.Addr(), "127.0.0.1")
 		waitsBecause("no default port")
 
 		p.set(nil, c.Addr(0), "127.0.0.1:1")
@@ -105,5 +105,23 @@ func TestDiscover_Hangs(t *testing.T) {
 			t.Errorf("got %s after %d calls, want a timeout of one call", got, calls.Load())
 		}
 		c.Close(i)
+	})
+}
+
+// A node tries every address of a long answer before it bootstraps.
+func TestDiscover_LongAnswer(t *testing.T) {
+	harness.InBubble(t, func(t *testing.T) {
+		c, p := nodetest.New(t, 1, nil), &platform{}
+		c.AwaitReady()
+		addrs := []string{c.Addr(0)}
+		for port := range 800 {
+			addrs = append(addrs, fmt.Sprint("127.0.0.1:", port+1))
+		}
+		p.set(nil, addrs...)
+		n := c.Node(c.Add(func(c *node.Config) { c.Join, c.Bootstrap, c.Replicas, c.Discover = nil, 1, 1, p.discover }))
+		c.AwaitReady()
+		if got, want := n.Status().Cluster, c.Node(0).Status().Cluster; got != want {
+			t.Errorf("got the cluster %s, want %s", got, want)
+		}
 	})
 }
