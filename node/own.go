@@ -140,11 +140,11 @@ func (o Ownership) Context(parent context.Context) context.Context {
 // Several Own calls may run on a node at once. They share the same tokens, so fencing cannot tell
 // them apart. To replace an Own call, wait until it has returned.
 //
-// Make the same Own calls on every node that keeps replicas, and set [Config.NoReplicas] on the
-// other nodes. A shard can be owned only by a node that has one of its replicas, and replicas are
-// placed regardless of where Own runs. If Own runs on none of a shard's replica nodes, no fn runs
-// for that shard. Nodes know only whether a peer runs any Own call, so if nodes make different
-// calls, a shard gets only the callbacks of its owner.
+// Make the same Own calls on every node that makes any. A shard can be owned only by a node that has
+// one of its replicas, so the cluster moves replicas and ownerships to the nodes where Own runs.
+// While Own runs on none of a shard's replica nodes, no fn runs for that shard. Nodes know only
+// whether a peer runs any Own call, so if nodes make different calls, a shard gets only the
+// callbacks of its owner.
 func (n *Node) Own(ctx context.Context, opts *OwnOptions, fn func(context.Context, Ownership) error) error {
 	if fn == nil {
 		return fmt.Errorf("own: %w: fn is nil", ErrInvalid)
