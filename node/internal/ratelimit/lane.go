@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/wire"
@@ -26,6 +27,7 @@ type lane struct {
 	path
 	s        *Service
 	inFlight chan struct{} // has an element for each unanswered message
+	busy     atomic.Bool   // the last message met concurrent callers
 
 	mu   sync.Mutex // guards open and its takes
 	open *batch     // accepts more requests; may be nil
@@ -62,7 +64,9 @@ func (l *lane) send(b *batch) {
 	deadline := time.Now().Add(l.s.timeout())
 	ctx, cancel := context.WithDeadline(l.s.rt.Ctx, deadline)
 	defer cancel()
-	runtime.Gosched() // Callers that are ready to run can still join the batch.
+	if l.busy.Load() { // For a single caller, yielding would only wake another thread.
+		runtime.Gosched() // Callers that are ready to run can still join the batch.
+	}
 	select {
 	case l.inFlight <- struct{}{}:
 		defer func() { <-l.inFlight }()
@@ -73,6 +77,7 @@ func (l *lane) send(b *batch) {
 		l.open = nil
 	}
 	l.mu.Unlock()
+	l.busy.Store(len(b.takes) > 1 || len(l.inFlight) > 1)
 	reply, err := l.s.exchange(ctx, l.path, b.takes)
 	b.decisions, b.timedOut = make([]decision, len(b.takes)), err != nil && ctx.Err() != nil
 	now := l.s.rt.Clock.Now()
