@@ -24,7 +24,7 @@ func handOver(c *nodetest.Cluster) {
 // A rollout under load fails no call, and the bucket accounts for every token that was granted.
 func TestLimiter_Rollout(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *nodetest.Cluster) {
-		const burst = 50_000
+		const burst = 1 << 30
 		l := limiter(t, c.Node(client), hourly(burst), &limit.Options{Strict: true})
 		handOver(c) // A handover without buckets is no crash either.
 		var granted atomic.Int64

@@ -20,7 +20,7 @@ import (
 // keep working.
 var ErrTooManyKeys = ratelimit.ErrTooManyKeys
 
-// A Rate describes a key's bucket. An empty bucket must refill within ten years.
+// A Rate describes a key's bucket.
 type Rate struct {
 	// Count is the number of tokens that are added, evenly spaced, in each period. It is 1 to 2^40.
 	Count int

@@ -62,7 +62,6 @@ func TestNew_Invalid(t *testing.T) {
 		"Count is 0":            {rate: limit.Rate{Per: 1}},
 		"Per is 0s":             {rate: limit.Rate{Count: 1}},
 		"Burst is -1":           {rate: hourly(-1)},
-		"ten years to refill":   {rate: hourly(1 << 30)},
 		"Fallback: field Count": {hourly(1), limit.Options{Fallback: limit.Rate{Per: 1}}},
 		"Strict excludes":       {hourly(1), limit.Options{Strict: true, Fallback: hourly(1)}},
 	} {

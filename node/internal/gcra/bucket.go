@@ -10,9 +10,10 @@ import (
 const (
 	// MaxTokens limits the count and the burst of a rate.
 	MaxTokens = 1 << 40
-	// MaxRefill limits the period of a rate, and the time that an empty bucket needs to fill.
-	MaxRefill = 3650 * 24 * time.Hour
-	// saturated replaces larger results. Sums of a few such values still fit into an int64.
+	// MaxPeriod limits the period of a rate.
+	MaxPeriod = 3650 * 24 * time.Hour
+	// saturated replaces larger results. As a duration it is 73 years, and the sum of three such
+	// values still fits into an int64.
 	saturated = 1 << 61
 )
 
@@ -29,14 +30,11 @@ func (r Rate) Validate() error {
 	if r.Count < 1 || r.Count > MaxTokens {
 		errs = append(errs, fmt.Errorf("field Count is %d: give 1 to 2^40", r.Count))
 	}
-	if r.Per < 1 || r.Per > MaxRefill {
+	if r.Per < 1 || r.Per > MaxPeriod {
 		errs = append(errs, fmt.Errorf("field Per is %v: give a positive duration of up to ten years", r.Per))
 	}
 	if r.Burst < 1 || r.Burst > MaxTokens {
 		errs = append(errs, fmt.Errorf("field Burst is %d: give 1 to 2^40", r.Burst))
-	}
-	if errs == nil && r.Empty(0).FullAt() > MaxRefill {
-		return fmt.Errorf("a burst of %d at %d per %v takes more than ten years to refill", r.Burst, r.Count, r.Per)
 	}
 	return errors.Join(errs...)
 }
@@ -78,7 +76,7 @@ func (b Bucket) Take(r Rate, n int64, now, ahead time.Duration) (next Bucket, ok
 		next.Used += n
 		return next, true
 	}
-	if b.FullAt() <= next.FullAt() {
+	if count, _ := mulDiv(r.Count, int64(b.Per), int64(r.Per)); count < b.Count {
 		next = b
 	}
 	return next, n == 0

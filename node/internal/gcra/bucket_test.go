@@ -73,3 +73,12 @@ func TestBucket_ChangedRate(t *testing.T) {
 		}
 	}
 }
+
+// A bucket that needs longer to refill than a Duration can express still counts exactly.
+func TestBucket_NeverFull(t *testing.T) {
+	r := Rate{1, time.Hour, MaxTokens}
+	b, ok := r.Empty(0).Take(r, MaxTokens, 3*time.Hour, 0)
+	if got := b.Remaining(r.Burst, 3*time.Hour); ok || got != 3 || b.FullAt() < saturated {
+		t.Errorf("got %v with %d left, full at %v; want false with 3 left", ok, got, b.FullAt())
+	}
+}

@@ -13,6 +13,9 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
+// maxHistory is how long a loss of buckets is remembered. A new cluster starts with this history.
+const maxHistory = 3650 * 24 * time.Hour
+
 // A store holds the newest buckets of one shard that this node has served or received.
 type store struct {
 	s     *Service
@@ -83,7 +86,7 @@ func (st *store) take(q request) decision {
 		return decision{status: wire.TakeResult_MOVING}
 	}
 	var absent gcra.Bucket
-	if q.strict {
+	if q.strict && now-st.completeFrom < maxHistory {
 		absent = q.rate.Empty(st.completeFrom)
 	}
 	d := q.apply(&st.table, absent, now)
@@ -97,7 +100,7 @@ func (g *generation) adopt(token, previous fsm.Token, since time.Duration) bool 
 	switch {
 	case g.token >= token:
 	case previous == 0 && token.Era() == 0: // The cluster is new, and not restored from a backup.
-		*g = generation{token: token, completeFrom: since - gcra.MaxRefill}
+		*g = generation{token: token, completeFrom: since - maxHistory}
 	case previous != 0 && previous == g.token && g.missing == 0:
 		g.token, g.frozen = token, nil
 	default:

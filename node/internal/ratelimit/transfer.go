@@ -91,7 +91,7 @@ func (g *generation) pages(h *wire.Header, shard uint32, now time.Duration) (pag
 	}
 	for at := 0; at == 0 || at < len(all); at += pageSize {
 		pages = append(pages, &wire.BucketsRequest{
-			Header: h, Shard: shard, Token: uint64(g.token), History: int64(min(now-g.completeFrom, gcra.MaxRefill)),
+			Header: h, Shard: shard, Token: uint64(g.token), History: int64(min(now-g.completeFrom, maxHistory)),
 			Offset: uint32(at), Total: uint32(len(all)), Buckets: all[at:min(at+pageSize, len(all))],
 		})
 	}
@@ -137,7 +137,7 @@ func (s *Service) HandleBuckets(q *wire.BucketsRequest) wire.Message {
 func (g *generation) receive(q *wire.BucketsRequest, now time.Duration) bool {
 	token, history := fsm.Token(q.GetToken()), time.Duration(q.GetHistory())
 	if q.GetTotal() > gcra.MaxBuckets || int64(q.GetOffset())+int64(len(q.GetBuckets())) > int64(q.GetTotal()) ||
-		history < -maxAhead || history > gcra.MaxRefill {
+		history < -maxAhead || history > maxHistory {
 		return false
 	}
 	if token > g.token {

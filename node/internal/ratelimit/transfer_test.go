@@ -40,7 +40,7 @@ func TestGeneration_Adopt(t *testing.T) {
 		"no last page":     {[]int{0, 0}, 9, 5, 0, lost},
 		"no first page":    {[]int{1}, 9, 5, 0, lost},
 		"crash":            {nil, 9, 5, 0, lost},
-		"new cluster":      {nil, 9, 0, 0, now - gcra.MaxRefill},
+		"new cluster":      {nil, 9, 0, 0, now - maxHistory},
 		"restored cluster": {nil, fsm.FirstToken(1) + 9, 0, 0, lost},
 	} {
 		var g generation
