@@ -129,3 +129,22 @@ func TestLimiter_Relay(t *testing.T) {
 		}
 	})
 }
+
+// A handover to any replica does not keep the buckets frozen for a replica that has stopped.
+func TestLimiter_HandOverBesideStoppedReplica(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *nodetest.Cluster) {
+		owner := c.Owner(1)
+		wantAllow(t, limiter(t, c.Node(owner), hourly(9), nil), "acme", 1, true, 8)
+		held, _ := c.Node(owner).Shard("acme").Owned()
+		c.Pause((owner + 1) % client)
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		wg.Go(func() { env.InspectorOf(c.Node(owner)).HandOver(1, "any") })
+		time.Sleep(time.Second / 2)
+		if held.Check() == nil {
+			t.Error("the ownership has not ended after 500ms")
+		}
+		c.AwaitOwner(1)
+		wantAllow(t, limiter(t, c.Node(client), hourly(9), nil), "acme", 1, true, 7)
+	})
+}

@@ -32,8 +32,8 @@ type Rate struct {
 
 // Options configure a Limiter. A nil pointer selects the defaults.
 type Options struct {
-	// Strict makes every bucket start empty after a crash of its owner, so that the limit is never
-	// exceeded. Use it for the quota of somebody else's API. By default, buckets start full.
+	// Strict makes every bucket start empty after a crash of its owner, so that a crash grants
+	// nothing. Use it for the quota of somebody else's API. By default, buckets start full.
 	Strict bool
 	// Fallback is the rate that each node allows a key by itself while the key's shard has no owner.
 	// It does not apply to a call for more than its burst. Zero means no fallback, which Strict

@@ -128,6 +128,9 @@ func TestLimiter_TooManyKeys(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+		for _, other := range []int{1, 2} { // The copy takes longer than the election.
+			c.Delay(c.Owner(1), (c.Owner(1)+other)%client, 25*time.Millisecond, 0)
+		}
 		c.Shutdown(c.Owner(1))
 		l = limiter(t, c.Node(client), hourly(2), &limit.Options{Fallback: hourly(1)})
 		if _, err := l.Allow(t.Context(), "new", 1); !errors.Is(err, limit.ErrTooManyKeys) {

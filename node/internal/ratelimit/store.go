@@ -79,10 +79,14 @@ func (st *store) take(q request) decision {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	now := st.s.rt.Clock.Now()
-	if !o.GoodAt(now) || !st.adopt(o.Token(), o.Previous(), o.Since()) {
+	switch {
+	case !o.GoodAt(now):
 		return decision{}
-	}
-	if st.frozen != nil || now < st.completeFrom {
+	case now < o.Since()+maxAhead && st.lacks(o.Token(), o.Previous()): // The copy may still arrive.
+		return decision{status: wire.TakeResult_MOVING}
+	case !st.adopt(o.Token(), o.Previous(), o.Since()):
+		return decision{}
+	case st.frozen != nil || now < st.completeFrom:
 		return decision{status: wire.TakeResult_MOVING}
 	}
 	var absent gcra.Bucket
@@ -99,14 +103,25 @@ func (st *store) take(q request) decision {
 func (g *generation) adopt(token, previous fsm.Token, since time.Duration) bool {
 	switch {
 	case g.token >= token:
-	case previous == 0 && token.Era() == 0: // The cluster is new, and not restored from a backup.
-		*g = generation{token: token, completeFrom: since - maxHistory}
-	case previous != 0 && previous == g.token && g.missing == 0:
-		g.token, g.frozen = token, nil
-	default:
+	case g.lacks(token, previous):
 		*g = generation{token: token, completeFrom: since + maxAhead}
+	case previous == 0:
+		*g = generation{token: token, completeFrom: since - maxHistory}
+	default:
+		g.token, g.frozen = token, nil
 	}
 	return g.token == token
+}
+
+// lacks reports whether a new ownership would have to start without the buckets of its predecessor.
+func (g *generation) lacks(token, previous fsm.Token) bool {
+	switch {
+	case g.token >= token:
+		return false
+	case previous == 0:
+		return token.Era() > 0 // The cluster is restored from a backup.
+	}
+	return g.token != previous || g.missing > 0
 }
 
 // sweep removes the full buckets, or all buckets if this node can no longer inherit them. It returns

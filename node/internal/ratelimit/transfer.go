@@ -2,10 +2,10 @@ package ratelimit
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/oarlock/oarlock/fsm"
-	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/gcra"
 	"github.com/oarlock/oarlock/node/internal/peer"
 	"github.com/oarlock/oarlock/node/internal/shard"
@@ -16,18 +16,23 @@ import (
 const (
 	// pageSize is the number of buckets in one message, which then has about 400 KiB.
 	pageSize = 8192
-	// pageAttempts lets a transfer survive a connection that has just broken.
-	pageAttempts = 2
+	// pageAttempts lets a transfer survive a connection that has just broken. The pauses between them
+	// add up to less than the maxAhead for which a successor waits.
+	pageAttempts = 4
+	pagePause    = maxAhead / 5
+	// stragglerWait is how long a handover to any voter waits for more copies after the first.
+	stragglerWait = 200 * time.Millisecond
 )
 
 // A transfer copies frozen buckets to every other voter, because Raft may elect any of them.
 type transfer struct {
 	empty bool
 	done  map[string]chan struct{} // by node; closed when the copy has arrived or failed
+	first chan struct{}            // closed when any copy has arrived
 }
 
-// HandOver freezes the buckets of o, and waits until the replica to has a copy, or until all healthy
-// voters have one if to is 0. A copy that fails or times out counts as a crash.
+// HandOver freezes the buckets of o, and waits until the replica to has a copy, or until the
+// responsive voters have one if to is 0. A copy that fails or times out counts as a crash.
 //
 // Without buckets, HandOver does not wait. The voters still get one small message, so that the next
 // owner can tell that no buckets were lost.
@@ -37,13 +42,21 @@ func (s *Service) HandOver(ctx context.Context, o *shard.Ownership, to uint64) {
 	if t == nil || t.empty {
 		return
 	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(o.Context(), cancel)()
 	for node, done := range t.done {
-		if node == voters[to] || voters[to] == "" && s.peers.Stays(node) {
-			select {
-			case <-done:
-			case <-ctx.Done():
-			case <-o.Context().Done():
-			}
+		var first <-chan struct{}
+		if voters[to] == "" && s.peers.Stays(node) {
+			first = t.first
+		} else if node != voters[to] {
+			continue
+		}
+		select {
+		case <-done:
+		case <-first:
+			syncx.SleepOrWake(ctx, done, stragglerWait)
+		case <-ctx.Done():
 		}
 	}
 }
@@ -61,7 +74,8 @@ func (st *store) freeze(o *shard.Ownership, voters map[uint64]string) *transfer 
 		return st.frozen
 	}
 	pages := st.pages(s.peers.Header(), uint32(st.local.ID), s.rt.Clock.Now())
-	t := &transfer{empty: pages[0].GetTotal() == 0, done: map[string]chan struct{}{}}
+	t := &transfer{empty: pages[0].GetTotal() == 0, done: map[string]chan struct{}{}, first: make(chan struct{})}
+	arrived := sync.OnceFunc(func() { close(t.first) })
 	for _, node := range voters {
 		if node == s.rt.ID.Node {
 			continue
@@ -69,7 +83,9 @@ func (st *store) freeze(o *shard.Ownership, voters map[uint64]string) *transfer 
 		done := make(chan struct{})
 		if s.rt.Tasks.Go(func() { // Stops within the timeout of send, or with the node.
 			defer close(done)
-			if err := s.send(node, pages); err != nil && !t.empty && s.rt.Ctx.Err() == nil && s.peers.Stays(node) && !peer.UnknownMethod(err) {
+			if err := s.send(node, pages); err == nil {
+				arrived()
+			} else if !t.empty && s.rt.Ctx.Err() == nil && s.peers.Stays(node) && !peer.UnknownMethod(err) {
 				s.rt.Log.Warn("cannot copy the rate limit buckets", "shard", st.local.ID, "peer", s.peers.Name(node), "err", err)
 			}
 		}) {
@@ -108,7 +124,7 @@ func (s *Service) send(node string, pages []*wire.BucketsRequest) error {
 			if err == nil {
 				break
 			}
-			if attempt == pageAttempts || peer.UnknownMethod(err) || !syncx.Sleep(ctx, base.MaxPause) {
+			if attempt == pageAttempts || peer.UnknownMethod(err) || !syncx.Sleep(ctx, pagePause) {
 				return err
 			}
 		}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/gcra"
-	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/topology"
 )
 
 // waitQueues holds the callers of Wait. Only the first caller for each key asks for tokens.
@@ -73,8 +73,13 @@ func (l *Limiter) pay(ctx context.Context, key string, queue *waitQueue) error {
 			queue.last.Remaining = 0 // The first waiter tries alone.
 			continue
 		}
-		if pause := l.pause(r, err); pause > 0 {
-			syncx.SleepOrWake(ctx, l.s.rt.Ctx.Done(), pause)
+		if pause, wake := l.pause(key, r, err); pause > 0 {
+			select {
+			case <-time.After(pause):
+			case <-wake:
+			case <-ctx.Done():
+			case <-l.s.rt.Ctx.Done():
+			}
 			if ended := l.ended(ctx); ended != nil && err != nil {
 				return fmt.Errorf("%w: %w", err, ended)
 			} else if ended != nil {
@@ -90,17 +95,31 @@ func (l *Limiter) pay(ctx context.Context, key string, queue *waitQueue) error {
 	}
 }
 
-// pause returns how long Wait sleeps after a result.
-func (l *Limiter) pause(r Result, err error) time.Duration {
+// pause returns how long Wait sleeps after a result, unless wake is closed first.
+func (l *Limiter) pause(key string, r Result, err error) (d time.Duration, wake <-chan struct{}) {
 	switch {
 	case err != nil:
-		return base.MaxPause
+		return l.s.untilOwner(key)
 	case r.Allowed || r.RetryAfter <= maxAhead:
-		return r.RetryAfter
+		return r.RetryAfter, nil
 	case r.Fallback: // An owner may appear long before the fallback has tokens.
-		return min(r.RetryAfter, l.s.timeout())
+		d, wake = l.s.untilOwner(key)
+		return min(d, r.RetryAfter), wake
 	}
-	return r.RetryAfter - rand.N(maxAhead) // Each node has the same chance to reserve first.
+	return r.RetryAfter - rand.N(maxAhead), nil // Each node has the same chance to reserve first.
+}
+
+// untilOwner returns a pause that ends when the key's shard may have an owner, and early enough to
+// keep the search for it going.
+func (s *Service) untilOwner(key string) (d time.Duration, wake <-chan struct{}) {
+	shards := s.allShards()
+	if shards == nil {
+		return abandonAfter, s.joined
+	}
+	if done, _, _ := shards[topology.ShardOf(key, len(shards)-1)].route.joinSearch(); done != nil {
+		return abandonAfter / 2, done
+	}
+	return base.MaxPause, nil
 }
 
 // enter appends a waiter to the queue of a key.
