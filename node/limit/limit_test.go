@@ -96,7 +96,7 @@ func TestLimiter_Allow(t *testing.T) {
 		if wantAllow(t, l, "acme", 1, false, 0); time.Since(began) != 0 {
 			t.Error("a refused key went to the owner before its RetryAfter")
 		}
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		wantAllow(t, l, "acme", 1, true, 0)
 
 		// A higher rate applies at once, even to a key that this node remembers as refused.
@@ -131,11 +131,16 @@ func TestLimiter_TooManyKeys(t *testing.T) {
 		for _, other := range []int{1, 2} { // The copy takes longer than the election.
 			c.Delay(c.Owner(1), (c.Owner(1)+other)%client, 25*time.Millisecond, 0)
 		}
-		c.Shutdown(c.Owner(1))
+		var wg sync.WaitGroup
+		wg.Go(func() { c.Shutdown(c.Owner(1)) })
 		l = limiter(t, c.Node(client), hourly(2), &limit.Options{Fallback: hourly(1)})
-		if _, err := l.Allow(t.Context(), "new", 1); !errors.Is(err, limit.ErrTooManyKeys) {
-			t.Errorf("got %v, want ErrTooManyKeys", err)
+		for range 40 {
+			if r, err := l.Allow(t.Context(), "new", 1); !errors.Is(err, limit.ErrTooManyKeys) {
+				t.Errorf("got %+v, %v, want ErrTooManyKeys", r, err)
+			}
+			time.Sleep(50 * time.Millisecond)
 		}
+		wg.Wait()
 		wantAllow(t, l, "7", 1, true, 0)
 		time.Sleep(6 * time.Second)
 		total := 0
