@@ -1,0 +1,155 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/oarlock/oarlock/bench/internal/harness"
+	"github.com/oarlock/oarlock/bench/internal/proc"
+)
+
+// A layout has the directory and the addresses of a run.
+type layout struct {
+	Dir                               string
+	Redis, Etcd, EtcdPeer             string
+	Nodes, Gubernator, GubernatorHTTP [members]string
+}
+
+// A cluster is the member processes, and the servers of the other systems.
+type cluster struct {
+	layout
+	members [members]*proc.Process
+	servers []*proc.Process
+}
+
+func (c *cluster) start(ctx context.Context) (err error) {
+	if c.Dir, err = os.MkdirTemp("", "oarlock-limit"); err != nil {
+		return err
+	}
+	if err := c.chooseAddresses(); err != nil {
+		return err
+	}
+	for i := range members {
+		if err := c.startMember(ctx, i); err != nil {
+			return err
+		}
+	}
+	_, err = c.askAll(order{Op: opReady})
+	return err
+}
+
+func (l *layout) chooseAddresses() error {
+	addrs := []*string{&l.Redis, &l.Etcd, &l.EtcdPeer}
+	for i := range members {
+		addrs = append(addrs, &l.Nodes[i], &l.Gubernator[i], &l.GubernatorHTTP[i])
+	}
+	for _, addr := range addrs {
+		listener, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			return err
+		}
+		defer listener.Close() // All stay open until the end, so that no port is chosen twice.
+		*addr = listener.Addr().String()
+	}
+	return nil
+}
+
+func (c *cluster) startMember(ctx context.Context, i int) (err error) {
+	if c.members[i], err = proc.Start(proc.Self(ctx, "-child"), proc.Options{}); err != nil {
+		return err
+	}
+	return c.members[i].Send(identity{c.layout, i})
+}
+
+// startServers starts one Redis server, and a Gubernator server for each member.
+func (c *cluster) startServers(ctx context.Context) error {
+	host, port, _ := net.SplitHostPort(c.Redis)
+	if err := c.startServer(ctx, c.Redis, nil, "redis-server", "--bind", host, "--port", port, "--save", ""); err != nil {
+		return err
+	}
+	clients, peers := "http://"+c.Etcd, "http://"+c.EtcdPeer
+	if err := c.startServer(ctx, c.Etcd, nil, "etcd", "--listen-client-urls", clients, "--advertise-client-urls", clients,
+		"--listen-peer-urls", peers, "--initial-advertise-peer-urls", peers, "--initial-cluster", "default="+peers); err != nil {
+		return err
+	}
+	for i, addr := range c.Gubernator {
+		if err := c.startServer(ctx, addr, []string{
+			"GUBER_GRPC_ADDRESS=" + addr, "GUBER_HTTP_ADDRESS=" + c.GubernatorHTTP[i], "GUBER_LOG_LEVEL=error",
+			"GUBER_PEER_DISCOVERY_TYPE=etcd", "GUBER_ETCD_ENDPOINTS=" + c.Etcd,
+			"OTEL_TRACES_EXPORTER=none", "OTEL_TRACES_SAMPLER=always_off", // By default it exports traces.
+		}, "gubernator"); err != nil {
+			return err
+		}
+	}
+	for _, addr := range c.Gubernator {
+		if err := awaitGubernator(ctx, addr); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// startServer runs a program with only the given environment, and waits until it listens at addr.
+func (c *cluster) startServer(ctx context.Context, addr string, env []string, name string, args ...string) error {
+	cmd, log := exec.CommandContext(ctx, name, args...), filepath.Join(c.Dir, name+".log")
+	cmd.Dir, cmd.Env = c.Dir, append([]string{}, env...)
+	p, err := proc.Start(cmd, proc.Options{Log: log, Read: func(r io.Reader) { _, _ = io.Copy(io.Discard, r) }})
+	if err != nil {
+		return err
+	}
+	c.servers = append(c.servers, p)
+	return await(ctx, func() error {
+		conn, err := net.Dial("tcp", addr)
+		if err != nil {
+			text, _ := os.ReadFile(log)
+			return fmt.Errorf("%s: %w\n%s", name, err, text)
+		}
+		return conn.Close()
+	})
+}
+
+// await calls try until it succeeds, for up to 30 s.
+func await(ctx context.Context, try func() error) error {
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+	for {
+		if err := try(); err == nil || harness.Sleep(ctx, 50*time.Millisecond) != nil {
+			return err
+		}
+	}
+}
+
+func (c *cluster) askAll(o order) (tally, error) { return ask(o, c.members[:]...) }
+
+// ask gives some members an order at once, and returns the sum of their replies.
+func ask(o order, members ...*proc.Process) (sum tally, err error) {
+	for _, p := range members {
+		if err := p.Send(o); err != nil {
+			return sum, err
+		}
+	}
+	for _, p := range members {
+		var t tally
+		if err := p.Receive(&t); err != nil {
+			return sum, fmt.Errorf("a member has ended: %w", err)
+		}
+		sum.add(t)
+	}
+	return sum, nil
+}
+
+func (c *cluster) stop() {
+	for _, p := range slices.Backward(append(c.servers, c.members[:]...)) {
+		if p != nil {
+			p.Kill()
+		}
+	}
+	_ = os.RemoveAll(c.Dir) // It is a temporary directory.
+}

@@ -1,0 +1,133 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/go-redis/redis_rate/v10"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/oarlock/oarlock/node/limit"
+)
+
+const (
+	oarlock             = "oarlock"
+	redisRate           = "redis_rate"
+	gubernator          = "Gubernator"
+	gubernatorUnbatched = "Gubernator, NO_BATCHING"
+	// sampleEvery is how many calls a caller makes for each one that it times.
+	sampleEvery = 16
+)
+
+// A workload is callers that ask for one token after another, for random keys. The burst is so large
+// that every call is allowed, so no call is answered from a local refusal.
+type workload struct{ Callers, Keys int }
+
+type allowFunc func(ctx context.Context, key string) (allowed bool, err error)
+
+type tally struct {
+	PerSecond float64
+	Latencies []time.Duration
+}
+
+func (t *tally) add(o tally) {
+	t.PerSecond, t.Latencies = t.PerSecond+o.PerSecond, append(t.Latencies, o.Latencies...)
+}
+
+// compare prints the rates of all systems, which take turns in each round.
+func compare(ctx context.Context, c *cluster, s settings) error {
+	if err := c.startServers(ctx); err != nil {
+		return err
+	}
+	fmt.Println("| Callers | Keys | System | Calls/s | p50 | p99 | oarlock is faster by |\n| --- | --- | --- | --- | --- | --- | --- |")
+	systems := []string{oarlock, redisRate, gubernator, gubernatorUnbatched}
+	for _, w := range []workload{{s.callers, 10_000}, {1, 10_000}} {
+		results := map[string][]tally{}
+		for round := range 1 + s.rounds { // Round 0 warms up.
+			for i := range systems {
+				system := systems[(i+round)%len(systems)]
+				t, err := c.askAll(order{Op: opMeasure, Name: system, Workload: w, Length: s.length})
+				if err != nil {
+					return err
+				}
+				results[system] = append(results[system], t)
+			}
+		}
+		for _, system := range systems {
+			fmt.Printf("| %d | %d | %s | %s |\n", w.Callers, w.Keys, system, summary(results[system][1:], results[oarlock][1:]))
+		}
+	}
+	return nil
+}
+
+// summary returns the median rate, the latencies, and the median and range of the rounds' ratios.
+func summary(rounds, ours []tally) string {
+	var rates, ratios []float64
+	var all tally
+	for i, t := range rounds {
+		rates, ratios = append(rates, t.PerSecond), append(ratios, ours[i].PerSecond/t.PerSecond)
+		all.add(t)
+	}
+	slices.Sort(rates)
+	slices.Sort(ratios)
+	slices.Sort(all.Latencies)
+	percentile := func(p int) time.Duration { return all.Latencies[len(all.Latencies)*p/100].Round(time.Microsecond) }
+	return fmt.Sprintf("%.0f | %v | %v | %.1f× (%.1f to %.1f)",
+		rates[len(rates)/2], percentile(50), percentile(99), ratios[len(ratios)/2], ratios[0], slices.Max(ratios))
+}
+
+// measure runs this member's share of a workload.
+func (m *member) measure(ctx context.Context, o order) (sum tally, err error) {
+	allow, err := m.allowFunc(o.Name, limit.Rate{Count: 1, Per: time.Second, Burst: 300_000_000})
+	if err != nil {
+		return sum, err
+	}
+	var g errgroup.Group
+	began, tallies := time.Now(), make([]tally, o.Workload.Callers)
+	for i := m.Index; i < len(tallies); i += members {
+		g.Go(func() error {
+			for t, calls := &tallies[i], 0; ; calls++ {
+				start := time.Since(began)
+				if start >= o.Length && calls > 0 {
+					t.PerSecond = float64(calls) / start.Seconds()
+					return nil
+				}
+				if ok, err := allow(ctx, strconv.Itoa(rand.N(o.Workload.Keys))+"-customer"); !ok {
+					return fmt.Errorf("a call was not allowed: %v", err)
+				}
+				if calls%sampleEvery == 0 {
+					t.Latencies = append(t.Latencies, time.Since(began)-start)
+				}
+			}
+		})
+	}
+	err = g.Wait()
+	for _, t := range tallies {
+		sum.add(t)
+	}
+	return sum, err
+}
+
+func (m *member) allowFunc(system string, r limit.Rate) (allowFunc, error) {
+	switch system {
+	case gubernator:
+		return gubernatorAllow(m.gubernator, r, batching), nil
+	case gubernatorUnbatched:
+		return gubernatorAllow(m.gubernator, r, noBatching), nil
+	case redisRate:
+		l := redis_rate.NewLimiter(m.redis)
+		return func(ctx context.Context, key string) (bool, error) {
+			result, err := l.Allow(ctx, key, redis_rate.Limit{Rate: r.Count, Period: r.Per, Burst: r.Burst})
+			return err == nil && result.Allowed == 1, err
+		}, nil
+	}
+	l, err := limit.New(m.node, "api", r, nil)
+	return func(ctx context.Context, key string) (bool, error) {
+		result, err := l.Allow(ctx, key, 1)
+		return result.Allowed, err
+	}, err
+}
