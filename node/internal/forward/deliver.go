@@ -14,8 +14,8 @@ import (
 
 // Limits on the requests that wait for one destination, and for all. docs/limits.md lists them.
 const (
-	maxWaitingEach = 1024
-	maxWaiting     = 8192
+	maxWaitingEach = 4096
+	maxWaiting     = 16384
 )
 
 // A destination stands for keys that have the same owner. Their requests share a probe.

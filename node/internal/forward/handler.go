@@ -88,7 +88,12 @@ func (f *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	// The timeout limits the search for the owner, not the handler.
 	ctx, cancel := context.WithTimeout(r.Context(), f.rt.Config.RequestTimeout)
 	defer cancel()
+	if !f.joining.Take(1, maxWaiting) {
+		respondUnavailable(w)
+		return
+	}
 	cl, err := f.cfg.Cluster(ctx)
+	f.joining.Return(1)
 	if err != nil {
 		respondUnavailable(w)
 		return

@@ -8,9 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/retry"
-	"github.com/oarlock/oarlock/node/internal/syncx"
 )
 
 // Limits on the attempts of one handler with one peer. docs/limits.md lists them.
@@ -28,10 +26,9 @@ type link struct {
 	unaccepted, connecting *retry.Limit
 	refusals               refusals
 
-	mu       sync.Mutex // guards the fields below
-	dialErr  error      // nil unless the last attempt got no connection
-	rest     time.Duration
-	nextDial time.Time
+	mu      sync.Mutex // guards the fields below
+	dialErr error      // nil unless the last attempt got no connection
+	rest    rest
 }
 
 // linkTo returns the link to a node.
@@ -44,7 +41,7 @@ func (f *Handler) linkTo(node string) *link {
 			_, known := f.peers.Gossip.Member(node)
 			return !known
 		})
-		l = &link{unaccepted: retry.NewLimit(maxUnaccepted, maxWaiting), connecting: retry.NewLimit(maxConnecting, maxUnaccepted)}
+		l = &link{unaccepted: retry.NewLimit(maxUnaccepted, maxWaitingEach), connecting: retry.NewLimit(maxConnecting, maxUnaccepted)}
 		f.links[node] = l
 	}
 	return l
@@ -76,11 +73,9 @@ func (l *link) acquire(ctx context.Context) (*slot, error) {
 func (l *link) resting() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.dialErr == nil || time.Now().Before(l.nextDial) {
+	if l.dialErr != nil && !l.rest.over(dialRest) {
 		return l.dialErr
 	}
-	l.rest = syncx.Backoff(l.rest, base.FirstPause, dialRest)
-	l.nextDial = time.Now().Add(l.rest)
 	return nil
 }
 
@@ -89,7 +84,7 @@ func (l *link) dialed(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.dialErr = err; err == nil {
-		l.rest, l.nextDial = 0, time.Time{}
+		l.rest = rest{}
 	}
 }
 

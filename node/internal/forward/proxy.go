@@ -33,6 +33,7 @@ const attemptIDSize = 16
 type target struct {
 	cluster    string
 	name       string // Route.Name
+	group      uint64 // Route.Group
 	node       string
 	correction correction
 }
@@ -90,46 +91,58 @@ func (f *Handler) forward(ctx context.Context, w http.ResponseWriter, r *http.Re
 	if !ok || m.State > membership.Suspect || node == f.rt.ID.Node {
 		return forwardResult{}
 	}
-	t := target{s.cluster, s.route.Name(), node, s.visits[node].correction}
-	a := &attempt{Handler: f, target: t, in: r, out: clientWriter{ResponseWriter: w, header: http.Header{}}}
-	// Waiting for a slot counts toward the timeout, so a silent node costs no more than one timeout.
-	limited, end := context.WithTimeout(ctx, s.timeout)
-	defer end()
-	if err := a.reserve(limited, m); err != nil {
-		return forwardResult{err: err, timedOut: limited.Err() != nil}
-	}
-	defer a.slot.release()
-	if a.probe(limited, s.route.key) {
+	t := target{s.cluster, s.route.Name(), s.route.Group(), node, s.visits[node].correction}
+	a := &attempt{Handler: f, target: t, link: f.linkTo(node), in: r, out: clientWriter{ResponseWriter: w, header: http.Header{}}}
+	if a.probe(ctx, s.route.key) {
 		return a.result
 	}
-	link := a.slot.link
-	if err := link.resting(); err != nil {
+	likely, began := s.route.Likely(), time.Now()
+	if err := a.reserve(ctx, m, s.timeout); err != nil {
+		return forwardResult{err: err, timedOut: errors.Is(err, context.DeadlineExceeded)}
+	}
+	defer a.slot.release()
+	// The attempt may have waited, so these checks come last.
+	if time.Since(began) > base.MaxPause && likely == node && s.route.Likely() != node {
+		return forwardResult{hint: s.route.Likely()}
+	}
+	if !a.welcome {
+		if hint, refused := a.link.refusals.repeat(a.group); refused {
+			return forwardResult{hint: hint}
+		}
+	}
+	if err := a.link.resting(); err != nil {
 		return forwardResult{err: err}
 	}
 	a.body.onGiven = sync.OnceFunc(func() {
+		a.link.refusals.forget(a.group)
+		if a.recheck {
+			a.link.refusals.stopProbing()
+		}
 		a.slot.release()
 		s.place.Accepted()
-		if a.recheck {
-			link.refusals.set("")
-		}
 	})
+	// The timeout starts anew. Otherwise a long queue would leave each attempt too little time.
+	limited, end := context.WithTimeout(ctx, s.timeout)
+	defer end()
 	a.send(limited)
 	if a.slot.dialing.Load() && !a.result.answered && ctx.Err() == nil {
-		link.dialed(a.result.err)
+		a.link.dialed(a.result.err)
 	}
 	a.result.timedOut = limited.Err() != nil
 	return a.result
 }
 
 // reserve gets the node's address and key, and a slot that the caller must release.
-func (a *attempt) reserve(ctx context.Context, m membership.Member) (err error) {
+func (a *attempt) reserve(ctx context.Context, m membership.Member, timeout time.Duration) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
 	if a.to, err = httpAddress(m.Tags[a.cfg.Tag], m.Addr); err != nil {
 		return err
 	}
 	if a.key, err = a.keys.get(ctx, m); err != nil {
 		return err
 	}
-	if a.slot, err = a.linkTo(a.node).acquire(ctx); err != nil {
+	if a.slot, err = a.link.acquire(ctx); err != nil {
 		return fmt.Errorf("%s has not accepted earlier requests: %w", a.to, err)
 	}
 	return nil
@@ -169,6 +182,7 @@ type attempt struct {
 	target
 	to     *url.URL
 	key    peerKey
+	link   *link
 	slot   *slot
 	in     *http.Request
 	out    clientWriter
@@ -176,6 +190,7 @@ type attempt struct {
 	proxy  httputil.ReverseProxy
 	result forwardResult
 
+	welcome  bool   // the peer has accepted a probe
 	recheck  bool   // the attempt is sent although its probe was refused
 	prepared bool   // the proxy has accepted the request
 	ticket   string // the key in Service.origins, if any
@@ -214,7 +229,7 @@ func (a *attempt) inspect(res *http.Response) error {
 		return errRejected
 	case isRefusal(res, &a.body):
 		a.result.hint = res.Header.Get(ownerHeader)
-		a.slot.link.refusals.set(res.Header.Get(handlerHeader))
+		a.link.refusals.add(a.group, res.Header.Get(handlerHeader), a.result.hint)
 		return errPeerNotOwner
 	case !a.body.give():
 		return errBodyWithheld

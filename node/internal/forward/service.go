@@ -24,6 +24,7 @@ type Service struct {
 	origins  sync.Map // from each attempt that has sent a ticket to its *wire.ForwardOrigin
 	// anyNodeServes is set once a handler has a Route, which may lead to a node without replicas.
 	anyNodeServes atomic.Bool
+	joining       base.Quota // requests that wait for the node to join a cluster
 	warnedOfClear atomic.Bool
 	retries       retry.Queue[destination]
 

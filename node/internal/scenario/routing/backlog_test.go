@@ -105,7 +105,7 @@ func TestNode_ForwardTo_Backlog(t *testing.T) {
 		b.failing.Store(true)
 		b.send(1, "sick")
 		time.Sleep(100 * time.Millisecond)
-		b.send(1033, "sick")
+		b.send(4105, "sick")
 		for i := range 20 {
 			b.send(1, fmt.Sprint("sick-", i))
 		}
@@ -114,7 +114,22 @@ func TestNode_ForwardTo_Backlog(t *testing.T) {
 		b.send(10, "healthy")
 		wantCount(t, 20*time.Millisecond, "requests for a healthy key", &b.ok, 10, 10)
 		b.failing.Store(false)
-		wantCount(t, 500*time.Millisecond, "requests after the outage", &b.ok, 1044, 1044)
+		wantCount(t, 500*time.Millisecond, "requests after the outage", &b.ok, 4116, 4116)
+
+		c.Close(0) // A closed node cannot probe, as if the peer ran 0.2.0.
+		b.failing.Store(true)
+		for i := range 200 {
+			b.send(1, fmt.Sprint("sick-", i%4))
+			time.Sleep(10 * time.Millisecond)
+			if i == 100 {
+				b.arrived.Store(0)
+			}
+		}
+		wantCount(t, 0, "attempts in a second without probes", &b.arrived, 5, 15)
+		b.send(10, "healthy")
+		wantCount(t, time.Millisecond, "requests for a healthy key without probes", &b.ok, 10, 10)
+		b.failing.Store(false)
+		wantCount(t, 500*time.Millisecond, "requests after the second outage", &b.ok, 200, 200)
 	})
 }
 
@@ -135,10 +150,11 @@ func TestNode_ForwardTo_SlowPeer(t *testing.T) {
 		wantCount(t, 500*time.Millisecond, "requests after the outage", &b.ok, 50, 50)
 
 		b.arrived.Store(0)
-		b.acceptDelay.Store(int64(500 * time.Millisecond))
+		b.acceptDelay.Store(int64(time.Second))
 		b.send(300, "k")
 		wantCount(t, 400*time.Millisecond, "attempts that are not accepted", &b.arrived, 256, 256)
-		wantCount(t, time.Second, "requests to a slow peer", &b.ok, 300, 300)
+		wantCount(t, 2*time.Second, "requests to a slow peer", &b.ok, 300, 300)
+		wantCount(t, 0, "further attempts", &b.arrived, 44, 44)
 	})
 }
 
