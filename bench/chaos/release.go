@@ -67,9 +67,9 @@ func buildRelease(ctx context.Context, version, dir string) (string, error) {
 			return "", err
 		}
 	}
-	tags := ""
+	tags := "released"
 	if version == firstRelease {
-		tags = "release"
+		tags += ",release"
 	}
 	_, err = output(ctx, release, "go", "build", "-buildvcs=false", "-ldflags=-w", "-tags="+tags, "-overlay", overlayFile, "-o", binary, "./"+mainPackage)
 	return binary, err

@@ -80,7 +80,7 @@ func summarize(h history.Events, faults []string) []string {
 		counts = append(counts, fmt.Sprint(injected[name], " ", name))
 	}
 	outcomes := map[history.Outcome]int{}
-	for _, e := range h.Of(history.Get, history.Put, history.Swap, history.Guarded, history.Acquire, history.Job, history.Request) {
+	for _, e := range h.Of(history.Get, history.Put, history.Swap, history.Guarded, history.Acquire, history.Job, history.Request, history.Call) {
 		outcomes[e.Outcome]++
 	}
 	facts := []string{

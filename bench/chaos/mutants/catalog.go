@@ -10,10 +10,12 @@ const (
 	appliedOnce = "applied once"
 	splits      = "safe splits"
 	cronOrder   = "cron in order"
+	oneDelivery = "one delivery"
+	heldCalls   = "calls under a hold"
 )
 
 func catalog() []mutant {
-	return slices.Concat(leaseMutants(), sleepMutants(), logMutants(), sessionMutants(), featureMutants())
+	return slices.Concat(leaseMutants(), sleepMutants(), logMutants(), sessionMutants(), featureMutants(), callMutants())
 }
 
 // leaseMutants break the wait for the previous owner.
@@ -109,6 +111,31 @@ func sessionMutants() []mutant {
 		name: "failover-shortens-session", pkg: "node/internal/expiry", run: "holder-in-failover", check: overlap,
 		from: "r.addLocked(s, now)",
 		to:   "r.addLocked(s, now-s.TTL*3/4)",
+	}}
+}
+
+// callMutants run a call twice, or without its hold.
+func callMutants() []mutant {
+	return []mutant{{
+		name: "call-retries-unknown", pkg: "node/internal/call", run: "lost-call-reply", check: oneDelivery,
+		from: "q.Retried && !q.Idempotent",
+		to:   "false",
+	}, {
+		name: "call-hides-unknown", pkg: "node/internal/call", run: "lost-call-reply", check: oneDelivery,
+		from: "outcome = base.ErrUnknown",
+		to:   "outcome = base.ErrNoQuorum",
+	}, {
+		name: "call-ignores-lease", pkg: "node", run: "deposed-callee", check: heldCalls,
+		from: "o := r.Local.Owned()",
+		to:   "o := r.Local.LastOwnership()",
+	}, {
+		name: "call-takes-other-partition", pkg: "node/pool", run: "deposed-callee", check: heldCalls,
+		from: "draining bool) {\n\tpart, ok := r.Held(key)",
+		to:   "draining bool) {\n\tpart, ok := r.Held(\"\")",
+	}, {
+		name: "call-leaves-hold-early", pkg: "node/internal/call", run: "slow-call", check: earlyGrant,
+		from: "defer hold.Leave()",
+		to:   "hold.Leave()",
 	}}
 }
 

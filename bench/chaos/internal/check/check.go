@@ -40,6 +40,7 @@ func All(h history.Events) (results []Result) {
 		{"one completion", completions},
 		{"cron in order", cronOrder},
 		{"one delivery", deliveries},
+		{"calls under a hold", heldCalls},
 		{"no lost update", increments},
 		{"true listings", listings},
 		{"availability", availability},

@@ -2,14 +2,14 @@ package check
 
 import "github.com/oarlock/oarlock/bench/chaos/internal/history"
 
-// deliveries checks that a forwarded or balanced request is handled at most once, that a refused
+// deliveries checks that an HTTP request or a call is handled at most once, that a refused
 // request is not handled, and that an answer comes from the request's handler.
 func deliveries(h history.Events, r *Result) {
 	handled := map[uint64]history.Events{}
 	for _, e := range h.Of(history.Handled) {
 		handled[e.Stream] = append(handled[e.Stream], e)
 	}
-	for _, e := range h.Of(history.Request) {
+	for _, e := range h.Of(history.Request, history.Call) {
 		r.Checked++
 		switch runs := handled[e.ID]; {
 		case len(runs) > 1:

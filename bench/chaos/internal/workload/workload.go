@@ -3,12 +3,14 @@
 //
 // The package is also compiled against releases, for 0.1.0 with the build tag "release". A workload
 // that needs the API of 0.2.0 belongs in a file that this tag excludes, and in the list in current.go.
+// The tag "released" and unreleased.go do the same for an API that no release has.
 package workload
 
 import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -41,7 +43,7 @@ type Client struct {
 
 // All returns the workloads that run by default.
 func All() []func(*Client) {
-	return append([]func(*Client){membership, terms, registers, watches, owners, locks, jobs, Forwarding}, current()...)
+	return slices.Concat([]func(*Client){membership, terms, registers, watches, owners, locks, jobs, Forwarding}, current(), unreleased())
 }
 
 // Run runs all workloads until ctx ends.

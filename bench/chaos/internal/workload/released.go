@@ -1,0 +1,5 @@
+//go:build released
+
+package workload
+
+func unreleased() []func(*Client) { return nil }

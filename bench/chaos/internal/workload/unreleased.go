@@ -1,0 +1,6 @@
+//go:build !released
+
+package workload
+
+// unreleased returns the workloads that need an API that no release has.
+func unreleased() []func(*Client) { return []func(*Client){Calls} }
