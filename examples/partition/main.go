@@ -1,7 +1,7 @@
 //go:build unix
 
 // Partition is an HTTP service that keeps an account for each customer. Any process accepts any
-// request, and forwards it to the one process that owns the customer.
+// request, and calls the one process that owns the customer.
 //
 //	go run ./examples/partition
 //
@@ -29,10 +29,16 @@ import (
 
 	"github.com/oarlock/oarlock/examples/internal/demo"
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/call"
 )
 
 // balancerDelay is the time that the load balancer needs to notice that a process is not ready.
 const balancerDelay = time.Second
+
+var errNotBooked = errors.New("nothing was booked")
+
+// book adds an amount to the balance of the customer that is its key.
+var book = call.Method[int, booking]{Name: "book", Errors: []error{errNotBooked, node.ErrTooLarge}}
 
 func main() {
 	config := node.Config{Bootstrap: 3, Shards: 6}
@@ -65,16 +71,18 @@ func run(ctx context.Context, config node.Config, addr string) error {
 		return err
 	}
 	defer l.Close()
-	config.Tags = map[string]string{"http": l.Addr().String()} // Other nodes forward to this address.
 	n, err := node.Open(ctx, config)
 	if err != nil {
 		return err
 	}
 	defer n.Close()
+	owned := &accounts{process: n.Name()}
+	if _, err := book.Handle(n, owned.book); err != nil {
+		return err
+	}
 	slog.Info("listening", "node", n.Addr(), "http", l.Addr().String())
 
-	// ReadTimeout is below DrainTimeout, so a stalled client cannot delay a hand-over.
-	server := &http.Server{Handler: routes(n), ReadTimeout: 5 * time.Second}
+	server := &http.Server{Handler: routes(ctx, n), ReadTimeout: 5 * time.Second}
 	failed := make(chan error, 1)
 	go func() { failed <- server.Serve(l) }() // stops with the server
 	defer server.Close()
@@ -90,56 +98,67 @@ func run(ctx context.Context, config node.Config, addr string) error {
 	case <-ctx.Done():
 	}
 
-	// Hand the customers over while the server still forwards requests.
+	// Requests need the node, so the server stops first. The node then hands its customers over.
+	time.Sleep(balancerDelay)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 20*time.Second)
 	defer cancel()
-	err = n.Shutdown(ctx)
-	time.Sleep(balancerDelay)
-	return errors.Join(err, server.Shutdown(ctx))
+	return errors.Join(server.Shutdown(ctx), n.Shutdown(ctx))
 }
 
-func routes(n *node.Node) http.Handler {
-	customer := func(r *http.Request) string { return r.PathValue("customer") }
+// routes returns the HTTP API. The process stops being ready when running ends.
+func routes(running context.Context, n *node.Node) http.Handler {
 	mux := http.NewServeMux()
-	mux.Handle("POST /customers/{customer}", n.Forward(customer, nil, &accounts{process: n.Name()}))
+	mux.HandleFunc("POST /customers/{customer}", func(w http.ResponseWriter, r *http.Request) { postAmount(n, w, r) })
 	mux.HandleFunc("GET /ready", func(w http.ResponseWriter, r *http.Request) {
-		if err := n.Ready(r.Context()); err != nil {
+		if running.Err() != nil {
+			http.Error(w, "the process is shutting down", http.StatusServiceUnavailable)
+		} else if err := n.Ready(r.Context()); err != nil {
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		}
 	})
 	return mux
 }
 
-// accounts handles the requests for the customers that this process owns.
-type accounts struct {
-	process string
-	locks   sync.Map // a *sync.Mutex for each customer
-}
-
-// ServeHTTP adds an amount to the customer's balance. No other process handles this customer now, so
-// a mutex is enough. If this process is paused until another takes over, the guard rejects its write.
-func (a *accounts) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	customer := r.PathValue("customer")
+// postAmount runs on whichever process gets the request, and calls the customer's owner.
+func postAmount(n *node.Node, w http.ResponseWriter, r *http.Request) {
 	amount, err := strconv.Atoi(r.FormValue("amount"))
 	if err != nil {
 		http.Error(w, "the amount must be a whole number", http.StatusBadRequest)
 		return
 	}
+	result, err := book.Call(r.Context(), n, r.PathValue("customer"), amount)
+	switch {
+	case err == nil:
+		_ = json.NewEncoder(w).Encode(result) // fails if the client is gone
+	case errors.Is(err, node.ErrUnknown), errors.Is(err, call.ErrPanic): // The amount may have been booked.
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+	case errors.Is(err, node.ErrTooLarge):
+		http.Error(w, err.Error(), http.StatusBadRequest)
+	default: // The handler did not run, or it returned errNotBooked.
+		w.Header().Set("Retry-After", "1")
+		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+	}
+}
+
+// accounts handles the calls for the customers that this process owns.
+type accounts struct {
+	process string
+	locks   sync.Map // a *sync.Mutex for each customer
+}
+
+// book adds an amount to the customer's balance. No other process handles this customer now, so a
+// mutex is enough. If this process is paused until another takes over, the guard rejects its write.
+func (a *accounts) book(ctx context.Context, customer string, amount int) (booking, error) {
 	lock, _ := a.locks.LoadOrStore(customer, &sync.Mutex{})
 	lock.(*sync.Mutex).Lock()
 	defer lock.(*sync.Mutex).Unlock()
 
-	o := node.OwnershipOf(r.Context())
-	balance, err := add(r.Context(), o.Shard().Guarded(o), "balances/"+customer, amount)
-	switch {
-	case errors.Is(err, node.ErrUnknown): // The amount may have been booked.
-		http.Error(w, err.Error(), http.StatusInternalServerError)
-	case err != nil: // Nothing was booked.
-		w.Header().Set("Retry-After", "1")
-		http.Error(w, err.Error(), http.StatusServiceUnavailable)
-	default:
-		_ = json.NewEncoder(w).Encode(booking{balance, a.process, o.Token()}) // fails if the client is gone
+	o := node.OwnershipOf(ctx)
+	balance, err := add(ctx, o.Shard().Guarded(o), "balances/"+customer, amount)
+	if err != nil && !errors.Is(err, node.ErrUnknown) {
+		err = fmt.Errorf("%w: %w", errNotBooked, err)
 	}
+	return booking{balance, a.process, o.Token()}, err
 }
 
 // A booking is the answer to a request.
