@@ -2,6 +2,7 @@ package forward
 
 import (
 	"context"
+	"crypto/tls"
 	"maps"
 	"net/http/httptrace"
 	"sync"
@@ -13,9 +14,9 @@ import (
 
 // Limits on the attempts of one handler with one peer. docs/limits.md lists them.
 const (
+	minUnaccepted = 16
 	maxUnaccepted = 256
-	// maxConnecting is lower, because TLS handshakes take processor time from each other.
-	maxConnecting = 16
+	maxConnecting = 2
 )
 
 // dialRest is the longest time between two attempts to connect to a peer that is unreachable.
@@ -23,8 +24,8 @@ const dialRest = 200 * time.Millisecond
 
 // A link bounds what one handler's attempts cost a peer. It is safe for concurrent use.
 type link struct {
-	unaccepted, connecting *retry.Limit
-	refusals               refusals
+	unaccepted retry.Limit
+	refusals   refusals
 
 	mu      sync.Mutex // guards the fields below
 	dialErr error      // nil unless the last attempt got no connection
@@ -41,7 +42,7 @@ func (f *Handler) linkTo(node string) *link {
 			_, known := f.peers.Gossip.Member(node)
 			return !known
 		})
-		l = &link{unaccepted: retry.NewLimit(maxUnaccepted, maxWaitingEach), connecting: retry.NewLimit(maxConnecting, maxUnaccepted)}
+		l = &link{unaccepted: retry.Limit{Min: minUnaccepted, Max: maxUnaccepted, MaxConnecting: maxConnecting, MaxWaiting: maxWaitingEach}}
 		f.links[node] = l
 	}
 	return l
@@ -49,23 +50,19 @@ func (f *Handler) linkTo(node string) *link {
 
 // A slot is one attempt's share of a link's limits.
 type slot struct {
-	link                *link
-	accepted, connected func()
-	dialing             atomic.Bool // the transport is looking for a connection
+	link               *link
+	connected, release func()
+	dialing            atomic.Bool // the transport is looking for a connection
+	handshaking        atomic.Bool
 }
 
 // acquire waits until an attempt may start. The caller must release the slot.
 func (l *link) acquire(ctx context.Context) (*slot, error) {
-	accepted, err := l.unaccepted.Acquire(ctx)
+	connected, release, err := l.unaccepted.Acquire(ctx)
 	if err != nil {
 		return nil, err
 	}
-	connected, err := l.connecting.Acquire(ctx)
-	if err != nil {
-		accepted()
-		return nil, err
-	}
-	return &slot{link: l, accepted: accepted, connected: connected}, nil
+	return &slot{link: l, connected: connected, release: release}, nil
 }
 
 // resting returns the error of the last dial, unless the peer is reachable or the caller is chosen
@@ -97,11 +94,19 @@ func (s *slot) trace(ctx context.Context) context.Context {
 			s.link.dialed(nil)
 			s.connected()
 		},
+		// The transport finishes a handshake even if the attempt ends or gets another connection.
+		TLSHandshakeStart: func() { s.handshake(true) },
+		TLSHandshakeDone:  func(tls.ConnectionState, error) { s.handshake(false) },
 	})
 }
 
-// release may be called more than once.
-func (s *slot) release() {
-	s.connected()
-	s.accepted()
+// handshake records whether the attempt has a handshake under way. Repeated reports count once.
+func (s *slot) handshake(running bool) {
+	switch {
+	case s.handshaking.Swap(running) == running:
+	case running:
+		s.link.unaccepted.AddConnecting(1)
+	default:
+		s.link.unaccepted.AddConnecting(-1)
+	}
 }

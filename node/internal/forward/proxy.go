@@ -101,9 +101,15 @@ func (f *Handler) forward(ctx context.Context, w http.ResponseWriter, r *http.Re
 		return forwardResult{err: err, timedOut: errors.Is(err, context.DeadlineExceeded)}
 	}
 	defer a.slot.release()
-	// The attempt may have waited, so these checks come last.
-	if time.Since(began) > base.MaxPause && likely == node && s.route.Likely() != node {
-		return forwardResult{hint: s.route.Likely()}
+	if waited := time.Since(began); waited > base.FirstPause {
+		if now := s.route.Likely(); likely == node && now != node {
+			return forwardResult{hint: now}
+		}
+		// Withdrawing the attempt at the deadline would close a connection that the queue needs.
+		if deadline, _ := ctx.Deadline(); time.Until(deadline) < waited {
+			return forwardResult{hint: node}
+		}
+		a.welcome = a.welcome && waited < base.MaxPause
 	}
 	if !a.welcome {
 		if hint, refused := a.link.refusals.repeat(a.group); refused {
@@ -139,13 +145,14 @@ func (a *attempt) reserve(ctx context.Context, m membership.Member, timeout time
 	if a.to, err = httpAddress(m.Tags[a.cfg.Tag], m.Addr); err != nil {
 		return err
 	}
-	if a.key, err = a.keys.get(ctx, m); err != nil {
-		return err
-	}
 	if a.slot, err = a.link.acquire(ctx); err != nil {
 		return fmt.Errorf("%s has not accepted earlier requests: %w", a.to, err)
 	}
-	return nil
+	// The key comes last, because the node may restart while the attempt waits.
+	if a.key, err = a.keys.get(ctx, m); err != nil {
+		a.slot.release()
+	}
+	return err
 }
 
 // send sends the request. The node must ask for the body before ctx ends. After that it may take as

@@ -1,41 +1,76 @@
 package retry
 
 import (
+	"container/list"
 	"context"
 	"sync"
-
-	"github.com/oarlock/oarlock/node/internal/base"
 )
 
-// A Limit bounds the attempts that a peer has not yet accepted. Without it, a backlog makes every
-// attempt so slow that it times out and is repeated. A Limit is safe for concurrent use.
+// A Limit bounds the attempts that a peer has not yet accepted. Without it, a backlog opens so many
+// connections that every attempt times out and is repeated. A Limit is safe for concurrent use. Its
+// exported fields must be positive, and must not change after the first use.
 type Limit struct {
-	slots      chan struct{}
-	waiting    base.Quota
-	maxWaiting int
+	// Min attempts may always be under way. Further attempts, up to Max, start only while fewer than
+	// MaxConnecting connections are being opened. A distant or slow peer thus gets many attempts, but
+	// handshakes never take most of the processor.
+	Min, Max, MaxConnecting int
+	// MaxWaiting limits the requests that wait in Acquire.
+	MaxWaiting int
+
+	mu                   sync.Mutex // guards the fields below
+	attempts, connecting int
+	waiters              list.List // of chan struct{}, closed when the attempt is counted
 }
 
-// NewLimit returns a limit on attempts, for which at most maxWaiting further requests wait.
-func NewLimit(attempts, maxWaiting int) *Limit {
-	return &Limit{slots: make(chan struct{}, attempts), maxWaiting: maxWaiting}
-}
-
-// Acquire blocks until an attempt may start. The caller must call release when the attempt has been
-// accepted or has failed, and may call it again from any goroutine. Acquire returns the cause of
-// ctx, or ErrOverloaded if too many requests wait.
-func (l *Limit) Acquire(ctx context.Context) (release func(), err error) {
-	select {
-	case l.slots <- struct{}{}:
-	default:
-		if !l.waiting.Take(1, l.maxWaiting) {
-			return nil, tooMany(l.maxWaiting, "the same peer")
-		}
-		defer l.waiting.Return(1)
-		select {
-		case l.slots <- struct{}{}:
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
-		}
+// Acquire blocks until an attempt may start. The attempt counts as connecting until the caller calls
+// connected. The caller must call release when the attempt has been accepted or has failed. Both may
+// be called repeatedly. Acquire returns the cause of ctx, or ErrOverloaded if too many requests wait.
+func (l *Limit) Acquire(ctx context.Context) (connected, release func(), err error) {
+	turn := make(chan struct{})
+	l.mu.Lock()
+	if l.waiters.Len() >= l.MaxWaiting {
+		l.mu.Unlock()
+		return nil, nil, tooMany(l.MaxWaiting, "the same peer")
 	}
-	return sync.OnceFunc(func() { <-l.slots }), nil
+	place := l.waiters.PushBack(turn)
+	l.admitLocked()
+	l.mu.Unlock()
+	select {
+	case <-turn:
+	case <-ctx.Done():
+		l.mu.Lock()
+		l.waiters.Remove(place)
+		l.mu.Unlock()
+		select {
+		case <-turn:
+			l.add(-1, -1)
+		default:
+		}
+		return nil, nil, context.Cause(ctx)
+	}
+	connected = sync.OnceFunc(func() { l.add(0, -1) })
+	return connected, sync.OnceFunc(func() {
+		l.add(-1, 0)
+		connected()
+	}), nil
+}
+
+// AddConnecting adds n, which may be negative, to the connections that are being opened. It is for
+// handshakes that can outlast their attempt.
+func (l *Limit) AddConnecting(n int) { l.add(0, n) }
+
+func (l *Limit) add(attempts, connecting int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.attempts += attempts
+	l.connecting += connecting
+	l.admitLocked()
+}
+
+func (l *Limit) admitLocked() {
+	for l.waiters.Len() > 0 && (l.attempts < l.Min || l.attempts < l.Max && l.connecting < l.MaxConnecting) {
+		l.attempts++
+		l.connecting++
+		close(l.waiters.Remove(l.waiters.Front()).(chan struct{}))
+	}
 }

@@ -158,14 +158,14 @@ func TestLimit_Acquire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		l, second := NewLimit(1, 1), make(chan error)
-		release, _ := l.Acquire(ctx)
+		l, second := &Limit{Min: 1, Max: 1, MaxConnecting: 1, MaxWaiting: 1}, make(chan error)
+		_, release, _ := l.Acquire(ctx)
 		go func() { // Stops after the release.
-			_, err := l.Acquire(ctx)
+			_, _, err := l.Acquire(ctx)
 			second <- err
 		}()
 		synctest.Wait()
-		if _, err := l.Acquire(ctx); !errors.Is(err, base.ErrOverloaded) {
+		if _, _, err := l.Acquire(ctx); !errors.Is(err, base.ErrOverloaded) {
 			t.Errorf("third: got %v, want ErrOverloaded", err)
 		}
 		release()
@@ -173,8 +173,33 @@ func TestLimit_Acquire(t *testing.T) {
 		if err := <-second; err != nil {
 			t.Errorf("second: %v", err)
 		}
-		if _, err := l.Acquire(ctx); !errors.Is(err, context.DeadlineExceeded) {
+		if _, _, err := l.Acquire(ctx); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("fourth: got %v, want a timeout", err)
 		}
+	})
+}
+
+// Attempts beyond Min wait for the connections of earlier attempts, and for other handshakes.
+func TestLimit_Connecting(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := &Limit{Min: 1, Max: 3, MaxConnecting: 1, MaxWaiting: 1}
+		acquire := func(when string, want error) (connected func()) {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			connected, _, err := l.Acquire(ctx)
+			if !errors.Is(err, want) {
+				t.Fatalf("%s: got %v, want %v", when, err, want)
+			}
+			return connected
+		}
+		l.AddConnecting(1)
+		acquire("below Min", nil)()
+		acquire("during a handshake", context.DeadlineExceeded)
+		l.AddConnecting(-1)
+		connected := acquire("after the handshake", nil)
+		acquire("while an attempt connects", context.DeadlineExceeded)
+		connected()
+		acquire("after it has connected", nil)()
+		acquire("at Max", context.DeadlineExceeded)
 	})
 }
