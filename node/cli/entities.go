@@ -2,11 +2,14 @@ package cli
 
 import (
 	"context"
+	"encoding/json"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/oarlock/oarlock/node/admin"
+	"github.com/oarlock/oarlock/node/internal/entitykey"
 )
 
 func (a *app) entitiesCommand() *cobra.Command {
@@ -74,4 +77,22 @@ func showEntity(r *run) error {
 func kindNames(ctx context.Context, c *admin.Client, _ string) []string {
 	kinds, _ := c.EntityKinds(ctx)
 	return namesOf(kinds, func(k admin.EntityKind) string { return k.Name })
+}
+
+// pooledKinds warns of what an import requires for the exported kinds that run in pools.
+func (s *stream) pooledKinds(records []admin.Record) {
+	for _, x := range records {
+		var p struct {
+			Pool            string
+			Buckets, Shards int
+		}
+		kind, ok := strings.CutPrefix(string(x.Key), entitykey.Kinds)
+		switch {
+		case !ok || x.Value == nil || json.Unmarshal([]byte(*x.Value), &p) != nil:
+		case p.Shards != 0:
+			s.line("Warning: this export cannot be imported with the entities of %v, because the size of pool %v is no multiple of the number of shards.", kind, p.Pool)
+		case p.Pool != "":
+			s.line("Warning: the entities of %v need pool %v to be created with %v partitions, and a number of shards that divides it.", kind, p.Pool, p.Buckets)
+		}
+	}
 }

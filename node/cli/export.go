@@ -51,6 +51,7 @@ work first. For anything else, use backup. If FILE is -, the JSON is printed.`,
 		if i := slices.IndexFunc(jobs.Items, func(j admin.Job) bool { return j.State == "running" }); i >= 0 {
 			return fmt.Errorf("job %q is running, and would run again after an import: stop the service's work first", string(jobs.Items[i].Name))
 		}
+		r.log.pooledKinds(records.Items)
 		x := export{exportVersion, status.Shards, records.Items, slices.DeleteFunc(jobs.Items, func(j admin.Job) bool { return j.State != "done" })}
 		if err := r.save(r.arg(0), func(w io.Writer) error { return newStream(w).printJSON(x, " ") }); err != nil {
 			return err

@@ -39,21 +39,17 @@ type activation struct {
 // committed describes an entity's records in the shard.
 type committed struct {
 	revision node.Revision
-	wake     int64 // the time of the entry in the alarm index, or 0
-	failing  int64 // the due time in the marker of a failing alarm, or 0
+	wake     int64  // the time of the entry in the alarm index, or 0
+	marker   string // the value of the alarm's marker, or ""
 }
 
 func committedOf(r *pb.Record, revision node.Revision) committed {
-	c := committed{revision: revision, wake: r.Wake}
-	if r.Alarm.GetFailures() > 0 {
-		c.failing = r.Alarm.Due
-	}
-	return c
+	return committed{revision: revision, wake: r.Wake, marker: markerOf(r)}
 }
 
 // A batch is a group of answers that share a write, or a read if none of them changed the record.
 type batch struct {
-	dirty       bool
+	changes     int
 	results     []node.Op // write the results that have records of their own
 	resultBytes int
 
@@ -90,7 +86,7 @@ func (t *tenure) activate(ctx context.Context, c *cell) (*activation, error) {
 func (a *activation) obstacle() (wait *batch, failed bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.unsettled || a.open != nil && (len(a.open.results) >= maxBatchResults || a.open.resultBytes >= maxBatchBytes) {
+	if a.unsettled || a.cell.noSpace.Load() || a.open != nil && (len(a.open.results) >= maxBatchResults || a.open.resultBytes >= maxBatchBytes) {
 		wait = a.writing
 	}
 	return wait, a.failed
@@ -118,7 +114,7 @@ func (a *activation) join(apply change) (*batch, error) {
 	}
 	b := a.open
 	if apply != nil {
-		b.dirty = true
+		b.changes++
 		apply(a.record, b)
 	}
 	if a.writing == nil {
@@ -130,7 +126,7 @@ func (a *activation) join(apply change) (*batch, error) {
 }
 
 func (a *activation) writeBatches() {
-	defer a.t.cache.release(a.cell)
+	defer a.t.cache.release(a.cell, 1)
 	for more := true; more; {
 		if ops, next := a.closeBatch(); ops != nil {
 			more = a.finishBatch(a.commit(ops, next))
@@ -145,7 +141,7 @@ func (a *activation) closeBatch() (ops []node.Op, next committed) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	t, key, b := a.t, a.cell.key, a.open
-	if a.open = nil; !b.dirty {
+	if a.open = nil; b.changes == 0 {
 		return nil, next
 	}
 	expireResults(a.record, t.id, t.clock())
@@ -160,10 +156,10 @@ func (a *activation) closeBatch() (ops []node.Op, next committed) {
 	if next.wake != a.stored.wake && next.wake != 0 {
 		ops = append(ops, node.PutOp(t.schedule.entry(next.wake, key), nil, nil))
 	}
-	if next.failing != a.stored.failing && next.failing == 0 {
-		ops = append(ops, node.DeleteOp(t.keys.Failing(key)))
-	} else if next.failing != a.stored.failing {
-		ops = append(ops, node.PutOp(t.keys.Failing(key), marshalStored(&pb.Alarm{Due: next.failing}), nil))
+	if next.marker != a.stored.marker && next.marker == "" {
+		ops = append(ops, node.DeleteOp(t.keys.Marker(t.schedule.bucket, key)))
+	} else if next.marker != a.stored.marker {
+		ops = append(ops, node.PutOp(t.keys.Marker(t.schedule.bucket, key), []byte(next.marker), nil))
 	}
 	return ops, next
 }
@@ -172,6 +168,12 @@ func (a *activation) closeBatch() (ops []node.Op, next committed) {
 func (a *activation) finishBatch(err error) (more bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	if a.writing.changes > 0 {
+		a.cell.noSpace.Store(errors.Is(err, node.ErrNoSpace))
+	}
+	if a.writing.changes > 1 && errors.Is(err, node.ErrNoSpace) {
+		err = errors.New(err.Error()) // Each change is retried alone.
+	}
 	a.writing.err, a.failed, a.unsettled = err, err != nil, false
 	close(a.writing.done)
 	if a.failed && a.open != nil {
@@ -187,6 +189,8 @@ func (a *activation) finishBatch(err error) (more bool) {
 //
 // After an unknown outcome it repeats the transaction, of which at most one copy can succeed. Once
 // the shard has answered, the revision or the hold has changed, so no copy can commit later.
+// A full disk allows no such answer. The key is then served again, which is safe because a late
+// copy fails the next condition or confirmation, or fails its own.
 func (a *activation) commit(ops []node.Op, next committed) error {
 	t := a.t
 	txn := node.Txn{If: []node.Cond{node.ModIs(ops[0].Key, a.stored.revision)}, Then: ops}
@@ -198,7 +202,7 @@ func (a *activation) commit(ops []node.Op, next committed) error {
 			t.schedule.notify(next.wake)
 			return nil
 		}
-		settled := err == nil || errors.Is(err, node.ErrFenced)
+		settled := err == nil || errors.Is(err, node.ErrFenced) || errors.Is(err, node.ErrNoSpace)
 		if err == nil {
 			err = errStale
 		}

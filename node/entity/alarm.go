@@ -37,11 +37,21 @@ func setAlarm(r *pb.Record, alarm *pb.Alarm) {
 	}
 }
 
+// markerOf returns the value of an alarm's marker, or "" if it needs none. An alarm has a marker if
+// it has failed, or if its index entry is long after its time. That entry comes from the writer's
+// clock, which may be wrong, so the index alone would not show that the alarm is due.
+func markerOf(r *pb.Record) string {
+	if r.Alarm.GetFailures() == 0 && r.Wake-r.Alarm.GetDue() <= int64(maxAlarmBackoff) {
+		return ""
+	}
+	return string(marshalStored(&pb.Record{Wake: r.Wake, Alarm: &pb.Alarm{Due: r.Alarm.GetDue(), Failures: r.Alarm.GetFailures()}}))
+}
+
 // fire deals with an entry of the alarm index. After an error, the entry may still be there.
 func (t *tenure) fire(ctx context.Context, w entitykey.Wake) error {
 	var obsolete, ran bool
 	var undecodable, failed error
-	err := t.execute(ctx, w.Key, func(a *activation) (change, error) {
+	err := t.execute(ctx, w.Key, 0, func(a *activation) (change, error) {
 		inv, wake := a.newInvocation()
 		if obsolete = wake != w.At || inv.alarm == nil; obsolete {
 			return nil, nil
@@ -49,7 +59,7 @@ func (t *tenure) fire(ctx context.Context, w entitykey.Wake) error {
 		if due := inv.alarm.Due; due > time.Now().UnixNano() {
 			return func(r *pb.Record, _ *batch) { r.Wake = due }, nil
 		}
-		if err := a.awaitCommitted(); err != nil { // The alarm itself may not have committed yet.
+		if err := a.awaitConfirmed(); err != nil {
 			return nil, err
 		}
 		switch failed = t.runAlarm(ctx, inv); {
@@ -79,19 +89,15 @@ func (t *tenure) fire(ctx context.Context, w entitykey.Wake) error {
 	return nil
 }
 
-// awaitCommitted waits for the batches in progress, which end with the tenure at the latest.
-func (a *activation) awaitCommitted() error {
-	for {
-		a.mu.Lock()
-		b, failed := a.writing, a.failed
-		a.mu.Unlock()
-		if failed {
-			return errStale
-		} else if b == nil {
-			return nil
-		}
-		<-b.done
+// awaitConfirmed keeps an alarm from starting if it has not committed, or if a successor has changed
+// it. The wait ends with the tenure at the latest.
+func (a *activation) awaitConfirmed() error {
+	b, err := a.join(nil)
+	if err != nil {
+		return err
 	}
+	<-b.done
+	return b.err
 }
 
 func (t *tenure) runAlarm(ctx context.Context, inv *invocation) error {
@@ -135,8 +141,8 @@ func (t *tenure) removeOrphan(ctx context.Context, w entitykey.Wake) error {
 		return err
 	}
 	txn := node.Txn{If: []node.Cond{node.ModIs(name, revision)}, Then: []node.Op{node.DeleteOp(entry)}}
-	if record.Alarm.GetFailures() == 0 {
-		txn.Then = append(txn.Then, node.DeleteOp(t.keys.Failing(w.Key)))
+	if markerOf(record) == "" {
+		txn.Then = append(txn.Then, node.DeleteOp(t.keys.Marker(w.Bucket, w.Key)))
 	}
 	_, err = t.shard.Txn(ctx, txn)
 	return err

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
+	"github.com/oarlock/oarlock/node/internal/entitykey"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 )
 
@@ -80,6 +82,8 @@ func TestAlarm_Failures(t *testing.T) {
 			switch e.Key() {
 			case "fails":
 				return errFunds
+			case "nil":
+				return (*node.CompactedError)(nil)
 			case "panics":
 				panic("boom")
 			case "hangs":
@@ -87,7 +91,7 @@ func TestAlarm_Failures(t *testing.T) {
 			}
 			return ctx.Err()
 		})
-		broken := []string{"fails", "hangs", "panics"}
+		broken := []string{"fails", "hangs", "nil", "panics"}
 		for _, key := range append(broken, "works") {
 			r.do(key, wakeIn(time.Second))
 		}
@@ -149,8 +153,8 @@ func TestAlarm_Takeover(t *testing.T) {
 		}})
 		serve(t, r.client().Kind)
 		time.Sleep(5 * time.Second)
-		if remove(); reads.Load() != 2 {
-			t.Errorf("the takeover made %d calls, want 2", reads.Load())
+		if remove(); reads.Load() != 3 {
+			t.Errorf("the takeover made %d calls, want 3", reads.Load())
 		}
 		time.Sleep(6 * time.Second)
 		if got := must(StatsOf(t.Context(), r.Node(0), "accounts")).Alarms; got != (Counts{OK: many}) {
@@ -194,5 +198,40 @@ func TestEntities_DoublingAndRestore(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		check(2)
 		r.wantOverdue()
+	})
+}
+
+// A due alarm does not sleep because its last writer's clock was a day ahead.
+func TestAlarm_FastClock(t *testing.T) {
+	setup{}.run(t, func(t *testing.T, r *rig) {
+		r.members[0].stop()
+		for key, failures := range map[string]uint32{"set": 0, "failed": 1} {
+			record := &pb.Record{Alarm: &pb.Alarm{Due: time.Now().UnixNano(), Failures: failures}, Wake: time.Now().Add(24 * time.Hour).UnixNano()}
+			harness.MustPut(t, r.shard(), keys.State(key), string(marshalStored(record)))
+			harness.MustPut(t, r.shard(), keys.Marker(0, key), markerOf(record))
+			harness.MustPut(t, r.shard(), keys.Wake(entitykey.Wake{At: record.Wake, Key: key}), "")
+		}
+		serve(t, r.client().Kind)
+		time.Sleep(time.Second)
+		r.want("set", account{Rung: 1})
+		r.want("failed", account{Rung: 1})
+		r.wantOnlyStates()
+	})
+}
+
+// An alarm does not start from outdated memory. Its retry does not wait for a broken entity's backoff.
+func TestAlarm_StaleMemory(t *testing.T) {
+	setup{}.run(t, func(t *testing.T, r *rig) {
+		r.onAlarm(edit(func(e *Entity[account]) {
+			if e.State.Balance != 7 {
+				t.Errorf("the alarm of %s ran with the outdated state %+v", e.Key(), e.State)
+			}
+		}))
+		r.do("broken", wakeIn(time.Second))
+		r.store("broken", "?", 0)
+		r.do("a", wakeIn(30*time.Second))
+		r.store("a", `{"Balance":7}`, 0)
+		time.Sleep(31 * time.Second)
+		r.want("a", account{Balance: 7, Rung: 1})
 	})
 }

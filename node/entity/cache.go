@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/oarlock/oarlock/node"
@@ -16,6 +17,8 @@ const (
 	// maxQueued limits the calls in progress for one key. It is half of what package call allows for
 	// the whole kind, so that one stuck entity does not shut out the others.
 	maxQueued = 5000
+	// bytesPerUser makes a large request count as several calls, which does the same for bytes.
+	bytesPerUser = 128 << 20 / maxQueued
 	// cellOverhead is the memory of an idle entity beside its key and the contents of its record.
 	cellOverhead = 900
 )
@@ -36,6 +39,8 @@ type cell struct {
 	key    string
 	turn   chan struct{} // has an element while a handler runs
 	active *activation   // guarded by turn; may be nil
+	// noSpace gives each handler its own batch, so that refused changes do not fail reads and deletions.
+	noSpace atomic.Bool
 
 	// The cache's mutex guards the fields below.
 	users     int
@@ -47,7 +52,7 @@ type cell struct {
 func newCache(limit int64) *cache { return &cache{limit: limit, cells: map[string]*cell{}} }
 
 // acquire returns the key's cell, which stays in memory until it is released.
-func (c *cache) acquire(key string) (*cell, error) {
+func (c *cache) acquire(key string, users int) (*cell, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	x := c.cells[key]
@@ -57,10 +62,10 @@ func (c *cache) acquire(key string) (*cell, error) {
 		c.cells[x.key] = x
 	case x.users == 0:
 		c.unlistLocked(x)
-	case x.users >= maxQueued:
-		return nil, fmt.Errorf("%w: the entity has reached its limit of %d calls in progress", node.ErrOverloaded, maxQueued)
+	case x.users+users > maxQueued:
+		return nil, fmt.Errorf("%w: the entity has reached its limit of %d calls or 128 MiB of requests in progress", node.ErrOverloaded, maxQueued)
 	}
-	x.users++
+	x.users += users
 	return x, nil
 }
 
@@ -71,10 +76,10 @@ func (c *cache) retain(x *cell) {
 	x.users++
 }
 
-func (c *cache) release(x *cell) {
+func (c *cache) release(x *cell, users int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if x.users--; x.users > 0 {
+	if x.users -= users; x.users > 0 {
 		return
 	}
 	x.size, x.idleSince = int64(cellOverhead+len(x.key)+x.active.memory()), time.Now()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/call"
+	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/pool"
 )
@@ -97,6 +98,7 @@ func TestCallWithID(t *testing.T) {
 		}
 		expect(t, errOf(once("out", add(-5))), failed, errFunds)
 		expect(t, errOf(once("in", func(context.Context, *Entity[account]) error { return node.ErrUnknown })), unknown)
+		expect(t, errOf(once("in", func(context.Context, *Entity[account]) error { return node.ErrOverloaded })), refused, node.ErrOverloaded)
 		must(once("in", add(10)))
 		expect(t, errOf(once("out", add(-5))), failed, errFunds)
 		r.do("a", wakeIn(time.Hour))
@@ -127,9 +129,13 @@ func TestCall_Cycles(t *testing.T) {
 		}
 		expect(t, r.try(harness.Within(t, time.Second), "a", via("a", add(1))), failed, ErrCycle)
 		expect(t, r.try(harness.Within(t, time.Second), "a", via("b", via("a", add(1)))), failed, ErrCycle)
-		ctx := harness.Within(t, time.Second)
-		harness.Concurrently(2, func(k int) {
-			harness.WantErr(t, "a deadlock", r.try(ctx, fmt.Sprint(k), via(fmt.Sprint(1-k), read)), context.DeadlineExceeded)
+		harness.Concurrently(2, func(k int) { // The chain with the earlier deadline makes way for the other.
+			err := r.try(harness.Within(t, time.Second<<k), fmt.Sprint(k), via(fmt.Sprint(1-k), read))
+			if k == 0 {
+				harness.WantErr(t, "a deadlock", err, context.DeadlineExceeded)
+			} else {
+				expect(t, err, succeeded)
+			}
 		})
 		var detached context.Context
 		r.do("0", via("1", func(ctx context.Context, _ *Entity[account]) error {
@@ -221,5 +227,41 @@ func TestOpen_Placement(t *testing.T) {
 		if got := fmt.Sprint(must(Kinds(ctx, n))); got != "[{accounts p} {logs p} {plain }]" {
 			t.Errorf("got the kinds %s", got)
 		}
+	})
+}
+
+// A record that is full of results still serves reads, and a caller frees its own results.
+func TestCall_FullRecord(t *testing.T) {
+	setup{clients: 1}.run(t, func(t *testing.T, r *rig) {
+		lanes := []*pb.Lane{{Lane: 1, Reply: &pb.Reply{Body: make([]byte, maxResultTable)}}}
+		full := &pb.Record{Callers: []*pb.Caller{{Id: r.members[0].kind.caller.id, Expires: resultLifetime.Milliseconds(), Lanes: lanes}}}
+		harness.MustPut(t, r.shard(), keys.State("a"), string(marshalStored(full)))
+		expect(t, r.try(t.Context(), "a", add(1)), refused, node.ErrOverloaded)
+		r.want("a", account{})
+		expect(t, errOf(r.members[0].op.Call(t.Context(), "a", r.number(add(1)))), succeeded)
+		r.do("a", add(1))
+	})
+}
+
+// A call that is being retried neither adopts its context's cause nor holds up its handler's tenure.
+// The kind cannot be served again before every handler has returned.
+func TestCall_Interrupted(t *testing.T) {
+	setup{}.run(t, func(t *testing.T, r *rig) {
+		k := r.client().Kind
+		absent := Define[account, int, int](k, "absent", nil)
+		ctx, cancel := context.WithCancelCause(t.Context())
+		time.AfterFunc(time.Second, func() { cancel(node.ErrUnknown) })
+		expect(t, errOf(absent.Call(ctx, "a", 0)), refused, context.Canceled)
+
+		inner := make(chan error, 1)
+		r.start("a", func(ctx context.Context, _ *Entity[account]) error {
+			inner <- errOf(absent.Call(ctx, "b", 0))
+			time.Sleep(20 * time.Second)
+			return nil
+		})
+		go r.members[0].stop() // returns with the handler
+		expect(t, <-inner, refused, call.ErrDraining)
+		time.Sleep(15 * time.Second)
+		expect(t, k.Serve(harness.Within(t, time.Second)), refused, node.ErrConflict)
 	})
 }

@@ -77,8 +77,13 @@ func (k *kind) retry(ctx context.Context, key string, q *pb.Request) (*pb.Reply,
 		default:
 			q.Uncertain = true
 		}
-		if pause = syncx.Backoff(pause, minCallPause, maxCallPause); !syncx.Sleep(ctx, pause-mathrand.N(pause/2)) {
-			return nil, fmt.Errorf("%w: %w: %w", node.ErrNoQuorum, errorOf(reply, nil), context.Cause(ctx))
+		pause = syncx.Backoff(pause, minCallPause, maxCallPause)
+		select {
+		case <-time.After(pause - mathrand.N(pause/2)):
+		case <-drainingOf(ctx):
+			return nil, fmt.Errorf("%w: %w: %w", node.ErrNoQuorum, call.ErrDraining, errorOf(reply, nil))
+		case <-ctx.Done(): // The context's cause may be the outcome of another call, so it is left out.
+			return nil, fmt.Errorf("%w: %w: %w", node.ErrNoQuorum, errorOf(reply, nil), ctx.Err())
 		}
 	}
 }

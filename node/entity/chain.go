@@ -17,7 +17,16 @@ type linkKey struct{}
 // A link is the value in a handler's context that says which entities wait for the handler's calls.
 type link struct {
 	inv      *invocation
-	returned atomic.Bool // the context has outlived its handler, which no longer waits for anything
+	draining <-chan struct{} // closed when a handover waits for the handler
+	returned atomic.Bool     // the context has outlived its handler, which no longer waits for anything
+}
+
+// drainingOf returns the channel of the handler that makes a call, or nil outside a handler.
+func drainingOf(ctx context.Context) <-chan struct{} {
+	if l, ok := ctx.Value(linkKey{}).(*link); ok && !l.returned.Load() {
+		return l.draining
+	}
+	return nil
 }
 
 // chainTo returns the entities that would wait for a call to the given entity.

@@ -29,7 +29,7 @@ const maxErrorText = 4 << 10
 func codedErrors() []error {
 	return []error{
 		ErrCycle, call.ErrPanic, node.ErrTooLarge, node.ErrBadValue, node.ErrUnknown,
-		node.ErrInvalid, node.ErrNoSpace, node.ErrOverloaded, call.ErrNoHandler,
+		node.ErrInvalid, node.ErrNoSpace, node.ErrOverloaded, call.ErrNoHandler, node.ErrNoQuorum,
 	}
 }
 
@@ -61,8 +61,10 @@ func failure(err error, declared []error) *pb.Reply {
 			matches = append(matches, []byte(d.Error()))
 		}
 	}
-	if matches == nil && errors.Is(err, node.ErrUnknown) {
-		return errorReply(pb.Reply_REFUSED, err, node.ErrUnknown)
+	// A failure of the cluster is no answer, and must not be recorded as one.
+	transient := errorReply(pb.Reply_REFUSED, err, node.ErrUnknown, node.ErrNoQuorum, node.ErrOverloaded, node.ErrNoSpace)
+	if matches == nil && len(transient.Codes) > 0 {
+		return transient
 	}
 	reply := errorReply(pb.Reply_FAILED, err, ErrCycle, call.ErrPanic, node.ErrTooLarge, node.ErrBadValue)
 	reply.Matches = matches

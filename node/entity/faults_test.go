@@ -197,9 +197,30 @@ func TestCall_NoSpace(t *testing.T) {
 		time.Sleep(22 * time.Second)
 		expect(t, r.try(t.Context(), "a", add(1)), refused, node.ErrNoSpace)
 		r.want("a", account{})
-		r.do("b", edit((*Entity[account]).Delete))
+		harness.Concurrently(40, func(k int) {
+			if k%2 == 0 {
+				r.do("b", edit((*Entity[account]).Delete))
+			} else if err := r.try(t.Context(), "b", add(1)); err != nil { // It succeeds if a Delete follows in its batch.
+				expect(t, err, refused, node.ErrNoSpace)
+			}
+		})
 		r.Disk(0).Low(false)
 		time.Sleep(30 * time.Second)
 		r.want("a", account{Rung: 1})
+	})
+}
+
+// A full disk, which keeps a write from being settled, does not stop reads. They see a late commit.
+func TestCall_UnknownWriteAndNoSpace(t *testing.T) {
+	setup{}.run(t, func(t *testing.T, r *rig) {
+		r.do("a", add(1))
+		b := r.blockWrites("a")
+		result := r.start("a", add(10))
+		r.Disk(0).Low(true)
+		expect(t, <-result, unknown, node.ErrNoSpace)
+		r.want("a", account{Balance: 1})
+		b.Release()
+		time.Sleep(time.Second)
+		r.want("a", account{Balance: 11})
 	})
 }

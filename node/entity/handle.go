@@ -14,8 +14,8 @@ import (
 const (
 	// A result gets a record of its own if the results in the entity's record would exceed this size.
 	maxInlineResults = 16 << 10
-	// tinyResult is the size up to which a separate record would save next to nothing.
-	tinyResult = 32
+	// A separate record saves little for a tiny result, so such results have a higher limit.
+	tinyResult, maxTinyResults = 32, 128 << 10
 	// maxResultTable keeps the entity's record, with its state, below the size limit of a value.
 	maxResultTable = 400 << 10
 )
@@ -43,7 +43,7 @@ func (s *server) answer(ctx context.Context, key string, op *operation, q *pb.Re
 		return notDone(errMoving)
 	}
 	defer t.running.Leave()
-	err := t.execute(ctx, key, func(a *activation) (apply change, err error) {
+	err := t.execute(ctx, key, len(q.Body), func(a *activation) (apply change, err error) {
 		if reply, err = a.recall(ctx, q); reply != nil || err != nil {
 			return nil, err
 		}
@@ -107,13 +107,11 @@ func (a *activation) pendingResult(name string) []byte {
 
 // runCall runs the handler of a call that has no recorded result.
 func (a *activation) runCall(ctx context.Context, op *operation, q *pb.Request) (*pb.Reply, change, error) {
-	t, table := a.t, a.resultTableSize()
+	t := a.t
 	switch {
 	case op == nil:
 		return nil, nil, fmt.Errorf("%w: node %s has not defined the operation", call.ErrNoHandler, t.n.Name())
-	case table > maxResultTable:
-		return nil, nil, fmt.Errorf("%w: too many callers have used the entity within %v: open each kind only once", node.ErrOverloaded, resultLifetime)
-	case ctx.Err() != nil:
+	case ctx.Err() != nil: // The call has waited too long for its turn.
 		return nil, nil, errQueued
 	}
 	inv, _ := a.newInvocation()
@@ -135,6 +133,10 @@ func (a *activation) runCall(ctx context.Context, op *operation, q *pb.Request) 
 	if reply.Status == pb.Reply_REFUSED || inv.state == state && inv.alarm == alarm && !repeatable {
 		return reply, nil, nil
 	}
+	table := a.pruneResults(q)
+	if table > maxResultTable {
+		return nil, nil, fmt.Errorf("%w: the entity keeps too many results for its callers of the last %v", node.ErrOverloaded, resultLifetime)
+	}
 	return reply, func(r *pb.Record, b *batch) {
 		r.State = inv.state
 		setAlarm(r, inv.alarm)
@@ -142,11 +144,14 @@ func (a *activation) runCall(ctx context.Context, op *operation, q *pb.Request) 
 	}, nil
 }
 
-// resultTableSize returns the approximate size of the unexpired results in the record.
-func (a *activation) resultTableSize() int {
+// pruneResults drops the results that no caller needs, and returns the approximate size of the rest.
+func (a *activation) pruneResults(q *pb.Request) int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	expireResults(a.record, a.t.id, a.t.clock())
+	if c := callerIn(a.record, q.Caller); c != nil {
+		raiseFloor(c, q.Floor)
+	}
 	return a.record.SizeVT() - a.record.State.SizeVT()
 }
 
@@ -155,7 +160,7 @@ func (a *activation) recordResultLocked(b *batch, q *pb.Request, reply *pb.Reply
 	switch {
 	case len(q.IdempotencyKey) > 0:
 		keep = a.t.opts.KeepResults
-	case size <= tinyResult || table+size <= maxInlineResults:
+	case size <= tinyResult && table <= maxTinyResults || table+size <= maxInlineResults:
 		addResult(a.record, q, reply, a.t.clock())
 		return
 	default:

@@ -112,9 +112,12 @@ type OverdueAlarm struct {
 	Due time.Time
 }
 
-// Overdue returns up to 10,000 overdue alarms of a kind in one shard, oldest first. It reads the
-// shard, so it works while no node serves the kind. Until a holder has looked at an alarm that was
-// postponed, the alarm counts with its earlier time. The errors are those of node.Shard.List.
+// Overdue returns the overdue alarms of a kind in one shard, oldest first. It stops after finding
+// 10,000, and may then miss older alarms.
+//
+// It reads the shard, so it works while no node serves the kind. Until a holder has looked at an
+// alarm that was postponed, the alarm counts with its earlier time. The errors are those of
+// node.Shard.List.
 func Overdue(ctx context.Context, n *node.Node, kind string, shard int) ([]OverdueAlarm, error) {
 	due := map[string]int64{}
 	err := checkKind(n, kind)
@@ -134,13 +137,13 @@ func Overdue(ctx context.Context, n *node.Node, kind string, shard int) ([]Overd
 
 // findOverdue adds the alarms that have failed, and then those at the start of each bucket.
 func findOverdue(ctx context.Context, shard *node.Shard, keys entitykey.Space, due map[string]int64) error {
-	limit, failing := time.Now().Add(-overdueAfter).UnixNano(), keys.Failing("")
-	for r, err := range records(ctx, shard, failing, endOf(failing), indexPage) {
+	limit := time.Now().Add(-overdueAfter).UnixNano()
+	for r, err := range records(ctx, shard, keys.Markers(), endOf(keys.Markers()), indexPage) {
 		if err != nil || len(due) == maxOverdue {
 			return err
 		}
-		if alarm := (&pb.Alarm{}); unmarshalStored(r, alarm) == nil && alarm.Due <= limit {
-			due[strings.TrimPrefix(r.Key, failing)] = alarm.Due
+		if m := (&pb.Record{}); unmarshalStored(r, m) == nil && m.Alarm.GetFailures() > 0 && m.Alarm.Due <= limit {
+			due[entitykey.ShardKey(r.Key)] = m.Alarm.Due
 		}
 	}
 	for from, next := keys.Index(), ""; from != ""; from, next = next, "" {

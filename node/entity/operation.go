@@ -85,7 +85,8 @@ func (o *Operation[Req, Resp]) Call(ctx context.Context, key string, request Req
 // answer, from any node and whatever their requests are.
 //
 // That answer may be the handler's error. To report a failure that is worth a retry, a handler
-// returns an error that wraps node.ErrUnknown. Such an error is not recorded.
+// returns an error that wraps node.ErrUnknown. Such an error is not recorded, and neither are
+// node.ErrNoQuorum, node.ErrOverloaded and node.ErrNoSpace.
 func (o *Operation[Req, Resp]) CallWithID(ctx context.Context, key, id string, request Req) (result Resp, err error) {
 	if err = checkKey("idempotency key", id); err == nil {
 		result, err = o.call(ctx, key, []byte(id), request)

@@ -76,15 +76,20 @@ func findResult(r *pb.Record, q *pb.Request) (found *pb.Lane, abandoned bool) {
 	return nil, q.Seq < c.GetFloor()
 }
 
-// addResult records the result of q, and drops the results that its caller no longer needs.
+func raiseFloor(c *pb.Caller, floor uint64) {
+	c.Floor = max(c.Floor, floor)
+	c.Lanes = slices.DeleteFunc(c.Lanes, func(l *pb.Lane) bool { return l.Seq < c.Floor })
+}
+
+// addResult records the result of q in place of the previous result of its lane.
 func addResult(r *pb.Record, q *pb.Request, reply *pb.Reply, now int64) {
 	c := callerIn(r, q.Caller)
 	if c == nil {
-		c = &pb.Caller{Id: q.Caller}
+		c = &pb.Caller{Id: q.Caller, Floor: q.Floor}
 		r.Callers = append(r.Callers, c)
 	}
-	c.Floor, c.Expires = max(c.Floor, q.Floor), now+resultLifetime.Milliseconds()
-	c.Lanes = slices.DeleteFunc(c.Lanes, func(l *pb.Lane) bool { return l.Seq < c.Floor || l.Lane == q.Lane })
+	c.Expires = now + resultLifetime.Milliseconds()
+	c.Lanes = slices.DeleteFunc(c.Lanes, func(l *pb.Lane) bool { return l.Lane == q.Lane })
 	c.Lanes = append(c.Lanes, &pb.Lane{Lane: q.Lane, Seq: q.Seq, Reply: reply})
 }
 

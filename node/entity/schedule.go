@@ -2,12 +2,14 @@ package entity
 
 import (
 	"context"
+	"errors"
 	"iter"
 	"math"
 	"sync"
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
 	"github.com/oarlock/oarlock/node/internal/entitykey"
 	"github.com/oarlock/oarlock/node/internal/syncx"
 )
@@ -19,8 +21,11 @@ const (
 	rescanInterval = 5 * time.Minute
 	// maxRescanPause limits the backoff for entries whose failure could not be recorded.
 	maxRescanPause = time.Minute
-	heldPoll       = time.Second
-	never          = math.MaxInt64
+	// quickRetries is how often an entry is tried again on its own, before it waits for a rescan.
+	quickRetries = 3
+	heldPoll     = time.Second
+	beginning    = 1
+	never        = math.MaxInt64
 )
 
 // A schedule starts the alarms of one tenure. It keeps no alarms in memory. It reads the index up to
@@ -75,7 +80,7 @@ func (s *schedule) takeDue() (from int64, wait time.Duration) {
 		if !s.troubled {
 			s.pause = 0
 		}
-		s.next, s.rescanAt, s.troubled = 1, now.Add(rescanInterval), false
+		s.next, s.rescanAt, s.troubled = beginning, now.Add(rescanInterval), false
 	}
 	if wait = time.Duration(s.next - now.UnixNano()); wait > 0 {
 		return 0, min(wait, s.rescanAt.Sub(now))
@@ -103,6 +108,11 @@ func (s *schedule) signal() {
 
 // scan starts the entries from the given time to the present, and notes the time of the next entry.
 func (s *schedule) scan(ctx context.Context, from int64) error {
+	if from == beginning {
+		if err := s.startMisdated(ctx); err != nil {
+			return err
+		}
+	}
 	future := s.entry(time.Now().UnixNano()+1, "")
 	for r, err := range records(ctx, s.t.shard, s.entry(from, ""), future, indexPage) {
 		if err != nil || ctx.Err() != nil {
@@ -116,6 +126,21 @@ func (s *schedule) scan(ctx context.Context, from int64) error {
 		if w, ok := s.t.keys.ParseWake(r.Key); ok || err != nil {
 			s.notify(w.At)
 			return err
+		}
+	}
+	return nil
+}
+
+// startMisdated starts the entries that a fast clock has put further ahead than any backoff.
+func (s *schedule) startMisdated(ctx context.Context) error {
+	prefix := s.t.keys.Marker(s.bucket, "")
+	for r, err := range records(ctx, s.t.shard, prefix, endOf(prefix), indexPage) {
+		if err != nil || ctx.Err() != nil {
+			return err
+		}
+		key, marker := r.Key[len(prefix):], &pb.Record{}
+		if unmarshalStored(r, marker) == nil && time.Until(timeOf(marker.Wake)) > maxAlarmBackoff && s.t.contains(key) {
+			s.start(ctx, entitykey.Wake{Bucket: s.bucket, At: marker.Wake, Key: key})
 		}
 	}
 	return nil
@@ -136,10 +161,21 @@ func (s *schedule) start(ctx context.Context, w entitykey.Wake) {
 		defer s.t.running.Leave()
 		err := errInterrupted // This stands if the handler ends its goroutine.
 		defer func() { s.finish(w.Key, err) }()
-		if err = s.t.fire(s.alarms, w); err != nil && err != errInterrupted && ctx.Err() == nil {
+		if err = s.fire(ctx, w); err != nil && err != errInterrupted && ctx.Err() == nil {
 			s.t.log.Warn("an entity's alarm cannot be completed and will be retried", "key", w.Key, "err", err)
 		}
 	}()
+}
+
+// fire retries brief failures itself, because a broken entity may have made the rescans rare.
+func (s *schedule) fire(ctx context.Context, w entitykey.Wake) error {
+	for retries := 0; ; retries++ {
+		err := s.t.fire(s.alarms, w)
+		lasting := errors.Is(err, node.ErrBadValue) || errors.Is(err, node.ErrNoSpace)
+		if err == nil || lasting || retries == quickRetries || !syncx.Sleep(ctx, retryInterval<<retries) {
+			return err
+		}
+	}
 }
 
 // claim reports whether no alarm of the key is running, so that an entity takes at most one slot.

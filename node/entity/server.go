@@ -43,15 +43,14 @@ func newServer(k *kind) *server {
 }
 
 func (s *server) serve(ctx context.Context) error {
-	remove, err := s.register()
+	unregister, err := s.register()
 	if err != nil {
 		if !errors.Is(err, node.ErrClosed) { // Serve often runs in a go statement, which drops the error.
 			s.log.Error("cannot serve entities", "err", err)
 		}
 		return fmt.Errorf("serve entities %q: %w", s.name, err)
 	}
-	defer s.background.Wait()
-	defer remove()
+	defer unregister()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	s.background.Go(func() { s.cache.evictIdle(ctx, s.opts.IdleTimeout) }) // Stops with ctx.
@@ -67,7 +66,8 @@ func (s *server) serve(ctx context.Context) error {
 	})
 }
 
-func (s *server) register() (remove func(), err error) {
+// register makes s the only server of its kind on the node. unregister waits for its handlers.
+func (s *server) register() (unregister func(), err error) {
 	removeStats, err := s.n.Answer(topic(s.name), s.answerStats)
 	if err != nil {
 		return nil, fmt.Errorf("%w: this node already serves the kind", node.ErrConflict)
@@ -79,6 +79,7 @@ func (s *server) register() (remove func(), err error) {
 	}
 	return func() {
 		removeHandler()
+		s.background.Wait()
 		removeStats()
 	}, nil
 }

@@ -125,7 +125,8 @@ func TestStored_Golden(t *testing.T) {
 		{string(must(json.Marshal(placement{storedFormat, "p", 6, 4}))), `{"format":1,"pool":"p","buckets":6,"shards":4}`, ""},
 		{entitykey.Kinds + "accounts", "oarlock/entities/accounts", "oarlock/entities/"},
 		{keys.State("a/b"), "oarlock/entity/accounts/s/a/b", "a/b"},
-		{keys.Failing("a/b"), "oarlock/entity/accounts/f/a/b", "a/b"},
+		{keys.Marker(3, "a/b"), "oarlock/entity/accounts/m/000003/a/b", "a/b"},
+		{markerOf(want), "\x01\x12\x04\x08\x05\x18\x03\x18\x06", ""},
 		{keys.Result(id, "a/b"), "oarlock/entity/accounts/r/b2b353895d6a6538d2b713ace49a73f4/a/b", "a/b"},
 		{keys.Wake(entitykey.Wake{Bucket: 3, At: 6, Key: "a/b"}), "oarlock/entity/accounts/w/000003/0000000000000000006/a/b", "a/b"},
 	} {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime/debug"
+	"time"
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/call"
@@ -20,12 +21,13 @@ type step func(*activation) (change, error)
 
 // execute runs a step, and waits until everything that the step saw or changed has committed. After
 // an error other than node.ErrUnknown, the step's change will never commit.
-func (t *tenure) execute(ctx context.Context, key string, run step) error {
-	c, err := t.cache.acquire(key)
+func (t *tenure) execute(ctx context.Context, key string, requestBytes int, run step) error {
+	users := 1 + requestBytes/bytesPerUser
+	c, err := t.cache.acquire(key, users)
 	if err != nil {
 		return err
 	}
-	defer t.cache.release(c)
+	defer t.cache.release(c, users)
 	b, changed, err := t.takeTurn(ctx, c, run)
 	if err != nil {
 		return err
@@ -68,7 +70,7 @@ func (t *tenure) takeTurn(ctx context.Context, c *cell, run step) (b *batch, cha
 
 // invoke runs a handler, and turns a panic into an error.
 func (t *tenure) invoke(ctx context.Context, h handler, inv *invocation) (result []byte, err error) {
-	l := &link{inv: inv}
+	l := &link{inv: inv, draining: t.draining}
 	defer func() {
 		l.returned.Store(true)
 		if value := recover(); value != nil {
@@ -78,11 +80,18 @@ func (t *tenure) invoke(ctx context.Context, h handler, inv *invocation) (result
 			}
 		}
 	}()
-	return h(context.WithValue(ctx, linkKey{}, l), inv, inv.request.GetBody())
+	if result, err = h(context.WithValue(ctx, linkKey{}, l), inv, inv.request.GetBody()); err != nil {
+		_, _ = err.Error(), errors.Is(err, errInterrupted) // The methods of a typed nil must panic here, if at all.
+	}
+	return result, err
 }
 
 // interrupted reports whether a handler's error is no answer, because a cancellation or a handover
 // has cut the handler short.
 func (t *tenure) interrupted(ctx context.Context, err error) bool {
-	return err != nil && (ctx.Err() != nil || t.hold.Check() != nil || errors.Is(err, call.ErrDraining))
+	if err == nil {
+		return false
+	}
+	deadline, ok := ctx.Deadline() // A socket's deadline can pass just before the context's timer fires.
+	return ctx.Err() != nil || ok && time.Until(deadline) <= 0 || t.hold.Check() != nil || errors.Is(err, call.ErrDraining)
 }

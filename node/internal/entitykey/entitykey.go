@@ -1,7 +1,7 @@
 // Package entitykey names the records of package entity. The names are stored, so they never change.
 //
 //	oarlock/entities/KIND                    the kind's placement, in the shard of the key Kinds
-//	oarlock/entity/KIND/f/KEY                marks an alarm that has failed
+//	oarlock/entity/KIND/m/BUCKET/KEY         marks a due alarm that was put off, as after a failure
 //	oarlock/entity/KIND/r/CALL/KEY           a result that is not in the entity's record
 //	oarlock/entity/KIND/s/KEY                the entity's state, alarm and recent results
 //	oarlock/entity/KIND/w/BUCKET/TIME/KEY    when to look at the entity's alarm
@@ -30,8 +30,13 @@ func SpaceOf(kind string) Space { return Space(prefix + kind + "/") }
 // State names an entity's record.
 func (s Space) State(key string) string { return string(s) + "s/" + key }
 
-// Failing names the marker of a failing alarm.
-func (s Space) Failing(key string) string { return string(s) + "f/" + key }
+// Markers returns the prefix of the markers.
+func (s Space) Markers() string { return string(s) + "m/" }
+
+// Marker names the marker of an alarm.
+func (s Space) Marker(bucket int, key string) string {
+	return fmt.Sprintf("%sm/%06d/%s", s, bucket, key)
+}
 
 // Result names the separate record of a call's result.
 func (s Space) Result(callID, key string) string { return string(s) + "r/" + callID + "/" + key }
@@ -71,7 +76,7 @@ func ShardKey(name string) string {
 		return Kinds
 	}
 	class, rest := split(name)
-	count := map[string]int{"f": 1, "s": 1, "r": 2, "w": 3}[class]
+	count := map[string]int{"s": 1, "m": 2, "r": 2, "w": 3}[class]
 	if parts := strings.SplitN(rest, "/", count); count > 0 && len(parts) == count {
 		return parts[count-1]
 	}
