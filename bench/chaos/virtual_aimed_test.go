@@ -57,6 +57,8 @@ func TestAimed(t *testing.T) {
 		{"lost-call-reply", lostCallReply, 3, ownerLease, false},
 		{"deposed-callee", deposedCallee, 3, ownerLease, false},
 		{"slow-call", slowCall, 3, ownerLease, false},
+		{"lost-entity-reply", lostEntityReply, 3, ownerLease, false},
+		{"deposed-entity", deposedEntityHolder, 3, ownerLease, false},
 		{"slow-pool", slowPool, 3, ownerLease, false},
 		{"late-cron", lateCron, 3, ownerLease, false},
 		{"restores", restores, 3, ownerLease, false},

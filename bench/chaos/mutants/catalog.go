@@ -8,6 +8,7 @@ const (
 	overlap     = "no overlap"
 	tokens      = "rising tokens"
 	appliedOnce = "applied once"
+	entitySums  = "entity sums"
 	splits      = "safe splits"
 	cronOrder   = "cron in order"
 	oneDelivery = "one delivery"
@@ -139,7 +140,7 @@ func callMutants() []mutant {
 	}}
 }
 
-// featureMutants break pools, cron and restores.
+// featureMutants break pools, entities, cron and restores.
 func featureMutants() []mutant {
 	return []mutant{{
 		name: "pool-hand-over-skips-drain", pkg: "node/pool", run: "slow-pool", check: earlyGrant,
@@ -149,6 +150,14 @@ func featureMutants() []mutant {
 		name: "pool-half-ignores-whole", pkg: "node/pool", run: "slow-pool", check: splits,
 		from: "err = s.awaitAncestors(ctx, older)",
 		to:   "_ = older",
+	}, {
+		name: "entity-write-unguarded", pkg: "node/entity", run: "deposed-entity", check: entitySums,
+		from: "shard.Guarded(h)",
+		to:   "shard",
+	}, {
+		name: "entity-retry-runs-again", pkg: "node/entity", run: "lost-entity-reply", check: entitySums,
+		from: "return l, false",
+		to:   "return nil, false",
 	}, {
 		name: "cron-cursor-stays", pkg: "node/cron", run: "late-cron", check: cronOrder,
 		from: "s.advance(s.Last,",

@@ -43,6 +43,7 @@ func All(h history.Events) (results []Result) {
 		{"calls under a hold", heldCalls},
 		{"no lost update", increments},
 		{"true listings", listings},
+		{"entity sums", entitySums},
 		{"availability", availability},
 		{"recovery", recovery},
 		{"no election storm", storms},
