@@ -132,3 +132,14 @@ replace github.com/oarlock/oarlock => ../..
 
 // raft-boltdb needs a package that later releases lack.
 replace github.com/hashicorp/go-metrics => github.com/hashicorp/go-metrics v0.5.4
+
+// The library is measured with the versions that its users get, which also lets both modules share
+// their compiled packages. etcd would raise these.
+replace (
+	github.com/fatih/color => github.com/fatih/color v1.13.0
+	github.com/mattn/go-colorable => github.com/mattn/go-colorable v0.1.13
+	github.com/planetscale/vtprotobuf => github.com/planetscale/vtprotobuf v0.6.0
+	golang.org/x/exp => golang.org/x/exp v0.0.0-20230626212559-97b1e661b5df
+	golang.org/x/net => golang.org/x/net v0.61.0
+	golang.org/x/text => golang.org/x/text v0.43.0
+)
