@@ -69,11 +69,17 @@ func deposedCallee(v *virtualCluster) {
 			v.c.Await("a successful call", func() bool { return v.client(i).Call(ctx, pools[i], key) == nil })
 		}
 	}
+	time.Sleep(3 * time.Second) // until each worker has a partition
 	callPool(0)
 	v.must(v.client(0).Call(ctx, v.c.Node(0), 0))
 	v.c.Isolate(0)
+	for range 30 { // Some of these calls begin just after the lease has ended.
+		v.tasks.Go(func() { v.client(0).Call(ctx, v.c.Node(0), 0) }) // stops at the call's timeout
+		time.Sleep(50 * time.Millisecond)
+	}
 	v.awaitSuccessor(0)
 	callPool(1)
+	time.Sleep(time.Millisecond) // The check needs calls that begin strictly later.
 	for key := range workload.CallKeys {
 		v.tasks.Go(func() { v.client(0).Call(ctx, pools[0], key) }) // stops at the call's timeout
 	}

@@ -127,8 +127,11 @@ func callMutants() []mutant {
 		to:   "outcome = base.ErrNoQuorum",
 	}, {
 		name: "call-ignores-lease", pkg: "node", run: "deposed-callee", check: heldCalls,
+		// The lease is checked on admission and again before the handler, so both checks are broken.
 		from: "o := r.Local.Owned()",
-		to:   "o := r.Local.LastOwnership()",
+		to: `return s.admit(r) }
+			func (shardCall) Check() error { return nil }
+			func (s shardCalls) admit(r *router.Router) (call.Hold, bool) { o := r.Local.LastOwnership()`,
 	}, {
 		name: "call-takes-other-partition", pkg: "node/pool", run: "deposed-callee", check: heldCalls,
 		from: "draining bool) {\n\tpart, ok := r.Held(key)",
