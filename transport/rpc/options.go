@@ -19,7 +19,8 @@ type Options struct {
 	Idle time.Duration
 	// DialTimeout bounds a dial, regardless of the callers' contexts. Default 2 s.
 	DialTimeout time.Duration
-	// DialRest is how long calls to an address fail at once after a failed dial. Default 50 ms.
+	// DialRest is how long calls to an address fail at once after a failed dial. Default 50 ms. In
+	// a long outage, the time between dials grows to 250 ms.
 	DialRest time.Duration
 	// Lookup resolves a host name to IP addresses. If it is set, a client checks every Idle whether
 	// a connection's host name still resolves to the connected address. If not, later calls use a
