@@ -153,6 +153,7 @@ func (n *Node) startDiskTasks(cl *cluster, log *raftlog.Log) {
 	})
 	n.start(func(ctx context.Context) { n.store.ReclaimLogSpace(ctx, log) })
 	n.start(func(ctx context.Context) { n.peers.RememberAddresses(ctx, cl.Plan.GetCluster(), cl.Nodes) })
+	n.start(func(ctx context.Context) { n.syncWhileIdle(ctx, log) })
 	n.start(cl.backups.Run)
 	n.start(cl.reconciler.Run)
 	if n.dir.Dead(n.rt.ID.Incarnation - 1) {

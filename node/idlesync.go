@@ -1,0 +1,22 @@
+package node
+
+import (
+	"context"
+	"time"
+
+	"github.com/oarlock/oarlock/node/internal/raftlog"
+	"github.com/oarlock/oarlock/node/internal/syncx"
+)
+
+const idleSyncInterval = time.Minute
+
+// syncWhileIdle syncs the log after each interval without a sync, until ctx ends. An idle node would
+// otherwise count as a healthy replica on a failed disk, until a quorum needs it.
+func (n *Node) syncWhileIdle(ctx context.Context, log *raftlog.Log) {
+	for mark := log.Mark(); syncx.Sleep(ctx, idleSyncInterval); mark = log.Mark() {
+		if err := log.SyncAfter(mark); err != nil {
+			n.fail(err)
+			return
+		}
+	}
+}
