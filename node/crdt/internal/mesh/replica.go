@@ -59,7 +59,10 @@ func Open(n *node.Node, name string, c state.Config) (*Replica, error) {
 	var running sync.WaitGroup
 	running.Go(func() { r.run(ctx) }) // Stops when ctx ends.
 	running.Go(func() {               // Stops when ctx ends or the node stops.
-		for range n.WatchMembers(ctx) {
+		for _, err := range n.WatchMembers(ctx) {
+			if err != nil {
+				break
+			}
 			r.peers.stale.Store(true)
 			r.signal()
 		}

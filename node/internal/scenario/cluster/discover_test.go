@@ -95,7 +95,7 @@ func TestDiscover_Hangs(t *testing.T) {
 				<-t.Context().Done()
 				return nil, nil
 			}
-			if _, err := json.Marshal(c); err != nil {
+			if _, err := json.Marshal(c); err != nil { //nolint:staticcheck // TLS is nil, so its functions are not reached.
 				t.Errorf("encode the config: %v", err)
 			}
 		})
