@@ -10,6 +10,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -212,6 +213,16 @@ func (s *site) testOutage(t *testing.T, n *node.Node) {
 	second.exits(0, "shutting down")
 	job.send("\n")
 	holder.exits(123, "lost")
-	eventually(func() bool { return job.cmd.Process.Signal(syscall.SIGTERM) != nil })
+	// A signal goes to the command if that has not ended yet. A further signal must not arrive while
+	// the process is exiting, because it no longer handles signals then.
+	eventually(func() bool {
+		job.signal(syscall.SIGTERM)
+		select {
+		case <-job.done:
+			return true
+		case <-time.After(10 * abandonTimeout):
+			return false
+		}
+	})
 	job.exits(120, "may run again")
 }
