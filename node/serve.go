@@ -36,6 +36,8 @@ func (n *Node) serve(ctx context.Context, r rpc.Request) ([]byte, error) {
 		return handleForShard(n, r, func(g *shardParts, q *wire.CanvassRequest) wire.Message { return g.local.Canvass(q.GetReplica()) })
 	case wire.MethodChanges:
 		return handleForShard(n, r, func(g *shardParts, q *wire.ChangesRequest) wire.Message { return g.feed.Handle(ctx, q) })
+	case wire.MethodIdle:
+		return handleForCluster(n, r, func(q *wire.IdleRequest) (wire.Message, error) { return n.serveIdle(ctx, q) })
 	case wire.MethodRenew:
 		return handleForCluster(n, r, func(q *wire.RenewRequest) (wire.Message, error) {
 			return n.cluster.Load().routers.HandleRenew(ctx, q), nil

@@ -24,6 +24,9 @@ const (
 	// feedAttemptTimeout is the time after which another replica is tried. It grows on a slow
 	// network.
 	feedAttemptTimeout = 900 * time.Millisecond
+	// feedIdleAfter is how long a shard must be unchanged before its poll is parked. Parking and
+	// resuming cost two requests, so a short lull is not worth it.
+	feedIdleAfter = 2 * time.Second
 )
 
 // Feed wakes the watchers of a shard's records, each only for changes under its prefix. With a
@@ -226,6 +229,7 @@ func (f *Feed) pollRemote() {
 	ctx := f.rt.Ctx
 	from, skip := uint64(0), uint32(0) // The position is not known yet.
 	attempt := NewAdaptiveTimeout(feedAttemptTimeout, f.rt.MaxAttemptTimeout())
+	changedAt := time.Now()
 	for !f.stopIfIdle() && ctx.Err() == nil {
 		start := time.Now()
 		page, err := f.Changes(ctx, &wire.ChangesRequest{From: from, Skip: skip, KeysOnly: true, Wait: int64(feedPollWait)}, attempt.Limit)
@@ -238,6 +242,12 @@ func (f *Feed) pollRemote() {
 			f.Reset(fsm.Revision(page.GetRevision()), fsm.Revision(page.GetRevision()))
 		default:
 			f.ApplyPage(page)
+			if len(page.GetChanges()) > 0 || page.GetNext() != from {
+				changedAt = time.Now()
+			} else if time.Since(changedAt) >= feedIdleAfter {
+				f.park(ctx, from)
+				changedAt = time.Now()
+			}
 			from, skip = page.GetNext(), page.GetSkip()
 		}
 	}

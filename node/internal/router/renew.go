@@ -17,6 +17,9 @@ func (s *Set) Renew(ctx context.Context, node string, q *wire.RenewRequest) (*wi
 	q.Header = s.peers.Header()
 	reply := &wire.RenewReply{}
 	err := s.peers.Call(ctx, node, wire.MethodRenew, q, reply)
+	if err == nil {
+		s.idle.renewed(node)
+	}
 	return reply, err
 }
 

@@ -21,6 +21,7 @@ type Router struct {
 
 	rt    *base.Runtime
 	peers *peer.Client
+	idle  *idlePolls // shared by all shards
 	relayState
 	fallbackRoute
 	batcher      requestBatcher
@@ -36,13 +37,14 @@ type Set struct {
 
 	rt    *base.Runtime
 	peers *peer.Client
+	idle  *idlePolls
 }
 
 // NewSet returns a router for each shard.
 func NewSet(rt *base.Runtime, peers *peer.Client, shards *shard.Set) *Set {
-	s := &Set{rt: rt, peers: peers}
+	s := &Set{rt: rt, peers: peers, idle: &idlePolls{rt: rt, peers: peers, links: map[string]*idleLink{}}}
 	for _, local := range shards.Locals {
-		s.Routers = append(s.Routers, &Router{Local: local, rt: rt, peers: peers, retries: retry.Queue[requestKind]{MaxEach: maxWaitingReads}})
+		s.Routers = append(s.Routers, &Router{Local: local, rt: rt, peers: peers, idle: s.idle, retries: retry.Queue[requestKind]{MaxEach: maxWaitingReads}})
 	}
 	return s
 }

@@ -152,12 +152,26 @@ func (w *noticeListener) endPoll() {
 	w.stop = nil
 }
 
+// needed reports whether a grant is held or awaited.
+func (w *noticeListener) needed() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return len(w.grants) > 0 || w.queued.Load() > 0
+}
+
 func (w *noticeListener) run() {
 	q := &wire.Listen{Node: w.rt.ID.Node}
-	for {
+	for idle := false; ; {
 		ctx, cancel, before, unsure := w.beginPoll()
 		if ctx == nil {
 			return
+		}
+		if idle && !unsure {
+			w.router.ParkListen(ctx, q, w.needed)
+			w.endPoll()
+			cancel()
+			idle = false
+			continue
 		}
 		ask := q
 		if unsure {
@@ -168,6 +182,7 @@ func (w *noticeListener) run() {
 		w.endPoll()
 		cancel()
 		reply := answer.GetNotices()
+		idle = err == nil && !reply.GetResync() && len(reply.GetNotices()) == 0
 		switch {
 		case err != nil && w.rt.Ctx.Err() != nil:
 			return // The node is closing.

@@ -89,6 +89,24 @@ func (tab *Table) Listen(ctx context.Context, q *wire.Listen) *wire.Notices {
 	}
 }
 
+// AwaitNotice serves a parked Listen. It returns when Listen has something to report, or when the
+// ownership or ctx ends. It also returns long before the notices of other nodes make the cursor too old.
+func (tab *Table) AwaitNotice(ctx context.Context, q *wire.Listen) {
+	for q.GetEpoch() == uint64(tab.token) {
+		changed := tab.notices.changed.Next()
+		if found, next, ok := tab.notices.since(q.GetCursor(), q.GetNode()); !ok || len(found) > 0 || next-q.GetCursor() > maxNotices/16 {
+			return
+		}
+		select {
+		case <-changed:
+		case <-tab.done:
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
 // resync puts the grants that q asks about into the reply, or else all grants of the node's sessions.
 // The grants are read after the reply's cursor, so no change is missed.
 func (tab *Table) resync(q *wire.Listen, reply *wire.Notices) {

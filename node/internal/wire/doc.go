@@ -1,7 +1,7 @@
 // Package wire has the messages that nodes exchange, and the numbers of the methods that carry them.
 package wire
 
-//go:generate protoc -I ../../.. --go_out=../../.. --go_opt=module=github.com/oarlock/oarlock --go-vtproto_out=../../.. --go-vtproto_opt=module=github.com/oarlock/oarlock,features=marshal+unmarshal+size node/internal/wire/wire.proto node/internal/wire/ask.proto node/internal/wire/call.proto node/internal/wire/forward.proto node/internal/wire/backup.proto node/internal/wire/drain.proto node/internal/wire/failover.proto node/internal/wire/limit.proto
+//go:generate protoc -I ../../.. --go_out=../../.. --go_opt=module=github.com/oarlock/oarlock --go-vtproto_out=../../.. --go-vtproto_opt=module=github.com/oarlock/oarlock,features=marshal+unmarshal+size node/internal/wire/wire.proto node/internal/wire/ask.proto node/internal/wire/call.proto node/internal/wire/forward.proto node/internal/wire/backup.proto node/internal/wire/drain.proto node/internal/wire/failover.proto node/internal/wire/limit.proto node/internal/wire/idle.proto
 
 // Methods of transport/rpc.
 const (
@@ -26,6 +26,8 @@ const (
 
 	MethodTake    uint16 = 55 // TakeRequest, TakeReply; unknown to 0.2.0
 	MethodBuckets uint16 = 56 // BucketsRequest, BucketsReply; unknown to 0.2.0
+
+	MethodIdle uint16 = 80 // IdleRequest, IdleReply; unknown to 0.2.0
 
 	MethodCanvass uint16 = 44 // CanvassRequest, CanvassReply; unknown to 0.1.0
 )
