@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/oarlock/oarlock/node"
@@ -21,7 +22,7 @@ const (
 	tierDraining
 )
 
-// tierInterval is how often the planner looks at the tiers. A crash loop ends without an event.
+// tierInterval is the least time between two looks of the planner at the tiers.
 const tierInterval = time.Second
 
 // tiers returns the tier of each worker by its UUID, and leaves out those in tierFit. A fault that
@@ -50,11 +51,29 @@ func (v *view) tiers(members iter.Seq[node.Member]) map[string]int {
 
 // watchTiers fires tiersChanged whenever the tiers may have changed, until ctx ends.
 func (w *worker) watchTiers(ctx context.Context) {
+	var membersChanged signal
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	watcher.Go(func() { // Stops when ctx ends.
+		for range w.n.WatchMembers(ctx) {
+			membersChanged.fire()
+		}
+	})
 	var last map[string]int
 	for sleep(ctx, tierInterval) {
-		if tiers := w.view.Load().tiers(w.n.Members()); last == nil || !maps.Equal(tiers, last) {
+		gossiped, changed := membersChanged.next(), w.viewChanged.next()
+		members := slices.Collect(w.n.Members())
+		if tiers := w.view.Load().tiers(slices.Values(members)); last == nil || !maps.Equal(tiers, last) {
 			last = tiers
 			w.tiersChanged.fire()
+		}
+		if slices.ContainsFunc(members, func(m node.Member) bool { return m.Unfit == node.UnfitRestarts }) {
+			continue // A crash loop ends without an event.
+		}
+		select {
+		case <-gossiped:
+		case <-changed:
+		case <-ctx.Done():
 		}
 	}
 }
