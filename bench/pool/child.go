@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/call"
 	"github.com/oarlock/oarlock/node/pool"
 )
 
@@ -28,14 +29,15 @@ const (
 	orderPlanner  = "planner"  // also name the planner
 	orderSkew     = "skew"     // begin to report a skewed load
 	orderDouble   = "double"   // double the pool
+	orderCall     = "call"     // serve each HTTP request with a call
 	orderShutdown = "shutdown" // shut the node down, and keep serving HTTP
 )
 
 // A childConfig describes one process. A process without partitions keeps replicas instead.
 type childConfig struct {
-	Name, Dir, Bind string
-	Join            []string
-	Partitions      int
+	Name, Dir, Bind    string
+	Join               []string
+	Partitions, Shards int
 }
 
 // A status is a child's answer.
@@ -43,17 +45,18 @@ type status struct {
 	ID, Addr, HTTP, Planner, Err string
 	Ready                        bool
 	Running                      map[int]int // callbacks, by the pool's size
-	Starts                       int
+	Starts, Stops                int
 	LastStart                    time.Time
 	Load                         float64 // the true sum of skewedLoad, not the planner's estimate
 	Entries, Requests            uint64
+	Expired                      uint64 // sessions and ownerships
 }
 
 // A child is one process of the benchmark.
 type child struct {
-	node *node.Node
-	http *http.Server
-	addr string // of HTTP
+	node     *node.Node
+	http     *http.Server
+	listener net.Listener // of HTTP
 
 	mu        sync.Mutex // guards the fields below
 	ready     bool
@@ -75,7 +78,7 @@ func runChild(config string, in io.Reader, out io.Writer) error {
 	}
 	conf := node.Config{Name: c.Name, Dir: c.Dir, Bind: c.Bind, Join: c.Join, Tags: map[string]string{"http": l.Addr().String()}}
 	if conf.NoReplicas = c.Partitions > 0; !conf.NoReplicas {
-		conf.Bootstrap, conf.Shards = replicas, 4
+		conf.Bootstrap, conf.Shards = replicas, c.Shards
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -83,9 +86,9 @@ func runChild(config string, in io.Reader, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	x := &child{node: n, http: &http.Server{ReadTimeout: serverTimeout}, addr: l.Addr().String(), running: map[*pool.Partition]bool{}}
+	x := &child{node: n, http: &http.Server{ReadTimeout: serverTimeout}, listener: l, running: map[*pool.Partition]bool{}}
 	go func() { // Stops with the node, or with the process.
-		if err := x.run(ctx, c.Partitions, l); !errors.Is(err, node.ErrClosed) {
+		if err := x.run(ctx, c.Partitions); !errors.Is(err, node.ErrClosed) {
 			x.update(func() { x.err = err })
 		}
 	}()
@@ -99,7 +102,7 @@ func runChild(config string, in io.Reader, out io.Writer) error {
 	}
 }
 
-func (x *child) run(ctx context.Context, partitions int, l net.Listener) error {
+func (x *child) run(ctx context.Context, partitions int) error {
 	if err := x.node.Ready(ctx); err != nil {
 		return err
 	}
@@ -111,8 +114,11 @@ func (x *child) run(ctx context.Context, partitions int, l net.Listener) error {
 	if err != nil {
 		return err
 	}
+	if _, err := echo().Handle(p, func(_ context.Context, _, text string) (string, error) { return text, nil }); err != nil {
+		return err
+	}
 	x.http.Handler = p.Forward(func(r *http.Request) string { return r.URL.Path }, nil, http.HandlerFunc(count))
-	go func() { _ = x.http.Serve(l) }() // Stops when the server is shut down.
+	go func() { _ = x.http.Serve(x.listener) }() // Stops when the server is shut down.
 	x.update(func() { x.ready = true })
 	return p.Own(ctx, &pool.OwnOptions{Load: &pool.LoadOptions{}}, func(ctx context.Context, part *pool.Partition) error {
 		x.update(func() { x.running[part], x.starts, x.lastStart = true, x.starts+1, time.Now() })
@@ -120,6 +126,23 @@ func (x *child) run(ctx context.Context, partitions int, l net.Listener) error {
 		x.update(func() { delete(x.running, part) })
 		return nil
 	})
+}
+
+func echo() call.Method[string, string] { return call.Method[string, string]{Name: "echo"} }
+
+// serveCalls turns each HTTP request into a call to the holder of its path.
+func (x *child) serveCalls(ctx context.Context) error {
+	p, err := pool.Open(ctx, x.node, poolName, 0)
+	if err != nil {
+		return err
+	}
+	x.http.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if _, err := echo().Call(r.Context(), p, r.URL.Path, "text"); err != nil {
+			http.Error(w, err.Error(), http.StatusInternalServerError)
+		}
+	})
+	go func() { _ = x.http.Serve(x.listener) }() // Stops when the server is shut down.
+	return nil
 }
 
 // count serves a request with a guarded write.
@@ -138,7 +161,7 @@ func (x *child) update(f func()) {
 
 func (x *child) obey(ctx context.Context, order string) status {
 	var err error
-	s := status{ID: x.node.ID(), Addr: x.node.Addr(), HTTP: x.addr, Running: map[int]int{}}
+	s := status{ID: x.node.ID(), Addr: x.node.Addr(), HTTP: x.listener.Addr().String(), Running: map[int]int{}}
 	switch order {
 	case orderPlanner:
 		s.Planner, err = pool.PlannerOf(ctx, x.node, poolName)
@@ -150,12 +173,16 @@ func (x *child) obey(ctx context.Context, order string) status {
 			err = p.Resize(ctx, 2*p.Partitions())
 			p.Close()
 		}
+	case orderCall:
+		err = x.serveCalls(ctx)
 	case orderShutdown:
 		err = x.node.Shutdown(ctx)
 	}
 	stats := x.node.Stats()
 	s.Entries, s.Requests = stats.Entries, stats.RequestsSent
+	s.Expired = stats.SessionsLost + stats.OwnershipsLapsed
 	x.update(func() {
+		s.Stops = x.starts - len(x.running)
 		s.Ready, s.Starts, s.LastStart, err = x.ready, x.starts, x.lastStart, errors.Join(err, x.err)
 		for part := range x.running {
 			s.Running[part.Of()]++

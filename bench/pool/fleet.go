@@ -5,8 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"os/exec"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/oarlock/oarlock/bench/internal/harness"
@@ -15,6 +17,7 @@ import (
 
 const (
 	pollInterval = 200 * time.Millisecond
+	pollCost     = 2 * time.Millisecond // pause for each worker, so that polling leaves the processors to a large fleet
 	patience     = 90 * time.Second
 )
 
@@ -26,9 +29,12 @@ type process struct {
 }
 
 // start starts the process and waits until it listens. It keeps its address across restarts.
-func (p *process) start() (err error) {
-	config, _ := json.Marshal(p.config) // Strings and an integer always encode.
-	cmd := proc.Self(context.Background(), "-child", string(config))
+func (p *process) start(ctx context.Context) (err error) {
+	config, _ := json.Marshal(p.config) // Strings and integers always encode.
+	cmd := proc.Self(ctx, "-child", string(config))
+	if p.config.Partitions > 0 { // Otherwise a replica node would get no more CPU than one of many workers.
+		cmd = exec.CommandContext(ctx, "nice", append([]string{"-n", "15"}, cmd.Args...)...)
+	}
 	if p.child, err = proc.Start(cmd, proc.Options{Log: p.config.Dir + ".log"}); err != nil {
 		return err
 	}
@@ -67,23 +73,24 @@ func (p *process) kill() {
 // A fleet is the processes of a run.
 type fleet struct {
 	dir               string
+	shards            int
 	size              int // the pool's current number of partitions
 	replicas, workers []*process
 }
 
-// add starts a new process. With zero partitions, it keeps replicas.
-func (f *fleet) add(partitions int) (*process, error) {
+// add adds a process that has yet to start. With zero partitions, it keeps replicas.
+func (f *fleet) add(partitions int) *process {
 	list, kind := &f.workers, "worker"
 	if partitions == 0 {
 		list, kind = &f.replicas, "replica"
 	}
 	name := fmt.Sprintf("%s-%d", kind, len(*list)+1)
-	p := &process{config: childConfig{Name: name, Dir: filepath.Join(f.dir, name), Bind: "127.0.0.1:0", Partitions: partitions}}
+	p := &process{config: childConfig{Name: name, Dir: filepath.Join(f.dir, name), Bind: "127.0.0.1:0", Partitions: partitions, Shards: f.shards}}
 	for _, r := range f.replicas {
 		p.config.Join = append(p.config.Join, r.Addr)
 	}
 	*list = append(*list, p)
-	return p, p.start()
+	return p
 }
 
 func (f *fleet) close() {
@@ -97,13 +104,23 @@ func up(lists ...[]*process) []*process {
 	return slices.DeleteFunc(slices.Concat(lists...), func(p *process) bool { return p.child == nil })
 }
 
-func (f *fleet) tellAll(order string) error {
-	for _, p := range up(f.replicas, f.workers) {
-		if err := p.tell(order); err != nil {
-			return err
-		}
+// each calls f for all processes at once.
+func each(list []*process, f func(*process) error) error {
+	errs := make([]error, len(list))
+	var calls sync.WaitGroup
+	for i, p := range list {
+		calls.Go(func() { errs[i] = f(p) }) // Stops when f returns.
 	}
-	return nil
+	calls.Wait()
+	return errors.Join(errs...)
+}
+
+func startAll(ctx context.Context, list []*process) error {
+	return each(list, func(p *process) error { return p.start(ctx) })
+}
+
+func (f *fleet) tellAll(order string) error {
+	return each(up(f.replicas, f.workers), func(p *process) error { return p.tell(order) })
 }
 
 // await polls all processes until cond holds.
@@ -115,7 +132,7 @@ func (f *fleet) await(ctx context.Context, what string, cond func() bool) error 
 		if time.Since(began) > patience {
 			return fmt.Errorf("waited %v for %s", patience, what)
 		}
-		if err := harness.Sleep(ctx, pollInterval); err != nil {
+		if err := harness.Sleep(ctx, max(pollInterval, time.Duration(len(f.workers))*pollCost)); err != nil {
 			return err
 		}
 	}
@@ -160,3 +177,5 @@ func sum[T int | uint64 | float64](list []*process, value func(*process) T) (tot
 func starts(p *process) int      { return p.Starts }
 func entries(p *process) uint64  { return p.Entries }
 func requests(p *process) uint64 { return p.Requests }
+func stops(p *process) int       { return p.Stops }
+func expired(p *process) uint64  { return p.Expired }

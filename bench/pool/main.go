@@ -3,6 +3,7 @@
 // missed. docs/scaling.md explains the results.
 //
 //	go run ./bench/pool
+//	go run ./bench/pool -workers 200 -partitions 20000 -run idle,crash,deploy
 package main
 
 import (
@@ -18,8 +19,9 @@ import (
 
 // options are the sizes of a run.
 type options struct {
-	partitions, workers, rounds int
-	idle                        time.Duration
+	partitions, workers, rounds, shards int
+	phases                              string
+	idle                                time.Duration
 }
 
 func main() {
@@ -28,6 +30,8 @@ func main() {
 	flag.IntVar(&o.workers, "workers", 24, "number of worker processes")
 	flag.IntVar(&o.rounds, "rounds", 5, "how often a worker joins, leaves and is killed")
 	flag.DurationVar(&o.idle, "idle", 20*time.Second, "how long the idle cluster is measured")
+	flag.IntVar(&o.shards, "shards", 4, "number of shards")
+	flag.StringVar(&o.phases, "run", allPhases, "the phases to run after the start")
 	child := flag.String("child", "", "internal: run one process with this configuration")
 	flag.Parse()
 

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/oarlock/oarlock/bench/internal/harness"
@@ -26,12 +27,17 @@ type run struct {
 }
 
 func measure(ctx context.Context, o options, out io.Writer) error {
+	r := &run{fleet: fleet{shards: o.shards, size: o.partitions}, o: o, out: out}
+	phases, err := r.phases()
+	if err != nil {
+		return err
+	}
 	dir, err := os.MkdirTemp("", "oarlock-bench-pool-")
 	if err != nil {
 		return err
 	}
-	r := &run{fleet: fleet{dir: dir, size: o.partitions}, o: o, out: out}
-	for _, phase := range []func(context.Context) error{r.begin, r.idle, r.joinAndLeave, r.kill, r.roll, r.skew, r.double} {
+	r.dir = dir
+	for _, phase := range phases {
 		if err = phase(ctx); err != nil {
 			break
 		}
@@ -44,6 +50,30 @@ func measure(ctx context.Context, o options, out io.Writer) error {
 		return fmt.Errorf("%w\nThe logs of the processes are in %s", err, dir)
 	}
 	return errors.Join(err, os.RemoveAll(dir))
+}
+
+// allPhases names the phases that follow the start, in the order in which they run.
+const allPhases = "idle,join,kill,crash,deploy,roll,skew,double"
+
+// phases returns the start and the chosen phases.
+func (r *run) phases() ([]func(context.Context) error, error) {
+	byName := map[string]func(context.Context) error{
+		"idle": r.idle, "join": r.joinAndLeave, "kill": r.kill, "crash": r.crash,
+		"deploy": r.deploy, "roll": r.roll, "skew": r.skew, "double": r.double,
+	}
+	chosen := strings.Split(r.o.phases, ",")
+	for _, name := range chosen {
+		if name != "" && byName[name] == nil {
+			return nil, fmt.Errorf("there is no phase %q: choose from %s", name, allPhases)
+		}
+	}
+	phases := []func(context.Context) error{r.begin}
+	for name := range strings.SplitSeq(allPhases, ",") {
+		if slices.Contains(chosen, name) {
+			phases = append(phases, byName[name])
+		}
+	}
+	return phases, nil
 }
 
 func (r *run) figure(name, format string, args ...any) {
@@ -59,7 +89,7 @@ func (r *run) goal(met bool, goal string) string {
 
 func (r *run) begin(ctx context.Context) error {
 	for range replicas {
-		if _, err := r.add(0); err != nil {
+		if err := r.add(0).start(ctx); err != nil {
 			return err
 		}
 	}
@@ -68,16 +98,18 @@ func (r *run) begin(ctx context.Context) error {
 	}
 	began := time.Now()
 	for range r.o.workers {
-		if _, err := r.add(r.size); err != nil {
-			return err
-		}
+		r.add(r.size)
+	}
+	if err := startAll(ctx, r.workers); err != nil {
+		return err
 	}
 	if err := r.settle(ctx); err != nil {
 		return err
 	}
 	_, least, most := r.counts()
-	r.figure("start", "%d partitions on %d workers after %.1f s, %d to %d each %s",
-		r.size, r.o.workers, r.lastStart().Sub(began).Seconds(), least, most, r.goal(most-least <= 1, "within 1"))
+	took, lost := r.lastStart().Sub(began).Seconds(), sum(r.workers, expired)+sum(r.replicas, expired)
+	r.figure("start", "%d partitions on %d workers after %.1f s and %d starts, %d to %d each, %d leases expired %s",
+		r.size, r.o.workers, took, sum(r.workers, starts), least, most, lost, r.goal(took <= 30 && lost == 0, "30 s, and none"))
 	return nil
 }
 
@@ -110,8 +142,9 @@ func (r *run) idle(ctx context.Context) error {
 	logged, percent := sum(r.replicas, entries)-logged, 100/r.o.idle.Seconds()
 	r.figure("idle", "%d log entries in %v %s", logged/replicas, r.o.idle, r.goal(logged == 0, "none"))
 	r.figure("idle replica", "%.2f%% of a core, %.0f MiB", (replicaCPU-replicaBefore).Seconds()*percent, replicaMemory)
-	r.figure("idle worker", "%.2f%% of a core, %.0f MiB, %.1f requests/s", (workerCPU-workerBefore).Seconds()*percent, workerMemory,
-		float64(sum(r.workers, requests)-sent)/float64(r.o.workers)/r.o.idle.Seconds())
+	rate := float64(sum(r.workers, requests)-sent) / float64(r.o.workers) / r.o.idle.Seconds()
+	r.figure("idle worker", "%.2f%% of a core, %.0f MiB, %.1f requests/s %s", (workerCPU-workerBefore).Seconds()*percent, workerMemory,
+		rate, r.goal(rate <= 1.2*replicas, "1.2 for each replica node"))
 	return nil
 }
 
@@ -120,7 +153,7 @@ func (r *run) joinAndLeave(ctx context.Context) error {
 	var joins, leaves, perMove, took []float64
 	for range r.o.rounds {
 		before, sent := sum(r.workers, starts), sum(r.workers, requests)
-		if _, err := r.add(r.size); err != nil {
+		if err := r.add(r.size).start(ctx); err != nil {
 			return err
 		}
 		if err := r.settle(ctx); err != nil {
@@ -162,7 +195,7 @@ func (r *run) kill(ctx context.Context) error {
 			return err
 		}
 		took = append(took, r.lastStart().Sub(began).Seconds())
-		if err := victim.start(); err != nil {
+		if err := victim.start(ctx); err != nil {
 			return err
 		}
 		if err := r.settle(ctx); err != nil {
@@ -186,7 +219,7 @@ func (r *run) roll(ctx context.Context) error {
 			c.remove(p.HTTP)
 		}
 		p.exit()
-		if err := p.start(); err != nil {
+		if err := p.start(ctx); err != nil {
 			return err
 		}
 		if err := r.settle(ctx); err != nil {

@@ -1,0 +1,64 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+)
+
+// This file has the phases in which many workers change at once.
+
+// crash kills a quarter of the workers at once, and starts them again, which is a large move.
+func (r *run) crash(ctx context.Context) error {
+	workers := up(r.workers)
+	victims, others := workers[:(len(workers)+3)/4], workers[(len(workers)+3)/4:]
+	stopped, began := sum(others, stops), time.Now()
+	if err := errors.Join(each(victims, func(p *process) error { p.kill(); return nil }), r.settle(ctx)); err != nil {
+		return err
+	}
+	took := r.lastStart().Sub(began)
+	stopped = sum(others, stops) - stopped
+	r.figure("crash", "the partitions of %d workers run again after %.1f s, and %d others stopped %s", len(victims), took.Seconds(), stopped,
+		r.goal(took <= sessionTTL+5*time.Second && stopped == 0, "TTL + 5 s, and none"))
+
+	moves, sent, began := sum(others, starts), sum(others, requests), time.Now()
+	if err := startAll(ctx, victims); err != nil {
+		return err
+	}
+	if err := r.settle(ctx); err != nil {
+		return err
+	}
+	moves = sum(workers, starts) - moves
+	perMove := float64(sum(workers, requests)-sent) / float64(moves)
+	r.figure("large move", "%d moves in %.1f s, with %.1f requests a move %s", moves, r.lastStart().Sub(began).Seconds(), perMove, r.goal(perMove <= 4, "at most 4"))
+	return nil
+}
+
+// deploy restarts the workers, a tenth at a time, while the replica nodes make calls.
+func (r *run) deploy(ctx context.Context) error {
+	if err := each(r.replicas, func(p *process) error { return p.tell(orderCall) }); err != nil {
+		return err
+	}
+	c := startClients(ctx, r.replicas)
+	defer c.finish()
+	workers, began := up(r.workers), time.Now()
+	moves := -sum(workers, starts)
+	for batch := range slices.Chunk(workers, max(len(workers)/10, 1)) {
+		if err := each(batch, func(p *process) error { return p.tell(orderShutdown) }); err != nil {
+			return err
+		}
+		moves += sum(batch, starts)
+		if err := each(batch, func(p *process) error { p.exit(); return p.start(ctx) }); err != nil {
+			return err
+		}
+		if err := r.settle(ctx); err != nil {
+			return err
+		}
+	}
+	ok, summary := c.finish()
+	perPartition := float64(moves+sum(workers, starts)) / float64(r.size)
+	r.figure("deploy", "%.2f moves a partition in %.0f s; %s %s", perPartition, time.Since(began).Seconds(), summary,
+		r.goal(ok && perPartition <= 2.2, "at most 2.2, and none fails"))
+	return nil
+}
