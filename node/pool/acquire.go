@@ -87,6 +87,7 @@ type lane struct {
 	// trying and inspecting have an element for each try and each read of a lock in progress.
 	// Thousands at once would delay the lease of the shard's owner.
 	trying, inspecting chan struct{}
+	floor              *floorReader
 
 	turn chan struct{} // has an element while the fields below are in use
 	size int           // the floor is at least this
@@ -96,7 +97,10 @@ type lane struct {
 }
 
 func newLane() lane {
-	return lane{trying: make(chan struct{}, maxTrying), inspecting: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
+	return lane{
+		trying: make(chan struct{}, maxTrying), inspecting: make(chan struct{}, 1),
+		floor: newFloorReader(), turn: make(chan struct{}, 1),
+	}
 }
 
 // prepare raises the shard's floor, and returns the older locks to wait for. The slots of a shard
@@ -151,7 +155,10 @@ func (s *slot) raiseFloor(ctx context.Context) error {
 }
 
 func (s *slot) checkFloor(ctx context.Context) error {
-	floor, _, err := s.readFloor(ctx)
+	floor, err := s.lane.floor.get(ctx, func() (int, error) {
+		floor, _, err := s.readFloor(ctx)
+		return floor, err
+	})
 	if err == nil && floor > s.id.size {
 		return errSuperseded
 	}

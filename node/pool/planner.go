@@ -13,6 +13,11 @@ import (
 const (
 	// gather is how long the planner waits after a change, so that one plan covers several.
 	gather = 20 * time.Millisecond
+	// After a worker has joined, the planner waits for the next one: joinWait for each partition, and
+	// at most maxJoinWait. It does so up to joinRounds times.
+	joinWait    = 50 * time.Microsecond
+	maxJoinWait = time.Second
+	joinRounds  = 10
 	// maxSteps is the most steps that are stored. One transaction must be able to delete them.
 	maxSteps = 100
 )
@@ -41,6 +46,9 @@ func (w *worker) plan(ctx context.Context, lead *node.Leadership) error {
 	helpers.Go(func() { w.watchTiers(ctx) })
 	helpers.Go(func() { w.spread(ctx, lead) })
 	helpers.Go(func() { w.collectLoads(ctx) })
+	if len(w.view.Load().table) == 0 && !w.awaitJoins(ctx, &view{}) {
+		return context.Cause(ctx)
+	}
 	for {
 		changed, reported, tiers := w.viewChanged.next(), w.loads.reported.next(), w.tiersChanged.next()
 		v := w.view.Load()
@@ -57,10 +65,38 @@ func (w *worker) plan(ctx context.Context, lead *node.Leadership) error {
 		case <-tiers:
 		case <-ctx.Done():
 		}
-		if !sleep(ctx, gather) {
+		if !sleep(ctx, gather) || !w.awaitJoins(ctx, v) {
 			return context.Cause(ctx)
 		}
 	}
+}
+
+// awaitJoins waits while workers keep joining, because a plan for each would move most partitions
+// several times. Any other change of the workers ends the wait. It returns false if ctx ends.
+func (w *worker) awaitJoins(ctx context.Context, last *view) bool {
+	for range joinRounds {
+		v := w.view.Load()
+		if len(v.workers) == len(last.workers) || !v.keepsWorkers(last) {
+			break
+		}
+		last = v
+		for left := min(time.Duration(v.Partitions)*joinWait, maxJoinWait); left > gather && w.view.Load().keepsWorkers(v); left -= gather {
+			if !sleep(ctx, gather) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// keepsWorkers reports whether all workers of an earlier view are unchanged.
+func (v *view) keepsWorkers(earlier *view) bool {
+	for id, r := range earlier.workers {
+		if v.workers[id] != r {
+			return false
+		}
+	}
+	return true
 }
 
 // store stores the next step of the plan, if there is one and the view is still current.
