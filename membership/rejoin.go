@@ -121,10 +121,7 @@ func (m *Membership) awaitNextRound(ctx context.Context, seedsPending bool) {
 	}
 }
 
-func (m *Membership) alone() bool {
-	up, _ := m.table.peers()
-	return len(up) == 0
-}
+func (m *Membership) alone() bool { return !m.table.anyPeerUp() }
 
 // failedTargets returns the last addresses of a random sample of the members that are down.
 func (m *Membership) failedTargets() []string {

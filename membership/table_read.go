@@ -76,6 +76,17 @@ func (t *table) clusterID() [recipientLen]byte {
 	return u
 }
 
+func (t *table) anyPeerUp() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, e := range t.entries {
+		if e.up {
+			return true
+		}
+	}
+	return false
+}
+
 // peers returns the addresses of the other members that are up, and the targets (see formatTarget)
 // of those that went down without leaving.
 func (t *table) peers() (up, down []string) {

@@ -96,7 +96,10 @@ func (k *keyring) startPrefetch() {
 		k.rt.Tasks.Go(func() { // Stops with the node.
 			for {
 				changed := k.peers.Gossip.Changed()
-				if !syncx.SleepOrWake(k.rt.Ctx, changed, k.refresh(k.rt.Ctx, false)) {
+				next := k.refresh(k.rt.Ctx, false)
+				// A refresh reads all members, so a large cluster cannot afford one for each change.
+				pause := min(time.Duration(len(k.peers.Gossip.Members())/10)*50*time.Millisecond, next)
+				if !syncx.Sleep(k.rt.Ctx, pause) || !syncx.SleepOrWake(k.rt.Ctx, changed, next-pause) {
 					return
 				}
 			}
