@@ -237,7 +237,7 @@ func upward(from, to string) string {
 // under reports whether path is dir or is inside it.
 func under(path, dir string) bool { return path == dir || strings.HasPrefix(path, dir+"/") }
 
-// Only two files of membership, and their tests, import memberlist.
+// Only the gossip files of membership, and their tests, import memberlist.
 func TestLayers_GossipFiles(t *testing.T) {
 	files, err := filepath.Glob("membership/*.go")
 	if err != nil {
@@ -250,7 +250,7 @@ func TestLayers_GossipFiles(t *testing.T) {
 		}
 		for _, i := range src.Imports {
 			if strings.Trim(i.Path.Value, `"`) == "github.com/hashicorp/memberlist" && !strings.HasPrefix(filepath.Base(f), "gossip") {
-				t.Errorf("%s imports memberlist: only gossip.go and gossiptransport.go may", f)
+				t.Errorf("%s imports memberlist: only gossip*.go may", f)
 			}
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"log"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -30,6 +31,8 @@ const (
 type gossip struct {
 	list      *memberlist.Memberlist // nil for an observer
 	transport *gossipTransport
+	backlog   *backlog
+	ownNews   chan struct{} // signals a message about this node, which is always spread at full pace
 }
 
 // openGossip starts memberlist. It does not wait for other nodes.
@@ -42,27 +45,28 @@ func openGossip(c Config, t *table, out *logWriter) (*gossip, error) {
 	if c.Observer {
 		return &gossip{transport: gt}, nil
 	}
+	g := &gossip{transport: gt, ownNews: make(chan struct{}, 1)}
 	d := delegate{t}
 	conf := memberlist.DefaultLANConfig()
 	conf.Name = c.Self.ID
-	conf.Transport = gt
 	conf.BindPort, conf.AdvertisePort = 0, 0 // port 0 says: look the id up
 	conf.ProbeInterval, conf.ProbeTimeout = c.ProbeInterval, c.ProbeTimeout
 	conf.SuspicionMaxTimeoutMult = 3 // an unconfirmed suspicion lasts 3 x 2 s instead of 2 s
 	conf.RetransmitMult = 6
 	conf.UDPBufferSize = maxPacket - recipientLen - keyringOverhead - secure.PacketOverhead
 	conf.PushPullInterval = syncInterval
-	conf.GossipInterval = gossipInterval
+	conf.GossipInterval = 0 // see spread
 	conf.TCPTimeout = streamTimeout
 	conf.EnableCompression = false
-	conf.Delegate, conf.Events, conf.Alive, conf.Ping = d, d, d, pingDelegate{t, c.OnPing}
+	conf.Delegate, conf.Events, conf.Alive, conf.Ping = d, eventDelegate{t, &gt.live}, d, pingDelegate{t, c.OnPing}
 	conf.Logger = log.New(out, "", 0)
-	list, err := memberlist.Create(conf)
-	if err != nil {
+	if g.list, err = createWithoutProbes(conf, gt); err != nil {
 		gt.stop()
 		return nil, fmt.Errorf("membership: start gossip: %w", err)
 	}
-	return &gossip{list: list, transport: gt}, nil
+	g.backlog = newBacklog(g.list)
+	go g.probeLoop(conf) // Stops after shutdown, once its last probe has timed out.
+	return g, nil
 }
 
 // join exchanges all members with the node at addr. A plain host:port reaches whichever node is
@@ -78,11 +82,15 @@ func (g *gossip) join(addr string) error {
 func (g *gossip) announce() {
 	// An error would only mean that the update has not been sent yet.
 	_ = g.list.UpdateNode(noWait)
+	signal(g.ownNews)
 }
 
 // leave gossips that this node is gone. It must not be called after shutdown: memberlist would
 // panic.
-func (g *gossip) leave() { _ = g.list.Leave(noWait) }
+func (g *gossip) leave() {
+	_ = g.list.Leave(noWait)
+	signal(g.ownNews)
+}
 
 // ping reports whether node id answers a direct ping.
 func (g *gossip) ping(id string) bool {
@@ -106,9 +114,24 @@ func (g *gossip) shutdown() error {
 type delegate struct{ t *table }
 
 func (d delegate) NotifyAlive(n *memberlist.Node) error { return d.t.validateAlive(n.Name, n.Meta) }
-func (d delegate) NotifyJoin(n *memberlist.Node)        { d.t.onAlive(n.Name, n.Meta) }
-func (d delegate) NotifyUpdate(n *memberlist.Node)      { d.t.onAlive(n.Name, n.Meta) }
-func (d delegate) NotifyLeave(n *memberlist.Node)       { d.t.onDown(n.Name) }
+
+// An eventDelegate tells the table which members are up, and counts them.
+type eventDelegate struct {
+	t    *table
+	live *atomic.Int64
+}
+
+func (d eventDelegate) NotifyUpdate(n *memberlist.Node) { d.t.onAlive(n.Name, n.Meta) }
+
+func (d eventDelegate) NotifyJoin(n *memberlist.Node) {
+	d.live.Add(1)
+	d.t.onAlive(n.Name, n.Meta)
+}
+
+func (d eventDelegate) NotifyLeave(n *memberlist.Node) {
+	d.live.Add(-1)
+	d.t.onDown(n.Name)
+}
 
 // A pingDelegate receives memberlist's answered probes.
 type pingDelegate struct {

@@ -9,6 +9,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -69,6 +70,8 @@ type gossipTransport struct {
 	keys       keyring
 	packets    chan *memberlist.Packet
 	streams    chan net.Conn
+	live       atomic.Int64    // members that memberlist counts as up
+	news       chan struct{}   // see notePacket
 	ctx        context.Context // ends with stop
 	cancel     context.CancelFunc
 	wg         sync.WaitGroup
@@ -101,6 +104,7 @@ func newGossipTransport(t transport.Transport, id string, table addressBook, key
 		keys:       keys,
 		packets:    make(chan *memberlist.Packet),
 		streams:    make(chan net.Conn),
+		news:       make(chan struct{}, 1),
 		acceptDone: make(chan struct{}),
 		open:       make(map[*stream]struct{}),
 	}
@@ -138,6 +142,7 @@ func (gt *gossipTransport) packetLoop() {
 				gt.table.onRefused(p.From, err)
 				continue
 			}
+			gt.notePacket(b)
 			select {
 			case gt.packets <- &memberlist.Packet{Buf: b, From: gossipAddr(p.From), Timestamp: p.At}:
 			case <-gt.ctx.Done():
@@ -201,6 +206,7 @@ func (gt *gossipTransport) WriteTo(b []byte, addr string) (time.Time, error) {
 // WriteToAddress sends a packet and never returns an error. memberlist does not suspect a member
 // after a local error, so a member behind a broken route would look alive forever.
 func (gt *gossipTransport) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
+	gt.notePacket(b)
 	if addr, err := gt.resolve(a); err == nil && gt.ctx.Err() == nil {
 		to := gt.table.recipient(a.Name)
 		_ = gt.base.WriteTo(gt.keys.sealPacket(to[:], b), addr)
@@ -223,7 +229,7 @@ func (gt *gossipTransport) DialAddressTimeout(a memberlist.Address, timeout time
 			return nil, err
 		}
 	}
-	ctx, cancel := context.WithTimeout(gt.ctx, timeout)
+	ctx, cancel := context.WithTimeout(gt.ctx, timeout+gt.grace())
 	defer cancel()
 	c, err := gt.base.Dial(ctx, transport.Gossip, addr)
 	if err != nil {

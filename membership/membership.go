@@ -75,12 +75,14 @@ func Open(c Config) (*Membership, error) {
 		m.wg.Go(func() { m.observeLoop(ctx) })
 		return m, nil
 	}
-	// Stops when done is closed; Close waits for it.
+	// Both stop when done is closed; Close waits for them.
+	m.wg.Go(func() { g.spread(t, m.done) })
 	m.wg.Go(func() {
 		defer cancel()
 		m.maintenanceLoop()
 	})
-	// Stops when maintenanceLoop returns and cancels ctx; Close waits for it.
+	// Both stop when maintenanceLoop returns and cancels ctx; Close waits for them.
+	m.wg.Go(func() { m.resyncLoop(ctx) })
 	m.wg.Go(func() { m.rejoinLoop(ctx) })
 	return m, nil
 }
@@ -137,6 +139,10 @@ func (m *Membership) Self() Record { return m.table.selfRecord().Record }
 // three days, and members that left for an hour, unless Config.Retention is shorter. The caller
 // owns the copies. Members never blocks on the network, and returns the last state after Close.
 func (m *Membership) Members() []Member { return m.table.members() }
+
+// Select returns those of [Membership.Members] that match, without the cost of copying the others.
+// match must not block, call the Membership, or keep or modify the tags.
+func (m *Membership) Select(match func(Member) bool) []Member { return m.table.matching(match) }
 
 // Member returns the member with that ID, and whether it is known. The copy is the caller's. It
 // never blocks on the network; after Close it returns the last state.
@@ -235,6 +241,7 @@ func (m *Membership) maintenanceLoop() {
 	for {
 		select {
 		case <-m.table.wake:
+			m.gatherChanges(context.Background())
 		case <-forget:
 		case <-tick:
 			tick = nil
@@ -254,7 +261,7 @@ func (m *Membership) maintenanceLoop() {
 		case len(m.table.suspects()) == 0:
 			tick = nil
 		case tick == nil:
-			tick = time.After(m.config.ProbeInterval / 2)
+			tick = time.After(time.Duration(m.Slowdown()) * m.config.ProbeInterval / 2)
 		}
 	}
 }
@@ -263,7 +270,7 @@ func (m *Membership) maintenanceLoop() {
 // believes any node that declares a member dead.
 func (m *Membership) pingSuspects() {
 	ids := m.table.suspects()
-	forEachParallel(ids[:min(len(ids), maxSuspectPings)], func(id string) {
+	forEachParallel(ids[:min(len(ids), maxSuspectPings/m.Slowdown())], func(id string) {
 		if m.gossip.ping(id) {
 			m.table.onProbeAck(id)
 		} else if !m.closed() {

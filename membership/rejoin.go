@@ -123,11 +123,13 @@ func (m *Membership) awaitNextRound(ctx context.Context, seedsPending bool) {
 
 func (m *Membership) alone() bool { return !m.table.anyPeerUp() }
 
-// failedTargets returns the last addresses of a random sample of the members that are down.
+// failedTargets returns the last addresses of a random sample of the members that are down. The
+// sample is small in a large cluster, where many nodes take one and each exchange lists all members.
 func (m *Membership) failedTargets() []string {
 	_, down := m.table.peers()
 	rand.Shuffle(len(down), func(i, j int) { down[i], down[j] = down[j], down[i] })
-	return down[:min(len(down), maxFailedTargets)]
+	slowdown := m.Slowdown()
+	return down[:min(len(down), maxFailedTargets/(slowdown*slowdown))]
 }
 
 // resolve replaces each DNS name with all its addresses. If a name cannot be resolved, resolve sets

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"time"
 )
 
 // A stream is a gossip connection. It carries one message in each direction, and its reader gets
@@ -81,6 +82,14 @@ func (s *stream) readMessage(r io.Reader) (streamMessage, error) {
 		return streamMessage{}, err
 	}
 	return readStreamMessage(r)
+}
+
+// SetDeadline sets the deadline, which is later in a large cluster.
+func (s *stream) SetDeadline(t time.Time) error {
+	if !t.IsZero() {
+		t = t.Add(s.transport.grace())
+	}
+	return s.Conn.SetDeadline(t)
 }
 
 // Close closes the connection.

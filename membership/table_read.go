@@ -5,6 +5,7 @@ import (
 	"context"
 	"iter"
 	"slices"
+	"time"
 )
 
 // selfMemberLocked returns this node as a member.
@@ -16,15 +17,27 @@ func (t *table) selfMemberLocked() Member {
 	return m
 }
 
-func (t *table) members() []Member {
+func (t *table) members() []Member { return t.matching(func(Member) bool { return true }) }
+
+func (t *table) matching(match func(Member) bool) []Member {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	all := make([]Member, 0, len(t.entries)+1)
-	all = append(all, t.selfMemberLocked())
+	var chosen []*entry
+	now := time.Now()
 	for _, e := range t.entries {
+		if match(Member{Record: e.Record, State: e.state(), Shaky: e.restarts.shaky(now)}) {
+			chosen = append(chosen, e)
+		}
+	}
+	slices.SortFunc(chosen, func(a, b *entry) int { return cmp.Compare(a.ID, b.ID) })
+	all := make([]Member, 0, len(chosen)+1)
+	for _, e := range chosen {
 		all = append(all, e.member())
 	}
-	slices.SortFunc(all, byID)
+	if self := t.selfMemberLocked(); match(self) {
+		i, _ := slices.BinarySearchFunc(all, self, byID)
+		all = slices.Insert(all, i, self)
+	}
 	return all
 }
 
@@ -217,6 +230,7 @@ func (m *Membership) Watch(ctx context.Context) iter.Seq[Member] {
 			case <-ctx.Done():
 			case <-m.done:
 			}
+			m.gatherChanges(ctx)
 		}
 	}
 }

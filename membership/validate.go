@@ -40,12 +40,16 @@ const (
 // errBadGossip reports a message that failed validation.
 var errBadGossip = errors.New("malformed gossip")
 
+func withoutChecksum(packet []byte) []byte {
+	if len(packet) >= 5 && packet[0] == msgChecksum {
+		return packet[5:]
+	}
+	return packet
+}
+
 // validatePacket returns an error unless memberlist may be given the packet.
 func validatePacket(b []byte) error {
-	if len(b) >= 5 && b[0] == msgChecksum {
-		b = b[5:]
-	}
-	if len(b) == 0 || b[0] != msgCompound {
+	if b = withoutChecksum(b); len(b) == 0 || b[0] != msgCompound {
 		return validatePacketPart(b)
 	}
 	if len(b) < 2 || len(b) < 2+2*int(b[1]) {

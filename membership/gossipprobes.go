@@ -1,0 +1,61 @@
+package membership
+
+import (
+	"net"
+	"time"
+	_ "unsafe" // for go:linkname
+
+	"github.com/hashicorp/memberlist"
+)
+
+// sendProbe probes the next member, and suspects it if there is no answer.
+//
+//go:linkname sendProbe github.com/hashicorp/memberlist.(*Memberlist).probe
+func sendProbe(m *memberlist.Memberlist)
+
+// createWithoutProbes starts memberlist without its timer for probes, whose pace is fixed. memberlist
+// derives timeouts from the same setting, so it gets no messages until the setting is restored.
+func createWithoutProbes(conf *memberlist.Config, gt *gossipTransport) (*memberlist.Memberlist, error) {
+	held, interval := heldTransport{gt, make(chan struct{})}, conf.ProbeInterval
+	conf.Transport, conf.ProbeInterval = held, 0
+	list, err := memberlist.Create(conf)
+	conf.ProbeInterval = interval
+	close(held.released)
+	return list, err
+}
+
+// probeLoop probes one member in each interval, until the transport stops.
+func (g *gossip) probeLoop(conf *memberlist.Config) {
+	indirect := conf.IndirectChecks
+	// The node's other timers wake the process at round dates too.
+	due := time.Now()
+	due = due.Add(due.Truncate(gossipInterval).Sub(due))
+	for {
+		slowdown := g.transport.slowdown()
+		due = due.Add(max(time.Duration(slowdown)*conf.ProbeInterval, time.Since(due).Truncate(conf.ProbeInterval)))
+		select {
+		case <-time.After(time.Until(due)):
+		case <-g.transport.ctx.Done():
+			return
+		}
+		// A late answer costs four packets for each indirect check. Only probes read this setting.
+		conf.IndirectChecks = max(indirect/slowdown, 1)
+		sendProbe(g.list)
+	}
+}
+
+// A heldTransport delivers nothing to memberlist until released is closed.
+type heldTransport struct {
+	*gossipTransport
+	released chan struct{}
+}
+
+func (h heldTransport) PacketCh() <-chan *memberlist.Packet {
+	<-h.released
+	return h.gossipTransport.PacketCh()
+}
+
+func (h heldTransport) StreamCh() <-chan net.Conn {
+	<-h.released
+	return h.gossipTransport.StreamCh()
+}

@@ -1,0 +1,39 @@
+package membership
+
+import (
+	"context"
+	"time"
+)
+
+const (
+	membersPerSlowdown = 50
+	maxSlowdown        = 4
+	gracePerSlowdown   = 1500 * time.Millisecond
+)
+
+// Slowdown returns the factor by which this node stretches its background traffic, such as probes.
+// It is 1 with fewer than 50 live members, and grows by one for each 50, up to 4. The traffic of all
+// members adds up, and it peaks when the machines or the network are already overloaded.
+func (m *Membership) Slowdown() int { return m.gossip.transport.slowdown() }
+
+func (gt *gossipTransport) slowdown() int {
+	return min(1+int(gt.live.Load())/membersPerSlowdown, maxSlowdown)
+}
+
+// grace returns the time that is added to the timeouts of streams. memberlist repeats an unanswered
+// probe over a stream before it suspects the member. Every member must pass on a false suspicion and
+// its refutation, which in a large cluster causes further suspicions. A closed port still fails at once.
+func (gt *gossipTransport) grace() time.Duration {
+	return time.Duration(gt.slowdown()-1) * gracePerSlowdown
+}
+
+// gatherChanges lets changes accumulate in a large cluster, because finding them reads all members.
+func (m *Membership) gatherChanges(ctx context.Context) {
+	if steps := m.Slowdown() - 1; steps > 0 {
+		select {
+		case <-time.After(time.Duration(steps) * gossipInterval):
+		case <-ctx.Done():
+		case <-m.done:
+		}
+	}
+}
