@@ -204,3 +204,13 @@ func eachBetween(r source, low, high []byte, fn func(suffix, value []byte) error
 	}
 	return it.Close()
 }
+
+// Splits returns the keys that enclose a replica's history and its separate values, in order. Both
+// grow only at their ends, so a database compacts less if none of its tables spans these keys.
+func Splits(r pebble.Reader, shard, replica uint64) ([][]byte, error) {
+	gen, err := currentGeneration(r, shard, replica)
+	if err != nil {
+		return nil, err
+	}
+	return [][]byte{gen.key(nil, kindHistory), gen.key(nil, kindValue), gen.end()}, nil
+}

@@ -29,6 +29,7 @@ type Store struct {
 	lowSince atomic.Pointer[time.Time] // nil unless the disk is nearly full
 	volume   atomic.Uint64             // size of the disk in bytes; zero while it is unknown
 	incoming incomingSnapshots
+	splits   splits
 }
 
 // New returns the store of an open data directory. Call Open next.
@@ -61,7 +62,7 @@ const StateLag = 256 << 10
 // storeOptions returns the options of the node's database, without a logger or event listener. The
 // caller must release the cache once the database is open.
 func storeOptions(files vfs.FS) *pebble.Options {
-	return &pebble.Options{
+	o := &pebble.Options{
 		FS:                          files,
 		FormatMajorVersion:          pebble.FormatTableFormatV6,
 		MemTableSize:                memTableBytes,
@@ -77,6 +78,10 @@ func storeOptions(files vfs.FS) *pebble.Options {
 		// Pebble takes the memtables' memory from the cache.
 		Cache: pebble.NewCache(2*memTableBytes + blockCacheBytes),
 	}
+	// The default scheduler wakes ten times a second to see whether more compactions are allowed at
+	// once. That number never changes here.
+	o.Experimental.CompactionScheduler = pebble.NewConcurrencyLimitSchedulerWithNoPeriodicGrantingForTest()
+	return o
 }
 
 // Open opens the node's database. If the node has run replicas before, the database must
@@ -97,6 +102,7 @@ func (s *Store) Open() error {
 	o := storeOptions(s.Guard.FS(s.rt.Env.FS))
 	defer o.Cache.Unref()
 	o.Logger, o.EventListener = s.Guard, s.Guard.Events()
+	o.Experimental.SpanPolicyFunc = s.splits.spanOf
 	o.ErrorIfNotExists = s.dir.State().Started
 	db, err := pebble.Open(dir, o)
 	// A write failed, and Pebble may have continued in memory.

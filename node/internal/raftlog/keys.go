@@ -62,3 +62,9 @@ func (p prefix) end() []byte {
 
 // indexOf is the index in an entry's key.
 func indexOf(key []byte) uint64 { return binary.BigEndian.Uint64(key[prefixLen+1:]) }
+
+// Splits returns the keys that enclose a replica's entries; see fsm.Splits.
+func Splits(shard, replica uint64) [][]byte {
+	p := prefixOf(raftio.NodeInfo{ShardID: shard, ReplicaID: replica})
+	return [][]byte{p.record(kindEntry), p.record(kindEntry + 1)}
+}

@@ -52,6 +52,9 @@ type Store interface {
 
 // A Replica is a dragonboat on-disk state machine.
 type Replica struct {
+	// OnApplied, if set before Open, gets the size in bytes of the entries of each Update.
+	OnApplied func(size int)
+
 	db             *pebble.DB
 	shard, replica uint64
 	options        fsm.Options
@@ -113,9 +116,10 @@ func (r *Replica) Update(entries []sm.Entry) ([]sm.Entry, error) {
 	}
 	r.lag.mu.Lock()
 	defer r.lag.mu.Unlock()
-	in := make([]fsm.Entry, len(entries))
+	in, size := make([]fsm.Entry, len(entries)), 0
 	for i := range entries {
 		in[i] = fsm.Entry{Index: entries[i].Index, Data: entries[i].Cmd}
+		size += len(entries[i].Cmd)
 		r.tail.add(len(entries[i].Cmd))
 	}
 	type outcome struct {
@@ -136,6 +140,9 @@ func (r *Replica) Update(entries []sm.Entry) ([]sm.Entry, error) {
 		return entries, nil
 	}
 	r.laggedLocked()
+	if r.OnApplied != nil {
+		r.OnApplied(size)
+	}
 	if len(entries) > 0 {
 		r.store.Applied(r.shard, r.replica, entries[len(entries)-1].Index)
 	}

@@ -89,13 +89,15 @@ func (s *Set) OpenRaft(c raft.Config, log *raftlog.Log) (*raft.Host, error) {
 	c.Stored = func(shard, id uint64) (uint64, error) { return fsm.Stored(s.store.DB, shard, id) }
 	c.Machine = func(shard, id uint64) sm.IOnDiskStateMachine {
 		rep := s.Locals[shard].Replica()
-		return replica.New(s.store.DB, shard, id, fsm.Options{
+		r := replica.New(s.store.DB, shard, id, fsm.Options{
 			MaxVersion:   s.rt.MaxFormat(),
 			FirstVersion: c.Format,
 			Wanted:       rep.awaits,
 			Recent:       disk.RecentRecords / len(s.Locals),
 			Lag:          disk.StateLag,
 		}, log, rep)
+		r.OnApplied = func(size int) { s.store.NoteApplied(shard, id, size) }
+		return r
 	}
 	c.Leader = func(shard uint64) {
 		if rep := s.replicaOf(shard); rep != nil {
