@@ -9,14 +9,15 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/callctx"
 )
 
 const (
 	// revokeAfter is how long a worker waits for a lock before it asks the holder to release it.
 	revokeAfter = 2 * time.Second
-	// maxTrying is how many locks a worker tries at once in one shard. Every acquisition begins with
-	// a try, so a busy shard slows the worker down. Waiting for a holder does not count.
-	maxTrying = 2
+	// maxTrying is how many locks a worker requests at once in one shard, so that a busy shard slows
+	// the worker down. Waiting for a holder does not count.
+	maxTrying = 40
 )
 
 // errSuperseded means that the pool has been doubled, and the partition must not be used again.
@@ -44,15 +45,13 @@ func (s *slot) acquire(ctx context.Context) (*node.Lock, error) {
 	if err != nil {
 		return nil, err
 	}
-	lock, err := s.try(ctx)
-	if errors.Is(err, node.ErrHeld) || err == nil && (older != nil || len(s.earlier) > 0) {
-		defer s.markMoving()()
-	}
-	if errors.Is(err, node.ErrHeld) {
-		lock, err = s.queue(ctx, s.id, s.shard.Lock)
-	}
+	defer s.markMoved()
+	lock, err := s.lock(ctx)
 	if err != nil {
 		return nil, err
+	}
+	if older != nil || len(s.earlier) > 0 {
+		s.markMoving()
 	}
 	s.markReady()
 	if held := lock.Context(ctx); !awaitAll(held, s.earlier) {
@@ -71,20 +70,28 @@ func (s *slot) acquire(ctx context.Context) (*node.Lock, error) {
 	return lock, nil
 }
 
-// try acquires the partition's lock if it is free.
-func (s *slot) try(ctx context.Context) (*node.Lock, error) {
+// lock waits for the partition's lock.
+func (s *slot) lock(ctx context.Context) (*node.Lock, error) {
 	select {
 	case s.lane.trying <- struct{}{}:
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	defer func() { <-s.lane.trying }()
-	return s.shard.TryLock(ctx, s.keys.lock(s.id), nil)
+	leaveWave := s.waves.enter(ctx, s.shard.ID(), len(s.view.Load().workers))
+	answered := sync.OnceFunc(func() {
+		leaveWave()
+		<-s.lane.trying
+	})
+	defer answered()
+	return s.queue(ctx, s.id, s.shard.Lock, func() {
+		answered()
+		s.markMoving()
+	})
 }
 
 // A lane is what a worker's slots in one shard share.
 type lane struct {
-	// trying and inspecting have an element for each try and each read of a lock in progress.
+	// trying and inspecting have an element for each request and each read of a lock in progress.
 	// Thousands at once would delay the lease of the shard's owner.
 	trying, inspecting chan struct{}
 	floor              *floorReader
@@ -188,7 +195,7 @@ func (s *slot) awaitAncestors(ctx context.Context, older *sync.Map) error {
 		if _, ok := older.Load(s.keys.lock(ancestor)); !ok {
 			continue
 		}
-		lock, err := s.queue(ctx, ancestor, s.shard.RLock)
+		lock, err := s.queue(ctx, ancestor, s.shard.RLock, func() {})
 		if err != nil {
 			return err
 		}
@@ -198,28 +205,36 @@ func (s *slot) awaitAncestors(ctx context.Context, older *sync.Map) error {
 	return nil
 }
 
-// queue waits for a lock. A holder normally leaves when it sees the new plan. If it is partitioned
-// from the plan's shard, it never does, so the waiter asks it to leave after a while.
-func (s *slot) queue(ctx context.Context, id partitionID, lock func(context.Context, string, *node.LockOptions) (*node.Lock, error)) (*node.Lock, error) {
+// A lockFunc is node.Shard.Lock or node.Shard.RLock.
+type lockFunc func(context.Context, string, *node.LockOptions) (*node.Lock, error)
+
+// queue waits for a lock. It calls queued if the lock has another holder.
+func (s *slot) queue(ctx context.Context, id partitionID, lock lockFunc, queued func()) (*node.Lock, error) {
 	waiting, stop := context.WithCancel(ctx)
 	var asker sync.WaitGroup
 	defer asker.Wait()
 	defer stop()
-	asker.Go(func() { // Stops when the wait ends.
-		for asked := node.Token(0); sleep(waiting, revokeAfter); {
-			if !s.member.current() {
-				continue
-			}
-			info, err := s.inspect(waiting, id)
-			if err != nil || len(info.Holders) == 0 {
-				continue
-			}
-			if h := info.Holders[0]; h.Token != asked && h.Member.ID != s.n.ID() && s.shard.RequestRevoke(waiting, info.Name) == nil {
-				asked = h.Token
-			}
+	return lock(callctx.WithQueued(ctx, func() {
+		queued()
+		asker.Go(func() { s.askToLeave(waiting, id) }) // Stops when the wait ends.
+	}), s.keys.lock(id), nil)
+}
+
+// askToLeave asks each holder of a lock to release it after a while, until ctx ends. A holder normally
+// leaves when it sees the new plan. If it is partitioned from the plan's shard, it never does.
+func (s *slot) askToLeave(ctx context.Context, id partitionID) {
+	for asked := node.Token(0); sleep(ctx, revokeAfter); {
+		if !s.member.current() {
+			continue
 		}
-	})
-	return lock(ctx, s.keys.lock(id), nil)
+		info, err := s.inspect(ctx, id)
+		if err != nil || len(info.Holders) == 0 {
+			continue
+		}
+		if h := info.Holders[0]; h.Token != asked && h.Member.ID != s.n.ID() && s.shard.RequestRevoke(ctx, info.Name) == nil {
+			asked = h.Token
+		}
+	}
 }
 
 // inspect returns the state of a lock in the slot's shard. It is zero if the lock is free.

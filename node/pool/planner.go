@@ -11,8 +11,11 @@ import (
 )
 
 const (
-	// gather is how long the planner waits after a change, so that one plan covers several.
-	gather = 20 * time.Millisecond
+	// gather is how long the planner waits after a change, so that one plan covers several. Every
+	// worker must read every plan, so a large pool waits gatherPerWorker for each, up to maxGather.
+	gather          = 20 * time.Millisecond
+	gatherPerWorker = 1500 * time.Microsecond
+	maxGather       = 400 * time.Millisecond
 	// After a worker has joined, the planner waits for the next one: joinWait for each partition, and
 	// at most maxJoinWait. It does so up to joinRounds times.
 	joinWait    = 50 * time.Microsecond
@@ -65,7 +68,7 @@ func (w *worker) plan(ctx context.Context, lead *node.Leadership) error {
 		case <-tiers:
 		case <-ctx.Done():
 		}
-		if !sleep(ctx, gather) || !w.awaitJoins(ctx, v) {
+		if !sleep(ctx, min(max(gather, time.Duration(len(v.workers))*gatherPerWorker), maxGather)) || !w.awaitJoins(ctx, v) {
 			return context.Cause(ctx)
 		}
 	}
@@ -116,6 +119,9 @@ func (w *worker) store(ctx context.Context, lead *node.Leadership, v *view, in a
 
 func (w *worker) planInput(v *view) assign.Input {
 	in := v.planInput(v.tiers(w.n.Members()))
+	if len(v.workers) >= largePool {
+		in.ShardOf = func(index int) int { return v.shardOf(index, w.shards) }
+	}
 	if o := w.opts.Load().Load; o != nil {
 		// Without the loads, a new planner would undo what the previous one has balanced.
 		in.Loads = w.loads.estimates(v.Partitions)
@@ -138,6 +144,7 @@ func (v *view) planInput(tiers map[string]int) assign.Input {
 // the view is out of date. Once the steps outweigh a full one, it replaces them with a full one.
 func (v *view) revise(keys keyspace, in assign.Input) (node.Txn, bool) {
 	step := assign.Step{Size: len(in.Table), Moves: assign.Plan(in)}
+	assign.Group(in, step.Moves)
 	whole := len(v.steps) == 0 || v.unreadable != nil
 	if len(step.Moves) == 0 && step.Size == len(v.table) && !whole {
 		return node.Txn{}, false

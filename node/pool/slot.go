@@ -67,6 +67,7 @@ func (w *worker) startSlot(ctx context.Context, id partitionID, slots *sync.Wait
 }
 
 func (s *slot) run(ctx, assigned context.Context) {
+	s.awaitTurn(assigned)
 	for s.member.await(assigned) {
 		lock, err := s.acquire(assigned)
 		if err == nil {
@@ -114,7 +115,7 @@ func (s *slot) hold(ctx, assigned context.Context, lock *node.Lock) error {
 	case <-lock.Revoked():
 	case <-lock.Done():
 	}
-	moved := s.markMoving()
+	s.markMoving()
 	part.drain()
 	s.held.CompareAndDelete(s.id, part)
 	timeout := time.NewTimer(s.n.DrainTimeout())
@@ -124,7 +125,7 @@ func (s *slot) hold(ctx, assigned context.Context, lock *node.Lock) error {
 	case <-timeout.C:
 		s.log.Warn("a partition's callback or request outlasted Config.DrainTimeout", "partition", s.id.index, "token", uint64(lock.Token()))
 	}
-	moved()
+	s.markMoved()
 	if release(lock) {
 		endWork() // Shutdown need not keep the session for work that holds nothing.
 	}
@@ -132,12 +133,10 @@ func (s *slot) hold(ctx, assigned context.Context, lock *node.Lock) error {
 	return nil
 }
 
-// markMoving records that the slot waits for a handover, until end is called. The plan names the next
+// markMoving records that the slot waits for a handover, until markMoved. The plan names the next
 // holder before the handover begins, so callers can learn of the handover from either side.
-func (s *slot) markMoving() (end func()) {
-	s.moving.Store(s.id, s)
-	return func() { s.moving.CompareAndDelete(s.id, s) }
-}
+func (s *slot) markMoving() { s.moving.Store(s.id, s) }
+func (s *slot) markMoved()  { s.moving.CompareAndDelete(s.id, s) }
 
 // awaitHalves keeps a split partition running until its halves on this node have their locks. A
 // doubling thus stops each partition briefly, however long it takes for all. awaitHalves returns
@@ -157,21 +156,33 @@ func (s *slot) awaitHalves(ctx context.Context, lock *node.Lock) bool {
 }
 
 // awaitSuccessor keeps the partition running until its next holder is in the lock's queue, so that
-// the release and the next grant are one log entry. It does not wait if no holder is expected.
+// the release and the next grant are one log entry. It does not wait if no holder is expected. In a
+// large change, it waits for that holder's turn instead, which needs no request.
 func (s *slot) awaitSuccessor(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, courtesy)
+	polling, cancel := context.WithTimeout(ctx, courtesy)
 	defer cancel()
-	for pause := 10 * time.Millisecond; s.expectsSuccessor() && sleep(ctx, pause); pause = min(2*pause, 100*time.Millisecond) {
-		if info, err := s.inspect(ctx, s.id); err != nil || info.Waiting > 0 {
+	for pause := 10 * time.Millisecond; s.expectsSuccessor() && sleep(polling, pause); pause = min(2*pause, 100*time.Millisecond) {
+		if !s.reassigned(s.view.Load()) {
+			continue
+		}
+		if s.awaitTurn(ctx) {
+			return
+		}
+		if info, err := s.inspect(polling, s.id); err != nil || info.Waiting > 0 {
 			return
 		}
 	}
 }
 
+// reassigned reports whether the plan no longer gives the partition to this worker.
+func (s *slot) reassigned(v *view) bool {
+	return v.assignee(s.id.index) != s.n.ID() || len(v.table) != s.id.size
+}
+
 func (s *slot) expectsSuccessor() bool {
 	v, self := s.view.Load(), s.n.ID()
-	if next := v.assignee(s.id.index); next != self || len(v.table) != s.id.size {
-		return next != ""
+	if s.reassigned(v) {
+		return v.assignee(s.id.index) != ""
 	}
 	// This worker is leaving, and the planner has yet to react.
 	for id, r := range v.workers {

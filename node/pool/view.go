@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/pool/internal/assign"
@@ -22,6 +23,9 @@ type view struct {
 
 	table assign.Table // empty until there is a plan; shorter than Partitions early in a doubling
 	steps []uint64     // numbers of the stored steps, in order
+	// stagger is for the last step that moved many partitions, and staggered is when it arrived.
+	stagger   stagger
+	staggered time.Time
 	// room is the size of the last full step minus the sizes of the later steps.
 	room int
 	// unreadable says why the table is out of date. The next full step repairs it.
@@ -68,25 +72,40 @@ func (p *Pool) follow(ctx context.Context) error {
 	}
 }
 
-// watch applies the changes after the current view, and publishes a view for each revision.
+// watch applies the changes after the current view. Revisions that arrive together make one view,
+// because each view costs a copy of all workers.
 func (p *Pool) watch(ctx context.Context) error {
 	next := p.view.Load().clone()
-	for event, err := range p.home.Watch(ctx, string(p.keys), &node.WatchOptions{From: next.revision + 1}) {
-		if err != nil {
-			return err
+	ctx, cancel := context.WithCancelCause(ctx)
+	events, from := make(chan node.Event, 64), next.revision+1
+	go func() { // Stops when ctx ends, and watch waits for that.
+		defer close(events)
+		for event, err := range p.home.Watch(ctx, string(p.keys), &node.WatchOptions{From: from}) {
+			if err != nil {
+				cancel(err)
+				return
+			}
+			events <- event
 		}
+	}()
+	defer func() {
+		cancel(nil)
+		for range events {
+		}
+	}()
+	for event := range events {
 		if key := event.Record.Key[len(p.keys):]; event.Type == node.EventDelete {
 			next.delete(key)
 		} else if err := next.put(key, event.Record.Value); err != nil {
 			return err
 		}
-		if !event.More {
+		if !event.More && len(events) == 0 {
 			next.revision = event.Revision
 			p.publish(next)
 			next = next.clone()
 		}
 	}
-	return nil
+	return context.Cause(ctx)
 }
 
 // reread replaces a view that is older than the shard's history.
@@ -104,6 +123,11 @@ func (p *Pool) reread(ctx context.Context) error {
 func (p *Pool) publish(v *view) {
 	if v.unreadable != nil {
 		p.log.Warn("cannot read the pool's plan", "err", v.unreadable)
+	}
+	if last := p.view.Load(); !v.sharesTable(last) {
+		if s := newStagger(last.table, v.table, len(v.workers)); s > 0 {
+			v.stagger, v.staggered = s, time.Now()
+		}
 	}
 	p.view.Store(v)
 	p.viewChanged.fire()
@@ -128,6 +152,11 @@ func (v *view) clone() *view {
 	c := *v
 	c.workers, c.steps = maps.Clone(v.workers), slices.Clone(v.steps)
 	return &c
+}
+
+// sharesTable reports whether no step lies between two views.
+func (v *view) sharesTable(other *view) bool {
+	return len(v.table) == len(other.table) && (len(v.table) == 0 || &v.table[0] == &other.table[0])
 }
 
 // put applies a record, given its key without the pool's prefix. An error means that the pool can

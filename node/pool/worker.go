@@ -24,6 +24,7 @@ type worker struct {
 	member  membership
 	lanes   []lane  // by shard
 	running limiter // applies OwnOptions.Max to the held partitions
+	waves   waves
 	loads   loadTable
 	// tiersChanged fires only while this worker leads the planner.
 	tiersChanged signal
@@ -102,8 +103,8 @@ func (w *worker) followPlan(ctx context.Context, slots *sync.WaitGroup) {
 		}
 	}()
 	for self := w.n.ID(); ; {
-		changed := w.viewChanged.next()
-		table := w.view.Load().table
+		v := w.view.Load()
+		table := v.table
 		for index, slot := range table {
 			if id := (partitionID{len(table), index}); slot.Worker == self && retire[id] == nil {
 				retire[id] = w.startSlot(ctx, id, slots)
@@ -116,14 +117,27 @@ func (w *worker) followPlan(ctx context.Context, slots *sync.WaitGroup) {
 				delete(retire, id)
 			}
 		}
-		select {
-		case <-changed:
-		case <-w.shuttingDown:
-			return
-		case <-ctx.Done():
+		if !w.awaitPlan(ctx, v) {
 			return
 		}
 	}
+}
+
+// awaitPlan waits for another table than that of last. It returns false if ctx ends or the node shuts
+// down.
+func (w *worker) awaitPlan(ctx context.Context, last *view) bool {
+	for ctx.Err() == nil && !isClosed(w.shuttingDown) {
+		changed := w.viewChanged.next()
+		if !w.view.Load().sharesTable(last) {
+			return true
+		}
+		select {
+		case <-changed:
+		case <-w.shuttingDown:
+		case <-ctx.Done():
+		}
+	}
+	return false
 }
 
 // shutdown hands all partitions over, as the first step of Node.Shutdown.

@@ -117,6 +117,7 @@ func (a *acquisition) run(ctx context.Context, op *fsmpb.Op) (*Grant, *fsmpb.Res
 		// From here on the lock queue itself remembers the operation. Finish the sequence number,
 		// so that a long wait does not prevent later results from being discarded.
 		a.session.seqs.finish(a.seq)
+		callctx.Queued(sctx)
 		res, err = a.awaitGrant(sctx)
 	}
 	// The guards were current when the wait began, but may be stale now. Check them again.

@@ -31,6 +31,8 @@ type Worker struct {
 
 // Input is everything that a plan depends on.
 type Input struct {
+	// ShardOf, if set, returns the shard of a partition; see Group.
+	ShardOf func(partition int) int
 	Table   Table
 	Workers []Worker
 	// Loads has the load of each partition. Nil means that only the counts matter.

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 )
 
 // stepVersion is the first byte of an encoded step.
@@ -93,6 +94,7 @@ func DecodeStep(b []byte) (Step, error) {
 	for range r.below(len(r.rest)) {
 		workers = append(workers, string(r.bytes(r.below(len(r.rest)))))
 	}
+	s.Moves = slices.Grow(s.Moves, min(s.Size, len(r.rest)/2))
 	for next := 0; len(r.rest) > 0; {
 		p := next + r.below(s.Size-next)
 		slot := r.below(len(workers) << reasonBits)
