@@ -7,6 +7,7 @@ import (
 
 	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
 // This file has what is special about clients, the nodes with Config.NoReplicas. A client without a
@@ -47,12 +48,8 @@ func (n *Node) hasReplicaOn(id string) bool {
 }
 
 func replicaOn(g *shardParts, id string) bool {
-	for _, r := range g.local.Present() {
-		if r.GetNode() == id {
-			return true
-		}
-	}
-	return false
+	set, there := g.local.Layout(), func(r *wire.Replica) bool { return r.GetNode() == id }
+	return slices.ContainsFunc(set.GetReplicas(), there) || slices.ContainsFunc(set.GetLeaving(), there)
 }
 
 // awaitHosts waits until a guest knows a member of a cluster, and puts that cluster into its

@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"github.com/oarlock/oarlock/node/internal/base"
+
+	"github.com/oarlock/oarlock/membership"
 )
 
 // A SeedError describes a seed that leads to no node, or a failure of [Config.Discover].
@@ -111,10 +113,11 @@ func (n *Node) isolated() bool {
 	if cl == nil {
 		return true
 	}
-	for _, m := range n.peers.Gossip.Members() {
-		if m.ID != n.ID() && m.State == MemberAlive && m.Cluster == cl.Plan.GetCluster() && !m.NoReplicas {
-			return false
-		}
+	stores := func(m membership.Member) bool {
+		return !m.NoReplicas && m.ID != n.ID() && m.State == MemberAlive && m.Cluster == cl.Plan.GetCluster()
+	}
+	if len(n.peers.Gossip.Select(stores)) > 0 {
+		return false
 	}
 	return slices.ContainsFunc(cl.Nodes(), func(id string) bool { return id != n.ID() })
 }

@@ -17,6 +17,7 @@ func (n *Node) logMembers(ctx context.Context) {
 		incarnation uint64
 	}
 	last, draining, unfit := map[string]seen{}, map[string]bool{}, map[string]UnfitReason{}
+	kept := 0
 	for m := range n.peers.Gossip.Watch(ctx) {
 		n.noteFitness(m, unfit)
 		if !m.Drains {
@@ -45,6 +46,9 @@ func (n *Node) logMembers(ctx context.Context) {
 		case !known:
 			n.rt.Log.Info("member joined", kv...)
 			n.noteMember(TimelineJoined, m.ID)
+			if len(last) < 2*kept {
+				continue // A pass for each join would be quadratic.
+			}
 			for id := range last { // Forget the nodes that gossip has forgotten.
 				if _, ok := n.peers.Gossip.Addr(id); !ok {
 					delete(last, id)
@@ -52,6 +56,7 @@ func (n *Node) logMembers(ctx context.Context) {
 					delete(unfit, id)
 				}
 			}
+			kept = len(last)
 		case m.Incarnation != was.incarnation:
 			n.rt.Log.Info("member restarted", kv...)
 			n.noteMember(TimelineRestarted, m.ID)

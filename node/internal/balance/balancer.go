@@ -2,8 +2,10 @@ package balance
 
 import (
 	"context"
+	"slices"
 	"time"
 
+	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/node/internal/fitness"
@@ -192,9 +194,19 @@ func (b *Balancer) canTakeOver(ctx context.Context, o *shard.Ownership, to uint6
 
 // observe records since when each node has been alive and since when it has had a free slot.
 func (b *Balancer) observe() {
+	if b.rt.Config.NoReplicas && !slices.ContainsFunc(b.shards.Locals, func(l *shard.Local) bool { return l.Replica() != nil }) {
+		return // This node will never have a shard to hand over.
+	}
 	now := b.rt.Clock.Now()
 	alive, room := map[string]bool{}, map[string]bool{}
-	for _, m := range b.peers.Gossip.Members() {
+	inLayout := map[string]bool{}
+	for _, local := range b.shards.Locals {
+		for _, r := range local.Replicas() {
+			inLayout[r.GetNode()] = true
+		}
+	}
+	mayOwn := func(m membership.Member) bool { return !m.NoReplicas || inLayout[m.ID] }
+	for _, m := range b.peers.Gossip.Select(mayOwn) {
 		alive[m.ID] = peer.Healthy(m)
 		if b.fitness.Verdict().Slow() { // This node's gossip suspects healthy peers.
 			alive[m.ID] = b.fitness.Available(m)

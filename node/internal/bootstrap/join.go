@@ -39,6 +39,10 @@ func (b *Bootstrapper) joinExisting(ctx context.Context) (plan *wire.Plan, clust
 		b.warnBlocked("found two clusters and joined neither: set Join to addresses of running nodes of one cluster only", "count", len(clusters))
 		return nil, true
 	}
+	// A node with replicas is asked first, because this node will need a connection there anyway.
+	if i := slices.IndexFunc(members, func(m membership.Member) bool { return !m.NoReplicas }); i > 0 {
+		members[0], members[i] = members[i], members[0]
+	}
 	for _, m := range members {
 		theirs, err := b.planAt(ctx, m.Addr)
 		if err == nil && theirs.GetCluster() == m.Cluster && datadir.CheckPlan(theirs) == nil {
@@ -61,7 +65,7 @@ func (b *Bootstrapper) joinExisting(ctx context.Context) (plan *wire.Plan, clust
 // Gossip forgets a node an hour after it left or three days after it failed. A process that has
 // just started knows of no absent nodes.
 func (b *Bootstrapper) clusterMembers() []membership.Member {
-	return slices.DeleteFunc(b.peers.Gossip.Members(), func(m membership.Member) bool { return m.Cluster == "" || m.ID == b.rt.ID.Node })
+	return b.peers.Gossip.Select(func(m membership.Member) bool { return m.Cluster != "" && m.ID != b.rt.ID.Node })
 }
 
 // adopt permanently makes this node a member of the plan's cluster. Any previously stored plan is

@@ -1,6 +1,7 @@
 package feed
 
 import (
+	"context"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -27,6 +28,8 @@ const (
 	// feedIdleAfter is how long a shard must be unchanged before its poll is parked. Parking and
 	// resuming cost two requests, so a short lull is not worth it.
 	feedIdleAfter = 2 * time.Second
+	// feedGather is the pause after a change, for each step of membership.Slowdown.
+	feedGather = 100 * time.Millisecond
 )
 
 // Feed wakes the watchers of a shard's records, each only for changes under its prefix. With a
@@ -231,9 +234,9 @@ func (f *Feed) pollRemote() {
 	attempt := NewAdaptiveTimeout(feedAttemptTimeout, f.rt.MaxAttemptTimeout())
 	changedAt := time.Now()
 	for !f.stopIfIdle() && ctx.Err() == nil {
-		start := time.Now()
-		page, err := f.Changes(ctx, &wire.ChangesRequest{From: from, Skip: skip, KeysOnly: true, Wait: int64(feedPollWait)}, attempt.Limit)
-		attempt.Observe(err, time.Since(start))
+		start, slowdown := time.Now(), time.Duration(f.peers.Gossip.Slowdown())
+		page, err := f.Changes(ctx, &wire.ChangesRequest{From: from, Skip: skip, KeysOnly: true, Wait: int64(slowdown * feedPollWait)}, slowdown*attempt.Limit)
+		attempt.Observe(err, time.Since(start)/slowdown)
 		switch {
 		case err != nil:
 			syncx.Sleep(ctx, base.MaxPause)
@@ -244,12 +247,21 @@ func (f *Feed) pollRemote() {
 			f.ApplyPage(page)
 			if len(page.GetChanges()) > 0 || page.GetNext() != from {
 				changedAt = time.Now()
+				f.gather(ctx, page)
 			} else if time.Since(changedAt) >= feedIdleAfter {
 				f.park(ctx, from)
 				changedAt = time.Now()
 			}
 			from, skip = page.GetNext(), page.GetSkip()
 		}
+	}
+}
+
+// gather lets further changes accumulate in a large cluster, once page has caught up with the shard.
+// Otherwise a burst of changes would cost the replicas two requests for each change and node.
+func (f *Feed) gather(ctx context.Context, page *wire.ChangesPage) {
+	if steps := f.peers.Gossip.Slowdown() - 1; steps > 0 && page.GetNext() > page.GetRevision() {
+		syncx.Sleep(ctx, time.Duration(steps)*feedGather)
 	}
 }
 

@@ -51,6 +51,10 @@ type judge struct {
 	fullSince            time.Time // zero unless the disk is nearly full
 	links                map[string]*link
 
+	// extraMargin is added to margin in a large cluster. Among hundreds of overloaded nodes, some are
+	// always unlucky.
+	extraMargin time.Duration
+
 	verdict     Reason
 	lastSymptom time.Time
 	recovery    time.Duration
@@ -177,7 +181,7 @@ func (j *judge) compare(r Reason, l *link, now time.Time) (better, ok bool) {
 	case Leases: // A lease also expires if the peers are slow.
 		theirs = max(v.Pauses, v.Network, v.Disk, v.Leases)
 	}
-	return !own.lastSymptom(j.limits).IsZero() && own.total(j.limits) >= margin*theirs, true
+	return !own.lastSymptom(j.limits).IsZero() && own.total(j.limits) >= (margin+j.extraMargin)*theirs, true
 }
 
 // answering returns the links whose peers have answered recently.

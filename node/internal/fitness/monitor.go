@@ -36,7 +36,9 @@ type Monitor struct {
 	started    time.Time
 	promptPing time.Time // when a peer last answered gossip promptly
 	suspected  time.Time // the last sign of trouble
-	expired    uint64    // leases that have been recorded
+	chosen     []string  // the peers to probe
+	chosenAt   time.Time
+	expired    uint64 // leases that have been recorded
 }
 
 // New returns the monitor of a node whose gossip pings a peer at the given interval.
@@ -72,6 +74,7 @@ func (m *Monitor) Run(ctx context.Context) {
 	t := env.NewBeat(m.rt.Clock, beat)
 	defer t.Stop()
 	var paused time.Duration
+	probed := false
 	for woke, judged := time.Now(), time.Now(); ; {
 		select {
 		case <-t.C:
@@ -85,7 +88,8 @@ func (m *Monitor) Run(ctx context.Context) {
 		if now.Sub(judged) < round-beat/2 && !began {
 			continue
 		}
-		if m.endRound(now, paused) {
+		// A large cluster skips every second round, because an overload makes all nodes probe at once.
+		if probed = m.endRound(now, paused) && (!probed || m.peers.Gossip.Slowdown() <= 2); probed {
 			m.probeAll(ctx)
 		}
 		judged, paused = now, 0
@@ -98,7 +102,7 @@ func (m *Monitor) Run(ctx context.Context) {
 func (m *Monitor) checkPings(now time.Time) (began bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if now.Sub(m.promptPing) > m.pingInterval*5/2 {
+	if now.Sub(m.promptPing) > time.Duration(m.peers.Gossip.Slowdown())*m.pingInterval*5/2 {
 		began, m.suspected = now.Sub(m.suspected) >= probeFor, now
 	}
 	return began
@@ -137,6 +141,7 @@ func (m *Monitor) endRound(now time.Time, paused time.Duration) bool {
 // again.
 func (m *Monitor) publish(now time.Time) {
 	m.mu.Lock()
+	m.judge.extraMargin = margin * time.Duration(m.peers.Gossip.Slowdown()-1)
 	verdict := m.judge.decide(now)
 	m.mu.Unlock()
 	if verdict == m.Verdict() {

@@ -48,14 +48,14 @@ func (m *Monitor) Reaches(id string) bool {
 
 // probeAll probes the peers that this node compares itself with, in the background.
 func (m *Monitor) probeAll(ctx context.Context) {
-	members, now := m.peers.Gossip.Members(), time.Now()
+	now := time.Now()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	links := m.judge.links
 	maps.DeleteFunc(links, func(_ string, l *link) bool { return now.Sub(l.chosen) > window })
 	// A slow node's gossip declares its peers failed, and a lost quorum looks the same. A peer is
 	// therefore probed for as long as it is not known to have left and no better one is at hand.
-	for _, p := range choosePeers(members, m.rt.ID.Node, func(id string) bool { return links[id] != nil && now.Sub(links[id].answered) < fresh }) {
+	for _, p := range m.peersLocked(now) {
 		l := links[p.ID]
 		if l == nil || l.incarnation != p.Incarnation {
 			l = &link{incarnation: p.Incarnation, sameRole: p.NoReplicas == m.rt.Config.NoReplicas}
@@ -70,6 +70,27 @@ func (m *Monitor) probeAll(ctx context.Context) {
 		}
 		m.rt.Tasks.Go(func() { m.probe(ctx, p.ID, l) }) // Stops at its timeout, or with the node.
 	}
+}
+
+// peersLocked returns the peers to probe. In a large cluster they are half as many, and the choice
+// stands for a few rounds, because choosing reads all members.
+func (m *Monitor) peersLocked(now time.Time) (peers []membership.Member) {
+	gossip, links := m.peers.Gossip, m.judge.links
+	if now.Sub(m.chosenAt) < time.Duration(gossip.Slowdown()-1)*3*round {
+		for _, id := range m.chosen {
+			if p, ok := gossip.Member(id); ok && p.State != membership.Left {
+				peers = append(peers, p)
+			}
+		}
+		return peers
+	}
+	peers = choosePeers(gossip.Members(), m.rt.ID.Node, func(id string) bool { return links[id] != nil && now.Sub(links[id].answered) < fresh })
+	peers = peers[:min(len(peers), maxPeers/min(gossip.Slowdown(), 2))]
+	m.chosen, m.chosenAt = nil, now
+	for _, p := range peers {
+		m.chosen = append(m.chosen, p.ID)
+	}
+	return peers
 }
 
 // choosePeers returns up to maxPeers members of the node's cluster. It prefers those that seem to be

@@ -72,7 +72,7 @@ func (k *keyring) cached(m membership.Member) (key peerKey, known, current bool)
 func (k *keyring) fetch(ctx context.Context, m membership.Member) (peerKey, error) {
 	key := peerKey{nonce: m.Nonce, fetched: k.peers.Age()}
 	var reply wire.ForwardKeyReply
-	err := k.peers.Call(ctx, m.ID, wire.MethodForwardKey, &wire.ForwardKeyRequest{Header: k.peers.Header()}, &reply)
+	err := k.peers.CallBriefly(ctx, m.ID, wire.MethodForwardKey, &wire.ForwardKeyRequest{Header: k.peers.Header()}, &reply)
 	switch {
 	case peer.UnknownMethod(err): // 0.1.0 lacks the method.
 	case err != nil:
@@ -96,10 +96,7 @@ func (k *keyring) startPrefetch() {
 		k.rt.Tasks.Go(func() { // Stops with the node.
 			for {
 				changed := k.peers.Gossip.Changed()
-				next := k.refresh(k.rt.Ctx, false)
-				// A refresh reads all members, so a large cluster cannot afford one for each change.
-				pause := min(time.Duration(len(k.peers.Gossip.Members())/10)*50*time.Millisecond, next)
-				if !syncx.Sleep(k.rt.Ctx, pause) || !syncx.SleepOrWake(k.rt.Ctx, changed, next-pause) {
+				if !syncx.SleepOrWake(k.rt.Ctx, changed, k.refresh(k.rt.Ctx, false)) {
 					return
 				}
 			}
@@ -117,12 +114,11 @@ func (k *keyring) refresh(ctx context.Context, all bool) time.Duration {
 	ctx, cancel := context.WithTimeout(ctx, k.rt.AttemptTimeout())
 	defer cancel()
 	var wg sync.WaitGroup
-	next, members := keyRefresh, map[string]bool{}
-	for _, m := range k.peers.Gossip.Members() {
-		members[m.ID] = true
+	next := keyRefresh
+	for _, m := range k.peers.Gossip.Select(func(m membership.Member) bool { return all || !m.NoReplicas }) {
 		// A node that has just joined may hold partitions before gossip reports its cluster.
 		foreign := m.Cluster != cluster && (m.Cluster != "" || !all)
-		if m.ID == k.rt.ID.Node || foreign || m.NoReplicas && !all || m.State > membership.Suspect {
+		if m.ID == k.rt.ID.Node || foreign || m.State > membership.Suspect {
 			continue
 		}
 		if key, _, current := k.cached(m); !current || k.peers.Age()-key.fetched >= keyRefresh {
@@ -133,6 +129,9 @@ func (k *keyring) refresh(ctx context.Context, all bool) time.Duration {
 	wg.Wait()
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	maps.DeleteFunc(k.keys, func(node string, _ peerKey) bool { return !members[node] })
+	maps.DeleteFunc(k.keys, func(node string, _ peerKey) bool {
+		_, known := k.peers.Gossip.Addr(node)
+		return !known
+	})
 	return next
 }

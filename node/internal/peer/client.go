@@ -35,9 +35,10 @@ type Client struct {
 	// So do renewals, which must not wait behind large writes or replies.
 	renewClient *rpc.Client
 	// So do the calls of package node/call, which must not delay the requests of the library.
-	callClient *rpc.Client
-	nonce      uint64        // distinguishes this process from one in a copy of the directory
-	openedAt   time.Duration // since boot
+	callClient  *rpc.Client
+	briefClient *rpc.Client   // see CallBriefly
+	nonce       uint64        // distinguishes this process from one in a copy of the directory
+	openedAt    time.Duration // since boot
 
 	cluster atomic.Pointer[clusterHeader] // nil until the node belongs to a cluster
 }
@@ -54,17 +55,22 @@ type clusterHeader struct {
 
 // New returns a client that sends its calls over t.
 func New(rt *base.Runtime, dir *datadir.Dir, t transport.Transport, o *rpc.Options) *Client {
+	var brief rpc.Options
+	if o != nil {
+		brief = *o
+	}
+	brief.Idle = briefIdle
 	return &Client{
 		rt: rt, dir: dir, transport: t,
 		client: rpc.NewClient(t, o), longPollClient: rpc.NewClient(t, o), renewClient: rpc.NewClient(t, o),
-		callClient: rpc.NewClient(t, o),
-		nonce:      rand.Uint64(), openedAt: rt.Clock.Now(),
+		callClient: rpc.NewClient(t, o), briefClient: rpc.NewClient(t, &brief),
+		nonce: rand.Uint64(), openedAt: rt.Clock.Now(),
 	}
 }
 
 // Close ends all calls. It does not close gossip or the transport.
 func (c *Client) Close() error {
-	return errors.Join(c.client.Close(), c.longPollClient.Close(), c.renewClient.Close(), c.callClient.Close())
+	return errors.Join(c.client.Close(), c.longPollClient.Close(), c.renewClient.Close(), c.callClient.Close(), c.briefClient.Close())
 }
 
 // Addr returns the address at which peers reach this node.
@@ -124,9 +130,26 @@ func (c *Client) Call(ctx context.Context, node string, method uint16, q, reply 
 	return c.callNode(ctx, c.clientFor(method, q), node, method, q, reply)
 }
 
-// CallUrgent is Call over the connections of renewals, for a small request that is answered at once.
+// CallUrgent is CallBriefly for a small request that is answered at once. It reaches a node with
+// replicas over the connection of renewals.
 func (c *Client) CallUrgent(ctx context.Context, node string, method uint16, q, reply wire.Message) error {
-	return c.callNode(ctx, c.renewClient, node, method, q, reply)
+	return c.callNode(ctx, c.briefOr(c.renewClient, node), node, method, q, reply)
+}
+
+// briefIdle is how long briefClient keeps an unused connection.
+const briefIdle = 3 * time.Second
+
+// CallBriefly is Call for the node's own occasional requests to any member. An open connection costs
+// two pings a second, so a connection to one of the many nodes without replicas is soon closed.
+func (c *Client) CallBriefly(ctx context.Context, node string, method uint16, q, reply wire.Message) error {
+	return c.callNode(ctx, c.briefOr(c.client, node), node, method, q, reply)
+}
+
+func (c *Client) briefOr(usual *rpc.Client, node string) *rpc.Client {
+	if m, _ := c.Gossip.Member(node); m.NoReplicas {
+		return c.briefClient
+	}
+	return usual
 }
 
 // CallAddr is Call for whichever node listens at addr.
@@ -135,9 +158,9 @@ func (c *Client) CallAddr(ctx context.Context, addr string, method uint16, q, re
 }
 
 func (c *Client) clientFor(method uint16, q wire.Message) *rpc.Client {
-	if q, ok := q.(*wire.OwnerRequest); ok && IsLongPoll(q) || method == wire.MethodIdle {
+	if q, ok := q.(*wire.OwnerRequest); ok && IsLongPoll(q) {
 		return c.longPollClient
-	} else if method == wire.MethodRenew {
+	} else if method == wire.MethodRenew || method == wire.MethodIdle { // An idle node needs no other connection.
 		return c.renewClient
 	} else if method == wire.MethodCall {
 		return c.callClient

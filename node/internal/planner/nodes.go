@@ -23,7 +23,8 @@ func (p *Planner) knownNodes(m *topology.Map, used, votes map[string]bool) (all 
 	}
 	// The version that the shards are at or will soon be raised to.
 	format := max(p.o.Machine().Version(), p.cluster.CommonFormat())
-	for _, x := range p.peers.Gossip.Members() {
+	relevant := func(x membership.Member) bool { return !x.NoReplicas || used[x.ID] || votes[x.ID] }
+	for _, x := range p.peers.Gossip.Select(relevant) {
 		ineligible := x.NoReplicas || !used[x.ID] && x.MaxVersion < format
 		if x.Cluster != p.cluster.Plan.GetCluster() || ineligible && !used[x.ID] && !votes[x.ID] {
 			continue

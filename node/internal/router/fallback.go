@@ -7,12 +7,22 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/peer"
+	"github.com/oarlock/oarlock/node/internal/syncx"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// relaysPerWave is the number of nodes without a replica that a search asks at a time.
-const relaysPerWave = 4
+// When the replicas are slow or down, all nodes search at once. These limits keep hundreds of nodes
+// from connecting to each other, which would overload them for good.
+const (
+	relaysPerWave = 4 // nodes without a replica that a search asks at a time
+	// The searches of all shards ask the same maxRelays nodes, and move on to others after relayPeriod.
+	maxRelays   = 8
+	relayPeriod = 30 * time.Second
+	// searchRest is the pause after a search, for each step of membership.Slowdown.
+	searchRest = time.Second
+)
 
 // A fallbackRoute lets a node reach a shard although it reaches none of its replicas. Calls never
 // search for such a route themselves, because that would slow down every ordinary failover. At most
@@ -20,8 +30,7 @@ const relaysPerWave = 4
 type fallbackRoute struct {
 	via        atomic.Pointer[string] // a node without a replica that reaches the owner, or nil
 	searching  atomic.Bool
-	searchedAt atomic.Int64  // when the last search began, as time since boot
-	nextRelay  atomic.Uint32 // makes successive searches ask different nodes
+	searchedAt atomic.Int64 // when the last search began, as time since boot
 }
 
 // Detour returns the node through which this node reaches the shard while it reaches none of the
@@ -48,10 +57,33 @@ func (r *Router) searchAfter(gap time.Duration) {
 		return
 	}
 	r.searchedAt.Store(now)
-	r.rt.Tasks.Go(func() { // Stops within an attempt timeout.
+	r.rt.Tasks.Go(func() { // Stops after an attempt timeout and the rest.
 		defer r.searching.Store(false)
-		r.searchRoute()
+		if steps := r.peers.Gossip.Slowdown() - 1; steps > 0 && r.via.Load() == nil {
+			r.searchSparingly(time.Duration(steps) * searchRest)
+		} else {
+			r.searchRoute()
+		}
 	})
+}
+
+// searchSparingly is the search of a large cluster. The shards of a node search one at a time, with a
+// rest after each search, until one of them finds that it needs a relay.
+func (r *Router) searchSparingly(rest time.Duration) {
+	switch {
+	case r.renewsAtReplica():
+	case slices.ContainsFunc(r.set.Routers, func(other *Router) bool { return other.via.Load() != nil }):
+		r.searchRoute()
+	case r.set.searching.CompareAndSwap(false, true):
+		defer r.set.searching.Store(false)
+		if r.searchRoute(); r.via.Load() == nil {
+			syncx.Sleep(r.rt.Ctx, rest)
+		}
+	}
+}
+
+func (r *Router) renewsAtReplica() bool {
+	return slices.ContainsFunc(r.Local.Present(), func(x *wire.Replica) bool { return r.RenewsAt(x.GetNode()) })
 }
 
 // searchRoute drops the fallback route if any replica answers. While none does, it asks the other
@@ -72,7 +104,7 @@ func (r *Router) searchRoute() {
 		wg.Go(func() { // Stops when answered or when ctx ends.
 			q := &wire.OwnerRequest{Header: r.peers.Header(), Shard: uint32(r.Local.ID), Relay: relay, Ask: &wire.OwnerRequest_Identify{Identify: &wire.Identify{}}}
 			reply := &wire.OwnerReply{}
-			if r.peers.Call(ctx, node, wire.MethodOwner, q, reply) != nil || relay && reply.GetOutcome() != wire.Outcome_DONE {
+			if r.peers.CallBriefly(ctx, node, wire.MethodOwner, q, reply) != nil || relay && reply.GetOutcome() != wire.Outcome_DONE {
 				return
 			}
 			if !relay {
@@ -89,14 +121,16 @@ func (r *Router) searchRoute() {
 	}
 	waves := time.NewTicker(r.waveDelay())
 	defer waves.Stop()
-	for {
+	for asked := 0; ; {
 		select {
 		case node := <-found:
 			r.setFallback(node)
 			return
 		case <-waves.C:
 			for range min(relaysPerWave, len(relays)) {
-				ask(relays[r.nextRelay.Add(1)%uint32(len(relays))], true)
+				if asked++; asked <= len(relays) || r.peers.Gossip.Slowdown() == 1 {
+					ask(relays[asked%len(relays)], true)
+				}
 			}
 		case <-ctx.Done():
 			return
@@ -117,15 +151,23 @@ func (r *Router) setFallback(node string) {
 	}
 }
 
-// possibleRelays returns the other live nodes of the cluster that have none of the replicas.
+// possibleRelays returns up to maxRelays other live nodes of the cluster that have none of the
+// replicas. Each node chooses different ones.
 func (r *Router) possibleRelays(replicas []*wire.Replica) (nodes []string) {
-	for _, m := range r.peers.Gossip.Members() {
+	r.peers.Gossip.Select(func(m membership.Member) bool {
 		hasReplica := slices.ContainsFunc(replicas, func(x *wire.Replica) bool { return x.GetNode() == m.ID })
 		if peer.Healthy(m) && m.Cluster == r.peers.Cluster() && m.ID != r.rt.ID.Node && !hasReplica {
 			nodes = append(nodes, m.ID)
 		}
+		return false // Only the ID is needed.
+	})
+	if len(nodes) <= maxRelays {
+		return nodes
 	}
-	return nodes
+	slices.Sort(nodes)
+	self, _ := slices.BinarySearch(nodes, r.rt.ID.Node)
+	first := (self + int(r.peers.Age()/relayPeriod)*maxRelays) % len(nodes)
+	return slices.Concat(nodes[first:], nodes[:first])[:maxRelays]
 }
 
 // relay passes a peer's request to the likely owner through send, which reports whether the node

@@ -12,13 +12,8 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-const (
-	// maxSilence is how long an answered renewal shows that a node is reachable. It is a little more
-	// than the interval of renewals at the default TTL.
-	maxSilence = 1500 * time.Millisecond
-	// oldReleasePause is how long no poll is parked at a node that does not know MethodIdle.
-	oldReleasePause = time.Minute
-)
+// oldReleasePause is how long no poll is parked at a node that does not know MethodIdle.
+const oldReleasePause = time.Minute
 
 // idlePolls merges the idle long polls of all shards into one request for each node.
 //
@@ -73,13 +68,20 @@ func (r *Router) RenewsAt(node string) bool {
 	r.idle.mu.Lock()
 	defer r.idle.mu.Unlock()
 	l := r.idle.links[node]
-	return l != nil && time.Since(l.renewedAt) < maxSilence
+	return l != nil && time.Since(l.renewedAt) < r.idle.maxSilence()
+}
+
+// maxSilence returns how long an answered renewal shows that a node is reachable. It is a little more
+// than the interval of renewals at the default TTL, and allows for later answers in a large cluster.
+func (p *idlePolls) maxSilence() time.Duration {
+	const interval, delay = 1250 * time.Millisecond, 250 * time.Millisecond
+	return interval + time.Duration(p.peers.Gossip.Slowdown())*delay
 }
 
 func (p *idlePolls) linkLocked(node string) *idleLink {
 	if p.links[node] == nil {
 		maps.DeleteFunc(p.links, func(_ string, l *idleLink) bool {
-			return l.interrupt == nil && time.Since(l.renewedAt) > maxSilence && time.Now().After(l.pausedUntil)
+			return l.interrupt == nil && time.Since(l.renewedAt) > p.maxSilence() && time.Now().After(l.pausedUntil)
 		})
 		p.links[node] = &idleLink{parked: map[*parkedPoll]struct{}{}}
 	}
@@ -92,11 +94,11 @@ func (p *idlePolls) renewed(node string) {
 	defer p.mu.Unlock()
 	l := p.linkLocked(node)
 	if l.renewedAt = time.Now(); l.silence == nil {
-		l.silence = time.AfterFunc(maxSilence, func() {
+		l.silence = time.AfterFunc(p.maxSilence(), func() {
 			p.rt.Tasks.Go(func() { p.sweep(l) }) // Stops after one pass.
 		})
 	} else {
-		l.silence.Reset(maxSilence)
+		l.silence.Reset(p.maxSilence())
 	}
 }
 

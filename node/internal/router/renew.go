@@ -4,10 +4,14 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
+
+// Slowdown returns membership.Slowdown as a factor for durations.
+func (s *Set) Slowdown() time.Duration { return time.Duration(s.peers.Gossip.Slowdown()) }
 
 // Renew asks a node, which may be this one, to renew sessions.
 func (s *Set) Renew(ctx context.Context, node string, q *wire.RenewRequest) (*wire.RenewReply, error) {

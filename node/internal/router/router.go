@@ -22,6 +22,7 @@ type Router struct {
 	rt    *base.Runtime
 	peers *peer.Client
 	idle  *idlePolls // shared by all shards
+	set   *Set
 	relayState
 	fallbackRoute
 	batcher      requestBatcher
@@ -35,16 +36,17 @@ type Set struct {
 	// Routers has one element per shard, the system shard first.
 	Routers []*Router
 
-	rt    *base.Runtime
-	peers *peer.Client
-	idle  *idlePolls
+	rt        *base.Runtime
+	peers     *peer.Client
+	idle      *idlePolls
+	searching atomic.Bool // see searchSparingly
 }
 
 // NewSet returns a router for each shard.
 func NewSet(rt *base.Runtime, peers *peer.Client, shards *shard.Set) *Set {
 	s := &Set{rt: rt, peers: peers, idle: &idlePolls{rt: rt, peers: peers, links: map[string]*idleLink{}}}
 	for _, local := range shards.Locals {
-		s.Routers = append(s.Routers, &Router{Local: local, rt: rt, peers: peers, idle: s.idle, retries: retry.Queue[requestKind]{MaxEach: maxWaitingReads}})
+		s.Routers = append(s.Routers, &Router{Local: local, rt: rt, peers: peers, idle: s.idle, set: s, retries: retry.Queue[requestKind]{MaxEach: maxWaitingReads}})
 	}
 	return s
 }

@@ -47,7 +47,7 @@ type schedule struct {
 	session     *Session
 	manager     *Manager
 	ttl         time.Duration
-	lastAttempt time.Duration // when the last renewal was sent
+	lastAttempt time.Duration // when the last renewal was sent; a little later in a large cluster
 	lastRenewed time.Duration // when the last accepted renewal was sent
 }
 
@@ -99,7 +99,7 @@ func (r *Renewer) Run(ctx context.Context) {
 	for syncx.SleepOrWake(ctx, r.sooner, r.untilNext()) {
 		for to, due := range r.due(r.rt.Clock.Now()) {
 			for batch := range slices.Chunk(due, maxRenewals) {
-				// Stops when answered, after an election timeout, or when ctx ends.
+				// Stops when answered, at its timeout, or when ctx ends.
 				r.rt.Tasks.Go(func() { r.send(ctx, to, batch) })
 			}
 		}
@@ -130,6 +130,9 @@ func (r *Renewer) due(now time.Duration) map[renewTarget][]*Session {
 	if len(shards) == 0 {
 		return nil
 	}
+	// The retries of hundreds of nodes would add to the load that delays the answers.
+	steps := r.routers.Slowdown() - 1
+	patience := func(ttl time.Duration) time.Duration { return steps * ttl / 40 }
 	// Choose the targets without the mutex, because the router may wait for Raft.
 	hasDue := map[renewTarget]bool{}
 	for m, d := range shards {
@@ -145,7 +148,7 @@ func (r *Renewer) due(now time.Duration) map[renewTarget][]*Session {
 		x := &r.schedules[i]
 		if now >= x.nearlyDueAt() {
 			if d := shards[x.manager]; d != nil && (d.hasDue || hasDue[d.to]) {
-				x.lastAttempt = now
+				x.lastAttempt = now + patience(x.ttl)
 				d.sessions, d.minTTL = append(d.sessions, x.session), min(d.minTTL, x.ttl)
 			}
 		}
@@ -157,7 +160,7 @@ func (r *Renewer) due(now time.Duration) map[renewTarget][]*Session {
 			continue
 		}
 		byTarget[d.to] = append(byTarget[d.to], d.sessions...)
-		at := now + max(d.minTTL/20, minRenewHedgeDelay)
+		at := now + patience(d.minTTL) + max(d.minTTL/20, minRenewHedgeDelay)
 		if earlier, waits := m.overdueAt[d.to.node]; !waits || at < earlier {
 			m.overdueAt[d.to.node] = at
 		}
@@ -209,7 +212,8 @@ func (r *Renewer) dueShards(now time.Duration) map[*Manager]*dueShard {
 // send renews the sessions at the target node. Their new deadlines count from before the request
 // was sent.
 func (r *Renewer) send(ctx context.Context, to renewTarget, due []*Session) {
-	ctx, cancel := context.WithTimeout(ctx, r.rt.Config.ElectionTimeout)
+	// In a large cluster all answers may be late at once, and a late answer still extends a session.
+	ctx, cancel := context.WithTimeout(ctx, r.routers.Slowdown()*r.rt.Config.ElectionTimeout)
 	defer cancel()
 	sent := r.rt.Clock.Now()
 	refs, memory := make([]*wire.SessionRef, len(due)), make([]wire.SessionRef, len(due))

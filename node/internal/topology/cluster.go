@@ -37,7 +37,8 @@ type Cluster struct {
 	dir   *datadir.Dir
 	store Store
 
-	loggedForeign string // used by WarnForeign only
+	loggedForeign  string          // used by WarnForeign only
+	foreignChanged <-chan struct{} // likewise
 }
 
 // UserShards returns the number of user shards.
@@ -107,10 +108,11 @@ func (c *Cluster) SaveLayout() error {
 // gossip.
 func (c *Cluster) Foreign() []string {
 	var out []string
-	for _, m := range c.peers.Gossip.Members() {
-		if m.Cluster != "" && m.Cluster != c.Plan.GetCluster() && m.State == membership.Alive {
-			out = append(out, m.Name+" at "+m.Addr+" of cluster "+m.Cluster)
-		}
+	foreign := func(m membership.Member) bool {
+		return m.Cluster != "" && m.Cluster != c.Plan.GetCluster() && m.State == membership.Alive
+	}
+	for _, m := range c.peers.Gossip.Select(foreign) {
+		out = append(out, m.Name+" at "+m.Addr+" of cluster "+m.Cluster)
 	}
 	return out
 }
@@ -141,6 +143,11 @@ func (c *Cluster) Shard(id int) *Shard {
 // WarnForeign logs the nodes of other clusters, once for each set of them. It is not safe for
 // concurrent use.
 func (c *Cluster) WarnForeign() {
+	changed := c.peers.Gossip.Changed()
+	if changed == c.foreignChanged {
+		return
+	}
+	c.foreignChanged = changed
 	foreign := c.Foreign()
 	seen := strings.Join(foreign, ", ")
 	if seen != c.loggedForeign && seen != "" {

@@ -3,6 +3,7 @@ package topology
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -32,33 +33,44 @@ const layoutPollInterval = 5 * time.Second
 // Watching the system shard is not enough, because that view can stay stale forever. This node may
 // have an outdated idea of where the system shard's replicas are. Its own replica may also have
 // been removed from the group during a partition, and have received nothing since.
+//
+// The nodes without replicas may be hundreds, and each poll would need a new connection. They are
+// polled only after another peer has failed to answer.
 func (c *Cluster) PollLayout(ctx context.Context) {
-	last := c.rt.ID.Node
+	nextReplica, nextOther := c.rotation(false), c.rotation(true)
 	for ctx.Err() == nil {
-		next := ""
-		for _, m := range c.peers.Gossip.Members() {
-			if m.Cluster == c.Plan.GetCluster() && m.State == membership.Alive && m.ID != c.rt.ID.Node && (next == "" || next <= last && m.ID > last) {
-				next = m.ID // Pick the first peer after the previous one, wrapping around.
-			}
-		}
-		if next != "" {
-			last = next
-			c.fetchLayout(ctx, next)
+		if !c.fetchLayout(ctx, nextReplica()) {
+			c.fetchLayout(ctx, nextOther())
 		}
 		syncx.Sleep(ctx, layoutPollInterval)
 	}
 }
 
-func (c *Cluster) fetchLayout(ctx context.Context, node string) {
+// rotation returns a function that names the live peers with the given role in turn, or returns "".
+func (c *Cluster) rotation(noReplicas bool) func() string {
+	last := c.rt.ID.Node
+	return func() string {
+		peers := c.peers.Gossip.Select(func(m membership.Member) bool {
+			return m.NoReplicas == noReplicas && m.Cluster == c.Plan.GetCluster() && m.State == membership.Alive && m.ID != c.rt.ID.Node
+		})
+		if len(peers) == 0 {
+			return ""
+		}
+		last = peers[max(slices.IndexFunc(peers, func(m membership.Member) bool { return m.ID > last }), 0)].ID
+		return last
+	}
+}
+
+func (c *Cluster) fetchLayout(ctx context.Context, node string) (answered bool) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	reply := &wire.ClusterReply{}
-	if c.peers.Call(ctx, node, wire.MethodCluster, &wire.ClusterRequest{Header: c.peers.Header()}, reply) != nil {
-		return
+	if c.peers.CallUrgent(ctx, node, wire.MethodCluster, &wire.ClusterRequest{Header: c.peers.Header()}, reply) != nil {
+		return false
 	}
 	// A node of another cluster now has the address.
 	if reply.GetPlan().GetCluster() != c.Plan.GetCluster() {
-		return
+		return false
 	}
 	var newer []*Shard
 	for i, set := range reply.GetPlan().GetLayout() {
@@ -69,6 +81,7 @@ func (c *Cluster) fetchLayout(ctx context.Context, node string) {
 	if len(newer) > 0 {
 		c.layoutsChanged(newer...)
 	}
+	return true
 }
 
 func (c *Cluster) onLayoutRecord(r Record) {
