@@ -59,7 +59,8 @@
 //   - handover: like takeover-owner, but from a graceful Shutdown.
 //   - restart: the time from starting a process in its directory until its node is ready.
 //   - found: the time from starting a new cluster's first process until all nodes are ready.
-//   - idle: CPU and memory of a process without calls.
+//   - idle: CPU and memory of a process without calls, just after the loads.
+//   - unused: the same in a new cluster that has had no load.
 //   - held: the same while 100,000 locks are held.
 //   - fill (-store): write a million random keys once. It reports bytes written per record, the
 //     largest directory, memory, and the restart time after a kill.

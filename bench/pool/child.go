@@ -23,7 +23,7 @@ const (
 	sessionTTL = 5 * time.Second // the default
 )
 
-// The orders that a child reads from its input. It answers each with its status.
+// The orders that a process reads from its input. It answers each with the status of all its nodes.
 const (
 	orderStatus   = "status"
 	orderPlanner  = "planner"  // also name the planner
@@ -33,9 +33,10 @@ const (
 	orderShutdown = "shutdown" // shut the node down, and keep serving HTTP
 )
 
-// A childConfig describes one process. A process without partitions keeps replicas instead.
+// A childConfig describes one node. A node without partitions keeps replicas instead.
 type childConfig struct {
 	Name, Dir, Bind    string
+	Diskless           bool
 	Join               []string
 	Partitions, Shards int
 }
@@ -52,8 +53,10 @@ type status struct {
 	Expired                      uint64 // sessions and ownerships
 }
 
-// A child is one process of the benchmark.
+// A child is one node of the benchmark. Several workers may share a process.
 type child struct {
+	config   childConfig
+	index    int // in its process
 	node     *node.Node
 	http     *http.Server
 	listener net.Listener // of HTTP
@@ -68,38 +71,53 @@ type child struct {
 
 // runChild runs a process until its input ends.
 func runChild(config string, in io.Reader, out io.Writer) error {
-	var c childConfig
-	if err := json.Unmarshal([]byte(config), &c); err != nil {
+	var configs []childConfig
+	if err := json.Unmarshal([]byte(config), &configs); err != nil {
 		return err
-	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return err
-	}
-	conf := node.Config{Name: c.Name, Dir: c.Dir, Bind: c.Bind, Join: c.Join, Tags: map[string]string{"http": l.Addr().String()}}
-	if conf.NoReplicas = c.Partitions > 0; !conf.NoReplicas {
-		conf.Bootstrap, conf.Shards = replicas, c.Shards
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	n, err := node.Open(ctx, conf)
-	if err != nil {
+	children := make([]*child, len(configs))
+	for i, c := range configs {
+		children[i] = &child{config: c, index: i, http: &http.Server{ReadTimeout: serverTimeout}, running: map[*pool.Partition]bool{}}
+	}
+	if err := each(children, func(x *child) error { return x.open(ctx) }); err != nil {
 		return err
 	}
-	x := &child{node: n, http: &http.Server{ReadTimeout: serverTimeout}, listener: l, running: map[*pool.Partition]bool{}}
+	orders, answers := json.NewDecoder(in), json.NewEncoder(out)
+	for order := ""; orders.Decode(&order) == nil; {
+		all := make([]status, len(children))
+		_ = each(children, func(x *child) error { all[x.index] = x.obey(ctx, order); return nil })
+		if answers.Encode(all) != nil {
+			break
+		}
+	}
+	stopping, stop := context.WithTimeout(ctx, 2*time.Second)
+	defer stop()
+	return each(children, func(x *child) error { return errors.Join(x.http.Shutdown(stopping), x.node.Close()) })
+}
+
+// open opens the node, and runs its work in the background.
+func (x *child) open(ctx context.Context) (err error) {
+	if x.listener, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
+		return err
+	}
+	c := x.config
+	conf := node.Config{Name: c.Name, Dir: c.Dir, Bind: c.Bind, Join: c.Join, Tags: map[string]string{"http": x.listener.Addr().String()}}
+	if conf.NoReplicas = c.Partitions > 0; !conf.NoReplicas {
+		conf.Bootstrap, conf.Shards = replicas, c.Shards
+	} else if c.Diskless {
+		conf.Dir = ""
+	}
+	if x.node, err = node.Open(ctx, conf); err != nil {
+		return err
+	}
 	go func() { // Stops with the node, or with the process.
 		if err := x.run(ctx, c.Partitions); !errors.Is(err, node.ErrClosed) {
 			x.update(func() { x.err = err })
 		}
 	}()
-	for orders, answers := json.NewDecoder(in), json.NewEncoder(out); ; {
-		var order string
-		if orders.Decode(&order) != nil || answers.Encode(x.obey(ctx, order)) != nil {
-			stopping, cancel := context.WithTimeout(ctx, 2*time.Second)
-			defer cancel()
-			return errors.Join(x.http.Shutdown(stopping), n.Close())
-		}
-	}
+	return nil
 }
 
 func (x *child) run(ctx context.Context, partitions int) error {

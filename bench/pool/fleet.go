@@ -21,41 +21,49 @@ const (
 	patience     = 90 * time.Second
 )
 
-// A process is a child, with its last status. It can be restarted in the same directory.
+// A process runs one or more nodes. It can be restarted in the same directories.
 type process struct {
-	status
-	config childConfig
-	child  *proc.Process // nil while it is down
+	status  // of its first node
+	nodes   []status
+	configs []childConfig
+	child   *proc.Process // nil while it is down
 }
 
-// start starts the process and waits until it listens. It keeps its address across restarts.
+func (p *process) works() bool { return p.configs[0].Partitions > 0 }
+
+// start starts the process and waits until it listens. A replica node keeps its address across
+// restarts. A worker gets a new port, because one of the many connections may have taken the old one.
 func (p *process) start(ctx context.Context) (err error) {
-	config, _ := json.Marshal(p.config) // Strings and integers always encode.
+	config, _ := json.Marshal(p.configs) // Strings and integers always encode.
 	cmd := proc.Self(ctx, "-child", string(config))
-	if p.config.Partitions > 0 { // Otherwise a replica node would get no more CPU than one of many workers.
-		cmd = exec.CommandContext(ctx, "nice", append([]string{"-n", "15"}, cmd.Args...)...)
+	if p.works() { // Otherwise a replica node would get no more CPU than one of many workers.
+		cmd = exec.CommandContext(ctx, "nice", append([]string{"-n", "10"}, cmd.Args...)...)
 	}
-	if p.child, err = proc.Start(cmd, proc.Options{Log: p.config.Dir + ".log"}); err != nil {
+	if p.child, err = proc.Start(cmd, proc.Options{Log: p.configs[0].Dir + ".log"}); err != nil {
 		return err
 	}
-	err = p.tell(orderStatus)
-	p.config.Bind = p.Addr
+	if err = p.tell(orderStatus); !p.works() {
+		p.configs[0].Bind = p.Addr
+	}
 	return err
 }
 
-// tell sends an order and stores the status with which the process answers.
+// tell sends an order to all nodes of the process, and stores their answers.
 func (p *process) tell(order string) error {
-	p.status = status{}
+	p.nodes = nil
 	err := p.child.Send(order)
 	if err == nil {
-		err = p.child.Receive(&p.status)
+		err = p.child.Receive(&p.nodes)
 	}
-	if err == nil && p.Err != "" {
-		err = errors.New(p.Err)
+	for _, s := range p.nodes {
+		if s.Err != "" {
+			err = errors.Join(err, errors.New(s.Err))
+		}
 	}
 	if err != nil {
-		return fmt.Errorf("%s of %s: %w", order, p.config.Name, err)
+		return fmt.Errorf("%s of %s: %w", order, p.configs[0].Name, err)
 	}
+	p.status = p.nodes[0]
 	return nil
 }
 
@@ -72,31 +80,34 @@ func (p *process) kill() {
 
 // A fleet is the processes of a run.
 type fleet struct {
-	dir               string
-	shards            int
-	size              int // the pool's current number of partitions
-	replicas, workers []*process
+	dir                string
+	diskless           bool // the workers have no directories
+	shards, perProcess int
+	size               int // the pool's current number of partitions
+	replicas, workers  []*process
 }
 
 // add adds a process that has yet to start. With zero partitions, it keeps replicas.
 func (f *fleet) add(partitions int) *process {
-	list, kind := &f.workers, "worker"
+	list, kind, nodes := &f.workers, "worker", f.perProcess
 	if partitions == 0 {
-		list, kind = &f.replicas, "replica"
+		list, kind, nodes = &f.replicas, "replica", 1
 	}
-	name := fmt.Sprintf("%s-%d", kind, len(*list)+1)
-	p := &process{config: childConfig{Name: name, Dir: filepath.Join(f.dir, name), Bind: "127.0.0.1:0", Partitions: partitions, Shards: f.shards}}
+	var join []string
 	for _, r := range f.replicas {
-		p.config.Join = append(p.config.Join, r.Addr)
+		join = append(join, r.Addr)
+	}
+	p := &process{}
+	for i := range nodes {
+		name := fmt.Sprintf("%s-%d", kind, len(*list)*nodes+i+1)
+		p.configs = append(p.configs, childConfig{Name: name, Dir: filepath.Join(f.dir, name), Bind: "127.0.0.1:0", Join: join, Partitions: partitions, Shards: f.shards, Diskless: f.diskless})
 	}
 	*list = append(*list, p)
 	return p
 }
 
 func (f *fleet) close() {
-	for _, p := range up(f.workers, f.replicas) {
-		p.kill()
-	}
+	_ = each(up(f.workers, f.replicas), func(p *process) error { p.kill(); return nil })
 }
 
 // up returns the processes that run.
@@ -104,8 +115,8 @@ func up(lists ...[]*process) []*process {
 	return slices.DeleteFunc(slices.Concat(lists...), func(p *process) bool { return p.child == nil })
 }
 
-// each calls f for all processes at once.
-func each(list []*process, f func(*process) error) error {
+// each calls f for all elements at once.
+func each[T any](list []T, f func(T) error) error {
 	errs := make([]error, len(list))
 	var calls sync.WaitGroup
 	for i, p := range list {
@@ -132,7 +143,7 @@ func (f *fleet) await(ctx context.Context, what string, cond func() bool) error 
 		if time.Since(began) > patience {
 			return fmt.Errorf("waited %v for %s", patience, what)
 		}
-		if err := harness.Sleep(ctx, max(pollInterval, time.Duration(len(f.workers))*pollCost)); err != nil {
+		if err := harness.Sleep(ctx, max(pollInterval, time.Duration(len(f.workers)*f.perProcess)*pollCost)); err != nil {
 			return err
 		}
 	}
@@ -150,7 +161,7 @@ func (f *fleet) settle(ctx context.Context) error {
 // counts returns the number of running partitions, and the fewest and the most on one worker.
 func (f *fleet) counts() (total, least, most int) {
 	least = f.size
-	for _, p := range up(f.workers) {
+	for _, p := range nodesOf(f.workers) {
 		n := p.Running[f.size]
 		total, least, most = total+n, min(least, n), max(most, n)
 	}
@@ -158,7 +169,7 @@ func (f *fleet) counts() (total, least, most int) {
 }
 
 func (f *fleet) lastStart() (last time.Time) {
-	for _, p := range up(f.workers) {
+	for _, p := range nodesOf(f.workers) {
 		if p.LastStart.After(last) {
 			last = p.LastStart
 		}
@@ -166,16 +177,24 @@ func (f *fleet) lastStart() (last time.Time) {
 	return last
 }
 
-// sum adds a value over the processes that run.
-func sum[T int | uint64 | float64](list []*process, value func(*process) T) (total T) {
+// nodesOf returns the last status of each node that runs.
+func nodesOf(list []*process) (all []status) {
 	for _, p := range up(list) {
+		all = append(all, p.nodes...)
+	}
+	return all
+}
+
+// sum adds a value over the nodes that run.
+func sum[T int | uint64 | float64](list []*process, value func(status) T) (total T) {
+	for _, p := range nodesOf(list) {
 		total += value(p)
 	}
 	return total
 }
 
-func starts(p *process) int      { return p.Starts }
-func entries(p *process) uint64  { return p.Entries }
-func requests(p *process) uint64 { return p.Requests }
-func stops(p *process) int       { return p.Stops }
-func expired(p *process) uint64  { return p.Expired }
+func starts(s status) int      { return s.Starts }
+func entries(s status) uint64  { return s.Entries }
+func requests(s status) uint64 { return s.Requests }
+func stops(s status) int       { return s.Stops }
+func expired(s status) uint64  { return s.Expired }

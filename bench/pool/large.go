@@ -19,19 +19,33 @@ func (r *run) crash(ctx context.Context) error {
 	}
 	took := r.lastStart().Sub(began)
 	stopped = sum(others, stops) - stopped
-	r.figure("crash", "the partitions of %d workers run again after %.1f s, and %d others stopped %s", len(victims), took.Seconds(), stopped,
+	r.figure("crash", "the partitions of %d workers run again after %.1f s, and %d others stopped %s", len(victims)*r.perProcess, took.Seconds(), stopped,
 		r.goal(took <= sessionTTL+5*time.Second && stopped == 0, "TTL + 5 s, and none"))
 
-	moves, sent, began := sum(others, starts), sum(others, requests), time.Now()
-	if err := startAll(ctx, victims); err != nil {
+	return r.rejoin(ctx, victims, others)
+}
+
+// rejoin starts workers. It counts all requests of all workers while partitions move, renewals too.
+func (r *run) rejoin(ctx context.Context, joiners, others []*process) error {
+	moves, stopped, began := sum(others, starts), sum(others, stops), time.Now()
+	if err := startAll(ctx, joiners); err != nil {
 		return err
 	}
-	if err := r.settle(ctx); err != nil {
+	sent := sum(r.workers, requests)
+	err := r.await(ctx, "the first move", func() bool {
+		moving := sum(others, stops) > stopped
+		if !moving {
+			sent = sum(r.workers, requests)
+		}
+		return moving
+	})
+	if err := errors.Join(err, r.settle(ctx)); err != nil {
 		return err
 	}
-	moves = sum(workers, starts) - moves
-	perMove := float64(sum(workers, requests)-sent) / float64(moves)
-	r.figure("large move", "%d moves in %.1f s, with %.1f requests a move %s", moves, r.lastStart().Sub(began).Seconds(), perMove, r.goal(perMove <= 4, "at most 4"))
+	moves = sum(r.workers, starts) - moves
+	perMove := float64(sum(r.workers, requests)-sent) / float64(moves)
+	r.figure("large move", "%d moves, done %.1f s after the workers started, with %.1f requests a move %s",
+		moves, r.lastStart().Sub(began).Seconds(), perMove, r.goal(perMove <= 4, "at most 4"))
 	return nil
 }
 

@@ -27,7 +27,7 @@ type run struct {
 }
 
 func measure(ctx context.Context, o options, out io.Writer) error {
-	r := &run{fleet: fleet{shards: o.shards, size: o.partitions}, o: o, out: out}
+	r := &run{fleet: fleet{shards: o.shards, diskless: o.diskless, perProcess: o.perProcess, size: o.partitions}, o: o, out: out}
 	phases, err := r.phases()
 	if err != nil {
 		return err
@@ -52,7 +52,7 @@ func measure(ctx context.Context, o options, out io.Writer) error {
 	return errors.Join(err, os.RemoveAll(dir))
 }
 
-// allPhases names the phases that follow the start, in the order in which they run.
+// allPhases names the phases that follow the start, in their default order.
 const allPhases = "idle,join,kill,crash,deploy,roll,skew,double"
 
 // phases returns the start and the chosen phases.
@@ -61,17 +61,15 @@ func (r *run) phases() ([]func(context.Context) error, error) {
 		"idle": r.idle, "join": r.joinAndLeave, "kill": r.kill, "crash": r.crash,
 		"deploy": r.deploy, "roll": r.roll, "skew": r.skew, "double": r.double,
 	}
-	chosen := strings.Split(r.o.phases, ",")
-	for _, name := range chosen {
-		if name != "" && byName[name] == nil {
+	phases := []func(context.Context) error{r.begin}
+	for name := range strings.FieldsFuncSeq(r.o.phases, func(c rune) bool { return c == ',' }) {
+		if byName[name] == nil {
 			return nil, fmt.Errorf("there is no phase %q: choose from %s", name, allPhases)
 		}
-	}
-	phases := []func(context.Context) error{r.begin}
-	for name := range strings.SplitSeq(allPhases, ",") {
-		if slices.Contains(chosen, name) {
-			phases = append(phases, byName[name])
+		if r.perProcess > 1 && (name == "join" || name == "kill") {
+			return nil, fmt.Errorf("the phase %q changes one worker at a time: leave it out of -run, or use -per-process 1", name)
 		}
+		phases = append(phases, byName[name])
 	}
 	return phases, nil
 }
@@ -97,7 +95,7 @@ func (r *run) begin(ctx context.Context) error {
 		return err
 	}
 	began := time.Now()
-	for range r.o.workers {
+	for range r.o.workers / r.perProcess {
 		r.add(r.size)
 	}
 	if err := startAll(ctx, r.workers); err != nil {
@@ -113,21 +111,23 @@ func (r *run) begin(ctx context.Context) error {
 	return nil
 }
 
-// usage returns the mean CPU time, and the mean memory in MiB, of some processes.
+// usage returns the mean CPU time, and the mean memory in MiB, of the nodes in some processes.
 func usage(list []*process) (cpu time.Duration, memory float64, err error) {
+	nodes := len(nodesOf(list))
 	for _, p := range list {
 		c, m, err := harness.Usage(p.child.Pid())
 		if err != nil {
 			return 0, 0, err
 		}
-		cpu, memory = cpu+c/time.Duration(len(list)), memory+float64(m)/(1<<20)/float64(len(list))
+		cpu, memory = cpu+c/time.Duration(nodes), memory+float64(m)/(1<<20)/float64(nodes)
 	}
 	return cpu, memory, nil
 }
 
 func (r *run) idle(ctx context.Context) error {
-	// The shards of a new cluster move to their preferred owners in its first seconds.
-	if err := errors.Join(harness.Sleep(ctx, 10*time.Second), r.tellAll(orderStatus)); err != nil {
+	// The shards of a new cluster move to their preferred owners in its first seconds, and nodes compare
+	// their fitness for 20 s after an overload.
+	if err := errors.Join(harness.Sleep(ctx, r.o.idle), r.tellAll(orderStatus)); err != nil {
 		return err
 	}
 	logged, sent := sum(r.replicas, entries), sum(r.workers, requests)
@@ -175,7 +175,7 @@ func (r *run) joinAndLeave(ctx context.Context) error {
 		leaves = append(leaves, float64(sum(r.workers, starts)-before)/float64(held))
 		took = append(took, r.lastStart().Sub(began).Seconds())
 	}
-	r.figure("join", "%.2f times the fewest moves, with %.0f requests a move %s", joins, perMove, r.goal(slices.Max(joins) <= 1.2, "at most 1.2"))
+	r.figure("join", "%.2f times the fewest moves, with %.1f requests a move %s", joins, perMove, r.goal(slices.Max(joins) <= 1.2, "at most 1.2"))
 	r.figure("leave", "%.2f times the fewest moves, in %.2f s %s", leaves, took, r.goal(slices.Max(leaves) <= 1.2, "at most 1.2"))
 	return nil
 }
@@ -211,7 +211,7 @@ func (r *run) roll(ctx context.Context) error {
 	c := startClients(ctx, up(r.workers))
 	defer c.finish()
 	for _, p := range up(r.workers, r.replicas) {
-		serves := p.config.Partitions > 0
+		serves := p.works()
 		if err := p.tell(orderShutdown); err != nil {
 			return err
 		}
@@ -237,10 +237,10 @@ func (r *run) roll(ctx context.Context) error {
 func (r *run) skew(ctx context.Context) error {
 	imbalance := func() float64 {
 		most := 0.0
-		for _, p := range up(r.workers) {
+		for _, p := range nodesOf(r.workers) {
 			most = max(most, p.Load)
 		}
-		return most * float64(r.o.workers) / sum(r.workers, func(p *process) float64 { return p.Load })
+		return most * float64(r.o.workers) / sum(r.workers, func(s status) float64 { return s.Load })
 	}
 	if err := r.tellAll(orderSkew); err != nil {
 		return err

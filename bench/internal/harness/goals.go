@@ -30,6 +30,8 @@ func ratioGoals() []ratioGoal {
 		of("etcd", Put, Spread, 16, 64, 64, 2), of("etcd", Lock, Spread, 16, 64, 0, 2.5),
 		{"etcd", d.timing(TakeoverOwner), 1}, {"etcd", d.timing(Found), 1}, {"etcd", d.timing(Restart), 1 / 1.2}, {"etcd", d.timing(Handover), 1 / 1.5},
 		{"etcd", Case{Workload: IdleCPU, Nodes: d.Nodes, Shards: d.Shards}, 1},
+		{"etcd", Case{Workload: UnusedCPU, Nodes: d.Nodes, Shards: 128}, 1 / 1.5},
+		of("etcd", PutOn, Owner, 1, 512, 1024, 2),
 		{"etcd", Case{Workload: IdleMemory, Nodes: d.Nodes, Shards: d.Shards}, 1},
 	}
 }

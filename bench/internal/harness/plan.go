@@ -17,6 +17,7 @@ type batch struct {
 	rounds   int      // 0 means the plan's number of rounds
 	only     []string // the systems to measure; nil means all
 	sleeps   bool     // the clusters mostly wait for timeouts, so several may run at once
+	cold     bool     // the clusters get no warm-up
 	measures []measure
 }
 
@@ -117,6 +118,11 @@ func full() plan {
 				{name: "takeover, short timeouts", spec: fast, only: []string{"oarlock", "etcd"}, measures: []measure{departures(4, killed)}},
 				{name: "many shards", spec: many, only: ours(), measures: p.loads(Put, []int{64}, []int{64}, 512)},
 			}
+			for _, n := range []int{16, 128} {
+				spec := defaults()
+				spec.Shards = n
+				all = append(all, batch{name: fmt.Sprintf("%d unused shards", n), spec: spec, cold: true, only: []string{"oarlock", "etcd"}, measures: []measure{unused(6 * time.Second)}})
+			}
 			for _, n := range []int{1, 5, 7} {
 				spec := defaults()
 				spec.Nodes = n
@@ -200,15 +206,23 @@ func departures(n int, how fault) measure {
 
 // Measurements taken while no client is active.
 const (
-	IdleCPU    = "idle-cpu"    // of all processes, in percent of one core
-	IdleMemory = "idle-memory" // of a process, without pages of files
-	HeldCPU    = "held-cpu"    // the same while 100,000 locks are held
-	HeldMemory = "held-memory" // the memory that the locks added to a process
+	IdleCPU      = "idle-cpu"    // of all processes, in percent of one core
+	IdleMemory   = "idle-memory" // of a process, without pages of files
+	UnusedCPU    = "unused-cpu"  // the same two before any load
+	UnusedMemory = "unused-memory"
+	HeldCPU      = "held-cpu"    // the same while 100,000 locks are held
+	HeldMemory   = "held-memory" // the memory that the locks added to a process
 )
 
 func idle(length time.Duration) measure {
 	return measure{"idle", func(ctx context.Context, c *cluster, r *results) error {
 		return c.rest(ctx, r, Case{Workload: IdleCPU}, IdleMemory, length, 0)
+	}}
+}
+
+func unused(length time.Duration) measure {
+	return measure{"unused", func(ctx context.Context, c *cluster, r *results) error {
+		return c.rest(ctx, r, Case{Workload: UnusedCPU}, UnusedMemory, length, 0)
 	}}
 }
 

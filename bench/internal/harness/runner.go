@@ -90,8 +90,10 @@ func (r *runner) take(ctx context.Context, t turn, c *cluster, into *results) (e
 		err = errors.Join(err, c.removeData())
 	}()
 	into.took(t.system.Name, c.spec.timing(Found), c.founded)
-	if err := c.runIn(ctx, r.plan.run); err != nil {
-		return err
+	if !t.batch.cold {
+		if err := c.runIn(ctx, r.plan.run); err != nil {
+			return err
+		}
 	}
 	for i, m := range t.batch.measures {
 		id := fmt.Sprint(t.system.Name, t.batch.name, i)
