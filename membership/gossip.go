@@ -55,7 +55,7 @@ func openGossip(c Config, t *table, out *logWriter) (*gossip, error) {
 	conf.RetransmitMult = 6
 	conf.UDPBufferSize = maxPacket - recipientLen - keyringOverhead - secure.PacketOverhead
 	conf.PushPullInterval = syncInterval
-	conf.GossipInterval = 0 // see spread
+	conf.GossipInterval = time.Hour // See spread. Without any ticker, memberlist never stops its exchanges.
 	conf.TCPTimeout = streamTimeout
 	conf.EnableCompression = false
 	conf.Delegate, conf.Events, conf.Alive, conf.Ping = d, eventDelegate{t, &gt.live}, d, pingDelegate{t, c.OnPing}
