@@ -261,6 +261,9 @@ func (h *Host) Start(shard, replica uint64, members map[uint64]string, known boo
 	if kept == 0 {
 		kept = math.MaxInt64
 	}
+	// MaxInMemLogSize stays unset. A replica that exceeded it would refuse proposals for eleven election
+	// timeouts of ticks, and a sleeping replica gets none. An owner proposes one entry at a time, and
+	// Host.full limits a follower.
 	rc := config.Config{
 		ReplicaID:           replica,
 		ShardID:             shard,
@@ -271,7 +274,6 @@ func (h *Host) Start(shard, replica uint64, members map[uint64]string, known boo
 		HeartbeatRTT:        max(uint64(min(election/5, longestHeartbeat/h.tick)), 1),
 		SnapshotEntries:     every,
 		CompactionOverhead:  kept,
-		MaxInMemLogSize:     64 << 20,
 		IsNonVoting:         joined, // even after a promotion, which its log records
 	}
 	defer sizeQueues()()

@@ -18,9 +18,6 @@ var receivedMessages uint64 // of a replica
 //go:linkname proposals github.com/lni/dragonboat/v4.incomingProposalsMaxLen
 var proposals uint64 // of a replica
 
-//go:linkname reads github.com/lni/dragonboat/v4.incomingReadIndexMaxLen
-var reads uint64 // of a replica; callers read under the lease, and do not count
-
 //go:linkname proposalTables github.com/lni/dragonboat/v4.pendingProposalShards
 var proposalTables uint64 // of a replica; each has a random source of 5 KiB
 
@@ -64,7 +61,7 @@ func init() {
 var starts struct {
 	mu     sync.Mutex // guards the fields below, and the library's sizes
 	count  int
-	before [5]uint64
+	before [4]uint64
 }
 
 // sizeQueues gives small queues to replicas that start before done is called. It also converts their
@@ -73,8 +70,8 @@ func sizeQueues() (done func()) {
 	starts.mu.Lock()
 	defer starts.mu.Unlock()
 	if starts.count == 0 {
-		starts.before = [5]uint64{receivedMessages, proposals, proposalTables, syncInterval, reads}
-		receivedMessages, proposals, proposalTables, reads = 96, 64, 1, 256
+		starts.before = [4]uint64{receivedMessages, proposals, proposalTables, syncInterval}
+		receivedMessages, proposals, proposalTables = 96, 64, 1
 		syncInterval = syncTicks * uint64(nominalTick/time.Millisecond)
 	}
 	starts.count++
@@ -83,7 +80,7 @@ func sizeQueues() (done func()) {
 		defer starts.mu.Unlock()
 		if starts.count--; starts.count == 0 {
 			receivedMessages, proposals, proposalTables = starts.before[0], starts.before[1], starts.before[2]
-			syncInterval, reads = starts.before[3], starts.before[4]
+			syncInterval = starts.before[3]
 		}
 	}
 }

@@ -76,10 +76,16 @@ func (h *Host) Read(ctx context.Context, shard uint64, timeout time.Duration) er
 	return completed(ctx, rs)
 }
 
+// maxEntryBytes is far more than any valid entry has.
+const maxEntryBytes = 64 << 20
+
 // Propose appends cmd to the shard's log and waits until it has been applied here. A nil error
 // means only that; the command's outcome goes to the replica's observer. ErrNotAppended means that
 // cmd was not applied and never will be. After any other error the entry may still be applied.
 func (h *Host) Propose(ctx context.Context, shard uint64, cmd []byte, timeout time.Duration) error {
+	if len(cmd) > maxEntryBytes {
+		return fmt.Errorf("%w: %w", ErrNotAppended, dragonboat.ErrPayloadTooBig)
+	}
 	defer h.beginProposal(shard).endRequest()
 	h.mu.RLock()
 	s := h.replicas[shard]
@@ -91,8 +97,7 @@ func (h *Host) Propose(ctx context.Context, shard uint64, cmd []byte, timeout ti
 	rs, err := h.nh.Propose(s.session, cmd, h.timeout(timeout))
 	h.mu.RUnlock()
 	if err != nil {
-		if errors.Is(err, dragonboat.ErrShardNotReady) || errors.Is(err, dragonboat.ErrSystemBusy) ||
-			errors.Is(err, dragonboat.ErrShardNotFound) || errors.Is(err, dragonboat.ErrPayloadTooBig) {
+		if errors.Is(err, dragonboat.ErrShardNotReady) || errors.Is(err, dragonboat.ErrSystemBusy) || errors.Is(err, dragonboat.ErrShardNotFound) {
 			return fmt.Errorf("%w: %w", ErrNotAppended, err)
 		}
 		return fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
