@@ -106,7 +106,7 @@ func (n *Node) drainBeforeShutdown(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, d)
 	defer cancel()
 	err := n.Drain(ctx)
-	if err == nil || n.rt.Ctx.Err() != nil || len(n.cluster.Load().reconciler.ReplicasLeft()) == 0 {
+	if cl := n.cluster.Load(); err == nil || n.rt.Ctx.Err() != nil || cl != nil && len(cl.reconciler.ReplicasLeft()) == 0 {
 		return nil
 	}
 	n.rt.Log.Warn("stopping with replicas that must be re-replicated", "err", err)

@@ -41,6 +41,7 @@ func (n *Node) bootstrapAndJoin() {
 // join makes this node part of the plan's cluster. It starts the node's replicas and everything
 // that depends on them.
 func (n *Node) join(plan *wire.Plan) error {
+	n.joining.Store(true)
 	cl := n.newCluster(plan)
 	log, err := n.openRaft(cl)
 	if err != nil {

@@ -55,6 +55,7 @@ type Node struct {
 	badValues    badValues         // of Live
 	timeline     timeline
 
+	joining    atomic.Bool        // the node has a plan, and its replicas may vote before cluster is set
 	rateLimits *ratelimit.Service // set by Open
 
 	raft         *raft.Host              // nil until the node joins a cluster, and without a directory

@@ -39,7 +39,7 @@ import (
 // on other nodes before the next node stops.
 func (n *Node) Shutdown(ctx context.Context) error {
 	err := n.runShutdownHooks(ctx)
-	if n.cfg.Ephemeral && n.cluster.Load() != nil {
+	if n.cfg.Ephemeral && n.joining.Load() {
 		err = errors.Join(err, n.drainBeforeShutdown(ctx))
 	}
 	if !n.rt.Calls.Enter() {
