@@ -57,7 +57,10 @@ func (w *network) close() error {
 }
 
 func (n *Node) rpcOptions() *rpc.Options {
-	return &rpc.Options{Logger: n.rt.Log.Named("rpc"), MaxInFlight: maxInFlightCalls, Lookup: n.rt.Env.Lookup, Detached: isCall}
+	return &rpc.Options{
+		Logger: n.rt.Log.Named("rpc"), MaxInFlight: maxInFlightCalls, Lookup: n.rt.Env.Lookup, Detached: isCall,
+		Patient: func() bool { return n.cluster.Load() != nil && n.peers.Gossip.Slowdown() > 1 },
+	}
 }
 
 // openNetwork opens the ports and starts gossip.

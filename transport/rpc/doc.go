@@ -15,7 +15,8 @@
 // A Call ends with its context at the latest, whatever the peer or the network does. Its remaining
 // time and its cancellation are passed to the handler's context. A connection that has received
 // nothing for [Options.Dead] is closed, and replaced at the next call. Each side sends a ping every
-// third of that time. A slow, overloaded or dead peer never delays calls to another peer.
+// third of that time; see also [Options.Patient].
+// A slow, overloaded or dead peer never delays calls to another peer.
 //
 // Calls are unordered. The requests of a connection run concurrently, each in its own goroutine, up
 // to [Options.MaxInFlight]. Beyond that, the connection is not read and callers wait.

@@ -7,6 +7,7 @@ import (
 	"os"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/oarlock/oarlock/transport"
@@ -14,6 +15,13 @@ import (
 
 // readBuffer is how much a connection reads at a time: a whole batch of small frames.
 const readBuffer = 32 << 10
+
+// patience is the factor of Options.Patient. A side announces it by a ping with the ID 0 and the body
+// patientPing. Earlier releases ignore that body, and keep pinging at the usual rate.
+const (
+	patience    = 3
+	patientPing = "p"
+)
 
 // A link is the part of a connection that both sides have in common: a sendQueue with its writer,
 // pings, and a reader that detects silence. Its owner runs writeLoop in one goroutine and calls
@@ -24,13 +32,16 @@ type link struct {
 	out  *sendQueue
 	in   *bufio.Reader
 	done chan struct{} // closed when the link is broken
+	// These two are never reset.
+	patient, peerPatient atomic.Bool
+
 	once sync.Once
 	err  error // why; set before done is closed
 }
 
 func newLink(nc net.Conn, o *Options) *link {
 	l := &link{nc: nc, opts: o, out: newSendQueue(o.MaxBody), done: make(chan struct{})}
-	l.in = bufio.NewReaderSize(&idleTimeoutReader{nc: nc, timeout: o.Dead}, readBuffer)
+	l.in = bufio.NewReaderSize(&idleTimeoutReader{nc: nc, timeout: o.Dead, patient: &l.patient}, readBuffer)
 	return l
 }
 
@@ -64,7 +75,7 @@ func (l *link) send(m *message, quit <-chan struct{}) (at frameOffset, stopped b
 // writeLoop writes queued frames in batches until the link breaks. At each tick it calls onTick and
 // then queues a ping.
 func (l *link) writeLoop(onTick func()) {
-	tick := time.NewTimer(l.untilPing())
+	tick := time.NewTimer(min(l.untilPing(), l.opts.Dead/pingsPerTimeout))
 	defer tick.Stop()
 	for {
 		select {
@@ -74,7 +85,7 @@ func (l *link) writeLoop(onTick func()) {
 			tick.Reset(l.untilPing())
 			onTick()
 			// On a broken link it is refused, and the loop ends.
-			_, _, _ = l.out.put(&message{kind: kindPing}, true)
+			_, _, _ = l.out.put(l.nextPing(), true)
 		case <-l.out.wake:
 		}
 		// Yield, so that the callers woken by the last batch of answers can add their frames.
@@ -88,10 +99,22 @@ func (l *link) writeLoop(onTick func()) {
 	}
 }
 
+func (l *link) nextPing() *message {
+	if !l.patient.Load() && l.opts.Patient != nil && l.opts.Patient() {
+		l.patient.Store(true)
+		return &message{kind: kindPing, body: []byte(patientPing)}
+	}
+	return &message{kind: kindPing}
+}
+
 // untilPing returns the time until the next ping. The time is shortened by up to a fifth to end at a
 // round date, at which other links and the node's timers wake an idle process too.
 func (l *link) untilPing() time.Duration {
 	now, interval := time.Now(), l.opts.Dead/pingsPerTimeout
+	// The first long interval follows a ping, whose arrival makes the peer move its deadline.
+	if l.peerPatient.Load() {
+		interval *= patience
+	}
 	return interval - now.Sub(now.Truncate(interval/5))
 }
 
@@ -105,6 +128,9 @@ func (l *link) read(buf []byte) (message, []byte, error) {
 		return message{}, buf, err
 	}
 	m, err := parseMessage(buf)
+	if m.kind == kindPing && m.id == 0 && string(m.body) == patientPing {
+		l.peerPatient.Store(true)
+	}
 	return m, buf, err
 }
 
@@ -113,10 +139,14 @@ func (l *link) read(buf []byte) (message, []byte, error) {
 type idleTimeoutReader struct {
 	nc         net.Conn
 	timeout    time.Duration
-	extendedAt time.Time // when the deadline was last moved
+	patient    *atomic.Bool // multiplies timeout once, and is then dropped
+	extendedAt time.Time    // when the deadline was last moved
 }
 
 func (r *idleTimeoutReader) Read(b []byte) (int, error) {
+	if r.patient != nil && r.patient.Load() {
+		r.patient, r.timeout, r.extendedAt = nil, patience*r.timeout, time.Time{}
+	}
 	// Moving the deadline at every read would cost more than the read, so it may be an eighth late.
 	if now := time.Now(); now.Sub(r.extendedAt) > r.timeout/8 {
 		if err := r.nc.SetReadDeadline(now.Add(r.timeout + r.timeout/8)); err != nil {

@@ -15,6 +15,10 @@ type Options struct {
 	// Dead is how long a peer may be silent before its connection is broken; a ping goes out every
 	// third of it. Default 3 s.
 	Dead time.Duration
+	// Patient, if set, is asked before each ping. Once it returns true, this side of that connection
+	// tolerates three times as much silence, and asks the peer for a third of the pings. It is for
+	// clusters with thousands of connections, and must not block.
+	Patient func() bool
 	// Idle is how long a client keeps a connection without calls. Default 1 min.
 	Idle time.Duration
 	// DialTimeout bounds a dial, regardless of the callers' contexts. Default 2 s.

@@ -59,11 +59,14 @@ func New(rt *base.Runtime, dir *datadir.Dir, t transport.Transport, o *rpc.Optio
 	if o != nil {
 		brief = *o
 	}
+	// Long polls and calls have no short timeout, so only pings reveal a frozen peer to them.
+	prompt := brief
+	prompt.Patient = nil
 	brief.Idle = briefIdle
 	return &Client{
 		rt: rt, dir: dir, transport: t,
-		client: rpc.NewClient(t, o), longPollClient: rpc.NewClient(t, o), renewClient: rpc.NewClient(t, o),
-		callClient: rpc.NewClient(t, o), briefClient: rpc.NewClient(t, &brief),
+		client: rpc.NewClient(t, o), longPollClient: rpc.NewClient(t, &prompt), renewClient: rpc.NewClient(t, o),
+		callClient: rpc.NewClient(t, &prompt), briefClient: rpc.NewClient(t, &brief),
 		nonce: rand.Uint64(), openedAt: rt.Clock.Now(),
 	}
 }
