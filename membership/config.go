@@ -63,7 +63,7 @@ type Config struct {
 	Logger hclog.Logger
 	// ProbeInterval is how often this node probes one other member. ProbeTimeout is how long it
 	// waits for a direct answer before it asks others to try, and must be shorter. Zero means 500
-	// ms and 250 ms respectively.
+	// ms and 250 ms respectively. A large cluster probes less often; see [Membership.Slowdown].
 	ProbeInterval, ProbeTimeout time.Duration
 	// OnConflict, if set, is called for each other process that claims this node's ID with the same
 	// or a later incarnation, and again every ten seconds while that process is seen. It runs

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"log"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -32,7 +31,7 @@ type gossip struct {
 	list      *memberlist.Memberlist // nil for an observer
 	transport *gossipTransport
 	backlog   *backlog
-	ownNews   chan struct{} // signals a message about this node, which is always spread at full pace
+	ownNews   chan struct{} // signals a change of this node, which restores the full pace
 }
 
 // openGossip starts memberlist. It does not wait for other nodes.
@@ -60,11 +59,10 @@ func openGossip(c Config, t *table, out *logWriter) (*gossip, error) {
 	conf.EnableCompression = false
 	conf.Delegate, conf.Events, conf.Alive, conf.Ping = d, eventDelegate{t, &gt.live}, d, pingDelegate{t, c.OnPing}
 	conf.Logger = log.New(out, "", 0)
-	if g.list, err = createWithoutProbes(conf, gt); err != nil {
+	if err := g.create(conf); err != nil {
 		gt.stop()
 		return nil, fmt.Errorf("membership: start gossip: %w", err)
 	}
-	g.backlog = newBacklog(g.list)
 	go g.probeLoop(conf) // Stops after shutdown, once its last probe has timed out.
 	return g, nil
 }
@@ -118,18 +116,18 @@ func (d delegate) NotifyAlive(n *memberlist.Node) error { return d.t.validateAli
 // An eventDelegate tells the table which members are up, and counts them.
 type eventDelegate struct {
 	t    *table
-	live *atomic.Int64
+	live *liveCount
 }
 
 func (d eventDelegate) NotifyUpdate(n *memberlist.Node) { d.t.onAlive(n.Name, n.Meta) }
 
 func (d eventDelegate) NotifyJoin(n *memberlist.Node) {
-	d.live.Add(1)
+	d.live.add(1)
 	d.t.onAlive(n.Name, n.Meta)
 }
 
 func (d eventDelegate) NotifyLeave(n *memberlist.Node) {
-	d.live.Add(-1)
+	d.live.add(-1)
 	d.t.onDown(n.Name)
 }
 

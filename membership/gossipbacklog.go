@@ -10,10 +10,10 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// With 100 members or more, each member sends each message 18 times, including all that it learned
-// when it joined. After a mass start that would take minutes, and refutations would wait so long that
+// Each member sends each message about ten times, including all that it learned when it joined.
+// After a mass start that would take a minute, and refutations would wait so long that
 // live members count as failed. One full exchange carries the same news. So when its queue overflows,
-// a member of a large cluster keeps only the freshest messages, and soon makes such an exchange.
+// a member of a large cluster keeps only a few messages, and soon makes such an exchange.
 const (
 	maxBacklog  = 32
 	keptBacklog = 4
@@ -36,6 +36,27 @@ func newBacklog(list *memberlist.Memberlist) *backlog {
 	return b
 }
 
+// limitRepeats halves the copies of each message from 100 members on, from 18 to 9. One member in
+// 8,000 then misses a message until its next full exchange. It must be called before any message is sent.
+func (b *backlog) limitRepeats() {
+	if b.queue == nil {
+		return
+	}
+	members, usual := b.queue.NumNodes, b.queue.RetransmitMult
+	b.queue.RetransmitMult = usual / 2
+	// The copies are RetransmitMult for each digit of this number. Twice the digits undo the halving.
+	b.queue.NumNodes = func() int {
+		switch n := members(); {
+		case n < 10:
+			return 50
+		case n < 100:
+			return 5000
+		default:
+			return n
+		}
+	}
+}
+
 // trim drops messages from the time of an overflow until the exchange.
 func (b *backlog) trim() {
 	if b.queue == nil {
@@ -49,10 +70,9 @@ func (b *backlog) trim() {
 	}
 }
 
-// resyncLoop makes a full exchange after each overflow, until ctx ends. It prefers the members with
-// replicas. They are usually few, so each of them collects the news of many others.
+// resyncLoop makes a full exchange after each overflow, until ctx ends.
 func (m *Membership) resyncLoop(ctx context.Context) {
-	b, self := m.gossip.backlog, m.Self()
+	b := m.gossip.backlog
 	for {
 		select {
 		case <-b.resync:
@@ -64,15 +84,23 @@ func (m *Membership) resyncLoop(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		b.overflowed.Store(false)
-		up := func(p Member) bool { return p.State == Alive && p.ID != self.ID }
-		peers := m.Select(func(p Member) bool { return up(p) && !p.NoReplicas })
-		if len(peers) == 0 {
-			peers = m.Select(up)
-		}
-		if len(peers) > 0 {
-			p := peers[rand.N(len(peers))]
-			_ = m.gossip.join(formatTarget(m.table.recipient(p.ID), p.Addr)) // memberlist's own exchanges follow.
+		if b.overflowed.Store(false); m.resync() != nil {
+			signal(b.resync)
 		}
 	}
+}
+
+// resync makes a full exchange with a live member. It prefers the members with replicas. They are
+// usually few, so each of them collects the news of many others.
+func (m *Membership) resync() error {
+	up := func(p Member) bool { return p.State == Alive && p.ID != m.config.Self.ID }
+	peers := m.Select(func(p Member) bool { return up(p) && !p.NoReplicas })
+	if len(peers) == 0 {
+		peers = m.Select(up)
+	}
+	if len(peers) == 0 {
+		return nil
+	}
+	p := peers[rand.N(len(peers))]
+	return m.gossip.join(formatTarget(m.table.recipient(p.ID), p.Addr))
 }

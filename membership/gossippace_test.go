@@ -3,6 +3,7 @@ package membership
 import (
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -108,6 +109,19 @@ func TestGossip_RoundsResume(t *testing.T) {
 				m, _ := nodes[2].Member(testID(1))
 				return m.Weight == weight
 			})
+		}
+	})
+}
+
+// The slowdown outlasts a period in which many members look dead.
+func TestSlowdown_FollowsThePeak(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var gt gossipTransport
+		for _, step := range []struct{ change, want int }{{49, 1}, {1, 2}, {500, 4}, {-540, 4}, {0, 1}} {
+			if gt.live.add(int64(step.change)); gt.slowdown() != step.want {
+				t.Errorf("%+v: got %d", step, gt.slowdown())
+			}
+			time.Sleep(peakMemory * 2 / 3)
 		}
 	})
 }

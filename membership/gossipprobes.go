@@ -13,15 +13,18 @@ import (
 //go:linkname sendProbe github.com/hashicorp/memberlist.(*Memberlist).probe
 func sendProbe(m *memberlist.Memberlist)
 
-// createWithoutProbes starts memberlist without its timer for probes, whose pace is fixed. memberlist
+// create starts memberlist without its timer for probes, whose pace is fixed. memberlist
 // derives timeouts from the same setting, so it gets no messages until the setting is restored.
-func createWithoutProbes(conf *memberlist.Config, gt *gossipTransport) (*memberlist.Memberlist, error) {
-	held, interval := heldTransport{gt, make(chan struct{})}, conf.ProbeInterval
+func (g *gossip) create(conf *memberlist.Config) (err error) {
+	held, interval := heldTransport{g.transport, make(chan struct{})}, conf.ProbeInterval
 	conf.Transport, conf.ProbeInterval = held, 0
-	list, err := memberlist.Create(conf)
-	conf.ProbeInterval = interval
-	close(held.released)
-	return list, err
+	defer close(held.released)
+	if g.list, err = memberlist.Create(conf); err != nil {
+		return err
+	}
+	conf.ProbeInterval, g.backlog = interval, newBacklog(g.list)
+	g.backlog.limitRepeats()
+	return nil
 }
 
 // probeLoop probes one member in each interval, until the transport stops.
@@ -31,6 +34,7 @@ func (g *gossip) probeLoop(conf *memberlist.Config) {
 	due := time.Now()
 	due = due.Add(due.Truncate(gossipInterval).Sub(due))
 	for {
+		g.transport.live.add(0) // An old peak expires.
 		slowdown := g.transport.slowdown()
 		due = due.Add(max(time.Duration(slowdown)*conf.ProbeInterval, time.Since(due).Truncate(conf.ProbeInterval)))
 		select {

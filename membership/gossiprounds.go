@@ -67,6 +67,7 @@ func (g *gossip) spread(t *table, done <-chan struct{}) {
 		}
 		select {
 		case <-g.transport.news:
+		case <-g.ownNews:
 		case <-changed:
 		case <-done:
 			return

@@ -9,7 +9,6 @@ import (
 	"net"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -70,7 +69,7 @@ type gossipTransport struct {
 	keys       keyring
 	packets    chan *memberlist.Packet
 	streams    chan net.Conn
-	live       atomic.Int64    // members that memberlist counts as up
+	live       liveCount
 	news       chan struct{}   // see notePacket
 	ctx        context.Context // ends with stop
 	cancel     context.CancelFunc

@@ -170,6 +170,9 @@ func (m *Membership) Leave(ctx context.Context) error {
 	rec := m.table.selfRecord()
 	rec.leaving = true
 	err := m.publishLocked(rec)
+	if m.Slowdown() > 1 { // An overflow may drop the record from the queue.
+		m.wg.Go(func() { _ = m.resync() }) // Stops at Close, which waits for it.
+	}
 	<-m.updateSem
 	if err != nil {
 		return err

@@ -2,6 +2,8 @@ package membership
 
 import (
 	"context"
+	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -12,12 +14,35 @@ const (
 )
 
 // Slowdown returns the factor by which this node stretches its background traffic, such as probes.
-// It is 1 with fewer than 50 live members, and grows by one for each 50, up to 4. The traffic of all
-// members adds up, and it peaks when the machines or the network are already overloaded.
+// It is 1 with fewer than 50 live members, and grows by one for each 50, up to 4. It falls ten minutes
+// after the cluster has shrunk. The traffic of all members adds up,
+// and it peaks when the machines or the network are already overloaded.
 func (m *Membership) Slowdown() int { return m.gossip.transport.slowdown() }
 
 func (gt *gossipTransport) slowdown() int {
-	return min(1+int(gt.live.Load())/membersPerSlowdown, maxSlowdown)
+	return min(1+int(gt.live.peak.Load())/membersPerSlowdown, maxSlowdown)
+}
+
+// peakMemory is how long the members that are down still count. An overload makes many look dead,
+// and the traffic must not grow just then.
+const peakMemory = 10 * time.Minute
+
+// A liveCount has the number of members that memberlist counts as up, and its recent peak.
+type liveCount struct {
+	peak atomic.Int64
+
+	mu     sync.Mutex // guards the fields below, and changes of peak
+	now    int64
+	peakAt time.Time
+}
+
+func (c *liveCount) add(n int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.now += n; c.now >= c.peak.Load() || time.Since(c.peakAt) > peakMemory {
+		c.peak.Store(c.now)
+		c.peakAt = time.Now()
+	}
 }
 
 // grace returns the time that is added to the timeouts of streams. memberlist repeats an unanswered
