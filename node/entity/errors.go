@@ -8,6 +8,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/call"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
+	"github.com/oarlock/oarlock/node/internal/base"
 )
 
 var (
@@ -101,5 +102,5 @@ func errorOf(reply *pb.Reply, declared []error) error {
 // isAbsent reports whether a read found no record. An error can also match ErrNotFound because it
 // wraps the cause of a context.
 func isAbsent(err error) bool {
-	return errors.Is(err, node.ErrNotFound) && !errors.Is(err, node.ErrNoQuorum)
+	return base.IsShardReply(err, node.ErrNotFound)
 }

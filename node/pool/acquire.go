@@ -10,6 +10,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/callctx"
+	"github.com/oarlock/oarlock/node/internal/syncx"
 )
 
 const (
@@ -17,7 +18,7 @@ const (
 	revokeAfter = 2 * time.Second
 	// maxTrying is how many locks a worker requests at once in one shard, so that a busy shard slows
 	// the worker down. Waiting for a holder does not count.
-	maxTrying = 40
+	maxTrying = 20
 )
 
 // errSuperseded means that the pool has been doubled, and the partition must not be used again.
@@ -77,7 +78,7 @@ func (s *slot) lock(ctx context.Context) (*node.Lock, error) {
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	leaveWave := s.waves.enter(ctx, s.shard.ID(), len(s.view.Load().workers))
+	leaveWave := s.waves.enter(ctx, s.shard.ID(), s.view.Load().crowd)
 	answered := sync.OnceFunc(func() {
 		leaveWave()
 		<-s.lane.trying
@@ -223,7 +224,7 @@ func (s *slot) queue(ctx context.Context, id partitionID, lock lockFunc, queued 
 // askToLeave asks each holder of a lock to release it after a while, until ctx ends. A holder normally
 // leaves when it sees the new plan. If it is partitioned from the plan's shard, it never does.
 func (s *slot) askToLeave(ctx context.Context, id partitionID) {
-	for asked := node.Token(0); sleep(ctx, revokeAfter); {
+	for asked := node.Token(0); syncx.Sleep(ctx, revokeAfter); {
 		if !s.member.current() {
 			continue
 		}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/pool/internal/assign"
 )
 
@@ -84,7 +85,7 @@ func define(ctx context.Context, n *node.Node, name string, size int) (definitio
 // isAbsent reports whether a read found no record. An error can also match ErrNotFound because it
 // wraps the cause of a context.
 func isAbsent(err error) bool {
-	return errors.Is(err, node.ErrNotFound) && !errors.Is(err, node.ErrNoQuorum)
+	return base.IsShardReply(err, node.ErrNotFound)
 }
 
 func countShards(n *node.Node) (count int) {

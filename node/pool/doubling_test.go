@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/syncx"
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
@@ -207,7 +208,7 @@ func TestPool_Forward_RollingDoubling(t *testing.T) {
 			var clients sync.WaitGroup
 			for _, k := range testKeys()[:6] {
 				clients.Go(func() {
-					for sleep(ctx, 50*time.Millisecond) {
+					for syncx.Sleep(ctx, 50*time.Millisecond) {
 						post(i%3+1, k)
 					}
 				})

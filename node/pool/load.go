@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/syncx"
 	"github.com/oarlock/oarlock/node/pool/internal/assign"
 )
 
@@ -87,7 +88,7 @@ func (w *worker) answer(_ context.Context, _ string, question []byte) ([]byte, e
 
 // collectLoads asks all workers for their load at each interval, until ctx ends.
 func (w *worker) collectLoads(ctx context.Context) {
-	for next := time.Now(); sleep(ctx, time.Until(next)); {
+	for next := time.Now(); syncx.Sleep(ctx, time.Until(next)); {
 		changed, o := w.optsChanged.next(), w.opts.Load()
 		if o.Load == nil {
 			await(ctx, changed)

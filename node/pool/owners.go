@@ -8,6 +8,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/syncx"
 )
 
 // An Owner is the worker to which the plan assigns a partition. It is a hint for routing: the worker
@@ -54,7 +55,7 @@ func (p *Pool) WatchOwners(ctx context.Context) iter.Seq2[Owner, error] {
 				}
 			}
 			if incomplete {
-				sleep(ctx, retryInterval)
+				syncx.Sleep(ctx, retryInterval)
 			} else {
 				await(ctx, changed)
 			}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/syncx"
 )
 
 // Many small pools are spread over their workers, whichever worker starts first, and then stay.
@@ -40,7 +41,7 @@ func TestPool_SmallPools(t *testing.T) {
 							defer p.Close()
 							_ = p.Own(t.Context(), &OwnOptions{Load: c.load}, func(ctx context.Context, part *Partition) error {
 								defer f.count(i, part)()
-								for sleep(ctx, time.Second) {
+								for syncx.Sleep(ctx, time.Second) {
 									part.AddLoad(100)
 								}
 								return nil

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/syncx"
 	"github.com/oarlock/oarlock/node/pool/internal/assign"
 )
 
@@ -68,7 +69,7 @@ func (w *worker) plan(ctx context.Context, lead *node.Leadership) error {
 		case <-tiers:
 		case <-ctx.Done():
 		}
-		if !sleep(ctx, min(max(gather, time.Duration(len(v.workers))*gatherPerWorker), maxGather)) || !w.awaitJoins(ctx, v) {
+		if !syncx.Sleep(ctx, min(max(gather, time.Duration(len(v.workers))*gatherPerWorker), maxGather)) || !w.awaitJoins(ctx, v) {
 			return context.Cause(ctx)
 		}
 	}
@@ -84,7 +85,7 @@ func (w *worker) awaitJoins(ctx context.Context, last *view) bool {
 		}
 		last = v
 		for left := min(time.Duration(v.Partitions)*joinWait, maxJoinWait); left > gather && w.view.Load().keepsWorkers(v); left -= gather {
-			if !sleep(ctx, gather) {
+			if !syncx.Sleep(ctx, gather) {
 				return false
 			}
 		}
@@ -113,6 +114,8 @@ func (w *worker) store(ctx context.Context, lead *node.Leadership, v *view, in a
 		w.log.Warn("cannot store the pool's plan", "err", err)
 	} else if err == nil && !result.Succeeded {
 		w.log.Debug("the pool's plan has changed since it was read")
+	} else if err == nil {
+		w.awaitView(ctx, result.Revision) // A plan from an earlier view would be rejected.
 	}
 	return err
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/call"
+	"github.com/oarlock/oarlock/node/internal/syncx"
 )
 
 // retryInterval is the pause after a failed call to the cluster.
@@ -60,7 +61,7 @@ type Pool struct {
 // The other errors are those of node.Shard.Put. Open can be repeated after any of them.
 func Open(ctx context.Context, n *node.Node, name string, partitions int) (*Pool, error) {
 	p, err := open(ctx, n, name, partitions)
-	for isTransient(err) && sleep(ctx, retryInterval) { // Each call gives up after RequestTimeout.
+	for isTransient(err) && syncx.Sleep(ctx, retryInterval) { // Each call gives up after RequestTimeout.
 		p, err = open(ctx, n, name, partitions)
 	}
 	if cause := context.Cause(ctx); isTransient(err) && !errors.Is(err, cause) {
@@ -129,7 +130,7 @@ func (p *Pool) shardOf(index int) *node.Shard {
 
 // Resize doubles the pool if partitions is twice its current number. Partition i of N then splits
 // into i and i+N. Its holder drains it as in a handover, and both halves start with larger tokens.
-// Resize returns once the new number is stored, and the workers follow within moments.
+// Resize returns once the new number is stored, and the workers follow within seconds.
 //
 // A number that the pool has or had changes nothing, so Resize can be repeated after any error.
 // Any other number gives [ErrMismatch]. The other errors are those of node.Shard.Put.
@@ -184,17 +185,6 @@ func (s *signal) fire() {
 		close(s.ch)
 		s.ch = nil
 	}
-}
-
-// sleep waits for d. It returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
 }
 
 // await waits for c. It returns false if ctx ends first.

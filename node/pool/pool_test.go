@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/syncx"
 )
 
 // A size must be one that the pool has had, or twice its current one. Other input is rejected.
@@ -258,7 +259,7 @@ func TestPool_Own_Load(t *testing.T) {
 	withFleet(t, 1, 3, func(t *testing.T, f *fleet) {
 		work := func(i int) job {
 			return f.work(i, 12, &OwnOptions{Load: &LoadOptions{Interval: time.Second}}, func(ctx context.Context, part *Partition) error {
-				for sleep(ctx, 100*time.Millisecond) {
+				for syncx.Sleep(ctx, 100*time.Millisecond) {
 					if part.AddLoad(1); part.Index() == 0 {
 						part.AddLoad(9)
 					}

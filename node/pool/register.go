@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/syncx"
 	"github.com/oarlock/oarlock/node/pool/internal/assign"
 )
 
@@ -77,7 +78,7 @@ func (w *worker) register(ctx context.Context, departing <-chan struct{}) {
 			break
 		}
 		w.log.Warn("the worker is not registered with its pool", "err", err)
-		if !sleep(ctx, retryInterval) {
+		if !syncx.Sleep(ctx, retryInterval) {
 			break
 		}
 	}
@@ -107,7 +108,7 @@ func (w *worker) holdSession(ctx context.Context, departing <-chan struct{}) err
 				return err
 			} else if err != nil {
 				w.log.Warn("cannot register the worker with its pool", "err", err)
-				sleep(ctx, retryInterval)
+				syncx.Sleep(ctx, retryInterval)
 			} else if !w.awaitView(ctx, revision) {
 				return context.Cause(ctx)
 			}

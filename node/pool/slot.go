@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/syncx"
 )
 
 // A slot holds one partition for as long as the plan assigns it to this node. It acquires the lock
@@ -67,7 +68,8 @@ func (w *worker) startSlot(ctx context.Context, id partitionID, slots *sync.Wait
 }
 
 func (s *slot) run(ctx, assigned context.Context) {
-	s.awaitTurn(assigned)
+	wait, _ := s.untilTurn()
+	syncx.Sleep(assigned, wait)
 	for s.member.await(assigned) {
 		lock, err := s.acquire(assigned)
 		if err == nil {
@@ -85,7 +87,7 @@ func (s *slot) run(ctx, assigned context.Context) {
 			return
 		case err != nil && assigned.Err() == nil:
 			s.log.Debug("cannot acquire a partition", "partition", s.id.index, "err", err)
-			sleep(assigned, retryInterval)
+			syncx.Sleep(assigned, retryInterval)
 		}
 	}
 }
@@ -110,7 +112,7 @@ func (s *slot) hold(ctx, assigned context.Context, lock *node.Lock) error {
 	select {
 	case <-assigned.Done():
 		if !s.awaitHalves(part.Context(ctx), lock) {
-			s.awaitSuccessor(part.Context(ctx))
+			s.awaitSuccessor(part.Context(ctx), lock)
 		}
 	case <-lock.Revoked():
 	case <-lock.Done():
@@ -158,14 +160,15 @@ func (s *slot) awaitHalves(ctx context.Context, lock *node.Lock) bool {
 // awaitSuccessor keeps the partition running until its next holder is in the lock's queue, so that
 // the release and the next grant are one log entry. It does not wait if no holder is expected. In a
 // large change, it waits for that holder's turn instead, which needs no request.
-func (s *slot) awaitSuccessor(ctx context.Context) {
+func (s *slot) awaitSuccessor(ctx context.Context, lock *node.Lock) {
 	polling, cancel := context.WithTimeout(ctx, courtesy)
 	defer cancel()
-	for pause := 10 * time.Millisecond; s.expectsSuccessor() && sleep(polling, pause); pause = min(2*pause, 100*time.Millisecond) {
+	for pause := 10 * time.Millisecond; s.expectsSuccessor() && syncx.Sleep(polling, pause); pause = min(2*pause, 100*time.Millisecond) {
 		if !s.reassigned(s.view.Load()) {
 			continue
 		}
-		if s.awaitTurn(ctx) {
+		if wait, staggered := s.untilTurn(); staggered {
+			s.holdFor(ctx, lock, wait)
 			return
 		}
 		if info, err := s.inspect(polling, s.id); err != nil || info.Waiting > 0 {

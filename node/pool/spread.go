@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/syncx"
 	"github.com/oarlock/oarlock/node/pool/internal/assign"
 )
 
@@ -94,7 +95,7 @@ func (w *worker) spreadOnce(ctx context.Context, lead *node.Leadership) error {
 		return err
 	}
 	err = w.store(ctx, lead, v, in)
-	sleep(ctx, gather) // The workers should see this step before the next planner asks them.
+	syncx.Sleep(ctx, gather) // The workers should see this step before the next planner asks them.
 	return err
 }
 

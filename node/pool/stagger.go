@@ -6,6 +6,8 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/syncx"
 	"github.com/oarlock/oarlock/node/pool/internal/assign"
 )
 
@@ -47,13 +49,24 @@ func (s stagger) turn(worker string, shard int) time.Duration {
 	return time.Duration(h.Sum64() % uint64(s))
 }
 
-// awaitTurn waits until the partition's assignee may request the lock. It reports whether the plan is
-// changing in turns.
-func (s *slot) awaitTurn(ctx context.Context) (staggered bool) {
+// untilTurn returns the time until the partition's assignee may request the lock, and whether the plan
+// is changing in turns.
+func (s *slot) untilTurn() (wait time.Duration, staggered bool) {
 	v := s.view.Load()
 	if time.Since(v.staggered) > time.Duration(v.stagger)+courtesy {
-		return false
+		return 0, false
 	}
-	sleep(ctx, time.Until(v.staggered.Add(v.stagger.turn(v.assignee(s.id.index), s.shard.ID()))))
-	return true
+	return time.Until(v.staggered.Add(v.stagger.turn(v.assignee(s.id.index), s.shard.ID()))), true
+}
+
+// holdFor waits for d, but no longer than the next holder or a shutdown can wait.
+func (s *slot) holdFor(ctx context.Context, lock *node.Lock, d time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, d)
+	defer cancel()
+	select {
+	case <-s.shuttingDown:
+		syncx.Sleep(ctx, courtesy)
+	case <-lock.Revoked():
+	case <-ctx.Done():
+	}
 }

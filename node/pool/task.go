@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/syncx"
 )
 
 // Delays before a failed callback runs again, as in node.Node.Own.
@@ -147,7 +148,7 @@ func (w *worker) startCallback(t *task, part *Partition) {
 
 // call runs a callback until it succeeds, ctx ends or the partition is lost.
 func (w *worker) call(ctx context.Context, t *task, part *Partition) {
-	for pause := time.Duration(0); ctx.Err() == nil && part.Check() == nil; sleep(ctx, pause) {
+	for pause := time.Duration(0); ctx.Err() == nil && part.Check() == nil; syncx.Sleep(ctx, pause) {
 		began := time.Now()
 		err := t.callOnce(ctx, part)
 		if err == nil || ctx.Err() != nil {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/syncx"
 	"github.com/oarlock/oarlock/node/pool/internal/assign"
 )
 
@@ -60,7 +61,7 @@ func (w *worker) watchTiers(ctx context.Context) {
 		}
 	})
 	var last map[string]int
-	for sleep(ctx, tierInterval) {
+	for syncx.Sleep(ctx, tierInterval) {
 		gossiped, changed := membersChanged.next(), w.viewChanged.next()
 		members := slices.Collect(w.n.Members())
 		if tiers := w.view.Load().tiers(slices.Values(members)); last == nil || !maps.Equal(tiers, last) {

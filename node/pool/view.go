@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/syncx"
 	"github.com/oarlock/oarlock/node/pool/internal/assign"
 )
 
@@ -26,6 +27,9 @@ type view struct {
 	// stagger is for the last step that moved many partitions, and staggered is when it arrived.
 	stagger   stagger
 	staggered time.Time
+	// crowd is the largest number of workers since crowdAt. In an overload, many are unregistered.
+	crowd   int
+	crowdAt time.Time
 	// room is the size of the last full step minus the sizes of the later steps.
 	room int
 	// unreadable says why the table is out of date. The next full step repairs it.
@@ -65,7 +69,7 @@ func (p *Pool) follow(ctx context.Context) error {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
 		case isTransient(err), errors.Is(err, node.ErrCompacted):
-			sleep(ctx, retryInterval)
+			syncx.Sleep(ctx, retryInterval)
 		case err != nil:
 			return err
 		}
@@ -123,6 +127,9 @@ func (p *Pool) reread(ctx context.Context) error {
 func (p *Pool) publish(v *view) {
 	if v.unreadable != nil {
 		p.log.Warn("cannot read the pool's plan", "err", v.unreadable)
+	}
+	if len(v.workers) >= v.crowd || time.Since(v.crowdAt) > crowdMemory {
+		v.crowd, v.crowdAt = max(len(v.workers), len(p.view.Load().workers)), time.Now()
 	}
 	if last := p.view.Load(); !v.sharesTable(last) {
 		if s := newStagger(last.table, v.table, len(v.workers)); s > 0 {

@@ -13,6 +13,8 @@ const (
 	// never longer than maxWaveLimit. A shard without an owner therefore does not stop the others.
 	waveLimit    = 15 * time.Millisecond
 	maxWaveLimit = 3 * time.Second
+	// crowdMemory is how long workers that are gone still count.
+	crowdMemory = 10 * time.Minute
 )
 
 // waves lets a worker request its locks in one shard at a time. After each wave of requests, the
