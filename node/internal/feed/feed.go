@@ -235,6 +235,9 @@ func (f *Feed) pollRemote() {
 	changedAt := time.Now()
 	for !f.stopIfIdle() && ctx.Err() == nil {
 		start, slowdown := time.Now(), time.Duration(f.peers.Gossip.Slowdown())
+		if f.router.Detour() != "" { // A relay allows each replica only half of the timeout.
+			slowdown = 1
+		}
 		page, err := f.Changes(ctx, &wire.ChangesRequest{From: from, Skip: skip, KeysOnly: true, Wait: int64(slowdown * feedPollWait)}, slowdown*attempt.Limit)
 		attempt.Observe(err, time.Since(start)/slowdown)
 		switch {

@@ -49,6 +49,15 @@ func New(rt *base.Runtime, peers *peer.Client, store *disk.Store, pingInterval t
 	}
 }
 
+// crowding is membership.Slowdown for a node without replicas. The few nodes with replicas judge
+// themselves in the same way in a cluster of any size.
+func (m *Monitor) crowding() int {
+	if !m.rt.Config.NoReplicas {
+		return 1
+	}
+	return m.peers.Gossip.Slowdown()
+}
+
 // Verdict returns why this node is unfit, or Fit.
 func (m *Monitor) Verdict() Reason { return Reason(m.verdict.Load()) }
 
@@ -89,7 +98,7 @@ func (m *Monitor) Run(ctx context.Context) {
 			continue
 		}
 		// A large cluster skips every second round, because an overload makes all nodes probe at once.
-		if probed = m.endRound(now, paused) && (!probed || m.peers.Gossip.Slowdown() <= 2); probed {
+		if probed = m.endRound(now, paused) && (!probed || m.crowding() <= 2); probed {
 			m.probeAll(ctx)
 		}
 		judged, paused = now, 0
@@ -141,7 +150,7 @@ func (m *Monitor) endRound(now time.Time, paused time.Duration) bool {
 // again.
 func (m *Monitor) publish(now time.Time) {
 	m.mu.Lock()
-	m.judge.extraMargin = margin * time.Duration(m.peers.Gossip.Slowdown()-1)
+	m.judge.extraMargin = margin * time.Duration(m.crowding()-1)
 	verdict := m.judge.decide(now)
 	m.mu.Unlock()
 	if verdict == m.Verdict() {

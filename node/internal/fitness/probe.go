@@ -76,7 +76,7 @@ func (m *Monitor) probeAll(ctx context.Context) {
 // stands for a few rounds, because choosing reads all members.
 func (m *Monitor) peersLocked(now time.Time) (peers []membership.Member) {
 	gossip, links := m.peers.Gossip, m.judge.links
-	if now.Sub(m.chosenAt) < time.Duration(gossip.Slowdown()-1)*3*round {
+	if now.Sub(m.chosenAt) < time.Duration(m.crowding()-1)*3*round {
 		for _, id := range m.chosen {
 			if p, ok := gossip.Member(id); ok && p.State != membership.Left {
 				peers = append(peers, p)
@@ -85,7 +85,7 @@ func (m *Monitor) peersLocked(now time.Time) (peers []membership.Member) {
 		return peers
 	}
 	peers = choosePeers(gossip.Members(), m.rt.ID.Node, func(id string) bool { return links[id] != nil && now.Sub(links[id].answered) < fresh })
-	peers = peers[:min(len(peers), maxPeers/min(gossip.Slowdown(), 2))]
+	peers = peers[:min(len(peers), maxPeers/min(m.crowding(), 2))]
 	m.chosen, m.chosenAt = nil, now
 	for _, p := range peers {
 		m.chosen = append(m.chosen, p.ID)

@@ -2,6 +2,7 @@ package router
 
 import (
 	"context"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -17,9 +18,7 @@ import (
 // from connecting to each other, which would overload them for good.
 const (
 	relaysPerWave = 4 // nodes without a replica that a search asks at a time
-	// The searches of all shards ask the same maxRelays nodes, and move on to others after relayPeriod.
-	maxRelays   = 8
-	relayPeriod = 30 * time.Second
+	maxRelays     = 8 // asked by one search in a large cluster
 	// searchRest is the pause after a search, for each step of membership.Slowdown.
 	searchRest = time.Second
 )
@@ -60,7 +59,7 @@ func (r *Router) searchAfter(gap time.Duration) {
 	r.rt.Tasks.Go(func() { // Stops after an attempt timeout and the rest.
 		defer r.searching.Store(false)
 		if steps := r.peers.Gossip.Slowdown() - 1; steps > 0 && r.via.Load() == nil {
-			r.searchSparingly(time.Duration(steps) * searchRest)
+			r.searchSparingly(min(time.Duration(steps)*searchRest, r.rt.Config.SessionTTL/4))
 		} else {
 			r.searchRoute()
 		}
@@ -72,7 +71,7 @@ func (r *Router) searchAfter(gap time.Duration) {
 func (r *Router) searchSparingly(rest time.Duration) {
 	switch {
 	case r.renewsAtReplica():
-	case slices.ContainsFunc(r.set.Routers, func(other *Router) bool { return other.via.Load() != nil }):
+	case r.set.anyRelay() != "":
 		r.searchRoute()
 	case r.set.searching.CompareAndSwap(false, true):
 		defer r.set.searching.Store(false)
@@ -82,8 +81,10 @@ func (r *Router) searchSparingly(rest time.Duration) {
 	}
 }
 
+// renewsAtReplica reports whether a replica has answered so recently that the sessions can wait.
 func (r *Router) renewsAtReplica() bool {
-	return slices.ContainsFunc(r.Local.Present(), func(x *wire.Replica) bool { return r.RenewsAt(x.GetNode()) })
+	recent := min(r.idle.maxSilence(), r.rt.Config.SessionTTL*2/5)
+	return slices.ContainsFunc(r.Local.Present(), func(x *wire.Replica) bool { return r.renewedWithin(x.GetNode(), recent) })
 }
 
 // searchRoute drops the fallback route if any replica answers. While none does, it asks the other
@@ -119,7 +120,8 @@ func (r *Router) searchRoute() {
 	for _, x := range replicas {
 		ask(x.GetNode(), false)
 	}
-	waves := time.NewTicker(r.waveDelay())
+	// In a large cluster the replicas are more often slow than unreachable, so they get more time.
+	waves := time.NewTicker(max(r.waveDelay(), min(r.set.Slowdown()*r.waveDelay(), r.rt.Config.SessionTTL/6)))
 	defer waves.Stop()
 	for asked := 0; ; {
 		select {
@@ -128,8 +130,9 @@ func (r *Router) searchRoute() {
 			return
 		case <-waves.C:
 			for range min(relaysPerWave, len(relays)) {
-				if asked++; asked <= len(relays) || r.peers.Gossip.Slowdown() == 1 {
+				if asked < maxRelays || r.peers.Gossip.Slowdown() == 1 {
 					ask(relays[asked%len(relays)], true)
+					asked++
 				}
 			}
 		case <-ctx.Done():
@@ -151,8 +154,8 @@ func (r *Router) setFallback(node string) {
 	}
 }
 
-// possibleRelays returns up to maxRelays other live nodes of the cluster that have none of the
-// replicas. Each node chooses different ones.
+// possibleRelays returns the other live nodes of the cluster that have none of the replicas, in random
+// order. A node that already relays for some shard comes first.
 func (r *Router) possibleRelays(replicas []*wire.Replica) (nodes []string) {
 	r.peers.Gossip.Select(func(m membership.Member) bool {
 		hasReplica := slices.ContainsFunc(replicas, func(x *wire.Replica) bool { return x.GetNode() == m.ID })
@@ -161,13 +164,21 @@ func (r *Router) possibleRelays(replicas []*wire.Replica) (nodes []string) {
 		}
 		return false // Only the ID is needed.
 	})
-	if len(nodes) <= maxRelays {
-		return nodes
+	rand.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
+	if i := slices.Index(nodes, r.set.anyRelay()); i > 0 {
+		nodes[0], nodes[i] = nodes[i], nodes[0]
 	}
-	slices.Sort(nodes)
-	self, _ := slices.BinarySearch(nodes, r.rt.ID.Node)
-	first := (self + int(r.peers.Age()/relayPeriod)*maxRelays) % len(nodes)
-	return slices.Concat(nodes[first:], nodes[:first])[:maxRelays]
+	return nodes
+}
+
+// anyRelay returns the node through which some shard is reached, or "".
+func (s *Set) anyRelay() string {
+	for _, r := range s.Routers {
+		if via := r.via.Load(); via != nil {
+			return *via
+		}
+	}
+	return ""
 }
 
 // relay passes a peer's request to the likely owner through send, which reports whether the node

@@ -1,7 +1,7 @@
 package router
 
 import (
-	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,32 +10,32 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// During an outage a node asks only a few others to relay, and later finds a relay among the rest.
+// During an outage, a node of a large cluster asks few others to relay. It still finds a relay once
+// some nodes reach the owner.
 func TestRouter_SearchAsksFewRelays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		nodes := stub.Start(t, maxRelays+4)
-		last := len(nodes) - 1
-		var asked sync.Map
-		for i := 2; i <= last; i++ {
+		nodes := stub.Start(t, 50)
+		var asked, relay atomic.Int64
+		for i := 2; i < len(nodes); i++ {
 			nodes[i].Serve(t, func(*wire.OwnerRequest) *wire.OwnerReply {
-				if asked.Store(i, nil); i == last {
+				if asked.Add(1); relay.Load() > int64(i) {
 					return outcome(wire.Outcome_DONE)
 				}
 				return notOwner("")
 			})
 		}
-		r, count := routerOf(nodes[0], 1), 0
-		r.searchRoute()
-		r.searchRoute()
-		for range asked.Range {
-			count++
+		r := routerOf(nodes[0], 1)
+		fail := func(d time.Duration) {
+			for began := time.Now(); time.Since(began) < d && r.Detour() == ""; time.Sleep(50 * time.Millisecond) {
+				r.Unanswered()
+			}
 		}
-		if count != maxRelays {
-			t.Errorf("%d nodes were asked, want %d", count, maxRelays)
+		if fail(4500 * time.Millisecond); asked.Load() != 2*maxRelays {
+			t.Errorf("%d nodes were asked, want two searches of %d", asked.Load(), maxRelays)
 		}
-		time.Sleep(relayPeriod)
-		if r.searchRoute(); r.Detour() != stub.ID(last) {
-			t.Errorf("got relay %q, want the last node", r.Detour())
+		relay.Store(20)
+		if fail(time.Minute); r.Detour() == "" {
+			t.Error("no relay was found")
 		}
 	})
 }

@@ -64,11 +64,13 @@ func (r *Router) ParkChanges(ctx context.Context, node string, from uint64, want
 }
 
 // RenewsAt reports whether node has just answered a renewal for any shard.
-func (r *Router) RenewsAt(node string) bool {
+func (r *Router) RenewsAt(node string) bool { return r.renewedWithin(node, r.idle.maxSilence()) }
+
+func (r *Router) renewedWithin(node string, d time.Duration) bool {
 	r.idle.mu.Lock()
 	defer r.idle.mu.Unlock()
 	l := r.idle.links[node]
-	return l != nil && time.Since(l.renewedAt) < r.idle.maxSilence()
+	return l != nil && time.Since(l.renewedAt) < d
 }
 
 // maxSilence returns how long an answered renewal shows that a node is reachable. It is a little more
