@@ -16,7 +16,7 @@ const (
 )
 
 func catalog() []mutant {
-	return slices.Concat(leaseMutants(), sleepMutants(), logMutants(), sessionMutants(), featureMutants(), callMutants())
+	return slices.Concat(leaseMutants(), sleepMutants(), logMutants(), sessionMutants(), featureMutants(), callMutants(), testedSleepMutants())
 }
 
 // leaseMutants break the wait for the previous owner.
@@ -78,6 +78,53 @@ func sleepMutants() []mutant {
 		name: "live-node-is-present", pkg: "node/internal/shard", run: "deposed-sleeper", check: overlap,
 		from: " && rep.standsAt(c.At)",
 		to:   "",
+	}}
+}
+
+// testedSleepMutants break the rules of sleeping shards that need an exact interleaving, or that cost
+// availability instead of safety.
+func testedSleepMutants() []mutant {
+	const shard, scenarios = "node/internal/shard", "node/internal/scenario/ownership"
+	return []mutant{{
+		name: "contact-follows-position", pkg: "node/internal/raftnet",
+		testPkg: "node/internal/raftnet", run: "TestRollCall_ContactComesFirst", check: "rollcall_test.go",
+		from: "n.f.contacts.called(h.node, r.Calls)",
+		to:   "defer n.f.contacts.called(h.node, slices.Clone(r.Calls))",
+	}, {
+		name: "any-membership-is-present", pkg: "node/internal/owner",
+		testPkg: "node/internal/owner", run: "TestRollCall_EveryMembership", check: "another leader",
+		from: "own == called && own.Committed == own.Last",
+		to:   "own.Term == called.Term",
+	}, {
+		name: "stalled-replica-sleeps", pkg: shard,
+		testPkg: scenarios, run: "TestSleep_FollowerWakesItsGroup", check: "sleeping replicas",
+		from: "!rep.store.Stalled() && owner.Present(",
+		to:   "owner.Present(",
+	}, {
+		name: "group-sleeps-without-voter", pkg: shard,
+		testPkg: scenarios, run: "TestSleep_FollowerWakesItsGroup", check: "sleeping replicas",
+		from: " && slices.Min(r.present) == previous",
+		to:   "",
+	}, {
+		name: "rare-roll-call-is-enough", pkg: shard,
+		testPkg: scenarios, run: "TestSleep_NeedsEveryReplica", check: "sleeping replicas",
+		from: "interval <= s.rt.Config.ElectionTimeout/3 && ",
+		to:   "",
+	}, {
+		name: "roll-outlives-proposal", pkg: shard,
+		testPkg: scenarios, run: "TestSleep_HangingWriteEndsTheLease", check: "two errors",
+		from: " || rep.raft.Proposals(shard) != r.proposals",
+		to:   "",
+	}, {
+		name: "slow-disk-calls-roll", pkg: shard,
+		testPkg: scenarios, run: "TestSleep_BlockedOwnerIsReplaced", check: "new owner",
+		from: "s.store.Slow()",
+		to:   "false",
+	}, {
+		name: "format-2-sleeps", pkg: shard,
+		testPkg: scenarios, run: "TestSleep_NeedsEveryReplica", check: "sleeping replicas",
+		from: "rollCallFormat = 3",
+		to:   "rollCallFormat = 2",
 	}}
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -22,13 +23,15 @@ func (l lab) binary() string { return filepath.Join(l.temp, "chaos.test") }
 
 // baseline checks that the runs of the mutants exist, and pass on the unbroken tree.
 func (l lab) baseline(ctx context.Context, mutants []mutant) error {
-	if err := l.build(ctx); err != nil {
-		return err
-	}
 	passed := map[string]bool{}
-	for _, m := range mutants {
+	for i, m := range mutants {
+		if i == 0 || m.testPkg != mutants[i-1].testPkg {
+			if err := l.build(ctx, m); err != nil {
+				return err
+			}
+		}
 		for seed := 1; seed <= l.seeds && !passed[m.run]; seed++ {
-			if output, ok := l.run(ctx, m.run, seed); !ok {
+			if output, ok := l.run(ctx, m, seed); !ok {
 				return fmt.Errorf("run %s does not pass on the unbroken tree with seed %d:\n%s", m.run, seed, output)
 			}
 		}
@@ -43,12 +46,12 @@ func (l lab) try(ctx context.Context, m mutant) (violations []string, err error)
 	if err != nil {
 		return nil, err
 	}
-	if err := l.build(ctx, "-overlay", overlay); err != nil {
+	if err := l.build(ctx, m, "-overlay", overlay); err != nil {
 		return nil, err
 	}
 	err = errors.New("every seed passed")
 	for seed := 1; seed <= l.seeds; seed++ {
-		output, passed := l.run(ctx, m.run, seed)
+		output, passed := l.run(ctx, m, seed)
 		if text, found := m.violation(output); found {
 			violations = append(violations, text)
 		} else if !passed {
@@ -75,21 +78,25 @@ func (l lab) writeOverlay(m mutant) (string, error) {
 	return path, errors.Join(os.WriteFile(broken, []byte(source), 0o600), os.WriteFile(path, overlay, 0o600))
 }
 
-func (l lab) build(ctx context.Context, flags ...string) error {
+func (l lab) build(ctx context.Context, m mutant, flags ...string) error {
 	args := append([]string{"test", "-c", "-vet=off", "-ldflags=-w", "-o", l.binary()}, flags...)
-	_, err := goCommand(ctx, l.root, append(args, "./bench/chaos")...)
+	_, err := goCommand(ctx, l.root, append(args, "./"+cmp.Or(m.testPkg, "bench/chaos"))...)
 	return err
 }
 
 // run runs one seed in its own process, so that a panic hides no other seed's result.
-func (l lab) run(ctx context.Context, name string, seed int) (output string, passed bool) {
-	cmd := exec.CommandContext(ctx, l.binary(), "-test.v", "-test.timeout=2m", "-test.run=^TestAimed$/^"+name+"$")
+func (l lab) run(ctx context.Context, m mutant, seed int) (output string, passed bool) {
+	pattern, success := "^TestAimed$/^"+m.run+"$", "--- PASS: TestAimed/"+m.run+"/"
+	if m.testPkg != "" {
+		pattern, success = "^"+m.run+"$", "--- PASS: "+m.run+" "
+	}
+	cmd := exec.CommandContext(ctx, l.binary(), "-test.v", "-test.timeout=2m", "-test.run="+pattern)
 	cmd.Env = append(os.Environ(), fmt.Sprint("OARLOCK_SEEDS=", seed))
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		return fmt.Sprintf("%s%v", out, err), false
 	}
-	return string(out), strings.Contains(string(out), "--- PASS: TestAimed/"+name+"/")
+	return string(out), strings.Contains(string(out), success)
 }
 
 // goCommand runs the go command in dir and returns what it printed.

@@ -15,6 +15,9 @@ type mutant struct {
 	from, to string // source text that occurs once in the package, and its replacement
 	run      string // the run of TestAimed that exposes the breakage
 	check    string // the check that must report a violation
+	// testPkg is set for a rule that no history of the lab can show. run then names a test of that
+	// package, which must fail, and check is text that its failure must contain.
+	testPkg string
 }
 
 // apply returns the path and the broken source of the file that the mutant changes. root is the
@@ -56,6 +59,9 @@ func (m mutant) files(root string) (paths []string, err error) {
 // violation returns what the mutant's check reports in the output of a run, if anything. No other
 // failure counts.
 func (m mutant) violation(output string) (text string, found bool) {
+	if m.testPkg != "" {
+		return m.check, strings.Contains(output, "--- FAIL: "+m.run) && strings.Contains(output, m.check)
+	}
 	_, text, found = strings.Cut(output, fmt.Sprintf("violation of %q: ", m.check))
 	text, _, _ = strings.Cut(text, "\n")
 	return text, found

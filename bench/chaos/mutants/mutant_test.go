@@ -24,7 +24,7 @@ func TestCatalog(t *testing.T) {
 		if err := typeCheck(m, imports); err != nil {
 			t.Errorf("%s: %v", m.name, err)
 		}
-		if !slices.ContainsFunc(check.All(nil), func(r check.Result) bool { return r.Name == m.check }) {
+		if m.testPkg == "" && !slices.ContainsFunc(check.All(nil), func(r check.Result) bool { return r.Name == m.check }) {
 			t.Errorf("%s: no check is named %q", m.name, m.check)
 		}
 	}
