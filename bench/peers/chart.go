@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"slices"
@@ -23,14 +24,14 @@ type panel struct {
 // panels returns the most important comparisons. Every run measures most of them.
 func panels() []panel {
 	return []panel{
-		{title: "writes a second: 64 clients at the owner", workload: harness.Put, placement: harness.Owner, shards: 1, clients: 64},
-		{title: "writes a second: 512 clients everywhere", workload: harness.Put, placement: harness.Spread, shards: 1, clients: 512},
-		{title: "locks taken and given back a second: 64 clients", workload: harness.Lock, placement: harness.Spread, shards: 1, clients: 64},
-		{title: "one lock that 65 clients want: hand-offs a second", workload: harness.Handoff, placement: harness.Spread, shards: 1, clients: 65},
-		{title: "linearizable reads a second: one client at the owner", workload: harness.Get, placement: harness.Owner, shards: 1, clients: 1},
-		{title: "linearizable reads a second: one client elsewhere", workload: harness.Get, placement: harness.Spread, shards: 1, clients: 1},
-		{title: "seconds until work goes on after a kill: less is better", workload: harness.TakeoverOwner, seconds: true},
-		{title: "seconds until a killed process's lock is free: less is better", workload: harness.TakeoverLock, seconds: true},
+		{title: "Writes per second: 16 shards, 64 remote clients", workload: harness.Put, placement: harness.Spread, shards: 16, clients: 64},
+		{title: "Writes per second: 16 shards, 512 remote clients", workload: harness.Put, placement: harness.Spread, shards: 16, clients: 512},
+		{title: "Locks per second: 16 shards, 64 remote clients", workload: harness.Lock, placement: harness.Spread, shards: 16, clients: 64},
+		{title: "Writes per second: one shard, 64 clients on the owner", workload: harness.Put, placement: harness.Owner, shards: 1, clients: 64},
+		{title: "Idle CPU, in percent of a core (less is better)", workload: harness.IdleCPU, shards: 16},
+		{title: "Idle memory after the loads, in MiB (less is better)", workload: harness.IdleMemory, shards: 16},
+		{title: "Seconds until work resumes after a kill (less is better)", workload: harness.TakeoverOwner, seconds: true},
+		{title: "Seconds until a killed process's lock is free (less is better)", workload: harness.TakeoverLock, seconds: true},
 	}
 }
 
@@ -41,7 +42,7 @@ func (p panel) values(rows []harness.Row) (systems []string, values []float64) {
 			r.Bytes > 64 || slices.Contains(systems, r.System) {
 			continue
 		}
-		value := r.OpsPerS
+		value := cmp.Or(r.OpsPerS, r.Value)
 		if p.seconds {
 			value = r.P50 / 1e6
 		}
@@ -69,9 +70,10 @@ func draw(path string, rows []harness.Row) (names []string, err error) {
 }
 
 const (
-	columns   = 2
-	width     = 1500
-	rowHeight = 270
+	columns = 2
+	width   = 1500
+	// A panel has a title, and a bar for each system.
+	titleHeight, barHeight = 70, 40
 )
 
 // render draws the panels that have values, in two columns. It returns nil if there are none.
@@ -84,6 +86,11 @@ func render(format string, rows []harness.Row) ([]byte, error) {
 		return nil, nil
 	}
 	lines := (len(shown) + columns - 1) / columns
+	rowHeight := 0
+	for _, p := range shown {
+		systems, _ := p.values(rows)
+		rowHeight = max(rowHeight, titleHeight+len(systems)*barHeight)
+	}
 	all := charts.NewPainter(charts.PainterOptions{OutputFormat: format, Width: width, Height: lines * rowHeight})
 	all.FilledRect(0, 0, width, lines*rowHeight, charts.ColorWhite, charts.ColorWhite, 0)
 	grid := all.LayoutByGrid(columns, lines)

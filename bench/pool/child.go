@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/http"
+	"strconv"
 	"sync"
 	"time"
 
@@ -18,9 +19,10 @@ import (
 )
 
 const (
-	poolName   = "bench"
-	replicas   = 3
-	sessionTTL = 5 * time.Second // the default
+	poolName      = "bench"
+	replicas      = 3
+	deployBatches = 25
+	sessionTTL    = 5 * time.Second // the default
 )
 
 // The orders that a process reads from its input. It answers each with the status of all its nodes.
@@ -30,15 +32,17 @@ const (
 	orderSkew     = "skew"     // begin to report a skewed load
 	orderDouble   = "double"   // double the pool
 	orderCall     = "call"     // serve each HTTP request with a call
+	orderRestart  = "restart " // followed by a number: shut the workers of that batch down, and open them again
 	orderShutdown = "shutdown" // shut the node down, and keep serving HTTP
 )
 
 // A childConfig describes one node. A node without partitions keeps replicas instead.
 type childConfig struct {
 	Name, Dir, Bind    string
-	Diskless           bool
+	Diskless, Forward  bool
 	Join               []string
 	Partitions, Shards int
+	Number             int // among the workers
 }
 
 // A status is a child's answer.
@@ -79,7 +83,7 @@ func runChild(config string, in io.Reader, out io.Writer) error {
 	defer cancel()
 	children := make([]*child, len(configs))
 	for i, c := range configs {
-		children[i] = &child{config: c, index: i, http: &http.Server{ReadTimeout: serverTimeout}, running: map[*pool.Partition]bool{}}
+		children[i] = &child{config: c, index: i, running: map[*pool.Partition]bool{}}
 	}
 	if err := each(children, func(x *child) error { return x.open(ctx) }); err != nil {
 		return err
@@ -102,6 +106,7 @@ func (x *child) open(ctx context.Context) (err error) {
 	if x.listener, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
 		return err
 	}
+	x.http = &http.Server{ReadTimeout: serverTimeout}
 	c := x.config
 	conf := node.Config{Name: c.Name, Dir: c.Dir, Bind: c.Bind, Join: c.Join, Tags: map[string]string{"http": x.listener.Addr().String()}}
 	if conf.NoReplicas = c.Partitions > 0; !conf.NoReplicas {
@@ -120,6 +125,14 @@ func (x *child) open(ctx context.Context) (err error) {
 	return nil
 }
 
+func (x *child) restart(ctx context.Context) error {
+	if err := errors.Join(x.node.Shutdown(ctx), x.http.Close()); err != nil {
+		return err
+	}
+	_ = x.listener.Close() // The server has closed it if it was in use.
+	return x.open(ctx)
+}
+
 func (x *child) run(ctx context.Context, partitions int) error {
 	if err := x.node.Ready(ctx); err != nil {
 		return err
@@ -135,8 +148,10 @@ func (x *child) run(ctx context.Context, partitions int) error {
 	if _, err := echo().Handle(p, func(_ context.Context, _, text string) (string, error) { return text, nil }); err != nil {
 		return err
 	}
-	x.http.Handler = p.Forward(func(r *http.Request) string { return r.URL.Path }, nil, http.HandlerFunc(count))
-	go func() { _ = x.http.Serve(x.listener) }() // Stops when the server is shut down.
+	if x.config.Forward {
+		x.http.Handler = p.Forward(func(r *http.Request) string { return r.URL.Path }, nil, http.HandlerFunc(count))
+		go func() { _ = x.http.Serve(x.listener) }() // Stops when the server is shut down.
+	}
 	x.update(func() { x.ready = true })
 	return p.Own(ctx, &pool.OwnOptions{Load: &pool.LoadOptions{}}, func(ctx context.Context, part *pool.Partition) error {
 		x.update(func() { x.running[part], x.starts, x.lastStart = true, x.starts+1, time.Now() })
@@ -179,6 +194,11 @@ func (x *child) update(f func()) {
 
 func (x *child) obey(ctx context.Context, order string) status {
 	var err error
+	if order == orderRestart+strconv.Itoa(x.config.Number%deployBatches) {
+		if err := x.restart(ctx); err != nil {
+			return status{Err: err.Error()}
+		}
+	}
 	s := status{ID: x.node.ID(), Addr: x.node.Addr(), HTTP: x.listener.Addr().String(), Running: map[int]int{}}
 	switch order {
 	case orderPlanner:

@@ -82,6 +82,7 @@ func (p *process) kill() {
 type fleet struct {
 	dir                string
 	diskless           bool // the workers have no directories
+	forward            bool // the workers serve HTTP through Forward
 	shards, perProcess int
 	size               int // the pool's current number of partitions
 	replicas, workers  []*process
@@ -100,7 +101,10 @@ func (f *fleet) add(partitions int) *process {
 	p := &process{}
 	for i := range nodes {
 		name := fmt.Sprintf("%s-%d", kind, len(*list)*nodes+i+1)
-		p.configs = append(p.configs, childConfig{Name: name, Dir: filepath.Join(f.dir, name), Bind: "127.0.0.1:0", Join: join, Partitions: partitions, Shards: f.shards, Diskless: f.diskless})
+		p.configs = append(p.configs, childConfig{
+			Number: len(*list)*nodes + i, Name: name, Dir: filepath.Join(f.dir, name), Bind: "127.0.0.1:0", Join: join,
+			Partitions: partitions, Shards: f.shards, Diskless: f.diskless, Forward: f.forward,
+		})
 	}
 	*list = append(*list, p)
 	return p

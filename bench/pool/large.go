@@ -3,8 +3,10 @@ package main
 import (
 	"context"
 	"errors"
-	"slices"
+	"strconv"
 	"time"
+
+	"github.com/oarlock/oarlock/bench/internal/harness"
 )
 
 // This file has the phases in which many workers change at once.
@@ -22,6 +24,9 @@ func (r *run) crash(ctx context.Context) error {
 	r.figure("crash", "the partitions of %d workers run again after %.1f s, and %d others stopped %s", len(victims)*r.perProcess, took.Seconds(), stopped,
 		r.goal(took <= sessionTTL+5*time.Second && stopped == 0, "TTL + 5 s, and none"))
 
+	if err := harness.Sleep(ctx, r.o.idle); err != nil { // Gossip spreads the failures meanwhile.
+		return err
+	}
 	return r.rejoin(ctx, victims, others)
 }
 
@@ -49,7 +54,8 @@ func (r *run) rejoin(ctx context.Context, joiners, others []*process) error {
 	return nil
 }
 
-// deploy restarts the workers, a tenth at a time, while the replica nodes make calls.
+// deploy restarts the workers in batches, while the replica nodes make calls. Each worker is opened
+// again in its process, so that the work of a batch is spread over the processes.
 func (r *run) deploy(ctx context.Context) error {
 	if err := each(r.replicas, func(p *process) error { return p.tell(orderCall) }); err != nil {
 		return err
@@ -58,12 +64,8 @@ func (r *run) deploy(ctx context.Context) error {
 	defer c.finish()
 	workers, began := up(r.workers), time.Now()
 	moves := -sum(workers, starts)
-	for batch := range slices.Chunk(workers, max(len(workers)/10, 1)) {
-		if err := each(batch, func(p *process) error { return p.tell(orderShutdown) }); err != nil {
-			return err
-		}
-		moves += sum(batch, starts)
-		if err := each(batch, func(p *process) error { p.exit(); return p.start(ctx) }); err != nil {
+	for batch := range min(deployBatches, r.o.workers) {
+		if err := each(workers, func(p *process) error { return p.tell(orderRestart + strconv.Itoa(batch)) }); err != nil {
 			return err
 		}
 		if err := r.settle(ctx); err != nil {

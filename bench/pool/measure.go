@@ -69,6 +69,7 @@ func (r *run) phases() ([]func(context.Context) error, error) {
 		if r.perProcess > 1 && (name == "join" || name == "kill") {
 			return nil, fmt.Errorf("the phase %q changes one worker at a time: leave it out of -run, or use -per-process 1", name)
 		}
+		r.forward = r.forward || name == "roll" || name == "double"
 		phases = append(phases, byName[name])
 	}
 	return phases, nil

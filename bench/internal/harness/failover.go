@@ -20,10 +20,10 @@ func failover() plan {
 			shortest.TTL, shortest.Election = time.Second, 300*time.Millisecond
 			faults := func() []measure { return []measure{departures(4, killed), departures(4, frozen)} }
 			return []batch{
-				{name: "faults", spec: defaults(), only: both, sleeps: true, measures: faults()},
-				{name: "faults, etcd's shortest TTL", spec: shortTTL, only: []string{"etcd"}, sleeps: true, measures: faults()},
-				{name: "faults, shortest timeouts", spec: shortest, only: both, sleeps: true, measures: faults()},
-				{name: "handover", spec: defaults(), only: both, measures: []measure{departures(4, graceful)}},
+				{name: "faults", spec: defaults(), only: both, sleeps: true, cold: true, measures: faults()},
+				{name: "faults, etcd's shortest TTL", spec: shortTTL, only: []string{"etcd"}, sleeps: true, cold: true, measures: faults()},
+				{name: "faults, shortest timeouts", spec: shortest, only: both, sleeps: true, cold: true, measures: faults()},
+				{name: "handover", spec: defaults(), only: both, cold: true, measures: []measure{departures(4, graceful)}},
 			}
 		},
 	}

@@ -31,15 +31,15 @@ type Program struct {
 
 // options are the command-line flags.
 type options struct {
-	check, full, store bool
-	json, results, dir string
-	systems            string
-	run                *regexp.Regexp
-	rounds             int
-	failover           bool
-	clusters           int
-	keep, stress       bool
-	profile            string
+	check, full, store  bool
+	json, results, dir  string
+	systems             string
+	run                 *regexp.Regexp
+	rounds              int
+	failover, published bool
+	clusters            int
+	keep, stress        bool
+	profile             string
 }
 
 // Main is the main function of the program. It returns the exit status.
@@ -76,6 +76,7 @@ func parse(args []string) (o options, err error) {
 	f.BoolVar(&o.store, "store", false, "what a million records take, and an hour of writes; about 150 minutes")
 	f.BoolVar(&o.stress, "stress", false, "heavy loads beside an unrelated shard, about 7 minutes; -run selects scenarios, and -check makes them tiny")
 	f.BoolVar(&o.failover, "failover", false, "20 kills, freezes and graceful shutdowns, at the default and the shortest timeouts")
+	f.BoolVar(&o.published, "published", false, "the comparison with etcd in docs/benchmarks.md, including -failover")
 	f.IntVar(&o.clusters, "clusters", 1, "with -failover, kill and freeze members in this many clusters at once")
 	f.StringVar(&o.json, "json", "", "write the results to this `file`, too, as a JSON array")
 	f.StringVar(&o.results, "results", "", "write text, JSON and charts into this `directory`")
@@ -84,14 +85,14 @@ func parse(args []string) (o options, err error) {
 	f.IntVar(&o.rounds, "rounds", 0, "so many rounds of everything instead of the plan's, however long that takes")
 	f.BoolVar(&o.keep, "keep", false, "keep the directory with the logs of the systems")
 	f.StringVar(&o.profile, "profile", "", "have each member write a CPU profile into this `directory` when it ends in order")
-	only := f.String("run", "", "only what matches this `regexp`: put, put-new, get, lock, handoff, campaign, watch, each with its case, as in 'put owner, 64 clients'; idle, takeover, takeover-silent, handover, restart, held, footprint, fill, churn")
+	only := f.String("run", "", "only what matches this `regexp`: put, put-new, get, lock, handoff, campaign, watch, each with its case, as in 'put owner, 64 clients'; idle, unused, takeover, takeover-silent, handover, restart, held, footprint, fill, churn")
 	if err := f.Parse(args); err != nil {
 		return o, err
 	}
 	if f.NArg() > 0 {
 		return o, fmt.Errorf("unknown arguments: %q", f.Args())
 	}
-	if o.stress && (o.full || o.store || o.failover || o.json != "" || o.results != "" || o.systems != "" || o.rounds != 0) {
+	if o.stress && (o.full || o.store || o.failover || o.published || o.json != "" || o.results != "" || o.systems != "" || o.rounds != 0) {
 		return o, errors.New("-stress can be combined only with -run, -check, -dir, -keep and -profile")
 	}
 	if o.clusters < 1 {
@@ -113,6 +114,8 @@ func (o options) plan() plan {
 		p = full()
 	case o.store:
 		p = store()
+	case o.published:
+		p = published()
 	case o.failover:
 		p = failover()
 	}

@@ -64,8 +64,8 @@ func check() plan {
 	}
 }
 
-// quick returns the default plan. To keep the run short, all systems get the loads of the chart,
-// and only oarlock and etcd get the rest.
+// quick returns the default plan. To keep the run short, all systems get a few loads on one
+// shard, and only oarlock and etcd get the rest.
 func quick() plan {
 	return plan{
 		name: "quick", rounds: 3, run: 200 * time.Millisecond, warm: 75 * time.Millisecond, each: time.Second, limit: 8 * time.Minute,
@@ -80,6 +80,27 @@ func quick() plan {
 					[]measure{idle(4 * time.Second), departures(1, killed).of(sessions()), departures(1, graceful).of(sessions())},
 				)},
 			}
+		},
+	}
+}
+
+// published returns the plan of the tables in docs/benchmarks.md.
+func published() plan {
+	return plan{
+		name: "published", rounds: 5, run: 200 * time.Millisecond, warm: 100 * time.Millisecond, each: time.Second, limit: 40 * time.Minute,
+		batches: func(p plan) []batch {
+			both, many := []string{"oarlock", "etcd"}, defaults()
+			many.Shards = 128
+			return append([]batch{
+				{name: "work", spec: defaults(), only: both, measures: concat(
+					p.loadsAt(Spread, Put, 16, 64, 8, 64, 512), p.loadsAt(Spread, PutNew, 16, 64, 512), p.loadsAt(Spread, Lock, 16, 0, 8, 64),
+					p.loadsAt(Owner, Put, 16, 64, 512), p.loadsAt(Owner, Put, 1, 64, 1, 512, 64), p.loadsAt(Owner, PutNew, 1, 64, 64),
+					p.loadsAt(Owner, Lock, 1, 0, 1, 64, 512), p.loads(Get, []int{1}, []int{64}, 1), p.loadsAt(Owner, Get, 1, 64, 64),
+					[]measure{idle(5 * time.Second)},
+				)},
+				{name: "unused, then writing on", spec: defaults(), only: both, cold: true, measures: concat([]measure{unused(5 * time.Second)}, p.lasting(1024))},
+				{name: "128 unused shards", spec: many, only: both, cold: true, measures: []measure{unused(6 * time.Second)}},
+			}, failover().batches(p)...)
 		},
 	}
 }
@@ -117,11 +138,6 @@ func full() plan {
 				{name: "takeover", spec: defaults(), only: sessions(), measures: []measure{departures(4, killed), departures(4, graceful)}},
 				{name: "takeover, short timeouts", spec: fast, only: []string{"oarlock", "etcd"}, measures: []measure{departures(4, killed)}},
 				{name: "many shards", spec: many, only: ours(), measures: p.loads(Put, []int{64}, []int{64}, 512)},
-			}
-			for _, n := range []int{16, 128} {
-				spec := defaults()
-				spec.Shards = n
-				all = append(all, batch{name: fmt.Sprintf("%d unused shards", n), spec: spec, cold: true, only: []string{"oarlock", "etcd"}, measures: []measure{unused(6 * time.Second)}})
 			}
 			for _, n := range []int{1, 5, 7} {
 				spec := defaults()
