@@ -56,7 +56,10 @@ func (w *worker) watchTiers(ctx context.Context) {
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
 	watcher.Go(func() { // Stops when ctx ends.
-		for range w.n.WatchMembers(ctx) {
+		for _, err := range w.n.WatchMembers(ctx) {
+			if err != nil {
+				return
+			}
 			membersChanged.fire()
 		}
 	})
