@@ -33,7 +33,7 @@ func (g *gossip) probeLoop(conf *memberlist.Config) {
 	// The node's other timers wake the process at round dates too.
 	due := time.Now()
 	due = due.Add(due.Truncate(gossipInterval).Sub(due))
-	for {
+	for g.transport.ctx.Err() == nil { // After a failed probe, the next one is already due.
 		g.transport.live.add(0) // An old peak expires.
 		slowdown := g.transport.slowdown()
 		due = due.Add(max(time.Duration(slowdown)*conf.ProbeInterval, time.Since(due).Truncate(conf.ProbeInterval)))
