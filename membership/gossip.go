@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"log"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -31,6 +32,7 @@ type gossip struct {
 	list      *memberlist.Memberlist // nil for an observer
 	transport *gossipTransport
 	backlog   *backlog
+	pinging   sync.RWMutex  // held for reading by pings, which read a setting that probeLoop changes
 	ownNews   chan struct{} // signals a change of this node, which restores the full pace
 }
 
@@ -92,6 +94,8 @@ func (g *gossip) leave() {
 
 // ping reports whether node id answers a direct ping.
 func (g *gossip) ping(id string) bool {
+	g.pinging.RLock()
+	defer g.pinging.RUnlock()
 	_, err := g.list.Ping(id, gossipAddr(unresolved))
 	return err == nil
 }

@@ -42,8 +42,12 @@ func (g *gossip) probeLoop(conf *memberlist.Config) {
 		case <-g.transport.ctx.Done():
 			return
 		}
-		// A late answer costs four packets for each indirect check. Only probes read this setting.
-		conf.IndirectChecks = max(indirect/slowdown, 1)
+		// A late answer costs four packets for each indirect check. During a ping, the change waits for
+		// the next probe.
+		if checks := max(indirect/slowdown, 1); checks != conf.IndirectChecks && g.pinging.TryLock() {
+			conf.IndirectChecks = checks
+			g.pinging.Unlock()
+		}
 		sendProbe(g.list)
 	}
 }
