@@ -41,10 +41,10 @@ type Config struct {
 	Admit   func(node string, b raftnet.Boot) bool
 	Refused func(peer string)
 	NoRoom  func(a raftnet.Arrival) bool
-	// Now, PortClosed and Attendance: see raftnet.Config.
-	Now        func() time.Duration
-	PortClosed func()
-	Attendance raftnet.Attendance
+	// Now, ProcessGone and Attendance: see raftnet.Config.
+	Now         func() time.Duration
+	ProcessGone func()
+	Attendance  raftnet.Attendance
 	// UntilPoll, if set, returns the time until the process next wakes for other work. While all
 	// replicas sleep, the host checks on them at those moments.
 	UntilPoll func() time.Duration
@@ -145,29 +145,29 @@ func Open(c Config) (h *Host, err error) {
 	nodes := registry.NewFactory()
 	nodes.Logger = c.Logger
 	h.net = raftnet.NewFactory(raftnet.Config{
-		Transport:  c.Transport,
-		Self:       c.Node,
-		Cluster:    c.Cluster,
-		Boot:       c.Boot,
-		Format:     c.Format,
-		Admit:      c.Admit,
-		Refused:    c.Refused,
-		Resolve:    c.Resolve,
-		Lacks:      h.lacks,
-		MayTell:    c.Log.MayTell,
-		Full:       h.full,
-		Has:        func(shard, replica, index uint64) bool { return c.Log.Committed(shard, replica) >= index },
-		NoRoom:     c.NoRoom,
-		Expect:     c.Log.Expect,
-		Learn:      nodes.Learn,
-		Bulk:       nodes.Bulk,
-		Tried:      nodes.Tried,
-		Closed:     c.Log.Release,
-		Now:        c.Now,
-		Announced:  h.sendHeartbeats,
-		PortClosed: c.PortClosed,
-		Attendance: c.Attendance,
-		Logger:     c.Logger,
+		Transport:   c.Transport,
+		Self:        c.Node,
+		Cluster:     c.Cluster,
+		Boot:        c.Boot,
+		Format:      c.Format,
+		Admit:       c.Admit,
+		Refused:     c.Refused,
+		Resolve:     c.Resolve,
+		Lacks:       h.lacks,
+		MayTell:     c.Log.MayTell,
+		Full:        h.full,
+		Has:         func(shard, replica, index uint64) bool { return c.Log.Committed(shard, replica) >= index },
+		NoRoom:      c.NoRoom,
+		Expect:      c.Log.Expect,
+		Learn:       nodes.Learn,
+		Bulk:        nodes.Bulk,
+		Tried:       nodes.Tried,
+		Closed:      c.Log.Release,
+		Now:         c.Now,
+		Announced:   h.sendHeartbeats,
+		ProcessGone: c.ProcessGone,
+		Attendance:  c.Attendance,
+		Logger:      c.Logger,
 	})
 	nc.Expert.LogDBFactory = meteredLog{c.Log, &h.net.Window}
 	nc.Expert.NodeRegistryFactory, nc.Expert.TransportFactory = nodes, h.net

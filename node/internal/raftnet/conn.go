@@ -189,7 +189,7 @@ func (c *conn) run() {
 		begun, announced := time.Now(), c.n.nextAnnouncement()
 		nc, addr, err := c.n.dial(c.ctx, transport.Raft, c.target)
 		if c.n.f.ports.dialled(c.target, err) {
-			c.n.f.c.PortClosed()
+			c.n.f.c.ProcessGone()
 		}
 		if err == nil {
 			l := &link{nc: nc, addr: addr, writeSem: make(chan struct{}, 1), openedAt: time.Now()}

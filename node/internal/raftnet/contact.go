@@ -13,9 +13,9 @@ import (
 
 // A Contact is the last message that a replica here received from a leader of its shard.
 type Contact struct {
-	Leader  uint64    // the sender's replica, or 0 if nothing has arrived since the start
-	At      time.Time // when the message arrived
-	Refused bool      // the sender's node has since refused a connection, and has sent nothing more
+	Leader uint64    // the sender's replica, or 0 if nothing has arrived since the start
+	At     time.Time // when the message arrived
+	Gone   bool      // the sender's node has since restarted, or has refused a connection and fallen silent
 }
 
 // Contact returns the shard's last contact with a leader. It serves to start elections, and proves
@@ -24,7 +24,7 @@ func (f *Factory) Contact(shard uint64) Contact {
 	f.contacts.mu.Lock()
 	c := *f.contacts.shardLocked(shard)
 	f.contacts.mu.Unlock()
-	return Contact{Leader: c.leader, At: c.heard.mono, Refused: f.ports.closed(c.node)}
+	return Contact{Leader: c.leader, At: c.heard.mono, Gone: f.ports.gone(c.node, c.heard.mono)}
 }
 
 // Votes returns the votes that the replica here received in term, followed by its own. It returns

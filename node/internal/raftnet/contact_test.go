@@ -100,9 +100,27 @@ func TestPorts_FalseAlarm(t *testing.T) {
 			{func() { time.Sleep(falseAlarmPause) }, false}, {refuse, true},
 			{dial(nil), false}, {hear(2), false}, {refuse, true},
 		} {
-			if step.do(); p.closed("n") != step.closed {
+			if step.do(); p.gone("n", time.Now()) != step.closed {
 				t.Errorf("step %d: got closed %v, want %v", i, !step.closed, step.closed)
 			}
+		}
+	})
+}
+
+// A restart ends the contacts with the earlier process for good, and none with the new process.
+func TestPorts_Restart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var p ports
+		first, second, before := Boot{Incarnation: 1}, Boot{Incarnation: 2}, time.Now()
+		p.heard("n", first)
+		time.Sleep(time.Millisecond)
+		got := [...]bool{p.met("n", first), p.met("n", second), p.met("n", second), p.met("n", first)}
+		if want := [...]bool{false, true, false, false}; got != want {
+			t.Errorf("got the restarts %v, want %v", got, want)
+		}
+		p.heard("n", second)
+		if earlier, current := p.gone("n", before), p.gone("n", time.Now()); !earlier || current {
+			t.Errorf("got gone %v for the earlier process and %v for the current one", earlier, current)
 		}
 	})
 }

@@ -17,7 +17,7 @@ import (
 )
 
 // Config configures a Factory. All fields are required except Boot, Lacks, Full, Expect, Has,
-// NoRoom, Bulk, Tried, MayTell, Admit, Refused, Learn, Closed, Now, Announced, PortClosed,
+// NoRoom, Bulk, Tried, MayTell, Admit, Refused, Learn, Closed, Now, Announced, ProcessGone,
 // Attendance and Logger.
 type Config struct {
 	Transport transport.Transport
@@ -77,8 +77,9 @@ type Config struct {
 	Now func() time.Duration
 	// Announced, if set, is called when a node has started its replicas; see Factory.Announce.
 	Announced func()
-	// PortClosed, if set, is called when a node begins to refuse connections. It must not block.
-	PortClosed func()
+	// ProcessGone, if set, is called when a node begins to refuse connections, or has restarted. It
+	// must not block.
+	ProcessGone func()
 	// Attendance, if set together with Now, handles roll calls. Otherwise a roll call closes its
 	// connection, as in the releases before format 3.
 	Attendance Attendance
@@ -141,10 +142,18 @@ func NewFactory(c Config) *Factory {
 	if c.Closed == nil {
 		c.Closed = func() {}
 	}
-	if c.PortClosed == nil {
-		c.PortClosed = func() {}
+	if c.ProcessGone == nil {
+		c.ProcessGone = func() {}
 	}
-	return &Factory{c: c, contacts: newContacts(c.Now)}
+	f := &Factory{c: c, contacts: newContacts(c.Now)}
+	f.c.Admit = func(node string, b Boot) bool {
+		admitted := c.Admit(node, b)
+		if admitted && f.ports.met(node, b) {
+			c.ProcessGone()
+		}
+		return admitted
+	}
+	return f
 }
 
 // Create is called by dragonboat while its NodeHost starts.

@@ -11,7 +11,7 @@ import (
 // alive. A firewall that comes and goes would otherwise cause an election each time.
 const falseAlarmPause = time.Minute
 
-// ports records which nodes refuse connections. The zero value is ready to use.
+// ports records which nodes refuse connections or have restarted. The zero value is ready to use.
 type ports struct {
 	mu    sync.Mutex // guards nodes and what it points to
 	nodes map[string]*port
@@ -23,6 +23,19 @@ type port struct {
 	refused     bool // the last dial that got an answer was refused
 	silent      bool // nothing has arrived since that refusal
 	ignoreUntil time.Time
+	replacedAt  time.Time // when this process was found to have replaced an earlier process
+}
+
+// met records that a process acts as the node, and reports whether the node has just restarted. A
+// quick restart opens the port again before any dial is refused.
+func (p *ports) met(node string, boot Boot) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if x := p.nodes[node]; x == nil || boot.Incarnation <= x.boot.Incarnation {
+		return false
+	}
+	p.nodes[node] = &port{boot: boot, replacedAt: time.Now()}
+	return true
 }
 
 // heard records that a process of the node has sent messages.
@@ -55,10 +68,11 @@ func (p *ports) dialled(node string, err error) bool {
 	return false
 }
 
-// closed reports whether the node refuses connections and has sent nothing since.
-func (p *ports) closed(node string) bool {
+// gone reports whether the node's process that was heard at the given time seems to have ended. Either
+// the node has restarted, or it refuses connections and has sent nothing since.
+func (p *ports) gone(node string, heard time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	x := p.nodes[node]
-	return x != nil && x.silent
+	return x != nil && (x.silent || heard.Before(x.replacedAt))
 }

@@ -50,7 +50,7 @@ func (w *leaderWatch) dismiss(rep *Replica) { w.handled = rep.raft.Contact(rep.l
 
 // lost reports whether the leader of the last contact seems to be gone.
 func (rep *Replica) lost(c raftnet.Contact) bool {
-	return c.Refused || time.Since(c.At) >= rep.rt.Config.ElectionTimeout
+	return c.Gone || time.Since(c.At) >= rep.rt.Config.ElectionTimeout
 }
 
 // replaceLeader campaigns if the voters agree that the leader is lost and this replica is the best

@@ -109,7 +109,7 @@ func (s *Set) OpenRaft(c raft.Config, log *raftlog.Log) (*raft.Host, error) {
 		c.Attendance = s
 	}
 	if !s.likeFirstRelease() {
-		c.Now, c.PortClosed = s.rt.Clock.Now, s.wakeReplicas
+		c.Now, c.ProcessGone = s.rt.Clock.Now, s.wakeReplicas
 	}
 	var err error
 	s.raft, err = raft.Open(c)

@@ -60,6 +60,28 @@ func TestFailover_Time(t *testing.T) {
 	}
 }
 
+// An owner that restarts at once refuses no connection. Its shard still fails over as after a crash.
+func TestFailover_QuickRestart(t *testing.T) {
+	for name, awake := range map[string]bool{"Asleep": false, "Awake": true} {
+		t.Run(name, func(t *testing.T) {
+			harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+				old := c.AwaitOwner(1)
+				if time.Sleep(4 * time.Second); awake {
+					harness.MustLock(t, c.Node(old).ShardAt(1), "l")
+				}
+				time.Sleep(10 * time.Millisecond)
+				began := time.Now()
+				c.Kill(old)
+				c.Restart(old)
+				c.AwaitOwner(1)
+				if took := time.Since(began); took > 900*time.Millisecond {
+					t.Errorf("got a new owner after %v, want 900ms at most", took)
+				}
+			})
+		})
+	}
+}
+
 // If a voter behaves like release 0.1.0, the election waits for dragonboat's timer, and the winner
 // then waits for a whole lease.
 func TestFailover_OldVoterMeansFullWait(t *testing.T) {
