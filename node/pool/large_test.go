@@ -51,3 +51,19 @@ func TestWaves(t *testing.T) {
 		})
 	}
 }
+
+// An overloaded worker may fall behind the shard's history. It must not speed up just then.
+func TestPool_RereadKeepsPace(t *testing.T) {
+	withFleet(t, 1, 0, func(t *testing.T, f *fleet) {
+		p := f.open(0, 2)
+		v := p.view.Load().clone()
+		v.pace = pace{stagger: stagger(time.Second), staggered: time.Now(), crowd: 200, crowdAt: time.Now()}
+		p.view.Store(v)
+		if err := p.reread(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if got := p.view.Load().pace; got != v.pace {
+			t.Errorf("got %+v, want %+v", got, v.pace)
+		}
+	})
+}

@@ -84,13 +84,13 @@ func (w *worker) awaitJoins(ctx context.Context, last *view) bool {
 			break
 		}
 		last = v
-		for left := min(time.Duration(v.Partitions)*joinWait, maxJoinWait); left > gather && w.view.Load().keepsWorkers(v); left -= gather {
-			if !syncx.Sleep(ctx, gather) {
-				return false
-			}
+		if wait := min(time.Duration(v.Partitions)*joinWait, maxJoinWait) - gather; wait > 0 {
+			waiting, cancel := context.WithTimeout(ctx, wait)
+			w.awaitViewThat(waiting, func(next *view) bool { return !next.keepsWorkers(v) })
+			cancel()
 		}
 	}
-	return true
+	return ctx.Err() == nil
 }
 
 // keepsWorkers reports whether all workers of an earlier view are unchanged.

@@ -19,21 +19,26 @@ import (
 // A view is the decoded content of a pool's records at one revision. A published view is immutable.
 type view struct {
 	definition
+	pace
 	revision node.Revision
 	workers  map[string]registration // by node UUID
 
 	table assign.Table // empty until there is a plan; shorter than Partitions early in a doubling
 	steps []uint64     // numbers of the stored steps, in order
+	// room is the size of the last full step minus the sizes of the later steps.
+	room int
+	// unreadable says why the table is out of date. The next full step repairs it.
+	unreadable error
+}
+
+// A pace limits how fast a worker requests locks. It is not stored, so each view inherits it.
+type pace struct {
 	// stagger is for the last step that moved many partitions, and staggered is when it arrived.
 	stagger   stagger
 	staggered time.Time
 	// crowd is the largest number of workers since crowdAt. In an overload, many are unregistered.
 	crowd   int
 	crowdAt time.Time
-	// room is the size of the last full step minus the sizes of the later steps.
-	room int
-	// unreadable says why the table is out of date. The next full step repairs it.
-	unreadable error
 }
 
 // readView reads a pool's records from the owner of their shard.
@@ -128,10 +133,12 @@ func (p *Pool) publish(v *view) {
 	if v.unreadable != nil {
 		p.log.Warn("cannot read the pool's plan", "err", v.unreadable)
 	}
+	last := p.view.Load()
+	v.pace = last.pace
 	if len(v.workers) >= v.crowd || time.Since(v.crowdAt) > crowdMemory {
-		v.crowd, v.crowdAt = max(len(v.workers), len(p.view.Load().workers)), time.Now()
+		v.crowd, v.crowdAt = max(len(v.workers), len(last.workers)), time.Now()
 	}
-	if last := p.view.Load(); !v.sharesTable(last) {
+	if !v.sharesTable(last) {
 		if s := newStagger(last.table, v.table, len(v.workers)); s > 0 {
 			v.stagger, v.staggered = s, time.Now()
 		}
@@ -143,9 +150,14 @@ func (p *Pool) publish(v *view) {
 
 // awaitView waits until this node has seen the given revision. It returns false if ctx ends first.
 func (p *Pool) awaitView(ctx context.Context, revision node.Revision) bool {
+	return p.awaitViewThat(ctx, func(v *view) bool { return v.revision >= revision })
+}
+
+// awaitViewThat waits until the view matches. It returns false if ctx ends first.
+func (p *Pool) awaitViewThat(ctx context.Context, matches func(*view) bool) bool {
 	for {
 		changed := p.viewChanged.next()
-		if p.view.Load().revision >= revision {
+		if matches(p.view.Load()) {
 			return true
 		}
 		if !await(ctx, changed) {
