@@ -64,7 +64,7 @@ func (r *run) deploy(ctx context.Context) error {
 	defer c.finish()
 	workers, began := up(r.workers), time.Now()
 	moves := -sum(workers, starts)
-	for batch := range min(deployBatches, r.o.workers) {
+	for batch := range deployBatches {
 		if err := each(workers, func(p *process) error { return p.tell(orderRestart + strconv.Itoa(batch)) }); err != nil {
 			return err
 		}

@@ -3,7 +3,7 @@
 // missed. docs/scaling.md explains the results.
 //
 //	go run ./bench/pool
-//	go run ./bench/pool -workers 200 -per-process 25 -diskless -partitions 20000 -run idle,crash,deploy
+//	GOMAXPROCS=1 go run ./bench/pool -workers 200 -per-process 25 -diskless -partitions 20000 -shards 16 -run idle,crash,deploy
 package main
 
 import (
