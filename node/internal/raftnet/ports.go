@@ -26,8 +26,8 @@ type port struct {
 	replacedAt  time.Time // when this process was found to have replaced an earlier process
 }
 
-// met records that a process acts as the node, and reports whether the node has just restarted. A
-// quick restart opens the port again before any dial is refused.
+// met reports whether an admitted process replaces the process that was last heard, and records such
+// a restart. A quick restart opens the port again before any dial is refused.
 func (p *ports) met(node string, boot Boot) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -42,8 +42,12 @@ func (p *ports) met(node string, boot Boot) bool {
 func (p *ports) heard(node string, boot Boot) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if x := p.nodes[node]; x != nil && x.boot == boot {
+	switch x := p.nodes[node]; {
+	case x == nil:
+	case x.boot == boot:
 		x.silent = false
+		return
+	case boot.Incarnation < x.boot.Incarnation: // A late message must not erase the restart.
 		return
 	}
 	if p.nodes == nil {
@@ -59,7 +63,7 @@ func (p *ports) dialled(node string, err error) bool {
 	switch x := p.nodes[node]; {
 	case x == nil:
 	case err == nil && x.refused:
-		// If a new process has answered, its first message lifts the pause.
+		// The pause applies to this process only. A new process gets a new port.
 		x.refused, x.silent, x.ignoreUntil = false, false, time.Now().Add(falseAlarmPause)
 	case errors.Is(err, syscall.ECONNREFUSED) && !x.silent:
 		x.refused, x.silent = true, !time.Now().Before(x.ignoreUntil)
