@@ -14,7 +14,8 @@ import (
 // crash kills a quarter of the workers at once, and starts them again, which is a large move.
 func (r *run) crash(ctx context.Context) error {
 	workers := up(r.workers)
-	victims, others := workers[:(len(workers)+3)/4], workers[(len(workers)+3)/4:]
+	// The phase "kill" restarts the oldest workers. Another restart would make them unfit for work.
+	others, victims := workers[:len(workers)*3/4], workers[len(workers)*3/4:]
 	stopped, began := sum(others, stops), time.Now()
 	if err := errors.Join(each(victims, func(p *process) error { p.kill(); return nil }), r.settle(ctx)); err != nil {
 		return err

@@ -189,7 +189,9 @@ func (r *run) kill(ctx context.Context) error {
 		if err := workers[0].tell(orderPlanner); err != nil {
 			return err
 		}
-		i := slices.IndexFunc(workers, func(p *process) bool { return (p.ID == workers[0].Planner) == (round%2 == 0) })
+		planner, first := workers[0].Planner, round%len(workers)
+		workers = slices.Concat(workers[first:], workers[:first]) // A worker that keeps restarting gets no work.
+		i := slices.IndexFunc(workers, func(p *process) bool { return (p.ID == planner) == (round%2 == 0) })
 		victim, began := workers[max(i, 0)], time.Now()
 		victim.kill()
 		if err := r.settle(ctx); err != nil {
