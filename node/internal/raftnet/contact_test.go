@@ -118,6 +118,7 @@ func TestPorts_Restart(t *testing.T) {
 		if want := [...]bool{false, true, false, false}; got != want {
 			t.Errorf("got the restarts %v, want %v", got, want)
 		}
+		p.heard("n", first) // a message that was admitted before the restart
 		p.heard("n", second)
 		if earlier, current := p.gone("n", before), p.gone("n", time.Now()); !earlier || current {
 			t.Errorf("got gone %v for the earlier process and %v for the current one", earlier, current)
