@@ -185,23 +185,35 @@ func (s *Set) anyRelay() string {
 // served it and which owner it named. relay returns the node that it tried last.
 //
 // A node with a replica knows the leader. Any other node has only a hint, which it may never use
-// for calls of its own, so it corrects the hint here and follows one redirection.
+// for calls of its own, so it searches here and follows one redirection. Only a success changes the
+// hint, because a sick peer abandons requests that the owner would have served.
 func (r *Router) relay(ctx context.Context, send func(node string) (served bool, hint string)) (node string) {
 	for range 2 {
-		if node = r.Likely(); node == r.rt.ID.Node {
+		node = r.Likely()
+		guess := r.relayGuess.Load()
+		if guess != nil && *guess != r.rt.ID.Node && r.Local.Replica() == nil {
+			node = *guess
+		}
+		if node == r.rt.ID.Node {
 			break
 		}
 		served, hint := send(node)
-		if served || r.Local.Replica() != nil {
+		if r.Local.Replica() != nil {
 			break
 		}
+		if served {
+			if guess != nil && r.relayGuess.CompareAndSwap(guess, nil) {
+				r.Local.SetHint(node)
+			}
+			break
+		}
+		next := hint
 		if hint == "" || hint == node {
 			present := r.Local.Present()
 			i := slices.IndexFunc(present, func(x *wire.Replica) bool { return x.GetNode() == node })
-			r.Local.SetHint(present[(i+1)%len(present)].GetNode())
-		} else {
-			r.Local.SetHint(hint)
+			next = present[(i+1)%len(present)].GetNode()
 		}
+		r.relayGuess.Store(&next)
 		// Without an answer, the request may have been executed, and the peer must learn that.
 		if hint == "" || ctx.Err() != nil {
 			break

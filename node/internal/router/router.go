@@ -25,6 +25,7 @@ type Router struct {
 	set   *Set
 	relayState
 	fallbackRoute
+	relayGuess   atomic.Pointer[string] // where to relay a peer's request after the likely owner failed to serve one
 	batcher      requestBatcher
 	retries      retry.Queue[requestKind]
 	releasing    atomic.Int64  // calls in progress that release something
@@ -192,6 +193,7 @@ func (r *Router) probe() {
 func (r *Router) Served(node string, relay bool, owner string) {
 	if !relay {
 		r.misses.Store(0)
+		r.relayGuess.Store(nil)
 		r.Local.SetHint(node)
 		return
 	}

@@ -141,6 +141,31 @@ func TestRouter_Handle_Relay(t *testing.T) {
 	}
 }
 
+// A relayed request that fails does not lead the relay's own calls away from the owner. The next
+// relayed request tries another node, unless the owner has served a call since.
+func TestRouter_Relay_KeepsOwnTarget(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		self, id := stub.Start(t, 1)[0], stub.ID
+		abandoned, cancel := context.WithCancel(t.Context())
+		cancel()
+		for name, hint := range map[string]string{"NoAnswer": "", "NotServingYet": id(1), "Redirected": id(2)} {
+			r := routerOf(self, 1, 2, 3)
+			relay := func(served bool) string {
+				return r.relay(abandoned, func(string) (bool, string) { return served, hint })
+			}
+			relay(false)
+			if got := r.Likely(); got != id(1) {
+				t.Errorf("%s: own calls go to %s, want node 1", name, got)
+			}
+			r.Served(id(1), false, "")
+			got := [...]string{relay(false), relay(true), r.Likely()}
+			if want := [...]string{id(1), id(2), id(2)}; got != want {
+				t.Errorf("%s: got the targets %v, want %v", name, got, want)
+			}
+		}
+	})
+}
+
 // A node without a replica relays calls only while no replica answers.
 func TestRouter_SearchRoute(t *testing.T) {
 	done := outcome(wire.Outcome_DONE)
