@@ -95,7 +95,7 @@ type lane struct {
 	// trying and inspecting have an element for each request and each read of a lock in progress.
 	// Thousands at once would delay the lease of the shard's owner.
 	trying, inspecting chan struct{}
-	floor              *floorReader
+	floor              *sharedRead[int]
 
 	turn chan struct{} // has an element while the fields below are in use
 	size int           // the floor is at least this
@@ -107,7 +107,7 @@ type lane struct {
 func newLane() lane {
 	return lane{
 		trying: make(chan struct{}, maxTrying), inspecting: make(chan struct{}, 1),
-		floor: newFloorReader(), turn: make(chan struct{}, 1),
+		floor: newSharedRead[int](), turn: make(chan struct{}, 1),
 	}
 }
 
@@ -232,10 +232,19 @@ func (s *slot) askToLeave(ctx context.Context, id partitionID) {
 		if err != nil || len(info.Holders) == 0 {
 			continue
 		}
-		if h := info.Holders[0]; h.Token != asked && h.Member.ID != s.n.ID() && s.shard.RequestRevoke(ctx, info.Name) == nil {
+		h := info.Holders[0]
+		if h.Token != asked && h.Member.ID != s.n.ID() && s.stillAssigned(ctx) && s.shard.RequestRevoke(ctx, info.Name) == nil {
 			asked = h.Token
 		}
 	}
+}
+
+// stillAssigned reports whether the stored plan gives the partition to this worker. On a lossy
+// network, the view of a registered worker can be far behind that plan.
+func (s *slot) stillAssigned(ctx context.Context) bool {
+	newest, err := s.newestStep.get(ctx, func() (uint64, error) { return s.readNewestStep(ctx) })
+	v := s.view.Load()
+	return err == nil && v.lastStep() >= newest && !s.reassigned(v)
 }
 
 // inspect returns the state of a lock in the slot's shard. It is zero if the lock is free.

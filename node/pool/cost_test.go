@@ -47,9 +47,9 @@ func TestOwn_JoinsShareOnePlan(t *testing.T) {
 }
 
 // Slots that ask during a read do not use its result, and share the next read.
-func TestFloorReader(t *testing.T) {
+func TestSharedRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, reads := newFloorReader(), 0
+		r, reads := newSharedRead[int](), 0
 		var slots sync.WaitGroup
 		for _, want := range []int{1, 2, 2, 2} {
 			slots.Go(func() {

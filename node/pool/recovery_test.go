@@ -68,3 +68,21 @@ func TestPool_Own_FloorAboveDefinition(t *testing.T) {
 		f.wantIdle()
 	})
 }
+
+// A registered worker whose watch lags still wants its former partitions. It must not take them from
+// their holders.
+func TestPool_Own_StalePlanRevokesNothing(t *testing.T) {
+	withFleet(t, 1, 1, func(t *testing.T, f *fleet) {
+		lagging := f.work(0, 4, nil, nil)
+		f.awaitCounts(4, 4)
+		stale := lagging.view.Load().clone()
+		f.work(1, 4, nil, nil)
+		f.awaitCounts(4, 2, 2)
+		f.takeStarts()
+		lagging.publish(stale)
+		time.Sleep(5 * revokeAfter)
+		if starts := f.takeStarts(); starts != 0 {
+			t.Errorf("partitions changed hands %d times, want 0", starts)
+		}
+	})
+}

@@ -63,6 +63,24 @@ func readView(ctx context.Context, n *node.Node, name string) (*view, error) {
 	return v, nil
 }
 
+// readNewestStep reads the number of the plan's last step from the owner of its shard.
+func (p *Pool) readNewestStep(ctx context.Context) (uint64, error) {
+	newest := p.view.Load().lastStep()
+	listing, err := p.home.List(ctx, p.keys.key(stepPrefix), &node.ListOptions{From: p.keys.step(newest + 1), KeysOnly: true})
+	if err != nil {
+		return 0, err
+	}
+	for record, err := range listing.All() {
+		if err != nil {
+			return 0, err
+		}
+		if number, ok := stepNumber(record.Key[len(p.keys):]); ok {
+			newest = max(newest, number)
+		}
+	}
+	return newest, nil
+}
+
 // follow keeps the pool's view up to date until ctx ends or the node stops, and returns the reason.
 func (p *Pool) follow(ctx context.Context) error {
 	for {

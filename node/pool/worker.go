@@ -21,11 +21,12 @@ type worker struct {
 	opts        atomic.Pointer[OwnOptions]
 	optsChanged signal
 
-	member  membership
-	lanes   []lane  // by shard
-	running limiter // applies OwnOptions.Max to the held partitions
-	waves   waves
-	loads   loadTable
+	member     membership
+	lanes      []lane  // by shard
+	running    limiter // applies OwnOptions.Max to the held partitions
+	waves      waves
+	loads      loadTable
+	newestStep *sharedRead[uint64]
 	// tiersChanged fires only while this worker leads the planner.
 	tiersChanged signal
 
@@ -42,7 +43,7 @@ type worker struct {
 func newWorker(p *Pool) *worker {
 	w := &worker{
 		Pool: p, lanes: make([]lane, p.shards+1), shuttingDown: make(chan struct{}), finished: make(chan struct{}),
-		tasks: map[*task]struct{}{}, last: map[partitionID]*slot{},
+		tasks: map[*task]struct{}{}, last: map[partitionID]*slot{}, newestStep: newSharedRead[uint64](),
 	}
 	w.wanted, w.dismiss = context.WithCancel(context.WithoutCancel(p.life))
 	w.opts.Store(new(OwnOptions{}.withDefaults()))

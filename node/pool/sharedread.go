@@ -5,19 +5,21 @@ import (
 	"sync/atomic"
 )
 
-// A floorReader lets the slots of one shard share reads of the floor. A slot accepts only a read that
-// began after it asked, and so after it got its lock.
-type floorReader struct {
+// A sharedRead lets slots share reads of one value. A slot accepts only a read that began after the
+// slot asked. For the floor, that is after the slot got its lock.
+type sharedRead[T int | uint64] struct {
 	begun atomic.Uint64 // number of reads that have begun
 
 	turn   chan struct{} // has an element during a read, and while the fields below are in use
 	number uint64        // of the last read that succeeded
-	floor  int
+	value  T
 }
 
-func newFloorReader() *floorReader { return &floorReader{turn: make(chan struct{}, 1)} }
+func newSharedRead[T int | uint64]() *sharedRead[T] {
+	return &sharedRead[T]{turn: make(chan struct{}, 1)}
+}
 
-func (r *floorReader) get(ctx context.Context, read func() (int, error)) (int, error) {
+func (r *sharedRead[T]) get(ctx context.Context, read func() (T, error)) (T, error) {
 	tooOld := r.begun.Load()
 	select {
 	case r.turn <- struct{}{}:
@@ -27,11 +29,11 @@ func (r *floorReader) get(ctx context.Context, read func() (int, error)) (int, e
 	}
 	if r.number <= tooOld {
 		number := r.begun.Add(1)
-		floor, err := read()
+		value, err := read()
 		if err != nil {
 			return 0, err
 		}
-		r.number, r.floor = number, floor
+		r.number, r.value = number, value
 	}
-	return r.floor, nil
+	return r.value, nil
 }
