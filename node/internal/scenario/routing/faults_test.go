@@ -226,6 +226,11 @@ func TestSingleNode_WritesAreDurable(t *testing.T) {
 			if err != nil || string(r.Value) != value {
 				t.Fatalf("crash %d: get %q: got %q, %v, want %q", k, key, r.Value, err, value)
 			}
+			// Each power loss undoes the deletion of obsolete files, so they pile up until a clean stop.
+			if k%50 == 49 {
+				c.Close(0)
+				c.Restart(0)
+			}
 		}
 	})
 }
