@@ -122,6 +122,26 @@ func TestChoosePeers(t *testing.T) {
 	}
 }
 
+// In a large cluster, the workers of a sick machine do not hide each other's fault. A widespread fault
+// is still compared.
+func TestChoosePeers_SkipsFewUnfit(t *testing.T) {
+	for _, c := range []struct {
+		members, unfit int
+		want           string
+	}{{60, 9, "10"}, {60, 20, "1"}, {12, 1, "1"}} {
+		members := make([]membership.Member, c.members)
+		for i := range members {
+			members[i].ID, members[i].State, members[i].NoReplicas = fmt.Sprint(i), membership.Alive, true
+			if i > 0 && i <= c.unfit {
+				members[i].Unfit = uint8(Pauses)
+			}
+		}
+		if got := choosePeers(members, "0", nil)[0].ID; got != c.want {
+			t.Errorf("%d of %d members are unfit: got peer %s first, want %s", c.unfit, c.members, got, c.want)
+		}
+	}
+}
+
 // Evidence that comes from a peer's own trouble does not make this node unfit.
 func TestJudge_TroubledPeers(t *testing.T) {
 	now, l := time.Unix(1000, 0), limitsFor(sec)

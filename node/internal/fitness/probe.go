@@ -15,8 +15,10 @@ import (
 // Topic is the topic of node.Node.Ask under which nodes probe each other.
 const Topic = "oarlock/fitness"
 
-// maxPeers is how many peers a node compares itself with.
-const maxPeers = 4
+const (
+	maxPeers  = 4  // how many peers a node compares itself with
+	manyPeers = 20 // from this number on, a few peers are only a sample; see choosePeers
+)
 
 // A probe asks a peer for its vitals. The round trip measures the link.
 type probe struct {
@@ -96,12 +98,19 @@ func (m *Monitor) peersLocked(now time.Time) (peers []membership.Member) {
 // choosePeers returns up to maxPeers members of the node's cluster. It prefers those that seem to be
 // up, then those with the node's role, then those in its zone, and then those that follow it in the
 // list, which spreads the probes of many nodes.
+//
+// Several workers may share a sick machine, and would hide each other's fault. A node without replicas
+// therefore passes over unfit peers while those are few. Many unfit peers suggest an overload.
 func choosePeers(members []membership.Member, self string, answers func(id string) bool) []membership.Member {
 	i := slices.IndexFunc(members, func(p membership.Member) bool { return p.ID == self })
 	own := members[i]
 	peers := slices.DeleteFunc(slices.Concat(members[i+1:], members[:i]), func(p membership.Member) bool {
 		return p.Cluster != own.Cluster || p.State == membership.Left
 	})
+	fit := slices.DeleteFunc(slices.Clone(peers), func(p membership.Member) bool { return Of(p) != Fit })
+	if own.NoReplicas && len(peers) >= manyPeers && len(peers)-len(fit) < len(peers)/4 {
+		peers = fit
+	}
 	rank := func(p membership.Member) int {
 		switch {
 		case p.State == membership.Failed && !answers(p.ID):
