@@ -85,5 +85,9 @@ func TestEntitySums(t *testing.T) {
 		if got := violations(history.Events{first, second})["entity sums"]; (len(got) == 0) != (name == "Correct") {
 			t.Errorf("%s: got the violations %v", name, got)
 		}
+		badClock := call(history.BadClock, 0, 9, history.Event{})
+		if got := violations(history.Events{first, second, badClock})["entity sums"]; (len(got) == 0) != (name == "Correct" || name == "StaleRead") {
+			t.Errorf("%s under a wrong clock: got the violations %v", name, got)
+		}
 	}
 }

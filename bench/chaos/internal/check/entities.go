@@ -19,7 +19,7 @@ func entitySums(h history.Events, r *Result) {
 			}
 		}
 		ledgers.checkNoExcess(calls, r)
-		ledgers.checkNoLoss(answered, r)
+		ledgers.checkNoLoss(answered, h.Of(history.BadClock), r)
 		ledgers.checkWriters(answered, r)
 	}
 }
@@ -42,7 +42,7 @@ func (ls ledgers) checkNoExcess(calls history.Events, r *Result) {
 }
 
 // checkNoLoss requires each call to see what earlier calls saw, and each add to reach a new sum.
-func (ls ledgers) checkNoLoss(answered history.Events, r *Result) {
+func (ls ledgers) checkNoLoss(answered, badClocks history.Events, r *Result) {
 	var seen history.Ledger
 	ended, reached := sortedBy(answered, end), map[int]bool{}
 	for _, e := range sortedBy(answered, start) {
@@ -50,6 +50,9 @@ func (ls ledgers) checkNoLoss(answered history.Events, r *Result) {
 			seen.Adds, seen.Rung = max(seen.Adds, ls[ended[0]].Adds), max(seen.Rung, ls[ended[0]].Rung)
 		}
 		l, isAdd := ls[e], e.Kind == history.EntityAdd
+		if !isAdd && during(badClocks, e.Start, e.End) {
+			continue // An owner with a wrong clock may serve stale reads.
+		}
 		if l.Adds < seen.Adds || l.Rung < seen.Rung || isAdd && (l.Adds == seen.Adds || reached[l.Adds]) {
 			r.failf(e.Start, "%v has lost a change that another call saw", e)
 		}
