@@ -65,6 +65,13 @@ func (m *Machine) Revision() Revision { return Revision(m.revision.Load()) }
 // never waits for an Apply.
 func (m *Machine) Complete() Revision { return Revision(m.complete.Load()) }
 
+// LastToken returns the highest token that the shard has issued, of any kind.
+func (m *Machine) LastToken() Token {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.state.counters.tokens
+}
+
 // Session returns the living session with that id.
 func (m *Machine) Session(id Token) (Session, bool) {
 	m.mu.RLock()

@@ -178,6 +178,10 @@ func (w *noticeListener) run() {
 			// A request without a cursor returns what is held.
 			ask = &wire.Listen{Node: q.Node, Only: w.operationsOf(before)}
 		}
+		ask.Newest = 0
+		for t := range before {
+			ask.Newest = max(ask.Newest, uint64(t))
+		}
 		answer, _, err := w.router.Ask(ctx, "listen for notices", &wire.OwnerRequest{Ask: &wire.OwnerRequest_Listen{Listen: ask}})
 		w.endPoll()
 		cancel()

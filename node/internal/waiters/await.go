@@ -15,7 +15,8 @@ import (
 )
 
 // Await long-polls for the final result of a queued operation, and returns the result as it stands
-// when the wait ends. It returns nil if the ownership or ctx ends.
+// when the wait ends. It returns nil if the ownership or ctx ends, or if a later owner queued the
+// operation.
 func (tab *Table) Await(ctx context.Context, q *wire.Await) *fsmpb.Result {
 	session, seq := fsm.Token(q.GetSession()), q.GetSeq()
 	woken, leave := tab.waiters.join(waitKey{session, seq})
@@ -36,7 +37,10 @@ func (tab *Table) Await(ctx context.Context, q *wire.Await) *fsmpb.Result {
 	}
 	if !ok {
 		res = &fsmpb.Result{Status: fsmpb.Result_CANCELLED}
-		if _, exists := tab.machine().Session(session); !exists {
+		switch s, exists := tab.machine().Session(session); {
+		case exists && seq > s.Low, session > tab.machine().LastToken():
+			return nil // The operation was never applied here.
+		case !exists:
 			res.Status = fsmpb.Result_NO_SESSION
 		}
 	}

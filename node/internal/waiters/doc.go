@@ -4,4 +4,7 @@
 // The table decides nothing. A wake-up only means that the state machine should be read again, so a
 // new owner starts with an empty table and loses nothing. The table also remembers which grants
 // their holders acknowledged, because a lock-delay must not follow a grant that was never used.
+//
+// A deposed owner whose clock has stood still may still be asked. The table does not answer for claims
+// that are newer than its state. If it reported them as gone, their node would never release them.
 package waiters

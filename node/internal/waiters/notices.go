@@ -62,8 +62,11 @@ func (w *noticeLog) since(cursor uint64, node string) (found []*wire.Notice, nex
 }
 
 // Listen serves a long poll for notices. It returns when there is a notice for the node or when the
-// poll times out. It returns nil if ctx ends first.
+// poll times out. It returns nil if ctx ends first, or if a later owner made one of the grants.
 func (tab *Table) Listen(ctx context.Context, q *wire.Listen) *wire.Notices {
+	if fsm.Token(q.GetNewest()) > tab.machine().LastToken() {
+		return nil
+	}
 	reply := &wire.Notices{Epoch: uint64(tab.token)}
 	t := time.NewTimer(base.LongPoll)
 	defer t.Stop()

@@ -1902,7 +1902,8 @@ type Listen struct {
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`    // whose sessions
 	Epoch         uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"` // token of the ownership that the cursor belongs to; 0: none
 	Cursor        uint64                 `protobuf:"varint,3,opt,name=cursor,proto3" json:"cursor,omitempty"`
-	Only          []*Await               `protobuf:"bytes,4,rep,name=only,proto3" json:"only,omitempty"` // if set, a resync may leave out the grants of other operations; 0.1.0 does not
+	Only          []*Await               `protobuf:"bytes,4,rep,name=only,proto3" json:"only,omitempty"`      // if set, a resync may leave out the grants of other operations; 0.1.0 does not
+	Newest        uint64                 `protobuf:"varint,5,opt,name=newest,proto3" json:"newest,omitempty"` // the highest token of the grants that the caller asks about
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1963,6 +1964,13 @@ func (x *Listen) GetOnly() []*Await {
 		return x.Only
 	}
 	return nil
+}
+
+func (x *Listen) GetNewest() uint64 {
+	if x != nil {
+		return x.Newest
+	}
+	return 0
 }
 
 type Notice struct {
@@ -3648,12 +3656,13 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\x06Leader\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x04R\x05token\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x14\n" +
-	"\x05value\x18\x03 \x01(\fR\x05value\"v\n" +
+	"\x05value\x18\x03 \x01(\fR\x05value\"\x8e\x01\n" +
 	"\x06Listen\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x16\n" +
 	"\x06cursor\x18\x03 \x01(\x04R\x06cursor\x12*\n" +
-	"\x04only\x18\x04 \x03(\v2\x16.oarlock.wire.v1.AwaitR\x04only\"4\n" +
+	"\x04only\x18\x04 \x03(\v2\x16.oarlock.wire.v1.AwaitR\x04only\x12\x16\n" +
+	"\x06newest\x18\x05 \x01(\x04R\x06newest\"4\n" +
 	"\x06Notice\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x04R\x05token\x12\x14\n" +
 	"\x05ended\x18\x02 \x01(\bR\x05ended\"\xae\x01\n" +
