@@ -47,12 +47,17 @@ func (d delays) after(t time.Time) delays {
 	return d
 }
 
-// total returns the sum of the delays, each of which counts for at most maxWeight stalls. It leaves
-// ordinary latency out, which would add up to more than a few stalls.
-func (d delays) total(l limits) (sum time.Duration) {
+// total returns the sum of the delays, each of which counts for at most maxWeight stalls.
+func (d delays) total(l limits) time.Duration { return d.sum(l, maxWeight*l.stall) }
+
+// waited returns the sum of the delays at their full length.
+func (d delays) waited(l limits) time.Duration { return d.sum(l, window) }
+
+// sum leaves ordinary latency out, which would add up to more than a few stalls.
+func (d delays) sum(l limits, longest time.Duration) (sum time.Duration) {
 	for _, x := range d {
 		if x.took >= l.slow/margin {
-			sum += min(x.took, maxWeight*l.stall)
+			sum += min(x.took, longest)
 		}
 	}
 	return sum

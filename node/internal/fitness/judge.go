@@ -101,10 +101,13 @@ func (j *judge) restarts(now time.Time) bool {
 
 // symptom returns when the node last had a symptom within the given period, or the zero time.
 func (j *judge) symptom(r Reason, now time.Time, period time.Duration) time.Time {
-	if r != FullDisk {
+	switch {
+	case r == Network:
+		// Heavy loss causes a few long outages. With capped delays, such a link would pass for the best.
+		return j.bestLink(now, period, delays.waited).lastSymptom(j.limits)
+	case r != FullDisk:
 		return j.delaysOf(r, now, period).lastSymptom(j.limits)
-	}
-	if j.fullSince.IsZero() || now.Sub(j.fullSince) < fullFor {
+	case j.fullSince.IsZero() || now.Sub(j.fullSince) < fullFor:
 		return time.Time{}
 	}
 	return now
@@ -112,7 +115,7 @@ func (j *judge) symptom(r Reason, now time.Time, period time.Duration) time.Time
 
 // delaysOf returns the delays of one kind within the given period. The network is as good as its
 // best link, so that a sick peer does not count against this node.
-func (j *judge) delaysOf(r Reason, now time.Time, period time.Duration) (d delays) {
+func (j *judge) delaysOf(r Reason, now time.Time, period time.Duration) delays {
 	from := now.Add(-period)
 	switch r {
 	case Pauses:
@@ -122,8 +125,13 @@ func (j *judge) delaysOf(r Reason, now time.Time, period time.Duration) (d delay
 	case Leases:
 		return j.leases.after(from)
 	}
+	return j.bestLink(now, period, delays.total)
+}
+
+// bestLink returns the round trips within the given period of the link with the lowest cost.
+func (j *judge) bestLink(now time.Time, period time.Duration, cost func(delays, limits) time.Duration) (d delays) {
 	for i, l := range j.answering(now) {
-		if trips := l.roundTrips.after(from); i == 0 || trips.total(j.limits) < d.total(j.limits) {
+		if trips := l.roundTrips.after(now.Add(-period)); i == 0 || cost(trips, j.limits) < cost(d, j.limits) {
 			d = trips
 		}
 	}
@@ -181,7 +189,7 @@ func (j *judge) compare(r Reason, l *link, now time.Time) (better, ok bool) {
 	case Leases: // A lease also expires if the peers are slow.
 		theirs = max(v.Pauses, v.Network, v.Disk, v.Leases)
 	}
-	return !own.lastSymptom(j.limits).IsZero() && own.total(j.limits) >= (margin+j.extraMargin)*theirs, true
+	return !j.symptom(r, now, v.Period).IsZero() && own.total(j.limits) >= (margin+j.extraMargin)*theirs, true
 }
 
 // answering returns the links whose peers have answered recently.

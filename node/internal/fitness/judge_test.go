@@ -146,7 +146,8 @@ func TestChoosePeers_SkipsFewUnfit(t *testing.T) {
 func TestJudge_TroubledPeers(t *testing.T) {
 	now, l := time.Unix(1000, 0), limitsFor(sec)
 	stalls := delays{{now.Add(-time.Minute), 5 * sec}, {now, 20 * sec}}
-	well := &vitals{Period: window}
+	outage := delays{{now, 30 * sec}}
+	well, sawOutage := &vitals{Period: window}, &vitals{Period: window, Network: outage.total(l)}
 	cutOff := (&judge{limits: l, links: map[string]*link{"": {chosen: now, waiting: now.Add(-20 * sec)}}}).report(now, window)
 	for name, c := range map[string]struct {
 		own  judge
@@ -157,6 +158,8 @@ func TestJudge_TroubledPeers(t *testing.T) {
 		"RelievedPeer":     {judge{pauses: stalls}, link{vitals: well, unfit: Pauses}, link{vitals: well}, Fit},
 		"OneWitness":       {judge{}, link{vitals: &vitals{AskerRestarts: true}}, link{vitals: well}, Fit},
 		"FirstToReconnect": {judge{}, link{vitals: &cutOff, roundTrips: stalls}, link{vitals: &cutOff, roundTrips: stalls}, Fit},
+		"LossyLinks":       {judge{}, link{vitals: well, roundTrips: stalls}, link{vitals: well, roundTrips: outage}, Network},
+		"BadLinkAndOutage": {judge{}, link{vitals: sawOutage, roundTrips: stalls}, link{vitals: well, roundTrips: outage}, Fit},
 		"EarlierRelease":   {judge{leases: stalls}, link{}, link{}, Leases},
 	} {
 		c.a.answered, c.b.answered = now, now
