@@ -16,7 +16,7 @@ test: ## everything but the long runs, about 5 minutes
 	$(GO) test ./...
 	$(GO) -C node/fence/sqltest test ./...
 
-race: ## the library under the race detector, about 15 minutes
+race: ## the library under the race detector, about 20 minutes
 	.ci/race all
 	$(GO) -C node/fence/sqltest test -race ./...
 
@@ -54,10 +54,10 @@ chaos-lasting: $(LASTING:%=chaos-lasting-%) ## each lasting fault of one node, 4
 chaos-lasting-%:
 	$(GO) run ./bench/chaos -lasting $* -nodes 3 -shards 16 -load 0.2 -snapshot-entries 0 -time 100s
 
-mutants: ## breaks one safety rule at a time and expects the fault lab to notice, about 10 minutes
+mutants: ## breaks one safety rule at a time and expects the fault lab to notice, about 15 minutes
 	$(GO) run ./bench/chaos/mutants
 
-nightly: race mutants ## hours: long randomized runs and many kills
+nightly: race mutants ## long randomized runs and many kills, about 7 hours on two cores
 	OARLOCK_NIGHTLY=1 OARLOCK_MIXED=1 OARLOCK_KILLS=$(KILLS) $(GO) test -count=1 -timeout 6h ./...
 	.ci/released/run all
 	OARLOCK_NIGHTLY=1 $(GO) -C node/admin/browsertest test -count=1 -timeout 30m ./...
