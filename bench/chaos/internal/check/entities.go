@@ -9,6 +9,7 @@ import (
 // entitySums checks that no call or alarm of an entity was lost or applied twice, and that no holder
 // changed an entity after its successor had seen it.
 func entitySums(h history.Events, r *Result) {
+	badClocks := h.Of(history.BadClock)
 	for _, calls := range h.Of(history.EntityAdd, history.EntityRead).ByName() {
 		answered, ledgers := succeeded(calls), ledgers{}
 		r.Checked += len(answered)
@@ -19,7 +20,7 @@ func entitySums(h history.Events, r *Result) {
 			}
 		}
 		ledgers.checkNoExcess(calls, r)
-		ledgers.checkNoLoss(answered, h.Of(history.BadClock), r)
+		ledgers.checkNoLoss(answered, badClocks, r)
 		ledgers.checkWriters(answered, r)
 	}
 }
