@@ -50,7 +50,7 @@ func (d delays) after(t time.Time) delays {
 // total returns the sum of the delays, each of which counts for at most maxWeight stalls.
 func (d delays) total(l limits) time.Duration { return d.sum(l, maxWeight*l.stall) }
 
-// waited returns the sum of the delays at their full length.
+// waited returns the sum of the delays, each of which counts for at most the window.
 func (d delays) waited(l limits) time.Duration { return d.sum(l, window) }
 
 // sum leaves ordinary latency out, which would add up to more than a few stalls.

@@ -5,6 +5,7 @@
 // new owner starts with an empty table and loses nothing. The table also remembers which grants
 // their holders acknowledged, because a lock-delay must not follow a grant that was never used.
 //
-// A deposed owner whose clock has stood still may still be asked. The table does not answer for claims
-// that are newer than its state. If it reported them as gone, their node would never release them.
+// A deposed owner whose clock has stood still may still be asked. The table does not answer for holders
+// and waiters that are newer than its state. If it reported them as gone, their node would never release
+// them.
 package waiters
