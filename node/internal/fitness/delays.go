@@ -24,6 +24,15 @@ func limitsFor(electionTimeout time.Duration) limits {
 	return limits{slow: t / 5, stall: t * 3 / 4}
 }
 
+// expiry returns the delay that an expired lease counts as.
+func (l limits) expiry() time.Duration { return maxWeight * l.stall }
+
+// asExpiries converts a sum of delays to a sum of expiries, if each delay of the given length costs
+// a lease.
+func (l limits) asExpiries(sum, length time.Duration) time.Duration {
+	return time.Duration(float64(sum) / float64(length) * float64(l.expiry()))
+}
+
 // A delay is a period in which the node waited for something.
 type delay struct {
 	end  time.Time

@@ -186,8 +186,10 @@ func (j *judge) compare(r Reason, l *link, now time.Time) (better, ok bool) {
 			return false, false // An idle disk shows nothing.
 		}
 		theirs = v.Disk
-	case Leases: // A lease also expires if the peers are slow.
-		theirs = max(v.Pauses, v.Network, v.Disk, v.Leases)
+	case Leases:
+		// A lease also expires if the peers are slow, so their delays count as the expiries that they
+		// could cause. A slow sync is enough, because a confirmation can wait for several syncs in a row.
+		theirs = max(v.Leases, j.limits.asExpiries(max(v.Pauses, v.Network), j.limits.stall), j.limits.asExpiries(v.Disk, j.limits.slow))
 	}
 	return !j.symptom(r, now, v.Period).IsZero() && own.total(j.limits) >= (margin+j.extraMargin)*theirs, true
 }

@@ -169,3 +169,37 @@ func TestJudge_TroubledPeers(t *testing.T) {
 		}
 	}
 }
+
+// A delay that all nodes share may cost only one node its leases, because that node owns the shards
+// or is slightly slower. The node stays fit however often its leases expire.
+func TestJudge_LeasesBesideDelayedPeers(t *testing.T) {
+	now, l := time.Unix(1000, 0), limitsFor(sec)
+	series := func(interval, took time.Duration) (d delays) {
+		for ago := time.Minute; ago >= 0; ago -= interval {
+			d.add(now.Add(-ago), took)
+		}
+		return d
+	}
+	for _, interval := range []time.Duration{sec, 3 * sec, 20 * sec} {
+		expiries := series(interval, l.expiry())
+		for name, c := range map[string]struct {
+			peer judge
+			want Reason
+		}{
+			"SlowDisks":   {judge{disk: series(interval, 70*ms)}, Fit},
+			"ShortPauses": {judge{pauses: series(interval, 400*ms)}, Fit},
+			"SlowLinks":   {judge{links: map[string]*link{"": {answered: now, roundTrips: series(interval, 400*ms)}}}, Fit},
+			"Expiries":    {judge{leases: expiries}, Fit},
+			"FastDisks":   {judge{disk: series(sec, 30*ms)}, Leases},
+			"RareDelays":  {judge{disk: series(time.Minute, 100*ms), pauses: series(time.Minute, 400*ms)}, Leases},
+		} {
+			c.peer.limits = l
+			v := c.peer.report(now, window)
+			peer := &link{answered: now, vitals: &v}
+			own := judge{limits: l, leases: expiries, links: map[string]*link{"a": peer, "b": peer}}
+			if got := own.decide(now); got != c.want {
+				t.Errorf("%s, with an expiry every %v: got reason %d, want %d", name, interval, got, c.want)
+			}
+		}
+	}
+}

@@ -133,7 +133,7 @@ func (m *Monitor) endRound(now time.Time, paused time.Duration) bool {
 	}
 	if expired := m.rt.Stats.LeasesExpired.Load(); expired != m.expired {
 		m.expired = expired
-		record(&j.leases, maxWeight*j.limits.stall)
+		record(&j.leases, j.limits.expiry())
 	}
 	if !m.rt.Config.NoReplicas { // Otherwise no work depends on the disk.
 		if took := m.store.Syncs.Take(); took > 0 {

@@ -108,6 +108,8 @@ func TestSharedFault(t *testing.T) {
 		"SlowLinks": func(s *service, i int) { s.Delay(i, (i+1)%3, 90*ms+time.Duration(i)*30*ms, 0) },
 		"SlowDisks": func(s *service, i int) { s.Disk(i).Slow(150*ms + time.Duration(i)*40*ms) },
 		"FullDisks": func(s *service, i int) { s.Disk(i).Low(true) },
+		// No sync is slow enough to be a symptom, and most expiries hit one node.
+		"SlightlySlowDisks": func(s *service, i int) { s.Disk(i).Slow(110*ms + time.Duration(i)*40*ms) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			run(t, 0, func(t *testing.T, s *service) {
@@ -117,7 +119,7 @@ func TestSharedFault(t *testing.T) {
 				time.Sleep(30 * sec)
 				s.wantNeverUnfit(0, 1, 2)
 				// Disks that are this slow cost leases on any node.
-				if starts := s.reset(); starts > 0 && name != "SlowDisks" {
+				if starts := s.reset(); starts > 0 && !strings.HasSuffix(name, "SlowDisks") {
 					t.Errorf("got %d new callbacks, want none", starts)
 				}
 			})
