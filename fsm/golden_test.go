@@ -18,7 +18,7 @@ type golden struct {
 	applied uint64
 	build   func(testing.TB) *shard // builds the same state, except for what the snapshot lacks
 	oldest  Revision                // the first revision in its history
-	frozen  bool                    // the current code can no longer write it
+	frozen  bool                    // a release wrote it, so UPDATE_GOLDEN leaves it alone
 }
 
 func goldens() []golden {
@@ -30,7 +30,7 @@ func goldens() []golden {
 		// This snapshot has separate values, an unfinished session cleanup and unswept history.
 		{file: "v2.snapshot", hash: 0xf3d6034e1c8612b8, applied: 21, build: goldenFormat2, oldest: 19, frozen: true},
 		// Format 3 changes only the values that package cron stores.
-		{file: "v3.snapshot", hash: 0x5ef02d02e8b692ac, applied: 22, build: goldenFormat3, oldest: 19},
+		{file: "v3.snapshot", hash: 0x5ef02d02e8b692ac, applied: 22, build: goldenFormat3, oldest: 19, frozen: true},
 	}
 }
 

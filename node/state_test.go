@@ -74,7 +74,7 @@ func TestState_Manifest(t *testing.T) {
 			}
 			return old
 		}
-		good := fmt.Sprintf(`{"format":3,"node":%q,"cluster":%q}`, id, cluster)
+		good := fmt.Sprintf(`{"format":%d,"node":%q,"cluster":%q}`, fsm.Version, id, cluster)
 		if got := set(good); got != good {
 			t.Errorf("manifest: got %s, want %s", got, good)
 		}
