@@ -207,12 +207,14 @@ var levels = [][]string{
 	{"base", "query"},
 	{"hold", "retry", "datadir"},
 	{"callctx", "disk", "peer"},
+	{"pace"},
 	{"commit", "topology", "bootstrap", "fitness"},
 	{"expiry", "waiters"},
 	{"shard"},
 	{"router", "worker"},
 	{"session", "feed", "forward", "call", "balance", "planner", "backup", "ratelimit"},
 	{"reconcile"},
+	{"bridge"},
 }
 
 // upward returns the reason why an internal package of node may not import to, or "". Tests are

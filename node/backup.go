@@ -98,7 +98,7 @@ func (n *Node) ConfirmBackup(ctx context.Context, info BackupInfo) error {
 	case info.Time.After(latest):
 		return fmt.Errorf("confirm backup: %w: its time %s is in the future", ErrInvalid, info.Time.Format(time.RFC3339))
 	}
-	ctx, cancel := context.WithTimeout(ctx, n.cfg.RequestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, n.rt.Timing().Request)
 	defer cancel()
 	_, err := n.systemShard().Update(ctx, lastBackupKey, func(old []byte) ([]byte, error) {
 		// A time from a clock that was far ahead is replaced, because it would silence the alert.
@@ -117,7 +117,7 @@ func (n *Node) takeBackup(ctx context.Context, w io.Writer, o *BackupOptions) (*
 	if n.rt.Ctx.Err() != nil {
 		return nil, n.rt.ClosedErr()
 	}
-	joining, cancel := context.WithTimeout(ctx, n.cfg.RequestTimeout)
+	joining, cancel := context.WithTimeout(ctx, n.rt.Timing().Request)
 	defer cancel()
 	cl, err := n.waitCluster(joining)
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/logbridge"
+	"github.com/oarlock/oarlock/node/internal/timing"
 )
 
 // Defaults and limits for Config.
@@ -24,6 +25,9 @@ const (
 	defaultElectionTimeout = time.Second
 	minElectionTimeout     = 300 * time.Millisecond
 	maxElectionTimeout     = time.Minute
+	defaultLeaseCeiling    = 15 * time.Second
+	minLeaseCeiling        = defaultElectionTimeout * 8 / 10
+	maxLeaseCeiling        = time.Minute
 	defaultDrainTimeout    = 10 * time.Second
 	defaultReplaceAfter    = 5 * time.Minute
 	minReplaceAfter        = 10 * time.Second
@@ -188,17 +192,25 @@ type Config struct {
 	// Ephemeral is also dropped 30 s after it has failed.
 	NoReplicas bool
 	// SessionTTL is how long locks outlive a process that dies. It must be between 1 s and 1 h, and
-	// at least ElectionTimeout. Zero means 5 s or five times ElectionTimeout, whichever is longer.
+	// at least ElectionTimeout. Zero means 5 s or five times ElectionTimeout, whichever is longer,
+	// and more while most nodes are slow.
 	//
 	// With a much shorter TTL, a node loses its locks when the owner of their shard dies. The value
 	// is recorded with each session.
 	SessionTTL time.Duration
 	// ElectionTimeout is how long a Raft leader may be silent before the other replicas elect a new
-	// one, 300 ms to 1 min. Zero means 1 s.
+	// one, 300 ms to 1 min. Zero means 1 s, and more while a quorum is slow; see MaxOwnerLease.
 	ElectionTimeout time.Duration
 	// OwnerLease is how long a shard's owner trusts the last confirmation of its leadership, 100 ms
 	// to ElectionTimeout. Zero means 0.8 times ElectionTimeout.
 	OwnerLease time.Duration
+	// MaxOwnerLease is the ceiling of the timeouts that adapt, 800 ms to 1 min. Zero means 15 s.
+	//
+	// ElectionTimeout, OwnerLease, SessionTTL, RequestTimeout and StallTimeout stay fixed if they are
+	// set. Otherwise they rise above their defaults while most nodes are slow; see [Status.Failover].
+	// The lease rises to at most MaxOwnerLease, and SessionTTL and RequestTimeout to four times as
+	// much. With 800 ms, nothing adapts. Set the same value on all nodes.
+	MaxOwnerLease time.Duration
 	// RequestTimeout limits calls whose context has no deadline, 10 ms to 1 h. Zero means 10 s.
 	// Some calls wait indefinitely instead; the package documentation lists them.
 	RequestTimeout time.Duration
@@ -259,8 +271,9 @@ func (c Config) shards() int { return cmp.Or(c.Shards, defaultShards) }
 func (c Config) replicas() int { return cmp.Or(c.Replicas, defaultReplicas) }
 
 // settings returns what the internal packages read. The defaults must have been filled in.
-func (c Config) settings() base.Config {
+func (c Config) settings(ceilings timing.Timeouts) base.Config {
 	return base.Config{
+		Ceilings:          ceilings,
 		Dir:               c.Dir,
 		Zone:              c.Zone,
 		Bind:              c.Bind,

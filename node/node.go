@@ -75,6 +75,7 @@ type Node struct {
 // If c is invalid, the error joins all of its problems, each of which matches [ErrInvalid].
 // Otherwise an error matches [ErrDirLocked] or describes a disk or network failure.
 func Open(ctx context.Context, c Config) (*Node, error) {
+	ceilings := c.ceilings()
 	c = c.withDefaults()
 	if err := c.validate(); err != nil {
 		return nil, fmt.Errorf("open node: %w", err)
@@ -85,7 +86,7 @@ func Open(ctx context.Context, c Config) (*Node, error) {
 	}
 	n := &Node{cfg: c, bootstrapped: make(chan struct{})}
 	n.life.done, n.life.opened, n.life.closed = make(chan struct{}), make(chan struct{}), make(chan struct{})
-	n.rt = base.NewRuntime(c.settings(), e, c.Logger, n.fail)
+	n.rt = base.NewRuntime(c.settings(ceilings), e, c.Logger, n.fail)
 	n.callbacks.Init()
 	hostproc.Warn(n.rt.Log.Warn) // Before opening, because a warning may explain an error.
 	err = n.open(ctx)
@@ -205,8 +206,8 @@ func (n *Node) Logger() hclog.Logger { return n.rt.Log }
 // DrainTimeout returns [Config.DrainTimeout], or its default.
 func (n *Node) DrainTimeout() time.Duration { return n.cfg.DrainTimeout }
 
-// RequestTimeout returns [Config.RequestTimeout], or its default.
-func (n *Node) RequestTimeout() time.Duration { return n.cfg.RequestTimeout }
+// RequestTimeout returns [Config.RequestTimeout], or its current default.
+func (n *Node) RequestTimeout() time.Duration { return n.rt.Timing().Request }
 
 // ClusterFormat returns the cluster's format version, as far as this node knows. A package that builds
 // on a node stores a new form of its records only from the format that introduced it.

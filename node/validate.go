@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -42,6 +43,7 @@ func (c Config) validate() error {
 	if c.SessionTTL < c.ElectionTimeout && c.SessionTTL >= minSessionTTL && c.ElectionTimeout <= maxElectionTimeout {
 		p.add("SessionTTL", c.SessionTTL, fmt.Sprintf("use at least ElectionTimeout, %v, so that sessions survive an election", c.ElectionTimeout))
 	}
+	p.duration("MaxOwnerLease", cmp.Or(c.MaxOwnerLease, defaultLeaseCeiling), minLeaseCeiling, maxLeaseCeiling)
 	p.duration("RequestTimeout", c.RequestTimeout, 10*time.Millisecond, time.Hour)
 	p.duration("DrainTimeout", c.DrainTimeout, time.Millisecond, time.Hour)
 	p.duration("ReplaceAfter", c.ReplaceAfter, minReplaceAfter, 30*24*time.Hour)

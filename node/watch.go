@@ -176,7 +176,7 @@ func (w *watch) start(ctx context.Context) (more bool, err error) {
 		w.next, w.started, w.startUnverified = w.o.From, true, true
 		return true, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, w.s.n.cfg.RequestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, w.s.n.rt.Timing().Request)
 	defer cancel()
 	r, err := w.g.router.Revision(ctx, 0)
 	w.next, w.started = r+1, true

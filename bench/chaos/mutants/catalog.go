@@ -108,7 +108,7 @@ func testedSleepMutants() []mutant {
 	}, {
 		name: "rare-roll-call-is-enough", pkg: shard,
 		testPkg: scenarios, run: "TestSleep_NeedsEveryReplica", check: "sleeping replicas",
-		from: "interval <= s.rt.Config.ElectionTimeout/3 && ",
+		from: "interval <= s.rt.Timing().Election/3 && ",
 		to:   "",
 	}, {
 		name: "roll-outlives-proposal", pkg: shard,

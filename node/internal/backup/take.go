@@ -79,7 +79,7 @@ func (t *Taker) copyShard(ctx context.Context, out *writer, local *shard.Local) 
 
 // openCurrent opens a replica that has all acknowledged writes. It tries for RequestTimeout.
 func (t *Taker) openCurrent(ctx context.Context, local *shard.Local) (*replicaReader, error) {
-	ctx, cancel := context.WithTimeout(ctx, t.Runtime.Config.RequestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, t.Runtime.Timing().Request)
 	defer cancel()
 	for pause := base.FirstPause; ; pause = syncx.Backoff(pause, base.FirstPause, base.MaxPause) {
 		var errs []error
@@ -148,7 +148,7 @@ func (t *Taker) sources(local *shard.Local) []string {
 
 func (t *Taker) open(ctx context.Context, local *shard.Local, node string, stale bool) (*replicaReader, error) {
 	r := &replicaReader{t: t, local: local, node: node}
-	limit := t.Runtime.Config.ElectionTimeout + t.Runtime.AttemptTimeout()
+	limit := t.Runtime.Timing().Election + t.Runtime.AttemptTimeout()
 	reply, err := r.call(ctx, limit, &wire.BackupRequest{Stale: stale})
 	if err == nil {
 		r.cursor, err = reply.GetCursor(), json.Unmarshal(reply.GetCopy(), &r.Copy)
@@ -169,13 +169,13 @@ type replicaReader struct {
 }
 
 func (r *replicaReader) next(ctx context.Context) (items []byte, last bool, err error) {
-	reply, err := r.call(ctx, r.t.Runtime.Config.RequestTimeout, &wire.BackupRequest{Cursor: r.cursor})
+	reply, err := r.call(ctx, r.t.Runtime.Timing().Request, &wire.BackupRequest{Cursor: r.cursor})
 	return reply.GetItems(), reply.GetLast(), err
 }
 
 // close frees the cursor even if ctx has ended. If that fails, the cursor times out.
 func (r *replicaReader) close(ctx context.Context) {
-	_, _ = r.call(context.WithoutCancel(ctx), r.t.Runtime.Config.ElectionTimeout, &wire.BackupRequest{Cursor: r.cursor, Close: true})
+	_, _ = r.call(context.WithoutCancel(ctx), r.t.Runtime.Timing().Election, &wire.BackupRequest{Cursor: r.cursor, Close: true})
 }
 
 // call sends one request. Only the request counts as a call in progress, so closing the node never

@@ -1,6 +1,10 @@
 package base
 
-import "time"
+import (
+	"time"
+
+	"github.com/oarlock/oarlock/node/internal/timing"
+)
 
 // Config holds the validated settings that the internal packages read, with defaults filled in.
 // The fields are documented at node.Config.
@@ -25,6 +29,10 @@ type Config struct {
 	Shards, Replicas int
 	// BootstrapShards and BootstrapReplicas are the values for a cluster that this node creates.
 	BootstrapShards, BootstrapReplicas int
+
+	// Ceilings limits the timeouts that adapt. The fields below are the values for a calm cluster, and
+	// Runtime.Timing has the current values.
+	Ceilings timing.Timeouts
 
 	SessionTTL      time.Duration
 	ElectionTimeout time.Duration

@@ -14,6 +14,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/logbridge"
 	"github.com/oarlock/oarlock/node/internal/owner"
 	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/timing"
 )
 
 // Runtime is what every part of a node needs: settings, clock, log, counters and lifetime. The
@@ -45,6 +46,7 @@ type Runtime struct {
 	// Fail stops the node because it cannot continue. It does not block.
 	Fail func(error)
 
+	timings atomic.Pointer[timing.Timings]
 	cancel  context.CancelCauseFunc
 	lines   logbridge.Lines
 	repeats logbridge.Repeats
@@ -58,6 +60,7 @@ type Runtime struct {
 // directory is open.
 func NewRuntime(c Config, e *env.Env, log hclog.Logger, fail func(error)) *Runtime {
 	rt := &Runtime{Config: c, Env: e, Clock: e.Clock, Calls: syncx.NewGate(), Fail: fail}
+	rt.SetConditions(timing.Conditions{})
 	rt.Watchers.Init()
 	rt.Ctx, rt.cancel = context.WithCancelCause(context.Background())
 	// The limit comes before the queue, so that repeats do not displace other lines.
@@ -151,7 +154,7 @@ func (rt *Runtime) WithDefaultTimeout(ctx context.Context) (context.Context, con
 	if _, ok := ctx.Deadline(); ok {
 		return ctx, func() {}
 	}
-	return context.WithTimeout(ctx, rt.Config.RequestTimeout)
+	return context.WithTimeout(ctx, rt.Timing().Request)
 }
 
 // ClosedErr returns ErrClosed, wrapping the reason if the node failed.

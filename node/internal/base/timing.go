@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/timing"
 )
 
 // LongPoll limits how long an owner holds a long poll, so that the caller regularly learns that
@@ -16,15 +17,26 @@ const (
 	MaxPause   = 100 * time.Millisecond
 )
 
-// AttemptTimeout returns the timeout for one attempt of a call.
-func (rt *Runtime) AttemptTimeout() time.Duration {
-	return max(rt.Config.ElectionTimeout*3/2, 500*time.Millisecond)
+// Timing returns the current timeouts. The result must not be modified.
+func (rt *Runtime) Timing() *timing.Timings { return rt.timings.Load() }
+
+// SetConditions adapts the timeouts to the conditions.
+func (rt *Runtime) SetConditions(c timing.Conditions) {
+	s := &rt.Config
+	floors := timing.Timeouts{Election: s.ElectionTimeout, Lease: s.OwnerLease, SessionTTL: s.SessionTTL, Request: s.RequestTimeout, Stall: s.StallTimeout}
+	rt.timings.Store(new(timing.For(floors, s.Ceilings, c)))
 }
+
+// Allow returns the timeout for a wait on another node, given the timeout that suits a calm cluster.
+func (rt *Runtime) Allow(d time.Duration) time.Duration { return d + rt.Timing().Slack }
+
+// AttemptTimeout returns the timeout for one attempt of a call.
+func (rt *Runtime) AttemptTimeout() time.Duration { return rt.Timing().Attempt }
 
 // MaxAttemptTimeout returns the timeout for slow attempts and for the node's own calls.
 // RequestTimeout only says how long callers without a deadline wait, and may be too short for both.
 func (rt *Runtime) MaxAttemptTimeout() time.Duration {
-	return max(rt.Config.RequestTimeout, DefaultRequestTimeout)
+	return max(rt.Timing().Request, rt.Allow(DefaultRequestTimeout))
 }
 
 // NextTimeout returns the timeout for the next attempt after one that exceeded limit.

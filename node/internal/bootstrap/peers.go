@@ -16,7 +16,7 @@ func (b *Bootstrapper) AwaitPeers(ctx context.Context, plan *wire.Plan) {
 	if !slices.Contains(plan.GetNodes(), b.rt.ID.Node) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, b.rt.Config.ElectionTimeout)
+	ctx, cancel := context.WithTimeout(ctx, b.rt.Timing().Election)
 	defer cancel()
 	missing := func(id string) bool {
 		m, _ := b.peers.Gossip.Member(id)

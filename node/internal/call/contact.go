@@ -105,7 +105,7 @@ func (s *Service) sharePing(c *contact, node string, now time.Duration) *ping {
 	if p := c.ping; p != nil && (p.endedAt == 0 || p.err != nil && now-p.endedAt < contactLifetime) {
 		return p
 	}
-	p := &ping{done: make(chan struct{}), lateAt: now + max(contactLifetime, 2*c.rtt)}
+	p := &ping{done: make(chan struct{}), lateAt: now + max(s.rt.Allow(contactLifetime), 2*c.rtt)}
 	c.ping = p
 	s.rt.Tasks.Go(func() { // Stops at the timeout or with the node.
 		err := s.sendPing(c, node)

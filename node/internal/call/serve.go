@@ -54,7 +54,7 @@ func (s *Service) deadlineOf(ctx context.Context) time.Time {
 	if deadline, ok := ctx.Deadline(); ok {
 		return deadline
 	}
-	return time.Now().Add(s.rt.Config.RequestTimeout)
+	return time.Now().Add(s.rt.Timing().Request)
 }
 
 // run runs a handler in the calling goroutine, and then leaves the hold.

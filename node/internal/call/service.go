@@ -183,13 +183,13 @@ func (s *Service) StopServing() (drain func(context.Context)) {
 	s.closing.Store(true)
 	quietAt := time.Duration(s.answeredAt.Load())
 	if quietAt != 0 {
-		quietAt += 2 * contactLifetime
+		quietAt += s.rt.Allow(2 * contactLifetime)
 	}
 	return func(ctx context.Context) {
 		if d := quietAt - s.rt.Clock.Fast(); d > 0 {
 			syncx.Sleep(ctx, d)
 		}
-		syncx.SleepOrWake(ctx, s.calling.Close(), 2*s.rt.Config.ElectionTimeout)
+		syncx.SleepOrWake(ctx, s.calling.Close(), 2*s.rt.Timing().Election)
 		syncx.SleepOrWake(ctx, s.sending.Close(), s.rt.Config.DrainTimeout)
 	}
 }

@@ -160,7 +160,7 @@ func Outliving(ctx context.Context, rt *base.Runtime) (context.Context, context.
 	if ctx.Err() == nil || !errors.Is(context.Cause(ctx), base.ErrNotHeld) {
 		return ctx, func() {}
 	}
-	free, cancel := context.WithTimeout(context.WithoutCancel(ctx), rt.Config.RequestTimeout)
+	free, cancel := context.WithTimeout(context.WithoutCancel(ctx), rt.Timing().Request)
 	stop := context.AfterFunc(rt.Ctx, cancel) // This runs once, unless it is stopped.
 	return free, func() {
 		stop()
@@ -187,7 +187,7 @@ func newCall(ctx context.Context, rt *base.Runtime, bounded bool) (*Call, error)
 	}
 	call := &Call{rt: rt, Parent: ctx}
 	if _, ok := ctx.Deadline(); bounded && !ok {
-		call.Until = time.Now().Add(rt.Config.RequestTimeout)
+		call.Until = time.Now().Add(rt.Timing().Request)
 	}
 	return call, nil
 }

@@ -54,7 +54,7 @@ func (s *Store) oldestWriteAge() time.Duration {
 func (s *Store) Stalled() bool { return s.stalled.Load() }
 
 // Slow reports whether a write or sync in progress has taken more than half an election timeout.
-func (s *Store) Slow() bool { return s.oldestWriteAge() > s.rt.Config.ElectionTimeout/2 }
+func (s *Store) Slow() bool { return s.oldestWriteAge() > s.rt.Timing().Election/2 }
 
 // WatchStalls calls onChange when the disk stalls and when it recovers, until ctx ends.
 //
@@ -67,7 +67,7 @@ func (s *Store) WatchStalls(ctx context.Context, onChange func(stalled bool)) {
 	var warned time.Time
 	for t.Wait(ctx) {
 		took := s.oldestWriteAge()
-		if took > s.rt.Config.ElectionTimeout/2 && time.Since(warned) > time.Minute {
+		if took > s.rt.Timing().Election/2 && time.Since(warned) > time.Minute {
 			warned = time.Now()
 			s.rt.Log.Warn("disk is slow", "took", took)
 		}

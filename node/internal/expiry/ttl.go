@@ -212,7 +212,7 @@ func (t *ttlTimers) due(now time.Duration) (expired, aged []*fsmpb.RecordRef) {
 // handOver records the ages of a limited number of records before a handover. Records with the
 // largest unrecorded fraction of their TTL come first. It takes no longer than a release may take.
 func (t *ttlTimers) handOver(ctx context.Context, limit int) {
-	ctx, cancel := context.WithTimeout(ctx, 2*t.rt.Config.ElectionTimeout)
+	ctx, cancel := context.WithTimeout(ctx, 2*t.rt.Timing().Election)
 	defer cancel()
 	now := t.rt.Clock.Now()
 	all := t.unrecorded(now)

@@ -45,7 +45,7 @@ type Monitor struct {
 func New(rt *base.Runtime, peers *peer.Client, store *disk.Store, pingInterval time.Duration) *Monitor {
 	return &Monitor{
 		rt: rt, peers: peers, store: store, pingInterval: pingInterval, started: time.Now(),
-		judge: judge{limits: limitsFor(rt.Config.ElectionTimeout), links: map[string]*link{}},
+		judge: judge{limits: limitsFor(rt.Timing().Election), links: map[string]*link{}},
 	}
 }
 

@@ -86,7 +86,7 @@ func (s *Service) NewHandler(c Config) *Handler {
 // ServeHTTP runs the request here if this node owns its shard, and otherwise forwards it.
 func (f *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	// The timeout limits the search for the owner, not the handler.
-	ctx, cancel := context.WithTimeout(r.Context(), f.rt.Config.RequestTimeout)
+	ctx, cancel := context.WithTimeout(r.Context(), f.rt.Timing().Request)
 	defer cancel()
 	if !f.joining.Take(1, maxWaiting) {
 		respondUnavailable(w)

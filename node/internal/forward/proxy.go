@@ -47,7 +47,7 @@ func newTransport(rt *base.Runtime, dial func(ctx context.Context, network, addr
 		DisableCompression:    true, // Bodies pass through unchanged.
 		MaxIdleConnsPerHost:   maxUnaccepted,
 		IdleConnTimeout:       30 * time.Second,
-		ExpectContinueTimeout: 2 * rt.Config.RequestTimeout,
+		ExpectContinueTimeout: 2 * max(rt.Config.RequestTimeout, rt.Config.Ceilings.Request),
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/timing"
 )
 
 // The HTTP address tag is host:port, :port on the node's own host, or a URL. Other values are
@@ -38,6 +39,7 @@ func TestHTTPAddress(t *testing.T) {
 func TestTransport_SilentOwner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		rt := &base.Runtime{Config: base.Config{ElectionTimeout: time.Second, RequestTimeout: 10 * time.Second}}
+		rt.SetConditions(timing.Conditions{})
 		here, there := net.Pipe()
 		tr := newTransport(rt, func(context.Context, string, string) (net.Conn, error) { return here, nil })
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)

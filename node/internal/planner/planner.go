@@ -89,7 +89,7 @@ func (p *Planner) Run(ctx context.Context) {
 		}
 		// Querying a shard without an owner takes a whole attempt timeout, and time must remain for
 		// the writes.
-		actx, cancel := context.WithTimeout(ctx, max(p.rt.Config.RequestTimeout, 4*p.rt.AttemptTimeout()))
+		actx, cancel := context.WithTimeout(ctx, max(p.rt.Timing().Request, 4*p.rt.AttemptTimeout()))
 		moving, err := p.plan(actx)
 		if err != nil && ctx.Err() == nil {
 			p.rt.Log.Debug("cannot plan replica placement", "err", err)

@@ -99,7 +99,7 @@ func (c *Members) Answer(_ context.Context, _ *wire.OwnerRequest, reply *wire.Ow
 func (c *Members) step(ctx context.Context) (done bool, err error) {
 	rep := c.o.Replica()
 	local, host := c.o.Local(), c.raft
-	m, err := host.Members(ctx, local.ID, c.rt.Config.ElectionTimeout)
+	m, err := host.Members(ctx, local.ID, c.rt.Timing().Election)
 	if err != nil {
 		return false, err
 	}
@@ -150,7 +150,7 @@ func (c *Members) step(ctx context.Context) (done bool, err error) {
 	if !c.o.Good() {
 		return false, commit.ErrNotOwner
 	}
-	if err := host.Change(ctx, local.ID, m.Change, s, 2*c.rt.Config.ElectionTimeout); err != nil {
+	if err := host.Change(ctx, local.ID, m.Change, s, 2*c.rt.Timing().Election); err != nil {
 		return false, err
 	}
 	c.rt.Log.Info("changed members", "shard", local.ID, "replica", s.Replica, "step", s.Kind.String())

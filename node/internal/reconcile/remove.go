@@ -94,7 +94,7 @@ func (rc *Reconciler) neededForQuorum() bool {
 // replicaKeepsUp reports whether a replica on another node keeps up with its shard, which gossip
 // cannot tell.
 func (rc *Reconciler) replicaKeepsUp(local *shard.Local, r *wire.Replica) bool {
-	ctx, cancel := context.WithTimeout(rc.rt.Ctx, rc.rt.Config.ElectionTimeout)
+	ctx, cancel := context.WithTimeout(rc.rt.Ctx, rc.rt.Timing().Election)
 	defer cancel()
 	reply := &wire.FollowReply{}
 	err := rc.peers.Call(ctx, r.GetNode(), wire.MethodFollow, &wire.FollowRequest{Header: rc.peers.Header(), Shard: uint32(local.ID), Replica: r.GetId()}, reply)

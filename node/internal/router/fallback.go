@@ -47,7 +47,7 @@ func (r *Router) Detour() string {
 func (r *Router) Unanswered() { r.searchAfter(r.waveDelay()) }
 
 // waveDelay is how long a search waits for an answer before it asks further nodes.
-func (r *Router) waveDelay() time.Duration { return r.rt.Config.ElectionTimeout / 5 }
+func (r *Router) waveDelay() time.Duration { return r.rt.Timing().Election / 5 }
 
 // searchAfter starts a search, unless one is running or began less than gap ago.
 func (r *Router) searchAfter(gap time.Duration) {

@@ -21,7 +21,7 @@ const leaderlessReadyDelay = 10 * time.Second
 
 // CaughtUp returns nil if the local replica has caught up, or has no leader to catch up with.
 func (r *Router) CaughtUp(ctx context.Context, rep *shard.Replica) error {
-	half, cancel := context.WithTimeout(ctx, r.rt.Config.ElectionTimeout/2)
+	half, cancel := context.WithTimeout(ctx, r.rt.Timing().Election/2)
 	defer cancel()
 	if rep.Refresh(half) {
 		return nil
@@ -30,7 +30,7 @@ func (r *Router) CaughtUp(ctx context.Context, rep *shard.Replica) error {
 		return fmt.Errorf("the replica of shard %d has not caught up", r.Local.ID)
 	}
 	// Probes have short timeouts.
-	short, cancel := context.WithTimeout(ctx, min(r.rt.Config.ElectionTimeout/4, 500*time.Millisecond))
+	short, cancel := context.WithTimeout(ctx, min(r.rt.Timing().Election/4, 500*time.Millisecond))
 	defer cancel()
 	// The shard has an owner, which may be unable to connect to this node.
 	if id, err := r.Identify(short, 0); err == nil && slices.Contains(id.GetReplicas(), rep.ID) {
@@ -54,10 +54,10 @@ func (r *Router) Identify(ctx context.Context, seen fsm.Revision) (*wire.Identit
 
 // Ready waits until the local replica, if any, has caught up and the shard has an owner.
 func (r *Router) Ready(ctx context.Context) error {
-	longer := func(d time.Duration) time.Duration { return syncx.Backoff(d, 0, 2*r.rt.Config.ElectionTimeout) }
+	longer := func(d time.Duration) time.Duration { return syncx.Backoff(d, 0, 2*r.rt.Timing().Election) }
 	// Start with a short timeout. The reply to the first read is often lost, because the leader has
 	// not yet connected to the new process.
-	readTimeout := r.rt.Config.ElectionTimeout / 4
+	readTimeout := r.rt.Timing().Election / 4
 	ownerTimeout, owned := readTimeout, false
 	for r.Local.Replica() != nil {
 		err := r.Local.CatchUp(ctx, readTimeout)

@@ -121,7 +121,7 @@ func (s *Session) abandon(ctx context.Context) error {
 		// This ends the calls that are waiting for a grant. Grants that they received unknowingly
 		// must be canceled while the session exists, because its end would close those names too.
 		s.hold.Release()
-		cancelCtx, cancel := context.WithTimeout(ctx, s.rt.Config.ElectionTimeout)
+		cancelCtx, cancel := context.WithTimeout(ctx, s.rt.Timing().Election)
 		for syncx.Sleep(cancelCtx, base.FirstPause) && s.manager.releases.Load() > 0 {
 		}
 		cancel()

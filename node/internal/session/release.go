@@ -113,7 +113,7 @@ func (g *Grant) unlockOp() *fsmpb.Op {
 // Release releases a grant that its holder cannot release or has failed to release. It waits until
 // ctx ends, for at most RequestTimeout.
 func (g *Grant) Release(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, g.session.rt.Config.RequestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, g.session.rt.Timing().Request)
 	defer cancel()
 	_ = g.Unlock(ctx) // After an error, the release continues in the background.
 }

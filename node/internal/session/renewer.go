@@ -213,7 +213,7 @@ func (r *Renewer) dueShards(now time.Duration) map[*Manager]*dueShard {
 // was sent.
 func (r *Renewer) send(ctx context.Context, to renewTarget, due []*Session) {
 	// In a large cluster all answers may be late at once, and a late answer still extends a session.
-	ctx, cancel := context.WithTimeout(ctx, r.routers.Slowdown()*r.rt.Config.ElectionTimeout)
+	ctx, cancel := context.WithTimeout(ctx, r.routers.Slowdown()*r.rt.Timing().Election)
 	defer cancel()
 	sent := r.rt.Clock.Now()
 	refs, memory := make([]*wire.SessionRef, len(due)), make([]wire.SessionRef, len(due))

@@ -62,7 +62,7 @@ func NewShutdownDeadline(ctx context.Context, rt *base.Runtime) ShutdownDeadline
 	if end, ok := ctx.Deadline(); ok {
 		most = min(most, end.Sub(now)/2) // Leave time to announce that the node is leaving.
 	}
-	return ShutdownDeadline{earliest: now.Add(2 * rt.Config.ElectionTimeout), latest: now.Add(most)}
+	return ShutdownDeadline{earliest: now.Add(2 * rt.Timing().Election), latest: now.Add(most)}
 }
 
 // shouldWait reports whether it is still worth waiting for the shard.

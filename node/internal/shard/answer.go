@@ -115,7 +115,7 @@ func (o *Ownership) handleQuery(ctx context.Context, q *wire.OwnerRequest, reply
 // deleted replica and might lose quorum.
 func (o *Ownership) isMember(ctx context.Context, replica uint64) (member, ok bool) {
 	local, term := o.local, o.term.Load()
-	m, err := o.raft.Members(ctx, local.ID, o.rt.Config.ElectionTimeout)
+	m, err := o.raft.Members(ctx, local.ID, o.rt.Timing().Election)
 	if err != nil || m.Has(replica) || local.Wanted(replica) {
 		return true, err == nil
 	}

@@ -214,7 +214,7 @@ func (o *Ownership) commit(ctx context.Context, ops []commit.Op) (next commit.Es
 
 // pauseAfterDrop waits briefly, so that a leader that is dropping proposals is not retried at once.
 func (o *Ownership) pauseAfterDrop(ctx context.Context) {
-	t := time.NewTimer(min(raft.Tick(o.rt.Config.ElectionTimeout)/2, 25*time.Millisecond))
+	t := time.NewTimer(min(raft.Tick(o.rt.Timing().Election)/2, 25*time.Millisecond))
 	defer t.Stop()
 	select {
 	case <-t.C:

@@ -64,7 +64,7 @@ func (o *Ownership) confirmLoop(ctx context.Context) {
 		pending.Go(func() { o.confirm(ctx) }) // Stops when the read ends, or with ctx.
 		if n := o.raft.Proposals(o.local.ID); n != proposals || rep.roll.Load() != nil {
 			proposals, since = n, time.Now()
-		} else if time.Since(since) >= o.rt.Config.ElectionTimeout {
+		} else if time.Since(since) >= o.rt.Timing().Election {
 			since = time.Now()
 			pending.Go(func() { o.openRoll(ctx, n) }) // Stops when its read ends, or with ctx.
 		}

@@ -30,7 +30,7 @@ type leaderWatch struct {
 // check tries to replace the leader if it is lost. If the leader will count as lost before the next
 // poll, check returns a channel that fires at that time. Otherwise it returns nil.
 func (w *leaderWatch) check(ctx context.Context, rep *Replica) <-chan time.Time {
-	c, timeout := rep.raft.Contact(rep.local.ID), rep.rt.Config.ElectionTimeout
+	c, timeout := rep.raft.Contact(rep.local.ID), rep.rt.Timing().Election
 	left := timeout - time.Since(c.At)
 	switch {
 	case c.Leader == 0 || c.At.Equal(w.handled):
@@ -50,13 +50,13 @@ func (w *leaderWatch) dismiss(rep *Replica) { w.handled = rep.raft.Contact(rep.l
 
 // lost reports whether the leader of the last contact seems to be gone.
 func (rep *Replica) lost(c raftnet.Contact) bool {
-	return c.Gone || time.Since(c.At) >= rep.rt.Config.ElectionTimeout
+	return c.Gone || time.Since(c.At) >= rep.rt.Timing().Election
 }
 
 // replaceLeader campaigns if the voters agree that the leader is lost and this replica is the best
 // candidate. It returns once there is a leader, and at the latest after about an election timeout.
 func (rep *Replica) replaceLeader(ctx context.Context, lost uint64) {
-	timeout := rep.rt.Config.ElectionTimeout
+	timeout := rep.rt.Timing().Election
 	_, term := rep.raft.Leader(rep.local.ID)
 	var notBefore time.Time // An election that is under way gets time to finish.
 	pause, campaigns := firstCanvassPause, 0
@@ -66,11 +66,11 @@ func (rep *Replica) replaceLeader(ctx context.Context, lost uint64) {
 		case own.GetOpinion() != wire.CanvassReply_LEADER_LOST:
 			return
 		case own.GetTerm() != term:
-			term, notBefore = own.GetTerm(), time.Now().Add(timeout/4)
+			term, notBefore = own.GetTerm(), time.Now().Add(rep.rt.Timing().Campaign)
 		case !time.Now().Before(notBefore) && rep.winsCanvass(ctx, own) && rep.lost(rep.raft.Contact(rep.local.ID)):
 			rep.rt.Log.Info("leader is lost: starting an election", "shard", rep.local.ID, "replica", lost, "term", term)
 			rep.raft.Replace(rep.local.ID, rep.ID, lost, term)
-			campaigns, notBefore = campaigns+1, time.Now().Add(timeout/4)
+			campaigns, notBefore = campaigns+1, time.Now().Add(rep.rt.Timing().Campaign)
 		}
 		select {
 		case <-time.After(pause):
@@ -88,7 +88,7 @@ func (rep *Replica) replaceLeader(ctx context.Context, lost uint64) {
 // campaign. The lost leader is asked too, because after a pause of the whole cluster every follower
 // finds it silent.
 func (rep *Replica) winsCanvass(ctx context.Context, own *wire.CanvassReply) bool {
-	ctx, cancel := context.WithTimeout(ctx, rep.rt.Config.ElectionTimeout/10)
+	ctx, cancel := context.WithTimeout(ctx, rep.rt.Timing().Canvass)
 	defer cancel()
 	voters := rep.Voters()
 	for _, r := range rep.otherVoters() {

@@ -19,7 +19,7 @@ func (o *Ownership) Follows(ctx context.Context, to uint64) bool {
 // replica has applied it. A stalled disk, a partition and replication lag all fail this check, and
 // gossip detects none of them. The reply also says whether the node is fit to own the shard.
 func (o *Ownership) CheckFollower(ctx context.Context, to uint64) (reply *wire.FollowReply, follows bool) {
-	ctx, cancel := context.WithTimeout(ctx, o.rt.Config.ElectionTimeout)
+	ctx, cancel := context.WithTimeout(ctx, o.rt.Timing().Election)
 	defer cancel()
 	if _, err := o.Submit(ctx, &fsmpb.Op{Kind: &fsmpb.Op_Touch{Touch: &fsmpb.Touch{}}}); err != nil {
 		return nil, false
@@ -31,7 +31,7 @@ func (o *Ownership) CheckFollower(ctx context.Context, to uint64) (reply *wire.F
 // only one round trip and no write, so it suits an owner that is slow itself. A node of release
 // 0.1.0 cannot answer, and passes.
 func (o *Ownership) HasLog(ctx context.Context, to uint64) bool {
-	ctx, cancel := context.WithTimeout(ctx, maxClaimElectionTimeouts*o.rt.Config.ElectionTimeout)
+	ctx, cancel := context.WithTimeout(ctx, maxClaimElectionTimeouts*o.rt.Timing().Election)
 	defer cancel()
 	applied := o.Machine().Applied()
 	q, reply := &wire.CanvassRequest{Header: o.peers.Header(), Shard: uint32(o.local.ID), Replica: to}, &wire.CanvassReply{}
@@ -62,7 +62,7 @@ func (o *Ownership) askFollower(ctx context.Context, to uint64) (reply *wire.Fol
 func (local *Local) Follow(ctx context.Context, replica uint64) *wire.FollowReply {
 	rep := local.Replica()
 	if rep == nil || rep.ID != replica || rep.machine.Load() == nil || rep.suppression.leavingWithoutHandover() || local.store.Stalled() || rep.failures.inBackoff(rep.now()) ||
-		local.raft.Read(ctx, local.ID, local.rt.Config.ElectionTimeout/2) != nil {
+		local.raft.Read(ctx, local.ID, local.rt.Timing().Election/2) != nil {
 		return &wire.FollowReply{Outcome: wire.Outcome_NOT_OWNER}
 	}
 	// Owners of earlier releases learn only from this that the node is unfit.

@@ -80,7 +80,7 @@ func (o *Ownership) HandOver(ctx context.Context, to uint64) error {
 		return ctx.Err()
 	}
 	good := o.Good()
-	o.replica.suppression.suppressUntil(o.rt.Clock.Now() + (transferTries+1)*o.rt.Config.ElectionTimeout)
+	o.replica.suppression.suppressUntil(o.rt.Clock.Now() + (transferTries+1)*o.rt.Timing().Election)
 	o.End(base.ErrHandedOver)
 	var err error
 	switch {
@@ -113,7 +113,7 @@ func (o *Ownership) delayForOldCallbacks(ctx context.Context) {
 // release proposes the end of the claim. The outcome does not matter, because the lease has already
 // ended.
 func (o *Ownership) release(ctx context.Context, silences []*fsmpb.Checkpoint_Silence) {
-	ctx, cancel := context.WithTimeout(ctx, 2*o.rt.Config.ElectionTimeout)
+	ctx, cancel := context.WithTimeout(ctx, 2*o.rt.Timing().Election)
 	defer cancel()
 	e := &fsmpb.Entry{Version: o.Machine().Version(), Attempt: o.attemptSeq.Add(1), Body: &fsmpb.Entry_Batch{Batch: &fsmpb.Batch{
 		Stamp: uint64(o.token),
@@ -130,7 +130,7 @@ func (o *Ownership) release(ctx context.Context, silences []*fsmpb.Checkpoint_Si
 func (o *Ownership) awaitApplied(ctx context.Context, to uint64) {
 	began := time.Now()
 	if to != 0 {
-		soon, cancel := context.WithTimeout(ctx, o.rt.Config.ElectionTimeout/4)
+		soon, cancel := context.WithTimeout(ctx, o.rt.Timing().Election/4)
 		defer cancel()
 		if _, applied := o.askFollower(soon, to); applied {
 			return
@@ -152,14 +152,14 @@ func (o *Ownership) transfer(ctx context.Context, to uint64) {
 		return
 	}
 	// Restart the period, because the release may have taken a while.
-	rep.suppression.suppressUntil(rep.now() + (transferTries+1)*o.rt.Config.ElectionTimeout)
+	rep.suppression.suppressUntil(rep.now() + (transferTries+1)*o.rt.Timing().Election)
 	for range transferTries {
 		if to == 0 {
 			rep.requestTransfer(errHandingOver)
 		} else if err := o.raft.Transfer(rep.local.ID, to); err != nil {
 			o.rt.Log.Warn("cannot transfer leadership", "shard", rep.local.ID, "replica", to, "err", err)
 		}
-		if rep.awaitLeadershipLoss(ctx, o.rt.Config.ElectionTimeout*11/10) || ctx.Err() != nil {
+		if rep.awaitLeadershipLoss(ctx, o.rt.Timing().Election*11/10) || ctx.Err() != nil {
 			return
 		}
 		o.rt.Log.Warn("leadership was not taken over", "shard", rep.local.ID, "replica", to)

@@ -85,7 +85,7 @@ func (rep *Replica) bandwidthFor(size int) int64 {
 // append proposes an entry and waits until it is committed and applied locally.
 func (rep *Replica) append(ctx context.Context, entry []byte) (err error) {
 	defer func() { rep.lastTimedOut.Store(errors.Is(err, raft.ErrOutcomeUnknown) && ctx.Err() == nil) }()
-	next := func() error { return rep.raft.Propose(ctx, rep.local.ID, entry, 2*rep.rt.Config.ElectionTimeout) }
+	next := func() error { return rep.raft.Propose(ctx, rep.local.ID, entry, 2*rep.rt.Timing().Election) }
 	if rep.rt.Env.Raft != nil {
 		return rep.rt.Env.Raft.Propose(ctx, rep.local.ID, entry, next)
 	}
@@ -94,7 +94,7 @@ func (rep *Replica) append(ctx context.Context, entry []byte) (err error) {
 
 // readIndex waits until everything that was committed before the call is applied locally.
 func (rep *Replica) readIndex(ctx context.Context) error {
-	next := func() error { return rep.raft.Read(ctx, rep.local.ID, rep.rt.Config.ElectionTimeout/2) }
+	next := func() error { return rep.raft.Read(ctx, rep.local.ID, rep.rt.Timing().Election/2) }
 	if rep.rt.Env.Raft != nil {
 		return rep.rt.Env.Raft.Read(ctx, rep.local.ID, next)
 	}

@@ -49,7 +49,7 @@ func (o *Ownership) openRoll(ctx context.Context, proposals uint64) {
 		return
 	}
 	// This read follows that of the position, so it includes every change that was committed there.
-	members, err := o.raft.Members(ctx, o.local.ID, o.rt.Config.ElectionTimeout)
+	members, err := o.raft.Members(ctx, o.local.ID, o.rt.Timing().Election)
 	if err != nil || len(members.Learners) > 0 || members.Voters[rep.ID] == "" {
 		return
 	}
@@ -141,7 +141,7 @@ func (s *Set) Present(c raftnet.Call, interval time.Duration) bool {
 		return false
 	}
 	// If calls are rarer, this node needs heartbeats to tell that the leader is alive.
-	present := interval <= s.rt.Config.ElectionTimeout/3 && rep.standsAt(c.At)
+	present := interval <= s.rt.Timing().Election/3 && rep.standsAt(c.At)
 	if present && c.Asleep {
 		s.raft.SleepAsFollower(c, sleepIntervals*interval)
 	} else {

@@ -71,7 +71,7 @@ func (local *Local) hasStarted(ctx context.Context, r *wire.Replica) bool {
 
 // retryBriefly calls try for up to an election timeout, and reports whether a call returned true.
 func (s *Set) retryBriefly(try func(context.Context) bool) bool {
-	ctx, cancel := context.WithTimeout(s.rt.Ctx, s.rt.Config.ElectionTimeout)
+	ctx, cancel := context.WithTimeout(s.rt.Ctx, s.rt.Timing().Election)
 	defer cancel()
 	for pause := base.FirstPause; !try(ctx); pause += pause / 4 {
 		if !syncx.Sleep(ctx, pause) {

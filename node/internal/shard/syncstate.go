@@ -27,7 +27,7 @@ func (local *Local) OutOfSync() bool {
 func (rep *Replica) updateSyncState() {
 	host := rep.raft
 	silent := func() bool {
-		return rep.now()-time.Duration(rep.leaderContactAt.Load()) > 2*rep.rt.Config.ElectionTimeout
+		return rep.now()-time.Duration(rep.leaderContactAt.Load()) > 2*rep.rt.Timing().Election
 	}
 	leader, _ := host.Leader(rep.local.ID)
 	if leader != 0 {
@@ -43,7 +43,7 @@ func (rep *Replica) updateSyncState() {
 		if !rep.hasCaughtUp.Load() && rep.checking.CompareAndSwap(false, true) {
 			rep.rt.Tasks.Go(func() { // The goroutine stops within an election timeout.
 				defer rep.checking.Store(false)
-				if host.Read(rep.rt.Ctx, rep.local.ID, rep.rt.Config.ElectionTimeout) == nil {
+				if host.Read(rep.rt.Ctx, rep.local.ID, rep.rt.Timing().Election) == nil {
 					rep.hasCaughtUp.Store(true)
 					rep.leaderChanged()
 				}
@@ -112,7 +112,7 @@ func (local *Local) ReadStale(ctx context.Context, max time.Duration, read func(
 // whether it has.
 func (rep *Replica) Refresh(ctx context.Context) bool {
 	now := int64(rep.now())
-	if rep.raft.Read(ctx, rep.local.ID, rep.rt.Config.ElectionTimeout) != nil {
+	if rep.raft.Read(ctx, rep.local.ID, rep.rt.Timing().Election) != nil {
 		return false
 	}
 	for {

@@ -22,7 +22,7 @@ func (rep *Replica) yieldLeadership(ctx context.Context) {
 	rep.failures.recordFailure(disk.ErrStalled)
 	if rep.requestTransfer(disk.ErrStalled) {
 		rep.failures.recordTransferRequest()
-		rep.awaitLeadershipLoss(ctx, rep.rt.Config.ElectionTimeout*11/10)
+		rep.awaitLeadershipLoss(ctx, rep.rt.Timing().Election*11/10)
 	}
 }
 
@@ -135,12 +135,12 @@ func (u *claimFailures) reason() string {
 // are retried with exponential backoff. If that takes too long, the leadership is transferred to
 // another replica, because a leader that does not own the shard is worse than no leader.
 func (rep *Replica) lead(ctx context.Context, term uint64) {
-	minPause := max(rep.rt.Config.ElectionTimeout/20, 10*time.Millisecond)
+	minPause := max(rep.rt.Timing().Election/20, 10*time.Millisecond)
 	pause := firstClaimRetryDelay
 	leaderSince := rep.now()
 	began := leaderSince
 	if o := rep.ownership.Load(); o != nil && !o.Good() {
-		if began = rep.failures.beginAttempt(leaderSince, o.startedAt); leaderSince-began > max(maxClaimElectionTimeouts*rep.rt.Config.ElectionTimeout, 4*StableFor) {
+		if began = rep.failures.beginAttempt(leaderSince, o.startedAt); leaderSince-began > max(maxClaimElectionTimeouts*rep.rt.Timing().Election, 4*StableFor) {
 			began = rep.failures.beginAttempt(leaderSince, 0)
 			// Record a reason for Status, since the last claim itself succeeded.
 			rep.failures.recordFailure(errLeaseFlapping)
@@ -158,7 +158,7 @@ func (rep *Replica) lead(ctx context.Context, term uint64) {
 			// Delay the transfer: the other replicas may also be shutting down. Wait for a running
 			// callback too, but at most SessionTTL/4, because no session is renewed while the shard
 			// has no owner.
-			if idle := rep.now() - leaderSince; rep.suppression.leavingWithoutHandover() && idle >= minPause && (idle >= rep.rt.Config.SessionTTL/4 || !rep.workers.Lingers(rep.local)) {
+			if idle := rep.now() - leaderSince; rep.suppression.leavingWithoutHandover() && idle >= minPause && (idle >= rep.rt.Timing().SessionTTL/4 || !rep.workers.Lingers(rep.local)) {
 				rep.giveUpLeadership(ctx, errHandingOver)
 			}
 			began, pause = rep.now(), minPause
@@ -172,13 +172,13 @@ func (rep *Replica) lead(ctx context.Context, term uint64) {
 				rep.rt.Stats.ClaimsFailed.Add(1)
 				rep.failures.recordFailure(err)
 			}
-			if rep.now()-began > maxClaimElectionTimeouts*rep.rt.Config.ElectionTimeout {
+			if rep.now()-began > maxClaimElectionTimeouts*rep.rt.Timing().Election {
 				rep.giveUpLeadership(ctx, err)
 				return
 			}
 		}
 		syncx.Sleep(ctx, pause)
-		pause = syncx.Backoff(pause, 0, rep.rt.Config.ElectionTimeout/2)
+		pause = syncx.Backoff(pause, 0, rep.rt.Timing().Election/2)
 	}
 }
 
@@ -190,7 +190,7 @@ func (rep *Replica) giveUpLeadership(ctx context.Context, why error) {
 		return
 	}
 	rep.failures.startBackoff(rep.now())
-	if rep.awaitLeadershipLoss(ctx, rep.rt.Config.ElectionTimeout*11/10) {
+	if rep.awaitLeadershipLoss(ctx, rep.rt.Timing().Election*11/10) {
 		rep.rt.Stats.LeadershipsGivenUp.Add(1)
 	}
 }

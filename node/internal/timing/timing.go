@@ -1,0 +1,113 @@
+// Package timing derives a node's timeouts from its settings, the measured delays and the size of
+// its cluster. It is pure: package pace measures the conditions.
+//
+// The results decide only how long a node waits and how long a lease it asks for. What a holder may
+// trust is decided by the log, so a wrong estimate cannot make two holders.
+package timing
+
+import (
+	"math"
+	"time"
+)
+
+// Timeouts are the timeouts that have a floor and a ceiling.
+type Timeouts struct {
+	Election, Lease, SessionTTL, Request, Stall time.Duration // see node.Config
+	// Slack is added to each fixed timeout that waits for another node. It is zero while calm.
+	Slack time.Duration
+}
+
+// Conditions is what a node knows about the speed and the size of its cluster. The zero value is a
+// small, calm cluster.
+type Conditions struct {
+	Quorum  Delay // that the quorum of some shard cannot avoid
+	Workers Delay // that this node shares with most workers of a pool, or with most clients
+	Own     Delay // of this node, which may be the only slow node
+	Crowd   int   // membership.Slowdown
+}
+
+// Timings are the current timeouts of a node.
+type Timings struct {
+	Timeouts
+
+	// Failover estimates the longest time from the crash of an owner to the next ownership.
+	Failover time.Duration
+	// Shared is the longest delay that this node shares with others.
+	Shared Delay
+	// LinkSlack is Slack for connections and gossip. It also grows on a node that is slow alone, which
+	// could otherwise never learn whether its peers are slow too.
+	LinkSlack time.Duration
+
+	Attempt  time.Duration // timeout of one attempt of a call
+	Canvass  time.Duration // wait for the voters' opinions on a lost leader
+	Campaign time.Duration // time that an election gets before another begins
+
+	Traffic
+}
+
+// Traffic has the timings that thin out the background traffic of a large cluster. The traffic of
+// all nodes adds up, and it peaks when they are already overloaded.
+type Traffic struct {
+	Crowded bool
+
+	RenewTimeout time.Duration // a late answer still extends a session
+	RenewRetry   float64       // part of the TTL by which the retry of a renewal is postponed
+	RenewSilence time.Duration // how long an answered renewal shows that a node is reachable
+
+	SearchWave time.Duration // between the waves of a search for a relay
+	SearchRest time.Duration // after such a search
+	MaxRelays  int           // asked by one search
+
+	FeedPoll   time.Duration // length of a long poll for changes
+	FeedGather time.Duration // pause after a change, in which more can accumulate
+
+	// ProbeStretch is the factor by which gossip, and a client's probes of its peers, are slowed down.
+	ProbeStretch int
+}
+
+// For returns the timings for the given conditions. A timeout without a ceiling stays at its floor.
+func For(floor, ceiling Timeouts, c Conditions) Timings {
+	const roundTrips = 4 // of a request that needs a new, encrypted connection
+	t := Timings{Shared: Longest(c.Quorum, c.Workers)}
+	quorum, shared := c.Quorum.Length, t.Shared.Length
+	t.Election = max(floor.Election, min(ceiling.Election, electionFor(quorum)))
+	t.Lease = max(floor.Lease, min(ceiling.Lease, t.Election*8/10))
+	t.SessionTTL = max(floor.SessionTTL, min(ceiling.SessionTTL, 5*electionFor(shared)))
+	t.Request = max(floor.Request, min(ceiling.Request, 4*electionFor(shared)))
+	t.Stall = max(floor.Stall, min(ceiling.Stall, electionFor(quorum)))
+	t.Slack = min(ceiling.Slack, roundTrips*shared)
+	t.LinkSlack = min(ceiling.Slack, roundTrips*max(shared, c.Own.Length))
+	t.Attempt = max(t.Election*3/2, t.Slack*3/2, 500*time.Millisecond)
+	t.Canvass = min(t.Election/10+quorum, t.Election/2)
+	t.Campaign = min(t.Election/4+2*quorum, t.Election)
+	// An election and a claim take about five round trips and as many syncs.
+	t.Failover = t.Lease + t.Election/10 + 10*quorum
+	t.Traffic = t.traffic(max(c.Crowd, 1))
+	return t
+}
+
+// electionFor returns the election timeout that tolerates a delay.
+func electionFor(delay time.Duration) time.Duration {
+	return (delay + tolerated - 1) / tolerated * time.Second
+}
+
+func (t Timings) traffic(crowd int) Traffic {
+	const ms = time.Millisecond
+	factor := time.Duration(crowd)
+	x := Traffic{
+		Crowded:      crowd > 1,
+		RenewTimeout: max(factor*t.Election, t.Slack*2),
+		RenewRetry:   float64(crowd-1) / 40,
+		RenewSilence: 1250*ms + factor*250*ms + t.Slack*3/2,
+		SearchWave:   max(t.Election/5, t.Slack/2, min(factor*t.Election/5, t.SessionTTL/6)),
+		SearchRest:   min((factor-1)*time.Second, t.SessionTTL/4),
+		MaxRelays:    math.MaxInt,
+		FeedPoll:     factor * 500 * ms,
+		FeedGather:   (factor - 1) * 100 * ms,
+		ProbeStretch: crowd,
+	}
+	if x.Crowded {
+		x.MaxRelays = 8
+	}
+	return x
+}
