@@ -2,15 +2,14 @@ package harness
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"math/rand/v2"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"time"
+
+	"github.com/oarlock/oarlock/bench/internal/proc"
 )
 
 // slow is the timeout of each request to a cluster, in addition to the request's intended duration.
@@ -29,13 +28,13 @@ type cluster struct {
 
 // found starts all members in directories inside dir and waits until they serve.
 func found(ctx context.Context, s System, spec Spec, dir string) (*cluster, error) {
-	ports, err := freePorts(spec.Nodes)
+	ports, err := proc.FreePorts(spec.Nodes * Ports)
 	if err != nil {
 		return nil, err
 	}
-	c := &cluster{system: s, spec: spec, dir: dir, ports: ports, members: make([]*process, spec.Nodes)}
+	c := &cluster{system: s, spec: spec, dir: dir, ports: slices.Collect(slices.Chunk(ports, Ports)), members: make([]*process, spec.Nodes)}
 	begun := time.Now()
-	if err := together(spec.Nodes, func(i int) error { return c.start(ctx, i, false) }); err != nil {
+	if err := proc.Together(spec.Nodes, func(i int) error { return c.start(ctx, i, false) }); err != nil {
 		c.end()
 		return nil, fmt.Errorf("found: %w", err)
 	}
@@ -51,7 +50,7 @@ func (c *cluster) start(ctx context.Context, i int, again bool) (err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	if c.members[i], err = startProcess(c.system.Name, filepath.Join(c.dir, strconv.Itoa(i)+".log")); err != nil {
+	if c.members[i], err = startProcess(c.system.Name, filepath.Join(c.dir, strconv.Itoa(i)+".log"), c.spec.SyncDelay); err != nil {
 		return err
 	}
 	_, err = c.members[i].ask(ctx, order{Do: doOpen, Member: &Member{Index: i, Ports: c.ports, Dir: dir, Spec: c.spec, Again: again}})
@@ -60,7 +59,7 @@ func (c *cluster) start(ctx context.Context, i int, again bool) (err error) {
 
 // end stops all members and waits until they have exited.
 func (c *cluster) end() {
-	_ = together(len(c.members), func(i int) error {
+	_ = proc.Together(len(c.members), func(i int) error {
 		if c.members[i] != nil {
 			c.members[i].end()
 		}
@@ -228,7 +227,7 @@ func (c *cluster) loadAround(ctx context.Context, leader []int, k Case, l load) 
 // order makes each member run the load with its clients, and sums their tallies.
 func (c *cluster) order(ctx context.Context, placed [][]client, l load) (*tally, error) {
 	parts := make([]*tally, len(c.members))
-	err := together(len(c.members), func(i int) error {
+	err := proc.Together(len(c.members), func(i int) error {
 		part := l
 		part.Clients = placed[i]
 		a, err := c.members[i].ask(ctx, order{Do: doLoad, Load: &part})
@@ -257,31 +256,7 @@ func (c *cluster) usage(ctx context.Context) (all usage, err error) {
 	return all, nil
 }
 
-// Ports are chosen below the ephemeral range, so that no outgoing connection takes a port while its
-// member is down.
-const lowestPort, highestPort = 20_000, 32_000
-
-// freePorts finds Ports unused ports for each of n members.
-func freePorts(n int) ([][]int, error) {
-	found := make([][]int, n)
-	for i := range found {
-		for tries := 0; len(found[i]) < Ports; tries++ {
-			if tries > 1000 {
-				return nil, errors.New("no free ports on loopback")
-			}
-			port := lowestPort + rand.IntN(highestPort-lowestPort)
-			l, err := net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(port))
-			if err != nil {
-				continue
-			}
-			defer l.Close() // close all at the end, so that no port is found twice
-			found[i] = append(found[i], port)
-		}
-	}
-	return found, nil
-}
-
 // Addr is the address of a member's port on loopback.
 func (m Member) Addr(member, port int) string {
-	return net.JoinHostPort("127.0.0.1", strconv.Itoa(m.Ports[member][port]))
+	return proc.Loopback(m.Ports[member][port])
 }

@@ -6,6 +6,8 @@ import (
 	"os"
 	"slices"
 	"time"
+
+	"github.com/oarlock/oarlock/bench/internal/proc"
 )
 
 // failover returns the plan that measures each kind of departure 20 times.
@@ -54,7 +56,7 @@ func (r *runner) takeAll(ctx context.Context, turns []turn) []error {
 		parts[i].begin(t.round)
 		clusters[i], errs[i] = r.bootstrap(ctx, t)
 	}
-	_ = together(len(turns), func(i int) error {
+	_ = proc.Together(len(turns), func(i int) error {
 		if errs[i] == nil {
 			errs[i] = r.take(ctx, turns[i], clusters[i], parts[i])
 		}

@@ -40,6 +40,7 @@ type options struct {
 	clusters            int
 	keep, stress        bool
 	profile             string
+	syncDelay           time.Duration
 }
 
 // Main is the main function of the program. It returns the exit status.
@@ -83,6 +84,7 @@ func parse(args []string) (o options, err error) {
 	f.StringVar(&o.dir, "dir", "", "keep the data of all systems in this `directory` while they run; it decides which disk is measured")
 	f.StringVar(&o.systems, "systems", "", "only these systems, separated by commas; oarlock-tls and etcd-tls run only if named")
 	f.IntVar(&o.rounds, "rounds", 0, "so many rounds of everything instead of the plan's, however long that takes")
+	f.DurationVar(&o.syncDelay, "sync-delay", 0, "add this time to each sync of every system, such as 5ms for a network volume")
 	f.BoolVar(&o.keep, "keep", false, "keep the directory with the logs of the systems")
 	f.StringVar(&o.profile, "profile", "", "have each member write a CPU profile into this `directory` when it ends in order")
 	only := f.String("run", "", "only what matches this `regexp`: put, put-new, get, lock, handoff, campaign, watch, each with its case, as in 'put owner, 64 clients'; idle, unused, takeover, takeover-silent, handover, restart, held, footprint, fill, churn")
@@ -92,8 +94,11 @@ func parse(args []string) (o options, err error) {
 	if f.NArg() > 0 {
 		return o, fmt.Errorf("unknown arguments: %q", f.Args())
 	}
-	if o.stress && (o.full || o.store || o.failover || o.published || o.json != "" || o.results != "" || o.systems != "" || o.rounds != 0) {
+	if o.stress && (o.full || o.store || o.failover || o.published || o.json != "" || o.results != "" || o.systems != "" || o.rounds != 0 || o.syncDelay != 0) {
 		return o, errors.New("-stress can be combined only with -run, -check, -dir, -keep and -profile")
+	}
+	if o.syncDelay < 0 {
+		return o, fmt.Errorf("-sync-delay is %v, want at least 0", o.syncDelay)
 	}
 	if o.clusters < 1 {
 		return o, fmt.Errorf("-clusters is %d, want at least 1", o.clusters)
@@ -122,6 +127,7 @@ func (o options) plan() plan {
 	if o.rounds > 0 {
 		p.rounds, p.exact, p.limit = o.rounds, true, 24*time.Hour
 	}
+	p.syncDelay = o.syncDelay
 	return p
 }
 
@@ -219,6 +225,9 @@ func (p Program) write(o options, r *report, rows []Row) error {
 		path = filepath.Join(o.results, "peers")
 	}
 	path += "-" + r.plan.name
+	if o.syncDelay > 0 {
+		path += "-sync-" + o.syncDelay.String()
+	}
 	text, err := os.Create(path + ".txt")
 	if err != nil {
 		return err

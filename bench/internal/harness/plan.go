@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/oarlock/oarlock/bench/internal/proc"
 )
 
 // A batch is a sequence of measures that run in one cluster. Each round bootstraps a new cluster
@@ -45,6 +47,7 @@ type plan struct {
 	run        time.Duration // the window in which runIn warms up a new cluster before any measurement
 	warm, each time.Duration // of each load in each round
 	limit      time.Duration // for the whole run; measures that remain are skipped
+	syncDelay  time.Duration // added to each sync of every system
 	batches    func(p plan) []batch
 }
 
@@ -249,7 +252,7 @@ func held(locks int, length time.Duration) measure {
 		if err != nil {
 			return err
 		}
-		err = together(len(c.members), func(i int) error {
+		err = proc.Together(len(c.members), func(i int) error {
 			_, err := c.members[i].ask(ctx, order{Do: doHold, Name: fmt.Sprintf("held/%d", i), Shards: shards(c.spec.Shards), Count: locks / len(c.members)})
 			return err
 		})

@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/oarlock/oarlock/bench/internal/proc"
+	"github.com/oarlock/oarlock/bench/internal/strain"
 )
 
 // Environment variables that give a worker its system and the file for its profile.
@@ -26,7 +26,6 @@ const exitTimeout = 5 * time.Second
 // A process is one run of a worker, seen from the parent. It is safe for concurrent use.
 type process struct {
 	*proc.Process
-	log string // the file that its stderr is appended to
 
 	mu      sync.Mutex // guards what follows
 	last    int        // the ID of the last order
@@ -34,11 +33,17 @@ type process struct {
 }
 
 // startProcess starts a worker for a system.
-func startProcess(system, log string) (p *process, err error) {
-	p = &process{log: log, waiting: map[int]chan<- answer{}}
+func startProcess(system, log string, syncDelay time.Duration) (p *process, err error) {
+	p = &process{waiting: map[int]chan<- answer{}}
 	cmd := proc.Self(context.Background())
 	cmd.Env = append(os.Environ(), workerEnv+"="+system)
-	if p.Process, err = proc.Start(cmd, proc.Options{Log: log, Read: p.listen}); err != nil {
+	o := proc.Options{Log: log, Read: p.listen}
+	if syncDelay > 0 {
+		var disk strain.Disk
+		disk.SetDelay(syncDelay)
+		o.Start = disk.Start
+	}
+	if p.Process, err = proc.Start(cmd, o); err != nil {
 		return nil, err
 	}
 	return p, nil
@@ -101,12 +106,7 @@ func (a answer) failure(do string) error {
 
 // died returns an error with the last lines of the process's log.
 func (p *process) died(do string) error {
-	b, err := os.ReadFile(p.log)
-	if err != nil {
-		return fmt.Errorf("%s: the process has ended: %w", do, err)
-	}
-	lines := strings.Split(strings.TrimSpace(string(b)), "\n")
-	return fmt.Errorf("%s: the process has ended:\n%s", do, strings.Join(lines[max(0, len(lines)-8):], "\n"))
+	return fmt.Errorf("%s: the process has ended%s", do, p.LogTail())
 }
 
 // end asks the process to exit, and kills it if it does not.

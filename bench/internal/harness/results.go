@@ -2,8 +2,9 @@ package harness
 
 import (
 	"maps"
-	"slices"
 	"time"
+
+	"github.com/oarlock/oarlock/bench/internal/stats"
 )
 
 // A Case identifies a measurement, apart from the system that was measured.
@@ -165,9 +166,9 @@ func (s *series) row(k key) Row {
 	}
 	row.Samples = all.Count()
 	row.P50, row.P99 = micros(all.Quantile(0.5)), micros(all.Quantile(0.99))
-	row.OpsPerS, row.Low, row.High = spread(rates)
-	row.CPU, _, _ = spread(cpus)
-	row.Value, _, _ = spread(values)
+	row.OpsPerS, row.Low, row.High = stats.Spread(rates)
+	row.CPU, _, _ = stats.Spread(cpus)
+	row.Value, _, _ = stats.Spread(values)
 	return row
 }
 
@@ -188,17 +189,7 @@ func (r *results) compare(first, second key) (median, low, high float64) {
 			ratios = append(ratios, x/y)
 		}
 	}
-	return spread(ratios)
+	return stats.Spread(ratios)
 }
 
 func micros(d time.Duration) float64 { return float64(d.Nanoseconds()) / 1000 }
-
-// spread returns the median, minimum and maximum of v, or zeros if v is empty. The median of an
-// even number of values is the mean of the middle two.
-func spread(v []float64) (median, low, high float64) {
-	if len(v) == 0 {
-		return 0, 0, 0
-	}
-	v = slices.Sorted(slices.Values(v))
-	return (v[(len(v)-1)/2] + v[len(v)/2]) / 2, v[0], v[len(v)-1]
-}

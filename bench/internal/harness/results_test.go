@@ -17,18 +17,6 @@ func did(n int) *tally {
 	return &tally{Took: time.Second, Latency: h, CPU: time.Duration(n) * 10 * time.Microsecond}
 }
 
-// TestSpread: the median of rounds is the middle one, or the mean of the middle two, whatever their order.
-func TestSpread(t *testing.T) {
-	for _, c := range []struct{ in, want []float64 }{
-		{[]float64{3, 1, 2}, []float64{2, 1, 3}}, {[]float64{4, 1, 3, 2}, []float64{2.5, 1, 4}}, {[]float64{5}, []float64{5, 5, 5}}, {nil, []float64{0, 0, 0}},
-	} {
-		median, low, high := spread(c.in)
-		if diff := cmp.Diff(c.want, []float64{median, low, high}); diff != "" {
-			t.Errorf("%v: %s", c.in, diff)
-		}
-	}
-}
-
 // TestResults_Ratio: systems are compared round by round, rates by more and times and values by less, and a round that one of them lacks is left out.
 func TestResults_Ratio(t *testing.T) {
 	r := newResults()

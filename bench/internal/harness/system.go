@@ -46,6 +46,7 @@ type Spec struct {
 	Nodes, Shards int
 	TTL           time.Duration // the session TTL, after which a silent process loses its locks
 	Election      time.Duration // the Raft election timeout or its equivalent
+	SyncDelay     time.Duration // what the harness adds to each sync
 }
 
 // defaults returns oarlock's defaults. etcd has the same election timeout.

@@ -7,6 +7,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"time"
+
+	"github.com/oarlock/oarlock/bench/internal/proc"
 )
 
 // Measurements of a member's departure. The victim is the member that leads the most shards, except
@@ -61,7 +63,7 @@ func (c *cluster) departure(ctx context.Context, name string) (*departure, error
 	}
 	soon, cancel := context.WithTimeout(ctx, works)
 	defer cancel()
-	err = together(len(d.led), func(i int) error {
+	err = proc.Together(len(d.led), func(i int) error {
 		_, err := c.members[d.victim].ask(soon, order{Do: doLead, Name: name, Shards: d.led[i : i+1]})
 		return err
 	})

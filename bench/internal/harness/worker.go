@@ -13,6 +13,8 @@ import (
 	"strconv"
 	"sync"
 	"time"
+
+	"github.com/oarlock/oarlock/bench/internal/proc"
 )
 
 // Worker reports whether this process was started as a worker. If so, it first runs a member of a
@@ -213,7 +215,7 @@ func persist(ctx context.Context, f func() error) error {
 // hold acquires uncontended locks with 64 clients and keeps them.
 func hold(ctx context.Context, s Server, o order) error {
 	const clients = 64
-	return together(clients, func(c int) error {
+	return proc.Together(clients, func(c int) error {
 		for i := c; i < o.Count; i += clients {
 			if _, err := s.Lock(ctx, o.Shards[i%len(o.Shards)], o.Name+"/"+strconv.Itoa(i)); err != nil {
 				return err
@@ -221,17 +223,6 @@ func hold(ctx context.Context, s Server, o order) error {
 		}
 		return nil
 	})
-}
-
-// together calls f with 0 … n-1, each in a goroutine, and joins the errors.
-func together(n int, f func(i int) error) error {
-	errs := make([]error, n)
-	var wg sync.WaitGroup
-	for i := range n {
-		wg.Go(func() { errs[i] = f(i) }) // stops when f returns
-	}
-	wg.Wait()
-	return errors.Join(errs...)
 }
 
 // used is what this process and the member's children have used.

@@ -10,6 +10,8 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"runtime"
+	"strings"
 	"time"
 )
 
@@ -32,6 +34,7 @@ type Process struct {
 	stdout  *os.File
 	replies *json.Decoder
 	done    chan struct{}
+	log     string
 }
 
 // Self returns a command that runs this program again. The end of ctx kills the process.
@@ -63,15 +66,16 @@ func Start(cmd *exec.Cmd, o Options) (*Process, error) {
 	}
 	defer childEnd.Close()
 	cmd.Stdout = childEnd
+	done := make(chan struct{})
 	stdin, err := cmd.StdinPipe()
 	if err == nil {
-		err = o.Start(cmd)
+		err = onOwnThread(func() error { return o.Start(cmd) }, done)
 	}
 	if err != nil {
 		stdout.Close()
 		return nil, fmt.Errorf("start %s: %w", cmd.Path, err)
 	}
-	p := &Process{cmd.Process, stdin, stdout, json.NewDecoder(stdout), make(chan struct{})}
+	p := &Process{cmd.Process, stdin, stdout, json.NewDecoder(stdout), done, o.Log}
 	go func() { // Stops when the process has exited. Stop and Kill wait for it.
 		defer close(p.done)
 		if o.Read != nil {
@@ -86,6 +90,21 @@ func Start(cmd *exec.Cmd, o Options) (*Process, error) {
 	return p, nil
 }
 
+// onOwnThread calls start on a thread that lives until done is closed. The kernel kills a child when
+// the thread that started it exits, and another goroutine could lock and end a shared thread.
+func onOwnThread(start func() error, done <-chan struct{}) error {
+	started := make(chan error)
+	go func() { // Stops when start has failed or the process has exited.
+		runtime.LockOSThread()
+		defer runtime.UnlockOSThread()
+		err := start()
+		if started <- err; err == nil {
+			<-done
+		}
+	}()
+	return <-started
+}
+
 // Pid returns the ID of the process.
 func (p *Process) Pid() int { return p.process.Pid }
 
@@ -97,6 +116,16 @@ func (p *Process) Send(v any) error { return json.NewEncoder(p.stdin).Encode(v) 
 
 // Receive reads the next value from standard output. It is not safe for concurrent use.
 func (p *Process) Receive(v any) error { return p.replies.Decode(v) }
+
+// LogTail returns a line break and the last lines of Options.Log, or nothing if there are none.
+func (p *Process) LogTail() string {
+	text, _ := os.ReadFile(p.log) // The log only adds detail to another error.
+	if len(text) == 0 {
+		return ""
+	}
+	lines := strings.Split(strings.TrimSpace(string(text)), "\n")
+	return "\n" + strings.Join(lines[max(0, len(lines)-8):], "\n")
+}
 
 // Signal sends s. It fails if the process has exited.
 func (p *Process) Signal(s os.Signal) error { return p.process.Signal(s) }
