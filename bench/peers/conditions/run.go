@@ -1,0 +1,208 @@
+//go:build linux
+
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/oarlock/oarlock/bench/internal/harness"
+	"github.com/oarlock/oarlock/bench/internal/proc"
+	"github.com/oarlock/oarlock/bench/internal/strain"
+)
+
+const (
+	portsPerRun = 2 * processes   // an etcd server has two
+	settled     = 5 * time.Second // how long no unit has moved in a settled cluster
+	patience    = 2 * time.Minute // for settling, and for a failover
+)
+
+// A run measures one system under one condition.
+type run struct {
+	options
+	condition condition
+	system    system
+	name, dir string
+	ports     []int
+
+	fleet   proc.Fleet[request, reply]
+	servers []*proc.Process
+	disk    strain.Disk
+	result
+}
+
+type result struct {
+	complete bool // the measured time has passed
+	began    time.Time
+	holds    []hold
+	rate     float64 // steps of work a second, after the grace period
+	failover map[kind]time.Duration
+}
+
+func (r *run) measure(ctx context.Context) error {
+	defer r.close()
+	if err := r.start(ctx); err != nil {
+		return err
+	}
+	if r.onset {
+		if err := r.settle(ctx); err != nil {
+			return err
+		}
+	}
+	var throttling sync.WaitGroup
+	defer throttling.Wait()
+	throttled, unthrottle := context.WithCancel(ctx)
+	defer unthrottle()
+	for i := 0; r.condition.Throttle && i < processes; i++ {
+		p := r.fleet.Child(i)
+		throttling.Go(func() { strain.Throttle(throttled, p.Signal) }) // Stops with the condition.
+	}
+	if err := r.observe(ctx); err != nil || !r.kill || r.system == plain {
+		return err
+	}
+	if r.calm > 0 {
+		unthrottle()
+		r.disk.SetDelay(0)
+		if _, err := r.fleet.AskAll(request{End: true}); err != nil {
+			return err
+		}
+	}
+	return r.killBusiest(ctx)
+}
+
+// start starts all processes. Without -onset, the condition begins with them.
+func (r *run) start(ctx context.Context) error {
+	logs := filepath.Join(cmp.Or(r.logs, r.dir), r.name)
+	if err := errors.Join(os.MkdirAll(r.dir, 0o700), os.MkdirAll(logs, 0o755)); err != nil {
+		return err
+	}
+	if !r.onset {
+		r.disk.SetDelay(r.condition.Sync)
+	}
+	options := func(name string, i int) proc.Options {
+		o := proc.Options{Log: filepath.Join(logs, fmt.Sprint(name, "-", i, ".log"))}
+		if r.condition.Sync > 0 {
+			o.Start = r.disk.Start
+		}
+		return o
+	}
+	dir := func(i int) string { return filepath.Join(r.dir, strconv.Itoa(i)) }
+	var addrs []string
+	for i := range processes {
+		addrs = append(addrs, proc.Loopback(r.ports[i]))
+		if r.system == etcd {
+			p, err := proc.Start(etcdServer(ctx, i, dir(i), r.ports), options("server", i))
+			if err != nil {
+				return err
+			}
+			r.servers = append(r.servers, p)
+		}
+		cmd := proc.Self(ctx, "-child")
+		cmd.Env = append(os.Environ(), "GOMAXPROCS=2")
+		if err := r.fleet.Start(i, cmd, options("service", i)); err != nil {
+			return err
+		}
+	}
+	_, err := r.fleet.AskEach(r.fleet.Running(), func(i int) request {
+		return request{Begin: !r.onset, Open: &settings{
+			System: r.system, Condition: r.condition, Index: i, Dir: dir(i), Level: r.level, Addrs: addrs, Fixed: r.fixed,
+		}}
+	})
+	return err
+}
+
+func (r *run) close() {
+	r.fleet.Close()
+	for _, p := range r.servers {
+		p.Kill()
+	}
+	_ = os.RemoveAll(r.dir) // The whole temporary directory is removed again at the end.
+}
+
+func (r *run) settle(ctx context.Context) error {
+	return r.await(ctx, "the cluster to settle", func(holds []hold) bool {
+		return len(running(holds)) == r.condition.units()*len(r.condition.kinds(r.system)) &&
+			!slices.ContainsFunc(holds, func(h hold) bool { return time.Since(h.Began) < settled })
+	})
+}
+
+// observe lets the grace period and the measured time pass under the condition.
+func (r *run) observe(ctx context.Context) error {
+	r.began = time.Now()
+	r.disk.SetDelay(r.condition.Sync)
+	if _, err := r.fleet.AskAll(request{Begin: r.onset}); err != nil {
+		return err
+	}
+	before, err := r.askAfter(ctx, time.Until(r.began.Add(r.grace)), request{})
+	if err != nil {
+		return err
+	}
+	after, err := r.askAfter(ctx, r.length, request{Progress: true})
+	if err != nil {
+		return err
+	}
+	for i, a := range after {
+		r.rate += float64(a.Steps-before[i].Steps) / a.At.Sub(before[i].At).Seconds()
+	}
+	r.holds, r.complete = holdsOf(after), true
+	for _, p := range r.servers {
+		select {
+		case <-p.Done():
+			return fmt.Errorf("an etcd server has exited%s", p.LogTail())
+		default:
+		}
+	}
+	return nil
+}
+
+func (r *run) killBusiest(ctx context.Context) error {
+	replies, err := r.askAfter(ctx, r.calm, request{})
+	if err != nil {
+		return err
+	}
+	victim, orphans := 0, []hold{}
+	for i, reply := range replies {
+		if held := running(reply.Holds); len(held) > len(orphans) {
+			victim, orphans = i, held
+		}
+	}
+	killed := time.Now()
+	r.fleet.Kill(victim)
+	return r.await(ctx, "the failover", func(holds []hold) (done bool) {
+		r.failover, done = takeovers(orphans, holds, killed)
+		return done
+	})
+}
+
+// await polls the holds of all processes until done accepts them.
+func (r *run) await(ctx context.Context, what string, done func([]hold) bool) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, patience, fmt.Errorf("waited %v for %s", patience, what))
+	defer cancel()
+	for {
+		if replies, err := r.askAfter(ctx, time.Second, request{}); err != nil || done(holdsOf(replies)) {
+			return err
+		}
+	}
+}
+
+func (r *run) askAfter(ctx context.Context, wait time.Duration, q request) ([]reply, error) {
+	if err := harness.Sleep(ctx, wait); err != nil {
+		return nil, err
+	}
+	return r.fleet.AskAll(q)
+}
+
+func holdsOf(replies []reply) (holds []hold) {
+	for _, r := range replies {
+		holds = append(holds, r.Holds...)
+	}
+	return holds
+}
