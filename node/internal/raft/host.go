@@ -158,7 +158,7 @@ func Open(c Config) (h *Host, err error) {
 		Full:        h.full,
 		Has:         func(shard, replica, index uint64) bool { return c.Log.Committed(shard, replica) >= index },
 		NoRoom:      c.NoRoom,
-		Expect:      c.Log.Expect,
+		Durable:     c.Log.Durable,
 		Learn:       nodes.Learn,
 		Bulk:        nodes.Bulk,
 		Tried:       nodes.Tried,
@@ -169,6 +169,7 @@ func Open(c Config) (h *Host, err error) {
 		Attendance:  c.Attendance,
 		Logger:      c.Logger,
 	})
+	c.Log.Attach(h.net.Synced, func() time.Duration { return h.c.ElectionTimeout })
 	nc.Expert.LogDBFactory = meteredLog{c.Log, &h.net.Window}
 	nc.Expert.NodeRegistryFactory, nc.Expert.TransportFactory = nodes, h.net
 	defer func() {

@@ -115,11 +115,12 @@ func startFive(t *testing.T) *five {
 		if err != nil {
 			t.Fatal(err)
 		}
+		log, closeLog := openLog(t, vfs.NewMem(), "/log")
 		nodes := registry.NewFactory()
-		inner := raftnet.NewFactory(raftnet.Config{Transport: tr, Self: nodeOf(r), Cluster: nodeOf(9), Format: 1, Resolve: resolve, Learn: nodes.Learn})
+		inner := raftnet.NewFactory(raftnet.Config{Transport: tr, Self: nodeOf(r), Cluster: nodeOf(9), Format: 1, Resolve: resolve, Learn: nodes.Learn, Durable: log.Durable})
+		log.Attach(inner.Synced, nil)
 		hears := &heartbeats{inner: inner, heard: map[uint64]int{}}
 		nc := config.NodeHostConfig{NodeHostDir: fmt.Sprintf("/%d", r), RTTMillisecond: uint64(nominalTick.Milliseconds()), RaftAddress: nodeOf(r), NodeHostID: nodeOf(r), DeploymentID: 7}
-		log, closeLog := openLog(t, vfs.NewMem(), "/log")
 		nc.Expert.FS, nc.Expert.LogDBFactory = raftvfs.NewStrictMem(), log
 		nc.Expert.NodeRegistryFactory, nc.Expert.TransportFactory = nodes, hears
 		nh, err := dragonboat.NewNodeHost(nc)

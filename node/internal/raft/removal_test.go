@@ -18,10 +18,13 @@ import (
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 
-// startPair starts a group of two voters, 1 and 2, with their logs on the given disks.
-func startPair(t *testing.T, n *memnet.Network, disk func(replica uint64) vfs.FS) map[uint64]*Host {
+// startGroup starts a group of voters, numbered from 1, with their logs on the given disks.
+func startGroup(t *testing.T, n *memnet.Network, voters uint64, disk func(replica uint64) vfs.FS) map[uint64]*Host {
 	t.Helper()
-	hosts, members := map[uint64]*Host{}, map[uint64]string{1: nodeOf(1), 2: nodeOf(2)}
+	hosts, members := map[uint64]*Host{}, map[uint64]string{}
+	for r := range voters {
+		members[r+1] = nodeOf(r + 1)
+	}
 	for r, id := range members {
 		tr, err := n.Listen(id + ":1")
 		if err != nil {
@@ -32,7 +35,7 @@ func startPair(t *testing.T, n *memnet.Network, disk func(replica uint64) vfs.FS
 			Dir: "/raft", FS: raftvfs.NewMem(), Node: id, Cluster: nodeOf(9), Format: 1, ElectionTimeout: time.Second,
 			Log: log, Transport: tr,
 			Resolve: func(node string) (string, bool) { return node + ":1", true },
-			Machine: func(uint64, uint64) sm.IOnDiskStateMachine { return inert{} },
+			Machine: func(uint64, uint64) sm.IOnDiskStateMachine { return pausing{} },
 			Leader:  func(uint64) {},
 			Logger:  hclog.NewNullLogger(),
 		})
@@ -62,7 +65,7 @@ func TestHost_Change_RemovedWhenSaved(t *testing.T) {
 		const delay = 50 * time.Millisecond
 		var hangs atomic.Uint64 // the replica whose disk hangs
 		goesOn := make(chan struct{})
-		hosts := startPair(t, memnet.New(memnet.Options{Delay: delay}), func(r uint64) vfs.FS {
+		hosts := startGroup(t, memnet.New(memnet.Options{Delay: delay}), 2, func(r uint64) vfs.FS {
 			return errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
 				if hangs.Load() == r && (op.Kind == errorfs.OpFileSync || op.Kind == errorfs.OpFileSyncData || op.Kind == errorfs.OpFileSyncTo) {
 					<-goesOn

@@ -76,6 +76,12 @@ func (h *Host) Read(ctx context.Context, shard uint64, timeout time.Duration) er
 	return completed(ctx, rs)
 }
 
+// AwaitDurable waits until the replica here has synced its log up to index, which it has applied. A
+// follower may apply an entry first. It returns the log's failure or the error of ctx.
+func (h *Host) AwaitDurable(ctx context.Context, shard, replica, index uint64) error {
+	return h.c.Log.AwaitDurable(ctx, shard, replica, index)
+}
+
 // maxEntryBytes is far more than any valid entry has.
 const maxEntryBytes = 64 << 20
 
@@ -93,7 +99,6 @@ func (h *Host) Propose(ctx context.Context, shard uint64, cmd []byte, timeout ti
 		h.mu.RUnlock()
 		return fmt.Errorf("%w: %w", ErrNotAppended, ErrClosed)
 	}
-	h.c.Log.Expect(shard, s.replica)
 	rs, err := h.nh.Propose(s.session, cmd, h.timeout(timeout))
 	h.mu.RUnlock()
 	if err != nil {

@@ -19,7 +19,7 @@ func TestHost_Read_Fails(t *testing.T) {
 	defer logbridge.Attach(hclog.NewNullLogger())() // silence dragonboat
 	synctest.Test(t, func(t *testing.T) {
 		const delay = 150 * time.Millisecond
-		hosts := startPair(t, memnet.New(memnet.Options{Delay: delay}), func(uint64) vfs.FS { return vfs.NewMem() })
+		hosts := startGroup(t, memnet.New(memnet.Options{Delay: delay}), 2, func(uint64) vfs.FS { return vfs.NewMem() })
 		time.Sleep(delay) // the replica has started, but no election has finished
 		if err := hosts[1].Read(t.Context(), 1, delay); !errors.Is(err, ErrNotAppended) {
 			t.Errorf("without a leader: got %v, want ErrNotAppended", err)

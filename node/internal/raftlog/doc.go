@@ -4,8 +4,10 @@
 // # What is synced, and why that is enough
 //
 // A replica must remember what it has told others: the entries that it acknowledged, its term and
-// its vote. So a write with entries, a new term or vote, a snapshot record or a bootstrap record is
-// synced before it returns.
+// its vote. A write with a new term or vote, a snapshot record or a bootstrap record is synced
+// before it returns. Ordinary entries are synced in the background, and the transport must hold
+// their acknowledgements, in both directions, until Durable covers them. docs/storage.md has the
+// rules and the argument for their safety.
 //
 // A new commit index alone is not even written, because any leader will repeat it. It is saved with
 // the replica's next write or by Close. A single proposal therefore costs each replica one sync
@@ -29,8 +31,6 @@
 //     replica's last write, because dragonboat applies entries before it saves their commit. After
 //     a restart dragonboat delivers those entries again once they are known to be committed, and
 //     the state machine skips the ones that it has.
-//   - A worker's write needs no sync of its own if another worker's sync follows it. The write
-//     returns when a sync that began after it has finished; see syncGroup.
 //
 // Dragonboat has two more requirements for the commit index that it reads. The index must not be
 // below the last snapshot, which ReadRaftState ensures. At most one membership change may lie above

@@ -95,8 +95,15 @@ func openFailing(t *testing.T, fs vfs.FS, fail func(error)) (l *Log, db *pebble.
 	if err != nil {
 		t.Fatal(err)
 	}
-	return New(Config{DB: db, Guard: guard, Fail: fail}), db, func() error { return guard.Close(db.Close) }
+	l = New(Config{DB: db, Guard: guard, Fail: fail})
+	return l, db, func() error {
+		l.settle()
+		return guard.Close(db.Close)
+	}
 }
+
+// settle waits for the background sync.
+func (l *Log) settle() { l.syncer.running.Wait() }
 
 // theirs returns dragonboat's default store. dragonboat exports it only as part of a pair of stores
 // for comparison, so it is extracted from that pair.

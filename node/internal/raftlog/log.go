@@ -3,7 +3,6 @@ package raftlog
 import (
 	"errors"
 	"maps"
-	"math"
 	"runtime"
 	"slices"
 	"sync"
@@ -48,7 +47,7 @@ type Log struct {
 	begun atomic.Uint64 // counts syncs; see Mark
 	done  atomic.Uint64 // the highest count among the completed syncs
 
-	syncs syncGroup
+	syncer syncer
 
 	failure     atomic.Pointer[error] // of the log itself
 	releaseOnce sync.Once
@@ -81,9 +80,10 @@ func (l *Log) Name() string { return "oarlock" }
 // BinaryFormat is the version of the layout on disk.
 func (l *Log) BinaryFormat() uint32 { return format }
 
-// Close writes the commit indexes that are only in memory. The database stays open. It syncs
-// nothing: losing them is allowed.
+// Close writes the commit indexes that are only in memory. It does not sync them, because losing
+// them is allowed. It waits for the background sync, and leaves the database open.
 func (l *Log) Close() error {
+	l.syncer.running.Wait()
 	if l.err() != nil {
 		return nil // already reported
 	}
@@ -95,7 +95,7 @@ func (l *Log) Close() error {
 	for _, id := range ids {
 		err = errors.Join(err, w.change(id, w.saveState))
 	}
-	return w.commit(err, false)
+	return w.commit(err)
 }
 
 // Do runs call, which uses the database. It returns early with an error if the database has failed
@@ -107,24 +107,17 @@ func (l *Log) Mark() uint64 { return l.begun.Load() }
 
 // SyncAfter makes everything durable that was written to the database before mark was taken. If any
 // replica's entries were synced since then it has nothing to do.
-func (l *Log) SyncAfter(mark uint64) error { return l.syncAfter(0, mark) }
-
-func (l *Log) syncAfter(by workerSet, mark uint64) error {
-	if l.syncedAfter(mark) {
+func (l *Log) SyncAfter(mark uint64) error {
+	if l.done.Load() > mark {
 		return nil
 	}
-	return l.synced(by, func() error { return l.c.DB.LogData(nil, pebble.Sync) })
+	return l.sync()
 }
 
-func (l *Log) syncedAfter(mark uint64) bool { return l.done.Load() > mark }
-
-// synced runs a write that syncs, which also makes all earlier writes durable.
-func (l *Log) synced(by workerSet, write func() error) error {
+// sync makes all earlier writes durable.
+func (l *Log) sync() error {
 	n := l.begun.Add(1)
-	if by != 0 { // Only step workers are known to hold no mutex.
-		l.c.Guard.AwaitSync()
-	}
-	if err := l.c.Guard.Do(write); err != nil {
+	if err := l.c.Guard.Do(func() error { return l.c.DB.LogData(nil, pebble.Sync) }); err != nil {
 		return err
 	}
 	for {
@@ -146,38 +139,6 @@ func (l *Log) err() error {
 // Release unblocks the dragonboat workers that are held in a failed log. Call it when the replicas
 // are stopped and nothing can be sent any more. It is idempotent.
 func (l *Log) Release() { l.releaseOnce.Do(func() { close(l.released) }) }
-
-// MayTell returns the last entry that the replica, as leader, may report as committed to the
-// replica to. That is the last entry on its own disk, or math.MaxUint64 if nothing is known.
-//
-// A replica stops permanently when it hears that its removal is committed. So the removal is
-// withheld from it while a crash could make this leader forget the commit and need its vote.
-func (l *Log) MayTell(shard, replica, to uint64) uint64 {
-	if h := l.cached(shard, replica); h != nil {
-		if h.removed == to && h.removal > h.committed() {
-			return h.removal - 1
-		}
-		return h.next - 1
-	}
-	return math.MaxUint64
-}
-
-// Keeps reports whether the replica would still know after a crash that the entry at index is
-// committed.
-func (l *Log) Keeps(shard, replica, index uint64) bool {
-	if h := l.cached(shard, replica); h != nil {
-		return h.committed() >= index
-	}
-	return false
-}
-
-// Expect notes that the replica is about to get entries to save, so that others can share its sync.
-// It is a hint and does not block.
-func (l *Log) Expect(shard, replica uint64) {
-	if r := l.lookup(shard, replica); r != nil {
-		l.syncs.expect(workerSet(r.worker.Load()))
-	}
-}
 
 // Applied notes that the replica's state has all entries up to index.
 func (l *Log) Applied(shard, replica, index uint64) {
@@ -235,7 +196,8 @@ func (l *Log) Committed(shard, replica uint64) uint64 {
 	return 0
 }
 
-// Last returns the index of the last entry in the replica's log, or 0 if it has no log.
+// Last returns the index of the last entry in the replica's log, synced or not, or 0 if it has no
+// log.
 func (l *Log) Last(shard, replica uint64) uint64 {
 	if h := l.cached(shard, replica); h != nil {
 		return max(h.next, 1) - 1

@@ -43,7 +43,7 @@ func (l *Log) manage(what string, shard, replica uint64, f func(w *writeBatch, h
 	err := l.err()
 	if err == nil {
 		w := writeBatch{l: l}
-		err = w.commit(w.change(raftio.NodeInfo{ShardID: shard, ReplicaID: replica}, func(h *logState) error { return f(&w, h) }), true)
+		err = w.commitAndSync(w.change(raftio.NodeInfo{ShardID: shard, ReplicaID: replica}, func(h *logState) error { return f(&w, h) }))
 	}
 	if err != nil {
 		return fmt.Errorf("%s shard %d, replica %d: %w", what, shard, replica, err)
@@ -64,7 +64,7 @@ func (l *Log) RemoveEntriesTo(shard, replica, index uint64) error {
 		h.first = first
 		return w.ensureBatch().DeleteRange(w.p.entry(from), w.p.entry(first), nil)
 	})
-	if err := w.commit(err, false); err != nil {
+	if err := w.commit(err); err != nil {
 		l.failAndBlock(err)
 	}
 	return nil

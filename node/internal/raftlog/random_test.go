@@ -132,6 +132,7 @@ func crash(t *testing.T, r *rand.Rand, disk *vfs.MemFS, m model) (*vfs.MemFS, mo
 			err = db.Set([]byte("state"), make([]byte, 10<<10), pebble.NoSync)
 		default:
 			m, err = m.step(r, l)
+			l.settle()
 		}
 		if err != nil {
 			t.Fatal(err)

@@ -13,20 +13,21 @@ import (
 // A replica is what the log remembers of one replica.
 type replica struct {
 	// write holds a token during each write of the replica, so that memory and disk change in the
-	// same order. It is not a mutex because a write may wait for a timer, and in virtual time no
+	// same order. It is not a mutex because a write may wait for the disk, and in virtual time no
 	// timer fires while a goroutine waits for a mutex.
 	write   chan struct{}
 	current atomic.Pointer[logState] // nil until read; replaced only while holding write
+	durable atomic.Pointer[logState] // the newest state that a sync has covered; set before current
 
-	worker    atomic.Uint64 // the worker that saves it, as a workerSet; 0 if none yet
 	unapplied unapplied
 	seen      uint64 // current.next at the last Reclaim, which alone uses it
 }
 
 // A logState holds a replica's frequently used records. It is never modified once published.
 type logState struct {
+	version       uint64   // rises with each change
 	state         pb.State // the newest
-	saved         pb.State // the one on disk, with an older commit index
+	saved         pb.State // the one in the database, with an older commit index
 	snapshot      []byte   // the record of the newest snapshot; nil if there is none
 	snapshotIndex uint64   // that snapshot's index
 	first         uint64   // index of the first entry
@@ -35,7 +36,7 @@ type logState struct {
 	removed       uint64   // that replica
 }
 
-// committed returns the commit index that would survive a crash.
+// committed returns the commit index that survives a crash once h is durable.
 func (h *logState) committed() uint64 { return max(h.saved.Commit, h.snapshotIndex) }
 
 // noteRemoval notes an entry of the replica self if it removes another one.
@@ -66,6 +67,7 @@ func (l *Log) replica(id raftio.NodeInfo) (*replica, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read log of shard %d, replica %d: %w", id.ShardID, id.ReplicaID, err)
 	}
+	r.durable.Store(h) // Pebble flushes what it recovers before it opens.
 	r.current.Store(h)
 	return r, nil
 }

@@ -37,6 +37,7 @@ func TestLog_SpacePlateau(t *testing.T) {
 	}
 	defer db.Close()
 	l := New(Config{DB: db, Guard: guard, Fail: func(err error) { t.Errorf("log failed: %v", err) }})
+	defer l.settle()
 	const kept, size = 1000, 1 << 10
 	random := rand.NewChaCha8([32]byte{})
 	var most uint64

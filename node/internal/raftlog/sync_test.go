@@ -62,13 +62,14 @@ func TestLog_Syncs(t *testing.T) {
 		if err := x.do(); err != nil {
 			t.Fatalf("%s: %v", x.what, err)
 		}
+		l.settle()
 		if got := syncs.Load() - before; got != x.want {
 			t.Errorf("%s: got %d syncs, want %d", x.what, got, x.want)
 		}
 	}
 }
 
-// Saves that arrive during a sync share the next sync, and none returns before that sync.
+// New terms that arrive during a sync share the next sync, and none returns before that sync.
 func TestLog_WorkersShareASync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const workers = 5
@@ -154,6 +155,7 @@ func TestLog_MayTell(t *testing.T) {
 		if err := l.SaveRaftState([]pb.Update{x.save}, 1); err != nil {
 			t.Fatal(err)
 		}
+		l.settle()
 		then, thenDB := openLog(t, disk.CrashClone(vfs.CrashCloneCfg{}))
 		if err := then.CheckLast(1, 2); err != nil {
 			t.Fatal(err)
@@ -197,6 +199,7 @@ func TestLog_OwnRemoval(t *testing.T) {
 		if err := l.SaveRaftState([]pb.Update{x.save}, 1); err != nil {
 			t.Fatal(err)
 		}
+		l.settle()
 		then, thenDB := openLog(t, disk.CrashClone(vfs.CrashCloneCfg{}))
 		if s, err := then.ReadRaftState(1, 2, 0); err != nil || s.State.Commit != x.want {
 			t.Errorf("saved %s, after a crash: got %+v, %v, want commit index %d", x.what, s, err, x.want)
@@ -234,7 +237,7 @@ func TestLog_HoldsAfterFailure(t *testing.T) {
 		toggle.On()
 		var returned atomic.Int32
 		calls := []func() error{
-			func() error { return l.SaveRaftState([]pb.Update{up(1, pb.State{Term: 1}, entries(4, 6, 1))}, 1) },
+			func() error { return l.SaveRaftState([]pb.Update{up(1, pb.State{Term: 2}, entries(4, 6, 2))}, 1) },
 			func() error { return l.SaveRaftState([]pb.Update{up(2, pb.State{}, nil)}, 2) },
 			func() error { return l.SaveRaftState(nil, 3) },
 		}

@@ -3,7 +3,6 @@ package raftlog
 import (
 	"errors"
 	"fmt"
-	"runtime"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -13,19 +12,16 @@ import (
 )
 
 // SaveRaftState saves the entries, states and snapshots of any number of replicas in one write.
-// Everything except commit indexes is durable when it returns. After a failure it blocks until
-// Release, and empties the updates.
-func (l *Log) SaveRaftState(updates []pb.Update, workerID uint64) error {
-	by := worker(workerID)
-	switch { // yield first, because a sync occupies its processor
-	case slices.ContainsFunc(updates, replicates):
-		runtime.Gosched() // let the senders run, or the followers' syncs would start late
-	case slices.ContainsFunc(updates, hasEntries) && l.syncs.arrivedLast(^by):
-		runtime.Gosched() // let other workers receive their entries and share the sync
-	}
-	err := l.save(updates, by, func(w *writeBatch, u *pb.Update, h *logState) error {
+// Ordinary entries become durable later; see Durable. After a failure it blocks until Release, and
+// empties the updates.
+func (l *Log) SaveRaftState(updates []pb.Update, worker uint64) error {
+	w := writeBatch{l: l}
+	err := w.commit(w.changeAll(updates, func(u *pb.Update, h *logState) error {
 		return errors.Join(w.snapshot(u, h, true), w.entries(u, h), w.state(u, h))
-	})
+	}))
+	if err == nil {
+		err = l.syncBehind(&w, worker)
+	}
 	if err != nil {
 		l.failAndBlock(err)
 		// Dragonboat goes on with this slice. It would look for the record of a snapshot that was not
@@ -37,53 +33,43 @@ func (l *Log) SaveRaftState(updates []pb.Update, workerID uint64) error {
 	return nil
 }
 
-func hasEntries(u pb.Update) bool { return len(u.EntriesToSave) > 0 }
-
-// replicates reports whether u saves a leader's entries that dragonboat has just queued for
-// followers.
-func replicates(u pb.Update) bool {
-	return hasEntries(u) && slices.ContainsFunc(u.Messages, func(m pb.Message) bool { return m.Type == pb.Replicate })
-}
-
 // SaveSnapshots durably saves the records of snapshots that are newer than the stored ones. After a
 // failure it returns sm.ErrSnapshotStopped, and dragonboat continues as if there had been no
 // snapshot.
 func (l *Log) SaveSnapshots(updates []pb.Update) error {
-	if err := l.save(updates, 0, func(w *writeBatch, u *pb.Update, h *logState) error { return w.snapshot(u, h, false) }); err != nil {
+	w := writeBatch{l: l}
+	err := w.changeAll(updates, func(u *pb.Update, h *logState) error { return w.snapshot(u, h, false) })
+	if err := w.commitAndSync(err); err != nil {
 		l.Fail(err)
 		return sm.ErrSnapshotStopped
 	}
 	return nil
 }
 
-// save calls change for each update and commits the result. by is the calling step worker, or the
-// empty set for other callers.
-func (l *Log) save(updates []pb.Update, by workerSet, change func(*writeBatch, *pb.Update, *logState) error) error {
-	err := l.err()
-	if err == nil {
-		w := writeBatch{l: l, by: by}
-		for i := 0; i < len(updates) && err == nil; i++ {
-			u := &updates[i]
-			err = w.change(raftio.NodeInfo{ShardID: u.ShardID, ReplicaID: u.ReplicaID}, func(h *logState) error { return change(&w, u, h) })
-		}
-		err = w.commit(err, true)
-	}
-	return err
-}
-
 // A writeBatch is one batch for several replicas, which stay locked until it is committed.
 type writeBatch struct {
-	l       *Log
-	by      workerSet     // the calling step worker; 0 if none
-	batch   *pebble.Batch // nil while there is nothing to write
-	p       prefix        // of the replica that is being changed
-	changes []stagedState
+	l        *Log
+	batch    *pebble.Batch // nil while there is nothing to write
+	p        prefix        // of the replica that is being changed
+	changes  []stagedState
+	bytes    int  // the size of the committed batch
+	mustSync bool // the worker may not continue before the sync
 }
 
 // A stagedState is the next state of a locked replica. It is published only if the batch commits.
 type stagedState struct {
 	r  *replica
 	to *logState
+}
+
+// changeAll calls change for the replica of each update, unless the log has failed.
+func (w *writeBatch) changeAll(updates []pb.Update, f func(*pb.Update, *logState) error) error {
+	err := w.l.err()
+	for i := 0; i < len(updates) && err == nil; i++ {
+		u := &updates[i]
+		err = w.change(raftio.NodeInfo{ShardID: u.ShardID, ReplicaID: u.ReplicaID}, func(h *logState) error { return f(u, h) })
+	}
+	return err
 }
 
 // change locks a replica and calls f, which updates a copy of the replica's logState and adds
@@ -93,9 +79,6 @@ func (w *writeBatch) change(id raftio.NodeInfo, f func(h *logState) error) error
 	if err != nil {
 		return err
 	}
-	if w.by != 0 {
-		r.worker.Store(uint64(w.by))
-	}
 	r.write <- struct{}{}
 	next := *r.current.Load()
 	w.changes = append(w.changes, stagedState{r, &next})
@@ -103,50 +86,41 @@ func (w *writeBatch) change(id raftio.NodeInfo, f func(h *logState) error) error
 	return f(&next)
 }
 
-// commit finishes the write. If err, the error from building it, is not nil, nothing is written.
-func (w *writeBatch) commit(err error, sync bool) error {
+// commit finishes the write without syncing it. If err, the error from building it, is not nil,
+// nothing is written.
+func (w *writeBatch) commit(err error) error {
 	defer func() {
 		for _, c := range w.changes {
 			if err == nil {
+				c.to.version = c.r.current.Load().version + 1
 				c.r.current.Store(c.to)
 			}
 			<-c.r.write
 		}
 	}()
-	if err != nil || w.batch == nil {
-		w.l.syncs.pass(w.by)
+	batch := w.batch
+	if err != nil || batch == nil {
 		return err
 	}
-	if sync {
-		err = w.synced()
-	} else {
-		err = w.unsynced()
+	w.bytes = batch.Len()
+	if err = w.l.c.Guard.Do(func() error { return batch.Commit(pebble.NoSync) }); err != nil {
+		return fmt.Errorf("write raft log: %w", err) // the batch may be in use still
 	}
-	if err != nil { // the batch may be in use still
-		err = fmt.Errorf("write raft log: %w", err)
-		return err
-	}
-	err = w.batch.Close()
+	err = batch.Close()
 	return err
 }
 
-// synced commits the batch durably, maybe by the sync of another worker.
-func (w *writeBatch) synced() error {
-	l := w.l
-	defer l.syncs.leave(w.by)
-	if !l.syncs.arrive(w.by) {
-		return l.synced(w.by, func() error { return w.batch.Commit(pebble.Sync) })
-	}
-	if err := w.unsynced(); err != nil {
+// commitAndSync is commit for callers other than step workers. They may hold a mutex, so they must
+// not wait for the background sync, which spends the time of a simulated disk.
+func (w *writeBatch) commitAndSync(err error) error {
+	if err := w.commit(err); err != nil || w.bytes == 0 {
 		return err
 	}
-	mark := l.Mark()
-	l.syncs.await(w.by, func() bool { return l.syncedAfter(mark) })
-	return l.syncAfter(w.by, mark)
-}
-
-func (w *writeBatch) unsynced() error {
-	return w.l.c.Guard.Do(func() error { return w.batch.Commit(pebble.NoSync) })
+	if err := w.l.sync(); err != nil {
+		return fmt.Errorf("sync raft log: %w", err)
+	}
+	markDurable(w.changes)
+	return nil
 }
 
 // ensureBatch returns the batch, creating it if necessary.
@@ -181,6 +155,9 @@ func (w *writeBatch) entries(u *pb.Update, h *logState) error {
 		return nil
 	}
 	first, next := es[0].Index, es[len(es)-1].Index+1
+	if first < h.next {
+		w.mustSync = true // Until then, the durable index describes the replaced entries.
+	}
 	if first <= h.removal {
 		h.removal, h.removed = 0, 0
 	}
@@ -226,12 +203,31 @@ func (w *writeBatch) state(u *pb.Update, h *logState) error {
 			h.state.Commit = max(h.state.Commit, e.Index)
 		}
 	}
-	promised := h.state.Term != h.saved.Term || h.state.Vote != h.saved.Vote || slices.ContainsFunc(u.CommittedEntries, changesMembers) ||
-		h.committed() < h.removal && h.removal <= h.state.Commit // the next heartbeat reports it
-	if !promised && len(u.EntriesToSave) == 0 && pb.IsEmptySnapshot(u.Snapshot) {
+	if promises(u, h) || commitsAlone(u, h) {
+		w.mustSync = true
+	} else if len(u.EntriesToSave) == 0 {
 		return nil
 	}
 	return w.saveState(h)
+}
+
+// promises reports whether u has something other than entries that the replica must never forget.
+func promises(u *pb.Update, h *logState) bool {
+	return h.state.Term != h.saved.Term || h.state.Vote != h.saved.Vote || !pb.IsEmptySnapshot(u.Snapshot) ||
+		slices.ContainsFunc(u.CommittedEntries, changesMembers) ||
+		h.committed() < h.removal && h.removal <= h.state.Commit // the next heartbeat reports it
+}
+
+// commitsAlone reports whether the replica may commit the entries of u without an acknowledgement.
+// A sole voter has done so already. A leader that becomes the sole voter does so when it applies
+// the removal, and dragonboat then applies the entries before it calls the log again.
+func commitsAlone(u *pb.Update, h *logState) bool {
+	if len(u.EntriesToSave) == 0 || h.state.Vote != u.ReplicaID { // A leader has voted for itself.
+		return false
+	}
+	committed := u.Commit >= u.EntriesToSave[0].Index
+	shrinking := u.LastApplied < h.removal && h.removal <= h.state.Commit
+	return committed || shrinking
 }
 
 // changesMembers reports whether e is a membership change. A replica uses the previous members
@@ -248,7 +244,7 @@ func removedReplica(e *pb.Entry) uint64 {
 	return c.ReplicaID
 }
 
-// saveState adds the state unless it is on disk.
+// saveState adds the state unless it is in the database.
 func (w *writeBatch) saveState(h *logState) error {
 	if pb.IsStateEqual(h.state, h.saved) {
 		return nil

@@ -33,6 +33,8 @@ type conn struct {
 	live       atomic.Pointer[link]
 	heartbeats chan struct{} // tells heartbeatLoop that heartbeats wait
 	rollCalls  chan []byte   // frames for heartbeatLoop to write
+	held       heldAcks      // outgoing
+	synced     chan struct{} // tells ackLoop that the log was synced
 
 	writeSem chan struct{} // holds one token while somebody writes, and guards the fields below
 	buf      []byte
@@ -57,6 +59,7 @@ type link struct {
 func newConn(ctx context.Context, n *Net, target string) *conn {
 	c := &conn{n: n, target: target, tried: make(chan struct{}), done: make(chan struct{}), heartbeats: make(chan struct{}, 1), writeSem: make(chan struct{}, 1)}
 	c.rollCalls = make(chan []byte, 4) // a call and an answer, of two intervals
+	c.held.durable, c.synced = n.f.c.Durable, make(chan struct{}, 1)
 	ctx, cancel := context.WithCancel(ctx)
 	stop := context.AfterFunc(n.ctx, cancel)
 	c.ctx, c.cancel = ctx, func() { stop(); cancel() }
@@ -79,7 +82,11 @@ func (c *conn) SendMessageBatch(batch pb.MessageBatch) error {
 	defer func() { <-c.writeSem }()
 	c.n.f.reads.note(&batch)
 	had := len(c.delayed)
-	c.delayed = append(c.delayed, batch.Requests...)
+	for i := range batch.Requests {
+		if m := &batch.Requests[i]; !c.held.hold(m) {
+			c.delayed = append(c.delayed, *m)
+		}
+	}
 	c.n.f.contacts.sending(c.delayed[had:])
 	c.last = batch
 	c.last.Requests = nil
@@ -89,18 +96,14 @@ func (c *conn) SendMessageBatch(batch pb.MessageBatch) error {
 		case m.Type == pb.Heartbeat, m.Type == pb.HeartbeatResp:
 			beats = true
 		case !c.acks.isRepeat(c.live.Load(), m):
-			c.busy = time.Now()
-			c.flushDelayed()
+			c.flushUrgent()
 			return nil
 		}
 	}
 	if beats && time.Since(c.busy) < busyPeriod {
 		c.flushDelayed()
 	} else if beats {
-		select {
-		case c.heartbeats <- struct{}{}:
-		default:
-		}
+		signal(c.heartbeats)
 	}
 	return nil
 }
@@ -126,6 +129,12 @@ func (c *conn) heartbeatLoop() {
 			return
 		}
 	}
+}
+
+// flushUrgent is flushDelayed for a message that cannot wait.
+func (c *conn) flushUrgent() {
+	c.busy = time.Now()
+	c.flushDelayed()
 }
 
 // flushDelayed writes the delayed messages. As for write, the caller must hold writeSem.
@@ -184,6 +193,7 @@ func (c *conn) run() {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(c.heartbeatLoop) // stops when c is closed
+	wg.Go(c.ackLoop)       // stops when c is closed
 	wait, tried := redialMin, false
 	for c.ctx.Err() == nil {
 		begun, announced := time.Now(), c.n.nextAnnouncement()

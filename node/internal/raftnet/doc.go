@@ -18,6 +18,12 @@
 // send blocks while the peer accepts bytes, and for at most two seconds without progress. A ping
 // every second detects a vanished peer after 3 s, without waiting for TCP.
 //
+// # Durability
+//
+// The log syncs entries in the background. The transport holds each acknowledgement, outgoing or
+// incoming, until the local log is durable up to its index. Committed writes survive a power failure
+// only because of this; see docs/storage.md.
+//
 // # Contact with leaders
 //
 // The transport notes when each replica last received anything from a leader, and a granted vote

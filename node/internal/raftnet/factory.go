@@ -16,7 +16,7 @@ import (
 	"github.com/oarlock/oarlock/transport"
 )
 
-// Config configures a Factory. All fields are required except Boot, Lacks, Full, Expect, Has,
+// Config configures a Factory. All fields are required except Boot, Lacks, Full, Durable, Has,
 // NoRoom, Bulk, Tried, MayTell, Admit, Refused, Learn, Closed, Now, Announced, ProcessGone,
 // Attendance and Logger.
 type Config struct {
@@ -47,9 +47,10 @@ type Config struct {
 	// Full, if set, reports whether a local replica has so many entries to apply that it should get
 	// no more for now. It must not block.
 	Full func(shard, replica uint64) bool
-	// Expect, if set, is told that a replica of this node is about to get entries. It must not
-	// block.
-	Expect func(shard, replica uint64)
+	// Durable, if set, returns the term and the last index that a local replica would have after a
+	// crash. Acknowledgements of later entries, from or to that replica, wait for Factory.Synced.
+	// Durable must not block.
+	Durable func(shard, replica uint64) (term, index uint64)
 	// Has, if set, reports whether a local replica has committed the entry at index. A snapshot
 	// that is no newer is discarded, because dragonboat would ignore it and leave it on disk until
 	// the next start. Has must not block.
@@ -117,9 +118,6 @@ func NewFactory(c Config) *Factory {
 	}
 	if c.Full == nil {
 		c.Full = func(uint64, uint64) bool { return false }
-	}
-	if c.Expect == nil {
-		c.Expect = func(uint64, uint64) {}
 	}
 	if c.Has == nil {
 		c.Has = func(uint64, uint64, uint64) bool { return false }

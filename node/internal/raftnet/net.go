@@ -47,6 +47,7 @@ type Net struct {
 	ctx        context.Context // ends with Close
 	cancel     context.CancelFunc
 	running    sync.WaitGroup // every goroutine of ours; Add only under mu and before closed
+	held       heldAcks       // incoming
 
 	mu      sync.Mutex // guards the fields below
 	started bool
@@ -60,7 +61,11 @@ var _ raftio.ITransport = (*Net)(nil)
 
 func newNet(f *Factory, deployment uint64, messages raftio.MessageHandler, chunks raftio.ChunkHandler) *Net {
 	ctx, cancel := context.WithCancel(context.Background())
-	return &Net{f: f, deployment: deployment, messages: messages, chunks: chunks, ctx: ctx, cancel: cancel, open: map[net.Conn]struct{}{}, reached: map[string][]*conn{}}
+	return &Net{
+		f: f, deployment: deployment, messages: messages, chunks: chunks, ctx: ctx, cancel: cancel,
+		held: heldAcks{durable: f.c.Durable, incoming: true},
+		open: map[net.Conn]struct{}{}, reached: map[string][]*conn{},
+	}
 }
 
 // Name names the transport in dragonboat's log.

@@ -118,6 +118,9 @@ func (n *Net) takeBatch(b []byte, h hello) error {
 			// The leader sends more once entries are saved, however slowly the replica applies
 			// them. Dropped entries are resent.
 			return n.f.c.Full(m.ShardID, m.To)
+		case pb.ReplicateResp:
+			// Dragonboat counts the leader's own copy, synced or not.
+			return n.held.hold(&m)
 		case pb.RateLimit:
 			// A follower with a slow disk would stop all writes of the shard for 11 election
 			// timeouts at a time.
@@ -129,11 +132,6 @@ func (n *Net) takeBatch(b []byte, h hello) error {
 		}
 		return false
 	})
-	for i := range batch.Requests {
-		if m := &batch.Requests[i]; m.Type == pb.Replicate && len(m.Entries) > 0 {
-			n.f.c.Expect(m.ShardID, m.To)
-		}
-	}
 	return catchPanic(func() { n.messages(batch) })
 }
 

@@ -65,7 +65,11 @@ func (local *Local) Follow(ctx context.Context, replica uint64) *wire.FollowRepl
 		local.raft.Read(ctx, local.ID, local.rt.Timing().Election/2) != nil {
 		return &wire.FollowReply{Outcome: wire.Outcome_NOT_OWNER}
 	}
+	applied := rep.machine.Load().Applied()
+	if local.raft.AwaitDurable(ctx, local.ID, rep.ID, applied) != nil {
+		return &wire.FollowReply{Outcome: wire.Outcome_NOT_OWNER}
+	}
 	// Owners of earlier releases learn only from this that the node is unfit.
 	unsteady := local.flapping.recent(rep.now()) || local.fitness.Verdict() != fitness.Fit
-	return &wire.FollowReply{Outcome: wire.Outcome_DONE, Applied: rep.machine.Load().Applied(), Unsteady: unsteady, Busy: local.workers.Runs(local)}
+	return &wire.FollowReply{Outcome: wire.Outcome_DONE, Applied: applied, Unsteady: unsteady, Busy: local.workers.Runs(local)}
 }

@@ -1,0 +1,156 @@
+package raftlog
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+)
+
+// maxUnsynced is the number of unsynced bytes above which the workers wait for the disk. Pebble
+// would buffer any amount.
+const maxUnsynced = 8 << 20
+
+// A syncer is the state of the background sync. The zero value is ready to use.
+type syncer struct {
+	running         sync.WaitGroup
+	synced          func()               // see Log.Attach; may be nil
+	electionTimeout func() time.Duration // likewise
+
+	mu      sync.Mutex    // guards the fields below
+	active  *round        // is being synced; nil if the goroutine does not run
+	next    *round        // collects the writes that came too late for active; may be nil
+	slowest time.Duration // a decaying maximum of the rounds' durations
+}
+
+// A round is one sync and the writes that wait for it.
+type round struct {
+	states  []stagedState
+	workers []uint64 // that have written
+	bytes   int
+	began   time.Time     // zero while the round takes more writes
+	done    chan struct{} // closed when the writes are durable or the log has failed
+}
+
+// Attach connects the log to its Raft host, before the first write. synced is called whenever
+// Durable may have advanced, and must not block. electionTimeout scales the time after which a sync
+// is overdue.
+func (l *Log) Attach(synced func(), electionTimeout func() time.Duration) {
+	l.syncer.synced, l.syncer.electionTimeout = synced, electionTimeout
+}
+
+// AwaitDurable waits until the replica's log is durable up to index, which must have been written.
+// It returns the log's failure or the error of ctx.
+func (l *Log) AwaitDurable(ctx context.Context, shard, replica, index uint64) error {
+	for {
+		l.syncer.mu.Lock()
+		r := l.syncer.active
+		l.syncer.mu.Unlock()
+		if _, durable := l.Durable(shard, replica); durable >= index || r == nil {
+			return l.err()
+		}
+		select {
+		case <-r.done:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// syncBehind has a step worker's committed batch synced in the background. It returns when the
+// worker may continue.
+func (l *Log) syncBehind(w *writeBatch, worker uint64) error {
+	s := &l.syncer
+	s.mu.Lock()
+	if w.bytes > 0 {
+		r := l.openRoundLocked()
+		r.states, r.bytes = append(r.states, w.changes...), r.bytes+w.bytes
+		if !r.has(worker) {
+			r.workers = append(r.workers, worker)
+		}
+	}
+	awaited := s.awaitedLocked(worker, w.mustSync)
+	s.mu.Unlock()
+	if awaited != nil {
+		<-awaited.done
+	}
+	return l.err()
+}
+
+// openRoundLocked returns a round whose sync has not begun.
+func (l *Log) openRoundLocked() *round {
+	s := &l.syncer
+	if s.active == nil {
+		s.active = &round{done: make(chan struct{})}
+		s.running.Go(l.syncRounds) // stops when nothing is left to sync; Close waits
+	}
+	if s.active.began.IsZero() {
+		return s.active
+	}
+	if s.next == nil {
+		s.next = &round{done: make(chan struct{})}
+	}
+	return s.next
+}
+
+// awaitedLocked returns the round that a worker must wait for, or nil.
+func (s *syncer) awaitedLocked(worker uint64, mustSync bool) *round {
+	switch {
+	case !s.active.has(worker) && !s.next.has(worker):
+		return nil
+	case mustSync:
+		return cmp.Or(s.next, s.active)
+	case s.active.size()+s.next.size() > maxUnsynced, s.overdueLocked():
+		return s.active
+	}
+	return nil
+}
+
+// overdueLocked reports whether the disk seems to hang. A leader that went on sending heartbeats
+// would then keep a shard in which nothing can be written.
+func (s *syncer) overdueLocked() bool {
+	if s.electionTimeout == nil || s.active.began.IsZero() {
+		return false
+	}
+	timeout := s.electionTimeout()
+	return time.Since(s.active.began) > min(max(2*s.slowest, timeout/20), timeout/2)
+}
+
+// syncRounds syncs one round after another until none is left.
+func (l *Log) syncRounds() {
+	s := &l.syncer
+	for more := true; more; {
+		s.mu.Lock()
+		r := s.active
+		r.began = time.Now()
+		s.mu.Unlock()
+
+		l.c.Guard.AwaitSync()
+		if err := l.sync(); err != nil {
+			l.Fail(fmt.Errorf("sync raft log: %w", err))
+		}
+		if l.err() == nil {
+			markDurable(r.states)
+		}
+
+		s.mu.Lock()
+		s.slowest = max(time.Since(r.began), s.slowest-s.slowest/8)
+		s.active, s.next, more = s.next, nil, s.next != nil
+		s.mu.Unlock()
+		close(r.done)
+		if s.synced != nil {
+			s.synced()
+		}
+	}
+}
+
+func (r *round) has(worker uint64) bool { return r != nil && slices.Contains(r.workers, worker) }
+
+func (r *round) size() int {
+	if r == nil {
+		return 0
+	}
+	return r.bytes
+}
