@@ -16,7 +16,7 @@ const (
 )
 
 func catalog() []mutant {
-	return slices.Concat(leaseMutants(), sleepMutants(), logMutants(), sessionMutants(), featureMutants(), callMutants(), testedSleepMutants())
+	return slices.Concat(leaseMutants(), sleepMutants(), logMutants(), sessionMutants(), featureMutants(), callMutants(), testedSleepMutants(), durabilityMutants())
 }
 
 // leaseMutants break the wait for the previous owner.
@@ -112,7 +112,7 @@ func testedSleepMutants() []mutant {
 		to:   "",
 	}, {
 		name: "roll-outlives-proposal", pkg: shard,
-		testPkg: scenarios, run: "TestSleep_HangingWriteEndsTheLease", check: "two errors",
+		testPkg: scenarios, run: "TestSleep_BlockedWriteEndsTheLease", check: "two errors",
 		from: " || rep.raft.Proposals(shard) != r.proposals",
 		to:   "",
 	}, {

@@ -127,7 +127,23 @@ func TestSleep_FollowerWakesItsGroup(t *testing.T) {
 	}
 }
 
-// A write that hangs on a sleeping owner's disk ends the roll calls, although the log is unchanged.
+// A write that waits for a blocked Raft worker ends the roll calls, although the log is unchanged.
+// Shards 1 and 3 share a worker.
+func TestSleep_BlockedWriteEndsTheLease(t *testing.T) {
+	harness.Run(t, 3, &nodetest.Options{Shards: 3}, func(t *testing.T, c *nodetest.Cluster) {
+		owner, hold := awaitSleep(t, c)
+		for i := range 3 {
+			c.Disk(i).Stall()
+		}
+		_, _ = c.Node(owner).ShardAt(3).Put(harness.Within(t, electionTimeout/5), "k", nil, nil) // blocks the worker
+		_, err := c.Node(owner).ShardAt(1).Put(harness.Within(t, electionTimeout*85/100), "k", nil, nil)
+		if err == nil || hold.Check() == nil {
+			t.Errorf("got %v from the write and %v from the ownership, want two errors", err, hold.Check())
+		}
+	})
+}
+
+// A write that hangs on a sleeping owner's disk ends the lease.
 func TestSleep_HangingWriteEndsTheLease(t *testing.T) {
 	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 		owner, hold := awaitSleep(t, c)

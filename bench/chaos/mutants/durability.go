@@ -1,0 +1,67 @@
+package main
+
+// durabilityMutants break the rules for syncing in the background. Their tests cut the power at the
+// instant of an acknowledgement, except for the last three, which check the state of the log.
+func durabilityMutants() []mutant {
+	const (
+		host, log, net     = "node/internal/raft", "node/internal/raftlog", "node/internal/raftnet"
+		lostWrite, promise = "an acknowledged write is lost", "a promise is lost"
+	)
+	return []mutant{{
+		name: "follower-acks-unsynced", pkg: net, testPkg: host, run: "TestHost_PowerCut", check: lostWrite,
+		from: "!c.held.hold(m)",
+		to:   "true",
+	}, {
+		name: "leader-counts-unsynced", pkg: net, testPkg: host, run: "TestHost_PowerCut", check: lostWrite,
+		from: "return n.held.hold(&m)",
+		to:   "return false",
+	}, {
+		name: "sync-releases-later-acks", pkg: net, testPkg: host, run: "TestHost_PowerCut", check: lostWrite,
+		from: "min(r.high, durable)",
+		to:   "r.high",
+	}, {
+		name: "sole-voter-skips-sync", pkg: log, testPkg: host, run: "TestHost_PowerCut", check: lostWrite,
+		from: "return committed || shrinking",
+		to:   "return !committed && shrinking",
+	}, {
+		name: "last-voter-skips-sync", pkg: log, testPkg: host, run: "TestHost_PowerCutAfterRemoval", check: lostWrite,
+		from: "u.LastApplied < h.removal",
+		to:   "false",
+	}, {
+		name: "truncation-skips-sync", pkg: log, testPkg: log, run: "TestLog_PowerCut", check: promise,
+		from: "if first < h.next {",
+		to:   "if false {",
+	}, {
+		name: "term-skips-sync", pkg: log, testPkg: log, run: "TestLog_PowerCut", check: promise,
+		from: "h.state.Term != h.saved.Term",
+		to:   "false",
+	}, {
+		name: "vote-skips-sync", pkg: log, testPkg: log, run: "TestLog_PowerCut", check: promise,
+		from: "h.state.Vote != h.saved.Vote",
+		to:   "false",
+	}, {
+		name: "snapshot-skips-sync", pkg: log, testPkg: log, run: "TestLog_PowerCut", check: promise,
+		from: "!pb.IsEmptySnapshot(u.Snapshot)",
+		to:   "false",
+	}, {
+		name: "membership-skips-sync", pkg: log, testPkg: log, run: "TestLog_PowerCut", check: promise,
+		from: "slices.ContainsFunc(u.CommittedEntries,",
+		to:   "slices.ContainsFunc(u.CommittedEntries[:0],",
+	}, {
+		name: "leader-reports-unsynced", pkg: log, testPkg: log, run: "TestLog_PowerCut", check: promise,
+		from: "switch d := l.durable(",
+		to:   "switch d := l.cached(",
+	}, {
+		name: "failed-sync-counts", pkg: log, testPkg: log, run: "TestLog_FailedSync", check: "durable index 4",
+		from: "if l.err() == nil {",
+		to:   "if true {",
+	}, {
+		name: "unsynced-bytes-unbounded", pkg: log, testPkg: log, run: "TestLog_BoundsUnsyncedBytes", check: "unsynced entries",
+		from: "> maxUnsynced",
+		to:   "> 100*maxUnsynced",
+	}, {
+		name: "hung-disk-keeps-leading", pkg: log, testPkg: log, run: "TestLog_OverdueSync", check: "slow sync 1",
+		from: ", s.overdueLocked():",
+		to:   ":",
+	}}
+}
