@@ -173,7 +173,7 @@ func (ab *applyBatch) dispatch(s *session, op *fsmpb.Op) *fsmpb.Result {
 	case *fsmpb.Op_EndFormer:
 		return ab.endFormer(k.EndFormer)
 	case *fsmpb.Op_Renew:
-		return ab.renew(k.Renew.Ids)
+		return ab.renew(k.Renew)
 	case *fsmpb.Op_Checkpoint:
 		return ab.checkpoint(k.Checkpoint.Sessions)
 	case *fsmpb.Op_Release:

@@ -118,6 +118,16 @@ func (l Life) IsHot(owner Token) bool { return owner != 0 && l.Heard > owner && 
 // Renewed is the life after a renewal in the log.
 func (l Life) Renewed(minted Token) Life { return Life{Heard: minted} }
 
+// Resized returns the session's TTL after a renewal that asks for another one, and that was proposed
+// while Heard was heard. A renewal that was overtaken does not shorten the TTL, because the holder may
+// have been granted a longer one since.
+func (l Life) Resized(heard Token, ttl, asked time.Duration) time.Duration {
+	if heard != l.Heard {
+		return max(ttl, asked)
+	}
+	return asked
+}
+
 // Checkpointed returns the life after the owner records a silence, which it measured while Heard
 // was heard. The session becomes cold, so its next renewal goes through the log. The silence is
 // capped at the session's limit.

@@ -106,16 +106,19 @@ func (ab *applyBatch) endReason(c *claimant, expired bool, unheard []uint64) Rea
 	return Expired
 }
 
-// renew makes sessions hot under the current claim's token.
-func (ab *applyBatch) renew(ids []uint64) *fsmpb.Result {
-	res := &fsmpb.Result{Status: fsmpb.Result_OK, Exists: make([]bool, len(ids))}
+// renew makes sessions hot under the current claim's token, and may change their TTLs.
+func (ab *applyBatch) renew(r *fsmpb.Renew) *fsmpb.Result {
+	res := &fsmpb.Result{Status: fsmpb.Result_OK, Exists: make([]bool, len(r.Ids))}
 	heard := ab.nextToken()
-	for i, id := range ids {
+	for i, id := range r.Ids {
 		s := ab.state.sessions[Token(id)]
 		if s == nil {
 			continue
 		}
 		res.Exists[i] = true
+		if len(r.Ttls) > 0 {
+			s.ttl = s.life.Resized(Token(r.Heard[i]), s.ttl, time.Duration(r.Ttls[i]))
+		}
 		s.life = s.life.Renewed(heard)
 		ab.markSession(s)
 	}

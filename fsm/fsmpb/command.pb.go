@@ -1476,8 +1476,11 @@ func (x *EndFormer) GetUnheard() []uint64 {
 
 // Renew makes sessions hot under the batch's stamp.
 type Renew struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Ids           []uint64               `protobuf:"varint,1,rep,packed,name=ids,proto3" json:"ids,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Ids   []uint64               `protobuf:"varint,1,rep,packed,name=ids,proto3" json:"ids,omitempty"`
+	// From format 4 on, a renewal can change TTLs. Both lists are empty, or as long as ids.
+	Ttls          []int64  `protobuf:"varint,2,rep,packed,name=ttls,proto3" json:"ttls,omitempty"`   // nanoseconds
+	Heard         []uint64 `protobuf:"varint,3,rep,packed,name=heard,proto3" json:"heard,omitempty"` // the session's Heard token; if it has changed, the TTL is not shortened
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1515,6 +1518,20 @@ func (*Renew) Descriptor() ([]byte, []int) {
 func (x *Renew) GetIds() []uint64 {
 	if x != nil {
 		return x.Ids
+	}
+	return nil
+}
+
+func (x *Renew) GetTtls() []int64 {
+	if x != nil {
+		return x.Ttls
+	}
+	return nil
+}
+
+func (x *Renew) GetHeard() []uint64 {
+	if x != nil {
+		return x.Heard
 	}
 	return nil
 }
@@ -3933,9 +3950,11 @@ const file_fsm_fsmpb_command_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x14\n" +
 	"\x05since\x18\x03 \x01(\x04R\x05since\x12\x18\n" +
-	"\aunheard\x18\x04 \x03(\x04R\aunheard\"\x19\n" +
+	"\aunheard\x18\x04 \x03(\x04R\aunheard\"C\n" +
 	"\x05Renew\x12\x10\n" +
-	"\x03ids\x18\x01 \x03(\x04R\x03ids\"\x97\x01\n" +
+	"\x03ids\x18\x01 \x03(\x04R\x03ids\x12\x12\n" +
+	"\x04ttls\x18\x02 \x03(\x03R\x04ttls\x12\x14\n" +
+	"\x05heard\x18\x03 \x03(\x04R\x05heard\"\x97\x01\n" +
 	"\n" +
 	"Checkpoint\x12>\n" +
 	"\bsessions\x18\x01 \x03(\v2\".oarlock.fsm.v1.Checkpoint.SilenceR\bsessions\x1aI\n" +

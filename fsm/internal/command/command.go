@@ -38,6 +38,8 @@ func MinVersion(op *fsmpb.Op) uint32 {
 		return 0
 	case op.GetSweep() != nil:
 		return 2
+	case len(op.GetRenew().GetTtls())+len(op.GetRenew().GetHeard()) > 0:
+		return 4
 	}
 	return 1
 }
@@ -124,7 +126,7 @@ func Validate(op *fsmpb.Op) string {
 	case *fsmpb.Op_EndSessions:
 		return validateSessionCount(max(len(k.EndSessions.Ids), len(k.EndSessions.Unheard)))
 	case *fsmpb.Op_Renew:
-		return validateSessionCount(len(k.Renew.Ids))
+		return validateRenew(k.Renew)
 	case *fsmpb.Op_EndFormer:
 		return cmp.Or(validateSize("node", len(k.EndFormer.Node), 1, MaxNode), validateSessionCount(len(k.EndFormer.Unheard)))
 	case *fsmpb.Op_Checkpoint:
@@ -140,6 +142,18 @@ func Validate(op *fsmpb.Op) string {
 		return requireSession(op)
 	}
 	return cmp.Or(validateRecordOp(op), validateLockOp(op))
+}
+
+func validateRenew(r *fsmpb.Renew) string {
+	if len(r.Ttls) != len(r.Heard) || len(r.Ttls) > 0 && len(r.Ttls) != len(r.Ids) {
+		return "not one ttl and token for each session"
+	}
+	for _, ttl := range r.Ttls {
+		if reason := validatePositive("ttl", ttl, MaxTTL); reason != "" {
+			return reason
+		}
+	}
+	return validateSessionCount(len(r.Ids))
 }
 
 func validateSilences(ss []*fsmpb.Checkpoint_Silence) string {

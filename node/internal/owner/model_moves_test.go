@@ -152,7 +152,7 @@ func (m *model) do(s *state, x action) (breach string) {
 	case lose:
 		s.network[i] = entry{}
 	case send:
-		m.sent(s, i)
+		m.sent(s, i, j == 1)
 	case deliver:
 		m.delivered(s, i, j)
 	case account:
@@ -220,6 +220,10 @@ func (m *model) doOwner(s *state, x action) (breach string) {
 		n.queue[x.c] = entry{}
 		m.propose(s, i, &n.batch, e, n.own.term, atOnce)
 	case write:
+		if x.c != 0 {
+			m.resize(s, i, x.c, atOnce)
+			break
+		}
 		s.writes++
 		n.enqueue(entry{kind: writeEntry})
 	case release:

@@ -51,6 +51,7 @@ func (m *model) ownerMoves(s *state, i int, add func(action)) {
 			add(act(lapse, i))
 		}
 		m.workMoves(s, i, add, both)
+		m.resizeMoves(s, i, both)
 	}
 	if s.restarts < m.restarts {
 		add(act(restart, i))
@@ -112,7 +113,8 @@ func (m *model) from(t0, now int32) int32 {
 
 func (m *model) extend(s *state, i int, t0 int32) {
 	n := &s.nodes[i]
-	n.own.word = m.rules.lease.extend(n.own.word, unit(n.now), LeaseUntil(unit(m.from(t0, n.now)), unit(m.lease[i])))
+	n.own.word = m.rules.lease.extend(n.own.word, unit(n.now), LeaseUntil(unit(m.from(t0, n.now)), unit(n.own.length)))
+	m.confirmed(&n.own, t0)
 }
 
 // readDone completes a confirmation, which either extends the lease or precedes a claim.
@@ -155,7 +157,7 @@ func (m *model) proposeClaim(s *state, i int, atOnce bool) {
 		s.end(i)
 	}
 	n.claim.phase = claimProposed
-	e := entry{kind: claimEntry, term: n.claim.term, replaces: uint8(n.claim.plan.Replaces), keep: n.claim.plan.Keep}
+	e := entry{kind: claimEntry, term: n.claim.term, replaces: uint8(n.claim.plan.Replaces), keep: n.claim.plan.Keep, length: m.recordedLease(s, i)}
 	if m.sessions {
 		e.span = int16(n.now - n.claim.since)
 	}
@@ -239,12 +241,13 @@ func (m *model) look(s *state, i, which int) (breach string) {
 
 func (m *model) lookAtClaim(s *state, i int) (breach string) {
 	n := &s.nodes[i]
-	x, keep := n.claim.slot, n.claim.plan.Keep
+	x, keep, length := n.claim.slot, n.claim.plan.Keep, m.wanted(s, i)
 	n.claim = claiming{}
 	if !m.rules.claim.owns(uint64(x.e.attempt), uint64(x.e.attempt), x.accepted, s.view(i), uint64(x.term)) {
 		return ""
 	}
 	if keep {
+		n.own.length = length
 		if m.extend(s, i, x.t0); n.own.word == ended {
 			s.end(i)
 			return ""
@@ -253,7 +256,8 @@ func (m *model) lookAtClaim(s *state, i int) (breach string) {
 		return ""
 	}
 	s.end(i)
-	n.own = owning{token: x.token, term: x.term, word: int64(LeaseUntil(unit(m.from(x.t0, n.now)), unit(m.lease[i])))}
+	n.own = owning{token: x.token, term: x.term, word: int64(LeaseUntil(unit(m.from(x.t0, n.now)), unit(length))), length: length}
+	m.confirmed(&n.own, x.t0)
 	if !m.good(s, i) || n.machine.claim.Token != fsm.Token(x.token) {
 		s.end(i)
 		return ""

@@ -13,6 +13,7 @@ type rules struct {
 	session  sessionRules
 	apply    applyRules
 	rollCall rollCallRules
+	resize   resizeRules
 	broken   steps
 }
 
@@ -77,6 +78,7 @@ func shipped() rules {
 		claim:    claimRules{Confirmed, PlanClaim, WaitFrom, LastHeard, MayClaim, Owns},
 		lease:    leaseRules{Good, Extend, Extends, Leads},
 		rollCall: rollCallRules{Present, QuorumSince},
+		resize:   resizeRules{ResizeLease, Asked, LoggedTTL, Granted, fsm.Life.Resized},
 		session:  sessionRules{Adopted, Renew, Expires, Checkpoints, Checkpointing},
 		apply:    applyRules{fsm.Claim.Accepts, fsm.Claim.AcceptsStamp, fsm.Life.Checkpointed, fsm.Life.Claimed},
 	}
@@ -92,12 +94,12 @@ type applied struct {
 // apply is the model's state machine. It runs the apply-time rules over a write counter and one
 // session.
 func (m *model) apply(sm *machine, e entry) (a applied) {
-	ttl := unit(m.ttl)
+	ttl := sm.ttl
 	switch e.kind {
 	case noop:
 		return a
 	case claimEntry:
-		next := fsm.ClaimRequest{Node: names[e.node], Incarnation: uint64(e.incarnation), Term: uint64(e.term), Lease: unit(m.lease[e.node]),
+		next := fsm.ClaimRequest{Node: names[e.node], Incarnation: uint64(e.incarnation), Term: uint64(e.term), Lease: unit(e.length),
 			Replaces: fsm.Token(e.replaces), Keep: e.keep, Waited: time.Duration(e.span)}
 		last := sm.claim
 		if !m.rules.apply.accepts(last, next) {
@@ -131,7 +133,7 @@ func (m *model) apply(sm *machine, e entry) (a applied) {
 }
 
 func (m *model) applySession(sm *machine, e entry, a *applied) {
-	ttl := unit(m.ttl)
+	ttl := sm.ttl
 	switch {
 	case e.kind == openEntry && sm.session == noSession:
 		sm.minted++
@@ -139,6 +141,7 @@ func (m *model) applySession(sm *machine, e entry, a *applied) {
 	case sm.session != liveSession:
 	case e.kind == renewEntry:
 		sm.minted++
+		sm.ttl = m.rules.resize.applied(sm.life, fsm.Token(e.about), ttl, unit(e.length))
 		sm.life = sm.life.Renewed(sm.minted)
 	case e.kind == checkpointEntry, e.kind == releaseEntry:
 		sm.minted++

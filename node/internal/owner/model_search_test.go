@@ -77,10 +77,10 @@ func (w *taste) wants(m *model, s *state, a action) bool {
 		return w.eager[i][appendOK] && w.link[i][a.b]
 	case confirmStart:
 		n := &s.nodes[i]
-		return w.eager[i][confirmStart] && n.own.word < int64(n.now+m.lease[i])
+		return w.eager[i][confirmStart] && n.own.word < int64(n.now+n.own.length)
 	case callStart:
 		n := &s.nodes[i]
-		return w.eager[i][callStart] && n.call.token == 0 && n.own.word < int64(n.now+m.lease[i])
+		return w.eager[i][callStart] && n.call.token == 0 && n.own.word < int64(n.now+n.own.length)
 	case callStep:
 		return w.eager[i][callStep] && w.link[i][a.b]
 	case send:

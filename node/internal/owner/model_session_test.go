@@ -7,7 +7,7 @@ func (m *model) adopt(s *state, i int) {
 	n := &s.nodes[i]
 	l := n.machine.life
 	n.own.known, n.own.doubt = true, false
-	n.own.session = m.rules.session.adopted(unit(m.ttl), l.Silence, unit(n.now))
+	n.own.session = m.rules.session.adopted(n.machine.ttl, l.Silence, unit(n.now))
 	n.own.session.Hot = l.IsHot(fsm.Token(n.own.token))
 }
 
@@ -22,6 +22,9 @@ func (m *model) sessionMoves(s *state, add func(action)) {
 			}
 			if h.has && m.rules.lease.good(h.word, unit(h.now)) {
 				add(act(send, int(k)))
+				if m.otherTTL != 0 {
+					add(act(send, int(k), 1))
+				}
 			}
 			if !h.has && (!h.asked || m.openable(s)) {
 				add(act(send, int(k)))
@@ -58,7 +61,7 @@ func (m *model) takes(s *state, i int, x message) bool {
 	if !n.own.known {
 		return false
 	}
-	switch m.rules.session.renew(n.own.session, m.good(s, i)) {
+	switch m.rules.session.renew(m.rules.resize.asked(n.own.session, m.ttlOf(x)), m.good(s, i)) {
 	case InMemory:
 		return true
 	case InLog:
@@ -67,9 +70,9 @@ func (m *model) takes(s *state, i int, x message) bool {
 	return false
 }
 
-func (m *model) sent(s *state, k int) {
+func (m *model) sent(s *state, k int, other bool) {
 	h := &s.holder
-	s.messages[k] = message{phase: renewalSent, sent: h.now}
+	s.messages[k] = message{phase: renewalSent, sent: h.now, other: other}
 	if !h.has {
 		if !h.asked || m.rules.broken.openFromLast {
 			h.asked, h.first = true, h.now
@@ -85,17 +88,19 @@ func (m *model) delivered(s *state, k, i int) {
 		n.enqueue(entry{kind: openEntry})
 		return
 	}
+	ttl := m.ttlOf(*x)
+	n.own.session = m.rules.resize.asked(n.own.session, ttl)
 	if m.rules.session.renew(n.own.session, m.good(s, i)) == InMemory {
-		n.own.session = AfterRenewal(n.own.session, InMemory, unit(n.now))
+		n.own.session = m.rules.resize.granted(n.own.session, InMemory, ttl, unit(n.now))
 		x.phase = renewalAnswered
 		return
 	}
 	n.own.session.Renewing = true
 	x.phase, x.at, x.token = renewalHeld, uint8(i), n.own.token
 	if m.rules.broken.answerEarly {
-		*x = message{phase: renewalAnswered, sent: x.sent}
+		*x = message{phase: renewalAnswered, sent: x.sent, other: x.other}
 	}
-	n.enqueue(entry{kind: renewEntry})
+	n.enqueue(entry{kind: renewEntry, about: uint8(n.machine.life.Heard), length: int32(m.rules.resize.loggedTTL(n.own.session, ttl))})
 }
 
 // received lets the holder learn that its renewal or its open request was accepted.
@@ -110,7 +115,7 @@ func (m *model) received(s *state, k int) {
 	case x.phase == openAnswered && !h.has:
 		h.has, h.word = true, int64(LeaseUntil(unit(h.first), unit(m.ttl)))
 	case x.phase == renewalAnswered:
-		h.word = m.rules.lease.extend(h.word, unit(h.now), LeaseUntil(unit(from), unit(m.ttl)))
+		h.word = m.rules.lease.extend(h.word, unit(h.now), LeaseUntil(unit(from), m.ttlOf(x)))
 	}
 }
 
@@ -134,9 +139,9 @@ func (m *model) accounted(s *state, k int) {
 	n := &s.nodes[x.at]
 	if n.own.known && n.own.token == x.token {
 		n.own.session.Renewing = false
-		n.own.session = AfterRenewal(n.own.session, InLog, unit(n.now))
+		n.own.session = m.rules.resize.granted(n.own.session, InLog, m.ttlOf(*x), unit(n.now))
 	}
-	*x = message{phase: renewalAnswered, sent: x.sent}
+	*x = message{phase: renewalAnswered, sent: x.sent, other: x.other}
 }
 
 // unanswered performs the owner's reaction when an operation is dropped or its outcome is unknown.

@@ -64,6 +64,7 @@ type entry struct {
 	term, replaces, stamp, about uint8
 	keep                         bool
 	span                         int16 // time waited, or silence
+	length                       int32 // the lease of a claim, or the TTL of a renewal
 }
 
 // A machine is the replicated state.
@@ -73,6 +74,7 @@ type machine struct {
 	version uint8
 	session uint8 // one of the constants below
 	life    fsm.Life
+	ttl     time.Duration
 }
 
 const (
@@ -137,6 +139,7 @@ type claiming struct {
 	term  uint8
 	t0    int32 // the start of the confirmation, and then the instant from which the wait counts
 	since int32 // when this node applied the claim that is being replaced
+	other bool  // the claim asks for bounds.otherLease
 	plan  Plan
 	slot  slot
 }
@@ -150,11 +153,12 @@ const (
 
 // owning is what a node believes about its ownership.
 type owning struct {
-	token, term uint8
-	word        int64 // of the lease
-	known       bool  // the session is in memory
-	doubt       bool  // the outcome of an expiry is unknown
-	session     Session
+	token, term       uint8
+	word              int64 // of the lease
+	length, confirmed int32 // see ResizeLease
+	known             bool  // the session is in memory
+	doubt             bool  // the outcome of an expiry is unknown
+	session           Session
 }
 
 // A member is one process.
@@ -175,6 +179,7 @@ type member struct {
 // A message travels between the session holder and an owner.
 type message struct {
 	phase, at, token uint8 // token is that of the owner that holds the message
+	other            bool  // the renewal asks for bounds.otherTTL
 	sent             int32
 }
 
@@ -210,12 +215,14 @@ type state struct {
 	believed                           uint8 // the largest token that any node believed it owned
 	expired                            bool  // some node has applied the end of the session
 	writes, releases, restarts, drifts uint8
+	resizes                            uint8
 }
 
 // bounds holds the limits and the initial state of a search.
 type bounds struct {
 	lease                      [members]int32
 	ttl                        int32
+	otherLease, otherTTL       int32 // zero if the lease or the TTL never changes
 	terms, length              uint8
 	writes, releases, restarts uint8
 	drifts, forwards, messages uint8
@@ -240,7 +247,7 @@ func (m *model) start() state {
 		n.raft = replica{term: 1, leader: 1, pubLeader: 1, pubTerm: 1, length: 2, commit: 2, at: 2}
 		n.raft.log[0] = entry{kind: noop, raftTerm: 1}
 		n.raft.log[1] = entry{kind: claimEntry, raftTerm: 1, term: 1, incarnation: 1}
-		n.machine = machine{minted: 2, claim: fsm.Claim{Token: 1, Node: names[0], Incarnation: 1, Term: 1, Lease: unit(m.lease[0])}}
+		n.machine = machine{minted: 2, ttl: unit(m.ttl), claim: fsm.Claim{Token: 1, Node: names[0], Incarnation: 1, Term: 1, Lease: unit(m.lease[0])}}
 		if m.sessions {
 			n.machine.session = liveSession
 			n.machine.life = fsm.Life{Heard: 2}
@@ -248,7 +255,7 @@ func (m *model) start() state {
 	}
 	n := &s.nodes[0]
 	n.raft.leads = true
-	n.own = owning{token: 1, term: 1, word: int64(m.lease[0])}
+	n.own = owning{token: 1, term: 1, word: int64(m.lease[0]), length: m.lease[0]}
 	if m.sessions {
 		n.own.known = true
 		n.own.session = Session{TTL: unit(m.ttl), Hot: true}

@@ -8,7 +8,8 @@ import (
 
 // A Session is what the owner keeps in memory of one session.
 type Session struct {
-	TTL      time.Duration // from the session's record
+	TTL      time.Duration // the longest time from Renewed for which the holder may trust the session
+	Surplus  time.Duration // the TTL in the log of a hot session is at least this much longer
 	Renewed  time.Duration // time of the last renewal here, or of adoption minus known silence
 	Hot      bool          // renewed in the log under this token; no checkpoint proposed since
 	Renewing bool          // a renewal is on its way through the log
