@@ -185,7 +185,11 @@ func (r *runner) runDue(ctx context.Context, snap snapshot) (time.Duration, erro
 		}
 	}
 	if outdated || published.IsZero() || published.After(now.Add(time.Second)) {
-		return 0, r.clocks.publish(ctx)
+		// In a slow cluster, each reading may be outdated once it is stored. The run goes ahead if the
+		// previous reading had confirmed it.
+		if err := r.clocks.publish(ctx); err != nil || due.IsZero() || published.Before(due) || published.After(now) {
+			return 0, err
+		}
 	}
 	idle := wake.Sub(now)
 	if st.Paused || due.IsZero() || due.After(now) {
