@@ -65,6 +65,9 @@ type Config struct {
 	// waits for a direct answer before it asks others to try, and must be shorter. Zero means 500
 	// ms and 250 ms respectively. A large cluster probes less often; see [Membership.Slowdown].
 	ProbeInterval, ProbeTimeout time.Duration
+	// Slack, if set, returns how much longer a member may take to answer while the process or the
+	// network is slow. It must not block.
+	Slack func() time.Duration `json:"-"`
 	// OnConflict, if set, is called for each other process that claims this node's ID with the same
 	// or a later incarnation, and again every ten seconds while that process is seen. It runs
 	// without a lock, on a goroutine that Close waits for, so it must not call Close or Leave.
@@ -128,6 +131,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Peers == nil {
 		c.Peers = func() []string { return nil }
+	}
+	if c.Slack == nil {
+		c.Slack = func() time.Duration { return 0 }
 	}
 	if c.OnConflict == nil {
 		c.OnConflict = func(Record) {}

@@ -42,7 +42,7 @@ func openGossip(c Config, t *table, out *logWriter) (*gossip, error) {
 	if err != nil {
 		return nil, fmt.Errorf("membership: derive keys: %w", err)
 	}
-	gt := newGossipTransport(c.Transport, c.Self.ID, t, keys)
+	gt := newGossipTransport(c.Transport, c.Self.ID, t, keys, c.Slack)
 	if c.Observer {
 		return &gossip{transport: gt}, nil
 	}

@@ -46,7 +46,7 @@ func withGossipTransport(t *testing.T, f func(t *testing.T, w *gossipTransport, 
 		if err != nil {
 			t.Fatal(err)
 		}
-		w := newGossipTransport(own, testID(1), fakeAddressBook{}, nil)
+		w := newGossipTransport(own, testID(1), fakeAddressBook{}, nil, Config{}.withDefaults().Slack)
 		f(t, w, peer)
 		w.stop()
 		_, _ = own.Close(), peer.Close()

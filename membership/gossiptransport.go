@@ -64,6 +64,7 @@ func parseTarget(name string) (to [recipientLen]byte, addr string) {
 // Without the recipient, gossip would merge the two clusters.
 type gossipTransport struct {
 	base       transport.Transport
+	slack      func() time.Duration // see Config.Slack
 	id         [16]byte
 	table      addressBook
 	keys       keyring
@@ -96,11 +97,12 @@ type addressBook interface {
 }
 
 // newGossipTransport starts to read from t. The caller must call stop, which leaves t open.
-func newGossipTransport(t transport.Transport, id string, table addressBook, keys keyring) *gossipTransport {
+func newGossipTransport(t transport.Transport, id string, table addressBook, keys keyring, slack func() time.Duration) *gossipTransport {
 	gt := &gossipTransport{
 		base:       t,
 		table:      table,
 		keys:       keys,
+		slack:      slack,
 		packets:    make(chan *memberlist.Packet),
 		streams:    make(chan net.Conn),
 		news:       make(chan struct{}, 1),

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"regexp"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 )
@@ -14,7 +15,11 @@ type logWriter struct {
 	log           hclog.Logger
 	onProbeFailed func(id string)
 	probe         *regexp.Regexp
-	closed        atomic.Bool // drops later lines, because memberlist's goroutines outlive Close
+	// onStreamAck is called for a member that answered a probe only over a stream. It reports whether
+	// that points to blocked packets.
+	onStreamAck func(id string) bool
+	streamAck   *regexp.Regexp
+	closed      atomic.Bool // drops later lines, because memberlist's goroutines outlive Close
 }
 
 func newLogWriter(log hclog.Logger, onProbeFailed func(id string)) *logWriter {
@@ -22,6 +27,7 @@ func newLogWriter(log hclog.Logger, onProbeFailed func(id string)) *logWriter {
 		log:           log,
 		onProbeFailed: onProbeFailed,
 		probe:         regexp.MustCompile(`^memberlist: Suspect (\S+) has failed, no acks received$`),
+		streamAck:     regexp.MustCompile(`^memberlist: Was able to connect to (\S+) over TCP but UDP probes failed`),
 	}
 }
 
@@ -35,6 +41,9 @@ func (w *logWriter) Write(line []byte) (int, error) {
 	level, text := splitLevel(bytes.TrimRight(line, "\n"))
 	if m := w.probe.FindSubmatch(text); m != nil {
 		w.onProbeFailed(string(m[1]))
+	}
+	if m := w.streamAck.FindSubmatch(text); m != nil && w.onStreamAck != nil && !w.onStreamAck(string(m[1])) {
+		level = hclog.Debug
 	}
 	if w.log.GetLevel() > level && w.log.GetLevel() != hclog.NoLevel {
 		return n, nil
@@ -73,4 +82,18 @@ func splitLevel(line []byte) (hclog.Level, []byte) {
 		}
 	}
 	return hclog.Debug, line
+}
+
+// streamAcks returns a logWriter's onStreamAck. Late packets look like blocked ones, so the first few
+// answers prove nothing: a slow node needs that long to notice its delay.
+func streamAcks(t *table, slack func() time.Duration) func(id string) bool {
+	const inconclusive = 10
+	var count atomic.Int64
+	return func(id string) bool {
+		if slack() > 0 {
+			t.onProbeAck(id)
+			count.Store(0)
+		}
+		return count.Add(1) > inconclusive
+	}
 }

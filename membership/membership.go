@@ -61,6 +61,7 @@ func Open(c Config) (*Membership, error) {
 	t := newTable(self, meta)
 	t.name = clusterName(c.ClusterName)
 	out := newLogWriter(c.Logger, t.onProbeFailed)
+	out.onStreamAck = streamAcks(t, c.Slack)
 	g, err := openGossip(c, t, out)
 	if err != nil {
 		return nil, err
@@ -276,7 +277,7 @@ func (m *Membership) pingSuspects() {
 	forEachParallel(ids[:min(len(ids), maxSuspectPings/m.Slowdown())], func(id string) {
 		if m.gossip.ping(id) {
 			m.table.onProbeAck(id)
-		} else if !m.closed() {
+		} else if !m.closed() && m.config.Slack() == 0 { // The timeout of a ping is fixed.
 			m.table.onProbeFailed(id)
 		}
 	})

@@ -59,6 +59,7 @@ func encodeRecord(rec versionedRecord) ([]byte, error) {
 		Ephemeral:   rec.Ephemeral,
 		Unfit:       uint32(rec.Unfit),
 		HasProblems: rec.HasProblems,
+		Delay:       uint32(rec.Delay),
 		Weight:      rec.Weight,
 		Shards:      rec.Shards,
 		Replicas:    rec.Replicas,
@@ -77,7 +78,7 @@ func encodeRecord(rec versionedRecord) ([]byte, error) {
 		m.Phase = memberpb.Phase_PHASE_LEAVING
 	}
 	if proto.Size(m) > MaxRecord {
-		m.Unfit, m.HasProblems = 0, false
+		m.Unfit, m.HasProblems, m.Delay = 0, false, 0
 	}
 	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(m)
 	if err != nil {
@@ -135,6 +136,7 @@ func decodeRecord(b []byte) (versionedRecord, error) {
 			Ephemeral:   m.GetEphemeral(),
 			Unfit:       uint8(min(m.GetUnfit(), math.MaxUint8)),
 			HasProblems: m.GetHasProblems(),
+			Delay:       uint8(min(m.GetDelay(), math.MaxUint8)),
 			Weight:      m.GetWeight(),
 			Shards:      m.GetShards(),
 			Replicas:    m.GetReplicas(),

@@ -49,7 +49,7 @@ func (c *liveCount) add(n int64) {
 // probe over a stream before it suspects the member. Every member must pass on a false suspicion and
 // its refutation, which in a large cluster causes further suspicions. A closed port still fails at once.
 func (gt *gossipTransport) grace() time.Duration {
-	return time.Duration(gt.slowdown()-1) * gracePerSlowdown
+	return time.Duration(gt.slowdown()-1)*gracePerSlowdown + gt.slack()
 }
 
 // gatherChanges lets changes accumulate in a large cluster, because finding them reads all members.

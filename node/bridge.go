@@ -6,6 +6,6 @@ import "github.com/oarlock/oarlock/node/internal/bridge"
 func init() {
 	bridge.Of = func(x bridge.Node) bridge.Parts {
 		n := x.(*Node)
-		return bridge.Parts{Runtime: n.rt}
+		return bridge.Parts{Runtime: n.rt, Pace: n.net.pace}
 	}
 }

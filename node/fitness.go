@@ -18,6 +18,7 @@ const (
 	UnfitSlowDisk UnfitReason = "slow_disk"
 	UnfitLeases   UnfitReason = "leases"
 	UnfitFullDisk UnfitReason = "full_disk"
+	UnfitBusy     UnfitReason = "busy"
 )
 
 // Describe returns a clause about the node, such as "its disk is nearly full". The text is for
@@ -34,6 +35,8 @@ func (r UnfitReason) Describe() string {
 		return "its disk is slow"
 	case UnfitLeases:
 		return "its leases keep expiring"
+	case UnfitBusy:
+		return "its process is busy"
 	case UnfitFullDisk:
 		return "its disk is nearly full"
 	}
@@ -48,6 +51,7 @@ func unfitReason(r fitness.Reason) UnfitReason {
 	names := [...]UnfitReason{
 		fitness.Restarts: UnfitRestarts, fitness.Pauses: UnfitPauses, fitness.Network: UnfitNetwork,
 		fitness.SlowDisk: UnfitSlowDisk, fitness.Leases: UnfitLeases, fitness.FullDisk: UnfitFullDisk,
+		fitness.Busy: UnfitBusy,
 	}
 	if int(r) >= len(names) {
 		return "other" // The reason is from a later release.

@@ -15,6 +15,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/fitness"
 	"github.com/oarlock/oarlock/node/internal/forward"
 	"github.com/oarlock/oarlock/node/internal/logbridge"
+	"github.com/oarlock/oarlock/node/internal/pace"
 	"github.com/oarlock/oarlock/node/internal/peer"
 	"github.com/oarlock/oarlock/transport"
 	"github.com/oarlock/oarlock/transport/rpc"
@@ -32,11 +33,12 @@ const (
 	maxProbeTimeout = time.Second
 )
 
-// network holds the listeners of a node, and the monitor that they feed.
+// network holds the listeners of a node, and the monitors that they feed.
 type network struct {
 	transport transport.Transport
 	gossip    *membership.Membership
 	server    *rpc.Server
+	pace      *pace.Monitor
 	fitness   *fitness.Monitor
 
 	closeOnce sync.Once
@@ -59,7 +61,7 @@ func (w *network) close() error {
 func (n *Node) rpcOptions() *rpc.Options {
 	return &rpc.Options{
 		Logger: n.rt.Log.Named("rpc"), MaxInFlight: maxInFlightCalls, Lookup: n.rt.Env.Lookup, Detached: isCall,
-		Patient: func() bool { return n.cluster.Load() != nil && n.peers.Gossip.Slowdown() > 1 },
+		Patient: func() bool { return n.rt.Timing().Crowded }, Slack: n.linkSlack,
 	}
 }
 
@@ -81,7 +83,8 @@ func (n *Node) openNetwork(ctx context.Context) error {
 		return err
 	}
 	probeTimeout := min(max(minProbeTimeout, n.cfg.ElectionTimeout/8), maxProbeTimeout)
-	n.net.fitness = fitness.New(n.rt, n.peers, n.store, 2*probeTimeout)
+	n.net.pace = pace.New(n.rt, n.peers, &n.store.Syncs, n.replicaGroups)
+	n.net.fitness = fitness.New(n.rt, n.peers, n.store, n.net.pace, 2*probeTimeout)
 	if _, err := n.Answer(fitness.Topic, n.net.fitness.Answer); err != nil {
 		return err
 	}
@@ -122,6 +125,7 @@ func (n *Node) openGossip(probeTimeout time.Duration) (err error) {
 		Logger:        n.rt.Log.Named("gossip"),
 		ProbeTimeout:  probeTimeout,
 		ProbeInterval: 2 * probeTimeout,
+		Slack:         n.linkSlack,
 		Retention:     n.memberRetention,
 		Observer:      n.guest(),
 		OnPing: func(id string, rtt time.Duration) {

@@ -99,6 +99,8 @@ func Open(ctx context.Context, c Config) (*Node, error) {
 	}
 	n.rt.Tasks.Go(n.rt.LogRepeats)
 	n.rt.Tasks.Go(n.bootstrapAndJoin)
+	n.start(n.net.pace.Run)
+	n.start(n.net.pace.TimeRunQueue)
 	if !n.diskless() {
 		n.start(n.store.WatchPresence)
 	}

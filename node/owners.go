@@ -138,7 +138,7 @@ func (w *ownersWatch) lookUp(ctx context.Context, g *shardParts) {
 	}
 	w.pending[int(g.local.ID)] = true
 	w.lookups.Go(func() { // Stops within a second or when ctx ends.
-		ctx, cancel := context.WithTimeout(ctx, time.Second)
+		ctx, cancel := context.WithTimeout(ctx, w.n.rt.Allow(time.Second))
 		defer cancel()
 		s := ShardOwner{Shard: int(g.local.ID)}
 		if node, t, err := g.router.Owner(ctx); err == nil {

@@ -68,6 +68,8 @@ func (n *Node) serve(ctx context.Context, r rpc.Request) ([]byte, error) {
 		return handle(n, r, func(q *wire.BackupRequest) (wire.Message, error) { return n.serveBackup(ctx, q) })
 	case wire.MethodAsk:
 		return handle(n, r, func(q *wire.AskRequest) (wire.Message, error) { return n.serveAsk(ctx, q) })
+	case wire.MethodPing:
+		return handle(n, r, func(q *wire.PingRequest) (wire.Message, error) { return n.net.pace.Answer(q), nil })
 	case wire.MethodPlan:
 		return handle(n, r, func(q *wire.PlanRequest) (wire.Message, error) {
 			return n.bootstrap.Answer(q)

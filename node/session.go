@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -31,10 +32,7 @@ var _ Hold = (*Session)(nil)
 // is no longer current, [ErrInvalid], or [ErrClosed]. If a session was opened but the reply was
 // lost, that session expires by itself.
 func (s *Shard) Session(ctx context.Context, ttl time.Duration) (_ *Session, err error) {
-	if ttl == 0 {
-		ttl = s.n.cfg.SessionTTL
-	}
-	if err := s.n.checkTTL(ttl); err != nil {
+	if err := s.n.checkTTL(cmp.Or(ttl, s.n.cfg.SessionTTL)); err != nil {
 		return nil, fmt.Errorf("open session: %w", err)
 	}
 	defer s.observe(ctx, "open session", "", false).End(&err)

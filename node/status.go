@@ -109,6 +109,9 @@ type Status struct {
 	Restored *Restoration `json:"restored,omitempty"`
 	// JobsHeld means that no job runs until an operator calls [Node.ResumeJobs].
 	JobsHeld bool `json:"jobs_held,omitempty"`
+
+	// Failover is the current failover time, and its cause.
+	Failover Failover `json:"failover"`
 }
 
 // ShardStatus describes one shard as this node sees it.
@@ -159,6 +162,7 @@ func (n *Node) Status() Status {
 	if r, ok := n.Restoration(); ok {
 		s.Restored, s.JobsHeld = &r, n.JobsHeld()
 	}
+	s.Failover = n.failover()
 	s.Problems, s.SeedErrors = n.problems(), n.seedErrors()
 	cl := n.cluster.Load()
 	if cl == nil {

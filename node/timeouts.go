@@ -2,9 +2,64 @@ package node
 
 import (
 	"cmp"
+	"time"
 
+	"github.com/oarlock/oarlock/node/internal/expiry"
 	"github.com/oarlock/oarlock/node/internal/timing"
 )
+
+// Failover says how long a failover takes under the current conditions. Timeouts that [Config] leaves
+// at zero rise while most nodes are slow, and return to their defaults within ten calm minutes.
+type Failover struct {
+	// Time estimates the longest time from the crash of a shard's owner until it has a successor.
+	Time time.Duration `json:"time"`
+	// Cause is empty while the cluster is calm. Otherwise it is "busy", "pauses", "slow_disk" or
+	// "network". Later releases may add more.
+	Cause string `json:"cause,omitempty"`
+	// These are the current values of the settings with the same names. The locks and partitions of a
+	// crashed node are free after at most Time plus SessionTTL.
+	ElectionTimeout time.Duration `json:"election_timeout"`
+	OwnerLease      time.Duration `json:"owner_lease"`
+	SessionTTL      time.Duration `json:"session_ttl"`
+	// RunQueue is how long this process's goroutines wait for a processor after network or disk I/O.
+	RunQueue time.Duration `json:"run_queue"`
+}
+
+func (n *Node) failover() Failover {
+	t := n.rt.Timing()
+	lease := t.Lease // A successor waits for the lease in the log, which shrinks later.
+	if cl := n.cluster.Load(); cl != nil {
+		for _, g := range cl.parts {
+			if m := g.local.Machine(); m != nil {
+				lease = max(lease, m.LastClaim().Lease)
+			}
+		}
+	}
+	ttl := t.SessionTTL
+	if n.ClusterFormat() < expiry.ResizeFormat {
+		ttl = n.cfg.SessionTTL
+	}
+	return Failover{
+		Time: t.Failover + lease - t.Lease, Cause: t.Shared.Cause.String(), RunQueue: n.net.pace.RunQueue(),
+		ElectionTimeout: t.Election, OwnerLease: t.Lease, SessionTTL: ttl,
+	}
+}
+
+func (n *Node) linkSlack() time.Duration { return n.rt.Timing().LinkSlack }
+
+// replicaGroups returns the nodes of each shard's replicas, or nil while the node has no cluster.
+func (n *Node) replicaGroups() (groups [][]string) {
+	if cl := n.cluster.Load(); cl != nil {
+		for _, s := range cl.Shards {
+			nodes := make([]string, 0, len(s.Replicas()))
+			for _, r := range s.Replicas() {
+				nodes = append(nodes, r.GetNode())
+			}
+			groups = append(groups, nodes)
+		}
+	}
+	return groups
+}
 
 // ceilings returns the limits of the timeouts. c must be the user's config, in which the timeouts
 // that adapt are still zero.

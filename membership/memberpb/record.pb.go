@@ -110,6 +110,7 @@ type Record struct {
 	// The fields below are advice. They are left out of a record that has no room for them.
 	Unfit         uint32 `protobuf:"varint,27,opt,name=unfit,proto3" json:"unfit,omitempty"`                                // why the node is unfit for work; none: it is fit
 	HasProblems   bool   `protobuf:"varint,28,opt,name=has_problems,json=hasProblems,proto3" json:"has_problems,omitempty"` // the node has problems to report
+	Delay         uint32 `protobuf:"varint,29,opt,name=delay,proto3" json:"delay,omitempty"`                                // how slow the node is, and why; none: it is not slow
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -340,11 +341,18 @@ func (x *Record) GetHasProblems() bool {
 	return false
 }
 
+func (x *Record) GetDelay() uint32 {
+	if x != nil {
+		return x.Delay
+	}
+	return 0
+}
+
 var File_membership_memberpb_record_proto protoreflect.FileDescriptor
 
 const file_membership_memberpb_record_proto_rawDesc = "" +
 	"\n" +
-	" membership/memberpb/record.proto\x12\x15oarlock.membership.v1\"\xd4\x06\n" +
+	" membership/memberpb/record.proto\x12\x15oarlock.membership.v1\"\xea\x06\n" +
 	"\x06Record\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\x12\x12\n" +
@@ -377,7 +385,8 @@ const file_membership_memberpb_record_proto_rawDesc = "" +
 	"\tephemeral\x18\x19 \x01(\bR\tephemeral\x12\x1a\n" +
 	"\bsecurity\x18\x1a \x01(\fR\bsecurity\x12\x14\n" +
 	"\x05unfit\x18\x1b \x01(\rR\x05unfit\x12!\n" +
-	"\fhas_problems\x18\x1c \x01(\bR\vhasProblems\x1a7\n" +
+	"\fhas_problems\x18\x1c \x01(\bR\vhasProblems\x12\x14\n" +
+	"\x05delay\x18\x1d \x01(\rR\x05delay\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\a\n" +

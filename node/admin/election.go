@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
 // electionTimeout limits the wait for a shard's owner, for which Observe would wait indefinitely.
@@ -29,7 +30,7 @@ func (c *call) election() (Election, error) {
 	if c.err != nil {
 		return Election{}, c.err
 	}
-	ctx, cancel := context.WithTimeout(c.ctx(), electionTimeout)
+	ctx, cancel := context.WithTimeout(c.ctx(), bridge.Allow(c.node, electionTimeout))
 	defer cancel()
 	for l, err := range s.Observe(ctx, name) {
 		return Election{Shard: s.ID(), Name: Text(name), Node: l.Member.Label(), Token: l.Token, Value: Text(l.Value)}, err

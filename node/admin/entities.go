@@ -10,6 +10,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/entity"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
 // listedAlarms is how many overdue alarms an EntityKind lists at most.
@@ -68,7 +69,7 @@ func (c *Client) Entity(ctx context.Context, kind, key string) (Entity, error) {
 
 func (c *call) entityKinds() ([]EntityKind, error) {
 	return c.kindSummary.get(c.ctx(), func(ctx context.Context) ([]EntityKind, error) {
-		ctx, cancel := context.WithTimeout(ctx, surveyTimeout/2)
+		ctx, cancel := context.WithTimeout(ctx, bridge.Allow(c.node, surveyTimeout/2))
 		defer cancel()
 		kinds, err := entity.Kinds(ctx, c.node)
 		all := make([]EntityKind, len(kinds))

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/oarlock/oarlock/node"
 )
@@ -46,15 +47,15 @@ func (c *call) locate() (*location, error) {
 			err = fmt.Errorf("no answer from %s", describeShards(plan.Unavailable))
 		}
 	}
-	if err = cmp.Or(l.readShard(c.ctx(), s), err); err != nil {
+	if err = cmp.Or(l.readShard(c.ctx(), s, c.patience()), err); err != nil {
 		l.Incomplete = errorOf(err).Message
 	}
 	return l, nil
 }
 
 // readShard looks for a record and a lock that are named like the key.
-func (l *location) readShard(ctx context.Context, s *node.Shard) error {
-	ctx, cancel := context.WithTimeout(ctx, shardPatience)
+func (l *location) readShard(ctx context.Context, s *node.Shard, patience time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	key := string(l.Key)
 	if rec, err := s.Get(ctx, key); err == nil {

@@ -154,7 +154,7 @@ func (c *call) summarizeLocks() (LockSummary, error) {
 		var mu sync.Mutex // guards sum
 		forEach(shards, func(i int, s *node.Shard) {
 			read := func(ctx context.Context) iter.Seq2[node.LockInfo, error] { return s.Locks(ctx, "") }
-			errs[i] = scan(ctx, read, func(l node.LockInfo) bool {
+			errs[i] = scan(ctx, c.patience(), read, func(l node.LockInfo) bool {
 				mu.Lock()
 				defer mu.Unlock()
 				sum.add(s.ID(), l)

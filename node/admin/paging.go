@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
 const (
@@ -91,7 +92,9 @@ func (l listing[In, Out]) page(c *call) (Page[Out], error) {
 		batch := shards[:min(window, len(shards))]
 		shards = shards[len(batch):]
 		found, errs := make([][]Out, len(batch)), make([]error, len(batch))
-		forEach(batch, func(i int, s *node.Shard) { found[i], errs[i] = l.first(c.ctx(), s, after, limit-len(page.Items)) })
+		forEach(batch, func(i int, s *node.Shard) {
+			found[i], errs[i] = l.first(c.ctx(), c.patience(), s, after, limit-len(page.Items))
+		})
 		for i, s := range batch {
 			for _, item := range found[i] {
 				if len(page.Items) == limit || size >= pageBytes {
@@ -113,12 +116,12 @@ func (l listing[In, Out]) page(c *call) (Page[Out], error) {
 
 // first returns enough of a shard's items to fill a page, and one more to show that the listing
 // continues.
-func (l listing[In, Out]) first(ctx context.Context, s *node.Shard, after position, limit int) (found []Out, err error) {
+func (l listing[In, Out]) first(ctx context.Context, patience time.Duration, s *node.Shard, after position, limit int) (found []Out, err error) {
 	if s.ID() != after.shard {
 		after.name = ""
 	}
 	size := 0
-	err = scan(ctx, func(ctx context.Context) iter.Seq2[In, error] { return l.read(ctx, s, after.name) }, func(in In) bool {
+	err = scan(ctx, patience, func(ctx context.Context) iter.Seq2[In, error] { return l.read(ctx, s, after.name) }, func(in In) bool {
 		item, ok := l.convert(s.ID(), in)
 		if !ok {
 			return true
@@ -130,12 +133,15 @@ func (l listing[In, Out]) first(ctx context.Context, s *node.Shard, after positi
 	return found, err
 }
 
-// scan calls visit for each item until it returns false. It gives up after shardPatience without an
+// patience returns shardPatience for the current conditions.
+func (c *call) patience() time.Duration { return bridge.Allow(c.node, shardPatience) }
+
+// scan calls visit for each item until it returns false. It gives up after patience without an
 // item.
-func scan[T any](ctx context.Context, read func(context.Context) iter.Seq2[T, error], visit func(T) bool) error {
+func scan[T any](ctx context.Context, patience time.Duration, read func(context.Context) iter.Seq2[T, error], visit func(T) bool) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	idle := time.AfterFunc(shardPatience, func() { cancel(fmt.Errorf("%w: no answer for %v", node.ErrNoQuorum, shardPatience)) })
+	idle := time.AfterFunc(patience, func() { cancel(fmt.Errorf("%w: no answer for %v", node.ErrNoQuorum, patience)) })
 	defer idle.Stop()
 	for item, err := range read(ctx) {
 		if err != nil {
@@ -144,7 +150,7 @@ func scan[T any](ctx context.Context, read func(context.Context) iter.Seq2[T, er
 		if !visit(item) {
 			break
 		}
-		idle.Reset(shardPatience)
+		idle.Reset(patience)
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/pool"
 )
 
@@ -86,13 +87,13 @@ func (c *call) pools() (Pools, error) {
 // poolPlans returns the plans that can be read, and the first error. The plans are nil only if the
 // pools cannot even be listed.
 func (c *call) poolPlans(ctx context.Context) ([]pool.Plan, error) {
-	listing, cancel := context.WithTimeout(ctx, surveyTimeout/2)
+	listing, cancel := context.WithTimeout(ctx, bridge.Allow(c.node, surveyTimeout/2))
 	defer cancel()
 	names, err := pool.Names(listing, c.node)
 	if err != nil && len(names) == 0 {
 		return nil, err
 	}
-	ctx, cancel = context.WithTimeout(ctx, surveyTimeout)
+	ctx, cancel = context.WithTimeout(ctx, bridge.Allow(c.node, surveyTimeout))
 	defer cancel()
 	plans, errs := make([]pool.Plan, len(names)), make([]error, len(names))
 	var reading sync.WaitGroup

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
 // systemPatience keeps a summary from waiting for a new owner of the system shard.
@@ -26,6 +27,10 @@ type Status struct {
 	ClusterName string `json:"cluster_name,omitempty"`
 	Node        string `json:"node"`   // name of the node that answered
 	Format      uint32 `json:"format"` // cluster format in use
+
+	// Failover and FailoverCause are the Time and Cause of [node.Failover] on the node that answered.
+	Failover      Seconds `json:"failover_seconds"`
+	FailoverCause string  `json:"failover_cause,omitempty"`
 
 	// JobsHeld means that the cluster was restored and runs no job until [Client.ResumeJobs].
 	JobsHeld bool      `json:"jobs_held"`
@@ -142,6 +147,7 @@ func (c *call) statusOf(h node.Health) Status {
 		Problems: h.Problems, Warnings: h.Warnings, Members: membersOf(h),
 		Cluster: local.Cluster, ClusterName: local.ClusterName, Node: local.Name, Format: local.FormatInUse,
 		JobsHeld: local.JobsHeld, Pending: local.Pending,
+		Failover: seconds(local.Failover.Time), FailoverCause: local.Failover.Cause,
 	}
 	if r := local.Restored; r != nil {
 		s.Restored = &Restored{FromCluster: r.FromCluster, Time: r.Time, BackupTime: r.BackupTime}
@@ -150,7 +156,7 @@ func (c *call) statusOf(h node.Health) Status {
 		s.Warnings = append([]string{"jobs are held after a restore: none runs until they are resumed"}, s.Warnings...)
 	}
 	if hasSystemOwner(h) {
-		ctx, cancel := context.WithTimeout(c.ctx(), systemPatience)
+		ctx, cancel := context.WithTimeout(c.ctx(), bridge.Allow(c.node, systemPatience))
 		defer cancel()
 		s.LastBackup, _ = c.node.LastBackup(ctx) // The status is useful without it.
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/discovery"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
 const (
@@ -106,7 +107,7 @@ func (c *call) moveTable(h node.Health, limit int) moveTable {
 	if !hasSystemOwner(h) {
 		return moveTable{Unknown: true}
 	}
-	ctx, cancel := context.WithTimeout(c.ctx(), systemPatience)
+	ctx, cancel := context.WithTimeout(c.ctx(), bridge.Allow(c.node, systemPatience))
 	defer cancel()
 	moves, err := c.planWithin(ctx)
 	absent := slices.ContainsFunc(h.Members, func(m node.MemberHealth) bool { return !m.Up && m.Replicas > 0 })

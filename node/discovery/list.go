@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
 // staleAfter is how long a List may hear nothing before Err says so. A watch that reaches the
@@ -25,6 +26,7 @@ type WatchOptions struct {
 // A List is the instances of one service, kept up to date in the background. Without a quorum it
 // keeps its last contents. Its methods use no network and are safe for concurrent use.
 type List struct {
+	node *node.Node
 	name string
 	zone string // of the watching node
 	stop context.CancelCauseFunc
@@ -52,6 +54,7 @@ func Watch(ctx context.Context, n *node.Node, name string, opts *WatchOptions) (
 	}
 	lifetime, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	l := &List{
+		node:    n,
 		name:    name,
 		zone:    zoneOf(n),
 		stop:    stop,
@@ -98,7 +101,7 @@ func (l *List) Changed() <-chan struct{} {
 func (l *List) Err() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if silence := time.Since(l.heard); l.err == nil && silence > staleAfter {
+	if silence := time.Since(l.heard); l.err == nil && silence > bridge.Allow(l.node, staleAfter) {
 		return fmt.Errorf("watch service %q: %w for %v", l.name, node.ErrNoQuorum, silence.Round(time.Second))
 	}
 	return l.err

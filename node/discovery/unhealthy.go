@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
 const (
@@ -42,7 +43,7 @@ func Unhealthy(ctx context.Context, n *node.Node) (map[string][]UnhealthyInstanc
 	if err := validateNode(n); err != nil {
 		return nil, fmt.Errorf("list unhealthy instances: %w", err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, bridge.Allow(n, askTimeout))
 	defer cancel()
 	members := slices.DeleteFunc(slices.Collect(n.Members()), func(m node.Member) bool {
 		return m.State == node.MemberFailed || m.State == node.MemberLeft

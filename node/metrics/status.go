@@ -1,6 +1,8 @@
 package metrics
 
 import (
+	"cmp"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/oarlock/oarlock/node"
@@ -61,6 +63,12 @@ func statusFamilies() []statusFamily {
 		single(gauge("oarlock_insecure", "1 if the node accepts plaintext."), func(v local) float64 { return oneIf(v.Insecure) }),
 		single(gauge("oarlock_jobs_held", "1 while jobs are held after a restore."), func(v local) float64 { return oneIf(v.JobsHeld) }),
 		single(gauge("oarlock_format_version", "The cluster's format version."), func(v local) uint32 { return v.FormatInUse }),
+
+		{gauge("oarlock_failover_seconds", "Estimated longest failover of a shard under the current conditions.", "cause"), func(v local, emit emitFunc) {
+			emit(v.Failover.Time.Seconds(), cmp.Or(v.Failover.Cause, "calm"))
+		}},
+		single(gauge("oarlock_session_ttl_seconds", "Current TTL of this node's sessions."), func(v local) float64 { return v.Failover.SessionTTL.Seconds() }),
+		single(gauge("oarlock_run_queue_delay_seconds", "How long a goroutine waits for a processor after I/O."), func(v local) float64 { return v.Failover.RunQueue.Seconds() }),
 
 		shards("oarlock_shards", "Shards of the cluster.", func(node.ShardStatus) bool { return true }),
 		shards("oarlock_shards_owned", "Shards that this node owns.", func(s node.ShardStatus) bool { return s.Owned }),

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/callctx"
 	"github.com/oarlock/oarlock/node/internal/syncx"
 )
@@ -65,7 +66,7 @@ func (s *slot) acquire(ctx context.Context) (*node.Lock, error) {
 		err = s.checkFloor(ctx)
 	}
 	if err != nil {
-		release(lock)
+		s.unlock(lock)
 		return nil, err
 	}
 	return lock, nil
@@ -201,7 +202,7 @@ func (s *slot) awaitAncestors(ctx context.Context, older *sync.Map) error {
 			return err
 		}
 		older.Delete(s.keys.lock(ancestor))
-		release(lock)
+		s.unlock(lock)
 	}
 	return nil
 }
@@ -224,7 +225,7 @@ func (s *slot) queue(ctx context.Context, id partitionID, lock lockFunc, queued 
 // askToLeave asks each holder of a lock to release it after a while, until ctx ends. A holder normally
 // leaves when it sees the new plan. If it is partitioned from the plan's shard, it never does.
 func (s *slot) askToLeave(ctx context.Context, id partitionID) {
-	for asked := node.Token(0); syncx.Sleep(ctx, revokeAfter); {
+	for asked := node.Token(0); syncx.Sleep(ctx, bridge.Allow(s.n, revokeAfter)); {
 		if !s.member.current() {
 			continue
 		}

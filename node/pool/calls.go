@@ -40,7 +40,7 @@ func (r partitionCalls) Served(string, string)    {}
 func (r partitionCalls) Life() context.Context    { return r.life }
 
 func (r partitionCalls) Join() (leave func(), err error) {
-	ctx, cancel := context.WithTimeoutCause(r.life, r.n.DrainTimeout()+4*courtesy,
+	ctx, cancel := context.WithTimeoutCause(r.life, r.n.DrainTimeout()+4*r.courtesy(),
 		fmt.Errorf("%w: this node is leaving the pool, and its callbacks are still running", node.ErrConflict))
 	defer cancel()
 	t := &task{ctx: ctx}

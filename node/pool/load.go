@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/syncx"
 	"github.com/oarlock/oarlock/node/pool/internal/assign"
 )
@@ -104,7 +105,7 @@ func (w *worker) collectLoads(ctx context.Context) {
 			turns <- struct{}{}
 			asking.Go(func() { // Stops at the timeout.
 				defer func() { <-turns }()
-				ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+				ctx, cancel := context.WithTimeout(ctx, bridge.Allow(w.n, reportTimeout))
 				defer cancel()
 				if report, err := askReport(ctx, w.n, id, w.keys, askRates); err != nil {
 					w.log.Debug("a worker did not report its load", "peer", r.Name, "err", err)

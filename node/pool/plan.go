@@ -13,6 +13,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/pool/internal/assign"
 )
 
@@ -130,7 +131,7 @@ func (v *view) assignments(shards int) []Assignment {
 
 // readHolders fills in the holders, and the shards that did not answer.
 func (p *Plan) readHolders(ctx context.Context, n *node.Node) {
-	ctx, cancel := context.WithTimeout(ctx, shardTimeout)
+	ctx, cancel := context.WithTimeout(ctx, bridge.Allow(n, shardTimeout))
 	defer cancel()
 	prefix, failed := keyspaceOf(p.Name).locks(len(p.Partitions)), make([]bool, countShards(n)+1)
 	var reading sync.WaitGroup
@@ -158,7 +159,7 @@ func (p *Plan) readHolders(ctx context.Context, n *node.Node) {
 
 // readLoads fills in the planner and its estimates, as far as they can be had in time.
 func (p *Plan) readLoads(ctx context.Context, n *node.Node) {
-	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	ctx, cancel := context.WithTimeout(ctx, bridge.Allow(n, reportTimeout))
 	defer cancel()
 	if p.Planner, _ = PlannerOf(ctx, n, p.Name); p.Planner == "" {
 		return

@@ -145,7 +145,7 @@ func (w *worker) announce(ctx context.Context, session *node.Session, r registra
 // endSession closes the session, which deletes an ephemeral registration. If that takes long, the
 // node continues it in the background.
 func (w *worker) endSession(ctx context.Context, session *node.Session, r registration) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), courtesy)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), w.courtesy())
 	defer cancel()
 	if w.restarts() { // The wait counts from now, when the callbacks have returned.
 		r.State = WorkerRestarting

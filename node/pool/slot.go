@@ -97,12 +97,12 @@ func (s *slot) run(ctx, assigned context.Context) {
 func (s *slot) hold(ctx, assigned context.Context, lock *node.Lock) error {
 	endWork, err := lock.BeginWork()
 	if err != nil {
-		release(lock)
+		s.unlock(lock)
 		return err
 	}
 	defer endWork()
 	if !s.running.acquire(lock.Context(assigned), lock.Revoked()) {
-		release(lock)
+		s.unlock(lock)
 		return nil
 	}
 	defer s.running.release()
@@ -128,7 +128,7 @@ func (s *slot) hold(ctx, assigned context.Context, lock *node.Lock) error {
 		s.log.Warn("a partition's callback or request outlasted Config.DrainTimeout", "partition", s.id.index, "token", uint64(lock.Token()))
 	}
 	s.markMoved()
-	if release(lock) {
+	if s.unlock(lock) {
 		endWork() // Shutdown need not keep the session for work that holds nothing.
 	}
 	<-part.idle
@@ -161,7 +161,7 @@ func (s *slot) awaitHalves(ctx context.Context, lock *node.Lock) bool {
 // the release and the next grant are one log entry. It does not wait if no holder is expected. In a
 // large change, it waits for that holder's turn instead, which needs no request.
 func (s *slot) awaitSuccessor(ctx context.Context, lock *node.Lock) {
-	polling, cancel := context.WithTimeout(ctx, courtesy)
+	polling, cancel := context.WithTimeout(ctx, s.courtesy())
 	defer cancel()
 	for pause := 10 * time.Millisecond; s.expectsSuccessor() && syncx.Sleep(polling, pause); pause = min(2*pause, 100*time.Millisecond) {
 		if !s.reassigned(s.view.Load()) {
@@ -196,10 +196,10 @@ func (s *slot) expectsSuccessor() bool {
 	return false
 }
 
-// release releases a lock, and reports whether the cluster confirmed that in time. Otherwise the
+// unlock releases a lock, and reports whether the cluster confirmed that in time. Otherwise the
 // lock was lost, or the node continues the release in the background.
-func release(lock *node.Lock) bool {
-	ctx, cancel := context.WithTimeout(context.Background(), courtesy)
+func (p *Pool) unlock(lock *node.Lock) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), p.courtesy())
 	defer cancel()
 	return lock.Unlock(ctx) == nil
 }

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/syncx"
 	"github.com/oarlock/oarlock/node/pool/internal/assign"
 )
@@ -89,7 +90,7 @@ func (w *worker) spreadOnce(ctx context.Context, lead *node.Leadership) error {
 	if err != nil {
 		return err
 	}
-	defer release(lock)
+	defer w.unlock(lock)
 	in, err := w.inputWithSurplus(ctx, v)
 	if err != nil || w.view.Load() != v {
 		return err
@@ -111,7 +112,7 @@ func (w *worker) inputWithSurplus(ctx context.Context, v *view) (assign.Input, e
 
 // askSurpluses fills in the surplus of each fit worker.
 func (w *worker) askSurpluses(ctx context.Context, workers []assign.Worker) error {
-	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	ctx, cancel := context.WithTimeout(ctx, bridge.Allow(w.n, reportTimeout))
 	defer cancel()
 	var asking errgroup.Group
 	asking.SetLimit(maxAsking)

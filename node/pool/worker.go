@@ -4,16 +4,21 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
 // courtesy limits each wait that only makes a handover smoother: for the next holder to queue, and
 // for the cluster to confirm a release or a departure.
 const courtesy = time.Second
+
+func (p *Pool) courtesy() time.Duration { return bridge.Allow(p.n, courtesy) }
 
 // A worker is this node's membership in a pool, from its first task until it has left.
 type worker struct {
@@ -79,6 +84,7 @@ func (w *worker) start() error {
 
 func (w *worker) run(ctx context.Context) {
 	defer w.n.AddDrainCheck(w.checkDrained)()
+	defer bridge.Of(w.n).Pace.JoinPool(w.name, func() []string { return slices.Collect(maps.Keys(w.view.Load().workers)) })()
 
 	// A worker that is leaving stays registered, and may plan, until its partitions are released.
 	staying, leave := context.WithCancel(context.WithoutCancel(ctx))
@@ -144,7 +150,7 @@ func (w *worker) awaitPlan(ctx context.Context, last *view) bool {
 // shutdown hands all partitions over, as the first step of Node.Shutdown.
 func (w *worker) shutdown(ctx context.Context) error {
 	close(w.shuttingDown)
-	ctx, cancel := context.WithTimeout(ctx, w.n.DrainTimeout()+4*courtesy)
+	ctx, cancel := context.WithTimeout(ctx, w.n.DrainTimeout()+4*w.courtesy())
 	defer cancel()
 	select {
 	case <-w.finished:

@@ -41,7 +41,7 @@ type link struct {
 
 func newLink(nc net.Conn, o *Options) *link {
 	l := &link{nc: nc, opts: o, out: newSendQueue(o.MaxBody), done: make(chan struct{})}
-	l.in = bufio.NewReaderSize(&idleTimeoutReader{nc: nc, timeout: o.Dead, patient: &l.patient}, readBuffer)
+	l.in = bufio.NewReaderSize(&idleTimeoutReader{nc: nc, timeout: o.Dead, slack: o.Slack, patient: &l.patient}, readBuffer)
 	return l
 }
 
@@ -139,6 +139,7 @@ func (l *link) read(buf []byte) (message, []byte, error) {
 type idleTimeoutReader struct {
 	nc         net.Conn
 	timeout    time.Duration
+	slack      func() time.Duration
 	patient    *atomic.Bool // multiplies timeout once, and is then dropped
 	extendedAt time.Time    // when the deadline was last moved
 }
@@ -149,7 +150,7 @@ func (r *idleTimeoutReader) Read(b []byte) (int, error) {
 	}
 	// Moving the deadline at every read would cost more than the read, so it may be an eighth late.
 	if now := time.Now(); now.Sub(r.extendedAt) > r.timeout/8 {
-		if err := r.nc.SetReadDeadline(now.Add(r.timeout + r.timeout/8)); err != nil {
+		if err := r.nc.SetReadDeadline(now.Add(r.timeout + r.timeout/8 + r.slack())); err != nil {
 			return 0, err
 		}
 		r.extendedAt = now

@@ -19,6 +19,9 @@ type Options struct {
 	// tolerates three times as much silence, and asks the peer for a third of the pings. It is for
 	// clusters with thousands of connections, and must not block.
 	Patient func() bool
+	// Slack, if set, returns the time to add to Dead and DialTimeout while the process or the network
+	// is slow. It must not block.
+	Slack func() time.Duration
 	// Idle is how long a client keeps a connection without calls. Default 1 min.
 	Idle time.Duration
 	// DialTimeout bounds a dial, regardless of the callers' contexts. Default 2 s.
@@ -54,6 +57,9 @@ func (o *Options) withDefaults() Options {
 	c.DialTimeout = positiveOr(c.DialTimeout, 2*time.Second)
 	c.DialRest = positiveOr(c.DialRest, 50*time.Millisecond)
 	c.MaxInFlight = positiveOr(c.MaxInFlight, 4096)
+	if c.Slack == nil {
+		c.Slack = func() time.Duration { return 0 }
+	}
 	if c.Logger == nil {
 		c.Logger = hclog.NewNullLogger()
 	}

@@ -5,14 +5,13 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/oarlock/oarlock/transport"
 )
 
 // sessionTimeout bounds the dial that establishes a session. It is short, because packets to a peer
 // whose link has just healed wait for the dial to be repeated.
-const sessionTimeout = 2 * time.Second
+const sessionTimeout = handshakeTimeout
 
 // Packets delivers the authentic packets that arrive. From is the sender's advertised address. The
 // channel is closed by Close, and a slow reader loses packets.

@@ -31,8 +31,8 @@ func leaseMutants() []mutant {
 		to:   "last.Lease = rep.rt.Config.OwnerLease; plan := owner.PlanClaim(",
 	}, {
 		name: "lease-counts-from-reply", pkg: "node/internal/shard", run: "distant-owner", check: overlap,
-		from: "owner.LeaseUntil(t0, o.leaseDuration)",
-		to:   "owner.LeaseUntil(o.rt.Clock.Now(), o.leaseDuration)",
+		from: "owner.LeaseUntil(t0, o.length.trusted)",
+		to:   "owner.LeaseUntil(o.rt.Clock.Now(), o.length.trusted)",
 	}, {
 		name: "lease-ignores-drift", pkg: "node/internal/owner", run: "refused-owner", check: earlyGrant,
 		from: "return fsm.Outlast(d)",
@@ -153,8 +153,8 @@ func sessionMutants() []mutant {
 		to:   "s.Renewed + min(s.TTL, fsm.SessionLimit(s.TTL))",
 	}, {
 		name: "session-counts-from-reply", pkg: "node/internal/session", run: "distant-holder", check: overlap,
-		from: "owner.LeaseUntil(sent, s.ttl)",
-		to:   "owner.LeaseUntil(now, s.ttl)",
+		from: "owner.LeaseUntil(sent, ttl)",
+		to:   "owner.LeaseUntil(now, ttl)",
 	}, {
 		name: "failover-shortens-session", pkg: "node/internal/expiry", run: "holder-in-failover", check: overlap,
 		from: "r.addLocked(s, now)",

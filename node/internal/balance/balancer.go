@@ -32,6 +32,7 @@ type Balancer struct {
 	pendingTransfers map[string]pendingTransfer      // recent handovers by target, which gossip may not show yet
 	backoffs         map[handoverKey]handoverBackoff // backoff of failed handovers
 	inProgress       map[uint64]string               // target node of each handover in progress, by shard
+	election         time.Duration                   // the election timeout under which the backoffs arose
 	results          chan handoverResult             // results of handovers
 }
 
@@ -94,6 +95,10 @@ func (b *Balancer) Run(ctx context.Context, onTick func(context.Context)) {
 			b.recordResult(x)
 		case <-ctx.Done():
 			return
+		}
+		if election := b.rt.Timing().Election; election != b.election {
+			b.election = election
+			clear(b.backoffs)
 		}
 		b.workers.Advertise()
 		b.observe()

@@ -23,7 +23,7 @@ func (b *Bootstrapper) commitPlan(ctx context.Context, plan *wire.Plan) *wire.Pl
 	}
 	others := slices.DeleteFunc(slices.Clone(plan.GetNodes()), func(id string) bool { return id == b.rt.ID.Node })
 	answers := make(chan answer, len(others))
-	actx, cancel := context.WithTimeout(ctx, time.Second)
+	actx, cancel := context.WithTimeout(ctx, time.Second+b.rt.Timing().LinkSlack)
 	defer cancel()
 	for _, id := range others {
 		go func() { // Stops when answered or after a second. This function waits for it.

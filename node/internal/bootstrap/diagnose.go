@@ -80,6 +80,8 @@ func (b *Bootstrapper) addressProblems() (all []string) {
 			add("this node advertises the loopback address %s, which node %q at %s probably cannot reach: change Bind or Advertise", own, m.Name, m.Addr)
 		case !isLoopbackAddr(own) && isLoopbackAddr(m.Addr):
 			add("node %q advertises the loopback address %s, which other machines cannot reach: change its Bind or Advertise", m.Name, m.Addr)
+		case m.State != membership.Alive && b.rt.Timing().Busy:
+			add("node %q does not answer in time, probably because this process is busy: its goroutines wait for a processor", m.Name)
 		case m.State != membership.Alive:
 			add("node %q does not answer at %s: check that it runs, that its Advertise is right, and that firewalls allow TCP and UDP", m.Name, m.Addr)
 		}

@@ -147,7 +147,7 @@ func (b *Bootstrapper) planFromSeeds(ctx context.Context) *wire.Plan {
 // planAt asks the node at addr for the plan of its cluster. It returns nil if that node belongs to
 // no cluster.
 func (b *Bootstrapper) planAt(ctx context.Context, addr string) (*wire.Plan, error) {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	ctx, cancel := context.WithTimeout(ctx, time.Second+b.rt.Timing().LinkSlack)
 	defer cancel()
 	reply := &wire.ClusterReply{}
 	err := b.peers.CallAddr(ctx, addr, wire.MethodCluster, &wire.ClusterRequest{Header: b.peers.Header()}, reply)

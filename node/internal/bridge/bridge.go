@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/pace"
 )
 
 // Node is a *node.Node, which this package cannot import.
@@ -14,6 +15,7 @@ type Node interface{ ClusterFormat() uint32 }
 // Parts are the parts of a node that features may use.
 type Parts struct {
 	Runtime *base.Runtime
+	Pace    *pace.Monitor
 }
 
 // Of returns the parts of a node. Package node sets it during initialization, so that Node needs no

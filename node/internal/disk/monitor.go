@@ -71,6 +71,7 @@ func (s *Store) WatchStalls(ctx context.Context, onChange func(stalled bool)) {
 			warned = time.Now()
 			s.rt.Log.Warn("disk is slow", "took", took)
 		}
+		detector.limit = s.rt.Timing().Stall
 		stalled := detector.check(time.Now(), took)
 		if s.stalled.Swap(stalled) == stalled {
 			continue

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/oarlock/oarlock/fsm"
@@ -28,7 +29,8 @@ const (
 // stalled disk must not block renewals.
 type sessionTracker struct {
 	*scope
-	holds *holdDeadlines
+	holds   *holdDeadlines
+	resizes atomic.Bool // the shard has reached ResizeFormat
 
 	mu            sync.Mutex // guards the fields below
 	m             map[fsm.Token]*trackedSession
@@ -47,6 +49,7 @@ type trackedSession struct {
 
 // adopt starts tracking the sessions that existed at the claim.
 func (r *sessionTracker) adopt(m *fsm.Machine, now time.Duration) {
+	r.resizes.Store(m.Version() >= ResizeFormat)
 	var all []fsm.Session
 	m.Sessions(func(s fsm.Session) bool {
 		all = append(all, s)
@@ -104,97 +107,118 @@ func (r *sessionTracker) renewedSince(id fsm.Token, at time.Duration) bool {
 	return s != nil && s.Renewed >= at
 }
 
+// ResizeFormat is the first format in which a renewal can change a session's TTL.
+const ResizeFormat = 4
+
+// A renewal is the request to renew one session, and then its answer.
+type renewal struct {
+	id     fsm.Token
+	ttl    time.Duration // that the holder asks for; zero keeps the TTL
+	logged time.Duration // the TTL that the renewal's entry records
+	answer wire.RenewReply_Answer
+}
+
+// grantLocked renews a session.
+func (r *sessionTracker) grantLocked(s *trackedSession, x *renewal, how owner.How, now time.Duration) {
+	s.Session, s.latenessAtRenewal = owner.Granted(s.Session, how, cmp.Or(x.ttl, s.TTL), now), r.totalLateness
+	if x.answer = wire.RenewReply_RENEWED; x.ttl != 0 {
+		x.answer = wire.RenewReply_GRANTED
+	}
+}
+
 // renew renews sessions. Hot sessions, which have a renewal under the current token in the log, are
 // renewed in memory. The others are renewed through the log. Their operations are all
 // queued at once, so that requests complete in order instead of all at the end.
-func (r *sessionTracker) renew(ctx context.Context, ids []fsm.Token) []wire.RenewReply_Answer {
-	answers := make([]wire.RenewReply_Answer, len(ids))
-	var needLog []int // indexes of the sessions that need the log
-	for from := 0; from < len(ids); from += maxScanPerLock {
-		to := min(from+maxScanPerLock, len(ids))
-		for _, i := range r.renewInMemory(ids[from:to], answers[from:to]) {
-			needLog = append(needLog, from+i)
+func (r *sessionTracker) renew(ctx context.Context, refs []*wire.SessionRef) []wire.RenewReply_Answer {
+	renewals, resizes := make([]renewal, len(refs)), r.resizes.Load()
+	for i, ref := range refs {
+		renewals[i].id = fsm.Token(ref.GetSession())
+		if ttl := time.Duration(ref.GetTtl()); resizes && ttl > 0 && ttl <= fsm.MaxTTL {
+			renewals[i].ttl = ttl
 		}
+	}
+	var needLog []*renewal
+	for part := range slices.Chunk(renewals, maxScanPerLock) {
+		needLog = append(needLog, r.renewInMemory(part)...)
 	}
 	var wg sync.WaitGroup
 	for batch := range slices.Chunk(needLog, commit.MaxSessions) {
-		wg.Go(func() { // Stops when its entry has been applied or abandoned.
-			logged := make([]uint64, len(batch))
-			for k, i := range batch {
-				logged[k] = uint64(ids[i])
-			}
-			for k, exists := range r.renewLogged(ctx, logged) {
-				if answers[batch[k]] = wire.RenewReply_GONE; exists {
-					answers[batch[k]] = wire.RenewReply_RENEWED
-				}
-			}
-		})
+		wg.Go(func() { r.renewLogged(ctx, batch) }) // Stops when its entry has been applied or abandoned.
 	}
 	wg.Wait()
+	answers := make([]wire.RenewReply_Answer, len(refs))
+	for i, x := range renewals {
+		answers[i] = x.answer
+	}
 	return answers
 }
 
 // renewInMemory answers the renewals that need no log entry. It marks the sessions that must be
-// renewed through the log and returns their indexes.
-func (r *sessionTracker) renewInMemory(ids []fsm.Token, answers []wire.RenewReply_Answer) (logged []int) {
+// renewed through the log and returns their renewals.
+func (r *sessionTracker) renewInMemory(renewals []renewal) (needLog []*renewal) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := r.rt.Clock.Now()
 	good := r.lease.Good(now) && !r.owner.Leaving()
 	renewed := 0
-	for i, id := range ids {
-		answers[i] = wire.RenewReply_BUSY
-		if !good {
-			answers[i] = wire.RenewReply_NOT_OWNER
+	for i := range renewals {
+		x := &renewals[i]
+		if x.answer = wire.RenewReply_BUSY; !good {
+			x.answer = wire.RenewReply_NOT_OWNER
 		}
-		s := r.m[id]
+		s := r.m[x.id]
 		if s == nil {
 			if good {
-				answers[i] = wire.RenewReply_GONE
+				x.answer = wire.RenewReply_GONE
 			}
 			continue
 		}
+		s.Session = owner.Asked(s.Session, cmp.Or(x.ttl, s.TTL))
 		switch owner.Renew(s.Session, good) {
 		case owner.InMemory:
-			s.Session, s.latenessAtRenewal = owner.AfterRenewal(s.Session, owner.InMemory, now), r.totalLateness
-			answers[i] = wire.RenewReply_RENEWED
+			r.grantLocked(s, x, owner.InMemory, now)
 			renewed++
 		case owner.InLog:
 			if !s.Renewing {
-				s.Renewing = true
-				logged = append(logged, i)
+				s.Renewing, x.logged = true, owner.LoggedTTL(s.Session, x.ttl)
+				needLog = append(needLog, x)
 			}
 		}
 	}
 	r.rt.Stats.Sessions.InMemory.Add(uint64(renewed))
-	return logged
+	return needLog
 }
 
-// renewLogged commits a renewal and reports for each session whether it exists. It returns nil if
-// the renewal is not known to be applied. It waits for the entry even if ctx ends, because none of
-// the sessions may expire until then.
-func (r *sessionTracker) renewLogged(ctx context.Context, ids []uint64) []bool {
-	res, err := r.owner.Submit(context.WithoutCancel(ctx), &fsmpb.Op{Kind: &fsmpb.Op_Renew{Renew: &fsmpb.Renew{Ids: ids}}})
+// renewLogged commits renewals, and answers them if they are known to be applied. It waits for the
+// entry even if ctx ends, because none of the sessions may expire until then.
+func (r *sessionTracker) renewLogged(ctx context.Context, renewals []*renewal) {
+	op, resizes := &fsmpb.Renew{}, slices.ContainsFunc(renewals, func(x *renewal) bool { return x.ttl != 0 })
+	for _, x := range renewals {
+		if op.Ids = append(op.Ids, uint64(x.id)); resizes {
+			s, _ := r.owner.Machine().Session(x.id)
+			op.Ttls, op.Heard = append(op.Ttls, int64(x.logged)), append(op.Heard, uint64(s.Heard))
+		}
+	}
+	res, err := r.owner.Submit(context.WithoutCancel(ctx), &fsmpb.Op{Kind: &fsmpb.Op_Renew{Renew: op}})
 	r.rt.Stats.Sessions.Logged.Add(1)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := r.rt.Clock.Now()
-	ok := err == nil && res.GetStatus() == fsmpb.Result_OK && len(res.GetExists()) == len(ids)
-	for k, id := range ids {
-		s := r.m[fsm.Token(id)]
-		if s == nil {
-			continue
+	ok := err == nil && res.GetStatus() == fsmpb.Result_OK && len(res.GetExists()) == len(renewals)
+	for k, x := range renewals {
+		s := r.m[x.id]
+		if s != nil {
+			s.Renewing = false
 		}
-		s.Renewing = false
-		if ok && res.GetExists()[k] {
-			s.Session, s.latenessAtRenewal = owner.AfterRenewal(s.Session, owner.InLog, now), r.totalLateness
+		switch {
+		case !ok:
+		case s == nil || !res.GetExists()[k]:
+			x.answer = wire.RenewReply_GONE
+		default:
+			r.grantLocked(s, x, owner.InLog, now)
 			r.scheduleLocked(s) // The session is now hot, so its next check comes sooner.
 		}
 	}
-	if !ok {
-		return nil
-	}
-	return res.GetExists()
 }
 
 // releaseCheckpoints returns the idle-time checkpoints that a release carries. If there are too

@@ -86,6 +86,8 @@ func (t *Timers) Observe(m *fsm.Machine, e fsm.Event, now func() time.Duration) 
 	case fsm.Changed:
 		t.ttls.changed(e, now)
 		t.history.changed(e)
+	case fsm.Raised:
+		t.sessions.resizes.Store(m.Version() >= ResizeFormat)
 	case fsm.SessionOpened:
 		t.sessions.opened(m, e.Session)
 	case fsm.SessionEnded:
@@ -95,8 +97,8 @@ func (t *Timers) Observe(m *fsm.Machine, e fsm.Event, now func() time.Duration) 
 }
 
 // Renew renews sessions, in memory where the rules allow it and otherwise through the log.
-func (t *Timers) Renew(ctx context.Context, ids []fsm.Token) []wire.RenewReply_Answer {
-	return t.sessions.renew(ctx, ids)
+func (t *Timers) Renew(ctx context.Context, refs []*wire.SessionRef) []wire.RenewReply_Answer {
+	return t.sessions.renew(ctx, refs)
 }
 
 // BeginHandOver logs the ages of all records with a TTL. There may be very many, so it is called

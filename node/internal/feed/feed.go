@@ -28,8 +28,6 @@ const (
 	// feedIdleAfter is how long a shard must be unchanged before its poll is parked. Parking and
 	// resuming cost two requests, so a short lull is not worth it.
 	feedIdleAfter = 2 * time.Second
-	// feedGather is the pause after a change, for each step of membership.Slowdown.
-	feedGather = 100 * time.Millisecond
 )
 
 // Feed wakes the watchers of a shard's records, each only for changes under its prefix. With a
@@ -234,12 +232,12 @@ func (f *Feed) pollRemote() {
 	attempt := NewAdaptiveTimeout(feedAttemptTimeout, f.rt.MaxAttemptTimeout())
 	changedAt := time.Now()
 	for !f.stopIfIdle() && ctx.Err() == nil {
-		start, slowdown := time.Now(), time.Duration(f.peers.Gossip.Slowdown())
+		start, stretch := time.Now(), f.rt.Timing().FeedPoll/feedPollWait
 		if f.router.Detour() != "" { // A relay allows each replica only half of the timeout.
-			slowdown = 1
+			stretch = 1
 		}
-		page, err := f.Changes(ctx, &wire.ChangesRequest{From: from, Skip: skip, KeysOnly: true, Wait: int64(slowdown * feedPollWait)}, slowdown*attempt.Limit)
-		attempt.Observe(err, time.Since(start)/slowdown)
+		page, err := f.Changes(ctx, &wire.ChangesRequest{From: from, Skip: skip, KeysOnly: true, Wait: int64(stretch * feedPollWait)}, f.rt.Allow(stretch*attempt.Limit))
+		attempt.Observe(err, time.Since(start)/stretch)
 		switch {
 		case err != nil:
 			syncx.Sleep(ctx, base.MaxPause)
@@ -263,8 +261,8 @@ func (f *Feed) pollRemote() {
 // gather lets further changes accumulate in a large cluster, once page has caught up with the shard.
 // Otherwise a burst of changes would cost the replicas two requests for each change and node.
 func (f *Feed) gather(ctx context.Context, page *wire.ChangesPage) {
-	if steps := f.peers.Gossip.Slowdown() - 1; steps > 0 && page.GetNext() > page.GetRevision() {
-		syncx.Sleep(ctx, time.Duration(steps)*feedGather)
+	if pause := f.rt.Timing().FeedGather; pause > 0 && page.GetNext() > page.GetRevision() {
+		syncx.Sleep(ctx, pause)
 	}
 }
 

@@ -60,11 +60,22 @@ type judge struct {
 	recovery    time.Duration
 }
 
+// setLimits follows a change of the election timeout. A rise shows that most nodes are slow, so the
+// expired leases and a verdict that rests on delays no longer count against this node.
+func (j *judge) setLimits(l limits) {
+	if l.stall > j.limits.stall {
+		if j.leases = nil; j.verdict.Slow() {
+			j.verdict, j.recovery = Fit, 0
+		}
+	}
+	j.limits = l
+}
+
 // decide updates the verdict and returns it. Becoming unfit takes a comparison with the peers. The
 // verdict then stands while the symptom lasts, so that a peer's restart does not bring work back.
 func (j *judge) decide(now time.Time) Reason {
 	reason, at := Fit, time.Time{}
-	for r := Pauses; r < reasons && reason == Fit; r++ {
+	for r := Pauses; r <= FullDisk && reason == Fit; r++ {
 		if at = j.symptom(r, now, window); now.Sub(at) < fresh && (r == j.verdict || j.standsOut(r, now)) {
 			reason = r
 		}
@@ -171,7 +182,7 @@ func (j *judge) compare(r Reason, l *link, now time.Time) (better, ok bool) {
 	switch {
 	case r == FullDisk:
 		return !l.full, l.sameRole
-	case r == l.unfit && r != Network:
+	case r == l.unfit && r != Network, l.unfit == Busy:
 		return false, true // The peer may be better only because this node has its load.
 	case v == nil: // An earlier release gives its shards away after two expired leases too.
 		return true, r == Leases

@@ -10,12 +10,14 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/disk"
 	"github.com/oarlock/oarlock/node/internal/env"
+	"github.com/oarlock/oarlock/node/internal/pace"
 	"github.com/oarlock/oarlock/node/internal/peer"
+	"github.com/oarlock/oarlock/node/internal/timing"
 )
 
 const (
-	// The monitor wakes every beat to measure pauses, and judges once in each round. A longer
-	// beat would miss short pauses. By default the process wakes at these moments anyway.
+	// The monitor wakes every beat to check the pings of gossip, and judges once in each round.
+	// By default the process wakes at these moments anyway.
 	beat  = 200 * time.Millisecond
 	round = time.Second
 	// probeFor is how long the peers are probed after the last sign of trouble.
@@ -28,6 +30,7 @@ type Monitor struct {
 	rt           *base.Runtime
 	peers        *peer.Client
 	store        *disk.Store
+	pace         *pace.Monitor
 	pingInterval time.Duration // of gossip
 	verdict      atomic.Uint32
 
@@ -42,20 +45,20 @@ type Monitor struct {
 }
 
 // New returns the monitor of a node whose gossip pings a peer at the given interval.
-func New(rt *base.Runtime, peers *peer.Client, store *disk.Store, pingInterval time.Duration) *Monitor {
+func New(rt *base.Runtime, peers *peer.Client, store *disk.Store, pace *pace.Monitor, pingInterval time.Duration) *Monitor {
 	return &Monitor{
-		rt: rt, peers: peers, store: store, pingInterval: pingInterval, started: time.Now(),
+		rt: rt, peers: peers, store: store, pace: pace, pingInterval: pingInterval, started: time.Now(),
 		judge: judge{limits: limitsFor(rt.Timing().Election), links: map[string]*link{}},
 	}
 }
 
-// crowding is membership.Slowdown for a node without replicas. The few nodes with replicas judge
+// crowding is timing.Traffic.ProbeStretch for a node without replicas. The few nodes with replicas judge
 // themselves in the same way in a cluster of any size.
 func (m *Monitor) crowding() int {
 	if !m.rt.Config.NoReplicas {
 		return 1
 	}
-	return m.peers.Gossip.Slowdown()
+	return m.rt.Timing().ProbeStretch
 }
 
 // Verdict returns why this node is unfit, or Fit.
@@ -82,9 +85,8 @@ func (m *Monitor) Run(ctx context.Context) {
 	m.mu.Unlock()
 	t := env.NewBeat(m.rt.Clock, beat)
 	defer t.Stop()
-	var paused time.Duration
 	probed := false
-	for woke, judged := time.Now(), time.Now(); ; {
+	for judged := time.Now(); ; {
 		select {
 		case <-t.C:
 			t.Ticked()
@@ -92,16 +94,16 @@ func (m *Monitor) Run(ctx context.Context) {
 			return
 		}
 		now := time.Now()
-		paused, woke = max(paused, now.Sub(woke)-beat), now
 		began := m.checkPings(now)
 		if now.Sub(judged) < round-beat/2 && !began {
 			continue
 		}
 		// A large cluster skips every second round, because an overload makes all nodes probe at once.
-		if probed = m.endRound(now, paused) && (!probed || m.crowding() <= 2); probed {
+		if probed = m.endRound(now) && (!probed || m.crowding() <= 2); probed {
+			m.pace.Suspect()
 			m.probeAll(ctx)
 		}
-		judged, paused = now, 0
+		judged = now
 		m.publish(now)
 	}
 }
@@ -111,14 +113,14 @@ func (m *Monitor) Run(ctx context.Context) {
 func (m *Monitor) checkPings(now time.Time) (began bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if now.Sub(m.promptPing) > time.Duration(m.peers.Gossip.Slowdown())*m.pingInterval*5/2 {
+	if now.Sub(m.promptPing) > time.Duration(m.rt.Timing().ProbeStretch)*m.pingInterval*5/2 {
 		began, m.suspected = now.Sub(m.suspected) >= probeFor, now
 	}
 	return began
 }
 
 // endRound records the local evidence of a round. It reports whether the peers should be probed.
-func (m *Monitor) endRound(now time.Time, paused time.Duration) bool {
+func (m *Monitor) endRound(now time.Time) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	j := &m.judge
@@ -127,7 +129,7 @@ func (m *Monitor) endRound(now time.Time, paused time.Duration) bool {
 			m.suspected = now
 		}
 	}
-	record(&j.pauses, paused)
+	record(&j.pauses, m.pace.Pauses.Take())
 	if m.peers.Renewals.Take() >= j.limits.slow/margin { // Gossip's pings miss a fault of TCP alone.
 		m.suspected = now
 	}
@@ -136,7 +138,7 @@ func (m *Monitor) endRound(now time.Time, paused time.Duration) bool {
 		record(&j.leases, j.limits.expiry())
 	}
 	if !m.rt.Config.NoReplicas { // Otherwise no work depends on the disk.
-		if took := m.store.Syncs.Take(); took > 0 {
+		if took := m.pace.Syncs.Take(); took > 0 {
 			record(&j.disk, took)
 		}
 		if j.fullSince = m.store.LowSince(); !j.fullSince.IsZero() {
@@ -151,8 +153,12 @@ func (m *Monitor) endRound(now time.Time, paused time.Duration) bool {
 func (m *Monitor) publish(now time.Time) {
 	m.mu.Lock()
 	m.judge.extraMargin = margin * time.Duration(m.crowding()-1)
+	m.judge.setLimits(limitsFor(m.rt.Timing().Election))
 	verdict := m.judge.decide(now)
 	m.mu.Unlock()
+	if verdict.Slow() && m.pace.Own().Cause == timing.Busy { // The run queue delays every measurement.
+		verdict = Busy
+	}
 	if verdict == m.Verdict() {
 		return
 	}

@@ -15,7 +15,8 @@ const (
 	SlowDisk
 	Leases
 	FullDisk
-	reasons // the number of values above
+	// Busy replaces a reason that is Slow if the run queue explains the symptom.
+	Busy
 )
 
 // Of returns the verdict on a member. A crash loop counts before the member's new process has heard
@@ -31,4 +32,4 @@ func Of(m membership.Member) Reason {
 }
 
 // Slow reports whether the node's own timeouts, and so its view of its peers, are unreliable.
-func (r Reason) Slow() bool { return r >= Pauses && r <= Leases }
+func (r Reason) Slow() bool { return r >= Pauses && r <= Leases || r == Busy }

@@ -9,7 +9,7 @@ import (
 )
 
 // ExpiryTimer is a timer that calls f when a lease is about to expire, following the deadline as it
-// is extended. It fires 5% of the lease length early, so that the holder learns of the loss before
+// is extended. It fires 5% of the shortest lease length early, so that the holder learns of the loss before
 // anything can be granted to another holder.
 type ExpiryTimer struct {
 	Clock  env.Clock

@@ -169,6 +169,10 @@ func (d *dragonboatLogger) Warningf(format string, args ...any) {
 		level = hclog.Debug
 	case strings.HasPrefix(format, "processSnapshot failed"): // see Errorf
 		level = hclog.Debug
+	case strings.Contains(format, "LocalTick msgs in one batch"), strings.Contains(format, "ignored new snapshot req"),
+		strings.Contains(format, "ignored task.StreamSnapshot"), strings.Contains(format, "is not ready to stream snapshot"):
+		// These are effects of a busy process or a slow disk, which the node reports by name.
+		level = hclog.Debug
 	case strings.HasPrefix(format, "dropped an incoming message"):
 		// Raft resends the message, and a slow disk causes very many of these lines.
 		level = hclog.Debug

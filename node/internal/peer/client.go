@@ -37,6 +37,7 @@ type Client struct {
 	// So do the calls of package node/call, which must not delay the requests of the library.
 	callClient  *rpc.Client
 	briefClient *rpc.Client   // see CallBriefly
+	pingClient  *rpc.Client   // see Ping
 	nonce       uint64        // distinguishes this process from one in a copy of the directory
 	openedAt    time.Duration // since boot
 
@@ -63,17 +64,19 @@ func New(rt *base.Runtime, dir *datadir.Dir, t transport.Transport, o *rpc.Optio
 	prompt := brief
 	prompt.Patient = nil
 	brief.Idle = briefIdle
+	ping := brief
+	ping.DialTimeout = pingDialTimeout
 	return &Client{
 		rt: rt, dir: dir, transport: t,
 		client: rpc.NewClient(t, o), longPollClient: rpc.NewClient(t, &prompt), renewClient: rpc.NewClient(t, o),
-		callClient: rpc.NewClient(t, &prompt), briefClient: rpc.NewClient(t, &brief),
+		callClient: rpc.NewClient(t, &prompt), briefClient: rpc.NewClient(t, &brief), pingClient: rpc.NewClient(t, &ping),
 		nonce: rand.Uint64(), openedAt: rt.Clock.Now(),
 	}
 }
 
 // Close ends all calls. It does not close gossip or the transport.
 func (c *Client) Close() error {
-	return errors.Join(c.client.Close(), c.longPollClient.Close(), c.renewClient.Close(), c.callClient.Close(), c.briefClient.Close())
+	return errors.Join(c.client.Close(), c.longPollClient.Close(), c.renewClient.Close(), c.callClient.Close(), c.briefClient.Close(), c.pingClient.Close())
 }
 
 // Addr returns the address at which peers reach this node.
@@ -137,6 +140,18 @@ func (c *Client) Call(ctx context.Context, node string, method uint16, q, reply 
 // replicas over the connection of renewals.
 func (c *Client) CallUrgent(ctx context.Context, node string, method uint16, q, reply wire.Message) error {
 	return c.callNode(ctx, c.briefOr(c.renewClient, node), node, method, q, reply)
+}
+
+// pingDialTimeout lets a ping connect over a slow network before the other timeouts have adapted.
+const pingDialTimeout = 10 * time.Second
+
+// Ping sends a ping over a connection that carries nothing else. The many clients of a large cluster
+// use the connections that they have.
+func (c *Client) Ping(ctx context.Context, node string, q *wire.PingRequest, reply *wire.PingReply) error {
+	if c.rt.Config.NoReplicas && c.rt.Timing().Crowded {
+		return c.CallUrgent(ctx, node, wire.MethodPing, q, reply)
+	}
+	return c.callNode(ctx, c.pingClient, node, wire.MethodPing, q, reply)
 }
 
 // briefIdle is how long briefClient keeps an unused connection.

@@ -45,6 +45,11 @@ type Config struct {
 	Now         func() time.Duration
 	ProcessGone func()
 	Attendance  raftnet.Attendance
+	// Election, if set, returns the current election timeout, which is at least ElectionTimeout. The
+	// ticks are stretched to match it.
+	Election func() time.Duration
+	// Slack: see raftnet.Config.
+	Slack func() time.Duration
 	// UntilPoll, if set, returns the time until the process next wakes for other work. While all
 	// replicas sleep, the host checks on them at those moments.
 	UntilPoll func() time.Duration
@@ -116,6 +121,9 @@ func (c Config) withDefaults() Config {
 	if c.UntilPoll == nil {
 		c.UntilPoll = func() time.Duration { return c.ElectionTimeout }
 	}
+	if c.Election == nil {
+		c.Election = func() time.Duration { return c.ElectionTimeout }
+	}
 	if c.Uses == nil {
 		c.Uses = new(storage.Uses)
 	}
@@ -167,9 +175,10 @@ func Open(c Config) (h *Host, err error) {
 		Announced:   h.sendHeartbeats,
 		ProcessGone: c.ProcessGone,
 		Attendance:  c.Attendance,
+		Slack:       c.Slack,
 		Logger:      c.Logger,
 	})
-	c.Log.Attach(h.net.Synced, func() time.Duration { return h.c.ElectionTimeout })
+	c.Log.Attach(h.net.Synced, c.Election)
 	nc.Expert.LogDBFactory = meteredLog{c.Log, &h.net.Window}
 	nc.Expert.NodeRegistryFactory, nc.Expert.TransportFactory = nodes, h.net
 	defer func() {

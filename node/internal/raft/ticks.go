@@ -35,10 +35,15 @@ func stepSoon(n raftNode)
 // election timeout. Dragonboat takes a unit for a nominalTick, and a Duration holds only 292 of them.
 func (h *Host) ticksPerUnit() time.Duration { return max(h.c.ElectionTimeout/h.tick/10, 1) }
 
+// stretch returns how many periods of the ticker make one tick under the current election timeout.
+func (h *Host) stretch() time.Duration {
+	return (h.c.Election() + h.c.ElectionTimeout - 1) / h.c.ElectionTimeout
+}
+
 // timeout converts the timeout of a request to dragonboat's nominal time.
 func (h *Host) timeout(d time.Duration) time.Duration {
 	const fewest, most = 2, 200
-	return min(max(d/h.tick/h.ticksPerUnit(), fewest), most) * nominalTick
+	return min(max(d/h.tick/h.stretch()/h.ticksPerUnit(), fewest), most) * nominalTick
 }
 
 // withTimeout returns a context that ends after d, for the calls of dragonboat that derive a
@@ -65,13 +70,13 @@ func (h *Host) startTicks() {
 		defer close(done)
 		ticker := time.NewTicker(h.tick)
 		defer ticker.Stop()
-		for {
+		for period := time.Duration(0); ; period++ {
 			select {
 			case <-ticker.C:
 			case <-stop:
 				return
 			}
-			if h.tickAwake() {
+			if period%h.stretch() != 0 || h.tickAwake() {
 				continue
 			}
 			h.awaitWaking(stop)

@@ -246,7 +246,7 @@ func (c *conn) watch(l *link) error {
 		if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 			return c.noteBroken(l, err)
 		}
-		if silence := time.Since(l.openedAt) - time.Duration(l.heard.Load()); silence > silenceLimit && !l.bulk.Load() {
+		if silence := time.Since(l.openedAt) - time.Duration(l.heard.Load()); silence > c.n.f.c.allow(silenceLimit) && !l.bulk.Load() {
 			return c.noteBroken(l, fmt.Errorf("%w for %v", errSilent, silence))
 		}
 		if addr, ok := c.n.f.c.Resolve(c.target); ok && addr != l.addr {

@@ -13,7 +13,7 @@ import (
 // dial connects to the present address of target and introduces this node. The connection is
 // tracked; drop ends it.
 func (n *Net) dial(ctx context.Context, p transport.Proto, target string) (c net.Conn, addr string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	ctx, cancel := context.WithTimeout(ctx, n.f.c.allow(dialTimeout))
 	defer cancel()
 	stop := context.AfterFunc(n.ctx, cancel)
 	defer stop()
@@ -66,7 +66,7 @@ func (n *Net) sendHello(ctx context.Context, c net.Conn, target string) error {
 // answerHello is the receiver's side: it reads the hello and answers it. The error of a peer that
 // is refused says why.
 func (n *Net) answerHello(c net.Conn) (hello, error) {
-	if err := c.SetDeadline(time.Now().Add(helloTimeout)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(n.f.c.allow(helloTimeout))); err != nil {
 		return hello{}, err
 	}
 	b, err := transport.ReadFrame(c, nil, helloLimit)

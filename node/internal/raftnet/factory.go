@@ -85,6 +85,16 @@ type Config struct {
 	// connection, as in the releases before format 3.
 	Attendance Attendance
 	Logger     hclog.Logger // nil: silent
+	// Slack, if set, returns the time to add to the timeouts of dials and silent connections.
+	Slack func() time.Duration
+}
+
+// allow returns a timeout for the current conditions.
+func (c *Config) allow(d time.Duration) time.Duration {
+	if c.Slack == nil {
+		return d
+	}
+	return d + c.Slack()
 }
 
 // A Factory makes dragonboat's transport. It is safe for concurrent use.

@@ -67,7 +67,7 @@ func (n *Net) readMessages(c net.Conn, h hello) error {
 	var buf []byte
 	var roll RollCall
 	for first := true; ; first = false {
-		b, err := readFrame(c, r, buf, batchLimit, idleLimit)
+		b, err := readFrame(c, r, buf, batchLimit, n.f.c.allow(idleLimit))
 		if first && errors.Is(err, io.EOF) {
 			n.announced(h.node)
 		}

@@ -14,14 +14,10 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// When the replicas are slow or down, all nodes search at once. These limits keep hundreds of nodes
-// from connecting to each other, which would overload them for good.
-const (
-	relaysPerWave = 4 // nodes without a replica that a search asks at a time
-	maxRelays     = 8 // asked by one search in a large cluster
-	// searchRest is the pause after a search, for each step of membership.Slowdown.
-	searchRest = time.Second
-)
+// relaysPerWave is the number of nodes without a replica that a search asks at a time. When the
+// replicas are slow or down, all nodes search at once. This limit and those of timing.Traffic keep
+// hundreds of nodes from connecting to each other, which would overload them for good.
+const relaysPerWave = 4
 
 // A fallbackRoute lets a node reach a shard although it reaches none of its replicas. Calls never
 // search for such a route themselves, because that would slow down every ordinary failover. At most
@@ -44,10 +40,7 @@ func (r *Router) Detour() string {
 }
 
 // Unanswered reports that a node did not answer a request for this shard. It does not block.
-func (r *Router) Unanswered() { r.searchAfter(r.waveDelay()) }
-
-// waveDelay is how long a search waits for an answer before it asks further nodes.
-func (r *Router) waveDelay() time.Duration { return r.rt.Timing().Election / 5 }
+func (r *Router) Unanswered() { r.searchAfter(r.rt.Timing().Election / 5) }
 
 // searchAfter starts a search, unless one is running or began less than gap ago.
 func (r *Router) searchAfter(gap time.Duration) {
@@ -58,8 +51,8 @@ func (r *Router) searchAfter(gap time.Duration) {
 	r.searchedAt.Store(now)
 	r.rt.Tasks.Go(func() { // Stops after an attempt timeout and the rest.
 		defer r.searching.Store(false)
-		if steps := r.peers.Gossip.Slowdown() - 1; steps > 0 && r.via.Load() == nil {
-			r.searchSparingly(min(time.Duration(steps)*searchRest, r.rt.Config.SessionTTL/4))
+		if t := r.rt.Timing(); t.Crowded && r.via.Load() == nil {
+			r.searchSparingly(t.SearchRest)
 		} else {
 			r.searchRoute()
 		}
@@ -83,7 +76,7 @@ func (r *Router) searchSparingly(rest time.Duration) {
 
 // renewsAtReplica reports whether a replica has answered so recently that the sessions can wait.
 func (r *Router) renewsAtReplica() bool {
-	recent := min(r.idle.maxSilence(), r.rt.Config.SessionTTL*2/5)
+	recent := min(r.rt.Timing().RenewSilence, r.rt.Timing().SessionTTL*2/5)
 	return slices.ContainsFunc(r.Local.Present(), func(x *wire.Replica) bool { return r.renewedWithin(x.GetNode(), recent) })
 }
 
@@ -120,8 +113,7 @@ func (r *Router) searchRoute() {
 	for _, x := range replicas {
 		ask(x.GetNode(), false)
 	}
-	// In a large cluster the replicas are more often slow than unreachable, so they get more time.
-	waves := time.NewTicker(max(r.waveDelay(), min(r.set.Slowdown()*r.waveDelay(), r.rt.Config.SessionTTL/6)))
+	waves := time.NewTicker(r.rt.Timing().SearchWave)
 	defer waves.Stop()
 	for asked := 0; ; {
 		select {
@@ -130,7 +122,7 @@ func (r *Router) searchRoute() {
 			return
 		case <-waves.C:
 			for range min(relaysPerWave, len(relays)) {
-				if asked < maxRelays || r.peers.Gossip.Slowdown() == 1 {
+				if asked < r.rt.Timing().MaxRelays {
 					ask(relays[asked%len(relays)], true)
 					asked++
 				}

@@ -34,7 +34,7 @@ type idleLink struct {
 	interrupt   context.CancelFunc // ends the current request; nil while no goroutine sends any
 	pausedUntil time.Time
 	renewedAt   time.Time
-	silence     *time.Timer // fires maxSilence after renewedAt
+	silence     *time.Timer // fires RenewSilence after renewedAt
 }
 
 type parkedPoll struct {
@@ -64,7 +64,7 @@ func (r *Router) ParkChanges(ctx context.Context, node string, from uint64, want
 }
 
 // RenewsAt reports whether node has just answered a renewal for any shard.
-func (r *Router) RenewsAt(node string) bool { return r.renewedWithin(node, r.idle.maxSilence()) }
+func (r *Router) RenewsAt(node string) bool { return r.renewedWithin(node, r.rt.Timing().RenewSilence) }
 
 func (r *Router) renewedWithin(node string, d time.Duration) bool {
 	r.idle.mu.Lock()
@@ -73,17 +73,10 @@ func (r *Router) renewedWithin(node string, d time.Duration) bool {
 	return l != nil && time.Since(l.renewedAt) < d
 }
 
-// maxSilence returns how long an answered renewal shows that a node is reachable. It is a little more
-// than the interval of renewals at the default TTL, and allows for later answers in a large cluster.
-func (p *idlePolls) maxSilence() time.Duration {
-	const interval, delay = 1250 * time.Millisecond, 250 * time.Millisecond
-	return interval + time.Duration(p.peers.Gossip.Slowdown())*delay
-}
-
 func (p *idlePolls) linkLocked(node string) *idleLink {
 	if p.links[node] == nil {
 		maps.DeleteFunc(p.links, func(_ string, l *idleLink) bool {
-			return l.interrupt == nil && time.Since(l.renewedAt) > p.maxSilence() && time.Now().After(l.pausedUntil)
+			return l.interrupt == nil && time.Since(l.renewedAt) > p.rt.Timing().RenewSilence && time.Now().After(l.pausedUntil)
 		})
 		p.links[node] = &idleLink{parked: map[*parkedPoll]struct{}{}}
 	}
@@ -96,11 +89,11 @@ func (p *idlePolls) renewed(node string) {
 	defer p.mu.Unlock()
 	l := p.linkLocked(node)
 	if l.renewedAt = time.Now(); l.silence == nil {
-		l.silence = time.AfterFunc(p.maxSilence(), func() {
+		l.silence = time.AfterFunc(p.rt.Timing().RenewSilence, func() {
 			p.rt.Tasks.Go(func() { p.sweep(l) }) // Stops after one pass.
 		})
 	} else {
-		l.silence.Reset(p.maxSilence())
+		l.silence.Reset(p.rt.Timing().RenewSilence)
 	}
 }
 
@@ -184,7 +177,7 @@ func (p *idlePolls) send(ctx context.Context, node string, l *idleLink, polls []
 	for _, x := range polls {
 		q.Polls = append(q.Polls, x.poll)
 	}
-	attempt, cancel := context.WithTimeout(ctx, 2*base.LongPoll)
+	attempt, cancel := context.WithTimeout(ctx, p.rt.Allow(2*base.LongPoll))
 	defer cancel()
 	err := p.peers.Call(attempt, node, wire.MethodIdle, q, reply)
 	if peer.UnknownMethod(err) {

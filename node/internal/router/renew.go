@@ -4,14 +4,9 @@ import (
 	"context"
 	"slices"
 	"sync"
-	"time"
 
-	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
-
-// Slowdown returns membership.Slowdown as a factor for durations.
-func (s *Set) Slowdown() time.Duration { return time.Duration(s.peers.Gossip.Slowdown()) }
 
 // Renew asks a node, which may be this one, to renew sessions.
 func (s *Set) Renew(ctx context.Context, node string, q *wire.RenewRequest) (*wire.RenewReply, error) {
@@ -63,11 +58,7 @@ func (s *Set) HandleRenew(ctx context.Context, q *wire.RenewRequest) *wire.Renew
 // in any case the node that appears to own the shard.
 func (s *Set) renewShard(ctx context.Context, r *Router, refs []*wire.SessionRef, relay bool) (answers []wire.RenewReply_Answer, hint string) {
 	if o := r.Local.Owned(); o != nil {
-		ids := make([]fsm.Token, len(refs))
-		for i, ref := range refs {
-			ids[i] = fsm.Token(ref.GetSession())
-		}
-		return o.Timers.Renew(ctx, ids), s.rt.ID.Node
+		return o.Timers.Renew(ctx, refs), s.rt.ID.Node
 	}
 	if !relay {
 		return nil, r.Likely()

@@ -34,7 +34,7 @@ func (r *Router) callOwnerWithTimeout(ctx context.Context, limit time.Duration, 
 		q.Seen = max(q.GetSeen(), r.seenRevision.Load())
 	}
 	if peer.IsLongPoll(q) {
-		limit = 2 * base.LongPoll
+		limit = r.rt.Allow(2 * base.LongPoll)
 	}
 	if isRelease(q.GetOp()) {
 		r.releasing.Add(1)

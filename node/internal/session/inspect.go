@@ -15,7 +15,7 @@ func (r *Renewer) Sessions() []env.Session {
 	all := make([]env.Session, 0, len(r.schedules))
 	for _, x := range r.schedules {
 		s := x.session
-		all = append(all, env.Session{Shard: int(s.shard), Token: uint64(s.ID()), TTL: s.ttl, Trusted: s.hold.Check() == nil, Renewed: x.lastRenewed})
+		all = append(all, env.Session{Shard: int(s.shard), Token: uint64(s.ID()), TTL: x.ttl, Trusted: s.hold.Check() == nil, Renewed: x.lastRenewed})
 	}
 	return all
 }

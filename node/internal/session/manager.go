@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -16,6 +17,7 @@ import (
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/expiry"
 	"github.com/oarlock/oarlock/node/internal/peer"
 	"github.com/oarlock/oarlock/node/internal/router"
 )
@@ -93,11 +95,15 @@ func (m *Manager) openSession(ctx context.Context, guards []*fsmpb.Guard, ttl ti
 	if _, err := rand.Read(nonce); err != nil {
 		return nil, fmt.Errorf("open session: %w", err)
 	}
+	granted := cmp.Or(ttl, m.rt.Config.SessionTTL)
+	if ttl == 0 && m.peers.Format() >= expiry.ResizeFormat { // Otherwise a long TTL would stay for good.
+		granted = m.rt.Timing().SessionTTL
+	}
 	sent := m.rt.Clock.Now()
 	res, err := m.router.Commit(ctx, "open session", &fsmpb.Op{Guards: guards, Kind: &fsmpb.Op_OpenSession{OpenSession: &fsmpb.OpenSession{
 		Node:        m.rt.ID.Node,
 		Incarnation: m.rt.ID.Incarnation,
-		Ttl:         int64(ttl),
+		Ttl:         int64(granted),
 		Nonce:       nonce,
 	}}})
 	if err != nil {
@@ -111,7 +117,7 @@ func (m *Manager) openSession(ctx context.Context, guards []*fsmpb.Guard, ttl ti
 	if _, err := base.CheckResult("open session", res, nil); err != nil {
 		return nil, err
 	}
-	s := newSession(m, fsm.Token(res.GetToken()), ttl, sent)
+	s := newSession(m, fsm.Token(res.GetToken()), ttl, granted, sent)
 	if !s.valid() {
 		s.end(base.ErrLost)
 		return nil, errSessionOpenTooSlow
@@ -166,7 +172,7 @@ func (m *Manager) getOnce(ctx context.Context) (*Session, error) {
 func (m *Manager) open(o *pendingOpen) {
 	ctx, cancel := context.WithTimeout(m.rt.Ctx, m.rt.MaxAttemptTimeout())
 	defer cancel()
-	s, err := m.openInTime(ctx, nil, m.rt.Config.SessionTTL)
+	s, err := m.openInTime(ctx, nil, 0)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	o.s, o.err = s, err
@@ -178,6 +184,7 @@ func (m *Manager) open(o *pendingOpen) {
 }
 
 // Open opens a session with the given TTL, if the guards allow it, and registers it for renewal.
+// A zero TTL means Config.SessionTTL, which may follow the conditions.
 // It returns ErrOverloaded if the node has too many sessions. The implicit session is exempt.
 func (m *Manager) Open(ctx context.Context, guards []*fsmpb.Guard, ttl time.Duration) (*Session, error) {
 	m.mu.Lock()

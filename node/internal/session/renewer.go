@@ -46,7 +46,7 @@ type Renewer struct {
 type schedule struct {
 	session     *Session
 	manager     *Manager
-	ttl         time.Duration
+	ttl         time.Duration // how long the session lasts from lastRenewed
 	lastAttempt time.Duration // when the last renewal was sent; a little later in a large cluster
 	lastRenewed time.Duration // when the last accepted renewal was sent
 }
@@ -68,7 +68,7 @@ func NewRenewer(rt *base.Runtime, routers *router.Set) *Renewer {
 }
 
 func (r *Renewer) add(s *Session) {
-	x := schedule{session: s, manager: s.manager, ttl: s.ttl, lastAttempt: s.openedAt, lastRenewed: s.openedAt}
+	x := schedule{session: s, manager: s.manager, ttl: max(s.ttl, s.lease.Deadline()-s.openedAt), lastAttempt: s.openedAt, lastRenewed: s.openedAt}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.schedules = append(r.schedules, x)
@@ -131,8 +131,8 @@ func (r *Renewer) due(now time.Duration) map[renewTarget][]*Session {
 		return nil
 	}
 	// The retries of hundreds of nodes would add to the load that delays the answers.
-	steps := r.routers.Slowdown() - 1
-	patience := func(ttl time.Duration) time.Duration { return steps * ttl / 40 }
+	retry := r.rt.Timing().RenewRetry
+	patience := func(ttl time.Duration) time.Duration { return time.Duration(retry * float64(ttl)) }
 	// Choose the targets without the mutex, because the router may wait for Raft.
 	hasDue := map[renewTarget]bool{}
 	for m, d := range shards {
@@ -212,14 +212,17 @@ func (r *Renewer) dueShards(now time.Duration) map[*Manager]*dueShard {
 // send renews the sessions at the target node. Their new deadlines count from before the request
 // was sent.
 func (r *Renewer) send(ctx context.Context, to renewTarget, due []*Session) {
-	// In a large cluster all answers may be late at once, and a late answer still extends a session.
-	ctx, cancel := context.WithTimeout(ctx, r.routers.Slowdown()*r.rt.Timing().Election)
+	timing := r.rt.Timing()
+	ctx, cancel := context.WithTimeout(ctx, timing.RenewTimeout)
 	defer cancel()
 	sent := r.rt.Clock.Now()
 	refs, memory := make([]*wire.SessionRef, len(due)), make([]wire.SessionRef, len(due))
 	for i, s := range due {
 		refs[i] = &memory[i]
 		refs[i].Shard, refs[i].Session = uint32(s.shard), uint64(s.ID())
+		if s.adapts {
+			refs[i].Ttl = int64(timing.SessionTTL)
+		}
 	}
 	r.rt.Stats.Sessions.Sent.Add(1)
 	reply, err := r.routers.Renew(ctx, to.node, &wire.RenewRequest{Relay: to.relay, Sessions: refs})
@@ -235,13 +238,14 @@ func (r *Renewer) send(ctx context.Context, to renewTarget, due []*Session) {
 		if end <= len(reply.GetHints()) {
 			hint = reply.GetHints()[end-1]
 		}
-		r.handleAnswers(to, sent, due[from:end], reply.GetAnswers()[from:end], hint)
+		r.handleAnswers(to, sent, timing.SessionTTL, due[from:end], reply.GetAnswers()[from:end], hint)
 		from = end
 	}
 }
 
-// handleAnswers handles the answers for sessions of one shard.
-func (r *Renewer) handleAnswers(to renewTarget, sent time.Duration, sessions []*Session, answers []wire.RenewReply_Answer, hint string) {
+// handleAnswers handles the answers for sessions of one shard. The sessions that adapt have asked for
+// the TTL asked.
+func (r *Renewer) handleAnswers(to renewTarget, sent, asked time.Duration, sessions []*Session, answers []wire.RenewReply_Answer, hint string) {
 	m, now := sessions[0].manager, r.rt.Clock.Now()
 	var lost []*Session
 	served, missed, failed := false, false, 0
@@ -249,12 +253,18 @@ func (r *Renewer) handleAnswers(to renewTarget, sent time.Duration, sessions []*
 	delete(m.overdueAt, to.node)
 	for i, s := range sessions {
 		switch answers[i] {
-		case wire.RenewReply_RENEWED:
-			if served = true; !s.extend(now, sent) {
+		case wire.RenewReply_RENEWED, wire.RenewReply_GRANTED:
+			ttl := s.ttl
+			if answers[i] == wire.RenewReply_GRANTED {
+				ttl = asked
+			}
+			if served = true; !s.extend(now, sent, ttl) {
 				lost = append(lost, s)
 			} else if s.slot != 0 {
 				x := &r.schedules[s.slot-1]
+				until := max(x.lastRenewed+x.ttl, sent+ttl)
 				x.lastRenewed = max(x.lastRenewed, sent)
+				x.ttl = until - x.lastRenewed
 			}
 		case wire.RenewReply_GONE:
 			lost = append(lost, s)

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"errors"
 	"sync"
 	"time"
@@ -17,7 +18,8 @@ import (
 type Session struct {
 	*scope
 	manager     *Manager
-	ttl         time.Duration
+	ttl         time.Duration // the shortest TTL that the session can have
+	adapts      bool          // each renewal asks for the TTL that suits the conditions
 	openedAt    time.Duration // when the request that opened it was sent
 	slot        int           // 1-based index in the renewer, which guards it; 0 if absent
 	lease       owner.Lease
@@ -32,15 +34,17 @@ type Session struct {
 	graceGrants []*Grant // grants with a Grace that were attached when the session ended
 }
 
-func newSession(m *Manager, id fsm.Token, ttl, sent time.Duration) *Session {
+// newSession returns a session that was opened for the time granted. ttl is as for Manager.Open.
+func newSession(m *Manager, id fsm.Token, ttl, granted, sent time.Duration) *Session {
 	s := &Session{
-		scope: m.scope, manager: m, ttl: ttl, openedAt: sent,
-		holds: map[*Grant]struct{}{},
+		scope: m.scope, manager: m, ttl: cmp.Or(ttl, m.rt.Config.SessionTTL), openedAt: sent,
+		adapts: ttl == 0 && m.rt.Config.Ceilings.SessionTTL > m.rt.Config.SessionTTL,
+		holds:  map[*Grant]struct{}{},
 	}
 	s.closeMu.Init()
 	s.hold.Init(m.rt.Clock, id, &s.lease)
-	s.lease.Start(owner.LeaseUntil(sent, ttl))
-	s.expiryTimer = hold.ExpiryTimer{Clock: m.rt.Clock, Lease: &s.lease, Length: ttl, F: func() { s.end(base.ErrLost) }}
+	s.lease.Start(owner.LeaseUntil(sent, granted))
+	s.expiryTimer = hold.ExpiryTimer{Clock: m.rt.Clock, Lease: &s.lease, Length: s.ttl, F: func() { s.end(base.ErrLost) }}
 	s.expiryTimer.Arm()
 	return s
 }
@@ -52,8 +56,8 @@ func (s *Session) valid() bool { return s.lease.Good(s.rt.Clock.Now()) }
 
 // extend extends the lease after a renewal that was sent at the given time has been accepted. It
 // returns false if the lease had already expired.
-func (s *Session) extend(now, sent time.Duration) bool {
-	return s.lease.Extend(now, owner.LeaseUntil(sent, s.ttl))
+func (s *Session) extend(now, sent, ttl time.Duration) bool {
+	return s.lease.Extend(now, owner.LeaseUntil(sent, ttl))
 }
 
 // end permanently ends the session, and all grants attached to it, on this node.

@@ -80,30 +80,16 @@ func (rep *Replica) claim(ctx context.Context, term uint64) error {
 	if rep.suppression.active(rep.now()) || rep.store.Stalled() {
 		return errClaimAborted // Meanwhile this node began to leave, or its disk stalled.
 	}
-	attempt := rep.attemptSeq.Add(1)
-	lease := rep.rt.Config.OwnerLease
-	proposed := rep.now()
-	entry := &fsmpb.Entry{Version: rep.machine.Load().Version(), Attempt: attempt, Body: &fsmpb.Entry_Claim{Claim: &fsmpb.Claim{
-		Node:        rep.rt.ID.Node,
-		Incarnation: rep.rt.ID.Incarnation,
-		Term:        term,
-		Lease:       int64(lease),
-		Replaces:    uint64(plan.Replaces),
-		Keep:        plan.Keep,
-		Waited:      int64(proposed - since),
-	}}}
-	a, err := rep.propose(ctx, entry)
-	switch {
-	case err != nil:
-		return err
-	case a.Claim == nil || !owner.Owns(a.Attempt, attempt, a.Claim.Accepted, rep.View(), term):
-		return errClaimRejected
-	case plan.Keep && o.keepToken(term, proposed):
-		return nil
-	case plan.Keep:
-		return errClaimTooLate
+	lease := rep.rt.Timing().Lease
+	if plan.Keep {
+		return o.keepToken(ctx, term, lease)
 	}
-	o = newOwnership(rep, a.Claim.Current.Token, term, lease)
+	proposed := rep.now()
+	token, err := rep.commitClaim(ctx, &fsmpb.Claim{Term: term, Lease: int64(lease), Replaces: uint64(plan.Replaces), Waited: int64(proposed - since)})
+	if err != nil {
+		return err
+	}
+	o = newOwnership(rep, token, term, lease)
 	o.previous = last.Token
 	if rep.beginOwnership(o, proposed) {
 		o.announce(last)
@@ -118,6 +104,36 @@ func (rep *Replica) claim(ctx context.Context, term uint64) error {
 		}
 	}
 	return errClaimTooLate
+}
+
+// commitClaim commits a claim of this process, and returns its token if the claim makes this process
+// the owner.
+func (rep *Replica) commitClaim(ctx context.Context, c *fsmpb.Claim) (fsm.Token, error) {
+	c.Node, c.Incarnation = rep.rt.ID.Node, rep.rt.ID.Incarnation
+	attempt := rep.attemptSeq.Add(1)
+	a, err := rep.propose(ctx, &fsmpb.Entry{Version: rep.machine.Load().Version(), Attempt: attempt, Body: &fsmpb.Entry_Claim{Claim: c}})
+	switch {
+	case err != nil:
+		return 0, err
+	case a.Claim == nil || !owner.Owns(a.Attempt, attempt, a.Claim.Accepted, rep.View(), c.GetTerm()):
+		return 0, errClaimRejected
+	}
+	return a.Claim.Current.Token, nil
+}
+
+// keepToken carries the token into the given term and lease, by a claim.
+func (o *Ownership) keepToken(ctx context.Context, term uint64, lease time.Duration) error {
+	c := &fsmpb.Claim{Term: term, Lease: int64(o.planLease(lease)), Replaces: uint64(o.token), Keep: true}
+	proposed := o.rt.Clock.Now()
+	if _, err := o.replica.commitClaim(ctx, c); err != nil {
+		return err
+	}
+	if o.length.set(lease); !o.extend(proposed) {
+		o.End(base.ErrLost)
+		return errClaimTooLate
+	}
+	o.term.Store(term)
+	return nil
 }
 
 // heldToken returns the token of this process's valid ownership, or 0 if there is none.
@@ -154,7 +170,8 @@ func (rep *Replica) waitClaim(ctx context.Context, p owner.Plan, from time.Durat
 // beginOwnership installs o as this process's ownership, provided that its claim is still the
 // shard's latest. It reports whether the ownership started.
 func (rep *Replica) beginOwnership(o *Ownership, proposed time.Duration) bool {
-	o.lease.Start(owner.LeaseUntil(proposed, o.leaseDuration))
+	o.length.confirmed = proposed
+	o.lease.Start(owner.LeaseUntil(proposed, o.length.trusted))
 	if !o.Good() {
 		o.End(base.ErrLost)
 		return false

@@ -16,7 +16,8 @@ import (
 const keepAliveInterval = 20 * time.Second
 
 // confirmInterval returns the time between confirmations. With the default lease it equals
-// pollInterval, so that the process wakes once for both.
+// pollInterval, so that the process wakes once for both. It does not grow with the lease, because
+// confirmations are also heartbeats for the followers whose timeouts are still short.
 func (s *shared) confirmInterval() time.Duration { return s.rt.Config.OwnerLease / 4 }
 
 // confirmLeases starts a confirmation of each lease in every interval, until ctx ends. The idle
@@ -82,7 +83,7 @@ func (o *Ownership) confirm(ctx context.Context) {
 	t0, ok := o.replica.confirmLeadership(ctx, term)
 	// Retry a quick failure. Early on, the group's size may become known during the confirmation,
 	// which changes the view.
-	if !ok && o.rt.Clock.Now()-t0 < o.leaseDuration/10 {
+	if !ok && o.rt.Clock.Now()-t0 < o.rt.Config.OwnerLease/10 {
 		t0, ok = o.replica.confirmLeadership(ctx, term)
 	}
 	if ok && owner.Extends(o.term.Load(), term) {

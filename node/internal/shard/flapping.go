@@ -28,14 +28,16 @@ const (
 type flapDetector struct {
 	mu     sync.Mutex // guards the fields below
 	until  time.Duration
+	lease  time.Duration // length of the lease that expired last
 	period time.Duration // length of the current period, counted from the last loss
 }
 
 // recordExpiry records that a lease expired at now. Leases of other shards that expire at about the
 // same time have the same cause and count as one loss.
-func (u *flapDetector) recordExpiry(now time.Duration) {
+func (u *flapDetector) recordExpiry(now, lease time.Duration) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
+	u.lease = lease
 	if u.period > 0 && now < u.until-u.period+StableFor {
 		return
 	}
@@ -46,8 +48,10 @@ func (u *flapDetector) recordExpiry(now time.Duration) {
 	u.until = now + u.period
 }
 
-func (u *flapDetector) recent(now time.Duration) bool {
+// recent reports whether the node is flapping. Once leases have grown longer, earlier expiries are
+// taken to have had a cause that all nodes share.
+func (u *flapDetector) recent(now, lease time.Duration) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	return now < u.until
+	return now < u.until && lease <= u.lease
 }

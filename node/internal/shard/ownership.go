@@ -34,9 +34,9 @@ type Ownership struct {
 	startedAt   time.Duration
 	controllers []Duty
 
-	lease         owner.Lease
-	leaseDuration time.Duration
-	expiryTimer   hold.ExpiryTimer
+	lease       owner.Lease
+	length      leaseLength
+	expiryTimer hold.ExpiryTimer
 
 	queue       commit.Queue
 	commitSem   chan struct{} // holds an element while an entry is being committed
@@ -55,12 +55,12 @@ type Ownership struct {
 func newOwnership(rep *Replica, token fsm.Token, term uint64, length time.Duration) *Ownership {
 	o := &Ownership{
 		shared: rep.shared, local: rep.local, replica: rep,
-		token: token, startedAt: rep.now(), leaseDuration: length,
+		token: token, startedAt: rep.now(), length: leaseLength{trusted: length},
 		commitSem: make(chan struct{}, 1), calls: syncx.NewGate(), done: make(chan struct{}),
 	}
 	o.term.Store(term)
 	o.ctx, o.cancel = context.WithCancel(o.rt.Ctx)
-	o.expiryTimer = hold.ExpiryTimer{Clock: o.rt.Clock, Lease: &o.lease, Length: length, F: o.onLeaseExpired}
+	o.expiryTimer = hold.ExpiryTimer{Clock: o.rt.Clock, Lease: &o.lease, Length: o.rt.Config.OwnerLease, F: o.onLeaseExpired}
 	o.Hold.Init(o.rt.Clock, token, &o.lease)
 	o.queue.Init(
 		func(session uint64) int { return expiry.EphemeralCount(o.Machine(), session) },
@@ -157,22 +157,6 @@ func (o *Ownership) EndedFor() time.Duration {
 	return 0
 }
 
-// extend extends the lease after a confirmation that began at t0.
-func (o *Ownership) extend(t0 time.Duration) bool {
-	return o.lease.Extend(o.rt.Clock.Now(), owner.LeaseUntil(t0, o.leaseDuration))
-}
-
-// keepToken carries the token into a new term, after a claim that was proposed at the given time
-// has been accepted.
-func (o *Ownership) keepToken(term uint64, proposed time.Duration) bool {
-	if !o.extend(proposed) {
-		o.End(base.ErrLost)
-		return false
-	}
-	o.term.Store(term)
-	return true
-}
-
 // onLeaseExpired ends the ownership when its lease expires. It is called by the clock, so it must
 // not wait for a blocked logger.
 func (o *Ownership) onLeaseExpired() {
@@ -180,7 +164,7 @@ func (o *Ownership) onLeaseExpired() {
 		return // The shard was handed over just now.
 	}
 	o.rt.Stats.LeasesExpired.Add(1)
-	o.flapping.recordExpiry(o.rt.Clock.Now())
+	o.flapping.recordExpiry(o.rt.Clock.Now(), o.length.get())
 	o.rt.Log.Warn("ownership lease expired", "shard", o.local.ID, "token", uint64(o.token), "term", o.term.Load())
 }
 

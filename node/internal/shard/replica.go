@@ -86,7 +86,7 @@ func (s *Set) pollReplicas(ctx context.Context) {
 		for _, local := range s.Locals {
 			switch rep := local.Replica(); {
 			case rep == nil:
-			case s.raft.Asleep(local.ID) && !rep.outOfSync.Load():
+			case s.raft.Asleep(local.ID) && !rep.outOfSync.Load() && !rep.needsResize():
 				rep.leaderSeenAt.Store(now)
 				rep.leaderContactAt.Store(now)
 			default:

@@ -104,6 +104,7 @@ func (s *Set) OpenRaft(c raft.Config, log *raftlog.Log) (*raft.Host, error) {
 			rep.leaderChanged()
 		}
 	}
+	c.Election = func() time.Duration { return s.rt.Timing().Election }
 	c.UntilPoll = func() time.Duration { return env.UntilBeat(s.rt.Clock, s.pollInterval()) }
 	if s.rt.MaxFormat() >= rollCallFormat {
 		c.Attendance = s

@@ -149,6 +149,9 @@ func (rep *Replica) lead(ctx context.Context, term uint64) {
 	}
 	for ctx.Err() == nil && owner.Leads(rep.View(), term) {
 		if o := rep.ownership.Load(); o != nil && o.Good() && o.term.Load() == term {
+			if rep.needsResize() {
+				o.resize()
+			}
 			return // The ownership's own goroutine confirms the lease.
 		}
 		if rep.store.Stalled() {

@@ -38,6 +38,9 @@ type Delay struct {
 	Cause  Cause
 }
 
+// Busy reports whether the delay comes from the run queue, and is too long for the default timeouts.
+func (d Delay) Busy() bool { return d.Cause == Busy && d.Length > tolerated }
+
 // maxStep is the last step of the scale of delays, at about a minute.
 const maxStep = 17
 
@@ -47,7 +50,8 @@ func lengthAt(step uint8) time.Duration {
 	if step < 3 {
 		return [...]time.Duration{0, 2 * Negligible, tolerated}[step]
 	}
-	return tolerated * time.Duration(3-step%2) << ((min(step, maxStep) - 3) / 2)
+	step = min(step, maxStep)
+	return tolerated * time.Duration(3-step%2) << ((step - 3) / 2)
 }
 
 // Code rounds the delay up to the scale, and returns the byte that nodes exchange.
@@ -88,10 +92,17 @@ func Unavoidable(delays []Delay, count int) Delay {
 // Common returns the longest delay that more than half of delays reach. It sorts delays.
 func Common(delays []Delay) Delay { return Unavoidable(delays, (len(delays)+1)/2) }
 
-// Combine returns a node's delay on the scale, given its delays in the order of their causes. The
-// cause is the first that explains half of the delay.
-func Combine(delays ...Delay) Delay {
-	d := Longest(delays...)
-	d.Cause = delays[slices.IndexFunc(delays, func(x Delay) bool { return x.Length >= d.Length/2 })].Cause
+// Measured has the recurring delays of one node.
+type Measured struct{ Queue, Pauses, Disk, Network time.Duration }
+
+// Delay returns the node's delay on the scale. Its cause is the first that explains half of the
+// longest measurement.
+func (m Measured) Delay() Delay {
+	all := []Delay{{m.Queue, Busy}, {m.Pauses, Pauses}, {m.Disk, Disk}, {m.Network, Network}}
+	longest := Longest(all...).Length
+	d := all[slices.IndexFunc(all, func(x Delay) bool { return x.Length >= longest/2 })]
+	if d.Length = longest; d.Cause >= Disk { // A commit waits for both, though rarely for both peaks.
+		d.Length += min(m.Disk, m.Network) / 2
+	}
 	return Decode(d.Code())
 }

@@ -21,13 +21,14 @@ type wait struct {
 	beaten int // number of later waits that were at least as long
 }
 
-// Add records a wait that has ended at now. Waits that overlap are one incident.
-func (s *Series) Add(now time.Time, took time.Duration) {
+// Add records a wait that lasted for span, has ended at now, and delays a step of the protocol by
+// took. Waits that overlap are one incident.
+func (s *Series) Add(now time.Time, span, took time.Duration) {
 	if took <= Negligible {
 		return
 	}
 	counted := time.Duration(0)
-	if last := len(s.waits) - 1; last >= 0 && now.Add(-took).Before(s.waits[last].end) {
+	if last := len(s.waits) - 1; last >= 0 && now.Add(-span).Before(s.waits[last].end) {
 		if counted = s.waits[last].took; took <= counted {
 			return
 		}

@@ -34,6 +34,8 @@ type Timings struct {
 	Failover time.Duration
 	// Shared is the longest delay that this node shares with others.
 	Shared Delay
+	// Busy says that this process waits long for a processor, so its peers may only seem to be down.
+	Busy bool
 	// LinkSlack is Slack for connections and gossip. It also grows on a node that is slow alone, which
 	// could otherwise never learn whether its peers are slow too.
 	LinkSlack time.Duration
@@ -68,7 +70,7 @@ type Traffic struct {
 // For returns the timings for the given conditions. A timeout without a ceiling stays at its floor.
 func For(floor, ceiling Timeouts, c Conditions) Timings {
 	const roundTrips = 4 // of a request that needs a new, encrypted connection
-	t := Timings{Shared: Longest(c.Quorum, c.Workers)}
+	t := Timings{Shared: Longest(c.Quorum, c.Workers), Busy: c.Own.Busy()}
 	quorum, shared := c.Quorum.Length, t.Shared.Length
 	t.Election = max(floor.Election, min(ceiling.Election, electionFor(quorum)))
 	t.Lease = max(floor.Lease, min(ceiling.Lease, t.Election*8/10))
@@ -80,8 +82,8 @@ func For(floor, ceiling Timeouts, c Conditions) Timings {
 	t.Attempt = max(t.Election*3/2, t.Slack*3/2, 500*time.Millisecond)
 	t.Canvass = min(t.Election/10+quorum, t.Election/2)
 	t.Campaign = min(t.Election/4+2*quorum, t.Election)
-	// An election and a claim take about five round trips and as many syncs.
-	t.Failover = t.Lease + t.Election/10 + 10*quorum
+	// A canvass, an election and a claim take up to eight round trips or syncs.
+	t.Failover = t.Lease + t.Election/10 + 8*quorum
 	t.Traffic = t.traffic(max(c.Crowd, 1))
 	return t
 }

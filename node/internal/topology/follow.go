@@ -62,7 +62,7 @@ func (c *Cluster) rotation(noReplicas bool) func() string {
 }
 
 func (c *Cluster) fetchLayout(ctx context.Context, node string) (answered bool) {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	ctx, cancel := context.WithTimeout(ctx, c.rt.Allow(time.Second))
 	defer cancel()
 	reply := &wire.ClusterReply{}
 	if c.peers.CallUrgent(ctx, node, wire.MethodCluster, &wire.ClusterRequest{Header: c.peers.Header()}, reply) != nil {

@@ -30,6 +30,7 @@ const (
 	MethodIdle uint16 = 80 // IdleRequest, IdleReply; unknown to 0.2.0
 
 	MethodCanvass uint16 = 44 // CanvassRequest, CanvassReply; unknown to 0.1.0
+	MethodPing    uint16 = 46 // PingRequest, PingReply; unknown to 0.3.0
 )
 
 // Codes of errors that a handler returns.

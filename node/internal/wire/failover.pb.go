@@ -192,6 +192,103 @@ func (x *CanvassReply) GetLastIndex() uint64 {
 	return 0
 }
 
+// PingRequest measures a round trip. The answer decides only how long the timeouts are.
+type PingRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Header        *Header                `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Troubled      bool                   `protobuf:"varint,2,opt,name=troubled,proto3" json:"troubled,omitempty"` // the sender has seen a sign of trouble, so the receiver should measure too
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PingRequest) Reset() {
+	*x = PingRequest{}
+	mi := &file_node_internal_wire_failover_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PingRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PingRequest) ProtoMessage() {}
+
+func (x *PingRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_node_internal_wire_failover_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PingRequest.ProtoReflect.Descriptor instead.
+func (*PingRequest) Descriptor() ([]byte, []int) {
+	return file_node_internal_wire_failover_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *PingRequest) GetHeader() *Header {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *PingRequest) GetTroubled() bool {
+	if x != nil {
+		return x.Troubled
+	}
+	return false
+}
+
+type PingReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Delay         uint32                 `protobuf:"varint,1,opt,name=delay,proto3" json:"delay,omitempty"` // the receiver's own delay, as timing.Delay.Code
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PingReply) Reset() {
+	*x = PingReply{}
+	mi := &file_node_internal_wire_failover_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PingReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PingReply) ProtoMessage() {}
+
+func (x *PingReply) ProtoReflect() protoreflect.Message {
+	mi := &file_node_internal_wire_failover_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PingReply.ProtoReflect.Descriptor instead.
+func (*PingReply) Descriptor() ([]byte, []int) {
+	return file_node_internal_wire_failover_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *PingReply) GetDelay() uint32 {
+	if x != nil {
+		return x.Delay
+	}
+	return 0
+}
+
 var File_node_internal_wire_failover_proto protoreflect.FileDescriptor
 
 const file_node_internal_wire_failover_proto_rawDesc = "" +
@@ -209,7 +306,12 @@ const file_node_internal_wire_failover_proto_rawDesc = "" +
 	"\aOpinion\x12\v\n" +
 	"\aABSTAIN\x10\x00\x12\x10\n" +
 	"\fLEADER_ALIVE\x10\x01\x12\x0f\n" +
-	"\vLEADER_LOST\x10\x02B/Z-github.com/oarlock/oarlock/node/internal/wireb\x06proto3"
+	"\vLEADER_LOST\x10\x02\"Z\n" +
+	"\vPingRequest\x12/\n" +
+	"\x06header\x18\x01 \x01(\v2\x17.oarlock.wire.v1.HeaderR\x06header\x12\x1a\n" +
+	"\btroubled\x18\x02 \x01(\bR\btroubled\"!\n" +
+	"\tPingReply\x12\x14\n" +
+	"\x05delay\x18\x01 \x01(\rR\x05delayB/Z-github.com/oarlock/oarlock/node/internal/wireb\x06proto3"
 
 var (
 	file_node_internal_wire_failover_proto_rawDescOnce sync.Once
@@ -224,21 +326,24 @@ func file_node_internal_wire_failover_proto_rawDescGZIP() []byte {
 }
 
 var file_node_internal_wire_failover_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_node_internal_wire_failover_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
+var file_node_internal_wire_failover_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
 var file_node_internal_wire_failover_proto_goTypes = []any{
 	(CanvassReply_Opinion)(0), // 0: oarlock.wire.v1.CanvassReply.Opinion
 	(*CanvassRequest)(nil),    // 1: oarlock.wire.v1.CanvassRequest
 	(*CanvassReply)(nil),      // 2: oarlock.wire.v1.CanvassReply
-	(*Header)(nil),            // 3: oarlock.wire.v1.Header
+	(*PingRequest)(nil),       // 3: oarlock.wire.v1.PingRequest
+	(*PingReply)(nil),         // 4: oarlock.wire.v1.PingReply
+	(*Header)(nil),            // 5: oarlock.wire.v1.Header
 }
 var file_node_internal_wire_failover_proto_depIdxs = []int32{
-	3, // 0: oarlock.wire.v1.CanvassRequest.header:type_name -> oarlock.wire.v1.Header
+	5, // 0: oarlock.wire.v1.CanvassRequest.header:type_name -> oarlock.wire.v1.Header
 	0, // 1: oarlock.wire.v1.CanvassReply.opinion:type_name -> oarlock.wire.v1.CanvassReply.Opinion
-	2, // [2:2] is the sub-list for method output_type
-	2, // [2:2] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	5, // 2: oarlock.wire.v1.PingRequest.header:type_name -> oarlock.wire.v1.Header
+	3, // [3:3] is the sub-list for method output_type
+	3, // [3:3] is the sub-list for method input_type
+	3, // [3:3] is the sub-list for extension type_name
+	3, // [3:3] is the sub-list for extension extendee
+	0, // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_node_internal_wire_failover_proto_init() }
@@ -253,7 +358,7 @@ func file_node_internal_wire_failover_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_node_internal_wire_failover_proto_rawDesc), len(file_node_internal_wire_failover_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   2,
+			NumMessages:   4,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -89,6 +89,7 @@ const (
 	RenewReply_GONE               RenewReply_Answer = 2 // the session has ended
 	RenewReply_NOT_OWNER          RenewReply_Answer = 3 // nothing was done
 	RenewReply_BUSY               RenewReply_Answer = 4 // not renewed: its end was proposed, or the outcome of its renewal is not known
+	RenewReply_GRANTED            RenewReply_Answer = 5 // renewed for the TTL that the holder asked for
 )
 
 // Enum value maps for RenewReply_Answer.
@@ -99,6 +100,7 @@ var (
 		2: "GONE",
 		3: "NOT_OWNER",
 		4: "BUSY",
+		5: "GRANTED",
 	}
 	RenewReply_Answer_value = map[string]int32{
 		"ANSWER_UNSPECIFIED": 0,
@@ -106,6 +108,7 @@ var (
 		"GONE":               2,
 		"NOT_OWNER":          3,
 		"BUSY":               4,
+		"GRANTED":            5,
 	}
 )
 
@@ -2612,6 +2615,7 @@ type SessionRef struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Shard         uint32                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
 	Session       uint64                 `protobuf:"varint,2,opt,name=session,proto3" json:"session,omitempty"`
+	Ttl           int64                  `protobuf:"varint,3,opt,name=ttl,proto3" json:"ttl,omitempty"` // nanoseconds that the holder asks for; none: the TTL is fixed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2656,6 +2660,13 @@ func (x *SessionRef) GetShard() uint32 {
 func (x *SessionRef) GetSession() uint64 {
 	if x != nil {
 		return x.Session
+	}
+	return 0
+}
+
+func (x *SessionRef) GetTtl() int64 {
+	if x != nil {
+		return x.Ttl
 	}
 	return 0
 }
@@ -3706,21 +3717,23 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\fRenewRequest\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.oarlock.wire.v1.HeaderR\x06header\x12\x14\n" +
 	"\x05relay\x18\x03 \x01(\bR\x05relay\x127\n" +
-	"\bsessions\x18\x02 \x03(\v2\x1b.oarlock.wire.v1.SessionRefR\bsessions\"<\n" +
+	"\bsessions\x18\x02 \x03(\v2\x1b.oarlock.wire.v1.SessionRefR\bsessions\"N\n" +
 	"\n" +
 	"SessionRef\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x18\n" +
-	"\asession\x18\x02 \x01(\x04R\asession\"\xb2\x01\n" +
+	"\asession\x18\x02 \x01(\x04R\asession\x12\x10\n" +
+	"\x03ttl\x18\x03 \x01(\x03R\x03ttl\"\xbf\x01\n" +
 	"\n" +
 	"RenewReply\x12<\n" +
 	"\aanswers\x18\x01 \x03(\x0e2\".oarlock.wire.v1.RenewReply.AnswerR\aanswers\x12\x14\n" +
-	"\x05hints\x18\x02 \x03(\tR\x05hints\"P\n" +
+	"\x05hints\x18\x02 \x03(\tR\x05hints\"]\n" +
 	"\x06Answer\x12\x16\n" +
 	"\x12ANSWER_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aRENEWED\x10\x01\x12\b\n" +
 	"\x04GONE\x10\x02\x12\r\n" +
 	"\tNOT_OWNER\x10\x03\x12\b\n" +
-	"\x04BUSY\x10\x04\"p\n" +
+	"\x04BUSY\x10\x04\x12\v\n" +
+	"\aGRANTED\x10\x05\"p\n" +
 	"\rFollowRequest\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.oarlock.wire.v1.HeaderR\x06header\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\rR\x05shard\x12\x18\n" +

@@ -8,6 +8,7 @@ import (
 
 	"github.com/oarlock/oarlock/node/crdt/internal/crdtpb"
 	"github.com/oarlock/oarlock/node/crdt/internal/state"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
 const (
@@ -157,7 +158,7 @@ func (c *conversation) tryPull(ctx context.Context, theirs *crdtpb.Version) (bus
 
 // ask sends a request, and merges the clocks and the delta of the reply.
 func (c *conversation) ask(ctx context.Context, q *crdtpb.Request) (*crdtpb.Reply, error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, bridge.Allow(c.node, requestTimeout))
 	defer cancel()
 	q.From, q.To = c.writer, c.peerWriter
 	body, err := q.MarshalVT()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
 const (
@@ -45,7 +46,7 @@ func (r *Replica) awaitMembers(ctx context.Context) error {
 			return nil
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
-		case time.Since(began) > requestTimeout:
+		case time.Since(began) > bridge.Allow(r.node, requestTimeout):
 			return fmt.Errorf("this node sees no other node: %s", status.Problems[0])
 		}
 	}
@@ -53,7 +54,7 @@ func (r *Replica) awaitMembers(ctx context.Context) error {
 
 // flush sends the peers what they lack, including the entries of other writers.
 func (r *Replica) flush(ctx context.Context) {
-	timeout := flushTimeout
+	timeout := bridge.Allow(r.node, flushTimeout)
 	if deadline, ok := ctx.Deadline(); ok {
 		timeout = min(timeout, time.Until(deadline)/4) // The node still has to hand its shards over.
 	}

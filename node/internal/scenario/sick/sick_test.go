@@ -16,7 +16,7 @@ import (
 const ms, sec = time.Millisecond, time.Second
 
 // From a minute after a lasting fault of one node began, every shard and partition is written in
-// every second. The other nodes name the sick node, and no other.
+// every second. The other nodes name the sick node, and no other. No timeout rises.
 func TestLastingFault(t *testing.T) {
 	pauses, crashes := cycle((*service).Pause, 3*sec, (*service).Resume, 5*sec), cycle((*service).Kill, 10*sec, (*service).restart, 5*sec)
 	cases := []struct {
@@ -54,6 +54,7 @@ func TestLastingFault(t *testing.T) {
 				s.afflict(c.fault, c.node, time.Duration(harness.Scale(15, 120))*sec)
 				s.wantGaps("", sec)
 				s.wantUnfit(c.node, c.reason)
+				s.wantCalm(1, 2, c.node)
 			})
 		})
 	}
@@ -127,7 +128,7 @@ func TestSharedFault(t *testing.T) {
 	}
 }
 
-// One pause, one partition, one crash and a rollout make no node unfit.
+// One pause, one partition, one crash and a rollout make no node unfit, and raise no timeout.
 func TestSingleIncidents(t *testing.T) {
 	run(t, 0, func(_ *testing.T, s *service) {
 		cycle((*service).Pause, 20*sec, (*service).Resume, 10*sec)(s, 0)
@@ -140,6 +141,9 @@ func TestSingleIncidents(t *testing.T) {
 			time.Sleep(5 * sec)
 		}
 		s.wantNeverUnfit(0, 1, 2)
+		if s.wantCalm(0, 1, 2); s.log.Count("timeouts are") > 0 {
+			s.t.Error("got a change of the timeouts, want none")
+		}
 	})
 }
 
