@@ -37,12 +37,14 @@ func TestGolden_CommandOutput(t *testing.T) {
 		s.serve(t, s.admin(n))
 		go n.Shard("held").RunOnce(t.Context(), "held", nil, succeed) // stops with the test
 		time.Sleep(time.Second)
-		s.run(t, "restored", "status", "jobs held", "jobs resume --yes", "cron delete billing --yes")
+		s.run(t, "restored", "status", "jobs held", "jobs resume --yes", "cron history billing", "cron delete billing --yes")
+		startBank(t, n)
+		s.run(t, "overdue", "entities list", "entities show pooled-accounts acme", "entities show absent acme")
 
 		s.serve(t, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
 		s.run(t, "no answer", "status", "get key", "put key value")
 	})
-	s.run(t, "offline", "keygen", "keygen $DIR/secret", "inspect $BACKUP", "inspect $DIR/secret",
+	s.run(t, "offline", "version", "cron explain @daily", "keygen", "keygen $DIR/secret", "inspect $BACKUP", "inspect $DIR/secret",
 		"salvage $DIR/node-0 $DIR/salvaged", "restore $DIR/new $BACKUP --ignore-clock --yes",
 		"forget-plan $DIR/node-1 --yes", "dev --nodes 1 --shards 1", "no-such-command", "status --no-such-flag", "get")
 	wantFacts(t, "output.txt", s.facts)
@@ -54,7 +56,7 @@ func (s *shell) operateCluster(t *testing.T) {
 	c.AwaitSettled()
 	s.vars["TOKEN"] = fmt.Sprint(uint64(startService(t, c.Node(0)).Token()))
 	s.serve(t, s.admin(c.Node(0)))
-	s.run(t, "healthy", "status", "wait", "members", "shards", "plan", "services",
+	s.run(t, "healthy", "status", "wait", "members", "shards", "plan", "services", "services --unhealthy",
 		"put key value --ttl 1h", "put key value --if-revision 0", "get key", "get absent", "list key --values",
 		"watch key --initial --limit 1", "delete key", "delete key --yes",
 		"locks list report", "locks summary", "locks revoke report", "locks release report $TOKEN --yes",

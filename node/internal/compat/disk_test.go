@@ -47,6 +47,7 @@ func TestGolden_Cluster(t *testing.T) {
 				if acked.Packages != nil {
 					acked.Packages.checkContinues(t, c.Node(0))
 				}
+				acked.Entities.checkContinues(t, c)
 			})
 		})
 	}
@@ -60,7 +61,8 @@ func TestGolden_Backup(t *testing.T) {
 			_, acked := readArchive(t, path.Join(path.Dir(file), "cluster.zip"))
 			synctest.Test(t, func(t *testing.T) {
 				time.Sleep(time.Until(acked.Killed))
-				n := restoreGolden(t, file).Node(0)
+				c := restoreGolden(t, file)
+				n := c.Node(0)
 				for key, want := range acked.Records {
 					if r, err := n.Shard(key).Get(t.Context(), key); err != nil || string(r.Value) != want.Value || uint64(r.Mod) <= want.Revision {
 						t.Fatalf("record %s: got %+v, %v, want %v with a higher revision", key, r, err, want)
@@ -71,6 +73,7 @@ func TestGolden_Backup(t *testing.T) {
 				time.Sleep(goldenTTL + 15*time.Second)
 				checkExpired(t, n, acked)
 				acked.Packages.checkContinues(t, n)
+				acked.Entities.checkContinues(t, c)
 			})
 		})
 	}

@@ -39,6 +39,7 @@ type acknowledged struct {
 	JobToken  uint64           // of runningJob, which node-2 runs
 
 	Packages *packageState // nil for release 0.1.0
+	Entities entityState   // nil before release 0.3.0
 	Killed   time.Time     // zero for release 0.1.0
 }
 
@@ -83,6 +84,7 @@ func TestWriteGoldenCluster(t *testing.T) {
 	acked.LockToken = c.Must(1, protocol.Request{Op: "lock", Key: heldLock, Value: "note"}).Number
 	c.Must(0, protocol.Request{Op: "put", Key: expiringKey, TTL: goldenTTL})
 	acked.Packages = writePackages(t, c)
+	acked.Entities = writeEntities(t, c)
 	fill(150) // enough for more snapshots, which then contain the lock
 	c.Must(0, protocol.Request{Op: "delete", Key: deletedKey})
 	c.Must(0, protocol.Request{Op: "put", Key: ephemeralKey, Ephemeral: true})

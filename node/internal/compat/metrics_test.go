@@ -30,6 +30,7 @@ func TestGolden_Metrics(t *testing.T) {
 		c.AwaitSettled()
 		server, caller := register(t, c.Node(0)), register(t, c.Node(1))
 		startService(t, c.Node(0))
+		startBank(t, c.Node(0))
 		makeCalls(t, c.Node(1).Shard("key"))
 		identities := []string{"node", "node_id", "cluster_id", "peer"}
 		facts = append(facts, metricFacts(t, caller, identities)...)

@@ -1,6 +1,7 @@
 package compat_test
 
 import (
+	"fmt"
 	"sync"
 	"testing"
 	"time"
@@ -8,13 +9,15 @@ import (
 	"github.com/oarlock/oarlock/node/cron"
 	"github.com/oarlock/oarlock/node/discovery"
 	"github.com/oarlock/oarlock/node/internal/compat/rig"
+	"github.com/oarlock/oarlock/node/internal/compat/worker/bank"
 	"github.com/oarlock/oarlock/node/internal/compat/worker/protocol"
+	"github.com/oarlock/oarlock/node/limit"
 	"github.com/oarlock/oarlock/node/pool"
 )
 
-// Three processes share a pool, a schedule, a service, a barrier and a sequence while they roll from
-// a release to the working tree and back. The cluster format does not cover the records of these
-// packages, so each version must read what the other wrote.
+// Three processes share a pool, a schedule, a service, a barrier, a sequence, entities, a rate limit
+// and a CRDT while they roll from a release to the working tree and back. The cluster format does not
+// cover the records of these packages, so each version must read what the other wrote.
 func TestMixed_Packages(t *testing.T) {
 	rig.Require(t)
 	t.Parallel()
@@ -26,7 +29,7 @@ func TestMixed_Packages(t *testing.T) {
 			c := rig.New(t, 3, release, rig.Config{"Shards": 2})
 			var status struct{ Format uint32 }
 			c.Status(0, &status)
-			u := packageUser{t: t, c: c, start: time.Now().Truncate(time.Second)}
+			u := packageUser{t: t, c: c, start: time.Now().Truncate(time.Second), features: version != "0.2.0"}
 			for i := range c.Len() {
 				u.begin(i)
 			}
@@ -51,12 +54,18 @@ type packageUser struct {
 	start  time.Time // of the schedule, which is due every second
 	plan   pool.Plan
 	lastID uint64
+
+	features bool // the release has entities, rate limits and CRDTs
+	rounds   int  // of verifyFeatures
 }
 
 func (u *packageUser) begin(i int) {
 	u.c.Must(i, protocol.Request{Op: "own-pool", Key: poolName, Count: partitions})
 	u.c.Must(i, protocol.Request{Op: "run-schedule", Key: scheduleName, Value: "* * * * * *", Start: u.start})
 	u.c.Must(i, protocol.Request{Op: "register", Key: serviceName, Value: u.c.Addr(i)})
+	if u.features {
+		u.c.Must(i, protocol.Request{Op: "open-features"})
+	}
 }
 
 // verify checks every package through every node.
@@ -92,4 +101,34 @@ func (u *packageUser) verify() {
 		})
 	}
 	parties.Wait()
+	if u.features {
+		u.verifyFeatures()
+	}
+}
+
+// verifyFeatures makes the same deposit through every node, which counts once and sets one alarm.
+// Each node also repeats the first deposit, takes a token and adds to a counter.
+func (u *packageUser) verifyFeatures() {
+	t, c := u.t, u.c
+	u.rounds++
+	for _, key := range []string{"a", "b", "c", "d"} { // several keys, to reach holders of both versions
+		for i := range c.Len() {
+			for _, kind := range bankKinds() {
+				for _, id := range []int{u.rounds, 1} {
+					c.Must(i, changeEntity(kind, key, fmt.Sprint(id), bank.Change{Amount: 1, Alarm: u.start}))
+				}
+				got := await(t, c, i, "change-entity", kind+"/"+key, func(a bank.Account) bool { return len(a.Alarms) >= u.rounds })
+				if got.Balance != u.rounds || len(got.Alarms) != u.rounds {
+					t.Errorf("node %d: %s/%s: got %+v, want %d deposits and alarms", i, kind, key, got, u.rounds)
+				}
+			}
+			await(t, c, i, "allow", key, func(r limit.Result) bool { return r.Allowed })
+		}
+	}
+	for i := range c.Len() {
+		c.Must(i, protocol.Request{Op: "count", Key: "key"})
+	}
+	for i := range c.Len() {
+		await(t, c, i, "counter", "key", func(sum int) bool { return sum == u.rounds*c.Len() })
+	}
 }

@@ -2,20 +2,20 @@ package compat_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
-	"github.com/oarlock/oarlock/fsm/fsmpb"
-	"github.com/oarlock/oarlock/membership/memberpb"
+	_ "github.com/oarlock/oarlock/node/crdt" // registers its messages
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// Every field of the RPC messages, log entries and gossip records keeps its name, type and encoded
-// bytes, and every enum value, RPC method and error code keeps its number. Names matter because
-// node.json stores them.
+// Every field of the RPC messages, log entries, gossip records, entities and CRDTs keeps its name,
+// type and encoded bytes, and every enum value, RPC method and error code keeps its number. Names
+// matter because node.json stores them.
 func TestGolden_Protobuf(t *testing.T) {
 	var facts []string
 	for name, number := range map[string]uint16{
@@ -24,18 +24,18 @@ func TestGolden_Protobuf(t *testing.T) {
 		"method Changes": wire.MethodChanges, "method Batch": wire.MethodBatch,
 		"method ForwardKey": wire.MethodForwardKey, "method ForwardStart": wire.MethodForwardStart,
 		"method Ask": wire.MethodAsk, "method Backup": wire.MethodBackup, "method Drain": wire.MethodDrain,
-		"method Canvass": wire.MethodCanvass,
-		"code Foreign":   wire.CodeForeign, "code Version": wire.CodeVersion, "code Invalid": wire.CodeInvalid,
+		"method Canvass": wire.MethodCanvass, "method Call": wire.MethodCall, "method Idle": wire.MethodIdle,
+		"method ForwardOrigin": wire.MethodForwardOrigin, "method ForwardProbe": wire.MethodForwardProbe,
+		"method Take": wire.MethodTake, "method Buckets": wire.MethodBuckets,
+		"code Foreign": wire.CodeForeign, "code Version": wire.CodeVersion, "code Invalid": wire.CodeInvalid,
 		"code Closing": wire.CodeClosing, "code Twin": wire.CodeTwin,
 	} {
 		facts = append(facts, fmt.Sprint(name, " ", number))
 	}
-	for _, m := range []proto.Message{&wire.Header{}, &fsmpb.Entry{}, &memberpb.Record{}} {
-		pkg := m.ProtoReflect().Descriptor().ParentFile().Package()
-		protoregistry.GlobalFiles.RangeFilesByPackage(pkg, func(f protoreflect.FileDescriptor) bool {
+	for f := range protoregistry.GlobalFiles.RangeFiles {
+		if strings.HasPrefix(string(f.Package()), "oarlock.") {
 			facts = append(facts, schemaFacts(t, f)...)
-			return true
-		})
+		}
 	}
 	wantFacts(t, "protobuf.txt", facts)
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -45,8 +46,15 @@ func BuildTree(t *testing.T) string {
 
 // BuildRelease builds the working tree's worker against a release, and returns the binary's path.
 // The build has the given tags, and one that names the release, such as release0.1.0.
+//
+// A release between the oldest and the newest skips the test unless OARLOCK_NIGHTLY is set, so that
+// .ci/run does not get slower with each release.
 func BuildRelease(t *testing.T, version string, tags ...string) string {
 	t.Helper()
+	all := Releases(t)
+	if slices.Contains(all[1:len(all)-1], version) && os.Getenv("OARLOCK_NIGHTLY") == "" {
+		t.Skipf("set OARLOCK_NIGHTLY=1 to run release %s", version)
+	}
 	tree := root(t)
 	release := run(t, tree, filepath.Join(tree, ".ci", "checkout"), version)
 	replace := map[string]string{}

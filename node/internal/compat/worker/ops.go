@@ -17,6 +17,8 @@ type worker struct {
 	node  atomic.Pointer[node.Node]
 	http  atomic.Value // the address of the HTTP listener, a string
 	locks sync.Map     // *node.Lock by lockID
+
+	features features
 }
 
 type lockID struct {
@@ -58,6 +60,8 @@ func (w *worker) do(ctx context.Context, q protocol.Request) (r protocol.Reply, 
 		return recovery(ctx, n, q)
 	case "put", "get", "delete", "add":
 		return record(ctx, n.Shard(q.Key), q)
+	case "open-features", "change-entity", "entity", "allow", "count", "counter":
+		return w.features.do(ctx, n, q)
 	}
 	return packages(ctx, n, q)
 }

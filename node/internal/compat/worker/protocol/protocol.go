@@ -14,6 +14,8 @@ type Request struct {
 	// Key is the record key, lock name or job name. It also selects the shard.
 	Key   string
 	Value string
+	// CallID is the idempotency key of a call to an entity, whose Key is KIND/KEY.
+	CallID string
 	// TTL is the lifetime of a record, or of the session of a lock or job.
 	TTL       time.Duration
 	Ephemeral bool
