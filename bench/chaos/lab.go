@@ -28,13 +28,14 @@ func runLab(ctx context.Context, o options, stdout io.Writer) (status int, err e
 		Nodes: o.nodes, Shards: o.shards, Seed: o.seed, Secret: []byte(rand.Text() + rand.Text()),
 		SnapshotEntries: o.snapshotEntries, Load: o.load, Patience: o.recoverWithin,
 		Interrupted: ctx.Done(), Log: &history.Log{}, Steady: o.lasting != "", Severity: schedule.Severity(o.severity),
+		Strain: o.strain,
 	}
 	if config.Binary, err = os.Executable(); err != nil {
 		return exitBroken, err
 	}
 	if o.release != "" {
 		out.Printf("Building release %s.", o.release)
-		config.ReleaseFormat = releaseFormat(o.release)
+		config.ReleaseFormat = releases()[o.release].format
 		if config.Release, err = buildRelease(ctx, o.release, work); err != nil {
 			return exitBroken, fmt.Errorf("build release %s: %w", o.release, err)
 		}

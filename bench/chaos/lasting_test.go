@@ -15,7 +15,7 @@ import (
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
-// All work goes on while one node is sick. Seed 1 has three nodes and the faults of the real lab.
+// All work goes on during a lasting fault. Seed 1 has three nodes and the faults of the real lab.
 // Other seeds vary the severity and the number of nodes. The runs are long, so they need
 // OARLOCK_SEEDS or OARLOCK_NIGHTLY.
 func TestLasting(t *testing.T) {
@@ -25,11 +25,14 @@ func TestLasting(t *testing.T) {
 		if seed != 1 {
 			severity = schedule.Severity(0.6 + 0.9*rand.New(rand.NewPCG(seed, 0)).Float64())
 		}
-		for i, f := range new(virtualCluster).lastingFaults(severity) {
+		faults := func(v *virtualCluster) []schedule.LastingFault {
+			return append(v.lastingFaults(severity), severity.AllSlowDisks(v.slowDisk))
+		}
+		for i, f := range faults(nil) {
 			t.Run(fmt.Sprint(f.Name, "/seed=", seed), func(t *testing.T) {
 				t.Parallel()
 				h := runLasting(t, nodes, 3, seed, append(workload.All(), workload.Steady), func(s *schedule.Schedule, v *virtualCluster) {
-					s.Lasting = &v.lastingFaults(severity)[i]
+					s.Lasting = &faults(v)[i]
 				})
 				t.Log(strings.Join(summarizeLasting(h), "\n"))
 				if t.Failed() || len(violations(h)) > 0 {
@@ -61,15 +64,10 @@ func runLasting(t *testing.T, nodes, shards int, seed uint64, workloads []func(*
 }
 
 func (v *virtualCluster) lastingFaults(s schedule.Severity) []schedule.LastingFault {
-	slowDisk := func(i int, on bool) {
-		if on {
-			v.c.Disk(i).Slow(s.SyncDelay())
-		} else {
-			v.c.Disk(i).Slow(0)
-		}
-	}
-	return append(s.ProcessFaults(v, slowDisk), s.HardwareFaults(v)...)
+	return append(s.ProcessFaults(v, v.slowDisk), s.HardwareFaults(v)...)
 }
+
+func (v *virtualCluster) slowDisk(i int, delay time.Duration) { v.c.Disk(i).Slow(delay) }
 
 func (v *virtualCluster) DegradeLinks(i int, delay time.Duration, loss float64) error {
 	v.c.Heal()
@@ -133,6 +131,28 @@ func TestChecks_Availability(t *testing.T) {
 			if second := at / time.Second; second < c.from || second >= c.to {
 				h = append(h, &history.Event{Kind: history.Beat, Name: "work", Note: c.class, End: at})
 			}
+		}
+		t.Run(name, func(t *testing.T) { wantViolation(t, h, c.want) })
+	}
+}
+
+// A fault that all nodes share may slow the writes down, but must not end a hold.
+func TestChecks_SharedFault(t *testing.T) {
+	for name, c := range map[string]struct {
+		interval, newHold time.Duration // in seconds; the measurement begins at 70
+		want              string
+	}{
+		"Slow":           {10, 0, ""},
+		"TooSlow":        {11, 0, "availability"},
+		"LostAtTheOnset": {1, 20, ""},
+		"LostLater":      {1, 100, "availability"},
+	} {
+		h := history.Events{{Kind: history.Measured, Value: history.AllNodes, Start: 70 * time.Second, End: 170 * time.Second}}
+		for at, token := time.Duration(0), uint64(1); at < 200; at += c.interval {
+			if at == c.newHold {
+				token++
+			}
+			h = append(h, &history.Event{Kind: history.Beat, Name: "work", Note: history.ShardWork, Token: token, End: at * time.Second})
 		}
 		t.Run(name, func(t *testing.T) { wantViolation(t, h, c.want) })
 	}

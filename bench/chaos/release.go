@@ -19,15 +19,18 @@ import "github.com/oarlock/oarlock/bench/chaos/internal/worker"
 func main() { worker.Main() }
 `
 
-// firstRelease lacks pools, cron, discovery and the secret.
-const firstRelease = "0.1.0"
+// A release is a version that the lab can mix in.
+type release struct {
+	format uint32 // the newest cluster format that it supports
+	tags   string // the build tags that exclude the workloads whose API it lacks
+}
 
-// releaseFormat returns a cluster format that the release supports.
-func releaseFormat(version string) uint32 {
-	if version == firstRelease {
-		return 1
+func releases() map[string]release {
+	return map[string]release{
+		"0.1.0": {1, "released,before0.3.0,before0.2.0"},
+		"0.2.0": {2, "released,before0.3.0"},
+		"0.3.0": {3, "released"},
 	}
-	return 2
 }
 
 // buildRelease builds this tree's worker against a release and returns the binary's path, which is
@@ -44,7 +47,9 @@ func buildRelease(ctx context.Context, version, dir string) (string, error) {
 	const mainPackage = "bench/chaos/releaseworker"
 	mainFile := filepath.Join(dir, "main.go")
 	replace := map[string]string{filepath.Join(release, mainPackage, "main.go"): mainFile}
-	for _, pkg := range []string{"bench/chaos/internal/history", "bench/chaos/internal/workload", "bench/chaos/internal/worker", "node/nodetest/probe"} {
+	for _, pkg := range []string{
+		"bench/chaos/internal/history", "bench/chaos/internal/workload", "bench/chaos/internal/worker", "bench/internal/strain", "node/nodetest/probe",
+	} {
 		hidden, _ := os.ReadDir(filepath.Join(release, pkg)) // an old release has no such package
 		for _, f := range hidden {
 			replace[filepath.Join(release, pkg, f.Name())] = ""
@@ -67,10 +72,7 @@ func buildRelease(ctx context.Context, version, dir string) (string, error) {
 			return "", err
 		}
 	}
-	tags := "released"
-	if version == firstRelease {
-		tags += ",release"
-	}
+	tags := releases()[version].tags
 	_, err = output(ctx, release, "go", "build", "-buildvcs=false", "-ldflags=-w", "-tags="+tags, "-overlay", overlayFile, "-o", binary, "./"+mainPackage)
 	return binary, err
 }

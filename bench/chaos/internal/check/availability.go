@@ -11,6 +11,8 @@ const (
 	goalPercent = 99
 	// longestScheduleGap bounds the time between two completed runs of a schedule.
 	longestScheduleGap = 10 * time.Second
+	// longestSharedGap replaces goalPercent if all nodes share the fault, because all writes are slow.
+	longestSharedGap = 10 * time.Second
 	// longestSlowLeaderGap bounds the time without a write in a shard whose leader has become slow.
 	longestSlowLeaderGap = 15 * time.Second
 )
@@ -23,6 +25,8 @@ type Availability struct {
 	// Gap is the longest measured time without a completion. Outage is the same for the whole fault,
 	// including the time that the cluster has to adapt.
 	Gap, Outage time.Duration
+	// Holds is the number of holds under which the work completed something in the measured time.
+	Holds int
 }
 
 // Availabilities returns the figures of all steady work for an event of kind Measured.
@@ -36,15 +40,15 @@ func Availabilities(h history.Events, measured *history.Event) (all []Availabili
 	seconds := max((measured.End-measured.Start)/time.Second, 1)
 	for _, beats := range h.Of(history.Beat).ByName() {
 		beats = sortedBy(beats, end)
-		served := map[time.Duration]bool{}
+		served, tokens := map[time.Duration]bool{}, map[uint64]bool{}
 		for _, e := range beats {
 			if second := (e.End - measured.Start) / time.Second; e.End >= measured.Start && second < seconds {
-				served[second] = true
+				served[second], tokens[e.Token] = true, true
 			}
 		}
 		all = append(all, Availability{
 			Class: beats[0].Note, Name: beats[0].Name, Percent: 100 * float64(len(served)) / float64(seconds),
-			Gap: longestGap(beats, measured.Start, measured.End), Outage: longestGap(beats, began, measured.End),
+			Gap: longestGap(beats, measured.Start, measured.End), Outage: longestGap(beats, began, measured.End), Holds: len(tokens),
 		})
 	}
 	return all
@@ -77,6 +81,10 @@ func availability(h history.Events, r *Result) {
 			case a.Class == history.ScheduleWork:
 				if a.Gap > longestScheduleGap {
 					r.failf(m.Start, "%s completed no run for %.1fs, want at most %v", a.Name, a.Gap.Seconds(), longestScheduleGap)
+				}
+			case m.Value == history.AllNodes:
+				if a.Gap > longestSharedGap || a.Holds != 1 {
+					r.failf(m.Start, "%s had %d holds and a gap of %.1fs, want one hold and at most %v", a.Name, a.Holds, a.Gap.Seconds(), longestSharedGap)
 				}
 			case a.Percent < goalPercent:
 				r.failf(m.Start, "%s completed a write in %.1f%% of the seconds, want %d%%", a.Name, a.Percent, goalPercent)

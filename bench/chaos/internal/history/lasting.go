@@ -3,10 +3,10 @@ package history
 // Kinds of events in a run with a lasting fault.
 const (
 	// Beat says that the steady work Name, of the class in Note, completed a guarded write or a
-	// scheduled run at End.
+	// scheduled run at End. Token guarded the write.
 	Beat Kind = "beat"
 	// Measured is the part of the lasting fault Name in which all work must go on. Note lists the
-	// activities that made no progress.
+	// activities that made no progress. Value is AllNodes if all nodes share the fault.
 	Measured Kind = "measured"
 )
 

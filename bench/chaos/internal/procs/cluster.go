@@ -31,6 +31,8 @@ type Config struct {
 	Secret          []byte
 	SnapshotEntries uint64
 	Load            float64
+	// Strain applies to every node for the whole run.
+	Strain worker.Strain
 	// Patience limits the wait for a node to open or to shut down.
 	Patience time.Duration
 	// Interrupted, when closed, ends those waits.
@@ -77,19 +79,23 @@ func (c *Cluster) Faults() []schedule.Fault {
 
 // LastingFaults returns all lasting faults that the cluster supports.
 func (c *Cluster) LastingFaults() []schedule.LastingFault {
-	faults := c.Severity.ProcessFaults(c, c.slowDisk)
+	faults := append(c.Severity.ProcessFaults(c, c.slowDisk), c.Severity.AllSlowDisks(c.slowDisk), c.Severity.AllBusy(c.busy))
 	if hardware, ok := c.Machines.(schedule.Hardware); ok {
 		faults = append(faults, c.Severity.HardwareFaults(hardware)...)
 	}
 	return faults
 }
 
-func (c *Cluster) slowDisk(i int, on bool) {
-	if on {
-		c.members[i].process.signal(worker.SlowDisk)
-	} else {
-		c.members[i].process.signal(worker.HealDisk)
-	}
+func (c *Cluster) slowDisk(i int, delay time.Duration) {
+	c.addStrain(i, worker.Strain{SyncDelay: delay})
+}
+
+func (c *Cluster) busy(i, goroutines int) { c.addStrain(i, worker.Strain{Busy: goroutines}) }
+
+// addStrain sets what the running process of node i bears in addition to Config.Strain.
+func (c *Cluster) addStrain(i int, s worker.Strain) {
+	s.Busy, s.SyncDelay = s.Busy+c.Strain.Busy, s.SyncDelay+c.Strain.SyncDelay
+	_ = c.members[i].process.child.Send(s) // fails only if the process has exited, which is reported
 }
 
 // Start starts node i unless it is running, and waits until it has opened.
@@ -113,7 +119,7 @@ func (c *Cluster) Start(i int) error {
 	p, err := c.spawn(binary, worker.Spec{
 		Node: i, Process: c.processes, Config: config, SnapshotEntries: c.SnapshotEntries,
 		Shards: c.Shards, Load: c.Load, Replaces: m.replaces, Epoch: c.epoch,
-		Steady: c.Steady, SyncDelay: c.Severity.SyncDelay(),
+		Steady: c.Steady, Strain: c.Strain,
 	})
 	if err != nil {
 		return err

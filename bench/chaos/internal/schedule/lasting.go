@@ -18,8 +18,8 @@ const (
 	adaptTime = time.Minute
 )
 
-// runLasting injects the lasting fault into the owner of shard 1, measures, heals the fault and
-// waits for recovery.
+// runLasting injects the lasting fault into the owner of shard 1 or into all nodes, measures, heals
+// the fault and waits for recovery.
 func (s *Schedule) runLasting(ctx context.Context) error {
 	if !sleep(ctx, settleTime+s.duration(0, longestCalm)) {
 		return nil
@@ -27,14 +27,18 @@ func (s *Schedule) runLasting(ctx context.Context) error {
 	f := s.Lasting
 	e := s.recorder.New(history.Event{Kind: history.Fault, Name: f.Name, Note: f.Details})
 	e.Node = s.Log.Holder(history.ShardName(1))
-	s.logf(e.Start, fmt.Sprintf("%s: node %d %s", f.Name, e.Node, f.Details))
-	err := s.measure(ctx, &cycle{phases: f.Phases, node: e.Node, now: s.Now})
+	fault, target := &cycle{phases: f.Phases, nodes: []int{e.Node}, now: s.Now}, fmt.Sprint("node ", e.Node)
+	if f.Shared {
+		fault.nodes, target, e.Note = s.rand.Perm(s.Nodes), "every node", history.AllNodes
+	}
+	s.logf(e.Start, fmt.Sprintf("%s: %s %s", f.Name, target, f.Details))
+	err := s.measure(ctx, fault)
 	s.recorder.Finish(e, history.OK)
 	if f.Heal != nil {
-		err = errors.Join(err, f.Heal(e.Node))
+		err = errors.Join(err, fault.apply(f.Heal))
 	}
 	if err != nil {
-		return fmt.Errorf("inject %s on node %d: %w", f.Name, e.Node, err)
+		return fmt.Errorf("inject %s on %s: %w", f.Name, target, err)
 	}
 	_, err = s.awaitRecovery(ctx)
 	return err
@@ -48,13 +52,16 @@ func (s *Schedule) measure(ctx context.Context, fault *cycle) error {
 		return err
 	}
 	e := s.recorder.New(history.Event{Kind: history.Measured, Name: s.Lasting.Name, Outcome: history.OK})
+	if s.Lasting.Shared {
+		e.Value = history.AllNodes
+	}
 	s.logf(e.Start, fmt.Sprint("measuring for ", s.Duration))
 	err := fault.run(ctx, s.Duration)
 	e.End = s.Now()
-	sick := fmt.Sprintf("node %d:", fault.node)
+	sick := fmt.Sprintf("node %d:", fault.nodes[0])
 	for waited := time.Duration(0); err == nil && ctx.Err() == nil; waited += pollInterval {
 		stalled := slices.DeleteFunc(s.Log.Stalled(s.Nodes, e.Start+s.Duration/2), func(activity string) bool {
-			return strings.HasPrefix(activity, sick)
+			return !s.Lasting.Shared && strings.HasPrefix(activity, sick)
 		})
 		if len(stalled) == 0 || waited >= s.RecoverWithin {
 			e.Note = strings.Join(stalled, ", ")
@@ -71,7 +78,7 @@ func (s *Schedule) measure(ctx context.Context, fault *cycle) error {
 // A cycle repeats the phases of a lasting fault.
 type cycle struct {
 	phases []Phase
-	node   int
+	nodes  []int
 	now    func() time.Duration
 
 	begun int           // the number of phases so far
@@ -88,13 +95,21 @@ func (c *cycle) run(ctx context.Context, d time.Duration) error {
 	return err
 }
 
+// apply takes a step on each of the fault's nodes.
+func (c *cycle) apply(step func(node int) error) (err error) {
+	for _, i := range c.nodes {
+		err = errors.Join(err, step(i))
+	}
+	return err
+}
+
 // advance begins the next phase if it is due.
 func (c *cycle) advance() error {
 	if c.now() < c.next {
 		return nil
 	}
 	phase := c.phases[c.begun%len(c.phases)]
-	err := phase.Begin(c.node)
+	err := c.apply(phase.Begin)
 	c.begun, c.next = c.begun+1, c.now()+phase.Length
 	return err
 }

@@ -11,9 +11,11 @@ import (
 // untilHealed is the Length of a phase that does not end by itself.
 const untilHealed = time.Duration(math.MaxInt64 / 2)
 
-// A LastingFault makes one node sick for a whole run.
+// A LastingFault strikes one node, or all nodes, for a whole run.
 type LastingFault struct {
 	Name, Details string
+	// Shared applies each phase, and Heal, to every node.
+	Shared bool
 	// Phases are repeated in order until the fault is healed.
 	Phases []Phase
 	// Heal, if not nil, ends the fault. A node that is down is started afterwards in any case.
@@ -43,18 +45,12 @@ func (s Severity) of(d time.Duration) time.Duration {
 	return time.Duration(float64(s) * float64(d)).Round(time.Millisecond)
 }
 
-// SyncDelay returns the time that a sync of a slow disk takes.
-func (s Severity) SyncDelay() time.Duration { return s.of(600 * time.Millisecond) }
-
 // ProcessFaults returns the lasting faults that need no control of the machines. slowDisk sets
-// whether each sync of node i takes SyncDelay.
-func (s Severity) ProcessFaults(c Cluster, slowDisk func(i int, on bool)) []LastingFault {
+// the delay of each sync of node i.
+func (s Severity) ProcessFaults(c Cluster, slowDisk func(i int, delay time.Duration)) []LastingFault {
 	const up, down = 5 * time.Second, 10 * time.Second
 	kill := func(i int) error { c.Kill(i); return nil }
-	set := func(fault func(int, bool), on bool) func(int) error {
-		return func(i int) error { fault(i, on); return nil }
-	}
-	pause := s.of(3 * time.Second)
+	pause, delay := s.of(3*time.Second), s.of(600*time.Millisecond)
 	return []LastingFault{
 		{Name: "dead", Details: "stays down", Phases: []Phase{{kill, untilHealed}}},
 		{
@@ -66,10 +62,33 @@ func (s Severity) ProcessFaults(c Cluster, slowDisk func(i int, on bool)) []Last
 			Phases: []Phase{{kill, s.of(down)}, {c.Start, up}},
 		},
 		{
-			Name: "slow-disk", Details: fmt.Sprintf("needs %v for a sync", s.SyncDelay()),
-			Phases: []Phase{{set(slowDisk, true), untilHealed}}, Heal: set(slowDisk, false),
+			Name: "slow-disk", Details: fmt.Sprintf("needs %v for a sync", delay),
+			Phases: []Phase{{set(slowDisk, delay), untilHealed}}, Heal: set(slowDisk, 0),
 		},
 	}
+}
+
+// AllSlowDisks returns the lasting fault that delays the syncs of every node.
+func (s Severity) AllSlowDisks(slowDisk func(i int, delay time.Duration)) LastingFault {
+	delay := s.of(250 * time.Millisecond)
+	return LastingFault{
+		Name: "all-slow-disks", Details: fmt.Sprintf("needs %v for a sync", delay), Shared: true,
+		Phases: []Phase{{set(slowDisk, delay), untilHealed}}, Heal: set(slowDisk, 0),
+	}
+}
+
+// AllBusy returns the lasting fault that runs busy goroutines in the process of every node.
+func (s Severity) AllBusy(busy func(i, goroutines int)) LastingFault {
+	goroutines := int(12 * s)
+	return LastingFault{
+		Name: "all-busy", Details: fmt.Sprintf("runs %d busy goroutines", goroutines), Shared: true,
+		Phases: []Phase{{set(busy, goroutines), untilHealed}}, Heal: set(busy, 0),
+	}
+}
+
+// set returns a step that gives a node's fault a value.
+func set[T bool | int | time.Duration](fault func(int, T), value T) func(int) error {
+	return func(i int) error { fault(i, value); return nil }
 }
 
 // HardwareFaults returns the lasting faults of a node's links and of its disk space.

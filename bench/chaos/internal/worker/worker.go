@@ -10,10 +10,10 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"os/signal"
+	"runtime"
 	"strings"
 	"sync"
 	"syscall"
@@ -24,6 +24,7 @@ import (
 
 	"github.com/oarlock/oarlock/bench/chaos/internal/history"
 	"github.com/oarlock/oarlock/bench/chaos/internal/workload"
+	"github.com/oarlock/oarlock/bench/internal/strain"
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/nodetest/probe"
 )
@@ -33,11 +34,6 @@ const (
 	Variable = "OARLOCK_CHAOS_WORKER"
 	// ExitFailed is the exit status after the node has reported an error. A panic has status 2.
 	ExitFailed = 3
-
-	// SlowDisk is the signal that makes each sync take Spec.SyncDelay, until HealDisk.
-	SlowDisk = syscall.SIGUSR1
-	// HealDisk is the signal that ends SlowDisk.
-	HealDisk = syscall.SIGUSR2
 
 	shutdownTimeout = 20 * time.Second
 )
@@ -53,9 +49,15 @@ type Spec struct {
 	Load            float64
 	Replaces        string
 	Steady          bool // also run workload.Steady
-	SyncDelay       time.Duration
+	Strain          Strain
 	// Epoch is the reading of Clock at the start of the run.
 	Epoch time.Duration
+}
+
+// A Strain slows a node down. Each Strain that follows the Spec on standard input replaces the last.
+type Strain struct {
+	Busy      int // goroutines that occupy the scheduler
+	SyncDelay time.Duration
 }
 
 // Clock reads a monotonic clock that all processes of the machine share.
@@ -78,11 +80,16 @@ func run() error {
 	terminated, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
 	var spec Spec
-	if err := json.NewDecoder(os.Stdin).Decode(&spec); err != nil {
+	in := json.NewDecoder(os.Stdin)
+	if err := in.Decode(&spec); err != nil {
 		return fmt.Errorf("read the spec: %w", err)
 	}
+	strains := make(chan Strain, 1)
+	strains <- spec.Strain
 	go func() { // stops with the process
-		_, _ = io.Copy(io.Discard, os.Stdin)
+		for s := (Strain{}); in.Decode(&s) == nil; {
+			strains <- s
+		}
 		os.Exit(1)
 	}()
 	var config node.Config
@@ -105,7 +112,7 @@ func run() error {
 	if spec.Steady {
 		c.Only = append(workload.All(), workload.Steady)
 	}
-	slowOnSignal(n, spec.SyncDelay)
+	go applyStrains(n, strains)    // stops with the process
 	go c.Run(context.Background()) // stops with the process
 	select {
 	case <-n.Done():
@@ -130,19 +137,17 @@ func listen(bind string) (*workload.Web, error) {
 	return &workload.Web{Listener: l, Dial: new(net.Dialer).DialContext}, err
 }
 
-// slowOnSignal lets the lab slow down and heal the node's disk.
-func slowOnSignal(n *probe.Node, delay time.Duration) {
-	signals := make(chan os.Signal, 2)
-	signal.Notify(signals, SlowDisk, HealDisk)
-	go func() { // stops with the process
-		for s := range signals {
-			if s == SlowDisk {
-				n.SlowDisk(delay)
-			} else {
-				n.SlowDisk(0)
-			}
+func applyStrains(n *probe.Node, strains <-chan Strain) {
+	for s := <-strains; ; {
+		n.SlowDisk(s.SyncDelay)
+		if s.Busy > 0 {
+			runtime.GOMAXPROCS(2) // The same number then means the same load on every machine.
 		}
-	}()
+		ctx, stop := context.WithCancel(context.Background())
+		go strain.Busy(ctx, s.Busy, strain.Poll) // stops at the next strain
+		s = <-strains
+		stop()
+	}
 }
 
 // recorder writes each event without buffering, so that the event survives a kill.

@@ -1,4 +1,4 @@
-//go:build !release
+//go:build !before0.2.0
 
 package workload
 

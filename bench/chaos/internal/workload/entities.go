@@ -1,4 +1,4 @@
-//go:build !released
+//go:build !before0.3.0
 
 package workload
 

@@ -1,4 +1,4 @@
-//go:build !release
+//go:build !before0.2.0
 
 package workload
 
@@ -28,13 +28,13 @@ func Steady(c *Client) {
 	shards := c.steadyWork(history.ShardWork, 1, c.Shards)
 	c.Go(func(ctx context.Context) {
 		_ = c.N.Own(ctx, nil, func(ctx context.Context, o node.Ownership) error { // ends with ctx or the node
-			shards[o.Shard().ID()].write(ctx, o.Shard().Guarded(o))
+			shards[o.Shard().ID()].write(ctx, o.Shard(), o)
 			return nil
 		})
 	})
 	partitions := c.steadyWork(history.PartitionWork, 0, steadyPartitions)
 	c.ownPool("steady", steadyPartitions, func(ctx context.Context, part *pool.Partition) error {
-		partitions[part.Index()].write(ctx, part.Shard().Guarded(part))
+		partitions[part.Index()].write(ctx, part.Shard(), part)
 		return nil
 	})
 	for shard, work := range c.steadyWork(history.ScheduleWork, 1, min(steadySchedules, c.Shards)) {
@@ -72,17 +72,17 @@ func (c *Client) steadyWork(class string, first, count int) map[int]steadyUnit {
 	return units
 }
 
-func (u steadyUnit) beat() {
-	u.c.Record(history.Event{Kind: history.Beat, Name: u.name, Note: u.class})
+func (u steadyUnit) beat(token node.Token) {
+	u.c.Record(history.Event{Kind: history.Beat, Name: u.name, Note: u.class, Token: uint64(token)})
 	u.progress(u.c.Now())
 }
 
-// write writes to a guarded shard at a fixed rate until ctx ends.
-func (u steadyUnit) write(ctx context.Context, guarded *node.Shard) {
+// write makes guarded writes at a fixed rate until ctx ends.
+func (u steadyUnit) write(ctx context.Context, s *node.Shard, h node.Hold) {
 	for ctx.Err() == nil {
 		began := time.Now()
-		if _, err := guarded.Put(ctx, "steady/"+u.name, nil, nil); err == nil {
-			u.beat()
+		if _, err := s.Guarded(h).Put(ctx, "steady/"+u.name, nil, nil); err == nil {
+			u.beat(h.Token())
 		}
 		sleep(ctx, steadyWriteInterval-time.Since(began))
 	}
@@ -96,7 +96,7 @@ func (u steadyUnit) schedule(ctx context.Context, shard int) {
 	}
 	options := &cron.Options{Logger: slog.New(slog.DiscardHandler), AfterAttempt: func(_ cron.Job, err error) {
 		if err == nil {
-			u.beat()
+			u.beat(0)
 		}
 	}}
 	_ = cron.Run(ctx, u.c.N, name, cron.Every(steadyRunInterval), options, func(ctx context.Context, job cron.Job) error {

@@ -1,9 +1,9 @@
 // Package workload is the load that runs inside every node's process, in real and in virtual time.
 // It records what it sees and judges nothing.
 //
-// The package is also compiled against releases, for 0.1.0 with the build tag "release". A workload
-// that needs the API of 0.2.0 belongs in a file that this tag excludes, and in the list in current.go.
-// The tag "released" and unreleased.go do the same for an API that no release has.
+// The package is also compiled against releases. A workload that needs an API that no release has
+// belongs in a file that the build tag "released" excludes, and in the list in unreleased.go. Tags
+// such as "before0.3.0" and files such as since030.go do the same for the API of a release.
 package workload
 
 import (
@@ -43,7 +43,7 @@ type Client struct {
 
 // All returns the workloads that run by default.
 func All() []func(*Client) {
-	return slices.Concat([]func(*Client){membership, terms, registers, watches, owners, locks, jobs, Forwarding}, current(), unreleased())
+	return slices.Concat([]func(*Client){membership, terms, registers, watches, owners, locks, jobs, Forwarding}, since020(), since030(), unreleased())
 }
 
 // Run runs all workloads until ctx ends.
