@@ -27,6 +27,7 @@
 //	gap       the longest time for which some unit did not write, or with work, did not run
 //	writes    successful writes after the grace period
 //	failover  with -kill, the time until other processes run all units of the victim
+//	status    the failover time that oarlock's status last showed for such units, and its cause
 package main
 
 import (

@@ -26,6 +26,7 @@ func (s *service) runOarlock(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	s.node.Store(n)
 	hold := func(ctx context.Context, k kind, unit int, in *node.Shard, h node.Hold) error {
 		s.hold(ctx, k, unit, func(ctx context.Context) error {
 			_, err := in.Guarded(h).Put(ctx, fmt.Sprint(k, "/", unit), []byte("x"), nil)

@@ -18,8 +18,8 @@ import (
 // report prints the results of the runs that are complete.
 func report(out io.Writer, o options, runs []*run) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "\t\t\tfirst %v\t\t\tnext %v\t\t\t\t\n", o.grace, o.length)
-	fmt.Fprintln(&b, "condition\tsystem\tunits\tlost\tmoved\tgap\tlost\tmoved\tgap\twrites\tfailover")
+	fmt.Fprintf(&b, "\t\t\tfirst %v\t\t\tnext %v\t\t\t\t\t\n", o.grace, o.length)
+	fmt.Fprintln(&b, "condition\tsystem\tunits\tlost\tmoved\tgap\tlost\tmoved\tgap\twrites\tfailover\tstatus")
 	for _, r := range runs {
 		for _, k := range r.condition.kinds(r.system) {
 			if r.complete {
@@ -52,6 +52,17 @@ func (r *run) row(k kind) string {
 	if took, ok := r.failover[k]; ok {
 		failover = fmt.Sprintf("%.2fs", took.Seconds())
 	}
-	return fmt.Sprintf("%s\t%s\t%d %s\t%v\t%v\t%.1fs\t%v\t%v\t%.1fs\t%s\t%s", r.condition.Text, r.system, units, k,
-		first.lost, first.moved, first.gap.Seconds(), next.lost, next.moved, next.gap.Seconds(), writes, failover)
+	return fmt.Sprintf("%s\t%s\t%d %s\t%v\t%v\t%.1fs\t%v\t%v\t%.1fs\t%s\t%s\t%s", r.condition.Text, r.system, units, k,
+		first.lost, first.moved, first.gap.Seconds(), next.lost, next.moved, next.gap.Seconds(), writes, failover, r.status(k))
+}
+
+func (r *run) status(k kind) string {
+	if r.system != oarlock {
+		return "-"
+	}
+	shown := r.shown.Time
+	if k == partition {
+		shown += r.shown.SessionTTL
+	}
+	return fmt.Sprintf("%.2fs %s", shown.Seconds(), r.shown.Cause)
 }

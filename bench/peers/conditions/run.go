@@ -17,6 +17,7 @@ import (
 	"github.com/oarlock/oarlock/bench/internal/harness"
 	"github.com/oarlock/oarlock/bench/internal/proc"
 	"github.com/oarlock/oarlock/bench/internal/strain"
+	"github.com/oarlock/oarlock/node"
 )
 
 const (
@@ -45,6 +46,7 @@ type result struct {
 	holds    []hold
 	rate     float64 // steps of work a second, after the grace period
 	failover map[kind]time.Duration
+	shown    node.Failover // the last status of the victim, or else of process 0
 }
 
 func (r *run) measure(ctx context.Context) error {
@@ -152,7 +154,7 @@ func (r *run) observe(ctx context.Context) error {
 	for i, a := range after {
 		r.rate += float64(a.Steps-before[i].Steps) / a.At.Sub(before[i].At).Seconds()
 	}
-	r.holds, r.complete = holdsOf(after), true
+	r.holds, r.shown, r.complete = holdsOf(after), after[0].Failover, true
 	for _, p := range r.servers {
 		select {
 		case <-p.Done():
@@ -174,6 +176,7 @@ func (r *run) killBusiest(ctx context.Context) error {
 			victim, orphans = i, held
 		}
 	}
+	r.shown = replies[victim].Failover
 	killed := time.Now()
 	r.fleet.Kill(victim)
 	return r.await(ctx, "the failover", func(holds []hold) (done bool) {

@@ -40,9 +40,10 @@ type settings struct {
 
 // A reply has what a process has done so far.
 type reply struct {
-	At    time.Time
-	Holds []hold
-	Steps int64 // of work
+	At       time.Time
+	Holds    []hold
+	Steps    int64 // of work
+	Failover node.Failover
 }
 
 // A service is one of the measured processes. Its goroutines stop with the process.
@@ -52,6 +53,7 @@ type service struct {
 	strained context.Context // ends with the condition
 	end      context.CancelFunc
 	steps    atomic.Int64
+	node     atomic.Pointer[node.Node] // nil unless oarlock has opened
 
 	mu    sync.Mutex // guards holds and what they point to
 	holds []*hold
@@ -77,6 +79,9 @@ func (s *service) handle(q request) (reply, error) {
 		s.end()
 	}
 	r := reply{At: time.Now(), Steps: s.steps.Load()}
+	if n := s.node.Load(); n != nil {
+		r.Failover = n.Status().Failover
+	}
 	s.update(func() {
 		for i, h := range s.holds {
 			if r.Holds = append(r.Holds, *h); !q.Progress {
