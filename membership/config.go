@@ -80,7 +80,8 @@ type Config struct {
 	Retention func(Member) time.Duration
 	// Observer keeps this node out of gossip. It copies the member list from another node every few
 	// seconds, and no node learns of it. It needs no reachable address, and Leave returns at once.
-	// Sought is closed after the first answer, or when every seed has failed.
+	// Sought is closed when every seed has failed, or after the first answer and a short wait for the
+	// seeds that the answer does not list.
 	Observer bool
 }
 

@@ -16,6 +16,8 @@ const (
 	emptyExchange = "\x06\x81\xa5Nodes\x00" // msgPushPull, {"Nodes": 0}
 	// pullHeadStart is how long an observer waits for one address before it also tries the next.
 	pullHeadStart = 100 * time.Millisecond
+	// minSeedGrace is the least time that an observer waits for a seed that may lead to another cluster.
+	minSeedGrace = 400 * time.Millisecond
 	// firstPullPause doubles up to syncInterval. The first node that answers may have just started,
 	// and know few members.
 	firstPullPause = 250 * time.Millisecond
@@ -28,15 +30,16 @@ func (m *Membership) observeLoop(ctx context.Context) {
 	answered := map[string]int{} // the last round in which each address answered
 	for round, pause := 1, firstPullPause; ; round, pause = round+1, min(2*pause, syncInterval) {
 		entries, complete := m.currentSeeds()
-		addrs := append(m.resolve(ctx, entries, new(atomic.Bool)), m.servers()...)
-		addrs = slices.Compact(slices.Sorted(slices.Values(addrs)))
+		seeds := m.resolve(ctx, entries, new(atomic.Bool))
+		addrs := slices.Compact(slices.Sorted(slices.Values(append(m.servers(), seeds...))))
 		rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
 		slices.SortStableFunc(addrs, func(a, b string) int { return cmp.Compare(answered[a], answered[b]) })
 		if len(answered) > maxMembers {
 			clear(answered)
 		}
-		if addr, ok := m.pullAny(ctx, addrs[:min(len(addrs), maxTargets)]); ok {
-			answered[addr] = round
+		if first := m.pullAny(ctx, addrs[:min(len(addrs), maxTargets)]); first != nil {
+			answered[first.addr] = round
+			m.table.adopt(m.pullUnlisted(ctx, first, seeds))
 		} else {
 			pause = min(pause, aloneInterval)
 		}
@@ -64,11 +67,31 @@ func (m *Membership) servers() (addrs []string) {
 	return addrs
 }
 
-// pullAny copies the member list from the first address that answers, and returns that address.
-func (m *Membership) pullAny(ctx context.Context, addrs []string) (from string, ok bool) {
+// A pulled list is one node's opinion of the members.
+type pulled struct {
+	streamMessage
+	addr string
+	took time.Duration
+}
+
+// pull returns nil if the address does not answer.
+func (m *Membership) pull(ctx context.Context, addr string) *pulled {
+	began := time.Now()
+	list, err := m.gossip.transport.pull(ctx, addr)
+	if ctx.Err() == nil {
+		m.seeds.recordJoin(addr, err)
+	}
+	if err != nil {
+		return nil
+	}
+	return &pulled{list, addr, time.Since(began)}
+}
+
+// pullAny returns the list of the first address that answers, or nil.
+func (m *Membership) pullAny(ctx context.Context, addrs []string) *pulled {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	var first sync.Once
+	var first atomic.Pointer[pulled]
 	var wg sync.WaitGroup
 	for _, addr := range addrs {
 		if ctx.Err() != nil {
@@ -77,16 +100,8 @@ func (m *Membership) pullAny(ctx context.Context, addrs []string) (from string, 
 		done := make(chan struct{})
 		wg.Go(func() { // Stops with the answer, after streamTimeout, or when another address answers.
 			defer close(done)
-			list, err := m.gossip.transport.pull(ctx, addr)
-			if ctx.Err() == nil {
-				m.seeds.recordJoin(addr, err)
-			}
-			if err == nil {
-				first.Do(func() {
-					m.table.adopt(list)
-					from, ok = addr, true
-					cancel()
-				})
+			if list := m.pull(ctx, addr); list != nil && first.CompareAndSwap(nil, list) {
+				cancel()
 			}
 		})
 		select {
@@ -95,7 +110,34 @@ func (m *Membership) pullAny(ctx context.Context, addrs []string) (from string, 
 		}
 	}
 	wg.Wait()
-	return from, ok
+	return first.Load()
+}
+
+// pullUnlisted adds to the first list those of the seeds that it does not show as running. Such a seed
+// may lead to another cluster. More often it is dead, so it gets only a few times as long as the first.
+func (m *Membership) pullUnlisted(ctx context.Context, first *pulled, seeds []string) streamMessage {
+	listed := map[string]bool{first.addr: true}
+	for i, meta := range first.records {
+		if rec, err := decodeRecord(meta); err == nil && !first.down[i] {
+			listed[rec.Addr] = true
+		}
+	}
+	seeds = slices.DeleteFunc(seeds, func(addr string) bool { return listed[addr] })
+	ctx, cancel := context.WithTimeout(ctx, max(minSeedGrace, 3*first.took))
+	defer cancel()
+	lists := make([]*pulled, min(len(seeds), maxTargets))
+	var wg sync.WaitGroup
+	for i := range lists {
+		wg.Go(func() { lists[i] = m.pull(ctx, seeds[i]) }) // Stops with the answer, or with ctx.
+	}
+	wg.Wait()
+	all := first.streamMessage
+	for _, list := range lists {
+		if list != nil {
+			all.records, all.down = append(all.records, list.records...), append(all.down, list.down...)
+		}
+	}
+	return all
 }
 
 // adopt makes another node's opinion of the members this table's own. A member that the list omits
@@ -110,7 +152,7 @@ func (t *table) adopt(list streamMessage) {
 		if _, known := t.addr(rec.ID); !known || !list.down[i] {
 			t.onAlive(rec.ID, meta)
 		}
-		up[rec.ID] = !list.down[i]
+		up[rec.ID] = up[rec.ID] || !list.down[i]
 	}
 	self := t.selfRecord().ID
 	for _, m := range t.members() {

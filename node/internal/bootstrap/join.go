@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -22,12 +24,14 @@ func (b *Bootstrapper) joinExisting(ctx context.Context) (plan *wire.Plan, clust
 		return nil, true
 	}
 	var members, gone []membership.Member
-	clusters := map[string]bool{}
+	clusters := map[string]string{} // a description of each, by UUID
 	for _, m := range b.clusterMembers() {
 		clusterKnown = true
 		if m.State == membership.Alive {
 			members = append(members, m)
-			clusters[m.Cluster] = true
+			if clusters[m.Cluster] == "" || slices.Contains(b.seedAddrs(), m.Addr) {
+				clusters[m.Cluster] = m.Cluster + " at " + m.Addr
+			}
 		} else {
 			gone = append(gone, m)
 		}
@@ -36,7 +40,11 @@ func (b *Bootstrapper) joinExisting(ctx context.Context) (plan *wire.Plan, clust
 		if fromSeeds := b.planFromSeeds(ctx); fromSeeds != nil {
 			return b.adopt(fromSeeds), true
 		}
-		b.warnBlocked("found two clusters and joined neither: set Join to addresses of running nodes of one cluster only", "count", len(clusters))
+		names := strings.Join(slices.Sorted(maps.Values(clusters)), " and ")
+		if b.rt.Env.Guest != "" { // A guest that kept trying would join whichever cluster stays reachable.
+			b.rt.Fail(fmt.Errorf("the addresses in Config.Join lead to %d clusters, %s: name the nodes of only one", len(clusters), names))
+		}
+		b.warnBlocked("found two clusters and joined neither: set Join to addresses of running nodes of one cluster only", "count", len(clusters), "clusters", names)
 		return nil, true
 	}
 	// A node with replicas is asked first, because this node will need a connection there anyway.
