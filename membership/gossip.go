@@ -31,13 +31,14 @@ const (
 type gossip struct {
 	list      *memberlist.Memberlist // nil for an observer
 	transport *gossipTransport
-	backlog   *backlog
+	backlog   *backlog      // nil if memberlist runs on its own timers
 	pinging   sync.RWMutex  // held for reading by pings, which read a setting that probeLoop changes
 	ownNews   chan struct{} // signals a change of this node, which restores the full pace
 }
 
-// openGossip starts memberlist. It does not wait for other nodes.
-func openGossip(c Config, t *table, out *logWriter) (*gossip, error) {
+// openGossip starts memberlist. It does not wait for other nodes. If paced is false, memberlist runs
+// on its own timers, and none of its unexported parts is used.
+func openGossip(c Config, t *table, out *logWriter, paced bool) (*gossip, error) {
 	keys, err := newKeyring(c)
 	if err != nil {
 		return nil, fmt.Errorf("membership: derive keys: %w", err)
@@ -56,16 +57,21 @@ func openGossip(c Config, t *table, out *logWriter) (*gossip, error) {
 	conf.RetransmitMult = 6
 	conf.UDPBufferSize = maxPacket - recipientLen - keyringOverhead - secure.PacketOverhead
 	conf.PushPullInterval = syncInterval
-	conf.GossipInterval = time.Hour // See spread. Without any ticker, memberlist never stops its exchanges.
+	conf.GossipInterval = gossipInterval
 	conf.TCPTimeout = streamTimeout
 	conf.EnableCompression = false
 	conf.Delegate, conf.Events, conf.Alive, conf.Ping = d, eventDelegate{t, &gt.live}, d, pingDelegate{t, c.OnPing}
 	conf.Logger = log.New(out, "", 0)
-	if err := g.create(conf); err != nil {
+	if paced {
+		err = g.createPaced(conf)
+	} else {
+		conf.Transport = gt
+		g.list, err = memberlist.Create(conf)
+	}
+	if err != nil {
 		gt.stop()
 		return nil, fmt.Errorf("membership: start gossip: %w", err)
 	}
-	go g.probeLoop(conf) // Stops after shutdown, once its last probe has timed out.
 	return g, nil
 }
 

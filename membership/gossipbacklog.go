@@ -1,9 +1,12 @@
 package membership
 
 import (
+	"bytes"
 	"context"
+	"math"
 	"math/rand/v2"
 	"reflect"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -25,11 +28,13 @@ type backlog struct {
 	queue      *memberlist.TransmitLimitedQueue // nil if this version of memberlist keeps it elsewhere
 	overflowed atomic.Bool                      // an exchange is pending
 	resync     chan struct{}
+	self       string   // the ID of this node
+	own        [][]byte // the messages about this node that the last trim found
 }
 
 // newBacklog finds the queue, which memberlist does not export.
 func newBacklog(list *memberlist.Memberlist) *backlog {
-	b := &backlog{resync: make(chan struct{}, 1)}
+	b := &backlog{resync: make(chan struct{}, 1), self: list.LocalNode().Name}
 	if field := reflect.ValueOf(list).Elem().FieldByName("broadcasts"); field.IsValid() && field.Type() == reflect.TypeOf(b.queue) {
 		b.queue = (*memberlist.TransmitLimitedQueue)(field.UnsafePointer())
 	}
@@ -58,17 +63,51 @@ func (b *backlog) limitRepeats() {
 }
 
 // trim drops messages from the time of an overflow until the exchange.
-func (b *backlog) trim() {
+//
+// memberlist sends and keeps the largest of the least sent messages, so this node's own refutation or
+// leave may not have had a turn. trim puts each such message at the front of the queue once. It then
+// returns true, and the caller must send a round before larger messages arrive.
+func (b *backlog) trim() (urgent bool) {
 	if b.queue == nil {
-		return
+		return false
 	}
 	if b.queue.NumQueued() > maxBacklog && !b.overflowed.Swap(true) {
 		signal(b.resync)
 	}
-	if b.overflowed.Load() {
-		b.queue.Prune(keptBacklog)
+	if !b.overflowed.Load() || b.queue.NumQueued() <= keptBacklog {
+		return false
 	}
+	// Reading counts as sending, so Prune prefers any message that arrives after this line.
+	own := slices.DeleteFunc(b.queue.GetBroadcasts(0, math.MaxInt), func(msg []byte) bool { return subjectOf(msg) != b.self })
+	b.queue.Prune(keptBacklog)
+	for _, msg := range own {
+		if !slices.ContainsFunc(b.own, func(old []byte) bool { return bytes.Equal(old, msg) }) {
+			b.queue.QueueBroadcast(requeued(msg))
+			urgent = true
+		}
+	}
+	b.own = own
+	return urgent
 }
+
+// subjectOf returns the ID of the member that a queued message is about.
+func subjectOf(msg []byte) (id string) {
+	s := scanner{buf: msg}
+	s.uint(1) // the type
+	s.fields(func(name string, v scalar) {
+		if name == "Node" {
+			id = string(v.bytes)
+		}
+	})
+	return id
+}
+
+// A requeued message replaces no other. Receivers ignore it if it is outdated.
+type requeued []byte
+
+func (r requeued) Message() []byte                     { return r }
+func (requeued) Invalidates(memberlist.Broadcast) bool { return false }
+func (requeued) Finished()                             {}
 
 // resyncLoop makes a full exchange after each overflow, until ctx ends.
 func (m *Membership) resyncLoop(ctx context.Context) {

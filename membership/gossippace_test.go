@@ -77,24 +77,50 @@ func TestSlowdown_LargeCluster(t *testing.T) {
 func TestBacklog_Trim(t *testing.T) {
 	withCluster(t, func(t *testing.T, w *testCluster) {
 		b := newBacklog(w.start(record(1, addrOf(1)), nil).gossip.list)
+		b.queue.Reset()
 		for b.queue.NumQueued() < maxBacklog {
-			b.queue.QueueBroadcast(&filler{})
+			b.queue.QueueBroadcast(requeued{msgNack})
 		}
 		if b.trim(); b.queue.NumQueued() != maxBacklog || len(b.resync) != 0 {
 			t.Errorf("a full queue kept %d messages", b.queue.NumQueued())
 		}
-		b.queue.QueueBroadcast(&filler{})
+		b.queue.QueueBroadcast(requeued{msgNack})
 		if b.trim(); b.queue.NumQueued() != keptBacklog || len(b.resync) != 1 {
 			t.Errorf("an overflow left %d messages and %d exchanges", b.queue.NumQueued(), len(b.resync))
 		}
 	})
 }
 
-type filler struct{}
-
-func (*filler) Invalidates(memberlist.Broadcast) bool { return false }
-func (*filler) Message() []byte                       { return []byte{msgNack} }
-func (*filler) Finished()                             {}
+// A node's own messages are sent first after an overflow of larger messages, but only once.
+func TestBacklog_KeepsOwnMessages(t *testing.T) {
+	for name, act := range map[string]func(*gossip){
+		"Update": (*gossip).announce,
+		"Leave":  (*gossip).leave,
+		"Refutation": func(g *gossip) {
+			suspicion := "\x03\x82\xabIncarnation\x09\xa4Node\xda\x00\x24" + testID(1)
+			g.transport.packets <- &memberlist.Packet{Buf: []byte(suspicion), From: gossipAddr(addrOf(2))}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withCluster(t, func(t *testing.T, w *testCluster) {
+				g := w.start(record(1, addrOf(1)), nil).gossip
+				b := newBacklog(g.list)
+				b.queue.Reset()
+				act(g)
+				synctest.Wait()
+				for _, want := range []bool{true, false} {
+					for range 2 * maxBacklog {
+						b.queue.QueueBroadcast(make(requeued, 600))
+					}
+					urgent := b.trim()
+					if first := subjectOf(b.queue.GetBroadcasts(0, maxPacket)[0]) == testID(1); first != want || urgent != want {
+						t.Errorf("got first %v and urgent %v, want %v", first, urgent, want)
+					}
+				}
+			})
+		})
+	}
+}
 
 // The rounds resume for a change, however long they have paused. Probes are too rare here to carry it.
 func TestGossip_RoundsResume(t *testing.T) {

@@ -13,9 +13,10 @@ import (
 //go:linkname sendProbe github.com/hashicorp/memberlist.(*Memberlist).probe
 func sendProbe(m *memberlist.Memberlist)
 
-// create starts memberlist without its timer for probes, whose pace is fixed. memberlist
-// derives timeouts from the same setting, so it gets no messages until the setting is restored.
-func (g *gossip) create(conf *memberlist.Config) (err error) {
+// createPaced starts memberlist without its timers, whose pace is fixed. memberlist derives timeouts
+// from the probe interval, so it gets no messages until that setting is restored.
+func (g *gossip) createPaced(conf *memberlist.Config) (err error) {
+	conf.GossipInterval = time.Hour // See spread. Without any ticker, memberlist never stops its exchanges.
 	held, interval := heldTransport{g.transport, make(chan struct{})}, conf.ProbeInterval
 	conf.Transport, conf.ProbeInterval = held, 0
 	defer close(held.released)
@@ -24,6 +25,7 @@ func (g *gossip) create(conf *memberlist.Config) (err error) {
 	}
 	conf.ProbeInterval, g.backlog = interval, newBacklog(g.list)
 	g.backlog.limitRepeats()
+	go g.probeLoop(conf) // Stops after shutdown, once its last probe has timed out.
 	return nil
 }
 
@@ -34,7 +36,6 @@ func (g *gossip) probeLoop(conf *memberlist.Config) {
 	due := time.Now()
 	due = due.Add(due.Truncate(gossipInterval).Sub(due))
 	for g.transport.ctx.Err() == nil { // After a failed probe, the next one is already due.
-		g.transport.live.add(0) // An old peak expires.
 		slowdown := g.transport.slowdown()
 		due = due.Add(max(time.Duration(slowdown)*conf.ProbeInterval, time.Since(due).Truncate(conf.ProbeInterval)))
 		select {

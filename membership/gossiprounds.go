@@ -21,8 +21,7 @@ const (
 	// a message a moment after its packet has arrived, so one round could be too early.
 	quietRounds = 2
 	// fastRounds is enough to pass on a few changes. When many members change at once, every member
-	// has news for a long time, and further rounds are slowed down. The newest messages are still sent
-	// first.
+	// has news for a long time, and further rounds are slowed down.
 	fastRounds = 10
 )
 
@@ -51,8 +50,8 @@ func (g *gossip) spread(t *table, done <-chan struct{}) {
 		default:
 		}
 		sendRound(g.list)
-		if g.transport.slowdown() > 1 {
-			g.backlog.trim()
+		if g.transport.slowdown() > 1 && g.backlog.trim() {
+			sendRound(g.list)
 		}
 		select {
 		case <-g.transport.news:

@@ -42,10 +42,11 @@ func nightly(n, many int) int {
 
 // A testCluster is a set of nodes in a bubble.
 type testCluster struct {
-	t   *testing.T
-	net *memnet.Network
-	log hclog.Logger
-	all []*testNode
+	t    *testing.T
+	net  *memnet.Network
+	log  hclog.Logger
+	all  []*testNode
+	open func(Config) (*Membership, error)
 }
 
 // A testNode is one running node.
@@ -59,7 +60,7 @@ type testNode struct {
 func withCluster(t *testing.T, f func(t *testing.T, w *testCluster)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		w := &testCluster{t: t, net: memnet.New(memnet.Options{Delay: time.Millisecond}), log: hclog.NewNullLogger()}
+		w := &testCluster{t: t, net: memnet.New(memnet.Options{Delay: time.Millisecond}), log: hclog.NewNullLogger(), open: Open}
 		defer time.Sleep(lingering)
 		defer w.stop()
 		f(t, w)
@@ -84,7 +85,7 @@ func (w *testCluster) start(r Record, join []string, edit ...func(*Config)) *tes
 	for _, e := range edit {
 		e(&c)
 	}
-	m, err := Open(c)
+	m, err := w.open(c)
 	if err != nil {
 		_ = end.Close()
 		w.t.Fatal(err)

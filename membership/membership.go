@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"runtime/debug"
 	"sync"
 	"time"
 
@@ -49,6 +50,11 @@ type Membership struct {
 // It returns ErrInvalid with all problems in c, or ErrTooLarge if the record exceeds MaxRecord. The
 // caller must call Close before closing the transport.
 func Open(c Config) (*Membership, error) {
+	build, ok := debug.ReadBuildInfo()
+	return open(c, !ok || !hasUntestedMemberlist(build.Deps))
+}
+
+func open(c Config, paced bool) (*Membership, error) {
 	c = c.withDefaults()
 	if err := c.validate(); err != nil {
 		return nil, err
@@ -62,7 +68,7 @@ func Open(c Config) (*Membership, error) {
 	t.name = clusterName(c.ClusterName)
 	out := newLogWriter(c.Logger, t.onProbeFailed)
 	out.onStreamAck = streamAcks(t, c.Slack)
-	g, err := openGossip(c, t, out)
+	g, err := openGossip(c, t, out, paced)
 	if err != nil {
 		return nil, err
 	}
@@ -76,14 +82,15 @@ func Open(c Config) (*Membership, error) {
 		m.wg.Go(func() { m.observeLoop(ctx) })
 		return m, nil
 	}
-	// Both stop when done is closed; Close waits for them.
-	m.wg.Go(func() { g.spread(t, m.done) })
+	// All stop when done is closed, which also cancels ctx; Close waits for them.
 	m.wg.Go(func() {
 		defer cancel()
 		m.maintenanceLoop()
 	})
-	// Both stop when maintenanceLoop returns and cancels ctx; Close waits for them.
-	m.wg.Go(func() { m.resyncLoop(ctx) })
+	if paced {
+		m.wg.Go(func() { g.spread(t, m.done) })
+		m.wg.Go(func() { m.resyncLoop(ctx) })
+	}
 	m.wg.Go(func() { m.rejoinLoop(ctx) })
 	return m, nil
 }
@@ -171,7 +178,7 @@ func (m *Membership) Leave(ctx context.Context) error {
 	rec := m.table.selfRecord()
 	rec.leaving = true
 	err := m.publishLocked(rec)
-	if m.Slowdown() > 1 { // An overflow may drop the record from the queue.
+	if m.Slowdown() > 1 { // An overflow may drop the record from the queues of other members.
 		m.wg.Go(func() { _ = m.resync() }) // Stops at Close, which waits for it.
 	}
 	<-m.updateSem

@@ -36,6 +36,7 @@ func (m *Membership) rejoinLoop(ctx context.Context) {
 	seedsTried := false
 	for ctx.Err() == nil {
 		m.table.prune(time.Now())
+		m.gossip.transport.live.add(0) // An old peak expires.
 		var incomplete atomic.Bool
 		entries, complete := m.currentSeeds()
 		if complete && began.IsZero() {
