@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"maps"
+	"net"
 	"net/http/httptrace"
 	"sync"
 	"sync/atomic"
@@ -17,6 +18,7 @@ const (
 	minUnaccepted = 16
 	maxUnaccepted = 256
 	maxConnecting = 2
+	maxDials      = 16
 )
 
 // dialRest is the longest time between two attempts to connect to a peer that is unreachable.
@@ -25,6 +27,7 @@ const dialRest = 200 * time.Millisecond
 // A link bounds what one handler's attempts cost a peer. It is safe for concurrent use.
 type link struct {
 	unaccepted retry.Limit
+	dials      dialLimit
 	refusals   refusals
 
 	mu      sync.Mutex // guards the fields below
@@ -43,6 +46,8 @@ func (f *Handler) linkTo(node string) *link {
 			return !known
 		})
 		l = &link{unaccepted: retry.Limit{Min: minUnaccepted, Max: maxUnaccepted, MaxConnecting: maxConnecting, MaxWaiting: maxWaitingEach}}
+		l.dials.users = map[net.Conn]*dial{}
+		l.dials.turn.Init()
 		f.links[node] = l
 	}
 	return l
@@ -51,18 +56,35 @@ func (f *Handler) linkTo(node string) *link {
 // A slot is one attempt's share of a link's limits.
 type slot struct {
 	link               *link
+	dial               *dial
 	connected, release func()
 	dialing            atomic.Bool // the transport is looking for a connection
 	handshaking        atomic.Bool
 }
 
-// acquire waits until an attempt may start. The caller must release the slot.
-func (l *link) acquire(ctx context.Context) (*slot, error) {
+// acquire waits until an attempt may start. The caller must close the slot.
+func (l *link) acquire(ctx context.Context, dialTimeout time.Duration) (*slot, error) {
 	connected, release, err := l.unaccepted.Acquire(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return &slot{link: l, connected: connected, release: release}, nil
+	d, err := l.dials.begin(ctx, dialTimeout)
+	if err != nil {
+		release()
+		return nil, err
+	}
+	return &slot{link: l, dial: d, connected: connected, release: release}, nil
+}
+
+// accepted lets the next attempt start.
+func (s *slot) accepted() {
+	s.dial.accepted()
+	s.release()
+}
+
+func (s *slot) close() {
+	s.dial.finish()
+	s.release()
 }
 
 // resting returns the error of the last dial, unless the peer is reachable or the caller is chosen
@@ -86,17 +108,33 @@ func (l *link) dialed(err error) {
 }
 
 // trace returns a context with which the transport reports its progress to the slot.
-func (s *slot) trace(ctx context.Context) context.Context {
+func (s *slot) trace(ctx context.Context, https bool) context.Context {
 	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		GetConn: func(string) { s.dialing.Store(true) },
-		GotConn: func(httptrace.GotConnInfo) {
+		GotConn: func(c httptrace.GotConnInfo) {
+			s.dial.gotConn(c)
 			s.dialing.Store(false)
 			s.link.dialed(nil)
 			s.connected()
 		},
+		PutIdleConn:  s.dial.putIdle,
+		ConnectStart: func(_, _ string) { s.dial.start() },
+		ConnectDone: func(_, _ string, err error) {
+			if err != nil || !https {
+				s.dial.end()
+			}
+		},
+		WroteHeaderField: func(name string, _ []string) {
+			if name == ":authority" { // HTTP/2 shares a busy connection without dialing.
+				s.dial.end()
+			}
+		},
 		// The transport finishes a handshake even if the attempt ends or gets another connection.
 		TLSHandshakeStart: func() { s.handshake(true) },
-		TLSHandshakeDone:  func(tls.ConnectionState, error) { s.handshake(false) },
+		TLSHandshakeDone: func(tls.ConnectionState, error) {
+			s.dial.end()
+			s.handshake(false)
+		},
 	})
 }
 

@@ -100,7 +100,7 @@ func (f *Handler) forward(ctx context.Context, w http.ResponseWriter, r *http.Re
 	if err := a.reserve(ctx, m, s.timeout); err != nil {
 		return forwardResult{err: err, timedOut: errors.Is(err, context.DeadlineExceeded)}
 	}
-	defer a.slot.release()
+	defer a.slot.close()
 	if waited := time.Since(began); waited > base.FirstPause {
 		if now := s.route.Likely(); likely == node && now != node {
 			return forwardResult{hint: now}
@@ -124,13 +124,16 @@ func (f *Handler) forward(ctx context.Context, w http.ResponseWriter, r *http.Re
 		if a.recheck {
 			a.link.refusals.stopProbing()
 		}
-		a.slot.release()
+		a.slot.accepted()
 		s.place.Accepted()
 	})
 	// The timeout starts anew. Otherwise a long queue would leave each attempt too little time.
 	limited, end := context.WithTimeout(ctx, s.timeout)
 	defer end()
 	a.send(limited)
+	if a.slot.dialing.Load() && limited.Err() != nil {
+		a.slot.dial.abandon()
+	}
 	if a.slot.dialing.Load() && !a.result.answered && ctx.Err() == nil {
 		a.link.dialed(a.result.err)
 	}
@@ -138,19 +141,19 @@ func (f *Handler) forward(ctx context.Context, w http.ResponseWriter, r *http.Re
 	return a.result
 }
 
-// reserve gets the node's address and key, and a slot that the caller must release.
+// reserve gets the node's address and key, and a slot that the caller must close.
 func (a *attempt) reserve(ctx context.Context, m membership.Member, timeout time.Duration) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if a.to, err = httpAddress(m.Tags[a.cfg.Tag], m.Addr); err != nil {
 		return err
 	}
-	if a.slot, err = a.link.acquire(ctx); err != nil {
+	if a.slot, err = a.link.acquire(ctx, a.rt.AttemptTimeout()); err != nil {
 		return fmt.Errorf("%s has not accepted earlier requests: %w", a.to, err)
 	}
 	// The key comes last, because the node may restart while the attempt waits.
 	if a.key, err = a.keys.get(ctx, m); err != nil {
-		a.slot.release()
+		a.slot.close()
 	}
 	return err
 }
@@ -158,7 +161,7 @@ func (a *attempt) reserve(ctx context.Context, m membership.Member, timeout time
 // send sends the request. The node must ask for the body before ctx ends. After that it may take as
 // long as it needs.
 func (a *attempt) send(ctx context.Context) {
-	sending, cancel := context.WithCancel(a.slot.trace(a.in.Context()))
+	sending, cancel := context.WithCancel(a.slot.trace(a.in.Context(), a.to.Scheme == "https"))
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { // This runs once, unless the response arrives first.
 		if a.body.withhold() || a.awaitNodeGone(sending, a.node) {

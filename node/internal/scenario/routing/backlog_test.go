@@ -214,3 +214,26 @@ func TestShard_Backlog(t *testing.T) {
 		wg.Wait()
 	})
 }
+
+// A backlog opens at most 16 connections at once, although each request soon gets a connection that
+// another request has used, and leaves its own dial running. That connection stays in use meanwhile.
+func TestNode_ForwardTo_SlowDials(t *testing.T) {
+	harness.Run(t, 3, &nodetest.Options{Config: tagged}, func(t *testing.T, c *nodetest.Cluster) {
+		b := newBacklog(t, c)
+		defer b.wg.Wait()
+		b.send(1, "k")
+		wantCount(t, 100*time.Millisecond, "dials of the first request", &b.dials, 1, 1)
+		b.dialDelay.Store(int64(500 * time.Millisecond))
+		b.acceptDelay.Store(int64(100 * time.Microsecond))
+		b.send(1000, "k")
+		wantCount(t, 499*time.Millisecond, "concurrent dials", &b.dials, 1, 16)
+		wantCount(t, 0, "requests", &b.ok, 1001, 1001)
+
+		// The dialer has not reported the end of those dials, which must not keep slow requests apart.
+		b.arrived.Store(0)
+		b.dialDelay.Store(0)
+		b.acceptDelay.Store(int64(500 * time.Millisecond))
+		b.send(100, "k")
+		wantCount(t, 300*time.Millisecond, "concurrent requests", &b.arrived, 100, 100)
+	})
+}
