@@ -30,7 +30,8 @@ type Replica struct {
 	roll           atomic.Pointer[roll]        // nil unless this node owns the shard and it is idle
 	suppression    suppression
 	// Everything committed by this time since boot is applied here. Zero means unknown.
-	freshAt atomic.Int64
+	freshAt    atomic.Int64
+	refreshing atomic.Pointer[refresh] // nil unless stale reads have a refresh in flight
 	syncState
 	failures claimFailures
 	// The Raft membership as this node last read it as owner, or nil.

@@ -2,11 +2,8 @@ package shard
 
 import (
 	"context"
-	"math"
 	"sync/atomic"
 	"time"
-
-	"github.com/oarlock/oarlock/fsm"
 )
 
 // OutOfSync reports whether this node may be missing the shard's commits. That is the case if there
@@ -79,33 +76,6 @@ type syncState struct {
 	outOfSync       atomic.Bool // the shard's commits may not be reaching this replica
 	hasCaughtUp     atomic.Bool // the replica has caught up since it was opened or partitioned
 	checking        atomic.Bool // a catch-up check is in progress
-}
-
-// anyAge is the argument of Stale that accepts a replica in any state.
-const anyAge time.Duration = math.MaxInt64
-
-// ReadStale calls read on the local replica and reports whether the result may be used. It may if,
-// at some time no more than max before read returned, the replica had applied everything committed
-// by then.
-func (local *Local) ReadStale(ctx context.Context, max time.Duration, read func(*fsm.Machine) bool) bool {
-	rep := local.Replica()
-	if rep == nil {
-		return false
-	}
-	for range 2 {
-		// Load the time before the read, because another goroutine may refresh it meanwhile.
-		m, at := rep.machine.Load(), time.Duration(rep.freshAt.Load())
-		if m == nil || !read(m) {
-			return false
-		}
-		if max == anyAge || at > 0 && rep.now()-at <= max {
-			return true
-		}
-		if !rep.Refresh(ctx) {
-			return false
-		}
-	}
-	return false
 }
 
 // Refresh waits until the local replica has applied everything that is committed now, and reports
