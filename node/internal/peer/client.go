@@ -176,7 +176,7 @@ func (c *Client) CallAddr(ctx context.Context, addr string, method uint16, q, re
 }
 
 func (c *Client) clientFor(method uint16, q wire.Message) *rpc.Client {
-	if q, ok := q.(*wire.OwnerRequest); ok && IsLongPoll(q) {
+	if q, ok := q.(*wire.OwnerRequest); ok && IsLongPoll(q) || method == wire.MethodChanges {
 		return c.longPollClient
 	} else if method == wire.MethodRenew || method == wire.MethodIdle { // An idle node needs no other connection.
 		return c.renewClient
