@@ -129,7 +129,7 @@ func (n *Node) open(ctx context.Context) error {
 	}
 	if n.diskless() {
 		err = n.openInMemory()
-	} else {
+	} else if err = raft.CheckBuild(); err == nil {
 		err = n.openDisk()
 	}
 	if err != nil {
