@@ -70,6 +70,7 @@ type Limiter struct {
 //
 // All limiters of a cluster that have the same name share their buckets. Their rates may differ, as
 // they do during a rollout. Together they then allow at most the largest burst plus the highest rate.
+// Two limits for one key therefore need two names. A node warns if it opens a name with a second rate.
 func New(n *node.Node, name string, rate Rate, o *Options) (*Limiter, error) {
 	o = cmp.Or(o, &Options{})
 	c := ratelimit.Config{Name: name, Rate: rate.withDefaults(), Strict: o.Strict}

@@ -46,10 +46,11 @@ func (id ID) Under(n Name) ID {
 // A Table holds the buckets that are not full. The zero Table is empty and ready for use.
 type Table struct {
 	buckets   map[ID]Bucket
-	keys      map[Name]int  // the number of buckets of each limiter
-	peak      int           // the most buckets that the map has held
-	firstFull time.Duration // no bucket is full before this time
-	nextSweep time.Duration // Put does not sweep before this time
+	overlays  map[ID][]*overlay // not handed over, so they start empty again on the next owner
+	keys      map[Name]int      // the number of buckets of each limiter
+	peak      int               // the most buckets that the map has held
+	firstFull time.Duration     // no bucket is full before this time
+	nextSweep time.Duration     // Put does not sweep before this time
 }
 
 // Len returns the number of buckets.
@@ -99,6 +100,7 @@ func (t *Table) Sweep(now time.Duration) {
 			continue
 		}
 		delete(t.buckets, id)
+		delete(t.overlays, id)
 		name := Name(id[:])
 		if t.keys[name]--; t.keys[name] == 0 {
 			delete(t.keys, name)
@@ -106,5 +108,6 @@ func (t *Table) Sweep(now time.Duration) {
 	}
 	if t.Len() <= t.peak/4 { // A map never shrinks.
 		t.buckets, t.keys, t.peak = maps.Collect(t.All()), maps.Collect(maps.All(t.keys)), t.Len()
+		t.overlays = maps.Collect(maps.All(t.overlays))
 	}
 }

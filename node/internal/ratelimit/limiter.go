@@ -44,7 +44,12 @@ type Limiter struct {
 
 // Limiter returns a limiter. It does not block.
 func (s *Service) Limiter(c Config) *Limiter {
-	return &Limiter{s: s, config: c, name: gcra.NameOf(c.Name), variant: gcra.NameOf(fmt.Sprint(c)), calls: s.counters.of(c.Name)}
+	name := gcra.NameOf(c.Name)
+	if first, found := s.rates.conflict(name, c.Rate); found {
+		s.rt.Log.Warn("limiters with different rates share a name, so a key that uses both gets the higher rate: give each limit its own name",
+			"name", c.Name, "first", fmt.Sprintf("%+v", first), "second", fmt.Sprintf("%+v", c.Rate))
+	}
+	return &Limiter{s: s, config: c, name: name, variant: gcra.NameOf(fmt.Sprint(c)), calls: s.counters.of(c.Name)}
 }
 
 // Allow implements limit.Limiter.Allow for a valid number of tokens.

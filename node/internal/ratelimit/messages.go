@@ -36,12 +36,11 @@ func (d decision) hasBucket() bool {
 
 // apply decides the request against a table. A key that the table lacks has the bucket absent.
 func (q request) apply(t *gcra.Table, absent gcra.Bucket, now time.Duration) decision {
-	b, found := t.Get(q.id)
-	if !found {
-		b = absent
-	}
-	next, ok := b.Take(q.rate, q.tokens, now, q.ahead)
-	if (found || ok && q.tokens > 0) && !t.Put(q.id, next, now) {
+	var next gcra.Bucket
+	var ok bool
+	if _, found := t.Get(q.id); found {
+		next, ok = t.Take(q.id, q.rate, q.tokens, now, q.ahead, maxAhead)
+	} else if next, ok = absent.Take(q.rate, q.tokens, now, q.ahead); ok && q.tokens > 0 && !t.Put(q.id, next, now) {
 		return decision{status: wire.TakeResult_TOO_MANY_KEYS, at: now}
 	}
 	if !ok {

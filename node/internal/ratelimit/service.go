@@ -25,6 +25,7 @@ type Service struct {
 	fallback localBuckets
 	queues   waitQueues
 	counters counters
+	rates    firstRates
 	sweeping atomic.Bool
 	searches atomic.Int64 // in progress
 
