@@ -250,3 +250,21 @@ func TestClose_WaitsForSlowPeer(t *testing.T) {
 		}
 	})
 }
+
+// A node that restarts without its identity, as a diskless node does, is a new member. Gossip still
+// lists the former member at that address, which must not fail anybody's Sync.
+func TestSync_FormerSelf(t *testing.T) {
+	withFleet(t, 3, func(t *testing.T, f *fleet) {
+		f.open(time.Hour, 0, 1, 2)
+		f.add(0, "a")
+		f.Kill(2)
+		f.Wipe(2)
+		f.Restart(2)
+		f.open(time.Hour, 2)
+		for _, i := range []int{2, 0} {
+			must(t, f.counters[i].Sync(t.Context()))
+			must(t, f.sets[i].Sync(t.Context()))
+		}
+		f.expect(0, "1 [a]", 2)
+	})
+}

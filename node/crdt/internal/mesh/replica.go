@@ -16,14 +16,16 @@ import (
 
 // A Replica is one node's copy of a value. It is safe for concurrent use.
 type Replica struct {
-	node   *node.Node
-	topic  string
-	writer uint64
-	opened time.Time
-	peers  *peers
-	wake   chan struct{} // makes run look for work
-	closed atomic.Bool
-	close  func()
+	node    *node.Node
+	name    string
+	topic   string
+	writer  uint64
+	opened  time.Time
+	peers   *peers
+	wake    chan struct{} // makes run look for work
+	closed  atomic.Bool
+	refused atomic.Uint64 // writes that found the value full
+	close   func()
 
 	mu      sync.Mutex // guards the fields below
 	state   *state.State
@@ -35,7 +37,7 @@ type Replica struct {
 func Open(n *node.Node, name string, c state.Config) (*Replica, error) {
 	c.Writer = 1 + rand.Uint64N(math.MaxUint64)
 	r := &Replica{
-		node: n, topic: fmt.Sprintf("oarlock/crdt/%s/%s", c.Kind, name), writer: c.Writer, opened: time.Now(),
+		node: n, name: name, topic: fmt.Sprintf("oarlock/crdt/%s/%s", c.Kind, name), writer: c.Writer, opened: time.Now(),
 		peers: &peers{self: n.ID()}, wake: make(chan struct{}, 1),
 		state: state.New(c), pulls: map[uint64]chan struct{}{},
 	}
@@ -55,6 +57,7 @@ func Open(n *node.Node, name string, c state.Config) (*Replica, error) {
 		stopAnswering()
 		return nil, err
 	}
+	openReplicas.Store(r, nil)
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { r.run(ctx) }) // Stops when ctx ends.
@@ -98,6 +101,9 @@ func (r *Replica) Write(fn func(s *state.State, now time.Duration) error) (err e
 			err = fn(s, now)
 		}
 	})
+	if errors.Is(err, state.ErrFull) {
+		r.refused.Add(1)
+	}
 	r.signal()
 	return err
 }
@@ -135,6 +141,7 @@ func (r *Replica) markClosed() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.closed.Store(true)
+	openReplicas.Delete(r)
 	r.notifyLocked()
 }
 

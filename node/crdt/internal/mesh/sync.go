@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/oarlock/oarlock/node"
@@ -83,7 +84,7 @@ func (r *Replica) flush(ctx context.Context) {
 }
 
 // withAll calls fn concurrently for the members that seem to be running, and counts the successes.
-// A member that has not opened the value is neither a success nor a failure.
+// A member that has not opened the value, or was replaced, is neither a success nor a failure.
 func (r *Replica) withAll(fn func(*conversation) error) (reached int, err error) {
 	results, started := make(chan error), 0
 	for m := range r.node.Members() {
@@ -95,13 +96,17 @@ func (r *Replica) withAll(fn func(*conversation) error) (reached int, err error)
 	for range started {
 		if result := <-results; result == nil {
 			reached++
-		} else if !isAbsent(result) {
+		} else if !isAbsent(result) && !isReplaced(result) {
 			err = errors.Join(err, result)
 		}
 	}
 	return reached, err
 }
 
+// isReplaced reports whether another node has answered at a member's address. A node without a
+// directory is a new member after each restart, and gossip lists the former member for a while.
+func isReplaced(err error) bool { return strings.HasSuffix(err.Error(), " is at that address now") }
+
 func (r *Replica) seemsReachable(m node.Member) bool {
-	return m.ID != r.node.ID() && (seemsUp(m) || r.peers.answers(m.ID))
+	return m.ID != r.node.ID() && m.Addr != r.node.Addr() && (seemsUp(m) || r.peers.answers(m.ID))
 }

@@ -101,6 +101,12 @@ func (s *State) Len(now time.Duration) int {
 	return s.keys
 }
 
+// Entries returns the number of entries, including tombstones.
+func (s *State) Entries() int { return s.entries }
+
+// Config returns the configuration of the replica.
+func (s *State) Config() Config { return s.config }
+
 // Changes returns a number that grows whenever the value of a key changes.
 func (s *State) Changes() uint64 { return s.changes }
 
