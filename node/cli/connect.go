@@ -19,11 +19,15 @@ import (
 // precedence. There is no flag for the token itself, because other users can read a process's
 // arguments.
 func (r *run) connect() error {
-	addresses := splitAddresses(cmp.Or(r.url, os.Getenv("OARLOCK_URL"), r.opts.URL))
+	addresses := splitAddresses(cmp.Or(r.url, listVariable("url"), r.opts.URL))
 	if len(addresses) == 0 {
 		return errors.New("no cluster is selected: set OARLOCK_URL or --url to the address of a node's admin API")
 	}
-	token, err := r.readToken()
+	tokenFile := r.tokenFile
+	if tokenFile == "" && variable("token") == "" {
+		tokenFile = variable("token-file")
+	}
+	token, err := r.readToken(tokenFile)
 	if err != nil {
 		return fmt.Errorf("read the token: %w", err)
 	}
@@ -53,17 +57,17 @@ func (r *run) connect() error {
 	return nil
 }
 
-func (r *run) readToken() (string, error) {
-	if r.tokenFile == "" {
-		return strings.TrimSpace(os.Getenv("OARLOCK_TOKEN")), nil
+func (r *run) readToken(path string) (string, error) {
+	if path == "" {
+		return variable("token"), nil
 	}
-	b, err := r.readText(r.tokenFile)
+	b, err := r.readText(path)
 	token := strings.TrimSpace(string(b))
 	if !printable.Is(token) {
-		return "", fmt.Errorf("%s has a line break or an invisible character inside the token: it must hold one token and nothing else", inputName(r.tokenFile))
+		return "", fmt.Errorf("%s has a line break or an invisible character inside the token: it must hold one token and nothing else", inputName(path))
 	}
 	if err == nil && token == "" {
-		r.log.line("Warning: %v is empty, so no token is sent.", inputName(r.tokenFile))
+		r.log.line("Warning: %v is empty, so no token is sent.", inputName(path))
 	}
 	return token, err
 }
@@ -76,8 +80,8 @@ func fragmentToken(u *url.URL) string {
 }
 
 func (r *run) httpClient() (_ *http.Client, err error) {
-	ca := cmp.Or(r.caFile, os.Getenv("OARLOCK_CA_FILE"))
-	cert, key := cmp.Or(r.certFile, os.Getenv("OARLOCK_CERT_FILE")), cmp.Or(r.keyFile, os.Getenv("OARLOCK_KEY_FILE"))
+	ca := cmp.Or(r.caFile, variable("ca-file"))
+	cert, key := cmp.Or(r.certFile, variable("cert-file")), cmp.Or(r.keyFile, variable("key-file"))
 	switch {
 	case r.opts.HTTP != nil && ca+cert+key != "":
 		return nil, errors.New("this program has its own TLS settings: give no certificate files")

@@ -54,6 +54,7 @@ its dashboard. Its data is deleted at the end, unless --dir is set.
 }
 
 func (r *run) dev(o devOptions) (err error) {
+	r.outliveTerminal()
 	level := hclog.LevelFromString(o.logLevel)
 	switch {
 	case level == hclog.NoLevel:

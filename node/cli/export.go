@@ -24,7 +24,7 @@ type export struct {
 	Version int            `json:"oarlock_export"`
 	Shards  int            `json:"shards"`
 	Records []admin.Record `json:"records"`
-	Jobs    []admin.Job    `json:"jobs"`
+	Jobs    exportedJobs   `json:"jobs"`
 }
 
 func (a *app) exportCommand() *cobra.Command {

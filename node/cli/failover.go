@@ -12,6 +12,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/admin"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/printable"
 )
 
@@ -28,7 +29,7 @@ func splitAddresses(list string) (addresses []string) {
 	certain := regexp.MustCompile(`^(\w+://|[^/@]+:\d+(/|$))`)
 	onlyHost := regexp.MustCompile(`^(\w+://)?([\w.-]+|\[.*\])(:\d+)?$`)
 	for _, m := range regexp.MustCompile(`([,\s]*)([^,\s]+)`).FindAllStringSubmatch(list, -1) {
-		word, last := m[2], len(addresses)-1
+		word, last := base.Unquote(m[2]), len(addresses)-1
 		if last < 0 || certain.MatchString(word) || !strings.Contains(word, "@") && onlyHost.MatchString(addresses[last]) {
 			addresses = append(addresses, word)
 		} else {

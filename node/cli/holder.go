@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"os/exec"
 	"time"
 
@@ -17,6 +18,8 @@ import (
 // The user may be waiting for Ctrl-C to take effect.
 const abandonTimeout = 2 * time.Second
 
+var errLeftovers = errors.New("the command left processes running in the background, and they were terminated")
+
 // An attemptFunc acquires a hold in a session's view of the shard, and calls h.execute.
 type attemptFunc func(h *holder, shard *node.Shard) error
 
@@ -27,6 +30,7 @@ type holder struct {
 	path       string // of the user's command
 	supervisor *supervise.Supervisor
 	guest      *guest
+	key        string // see holdKey
 
 	session   *node.Session // of the current attempt
 	waitUntil time.Time     // zero without a limit
@@ -44,7 +48,7 @@ func (h *holder) hold(attempt attemptFunc) error {
 		shard = h.guest.ShardAt(h.flags.where.Shard)
 	}
 	err := h.openSession(shard, h.flags.connectTimeout)
-	if h.flags.noWait || h.cmd.Flags().Changed("wait") {
+	if h.key = h.holdKey(shard); h.limitsWait() || h.nested() {
 		h.waitUntil = time.Now().Add(h.flags.wait)
 	}
 	for err == nil {
@@ -56,8 +60,17 @@ func (h *holder) hold(attempt attemptFunc) error {
 		// A pause or an outage cost the place in the queue, which is no reason to give up.
 		err = h.openSession(shard, h.waitLeft())
 	}
+	if isHeld(err) && h.nested() {
+		err = h.explainNested(err)
+	}
 	return h.classify(err)
 }
+
+func (h *holder) limitsWait() bool { return h.flags.noWait || h.cmd.Flags().Changed("wait") }
+
+// isHeld reports whether the name has another holder. Jobs that are held after a restore need an
+// operator instead.
+func isHeld(err error) bool { return errors.Is(err, node.ErrHeld) && !errors.Is(err, node.ErrJobsHeld) }
 
 // open checks all that can be checked without the cluster, and starts the watchdog and the guest.
 func (h *holder) open() error {
@@ -108,10 +121,13 @@ func (h *holder) openSession(shard *node.Shard, limit time.Duration) (err error)
 	}
 	for {
 		h.session, err = shard.Session(ctx, h.flags.ttl)
-		if err != nil && ctx.Err() != nil {
+		switch {
+		case h.guest.Err() != nil:
+			return h.flags.explain(h.guest.Err())
+		case err != nil && ctx.Err() != nil:
 			return h.guest.unreachable(limit, err)
-		} else if !errors.Is(err, node.ErrNoQuorum) || h.guest.Err() != nil {
-			return cmp.Or(h.guest.Err(), err)
+		case !errors.Is(err, node.ErrNoQuorum):
+			return err
 		}
 	}
 }
@@ -144,9 +160,10 @@ func (h *holder) lockDelay() time.Duration {
 // execute runs the user's command. It returns nil only if the command exited with 0 under the hold.
 func (h *holder) execute(hold node.Hold, env ...string) error {
 	h.executed = true
+	mark := fmt.Sprintf("%s%d;", h.key, uint64(hold.Token()))
 	command := supervise.Command{
-		Path: h.path, Args: h.args[1:], KillAfter: h.flags.killAfter,
-		Env: append(env, fmt.Sprintf("OARLOCK_FENCING_TOKEN=%d", uint64(hold.Token()))),
+		Path: h.path, Args: h.args[1:], KillAfter: h.flags.killAfter, Mark: mark, Witness: h.flags.strict,
+		Env: append(env, fmt.Sprintf("OARLOCK_FENCING_TOKEN=%d", uint64(hold.Token())), holdsVariable+"="+os.Getenv(holdsVariable)+mark),
 	}
 	result, err := h.supervisor.Run(hold.Context(h.ctx), command, func() time.Duration { return h.guest.remaining(h.session) })
 	// Recording a job ignores the context, and may take the whole TTL while the cluster is down.
@@ -158,8 +175,8 @@ func (h *holder) execute(hold node.Hold, env ...string) error {
 		}
 	})
 	h.atEnd(func() { stop() })
-	if result.Leftovers {
-		h.warnings = append(h.warnings, "the command left processes running in the background, and they were terminated.")
+	if result.Leftovers && result.Code != 0 {
+		h.warnings = append(h.warnings, errLeftovers.Error()+".")
 	}
 	switch {
 	case errors.Is(err, supervise.ErrStart):
@@ -173,6 +190,25 @@ func (h *holder) execute(hold node.Hold, env ...string) error {
 		return &exitError{int(h.flags.lostCode), fmt.Errorf("the hold on %q was lost, so the command was terminated", h.arg(0))}
 	case result.Code != 0:
 		return &exitError{code: result.Code}
+	}
+	return h.checkFinished(result)
+}
+
+// checkFinished doubts a command that has exited with 0. Without --strict, it only warns.
+func (h *holder) checkFinished(result supervise.Result) error {
+	var doubts []*exitError
+	if result.Signal != 0 {
+		signal := &supervise.SignalError{Signal: result.Signal}
+		doubts = append(doubts, &exitError{signal.Code(), fmt.Errorf("the command %w, so its work may be unfinished", signal)})
+	}
+	if result.Leftovers {
+		doubts = append(doubts, &exitError{exitLeftovers, errLeftovers})
+	}
+	for _, doubt := range doubts {
+		if h.flags.strict {
+			return doubt
+		}
+		h.warnings = append(h.warnings, doubt.Error()+". Without --strict, this counts as a success.")
 	}
 	return nil
 }
@@ -189,7 +225,7 @@ func (h *holder) classify(err error) error {
 		return &exitError{signal.Code(), fmt.Errorf("%w before the command started", signal)}
 	case h.ctx.Err() != nil:
 		return context.Cause(h.ctx)
-	case errors.Is(err, node.ErrHeld) && !errors.Is(err, node.ErrJobsHeld): // That needs an operator.
+	case isHeld(err):
 		return &exitError{int(h.flags.heldCode), err}
 	}
 	return err

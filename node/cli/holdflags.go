@@ -14,17 +14,18 @@ import (
 
 const holdHelp = `COMMAND runs without a shell, with OARLOCK_FENCING_TOKEN set, and gets the standard streams
 and signals. If the hold is lost, or this process is killed or stays stopped, COMMAND's
-process group gets SIGTERM and later SIGKILL before another holder can start.
+processes get SIGTERM and later SIGKILL before another holder can start.
 
-The exit code is that of COMMAND, or: 122 held, 123 lost, 124 --timeout, 125 another
-error, 126 COMMAND cannot be executed, 127 COMMAND was not found.`
+The exit code is that of COMMAND, or: 119 processes left running (--strict), 122 held,
+123 lost, 124 --timeout, 125 another error, 126 COMMAND cannot be executed, 127 COMMAND
+was not found.`
 
 // holdFlags are the flags that lock and once share.
 type holdFlags struct {
 	joinFlags
 	where                                admin.Where
 	wait, ttl, killAfter, connectTimeout time.Duration
-	noWait                               bool
+	noWait, strict                       bool
 	heldCode, lostCode                   uint8
 }
 
@@ -40,6 +41,7 @@ func (a *app) holding(cmd *cobra.Command, check func() error, attempt attemptFun
 	f.BoolVar(&o.noWait, "no-wait", false, "give up at once if there is another holder")
 	f.DurationVar(&o.ttl, "ttl", 10*time.Second, "how long the hold lasts without contact with the cluster")
 	f.DurationVar(&o.killAfter, "kill-after", 5*time.Second, "time between SIGTERM and SIGKILL")
+	f.BoolVar(&o.strict, "strict", false, "fail if COMMAND exits with 0 after a fatal signal, or leaves processes running")
 	f.Uint8Var(&o.heldCode, "held-exit-code", exitHeld, "exit with `CODE` if there is another holder")
 	f.Uint8Var(&o.lostCode, "lost-exit-code", exitLost, "exit with `CODE` if the hold was lost")
 	whereFlags(cmd, &o.where)

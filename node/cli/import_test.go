@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/oarlock/oarlock/node/admin"
 	"github.com/oarlock/oarlock/node/internal/topology"
@@ -46,6 +47,26 @@ func TestImport_Patterns(t *testing.T) {
 		out, code := execute(t, s.URL, args...)
 		if code != tc.code || !strings.Contains(out, tc.want) || tc.want != unchecked && strings.Contains(out, unchecked) {
 			t.Errorf("%s: got exit code %d, want %d and %q in:\n%s", tc.name, code, tc.code, tc.want, out)
+		}
+	}
+}
+
+// Other tools rewrite the dates of an export, and people type them in several ways.
+func TestDates(t *testing.T) {
+	s := answering(t, map[string]any{"complete-job": struct{}{}})
+	s.Start()
+	path := filepath.Join(t.TempDir(), "data.json")
+	for date, hasZone := range map[string]bool{
+		"2030-01-31 02:00:00Z": true, "2030-01-31t02:00:00.0z": true, "2030-01-31 03:00:00+01": true, " 2030-01-31T03:00+01:00 ": true,
+		"2030-01-31 03:00:00 +0100": true, "2030-01-31 02:00:00 UTC": true, "2030-01-31 03:00:00 +0100 CET": true,
+		"2030-01-31 02:00:00": false, "2030-01-31 02:00:00 CST": false, "01/02/2030": false, "": false,
+	} {
+		os.WriteFile(path, fmt.Appendf(nil, `{"oarlock_export":1,"shards":1,"jobs":[{"shard":1,"name":"j","completed":%q}]}`, date), 0o600)
+		if out, code := execute(t, s.URL, "import", path, "--yes", "--pattern", "(.*)"); code != ExitOK || !strings.Contains(out, "Imported 1;") {
+			t.Errorf("import with %q: got %d: %s", date, code, out)
+		}
+		if got, err := parseTime(date); (err == nil) != hasZone || hasZone && !got.Equal(time.Date(2030, 1, 31, 2, 0, 0, 0, time.UTC)) {
+			t.Errorf("parseTime(%q): got %v, %v", date, got, err)
 		}
 	}
 }

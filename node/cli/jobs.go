@@ -48,15 +48,6 @@ func (a *app) jobsListCommand() *cobra.Command {
 	return cmd
 }
 
-// parseTime requires a zone, because a guess could mark the wrong runs.
-func parseTime(s string) (time.Time, error) {
-	t, err := time.Parse(time.RFC3339, s)
-	if err != nil {
-		return t, fmt.Errorf("%q is not a time with a zone, such as 2026-01-31T02:00:00Z", s)
-	}
-	return t, nil
-}
-
 func (r *run) findJob(w admin.Where, name string) (admin.Job, bool, error) {
 	return find(r, r.client.Jobs, w, "job", name, func(j admin.Job) (int, admin.Text) { return j.Shard, j.Name })
 }

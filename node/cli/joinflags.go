@@ -13,7 +13,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/oarlock/oarlock/node"
-	"github.com/oarlock/oarlock/node/internal/base"
 )
 
 // joinFlags are the flags of the commands that use the cluster port: serve, lock and once.
@@ -23,7 +22,7 @@ type joinFlags struct {
 	config         node.Config
 	tls            node.TLSConfig
 	secretFile     string
-	oldSecretFiles []string
+	oldSecretFiles listFlag
 	logLevel       string
 }
 
@@ -33,7 +32,7 @@ func (j *joinFlags) define(logLevel string) {
 	f.StringArrayVar(&j.config.Join, "join", nil, "`HOST:PORT` of a node's cluster port, or several separated by commas")
 	f.StringVar(&j.config.ClusterName, "cluster-name", "", "the cluster's `NAME`, if it has one")
 	f.StringVar(&j.secretFile, "secret-file", "", "read the cluster secret from `FILE` instead of $OARLOCK_SECRET")
-	f.StringSliceVar(&j.oldSecretFiles, "old-secret-file", nil, "also accept the secrets in these `FILES`, during a rotation")
+	f.Var(&j.oldSecretFiles, "old-secret-file", "also accept the secrets in these `FILES`, during a rotation")
 	f.StringVar(&j.tls.CertFile, "tls-cert-file", "", "certificate `FILE` for the cluster port")
 	f.StringVar(&j.tls.KeyFile, "tls-key-file", "", "key `FILE` for the cluster port")
 	f.StringVar(&j.tls.CAFile, "tls-ca-file", "", "verify nodes against the authorities in `FILE`")
@@ -48,14 +47,14 @@ func (j *joinFlags) addTo(flags *pflag.FlagSet) {
 	flags.AddFlagSet(j.set)
 }
 
-func variableOf(flag string) string {
-	return "OARLOCK_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
-}
-
 // readEnvironment sets each flag that was not given from its variable, unless that is empty.
 func (j *joinFlags) readEnvironment() (err error) {
 	j.set.VisitAll(func(f *pflag.Flag) {
-		if value := base.Unquote(os.Getenv(variableOf(f.Name))); value != "" && !f.Changed {
+		value := variable(f.Name)
+		if f.Value.Type() == "list" || f.Name == "join" {
+			value = listVariable(f.Name)
+		}
+		if value != "" && !f.Changed {
 			if bad := f.Value.Set(value); bad != nil {
 				err = errors.Join(err, fmt.Errorf("%s=%q: %w", variableOf(f.Name), value, bad))
 			}
@@ -86,7 +85,7 @@ func (j *joinFlags) load(r *run) (c node.Config, err error) {
 		if c.Secret, err = r.readSecret(j.secretFile); err != nil {
 			return c, fmt.Errorf("--secret-file: %w", err)
 		}
-	} else if secret := base.Unquote(os.Getenv("OARLOCK_SECRET")); secret != "" {
+	} else if secret := variable("secret"); secret != "" {
 		c.Secret = []byte(secret)
 	}
 	for _, path := range j.oldSecretFiles {

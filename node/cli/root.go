@@ -66,7 +66,7 @@ Set OARLOCK_URL to the address of the API and OARLOCK_TOKEN to your token.
 To try the commands, start a local cluster with the dev command.`
 	f := root.PersistentFlags()
 	f.StringVar(&a.url, "url", "", "`URL` of a node's admin API, or several separated by commas (default $OARLOCK_URL)")
-	f.StringVar(&a.tokenFile, "token-file", "", "read the bearer token from `FILE` instead of $OARLOCK_TOKEN")
+	f.StringVar(&a.tokenFile, "token-file", "", "read the bearer token from `FILE` instead of $OARLOCK_TOKEN or $OARLOCK_TOKEN_FILE")
 	f.StringVar(&a.caFile, "ca-file", "", "trust the authorities in `FILE` (default $OARLOCK_CA_FILE)")
 	f.StringVar(&a.certFile, "cert-file", "", "client certificate `FILE` (default $OARLOCK_CERT_FILE)")
 	f.StringVar(&a.keyFile, "key-file", "", "client key `FILE` (default $OARLOCK_KEY_FILE)")
@@ -100,11 +100,14 @@ To try the commands, start a local cluster with the dev command.`
 func ExitCode(err error) int {
 	var verdict *verdictError
 	var exit *exitError
+	var fatal *fatalError
 	switch {
 	case err == nil:
 		return ExitOK
 	case errors.As(err, &exit):
 		return exit.code
+	case errors.As(err, &fatal):
+		return fatal.code
 	case errors.As(err, &verdict) && verdict.verdict == node.VerdictDegraded:
 		return ExitDegraded
 	case errors.As(err, &verdict):

@@ -80,7 +80,7 @@ func defaultListen(bind string) string {
 
 // authorizer returns nil if there is no admin token.
 func (r *run) authorizer() (admin.Authorizer, error) {
-	switch token, err := r.readToken(); {
+	switch token, err := r.readToken(r.tokenFile); {
 	case err != nil:
 		return nil, fmt.Errorf("read the admin token: %w", err)
 	case token == "" && r.tokenFile == "":

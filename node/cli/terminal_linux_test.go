@@ -62,6 +62,18 @@ func (s *site) testTerminal(t *testing.T) {
 	exchange("\x04", "ready")
 	exchange("three\n", "got three")
 	exchange("\x04", "code 0> ")
+	// The first process ignores the signals that stop its child for using the terminal.
+	for _, child := range []string{"sh ask", `sh -c "stty sane; sh ask"`} {
+		exchange("sh -c 'oarlock lock tty -- timeout --foreground 100 "+child+"; exit 9'\n", "ready")
+		exchange("line\n", "got line")
+		exchange("\x04", "code 9> ")
+	}
+	// Ctrl-C reaches only the command, which hides it.
+	exchange(`oarlock once --strict tty -- sh -c 'trap "exit 0" INT; sh ask'`+"\n", "ready")
+	exchange("\x1a", `code \d+> `)
+	exchange("fg\n", "ask")
+	exchange("line\n", "got line")
+	exchange("\x03", "code 130> ")
 	// The exit code 130 is no interrupt.
 	exchange(`sh -c 'oarlock lock tty -- sh -c "sh ask; exit 130"; exit 9'`+"\n", "ready")
 	exchange("\x04", "code 9> ")

@@ -23,6 +23,10 @@ type Command struct {
 	Args      []string      // including the program's name
 	Env       []string      // added to the environment of this process
 	KillAfter time.Duration // between SIGTERM and SIGKILL
+	// Mark is text in Env that no other command has. It identifies the processes if the watchdog dies.
+	Mark string
+	// Witness adds a process to the command's group, so that Result.Signal covers signals to that group.
+	Witness bool
 }
 
 // A Result says how a command ended.
@@ -31,8 +35,10 @@ type Result struct {
 	// Terminated means that the lease or the context ended before the command did. The command may
 	// not have started, and a Code of 0 does not mean that its work is complete.
 	Terminated bool
-	// Leftovers means that processes outlived the command in its group, and were terminated.
+	// Leftovers means that processes outlived the command, and were terminated.
 	Leftovers bool
+	// Signal is the first fatal signal that the command was sent, if any. The command may have caught it.
+	Signal syscall.Signal
 }
 
 // A SignalError is the cause with which a signal ends the context of New.

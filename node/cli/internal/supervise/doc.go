@@ -12,4 +12,7 @@
 // the holder kills the group, whose ID the watchdog reports right after the start. The watchdog is
 // the command's parent, so no command starts without it. It writes to no stream, because a full pipe
 // or a paused terminal would block it.
+//
+// On Linux, the command's descendants in other groups are ended and awaited too, unless they have
+// left the session, as a daemon does.
 package supervise

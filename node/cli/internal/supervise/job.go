@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+	"time"
 
 	"github.com/mattn/go-isatty"
 	"golang.org/x/sys/unix"
@@ -23,8 +24,10 @@ type job struct {
 	group  int // the command's process group, which is also the ID of its first process
 
 	wantsTerminal bool
-	suspending    bool // SIGTSTP was passed on
-	interrupted   bool // SIGINT was passed on
+	suspending    bool          // SIGTSTP was passed on
+	interrupted   bool          // SIGINT was passed on
+	raised        bool          // the holder was told to stop until it has the terminal
+	nextSearch    time.Duration // see findStopped
 }
 
 func newJob(send func(report)) *job {
@@ -65,7 +68,7 @@ func (j *job) signal(s syscall.Signal) error { return unix.Kill(-j.group, s) }
 func (j *job) forward(s syscall.Signal) {
 	switch s {
 	case unix.SIGCONT:
-		if j.suspending = false; j.wantsTerminal {
+		if j.suspending, j.raised = false, false; j.wantsTerminal {
 			j.moveTerminal(j.holder, j.group)
 		}
 	case unix.SIGTSTP:
@@ -82,16 +85,16 @@ func (j *job) forward(s syscall.Signal) {
 // stopped handles a stop of the command. If job control caused it, the holder must stop too, or the
 // shell would never show its prompt.
 func (j *job) stopped(by syscall.Signal) {
-	session, _ := unix.Getsid(0)
 	switch {
 	case by == unix.SIGTTIN || by == unix.SIGTTOU:
 		if j.wantsTerminal = true; j.inForeground(j.holder) || j.inForeground(j.group) {
 			j.forward(unix.SIGCONT)
-		} else {
+		} else if !j.raised {
+			j.raised = true
 			j.send(report{Raise: by, Job: true})
 		}
 	case !j.suspending && !j.inForeground(j.group): // A user or a debugger stopped only the command.
-	case j.holder == session: // There is no shell that could continue the holder.
+	case j.holder == Session(): // There is no shell that could continue the holder.
 		j.forward(unix.SIGCONT)
 	default:
 		// The holder catches SIGTSTP, so that signal would not stop it.
@@ -99,9 +102,32 @@ func (j *job) stopped(by syscall.Signal) {
 	}
 }
 
+// findStopped looks for a process of the group that was stopped for using the terminal. The system
+// tells only its parent, and a first process such as timeout does not stop along with it.
+func (j *job) findStopped() {
+	began := now()
+	if j.tty < 0 || began < j.nextSearch || j.suspending || j.inForeground(j.group) {
+		return
+	}
+	for _, p := range supervised() {
+		if p.stoppedBy == 0 && j.inForeground(j.holder) {
+			p.stoppedBy = unix.SIGTTIN
+		}
+		if p.stopped && p.group == j.group && p.pid != j.group && (p.stoppedBy == unix.SIGTTIN || p.stoppedBy == unix.SIGTTOU) {
+			j.stopped(p.stoppedBy)
+			break
+		}
+	}
+	j.nextSearch = began + min(100*(now()-began), time.Second) // The search costs more with many processes.
+}
+
 // finish returns the terminal. If Ctrl-C reached only the command, a calling script gets it now.
 func (j *job) finish(diedOf syscall.Signal) {
-	if j.moveTerminal(j.group, j.holder) && diedOf == unix.SIGINT && !j.interrupted {
+	from := j.group
+	if last, err := unix.IoctlGetInt(j.tty, unix.TIOCGPGRP); err == nil && j.wantsTerminal && last > 1 && !groupExists(last) {
+		from = last // A descendant was killed while its own group had the terminal.
+	}
+	if j.moveTerminal(from, j.holder) && diedOf == unix.SIGINT && !j.interrupted {
 		j.send(report{Raise: unix.SIGINT, Job: true})
 	}
 }

@@ -35,7 +35,7 @@ type report struct {
 	Errno  syscall.Errno  // the command could not be started
 	Raise  syscall.Signal // the holder should send itself this signal
 	Job    bool           // Raise is for the holder's whole process group
-	Done   bool           // the command's group is empty
+	Done   bool           // the command's processes have ended
 	Result Result
 }
 

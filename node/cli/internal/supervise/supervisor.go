@@ -123,11 +123,11 @@ func inheritedFiles() (files []*os.File) {
 	}
 }
 
-// Run runs the command, passes signals on to its process group, and returns when that group is empty.
-// The group is terminated when ctx ends or remaining, the time left of the lease, runs out. The
-// context must derive from that of New.
+// Run runs the command, passes signals on to its process group, and returns when its descendants
+// have ended. They are terminated when ctx ends or remaining, the time left of the lease, runs out.
+// The context must derive from that of New.
 //
-// After an error other than ErrStart, the group was killed but may not be empty yet.
+// After an error other than ErrStart, the processes were killed but may not have ended yet.
 func (s *Supervisor) Run(ctx context.Context, c Command, remaining func() time.Duration) (Result, error) {
 	s.pause()
 	defer s.cancelOnSignal()
@@ -155,9 +155,7 @@ func (s *Supervisor) Run(ctx context.Context, c Command, remaining func() time.D
 			group = max(group, r.Group)
 			switch {
 			case !ok:
-				if group > 0 {
-					_ = unix.Kill(-group, unix.SIGKILL)
-				}
+				killOrphans(group, c.Mark)
 				return Result{}, errors.New("the watchdog died, so the command was killed")
 			case r.Errno != 0:
 				return Result{}, fmt.Errorf("%w %s: %w", ErrStart, c.Path, r.Errno)

@@ -16,3 +16,8 @@ func executable() (string, error) { return os.Executable() }
 func adoptOrphans() {}
 
 func commandAttributes() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
+
+// descendants finds nothing on this system, so only the command's group is supervised.
+func descendants(func(process) bool) []process { return nil }
+
+func (process) hasMark(string) bool { return false }

@@ -25,3 +25,6 @@ func (*Supervisor) Run(context.Context, Command, func() time.Duration) (Result, 
 
 // Close does nothing.
 func (*Supervisor) Close() {}
+
+// Session returns 0.
+func Session() int { return 0 }

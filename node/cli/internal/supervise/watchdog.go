@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"slices"
 	"strconv"
 	"syscall"
 	"time"
@@ -16,7 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// linger is how long the other processes of the group may outlive the command before they get
+// linger is how long other processes may outlive the command before they get
 // SIGTERM. A filter such as tee needs a moment to write the last output.
 const linger = time.Second
 
@@ -37,6 +38,7 @@ func init() {
 type watchdog struct {
 	reports   *gob.Encoder
 	job       *job
+	witness   witness
 	killAfter time.Duration
 
 	deadline time.Duration  // the end of the lease
@@ -67,6 +69,9 @@ func serve(socket *os.File) {
 		w.send(report{Errno: cmp.Or(errno, unix.EINVAL)})
 	} else {
 		w.send(report{Group: w.job.group})
+		if first.Start.Witness {
+			w.witness = startWitness(w.job.group)
+		}
 		w.watch(orders, children)
 		w.job.finish(w.diedOf)
 		w.send(report{Done: true, Result: w.result})
@@ -95,7 +100,7 @@ func (w *watchdog) start(c *Command) error {
 	return err
 }
 
-// watch returns when the command's group is empty.
+// watch returns when the command's processes have ended.
 func (w *watchdog) watch(orders <-chan order, children <-chan os.Signal) {
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
@@ -107,28 +112,45 @@ func (w *watchdog) watch(orders <-chan order, children <-chan os.Signal) {
 			}
 			terminate, w.deadline = terminate || !ok || o.Terminate, max(w.deadline, o.Deadline)
 			if o.Signal != 0 {
+				w.note(o.Signal)
 				w.job.forward(o.Signal)
 			}
 		case <-children:
 		case <-ticker.C:
 		}
-		if w.reap(); w.exitedAt >= w.deadline { // This process was paused, so the command may have overrun.
+		childless := w.reap()
+		if w.exitedAt >= w.deadline { // This process was paused, so the command may have overrun.
 			w.result.Terminated = true
 		}
-		if w.exitedAt != 0 && errors.Is(w.job.signal(0), unix.ESRCH) {
+		if w.exitedAt != 0 {
+			w.witness.dismiss()
+		}
+		if w.exitedAt != 0 && w.witness.pid == 0 && (childless && !groupExists(w.job.group) || w.job.ended()) {
 			return
 		}
-		w.enforce(terminate)
+		if w.enforce(terminate); w.killAt == 0 {
+			w.job.findStopped()
+		}
 	}
 }
 
-// reap collects the children that have exited or stopped.
-func (w *watchdog) reap() {
+// note records a signal that the command has received from anybody but the watchdog.
+func (w *watchdog) note(s syscall.Signal) {
+	if w.result.Signal == 0 && w.killAt == 0 && slices.Contains(fatalSignals(), os.Signal(s)) {
+		w.result.Signal = s
+	}
+}
+
+// reap collects the children that have exited or stopped, and reports whether no child remains.
+func (w *watchdog) reap() (childless bool) {
 	for {
 		var status unix.WaitStatus
-		switch pid, _ := unix.Wait4(-1, &status, unix.WNOHANG|unix.WUNTRACED, nil); {
+		switch pid, err := unix.Wait4(-1, &status, unix.WNOHANG|unix.WUNTRACED, nil); {
 		case pid <= 0:
-			return
+			return errors.Is(err, unix.ECHILD)
+		case pid == w.witness.pid && !status.Stopped():
+			w.witness = witness{}
+			w.note(status.Signal())
 		case pid != w.job.group:
 		case status.Exited():
 			w.exitedAt, w.result.Code = now(), status.ExitStatus()
@@ -147,11 +169,12 @@ func (w *watchdog) enforce(terminate bool) {
 		// The lock-delay counts from the deadline, even if this process noticed it late.
 		w.killAt = min(t, w.deadline) + w.killAfter
 		w.result.Terminated, w.result.Leftovers = running || w.result.Terminated, !running
-		w.job.forward(unix.SIGTERM)
+		w.job.signalAll(unix.SIGTERM)
+		w.job.signalAll(unix.SIGCONT) // A stopped process would not act on the signal.
 	}
 	if w.killAt != 0 && t >= w.killAt {
-		_ = w.job.signal(unix.SIGKILL)
-		if running { // The first process may have moved to another group.
+		w.job.signalAll(unix.SIGKILL)
+		if running { // The first process may have moved to another session.
 			_ = unix.Kill(w.job.group, unix.SIGKILL)
 		}
 	}

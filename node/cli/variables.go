@@ -1,0 +1,74 @@
+package cli
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+
+	"github.com/oarlock/oarlock/node/internal/base"
+)
+
+func variableOf(flag string) string {
+	return "OARLOCK_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
+}
+
+// variable returns the environment variable of a setting, without the spaces and quotes that
+// environment files leave around it. Every command reads its settings through this function.
+func variable(setting string) string { return base.Unquote(os.Getenv(variableOf(setting))) }
+
+// listVariable is variable for a list, in which the outermost quotes may belong to two elements.
+func listVariable(setting string) string {
+	if raw := os.Getenv(variableOf(setting)); len(splitList(raw)) > 1 {
+		return raw
+	}
+	return variable(setting)
+}
+
+// splitList splits text at commas, and unquotes the elements. An element, or its part after =, can
+// have commas inside quotes.
+func splitList(text string) (elements []string) {
+	element := regexp.MustCompile(`\s*([^,="']*=\s*)?("([^"]|"")*"|'[^']*')?[^,]*`)
+	for _, raw := range element.FindAllString(text, -1) {
+		e := base.Unquote(raw)
+		if strings.HasPrefix(strings.TrimSpace(raw), `"`) { // CSV doubles a quote inside quotes.
+			e = strings.ReplaceAll(e, `""`, `"`)
+		}
+		if e != "" {
+			elements = append(elements, e)
+		}
+	}
+	return elements
+}
+
+// A listFlag collects the elements of lists.
+type listFlag []string
+
+func (*listFlag) Type() string     { return "list" }
+func (l *listFlag) String() string { return strings.Join(*l, ",") }
+
+func (l *listFlag) Set(text string) error {
+	*l = append(*l, splitList(text)...)
+	return nil
+}
+
+// A tagsFlag collects lists of KEY=VALUE pairs.
+type tagsFlag map[string]string
+
+func (tagsFlag) Type() string   { return "list" }
+func (tagsFlag) String() string { return "" }
+
+func (t tagsFlag) Set(text string) error {
+	pairs := splitList(text)
+	if len(pairs) > 1 && strings.Count(text, "=") == 1 { // The value of a single tag may have bare commas.
+		pairs = []string{text}
+	}
+	for _, pair := range pairs {
+		key, value, ok := strings.Cut(pair, "=")
+		if !ok {
+			return fmt.Errorf("%q is not KEY=VALUE: separate tags by commas, and quote a value that has a comma", pair)
+		}
+		t[base.Unquote(key)] = base.Unquote(value)
+	}
+	return nil
+}
