@@ -63,7 +63,7 @@ func TestServe_UnitStopsRestarts(t *testing.T) {
 	client := "serve --bind 127.0.0.1:0 --secret-file secret --no-replicas --name c --dir c --join " + addr
 	removed := s.oarlock(t, client)
 	s.oarlock(t, "wait --url "+removed.expect(`url=(\S+)\n`)).exits(0, "")
-	s.oarlock(t, "remove c --yes --token-file token --url "+url).exits(0, "")
+	s.oarlock(t, "remove c --force --yes --token-file token --url "+url).exits(0, "")
 	removed.exits(fatal, "removed")
 	s.oarlock(t, client).exits(fatal, "removed")
 }
