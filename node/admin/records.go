@@ -6,15 +6,15 @@ import (
 	"iter"
 	"net/http"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/keyspace"
 )
 
 // reservedPrefix begins the keys of packages such as cron. Changing those records can make a
 // schedule run again, so it needs PermOperate as well.
-const reservedPrefix = "oarlock/"
+const reservedPrefix = keyspace.Prefix
 
 // A Record is an entry in a shard's key-value store; see [node.Record].
 type Record struct {
@@ -157,4 +157,4 @@ func (c *call) checkWrite(key string) error {
 	return nil
 }
 
-func reserved(name string) bool { return strings.HasPrefix(name, reservedPrefix) }
+func reserved(name string) bool { return keyspace.Reserved(name) }

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/oarlock/oarlock/node/admin"
-	"github.com/oarlock/oarlock/node/internal/entitykey"
+	"github.com/oarlock/oarlock/node/internal/keyspace"
 )
 
 func (a *app) entitiesCommand() *cobra.Command {
@@ -86,7 +86,7 @@ func (s *stream) pooledKinds(records []admin.Record) {
 			Pool            string
 			Buckets, Shards int
 		}
-		kind, ok := strings.CutPrefix(string(x.Key), entitykey.Kinds)
+		kind, ok := strings.CutPrefix(string(x.Key), keyspace.Kinds)
 		switch {
 		case !ok || x.Value == nil || json.Unmarshal([]byte(*x.Value), &p) != nil:
 		case p.Shards != 0:

@@ -9,12 +9,12 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/admin"
+	"github.com/oarlock/oarlock/node/internal/keyspace"
 )
 
 const exportVersion = 1
@@ -64,12 +64,8 @@ work first. For anything else, use backup. If FILE is -, the JSON is printed.`,
 	})
 }
 
-// portable reports whether a record can move to a cluster with another number of shards. The records
-// of pools describe the old nodes and shards, and those under oarlock/cron// belong to no schedule.
-func portable(x admin.Record) bool {
-	under := func(prefix string) bool { return strings.HasPrefix(string(x.Key), prefix) }
-	return !x.Ephemeral && !under("oarlock/cron//") && !under("oarlock/pool/") && !under("oarlock/pools/")
-}
+// portable reports whether a record can move to a cluster with another number of shards.
+func portable(x admin.Record) bool { return !x.Ephemeral && keyspace.Exported(string(x.Key)) }
 
 func (a *app) importCommand() *cobra.Command {
 	var patterns []string

@@ -4,12 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"net/url"
 	"regexp"
-	"strings"
 
 	"github.com/oarlock/oarlock/node/admin"
-	"github.com/oarlock/oarlock/node/internal/entitykey"
+	"github.com/oarlock/oarlock/node/internal/keyspace"
 	"github.com/oarlock/oarlock/node/internal/topology"
 )
 
@@ -75,18 +73,8 @@ func (x export) shardKeys(rules []*keyRule) (keys []string, err error) {
 
 // shardKey returns the key that selects the shard of a record or job, or "" if no rule finds one.
 func shardKey(name string, rules []*keyRule) string {
-	if key := entitykey.ShardKey(name); key != "" {
+	if key := keyspace.ShardKey(name); key != "" {
 		return key
-	}
-	if sequence, ok := strings.CutPrefix(name, "oarlock/ids/"); ok {
-		return sequence
-	}
-	// In these packages' keys, the escaped name is the given element of the path.
-	for prefix, element := range map[string]int{"oarlock/cron/": 2, "oarlock/barrier/": 3} {
-		if path := strings.Split(name, "/"); strings.HasPrefix(name, prefix) && len(path) > element {
-			key, _ := url.PathUnescape(path[element]) // An error leaves no key, which is reported.
-			return key
-		}
 	}
 	for _, rule := range rules {
 		if m := rule.pattern.FindStringSubmatch(name); m != nil {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/syncx"
 )
 
 // recordGrace is how long Run keeps trying to record an outcome after its context has ended.
@@ -156,10 +157,10 @@ func (r *runner) record(ctx context.Context, change func(*state) error) error {
 	lasting, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { // stops when record returns
-		sleep(lasting, recordGrace, nil)
+		syncx.Sleep(lasting, recordGrace)
 		cancel()
 	})()
-	for unknown := false; ; sleep(lasting, retryDelay, nil) {
+	for unknown := false; ; syncx.Sleep(lasting, retryDelay) {
 		err := r.update(lasting, r.store, change)
 		unknown = unknown || errors.Is(err, node.ErrUnknown)
 		switch {

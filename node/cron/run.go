@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/syncx"
 )
 
 // retryDelay is the pause after a call to the cluster has failed.
@@ -104,10 +105,10 @@ func (r *runner) run(ctx context.Context) error {
 				r.opts.Logger.Warn("cron schedule is waiting for the cluster", "err", err)
 			}
 			r.clocks.aloneSince = time.Time{}
-			sleep(ctx, retryDelay, nil)
+			syncx.Sleep(ctx, retryDelay)
 		default:
 			// The limit catches steps of the wall clock, which timers do not follow.
-			sleep(ctx, min(wait, r.opts.poll), changed)
+			syncx.SleepOrWake(ctx, changed, min(wait, r.opts.poll))
 		}
 		failing = err != nil
 	}
@@ -137,7 +138,7 @@ func (r *runner) watch(ctx context.Context, changed chan<- struct{}) {
 			default:
 			}
 		}
-		sleep(ctx, retryDelay, nil)
+		syncx.Sleep(ctx, retryDelay)
 	}
 }
 
@@ -278,13 +279,4 @@ func (r *runner) backoffLeft(a attempt) time.Duration {
 func permanent(err error) bool {
 	return errors.Is(err, node.ErrClosed) || errors.Is(err, node.ErrBadValue) ||
 		errors.Is(err, node.ErrNotFound)
-}
-
-// sleep waits until d has passed, ctx ends or wake is signalled.
-func sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	case <-wake:
-	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/oarlock/oarlock/node/call"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
 	delivery "github.com/oarlock/oarlock/node/internal/call"
-	"github.com/oarlock/oarlock/node/internal/entitykey"
+	"github.com/oarlock/oarlock/node/internal/keyspace"
 )
 
 const (
@@ -48,7 +48,7 @@ func markerOf(r *pb.Record) string {
 }
 
 // fire deals with an entry of the alarm index. After an error, the entry may still be there.
-func (t *tenure) fire(ctx context.Context, w entitykey.Wake) error {
+func (t *tenure) fire(ctx context.Context, w keyspace.Wake) error {
 	var obsolete, ran bool
 	var undecodable, failed error
 	err := t.execute(ctx, w.Key, 0, func(a *activation) (change, error) {
@@ -131,7 +131,7 @@ func alarmOutcome(inv *invocation, err error) change {
 
 // removeOrphan deletes an index entry to which no record refers. Such an entry remains when an
 // operator has deleted or replaced an entity's record.
-func (t *tenure) removeOrphan(ctx context.Context, w entitykey.Wake) error {
+func (t *tenure) removeOrphan(ctx context.Context, w keyspace.Wake) error {
 	entry, name, record := t.keys.Wake(w), t.keys.State(w.Key), &pb.Record{}
 	if _, err := t.shard.Get(ctx, entry); isAbsent(err) {
 		return nil

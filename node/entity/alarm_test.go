@@ -13,7 +13,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
-	"github.com/oarlock/oarlock/node/internal/entitykey"
+	"github.com/oarlock/oarlock/node/internal/keyspace"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 )
 
@@ -209,7 +209,7 @@ func TestAlarm_FastClock(t *testing.T) {
 			record := &pb.Record{Alarm: &pb.Alarm{Due: time.Now().UnixNano(), Failures: failures}, Wake: time.Now().Add(24 * time.Hour).UnixNano()}
 			harness.MustPut(t, r.shard(), keys.State(key), string(marshalStored(record)))
 			harness.MustPut(t, r.shard(), keys.Marker(0, key), markerOf(record))
-			harness.MustPut(t, r.shard(), keys.Wake(entitykey.Wake{At: record.Wake, Key: key}), "")
+			harness.MustPut(t, r.shard(), keys.Wake(keyspace.Wake{At: record.Wake, Key: key}), "")
 		}
 		serve(t, r.client().Kind)
 		time.Sleep(time.Second)

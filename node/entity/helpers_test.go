@@ -14,8 +14,8 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/call"
-	"github.com/oarlock/oarlock/node/internal/entitykey"
 	"github.com/oarlock/oarlock/node/internal/env"
+	"github.com/oarlock/oarlock/node/internal/keyspace"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/nodetest"
 	"github.com/oarlock/oarlock/node/pool"
@@ -31,7 +31,7 @@ type script func(context.Context, *Entity[account]) error
 
 var (
 	errFunds = errors.New("insufficient funds")
-	keys     = entitykey.SpaceOf("accounts")
+	keys     = keyspace.SpaceOf("accounts")
 )
 
 func read(context.Context, *Entity[account]) error { return nil }

@@ -13,7 +13,7 @@ import (
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
-	"github.com/oarlock/oarlock/node/internal/entitykey"
+	"github.com/oarlock/oarlock/node/internal/keyspace"
 	"github.com/oarlock/oarlock/node/pool"
 )
 
@@ -36,13 +36,13 @@ func Kinds(ctx context.Context, n *node.Node) (kinds []KindInfo, err error) {
 	if n == nil {
 		return nil, fmt.Errorf("list kinds of entities: %w", errNilNode)
 	}
-	for r, err := range records(ctx, n.Shard(entitykey.Kinds), entitykey.Kinds, endOf(entitykey.Kinds), indexPage) {
+	for r, err := range records(ctx, n.Shard(keyspace.Kinds), keyspace.Kinds, endOf(keyspace.Kinds), indexPage) {
 		if err != nil {
 			return nil, fmt.Errorf("list kinds of entities: %w", err)
 		}
 		var p placement
 		_ = json.Unmarshal(r.Value, &p) // Open and Inspect report a damaged placement.
-		if name := strings.TrimPrefix(r.Key, entitykey.Kinds); checkName(name) == nil {
+		if name := strings.TrimPrefix(r.Key, keyspace.Kinds); checkName(name) == nil {
 			kinds = append(kinds, KindInfo{Name: name, Pool: p.Pool})
 		}
 	}
@@ -74,7 +74,7 @@ func Inspect(ctx context.Context, n *node.Node, kind, key string) (Info, error) 
 	r := &pb.Record{}
 	info, err := locate(ctx, n, kind, key)
 	if err == nil {
-		_, err = readStored(ctx, n.ShardAt(info.Shard), entitykey.SpaceOf(kind).State(key), r)
+		_, err = readStored(ctx, n.ShardAt(info.Shard), keyspace.SpaceOf(kind).State(key), r)
 	}
 	if err != nil {
 		return Info{}, fmt.Errorf("inspect entity %.128q of kind %.128q: %w", key, kind, err)
@@ -122,7 +122,7 @@ func Overdue(ctx context.Context, n *node.Node, kind string, shard int) ([]Overd
 	due := map[string]int64{}
 	err := checkKind(n, kind)
 	if err == nil {
-		err = findOverdue(ctx, n.ShardAt(shard), entitykey.SpaceOf(kind), due)
+		err = findOverdue(ctx, n.ShardAt(shard), keyspace.SpaceOf(kind), due)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("list overdue alarms of %.128q: %w", kind, err)
@@ -136,14 +136,14 @@ func Overdue(ctx context.Context, n *node.Node, kind string, shard int) ([]Overd
 }
 
 // findOverdue adds the alarms that have failed, and then those at the start of each bucket.
-func findOverdue(ctx context.Context, shard *node.Shard, keys entitykey.Space, due map[string]int64) error {
+func findOverdue(ctx context.Context, shard *node.Shard, keys keyspace.Space, due map[string]int64) error {
 	limit := time.Now().Add(-overdueAfter).UnixNano()
 	for r, err := range records(ctx, shard, keys.Markers(), endOf(keys.Markers()), indexPage) {
 		if err != nil || len(due) == maxOverdue {
 			return err
 		}
 		if m := (&pb.Record{}); unmarshalStored(r, m) == nil && m.Alarm.GetFailures() > 0 && m.Alarm.Due <= limit {
-			due[entitykey.ShardKey(r.Key)] = m.Alarm.Due
+			due[keyspace.ShardKey(r.Key)] = m.Alarm.Due
 		}
 	}
 	for from, next := keys.Index(), ""; from != ""; from, next = next, "" {
@@ -154,7 +154,7 @@ func findOverdue(ctx context.Context, shard *node.Shard, keys entitykey.Space, d
 			if w, ok := keys.ParseWake(r.Key); ok && w.At <= limit {
 				due[w.Key] = cmp.Or(due[w.Key], w.At)
 			} else if ok {
-				next = max(keys.Wake(entitykey.Wake{Bucket: w.Bucket + 1}), r.Key+"\x00")
+				next = max(keys.Wake(keyspace.Wake{Bucket: w.Bucket + 1}), r.Key+"\x00")
 				break
 			}
 		}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/call"
-	"github.com/oarlock/oarlock/node/internal/entitykey"
+	"github.com/oarlock/oarlock/node/internal/keyspace"
 )
 
 // A Kind is one node's handle to a named set of entities whose state has the type S. It is safe for
@@ -27,7 +27,7 @@ type kind struct {
 	name      string
 	opts      Options
 	placement placement
-	keys      entitykey.Space
+	keys      keyspace.Space
 	log       hclog.Logger
 
 	target call.Target
@@ -61,7 +61,7 @@ func open(ctx context.Context, n *node.Node, name string, o Options) (*kind, err
 		return nil, err
 	}
 	k := &kind{
-		n: n, name: name, opts: o, placement: placementOf(n, o.Pool), keys: entitykey.SpaceOf(name),
+		n: n, name: name, opts: o, placement: placementOf(n, o.Pool), keys: keyspace.SpaceOf(name),
 		log: n.Logger().With("kind", name), target: n, caller: newCaller(),
 		method: call.Method[[]byte, []byte]{Name: topic(name), Idempotent: true, Codec: call.Bytes, Propagator: o.Propagator},
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
-	"github.com/oarlock/oarlock/node/internal/entitykey"
+	"github.com/oarlock/oarlock/node/internal/keyspace"
 	"github.com/oarlock/oarlock/node/internal/syncx"
 	"github.com/oarlock/oarlock/node/pool"
 )
@@ -61,7 +61,7 @@ func (p placement) establish(ctx context.Context, n *node.Node, name string) err
 		if isAbsent(err) {
 			value, _ := json.Marshal(p) // Strings and integers always encode.
 			stored = p
-			_, err = n.Shard(entitykey.Kinds).CompareAndSwap(ctx, entitykey.Kinds+name, 0, value, nil)
+			_, err = n.Shard(keyspace.Kinds).CompareAndSwap(ctx, keyspace.Kinds+name, 0, value, nil)
 		}
 		transient := errors.Is(err, node.ErrConflict) || errors.Is(err, node.ErrNoQuorum) || errors.Is(err, node.ErrUnknown)
 		switch {
@@ -75,7 +75,7 @@ func (p placement) establish(ctx context.Context, n *node.Node, name string) err
 }
 
 func readPlacement(ctx context.Context, n *node.Node, name string) (placement, error) {
-	record, err := n.Shard(entitykey.Kinds).Get(ctx, entitykey.Kinds+name)
+	record, err := n.Shard(keyspace.Kinds).Get(ctx, keyspace.Kinds+name)
 	if isAbsent(err) {
 		return placement{}, fmt.Errorf("%w: there is no such kind", node.ErrNotFound)
 	} else if err != nil {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
-	"github.com/oarlock/oarlock/node/internal/entitykey"
+	"github.com/oarlock/oarlock/node/internal/keyspace"
 	"github.com/oarlock/oarlock/node/internal/syncx"
 )
 
@@ -53,7 +53,7 @@ func newSchedule(alarms context.Context, t *tenure, bucket int) *schedule {
 }
 
 func (s *schedule) entry(at int64, key string) string {
-	return s.t.keys.Wake(entitykey.Wake{Bucket: s.bucket, At: at, Key: key})
+	return s.t.keys.Wake(keyspace.Wake{Bucket: s.bucket, At: at, Key: key})
 }
 
 // run starts alarms until ctx ends.
@@ -140,14 +140,14 @@ func (s *schedule) startMisdated(ctx context.Context) error {
 		}
 		key, marker := r.Key[len(prefix):], &pb.Record{}
 		if unmarshalStored(r, marker) == nil && time.Until(timeOf(marker.Wake)) > maxAlarmBackoff && s.t.contains(key) {
-			s.start(ctx, entitykey.Wake{Bucket: s.bucket, At: marker.Wake, Key: key})
+			s.start(ctx, keyspace.Wake{Bucket: s.bucket, At: marker.Wake, Key: key})
 		}
 	}
 	return nil
 }
 
 // start fires an entry in the background, once fewer than Options.MaxAlarms are running.
-func (s *schedule) start(ctx context.Context, w entitykey.Wake) {
+func (s *schedule) start(ctx context.Context, w keyspace.Wake) {
 	if !s.claim(w) {
 		return
 	}
@@ -168,7 +168,7 @@ func (s *schedule) start(ctx context.Context, w entitykey.Wake) {
 }
 
 // fire retries brief failures itself, because a broken entity may have made the rescans rare.
-func (s *schedule) fire(ctx context.Context, w entitykey.Wake) error {
+func (s *schedule) fire(ctx context.Context, w keyspace.Wake) error {
 	for retries := 0; ; retries++ {
 		err := s.t.fire(s.alarms, w)
 		lasting := errors.Is(err, node.ErrBadValue) || errors.Is(err, node.ErrNoSpace)
@@ -179,7 +179,7 @@ func (s *schedule) fire(ctx context.Context, w entitykey.Wake) error {
 }
 
 // claim reports whether no alarm of the key is running, so that an entity takes at most one slot.
-func (s *schedule) claim(w entitykey.Wake) bool {
+func (s *schedule) claim(w keyspace.Wake) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	passed, running := s.running[w.Key]

@@ -12,7 +12,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/call"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
-	"github.com/oarlock/oarlock/node/internal/entitykey"
+	"github.com/oarlock/oarlock/node/internal/keyspace"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 )
 
@@ -123,15 +123,15 @@ func TestStored_Golden(t *testing.T) {
 	for _, c := range []struct{ got, want, shardKey string }{
 		{string(marshalStored(want)), goldenRecord, ""},
 		{string(must(json.Marshal(placement{storedFormat, "p", 6, 4}))), `{"format":1,"pool":"p","buckets":6,"shards":4}`, ""},
-		{entitykey.Kinds + "accounts", "oarlock/entities/accounts", "oarlock/entities/"},
+		{keyspace.Kinds + "accounts", "oarlock/entities/accounts", "oarlock/entities/"},
 		{keys.State("a/b"), "oarlock/entity/accounts/s/a/b", "a/b"},
 		{keys.Marker(3, "a/b"), "oarlock/entity/accounts/m/000003/a/b", "a/b"},
 		{markerOf(want), "\x01\x12\x04\x08\x05\x18\x03\x18\x06", ""},
 		{keys.Result(id, "a/b"), "oarlock/entity/accounts/r/b2b353895d6a6538d2b713ace49a73f4/a/b", "a/b"},
-		{keys.Wake(entitykey.Wake{Bucket: 3, At: 6, Key: "a/b"}), "oarlock/entity/accounts/w/000003/0000000000000000006/a/b", "a/b"},
+		{keys.Wake(keyspace.Wake{Bucket: 3, At: 6, Key: "a/b"}), "oarlock/entity/accounts/w/000003/0000000000000000006/a/b", "a/b"},
 	} {
-		if c.got != c.want || entitykey.ShardKey(c.got) != c.shardKey {
-			t.Errorf("got %q with the shard key %q, want %q and %q", c.got, entitykey.ShardKey(c.got), c.want, c.shardKey)
+		if c.got != c.want || keyspace.ShardKey(c.got) != c.shardKey {
+			t.Errorf("got %q with the shard key %q, want %q and %q", c.got, keyspace.ShardKey(c.got), c.want, c.shardKey)
 		}
 	}
 	for code, want := range []error{ErrCycle, call.ErrPanic, node.ErrTooLarge, node.ErrBadValue} {

@@ -70,4 +70,4 @@ func (r router) Candidates(key string) []string {
 // Group returns the partition of a key. Requests for one partition wait for its holder together.
 func (r router) Group(key string) int { return r.PartitionOf(key) }
 
-func (r router) Changed() <-chan struct{} { return r.rerouted.next() }
+func (r router) Changed() <-chan struct{} { return r.rerouted.Next() }

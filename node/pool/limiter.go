@@ -3,11 +3,13 @@ package pool
 import (
 	"context"
 	"sync"
+
+	"github.com/oarlock/oarlock/node/internal/syncx"
 )
 
 // A limiter is a semaphore whose size can change. The zero value has no limit.
 type limiter struct {
-	freed signal
+	freed syncx.Notifier
 
 	mu          sync.Mutex // guards the fields below
 	used, limit int
@@ -17,13 +19,13 @@ func (l *limiter) setLimit(limit int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.limit = limit
-	l.freed.fire()
+	l.freed.Notify()
 }
 
 // acquire takes a place. It returns false if ctx ends or quit is closed first.
 func (l *limiter) acquire(ctx context.Context, quit <-chan struct{}) bool {
 	for ctx.Err() == nil {
-		freed := l.freed.next()
+		freed := l.freed.Next()
 		if l.tryAcquire() {
 			return true
 		}
@@ -51,5 +53,5 @@ func (l *limiter) release() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.used--
-	l.freed.fire()
+	l.freed.Notify()
 }

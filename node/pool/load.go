@@ -90,7 +90,7 @@ func (w *worker) answer(_ context.Context, _ string, question []byte) ([]byte, e
 // collectLoads asks all workers for their load at each interval, until ctx ends.
 func (w *worker) collectLoads(ctx context.Context) {
 	for next := time.Now(); syncx.Sleep(ctx, time.Until(next)); {
-		changed, o := w.optsChanged.next(), w.opts.Load()
+		changed, o := w.optsChanged.Next(), w.opts.Load()
 		if o.Load == nil {
 			await(ctx, changed)
 			continue
@@ -129,7 +129,7 @@ func askReport(ctx context.Context, n *node.Node, worker string, keys keyspace, 
 
 // A loadTable holds the estimates of a worker that leads the planner.
 type loadTable struct {
-	reported signal // fires after each round
+	reported syncx.Notifier // fires after each round
 
 	mu    sync.Mutex // guards the fields below
 	loads assign.Estimates
@@ -146,7 +146,7 @@ func (t *loadTable) endRound() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.known = true
-	t.reported.fire()
+	t.reported.Notify()
 }
 
 // estimates returns nil until the first round has ended.

@@ -40,7 +40,7 @@ func (p *Pool) WatchOwners(ctx context.Context) iter.Seq2[Owner, error] {
 		defer cancel(nil)
 		var last []seen
 		for ctx.Err() == nil {
-			changed, v := p.viewChanged.next(), p.view.Load()
+			changed, v := p.viewChanged.Next(), p.view.Load()
 			members, incomplete := p.members(v)
 			all := len(last) != v.Partitions
 			if all {

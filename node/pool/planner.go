@@ -54,7 +54,7 @@ func (w *worker) plan(ctx context.Context, lead *node.Leadership) error {
 		return context.Cause(ctx)
 	}
 	for {
-		changed, reported, tiers := w.viewChanged.next(), w.loads.reported.next(), w.tiersChanged.next()
+		changed, reported, tiers := w.viewChanged.Next(), w.loads.reported.Next(), w.tiersChanged.Next()
 		v := w.view.Load()
 		in := w.planInput(v)
 		if err := w.store(ctx, lead, v, in); err != nil {

@@ -34,10 +34,10 @@ type Pool struct {
 	done chan struct{} // closed when the updates have ended
 
 	view        atomic.Pointer[view]
-	viewChanged signal
-	held        sync.Map // from a partitionID to the *Partition, until its handover begins
-	rerouted    signal   // fires with viewChanged, and when held gains a partition
-	moving      sync.Map // from a partitionID to the *slot that waits for its handover
+	viewChanged syncx.Notifier
+	held        sync.Map       // from a partitionID to the *Partition, until its handover begins
+	rerouted    syncx.Notifier // fires with viewChanged, and when held gains a partition
+	moving      sync.Map       // from a partitionID to the *slot that waits for its handover
 	calls       *call.Target
 
 	owning  atomic.Bool // Own is running
@@ -159,31 +159,6 @@ func (p *Pool) bind(ctx context.Context) (context.Context, context.CancelCauseFu
 	return ctx, func(cause error) {
 		stop()
 		cancel(cause)
-	}
-}
-
-// A signal wakes goroutines at a change. A waiter calls next, checks its condition and then waits.
-// The zero value is ready to use.
-type signal struct {
-	mu sync.Mutex // guards ch
-	ch chan struct{}
-}
-
-func (s *signal) next() <-chan struct{} {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.ch == nil {
-		s.ch = make(chan struct{})
-	}
-	return s.ch
-}
-
-func (s *signal) fire() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.ch != nil {
-		close(s.ch)
-		s.ch = nil
 	}
 }
 

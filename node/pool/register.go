@@ -52,7 +52,7 @@ func (r registration) forPlanner(id string) assign.Worker {
 // only then does it request locks or ask others to release theirs.
 type membership struct {
 	session atomic.Pointer[node.Session] // set once the view shows the registration
-	joined  signal
+	joined  syncx.Notifier
 }
 
 func (m *membership) current() bool { return m.session.Load().Check() == nil }
@@ -60,7 +60,7 @@ func (m *membership) current() bool { return m.session.Load().Check() == nil }
 // await waits until the worker is registered. It returns false if ctx ends first.
 func (m *membership) await(ctx context.Context) bool {
 	for {
-		joined := m.joined.next()
+		joined := m.joined.Next()
 		if m.current() {
 			return ctx.Err() == nil
 		}
@@ -99,7 +99,7 @@ func (w *worker) holdSession(ctx context.Context, departing <-chan struct{}) err
 	defer cancel()
 
 	for campaigning := false; ; {
-		changed, optsChanged, o := w.viewChanged.next(), w.optsChanged.next(), w.opts.Load()
+		changed, optsChanged, o := w.viewChanged.Next(), w.optsChanged.Next(), w.opts.Load()
 		r.Weight, r.Max = o.Weight, o.Max
 		// The record is also written again if a late write of an earlier session has replaced it.
 		if w.view.Load().workers[w.n.ID()] != r {
@@ -117,7 +117,7 @@ func (w *worker) holdSession(ctx context.Context, departing <-chan struct{}) err
 		if !campaigning {
 			campaigning = true
 			w.member.session.Store(session)
-			w.member.joined.fire()
+			w.member.joined.Notify()
 			planner.Go(func() { w.campaign(ctx, session) }) // Stops when ctx ends.
 		}
 		select {

@@ -57,7 +57,7 @@ func (v *view) small() bool { return len(v.workers) > 1 && v.Partitions < smallP
 // the pool has changed and come to rest. It runs until ctx ends.
 func (w *worker) spread(ctx context.Context, lead *node.Leadership) {
 	for rounds := 0; ctx.Err() == nil; {
-		changed, tiers := w.viewChanged.next(), w.tiersChanged.next()
+		changed, tiers := w.viewChanged.Next(), w.tiersChanged.Next()
 		var due <-chan time.Time
 		if rounds < spreadRounds {
 			due = time.After(spreadPause)

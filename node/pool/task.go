@@ -7,13 +7,8 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/syncx"
-)
-
-// Delays before a failed callback runs again, as in node.Node.Own.
-const (
-	minBackoff = 100 * time.Millisecond
-	maxBackoff = 10 * time.Second
 )
 
 var errAlreadyWorker = fmt.Errorf("%w: this node is already a worker of the pool", node.ErrConflict)
@@ -103,7 +98,7 @@ func (w *worker) add(t *task) bool {
 		t.turns.setLimit(t.opts.Max)
 		w.running.setLimit(t.opts.Max)
 		w.opts.Store(t.opts)
-		w.optsChanged.fire()
+		w.optsChanged.Notify()
 	}
 	for _, part := range w.held.Range {
 		w.startCallback(t, part.(*Partition))
@@ -127,7 +122,7 @@ func (w *worker) publish(part *Partition) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.held.Store(part.id, part)
-	w.rerouted.fire()
+	w.rerouted.Notify()
 	for t := range w.tasks {
 		w.startCallback(t, part)
 	}
@@ -148,16 +143,14 @@ func (w *worker) startCallback(t *task, part *Partition) {
 
 // call runs a callback until it succeeds, ctx ends or the partition is lost.
 func (w *worker) call(ctx context.Context, t *task, part *Partition) {
+	var backoff base.CallbackBackoff
 	for pause := time.Duration(0); ctx.Err() == nil && part.Check() == nil; syncx.Sleep(ctx, pause) {
 		began := time.Now()
 		err := t.callOnce(ctx, part)
 		if err == nil || ctx.Err() != nil {
 			return
 		}
-		if time.Since(began) > maxBackoff {
-			pause = 0
-		}
-		pause = min(max(2*pause, minBackoff), maxBackoff)
+		pause = backoff.Next(began)
 		w.log.Warn("a partition's callback failed", "partition", part.id.index, "token", uint64(part.Token()), "err", err)
 	}
 }

@@ -52,7 +52,7 @@ func (v *view) tiers(members iter.Seq[node.Member]) map[string]int {
 
 // watchTiers fires tiersChanged whenever the tiers may have changed, until ctx ends.
 func (w *worker) watchTiers(ctx context.Context) {
-	var membersChanged signal
+	var membersChanged syncx.Notifier
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
 	watcher.Go(func() { // Stops when ctx ends.
@@ -60,16 +60,16 @@ func (w *worker) watchTiers(ctx context.Context) {
 			if err != nil {
 				return
 			}
-			membersChanged.fire()
+			membersChanged.Notify()
 		}
 	})
 	var last map[string]int
 	for syncx.Sleep(ctx, tierInterval) {
-		gossiped, changed := membersChanged.next(), w.viewChanged.next()
+		gossiped, changed := membersChanged.Next(), w.viewChanged.Next()
 		members := slices.Collect(w.n.Members())
 		if tiers := w.view.Load().tiers(slices.Values(members)); last == nil || !maps.Equal(tiers, last) {
 			last = tiers
-			w.tiersChanged.fire()
+			w.tiersChanged.Notify()
 		}
 		if slices.ContainsFunc(members, func(m node.Member) bool { return m.Unfit == node.UnfitRestarts }) {
 			continue // A crash loop ends without an event.

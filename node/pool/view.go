@@ -162,8 +162,8 @@ func (p *Pool) publish(v *view) {
 		}
 	}
 	p.view.Store(v)
-	p.viewChanged.fire()
-	p.rerouted.fire()
+	p.viewChanged.Notify()
+	p.rerouted.Notify()
 }
 
 // awaitView waits until this node has seen the given revision. It returns false if ctx ends first.
@@ -174,7 +174,7 @@ func (p *Pool) awaitView(ctx context.Context, revision node.Revision) bool {
 // awaitViewThat waits until the view matches. It returns false if ctx ends first.
 func (p *Pool) awaitViewThat(ctx context.Context, matches func(*view) bool) bool {
 	for {
-		changed := p.viewChanged.next()
+		changed := p.viewChanged.Next()
 		if matches(p.view.Load()) {
 			return true
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/bridge"
+	"github.com/oarlock/oarlock/node/internal/syncx"
 )
 
 // courtesy limits each wait that only makes a handover smoother: for the next holder to queue, and
@@ -24,7 +25,7 @@ func (p *Pool) courtesy() time.Duration { return bridge.Allow(p.n, courtesy) }
 type worker struct {
 	*Pool
 	opts        atomic.Pointer[OwnOptions]
-	optsChanged signal
+	optsChanged syncx.Notifier
 
 	member     membership
 	lanes      []lane  // by shard
@@ -33,7 +34,7 @@ type worker struct {
 	loads      loadTable
 	newestStep *sharedRead[uint64]
 	// tiersChanged fires only while this worker leads the planner.
-	tiersChanged signal
+	tiersChanged syncx.Notifier
 
 	wanted       context.Context // ends when the last task is removed
 	dismiss      context.CancelFunc
@@ -134,7 +135,7 @@ func (w *worker) followPlan(ctx context.Context, slots *sync.WaitGroup) {
 // down.
 func (w *worker) awaitPlan(ctx context.Context, last *view) bool {
 	for ctx.Err() == nil && !isClosed(w.shuttingDown) {
-		changed := w.viewChanged.next()
+		changed := w.viewChanged.Next()
 		if !w.view.Load().sharesTable(last) {
 			return true
 		}

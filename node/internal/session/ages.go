@@ -1,10 +1,10 @@
 package session
 
 import (
-	"strings"
 	"time"
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
+	"github.com/oarlock/oarlock/node/internal/keyspace"
 )
 
 // Oldest returns the ages of the oldest lock or permit, and of the oldest run of a job. It
@@ -15,7 +15,7 @@ func (m *Manager) Oldest(now time.Duration) (lock, run time.Duration) {
 		for g := range s.holds {
 			switch g.kind {
 			case fsmpb.Lock_LOCK:
-				if !strings.HasPrefix(g.name, "oarlock/") {
+				if !keyspace.Reserved(g.name) {
 					lock = max(lock, now-g.since)
 				}
 			case fsmpb.Lock_JOB:

@@ -1,7 +1,6 @@
 package shard
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"slices"
@@ -11,7 +10,7 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/commit"
-	"github.com/oarlock/oarlock/node/internal/entitykey"
+	"github.com/oarlock/oarlock/node/internal/keyspace"
 	"github.com/oarlock/oarlock/node/internal/owner"
 	"github.com/oarlock/oarlock/node/internal/raft"
 )
@@ -70,18 +69,13 @@ func (o *Ownership) LacksSpaceFor(op *fsmpb.Op) bool {
 	return !done
 }
 
-// growsRecords reports whether op may add records of the application or make them larger. The
-// library's own records are small, and existing work stops if they cannot be written. The records of
-// entities belong to the application.
+// growsRecords reports whether op may add records of the application or make them larger.
 func growsRecords(op *fsmpb.Op) bool {
-	grows := func(keys ...[]byte) bool {
-		return slices.ContainsFunc(keys, func(key []byte) bool { return len(key) > 0 && !bytes.HasPrefix(key, []byte("oarlock/")) })
+	grows := func(put *fsmpb.Put, add *fsmpb.Add) bool {
+		return keyspace.IsData(string(put.GetKey()), put.GetTtl() > 0) || keyspace.IsData(string(add.GetKey()), false)
 	}
-	inTxn := func(x *fsmpb.TxnOp) bool {
-		put := x.GetPut()
-		return grows(put.GetKey(), x.GetAdd().GetKey()) || entitykey.IsData(put.GetKey(), put.GetTtl() > 0)
-	}
-	return grows(op.GetPut().GetKey(), op.GetCompareAndSwap().GetKey(), op.GetAdd().GetKey()) ||
+	inTxn := func(x *fsmpb.TxnOp) bool { return grows(x.GetPut(), x.GetAdd()) }
+	return grows(op.GetPut(), op.GetAdd()) || keyspace.IsData(string(op.GetCompareAndSwap().GetKey()), false) ||
 		slices.ContainsFunc(op.GetTxn().GetThen(), inTxn) || slices.ContainsFunc(op.GetTxn().GetElse(), inTxn)
 }
 

@@ -1,4 +1,12 @@
-// Package entitykey names the records of package entity. The names are stored, so they never change.
+package keyspace
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+)
+
+// Package entity has these records:
 //
 //	oarlock/entities/KIND                    the kind's placement, in the shard of the key Kinds
 //	oarlock/entity/KIND/m/BUCKET/KEY         marks a due alarm that was put off, as after a failure
@@ -7,25 +15,17 @@
 //	oarlock/entity/KIND/w/BUCKET/TIME/KEY    when to look at the entity's alarm
 //
 // The alarm index sorts after the states, so an import writes no entry before its entity.
-package entitykey
-
-import (
-	"bytes"
-	"fmt"
-	"strconv"
-	"strings"
-)
 
 // Kinds is the prefix of the kinds' placements, and the key that selects their shard.
 const Kinds = "oarlock/entities/"
 
-const prefix = "oarlock/entity/"
+const entities = "oarlock/entity/"
 
 // A Space is the prefix of one kind's records.
 type Space string
 
 // SpaceOf returns the space of a kind, whose name has no slash.
-func SpaceOf(kind string) Space { return Space(prefix + kind + "/") }
+func SpaceOf(kind string) Space { return Space(entities + kind + "/") }
 
 // State names an entity's record.
 func (s Space) State(key string) string { return string(s) + "s/" + key }
@@ -69,12 +69,8 @@ func (s Space) ParseWake(name string) (w Wake, ok bool) {
 	return w, w.Bucket >= 0 && w.At >= 0 && s.Wake(w) == name
 }
 
-// ShardKey returns the key that selects the shard of a record, or "" if the record belongs to no
-// entity or kind.
-func ShardKey(name string) string {
-	if strings.HasPrefix(name, Kinds) {
-		return Kinds
-	}
+// entityKey returns the entity's key, given a record's name from the kind onward.
+func entityKey(name string) string {
 	class, rest := split(name)
 	count := map[string]int{"s": 1, "m": 2, "r": 2, "w": 3}[class]
 	if parts := strings.SplitN(rest, "/", count); count > 0 && len(parts) == count {
@@ -83,22 +79,17 @@ func ShardKey(name string) string {
 	return ""
 }
 
-// IsData reports whether writing the record adds data of the application. An entity's record has a
-// TTL only when the entity is deleted, which frees space.
-func IsData(name []byte, hasTTL bool) bool {
-	if !bytes.HasPrefix(name, []byte(prefix)) {
-		return false
-	}
-	class, _ := split(string(name))
-	return class != "s" || !hasTTL
+// isEntityData exempts the deletion of an entity, which frees space. Only a deletion gives the
+// entity's record a TTL. An entry of the alarm index is always written together with that record.
+func isEntityData(name string, hasTTL bool) bool {
+	class, _ := split(name)
+	return class != "w" && (class != "s" || !hasTTL)
 }
 
 // split returns the letter that follows the kind in a record's name, and the remainder.
 func split(name string) (class, rest string) {
-	if rest, ok := strings.CutPrefix(name, prefix); ok {
-		if parts := strings.SplitN(rest, "/", 3); len(parts) == 3 {
-			return parts[1], parts[2]
-		}
+	if parts := strings.SplitN(name, "/", 3); len(parts) == 3 {
+		return parts[1], parts[2]
 	}
 	return "", ""
 }

@@ -1,0 +1,74 @@
+// Package keyspace says what the library's own keys mean, and names the records of entities. The
+// names are stored, so they never change.
+package keyspace
+
+import (
+	"net/url"
+	"strings"
+)
+
+// Prefix begins the names of the library's own records, locks and jobs.
+const Prefix = "oarlock/"
+
+// A rule describes the names with one prefix. Its functions get the rest of a name, and may be nil.
+type rule struct {
+	prefix   string
+	shardKey func(rest string) string
+	isData   func(rest string, hasTTL bool) bool
+	local    bool // the records describe this cluster's nodes or shards
+}
+
+// ruleOf returns the first rule that matches a name, or the zero rule.
+func ruleOf(name string) (_ rule, rest string) {
+	for _, r := range []rule{
+		{prefix: Prefix + "barrier/", shardKey: escapedElement(1)},
+		{prefix: Prefix + "cron//", local: true},
+		{prefix: Prefix + "cron/", shardKey: escapedElement(0)},
+		{prefix: Kinds, shardKey: func(string) string { return Kinds }},
+		{prefix: entities, shardKey: entityKey, isData: isEntityData},
+		{prefix: Prefix + "ids/", shardKey: func(sequence string) string { return sequence }},
+		{prefix: Prefix + "pool/", local: true},
+		{prefix: Prefix + "pools/", local: true},
+	} {
+		if rest, ok := strings.CutPrefix(name, r.prefix); ok {
+			return r, rest
+		}
+	}
+	return rule{}, ""
+}
+
+// Reserved reports whether a name belongs to the library.
+func Reserved(name string) bool { return strings.HasPrefix(name, Prefix) }
+
+// ShardKey returns the key that selects the shard of a record or job of the library, or "".
+func ShardKey(name string) string {
+	if r, rest := ruleOf(name); r.shardKey != nil {
+		return r.shardKey(rest)
+	}
+	return ""
+}
+
+// Exported reports whether a record can move to a cluster with another number of shards.
+func Exported(name string) bool {
+	r, _ := ruleOf(name)
+	return !r.local
+}
+
+// IsData reports whether writing a record adds data of the application, which a nearly full disk
+// refuses. The library's own records are small, and existing work stops if they cannot be written.
+func IsData(name string, hasTTL bool) bool {
+	if r, rest := ruleOf(name); r.isData != nil {
+		return r.isData(rest, hasTTL)
+	}
+	return name != "" && !Reserved(name)
+}
+
+// escapedElement returns a function that unescapes one element of a path. A bad path gives "".
+func escapedElement(i int) func(string) string {
+	return func(path string) (key string) {
+		if elements := strings.Split(path, "/"); i < len(elements) {
+			key, _ = url.PathUnescape(elements[i])
+		}
+		return key
+	}
+}
