@@ -5,6 +5,7 @@ import (
 
 	"github.com/oarlock/oarlock/node/internal/call"
 	"github.com/oarlock/oarlock/node/internal/router"
+	"github.com/oarlock/oarlock/node/internal/syncx"
 	"github.com/oarlock/oarlock/node/internal/topology"
 	"github.com/oarlock/oarlock/node/internal/wire"
 	"github.com/oarlock/oarlock/transport/rpc"
@@ -35,11 +36,11 @@ func (n *Node) serveCall(ctx context.Context, r rpc.Request) ([]byte, error) {
 	})
 }
 
-// shardCalls is the call.Route that leads to the owners of shards.
-type shardCalls struct{ n *Node }
+// shardRoute leads calls and forwarded requests to the owners of shards.
+type shardRoute struct{ n *Node }
 
 // router returns the router of the key's shard, or nil while the node belongs to no cluster.
-func (s shardCalls) router(key string) *router.Router {
+func (s shardRoute) router(key string) *router.Router {
 	cl := s.n.cluster.Load()
 	if cl == nil {
 		return nil
@@ -47,7 +48,7 @@ func (s shardCalls) router(key string) *router.Router {
 	return cl.routers.Routers[topology.ShardOf(key, len(cl.routers.Routers)-1)]
 }
 
-func (s shardCalls) Enter(key string) (h call.Hold, draining bool) {
+func (s shardRoute) Enter(key string) (a router.Admission, draining bool) {
 	r := s.router(key)
 	if r == nil {
 		return nil, false
@@ -56,51 +57,53 @@ func (s shardCalls) Enter(key string) (h call.Hold, draining bool) {
 	if o == nil || !o.Enter() {
 		return nil, o != nil
 	}
-	return shardCall{Ownership{o, s.n}}, false
+	return shardAdmission{Ownership{o, s.n}}, false
 }
 
-func (s shardCalls) Shard(key string) int {
+func (s shardRoute) Shard(key string) int {
 	if r := s.router(key); r != nil {
 		return int(r.Local.ID)
 	}
 	return 0
 }
 
-func (s shardCalls) Likely(key string) string {
+func (s shardRoute) Likely(key string) string {
 	if r := s.router(key); r != nil {
 		return r.Likely()
 	}
 	return ""
 }
 
-func (s shardCalls) Candidates(key string) []string {
+func (s shardRoute) Candidates(key string) []string {
 	if r := s.router(key); r != nil {
 		return r.Candidates()
 	}
 	return nil
 }
 
-func (s shardCalls) Changed() <-chan struct{} {
+func (s shardRoute) Changed() <-chan struct{} {
 	if cl := s.n.cluster.Load(); cl != nil {
 		return cl.shards.OwnersChanged()
 	}
 	return s.n.bootstrapped
 }
 
-func (s shardCalls) Group(key string) int    { return s.Shard(key) }
-func (s shardCalls) Served(key, node string) { s.router(key).Local.SetHint(node) }
-func (s shardCalls) Join() (func(), error)   { return s.n.workers.AddHandler(), nil }
-func (s shardCalls) Life() context.Context   { return s.n.rt.Ctx }
+func (s shardRoute) Group(key string) int    { return s.Shard(key) }
+func (s shardRoute) Served(key, node string) { s.router(key).Local.SetHint(node) }
+func (s shardRoute) Join() (func(), error)   { return s.n.workers.AddHandler(), nil }
+func (s shardRoute) Life() context.Context   { return s.n.rt.Ctx }
 
-// shardCall is the call.Hold of a call under an ownership.
-type shardCall struct{ Ownership }
+func (shardRoute) Callback(h router.Hold) (router.Admission, *syncx.Hooks) {
+	a := shardAdmission{h.(Ownership)}
+	return a, &a.o.BeforeHandover
+}
 
-func (c shardCall) Lost() context.Context { return c.o.Context() }
-func (c shardCall) Leave()                { c.o.Leave() }
+// shardAdmission lets a request run under an ownership.
+type shardAdmission struct{ Ownership }
 
-func (c shardCall) Value(key any) any {
-	if key == (ownershipKey{}) {
-		return c.Ownership
-	}
-	return nil
+func (a shardAdmission) Lost() context.Context { return a.o.Context() }
+func (a shardAdmission) Leave()                { a.o.Leave() }
+
+func (a shardAdmission) Attach(ctx context.Context) context.Context {
+	return context.WithValue(ctx, ownershipKey{}, a.Ownership)
 }

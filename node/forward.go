@@ -6,7 +6,6 @@ import (
 
 	"github.com/oarlock/oarlock/node/internal/call"
 	"github.com/oarlock/oarlock/node/internal/forward"
-	"github.com/oarlock/oarlock/node/internal/shard"
 	"github.com/oarlock/oarlock/transport/secure"
 )
 
@@ -108,11 +107,10 @@ func (n *Node) forwardConfig(key func(*http.Request) string, opts *ForwardOption
 			if err != nil {
 				return forward.Cluster{}, err
 			}
-			return forward.Cluster{ID: cl.Plan.GetCluster(), Shards: cl.shards, Routers: cl.routers}, nil
+			return forward.Cluster{ID: cl.Plan.GetCluster(), Shards: cl.UserShards()}, nil
 		},
-		WithOwnership: func(ctx context.Context, o *shard.Ownership) context.Context {
-			return context.WithValue(call.InForward(ctx, o.Hold.Done()), ownershipKey{}, Ownership{o, n})
-		},
+		Route:   shardRoute{n},
+		Enclose: call.InForward,
 	}
 	if opts != nil {
 		c.Tag, c.Transport = opts.Tag, opts.Transport

@@ -3,12 +3,10 @@ package node
 import (
 	"context"
 	"net/http"
-	"strconv"
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/oarlock/oarlock/node/internal/call"
-	"github.com/oarlock/oarlock/node/internal/forward"
+	"github.com/oarlock/oarlock/node/internal/router"
 )
 
 // A Router tells [Node.ForwardTo] which node serves a key. Package node/pool implements it for
@@ -49,45 +47,42 @@ func (n *Node) ForwardTo(router Router, key func(*http.Request) string, opts *Fo
 		panic("node: ForwardTo needs a router, a key and a handler")
 	}
 	c := n.forwardConfig(key, opts, h)
-	c.Route = func(key string) forward.Route { return routerRoute{router, key} }
+	c.Route, c.AnyNode = customRoute{router}, true
 	return n.forwards.NewHandler(c)
 }
 
-// routerRoute is the route that a Router gives for one key.
-type routerRoute struct {
-	router Router
-	key    string
+// customRoute is the route that a Router gives.
+type customRoute struct{ Router }
+
+func (r customRoute) Enter(key string) (_ router.Admission, draining bool) {
+	if a, ok := r.Admit(key); ok {
+		return customAdmission{a.Hold, a}, false
+	}
+	return nil, false
 }
 
-// Name identifies the key itself, because two nodes' routers may group keys differently for a while.
-func (r routerRoute) Name() string { return "key-" + strconv.FormatUint(xxhash.Sum64String(r.key), 16) }
-
-func (r routerRoute) Enter() *forward.Admission {
-	a, ok := r.router.Admit(r.key)
-	if !ok {
-		return nil
+func (r customRoute) Group(key string) int {
+	if g, ok := r.Router.(interface{ Group(key string) int }); ok {
+		return g.Group(key)
 	}
-	return &forward.Admission{
-		Good:     func() bool { return a.Hold.Check() == nil },
-		Draining: a.Hold.Context, Lost: a.Lost, Leave: a.Leave,
-		Attach: func(ctx context.Context) context.Context { return a.Attach(call.InForward(ctx, a.Hold.Done())) },
-	}
+	return int(xxhash.Sum64String(key))
 }
 
-func (r routerRoute) Group() uint64 {
-	if g, ok := r.router.(interface{ Group(key string) int }); ok {
-		return uint64(g.Group(r.key))
-	}
-	return xxhash.Sum64String(r.key)
-}
-
-func (r routerRoute) Candidates() []string {
-	if nodes := r.router.Candidates(r.key); len(nodes) > 0 {
+func (r customRoute) Candidates(key string) []string {
+	if nodes := r.Router.Candidates(key); len(nodes) > 0 {
 		return nodes
 	}
 	return []string{""} // No node has this UUID, so the request waits.
 }
 
-func (r routerRoute) Likely() string           { return r.Candidates()[0] }
-func (r routerRoute) Served(string)            {}
-func (r routerRoute) Changed() <-chan struct{} { return r.router.Changed() }
+func (r customRoute) Likely(key string) string { return r.Candidates(key)[0] }
+func (r customRoute) Served(string, string)    {}
+
+type customAdmission struct {
+	Hold
+	given Admission
+}
+
+func (a customAdmission) Lost() context.Context                      { return a.given.Lost }
+func (a customAdmission) Attach(ctx context.Context) context.Context { return a.given.Attach(ctx) }
+func (a customAdmission) Leave()                                     { a.given.Leave() }

@@ -145,7 +145,7 @@ func (n *Node) open(ctx context.Context) error {
 	}
 	n.rateLimits = ratelimit.New(n.rt, n.peers, n.bootstrapped)
 	n.bootstrap = bootstrap.New(n.rt, n.dir, n.peers)
-	n.calls = call.NewService(n.rt, n.peers, shardCalls{n})
+	n.calls = call.NewService(n.rt, n.peers, shardRoute{n})
 	n.workers = worker.NewRegistry(n.rt, n.peers)
 	if !n.guest() {
 		n.net.server = rpc.Serve(n.net.transport, n.serve, n.rpcOptions())

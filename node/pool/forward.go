@@ -2,7 +2,6 @@ package pool
 
 import (
 	"context"
-	"math/rand/v2"
 	"net/http"
 
 	"github.com/cespare/xxhash/v2"
@@ -19,7 +18,7 @@ import (
 // requests passes Own a function that returns nil. Nodes that are not workers can use Forward too.
 // Forward panics if key or h is nil.
 func (p *Pool) Forward(key func(*http.Request) string, opts *node.ForwardOptions, h http.Handler) http.Handler {
-	return p.n.ForwardTo(router{p}, key, opts, h)
+	return p.n.ForwardTo(route{p}, key, opts, h)
 }
 
 type partitionKey struct{}
@@ -42,32 +41,3 @@ func (p *Pool) Held(key string) (*Partition, bool) {
 	}
 	return nil, false
 }
-
-// router implements node.Router.
-type router struct{ *Pool }
-
-func (r router) Admit(key string) (node.Admission, bool) {
-	part, ok := r.Held(key)
-	if !ok || !part.enter() {
-		return node.Admission{}, false
-	}
-	return node.Admission{
-		Hold: part, Lost: part.lock.Context(context.Background()), Leave: part.leave,
-		Attach: func(ctx context.Context) context.Context { return context.WithValue(ctx, partitionKey{}, part) },
-	}, true
-}
-
-// Candidates returns the assignee, and the worker of a random partition. If this node is closed or
-// its plan is stale, that worker names the right node.
-func (r router) Candidates(key string) []string {
-	v := r.view.Load()
-	return []string{
-		v.assignee(partitionOf(xxhash.Sum64String(key), v.Partitions).index),
-		v.assignee(rand.IntN(v.Partitions)),
-	}
-}
-
-// Group returns the partition of a key. Requests for one partition wait for its holder together.
-func (r router) Group(key string) int { return r.PartitionOf(key) }
-
-func (r router) Changed() <-chan struct{} { return r.rerouted.Next() }

@@ -8,6 +8,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/syncx"
 )
 
 // A Partition is this node's hold on one partition, under one fencing token. It implements
@@ -20,6 +21,8 @@ type Partition struct {
 	done  <-chan struct{}
 	idle  chan struct{} // closed once the partition is draining and no work is left
 	meter meter
+	// beforeHandover runs before the partition drains, while requests are still admitted.
+	beforeHandover syncx.Hooks
 
 	mu       sync.Mutex // guards the fields below
 	draining bool

@@ -39,6 +39,8 @@ type Pool struct {
 	rerouted    syncx.Notifier // fires with viewChanged, and when held gains a partition
 	moving      sync.Map       // from a partitionID to the *slot that waits for its handover
 	calls       *call.Target
+	// formerAssignees maps the index of a partition to the worker that had it before this node.
+	formerAssignees sync.Map
 
 	owning  atomic.Bool // Own is running
 	joining sync.Mutex  // guards current
@@ -94,7 +96,7 @@ func open(ctx context.Context, n *node.Node, name string, partitions int) (*Pool
 		log: n.Logger().With("pool", name), done: make(chan struct{}),
 	}
 	p.view.Store(v)
-	p.calls = (*call.Target)(n.CallTarget()).Via(name, partitionCalls{router{p}})
+	p.calls = (*call.Target)(n.CallTarget()).Via(name, route{p})
 	p.life, p.stop = context.WithCancelCause(context.WithoutCancel(ctx))
 	go func() { // Stops at Close, which waits for it, or with the node.
 		defer close(p.done)

@@ -117,6 +117,7 @@ func (s *slot) hold(ctx, assigned context.Context, lock *node.Lock) error {
 	case <-lock.Revoked():
 	case <-lock.Done():
 	}
+	part.beforeHandover.Run(lock.Context(context.Background()))
 	s.markMoving()
 	part.drain()
 	s.held.CompareAndDelete(s.id, part)

@@ -157,6 +157,7 @@ func (p *Pool) publish(v *view) {
 		v.crowd, v.crowdAt = max(len(v.workers), len(last.workers)), time.Now()
 	}
 	if !v.sharesTable(last) {
+		p.noteFormerAssignees(last, v)
 		if s := newStagger(last.table, v.table, len(v.workers)); s > 0 {
 			v.stagger, v.staggered = s, time.Now()
 		}

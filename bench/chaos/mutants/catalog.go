@@ -177,8 +177,8 @@ func callMutants() []mutant {
 		// The lease is checked on admission and again before the handler, so both checks are broken.
 		from: "o := r.Local.Owned()",
 		to: `return s.admit(r) }
-			func (shardCall) Check() error { return nil }
-			func (s shardCalls) admit(r *router.Router) (call.Hold, bool) { o := r.Local.LastOwnership()`,
+			func (shardAdmission) Check() error { return nil }
+			func (s shardRoute) admit(r *router.Router) (router.Admission, bool) { o := r.Local.LastOwnership()`,
 	}, {
 		name: "call-takes-other-partition", pkg: "node/pool", run: "deposed-callee", check: heldCalls,
 		from: "draining bool) {\n\tpart, ok := r.Held(key)",

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/router"
 )
 
 // A handlerContext ends with the caller's context, at the deadline, when the hold is lost and when
@@ -17,7 +18,7 @@ import (
 type handlerContext struct {
 	caller   context.Context
 	deadline time.Time
-	hold     Hold
+	hold     router.Admission
 	retried  bool
 
 	mu       sync.Mutex // guards the fields below
@@ -37,7 +38,7 @@ func (c *handlerContext) Value(key any) any {
 	case retriedKey:
 		return c.retried
 	}
-	if v := c.hold.Value(key); v != nil {
+	if v := c.hold.Attach(context.Background()).Value(key); v != nil {
 		return v
 	}
 	return c.materialize().Value(key) // This serves context.Cause and derived contexts.

@@ -164,6 +164,9 @@ func (t *Target) attempt(ctx context.Context, node string, q Request, probe bool
 	default:
 		r = t.send(ctx, node, q, probe)
 	}
+	if r.hint == node && errors.Is(r.err, errHandingOver) {
+		r.hint = ""
+	}
 	if r.err != nil && !errors.Is(r.err, errNoHolder) {
 		r.err = fmt.Errorf("node %s: %w", cmp.Or(t.service.peers.Name(node), node), r.err)
 	}
@@ -203,7 +206,7 @@ func resultOf(reply *wire.CallReply) result {
 	case wire.CallReply_NOT_OWNER:
 		return result{err: errNoHolder, hint: reply.GetHint()}
 	case wire.CallReply_DRAINING:
-		return result{err: errHandingOver}
+		return result{err: errHandingOver, hint: reply.GetHint()}
 	case wire.CallReply_NO_METHOD:
 		return result{err: ErrNoHandler}
 	case wire.CallReply_OVERLOADED:

@@ -1,6 +1,6 @@
 // Package call delivers the calls of package node/call to the node that holds their key.
 //
-// A handler runs only inside a Hold, and a handover waits for every Hold. A request is sent again
+// A handler runs only under a router.Admission, for which a handover waits. A request is sent again
 // only if its handler certainly has not run, or if the method is idempotent.
 //
 // A request that gets no reply has an unknown outcome. Two rules keep that rare. A call is sent

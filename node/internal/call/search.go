@@ -35,7 +35,7 @@ func (t *Target) awaitHolder(ctx context.Context, q Request, last result, nested
 	if last.hint != "" {
 		pause = 0
 	}
-	for ; !nested || !errors.Is(last.err, errHandingOver); pause = syncx.Backoff(pause, base.FirstPause, base.MaxPause) {
+	for ; !nested || last.hint != "" || !errors.Is(last.err, errHandingOver); pause = syncx.Backoff(pause, base.FirstPause, base.MaxPause) {
 		if err := place.Wait(ctx, pause, changed); ctx.Err() != nil {
 			return "", last.err
 		} else if err != nil {
@@ -91,12 +91,12 @@ func (t *Target) probeAll(ctx context.Context, q Request, hint string) (node str
 		case r.err == nil:
 			t.route.Served(q.Key, node)
 			return node, nil
-		case errors.Is(r.err, errHandingOver):
-			return "", r.err
+		case errors.Is(r.err, errHandingOver): // Only the other party to the handover may accept.
+			cause, queue = r.err, nil
 		case t.scope == "" && errors.Is(r.err, ErrNoHandler): // Only the owner of a shard says this.
 			t.route.Served(q.Key, node)
 			return "", r.err
-		case weight(r.err) > weight(cause) && slices.Contains(named, node):
+		case !errors.Is(cause, errHandingOver) && weight(r.err) > weight(cause) && slices.Contains(named, node):
 			cause = r.err
 		}
 		queue, named = slices.Insert(queue, 0, r.hint), append(named, r.hint)

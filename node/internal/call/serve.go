@@ -6,6 +6,7 @@ import (
 	"runtime/debug"
 	"time"
 
+	"github.com/oarlock/oarlock/node/internal/router"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
@@ -36,7 +37,7 @@ func (s *Service) serve(ctx context.Context, scope string, q Request, probe bool
 	hold, draining := route.Enter(q.Key)
 	switch {
 	case draining:
-		return &wire.CallReply{Status: wire.CallReply_DRAINING}
+		return &wire.CallReply{Status: wire.CallReply_DRAINING, Hint: route.Likely(q.Key)}
 	case hold == nil:
 		return &wire.CallReply{Status: wire.CallReply_NOT_OWNER, Hint: route.Likely(q.Key)}
 	case h == nil:
@@ -58,7 +59,7 @@ func (s *Service) deadlineOf(ctx context.Context) time.Time {
 }
 
 // run runs a handler in the calling goroutine, and then leaves the hold.
-func (s *Service) run(ctx context.Context, deadline time.Time, h *handler, hold Hold, q Request) (reply *wire.CallReply) {
+func (s *Service) run(ctx context.Context, deadline time.Time, h *handler, hold router.Admission, q Request) (reply *wire.CallReply) {
 	defer hold.Leave()
 	if !h.running.add(len(q.Body), maxRunning) {
 		return &wire.CallReply{

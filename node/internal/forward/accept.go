@@ -8,6 +8,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/oarlock/oarlock/node/internal/router"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
@@ -24,27 +25,27 @@ func (f *Handler) accept(w http.ResponseWriter, hop *http.Request, cl Cluster) {
 	if route == nil {
 		return
 	}
-	if s := hop.Header.Get(shardHeader); s != "" && s != route.Name() {
+	if s := hop.Header.Get(shardHeader); s != "" && s != route.name() {
 		f.rt.Log.Error("a forwarded request has a different key here than on the forwarding node: the key must be the same on every node", "path", r.URL.Path)
 		// Otherwise the server would wait for the body, which the forwarding node withholds.
 		w.Header().Set("Connection", "close")
 		http.Error(w, "the request's key changed when it was forwarded", http.StatusInternalServerError)
 		return
 	}
-	o := route.Enter()
+	o, _ := route.Enter(route.key)
 	if o == nil {
 		if origin != nil {
 			w.Header().Set(handlerHeader, f.id)
 		}
-		respondNotOwner(w, route.Likely())
+		respondNotOwner(w, route.Likely(route.key))
 		return
 	}
 	body, err := f.awaitStart(w, r, o, origin)
 	switch {
-	case errors.Is(err, os.ErrDeadlineExceeded), err == nil && !o.Good():
+	case errors.Is(err, os.ErrDeadlineExceeded), err == nil && o.Check() != nil:
 		// The client was slow, and meanwhile the shard was lost or its handover began.
 		o.Leave()
-		respondNotOwner(w, route.Likely())
+		respondNotOwner(w, route.Likely(route.key))
 		return
 	case err != nil: // The forwarding node has given up.
 		o.Leave()
@@ -85,10 +86,10 @@ func (f *Handler) authenticate(hop *http.Request) (*http.Request, *wire.ForwardO
 // withdraw the request. Once a handover of o begins, it waits for at most one attempt timeout. The
 // handover waits for the request, and the handler is not yet running and so cannot end the request
 // itself.
-func (f *Handler) awaitStart(w http.ResponseWriter, r *http.Request, o *Admission, origin *wire.ForwardOrigin) (*arrivingBody, error) {
+func (f *Handler) awaitStart(w http.ResponseWriter, r *http.Request, o router.Admission, origin *wire.ForwardOrigin) (*arrivingBody, error) {
 	conn, set := http.NewResponseController(w), make(chan struct{})
 	// This runs once, unless the body arrives first.
-	stop := context.AfterFunc(o.Draining(r.Context()), func() {
+	stop := context.AfterFunc(o.Context(r.Context()), func() {
 		defer close(set)
 		_ = conn.SetReadDeadline(time.Now().Add(f.rt.AttemptTimeout()))
 	})

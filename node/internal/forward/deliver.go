@@ -50,26 +50,26 @@ func (f *Handler) deliver(ctx context.Context, w http.ResponseWriter, r *http.Re
 	if r.Header[shardHeader] != nil || r.Header[originHeader] != nil || r.Header[ticketHeader] != nil || r.Header[forwardedHeader] != nil {
 		r = withoutInternalHeaders(r)
 	}
-	to := destination{group: route.Group()}
-	if f.cfg.Route != nil {
+	to := destination{group: uint64(route.Group(route.key))}
+	if f.cfg.AnyNode {
 		to.handler = f.id
 	}
 	s := &search{cluster: cl.ID, route: route, place: f.retries.Begin(to), timeout: f.rt.AttemptTimeout(), round: 1}
 	defer s.place.End()
 	for node := ""; ; {
 		moved := route.Changed()
-		if o := route.Enter(); o != nil {
+		if o, _ := route.Enter(route.key); o != nil {
 			s.place.Accepted()
 			f.serve(w, r, o)
 			return
 		}
 		if s.tries == 0 {
-			node, s.visits = route.Likely(), map[string]visit{}
+			node, s.visits = route.Likely(route.key), map[string]visit{}
 		}
 		result := f.forward(ctx, w, r, s, node)
 		if result.answered {
 			if result.err == nil {
-				route.Served(node)
+				route.Served(route.key, node)
 			}
 			return
 		}
@@ -105,7 +105,7 @@ func (s *search) record(ctx context.Context, node string, result forwardResult) 
 
 // next returns the node for the next attempt. Before a new round, it waits for the request's turn.
 func (s *search) next(ctx context.Context, hint string, moved <-chan struct{}) (string, error) {
-	candidates := s.route.Candidates()
+	candidates := s.route.Candidates(s.route.key)
 	node := cmp.Or(hint, candidates[s.tries%len(candidates)])
 	if s.visits[node].round < s.round {
 		return node, context.Cause(ctx)
@@ -113,7 +113,7 @@ func (s *search) next(ctx context.Context, hint string, moved <-chan struct{}) (
 	s.round++
 	s.pause = syncx.Backoff(s.pause, base.FirstPause, base.MaxPause)
 	err := s.place.Wait(ctx, s.pause, moved)
-	if likely := s.route.Likely(); likely != candidates[0] { // This is newer than the hint.
+	if likely := s.route.Likely(s.route.key); likely != candidates[0] { // This is newer than the hint.
 		node = likely
 	}
 	return node, err

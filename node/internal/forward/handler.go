@@ -7,11 +7,13 @@ import (
 	"log"
 	"net"
 	"net/http"
+	"strconv"
 	"sync"
+
+	"github.com/cespare/xxhash/v2"
 
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/router"
-	"github.com/oarlock/oarlock/node/internal/shard"
 	"github.com/oarlock/oarlock/node/internal/topology"
 	"github.com/oarlock/oarlock/transport"
 )
@@ -32,20 +34,20 @@ type Config struct {
 	// Secured says that the node has a secret or certificates, so forwarding in clear gets a warning.
 	Secured bool
 
-	// Route, if set, returns the way to a key's owner. Otherwise that is the owner of the key's shard.
-	Route func(key string) Route
+	// Route leads to a key's owner. Unless AnyNode is set, that is the owner of the key's shard.
+	Route   router.Route
+	AnyNode bool
 
 	// Cluster waits until the node belongs to a cluster.
 	Cluster func(context.Context) (Cluster, error)
-	// WithOwnership returns the context under which Handler runs.
-	WithOwnership func(context.Context, *shard.Ownership) context.Context
+	// Enclose tells the calls that Handler makes when a handover waits for them.
+	Enclose func(ctx context.Context, draining <-chan struct{}) context.Context
 }
 
 // Cluster is what forwarding needs to know about the node's cluster.
 type Cluster struct {
-	ID      string
-	Shards  *shard.Set
-	Routers *router.Set
+	ID     string
+	Shards int // without the system shard
 }
 
 // Handler runs each request on the owner of its shard. It keeps working after the node has closed,
@@ -73,7 +75,7 @@ func (s *Service) NewHandler(c Config) *Handler {
 	if _, err := httpAddress(peers.Gossip.Self().Tags[c.Tag], peers.Addr()); err != nil {
 		rt.DirectLog.Warn("other nodes cannot forward requests to this node: check Config.Tags", "err", err)
 	}
-	if c.Route == nil {
+	if !c.AnyNode {
 		s.keys.startPrefetch()
 	} else {
 		s.anyNodeServes.Store(true)
@@ -122,22 +124,33 @@ func (f *Handler) route(w http.ResponseWriter, r *http.Request, cl Cluster) *key
 	return route
 }
 
+// keyRoute is the route of one key.
+type keyRoute struct {
+	router.Route
+	key     string
+	shard   int
+	anyNode bool
+}
+
 func (f *Handler) routeOf(key string, cl Cluster) *keyRoute {
-	routers := cl.Routers.Routers
-	r := routers[topology.ShardOf(key, len(routers)-1)]
-	if f.cfg.Route != nil {
-		return &keyRoute{f.cfg.Route(key), key, r.Local.ID}
+	return &keyRoute{f.cfg.Route, key, topology.ShardOf(key, cl.Shards), f.cfg.AnyNode}
+}
+
+// name is the same for a key on every node and in every release. The receiver compares it with its own.
+func (r *keyRoute) name() string {
+	if r.anyNode { // Two nodes may group keys differently for a while.
+		return "key-" + strconv.FormatUint(xxhash.Sum64String(r.key), 16)
 	}
-	return &keyRoute{shardRoute{r, cl.Shards, f.cfg.WithOwnership}, key, r.Local.ID}
+	return strconv.Itoa(r.shard)
 }
 
 // serve runs the handler under o. A handover waits for the handler, so its context is cancelled
 // only when the ownership ends, not when the handover begins.
-func (f *Handler) serve(w http.ResponseWriter, r *http.Request, o *Admission) {
+func (f *Handler) serve(w http.ResponseWriter, r *http.Request, o router.Admission) {
 	defer o.Leave()
-	ctx, cancel := context.WithCancelCause(o.Attach(r.Context()))
+	ctx, cancel := context.WithCancelCause(o.Attach(f.cfg.Enclose(r.Context(), o.Done())))
 	defer cancel(nil)
 	// This runs once, unless the handler returns first.
-	defer context.AfterFunc(o.Lost, func() { cancel(base.ErrLost) })()
+	defer context.AfterFunc(o.Lost(), func() { cancel(base.ErrLost) })()
 	f.cfg.Handler.ServeHTTP(w, r.WithContext(ctx))
 }

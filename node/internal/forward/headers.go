@@ -14,7 +14,7 @@ import (
 const (
 	// forwardedHeader, in a request, names the cluster of the forwarding node.
 	forwardedHeader = "Oarlock-Forwarded"
-	// shardHeader, in a forwarded request, is the Route.Name of the request's key.
+	// shardHeader, in a forwarded request, is the keyRoute.name of the request's key.
 	shardHeader = "Oarlock-Shard"
 	// originHeader, in a forwarded request, holds a signed wire.ForwardOrigin.
 	originHeader = "Oarlock-Origin"

@@ -56,9 +56,9 @@ func (s *Service) HandleProbe(ctx context.Context, q *wire.ForwardProbeRequest) 
 		return nil, err
 	}
 	route := f.routeOf(string(q.GetKey()), cl)
-	if o := route.Enter(); o != nil {
+	if o, _ := route.Enter(route.key); o != nil {
 		o.Leave()
 		return &wire.ForwardProbeReply{}, nil
 	}
-	return &wire.ForwardProbeReply{Refused: true, Hint: route.Likely()}, nil
+	return &wire.ForwardProbeReply{Refused: true, Hint: route.Likely(route.key)}, nil
 }

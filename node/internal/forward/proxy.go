@@ -32,7 +32,7 @@ const attemptIDSize = 16
 // target is where one attempt sends a request.
 type target struct {
 	cluster    string
-	name       string // Route.Name
+	name       string // keyRoute.name
 	group      uint64 // Route.Group
 	node       string
 	correction correction
@@ -91,18 +91,18 @@ func (f *Handler) forward(ctx context.Context, w http.ResponseWriter, r *http.Re
 	if !ok || m.State > membership.Suspect || node == f.rt.ID.Node {
 		return forwardResult{}
 	}
-	t := target{s.cluster, s.route.Name(), s.route.Group(), node, s.visits[node].correction}
+	t := target{s.cluster, s.route.name(), uint64(s.route.Group(s.route.key)), node, s.visits[node].correction}
 	a := &attempt{Handler: f, target: t, link: f.linkTo(node), in: r, out: clientWriter{ResponseWriter: w, header: http.Header{}}}
 	if a.probe(ctx, s.route.key) {
 		return a.result
 	}
-	likely, began := s.route.Likely(), time.Now()
+	likely, began := s.route.Likely(s.route.key), time.Now()
 	if err := a.reserve(ctx, m, s.timeout); err != nil {
 		return forwardResult{err: err, timedOut: errors.Is(err, context.DeadlineExceeded)}
 	}
 	defer a.slot.close()
 	if waited := time.Since(began); waited > base.FirstPause {
-		if now := s.route.Likely(); likely == node && now != node {
+		if now := s.route.Likely(s.route.key); likely == node && now != node {
 			return forwardResult{hint: now}
 		}
 		// Withdrawing the attempt at the deadline would close a connection that the queue needs.

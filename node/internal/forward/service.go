@@ -22,7 +22,7 @@ type Service struct {
 	keys     *keyring // behind a pointer, so that fmt does not reach the keys from a Node
 	verifier *verifier
 	origins  sync.Map // from each attempt that has sent a ticket to its *wire.ForwardOrigin
-	// anyNodeServes is set once a handler has a Route, which may lead to a node without replicas.
+	// anyNodeServes is set once a handler has AnyNode, so that it may lead to a node without replicas.
 	anyNodeServes atomic.Bool
 	joining       base.Quota // requests that wait for the node to join a cluster
 	warnedOfClear atomic.Bool
@@ -45,7 +45,7 @@ func NewService(rt *base.Runtime, peers *peer.Client) *Service {
 	}
 }
 
-// PrepareToClose fetches the keys that the handlers with a Route need once the node has closed.
+// PrepareToClose fetches the keys that the handlers with AnyNode need once the node has closed.
 // Keeping them fresh all the time would connect every node to every other.
 func (s *Service) PrepareToClose(ctx context.Context) {
 	if s.anyNodeServes.Load() {

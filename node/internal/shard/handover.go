@@ -33,6 +33,7 @@ func (o *Ownership) HandOver(ctx context.Context, to uint64) error {
 	o.replica.suppression.handovers.Add(1)
 	defer o.replica.suppression.handovers.Add(-1)
 	o.delayForOldCallbacks(ctx)
+	o.BeforeHandover.Run(ctx)
 	// Record the ages of TTL records first. There may be very many, and the shard keeps working
 	// meanwhile.
 	o.Timers.BeginHandOver(ctx)

@@ -81,16 +81,6 @@ func (local *Local) Machine() *fsm.Machine {
 	return nil
 }
 
-// Enter registers a callback under this node's ownership of the shard and returns that ownership.
-// It returns nil if the node does not own the shard or is handing it over. After a non-nil result,
-// the caller must unregister the callback.
-func (local *Local) Enter() *Ownership {
-	if o := local.Owned(); o != nil && o.Enter() {
-		return o
-	}
-	return nil
-}
-
 // Replica returns the local replica, or nil if there is none.
 func (local *Local) Replica() *Replica { return local.replica.Load() }
 

@@ -22,6 +22,8 @@ type Ownership struct {
 	*shared
 	// Hold is what callbacks see. It ends with the lease, or earlier when a handover begins.
 	Hold hold.Hold
+	// BeforeHandover runs before a handover begins, while requests are still admitted.
+	BeforeHandover syncx.Hooks
 	// Timers and Waiters serve sessions and long polls for as long as the ownership lasts.
 	Timers  *expiry.Timers
 	Waiters *waiters.Table
