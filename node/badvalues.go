@@ -33,7 +33,8 @@ func (n *Node) BadValues() []BadValue {
 
 // badValues has one entry for each Live value that refuses its current record.
 type badValues struct {
-	changed syncx.Notifier
+	changed      syncx.Notifier
+	checkedTypes sync.Map // has each reflect.Type that a Typed has written as JSON
 
 	mu  sync.Mutex // guards set
 	set map[*BadValue]struct{}

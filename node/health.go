@@ -20,7 +20,8 @@ const (
 	// VerdictHealthy means that every shard has an owner and all of its replicas.
 	VerdictHealthy Verdict = "healthy"
 	// VerdictDegraded means that every shard has an owner, but a node with replicas is down, is unfit
-	// or has a disk problem, or some node reports a [Node.CertificateError] or [Node.BadValues].
+	// or has a disk problem, or some node reports a [Node.CertificateError], [Node.BadValues] or an
+	// entity that is stuck.
 	VerdictDegraded Verdict = "degraded"
 	// VerdictUnavailable means that the owner of some shard did not answer, or that this node
 	// belongs to no cluster.

@@ -21,7 +21,7 @@ const (
 	// maxAskedForProblems limits the calls of one Health, because a bad value may affect every node.
 	maxAskedForProblems = 32
 	// unknownProblem stands for the problems of a node that was not asked or did not answer.
-	unknownProblem = "a certificate or a Live value is invalid; the node's log has the details"
+	unknownProblem = "a certificate or a Live value is invalid, or an entity is stuck; the node's log has the details"
 )
 
 // ownProblems returns the problems that only this node can detect. The texts omit the errors of bad
@@ -37,7 +37,7 @@ func (n *Node) ownProblems() (all []string) {
 	if more := len(bad) - maxListed; more > 0 {
 		all = append(all, fmt.Sprintf("%d more Live values are invalid", more))
 	}
-	return all
+	return append(all, n.calls.Problems.List()...)
 }
 
 func (n *Node) answerProblems(context.Context, string, []byte) ([]byte, error) {
@@ -52,7 +52,7 @@ func (n *Node) announceProblems(ctx context.Context, hasCertificateFiles bool) {
 		poll = time.Tick(time.Second)
 	}
 	for announced := false; ctx.Err() == nil; {
-		changed := n.badValues.changed.Next()
+		changed, handlersChanged := n.badValues.changed.Next(), n.calls.Problems.Changed.Next()
 		if has := len(n.ownProblems()) > 0; has != announced {
 			if n.peers.Gossip.Update(func(r *membership.Record) { r.HasProblems = has }) == nil {
 				announced = has
@@ -60,6 +60,7 @@ func (n *Node) announceProblems(ctx context.Context, hasCertificateFiles bool) {
 		}
 		select {
 		case <-changed:
+		case <-handlersChanged:
 		case <-poll:
 		case <-ctx.Done():
 		}

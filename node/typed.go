@@ -7,8 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"reflect"
 	"unicode/utf8"
 
+	"github.com/oarlock/oarlock/node/internal/codec"
 	"github.com/oarlock/oarlock/transport/secure"
 )
 
@@ -17,7 +19,9 @@ import (
 //
 //	limits := node.Typed[Limits]{Shard: s}
 //
-// A panic in Encode, Decode or Validate is reported as [ErrBadValue], like a returned error.
+// A panic in Encode, Decode or Validate is reported as [ErrBadValue], like a returned error. So is a
+// value that JSON would alter: a string that is not UTF-8, or a number in an interface that a float64
+// cannot hold.
 //
 // A Typed may be copied and is safe for concurrent use.
 type Typed[T any] struct {
@@ -40,8 +44,9 @@ func (t Typed[T]) encode(v T) (b []byte, err error) {
 		}
 		if t.Encode != nil {
 			b, err = t.Encode(v)
-		} else {
-			b, err = json.Marshal(v)
+		} else if b, err = json.Marshal(v); err == nil && t.Decode == nil {
+			t.warnOfDropped()
+			err = codec.Check[T](b)
 		}
 		return err
 	})
@@ -49,6 +54,16 @@ func (t Typed[T]) encode(v T) (b []byte, err error) {
 		return nil, fmt.Errorf("%w: %w: %w", ErrInvalid, ErrBadValue, err)
 	}
 	return b, nil
+}
+
+// warnOfDropped logs the fields of T that JSON omits, once for each node.
+func (t Typed[T]) warnOfDropped() {
+	if t.Shard == nil || t.Shard.n == nil {
+		return
+	}
+	if _, checked := t.Shard.n.badValues.checkedTypes.LoadOrStore(reflect.TypeFor[T](), nil); !checked {
+		codec.WarnOfDropped[T](nil, t.Shard.n.Logger(), "record")
+	}
 }
 
 func (t Typed[T]) decode(b []byte) (v T, err error) {
@@ -145,6 +160,11 @@ func (t Typed[T]) Update(ctx context.Context, key string, fn func(old T, found b
 		if old != nil {
 			if v, err = t.decode(old); err != nil {
 				return nil, err
+			}
+		}
+		if t.Decode == nil {
+			if err := catchPanic(func() error { return codec.CheckNumbers[T](old) }); err != nil {
+				return nil, fmt.Errorf("%w: %w", ErrBadValue, err)
 			}
 		}
 		if v, err = fn(v, old != nil); err != nil {

@@ -2,7 +2,6 @@ package call
 
 import (
 	"bytes"
-	"encoding/json"
 	"fmt"
 )
 
@@ -35,22 +34,4 @@ func (bytesCodec) Unmarshal(data []byte, v any) error {
 	}
 	*b = append([]byte(nil), data...)
 	return nil
-}
-
-// encode encodes v with the codec, or as JSON if the codec is nil.
-func encode[T any](c Codec, v T) ([]byte, error) {
-	if c == nil {
-		return json.Marshal(new(v)) // A pointer also has the MarshalJSON methods of pointer receivers.
-	}
-	return c.Marshal(v)
-}
-
-// decode is the inverse of encode.
-func decode[T any](c Codec, data []byte) (v T, err error) {
-	if c == nil {
-		err = json.Unmarshal(data, &v)
-	} else {
-		err = c.Unmarshal(data, &v)
-	}
-	return v, err
 }

@@ -3,7 +3,6 @@ package call
 import (
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/call"
@@ -38,52 +37,29 @@ func (e *Error) Error() string { return e.Message }
 func (e *Error) Unwrap() []error { return append([]error{call.ErrRan}, e.matches...) }
 
 // encodeError puts a handler's error into the reply.
-func encodeError(err error, declared []error, reply *wire.CallReply) {
+func encodeError(err error, declared call.Declared, reply *wire.CallReply) {
 	reply.Status, reply.Body = wire.CallReply_FAILED, []byte(err.Error())
-	for _, d := range declared {
-		if errors.Is(err, d) {
-			reply.Declared = append(reply.Declared, []byte(d.Error()))
-		}
-	}
+	reply.Declared, reply.Transient = declared.Encode(err), call.IsTransient(err)
 	if errors.Is(err, node.ErrUnknown) {
 		reply.Status = wire.CallReply_UNKNOWN
 	}
 }
 
 // decodeError returns the error of a handler that has run.
-func decodeError(reply *wire.CallReply, declared []error) *Error {
+func decodeError(reply *wire.CallReply, declared call.Declared) *Error {
 	switch reply.GetStatus() {
 	case wire.CallReply_PANICKED:
 		return &Error{fmt.Sprintf("%v: %s", ErrPanic, reply.GetBody()), []error{ErrPanic}}
 	case wire.CallReply_BAD_RESULT:
 		return badResult(string(reply.GetBody()))
 	}
-	e := &Error{Message: string(reply.GetBody())}
-	for _, d := range declared {
-		if d != nil && slices.ContainsFunc(reply.GetDeclared(), func(text []byte) bool { return string(text) == d.Error() }) {
-			e.matches = append(e.matches, d)
-		}
+	e := &Error{string(reply.GetBody()), declared.Decode(reply.GetDeclared())}
+	if reply.GetTransient() {
+		e.matches = append(e.matches, call.ErrTransient)
 	}
 	return e
 }
 
 func badResult(why string) *Error {
 	return &Error{"the handler succeeded, but its result " + why, []error{node.ErrBadValue}}
-}
-
-// checkDeclared verifies that a caller can tell the declared errors apart.
-func checkDeclared(declared []error) error {
-	seen := map[string]bool{}
-	for i, d := range declared {
-		switch {
-		case d == nil:
-			return fmt.Errorf("%w: Method.Errors[%d] is nil", node.ErrInvalid, i)
-		case len(d.Error()) > call.MaxName:
-			return fmt.Errorf("%w: the text of Method.Errors[%d] has %d bytes, at most %d are allowed", node.ErrTooLarge, i, len(d.Error()), call.MaxName)
-		case seen[d.Error()]:
-			return fmt.Errorf("%w: Method.Errors has the text %q twice", node.ErrInvalid, d.Error())
-		}
-		seen[d.Error()] = true
-	}
-	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/call"
+	"github.com/oarlock/oarlock/node/internal/codec"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
@@ -56,7 +57,7 @@ func (m Method[Req, Resp]) Handle(target Target, fn func(ctx context.Context, ke
 	m.Errors = slices.Clone(m.Errors)
 	t, err := resolve(target, m.Name)
 	if err == nil {
-		err = checkDeclared(m.Errors)
+		err = call.Declared(m.Errors).Check("Method.Errors", call.MaxName, node.ErrTooLarge)
 	}
 	if err == nil && fn == nil {
 		err = fmt.Errorf("%w: fn is nil", node.ErrInvalid)
@@ -67,13 +68,16 @@ func (m Method[Req, Resp]) Handle(target Target, fn func(ctx context.Context, ke
 	if err != nil {
 		return nil, fmt.Errorf("handle %.100q: %w", m.Name, err)
 	}
+	log := t.Logger().With("method", m.Name)
+	codec.WarnOfDropped[Req](m.Codec, log, "request")
+	codec.WarnOfDropped[Resp](m.Codec, log, "result")
 	return remove, nil
 }
 
 // adapt wraps fn in the method's encoding.
 func (m Method[Req, Resp]) adapt(fn func(context.Context, string, Req) (Resp, error)) call.Func {
 	return func(ctx context.Context, q call.Request, reply *wire.CallReply) {
-		request, err := decode[Req](m.Codec, q.Body)
+		request, err := codec.Decode[Req](m.Codec, q.Body)
 		if err != nil {
 			reply.Status, reply.Body = wire.CallReply_BAD_REQUEST, []byte(err.Error())
 			return
@@ -87,7 +91,7 @@ func (m Method[Req, Resp]) adapt(fn func(context.Context, string, Req) (Resp, er
 			encodeError(err, m.Errors, reply)
 			return
 		}
-		switch body, err := encode(m.Codec, result); {
+		switch body, err := codec.Encode(m.Codec, &result); {
 		case err != nil:
 			reply.Status, reply.Body = wire.CallReply_BAD_RESULT, fmt.Appendf(nil, "cannot be encoded: %v", err)
 		case len(body) > call.MaxBody:
@@ -147,8 +151,8 @@ func (m Method[Req, Resp]) newRequest(ctx context.Context, key string, request R
 	if len(key) > call.MaxKey {
 		return q, fmt.Errorf("%w: the key has %d bytes, at most %d are allowed", node.ErrTooLarge, len(key), call.MaxKey)
 	}
-	if q.Body, err = encode(m.Codec, request); err != nil {
-		return q, fmt.Errorf("%w: cannot encode the request: %w", node.ErrInvalid, err)
+	if q.Body, err = codec.Encode(m.Codec, &request); err != nil {
+		return q, fmt.Errorf("%w: %w: cannot encode the request: %w", node.ErrInvalid, node.ErrBadValue, err)
 	}
 	if len(q.Body) > call.MaxBody {
 		return q, fmt.Errorf("%w: the request has %d bytes, at most %d are allowed", node.ErrTooLarge, len(q.Body), call.MaxBody)
@@ -161,7 +165,7 @@ func (m Method[Req, Resp]) resultOf(reply *wire.CallReply) (zero Resp, _ error) 
 	if reply.GetStatus() != wire.CallReply_OK {
 		return zero, decodeError(reply, m.Errors)
 	}
-	result, err := decode[Resp](m.Codec, reply.GetBody())
+	result, err := codec.Decode[Resp](m.Codec, reply.GetBody())
 	if err != nil {
 		return zero, badResult("cannot be decoded: " + err.Error())
 	}

@@ -185,8 +185,8 @@ func callMutants() []mutant {
 		to:   "draining bool) {\n\tpart, ok := r.Held(\"\")",
 	}, {
 		name: "call-leaves-hold-early", pkg: "node/internal/call", run: "slow-call", check: earlyGrant,
-		from: "defer hold.Leave()",
-		to:   "hold.Leave()",
+		from: "defer c.leave()",
+		to:   "c.leave()",
 	}}
 }
 

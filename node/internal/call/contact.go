@@ -1,6 +1,7 @@
 package call
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,11 +28,13 @@ var (
 	errOldRelease  = fmt.Errorf("%w: the node runs release 0.2.0 or older, which serves no calls", errors.ErrUnsupported)
 )
 
-// contacts has a *contact for the UUID of each peer that was called recently.
-type contacts struct{ byNode sync.Map }
+// contacts has a *contact for each path that was used recently.
+type contacts struct{ byPath sync.Map }
 
 // A contact says whether a peer may get calls. All times count from boot.
 type contact struct {
+	path
+	detour
 	validUntil atomic.Int64
 	usedAt     atomic.Int64
 
@@ -48,26 +51,29 @@ type ping struct {
 	err     error
 }
 
-func (cs *contacts) of(node string, now time.Duration) *contact {
-	c, ok := cs.byNode.Load(node)
+func (cs *contacts) of(p path, now time.Duration) *contact {
+	c, ok := cs.byPath.Load(p)
 	if !ok {
-		for id, old := range cs.byNode.Range {
+		for id, old := range cs.byPath.Range {
 			if now-time.Duration(old.(*contact).usedAt.Load()) > contactRetention {
-				cs.byNode.Delete(id)
+				cs.byPath.Delete(id)
 			}
 		}
-		c, _ = cs.byNode.LoadOrStore(node, &contact{})
+		c, _ = cs.byPath.LoadOrStore(p, &contact{path: p})
 	}
 	c.(*contact).usedAt.Store(int64(now))
 	return c.(*contact)
 }
 
 // exchange sends one request to a peer, and updates the contact.
-func (s *Service) exchange(ctx context.Context, c *contact, node string, q *wire.CallRequest) (*wire.CallReply, error) {
+func (s *Service) exchange(ctx context.Context, c *contact, q *wire.CallRequest) (*wire.CallReply, error) {
 	q.Header = s.peers.Header()
 	reply := &wire.CallReply{}
-	err := s.peers.Call(ctx, node, wire.MethodCall, q, reply)
-	if err == nil && !reply.GetClosing() {
+	if q.RelayTo = ""; c.via != "" {
+		q.RelayTo = c.node
+	}
+	err := s.peers.Call(ctx, cmp.Or(c.via, c.node), wire.MethodCall, q, reply)
+	if err == nil && !reply.GetClosing() && c.reached(reply) {
 		c.validUntil.Store(int64(s.rt.Clock.Fast() + contactLifetime))
 	} else if ctx.Err() == nil {
 		c.validUntil.Store(0)
@@ -75,14 +81,13 @@ func (s *Service) exchange(ctx context.Context, c *contact, node string, q *wire
 	return reply, err
 }
 
-// reach returns the contact of a peer once the peer may get a call.
-func (s *Service) reach(ctx context.Context, node string) (*contact, error) {
+// reach returns nil once the peer may get a call.
+func (s *Service) reach(ctx context.Context, c *contact) error {
 	now := s.rt.Clock.Fast()
-	c := s.contacts.of(node, now)
 	if int64(now) < c.validUntil.Load() {
-		return c, nil
+		return nil
 	}
-	p := s.sharePing(c, node, now)
+	p := s.sharePing(c, now)
 	late := time.NewTimer(p.lateAt - now)
 	defer late.Stop()
 	select {
@@ -92,14 +97,14 @@ func (s *Service) reach(ctx context.Context, node string) (*contact, error) {
 	}
 	select {
 	case <-p.done:
-		return c, p.err
+		return p.err
 	default:
-		return nil, errPeerSilent
+		return errPeerSilent
 	}
 }
 
 // sharePing returns the ping that is under way or failed a moment ago, or else begins a new ping.
-func (s *Service) sharePing(c *contact, node string, now time.Duration) *ping {
+func (s *Service) sharePing(c *contact, now time.Duration) *ping {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if p := c.ping; p != nil && (p.endedAt == 0 || p.err != nil && now-p.endedAt < contactLifetime) {
@@ -108,7 +113,7 @@ func (s *Service) sharePing(c *contact, node string, now time.Duration) *ping {
 	p := &ping{done: make(chan struct{}), lateAt: now + max(s.rt.Allow(contactLifetime), 2*c.rtt)}
 	c.ping = p
 	s.rt.Tasks.Go(func() { // Stops at the timeout or with the node.
-		err := s.sendPing(c, node)
+		err := s.sendPing(c)
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if p.endedAt, p.err = max(s.rt.Clock.Fast(), 1), err; err == nil {
@@ -119,10 +124,10 @@ func (s *Service) sharePing(c *contact, node string, now time.Duration) *ping {
 	return p
 }
 
-func (s *Service) sendPing(c *contact, node string) error {
+func (s *Service) sendPing(c *contact) error {
 	ctx, cancel := context.WithTimeout(s.rt.Ctx, s.rt.MaxAttemptTimeout())
 	defer cancel()
-	reply, err := s.exchange(ctx, c, node, &wire.CallRequest{})
+	reply, err := s.exchange(ctx, c, &wire.CallRequest{})
 	switch {
 	case peer.UnknownMethod(err):
 		return errOldRelease
@@ -131,6 +136,8 @@ func (s *Service) sendPing(c *contact, node string) error {
 		return errors.New(err.Error())
 	case reply.GetClosing():
 		return errPeerClosing
+	case !c.reached(reply):
+		return errPeerSilent
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package call
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base"
@@ -20,6 +21,7 @@ type handlerContext struct {
 	deadline time.Time
 	hold     router.Admission
 	retried  bool
+	left     atomic.Bool // the admission has ended
 
 	mu       sync.Mutex // guards the fields below
 	inner    context.Context
@@ -35,8 +37,8 @@ func (c *handlerContext) Value(key any) any {
 	switch key.(type) {
 	case enclosingKey:
 		return c.enclosing()
-	case retriedKey:
-		return c.retried
+	case handlerKey:
+		return c
 	}
 	if v := c.hold.Attach(context.Background()).Value(key); v != nil {
 		return v
@@ -96,13 +98,26 @@ func (c *handlerContext) end() {
 	}
 }
 
-type retriedKey struct{}
+func (c *handlerContext) leave() {
+	if !c.left.Swap(true) {
+		c.hold.Leave()
+	}
+}
+
+type handlerKey struct{}
+
+// Abandon lets a handover proceed without the handler that got ctx, whose effects must be fenced.
+func Abandon(ctx context.Context) {
+	if c, ok := ctx.Value(handlerKey{}).(*handlerContext); ok {
+		c.leave()
+	}
+}
 
 // Retried reports whether an earlier attempt of the handler's call had an unknown outcome. That
 // attempt may still be running, or may even begin later.
 func Retried(ctx context.Context) bool {
-	retried, _ := ctx.Value(retriedKey{}).(bool)
-	return retried
+	c, ok := ctx.Value(handlerKey{}).(*handlerContext)
+	return ok && c.retried
 }
 
 type enclosingKey struct{}

@@ -175,7 +175,7 @@ func (t *Target) attempt(ctx context.Context, node string, q Request, probe bool
 
 func (t *Target) send(ctx context.Context, node string, q Request, probe bool) result {
 	s := t.service
-	c, err := s.reach(ctx, node)
+	c, err := s.findPath(ctx, node)
 	if err != nil {
 		return result{err: err}
 	}
@@ -185,7 +185,7 @@ func (t *Target) send(ctx context.Context, node string, q Request, probe bool) r
 		}
 		defer s.sending.Leave()
 	}
-	reply, err := s.exchange(ctx, c, node, &wire.CallRequest{
+	reply, err := s.exchange(ctx, c, &wire.CallRequest{
 		Scope: t.scope, Method: q.Method, Key: []byte(q.Key), Body: q.Body, Metadata: q.Metadata, Retried: q.Retried, Probe: probe,
 	})
 	switch {
@@ -212,7 +212,8 @@ func resultOf(reply *wire.CallReply) result {
 	case wire.CallReply_OVERLOADED:
 		return result{err: fmt.Errorf("%w: %s", base.ErrOverloaded, reply.GetBody()), kind: rejected}
 	case wire.CallReply_BAD_REQUEST:
-		return result{err: fmt.Errorf("%w: the handler cannot decode the request: %s", base.ErrInvalid, reply.GetBody()), kind: rejected}
+		// The holder may run another version of the application.
+		return result{err: Transient(fmt.Errorf("%w: the handler cannot decode the request: %s", base.ErrInvalid, reply.GetBody())), kind: rejected}
 	}
 	return result{err: fmt.Errorf("the handler did not finish: %s", reply.GetBody()), kind: unknown}
 }

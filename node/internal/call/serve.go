@@ -16,13 +16,15 @@ const maxErrorText = 4 << 10
 // Serve answers a peer's request.
 func (s *Service) Serve(ctx context.Context, q *wire.CallRequest) *wire.CallReply {
 	reply := &wire.CallReply{Status: wire.CallReply_OK}
-	if q.GetMethod() != "" {
+	if q.GetRelayTo() != "" {
+		reply = s.relay(ctx, q)
+	} else if q.GetMethod() != "" {
 		request := Request{Method: q.GetMethod(), Key: string(q.GetKey()), Body: q.GetBody(), Metadata: q.GetMetadata(), Retried: q.GetRetried()}
 		reply = s.serve(ctx, q.GetScope(), request, q.GetProbe())
 	}
 	// In this order, StopServing sees the time of every reply that does not announce the closing.
 	s.answeredAt.Store(int64(max(s.rt.Clock.Fast(), 1)))
-	reply.Closing = s.closing.Load()
+	reply.Closing = s.closing.Load() || reply.Closing
 	return reply
 }
 
@@ -60,7 +62,8 @@ func (s *Service) deadlineOf(ctx context.Context) time.Time {
 
 // run runs a handler in the calling goroutine, and then leaves the hold.
 func (s *Service) run(ctx context.Context, deadline time.Time, h *handler, hold router.Admission, q Request) (reply *wire.CallReply) {
-	defer hold.Leave()
+	c := &handlerContext{caller: ctx, deadline: deadline, hold: hold, retried: q.Retried}
+	defer c.leave()
 	if !h.running.add(len(q.Body), maxRunning) {
 		return &wire.CallReply{
 			Status: wire.CallReply_OVERLOADED,
@@ -68,7 +71,7 @@ func (s *Service) run(ctx context.Context, deadline time.Time, h *handler, hold 
 		}
 	}
 	defer h.running.remove(len(q.Body))
-	c, reply := &handlerContext{caller: ctx, deadline: deadline, hold: hold, retried: q.Retried}, &wire.CallReply{}
+	reply = &wire.CallReply{}
 	defer func() {
 		if value := recover(); value != nil {
 			reply.Status, reply.Body = wire.CallReply_PANICKED, fmt.Append(nil, value)

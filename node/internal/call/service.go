@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/peer"
 	"github.com/oarlock/oarlock/node/internal/retry"
@@ -49,6 +51,8 @@ type Request struct {
 type Service struct {
 	// Shards is the target whose keys are held by the owners of their shards.
 	Shards *Target
+	// Problems become part of the node's health.
+	Problems Problems
 
 	rt           *base.Runtime
 	peers        *peer.Client
@@ -133,6 +137,15 @@ type Target struct {
 func (t *Target) Via(scope string, route Route) *Target {
 	return &Target{service: t.service, scope: scope, route: route}
 }
+
+// Route returns the target's route.
+func (t *Target) Route() Route { return t.route }
+
+// Logger returns the logger of the target's node.
+func (t *Target) Logger() hclog.Logger { return t.service.rt.Log }
+
+// Problems returns the problems of the target's node.
+func (t *Target) Problems() *Problems { return &t.service.Problems }
 
 // Handle registers fn for a method until remove is called.
 func (t *Target) Handle(method string, fn Func) (remove func(), err error) {

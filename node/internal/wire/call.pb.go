@@ -102,9 +102,10 @@ type CallRequest struct {
 	Method        string                 `protobuf:"bytes,3,opt,name=method,proto3" json:"method,omitempty"`
 	Key           []byte                 `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`
 	Body          []byte                 `protobuf:"bytes,5,opt,name=body,proto3" json:"body,omitempty"`
-	Metadata      [][]byte               `protobuf:"bytes,6,rep,name=metadata,proto3" json:"metadata,omitempty"` // names and values in turn
-	Probe         bool                   `protobuf:"varint,7,opt,name=probe,proto3" json:"probe,omitempty"`      // asks whether the call would be accepted, and runs nothing
-	Retried       bool                   `protobuf:"varint,8,opt,name=retried,proto3" json:"retried,omitempty"`  // an earlier attempt had an unknown outcome
+	Metadata      [][]byte               `protobuf:"bytes,6,rep,name=metadata,proto3" json:"metadata,omitempty"`              // names and values in turn
+	Probe         bool                   `protobuf:"varint,7,opt,name=probe,proto3" json:"probe,omitempty"`                   // asks whether the call would be accepted, and runs nothing
+	Retried       bool                   `protobuf:"varint,8,opt,name=retried,proto3" json:"retried,omitempty"`               // an earlier attempt had an unknown outcome
+	RelayTo       string                 `protobuf:"bytes,9,opt,name=relay_to,json=relayTo,proto3" json:"relay_to,omitempty"` // asks the callee to pass the request on to this node
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -195,13 +196,22 @@ func (x *CallRequest) GetRetried() bool {
 	return false
 }
 
+func (x *CallRequest) GetRelayTo() string {
+	if x != nil {
+		return x.RelayTo
+	}
+	return ""
+}
+
 type CallReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Status        CallReply_Status       `protobuf:"varint,1,opt,name=status,proto3,enum=oarlock.wire.v1.CallReply_Status" json:"status,omitempty"`
-	Body          []byte                 `protobuf:"bytes,2,opt,name=body,proto3" json:"body,omitempty"`         // the result, or the text of the error
-	Declared      [][]byte               `protobuf:"bytes,3,rep,name=declared,proto3" json:"declared,omitempty"` // the texts of the declared errors that the handler's error matches
-	Hint          string                 `protobuf:"bytes,4,opt,name=hint,proto3" json:"hint,omitempty"`         // the node that probably holds the key
-	Closing       bool                   `protobuf:"varint,5,opt,name=closing,proto3" json:"closing,omitempty"`  // the callee is about to close its port, and must get no more calls
+	Body          []byte                 `protobuf:"bytes,2,opt,name=body,proto3" json:"body,omitempty"`            // the result, or the text of the error
+	Declared      [][]byte               `protobuf:"bytes,3,rep,name=declared,proto3" json:"declared,omitempty"`    // the texts of the declared errors that the handler's error matches
+	Hint          string                 `protobuf:"bytes,4,opt,name=hint,proto3" json:"hint,omitempty"`            // the node that probably holds the key
+	Closing       bool                   `protobuf:"varint,5,opt,name=closing,proto3" json:"closing,omitempty"`     // the callee is about to close its port, and must get no more calls
+	Relayed       bool                   `protobuf:"varint,6,opt,name=relayed,proto3" json:"relayed,omitempty"`     // the reply is from the node in relay_to, a field that release 0.3.0 ignores
+	Transient     bool                   `protobuf:"varint,7,opt,name=transient,proto3" json:"transient,omitempty"` // the handler's error describes the cluster or a timeout
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -271,11 +281,25 @@ func (x *CallReply) GetClosing() bool {
 	return false
 }
 
+func (x *CallReply) GetRelayed() bool {
+	if x != nil {
+		return x.Relayed
+	}
+	return false
+}
+
+func (x *CallReply) GetTransient() bool {
+	if x != nil {
+		return x.Transient
+	}
+	return false
+}
+
 var File_node_internal_wire_call_proto protoreflect.FileDescriptor
 
 const file_node_internal_wire_call_proto_rawDesc = "" +
 	"\n" +
-	"\x1dnode/internal/wire/call.proto\x12\x0foarlock.wire.v1\x1a\x1dnode/internal/wire/wire.proto\"\xde\x01\n" +
+	"\x1dnode/internal/wire/call.proto\x12\x0foarlock.wire.v1\x1a\x1dnode/internal/wire/wire.proto\"\xf9\x01\n" +
 	"\vCallRequest\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.oarlock.wire.v1.HeaderR\x06header\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x16\n" +
@@ -284,13 +308,16 @@ const file_node_internal_wire_call_proto_rawDesc = "" +
 	"\x04body\x18\x05 \x01(\fR\x04body\x12\x1a\n" +
 	"\bmetadata\x18\x06 \x03(\fR\bmetadata\x12\x14\n" +
 	"\x05probe\x18\a \x01(\bR\x05probe\x12\x18\n" +
-	"\aretried\x18\b \x01(\bR\aretried\"\xbb\x02\n" +
+	"\aretried\x18\b \x01(\bR\aretried\x12\x19\n" +
+	"\brelay_to\x18\t \x01(\tR\arelayTo\"\xf3\x02\n" +
 	"\tCallReply\x129\n" +
 	"\x06status\x18\x01 \x01(\x0e2!.oarlock.wire.v1.CallReply.StatusR\x06status\x12\x12\n" +
 	"\x04body\x18\x02 \x01(\fR\x04body\x12\x1a\n" +
 	"\bdeclared\x18\x03 \x03(\fR\bdeclared\x12\x12\n" +
 	"\x04hint\x18\x04 \x01(\tR\x04hint\x12\x18\n" +
-	"\aclosing\x18\x05 \x01(\bR\aclosing\"\x94\x01\n" +
+	"\aclosing\x18\x05 \x01(\bR\aclosing\x12\x18\n" +
+	"\arelayed\x18\x06 \x01(\bR\arelayed\x12\x1c\n" +
+	"\ttransient\x18\a \x01(\bR\ttransient\"\x94\x01\n" +
 	"\x06Status\x12\v\n" +
 	"\aUNKNOWN\x10\x00\x12\x06\n" +
 	"\x02OK\x10\x01\x12\n" +

@@ -27,6 +27,7 @@ import (
 type Node struct {
 	Runtime  *base.Runtime
 	Peers    *peer.Client
+	Network  *memnet.Network // shared by all nodes
 	endpoint *memnet.Endpoint
 }
 
@@ -58,7 +59,7 @@ func Start(t *testing.T, n int) (nodes []*Node) {
 			rt.Clock.Close()
 			_ = errors.Join(peers.Gossip.Close(), peers.Close(), end.Close())
 		})
-		nodes = append(nodes, &Node{rt, peers, end})
+		nodes = append(nodes, &Node{rt, peers, network, end})
 	}
 	for slices.ContainsFunc(nodes, func(x *Node) bool { return len(x.Peers.Gossip.Members()) < n }) {
 		time.Sleep(100 * time.Millisecond)
@@ -68,7 +69,7 @@ func Start(t *testing.T, n int) (nodes []*Node) {
 
 // Serve answers the node's owner requests. If answer returns nil, the reply is lost.
 func (n *Node) Serve(t *testing.T, answer func(*wire.OwnerRequest) *wire.OwnerReply) {
-	server := rpc.Serve(n.endpoint, func(ctx context.Context, r rpc.Request) ([]byte, error) {
+	n.ServeRPC(t, func(ctx context.Context, r rpc.Request) ([]byte, error) {
 		q := new(wire.OwnerRequest)
 		if r.Method != wire.MethodOwner || q.UnmarshalVT(r.Body) != nil {
 			return nil, peer.InvalidRequest(r.Method)
@@ -78,7 +79,12 @@ func (n *Node) Serve(t *testing.T, answer func(*wire.OwnerRequest) *wire.OwnerRe
 		}
 		<-ctx.Done()
 		return nil, ctx.Err()
-	}, nil)
+	})
+}
+
+// ServeRPC answers all of the node's requests.
+func (n *Node) ServeRPC(t *testing.T, h rpc.Handler) {
+	server := rpc.Serve(n.endpoint, h, nil)
 	t.Cleanup(func() { server.Close() })
 }
 

@@ -1,0 +1,80 @@
+package codec
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"math/big"
+	"reflect"
+	"slices"
+)
+
+// exactDigits is how many decimal digits a float64 always keeps.
+const exactDigits = 15
+
+// Check returns an error if data, the JSON encoding of a T, does not decode to the encoded value.
+func Check[T any](data []byte) error {
+	// The encoder writes this escape for an invalid byte, but not for the character that it decodes to.
+	escape := []byte(`\ufffd`)
+	if count := bytes.Count(data, escape); count > 0 {
+		if again, err := recode[T](data, false); err == nil && bytes.Count(again, escape) < count {
+			return errors.New("JSON would alter a string that is not valid UTF-8: use []byte")
+		}
+	}
+	return CheckNumbers[T](data)
+}
+
+// CheckNumbers returns an error if decoding data into a T rounds a number in an interface.
+func CheckNumbers[T any](data []byte) error {
+	if !hasLongNumber(data) || !shapeOf(reflect.TypeFor[T]()).hasInterface {
+		return nil
+	}
+	// A value that cannot be decoded at all is reported by its reader.
+	exact, exactErr := recode[T](data, true)
+	plain, plainErr := recode[T](data, false)
+	if exactErr == nil && plainErr == nil && !bytes.Equal(exact, plain) && !slices.Equal(numbersIn(exact), numbersIn(plain)) {
+		return errors.New("JSON would round a number in an interface value to a float64: use a concrete type such as int64, or a string")
+	}
+	return nil
+}
+
+// recode decodes data into a T, and encodes the result.
+func recode[T any](data []byte, exactNumbers bool) ([]byte, error) {
+	d, v := json.NewDecoder(bytes.NewReader(data)), new(T)
+	if exactNumbers {
+		d.UseNumber()
+	}
+	if err := d.Decode(v); err != nil {
+		return nil, err
+	}
+	return json.Marshal(v)
+}
+
+func hasLongNumber(data []byte) bool {
+	digits := 0
+	for _, b := range data {
+		if '0' <= b && b <= '9' {
+			if digits++; digits > exactDigits {
+				return true
+			}
+		} else if b != '.' {
+			digits = 0
+		}
+	}
+	return false
+}
+
+// numbersIn returns the numbers of a JSON text, sorted and in a form that ignores their notation.
+func numbersIn(data []byte) (all []string) {
+	d := json.NewDecoder(bytes.NewReader(data))
+	d.UseNumber()
+	for token, err := d.Token(); err == nil; token, err = d.Token() {
+		if number, ok := token.(json.Number); ok {
+			if f, ok := new(big.Float).SetPrec(1024).SetString(string(number)); ok {
+				all = append(all, f.Text('p', 0))
+			}
+		}
+	}
+	slices.Sort(all)
+	return all
+}

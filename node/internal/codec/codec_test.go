@@ -1,0 +1,69 @@
+package codec
+
+import (
+	"encoding/json"
+	"math"
+	"reflect"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+)
+
+func encodeError[T any](v T) error {
+	_, err := Encode(nil, &v)
+	return err
+}
+
+// Encode refuses exactly the values that would read back differently.
+func TestEncode(t *testing.T) {
+	const large = int64(1<<53 + 1)
+	type mixed struct {
+		Exact int64
+		Loose any
+	}
+	for name, err := range map[string]error{
+		"string":           encodeError("caf\xe9"),
+		"map key":          encodeError(map[string]int{"\xff": 1}),
+		"nested string":    encodeError([]mixed{{Loose: []string{"\ufffd", "\xff"}}}),
+		"integer in a map": encodeError(map[string]any{"n": large}),
+		"negative integer": encodeError[any](-large),
+		"largest integer":  encodeError([]any{uint64(math.MaxUint64)}),
+		"struct in any":    encodeError(mixed{Loose: mixed{Exact: large}}),
+		"long decimal":     encodeError[any](json.Number("1234567890.1234567891")),
+	} {
+		if err == nil {
+			t.Errorf("%s: an altered value was accepted", name)
+		}
+	}
+	for name, err := range map[string]error{
+		"replacement character": encodeError("\ufffd"),
+		"text of the escape":    encodeError(`\ufffd`),
+		"raw JSON":              encodeError(json.RawMessage(`["\ufffd",9007199254740993]`)),
+		"bytes":                 encodeError([]byte("\xff")),
+		"concrete integer":      encodeError(mixed{Exact: large, Loose: json.Number("1.50")}),
+		"exact numbers":         encodeError([]any{large - 1, math.Pi, 1e300, "9007199254740993"}),
+	} {
+		if err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+// Unexported fields are found at any depth, unless they are meant to be omitted.
+func TestShape_Dropped(t *testing.T) {
+	type embedded struct{ Kept, lost int }
+	type state struct {
+		embedded
+		balance int
+		scratch int `json:"-"`
+		mu      *sync.Mutex
+		At      time.Time
+		Next    *state
+		Lines   map[string][]struct{ cents int }
+	}
+	got := shapeOf(reflect.TypeOf(state{embedded: embedded{lost: 1}, balance: 1, scratch: 1, mu: nil})).dropped
+	if want := []string{"embedded.lost", "balance", "Lines.cents"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
