@@ -46,7 +46,8 @@ type BackupProgress struct {
 
 // Backup streams the records and jobs of all shards to w. It works on any node, also one without
 // replicas. Each shard is copied at one instant, with every write that was acknowledged before the
-// call. Shards are copied one after another, so they are not consistent with each other.
+// call. Shards are copied one after another, so they are not consistent with each other. The
+// messages of package entity wait meanwhile, so that a restore neither loses nor repeats any.
 //
 // Backup has no default deadline. A slow w delays nothing else and costs no memory, but keeps one
 // node's disk from reclaiming space. Backup cannot interrupt a blocked w, and does not sync or close
@@ -57,8 +58,9 @@ type BackupProgress struct {
 // leases expire. If w wraps a file on such a disk, sync that file every few MiB.
 //
 // The error matches [ErrNoQuorum] if a shard had no quorum for [Config.RequestTimeout], or its
-// replicas kept failing. It can also match [ErrClosed], the cause of ctx or an error from w. After
-// an error the output is incomplete, and [Inspect] and [Restore] reject it.
+// replicas kept failing. It matches [ErrConflict] if messages may have been delivered during the
+// backup, which can then be repeated. It can also match [ErrClosed], the cause of ctx or an error
+// from w. After an error the output is incomplete, and [Inspect] and [Restore] reject it.
 func (n *Node) Backup(ctx context.Context, w io.Writer, o *BackupOptions) (BackupInfo, error) {
 	if w == nil {
 		return BackupInfo{}, fmt.Errorf("back up: %w: the writer is nil", ErrInvalid)
@@ -132,6 +134,13 @@ func (n *Node) takeBackup(ctx context.Context, w io.Writer, o *BackupOptions) (*
 	}
 	if o.Stale {
 		t.Header.Source = backup.Stale
+	} else if cl.UserShards() > 1 {
+		pause := &messagePause{n: n}
+		defer pause.end(ctx)
+		if err := pause.begin(ctx); err != nil {
+			return nil, fmt.Errorf("pause the messages of entities: %w", err)
+		}
+		t.Copied = pause.verify
 	}
 	return t.Take(ctx, w)
 }

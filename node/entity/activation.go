@@ -9,14 +9,8 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
+	"github.com/oarlock/oarlock/node/internal/keyspace"
 	"github.com/oarlock/oarlock/node/internal/syncx"
-)
-
-// A batch with this many separate results, or bytes of them, takes no more calls. Its transaction
-// then stays within the limits of node.Txn.
-const (
-	maxBatchResults = 100
-	maxBatchBytes   = 200 << 10
 )
 
 // An activation is an entity's record in memory, from its load until a write fails or the tenure
@@ -24,9 +18,10 @@ const (
 // the open batch, and its answer waits for that batch. Batches commit one at a time, and a failed
 // batch fails the next one too.
 type activation struct {
-	t      *tenure
-	cell   *cell
-	stored committed // used only by the writer
+	t        *tenure
+	cell     *cell
+	stored   committed // used only by the writer
+	lastSent int64     // Origin.Sent of the latest message; guarded by the turn
 
 	mu        sync.Mutex // guards the fields below
 	record    *pb.Record
@@ -34,6 +29,8 @@ type activation struct {
 	writing   *batch // not nil while the writer runs
 	unsettled bool   // a write of that batch had an unknown outcome
 	failed    bool
+	sweeping  bool
+	lookups   map[string]*lookup // by the name of the result
 }
 
 // committed describes an entity's records in the shard.
@@ -47,19 +44,9 @@ func committedOf(r *pb.Record, revision node.Revision) committed {
 	return committed{revision: revision, wake: r.Wake, marker: markerOf(r)}
 }
 
-// A batch is a group of answers that share a write, or a read if none of them changed the record.
-type batch struct {
-	changes     int
-	results     []node.Op // write the results that have records of their own
-	resultBytes int
-
-	done chan struct{} // closed once err is set
-	err  error
-}
-
 // activate returns the cell's activation once it can take another handler. The caller has the turn.
 func (t *tenure) activate(ctx context.Context, c *cell) (*activation, error) {
-	for a := c.active; a != nil && a.t == t; {
+	for a := c.active.Load(); a != nil && a.t == t; {
 		wait, failed := a.obstacle()
 		if failed {
 			break
@@ -78,25 +65,35 @@ func (t *tenure) activate(ctx context.Context, c *cell) (*activation, error) {
 		return nil, err
 	}
 	expireResults(record, t.id, t.clock())
-	c.active = &activation{t: t, cell: c, record: record, stored: committedOf(record, revision)}
-	return c.active, nil
+	a := &activation{t: t, cell: c, record: record, stored: committedOf(record, revision)}
+	c.active.Store(a)
+	return a, nil
 }
 
 // obstacle returns the batch for which the next handler must wait, if there is one.
 func (a *activation) obstacle() (wait *batch, failed bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.unsettled || a.cell.noSpace.Load() || a.open != nil && (len(a.open.results) >= maxBatchResults || a.open.resultBytes >= maxBatchBytes) {
+	if a.unsettled || a.cell.noSpace.Load() || a.open.lacksRoom(1, 1) {
 		wait = a.writing
 	}
 	return wait, a.failed
 }
 
-// newInvocation returns the input of the next handler, and the time of the alarm's index entry.
-func (a *activation) newInvocation() (inv *invocation, wake int64) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return &invocation{kind: a.t.name, key: a.cell.key, token: a.t.hold.Token(), state: a.record.State, alarm: a.record.Alarm}, a.record.Wake
+// makeRoom waits until the open batch can take the messages of a handler, which has the turn.
+func (a *activation) makeRoom(ctx context.Context, records, bytes int) error {
+	for records > 0 {
+		a.mu.Lock()
+		full, writing := a.open.lacksRoom(records, bytes), a.writing
+		a.mu.Unlock()
+		if !full {
+			break
+		}
+		if _ = writing.await(ctx); ctx.Err() != nil { // join reports a failed write.
+			return ctx.Err()
+		}
+	}
+	return nil
 }
 
 // A change is what a handler does to the record and adds to its batch.
@@ -109,6 +106,9 @@ func (a *activation) join(apply change) (*batch, error) {
 	if a.failed {
 		return nil, errStale
 	}
+	if a.writing == nil && !a.t.writers.Enter() {
+		return nil, errMoving
+	}
 	if a.open == nil {
 		a.open = &batch{done: make(chan struct{})}
 	}
@@ -120,16 +120,19 @@ func (a *activation) join(apply change) (*batch, error) {
 	if a.writing == nil {
 		a.writing = b
 		a.t.cache.retain(a.cell)
-		a.t.writers.Go(a.writeBatches) // Stops when no batch is left, or with the tenure.
+		go a.writeBatches() // Stops when no batch is left, or with the tenure, which waits for it.
 	}
 	return b, nil
 }
 
 func (a *activation) writeBatches() {
+	defer a.t.writers.Leave()
 	defer a.t.cache.release(a.cell, 1)
 	for more := true; more; {
-		if ops, next := a.closeBatch(); ops != nil {
-			more = a.finishBatch(a.commit(ops, next))
+		if b, ops, next := a.closeBatch(); ops != nil {
+			err := a.commit(ops, next, b.receipts)
+			a.t.outbox.post(b.sent, a.stored.revision, err)
+			more = a.finishBatch(err)
 		} else {
 			more = a.finishBatch(a.confirm())
 		}
@@ -137,19 +140,17 @@ func (a *activation) writeBatches() {
 }
 
 // closeBatch ends the open batch. It returns the batch's writes, if any, and what they will store.
-func (a *activation) closeBatch() (ops []node.Op, next committed) {
+func (a *activation) closeBatch() (b *batch, ops []node.Op, next committed) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	t, key, b := a.t, a.cell.key, a.open
 	if a.open = nil; b.changes == 0 {
-		return nil, next
+		return b, nil, next
 	}
 	expireResults(a.record, t.id, t.clock())
-	put := node.PutOp(t.keys.State(key), marshalStored(a.record), nil)
-	if a.record.State == nil {
-		put.Options.TTL = resultLifetime
-	}
-	ops, next = append([]node.Op{put}, b.results...), committedOf(a.record, 0)
+	ttl := planExpiry(a.record)
+	put := node.PutOp(t.keys.State(key), marshalStored(a.record), &node.PutOptions{TTL: ttl})
+	ops, next = append([]node.Op{put}, b.records...), committedOf(a.record, 0)
 	if next.wake != a.stored.wake && a.stored.wake != 0 {
 		ops = append(ops, node.DeleteOp(t.schedule.entry(a.stored.wake, key)))
 	}
@@ -161,7 +162,7 @@ func (a *activation) closeBatch() (ops []node.Op, next committed) {
 	} else if next.marker != a.stored.marker {
 		ops = append(ops, node.PutOp(t.keys.Marker(t.schedule.bucket, key), []byte(next.marker), nil))
 	}
-	return ops, next
+	return b, ops, next
 }
 
 // finishBatch releases the answers of the batch that was written, and reports whether another waits.
@@ -176,6 +177,9 @@ func (a *activation) finishBatch(err error) (more bool) {
 	}
 	a.writing.err, a.failed, a.unsettled = err, err != nil, false
 	close(a.writing.done)
+	if err == nil && a.writing.changes > 0 {
+		a.startSweepLocked()
+	}
 	if a.failed && a.open != nil {
 		a.open.err = errors.New("an earlier write of the entity failed")
 		close(a.open.done)
@@ -189,11 +193,14 @@ func (a *activation) finishBatch(err error) (more bool) {
 //
 // After an unknown outcome it repeats the transaction, of which at most one copy can succeed. Once
 // the shard has answered, the revision or the hold has changed, so no copy can commit later.
-// A full disk allows no such answer. The key is then served again, which is safe because a late
+// That does not hold for a full disk or a backup's pause. The key is served again anyway, because a late
 // copy fails the next condition or confirmation, or fails its own.
-func (a *activation) commit(ops []node.Op, next committed) error {
+func (a *activation) commit(ops []node.Op, next committed, pausable bool) error {
 	t := a.t
 	txn := node.Txn{If: []node.Cond{node.ModIs(ops[0].Key, a.stored.revision)}, Then: ops}
+	if pausable {
+		txn.If = append(txn.If, node.KeyAbsent(keyspace.Pause))
+	}
 	for pause := time.Duration(0); ; {
 		result, err := t.shard.Txn(t.life, txn)
 		if err == nil && result.Succeeded {
@@ -204,7 +211,9 @@ func (a *activation) commit(ops []node.Op, next committed) error {
 		}
 		settled := err == nil || errors.Is(err, node.ErrFenced) || errors.Is(err, node.ErrNoSpace)
 		if err == nil {
-			err = errStale
+			if err = errStale; pausable {
+				t.pause().suspected.Store(true)
+			}
 		}
 		if pause == 0 && !errors.Is(err, node.ErrUnknown) {
 			return err
@@ -238,6 +247,7 @@ func (a *activation) memory() int {
 	}
 	const perMessage = 200
 	size := a.record.SizeVT() * 9 / 8 // Allocations are rounded up.
+	size += perMessage * len(a.record.Receipts)
 	for _, c := range a.record.Callers {
 		size += perMessage * (1 + len(c.Lanes))
 	}

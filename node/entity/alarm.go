@@ -17,8 +17,6 @@ import (
 const (
 	minAlarmBackoff = time.Second
 	maxAlarmBackoff = 5 * time.Minute
-	// maxAlarmError is the length to which the stored error of an alarm is cut.
-	maxAlarmError = 512
 )
 
 // setAlarm replaces a record's alarm, and makes sure that its index entry is not too late.
@@ -41,43 +39,54 @@ func setAlarm(r *pb.Record, alarm *pb.Alarm) {
 // it has failed, or if its index entry is long after its time. That entry comes from the writer's
 // clock, which may be wrong, so the index alone would not show that the alarm is due.
 func markerOf(r *pb.Record) string {
-	if r.Alarm.GetFailures() == 0 && r.Wake-r.Alarm.GetDue() <= int64(maxAlarmBackoff) {
+	if r.Alarm == nil || r.Alarm.GetFailures() == 0 && r.Wake-r.Alarm.GetDue() <= int64(maxAlarmBackoff) {
 		return ""
 	}
 	return string(marshalStored(&pb.Record{Wake: r.Wake, Alarm: &pb.Alarm{Due: r.Alarm.GetDue(), Failures: r.Alarm.GetFailures()}}))
 }
 
 // fire deals with an entry of the alarm index. After an error, the entry may still be there.
-func (t *tenure) fire(ctx context.Context, w keyspace.Wake) error {
+func (t *tenure) fire(w keyspace.Wake) error {
+	j, err := t.begin(t.life, w.Key, 0)
+	if err != nil {
+		return err
+	}
+	defer j.end()
 	var obsolete, ran bool
 	var undecodable, failed error
-	err := t.execute(ctx, w.Key, 0, func(a *activation) (change, error) {
+	err = j.execute(nil, func(a *activation) (change, error) {
 		inv, wake := a.newInvocation()
-		if obsolete = wake != w.At || inv.alarm == nil; obsolete {
+		if obsolete = wake != w.At; obsolete {
 			return nil, nil
 		}
-		if due := inv.alarm.Due; due > time.Now().UnixNano() {
+		// An entry without an alarm is for receipts. Any write starts their sweep.
+		if due := inv.alarm.GetDue(); due == 0 || due > time.Now().UnixNano() {
 			return func(r *pb.Record, _ *batch) { r.Wake = due }, nil
 		}
 		if err := a.awaitConfirmed(); err != nil {
 			return nil, err
 		}
-		switch failed = t.runAlarm(ctx, inv); {
+		switch failed = t.runAlarm(j.ctx, inv); {
 		case !inv.started:
 			undecodable = failed
 			return nil, nil
-		case t.interrupted(ctx, failed):
+		case j.interrupted(failed):
 			return nil, errInterrupted
 		}
 		ran = true
 		return alarmOutcome(inv, failed), nil
 	})
+	if subject := (trouble{t, w.Key, failingAlarm}); undecodable != nil || ran && failed != nil {
+		t.troubles.note(subject, 2*maxAlarmBackoff)
+	} else if ran {
+		t.troubles.clear(subject)
+	}
 	switch {
 	case err != nil || undecodable != nil:
 		t.alarms.retried.Add(1)
 		return cmp.Or(err, undecodable)
 	case obsolete:
-		return t.removeOrphan(ctx, w)
+		return t.removeOrphan(j.ctx, w)
 	case failed != nil:
 		t.alarms.failed.Add(1)
 		if !errors.Is(failed, call.ErrPanic) { // A panic was logged with its stack.
@@ -102,6 +111,8 @@ func (a *activation) awaitConfirmed() error {
 
 func (t *tenure) runAlarm(ctx context.Context, inv *invocation) error {
 	inv.firing, inv.alarm = inv.alarm, nil
+	inv.id, inv.request = inv.firing.Id, &pb.Request{Cause: t.origin(inv.cell.key)}
+	inv.request.Cause.Alarm = inv.id
 	h := t.onAlarm.Load()
 	if h == nil {
 		inv.started = true
@@ -109,22 +120,24 @@ func (t *tenure) runAlarm(ctx context.Context, inv *invocation) error {
 	}
 	ctx, cancel := context.WithTimeout(delivery.InForward(ctx, t.draining), t.opts.AlarmTimeout)
 	defer cancel()
-	_, err := t.invoke(ctx, *h, inv)
+	_, err := inv.invoke(ctx, *h)
 	return err
 }
 
 // alarmOutcome returns the change that records an alarm's completion or its next attempt.
 func alarmOutcome(inv *invocation, err error) change {
 	if err == nil {
-		return func(r *pb.Record, _ *batch) {
-			r.State, r.Wake = inv.state, 0
-			setAlarm(r, inv.alarm)
+		return func(r *pb.Record, b *batch) {
+			if r.Wake = 0; inv.t.upgraded() {
+				r.LastAlarm = inv.id
+			}
+			inv.apply(r, b)
 		}
 	}
-	alarm, text := inv.firing, err.Error()
+	alarm := inv.firing
 	pause := min(minAlarmBackoff<<min(alarm.Failures, 16), maxAlarmBackoff)
 	return func(r *pb.Record, _ *batch) {
-		r.Alarm = &pb.Alarm{Due: alarm.Due, Id: alarm.Id, Failures: alarm.Failures + 1, Error: []byte(text[:min(len(text), maxAlarmError)])}
+		r.Alarm = &pb.Alarm{Due: alarm.Due, Id: alarm.Id, Failures: alarm.Failures + 1, Error: storedError(err)}
 		r.Wake = time.Now().Add(pause - rand.N(pause/8)).UnixNano()
 	}
 }

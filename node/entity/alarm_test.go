@@ -153,8 +153,8 @@ func TestAlarm_Takeover(t *testing.T) {
 		}})
 		serve(t, r.client().Kind)
 		time.Sleep(5 * time.Second)
-		if remove(); reads.Load() != 3 {
-			t.Errorf("the takeover made %d calls, want 3", reads.Load())
+		if remove(); reads.Load() != 4 {
+			t.Errorf("the takeover made %d calls, want 4", reads.Load())
 		}
 		time.Sleep(6 * time.Second)
 		if got := must(StatsOf(t.Context(), r.Node(0), "accounts")).Alarms; got != (Counts{OK: many}) {
@@ -187,10 +187,7 @@ func TestEntities_DoublingAndRestore(t *testing.T) {
 		check(1)
 		var backup bytes.Buffer
 		must(r.Node(0).Backup(ctx, &backup, nil))
-		r.Kill(0)
-		r.Restore(0, bytes.NewReader(backup.Bytes()))
-		r.Restart(0)
-		r.open(0)
+		r.restore(&backup)
 		time.Sleep(25 * time.Second)
 		check(1)
 		r.wantOverdue(all...)

@@ -20,7 +20,7 @@ const (
 	// bytesPerUser makes a large request count as several calls, which does the same for bytes.
 	bytesPerUser = 128 << 20 / maxQueued
 	// cellOverhead is the memory of an idle entity beside its key and the contents of its record.
-	cellOverhead = 900
+	cellOverhead = 1000
 )
 
 // A cache has the entities of one kind that are in memory.
@@ -36,9 +36,11 @@ type cache struct {
 // A cell is a key in memory. It outlives a tenure, so that a handler that ignores the loss of its
 // hold still excludes the key's next handler on this node.
 type cell struct {
-	key    string
-	turn   chan struct{} // has an element while a handler runs
-	active *activation   // guarded by turn; may be nil
+	key     string
+	turn    chan struct{}              // has an element while a handler runs
+	active  atomic.Pointer[activation] // set only with the turn; may be nil
+	running atomic.Pointer[invocation] // nil between handlers
+	queue   queue
 	// noSpace gives each handler its own batch, so that refused changes do not fail reads and deletions.
 	noSpace atomic.Bool
 
@@ -82,7 +84,7 @@ func (c *cache) release(x *cell, users int) {
 	if x.users -= users; x.users > 0 {
 		return
 	}
-	x.size, x.idleSince = int64(cellOverhead+len(x.key)+x.active.memory()), time.Now()
+	x.size, x.idleSince = int64(cellOverhead+len(x.key)+x.active.Load().memory()), time.Now()
 	x.element = c.idle.PushBack(x)
 	for c.bytes += x.size; c.bytes > c.limit; {
 		c.evictLocked(c.idle.Front().Value.(*cell))

@@ -118,7 +118,7 @@ func TestCallWithID(t *testing.T) {
 	})
 }
 
-// A cycle within one chain fails at once. Two chains that wait for each other end at the deadline.
+// A cycle within one chain fails at once. Two chains that wait for each other end by the deadline.
 func TestCall_Cycles(t *testing.T) {
 	setup{}.run(t, func(t *testing.T, r *rig) {
 		via := func(key string, s script) script {
@@ -132,7 +132,7 @@ func TestCall_Cycles(t *testing.T) {
 		harness.Concurrently(2, func(k int) { // The chain with the earlier deadline makes way for the other.
 			err := r.try(harness.Within(t, time.Second<<k), fmt.Sprint(k), via(fmt.Sprint(1-k), read))
 			if k == 0 {
-				harness.WantErr(t, "a deadlock", err, context.DeadlineExceeded)
+				harness.WantErr(t, "a deadlock", err, node.ErrOverloaded)
 			} else {
 				expect(t, err, succeeded)
 			}

@@ -13,6 +13,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/call"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
+	delivery "github.com/oarlock/oarlock/node/internal/call"
 	"github.com/oarlock/oarlock/node/internal/syncx"
 )
 
@@ -25,7 +26,7 @@ const (
 
 // call sends a request until it is answered, and returns the encoded result.
 func (k *kind) call(ctx context.Context, key string, q *pb.Request) (result []byte, err error) {
-	if q.Chain, err = chainTo(ctx, k.name, key); err != nil {
+	if err := k.link(ctx, key, q); err != nil {
 		return nil, err
 	}
 	limit := maxCallTime
@@ -58,21 +59,21 @@ func (k *kind) call(ctx context.Context, key string, q *pb.Request) (result []by
 // attempt may have taken effect.
 func (k *kind) retry(ctx context.Context, key string, q *pb.Request) (*pb.Reply, error) {
 	for pause := time.Duration(0); ; {
-		body, _ := q.MarshalVT() // These messages always encode.
-		body, err := k.method.Call(ctx, k.target, key, body)
-		if _, ran := errors.AsType[*call.Error](err); err != nil && !ran {
+		reply, err := exchange(ctx, k.method, k.target, key, q)
+		if err != nil {
 			return nil, err
-		}
-		reply := &pb.Reply{}
-		if err = errors.Join(err, reply.UnmarshalVT(body)); err != nil {
-			return nil, fmt.Errorf("%w: %v", node.ErrUnknown, err)
 		}
 		q.Uncertain = q.Uncertain || reply.Uncertain
 		switch reply.Status {
 		case pb.Reply_OK, pb.Reply_FAILED:
 			return reply, nil
 		case pb.Reply_REFUSED:
-			return nil, errorOf(reply, nil)
+			if err := errorOf(reply, k.opts.Errors); reply.Ran || !errors.Is(err, ErrCycle) {
+				return nil, delivery.Transient(err)
+			} else if q.Chain == nil || runningIn(ctx) != nil {
+				return nil, err
+			}
+			unlink(q) // The handler that began the call has returned, so nothing waits for the call.
 		case pb.Reply_RETRY:
 		default:
 			q.Uncertain = true
@@ -86,6 +87,20 @@ func (k *kind) retry(ctx context.Context, key string, q *pb.Request) (*pb.Reply,
 			return nil, fmt.Errorf("%w: %w: %w", node.ErrNoQuorum, errorOf(reply, nil), ctx.Err())
 		}
 	}
+}
+
+// exchange sends a request to the key's holder, and returns its reply.
+func exchange(ctx context.Context, method call.Method[[]byte, []byte], target call.Target, key string, q *pb.Request) (*pb.Reply, error) {
+	body, _ := q.MarshalVT() // These messages always encode.
+	body, err := method.Call(ctx, target, key, body)
+	if _, ran := errors.AsType[*call.Error](err); err != nil && !ran {
+		return nil, err
+	}
+	reply := &pb.Reply{}
+	if err = errors.Join(err, reply.UnmarshalVT(body)); err != nil {
+		return nil, fmt.Errorf("%w: %v", node.ErrUnknown, err)
+	}
+	return reply, nil
 }
 
 // A caller numbers the calls of one opened Kind, and tells the holder which results it no longer

@@ -4,43 +4,75 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync/atomic"
+	"time"
 
 	"github.com/oarlock/oarlock/node"
+	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
+	"github.com/oarlock/oarlock/node/internal/syncx"
 )
 
-// maxChain is how many handlers may wait for each other in one chain of calls.
-const maxChain = 64
+const (
+	// maxChain is how many handlers may wait for each other in one chain of calls.
+	maxChain = 64
+	// cyclePatience is how long a call that closes a cycle waits for the first handler to return. The
+	// call may come from a goroutine for which that handler does not wait.
+	cyclePatience = 100 * time.Millisecond
+)
 
-type linkKey struct{}
-
-// A link is the value in a handler's context that says which entities wait for the handler's calls.
-type link struct {
-	inv      *invocation
-	draining <-chan struct{} // closed when a handover waits for the handler
-	returned atomic.Bool     // the context has outlived its handler, which no longer waits for anything
-}
-
-// drainingOf returns the channel of the handler that makes a call, or nil outside a handler.
+// drainingOf returns the channel that is closed when a handover waits for the handler that makes a
+// call, or nil outside a handler.
 func drainingOf(ctx context.Context) <-chan struct{} {
-	if l, ok := ctx.Value(linkKey{}).(*link); ok && !l.returned.Load() {
-		return l.draining
+	if inv := runningIn(ctx); inv != nil {
+		return inv.t.draining
 	}
 	return nil
 }
 
-// chainTo returns the entities that would wait for a call to the given entity.
-func chainTo(ctx context.Context, kind, key string) ([][]byte, error) {
-	l, ok := ctx.Value(linkKey{}).(*link)
-	if !ok || l.returned.Load() {
-		return nil, nil
+// link adds to a request the handlers that may wait for it.
+func (k *kind) link(ctx context.Context, key string, q *pb.Request) error {
+	inv := runningIn(ctx)
+	if inv == nil {
+		return nil
 	}
-	chain, target := append(slices.Clone(l.inv.request.GetChain()), []byte(l.inv.kind+"/"+l.inv.key)), kind+"/"+key
-	if i := slices.IndexFunc(chain, func(name []byte) bool { return string(name) == target }); i >= 0 {
-		return nil, fmt.Errorf("%w: %q", ErrCycle, append(chain[i:], chain[i]))
+	outer := inv.request
+	q.Chain = append(slices.Clone(outer.Chain), []byte(inv.t.name+"/"+inv.cell.key))
+	q.Runs, q.Cause = append(slices.Clone(outer.Runs), inv.run), outer.Cause
+	deadline, ok := ctx.Deadline()
+	q.Detached = outer.Detached || !ok || deadline.After(inv.deadline)
+	if err := k.cycleIn(q, key); err != nil && !k.upgraded() { // A holder of release 0.3.0 does not check.
+		return err
 	}
-	if len(chain) >= maxChain {
-		return nil, fmt.Errorf("%w: a chain of calls may have at most %d entities", node.ErrTooLarge, maxChain)
+	if len(q.Chain) >= maxChain {
+		return fmt.Errorf("%w: a chain of calls may have at most %d entities", node.ErrTooLarge, maxChain)
 	}
-	return chain, nil
+	return nil
+}
+
+func unlink(q *pb.Request) { q.Chain, q.Runs, q.Detached = nil, nil, false }
+
+// cycleIn returns ErrCycle if the request's chain has passed through the entity.
+func (k *kind) cycleIn(q *pb.Request, key string) error {
+	if i := slices.IndexFunc(q.Chain, func(name []byte) bool { return string(name) == k.name+"/"+key }); i >= 0 {
+		return fmt.Errorf("%w: %q", ErrCycle, append(slices.Clone(q.Chain[i:]), q.Chain[i]))
+	}
+	return nil
+}
+
+// checkCycle returns ErrCycle if the key's running handler has led to the request, and does not return.
+func (j *job) checkCycle(q *pb.Request) error {
+	cycle := j.t.cycleIn(q, j.cell.key)
+	if cycle == nil {
+		return nil
+	}
+	if inv := j.cell.running.Load(); inv != nil && slices.Contains(q.Runs, inv.run) {
+		patience := timeLeft(j.ctx) / 2
+		if !q.Detached {
+			patience = min(patience, cyclePatience)
+		}
+		if syncx.SleepOrWake(j.ctx, inv.done.Done(), patience); j.cell.running.Load() == inv {
+			return cycle
+		}
+	}
+	unlink(q)
+	return nil
 }

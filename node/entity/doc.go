@@ -20,6 +20,8 @@
 //     than once for a call, so its effects on other systems may repeat.
 //  4. An alarm is never lost, and never early by its holder's clock. It is retried until it succeeds.
 //  5. State that cannot be decoded, or has a newer version, fails its key and is never overwritten.
+//  6. A message from [Operation.Send] commits with its sender's changes. It takes effect once, and in
+//     order for each sender and receiver.
 //
 // # Storage
 //

@@ -2,14 +2,13 @@ package entity
 
 import (
 	"bytes"
-	"context"
-	"encoding/hex"
 	"fmt"
 	"math"
 	"time"
 
 	"github.com/oarlock/oarlock/node"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
+	"github.com/oarlock/oarlock/node/internal/codec"
 )
 
 // An Entity is one key's state and alarm during one run of a handler. Its changes commit if the
@@ -22,38 +21,17 @@ type Entity[S any] struct {
 	inv *invocation
 }
 
-// A handler is an operation or an alarm handler, wrapped in the kind's encoding.
-type handler func(ctx context.Context, inv *invocation, request []byte) (result []byte, err error)
-
-// An invocation is the input and the output of a handler. The messages are replaced, never changed.
-type invocation struct {
-	key     string
-	token   node.Token
-	kind    string
-	request *pb.Request // nil for an alarm
-	firing  *pb.Alarm   // nil for a call
-
-	started bool // the request and the state were decoded
-	deleted bool
-	state   *pb.State
-	alarm   *pb.Alarm
-}
-
 // Key returns the entity's key.
-func (e *Entity[S]) Key() string { return e.inv.key }
+func (e *Entity[S]) Key() string { return e.inv.cell.key }
 
 // Token returns the fencing token of the hold under which the handler runs. Every later holder of
 // the key has a larger token.
-func (e *Entity[S]) Token() node.Token { return e.inv.token }
+func (e *Entity[S]) Token() node.Token { return e.inv.t.hold.Token() }
 
-// CallID identifies the call or the alarm, in 32 hexadecimal digits. It is the same each time the
-// handler runs for that call or alarm, so it can be the idempotency key of an outside effect.
-func (e *Entity[S]) CallID() string {
-	if e.inv.firing != nil {
-		return hex.EncodeToString(e.inv.firing.Id)
-	}
-	return callID(e.inv.kind, e.inv.key, e.inv.request)
-}
+// CallID identifies the call, the message or the alarm, in 32 hexadecimal digits. It is the same each
+// time the handler runs for that cause, so it can be the idempotency key of an outside effect. The ID of
+// a message or an alarm follows from the ID of the handler that created it, also after a restore.
+func (e *Entity[S]) CallID() string { return e.inv.callID() }
 
 // Exists reports whether the entity was stored when the handler began. An entity is stored from the
 // first change of its state or alarm until [Entity.Delete].
@@ -64,7 +42,7 @@ func (e *Entity[S]) Exists() bool { return e.inv.state != nil }
 func (e *Entity[S]) SetAlarm(t time.Time) {
 	// Sub saturates where UnixNano would overflow. The value zero stands for no alarm.
 	if due := min(max(int64(t.Sub(time.Unix(0, 0))), 1), math.MaxInt64-1); due != e.inv.alarm.GetDue() {
-		e.inv.alarm = &pb.Alarm{Due: due, Id: randomID()}
+		e.inv.alarm = &pb.Alarm{Due: due, Id: e.inv.alarmID()}
 	}
 }
 
@@ -83,17 +61,18 @@ func (e *Entity[S]) Firing() (due time.Time, failures int) {
 }
 
 // Delete removes the state and the alarm when the handler returns, whatever else it does to them.
-// The next call finds a new entity. The results of earlier calls stay until they expire.
+// The next call finds a new entity. The results of earlier calls stay until they expire, and the
+// messages that the entity has sent are still delivered.
 func (e *Entity[S]) Delete() { e.inv.deleted = true }
 
 // withState runs fn on a copy of the state, and replaces inv.state if fn has changed the copy.
 func (k *Kind[S]) withState(inv *invocation, fn func(*Entity[S]) error) error {
-	e, codec := &Entity[S]{inv: inv}, k.kind.opts.Codec
+	e, c := &Entity[S]{inv: inv}, k.kind.opts.Codec
 	if err := k.decodeState(inv.state, &e.State); err != nil {
 		return fmt.Errorf("%w: cannot decode the state: %v", node.ErrBadValue, err)
 	}
 	// The stored bytes do not serve for the comparison, because other code may have written them.
-	before, beforeErr := encode(codec, &e.State)
+	before, beforeErr := codec.Marshal(c, &e.State)
 	inv.started = true
 	if err := fn(e); err != nil {
 		return err
@@ -102,7 +81,7 @@ func (k *Kind[S]) withState(inv *invocation, fn func(*Entity[S]) error) error {
 		inv.state, inv.alarm = nil, nil
 		return nil
 	}
-	after, err := encode(codec, &e.State)
+	after, err := codec.Marshal(c, &e.State)
 	if err != nil {
 		return fmt.Errorf("%w: cannot encode the state: %v", node.ErrBadValue, err)
 	}
@@ -112,7 +91,12 @@ func (k *Kind[S]) withState(inv *invocation, fn func(*Entity[S]) error) error {
 	if err := checkSize("state", len(after), MaxState); err != nil {
 		return err
 	}
-	if err := decode(codec, after, new(S)); err != nil { // Storing this state would fail the key for good.
+	if c == nil {
+		if err := codec.Check[S](after); err != nil {
+			return fmt.Errorf("%w: cannot encode the state: %v", node.ErrBadValue, err)
+		}
+	}
+	if _, err := codec.Decode[S](c, after); err != nil { // Storing this state would fail the key for good.
 		return fmt.Errorf("%w: the new state cannot be decoded again: %v", node.ErrBadValue, err)
 	}
 	inv.state = &pb.State{Value: after, Version: k.kind.opts.Version}
@@ -129,7 +113,8 @@ func (k *Kind[S]) decodeState(stored *pb.State, state *S) (err error) {
 		*state, err = (*upgrade)(stored.Version, bytes.Clone(stored.Value))
 		return err
 	}
-	return decode(k.kind.opts.Codec, stored.Value, state)
+	*state, err = codec.Decode[S](k.kind.opts.Codec, stored.Value)
+	return err
 }
 
 // timeOf converts a stored time, in which zero stands for none.

@@ -9,6 +9,7 @@ import (
 	"github.com/oarlock/oarlock/node/call"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
 	"github.com/oarlock/oarlock/node/internal/base"
+	delivery "github.com/oarlock/oarlock/node/internal/call"
 )
 
 var (
@@ -48,27 +49,20 @@ func errorReply(status pb.Reply_Status, err error, keep ...error) *pb.Reply {
 
 // notDone answers an attempt that had no effect. The caller retries unless the cause will last.
 func notDone(err error) *pb.Reply {
-	if reply := errorReply(pb.Reply_REFUSED, err, node.ErrBadValue, node.ErrInvalid, node.ErrNoSpace, node.ErrOverloaded); len(reply.Codes) > 0 {
+	if reply := errorReply(pb.Reply_REFUSED, err, ErrCycle, node.ErrBadValue, node.ErrInvalid, node.ErrNoSpace, node.ErrOverloaded); len(reply.Codes) > 0 {
 		return reply
 	}
 	return errorReply(pb.Reply_RETRY, err, call.ErrNoHandler)
 }
 
-// failure encodes the error of a handler.
-func failure(err error, declared []error) *pb.Reply {
-	var matches [][]byte
-	for _, d := range declared {
-		if errors.Is(err, d) {
-			matches = append(matches, []byte(d.Error()))
-		}
-	}
-	// A failure of the cluster is no answer, and must not be recorded as one.
-	transient := errorReply(pb.Reply_REFUSED, err, node.ErrUnknown, node.ErrNoQuorum, node.ErrOverloaded, node.ErrNoSpace)
-	if matches == nil && len(transient.Codes) > 0 {
-		return transient
-	}
+// failure encodes the error of a handler. A transient error is no answer, and must not be recorded.
+func failure(err error, declared delivery.Declared) *pb.Reply {
 	reply := errorReply(pb.Reply_FAILED, err, ErrCycle, call.ErrPanic, node.ErrTooLarge, node.ErrBadValue)
-	reply.Matches = matches
+	if reply.Matches = declared.Encode(err); delivery.IsTransient(err) {
+		cluster := errorReply(pb.Reply_REFUSED, err, node.ErrUnknown, node.ErrNoQuorum, node.ErrOverloaded, node.ErrNoSpace).Codes
+		reply.Status, reply.Codes = pb.Reply_REFUSED, append(reply.Codes, cluster...)
+		reply.Ran = cluster == nil || reply.Matches != nil
+	}
 	return reply
 }
 
@@ -81,9 +75,9 @@ type remoteError struct {
 func (e *remoteError) Error() string   { return e.text }
 func (e *remoteError) Unwrap() []error { return e.matches }
 
-func errorOf(reply *pb.Reply, declared []error) error {
+func errorOf(reply *pb.Reply, declared delivery.Declared) error {
 	e := &remoteError{text: string(reply.Body)}
-	if reply.Status == pb.Reply_FAILED {
+	if reply.Status == pb.Reply_FAILED || reply.Ran {
 		e.matches = []error{&call.Error{Message: e.text}}
 	}
 	for code, coded := range codedErrors() {
@@ -91,11 +85,7 @@ func errorOf(reply *pb.Reply, declared []error) error {
 			e.matches = append(e.matches, coded)
 		}
 	}
-	for _, d := range declared {
-		if slices.ContainsFunc(reply.Matches, func(text []byte) bool { return string(text) == d.Error() }) {
-			e.matches = append(e.matches, d)
-		}
-	}
+	e.matches = append(e.matches, declared.Decode(reply.Matches)...)
 	return e
 }
 
@@ -103,4 +93,10 @@ func errorOf(reply *pb.Reply, declared []error) error {
 // wraps the cause of a context.
 func isAbsent(err error) bool {
 	return base.IsShardReply(err, node.ErrNotFound)
+}
+
+// storedError returns the text that is stored for the failure of an alarm or a message.
+func storedError(err error) []byte {
+	text := err.Error()
+	return []byte(text[:min(len(text), 512)])
 }

@@ -1,11 +1,14 @@
 package entity
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -62,9 +65,11 @@ type setup struct {
 	partitions        int   // of the pool; zero selects the shard's owner
 	servers           []int // nil means the nodes with replicas
 	opts              Options
+	shards            int    // zero means one
+	format            uint32 // Config.MaxFormat
 }
 
-// A rig is a cluster with one shard, which node 0 owns. The last node makes the calls. The kind's
+// A rig is a cluster in which node 0 owns shard 1. The last node makes the calls. The kind's
 // only operation runs a script and returns the state. Its alarm handler counts in account.Rung.
 type rig struct {
 	*nodetest.Cluster
@@ -72,6 +77,7 @@ type rig struct {
 	t       *testing.T
 	gate    harness.Gate // of node 0
 	members []member
+	log     harness.Log
 
 	mu      sync.Mutex // guards the fields below
 	scripts []script
@@ -92,6 +98,7 @@ func (s setup) run(t *testing.T, f func(*testing.T, *rig)) {
 			e.Raft = &r.gate
 		}
 	}}
+	o.Shards, o.Config = max(s.shards, 1), func(_ int, c *node.Config) { c.MaxFormat, c.Logger = s.format, r.log.Logger(hclog.Warn) }
 	harness.Run(t, len(r.members), o, func(t *testing.T, c *nodetest.Cluster) {
 		r.Cluster, r.t = c, t
 		c.AwaitSettled()
@@ -106,7 +113,7 @@ func (s setup) run(t *testing.T, f func(*testing.T, *rig)) {
 
 // runBoth runs f on the shard's owner and in a pool.
 func (s setup) runBoth(t *testing.T, f func(*testing.T, *rig)) {
-	for name, partitions := range map[string]int{"Shards": 0, "Pool": 3} {
+	for name, partitions := range map[string]int{"Shards": 0, "Pool": cmp.Or(s.partitions, 3)} {
 		s := s
 		s.partitions = partitions
 		t.Run(name, func(t *testing.T) { s.run(t, f) })
@@ -264,5 +271,60 @@ func expect(t *testing.T, err error, want string, matches ...error) {
 	}
 	if got != want || slices.ContainsFunc(matches, func(target error) bool { return !errors.Is(err, target) }) {
 		t.Errorf("got %q (%v), want %q and an error that matches %v", got, err, want, matches)
+	}
+}
+
+// restore replaces a cluster of one node.
+func (r *rig) restore(backup *bytes.Buffer) {
+	r.Kill(0)
+	r.Restore(0, bytes.NewReader(backup.Bytes()))
+	r.Restart(0)
+	r.open(0)
+}
+
+// await waits for a state without calling the entity.
+func (r *rig) await(key string, want account, within time.Duration) {
+	r.t.Helper()
+	for deadline := time.Now().Add(within); ; time.Sleep(50 * time.Millisecond) {
+		if got, err := r.client().Read(r.t.Context(), key); got == want && err == nil {
+			return
+		} else if time.Now().After(deadline) {
+			r.t.Fatalf("%s: got %+v and %v after %v, want %+v", key, got, err, within, want)
+		}
+	}
+}
+
+// send returns a script that sends each of the given scripts to a key.
+func (r *rig) send(key string, all ...script) script {
+	op := r.client().op
+	return func(ctx context.Context, _ *Entity[account]) (err error) {
+		for _, s := range all {
+			err = cmp.Or(err, op.Send(ctx, key, r.number(s)))
+		}
+		return err
+	}
+}
+
+// steps returns a script that runs scripts until the first error.
+func steps(all ...script) script {
+	return func(ctx context.Context, e *Entity[account]) (err error) {
+		for i := 0; i < len(all) && err == nil; i++ {
+			err = all[i](ctx, e)
+		}
+		return err
+	}
+}
+
+func note(text string) script      { return edit(func(e *Entity[account]) { e.State.Note += text }) }
+func sleep(d time.Duration) script { return edit(func(*Entity[account]) { time.Sleep(d) }) }
+
+// failWhile returns a script that fails while the flag is set, and sets the flag.
+func failWhile(broken *atomic.Bool) script {
+	broken.Store(true)
+	return func(context.Context, *Entity[account]) error {
+		if broken.Load() {
+			return errFunds
+		}
+		return nil
 	}
 }

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// overdueAfter is how late an alarm must be to count as overdue.
+	// overdueAfter is how late an alarm or a message must be to count as overdue.
 	overdueAfter = 10 * time.Second
 	maxOverdue   = 10_000
 	// overduePage is small, because most buckets have nothing overdue.

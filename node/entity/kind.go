@@ -11,6 +11,8 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/call"
+	delivery "github.com/oarlock/oarlock/node/internal/call"
+	"github.com/oarlock/oarlock/node/internal/codec"
 	"github.com/oarlock/oarlock/node/internal/keyspace"
 )
 
@@ -37,6 +39,7 @@ type kind struct {
 	operations sync.Map // from a name to its *operation
 	onAlarm    atomic.Pointer[handler]
 	alarms     counters
+	messages   counters // that the kind has sent
 }
 
 // Open returns the kind with the given name, which is 1 to 128 bytes of printable text without a
@@ -50,6 +53,7 @@ func Open[S any](ctx context.Context, n *node.Node, name string, opts *Options) 
 	if err != nil {
 		return nil, fmt.Errorf("open entities %.128q: %w", name, err)
 	}
+	codec.WarnOfDropped[S](k.opts.Codec, k.log, "state")
 	return &Kind[S]{kind: k}, nil
 }
 
@@ -63,13 +67,23 @@ func open(ctx context.Context, n *node.Node, name string, o Options) (*kind, err
 	k := &kind{
 		n: n, name: name, opts: o, placement: placementOf(n, o.Pool), keys: keyspace.SpaceOf(name),
 		log: n.Logger().With("kind", name), target: n, caller: newCaller(),
-		method: call.Method[[]byte, []byte]{Name: topic(name), Idempotent: true, Codec: call.Bytes, Propagator: o.Propagator},
+		method: methodOf(name, o.Propagator),
 	}
 	if o.Pool != nil {
 		k.target = o.Pool
 	}
 	return k, k.placement.establish(ctx, n, name)
 }
+
+func methodOf(kind string, p call.Propagator) call.Method[[]byte, []byte] {
+	return call.Method[[]byte, []byte]{Name: topic(kind), Idempotent: true, Codec: call.Bytes, Propagator: p}
+}
+
+// calls returns the internal form of the kind's target.
+func (k *kind) calls() *delivery.Target { return (*delivery.Target)(k.target.CallTarget()) }
+
+// upgraded reports whether the cluster's format allows messages, and what was added with them.
+func (k *kind) upgraded() bool { return k.n.ClusterFormat() >= keyspace.MessagesFormat }
 
 // topic names a kind's method of package call, and its topic for node.Node.Ask.
 func topic(kind string) string { return "oarlock/entity/" + kind }
@@ -82,7 +96,8 @@ func (k *Kind[S]) Name() string { return k.kind.name }
 // When fn returns nil, its changes and the alarm's completion commit together. To repeat the alarm,
 // call [Entity.SetAlarm] in fn. After an error or a panic the changes are discarded, and the alarm
 // is retried without limit, with a backoff of 1 s to 5 minutes. The context ends after
-// [Options.AlarmTimeout], when the hold is lost, and halfway through a handover's DrainTimeout.
+// [Options.AlarmTimeout], when the hold is lost, and when a handover has waited for half of
+// DrainTimeout. It has the hold, as the context of an operation does.
 func (k *Kind[S]) OnAlarm(fn func(ctx context.Context, e *Entity[S]) error) {
 	if fn == nil {
 		panic("entity.OnAlarm: fn is nil")
@@ -102,8 +117,9 @@ func (k *Kind[S]) OnUpgrade(fn func(version uint32, stored []byte) (S, error)) {
 	k.upgrade.Store(&fn)
 }
 
-// Serve runs the calls and alarms of the keys that this node holds. Without a pool, call it on every
-// node that keeps replicas. With a pool, it makes this node a worker, and every worker must call it.
+// Serve runs the calls and alarms of the keys that this node holds, and delivers their messages.
+// Without a pool, call it on every node that keeps replicas. With a pool, it makes this node a worker,
+// and every worker must call it.
 //
 // Serve blocks until ctx ends, the pool is closed or the node stops, and then until its handlers have
 // returned. It returns the cause of ctx or node.ErrClosed. It fails at once with node.ErrConflict if

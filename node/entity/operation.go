@@ -6,6 +6,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
+	"github.com/oarlock/oarlock/node/internal/codec"
 )
 
 // An Operation is a function from Req to Resp that runs on an entity. [Define] creates it. It is
@@ -38,13 +39,16 @@ func Define[S, Req, Resp any](k *Kind[S], name string, fn func(ctx context.Conte
 			panic(fmt.Sprintf("entity.Define: kind %q already has the operation %q", k.Name(), name))
 		}
 	}
+	log := k.kind.log.With("operation", name)
+	codec.WarnOfDropped[Req](k.kind.opts.Codec, log, "request")
+	codec.WarnOfDropped[Resp](k.kind.opts.Codec, log, "result")
 	return &Operation[Req, Resp]{kind: k.kind, name: name}
 }
 
 func adapt[S, Req, Resp any](k *Kind[S], fn func(context.Context, *Entity[S], Req) (Resp, error)) handler {
 	return func(ctx context.Context, inv *invocation, body []byte) (encoded []byte, err error) {
-		var request Req
-		if err := decode(k.kind.opts.Codec, body, &request); err != nil {
+		request, err := codec.Decode[Req](k.kind.opts.Codec, body)
+		if err != nil {
 			return nil, fmt.Errorf("%w: cannot decode the request: %v", node.ErrInvalid, err)
 		}
 		err = k.withState(inv, func(e *Entity[S]) error {
@@ -52,7 +56,7 @@ func adapt[S, Req, Resp any](k *Kind[S], fn func(context.Context, *Entity[S], Re
 			if err != nil {
 				return err
 			}
-			if encoded, err = encode(k.kind.opts.Codec, &result); err != nil {
+			if encoded, err = codec.Encode(k.kind.opts.Codec, &result); err != nil {
 				return fmt.Errorf("%w: cannot encode the result: %v", node.ErrBadValue, err)
 			}
 			return checkSize("result", len(encoded), MaxResult)
@@ -73,6 +77,7 @@ func adapt[S, Req, Resp any](k *Kind[S], fn func(context.Context, *Entity[S], Re
 //     node.ErrBadValue.
 //   - After any other error, the entity is unchanged too. Those are the errors of call.Method.Call,
 //     [ErrCycle], node.ErrNoSpace, and node.ErrBadValue for state that the holder cannot decode.
+//     node.ErrOverloaded also means that the key is too busy to answer before the deadline.
 //
 // On the holder, the handler runs in the caller's goroutine, and Call does not return before it does.
 func (o *Operation[Req, Resp]) Call(ctx context.Context, key string, request Req) (Resp, error) {
@@ -85,8 +90,9 @@ func (o *Operation[Req, Resp]) Call(ctx context.Context, key string, request Req
 // answer, from any node and whatever their requests are.
 //
 // That answer may be the handler's error. To report a failure that is worth a retry, a handler
-// returns an error that wraps node.ErrUnknown. Such an error is not recorded, and neither are
-// node.ErrNoQuorum, node.ErrOverloaded and node.ErrNoSpace.
+// returns an error that wraps node.ErrUnknown. Such an error is not recorded, even if it also wraps a
+// declared error. Neither is an error that wraps a failure of the cluster, the error of a context, or
+// the error of an inner call that got no answer.
 func (o *Operation[Req, Resp]) CallWithID(ctx context.Context, key, id string, request Req) (result Resp, err error) {
 	if err = checkKey("idempotency key", id); err == nil {
 		result, err = o.call(ctx, key, []byte(id), request)
@@ -94,19 +100,49 @@ func (o *Operation[Req, Resp]) CallWithID(ctx context.Context, key, id string, r
 	return result, o.wrap(key, err)
 }
 
-func (o *Operation[Req, Resp]) call(ctx context.Context, key string, id []byte, request Req) (zero Resp, _ error) {
-	if err := checkKey("key", key); err != nil {
-		return zero, err
+// Send has the operation run later on the entity with the given key, and drops its result. ctx must be
+// the context of a running handler or alarm, of any kind in the same cluster. The message commits
+// with that handler's changes, or not at all. Send blocks only while a new holder reads its backlog.
+//
+// A message takes effect once, after an outage of any length, and after the earlier messages from the
+// same sender to the same receiver. If the operation fails, the message is retried until it succeeds
+// or an operator calls [Discard].
+//
+// After an error nothing is sent, and the handler should return the error. It matches
+// node.ErrOverloaded if the backlog is full, errors.ErrUnsupported before cluster format 4,
+// node.ErrTooLarge, node.ErrBadValue or the error of ctx. Outside a handler it is node.ErrInvalid.
+func (o *Operation[Req, Resp]) Send(ctx context.Context, key string, request Req) error {
+	body, err := o.encode(key, request)
+	if err == nil {
+		err = send(ctx, &pb.Message{Kind: o.kind.name, Key: []byte(key), Operation: o.name, Body: body})
 	}
-	body, err := encode(o.kind.opts.Codec, &request)
 	if err != nil {
-		return zero, fmt.Errorf("%w: cannot encode the request: %w", node.ErrInvalid, err)
+		return fmt.Errorf("send %w", o.wrap(key, err))
+	}
+	return nil
+}
+
+func (o *Operation[Req, Resp]) encode(key string, request Req) ([]byte, error) {
+	if err := checkKey("key", key); err != nil {
+		return nil, err
+	}
+	body, err := codec.Encode(o.kind.opts.Codec, &request)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w: cannot encode the request: %w", node.ErrInvalid, node.ErrBadValue, err)
+	}
+	return body, nil
+}
+
+func (o *Operation[Req, Resp]) call(ctx context.Context, key string, id []byte, request Req) (zero Resp, _ error) {
+	body, err := o.encode(key, request)
+	if err != nil {
+		return zero, err
 	}
 	if body, err = o.kind.call(ctx, key, &pb.Request{Operation: o.name, Body: body, IdempotencyKey: id}); err != nil {
 		return zero, err
 	}
-	var result Resp
-	if err := decode(o.kind.opts.Codec, body, &result); err != nil {
+	result, err := codec.Decode[Resp](o.kind.opts.Codec, body)
+	if err != nil {
 		// Every other error would tell the caller that the entity is unchanged.
 		return zero, fmt.Errorf("%w: %w: the call took effect, but its result cannot be decoded: %w", node.ErrUnknown, node.ErrBadValue, err)
 	}

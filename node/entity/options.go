@@ -2,7 +2,6 @@ package entity
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -14,14 +13,16 @@ import (
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/call"
+	delivery "github.com/oarlock/oarlock/node/internal/call"
 	"github.com/oarlock/oarlock/node/pool"
 )
 
 // The limits of an entity, in bytes.
 const (
-	MaxKey    = 768       // of a key or an idempotency key
-	MaxState  = 64 << 10  // of an encoded state
-	MaxResult = 128 << 10 // of an encoded result
+	MaxKey     = 768       // of a key or an idempotency key
+	MaxState   = 64 << 10  // of an encoded state
+	MaxResult  = 128 << 10 // of an encoded result
+	MaxMessage = 64 << 10  // of the encoded request of [Operation.Send]
 )
 
 const (
@@ -50,7 +51,8 @@ type Options struct {
 	// Propagator, if set, carries values of the caller's context, such as a trace, to the handler.
 	Propagator call.Propagator
 	// KeepResults is how long the result of [Operation.CallWithID] is kept, 5 minutes to 366 days.
-	// Zero means 1 hour. Each kept result is a record with a TTL.
+	// Zero means 1 hour. Each kept result is a record with a TTL. If an alarm or a message has led
+	// to the call, the time counts from its completion.
 	KeepResults time.Duration
 	// MaxMemory bounds the bytes that the kind's idle entities take on this node. The least recently
 	// used entities are evicted. Zero means 64 MiB.
@@ -59,7 +61,8 @@ type Options struct {
 	IdleTimeout time.Duration
 	// MaxAlarms is how many of the kind's alarms run at a time on this node. Zero means 1,024.
 	MaxAlarms int
-	// AlarmTimeout is the deadline of one attempt to run an alarm. Zero means 1 minute.
+	// AlarmTimeout is the deadline of one attempt to run an alarm. Zero means 1 minute. Up to
+	// 2 minutes, it also applies to an attempt to deliver a message that the kind has sent.
 	AlarmTimeout time.Duration
 }
 
@@ -85,16 +88,7 @@ func (o Options) validate(n *node.Node) (err error) {
 	check(o.MaxAlarms > 0, "MaxAlarms is %d: give a positive number", o.MaxAlarms)
 	check(o.AlarmTimeout > 0, "AlarmTimeout is %v: give a positive duration", o.AlarmTimeout)
 	check(o.Pool == nil || o.Pool.Shard("") == n.ShardAt(o.Pool.Shard("").ID()), "Pool was opened on another node")
-	seen := map[string]bool{}
-	for i, declared := range o.Errors {
-		if check(declared != nil, "Errors[%d] is nil", i); declared != nil {
-			text := declared.Error()
-			check(len(text) <= maxErrorText, "Errors[%d] has a text of more than %d bytes", i, maxErrorText)
-			check(!seen[text], "Errors has the text %q twice", text)
-			seen[text] = true
-		}
-	}
-	return err
+	return errors.Join(err, delivery.Declared(o.Errors).Check("Options.Errors", maxErrorText, node.ErrInvalid))
 }
 
 func checkKind(n *node.Node, name string) error {
@@ -124,20 +118,4 @@ func checkSize(what string, size, limit int) error {
 		return fmt.Errorf("%w: the %s has %d bytes, at most %d are allowed", node.ErrTooLarge, what, size, limit)
 	}
 	return nil
-}
-
-// encode encodes *v with the codec, or as JSON if the codec is nil.
-func encode[T any](c call.Codec, v *T) ([]byte, error) {
-	if c == nil {
-		return json.Marshal(v)
-	}
-	return c.Marshal(*v)
-}
-
-// decode is the inverse of encode.
-func decode[T any](c call.Codec, data []byte, v *T) error {
-	if c == nil {
-		return json.Unmarshal(data, v)
-	}
-	return c.Unmarshal(data, v)
 }

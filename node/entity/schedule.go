@@ -33,7 +33,6 @@ const (
 type schedule struct {
 	t      *tenure
 	bucket int
-	alarms context.Context // of the alarms' handlers
 	wake   chan struct{}
 
 	mu sync.Mutex // guards the fields below
@@ -48,8 +47,8 @@ type schedule struct {
 	running map[string]int64
 }
 
-func newSchedule(alarms context.Context, t *tenure, bucket int) *schedule {
-	return &schedule{t: t, bucket: bucket, alarms: alarms, wake: make(chan struct{}, 1), running: map[string]int64{}}
+func newSchedule(t *tenure, bucket int) *schedule {
+	return &schedule{t: t, bucket: bucket, wake: make(chan struct{}, 1), running: map[string]int64{}}
 }
 
 func (s *schedule) entry(at int64, key string) string {
@@ -156,21 +155,19 @@ func (s *schedule) start(ctx context.Context, w keyspace.Wake) {
 	case <-ctx.Done():
 		return
 	}
-	s.t.running.Enter() // The gate closes only after run has returned.
-	go func() {         // Stops when the handler returns. The tenure waits for it.
-		defer s.t.running.Leave()
+	s.t.tasks.Go(func() { // Stops when the handler returns.
 		err := errInterrupted // This stands if the handler ends its goroutine.
 		defer func() { s.finish(w.Key, err) }()
 		if err = s.fire(ctx, w); err != nil && err != errInterrupted && ctx.Err() == nil {
 			s.t.log.Warn("an entity's alarm cannot be completed and will be retried", "key", w.Key, "err", err)
 		}
-	}()
+	})
 }
 
 // fire retries brief failures itself, because a broken entity may have made the rescans rare.
 func (s *schedule) fire(ctx context.Context, w keyspace.Wake) error {
 	for retries := 0; ; retries++ {
-		err := s.t.fire(s.alarms, w)
+		err := s.t.fire(w)
 		lasting := errors.Is(err, node.ErrBadValue) || errors.Is(err, node.ErrNoSpace)
 		if err == nil || lasting || retries == quickRetries || !syncx.Sleep(ctx, retryInterval<<retries) {
 			return err
@@ -206,9 +203,14 @@ func (s *schedule) finish(key string, err error) {
 // records yields the records with from <= key < to. Unlike a node.Listing, it reads each page at the
 // current revision, so a slow consumer never falls behind the history.
 func records(ctx context.Context, shard *node.Shard, from, to string, page int) iter.Seq2[node.Record, error] {
+	return pages(ctx, shard, node.ListOptions{From: from, To: to, Limit: page})
+}
+
+// pages is records with further options. Limit is the size of a page.
+func pages(ctx context.Context, shard *node.Shard, o node.ListOptions) iter.Seq2[node.Record, error] {
 	return func(yield func(node.Record, error) bool) {
-		for count := page; count == page && from < to; {
-			listing, err := shard.List(ctx, "", &node.ListOptions{From: from, To: to, Limit: page})
+		for count := o.Limit; count == o.Limit && o.From < o.To; {
+			listing, err := shard.List(ctx, "", &o)
 			if err != nil {
 				yield(node.Record{}, err)
 				return
@@ -218,7 +220,7 @@ func records(ctx context.Context, shard *node.Shard, from, to string, page int) 
 				if !yield(r, err) || err != nil {
 					return
 				}
-				count, from = count+1, r.Key+"\x00"
+				count, o.From = count+1, r.Key+"\x00"
 			}
 		}
 	}

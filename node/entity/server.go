@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/oarlock/oarlock/node"
@@ -19,7 +20,12 @@ type server struct {
 	cache      *cache
 	alarmSlots chan struct{}
 	tenures    sync.Map // from a node.Hold to its *tenure
-	background sync.WaitGroup
+	courier    *courier
+	troubles   *troubles
+	pauses     sync.Map // from a shard's ID to its *pause
+	pins       pins
+	handlers   *syncx.Gate // counts the jobs, also those that a handover has evicted
+	tasks      syncx.Tasks
 }
 
 // A tenure is the time for which a server has one shard or partition.
@@ -31,18 +37,32 @@ type tenure struct {
 	id       uint64
 	began    time.Time
 	schedule *schedule
+	outbox   *outbox
+	hasKept  atomic.Bool // some results may wait for their causes to complete
+	lifetime
+}
 
-	draining <-chan struct{} // closed when no more handlers may start
-	life     context.Context // ends when the running work has finished or was given up
-	running  *syncx.Gate     // calls and alarms
-	writers  sync.WaitGroup
+// A lifetime takes a tenure through its handover.
+type lifetime struct {
+	steady     context.Context    // ends when a handover is announced
+	stopAlarms context.CancelFunc // ends steady
+	prepared   atomic.Bool
+	draining   <-chan struct{} // closed when no more handlers may start
+	life       context.Context // has the hold, and ends when the jobs have finished or were given up
+	jobs       jobs
+	writers    *syncx.Gate
 }
 
 func newServer(k *kind) *server {
-	return &server{kind: k, cache: newCache(k.opts.MaxMemory), alarmSlots: make(chan struct{}, k.opts.MaxAlarms)}
+	return &server{
+		kind: k, cache: newCache(k.opts.MaxMemory), alarmSlots: make(chan struct{}, k.opts.MaxAlarms),
+		troubles: newTroubles(k), handlers: syncx.NewGate(),
+	}
 }
 
 func (s *server) serve(ctx context.Context) error {
+	s.courier = newCourier(ctx, s)
+	defer s.courier.close()
 	unregister, err := s.register()
 	if err != nil {
 		if !errors.Is(err, node.ErrClosed) { // Serve often runs in a go statement, which drops the error.
@@ -53,7 +73,7 @@ func (s *server) serve(ctx context.Context) error {
 	defer unregister()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	s.background.Go(func() { s.cache.evictIdle(ctx, s.opts.IdleTimeout) }) // Stops with ctx.
+	s.tasks.Go(func() { s.cache.evictIdle(ctx, s.opts.IdleTimeout) }) // Stops with ctx.
 	if s.opts.Pool != nil {
 		return s.opts.Pool.Serve(ctx, func(ctx context.Context, p *pool.Partition) error {
 			s.runTenure(ctx, p, p.Shard(), p.Index()%s.placement.Buckets, p.Contains)
@@ -68,7 +88,7 @@ func (s *server) serve(ctx context.Context) error {
 
 // register makes s the only server of its kind on the node. unregister waits for its handlers.
 func (s *server) register() (unregister func(), err error) {
-	removeStats, err := s.n.Answer(topic(s.name), s.answerStats)
+	removeStats, err := s.n.Answer(topic(s.name), s.answerQuestion)
 	if err != nil {
 		return nil, fmt.Errorf("%w: this node already serves the kind", node.ErrConflict)
 	}
@@ -77,47 +97,50 @@ func (s *server) register() (unregister func(), err error) {
 		removeStats()
 		return nil, err
 	}
+	removeProblems := s.calls().Problems().Add(s.troubles.list)
 	return func() {
 		removeHandler()
-		s.background.Wait()
+		<-s.handlers.Close()
+		s.tasks.Close()
+		removeProblems()
 		removeStats()
 	}, nil
 }
 
 // runTenure serves the keys of a hold until ctx ends, and then lets the running work finish.
 func (s *server) runTenure(ctx context.Context, h node.Hold, shard *node.Shard, bucket int, contains func(string) bool) {
-	life, end := context.WithCancel(context.WithoutCancel(ctx))
+	admission, beforeHandover := s.calls().Route().Callback(h)
+	life, end := context.WithCancel(admission.Attach(context.WithoutCancel(ctx)))
 	defer end()
-	alarms, interruptAlarms := context.WithCancel(life)
-	defer interruptAlarms()
-	t := &tenure{
-		server: s, hold: h, shard: shard.Guarded(h), contains: contains, id: rand.Uint64(), began: time.Now(),
-		draining: ctx.Done(), life: life, running: syncx.NewGate(),
-	}
-	t.schedule = newSchedule(alarms, t, bucket)
-	s.tenures.Store(h, t)
-	t.schedule.run(ctx)
-	s.tenures.Delete(h)
+	t := &tenure{server: s, hold: h, shard: shard.Guarded(h), contains: contains, id: rand.Uint64(), began: time.Now()}
+	t.draining, t.life, t.writers = ctx.Done(), life, syncx.NewGate()
+	t.jobs.running, t.jobs.evicted = map[*job]struct{}{}, map[string]bool{}
+	t.steady, t.stopAlarms = context.WithCancel(ctx)
+	t.schedule, t.outbox = newSchedule(t, bucket), newOutbox(t)
+	defer t.outbox.close()
+	defer s.troubles.endTenure(t)
+	defer beforeHandover.Add(t.prepareHandover)()
 
-	idle := make(chan struct{})
-	s.background.Go(func() { // Stops when the handlers have returned.
-		<-t.running.Close()
-		t.writers.Wait()
-		close(idle)
-	})
-	t.awaitIdle(idle, s.n.DrainTimeout()/2)
-	interruptAlarms()
-	t.awaitIdle(idle, s.n.DrainTimeout()/2)
+	s.tenures.Store(h, t)
+	s.tasks.Go(t.maintain) // Stops with the tenure.
+	t.schedule.run(t.steady)
+	<-ctx.Done()
+	s.tenures.Delete(h)
+	t.drain(admission.Lost())
 }
 
-// awaitIdle waits for idle for up to d, unless the hold is lost. It polls, because a hold has no
-// channel that tells a loss from the handover that has already begun.
-func (t *tenure) awaitIdle(idle <-chan struct{}, d time.Duration) {
-	for deadline := time.Now().Add(d); t.hold.Check() == nil && time.Now().Before(deadline); {
-		select {
-		case <-idle:
-			return
-		case <-time.After(min(50*time.Millisecond, time.Until(deadline))):
+// maintain reads the outbox and the kept results, at first and whenever an import may have added some.
+func (t *tenure) maintain() {
+	for t.life.Err() == nil {
+		if t.outbox.load() != nil {
+			syncx.Sleep(t.life, retryInterval)
+			continue
+		}
+		t.hasKept.Store(true)
+		for range rescanInterval / releaseInterval {
+			if syncx.Sleep(t.life, releaseInterval) && t.hasKept.Swap(false) && t.releaseResults() != nil {
+				t.hasKept.Store(true)
+			}
 		}
 	}
 }

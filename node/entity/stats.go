@@ -16,6 +16,9 @@ type Stats struct {
 	Memory int64             `json:"memory"` // the bytes that count toward Options.MaxMemory
 	Calls  map[string]Counts `json:"calls"`  // by operation
 	Alarms Counts            `json:"alarms"`
+	// Messages counts the attempts to deliver what the kind has sent, and Backlog the messages that wait.
+	Messages Counts `json:"messages"`
+	Backlog  int    `json:"backlog"`
 }
 
 // Counts has the numbers of attempts that a node has served since it opened the kind.
@@ -40,8 +43,15 @@ func StatsOf(ctx context.Context, n *node.Node, kind string) (stats Stats, err e
 	return stats, err
 }
 
-func (s *server) answerStats(context.Context, string, []byte) ([]byte, error) {
-	stats := Stats{Calls: map[string]Counts{}, Alarms: s.alarms.load()}
+// answerQuestion returns the statistics. A question that is not empty is the key of an entity whose
+// messages should be retried now.
+func (s *server) answerQuestion(_ context.Context, _ string, question []byte) ([]byte, error) {
+	if len(question) > 0 {
+		for _, t := range s.tenures.Range {
+			t.(*tenure).outbox.retryNow(string(question))
+		}
+	}
+	stats := Stats{Calls: map[string]Counts{}, Alarms: s.alarms.load(), Messages: s.messages.load(), Backlog: int(s.courier.backlog.Load())}
 	stats.Active, stats.Memory = s.cache.usage()
 	for name, op := range s.operations.Range {
 		stats.Calls[name.(string)] = op.(*operation).load()

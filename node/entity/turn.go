@@ -1,66 +1,78 @@
 package entity
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"runtime/debug"
+	"sync/atomic"
 	"time"
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/call"
+	"github.com/oarlock/oarlock/node/internal/syncx"
 )
 
 var (
 	errQueued      = errors.New("earlier calls to the entity are still running")
+	errBusy        = fmt.Errorf("%w: earlier calls to the entity leave no time before the deadline", node.ErrOverloaded)
 	errInterrupted = errors.New("the handler was interrupted")
+	// errUnprepared means that a step needs a read, which must not hold up the key's other calls.
+	errUnprepared = errors.New("the step needs a read before its turn")
 )
 
 // A step runs while no other step runs for its key. It returns its change, which may be nil.
 type step func(*activation) (change, error)
 
+// A queue has the measurements by which a key refuses the calls that would miss their deadlines.
+type queue struct {
+	costs        map[*operation]time.Duration // moving averages of slow steps; guarded by the turn
+	turns        atomic.Uint64                // counts the steps
+	waiting      atomic.Int32
+	loading      atomic.Bool // the job that has the turn waits for the shard
+	overloadedAt atomic.Pointer[time.Time]
+}
+
 // execute runs a step, and waits until everything that the step saw or changed has committed. After
 // an error other than node.ErrUnknown, the step's change will never commit.
-func (t *tenure) execute(ctx context.Context, key string, requestBytes int, run step) error {
-	users := 1 + requestBytes/bytesPerUser
-	c, err := t.cache.acquire(key, users)
+func (j *job) execute(op *operation, run step) error {
+	b, changed, err := j.takeTurn(op, run)
 	if err != nil {
 		return err
 	}
-	defer t.cache.release(c, users)
-	b, changed, err := t.takeTurn(ctx, c, run)
-	if err != nil {
-		return err
-	}
-	select {
-	case <-b.done:
-		err = b.err
-	case <-ctx.Done():
-		err = fmt.Errorf("%w: the entity's shard has not answered", node.ErrUnknown)
-	}
-	if err != nil && !changed { // The outcome of another call's write is not this call's outcome.
+	if err = b.await(j.ctx); err != nil && !changed { // The outcome of another call's write is not this call's outcome.
 		return errors.New("the entity's state could not be confirmed at its shard")
 	}
 	return err
 }
 
-func (t *tenure) takeTurn(ctx context.Context, c *cell, run step) (b *batch, changed bool, err error) {
-	select {
-	case c.turn <- struct{}{}:
-		defer func() { <-c.turn }()
-	case <-t.draining: // A handover waits for one handler of each key, and not for its queue.
-		return nil, false, errMoving
-	case <-ctx.Done():
-		return nil, false, errQueued
-	}
-	if t.hold.Check() != nil {
-		return nil, false, errMoving
-	}
-	a, err := t.activate(ctx, c)
+func (j *job) takeTurn(op *operation, run step) (b *batch, changed bool, err error) {
+	t, c, q := j.t, j.cell, &j.cell.queue
+	waited, err := j.awaitTurn()
 	if err != nil {
 		return nil, false, err
 	}
+	defer func() { <-c.turn }()
+	if t.hold.Check() != nil || t.jobs.isEvicted(c) {
+		return nil, false, errMoving
+	}
+	// The estimate may be wrong, so it counts only if other calls would suffer from a vain attempt.
+	if cost := q.costs[op] * 5 / 4; waited && timeLeft(j.ctx) < cost && (q.waiting.Load() > 0 || q.overloadedWithin(4*cost)) {
+		return nil, false, q.refuse()
+	}
+	q.loading.Store(true)
+	a, err := t.activate(j.ctx, c)
+	if q.loading.Store(false); err != nil {
+		return nil, false, err
+	}
+	began := time.Now()
 	apply, err := run(a)
+	if err != errUnprepared {
+		q.measure(op, time.Since(began))
+	}
+	if waited && timeLeft(j.ctx) <= 0 {
+		q.overloadedAt.Store(new(time.Now()))
+	}
 	if err != nil {
 		return nil, false, err
 	}
@@ -68,30 +80,67 @@ func (t *tenure) takeTurn(ctx context.Context, c *cell, run step) (b *batch, cha
 	return b, apply != nil, err
 }
 
-// invoke runs a handler, and turns a panic into an error.
-func (t *tenure) invoke(ctx context.Context, h handler, inv *invocation) (result []byte, err error) {
-	l := &link{inv: inv, draining: t.draining}
-	defer func() {
-		l.returned.Store(true)
-		if value := recover(); value != nil {
-			t.log.Error("recovered from a panic in an entity's handler", "key", inv.key, "panic", fmt.Sprint(value), "stack", string(debug.Stack()))
-			if err = fmt.Errorf("%w: %v", call.ErrPanic, value); !inv.started {
-				err = fmt.Errorf("%w: a panic during decoding: %v", node.ErrBadValue, value)
+// awaitTurn takes the key's turn, unless too little time would be left for the commit and the reply.
+// Otherwise a busy key would spend all its turns on calls that are about to expire.
+func (j *job) awaitTurn() (waited bool, err error) {
+	select {
+	case j.cell.turn <- struct{}{}:
+		return false, nil
+	default:
+	}
+	q, left := &j.cell.queue, timeLeft(j.ctx)
+	patience, turns := left/10*9, q.turns.Load()
+	if q.overloadedWithin(left) {
+		patience = left / 2 // A queue that never empties only adds delay.
+	}
+	q.waiting.Add(1)
+	defer q.waiting.Add(-1)
+	late := time.NewTimer(patience)
+	defer late.Stop()
+	for {
+		select {
+		case j.cell.turn <- struct{}{}:
+			return true, nil
+		case <-j.t.draining: // A handover waits for one handler of each key, and not for its queue.
+			return true, errMoving
+		case <-j.ctx.Done():
+			return true, errQueued
+		case <-late.C:
+			if outage := q.loading.Load() && q.turns.Load() == turns; !outage {
+				return true, q.refuse()
 			}
 		}
-	}()
-	if result, err = h(context.WithValue(ctx, linkKey{}, l), inv, inv.request.GetBody()); err != nil {
-		_, _ = err.Error(), errors.Is(err, errInterrupted) // The methods of a typed nil must panic here, if at all.
 	}
-	return result, err
+}
+
+func (q *queue) overloadedWithin(d time.Duration) bool {
+	at := q.overloadedAt.Load()
+	return at != nil && time.Since(*at) < d
+}
+
+func (q *queue) refuse() error {
+	q.overloadedAt.Store(new(time.Now()))
+	return errBusy
+}
+
+func (q *queue) measure(op *operation, took time.Duration) {
+	if q.turns.Add(1); q.costs == nil && took > 5*time.Millisecond {
+		q.costs = map[*operation]time.Duration{}
+	}
+	if q.costs != nil {
+		q.costs[op] = (3*cmp.Or(q.costs[op], took) + took) / 4
+	}
 }
 
 // interrupted reports whether a handler's error is no answer, because a cancellation or a handover
-// has cut the handler short.
-func (t *tenure) interrupted(ctx context.Context, err error) bool {
-	if err == nil {
-		return false
+// has cut the handler short. A socket's deadline can pass just before the context's timer fires.
+func (j *job) interrupted(err error) bool {
+	return err != nil && (j.ctx.Err() != nil || timeLeft(j.ctx) <= 0 || j.t.hold.Check() != nil || errors.Is(err, call.ErrDraining))
+}
+
+func timeLeft(ctx context.Context) time.Duration {
+	if deadline, ok := ctx.Deadline(); ok {
+		return time.Until(deadline)
 	}
-	deadline, ok := ctx.Deadline() // A socket's deadline can pass just before the context's timer fires.
-	return ctx.Err() != nil || ok && time.Until(deadline) <= 0 || t.hold.Check() != nil || errors.Is(err, call.ErrDraining)
+	return syncx.Never
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node/internal/datadir"
 	"github.com/oarlock/oarlock/node/internal/disk"
+	"github.com/oarlock/oarlock/node/internal/keyspace"
 	"github.com/oarlock/oarlock/node/internal/raftlog"
 )
 
@@ -173,13 +174,16 @@ func (s sorter) Session(id fsm.Token, node string) error {
 
 // Grant drops a grant.
 func (s sorter) Grant(g fsm.ExportedGrant) error {
-	s.report.Grants = append(s.report.Grants, g)
+	if g.Name != keyspace.Pause {
+		s.report.Grants = append(s.report.Grants, g)
+	}
 	return nil
 }
 
-// Record keeps a record unless it is ephemeral.
+// Record keeps a record unless it is ephemeral or belongs to the backup itself.
 func (s sorter) Record(r fsm.Record) error {
 	switch {
+	case string(r.Key) == keyspace.Pause:
 	case r.Session != 0:
 		s.report.EphemeralKeys = append(s.report.EphemeralKeys, string(r.Key))
 	case s.importer != nil:

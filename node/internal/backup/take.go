@@ -27,6 +27,8 @@ type Taker struct {
 	Shards   []*shard.Local // the system shard first
 	Header   Header         // its Source is Live or Stale
 	Progress func(Progress) // may be nil
+	// Copied, if set, runs after the last copy. An error leaves the backup incomplete.
+	Copied func(context.Context) error
 
 	silent map[string]bool // nodes that did not answer in time
 }
@@ -50,6 +52,11 @@ func (t *Taker) Take(ctx context.Context, w io.Writer) (*Info, error) {
 	}
 	if len(out.info.Copies) == 0 {
 		return nil, fmt.Errorf("%w: no replica of any shard can be read: %s", base.ErrNoQuorum, out.info.Warnings[0])
+	}
+	if t.Copied != nil {
+		if err := t.Copied(ctx); err != nil {
+			return nil, err
+		}
 	}
 	return out.finish()
 }

@@ -9,7 +9,9 @@ import (
 // Package entity has these records:
 //
 //	oarlock/entities/KIND                    the kind's placement, in the shard of the key Kinds
+//	oarlock/entity/KIND/k/BUCKET/CALL/KEY    keeps a result until the alarm or message that caused it ends
 //	oarlock/entity/KIND/m/BUCKET/KEY         marks a due alarm that was put off, as after a failure
+//	oarlock/entity/KIND/o/BUCKET/ID/KEY      a message that the entity has sent, until it is delivered
 //	oarlock/entity/KIND/r/CALL/KEY           a result that is not in the entity's record
 //	oarlock/entity/KIND/s/KEY                the entity's state, alarm and recent results
 //	oarlock/entity/KIND/w/BUCKET/TIME/KEY    when to look at the entity's alarm
@@ -18,6 +20,14 @@ import (
 
 // Kinds is the prefix of the kinds' placements, and the key that selects their shard.
 const Kinds = "oarlock/entities/"
+
+// MessagesFormat is the cluster format that added the classes k and o.
+const MessagesFormat = 4
+
+// Pause names a record and a lock in each shard. While the record exists, no message takes effect in
+// the shard, and no entity there forgets a message. A backup takes the lock in shared mode and then
+// writes the record. Any node may delete a revision of the record after it has found the lock free.
+const Pause = Prefix + "backup/pause"
 
 const entities = "oarlock/entity/"
 
@@ -40,6 +50,15 @@ func (s Space) Marker(bucket int, key string) string {
 
 // Result names the separate record of a call's result.
 func (s Space) Result(callID, key string) string { return string(s) + "r/" + callID + "/" + key }
+
+// Kept returns the prefix of the records that keep a bucket's results. CALL/KEY follows it.
+func (s Space) Kept(bucket int) string { return fmt.Sprintf("%sk/%06d/", s, bucket) }
+
+// Outboxes returns the prefix of all messages.
+func (s Space) Outboxes() string { return string(s) + "o/" }
+
+// Outbox returns the prefix of a bucket's messages. ID/KEY follows it.
+func (s Space) Outbox(bucket int) string { return fmt.Sprintf("%so/%06d/", s, bucket) }
 
 // Index returns the prefix of the alarm index.
 func (s Space) Index() string { return string(s) + "w/" }
@@ -72,7 +91,7 @@ func (s Space) ParseWake(name string) (w Wake, ok bool) {
 // entityKey returns the entity's key, given a record's name from the kind onward.
 func entityKey(name string) string {
 	class, rest := split(name)
-	count := map[string]int{"s": 1, "m": 2, "r": 2, "w": 3}[class]
+	count := map[string]int{"s": 1, "m": 2, "r": 2, "k": 3, "o": 3, "w": 3}[class]
 	if parts := strings.SplitN(rest, "/", count); count > 0 && len(parts) == count {
 		return parts[count-1]
 	}

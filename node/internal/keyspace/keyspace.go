@@ -21,6 +21,7 @@ type rule struct {
 // ruleOf returns the first rule that matches a name, or the zero rule.
 func ruleOf(name string) (_ rule, rest string) {
 	for _, r := range []rule{
+		{prefix: Pause, local: true},
 		{prefix: Prefix + "barrier/", shardKey: escapedElement(1)},
 		{prefix: Prefix + "cron//", local: true},
 		{prefix: Prefix + "cron/", shardKey: escapedElement(0)},

@@ -73,7 +73,7 @@ func (x Reply_Status) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Reply_Status.Descriptor instead.
 func (Reply_Status) EnumDescriptor() ([]byte, []int) {
-	return file_node_entity_internal_entitypb_entity_proto_rawDescGZIP(), []int{6, 0}
+	return file_node_entity_internal_entitypb_entity_proto_rawDescGZIP(), []int{8, 0}
 }
 
 // Record is the stored form of an entity. A record without a state has a TTL.
@@ -84,8 +84,12 @@ type Record struct {
 	Wake    int64                  `protobuf:"varint,3,opt,name=wake,proto3" json:"wake,omitempty"` // the time of the record's entry in the alarm index, or 0
 	Callers []*Caller              `protobuf:"bytes,4,rep,name=callers,proto3" json:"callers,omitempty"`
 	// Results expire by a clock that counts milliseconds from the start of the writer's tenure.
-	Tenure        uint64 `protobuf:"fixed64,5,opt,name=tenure,proto3" json:"tenure,omitempty"`
-	Written       int64  `protobuf:"varint,6,opt,name=written,proto3" json:"written,omitempty"`
+	Tenure  uint64 `protobuf:"fixed64,5,opt,name=tenure,proto3" json:"tenure,omitempty"`
+	Written int64  `protobuf:"varint,6,opt,name=written,proto3" json:"written,omitempty"`
+	// The fields below need cluster format 4. Release 0.3.0 keeps them as unknown fields.
+	Receipts      []*Origin `protobuf:"bytes,7,rep,name=receipts,proto3" json:"receipts,omitempty"`                    // messages that have taken effect, and may still be in their outboxes
+	Forgotten     int64     `protobuf:"varint,8,opt,name=forgotten,proto3" json:"forgotten,omitempty"`                 // the largest Origin.sent of all receipts that were removed
+	LastAlarm     []byte    `protobuf:"bytes,9,opt,name=last_alarm,json=lastAlarm,proto3" json:"last_alarm,omitempty"` // the ID of the last alarm that completed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -162,6 +166,229 @@ func (x *Record) GetWritten() int64 {
 	return 0
 }
 
+func (x *Record) GetReceipts() []*Origin {
+	if x != nil {
+		return x.Receipts
+	}
+	return nil
+}
+
+func (x *Record) GetForgotten() int64 {
+	if x != nil {
+		return x.Forgotten
+	}
+	return 0
+}
+
+func (x *Record) GetLastAlarm() []byte {
+	if x != nil {
+		return x.LastAlarm
+	}
+	return nil
+}
+
+// Origin says where a message or an alarm is stored until it has completed.
+type Origin struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	Key           []byte                 `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
+	Shard         uint32                 `protobuf:"varint,3,opt,name=shard,proto3" json:"shard,omitempty"` // 0 for the shard of the key, so that an import can move the entity
+	Alarm         []byte                 `protobuf:"bytes,4,opt,name=alarm,proto3" json:"alarm,omitempty"`  // the ID of an alarm; the other fields are for a message
+	Bucket        uint32                 `protobuf:"varint,5,opt,name=bucket,proto3" json:"bucket,omitempty"`
+	Sent          int64                  `protobuf:"fixed64,6,opt,name=sent,proto3" json:"sent,omitempty"` // Unix time in nanoseconds, raised to keep the order of waiting messages
+	Nonce         uint64                 `protobuf:"fixed64,7,opt,name=nonce,proto3" json:"nonce,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Origin) Reset() {
+	*x = Origin{}
+	mi := &file_node_entity_internal_entitypb_entity_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Origin) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Origin) ProtoMessage() {}
+
+func (x *Origin) ProtoReflect() protoreflect.Message {
+	mi := &file_node_entity_internal_entitypb_entity_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Origin.ProtoReflect.Descriptor instead.
+func (*Origin) Descriptor() ([]byte, []int) {
+	return file_node_entity_internal_entitypb_entity_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Origin) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Origin) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *Origin) GetShard() uint32 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+func (x *Origin) GetAlarm() []byte {
+	if x != nil {
+		return x.Alarm
+	}
+	return nil
+}
+
+func (x *Origin) GetBucket() uint32 {
+	if x != nil {
+		return x.Bucket
+	}
+	return 0
+}
+
+func (x *Origin) GetSent() int64 {
+	if x != nil {
+		return x.Sent
+	}
+	return 0
+}
+
+func (x *Origin) GetNonce() uint64 {
+	if x != nil {
+		return x.Nonce
+	}
+	return 0
+}
+
+// Message is a record of an outbox.
+type Message struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Origin        *Origin                `protobuf:"bytes,1,opt,name=origin,proto3" json:"origin,omitempty"`
+	Kind          string                 `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
+	Key           []byte                 `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
+	Operation     string                 `protobuf:"bytes,4,opt,name=operation,proto3" json:"operation,omitempty"`
+	Body          []byte                 `protobuf:"bytes,5,opt,name=body,proto3" json:"body,omitempty"`
+	Id            []byte                 `protobuf:"bytes,6,opt,name=id,proto3" json:"id,omitempty"`           // Entity.CallID of the receiver
+	Tenure        uint64                 `protobuf:"fixed64,7,opt,name=tenure,proto3" json:"tenure,omitempty"` // that wrote the record
+	Failures      uint32                 `protobuf:"varint,8,opt,name=failures,proto3" json:"failures,omitempty"`
+	Error         []byte                 `protobuf:"bytes,9,opt,name=error,proto3" json:"error,omitempty"` // of the last failure
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Message) Reset() {
+	*x = Message{}
+	mi := &file_node_entity_internal_entitypb_entity_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Message) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Message) ProtoMessage() {}
+
+func (x *Message) ProtoReflect() protoreflect.Message {
+	mi := &file_node_entity_internal_entitypb_entity_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Message.ProtoReflect.Descriptor instead.
+func (*Message) Descriptor() ([]byte, []int) {
+	return file_node_entity_internal_entitypb_entity_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Message) GetOrigin() *Origin {
+	if x != nil {
+		return x.Origin
+	}
+	return nil
+}
+
+func (x *Message) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Message) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *Message) GetOperation() string {
+	if x != nil {
+		return x.Operation
+	}
+	return ""
+}
+
+func (x *Message) GetBody() []byte {
+	if x != nil {
+		return x.Body
+	}
+	return nil
+}
+
+func (x *Message) GetId() []byte {
+	if x != nil {
+		return x.Id
+	}
+	return nil
+}
+
+func (x *Message) GetTenure() uint64 {
+	if x != nil {
+		return x.Tenure
+	}
+	return 0
+}
+
+func (x *Message) GetFailures() uint32 {
+	if x != nil {
+		return x.Failures
+	}
+	return 0
+}
+
+func (x *Message) GetError() []byte {
+	if x != nil {
+		return x.Error
+	}
+	return nil
+}
+
 type State struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Value         []byte                 `protobuf:"bytes,1,opt,name=value,proto3" json:"value,omitempty"`
@@ -172,7 +399,7 @@ type State struct {
 
 func (x *State) Reset() {
 	*x = State{}
-	mi := &file_node_entity_internal_entitypb_entity_proto_msgTypes[1]
+	mi := &file_node_entity_internal_entitypb_entity_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -184,7 +411,7 @@ func (x *State) String() string {
 func (*State) ProtoMessage() {}
 
 func (x *State) ProtoReflect() protoreflect.Message {
-	mi := &file_node_entity_internal_entitypb_entity_proto_msgTypes[1]
+	mi := &file_node_entity_internal_entitypb_entity_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -197,7 +424,7 @@ func (x *State) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use State.ProtoReflect.Descriptor instead.
 func (*State) Descriptor() ([]byte, []int) {
-	return file_node_entity_internal_entitypb_entity_proto_rawDescGZIP(), []int{1}
+	return file_node_entity_internal_entitypb_entity_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *State) GetValue() []byte {
@@ -226,7 +453,7 @@ type Alarm struct {
 
 func (x *Alarm) Reset() {
 	*x = Alarm{}
-	mi := &file_node_entity_internal_entitypb_entity_proto_msgTypes[2]
+	mi := &file_node_entity_internal_entitypb_entity_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -238,7 +465,7 @@ func (x *Alarm) String() string {
 func (*Alarm) ProtoMessage() {}
 
 func (x *Alarm) ProtoReflect() protoreflect.Message {
-	mi := &file_node_entity_internal_entitypb_entity_proto_msgTypes[2]
+	mi := &file_node_entity_internal_entitypb_entity_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -251,7 +478,7 @@ func (x *Alarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Alarm.ProtoReflect.Descriptor instead.
 func (*Alarm) Descriptor() ([]byte, []int) {
-	return file_node_entity_internal_entitypb_entity_proto_rawDescGZIP(), []int{2}
+	return file_node_entity_internal_entitypb_entity_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Alarm) GetDue() int64 {
@@ -295,7 +522,7 @@ type Caller struct {
 
 func (x *Caller) Reset() {
 	*x = Caller{}
-	mi := &file_node_entity_internal_entitypb_entity_proto_msgTypes[3]
+	mi := &file_node_entity_internal_entitypb_entity_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -307,7 +534,7 @@ func (x *Caller) String() string {
 func (*Caller) ProtoMessage() {}
 
 func (x *Caller) ProtoReflect() protoreflect.Message {
-	mi := &file_node_entity_internal_entitypb_entity_proto_msgTypes[3]
+	mi := &file_node_entity_internal_entitypb_entity_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -320,7 +547,7 @@ func (x *Caller) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Caller.ProtoReflect.Descriptor instead.
 func (*Caller) Descriptor() ([]byte, []int) {
-	return file_node_entity_internal_entitypb_entity_proto_rawDescGZIP(), []int{3}
+	return file_node_entity_internal_entitypb_entity_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Caller) GetId() []byte {
@@ -363,7 +590,7 @@ type Lane struct {
 
 func (x *Lane) Reset() {
 	*x = Lane{}
-	mi := &file_node_entity_internal_entitypb_entity_proto_msgTypes[4]
+	mi := &file_node_entity_internal_entitypb_entity_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -375,7 +602,7 @@ func (x *Lane) String() string {
 func (*Lane) ProtoMessage() {}
 
 func (x *Lane) ProtoReflect() protoreflect.Message {
-	mi := &file_node_entity_internal_entitypb_entity_proto_msgTypes[4]
+	mi := &file_node_entity_internal_entitypb_entity_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -388,7 +615,7 @@ func (x *Lane) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lane.ProtoReflect.Descriptor instead.
 func (*Lane) Descriptor() ([]byte, []int) {
-	return file_node_entity_internal_entitypb_entity_proto_rawDescGZIP(), []int{4}
+	return file_node_entity_internal_entitypb_entity_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Lane) GetLane() uint32 {
@@ -424,13 +651,19 @@ type Request struct {
 	Floor          uint64   `protobuf:"varint,7,opt,name=floor,proto3" json:"floor,omitempty"`
 	Uncertain      bool     `protobuf:"varint,8,opt,name=uncertain,proto3" json:"uncertain,omitempty"` // an earlier attempt may still take effect
 	Chain          [][]byte `protobuf:"bytes,9,rep,name=chain,proto3" json:"chain,omitempty"`          // the entities whose handlers wait for this call
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	Runs           []uint64 `protobuf:"fixed64,10,rep,packed,name=runs,proto3" json:"runs,omitempty"`  // identifies those runs of their handlers
+	Detached       bool     `protobuf:"varint,11,opt,name=detached,proto3" json:"detached,omitempty"`  // one of them has removed its deadline, and probably does not wait
+	Cause          *Origin  `protobuf:"bytes,12,opt,name=cause,proto3" json:"cause,omitempty"`         // the alarm or message that repeats this call until it completes
+	// A delivery has messages of one sender, in order. It has no operation, so release 0.3.0 refuses it.
+	Messages      []*Message `protobuf:"bytes,13,rep,name=messages,proto3" json:"messages,omitempty"`
+	Verify        bool       `protobuf:"varint,14,opt,name=verify,proto3" json:"verify,omitempty"` // the messages may have been discarded
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_node_entity_internal_entitypb_entity_proto_msgTypes[5]
+	mi := &file_node_entity_internal_entitypb_entity_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -442,7 +675,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_node_entity_internal_entitypb_entity_proto_msgTypes[5]
+	mi := &file_node_entity_internal_entitypb_entity_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -455,7 +688,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_node_entity_internal_entitypb_entity_proto_rawDescGZIP(), []int{5}
+	return file_node_entity_internal_entitypb_entity_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Request) GetOperation() string {
@@ -521,6 +754,41 @@ func (x *Request) GetChain() [][]byte {
 	return nil
 }
 
+func (x *Request) GetRuns() []uint64 {
+	if x != nil {
+		return x.Runs
+	}
+	return nil
+}
+
+func (x *Request) GetDetached() bool {
+	if x != nil {
+		return x.Detached
+	}
+	return false
+}
+
+func (x *Request) GetCause() *Origin {
+	if x != nil {
+		return x.Cause
+	}
+	return nil
+}
+
+func (x *Request) GetMessages() []*Message {
+	if x != nil {
+		return x.Messages
+	}
+	return nil
+}
+
+func (x *Request) GetVerify() bool {
+	if x != nil {
+		return x.Verify
+	}
+	return false
+}
+
 type Reply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Status        Reply_Status           `protobuf:"varint,1,opt,name=status,proto3,enum=oarlock.entity.v1.Reply_Status" json:"status,omitempty"`
@@ -528,13 +796,15 @@ type Reply struct {
 	Matches       [][]byte               `protobuf:"bytes,3,rep,name=matches,proto3" json:"matches,omitempty"`      // the texts of the declared errors that the error matches
 	Codes         []uint32               `protobuf:"varint,4,rep,packed,name=codes,proto3" json:"codes,omitempty"`  // the library's errors that the error matches
 	Uncertain     bool                   `protobuf:"varint,5,opt,name=uncertain,proto3" json:"uncertain,omitempty"` // as in Request; never stored
+	Delivered     uint32                 `protobuf:"varint,6,opt,name=delivered,proto3" json:"delivered,omitempty"` // how many of the messages are done; the status describes the next
+	Ran           bool                   `protobuf:"varint,7,opt,name=ran,proto3" json:"ran,omitempty"`             // a refusal is the transient error of a handler
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Reply) Reset() {
 	*x = Reply{}
-	mi := &file_node_entity_internal_entitypb_entity_proto_msgTypes[6]
+	mi := &file_node_entity_internal_entitypb_entity_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -546,7 +816,7 @@ func (x *Reply) String() string {
 func (*Reply) ProtoMessage() {}
 
 func (x *Reply) ProtoReflect() protoreflect.Message {
-	mi := &file_node_entity_internal_entitypb_entity_proto_msgTypes[6]
+	mi := &file_node_entity_internal_entitypb_entity_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -559,7 +829,7 @@ func (x *Reply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reply.ProtoReflect.Descriptor instead.
 func (*Reply) Descriptor() ([]byte, []int) {
-	return file_node_entity_internal_entitypb_entity_proto_rawDescGZIP(), []int{6}
+	return file_node_entity_internal_entitypb_entity_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Reply) GetStatus() Reply_Status {
@@ -597,18 +867,54 @@ func (x *Reply) GetUncertain() bool {
 	return false
 }
 
+func (x *Reply) GetDelivered() uint32 {
+	if x != nil {
+		return x.Delivered
+	}
+	return 0
+}
+
+func (x *Reply) GetRan() bool {
+	if x != nil {
+		return x.Ran
+	}
+	return false
+}
+
 var File_node_entity_internal_entitypb_entity_proto protoreflect.FileDescriptor
 
 const file_node_entity_internal_entitypb_entity_proto_rawDesc = "" +
 	"\n" +
-	"*node/entity/internal/entitypb/entity.proto\x12\x11oarlock.entity.v1\"\xe3\x01\n" +
+	"*node/entity/internal/entitypb/entity.proto\x12\x11oarlock.entity.v1\"\xd7\x02\n" +
 	"\x06Record\x12.\n" +
 	"\x05state\x18\x01 \x01(\v2\x18.oarlock.entity.v1.StateR\x05state\x12.\n" +
 	"\x05alarm\x18\x02 \x01(\v2\x18.oarlock.entity.v1.AlarmR\x05alarm\x12\x12\n" +
 	"\x04wake\x18\x03 \x01(\x03R\x04wake\x123\n" +
 	"\acallers\x18\x04 \x03(\v2\x19.oarlock.entity.v1.CallerR\acallers\x12\x16\n" +
 	"\x06tenure\x18\x05 \x01(\x06R\x06tenure\x12\x18\n" +
-	"\awritten\x18\x06 \x01(\x03R\awritten\"7\n" +
+	"\awritten\x18\x06 \x01(\x03R\awritten\x125\n" +
+	"\breceipts\x18\a \x03(\v2\x19.oarlock.entity.v1.OriginR\breceipts\x12\x1c\n" +
+	"\tforgotten\x18\b \x01(\x03R\tforgotten\x12\x1d\n" +
+	"\n" +
+	"last_alarm\x18\t \x01(\fR\tlastAlarm\"\x9c\x01\n" +
+	"\x06Origin\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x10\n" +
+	"\x03key\x18\x02 \x01(\fR\x03key\x12\x14\n" +
+	"\x05shard\x18\x03 \x01(\rR\x05shard\x12\x14\n" +
+	"\x05alarm\x18\x04 \x01(\fR\x05alarm\x12\x16\n" +
+	"\x06bucket\x18\x05 \x01(\rR\x06bucket\x12\x12\n" +
+	"\x04sent\x18\x06 \x01(\x10R\x04sent\x12\x14\n" +
+	"\x05nonce\x18\a \x01(\x06R\x05nonce\"\xee\x01\n" +
+	"\aMessage\x121\n" +
+	"\x06origin\x18\x01 \x01(\v2\x19.oarlock.entity.v1.OriginR\x06origin\x12\x12\n" +
+	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x10\n" +
+	"\x03key\x18\x03 \x01(\fR\x03key\x12\x1c\n" +
+	"\toperation\x18\x04 \x01(\tR\toperation\x12\x12\n" +
+	"\x04body\x18\x05 \x01(\fR\x04body\x12\x0e\n" +
+	"\x02id\x18\x06 \x01(\fR\x02id\x12\x16\n" +
+	"\x06tenure\x18\a \x01(\x06R\x06tenure\x12\x1a\n" +
+	"\bfailures\x18\b \x01(\rR\bfailures\x12\x14\n" +
+	"\x05error\x18\t \x01(\fR\x05error\"7\n" +
 	"\x05State\x12\x14\n" +
 	"\x05value\x18\x01 \x01(\fR\x05value\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\rR\aversion\"[\n" +
@@ -625,7 +931,7 @@ const file_node_entity_internal_entitypb_entity_proto_rawDesc = "" +
 	"\x04Lane\x12\x12\n" +
 	"\x04lane\x18\x01 \x01(\rR\x04lane\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12.\n" +
-	"\x05reply\x18\x03 \x01(\v2\x18.oarlock.entity.v1.ReplyR\x05reply\"\xec\x01\n" +
+	"\x05reply\x18\x03 \x01(\v2\x18.oarlock.entity.v1.ReplyR\x05reply\"\x9d\x03\n" +
 	"\aRequest\x12\x1c\n" +
 	"\toperation\x18\x01 \x01(\tR\toperation\x12\x12\n" +
 	"\x04body\x18\x02 \x01(\fR\x04body\x12'\n" +
@@ -635,13 +941,21 @@ const file_node_entity_internal_entitypb_entity_proto_rawDesc = "" +
 	"\x04lane\x18\x06 \x01(\rR\x04lane\x12\x14\n" +
 	"\x05floor\x18\a \x01(\x04R\x05floor\x12\x1c\n" +
 	"\tuncertain\x18\b \x01(\bR\tuncertain\x12\x14\n" +
-	"\x05chain\x18\t \x03(\fR\x05chain\"\xe5\x01\n" +
+	"\x05chain\x18\t \x03(\fR\x05chain\x12\x12\n" +
+	"\x04runs\x18\n" +
+	" \x03(\x06R\x04runs\x12\x1a\n" +
+	"\bdetached\x18\v \x01(\bR\bdetached\x12/\n" +
+	"\x05cause\x18\f \x01(\v2\x19.oarlock.entity.v1.OriginR\x05cause\x126\n" +
+	"\bmessages\x18\r \x03(\v2\x1a.oarlock.entity.v1.MessageR\bmessages\x12\x16\n" +
+	"\x06verify\x18\x0e \x01(\bR\x06verify\"\x95\x02\n" +
 	"\x05Reply\x127\n" +
 	"\x06status\x18\x01 \x01(\x0e2\x1f.oarlock.entity.v1.Reply.StatusR\x06status\x12\x12\n" +
 	"\x04body\x18\x02 \x01(\fR\x04body\x12\x18\n" +
 	"\amatches\x18\x03 \x03(\fR\amatches\x12\x14\n" +
 	"\x05codes\x18\x04 \x03(\rR\x05codes\x12\x1c\n" +
-	"\tuncertain\x18\x05 \x01(\bR\tuncertain\"A\n" +
+	"\tuncertain\x18\x05 \x01(\bR\tuncertain\x12\x1c\n" +
+	"\tdelivered\x18\x06 \x01(\rR\tdelivered\x12\x10\n" +
+	"\x03ran\x18\a \x01(\bR\x03ran\"A\n" +
 	"\x06Status\x12\v\n" +
 	"\aUNKNOWN\x10\x00\x12\x06\n" +
 	"\x02OK\x10\x01\x12\n" +
@@ -663,29 +977,35 @@ func file_node_entity_internal_entitypb_entity_proto_rawDescGZIP() []byte {
 }
 
 var file_node_entity_internal_entitypb_entity_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_node_entity_internal_entitypb_entity_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_node_entity_internal_entitypb_entity_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_node_entity_internal_entitypb_entity_proto_goTypes = []any{
 	(Reply_Status)(0), // 0: oarlock.entity.v1.Reply.Status
 	(*Record)(nil),    // 1: oarlock.entity.v1.Record
-	(*State)(nil),     // 2: oarlock.entity.v1.State
-	(*Alarm)(nil),     // 3: oarlock.entity.v1.Alarm
-	(*Caller)(nil),    // 4: oarlock.entity.v1.Caller
-	(*Lane)(nil),      // 5: oarlock.entity.v1.Lane
-	(*Request)(nil),   // 6: oarlock.entity.v1.Request
-	(*Reply)(nil),     // 7: oarlock.entity.v1.Reply
+	(*Origin)(nil),    // 2: oarlock.entity.v1.Origin
+	(*Message)(nil),   // 3: oarlock.entity.v1.Message
+	(*State)(nil),     // 4: oarlock.entity.v1.State
+	(*Alarm)(nil),     // 5: oarlock.entity.v1.Alarm
+	(*Caller)(nil),    // 6: oarlock.entity.v1.Caller
+	(*Lane)(nil),      // 7: oarlock.entity.v1.Lane
+	(*Request)(nil),   // 8: oarlock.entity.v1.Request
+	(*Reply)(nil),     // 9: oarlock.entity.v1.Reply
 }
 var file_node_entity_internal_entitypb_entity_proto_depIdxs = []int32{
-	2, // 0: oarlock.entity.v1.Record.state:type_name -> oarlock.entity.v1.State
-	3, // 1: oarlock.entity.v1.Record.alarm:type_name -> oarlock.entity.v1.Alarm
-	4, // 2: oarlock.entity.v1.Record.callers:type_name -> oarlock.entity.v1.Caller
-	5, // 3: oarlock.entity.v1.Caller.lanes:type_name -> oarlock.entity.v1.Lane
-	7, // 4: oarlock.entity.v1.Lane.reply:type_name -> oarlock.entity.v1.Reply
-	0, // 5: oarlock.entity.v1.Reply.status:type_name -> oarlock.entity.v1.Reply.Status
-	6, // [6:6] is the sub-list for method output_type
-	6, // [6:6] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	4,  // 0: oarlock.entity.v1.Record.state:type_name -> oarlock.entity.v1.State
+	5,  // 1: oarlock.entity.v1.Record.alarm:type_name -> oarlock.entity.v1.Alarm
+	6,  // 2: oarlock.entity.v1.Record.callers:type_name -> oarlock.entity.v1.Caller
+	2,  // 3: oarlock.entity.v1.Record.receipts:type_name -> oarlock.entity.v1.Origin
+	2,  // 4: oarlock.entity.v1.Message.origin:type_name -> oarlock.entity.v1.Origin
+	7,  // 5: oarlock.entity.v1.Caller.lanes:type_name -> oarlock.entity.v1.Lane
+	9,  // 6: oarlock.entity.v1.Lane.reply:type_name -> oarlock.entity.v1.Reply
+	2,  // 7: oarlock.entity.v1.Request.cause:type_name -> oarlock.entity.v1.Origin
+	3,  // 8: oarlock.entity.v1.Request.messages:type_name -> oarlock.entity.v1.Message
+	0,  // 9: oarlock.entity.v1.Reply.status:type_name -> oarlock.entity.v1.Reply.Status
+	10, // [10:10] is the sub-list for method output_type
+	10, // [10:10] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_node_entity_internal_entitypb_entity_proto_init() }
@@ -699,7 +1019,7 @@ func file_node_entity_internal_entitypb_entity_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_node_entity_internal_entitypb_entity_proto_rawDesc), len(file_node_entity_internal_entitypb_entity_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   7,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

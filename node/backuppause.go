@@ -1,0 +1,103 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/keyspace"
+)
+
+// A messagePause keeps the messages of entities from taking effect while a backup copies the shards.
+// keyspace.Pause describes the protocol.
+type messagePause struct {
+	n      *Node
+	shards []*pausedShard // empty if no entity can send messages
+}
+
+type pausedShard struct {
+	*Shard
+	lock    *Lock
+	written Revision
+}
+
+func (p *messagePause) begin(ctx context.Context) error {
+	if needed, err := p.needed(ctx); !needed {
+		return err
+	}
+	for s := range p.n.Shards() {
+		p.shards = append(p.shards, &pausedShard{Shard: s})
+	}
+	return p.each(ctx, func(ctx context.Context, s *pausedShard) (err error) {
+		if s.lock, err = s.RLock(ctx, keyspace.Pause, nil); err == nil {
+			s.written, err = s.Put(ctx, keyspace.Pause, nil, nil)
+		}
+		if err != nil && !errors.Is(err, ErrNoQuorum) && (errors.Is(err, ErrUnknown) || errors.Is(err, context.DeadlineExceeded)) {
+			return fmt.Errorf("%w: %w", ErrNoQuorum, err)
+		}
+		return err
+	})
+}
+
+// needed reports whether the cluster has entities that can send messages.
+func (p *messagePause) needed(ctx context.Context) (bool, error) {
+	if p.n.ClusterFormat() < keyspace.MessagesFormat {
+		return false, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, p.n.cfg.RequestTimeout)
+	defer cancel()
+	kinds, err := p.n.Shard(keyspace.Kinds).List(ctx, keyspace.Kinds, &ListOptions{Limit: 1})
+	return err == nil && len(kinds.first.GetRecords()) > 0, err
+}
+
+// verify returns nil if no message has taken effect since begin.
+func (p *messagePause) verify(ctx context.Context) error {
+	if len(p.shards) == 0 {
+		needed, err := p.needed(ctx)
+		if needed {
+			return fmt.Errorf("%w: entities became able to send messages during the backup: take it again", ErrConflict)
+		}
+		return err
+	}
+	return p.each(ctx, func(ctx context.Context, s *pausedShard) error {
+		r, err := s.Get(ctx, keyspace.Pause)
+		if base.IsShardReply(err, ErrNotFound) || r.Create > s.written {
+			return fmt.Errorf("%w: the backup lost the lock that pauses messages: take it again", ErrConflict)
+		}
+		return err
+	})
+}
+
+// end lets messages continue, unless another backup runs. After a failure, the node releases the locks
+// in the background and the entities delete the records.
+func (p *messagePause) end(ctx context.Context) {
+	_ = p.each(ctx, func(ctx context.Context, s *pausedShard) error {
+		if s.lock == nil || s.lock.Unlock(ctx) != nil {
+			return nil
+		}
+		for _, err := range s.Locks(ctx, keyspace.Pause) {
+			return err
+		}
+		_, err := s.Txn(ctx, Txn{If: []Cond{ModIs(keyspace.Pause, s.written)}, Then: []Op{DeleteOp(keyspace.Pause)}})
+		return err
+	})
+}
+
+// each calls f for all shards at once, and returns the first error.
+func (p *messagePause) each(ctx context.Context, f func(context.Context, *pausedShard) error) error {
+	ctx, cancel := context.WithTimeout(ctx, p.n.cfg.RequestTimeout)
+	defer cancel()
+	var calls errgroup.Group
+	for _, s := range p.shards {
+		calls.Go(func() error { // Stops at the timeout.
+			if err := f(ctx, s); err != nil {
+				return fmt.Errorf("shard %d: %w", s.ID(), err)
+			}
+			return nil
+		})
+	}
+	return calls.Wait()
+}

@@ -1,0 +1,167 @@
+package entity
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/oarlock/oarlock/fsm"
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/call"
+	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
+	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/pool"
+)
+
+const (
+	// These limit the deliveries in progress, so that a receiver or a shard that does not answer delays
+	// no other. The shards share maxSendingPerKind.
+	maxSendingPerReceiver = 32
+	minSendingPerShard    = 4 * maxSendingPerReceiver
+	maxSendingPerKind     = 8192
+	// removalDelay is how long delivered messages gather, so that one transaction deletes many.
+	removalDelay = 50 * time.Millisecond
+)
+
+// A courier runs the deliveries of all outboxes of a server.
+type courier struct {
+	*kind
+	ctx   context.Context
+	stop  context.CancelFunc
+	tasks syncx.Tasks
+
+	backlog, weight atomic.Int64 // of the queued messages
+	receivers       throttle[address]
+	shards          throttle[kindShard]
+
+	mu        sync.Mutex // guards the fields below
+	targets   map[string]*remoteKind
+	delivered map[int][]node.Op // by shard; has an element while a goroutine deletes them
+}
+
+type kindShard struct {
+	kind  string
+	shard int
+}
+
+// A remoteKind is the way to a kind that this node need not have opened.
+type remoteKind struct {
+	done   chan struct{} // closed once the fields below are set
+	target call.Target
+	err    error
+}
+
+func newCourier(ctx context.Context, s *server) *courier {
+	c := &courier{kind: s.kind, targets: map[string]*remoteKind{}, delivered: map[int][]node.Op{}}
+	c.ctx, c.stop = context.WithCancel(context.WithoutCancel(ctx))
+	c.receivers.limit = maxSendingPerReceiver
+	c.shards.limit = max(minSendingPerShard, maxSendingPerKind/max(1, len(slices.Collect(s.n.Shards()))))
+	return c
+}
+
+// close is called after the tenures have ended.
+func (c *courier) close() {
+	c.stop()
+	c.tasks.Close()
+}
+
+// dispatch starts a pair's next attempt once the limits allow it. It does not block.
+func (c *courier) dispatch(p *pair) {
+	shard := kindShard{p.to.kind, c.n.Shard(p.to.key).ID()}
+	c.receivers.enter(p.to, func() {
+		c.shards.enter(shard, func() {
+			c.tasks.Go(func() { // Stops at the attempt's timeout, or with its tenure.
+				defer c.receivers.leave(p.to)
+				defer c.shards.leave(shard)
+				p.attempt()
+			})
+		})
+	})
+}
+
+func (c *courier) targetOf(ctx context.Context, kind string) (call.Target, error) {
+	if kind == c.name {
+		return c.target, nil
+	}
+	c.mu.Lock()
+	r := c.targets[kind]
+	if r == nil {
+		r = &remoteKind{done: make(chan struct{})}
+		c.targets[kind] = r
+		c.tasks.Go(func() { c.resolve(kind, r) }) // Stops with the courier.
+	}
+	c.mu.Unlock()
+	select {
+	case <-r.done:
+		return r.target, r.err
+	case <-ctx.Done():
+		return nil, fmt.Errorf("find the placement of kind %q: %w", kind, ctx.Err())
+	}
+}
+
+// resolve completes r. If it opens a pool, it keeps the pool open until the courier is closed.
+func (c *courier) resolve(kind string, r *remoteKind) {
+	var opened *pool.Pool
+	switch p, err := readPlacement(c.ctx, c.n, kind); {
+	case err != nil || p.Pool == "":
+		r.target, r.err = c.n, err
+	case p.Pool == c.placement.Pool:
+		r.target = c.target
+	default:
+		opened, r.err = pool.Open(c.ctx, c.n, p.Pool, 0)
+		r.target = opened
+	}
+	if close(r.done); r.err != nil {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		delete(c.targets, kind)
+	} else if opened != nil {
+		<-c.ctx.Done()
+		opened.Close()
+	}
+}
+
+// remove deletes the records of delivered messages in the background. That needs no hold.
+func (c *courier) remove(shard int, messages []*pb.Message) {
+	for _, m := range messages {
+		c.queueRemoval(shard, node.DeleteOp(messageName(m.Origin)))
+	}
+}
+
+func (c *courier) queueRemoval(shard int, ops ...node.Op) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	earlier, running := c.delivered[shard]
+	if c.delivered[shard] = append(earlier, ops...); !running {
+		c.tasks.Go(func() { c.removeAll(shard) }) // Stops when no record is left, or with the courier.
+	}
+}
+
+func (c *courier) removeAll(shard int) {
+	for syncx.Sleep(c.ctx, removalDelay) {
+		c.mu.Lock()
+		ops := c.delivered[shard]
+		if c.delivered[shard] = nil; ops == nil {
+			delete(c.delivered, shard)
+		}
+		if c.mu.Unlock(); ops == nil {
+			return
+		}
+		// Two tenures may have delivered a message, and a transaction may name a key only once.
+		slices.SortFunc(ops, func(a, b node.Op) int { return cmp.Compare(a.Key, b.Key) })
+		ops = slices.CompactFunc(ops, func(a, b node.Op) bool { return a.Key == b.Key })
+		var writes sync.WaitGroup
+		for part := range slices.Chunk(ops, fsm.MaxTxnOps) {
+			writes.Go(func() { // Stops with the write.
+				if _, err := c.n.ShardAt(shard).Txn(c.ctx, node.Txn{Then: part}); err != nil {
+					c.queueRemoval(shard, part...)
+				}
+			})
+		}
+		writes.Wait()
+	}
+}

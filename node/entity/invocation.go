@@ -1,0 +1,136 @@
+package entity
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"runtime/debug"
+	"sync"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/call"
+	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
+	"github.com/oarlock/oarlock/node/internal/syncx"
+)
+
+// A handler is an operation or an alarm handler, wrapped in the kind's encoding.
+type handler func(ctx context.Context, inv *invocation, request []byte) (result []byte, err error)
+
+type invocationKey struct{}
+
+// An invocation is one run of a handler, with its input and output. The handler's context has it as a
+// value. The protobuf messages are replaced, never changed.
+type invocation struct {
+	*activation
+	run       uint64      // a random number
+	id        []byte      // of the alarm or the message; nil for a call
+	request   *pb.Request // of an alarm, only the cause is set
+	firing    *pb.Alarm   // nil except for an alarm
+	lastAlarm []byte
+	deadline  time.Time
+
+	started bool // the request and the state were decoded
+	deleted bool
+	state   *pb.State
+	alarm   *pb.Alarm
+
+	done      syncx.Signal // fires when the handler has returned
+	sending   sync.Mutex   // guards the fields below while the handler runs
+	returned  bool
+	sent      []*pb.Message
+	sentBytes int
+}
+
+// newInvocation returns the input of the next handler, and the time of the alarm's index entry.
+func (a *activation) newInvocation() (inv *invocation, wake int64) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	r := a.record
+	return &invocation{activation: a, run: rand.Uint64(), lastAlarm: r.LastAlarm, state: r.State, alarm: r.Alarm}, r.Wake
+}
+
+// runningIn returns the handler to which ctx belongs, or nil if there is none or it has returned.
+func runningIn(ctx context.Context) *invocation {
+	inv, ok := ctx.Value(invocationKey{}).(*invocation)
+	if !ok {
+		return nil
+	}
+	inv.sending.Lock()
+	defer inv.sending.Unlock()
+	if inv.returned {
+		return nil
+	}
+	return inv
+}
+
+// invoke runs a handler, and turns a panic into an error. The context has a deadline.
+func (inv *invocation) invoke(ctx context.Context, h handler) (result []byte, err error) {
+	inv.deadline, _ = ctx.Deadline()
+	inv.cell.running.Store(inv)
+	defer inv.t.troubles.watch(inv)()
+	defer func() {
+		inv.end()
+		if value := recover(); value != nil {
+			inv.t.log.Error("recovered from a panic in an entity's handler", "key", inv.cell.key, "panic", fmt.Sprint(value), "stack", string(debug.Stack()))
+			if err = fmt.Errorf("%w: %v", call.ErrPanic, value); !inv.started {
+				err = fmt.Errorf("%w: a panic during decoding: %v", node.ErrBadValue, value)
+			}
+		}
+	}()
+	if result, err = h(context.WithValue(ctx, invocationKey{}, inv), inv, inv.request.Body); err != nil {
+		_, _ = err.Error(), errors.Is(err, errInterrupted) // The methods of a typed nil must panic here, if at all.
+		return nil, err
+	}
+	inv.end()
+	return result, inv.makeRoom(ctx, len(inv.sent), inv.sentBytes)
+}
+
+func (inv *invocation) end() {
+	inv.sending.Lock()
+	defer inv.sending.Unlock()
+	inv.returned = true
+	inv.cell.running.Store(nil)
+	inv.done.Fire()
+}
+
+// apply is the change of a handler that has succeeded.
+func (inv *invocation) apply(r *pb.Record, b *batch) {
+	if inv.alarm == nil && r.Alarm != nil {
+		inv.t.troubles.clear(inv.trouble(failingAlarm))
+	}
+	r.State = inv.state
+	setAlarm(r, inv.alarm)
+	for _, m := range inv.sent {
+		b.put(messageName(m.Origin), m, 0)
+	}
+	b.sent = append(b.sent, inv.sent...)
+}
+
+func (inv *invocation) callID() string {
+	if inv.id != nil {
+		return hex.EncodeToString(inv.id)
+	}
+	return callID(inv.t.name, inv.cell.key, inv.request)
+}
+
+// derivedID returns the ID of something that the handler creates.
+func (inv *invocation) derivedID(what string) []byte {
+	sum := sha256.Sum256([]byte(inv.callID() + "/" + what))
+	return sum[:16]
+}
+
+// alarmID returns the ID of the alarm that the handler sets. The alarm's time is no part of it, because
+// a handler that runs again after a restore may compute another time.
+func (inv *invocation) alarmID() []byte {
+	switch {
+	case inv.request.IdempotencyKey == nil:
+		return inv.derivedID("alarm")
+	case inv.t.upgraded(): // An idempotency key that is used again after its expiry sets another alarm.
+		return inv.derivedID("alarm/" + string(inv.lastAlarm))
+	}
+	return randomID()
+}

@@ -1,0 +1,219 @@
+package entity
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
+	"github.com/oarlock/oarlock/node/internal/syncx"
+)
+
+// The limits of the backlog. A message counts once for each KiB that it begins.
+const (
+	maxPairBacklog = 10_000  // from one sender to one receiver
+	maxBacklog     = 250_000 // that one kind has sent, on one node
+)
+
+// The limits of one delivery.
+const (
+	maxDelivery       = 64
+	maxDeliveryWeight = 512
+)
+
+// An outbox is the copy in memory of the messages that a tenure's entities have sent.
+type outbox struct {
+	t      *tenure
+	loaded syncx.Signal // fires once the messages of earlier tenures are queued
+
+	mu    sync.Mutex         // guards the fields below, and the marked fields of the pairs
+	pairs map[pairKey]*pair  // nil once the tenure has ended
+	found map[receiptID]bool // the queued messages of earlier tenures
+}
+
+// An address names an entity.
+type address struct{ kind, key string }
+
+type pairKey struct {
+	from string
+	to   address
+}
+
+// A pair has the messages from one sender to one receiver. It exists while there are any, and has one
+// attempt at a time.
+type pair struct {
+	pairKey
+	outbox *outbox
+	pause  time.Duration // after the last attempt
+	verify bool          // an operator may have seen the messages, and discarded some
+
+	// The outbox's mutex guards the fields below.
+	queue  []*parcel
+	weight int
+	retry  *time.Timer
+}
+
+// A parcel is a message in a queue.
+type parcel struct {
+	*pb.Message
+	// A write with an unknown outcome can still commit while the sender's record has the revision base.
+	uncertain bool
+	base      node.Revision
+}
+
+func pairOf(m *pb.Message) pairKey {
+	return pairKey{string(m.Origin.Key), address{m.Kind, string(m.Key)}}
+}
+
+func weightOf(m *pb.Message) int { return 1 + (len(m.Body)+len(m.Key)+len(m.Origin.Key)-1)>>10 }
+
+func newOutbox(t *tenure) *outbox {
+	return &outbox{t: t, pairs: map[pairKey]*pair{}, found: map[receiptID]bool{}}
+}
+
+// load queues the stored messages that this tenure has not sent itself.
+func (o *outbox) load() error {
+	t := o.t
+	prefix := t.keys.Outbox(t.schedule.bucket)
+	for r, err := range records(t.life, t.shard, prefix, endOf(prefix), indexPage) {
+		if err != nil {
+			return err
+		}
+		if m, err := decodeMessage(r); err != nil {
+			t.log.Error("cannot read a message", "err", err)
+		} else if m.Tenure != t.id && t.contains(string(m.Origin.Key)) {
+			o.add(&parcel{Message: m})
+		}
+	}
+	o.loaded.Fire()
+	return nil
+}
+
+func decodeMessage(r node.Record) (*pb.Message, error) {
+	m := &pb.Message{}
+	err := unmarshalStored(r, m)
+	if err == nil && (m.Origin == nil || messageName(m.Origin) != r.Key) {
+		err = fmt.Errorf("%w: the record %q is damaged", node.ErrBadValue, r.Key)
+	}
+	return m, err
+}
+
+// admit checks the limits for a message that follows earlier messages of its handler to the same
+// receiver. It returns the time of the pair's last queued message.
+func (o *outbox) admit(m *pb.Message, earlier int) (last int64, err error) {
+	if o.t.courier.weight.Load()+int64(weightOf(m)) > maxBacklog {
+		return 0, fmt.Errorf("%w: the backlog of kind %q on node %s has reached its limit of %d messages or KiB", node.ErrOverloaded, o.t.name, o.t.n.Name(), maxBacklog)
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	switch p := o.pairs[pairOf(m)]; {
+	case p == nil:
+		return 0, nil
+	case p.weight+earlier+weightOf(m) > maxPairBacklog:
+		return 0, fmt.Errorf("%w: the backlog for this receiver has reached its limit of %d messages or KiB", node.ErrOverloaded, maxPairBacklog)
+	default:
+		return p.queue[len(p.queue)-1].Origin.Sent, nil
+	}
+}
+
+// post queues the messages of a write that has ended with err.
+func (o *outbox) post(sent []*pb.Message, base node.Revision, err error) {
+	if err == nil || errors.Is(err, node.ErrUnknown) {
+		for _, m := range sent {
+			o.add(&parcel{Message: m, uncertain: err != nil, base: base})
+		}
+	}
+}
+
+func (o *outbox) add(m *parcel) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.pairs == nil || o.found[receiptOf(m.Origin)] {
+		return
+	}
+	key, inherited := pairOf(m.Message), m.Tenure != o.t.id
+	if inherited {
+		o.found[receiptOf(m.Origin)] = true
+	}
+	p := o.pairs[key]
+	if p == nil {
+		p = &pair{pairKey: key, outbox: o, verify: inherited}
+		o.pairs[key] = p
+		o.t.courier.dispatch(p)
+	}
+	p.queue = append(p.queue, m)
+	p.countLocked(m, 1)
+}
+
+func (p *pair) countLocked(m *parcel, sign int) {
+	c, weight := p.outbox.t.courier, sign*weightOf(m.Message)
+	p.weight += weight
+	c.weight.Add(int64(weight))
+	c.backlog.Add(int64(sign))
+}
+
+// next returns the messages for the pair's next attempt. An uncertain message goes alone.
+func (p *pair) next() (next []*parcel) {
+	p.outbox.mu.Lock()
+	defer p.outbox.mu.Unlock()
+	weight := 0
+	for i, m := range p.queue {
+		if weight += weightOf(m.Message); i > 0 && (i == maxDelivery || weight > maxDeliveryWeight || m.uncertain || next[0].uncertain) {
+			break
+		}
+		next = append(next, m)
+	}
+	return next
+}
+
+// advance ends an attempt that has dealt with the first messages. The next attempt follows p.pause.
+func (p *pair) advance(done int) {
+	o := p.outbox
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.pairs == nil {
+		return
+	}
+	switch p.dropLocked(done); {
+	case len(p.queue) == 0:
+		delete(o.pairs, p.pairKey)
+	case p.pause == 0:
+		o.t.courier.dispatch(p)
+	default:
+		p.retry = time.AfterFunc(p.pause-rand.N(p.pause/4), func() { o.t.courier.dispatch(p) })
+	}
+}
+
+func (p *pair) dropLocked(count int) {
+	for _, m := range p.queue[:count] {
+		p.countLocked(m, -1)
+		delete(p.outbox.found, receiptOf(m.Origin))
+	}
+	clear(p.queue[:count])
+	p.queue = p.queue[count:]
+}
+
+// retryNow ends the backoff of a sender's pairs.
+func (o *outbox) retryNow(from string) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, p := range o.pairs {
+		if p.from == from && p.retry != nil && p.retry.Stop() {
+			o.t.courier.dispatch(p)
+		}
+	}
+}
+
+func (o *outbox) close() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, p := range o.pairs {
+		if p.dropLocked(len(p.queue)); p.retry != nil {
+			p.retry.Stop()
+		}
+	}
+	o.pairs = nil
+}

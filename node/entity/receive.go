@@ -1,0 +1,123 @@
+package entity
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/oarlock/oarlock/node"
+	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
+)
+
+// A reception runs the messages of one delivery. Each message has its own turn, and does not wait for
+// the write of the previous message.
+type reception struct {
+	*job
+	messages []*pb.Message
+	// completed says which messages have left their outbox. It is nil until the outbox was read.
+	completed []bool
+	// first is the activation of the first message. The later messages must use it too, so that they
+	// fail if that message does.
+	first *activation
+}
+
+// receive answers a delivery.
+func (s *server) receive(ctx context.Context, key string, q *pb.Request) *pb.Reply {
+	done, err := 0, errMoving
+	if slices.ContainsFunc(q.Messages, func(m *pb.Message) bool { return m.Origin == nil }) {
+		err = fmt.Errorf("%w: a message has no origin", node.ErrInvalid)
+	} else if t := s.tenureOf(ctx); t != nil {
+		done, err = t.receive(ctx, key, q)
+	}
+	reply := &pb.Reply{Status: pb.Reply_OK}
+	if _, rejected := err.(rejection); rejected {
+		reply = errorReply(pb.Reply_FAILED, err)
+	} else if err != nil {
+		reply = notDone(err)
+	}
+	reply.Delivered = uint32(done)
+	return reply
+}
+
+func (t *tenure) receive(ctx context.Context, key string, q *pb.Request) (done int, _ error) {
+	if err := t.awaitResume(ctx); err != nil {
+		return 0, err
+	}
+	j, err := t.begin(ctx, key, q.SizeVT())
+	if err != nil {
+		return 0, err
+	}
+	defer j.end()
+	if !q.Verify && !isOverdue(q.Messages[0]) {
+		if done, err := (&reception{job: j, messages: q.Messages}).run(); err != errUnprepared {
+			return done, err
+		}
+	}
+	var origins []*pb.Origin
+	for _, m := range q.Messages {
+		origins = append(origins, m.Origin)
+	}
+	defer t.pins.pin(origins)()
+	completed, err := haveCompleted(j.ctx, t.n, origins)
+	if err != nil {
+		return 0, err
+	}
+	return (&reception{job: j, messages: q.Messages, completed: completed}).run()
+}
+
+// run returns how many of the messages are done. It stops at the first failure, and leaves most of the
+// attempt's time to the last handler that it starts.
+func (r *reception) run() (done int, err error) {
+	var last *batch
+	for enough := timeLeft(r.ctx) / 10 * 9; done < len(r.messages); done++ {
+		if done > 0 && (timeLeft(r.ctx) < enough || r.t.steady.Err() != nil) {
+			break
+		}
+		var b *batch
+		op := r.t.operation(r.messages[done].Operation)
+		if b, _, err = r.takeTurn(op, func(a *activation) (change, error) { return r.accept(a, op, done) }); err != nil {
+			break
+		}
+		last = b
+	}
+	if last != nil {
+		if err := last.await(r.ctx); err != nil {
+			return 0, err
+		}
+	}
+	return done, err
+}
+
+// accept runs message i, unless it has taken effect before.
+func (r *reception) accept(a *activation, op *operation, i int) (change, error) {
+	m := r.messages[i]
+	r.first = cmp.Or(r.first, a)
+	switch found, maybeForgotten, full := a.findReceipt(m.Origin); {
+	case a != r.first:
+		return nil, errStale
+	case found || r.completed != nil && r.completed[i]:
+		return nil, nil
+	case maybeForgotten && r.completed == nil:
+		return nil, errUnprepared
+	case full:
+		return nil, fmt.Errorf("%w: the entity has too many receipts of recent messages", node.ErrOverloaded)
+	case r.t.pause().suspected.Load():
+		return nil, errPaused
+	case op == nil:
+		return nil, r.t.errUndefined()
+	case r.ctx.Err() != nil:
+		return nil, errQueued
+	}
+	inv, _ := a.newInvocation()
+	inv.id, inv.request = m.Id, &pb.Request{Body: m.Body, Cause: m.Origin}
+	if _, err := inv.invoke(r.ctx, op.run); r.interrupted(err) && timeLeft(r.ctx) > 0 {
+		return nil, errInterrupted
+	} else if err != nil {
+		return nil, rejection{err}
+	}
+	return func(record *pb.Record, b *batch) {
+		inv.apply(record, b)
+		record.Receipts, b.receipts = append(record.Receipts, m.Origin), true
+	}, nil
+}
