@@ -34,6 +34,10 @@ func actions() map[string]action {
 			Title: "Forget job", Back: "jobs", done: "The job was forgotten.",
 			Consequence: "The record is deleted, so the job runs again when it is next requested, even if it has completed.",
 		},
+		"discard-message": {
+			Title: "Discard message", Back: "entities", done: "The message was discarded.",
+			Consequence: "The message is deleted, and the sender's changes stay. An attempt that has begun may still take effect, so check the receiver before you make up for the message.",
+		},
 		"complete-job": {
 			Title: "Mark complete", Back: "jobs", done: "The job is marked complete.",
 			Consequence: "The job is recorded as completed, with an empty result, and does not run. Do this only if its work was done.",

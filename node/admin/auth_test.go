@@ -20,12 +20,12 @@ func routePermissions() map[string]admin.Permission {
 	return byPermission(map[admin.Permission]string{
 		admin.PermStatus: "GET status,GET members,GET shards,GET plan,GET events,GET startup",
 		admin.PermRead: "GET locks,GET lock-summary,GET jobs,GET schedules,GET services,GET pools,GET partitions,GET records,GET record,GET watch,GET election,GET held-jobs," +
-			"GET schedule-runs,GET unhealthy-instances,GET entity-kinds,GET entity",
+			"GET schedule-runs,GET unhealthy-instances,GET entity-kinds,GET entity,GET entity-messages",
 		admin.PermBackup: "POST backup,POST confirm-backup",
 		admin.PermWrite:  "PUT record,DELETE record",
 		admin.PermOperate: "POST force-release,POST request-revoke,POST forget-job,POST drain,POST remove," +
 			"POST pause-schedule,POST resume-schedule,POST trigger-schedule,POST delete-schedule," +
-			"POST complete-job,POST complete-schedule,POST resume-jobs",
+			"POST complete-job,POST complete-schedule,POST resume-jobs,POST discard-message",
 	})
 }
 
@@ -35,7 +35,7 @@ func screenPermissions() map[string]admin.Permission {
 		admin.PermStatus: "overview,nodes,shards,timeline",
 		admin.PermRead:   "locks,jobs,pools,cron,services,keys,record,locate,schedule,entities,entity",
 		admin.PermWrite:  "put-record,delete-record",
-		admin.PermOperate: "force-release,request-revoke,forget-job,drain,remove," +
+		admin.PermOperate: "force-release,request-revoke,forget-job,discard-message,drain,remove," +
 			"pause-schedule,resume-schedule,trigger-schedule,delete-schedule,complete-job,complete-schedule,resume-jobs",
 		admin.PermBackup: "backup",
 	})

@@ -32,7 +32,7 @@ func pages() []page {
 		{"jobs", "Jobs", "", PermRead, listParams + "state", answer((*call).jobTables)},
 		{"pools", "Pools", "", PermRead, "", answer((*call).pools)},
 		{"entities", "Entities", "", PermRead, "", answer((*call).entityKinds)},
-		{"entity", "Entity", "entities", PermRead, "kind key", answer((*call).entity)},
+		{"entity", "Entity", "entities", PermRead, "kind key", answer((*call).entityView)},
 		{"cron", "Cron", "", PermRead, "", answer((*call).schedules)},
 		{"schedule", "Recent runs", "cron", PermRead, "name", answer((*call).scheduleRuns)},
 		{"services", "Services", "", PermRead, "", answer((*call).serviceTables)},

@@ -13,7 +13,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
-// listedAlarms is how many overdue alarms an EntityKind lists at most.
+// listedAlarms is how many overdue alarms or messages an EntityKind lists at most.
 const listedAlarms = 10
 
 // An EntityKind summarizes a kind of package entity.
@@ -23,7 +23,11 @@ type EntityKind struct {
 	// Overdue counts the overdue alarms, and Oldest has the first of them; see [entity.Overdue].
 	Overdue int            `json:"overdue"`
 	Oldest  []OverdueAlarm `json:"oldest"`
-	// Unavailable lists the shards that did not answer. Their alarms are not counted.
+	// OverdueMessages counts the overdue messages that the kind has sent; see [entity.OverdueMessages].
+	// Messages has the oldest of those that are first in line for their sender and receiver.
+	OverdueMessages int             `json:"overdue_messages"`
+	Messages        []EntityMessage `json:"messages,omitempty"`
+	// Unavailable lists the shards that did not answer. Their alarms and messages are not counted.
 	Unavailable []int `json:"unavailable,omitempty"`
 }
 
@@ -89,9 +93,11 @@ func (c *call) summarizeKind(ctx context.Context, kind entity.KindInfo) EntityKi
 	for shard := range c.node.Shards() {
 		reading.Go(func() { // Stops with ctx.
 			alarms, err := entity.Overdue(ctx, c.node, kind.Name, shard.ID())
+			count, messages, failed := c.firstMessages(ctx, kind.Name, shard.ID())
 			mu.Lock()
 			defer mu.Unlock()
-			if k.Overdue += len(alarms); err != nil {
+			k.OverdueMessages, k.Messages = k.OverdueMessages+count, oldestMessages(append(k.Messages, messages...))
+			if k.Overdue += len(alarms); err != nil || failed != nil {
 				k.Unavailable = append(k.Unavailable, shard.ID())
 			}
 			for _, a := range alarms[:min(len(alarms), listedAlarms)] {

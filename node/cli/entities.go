@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"slices"
@@ -13,12 +14,20 @@ import (
 )
 
 func (a *app) entitiesCommand() *cobra.Command {
-	return group("entities", "Show kinds of entities, and the state and alarm of a key",
+	return group("entities", "Show kinds of entities, a key's state and alarm, and overdue messages",
 		a.remote(&cobra.Command{Use: "list", Short: "List the kinds, with their overdue alarms"}, listKinds),
 		a.remote(&cobra.Command{
 			Use: "show KIND KEY", Short: "Show an entity's state, holder and alarm",
 			Args: cobra.ExactArgs(2), ValidArgsFunction: a.completeFirst(kindNames),
-		}, showEntity))
+		}, showEntity),
+		a.remote(&cobra.Command{
+			Use: "messages [KIND [KEY]]", Short: "List the oldest overdue messages, or those of one sender",
+			Args: cobra.MaximumNArgs(2), ValidArgsFunction: a.completeFirst(kindNames),
+		}, listMessages),
+		a.remote(&cobra.Command{
+			Use: "discard KIND KEY ID", Short: "Delete an overdue message that an entity has sent",
+			Args: cobra.ExactArgs(3), ValidArgsFunction: a.completeFirst(kindNames),
+		}, discardMessage))
 }
 
 func listKinds(r *run) error {
@@ -36,10 +45,16 @@ func listKinds(r *run) error {
 			t.row(k.Name, k.Pool, k.Overdue, oldest.Key, date(oldest.Due))
 		}
 		r.end(t, "No kinds of entities.")
+		for _, k := range kinds {
+			if k.OverdueMessages > 0 {
+				r.log.line("Kind %v has %v: see `entities messages`.", k.Name, count(k.OverdueMessages, "overdue message"))
+			}
+		}
 	})
-	if err != nil {
-		return err
-	}
+	return cmp.Or(err, incompleteKinds(kinds))
+}
+
+func incompleteKinds(kinds []admin.EntityKind) error {
 	var unavailable []int
 	for _, k := range kinds {
 		unavailable = append(unavailable, k.Unavailable...)

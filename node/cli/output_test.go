@@ -93,13 +93,13 @@ func TestOutput_HostileText(t *testing.T) {
 		"lock-summary": filled[admin.LockSummary](), "jobs": pageOf[admin.Job](), "schedules": filled[admin.Schedules](),
 		"schedule-runs": pageOf[admin.ScheduleRun](), "unhealthy-instances": filled[admin.UnhealthyInstances](),
 		"pools": filled[admin.Pools](), "partitions": pageOf[admin.Partition](),
-		"entity-kinds": pageOf[admin.EntityKind](), "entity": filled[admin.Entity](),
+		"entity-kinds": pageOf[admin.EntityKind](), "entity-messages": pageOf[admin.EntityMessage](), "entity": filled[admin.Entity](),
 		"services": pageOf[admin.Service](), "records": pageOf[admin.Record](), "election": filled[admin.Election](),
 	})
 	s.Start()
 	for _, line := range []string{
 		"status", "members", "shards", "plan", "events", "locks list", "locks summary", "jobs list", "cron list",
-		"pools list", "pools show @", "pools partitions x", "entities list", "entities show x @", "cron history x", "services --unhealthy",
+		"pools list", "pools show @", "pools partitions x", "entities list", "entities messages", "entities messages x @", "entities show x @", "cron history x", "services --unhealthy",
 		"services", "list --values", "leader @", "locks release @ 1", "jobs forget @", "cron pause x", "delete @", "drain @",
 	} {
 		for _, format := range []string{"--json=false", "--json"} {

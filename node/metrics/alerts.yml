@@ -202,6 +202,14 @@ groups:
           summary: An alarm of {{ $labels.kind }} is more than 15 minutes late, and is failing or not running.
           runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockalarmsoverdue
 
+      - alert: OarlockMessagesOverdue
+        expr: max by (job, kind) (max_over_time(oarlock_entity_overdue_message_seconds[5m])) > 300
+        labels:
+          severity: warning
+        annotations:
+          summary: A message from {{ $labels.kind }} has not been delivered for more than 5 minutes.
+          runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockmessagesoverdue
+
       - alert: OarlockJobsHeld
         expr: max by (job) (oarlock_jobs_held) == 1
         for: 30m

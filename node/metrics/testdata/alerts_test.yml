@@ -330,6 +330,20 @@ tests:
               summary: An alarm of carts is more than 15 minutes late, and is failing or not running.
               runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockalarmsoverdue
 
+  # The messages of the kind orders have waited only for a backup.
+  - interval: 1m
+    input_series:
+      - {series: 'oarlock_entity_overdue_message_seconds{job="a",instance="a1",kind="carts"}', values: '0+60x7'}
+      - {series: 'oarlock_entity_overdue_message_seconds{job="a",instance="a1",kind="orders"}', values: '0+60x4 0x2'}
+    alert_rule_test:
+      - alertname: OarlockMessagesOverdue
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {job: a, kind: carts, severity: warning}
+            exp_annotations:
+              summary: A message from carts has not been delivered for more than 5 minutes.
+              runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockmessagesoverdue
+
   # In job b, the value was corrected.
   - interval: 1m
     input_series:

@@ -1,0 +1,65 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/admin"
+)
+
+// A sentMessage is a message with the kind of its sender.
+type sentMessage struct {
+	Kind string `json:"kind"`
+	admin.EntityMessage
+}
+
+func listMessages(r *run) error {
+	kinds, err := ask(r, r.overdueMessages)
+	if err != nil {
+		return err
+	}
+	all := []sentMessage{}
+	for _, k := range kinds {
+		for _, m := range k.Messages {
+			all = append(all, sentMessage{k.Name, m})
+		}
+	}
+	return cmp.Or(r.result(all, func() {
+		t := r.out.table("KIND KEY ID TO OPERATION SENT FAILURES ERROR")
+		for _, m := range all {
+			t.row(m.Kind, m.From, m.ID, text("%v/%v", m.ToKind, m.ToKey), m.Operation, date(m.Sent), m.Failures, m.Error)
+		}
+		r.end(t, "No message is overdue.")
+	}), incompleteKinds(kinds))
+}
+
+// overdueMessages returns the messages that the arguments KIND and KEY select, by kind.
+func (r *run) overdueMessages(ctx context.Context) ([]admin.EntityKind, error) {
+	kind, key := r.arg(0), r.arg(1)
+	if key != "" {
+		messages, err := r.client.EntityMessages(ctx, kind, key)
+		return []admin.EntityKind{{Name: kind, Messages: messages}}, err
+	}
+	kinds, err := r.client.EntityKinds(ctx)
+	if kind == "" || err != nil {
+		return kinds, err
+	}
+	if kinds = slices.DeleteFunc(kinds, func(k admin.EntityKind) bool { return k.Name != kind }); len(kinds) == 0 {
+		return nil, fmt.Errorf("kind %q: %w", kind, node.ErrNotFound)
+	}
+	return kinds, nil
+}
+
+func discardMessage(r *run) error {
+	kind, key, id := r.arg(0), r.arg(1), r.arg(2)
+	if err := r.confirm("Message %v will be deleted, and the changes of its sender %v stay.", id, key); err != nil {
+		return err
+	}
+	if err := r.do(func(ctx context.Context) error { return r.client.DiscardMessage(ctx, kind, key, id) }); err != nil {
+		return err
+	}
+	return r.done("Discarded message %v. An attempt that had begun may still take effect.", id)
+}
