@@ -59,6 +59,8 @@ func TestAimed(t *testing.T) {
 		{"slow-call", slowCall, 3, ownerLease, false},
 		{"lost-entity-reply", lostEntityReply, 3, ownerLease, false},
 		{"deposed-entity", deposedEntityHolder, 3, ownerLease, false},
+		{"bank-crash", bankCrash, 3, ownerLease, false},
+		{"bank-restore", bankRestore, 3, ownerLease, false},
 		{"slow-pool", slowPool, 3, ownerLease, false},
 		{"late-cron", lateCron, 3, ownerLease, false},
 		{"restores", restores, 3, ownerLease, false},
@@ -90,6 +92,9 @@ func (r aimedRun) start(t *testing.T, seed uint64, events *history.Log) *virtual
 	only := []func(*workload.Client){idleOwners}
 	if r.loaded {
 		only = nil
+	}
+	if r.name == "bank-restore" { // A backup of one shard is always consistent.
+		o.Shards, only[0] = 2, func(*workload.Client) {}
 	}
 	v := newVirtualCluster(t, r.nodes, o, events, only...)
 	v.c.AwaitSettled()

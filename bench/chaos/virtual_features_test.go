@@ -105,15 +105,20 @@ func restores(v *virtualCluster) {
 	v.must(err)
 	useTokens()
 	for range 2 {
-		for i := range v.members {
-			v.Kill(i)
-			v.c.Wipe(i)
-		}
-		v.c.Restore(0, bytes.NewReader(backup.Bytes()))
-		for i := range v.members {
-			v.must(v.Start(i))
-		}
-		v.c.AwaitReady()
+		v.restore(backup.Bytes())
 		useTokens()
 	}
+}
+
+// restore replaces the whole cluster.
+func (v *virtualCluster) restore(backup []byte) {
+	for i := range v.members {
+		v.Kill(i)
+		v.c.Wipe(i)
+	}
+	v.c.Restore(0, bytes.NewReader(backup))
+	for i := range v.members {
+		v.must(v.Start(i))
+	}
+	v.c.AwaitReady()
 }

@@ -8,6 +8,7 @@ const (
 	overlap     = "no overlap"
 	tokens      = "rising tokens"
 	appliedOnce = "applied once"
+	bankSums    = "bank sums"
 	entitySums  = "entity sums"
 	splits      = "safe splits"
 	cronOrder   = "cron in order"
@@ -208,6 +209,18 @@ func featureMutants() []mutant {
 		name: "entity-retry-runs-again", pkg: "node/entity", run: "lost-entity-reply", check: entitySums,
 		from: "return l, false",
 		to:   "return nil, false",
+	}, {
+		name: "message-runs-again", pkg: "node/entity", run: "bank-crash", check: bankSums,
+		from: "case found || ",
+		to:   "case found && false || ",
+	}, {
+		name: "message-lost-at-takeover", pkg: "node/entity", run: "bank-restore", check: bankSums,
+		from: "o.add(&parcel{Message: m})",
+		to:   "continue",
+	}, {
+		name: "message-ignores-backup", pkg: "node/entity", run: "bank-restore", check: bankSums,
+		from: "a.commit(ops, next, b.receipts)",
+		to:   "a.commit(ops, next, false)",
 	}, {
 		name: "cron-cursor-stays", pkg: "node/cron", run: "late-cron", check: cronOrder,
 		from: "s.advance(s.Last,",

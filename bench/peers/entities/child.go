@@ -42,6 +42,7 @@ type request struct {
 	For                 time.Duration
 	Mutex               bool      // for etcd
 	Alarm               time.Time // for oarlock
+	Transfer            bool      // for oarlock: the increment is a debit of 1 and a message with a credit of 2
 }
 
 type reply struct {
@@ -91,12 +92,21 @@ func (c *child) answer(ctx context.Context, q *request) (r reply, err error) {
 	case "stats":
 		return c.oarlock.stats(ctx)
 	case "heap":
-		var m runtime.MemStats
-		runtime.GC()
-		runtime.ReadMemStats(&m)
-		r.HeapMiB = float64(m.HeapAlloc) / (1 << 20)
+		r.HeapMiB = liveHeap()
+	case "deliver":
+		err = c.oarlock.awaitDelivery(ctx)
+	case "keys":
+		return c.oarlock.listKeys(ctx)
 	}
 	return r, err
+}
+
+// liveHeap returns the size of the live heap in MiB.
+func liveHeap() float64 {
+	var m runtime.MemStats
+	runtime.GC()
+	runtime.ReadMemStats(&m)
+	return float64(m.HeapAlloc) / (1 << 20)
 }
 
 func keyOf(i int) string { return "customer-" + strconv.Itoa(i) }

@@ -3,8 +3,9 @@
 // Entities measures package entity with real processes.
 //
 //	go run ./entities calls    # changing calls, beside the same read-modify-write on etcd
+//	go run ./entities sends    # completed transfers, beside changing calls
 //	go run ./entities alarms   # alarms that are due together
-//	go run ./entities memory   # a worker's memory and takeover with many alarms
+//	go run ./entities memory   # a worker's memory, takeover and listing with many entities
 //
 // Every mode verifies the sum of the counters afterwards. docs/benchmarks.md has the results.
 package main
@@ -39,7 +40,7 @@ func main() {
 	flag.IntVar(&s.rounds, "rounds", 5, "number of rounds")
 	flag.DurationVar(&s.round, "round", 2*time.Second, "length of each load in a round")
 	flag.IntVar(&s.callers, "callers", 64, "callers in all processes together")
-	flag.IntVar(&s.keys, "keys", 10_000, "keys of the modes calls and alarms")
+	flag.IntVar(&s.keys, "keys", 10_000, "keys of the modes calls, sends and alarms")
 	flag.IntVar(&s.entities, "entities", 1_000_000, "keys of the mode memory")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
@@ -54,9 +55,9 @@ func run(ctx context.Context, mode string, s settings) (err error) {
 	if mode == childMode {
 		return serve(ctx)
 	}
-	measure := map[string]func(context.Context, settings) error{"calls": calls, "alarms": alarms, "memory": memory}[mode]
+	measure := map[string]func(context.Context, settings) error{"calls": calls, "sends": sends, "alarms": alarms, "memory": memory}[mode]
 	if measure == nil || flag.NArg() > 1 {
-		return errors.New("give the flags, and then one of calls, alarms and memory")
+		return errors.New("give the flags, and then one of calls, sends, alarms and memory")
 	} else if min(s.rounds, s.callers, s.keys, s.entities) < 1 || s.round <= 0 {
 		return errors.New("-rounds, -round, -callers, -keys and -entities must be positive")
 	}
@@ -89,6 +90,26 @@ func calls(ctx context.Context, s settings) error {
 	summarize("entities / etcd compare-and-swap", overSwap)
 	summarize("one hot entity / entities", hotOverSpread)
 	return errors.Join(ours.verify(s.keys), theirs.verify(s.keys))
+}
+
+// sends counts the time of a round of transfers until its last message has been delivered.
+func sends(ctx context.Context, s settings) error {
+	c := start(ctx, s, "oarlock")
+	defer c.stop()
+	c.ask(request{Op: "fill", Keys: s.keys})
+	rate := func(transfer bool) float64 {
+		time.Sleep(s.round / 4) // The cleanup after transfers must not slow the calls down.
+		r := c.ask(request{Op: "load", Keys: s.keys, Callers: s.callers, For: s.round, Transfer: transfer})
+		return float64(r.Added) / (r.Seconds + c.ask(request{Op: "deliver"}).Seconds)
+	}
+	var ratios []float64
+	for range s.rounds {
+		plain, transfers := rate(false), rate(true)
+		fmt.Printf("a second: %.0f calls, %.0f completed transfers\n", plain, transfers)
+		ratios = append(ratios, transfers/plain)
+	}
+	summarize("completed transfers / calls", ratios)
+	return c.verify(s.keys)
 }
 
 func alarms(ctx context.Context, s settings) error {
@@ -132,6 +153,8 @@ func memory(ctx context.Context, s settings) error {
 	time.Sleep(3 * time.Second)
 	after := c.ask(request{Op: "stats"})
 	fmt.Printf("taking over %d partitions made %d listings and loaded %d entities\n", s.Partitions, after.Lists-listed, after.Active)
+	keys := c.ask(request{Op: "keys"})
+	fmt.Printf("Keys listed %d entities in %.1f s, and the live heap grew by at most %.1f MiB\n", keys.Sum, keys.Seconds, keys.HeapMiB)
 	return c.verify(s.entities)
 }
 

@@ -5,6 +5,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"runtime/pprof"
@@ -25,6 +26,7 @@ type oarlock struct {
 	kind  *entity.Kind[counter]
 	add   *entity.Operation[int64, int] // the request is the alarm's Unix time in milliseconds, if positive
 	get   *entity.Operation[struct{}, int]
+	pay   *entity.Operation[string, int]
 	lists atomic.Int64
 
 	stopServing context.CancelFunc
@@ -83,6 +85,14 @@ func (o *oarlock) define(ctx context.Context, partitions int) (err error) {
 	o.get = entity.Define(o.kind, "get", func(_ context.Context, e *entity.Entity[counter], _ struct{}) (int, error) {
 		return e.State.Count, nil
 	})
+	credit := entity.Define(o.kind, "credit", func(_ context.Context, e *entity.Entity[counter], amount int) (int, error) {
+		e.State.Count += amount
+		return e.State.Count, nil
+	})
+	o.pay = entity.Define(o.kind, "pay", func(ctx context.Context, e *entity.Entity[counter], payee string) (int, error) {
+		e.State.Count--
+		return e.State.Count, credit.Send(ctx, payee, 2)
+	})
 	o.kind.OnAlarm(func(_ context.Context, e *entity.Entity[counter]) error {
 		e.State.Count++
 		return nil
@@ -108,6 +118,10 @@ func (o *oarlock) countLists(_ context.Context, c node.Call) func(node.Outcome, 
 }
 
 func (o *oarlock) increment(ctx context.Context, q *request, _ int, key string) error {
+	if q.Transfer {
+		_, err := o.pay.Call(ctx, key, keyOf(rand.IntN(q.Keys)))
+		return err
+	}
 	_, err := o.add.Call(ctx, key, max(q.Alarm.UnixMilli(), 0))
 	return err
 }
@@ -119,4 +133,26 @@ func (o *oarlock) read(ctx context.Context, key string) (int, error) {
 func (o *oarlock) stats(ctx context.Context) (reply, error) {
 	s, err := entity.StatsOf(ctx, o.n, o.kind.Name())
 	return reply{Alarms: int(s.Alarms.OK), Active: s.Active, Lists: int(o.lists.Load())}, err
+}
+
+func (o *oarlock) awaitDelivery(ctx context.Context) error {
+	for ; ; time.Sleep(2 * time.Millisecond) {
+		if s, err := entity.StatsOf(ctx, o.n, o.kind.Name()); err != nil || s.Backlog == 0 {
+			return err
+		}
+	}
+}
+
+// listKeys counts the keys, and samples the growth of the heap meanwhile.
+func (o *oarlock) listKeys(ctx context.Context) (r reply, _ error) {
+	before := liveHeap()
+	for _, err := range o.kind.Keys(ctx, "") {
+		if err != nil {
+			return r, err
+		}
+		if r.Sum++; r.Sum%50_000 == 1 {
+			r.HeapMiB = max(r.HeapMiB, liveHeap()-before)
+		}
+	}
+	return r, nil
 }

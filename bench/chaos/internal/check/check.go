@@ -44,6 +44,7 @@ func All(h history.Events) (results []Result) {
 		{"no lost update", increments},
 		{"true listings", listings},
 		{"entity sums", entitySums},
+		{"bank sums", bankSums},
 		{"availability", availability},
 		{"recovery", recovery},
 		{"no election storm", storms},

@@ -74,3 +74,12 @@ func (ls ledgers) checkWriters(answered history.Events, r *Result) {
 		}
 	}
 }
+
+// bankSums checks that no message between entities was lost, doubled or reordered.
+func bankSums(h history.Events, r *Result) {
+	for _, e := range h.Of(history.BankAudit) {
+		if r.Checked++; e.Value != (history.Audit{}).String() {
+			r.failf(e.Start, "%v shows a lost, doubled or reordered transfer", e)
+		}
+	}
+}

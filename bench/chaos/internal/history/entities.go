@@ -33,3 +33,17 @@ func ParseLedger(text string) (l Ledger, err error) {
 
 // Changes returns the number of changes that have led to the ledger.
 func (l Ledger) Changes() int { return l.Adds + l.Rung }
+
+// BankAudit is a read of all accounts of the bank Name. Its Value is an Audit.
+const BankAudit Kind = "bank audit"
+
+// An Audit adds up the accounts of a bank. It must be zero.
+type Audit struct {
+	Sum        int // of the balances and the money in transit
+	Misordered int // the credits that did not follow their payer's previous credit
+}
+
+// String returns the form in which an event has the audit.
+func (a Audit) String() string {
+	return fmt.Sprintf("a sum of %d, %d credits out of order", a.Sum, a.Misordered)
+}

@@ -73,15 +73,20 @@ func entities(c *Client) {
 	}
 }
 
-// OpenLedgers opens a kind, in a pool of the same name unless partitions is zero.
-func (c *Client) OpenLedgers(ctx context.Context, name string, partitions int) (_ *Ledgers, err error) {
+// openKind opens a kind, in a pool of the same name unless partitions is zero.
+func openKind[S any](ctx context.Context, c *Client, name string, partitions int) (_ *entity.Kind[S], err error) {
 	options := &entity.Options{IdleTimeout: time.Second}
 	if partitions > 0 {
 		if options.Pool, err = pool.Open(ctx, c.N, name, partitions); err != nil {
 			return nil, err
 		}
 	}
-	kind, err := entity.Open[ledger](ctx, c.N, name, options)
+	return entity.Open[S](ctx, c.N, name, options)
+}
+
+// OpenLedgers opens a kind, in a pool of the same name unless partitions is zero.
+func (c *Client) OpenLedgers(ctx context.Context, name string, partitions int) (*Ledgers, error) {
+	kind, err := openKind[ledger](ctx, c, name, partitions)
 	if err != nil {
 		return nil, err
 	}
