@@ -47,7 +47,7 @@ func (p *messagePause) needed(ctx context.Context) (bool, error) {
 	if p.n.ClusterFormat() < keyspace.MessagesFormat {
 		return false, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, p.n.cfg.RequestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, p.n.rt.Timing().Request)
 	defer cancel()
 	kinds, err := p.n.Shard(keyspace.Kinds).List(ctx, keyspace.Kinds, &ListOptions{Limit: 1})
 	return err == nil && len(kinds.first.GetRecords()) > 0, err
@@ -88,7 +88,7 @@ func (p *messagePause) end(ctx context.Context) {
 
 // each calls f for all shards at once, and returns the first error.
 func (p *messagePause) each(ctx context.Context, f func(context.Context, *pausedShard) error) error {
-	ctx, cancel := context.WithTimeout(ctx, p.n.cfg.RequestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, p.n.rt.Timing().Request)
 	defer cancel()
 	var calls errgroup.Group
 	for _, s := range p.shards {
