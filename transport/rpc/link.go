@@ -16,6 +16,11 @@ import (
 // readBuffer is how much a connection reads at a time: a whole batch of small frames.
 const readBuffer = 32 << 10
 
+// burstGap is how soon a frame must follow the last write for the writer to yield before writing it.
+// In a busy process, a yield waits for every runnable goroutine. A lone frame, such as a session's
+// renewal, would gain nothing from that.
+const burstGap = 2 * time.Millisecond
+
 // patience is the factor of Options.Patient. A side announces it by a ping with the ID 0 and the body
 // patientPing. Earlier releases ignore that body, and keep pinging at the usual rate.
 const (
@@ -77,6 +82,7 @@ func (l *link) send(m *message, quit <-chan struct{}) (at frameOffset, stopped b
 func (l *link) writeLoop(onTick func()) {
 	tick := time.NewTimer(min(l.untilPing(), l.opts.Dead/pingsPerTimeout))
 	defer tick.Stop()
+	var written time.Time
 	for {
 		select {
 		case <-l.done:
@@ -88,13 +94,15 @@ func (l *link) writeLoop(onTick func()) {
 			_, _, _ = l.out.put(l.nextPing(), true)
 		case <-l.out.wake:
 		}
-		// Yield, so that the callers woken by the last batch of answers can add their frames.
-		runtime.Gosched()
+		if time.Since(written) < burstGap {
+			runtime.Gosched() // The callers woken by the last batch of answers can add their frames.
+		}
 		for b := l.out.take(nil); len(b) > 0; b = l.out.take(b) {
 			if _, err := l.nc.Write(b); err != nil {
 				l.close(err)
 				return
 			}
+			written = time.Now()
 		}
 	}
 }
