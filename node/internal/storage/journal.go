@@ -59,8 +59,14 @@ func (j *journal) record(f vfs.File, e extent) error {
 	return j.writeLocked(f)
 }
 
-// forget durably drops a file's entry. Call it before the file is removed, recycled or replaced.
-func (j *journal) forget(disk vfs.FS, name string) error {
+// forget durably drops a file's entry. Call it before the file is removed or replaced.
+func (j *journal) forget(disk vfs.FS, name string) error { return j.forgetFor(disk, name, 0) }
+
+// forgetFor is forget for a file that is about to be renamed to the file with the ID successor.
+//
+// Pebble blocks all writes while it recycles a log, so the sync is left out if the successor is newer
+// than all entries. CheckSynced accepts a missing file beside such a file.
+func (j *journal) forgetFor(disk vfs.FS, name string, successor uint64) error {
 	id := fileID(disk.PathBase(name))
 	if id == 0 {
 		return nil
@@ -69,21 +75,21 @@ func (j *journal) forget(disk vfs.FS, name string) error {
 	if err != nil {
 		return err
 	}
-	listed, err := j.drop(f, id)
-	if listed && err == nil {
+	needsSync, err := j.drop(f, id, successor)
+	if needsSync && err == nil {
 		err = f.Sync()
 	}
 	return errors.Join(err, f.Close())
 }
 
-func (j *journal) drop(f vfs.File, id uint64) (listed bool, err error) {
+func (j *journal) drop(f vfs.File, id, successor uint64) (needsSync bool, err error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	before := len(j.extents)
+	before, excused := len(j.extents), newerThanAll(successor, j.extents)
 	if j.extents = j.withoutLocked(id); len(j.extents) == before {
 		return false, nil
 	}
-	return true, j.writeLocked(f)
+	return !excused, j.writeLocked(f)
 }
 
 func (j *journal) withoutLocked(id uint64) []extent {

@@ -132,7 +132,7 @@ func (f *storeFS) ReuseForWrite(old, name string, c vfs.DiskWriteCategory) (vfs.
 			}
 		}
 		tried = true
-		if err := f.journal.forget(f.FS, old); err != nil {
+		if err := f.journal.forgetFor(f.FS, old, fileID(f.PathBase(name))); err != nil {
 			return nil, err
 		}
 		return f.FS.ReuseForWrite(old, name, c)

@@ -122,11 +122,11 @@ func CheckSynced(disk vfs.FS, dir string) error {
 	if err != nil {
 		return err
 	}
-	// A file newer than all entries means that a binary without the journal may have run here. That
-	// binary may have removed listed files.
+	// A file newer than all entries may be a listed log that was recycled. It may also come from a
+	// binary without the journal, which may have removed listed files.
 	foreign := false
 	for n := range files {
-		foreign = foreign || !slices.ContainsFunc(es, func(e extent) bool { return e.id >= n })
+		foreign = foreign || newerThanAll(n, es)
 	}
 	for _, e := range es {
 		name, there := files[e.id]
@@ -140,6 +140,10 @@ func CheckSynced(disk vfs.FS, dir string) error {
 		}
 	}
 	return nil
+}
+
+func newerThanAll(id uint64, es []extent) bool {
+	return !slices.ContainsFunc(es, func(e extent) bool { return e.id >= id })
 }
 
 // check verifies that the file begins with the bytes that e describes.
