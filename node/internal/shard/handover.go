@@ -9,6 +9,7 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
 // handoverApplyDelay is the time that the other replicas get to apply the last entry when no
@@ -84,14 +85,16 @@ func (o *Ownership) HandOver(ctx context.Context, to uint64) error {
 	o.replica.suppression.suppressUntil(o.rt.Clock.Now() + (transferTries+1)*o.rt.Timing().Election)
 	o.End(base.ErrHandedOver)
 	var err error
-	switch {
-	case !drained:
+	if !drained {
 		o.rt.Log.Error("callbacks outlived the drain timeout: the shard's lease is left to expire", "shard", o.local.ID, "took", o.rt.Config.DrainTimeout)
 		err = fmt.Errorf("hand over shard %d: callbacks are still running", o.local.ID)
-	case good:
-		o.release(ctx, silences)
 	}
-	o.awaitApplied(ctx, to)
+	o.releases.run(ctx, func() {
+		if drained && good {
+			o.release(ctx, silences)
+		}
+		to = o.awaitApplied(ctx, to)
+	})
 	o.transfer(ctx, to)
 	return err
 }
@@ -128,16 +131,41 @@ func (o *Ownership) release(ctx context.Context, silences []*fsmpb.Checkpoint_Si
 // awaitApplied waits until the successor has applied the last entry, usually the release. While an
 // entry is committed but not applied, dragonboat skips the campaign, and it then refuses another
 // transfer request for an election timeout.
-func (o *Ownership) awaitApplied(ctx context.Context, to uint64) {
+//
+// It returns the successor. That is the replica to, unless this node is leaving and only another
+// replica has the entry.
+func (o *Ownership) awaitApplied(ctx context.Context, to uint64) uint64 {
 	began := time.Now()
-	if to != 0 {
-		soon, cancel := context.WithTimeout(ctx, o.rt.Timing().Election/4)
-		defer cancel()
-		if _, applied := o.askFollower(soon, to); applied {
-			return
+	for _, id := range o.successors(to) {
+		if _, applied := o.askFollowerWithin(ctx, id, o.rt.Timing().Election/4); applied {
+			return id
+		}
+		if !o.replica.suppression.leaving() {
+			break
 		}
 	}
 	syncx.Sleep(ctx, handoverApplyDelay-time.Since(began))
+	return to
+}
+
+func (o *Ownership) askFollowerWithin(ctx context.Context, to uint64, d time.Duration) (reply *wire.FollowReply, follows bool) {
+	ctx, cancel := context.WithTimeout(ctx, d)
+	defer cancel()
+	return o.askFollower(ctx, to)
+}
+
+// successors returns the replica to, followed by the other voters that stay. It returns nil if to is 0.
+func (o *Ownership) successors(to uint64) []uint64 {
+	if to == 0 {
+		return nil
+	}
+	ids := []uint64{to}
+	for _, r := range o.replica.otherVoters() {
+		if id := r.GetId(); id != to && o.peers.Stays(r.GetNode()) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
 }
 
 // transfer asks Raft to transfer the leadership to another replica and waits until that has
@@ -192,18 +220,11 @@ func (rep *Replica) awaitLeadershipLoss(ctx context.Context, d time.Duration) bo
 //  4. the requested replica regardless.
 //
 // If the requested replica is 0, the result is 0, which lets any replica lead.
+// The check writes nothing. The release reveals a disk that hangs but has been idle.
 func (o *Ownership) chooseHandoverTarget(ctx context.Context, to uint64) uint64 {
-	if to == 0 {
-		return 0
-	}
-	ids, fallback := []uint64{to}, uint64(0)
-	for _, r := range o.replica.otherVoters() {
-		if id := r.GetId(); id != to && o.peers.Stays(r.GetNode()) {
-			ids = append(ids, id)
-		}
-	}
-	for _, id := range ids {
-		reply, follows := o.CheckFollower(ctx, id)
+	fallback := uint64(0)
+	for _, id := range o.successors(to) {
+		reply, follows := o.askFollowerWithin(ctx, id, o.rt.Timing().Election)
 		switch {
 		case follows && !reply.GetBusy():
 			return id
