@@ -46,6 +46,7 @@ func TestAimed(t *testing.T) {
 		{"sleeping-owner", sleepingOwner, 3, ownerLease, false},
 		{"sleeping-minority", sleepingMinority, 5, ownerLease, false},
 		{"distant-sleeper", distantSleeper, 3, ownerLease, false},
+		{"deposed-writer", deposedWriter, 3, ownerLease, false},
 		{"deposed-sleeper", deposedSleeper, 3, ownerLease, false},
 		{"late-release", lateRelease, 5, longLease, false},
 		{"shard-hand-over", shardHandOver, 3, ownerLease, false},

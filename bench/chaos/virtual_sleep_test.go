@@ -51,6 +51,18 @@ func distantSleeper(v *virtualCluster) {
 // The owner's lease is still valid, and the owner does not hear from that leader.
 func deposedSleeper(v *virtualCluster) {
 	time.Sleep(fallAsleep)
+	callDeposingVoter(v)
+}
+
+// deposedWriter is deposedSleeper for a shard that a write has woken.
+func deposedWriter(v *virtualCluster) {
+	time.Sleep(fallAsleep)
+	_, _ = v.c.Node(0).ShardAt(1).Put(context.Background(), "wake", nil, nil) // Any outcome wakes the shard.
+	time.Sleep(10 * time.Millisecond)
+	callDeposingVoter(v)
+}
+
+func callDeposingVoter(v *virtualCluster) {
 	term := v.c.Term(1, 0)
 	v.Reject(0, []int{1, 2})
 	v.awaitTermAfter(term, 1)

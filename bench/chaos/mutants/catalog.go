@@ -76,6 +76,10 @@ func sleepMutants() []mutant {
 		from: "o.extend(since)",
 		to:   "o.extend(o.rt.Clock.Now())",
 	}, {
+		name: "busy-voter-in-any-term", pkg: "node/internal/shard", run: "deposed-writer", check: overlap,
+		from: "s.raft.Position(c.Shard, rep.ID)",
+		to:   "c.At",
+	}, {
 		name: "live-node-is-present", pkg: "node/internal/shard", run: "deposed-sleeper", check: overlap,
 		from: " && rep.standsAt(c.At)",
 		to:   "",
@@ -96,6 +100,21 @@ func testedSleepMutants() []mutant {
 		testPkg: "node/internal/owner", run: "TestRollCall_EveryMembership", check: "another leader",
 		from: "own == called && own.Committed == own.Last",
 		to:   "own.Term == called.Term",
+	}, {
+		name: "busy-voter-with-any-members", pkg: "node/internal/owner",
+		testPkg: "node/internal/owner", run: "TestRollCall_EveryMembership", check: "another leader",
+		from: " && lastChange <= called.Committed",
+		to:   "",
+	}, {
+		name: "busy-shard-calls-no-roll", pkg: shard,
+		testPkg: scenarios, run: "TestSlowDisks_KeepOwners", check: "the ownership",
+		from: "rep.callBusyRoll(t0, calls)",
+		to:   "",
+	}, {
+		name: "hung-disk-calls-roll", pkg: shard,
+		testPkg: scenarios, run: "TestHungDisk_OwnerIsReplaced", check: "the ownership",
+		from: " && !rep.diskHangs()",
+		to:   "",
 	}, {
 		name: "stalled-replica-sleeps", pkg: shard,
 		testPkg: scenarios, run: "TestSleep_FollowerWakesItsGroup", check: "sleeping replicas",

@@ -61,7 +61,7 @@ func durabilityMutants() []mutant {
 		to:   "> 100*maxUnsynced",
 	}, {
 		name: "hung-disk-keeps-leading", pkg: log, testPkg: log, run: "TestLog_OverdueSync", check: "slow sync 1",
-		from: ", s.overdueLocked():",
+		from: ", l.overdue():",
 		to:   ":",
 	}}
 }

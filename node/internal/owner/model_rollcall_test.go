@@ -12,6 +12,7 @@ import (
 
 type rollCallRules struct {
 	present func(called, own Position) bool
+	busy    func(called, own Position, lastChange uint64) bool
 	quorum  func([]time.Duration) time.Duration
 }
 
@@ -44,9 +45,16 @@ func (s *state) calledPosition(i int) Position {
 	return at
 }
 
+func (m *model) present(rules rollCallRules, called Position, r *replica) bool {
+	if m.busyCalls {
+		return rules.busy(called.AsBusy(), r.position(), 0) // The model's membership is fixed.
+	}
+	return rules.present(called, r.position())
+}
+
 func (m *model) rollCallMoves(s *state, i int, add func(action)) {
 	n := &s.nodes[i]
-	if m.good(s, i) && (m.rules.broken.callerUnchecked || Present(s.calledPosition(i), n.raft.position())) {
+	if m.good(s, i) && (m.rules.broken.callerUnchecked || m.present(rollCallRules{present: Present, busy: PresentBusy}, s.calledPosition(i), &n.raft)) {
 		add(act(callStart, i))
 	}
 	if n.call.token == 0 {
@@ -100,7 +108,7 @@ func (m *model) answerCall(c *rollCall, voter *member, j int) {
 	switch {
 	case records && !m.rules.broken.callsUnheard:
 		voter.raft.heard = voter.now
-	case !records && !m.rules.rollCall.present(c.at, voter.raft.position()):
+	case !records && !m.present(m.rules.rollCall, c.at, &voter.raft):
 		c.phase[j] = callRefused
 	}
 }
@@ -112,6 +120,9 @@ func asleep(b *bounds) {
 	b.rollCalls, b.script = true, slices.Concat(call, call, call[:1])
 }
 
+// busyCalls is asleep with the roll calls of a busy shard.
+func busyCalls(b *bounds) { asleep(b); b.busyCalls = true }
+
 func rollCallMutants() []mutant {
 	idle := func(b *bounds) { two(b); asleep(b) }
 	return []mutant{
@@ -122,6 +133,9 @@ func rollCallMutants() []mutant {
 				return Present(called, own)
 			}
 		}, idle, 200000, 40},
+		{"BusyInAnyTerm", "(a)", func(r *rules) {
+			r.rollCall.busy = func(called, _ Position, change uint64) bool { return PresentBusy(called, called, change) }
+		}, func(b *bounds) { two(b); busyCalls(b) }, 200000, 40},
 		{"RollCallIsNoContact", "(a)", func(r *rules) { r.broken.callsUnheard = true }, idle, 200000, 40},
 		{"ContactRecordedAfterCheck", "(a)", func(r *rules) { r.broken.contactAfterCheck = true }, func(b *bounds) {
 			idle(b)
@@ -151,8 +165,9 @@ func TestRollCall_EveryMembership(t *testing.T) {
 		t.Errorf("voters %05b: a roll call succeeds after %05b have elected another leader", group, voted)
 	}
 	for name, mutant := range map[string]rollCallRules{
-		"PresentWithAnyLog": {func(called, own Position) bool { return own.Term == called.Term }, QuorumSince},
-		"OneAnswerIsEnough": {Present, func(present []time.Duration) time.Duration {
+		"PresentWithAnyLog": {func(called, own Position) bool { return own.Term == called.Term }, PresentBusy, QuorumSince},
+		"BusyWithAnyLog":    {Present, func(called, own Position, _ uint64) bool { return PresentBusy(called, own, 0) }, QuorumSince},
+		"OneAnswerIsEnough": {Present, PresentBusy, func(present []time.Duration) time.Duration {
 			return slices.Sorted(slices.Values(present))[max(len(present)-2, 0)]
 		}},
 	} {
@@ -175,7 +190,7 @@ func lateQuorum(r rollCallRules) (group, voted uint64, found bool) {
 				for i := range nodes {
 					switch own := (Position{Leader: 1, Term: 1 + voted>>i&1, Last: stored >> i & 1}); {
 					case group>>i&1 == 0:
-					case r.present(called, own):
+					case r.present(called, own), r.busy(called, own, own.Last):
 						present = append(present, 0)
 					default:
 						present = append(present, Unanswered)

@@ -77,7 +77,7 @@ func shipped() rules {
 	return rules{
 		claim:    claimRules{Confirmed, PlanClaim, WaitFrom, LastHeard, MayClaim, Owns},
 		lease:    leaseRules{Good, Extend, Extends, Leads},
-		rollCall: rollCallRules{Present, QuorumSince},
+		rollCall: rollCallRules{Present, PresentBusy, QuorumSince},
 		resize:   resizeRules{ResizeLease, Asked, LoggedTTL, Granted, fsm.Life.Resized},
 		session:  sessionRules{Adopted, Renew, Expires, Checkpoints, Checkpointing},
 		apply:    applyRules{fsm.Claim.Accepts, fsm.Claim.AcceptsStamp, fsm.Life.Checkpointed, fsm.Life.Claimed},

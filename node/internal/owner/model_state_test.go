@@ -232,6 +232,7 @@ type bounds struct {
 	old       [members]bool // the node runs release 0.1.0, whose votes report no silence
 	sessions  bool
 	rollCalls bool
+	busyCalls bool         // the roll calls are those of a busy shard
 	eager     bool         // see settle
 	script    []action     // the first steps of every path
 	prepare   func(*state) // modifies the initial state

@@ -27,6 +27,7 @@ func scenarios() []scenario {
 		{"OwnerAfterSilence", func(b *bounds) { b.restarts, b.writes, b.script = 2, 2, unheard() }},
 		{"OwnerBesideOldNodes", func(b *bounds) { b.restarts, b.old[2], b.script = 1, true, unheard() }},
 		{"OwnerAsleep", func(b *bounds) { asleep(b); b.restarts = 2 }},
+		{"OwnerBusy", func(b *bounds) { busyCalls(b); b.restarts = 2 }},
 		{"SessionAsleep", func(b *bounds) { asleep(b); patient(b); b.sessions, b.writes, b.ttl = true, 0, 600 }},
 		{"Session", func(b *bounds) { b.sessions, b.writes = true, 0 }},
 		{"SessionInOneTerm", one},

@@ -2,8 +2,8 @@ package owner
 
 import "time"
 
-// A roll call confirms the leases of idle shards without Raft. The owner names its position in each
-// group, and a voter answers for the groups in which it has the same position.
+// A roll call confirms leases without Raft. The owner names its position in each group, and a voter
+// answers for the groups in which it is present.
 
 // A Position is where a replica stands in its group.
 type Position struct {
@@ -19,6 +19,22 @@ type Position struct {
 // no later change of the membership, and that Raft has nothing left to send to it.
 func Present(called, own Position) bool {
 	return own == called && own.Committed == own.Last
+}
+
+// AsBusy returns the position that the owner of a busy shard calls. It has no last index, so Present
+// is false for every replica.
+func (p Position) AsBusy() Position {
+	p.Last = 0
+	return p
+}
+
+// Busy reports whether p is the result of AsBusy.
+func (p Position) Busy() bool { return p.Last < p.Committed }
+
+// PresentBusy is Present for a busy shard, whose logs differ. The replica's log has no change of the
+// membership after the index lastChange.
+func PresentBusy(called, own Position, lastChange uint64) bool {
+	return own.Leader == called.Leader && own.Term == called.Term && lastChange <= called.Committed
 }
 
 // Unanswered stands for a voter that has answered no roll call.

@@ -122,5 +122,8 @@ func (h *Host) Position(shard, replica uint64) owner.Position {
 	return owner.Position{Leader: leader, Term: term, Last: h.c.Log.Last(shard, replica), Committed: h.c.Log.Committed(shard, replica)}
 }
 
+// LastChange returns an index after which the log of the replica here has no membership change.
+func (h *Host) LastChange(shard, replica uint64) uint64 { return h.c.Log.LastChange(shard, replica) }
+
 // CallRoll sends a roll call to a node, or drops it. It neither blocks nor keeps r.
 func (h *Host) CallRoll(node string, r raftnet.RollCall) { h.net.CallRoll(node, r) }

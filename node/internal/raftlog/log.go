@@ -3,10 +3,12 @@ package raftlog
 import (
 	"errors"
 	"maps"
+	"math"
 	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/lni/dragonboat/v4/config"
@@ -27,6 +29,8 @@ type Guard interface {
 	// Do runs call, which uses the database. Once the database has failed permanently, Do returns
 	// the failure and may abandon call.
 	Do(call func() error) error
+	// Overdue reports whether the disk seems to hang.
+	Overdue(electionTimeout time.Duration) bool
 	// Err returns the failure, or nil if there is none.
 	Err() error
 }
@@ -203,6 +207,15 @@ func (l *Log) Last(shard, replica uint64) uint64 {
 		return max(h.next, 1) - 1
 	}
 	return 0
+}
+
+// LastChange returns an index after which the replica's log has no membership change, synced or not.
+// It is the highest index if the log has not been read.
+func (l *Log) LastChange(shard, replica uint64) uint64 {
+	if h := l.cached(shard, replica); h != nil {
+		return h.lastChange
+	}
+	return math.MaxUint64
 }
 
 // Length returns the number of entries in the replica's log and their approximate size on disk, or

@@ -32,6 +32,7 @@ type logState struct {
 	snapshotIndex uint64   // that snapshot's index
 	first         uint64   // index of the first entry
 	next          uint64   // index after the last entry or snapshot; equals first if there are none
+	lastChange    uint64   // no later entry changes the membership
 	removal       uint64   // newest entry that removes another replica; 0 if none may be uncommitted
 	removed       uint64   // that replica
 }
@@ -107,6 +108,7 @@ func readLogState(db pebble.Reader, p prefix) (*logState, error) {
 		}
 		err = h.readUncommitted(it, p.id().ReplicaID)
 	}
+	h.lastChange = h.next - 1
 	return h, errors.Join(err, it.Close())
 }
 

@@ -316,3 +316,29 @@ func TestLog_DamagedEntry(t *testing.T) {
 		}
 	})
 }
+
+// No membership change follows LastChange, also after a truncation, a restart or a snapshot.
+func TestLog_LastChange(t *testing.T) {
+	disk := vfs.NewCrashableMem()
+	l, db := openLog(t, disk)
+	defer db.Close()
+	for _, x := range []struct {
+		what string
+		save pb.Update
+		want uint64
+	}{
+		{"a change", up(1, pb.State{Term: 1}, append(entries(1, 2, 1), removal(3, 4))), 3},
+		{"entries", up(1, pb.State{}, entries(4, 5, 1)), 3},
+		{"another change", up(1, pb.State{}, []pb.Entry{removal(6, 3)}), 6},
+		{"entries in its place", up(1, pb.State{Term: 2}, entries(4, 4, 2)), 3},
+		{"a snapshot", pb.Update{ShardID: 1, ReplicaID: 2, Snapshot: snapshot(9, 2)}, 9},
+	} {
+		timeSave(t, l, 1, x.save)
+		l.settle()
+		then, thenDB := openLog(t, disk.CrashClone(vfs.CrashCloneCfg{}))
+		err := errors.Join(then.CheckLast(1, 2), thenDB.Close())
+		if got, restarted := l.LastChange(1, 2), then.LastChange(1, 2); err != nil || got != x.want || restarted < x.want {
+			t.Errorf("saved %s: got %d, and %d and %v after a restart, want %d", x.what, got, restarted, err, x.want)
+		}
+	}
+}

@@ -19,10 +19,9 @@ type syncer struct {
 	synced          func()               // see Log.Attach; may be nil
 	electionTimeout func() time.Duration // likewise
 
-	mu      sync.Mutex    // guards the fields below
-	active  *round        // is being synced; nil if the goroutine does not run
-	next    *round        // collects the writes that came too late for active; may be nil
-	slowest time.Duration // a decaying maximum of the rounds' durations
+	mu     sync.Mutex // guards the fields below
+	active *round     // is being synced; nil if the goroutine does not run
+	next   *round     // collects the writes that came too late for active; may be nil
 }
 
 // A round is one sync and the writes that wait for it.
@@ -30,7 +29,7 @@ type round struct {
 	states  []stagedState
 	workers []uint64 // that have written
 	bytes   int
-	began   time.Time     // zero while the round takes more writes
+	begun   bool          // the round takes no more writes
 	done    chan struct{} // closed when the writes are durable or the log has failed
 }
 
@@ -71,7 +70,7 @@ func (l *Log) syncBehind(w *writeBatch, worker uint64) error {
 			r.workers = append(r.workers, worker)
 		}
 	}
-	awaited := s.awaitedLocked(worker, w.mustSync)
+	awaited := l.awaitedLocked(worker, w.mustSync)
 	s.mu.Unlock()
 	if awaited != nil {
 		<-awaited.done
@@ -86,7 +85,7 @@ func (l *Log) openRoundLocked() *round {
 		s.active = &round{done: make(chan struct{})}
 		s.running.Go(l.syncRounds) // stops when nothing is left to sync; Close waits
 	}
-	if s.active.began.IsZero() {
+	if !s.active.begun {
 		return s.active
 	}
 	if s.next == nil {
@@ -96,26 +95,23 @@ func (l *Log) openRoundLocked() *round {
 }
 
 // awaitedLocked returns the round that a worker must wait for, or nil.
-func (s *syncer) awaitedLocked(worker uint64, mustSync bool) *round {
-	switch {
+func (l *Log) awaitedLocked(worker uint64, mustSync bool) *round {
+	switch s := &l.syncer; {
 	case !s.active.has(worker) && !s.next.has(worker):
 		return nil
 	case mustSync:
 		return cmp.Or(s.next, s.active)
-	case s.active.size()+s.next.size() > maxUnsynced, s.overdueLocked():
+	case s.active.size()+s.next.size() > maxUnsynced, l.overdue():
 		return s.active
 	}
 	return nil
 }
 
-// overdueLocked reports whether the disk seems to hang. A leader that went on sending heartbeats
-// would then keep a shard in which nothing can be written.
-func (s *syncer) overdueLocked() bool {
-	if s.electionTimeout == nil || s.active.began.IsZero() {
-		return false
-	}
-	timeout := s.electionTimeout()
-	return time.Since(s.active.began) > min(max(2*s.slowest, timeout/20), timeout/2)
+// overdue reports whether the disk seems to hang. A leader that went on sending heartbeats would
+// then keep a shard in which nothing can be written.
+func (l *Log) overdue() bool {
+	timeout := l.syncer.electionTimeout
+	return timeout != nil && l.c.Guard.Overdue(timeout())
 }
 
 // syncRounds syncs one round after another until none is left.
@@ -124,7 +120,7 @@ func (l *Log) syncRounds() {
 	for more := true; more; {
 		s.mu.Lock()
 		r := s.active
-		r.began = time.Now()
+		r.begun = true
 		s.mu.Unlock()
 
 		l.c.Guard.AwaitSync()
@@ -136,7 +132,6 @@ func (l *Log) syncRounds() {
 		}
 
 		s.mu.Lock()
-		s.slowest = max(time.Since(r.began), s.slowest-s.slowest/8)
 		s.active, s.next, more = s.next, nil, s.next != nil
 		s.mu.Unlock()
 		close(r.done)

@@ -12,7 +12,7 @@ import (
 	"github.com/oarlock/oarlock/transport"
 )
 
-// A RollCall asks a node to confirm the sender's leadership of many idle groups at once. The answer
+// A RollCall asks a node to confirm the sender's leadership of many groups at once. The answer
 // repeats the RollCall with the calls for which the node's replica is present. Only nodes that
 // support format 3 understand it.
 type RollCall struct {

@@ -191,6 +191,7 @@ func (o *Ownership) commit(ctx context.Context, ops []commit.Op) (next commit.Es
 		})
 	default:
 		if owner.Leads(o.replica.View(), term) && owner.Extends(o.term.Load(), term) {
+			o.replica.busy.calls.Store(0)
 			o.extend(proposed)
 		}
 		o.Waiters.NoteResults(ops, a.Results)

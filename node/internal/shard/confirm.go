@@ -20,8 +20,8 @@ const keepAliveInterval = 20 * time.Second
 // confirmations are also heartbeats for the followers whose timeouts are still short.
 func (s *shared) confirmInterval() time.Duration { return s.rt.Config.OwnerLease / 4 }
 
-// confirmLeases starts a confirmation of each lease in every interval, until ctx ends. The idle
-// shards share one roll call to each node. A shard that is awake confirms through Raft.
+// confirmLeases starts a confirmation of each lease in every interval, until ctx ends. The shards
+// share one roll call to each node. A shard that is awake also confirms through Raft.
 func (s *Set) confirmLeases(ctx context.Context) {
 	beat := env.NewBeat(s.rt.Clock, s.confirmInterval())
 	defer beat.Stop()
@@ -35,6 +35,7 @@ func (s *Set) confirmLeases(ctx context.Context) {
 		t0, slow := s.rt.Clock.Now(), s.store.Slow()
 		for _, local := range s.Locals {
 			if rep := local.Replica(); rep != nil && (slow || !rep.callRoll(t0, calls) || keepAlive) {
+				rep.callBusyRoll(t0, calls)
 				signal(rep.confirmDue)
 			}
 		}
@@ -51,7 +52,7 @@ func (s *Set) confirmLeases(ctx context.Context) {
 
 // confirmLoop confirms the lease through Raft. It starts one confirmation at once, because the claim
 // may have used up most of the lease. It then starts another whenever one is due, whether or not one
-// is pending. After an election timeout without a proposal, it adds the shard to the roll calls.
+// is pending. After an election timeout without a proposal, it lets the shard sleep.
 func (o *Ownership) confirmLoop(ctx context.Context) {
 	rep := o.replica
 	var pending sync.WaitGroup
@@ -74,6 +75,9 @@ func (o *Ownership) confirmLoop(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
+		if rep.busy.roll.Load() == nil {
+			pending.Go(func() { o.openBusyRoll(ctx) }) // Stops when its read ends, or with ctx.
+		}
 	}
 }
 
@@ -87,6 +91,7 @@ func (o *Ownership) confirm(ctx context.Context) {
 		t0, ok = o.replica.confirmLeadership(ctx, term)
 	}
 	if ok && owner.Extends(o.term.Load(), term) {
+		o.replica.busy.calls.Store(0)
 		o.extend(t0)
 	}
 }

@@ -28,6 +28,7 @@ type Replica struct {
 	pollDue        chan struct{}               // tells the leadership loop to check the leader
 	confirmDue     chan struct{}               // tells the ownership to confirm its lease through Raft
 	roll           atomic.Pointer[roll]        // nil unless this node owns the shard and it is idle
+	busy           busyRoll
 	suppression    suppression
 	// Everything committed by this time since boot is applied here. Zero means unknown.
 	freshAt    atomic.Int64

@@ -18,13 +18,14 @@ const (
 	sleepIntervals = 2
 )
 
-// A roll lists the voters of an idle shard that this node owns. It is valid for as long as the
-// owner's replica stays at the same position.
+// A roll lists the voters of a shard that this node owns. The roll of an idle shard is valid for as
+// long as the owner's replica stays at the same position. See also busyRoll.
 type roll struct {
 	ownership *Ownership
 	at        owner.Position
 	proposals uint64
 	voters    []voter // the owner first
+	learners  bool    // the group has some
 
 	mu        sync.Mutex      // guards the fields below
 	present   []time.Duration // for each voter, the start of the last call at which it was present
@@ -39,28 +40,36 @@ type voter struct {
 // openRoll adds the shard to the roll calls, provided that Raft has nothing left to do. proposals is
 // the count of proposals since the shard has been idle.
 func (o *Ownership) openRoll(ctx context.Context, proposals uint64) {
+	if r := o.readRoll(ctx); r != nil && !r.learners {
+		r.proposals = proposals
+		o.replica.roll.CompareAndSwap(nil, r)
+	}
+}
+
+// readRoll reads the voters from a quorum. It returns nil if the shard cannot use roll calls now.
+func (o *Ownership) readRoll(ctx context.Context) *roll {
 	rep := o.replica
 	// A test's gate must see every confirmation.
 	if o.Machine().Version() < rollCallFormat || o.rt.Env.Raft != nil {
-		return
+		return nil
 	}
 	at := o.raft.Position(o.local.ID, rep.ID)
 	if at.Leader != rep.ID || !owner.Extends(o.term.Load(), at.Term) {
-		return
+		return nil
 	}
 	// This read follows that of the position, so it includes every change that was committed there.
 	members, err := o.raft.Members(ctx, o.local.ID, o.rt.Timing().Election)
-	if err != nil || len(members.Learners) > 0 || members.Voters[rep.ID] == "" {
-		return
+	if err != nil || members.Voters[rep.ID] == "" {
+		return nil
 	}
-	r := &roll{ownership: o, at: at, proposals: proposals, voters: []voter{{rep.ID, o.rt.ID.Node}}, confirmed: owner.Unanswered}
+	r := &roll{ownership: o, at: at, learners: len(members.Learners) > 0, voters: []voter{{rep.ID, o.rt.ID.Node}}, confirmed: owner.Unanswered}
 	for id, node := range members.Voters {
 		if id != rep.ID {
 			r.voters = append(r.voters, voter{id, node})
 		}
 	}
 	r.present = slices.Repeat([]time.Duration{owner.Unanswered}, len(r.voters))
-	rep.roll.CompareAndSwap(nil, r)
+	return r
 }
 
 // callRoll adds the shard's calls to a roll call that began at t0, if this node owns the shard and
@@ -81,10 +90,16 @@ func (rep *Replica) callRoll(t0 time.Duration, calls map[string][]raftnet.Call) 
 	} else {
 		rep.raft.Wake(shard)
 	}
-	for _, v := range r.voters[1:] {
-		calls[v.node] = append(calls[v.node], raftnet.Call{Shard: shard, To: v.replica, At: r.at, Asleep: asleep})
-	}
+	r.addCalls(calls, raftnet.Call{Shard: shard, At: r.at, Asleep: asleep})
 	return asleep
+}
+
+// addCalls adds c for each other voter to the calls of that voter's node.
+func (r *roll) addCalls(calls map[string][]raftnet.Call, c raftnet.Call) {
+	for _, v := range r.voters[1:] {
+		c.To = v.replica
+		calls[v.node] = append(calls[v.node], c)
+	}
 }
 
 // standsAt reports whether the replica works and has the given position.
@@ -127,11 +142,22 @@ func (r *roll) extendLocked() {
 func (s *Set) Answered(node string, answer raftnet.RollCall) {
 	for _, c := range answer.Calls {
 		if rep := s.replicaOf(c.Shard); rep != nil {
-			if r := rep.roll.Load(); r != nil && r.at == c.At {
+			if r := rep.rollOf(c.At); r != nil {
 				r.answered(voter{c.To, node}, answer.Began)
 			}
 		}
 	}
+}
+
+// rollOf returns the roll for which an answer with the position counts, or nil.
+func (rep *Replica) rollOf(at owner.Position) *roll {
+	if r := rep.roll.Load(); r != nil && r.at == at {
+		return r
+	}
+	if r := rep.busy.roll.Load(); r != nil && at.Busy() && r.at.Term == at.Term && r.at.Committed <= at.Committed {
+		return r
+	}
+	return nil
 }
 
 // Present implements raftnet.Attendance. A replica that is present sleeps if its leader does.
@@ -139,6 +165,10 @@ func (s *Set) Present(c raftnet.Call, interval time.Duration) bool {
 	rep := s.replicaOf(c.Shard)
 	if rep == nil || rep.ID != c.To {
 		return false
+	}
+	if c.At.Busy() {
+		s.raft.Wake(c.Shard)
+		return !s.diskHangs() && owner.PresentBusy(c.At, s.raft.Position(c.Shard, rep.ID), s.raft.LastChange(c.Shard, rep.ID))
 	}
 	// If calls are rarer, this node needs heartbeats to tell that the leader is alive.
 	present := interval <= s.rt.Timing().Election/3 && rep.standsAt(c.At)

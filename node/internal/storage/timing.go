@@ -101,9 +101,10 @@ func (u *Uses) Watch() func() time.Duration {
 
 // timing measures the disk operations on the store's log and manifest, which writes wait for.
 type timing struct {
-	steps Steps
-	mu    sync.Mutex // guards syncs; never held during an operation
-	syncs Syncs
+	steps   Steps
+	mu      sync.Mutex // guards syncs and slowest; never held during an operation
+	syncs   Syncs
+	slowest time.Duration // a decaying maximum of the syncs' durations
 
 	onSync func(took time.Duration) // may be nil
 
@@ -125,6 +126,7 @@ func (t *timing) step(sync bool, call func() error) error {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.slowest = max(took, t.slowest-t.slowest/8)
 	t.syncs.Count++
 	t.syncs.Total += took
 	t.syncs.Longest = max(t.syncs.Longest, took)
@@ -161,6 +163,16 @@ func (g *Guard) Syncs() Syncs {
 // Waits returns the age of the oldest write or sync of the store's log or manifest that is in
 // progress. See Steps.Waits.
 func (g *Guard) Waits() time.Duration { return g.timing.steps.Waits() }
+
+// Overdue reports whether the operation that Waits measures has taken twice as long as the slowest
+// recent syncs. That limit stays between a twentieth and a half of the election timeout. A disk that
+// hangs is thus noticed soon, and a disk that is always slow is not taken for a hung one.
+func (g *Guard) Overdue(electionTimeout time.Duration) bool {
+	waits := g.Waits()
+	g.timing.mu.Lock()
+	defer g.timing.mu.Unlock()
+	return waits > min(max(2*g.timing.slowest, electionTimeout/20), electionTimeout/2)
+}
 
 // Uses returns the tracker of the store's other disk operations, such as reads of tables. Other
 // users of the same disk may add theirs.

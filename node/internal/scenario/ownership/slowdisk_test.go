@@ -1,0 +1,87 @@
+package ownership_test
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/scenario/harness"
+	"github.com/oarlock/oarlock/node/nodetest"
+)
+
+func fixedTimeouts(_ int, c *node.Config) { c.MaxOwnerLease = electionTimeout * 8 / 10 }
+
+// keepWriting writes to the first shards on their owners, until stop is called.
+func keepWriting(t *testing.T, c *nodetest.Cluster, shards int) (holds []node.Hold, stop func()) {
+	ctx, cancel := context.WithCancel(t.Context())
+	var writers sync.WaitGroup
+	for shard := 1; shard <= shards; shard++ {
+		s := c.Node(c.AwaitOwner(shard)).ShardAt(shard)
+		hold, _ := s.Owned()
+		holds = append(holds, hold)
+		writers.Go(func() { // stops with ctx
+			for ; ctx.Err() == nil; time.Sleep(time.Duration(30+7*shard) * time.Millisecond) {
+				_, _ = s.Put(ctx, "k", nil, nil) // The callers check the ownerships.
+			}
+		})
+	}
+	return holds, func() { cancel(); writers.Wait() }
+}
+
+// Busy shards keep their owners when all disks become slow. A sole voter's Raft workers wait for each
+// sync, so its leases rest on roll calls.
+func TestSlowDisks_KeepOwners(t *testing.T) {
+	for name, nodes := range map[string]int{"SoleVoter": 1, "ThreeVoters": 3} {
+		t.Run(name, func(t *testing.T) {
+			harness.Run(t, nodes, &nodetest.Options{Shards: 4, Replicas: nodes, Config: fixedTimeouts}, func(t *testing.T, c *nodetest.Cluster) {
+				time.Sleep(10 * time.Second) // The shards are balanced.
+				holds, stop := keepWriting(t, c, 4)
+				time.Sleep(time.Second)
+				for i := range nodes {
+					c.Disk(i).Slow(300 * time.Millisecond)
+					defer c.Disk(i).Heal()
+				}
+				time.Sleep(10 * time.Second)
+				stop()
+				for _, hold := range holds {
+					harness.WantErr(t, "the ownership", hold.Check(), nil)
+				}
+			})
+		})
+	}
+}
+
+// A busy owner whose disk hangs loses its lease within an election timeout, and is replaced.
+func TestHungDisk_OwnerIsReplaced(t *testing.T) {
+	harness.Run(t, 3, &nodetest.Options{Config: fixedTimeouts}, func(t *testing.T, c *nodetest.Cluster) {
+		time.Sleep(10 * time.Second) // The shards are balanced.
+		holds, stop := keepWriting(t, c, 1)
+		defer stop()
+		failover(c, func(owner int) {
+			c.Disk(owner).Stall()
+			time.Sleep(electionTimeout)
+			harness.WantErr(t, "the ownership", holds[0].Check(), node.ErrLost)
+		})
+	})
+}
+
+// A node that shuts down passes over a successor whose idle disk hangs.
+func TestHungDisk_SuccessorIsSkipped(t *testing.T) {
+	for other, name := range []string{"First", "Second"} {
+		t.Run(name, func(t *testing.T) {
+			harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+				var stopped sync.WaitGroup
+				defer stopped.Wait()
+				took := failover(c, func(owner int) {
+					c.Disk(harness.Others(c, owner)[other]).Stall()
+					stopped.Go(func() { _ = c.Node(owner).Shutdown(t.Context()) }) // The new owner is what counts.
+				})
+				if took > electionTimeout/2 {
+					t.Errorf("got a new owner after %v, want %v at most", took, electionTimeout/2)
+				}
+			})
+		})
+	}
+}
