@@ -22,7 +22,7 @@ const (
 	// process wakes at these moments anyway.
 	beat = 200 * time.Millisecond
 	// queueWaits is how often one step of the protocol may wait in a run queue.
-	queueWaits = 6
+	queueWaits = 4
 	// slowStart is how long a node may be without a cluster before that is a sign of trouble.
 	slowStart = 2 * time.Second
 )

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 	"github.com/oarlock/oarlock/node/internal/base"
@@ -63,11 +64,8 @@ var errGrantTaken = errors.New("grant was taken away")
 // The guard, if any, is that of the grant for which the session was opened. If only that grant has
 // ended, nothing is done and the error says that the grant was taken away.
 func (s *Session) commitEnd(ctx context.Context, guards ...*fsmpb.Guard) error {
-	// Wait until finished jobs are recorded. Without the session they would run again.
-	for s.pendingResults.Load() > 0 {
-		if !syncx.Sleep(ctx, base.FirstPause) {
-			return s.router.GaveUp(ctx, "close session", false)
-		}
+	if !s.awaitResults(ctx) {
+		return s.router.GaveUp(ctx, "close session", false)
 	}
 	id := uint64(s.ID())
 	res, err := s.router.Commit(ctx, "close session", &fsmpb.Op{Guards: guards, Kind: &fsmpb.Op_EndSessions{EndSessions: &fsmpb.EndSessions{Ids: []uint64{id}}}})
@@ -104,6 +102,38 @@ func (s *Session) commitEnd(ctx context.Context, guards ...*fsmpb.Guard) error {
 	return nil
 }
 
+// awaitResults waits until finished jobs are recorded. Without the session they would run again.
+func (s *Session) awaitResults(ctx context.Context) bool {
+	for s.pendingResults.Load() > 0 {
+		if !syncx.Sleep(ctx, base.FirstPause) {
+			return false
+		}
+	}
+	return true
+}
+
+// commitExpiry ends the session in the log as if its holder had died, so lock-delays apply.
+func (s *Session) commitExpiry(ctx context.Context) error {
+	id := uint64(s.ID())
+	// The guard lets the commit queue distinguish this operation from the owner's own expiries.
+	exists := &fsmpb.Guard{Kind: fsmpb.Guard_SESSION, Token: id}
+	end := &fsmpb.EndSessions{Ids: []uint64{id}, Expired: true}
+	_, err := s.router.Commit(ctx, "abandon session", &fsmpb.Op{Guards: []*fsmpb.Guard{exists}, Kind: &fsmpb.Op_EndSessions{EndSessions: end}})
+	return err
+}
+
+// expireLost ends a lost session in the log, once an owner could have expired it under the shortest
+// TTL. A renewal whose answer came too late may have raised the TTL, and the session's locks would
+// stay taken for that long. Like an owner, this node waits until the session's deadline has passed.
+func (s *Session) expireLost(deadline time.Duration) {
+	ctx, cancel := context.WithTimeout(s.rt.Ctx, s.rt.Config.Ceilings.SessionTTL)
+	defer cancel()
+	_, _, err := s.router.Owner(ctx)
+	if err == nil && syncx.Sleep(ctx, max(s.ttl, deadline-s.rt.Clock.Now())) && s.awaitResults(ctx) {
+		_ = s.commitExpiry(ctx) // After an error, the owner expires the session.
+	}
+}
+
 // abandon closes the session of a node that is shutting down. Nothing has waited for the work under
 // its locks. So a lock with a Grace that was not released is lost, and its name stays closed for
 // the Grace, as if the holder had died.
@@ -126,11 +156,7 @@ func (s *Session) abandon(ctx context.Context) error {
 		}
 		cancel()
 		s.end(base.ErrNotHeld)
-		id := uint64(s.ID())
-		// The guard lets the commit queue distinguish this operation from the owner's own expiries.
-		exists := &fsmpb.Guard{Kind: fsmpb.Guard_SESSION, Token: id}
-		end := &fsmpb.EndSessions{Ids: []uint64{id}, Expired: true}
-		if _, err := s.router.Commit(ctx, "abandon session", &fsmpb.Op{Guards: []*fsmpb.Guard{exists}, Kind: &fsmpb.Op_EndSessions{EndSessions: end}}); err != nil {
+		if err := s.commitExpiry(ctx); err != nil {
 			return err
 		}
 	}

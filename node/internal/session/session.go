@@ -62,6 +62,7 @@ func (s *Session) extend(now, sent, ttl time.Duration) bool {
 
 // end permanently ends the session, and all grants attached to it, on this node.
 func (s *Session) end(cause error) {
+	deadline := s.lease.Deadline()
 	s.lease.End()
 	s.mu.Lock()
 	if s.ended {
@@ -81,6 +82,9 @@ func (s *Session) end(cause error) {
 	s.seqs.end()
 	if s.hold.End(cause) && errors.Is(cause, base.ErrLost) {
 		s.rt.Stats.Sessions.Lost.Add(1)
+		if s.adapts && s.rt.Timing().SessionTTL > s.ttl {
+			s.rt.Tasks.Go(func() { s.expireLost(deadline) }) // Stops at its timeout, or with the node.
+		}
 	}
 	for g := range holds {
 		s.manager.listener.remove(g)

@@ -50,6 +50,7 @@ var (
 	errNotConfirmed  = errors.New("the leadership was not confirmed")
 	errClaimAborted  = errors.New("the leadership ended or the shard was handed over before the claim was proposed")
 	errClaimRejected = errors.New("the claim was superseded by another claim or another leader")
+	errClaimOutgrown = errors.New("the lease of the claim is too short for the delays of the cluster")
 	errClaimTooLate  = errors.New("the claim was applied after its lease had expired")
 )
 
@@ -88,6 +89,9 @@ func (rep *Replica) claim(ctx context.Context, term uint64) error {
 	token, err := rep.commitClaim(ctx, &fsmpb.Claim{Term: term, Lease: int64(lease), Replaces: uint64(plan.Replaces), Waited: int64(proposed - since)})
 	if err != nil {
 		return err
+	}
+	if rep.outgrown(lease, rep.now()-proposed) {
+		return errClaimOutgrown
 	}
 	o = newOwnership(rep, token, term, lease)
 	o.previous = last.Token

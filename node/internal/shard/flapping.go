@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/timing"
 )
 
 // Delays that keep an ownership from moving back and forth.
@@ -48,10 +49,14 @@ func (u *flapDetector) recordExpiry(now, lease time.Duration) {
 	u.until = now + u.period
 }
 
-// recent reports whether the node is flapping. Once leases have grown longer, earlier expiries are
-// taken to have had a cause that all nodes share.
-func (u *flapDetector) recent(now, lease time.Duration) bool {
+// recent reports whether the node is flapping. Once leases have grown longer, the earlier expiries are
+// taken to have had a cause that all nodes share, and the balance is restored at once. A busy cluster
+// waits instead, because its handovers are slow and its load may pass.
+func (u *flapDetector) recent(now time.Duration, t *timing.Timings) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	return now < u.until && lease <= u.lease
+	if u.period > 0 && t.Lease > u.lease {
+		return t.Shared.Busy() && now < u.until-u.period+maxFlapPeriod
+	}
+	return now < u.until
 }

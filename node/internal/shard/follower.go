@@ -70,6 +70,6 @@ func (local *Local) Follow(ctx context.Context, replica uint64) *wire.FollowRepl
 		return &wire.FollowReply{Outcome: wire.Outcome_NOT_OWNER}
 	}
 	// Owners of earlier releases learn only from this that the node is unfit.
-	unsteady := local.flapping.recent(rep.now(), local.rt.Timing().Lease) || local.fitness.Verdict() != fitness.Fit
+	unsteady := local.flapping.recent(rep.now(), local.rt.Timing()) || local.fitness.Verdict() != fitness.Fit
 	return &wire.FollowReply{Outcome: wire.Outcome_DONE, Applied: applied, Unsteady: unsteady, Busy: local.workers.Runs(local)}
 }

@@ -57,3 +57,15 @@ func (o *Ownership) resize() {
 		_ = o.keepToken(o.ctx, o.term.Load(), want)
 	}
 }
+
+// outgrown reports whether a new ownership would probably expire at once, because delays are rising
+// faster than the timeouts. took is the duration of its claim. Another claim then costs less than
+// callbacks that start and are cancelled again.
+func (rep *Replica) outgrown(lease, took time.Duration) bool {
+	const adaptation = 5 * time.Second // from a sudden load until the timeouts have followed
+	if took < lease/2 || lease >= min(rep.rt.Config.Ceilings.Lease, rep.rt.Config.Ceilings.Election*8/10) || rep.suppression.active(rep.now()) {
+		return false
+	}
+	last := rep.ownership.Load()
+	return rep.rt.Timing().Lease > lease || last != nil && last.EndedFor() < adaptation
+}

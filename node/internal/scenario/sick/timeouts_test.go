@@ -263,3 +263,17 @@ func TestSlowWorkers(t *testing.T) {
 		}
 	})
 }
+
+// A holder that has lost a long session frees its locks, even if the owner was still renewing it.
+func TestLostSessionEnds(t *testing.T) {
+	harness.Run(t, 4, &nodetest.Options{NoReplicas: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		defer impose(c, roundTrips(1500*ms))()
+		time.Sleep(45 * sec)
+		shard := c.Node(3).Shard("k")
+		must(shard.Lock(t.Context(), "k", nil))(t)
+		c.StepClock(3, time.Minute)
+		if _, err := shard.Lock(harness.Within(t, 15*sec), "k", nil); err != nil {
+			t.Errorf("got %v, want the lock before its TTL of %v", err, c.Node(3).Status().Failover.SessionTTL)
+		}
+	})
+}
