@@ -73,7 +73,7 @@ spec:
           readinessProbe:
             httpGet: {path: /readyz, port: http}
             timeoutSeconds: 3
-          # There is no CPU limit, because a throttled node cannot renew its leases.
+          # There is no CPU limit, because a throttled cluster fails over more slowly.
           resources:
             requests: {cpu: 250m, memory: 512Mi}
             limits: {memory: 1Gi}
