@@ -26,6 +26,7 @@ type link struct {
 	// timed says that the peer is one of the nodes with replicas whose round trips count.
 	timed      bool
 	roundTrips timing.Series
+	lastTrip   time.Duration
 
 	client             bool // the peer gossips no delay
 	gossiped, reported timing.Delay
@@ -36,6 +37,19 @@ type link struct {
 }
 
 func (l *link) present(now time.Time) bool { return l.up || now.Sub(l.alive) < absentAfter }
+
+// time records a round trip, and reports whether it was slow. A wait of more than two election
+// timeouts on a link that was fast is a partition, and does not count.
+func (l *link) time(now time.Time, took, election time.Duration) (slow bool) {
+	// distant is the shortest round trip between regions. Such a link is not negligible, because a
+	// failover may have to use a longer link than the quorum did.
+	const distant = 60 * time.Millisecond
+	partition := took > 2*election && l.lastTrip < took/2
+	if l.lastTrip = took; took > distant && !partition {
+		l.roundTrips.Add(now, took, max(took, 2*timing.Negligible))
+	}
+	return took > distant
+}
 
 // delay returns the peer's delay, if it is known. In an overload, a reply is faster than gossip.
 func (l *link) delay(now time.Time) (d timing.Delay, known bool) {

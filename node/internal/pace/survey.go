@@ -18,9 +18,6 @@ const (
 	pingFor    = 40 * time.Second // after the last sign of trouble
 	// slowPing is the pause between a client's pings, and after a failed ping.
 	slowPing = time.Second
-	// distant is the shortest round trip between regions. Such a link is not negligible, because a
-	// failover may have to use a longer link than the quorum did.
-	distant = 60 * time.Millisecond
 )
 
 // survey pings the peers that are due, and returns the current conditions.
@@ -157,8 +154,7 @@ func (m *Monitor) pingLocked(ctx context.Context, id string, l *link, now time.T
 			return
 		}
 		l.answered, l.alive, l.reported = end, end, timing.Decode(uint8(reply.GetDelay()))
-		if took := end.Sub(now); connected && l.timed && took > distant {
-			l.roundTrips.Add(end, took, max(took, 2*timing.Negligible))
+		if took := end.Sub(now); connected && l.timed && l.time(end, took, m.rt.Timing().Election) {
 			m.alerted = end
 		}
 	})

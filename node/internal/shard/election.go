@@ -24,18 +24,19 @@ const (
 
 // leaderWatch makes one attempt to replace each leader that a replica loses.
 type leaderWatch struct {
-	handled time.Time // the contact after which an attempt was made
+	handled time.Time     // the contact after which an attempt was made
+	timeout time.Duration // of that attempt; a longer one earns another attempt
 }
 
 // check tries to replace the leader if it is lost. If the leader will count as lost before the next
 // poll, check returns a channel that fires at that time. Otherwise it returns nil.
 func (w *leaderWatch) check(ctx context.Context, rep *Replica) <-chan time.Time {
-	c, timeout := rep.raft.Contact(rep.local.ID), rep.rt.Timing().Election
+	c, timeout := rep.raft.Contact(rep.local.ID), rep.rt.Timing().Silence
 	left := timeout - time.Since(c.At)
 	switch {
-	case c.Leader == 0 || c.At.Equal(w.handled):
+	case c.Leader == 0 || c.At.Equal(w.handled) && timeout <= w.timeout:
 	case rep.lost(c):
-		w.handled = c.At
+		w.handled, w.timeout = c.At, timeout
 		rep.raft.Wake(rep.local.ID)
 		rep.replaceLeader(ctx, c.Leader)
 		rep.leaderChanged() // The attempt may have consumed a hint.
@@ -46,11 +47,13 @@ func (w *leaderWatch) check(ctx context.Context, rep *Replica) <-chan time.Time 
 }
 
 // dismiss forgets the last leader, because this replica has led since.
-func (w *leaderWatch) dismiss(rep *Replica) { w.handled = rep.raft.Contact(rep.local.ID).At }
+func (w *leaderWatch) dismiss(rep *Replica) {
+	w.handled, w.timeout = rep.raft.Contact(rep.local.ID).At, forever
+}
 
 // lost reports whether the leader of the last contact seems to be gone.
 func (rep *Replica) lost(c raftnet.Contact) bool {
-	return c.Gone || time.Since(c.At) >= rep.rt.Timing().Election
+	return c.Gone || time.Since(c.At) >= rep.rt.Timing().Silence
 }
 
 // replaceLeader campaigns if the voters agree that the leader is lost and this replica is the best

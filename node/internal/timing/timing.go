@@ -41,6 +41,7 @@ type Timings struct {
 	LinkSlack time.Duration
 
 	Attempt  time.Duration // timeout of one attempt of a call
+	Silence  time.Duration // after which a voter considers its leader lost
 	Canvass  time.Duration // wait for the voters' opinions on a lost leader
 	Campaign time.Duration // time that an election gets before another begins
 
@@ -81,6 +82,8 @@ func For(floor, ceiling Timeouts, c Conditions) Timings {
 	t.LinkSlack = min(ceiling.Slack, roundTrips*max(shared, c.Own.Length))
 	t.Attempt = max(t.Election*3/2, t.Slack*3/2, 500*time.Millisecond)
 	t.Canvass = min(t.Election/10+quorum, t.Election/2)
+	// The canvass ends as dragonboat's random timers begin to fire, which often split a slow vote.
+	t.Silence = max(floor.Election, t.Election*11/10-t.Canvass)
 	t.Campaign = min(t.Election/4+2*quorum, t.Election)
 	// A canvass, an election and a claim take up to eight round trips or syncs.
 	t.Failover = t.Lease + t.Election/10 + 8*quorum
