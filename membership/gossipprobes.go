@@ -31,13 +31,12 @@ func (g *gossip) createPaced(conf *memberlist.Config) (err error) {
 
 // probeLoop probes one member in each interval, until the transport stops.
 func (g *gossip) probeLoop(conf *memberlist.Config) {
-	indirect := conf.IndirectChecks
 	// The node's other timers wake the process at round dates too.
 	due := time.Now()
 	due = due.Add(due.Truncate(gossipInterval).Sub(due))
 	for g.transport.ctx.Err() == nil { // After a failed probe, the next one is already due.
-		slowdown := g.transport.slowdown()
-		due = due.Add(max(time.Duration(slowdown)*conf.ProbeInterval, time.Since(due).Truncate(conf.ProbeInterval)))
+		pace := g.transport.pace()
+		due = due.Add(max(pace.stretch*conf.ProbeInterval, time.Since(due).Truncate(conf.ProbeInterval)))
 		select {
 		case <-time.After(time.Until(due)):
 		case <-g.transport.ctx.Done():
@@ -45,8 +44,8 @@ func (g *gossip) probeLoop(conf *memberlist.Config) {
 		}
 		// A late answer costs four packets for each indirect check. During a ping, the change waits for
 		// the next probe.
-		if checks := max(indirect/slowdown, 1); checks != conf.IndirectChecks && g.pinging.TryLock() {
-			conf.IndirectChecks = checks
+		if pace.indirectChecks != conf.IndirectChecks && g.pinging.TryLock() {
+			conf.IndirectChecks = pace.indirectChecks
 			g.pinging.Unlock()
 		}
 		sendProbe(g.list)

@@ -31,8 +31,8 @@ func (g *gossip) spread(t *table, done <-chan struct{}) {
 	for quiet, busy := 0, 0; ; busy++ {
 		changed, interval := t.changes(), gossipInterval
 		var urgent <-chan struct{}
-		if slowdown := g.transport.slowdown(); slowdown > 1 && (busy >= fastRounds || g.backlog.overflowed.Load()) {
-			interval, urgent = interval*time.Duration(slowdown), g.ownNews
+		if pace := g.transport.pace(); pace.crowded && (busy >= fastRounds || g.backlog.overflowed.Load()) {
+			interval, urgent = interval*pace.stretch, g.ownNews
 		}
 		if g.backlog.overflowed.Load() {
 			interval *= 2
@@ -50,7 +50,7 @@ func (g *gossip) spread(t *table, done <-chan struct{}) {
 		default:
 		}
 		sendRound(g.list)
-		if g.transport.slowdown() > 1 && g.backlog.trim() {
+		if g.transport.pace().crowded && g.backlog.trim() {
 			sendRound(g.list)
 		}
 		select {

@@ -178,7 +178,7 @@ func (m *Membership) Leave(ctx context.Context) error {
 	rec := m.table.selfRecord()
 	rec.leaving = true
 	err := m.publishLocked(rec)
-	if m.Slowdown() > 1 { // An overflow may drop the record from the queues of other members.
+	if m.pace().crowded { // An overflow may drop the record from the queues of other members.
 		m.wg.Go(func() { _ = m.resync() }) // Stops at Close, which waits for it.
 	}
 	<-m.updateSem
@@ -272,7 +272,7 @@ func (m *Membership) maintenanceLoop() {
 		case len(m.table.suspects()) == 0:
 			tick = nil
 		case tick == nil:
-			tick = time.After(time.Duration(m.Slowdown()) * m.config.ProbeInterval / 2)
+			tick = time.After(m.pace().stretch * m.config.ProbeInterval / 2)
 		}
 	}
 }
@@ -281,7 +281,7 @@ func (m *Membership) maintenanceLoop() {
 // believes any node that declares a member dead.
 func (m *Membership) pingSuspects() {
 	ids := m.table.suspects()
-	forEachParallel(ids[:min(len(ids), maxSuspectPings/m.Slowdown())], func(id string) {
+	forEachParallel(ids[:min(len(ids), m.pace().suspectPings)], func(id string) {
 		if m.gossip.ping(id) {
 			m.table.onProbeAck(id)
 		} else if !m.closed() && m.config.Slack() == 0 { // The timeout of a ping is fixed.

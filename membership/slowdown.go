@@ -45,18 +45,39 @@ func (c *liveCount) add(n int64) {
 	}
 }
 
-// grace returns the time that is added to the timeouts of streams. memberlist repeats an unanswered
-// probe over a stream before it suspects the member. Every member must pass on a false suspicion and
-// its refutation, which in a large cluster causes further suspicions. A closed port still fails at once.
-func (gt *gossipTransport) grace() time.Duration {
-	return time.Duration(gt.slowdown()-1)*gracePerSlowdown + gt.slack()
+// A pace has the timings of gossip for a size of the cluster and a Config.Slack.
+type pace struct {
+	crowded bool
+	stretch time.Duration // factor of the intervals of probes, and of rounds while there is much news
+	gather  time.Duration // see gatherChanges
+	// grace is added to the timeouts of streams. memberlist repeats an unanswered probe over a stream
+	// before it suspects the member. Every member must pass on a false suspicion and its refutation,
+	// which in a large cluster causes further suspicions. A closed port still fails at once.
+	grace time.Duration
+
+	indirectChecks, suspectPings, failedTargets int // members that are asked at a time
 }
+
+func paceFor(slowdown int, slack time.Duration) pace {
+	const indirectChecks = 3 // memberlist's default
+	steps := time.Duration(slowdown - 1)
+	return pace{
+		crowded: steps > 0, stretch: steps + 1, gather: steps * gossipInterval, grace: steps*gracePerSlowdown + slack,
+		indirectChecks: max(indirectChecks/slowdown, 1),
+		suspectPings:   maxSuspectPings / slowdown,
+		failedTargets:  maxFailedTargets / (slowdown * slowdown),
+	}
+}
+
+func (gt *gossipTransport) pace() pace { return paceFor(gt.slowdown(), gt.slack()) }
+
+func (m *Membership) pace() pace { return m.gossip.transport.pace() }
 
 // gatherChanges lets changes accumulate in a large cluster, because finding them reads all members.
 func (m *Membership) gatherChanges(ctx context.Context) {
-	if steps := m.Slowdown() - 1; steps > 0 {
+	if pause := m.pace().gather; pause > 0 {
 		select {
-		case <-time.After(time.Duration(steps) * gossipInterval):
+		case <-time.After(pause):
 		case <-ctx.Done():
 		case <-m.done:
 		}
