@@ -236,3 +236,31 @@ func TestSession_Acknowledge_MovesNothing(t *testing.T) {
 		}
 	}
 }
+
+// From format 4 on, a renewal changes the stored TTL. A renewal that was overtaken only raises it.
+func TestMachine_Renew_TTL(t *testing.T) {
+	s := owned(t)
+	id := s.session("n")
+	resize := func(ttl time.Duration, heard Token) *fsmpb.Op {
+		op := renewOp(id)
+		op.GetRenew().Ttls, op.GetRenew().Heard = []int64{int64(ttl)}, []uint64{uint64(heard)}
+		return op
+	}
+	if s.do(raiseOp(3)); s.m.Takes(resize(time.Minute, id)) {
+		t.Error("format 3 takes a renewal with a TTL")
+	}
+	s.do(raiseOp(4))
+	for _, c := range []struct {
+		asked, want time.Duration
+		overtaken   Token
+	}{{time.Minute, time.Minute, 1}, {time.Second, time.Minute, 1}, {time.Second, time.Second, 0}} {
+		before, _ := s.m.Session(id)
+		e := batchEntry(s.m.Claim().Token, resize(c.asked, before.Heard-c.overtaken))
+		e.Version = 4
+		s.entry(e)
+		if got, _ := s.m.Session(id); got.TTL != c.want || got.Heard == before.Heard {
+			t.Errorf("%+v: got %+v", c, got)
+		}
+		checkMirror(t, s.m)
+	}
+}

@@ -122,7 +122,7 @@ func (n *Node) caughtUp(ctx context.Context) error {
 	if cl.Outdated() {
 		return topology.ErrOutdated
 	}
-	ctx, cancel := context.WithTimeout(ctx, n.rt.Timing().Election)
+	ctx, cancel := context.WithTimeout(ctx, n.rt.Allow(n.rt.Timing().Election))
 	defer cancel()
 	var wg sync.WaitGroup
 	errs := make([]error, len(cl.parts))

@@ -49,7 +49,7 @@ func TestSlot_Acquire(t *testing.T) {
 		if _, err := acquireAs(t, fresh, partitionID{12, 2}, time.Second); err != nil {
 			t.Errorf("a partition with other keys: %v", err)
 		}
-		release(parent)
+		stale.unlock(parent)
 		if err := <-queued; !errors.Is(err, errSuperseded) {
 			t.Errorf("a worker that queued before the doubling: got %v, want errSuperseded", err)
 		}
@@ -80,7 +80,9 @@ func TestPool_Resize_StaleHolder(t *testing.T) {
 			t.Fatal("the holder was not asked to leave")
 		}
 		f.awaitCounts(4, 2)
-		release(lock)
+		if err := lock.Unlock(t.Context()); err != nil {
+			t.Fatal(err)
+		}
 		f.awaitCounts(4, 4)
 
 		// A worker obeys such a request, and queues again if the partition is still its own.

@@ -17,7 +17,7 @@ const (
 )
 
 func catalog() []mutant {
-	return slices.Concat(leaseMutants(), sleepMutants(), logMutants(), sessionMutants(), featureMutants(), callMutants(), testedSleepMutants(), durabilityMutants())
+	return slices.Concat(leaseMutants(), resizeMutants(), sleepMutants(), logMutants(), sessionMutants(), featureMutants(), callMutants(), testedSleepMutants(), durabilityMutants())
 }
 
 // leaseMutants break the wait for the previous owner.

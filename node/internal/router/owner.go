@@ -21,7 +21,7 @@ const leaderlessReadyDelay = 10 * time.Second
 
 // CaughtUp returns nil if the local replica has caught up, or has no leader to catch up with.
 func (r *Router) CaughtUp(ctx context.Context, rep *shard.Replica) error {
-	half, cancel := context.WithTimeout(ctx, r.rt.Timing().Election/2)
+	half, cancel := context.WithTimeout(ctx, r.rt.Allow(r.rt.Timing().Election/2))
 	defer cancel()
 	if rep.Refresh(half) {
 		return nil

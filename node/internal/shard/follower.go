@@ -19,7 +19,7 @@ func (o *Ownership) Follows(ctx context.Context, to uint64) bool {
 // replica has applied it. A stalled disk, a partition and replication lag all fail this check, and
 // gossip detects none of them. The reply also says whether the node is fit to own the shard.
 func (o *Ownership) CheckFollower(ctx context.Context, to uint64) (reply *wire.FollowReply, follows bool) {
-	ctx, cancel := context.WithTimeout(ctx, o.rt.Timing().Election)
+	ctx, cancel := context.WithTimeout(ctx, o.rt.Allow(o.rt.Timing().Election))
 	defer cancel()
 	if _, err := o.Submit(ctx, &fsmpb.Op{Kind: &fsmpb.Op_Touch{Touch: &fsmpb.Touch{}}}); err != nil {
 		return nil, false
@@ -62,7 +62,7 @@ func (o *Ownership) askFollower(ctx context.Context, to uint64) (reply *wire.Fol
 func (local *Local) Follow(ctx context.Context, replica uint64) *wire.FollowReply {
 	rep := local.Replica()
 	if rep == nil || rep.ID != replica || rep.machine.Load() == nil || rep.suppression.leavingWithoutHandover() || local.store.Stalled() || rep.failures.inBackoff(rep.now()) ||
-		local.raft.Read(ctx, local.ID, local.rt.Timing().Election/2) != nil {
+		local.raft.Read(ctx, local.ID, local.rt.Allow(local.rt.Timing().Election/2)) != nil {
 		return &wire.FollowReply{Outcome: wire.Outcome_NOT_OWNER}
 	}
 	applied := rep.machine.Load().Applied()

@@ -137,7 +137,7 @@ func (o *Ownership) release(ctx context.Context, silences []*fsmpb.Checkpoint_Si
 func (o *Ownership) awaitApplied(ctx context.Context, to uint64) uint64 {
 	began := time.Now()
 	for _, id := range o.successors(to) {
-		if _, applied := o.askFollowerWithin(ctx, id, o.rt.Timing().Election/4); applied {
+		if _, applied := o.askFollowerWithin(ctx, id, o.rt.Allow(o.rt.Timing().Election/4)); applied {
 			return id
 		}
 		if !o.replica.suppression.leaving() {
@@ -224,7 +224,7 @@ func (rep *Replica) awaitLeadershipLoss(ctx context.Context, d time.Duration) bo
 func (o *Ownership) chooseHandoverTarget(ctx context.Context, to uint64) uint64 {
 	fallback := uint64(0)
 	for _, id := range o.successors(to) {
-		reply, follows := o.askFollowerWithin(ctx, id, o.rt.Timing().Election)
+		reply, follows := o.askFollowerWithin(ctx, id, o.rt.Allow(o.rt.Timing().Election))
 		switch {
 		case follows && !reply.GetBusy():
 			return id

@@ -141,11 +141,11 @@ func TestSharedCondition(t *testing.T) {
 	}{
 		{"RoundTrips700ms", []condition{roundTrips(700 * ms)}, "network"},
 		{"Syncs400ms", []condition{syncs(400 * ms)}, "slow_disk"},
-		{"Loss10", []condition{loss(0.1)}, "network"},
-		{"Stalls", []condition{stalls(1500*ms, 20*sec)}, "slow_disk"},
 		// A simulated pause stops only the network and the disk.
 		{"PausesInTurn", []condition{pausesInTurn(sec, 10*sec)}, "network slow_disk"},
 		// The rest run only at night.
+		{"Loss10", []condition{loss(0.1)}, "network"},
+		{"Stalls", []condition{stalls(1500*ms, 20*sec)}, "slow_disk"},
 		{"Syncs150ms", []condition{syncs(150 * ms)}, "slow_disk"},
 		{"Syncs1s", []condition{syncs(sec)}, "slow_disk"},
 		{"ThreeRegions", []condition{roundTrips(80*ms, 150*ms, 250*ms)}, "network"},
@@ -155,7 +155,7 @@ func TestSharedCondition(t *testing.T) {
 		{"Mixture", []condition{roundTrips(280 * ms), syncs(280 * ms)}, "network slow_disk"},
 		{"LossyMixture", []condition{roundTrips(400 * ms), loss(0.05), stalls(sec, 15*sec)}, "network slow_disk"},
 	}
-	for _, c := range cases[:harness.Scale(harness.UnderRace(5, 1), len(cases))] {
+	for _, c := range cases[:harness.Scale(harness.UnderRace(3, 1), len(cases))] {
 		t.Run(c.name, func(t *testing.T) {
 			run(t, 0, func(t *testing.T, s *service) {
 				defer impose(s.Cluster, c.conditions...)()
@@ -274,6 +274,27 @@ func TestLostSessionEnds(t *testing.T) {
 		c.StepClock(3, time.Minute)
 		if _, err := shard.Lock(harness.Within(t, 15*sec), "k", nil); err != nil {
 			t.Errorf("got %v, want the lock before its TTL of %v", err, c.Node(3).Status().Failover.SessionTTL)
+		}
+	})
+}
+
+// A lease grows under the same token, and a successor that is elected at once waits for all of it.
+func TestLongerLeaseIsAwaited(t *testing.T) {
+	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+		first := c.AwaitOwner(1)
+		o, _ := c.Node(first).ShardAt(1).Owned()
+		end := impose(c, roundTrips(340*ms))
+		time.Sleep(15 * sec)
+		if end(); o.Check() != nil || c.Node(first).Status().Failover.OwnerLease != 1600*ms {
+			t.Fatalf("got %v and %+v, want the same ownership with a lease of 1.6 s", o.Check(), c.Node(first).Status().Failover)
+		}
+		time.Sleep(sec)
+		others := harness.Others(c, first)
+		for _, k := range others {
+			c.Reject(first, k)
+		}
+		if must(c.Node(others[0]).ShardAt(1).Put(t.Context(), "k", nil, nil))(t); o.Check() == nil {
+			t.Error("got a successor while the first owner still trusts its lease")
 		}
 	})
 }

@@ -1,0 +1,27 @@
+package main
+
+// resizeMutants break the rules by which a lease or a TTL changes while it is held.
+func resizeMutants() []mutant {
+	const owner, scenarios = "node/internal/owner", "node/internal/scenario/sick"
+	return []mutant{{
+		name: "longer-lease-is-not-logged", pkg: "node/internal/shard",
+		testPkg: scenarios, run: "TestLongerLeaseIsAwaited", check: "still trusts",
+		from: "int64(o.planLease(lease))",
+		to:   "int64(o.rt.Config.OwnerLease)",
+	}, {
+		name: "longer-ttl-is-not-logged", pkg: "node/internal/expiry",
+		testPkg: scenarios, run: "TestSlowWorkers", check: "got the lock after",
+		from: "owner.LoggedTTL(s.Session, x.ttl)",
+		to:   "s.TTL",
+	}, {
+		name: "lease-shrinks-at-once", pkg: owner,
+		testPkg: owner, run: "TestModel_Walks/ShrinkingLease", check: "own the shard at once",
+		from: "max(want, deadline-confirmed)",
+		to:   "want",
+	}, {
+		name: "ttl-shrinks-at-once", pkg: owner,
+		testPkg: owner, run: "TestModel_Walks/ShrinkingTTL", check: "while its holder trusts it",
+		from: "max(ttl, s.TTL-passed)",
+		to:   "max(ttl, -passed)",
+	}}
+}
