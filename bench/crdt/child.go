@@ -2,11 +2,10 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -15,7 +14,7 @@ import (
 	"github.com/oarlock/oarlock/node/crdt"
 )
 
-// A childConfig is the first value that a child reads.
+// A childConfig describes a node.
 type childConfig struct {
 	Index, Nodes int
 	Dir          string
@@ -23,8 +22,10 @@ type childConfig struct {
 	Pause        time.Duration
 }
 
-// An order makes a child write for a while, or wait for the given number of writes of each node.
+// An order makes a child open its node, write for a while, or wait for the given number of writes of
+// each node.
 type order struct {
+	Open  *childConfig
 	Write time.Duration
 	Await []int
 }
@@ -46,31 +47,18 @@ type child struct {
 	saw [][]int64
 }
 
-// runChild runs a node until its input ends.
-func runChild(in io.Reader, out io.Writer) error {
-	c, orders := &child{}, json.NewDecoder(in)
-	if err := orders.Decode(&c.childConfig); err != nil {
-		return err
-	}
-	if err := c.open(); err != nil {
-		return err
-	}
-	go c.watch() // Stops with the process.
-	for {
-		var o order
-		if orders.Decode(&o) != nil {
-			return nil
+func (c *child) obey(o order) (report, error) {
+	if o.Open != nil {
+		c.childConfig = *o.Open
+		if err := c.open(); err != nil {
+			return report{}, err
 		}
-		if err := errors.Join(c.write(o.Write), c.await(o.Await)); err != nil {
-			return err
-		}
-		c.mu.Lock()
-		err := json.NewEncoder(out).Encode(report{c.wrote, c.saw})
-		c.mu.Unlock()
-		if err != nil {
-			return err
-		}
+		go c.watch() // Stops with the process.
 	}
+	err := errors.Join(c.write(o.Write), c.await(o.Await))
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return report{c.wrote, slices.Clone(c.saw)}, err
 }
 
 func (c *child) open() error {

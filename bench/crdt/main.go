@@ -1,6 +1,6 @@
 // Crdt measures package node/crdt with real processes: how long a write takes to reach every node,
-// and how long the nodes take to converge after a partition. It prints each figure beside its goal,
-// and exits with status 1 if a goal is missed.
+// and how long the nodes take to converge after a partition. The exit status is 1 if a write
+// takes over a second at the 99th percentile, or converging ever takes over 5 s.
 //
 // Each process has its own network namespace, and the host's network is never touched. The program
 // needs Linux, user namespaces and the ip command.
@@ -36,13 +36,13 @@ func main() {
 	flag.DurationVar(&o.partition, "partition", 15*time.Second, "how long each partition lasts, plus up to 2 s")
 	flag.DurationVar(&o.pause, "pause", 500*time.Millisecond, "mean pause between a node's writes to each value")
 	parent := flag.String("parent", "", "internal: run the measurement in this directory")
-	child := flag.Bool("child", false, "internal: run one node")
+	isChild := flag.Bool("child", false, "internal: run one node")
 	flag.Parse()
 
 	var err error
 	switch {
-	case *child:
-		err = runChild(os.Stdin, os.Stdout)
+	case *isChild:
+		err = proc.Serve(new(child).obey)
 	case o.nodes < 3 || o.nodes > 250 || o.rounds < 1 || min(o.write, o.partition, o.pause) <= 0:
 		err = errors.New("give 3 to 250 nodes, at least 1 round, and positive durations")
 	case *parent != "":

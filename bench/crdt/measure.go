@@ -6,34 +6,30 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"time"
 
 	"github.com/oarlock/oarlock/bench/internal/proc"
+	"github.com/oarlock/oarlock/bench/internal/stats"
 )
 
 const (
-	spreadGoal = time.Second // at the 99th percentile
-	healGoal   = 5 * time.Second
+	spreadLimit = time.Second // at the 99th percentile
+	healLimit   = 5 * time.Second
 )
 
 // A fleet is the processes of a run, and their latest reports.
 type fleet struct {
-	dir      string
-	children []*proc.Process
-	reports  []report
+	proc.Fleet[order, report]
+	dir     string
+	reports []report
 }
 
 func measure(o options, dir string) error {
-	f := &fleet{dir: dir, reports: make([]report, o.nodes)}
-	defer func() {
-		for _, c := range f.children {
-			c.Kill()
-		}
-	}()
+	f := &fleet{dir: dir}
+	defer f.Close()
 	if err := f.start(o); err != nil {
 		return err
 	}
@@ -50,11 +46,11 @@ func measure(o options, dir string) error {
 		fmt.Printf("round %d: p99 %v, converged after %v\n", round+1, percentile(spread, 99), heal.Round(time.Millisecond))
 		spreads, heals = append(spreads, spread...), append(heals, heal)
 	}
-	fmt.Printf("%d writes on all %d nodes: median %v, p99 %v (goal %v), slowest %v\n",
-		len(spreads), o.nodes, percentile(spreads, 50), percentile(spreads, 99), spreadGoal, percentile(spreads, 100))
-	fmt.Printf("convergence after a partition: median %v, slowest %v (goal %v)\n", percentile(heals, 50), percentile(heals, 100), healGoal)
-	if percentile(spreads, 99) > spreadGoal || slices.Max(heals) > healGoal {
-		return errors.New("a goal was missed")
+	fmt.Printf("%d writes on all %d nodes: median %v, p99 %v, slowest %v\n",
+		len(spreads), o.nodes, percentile(spreads, 50), percentile(spreads, 99), percentile(spreads, 100))
+	fmt.Printf("convergence after a partition: median %v, slowest %v\n", percentile(heals, 50), percentile(heals, 100))
+	if percentile(spreads, 99) > spreadLimit || slices.Max(heals) > healLimit {
+		return fmt.Errorf("the p99 exceeded %v, or convergence took over %v", spreadLimit, healLimit)
 	}
 	return nil
 }
@@ -66,15 +62,14 @@ func (f *fleet) start(o options) error {
 	}
 	secret := []byte(cryptorand.Text() + cryptorand.Text())
 	for i := range o.nodes {
-		c, err := proc.Start(isolatedSelf(context.Background(), "-child"), proc.Options{Log: f.path(i) + ".log"})
+		err := f.Start(i, isolatedSelf(context.Background(), "-child"), proc.Options{Log: f.path(i) + ".log"})
 		if err != nil {
 			return err
 		}
-		f.children = append(f.children, c)
-		if err := attach(i, c.Pid()); err != nil {
+		if err := attach(i, f.Child(i).Pid()); err != nil {
 			return err
 		}
-		if err := c.Send(childConfig{Index: i, Nodes: o.nodes, Dir: f.path(i), Secret: secret, Pause: o.pause}); err != nil {
+		if _, err := f.Ask(i, order{Open: &childConfig{Index: i, Nodes: o.nodes, Dir: f.path(i), Secret: secret, Pause: o.pause}}); err != nil {
 			return err
 		}
 	}
@@ -140,22 +135,11 @@ func (f *fleet) converge(visit func(wrote, everywhere int64)) error {
 }
 
 // tell gives all nodes an order, and waits for their reports.
-func (f *fleet) tell(o order) error {
-	for _, c := range f.children {
-		_ = c.Send(o) // If the child has exited, Receive fails too.
-	}
-	for i, c := range f.children {
-		if err := c.Receive(&f.reports[i]); err != nil {
-			log, _ := os.ReadFile(f.path(i) + ".log")
-			return fmt.Errorf("node %d: %w\n%s", i, err, log)
-		}
-	}
-	return nil
+func (f *fleet) tell(o order) (err error) {
+	f.reports, err = f.AskAll(o)
+	return err
 }
 
 func percentile(all []time.Duration, p int) time.Duration {
-	if len(all) == 0 {
-		return 0
-	}
-	return slices.Sorted(slices.Values(all))[(len(all)*p+99)/100-1].Round(time.Millisecond)
+	return stats.Percentile(all, p).Round(time.Millisecond)
 }

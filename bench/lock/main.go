@@ -12,6 +12,8 @@ import (
 	"os/signal"
 	"slices"
 	"time"
+
+	"github.com/oarlock/oarlock/bench/internal/stats"
 )
 
 func main() {
@@ -51,7 +53,7 @@ func compare(c *clusters, rounds, runs int) error {
 			fmt.Printf("round %d: oarlock %.1f ms, etcdctl %.1f ms\n", round, medians[0], medians[1])
 		}
 	}
-	fmt.Printf("ratio: %.2f (%.2f to %.2f)\n", median(ratios), slices.Min(ratios), slices.Max(ratios))
+	fmt.Printf("ratio: %.2f (%.2f to %.2f)\n", stats.Median(ratios), slices.Min(ratios), slices.Max(ratios))
 	return nil
 }
 
@@ -68,7 +70,5 @@ func measure(ctx context.Context, command []string, runs int) (float64, error) {
 		}
 		times[i] = time.Since(began).Seconds() * 1000
 	}
-	return median(times), nil
+	return stats.Median(times), nil
 }
-
-func median(values []float64) float64 { return slices.Sorted(slices.Values(values))[len(values)/2] }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"io"
 	"math"
 	"math/rand/v2"
 	"net"
@@ -13,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/oarlock/oarlock/bench/internal/proc"
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/call"
 	"github.com/oarlock/oarlock/node/pool"
@@ -47,20 +47,19 @@ type childConfig struct {
 
 // A status is a child's answer.
 type status struct {
-	ID, Addr, HTTP, Planner, Err string
-	Ready                        bool
-	Running                      map[int]int // callbacks, by the pool's size
-	Starts, Stops                int
-	LastStart                    time.Time
-	Load                         float64 // the true sum of skewedLoad, not the planner's estimate
-	Entries, Requests            uint64
-	Expired                      uint64 // sessions and ownerships
+	ID, Addr, HTTP, Planner string
+	Ready                   bool
+	Running                 map[int]int // callbacks, by the pool's size
+	Starts, Stops           int
+	LastStart               time.Time
+	Load                    float64 // the true sum of skewedLoad, not the planner's estimate
+	Entries, Requests       uint64
+	Expired                 uint64 // sessions and ownerships
 }
 
 // A child is one node of the benchmark. Several workers may share a process.
 type child struct {
 	config   childConfig
-	index    int // in its process
 	node     *node.Node
 	http     *http.Server
 	listener net.Listener // of HTTP
@@ -74,7 +73,7 @@ type child struct {
 }
 
 // runChild runs a process until its input ends.
-func runChild(config string, in io.Reader, out io.Writer) error {
+func runChild(config string) error {
 	var configs []childConfig
 	if err := json.Unmarshal([]byte(config), &configs); err != nil {
 		return err
@@ -83,22 +82,18 @@ func runChild(config string, in io.Reader, out io.Writer) error {
 	defer cancel()
 	children := make([]*child, len(configs))
 	for i, c := range configs {
-		children[i] = &child{config: c, index: i, running: map[*pool.Partition]bool{}}
+		children[i] = &child{config: c, running: map[*pool.Partition]bool{}}
 	}
 	if err := each(children, func(x *child) error { return x.open(ctx) }); err != nil {
 		return err
 	}
-	orders, answers := json.NewDecoder(in), json.NewEncoder(out)
-	for order := ""; orders.Decode(&order) == nil; {
+	err := proc.Serve(func(order string) ([]status, error) {
 		all := make([]status, len(children))
-		_ = each(children, func(x *child) error { all[x.index] = x.obey(ctx, order); return nil })
-		if answers.Encode(all) != nil {
-			break
-		}
-	}
+		return all, proc.Together(len(all), func(i int) (err error) { all[i], err = children[i].obey(ctx, order); return err })
+	})
 	stopping, stop := context.WithTimeout(ctx, 2*time.Second)
 	defer stop()
-	return each(children, func(x *child) error { return errors.Join(x.http.Shutdown(stopping), x.node.Close()) })
+	return errors.Join(err, each(children, func(x *child) error { return errors.Join(x.http.Shutdown(stopping), x.node.Close()) }))
 }
 
 // open opens the node, and runs its work in the background.
@@ -192,11 +187,11 @@ func (x *child) update(f func()) {
 	f()
 }
 
-func (x *child) obey(ctx context.Context, order string) status {
+func (x *child) obey(ctx context.Context, order string) (status, error) {
 	var err error
 	if order == orderRestart+strconv.Itoa(x.config.Number%deployBatches) {
 		if err := x.restart(ctx); err != nil {
-			return status{Err: err.Error()}
+			return status{}, err
 		}
 	}
 	s := status{ID: x.node.ID(), Addr: x.node.Addr(), HTTP: x.listener.Addr().String(), Running: map[int]int{}}
@@ -227,10 +222,7 @@ func (x *child) obey(ctx context.Context, order string) status {
 			s.Load += skewedLoad(part)
 		}
 	})
-	if err != nil {
-		s.Err = err.Error()
-	}
-	return s
+	return s, err
 }
 
 // reportLoad reports each partition's load twice a second, with up to 30% of noise.

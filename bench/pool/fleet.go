@@ -3,12 +3,10 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/oarlock/oarlock/bench/internal/harness"
@@ -26,8 +24,12 @@ type process struct {
 	status  // of its first node
 	nodes   []status
 	configs []childConfig
-	child   *proc.Process // nil while it is down
+	fleet   *fleet
+	number  int // in the fleet
 }
+
+// child returns nil while the process is down.
+func (p *process) child() *proc.Process { return p.fleet.Child(p.number) }
 
 func (p *process) works() bool { return p.configs[0].Partitions > 0 }
 
@@ -39,7 +41,7 @@ func (p *process) start(ctx context.Context) (err error) {
 	if p.works() { // Otherwise a replica node would get no more CPU than one of many workers.
 		cmd = exec.CommandContext(ctx, "nice", append([]string{"-n", "10"}, cmd.Args...)...)
 	}
-	if p.child, err = proc.Start(cmd, proc.Options{Log: p.configs[0].Dir + ".log"}); err != nil {
+	if err := p.fleet.Start(p.number, cmd, proc.Options{Log: p.configs[0].Dir + ".log"}); err != nil {
 		return err
 	}
 	if err = p.tell(orderStatus); !p.works() {
@@ -49,18 +51,8 @@ func (p *process) start(ctx context.Context) (err error) {
 }
 
 // tell sends an order to all nodes of the process, and stores their answers.
-func (p *process) tell(order string) error {
-	p.nodes = nil
-	err := p.child.Send(order)
-	if err == nil {
-		err = p.child.Receive(&p.nodes)
-	}
-	for _, s := range p.nodes {
-		if s.Err != "" {
-			err = errors.Join(err, errors.New(s.Err))
-		}
-	}
-	if err != nil {
+func (p *process) tell(order string) (err error) {
+	if p.nodes, err = p.fleet.Ask(p.number, order); err != nil {
 		return fmt.Errorf("%s of %s: %w", order, p.configs[0].Name, err)
 	}
 	p.status = p.nodes[0]
@@ -68,18 +60,13 @@ func (p *process) tell(order string) error {
 }
 
 // exit lets the process finish its requests and exit.
-func (p *process) exit() {
-	p.child.Stop(nil, patience)
-	p.child = nil
-}
+func (p *process) exit() { p.fleet.Stop(p.number) }
 
-func (p *process) kill() {
-	p.child.Kill()
-	p.child = nil
-}
+func (p *process) kill() { p.fleet.Kill(p.number) }
 
 // A fleet is the processes of a run.
 type fleet struct {
+	proc.Fleet[string, []status]
 	dir                string
 	diskless           bool // the workers have no directories
 	forward            bool // the workers serve HTTP through Forward
@@ -98,7 +85,7 @@ func (f *fleet) add(partitions int) *process {
 	for _, r := range f.replicas {
 		join = append(join, r.Addr)
 	}
-	p := &process{}
+	p := &process{fleet: f, number: len(f.replicas) + len(f.workers)}
 	for i := range nodes {
 		name := fmt.Sprintf("%s-%d", kind, len(*list)*nodes+i+1)
 		p.configs = append(p.configs, childConfig{
@@ -110,24 +97,14 @@ func (f *fleet) add(partitions int) *process {
 	return p
 }
 
-func (f *fleet) close() {
-	_ = each(up(f.workers, f.replicas), func(p *process) error { p.kill(); return nil })
-}
-
 // up returns the processes that run.
 func up(lists ...[]*process) []*process {
-	return slices.DeleteFunc(slices.Concat(lists...), func(p *process) bool { return p.child == nil })
+	return slices.DeleteFunc(slices.Concat(lists...), func(p *process) bool { return p.child() == nil })
 }
 
 // each calls f for all elements at once.
 func each[T any](list []T, f func(T) error) error {
-	errs := make([]error, len(list))
-	var calls sync.WaitGroup
-	for i, p := range list {
-		calls.Go(func() { errs[i] = f(p) }) // Stops when f returns.
-	}
-	calls.Wait()
-	return errors.Join(errs...)
+	return proc.Together(len(list), func(i int) error { return f(list[i]) })
 }
 
 func startAll(ctx context.Context, list []*process) error {

@@ -41,7 +41,7 @@ func main() {
 	var err error
 	switch {
 	case *child != "":
-		err = runChild(*child, os.Stdin, os.Stdout)
+		err = runChild(*child)
 	case o.workers < 2 || o.partitions <= o.workers || o.rounds < 1 || o.idle <= 0:
 		err = errors.New("give at least 2 workers, more partitions than workers, 1 round and an idle time")
 	case o.perProcess < 1 || o.workers%o.perProcess != 0 || o.workers == o.perProcess:

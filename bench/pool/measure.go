@@ -42,7 +42,7 @@ func measure(ctx context.Context, o options, out io.Writer) error {
 			break
 		}
 	}
-	r.close()
+	r.Close()
 	if err == nil && r.missed {
 		err = errMissed
 	}
@@ -116,7 +116,7 @@ func (r *run) begin(ctx context.Context) error {
 func usage(list []*process) (cpu time.Duration, memory float64, err error) {
 	nodes := len(nodesOf(list))
 	for _, p := range list {
-		c, m, err := harness.Usage(p.child.Pid())
+		c, m, err := harness.Usage(p.child().Pid())
 		if err != nil {
 			return 0, 0, err
 		}

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/oarlock/oarlock/bench/internal/stats"
 )
 
 func scenarios() []scenario {
@@ -39,8 +41,8 @@ func watches(t *trial) finding {
 		rates, ratios = append(rates, watched.rate()), append(ratios, watched.rate()/alone)
 		events = append(events, float64(delivered.Count)/watched.Took.Seconds())
 	}
-	return finding{median(rates), "writes", fmt.Sprintf("%.2f× the rate without watches (%.2f to %.2f); %.0f events/s",
-		median(ratios), slices.Min(ratios), slices.Max(ratios), median(events))}
+	return finding{stats.Median(rates), "writes", fmt.Sprintf("%.2f× the rate without watches (%.2f to %.2f); %.0f events/s",
+		stats.Median(ratios), slices.Min(ratios), slices.Max(ratios), stats.Median(events))}
 }
 
 func ephemeral(t *trial) finding {
@@ -180,5 +182,3 @@ func snapshot(t *trial, a args) result {
 	t.restart(t.follower())
 	return result{Count: a.Count, Took: time.Since(began)}
 }
-
-func median(values []float64) float64 { return slices.Sorted(slices.Values(values))[len(values)/2] }

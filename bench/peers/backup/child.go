@@ -5,7 +5,6 @@ package main
 import (
 	"context"
 	"crypto/rand"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -19,6 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/oarlock/oarlock/bench/internal/harness"
+	"github.com/oarlock/oarlock/bench/internal/proc"
 )
 
 // batchRecords is the number of records in one transaction of the fill, which is both systems'
@@ -58,20 +58,7 @@ func serve(ctx context.Context, s settings) error {
 	if s.child == "etcd" {
 		sys = &etcd{s: s}
 	}
-	out := json.NewEncoder(os.Stdout)
-	for in := json.NewDecoder(os.Stdin); ; {
-		var q request
-		if in.Decode(&q) != nil {
-			return nil
-		}
-		r, err := answer(ctx, s, sys, q)
-		if err == nil {
-			err = out.Encode(r)
-		}
-		if err != nil {
-			return fmt.Errorf("%s %d: %s: %w", s.child, s.index, q.Op, err)
-		}
-	}
+	return proc.Serve(func(q request) (reply, error) { return answer(ctx, s, sys, q) })
 }
 
 func answer(ctx context.Context, s settings, sys system, q request) (r reply, err error) {

@@ -4,12 +4,10 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/oarlock/oarlock/bench/internal/proc"
@@ -17,20 +15,18 @@ import (
 
 // A cluster is the member processes of one system, with its results.
 type cluster struct {
-	system  string
-	s       settings
-	members []*process
-	rounds  []round
+	proc.Fleet[request, reply]
+	system string
+	s      settings
+	rounds []round
 }
 
 // start starts the members, fills them unless they are filled, and starts their load.
 func (c *cluster) start(ctx context.Context) error {
 	for i := range members {
-		p, err := startProcess(ctx, c.s, c.system, i)
-		if err != nil {
+		if err := c.startProcess(ctx, i); err != nil {
 			return err
 		}
-		c.members = append(c.members, p)
 	}
 	if _, err := c.askAll("open"); err != nil {
 		return err
@@ -57,25 +53,20 @@ func (c *cluster) start(ctx context.Context) error {
 
 // askAll sends all members a request at once, and returns the sum of their lost leases.
 func (c *cluster) askAll(op string) (lost uint64, err error) {
-	for _, p := range c.members {
-		if err := p.Send(request{Op: op}); err != nil {
-			return 0, err
-		}
-	}
-	for _, p := range c.members {
-		r, failed := p.reply()
-		lost, err = lost+r.Lost, errors.Join(err, failed)
+	replies, err := c.AskEach(c.Running()[:members], func(int) request { return request{Op: op} })
+	for _, r := range replies {
+		lost += r.Lost
 	}
 	return lost, err
 }
 
-// observe sends p a request, and adds to the reply how many leases the members lost meanwhile.
-func (c *cluster) observe(p *process, q request) (reply, error) {
+// observe sends process i a request, and adds to the reply how many leases the members lost meanwhile.
+func (c *cluster) observe(i int, q request) (reply, error) {
 	before, err := c.askAll("lost")
 	if err != nil {
 		return reply{}, err
 	}
-	r, err := p.ask(q)
+	r, err := c.Ask(i, q)
 	if err != nil {
 		return reply{}, err
 	}
@@ -93,37 +84,8 @@ func (c *cluster) leasesLost() (lost struct{ backup, restore uint64 }) {
 	return lost
 }
 
-func (c *cluster) stop() {
-	var wg sync.WaitGroup
-	for _, p := range c.members {
-		wg.Go(p.stop) // Stops when the process has exited.
-	}
-	wg.Wait()
-	c.members = nil
+// startProcess starts a member, or the restorer.
+func (c *cluster) startProcess(ctx context.Context, i int) error {
+	return c.Start(i, proc.Self(ctx, "-child", c.system, "-index", strconv.Itoa(i%members), "-dir", c.s.dir,
+		"-mib", strconv.Itoa(c.s.mib), "-value", strconv.Itoa(c.s.value), "-port", strconv.Itoa(c.s.port)), proc.Options{})
 }
-
-// A process is a child that answers requests in order.
-type process struct{ *proc.Process }
-
-func startProcess(ctx context.Context, s settings, system string, index int) (*process, error) {
-	cmd := proc.Self(ctx, "-child", system, "-index", strconv.Itoa(index), "-dir", s.dir,
-		"-mib", strconv.Itoa(s.mib), "-value", strconv.Itoa(s.value), "-port", strconv.Itoa(s.port))
-	p, err := proc.Start(cmd, proc.Options{})
-	return &process{p}, err
-}
-
-func (p *process) ask(q request) (reply, error) {
-	if err := p.Send(q); err != nil {
-		return reply{}, err
-	}
-	return p.reply()
-}
-
-func (p *process) reply() (r reply, err error) {
-	if err := p.Receive(&r); err != nil {
-		return r, fmt.Errorf("a process has ended: %w", err)
-	}
-	return r, nil
-}
-
-func (p *process) stop() { p.Stop(nil, 10*time.Second) }

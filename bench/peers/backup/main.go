@@ -25,15 +25,17 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"syscall"
 	"text/tabwriter"
 	"time"
+
+	"github.com/oarlock/oarlock/bench/internal/stats"
 )
 
 const (
 	members     = 3
+	restorer    = members // the number of the process that restores
 	shards      = 16
 	leaseTTL    = 2 * time.Second
 	memoryLimit = 64 // MiB
@@ -68,7 +70,6 @@ func main() {
 	case s.child != "":
 		err = serve(ctx, s)
 	default:
-		runtime.LockOSThread() // The kernel kills the children when the thread that started them exits.
 		err = run(ctx, s)
 	}
 	stop()
@@ -107,20 +108,18 @@ func run(ctx context.Context, s settings) (err error) {
 func (c *cluster) turn(ctx context.Context, number int) (err error) {
 	file, dir := filepath.Join(c.s.dir, "backup"), filepath.Join(c.s.dir, "restored")
 	defer func() { err = errors.Join(err, os.RemoveAll(file), os.RemoveAll(dir)) }()
-	defer c.stop()
+	defer func() { c.Stop(c.Running()...) }()
 	if err := c.start(ctx); err != nil || c.s.rounds == 0 {
 		return err
 	}
 	var r round
-	if r.backup, err = c.observe(c.members[number%members], request{Op: "backup", File: file}); err != nil {
+	if r.backup, err = c.observe(number%members, request{Op: "backup", File: file}); err != nil {
 		return err
 	}
-	p, err := startProcess(ctx, c.s, c.system, 0)
-	if err != nil {
+	if err := c.startProcess(ctx, restorer); err != nil {
 		return err
 	}
-	defer p.stop()
-	if r.restore, err = c.observe(p, request{Op: "restore", File: file, Dir: dir}); err != nil {
+	if r.restore, err = c.observe(restorer, request{Op: "restore", File: file, Dir: dir}); err != nil {
 		return err
 	}
 	c.rounds = append(c.rounds, r)
@@ -155,12 +154,12 @@ func report(s settings, oarlock, etcd *cluster) error {
 	_, _ = fmt.Fprintf(w, "restore, leases lost in all rounds\t%d\t%d\t\n", ours.restore, theirs.restore)
 	err := w.Flush()
 	if ours.backup+ours.restore > 0 || slices.ContainsFunc(oarlock.rounds, func(r round) bool { return max(r.backup.MiB, r.restore.MiB) > memoryLimit }) {
-		err = errors.Join(err, fmt.Errorf("oarlock missed its goal of at most %d MiB and no lost lease", memoryLimit))
+		err = errors.Join(err, fmt.Errorf("oarlock needed more than %d MiB or lost a lease", memoryLimit))
 	}
 	return err
 }
 
 func summary(xs []float64) string {
-	slices.Sort(xs)
-	return fmt.Sprintf("%.1f (%.1f to %.1f)", xs[len(xs)/2], xs[0], xs[len(xs)-1])
+	median, low, high := stats.Spread(xs)
+	return fmt.Sprintf("%.1f (%.1f to %.1f)", median, low, high)
 }

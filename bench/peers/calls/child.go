@@ -3,17 +3,15 @@ package main
 import (
 	"context"
 	"crypto/tls"
-	"encoding/json"
-	"errors"
 	"io"
 	"maps"
 	"net"
 	"net/http"
-	"os"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/oarlock/oarlock/bench/internal/proc"
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/call"
 )
@@ -27,11 +25,10 @@ type command struct {
 }
 
 type settings struct {
-	Index       int
-	Dir         string
-	Addrs       addresses
-	Join        []string
-	Credentials credentials
+	Index int
+	Dir   string
+	Addrs addresses
+	Join  []string
 }
 
 type addresses struct{ Node, HTTPS string }
@@ -63,21 +60,10 @@ func method(name string) call.Method[[]byte, []byte] {
 // runChild obeys commands until standard input ends, and then shuts down gracefully.
 func runChild(ctx context.Context) error {
 	c := &child{owned: map[int]time.Time{}}
-	for in := json.NewDecoder(os.Stdin); ; {
-		var q command
-		if err := in.Decode(&q); errors.Is(err, io.EOF) && c.node != nil {
-			return c.node.Shutdown(ctx)
-		} else if err != nil {
-			return err
-		}
-		r, err := c.obey(ctx, q)
-		if err == nil {
-			err = json.NewEncoder(os.Stdout).Encode(r)
-		}
-		if err != nil {
-			return err
-		}
+	if err := proc.Serve(func(q command) (report, error) { return c.obey(ctx, q) }); err != nil || c.node == nil {
+		return err
 	}
+	return c.node.Shutdown(ctx)
 }
 
 func (c *child) obey(ctx context.Context, q command) (r report, err error) {
@@ -103,7 +89,7 @@ func (c *child) obey(ctx context.Context, q command) (r report, err error) {
 }
 
 func (c *child) open(ctx context.Context, s settings) (err error) {
-	if c.tls, err = s.Credentials.config(s.Index, &c.dials); err != nil {
+	if c.tls, err = tlsConfig(s.Index, &c.dials); err != nil {
 		return err
 	}
 	web, err := tls.Listen("tcp", s.Addrs.HTTPS, c.tls)

@@ -20,10 +20,9 @@ func nameOf(i int) string { return fmt.Sprintf("process-%d.test", i) }
 
 // A cluster is the parent's view of the processes.
 type cluster struct {
-	dir         string
-	credentials credentials
-	processes   [servers + 1]*proc.Process
-	addrs       [servers + 1]addresses
+	proc.Fleet[command, report]
+	dir   string
+	addrs [servers + 1]addresses
 }
 
 func newCluster() (c *cluster, err error) {
@@ -32,62 +31,38 @@ func newCluster() (c *cluster, err error) {
 	for i := range c.addrs {
 		c.addrs[i] = addresses{anyPort, anyPort}
 	}
-	if c.credentials, err = newCredentials(); err == nil {
-		c.dir, err = os.MkdirTemp("", "oarlock-calls-")
-	}
+	c.dir, err = os.MkdirTemp("", "oarlock-calls-")
 	return c, err
 }
 
 // start starts processes at their previous addresses, and waits until they are ready.
-func (c *cluster) start(ctx context.Context, indexes ...int) (err error) {
+func (c *cluster) start(ctx context.Context, indexes ...int) error {
 	for _, i := range indexes {
-		s := settings{Index: i, Dir: filepath.Join(c.dir, nameOf(i)), Addrs: c.addrs[i], Credentials: c.credentials}
+		s := settings{Index: i, Dir: filepath.Join(c.dir, nameOf(i)), Addrs: c.addrs[i]}
 		if i > 0 {
 			s.Join = []string{c.addrs[0].Node}
 		}
-		if c.processes[i], err = proc.Start(proc.Self(ctx, "-child"), proc.Options{Log: s.Dir + ".log"}); err != nil {
+		if err := c.Start(i, proc.Self(ctx, "-child"), proc.Options{Log: s.Dir + ".log"}); err != nil {
 			return err
 		}
-		r, err := c.ask(i, command{Open: &s})
+		r, err := c.Ask(i, command{Open: &s})
 		if err != nil {
 			return err
 		}
 		c.addrs[i] = r.Addrs
 	}
-	for _, i := range indexes {
-		if _, err := c.ask(i, command{AwaitReady: true}); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (c *cluster) ask(i int, q command) (r report, err error) {
-	if err = c.processes[i].Send(q); err == nil {
-		err = c.processes[i].Receive(&r)
-	}
-	if err != nil {
-		return r, fmt.Errorf("%s: %w", nameOf(i), err)
-	}
-	return r, nil
-}
-
-func (c *cluster) kill(indexes ...int) {
-	for _, i := range indexes {
-		if p := c.processes[i]; p != nil {
-			p.Kill()
-		}
-	}
+	_, err := c.AskEach(indexes, func(int) command { return command{AwaitReady: true} })
+	return err
 }
 
 // under runs f while the caller applies a load.
 func (c *cluster) under(l load, f func() error) (tally, error) {
-	if _, err := c.ask(caller, command{Start: &l}); err != nil {
+	if _, err := c.Ask(caller, command{Start: &l}); err != nil {
 		return tally{}, err
 	}
 	if err := f(); err != nil {
 		return tally{}, err
 	}
-	r, err := c.ask(caller, command{Stop: true})
+	r, err := c.Ask(caller, command{Stop: true})
 	return r.Tally, err
 }

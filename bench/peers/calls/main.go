@@ -68,7 +68,7 @@ func run(ctx context.Context, names []string, o options) error {
 			err = measurements[name](c, ctx, o)
 		}
 	}
-	c.kill(0, 1, 2, caller)
+	c.Close()
 	if err != nil {
 		return fmt.Errorf("%w (the logs are in %s)", err, c.dir)
 	}

@@ -10,6 +10,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/oarlock/oarlock/bench/internal/harness"
+	"github.com/oarlock/oarlock/bench/internal/stats"
 )
 
 const (
@@ -26,7 +29,7 @@ func (c *cluster) speed(ctx context.Context, o options) error {
 		var ratios []float64
 		for round := range o.rounds {
 			for _, via := range order {
-				t, err := c.under(load{Via: via, Callers: callers, Keys: 1}, func() error { return sleep(ctx, o.round) })
+				t, err := c.under(load{Via: via, Callers: callers, Keys: 1}, func() error { return harness.Sleep(ctx, o.round) })
 				if err = cmp.Or(err, t.err()); err != nil {
 					return err
 				}
@@ -36,7 +39,7 @@ func (c *cluster) speed(ctx context.Context, o options) error {
 			slices.Reverse(order)
 		}
 		fmt.Printf("speed, %d callers: call %.0f/s, gRPC %.0f/s, ratio %.2f (%.2f to %.2f)\n",
-			callers, median(rates[viaCall]), median(rates[viaGRPC]), median(ratios), slices.Min(ratios), slices.Max(ratios))
+			callers, stats.Median(rates[viaCall]), stats.Median(rates[viaGRPC]), stats.Median(ratios), slices.Min(ratios), slices.Max(ratios))
 	}
 	return nil
 }
@@ -46,10 +49,10 @@ func (c *cluster) outages(ctx context.Context, o options) error {
 	for _, l := range []load{{Via: viaCall, Callers: manyCallers, Keys: manyKeys}, {Via: viaForward, Rate: o.rate, Keys: manyKeys}} {
 		var dials [servers]atomic.Int64
 		t, err := c.under(l, func() error {
-			if err := cmp.Or(sleep(ctx, time.Second), c.loseQuorum(ctx, o.outage, &dials)); err != nil {
+			if err := cmp.Or(harness.Sleep(ctx, time.Second), c.loseQuorum(ctx, o.outage, &dials)); err != nil {
 				return err
 			}
-			return cmp.Or(c.start(ctx, 1, 2), sleep(ctx, settleTime))
+			return cmp.Or(c.start(ctx, 1, 2), harness.Sleep(ctx, settleTime))
 		})
 		if err != nil {
 			return err
@@ -67,14 +70,14 @@ func (c *cluster) outages(ctx context.Context, o options) error {
 
 // loseQuorum kills servers 1 and 2, and counts the caller's dials to each server for the time d.
 func (c *cluster) loseQuorum(ctx context.Context, d time.Duration, dials *[servers]atomic.Int64) error {
-	before, err := c.ask(0, command{})
+	before, err := c.Ask(0, command{})
 	if err != nil {
 		return err
 	}
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for i := 1; i < servers; i++ {
-		c.kill(i)
+		c.Kill(i)
 		for _, addr := range []string{c.addrs[i].Node, c.addrs[i].HTTPS} {
 			l, err := net.Listen("tcp", addr)
 			if err != nil {
@@ -84,10 +87,10 @@ func (c *cluster) loseQuorum(ctx context.Context, d time.Duration, dials *[serve
 			wg.Go(func() { refuse(l, &dials[i]) }) // Stops when l is closed.
 		}
 	}
-	if err := sleep(ctx, d); err != nil {
+	if err := harness.Sleep(ctx, d); err != nil {
 		return err
 	}
-	after, err := c.ask(0, command{})
+	after, err := c.Ask(0, command{})
 	dials[0].Store(after.Dials - before.Dials)
 	return err
 }
@@ -96,7 +99,7 @@ func (c *cluster) loseQuorum(ctx context.Context, d time.Duration, dials *[serve
 func (c *cluster) ownersReturned() (time.Time, error) {
 	first := map[int]time.Time{}
 	for i := range servers {
-		r, err := c.ask(i, command{})
+		r, err := c.Ask(i, command{})
 		if err != nil {
 			return time.Time{}, err
 		}
@@ -116,8 +119,8 @@ func (c *cluster) ownersReturned() (time.Time, error) {
 func (c *cluster) rollingRestart(ctx context.Context, _ options) error {
 	t, err := c.under(load{Via: viaCall, Callers: manyCallers, Keys: manyKeys}, func() error {
 		for i := range servers {
-			c.processes[i].Stop(nil, time.Minute)
-			if err := cmp.Or(c.start(ctx, i), sleep(ctx, settleTime)); err != nil {
+			c.Stop(i)
+			if err := cmp.Or(c.start(ctx, i), harness.Sleep(ctx, settleTime)); err != nil {
 				return err
 			}
 		}
@@ -129,13 +132,3 @@ func (c *cluster) rollingRestart(ctx context.Context, _ options) error {
 	fmt.Printf("restart: %d calls succeeded, %d failed; the longest took %v\n", t.Succeeded, t.Failed, t.Longest.Round(time.Millisecond))
 	return t.err()
 }
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return context.Cause(ctx)
-}
-
-func median(values []float64) float64 { return slices.Sorted(slices.Values(values))[len(values)/2] }

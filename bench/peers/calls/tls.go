@@ -2,49 +2,30 @@ package main
 
 import (
 	"bytes"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"net"
 	"sync/atomic"
 	"time"
+
+	"github.com/oarlock/oarlock/bench/internal/cert"
 )
 
-// credentials are a self-signed certificate for all processes and protocols, and its key.
-type credentials struct{ Certificate, Key []byte }
-
-func newCredentials() (c credentials, err error) {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		return c, err
-	}
-	template := &x509.Certificate{NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().AddDate(1, 0, 0)}
-	for i := range caller + 1 {
-		template.DNSNames = append(template.DNSNames, nameOf(i))
-	}
-	if c.Certificate, err = x509.CreateCertificate(rand.Reader, template, template, key.Public(), key); err == nil {
-		c.Key, err = x509.MarshalECPrivateKey(key)
-	}
-	return c, err
-}
-
-// config returns the TLS configuration of a process, which counts the caller's dials. A process
+// tlsConfig returns the TLS configuration of a process, which counts the caller's dials. A process
 // sends its own name as the server name, so that the other side can tell which process dials.
-func (c credentials) config(index int, dials *atomic.Int64) (*tls.Config, error) {
-	certificate, err := x509.ParseCertificate(c.Certificate)
+func tlsConfig(index int, dials *atomic.Int64) (*tls.Config, error) {
+	certPEM, keyPEM, err := cert.New("*.test")
 	if err != nil {
 		return nil, err
 	}
-	key, err := x509.ParseECPrivateKey(c.Key)
+	pair, err := tls.X509KeyPair(certPEM, keyPEM)
 	if err != nil {
 		return nil, err
 	}
 	roots := x509.NewCertPool()
-	roots.AddCert(certificate)
+	roots.AddCert(pair.Leaf)
 	return &tls.Config{
-		Certificates: []tls.Certificate{{Certificate: [][]byte{c.Certificate}, PrivateKey: key}},
+		Certificates: []tls.Certificate{pair},
 		RootCAs:      roots, ClientCAs: roots, ClientAuth: tls.RequireAndVerifyClientCert,
 		ServerName: nameOf(index), MinVersion: tls.VersionTLS13,
 		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {

@@ -25,7 +25,7 @@ type layout struct {
 // A cluster is the member processes, and the servers of the other systems.
 type cluster struct {
 	layout
-	members [members]*proc.Process
+	proc.Fleet[order, tally]
 	servers []*proc.Process
 }
 
@@ -41,7 +41,7 @@ func (c *cluster) start(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	_, err = c.askAll(order{Op: opReady})
+	_, err = c.AskAll(order{Op: opReady})
 	return err
 }
 
@@ -50,22 +50,19 @@ func (l *layout) chooseAddresses() error {
 	for i := range members {
 		addrs = append(addrs, &l.Nodes[i], &l.Gubernator[i], &l.GubernatorHTTP[i])
 	}
-	for _, addr := range addrs {
-		listener, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			return err
-		}
-		defer listener.Close() // All stay open until the end, so that no port is chosen twice.
-		*addr = listener.Addr().String()
+	ports, err := proc.FreePorts(len(addrs))
+	for i, port := range ports {
+		*addrs[i] = proc.Loopback(port)
 	}
-	return nil
+	return err
 }
 
-func (c *cluster) startMember(ctx context.Context, i int) (err error) {
-	if c.members[i], err = proc.Start(proc.Self(ctx, "-child"), proc.Options{}); err != nil {
-		return err
+func (c *cluster) startMember(ctx context.Context, i int) error {
+	err := c.Start(i, proc.Self(ctx, "-child"), proc.Options{})
+	if err == nil {
+		_, err = c.Ask(i, order{Op: opOpen, Identity: identity{c.layout, i}})
 	}
-	return c.members[i].Send(identity{c.layout, i})
+	return err
 }
 
 // startServers starts one Redis server, and a Gubernator server for each member.
@@ -126,30 +123,10 @@ func await(ctx context.Context, try func() error) error {
 	}
 }
 
-func (c *cluster) askAll(o order) (tally, error) { return ask(o, c.members[:]...) }
-
-// ask gives some members an order at once, and returns the sum of their replies.
-func ask(o order, members ...*proc.Process) (sum tally, err error) {
-	for _, p := range members {
-		if err := p.Send(o); err != nil {
-			return sum, err
-		}
-	}
-	for _, p := range members {
-		var t tally
-		if err := p.Receive(&t); err != nil {
-			return sum, fmt.Errorf("a member has ended: %w", err)
-		}
-		sum.add(t)
-	}
-	return sum, nil
-}
-
 func (c *cluster) stop() {
-	for _, p := range slices.Backward(append(c.servers, c.members[:]...)) {
-		if p != nil {
-			p.Kill()
-		}
+	c.Close()
+	for _, p := range slices.Backward(c.servers) {
+		p.Kill()
 	}
 	_ = os.RemoveAll(c.Dir) // It is a temporary directory.
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/go-redis/redis_rate/v10"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/oarlock/oarlock/bench/internal/stats"
 	"github.com/oarlock/oarlock/node/limit"
 )
 
@@ -34,8 +35,11 @@ type tally struct {
 	Latencies []time.Duration
 }
 
-func (t *tally) add(o tally) {
-	t.PerSecond, t.Latencies = t.PerSecond+o.PerSecond, append(t.Latencies, o.Latencies...)
+func total(tallies []tally) (sum tally) {
+	for _, t := range tallies {
+		sum.PerSecond, sum.Latencies = sum.PerSecond+t.PerSecond, append(sum.Latencies, t.Latencies...)
+	}
+	return sum
 }
 
 // compare prints the rates of all systems, which take turns in each round.
@@ -50,11 +54,11 @@ func compare(ctx context.Context, c *cluster, s settings) error {
 		for round := range 1 + s.rounds { // Round 0 warms up.
 			for i := range systems {
 				system := systems[(i+round)%len(systems)]
-				t, err := c.askAll(order{Op: opMeasure, Name: system, Workload: w, Length: s.length})
+				parts, err := c.AskAll(order{Op: opMeasure, Name: system, Workload: w, Length: s.length})
 				if err != nil {
 					return err
 				}
-				results[system] = append(results[system], t)
+				results[system] = append(results[system], total(parts))
 			}
 		}
 		for _, system := range systems {
@@ -67,17 +71,12 @@ func compare(ctx context.Context, c *cluster, s settings) error {
 // summary returns the median rate, the latencies, and the median and range of the rounds' ratios.
 func summary(rounds, ours []tally) string {
 	var rates, ratios []float64
-	var all tally
 	for i, t := range rounds {
 		rates, ratios = append(rates, t.PerSecond), append(ratios, ours[i].PerSecond/t.PerSecond)
-		all.add(t)
 	}
-	slices.Sort(rates)
-	slices.Sort(ratios)
-	slices.Sort(all.Latencies)
-	percentile := func(p int) time.Duration { return all.Latencies[len(all.Latencies)*p/100].Round(time.Microsecond) }
+	percentile := func(p int) time.Duration { return stats.Percentile(total(rounds).Latencies, p).Round(time.Microsecond) }
 	return fmt.Sprintf("%.0f | %v | %v | %.1f× (%.1f to %.1f)",
-		rates[len(rates)/2], percentile(50), percentile(99), ratios[len(ratios)/2], ratios[0], slices.Max(ratios))
+		stats.Median(rates), percentile(50), percentile(99), stats.Median(ratios), slices.Min(ratios), slices.Max(ratios))
 }
 
 // measure runs this member's share of a workload.
@@ -106,10 +105,7 @@ func (m *member) measure(ctx context.Context, o order) (sum tally, err error) {
 		})
 	}
 	err = g.Wait()
-	for _, t := range tallies {
-		sum.add(t)
-	}
-	return sum, err
+	return total(tallies), err
 }
 
 func (m *member) allowFunc(system string, r limit.Rate) (allowFunc, error) {

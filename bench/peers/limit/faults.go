@@ -61,7 +61,7 @@ func checkFaults(ctx context.Context, c *cluster) (broken error) {
 // restartAll restarts one member after another while all record their calls.
 func (c *cluster) restartAll(ctx context.Context, scenario string) (kills []span, err error) {
 	record := order{Op: opRecord, Name: scenario}
-	if _, err := c.askAll(record); err != nil {
+	if _, err := c.AskAll(record); err != nil {
 		return nil, err
 	}
 	for i := range members {
@@ -69,16 +69,16 @@ func (c *cluster) restartAll(ctx context.Context, scenario string) (kills []span
 			return nil, err
 		}
 		if from := time.Now(); scenario == "kills" {
-			c.members[i].Kill()
+			c.Kill(i)
 			kills = append(kills, span{from, time.Now()})
 		} else {
-			c.members[i].Stop(nil, time.Minute)
+			c.Stop(i)
 		}
 		if err := c.startMember(ctx, i); err != nil {
 			return nil, err
 		}
 		for _, o := range []order{{Op: opReady}, record} {
-			if _, err := ask(o, c.members[i]); err != nil {
+			if _, err := c.Ask(i, o); err != nil {
 				return nil, err
 			}
 		}
@@ -86,7 +86,7 @@ func (c *cluster) restartAll(ctx context.Context, scenario string) (kills []span
 	if err := harness.Sleep(ctx, 2*time.Second); err != nil {
 		return nil, err
 	}
-	_, err = c.askAll(order{Op: opStop})
+	_, err = c.AskAll(order{Op: opStop})
 	return kills, err
 }
 

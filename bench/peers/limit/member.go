@@ -2,9 +2,7 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
-	"os"
 	"path/filepath"
 	"time"
 
@@ -12,10 +10,11 @@ import (
 	"github.com/redis/go-redis/v9"
 	"google.golang.org/grpc"
 
+	"github.com/oarlock/oarlock/bench/internal/proc"
 	"github.com/oarlock/oarlock/node"
 )
 
-// An identity is the first message to a member.
+// An identity tells a member which node to open.
 type identity struct {
 	Layout layout
 	Index  int
@@ -24,7 +23,8 @@ type identity struct {
 type operation int
 
 const (
-	opReady   operation = iota // wait until the node is ready and owns a shard
+	opOpen    operation = iota // open the node and the clients
+	opReady                    // wait until the node is ready and owns a shard
 	opMeasure                  // run a workload
 	opRecord                   // start to ask for tokens, and to record the grants
 	opStop                     // stop recording
@@ -32,6 +32,7 @@ const (
 
 type order struct {
 	Op       operation
+	Identity identity
 	Name     string // of the system or the scenario
 	Workload workload
 	Length   time.Duration
@@ -47,12 +48,15 @@ type member struct {
 }
 
 // serve carries out orders until the standard input ends, and then shuts the node down.
-func serve(ctx context.Context) (err error) {
-	in, out := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)
+func serve(ctx context.Context) error {
 	m := &member{}
-	if err := in.Decode(&m.identity); err != nil {
+	if err := proc.Serve(func(o order) (tally, error) { return m.carryOut(ctx, o) }); err != nil || m.node == nil {
 		return err
 	}
+	return m.node.Shutdown(ctx)
+}
+
+func (m *member) open(ctx context.Context) (err error) {
 	name := fmt.Sprint("node-", m.Index)
 	if m.node, err = node.Open(ctx, node.Config{
 		Name: name, Dir: filepath.Join(m.Layout.Dir, name), Bind: m.Layout.Nodes[m.Index], Join: m.Layout.Nodes[:],
@@ -61,26 +65,15 @@ func serve(ctx context.Context) (err error) {
 		return err
 	}
 	m.redis = redis.NewClient(&redis.Options{Addr: m.Layout.Redis, PoolSize: 64})
-	if m.gubernator, err = dialGubernator(m.Layout.Gubernator[m.Index]); err != nil {
-		return err
-	}
-	for {
-		var o order
-		if in.Decode(&o) != nil {
-			return m.node.Shutdown(ctx)
-		}
-		t, err := m.carryOut(ctx, o)
-		if err == nil {
-			err = out.Encode(t)
-		}
-		if err != nil {
-			return fmt.Errorf("%s: %s: %w", name, o.Name, err)
-		}
-	}
+	m.gubernator, err = dialGubernator(m.Layout.Gubernator[m.Index])
+	return err
 }
 
 func (m *member) carryOut(ctx context.Context, o order) (t tally, err error) {
 	switch o.Op {
+	case opOpen:
+		m.identity = o.Identity
+		return t, m.open(ctx)
 	case opMeasure:
 		return m.measure(ctx, o)
 	case opRecord:
