@@ -23,7 +23,7 @@ func (r *run) crash(ctx context.Context) error {
 	took := r.lastStart().Sub(began)
 	stopped = sum(others, stops) - stopped
 	r.figure("crash", "the partitions of %d workers run again after %.1f s, and %d others stopped %s", len(victims)*r.perProcess, took.Seconds(), stopped,
-		r.goal(took <= sessionTTL+5*time.Second && stopped == 0, "TTL + 5 s, and none"))
+		r.limit(took <= sessionTTL+5*time.Second && stopped == 0, "TTL + 5 s, and none"))
 
 	if err := harness.Sleep(ctx, r.o.idle); err != nil { // Gossip spreads the failures meanwhile.
 		return err
@@ -51,7 +51,7 @@ func (r *run) rejoin(ctx context.Context, joiners, others []*process) error {
 	moves = sum(r.workers, starts) - moves
 	perMove := float64(sum(r.workers, requests)-sent) / float64(moves)
 	r.figure("large move", "%d moves, done %.1f s after the workers started, with %.1f requests a move %s",
-		moves, r.lastStart().Sub(began).Seconds(), perMove, r.goal(perMove <= 4, "at most 4"))
+		moves, r.lastStart().Sub(began).Seconds(), perMove, r.limit(perMove <= 4, "at most 4"))
 	return nil
 }
 
@@ -76,6 +76,6 @@ func (r *run) deploy(ctx context.Context) error {
 	ok, summary := c.finish()
 	perPartition := float64(moves+sum(workers, starts)) / float64(r.size)
 	r.figure("deploy", "%.2f moves a partition in %.0f s; %s %s", perPartition, time.Since(began).Seconds(), summary,
-		r.goal(ok && perPartition <= 2.2, "at most 2.2, and none fails"))
+		r.limit(ok && perPartition <= 2.2, "at most 2.2, and none fails"))
 	return nil
 }

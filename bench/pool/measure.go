@@ -16,7 +16,7 @@ import (
 // skewTime is how long the planner gets to balance a skewed load: four of its intervals.
 const skewTime = 20 * time.Second
 
-var errMissed = errors.New("a goal was missed")
+var errMissed = errors.New("a figure exceeded its limit")
 
 // A run is one execution of the benchmark.
 type run struct {
@@ -79,11 +79,12 @@ func (r *run) figure(name, format string, args ...any) {
 	_, _ = fmt.Fprintf(r.out, "%-16s %s\n", name, fmt.Sprintf(format, args...))
 }
 
-func (r *run) goal(met bool, goal string) string {
+// limit returns the mark for a figure that has exceeded its limit.
+func (r *run) limit(met bool, want string) string {
 	if r.missed = r.missed || !met; met {
-		return "[met: " + goal + "]"
+		return ""
 	}
-	return "[MISSED: " + goal + "]"
+	return "[FAILED, expected: " + want + "]"
 }
 
 func (r *run) begin(ctx context.Context) error {
@@ -108,7 +109,7 @@ func (r *run) begin(ctx context.Context) error {
 	_, least, most := r.counts()
 	took, lost := r.lastStart().Sub(began).Seconds(), sum(r.workers, expired)+sum(r.replicas, expired)
 	r.figure("start", "%d partitions on %d workers after %.1f s and %d starts, %d to %d each, %d leases expired %s",
-		r.size, r.o.workers, took, sum(r.workers, starts), least, most, lost, r.goal(took <= 30 && lost == 0, "30 s, and none"))
+		r.size, r.o.workers, took, sum(r.workers, starts), least, most, lost, r.limit(took <= 30 && lost == 0, "30 s, and none"))
 	return nil
 }
 
@@ -141,11 +142,11 @@ func (r *run) idle(ctx context.Context) error {
 		return err
 	}
 	logged, percent := sum(r.replicas, entries)-logged, 100/r.o.idle.Seconds()
-	r.figure("idle", "%d log entries in %v %s", logged/replicas, r.o.idle, r.goal(logged == 0, "none"))
+	r.figure("idle", "%d log entries in %v %s", logged/replicas, r.o.idle, r.limit(logged == 0, "none"))
 	r.figure("idle replica", "%.2f%% of a core, %.0f MiB", (replicaCPU-replicaBefore).Seconds()*percent, replicaMemory)
 	rate := float64(sum(r.workers, requests)-sent) / float64(r.o.workers) / r.o.idle.Seconds()
 	r.figure("idle worker", "%.2f%% of a core, %.0f MiB, %.1f requests/s %s", (workerCPU-workerBefore).Seconds()*percent, workerMemory,
-		rate, r.goal(rate <= 1.2*replicas, "1.2 for each replica node"))
+		rate, r.limit(rate <= 1.2*replicas, "1.2 for each replica node"))
 	return nil
 }
 
@@ -176,8 +177,8 @@ func (r *run) joinAndLeave(ctx context.Context) error {
 		leaves = append(leaves, float64(sum(r.workers, starts)-before)/float64(held))
 		took = append(took, r.lastStart().Sub(began).Seconds())
 	}
-	r.figure("join", "%.2f times the fewest moves, with %.1f requests a move %s", joins, perMove, r.goal(slices.Max(joins) <= 1.2, "at most 1.2"))
-	r.figure("leave", "%.2f times the fewest moves, in %.2f s %s", leaves, took, r.goal(slices.Max(leaves) <= 1.2, "at most 1.2"))
+	r.figure("join", "%.2f times the fewest moves, with %.1f requests a move %s", joins, perMove, r.limit(slices.Max(joins) <= 1.2, "at most 1.2"))
+	r.figure("leave", "%.2f times the fewest moves, in %.2f s %s", leaves, took, r.limit(slices.Max(leaves) <= 1.2, "at most 1.2"))
 	return nil
 }
 
@@ -205,7 +206,7 @@ func (r *run) kill(ctx context.Context) error {
 			return err
 		}
 	}
-	r.figure("kill", "all partitions run again after %.2f s %s", took, r.goal(slices.Max(took) <= sessionTTL.Seconds()+1, "TTL + 1 s = 6 s"))
+	r.figure("kill", "all partitions run again after %.2f s %s", took, r.limit(slices.Max(took) <= sessionTTL.Seconds()+1, "TTL + 1 s = 6 s"))
 	return nil
 }
 
@@ -233,7 +234,7 @@ func (r *run) roll(ctx context.Context) error {
 		}
 	}
 	ok, summary := c.finish()
-	r.figure("rolling restart", "%s %s", summary, r.goal(ok, "none fails"))
+	r.figure("rolling restart", "%s %s", summary, r.limit(ok, "none fails"))
 	return nil
 }
 
@@ -256,7 +257,7 @@ func (r *run) skew(ctx context.Context) error {
 		return err
 	}
 	r.figure("skewed load", "busiest/mean %.2f, and %.2f after %v and %d moves %s",
-		before, imbalance(), skewTime, sum(r.workers, starts)-moves, r.goal(imbalance() <= 1.25, "at most 1.25"))
+		before, imbalance(), skewTime, sum(r.workers, starts)-moves, r.limit(imbalance() <= 1.25, "at most 1.25"))
 	return nil
 }
 
@@ -272,6 +273,6 @@ func (r *run) double(ctx context.Context) error {
 		return err
 	}
 	ok, summary := c.finish()
-	r.figure("doubling", "%d partitions run after %.1f s; %s %s", r.size, r.lastStart().Sub(began).Seconds(), summary, r.goal(ok, "none fails"))
+	r.figure("doubling", "%d partitions run after %.1f s; %s %s", r.size, r.lastStart().Sub(began).Seconds(), summary, r.limit(ok, "none fails"))
 	return nil
 }

@@ -24,7 +24,6 @@ func (r *report) print(out io.Writer, rows []Row) error {
 	if len(r.systems) > 1 {
 		r.ratios(&tables)
 	}
-	r.goals(&tables, rows)
 	absolute(&tables, rows)
 	r.settings(&settings)
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)

@@ -174,12 +174,7 @@ func (s *series) row(k key) Row {
 
 // ratio compares ours with theirs round by round: how many times better ours is.
 func (r *results) ratio(c Case, ours, theirs string) (median, low, high float64) {
-	return r.compare(key{ours, c}, key{theirs, c})
-}
-
-// compare returns how many times better the first series is than the second, round by round.
-func (r *results) compare(first, second key) (median, low, high float64) {
-	a, b := r.series[first], r.series[second]
+	a, b := r.series[key{ours, c}], r.series[key{theirs, c}]
 	if a == nil || b == nil {
 		return 0, 0, 0
 	}
