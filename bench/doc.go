@@ -53,7 +53,9 @@
 //     callbacks have started elsewhere for all of them. Other systems use elections in place of
 //     Own. Their victim holds those elections but does not lead the store, so they measure session
 //     expiry.
-//   - takeover-lock: the time from that SIGKILL until another process gets the victim's lock.
+//   - takeover-lock: the time from that SIGKILL until another process gets the victim's lock. In
+//     every system, another process leads the log that has the lock.
+//   - takeover-lock-leader (-failover): the same, but in every system the victim leads that log.
 //   - takeover-silent (-failover): like takeover-owner, but from SIGSTOP, which leaves the
 //     victim's connections open.
 //   - handover: like takeover-owner, but from a graceful Shutdown.

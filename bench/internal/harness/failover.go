@@ -23,6 +23,7 @@ func failover() plan {
 			faults := func() []measure { return []measure{departures(4, killed), departures(4, frozen)} }
 			return []batch{
 				{name: "faults", spec: defaults(), only: both, sleeps: true, cold: true, measures: faults()},
+				{name: "faults, a leader's lock", spec: defaults(), only: both, sleeps: true, cold: true, measures: []measure{departures(4, killedLeader)}},
 				{name: "faults, etcd's shortest TTL", spec: shortTTL, only: []string{"etcd"}, sleeps: true, cold: true, measures: faults()},
 				{name: "faults, shortest timeouts", spec: shortest, only: both, sleeps: true, cold: true, measures: faults()},
 				{name: "handover", spec: defaults(), only: both, cold: true, measures: []measure{departures(4, graceful)}},

@@ -212,7 +212,7 @@ func (p plan) load(k Case) measure {
 
 // departures measures n departures of members, and the restart after each.
 func departures(n int, how fault) measure {
-	name := map[fault]string{graceful: Handover, killed: "takeover", frozen: TakeoverSilent}[how]
+	name := map[fault]string{graceful: Handover, killed: "takeover", killedLeader: TakeoverLockLeader, frozen: TakeoverSilent}[how]
 	return measure{name + " " + Restart, func(ctx context.Context, c *cluster, r *results) error {
 		for i := range n {
 			if err := c.depart(ctx, r, fmt.Sprintf("%s-%d", name, i), how); err != nil {

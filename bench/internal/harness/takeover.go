@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,21 +15,23 @@ import (
 // Measurements of a member's departure. The victim is the member that leads the most shards, except
 // as System.Elects describes.
 const (
-	TakeoverOwner  = "takeover-owner"  // from SIGKILL until other processes work on all its shards
-	TakeoverLock   = "takeover-lock"   // from SIGKILL until another process holds its lock
-	TakeoverSilent = "takeover-silent" // from SIGSTOP until other processes work on all its shards
-	Handover       = "handover"        // from the order to stop until others work on all its shards
-	Restart        = "restart"         // from its restart until it serves again
-	Found          = "found"           // from the start of the first process until all serve
+	TakeoverOwner      = "takeover-owner"       // from SIGKILL until other processes work on all its shards
+	TakeoverLock       = "takeover-lock"        // from SIGKILL until another process holds its lock, whose log it did not lead
+	TakeoverLockLeader = "takeover-lock-leader" // the same if it led that log
+	TakeoverSilent     = "takeover-silent"      // from SIGSTOP until other processes work on all its shards
+	Handover           = "handover"             // from the order to stop until others work on all its shards
+	Restart            = "restart"              // from its restart until it serves again
+	Found              = "found"                // from the start of the first process until all serve
 )
 
 // A fault is the way in which a member departs.
 type fault int
 
 const (
-	graceful fault = iota
-	killed         // its ports close
-	frozen         // its connections stay open and silent, as when its machine is lost
+	graceful     fault = iota
+	killed             // its ports close
+	killedLeader       // the same, but it leads its lock's log in every system
+	frozen             // its connections stay open and silent, as when its machine is lost
 )
 
 // departure is the kill, freeze or graceful shutdown of one member.
@@ -37,6 +40,7 @@ type departure struct {
 	name   string // of elections and the lock, new for each departure
 	victim int
 	led    []int // shards of the victim
+	locked int   // the shard of its lock
 }
 
 // works is how soon a leader must start the work of its shards. If it does not, the shards were
@@ -45,7 +49,7 @@ const works = 10 * time.Second
 
 // departure chooses the victim and makes it work on its shards. It returns errMoved if the victim
 // has lost one of them.
-func (c *cluster) departure(ctx context.Context, name string) (*departure, error) {
+func (c *cluster) departure(ctx context.Context, name string, how fault) (*departure, error) {
 	leader, err := c.leaders(ctx, c.spec.Shards)
 	if err != nil {
 		return nil, err
@@ -58,8 +62,12 @@ func (c *cluster) departure(ctx context.Context, name string) (*departure, error
 		}
 	}
 	d.led = led[d.victim]
-	if other := slices.IndexFunc(led, func(shards []int) bool { return len(shards) == 0 }); c.system.Elects && other >= 0 {
+	if other := slices.IndexFunc(led, func(shards []int) bool { return len(shards) == 0 }); c.system.Elects && other >= 0 && how != killedLeader {
 		d.victim, d.led = other, shards(c.spec.Shards)
+	}
+	d.locked = d.led[0]
+	if how == killed {
+		d.locked = 1 + slices.IndexFunc(leader[1:], func(i int) bool { return i != d.victim })
 	}
 	soon, cancel := context.WithTimeout(ctx, works)
 	defer cancel()
@@ -69,6 +77,9 @@ func (c *cluster) departure(ctx context.Context, name string) (*departure, error
 	})
 	if err != nil && soon.Err() != nil && ctx.Err() == nil {
 		return nil, errMoved
+	}
+	if err == nil && d.locked == 0 { // The victim leads all shards until the system has rebalanced them.
+		return nil, cmp.Or(Sleep(ctx, queued), errMoved)
 	}
 	return d, err
 }
@@ -125,8 +136,8 @@ func (d *departure) prepare(ctx context.Context, how fault) (h heirs, err error)
 	if how != graceful {
 		wait += rand.N(d.c.spec.TTL / 3) // otherwise the fault always hits a fresh session, the worst case
 	}
-	if how == killed {
-		lock := order{Do: doLock, Name: d.name + "/lock", Shards: d.led[:1]}
+	if how == killed || how == killedLeader {
+		lock := order{Do: doLock, Name: d.name + "/lock", Shards: []int{d.locked}}
 		switch _, err := d.c.members[d.victim].ask(ctx, lock); {
 		case err == nil:
 			h.locks = append(h.locks, d.succession(ctx, lock))
@@ -158,7 +169,7 @@ func (c *cluster) depart(ctx context.Context, r *results, name string, how fault
 	defer cancel()
 	for try := 0; ; try++ {
 		var h heirs
-		d, err := c.departure(ctx, fmt.Sprintf("%s.%d", name, try))
+		d, err := c.departure(ctx, fmt.Sprintf("%s.%d", name, try), how)
 		if err == nil {
 			h, err = d.prepare(ctx, how)
 		}
@@ -176,7 +187,7 @@ func (d *departure) measure(ctx context.Context, r *results, h heirs, how fault)
 	workload, begun := Handover, time.Now()
 	var err error
 	switch how {
-	case killed:
+	case killed, killedLeader:
 		workload = TakeoverOwner
 		victim.Kill()
 	case frozen:
@@ -192,12 +203,16 @@ func (d *departure) measure(ctx context.Context, r *results, h heirs, how fault)
 	if err != nil {
 		return fmt.Errorf("%s: %w", workload, err)
 	}
-	r.took(c.system.Name, c.spec.timing(workload), took)
+	lock := TakeoverLockLeader
+	if how != killedLeader {
+		lock = TakeoverLock
+		r.took(c.system.Name, c.spec.timing(workload), took)
+	}
 	if len(h.locks) > 0 {
 		if took, err = d.last(begun, h.locks); err != nil {
-			return fmt.Errorf("%s: %w", TakeoverLock, err)
+			return fmt.Errorf("%s: %w", lock, err)
 		}
-		r.took(c.system.Name, c.spec.timing(TakeoverLock), took)
+		r.took(c.system.Name, c.spec.timing(lock), took)
 	}
 	if how == frozen {
 		victim.Kill()
