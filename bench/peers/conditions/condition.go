@@ -18,6 +18,8 @@ const (
 	oarlock system = "oarlock"
 	etcd    system = "etcd"
 	plain   system = "plain" // goroutines without coordination
+
+	etcdServer system = "etcd-server" // runs beside the processes of etcd
 )
 
 // A condition is what all processes of a run have to bear. The package comment describes the terms.

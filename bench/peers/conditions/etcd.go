@@ -5,35 +5,40 @@ package main
 import (
 	"context"
 	"fmt"
-	"os/exec"
+	"net/url"
 	"strconv"
 	"strings"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
-
-	"github.com/oarlock/oarlock/bench/internal/proc"
+	"go.etcd.io/etcd/server/v3/embed"
 )
 
 // headStart lets each process take its share of the mutexes before the others queue for them.
 const headStart = 2 * time.Second
 
-// etcdServer returns the command of one server with default settings.
-func etcdServer(ctx context.Context, i int, dir string, ports []int) *exec.Cmd {
-	url := func(k int) string { return "http://" + proc.Loopback(ports[k]) }
+// serveEtcd runs one server with default settings until it fails.
+func (s *service) serveEtcd(context.Context) error {
+	at := func(i int) []url.URL { return []url.URL{{Scheme: "http", Host: s.Addrs[i]}} }
 	var initial []string
-	for k := range processes {
-		initial = append(initial, fmt.Sprint(k, "=", url(processes+k)))
+	for i := range processes {
+		initial = append(initial, fmt.Sprint(i, "=", &at(processes + i)[0]))
 	}
-	return exec.CommandContext(ctx, "etcd", "--name", strconv.Itoa(i), "--data-dir", dir, "--log-level=warn",
-		"--listen-client-urls", url(i), "--advertise-client-urls", url(i), "--initial-cluster", strings.Join(initial, ","),
-		"--listen-peer-urls", url(processes+i), "--initial-advertise-peer-urls", url(processes+i))
+	c := embed.NewConfig()
+	c.Name, c.Dir, c.LogLevel, c.InitialCluster = strconv.Itoa(s.Index), s.Dir, "warn", strings.Join(initial, ",")
+	c.ListenClientUrls, c.ListenPeerUrls = at(s.Index), at(processes+s.Index)
+	c.AdvertiseClientUrls, c.AdvertisePeerUrls = c.ListenClientUrls, c.ListenPeerUrls
+	server, err := embed.StartEtcd(c)
+	if err != nil {
+		return err
+	}
+	return <-server.Err()
 }
 
 // runEtcd competes for all mutexes in one session, and opens a new session after each loss.
 func (s *service) runEtcd(ctx context.Context) error {
-	client, err := clientv3.New(clientv3.Config{Endpoints: s.Addrs})
+	client, err := clientv3.New(clientv3.Config{Endpoints: s.Addrs[:processes]})
 	if err != nil {
 		return err
 	}

@@ -8,7 +8,7 @@
 //
 // Three processes with GOMAXPROCS=2 own 16 shards and the 16 partitions of a pool. Each of these
 // units makes a guarded write twice a second. The peer is the same program with 16 mutexes and 5 s
-// sessions of three external etcd servers, so etcd must be in PATH.
+// sessions of three etcd servers, which have processes of their own.
 //
 // A condition applies to all three processes. It is a list of these terms, separated by commas:
 //

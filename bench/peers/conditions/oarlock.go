@@ -16,7 +16,7 @@ import (
 // runOarlock owns shards and partitions until the node fails.
 func (s *service) runOarlock(ctx context.Context) error {
 	c := node.Config{
-		Name: fmt.Sprint("node-", s.Index), Dir: s.Dir, Bind: s.Addrs[s.Index], Join: s.Addrs, Bootstrap: processes, Shards: shards,
+		Name: fmt.Sprint("node-", s.Index), Dir: s.Dir, Bind: s.Addrs[s.Index], Join: s.Addrs[:processes], Bootstrap: processes, Shards: shards,
 		Logger: hclog.New(&hclog.LoggerOptions{Level: hclog.LevelFromString(s.Level)}),
 	}
 	if s.Fixed {

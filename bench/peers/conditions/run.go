@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
@@ -34,9 +33,8 @@ type run struct {
 	name, dir string
 	ports     []int
 
-	fleet   proc.Fleet[request, reply]
-	servers []*proc.Process
-	disk    strain.Disk
+	fleet, servers proc.Fleet[request, reply]
+	disk           strain.Disk
 	result
 }
 
@@ -89,43 +87,36 @@ func (r *run) start(ctx context.Context) error {
 	if !r.onset {
 		r.disk.SetDelay(r.condition.Sync)
 	}
-	options := func(name string, i int) proc.Options {
-		o := proc.Options{Log: filepath.Join(logs, fmt.Sprint(name, "-", i, ".log"))}
+	var addrs []string
+	for _, port := range r.ports {
+		addrs = append(addrs, proc.Loopback(port))
+	}
+	start := func(f *proc.Fleet[request, reply], s system, i int) error {
+		cmd, name := proc.Self(ctx, "-child"), fmt.Sprint(s, "-", i)
+		cmd.Env = append(os.Environ(), "GOMAXPROCS=2")
+		o := proc.Options{Log: filepath.Join(logs, name+".log")}
 		if r.condition.Sync > 0 {
 			o.Start = r.disk.Start
 		}
-		return o
-	}
-	dir := func(i int) string { return filepath.Join(r.dir, strconv.Itoa(i)) }
-	var addrs []string
-	for i := range processes {
-		addrs = append(addrs, proc.Loopback(r.ports[i]))
-		if r.system == etcd {
-			p, err := proc.Start(etcdServer(ctx, i, dir(i), r.ports), options("server", i))
-			if err != nil {
-				return err
-			}
-			r.servers = append(r.servers, p)
-		}
-		cmd := proc.Self(ctx, "-child")
-		cmd.Env = append(os.Environ(), "GOMAXPROCS=2")
-		if err := r.fleet.Start(i, cmd, options("service", i)); err != nil {
+		if err := f.Start(i, cmd, o); err != nil {
 			return err
 		}
+		_, err := f.Ask(i, request{Begin: !r.onset && s != etcdServer, Open: &settings{
+			System: s, Condition: r.condition, Index: i, Dir: filepath.Join(r.dir, name), Level: r.level, Addrs: addrs, Fixed: r.fixed,
+		}})
+		return err
 	}
-	_, err := r.fleet.AskEach(r.fleet.Running(), func(i int) request {
-		return request{Begin: !r.onset, Open: &settings{
-			System: r.system, Condition: r.condition, Index: i, Dir: dir(i), Level: r.level, Addrs: addrs, Fixed: r.fixed,
-		}}
+	return proc.Together(processes, func(i int) (err error) {
+		if r.system == etcd {
+			err = start(&r.servers, etcdServer, i)
+		}
+		return errors.Join(err, start(&r.fleet, r.system, i))
 	})
-	return err
 }
 
 func (r *run) close() {
 	r.fleet.Close()
-	for _, p := range r.servers {
-		p.Kill()
-	}
+	r.servers.Close()
 	_ = os.RemoveAll(r.dir) // The whole temporary directory is removed again at the end.
 }
 
@@ -155,14 +146,8 @@ func (r *run) observe(ctx context.Context) error {
 		r.rate += float64(a.Steps-before[i].Steps) / a.At.Sub(before[i].At).Seconds()
 	}
 	r.holds, r.shown, r.complete = holdsOf(after), after[0].Failover, true
-	for _, p := range r.servers {
-		select {
-		case <-p.Done():
-			return fmt.Errorf("an etcd server has exited%s", p.LogTail())
-		default:
-		}
-	}
-	return nil
+	_, err = r.servers.AskAll(request{}) // The result counts only if they still run.
+	return err
 }
 
 func (r *run) killBusiest(ctx context.Context) error {

@@ -34,7 +34,7 @@ type settings struct {
 	Condition  condition
 	Index      int
 	Dir, Level string
-	Addrs      []string // of the nodes, or of etcd's servers
+	Addrs      []string // of the nodes, or etcd's addresses for clients and then for peers
 	Fixed      bool
 }
 
@@ -46,7 +46,7 @@ type reply struct {
 	Failover node.Failover
 }
 
-// A service is one of the measured processes. Its goroutines stop with the process.
+// A service is one of the measured processes, or a server. Its goroutines stop with the process.
 type service struct {
 	settings
 	began    chan struct{}   // closed when the condition begins
@@ -68,7 +68,9 @@ func newService() *service {
 func (s *service) handle(q request) (reply, error) {
 	if q.Open != nil {
 		s.settings = *q.Open
-		run := map[system]func(context.Context) error{oarlock: s.runOarlock, etcd: s.runEtcd, plain: s.runPlain}[s.System]
+		run := map[system]func(context.Context) error{
+			oarlock: s.runOarlock, etcd: s.runEtcd, plain: s.runPlain, etcdServer: s.serveEtcd,
+		}[s.System]
 		go func() { exit(run(context.Background())) }() // Stops with the process.
 	}
 	if q.Begin {
