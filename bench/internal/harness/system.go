@@ -52,6 +52,11 @@ type Spec struct {
 // defaults returns oarlock's defaults. etcd has the same election timeout.
 func defaults() Spec { return Spec{Nodes: 3, Shards: 16, TTL: 5 * time.Second, Election: time.Second} }
 
+// HasDefaultTimeouts reports whether TTL and Election are oarlock's defaults.
+func (s Spec) HasDefaultTimeouts() bool {
+	return s.TTL == defaults().TTL && s.Election == defaults().Election
+}
+
 // A Server is a running member and the clients' interface to its system. It must be safe for
 // concurrent use. Methods that the system lacks return errors.ErrUnsupported; see Unsupported.
 type Server interface {

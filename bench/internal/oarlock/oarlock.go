@@ -18,7 +18,7 @@ func System() harness.System {
 		Name:    "oarlock",
 		Modules: []string{"github.com/oarlock/oarlock", "github.com/lni/dragonboat/v4", "github.com/cockroachdb/pebble/v2"},
 		Settings: []string{
-			"node.Config: Bootstrap and Replicas as many as there are members, Shards, SessionTTL and ElectionTimeout as the case says; all else default",
+			"node.Config: Bootstrap and Replicas as many as there are members, Shards, SessionTTL and ElectionTimeout as the case says, and zero for the defaults; all else default",
 			"clients call the node in their process; an Own runs in each, as it does in a service",
 		},
 		Open: func(ctx context.Context, m harness.Member) (harness.Server, error) { return open(ctx, m, nil) },
@@ -53,6 +53,9 @@ func open(ctx context.Context, m harness.Member, secret []byte) (harness.Server,
 	c := node.Config{
 		Name: fmt.Sprintf("bench-%d", m.Index), Dir: m.Dir, Bind: m.Addr(m.Index, 0), Bootstrap: m.Nodes, Shards: m.Shards, Replicas: m.Nodes,
 		Secret: secret, SessionTTL: m.TTL, ElectionTimeout: m.Election, Logger: hclog.New(&hclog.LoggerOptions{Level: hclog.Warn}),
+	}
+	if m.HasDefaultTimeouts() { // Explicit values would not adapt, unlike those of most users.
+		c.SessionTTL, c.ElectionTimeout = 0, 0
 	}
 	for i := range m.Nodes {
 		if i != m.Index {
