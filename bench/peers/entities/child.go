@@ -4,10 +4,7 @@ package main
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"math/rand/v2"
-	"os"
 	"runtime"
 	"runtime/pprof"
 	"strconv"
@@ -15,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/oarlock/oarlock/bench/internal/proc"
 )
 
 const (
@@ -59,20 +58,12 @@ type child struct {
 func serve(ctx context.Context) error {
 	defer pprof.StopCPUProfile()
 	var c child
-	for in, out := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout); ; {
-		var q request
-		if in.Decode(&q) != nil {
-			return nil
-		}
+	return proc.Serve(func(q request) (reply, error) {
 		began := time.Now()
 		r, err := c.answer(ctx, &q)
-		if r.Seconds = time.Since(began).Seconds(); err == nil {
-			err = out.Encode(r)
-		}
-		if err != nil {
-			return fmt.Errorf("process %d: %s: %w", q.Index, q.Op, err)
-		}
-	}
+		r.Seconds = time.Since(began).Seconds()
+		return r, err
+	})
 }
 
 func (c *child) answer(ctx context.Context, q *request) (r reply, err error) {

@@ -6,46 +6,44 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/oarlock/oarlock/bench/internal/proc"
 )
 
 // A cluster is the processes of one system. After its first error, it does nothing.
 type cluster struct {
-	all     []*proc.Process
-	callers []*proc.Process // the workers, or all processes if there are none
-	added   int             // what the counters must add up to
+	proc.Fleet[request, reply]
+	callers []int // the workers, or all processes if there are none
+	added   int   // what the counters must add up to
 	err     error
 }
 
 func start(ctx context.Context, s settings, system string) *cluster {
 	c := &cluster{}
-	for range s.Replicas + s.Workers {
-		p, err := proc.Start(proc.Self(ctx, childMode), proc.Options{})
-		if c.err = err; err != nil {
+	for i := range s.Replicas + s.Workers {
+		if c.err = c.Start(i, proc.Self(ctx, childMode), proc.Options{}); c.err != nil {
 			return c
 		}
-		c.all = append(c.all, p)
 	}
-	c.callers = c.all
+	c.callers = c.Running()
 	if c.ask(request{Op: system, Settings: s}); s.Workers > 0 {
-		c.callers = c.all[s.Replicas:]
+		c.callers = c.callers[s.Replicas:]
 	}
 	return c
 }
 
 // ask gives each caller its share of a request, and adds up the replies.
 func (c *cluster) ask(q request) (sum reply) {
-	for i := 0; i < len(c.callers) && c.err == nil; i++ {
-		q.Index, q.Of = i, len(c.callers)
-		c.err = c.callers[i].Send(q)
+	if c.err != nil {
+		return sum
 	}
-	for i := 0; i < len(c.callers) && c.err == nil; i++ {
-		var r reply
-		if err := c.callers[i].Receive(&r); err != nil {
-			c.err = fmt.Errorf("%s: a process has ended: %w", q.Op, err)
-		}
+	var replies []reply
+	replies, c.err = c.AskEach(c.callers, func(i int) request {
+		share := q
+		share.Index, share.Of = i-c.callers[0], len(c.callers)
+		return share
+	})
+	for _, r := range replies {
 		sum = reply{
 			Added: sum.Added + r.Added, Sum: sum.Sum + r.Sum, Alarms: sum.Alarms + r.Alarms, Active: sum.Active + r.Active,
 			Lists: sum.Lists + r.Lists, Seconds: max(sum.Seconds, r.Seconds), HeapMiB: max(sum.HeapMiB, r.HeapMiB),
@@ -62,8 +60,4 @@ func (c *cluster) verify(keys int) error {
 	return c.err
 }
 
-func (c *cluster) stop() {
-	for _, p := range c.all {
-		p.Stop(nil, 10*time.Second)
-	}
-}
+func (c *cluster) stop() { c.Stop(c.Running()...) }

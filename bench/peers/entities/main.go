@@ -17,8 +17,9 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
-	"slices"
 	"time"
+
+	"github.com/oarlock/oarlock/bench/internal/stats"
 )
 
 type settings struct {
@@ -159,6 +160,6 @@ func memory(ctx context.Context, s settings) error {
 }
 
 func summarize(what string, values []float64) {
-	slices.Sort(values)
-	fmt.Printf("%s: %.2f (%.2f to %.2f)\n", what, values[len(values)/2], values[0], values[len(values)-1])
+	median, low, high := stats.Spread(values)
+	fmt.Printf("%s: %.2f (%.2f to %.2f)\n", what, median, low, high)
 }
