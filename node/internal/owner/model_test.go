@@ -2,6 +2,7 @@ package owner
 
 import (
 	"os"
+	"strconv"
 	"testing"
 )
 
@@ -63,7 +64,8 @@ func TestModel_Walks(t *testing.T) {
 			t.Parallel()
 			m := &model{bounds: fixed(), rules: shipped()}
 			sc.bounds(&m.bounds)
-			r := m.walks(7, count, 70)
+			seed, _ := strconv.ParseUint(os.Getenv("OARLOCK_SEED"), 10, 64) // zero outside the nightly run
+			r := m.walks(7+seed, count, 70)
 			if r.breach != "" {
 				t.Error(m.report(r))
 			}

@@ -30,11 +30,11 @@ type storm struct {
 // See https://github.com/hashicorp/consul/issues/2868.
 func TestBootstrap_UnderFaults(t *testing.T) {
 	for _, s := range []storm{{nodes: 3, bootstrap: 3}, {nodes: 5, bootstrap: 3}, {nodes: 5, bootstrap: 5}} {
-		for seed := range harness.Scale(10, 100) {
+		for _, seed := range harness.Seeds(10, 100) {
 			t.Run(fmt.Sprintf("%dOf%d/%d", s.bootstrap, s.nodes, seed), func(t *testing.T) {
 				harness.InBubble(t, func(t *testing.T) {
 					s := s
-					s.rng = rand.New(rand.NewPCG(uint64(seed), uint64(s.nodes*10+s.bootstrap)))
+					s.rng = rand.New(rand.NewPCG(seed, uint64(s.nodes*10+s.bootstrap)))
 					s.run(t)
 				})
 			})

@@ -25,9 +25,9 @@ import (
 //
 // See https://github.com/etcd-io/etcd/issues/13766.
 func TestCrash_AtAnyWrite(t *testing.T) {
-	for seed := range harness.Scale(1, 20) {
+	for _, seed := range harness.Seeds(1, 20) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			crashAtAnyWrite(t, uint64(seed), harness.Scale(harness.UnderRace(150, 40), 500), powerCut, &putWork{})
+			crashAtAnyWrite(t, seed, harness.Scale(harness.UnderRace(150, 40), 500), powerCut, &putWork{})
 		})
 	}
 }
@@ -37,9 +37,9 @@ func TestCrash_AtAnyWrite(t *testing.T) {
 //
 // See https://github.com/etcd-io/etcd/issues/13766.
 func TestCrash_AtAnyWrite_Locks(t *testing.T) {
-	for seed := range harness.Scale(1, 10) {
+	for _, seed := range harness.Seeds(1, 10) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			crashAtAnyWrite(t, uint64(seed), harness.Scale(harness.UnderRace(50, 20), 500), powerCut, &lockWork{})
+			crashAtAnyWrite(t, seed, harness.Scale(harness.UnderRace(50, 20), 500), powerCut, &lockWork{})
 		})
 	}
 }
@@ -49,9 +49,9 @@ func TestCrash_AtAnyWrite_Locks(t *testing.T) {
 //
 // See https://github.com/cockroachdb/cockroach/pull/32605.
 func TestDisk_FullAtAnyWrite(t *testing.T) {
-	for seed := range harness.Scale(1, 4) {
+	for _, seed := range harness.Seeds(1, 4) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			crashAtAnyWrite(t, uint64(seed), harness.Scale(harness.UnderRace(40, 10), 250), fullDisk, &putWork{})
+			crashAtAnyWrite(t, seed, harness.Scale(harness.UnderRace(40, 10), 250), fullDisk, &putWork{})
 		})
 	}
 }

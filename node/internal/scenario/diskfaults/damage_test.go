@@ -42,11 +42,11 @@ var harms = map[string]harm{
 func TestDamage_CorruptFileLosesNoWrite(t *testing.T) {
 	for kind, pattern := range map[string]string{"log": ".log", "table": ".sst", "manifest": "MANIFEST"} {
 		for how, h := range harms {
-			for seed := range harness.Scale(1, 25) {
+			for _, seed := range harness.Seeds(1, 25) {
 				t.Run(fmt.Sprintf("%s/%s/%d", kind, how, seed), func(t *testing.T) {
 					where := 0.5
 					if seed > 0 {
-						where = rand.New(rand.NewPCG(104, uint64(seed))).Float64()
+						where = rand.New(rand.NewPCG(104, seed)).Float64()
 					}
 					damagedMinority(t, seed%2 == 0, func(fs vfs.FS) error { return harmNewest(fs, pattern, h, where) })
 				})

@@ -112,11 +112,11 @@ func closeNow(t *testing.T, n *node.Node) {
 //
 // See https://github.com/etcd-io/etcd/issues/5981.
 func TestClose_AtAnyInstant(t *testing.T) {
-	for seed := range harness.Scale(2, 10) {
+	for _, seed := range harness.Seeds(2, 10) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			harness.InBubble(t, func(t *testing.T) {
-				rng := rand.New(rand.NewPCG(uint64(seed), 151))
-				c := nodetest.New(t, 3, &nodetest.Options{Seed: uint64(seed)})
+				rng := rand.New(rand.NewPCG(seed, 151))
+				c := nodetest.New(t, 3, &nodetest.Options{Seed: seed})
 				for round := range 20 {
 					i := rng.IntN(3)
 					n := c.Node(i)

@@ -66,6 +66,15 @@ func tune() {
 	}
 }
 
+// Seeds returns Scale(n, many) consecutive seeds. They begin at OARLOCK_SEED, or else at zero.
+func Seeds(n, many int) (seeds []uint64) {
+	first, _ := strconv.ParseUint(os.Getenv("OARLOCK_SEED"), 10, 64)
+	for i := range uint64(Scale(n, many)) {
+		seeds = append(seeds, first+i)
+	}
+	return seeds
+}
+
 // Scale returns n, a quarter of n under the race detector, or many in the nightly run.
 func Scale(n, many int) int {
 	if os.Getenv("OARLOCK_NIGHTLY") == "1" {

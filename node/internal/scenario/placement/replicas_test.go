@@ -87,7 +87,7 @@ func writeAll(t *testing.T, c *nodetest.Cluster) (stop func()) {
 //
 // See https://aphyr.com/posts/330-jepsen-rethinkdb-2-2-3-reconfiguration.
 func TestReplicas_MoveUnderFaults(t *testing.T) {
-	for seed := range uint64(harness.Scale(1, 100)) {
+	for _, seed := range harness.Seeds(1, 100) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			o := &nodetest.Options{Shards: 2, Bootstrap: 3, Seed: seed, Config: func(i int, c *node.Config) {
 				c.ReplaceAfter = 10 * time.Second

@@ -147,7 +147,7 @@ func readStore(ctx context.Context, s *node.Shard) (seen store, err error) {
 //
 // See https://jepsen.io/analyses/redis-raft-1b3fbf6.
 func TestRecords_AreLinearizable(t *testing.T) {
-	for seed := range uint64(harness.Scale(2, 40)) {
+	for _, seed := range harness.Seeds(2, 40) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			harness.Run(t, 3, &nodetest.Options{Seed: seed}, func(t *testing.T, c *nodetest.Cluster) { linearizable(t, c, seed) })
 		})
