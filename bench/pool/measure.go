@@ -53,12 +53,12 @@ func measure(ctx context.Context, o options, out io.Writer) error {
 }
 
 // allPhases names the phases that follow the start, in their default order.
-const allPhases = "idle,join,kill,crash,deploy,roll,skew,double"
+const allPhases = "idle,join,kill,crash,deploy,roll,skew,double,overload"
 
 // phases returns the start and the chosen phases.
 func (r *run) phases() ([]func(context.Context) error, error) {
 	byName := map[string]func(context.Context) error{
-		"idle": r.idle, "join": r.joinAndLeave, "kill": r.kill, "crash": r.crash,
+		"idle": r.idle, "join": r.joinAndLeave, "kill": r.kill, "crash": r.crash, "overload": r.overload,
 		"deploy": r.deploy, "roll": r.roll, "skew": r.skew, "double": r.double,
 	}
 	phases := []func(context.Context) error{r.begin}
