@@ -16,8 +16,8 @@ type Failover struct {
 	// Cause is empty while the cluster is calm. Otherwise it is "busy", "pauses", "slow_disk" or
 	// "network". Later releases may add more.
 	Cause string `json:"cause,omitempty"`
-	// These are the current values of the settings with the same names. The locks and partitions of a
-	// crashed node are free after at most Time plus SessionTTL.
+	// These are the current values of the settings with the same names. SessionTTL is what this
+	// node asks for in its renewals. Slow workers may ask for more.
 	ElectionTimeout time.Duration `json:"election_timeout"`
 	OwnerLease      time.Duration `json:"owner_lease"`
 	SessionTTL      time.Duration `json:"session_ttl"`

@@ -2,6 +2,7 @@ package hold
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/env"
@@ -9,13 +10,14 @@ import (
 )
 
 // ExpiryTimer is a timer that calls f when a lease is about to expire, following the deadline as it
-// is extended. It fires 5% of the shortest lease length early, so that the holder learns of the loss before
+// is extended. It fires 5% of the lease length early, so that the holder learns of the loss before
 // anything can be granted to another holder.
 type ExpiryTimer struct {
-	Clock  env.Clock
-	Lease  *owner.Lease
-	Length time.Duration
-	F      func()
+	Clock env.Clock
+	Lease *owner.Lease
+	F     func()
+
+	length atomic.Int64
 
 	mu      sync.Mutex // guards the fields below
 	stopped bool
@@ -23,8 +25,13 @@ type ExpiryTimer struct {
 	armedAt time.Duration // when the timer fires
 }
 
+// SetLength sets the length of the lease. A longer length must follow the extension of the lease.
+func (l *ExpiryTimer) SetLength(d time.Duration) { l.length.Store(int64(d)) }
+
 // FireAt returns when the lease counts as expired, unless it is extended first.
-func (l *ExpiryTimer) FireAt() time.Duration { return l.Lease.Deadline() - l.Length/20 }
+func (l *ExpiryTimer) FireAt() time.Duration {
+	return l.Lease.Deadline() - time.Duration(l.length.Load())/20
+}
 
 // Arm starts the timer, unless it has been stopped.
 func (l *ExpiryTimer) Arm() {

@@ -136,6 +136,11 @@ func (m *Monitor) measure(now time.Time, paused time.Duration) bool {
 		m.Syncs.Add(took)
 		m.disk.Add(now, took, took)
 	}
+	for _, l := range m.links {
+		if l.gossiped.Length > 0 { // A quorum comes to depend on a slow peer without any gossip.
+			return true
+		}
+	}
 	return now.Sub(m.alerted) < pingFor || m.ownDelay(now).Length > 0
 }
 
@@ -157,7 +162,10 @@ func (m *Monitor) adapt(was, c timing.Conditions) {
 	switch {
 	case t.Election > before.Election || t.SessionTTL > before.SessionTTL:
 		level, text = hclog.Warn, "timeouts are raised, because most nodes are slow"
-	case t.Election == before.Election && t.SessionTTL == before.SessionTTL:
+	case t.Election < before.Election || t.SessionTTL < before.SessionTTL:
+	case t.Failover != before.Failover:
+		text = "the estimate of the failover time has changed"
+	default:
 		return
 	}
 	m.rt.Log.Log(level, text, "cause", t.Shared.Cause.String(), "failover", t.Failover, "lease", t.Lease, "session_ttl", t.SessionTTL)

@@ -97,9 +97,11 @@ func (m *Monitor) sampleWorkersLocked(ctx context.Context, now time.Time) (sampl
 	if m.rt.Timing().Crowded {
 		size /= 2
 	}
+	alone := len(m.pools) > 0
 	sample := func(workers []string) {
-		nodes, others := []string{m.self}, m.following(workers)
-		for _, id := range others {
+		nodes := []string{m.self}
+		for _, id := range m.following(workers) {
+			alone = false
 			l := m.linkLocked(id, now)
 			if l.client {
 				m.pingLocked(ctx, id, l, now)
@@ -111,17 +113,18 @@ func (m *Monitor) sampleWorkersLocked(ctx context.Context, now time.Time) (sampl
 				break
 			}
 		}
-		if len(nodes) > 1 || len(others) == 0 {
+		if len(nodes) > 1 {
 			samples = append(samples, nodes)
 		}
 	}
 	for _, workers := range m.pools {
 		sample(workers())
 	}
+	if alone { // No other worker could take over.
+		return [][]string{{m.self}}
+	}
 	if len(m.pools) == 0 && m.rt.Config.NoReplicas {
-		if clients := m.members(func(p membership.Member) bool { return p.NoReplicas && p.State != membership.Left }); len(clients) > 1 {
-			sample(clients)
-		}
+		sample(m.members(func(p membership.Member) bool { return p.NoReplicas && p.State != membership.Left }))
 	}
 	return samples
 }

@@ -44,7 +44,8 @@ func newSession(m *Manager, id fsm.Token, ttl, granted, sent time.Duration) *Ses
 	s.closeMu.Init()
 	s.hold.Init(m.rt.Clock, id, &s.lease)
 	s.lease.Start(owner.LeaseUntil(sent, granted))
-	s.expiryTimer = hold.ExpiryTimer{Clock: m.rt.Clock, Lease: &s.lease, Length: s.ttl, F: func() { s.end(base.ErrLost) }}
+	s.expiryTimer = hold.ExpiryTimer{Clock: m.rt.Clock, Lease: &s.lease, F: func() { s.end(base.ErrLost) }}
+	s.expiryTimer.SetLength(granted)
 	s.expiryTimer.Arm()
 	return s
 }
@@ -57,6 +58,7 @@ func (s *Session) valid() bool { return s.lease.Good(s.rt.Clock.Now()) }
 // extend extends the lease after a renewal that was sent at the given time has been accepted. It
 // returns false if the lease had already expired.
 func (s *Session) extend(now, sent, ttl time.Duration) bool {
+	defer s.expiryTimer.SetLength(ttl)
 	return s.lease.Extend(now, owner.LeaseUntil(sent, ttl))
 }
 

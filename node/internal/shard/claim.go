@@ -136,6 +136,7 @@ func (o *Ownership) keepToken(ctx context.Context, term uint64, lease time.Durat
 		o.End(base.ErrLost)
 		return errClaimTooLate
 	}
+	o.expiryTimer.SetLength(lease)
 	o.term.Store(term)
 	return nil
 }

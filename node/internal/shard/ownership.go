@@ -62,7 +62,8 @@ func newOwnership(rep *Replica, token fsm.Token, term uint64, length time.Durati
 	}
 	o.term.Store(term)
 	o.ctx, o.cancel = context.WithCancel(o.rt.Ctx)
-	o.expiryTimer = hold.ExpiryTimer{Clock: o.rt.Clock, Lease: &o.lease, Length: o.rt.Config.OwnerLease, F: o.onLeaseExpired}
+	o.expiryTimer = hold.ExpiryTimer{Clock: o.rt.Clock, Lease: &o.lease, F: o.onLeaseExpired}
+	o.expiryTimer.SetLength(length)
 	o.Hold.Init(o.rt.Clock, token, &o.lease)
 	o.queue.Init(
 		func(session uint64) int { return expiry.EphemeralCount(o.Machine(), session) },

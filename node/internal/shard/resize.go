@@ -40,6 +40,7 @@ func (o *Ownership) planLease(want time.Duration) (recorded time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.trusted, recorded = owner.ResizeLease(l.trusted, want, o.lease.Deadline(), l.confirmed)
+	o.expiryTimer.SetLength(l.trusted)
 	return recorded
 }
 

@@ -8,12 +8,17 @@ import (
 const (
 	// Memory is how long a measured delay counts.
 	Memory = 5 * time.Minute
+	// burst is the longest run of waits that is one incident, such as the start of a process.
+	burst = 10 * time.Second
 	// settleTime is how long a lower delay must last before the timeouts follow it.
 	settleTime = time.Minute
 )
 
 // A Series has the recent measurements of one source of delay. The zero value is empty.
-type Series struct{ waits []wait } // oldest first
+type Series struct {
+	waits       []wait    // oldest first
+	began, last time.Time // the first and the latest wait since the series was empty
+}
 
 type wait struct {
 	end    time.Time
@@ -27,6 +32,10 @@ func (s *Series) Add(now time.Time, span, took time.Duration) {
 	if took <= Negligible {
 		return
 	}
+	if now.Sub(s.last) > Memory {
+		s.began = now
+	}
+	s.last = now
 	counted := time.Duration(0)
 	if last := len(s.waits) - 1; last >= 0 && now.Add(-span).Before(s.waits[last].end) {
 		if counted = s.waits[last].took; took <= counted {
@@ -44,13 +53,16 @@ func (s *Series) Add(now time.Time, span, took time.Duration) {
 }
 
 // Recurring returns the longest wait that has occurred twice within Memory. A single incident
-// therefore raises no timeout.
+// therefore raises no timeout, and a single burst counts only until shortly after its end.
 func (s *Series) Recurring(now time.Time) time.Duration {
 	var first, second time.Duration
 	for _, w := range s.waits {
 		if now.Sub(w.end) <= Memory {
 			first, second = max(first, w.took), max(second, min(first, w.took))
 		}
+	}
+	if s.last.Sub(s.began) < burst && now.Sub(s.last) > burst/2+first {
+		return 0
 	}
 	return second
 }

@@ -104,3 +104,19 @@ func TestDamper_Follow(t *testing.T) {
 		}
 	}
 }
+
+// One burst, as at the start of a process, is soon forgotten. A second one is remembered.
+func TestSeries_Burst(t *testing.T) {
+	var s Series
+	now := time.Now()
+	for _, want := range []time.Duration{0, sec} {
+		for range 3 {
+			now = now.Add(sec)
+			s.Add(now, sec, sec)
+		}
+		during := s.Recurring(now)
+		if now = now.Add(time.Minute); during != sec || s.Recurring(now) != want {
+			t.Errorf("got %v during a burst and %v after it, want 1s and %v", during, s.Recurring(now), want)
+		}
+	}
+}
