@@ -49,7 +49,8 @@ type BackupProgress struct {
 // call. Shards are copied one after another, so they are not consistent with each other. The
 // messages of package entity wait meanwhile, so that a restore neither loses nor repeats any.
 //
-// Backup has no default deadline. A slow w delays nothing else and costs no memory, but keeps one
+// Backup has no default deadline. A slow w delays only those messages, and if w blocks for a minute,
+// they continue. It costs no memory, but keeps one
 // node's disk from reclaiming space. Backup cannot interrupt a blocked w, and does not sync or close
 // it. The output is neither compressed nor encrypted.
 //
@@ -141,6 +142,7 @@ func (n *Node) takeBackup(ctx context.Context, w io.Writer, o *BackupOptions) (*
 			return nil, fmt.Errorf("pause the messages of entities: %w", err)
 		}
 		t.Copied = pause.verify
+		defer pause.watch(ctx, t)()
 	}
 	return t.Take(ctx, w)
 }

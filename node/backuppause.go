@@ -1,15 +1,21 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/oarlock/oarlock/node/internal/backup"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/keyspace"
 )
+
+// maxPauseStall is how long messages wait for a backup that makes no progress.
+const maxPauseStall = time.Minute
 
 // A messagePause keeps the messages of entities from taking effect while a backup copies the shards.
 // keyspace.Pause describes the protocol.
@@ -65,7 +71,7 @@ func (p *messagePause) verify(ctx context.Context) error {
 	return p.each(ctx, func(ctx context.Context, s *pausedShard) error {
 		r, err := s.Get(ctx, keyspace.Pause)
 		if base.IsShardReply(err, ErrNotFound) || r.Create > s.written {
-			return fmt.Errorf("%w: the backup lost the lock that pauses messages: take it again", ErrConflict)
+			return fmt.Errorf("%w: messages have continued, because the backup stalled or lost its lock: take it again", ErrConflict)
 		}
 		return err
 	})
@@ -74,16 +80,34 @@ func (p *messagePause) verify(ctx context.Context) error {
 // end lets messages continue, unless another backup runs. After a failure, the node releases the locks
 // in the background and the entities delete the records.
 func (p *messagePause) end(ctx context.Context) {
+	p.unlock(ctx)
 	_ = p.each(ctx, func(ctx context.Context, s *pausedShard) error {
-		if s.lock == nil || s.lock.Unlock(ctx) != nil {
-			return nil
-		}
 		for _, err := range s.Locks(ctx, keyspace.Pause) {
 			return err
 		}
 		_, err := s.Txn(ctx, Txn{If: []Cond{ModIs(keyspace.Pause, s.written)}, Then: []Op{DeleteOp(keyspace.Pause)}})
 		return err
 	})
+}
+
+// watch releases the locks if the backup stalls or ctx ends, because its writer may never return. The
+// backup then fails only if a message makes use of that.
+func (p *messagePause) watch(ctx context.Context, t *backup.Taker) (stop func()) {
+	unlock, report := func() { p.unlock(ctx) }, t.Progress // Stops at the timeout of a request.
+	stalled, stopWaiting := time.AfterFunc(maxPauseStall, unlock), context.AfterFunc(ctx, unlock)
+	t.Progress = func(now backup.Progress) {
+		if stalled.Reset(maxPauseStall); report != nil {
+			report(now)
+		}
+	}
+	return func() {
+		stalled.Stop()
+		stopWaiting()
+	}
+}
+
+func (p *messagePause) unlock(ctx context.Context) {
+	_ = p.each(ctx, func(ctx context.Context, s *pausedShard) error { return cmp.Or(s.lock, &Lock{}).Unlock(ctx) })
 }
 
 // each calls f for all shards at once, and returns the first error.

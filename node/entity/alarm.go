@@ -128,9 +128,7 @@ func (t *tenure) runAlarm(ctx context.Context, inv *invocation) error {
 func alarmOutcome(inv *invocation, err error) change {
 	if err == nil {
 		return func(r *pb.Record, b *batch) {
-			if r.Wake = 0; inv.t.upgraded() {
-				r.LastAlarm = inv.id
-			}
+			r.Wake = 0
 			inv.apply(r, b)
 		}
 	}

@@ -23,7 +23,7 @@ const (
 // call, or nil outside a handler.
 func drainingOf(ctx context.Context) <-chan struct{} {
 	if inv := runningIn(ctx); inv != nil {
-		return inv.t.draining
+		return inv.t.steady.Done()
 	}
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/call"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/syncx"
 	"github.com/oarlock/oarlock/node/pool"
 )
@@ -23,6 +24,8 @@ const (
 	maxSendingPerReceiver = 32
 	minSendingPerShard    = 4 * maxSendingPerReceiver
 	maxSendingPerKind     = 8192
+	// Up to maxSlow deliveries stop counting for their shards after slowAfter.
+	maxSlow, slowAfter = 8192, time.Second
 	// removalDelay is how long delivered messages gather, so that one transaction deletes many.
 	removalDelay = 50 * time.Millisecond
 )
@@ -37,6 +40,7 @@ type courier struct {
 	backlog, weight atomic.Int64 // of the queued messages
 	receivers       throttle[address]
 	shards          throttle[kindShard]
+	slow            base.Quota
 
 	mu        sync.Mutex // guards the fields below
 	targets   map[string]*remoteKind
@@ -46,6 +50,7 @@ type courier struct {
 type kindShard struct {
 	kind  string
 	shard int
+	retry bool // retries have a line of their own
 }
 
 // A remoteKind is the way to a kind that this node need not have opened.
@@ -71,16 +76,34 @@ func (c *courier) close() {
 
 // dispatch starts a pair's next attempt once the limits allow it. It does not block.
 func (c *courier) dispatch(p *pair) {
-	shard := kindShard{p.to.kind, c.n.Shard(p.to.key).ID()}
+	shard := kindShard{p.to.kind, c.n.Shard(p.to.key).ID(), p.pause > 0}
 	c.receivers.enter(p.to, func() {
 		c.shards.enter(shard, func() {
 			c.tasks.Go(func() { // Stops at the attempt's timeout, or with its tenure.
 				defer c.receivers.leave(p.to)
-				defer c.shards.leave(shard)
+				defer c.occupy(shard)()
 				p.attempt()
 			})
 		})
 	})
+}
+
+// occupy keeps a delivery's place in its shard's line until leave is called, or the delivery proves slow.
+func (c *courier) occupy(shard kindShard) (leave func()) {
+	moved := make(chan bool, 1)
+	timer := time.AfterFunc(slowAfter, func() {
+		ok := c.slow.Take(1, maxSlow)
+		if moved <- ok; ok {
+			c.shards.leave(shard)
+		}
+	})
+	return func() {
+		if !timer.Stop() && <-moved {
+			c.slow.Return(1)
+		} else {
+			c.shards.leave(shard)
+		}
+	}
 }
 
 func (c *courier) targetOf(ctx context.Context, kind string) (call.Target, error) {

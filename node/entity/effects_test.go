@@ -3,6 +3,7 @@ package entity
 import (
 	"bytes"
 	"context"
+	"encoding/hex"
 	"errors"
 	"maps"
 	"sync"
@@ -29,8 +30,9 @@ func TestAlarm_IDs(t *testing.T) {
 			}
 			return nil
 		})
+		request := r.number(wakeIn(0))
 		subscribe := func(rung int) {
-			must(r.client().op.CallWithID(t.Context(), "b", "id", r.number(wakeIn(0))))
+			must(r.client().op.CallWithID(t.Context(), "b", "id", request))
 			r.await("a", account{Rung: 3}, 10*time.Second)
 			r.await("b", account{Rung: rung}, 10*time.Second)
 		}
@@ -171,5 +173,25 @@ func TestCall_FromGoroutine(t *testing.T) {
 			expect(t, <-result, succeeded)
 		}
 		r.want("a", account{Balance: 3})
+	})
+}
+
+// The ID of an alarm depends on its call and request, and not on the alarms that have run before.
+func TestAlarm_IDOfReplayedCall(t *testing.T) {
+	setup{}.run(t, func(t *testing.T, r *rig) {
+		set := edit(func(e *Entity[account]) {
+			e.SetAlarm(time.Now().Add(time.Hour))
+			e.State.Note = hex.EncodeToString(e.inv.alarm.Id)
+		})
+		idAfter := func(before script, request int) string {
+			r.shard().DeletePrefix(t.Context(), string(keys))
+			r.do("a", before)
+			time.Sleep(time.Second)
+			return must(r.client().op.CallWithID(t.Context(), "a", "id", request)).Note
+		}
+		request := r.number(set)
+		if first, again, other := idAfter(wakeIn(0), request), idAfter(read, request), idAfter(read, r.number(set)); first != again || again == other {
+			t.Errorf("got the IDs %s, %s and %s, want only the first two to be equal", first, again, other)
+		}
 	})
 }

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
-	"github.com/oarlock/oarlock/node/internal/bridge"
 	delivery "github.com/oarlock/oarlock/node/internal/call"
 	"github.com/oarlock/oarlock/node/internal/syncx"
 )
@@ -16,12 +15,14 @@ import (
 // A job is a call, a delivery or an alarm in progress. It keeps its key in memory, and a handover
 // waits for it or evicts it.
 type job struct {
-	t      *tenure
-	cell   *cell
-	users  int
-	ctx    context.Context
-	cancel context.CancelCauseFunc
-	done   syncx.Signal
+	t       *tenure
+	cell    *cell
+	users   int
+	began   time.Time
+	timeout time.Duration
+	ctx     context.Context
+	cancel  context.CancelCauseFunc
+	done    syncx.Signal
 }
 
 // jobs has the jobs of a tenure.
@@ -30,19 +31,16 @@ type jobs struct {
 	running map[*job]struct{}
 	evicted map[string]bool // the keys that wait for the next holder
 	closed  bool
-	// shortest is the least time that a recent job had left when it began, at shortestAt.
-	shortest   time.Duration
-	shortestAt time.Time
 }
 
 // begin admits a job, which must call end.
 func (t *tenure) begin(ctx context.Context, key string, requestBytes int) (j *job, err error) {
-	j = &job{t: t, users: 1 + requestBytes/bytesPerUser}
+	j = &job{t: t, began: time.Now(), timeout: timeLeft(ctx), users: 1 + requestBytes/bytesPerUser}
 	if j.cell, err = t.cache.acquire(key, j.users); err != nil {
 		return nil, err
 	}
 	j.ctx, j.cancel = context.WithCancelCause(ctx)
-	js, left := &t.jobs, timeLeft(ctx)
+	js := &t.jobs
 	js.mu.Lock()
 	defer js.mu.Unlock()
 	if js.closed || !t.handlers.Enter() {
@@ -50,20 +48,22 @@ func (t *tenure) begin(ctx context.Context, key string, requestBytes int) (j *jo
 		t.cache.release(j.cell, j.users)
 		return nil, errMoving
 	}
-	if js.running[j] = struct{}{}; left < js.shortest || time.Since(js.shortestAt) > time.Minute {
-		js.shortest, js.shortestAt = left, time.Now()
-	}
+	js.running[j] = struct{}{}
 	return j, nil
 }
 
 func (j *job) end() {
-	j.t.jobs.mu.Lock()
-	delete(j.t.jobs.running, j)
-	j.t.jobs.mu.Unlock()
+	j.t.jobs.remove(j)
 	j.cancel(nil)
 	j.t.cache.release(j.cell, j.users)
 	j.done.Fire()
 	j.t.handlers.Leave()
+}
+
+func (js *jobs) remove(j *job) {
+	js.mu.Lock()
+	defer js.mu.Unlock()
+	delete(js.running, j)
 }
 
 func (js *jobs) isEvicted(c *cell) bool {
@@ -75,31 +75,34 @@ func (js *jobs) isEvicted(c *cell) bool {
 // prepareHandover gives the jobs in progress time to finish. New calls are served meanwhile, so a slow
 // handler delays only its own key.
 func (t *tenure) prepareHandover(ctx context.Context) {
-	if !t.prepared.Swap(true) {
-		t.stopAlarms()
-		t.finishJobs(ctx, t.n.DrainTimeout()/2)
+	if t.preparing.Swap(true) {
+		syncx.SleepOrWake(ctx, t.prepared.Done(), syncx.Never)
+		return
 	}
+	defer t.prepared.Fire()
+	t.stopAlarms()
+	limit := t.n.DrainTimeout()
+	t.finishJobs(ctx, 0, limit/2)
+	t.finishJobs(ctx, limit/10, limit/4) // These jobs began meanwhile, and are slow too.
 }
 
-// drain ends the jobs that began during prepareHandover. All callers wait meanwhile, so their deadlines
-// limit the time that those jobs get.
+// drain ends the remaining jobs. All callers wait meanwhile.
 func (t *tenure) drain(ctx context.Context) {
 	t.jobs.mu.Lock()
-	limit, shortest := t.n.DrainTimeout(), t.jobs.shortest
 	t.jobs.closed = true
 	t.jobs.mu.Unlock()
-	t.prepareHandover(ctx) // The end of Serve has no earlier notice.
-	grace := min(max(shortest, bridge.Allow(t.n, limit/10)), limit) / 4
-	t.finishJobs(ctx, grace)
-	syncx.SleepOrWake(ctx, t.writers.Close(), grace/2)
+	t.stopAlarms()
+	t.finishJobs(ctx, 0, t.n.DrainTimeout()/4)
+	syncx.SleepOrWake(ctx, t.writers.Close(), t.n.DrainTimeout()/20)
 }
 
-// finishJobs waits for the jobs in progress, and evicts those that outlast the grace. An evicted job
-// runs again on the next holder. If its handler ignores the cancellation, its write is fenced.
-func (t *tenure) finishJobs(ctx context.Context, grace time.Duration) {
+// finishJobs waits for the jobs of at least the given age, and cancels those that outlast the grace. They
+// run again on the next holder. A handler that ignores the cancellation is abandoned once it has had
+// nearly all of DrainTimeout, and its write is then fenced.
+func (t *tenure) finishJobs(ctx context.Context, age, grace time.Duration) {
 	js := &t.jobs
 	js.mu.Lock()
-	all := slices.Collect(maps.Keys(js.running))
+	all := slices.DeleteFunc(slices.Collect(maps.Keys(js.running)), func(j *job) bool { return time.Since(j.began) < age })
 	js.mu.Unlock()
 	if awaitJobs(ctx, all, grace); ctx.Err() != nil {
 		return
@@ -107,15 +110,19 @@ func (t *tenure) finishJobs(ctx context.Context, grace time.Duration) {
 	js.mu.Lock()
 	all = slices.DeleteFunc(all, func(j *job) bool { _, running := js.running[j]; return !running })
 	for _, j := range all {
-		delete(js.running, j)
 		js.evicted[j.cell.key] = true
 	}
 	js.mu.Unlock()
 	for _, j := range all {
 		j.cancel(node.ErrHandedOver)
 	}
-	awaitJobs(ctx, all, grace/4)
+	awaitJobs(ctx, all, grace/10)
 	for _, j := range all {
+		syncx.SleepOrWake(ctx, j.done.Done(), t.n.DrainTimeout()/10*9-time.Since(j.began))
+		if ctx.Err() != nil {
+			return
+		}
+		js.remove(j)
 		if delivery.Abandon(j.ctx); j.cell.running.Load() != nil {
 			t.log.Warn("a handover proceeds without an entity's handler, which ignores its context", "key", j.cell.key)
 		}

@@ -1,6 +1,7 @@
 package entity
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -26,17 +27,19 @@ type invocationKey struct{}
 // value. The protobuf messages are replaced, never changed.
 type invocation struct {
 	*activation
-	run       uint64      // a random number
-	id        []byte      // of the alarm or the message; nil for a call
-	request   *pb.Request // of an alarm, only the cause is set
-	firing    *pb.Alarm   // nil except for an alarm
-	lastAlarm []byte
-	deadline  time.Time
+	run      uint64      // a random number
+	id       []byte      // of the alarm or the message; nil for a call
+	request  *pb.Request // of an alarm, only the cause is set
+	firing   *pb.Alarm   // nil except for an alarm
+	deadline time.Time
 
 	started bool // the request and the state were decoded
 	deleted bool
 	state   *pb.State
 	alarm   *pb.Alarm
+	// These are the next values of the record's fields, if alarmCall is set.
+	alarmCall    []byte
+	alarmRepeats uint64
 
 	done      syncx.Signal // fires when the handler has returned
 	sending   sync.Mutex   // guards the fields below while the handler runs
@@ -50,7 +53,7 @@ func (a *activation) newInvocation() (inv *invocation, wake int64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	r := a.record
-	return &invocation{activation: a, run: rand.Uint64(), lastAlarm: r.LastAlarm, state: r.State, alarm: r.Alarm}, r.Wake
+	return &invocation{activation: a, run: rand.Uint64(), state: r.State, alarm: r.Alarm}, r.Wake
 }
 
 // runningIn returns the handler to which ctx belongs, or nil if there is none or it has returned.
@@ -102,6 +105,9 @@ func (inv *invocation) apply(r *pb.Record, b *batch) {
 	if inv.alarm == nil && r.Alarm != nil {
 		inv.t.troubles.clear(inv.trouble(failingAlarm))
 	}
+	if inv.alarmCall != nil && inv.alarm != r.Alarm {
+		r.AlarmCall, r.AlarmRepeats = inv.alarmCall, inv.alarmRepeats
+	}
 	r.State = inv.state
 	setAlarm(r, inv.alarm)
 	for _, m := range inv.sent {
@@ -119,6 +125,9 @@ func (inv *invocation) callID() string {
 
 // derivedID returns the ID of something that the handler creates.
 func (inv *invocation) derivedID(what string) []byte {
+	if inv.request.IdempotencyKey != nil { // After its expiry, the key may return with another request.
+		what = fmt.Sprintf("%x/%s", sha256.Sum256(inv.request.Body), what)
+	}
 	sum := sha256.Sum256([]byte(inv.callID() + "/" + what))
 	return sum[:16]
 }
@@ -129,8 +138,13 @@ func (inv *invocation) alarmID() []byte {
 	switch {
 	case inv.request.IdempotencyKey == nil:
 		return inv.derivedID("alarm")
-	case inv.t.upgraded(): // An idempotency key that is used again after its expiry sets another alarm.
-		return inv.derivedID("alarm/" + string(inv.lastAlarm))
+	case !inv.t.upgraded():
+		return randomID()
 	}
-	return randomID()
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
+	if inv.alarmCall = inv.derivedID("alarm"); bytes.Equal(inv.alarmCall, inv.record.AlarmCall) {
+		inv.alarmRepeats = inv.record.AlarmRepeats + 1 // The call's result has expired, so this is another alarm.
+	}
+	return inv.derivedID(fmt.Sprint("alarm/", inv.alarmRepeats))
 }

@@ -2,6 +2,7 @@ package entity
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync/atomic"
@@ -71,8 +72,8 @@ func TestHandover_SlowHandler(t *testing.T) {
 		go func() { stopped <- holder.Shutdown(t.Context()) }() // stops with the node
 		time.Sleep(time.Second)
 		results["late"] = r.start("late", steps(count, sleep(20*time.Second)))
-		if got := r.offer(90, 100*time.Millisecond, func(ctx context.Context, _ int) error { return r.try(ctx, "other", add(1)) }); got != 90 {
-			t.Errorf("%d of 90 other calls succeeded", got)
+		if got := r.offer(140, 100*time.Millisecond, func(ctx context.Context, _ int) error { return r.try(ctx, "other", add(1)) }); got != 140 {
+			t.Errorf("%d of 140 other calls succeeded", got)
 		}
 		expect(t, <-stopped, succeeded)
 		for key, result := range results {
@@ -121,5 +122,39 @@ func TestTroubles(t *testing.T) {
 		if time.Sleep(20 * time.Second); must(r.Node(1).Health(t.Context())).Verdict != node.VerdictHealthy {
 			t.Errorf("got %q after the recovery", must(r.Node(1).Health(t.Context())).Problems)
 		}
+	})
+}
+
+// If Serve ends before Shutdown, the other keys are still served. A handler that ignores its context but
+// stays within DrainTimeout overlaps with no other.
+func TestHandover_ServeEndsFirst(t *testing.T) {
+	setup{replicas: 3, clients: 1, partitions: 1}.runBoth(t, func(t *testing.T, r *rig) {
+		var running atomic.Int32
+		slow := func(d time.Duration) script {
+			return edit(func(*Entity[account]) {
+				if running.Add(1) > 1 {
+					t.Error("two handlers of a key overlap")
+				}
+				time.Sleep(d)
+				running.Add(-1)
+			})
+		}
+		first, next, i := r.start("a", slow(7*time.Second)), r.start("a", slow(time.Millisecond)), r.holder("a")
+		go r.members[i].stop() // returns with the handler
+		time.Sleep(time.Millisecond)
+		go r.Node(i).Shutdown(t.Context()) // stops with the node
+		if got := r.offer(45, 200*time.Millisecond, func(ctx context.Context, _ int) error { return r.try(ctx, "other", add(1)) }); got != 45 {
+			t.Errorf("%d of 45 other calls succeeded", got)
+		}
+		expect(t, errors.Join(<-first, <-next), succeeded)
+	})
+}
+
+// The refusal of an impatient call does not shorten the wait of other calls.
+func TestCall_ImpatientCaller(t *testing.T) {
+	setup{}.run(t, func(t *testing.T, r *rig) {
+		r.start("a", sleep(6*time.Second))
+		expect(t, r.try(harness.Within(t, 100*time.Millisecond), "a", read), refused, node.ErrOverloaded)
+		expect(t, r.try(t.Context(), "a", read), succeeded)
 	})
 }

@@ -87,7 +87,8 @@ func (o *Operation[Req, Resp]) Call(ctx context.Context, key string, request Req
 
 // CallWithID is like [Operation.Call], with an idempotency key of 1 to [MaxKey] bytes. For
 // [Options.KeepResults], all calls of this operation with the same key and id get the first call's
-// answer, from any node and whatever their requests are.
+// answer, from any node and whatever their requests are. Do not use an id again for a later event:
+// [Entity.CallID] would repeat, and so may the IDs of the alarms and messages that follow.
 //
 // That answer may be the handler's error. To report a failure that is worth a retry, a handler
 // returns an error that wraps node.ErrUnknown. Such an error is not recorded, even if it also wraps a

@@ -54,6 +54,7 @@ type pair struct {
 	queue  []*parcel
 	weight int
 	retry  *time.Timer
+	urgent bool // the attempt in progress is followed by no pause
 }
 
 // A parcel is a message in a queue.
@@ -180,7 +181,8 @@ func (p *pair) advance(done int) {
 	switch p.dropLocked(done); {
 	case len(p.queue) == 0:
 		delete(o.pairs, p.pairKey)
-	case p.pause == 0:
+	case p.pause == 0 || p.urgent:
+		p.urgent = false
 		o.t.courier.dispatch(p)
 	default:
 		p.retry = time.AfterFunc(p.pause-rand.N(p.pause/4), func() { o.t.courier.dispatch(p) })
@@ -203,6 +205,8 @@ func (o *outbox) retryNow(from string) {
 	for _, p := range o.pairs {
 		if p.from == from && p.retry != nil && p.retry.Stop() {
 			o.t.courier.dispatch(p)
+		} else if p.from == from {
+			p.urgent = true
 		}
 	}
 }

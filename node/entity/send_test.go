@@ -15,7 +15,6 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
-	"github.com/oarlock/oarlock/node/internal/keyspace"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/pool"
 )
@@ -184,7 +183,7 @@ func TestSend_Partition(t *testing.T) {
 }
 
 // Transfers between the copies of a backup are neither lost nor doubled by its restore, also if another
-// backup ends meanwhile. A backup that fails pauses nothing, and one that loses its pause fails.
+// backup ends meanwhile. A backup that fails pauses nothing, and neither does one that stalls.
 func TestSend_Backup(t *testing.T) {
 	setup{shards: 2}.runBoth(t, func(t *testing.T, r *rig) {
 		const accounts = 6
@@ -216,8 +215,17 @@ func TestSend_Backup(t *testing.T) {
 		audit()
 		r.restore(&file)
 		audit()
-		expect(t, backUp(harness.Within(t, time.Second), transfer), refused, context.DeadlineExceeded)
+		expect(t, backUp(harness.Within(t, time.Second), func() { transfer(); audit() }), refused, context.DeadlineExceeded)
 		audit()
-		expect(t, backUp(t.Context(), func() { must(r.shard().Delete(t.Context(), keyspace.Pause)) }), refused, node.ErrConflict)
+		expect(t, backUp(t.Context(), func() { time.Sleep(time.Minute); transfer(); audit() }), refused, node.ErrConflict)
+	})
+}
+
+// Messages to receivers that hang delay no other receiver for long.
+func TestSend_HangingReceivers(t *testing.T) {
+	setup{}.run(t, func(t *testing.T, r *rig) {
+		r.do("a", edit(func(e *Entity[account]) { e.inv.t.courier.shards.limit = 1 }))
+		r.do("a", steps(r.send("b", sleep(5*time.Second)), r.send("c", add(1))))
+		r.await("c", account{Balance: 1}, 2*time.Second)
 	})
 }

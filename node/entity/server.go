@@ -25,6 +25,7 @@ type server struct {
 	pauses     sync.Map // from a shard's ID to its *pause
 	pins       pins
 	handlers   *syncx.Gate // counts the jobs, also those that a handover has evicted
+	beforeStop syncx.Hooks
 	tasks      syncx.Tasks
 }
 
@@ -46,7 +47,8 @@ type tenure struct {
 type lifetime struct {
 	steady     context.Context    // ends when a handover is announced
 	stopAlarms context.CancelFunc // ends steady
-	prepared   atomic.Bool
+	preparing  atomic.Bool
+	prepared   syncx.Signal
 	draining   <-chan struct{} // closed when no more handlers may start
 	life       context.Context // has the hold, and ends when the jobs have finished or were given up
 	jobs       jobs
@@ -71,7 +73,7 @@ func (s *server) serve(ctx context.Context) error {
 		return fmt.Errorf("serve entities %q: %w", s.name, err)
 	}
 	defer unregister()
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := s.outlast(ctx)
 	defer cancel()
 	s.tasks.Go(func() { s.cache.evictIdle(ctx, s.opts.IdleTimeout) }) // Stops with ctx.
 	if s.opts.Pool != nil {
@@ -84,6 +86,18 @@ func (s *server) serve(ctx context.Context) error {
 		s.runTenure(ctx, o, o.Shard(), 0, func(string) bool { return true })
 		return nil
 	})
+}
+
+// outlast returns a context that ends after parent, once the tenures are prepared as for a handover.
+func (s *server) outlast(parent context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(context.WithoutCancel(parent))
+	s.tasks.Go(func() { // Stops with ctx.
+		if syncx.SleepOrWake(ctx, parent.Done(), syncx.Never) {
+			s.beforeStop.Run(ctx)
+			cancel(context.Cause(parent))
+		}
+	})
+	return ctx, func() { cancel(nil) }
 }
 
 // register makes s the only server of its kind on the node. unregister waits for its handlers.
@@ -119,6 +133,7 @@ func (s *server) runTenure(ctx context.Context, h node.Hold, shard *node.Shard, 
 	t.schedule, t.outbox = newSchedule(t, bucket), newOutbox(t)
 	defer t.outbox.close()
 	defer s.troubles.endTenure(t)
+	defer s.beforeStop.Add(func(context.Context) { t.prepareHandover(life) })()
 	defer beforeHandover.Add(t.prepareHandover)()
 
 	s.tenures.Store(h, t)

@@ -26,11 +26,11 @@ type step func(*activation) (change, error)
 
 // A queue has the measurements by which a key refuses the calls that would miss their deadlines.
 type queue struct {
-	costs        map[*operation]time.Duration // moving averages of slow steps; guarded by the turn
-	turns        atomic.Uint64                // counts the steps
-	waiting      atomic.Int32
-	loading      atomic.Bool // the job that has the turn waits for the shard
-	overloadedAt atomic.Pointer[time.Time]
+	costs    map[*operation]time.Duration // moving averages of slow steps; guarded by the turn
+	turns    atomic.Uint64                // counts the steps
+	waiting  atomic.Int32
+	loading  atomic.Bool // the job that has the turn waits for the shard
+	overload atomic.Pointer[overload]
 }
 
 // execute runs a step, and waits until everything that the step saw or changed has committed. After
@@ -57,8 +57,8 @@ func (j *job) takeTurn(op *operation, run step) (b *batch, changed bool, err err
 		return nil, false, errMoving
 	}
 	// The estimate may be wrong, so it counts only if other calls would suffer from a vain attempt.
-	if cost := q.costs[op] * 5 / 4; waited && timeLeft(j.ctx) < cost && (q.waiting.Load() > 0 || q.overloadedWithin(4*cost)) {
-		return nil, false, q.refuse()
+	if cost := q.costs[op] * 5 / 4; waited && timeLeft(j.ctx) < cost && (q.waiting.Load() > 0 || q.overloadedFor(j.timeout)) {
+		return nil, false, j.refuse()
 	}
 	q.loading.Store(true)
 	a, err := t.activate(j.ctx, c)
@@ -71,7 +71,7 @@ func (j *job) takeTurn(op *operation, run step) (b *batch, changed bool, err err
 		q.measure(op, time.Since(began))
 	}
 	if waited && timeLeft(j.ctx) <= 0 {
-		q.overloadedAt.Store(new(time.Now()))
+		j.noteOverload()
 	}
 	if err != nil {
 		return nil, false, err
@@ -89,13 +89,10 @@ func (j *job) awaitTurn() (waited bool, err error) {
 	default:
 	}
 	q, left := &j.cell.queue, timeLeft(j.ctx)
-	patience, turns := left/10*9, q.turns.Load()
-	if q.overloadedWithin(left) {
-		patience = left / 2 // A queue that never empties only adds delay.
-	}
+	turns, halfway := q.turns.Load(), true
 	q.waiting.Add(1)
 	defer q.waiting.Add(-1)
-	late := time.NewTimer(patience)
+	late := time.NewTimer(left / 2)
 	defer late.Stop()
 	for {
 		select {
@@ -106,20 +103,34 @@ func (j *job) awaitTurn() (waited bool, err error) {
 		case <-j.ctx.Done():
 			return true, errQueued
 		case <-late.C:
-			if outage := q.loading.Load() && q.turns.Load() == turns; !outage {
-				return true, q.refuse()
+			moving := q.turns.Load() != turns
+			// A queue that never empties only adds delay. A queue that waits for the shard is no overload.
+			if halfway && moving && q.waiting.Load() > 1 && q.overloadedFor(left) || !halfway && (moving || !q.loading.Load()) {
+				return true, j.refuse()
+			} else if halfway {
+				halfway = false
+				late.Reset(left / 10 * 4)
 			}
 		}
 	}
 }
 
-func (q *queue) overloadedWithin(d time.Duration) bool {
-	at := q.overloadedAt.Load()
-	return at != nil && time.Since(*at) < d
+// An overload is the last time that a job could not be served within its timeout.
+type overload struct {
+	at      time.Time
+	timeout time.Duration
 }
 
-func (q *queue) refuse() error {
-	q.overloadedAt.Store(new(time.Now()))
+// overloadedFor reports whether the key was recently too busy for a job with about this timeout.
+func (q *queue) overloadedFor(timeout time.Duration) bool {
+	o := q.overload.Load()
+	return o != nil && o.timeout > timeout/2 && time.Since(o.at) < timeout
+}
+
+func (j *job) noteOverload() { j.cell.queue.overload.Store(&overload{time.Now(), j.timeout}) }
+
+func (j *job) refuse() error {
+	j.noteOverload()
 	return errBusy
 }
 

@@ -21,18 +21,33 @@ func Check[T any](data []byte) error {
 			return errors.New("JSON would alter a string that is not valid UTF-8: use []byte")
 		}
 	}
-	return CheckNumbers[T](data)
+	if mayRound[T](data) {
+		return compareNumbers[T](data)
+	}
+	return nil
 }
 
-// CheckNumbers returns an error if decoding data into a T rounds a number in an interface.
+// CheckNumbers returns an error if decoding data, which any program may have written, into a T rounds a
+// number in an interface.
 func CheckNumbers[T any](data []byte) error {
-	if !hasLongNumber(data) || !shapeOf(reflect.TypeFor[T]()).hasInterface {
+	if mayRound[T](data) {
+		if known, err := recode[T](data, true); err == nil { // This drops the fields that T ignores.
+			return compareNumbers[T](known)
+		}
+	}
+	return nil
+}
+
+func mayRound[T any](data []byte) bool {
+	return hasLongNumber(data) && shapeOf(reflect.TypeFor[T]()).hasInterface
+}
+
+func compareNumbers[T any](data []byte) error {
+	again, err := recode[T](data, false)
+	if err != nil || bytes.Equal(data, again) { // A value that cannot be decoded is reported by its reader.
 		return nil
 	}
-	// A value that cannot be decoded at all is reported by its reader.
-	exact, exactErr := recode[T](data, true)
-	plain, plainErr := recode[T](data, false)
-	if exactErr == nil && plainErr == nil && !bytes.Equal(exact, plain) && !slices.Equal(numbersIn(exact), numbersIn(plain)) {
+	if before, after := numbersIn(data), numbersIn(again); len(before) == len(after) && !slices.Equal(before, after) {
 		return errors.New("JSON would round a number in an interface value to a float64: use a concrete type such as int64, or a string")
 	}
 	return nil

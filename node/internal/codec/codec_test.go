@@ -15,6 +15,11 @@ func encodeError[T any](v T) error {
 	return err
 }
 
+type custom struct{ Meta any }
+
+func (c custom) MarshalJSON() ([]byte, error)  { return json.Marshal(c.Meta) }
+func (c *custom) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, &c.Meta) }
+
 // Encode refuses exactly the values that would read back differently.
 func TestEncode(t *testing.T) {
 	const large = int64(1<<53 + 1)
@@ -24,6 +29,7 @@ func TestEncode(t *testing.T) {
 	}
 	for name, err := range map[string]error{
 		"string":           encodeError("caf\xe9"),
+		"own methods":      encodeError(custom{large}),
 		"map key":          encodeError(map[string]int{"\xff": 1}),
 		"nested string":    encodeError([]mixed{{Loose: []string{"\ufffd", "\xff"}}}),
 		"integer in a map": encodeError(map[string]any{"n": large}),
@@ -52,9 +58,11 @@ func TestEncode(t *testing.T) {
 
 // Unexported fields are found at any depth, unless they are meant to be omitted.
 func TestShape_Dropped(t *testing.T) {
-	type embedded struct{ Kept, lost int }
+	type embedded struct{ Kept, Twice, lost int }
+	type Other struct{ Twice int }
 	type state struct {
 		embedded
+		Other
 		balance int
 		scratch int `json:"-"`
 		mu      *sync.Mutex
@@ -63,7 +71,7 @@ func TestShape_Dropped(t *testing.T) {
 		Lines   map[string][]struct{ cents int }
 	}
 	got := shapeOf(reflect.TypeOf(state{embedded: embedded{lost: 1}, balance: 1, scratch: 1, mu: nil})).dropped
-	if want := []string{"embedded.lost", "balance", "Lines.cents"}; !slices.Equal(got, want) {
+	if want := []string{"embedded.lost", "embedded.Twice", "Other.Twice", "balance", "Lines.cents"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

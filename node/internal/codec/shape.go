@@ -19,12 +19,12 @@ type shape struct {
 // shapes caches the *shape of each reflect.Type. It is shared by the process, as types are.
 var shapes sync.Map
 
-// WarnOfDropped logs the fields of T that JSON omits because they are unexported. what says which
+// WarnOfDropped logs the fields of T that JSON omits because they are unexported or ambiguous. what says which
 // value has the type.
 func WarnOfDropped[T any](c Codec, log hclog.Logger, what string) {
 	t := reflect.TypeFor[T]()
 	if dropped := shapeOf(t).dropped; c == nil && len(dropped) > 0 {
-		log.Warn("JSON drops unexported fields: export them, or tag them with `json:\"-\"` if they need not be kept",
+		log.Warn("JSON drops unexported and ambiguous fields: export or rename them, or tag them with `json:\"-\"` if they need not be kept",
 			"value", what, "type", t.String(), "fields", strings.Join(dropped, ", "))
 	}
 }
@@ -41,8 +41,11 @@ func shapeOf(t reflect.Type) *shape {
 
 func (s *shape) add(t reflect.Type, path string, seen map[reflect.Type]bool) {
 	p := reflect.PointerTo(t)
-	if seen[t] || p.Implements(reflect.TypeFor[json.Marshaler]()) || p.Implements(reflect.TypeFor[encoding.TextMarshaler]()) {
+	if seen[t] {
 		return
+	}
+	if p.Implements(reflect.TypeFor[json.Marshaler]()) || p.Implements(reflect.TypeFor[encoding.TextMarshaler]()) {
+		defer func(earlier []string) { s.dropped = earlier }(s.dropped) // The type decides what it keeps.
 	}
 	switch seen[t] = true; t.Kind() {
 	case reflect.Interface:
@@ -59,9 +62,21 @@ func (s *shape) add(t reflect.Type, path string, seen map[reflect.Type]bool) {
 			case f.Tag.Get("json") == "-" || f.Name == "_" || f.Type.Size() == 0 || inner.PkgPath() == "sync":
 			case f.IsExported() || f.Anonymous && inner.Kind() == reflect.Struct:
 				s.add(f.Type, path+f.Name+".", seen)
+				if f.Anonymous && inner.Kind() == reflect.Struct && f.Tag.Get("json") == "" {
+					s.addAmbiguous(t, inner, path+f.Name+".")
+				}
 			default:
 				s.dropped = append(s.dropped, path+f.Name)
 			}
+		}
+	}
+}
+
+// addAmbiguous adds the fields of an embedded struct whose names another embedded struct has too.
+func (s *shape) addAmbiguous(outer, embedded reflect.Type, path string) {
+	for f := range embedded.Fields() {
+		if _, unique := outer.FieldByName(f.Name); !unique && f.IsExported() && f.Tag.Get("json") == "" {
+			s.dropped = append(s.dropped, path+f.Name)
 		}
 	}
 }

@@ -19,9 +19,19 @@ func TestMixed_Messages(t *testing.T) {
 	rig.Require(t)
 	t.Parallel()
 	ctx, old, c := t.Context(), rig.BuildRelease(t, "0.3.0"), rig.Stopped(t, 1)
-	n, err := node.Open(ctx, node.Config{Name: "new", Dir: t.TempDir(), Bind: "127.0.0.1:0", Bootstrap: 1, Shards: 2, Logger: hclog.NewNullLogger()})
+	config := node.Config{MaxFormat: 3, Name: "new", Dir: t.TempDir(), Bind: "127.0.0.1:0", Bootstrap: 1, Shards: 2, Logger: hclog.NewNullLogger()}
+	n, err := node.Open(ctx, config)
 	must(t, err)
 	defer n.Close()
+	c.Start(0, old, rig.Config{"NoReplicas": true, "Bootstrap": 0, "Shards": 0, "Join": []string{n.Addr()}})
+	c.AwaitReady() // The release can join only before the format is raised.
+	config.MaxFormat, config.Bind = 0, n.Addr()
+	must(t, n.Close())
+	n, err = node.Open(ctx, config)
+	must(t, err)
+	defer n.Close()
+	c.Await("the format is raised", func() bool { return n.ClusterFormat() > 3 })
+
 	pooled, changePooled, err := bank.Open(ctx, n, bank.InPool)
 	must(t, err)
 	plain, changePlain, err := bank.Open(ctx, n, bank.OnShards)
@@ -39,7 +49,6 @@ func TestMixed_Messages(t *testing.T) {
 	stop()
 	<-stopped
 
-	c.Start(0, old, rig.Config{"NoReplicas": true, "Bootstrap": 0, "Shards": 0, "Join": []string{n.Addr()}})
 	c.Must(0, protocol.Request{Op: "open-features"})
 	c.Must(0, changeEntity(bank.InPool, "payer", "", bank.Change{Amount: 1}))
 	c.Must(0, changeEntity(bank.InPool, "payer", "", bank.Change{Delete: true}))

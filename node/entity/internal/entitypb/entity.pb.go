@@ -87,9 +87,10 @@ type Record struct {
 	Tenure  uint64 `protobuf:"fixed64,5,opt,name=tenure,proto3" json:"tenure,omitempty"`
 	Written int64  `protobuf:"varint,6,opt,name=written,proto3" json:"written,omitempty"`
 	// The fields below need cluster format 4. Release 0.3.0 keeps them as unknown fields.
-	Receipts      []*Origin `protobuf:"bytes,7,rep,name=receipts,proto3" json:"receipts,omitempty"`                    // messages that have taken effect, and may still be in their outboxes
-	Forgotten     int64     `protobuf:"varint,8,opt,name=forgotten,proto3" json:"forgotten,omitempty"`                 // the largest Origin.sent of all receipts that were removed
-	LastAlarm     []byte    `protobuf:"bytes,9,opt,name=last_alarm,json=lastAlarm,proto3" json:"last_alarm,omitempty"` // the ID of the last alarm that completed
+	Receipts      []*Origin `protobuf:"bytes,7,rep,name=receipts,proto3" json:"receipts,omitempty"`                               // messages that have taken effect, and may still be in their outboxes
+	Forgotten     int64     `protobuf:"varint,8,opt,name=forgotten,proto3" json:"forgotten,omitempty"`                            // the largest Origin.sent of all receipts that were removed
+	AlarmCall     []byte    `protobuf:"bytes,9,opt,name=alarm_call,json=alarmCall,proto3" json:"alarm_call,omitempty"`            // identifies the last call with an idempotency key that set an alarm
+	AlarmRepeats  uint64    `protobuf:"varint,10,opt,name=alarm_repeats,json=alarmRepeats,proto3" json:"alarm_repeats,omitempty"` // how often that call has run again after its result had expired
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -180,11 +181,18 @@ func (x *Record) GetForgotten() int64 {
 	return 0
 }
 
-func (x *Record) GetLastAlarm() []byte {
+func (x *Record) GetAlarmCall() []byte {
 	if x != nil {
-		return x.LastAlarm
+		return x.AlarmCall
 	}
 	return nil
+}
+
+func (x *Record) GetAlarmRepeats() uint64 {
+	if x != nil {
+		return x.AlarmRepeats
+	}
+	return 0
 }
 
 // Origin says where a message or an alarm is stored until it has completed.
@@ -885,7 +893,7 @@ var File_node_entity_internal_entitypb_entity_proto protoreflect.FileDescriptor
 
 const file_node_entity_internal_entitypb_entity_proto_rawDesc = "" +
 	"\n" +
-	"*node/entity/internal/entitypb/entity.proto\x12\x11oarlock.entity.v1\"\xd7\x02\n" +
+	"*node/entity/internal/entitypb/entity.proto\x12\x11oarlock.entity.v1\"\xfc\x02\n" +
 	"\x06Record\x12.\n" +
 	"\x05state\x18\x01 \x01(\v2\x18.oarlock.entity.v1.StateR\x05state\x12.\n" +
 	"\x05alarm\x18\x02 \x01(\v2\x18.oarlock.entity.v1.AlarmR\x05alarm\x12\x12\n" +
@@ -896,7 +904,9 @@ const file_node_entity_internal_entitypb_entity_proto_rawDesc = "" +
 	"\breceipts\x18\a \x03(\v2\x19.oarlock.entity.v1.OriginR\breceipts\x12\x1c\n" +
 	"\tforgotten\x18\b \x01(\x03R\tforgotten\x12\x1d\n" +
 	"\n" +
-	"last_alarm\x18\t \x01(\fR\tlastAlarm\"\x9c\x01\n" +
+	"alarm_call\x18\t \x01(\fR\talarmCall\x12#\n" +
+	"\ralarm_repeats\x18\n" +
+	" \x01(\x04R\falarmRepeats\"\x9c\x01\n" +
 	"\x06Origin\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12\x14\n" +

@@ -49,10 +49,15 @@ func (m *Record) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
-	if len(m.LastAlarm) > 0 {
-		i -= len(m.LastAlarm)
-		copy(dAtA[i:], m.LastAlarm)
-		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.LastAlarm)))
+	if m.AlarmRepeats != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.AlarmRepeats))
+		i--
+		dAtA[i] = 0x50
+	}
+	if len(m.AlarmCall) > 0 {
+		i -= len(m.AlarmCall)
+		copy(dAtA[i:], m.AlarmCall)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.AlarmCall)))
 		i--
 		dAtA[i] = 0x4a
 	}
@@ -796,9 +801,12 @@ func (m *Record) SizeVT() (n int) {
 	if m.Forgotten != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Forgotten))
 	}
-	l = len(m.LastAlarm)
+	l = len(m.AlarmCall)
 	if l > 0 {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.AlarmRepeats != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.AlarmRepeats))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -1309,7 +1317,7 @@ func (m *Record) UnmarshalVT(dAtA []byte) error {
 			}
 		case 9:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field LastAlarm", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field AlarmCall", wireType)
 			}
 			var byteLen int
 			for shift := uint(0); ; shift += 7 {
@@ -1336,11 +1344,30 @@ func (m *Record) UnmarshalVT(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			m.LastAlarm = append(m.LastAlarm[:0], dAtA[iNdEx:postIndex]...)
-			if m.LastAlarm == nil {
-				m.LastAlarm = []byte{}
+			m.AlarmCall = append(m.AlarmCall[:0], dAtA[iNdEx:postIndex]...)
+			if m.AlarmCall == nil {
+				m.AlarmCall = []byte{}
 			}
 			iNdEx = postIndex
+		case 10:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field AlarmRepeats", wireType)
+			}
+			m.AlarmRepeats = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.AlarmRepeats |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
