@@ -16,10 +16,13 @@ import (
 // readBuffer is how much a connection reads at a time: a whole batch of small frames.
 const readBuffer = 32 << 10
 
-// burstGap is how soon a frame must follow the last write for the writer to yield before writing it.
-// In a busy process, a yield waits for every runnable goroutine. A lone frame, such as a session's
-// renewal, would gain nothing from that.
-const burstGap = 2 * time.Millisecond
+// In a busy process, a yield waits for every runnable goroutine. The writer therefore yields only
+// for a frame that follows the last write within burstGap. After a yield that takes longer than that,
+// it does not yield for yieldBackoff times as long.
+const (
+	burstGap     = 20 * time.Millisecond
+	yieldBackoff = 100
+)
 
 // patience is the factor of Options.Patient. A side announces it by a ping with the ID 0 and the body
 // patientPing. Earlier releases ignore that body, and keep pinging at the usual rate.
@@ -82,7 +85,7 @@ func (l *link) send(m *message, quit <-chan struct{}) (at frameOffset, stopped b
 func (l *link) writeLoop(onTick func()) {
 	tick := time.NewTimer(min(l.untilPing(), l.opts.Dead/pingsPerTimeout))
 	defer tick.Stop()
-	var written time.Time
+	var written, nextYield time.Time
 	for {
 		select {
 		case <-l.done:
@@ -94,8 +97,11 @@ func (l *link) writeLoop(onTick func()) {
 			_, _, _ = l.out.put(l.nextPing(), true)
 		case <-l.out.wake:
 		}
-		if time.Since(written) < burstGap {
+		if now := time.Now(); now.Sub(written) < burstGap && !now.Before(nextYield) {
 			runtime.Gosched() // The callers woken by the last batch of answers can add their frames.
+			if took := time.Since(now); took > burstGap {
+				nextYield = now.Add(yieldBackoff * took)
+			}
 		}
 		for b := l.out.take(nil); len(b) > 0; b = l.out.take(b) {
 			if _, err := l.nc.Write(b); err != nil {

@@ -138,8 +138,8 @@ func testedSleepMutants() []mutant {
 	}, {
 		name: "slow-disk-calls-roll", pkg: shard,
 		testPkg: scenarios, run: "TestSleep_BlockedOwnerIsReplaced", check: "new owner",
-		from: "s.store.Slow()",
-		to:   "false",
+		from: ", s.store.Slow()",
+		to:   ", false",
 	}, {
 		name: "format-2-sleeps", pkg: shard,
 		testPkg: scenarios, run: "TestSleep_NeedsEveryReplica", check: "sleeping replicas",

@@ -1,7 +1,7 @@
 package main
 
-// durabilityMutants break the rules for syncing in the background. Their tests cut the power at the
-// instant of an acknowledgement, except for the last three, which check the state of the log.
+// durabilityMutants break the rules for syncing in the background. Most of their tests cut the power
+// at the instant of an acknowledgement.
 func durabilityMutants() []mutant {
 	const (
 		host, log, net     = "node/internal/raft", "node/internal/raftlog", "node/internal/raftnet"
@@ -63,5 +63,18 @@ func durabilityMutants() []mutant {
 		name: "hung-disk-keeps-leading", pkg: log, testPkg: log, run: "TestLog_OverdueSync", check: "slow sync 1",
 		from: ", l.overdue():",
 		to:   ":",
+	}, {
+		name: "removal-commit-unsaved", pkg: log, testPkg: log, run: "TestLog_MayTell", check: "before it is applied",
+		from: "h.committed() < h.removal",
+		to:   "false",
+	}, {
+		name: "ack-outlives-its-term", pkg: net, testPkg: net, run: "TestHeldAcks", check: "in term 2",
+		from: " && term == route.term",
+		to:   "",
+	}, {
+		name: "successor-skips-sync", pkg: "node/internal/shard",
+		testPkg: "node/internal/scenario/ownership", run: "TestHungDisk_SuccessorIsSkipped", check: "got a new owner",
+		from: "AwaitDurable(ctx, local.ID, rep.ID, applied)",
+		to:   "AwaitDurable(ctx, local.ID, rep.ID, 0)",
 	}}
 }

@@ -8,8 +8,11 @@ import (
 // Contact returns the last contact of the shard's replica here with a leader.
 func (h *Host) Contact(shard uint64) raftnet.Contact { return h.net.Contact(shard) }
 
-// LastIndex returns the index of the last entry that the replica here has written.
-func (h *Host) LastIndex(shard, replica uint64) uint64 { return h.c.Log.Last(shard, replica) }
+// LastIndex returns the index of the last entry that the replica here has synced.
+func (h *Host) LastIndex(shard, replica uint64) uint64 {
+	_, index := h.c.Log.Durable(shard, replica)
+	return index
+}
 
 // Votes returns the votes that elected the shard's replica here in term, including its own, or nil
 // if they are not known.

@@ -7,10 +7,10 @@ import (
 )
 
 // stepWorkers is the number of goroutines that step replicas and save their entries, for a new
-// directory. All shards share one write-ahead log, and each worker batches what arrived during its
-// last sync into one write and one message per node, so fewer workers are faster. But a hanging
-// sync stalls all shards of its worker, even idle ones. With a single worker, each such sync would
-// cost the node all its shards.
+// directory. All shards share one write-ahead log, and each worker batches what has arrived into one
+// write and one message per node, so fewer workers are faster. But a sync that a worker waits for
+// stalls all its shards, even idle ones. With a single worker, each hanging sync would cost the node
+// all its shards.
 const stepWorkers = 2
 
 // stepWorkersOf returns the number of step workers for dir. Dragonboat records the number at the

@@ -58,7 +58,7 @@ func (l *Log) AwaitDurable(ctx context.Context, shard, replica, index uint64) er
 	}
 }
 
-// syncBehind has a step worker's committed batch synced in the background. It returns when the
+// syncBehind queues a step worker's written batch for the background sync. It returns when the
 // worker may continue.
 func (l *Log) syncBehind(w *writeBatch, worker uint64) error {
 	s := &l.syncer

@@ -49,5 +49,5 @@ func (rep *Replica) callBusyRoll(t0 time.Duration, calls map[string][]raftnet.Ca
 
 // diskHangs reports whether a busy shard could commit nothing here.
 func (s *shared) diskHangs() bool {
-	return s.store.Stalled() || s.store.Guard.Overdue(s.rt.Timing().Election)
+	return s.store.Stalled() || s.store.Slow() || s.store.Guard.Overdue(s.rt.Timing().Election)
 }

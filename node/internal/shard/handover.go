@@ -92,6 +92,8 @@ func (o *Ownership) HandOver(ctx context.Context, to uint64) error {
 	o.releases.run(ctx, func() {
 		if drained && good {
 			o.release(ctx, silences)
+		} else if good { // An entry is still needed to test the successor's disk.
+			o.proposeLast(ctx, &fsmpb.Op{Kind: &fsmpb.Op_Touch{Touch: &fsmpb.Touch{}}})
 		}
 		to = o.awaitApplied(ctx, to)
 	})
@@ -117,14 +119,19 @@ func (o *Ownership) delayForOldCallbacks(ctx context.Context) {
 // release proposes the end of the claim. The outcome does not matter, because the lease has already
 // ended.
 func (o *Ownership) release(ctx context.Context, silences []*fsmpb.Checkpoint_Silence) {
+	o.proposeLast(ctx, &fsmpb.Op{Kind: &fsmpb.Op_Release{Release: &fsmpb.Release{Sessions: silences}}})
+}
+
+// proposeLast proposes an operation after the ownership has ended.
+func (o *Ownership) proposeLast(ctx context.Context, op *fsmpb.Op) {
 	ctx, cancel := context.WithTimeout(ctx, 2*o.rt.Timing().Election)
 	defer cancel()
 	e := &fsmpb.Entry{Version: o.Machine().Version(), Attempt: o.attemptSeq.Add(1), Body: &fsmpb.Entry_Batch{Batch: &fsmpb.Batch{
 		Stamp: uint64(o.token),
-		Ops:   []*fsmpb.Op{{Kind: &fsmpb.Op_Release{Release: &fsmpb.Release{Sessions: silences}}}},
+		Ops:   []*fsmpb.Op{op},
 	}}}
 	if _, err := o.replica.propose(ctx, e); err != nil {
-		o.rt.Log.Debug("release not known to be applied", "shard", o.local.ID, "err", err)
+		o.rt.Log.Debug("last entry not known to be applied", "shard", o.local.ID, "err", err)
 	}
 }
 
@@ -133,11 +140,11 @@ func (o *Ownership) release(ctx context.Context, silences []*fsmpb.Checkpoint_Si
 // transfer request for an election timeout.
 //
 // It returns the successor. That is the replica to, unless this node is leaving and only another
-// replica has the entry.
+// replica, which has no hung callback, has the entry.
 func (o *Ownership) awaitApplied(ctx context.Context, to uint64) uint64 {
 	began := time.Now()
 	for _, id := range o.successors(to) {
-		if _, applied := o.askFollowerWithin(ctx, id, o.rt.Allow(o.rt.Timing().Election/4)); applied {
+		if reply, applied := o.askFollowerWithin(ctx, id, o.rt.Allow(o.rt.Timing().Election/4)); applied && (id == to || !reply.GetBusy()) {
 			return id
 		}
 		if !o.replica.suppression.leaving() {

@@ -101,10 +101,11 @@ func (u *Uses) Watch() func() time.Duration {
 
 // timing measures the disk operations on the store's log and manifest, which writes wait for.
 type timing struct {
-	steps   Steps
-	mu      sync.Mutex // guards syncs and slowest; never held during an operation
-	syncs   Syncs
-	slowest time.Duration // a decaying maximum of the syncs' durations
+	steps    Steps
+	mu       sync.Mutex // guards syncs, slowest and syncedAt; never held during an operation
+	syncs    Syncs
+	slowest  time.Duration // a decaying maximum of the syncs' durations
+	syncedAt time.Time     // when the last sync ended
 
 	onSync func(took time.Duration) // may be nil
 
@@ -126,11 +127,17 @@ func (t *timing) step(sync bool, call func() error) error {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.slowest = max(took, t.slowest-t.slowest/8)
+	t.slowest, t.syncedAt = max(took, t.slowestLocked()*7/8), time.Now()
 	t.syncs.Count++
 	t.syncs.Total += took
 	t.syncs.Longest = max(t.syncs.Longest, took)
 	return err
+}
+
+// slowestLocked returns the duration of the slowest recent syncs. An idle disk's past fades too.
+func (t *timing) slowestLocked() time.Duration {
+	const halfLife = 10 * time.Second
+	return t.slowest >> (max(time.Since(t.syncedAt), 0) / halfLife)
 }
 
 // OnSync reports the duration of each sync to f. Call it before the store is opened.
@@ -171,7 +178,7 @@ func (g *Guard) Overdue(electionTimeout time.Duration) bool {
 	waits := g.Waits()
 	g.timing.mu.Lock()
 	defer g.timing.mu.Unlock()
-	return waits > min(max(2*g.timing.slowest, electionTimeout/20), electionTimeout/2)
+	return waits > min(max(2*g.timing.slowestLocked(), electionTimeout/20), electionTimeout/2)
 }
 
 // Uses returns the tracker of the store's other disk operations, such as reads of tables. Other
