@@ -103,6 +103,7 @@ func Open(ctx context.Context, c Config) (*Node, error) {
 	n.start(n.net.pace.TimeRunQueue)
 	if !n.diskless() {
 		n.start(n.store.WatchPresence)
+		n.start(n.store.ReleaseMemory)
 	}
 	if !n.guest() {
 		n.start(func(ctx context.Context) { n.bootstrap.LogProblems(ctx, n.isolated) })

@@ -25,6 +25,7 @@ type Store struct {
 
 	rt       *base.Runtime
 	dir      *datadir.Dir
+	cache    *pebble.Cache // valid until DB is closed
 	stalled  atomic.Bool
 	lowSince atomic.Pointer[time.Time] // nil unless the disk is nearly full
 	volume   atomic.Uint64             // size of the disk in bytes; zero while it is unknown
@@ -120,7 +121,7 @@ func (s *Store) Open() error {
 	if err := s.checkManifest(db); err != nil {
 		return errors.Join(err, db.Close())
 	}
-	s.DB = db
+	s.DB, s.cache = db, o.Cache
 	s.dir.PinOpen(s.dir.Path(datadir.StateDir, "LOCK")) // Pebble's lock file
 	return nil
 }
