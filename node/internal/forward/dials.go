@@ -12,6 +12,9 @@ import (
 	"github.com/oarlock/oarlock/node/internal/syncx"
 )
 
+// longestDial is how long a dial counts that has reported its start, in case no end follows.
+const longestDial = 30 * time.Second
+
 // A dialLimit bounds the dials to one peer, with any transport that supports httptrace.
 //
 // net/http dials for every request that finds no idle connection. If the request then gets another
@@ -34,12 +37,12 @@ type dial struct {
 	began    time.Time
 	conn     net.Conn // the key in users
 	seeking  bool
-	reported bool // the dialer has reported the start, so it will report the end
+	reported bool // the dialer has reported the start, so it should report the end
 	ended    bool
 }
 
-// begin waits until an attempt may ask for a connection. Dials count for at most timeout. The caller
-// must call finish.
+// begin waits until an attempt may ask for a connection. Silent dials count for at most timeout.
+// The caller must call finish.
 func (l *dialLimit) begin(ctx context.Context, timeout time.Duration) (*dial, error) {
 	if err := l.turn.Lock(ctx); err != nil {
 		return nil, err
@@ -64,7 +67,10 @@ func (l *dialLimit) begin(ctx context.Context, timeout time.Duration) (*dial, er
 func (l *dialLimit) admit(timeout time.Duration, stalled bool) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.strays = slices.DeleteFunc(l.strays, func(d *dial) bool { return d.ended || time.Since(d.began) > timeout })
+	l.strays = slices.DeleteFunc(l.strays, func(d *dial) bool {
+		age := time.Since(d.began)
+		return d.ended || age > timeout && (!d.reported || age > longestDial)
+	})
 	if stalled && l.seeking == 0 && len(l.strays) > 0 && !l.strays[0].reported {
 		l.strays = l.strays[1:] // Only another attempt can show whether the strays have ended.
 	}

@@ -117,7 +117,13 @@ func (s *slot) trace(ctx context.Context, https bool) context.Context {
 			s.link.dialed(nil)
 			s.connected()
 		},
-		PutIdleConn:  s.dial.putIdle,
+		PutIdleConn: s.dial.putIdle,
+		DNSStart:    func(httptrace.DNSStartInfo) { s.dial.start() },
+		DNSDone: func(lookup httptrace.DNSDoneInfo) {
+			if lookup.Err != nil {
+				s.dial.end()
+			}
+		},
 		ConnectStart: func(_, _ string) { s.dial.start() },
 		ConnectDone: func(_, _ string, err error) {
 			if err != nil || !https {

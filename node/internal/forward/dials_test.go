@@ -1,0 +1,21 @@
+package forward
+
+import (
+	"testing"
+	"time"
+)
+
+// A dial that has reported its start counts until its end, and a silent one only until the timeout.
+func TestDialLimit_OldStrays(t *testing.T) {
+	for _, reported := range []bool{false, true} {
+		var l dialLimit
+		for range maxDials {
+			l.strays = append(l.strays, &dial{limit: &l, began: time.Now().Add(-5 * time.Second), reported: reported})
+		}
+		first := l.strays[0]
+		before := l.admit(time.Second, true)
+		if first.end(); before == reported || !l.admit(time.Second, false) {
+			t.Errorf("reported %v: got %v before the end of a dial, want %v and then true", reported, before, !reported)
+		}
+	}
+}
