@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"math/rand/v2"
+	"net/http/httptrace"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -16,8 +17,9 @@ const (
 	emptyExchange = "\x06\x81\xa5Nodes\x00" // msgPushPull, {"Nodes": 0}
 	// pullHeadStart is how long an observer waits for one address before it also tries the next.
 	pullHeadStart = 100 * time.Millisecond
-	// minSeedGrace is the least time that an observer waits for a seed that may lead to another cluster.
-	minSeedGrace = 400 * time.Millisecond
+	// A seed that may lead to another cluster gets at least these times to accept and then to answer.
+	minConnectGrace = 400 * time.Millisecond
+	minAnswerGrace  = 1500 * time.Millisecond
 	// firstPullPause doubles up to syncInterval. The first node that answers may have just started,
 	// and know few members.
 	firstPullPause = 250 * time.Millisecond
@@ -123,12 +125,10 @@ func (m *Membership) pullUnlisted(ctx context.Context, first *pulled, seeds []st
 		}
 	}
 	seeds = slices.DeleteFunc(seeds, func(addr string) bool { return listed[addr] })
-	ctx, cancel := context.WithTimeout(ctx, max(minSeedGrace, 3*first.took))
-	defer cancel()
 	lists := make([]*pulled, min(len(seeds), maxTargets))
 	var wg sync.WaitGroup
 	for i := range lists {
-		wg.Go(func() { lists[i] = m.pull(ctx, seeds[i]) }) // Stops with the answer, or with ctx.
+		wg.Go(func() { lists[i] = m.pullWithin(ctx, seeds[i], 3*first.took) }) // Stops with the answer or its grace.
 	}
 	wg.Wait()
 	all := first.streamMessage
@@ -138,6 +138,20 @@ func (m *Membership) pullUnlisted(ctx context.Context, first *pulled, seeds []st
 		}
 	}
 	return all
+}
+
+// pullWithin is pull with a limit for the connection, and another for the answer.
+func (m *Membership) pullWithin(ctx context.Context, addr string, grace time.Duration) *pulled {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	limit := time.AfterFunc(max(minConnectGrace, grace), cancel)
+	defer limit.Stop()
+	// The transport's Dial includes the handshake, but net.Dialer reports the connection to this trace.
+	return m.pull(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{ConnectDone: func(_, _ string, err error) {
+		if err == nil {
+			limit.Reset(max(minAnswerGrace, grace))
+		}
+	}}), addr)
 }
 
 // adopt makes another node's opinion of the members this table's own. A member that the list omits

@@ -23,11 +23,7 @@ func (r *run) connect() error {
 	if len(addresses) == 0 {
 		return errors.New("no cluster is selected: set OARLOCK_URL or --url to the address of a node's admin API")
 	}
-	tokenFile := r.tokenFile
-	if tokenFile == "" && variable("token") == "" {
-		tokenFile = variable("token-file")
-	}
-	token, err := r.readToken(tokenFile)
+	token, err := r.clientToken()
 	if err != nil {
 		return fmt.Errorf("read the token: %w", err)
 	}
@@ -55,6 +51,25 @@ func (r *run) connect() error {
 		r.clients = append(r.clients, &admin.Client{URL: strings.TrimSuffix(u.String(), "/"), Token: token, HTTP: client})
 	}
 	return nil
+}
+
+// clientToken returns the token to send. OARLOCK_TOKEN_FILE may be inherited from a node's service, and
+// a command may need no token, so a problem with that file is only a warning.
+func (r *run) clientToken() (string, error) {
+	token, err := r.readToken(r.tokenFile)
+	path := variable("token-file")
+	if r.tokenFile != "" || path == "" {
+		return token, err
+	}
+	switch fromFile, err := r.readToken(path); {
+	case token == "" && err != nil:
+		r.log.line("Warning: OARLOCK_TOKEN_FILE is ignored: %v", err)
+	case token == "":
+		token = fromFile
+	case err == nil && fromFile != token:
+		r.log.line("Warning: OARLOCK_TOKEN and OARLOCK_TOKEN_FILE differ. This command uses the former, and serve the latter.")
+	}
+	return token, nil
 }
 
 func (r *run) readToken(path string) (string, error) {

@@ -51,6 +51,7 @@ func (s *site) testDescendants(t *testing.T) {
 	}{
 		"Leftovers":       {"", "sleep 100 &", 0, 121, "Warning.*background.*--strict"},
 		"StrictLeftovers": {"--strict", "timeout 100 sleep 100 &", 119, 0, "background"},
+		"StrictFailure":   {"--strict", "(while kill -0 $$; do sleep 0.05; done; exit 1) &", 119, 0, "background"},
 		"StrictFilter":    {"--strict", "exec > >(cat); echo done", 0, 121, "^done\n$"},
 		"Signal":          {"", "kill $0; while :; do sleep 0.1; done", 0, 121, "Warning.*terminated.*--strict"},
 		"StrictSignal":    {"--strict", "kill $0; while :; do sleep 0.1; done", 143, 0, "terminated"},
@@ -69,12 +70,13 @@ func (s *site) testNested(t *testing.T) {
 	for script, code := range map[string]int{
 		"$l n -- $l --held-exit-code 0 n -- true":                          125,
 		"$l --shared n -- $l m -- $l n -- true":                            125,
+		"$l n -- $l --wait 1h n -- true":                                   122,
 		"$l n -- $l --shared n -- true":                                    125,
 		"p='--permits 2 n --'; $l $p $l $p $l $p true":                     125,
 		"oarlock once n -- oarlock once --timeout 10s n -- true":           125,
 		"$l --shared n -- $l --shared n -- oarlock once m -- $l m -- true": 0,
 	} {
-		s.shell(t, "l='oarlock lock --timeout 20s'; "+script).exits(code, map[int]string{0: "^$", 125: "enclosing"}[code])
+		s.shell(t, "l='oarlock lock --timeout 20s'; "+script).exits(code, map[int]string{0: "^$", 122: "enclosing", 125: "enclosing"}[code])
 	}
 }
 

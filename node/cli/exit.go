@@ -10,7 +10,7 @@ import (
 // The exit codes of lock and once, which otherwise exit with the code of their command. The last
 // four are those of timeout(1).
 const (
-	exitLeftovers  = 119 // with --strict, background processes had to be terminated
+	exitLeftovers  = 119 // with --strict, background processes failed or had to be terminated
 	exitUnrecorded = 120 // the command succeeded, but its completion may not be on record
 	exitDone       = 121
 	exitHeld       = 122

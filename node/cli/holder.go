@@ -51,6 +51,10 @@ func (h *holder) hold(attempt attemptFunc) error {
 	if h.key = h.holdKey(shard); h.limitsWait() || h.nested() {
 		h.waitUntil = time.Now().Add(h.flags.wait)
 	}
+	// Only a reader can succeed later, if the writer ahead of it gives up.
+	if shared, _ := h.cmd.Flags().GetBool("shared"); h.nested() && !shared {
+		h.waitUntil = time.Now()
+	}
 	for err == nil {
 		err = attempt(h, shard.In(h.session))
 		h.closeSession()
@@ -162,7 +166,7 @@ func (h *holder) execute(hold node.Hold, env ...string) error {
 	h.executed = true
 	mark := fmt.Sprintf("%s%d;", h.key, uint64(hold.Token()))
 	command := supervise.Command{
-		Path: h.path, Args: h.args[1:], KillAfter: h.flags.killAfter, Mark: mark, Witness: h.flags.strict,
+		Path: h.path, Args: h.args[1:], KillAfter: h.flags.killAfter, Mark: mark, Witness: h.flags.strict || h.cmd.Name() == "once",
 		Env: append(env, fmt.Sprintf("OARLOCK_FENCING_TOKEN=%d", uint64(hold.Token())), holdsVariable+"="+os.Getenv(holdsVariable)+mark),
 	}
 	result, err := h.supervisor.Run(hold.Context(h.ctx), command, func() time.Duration { return h.guest.remaining(h.session) })
@@ -203,6 +207,9 @@ func (h *holder) checkFinished(result supervise.Result) error {
 	}
 	if result.Leftovers {
 		doubts = append(doubts, &exitError{exitLeftovers, errLeftovers})
+	}
+	if result.LateFailure {
+		doubts = append(doubts, &exitError{exitLeftovers, errors.New("a background process failed after the command had exited")})
 	}
 	for _, doubt := range doubts {
 		if h.flags.strict {

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"strings"
+	"regexp"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -138,5 +138,5 @@ func (o *serveFlags) fatalIf(fatal bool, err error) error {
 // advertise may only be waiting for its network.
 func isPermanent(err error) bool {
 	return errors.Is(err, node.ErrRemoved) || errors.Is(err, node.ErrForeignCluster) ||
-		errors.Is(err, node.ErrInvalid) && !strings.Contains(err.Error(), `Advertise = ""`)
+		errors.Is(err, node.ErrInvalid) && !regexp.MustCompile(`Advertise( = "")?:`).MatchString(err.Error())
 }

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"syscall"
 	"testing"
+	"time"
 )
 
 const serveAlone = "serve --bind 127.0.0.1:0 --bootstrap 1 --shards 1 --secret-file secret --dir "
@@ -16,11 +17,15 @@ func TestHold_TwoClusters(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	const lock = "lock --secret-file secret --join "
+	var last *process
 	for _, dir := range []string{"a", "b"} {
-		addr := s.oarlock(t, serveAlone+dir).expect(`serving: .* addr=(\S+) `)
+		last = s.oarlock(t, serveAlone+dir)
+		addr := last.expect(`serving: .* addr=(\S+) `)
 		s.oarlock(t, lock+addr+" n -- true").exits(0, "^$")
 		s.addrs = append(s.addrs, addr)
 	}
+	last.signal(syscall.SIGSTOP) // The second cluster accepts the connection, but answers late.
+	time.AfterFunc(700*time.Millisecond, func() { last.signal(syscall.SIGCONT) })
 	p := s.oarlock(t, lock+s.addrs[0]+","+s.addrs[1]+" n -- true")
 	for _, addr := range s.addrs {
 		p.exits(125, `--join .*[0-9a-f-]{36} at `+addr)

@@ -22,6 +22,7 @@ func TestVariables_Clients(t *testing.T) {
 	for _, env := range []string{
 		`TOKEN="right"`, "TOKEN= 'right'\r", `TOKEN_FILE="token"`, `TOKEN="";TOKEN_FILE=token`, "TOKEN=right;TOKEN_FILE=missing",
 		`TOKEN=right;CA_FILE="";CERT_FILE= ;KEY_FILE=''`, `TOKEN=right;URL="` + s.URL + `"`,
+		"TOKEN_FILE=missing;URL=" + s.URL + "#token=right",
 	} {
 		t.Run("", func(t *testing.T) {
 			t.Setenv("OARLOCK_URL", s.URL)

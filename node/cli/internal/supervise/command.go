@@ -37,6 +37,8 @@ type Result struct {
 	Terminated bool
 	// Leftovers means that processes outlived the command, and were terminated.
 	Leftovers bool
+	// LateFailure means that a process outlived the command, and then exited with an error.
+	LateFailure bool
 	// Signal is the first fatal signal that the command was sent, if any. The command may have caught it.
 	Signal syscall.Signal
 }

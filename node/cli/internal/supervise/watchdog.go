@@ -152,6 +152,10 @@ func (w *watchdog) reap() (childless bool) {
 			w.witness = witness{}
 			w.note(status.Signal())
 		case pid != w.job.group:
+			// A signal does not count, because scripts commonly kill their helpers at the end.
+			if code := status.ExitStatus(); w.exitedAt != 0 && w.killAt == 0 && code > 0 && (code <= 128 || code == 255) {
+				w.result.LateFailure = true
+			}
 		case status.Exited():
 			w.exitedAt, w.result.Code = now(), status.ExitStatus()
 		case status.Signaled():

@@ -22,6 +22,9 @@ type witness struct {
 func startWitness(group int) witness {
 	signal.Ignore(unix.SIGUSR1, unix.SIGUSR2, unix.SIGTSTP, unix.SIGTTIN)
 	cmd := exec.Command("cat")
+	if cmd.Err != nil {
+		cmd = exec.Command("/bin/cat")
+	}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pgid: group}
 	input, err := cmd.StdinPipe()
 	if err != nil || cmd.Start() != nil {
