@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/syncx"
 	"github.com/oarlock/oarlock/node/pool/internal/assign"
 )
@@ -84,7 +85,11 @@ func (w *worker) awaitJoins(ctx context.Context, last *view) bool {
 			break
 		}
 		last = v
-		if wait := min(time.Duration(v.Partitions)*joinWait, maxJoinWait) - gather; wait > 0 {
+		wait := min(time.Duration(v.Partitions)*joinWait, maxJoinWait) - gather
+		if len(v.table) == 0 { // In a slow cluster, workers that start together register seconds apart.
+			wait += bridge.Allow(w.n, 0) / 2
+		}
+		if wait > 0 {
 			waiting, cancel := context.WithTimeout(ctx, wait)
 			w.awaitViewThat(waiting, func(next *view) bool { return !next.keepsWorkers(v) })
 			cancel()

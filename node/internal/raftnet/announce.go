@@ -31,7 +31,7 @@ func (n *Net) announced(node string) {
 		n.redial = nil
 	}
 	n.mu.Unlock()
-	ctx, cancel := context.WithTimeout(n.ctx, firstDial)
+	ctx, cancel := context.WithTimeout(n.ctx, n.f.c.allow(firstDial))
 	defer cancel()
 	for wait := time.Millisecond; !n.f.Reaches(node) && ctx.Err() == nil; wait += wait / 2 {
 		pause(ctx, wait)

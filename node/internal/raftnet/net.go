@@ -110,7 +110,7 @@ func (n *Net) Close() error {
 }
 
 // GetConnection returns a connection to the target's node, which redials by itself until it is
-// closed or ctx ends. It waits up to 250 ms for the first dial. An unreachable target is not an
+// closed or ctx ends. It waits briefly for the first dial. An unreachable target is not an
 // error; the only error is ErrClosed.
 func (n *Net) GetConnection(ctx context.Context, target string) (raftio.IConnection, error) {
 	c := newConn(ctx, n, registry.Node(target))
@@ -120,7 +120,7 @@ func (n *Net) GetConnection(ctx context.Context, target string) (raftio.IConnect
 	}
 	select {
 	case <-c.tried:
-	case <-time.After(firstDial):
+	case <-time.After(n.f.c.allow(firstDial)):
 	case <-c.ctx.Done():
 	}
 	return c, nil

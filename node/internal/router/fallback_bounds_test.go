@@ -14,6 +14,7 @@ import (
 // some nodes reach the owner.
 func TestRouter_SearchAsksFewRelays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		const maxRelays = 8
 		nodes := stub.Start(t, 50)
 		var asked, relay atomic.Int64
 		for i := 2; i < len(nodes); i++ {

@@ -17,6 +17,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/node/internal/peer"
 	"github.com/oarlock/oarlock/node/internal/shard"
+	"github.com/oarlock/oarlock/node/internal/timing"
 	"github.com/oarlock/oarlock/node/internal/topology"
 	"github.com/oarlock/oarlock/node/internal/wire"
 	"github.com/oarlock/oarlock/transport/memnet"
@@ -63,6 +64,9 @@ func Start(t *testing.T, n int) (nodes []*Node) {
 	}
 	for slices.ContainsFunc(nodes, func(x *Node) bool { return len(x.Peers.Gossip.Members()) < n }) {
 		time.Sleep(100 * time.Millisecond)
+	}
+	for _, x := range nodes {
+		x.Runtime.SetConditions(timing.Conditions{Crowd: x.Peers.Gossip.Slowdown()})
 	}
 	return nodes
 }
