@@ -97,6 +97,7 @@ func badConfigs() []badConfig {
 		{"ElectionTimeout", func(c *Config) { c.ElectionTimeout = time.Hour }, "1h", "300ms to 1m"},
 		{"OwnerLease", func(c *Config) { c.OwnerLease = 2 * time.Second }, "2s", "ElectionTimeout"},
 		{"OwnerLease", func(c *Config) { c.OwnerLease = time.Millisecond }, "1ms", "100ms"},
+		{"MaxOwnerLease", func(c *Config) { c.MaxOwnerLease = 500 * time.Millisecond }, "500ms", "800ms"},
 		{"RequestTimeout", func(c *Config) { c.RequestTimeout = -1 }, "-1ns", "or zero for the default"},
 		{"DrainTimeout", func(c *Config) { c.DrainTimeout = 2 * time.Hour }, "2h", "or zero for the default"},
 		{"ReplaceAfter", func(c *Config) { c.ReplaceAfter = time.Second }, "1s", "10s to"},

@@ -155,7 +155,7 @@ func (m *Monitor) adapt(was, c timing.Conditions) {
 		}
 	}
 	if c.Own.Busy() && !was.Own.Busy() {
-		m.rt.Log.Warn("process is busy: its goroutines wait for a processor", "run_queue", m.RunQueue().Round(time.Millisecond), "gomaxprocs", runtime.GOMAXPROCS(0))
+		m.rt.Log.Warn("process is busy: its goroutines wait for a processor", "run_queue", m.RunQueue().Truncate(time.Millisecond), "gomaxprocs", runtime.GOMAXPROCS(0))
 	}
 	t := m.rt.Timing()
 	level, text := hclog.Info, "timeouts are lowered"
