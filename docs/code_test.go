@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -17,7 +18,7 @@ import (
 // Every Go block in the repository's Markdown compiles.
 func TestCode(t *testing.T) {
 	pages := readPages(t)
-	if len(pages["README.md"].blocks) == 0 {
+	if !slices.ContainsFunc(pages["README.md"].blocks, func(b block) bool { return b.language == "go" }) {
 		t.Fatal("found no Go code in README.md")
 	}
 	if out, err := compile(t, pages); err != nil {
@@ -60,6 +61,9 @@ func compile(t *testing.T, pages map[string]page) (string, error) {
 	args := []string{"build", "-overlay", filepath.Join(tmp, "overlay.json")}
 	for _, p := range pages {
 		for _, b := range p.blocks {
+			if b.language != "go" {
+				continue
+			}
 			source, standalone := b.source(p.path, packages)
 			dir := "./snippets/" + strings.TrimSuffix(p.path, ".md")
 			if standalone {
@@ -83,7 +87,7 @@ func (b block) source(path string, packages map[string]string) (source string, s
 	const header = "package snippet\n"
 	code := fmt.Sprintf("//line %s:%d\n%s", path, b.line, b.code)
 	if _, err := parse(code, parser.PackageClauseOnly); err == nil {
-		return code, true
+		return code, b.fileName() == ""
 	}
 	file, err := parse(header+code, 0)
 	if err != nil { // statements; the compiler reports any syntax error

@@ -1,4 +1,4 @@
-// Package docs_test checks the manual: its Go code compiles and its links resolve.
+// Package docs_test checks the manual: its Go code compiles, its tutorial runs and its links resolve.
 // CONTRIBUTING.md explains how a page marks its code.
 package docs_test
 
@@ -16,34 +16,38 @@ import (
 
 const root = ".."
 
-// A page is a Markdown file, split into prose and Go code.
+// A page is a Markdown file, split into prose and fenced blocks.
 type page struct {
 	path   string // relative to the repository root
 	prose  string // everything outside fenced blocks
 	blocks []block
 }
 
-// A block is a fenced block of Go code.
+// A block is a fenced block.
 type block struct {
-	line int // of its first line of code
-	code string
+	language string
+	line     int // of its first line of code
+	code     string
+}
+
+// fileName returns the name in a first line such as "// main.go", or "" if there is none.
+func (b block) fileName() string {
+	return strings.Trim(fileNamePattern.FindString(b.code), "/ \n")
 }
 
 func parsePage(path, text string) page {
 	p := page{path: path}
 	var prose, code strings.Builder
-	fenced, isGo, start := false, false, 0
+	fenced, language, start := false, "", 0
 	for i, line := range strings.Split(text, "\n") {
-		language, isFence := strings.CutPrefix(strings.TrimSpace(line), "```")
+		info, isFence := strings.CutPrefix(strings.TrimSpace(line), "```")
 		switch {
 		case isFence && !fenced:
-			fenced, isGo, start = true, language == "go", i+2
+			fenced, language, start = true, info, i+2
 			code.Reset()
 		case isFence:
 			fenced = false
-			if isGo {
-				p.blocks = append(p.blocks, block{start, code.String()})
-			}
+			p.blocks = append(p.blocks, block{language, start, code.String()})
 		case fenced:
 			code.WriteString(line + "\n")
 		default:
@@ -79,9 +83,10 @@ func readPages(t *testing.T) map[string]page {
 }
 
 var (
-	linkPattern    = regexp.MustCompile(`\]\(([^)\s]+)\)`)
-	spanPattern    = regexp.MustCompile("`[^`]*`")
-	headingPattern = regexp.MustCompile(`(?m)^#+ +(.*)$`)
+	fileNamePattern = regexp.MustCompile(`^// \w+\.go\n`)
+	linkPattern     = regexp.MustCompile(`\]\(([^)\s]+)\)`)
+	spanPattern     = regexp.MustCompile("`[^`]*`")
+	headingPattern  = regexp.MustCompile(`(?m)^#+ +(.*)$`)
 )
 
 // hasAnchor reports whether a heading of the page has this anchor, by GitHub's rules.

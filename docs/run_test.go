@@ -1,0 +1,140 @@
+//go:build unix
+
+package docs_test
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+// A reader who saves the tutorial's files and types its commands sees the output that it shows.
+func TestTutorial(t *testing.T) {
+	t.Parallel()
+	if err := exec.Command("curl", "--retry-all-errors", "--version").Run(); err != nil {
+		t.Skipf("the tutorial needs curl 7.71 or later: %v", err)
+	}
+	script, want := transcript(t, readPages(t)["docs/tutorial.md"])
+	if !strings.Contains(script, "go test") {
+		t.Fatalf("the tutorial runs no test:\n%s", script)
+	}
+	script = strings.NewReplacer(":740", freePortPrefix(t, 2000), ":808", freePortPrefix(t, 2500)).Replace(script)
+	got := runInModule(t, "billing", script)
+	varying := regexp.MustCompile(`\d{4}-\d\d-\d\d|\d+\.\d+s`) // dates and durations
+	if diff := cmp.Diff(varying.ReplaceAllString(want, "*"), varying.ReplaceAllString(got, "*")); diff != "" {
+		t.Errorf("output (-want +got):\n%s", diff)
+	}
+}
+
+// The recipe that moves a lock from another system passes the tests in testdata.
+func TestMoveLock(t *testing.T) {
+	t.Parallel()
+	p := readPages(t)["docs/alternatives.md"]
+	recipe, _ := p.blocks[0].source(p.path, importable(t))
+	tests, err := os.ReadFile("testdata/movelock_test.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	runInModule(t, "movelock", save("recipe.go", recipe)+save("recipe_test.go", string(tests))+"go test")
+}
+
+// transcript returns a shell script that follows a page, and the output that the page shows.
+func transcript(t *testing.T, p page) (script, output string) {
+	t.Helper()
+	files := map[string]string{}
+	for _, b := range p.blocks {
+		switch b.language {
+		case "go":
+			files[b.fileName()] = b.code
+			script += save(b.fileName(), b.code)
+		case "diff":
+			before := regexp.MustCompile(`(?m)^(\+.*\n|.)`).ReplaceAllString(b.code, "")
+			after := regexp.MustCompile(`(?m)^(-.*\n|.)`).ReplaceAllString(b.code, "")
+			if strings.Count(files["main.go"], before) != 1 {
+				t.Fatalf("%s:%d: the diff does not match one place in main.go", p.path, b.line)
+			}
+			files["main.go"] = strings.Replace(files["main.go"], before, after, 1)
+			script += save("main.go", files["main.go"])
+		case "console":
+			for line := range strings.Lines(b.code) {
+				if command, ok := strings.CutPrefix(line, "$ "); ok {
+					script += command
+				} else {
+					output += line
+				}
+			}
+		}
+	}
+	return script, output
+}
+
+// save returns a shell command that writes a file.
+func save(name, text string) string {
+	return fmt.Sprintf("cat >%s <<'END'\n%sEND\n", name, text)
+}
+
+// freePortPrefix returns a colon and four digits that name a free port when 1, 2 or 3 is appended. The
+// digits are from least to least+499, which must keep the ports below those that the kernel assigns.
+func freePortPrefix(t *testing.T, least int) string {
+	t.Helper()
+	free := func(port string) bool {
+		l, err := net.Listen("tcp", "127.0.0.1"+port)
+		return err == nil && l.Close() == nil
+	}
+	for _, i := range rand.Perm(500) {
+		if p := fmt.Sprint(":", least+i); free(p+"1") && free(p+"2") && free(p+"3") {
+			return p
+		}
+	}
+	t.Fatal("found no free ports")
+	return ""
+}
+
+// runInModule runs a bash script as if in a new module that imports oarlock, and returns its standard
+// output. It fails the test at the first command that fails, and leaves no process running.
+func runInModule(t *testing.T, module, script string) string {
+	t.Helper()
+	if _, err := exec.LookPath("bash"); err != nil {
+		t.Skip("bash is not installed")
+	}
+	clone, err := filepath.Abs(root)
+	if err != nil {
+		t.Fatal(err)
+	}
+	// The go command runs in the clone, so that it shares the build cache and needs no network.
+	const setup = `trap 'set +e; tail -n 30 *.log >&2; kill -9 $(jobs -p); wait' EXIT
+		set -o pipefail
+		export no_proxy=127.0.0.1
+		module=$1 clone=$2
+		go() {
+			case $1 in
+			build) command go -C "$clone" build -ldflags=-s -o "$PWD/$module" "$PWD"/*.go ;;
+			test) command go -C "$clone" test -count=1 "$PWD"/*.go | sed "s/command-line-arguments/$module/" ;;
+			*) [ "$*" = "mod tidy" ] ;;
+			esac
+		}
+	`
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
+	var stderr strings.Builder
+	cmd := exec.CommandContext(ctx, "bash", "-exc", setup+script, "bash", module, clone)
+	cmd.Dir, cmd.Stderr, cmd.WaitDelay = t.TempDir(), &stderr, 10*time.Second
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) } // runs the trap
+	out, err := cmd.Output()
+	t.Log(stderr.String())
+	if err != nil {
+		t.Fatalf("%v, after this output:\n%s", err, out)
+	}
+	return string(out)
+}
