@@ -215,7 +215,7 @@ func featureMutants() []mutant {
 	return []mutant{{
 		name: "pool-hand-over-skips-drain", pkg: "node/pool", run: "slow-pool", check: earlyGrant,
 		from: "part.drain()",
-		to:   "part.drain(); release(lock)",
+		to:   "part.drain(); s.unlock(lock)",
 	}, {
 		name: "pool-half-ignores-whole", pkg: "node/pool", run: "slow-pool", check: splits,
 		from: "err = s.awaitAncestors(ctx, older)",
