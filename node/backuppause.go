@@ -31,8 +31,8 @@ type pausedShard struct {
 }
 
 func (p *messagePause) begin(ctx context.Context) error {
-	if needed, err := p.needed(ctx); !needed {
-		return err
+	if needed, _ := p.needed(ctx); !needed { // After an error, verify asks again.
+		return nil
 	}
 	for s := range p.n.Shards() {
 		p.shards = append(p.shards, &pausedShard{Shard: s})

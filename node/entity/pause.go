@@ -58,8 +58,10 @@ func (t *tenure) tryResume(ctx context.Context) bool {
 	if err != nil {
 		return isAbsent(err)
 	}
-	for range t.shard.Locks(ctx, keyspace.Pause) {
-		return false
+	for lock, err := range t.shard.Locks(ctx, keyspace.Pause) {
+		if err != nil || lock.Name == keyspace.Pause {
+			return false
+		}
 	}
 	result, _ := t.shard.Txn(ctx, node.Txn{If: []node.Cond{node.ModIs(r.Key, r.Mod)}, Then: []node.Op{node.DeleteOp(r.Key)}})
 	return result.Succeeded
