@@ -134,7 +134,7 @@ func (m *Monitor) pingLocked(ctx context.Context, id string, l *link, now time.T
 	if l.pinging || now.Before(l.nextPing) || m.rt.Env.Guest != "" {
 		return
 	}
-	var pause time.Duration
+	pause := beat * 3 / 2 // every second beat
 	if m.rt.Config.NoReplicas || l.client {
 		pause = slowPing * time.Duration(min(m.rt.Timing().ProbeStretch, 2))
 	}
