@@ -250,16 +250,16 @@ func TestSlowWorkers(t *testing.T) {
 			})
 		}
 		lock := must(c.Node(3).Shard("k").Lock(t.Context(), "k", nil))(t)
-		slowLinks(500*ms)(s, 3)
-		slowLinks(500*ms)(s, 4)
+		slowLinks(400*ms)(s, 3)
+		slowLinks(400*ms)(s, 4)
 		time.Sleep(20 * sec)
 		s.wantCalm(0, 1, 2, 5)
 		c.Isolate(3)
 		c.Kill(c.Owner(1))
 		began := time.Now()
 		must(c.Node(5).Shard("k").Lock(t.Context(), "k", nil))(t)
-		if took := time.Since(began); lock.Check() == nil || took < 15*sec {
-			t.Errorf("got the lock after %v, and the first holder's check gives %v; want it lost after a TTL of 20 s", took, lock.Check())
+		if took := time.Since(began); lock.Check() == nil || took < 11*sec {
+			t.Errorf("got the lock after %v, and the first holder's check gives %v; want it lost after a TTL of 15 s", took, lock.Check())
 		}
 	})
 }
