@@ -33,13 +33,13 @@ type jobs struct {
 	closed  bool
 }
 
-// begin admits a job, which must call end.
+// begin admits a job, which must call end. That also cancels ctx, if it is a handler's.
 func (t *tenure) begin(ctx context.Context, key string, requestBytes int) (j *job, err error) {
 	j = &job{t: t, began: time.Now(), timeout: timeLeft(ctx), users: 1 + requestBytes/bytesPerUser}
 	if j.cell, err = t.cache.acquire(key, j.users); err != nil {
 		return nil, err
 	}
-	j.ctx, j.cancel = context.WithCancelCause(ctx)
+	j.ctx, j.cancel = delivery.Cancelable(ctx)
 	js := &t.jobs
 	js.mu.Lock()
 	defer js.mu.Unlock()

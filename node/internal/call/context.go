@@ -25,6 +25,7 @@ type handlerContext struct {
 
 	mu       sync.Mutex // guards the fields below
 	inner    context.Context
+	cancel   context.CancelCauseFunc // of inner
 	release  func()
 	returned bool
 }
@@ -60,7 +61,7 @@ func (c *handlerContext) materialize() context.Context {
 		}
 	})
 	stopHold := whenDone(c.hold.Lost(), func() { cancel(base.ErrLost) })
-	c.inner, c.release = ctx, func() {
+	c.inner, c.cancel, c.release = ctx, cancel, func() {
 		stopCaller()
 		stopHold()
 		stopTimer()
@@ -69,6 +70,17 @@ func (c *handlerContext) materialize() context.Context {
 		c.release()
 	}
 	return ctx
+}
+
+// Cancelable returns a context for the rest of a handler's work, and the function that cancels it. It
+// is cheaper than context.WithCancelCause, because it cancels the handler's own context.
+func Cancelable(ctx context.Context) (context.Context, context.CancelCauseFunc) {
+	c, ok := ctx.(*handlerContext)
+	if !ok {
+		return context.WithCancelCause(ctx)
+	}
+	c.materialize()
+	return c, c.cancel
 }
 
 // whenDone is context.AfterFunc, except that it has run f when it returns if ctx has already ended.
