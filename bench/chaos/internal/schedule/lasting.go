@@ -61,7 +61,12 @@ func (s *Schedule) measure(ctx context.Context, fault *cycle) error {
 	sick := fmt.Sprintf("node %d:", fault.nodes[0])
 	for waited := time.Duration(0); err == nil && ctx.Err() == nil; waited += pollInterval {
 		stalled := slices.DeleteFunc(s.Log.Stalled(s.Nodes, e.Start+s.Duration/2), func(activity string) bool {
-			return !s.Lasting.Shared && strings.HasPrefix(activity, sick)
+			if s.Lasting.Shared {
+				// This activity must keep up with its schedule, whose runs may now outlast the period. The
+				// steady schedules show that runs complete, and the recovery shows that this one catches up.
+				return strings.HasSuffix(activity, ": cron")
+			}
+			return strings.HasPrefix(activity, sick)
 		})
 		if len(stalled) == 0 || waited >= s.RecoverWithin {
 			e.Note = strings.Join(stalled, ", ")
