@@ -73,7 +73,7 @@ func durabilityMutants() []mutant {
 		to:   "",
 	}, {
 		name: "successor-skips-sync", pkg: "node/internal/shard",
-		testPkg: "node/internal/scenario/ownership", run: "TestHungDisk_SuccessorIsSkipped", check: "got a new owner",
+		testPkg: "node/internal/scenario/ownership", run: "TestHungDisk_SuccessorIsSkipped", check: "for another owner",
 		from: "AwaitDurable(ctx, local.ID, rep.ID, applied)",
 		to:   "AwaitDurable(ctx, local.ID, rep.ID, 0)",
 	}}

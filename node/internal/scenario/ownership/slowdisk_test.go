@@ -2,6 +2,7 @@ package ownership_test
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -75,7 +76,9 @@ func TestHungDisk_SuccessorIsSkipped(t *testing.T) {
 				var stopped sync.WaitGroup
 				defer stopped.Wait()
 				took := failover(c, func(owner int) {
-					c.Disk(harness.Others(c, owner)[other]).Stall()
+					// The order of the replicas decides the successor, and differs between clusters.
+					id := c.Node(owner).Status().Shards[1].Replicas[1+other]
+					c.Disk(slices.IndexFunc(c.Nodes(), func(n *node.Node) bool { return n.ID() == id })).Stall()
 					stopped.Go(func() { _ = c.Node(owner).Shutdown(t.Context()) }) // The new owner is what counts.
 				})
 				if took > electionTimeout/2 {
