@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/oarlock/oarlock/node/internal/timing"
 )
 
 // The first reason to stop is the reason that callers see.
@@ -30,6 +32,7 @@ func TestRuntime_NextTimeout(t *testing.T) {
 		{s, 2 * s, 4 * s}, {s, 8 * s, 10 * s}, {60 * s, 8 * s, 16 * s}, {s, 30 * s, 30 * s},
 	} {
 		rt := Runtime{Config: Config{RequestTimeout: c.request}}
+		rt.SetConditions(timing.Conditions{})
 		if got := rt.NextTimeout(c.last); got != c.want {
 			t.Errorf("%+v: got %v", c, got)
 		}
