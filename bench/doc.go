@@ -42,7 +42,7 @@
 // # Workloads
 //
 //   - put: write the client's own record, with 64 bytes or 1 KiB of new random data.
-//   - put-on: the same for 20 s, of which the second half counts.
+//   - put-on: the same for 20 s, or 10 s with -published, of which the second half counts.
 //   - put-new: write a record under a new random key.
 //   - get: read a record linearizably.
 //   - lock: acquire and release an uncontended lock.

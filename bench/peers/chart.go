@@ -19,19 +19,22 @@ type panel struct {
 	shards    int // 0: any
 	clients   int
 	seconds   bool // the median time instead of operations a second
+	slowDisk  bool // only rows with delayed syncs
 }
 
 // panels returns the most important comparisons. Every run measures most of them.
 func panels() []panel {
 	return []panel{
 		{title: "Writes per second: 16 shards, 64 remote clients", workload: harness.Put, placement: harness.Spread, shards: 16, clients: 64},
-		{title: "Writes per second: 16 shards, 512 remote clients", workload: harness.Put, placement: harness.Spread, shards: 16, clients: 512},
+		{title: "The same writes with delayed syncs", workload: harness.Put, placement: harness.Spread, shards: 16, clients: 64, slowDisk: true},
 		{title: "Locks per second: 16 shards, 64 remote clients", workload: harness.Lock, placement: harness.Spread, shards: 16, clients: 64},
 		{title: "Writes per second: one shard, 64 clients on the owner", workload: harness.Put, placement: harness.Owner, shards: 1, clients: 64},
 		{title: "Idle CPU, in percent of a core (less is better)", workload: harness.IdleCPU, shards: 16},
 		{title: "Idle memory after the loads, in MiB (less is better)", workload: harness.IdleMemory, shards: 16},
 		{title: "Seconds until work resumes after a kill (less is better)", workload: harness.TakeoverOwner, seconds: true},
-		{title: "Seconds until a killed process's lock is free (less is better)", workload: harness.TakeoverLock, seconds: true},
+		{title: "Seconds until work resumes after a shutdown (less is better)", workload: harness.Handover, seconds: true},
+		{title: "Seconds until a killed follower's lock is free (less is better)", workload: harness.TakeoverLock, seconds: true},
+		{title: "Seconds until a killed leader's lock is free (less is better)", workload: harness.TakeoverLockLeader, seconds: true},
 	}
 }
 
@@ -39,7 +42,7 @@ func panels() []panel {
 func (p panel) values(rows []harness.Row) (systems []string, values []float64) {
 	for _, r := range rows {
 		if r.Workload != p.workload || r.Placement != p.placement || r.Clients != p.clients || p.shards > 0 && r.Shards != p.shards || r.Nodes != 3 ||
-			r.Bytes > 64 || slices.Contains(systems, r.System) {
+			r.Bytes > 64 || p.slowDisk && r.SyncDelayUs == 0 || slices.Contains(systems, r.System) {
 			continue
 		}
 		value := cmp.Or(r.OpsPerS, r.Value)

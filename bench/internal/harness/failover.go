@@ -12,23 +12,24 @@ import (
 
 // failover returns the plan that measures each kind of departure 20 times.
 func failover() plan {
-	return plan{
-		name: "failover", rounds: 5, limit: 30 * time.Minute,
-		batches: func(plan) []batch {
-			both := []string{"oarlock", "etcd"}
-			// etcd raises a TTL to one and a half election timeouts, rounded up to seconds.
-			shortTTL, shortest := defaults(), defaults()
-			shortTTL.TTL = 2 * time.Second
-			shortest.TTL, shortest.Election = time.Second, 300*time.Millisecond
-			faults := func() []measure { return []measure{departures(4, killed), departures(4, frozen)} }
-			return []batch{
-				{name: "faults", spec: defaults(), only: both, sleeps: true, cold: true, measures: faults()},
-				{name: "faults, a leader's lock", spec: defaults(), only: both, sleeps: true, cold: true, measures: []measure{departures(4, killedLeader)}},
-				{name: "faults, etcd's shortest TTL", spec: shortTTL, only: []string{"etcd"}, sleeps: true, cold: true, measures: faults()},
-				{name: "faults, shortest timeouts", spec: shortest, only: both, sleeps: true, cold: true, measures: faults()},
-				{name: "handover", spec: defaults(), only: both, cold: true, measures: []measure{departures(4, graceful)}},
-			}
-		},
+	return plan{name: "failover", rounds: 5, limit: 30 * time.Minute, batches: func(plan) []batch { return faults(4) }}
+}
+
+// faults returns the batches that measure each kind of departure n times in a round.
+func faults(n int) []batch {
+	both := []string{"oarlock", "etcd"}
+	// etcd raises a TTL to one and a half election timeouts, rounded up to seconds.
+	shortTTL, shortest := defaults(), defaults()
+	shortTTL.TTL = 2 * time.Second
+	shortest.TTL, shortest.Election = time.Second, 300*time.Millisecond
+	crashes := func() []measure {
+		return []measure{departures(n, killed), departures(n, frozen), departures(n, killedLeader)}
+	}
+	return []batch{
+		{name: "faults", spec: defaults(), only: both, sleeps: true, cold: true, measures: crashes()},
+		{name: "faults, etcd's shortest TTL", spec: shortTTL, only: []string{"etcd"}, sleeps: true, cold: true, measures: crashes()},
+		{name: "faults, shortest timeouts", spec: shortest, only: both, sleeps: true, cold: true, measures: crashes()},
+		{name: "handover", spec: defaults(), only: both, cold: true, measures: []measure{departures(n, graceful)}},
 	}
 }
 

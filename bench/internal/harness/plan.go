@@ -92,18 +92,20 @@ func published() plan {
 	return plan{
 		name: "published", rounds: 5, run: 200 * time.Millisecond, warm: 100 * time.Millisecond, each: time.Second, limit: 40 * time.Minute,
 		batches: func(p plan) []batch {
-			both, many := []string{"oarlock", "etcd"}, defaults()
-			many.Shards = 128
-			return append([]batch{
+			both, many, slowDisk := []string{"oarlock", "etcd"}, defaults(), defaults()
+			many.Shards, slowDisk.SyncDelay = 128, 5*time.Millisecond
+			onBothDisks := concat(p.loadsAt(Spread, Put, 16, 64, 8, 64, 512), p.loadsAt(Spread, Lock, 16, 0, 64), p.loadsAt(Owner, Put, 1, 64, 1))
+			return slices.Concat([]batch{
 				{name: "work", spec: defaults(), only: both, measures: concat(
-					p.loadsAt(Spread, Put, 16, 64, 8, 64, 512), p.loadsAt(Spread, PutNew, 16, 64, 512), p.loadsAt(Spread, Lock, 16, 0, 8, 64),
-					p.loadsAt(Owner, Put, 16, 64, 512), p.loadsAt(Owner, Put, 1, 64, 1, 512, 64), p.loadsAt(Owner, PutNew, 1, 64, 64),
-					p.loadsAt(Owner, Lock, 1, 0, 1, 64, 512), p.loads(Get, []int{1}, []int{64}, 1), p.loadsAt(Owner, Get, 1, 64, 64),
-					[]measure{idle(5 * time.Second)},
+					onBothDisks, p.loadsAt(Owner, Put, 1, 64, 64), p.loadsAt(Spread, PutNew, 16, 64, 512),
+					p.loadsAt(Owner, Lock, 1, 0, 1, 64), p.loads(Get, []int{1}, []int{64}, 1), []measure{idle(5 * time.Second)},
 				)},
-				{name: "unused, then writing on", spec: defaults(), only: both, cold: true, measures: concat([]measure{unused(5 * time.Second)}, p.lasting(1024))},
+				{name: "work, slow syncs", spec: slowDisk, only: both, measures: concat(onBothDisks, []measure{departures(2, graceful)})},
+			}, faults(2), []batch{
+				{name: "faults, slow syncs", spec: slowDisk, only: both, sleeps: true, cold: true, measures: []measure{departures(2, killed)}},
+				{name: "unused, then writing on", spec: defaults(), only: both, cold: true, measures: concat([]measure{unused(5 * time.Second)}, p.lasting(10*time.Second, 1024))},
 				{name: "128 unused shards", spec: many, only: both, cold: true, measures: []measure{unused(6 * time.Second)}},
-			}, failover().batches(p)...)
+			})
 		},
 	}
 }
@@ -137,7 +139,7 @@ func full() plan {
 					besideEtcd(p.loads(PutNew, []int{1, 16}, []int{64}, 64, 512)),
 					[]measure{idle(5 * time.Second)},
 				)},
-				{name: "writing on", spec: defaults(), rounds: 3, only: []string{"oarlock", "etcd"}, measures: p.lasting(64, 1024)},
+				{name: "writing on", spec: defaults(), rounds: 3, only: []string{"oarlock", "etcd"}, measures: p.lasting(20*time.Second, 64, 1024)},
 				{name: "takeover", spec: defaults(), only: sessions(), measures: []measure{departures(4, killed), departures(4, graceful)}},
 				{name: "takeover, short timeouts", spec: fast, only: []string{"oarlock", "etcd"}, measures: []measure{departures(4, killed)}},
 				{name: "many shards", spec: many, only: ours(), measures: p.loads(Put, []int{64}, []int{64}, 512)},
@@ -188,10 +190,10 @@ func (p plan) loadsAt(placement, workload string, shards, bytes int, clients ...
 	return m
 }
 
-// lasting returns a 20 s write load for each size. Only the second half counts, because by then a
+// lasting returns a long write load for each size. Only the second half counts, because by then a
 // store that defers work has to do that work.
-func (p plan) lasting(sizes ...int) (m []measure) {
-	p.warm, p.each = 10*time.Second, 10*time.Second
+func (p plan) lasting(length time.Duration, sizes ...int) (m []measure) {
+	p.warm, p.each = length/2, length/2
 	for _, bytes := range sizes {
 		m = append(m, p.load(Case{Workload: PutOn, Placement: Owner, Shards: 1, Clients: 512, Bytes: bytes}))
 	}
@@ -201,7 +203,7 @@ func (p plan) lasting(sizes ...int) (m []measure) {
 func (p plan) load(k Case) measure {
 	return measure{strings.ReplaceAll(k.label(), "\t", " "), func(ctx context.Context, c *cluster, r *results) error {
 		k := k
-		k.Nodes = c.spec.Nodes
+		k.Nodes, k.SyncDelayUs = c.spec.Nodes, c.spec.SyncDelay.Microseconds()
 		t, err := c.load(ctx, k, p.warm, p.each)
 		if err == nil {
 			r.load(c.system.Name, k, t)

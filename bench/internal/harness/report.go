@@ -60,6 +60,9 @@ func (c Case) label() string {
 	}
 	add("TTL %d ms", c.TTLms)
 	add("election %d ms", c.ElectionMs)
+	if c.SyncDelayUs > 0 {
+		parts = append(parts, "syncs +"+ofMicros(float64(c.SyncDelayUs)))
+	}
 	return c.Workload + "\t" + strings.NewReplacer(" 1 clients", " 1 client", " 1 shards", " 1 shard").Replace(" " + strings.Join(parts, ", "))[1:]
 }
 
@@ -140,7 +143,7 @@ func (r *report) settings(b *strings.Builder) {
 	if r.plan.syncDelay > 0 {
 		fmt.Fprintf(b, "          each sync of every system was delayed by %v\n", r.plan.syncDelay)
 	}
-	if r.clusters > 1 && r.plan.name == failover().name {
+	if r.clusters > 1 && slices.ContainsFunc(r.plan.batches(r.plan), func(b batch) bool { return b.sleeps }) {
 		fmt.Fprintf(b, "          members were killed and frozen in up to %d clusters at once\n", r.clusters)
 	}
 	for _, s := range r.systems {
@@ -154,7 +157,7 @@ func (r *report) settings(b *strings.Builder) {
 				fmt.Fprintln(b, "  "+line)
 			}
 		}
-		fmt.Fprintf(b, "  loads that were made again, since a shard got another leader meanwhile: %d\n", r.results.repeats[s.Name])
+		fmt.Fprintf(b, "  loads repeated because a shard changed its leader: %d\n", r.results.repeats[s.Name])
 	}
 	for _, n := range r.results.notes {
 		fmt.Fprintln(b, "\nNOTE", n)

@@ -17,6 +17,8 @@ type Case struct {
 	Bytes      int    `json:"bytes,omitempty"`
 	TTLms      int64  `json:"ttl_ms,omitempty"`      // where it matters
 	ElectionMs int64  `json:"election_ms,omitempty"` // where it matters
+
+	SyncDelayUs int64 `json:"sync_delay_us,omitempty"` // added to each sync, for rates and times
 }
 
 // Where the clients of a load run.

@@ -79,7 +79,7 @@ func (r *runner) run(ctx context.Context) error {
 func (r *runner) bootstrap(ctx context.Context, t turn) (*cluster, error) {
 	r.rounds++
 	dir := filepath.Join(r.dir, fmt.Sprintf("%03d-%s", r.rounds, t.system.Name))
-	t.batch.spec.SyncDelay = r.plan.syncDelay
+	t.batch.spec.SyncDelay += r.plan.syncDelay
 	return found(ctx, t.system, t.batch.spec, dir)
 }
 

@@ -228,5 +228,8 @@ func (d *departure) measure(ctx context.Context, r *results, h heirs, how fault)
 
 // timing returns the Case for a duration that depends on the cluster's settings.
 func (s Spec) timing(workload string) Case {
-	return Case{Workload: workload, Nodes: s.Nodes, Shards: s.Shards, TTLms: s.TTL.Milliseconds(), ElectionMs: s.Election.Milliseconds()}
+	return Case{
+		Workload: workload, Nodes: s.Nodes, Shards: s.Shards,
+		TTLms: s.TTL.Milliseconds(), ElectionMs: s.Election.Milliseconds(), SyncDelayUs: s.SyncDelay.Microseconds(),
+	}
 }
