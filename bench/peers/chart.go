@@ -19,14 +19,14 @@ type panel struct {
 	shards    int // 0: any
 	clients   int
 	seconds   bool // the median time instead of operations a second
-	slowDisk  bool // only rows with delayed syncs
+	slowDisk  bool // the rows whose syncs are slower than those of the run's first row
 }
 
 // panels returns the most important comparisons. Every run measures most of them.
 func panels() []panel {
 	return []panel{
 		{title: "Writes per second: 16 shards, 64 remote clients", workload: harness.Put, placement: harness.Spread, shards: 16, clients: 64},
-		{title: "The same writes with delayed syncs", workload: harness.Put, placement: harness.Spread, shards: 16, clients: 64, slowDisk: true},
+		{title: "The same writes with syncs that take 5 ms longer", workload: harness.Put, placement: harness.Spread, shards: 16, clients: 64, slowDisk: true},
 		{title: "Locks per second: 16 shards, 64 remote clients", workload: harness.Lock, placement: harness.Spread, shards: 16, clients: 64},
 		{title: "Writes per second: one shard, 64 clients on the owner", workload: harness.Put, placement: harness.Owner, shards: 1, clients: 64},
 		{title: "Idle CPU, in percent of a core (less is better)", workload: harness.IdleCPU, shards: 16},
@@ -42,7 +42,7 @@ func panels() []panel {
 func (p panel) values(rows []harness.Row) (systems []string, values []float64) {
 	for _, r := range rows {
 		if r.Workload != p.workload || r.Placement != p.placement || r.Clients != p.clients || p.shards > 0 && r.Shards != p.shards || r.Nodes != 3 ||
-			r.Bytes > 64 || p.slowDisk && r.SyncDelayUs == 0 || slices.Contains(systems, r.System) {
+			r.Bytes > 64 || p.slowDisk != (r.SyncDelayUs > rows[0].SyncDelayUs) || slices.Contains(systems, r.System) {
 			continue
 		}
 		value := cmp.Or(r.OpsPerS, r.Value)

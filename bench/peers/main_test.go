@@ -54,3 +54,16 @@ func TestDraw(t *testing.T) {
 		t.Errorf("of one system: got %v, %v, want nothing", names, err)
 	}
 }
+
+// A panel shows the rows of its own disk, whichever disk was measured first.
+func TestPanel_Values(t *testing.T) {
+	row := func(workload string, delay int64, value float64) harness.Row {
+		return harness.Row{System: "oarlock", Case: harness.Case{Workload: workload, Nodes: 3, SyncDelayUs: delay}, Value: value}
+	}
+	rows := []harness.Row{row(harness.Found, 0, 1), row(harness.Handover, 5000, 2), row(harness.Handover, 0, 3)}
+	for slowDisk, want := range map[bool]float64{true: 2, false: 3} {
+		if _, got := (panel{workload: harness.Handover, slowDisk: slowDisk}).values(rows); len(got) != 1 || got[0] != want {
+			t.Errorf("slowDisk %v: got %v, want %v", slowDisk, got, want)
+		}
+	}
+}

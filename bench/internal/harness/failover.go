@@ -12,7 +12,7 @@ import (
 
 // failover returns the plan that measures each kind of departure 20 times.
 func failover() plan {
-	return plan{name: "failover", rounds: 5, limit: 30 * time.Minute, batches: func(plan) []batch { return faults(4) }}
+	return plan{name: "failover", rounds: 5, limit: time.Hour, batches: func(plan) []batch { return faults(4) }}
 }
 
 // faults returns the batches that measure each kind of departure n times in a round.
