@@ -14,13 +14,8 @@ import (
 	"github.com/oarlock/oarlock/node/internal/syncx"
 )
 
-const (
-	// revokeAfter is how long a worker waits for a lock before it asks the holder to release it.
-	revokeAfter = 2 * time.Second
-	// maxTrying is how many locks a worker requests at once in one shard, so that a busy shard slows
-	// the worker down. Waiting for a holder does not count.
-	maxTrying = 20
-)
+// revokeAfter is how long a worker waits for a lock before it asks the holder to release it.
+const revokeAfter = 2 * time.Second
 
 // errSuperseded means that the pool has been doubled, and the partition must not be used again.
 var errSuperseded = errors.New("the partition has been split")
@@ -74,16 +69,10 @@ func (s *slot) acquire(ctx context.Context) (*node.Lock, error) {
 
 // lock waits for the partition's lock.
 func (s *slot) lock(ctx context.Context) (*node.Lock, error) {
-	select {
-	case s.lane.trying <- struct{}{}:
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
+	answered, err := s.pacer.admit(ctx, s.shard.ID())
+	if err != nil {
+		return nil, err
 	}
-	leaveWave := s.waves.enter(ctx, s.shard.ID(), s.view.Load().crowd)
-	answered := sync.OnceFunc(func() {
-		leaveWave()
-		<-s.lane.trying
-	})
 	defer answered()
 	return s.queue(ctx, s.id, s.shard.Lock, func() {
 		answered()
@@ -93,10 +82,10 @@ func (s *slot) lock(ctx context.Context) (*node.Lock, error) {
 
 // A lane is what a worker's slots in one shard share.
 type lane struct {
-	// trying and inspecting have an element for each request and each read of a lock in progress.
-	// Thousands at once would delay the lease of the shard's owner.
-	trying, inspecting chan struct{}
-	floor              *sharedRead[int]
+	// inspecting has an element while a lock is read. Thousands of reads at once would delay the lease
+	// of the shard's owner.
+	inspecting chan struct{}
+	floor      *sharedRead[int]
 
 	turn chan struct{} // has an element while the fields below are in use
 	size int           // the floor is at least this
@@ -106,10 +95,7 @@ type lane struct {
 }
 
 func newLane() lane {
-	return lane{
-		trying: make(chan struct{}, maxTrying), inspecting: make(chan struct{}, 1),
-		floor: newSharedRead[int](), turn: make(chan struct{}, 1),
-	}
+	return lane{inspecting: make(chan struct{}, 1), floor: newSharedRead[int](), turn: make(chan struct{}, 1)}
 }
 
 // prepare raises the shard's floor, and returns the older locks to wait for. The slots of a shard

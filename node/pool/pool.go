@@ -28,6 +28,7 @@ type Pool struct {
 	home   *node.Shard // has the definition, the workers and the plan
 	shards int
 	log    hclog.Logger
+	pacer  *pacer
 
 	life context.Context // ends at Close and with the node
 	stop context.CancelCauseFunc
@@ -95,6 +96,7 @@ func open(ctx context.Context, n *node.Node, name string, partitions int) (*Pool
 		n: n, name: name, keys: keyspaceOf(name), home: n.Shard(name), shards: countShards(n),
 		log: n.Logger().With("pool", name), done: make(chan struct{}),
 	}
+	p.pacer = newPacer(p.shards)
 	p.view.Store(v)
 	p.calls = (*call.Target)(n.CallTarget()).Via(name, route{p})
 	p.life, p.stop = context.WithCancelCause(context.WithoutCancel(ctx))

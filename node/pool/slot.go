@@ -68,7 +68,7 @@ func (w *worker) startSlot(ctx context.Context, id partitionID, slots *sync.Wait
 }
 
 func (s *slot) run(ctx, assigned context.Context) {
-	wait, _ := s.untilTurn()
+	wait, _ := s.pacer.untilTurn(s.n.ID(), s.shard.ID())
 	syncx.Sleep(assigned, wait)
 	for s.member.await(assigned) {
 		lock, err := s.acquire(assigned)
@@ -165,16 +165,29 @@ func (s *slot) awaitSuccessor(ctx context.Context, lock *node.Lock) {
 	polling, cancel := context.WithTimeout(ctx, s.courtesy())
 	defer cancel()
 	for pause := 10 * time.Millisecond; s.expectsSuccessor() && syncx.Sleep(polling, pause); pause = min(2*pause, 100*time.Millisecond) {
-		if !s.reassigned(s.view.Load()) {
+		v := s.view.Load()
+		if !s.reassigned(v) {
 			continue
 		}
-		if wait, staggered := s.untilTurn(); staggered {
+		if wait, staggered := s.pacer.untilTurn(v.assignee(s.id.index), s.shard.ID()); staggered {
 			s.holdFor(ctx, lock, wait)
 			return
 		}
 		if info, err := s.inspect(polling, s.id); err != nil || info.Waiting > 0 {
 			return
 		}
+	}
+}
+
+// holdFor waits for d, but no longer than the next holder or a shutdown can wait.
+func (s *slot) holdFor(ctx context.Context, lock *node.Lock, d time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, d)
+	defer cancel()
+	select {
+	case <-s.shuttingDown:
+		syncx.Sleep(ctx, courtesy)
+	case <-lock.Revoked():
+	case <-ctx.Done():
 	}
 }
 

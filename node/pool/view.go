@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/syncx"
@@ -19,7 +18,6 @@ import (
 // A view is the decoded content of a pool's records at one revision. A published view is immutable.
 type view struct {
 	definition
-	pace
 	revision node.Revision
 	workers  map[string]registration // by node UUID
 
@@ -29,16 +27,6 @@ type view struct {
 	room int
 	// unreadable says why the table is out of date. The next full step repairs it.
 	unreadable error
-}
-
-// A pace limits how fast a worker requests locks. It is not stored, so each view inherits it.
-type pace struct {
-	// stagger is for the last step that moved many partitions, and staggered is when it arrived.
-	stagger   stagger
-	staggered time.Time
-	// crowd is the largest number of workers since crowdAt. In an overload, many are unregistered.
-	crowd   int
-	crowdAt time.Time
 }
 
 // readView reads a pool's records from the owner of their shard.
@@ -152,15 +140,9 @@ func (p *Pool) publish(v *view) {
 		p.log.Warn("cannot read the pool's plan", "err", v.unreadable)
 	}
 	last := p.view.Load()
-	v.pace = last.pace
-	if len(v.workers) >= v.crowd || time.Since(v.crowdAt) > crowdMemory {
-		v.crowd, v.crowdAt = max(len(v.workers), len(last.workers)), time.Now()
-	}
+	p.pacer.observe(last, v)
 	if !v.sharesTable(last) {
 		p.noteFormerAssignees(last, v)
-		if s := newStagger(last.table, v.table, len(v.workers)); s > 0 {
-			v.stagger, v.staggered = s, time.Now()
-		}
 	}
 	p.view.Store(v)
 	p.viewChanged.Notify()

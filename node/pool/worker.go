@@ -30,7 +30,6 @@ type worker struct {
 	member     membership
 	lanes      []lane  // by shard
 	running    limiter // applies OwnOptions.Max to the held partitions
-	waves      waves
 	loads      loadTable
 	newestStep *sharedRead[uint64]
 	// tiersChanged fires only while this worker leads the planner.
