@@ -20,7 +20,7 @@ type sharedTimer struct {
 	shared atomic.Pointer[sharedDeadline]
 }
 
-// An sharedDeadline fires at a deadline, or earlier if its ownership ends.
+// A sharedDeadline fires at a deadline, or earlier if its ownership ends.
 type sharedDeadline struct {
 	at   time.Time
 	done <-chan struct{}

@@ -144,9 +144,7 @@ func (q *Queue) Take(n int) []Op {
 		q.bytes -= op.size
 	}
 	taken := make([]Op, 0, n+m)
-	if taken, q.ops = takeFirst(taken, q.ops, n); q.ops == nil && n >= largeBatch {
-		q.ops = make([]Op, 0, n) // Expect as many operations again.
-	}
+	taken, q.ops = takeFirst(taken, q.ops, n)
 	taken, q.sessionOpens = takeFirst(taken, q.sessionOpens, min(len(q.sessionOpens), MaxSessions))
 	taken, q.ownerOps = takeFirst(taken, q.ownerOps, m)
 	// If n is 0, the callers' operations are waiting for replication capacity, or they just arrived
@@ -156,9 +154,6 @@ func (q *Queue) Take(n int) []Op {
 	}
 	return taken
 }
-
-// largeBatch is the batch size from which the queue is preallocated for the next batch.
-const largeBatch = 16
 
 // takeFirst removes the first n operations from ops and appends those that were not abandoned to
 // taken.
