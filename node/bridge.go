@@ -1,11 +1,28 @@
 package node
 
-import "github.com/oarlock/oarlock/node/internal/bridge"
+import (
+	"context"
+	"time"
+
+	"github.com/oarlock/oarlock/node/internal/bridge"
+)
 
 // Feature packages reach the node's parts through package bridge.
 func init() {
 	bridge.Of = func(x bridge.Node) bridge.Parts {
 		n := x.(*Node)
-		return bridge.Parts{Runtime: n.rt, Pace: n.net.pace}
+		return bridge.Parts{Runtime: n.rt, Pace: n.net.pace, Calls: n.calls, RateLimits: n.rateLimits, States: &n.featureStates}
+	}
+	bridge.OpenGuest = func(ctx context.Context, name string, c bridge.Config) (bridge.Node, error) {
+		return openAs(ctx, c.(Config), name)
+	}
+	bridge.Remaining = func(x bridge.Session) time.Duration {
+		s := x.(*Session)
+		return s.n.cluster.Load().renewer.Remaining(s.s)
+	}
+	bridge.OnQueued = func(s bridge.Shard, f func()) bridge.Shard {
+		v := *s.(*Shard)
+		v.onQueued = f
+		return &v
 	}
 }

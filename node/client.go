@@ -11,7 +11,7 @@ import (
 )
 
 // This file has what is special about clients, the nodes with Config.NoReplicas. A client without a
-// directory has no database and no Raft host. A guest (see env.Env.Guest) also stays out of gossip.
+// directory has no database and no Raft host. A guest (see base.Config.Guest) also stays out of gossip.
 
 const (
 	// How long the member list keeps a client that has ended.
@@ -24,7 +24,7 @@ const (
 
 func (n *Node) diskless() bool { return n.cfg.Dir == "" }
 
-func (n *Node) guest() bool { return n.rt.Env.Guest != "" }
+func (n *Node) guest() bool { return n.rt.Config.Guest != "" }
 
 // memberRetention implements membership.Config.Retention. A client that failed and has a lasting
 // directory is kept like any other node, because it is expected back.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -55,6 +56,8 @@ type Node struct {
 	badValues    badValues         // of Live
 	timeline     timeline
 
+	featureStates sync.Map // see bridge.State
+
 	joining    atomic.Bool        // the node has a plan, and its replicas may vote before cluster is set
 	rateLimits *ratelimit.Service // set by Open
 
@@ -74,7 +77,10 @@ type Node struct {
 //
 // If c is invalid, the error joins all of its problems, each of which matches [ErrInvalid].
 // Otherwise an error matches [ErrDirLocked] or describes a disk or network failure.
-func Open(ctx context.Context, c Config) (*Node, error) {
+func Open(ctx context.Context, c Config) (*Node, error) { return openAs(ctx, c, "") }
+
+// openAs opens a node, which is a guest if guest names one.
+func openAs(ctx context.Context, c Config, guest string) (*Node, error) {
 	ceilings := c.ceilings()
 	c = c.withDefaults()
 	if err := c.validate(); err != nil {
@@ -87,6 +93,7 @@ func Open(ctx context.Context, c Config) (*Node, error) {
 	n := &Node{cfg: c, bootstrapped: make(chan struct{})}
 	n.life.done, n.life.opened, n.life.closed = make(chan struct{}), make(chan struct{}), make(chan struct{})
 	n.rt = base.NewRuntime(c.settings(ceilings), e, c.Logger, n.fail)
+	n.rt.Config.Guest = guest
 	n.callbacks.Init()
 	hostproc.Warn(n.rt.Log.Warn) // Before opening, because a warning may explain an error.
 	err = n.open(ctx)
@@ -189,7 +196,7 @@ func (n *Node) openInMemory() (err error) {
 	st := n.dir.State()
 	n.rt.ID = owner.ID{Node: st.ID, Incarnation: st.Incarnation}
 	if n.guest() {
-		n.rt.ID.Node = peer.GuestID(n.rt.Env.Guest, st.ID)
+		n.rt.ID.Node = peer.GuestID(n.rt.Config.Guest, st.ID)
 	}
 	n.store = disk.New(n.rt, n.dir)
 	return nil

@@ -3,12 +3,8 @@ package node
 import (
 	"context"
 
-	"github.com/oarlock/oarlock/node/internal/ratelimit"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
-
-// RateLimits serves ratelimit.Of.
-func (i inspector) RateLimits() *ratelimit.Service { return i.n.rateLimits }
 
 // serveTake answers another node's rate limiters.
 func (n *Node) serveTake(ctx context.Context, q *wire.TakeRequest) (wire.Message, error) {

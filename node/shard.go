@@ -26,6 +26,7 @@ type Shard struct {
 	guardShard   uint64        // the shard that the guards belong to
 	guardCluster string        // UUID of the guards' cluster; "" without guards
 	stale        time.Duration // how stale the view's reads may be
+	onQueued     func()        // see bridge.OnQueued
 	err          error         // if set, every call on the view fails with it
 }
 
@@ -241,4 +242,6 @@ func (s *Shard) write(ctx context.Context, what string, op *fsmpb.Op) (_ *fsmpb.
 	return g.sessions.Write(ctx, s.view(), what, op)
 }
 
-func (s *Shard) view() session.View { return session.View{Session: s.boundSession, Guards: s.guards} }
+func (s *Shard) view() session.View {
+	return session.View{Session: s.boundSession, Guards: s.guards, OnQueued: s.onQueued}
+}

@@ -12,14 +12,11 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/bootstrap"
-	"github.com/oarlock/oarlock/node/internal/env"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
-// A guest is the node of lock and once. See env.Env.Guest.
-type guest struct {
-	*node.Node
-	clock env.Clock
-}
+// A guest is the node of lock and once. See base.Config.Guest.
+type guest struct{ *node.Node }
 
 func openGuest(ctx context.Context, c node.Config) (*guest, error) {
 	if strings.Trim(strings.Join(c.Join, ""), ", ") == "" {
@@ -32,17 +29,11 @@ func openGuest(ctx context.Context, c node.Config) (*guest, error) {
 	} else if hasRemoteSeed(ctx, c.Join) {
 		return nil, errors.New("--join names another machine: give --secret-file, or --insecure for a cluster without a secret")
 	}
-	e, err := env.System()
+	n, err := bridge.OpenGuest(ctx, fmt.Sprintf("%s[%d]", hostName(), os.Getpid()), c)
 	if err != nil {
 		return nil, err
 	}
-	e.Guest = fmt.Sprintf("%s[%d]", hostName(), os.Getpid())
-	n, err := node.Open(env.With(ctx, e), c)
-	if err != nil {
-		e.Clock.Close()
-		return nil, err
-	}
-	return &guest{n, e.Clock}, nil
+	return &guest{n.(*node.Node)}, nil
 }
 
 // hasRemoteSeed reports whether a seed has only addresses beyond loopback. node.Open refuses that too,
@@ -55,16 +46,6 @@ func hasRemoteSeed(ctx context.Context, join []string) bool {
 		ips, err := net.DefaultResolver.LookupHost(ctx, host)
 		return err == nil && !slices.ContainsFunc(ips, bootstrap.IsLoopback)
 	})
-}
-
-// remaining returns for how long the cluster is certain to keep a session.
-func (g *guest) remaining(s *node.Session) time.Duration {
-	for _, x := range env.InspectorOf(g.Node).Sessions() {
-		if node.Token(x.Token) == s.Token() {
-			return x.Renewed + x.TTL - g.clock.Now()
-		}
-	}
-	return -time.Hour // The session has ended at some time in the past.
 }
 
 // unreachable explains why no session could be opened in time.

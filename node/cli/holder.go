@@ -12,6 +12,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/cli/internal/supervise"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
 // abandonTimeout limits the last calls after a signal or --timeout, or if the command has not run.
@@ -169,7 +170,7 @@ func (h *holder) execute(hold node.Hold, env ...string) error {
 		Path: h.path, Args: h.args[1:], KillAfter: h.flags.killAfter, Mark: mark, Witness: h.flags.strict || h.cmd.Name() == "once",
 		Env: append(env, fmt.Sprintf("OARLOCK_FENCING_TOKEN=%d", uint64(hold.Token())), holdsVariable+"="+os.Getenv(holdsVariable)+mark),
 	}
-	result, err := h.supervisor.Run(hold.Context(h.ctx), command, func() time.Duration { return h.guest.remaining(h.session) })
+	result, err := h.supervisor.Run(hold.Context(h.ctx), command, func() time.Duration { return bridge.Remaining(h.session) })
 	// Recording a job ignores the context, and may take the whole TTL while the cluster is down.
 	stop := context.AfterFunc(h.ctx, func() {
 		select {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/gcra"
 	"github.com/oarlock/oarlock/node/internal/ratelimit"
 )
@@ -96,7 +97,7 @@ func New(n *node.Node, name string, rate Rate, o *Options) (*Limiter, error) {
 	if errs != nil {
 		return nil, fmt.Errorf("new limiter %.64q: %w: %w", name, node.ErrInvalid, errors.Join(errs...))
 	}
-	return &Limiter{name: name, burst: c.Rate.Burst, log: n.Logger(), inner: ratelimit.Of(n).Limiter(c)}, nil
+	return &Limiter{name: name, burst: c.Rate.Burst, log: n.Logger(), inner: bridge.Of(n).RateLimits.Limiter(c)}, nil
 }
 
 // Allow takes n tokens from the bucket of key, which may be any string, if the bucket has them. A

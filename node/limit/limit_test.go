@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/gcra"
-	"github.com/oarlock/oarlock/node/internal/ratelimit"
 	"github.com/oarlock/oarlock/node/limit"
 	"github.com/oarlock/oarlock/node/nodetest"
 )
@@ -111,9 +111,9 @@ func TestLimiter_Allow(t *testing.T) {
 				t.Errorf("%d tokens: got %v, want ErrInvalid from Allow and Wait", n, err)
 			}
 		}
-		before := ratelimit.Of(owner).Buckets()
+		before := bridge.Of(owner).RateLimits.Buckets()
 		time.Sleep(5 * time.Second)
-		if after := ratelimit.Of(owner).Buckets(); before != 4 || after != 0 {
+		if after := bridge.Of(owner).RateLimits.Buckets(); before != 4 || after != 0 {
 			t.Errorf("got %d buckets and then %d, want 4 and 0", before, after)
 		}
 	})
@@ -145,7 +145,7 @@ func TestLimiter_TooManyKeys(t *testing.T) {
 		time.Sleep(6 * time.Second)
 		total := 0
 		for _, n := range c.Nodes() {
-			total += ratelimit.Of(n).Buckets()
+			total += bridge.Of(n).RateLimits.Buckets()
 		}
 		if total != gcra.MaxKeys {
 			t.Errorf("got %d buckets in the cluster, want only the owner's %d", total, gcra.MaxKeys)

@@ -6,8 +6,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/printable"
-	"github.com/oarlock/oarlock/node/internal/ratelimit"
 )
 
 // limitSource reports the rate limiters of package limit.
@@ -17,7 +17,7 @@ func limitSource() *source {
 		buckets = gauge("oarlock_limit_buckets", "Rate limit buckets that the node holds for its shards.")
 	)
 	read := func(_ context.Context, n *node.Node) ([]prometheus.Metric, error) {
-		limits := ratelimit.Of(n)
+		limits := bridge.Of(n).RateLimits
 		samples := []prometheus.Metric{buckets.sample(float64(limits.Buckets()))}
 		for _, c := range limits.Calls() {
 			samples = append(samples, calls.sample(float64(c.Count), printable.Quote(c.Limiter), c.Outcome))

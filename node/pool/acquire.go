@@ -10,7 +10,6 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/bridge"
-	"github.com/oarlock/oarlock/node/internal/callctx"
 	"github.com/oarlock/oarlock/node/internal/syncx"
 )
 
@@ -74,7 +73,7 @@ func (s *slot) lock(ctx context.Context) (*node.Lock, error) {
 		return nil, err
 	}
 	defer answered()
-	return s.queue(ctx, s.id, s.shard.Lock, func() {
+	return s.queue(ctx, s.id, (*node.Shard).Lock, func() {
 		answered()
 		s.markMoving()
 	})
@@ -183,7 +182,7 @@ func (s *slot) awaitAncestors(ctx context.Context, older *sync.Map) error {
 		if _, ok := older.Load(s.keys.lock(ancestor)); !ok {
 			continue
 		}
-		lock, err := s.queue(ctx, ancestor, s.shard.RLock, func() {})
+		lock, err := s.queue(ctx, ancestor, (*node.Shard).RLock, func() {})
 		if err != nil {
 			return err
 		}
@@ -194,7 +193,7 @@ func (s *slot) awaitAncestors(ctx context.Context, older *sync.Map) error {
 }
 
 // A lockFunc is node.Shard.Lock or node.Shard.RLock.
-type lockFunc func(context.Context, string, *node.LockOptions) (*node.Lock, error)
+type lockFunc func(*node.Shard, context.Context, string, *node.LockOptions) (*node.Lock, error)
 
 // queue waits for a lock. It calls queued if the lock has another holder.
 func (s *slot) queue(ctx context.Context, id partitionID, lock lockFunc, queued func()) (*node.Lock, error) {
@@ -202,10 +201,11 @@ func (s *slot) queue(ctx context.Context, id partitionID, lock lockFunc, queued 
 	var asker sync.WaitGroup
 	defer asker.Wait()
 	defer stop()
-	return lock(callctx.WithQueued(ctx, func() {
+	view := bridge.OnQueued(s.shard, func() {
 		queued()
 		asker.Go(func() { s.askToLeave(waiting, id) }) // Stops when the wait ends.
-	}), s.keys.lock(id), nil)
+	})
+	return lock(view.(*node.Shard), ctx, s.keys.lock(id), nil)
 }
 
 // askToLeave asks each holder of a lock to release it after a while, until ctx ends. A holder normally

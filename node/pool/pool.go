@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/call"
 	"github.com/oarlock/oarlock/node/internal/syncx"
 )
@@ -98,7 +99,7 @@ func open(ctx context.Context, n *node.Node, name string, partitions int) (*Pool
 	}
 	p.pacer = newPacer(p.shards)
 	p.view.Store(v)
-	p.calls = (*call.Target)(n.CallTarget()).Via(name, route{p})
+	p.calls = bridge.Of(n).Calls.Shards.Via(name, route{p})
 	p.life, p.stop = context.WithCancelCause(context.WithoutCancel(ctx))
 	go func() { // Stops at Close, which waits for it, or with the node.
 		defer close(p.done)

@@ -33,16 +33,17 @@ const (
 	spreadPause  = 2 * time.Second
 )
 
-// localWorkers has each running *worker of this process as a key. It is a package variable because
-// the pools of a node have nothing else in common.
-var localWorkers sync.Map
+// A workerSet has each running *worker of a node as a key.
+type workerSet struct{ sync.Map }
+
+func (p *Pool) localWorkers() *workerSet { return bridge.State[workerSet](p.n) }
 
 // surplusElsewhere returns how many partitions more than its exact share this node has in its other
 // small pools.
 func (w *worker) surplusElsewhere() (sum float64) {
 	members := slices.Values(slices.Collect(w.n.Members()))
-	for key := range localWorkers.Range {
-		if other := key.(*worker); other.n == w.n && other != w {
+	for key := range w.localWorkers().Range {
+		if other := key.(*worker); other != w {
 			if v := other.view.Load(); v.small() {
 				sum += assign.Surplus(v.planInput(v.tiers(members)), w.n.ID())
 			}

@@ -72,8 +72,8 @@ func (p *Pool) tryJoin(t *task) (w *worker, joined bool, err error) {
 		}
 		return w, w.add(t), nil
 	}
-	for key := range localWorkers.Range { // The worker of a closed Pool may still be leaving.
-		if w = key.(*worker); w.n == p.n && w.name == p.name && w.life.Err() != nil && !isClosed(w.finished) {
+	for key := range p.localWorkers().Range { // The worker of a closed Pool may still be leaving.
+		if w = key.(*worker); w.name == p.name && w.life.Err() != nil && !isClosed(w.finished) {
 			return w, false, nil
 		}
 	}

@@ -71,10 +71,10 @@ func (w *worker) start() error {
 		stopAnswering()
 		return err
 	}
-	localWorkers.Store(w, nil)
+	w.localWorkers().Store(w, nil)
 	go func() { // Stops after the last task or at Shutdown, once the callbacks have returned.
 		defer close(w.finished)
-		defer localWorkers.Delete(w)
+		defer w.localWorkers().Delete(w)
 		defer stopAnswering()
 		defer unhook()
 		w.run(w.wanted)

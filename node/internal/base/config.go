@@ -23,6 +23,10 @@ type Config struct {
 	HistoryBytes int64
 	// LoopbackOnly means that the node has no permission to talk to other machines.
 	LoopbackOnly bool
+	// Guest, if set, is the name of a short-lived client without a directory that only calls the
+	// owners of shards. It takes no part in gossip and serves no requests, so the cluster knows
+	// nothing of it but its sessions. The commands lock and once are guests.
+	Guest string
 
 	Bootstrap int
 	// Shards and Replicas are zero if the node accepts any value from the cluster that it joins.

@@ -41,7 +41,7 @@ func (b *Bootstrapper) joinExisting(ctx context.Context) (plan *wire.Plan, clust
 			return b.adopt(fromSeeds), true
 		}
 		names := strings.Join(slices.Sorted(maps.Values(clusters)), " and ")
-		if b.rt.Env.Guest != "" { // A guest that kept trying would join whichever cluster stays reachable.
+		if b.rt.Config.Guest != "" { // A guest that kept trying would join whichever cluster stays reachable.
 			b.rt.Fail(fmt.Errorf("the addresses in Config.Join lead to %d clusters, %s: name the nodes of only one", len(clusters), names))
 		}
 		b.warnBlocked("found two clusters and joined neither: set Join to addresses of running nodes of one cluster only", "count", len(clusters), "clusters", names)

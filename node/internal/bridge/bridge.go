@@ -1,26 +1,61 @@
-// Package bridge gives the feature packages of this module access to the parts of a node that are
-// not public.
+// Package bridge is the only way from the feature packages of this module to the parts of a node that
+// are not public.
 package bridge
 
 import (
+	"context"
+	"fmt"
+	"sync"
 	"time"
 
+	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/call"
 	"github.com/oarlock/oarlock/node/internal/pace"
+	"github.com/oarlock/oarlock/node/internal/ratelimit"
 )
 
-// Node is a *node.Node, which this package cannot import.
-type Node interface{ ClusterFormat() uint32 }
+// These types stand for those of package node, which this package cannot import.
+type (
+	// Node is a *node.Node.
+	Node interface{ ClusterFormat() uint32 }
+	// Config is a node.Config.
+	Config fmt.GoStringer
+	// Shard is a *node.Shard.
+	Shard interface{ ID() int }
+	// Session is a *node.Session.
+	Session interface{ Token() fsm.Token }
+)
 
 // Parts are the parts of a node that features may use.
 type Parts struct {
-	Runtime *base.Runtime
-	Pace    *pace.Monitor
+	Runtime    *base.Runtime
+	Pace       *pace.Monitor
+	Calls      *call.Service
+	RateLimits *ratelimit.Service
+	States     *sync.Map // see State
 }
 
-// Of returns the parts of a node. Package node sets it during initialization, so that Node needs no
-// exported method.
-var Of func(Node) Parts
+// Package node sets these functions during initialization, so that it need not export them.
+var (
+	// Of returns the parts of a node.
+	Of func(Node) Parts
+	// OpenGuest is node.Open for a guest. See base.Config.Guest.
+	OpenGuest func(ctx context.Context, name string, c Config) (Node, error)
+	// Remaining returns for how long the cluster is certain to keep a session. The result is negative
+	// if the session has ended.
+	Remaining func(Session) time.Duration
+	// OnQueued returns a view of a shard. A lock request that has to wait calls f on the caller's
+	// goroutine once the request has a place in the queue.
+	OnQueued func(s Shard, f func()) Shard
+)
 
 // Allow is base.Runtime.Allow for a node.
 func Allow(n Node, d time.Duration) time.Duration { return Of(n).Runtime.Allow(d) }
+
+// State returns the node's only value of type T, which starts as the zero value. A feature keeps there
+// what all its users on one node share.
+func State[T any](n Node) *T {
+	v, _ := Of(n).States.LoadOrStore((*T)(nil), new(T))
+	return v.(*T)
+}

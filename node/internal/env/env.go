@@ -43,10 +43,6 @@ type Env struct {
 	BootID string     // identifies the machine's current boot
 	Listen func(bind, advertise string, log hclog.Logger) (transport.Transport, error)
 	Lookup func(ctx context.Context, host string) ([]string, error)
-	// Guest, if set, is the name of a short-lived client without a directory that only calls the
-	// owners of shards. It takes no part in gossip and serves no requests, so the cluster knows
-	// nothing of it but its sessions. The commands lock and once are guests.
-	Guest string
 	// AwaitSync, if set, blocks for as long as a sync of the database takes on a simulated disk. See
 	// storage.Guard.SimulateSyncs.
 	AwaitSync func()

@@ -131,7 +131,7 @@ func (m *Monitor) sampleWorkersLocked(ctx context.Context, now time.Time) (sampl
 
 // pingLocked pings a peer in the background, if a ping is due.
 func (m *Monitor) pingLocked(ctx context.Context, id string, l *link, now time.Time) {
-	if l.pinging || now.Before(l.nextPing) || m.rt.Env.Guest != "" {
+	if l.pinging || now.Before(l.nextPing) || m.rt.Config.Guest != "" {
 		return
 	}
 	pause := beat * 3 / 2 // every second beat

@@ -118,7 +118,7 @@ func IsLongPoll(q *wire.OwnerRequest) bool {
 // Header returns the header for this node's requests.
 func (c *Client) Header() *wire.Header {
 	h := &wire.Header{From: c.rt.ID.Node, Version: 1, Incarnation: c.rt.ID.Incarnation, Nonce: c.nonce}
-	if c.rt.Env.Guest != "" { // A node remembers each process that introduces itself.
+	if c.rt.Config.Guest != "" { // A node remembers each process that introduces itself.
 		h.From, h.Incarnation, h.Nonce = "", 0, 0
 	}
 	if cl := c.cluster.Load(); cl != nil {

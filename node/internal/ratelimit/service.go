@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base"
-	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/node/internal/peer"
 	"github.com/oarlock/oarlock/node/internal/router"
 	"github.com/oarlock/oarlock/node/internal/syncx"
@@ -45,11 +44,6 @@ type shardState struct {
 // Connect, once the routers work.
 func New(rt *base.Runtime, peers *peer.Client, joined <-chan struct{}) *Service {
 	return &Service{rt: rt, peers: peers, joined: joined}
-}
-
-// Of returns the service of a *node.Node, which has no exported method for it.
-func Of(node any) *Service {
-	return env.InspectorOf(node).(interface{ RateLimits() *Service }).RateLimits()
 }
 
 // Connect gives the service the cluster's shards. Call it once, before the node can own a shard

@@ -44,7 +44,7 @@ func (m *Manager) Acquire(ctx context.Context, v View, r *Request) (*Grant, *fsm
 		if err != nil {
 			return failed(err)
 		}
-		a := &acquisition{session: s, req: r, guards: v.Guards, dedicatedSession: r.TTL > 0, attemptTimeout: limit}
+		a := &acquisition{session: s, req: r, guards: v.Guards, onQueued: v.OnQueued, dedicatedSession: r.TTL > 0, attemptTimeout: limit}
 		g, res, err := a.run(ctx, &fsmpb.Op{Guards: v.Guards, Kind: &fsmpb.Op_Lock{Lock: r.Op}})
 		switch {
 		case err == nil:
@@ -88,6 +88,7 @@ type acquisition struct {
 	session          *Session
 	req              *Request
 	guards           []*fsmpb.Guard // the view's guards
+	onQueued         func()
 	seq              uint64
 	round            uint64          // the listener's round when the operation began
 	dedicatedSession bool            // the session is dedicated to the grant and ends with it
@@ -117,7 +118,9 @@ func (a *acquisition) run(ctx context.Context, op *fsmpb.Op) (*Grant, *fsmpb.Res
 		// From here on the lock queue itself remembers the operation. Finish the sequence number,
 		// so that a long wait does not prevent later results from being discarded.
 		a.session.seqs.finish(a.seq)
-		callctx.Queued(sctx)
+		if a.onQueued != nil {
+			a.onQueued()
+		}
 		res, err = a.awaitGrant(sctx)
 	}
 	// The guards were current when the wait began, but may be stale now. Check them again.

@@ -67,6 +67,17 @@ func NewRenewer(rt *base.Runtime, routers *router.Set) *Renewer {
 	return &Renewer{rt: rt, routers: routers, sooner: make(chan struct{}, 1), next: syncx.Never}
 }
 
+// Remaining returns for how long the cluster is certain to keep a session.
+func (r *Renewer) Remaining(s *Session) time.Duration {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if s.slot == 0 {
+		return -time.Hour // The session has ended at some time in the past.
+	}
+	x := &r.schedules[s.slot-1]
+	return x.lastRenewed + x.ttl - s.rt.Clock.Now()
+}
+
 func (r *Renewer) add(s *Session) {
 	x := schedule{session: s, manager: s.manager, ttl: max(s.ttl, s.lease.Deadline()-s.openedAt), lastAttempt: s.openedAt, lastRenewed: s.openedAt}
 	r.mu.Lock()

@@ -19,6 +19,8 @@ type View struct {
 	// Session is nil for the node's implicit session with the shard.
 	Session *Session
 	Guards  []*fsmpb.Guard
+	// OnQueued, if set, is called when an acquisition has got a place in a queue.
+	OnQueued func()
 }
 
 // Write commits op under the view's session. If the implicit session ends before anything was
