@@ -3,6 +3,7 @@ package node
 import (
 	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/fitness"
+	"github.com/oarlock/oarlock/node/internal/peer"
 )
 
 // An UnfitReason says why a node is unfit for work. It is empty for a fit node. A node is unfit if
@@ -68,7 +69,7 @@ func (n *Node) noteFitness(m membership.Member, unfit map[string]UnfitReason) {
 		n.rt.Log.Warn("member is unfit for work", "peer", m.Name, "id", m.ID, "reason", reason.Describe())
 		n.noteMember(TimelineUnfit, m.ID)
 	default:
-		if delete(unfit, m.ID); m.State == MemberAlive || m.State == MemberSuspect {
+		if delete(unfit, m.ID); peer.Up(m) {
 			n.rt.Log.Info("member is fit for work again", "peer", m.Name, "id", m.ID)
 			n.noteMember(TimelineFit, m.ID)
 		}

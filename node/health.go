@@ -162,7 +162,7 @@ func (n *Node) memberHealth(cl *cluster) []MemberHealth {
 	var all []MemberHealth
 	for _, m := range n.clusterMembers() {
 		all = append(all, MemberHealth{
-			Member: n.member(m), Up: peer.Healthy(m) && !m.Leaves, Removed: cl != nil && cl.WasRemoved(m.ID),
+			Member: n.member(m), Up: peer.Staying(m), Removed: cl != nil && cl.WasRemoved(m.ID),
 			NoReplicas: m.NoReplicas, DiskLow: m.Low, DiskStalled: m.Stalled, Format: m.MaxVersion,
 		})
 	}

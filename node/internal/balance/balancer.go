@@ -214,7 +214,7 @@ func (b *Balancer) observe() {
 	for _, m := range b.peers.Gossip.Select(mayOwn) {
 		alive[m.ID] = peer.Healthy(m)
 		if b.fitness.Verdict().Slow() { // This node's gossip suspects healthy peers.
-			alive[m.ID] = b.fitness.Available(m)
+			alive[m.ID] = b.peers.Available(m)
 		}
 		room[m.ID] = alive[m.ID] && m.Runs && m.Room != 0
 	}

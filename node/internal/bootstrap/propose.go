@@ -11,6 +11,7 @@ import (
 	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/datadir"
+	"github.com/oarlock/oarlock/node/internal/peer"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
@@ -65,7 +66,7 @@ func (b *Bootstrapper) propose() *wire.Plan {
 func (b *Bootstrapper) candidates() (ids []string, ok bool) {
 	all := 0
 	for _, m := range b.peers.Gossip.Members() {
-		if m.Cluster != "" || m.Founder == 0 || m.State > membership.Suspect {
+		if m.Cluster != "" || m.Founder == 0 || !peer.Up(m) {
 			continue
 		}
 		if m.Founder != b.rt.Config.Bootstrap {

@@ -66,9 +66,7 @@ func (s *Service) searchRelay(direct *contact) {
 // possibleRelays picks live nodes at random. The first keeps replicas if any does, because a client
 // can usually reach those nodes.
 func (s *Service) possibleRelays(node string) (nodes []string) {
-	members := s.peers.Gossip.Select(func(m membership.Member) bool {
-		return peer.Healthy(m) && m.Cluster == s.peers.Cluster() && m.ID != s.rt.ID.Node && m.ID != node
-	})
+	members := s.peers.Gossip.Select(func(m membership.Member) bool { return s.peers.CanRelay(m) && m.ID != node })
 	rand.Shuffle(len(members), func(i, j int) { members[i], members[j] = members[j], members[i] })
 	if i := slices.IndexFunc(members, func(m membership.Member) bool { return !m.NoReplicas }); i > 0 {
 		members[0], members[i] = members[i], members[0]

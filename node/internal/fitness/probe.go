@@ -39,15 +39,6 @@ func (m *Monitor) Answer(_ context.Context, from string, question []byte) ([]byt
 	return json.Marshal(v)
 }
 
-// Reaches reports whether a peer has just answered a probe. Unlike gossip, probes wait long enough
-// for a slow node to see its peers.
-func (m *Monitor) Reaches(id string) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	l := m.judge.links[id]
-	return l != nil && time.Since(l.answered) < 3*round
-}
-
 // probeAll probes the peers that this node compares itself with, in the background.
 func (m *Monitor) probeAll(ctx context.Context) {
 	now := time.Now()

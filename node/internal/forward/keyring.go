@@ -118,7 +118,7 @@ func (k *keyring) refresh(ctx context.Context, all bool) time.Duration {
 	for _, m := range k.peers.Gossip.Select(func(m membership.Member) bool { return all || !m.NoReplicas }) {
 		// A node that has just joined may hold partitions before gossip reports its cluster.
 		foreign := m.Cluster != cluster && (m.Cluster != "" || !all)
-		if m.ID == k.rt.ID.Node || foreign || m.State > membership.Suspect {
+		if m.ID == k.rt.ID.Node || foreign || !peer.Up(m) {
 			continue
 		}
 		if key, _, current := k.cached(m); !current || k.peers.Age()-key.fetched >= keyRefresh {

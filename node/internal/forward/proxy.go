@@ -16,6 +16,7 @@ import (
 
 	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/peer"
 	"github.com/oarlock/oarlock/node/internal/syncx"
 )
 
@@ -88,7 +89,7 @@ func (f *Handler) awaitNodeGone(ctx context.Context, node string) bool {
 func (f *Handler) forward(ctx context.Context, w http.ResponseWriter, r *http.Request, s *search, node string) forwardResult {
 	m, ok := f.peers.Gossip.Member(node)
 	// Another service may have taken over the address of a node that is gone.
-	if !ok || m.State > membership.Suspect || node == f.rt.ID.Node {
+	if !ok || !peer.Up(m) || node == f.rt.ID.Node {
 		return forwardResult{}
 	}
 	t := target{s.cluster, s.route.name(), uint64(s.route.Group(s.route.key)), node, s.visits[node].correction}

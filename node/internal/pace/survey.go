@@ -85,7 +85,7 @@ func (m *Monitor) linkLocked(id string, now time.Time) *link {
 	if l.up { // Every change of gossip causes a survey, so the node was up until now.
 		l.alive = now
 	}
-	l.up = p.State == membership.Alive || p.State == membership.Suspect
+	l.up = peer.Up(p)
 	l.used, l.client, l.gossiped = now, p.NoReplicas, timing.Decode(p.Delay)
 	return l
 }

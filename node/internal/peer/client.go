@@ -41,6 +41,7 @@ type Client struct {
 	nonce       uint64        // distinguishes this process from one in a copy of the directory
 	openedAt    time.Duration // since boot
 
+	replies replies
 	cluster atomic.Pointer[clusterHeader] // nil until the node belongs to a cluster
 }
 
@@ -70,7 +71,7 @@ func New(rt *base.Runtime, dir *datadir.Dir, t transport.Transport, o *rpc.Optio
 		rt: rt, dir: dir, transport: t,
 		client: rpc.NewClient(t, o), longPollClient: rpc.NewClient(t, &prompt), renewClient: rpc.NewClient(t, o),
 		callClient: rpc.NewClient(t, &prompt), briefClient: rpc.NewClient(t, &brief), pingClient: rpc.NewClient(t, &ping),
-		nonce: rand.Uint64(), openedAt: rt.Clock.Now(),
+		nonce: rand.Uint64(), openedAt: rt.Clock.Now(), replies: replies{last: map[replyKey]lastReply{}},
 	}
 }
 
@@ -191,7 +192,11 @@ func (c *Client) callNode(ctx context.Context, client *rpc.Client, node string, 
 	if !ok {
 		return fmt.Errorf("node %s: %w", node, ErrNoAddress)
 	}
-	return c.call(ctx, client, addr, method, q, reply)
+	err := c.call(ctx, client, addr, method, q, reply)
+	if client == c.renewClient {
+		c.replies.record(node, method, err)
+	}
+	return err
 }
 
 func (c *Client) call(ctx context.Context, client *rpc.Client, addr string, method uint16, q, reply wire.Message) error {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/membership"
+	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
 // Proven is how long gossip takes to settle. A node must have been seen alive for this long before
@@ -18,19 +19,45 @@ func (c *Client) Name(id string) string {
 	return cmp.Or(m.Name, GuestName(id))
 }
 
-// Alive reports whether gossip sees the node as alive and its disk is not stalled.
+// Up reports whether a member's process probably runs. A suspect member counts, because any delay
+// causes suspicion.
+func Up(m membership.Member) bool {
+	return m.State == membership.Alive || m.State == membership.Suspect
+}
+
+// Healthy reports whether a member is alive and its disk is not stalled.
+func Healthy(m membership.Member) bool { return m.State == membership.Alive && !m.Stalled }
+
+// Willing reports whether a member would accept a shard if it can be reached.
+func Willing(m membership.Member) bool { return !m.Leaves && !m.Stalled && m.State != membership.Left }
+
+// Staying reports whether a member is healthy and not shutting down.
+func Staying(m membership.Member) bool { return Healthy(m) && Willing(m) }
+
+// probeLifetime is how long the answer to a fitness probe counts. It covers three rounds of probes.
+const probeLifetime = 3 * time.Second
+
+// Available is Staying for a node that may be slow, whose gossip then suspects healthy peers. An answer
+// to a fitness probe overrules gossip.
+func (c *Client) Available(m membership.Member) bool {
+	return Willing(m) && (Healthy(m) || c.Replied(m.ID, wire.MethodAsk, probeLifetime))
+}
+
+// CanRelay reports whether a member is another healthy node of this cluster.
+func (c *Client) CanRelay(m membership.Member) bool {
+	return Healthy(m) && m.Cluster == c.Cluster() && m.ID != c.rt.ID.Node
+}
+
+// Alive reports whether gossip knows the node as Healthy.
 func (c *Client) Alive(id string) bool {
 	m, ok := c.Gossip.Member(id)
 	return ok && Healthy(m)
 }
 
-// Healthy reports whether a gossip member is alive and its disk is not stalled.
-func Healthy(m membership.Member) bool { return m.State == membership.Alive && !m.Stalled }
-
-// Stays reports whether a node is healthy and not shutting down.
+// Stays reports whether gossip knows the node as Staying.
 func (c *Client) Stays(id string) bool {
 	m, ok := c.Gossip.Member(id)
-	return ok && Healthy(m) && !m.Leaves
+	return ok && Staying(m)
 }
 
 // TrackSince updates since so that it holds exactly the nodes that are seen, each with the time

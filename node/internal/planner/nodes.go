@@ -29,7 +29,7 @@ func (p *Planner) knownNodes(m *topology.Map, used, votes map[string]bool) (all 
 		if x.Cluster != p.cluster.Plan.GetCluster() || ineligible && !used[x.ID] && !votes[x.ID] {
 			continue
 		}
-		alive[x.ID] = x.State <= membership.Suspect && !x.Stalled // A stalled node counts as away.
+		alive[x.ID] = peer.Up(x) && !x.Stalled // A stalled node counts as away.
 		state := place.Away
 		switch {
 		case m.Removed[x.ID] && alive[x.ID]:

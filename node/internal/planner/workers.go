@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/membership"
+	"github.com/oarlock/oarlock/node/internal/peer"
 	"github.com/oarlock/oarlock/node/internal/place"
 )
 
@@ -25,7 +26,7 @@ func (h workerHistory) markIdle(in place.Input, member func(id string) (membersh
 	for i, x := range in.Nodes {
 		m, known := member(x.ID)
 		// Own ends before its node leaves, so only the layout shows whether an absent node is a worker.
-		absent := !known || m.Leaves || m.State > membership.Suspect
+		absent := !known || m.Leaves || !peer.Up(m)
 		prefers := func(s place.Shard) bool { return slices.Index(s.Nodes, x.ID) == 0 }
 		if m.Runs || absent && slices.ContainsFunc(in.Shards[1:], prefers) {
 			h[x.ID] = now

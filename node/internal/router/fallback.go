@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/membership"
-	"github.com/oarlock/oarlock/node/internal/peer"
 	"github.com/oarlock/oarlock/node/internal/syncx"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
@@ -77,7 +76,7 @@ func (r *Router) searchSparingly(rest time.Duration) {
 // renewsAtReplica reports whether a replica has answered so recently that the sessions can wait.
 func (r *Router) renewsAtReplica() bool {
 	recent := min(r.rt.Timing().RenewSilence, r.rt.Timing().SessionTTL*2/5)
-	return slices.ContainsFunc(r.Local.Present(), func(x *wire.Replica) bool { return r.renewedWithin(x.GetNode(), recent) })
+	return slices.ContainsFunc(r.Local.Present(), func(x *wire.Replica) bool { return r.peers.Replied(x.GetNode(), wire.MethodRenew, recent) })
 }
 
 // searchRoute drops the fallback route if any replica answers. While none does, it asks the other
@@ -151,7 +150,7 @@ func (r *Router) setFallback(node string) {
 func (r *Router) possibleRelays(replicas []*wire.Replica) (nodes []string) {
 	r.peers.Gossip.Select(func(m membership.Member) bool {
 		hasReplica := slices.ContainsFunc(replicas, func(x *wire.Replica) bool { return x.GetNode() == m.ID })
-		if peer.Healthy(m) && m.Cluster == r.peers.Cluster() && m.ID != r.rt.ID.Node && !hasReplica {
+		if r.peers.CanRelay(m) && !hasReplica {
 			nodes = append(nodes, m.ID)
 		}
 		return false // Only the ID is needed.

@@ -12,9 +12,6 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// oldReleasePause is how long no poll is parked at a node that does not know MethodIdle.
-const oldReleasePause = time.Minute
-
 // idlePolls merges the idle long polls of all shards into one request for each node.
 //
 // A caller whose poll has returned nothing parks it. The merged request carries no results: it only
@@ -30,11 +27,9 @@ type idlePolls struct {
 
 // An idleLink has the polls that are parked at one node.
 type idleLink struct {
-	parked      map[*parkedPoll]struct{}
-	interrupt   context.CancelFunc // ends the current request; nil while no goroutine sends any
-	pausedUntil time.Time
-	renewedAt   time.Time
-	silence     *time.Timer // fires RenewSilence after renewedAt
+	parked    map[*parkedPoll]struct{}
+	interrupt context.CancelFunc // ends the current request; nil while no goroutine sends any
+	silence   *time.Timer        // fires RenewSilence after the last renewal
 }
 
 type parkedPoll struct {
@@ -64,31 +59,26 @@ func (r *Router) ParkChanges(ctx context.Context, node string, from uint64, want
 }
 
 // RenewsAt reports whether node has just answered a renewal for any shard.
-func (r *Router) RenewsAt(node string) bool { return r.renewedWithin(node, r.rt.Timing().RenewSilence) }
+func (r *Router) RenewsAt(node string) bool { return r.idle.renewsAt(node) }
 
-func (r *Router) renewedWithin(node string, d time.Duration) bool {
-	r.idle.mu.Lock()
-	defer r.idle.mu.Unlock()
-	l := r.idle.links[node]
-	return l != nil && time.Since(l.renewedAt) < d
+func (p *idlePolls) renewsAt(node string) bool {
+	return p.peers.Replied(node, wire.MethodRenew, p.rt.Timing().RenewSilence)
 }
 
 func (p *idlePolls) linkLocked(node string) *idleLink {
 	if p.links[node] == nil {
-		maps.DeleteFunc(p.links, func(_ string, l *idleLink) bool {
-			return l.interrupt == nil && time.Since(l.renewedAt) > p.rt.Timing().RenewSilence && time.Now().After(l.pausedUntil)
-		})
+		maps.DeleteFunc(p.links, func(id string, l *idleLink) bool { return l.interrupt == nil && !p.renewsAt(id) })
 		p.links[node] = &idleLink{parked: map[*parkedPoll]struct{}{}}
 	}
 	return p.links[node]
 }
 
-// renewed records that node has answered a renewal.
+// renewed postpones the sweep that follows a silence of node.
 func (p *idlePolls) renewed(node string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	l := p.linkLocked(node)
-	if l.renewedAt = time.Now(); l.silence == nil {
+	if l.silence == nil {
 		l.silence = time.AfterFunc(p.rt.Timing().RenewSilence, func() {
 			p.rt.Tasks.Go(func() { p.sweep(l) }) // Stops after one pass.
 		})
@@ -113,7 +103,7 @@ func (p *idlePolls) add(node string, x *parkedPoll) *idleLink {
 	defer p.mu.Unlock()
 	l := p.linkLocked(node)
 	switch {
-	case time.Now().Before(l.pausedUntil):
+	case p.peers.Lacks(node, wire.MethodIdle):
 		return nil
 	case l.interrupt != nil:
 		l.interrupt()
@@ -165,14 +155,14 @@ func (p *idlePolls) run(node string, l *idleLink) {
 		l.interrupt = interrupt
 		p.mu.Unlock()
 		if polls := p.sweep(l); len(polls) > 0 && ctx.Err() == nil {
-			p.remove(l, p.send(ctx, node, l, polls)...)
+			p.remove(l, p.send(ctx, node, polls)...)
 		}
 		interrupt()
 	}
 }
 
 // send sends one merged request, and returns the polls to release.
-func (p *idlePolls) send(ctx context.Context, node string, l *idleLink, polls []*parkedPoll) (due []*parkedPoll) {
+func (p *idlePolls) send(ctx context.Context, node string, polls []*parkedPoll) (due []*parkedPoll) {
 	q, reply := &wire.IdleRequest{Header: p.peers.Header()}, &wire.IdleReply{}
 	for _, x := range polls {
 		q.Polls = append(q.Polls, x.poll)
@@ -180,11 +170,6 @@ func (p *idlePolls) send(ctx context.Context, node string, l *idleLink, polls []
 	attempt, cancel := context.WithTimeout(ctx, p.rt.Allow(2*base.LongPoll))
 	defer cancel()
 	err := p.peers.Call(attempt, node, wire.MethodIdle, q, reply)
-	if peer.UnknownMethod(err) {
-		p.mu.Lock()
-		l.pausedUntil = time.Now().Add(oldReleasePause)
-		p.mu.Unlock()
-	}
 	if err != nil && ctx.Err() == nil {
 		return polls
 	}

@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/oarlock/oarlock/node/internal/peer"
 	"github.com/oarlock/oarlock/node/internal/scenario/stub"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
@@ -21,7 +22,7 @@ func TestRouter_ParkListen_OldRelease(t *testing.T) {
 			if got := r.rt.Stats.RequestsSent.Load(); got != want || time.Since(began) > time.Second {
 				t.Errorf("got %d requests after %v, want %d at once", got, time.Since(began), want)
 			}
-			time.Sleep(oldReleasePause * 2 / 3)
+			time.Sleep(peer.ReplyRetention * 2 / 3)
 		}
 	})
 }

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
-	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/peer"
 	"github.com/oarlock/oarlock/node/internal/syncx"
 )
 
@@ -78,7 +78,7 @@ func (m *Manager) quorumLikely() bool {
 	alive, stays := 0, false
 	// During a move, this node does not know which of the replicas vote.
 	for _, r := range m.router.Local.Present() {
-		if x, ok := m.peers.Gossip.Member(r.GetNode()); ok && x.State <= membership.Suspect {
+		if x, ok := m.peers.Gossip.Member(r.GetNode()); ok && peer.Up(x) {
 			alive++
 			stays = stays || !x.Leaves
 		}

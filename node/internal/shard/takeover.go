@@ -12,6 +12,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/disk"
 	"github.com/oarlock/oarlock/node/internal/fitness"
 	"github.com/oarlock/oarlock/node/internal/owner"
+	"github.com/oarlock/oarlock/node/internal/peer"
 	"github.com/oarlock/oarlock/node/internal/syncx"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
@@ -239,8 +240,8 @@ func (rep *Replica) transferTargets(why error) []*wire.Replica {
 	var fit, staying, doubtful []*wire.Replica
 	for _, r := range rep.otherVoters() {
 		switch m, _ := rep.peers.Gossip.Member(r.GetNode()); {
-		case !fitness.Willing(m):
-		case rep.fitness.Available(m):
+		case !peer.Willing(m):
+		case rep.peers.Available(m):
 			if staying = append(staying, r); fitness.Of(m) == fitness.Fit {
 				fit = append(fit, r)
 			}

@@ -5,7 +5,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/peer"
 )
 
@@ -26,7 +25,7 @@ func (c *Cluster) departed(id string) bool {
 	since, now := x.(*atomic.Int64), int64(c.rt.Clock.Now())
 	m, known := c.peers.Gossip.Member(id)
 	// A young process may simply not have heard of the node yet.
-	if known && m.State <= membership.Suspect || !known && c.peers.Age() < peer.Proven {
+	if known && peer.Up(m) || !known && c.peers.Age() < peer.Proven {
 		since.Store(0)
 		return false
 	}
