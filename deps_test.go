@@ -21,6 +21,12 @@ import (
 
 const module = "github.com/oarlock/oarlock"
 
+// The packages of node whose code must be pure.
+const (
+	ownerRules     = "node/internal/owner"
+	placementRules = "node/internal/place"
+)
+
 // listed holds the fields of `go list` output that the rules need.
 type listed struct {
 	ImportPath, Dir, Export            string
@@ -90,15 +96,15 @@ func TestLayers_Checker(t *testing.T) {
 		{"fsm", pebble, false},
 		{"fsm", dragonboat + "/statemachine", false},
 		{"fsm", "net/http", false},
-		{"node/internal/owner", module + "/fsm", true},
-		{"node/internal/owner", module + "/node/internal/env", false},
-		{"node/internal/owner", "time", true},
-		{"node/internal/owner", "sync/atomic", true},
-		{"node/internal/owner", "sync", false},
-		{"node/internal/owner", "github.com/hashicorp/go-hclog", false},
-		{"node/internal/place", "github.com/cespare/xxhash/v2", true},
-		{"node/internal/place", module + "/fsm", false},
-		{"node/internal/place", "math", false},
+		{ownerRules, module + "/fsm", true},
+		{ownerRules, module + "/node/internal/env", false},
+		{ownerRules, "time", true},
+		{ownerRules, "sync/atomic", true},
+		{ownerRules, "sync", false},
+		{ownerRules, "github.com/hashicorp/go-hclog", false},
+		{placementRules, "github.com/cespare/xxhash/v2", true},
+		{placementRules, module + "/fsm", false},
+		{placementRules, "math", false},
 		{"node/internal/raftnet", dragonboat + "/raftio", true},
 		{"node/internal/raftlog", pebble + "/v2", true},
 		{"node", module + "/examples/lock", false},
@@ -120,6 +126,10 @@ func TestLayers_Checker(t *testing.T) {
 		{"node/internal/raft", module + "/node/internal/base", false},
 		{"node/internal/raft", module + "/node/internal/raftlog", true},
 		{"node/internal/scenario/harness", module + "/node", true},
+		{"node/limit", module + "/node/internal/bridge", true},
+		{"node/limit", module + "/node/internal/env", false},
+		{"node/internal/session", module + "/node/cron", false},
+		{"node", module + "/node/internal/scenario/stub", false},
 		{"transporter", module + "/transport", false},
 	} {
 		if why := forbidden(c.from, c.to) + impure(c.from, c.to) + upward(c.from, c.to); (why == "") != c.ok {
@@ -154,9 +164,9 @@ func forbidden(from, to string) string {
 // impure returns the reason why the state machine or the owner's rules may not import to. Their
 // tests are exempt.
 func impure(from, to string) string {
-	owner := under(from, "node/internal/owner")
+	owner := under(from, ownerRules)
 	switch {
-	case under(from, "node/internal/place"):
+	case under(from, placementRules):
 		if !slices.Contains([]string{"cmp", "fmt", "slices", "github.com/cespare/xxhash/v2"}, to) {
 			return "placement is the same on every machine: no system, and no floating point"
 		}
@@ -174,14 +184,14 @@ func impure(from, to string) string {
 // forbiddenOwn is like forbidden for two packages of this module, both given as paths inside it.
 func forbiddenOwn(from, to string) string {
 	allowed := map[string][]string{
-		"transport":           {"transport"},
-		"membership":          {"membership", "transport"},
-		"fsm":                 {"fsm"},
-		"node/internal/owner": {"node/internal/owner", "fsm"},
-		"node/internal/place": {"node/internal/place"},
-		"node":                {"node", "membership", "fsm", "transport"},
-		"examples":            {"node", "examples"},
-		"bench":               {"node", "membership", "fsm", "transport", "bench"},
+		"transport":    {"transport"},
+		"membership":   {"membership", "transport"},
+		"fsm":          {"fsm"},
+		ownerRules:     {ownerRules, "fsm"},
+		placementRules: {placementRules},
+		"node":         {"node", "membership", "fsm", "transport"},
+		"examples":     {"node", "examples"},
+		"bench":        {"node", "membership", "fsm", "transport", "bench"},
 	}
 	layer := ""
 	for l := range allowed {
@@ -200,10 +210,13 @@ func forbiddenOwn(from, to string) string {
 	return fmt.Sprintf("%s may import only %s", layer, strings.Join(allowed[layer], ", "))
 }
 
-// levels orders the parts of a node. A part imports only parts of a lower level. The other packages
-// in node/internal are adapters and pure rules, which import no part.
+// levels orders the packages of node/internal. A package imports only packages of a lower level.
 var levels = [][]string{
-	{"syncx"},
+	{"syncx", "env", "wire", "logbridge", "timing", "codec", "keyspace", "printable", "cronexpr", "gcra"},
+	{"owner", "place", "storage", "jsonfields", "writeback", "hostproc/early", "hostproc/memory"},
+	{"raftlog", "registry", "replica", "hostproc"},
+	{"raftnet"},
+	{"raft"},
 	{"base", "query"},
 	{"hold", "retry", "datadir"},
 	{"callctx", "disk", "peer"},
@@ -217,23 +230,93 @@ var levels = [][]string{
 	{"bridge"},
 }
 
-// upward returns the reason why an internal package of node may not import to, or "". Tests are
-// exempt.
+// features lists the public packages below node, each with the packages of node/internal that it and
+// its subpackages may import. Only bridge leads into a running node.
+var features = map[string][]string{
+	"node/admin":     {"bridge", "keyspace", "printable", "writeback"},
+	"node/barrier":   nil,
+	"node/call":      {"base", "call", "codec", "wire"},
+	"node/cli":       {"backup", "base", "bootstrap", "bridge", "cronexpr", "keyspace", "printable", "syncx", "topology", "writeback"},
+	"node/cmd":       nil,
+	"node/crdt":      {"bridge"},
+	"node/cron":      {"cronexpr", "syncx"},
+	"node/discovery": {"bridge"},
+	"node/entity":    {"base", "bridge", "call", "codec", "keyspace", "syncx"},
+	"node/fence":     nil,
+	"node/ids":       nil,
+	"node/limit":     {"bridge", "gcra", "ratelimit"},
+	"node/metrics":   {"bridge", "printable"},
+	"node/nodetest":  {"datadir", "env"}, // Package env has the tests' inspector.
+	"node/pool":      {"base", "bridge", "call", "router", "syncx"},
+}
+
+// levelOf returns the level of a package, or -1.
+func levelOf(path string) int {
+	name, ok := strings.CutPrefix(path, "node/internal/")
+	return slices.IndexFunc(levels, func(l []string) bool { return ok && slices.Contains(l, name) })
+}
+
+// featureOf returns the key of features to which a package belongs, or "".
+func featureOf(path string) string {
+	for name := range features {
+		if under(path, name) {
+			return name
+		}
+	}
+	return ""
+}
+
+func supportsTests(path string) bool {
+	return under(path, "node/internal/scenario") || under(path, "node/internal/compat") || path == "node/internal/testproc"
+}
+
+// classified reports whether the rules know a package.
+func classified(path string) bool {
+	return !strings.HasPrefix(path, "node/") || levelOf(path) >= 0 || featureOf(path) != "" || supportsTests(path)
+}
+
+// upward returns the reason why a package of node may not import to, or "". Tests are exempt.
 func upward(from, to string) string {
-	name, internal := strings.CutPrefix(from, "node/internal/")
-	if !internal || under(name, "scenario") || under(name, "compat") {
-		return ""
-	}
-	if to == module+"/node" {
+	to, own := strings.CutPrefix(to, module+"/")
+	name, internal := strings.CutPrefix(to, "node/internal/")
+	switch feature := featureOf(from); {
+	case !own || !under(to, "node") || supportsTests(from):
+	case supportsTests(to):
+		return "only tests may use that package"
+	case feature != "" && internal && !slices.Contains(features[feature], name):
+		return "a feature imports only the internal packages that are listed for it"
+	case levelOf(from) < 0:
+	case !internal:
 		return "no part has a pointer back to the node"
-	}
-	level := func(name string) int {
-		return slices.IndexFunc(levels, func(l []string) bool { return slices.Contains(l, name) })
-	}
-	if l := level(strings.TrimPrefix(to, module+"/node/internal/")); l >= 0 && l >= level(name) {
+	case levelOf(to) >= levelOf(from):
 		return "a part imports only parts of a lower level"
 	}
 	return ""
+}
+
+// The rules match paths, so they must not silently miss a package that is new or has moved.
+func TestLayers_KnownPackages(t *testing.T) {
+	exists := map[string]bool{}
+	for _, p := range goList(t, "-e", "-find", "-json=ImportPath", "./node/...") {
+		path := strings.TrimPrefix(p.ImportPath, module+"/")
+		if exists[path] = true; !classified(path) {
+			t.Errorf("%s is unknown: add it to levels or features", path)
+		}
+	}
+	paths := []string{ownerRules, placementRules}
+	for _, name := range slices.Concat(levels...) {
+		paths = append(paths, "node/internal/"+name)
+	}
+	for _, path := range paths {
+		if !exists[path] {
+			t.Errorf("the rules name %s, which does not exist", path)
+		}
+	}
+	for _, path := range []string{"node/new", "node/internal/new", "node/internal/shard/new"} {
+		if classified(path) {
+			t.Errorf("%s counts as known", path)
+		}
+	}
 }
 
 // under reports whether path is dir or is inside it.
@@ -262,7 +345,7 @@ func TestLayers_GossipFiles(t *testing.T) {
 func TestPure(t *testing.T) {
 	for _, p := range goList(t, "-e", "-json=ImportPath,Dir,GoFiles", "./...") {
 		path := strings.TrimPrefix(p.ImportPath, module+"/")
-		if !under(path, "fsm") && !under(path, "node/internal/owner") && !under(path, "node/internal/place") {
+		if !under(path, "fsm") && !under(path, ownerRules) && !under(path, placementRules) {
 			continue
 		}
 		for _, f := range p.GoFiles {
