@@ -231,7 +231,7 @@ var levels = [][]string{
 }
 
 // features lists the public packages below node, each with the packages of node/internal that it and
-// its subpackages may import. Only bridge leads into a running node.
+// its subpackages may import.
 var features = map[string][]string{
 	"node/admin":     {"bridge", "keyspace", "printable", "writeback"},
 	"node/barrier":   nil,

@@ -1,5 +1,5 @@
-// Package bridge is the only way from the feature packages of this module to the parts of a node that
-// are not public.
+// Package bridge gives the feature packages of this module the parts of a node that are not public. A
+// feature that accepts a node or a pool as its target unwraps node.CallTarget instead.
 package bridge
 
 import (
