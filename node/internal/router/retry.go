@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
@@ -45,8 +46,14 @@ func (r *Router) callOwnerWithTimeout(ctx context.Context, limit time.Duration, 
 	start := time.Now()
 	timeouts := 0             // number of attempts that timed out
 	pause := time.Duration(0) // The first hint is followed at once.
+	var silent []string       // the nodes that have not answered this request since one last did
 	for attempt := r.firstAttempt; ; attempt = r.attempt {
 		node, relay := r.target()
+		if len(silent) > 1 {
+			// All requests share the target. Others that a live node refuses would always move the target
+			// on before this request's turn.
+			node, relay = r.TargetAvoiding(silent)
+		}
 		q.Relay = relay
 		began := time.Now()
 		reply = attempt(ctx, limit, node, q)
@@ -77,6 +84,11 @@ func (r *Router) callOwnerWithTimeout(ctx context.Context, limit time.Duration, 
 		}
 		if !callerGaveUp(ctx, q) {
 			r.Missed(node, reply.GetHint() != "")
+		}
+		if reply.GetHint() != "" {
+			silent = nil
+		} else if len(silent) < 2 || !slices.Contains(silent, node) {
+			silent = append(silent, node)
 		}
 		if r.followHint(node, reply.GetHint()) {
 			pause = min(pause, base.MaxPause)

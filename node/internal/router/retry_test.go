@@ -1,11 +1,14 @@
 package router
 
 import (
+	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/scenario/stub"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
@@ -22,4 +25,24 @@ func TestRouter_MaxBackoff_Releases(t *testing.T) {
 	if d := r.maxBackoff(unlock, time.Hour); d < 20*base.MaxPause {
 		t.Errorf("pause of one of 10000: %v", d)
 	}
+}
+
+// A request reaches the only live replica, although other requests keep moving the shared target past it.
+func TestRouter_Ask_TriesEveryReplica(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := stub.Start(t, 4)
+		r := routerOf(nodes[0], 1, 2, 3)
+		for i := range uint32(2) {
+			nodes[1+i].Serve(t, func(*wire.OwnerRequest) *wire.OwnerReply {
+				r.misses.Store(1 - i) // The other silent replica becomes the target.
+				return nil
+			})
+		}
+		nodes[3].Serve(t, func(*wire.OwnerRequest) *wire.OwnerReply { return outcome(wire.Outcome_DONE) })
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		if _, err := r.Identify(ctx, 0); err != nil {
+			t.Error(err)
+		}
+	})
 }
