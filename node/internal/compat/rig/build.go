@@ -39,9 +39,9 @@ func Releases(t *testing.T) (versions []string) {
 }
 
 // BuildTree builds the worker against the working tree, and returns the binary's path.
-func BuildTree(t *testing.T) string {
+func BuildTree(t *testing.T, tags ...string) string {
 	t.Helper()
-	return build(t, root(t), "tree")
+	return build(t, root(t), "tree", "-tags", strings.Join(tags, ","))
 }
 
 // BuildRelease builds the working tree's worker against a release, and returns the binary's path.

@@ -1,4 +1,4 @@
-//go:build !snapshots
+//go:build !snapshots && !soak
 
 package main
 

@@ -19,6 +19,7 @@ type worker struct {
 	locks sync.Map     // *node.Lock by lockID
 
 	features features
+	soak     soak
 }
 
 type lockID struct {
@@ -62,6 +63,8 @@ func (w *worker) do(ctx context.Context, q protocol.Request) (r protocol.Reply, 
 		return record(ctx, n.Shard(q.Key), q)
 	case "open-features", "change-entity", "entity", "allow", "count", "counter":
 		return w.features.do(ctx, n, q)
+	case "open-soak", "call", "pay", "discover", "observe", "usage":
+		return w.soak.do(ctx, n, &w.features, q)
 	}
 	return packages(ctx, n, q)
 }

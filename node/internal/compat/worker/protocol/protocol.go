@@ -42,6 +42,13 @@ type Reply struct {
 	Kind Kind
 }
 
+// Usage is the value of the reply to "usage": the resources that the worker's process holds.
+type Usage struct {
+	HeapKiB                 int
+	ResidentKiB             int // includes Pebble's memory outside the Go heap, but no mapped files
+	Goroutines, Descriptors int
+}
+
 // A Kind classifies an error.
 type Kind string
 
