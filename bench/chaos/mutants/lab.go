@@ -14,24 +14,29 @@ import (
 
 // A lab builds and runs the tests of the fault lab.
 type lab struct {
-	root  string // the module's directory
-	temp  string // has the latest build
-	seeds int
+	root     string // the module's directory
+	temp     string // has the builds
+	seeds    []int
+	combined sources
+	separate map[string]sources // by mutant
+	binaries map[string]string  // the combined build of each testPkg
 }
 
-func (l lab) binary() string { return filepath.Join(l.temp, "chaos.test") }
-
-// baseline checks that the runs of the mutants exist, and pass on the unbroken tree.
-func (l lab) baseline(ctx context.Context, mutants []mutant) error {
+// baseline makes the combined builds. It checks that the runs of the mutants exist, and pass while no
+// mutant is active.
+func (l lab) baseline(ctx context.Context, mutants []mutant) (err error) {
 	passed := map[string]bool{}
-	for i, m := range mutants {
-		if i == 0 || m.testPkg != mutants[i-1].testPkg {
-			if err := l.build(ctx, m); err != nil {
+	for _, m := range mutants {
+		if l.binaries[m.testPkg] == "" {
+			if l.binaries[m.testPkg], err = l.build(ctx, m, l.combined); err != nil {
 				return err
 			}
 		}
-		for seed := 1; seed <= l.seeds && !passed[m.run]; seed++ {
-			if output, ok := l.run(ctx, m, seed); !ok {
+		if passed[m.run] {
+			continue
+		}
+		for _, seed := range l.seeds {
+			if output, ok := runSeed(ctx, l.binaries[m.testPkg], mutant{run: m.run, testPkg: m.testPkg}, seed); !ok {
 				return fmt.Errorf("run %s does not pass on the unbroken tree with seed %d:\n%s", m.run, seed, output)
 			}
 		}
@@ -42,16 +47,15 @@ func (l lab) baseline(ctx context.Context, mutants []mutant) error {
 
 // try returns one violation for each seed that catches the mutant, or an error if no seed does.
 func (l lab) try(ctx context.Context, m mutant) (violations []string, err error) {
-	overlay, err := l.writeOverlay(m)
-	if err != nil {
-		return nil, err
-	}
-	if err := l.build(ctx, m, "-overlay", overlay); err != nil {
-		return nil, err
+	binary := l.binaries[m.testPkg]
+	if files, ok := l.separate[m.name]; ok {
+		if binary, err = l.build(ctx, m, files); err != nil {
+			return nil, err
+		}
 	}
 	err = errors.New("every seed passed")
-	for seed := 1; seed <= l.seeds; seed++ {
-		output, passed := l.run(ctx, m, seed)
+	for _, seed := range l.seeds {
+		output, passed := runSeed(ctx, binary, m, seed)
 		if text, found := m.violation(output); found {
 			violations = append(violations, text)
 		} else if !passed {
@@ -64,34 +68,41 @@ func (l lab) try(ctx context.Context, m mutant) (violations []string, err error)
 	return violations, nil
 }
 
-// writeOverlay returns the path of a file for go build -overlay that applies the mutant.
-func (l lab) writeOverlay(m mutant) (string, error) {
-	original, source, err := m.apply(l.root)
+// build compiles the tests that expose a mutant with the given files, and returns the binary's path.
+func (l lab) build(ctx context.Context, m mutant, files sources) (string, error) {
+	dir, err := os.MkdirTemp(l.temp, "")
 	if err != nil {
 		return "", err
 	}
-	path, broken := filepath.Join(l.temp, "overlay.json"), filepath.Join(l.temp, m.name+".go")
-	overlay, err := json.Marshal(map[string]map[string]string{"Replace": {original: broken}})
-	if err != nil {
+	overlay, binary := filepath.Join(dir, "overlay.json"), filepath.Join(dir, "lab.test")
+	if err := writeOverlay(overlay, files); err != nil {
 		return "", err
 	}
-	return path, errors.Join(os.WriteFile(broken, []byte(source), 0o600), os.WriteFile(path, overlay, 0o600))
+	_, err = goCommand(ctx, l.root, "test", "-c", "-vet=off", "-ldflags=-w", "-overlay", overlay, "-o", binary, "./"+cmp.Or(m.testPkg, "bench/chaos"))
+	return binary, err
 }
 
-func (l lab) build(ctx context.Context, m mutant, flags ...string) error {
-	args := append([]string{"test", "-c", "-vet=off", "-ldflags=-w", "-o", l.binary()}, flags...)
-	_, err := goCommand(ctx, l.root, append(args, "./"+cmp.Or(m.testPkg, "bench/chaos"))...)
-	return err
+// writeOverlay writes a file for go build -overlay, and the sources beside it.
+func writeOverlay(path string, files sources) error {
+	replace := map[string]string{}
+	for original, source := range files {
+		replace[original] = fmt.Sprintf("%s.%d.go", path, len(replace))
+		if err := os.WriteFile(replace[original], []byte(source), 0o600); err != nil {
+			return err
+		}
+	}
+	overlay, err := json.Marshal(map[string]map[string]string{"Replace": replace})
+	return errors.Join(err, os.WriteFile(path, overlay, 0o600))
 }
 
-// run runs one seed in its own process, so that a panic hides no other seed's result.
-func (l lab) run(ctx context.Context, m mutant, seed int) (output string, passed bool) {
+// runSeed runs one seed in its own process, so that a panic hides no other seed's result.
+func runSeed(ctx context.Context, binary string, m mutant, seed int) (output string, passed bool) {
 	pattern, success := "^TestAimed$/^"+m.run+"$", "--- PASS: TestAimed/"+m.run+"/"
 	if m.testPkg != "" {
 		pattern, success = "^"+m.run+"$", "--- PASS: "+m.run+" "
 	}
-	cmd := exec.CommandContext(ctx, l.binary(), "-test.v", "-test.timeout=2m", "-test.run="+pattern)
-	cmd.Env = append(os.Environ(), fmt.Sprint("OARLOCK_SEEDS=", seed))
+	cmd := exec.CommandContext(ctx, binary, "-test.v", "-test.timeout=2m", "-test.run="+pattern)
+	cmd.Env = append(os.Environ(), fmt.Sprint("OARLOCK_SEEDS=", seed), switchVariable+"="+m.name)
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		return fmt.Sprintf("%s%v", out, err), false

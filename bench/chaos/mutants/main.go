@@ -1,7 +1,7 @@
 // Mutants shows that the fault lab catches faults. It breaks one safety rule of the library at a
 // time, with go build -overlay, and fails unless a check of the lab reports a violation.
 //
-//	go run ./bench/chaos/mutants [-seeds N] [-v] [NAME...]
+//	go run ./bench/chaos/mutants [-seed FIRST] [-seeds N] [-v] [NAME...]
 //
 // See docs/fault-lab.md.
 package main
@@ -18,11 +18,12 @@ import (
 )
 
 func main() {
+	first := flag.Int("seed", 1, "the first seed of the aimed runs")
 	seeds := flag.Int("seeds", 3, "the number of seeds for each mutant")
 	verbose := flag.Bool("v", false, "print a violation for each mutant")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := run(ctx, flag.Args(), *seeds, *verbose)
+	err := run(ctx, flag.Args(), *first, *seeds, *verbose)
 	if ctx.Err() != nil {
 		err = context.Cause(ctx)
 	}
@@ -33,7 +34,7 @@ func main() {
 	}
 }
 
-func run(ctx context.Context, names []string, seeds int, verbose bool) error {
+func run(ctx context.Context, names []string, first, seeds int, verbose bool) error {
 	if seeds < 1 {
 		return fmt.Errorf("-seeds is %d: give at least 1", seeds)
 	}
@@ -41,9 +42,15 @@ func run(ctx context.Context, names []string, seeds int, verbose bool) error {
 	if err != nil {
 		return err
 	}
-	l := lab{seeds: seeds}
+	l := lab{binaries: map[string]string{}}
+	for i := range seeds {
+		l.seeds = append(l.seeds, first+i)
+	}
 	if l.root, err = goCommand(ctx, ".", "list", "-m", "-f", "{{.Dir}}", "github.com/oarlock/oarlock"); err != nil {
 		return fmt.Errorf("run the command inside a clone of the repository: %w", err)
+	}
+	if l.combined, l.separate, err = combine(l.root, mutants); err != nil {
+		return err
 	}
 	if l.temp, err = os.MkdirTemp("", "oarlock-mutants-"); err != nil {
 		return err
@@ -70,7 +77,7 @@ func tryAll(ctx context.Context, l lab, mutants []mutant, verbose bool) error {
 			failed = append(failed, m.name)
 			fmt.Printf(row, "FAIL", m.name, m.run, m.check, err)
 		default:
-			fmt.Printf(row, "caught", m.name, m.run, m.check, fmt.Sprintf("%d of %d", len(violations), l.seeds))
+			fmt.Printf(row, "caught", m.name, m.run, m.check, fmt.Sprintf("%d of %d", len(violations), len(l.seeds)))
 			if verbose {
 				fmt.Println("       ", violations[0])
 			}

@@ -82,6 +82,22 @@ func typeCheck(m mutant, imports types.Importer) error {
 	return err
 }
 
+// A change within one function becomes a branch at its start. Any other change needs a separate build.
+func TestNewBranch(t *testing.T) {
+	const original = "package p; const c = 1; func f() { g(2) }; func g(int) (n int) { return 3 }"
+	for _, c := range []struct{ from, to, want string }{
+		{"2", "0", `func f() {if activeMutant == "m" { func() { g(0) }(); return };`},
+		{"3", "0", `(n int) {if activeMutant == "m" { return func() (n int) { return 0 }() };`},
+		{"1", "0", ""},
+		{"g(2)", "h() }; func h() { g(0)", ""},
+	} {
+		b, ok := newBranch("m", original, strings.Replace(original, c.from, c.to, 1))
+		if got := original[:b.offset] + b.code; ok != (c.want != "") || !strings.HasSuffix(got, c.want) {
+			t.Errorf("%q to %q: got %q and %t, want the suffix %q", c.from, c.to, got, ok, c.want)
+		}
+	}
+}
+
 // Only a violation of the mutant's own check counts as a catch.
 func TestMutant_Violation(t *testing.T) {
 	for output, want := range map[string]string{
@@ -100,8 +116,8 @@ func TestMutant_Violation(t *testing.T) {
 // Bad arguments are errors, and not an empty run that passes.
 func TestRun_BadArguments(t *testing.T) {
 	for want, err := range map[string]error{
-		`no mutant is named "typo"`: run(t.Context(), []string{"typo"}, 1, false),
-		"-seeds is 0":               run(t.Context(), nil, 0, false),
+		`no mutant is named "typo"`: run(t.Context(), []string{"typo"}, 1, 1, false),
+		"-seeds is 0":               run(t.Context(), nil, 1, 0, false),
 	} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want an error with %q", err, want)
