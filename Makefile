@@ -2,6 +2,7 @@
 
 GO       ?= go
 FUZZTIME ?= 30s
+MINUTES  ?= 90
 KILLS    ?= 50
 BENCH    ?= .
 PKGS     ?= ./...
@@ -54,15 +55,11 @@ chaos-lasting: $(LASTING:%=chaos-lasting-%) ## each lasting fault, 4 minutes eac
 chaos-lasting-%:
 	$(GO) run ./bench/chaos -lasting $* -nodes 3 -shards 16 -load 0.2 -snapshot-entries 0 -time 100s
 
-mutants: ## breaks one safety rule at a time and expects the fault lab to notice, about 25 minutes
+mutants: ## breaks one safety rule at a time and expects the fault lab to notice, about 5 minutes
 	$(GO) run ./bench/chaos/mutants
 
-nightly: race mutants ## long randomized runs and many kills, about 7 hours on two cores
-	OARLOCK_NIGHTLY=1 OARLOCK_MIXED=1 OARLOCK_KILLS=$(KILLS) $(GO) test -count=1 -timeout 6h ./...
-	.ci/released/run all
-	OARLOCK_NIGHTLY=1 $(GO) -C node/admin/browsertest test -count=1 -timeout 30m ./...
-	$(GO) run ./bench/chaos -time 30m
-	$(MAKE) chaos-lasting
+nightly: ## every kind of long check with fresh seeds, within MINUTES; KINDS selects some
+	OARLOCK_KILLS=$(KILLS) .ci/nightly $(MINUTES) $(KINDS)
 
 repeat: ## the whole suite RUNS times in a row, about 5 minutes each
 	.ci/repeat $(RUNS)
