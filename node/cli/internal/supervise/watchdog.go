@@ -126,6 +126,7 @@ func (w *watchdog) watch(orders <-chan order, children <-chan os.Signal) {
 			w.witness.dismiss()
 		}
 		if w.exitedAt != 0 && w.witness.pid == 0 && (childless && !groupExists(w.job.group) || w.job.ended()) {
+			w.reap() // A background process may have failed since the last call.
 			return
 		}
 		if w.enforce(terminate); w.killAt == 0 {
