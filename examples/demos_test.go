@@ -6,6 +6,7 @@ import (
 	"os"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/oarlock/oarlock/examples/internal/procs"
@@ -16,6 +17,9 @@ import (
 // election timeouts keep leases from expiring on a busy machine. The fault lab checks the guarantees.
 func TestProcess_Demos(t *testing.T) {
 	t.Parallel()
+	// The demos take longest, so they start at once. With t.Parallel they would queue behind all other tests.
+	var demos sync.WaitGroup
+	defer demos.Wait()
 	for example, c := range map[string]struct{ flags, want string }{
 		"config":    {"", `400 .*NewCheckout is 150.*kill -9.*200 new checkout: true, banner: "Sale"`},
 		"discovery": {"-callers 2 -election 2s", `(kill -TERM.*answered=[1-9]\d* instances=3.*){3}kill -9.*instances=2.*"node":"orders-3"`},
@@ -24,8 +28,7 @@ func TestProcess_Demos(t *testing.T) {
 		"partition": {"-clients 3 -election 5s", `(kill -TERM.*){3}\n[1-9]\d* requests, 0 failed\nkill -9.*"Balance":40,`},
 		"pool":      {"-workers 4 -election 3s", `hot=true.*worker-04: share [^\n]*partitions=[1-9].*kill -TERM worker-04.*workers=3`},
 	} {
-		t.Run(example, func(t *testing.T) {
-			t.Parallel()
+		test := func(t *testing.T) {
 			x := procstest.Start(t, example, procstest.Patience, strings.Fields(c.flags)...)
 			out := x.Output(t, 0)
 			t.Log(out)
@@ -33,7 +36,8 @@ func TestProcess_Demos(t *testing.T) {
 				t.Errorf("the output does not match %s", c.want)
 			}
 			x.WantNothing(t)
-		})
+		}
+		demos.Go(func() { t.Run(example, test) }) // stops with the demo
 	}
 }
 

@@ -3,12 +3,14 @@ package cli
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"log/slog"
 	"net/http/httptest"
 	"os"
 	"os/exec"
 	"regexp"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -32,6 +34,7 @@ import (
 const scriptTimeout = 2 * time.Minute
 
 func TestMain(m *testing.M) {
+	flag.Set("test.parallel", strconv.Itoa(2*runtime.GOMAXPROCS(0))) // The tests mostly wait. The command line overrides this.
 	testscript.Main(m, map[string]func(){
 		"oarlock": func() { os.Exit(ExitCode(New(nil).Execute())) },
 		// A service with flags and a hook of its own, which mounts the commands.
@@ -45,7 +48,10 @@ func TestMain(m *testing.M) {
 }
 
 // The scripts run the commands as processes, against nodes with real sockets and disks.
-func TestScripts(t *testing.T) { runScripts(t, "testdata/script") }
+func TestScripts(t *testing.T) {
+	t.Parallel()
+	runScripts(t, "testdata/script")
+}
 
 // These scripts follow the runbooks that wait for gossip and for replicas to move.
 func TestMixed_Runbooks(t *testing.T) {

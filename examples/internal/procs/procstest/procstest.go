@@ -8,7 +8,6 @@ import (
 	"bufio"
 	"context"
 	"flag"
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -27,36 +26,38 @@ import (
 // Patience bounds every wait of the examples' tests. It is long: the machine may be busy with other tests.
 const Patience = 3 * time.Minute
 
-// binaries is the directory that the examples are built into.
-var binaries string
-
 // Main is the TestMain of the examples folder. The tests mostly wait for processes, so Main runs
-// three per core in parallel unless the caller set -test.parallel.
+// three per core in parallel unless the command line sets -test.parallel.
 func Main(m *testing.M) {
-	flag.Parse()
-	set := false
-	flag.Visit(func(f *flag.Flag) { set = set || f.Name == "test.parallel" })
-	if !set {
-		_ = flag.Set("test.parallel", strconv.Itoa(3*runtime.GOMAXPROCS(0))) // a number is always valid
-	}
-	var err error
-	if binaries, err = os.MkdirTemp("", "oarlock-examples-"); err != nil {
-		panic(err)
-	}
-	defer func() { _ = os.RemoveAll(binaries) }() // any leftovers are in the temporary directory
+	_ = flag.Set("test.parallel", strconv.Itoa(3*runtime.GOMAXPROCS(0))) // a number is always valid
 	m.Run()
 }
 
-// build builds all examples, with the race detector if the test has it.
-var build = sync.OnceValue(func() error {
-	args := []string{"build", "-buildvcs=false", "-ldflags=-s -w", "-o", binaries}
+// building allows one build at a time, so that builds do not starve the examples that already run.
+var building sync.Mutex
+
+// build builds an example, with the race detector if the test has it, and returns the binary's path.
+// Unlike "go build", "go run" caches the linked program.
+func build(t *testing.T, example string) string {
+	t.Helper()
+	building.Lock()
+	defer building.Unlock()
+	binary, args := filepath.Join(t.TempDir(), example), []string{"run", "-exec=cp"}
 	if info, ok := debug.ReadBuildInfo(); ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
 		args = append(args, "-race")
 	}
-	if out, err := exec.Command("go", append(args, "./...")...).CombinedOutput(); err != nil {
-		return fmt.Errorf("go build: %w\n%s", err, out)
+	if out, err := exec.Command("go", append(args, "./"+example, binary)...).CombinedOutput(); err != nil {
+		t.Fatalf("build %s: %v\n%s", example, err, out)
 	}
-	// "go test" caches a result until a file that the test accessed changes, so walk the module.
+	if err := visitModule(); err != nil {
+		t.Fatal(err)
+	}
+	return binary
+}
+
+// visitModule walks the module, because "go test" caches a result until a file that the test
+// accessed changes.
+var visitModule = sync.OnceValue(func() error {
 	return fs.WalkDir(os.DirFS(".."), ".", func(path string, e fs.DirEntry, err error) error {
 		if err == nil && e.IsDir() && path != "." && strings.HasPrefix(e.Name(), ".") {
 			return fs.SkipDir
@@ -77,10 +78,7 @@ type Story struct {
 // Start starts an example with a -limit and the given arguments.
 func Start(t *testing.T, example string, limit time.Duration, args ...string) *Story {
 	t.Helper()
-	if err := build(); err != nil {
-		t.Fatal(err)
-	}
-	binary := filepath.Join(binaries, example)
+	binary := build(t, example)
 	left, inherited, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -80,11 +81,16 @@ func BuildRelease(t *testing.T, version string, tags ...string) string {
 	return build(t, release, version, "-overlay", overlay, "-tags", strings.Join(append(tags, "release"+version), ","))
 }
 
+// building allows one build at a time, so that parallel tests do not compile the same packages.
+var building sync.Mutex
+
 func build(t *testing.T, dir, name string, flags ...string) string {
 	t.Helper()
 	binary := filepath.Join(t.TempDir(), name)
-	args := append([]string{"build", "-buildvcs=false", "-ldflags=-w", "-o", binary}, flags...)
-	run(t, dir, "go", append(args, "./"+workerDir)...)
+	building.Lock()
+	defer building.Unlock()
+	// Unlike "go build", "go run" caches the linked program.
+	run(t, dir, "go", slices.Concat([]string{"run", "-exec=cp"}, flags, []string{"./" + workerDir, binary})...)
 	return binary
 }
 

@@ -107,11 +107,19 @@ func (w *workers) untilAllWorked() {
 	})
 }
 
+// anyOwner returns the worker that last worked on a random shard.
+func (w *workers) anyOwner() int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	shard := 1 + rand.IntN(workerShards)
+	return w.done[shard][w.high[shard]].by
+}
+
 // replace restarts worker i as a new node without its disk. No other node may be lost until its
 // replicas are re-replicated.
 func (w *workers) replace(i, life int) {
 	w.t.Helper()
-	w.until("replicas on nodes that live", func() bool { return w.whole })
+	w.until("replicas on nodes that live", func() bool { return len(w.lost) == 0 || w.whole })
 	w.lives[i].signal(w.t, syscall.SIGKILL)
 	_ = w.lives[i].end()
 	w.mu.Lock()
@@ -159,6 +167,9 @@ func TestProcesses_Own(t *testing.T) {
 	w.untilAllWorked()
 	for round := range harness.Scale(harness.UnderRace(4, 2), 200) {
 		i := rand.IntN(len(w.lives))
+		if round < 4 { // Most workers have no replicas yet.
+			i = w.anyOwner()
+		}
 		switch round % 4 {
 		case 0:
 			w.lives[i].signal(t, syscall.SIGKILL)
