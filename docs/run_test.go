@@ -20,7 +20,8 @@ import (
 )
 
 // A reader who saves the tutorial's files and types its commands sees the output that it shows.
-func TestTutorial(t *testing.T) {
+func TestMixed_Tutorial(t *testing.T) {
+	requireMixed(t)
 	t.Parallel()
 	if err := exec.Command("curl", "--retry-all-errors", "--version").Run(); err != nil {
 		t.Skipf("the tutorial needs curl 7.71 or later: %v", err)
@@ -38,7 +39,8 @@ func TestTutorial(t *testing.T) {
 }
 
 // The recipe that moves a lock from another system passes the tests in testdata.
-func TestMoveLock(t *testing.T) {
+func TestMixed_MoveLock(t *testing.T) {
+	requireMixed(t)
 	t.Parallel()
 	p := readPages(t)["docs/alternatives.md"]
 	recipe, _ := p.blocks[0].source(p.path, importable(t))
@@ -47,6 +49,14 @@ func TestMoveLock(t *testing.T) {
 		t.Fatal(err)
 	}
 	runInModule(t, "movelock", save("recipe.go", recipe)+save("recipe_test.go", string(tests))+"go test")
+}
+
+// requireMixed leaves a test to .ci/run, because linking programs takes too long for a plain go test.
+func requireMixed(t *testing.T) {
+	t.Helper()
+	if os.Getenv("OARLOCK_MIXED") == "" {
+		t.Skip("set OARLOCK_MIXED=1 to run the manual's programs")
+	}
 }
 
 // transcript returns a shell script that follows a page, and the output that the page shows.

@@ -21,7 +21,7 @@ import (
 //
 // See https://github.com/hashicorp/nomad/pull/13725.
 func TestDeterminism_SameLogSameResults(t *testing.T) {
-	ref, es, want := generate(t, 67, underRace(1500, 150))
+	ref, es, want := generate(t, 67, nightly(underRace(600, 150), 1500))
 	before := runtime.GOMAXPROCS(0)
 	defer runtime.GOMAXPROCS(before)
 	for i, procs := range []int{1, 2, 4, 8, 16} {

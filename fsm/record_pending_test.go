@@ -41,7 +41,7 @@ func answers(m *Machine, r *rand.Rand) (all []string) {
 // After each entry, a machine whose storage lags returns the same results and reads as one that
 // writes immediately, however small its record cache is.
 func TestMachine_Lag_Records(t *testing.T) {
-	for seed := range underRace[uint64](6, 2) {
+	for seed := range nightly[uint64](2, 6) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			g := newGenerator(t, 200+seed)

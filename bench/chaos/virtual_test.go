@@ -44,7 +44,7 @@ func seeds(t *testing.T, usual, nightly uint64) (first, last uint64) {
 
 // Random schedules of all faults violate no guarantee, and none of nodetest's invariants.
 func TestVirtual(t *testing.T) {
-	first, last := seeds(t, 4, 1000)
+	first, last := seeds(t, 3, 1000)
 	for seed := first; seed <= last; seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()

@@ -9,26 +9,26 @@ import (
 func (m *model) ownerMoves(s *state, i int, add func(action)) {
 	n := &s.nodes[i]
 	v := s.view(i)
-	both := func(mv move, args ...int) { // Raft takes the request later, or immediately on a leader
-		add(act(mv, append([]int{i, 0}, args...)...))
+	both := func(mv move, arg int) { // Raft takes the request later, or immediately on a leader
+		add(act(mv, i, 0, arg))
 		if n.raft.leads && n.raft.room(m) {
-			add(act(mv, append([]int{i, 1}, args...)...))
+			add(act(mv, i, 1, arg))
 		}
 	}
 	if v.Self && n.read.phase == readIdle {
 		if n.claim.phase == claimIdle && !(m.good(s, i) && m.rules.lease.extends(uint64(n.own.term), v.Term)) {
-			both(claimStart)
+			both(claimStart, 0)
 			if !NeedsConfirmation(n.machine.claim) {
 				add(act(claimStart, i, 0, unconfirmed))
 			}
 		}
 		if n.own.token != 0 && n.own.word != ended && m.rules.lease.leads(v, uint64(n.own.term)) {
-			both(confirmStart)
+			both(confirmStart, 0)
 		}
 	}
 	if n.claim.phase == claimWaiting {
 		if m.rules.claim.mayClaim(n.claim.plan, unit(n.claim.t0), unit(n.now)) {
-			both(claimPropose)
+			both(claimPropose, 0)
 		}
 		if !Leads(v, uint64(n.claim.term)) {
 			add(act(claimGiveUp, i))
@@ -60,7 +60,7 @@ func (m *model) ownerMoves(s *state, i int, add func(action)) {
 
 // workMoves adds the moves of a node that believes it is the owner, or whose lease has just
 // expired.
-func (m *model) workMoves(s *state, i int, add func(action), both func(move, ...int)) {
+func (m *model) workMoves(s *state, i int, add func(action), both func(move, int)) {
 	n := &s.nodes[i]
 	room := n.queue[0].kind == 0 || n.queue[1].kind == 0
 	if n.batch.phase == slotFree {
@@ -77,7 +77,7 @@ func (m *model) workMoves(s *state, i int, add func(action), both func(move, ...
 		add(act(write, i))
 	}
 	if n.batch.phase == slotFree && s.releases < m.releases {
-		both(release)
+		both(release, 0)
 	}
 	if !n.own.known || !room {
 		return

@@ -23,7 +23,7 @@ const (
 	toOtherLease
 )
 
-func (m *model) resizeMoves(s *state, i int, both func(move, ...int)) {
+func (m *model) resizeMoves(s *state, i int, both func(move, int)) {
 	n := &s.nodes[i]
 	if m.otherLease == 0 || n.claim.phase != claimIdle || !m.good(s, i) || s.resizes == 3 {
 		return

@@ -143,9 +143,8 @@ func (w *taste) pick(rng *rand.Rand, m *model, s *state, can []action) (a action
 	panic("no step of the kind")
 }
 
-// walk takes at most steps random steps from the start.
-func (m *model) walk(rng *rand.Rand, steps int, path []action) (breach string, taken []action) {
-	s := m.start()
+// walk takes at most steps random steps from s.
+func (m *model) walk(s state, rng *rand.Rand, steps int, path []action) (breach string, taken []action) {
 	w := draw(rng)
 	can := make([]action, 0, 64)
 	for range steps {
@@ -166,9 +165,9 @@ func (m *model) walk(rng *rand.Rand, steps int, path []action) (breach string, t
 // walks runs up to count walks and stops at the first violation. Each walk has its own seed, so
 // every finding is reproducible.
 func (m *model) walks(seed uint64, count, steps int) (r result) {
-	path := make([]action, 0, steps)
+	start, path := m.start(), make([]action, 0, steps)
 	for n := range count {
-		breach, taken := m.walk(rand.New(rand.NewPCG(seed, uint64(n))), steps, path[:0])
+		breach, taken := m.walk(start, rand.New(rand.NewPCG(seed, uint64(n))), steps, path[:0])
 		r.steps += len(taken)
 		if breach != "" {
 			r.breach, r.trace = breach, append([]action(nil), taken...)

@@ -21,8 +21,8 @@ func TestHealth_ShortLivedNodes(t *testing.T) {
 	harness.Run(t, 3, o, func(t *testing.T, c *nodetest.Cluster) {
 		rng := rand.New(rand.NewPCG(7, 8))
 		ends := map[int]time.Time{} // of those that live
-		for made := 0; made < harness.Scale(40, 500) || len(ends) > 0; {
-			if made < harness.Scale(40, 500) {
+		for made := 0; made < harness.Scale(20, 500) || len(ends) > 0; {
+			if made < harness.Scale(20, 500) {
 				i := c.Add(nil)
 				ends[i] = time.Now().Add(time.Duration(rng.IntN(1+[]int{300, 20_000}[made%2])) * time.Millisecond)
 				made++

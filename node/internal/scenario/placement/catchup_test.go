@@ -5,6 +5,7 @@
 package placement_test
 
 import (
+	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -37,6 +38,9 @@ func (f receivingFS) Create(name string) (raftvfs.File, error) {
 //
 // See https://github.com/hashicorp/consul/pull/6186.
 func TestCatchUp_NeedsOnlyOneSnapshot(t *testing.T) {
+	if os.Getenv("OARLOCK_NIGHTLY") != "1" {
+		t.Skip("set OARLOCK_NIGHTLY=1 to write over 100 MiB")
+	}
 	harness.InBubble(t, func(t *testing.T) {
 		var sent atomic.Int32
 		disk := make(chan struct{})

@@ -31,9 +31,9 @@ func TestLastingFault(t *testing.T) {
 		{"CrashLoop", 0, crashes, node.UnfitRestarts},
 		{"FullDisk", 0, fullDisk, node.UnfitFullDisk},
 		{"SlowDisk", 0, slowDisk(400 * ms), node.UnfitSlowDisk},
+		// The rest run only at night.
 		{"LinksThatKeepTheLease", 0, slowLinks(200 * ms), node.UnfitNetwork},
 		{"WorkerWithSlowLinks", 3, slowLinks(600 * ms), node.UnfitNetwork},
-		// The rest run only at night.
 		{"Links250ms", 0, slowLinks(250 * ms), node.UnfitNetwork},
 		{"Links600ms", 0, slowLinks(600 * ms), node.UnfitNetwork},
 		{"Links1s", 0, slowLinks(sec), node.UnfitNetwork},
@@ -45,7 +45,7 @@ func TestLastingFault(t *testing.T) {
 		{"WorkerCrashLoop", 3, crashes, node.UnfitRestarts},
 		{"WorkerWithLossyLinks", 3, lossyLinks(0.4), node.UnfitNetwork},
 	}
-	for _, c := range cases[:harness.Scale(harness.UnderRace(8, 1), len(cases))] {
+	for _, c := range cases[:harness.Scale(harness.UnderRace(6, 1), len(cases))] {
 		t.Run(c.name, func(t *testing.T) {
 			run(t, c.node/3, func(t *testing.T, s *service) {
 				s.afflict(c.fault, c.node, time.Minute)

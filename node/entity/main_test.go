@@ -1,0 +1,9 @@
+package entity
+
+import (
+	"testing"
+
+	"github.com/oarlock/oarlock/node/internal/scenario/harness"
+)
+
+func TestMain(m *testing.M) { harness.Main(m) }
