@@ -23,8 +23,8 @@ const module = "github.com/oarlock/oarlock"
 
 // The packages of node whose code must be pure.
 const (
-	ownerRules     = "node/internal/owner"
-	placementRules = "node/internal/place"
+	ownerRules     = "node/internal/shard/owner"
+	placementRules = "node/internal/cluster/place"
 )
 
 // listed holds the fields of `go list` output that the rules need.
@@ -105,8 +105,8 @@ func TestLayers_Checker(t *testing.T) {
 		{placementRules, "github.com/cespare/xxhash/v2", true},
 		{placementRules, module + "/fsm", false},
 		{placementRules, "math", false},
-		{"node/internal/raftnet", dragonboat + "/raftio", true},
-		{"node/internal/raftlog", pebble + "/v2", true},
+		{"node/internal/raft/raftnet", dragonboat + "/raftio", true},
+		{"node/internal/raft/raftlog", pebble + "/v2", true},
 		{"node", module + "/examples/lock", false},
 		{"node", dragonboat, true},
 		{"node/fence", dragonboat, false},
@@ -118,17 +118,17 @@ func TestLayers_Checker(t *testing.T) {
 		{"examples/lock", dragonboat, false},
 		{"bench", dragonboat, true},
 		{"bench", module + "/node", true},
-		{"node/internal/raftnet", "github.com/hashicorp/memberlist", false},
-		{"node/internal/router", module + "/node/internal/shard", true},
-		{"node/internal/shard", module + "/node/internal/router", false},
-		{"node/internal/session", module + "/node/internal/feed", false},
-		{"node/internal/session", module + "/node", false},
+		{"node/internal/raft/raftnet", "github.com/hashicorp/memberlist", false},
+		{"node/internal/client/router", module + "/node/internal/shard", true},
+		{"node/internal/shard", module + "/node/internal/client/router", false},
+		{"node/internal/client/session", module + "/node/internal/client/feed", false},
+		{"node/internal/client/session", module + "/node", false},
 		{"node/internal/raft", module + "/node/internal/base", false},
-		{"node/internal/raft", module + "/node/internal/raftlog", true},
+		{"node/internal/raft", module + "/node/internal/raft/raftlog", true},
 		{"node/internal/scenario/harness", module + "/node", true},
 		{"node/limit", module + "/node/internal/bridge", true},
 		{"node/limit", module + "/node/internal/env", false},
-		{"node/internal/session", module + "/node/cron", false},
+		{"node/internal/client/session", module + "/node/cron", false},
 		{"node", module + "/node/internal/scenario/stub", false},
 		{"transporter", module + "/transport", false},
 	} {
@@ -212,42 +212,42 @@ func forbiddenOwn(from, to string) string {
 
 // levels orders the packages of node/internal. A package imports only packages of a lower level.
 var levels = [][]string{
-	{"syncx", "env", "wire", "logbridge", "timing", "codec", "keyspace", "printable", "cronexpr", "gcra"},
-	{"owner", "place", "storage", "jsonfields", "writeback", "hostproc/early", "hostproc/memory"},
-	{"raftlog", "registry", "replica", "hostproc"},
-	{"raftnet"},
+	{"base/syncx", "env", "wire", "logbridge", "base/timing", "base/codec", "base/keyspace", "base/printable", "base/cronexpr", "client/gcra"},
+	{"shard/owner", "cluster/place", "storage", "storage/jsonfields", "storage/writeback", "hostproc/early", "hostproc/memory"},
+	{"raft/raftlog", "raft/registry", "raft/replica", "hostproc"},
+	{"raft/raftnet"},
 	{"raft"},
-	{"base", "query"},
-	{"hold", "retry", "datadir"},
-	{"callctx", "disk", "peer"},
-	{"pace"},
-	{"commit", "topology", "bootstrap", "fitness"},
-	{"expiry", "waiters"},
+	{"base", "shard/query"},
+	{"base/hold", "client/retry", "storage/datadir"},
+	{"base/callctx", "storage/disk", "cluster/peer"},
+	{"cluster/pace"},
+	{"shard/commit", "cluster/topology", "cluster/bootstrap", "cluster/fitness"},
+	{"shard/expiry", "shard/waiters"},
 	{"shard"},
-	{"router", "worker"},
-	{"session", "feed", "forward", "call", "balance", "planner", "backup", "ratelimit"},
-	{"reconcile"},
+	{"client/router", "shard/worker"},
+	{"client/session", "client/feed", "client/forward", "client/call", "cluster/balance", "cluster/planner", "storage/backup", "client/ratelimit"},
+	{"cluster/reconcile"},
 	{"bridge"},
 }
 
 // features lists the public packages below node, each with the packages of node/internal that it and
 // its subpackages may import.
 var features = map[string][]string{
-	"node/admin":     {"bridge", "keyspace", "printable", "writeback"},
+	"node/admin":     {"bridge", "base/keyspace", "base/printable", "storage/writeback"},
 	"node/barrier":   nil,
-	"node/call":      {"base", "call", "codec", "wire"},
-	"node/cli":       {"backup", "base", "bootstrap", "bridge", "cronexpr", "keyspace", "printable", "syncx", "topology", "writeback"},
+	"node/call":      {"base", "client/call", "base/codec", "wire"},
+	"node/cli":       {"storage/backup", "base", "cluster/bootstrap", "bridge", "base/cronexpr", "base/keyspace", "base/printable", "base/syncx", "cluster/topology", "storage/writeback"},
 	"node/cmd":       nil,
 	"node/crdt":      {"bridge"},
-	"node/cron":      {"cronexpr", "syncx"},
+	"node/cron":      {"base/cronexpr", "base/syncx"},
 	"node/discovery": {"bridge"},
-	"node/entity":    {"base", "bridge", "call", "codec", "keyspace", "syncx"},
+	"node/entity":    {"base", "bridge", "client/call", "base/codec", "base/keyspace", "base/syncx"},
 	"node/fence":     nil,
 	"node/ids":       nil,
-	"node/limit":     {"bridge", "gcra", "ratelimit"},
-	"node/metrics":   {"bridge", "printable"},
-	"node/nodetest":  {"datadir", "env"}, // Package env has the tests' inspector.
-	"node/pool":      {"base", "bridge", "call", "router", "syncx"},
+	"node/limit":     {"bridge", "client/gcra", "client/ratelimit"},
+	"node/metrics":   {"bridge", "base/printable"},
+	"node/nodetest":  {"storage/datadir", "env"}, // Package env has the tests' inspector.
+	"node/pool":      {"base", "bridge", "client/call", "client/router", "base/syncx"},
 }
 
 // levelOf returns the level of a package, or -1.
@@ -267,7 +267,7 @@ func featureOf(path string) string {
 }
 
 func supportsTests(path string) bool {
-	return under(path, "node/internal/scenario") || under(path, "node/internal/compat") || path == "node/internal/testproc"
+	return under(path, "node/internal/scenario") || under(path, "node/internal/compat")
 }
 
 // classified reports whether the rules know a package.

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/oarlock/oarlock/node/internal/callctx"
-	"github.com/oarlock/oarlock/node/internal/peer"
+	"github.com/oarlock/oarlock/node/internal/base/callctx"
+	"github.com/oarlock/oarlock/node/internal/cluster/peer"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 

@@ -6,9 +6,9 @@ import (
 	"io"
 	"time"
 
-	"github.com/oarlock/oarlock/node/internal/backup"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/env"
+	"github.com/oarlock/oarlock/node/internal/storage/backup"
 	"github.com/oarlock/oarlock/node/internal/wire"
 	"github.com/oarlock/oarlock/transport/rpc"
 )

@@ -3,7 +3,7 @@ package node
 import (
 	"time"
 
-	"github.com/oarlock/oarlock/node/internal/backup"
+	"github.com/oarlock/oarlock/node/internal/storage/backup"
 )
 
 // A BackupSource says how a backup was made.

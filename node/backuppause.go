@@ -9,9 +9,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/oarlock/oarlock/node/internal/backup"
 	"github.com/oarlock/oarlock/node/internal/base"
-	"github.com/oarlock/oarlock/node/internal/keyspace"
+	"github.com/oarlock/oarlock/node/internal/base/keyspace"
+	"github.com/oarlock/oarlock/node/internal/storage/backup"
 )
 
 // maxPauseStall is how long messages wait for a backup that makes no progress.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
 // A BadValue is a record that a [Live] value does not use, because the record cannot be decoded or

@@ -3,10 +3,10 @@ package node
 import (
 	"context"
 
-	"github.com/oarlock/oarlock/node/internal/call"
-	"github.com/oarlock/oarlock/node/internal/router"
-	"github.com/oarlock/oarlock/node/internal/syncx"
-	"github.com/oarlock/oarlock/node/internal/topology"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/client/call"
+	"github.com/oarlock/oarlock/node/internal/client/router"
+	"github.com/oarlock/oarlock/node/internal/cluster/topology"
 	"github.com/oarlock/oarlock/node/internal/wire"
 	"github.com/oarlock/oarlock/transport/rpc"
 )

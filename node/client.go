@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/membership"
-	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 

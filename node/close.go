@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base"
-	"github.com/oarlock/oarlock/node/internal/disk"
 	"github.com/oarlock/oarlock/node/internal/raft"
+	"github.com/oarlock/oarlock/node/internal/storage/disk"
 )
 
 // lifetime holds the state that is needed to stop a node.

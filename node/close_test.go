@@ -18,9 +18,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 	raftvfs "github.com/lni/vfs"
 
-	"github.com/oarlock/oarlock/node/internal/datadir"
-	"github.com/oarlock/oarlock/node/internal/disk"
 	"github.com/oarlock/oarlock/node/internal/env"
+	"github.com/oarlock/oarlock/node/internal/storage/datadir"
+	"github.com/oarlock/oarlock/node/internal/storage/disk"
 	"github.com/oarlock/oarlock/transport"
 	"github.com/oarlock/oarlock/transport/memnet"
 )

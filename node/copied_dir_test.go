@@ -15,8 +15,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	raftvfs "github.com/lni/vfs"
 
-	"github.com/oarlock/oarlock/node/internal/datadir"
 	"github.com/oarlock/oarlock/node/internal/raft"
+	"github.com/oarlock/oarlock/node/internal/storage/datadir"
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/oarlock/oarlock/node/internal/env"
-	"github.com/oarlock/oarlock/node/internal/raftlog"
+	"github.com/oarlock/oarlock/node/internal/raft/raftlog"
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 

@@ -3,7 +3,7 @@ package node
 import (
 	"fmt"
 
-	"github.com/oarlock/oarlock/node/internal/datadir"
+	"github.com/oarlock/oarlock/node/internal/storage/datadir"
 )
 
 // DiskUsage describes the volume of a node's data directory, in bytes.

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/oarlock/oarlock/node/internal/callctx"
-	"github.com/oarlock/oarlock/node/internal/planner"
+	"github.com/oarlock/oarlock/node/internal/base/callctx"
+	"github.com/oarlock/oarlock/node/internal/cluster/planner"
 )
 
 // A Move is a change in the placement of a shard's replicas.

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base"
-	"github.com/oarlock/oarlock/node/internal/callctx"
-	"github.com/oarlock/oarlock/node/internal/peer"
-	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/base/callctx"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/cluster/peer"
 	"github.com/oarlock/oarlock/node/internal/wire"
 	"github.com/oarlock/oarlock/transport/rpc"
 )

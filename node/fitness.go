@@ -2,8 +2,8 @@ package node
 
 import (
 	"github.com/oarlock/oarlock/membership"
-	"github.com/oarlock/oarlock/node/internal/fitness"
-	"github.com/oarlock/oarlock/node/internal/peer"
+	"github.com/oarlock/oarlock/node/internal/cluster/fitness"
+	"github.com/oarlock/oarlock/node/internal/cluster/peer"
 )
 
 // An UnfitReason says why a node is unfit for work. It is empty for a fit node. A node is unfit if

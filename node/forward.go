@@ -4,8 +4,8 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/oarlock/oarlock/node/internal/call"
-	"github.com/oarlock/oarlock/node/internal/forward"
+	"github.com/oarlock/oarlock/node/internal/client/call"
+	"github.com/oarlock/oarlock/node/internal/client/forward"
 	"github.com/oarlock/oarlock/transport/secure"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/oarlock/oarlock/node/internal/router"
+	"github.com/oarlock/oarlock/node/internal/client/router"
 )
 
 // A Router tells [Node.ForwardTo] which node serves a key. Package node/pool implements it for

@@ -19,8 +19,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/oarlock/oarlock/fsm"
-	"github.com/oarlock/oarlock/node/internal/datadir"
 	"github.com/oarlock/oarlock/node/internal/env"
+	"github.com/oarlock/oarlock/node/internal/storage/datadir"
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 

@@ -8,8 +8,8 @@ import (
 	"net/http"
 	"sync"
 
-	"github.com/oarlock/oarlock/node/internal/callctx"
-	"github.com/oarlock/oarlock/node/internal/topology"
+	"github.com/oarlock/oarlock/node/internal/base/callctx"
+	"github.com/oarlock/oarlock/node/internal/cluster/topology"
 )
 
 // Handler returns an HTTP handler for health probes and operators:

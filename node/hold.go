@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/oarlock/oarlock/fsm"
-	"github.com/oarlock/oarlock/node/internal/hold"
-	"github.com/oarlock/oarlock/node/internal/session"
+	"github.com/oarlock/oarlock/node/internal/base/hold"
+	"github.com/oarlock/oarlock/node/internal/client/session"
 )
 
 // A Token is a fencing token. Within a shard, every grant of any kind has a larger token than all

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/oarlock/oarlock/node/internal/raftlog"
-	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/raft/raftlog"
 )
 
 const idleSyncInterval = time.Minute

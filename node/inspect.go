@@ -8,10 +8,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/oarlock/oarlock/fsm"
-	"github.com/oarlock/oarlock/node/internal/disk"
+	"github.com/oarlock/oarlock/node/internal/cluster/planner"
+	"github.com/oarlock/oarlock/node/internal/cluster/topology"
 	"github.com/oarlock/oarlock/node/internal/env"
-	"github.com/oarlock/oarlock/node/internal/planner"
-	"github.com/oarlock/oarlock/node/internal/topology"
+	"github.com/oarlock/oarlock/node/internal/storage/disk"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 

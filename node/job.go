@@ -10,7 +10,7 @@ import (
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 	"github.com/oarlock/oarlock/node/internal/base"
-	"github.com/oarlock/oarlock/node/internal/session"
+	"github.com/oarlock/oarlock/node/internal/client/session"
 )
 
 // Limits on jobs.

@@ -6,11 +6,11 @@ import (
 	"fmt"
 
 	"github.com/oarlock/oarlock/membership"
-	"github.com/oarlock/oarlock/node/internal/disk"
+	"github.com/oarlock/oarlock/node/internal/cluster/reconcile"
 	"github.com/oarlock/oarlock/node/internal/raft"
-	"github.com/oarlock/oarlock/node/internal/raftlog"
-	"github.com/oarlock/oarlock/node/internal/raftnet"
-	"github.com/oarlock/oarlock/node/internal/reconcile"
+	"github.com/oarlock/oarlock/node/internal/raft/raftlog"
+	"github.com/oarlock/oarlock/node/internal/raft/raftnet"
+	"github.com/oarlock/oarlock/node/internal/storage/disk"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/fsm"
-	"github.com/oarlock/oarlock/node/internal/callctx"
-	"github.com/oarlock/oarlock/node/internal/query"
+	"github.com/oarlock/oarlock/node/internal/base/callctx"
+	"github.com/oarlock/oarlock/node/internal/shard/query"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/oarlock/oarlock/node/internal/base"
-	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
 // Live is the value of one key, kept up to date in the background. Create it with [Typed.Live]. A

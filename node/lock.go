@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
-	"github.com/oarlock/oarlock/node/internal/session"
+	"github.com/oarlock/oarlock/node/internal/client/session"
 )
 
 // maxLockAllNames is the maximum number of locks in one LockAll.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 	"github.com/oarlock/oarlock/node/internal/base"
-	"github.com/oarlock/oarlock/node/internal/callctx"
+	"github.com/oarlock/oarlock/node/internal/base/callctx"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 

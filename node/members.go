@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"github.com/oarlock/oarlock/membership"
-	"github.com/oarlock/oarlock/node/internal/fitness"
-	"github.com/oarlock/oarlock/node/internal/peer"
+	"github.com/oarlock/oarlock/node/internal/cluster/fitness"
+	"github.com/oarlock/oarlock/node/internal/cluster/peer"
 )
 
 // A MemberState is the state of a node according to gossip. It is advisory: only a shard's log ends

@@ -11,12 +11,12 @@ import (
 
 	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/base"
-	"github.com/oarlock/oarlock/node/internal/bootstrap"
-	"github.com/oarlock/oarlock/node/internal/fitness"
-	"github.com/oarlock/oarlock/node/internal/forward"
+	"github.com/oarlock/oarlock/node/internal/client/forward"
+	"github.com/oarlock/oarlock/node/internal/cluster/bootstrap"
+	"github.com/oarlock/oarlock/node/internal/cluster/fitness"
+	"github.com/oarlock/oarlock/node/internal/cluster/pace"
+	"github.com/oarlock/oarlock/node/internal/cluster/peer"
 	"github.com/oarlock/oarlock/node/internal/logbridge"
-	"github.com/oarlock/oarlock/node/internal/pace"
-	"github.com/oarlock/oarlock/node/internal/peer"
 	"github.com/oarlock/oarlock/transport"
 	"github.com/oarlock/oarlock/transport/rpc"
 )

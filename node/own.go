@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/oarlock/oarlock/node/internal/base"
-	"github.com/oarlock/oarlock/node/internal/hold"
+	"github.com/oarlock/oarlock/node/internal/base/hold"
 	"github.com/oarlock/oarlock/node/internal/shard"
 )
 

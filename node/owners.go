@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/fsm"
-	"github.com/oarlock/oarlock/node/internal/callctx"
+	"github.com/oarlock/oarlock/node/internal/base/callctx"
 )
 
 // A ShardOwner reports which node owns a shard and under which token. A zero Member means that no

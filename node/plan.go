@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/oarlock/oarlock/node/internal/datadir"
 	"github.com/oarlock/oarlock/node/internal/env"
+	"github.com/oarlock/oarlock/node/internal/storage/datadir"
 )
 
 // ForgetPlan discards the bootstrap plan stored in dir, so that the node can bootstrap or join

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/oarlock/oarlock/node/internal/base"
-	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
 // knownRecord is what the consumer of a watch knows about a record.

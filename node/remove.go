@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/oarlock/oarlock/node/internal/callctx"
-	"github.com/oarlock/oarlock/node/internal/topology"
+	"github.com/oarlock/oarlock/node/internal/base/callctx"
+	"github.com/oarlock/oarlock/node/internal/cluster/topology"
 )
 
 // Remove permanently removes the node with the given UUID from the cluster. The node need not be

@@ -9,11 +9,11 @@ import (
 	"github.com/google/uuid"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/oarlock/oarlock/node/internal/planner"
+	"github.com/oarlock/oarlock/node/internal/cluster/planner"
+	"github.com/oarlock/oarlock/node/internal/cluster/reconcile"
+	"github.com/oarlock/oarlock/node/internal/cluster/topology"
 	"github.com/oarlock/oarlock/node/internal/raft"
-	"github.com/oarlock/oarlock/node/internal/reconcile"
 	"github.com/oarlock/oarlock/node/internal/shard"
-	"github.com/oarlock/oarlock/node/internal/topology"
 	"github.com/oarlock/oarlock/node/internal/wire"
 	"github.com/oarlock/oarlock/transport/memnet"
 )

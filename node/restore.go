@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/oarlock/oarlock/node/internal/backup"
 	"github.com/oarlock/oarlock/node/internal/env"
+	"github.com/oarlock/oarlock/node/internal/storage/backup"
 )
 
 // RestoreOptions configures [Restore]. A nil pointer selects the defaults.

@@ -12,9 +12,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
-	"github.com/oarlock/oarlock/node/internal/datadir"
-	"github.com/oarlock/oarlock/node/internal/session"
-	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/client/session"
+	"github.com/oarlock/oarlock/node/internal/storage/datadir"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
-	"github.com/oarlock/oarlock/node/internal/session"
+	"github.com/oarlock/oarlock/node/internal/client/session"
 )
 
 // maxPermits is the largest number of permits of a semaphore.

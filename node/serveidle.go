@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"github.com/oarlock/oarlock/node/internal/base"
-	"github.com/oarlock/oarlock/node/internal/peer"
+	"github.com/oarlock/oarlock/node/internal/cluster/peer"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/oarlock/oarlock/node/internal/callctx"
-	"github.com/oarlock/oarlock/node/internal/hold"
-	"github.com/oarlock/oarlock/node/internal/session"
+	"github.com/oarlock/oarlock/node/internal/base/callctx"
+	"github.com/oarlock/oarlock/node/internal/base/hold"
+	"github.com/oarlock/oarlock/node/internal/client/session"
 )
 
 // A Session is a lease that this node has with one shard. Create it with [Shard.Session].

@@ -9,9 +9,9 @@ import (
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 	"github.com/oarlock/oarlock/node/internal/base"
-	"github.com/oarlock/oarlock/node/internal/callctx"
-	"github.com/oarlock/oarlock/node/internal/session"
-	"github.com/oarlock/oarlock/node/internal/topology"
+	"github.com/oarlock/oarlock/node/internal/base/callctx"
+	"github.com/oarlock/oarlock/node/internal/client/session"
+	"github.com/oarlock/oarlock/node/internal/cluster/topology"
 )
 
 // A Shard is a handle to one shard, or a view of one. It is cheap, immutable and safe for

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/oarlock/oarlock/node/internal/topology"
+	"github.com/oarlock/oarlock/node/internal/cluster/topology"
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/oarlock/oarlock/membership"
-	"github.com/oarlock/oarlock/node/internal/session"
+	"github.com/oarlock/oarlock/node/internal/client/session"
 )
 
 // Shutdown stops the node gracefully. It hands over all of its shards concurrently, ends its

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/oarlock/oarlock/node/internal/callctx"
+	"github.com/oarlock/oarlock/node/internal/base/callctx"
 )
 
 // Time limits of the /startupz probe.

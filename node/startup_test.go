@@ -9,7 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/oarlock/oarlock/node/internal/datadir"
+	"github.com/oarlock/oarlock/node/internal/storage/datadir"
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 

@@ -14,9 +14,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/oarlock/oarlock/fsm"
-	"github.com/oarlock/oarlock/node/internal/datadir"
-	"github.com/oarlock/oarlock/node/internal/raftlog"
+	"github.com/oarlock/oarlock/node/internal/raft/raftlog"
 	"github.com/oarlock/oarlock/node/internal/storage"
+	"github.com/oarlock/oarlock/node/internal/storage/datadir"
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/oarlock/oarlock/node/internal/callctx"
-	"github.com/oarlock/oarlock/node/internal/disk"
+	"github.com/oarlock/oarlock/node/internal/base/callctx"
+	"github.com/oarlock/oarlock/node/internal/storage/disk"
 )
 
 // A State is a stage in a node's lifecycle.

@@ -5,7 +5,7 @@ import (
 	"iter"
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
-	"github.com/oarlock/oarlock/node/internal/topology"
+	"github.com/oarlock/oarlock/node/internal/cluster/topology"
 )
 
 // systemShard returns a handle for the system shard, which users cannot obtain.

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/oarlock/oarlock/node/internal/expiry"
-	"github.com/oarlock/oarlock/node/internal/timing"
+	"github.com/oarlock/oarlock/node/internal/base/timing"
+	"github.com/oarlock/oarlock/node/internal/shard/expiry"
 )
 
 // Failover says how long a failover takes under the current conditions. Timeouts that [Config] leaves

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
 // ownerLogInterval is the shortest time between two checks of all shards for new owners.

@@ -10,7 +10,7 @@ import (
 	"reflect"
 	"unicode/utf8"
 
-	"github.com/oarlock/oarlock/node/internal/codec"
+	"github.com/oarlock/oarlock/node/internal/base/codec"
 	"github.com/oarlock/oarlock/transport/secure"
 )
 

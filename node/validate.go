@@ -12,7 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/oarlock/oarlock/node/internal/base"
-	"github.com/oarlock/oarlock/node/internal/bootstrap"
+	"github.com/oarlock/oarlock/node/internal/cluster/bootstrap"
 )
 
 // configErrors collects the validation errors of a Config.

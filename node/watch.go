@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base"
-	"github.com/oarlock/oarlock/node/internal/feed"
-	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/client/feed"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 

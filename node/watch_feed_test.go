@@ -14,9 +14,9 @@ import (
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/client/feed"
+	"github.com/oarlock/oarlock/node/internal/client/router"
 	"github.com/oarlock/oarlock/node/internal/env"
-	"github.com/oarlock/oarlock/node/internal/feed"
-	"github.com/oarlock/oarlock/node/internal/router"
 	"github.com/oarlock/oarlock/node/internal/shard"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )

@@ -1,3 +1,10 @@
 # Adapts the releases' tests to the internal packages and functions that have moved.
 s|node/internal/ratelimit"|node/internal/bridge"|
 s|ratelimit\.Of\((\w+)\)|bridge.Of(\1).RateLimits|
+s#node/internal/(router|retry|session|feed|call|forward|ratelimit|gcra)"#node/internal/client/\1"#
+s#node/internal/(peer|fitness|pace|topology|bootstrap|planner|place|balance|reconcile)"#node/internal/cluster/\1"#
+s#node/internal/(owner|commit|expiry|waiters|query|worker)"#node/internal/shard/\1"#
+s#node/internal/(raftlog|raftnet|registry|replica)"#node/internal/raft/\1"#
+s#node/internal/(datadir|disk|backup|jsonfields|writeback)"#node/internal/storage/\1"#
+s#node/internal/(hold|callctx|syncx|printable|cronexpr|timing|codec|keyspace)"#node/internal/base/\1"#
+s#node/internal/(testproc)"#node/internal/compat/\1"#

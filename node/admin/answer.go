@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/oarlock/oarlock/node"
-	"github.com/oarlock/oarlock/node/internal/printable"
+	"github.com/oarlock/oarlock/node/internal/base/printable"
 )
 
 // Limits of the answers that a client reads.

@@ -16,7 +16,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/cron"
-	"github.com/oarlock/oarlock/node/internal/writeback"
+	"github.com/oarlock/oarlock/node/internal/storage/writeback"
 )
 
 const (

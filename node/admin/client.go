@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 
 	"github.com/oarlock/oarlock/node"
-	"github.com/oarlock/oarlock/node/internal/printable"
+	"github.com/oarlock/oarlock/node/internal/base/printable"
 )
 
 // A Client calls the API of one node. It is safe for concurrent use.

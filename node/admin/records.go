@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
-	"github.com/oarlock/oarlock/node/internal/keyspace"
+	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 )
 
 // reservedPrefix begins the keys of packages such as cron. Changing those records can make a

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/oarlock/oarlock/node"
-	"github.com/oarlock/oarlock/node/internal/call"
+	"github.com/oarlock/oarlock/node/internal/client/call"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base"
-	"github.com/oarlock/oarlock/node/internal/call"
-	"github.com/oarlock/oarlock/node/internal/codec"
+	"github.com/oarlock/oarlock/node/internal/base/codec"
+	"github.com/oarlock/oarlock/node/internal/client/call"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 

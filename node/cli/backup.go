@@ -13,7 +13,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/admin"
-	"github.com/oarlock/oarlock/node/internal/writeback"
+	"github.com/oarlock/oarlock/node/internal/storage/writeback"
 )
 
 func completeFiles(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/oarlock/oarlock/node/admin"
-	"github.com/oarlock/oarlock/node/internal/printable"
+	"github.com/oarlock/oarlock/node/internal/base/printable"
 	"github.com/oarlock/oarlock/transport/secure"
 )
 

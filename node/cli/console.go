@@ -18,7 +18,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/oarlock/oarlock/node/admin"
-	"github.com/oarlock/oarlock/node/internal/printable"
+	"github.com/oarlock/oarlock/node/internal/base/printable"
 )
 
 // A console is a command's input and output. Results go to out. Questions, progress and remarks go

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/oarlock/oarlock/node/cron"
-	"github.com/oarlock/oarlock/node/internal/cronexpr"
+	"github.com/oarlock/oarlock/node/internal/base/cronexpr"
 )
 
 const maxDueTimes = 10_000

@@ -14,7 +14,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/admin"
-	"github.com/oarlock/oarlock/node/internal/keyspace"
+	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 )
 
 const exportVersion = 1

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
-	"github.com/oarlock/oarlock/node/internal/bootstrap"
 	"github.com/oarlock/oarlock/node/internal/bridge"
+	"github.com/oarlock/oarlock/node/internal/cluster/bootstrap"
 )
 
 // A guest is the node of lock and once. See base.Config.Guest.

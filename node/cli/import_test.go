@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node/admin"
-	"github.com/oarlock/oarlock/node/internal/topology"
+	"github.com/oarlock/oarlock/node/internal/cluster/topology"
 )
 
 // A completed job in the wrong shard runs again. Where the old shards cannot expose a wrong key,

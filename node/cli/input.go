@@ -8,7 +8,7 @@ import (
 	"os"
 	"unicode/utf8"
 
-	"github.com/oarlock/oarlock/node/internal/writeback"
+	"github.com/oarlock/oarlock/node/internal/storage/writeback"
 	"github.com/oarlock/oarlock/transport/secure"
 )
 

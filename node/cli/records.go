@@ -13,7 +13,7 @@ import (
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/admin"
-	"github.com/oarlock/oarlock/node/internal/printable"
+	"github.com/oarlock/oarlock/node/internal/base/printable"
 	"github.com/oarlock/oarlock/transport/secure"
 )
 

@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"strings"
 
-	"github.com/oarlock/oarlock/node/internal/printable"
+	"github.com/oarlock/oarlock/node/internal/base/printable"
 )
 
 // Format prints the fields of o for package fmt, without the credentials in the URL.

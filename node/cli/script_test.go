@@ -25,9 +25,9 @@ import (
 	"github.com/oarlock/oarlock/node/admin"
 	"github.com/oarlock/oarlock/node/cron"
 	"github.com/oarlock/oarlock/node/discovery"
-	"github.com/oarlock/oarlock/node/internal/datadir"
+	"github.com/oarlock/oarlock/node/internal/base/printable"
 	"github.com/oarlock/oarlock/node/internal/env"
-	"github.com/oarlock/oarlock/node/internal/printable"
+	"github.com/oarlock/oarlock/node/internal/storage/datadir"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 

@@ -7,8 +7,8 @@ import (
 	"regexp"
 
 	"github.com/oarlock/oarlock/node/admin"
-	"github.com/oarlock/oarlock/node/internal/keyspace"
-	"github.com/oarlock/oarlock/node/internal/topology"
+	"github.com/oarlock/oarlock/node/internal/base/keyspace"
+	"github.com/oarlock/oarlock/node/internal/cluster/topology"
 )
 
 // maxLuck is the highest chance that a wrong pattern passes the check of import without a warning.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
-	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
 // recordGrace is how long Run keeps trying to record an outcome after its context has ended.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
-	"github.com/oarlock/oarlock/node/internal/cronexpr"
+	"github.com/oarlock/oarlock/node/internal/base/cronexpr"
 )
 
 // A Schedule is a fixed series of due times. It must be the same on every node. If it has a String

@@ -9,8 +9,8 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
-	"github.com/oarlock/oarlock/node/internal/keyspace"
-	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/base/keyspace"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
 // An activation is an entity's record in memory, from its load until a write fails or the tenure

@@ -10,8 +10,8 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/call"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
-	delivery "github.com/oarlock/oarlock/node/internal/call"
-	"github.com/oarlock/oarlock/node/internal/keyspace"
+	"github.com/oarlock/oarlock/node/internal/base/keyspace"
+	delivery "github.com/oarlock/oarlock/node/internal/client/call"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
-	"github.com/oarlock/oarlock/node/internal/keyspace"
+	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 )
 

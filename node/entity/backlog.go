@@ -9,7 +9,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
-	"github.com/oarlock/oarlock/node/internal/keyspace"
+	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 )
 
 // A Message describes a message that waits in its sender's shard.

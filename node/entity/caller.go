@@ -13,8 +13,8 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/call"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
-	delivery "github.com/oarlock/oarlock/node/internal/call"
-	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	delivery "github.com/oarlock/oarlock/node/internal/client/call"
 )
 
 // The pauses before a call is sent again to a holder that could not complete it. Package call paces

@@ -14,7 +14,7 @@ import (
 	"github.com/oarlock/oarlock/node/call"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
 	"github.com/oarlock/oarlock/node/internal/base"
-	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/pool"
 )
 

@@ -10,8 +10,8 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/call"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/bridge"
-	"github.com/oarlock/oarlock/node/internal/syncx"
 )
 
 // The pauses after a message has failed. After a failure of the cluster, those of a call apply.

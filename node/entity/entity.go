@@ -8,7 +8,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
-	"github.com/oarlock/oarlock/node/internal/codec"
+	"github.com/oarlock/oarlock/node/internal/base/codec"
 )
 
 // An Entity is one key's state and alarm during one run of a handler. Its changes commit if the

@@ -9,7 +9,7 @@ import (
 	"github.com/oarlock/oarlock/node/call"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
 	"github.com/oarlock/oarlock/node/internal/base"
-	delivery "github.com/oarlock/oarlock/node/internal/call"
+	delivery "github.com/oarlock/oarlock/node/internal/client/call"
 )
 
 var (

@@ -8,7 +8,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/call"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
-	delivery "github.com/oarlock/oarlock/node/internal/call"
+	delivery "github.com/oarlock/oarlock/node/internal/client/call"
 )
 
 // handle is the handler of the kind's method.

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
-	delivery "github.com/oarlock/oarlock/node/internal/call"
-	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	delivery "github.com/oarlock/oarlock/node/internal/client/call"
 )
 
 // A job is a call, a delivery or an alarm in progress. It keeps its key in memory, and a handover

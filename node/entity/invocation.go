@@ -15,7 +15,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/call"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
-	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
 // A handler is an operation or an alarm handler, wrapped in the kind's encoding.

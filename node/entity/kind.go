@@ -11,9 +11,9 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/call"
-	delivery "github.com/oarlock/oarlock/node/internal/call"
-	"github.com/oarlock/oarlock/node/internal/codec"
-	"github.com/oarlock/oarlock/node/internal/keyspace"
+	"github.com/oarlock/oarlock/node/internal/base/codec"
+	"github.com/oarlock/oarlock/node/internal/base/keyspace"
+	delivery "github.com/oarlock/oarlock/node/internal/client/call"
 )
 
 // A Kind is one node's handle to a named set of entities whose state has the type S. It is safe for

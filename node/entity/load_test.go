@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
-	"github.com/oarlock/oarlock/node/internal/syncx"
 )
 
 // offer makes calls with deadlines of 1 s at a fixed rate, and counts those that succeed. The others

@@ -6,7 +6,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
-	"github.com/oarlock/oarlock/node/internal/codec"
+	"github.com/oarlock/oarlock/node/internal/base/codec"
 )
 
 // An Operation is a function from Req to Resp that runs on an entity. [Define] creates it. It is

@@ -13,7 +13,7 @@ import (
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/call"
-	delivery "github.com/oarlock/oarlock/node/internal/call"
+	delivery "github.com/oarlock/oarlock/node/internal/client/call"
 	"github.com/oarlock/oarlock/node/pool"
 )
 

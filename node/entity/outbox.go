@@ -9,7 +9,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
-	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
 // The limits of the backlog. A message counts once for each KiB that it begins.

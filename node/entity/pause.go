@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 
 	"github.com/oarlock/oarlock/node"
-	"github.com/oarlock/oarlock/node/internal/keyspace"
-	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/base/keyspace"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
 var errPaused = errors.New("a backup has paused the delivery of messages")

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
-	"github.com/oarlock/oarlock/node/internal/keyspace"
-	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/base/keyspace"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/pool"
 )
 

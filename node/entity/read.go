@@ -9,7 +9,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
-	delivery "github.com/oarlock/oarlock/node/internal/call"
+	delivery "github.com/oarlock/oarlock/node/internal/client/call"
 )
 
 // Read returns the committed state of an entity, or the zero state if the entity does not exist. It is

@@ -8,7 +8,7 @@ import (
 
 	"github.com/oarlock/oarlock/fsm"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
-	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
 // A message takes effect together with a receipt in the receiver's record. A sweep removes the receipt

@@ -10,7 +10,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/call"
-	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
 var (

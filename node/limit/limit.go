@@ -12,8 +12,8 @@ import (
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/bridge"
-	"github.com/oarlock/oarlock/node/internal/gcra"
-	"github.com/oarlock/oarlock/node/internal/ratelimit"
+	"github.com/oarlock/oarlock/node/internal/client/gcra"
+	"github.com/oarlock/oarlock/node/internal/client/ratelimit"
 )
 
 // ErrTooManyKeys means that there is no room for the bucket of another key. A shard holds 100,000

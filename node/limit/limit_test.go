@@ -15,7 +15,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/bridge"
-	"github.com/oarlock/oarlock/node/internal/gcra"
+	"github.com/oarlock/oarlock/node/internal/client/gcra"
 	"github.com/oarlock/oarlock/node/limit"
 	"github.com/oarlock/oarlock/node/nodetest"
 )

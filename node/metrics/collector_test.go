@@ -15,7 +15,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/cron"
-	"github.com/oarlock/oarlock/node/internal/printable"
+	"github.com/oarlock/oarlock/node/internal/base/printable"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/nodetest"
 )

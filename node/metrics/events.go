@@ -9,7 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/oarlock/oarlock/node"
-	"github.com/oarlock/oarlock/node/internal/printable"
+	"github.com/oarlock/oarlock/node/internal/base/printable"
 )
 
 // ownCall marks the context of the collector's own calls, which are not counted.

@@ -4,7 +4,7 @@ import (
 	"strconv"
 
 	"github.com/oarlock/oarlock/node"
-	"github.com/oarlock/oarlock/node/internal/printable"
+	"github.com/oarlock/oarlock/node/internal/base/printable"
 )
 
 // maxBadValues limits the series whose label is a key.

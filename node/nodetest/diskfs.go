@@ -7,7 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	raftvfs "github.com/lni/vfs"
 
-	"github.com/oarlock/oarlock/node/internal/datadir"
+	"github.com/oarlock/oarlock/node/internal/storage/datadir"
 )
 
 // logFS is the file system for dragonboat's files.

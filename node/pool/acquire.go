@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/bridge"
-	"github.com/oarlock/oarlock/node/internal/syncx"
 )
 
 // revokeAfter is how long a worker waits for a lock before it asks the holder to release it.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
 // A limiter is a semaphore whose size can change. The zero value has no limit.

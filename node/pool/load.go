@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/bridge"
-	"github.com/oarlock/oarlock/node/internal/syncx"
 	"github.com/oarlock/oarlock/node/pool/internal/assign"
 )
 

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
-	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
 // Many small pools are spread over their workers, whichever worker starts first, and then stay.

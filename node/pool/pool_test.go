@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
-	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
 // A size must be one that the pool has had, or twice its current one. Other input is rejected.

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/oarlock/oarlock/node"
-	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/pool/internal/assign"
 )
 

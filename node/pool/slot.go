@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
-	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
 // A slot holds one partition for as long as the plan assigns it to this node. It acquires the lock

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/bridge"
-	"github.com/oarlock/oarlock/node/internal/syncx"
 	"github.com/oarlock/oarlock/node/pool/internal/assign"
 )
 

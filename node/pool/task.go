@@ -8,7 +8,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base"
-	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
 var errAlreadyWorker = fmt.Errorf("%w: this node is already a worker of the pool", node.ErrConflict)

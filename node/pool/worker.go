@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/bridge"
-	"github.com/oarlock/oarlock/node/internal/syncx"
 )
 
 // courtesy limits each wait that only makes a handover smoother: for the next holder to queue, and

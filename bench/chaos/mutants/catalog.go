@@ -23,7 +23,7 @@ func catalog() []mutant {
 // leaseMutants break the wait for the previous owner.
 func leaseMutants() []mutant {
 	return []mutant{{
-		name: "lease-wait-300ms-short", pkg: "node/internal/owner", run: "refused-owner", check: earlyGrant,
+		name: "lease-wait-300ms-short", pkg: "node/internal/shard/owner", run: "refused-owner", check: earlyGrant,
 		from: "p.Wait = Stretch(last.Lease)",
 		to:   "p.Wait = Stretch(last.Lease) - 300*time.Millisecond",
 	}, {
@@ -35,19 +35,19 @@ func leaseMutants() []mutant {
 		from: "owner.LeaseUntil(t0, o.length.trusted)",
 		to:   "owner.LeaseUntil(o.rt.Clock.Now(), o.length.trusted)",
 	}, {
-		name: "lease-ignores-drift", pkg: "node/internal/owner", run: "refused-owner", check: earlyGrant,
+		name: "lease-ignores-drift", pkg: "node/internal/shard/owner", run: "refused-owner", check: earlyGrant,
 		from: "return fsm.Outlast(d)",
 		to:   "return d", // 8 ms too short
 	}, {
-		name: "earliest-contact-counts", pkg: "node/internal/owner", run: "lagging-voter", check: earlyGrant,
+		name: "earliest-contact-counts", pkg: "node/internal/shard/owner", run: "lagging-voter", check: earlyGrant,
 		from: "max(latest, v.Heard)",
 		to:   "min(latest, v.Heard)",
 	}, {
-		name: "restart-forgets-contact", pkg: "node/internal/raftnet", run: "restarted-voters", check: earlyGrant,
+		name: "restart-forgets-contact", pkg: "node/internal/raft/raftnet", run: "restarted-voters", check: earlyGrant,
 		from: "&contact{heard: t.started}",
 		to:   "&contact{}",
 	}, {
-		name: "owner-vote-counts-as-silence", pkg: "node/internal/owner", run: "voting-owner", check: overlap,
+		name: "owner-vote-counts-as-silence", pkg: "node/internal/shard/owner", run: "voting-owner", check: overlap,
 		from: "!ok || node == owner",
 		to:   `!ok || node == ""`,
 	}, {
@@ -64,11 +64,11 @@ func leaseMutants() []mutant {
 // sleepMutants break the roll calls that confirm the leases of idle shards.
 func sleepMutants() []mutant {
 	return []mutant{{
-		name: "roll-call-is-no-contact", pkg: "node/internal/raftnet", run: "sleeping-owner", check: overlap,
+		name: "roll-call-is-no-contact", pkg: "node/internal/raft/raftnet", run: "sleeping-owner", check: overlap,
 		from: "c.heard, c.leader, c.node = at, call.At.Leader, node",
 		to:   "c.heard, c.leader, c.node = instant{c.heard.lease, at.mono.Add(-time.Second / 2)}, call.At.Leader, node",
 	}, {
-		name: "roll-call-needs-no-quorum", pkg: "node/internal/owner", run: "sleeping-minority", check: overlap,
+		name: "roll-call-needs-no-quorum", pkg: "node/internal/shard/owner", run: "sleeping-minority", check: overlap,
 		from: "2*count > len(present)",
 		to:   "count > 1",
 	}, {
@@ -91,18 +91,18 @@ func sleepMutants() []mutant {
 func testedSleepMutants() []mutant {
 	const shard, scenarios = "node/internal/shard", "node/internal/scenario/ownership"
 	return []mutant{{
-		name: "contact-follows-position", pkg: "node/internal/raftnet",
-		testPkg: "node/internal/raftnet", run: "TestRollCall_ContactComesFirst", check: "rollcall_test.go",
+		name: "contact-follows-position", pkg: "node/internal/raft/raftnet",
+		testPkg: "node/internal/raft/raftnet", run: "TestRollCall_ContactComesFirst", check: "rollcall_test.go",
 		from: "n.f.contacts.called(h.node, r.Calls)",
 		to:   "defer n.f.contacts.called(h.node, slices.Clone(r.Calls))",
 	}, {
-		name: "any-membership-is-present", pkg: "node/internal/owner",
-		testPkg: "node/internal/owner", run: "TestRollCall_EveryMembership", check: "another leader",
+		name: "any-membership-is-present", pkg: "node/internal/shard/owner",
+		testPkg: "node/internal/shard/owner", run: "TestRollCall_EveryMembership", check: "another leader",
 		from: "own == called && own.Committed == own.Last",
 		to:   "own.Term == called.Term",
 	}, {
-		name: "busy-voter-with-any-members", pkg: "node/internal/owner",
-		testPkg: "node/internal/owner", run: "TestRollCall_EveryMembership", check: "another leader",
+		name: "busy-voter-with-any-members", pkg: "node/internal/shard/owner",
+		testPkg: "node/internal/shard/owner", run: "TestRollCall_EveryMembership", check: "another leader",
 		from: " && lastChange <= called.Committed",
 		to:   "",
 	}, {
@@ -168,15 +168,15 @@ func logMutants() []mutant {
 // sessionMutants end a session while its holder may trust it.
 func sessionMutants() []mutant {
 	return []mutant{{
-		name: "session-ignores-drift", pkg: "node/internal/owner", run: "isolated-holder", check: earlyGrant,
+		name: "session-ignores-drift", pkg: "node/internal/shard/owner", run: "isolated-holder", check: earlyGrant,
 		from: "s.Renewed + fsm.SessionLimit(s.TTL)",
 		to:   "s.Renewed + min(s.TTL, fsm.SessionLimit(s.TTL))",
 	}, {
-		name: "session-counts-from-reply", pkg: "node/internal/session", run: "distant-holder", check: overlap,
+		name: "session-counts-from-reply", pkg: "node/internal/client/session", run: "distant-holder", check: overlap,
 		from: "owner.LeaseUntil(sent, ttl)",
 		to:   "owner.LeaseUntil(now, ttl)",
 	}, {
-		name: "failover-shortens-session", pkg: "node/internal/expiry", run: "holder-in-failover", check: overlap,
+		name: "failover-shortens-session", pkg: "node/internal/shard/expiry", run: "holder-in-failover", check: overlap,
 		from: "r.addLocked(s, now)",
 		to:   "r.addLocked(s, now-s.TTL*3/4)",
 	}}
@@ -185,11 +185,11 @@ func sessionMutants() []mutant {
 // callMutants run a call twice, or without its hold.
 func callMutants() []mutant {
 	return []mutant{{
-		name: "call-retries-unknown", pkg: "node/internal/call", run: "lost-call-reply", check: oneDelivery,
+		name: "call-retries-unknown", pkg: "node/internal/client/call", run: "lost-call-reply", check: oneDelivery,
 		from: "q.Retried && !q.Idempotent",
 		to:   "false",
 	}, {
-		name: "call-hides-unknown", pkg: "node/internal/call", run: "lost-call-reply", check: oneDelivery,
+		name: "call-hides-unknown", pkg: "node/internal/client/call", run: "lost-call-reply", check: oneDelivery,
 		from: "outcome = base.ErrUnknown",
 		to:   "outcome = base.ErrNoQuorum",
 	}, {
@@ -204,7 +204,7 @@ func callMutants() []mutant {
 		from: "draining bool) {\n\tpart, ok := r.Held(key)",
 		to:   "draining bool) {\n\tpart, ok := r.Held(\"\")",
 	}, {
-		name: "call-leaves-hold-early", pkg: "node/internal/call", run: "slow-call", check: earlyGrant,
+		name: "call-leaves-hold-early", pkg: "node/internal/client/call", run: "slow-call", check: earlyGrant,
 		from: "defer c.leave()",
 		to:   "c.leave()",
 	}}
@@ -257,15 +257,15 @@ func featureMutants() []mutant {
 		from: "case result == nil:",
 		to:   "case result == nil || interrupted:",
 	}, {
-		name: "restore-continues-tokens", pkg: "node/internal/backup", run: "restores", check: tokens,
+		name: "restore-continues-tokens", pkg: "node/internal/storage/backup", run: "restores", check: tokens,
 		from: "start.Passed = s.Section.Passed",
 		to:   "start.Passed, start.Token = s.Section.Passed, s.Section.Token",
 	}, {
-		name: "restore-continues-revisions", pkg: "node/internal/backup", run: "restores", check: tokens,
+		name: "restore-continues-revisions", pkg: "node/internal/storage/backup", run: "restores", check: tokens,
 		from: "start.Passed = s.Section.Passed",
 		to:   "start.Passed, start.Revision = s.Section.Passed, s.Section.Revision",
 	}, {
-		name: "restores-share-tokens", pkg: "node/internal/backup", run: "restores", check: tokens,
+		name: "restores-share-tokens", pkg: "node/internal/storage/backup", run: "restores", check: tokens,
 		from: "clock := onClock(now)",
 		to:   "clock := onClock(from[0].Time)",
 	}}

@@ -4,7 +4,7 @@ package main
 // at the instant of an acknowledgement.
 func durabilityMutants() []mutant {
 	const (
-		host, log, net     = "node/internal/raft", "node/internal/raftlog", "node/internal/raftnet"
+		host, log, net     = "node/internal/raft", "node/internal/raft/raftlog", "node/internal/raft/raftnet"
 		lostWrite, promise = "an acknowledged write is lost", "a promise is lost"
 	)
 	return []mutant{{

@@ -2,14 +2,14 @@ package main
 
 // resizeMutants break the rules by which a lease or a TTL changes while it is held.
 func resizeMutants() []mutant {
-	const owner, scenarios = "node/internal/owner", "node/internal/scenario/sick"
+	const owner, scenarios = "node/internal/shard/owner", "node/internal/scenario/sick"
 	return []mutant{{
 		name: "longer-lease-is-not-logged", pkg: "node/internal/shard",
 		testPkg: scenarios, run: "TestLongerLeaseIsAwaited", check: "still trusts",
 		from: "int64(o.planLease(lease))",
 		to:   "int64(o.rt.Config.OwnerLease)",
 	}, {
-		name: "longer-ttl-is-not-logged", pkg: "node/internal/expiry",
+		name: "longer-ttl-is-not-logged", pkg: "node/internal/shard/expiry",
 		testPkg: scenarios, run: "TestSlowWorkers", check: "got the lock after",
 		from: "owner.LoggedTTL(s.Session, x.ttl)",
 		to:   "s.TTL",

@@ -3,7 +3,7 @@ package base
 import (
 	"time"
 
-	"github.com/oarlock/oarlock/node/internal/timing"
+	"github.com/oarlock/oarlock/node/internal/base/timing"
 )
 
 // Config holds the validated settings that the internal packages read, with defaults filled in.

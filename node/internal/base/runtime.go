@@ -10,11 +10,11 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/oarlock/oarlock/fsm"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/base/timing"
 	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/node/internal/logbridge"
-	"github.com/oarlock/oarlock/node/internal/owner"
-	"github.com/oarlock/oarlock/node/internal/syncx"
-	"github.com/oarlock/oarlock/node/internal/timing"
+	"github.com/oarlock/oarlock/node/internal/shard/owner"
 )
 
 // Runtime is what every part of a node needs: settings, clock, log, counters and lifetime. The

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oarlock/oarlock/node/internal/timing"
+	"github.com/oarlock/oarlock/node/internal/base/timing"
 )
 
 // The first reason to stop is the reason that callers see.

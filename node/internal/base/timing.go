@@ -3,8 +3,8 @@ package base
 import (
 	"time"
 
-	"github.com/oarlock/oarlock/node/internal/syncx"
-	"github.com/oarlock/oarlock/node/internal/timing"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/base/timing"
 )
 
 // LongPoll limits how long an owner holds a long poll, so that the caller regularly learns that

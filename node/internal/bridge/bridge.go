@@ -10,9 +10,9 @@ import (
 
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node/internal/base"
-	"github.com/oarlock/oarlock/node/internal/call"
-	"github.com/oarlock/oarlock/node/internal/pace"
-	"github.com/oarlock/oarlock/node/internal/ratelimit"
+	"github.com/oarlock/oarlock/node/internal/client/call"
+	"github.com/oarlock/oarlock/node/internal/client/ratelimit"
+	"github.com/oarlock/oarlock/node/internal/cluster/pace"
 )
 
 // These types stand for those of package node, which this package cannot import.

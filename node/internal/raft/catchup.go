@@ -5,8 +5,8 @@ import (
 	"github.com/lni/dragonboat/v4/raftio"
 	pb "github.com/lni/dragonboat/v4/raftpb"
 
-	"github.com/oarlock/oarlock/node/internal/raftlog"
-	"github.com/oarlock/oarlock/node/internal/raftnet"
+	"github.com/oarlock/oarlock/node/internal/raft/raftlog"
+	"github.com/oarlock/oarlock/node/internal/raft/raftnet"
 )
 
 // Limits on the memory that Raft entries take while replicas catch up. See also raftnet.Window.

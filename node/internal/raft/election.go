@@ -1,8 +1,8 @@
 package raft
 
 import (
-	"github.com/oarlock/oarlock/node/internal/owner"
-	"github.com/oarlock/oarlock/node/internal/raftnet"
+	"github.com/oarlock/oarlock/node/internal/raft/raftnet"
+	"github.com/oarlock/oarlock/node/internal/shard/owner"
 )
 
 // Contact returns the last contact of the shard's replica here with a leader.

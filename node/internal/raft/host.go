@@ -17,9 +17,9 @@ import (
 	sm "github.com/lni/dragonboat/v4/statemachine"
 	raftvfs "github.com/lni/vfs"
 
-	"github.com/oarlock/oarlock/node/internal/raftlog"
-	"github.com/oarlock/oarlock/node/internal/raftnet"
-	"github.com/oarlock/oarlock/node/internal/registry"
+	"github.com/oarlock/oarlock/node/internal/raft/raftlog"
+	"github.com/oarlock/oarlock/node/internal/raft/raftnet"
+	"github.com/oarlock/oarlock/node/internal/raft/registry"
 	"github.com/oarlock/oarlock/node/internal/storage"
 	"github.com/oarlock/oarlock/transport"
 )

@@ -11,7 +11,7 @@ import (
 	"github.com/lni/dragonboat/v4"
 	"github.com/lni/dragonboat/v4/raftio"
 
-	"github.com/oarlock/oarlock/node/internal/owner"
+	"github.com/oarlock/oarlock/node/internal/shard/owner"
 )
 
 // FirstJoined is the lowest ID of a replica that joined a group. The replicas that bootstrapped the

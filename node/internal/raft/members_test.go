@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/lni/dragonboat/v4/raftpb"
 
-	"github.com/oarlock/oarlock/node/internal/raftlog"
+	"github.com/oarlock/oarlock/node/internal/raft/raftlog"
 	"github.com/oarlock/oarlock/node/internal/storage"
 )
 

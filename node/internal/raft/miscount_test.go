@@ -18,9 +18,9 @@ import (
 	raftvfs "github.com/lni/vfs"
 
 	"github.com/oarlock/oarlock/node/internal/logbridge"
-	"github.com/oarlock/oarlock/node/internal/owner"
-	"github.com/oarlock/oarlock/node/internal/raftnet"
-	"github.com/oarlock/oarlock/node/internal/registry"
+	"github.com/oarlock/oarlock/node/internal/raft/raftnet"
+	"github.com/oarlock/oarlock/node/internal/raft/registry"
+	"github.com/oarlock/oarlock/node/internal/shard/owner"
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 

@@ -16,8 +16,8 @@ import (
 	sm "github.com/lni/dragonboat/v4/statemachine"
 
 	"github.com/oarlock/oarlock/node/internal/logbridge"
-	"github.com/oarlock/oarlock/node/internal/owner"
-	"github.com/oarlock/oarlock/node/internal/raftlog"
+	"github.com/oarlock/oarlock/node/internal/raft/raftlog"
+	"github.com/oarlock/oarlock/node/internal/shard/owner"
 	"github.com/oarlock/oarlock/node/internal/storage"
 	"github.com/oarlock/oarlock/transport/memnet"
 )

@@ -15,7 +15,7 @@ import (
 	sm "github.com/lni/dragonboat/v4/statemachine"
 	raftvfs "github.com/lni/vfs"
 
-	"github.com/oarlock/oarlock/node/internal/raftlog"
+	"github.com/oarlock/oarlock/node/internal/raft/raftlog"
 	"github.com/oarlock/oarlock/node/internal/storage"
 	"github.com/oarlock/oarlock/transport/memnet"
 )

@@ -14,7 +14,7 @@ import (
 	raftvfs "github.com/lni/vfs"
 
 	"github.com/oarlock/oarlock/node/internal/logbridge"
-	"github.com/oarlock/oarlock/node/internal/owner"
+	"github.com/oarlock/oarlock/node/internal/shard/owner"
 	"github.com/oarlock/oarlock/transport/memnet"
 )
 

@@ -3,7 +3,7 @@ package raft
 import (
 	"github.com/lni/dragonboat/v4"
 
-	"github.com/oarlock/oarlock/node/internal/owner"
+	"github.com/oarlock/oarlock/node/internal/shard/owner"
 )
 
 // Leader is the replica that is published as leader of the shard, 0 if none, and the term.

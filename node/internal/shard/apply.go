@@ -5,7 +5,7 @@ import (
 
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node/internal/base"
-	"github.com/oarlock/oarlock/node/internal/datadir"
+	"github.com/oarlock/oarlock/node/internal/storage/datadir"
 )
 
 // Opened is called by the replica when its state machine has been opened.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base"
-	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
 // Enter admits a callback of Own or Forward, unless a handover has begun to drain them. An admitted

@@ -9,10 +9,10 @@ import (
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 	"github.com/oarlock/oarlock/node/internal/base"
-	"github.com/oarlock/oarlock/node/internal/commit"
-	"github.com/oarlock/oarlock/node/internal/keyspace"
-	"github.com/oarlock/oarlock/node/internal/owner"
+	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 	"github.com/oarlock/oarlock/node/internal/raft"
+	"github.com/oarlock/oarlock/node/internal/shard/commit"
+	"github.com/oarlock/oarlock/node/internal/shard/owner"
 )
 
 // Commit commits a caller's operation on an ownership that was just seen serving. The errors are

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/env"
-	"github.com/oarlock/oarlock/node/internal/owner"
-	"github.com/oarlock/oarlock/node/internal/raftnet"
+	"github.com/oarlock/oarlock/node/internal/raft/raftnet"
+	"github.com/oarlock/oarlock/node/internal/shard/owner"
 )
 
 // keepAliveInterval is how often a sleeping group confirms its lease through Raft as well.

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/oarlock/oarlock/node/internal/raftnet"
-	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/raft/raftnet"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 

@@ -4,8 +4,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/oarlock/oarlock/node/internal/syncx"
-	"github.com/oarlock/oarlock/node/internal/timing"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/base/timing"
 )
 
 // Delays that keep an ownership from moving back and forth.

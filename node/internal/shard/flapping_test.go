@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oarlock/oarlock/node/internal/timing"
+	"github.com/oarlock/oarlock/node/internal/base/timing"
 )
 
 // Each lease expiry doubles the flapping period, up to ten minutes. Simultaneous expiries count

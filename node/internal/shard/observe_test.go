@@ -10,9 +10,9 @@ import (
 
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node/internal/base"
-	"github.com/oarlock/oarlock/node/internal/disk"
+	"github.com/oarlock/oarlock/node/internal/cluster/topology"
 	"github.com/oarlock/oarlock/node/internal/env"
-	"github.com/oarlock/oarlock/node/internal/topology"
+	"github.com/oarlock/oarlock/node/internal/storage/disk"
 )
 
 // Observers learn once why an ownership began and once why it ended.

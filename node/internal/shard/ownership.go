@@ -8,12 +8,12 @@ import (
 
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node/internal/base"
-	"github.com/oarlock/oarlock/node/internal/commit"
-	"github.com/oarlock/oarlock/node/internal/expiry"
-	"github.com/oarlock/oarlock/node/internal/hold"
-	"github.com/oarlock/oarlock/node/internal/owner"
-	"github.com/oarlock/oarlock/node/internal/syncx"
-	"github.com/oarlock/oarlock/node/internal/waiters"
+	"github.com/oarlock/oarlock/node/internal/base/hold"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/shard/commit"
+	"github.com/oarlock/oarlock/node/internal/shard/expiry"
+	"github.com/oarlock/oarlock/node/internal/shard/owner"
+	"github.com/oarlock/oarlock/node/internal/shard/waiters"
 )
 
 // Ownership is the ownership of a shard under one token, from the claim that issued the token until

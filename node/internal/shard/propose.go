@@ -8,8 +8,8 @@ import (
 
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/fsm/fsmpb"
-	"github.com/oarlock/oarlock/node/internal/commit"
 	"github.com/oarlock/oarlock/node/internal/raft"
+	"github.com/oarlock/oarlock/node/internal/shard/commit"
 )
 
 // proposals tracks the entries that this node proposes.

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
 // releases lets concurrent handovers transfer their leaderships together. An election blocks a Raft

@@ -9,8 +9,8 @@ import (
 
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node/internal/env"
-	"github.com/oarlock/oarlock/node/internal/owner"
 	"github.com/oarlock/oarlock/node/internal/raft"
+	"github.com/oarlock/oarlock/node/internal/shard/owner"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/oarlock/oarlock/node/internal/owner"
+	"github.com/oarlock/oarlock/node/internal/shard/owner"
 )
 
 // leaseLength says how far a confirmation extends a lease. See owner.ResizeLease.

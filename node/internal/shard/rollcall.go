@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/oarlock/oarlock/node/internal/owner"
-	"github.com/oarlock/oarlock/node/internal/raftnet"
+	"github.com/oarlock/oarlock/node/internal/raft/raftnet"
+	"github.com/oarlock/oarlock/node/internal/shard/owner"
 )
 
 const (

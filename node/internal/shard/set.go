@@ -10,17 +10,17 @@ import (
 
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node/internal/base"
-	"github.com/oarlock/oarlock/node/internal/datadir"
-	"github.com/oarlock/oarlock/node/internal/disk"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/cluster/fitness"
+	"github.com/oarlock/oarlock/node/internal/cluster/peer"
+	"github.com/oarlock/oarlock/node/internal/cluster/topology"
 	"github.com/oarlock/oarlock/node/internal/env"
-	"github.com/oarlock/oarlock/node/internal/fitness"
-	"github.com/oarlock/oarlock/node/internal/peer"
 	"github.com/oarlock/oarlock/node/internal/raft"
-	"github.com/oarlock/oarlock/node/internal/raftlog"
-	"github.com/oarlock/oarlock/node/internal/raftnet"
-	"github.com/oarlock/oarlock/node/internal/replica"
-	"github.com/oarlock/oarlock/node/internal/syncx"
-	"github.com/oarlock/oarlock/node/internal/topology"
+	"github.com/oarlock/oarlock/node/internal/raft/raftlog"
+	"github.com/oarlock/oarlock/node/internal/raft/raftnet"
+	"github.com/oarlock/oarlock/node/internal/raft/replica"
+	"github.com/oarlock/oarlock/node/internal/storage/datadir"
+	"github.com/oarlock/oarlock/node/internal/storage/disk"
 )
 
 // Config is what the shards of a node depend on.

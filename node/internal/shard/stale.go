@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/fsm"
-	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
 // anyAge is the argument of Stale that accepts a replica in any state.

@@ -9,11 +9,11 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/oarlock/oarlock/node/internal/disk"
-	"github.com/oarlock/oarlock/node/internal/fitness"
-	"github.com/oarlock/oarlock/node/internal/owner"
-	"github.com/oarlock/oarlock/node/internal/peer"
-	"github.com/oarlock/oarlock/node/internal/syncx"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/cluster/fitness"
+	"github.com/oarlock/oarlock/node/internal/cluster/peer"
+	"github.com/oarlock/oarlock/node/internal/shard/owner"
+	"github.com/oarlock/oarlock/node/internal/storage/disk"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/oarlock/oarlock/node/internal/compat/testproc"
 	"github.com/oarlock/oarlock/node/internal/compat/worker/protocol"
-	"github.com/oarlock/oarlock/node/internal/testproc"
 )
 
 // A process is one run of a worker. It is safe for concurrent use.

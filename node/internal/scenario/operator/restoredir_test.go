@@ -24,7 +24,7 @@ import (
 
 // goldenBackup is the path of the golden backup of a file version, without its extension. The
 // .backup file never changes, and the .txt file lists its contents.
-const goldenBackup = "../../backup/testdata/v1"
+const goldenBackup = "../../storage/backup/testdata/v1"
 
 func readGolden(t *testing.T, ext string) []byte {
 	t.Helper()

@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/oarlock/oarlock/node/internal/compat/testproc"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
-	"github.com/oarlock/oarlock/node/internal/testproc"
 )
 
 // Environment variables that make this test binary play a role instead of running tests. The value

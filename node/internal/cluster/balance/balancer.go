@@ -1,0 +1,290 @@
+package balance
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/oarlock/oarlock/membership"
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/cluster/fitness"
+	"github.com/oarlock/oarlock/node/internal/cluster/peer"
+	"github.com/oarlock/oarlock/node/internal/env"
+	"github.com/oarlock/oarlock/node/internal/shard"
+	"github.com/oarlock/oarlock/node/internal/shard/worker"
+)
+
+const balanceTick = 500 * time.Millisecond
+
+// Balancer hands the shards that this node owns over to the nodes that the layout prefers. It moves
+// no shard to a node that gossip has only just seen alive.
+type Balancer struct {
+	rt      *base.Runtime
+	peers   *peer.Client
+	shards  *shard.Set
+	workers *worker.Registry
+	fitness *fitness.Monitor
+
+	// Only the goroutine in Run uses the fields below.
+	aliveSince       map[string]time.Duration        // since when each node has been continuously alive
+	freeSlotSince    map[string]time.Duration        // since when each node has continuously had a free slot
+	pendingTransfers map[string]pendingTransfer      // recent handovers by target, which gossip may not show yet
+	backoffs         map[handoverKey]handoverBackoff // backoff of failed handovers
+	inProgress       map[uint64]string               // target node of each handover in progress, by shard
+	election         time.Duration                   // the election timeout under which the backoffs arose
+	results          chan handoverResult             // results of handovers
+}
+
+// New returns the balancer of a node.
+func New(rt *base.Runtime, peers *peer.Client, shards *shard.Set, workers *worker.Registry, fitness *fitness.Monitor) *Balancer {
+	return &Balancer{
+		rt: rt, peers: peers, shards: shards, workers: workers, fitness: fitness,
+		aliveSince:       map[string]time.Duration{},
+		freeSlotSince:    map[string]time.Duration{},
+		pendingTransfers: map[string]pendingTransfer{},
+		backoffs:         map[handoverKey]handoverBackoff{},
+		inProgress:       map[uint64]string{},
+		results:          make(chan handoverResult, len(shards.Locals)),
+	}
+}
+
+// handoverKey identifies the handover of one shard to one node.
+type handoverKey struct {
+	shard uint64
+	node  string
+}
+
+// handoverBackoff is the backoff of a failed handover: the current delay and the time of the next
+// attempt.
+type handoverBackoff struct{ delay, retryAt time.Duration }
+
+// handoverResult is the result of a handover. The handover succeeded if another node now leads.
+type handoverResult struct {
+	local     *shard.Local
+	to        uint64
+	succeeded bool
+	// The handover did not start and is retried soon. A callback of an earlier ownership still runs
+	// on the target, the shard is waiting for a slot on this node, or this node is slow.
+	busy bool
+}
+
+// pendingTransfer counts the shards that were recently handed to a node, and says until when they
+// count.
+type pendingTransfer struct {
+	shards int
+	until  time.Duration
+}
+
+// Run periodically rebalances the owned shards until ctx ends. It hands over one shard at a time,
+// but moves on if a shard's callbacks are slow to return.
+// It calls onTick before each round.
+func (b *Balancer) Run(ctx context.Context, onTick func(context.Context)) {
+	t := env.NewBeat(b.rt.Clock, balanceTick)
+	defer t.Stop()
+	owners := b.shards.OwnersChanged()
+	for {
+		select {
+		case <-owners:
+			owners = b.shards.OwnersChanged()
+			b.passToWorkers(ctx)
+			continue
+		case <-t.C:
+			t.Ticked()
+		case x := <-b.results:
+			b.recordResult(x)
+		case <-ctx.Done():
+			return
+		}
+		if election := b.rt.Timing().Election; election != b.election {
+			b.election = election
+			clear(b.backoffs)
+		}
+		b.workers.Advertise()
+		b.observe()
+		b.passToWorkers(ctx)
+		onTick(ctx)
+		for _, local := range b.shards.Locals {
+			if to := b.targetReplica(local); to != 0 && ctx.Err() == nil {
+				b.handOver(ctx, local, to)
+			}
+		}
+	}
+}
+
+// handOver hands the shard over to the given replica if that replica can take it, and waits briefly
+// for the result.
+func (b *Balancer) handOver(ctx context.Context, local *shard.Local, to uint64) {
+	b.startHandover(ctx, local, to)
+	t := time.NewTimer(shard.StableFor)
+	defer t.Stop()
+	for !b.fitness.Verdict().Slow() && b.inProgress[local.ID] != "" {
+		select {
+		case x := <-b.results:
+			b.recordResult(x)
+		case <-t.C:
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// startHandover is like handOver, but does not wait for the result.
+func (b *Balancer) startHandover(ctx context.Context, local *shard.Local, to uint64) {
+	o := local.Owned()
+	if o == nil {
+		return
+	}
+	// A slow node would fail the usual check of a healthy target, and would take long over each shard.
+	hurry := b.fitness.Verdict().Slow()
+	if !hurry {
+		if takes, busy := b.canTakeOver(ctx, o, to); !takes {
+			// Retry soon if the shard is waiting for a slot, because nothing works on it meanwhile.
+			b.recordResult(handoverResult{local: local, to: to, busy: busy || b.workers.Waits(local)})
+			return
+		}
+	}
+	b.inProgress[local.ID] = local.NodeOf(to)
+	// Stops within the drain timeout or soon after ctx ends.
+	b.rt.Tasks.Go(func() {
+		if hurry && (!o.HasLog(ctx, to) || !o.Good()) {
+			b.results <- handoverResult{local: local, to: to, busy: true}
+			return
+		}
+		b.results <- handoverResult{local: local, to: to, succeeded: o.HandOver(ctx, to) == nil && !o.Replica().View().Self}
+	})
+}
+
+// recordResult records the result of a handover. Each failure doubles the backoff, unless the
+// obstacle is a callback, which may return at any moment.
+func (b *Balancer) recordResult(x handoverResult) {
+	delete(b.inProgress, x.local.ID)
+	to := handoverKey{x.local.ID, x.local.NodeOf(x.to)}
+	if x.succeeded {
+		delete(b.backoffs, to)
+		b.recordTransfer(to.node)
+		return
+	}
+	pause := shard.RetryMove
+	if !x.busy {
+		pause = syncx.Backoff(b.backoffs[to].delay, shard.RetryMove, shard.MaxRetryMove)
+	}
+	b.backoffs[to] = handoverBackoff{pause, b.rt.Clock.Now() + pause} // Meanwhile the next best replica is tried.
+	b.observe()                                                       // The node may be gone, and other shards may prefer it too.
+	b.rt.Log.Debug("preferred replica cannot take the shard over", "shard", x.local.ID, "replica", x.to)
+}
+
+// canTakeOver reports whether the replica can and should take over the shard. A node that has
+// recently lost a lease should do so only if it is better than this node by more than its position
+// in the layout.
+//
+// If the answer is no, busy reports whether the reason is a callback still running on the target.
+func (b *Balancer) canTakeOver(ctx context.Context, o *shard.Ownership, to uint64) (takes, busy bool) {
+	local := o.Local()
+	reply, follows := o.CheckFollower(ctx, to)
+	if !follows {
+		return false, false
+	}
+	// If this replica is leaving the layout, defer to the callback only once, because there may be
+	// no other target.
+	if runs, _ := b.workers.Room(); reply.GetBusy() && runs && (local.Wanted(o.Replica().ID) || b.backoffs[handoverKey{local.ID, local.NodeOf(to)}].delay == 0) {
+		return false, true
+	}
+	if !reply.GetUnsteady() {
+		return true, false
+	}
+	return !local.Wanted(o.Replica().ID) || b.ownCandidate(local).score() != b.candidateOf(local, local.NodeOf(to)).score(), false
+}
+
+// observe records since when each node has been alive and since when it has had a free slot.
+func (b *Balancer) observe() {
+	if b.rt.Config.NoReplicas && !slices.ContainsFunc(b.shards.Locals, func(l *shard.Local) bool { return l.Replica() != nil }) {
+		return // This node will never have a shard to hand over.
+	}
+	now := b.rt.Clock.Now()
+	alive, room := map[string]bool{}, map[string]bool{}
+	inLayout := map[string]bool{}
+	for _, local := range b.shards.Locals {
+		for _, r := range local.Replicas() {
+			inLayout[r.GetNode()] = true
+		}
+	}
+	mayOwn := func(m membership.Member) bool { return !m.NoReplicas || inLayout[m.ID] }
+	for _, m := range b.peers.Gossip.Select(mayOwn) {
+		alive[m.ID] = peer.Healthy(m)
+		if b.fitness.Verdict().Slow() { // This node's gossip suspects healthy peers.
+			alive[m.ID] = b.peers.Available(m)
+		}
+		room[m.ID] = alive[m.ID] && m.Runs && m.Room != 0
+	}
+	peer.TrackSince(b.aliveSince, alive, now)
+	peer.TrackSince(b.freeSlotSince, room, now)
+}
+
+// recordTransfer records that a shard was handed over to the node.
+func (b *Balancer) recordTransfer(node string) {
+	now := b.rt.Clock.Now()
+	x := b.pendingTransfers[node]
+	if now >= x.until {
+		x.shards = 0
+	}
+	b.pendingTransfers[node] = pendingTransfer{shards: x.shards + 1, until: now + shard.StableFor}
+}
+
+// incomingShards returns the number of shards that are being handed over to the node or just were.
+func (b *Balancer) incomingShards(node string, now time.Duration) int {
+	shards := 0
+	if x := b.pendingTransfers[node]; now < x.until {
+		shards = x.shards
+	}
+	for _, to := range b.inProgress {
+		if to == node {
+			shards++
+		}
+	}
+	return shards
+}
+
+// targetReplica returns the replica that should own the shard instead of this node, or 0 if the
+// shard should stay.
+func (b *Balancer) targetReplica(local *shard.Local) uint64 {
+	o := local.Owned()
+	now := b.rt.Clock.Now()
+	if o == nil || now-o.Since() < shard.StableFor || !b.mayMove(local) {
+		return 0
+	}
+	if best := chooseOwner(b.candidates(local, now), b.rt.ID.Node); best != b.rt.ID.Node {
+		return local.ReplicaOn(best)
+	}
+	return 0
+}
+
+// mayMove reports whether a handover may start. While an old callback is finishing, a move would
+// start a second callback alongside it.
+func (b *Balancer) mayMove(local *shard.Local) bool {
+	return b.inProgress[local.ID] == "" && !b.workers.Lingers(local)
+}
+
+// candidates returns this node and the voters that have been alive for a while, in order of
+// preference.
+func (b *Balancer) candidates(local *shard.Local, now time.Duration) []candidate {
+	var candidates []candidate
+	for _, r := range local.Replica().Voters() {
+		id := r.GetNode()
+		since, alive := b.aliveSince[id]
+		if id == b.rt.ID.Node {
+			candidates = append(candidates, b.ownCandidate(local))
+		} else if alive && now-since >= shard.StableFor && now >= b.backoffs[handoverKey{local.ID, id}].retryAt {
+			s := b.candidateOf(local, id)
+			if s.freeSlots > 0 {
+				s.freeSlots = max(s.freeSlots-b.incomingShards(id, now), 0)
+			}
+			if since, ok := b.freeSlotSince[id]; !ok || now-since < shard.StableFor {
+				s.freeSlots = 0
+			}
+			candidates = append(candidates, s)
+		}
+	}
+	return b.pinned(local, candidates)
+}

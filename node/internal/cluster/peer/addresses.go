@@ -1,0 +1,47 @@
+package peer
+
+import (
+	"context"
+
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/storage/datadir"
+)
+
+// openAddresses loads the remembered addresses and writes this process's own address before any
+// peer learns it. A copy of the directory that is made from now on can therefore locate the
+// original. It returns the previous process's address.
+func (c *Client) openAddresses() (former string) {
+	var err error
+	if c.Known, err = datadir.LoadAddresses(c.dir); err != nil {
+		c.rt.DirectLog.Warn("cannot read the cluster's last known addresses", "err", err)
+	}
+	former = c.Known.Previous()
+	c.saveAddresses(c.Known.Peers())
+	return former
+}
+
+func (c *Client) saveAddresses(peers map[string]string) {
+	if err := c.Known.Update(c.Addr(), peers); err != nil {
+		c.rt.Log.Warn("cannot save the cluster's addresses", "err", err)
+	}
+}
+
+// RememberAddresses keeps the address file up to date until ctx ends.
+func (c *Client) RememberAddresses(ctx context.Context, cluster string, withReplicas func() []string) {
+	save := func() {
+		c.saveAddresses(datadir.MergeAddresses(c.Known.Peers(), c.Gossip.Members(), c.rt.ID.Node, cluster, withReplicas()))
+	}
+	for wait := datadir.AddressSaveDelay; ; wait = datadir.AddressSaveInterval {
+		changed := c.Gossip.Changed()
+		save()
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+		if !syncx.Sleep(ctx, wait) {
+			save()
+			return
+		}
+	}
+}

@@ -1,0 +1,174 @@
+package planner
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/oarlock/oarlock/membership"
+	"github.com/oarlock/oarlock/node/internal/cluster/fitness"
+	"github.com/oarlock/oarlock/node/internal/cluster/peer"
+	"github.com/oarlock/oarlock/node/internal/cluster/place"
+	"github.com/oarlock/oarlock/node/internal/cluster/topology"
+)
+
+// knownNodes returns the nodes that have replicas or that gossip sees, as gossip and the shard map
+// describe them, and the set of those that are alive. A node that only votes may be included just
+// until other replicas can vote.
+func (p *Planner) knownNodes(m *topology.Map, used, votes map[string]bool) (all map[string]place.Node, alive map[string]bool) {
+	all, alive = map[string]place.Node{}, map[string]bool{}
+	for id := range used {
+		all[id] = place.Node{ID: id, Weight: 1, State: place.Away}
+	}
+	// The version that the shards are at or will soon be raised to.
+	format := max(p.o.Machine().Version(), p.cluster.CommonFormat())
+	relevant := func(x membership.Member) bool { return !x.NoReplicas || used[x.ID] || votes[x.ID] }
+	for _, x := range p.peers.Gossip.Select(relevant) {
+		ineligible := x.NoReplicas || !used[x.ID] && x.MaxVersion < format
+		if x.Cluster != p.cluster.Plan.GetCluster() || ineligible && !used[x.ID] && !votes[x.ID] {
+			continue
+		}
+		alive[x.ID] = peer.Up(x) && !x.Stalled // A stalled node counts as away.
+		state := place.Away
+		switch {
+		case m.Removed[x.ID] && alive[x.ID]:
+			state = place.Leaving // Until it stops, the node helps to move its replicas.
+		case x.Drains && (x.State == membership.Left || x.Stalled): // The node has left permanently.
+			state = place.Gone
+		case x.Drains || ineligible:
+			state = place.Leaving
+		}
+		all[x.ID] = place.Node{ID: x.ID, Zone: x.Zone, Weight: max(int(x.Weight), 1), State: state, New: x.Shaky, Unfit: fitness.Of(x) != fitness.Fit, NoRoom: x.Low}
+	}
+	for id, x := range all {
+		if m.Removed[id] && !alive[id] {
+			x.State = place.Gone
+			all[id] = x
+		}
+	}
+	return all, alive
+}
+
+// nodes returns the nodes that have or may get replicas, with their states. It also maintains the
+// shard map's records of absent nodes.
+func (p *Planner) nodes(ctx context.Context, m *topology.Map, shards []place.Shard) ([]place.Node, error) {
+	used, votes := map[string]bool{}, map[string]bool{}
+	for _, s := range shards {
+		for _, id := range s.Nodes {
+			used[id] = true
+		}
+		for _, id := range s.Voters {
+			votes[id] = true
+		}
+	}
+	all, alive := p.knownNodes(m, used, votes)
+	now, young := p.rt.Clock.Now(), p.newNodePeriod(shards)
+	peer.TrackSince(p.aliveSince, alive, now)
+	maps.DeleteFunc(p.absent, func(id string, _ absence) bool { return !used[id] })
+	for id, x := range all {
+		since, seen := p.aliveSince[id]
+		x.Brief = seen || !m.Away[id] || m.BrieflyAway[id]
+		var err error
+		if gone, ok := p.absent[id]; used[id] && seen && ok {
+			err = p.markBack(ctx, id, gone.earlier+since-gone.since)
+		} else if used[id] && !seen && !ok {
+			p.absent[id] = absence{now, m.EarlierAbsence[id]}
+		}
+		if err != nil {
+			return nil, err
+		}
+		switch {
+		case seen && now-since >= peer.Proven:
+			if x.State == place.Away {
+				x.State, x.New = place.Usable, x.New || now-since < minUptimeForRebalance || p.age(id) < young
+			}
+			if m.Away[id] {
+				err = p.clearAway(ctx, id)
+			}
+		case !used[id] && !seen: // The node is gone.
+			delete(all, id)
+			continue
+		case seen || x.State == place.Gone:
+		case !m.Away[id]:
+			x.State, err = place.Away, p.markAway(ctx, id, m.EarlierAbsence[id])
+		case m.WaitingFor[id]:
+			x.State = place.Away
+		default:
+			x.State = place.Gone
+		}
+		if err != nil {
+			return nil, err
+		}
+		all[id] = x
+	}
+	for id := range m.Away {
+		if !used[id] { // All of the node's replicas have been replaced.
+			if err := p.clearAway(ctx, id); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return slices.Collect(maps.Values(all)), nil
+}
+
+// newNodePeriod returns how long a node counts as new. The period is longer while some shard has a
+// single voter, because two new replicas next to it form a majority, and the shard loses quorum if
+// they fail. Many doomed processes, such as those that fail their liveness probe, survive for a
+// minute.
+func (p *Planner) newNodePeriod(shards []place.Shard) time.Duration {
+	lone := func(s place.Shard) bool { return len(s.Nodes) == 1 || len(s.Voters) == 1 }
+	if p.cluster.Plan.GetReplicas() <= 1 || !slices.ContainsFunc(shards, lone) {
+		return minUptimeForRebalance
+	}
+	return max(minUptimeForRebalance, min(minUptimeStable, p.rt.Config.ReplaceAfter/2))
+}
+
+// age returns how long this node has known the current process of the given node. That may be
+// longer than the planner has been running.
+func (p *Planner) age(id string) time.Duration {
+	if id == p.rt.ID.Node {
+		return p.peers.Age()
+	}
+	return p.peers.Gossip.Age(id)
+}
+
+// markAway records that a node with replicas is away from now on.
+//
+// A recent earlier absence is deducted from the time that the planner waits for the node. Otherwise
+// a crash-looping process would keep its replicas forever, although they are available only for
+// seconds. The node always gets enough time for a restart, and no more than that if it is
+// ephemeral.
+func (p *Planner) markAway(ctx context.Context, id string, before time.Duration) error {
+	wait := min(minUptimeForRebalance, p.rt.Config.ReplaceAfter)
+	if m, _ := p.peers.Gossip.Member(id); !m.Ephemeral {
+		wait = max(wait, p.rt.Config.ReplaceAfter-before)
+	}
+	return p.store.Write(ctx, p.o.Token(),
+		topology.Change{Key: topology.AwayPrefix + id, Value: []byte(before.String())},
+		topology.Change{Key: topology.BriefPrefix + id, TTL: minUptimeForRebalance},
+		topology.Change{Key: topology.WaitPrefix + id, TTL: wait},
+	)
+}
+
+// markBack records that a node is back and how long it was away. The record is written at once,
+// because that node may soon become the planner.
+func (p *Planner) markBack(ctx context.Context, id string, away time.Duration) error {
+	err := p.store.Write(ctx, p.o.Token(), topology.Change{
+		Key: topology.BackPrefix + id, Value: []byte(away.String()),
+		TTL: min(minUptimeStable, p.rt.Config.ReplaceAfter/2),
+	})
+	if err == nil {
+		delete(p.absent, id)
+	}
+	return err
+}
+
+// clearAway deletes the records that mark a node as away.
+func (p *Planner) clearAway(ctx context.Context, id string) error {
+	return p.store.Write(ctx, p.o.Token(),
+		topology.Change{Key: topology.AwayPrefix + id, Delete: true},
+		topology.Change{Key: topology.BriefPrefix + id, Delete: true},
+		topology.Change{Key: topology.WaitPrefix + id, Delete: true},
+	)
+}

@@ -1,0 +1,211 @@
+package reconcile
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/cluster/peer"
+	"github.com/oarlock/oarlock/node/internal/cluster/topology"
+	"github.com/oarlock/oarlock/node/internal/raft"
+	"github.com/oarlock/oarlock/node/internal/shard"
+	"github.com/oarlock/oarlock/node/internal/shard/commit"
+	"github.com/oarlock/oarlock/node/internal/shard/owner"
+	"github.com/oarlock/oarlock/node/internal/wire"
+)
+
+const (
+	memberReconcileInterval     = 500 * time.Millisecond // interval while changes are pending
+	memberReconcileIdleInterval = time.Minute            // interval while no change is pending
+)
+
+// Members reconciles the members of a shard's Raft group with the shard's layout. Only the owner
+// changes members.
+//
+// Raft's membership entries carry no owner stamp. Instead, the ID of the last membership change is
+// read before the layout, and a change is refused if another has been made since. A change left
+// behind by a deposed owner therefore does at most what was wanted after the last change.
+type Members struct {
+	rt      *base.Runtime
+	peers   *peer.Client
+	raft    *raft.Host
+	cluster *topology.Cluster
+	o       ownership
+
+	settledGeneration atomic.Uint64 // generation of the last layout that the members matched
+
+	// caughtUpGeneration is the generation of the last layout whose new replicas had caught up
+	// while other replicas were due to leave.
+	caughtUpGeneration atomic.Uint64
+	// laggingNode is the node of a new replica that has not caught up, or "" if there is none.
+	laggingNode atomic.Pointer[string]
+}
+
+// ownership is the part of shard.Ownership that Members uses.
+type ownership interface {
+	Local() *shard.Local
+	Replica() *shard.Replica
+	Good() bool
+	Follows(ctx context.Context, replica uint64) bool
+}
+
+// Members returns the controller that changes the Raft members of the owned shard.
+func (rc *Reconciler) Members(o *shard.Ownership) *Members {
+	return &Members{rt: rc.rt, peers: rc.peers, raft: rc.raft, cluster: rc.cluster, o: o}
+}
+
+// Run reconciles the members until ctx ends.
+func (c *Members) Run(ctx context.Context) {
+	for {
+		changed := c.o.Local().Moved.Next()
+		wait := memberReconcileInterval
+		done, err := c.step(ctx)
+		if done {
+			wait = memberReconcileIdleInterval
+		}
+		if err != nil && ctx.Err() == nil {
+			c.rt.Log.Debug("Raft members do not match the layout", "shard", c.o.Local().ID, "err", err)
+		}
+		if !syncx.SleepOrWake(ctx, changed, wait) {
+			return
+		}
+	}
+}
+
+// Answer adds the Raft members, as this owner last saw them, to the owner's identity.
+func (c *Members) Answer(_ context.Context, _ *wire.OwnerRequest, reply *wire.OwnerReply) {
+	id := reply.GetIdentity()
+	if id == nil {
+		return
+	}
+	if m := c.o.Replica().Members.Load(); m != nil {
+		for replica, node := range m.Voters {
+			id.Replicas, id.Voters = append(id.Replicas, replica), append(id.Voters, node)
+		}
+	}
+	id.LaidOut, id.CaughtUp = c.settledGeneration.Load(), c.caughtUpGeneration.Load()
+	if node := c.laggingNode.Load(); node != nil {
+		id.Behind = *node
+	}
+}
+
+// step moves the membership toward the layout, one change at a time. It reports whether no change
+// is left to make.
+func (c *Members) step(ctx context.Context) (done bool, err error) {
+	rep := c.o.Replica()
+	local, host := c.o.Local(), c.raft
+	m, err := host.Members(ctx, local.ID, c.rt.Timing().Election)
+	if err != nil {
+		return false, err
+	}
+	rep.Members.Store(&m)
+	actx, cancel := context.WithTimeout(ctx, c.rt.MaxAttemptTimeout())
+	defer cancel()
+	set, err := c.cluster.ReadLayout(actx, local.Shard)
+	if err != nil {
+		return false, err
+	}
+	c.cluster.Learn(local.Shard, set)
+	// Use the layout that was just read throughout, even if a newer one arrives. Otherwise a
+	// learner that is no longer wanted, for example because it died, would be skipped by the check
+	// below and then promoted.
+	wanted := topology.WantedIn(set)
+	s := owner.NextStep(wanted, m, rep.ID)
+	behind := ""
+	if s.Kind == owner.Promote {
+		behind = c.laggingLearner(ctx, wanted, m)
+	}
+	c.laggingNode.Store(&behind)
+	switch s.Kind {
+	case owner.Settled:
+		c.settledGeneration.Store(set.GetGeneration())
+		return true, nil
+	case owner.HandOver:
+		return false, nil // The balancer hands the shard to a replica that stays.
+	case owner.Promote:
+		if behind != "" {
+			return false, errLearnerBehind
+		}
+		if len(set.GetLeaving()) > 0 {
+			c.caughtUpGeneration.Store(set.GetGeneration())
+			// The planner now drops the leaving replicas, and then the learners are promoted.
+			return false, nil
+		}
+		if id := c.removableDeadVoter(ctx, wanted, m); id != 0 {
+			s = owner.Step{Kind: owner.Remove, Replica: id}
+		}
+	case owner.Remove:
+		// Remove a dead voter first. Until it is gone, the live one may be needed for a quorum.
+		if id := c.removableDeadVoter(ctx, wanted, m); id != 0 {
+			s.Replica = id
+		} else if !c.HasQuorumWithout(ctx, m, s.Replica) {
+			return false, errWouldLoseQuorum
+		}
+	}
+	if !c.o.Good() {
+		return false, commit.ErrNotOwner
+	}
+	if err := host.Change(ctx, local.ID, m.Change, s, 2*c.rt.Timing().Election); err != nil {
+		return false, err
+	}
+	c.rt.Log.Info("changed members", "shard", local.ID, "replica", s.Replica, "step", s.Kind.String())
+	return c.step(ctx)
+}
+
+// laggingLearner returns the node of a wanted learner that has not caught up, or "" if there is
+// none.
+func (c *Members) laggingLearner(ctx context.Context, wanted map[uint64]string, m owner.Members) string {
+	for id, node := range m.Learners {
+		if wanted[id] == "" {
+			continue
+		}
+		// Only this loop changes members, so the replica remains the sole voter until this function
+		// returns.
+		if len(m.Voters) == 1 {
+			c.raft.Confirm(c.o.Local().ID, id)
+		}
+		if !c.o.Follows(ctx, id) {
+			return node
+		}
+	}
+	return ""
+}
+
+// removableDeadVoter returns a dead, unwanted voter without which the others still have a quorum,
+// or 0 if there is none. Such a voter is removed before a new one is promoted. Otherwise every
+// quorum would need the new voter, and the shard would be lost if that voter died too.
+func (c *Members) removableDeadVoter(ctx context.Context, wanted map[uint64]string, m owner.Members) uint64 {
+	for _, id := range slices.Sorted(maps.Keys(m.Voters)) {
+		if wanted[id] == "" && !c.peers.Alive(m.Voters[id]) && !c.o.Follows(ctx, id) && c.HasQuorumWithout(ctx, m, id) {
+			return id
+		}
+	}
+	return 0
+}
+
+// HasQuorumWithout reports whether the voters other than the given one have a quorum that is
+// currently keeping up. If not, removing that voter would be the last entry the group ever commits.
+// The voters are asked directly, because gossip detects failures late.
+func (c *Members) HasQuorumWithout(ctx context.Context, m owner.Members, excluded uint64) bool {
+	if m.Voters[excluded] == "" {
+		return true
+	}
+	up := 0
+	for id := range m.Voters {
+		if id != excluded && (id == c.o.Replica().ID || c.o.Follows(ctx, id)) {
+			up++
+		}
+	}
+	return 2*up > len(m.Voters)-1
+}
+
+// Reasons why the membership cannot be changed yet.
+var (
+	errLearnerBehind   = errors.New("a new replica has not caught up")
+	errWouldLoseQuorum = errors.New("removing the replica would lose the quorum")
+)

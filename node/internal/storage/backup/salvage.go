@@ -1,0 +1,204 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/oarlock/oarlock/fsm"
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/env"
+	"github.com/oarlock/oarlock/node/internal/raft"
+	"github.com/oarlock/oarlock/node/internal/raft/raftlog"
+	"github.com/oarlock/oarlock/node/internal/storage"
+	"github.com/oarlock/oarlock/node/internal/storage/datadir"
+	"github.com/oarlock/oarlock/node/internal/storage/disk"
+)
+
+// Salvage writes a backup of the replicas in a stopped node's directory, which it does not change.
+func Salvage(ctx context.Context, e *env.Env, path string, w io.Writer) (*Info, error) {
+	dir, err := datadir.OpenStopped(e.FS, path)
+	if err != nil {
+		return nil, err
+	}
+	defer dir.Close()
+	st := &dir.State
+	if st.Newest > fsm.Version {
+		return nil, fmt.Errorf("%w: the directory has cluster format %d and this binary supports up to %d: use a newer binary", base.ErrInvalid, st.Newest, fsm.Version)
+	}
+	s := &salvager{e: e, dir: dir}
+	defer s.close()
+	replicas, err := s.findReplicas()
+	if err != nil {
+		return nil, err
+	}
+	s.out, err = newWriter(w, Header{
+		Source: Salvaged, Time: e.Date().UTC(), Cluster: st.Plan.GetCluster(), ClusterName: st.ClusterName,
+		Node: st.ID, Shards: int(st.Plan.GetShards()), Replicas: int(st.Plan.GetReplicas()),
+	}, nil)
+	if err != nil {
+		return nil, err
+	}
+	if dir.Unlocked {
+		s.out.warn("the directory is not writable, so it could not be locked: the backup is valid only if its node was stopped")
+	}
+	if err := storage.CheckSynced(e.FS, e.FS.PathJoin(dir.Path, datadir.StateDir)); err != nil {
+		s.out.warn("the directory is damaged and may lack acknowledged writes: %v", err)
+	}
+	return s.copyAll(ctx, replicas)
+}
+
+// A salvager is one call of Salvage.
+type salvager struct {
+	e   *env.Env
+	dir *datadir.Stopped
+	db  *disk.Offline // nil until opened
+	out *writer
+}
+
+// open opens the database. It does so again after a damaged table has failed the database, because
+// other shards may be intact.
+func (s *salvager) open() (err error) {
+	if s.db != nil && s.db.Guard.Err() == nil {
+		return nil
+	}
+	s.close()
+	s.db, err = disk.OpenCopy(s.e.FS, s.dir.Path)
+	return err
+}
+
+func (s *salvager) close() {
+	if s.db != nil {
+		_ = s.db.Close() // Nothing was written, and read errors have been reported.
+		s.db = nil
+	}
+}
+
+// findReplicas returns the ID of the newest replica of each user shard. Older ones were removed.
+func (s *salvager) findReplicas() (map[int]uint64, error) {
+	if err := s.open(); err != nil {
+		return nil, err
+	}
+	found := map[int]uint64{}
+	log := raftlog.New(raftlog.Config{DB: s.db.DB, Guard: s.db.Guard})
+	err := log.Do(func() error {
+		ids, err := log.ListNodeInfo()
+		for _, id := range ids {
+			if id.ShardID != 0 {
+				found[int(id.ShardID)] = id.ReplicaID // The list is sorted.
+			}
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	if len(found) == 0 {
+		return nil, fmt.Errorf("%w: the directory has no replica of any shard", base.ErrInvalid)
+	}
+	return found, nil
+}
+
+func (s *salvager) copyAll(ctx context.Context, replicas map[int]uint64) (*Info, error) {
+	var first error
+	for shard := 1; shard <= s.out.info.Shards; shard++ {
+		if replicas[shard] == 0 {
+			continue
+		}
+		if err := s.open(); err != nil {
+			return nil, err
+		}
+		err := s.copyShard(ctx, shard, replicas[shard])
+		if fatal := s.out.err(ctx); fatal != nil {
+			return nil, fatal
+		}
+		if err != nil {
+			s.out.warn("shard %d is missing: %v", shard, err)
+			if first == nil {
+				first = fmt.Errorf("shard %d: %w", shard, err)
+			}
+		}
+	}
+	if len(s.out.info.Copies) == 0 {
+		return nil, errors.Join(errors.New("no replica in the directory can be read"), first)
+	}
+	return s.out.finish()
+}
+
+func (s *salvager) copyShard(ctx context.Context, shard int, replica uint64) error {
+	r := &replay{db: s.db.DB, shard: uint64(shard), replica: replica}
+	options := fsm.Options{FirstVersion: s.dir.State.Plan.GetFormat(), Wanted: func(uint64) bool { return false }}
+	if err := s.db.Guard.Do(func() error { return r.run(ctx, options) }); err != nil {
+		return err
+	}
+	if r.incomplete != nil {
+		s.out.warn("shard %d lacks the last entries of its log: %v", shard, r.incomplete)
+	}
+	c := &cursor{guard: s.db.Guard, snapshot: r.snapshot}
+	desc, err := c.describe(s.db.DB, shard, replica, r.last)
+	if err != nil {
+		c.close(ctx)
+		return err
+	}
+	desc.Node = s.dir.State.ID
+	return s.out.copy(ctx, desc, c)
+}
+
+// A replay applies the rest of a replica's log to its state.
+//
+// It also applies entries that the replica does not know to be committed. A follower learns of a
+// commit only after the leader has acknowledged the write, and does not sync that knowledge. An
+// entry that was never committed was never reported as failed either, so it may take effect.
+type replay struct {
+	db             *pebble.DB
+	shard, replica uint64
+
+	snapshot   *fsm.Snapshot
+	last       raftlog.Entry // the last entry that the snapshot covers, without its command
+	incomplete error         // why later entries could not be applied
+}
+
+func (r *replay) run(ctx context.Context, o fsm.Options) error {
+	m, err := fsm.Open(r.db, r.shard, r.replica, o)
+	if err != nil {
+		return err
+	}
+	defer m.Close()
+	r.incomplete = r.apply(ctx, m)
+	if m.Applied() == 0 && (r.replica >= raft.FirstJoined || r.incomplete != nil) {
+		return errors.Join(errors.New("the replica had not received the shard's state yet"), r.incomplete)
+	}
+	r.snapshot, err = m.Prepare()
+	return err
+}
+
+func (r *replay) apply(ctx context.Context, m *fsm.Machine) error {
+	bounds, err := raftlog.ReadBounds(r.db, r.shard, r.replica)
+	if err != nil {
+		return err
+	}
+	if m.Applied() < bounds.Needs {
+		return fmt.Errorf("the state has entry %d, and the log continues from entry %d", m.Applied(), bounds.Needs)
+	}
+	// Entries between the state and a later snapshot record are Raft's own.
+	r.last = raftlog.Entry{Index: max(m.Applied(), bounds.Snapshot), Term: bounds.SnapshotTerm}
+	return raftlog.Walk(r.db, r.shard, r.replica, r.last.Index+1, math.MaxUint64, func(e raftlog.Entry) error {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		if e.Index != r.last.Index+1 {
+			return fmt.Errorf("entry %d is missing", r.last.Index+1)
+		}
+		if e.Command != nil {
+			if _, err := m.Apply([]fsm.Entry{{Index: e.Index, Data: e.Command}}); err != nil {
+				return err
+			}
+		}
+		r.last = raftlog.Entry{Index: e.Index, Term: e.Term}
+		return nil
+	})
+}

@@ -1,0 +1,206 @@
+package backup
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/cluster/peer"
+	"github.com/oarlock/oarlock/node/internal/shard"
+	"github.com/oarlock/oarlock/node/internal/wire"
+)
+
+// maxAttempts is how often a backup starts on one shard, if its source fails each time.
+const maxAttempts = 3
+
+// A Taker takes one backup of a running cluster.
+type Taker struct {
+	Runtime  *base.Runtime
+	Peers    *peer.Client
+	Server   *Server
+	Shards   []*shard.Local // the system shard first
+	Header   Header         // its Source is Live or Stale
+	Progress func(Progress) // may be nil
+	// Copied, if set, runs after the last copy. An error leaves the backup incomplete.
+	Copied func(context.Context) error
+
+	silent map[string]bool // nodes that did not answer in time
+}
+
+// Take writes the backup to w. ctx must end when the node stops.
+func (t *Taker) Take(ctx context.Context, w io.Writer) (*Info, error) {
+	t.silent = map[string]bool{}
+	out, err := newWriter(w, t.Header, t.Progress)
+	if err != nil {
+		return nil, err
+	}
+	for _, local := range t.Shards[1:] {
+		switch err := t.copyShard(ctx, out, local); {
+		case err == nil:
+		case t.Header.Source == Live || out.err(ctx) != nil:
+			return nil, fmt.Errorf("shard %d: %w", local.ID, err)
+		default:
+			out.warn("shard %d is missing: %v", local.ID, err)
+		}
+		out.meter.finishShard()
+	}
+	if len(out.info.Copies) == 0 {
+		return nil, fmt.Errorf("%w: no replica of any shard can be read: %s", base.ErrNoQuorum, out.info.Warnings[0])
+	}
+	if t.Copied != nil {
+		if err := t.Copied(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return out.finish()
+}
+
+func (t *Taker) copyShard(ctx context.Context, out *writer, local *shard.Local) error {
+	open := t.openCurrent
+	if t.Header.Source == Stale {
+		open = t.openNewest
+	}
+	for attempt := 1; ; attempt++ {
+		r, err := open(ctx, local)
+		if err != nil {
+			return err
+		}
+		err = out.copy(ctx, r.Copy, r)
+		if err != nil && ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		if err == nil || out.err(ctx) != nil {
+			return err
+		}
+		if attempt == maxAttempts {
+			return fmt.Errorf("%w: %d attempts failed, the last on node %s: %w", base.ErrNoQuorum, attempt, r.node, err)
+		}
+	}
+}
+
+// openCurrent opens a replica that has all acknowledged writes. It tries for RequestTimeout.
+func (t *Taker) openCurrent(ctx context.Context, local *shard.Local) (*replicaReader, error) {
+	ctx, cancel := context.WithTimeout(ctx, t.Runtime.Timing().Request)
+	defer cancel()
+	for pause := base.FirstPause; ; pause = syncx.Backoff(pause, base.FirstPause, base.MaxPause) {
+		var errs []error
+		for _, node := range t.sources(local) {
+			r, err := t.open(ctx, local, node, false)
+			if err == nil {
+				return r, nil
+			}
+			errs = append(errs, err)
+		}
+		if !syncx.Sleep(ctx, pause) {
+			// The replicas' errors are only text, because they may say ErrClosed of another node.
+			return nil, fmt.Errorf("%w: %v", base.ContextError(ctx, "find a current replica", false), errors.Join(errs...))
+		}
+	}
+}
+
+// openNewest opens the most advanced replica that answers.
+func (t *Taker) openNewest(ctx context.Context, local *shard.Local) (newest *replicaReader, err error) {
+	for _, node := range t.sources(local) {
+		// Waiting for a dead node again for every shard could take a long time.
+		if t.silent[node] && (newest != nil || !t.Peers.Alive(node)) {
+			err = errors.Join(err, fmt.Errorf("node %s does not answer", node))
+			continue
+		}
+		switch r, failed := t.open(ctx, local, node, true); {
+		case failed != nil:
+			err = errors.Join(err, failed)
+		case newest == nil:
+			newest = r
+		case r.newerThan(&newest.Copy):
+			newest.close(ctx)
+			newest = r
+		default:
+			r.close(ctx)
+		}
+	}
+	if newest != nil {
+		return newest, nil
+	}
+	return nil, errors.Join(context.Cause(ctx), err)
+}
+
+// sources returns the nodes that may have a replica of the shard: this node first, and nodes that
+// seem to be down last.
+func (t *Taker) sources(local *shard.Local) []string {
+	var first, last []string
+	self := t.Runtime.ID.Node
+	if local.Replica() != nil {
+		first = append(first, self)
+	}
+	for _, r := range local.Present() {
+		switch node := r.GetNode(); {
+		case node == self:
+		case t.Peers.Alive(node) && !t.silent[node]:
+			first = append(first, node)
+		default:
+			last = append(last, node)
+		}
+	}
+	if len(first)+len(last) == 0 {
+		return []string{self} // It explains that it has no replica.
+	}
+	return slices.Concat(first, last)
+}
+
+func (t *Taker) open(ctx context.Context, local *shard.Local, node string, stale bool) (*replicaReader, error) {
+	r := &replicaReader{t: t, local: local, node: node}
+	limit := t.Runtime.Timing().Election + t.Runtime.AttemptTimeout()
+	reply, err := r.call(ctx, limit, &wire.BackupRequest{Stale: stale})
+	if err == nil {
+		r.cursor, err = reply.GetCursor(), json.Unmarshal(reply.GetCopy(), &r.Copy)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("node %s: %w", node, err)
+	}
+	return r, nil
+}
+
+// A replicaReader is a source that reads a cursor on this node or another.
+type replicaReader struct {
+	Copy
+	t      *Taker
+	local  *shard.Local
+	node   string
+	cursor uint64
+}
+
+func (r *replicaReader) next(ctx context.Context) (items []byte, last bool, err error) {
+	reply, err := r.call(ctx, r.t.Runtime.Timing().Request, &wire.BackupRequest{Cursor: r.cursor})
+	return reply.GetItems(), reply.GetLast(), err
+}
+
+// close frees the cursor even if ctx has ended. If that fails, the cursor times out.
+func (r *replicaReader) close(ctx context.Context) {
+	_, _ = r.call(context.WithoutCancel(ctx), r.t.Runtime.Timing().Election, &wire.BackupRequest{Cursor: r.cursor, Close: true})
+}
+
+// call sends one request. Only the request counts as a call in progress, so closing the node never
+// waits for the backup's writer.
+func (r *replicaReader) call(ctx context.Context, limit time.Duration, q *wire.BackupRequest) (*wire.BackupReply, error) {
+	rt := r.t.Runtime
+	if !rt.Calls.Enter() {
+		return nil, rt.ClosedErr()
+	}
+	defer rt.Calls.Leave()
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	q.Header, q.Shard = r.t.Peers.Header(), uint32(r.local.ID)
+	if r.node == rt.ID.Node {
+		return r.t.Server.Handle(ctx, r.local, q)
+	}
+	reply := &wire.BackupReply{}
+	err := r.t.Peers.Call(ctx, r.node, wire.MethodBackup, q, reply)
+	r.t.silent[r.node] = err != nil && ctx.Err() != nil
+	return reply, err
+}

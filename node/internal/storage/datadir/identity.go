@@ -1,0 +1,153 @@
+package datadir
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"slices"
+
+	"github.com/google/uuid"
+	"google.golang.org/protobuf/encoding/protojson"
+
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/storage/jsonfields"
+	"github.com/oarlock/oarlock/node/internal/wire"
+)
+
+// State is the node's persistent identity, the content of node.json in its data directory.
+// Addresses are not part of it.
+type State struct {
+	Format      uint32 `json:"format"`
+	ID          string `json:"id"`
+	Incarnation uint64 `json:"incarnation"`
+	// BootID is the machine's boot ID at the last start, or "" if there was none.
+	BootID string `json:"boot_id"`
+	// BootSince is the first of the consecutive incarnations that started during that boot.
+	BootSince uint64 `json:"boot_since"`
+	// Plan is the bootstrap plan, whether it is only stored or already in effect.
+	RawPlan json.RawMessage `json:"plan,omitempty"`
+	Founded bool            `json:"founded"` // Founded means that Plan is the plan of this node's cluster.
+	// Refused lists the plans that this node will never store.
+	Refused []string `json:"refused,omitempty"`
+	// Started means that the bootstrap plan's replicas have run here, so their data must exist.
+	Started bool `json:"started"`
+	// Joined lists the shards for which a replica joined here later. Their data must exist too.
+	Joined []int `json:"joined,omitempty"`
+	// Newest is the newest cluster format version that has been used here.
+	Newest uint32 `json:"newest"`
+	// New means that this node has not yet seen all of the cluster's replicas in place since the
+	// directory was created. The startup probe uses it.
+	New bool `json:"new,omitempty"`
+	// ClusterName is Config.ClusterName at the last start.
+	ClusterName string `json:"cluster_name,omitempty"`
+
+	// Plan is the decoded RawPlan, or nil. Save encodes it again.
+	Plan *wire.Plan `json:"-"`
+}
+
+func (d *Dir) load() error {
+	f, err := d.fs.Open(d.Path(IdentityFile))
+	if err != nil {
+		if errors.Is(err, fs.ErrNotExist) {
+			return fs.ErrNotExist
+		}
+		return fmt.Errorf("open %s: %w", d.Path(IdentityFile), err)
+	}
+	defer f.Close()
+	b, err := io.ReadAll(f)
+	if err != nil {
+		return fmt.Errorf("read %s: %w", d.Path(IdentityFile), err)
+	}
+	if d.unknown, err = jsonfields.Unmarshal(b, &d.state); err != nil {
+		return fmt.Errorf("%w: %s is damaged: restore it, or start as a new node with an empty directory: %w", base.ErrInvalid, d.Path(IdentityFile), err)
+	}
+	if _, err := uuid.Parse(d.state.ID); err != nil {
+		return fmt.Errorf("%w: %s has no valid id: restore it, or start as a new node with an empty directory", base.ErrInvalid, d.Path(IdentityFile))
+	}
+	if d.state.RawPlan != nil {
+		d.state.Plan = &wire.Plan{}
+		// Ignore fields written by a newer binary. Format and Newest decide whether this binary may
+		// run without them.
+		lenient := protojson.UnmarshalOptions{DiscardUnknown: true}
+		if err := lenient.Unmarshal(d.state.RawPlan, d.state.Plan); err != nil {
+			return fmt.Errorf("%w: %s has a damaged plan: restore it: %w", base.ErrInvalid, d.Path(IdentityFile), err)
+		}
+	}
+	if d.state.Plan != nil || d.state.Founded {
+		if err := CheckPlan(d.state.Plan); err != nil {
+			return fmt.Errorf("%w: %s has a damaged plan: restore it: %w", base.ErrInvalid, d.Path(IdentityFile), err)
+		}
+	}
+	return nil
+}
+
+// save atomically replaces node.json and returns once the file is durable.
+func (d *Dir) save() error {
+	d.state.RawPlan = nil
+	if d.state.Plan != nil {
+		p, err := protojson.Marshal(d.state.Plan)
+		if err != nil {
+			return fmt.Errorf("encode plan: %w", err)
+		}
+		d.state.RawPlan = p
+	}
+	b, err := jsonfields.MarshalIndent(&d.state, d.unknown)
+	if err != nil {
+		return fmt.Errorf("encode identity: %w", err)
+	}
+	if err := d.replace(IdentityFile, append(b, '\n')); err != nil {
+		return err
+	}
+	d.saved.Store(new(d.state))
+	return nil
+}
+
+// MarkReplicated records that the directory is no longer new.
+func (d *Dir) MarkReplicated() error {
+	return d.Update(func(st *State) bool {
+		was := st.New
+		st.New = false
+		return was
+	})
+}
+
+// FormatInUse is the newest cluster format version that node.json records. It never blocks.
+func (d *Dir) FormatInUse() uint32 { return max(base.MinFormat, d.State().Newest) }
+
+// OfferedFormat is the newest cluster format version that this process agrees to move to. Peers
+// learn it through gossip, so to them a node with Config.MaxFormat looks like an older binary.
+func (d *Dir) OfferedFormat(rt *base.Runtime) uint32 {
+	if rt.Config.MaxFormat == 0 {
+		return rt.MaxFormat()
+	}
+	return min(rt.MaxFormat(), max(rt.Config.MaxFormat, d.opened.Newest))
+}
+
+// State returns what node.json holds. It never waits for the disk. The result must not be changed.
+func (d *Dir) State() *State { return d.saved.Load() }
+
+// Plan returns the stored plan, or nil, and whether it is the plan of this node's cluster.
+func (d *Dir) Plan() (plan *wire.Plan, bootstrapped bool) {
+	st := d.State()
+	return st.Plan, st.Founded
+}
+
+// Update changes the state and saves it, if change reports that there is something to save. A
+// change that cannot be saved is undone.
+func (d *Dir) Update(change func(st *State) bool) error {
+	_ = d.mu.Lock(context.Background()) // cannot fail
+	defer d.mu.Unlock()
+	before := d.state
+	d.state.Refused, d.state.Joined = slices.Clone(before.Refused), slices.Clone(before.Joined)
+	if !change(&d.state) {
+		return nil
+	}
+	if err := d.save(); err != nil {
+		d.state = before
+		return err
+	}
+	return nil
+}

@@ -1,0 +1,118 @@
+package disk
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/env"
+	"github.com/oarlock/oarlock/node/internal/raft/raftlog"
+)
+
+const (
+	// compactEvery is how often the Raft logs are compacted while the disk is nearly full, and how
+	// often the space of compacted entries is reclaimed.
+	compactEvery = time.Minute
+	// CompactKeeps is the number of bytes that such a compaction leaves of each log. A replica that
+	// is being copied or restarted in the meantime needs them.
+	CompactKeeps       = 4 << 20
+	spaceCheckInterval = time.Second
+	// lowSpaceBytes is the number of free bytes below which a disk is nearly full. A small disk
+	// uses a twentieth of its size instead. The margin is enough for the work that continues, and
+	// to notice the shortage in time.
+	lowSpaceBytes = 256 << 20
+	// By default the histories of all shards share an eighth of the disk. The rest is for records,
+	// Raft logs, snapshots, and deleted data that Pebble has yet to reclaim.
+	historyDivisor = 8
+	assumedVolume  = 8 << 30 // while the size of the disk is unknown
+)
+
+// WatchSpace tracks whether the disk is nearly full, until ctx ends.
+//
+// A node fails when its disk is full. Before that, its shards reject new records, while operations
+// that free space and those needed by leases, locks and sessions continue. The Raft logs are also
+// compacted, because they only serve replicas that were absent and may be larger than the state.
+func (s *Store) WatchSpace(ctx context.Context, hooks SpaceHooks) {
+	t := env.NewBeat(s.rt.Clock, spaceCheckInterval)
+	defer t.Stop()
+	nextCompaction := time.Duration(0) // earliest time of the next compaction
+	for {
+		use := s.Guard.Uses().Begin()
+		u, err := s.rt.Env.FS.GetDiskUsage(s.dir.Path())
+		use.End()
+		if err == nil { // On an error the usage is unknown.
+			s.volume.Store(u.TotalBytes)
+			s.updateLowSpace(u)
+
+			if now := s.rt.Clock.Now(); s.Low() && now >= nextCompaction {
+				nextCompaction = now + compactEvery
+				hooks.Compact(lowThreshold(u))
+			}
+		}
+		hooks.Checked(s.Low())
+		select {
+		case <-t.C:
+			t.Ticked()
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// lowThreshold returns the number of free bytes below which the disk is nearly full.
+func lowThreshold(u vfs.DiskUsage) uint64 { return min(lowSpaceBytes, u.TotalBytes/20) }
+
+// updateLowSpace records and logs when the disk becomes nearly full, and when its free space is
+// again a quarter above that threshold.
+func (s *Store) updateLowSpace(u vfs.DiskUsage) {
+	threshold := lowThreshold(u)
+	if s.Low() {
+		threshold += threshold / 4
+	}
+	low := u.AvailBytes < threshold
+	if s.Low() == low {
+		return
+	}
+	if now := time.Now(); low {
+		s.lowSince.Store(&now)
+		s.rt.Log.Error("disk is nearly full: shards that this node owns reject new records: free some space", "count", u.AvailBytes)
+	} else {
+		s.lowSince.Store(nil)
+		s.rt.Log.Warn("disk has free space again", "count", u.AvailBytes)
+	}
+}
+
+// SpaceHooks are called by WatchSpace, in its goroutine.
+type SpaceHooks struct {
+	// Checked is called after every check, with whether the disk is nearly full.
+	Checked func(low bool)
+	// Compact asks for the Raft logs to be compacted. Below threshold free bytes, the disk counts
+	// as nearly full.
+	Compact func(threshold uint64)
+}
+
+// Low reports whether the disk is nearly full.
+func (s *Store) Low() bool { return s.lowSince.Load() != nil }
+
+// LowSince returns since when the disk is nearly full, or the zero time.
+func (s *Store) LowSince() time.Time { return *cmp.Or(s.lowSince.Load(), &time.Time{}) }
+
+// HistoryBytes returns the limit on the history of one shard, in a cluster with that many shards.
+func (s *Store) HistoryBytes(shards int) int64 {
+	share := cmp.Or(s.volume.Load(), assumedVolume) / historyDivisor / uint64(shards)
+	return cmp.Or(s.rt.Config.HistoryBytes, max(int64(share), base.MinHistoryBytes))
+}
+
+// ReclaimLogSpace periodically frees the space of compacted Raft log entries, until ctx ends.
+func (s *Store) ReclaimLogSpace(ctx context.Context, log *raftlog.Log) {
+	for syncx.Sleep(ctx, compactEvery) {
+		// If the disk has failed, the guard reports that.
+		if err := log.Reclaim(ctx); err != nil && ctx.Err() == nil {
+			s.rt.Log.Debug("cannot reclaim the space of the Raft log", "err", err)
+		}
+	}
+}
