@@ -13,7 +13,7 @@ BENCHSTAT = v0.0.0-20260908200009-22c9c6c9d4da
 
 .PHONY: test race lint generate bench bench-compare bench-results chaos-short chaos-lasting mutants nightly repeat fuzz ci
 
-test: ## everything but the long runs, about 5 minutes
+test: ## everything but the long runs, about 7 minutes
 	$(GO) test ./...
 	$(GO) -C node/fence/sqltest test ./...
 
@@ -61,7 +61,7 @@ mutants: ## breaks one safety rule at a time and expects the fault lab to notice
 nightly: ## every kind of long check with fresh seeds, within MINUTES; KINDS selects some
 	OARLOCK_KILLS=$(KILLS) .ci/nightly $(MINUTES) $(KINDS)
 
-repeat: ## the whole suite RUNS times in a row, about 5 minutes each
+repeat: ## the whole suite RUNS times in a row, about 7 minutes each
 	.ci/repeat $(RUNS)
 
 fuzz: ## each fuzz target for FUZZTIME
