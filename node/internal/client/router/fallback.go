@@ -140,7 +140,7 @@ func (r *Router) setFallback(node string) {
 			r.rt.Log.Warn("no replica is reachable, relaying calls", "shard", r.Local.ID, "peer", r.peers.Name(node))
 		}
 	case r.via.Swap(nil) != nil:
-		r.misses.Store(0)
+		r.misses.Store(nil)
 		r.rt.Log.Info("a replica is reachable again", "shard", r.Local.ID)
 	}
 }

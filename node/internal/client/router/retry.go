@@ -48,11 +48,15 @@ func (r *Router) callOwnerWithTimeout(ctx context.Context, limit time.Duration, 
 	pause := time.Duration(0) // The first hint is followed at once.
 	var silent []string       // the nodes that have not answered this request since one last did
 	for attempt := r.firstAttempt; ; attempt = r.attempt {
-		node, relay := r.target()
+		// All requests share the target. Others that a live node refuses would always move the target on
+		// before this request's turn. So after two silences, the request takes its own round of the nodes.
+		var avoid []string
 		if len(silent) > 1 {
-			// All requests share the target. Others that a live node refuses would always move the target
-			// on before this request's turn.
-			node, relay = r.TargetAvoiding(silent)
+			avoid = silent
+		}
+		node, relay := r.TargetAvoiding(avoid)
+		if slices.Contains(avoid, node) { // The round is complete.
+			silent = nil
 		}
 		q.Relay = relay
 		began := time.Now()
@@ -83,11 +87,11 @@ func (r *Router) callOwnerWithTimeout(ctx context.Context, limit time.Duration, 
 			}
 		}
 		if !callerGaveUp(ctx, q) {
-			r.Missed(node, reply.GetHint() != "")
+			r.Missed(node, relay, reply.GetHint() != "")
 		}
 		if reply.GetHint() != "" {
 			silent = nil
-		} else if len(silent) < 2 || !slices.Contains(silent, node) {
+		} else {
 			silent = append(silent, node)
 		}
 		if r.followHint(node, reply.GetHint()) {
@@ -114,7 +118,7 @@ func (r *Router) followHint(node, hint string) bool {
 	// Reset only if the hint took effect. A local replica may disagree with the hint, and the same
 	// node would then be tried again.
 	if r.Likely() == hint {
-		r.misses.Store(0)
+		r.misses.Store(nil)
 	}
 	return true
 }

@@ -2,6 +2,7 @@ package router
 
 import (
 	"context"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -32,14 +33,20 @@ func TestRouter_Ask_TriesEveryReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := stub.Start(t, 4)
 		r := routerOf(nodes[0], 1, 2, 3)
-		for i := range uint32(2) {
+		for i := range 2 {
 			nodes[1+i].Serve(t, func(*wire.OwnerRequest) *wire.OwnerReply {
-				r.misses.Store(1 - i) // The other silent replica becomes the target.
+				r.misses.Store(&misses{stub.ID(1), 1 - i}) // The other silent replica becomes the target.
 				return nil
 			})
 		}
-		nodes[3].Serve(t, func(*wire.OwnerRequest) *wire.OwnerReply { return outcome(wire.Outcome_DONE) })
-		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		var asked atomic.Bool
+		nodes[3].Serve(t, func(*wire.OwnerRequest) *wire.OwnerReply {
+			if !asked.Swap(true) {
+				return nil // The first reply is lost, so the request needs a second round.
+			}
+			return outcome(wire.Outcome_DONE)
+		})
+		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 		defer cancel()
 		if _, err := r.Identify(ctx, 0); err != nil {
 			t.Error(err)

@@ -66,10 +66,25 @@ const directProbeDelay = 2 * time.Second
 
 // relayState is the state with which a node routes around an owner that it cannot reach directly.
 type relayState struct {
-	misses atomic.Uint32 // failures since a call was last served directly
+	misses atomic.Pointer[misses] // nil after a call was served directly
 	// probeAt is the time since boot from which the likely owner is probed directly again.
 	probeAt atomic.Int64
 	relayed atomic.Bool // another node has relayed a call since the last failure
+}
+
+// misses counts the failed attempts to reach one likely owner, directly or through a relay.
+type misses struct {
+	owner string
+	count int
+}
+
+// turn returns the index of the candidate to try next. A new likely owner is tried first, because
+// the next candidate may be its dead predecessor.
+func (m *misses) turn(candidates []string) int {
+	if m == nil || m.owner != candidates[0] {
+		return 0
+	}
+	return m.count % len(candidates)
 }
 
 // Candidates returns the nodes to try for the shard, with the likely owner first. The remaining
@@ -120,7 +135,7 @@ func (r *Router) target() (node string, relay bool) {
 	if via := r.Detour(); via != "" && r.Local.Serving() == nil {
 		return via, true
 	}
-	if r.misses.Load() == 0 || r.Local.Serving() != nil {
+	if r.misses.Load() == nil || r.Local.Serving() != nil {
 		return r.Likely(), false
 	}
 	now := int64(r.rt.Clock.Fast())
@@ -129,7 +144,7 @@ func (r *Router) target() (node string, relay bool) {
 		r.rt.Tasks.Go(r.probe)
 	}
 	c := r.Candidates()
-	i := int(r.misses.Load()) % len(c)
+	i := r.misses.Load().turn(c)
 	return c[i], i > 0
 }
 
@@ -153,22 +168,29 @@ func (r *Router) TargetAvoiding(unresponsive []string) (node string, relay bool)
 // Missed records that node did not serve the shard, if node is the current target. A node that
 // replied is reachable, and is usually a leader that does not own the shard yet. It may be probed
 // again at once, so that calls are not relayed for longer than necessary.
-func (r *Router) Missed(node string, answered bool) {
+func (r *Router) Missed(node string, relay, answered bool) {
 	if !answered {
 		r.Unanswered()
 	}
-	if c := r.Candidates(); len(c) > 0 && c[int(r.misses.Load())%len(c)] == node {
-		// A slow relay would cost a whole attempt, so it is tried only if the owner is out of reach.
-		for i := int(r.misses.Add(1)) % len(c); answered && i > 0 && r.slow(c[i]); {
-			i = int(r.misses.Add(1)) % len(c)
-		}
-		r.relayed.Store(false)
-		at := r.rt.Clock.Fast()
-		if !answered {
-			at += directProbeDelay
-		}
-		r.probeAt.Store(int64(at))
+	c := r.Candidates()
+	if len(c) == 0 {
+		return
 	}
+	i := r.misses.Load().turn(c)
+	if c[i] != node || relay && i == 0 { // A relay that failed may since have become the owner.
+		return
+	}
+	// A slow relay would cost a whole attempt, so it is tried only if the owner is out of reach.
+	for i++; answered && i < len(c) && r.slow(c[i]); {
+		i++
+	}
+	r.misses.Store(&misses{c[0], i})
+	r.relayed.Store(false)
+	at := r.rt.Clock.Fast()
+	if !answered {
+		at += directProbeDelay
+	}
+	r.probeAt.Store(int64(at))
 }
 
 func (r *Router) slow(node string) bool {
@@ -192,7 +214,7 @@ func (r *Router) probe() {
 // owner is the node that it was relayed to, or "" if the reply does not say.
 func (r *Router) Served(node string, relay bool, owner string) {
 	if !relay {
-		r.misses.Store(0)
+		r.misses.Store(nil)
 		r.relayGuess.Store(nil)
 		r.Local.SetHint(node)
 		return
@@ -200,7 +222,7 @@ func (r *Router) Served(node string, relay bool, owner string) {
 	if owner != "" && (owner == node || owner != r.Likely()) {
 		r.Local.SetHint(owner)
 		if r.Likely() == owner {
-			r.misses.Store(0)
+			r.misses.Store(nil)
 			return
 		}
 	}

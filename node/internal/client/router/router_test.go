@@ -93,12 +93,14 @@ func TestRouter_Target(t *testing.T) {
 			"RelayWorks":                {missed: []int{1}, then: func(r *Router) { r.Served(id(2), true, id(1)) }, want: 2, relay: true},
 			"RelayNamesNewOwner":        {missed: []int{1}, then: func(r *Router) { r.Served(id(2), true, id(3)) }, want: 3},
 			"OwnerIsBack":               {missed: []int{1}, then: func(r *Router) { r.Served(id(1), false, "") }, want: 1},
+			"OwnerChanged":              {missed: []int{1}, then: func(r *Router) { r.Local.SetHint(id(2)) }, want: 2},
+			"NewOwnerFailedAsRelay":     {then: func(r *Router) { r.Local.SetHint(id(2)); r.Missed(id(2), true, true) }, want: 2},
 			"AvoidsUnresponsive":        {avoid: []string{id(1), id(2)}, want: 3, relay: true},
 			"AllUnresponsive":           {avoid: []string{id(1), id(2), id(3)}, want: 1},
 		} {
 			r := routerOf(self, 1, 2, 3)
 			for _, i := range c.missed {
-				r.Missed(id(i), false)
+				r.Missed(id(i), i != 1, false)
 			}
 			if c.then != nil {
 				c.then(r)
@@ -218,7 +220,7 @@ func TestRouter_Target_SlowRelay(t *testing.T) {
 		time.Sleep(time.Second)
 		for answered, want := range map[bool]string{true: stub.ID(1), false: stub.ID(2)} {
 			r := routerOf(nodes[0], 1, 2)
-			r.Missed(stub.ID(1), answered)
+			r.Missed(stub.ID(1), false, answered)
 			if got, _ := r.target(); got != want {
 				t.Errorf("answered %v: got target %s, want %s", answered, got, want)
 			}

@@ -293,7 +293,7 @@ func (r *Renewer) handleAnswers(to renewTarget, sent, asked time.Duration, sessi
 		m.router.Served(to.node, to.relay, hint)
 	}
 	if missed {
-		m.router.Missed(to.node, hint != "")
+		m.router.Missed(to.node, to.relay, hint != "")
 		m.router.Local.SetHint(hint)
 	}
 }
