@@ -22,7 +22,6 @@ const (
 	poolName      = "bench"
 	replicas      = 3
 	deployBatches = 25
-	sessionTTL    = 5 * time.Second // the default
 )
 
 // The orders that a process reads from its input. It answers each with the status of all its nodes.
