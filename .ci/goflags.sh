@@ -1,0 +1,7 @@
+# The build flags of .ci/run and .ci/nightly, which thereby share Go's cache.
+#
+# Compiling takes much of a cold run. It is a quarter cheaper without debug information and with
+# fewer garbage collections. go test need not repeat the checks of go vet, which .ci/run runs first.
+roomy='env GOGC=400 GOMEMLIMIT=4GiB'
+GOFLAGS="$(go env GOFLAGS) -gcflags=all=-dwarf=false -ldflags=-w -vet=off '-toolexec=$roomy'"
+export GOFLAGS
