@@ -53,9 +53,12 @@ func TestSoak(t *testing.T) {
 	for left := max(minPeriods, int(length/time.Minute)); left > 0; left-- {
 		s.restart(1+left%2, s.c.Kill, tree)
 		time.Sleep(time.Until(s.start.Add(length)) / time.Duration(left))
-		samples = append(samples, current[protocol.Usage](s, 0, "usage", ""))
-		t.Logf("after %v: %+v", time.Since(s.start).Round(time.Second), samples[len(samples)-1])
+		u := current[protocol.Usage](s, 0, "usage", "")
+		samples = append(samples, u)
+		t.Logf("after %v: %d goroutines, %d descriptors, heap %d KiB, resident %d KiB",
+			time.Since(s.start).Round(time.Second), u.Goroutines, u.Descriptors, u.HeapKiB, u.ResidentKiB)
 	}
+	t.Logf("first %s\nlast %s", samples[0].Stacks, samples[len(samples)-1].Stacks)
 	s.awaitProgress()
 	for _, stop := range s.stopClients {
 		stop()

@@ -11,6 +11,7 @@ import (
 	"os"
 	"runtime"
 	"runtime/debug"
+	"runtime/pprof"
 	"strings"
 	"syscall"
 	"time"
@@ -96,7 +97,10 @@ func usage() (protocol.Usage, error) {
 	status, statusErr := os.ReadFile("/proc/self/status")
 	_, resident, _ := strings.Cut(string(status), "RssAnon:")
 	_, err := fmt.Sscan(resident, &u.ResidentKiB)
-	return u, errors.Join(openErr, statusErr, err)
+	var stacks strings.Builder
+	stacksErr := pprof.Lookup("goroutine").WriteTo(&stacks, 1)
+	u.Stacks = stacks.String()
+	return u, errors.Join(openErr, statusErr, stacksErr, err)
 }
 
 // openPayers serves entities that sum up their payments. Each payment is a message to the account

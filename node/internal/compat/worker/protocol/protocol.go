@@ -47,6 +47,7 @@ type Usage struct {
 	HeapKiB                 int
 	ResidentKiB             int // includes Pebble's memory outside the Go heap, but no mapped files
 	Goroutines, Descriptors int
+	Stacks                  string // the goroutines, counted by their stacks
 }
 
 // A Kind classifies an error.
