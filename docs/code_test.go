@@ -22,7 +22,7 @@ func TestCode(t *testing.T) {
 		t.Fatal("found no Go code in README.md")
 	}
 	if out, err := compile(t, pages); err != nil {
-		t.Errorf("go build: %v\n%s", err, out)
+		t.Errorf("compile: %v\n%s", err, out)
 	}
 }
 
@@ -58,7 +58,7 @@ func compile(t *testing.T, pages map[string]page) (string, error) {
 		return path
 	}
 	overlay := map[string]string{}
-	args := []string{"build", "-overlay", filepath.Join(tmp, "overlay.json")}
+	args := []string{"list", "-export", "-f", `{{""}}`, "-overlay", filepath.Join(tmp, "overlay.json")} // go build would link each program.
 	for _, p := range pages {
 		for _, b := range p.blocks {
 			if b.language != "go" {
