@@ -18,8 +18,6 @@ const (
 	// maxAnnounceAttempts bounds the attempts to announce a new record. memberlist drops the record
 	// and keeps the old one if it refutes a suspicion of this node at the same moment.
 	maxAnnounceAttempts = 10
-	// maxSuspectPings is how many suspects are pinged in one round.
-	maxSuspectPings = 4 * maxParallel
 )
 
 // A Membership is this node's part in gossip. Its methods are safe for concurrent use. Close ends
@@ -32,6 +30,7 @@ type Membership struct {
 	log        hclog.Logger
 	done       chan struct{} // closed by Close
 	seedsTried chan struct{} // see Sought
+	recheck    chan struct{} // capacity 1: wakes recheckLoop
 	lookups    pendingLookups
 	seeds      seedResults
 	wg         sync.WaitGroup
@@ -73,7 +72,7 @@ func open(c Config, paced bool) (*Membership, error) {
 		return nil, err
 	}
 	c.Secret, c.OldSecrets = nil, nil // Printing a Membership shows its config.
-	m := &Membership{config: c, table: t, gossip: g, logWriter: out, log: c.Logger, done: make(chan struct{}), seedsTried: make(chan struct{}), updateSem: make(chan struct{}, 1), lookups: pendingLookups{byHost: map[string]*hostLookup{}}}
+	m := &Membership{config: c, table: t, gossip: g, logWriter: out, log: c.Logger, done: make(chan struct{}), seedsTried: make(chan struct{}), recheck: make(chan struct{}, 1), updateSem: make(chan struct{}, 1), lookups: pendingLookups{byHost: map[string]*hostLookup{}}}
 	ctx, cancel := context.WithCancel(context.Background())
 	m.startDiscovery(ctx)
 	if c.Observer {
@@ -87,6 +86,7 @@ func open(c Config, paced bool) (*Membership, error) {
 		defer cancel()
 		m.maintenanceLoop()
 	})
+	m.wg.Go(m.recheckLoop)
 	if paced {
 		m.wg.Go(func() { g.spread(t, m.done) })
 		m.wg.Go(func() { m.resyncLoop(ctx) })
@@ -275,17 +275,4 @@ func (m *Membership) maintenanceLoop() {
 			tick = time.After(m.pace().stretch * m.config.ProbeInterval / 2)
 		}
 	}
-}
-
-// pingSuspects pings some suspects. memberlist does not report that a suspicion was refuted, and it
-// believes any node that declares a member dead.
-func (m *Membership) pingSuspects() {
-	ids := m.table.suspects()
-	forEachParallel(ids[:min(len(ids), m.pace().suspectPings)], func(id string) {
-		if m.gossip.ping(id) {
-			m.table.onProbeAck(id)
-		} else if !m.closed() && m.config.Slack() == 0 { // The timeout of a ping is fixed.
-			m.table.onProbeFailed(id)
-		}
-	})
 }
