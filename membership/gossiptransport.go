@@ -244,15 +244,18 @@ func (gt *gossipTransport) DialAddressTimeout(a memberlist.Address, timeout time
 	return s, nil
 }
 
-// pull fetches the members that the node at addr knows, without introducing this node.
+// pull fetches the members that the node at addr knows, without introducing this node. Like a
+// join, it takes at most twice streamTimeout.
 func (gt *gossipTransport) pull(ctx context.Context, addr string) (streamMessage, error) {
-	ctx, cancel := context.WithTimeout(ctx, streamTimeout)
+	dialing, cancel := context.WithTimeout(ctx, streamTimeout)
 	defer cancel()
-	c, err := gt.base.Dial(ctx, transport.Gossip, addr)
+	c, err := gt.base.Dial(dialing, transport.Gossip, addr)
 	if err != nil {
 		return streamMessage{}, err
 	}
 	defer c.Close()
+	ctx, cancel = context.WithTimeout(ctx, streamTimeout)
+	defer cancel()
 	defer context.AfterFunc(ctx, func() { c.Close() })()
 	to := gt.table.clusterID()
 	s := &stream{Conn: c, transport: gt, recipient: to[:]}

@@ -100,7 +100,7 @@ func (m *Membership) pullAny(ctx context.Context, addrs []string) *pulled {
 			break
 		}
 		done := make(chan struct{})
-		wg.Go(func() { // Stops with the answer, after streamTimeout, or when another address answers.
+		wg.Go(func() { // Stops with the answer, at its timeout, or when another address answers.
 			defer close(done)
 			if list := m.pull(ctx, addr); list != nil && first.CompareAndSwap(nil, list) {
 				cancel()

@@ -2,6 +2,7 @@ package membership
 
 import (
 	"io"
+	"math/rand/v2"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -21,7 +22,8 @@ const (
 // pingSuspects pings some suspects with packets. Their timeout is fixed, so a node that has slack
 // leaves the verdict on a silent member to recheckLoop.
 func (m *Membership) pingSuspects() {
-	m.forSomeSuspects(func(id string) {
+	ids := m.table.suspects()
+	forEachParallel(ids[:min(len(ids), m.pace().suspectPings)], func(id string) {
 		switch {
 		case m.gossip.ping(id):
 			m.table.onProbeAck(id)
@@ -34,7 +36,8 @@ func (m *Membership) pingSuspects() {
 }
 
 // recheckLoop pings suspects over streams, whose timeouts include the slack, until done is closed.
-// Streams are expensive for a slow node, so the suspects first get time for a refutation.
+// Streams are expensive, so the suspects first get time for a refutation. That time is random,
+// because all nodes suspect a member at once, and the member accepts only maxStreams.
 func (m *Membership) recheckLoop() {
 	for {
 		select {
@@ -42,24 +45,27 @@ func (m *Membership) recheckLoop() {
 		case <-m.done:
 			return
 		}
+		ids, slack := m.table.suspects(), max(m.config.Slack(), gossipInterval)
 		select {
-		case <-time.After(m.config.Slack()):
+		case <-time.After(slack + rand.N(m.pace().stretch*slack)):
 		case <-m.done:
 			return
 		}
-		m.forSomeSuspects(func(id string) {
-			if m.gossip.transport.ping(id, m.config.ProbeInterval) == nil {
+		forEachParallel(ids[:min(len(ids), maxSuspectPings)], func(id string) {
+			switch {
+			case !m.isSuspect(id):
+			case m.gossip.transport.ping(id, m.config.ProbeInterval) == nil:
 				m.table.onProbeAck(id)
-			} else if x, _ := m.Member(id); x.State == Suspect && !m.closed() { // The member may be back by now.
+			case m.isSuspect(id) && !m.closed(): // The member may be back by now.
 				m.table.onProbeFailed(id)
 			}
 		})
 	}
 }
 
-func (m *Membership) forSomeSuspects(f func(id string)) {
-	ids := m.table.suspects()
-	forEachParallel(ids[:min(len(ids), m.pace().suspectPings)], f)
+func (m *Membership) isSuspect(id string) bool {
+	x, _ := m.Member(id)
+	return x.State == Suspect
 }
 
 // ping returns nil if member id answers over a stream, within the timeout plus the grace of streams.

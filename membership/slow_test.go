@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// withSlowCluster runs f with eight encrypted nodes that have slack, for round trips that fit into the
+// withSlowCluster runs f with eight nodes that have slack, for round trips that fit into the
 // timeout of a ping, into the interval of probes, and into neither.
 func withSlowCluster(t *testing.T, f func(t *testing.T, w *testCluster, nodes []*testNode)) {
 	t.Parallel()
@@ -54,5 +54,31 @@ func TestSlack_LateAnswerCounts(t *testing.T) {
 		if got := stateOf(nodes[0], testID(2)); got != Suspect {
 			t.Errorf("got %v, want a suspect until the member refutes the report", got)
 		}
+	})
+}
+
+// A member accepts few streams at a time, so its peers must not all ping it at once.
+func TestSlack_RechecksAreSpread(t *testing.T) {
+	t.Parallel()
+	withCluster(t, func(t *testing.T, w *testCluster) {
+		peers := w.startAll(maxStreams+6, func(c *Config) { c.Slack = func() time.Duration { return 3 * time.Second } })[1:]
+		for _, n := range peers {
+			w.net.Delay(addrOf(1), n.Self().Addr, 200*time.Millisecond, 0)
+			n.table.onDown(testID(1))
+		}
+		time.Sleep(8 * time.Second)
+		if slices.ContainsFunc(peers, func(n *testNode) bool { return stateOf(n, testID(1)) == Failed }) {
+			t.Error("a member that answers is shown as failed")
+		}
+	})
+}
+
+// Like a member, an observer has one timeout for the dial and another for the exchange.
+func TestObserver_SlowLink(t *testing.T) {
+	withCluster(t, func(_ *testing.T, w *testCluster) {
+		w.startAll(1)
+		w.net.Delay(addrOf(1), addrOf(2), streamTimeout*3/10, 0)
+		o := w.start(record(2, addrOf(2)), []string{addrOf(1)}, func(c *Config) { c.Observer = true })
+		w.until(2*streamTimeout, "the observer knows the member", func() bool { return stateOf(o, testID(1)) == Alive })
 	})
 }
