@@ -71,8 +71,9 @@ type Node struct {
 // [Node.Ready] to wait for them.
 //
 // If the node's address has changed, Open first spends up to 500 ms checking whether the node still
-// runs at its old address. A node that is restricted to loopback spends up to 1 s resolving the
-// names in [Config.Join]. The context bounds only the opening, not the node's lifetime, and it
+// runs at its old address. A process that accepts the connection there gets up to 5 s, but at
+// most half of the time left in ctx. A node that is restricted to loopback spends up to 1 s resolving
+// the names in [Config.Join]. The context bounds only the opening, not the node's lifetime, and it
 // cannot interrupt a stalled disk.
 //
 // If c is invalid, the error joins all of its problems, each of which matches [ErrInvalid].

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/http/httptrace"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -94,7 +95,12 @@ func (e *Endpoint) AcceptContext(ctx context.Context, p transport.Proto) (net.Co
 // Dial opens a connection of protocol p to addr, which takes one round trip of the path's delay.
 // While either direction is cut or held, it waits until ctx ends. It is refused if nothing listens
 // at addr, and at once during a Partition.
-func (e *Endpoint) Dial(ctx context.Context, p transport.Proto, addr string) (net.Conn, error) {
+//
+// Like net.Dialer, it reports the result to the ConnectDone of an httptrace.ClientTrace in ctx.
+func (e *Endpoint) Dial(ctx context.Context, p transport.Proto, addr string) (_ net.Conn, err error) {
+	if trace := httptrace.ContextClientTrace(ctx); trace != nil && trace.ConnectDone != nil {
+		defer func() { trace.ConnectDone("tcp", addr, err) }()
+	}
 	n, to := e.n, path{e.addr, addr}
 	stop := context.AfterFunc(ctx, func() {
 		n.mu.Lock()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http/httptrace"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/storage/datadir"
 	"github.com/oarlock/oarlock/node/internal/wire"
+	"github.com/oarlock/oarlock/transport"
 	"github.com/oarlock/oarlock/transport/rpc"
 )
 
@@ -38,7 +40,8 @@ import (
 
 const (
 	challengeTimeout     = 2 * time.Second        // timeout for the answers to one challenge
-	previousProbeTimeout = 500 * time.Millisecond // timeout for the answer of a previous process
+	formerConnectTimeout = 500 * time.Millisecond // timeout for a connection to the previous address
+	formerAnswerTimeout  = 5 * time.Second        // further time for the answer of a process there
 	maxChallengePeers    = 16                     // most peers asked in a challenge
 )
 
@@ -49,16 +52,33 @@ func (c *Client) Refused(by string) {
 }
 
 // ProbeFormer checks whether the process that last ran in this directory, or in its original, still
-// runs at another address. If so, this directory is a copy and the node fails. It waits at most 500
-// ms for the answer.
+// runs at another address. If so, this directory is a copy and the node fails.
+//
+// The address is usually dead, so the connection gets little time. A process that accepts the
+// connection may be busy or distant, and gets longer.
 func (c *Client) ProbeFormer(ctx context.Context) error {
 	former := c.openAddresses()
 	if former == "" || former == c.Addr() {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, previousProbeTimeout)
+	answerTimeout := formerAnswerTimeout
+	if end, ok := ctx.Deadline(); ok {
+		answerTimeout = min(answerTimeout, time.Until(end)/2) // Leave time to open the node.
+	}
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	_ = c.probe(ctx, former) // A process that does not answer is presumed gone.
+	limit := time.AfterFunc(formerConnectTimeout, cancel)
+	defer limit.Stop()
+	// The transport's Dial includes the handshake, but reports the connection to this trace.
+	trace := &httptrace.ClientTrace{ConnectDone: func(_, _ string, err error) {
+		if err == nil {
+			limit.Reset(answerTimeout)
+		}
+	}}
+	if conn, err := c.transport.Dial(httptrace.WithClientTrace(ctx, trace), transport.RPC, former); err == nil {
+		_ = conn.Close()
+		_ = c.probe(ctx, former) // A process that does not answer is presumed gone.
+	}
 	return c.rt.Err()
 }
 

@@ -1,13 +1,19 @@
 package peer_test
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/cluster/peer"
+	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/node/internal/scenario/stub"
+	"github.com/oarlock/oarlock/node/internal/storage/datadir"
 	"github.com/oarlock/oarlock/node/internal/wire"
 	"github.com/oarlock/oarlock/transport/rpc"
 )
@@ -42,6 +48,36 @@ func TestClient_Duplicates(t *testing.T) {
 			}
 			if got := errors.Is(n.Runtime.Err(), base.ErrDirLocked); got != c.stops {
 				t.Errorf("%s: the node stops: got %v, want %v", name, got, c.stops)
+			}
+		})
+	}
+}
+
+// Whatever is at the previous address, the check leaves half of a deadline for the start.
+func TestClient_ProbeFormer_Silence(t *testing.T) {
+	const own, former = "127.0.0.2:7400", "127.0.0.1:7400"
+	for connects, want := range map[bool]time.Duration{true: time.Second, false: 500 * time.Millisecond} {
+		synctest.Test(t, func(t *testing.T) {
+			n := stub.Start(t, 1)[0] // It listens at former, and answers no call.
+			if !connects {
+				n.Network.Drop(own, former)
+			}
+			end, listenErr := n.Network.Listen(own)
+			dir, err := datadir.Open(&env.Env{FS: vfs.NewMem()}, "/data", 1)
+			if err := errors.Join(listenErr, err); err != nil {
+				t.Fatal(err)
+			}
+			c := peer.New(n.Runtime, dir, end, nil)
+			defer func() { _ = errors.Join(c.Close(), end.Close(), dir.Close()) }()
+			book, err := datadir.LoadAddresses(dir)
+			if err := errors.Join(err, book.Update(former, nil)); err != nil {
+				t.Fatal(err)
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+			defer cancel()
+			began := time.Now()
+			if err := c.ProbeFormer(ctx); err != nil || time.Since(began).Round(10*time.Millisecond) != want {
+				t.Errorf("connects %v: got %v after %v, want nil after %v", connects, err, time.Since(began), want)
 			}
 		})
 	}
