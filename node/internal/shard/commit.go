@@ -10,6 +10,7 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/keyspace"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/raft"
 	"github.com/oarlock/oarlock/node/internal/shard/commit"
 	"github.com/oarlock/oarlock/node/internal/shard/owner"
@@ -177,7 +178,8 @@ func (o *Ownership) commit(ctx context.Context, ops []commit.Op) (next commit.Es
 		out := commit.Outcome{Err: commit.ErrMaybe}
 		if errors.Is(err, raft.ErrNotAppended) {
 			out.Err = commit.ErrNotOwner
-			o.pauseAfterDrop(ctx)
+			// A leader that is dropping proposals must not be retried at once.
+			syncx.Sleep(ctx, min(raft.Tick(o.rt.Timing().Election)/2, 25*time.Millisecond))
 		}
 		commit.Answer(ops, func(int) commit.Outcome { return out })
 	case errors.Is(a.Err, fsm.ErrStale):
@@ -205,14 +207,4 @@ func (o *Ownership) commit(ctx context.Context, ops []commit.Op) (next commit.Es
 		})
 	}
 	return next
-}
-
-// pauseAfterDrop waits briefly, so that a leader that is dropping proposals is not retried at once.
-func (o *Ownership) pauseAfterDrop(ctx context.Context) {
-	t := time.NewTimer(min(raft.Tick(o.rt.Timing().Election)/2, 25*time.Millisecond))
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
 }

@@ -2,8 +2,10 @@ package shard
 
 import (
 	"context"
+	"sync"
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/cluster/fitness"
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
 	"github.com/oarlock/oarlock/node/internal/wire"
@@ -62,7 +64,7 @@ func (o *Ownership) askFollower(ctx context.Context, to uint64) (reply *wire.Fol
 func (local *Local) Follow(ctx context.Context, replica uint64) *wire.FollowReply {
 	rep := local.Replica()
 	if rep == nil || rep.ID != replica || rep.machine.Load() == nil || rep.suppression.leavingWithoutHandover() || local.store.Stalled() || rep.failures.inBackoff(rep.now()) ||
-		local.raft.Read(ctx, local.ID, local.rt.Allow(local.rt.Timing().Election/2)) != nil {
+		local.awaitCommitted(ctx) != nil {
 		return &wire.FollowReply{Outcome: wire.Outcome_NOT_OWNER}
 	}
 	applied := rep.machine.Load().Applied()
@@ -72,4 +74,25 @@ func (local *Local) Follow(ctx context.Context, replica uint64) *wire.FollowRepl
 	// Owners of earlier releases learn only from this that the node is unfit.
 	unsteady := local.flapping.recent(rep.now(), local.rt.Timing()) || local.fitness.Verdict() != fitness.Fit
 	return &wire.FollowReply{Outcome: wire.Outcome_DONE, Applied: applied, Unsteady: unsteady, Busy: local.workers.Runs(local)}
+}
+
+// awaitCommitted waits until the local replica has applied everything that is committed.
+//
+// A follower's read may get no answer. For example, a new replica drops the answer until its state
+// names the leader. The read is therefore repeated during a raised timeout, and the first result counts.
+func (local *Local) awaitCommitted(ctx context.Context) error {
+	var reads sync.WaitGroup
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var first sync.Once
+	var result error
+	for again := true; again; again = syncx.Sleep(ctx, local.rt.Config.ElectionTimeout) {
+		reads.Go(func() { // Stops at its timeout, or with the first result.
+			err := local.raft.Read(ctx, local.ID, local.rt.Allow(local.rt.Timing().Election/2))
+			first.Do(func() { result = err })
+			cancel()
+		})
+	}
+	reads.Wait()
+	return result
 }

@@ -191,7 +191,7 @@ func TestTimeoutsReturn(t *testing.T) {
 
 // Encrypted nodes adapt without any owner: at bootstrap, and after all have restarted.
 func TestSlowFromTheStart(t *testing.T) {
-	o := &nodetest.Options{Delay: 350 * ms, Secret: []byte(strings.Repeat("0123456789abcdef", 2))}
+	o := &nodetest.Options{Delay: 350 * ms, Secret: []byte(secret)}
 	harness.Run(t, 3, o, func(t *testing.T, c *nodetest.Cluster) {
 		for i := range 3 {
 			c.Kill(i)
