@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"strings"
 	"sync"
@@ -267,6 +268,33 @@ func (gt *gossipTransport) pull(ctx context.Context, addr string) (streamMessage
 		err = errors.New("the peer sent no members")
 	}
 	return m, cmp.Or(ctx.Err(), err)
+}
+
+// pingPrefix and a UUID form a ping that only that member answers.
+const pingPrefix = "\x00\x81\xa4Node\xda\x00\x24" // msgPing, {"Node": a string of 36 bytes}
+
+// ping returns nil if member id answers over a stream, within the timeout plus the grace of streams.
+func (gt *gossipTransport) ping(id string, timeout time.Duration) error {
+	deadline := time.Now().Add(timeout)
+	c, err := gt.DialAddressTimeout(memberlist.Address{Name: id, Addr: unresolved}, timeout)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	if err := c.SetDeadline(deadline); err != nil {
+		return err
+	}
+	if _, err := io.WriteString(c, pingPrefix+id); err != nil {
+		return err
+	}
+	var kind [1]byte
+	if _, err := io.ReadFull(c, kind[:]); err != nil {
+		return err
+	}
+	if kind[0] != msgAck { // A node of another cluster has the address now.
+		return errWrongRecipient
+	}
+	return nil
 }
 
 func (gt *gossipTransport) resolve(a memberlist.Address) (string, error) {

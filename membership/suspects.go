@@ -1,23 +1,16 @@
 package membership
 
 import (
-	"io"
 	"math/rand/v2"
 	"time"
-
-	"github.com/hashicorp/memberlist"
 )
 
 // Only this node's own pings end the state Suspect reliably. memberlist does not report that a
 // suspicion was refuted. It also believes any node that declares a member dead, and then stops
 // probing that member.
 
-const (
-	// maxSuspectPings is how many suspects are pinged in one round.
-	maxSuspectPings = 4 * maxParallel
-	// pingPrefix and a UUID form a ping that only that member answers.
-	pingPrefix = "\x00\x81\xa4Node\xda\x00\x24" // msgPing, {"Node": a string of 36 bytes}
-)
+// maxSuspectPings is how many suspects are pinged in one round.
+const maxSuspectPings = 4 * maxParallel
 
 // pingSuspects pings some suspects with packets. Their timeout is fixed, so a node that has slack
 // leaves the verdict on a silent member to recheckLoop.
@@ -66,28 +59,4 @@ func (m *Membership) recheckLoop() {
 func (m *Membership) isSuspect(id string) bool {
 	x, _ := m.Member(id)
 	return x.State == Suspect
-}
-
-// ping returns nil if member id answers over a stream, within the timeout plus the grace of streams.
-func (gt *gossipTransport) ping(id string, timeout time.Duration) error {
-	deadline := time.Now().Add(timeout)
-	c, err := gt.DialAddressTimeout(memberlist.Address{Name: id, Addr: unresolved}, timeout)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	if err := c.SetDeadline(deadline); err != nil {
-		return err
-	}
-	if _, err := io.WriteString(c, pingPrefix+id); err != nil {
-		return err
-	}
-	var kind [1]byte
-	if _, err := io.ReadFull(c, kind[:]); err != nil {
-		return err
-	}
-	if kind[0] != msgAck { // A node of another cluster has the address now.
-		return errWrongRecipient
-	}
-	return nil
 }
