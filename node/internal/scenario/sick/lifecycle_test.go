@@ -43,29 +43,28 @@ func TestSlowCluster_ChangesNodes(t *testing.T) {
 				}
 				defer impose(c, keepWriting)()
 				time.Sleep(30 * sec)
-				await := func(what string, ok func(*node.Node) bool) {
+				await := func(what string, ok func(i int) bool) {
 					t.Helper()
 					began := time.Now()
-					for _, n := range c.Nodes() {
-						for ; !ok(n); time.Sleep(sec) {
+					for i := range c.Len() {
+						for n := c.Node(i); n != nil && !ok(i); time.Sleep(sec) {
 							if time.Since(began) > 5*time.Minute {
 								t.Fatalf("%s waited in vain for %s: %+v", n.Name(), what, n.Status())
 							}
 						}
 					}
 				}
-				await("raised timeouts", func(n *node.Node) bool { return n.Status().Failover.Cause != "" })
+				await("raised timeouts", func(i int) bool { return c.Node(i).Status().Failover.Cause != "" })
 
 				victim := c.AwaitOwner(1)
 				id := c.Node(victim).ID()
 				c.Kill(victim)
-				await("the failure", func(n *node.Node) bool {
-					return slices.ContainsFunc(slices.Collect(n.Members()), func(m node.Member) bool { return m.ID == id && m.State == node.MemberFailed })
+				await("the failure", func(i int) bool {
+					return slices.ContainsFunc(slices.Collect(c.Node(i).Members()), func(m node.Member) bool { return m.ID == id && m.State == node.MemberFailed })
 				})
-				settled := func(n *node.Node) bool {
-					moves, err := n.Plan(t.Context())
-					return err == nil && len(moves) == 0 && len(harness.Alive(n)) == c.Len()-1 &&
-						!slices.ContainsFunc(n.Status().Shards, func(s node.ShardStatus) bool { return slices.Contains(s.Replicas, id) })
+				settled := func(i int) bool {
+					moves, err := c.Node(i).Plan(t.Context())
+					return err == nil && len(moves) == 0 && len(harness.Alive(c.Node(i))) == c.Len()-1 && !harness.HasReplicas(c, i, id)
 				}
 				await("the replacement", settled)
 
