@@ -28,6 +28,7 @@ const (
 const (
 	orderStatus   = "status"
 	orderPlanner  = "planner"  // also name the planner
+	orderTimeouts = "timeouts" // also report the timeouts
 	orderSkew     = "skew"     // begin to report a skewed load
 	orderDouble   = "double"   // double the pool
 	orderCall     = "call"     // serve each HTTP request with a call
@@ -47,6 +48,7 @@ type childConfig struct {
 // A status is a child's answer.
 type status struct {
 	ID, Addr, HTTP, Planner string
+	Failover                node.Failover
 	Ready                   bool
 	Running                 map[int]int // callbacks, by the pool's size
 	Starts, Stops           int
@@ -197,6 +199,8 @@ func (x *child) obey(ctx context.Context, order string) (status, error) {
 	switch order {
 	case orderPlanner:
 		s.Planner, err = pool.PlannerOf(ctx, x.node, poolName)
+	case orderTimeouts:
+		s.Failover = x.node.Status().Failover
 	case orderSkew:
 		go x.reportLoad() // Stops with the process.
 	case orderDouble:

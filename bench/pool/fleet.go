@@ -17,6 +17,8 @@ const (
 	pollInterval = 200 * time.Millisecond
 	pollCost     = 2 * time.Millisecond // pause for each worker, so that polling leaves the processors to a large fleet
 	patience     = 90 * time.Second
+	calmWithin   = 10 * time.Minute // as docs/timeouts.md promises
+	calmPoll     = 20 * time.Second // the status of hundreds of nodes is a load of its own
 )
 
 // A process runs one or more nodes. It can be restarted in the same directories.
@@ -137,6 +139,30 @@ func (f *fleet) settle(ctx context.Context) error {
 		ready := !slices.ContainsFunc(up(f.replicas), func(p *process) bool { return !p.Ready })
 		return ready && total == f.size && most-least <= 1 && time.Since(f.lastStart()) > pollInterval
 	})
+}
+
+// awaitCalm waits until all nodes have the default lease and session TTL, and the log has them too.
+func (f *fleet) awaitCalm(ctx context.Context) error {
+	const lease, ttl = 800 * time.Millisecond, 5 * time.Second
+	var longest time.Duration
+	for began := time.Now(); time.Since(began) < calmWithin; {
+		if err := f.tellAll(orderTimeouts); err != nil {
+			return err
+		}
+		calm := true
+		for _, s := range nodesOf(up(f.replicas, f.workers)) {
+			if s.Failover.OwnerLease > lease || s.Failover.SessionTTL > ttl {
+				calm, longest = false, max(longest, s.Failover.SessionTTL)
+			}
+		}
+		if calm { // The log gets a shorter TTL only after the longer one has run out.
+			return harness.Sleep(ctx, longest)
+		}
+		if err := harness.Sleep(ctx, calmPoll); err != nil {
+			return err
+		}
+	}
+	return fmt.Errorf("waited %v for the default timeouts", calmWithin)
 }
 
 // counts returns the number of running partitions, and the fewest and the most on one worker.

@@ -127,6 +127,12 @@ func usage(list []*process) (cpu time.Duration, memory float64, err error) {
 }
 
 func (r *run) idle(ctx context.Context) error {
+	// A large start raises the timeouts, and each step back is an entry in the log.
+	began := time.Now()
+	if err := r.awaitCalm(ctx); err != nil {
+		return err
+	}
+	r.figure("calm", "default timeouts after %.0f s", time.Since(began).Seconds())
 	// The shards of a new cluster move to their preferred owners in its first seconds, and nodes compare
 	// their fitness for 20 s after an overload.
 	if err := errors.Join(harness.Sleep(ctx, r.o.idle), r.tellAll(orderStatus)); err != nil {
