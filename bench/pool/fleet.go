@@ -72,6 +72,7 @@ type fleet struct {
 	dir                string
 	diskless           bool // the workers have no directories
 	forward            bool // the workers serve HTTP through Forward
+	skewed             bool // the partitions have unequal loads
 	shards, perProcess int
 	size               int // the pool's current number of partitions
 	replicas, workers  []*process
@@ -133,11 +134,13 @@ func (f *fleet) await(ctx context.Context, what string, cond func() bool) error 
 }
 
 // settle waits until every partition runs, the counts are within one, and nothing has just started.
+// With skewed loads, the counts differ, but no worker may be idle.
 func (f *fleet) settle(ctx context.Context) error {
-	return f.await(ctx, "even counts", func() bool {
+	return f.await(ctx, "a settled pool", func() bool {
 		total, least, most := f.counts()
 		ready := !slices.ContainsFunc(up(f.replicas), func(p *process) bool { return !p.Ready })
-		return ready && total == f.size && most-least <= 1 && time.Since(f.lastStart()) > pollInterval
+		spread := most-least <= 1 || f.skewed && least > 0
+		return ready && total == f.size && spread && time.Since(f.lastStart()) > pollInterval
 	})
 }
 

@@ -254,6 +254,7 @@ func (r *run) skew(ctx context.Context) error {
 	if err := r.tellAll(orderSkew); err != nil {
 		return err
 	}
+	r.skewed = true
 	before, moves := imbalance(), sum(r.workers, starts)
 	if err := harness.Sleep(ctx, skewTime); err != nil {
 		return err

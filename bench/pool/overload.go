@@ -26,6 +26,6 @@ func (r *run) overload(ctx context.Context) error {
 	if err := r.settle(ctx); err != nil {
 		return err
 	}
-	r.figure("overload", "%d partitions stopped, and the counts are even %.1f s after the overload", sum(r.workers, stops)-stopped, time.Since(ended).Seconds())
+	r.figure("overload", "%d partitions stopped, and the pool has settled %.1f s after the overload", sum(r.workers, stops)-stopped, time.Since(ended).Seconds())
 	return nil
 }
