@@ -10,6 +10,9 @@ const (
 	// fullFor is how long a disk must be nearly full, so that gossip can show the peers whose disks
 	// have filled at the same time.
 	fullFor = 2250 * time.Millisecond
+	// relinkTime is how long networks are not compared after the loss of a link, which may have been
+	// the best link. A restarted peer answers within that time, and the others notice a stopped peer too.
+	relinkTime = 5 * time.Second
 
 	// A node is fit again once it has had no symptom for the recovery time, which doubles with each
 	// relapse within maxRecovery.
@@ -50,6 +53,8 @@ type judge struct {
 	pauses, disk, leases delays
 	fullSince            time.Time // zero unless the disk is nearly full
 	links                map[string]*link
+	linked               int       // the number of answering links at the last decision
+	linkLost             time.Time // when that number last fell
 
 	// extraMargin is added to margin in a large cluster. Among hundreds of overloaded nodes, some are
 	// always unlucky.
@@ -74,6 +79,11 @@ func (j *judge) setLimits(l limits) {
 // decide updates the verdict and returns it. Becoming unfit takes a comparison with the peers. The
 // verdict then stands while the symptom lasts, so that a peer's restart does not bring work back.
 func (j *judge) decide(now time.Time) Reason {
+	linked := len(j.answering(now))
+	if linked < j.linked {
+		j.linkLost = now
+	}
+	j.linked = linked
 	reason, at := Fit, time.Time{}
 	for r := Pauses; r <= FullDisk && reason == Fit; r++ {
 		if at = j.symptom(r, now, window); now.Sub(at) < fresh && (r == j.verdict || j.standsOut(r, now)) {
@@ -155,6 +165,9 @@ func (j *judge) standsOut(r Reason, now time.Time) bool {
 	links := j.answering(now)
 	if r == Network && len(links) < 2 {
 		return false // One link does not show which of its ends is at fault.
+	}
+	if r == Network && now.Sub(j.linkLost) < relinkTime {
+		return false
 	}
 	var alike, all struct{ better, count int }
 	for _, l := range links {

@@ -203,3 +203,38 @@ func TestJudge_LeasesBesideDelayedPeers(t *testing.T) {
 		}
 	}
 }
+
+// Distant nodes share one nearby peer. When that peer restarts or stops, the vitals of the other nodes
+// still describe their links to it for a few rounds.
+func TestJudge_LosesItsBestLink(t *testing.T) {
+	const lostAt, staleAt = 30, 30 + int(fresh/sec)
+	for name, c := range map[string]struct {
+		restarts    bool
+		peersFollow int // the second from which the peers report slow links too
+		want        Reason
+	}{
+		"Restarts":      {true, 1000, Fit},
+		"Stops":         {false, staleAt + 3, Fit},
+		"PeersStayFast": {false, 1000, Network},
+	} {
+		far := &link{sameRole: true}
+		j := judge{limits: limitsFor(sec), links: map[string]*link{"a": far, "b": far, "near": {}}}
+		for second := range 60 {
+			now := time.Unix(int64(second), 0)
+			far.roundTrips.add(now, 240*ms)
+			if far.answered, far.vitals = now, (&vitals{Period: window}); second >= c.peersFollow {
+				far.vitals.Network = far.roundTrips.total(j.limits)
+			}
+			switch {
+			case c.restarts && second == lostAt:
+				j.links["near"] = &link{}
+			case c.restarts || second <= lostAt:
+				j.links["near"].answered = now
+			}
+			j.decide(now)
+		}
+		if j.verdict != c.want {
+			t.Errorf("%s: got reason %d, want %d", name, j.verdict, c.want)
+		}
+	}
+}
