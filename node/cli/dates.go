@@ -1,13 +1,11 @@
 package cli
 
 import (
-	"encoding/json"
 	"fmt"
 	"regexp"
 	"strings"
 	"time"
 
-	"github.com/oarlock/oarlock/node/admin"
 	"github.com/oarlock/oarlock/node/internal/base"
 )
 
@@ -25,19 +23,4 @@ func parseTime(s string) (time.Time, error) {
 		}
 	}
 	return time.Time{}, fmt.Errorf("%q is not a time with a zone, such as 2026-01-31T02:00:00Z", s)
-}
-
-// exportedJobs are the jobs of an export. An import does not use their dates, so any form is accepted.
-type exportedJobs []admin.Job
-
-func (x *exportedJobs) UnmarshalJSON(b []byte) error {
-	var jobs []struct {
-		admin.Job
-		Completed json.RawMessage `json:"completed"`
-	}
-	err := json.Unmarshal(b, &jobs)
-	for _, j := range jobs {
-		*x = append(*x, j.Job)
-	}
-	return err
 }

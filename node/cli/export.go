@@ -1,10 +1,8 @@
 package cli
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -14,7 +12,6 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/admin"
-	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 )
 
 const exportVersion = 1
@@ -24,7 +21,7 @@ type export struct {
 	Version int            `json:"oarlock_export"`
 	Shards  int            `json:"shards"`
 	Records []admin.Record `json:"records"`
-	Jobs    exportedJobs   `json:"jobs"`
+	Jobs    []admin.Job    `json:"jobs"`
 }
 
 func (a *app) exportCommand() *cobra.Command {
@@ -33,26 +30,27 @@ func (a *app) exportCommand() *cobra.Command {
 		Short: "Save the records and completed jobs as JSON",
 		Long: `Save the records and completed jobs as JSON, to import them into a cluster with
 another number of shards. An export is not a snapshot, so stop the service's own
-work first. For anything else, use backup. If FILE is -, the JSON is printed.`,
+work first. It fails if an entity changes meanwhile. For anything else, use
+backup. If FILE is -, the JSON is printed.`,
 		Args: cobra.ExactArgs(1), ValidArgsFunction: completeFiles,
 	}, func(r *run) error {
 		status, err := ask(r, r.client.Status)
 		if err != nil {
 			return err
 		}
-		records, err := fetch(r, r.client.Records, admin.Query{Values: true}, 0, portable)
+		records, err := r.fetchPortable()
 		if err != nil {
 			return err
 		}
 		jobs, err := fetch(r, r.client.Jobs, admin.Query{Values: true}, 0, nil)
-		if err := cmp.Or(err, incomplete(append(records.Unavailable, jobs.Unavailable...))); err != nil {
+		if err := cmp.Or(err, incomplete(jobs.Unavailable)); err != nil {
 			return err
 		}
 		if i := slices.IndexFunc(jobs.Items, func(j admin.Job) bool { return j.State == "running" }); i >= 0 {
 			return fmt.Errorf("job %q is running, and would run again after an import: stop the service's work first", string(jobs.Items[i].Name))
 		}
-		r.log.pooledKinds(records.Items)
-		x := export{exportVersion, status.Shards, records.Items, slices.DeleteFunc(jobs.Items, func(j admin.Job) bool { return j.State != "done" })}
+		r.log.pooledKinds(records)
+		x := export{exportVersion, status.Shards, records, slices.DeleteFunc(jobs.Items, func(j admin.Job) bool { return j.State != "done" })}
 		if err := r.save(r.arg(0), func(w io.Writer) error { return newStream(w).printJSON(x, " ") }); err != nil {
 			return err
 		}
@@ -63,9 +61,6 @@ work first. For anything else, use backup. If FILE is -, the JSON is printed.`,
 		return r.done("Exported %v and %v to %v.", count(len(x.Records), "record"), count(len(x.Jobs), "job"), r.arg(0))
 	})
 }
-
-// portable reports whether a record can move to a cluster with another number of shards.
-func portable(x admin.Record) bool { return !x.Ephemeral && keyspace.Exported(string(x.Key)) }
 
 func (a *app) importCommand() *cobra.Command {
 	var patterns []string
@@ -121,23 +116,6 @@ few shards to verify it.`,
 	})
 	cmd.Flags().StringArrayVar(&patterns, "pattern", nil, "`REGEXP` whose first group is a name's shard key; may be repeated")
 	return cmd
-}
-
-func (r *run) readExport(path string) (x export, err error) {
-	b, err := r.readText(path)
-	if err != nil {
-		return x, err
-	}
-	if err := json.Unmarshal(b, &x); err != nil {
-		if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
-			err = fmt.Errorf("line %d: %w", 1+bytes.Count(b[:max(syntax.Offset-1, 0)], []byte("\n")), err)
-		}
-		return x, fmt.Errorf("%s is not a complete export: %w", inputName(path), err)
-	}
-	if x.Version != exportVersion || x.Shards < 1 {
-		return x, fmt.Errorf("%s is not an export of version %d", inputName(path), exportVersion)
-	}
-	return x, nil
 }
 
 // write writes item i, counting the records first and then the jobs.

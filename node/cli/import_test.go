@@ -70,3 +70,58 @@ func TestDates(t *testing.T) {
 		}
 	}
 }
+
+// An import never stores less than the file meant without saying so.
+func TestImport_MissingFields(t *testing.T) {
+	s := answering(t, map[string]any{"complete-job": struct{}{}, "record": admin.Written{}})
+	s.Start()
+	path := filepath.Join(t.TempDir(), "data.json")
+	for _, tc := range []struct {
+		list, fields string
+		wantCode     int
+		want         string
+	}{
+		{"records", `"key":"k"`, ExitError, `record "k" has no "value"`},
+		{"records", `"key":"k","vaule":"v"`, ExitError, `record "k" has no "value"`},
+		{"records", `"key":"k","value":null`, ExitError, `record "k" has no "value"`},
+		{"records", `"key":"k","value":""`, ExitOK, "Imported 1;"},
+		{"records", `"key":"k","value":"v","ttl_secs":5`, ExitOK, "ttl_secs"},
+		{"jobs", `"name":"j","rezult":"v","result_size":1`, ExitError, `job "j" has no "result"`},
+		{"jobs", `"name":"j","keep":5`, ExitOK, "misspelled"},
+	} {
+		os.WriteFile(path, fmt.Appendf(nil, `{"oarlock_export":1,"shards":1,%q:[{"shard":1,%s}]}`, tc.list, tc.fields), 0o600)
+		if out, code := execute(t, s.URL, "import", path, "--yes", "--pattern", "(.*)"); code != tc.wantCode || !strings.Contains(out, tc.want) {
+			t.Errorf("%s: got exit code %d, want %d and %q in:\n%s", tc.fields, code, tc.wantCode, tc.want, out)
+		}
+	}
+}
+
+// A changingRecord is a listing whose only record changes after some reads.
+type changingRecord struct {
+	key       admin.Text
+	readsLeft int
+}
+
+func (c *changingRecord) MarshalJSON() ([]byte, error) {
+	record := admin.Record{Shard: 1, Key: c.key, Mod: 1}
+	if c.readsLeft <= 0 {
+		record.Mod = 2
+	}
+	c.readsLeft--
+	return json.Marshal(admin.Page[admin.Record]{Items: []admin.Record{record}})
+}
+
+// An export fails if an entity changes before or after its record is read. Other records may change.
+func TestExport_ChangingEntities(t *testing.T) {
+	const state, refusal = "oarlock/entity/carts/s/a", `entity "a" of kind "carts" changed`
+	for record, want := range map[changingRecord]string{
+		{state, 1}: refusal, {state, 2}: refusal, {state, 3}: "Exported 1 record",
+		{"oarlock/entity/carts/o/000000/id/a", 1}: "Exported 1 record", {"x/s/a", 1}: "Exported 1 record",
+	} {
+		s := answering(t, map[string]any{"status": admin.Status{Shards: 1}, "jobs": struct{}{}, "records": new(record)})
+		s.Start()
+		if out, _ := execute(t, s.URL, "export", "-"); !strings.Contains(out, want) {
+			t.Errorf("%v: got %s, want %q", record, out, want)
+		}
+	}
+}

@@ -29,16 +29,25 @@ const MessagesFormat = 4
 // writes the record. Any node may delete a revision of the record after it has found the lock free.
 const Pause = Prefix + "backup/pause"
 
-const entities = "oarlock/entity/"
+// Entities is the prefix of the records of all kinds.
+const Entities = "oarlock/entity/"
 
 // A Space is the prefix of one kind's records.
 type Space string
 
 // SpaceOf returns the space of a kind, whose name has no slash.
-func SpaceOf(kind string) Space { return Space(entities + kind + "/") }
+func SpaceOf(kind string) Space { return Space(Entities + kind + "/") }
 
 // State names an entity's record.
 func (s Space) State(key string) string { return string(s) + "s/" + key }
+
+// ParseState is the inverse of SpaceOf and State.
+func ParseState(name string) (kind, key string, ok bool) {
+	rest, ok := strings.CutPrefix(name, Entities)
+	kind, _, _ = strings.Cut(rest, "/")
+	class, key := split(rest)
+	return kind, key, ok && class == "s"
+}
 
 // Markers returns the prefix of the markers.
 func (s Space) Markers() string { return string(s) + "m/" }

@@ -26,7 +26,7 @@ func ruleOf(name string) (_ rule, rest string) {
 		{prefix: Prefix + "cron//", local: true},
 		{prefix: Prefix + "cron/", shardKey: escapedElement(0)},
 		{prefix: Kinds, shardKey: func(string) string { return Kinds }},
-		{prefix: entities, shardKey: entityKey, isData: isEntityData},
+		{prefix: Entities, shardKey: entityKey, isData: isEntityData},
 		{prefix: Prefix + "ids/", shardKey: func(sequence string) string { return sequence }},
 		{prefix: Prefix + "pool/", local: true},
 		{prefix: Prefix + "pools/", local: true},
