@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/callctx"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
@@ -58,6 +60,8 @@ func (n *Node) Ask(ctx context.Context, to, topic string, question []byte) ([]by
 	switch {
 	case peer.UnknownMethod(err):
 		err = errors.ErrUnsupported
+	case peer.IsReplaced(err):
+		err = base.Mark(err, bridge.ErrReplaced)
 	case err != nil:
 	case !reply.GetFound():
 		err = fmt.Errorf("%w: the node does not answer the topic", ErrNotFound)
@@ -95,7 +99,7 @@ func (n *Node) serveAsk(ctx context.Context, q *wire.AskRequest) (wire.Message, 
 		return nil, err
 	}
 	if q.GetTo() != n.ID() {
-		return nil, fmt.Errorf("node %s is at that address now", n.ID())
+		return nil, peer.ReplacedBy(n.ID())
 	}
 	return n.answer(ctx, q), nil
 }

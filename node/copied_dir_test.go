@@ -91,8 +91,8 @@ func (m *machine) wantStopped(t *testing.T, n *Node) {
 		t.Errorf("%s: nothing keeps the directory from being started again at once", n.Addr())
 	}
 	mustClose(t, n)
-	if err := n.Err(); !errors.Is(err, ErrDirLocked) || !m.marked(t) {
-		t.Errorf("%s: got %v, marked %v, want ErrDirLocked and a mark", n.Addr(), err, m.marked(t))
+	if err := n.Err(); !errors.Is(err, ErrDirLocked) || !errors.Is(err, ErrDirUnusable) || !m.marked(t) {
+		t.Errorf("%s: got %v, marked %v, want ErrDirLocked, ErrDirUnusable and a mark", n.Addr(), err, m.marked(t))
 	}
 }
 
@@ -272,8 +272,8 @@ func TestIdentity_CopiesApart(t *testing.T) {
 		}
 		kept := open(5, 6) // and at another address
 		awaitReady(t, append(nodes[1:5], kept)...)
-		if _, err := machines[0].tryOpen(t, memAddr(0), nil); !errors.Is(err, ErrDirLocked) {
-			t.Errorf("open the other: got %v, want ErrDirLocked", err)
+		if _, err := machines[0].tryOpen(t, memAddr(0), nil); !errors.Is(err, ErrDirLocked) || !errors.Is(err, ErrDirUnusable) {
+			t.Errorf("open the other: got %v, want ErrDirLocked and ErrDirUnusable", err)
 		}
 		if kept.ID() != nodes[0].ID() || !slices.Equal(kept.cluster.Load().Plan.GetNodes(), nodes[1].cluster.Load().Plan.GetNodes()) {
 			t.Errorf("the one that was kept is %s", fmt.Sprint(kept.ID()))

@@ -75,6 +75,14 @@ var (
 	// A node that discovers this while running fails with ErrDirLocked. A file named COPIED in its
 	// directory then prevents further starts until an operator decides which copy to keep.
 	ErrDirLocked = base.ErrDirLocked
+	// ErrDirUnusable means that the data directory is damaged, incomplete, outdated or one of two
+	// copies. A restart does not help, and the message says what does. The error may also match
+	// [ErrInvalid] or [ErrDirLocked].
+	ErrDirUnusable = base.ErrDirUnusable
+	// ErrNoAddress means that [Config.Advertise] is empty, and the machine does not have exactly one
+	// address to use instead. The error also matches [ErrInvalid], but a later start may succeed once
+	// the network is up.
+	ErrNoAddress = base.ErrNoAddress
 	// ErrRemoved means that this node was removed from its cluster. See [Node.Remove].
 	ErrRemoved = base.ErrRemoved
 )

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/cluster/reconcile"
 	"github.com/oarlock/oarlock/node/internal/raft"
@@ -32,8 +33,9 @@ func (n *Node) bootstrapAndJoin() {
 	case denied != nil:
 		err = denied
 	case disk.MayBeIntact(err):
-	case errors.Is(err, raft.ErrDataMissing), errors.Is(err, raft.ErrStateBehind), errors.Is(err, raft.ErrForeignLog), errors.Is(err, raft.ErrOpenFailed):
-		err = fmt.Errorf("%s: %w", disk.Restore, err)
+	case errors.Is(err, raft.ErrDataMissing), errors.Is(err, raft.ErrStateBehind), errors.Is(err, raft.ErrForeignLog), errors.Is(err, raft.ErrOpenFailed),
+		errors.Is(err, fsm.ErrCorrupt):
+		err = disk.Damaged(err)
 	}
 	n.fail(fmt.Errorf("start replicas in Config.Dir = %q: %w", n.cfg.Dir, err))
 }

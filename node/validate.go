@@ -96,7 +96,7 @@ func (c Config) validateAddresses(p *configErrors) {
 		p.add("Bind", strconv.Quote(c.Bind), err.Error())
 	case isWildcard(host) && c.Advertise == "":
 		if _, err := onlyAddress(); err != nil {
-			p.add("Advertise", `""`, fmt.Sprintf("set the address at which peers reach this node, because Bind is a wildcard and %v", err))
+			p.errs = append(p.errs, fmt.Errorf(`%w: Config.Advertise = "": set the address at which peers reach this node, because Bind is a wildcard and %w`, ErrInvalid, err))
 		}
 	}
 	if err == nil && c.Bind != "" && !isLoopback(host) && !c.allowsRemote() {
@@ -204,7 +204,7 @@ func isLoopback(host string) bool { return bootstrap.IsLoopback(host) }
 func onlyAddress() (string, error) {
 	addrs, err := net.InterfaceAddrs()
 	if err != nil {
-		return "", fmt.Errorf("the machine's addresses cannot be listed: %w", err)
+		return "", base.Mark(fmt.Errorf("the machine's addresses cannot be listed: %w", err), ErrNoAddress)
 	}
 	var found []string
 	for _, a := range addrs {
@@ -213,7 +213,7 @@ func onlyAddress() (string, error) {
 		}
 	}
 	if len(found) != 1 {
-		return "", fmt.Errorf("the machine has %d addresses that are not loopback: %v", len(found), found)
+		return "", base.Mark(fmt.Errorf("the machine has %d addresses that are not loopback: %v", len(found), found), ErrNoAddress)
 	}
 	return found[0], nil
 }

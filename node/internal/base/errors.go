@@ -30,7 +30,22 @@ var (
 	ErrForeignCluster = errors.New("foreign cluster")
 	ErrDirLocked      = errors.New("directory is in use")
 	ErrRemoved        = errors.New("node was removed from its cluster")
+	ErrDirUnusable    = errors.New("directory is damaged or a copy")
+	ErrNoAddress      = errors.New("no address to advertise")
 )
+
+// Mark returns an error with the text of err that matches both err and class.
+func Mark(err, class error) error { return &markedError{err, class} }
+
+type markedError struct {
+	error
+	class error
+}
+
+func (e *markedError) Unwrap() []error { return []error{e.error, e.class} }
+
+// ErrInvalidDir is ErrInvalid for a data directory whose content is damaged or incomplete.
+var ErrInvalidDir = Mark(ErrInvalid, ErrDirUnusable)
 
 // ErrNoSession means that the operation's session has ended and no earlier attempt was applied.
 var ErrNoSession = errors.New("session has ended")

@@ -4,6 +4,7 @@ package bridge
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -14,6 +15,10 @@ import (
 	"github.com/oarlock/oarlock/node/internal/client/ratelimit"
 	"github.com/oarlock/oarlock/node/internal/cluster/pace"
 )
+
+// ErrReplaced matches the error of Node.Ask if another node has answered at the member's address. A node
+// without a directory is a new member after each restart, and gossip lists the former member for a while.
+var ErrReplaced = errors.New("another node has the member's address")
 
 // These types stand for those of package node, which this package cannot import.
 type (

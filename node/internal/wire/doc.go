@@ -35,11 +35,12 @@ const (
 
 // Codes of errors that a handler returns.
 const (
-	CodeForeign uint16 = 1 // the caller is of another cluster
-	CodeVersion uint16 = 2 // the caller speaks a format version that this node does not
-	CodeInvalid uint16 = 3 // the request cannot be read
-	CodeClosing uint16 = 4 // this node is stopping; nothing was done
-	CodeTwin    uint16 = 5 // another process with the caller's identity is known: the caller must stop; nothing was done
+	CodeForeign  uint16 = 1 // the caller is of another cluster
+	CodeVersion  uint16 = 2 // the caller speaks a format version that this node does not
+	CodeInvalid  uint16 = 3 // the request cannot be read
+	CodeClosing  uint16 = 4 // this node is stopping; nothing was done
+	CodeTwin     uint16 = 5 // another process with the caller's identity is known: the caller must stop; nothing was done
+	CodeReplaced uint16 = 6 // the request is for another node that had this address; nothing was done
 )
 
 // A Message is any of this package, with the codec that is generated for it. Unlike proto.Unmarshal, UnmarshalVT adds to what the message has.

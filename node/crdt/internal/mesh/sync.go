@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/oarlock/oarlock/node"
@@ -96,16 +95,12 @@ func (r *Replica) withAll(fn func(*conversation) error) (reached int, err error)
 	for range started {
 		if result := <-results; result == nil {
 			reached++
-		} else if !isAbsent(result) && !isReplaced(result) {
+		} else if !isAbsent(result) && !errors.Is(result, bridge.ErrReplaced) {
 			err = errors.Join(err, result)
 		}
 	}
 	return reached, err
 }
-
-// isReplaced reports whether another node has answered at a member's address. A node without a
-// directory is a new member after each restart, and gossip lists the former member for a while.
-func isReplaced(err error) bool { return strings.HasSuffix(err.Error(), " is at that address now") }
 
 func (r *Replica) seemsReachable(m node.Member) bool {
 	return m.ID != r.node.ID() && m.Addr != r.node.Addr() && (seemsUp(m) || r.peers.answers(m.ID))

@@ -85,8 +85,8 @@ func damagedMinority(t *testing.T, killed bool, spoil func(vfs.FS) error) {
 		c.MayFail(hurt)
 		c.Heal()
 		refused := c.TryRestart(hurt)
-		if refused != nil && !strings.Contains(refused.Error(), "empty") {
-			t.Errorf("start: got %q, want the advice of an empty directory", refused)
+		if refused != nil && (!errors.Is(refused, node.ErrDirUnusable) || !strings.Contains(refused.Error(), "empty")) {
+			t.Errorf("start: got %q, want ErrDirUnusable and the advice of an empty directory", refused)
 		}
 		last := fmt.Sprintf("k%d", written-1)
 		if _, err := c.Node(behind).ShardAt(1).Get(harness.Within(t, 10*time.Second), last); err != nil && !errors.Is(err, node.ErrNoQuorum) {
@@ -174,7 +174,7 @@ func TestDamage_StateBehindItsSnapshot(t *testing.T) {
 				c.MayFail(i)
 				c.Restart(i)
 				c.Await("the node to fail", func() bool { return c.Node(i).Err() != nil })
-				if err := c.Node(i).Err(); !errors.Is(err, raft.ErrStateBehind) || !strings.Contains(err.Error(), "with an empty directory") {
+				if err := c.Node(i).Err(); !errors.Is(err, raft.ErrStateBehind) || !errors.Is(err, node.ErrDirUnusable) || !strings.Contains(err.Error(), "with an empty directory") {
 					t.Errorf("got %v, want %v and what to do", err, raft.ErrStateBehind)
 				}
 				c.Kill(i)

@@ -135,10 +135,10 @@ func (d *Dir) beginIncarnation(e *env.Env, maxFormat uint32) error {
 	}
 	if _, err := d.fs.Stat(d.Path(CopiedFile)); err == nil {
 		return fmt.Errorf("%w: Config.Dir = %q is one of two copies: delete it to start as a new node. To keep this copy instead, "+
-			"make sure that the other copy is gone and delete the file %s", base.ErrDirLocked, d.dir, CopiedFile)
+			"make sure that the other copy is gone and delete the file %s", base.Mark(base.ErrDirLocked, base.ErrDirUnusable), d.dir, CopiedFile)
 	}
 	if _, err := d.fs.Stat(d.Path(outdatedFile)); err == nil {
-		return fmt.Errorf("%w: Config.Dir = %q is missing writes that the node has acknowledged: start as a new node with an empty directory", base.ErrInvalid, d.dir)
+		return fmt.Errorf("%w: Config.Dir = %q is missing writes that the node has acknowledged: start as a new node with an empty directory", base.ErrInvalidDir, d.dir)
 	}
 	d.state.Incarnation++
 	others, err := d.acquireRunLock()
@@ -193,7 +193,7 @@ func (d *Dir) checkEmpty() error {
 	}
 	for _, n := range names {
 		if n == StateDir || n == RaftDir {
-			return fmt.Errorf("%w: Config.Dir = %q has %s but no %s: restore the file, or start as a new node with an empty directory", base.ErrInvalid, d.dir, n, IdentityFile)
+			return fmt.Errorf("%w: Config.Dir = %q has %s but no %s: restore the file, or start as a new node with an empty directory", base.ErrInvalidDir, d.dir, n, IdentityFile)
 		}
 	}
 	return nil

@@ -62,10 +62,10 @@ func (d *Dir) load() error {
 		return fmt.Errorf("read %s: %w", d.Path(IdentityFile), err)
 	}
 	if d.unknown, err = jsonfields.Unmarshal(b, &d.state); err != nil {
-		return fmt.Errorf("%w: %s is damaged: restore it, or start as a new node with an empty directory: %w", base.ErrInvalid, d.Path(IdentityFile), err)
+		return fmt.Errorf("%w: %s is damaged: restore it, or start as a new node with an empty directory: %w", base.ErrInvalidDir, d.Path(IdentityFile), err)
 	}
 	if _, err := uuid.Parse(d.state.ID); err != nil {
-		return fmt.Errorf("%w: %s has no valid id: restore it, or start as a new node with an empty directory", base.ErrInvalid, d.Path(IdentityFile))
+		return fmt.Errorf("%w: %s has no valid id: restore it, or start as a new node with an empty directory", base.ErrInvalidDir, d.Path(IdentityFile))
 	}
 	if d.state.RawPlan != nil {
 		d.state.Plan = &wire.Plan{}
@@ -73,12 +73,12 @@ func (d *Dir) load() error {
 		// run without them.
 		lenient := protojson.UnmarshalOptions{DiscardUnknown: true}
 		if err := lenient.Unmarshal(d.state.RawPlan, d.state.Plan); err != nil {
-			return fmt.Errorf("%w: %s has a damaged plan: restore it: %w", base.ErrInvalid, d.Path(IdentityFile), err)
+			return fmt.Errorf("%w: %s has a damaged plan: restore it: %w", base.ErrInvalidDir, d.Path(IdentityFile), err)
 		}
 	}
 	if d.state.Plan != nil || d.state.Founded {
 		if err := CheckPlan(d.state.Plan); err != nil {
-			return fmt.Errorf("%w: %s has a damaged plan: restore it: %w", base.ErrInvalid, d.Path(IdentityFile), err)
+			return fmt.Errorf("%w: %s has a damaged plan: restore it: %w", base.ErrInvalidDir, d.Path(IdentityFile), err)
 		}
 	}
 	return nil

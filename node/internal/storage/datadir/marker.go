@@ -3,11 +3,12 @@ package datadir
 import (
 	"errors"
 
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/raft"
 )
 
 // ErrCopied marks the failure of a node whose directory is one of two copies.
-var ErrCopied = errors.New("the data directory is one of two copies")
+var ErrCopied = base.Mark(errors.New("the data directory is one of two copies"), base.ErrDirUnusable)
 
 // copyIncarnationJump is more than the number of starts that a copy of the directory has had.
 const copyIncarnationJump = 1 << 20

@@ -187,7 +187,7 @@ func (t *Draft) removeCreated() {
 // checkRestored rejects a directory whose restore was interrupted.
 func (d *Dir) checkRestored() error {
 	if _, err := d.fs.Stat(d.Path(restoringFile)); err == nil {
-		return fmt.Errorf("%w: Config.Dir = %q holds a restore that was interrupted: run the restore again", base.ErrInvalid, d.dir)
+		return fmt.Errorf("%w: Config.Dir = %q holds a restore that was interrupted: run the restore again", base.ErrInvalidDir, d.dir)
 	}
 	return nil
 }

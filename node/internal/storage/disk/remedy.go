@@ -10,7 +10,9 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/raft"
+	"github.com/oarlock/oarlock/node/internal/raft/raftlog"
 	"github.com/oarlock/oarlock/node/internal/storage"
 	"github.com/oarlock/oarlock/node/internal/storage/datadir"
 )
@@ -20,6 +22,11 @@ const Restore = "restore the whole directory as the node left it, never an older
 	"or start as a new node with an empty directory if the other nodes have the data"
 
 const goneRemedy = "was deleted, moved, replaced or unmounted while the node was running: " + Restore
+
+// Damaged adds the remedy Restore to err, and makes it match base.ErrDirUnusable.
+func Damaged(err error) error {
+	return fmt.Errorf("%s: %w", Restore, base.Mark(err, base.ErrDirUnusable))
+}
 
 // diskError is a disk error that already names its remedy.
 type diskError struct{ error }
@@ -56,11 +63,13 @@ func Explain(dir string, err error) error {
 		// the same directory must not be trusted again.
 		remedy = "is on a failing disk: start the node with an empty directory on a healthy disk, if the other nodes have the data. " +
 			"If several nodes fail like this, delete nothing and reboot their machines"
-	case errors.Is(err, storage.ErrDamaged), pebble.IsCorruptionError(err):
+	case errors.Is(err, storage.ErrDamaged), pebble.IsCorruptionError(err), errors.Is(err, raftlog.ErrCorrupt):
 		remedy = "is damaged, or on a disk that loses synced data: " + Restore
+		err = base.Mark(err, base.ErrDirUnusable)
 	case errors.Is(err, raft.ErrWentBack):
 		// The node may have voted and acknowledged more entries since that state.
 		remedy = "is an older copy, or on a disk that loses synced data: start the node with an empty directory, if the other nodes have the data"
+		err = base.Mark(err, base.ErrDirUnusable)
 	case errors.Is(err, storage.ErrStoreFailed) && errors.Is(err, fs.ErrNotExist):
 		remedy = goneRemedy // A write noticed it before WatchPresence did.
 	default:

@@ -116,7 +116,7 @@ func (s *Store) Open() error {
 	case err != nil && db != nil, MayBeIntact(err):
 		return fmt.Errorf("open state in %s: %w", dir, err)
 	case err != nil:
-		return fmt.Errorf("open state in %s: %s: %w", dir, Restore, err)
+		return fmt.Errorf("open state in %s: %w", dir, Damaged(err))
 	}
 	if err := s.checkManifest(db); err != nil {
 		return errors.Join(err, db.Close())
