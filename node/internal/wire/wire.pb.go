@@ -81,6 +81,59 @@ func (Outcome) EnumDescriptor() ([]byte, []int) {
 	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{0}
 }
 
+// Releases before format 5 send AT_OWNER, and treat every kind as AT_OWNER.
+type RenewRequest_Kind int32
+
+const (
+	RenewRequest_AT_OWNER       RenewRequest_Kind = 0 // from format 5 on, the owner asks the voters on the holder's behalf
+	RenewRequest_UNKNOWN_FORMAT RenewRequest_Kind = 1 // like AT_OWNER, but a shard with format 5 answers ASK_VOTERS
+	RenewRequest_AT_VOTER       RenewRequest_Kind = 2 // the receiver makes its own promises
+	RenewRequest_DELEGATED      RenewRequest_Kind = 3 // the receiver asks the voters on the holder's behalf
+)
+
+// Enum value maps for RenewRequest_Kind.
+var (
+	RenewRequest_Kind_name = map[int32]string{
+		0: "AT_OWNER",
+		1: "UNKNOWN_FORMAT",
+		2: "AT_VOTER",
+		3: "DELEGATED",
+	}
+	RenewRequest_Kind_value = map[string]int32{
+		"AT_OWNER":       0,
+		"UNKNOWN_FORMAT": 1,
+		"AT_VOTER":       2,
+		"DELEGATED":      3,
+	}
+)
+
+func (x RenewRequest_Kind) Enum() *RenewRequest_Kind {
+	p := new(RenewRequest_Kind)
+	*p = x
+	return p
+}
+
+func (x RenewRequest_Kind) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (RenewRequest_Kind) Descriptor() protoreflect.EnumDescriptor {
+	return file_node_internal_wire_wire_proto_enumTypes[1].Descriptor()
+}
+
+func (RenewRequest_Kind) Type() protoreflect.EnumType {
+	return &file_node_internal_wire_wire_proto_enumTypes[1]
+}
+
+func (x RenewRequest_Kind) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use RenewRequest_Kind.Descriptor instead.
+func (RenewRequest_Kind) EnumDescriptor() ([]byte, []int) {
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{32, 0}
+}
+
 type RenewReply_Answer int32
 
 const (
@@ -90,6 +143,8 @@ const (
 	RenewReply_NOT_OWNER          RenewReply_Answer = 3 // nothing was done
 	RenewReply_BUSY               RenewReply_Answer = 4 // not renewed: its end was proposed, or the outcome of its renewal is not known
 	RenewReply_GRANTED            RenewReply_Answer = 5 // renewed for the TTL that the holder asked for
+	RenewReply_PROMISED           RenewReply_Answer = 6 // by this replica alone
+	RenewReply_ASK_VOTERS         RenewReply_Answer = 7 // nothing was done: the shard's voters keep its sessions alive
 )
 
 // Enum value maps for RenewReply_Answer.
@@ -101,6 +156,8 @@ var (
 		3: "NOT_OWNER",
 		4: "BUSY",
 		5: "GRANTED",
+		6: "PROMISED",
+		7: "ASK_VOTERS",
 	}
 	RenewReply_Answer_value = map[string]int32{
 		"ANSWER_UNSPECIFIED": 0,
@@ -109,6 +166,8 @@ var (
 		"NOT_OWNER":          3,
 		"BUSY":               4,
 		"GRANTED":            5,
+		"PROMISED":           6,
+		"ASK_VOTERS":         7,
 	}
 )
 
@@ -123,11 +182,11 @@ func (x RenewReply_Answer) String() string {
 }
 
 func (RenewReply_Answer) Descriptor() protoreflect.EnumDescriptor {
-	return file_node_internal_wire_wire_proto_enumTypes[1].Descriptor()
+	return file_node_internal_wire_wire_proto_enumTypes[2].Descriptor()
 }
 
 func (RenewReply_Answer) Type() protoreflect.EnumType {
-	return &file_node_internal_wire_wire_proto_enumTypes[1]
+	return &file_node_internal_wire_wire_proto_enumTypes[2]
 }
 
 func (x RenewReply_Answer) Number() protoreflect.EnumNumber {
@@ -510,7 +569,8 @@ type OwnerReply struct {
 	//	*OwnerReply_Belonging
 	//	*OwnerReply_Moves
 	Answer        isOwnerReply_Answer `protobuf_oneof:"answer"`
-	Behind        *LockParty          `protobuf:"bytes,3,opt,name=behind,proto3" json:"behind,omitempty"` // with the result of a Lock operation that is HELD or QUEUED: a holder, without its value, if there is one
+	Behind        *LockParty          `protobuf:"bytes,3,opt,name=behind,proto3" json:"behind,omitempty"`                                // with the result of a Lock operation that is HELD or QUEUED: a holder, without its value, if there is one
+	VotersRenew   bool                `protobuf:"varint,16,opt,name=voters_renew,json=votersRenew,proto3" json:"voters_renew,omitempty"` // with the result of OpenSession: the shard's voters keep its sessions alive
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -670,6 +730,13 @@ func (x *OwnerReply) GetBehind() *LockParty {
 		return x.Behind
 	}
 	return nil
+}
+
+func (x *OwnerReply) GetVotersRenew() bool {
+	if x != nil {
+		return x.VotersRenew
+	}
+	return false
 }
 
 type isOwnerReply_Answer interface {
@@ -2550,12 +2617,13 @@ func (x *JobInfo) GetWaiters() uint32 {
 	return 0
 }
 
-// RenewRequest renews all of a node's sessions with one owner.
+// RenewRequest renews sessions of any number of shards.
 type RenewRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *Header                `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	Relay         bool                   `protobuf:"varint,3,opt,name=relay,proto3" json:"relay,omitempty"`
 	Sessions      []*SessionRef          `protobuf:"bytes,2,rep,name=sessions,proto3" json:"sessions,omitempty"`
+	Kind          RenewRequest_Kind      `protobuf:"varint,4,opt,name=kind,proto3,enum=oarlock.wire.v1.RenewRequest_Kind" json:"kind,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2609,6 +2677,13 @@ func (x *RenewRequest) GetSessions() []*SessionRef {
 		return x.Sessions
 	}
 	return nil
+}
+
+func (x *RenewRequest) GetKind() RenewRequest_Kind {
+	if x != nil {
+		return x.Kind
+	}
+	return RenewRequest_AT_OWNER
 }
 
 type SessionRef struct {
@@ -2675,6 +2750,7 @@ type RenewReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Answers       []RenewReply_Answer    `protobuf:"varint,1,rep,packed,name=answers,proto3,enum=oarlock.wire.v1.RenewReply_Answer" json:"answers,omitempty"` // in the order of the request
 	Hints         []string               `protobuf:"bytes,2,rep,name=hints,proto3" json:"hints,omitempty"`                                                    // likewise; the hint of a shard's last session stands for all of them
+	Voters        []*VoterState          `protobuf:"bytes,3,rep,name=voters,proto3" json:"voters,omitempty"`                                                  // with AT_VOTER: for each shard whose replica made promises
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2723,6 +2799,211 @@ func (x *RenewReply) GetHints() []string {
 	return nil
 }
 
+func (x *RenewReply) GetVoters() []*VoterState {
+	if x != nil {
+		return x.Voters
+	}
+	return nil
+}
+
+// VoterState says whether the answer of a replica counts toward a majority.
+type VoterState struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Shard         uint32                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
+	Replica       uint64                 `protobuf:"varint,2,opt,name=replica,proto3" json:"replica,omitempty"`
+	PriorChange   uint64                 `protobuf:"varint,3,opt,name=prior_change,json=priorChange,proto3" json:"prior_change,omitempty"` // its log has at most one membership change after this index
+	Voters        []uint64               `protobuf:"varint,4,rep,packed,name=voters,proto3" json:"voters,omitempty"`                       // the newest committed membership that it knows
+	Through       uint64                 `protobuf:"varint,5,opt,name=through,proto3" json:"through,omitempty"`                            // the log has no later membership up to this index
+	Leader        uint64                 `protobuf:"varint,6,opt,name=leader,proto3" json:"leader,omitempty"`                              // a hint for routing
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VoterState) Reset() {
+	*x = VoterState{}
+	mi := &file_node_internal_wire_wire_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VoterState) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VoterState) ProtoMessage() {}
+
+func (x *VoterState) ProtoReflect() protoreflect.Message {
+	mi := &file_node_internal_wire_wire_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VoterState.ProtoReflect.Descriptor instead.
+func (*VoterState) Descriptor() ([]byte, []int) {
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *VoterState) GetShard() uint32 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+func (x *VoterState) GetReplica() uint64 {
+	if x != nil {
+		return x.Replica
+	}
+	return 0
+}
+
+func (x *VoterState) GetPriorChange() uint64 {
+	if x != nil {
+		return x.PriorChange
+	}
+	return 0
+}
+
+func (x *VoterState) GetVoters() []uint64 {
+	if x != nil {
+		return x.Voters
+	}
+	return nil
+}
+
+func (x *VoterState) GetThrough() uint64 {
+	if x != nil {
+		return x.Through
+	}
+	return 0
+}
+
+func (x *VoterState) GetLeader() uint64 {
+	if x != nil {
+		return x.Leader
+	}
+	return 0
+}
+
+// SilenceRequest asks a voter how long its promises to sessions last.
+type SilenceRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Header        *Header                `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Shard         uint32                 `protobuf:"varint,2,opt,name=shard,proto3" json:"shard,omitempty"`
+	Sessions      []*SessionRef          `protobuf:"bytes,3,rep,name=sessions,proto3" json:"sessions,omitempty"` // each with the TTL in the log
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SilenceRequest) Reset() {
+	*x = SilenceRequest{}
+	mi := &file_node_internal_wire_wire_proto_msgTypes[36]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SilenceRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SilenceRequest) ProtoMessage() {}
+
+func (x *SilenceRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_node_internal_wire_wire_proto_msgTypes[36]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SilenceRequest.ProtoReflect.Descriptor instead.
+func (*SilenceRequest) Descriptor() ([]byte, []int) {
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{36}
+}
+
+func (x *SilenceRequest) GetHeader() *Header {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *SilenceRequest) GetShard() uint32 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+func (x *SilenceRequest) GetSessions() []*SessionRef {
+	if x != nil {
+		return x.Sessions
+	}
+	return nil
+}
+
+type SilenceReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Voter         *VoterState            `protobuf:"bytes,1,opt,name=voter,proto3" json:"voter,omitempty"`         // absent: there is no replica here
+	Left          []int64                `protobuf:"zigzag64,2,rep,packed,name=left,proto3" json:"left,omitempty"` // nanoseconds, in the order of the request; negative once a promise has ended
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SilenceReply) Reset() {
+	*x = SilenceReply{}
+	mi := &file_node_internal_wire_wire_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SilenceReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SilenceReply) ProtoMessage() {}
+
+func (x *SilenceReply) ProtoReflect() protoreflect.Message {
+	mi := &file_node_internal_wire_wire_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SilenceReply.ProtoReflect.Descriptor instead.
+func (*SilenceReply) Descriptor() ([]byte, []int) {
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *SilenceReply) GetVoter() *VoterState {
+	if x != nil {
+		return x.Voter
+	}
+	return nil
+}
+
+func (x *SilenceReply) GetLeft() []int64 {
+	if x != nil {
+		return x.Left
+	}
+	return nil
+}
+
 // FollowRequest asks how far a replica is, after a linearizable read there.
 type FollowRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2735,7 +3016,7 @@ type FollowRequest struct {
 
 func (x *FollowRequest) Reset() {
 	*x = FollowRequest{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[35]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2747,7 +3028,7 @@ func (x *FollowRequest) String() string {
 func (*FollowRequest) ProtoMessage() {}
 
 func (x *FollowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[35]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2760,7 +3041,7 @@ func (x *FollowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowRequest.ProtoReflect.Descriptor instead.
 func (*FollowRequest) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{35}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *FollowRequest) GetHeader() *Header {
@@ -2796,7 +3077,7 @@ type FollowReply struct {
 
 func (x *FollowReply) Reset() {
 	*x = FollowReply{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[36]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2808,7 +3089,7 @@ func (x *FollowReply) String() string {
 func (*FollowReply) ProtoMessage() {}
 
 func (x *FollowReply) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[36]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2821,7 +3102,7 @@ func (x *FollowReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowReply.ProtoReflect.Descriptor instead.
 func (*FollowReply) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{36}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *FollowReply) GetOutcome() Outcome {
@@ -2869,7 +3150,7 @@ type ChangesRequest struct {
 
 func (x *ChangesRequest) Reset() {
 	*x = ChangesRequest{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[37]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2881,7 +3162,7 @@ func (x *ChangesRequest) String() string {
 func (*ChangesRequest) ProtoMessage() {}
 
 func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[37]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2894,7 +3175,7 @@ func (x *ChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesRequest.ProtoReflect.Descriptor instead.
 func (*ChangesRequest) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{37}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ChangesRequest) GetHeader() *Header {
@@ -2963,7 +3244,7 @@ type ChangesReply struct {
 
 func (x *ChangesReply) Reset() {
 	*x = ChangesReply{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[38]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2975,7 +3256,7 @@ func (x *ChangesReply) String() string {
 func (*ChangesReply) ProtoMessage() {}
 
 func (x *ChangesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[38]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2988,7 +3269,7 @@ func (x *ChangesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesReply.ProtoReflect.Descriptor instead.
 func (*ChangesReply) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{38}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ChangesReply) GetOutcome() Outcome {
@@ -3024,7 +3305,7 @@ type Plan struct {
 
 func (x *Plan) Reset() {
 	*x = Plan{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[39]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3036,7 +3317,7 @@ func (x *Plan) String() string {
 func (*Plan) ProtoMessage() {}
 
 func (x *Plan) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[39]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3049,7 +3330,7 @@ func (x *Plan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Plan.ProtoReflect.Descriptor instead.
 func (*Plan) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{39}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Plan) GetId() string {
@@ -3136,7 +3417,7 @@ type Restored struct {
 
 func (x *Restored) Reset() {
 	*x = Restored{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[40]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3148,7 +3429,7 @@ func (x *Restored) String() string {
 func (*Restored) ProtoMessage() {}
 
 func (x *Restored) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[40]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3161,7 +3442,7 @@ func (x *Restored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restored.ProtoReflect.Descriptor instead.
 func (*Restored) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{40}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Restored) GetFromCluster() string {
@@ -3212,7 +3493,7 @@ type ReplicaSet struct {
 
 func (x *ReplicaSet) Reset() {
 	*x = ReplicaSet{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[41]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3224,7 +3505,7 @@ func (x *ReplicaSet) String() string {
 func (*ReplicaSet) ProtoMessage() {}
 
 func (x *ReplicaSet) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[41]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3237,7 +3518,7 @@ func (x *ReplicaSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaSet.ProtoReflect.Descriptor instead.
 func (*ReplicaSet) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{41}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ReplicaSet) GetReplicas() []*Replica {
@@ -3278,7 +3559,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[42]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3290,7 +3571,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[42]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3303,7 +3584,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{42}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Replica) GetId() uint64 {
@@ -3331,7 +3612,7 @@ type PlanRequest struct {
 
 func (x *PlanRequest) Reset() {
 	*x = PlanRequest{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[43]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3343,7 +3624,7 @@ func (x *PlanRequest) String() string {
 func (*PlanRequest) ProtoMessage() {}
 
 func (x *PlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[43]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3356,7 +3637,7 @@ func (x *PlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRequest.ProtoReflect.Descriptor instead.
 func (*PlanRequest) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{43}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *PlanRequest) GetHeader() *Header {
@@ -3385,7 +3666,7 @@ type PlanReply struct {
 
 func (x *PlanReply) Reset() {
 	*x = PlanReply{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[44]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3397,7 +3678,7 @@ func (x *PlanReply) String() string {
 func (*PlanReply) ProtoMessage() {}
 
 func (x *PlanReply) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[44]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3410,7 +3691,7 @@ func (x *PlanReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanReply.ProtoReflect.Descriptor instead.
 func (*PlanReply) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{44}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *PlanReply) GetStored() bool {
@@ -3452,7 +3733,7 @@ type ClusterRequest struct {
 
 func (x *ClusterRequest) Reset() {
 	*x = ClusterRequest{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[45]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3464,7 +3745,7 @@ func (x *ClusterRequest) String() string {
 func (*ClusterRequest) ProtoMessage() {}
 
 func (x *ClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[45]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3477,7 +3758,7 @@ func (x *ClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterRequest.ProtoReflect.Descriptor instead.
 func (*ClusterRequest) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{45}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ClusterRequest) GetHeader() *Header {
@@ -3503,7 +3784,7 @@ type ClusterReply struct {
 
 func (x *ClusterReply) Reset() {
 	*x = ClusterReply{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[46]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3515,7 +3796,7 @@ func (x *ClusterReply) String() string {
 func (*ClusterReply) ProtoMessage() {}
 
 func (x *ClusterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[46]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3528,7 +3809,7 @@ func (x *ClusterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterReply.ProtoReflect.Descriptor instead.
 func (*ClusterReply) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{46}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ClusterReply) GetPlan() *Plan {
@@ -3568,7 +3849,7 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\abelongs\x18\x0e \x01(\v2\x18.oarlock.wire.v1.BelongsH\x00R\abelongs\x124\n" +
 	"\apreview\x18\x0f \x01(\v2\x18.oarlock.wire.v1.PreviewH\x00R\apreview\x12\x12\n" +
 	"\x04seen\x18\x10 \x01(\x04R\x04seenB\x05\n" +
-	"\x03ask\"\xde\x05\n" +
+	"\x03ask\"\x81\x06\n" +
 	"\n" +
 	"OwnerReply\x122\n" +
 	"\aoutcome\x18\x01 \x01(\x0e2\x18.oarlock.wire.v1.OutcomeR\aoutcome\x12\x12\n" +
@@ -3585,7 +3866,8 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\achanges\x18\r \x01(\v2\x1c.oarlock.wire.v1.ChangesPageH\x00R\achanges\x12:\n" +
 	"\tbelonging\x18\x0e \x01(\v2\x1a.oarlock.wire.v1.BelongingH\x00R\tbelonging\x12.\n" +
 	"\x05moves\x18\x0f \x01(\v2\x16.oarlock.wire.v1.MovesH\x00R\x05moves\x122\n" +
-	"\x06behind\x18\x03 \x01(\v2\x1a.oarlock.wire.v1.LockPartyR\x06behindB\b\n" +
+	"\x06behind\x18\x03 \x01(\v2\x1a.oarlock.wire.v1.LockPartyR\x06behind\x12!\n" +
+	"\fvoters_renew\x18\x10 \x01(\bR\vvotersRenewB\b\n" +
 	"\x06answer\"g\n" +
 	"\fBatchRequest\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.oarlock.wire.v1.HeaderR\x06header\x12\x14\n" +
@@ -3713,27 +3995,52 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\x03job\x18\x01 \x01(\v2\x13.oarlock.fsm.v1.JobR\x03job\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x14\n" +
 	"\x05token\x18\x03 \x01(\x04R\x05token\x12\x18\n" +
-	"\awaiters\x18\x04 \x01(\rR\awaiters\"\x8e\x01\n" +
+	"\awaiters\x18\x04 \x01(\rR\awaiters\"\x8d\x02\n" +
 	"\fRenewRequest\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.oarlock.wire.v1.HeaderR\x06header\x12\x14\n" +
 	"\x05relay\x18\x03 \x01(\bR\x05relay\x127\n" +
-	"\bsessions\x18\x02 \x03(\v2\x1b.oarlock.wire.v1.SessionRefR\bsessions\"N\n" +
+	"\bsessions\x18\x02 \x03(\v2\x1b.oarlock.wire.v1.SessionRefR\bsessions\x126\n" +
+	"\x04kind\x18\x04 \x01(\x0e2\".oarlock.wire.v1.RenewRequest.KindR\x04kind\"E\n" +
+	"\x04Kind\x12\f\n" +
+	"\bAT_OWNER\x10\x00\x12\x12\n" +
+	"\x0eUNKNOWN_FORMAT\x10\x01\x12\f\n" +
+	"\bAT_VOTER\x10\x02\x12\r\n" +
+	"\tDELEGATED\x10\x03\"N\n" +
 	"\n" +
 	"SessionRef\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x18\n" +
 	"\asession\x18\x02 \x01(\x04R\asession\x12\x10\n" +
-	"\x03ttl\x18\x03 \x01(\x03R\x03ttl\"\xbf\x01\n" +
+	"\x03ttl\x18\x03 \x01(\x03R\x03ttl\"\x92\x02\n" +
 	"\n" +
 	"RenewReply\x12<\n" +
 	"\aanswers\x18\x01 \x03(\x0e2\".oarlock.wire.v1.RenewReply.AnswerR\aanswers\x12\x14\n" +
-	"\x05hints\x18\x02 \x03(\tR\x05hints\"]\n" +
+	"\x05hints\x18\x02 \x03(\tR\x05hints\x123\n" +
+	"\x06voters\x18\x03 \x03(\v2\x1b.oarlock.wire.v1.VoterStateR\x06voters\"{\n" +
 	"\x06Answer\x12\x16\n" +
 	"\x12ANSWER_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aRENEWED\x10\x01\x12\b\n" +
 	"\x04GONE\x10\x02\x12\r\n" +
 	"\tNOT_OWNER\x10\x03\x12\b\n" +
 	"\x04BUSY\x10\x04\x12\v\n" +
-	"\aGRANTED\x10\x05\"p\n" +
+	"\aGRANTED\x10\x05\x12\f\n" +
+	"\bPROMISED\x10\x06\x12\x0e\n" +
+	"\n" +
+	"ASK_VOTERS\x10\a\"\xa9\x01\n" +
+	"\n" +
+	"VoterState\x12\x14\n" +
+	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x18\n" +
+	"\areplica\x18\x02 \x01(\x04R\areplica\x12!\n" +
+	"\fprior_change\x18\x03 \x01(\x04R\vpriorChange\x12\x16\n" +
+	"\x06voters\x18\x04 \x03(\x04R\x06voters\x12\x18\n" +
+	"\athrough\x18\x05 \x01(\x04R\athrough\x12\x16\n" +
+	"\x06leader\x18\x06 \x01(\x04R\x06leader\"\x90\x01\n" +
+	"\x0eSilenceRequest\x12/\n" +
+	"\x06header\x18\x01 \x01(\v2\x17.oarlock.wire.v1.HeaderR\x06header\x12\x14\n" +
+	"\x05shard\x18\x02 \x01(\rR\x05shard\x127\n" +
+	"\bsessions\x18\x03 \x03(\v2\x1b.oarlock.wire.v1.SessionRefR\bsessions\"U\n" +
+	"\fSilenceReply\x121\n" +
+	"\x05voter\x18\x01 \x01(\v2\x1b.oarlock.wire.v1.VoterStateR\x05voter\x12\x12\n" +
+	"\x04left\x18\x02 \x03(\x12R\x04left\"p\n" +
 	"\rFollowRequest\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.oarlock.wire.v1.HeaderR\x06header\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\rR\x05shard\x12\x18\n" +
@@ -3819,128 +4126,137 @@ func file_node_internal_wire_wire_proto_rawDescGZIP() []byte {
 	return file_node_internal_wire_wire_proto_rawDescData
 }
 
-var file_node_internal_wire_wire_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_node_internal_wire_wire_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
+var file_node_internal_wire_wire_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
+var file_node_internal_wire_wire_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
 var file_node_internal_wire_wire_proto_goTypes = []any{
 	(Outcome)(0),           // 0: oarlock.wire.v1.Outcome
-	(RenewReply_Answer)(0), // 1: oarlock.wire.v1.RenewReply.Answer
-	(*Header)(nil),         // 2: oarlock.wire.v1.Header
-	(*OwnerRequest)(nil),   // 3: oarlock.wire.v1.OwnerRequest
-	(*OwnerReply)(nil),     // 4: oarlock.wire.v1.OwnerReply
-	(*BatchRequest)(nil),   // 5: oarlock.wire.v1.BatchRequest
-	(*BatchReply)(nil),     // 6: oarlock.wire.v1.BatchReply
-	(*Await)(nil),          // 7: oarlock.wire.v1.Await
-	(*Read)(nil),           // 8: oarlock.wire.v1.Read
-	(*ReadResult)(nil),     // 9: oarlock.wire.v1.ReadResult
-	(*ListRecords)(nil),    // 10: oarlock.wire.v1.ListRecords
-	(*RecordsPage)(nil),    // 11: oarlock.wire.v1.RecordsPage
-	(*Former)(nil),         // 12: oarlock.wire.v1.Former
-	(*Change)(nil),         // 13: oarlock.wire.v1.Change
-	(*ChangesPage)(nil),    // 14: oarlock.wire.v1.ChangesPage
-	(*Identify)(nil),       // 15: oarlock.wire.v1.Identify
-	(*Identity)(nil),       // 16: oarlock.wire.v1.Identity
-	(*Belongs)(nil),        // 17: oarlock.wire.v1.Belongs
-	(*Belonging)(nil),      // 18: oarlock.wire.v1.Belonging
-	(*Preview)(nil),        // 19: oarlock.wire.v1.Preview
-	(*Moves)(nil),          // 20: oarlock.wire.v1.Moves
-	(*Move)(nil),           // 21: oarlock.wire.v1.Move
-	(*Observe)(nil),        // 22: oarlock.wire.v1.Observe
-	(*Leader)(nil),         // 23: oarlock.wire.v1.Leader
-	(*Listen)(nil),         // 24: oarlock.wire.v1.Listen
-	(*Notice)(nil),         // 25: oarlock.wire.v1.Notice
-	(*Notices)(nil),        // 26: oarlock.wire.v1.Notices
-	(*ListLocks)(nil),      // 27: oarlock.wire.v1.ListLocks
-	(*LocksPage)(nil),      // 28: oarlock.wire.v1.LocksPage
-	(*LockInfo)(nil),       // 29: oarlock.wire.v1.LockInfo
-	(*LockParty)(nil),      // 30: oarlock.wire.v1.LockParty
-	(*ListJobs)(nil),       // 31: oarlock.wire.v1.ListJobs
-	(*JobsPage)(nil),       // 32: oarlock.wire.v1.JobsPage
-	(*JobInfo)(nil),        // 33: oarlock.wire.v1.JobInfo
-	(*RenewRequest)(nil),   // 34: oarlock.wire.v1.RenewRequest
-	(*SessionRef)(nil),     // 35: oarlock.wire.v1.SessionRef
-	(*RenewReply)(nil),     // 36: oarlock.wire.v1.RenewReply
-	(*FollowRequest)(nil),  // 37: oarlock.wire.v1.FollowRequest
-	(*FollowReply)(nil),    // 38: oarlock.wire.v1.FollowReply
-	(*ChangesRequest)(nil), // 39: oarlock.wire.v1.ChangesRequest
-	(*ChangesReply)(nil),   // 40: oarlock.wire.v1.ChangesReply
-	(*Plan)(nil),           // 41: oarlock.wire.v1.Plan
-	(*Restored)(nil),       // 42: oarlock.wire.v1.Restored
-	(*ReplicaSet)(nil),     // 43: oarlock.wire.v1.ReplicaSet
-	(*Replica)(nil),        // 44: oarlock.wire.v1.Replica
-	(*PlanRequest)(nil),    // 45: oarlock.wire.v1.PlanRequest
-	(*PlanReply)(nil),      // 46: oarlock.wire.v1.PlanReply
-	(*ClusterRequest)(nil), // 47: oarlock.wire.v1.ClusterRequest
-	(*ClusterReply)(nil),   // 48: oarlock.wire.v1.ClusterReply
-	(*fsmpb.Op)(nil),       // 49: oarlock.fsm.v1.Op
-	(*fsmpb.Result)(nil),   // 50: oarlock.fsm.v1.Result
-	(*fsmpb.Record)(nil),   // 51: oarlock.fsm.v1.Record
-	(*fsmpb.Job)(nil),      // 52: oarlock.fsm.v1.Job
+	(RenewRequest_Kind)(0), // 1: oarlock.wire.v1.RenewRequest.Kind
+	(RenewReply_Answer)(0), // 2: oarlock.wire.v1.RenewReply.Answer
+	(*Header)(nil),         // 3: oarlock.wire.v1.Header
+	(*OwnerRequest)(nil),   // 4: oarlock.wire.v1.OwnerRequest
+	(*OwnerReply)(nil),     // 5: oarlock.wire.v1.OwnerReply
+	(*BatchRequest)(nil),   // 6: oarlock.wire.v1.BatchRequest
+	(*BatchReply)(nil),     // 7: oarlock.wire.v1.BatchReply
+	(*Await)(nil),          // 8: oarlock.wire.v1.Await
+	(*Read)(nil),           // 9: oarlock.wire.v1.Read
+	(*ReadResult)(nil),     // 10: oarlock.wire.v1.ReadResult
+	(*ListRecords)(nil),    // 11: oarlock.wire.v1.ListRecords
+	(*RecordsPage)(nil),    // 12: oarlock.wire.v1.RecordsPage
+	(*Former)(nil),         // 13: oarlock.wire.v1.Former
+	(*Change)(nil),         // 14: oarlock.wire.v1.Change
+	(*ChangesPage)(nil),    // 15: oarlock.wire.v1.ChangesPage
+	(*Identify)(nil),       // 16: oarlock.wire.v1.Identify
+	(*Identity)(nil),       // 17: oarlock.wire.v1.Identity
+	(*Belongs)(nil),        // 18: oarlock.wire.v1.Belongs
+	(*Belonging)(nil),      // 19: oarlock.wire.v1.Belonging
+	(*Preview)(nil),        // 20: oarlock.wire.v1.Preview
+	(*Moves)(nil),          // 21: oarlock.wire.v1.Moves
+	(*Move)(nil),           // 22: oarlock.wire.v1.Move
+	(*Observe)(nil),        // 23: oarlock.wire.v1.Observe
+	(*Leader)(nil),         // 24: oarlock.wire.v1.Leader
+	(*Listen)(nil),         // 25: oarlock.wire.v1.Listen
+	(*Notice)(nil),         // 26: oarlock.wire.v1.Notice
+	(*Notices)(nil),        // 27: oarlock.wire.v1.Notices
+	(*ListLocks)(nil),      // 28: oarlock.wire.v1.ListLocks
+	(*LocksPage)(nil),      // 29: oarlock.wire.v1.LocksPage
+	(*LockInfo)(nil),       // 30: oarlock.wire.v1.LockInfo
+	(*LockParty)(nil),      // 31: oarlock.wire.v1.LockParty
+	(*ListJobs)(nil),       // 32: oarlock.wire.v1.ListJobs
+	(*JobsPage)(nil),       // 33: oarlock.wire.v1.JobsPage
+	(*JobInfo)(nil),        // 34: oarlock.wire.v1.JobInfo
+	(*RenewRequest)(nil),   // 35: oarlock.wire.v1.RenewRequest
+	(*SessionRef)(nil),     // 36: oarlock.wire.v1.SessionRef
+	(*RenewReply)(nil),     // 37: oarlock.wire.v1.RenewReply
+	(*VoterState)(nil),     // 38: oarlock.wire.v1.VoterState
+	(*SilenceRequest)(nil), // 39: oarlock.wire.v1.SilenceRequest
+	(*SilenceReply)(nil),   // 40: oarlock.wire.v1.SilenceReply
+	(*FollowRequest)(nil),  // 41: oarlock.wire.v1.FollowRequest
+	(*FollowReply)(nil),    // 42: oarlock.wire.v1.FollowReply
+	(*ChangesRequest)(nil), // 43: oarlock.wire.v1.ChangesRequest
+	(*ChangesReply)(nil),   // 44: oarlock.wire.v1.ChangesReply
+	(*Plan)(nil),           // 45: oarlock.wire.v1.Plan
+	(*Restored)(nil),       // 46: oarlock.wire.v1.Restored
+	(*ReplicaSet)(nil),     // 47: oarlock.wire.v1.ReplicaSet
+	(*Replica)(nil),        // 48: oarlock.wire.v1.Replica
+	(*PlanRequest)(nil),    // 49: oarlock.wire.v1.PlanRequest
+	(*PlanReply)(nil),      // 50: oarlock.wire.v1.PlanReply
+	(*ClusterRequest)(nil), // 51: oarlock.wire.v1.ClusterRequest
+	(*ClusterReply)(nil),   // 52: oarlock.wire.v1.ClusterReply
+	(*fsmpb.Op)(nil),       // 53: oarlock.fsm.v1.Op
+	(*fsmpb.Result)(nil),   // 54: oarlock.fsm.v1.Result
+	(*fsmpb.Record)(nil),   // 55: oarlock.fsm.v1.Record
+	(*fsmpb.Job)(nil),      // 56: oarlock.fsm.v1.Job
 }
 var file_node_internal_wire_wire_proto_depIdxs = []int32{
-	2,  // 0: oarlock.wire.v1.OwnerRequest.header:type_name -> oarlock.wire.v1.Header
-	49, // 1: oarlock.wire.v1.OwnerRequest.op:type_name -> oarlock.fsm.v1.Op
-	7,  // 2: oarlock.wire.v1.OwnerRequest.await:type_name -> oarlock.wire.v1.Await
-	8,  // 3: oarlock.wire.v1.OwnerRequest.read:type_name -> oarlock.wire.v1.Read
-	15, // 4: oarlock.wire.v1.OwnerRequest.identify:type_name -> oarlock.wire.v1.Identify
-	22, // 5: oarlock.wire.v1.OwnerRequest.observe:type_name -> oarlock.wire.v1.Observe
-	24, // 6: oarlock.wire.v1.OwnerRequest.listen:type_name -> oarlock.wire.v1.Listen
-	27, // 7: oarlock.wire.v1.OwnerRequest.list_locks:type_name -> oarlock.wire.v1.ListLocks
-	31, // 8: oarlock.wire.v1.OwnerRequest.list_jobs:type_name -> oarlock.wire.v1.ListJobs
-	10, // 9: oarlock.wire.v1.OwnerRequest.list_records:type_name -> oarlock.wire.v1.ListRecords
-	12, // 10: oarlock.wire.v1.OwnerRequest.former:type_name -> oarlock.wire.v1.Former
-	17, // 11: oarlock.wire.v1.OwnerRequest.belongs:type_name -> oarlock.wire.v1.Belongs
-	19, // 12: oarlock.wire.v1.OwnerRequest.preview:type_name -> oarlock.wire.v1.Preview
+	3,  // 0: oarlock.wire.v1.OwnerRequest.header:type_name -> oarlock.wire.v1.Header
+	53, // 1: oarlock.wire.v1.OwnerRequest.op:type_name -> oarlock.fsm.v1.Op
+	8,  // 2: oarlock.wire.v1.OwnerRequest.await:type_name -> oarlock.wire.v1.Await
+	9,  // 3: oarlock.wire.v1.OwnerRequest.read:type_name -> oarlock.wire.v1.Read
+	16, // 4: oarlock.wire.v1.OwnerRequest.identify:type_name -> oarlock.wire.v1.Identify
+	23, // 5: oarlock.wire.v1.OwnerRequest.observe:type_name -> oarlock.wire.v1.Observe
+	25, // 6: oarlock.wire.v1.OwnerRequest.listen:type_name -> oarlock.wire.v1.Listen
+	28, // 7: oarlock.wire.v1.OwnerRequest.list_locks:type_name -> oarlock.wire.v1.ListLocks
+	32, // 8: oarlock.wire.v1.OwnerRequest.list_jobs:type_name -> oarlock.wire.v1.ListJobs
+	11, // 9: oarlock.wire.v1.OwnerRequest.list_records:type_name -> oarlock.wire.v1.ListRecords
+	13, // 10: oarlock.wire.v1.OwnerRequest.former:type_name -> oarlock.wire.v1.Former
+	18, // 11: oarlock.wire.v1.OwnerRequest.belongs:type_name -> oarlock.wire.v1.Belongs
+	20, // 12: oarlock.wire.v1.OwnerRequest.preview:type_name -> oarlock.wire.v1.Preview
 	0,  // 13: oarlock.wire.v1.OwnerReply.outcome:type_name -> oarlock.wire.v1.Outcome
-	50, // 14: oarlock.wire.v1.OwnerReply.result:type_name -> oarlock.fsm.v1.Result
-	9,  // 15: oarlock.wire.v1.OwnerReply.read:type_name -> oarlock.wire.v1.ReadResult
-	16, // 16: oarlock.wire.v1.OwnerReply.identity:type_name -> oarlock.wire.v1.Identity
-	23, // 17: oarlock.wire.v1.OwnerReply.leader:type_name -> oarlock.wire.v1.Leader
-	26, // 18: oarlock.wire.v1.OwnerReply.notices:type_name -> oarlock.wire.v1.Notices
-	28, // 19: oarlock.wire.v1.OwnerReply.locks:type_name -> oarlock.wire.v1.LocksPage
-	32, // 20: oarlock.wire.v1.OwnerReply.jobs:type_name -> oarlock.wire.v1.JobsPage
-	11, // 21: oarlock.wire.v1.OwnerReply.records:type_name -> oarlock.wire.v1.RecordsPage
-	14, // 22: oarlock.wire.v1.OwnerReply.changes:type_name -> oarlock.wire.v1.ChangesPage
-	18, // 23: oarlock.wire.v1.OwnerReply.belonging:type_name -> oarlock.wire.v1.Belonging
-	20, // 24: oarlock.wire.v1.OwnerReply.moves:type_name -> oarlock.wire.v1.Moves
-	30, // 25: oarlock.wire.v1.OwnerReply.behind:type_name -> oarlock.wire.v1.LockParty
-	2,  // 26: oarlock.wire.v1.BatchRequest.header:type_name -> oarlock.wire.v1.Header
-	4,  // 27: oarlock.wire.v1.BatchReply.replies:type_name -> oarlock.wire.v1.OwnerReply
-	51, // 28: oarlock.wire.v1.ReadResult.record:type_name -> oarlock.fsm.v1.Record
-	51, // 29: oarlock.wire.v1.RecordsPage.records:type_name -> oarlock.fsm.v1.Record
-	51, // 30: oarlock.wire.v1.Change.record:type_name -> oarlock.fsm.v1.Record
-	51, // 31: oarlock.wire.v1.Change.prev:type_name -> oarlock.fsm.v1.Record
-	13, // 32: oarlock.wire.v1.ChangesPage.changes:type_name -> oarlock.wire.v1.Change
-	21, // 33: oarlock.wire.v1.Moves.moves:type_name -> oarlock.wire.v1.Move
-	7,  // 34: oarlock.wire.v1.Listen.only:type_name -> oarlock.wire.v1.Await
-	25, // 35: oarlock.wire.v1.Notices.notices:type_name -> oarlock.wire.v1.Notice
-	29, // 36: oarlock.wire.v1.LocksPage.locks:type_name -> oarlock.wire.v1.LockInfo
-	30, // 37: oarlock.wire.v1.LockInfo.holders:type_name -> oarlock.wire.v1.LockParty
-	30, // 38: oarlock.wire.v1.LockInfo.waiters:type_name -> oarlock.wire.v1.LockParty
-	33, // 39: oarlock.wire.v1.JobsPage.jobs:type_name -> oarlock.wire.v1.JobInfo
-	52, // 40: oarlock.wire.v1.JobInfo.job:type_name -> oarlock.fsm.v1.Job
-	2,  // 41: oarlock.wire.v1.RenewRequest.header:type_name -> oarlock.wire.v1.Header
-	35, // 42: oarlock.wire.v1.RenewRequest.sessions:type_name -> oarlock.wire.v1.SessionRef
-	1,  // 43: oarlock.wire.v1.RenewReply.answers:type_name -> oarlock.wire.v1.RenewReply.Answer
-	2,  // 44: oarlock.wire.v1.FollowRequest.header:type_name -> oarlock.wire.v1.Header
-	0,  // 45: oarlock.wire.v1.FollowReply.outcome:type_name -> oarlock.wire.v1.Outcome
-	2,  // 46: oarlock.wire.v1.ChangesRequest.header:type_name -> oarlock.wire.v1.Header
-	0,  // 47: oarlock.wire.v1.ChangesReply.outcome:type_name -> oarlock.wire.v1.Outcome
-	14, // 48: oarlock.wire.v1.ChangesReply.page:type_name -> oarlock.wire.v1.ChangesPage
-	43, // 49: oarlock.wire.v1.Plan.sets:type_name -> oarlock.wire.v1.ReplicaSet
-	43, // 50: oarlock.wire.v1.Plan.layout:type_name -> oarlock.wire.v1.ReplicaSet
-	42, // 51: oarlock.wire.v1.Plan.restored:type_name -> oarlock.wire.v1.Restored
-	44, // 52: oarlock.wire.v1.ReplicaSet.replicas:type_name -> oarlock.wire.v1.Replica
-	44, // 53: oarlock.wire.v1.ReplicaSet.leaving:type_name -> oarlock.wire.v1.Replica
-	2,  // 54: oarlock.wire.v1.PlanRequest.header:type_name -> oarlock.wire.v1.Header
-	41, // 55: oarlock.wire.v1.PlanRequest.plan:type_name -> oarlock.wire.v1.Plan
-	41, // 56: oarlock.wire.v1.PlanReply.plan:type_name -> oarlock.wire.v1.Plan
-	2,  // 57: oarlock.wire.v1.ClusterRequest.header:type_name -> oarlock.wire.v1.Header
-	41, // 58: oarlock.wire.v1.ClusterReply.plan:type_name -> oarlock.wire.v1.Plan
-	59, // [59:59] is the sub-list for method output_type
-	59, // [59:59] is the sub-list for method input_type
-	59, // [59:59] is the sub-list for extension type_name
-	59, // [59:59] is the sub-list for extension extendee
-	0,  // [0:59] is the sub-list for field type_name
+	54, // 14: oarlock.wire.v1.OwnerReply.result:type_name -> oarlock.fsm.v1.Result
+	10, // 15: oarlock.wire.v1.OwnerReply.read:type_name -> oarlock.wire.v1.ReadResult
+	17, // 16: oarlock.wire.v1.OwnerReply.identity:type_name -> oarlock.wire.v1.Identity
+	24, // 17: oarlock.wire.v1.OwnerReply.leader:type_name -> oarlock.wire.v1.Leader
+	27, // 18: oarlock.wire.v1.OwnerReply.notices:type_name -> oarlock.wire.v1.Notices
+	29, // 19: oarlock.wire.v1.OwnerReply.locks:type_name -> oarlock.wire.v1.LocksPage
+	33, // 20: oarlock.wire.v1.OwnerReply.jobs:type_name -> oarlock.wire.v1.JobsPage
+	12, // 21: oarlock.wire.v1.OwnerReply.records:type_name -> oarlock.wire.v1.RecordsPage
+	15, // 22: oarlock.wire.v1.OwnerReply.changes:type_name -> oarlock.wire.v1.ChangesPage
+	19, // 23: oarlock.wire.v1.OwnerReply.belonging:type_name -> oarlock.wire.v1.Belonging
+	21, // 24: oarlock.wire.v1.OwnerReply.moves:type_name -> oarlock.wire.v1.Moves
+	31, // 25: oarlock.wire.v1.OwnerReply.behind:type_name -> oarlock.wire.v1.LockParty
+	3,  // 26: oarlock.wire.v1.BatchRequest.header:type_name -> oarlock.wire.v1.Header
+	5,  // 27: oarlock.wire.v1.BatchReply.replies:type_name -> oarlock.wire.v1.OwnerReply
+	55, // 28: oarlock.wire.v1.ReadResult.record:type_name -> oarlock.fsm.v1.Record
+	55, // 29: oarlock.wire.v1.RecordsPage.records:type_name -> oarlock.fsm.v1.Record
+	55, // 30: oarlock.wire.v1.Change.record:type_name -> oarlock.fsm.v1.Record
+	55, // 31: oarlock.wire.v1.Change.prev:type_name -> oarlock.fsm.v1.Record
+	14, // 32: oarlock.wire.v1.ChangesPage.changes:type_name -> oarlock.wire.v1.Change
+	22, // 33: oarlock.wire.v1.Moves.moves:type_name -> oarlock.wire.v1.Move
+	8,  // 34: oarlock.wire.v1.Listen.only:type_name -> oarlock.wire.v1.Await
+	26, // 35: oarlock.wire.v1.Notices.notices:type_name -> oarlock.wire.v1.Notice
+	30, // 36: oarlock.wire.v1.LocksPage.locks:type_name -> oarlock.wire.v1.LockInfo
+	31, // 37: oarlock.wire.v1.LockInfo.holders:type_name -> oarlock.wire.v1.LockParty
+	31, // 38: oarlock.wire.v1.LockInfo.waiters:type_name -> oarlock.wire.v1.LockParty
+	34, // 39: oarlock.wire.v1.JobsPage.jobs:type_name -> oarlock.wire.v1.JobInfo
+	56, // 40: oarlock.wire.v1.JobInfo.job:type_name -> oarlock.fsm.v1.Job
+	3,  // 41: oarlock.wire.v1.RenewRequest.header:type_name -> oarlock.wire.v1.Header
+	36, // 42: oarlock.wire.v1.RenewRequest.sessions:type_name -> oarlock.wire.v1.SessionRef
+	1,  // 43: oarlock.wire.v1.RenewRequest.kind:type_name -> oarlock.wire.v1.RenewRequest.Kind
+	2,  // 44: oarlock.wire.v1.RenewReply.answers:type_name -> oarlock.wire.v1.RenewReply.Answer
+	38, // 45: oarlock.wire.v1.RenewReply.voters:type_name -> oarlock.wire.v1.VoterState
+	3,  // 46: oarlock.wire.v1.SilenceRequest.header:type_name -> oarlock.wire.v1.Header
+	36, // 47: oarlock.wire.v1.SilenceRequest.sessions:type_name -> oarlock.wire.v1.SessionRef
+	38, // 48: oarlock.wire.v1.SilenceReply.voter:type_name -> oarlock.wire.v1.VoterState
+	3,  // 49: oarlock.wire.v1.FollowRequest.header:type_name -> oarlock.wire.v1.Header
+	0,  // 50: oarlock.wire.v1.FollowReply.outcome:type_name -> oarlock.wire.v1.Outcome
+	3,  // 51: oarlock.wire.v1.ChangesRequest.header:type_name -> oarlock.wire.v1.Header
+	0,  // 52: oarlock.wire.v1.ChangesReply.outcome:type_name -> oarlock.wire.v1.Outcome
+	15, // 53: oarlock.wire.v1.ChangesReply.page:type_name -> oarlock.wire.v1.ChangesPage
+	47, // 54: oarlock.wire.v1.Plan.sets:type_name -> oarlock.wire.v1.ReplicaSet
+	47, // 55: oarlock.wire.v1.Plan.layout:type_name -> oarlock.wire.v1.ReplicaSet
+	46, // 56: oarlock.wire.v1.Plan.restored:type_name -> oarlock.wire.v1.Restored
+	48, // 57: oarlock.wire.v1.ReplicaSet.replicas:type_name -> oarlock.wire.v1.Replica
+	48, // 58: oarlock.wire.v1.ReplicaSet.leaving:type_name -> oarlock.wire.v1.Replica
+	3,  // 59: oarlock.wire.v1.PlanRequest.header:type_name -> oarlock.wire.v1.Header
+	45, // 60: oarlock.wire.v1.PlanRequest.plan:type_name -> oarlock.wire.v1.Plan
+	45, // 61: oarlock.wire.v1.PlanReply.plan:type_name -> oarlock.wire.v1.Plan
+	3,  // 62: oarlock.wire.v1.ClusterRequest.header:type_name -> oarlock.wire.v1.Header
+	45, // 63: oarlock.wire.v1.ClusterReply.plan:type_name -> oarlock.wire.v1.Plan
+	64, // [64:64] is the sub-list for method output_type
+	64, // [64:64] is the sub-list for method input_type
+	64, // [64:64] is the sub-list for extension type_name
+	64, // [64:64] is the sub-list for extension extendee
+	0,  // [0:64] is the sub-list for field type_name
 }
 
 func init() { file_node_internal_wire_wire_proto_init() }
@@ -3980,8 +4296,8 @@ func file_node_internal_wire_wire_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_node_internal_wire_wire_proto_rawDesc), len(file_node_internal_wire_wire_proto_rawDesc)),
-			NumEnums:      2,
-			NumMessages:   47,
+			NumEnums:      3,
+			NumMessages:   50,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
