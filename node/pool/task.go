@@ -3,12 +3,14 @@ package pool
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"sync"
 	"time"
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
 var errAlreadyWorker = fmt.Errorf("%w: this node is already a worker of the pool", node.ErrConflict)
@@ -143,14 +145,15 @@ func (w *worker) startCallback(t *task, part *Partition) {
 
 // call runs a callback until it succeeds, ctx ends or the partition is lost.
 func (w *worker) call(ctx context.Context, t *task, part *Partition) {
-	var backoff base.CallbackBackoff
+	runs := bridge.Of(w.n).Runtime.Failures.Track(base.Work{Kind: base.WorkPool, Name: w.name, Key: strconv.Itoa(part.id.index)})
+	defer runs.Close()
 	for pause := time.Duration(0); ctx.Err() == nil && part.Check() == nil; syncx.Sleep(ctx, pause) {
-		began := time.Now()
+		runs.Begin()
 		err := t.callOnce(ctx, part)
 		if err == nil || ctx.Err() != nil {
 			return
 		}
-		pause = backoff.Next(began)
+		pause = runs.Failed(err)
 		w.log.Warn("a partition's callback failed", "partition", part.id.index, "token", uint64(part.Token()), "err", err)
 	}
 }

@@ -27,6 +27,7 @@ type Runtime struct {
 	Stats  Counters
 
 	Observers Observers
+	Failures  Failures
 
 	// Log writes in the background, so a logger that hangs delays no shard.
 	Log hclog.Logger

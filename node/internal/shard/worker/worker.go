@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -197,32 +198,34 @@ func (w *worker) nextOwnership(local *shard.Local) *shard.Ownership {
 
 // runWithRetry runs fn under o, retrying after errors, until fn returns nil or o ends.
 func (w *worker) runWithRetry(o *shard.Ownership) {
-	var pause base.CallbackBackoff
+	runs := w.rt.Failures.Track(base.Work{Kind: base.WorkOwn, Key: strconv.FormatUint(o.Local().ID, 10)})
+	defer runs.Close()
 	for {
 		// A node that is shutting down would only have to wait for a new callback.
 		if o.NodeIsLeaving() || !o.Enter() {
 			return
 		}
-		began := time.Now()
-		if again := w.runOnce(o); !again || !sleepWhileOwned(w.ctx, o, pause.Next(began)) {
+		runs.Begin()
+		err := w.runOnce(o)
+		if err == nil || !sleepWhileOwned(w.ctx, o, runs.Failed(err)) {
 			return
 		}
 	}
 }
 
-// runOnce runs fn once under o. The caller must have registered the callback with o. It reports
-// whether fn failed while both the Own call and the ownership are still active.
-func (w *worker) runOnce(o *shard.Ownership) (again bool) {
+// runOnce runs fn once under o. The caller must have registered the callback with o. It returns
+// fn's error only while both the Own call and the ownership are still active.
+func (w *worker) runOnce(o *shard.Ownership) error {
 	defer o.Leave()
 	ctx, cancel := context.WithCancel(w.ctx)
 	defer cancel()
 	ctx = o.Hold.Context(ctx)
 	err := w.fn(ctx, o)
 	if err == nil || ctx.Err() != nil {
-		return false
+		return nil
 	}
 	w.rt.Log.Warn("callback of Own failed", "shard", o.Local().ID, "token", uint64(o.Token()), "err", err)
-	return true
+	return err
 }
 
 // sleepWhileOwned sleeps for d. It returns false if ctx or o's hold ends first.

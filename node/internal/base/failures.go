@@ -1,0 +1,235 @@
+package base
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
+)
+
+// Work keeps failing once it has failed this often in a row, over at least this time.
+const (
+	failingCount = 3
+	failingTime  = 30 * time.Second
+)
+
+// A healthy run may never return. Work has therefore recovered once a run lasts twice as long as the
+// failed runs did, within these bounds. A fixed time would miss work that fails after a long timeout.
+const (
+	minRecovery = 15 * time.Second
+	maxRecovery = 5 * time.Minute
+)
+
+// maxErrorText is how many bytes of an error are kept.
+const maxErrorText = 512
+
+// A WorkKind says what runs a callback. The values are labels of metrics.
+type WorkKind string
+
+// The kinds of work.
+const (
+	WorkOwn  WorkKind = "own"
+	WorkPool WorkKind = "pool"
+	WorkTask WorkKind = "task"
+)
+
+// Work names a callback that the node runs again after an error.
+type Work struct {
+	Kind WorkKind
+	Name string // of the pool or the task set
+	Key  string // the task's key, or the number of the shard or partition
+}
+
+// A Failure is the latest error of some work. Nodes exchange it as JSON.
+type Failure struct {
+	Key          []byte    `json:"key"` // Work.Key, which need not be UTF-8
+	Error        string    `json:"error"`
+	At           time.Time `json:"at"`
+	Count        int       `json:"count"` // failures in a row, up to this one
+	KeepsFailing bool      `json:"keeps_failing"`
+}
+
+// A FailureSummary covers all work of one kind and name. Nodes exchange it as JSON.
+type FailureSummary struct {
+	Kind     WorkKind `json:"kind"`
+	Name     string   `json:"name"`
+	Total    uint64   `json:"total"`     // failed runs since the node was opened
+	Failing  int      `json:"failing"`   // callbacks that keep failing
+	FirstKey []byte   `json:"first_key"` // the lowest key of those callbacks
+}
+
+// Failures records the errors of a node's work. It stores nothing for work that has never failed. The
+// zero value is ready, and safe for concurrent use.
+type Failures struct {
+	// Changed is notified when the result of AnyFailing changes.
+	Changed syncx.Notifier
+
+	mu      sync.Mutex             // guards the fields below, and those of the groups and records
+	groups  map[Work]*failureGroup // by kind and name
+	failing int
+}
+
+type failureGroup struct {
+	total   uint64
+	records map[*failureRecord]struct{} // Two calls of Own have the same keys.
+}
+
+type failureRecord struct {
+	Failure
+	first    time.Time     // of the failures in a row
+	recovery time.Duration // how long a run must last to end the row
+	timer    *time.Timer   // notes the recovery during a run
+}
+
+// Track begins to follow one callback. The caller must close the result.
+func (f *Failures) Track(w Work) Runs { return Runs{failures: f, work: w} }
+
+// AnyFailing reports whether some work keeps failing.
+func (f *Failures) AnyFailing() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.failing > 0
+}
+
+// Summaries describes each kind and name of work that has ever failed, in that order.
+func (f *Failures) Summaries() (all []FailureSummary) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for w, g := range f.groups {
+		s := FailureSummary{Kind: w.Kind, Name: w.Name, Total: g.total}
+		for r := range g.records {
+			if !r.KeepsFailing {
+				continue
+			}
+			if s.Failing == 0 || string(r.Key) < string(s.FirstKey) {
+				s.FirstKey = r.Key
+			}
+			s.Failing++
+		}
+		all = append(all, s)
+	}
+	slices.SortFunc(all, func(a, b FailureSummary) int {
+		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name))
+	})
+	return all
+}
+
+// Find returns the latest failure for each of the keys that has one.
+func (f *Failures) Find(kind WorkKind, name string, keys map[string]bool) (found []Failure) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	g := f.groups[Work{Kind: kind, Name: name}]
+	if g == nil {
+		return nil
+	}
+	for r := range g.records {
+		if keys[string(r.Key)] {
+			found = append(found, r.Failure)
+		}
+	}
+	return found
+}
+
+func (f *Failures) groupLocked(w Work) *failureGroup {
+	w.Key = ""
+	if f.groups == nil {
+		f.groups = map[Work]*failureGroup{}
+	}
+	if f.groups[w] == nil {
+		f.groups[w] = &failureGroup{records: map[*failureRecord]struct{}{}}
+	}
+	return f.groups[w]
+}
+
+// markLocked sets whether work keeps failing, and stops the wait for its recovery.
+func (f *Failures) markLocked(r *failureRecord, keepsFailing bool) {
+	if r.timer != nil {
+		r.timer.Stop()
+		r.timer = nil
+	}
+	before := f.failing > 0
+	if r.KeepsFailing {
+		f.failing--
+	}
+	r.KeepsFailing = keepsFailing
+	if keepsFailing {
+		f.failing++
+	}
+	if before != (f.failing > 0) {
+		f.Changed.Notify()
+	}
+}
+
+// Runs follows the successive runs of one callback. Only one goroutine may use it at a time.
+type Runs struct {
+	failures *Failures
+	work     Work
+	began    time.Time
+	backoff  CallbackBackoff
+	record   *failureRecord // nil before the first failure
+}
+
+// Begin notes that a run begins.
+func (runs *Runs) Begin() {
+	runs.began = time.Now()
+	f, r := runs.failures, runs.record
+	if r == nil {
+		return
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !r.KeepsFailing {
+		return
+	}
+	count := r.Count
+	r.timer = time.AfterFunc(r.recovery, func() {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		if r.Count == count { // Otherwise the run has just failed.
+			f.markLocked(r, false)
+		}
+	})
+}
+
+// Failed notes that the run has failed, and returns how long to wait before the next run.
+func (runs *Runs) Failed(err error) (pause time.Duration) {
+	text := fmt.Sprint(err) // Unlike err.Error, this survives a nil pointer.
+	if len(text) > maxErrorText {
+		text = strings.ToValidUTF8(text[:maxErrorText], "") + "..."
+	}
+	f, now := runs.failures, time.Now()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	g := f.groupLocked(runs.work)
+	g.total++
+	if runs.record == nil {
+		runs.record = &failureRecord{Failure: Failure{Key: []byte(runs.work.Key)}}
+		g.records[runs.record] = struct{}{}
+	}
+	r, lasted := runs.record, now.Sub(runs.began)
+	if lasted >= r.recovery {
+		r.Count, r.first, r.recovery = 0, now, minRecovery
+	}
+	r.Count++
+	r.Error, r.At = text, now
+	r.recovery = min(max(r.recovery, 2*lasted), maxRecovery)
+	f.markLocked(r, r.Count >= failingCount && now.Sub(r.first) >= failingTime)
+	return runs.backoff.Next(runs.began)
+}
+
+// Close forgets the callback, because it has succeeded or no longer runs on this node.
+func (runs *Runs) Close() {
+	f, r := runs.failures, runs.record
+	if r == nil {
+		return
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.markLocked(r, false)
+	delete(f.groupLocked(runs.work).records, r)
+	runs.record = nil
+}
