@@ -9,8 +9,8 @@ import (
 	"github.com/oarlock/oarlock/node"
 )
 
-// Any process takes a customer's requests, and the one that owns the customer's shard handles them. With several processes Config.Tags
-// says where each serves HTTP: map[string]string{"http": "10.0.0.1:8080"}.
+// Any process takes a customer's requests, and the owner of the customer's shard handles them. With
+// several processes, each also serves its mux on Node.ForwardListener.
 func ExampleNode_Forward() {
 	n, stop, err := openAlone(context.Background())
 	if err != nil {

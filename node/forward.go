@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"net"
 	"net/http"
 
 	"github.com/oarlock/oarlock/node/internal/client/call"
@@ -12,14 +13,14 @@ import (
 // ForwardOptions configures [Node.Forward]. A nil pointer selects the defaults.
 type ForwardOptions struct {
 	// Tag is the key in [Config.Tags] whose value says where a node serves HTTP. The default is
-	// "http".
+	// "http". A node without the tag is reached through its [Node.ForwardListener].
 	//
 	// The value can be host:port, or :port on the host at which peers reach the node, or a URL such
 	// as https://host:port, of which only the scheme and host are used. [Config.Secret] does not
 	// protect these requests, so a secured node warns once if it forwards without TLS.
 	Tag string
-	// Transport sends requests to other nodes. The default uses no proxy and is closed with the
-	// node.
+	// Transport sends requests to nodes that have the tag. The default uses no proxy and is closed
+	// with the node.
 	//
 	// Its ExpectContinueTimeout should exceed [Config.RequestTimeout], because a body that was sent
 	// before the owner asked for it cannot be sent again.
@@ -28,8 +29,9 @@ type ForwardOptions struct {
 
 // Forward returns an HTTP handler that runs h on the node that owns the shard of the request's key,
 // either locally or through a reverse proxy. Every node must serve the handler in the same way,
-// under the same paths, at the address in its "http" tag (see [ForwardOptions]). Within h,
-// [OwnershipOf] returns the ownership under which it runs. Forward panics if key or h is nil.
+// under the same paths, on its [Node.ForwardListener] or at the address in its "http" tag (see
+// [ForwardOptions]). Within h, [OwnershipOf] returns the ownership under which it runs. Forward
+// panics if key or h is nil.
 //
 // # Delivery
 //
@@ -86,15 +88,30 @@ type ForwardOptions struct {
 // longer than that fails if its body does not fit into the server's 4 KiB buffer. If RequestTimeout
 // is below ReadTimeout, the request gets the 503 response first.
 //
-// A restart fails no requests if the process calls [Node.Shutdown] while it is still serving HTTP,
-// and [http.Server.Shutdown] afterward. A closed node forwards every request that it receives, to
-// owners that were already running when it closed. Such a request starts only once its body does.
+// A restart fails no requests if the process calls [Node.HandOver], [http.Server.Shutdown] and
+// [Node.Shutdown], in that order. A closed node still forwards to owners that have the tag and were
+// already running when it closed. Such a request starts only once its body does.
 func (n *Node) Forward(key func(*http.Request) string, opts *ForwardOptions, h http.Handler) http.Handler {
 	if key == nil || h == nil {
 		panic("node: Forward needs a key and a handler")
 	}
 	return n.forwards.NewHandler(n.forwardConfig(key, opts, h))
 }
+
+// ForwardListener returns a listener for the requests that other nodes forward to this node. Serve it
+// with the same [http.Server] as the clients, once all handlers are registered:
+//
+//	go srv.Serve(n.ForwardListener())
+//
+// The requests travel over the cluster port, so [Config.Secret] or [Config.TLS] protects them. Use
+// Serve and not ServeTLS. Other nodes use the listener unless this node has the tag of
+// [ForwardOptions]. Nodes of release 0.4.0 and earlier need that tag.
+//
+// While no listener is open, requests wait as they do for an owner. Closing the listener leaves the
+// port and the accepted connections open. Closing the node closes them all, and Accept then returns
+// an error that wraps both [net.ErrClosed] and [ErrClosed]. ForwardListener returns the same listener
+// until that listener is closed.
+func (n *Node) ForwardListener() net.Listener { return n.forwards.Listener() }
 
 func (n *Node) forwardConfig(key func(*http.Request) string, opts *ForwardOptions, h http.Handler) forward.Config {
 	_, secured := n.net.transport.(*secure.Transport)

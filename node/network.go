@@ -40,6 +40,7 @@ type network struct {
 	server    *rpc.Server
 	pace      *pace.Monitor
 	fitness   *fitness.Monitor
+	accepting sync.WaitGroup // the loop that accepts forwarded requests
 
 	closeOnce sync.Once
 	closeErr  error
@@ -54,6 +55,7 @@ func (w *network) close() error {
 		if w.transport != nil {
 			w.closeErr = errors.Join(w.closeErr, w.transport.Close())
 		}
+		w.accepting.Wait()
 	})
 	return w.closeErr
 }
@@ -79,6 +81,7 @@ func (n *Node) openNetwork(ctx context.Context) error {
 	}
 	n.peers = peer.New(n.rt, n.dir, n.net.transport, n.rpcOptions())
 	n.forwards = forward.NewService(n.rt, n.peers)
+	n.net.accepting.Go(n.forwards.UseTransport(n.net.transport)) // Stops when the transport is closed.
 	if err := n.peers.ProbeFormer(ctx); err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"sync"
@@ -24,6 +25,14 @@ func (c *trackedConn) secure(wrap func(net.Conn, bool) (net.Conn, error), server
 	}
 	c.Conn = wrapped
 	return nil
+}
+
+// CloseWrite ends the outgoing stream, if the result of Wrap supports that.
+func (c *trackedConn) CloseWrite() error {
+	if w, ok := c.Conn.(interface{ CloseWrite() error }); ok {
+		return w.CloseWrite()
+	}
+	return errors.ErrUnsupported
 }
 
 // Close closes the connection and forgets it. Later calls do nothing.

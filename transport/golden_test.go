@@ -15,6 +15,7 @@ func TestGolden_ConnectionHeader(t *testing.T) {
 		RPC:      "6f61724c0102",
 		Gossip:   "6f61724c0103",
 		Snapshot: "6f61724c0104",
+		HTTP:     "6f61724c0105", // added after release 0.4.0
 	} {
 		if got := hex.EncodeToString(appendHeader(nil, p)); got != golden {
 			t.Errorf("%v: wrote %s, want %s", p, got, golden)

@@ -8,7 +8,7 @@ const Backlog = 64
 
 // Protos returns the known protocols, for implementations of Transport: each has a backlog of its own. The caller owns
 // the slice.
-func Protos() []Proto { return []Proto{Raft, RPC, Gossip, Snapshot} }
+func Protos() []Proto { return []Proto{Raft, RPC, Gossip, Snapshot, HTTP} }
 
 // String returns the protocol's name in lower case, for logs.
 func (p Proto) String() string {
@@ -21,6 +21,8 @@ func (p Proto) String() string {
 		return "gossip"
 	case Snapshot:
 		return "snapshot"
+	case HTTP:
+		return "http"
 	case TLS:
 		return "tls"
 	}

@@ -16,6 +16,7 @@ const (
 	RPC      Proto = 2 // calls between nodes, framed and pipelined
 	Gossip   Proto = 3 // memberlist's streams
 	Snapshot Proto = 4 // Raft snapshots, which are large and get their own connections
+	HTTP     Proto = 5 // forwarded HTTP requests
 )
 
 // MaxPacket is the size limit of a gossip packet in bytes. It corresponds to the largest UDP

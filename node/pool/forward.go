@@ -12,7 +12,7 @@ import (
 // Forward returns an HTTP handler that runs h on the node that holds the partition of the request's
 // key. Within h, [FromContext] returns that partition. Everything in the documentation of
 // node.Node.Forward applies, with partitions for shards: h runs at most once for each request, a
-// handover waits for it, and a restart that begins with Node.Shutdown fails no request.
+// handover waits for it, and a restart that begins with Node.HandOver fails no request.
 //
 // A node runs h only while it is a worker through the same Pool. A worker that only serves
 // requests passes Own a function that returns nil. Nodes that are not workers can use Forward too.

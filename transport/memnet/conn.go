@@ -44,6 +44,14 @@ func (c *conn) Write(b []byte) (int, error) {
 	return k, c.wrap("write", err)
 }
 
+// CloseWrite ends the outgoing stream.
+func (c *conn) CloseWrite() error {
+	c.owner.n.mu.Lock()
+	defer c.owner.n.mu.Unlock()
+	c.out.closeWriteLocked(time.Now())
+	return nil
+}
+
 func (c *conn) Close() error {
 	c.owner.n.mu.Lock()
 	defer c.owner.n.mu.Unlock()

@@ -33,6 +33,9 @@ func newConn(stream *tls.Conn, s *socket) *conn {
 // five seconds if the peer does not read.
 func (c *conn) Close() error { return c.socket.Close() }
 
+// CloseWrite ends the outgoing stream.
+func (c *conn) CloseWrite() error { return c.Conn.(*tls.Conn).CloseWrite() }
+
 // WriteSteadily implements transport.SteadyWriter. It must not run concurrently with other writes.
 func (c *conn) WriteSteadily(b []byte, stall time.Duration) error {
 	c.socket.stall.Store(int64(stall))

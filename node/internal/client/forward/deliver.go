@@ -74,7 +74,7 @@ func (f *Handler) deliver(ctx context.Context, w http.ResponseWriter, r *http.Re
 			return
 		}
 		err := result.err
-		if !errors.Is(err, base.ErrOverloaded) {
+		if !errors.Is(err, base.ErrOverloaded) && !errors.Is(err, errPortClosed) {
 			s.record(ctx, node, result)
 			node, err = s.next(ctx, result.hint, moved)
 		}
@@ -124,10 +124,14 @@ func (f *Handler) logFailure(s *search, cause error) {
 		f.rt.Log.Warn("refusing requests because too many wait to be forwarded", "err", cause)
 		return
 	}
+	if errors.Is(cause, errPortClosed) {
+		f.rt.DirectLog.Warn("cannot forward a request", "err", cause)
+		return
+	}
 	f.rt.DirectLog.Debug("request found no owner", "shard", s.route.shard, "err", cause)
 	for node, v := range s.visits {
 		if v.err != nil {
-			f.rt.DirectLog.Warn("cannot forward a request: check that the peer serves HTTP at the address in its tag",
+			f.rt.DirectLog.Warn("cannot forward a request: check that the peer serves HTTP on Node.ForwardListener or at the address in its tag",
 				"peer", cmp.Or(f.peers.Name(node), node), "tag", f.cfg.Tag, "shard", s.route.shard, "err", v.err)
 		}
 	}

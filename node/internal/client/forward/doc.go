@@ -1,6 +1,9 @@
 // Package forward runs an HTTP request on the node that owns its key: the owner of the key's shard,
 // or the node that a Route leads to.
 //
+// A request goes to the address in the receiver's tag. Without a tag it goes to the receiver's cluster
+// port, which passes the connection to the same HTTP server. Everything else is the same on both paths.
+//
 // The handler runs at most once per request. The forwarding node holds the body back until the
 // receiver, having checked that it owns the shard, asks for it. Until then the request can be
 // withdrawn and sent elsewhere. The receiver runs the handler once the body begins, or once the

@@ -50,19 +50,20 @@ type Cluster struct {
 	Shards int // without the system shard
 }
 
-// Handler runs each request on the owner of its shard. It keeps working after the node has closed,
-// with what the node last knew and what other nodes answer.
+// Handler runs each request on the owner of its shard. After the node has closed, it still reaches
+// nodes that have the tag, with what the node last knew and what other nodes answer.
 type Handler struct {
 	*Service
-	cfg      Config
-	proxyLog *log.Logger
-	id       string // names the handler in probes
+	cfg           Config
+	portTransport http.RoundTripper // for nodes without the tag
+	proxyLog      *log.Logger
+	id            string // names the handler in probes
 
 	linksMu sync.Mutex       // guards links
 	links   map[string]*link // by node
 }
 
-// NewHandler returns a handler. It warns if other nodes cannot forward to this one.
+// NewHandler returns a handler. It warns if this node's tag is invalid.
 func (s *Service) NewHandler(c Config) *Handler {
 	rt, peers := s.rt, s.peers
 	c.Tag = cmp.Or(c.Tag, defaultTag)
@@ -72,7 +73,8 @@ func (s *Service) NewHandler(c Config) *Handler {
 		context.AfterFunc(rt.Ctx, t.CloseIdleConnections) // Runs once, when the node stops.
 		c.Transport = t
 	}
-	if _, err := httpAddress(peers.Gossip.Self().Tags[c.Tag], peers.Addr()); err != nil {
+	tag := peers.Gossip.Self().Tags[c.Tag]
+	if _, err := httpAddress(tag, peers.Addr()); err != nil && tag != "" {
 		rt.DirectLog.Warn("other nodes cannot forward requests to this node: check Config.Tags", "err", err)
 	}
 	if !c.AnyNode {
@@ -81,6 +83,7 @@ func (s *Service) NewHandler(c Config) *Handler {
 		s.anyNodeServes.Store(true)
 	}
 	f := &Handler{Service: s, cfg: c, proxyLog: rt.DirectLog.StandardLogger(nil), id: rand.Text(), links: map[string]*link{}}
+	f.portTransport = newTransport(rt, s.port.dial) // Its connections close with the node.
 	s.register(f)
 	return f
 }

@@ -107,8 +107,9 @@ func (l *link) dialed(err error) {
 	}
 }
 
-// trace returns a context with which the transport reports its progress to the slot.
-func (s *slot) trace(ctx context.Context, https bool) context.Context {
+// trace returns a context with which the transport reports its progress to the slot. If handshakes
+// is set, a dial lasts until its handshake ends.
+func (s *slot) trace(ctx context.Context, handshakes bool) context.Context {
 	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		GetConn: func(string) { s.dialing.Store(true) },
 		GotConn: func(c httptrace.GotConnInfo) {
@@ -126,7 +127,7 @@ func (s *slot) trace(ctx context.Context, https bool) context.Context {
 		},
 		ConnectStart: func(_, _ string) { s.dial.start() },
 		ConnectDone: func(_, _ string, err error) {
-			if err != nil || !https {
+			if err != nil || !handshakes {
 				s.dial.end()
 			}
 		},

@@ -24,6 +24,7 @@ import (
 var (
 	errPeerNotOwner = errors.New("the other node does not own the shard")
 	errBodyWithheld = errors.New("the other node did not ask for the request's body in time")
+	errPortClosed   = errors.New("this node is closed: call Node.HandOver, then http.Server.Shutdown, and then Node.Shutdown")
 	errRejected     = errors.New("the signature was rejected: the address leads to another process, or a proxy changed the method or URI")
 )
 
@@ -146,7 +147,7 @@ func (f *Handler) forward(ctx context.Context, w http.ResponseWriter, r *http.Re
 func (a *attempt) reserve(ctx context.Context, m membership.Member, timeout time.Duration) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	if a.to, err = httpAddress(m.Tags[a.cfg.Tag], m.Addr); err != nil {
+	if err := a.locate(m); err != nil {
 		return err
 	}
 	if a.slot, err = a.link.acquire(ctx, a.rt.AttemptTimeout()); err != nil {
@@ -159,10 +160,24 @@ func (a *attempt) reserve(ctx context.Context, m membership.Member, timeout time
 	return err
 }
 
+// locate chooses the address in the node's tag, or else the node's cluster port.
+func (a *attempt) locate(m membership.Member) (err error) {
+	if tag := m.Tags[a.cfg.Tag]; tag != "" {
+		a.to, err = httpAddress(tag, m.Addr)
+		return err
+	}
+	// In a service without listeners, the search goes on to the nodes that have the tag.
+	if a.rt.Ctx.Err() != nil && a.port.latestListener() != nil {
+		return errPortClosed
+	}
+	a.to, a.overPort = &url.URL{Scheme: "http", Host: m.Addr}, true
+	return nil
+}
+
 // send sends the request. The node must ask for the body before ctx ends. After that it may take as
 // long as it needs.
 func (a *attempt) send(ctx context.Context) {
-	sending, cancel := context.WithCancel(a.slot.trace(a.in.Context(), a.to.Scheme == "https"))
+	sending, cancel := context.WithCancel(a.slot.trace(a.in.Context(), a.overPort || a.to.Scheme == "https"))
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { // This runs once, unless the response arrives first.
 		if a.body.withhold() || a.awaitNodeGone(sending, a.node) {
@@ -173,6 +188,9 @@ func (a *attempt) send(ctx context.Context) {
 	a.proxy = httputil.ReverseProxy{
 		Transport: a.cfg.Transport, ErrorLog: a.proxyLog,
 		Rewrite: a.prepare, ModifyResponse: a.inspect, ErrorHandler: a.fail,
+	}
+	if a.overPort {
+		a.proxy.Transport = a.portTransport
 	}
 	// This is deferred because the proxy panics if the owner dies in the middle of its response.
 	defer func() {
@@ -201,6 +219,7 @@ type attempt struct {
 	proxy  httputil.ReverseProxy
 	result forwardResult
 
+	overPort bool   // the attempt goes to the peer's cluster port
 	welcome  bool   // the peer has accepted a probe
 	recheck  bool   // the attempt is sent although its probe was refused
 	prepared bool   // the proxy has accepted the request
@@ -255,8 +274,9 @@ func (a *attempt) inspect(res *http.Response) error {
 // warnIfClear warns once if a secured node forwards without TLS. It judges by the response, because
 // the user's transport may add TLS to a plain address.
 func (a *attempt) warnIfClear(res *http.Response) {
-	if a.cfg.Secured && res.TLS == nil && a.to.Scheme != "https" && a.warnedOfClear.CompareAndSwap(false, true) {
-		a.rt.DirectLog.Warn("forwarding HTTP requests in clear, because Config.Secret and Config.TLS cover only the cluster port: put an https URL in the tag, or use node/call",
+	protected := a.overPort || res.TLS != nil || a.to.Scheme == "https"
+	if a.cfg.Secured && !protected && a.warnedOfClear.CompareAndSwap(false, true) {
+		a.rt.DirectLog.Warn("forwarding HTTP requests in clear, because Config.Secret and Config.TLS cover only the cluster port: serve Node.ForwardListener and remove the tag, or put an https URL in the tag",
 			"peer", cmp.Or(a.peers.Name(a.node), a.node), "tag", a.cfg.Tag, "addr", a.to.Host)
 	}
 }

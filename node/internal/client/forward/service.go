@@ -21,6 +21,7 @@ type Service struct {
 	peers    *peer.Client
 	keys     *keyring // behind a pointer, so that fmt does not reach the keys from a Node
 	verifier *verifier
+	port     *port
 	origins  sync.Map // from each attempt that has sent a ticket to its *wire.ForwardOrigin
 	// anyNodeServes is set once a handler has AnyNode, so that it may lead to a node without replicas.
 	anyNodeServes atomic.Bool
