@@ -162,6 +162,7 @@ func Open(c Config) (h *Host, err error) {
 		Refused:     c.Refused,
 		Resolve:     c.Resolve,
 		Lacks:       h.lacks,
+		Committed:   c.Log.Committed,
 		MayTell:     c.Log.MayTell,
 		Full:        h.full,
 		Has:         func(shard, replica, index uint64) bool { return c.Log.Committed(shard, replica) >= index },

@@ -1,6 +1,8 @@
 package raft
 
 import (
+	"time"
+
 	"github.com/lni/dragonboat/v4"
 
 	"github.com/oarlock/oarlock/node/internal/shard/owner"
@@ -22,6 +24,12 @@ func (h *Host) Leader(shard uint64) (replica, term uint64) {
 
 // Reaches reports whether messages from the replicas here arrive at the node.
 func (h *Host) Reaches(node string) bool { return h.net.Reaches(node) }
+
+// InSyncAt returns when a remote replica last had everything that the leader here had committed in the
+// term, or the zero time.
+func (h *Host) InSyncAt(shard, replica, term uint64) time.Time {
+	return h.net.InSyncAt(shard, replica, term)
+}
 
 // View returns what Raft currently publishes about the shard, for a confirmation. It is expensive
 // for a group with many voters.

@@ -69,6 +69,7 @@ func (o *Ownership) handleQuery(ctx context.Context, q *wire.OwnerRequest, reply
 		return res != nil
 	case *wire.OwnerRequest_Identify:
 		id := &wire.Identity{Node: o.rt.ID.Node, Token: uint64(o.token), Revision: uint64(o.Machine().Revision())}
+		id.Lagging, id.Recent = o.Lagging(), o.Recent()
 		reply.Answer = &wire.OwnerReply_Identity{Identity: id}
 		o.askDuties(ctx, q, reply)
 		return true

@@ -1457,6 +1457,7 @@ func (x *ChangesPage) GetCompacted() uint64 {
 // Identify asks who the owner is.
 type Identify struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
+	LaggingShards []uint32               `protobuf:"varint,1,rep,packed,name=lagging_shards,json=laggingShards,proto3" json:"lagging_shards,omitempty"` // tells the planner which of the sender's shards have lagging voters
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1491,6 +1492,13 @@ func (*Identify) Descriptor() ([]byte, []int) {
 	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{13}
 }
 
+func (x *Identify) GetLaggingShards() []uint32 {
+	if x != nil {
+		return x.LaggingShards
+	}
+	return nil
+}
+
 type Identity struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
@@ -1501,6 +1509,8 @@ type Identity struct {
 	Replicas      []uint64               `protobuf:"varint,6,rep,packed,name=replicas,proto3" json:"replicas,omitempty"`          // the ids of these replicas
 	CaughtUp      uint64                 `protobuf:"varint,7,opt,name=caught_up,json=caughtUp,proto3" json:"caught_up,omitempty"` // generation of the last replica set whose new replicas had caught up while it still had leaving ones
 	Behind        string                 `protobuf:"bytes,8,opt,name=behind,proto3" json:"behind,omitempty"`                      // the node of a new replica that has not caught up, if there is one
+	Lagging       []string               `protobuf:"bytes,9,rep,name=lagging,proto3" json:"lagging,omitempty"`                    // nodes whose voters do not follow the log
+	Recent        bool                   `protobuf:"varint,10,opt,name=recent,proto3" json:"recent,omitempty"`                    // the ownership is so new that a healthy voter may still be lagging
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1589,6 +1599,20 @@ func (x *Identity) GetBehind() string {
 		return x.Behind
 	}
 	return ""
+}
+
+func (x *Identity) GetLagging() []string {
+	if x != nil {
+		return x.Lagging
+	}
+	return nil
+}
+
+func (x *Identity) GetRecent() bool {
+	if x != nil {
+		return x.Recent
+	}
+	return false
 }
 
 // Belongs asks whether a replica is a member of the group, which is read from a majority.
@@ -3482,13 +3506,14 @@ func (x *Restored) GetJobsResumed() bool {
 
 // ReplicaSet is where a shard's replicas are to be. The system shard's config has one for each shard that has changed since the bootstrap.
 type ReplicaSet struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Replicas      []*Replica             `protobuf:"bytes,1,rep,name=replicas,proto3" json:"replicas,omitempty"`      // the preferred owner first
-	Generation    uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"` // rises with each change, 0: as bootstrapped
-	Next          uint64                 `protobuf:"varint,3,opt,name=next,proto3" json:"next,omitempty"`             // the least id that no replica of the shard has had, 0: that of the first one that joins
-	Leaving       []*Replica             `protobuf:"bytes,4,rep,name=leaving,proto3" json:"leaving,omitempty"`        // former replicas: they vote until the new ones have caught up, and may stay if those never do
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Replicas        []*Replica             `protobuf:"bytes,1,rep,name=replicas,proto3" json:"replicas,omitempty"`                                       // the preferred owner first
+	Generation      uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`                                  // rises with each change, 0: as bootstrapped
+	Next            uint64                 `protobuf:"varint,3,opt,name=next,proto3" json:"next,omitempty"`                                              // the least id that no replica of the shard has had, 0: that of the first one that joins
+	Leaving         []*Replica             `protobuf:"bytes,4,rep,name=leaving,proto3" json:"leaving,omitempty"`                                         // former replicas: they vote until the new ones have caught up, and may stay if those never do
+	ReplicasSetting uint32                 `protobuf:"varint,5,opt,name=replicas_setting,json=replicasSetting,proto3" json:"replicas_setting,omitempty"` // in the system shard's set: overrides Plan.replicas unless 0; since format 5
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ReplicaSet) Reset() {
@@ -3547,6 +3572,13 @@ func (x *ReplicaSet) GetLeaving() []*Replica {
 		return x.Leaving
 	}
 	return nil
+}
+
+func (x *ReplicaSet) GetReplicasSetting() uint32 {
+	if x != nil {
+		return x.ReplicasSetting
+	}
+	return 0
 }
 
 type Replica struct {
@@ -3915,9 +3947,9 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\x04next\x18\x02 \x01(\x04R\x04next\x12\x12\n" +
 	"\x04skip\x18\x03 \x01(\rR\x04skip\x12\x1a\n" +
 	"\brevision\x18\x04 \x01(\x04R\brevision\x12\x1c\n" +
-	"\tcompacted\x18\x05 \x01(\x04R\tcompacted\"\n" +
-	"\n" +
-	"\bIdentify\"\xd4\x01\n" +
+	"\tcompacted\x18\x05 \x01(\x04R\tcompacted\"1\n" +
+	"\bIdentify\x12%\n" +
+	"\x0elagging_shards\x18\x01 \x03(\rR\rlaggingShards\"\x86\x02\n" +
 	"\bIdentity\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x1a\n" +
@@ -3926,7 +3958,10 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\x06voters\x18\x05 \x03(\tR\x06voters\x12\x1a\n" +
 	"\breplicas\x18\x06 \x03(\x04R\breplicas\x12\x1b\n" +
 	"\tcaught_up\x18\a \x01(\x04R\bcaughtUp\x12\x16\n" +
-	"\x06behind\x18\b \x01(\tR\x06behind\"#\n" +
+	"\x06behind\x18\b \x01(\tR\x06behind\x12\x18\n" +
+	"\alagging\x18\t \x03(\tR\alagging\x12\x16\n" +
+	"\x06recent\x18\n" +
+	" \x01(\bR\x06recent\"#\n" +
 	"\aBelongs\x12\x18\n" +
 	"\areplica\x18\x01 \x01(\x04R\areplica\"#\n" +
 	"\tBelonging\x12\x16\n" +
@@ -4080,7 +4115,7 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\vbackup_time\x18\x03 \x01(\x03R\n" +
 	"backupTime\x12\x12\n" +
 	"\x04base\x18\x04 \x01(\x04R\x04base\x12!\n" +
-	"\fjobs_resumed\x18\x05 \x01(\bR\vjobsResumed\"\xaa\x01\n" +
+	"\fjobs_resumed\x18\x05 \x01(\bR\vjobsResumed\"\xd5\x01\n" +
 	"\n" +
 	"ReplicaSet\x124\n" +
 	"\breplicas\x18\x01 \x03(\v2\x18.oarlock.wire.v1.ReplicaR\breplicas\x12\x1e\n" +
@@ -4088,7 +4123,8 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12\x12\n" +
 	"\x04next\x18\x03 \x01(\x04R\x04next\x122\n" +
-	"\aleaving\x18\x04 \x03(\v2\x18.oarlock.wire.v1.ReplicaR\aleaving\"-\n" +
+	"\aleaving\x18\x04 \x03(\v2\x18.oarlock.wire.v1.ReplicaR\aleaving\x12)\n" +
+	"\x10replicas_setting\x18\x05 \x01(\rR\x0freplicasSetting\"-\n" +
 	"\aReplica\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\"i\n" +

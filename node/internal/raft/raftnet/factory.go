@@ -12,13 +12,14 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/lni/dragonboat/v4/config"
 	"github.com/lni/dragonboat/v4/raftio"
+	pb "github.com/lni/dragonboat/v4/raftpb"
 
 	"github.com/oarlock/oarlock/transport"
 )
 
 // Config configures a Factory. All fields are required except Boot, Lacks, Full, Durable, Has,
 // NoRoom, Bulk, Tried, MayTell, Admit, Refused, Learn, Closed, Now, Announced, ProcessGone,
-// Attendance and Logger.
+// Committed, Diverged, Attendance and Logger.
 type Config struct {
 	Transport transport.Transport
 	Self      string // this node's UUID
@@ -36,6 +37,11 @@ type Config struct {
 	// replica has acknowledged. The heartbeat that reveals this is dropped, because dragonboat
 	// would panic. Lacks must not block.
 	Lacks func(shard, replica, index uint64) bool
+	// Diverged, if set, reports whether a message is for a local replica whose committed entries differ
+	// from its leader's. The message is then dropped. Diverged must not block.
+	Diverged func(m pb.Message) bool
+	// Committed, if set, returns the commit index of a local replica, for InSyncAt. It must not block.
+	Committed func(shard, replica uint64) uint64
 	// MayTell, if set, returns the last entry that a local replica may report as committed to the
 	// replica to. It must not block.
 	//
@@ -102,14 +108,15 @@ type Factory struct {
 	// Window is kept up to date with the messages that are sent and received.
 	Window Window
 
-	c        Config
-	count    counters
-	lines    logLimiter
-	loops    sync.WaitGroup // goroutines that accept
-	reads    pendingReads
-	contacts *contacts
-	ports    ports
-	net      atomic.Pointer[Net] // the last one made
+	c         Config
+	count     counters
+	lines     logLimiter
+	loops     sync.WaitGroup // goroutines that accept
+	reads     pendingReads
+	contacts  *contacts
+	followers followers
+	ports     ports
+	net       atomic.Pointer[Net] // the last one made
 }
 
 var _ config.TransportFactory = (*Factory)(nil)
@@ -122,6 +129,9 @@ func NewFactory(c Config) *Factory {
 	}
 	if c.Lacks == nil {
 		c.Lacks = func(uint64, uint64, uint64) bool { return false }
+	}
+	if c.Committed == nil {
+		c.Committed = func(uint64, uint64) uint64 { return 0 }
 	}
 	if c.MayTell == nil {
 		c.MayTell = func(uint64, uint64, uint64) uint64 { return math.MaxUint64 }
@@ -154,6 +164,7 @@ func NewFactory(c Config) *Factory {
 		c.ProcessGone = func() {}
 	}
 	f := &Factory{c: c, contacts: newContacts(c.Now)}
+	f.followers = followers{committed: c.Committed, shards: map[uint64]followersInTerm{}}
 	f.c.Admit = func(node string, b Boot) bool {
 		admitted := c.Admit(node, b)
 		if admitted && f.ports.met(node, b) {

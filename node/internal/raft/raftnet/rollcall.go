@@ -81,6 +81,7 @@ func (n *Net) takeRollCall(frame []byte, h hello, r *RollCall) error {
 	}
 	n.f.ports.heard(h.node, h.boot)
 	if frame[0] == frameRollCallAnswer {
+		n.f.followers.answered(r.Calls)
 		attendance.Answered(h.node, *r)
 		if c := n.connTo(h.node); c != nil {
 			c.postponePing()
