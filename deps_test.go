@@ -226,7 +226,7 @@ var levels = [][]string{
 	{"shard"},
 	{"client/router", "shard/worker"},
 	{"client/session", "client/feed", "client/forward", "client/call", "cluster/balance", "cluster/planner", "storage/backup", "client/ratelimit"},
-	{"cluster/reconcile"},
+	{"cluster/reconcile", "cluster/departure"},
 	{"bridge"},
 }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/bridge"
+	"github.com/oarlock/oarlock/node/internal/cluster/departure"
 )
 
 // Feature packages reach the node's parts through package bridge.
@@ -15,6 +16,10 @@ func init() {
 	}
 	bridge.OpenGuest = func(ctx context.Context, name string, c bridge.Config) (bridge.Node, error) {
 		return openAs(ctx, c.(Config), name)
+	}
+	bridge.Departure = func(x bridge.Node) *departure.Coordinator { return x.(*Node).departure }
+	bridge.OnHandOver = func(x bridge.Node, fn func(context.Context) error) (func(), error) {
+		return x.(*Node).hooks.handOver.add(fn)
 	}
 	bridge.Remaining = func(x bridge.Session) time.Duration {
 		s := x.(*Session)

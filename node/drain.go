@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base/callctx"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/cluster/planner"
 )
 
@@ -55,9 +57,11 @@ func (n *Node) Plan(ctx context.Context) ([]Move, error) {
 
 // Drain moves everything off this node: it hands over the node's shards and its partitions of
 // pools gracefully, and moves its replicas to other nodes. It returns nil when nothing is left. The
-// node can then be closed permanently and its directory deleted. Until it restarts, a drained node
-// receives no replicas, and only partitions that no other worker has room for. It otherwise remains
-// fully usable.
+// node can then be closed permanently and its directory deleted. It otherwise remains fully usable.
+//
+// A drained node is a last resort. It receives only partitions that no other worker has room for, and
+// replicas of stopping or lost nodes that no other node can take. Receiving a replica ends the drain,
+// and so do a restart and [Node.Undrain].
 //
 // If ctx ends first, the error says what is blocking the drain, such as too few other nodes. The
 // node keeps draining for two more minutes, during which Drain may be called again. After that it
@@ -96,15 +100,24 @@ func (n *Node) runDrainChecks() (err error) {
 	return err
 }
 
-// drainBeforeShutdown drains an ephemeral node at the start of Shutdown. It leaves a third of the
-// available time for the rest of the shutdown. It returns an error if replicas remain.
-func (n *Node) drainBeforeShutdown(ctx context.Context) error {
-	d := 2 * n.cfg.DrainTimeout
-	if end, ok := ctx.Deadline(); ok {
-		d = time.Until(end) * 2 / 3
-	}
-	ctx, cancel := context.WithTimeout(ctx, d)
+// replacementWait is how long an ephemeral node waits for a new node while no other node stays.
+const replacementWait = 3 * time.Second
+
+// errNoNodeStays ends the drain of an ephemeral node whose whole cluster is stopping.
+var errNoNodeStays = errors.New("no other node stays")
+
+// drainBeforeShutdown drains an ephemeral node. It returns an error if replicas remain.
+func (n *Node) drainBeforeShutdown(ctx context.Context, deadline time.Time) error {
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
+	ctx, giveUp := context.WithCancelCause(ctx)
+	watcher.Go(func() { // Stops when ctx ends.
+		for syncx.Sleep(ctx, replacementWait) && !n.departure.LastToStop(ctx) {
+		}
+		giveUp(errNoNodeStays)
+	})
 	err := n.Drain(ctx)
 	if cl := n.cluster.Load(); err == nil || n.rt.Ctx.Err() != nil || cl != nil && len(cl.reconciler.ReplicasLeft()) == 0 {
 		return nil

@@ -11,6 +11,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base/callctx"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
+	"github.com/oarlock/oarlock/node/internal/cluster/reconcile"
 	"github.com/oarlock/oarlock/node/internal/wire"
 	"github.com/oarlock/oarlock/transport/rpc"
 )
@@ -56,6 +57,8 @@ func (n *Node) drainPeer(ctx context.Context, cl *cluster, id string) error {
 		switch {
 		case err == nil && reply.GetDone():
 			return nil
+		case err == nil && reply.GetObstacle() == reconcile.ErrUndone.Error():
+			return reconcile.ErrUndone
 		case err == nil:
 			obstacle = reply.GetObstacle()
 		case peer.UnknownMethod(err):

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/client/session"
 	"github.com/oarlock/oarlock/node/internal/wire"
@@ -101,12 +103,21 @@ func (l *Leadership) Transfer(ctx context.Context, to string) error {
 // waiting in Lead then runs its own fn. Otherwise Lead returns the cause of ctx, or an error that
 // makes campaigning impossible, such as [ErrClosed].
 //
-// [Node.Shutdown] cancels the context of fn with the cause [ErrHandedOver] and waits for fn for up
-// to [Config.DrainTimeout]. If fn is still running after that, the leadership is left to expire.
+// [Node.HandOver] and [Node.Shutdown] cancel the context of fn with the cause [ErrHandedOver], and
+// wait for fn for up to [Config.DrainTimeout]. If fn outlasts Shutdown, the leadership is left to
+// expire.
 func (s *Shard) Lead(ctx context.Context, name string, fn func(context.Context, *Leadership) error) error {
 	if fn == nil {
 		return fmt.Errorf("lead: %w: fn is nil", ErrInvalid)
 	}
+	// A pool's worker decides itself when it stops planning.
+	if strings.HasPrefix(name, keyspace.Prefix) {
+		return s.lead(ctx, name, fn)
+	}
+	return s.n.untilHandOver(ctx, fmt.Sprintf("lead %q", name), func(ctx context.Context) error { return s.lead(ctx, name, fn) })
+}
+
+func (s *Shard) lead(ctx context.Context, name string, fn func(context.Context, *Leadership) error) error {
 	for pause := base.CallbackBackoff(0); ; {
 		began := time.Now()
 		l, err := s.Campaign(ctx, name, nil)

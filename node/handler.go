@@ -24,6 +24,10 @@ import (
 //
 // # Liveness and readiness
 //
+// /readyz fails from the start of [Node.HandOver] or [Node.Shutdown]. A node with [Config.Ephemeral]
+// that joins a cluster is first ready when an old node may stop: after 35 s, and once all replicas are
+// in place. If another new node has just failed, that takes about two minutes.
+//
 // A lost quorum never fails /livez, and /readyz does not check whether shards have owners. A node
 // whose binary is too old for the cluster's format gets no replicas and is not ready. A drained
 // node, or one with [Config.NoReplicas], is not ready while it sees no node that stores replicas.
@@ -48,7 +52,7 @@ import (
 func (n *Node) Handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { writeProbeResult(w, n.Healthy()) })
-	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) { writeProbeResult(w, n.caughtUp(r.Context())) })
+	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) { writeProbeResult(w, n.checkReady(r.Context())) })
 	mux.HandleFunc("GET /startupz", func(w http.ResponseWriter, r *http.Request) { writeProbeResult(w, n.CheckStartup(r.Context())) })
 	mux.HandleFunc("GET /status", func(w http.ResponseWriter, _ *http.Request) {
 		b, err := json.MarshalIndent(newStatusBody(n.Status(), n.Stats()), "", "  ")
@@ -101,6 +105,17 @@ func writeProbeResult(w http.ResponseWriter, err error) {
 		return
 	}
 	_, _ = fmt.Fprintln(w, "ok")
+}
+
+// checkReady is the /readyz probe.
+func (n *Node) checkReady(ctx context.Context) error {
+	if n.stopping() && n.rt.Ctx.Err() == nil {
+		return errors.New("the node is shutting down")
+	}
+	if err := n.caughtUp(ctx); err != nil {
+		return err
+	}
+	return n.checkNewcomer(ctx)
 }
 
 // caughtUp returns nil once the node belongs to a cluster and every local replica has caught up

@@ -16,6 +16,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/client/ratelimit"
 	"github.com/oarlock/oarlock/node/internal/client/session"
 	"github.com/oarlock/oarlock/node/internal/cluster/bootstrap"
+	"github.com/oarlock/oarlock/node/internal/cluster/departure"
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
 	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/node/internal/hostproc"
@@ -44,6 +45,7 @@ type Node struct {
 	net       network
 	peers     *peer.Client
 	bootstrap *bootstrap.Bootstrapper
+	departure *departure.Coordinator
 	calls     *call.Service
 	workers   *worker.Registry
 	forwards  *forward.Service
@@ -150,6 +152,13 @@ func (n *Node) open(ctx context.Context) error {
 	// Printing a Node shows its fields, and fmt calls no methods of unexported ones.
 	n.cfg.Secret, n.cfg.OldSecrets, n.cfg.TLS = nil, nil, nil
 	if _, err := n.Answer(problemsTopic, n.answerProblems); err != nil {
+		return err
+	}
+	n.departure = departure.New(n.rt, n.peers, n.Ask)
+	if _, err := n.Answer(departure.Topic, n.departure.Answer); err != nil {
+		return err
+	}
+	if _, err := n.Answer(undrainTopic, n.answerUndrain); err != nil {
 		return err
 	}
 	n.rateLimits = ratelimit.New(n.rt, n.peers, n.bootstrapped)

@@ -1,15 +1,22 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
+	"time"
 
-	"github.com/oarlock/oarlock/membership"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/client/session"
+	"github.com/oarlock/oarlock/node/internal/cluster/departure"
 )
 
-// Shutdown stops the node gracefully. It hands over all of its shards concurrently, ends its
+// ErrQuorumLost means that [Node.Shutdown] had to stop the node although a shard needed the node for
+// its quorum. The shard is unavailable until enough of its nodes run again.
+var ErrQuorumLost = base.ErrQuorumLost
+
+// Shutdown stops the node gracefully. It hands its work over unless [Node.HandOver] has, ends its
 // sessions, announces that it is leaving, and closes the node. This takes about a second if the
 // callbacks return promptly. If ctx ends first, the remaining steps are cut short and the error
 // includes the cause of ctx. The node is closed in every case.
@@ -33,19 +40,33 @@ import (
 // whichever is longer, but at most half of the time left in ctx. After that a warning is logged,
 // and what the node held in that shard is released when its session expires.
 //
-// With [Config.Ephemeral], Shutdown first drains the node; see [Node.Drain]. Draining takes at most
-// two thirds of the time left in ctx, or twice DrainTimeout if ctx has no deadline. If replicas
-// remain after that, the error says so. They are lost with the directory and must be re-replicated
-// on other nodes before the next node stops.
+// # Quorums
+//
+// Shutdown waits while a shard needs this node for its quorum, and the cluster moves that shard's
+// replicas to nodes that stay. A restart that leaves every quorum intact moves nothing, and neither
+// does a stop of all nodes. With [Config.Ephemeral], all of the node's replicas move.
+//
+// The wait takes at most two thirds of the time left in ctx, or twice DrainTimeout if ctx has no
+// deadline. If time or spare nodes are lacking, the error says so. It matches [ErrQuorumLost] if a
+// shard stops as a result. It is no error to stop the last nodes of a cluster one after another,
+// unless they are ephemeral, or to stop a node that has the only replica of a shard.
 func (n *Node) Shutdown(ctx context.Context) error {
-	err := n.runShutdownHooks(ctx)
-	if n.cfg.Ephemeral && n.joining.Load() {
-		err = errors.Join(err, n.drainBeforeShutdown(ctx))
+	if n.rt.Ctx.Err() != nil {
+		return n.Close()
 	}
+	bound, end := n.rt.Bind(ctx) // Close cuts the steps short.
+	defer end()
+	var restartWait time.Duration
+	if n.announceStop(departure.Closing) == departure.Serving {
+		// A service that has called HandOver wants no request to fail, so it also waits for its peers.
+		restartWait = n.cfg.DrainTimeout
+		n.departure.AwaitPeers(bound, departure.Closing)
+	}
+	err := n.hooks.shutdown.run(bound)
 	if !n.rt.Calls.Enter() {
 		return errors.Join(err, n.Close())
 	}
-	err = errors.Join(err, n.retire(ctx))
+	err = errors.Join(err, n.retire(bound, restartWait))
 	n.rt.Calls.Leave()
 	if cause := context.Cause(ctx); cause != nil && !errors.Is(err, cause) {
 		err = errors.Join(err, cause)
@@ -53,29 +74,54 @@ func (n *Node) Shutdown(ctx context.Context) error {
 	return errors.Join(err, n.Close())
 }
 
-// retire gives up everything that this node has in the cluster except its replicas, and announces
-// that it is leaving. Callbacks get Config.DrainTimeout to return.
-func (n *Node) retire(ctx context.Context) error {
-	ctx, end := n.rt.Bind(ctx) // Close cuts this short.
-	defer end()
-	if err := n.peers.Gossip.Update(func(r *membership.Record) { r.Leaves = true }); err != nil {
-		n.rt.Log.Debug("cannot announce that this node is leaving", "err", err)
-	}
+// retire gives up everything that this node has in the cluster, and leaves gossip. Callbacks get
+// Config.DrainTimeout to return.
+func (n *Node) retire(ctx context.Context, restartWait time.Duration) error {
 	n.callbacks.Close()
 	var drained sync.WaitGroup
 	// Stops within the drain timeout or when ctx ends.
 	drained.Go(func() { n.callbacks.Drain(ctx, n.cfg.DrainTimeout) })
 	drained.Go(func() { n.forwards.PrepareToClose(ctx) }) // Stops within one attempt's timeout.
-	var err error
-	if cl := n.cluster.Load(); cl != nil {
-		err = cl.shards.HandOverAll(ctx, cl.balancer.Successor)
+	yieldErr := n.yieldShards(ctx)
+	last, err := n.awaitTurn(ctx, restartWait)
+
+	var drainCalls func(context.Context)
+	lastWrites := func() {
+		drainCalls = n.calls.StopServing()
+		drained.Wait()
+		n.endSessions(ctx)
+		n.departure.Advance(departure.Done)
+		if last {
+			n.departure.AwaitPeers(ctx, departure.Done)
+		}
 	}
-	drainCalls := n.calls.StopServing()
-	drained.Wait()
-	n.endSessions(ctx)
+	if cl := n.cluster.Load(); cl != nil {
+		yieldErr = cmp.Or(yieldErr, cl.shards.Retire(ctx, cl.balancer.Successor, lastWrites))
+	} else {
+		lastWrites()
+	}
 	n.leaveGossip(ctx)
 	drainCalls(ctx)
-	return err
+	return errors.Join(yieldErr, err)
+}
+
+// awaitTurn waits until the cluster can do without this node's replicas, and reports whether all
+// other nodes are stopping too. It leaves a third of the time for the rest of the shutdown.
+func (n *Node) awaitTurn(ctx context.Context, restartWait time.Duration) (last bool, err error) {
+	wait := 2 * n.cfg.DrainTimeout
+	if end, ok := ctx.Deadline(); ok {
+		wait = time.Until(end) * 2 / 3
+	}
+	limits := departure.Limits{Deadline: time.Now().Add(wait), Restart: restartWait}
+	if n.losesReplicas() {
+		err = n.drainBeforeShutdown(ctx, limits.Deadline)
+	}
+	cl := n.cluster.Load()
+	if cl == nil || len(cl.reconciler.ReplicasLeft()) == 0 {
+		return false, err
+	}
+	last, quorumErr := n.departure.AwaitTurn(ctx, cl.routers, limits)
+	return last, errors.Join(err, quorumErr)
 }
 
 // endSessions ends this node's sessions in the log, so that what they held is released at once. The

@@ -4,15 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"sync"
 )
 
-// shutdownHooks holds the functions that OnShutdown and AddDrainCheck have registered.
+// shutdownHooks holds the functions that run when the node is drained or stopped.
 type shutdownHooks struct {
-	drainChecks sync.Map // has a *func() error as each key
+	drainChecks        sync.Map // has a *func() error as each key
+	handOver, shutdown hookSet
+}
 
+// A hookSet holds functions that run once, concurrently.
+type hookSet struct {
 	mu   sync.Mutex // guards the fields below
 	fns  map[*func(context.Context) error]struct{}
 	done chan struct{} // closed when the functions have returned; nil until they begin
@@ -28,11 +30,22 @@ func (n *Node) OnShutdown(fn func(context.Context) error) (remove func(), err er
 	if fn == nil {
 		return nil, fmt.Errorf("on shutdown: %w: fn is nil", ErrInvalid)
 	}
-	h := &n.hooks
+	if n.rt.Ctx.Err() != nil {
+		return nil, fmt.Errorf("on shutdown: %w", n.rt.ClosedErr())
+	}
+	remove, err = n.hooks.shutdown.add(fn)
+	if err != nil {
+		return nil, fmt.Errorf("on shutdown: %w", err)
+	}
+	return remove, nil
+}
+
+// add registers fn until remove is called. It returns ErrClosed once the functions have begun.
+func (h *hookSet) add(fn func(context.Context) error) (remove func(), err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.done != nil || n.rt.Ctx.Err() != nil {
-		return nil, fmt.Errorf("on shutdown: %w", n.rt.ClosedErr())
+	if h.done != nil {
+		return nil, ErrClosed
 	}
 	if h.fns == nil {
 		h.fns = map[*func(context.Context) error]struct{}{}
@@ -45,19 +58,19 @@ func (n *Node) OnShutdown(fn func(context.Context) error) (remove func(), err er
 	}, nil
 }
 
-// runShutdownHooks runs the hooks, or waits for the call of Shutdown that is running them.
-func (n *Node) runShutdownHooks(ctx context.Context) error {
-	ctx, end := n.rt.Bind(ctx) // Close cuts this short.
-	defer end()
-	h := &n.hooks
+// run runs the registered functions and the given ones, or waits for the call that is running them.
+func (h *hookSet) run(ctx context.Context, fns ...func(context.Context) error) error {
 	h.mu.Lock()
 	first := h.done == nil
 	if first {
 		h.done = make(chan struct{})
 	}
-	fns, done := slices.Collect(maps.Keys(h.fns)), h.done
+	for fn := range h.fns {
+		fns = append(fns, *fn)
+	}
+	done := h.done
 	h.mu.Unlock()
-	if !first || n.rt.Ctx.Err() != nil {
+	if !first {
 		select {
 		case <-done:
 		case <-ctx.Done():
@@ -68,7 +81,7 @@ func (n *Node) runShutdownHooks(ctx context.Context) error {
 	errs := make([]error, len(fns))
 	var wg sync.WaitGroup
 	for i, fn := range fns {
-		wg.Go(func() { errs[i] = (*fn)(ctx) }) // Stops at the latest when ctx ends.
+		wg.Go(func() { errs[i] = fn(ctx) }) // Stops at the latest when ctx ends.
 	}
 	wg.Wait()
 	return errors.Join(errs...)

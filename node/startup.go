@@ -78,7 +78,7 @@ func (n *Node) checkReplicated(ctx context.Context) error {
 	if n.cfg.NoReplicas || !n.cfg.Ephemeral && !n.dir.State().New {
 		return nil
 	}
-	if n.peers.Age() > max(startupReplicationPeriod, 2*n.cfg.ReplaceAfter) {
+	if n.peers.Age() > n.replicationPeriod() {
 		return n.dir.MarkReplicated()
 	}
 	if n.peers.Age() < startupGossipDelay {
@@ -98,5 +98,32 @@ func (n *Node) checkReplicated(ctx context.Context) error {
 	if len(moves) > 0 {
 		return errors.New("replicas are being moved")
 	}
+	if err := n.checkNewcomer(ctx); err != nil {
+		return err
+	}
 	return n.dir.MarkReplicated()
+}
+
+// checkNewcomer keeps an ephemeral node that has joined a cluster from being ready until an old node
+// may stop, because a rollout stops an old node as soon as a new one is ready. The check ends once it
+// has passed. It also has a time limit, so that one lost shard does not keep new nodes from serving
+// the others.
+func (n *Node) checkNewcomer(ctx context.Context) error {
+	isNew := n.cfg.Ephemeral && !n.cfg.NoReplicas && n.dir.State().New
+	if !isNew || n.peers.Age() > n.replicationPeriod() {
+		return nil
+	}
+	ctx, end, err := callctx.Begin(ctx, n.rt, false)
+	if err != nil {
+		return err
+	}
+	defer end()
+	if err := n.departure.CheckNewcomer(ctx, n.cluster.Load().routers); err != nil {
+		return err
+	}
+	return n.dir.MarkReplicated()
+}
+
+func (n *Node) replicationPeriod() time.Duration {
+	return max(startupReplicationPeriod, 2*n.cfg.ReplaceAfter)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
 // retryDelay is the pause after a call to the cluster has failed.
@@ -215,7 +216,7 @@ func (r *runner) runDue(ctx context.Context, snap snapshot) (time.Duration, erro
 		r.clocks.warnIfAhead(due)
 		return min(idle, max(due.Sub(agreed), retryDelay/10)), nil
 	}
-	fit := r.clocks.node.Unfit() == ""
+	fit := r.clocks.node.Unfit() == "" && !bridge.Stopping(r.clocks.node)
 	if r.awaitsVerdict(snap) || !fit && r.standby.leaves(r.clocks.node, snap, r.line.description) {
 		return min(idle, retryDelay), nil
 	}

@@ -2,8 +2,11 @@ package nodetest
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
+
+	"github.com/oarlock/oarlock/node"
 )
 
 // Kill crashes node i immediately, like a power failure. Its traffic stops and its unsynced writes
@@ -20,7 +23,8 @@ func (c *Cluster) Kill(i int) {
 	}
 }
 
-// Shutdown stops node i gracefully and returns how long that took.
+// Shutdown stops node i gracefully and returns how long that took. An error fails the test, except
+// node.ErrQuorumLost, because a test may want that outage.
 func (c *Cluster) Shutdown(i int) time.Duration {
 	c.t.Helper()
 	m := c.member(i)
@@ -32,7 +36,9 @@ func (c *Cluster) Shutdown(i int) time.Duration {
 	defer cancel()
 	defer c.checks.within(patience+closeLimit, m.disk.delays, "shut node %d down", i)()
 	began := time.Now()
-	if err := n.Shutdown(ctx); err != nil {
+	if err := n.Shutdown(ctx); errors.Is(err, node.ErrQuorumLost) {
+		c.t.Logf("shut node %d down: %v", i, err)
+	} else if err != nil {
 		c.t.Fatalf("shut node %d down: %v", i, err)
 	}
 	return time.Since(began)

@@ -35,10 +35,11 @@ type worker struct {
 	// tiersChanged fires only while this worker leads the planner.
 	tiersChanged syncx.Notifier
 
-	wanted       context.Context // ends when the last task is removed
-	dismiss      context.CancelFunc
-	shuttingDown chan struct{} // closed when Node.Shutdown begins
-	finished     chan struct{} // closed when the worker has left the pool
+	wanted        context.Context // ends when the last task is removed
+	dismiss       context.CancelFunc
+	shuttingDown  chan struct{} // closed by beginShutdown, when the worker leaves because its node stops
+	beginShutdown func()
+	finished      chan struct{} // closed when the worker has left the pool
 
 	mu    sync.Mutex // guards the fields below, and additions to held
 	tasks map[*task]struct{}
@@ -51,6 +52,7 @@ func newWorker(p *Pool) *worker {
 		tasks: map[*task]struct{}{}, last: map[partitionID]*slot{}, newestStep: newSharedRead[uint64](),
 	}
 	w.wanted, w.dismiss = context.WithCancel(context.WithoutCancel(p.life))
+	w.beginShutdown = sync.OnceFunc(func() { close(w.shuttingDown) })
 	w.opts.Store(new(OwnOptions{}.withDefaults()))
 	for i := range w.lanes {
 		w.lanes[i] = newLane()
@@ -66,7 +68,7 @@ func (w *worker) start() error {
 	} else if err != nil {
 		return err
 	}
-	unhook, err := w.n.OnShutdown(w.shutdown)
+	unhook, err := w.hook()
 	if err != nil {
 		stopAnswering()
 		return err
@@ -147,9 +149,40 @@ func (w *worker) awaitPlan(ctx context.Context, last *view) bool {
 	return false
 }
 
-// shutdown hands all partitions over, as the first step of Node.Shutdown.
+// hook makes the worker leave when its node stops, until unhook is called.
+func (w *worker) hook() (unhook func(), err error) {
+	removeShutdown, err := w.n.OnShutdown(w.shutdown)
+	if err != nil {
+		return nil, err
+	}
+	removeHandOver, err := bridge.OnHandOver(w.n, w.handOver)
+	if err != nil {
+		removeShutdown()
+		return nil, err
+	}
+	return func() {
+		removeHandOver()
+		removeShutdown()
+	}, nil
+}
+
+// handOver leaves the pool if another worker stays. Otherwise this worker serves until Node.Shutdown.
+func (w *worker) handOver(ctx context.Context) error {
+	var active []string
+	for id, r := range w.view.Load().workers {
+		if r.State == WorkerActive {
+			active = append(active, id)
+		}
+	}
+	if !bridge.Departure(w.n).AnyStays(ctx, active) {
+		return nil
+	}
+	return w.shutdown(ctx)
+}
+
+// shutdown hands all partitions over, and leaves the pool.
 func (w *worker) shutdown(ctx context.Context) error {
-	close(w.shuttingDown)
+	w.beginShutdown()
 	ctx, cancel := context.WithTimeout(ctx, w.n.DrainTimeout()+4*w.courtesy())
 	defer cancel()
 	select {

@@ -26,9 +26,6 @@ func (o *Ownership) Leave() {
 	o.calls.Leave()
 }
 
-// NodeIsLeaving reports whether the node has begun to hand over all its shards.
-func (o *Ownership) NodeIsLeaving() bool { return o.replica.suppression.leaving() }
-
 // drain admits no more callbacks under o and waits up to d for the running ones. It reports whether
 // all of them returned.
 func (o *Ownership) drain(ctx context.Context, d time.Duration) bool {

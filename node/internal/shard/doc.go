@@ -11,5 +11,5 @@
 //   - A handover drains the callbacks and ends the lease before it proposes the release.
 //
 // Every such decision is made by package owner or by the rules in fsm, which the model checker
-// tests. The layers above are reached only through Feed, Workers, GrantCallbacks, Duty and Volatile.
+// tests. The layers above are reached only through Feed, Workers, Duty and Volatile.
 package shard

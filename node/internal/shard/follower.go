@@ -59,11 +59,11 @@ func (o *Ownership) askFollower(ctx context.Context, to uint64) (reply *wire.Fol
 // committed is applied and returns the applied index. It verifies the replica ID, because a new
 // node may have a dead node's address.
 //
-// A node refuses if it is leaving, recently failed to own the shard, or has a stalled disk, so that
+// A node refuses if it is about to close, recently failed to own the shard, or has a stalled disk, so that
 // the shard is not handed to it.
 func (local *Local) Follow(ctx context.Context, replica uint64) *wire.FollowReply {
 	rep := local.Replica()
-	if rep == nil || rep.ID != replica || rep.machine.Load() == nil || rep.suppression.leavingWithoutHandover() || local.store.Stalled() || rep.failures.inBackoff(rep.now()) ||
+	if rep == nil || rep.ID != replica || rep.machine.Load() == nil || local.retiring.Load() || local.store.Stalled() || rep.failures.inBackoff(rep.now()) ||
 		local.awaitCommitted(ctx) != nil {
 		return &wire.FollowReply{Outcome: wire.Outcome_NOT_OWNER}
 	}
@@ -73,7 +73,8 @@ func (local *Local) Follow(ctx context.Context, replica uint64) *wire.FollowRepl
 	}
 	// Owners of earlier releases learn only from this that the node is unfit.
 	unsteady := local.flapping.recent(rep.now(), local.rt.Timing()) || local.fitness.Verdict() != fitness.Fit
-	return &wire.FollowReply{Outcome: wire.Outcome_DONE, Applied: applied, Unsteady: unsteady, Busy: local.workers.Runs(local)}
+	stopping := local.yielding.Load() // The replica still votes, but is the last choice as an owner.
+	return &wire.FollowReply{Outcome: wire.Outcome_DONE, Applied: applied, Unsteady: unsteady || stopping, Busy: local.workers.Runs(local) || stopping}
 }
 
 // awaitCommitted waits until the local replica has applied everything that is committed.

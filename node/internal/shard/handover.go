@@ -1,7 +1,6 @@
 package shard
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -31,25 +30,35 @@ const transferTries = 2
 // next owner waits for the lease to expire. Callbacks of an earlier ownership get the drain timeout
 // from the end of that ownership.
 func (o *Ownership) HandOver(ctx context.Context, to uint64) error {
-	o.replica.suppression.handovers.Add(1)
-	defer o.replica.suppression.handovers.Add(-1)
+	drained, began := o.stopWork(ctx)
+	return o.passOn(ctx, to, drained, began)
+}
+
+// stopWork cancels the callbacks and waits for them. It returns whether all have returned, and when
+// they were canceled. The ownership keeps serving reads and writes.
+func (o *Ownership) stopWork(ctx context.Context) (drained bool, began time.Time) {
 	o.delayForOldCallbacks(ctx)
 	o.BeforeHandover.Run(ctx)
 	// Record the ages of TTL records first. There may be very many, and the shard keeps working
 	// meanwhile.
 	o.Timers.BeginHandOver(ctx)
 	o.Hold.Notify(base.ErrHandedOver)
-	began := time.Now()
-	drained := o.drain(ctx, o.rt.Config.DrainTimeout)
+	began = time.Now()
+	drained = o.drain(ctx, o.rt.Config.DrainTimeout)
 	// Otherwise the next owner's callback would overlap with a callback of an earlier ownership.
 	for drained && o.workers.Lingers(o.local) && o.Good() {
 		drained = syncx.Sleep(ctx, base.FirstPause)
 	}
-	// No owner will follow, so the callbacks of Lead and RunOnce would have nowhere to send their
-	// last writes, such as the completion of a job. Wait for them first.
-	if o.grants.Closed() && !o.local.hasSuccessor() {
-		o.grants.Drain(ctx, o.rt.Config.DrainTimeout-time.Since(began))
+	if !drained && o.Good() && o.NodeIsLeaving() {
+		o.overrun.Store(true)
 	}
+	return drained, began
+}
+
+// passOn does the remaining steps of a handover, given the results of stopWork.
+func (o *Ownership) passOn(ctx context.Context, to uint64, drained bool, began time.Time) error {
+	o.replica.suppression.handovers.Add(1)
+	defer o.replica.suppression.handovers.Add(-1)
 	if v := o.local.volatile; v != nil {
 		v.HandOver(ctx, o, to)
 	}
@@ -109,7 +118,7 @@ func (o *Ownership) delayForOldCallbacks(ctx context.Context) {
 	if o.workers.RunsUnder(o) {
 		return // A callback is running under this ownership and should be notified promptly.
 	}
-	for began := time.Now(); o.replica.suppression.leaving() && o.workers.Lingers(o.local) && o.Good() && time.Since(began) < o.rt.Config.DrainTimeout/2; {
+	for began := time.Now(); o.NodeIsLeaving() && o.workers.Lingers(o.local) && o.Good() && time.Since(began) < o.rt.Config.DrainTimeout/2; {
 		if !syncx.Sleep(ctx, base.FirstPause) {
 			return
 		}
@@ -124,7 +133,7 @@ func (o *Ownership) release(ctx context.Context, silences []*fsmpb.Checkpoint_Si
 
 // proposeLast proposes an operation after the ownership has ended.
 func (o *Ownership) proposeLast(ctx context.Context, op *fsmpb.Op) {
-	ctx, cancel := context.WithTimeout(ctx, 2*o.rt.Timing().Election)
+	ctx, cancel := base.WithStepTimeout(ctx, 2*o.rt.Timing().Election)
 	defer cancel()
 	e := &fsmpb.Entry{Version: o.Machine().Version(), Attempt: o.attemptSeq.Add(1), Body: &fsmpb.Entry_Batch{Batch: &fsmpb.Batch{
 		Stamp: uint64(o.token),
@@ -147,7 +156,7 @@ func (o *Ownership) awaitApplied(ctx context.Context, to uint64) uint64 {
 		if reply, applied := o.askFollowerWithin(ctx, id, o.rt.Allow(o.rt.Timing().Election/4)); applied && (id == to || !reply.GetBusy()) {
 			return id
 		}
-		if !o.replica.suppression.leaving() {
+		if !o.NodeIsLeaving() {
 			break
 		}
 	}
@@ -156,7 +165,7 @@ func (o *Ownership) awaitApplied(ctx context.Context, to uint64) uint64 {
 }
 
 func (o *Ownership) askFollowerWithin(ctx context.Context, to uint64, d time.Duration) (reply *wire.FollowReply, follows bool) {
-	ctx, cancel := context.WithTimeout(ctx, d)
+	ctx, cancel := base.WithStepTimeout(ctx, d)
 	defer cancel()
 	return o.askFollower(ctx, to)
 }
@@ -184,7 +193,7 @@ func (o *Ownership) successors(to uint64) []uint64 {
 func (o *Ownership) transfer(ctx context.Context, to uint64) {
 	rep := o.replica
 	defer rep.suppression.lift()
-	if len(rep.otherVoters()) == 0 {
+	if len(rep.otherVoters()) == 0 || o.retiring.Load() && len(rep.transferTargets(errHandingOver)) == 0 {
 		return
 	}
 	// Restart the period, because the release may have taken a while.
@@ -223,10 +232,9 @@ func (rep *Replica) awaitLeadershipLoss(ctx context.Context, d time.Duration) bo
 //
 //  1. the requested replica, if it is keeping up and has no hung callback;
 //  2. another replica that meets both conditions;
-//  3. a replica that is at least keeping up;
-//  4. the requested replica regardless.
+//  3. a replica that is at least keeping up.
 //
-// If the requested replica is 0, the result is 0, which lets any replica lead.
+// The result is 0 if there is no such replica, or if the requested replica is 0.
 // The check writes nothing. The release reveals a disk that hangs but has been idle.
 func (o *Ownership) chooseHandoverTarget(ctx context.Context, to uint64) uint64 {
 	fallback := uint64(0)
@@ -239,34 +247,5 @@ func (o *Ownership) chooseHandoverTarget(ctx context.Context, to uint64) uint64 
 			fallback = id
 		}
 	}
-	return cmp.Or(fallback, to)
-}
-
-// HandOverAll concurrently hands over every shard that this node owns, and waits for the callbacks.
-func (s *Set) HandOverAll(ctx context.Context, successor func(*Local) uint64) error {
-	began := time.Now()
-	errs := make(chan error)
-	count := 0
-	for _, local := range s.Locals {
-		if rep := local.Replica(); rep != nil {
-			// From now on, any leadership that this node gains or regains is passed on.
-			rep.suppression.suppressUntil(forever)
-			rep.leaderChanged() // That includes a shard that it leads and is waiting to claim.
-		}
-		if o := local.Owned(); o != nil {
-			count++
-			// The goroutine stops when the shard is handed over, which the drain timeout and ctx
-			// limit.
-			go func() { errs <- o.HandOver(ctx, o.chooseHandoverTarget(ctx, successor(local))) }()
-		}
-	}
-	var first error
-	for range count {
-		if err := <-errs; err != nil && first == nil {
-			first = err
-		}
-	}
-	took := time.Since(began)
-	s.rt.Log.Info("handed over", "count", count, "took", took)
-	return cmp.Or(first, s.awaitCallbacks(ctx, s.rt.Config.DrainTimeout-time.Since(began)))
+	return fallback
 }

@@ -2,7 +2,6 @@ package shard
 
 import (
 	"context"
-	"time"
 
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node/internal/wire"
@@ -30,15 +29,6 @@ type Workers interface {
 	RunsUnder(o *Ownership) bool
 	// Lingers reports whether a callback has outlived its ownership and still has time to return.
 	Lingers(local *Local) bool
-}
-
-// GrantCallbacks are the callbacks of Lead and RunOnce. A shard's last owner waits for them during
-// a shutdown.
-type GrantCallbacks interface {
-	// Closed reports whether the node is shutting down and admits no new callbacks.
-	Closed() bool
-	// Drain waits for the running callbacks, up to the timeout or until ctx ends.
-	Drain(ctx context.Context, timeout time.Duration)
 }
 
 // Duty is a controller that lives as long as one ownership.

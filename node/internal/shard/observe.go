@@ -30,7 +30,7 @@ func (o *Ownership) announceEndLocked(cause error, leaseValid bool) {
 		return
 	}
 	switch handedOver := errors.Is(cause, base.ErrHandedOver); {
-	case handedOver && o.replica.suppression.leaving():
+	case handedOver && (o.yielding.Load() || o.retiring.Load()):
 		o.report(base.CauseShutdown)
 	case handedOver && o.peers.Gossip.Self().Drains:
 		o.report(base.CauseDrain)

@@ -30,6 +30,7 @@ type Replica struct {
 	roll           atomic.Pointer[roll]        // nil unless this node owns the shard and it is idle
 	busy           busyRoll
 	suppression    suppression
+	lastResort     atomic.Bool // the node is stopping, and has found no other owner
 	// Everything committed by this time since boot is applied here. Zero means unknown.
 	freshAt    atomic.Int64
 	refreshing atomic.Pointer[refresh] // nil unless stale reads have a refresh in flight

@@ -32,7 +32,6 @@ type Config struct {
 	Cluster *topology.Cluster
 	Fitness *fitness.Monitor
 	Workers Workers
-	Grants  GrantCallbacks
 	// Duties returns the controllers that run for as long as the ownership lasts.
 	Duties func(*Ownership) []Duty
 }
@@ -46,7 +45,6 @@ type shared struct {
 	raft    *raft.Host // set by OpenRaft, before any replica starts
 	fitness *fitness.Monitor
 	workers Workers
-	grants  GrantCallbacks
 	duties  func(*Ownership) []Duty
 	shards  int // in the cluster, including the system shard
 
@@ -56,6 +54,7 @@ type shared struct {
 	releases      releases
 	flapping      flapDetector
 	ownersChanged syncx.Notifier
+	retirement
 }
 
 // Set is this node's part of all shards.
@@ -72,7 +71,7 @@ type Set struct {
 func NewSet(c Config) *Set {
 	s := &Set{shared: &shared{
 		rt: c.Runtime, peers: c.Peers, dir: c.Dir, store: c.Store, fitness: c.Fitness,
-		workers: c.Workers, grants: c.Grants, duties: c.Duties, shards: len(c.Cluster.Shards),
+		workers: c.Workers, duties: c.Duties, shards: len(c.Cluster.Shards),
 		large: semaphore.NewWeighted(maxLargeBytesInFlight),
 	}}
 	s.attemptSeq.Store(rand.Uint64())

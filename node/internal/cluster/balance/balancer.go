@@ -273,6 +273,9 @@ func (b *Balancer) candidates(local *shard.Local, now time.Duration) []candidate
 	for _, r := range local.Replica().Voters() {
 		id := r.GetNode()
 		since, alive := b.aliveSince[id]
+		if m, _ := b.peers.Gossip.Member(id); m.Leaves && local.Wanted(local.LocalReplica()) {
+			alive = false // A stopping node takes a shard only from a replica that is being removed.
+		}
 		if id == b.rt.ID.Node {
 			candidates = append(candidates, b.ownCandidate(local))
 		} else if alive && now-since >= shard.StableFor && now >= b.backoffs[handoverKey{local.ID, id}].retryAt {

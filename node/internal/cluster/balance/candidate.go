@@ -143,7 +143,7 @@ func (b *Balancer) Settled() bool {
 		for _, r := range local.Replica().Voters() {
 			if id := r.GetNode(); id == self {
 				candidates = append(candidates, b.ownCandidate(local))
-			} else if b.peers.Alive(id) {
+			} else if b.peers.Stays(id) {
 				candidates = append(candidates, b.candidateOf(local, id))
 			}
 		}

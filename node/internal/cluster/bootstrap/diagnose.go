@@ -112,6 +112,7 @@ func (b *Bootstrapper) LogProblems(ctx context.Context, isolated func() bool) {
 		}
 		current[key] = true
 	}
+	seedWorked := false
 	// Peers that start at the same time get a moment to open their ports.
 	for wait := seedWaitTimeout; syncx.Sleep(ctx, wait); wait = diagnoseInterval {
 		previous, current = current, map[string]bool{}
@@ -127,8 +128,9 @@ func (b *Bootstrapper) LogProblems(ctx context.Context, isolated func() bool) {
 			return
 		}
 		seeds, level := b.peers.Gossip.Seeds(), hclog.Warn
-		if !isolated() && slices.ContainsFunc(seeds, func(s membership.Seed) bool { return s.Err == nil && !s.Self }) {
-			level = hclog.Info // One seed is enough.
+		seedWorked = seedWorked || slices.ContainsFunc(seeds, func(s membership.Seed) bool { return s.Err == nil && !s.Self })
+		if !isolated() && seedWorked {
+			level = hclog.Info // One seed is enough, and a rollout may stop that seed later.
 		}
 		for _, s := range seeds {
 			if isDiscoverFailure(s) {

@@ -114,14 +114,13 @@ func (p *Planner) nodes(ctx context.Context, m *topology.Map, shards []place.Sha
 
 // newNodePeriod returns how long a node counts as new. The period is longer while some shard has a
 // single voter, because two new replicas next to it form a majority, and the shard loses quorum if
-// they fail. Many doomed processes, such as those that fail their liveness probe, survive for a
-// minute.
+// they fail. It is also longer once another new node has failed.
 func (p *Planner) newNodePeriod(shards []place.Shard) time.Duration {
 	lone := func(s place.Shard) bool { return len(s.Nodes) == 1 || len(s.Voters) == 1 }
-	if p.cluster.Plan.GetReplicas() <= 1 || !slices.ContainsFunc(shards, lone) {
-		return minUptimeForRebalance
+	if p.cluster.Plan.GetReplicas() > 1 && slices.ContainsFunc(shards, lone) || p.peers.SawEarlyFailure() {
+		return p.peers.LongProbation()
 	}
-	return max(minUptimeForRebalance, min(minUptimeStable, p.rt.Config.ReplaceAfter/2))
+	return peer.Probation
 }
 
 // age returns how long this node has known the current process of the given node. That may be
@@ -143,6 +142,8 @@ func (p *Planner) markAway(ctx context.Context, id string, before time.Duration)
 	wait := min(minUptimeForRebalance, p.rt.Config.ReplaceAfter)
 	if m, _ := p.peers.Gossip.Member(id); !m.Ephemeral {
 		wait = max(wait, p.rt.Config.ReplaceAfter-before)
+	} else if p.peers.Recent(id) {
+		wait = earlyFailureWait
 	}
 	return p.store.Write(ctx, p.o.Token(),
 		topology.Change{Key: topology.AwayPrefix + id, Value: []byte(before.String())},

@@ -26,7 +26,7 @@ const (
 	// The planning interval while replicas are moving, since only a few may move at a time.
 	planIntervalMoving = 200 * time.Millisecond
 	// A node must be alive this long before it gets replicas that other nodes could keep.
-	minUptimeForRebalance = 30 * time.Second
+	minUptimeForRebalance = peer.Probation
 	// A node must be alive this long, or half of Config.ReplaceAfter if that is shorter, before it
 	// gets a replica next to a shard's only one, and before its earlier absence is forgotten.
 	minUptimeStable = 2 * time.Minute
@@ -114,7 +114,7 @@ func (p *Planner) plan(ctx context.Context) (moving bool, err error) {
 		moving = moving || s.Busy && !s.Stuck
 	}
 	in.Moves = p.rt.Config.MaxMoves
-	for _, move := range dropLeavingReplicas(place.Next(in), in.Shards, m.Layouts, reports) {
+	for _, move := range dropLeavingReplicas(p.decide(in, m, reports), in.Shards, m.Layouts, reports) {
 		if err := p.writeLayout(ctx, move, m, reports[move.Shard]); err != nil {
 			return false, err
 		}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/membership"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
 	"github.com/oarlock/oarlock/node/internal/cluster/planner"
@@ -25,6 +26,9 @@ const drainPoll = 200 * time.Millisecond
 // fewer to take its replicas.
 const abandonedDrainTimeout = 2 * time.Minute
 
+// ErrUndone ends the calls of Drain that are running when the drain is undone.
+var ErrUndone = fmt.Errorf("%w: the drain was undone", base.ErrConflict)
+
 // drainState is the state of this node's own drain.
 type drainState struct {
 	mu          sync.Mutex // guards the fields below
@@ -32,7 +36,8 @@ type drainState struct {
 	ended       int        // number of calls that have returned
 	announcedAt time.Time  // when the drain was announced; zero if not draining
 
-	completed atomic.Bool // a call succeeded, so the node drains until it restarts
+	completed atomic.Bool // a call succeeded, so the node drains until the drain is undone
+	undone    syncx.Notifier
 }
 
 // Drained reports whether a call of Drain has succeeded. It never blocks.
@@ -41,6 +46,7 @@ func (rc *Reconciler) Drained() bool { return rc.drains.completed.Load() }
 // Drain asks the cluster to move all replicas off this node, and waits until none is left and
 // otherWork returns nil.
 func (rc *Reconciler) Drain(ctx context.Context, otherWork func() error) error {
+	undone := rc.drains.undone.Next()
 	announcedAt, err := rc.beginDrain()
 	if err != nil {
 		return fmt.Errorf("drain: %w", err)
@@ -48,6 +54,11 @@ func (rc *Reconciler) Drain(ctx context.Context, otherWork func() error) error {
 	completed := false
 	defer func() { rc.endDrain(completed) }()
 	for last := -1; ; {
+		select {
+		case <-undone:
+			return fmt.Errorf("drain: %w", ErrUndone)
+		default:
+		}
 		left, other := rc.ReplicasLeft(), otherWork()
 		// Until the planner has seen the announcement, it may still assign replicas to this node.
 		if len(left) == 0 && other == nil && (rc.rt.Config.NoReplicas || time.Since(announcedAt) > 2*planner.Interval) {
@@ -93,7 +104,7 @@ func (rc *Reconciler) endDrain(completed bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.ended++
-	if completed {
+	if completed && !d.announcedAt.IsZero() {
 		d.completed.Store(true)
 	}
 	calls := d.calls
@@ -107,10 +118,41 @@ func (rc *Reconciler) endDrain(completed bool) {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		// A node that is shutting down keeps draining, so that it receives no replicas.
-		if d.calls == calls && rc.peers.Gossip.Update(func(r *membership.Record) { r.Drains = r.Leaves }) == nil {
+		if d.calls == calls && !d.announcedAt.IsZero() && rc.peers.Gossip.Update(func(r *membership.Record) { r.Drains = r.Leaves }) == nil {
 			d.announcedAt = time.Time{}
 		}
 	})
+}
+
+// Undrain ends this node's drain, if there is one, so that the node gets replicas again.
+func (rc *Reconciler) Undrain() error {
+	d := &rc.drains
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	stopping := false
+	err := rc.peers.Gossip.Update(func(r *membership.Record) {
+		stopping = r.Leaves
+		r.Drains = r.Drains && stopping
+	})
+	if stopping || errors.Is(err, membership.ErrClosed) {
+		return fmt.Errorf("%w: the node is shutting down", base.ErrConflict)
+	}
+	if err != nil || d.announcedAt.IsZero() {
+		return err
+	}
+	d.announcedAt = time.Time{}
+	d.completed.Store(false)
+	d.undone.Notify()
+	rc.rt.Log.Info("the drain was undone")
+	return nil
+}
+
+// undrainIfNeeded ends a completed drain once the planner has used this node as a last resort. The
+// node must no longer report that its directory can be deleted.
+func (rc *Reconciler) undrainIfNeeded() {
+	if rc.Drained() && len(rc.ReplicasLeft()) > 0 && rc.Undrain() == nil {
+		rc.rt.Log.Warn("this drained node takes replicas again, because no other node can")
+	}
 }
 
 // ReplicasLeft returns the shards that have, or are assigned, a replica on this node.
@@ -129,7 +171,7 @@ func (rc *Reconciler) ReplicasLeft() []string {
 func (rc *Reconciler) drainObstacle() string {
 	format := rc.cluster.CommonFormat()
 	others := slices.DeleteFunc(rc.peers.Gossip.Members(), func(m membership.Member) bool {
-		return m.ID == rc.rt.ID.Node || m.Cluster != rc.cluster.Plan.GetCluster() || !peer.Healthy(m) || m.NoReplicas || m.Drains || m.MaxVersion < format
+		return m.ID == rc.rt.ID.Node || m.Cluster != rc.cluster.Plan.GetCluster() || !peer.Healthy(m) || m.NoReplicas || m.Drains || m.Leaves || m.MaxVersion < format
 	})
 	// Report a lost quorum first, because another node would not help then.
 	for _, local := range rc.shards.Locals {

@@ -93,6 +93,7 @@ func (rc *Reconciler) Run(ctx context.Context) {
 	rc.deleteOrphanedReplicas(ctx)
 	for {
 		changed := rc.cluster.Changed.Next()
+		rc.undrainIfNeeded()
 		again := syncx.Never
 		for _, local := range localReplicasLast(rc.shards.Locals) {
 			if err := rc.reconcileReplica(ctx, local); err != nil {

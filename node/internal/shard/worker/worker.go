@@ -201,8 +201,13 @@ func (w *worker) runWithRetry(o *shard.Ownership) {
 	runs := w.rt.Failures.Track(base.Work{Kind: base.WorkOwn, Key: strconv.FormatUint(o.Local().ID, 10)})
 	defer runs.Close()
 	for {
-		// A node that is shutting down would only have to wait for a new callback.
-		if o.NodeIsLeaving() || !o.Enter() {
+		// A stopping node starts a callback only once it has found no other owner for the shard.
+		for o.NodeIsLeaving() {
+			if !sleepWhileOwned(w.ctx, o, base.FirstPause) {
+				return
+			}
+		}
+		if !o.Enter() {
 			return
 		}
 		runs.Begin()

@@ -1,0 +1,103 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/oarlock/oarlock/membership"
+	"github.com/oarlock/oarlock/node/internal/base/callctx"
+	"github.com/oarlock/oarlock/node/internal/cluster/departure"
+)
+
+// HandOver gives this node's work to other nodes, and makes the node take no new work. The node
+// still serves everything else, such as reads, writes, locks, calls and [Node.Forward]. A service
+// stops in this order:
+//
+//  1. Leave the load balancer.
+//  2. Call HandOver.
+//  3. Finish the running requests with [net/http.Server.Shutdown].
+//  4. Call [Node.Shutdown].
+//
+// The work consists of shards, the partitions of pools, and the leaderships of [Shard.Lead]. HandOver
+// waits for their callbacks for up to [Config.DrainTimeout], so do not call it from one. Lead and a
+// pool's Own then return [ErrClosed]. Runs of [Shard.RunOnce] continue until Shutdown.
+//
+// Shards and partitions that no staying node can take remain here until Shutdown. Calls therefore
+// keep working on a single node, and while all nodes stop together.
+//
+// HandOver cannot be undone, and /readyz of [Node.Handler] fails from its start. A second call waits
+// for the first. An error means that callbacks still run, ctx has ended or the node is closed.
+// Call Shutdown in every case.
+func (n *Node) HandOver(ctx context.Context) error {
+	ctx, end, err := callctx.Begin(ctx, n.rt, false)
+	if err != nil {
+		return fmt.Errorf("hand over: %w", err)
+	}
+	defer end()
+	n.announceStop(departure.Serving)
+	if err := errors.Join(n.hooks.handOver.run(ctx, n.yieldShards), context.Cause(ctx)); err != nil {
+		return fmt.Errorf("hand over: %w", err)
+	}
+	return nil
+}
+
+// announceStop tells the peers to give this node no more shards or replicas, and to move the replicas
+// of an ephemeral node away. It returns the node's former phase.
+func (n *Node) announceStop(phase departure.Phase) departure.Phase {
+	former := n.departure.Advance(phase)
+	if former != departure.Staying {
+		return former
+	}
+	err := n.peers.Gossip.Update(func(r *membership.Record) {
+		r.Leaves = true
+		r.Drains = r.Drains || n.losesReplicas()
+	})
+	if err != nil {
+		n.rt.Log.Debug("cannot announce that this node is leaving", "err", err)
+	}
+	return former
+}
+
+// stopping reports whether HandOver or Shutdown has begun.
+func (n *Node) stopping() bool { return n.departure.Phase() != departure.Staying }
+
+// losesReplicas reports whether the node may have replicas that end with its process.
+func (n *Node) losesReplicas() bool { return n.cfg.Ephemeral && n.joining.Load() }
+
+func (n *Node) yieldShards(ctx context.Context) error {
+	cl := n.cluster.Load()
+	if cl == nil || n.diskless() {
+		return nil
+	}
+	return cl.shards.Yield(ctx, cl.balancer.Successor)
+}
+
+// untilHandOver runs work with a context that HandOver cancels, and makes HandOver wait for work. It
+// returns ErrClosed if HandOver has ended the work.
+func (n *Node) untilHandOver(ctx context.Context, what string, work func(context.Context) error) error {
+	working, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	returned := make(chan struct{})
+	defer close(returned)
+	remove, err := n.hooks.handOver.add(func(ctx context.Context) error {
+		cancel(ErrHandedOver)
+		ctx, stop := context.WithTimeout(ctx, n.cfg.DrainTimeout)
+		defer stop()
+		select {
+		case <-returned:
+			return nil
+		case <-ctx.Done():
+			return fmt.Errorf("%s: the callback is still running", what)
+		}
+	})
+	if err != nil {
+		return fmt.Errorf("%s: %w", what, err)
+	}
+	defer remove()
+	err = work(working)
+	if errors.Is(err, ErrHandedOver) && ctx.Err() == nil {
+		return fmt.Errorf("%s: %w", what, ErrClosed)
+	}
+	return err
+}

@@ -1,0 +1,187 @@
+package departure
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/oarlock/oarlock/membership"
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/cluster/peer"
+)
+
+// Topic is the topic of Node.Ask under which a node answers with its report, as JSON.
+const Topic = "oarlock/departure"
+
+const (
+	pollInterval = 100 * time.Millisecond
+	// peerWaitElections limits AwaitPeers, in election timeouts.
+	peerWaitElections = 3
+)
+
+// A Phase says how far a node has come in stopping. Peers exchange these numbers.
+type Phase int
+
+// The phases, in their order.
+const (
+	Staying Phase = iota
+	Serving       // the node hands its work over, and its process still makes calls
+	Closing       // Shutdown has begun
+	Waiting       // the node waits for its turn
+	Going         // the node no longer counts toward any quorum
+	Done          // the node needs nothing more from its peers
+)
+
+// A report is what a node says about itself.
+type report struct {
+	Phase Phase `json:"phase"`
+	// Ticket is a waiting node's place in the order. It is 0 while the node chooses a ticket.
+	Ticket uint64 `json:"ticket,omitempty"`
+	// EarlyFailure is peer.Client.SawEarlyFailure. Gossip does not show a new node what failed before.
+	EarlyFailure bool `json:"early_failure,omitempty"`
+}
+
+// AskFunc is Node.Ask.
+type AskFunc func(ctx context.Context, to, topic string, question []byte) ([]byte, error)
+
+// A Coordinator is one node's part in the order of stops.
+type Coordinator struct {
+	rt    *base.Runtime
+	peers *peer.Client
+	ask   AskFunc
+
+	mu     sync.Mutex // guards the fields below
+	phase  Phase
+	ticket uint64
+}
+
+// New returns the coordinator of a node that stays. Register its Answer method under Topic.
+func New(rt *base.Runtime, peers *peer.Client, ask AskFunc) *Coordinator {
+	return &Coordinator{rt: rt, peers: peers, ask: ask}
+}
+
+// Phase returns this node's phase.
+func (c *Coordinator) Phase() Phase {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.phase
+}
+
+// Advance moves this node to a phase, unless the node is already further. It returns the former phase.
+func (c *Coordinator) Advance(to Phase) (from Phase) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	from = c.phase
+	c.phase = max(from, to)
+	return from
+}
+
+// Answer returns this node's report.
+func (c *Coordinator) Answer(context.Context, string, []byte) ([]byte, error) {
+	r := report{EarlyFailure: c.peers.SawEarlyFailure()}
+	c.mu.Lock()
+	r.Phase, r.Ticket = c.phase, c.ticket
+	c.mu.Unlock()
+	return json.Marshal(r)
+}
+
+// AnyStays reports whether one of the nodes confirms that it is not stopping.
+func (c *Coordinator) AnyStays(ctx context.Context, nodes []string) bool {
+	const batch = 8 // A pool may have hundreds of workers, and the first answer usually decides.
+	for ids := range slices.Chunk(nodes, batch) {
+		for _, p := range c.askMembers(ctx, func(m membership.Member) bool { return !m.Leaves && slices.Contains(ids, m.ID) }) {
+			if p.answered && p.Phase == Staying {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// LastToStop reports whether every other node that can have replicas is down or stopping.
+func (c *Coordinator) LastToStop(ctx context.Context) bool { return c.survey(ctx).staying() == 0 }
+
+// AwaitPeers waits briefly until the other nodes have reached a phase, if the whole cluster is
+// stopping. The slower nodes then still find owners and quorums.
+func (c *Coordinator) AwaitPeers(ctx context.Context, phase Phase) {
+	ctx, cancel := base.WithStepTimeout(ctx, peerWaitElections*c.rt.Timing().Election)
+	defer cancel()
+	for {
+		peers := c.survey(ctx)
+		if peers.staying() > 0 || peers.reached(phase) || !syncx.Sleep(ctx, pollInterval) {
+			return
+		}
+	}
+}
+
+// survey asks the running nodes that can have replicas, and the clients that are stopping.
+func (c *Coordinator) survey(ctx context.Context, alsoAsk ...string) survey {
+	return c.askMembers(ctx, func(m membership.Member) bool { return !m.NoReplicas || m.Leaves || slices.Contains(alsoAsk, m.ID) })
+}
+
+// askMembers concurrently asks those other running members of the cluster that match.
+func (c *Coordinator) askMembers(ctx context.Context, match func(membership.Member) bool) survey {
+	ctx, cancel := base.WithStepTimeout(ctx, c.askTimeout())
+	defer cancel()
+	cluster := c.peers.Cluster()
+	members := c.peers.Gossip.Select(func(m membership.Member) bool {
+		return cluster != "" && m.Cluster == cluster && m.ID != c.rt.ID.Node && peer.Up(m) && match(m)
+	})
+	states := make([]peerState, len(members))
+	var wg sync.WaitGroup
+	for i, m := range members {
+		wg.Go(func() { states[i] = c.askMember(ctx, m) }) // Stops with the answer or with ctx.
+	}
+	wg.Wait()
+	all := survey{}
+	for i, m := range members {
+		all[m.ID] = states[i]
+	}
+	return all
+}
+
+func (c *Coordinator) askTimeout() time.Duration { return c.rt.Allow(c.rt.Timing().Election / 2) }
+
+// askMember returns a member's report. Gossip stands in for a member that is silent, or that runs a
+// release without reports.
+func (c *Coordinator) askMember(ctx context.Context, m membership.Member) peerState {
+	p := peerState{client: m.NoReplicas, stalled: m.Stalled}
+	b, err := c.ask(ctx, m.ID, Topic, nil)
+	p.answered = err == nil || errors.Is(err, base.ErrNotFound) || errors.Is(err, errors.ErrUnsupported)
+	if json.Unmarshal(b, &p.report) != nil && m.Leaves {
+		p.Phase = Done
+	}
+	return p
+}
+
+// A survey has the state of other running nodes, by UUID.
+type survey map[string]peerState
+
+type peerState struct {
+	report
+	answered, client, stalled bool
+}
+
+// staying counts the nodes that can have replicas and are not stopping.
+func (s survey) staying() (count int) {
+	for _, p := range s {
+		if p.Phase == Staying && !p.client && !p.stalled {
+			count++
+		}
+	}
+	return count
+}
+
+// reached reports whether all nodes have reached a phase.
+func (s survey) reached(phase Phase) bool {
+	for _, p := range s {
+		if p.Phase < phase {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,200 @@
+package place
+
+import (
+	"cmp"
+	"slices"
+)
+
+// A Presence describes a node's process at this moment. A State changes more slowly, and a node that
+// is stopping cannot wait for that.
+type Presence struct {
+	Running   bool
+	Young     bool // the process has only just started
+	Stopping  bool // the process is running, and waits until its shards can do without it
+	Ephemeral bool // the node's replicas end with its process
+	Reserve   bool // the node is Leaving only because of a drain, and takes replicas as a last resort
+}
+
+// Stops is what Rescue needs beside an Input.
+type Stops struct {
+	Nodes map[string]Presence // by ID; a missing node is not running
+	// Lags reports whether a voter on a running node does not follow the shard's log.
+	Lags func(shard int, node string) bool
+}
+
+// A loss says why a replica cannot be counted on. The greatest loss is replaced first.
+type loss int
+
+const (
+	noLoss       loss = iota
+	stopsForNow       // its node stops and may return
+	absent            // its node is down or lags, and may return
+	stopsForGood      // its node stops and will not return
+	lostForGood       // its node is gone, or went down before the replica could vote
+)
+
+// minRescued is the smallest layout that tolerates a failure.
+const minRescued = 3
+
+// rescue is a plan in which exactly the nodes that run and stay are Usable.
+type rescue struct {
+	*plan
+	stops Stops
+}
+
+// Rescue returns up to Input.Moves moves that cannot wait for Next. Unlike Next, it may replace
+// several replicas of a shard at once, and it trusts any node that is running:
+//
+//   - A replica moves off a node that stops for good.
+//   - If a shard would lose its quorum with the stopping nodes, its replicas on stopping and absent
+//     nodes are replaced. A restart that leaves a quorum moves nothing.
+//   - A drained node takes these replicas, and lost ones, if no other node can.
+func Rescue(in Input, stops Stops) []Move {
+	in.Nodes = slices.Clone(in.Nodes)
+	for i := range in.Nodes {
+		switch n, now := &in.Nodes[i], stops.Nodes[in.Nodes[i].ID]; {
+		case now.Running && n.State == Away:
+			n.State, n.New = Usable, n.New || now.Young
+		case !now.Running && n.State != Gone:
+			n.State = Away
+		}
+	}
+	r := rescue{newPlan(in), stops}
+	for i := range r.nodes {
+		r.nodes[i].NoRoom = r.nodes[i].NoRoom || r.presence(i).Stopping
+	}
+	for s := range r.shards {
+		if r.left > 0 && !r.shards[s].locked {
+			r.rescueShard(s)
+		}
+	}
+	return r.moves
+}
+
+func (r rescue) presence(n int) Presence { return r.stops.Nodes[r.nodes[n].ID] }
+
+func (r rescue) lossOf(s, n int) loss {
+	x, now := &r.nodes[n], r.presence(n)
+	votes := slices.Contains(r.shards[s].voting(), n)
+	switch {
+	case x.State == Gone, !now.Running && !votes:
+		return lostForGood
+	case now.Stopping && x.State == Leaving:
+		return stopsForGood
+	case !now.Running, votes && r.stops.Lags(s, x.ID):
+		return absent
+	case now.Stopping:
+		return stopsForNow
+	}
+	return noLoss
+}
+
+// suffering counts the nodes whose loss is at least the given one.
+func (r rescue) suffering(s int, nodes []int, least loss) (count int) {
+	for _, n := range nodes {
+		if r.lossOf(s, n) >= least {
+			count++
+		}
+	}
+	return count
+}
+
+// endangered reports whether a layout has no quorum of replicas that stay.
+func (r rescue) endangered(s int, nodes []int) bool {
+	return len(nodes) > 1 && 2*r.suffering(s, nodes, stopsForNow) >= len(nodes)
+}
+
+// inNeed reports whether a layout is about to lose its quorum or a copy.
+func (r rescue) inNeed(s int, nodes []int) bool {
+	return r.endangered(s, nodes) || r.suffering(s, nodes, stopsForGood) > 0
+}
+
+func (r rescue) rescueShard(s int) {
+	old := r.shards[s].nodes
+	if !slices.ContainsFunc(slices.Concat(old, r.shards[s].voters), func(n int) bool { return r.presence(n).Stopping }) {
+		r.rebuildOnReserve(s)
+		return
+	}
+	least := stopsForGood
+	if r.endangered(s, old) {
+		least = stopsForNow
+	}
+	nodes := r.replaceWhile(s, old, r.pick, func(nodes []int) bool { return r.suffering(s, nodes, least) > 0 })
+	for len(nodes) > minRescued && (r.inNeed(s, nodes) || r.suffering(s, nodes, least) > 1) {
+		nodes = r.withoutWorst(s, nodes)
+		if len(nodes)%2 == 0 {
+			nodes = r.withoutWorst(s, nodes)
+		}
+	}
+	nodes = r.replaceWhile(s, nodes, r.pickReserve, func(nodes []int) bool { return r.inNeed(s, nodes) })
+	nodes = r.survivorOf(s, nodes)
+	if !slices.Equal(nodes, old) {
+		r.move(s, r.lead(s, nodes), "nodes with its replicas are stopping")
+	}
+}
+
+// rebuildOnReserve replaces a replica that is gone if only a drained node can take it.
+func (r rescue) rebuildOnReserve(s int) {
+	old := r.shards[s].nodes
+	gone := slices.IndexFunc(old, func(n int) bool { return r.nodes[n].State == Gone && !r.nodes[n].late })
+	if gone < 0 || len(old) != minRescued || r.pick(s, old) >= 0 {
+		return
+	}
+	rest := without(old, old[gone])
+	if n := r.pickReserve(s, rest); n >= 0 {
+		r.move(s, append(rest, n), r.why(old[gone])+", and only a drained node can replace it")
+	}
+}
+
+// replaceWhile replaces the worst replica for as long as that is needed and pick finds a node.
+func (r rescue) replaceWhile(s int, nodes []int, pick func(s int, nodes []int) int, needed func([]int) bool) []int {
+	for needed(nodes) {
+		rest := r.withoutWorst(s, nodes)
+		n := pick(s, rest)
+		for taken := slices.Clone(rest); n >= 0 && r.lossOf(s, n) != noLoss; n = pick(s, taken) {
+			taken = append(taken, n) // The node's replica lags.
+		}
+		if n < 0 {
+			break
+		}
+		nodes = slices.Concat(rest, []int{n})
+	}
+	return nodes
+}
+
+// withoutWorst drops the replica with the greatest loss.
+func (r rescue) withoutWorst(s int, nodes []int) []int {
+	worst := slices.MaxFunc(nodes, func(a, b int) int { return cmp.Compare(r.lossOf(s, a), r.lossOf(s, b)) })
+	if r.lossOf(s, worst) == noLoss {
+		worst = r.worst(nodes)
+	}
+	return without(nodes, worst)
+}
+
+// pickReserve is pick among the drained nodes.
+func (r rescue) pickReserve(s int, nodes []int) int {
+	best := -1
+	for n := range r.nodes {
+		now := r.presence(n)
+		available := now.Reserve && now.Running && !r.nodes[n].NoRoom && !r.nodes[n].late
+		if !available || slices.Contains(nodes, n) || r.barred(s, n) {
+			continue
+		}
+		if best < 0 || cmp.Or(r.crowded(nodes, n)-r.crowded(nodes, best), r.byLoad(n, best)) < 0 {
+			best = n
+		}
+	}
+	return best
+}
+
+// survivorOf shrinks a layout to its only staying replica if the others will not return. One copy is
+// better than a quorum that is lost for good.
+func (r rescue) survivorOf(s int, nodes []int) []int {
+	rest := slices.DeleteFunc(slices.Clone(nodes), func(n int) bool {
+		return r.presence(n).Ephemeral && r.lossOf(s, n) != noLoss
+	})
+	if len(rest) == 1 && r.lossOf(s, rest[0]) == noLoss {
+		return rest
+	}
+	return nodes
+}

@@ -1,0 +1,119 @@
+package placement_test
+
+import (
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/scenario/harness"
+)
+
+// rollOut replaces the three first nodes as a Deployment does by default: it keeps four pods, and stops
+// an old pod whenever all four are ready. If lifetime is not zero, each new process crashes at that
+// age and restarts with an empty disk. rollOut returns the new pods once the old ones are gone, or at
+// the limit.
+func (f *fleet) rollOut(lifetime, limit time.Duration) (pods []int) {
+	var stops sync.WaitGroup
+	defer stops.Wait()
+	started := map[int]time.Time{}
+	for old, began := 0, time.Now(); (old < 3 || lifetime > 0) && time.Since(began) < limit; time.Sleep(time.Second) {
+		if len(pods) == old && old < 3 {
+			pods = append(pods, f.Add(nil))
+			started[pods[old]] = time.Now()
+		}
+		allReady := true
+		for _, i := range pods {
+			if lifetime > 0 && time.Since(started[i]) >= lifetime {
+				f.Kill(i)
+				f.Wipe(i)
+				f.Restart(i)
+				started[i] = time.Now()
+			}
+			allReady = f.ready(i) && allReady
+		}
+		if i := old; allReady && i < 3 {
+			stops.Go(func() { // Stops within the grace period.
+				if err := f.tryStop(i); err != nil && lifetime == 0 {
+					f.t.Errorf("stop node %d: %v", i, err)
+				}
+			})
+			old++
+		}
+	}
+	return pods
+}
+
+// Ephemeral nodes are replaced within 2.5 minutes, with /readyz as the only probe.
+func TestRollout_Ephemeral(t *testing.T) {
+	runFleet(t, fleetOptions{nodes: 3, ephemeral: true}, func(t *testing.T, f *fleet) {
+		began := time.Now()
+		f.rollOut(0, 5*time.Minute)
+		took := time.Since(began)
+		t.Logf("the rollout took %v", took)
+		if took > 150*time.Second {
+			t.Errorf("the rollout took %v, want at most 2.5 minutes", took)
+		}
+		f.wantIntact()
+		f.wantNoWarnings()
+	})
+}
+
+// Nothing is lost if each new node crashes after a while, whether or not it has become ready by then.
+func TestRollout_Failing(t *testing.T) {
+	lifetimes := []time.Duration{42, 10, 33, 37, 39, 50, 65, 75, 80, 100, 130}
+	for _, seconds := range lifetimes[:harness.Scale(1, len(lifetimes))] {
+		lifetime := seconds * time.Second
+		t.Run(lifetime.String(), func(t *testing.T) {
+			runFleet(t, fleetOptions{nodes: 3, ephemeral: true}, func(t *testing.T, f *fleet) {
+				f.rollOut(lifetime, time.Duration(harness.Scale(100, 360))*time.Second)
+				f.wantIntact()
+			})
+		})
+	}
+}
+
+// The drained nodes of a blue-green rollout take the replicas back when the new nodes stop.
+func TestDrain_LastResort(t *testing.T) {
+	for name, gap := range map[string]time.Duration{"AtOnce": 0, "InTurn": 4 * time.Second} {
+		t.Run(name, func(t *testing.T) {
+			runFleet(t, fleetOptions{nodes: 3, ephemeral: true}, func(t *testing.T, f *fleet) {
+				green := f.grow(3)
+				f.AwaitReady()
+				harness.Concurrently(3, func(i int) {
+					harness.WantErr(t, "drain", f.Node(i).Drain(harness.Within(t, 3*time.Minute)), nil)
+				})
+				defer f.keepWriting(0)()
+				harness.Concurrently(3, func(k int) {
+					time.Sleep(time.Duration(k) * gap)
+					f.stop(green[k])
+				})
+				f.wantIntact()
+				for _, n := range f.Nodes() {
+					if s := n.Status(); s.Drain != "" || len(s.Shards[1].Replicas) != 3 {
+						t.Errorf("%s: got drain %q and replicas %v, want no drain and three replicas", n.Name(), s.Drain, s.Shards[1].Replicas)
+					}
+				}
+			})
+		})
+	}
+}
+
+// Undoing a drain ends the calls that wait for it, and brings replicas back to a drained node.
+func TestNode_Undrain(t *testing.T) {
+	runFleet(t, fleetOptions{nodes: 3}, func(t *testing.T, f *fleet) {
+		n, id := f.Node(0), f.Node(2).ID()
+		harness.WantErr(t, "an unknown node", n.UndrainNode(t.Context(), "unknown"), node.ErrNotFound)
+		harness.WantErr(t, "a node that is not draining", n.Undrain(t.Context()), nil)
+		time.AfterFunc(time.Second, func() { harness.WantErr(t, "a draining node", n.UndrainNode(t.Context(), id), nil) })
+		harness.WantErr(t, "the drain that was undone", n.DrainNode(harness.Within(t, time.Minute), id), node.ErrConflict)
+
+		f.grow(1)
+		harness.WantErr(t, "drain", n.DrainNode(harness.Within(t, time.Minute), id), nil)
+		harness.WantErr(t, "a drained node", n.UndrainNode(t.Context(), id), nil)
+		f.Await("replicas on the node", harness.Throttle(func() bool { return harness.HasReplicas(f.Cluster, 0, id) }))
+
+		f.handOver(0)
+		harness.WantErr(t, "a stopping node", n.Undrain(t.Context()), node.ErrConflict)
+	})
+}

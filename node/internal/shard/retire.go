@@ -1,0 +1,119 @@
+package shard
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
+)
+
+// retirement records how far the node has come in giving up its shards.
+type retirement struct {
+	yielding atomic.Bool // the node owns a shard only if no node that stays can
+	retiring atomic.Bool // the node starts no callback, and must not be counted on for a quorum
+	overrun  atomic.Bool // callbacks have already outlived the drain timeout during this stop
+}
+
+// A SuccessorFunc returns the replica that should own a shard after this node, or 0.
+type SuccessorFunc func(*Local) uint64
+
+// NodeIsLeaving reports whether the ownership is about to be handed over because its node stops.
+func (o *Ownership) NodeIsLeaving() bool {
+	return o.retiring.Load() || o.yielding.Load() && !o.replica.lastResort.Load()
+}
+
+// Yield concurrently hands over the shards that a node that stays can take, and waits for their
+// callbacks. The node keeps serving the other shards, and may still win an election, because a shard
+// needs an owner to move its replicas. Such shards are handed over as soon as that is possible.
+func (s *Set) Yield(ctx context.Context, successor SuccessorFunc) error {
+	if s.yielding.Swap(true) {
+		return nil
+	}
+	err := s.eachOwned(func(o *Ownership) error { return o.offer(ctx, successor) })
+	for _, local := range s.Locals {
+		s.rt.Tasks.Go(func() { // Stops when the node retires or ends.
+			for syncx.Sleep(s.rt.Ctx, base.MaxPause) && !s.retiring.Load() {
+				if o := local.Owned(); o != nil {
+					_ = o.offer(s.rt.Ctx, successor) // Retire reports callbacks that still run.
+				}
+			}
+		})
+	}
+	return err
+}
+
+// offer hands the shard over if a replica on a node that stays is keeping up.
+func (o *Ownership) offer(ctx context.Context, successor SuccessorFunc) error {
+	var to uint64
+	if o.local.hasSuccessor() {
+		to = o.chooseHandoverTarget(ctx, successor(o.local))
+	}
+	o.replica.lastResort.Store(to == 0)
+	if to == 0 {
+		return nil
+	}
+	return o.HandOver(ctx, to)
+}
+
+// Retire gives up all remaining shards for good. It calls lastWrites once the callbacks have
+// returned. Shards that no other node will own are served until lastWrites returns.
+func (s *Set) Retire(ctx context.Context, successor SuccessorFunc, lastWrites func()) error {
+	began := time.Now()
+	s.retiring.Store(true)
+	handOver := func(o *Ownership) error {
+		to := successor(o.local)
+		return o.HandOver(ctx, cmp.Or(o.chooseHandoverTarget(ctx, to), to))
+	}
+	var stopped sync.Map // from an *Ownership to whether its callbacks have returned
+	err := s.eachOwned(func(o *Ownership) error {
+		if o.local.hasSuccessor() {
+			return handOver(o)
+		}
+		drained, _ := o.stopWork(ctx)
+		stopped.Store(o, drained)
+		return nil
+	})
+	patience := s.rt.Config.DrainTimeout - time.Since(began)
+	if s.overrun.Load() {
+		patience = 0
+	}
+	running := s.awaitCallbacks(ctx, patience)
+	lastWrites()
+	for _, local := range s.Locals {
+		if rep := local.Replica(); rep != nil {
+			// From now on, any leadership that this node gains or regains is passed on.
+			rep.suppression.suppressUntil(forever)
+			rep.leaderChanged() // That includes a shard that it leads and is waiting to claim.
+		}
+	}
+	last := s.eachOwned(func(o *Ownership) error {
+		if drained, ok := stopped.Load(o); ok {
+			ctx, cancel := base.WithStepTimeout(ctx, s.rt.MaxAttemptTimeout())
+			defer cancel()
+			if err := o.passOn(ctx, 0, drained.(bool), began); !errors.Is(err, ctx.Err()) {
+				return err
+			}
+			return nil // The quorum is gone, so no owner waits for the release.
+		}
+		return handOver(o)
+	})
+	return cmp.Or(err, last, running)
+}
+
+// eachOwned concurrently calls f for the shards that this node owns, and returns the first error.
+func (s *Set) eachOwned(f func(*Ownership) error) error {
+	errs := make([]error, len(s.Locals))
+	var wg sync.WaitGroup
+	for i, local := range s.Locals {
+		if o := local.Owned(); o != nil {
+			wg.Go(func() { errs[i] = f(o) }) // Stops with the handover, which the drain timeout limits.
+		}
+	}
+	wg.Wait()
+	return cmp.Or(errs...)
+}
