@@ -170,6 +170,7 @@ func TestLogWriter_Write(t *testing.T) {
 	for _, line := range []string{
 		"[DEBUG] memberlist: a", "[INFO] memberlist: b", "[WARN] memberlist: c", "[ERR] memberlist: d",
 		"[WARN] memberlist: ignoring alive message for 'x': y", "no level",
+		"[WARN] memberlist: Refuting an alive message for 'x' (::1:0) meta:([8 1] VS [8 2]), vsn:([1 5] VS [1 5])",
 		"[INFO] memberlist: Suspect " + testID(2) + " has failed, no acks received",
 	} {
 		if n, err := w.Write([]byte(line + "\n")); n != len(line)+1 || err != nil {
@@ -179,7 +180,8 @@ func TestLogWriter_Write(t *testing.T) {
 	w.closed.Store(true)
 	_, _ = w.Write([]byte("[ERR] memberlist: late\n"))
 	want := "[TRACE] memberlist: a\n[DEBUG] memberlist: b\n[WARN]  memberlist: c\n[WARN]  memberlist: d\n" +
-		"[DEBUG] memberlist: ignoring alive message for 'x': y\n[DEBUG] no level\n"
+		"[DEBUG] memberlist: ignoring alive message for 'x': y\n[DEBUG] no level\n" +
+		"[DEBUG] memberlist: Refuting an alive message for 'x' (::1:0)\n"
 	if got := out.String(); !strings.HasPrefix(got, want) || strings.Contains(got, "late") {
 		t.Errorf("got %s, want it to begin with %s", got, want)
 	}

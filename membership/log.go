@@ -58,7 +58,10 @@ func splitLevel(line []byte) (hclog.Level, []byte) {
 		line = bytes.TrimPrefix(line, []byte("[WARN] ")) // the table has logged it once
 		return hclog.Debug, line
 	}
-	if bytes.Contains(line, []byte("Refuting a dead message")) { // peers remember the last stop
+	// Peers remember the node's previous process, and gossip corrects them. The table reports a
+	// second process that still runs.
+	if bytes.Contains(line, []byte("Refuting a dead message")) || bytes.Contains(line, []byte("Refuting an alive message")) {
+		line, _, _ = bytes.Cut(line, []byte(" meta:(")) // The rest is both records as arrays of bytes.
 		return hclog.Debug, bytes.TrimPrefix(line, []byte("[WARN] "))
 	}
 	if bytes.Contains(line, []byte(errWrongRecipient.Error())) { // meant for a former node at this address
