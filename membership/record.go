@@ -117,11 +117,15 @@ type Record struct {
 	// Security is how the node protects its traffic. It is information for operators only.
 	Security secure.Phase
 	// Unfit is a code for the reason why the node is unfit for work, or 0. HasProblems means that the
-	// node has problems to report. Delay is a code for how slow the node is, or 0. Peers do not see
-	// these three fields if the others fill the record.
+	// node has problems to report. Delay is a code for how slow the node is, or 0. QuorumDelay is such
+	// a code for the delay that its timeouts allow for. Peers do not see these four fields if the others
+	// fill the record.
 	Unfit       uint8
 	HasProblems bool
 	Delay       uint8
+	QuorumDelay uint8
+	// HasWarnings is like HasProblems, for reports that do not affect the cluster's health.
+	HasWarnings bool
 }
 
 // A Member is a node's record together with this node's view of its state.

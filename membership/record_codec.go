@@ -59,7 +59,9 @@ func encodeRecord(rec versionedRecord) ([]byte, error) {
 		Ephemeral:   rec.Ephemeral,
 		Unfit:       uint32(rec.Unfit),
 		HasProblems: rec.HasProblems,
+		HasWarnings: rec.HasWarnings,
 		Delay:       uint32(rec.Delay),
+		QuorumDelay: uint32(rec.QuorumDelay),
 		Weight:      rec.Weight,
 		Shards:      rec.Shards,
 		Replicas:    rec.Replicas,
@@ -78,7 +80,8 @@ func encodeRecord(rec versionedRecord) ([]byte, error) {
 		m.Phase = memberpb.Phase_PHASE_LEAVING
 	}
 	if proto.Size(m) > MaxRecord {
-		m.Unfit, m.HasProblems, m.Delay = 0, false, 0
+		m.Unfit, m.HasProblems, m.Delay, m.QuorumDelay = 0, false, 0, 0
+		m.HasWarnings = false
 	}
 	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(m)
 	if err != nil {
@@ -136,7 +139,9 @@ func decodeRecord(b []byte) (versionedRecord, error) {
 			Ephemeral:   m.GetEphemeral(),
 			Unfit:       uint8(min(m.GetUnfit(), math.MaxUint8)),
 			HasProblems: m.GetHasProblems(),
+			HasWarnings: m.GetHasWarnings(),
 			Delay:       uint8(min(m.GetDelay(), math.MaxUint8)),
+			QuorumDelay: uint8(min(m.GetQuorumDelay(), math.MaxUint8)),
 			Weight:      m.GetWeight(),
 			Shards:      m.GetShards(),
 			Replicas:    m.GetReplicas(),

@@ -91,6 +91,9 @@ func (n *Node) openNetwork(ctx context.Context) error {
 	if _, err := n.Answer(fitness.Topic, n.net.fitness.Answer); err != nil {
 		return err
 	}
+	if _, err := n.Answer(warningsTopic, n.answerWarnings); err != nil {
+		return err
+	}
 	return n.openGossip(probeTimeout)
 }
 

@@ -44,23 +44,28 @@ func (n *Node) answerProblems(context.Context, string, []byte) ([]byte, error) {
 	return json.Marshal(n.ownProblems())
 }
 
-// announceProblems gossips whether this node has ownProblems, until ctx ends. Health therefore asks
-// no node of a healthy cluster. Certificate files are polled, if the node has any.
+// announceProblems gossips whether this node has ownProblems or ownWarnings, until ctx ends. Health
+// therefore asks no node of a healthy cluster. Certificate files are polled, if the node has any.
 func (n *Node) announceProblems(ctx context.Context, hasCertificateFiles bool) {
 	var poll <-chan time.Time
 	if hasCertificateFiles {
 		poll = time.Tick(time.Second)
 	}
-	for announced := false; ctx.Err() == nil; {
+	type flags struct{ problems, warnings bool }
+	var announced flags
+	for ctx.Err() == nil {
 		changed, handlersChanged := n.badValues.changed.Next(), n.calls.Problems.Changed.Next()
-		if has := len(n.ownProblems()) > 0; has != announced {
-			if n.peers.Gossip.Update(func(r *membership.Record) { r.HasProblems = has }) == nil {
+		workChanged := n.rt.Failures.Changed.Next()
+		has := flags{problems: len(n.ownProblems()) > 0, warnings: n.rt.Failures.AnyFailing()}
+		if has != announced {
+			if n.peers.Gossip.Update(func(r *membership.Record) { r.HasProblems, r.HasWarnings = has.problems, has.warnings }) == nil {
 				announced = has
 			}
 		}
 		select {
 		case <-changed:
 		case <-handlersChanged:
+		case <-workChanged:
 		case <-poll:
 		case <-ctx.Done():
 		}

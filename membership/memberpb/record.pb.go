@@ -111,6 +111,8 @@ type Record struct {
 	Unfit         uint32 `protobuf:"varint,27,opt,name=unfit,proto3" json:"unfit,omitempty"`                                // why the node is unfit for work; none: it is fit
 	HasProblems   bool   `protobuf:"varint,28,opt,name=has_problems,json=hasProblems,proto3" json:"has_problems,omitempty"` // the node has problems to report
 	Delay         uint32 `protobuf:"varint,29,opt,name=delay,proto3" json:"delay,omitempty"`                                // how slow the node is, and why; none: it is not slow
+	QuorumDelay   uint32 `protobuf:"varint,30,opt,name=quorum_delay,json=quorumDelay,proto3" json:"quorum_delay,omitempty"` // the delay that its timeouts allow for; none: they are not raised
+	HasWarnings   bool   `protobuf:"varint,31,opt,name=has_warnings,json=hasWarnings,proto3" json:"has_warnings,omitempty"` // the node has warnings to report
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -348,11 +350,25 @@ func (x *Record) GetDelay() uint32 {
 	return 0
 }
 
+func (x *Record) GetQuorumDelay() uint32 {
+	if x != nil {
+		return x.QuorumDelay
+	}
+	return 0
+}
+
+func (x *Record) GetHasWarnings() bool {
+	if x != nil {
+		return x.HasWarnings
+	}
+	return false
+}
+
 var File_membership_memberpb_record_proto protoreflect.FileDescriptor
 
 const file_membership_memberpb_record_proto_rawDesc = "" +
 	"\n" +
-	" membership/memberpb/record.proto\x12\x15oarlock.membership.v1\"\xea\x06\n" +
+	" membership/memberpb/record.proto\x12\x15oarlock.membership.v1\"\xb0\a\n" +
 	"\x06Record\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\x12\x12\n" +
@@ -386,7 +402,9 @@ const file_membership_memberpb_record_proto_rawDesc = "" +
 	"\bsecurity\x18\x1a \x01(\fR\bsecurity\x12\x14\n" +
 	"\x05unfit\x18\x1b \x01(\rR\x05unfit\x12!\n" +
 	"\fhas_problems\x18\x1c \x01(\bR\vhasProblems\x12\x14\n" +
-	"\x05delay\x18\x1d \x01(\rR\x05delay\x1a7\n" +
+	"\x05delay\x18\x1d \x01(\rR\x05delay\x12!\n" +
+	"\fquorum_delay\x18\x1e \x01(\rR\vquorumDelay\x12!\n" +
+	"\fhas_warnings\x18\x1f \x01(\bR\vhasWarnings\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\a\n" +

@@ -70,6 +70,16 @@ groups:
           summary: Node {{ $labels.member }} is unfit for work ({{ $labels.reason }}).
           runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlocknodeunfit
 
+      # The range bridges the gap while failing work moves to another node.
+      - alert: OarlockWorkFailing
+        expr: max by (job, kind, name) (max_over_time(oarlock_work_failing[90s])) > 0
+        for: 3m
+        labels:
+          severity: warning
+        annotations:
+          summary: Work of the kind {{ $labels.kind }} keeps failing{{ with $labels.name }} in {{ . }}{{ end }}.
+          runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockworkfailing
+
       - alert: OarlockLiveValueInvalid
         expr: max by (job, shard, key) (oarlock_live_value_invalid) == 1
         for: 2m

@@ -88,6 +88,7 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 		s.collect(ch)
 	}
 	view := local{Status: c.n.Status(), Stats: c.n.Stats(), badValues: c.n.BadValues(), certificate: c.n.CertificateError()}
+	view.failures = failedWorkOf(c.n)
 	for _, f := range statusFamilies() {
 		f.collect(ch, view)
 	}

@@ -15,6 +15,7 @@ type local struct {
 	node.Stats
 	badValues   []node.BadValue
 	certificate error
+	failures    []failedWork
 }
 
 // A statusFamily is a metric that is computed from the node's own memory.
@@ -73,6 +74,9 @@ func statusFamilies() []statusFamily {
 		shards("oarlock_shards", "Shards of the cluster.", func(node.ShardStatus) bool { return true }),
 		shards("oarlock_shards_owned", "Shards that this node owns.", func(s node.ShardStatus) bool { return s.Owned }),
 		shards("oarlock_shards_waiting", "Shards of this node for which an Own callback cannot start.", func(s node.ShardStatus) bool { return s.Waits }),
+
+		byWork(gauge("oarlock_work_failing", "Callbacks and tasks that keep failing on this node.", "kind", "name"), func(w failedWork) int { return w.failing }),
+		byWork(counter("oarlock_work_failures_total", "Runs of callbacks and tasks that failed.", "kind", "name"), func(w failedWork) uint64 { return w.total }),
 
 		single(gauge("oarlock_sessions", "Sessions that this node has open."), func(v local) int { return v.Sessions }),
 		single(gauge("oarlock_holds", "Locks, permits, leaderships and runs that this node holds."), func(v local) int { return v.Holds }),

@@ -1,9 +1,7 @@
 package base
 
 import (
-	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -44,22 +42,22 @@ type Work struct {
 	Key  string // the task's key, or the number of the shard or partition
 }
 
-// A Failure is the latest error of some work. Nodes exchange it as JSON.
+// A Failure is the latest error of some work.
 type Failure struct {
-	Key          []byte    `json:"key"` // Work.Key, which need not be UTF-8
-	Error        string    `json:"error"`
-	At           time.Time `json:"at"`
-	Count        int       `json:"count"` // failures in a row, up to this one
-	KeepsFailing bool      `json:"keeps_failing"`
+	Key          string
+	Error        string
+	At           time.Time
+	Count        int // failures in a row, up to this one
+	KeepsFailing bool
 }
 
-// A FailureSummary covers all work of one kind and name. Nodes exchange it as JSON.
+// A FailureSummary covers all work of one kind and name.
 type FailureSummary struct {
-	Kind     WorkKind `json:"kind"`
-	Name     string   `json:"name"`
-	Total    uint64   `json:"total"`     // failed runs since the node was opened
-	Failing  int      `json:"failing"`   // callbacks that keep failing
-	FirstKey []byte   `json:"first_key"` // the lowest key of those callbacks
+	Kind     WorkKind
+	Name     string
+	Total    uint64 // failed runs since the node was opened
+	Failing  int    // callbacks that keep failing
+	FirstKey string // the lowest key of those callbacks
 }
 
 // Failures records the errors of a node's work. It stores nothing for work that has never failed. The
@@ -70,6 +68,7 @@ type Failures struct {
 
 	mu      sync.Mutex             // guards the fields below, and those of the groups and records
 	groups  map[Work]*failureGroup // by kind and name
+	order   []Work                 // the keys of groups
 	failing int
 }
 
@@ -95,31 +94,29 @@ func (f *Failures) AnyFailing() bool {
 	return f.failing > 0
 }
 
-// Summaries describes each kind and name of work that has ever failed, in that order.
+// Summaries describes each kind and name of work that has ever failed, in the order of the first failures.
 func (f *Failures) Summaries() (all []FailureSummary) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for w, g := range f.groups {
+	for _, w := range f.order {
+		g := f.groups[w]
 		s := FailureSummary{Kind: w.Kind, Name: w.Name, Total: g.total}
 		for r := range g.records {
 			if !r.KeepsFailing {
 				continue
 			}
-			if s.Failing == 0 || string(r.Key) < string(s.FirstKey) {
+			if s.Failing == 0 || r.Key < s.FirstKey {
 				s.FirstKey = r.Key
 			}
 			s.Failing++
 		}
 		all = append(all, s)
 	}
-	slices.SortFunc(all, func(a, b FailureSummary) int {
-		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name))
-	})
 	return all
 }
 
-// Find returns the latest failure for each of the keys that has one.
-func (f *Failures) Find(kind WorkKind, name string, keys map[string]bool) (found []Failure) {
+// Latest returns the latest failure of each callback of a kind and name, in no order.
+func (f *Failures) Latest(kind WorkKind, name string) (found []Failure) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	g := f.groups[Work{Kind: kind, Name: name}]
@@ -127,9 +124,7 @@ func (f *Failures) Find(kind WorkKind, name string, keys map[string]bool) (found
 		return nil
 	}
 	for r := range g.records {
-		if keys[string(r.Key)] {
-			found = append(found, r.Failure)
-		}
+		found = append(found, r.Failure)
 	}
 	return found
 }
@@ -141,6 +136,7 @@ func (f *Failures) groupLocked(w Work) *failureGroup {
 	}
 	if f.groups[w] == nil {
 		f.groups[w] = &failureGroup{records: map[*failureRecord]struct{}{}}
+		f.order = append(f.order, w)
 	}
 	return f.groups[w]
 }
@@ -207,7 +203,7 @@ func (runs *Runs) Failed(err error) (pause time.Duration) {
 	g := f.groupLocked(runs.work)
 	g.total++
 	if runs.record == nil {
-		runs.record = &failureRecord{Failure: Failure{Key: []byte(runs.work.Key)}}
+		runs.record = &failureRecord{Failure: Failure{Key: runs.work.Key}}
 		g.records[runs.record] = struct{}{}
 	}
 	r, lasted := runs.record, now.Sub(runs.began)

@@ -344,6 +344,21 @@ tests:
               summary: A message from carts has not been delivered for more than 5 minutes.
               runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockmessagesoverdue
 
+  # In job a, the failing task moves to another node. In job b, the work recovers soon.
+  - interval: 1m
+    input_series:
+      - {series: 'oarlock_work_failing{job="a",instance="a1",kind="task",name="tenants"}', values: '1x9 0x2'}
+      - {series: 'oarlock_work_failing{job="a",instance="a2",kind="task",name="tenants"}', values: '0x10 1 1'}
+      - {series: 'oarlock_work_failing{job="b",instance="b1",kind="own"}', values: '0x8 1 1 0 0'}
+    alert_rule_test:
+      - alertname: OarlockWorkFailing
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {job: a, kind: task, name: tenants, severity: warning}
+            exp_annotations:
+              summary: Work of the kind task keeps failing in tenants.
+              runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockworkfailing
+
   # In job b, the value was corrected.
   - interval: 1m
     input_series:
