@@ -76,7 +76,13 @@ func (r customRoute) Candidates(key string) []string {
 }
 
 func (r customRoute) Likely(key string) string { return r.Candidates(key)[0] }
-func (r customRoute) Served(string, string)    {}
+
+// Served lets the routers of this module learn where a key is.
+func (r customRoute) Served(key, node string) {
+	if learner, ok := r.Router.(interface{ Served(key, node string) }); ok {
+		learner.Served(key, node)
+	}
+}
 
 type customAdmission struct {
 	Hold

@@ -110,11 +110,18 @@ func (s *Shard) Owned() (Ownership, bool) {
 // background. Releasing is never fenced.
 //
 // A hold of another package, such as a pool's partition, guards through its method Unwrap() Hold.
+// If it has the method Unwrap() []Hold instead, as a task does, all of those holds guard the view.
 //
 // Views can be combined. If h cannot serve as a guard, every call on the view fails with
 // [ErrInvalid]. If h belongs to another cluster, every call fails with [ErrForeignCluster], because
 // tokens of different clusters are not comparable.
 func (s *Shard) Guarded(h Hold) *Shard {
+	if combined, ok := h.(interface{ Unwrap() []Hold }); ok && len(combined.Unwrap()) > 0 {
+		for _, part := range combined.Unwrap() {
+			s = s.Guarded(part)
+		}
+		return s
+	}
 	v := *s
 	pb, id, clusterID, err := guardOf(h)
 	if err != nil {

@@ -101,8 +101,11 @@ func open(ctx context.Context, n *node.Node, name string, partitions int) (*Pool
 	p.view.Store(v)
 	p.calls = bridge.Of(n).Calls.Shards.Via(name, route{p})
 	p.life, p.stop = context.WithCancelCause(context.WithoutCancel(ctx))
+	handles := bridge.NamedOf[Pool](n) // Package task looks for a handle there.
+	handles.Add(name, p)
 	go func() { // Stops at Close, which waits for it, or with the node.
 		defer close(p.done)
+		defer handles.Remove(name, p)
 		p.stop(p.follow(p.life))
 	}()
 	return p, nil

@@ -1,5 +1,5 @@
-// Package keyspace says what the library's own keys mean, and names the records of entities. The
-// names are stored, so they never change.
+// Package keyspace says what the library's own keys mean, and names the records of entities and
+// tasks. The names are stored, so they never change.
 package keyspace
 
 import (
@@ -20,6 +20,9 @@ type rule struct {
 
 // ruleOf returns the first rule that matches a name, or the zero rule.
 func ruleOf(name string) (_ rule, rest string) {
+	if rest, ok := strings.CutPrefix(name, tasks); ok {
+		return taskRule(rest), rest
+	}
 	for _, r := range []rule{
 		{prefix: Pause, local: true},
 		{prefix: Prefix + "barrier/", shardKey: escapedElement(1)},
@@ -30,6 +33,8 @@ func ruleOf(name string) (_ rule, rest string) {
 		{prefix: Prefix + "ids/", shardKey: func(sequence string) string { return sequence }},
 		{prefix: Prefix + "pool/", local: true},
 		{prefix: Prefix + "pools/", local: true},
+		{prefix: TaskGates, local: true},
+		{prefix: TaskSets, shardKey: func(string) string { return TaskSets }},
 	} {
 		if rest, ok := strings.CutPrefix(name, r.prefix); ok {
 			return r, rest

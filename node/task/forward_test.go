@@ -1,0 +1,94 @@
+package task_test
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/oarlock/oarlock/node/internal/scenario/harness"
+	"github.com/oarlock/oarlock/node/task"
+)
+
+// A request sees an acknowledged Put although the holder's replica lags.
+func TestForward_LaggingHolder(t *testing.T) {
+	withFleet(t, "workers", func(t *testing.T, f *fleet) {
+		f.startAll()
+		f.Disk(2).Slow(100 * time.Millisecond)
+		for i := range 24 {
+			key, value := fmt.Sprint("key-", i%12), fmt.Sprint(i)
+			f.put(key, value)
+			f.wantAnswer(1, key, "", value)
+		}
+		f.Disk(2).Heal()
+		f.wantStatus(0, "", http.StatusNotFound)
+		f.wantStatus(0, strings.Repeat("k", 2000), http.StatusNotFound)
+	})
+}
+
+// Each kind of planned stop cancels the task after its requests. A request that never ends is canceled.
+func TestForward_PlannedStop(t *testing.T) {
+	inBothPlacements(t, func(t *testing.T, f *fleet) {
+		began := make(chan struct{})
+		f.work = func(ctx context.Context, k *task.Task[string]) error {
+			k.Serve(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				began <- struct{}{}
+				<-k.Stopping()
+				if k.Key == "endless" {
+					<-r.Context().Done()
+				}
+				time.Sleep(2 * time.Second)
+				fmt.Fprint(w, ctx.Err() == nil && r.Context().Err() == nil)
+			}))
+			<-ctx.Done()
+			return nil
+		}
+		f.startAll()
+		for _, c := range []struct {
+			key       string
+			stop      func(key string)
+			wantAlive bool
+		}{
+			{"changed", func(key string) { f.put(key, "next") }, true},
+			{"deleted", func(key string) { f.at(0).set.Delete(t.Context(), key) }, true},
+			{"endless", func(key string) { f.put(key, "next") }, false},
+			{"moved", func(key string) { f.stop(f.running(key).node) }, true},
+		} {
+			f.put(c.key, "v")
+			other := (f.awaitRun(c.key).node + 1) % 3
+			var request sync.WaitGroup
+			request.Go(func() { f.wantAnswer(other, c.key, "", fmt.Sprint(c.wantAlive)) })
+			<-began
+			c.stop(c.key)
+			request.Wait()
+		}
+	})
+}
+
+// A request that waits for a starting task follows the task to its next node, with its whole body.
+func TestForward_MoveWhileWaiting(t *testing.T) {
+	inBothPlacements(t, func(t *testing.T, f *fleet) {
+		f.work = func(ctx context.Context, k *task.Task[string]) error {
+			if f.starts(k.Key) == 1 {
+				<-ctx.Done()
+				return nil
+			}
+			return echo(ctx, k)
+		}
+		f.startAll()
+		f.put("a", "v")
+		holder := f.awaitRun("a").node
+		var requests sync.WaitGroup
+		for _, body := range []string{"", strings.Repeat("x", 1<<20)} {
+			for _, i := range harness.Others(f.Cluster, holder) {
+				requests.Go(func() { f.wantAnswer(i, "a", body, "v"+body) })
+			}
+		}
+		time.Sleep(2 * time.Second)
+		f.stop(holder)
+		requests.Wait()
+	})
+}

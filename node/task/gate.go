@@ -1,0 +1,78 @@
+package task
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base/keyspace"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
+)
+
+// An ownership and a partition can be valid for the same key at once. A gate keeps them apart. It is
+// a record in each shard that names the pool whose workers may run tasks, or no pool, and a lock on
+// that record. A node holds the lock in shared mode while it runs tasks of the shard. The record
+// changes only under the exclusive lock, so all tasks of the old placement have stopped by then.
+
+// maxGatePause is the longest pause between attempts to switch a gate.
+const maxGatePause = 500 * time.Millisecond
+
+type gate struct {
+	shard *node.Shard
+	key   string // of the record and the lock
+	pool  string // what the record must say
+}
+
+// enterGate waits until no task of the shard runs under another placement, and returns the shared lock
+// that keeps it so. The lock's token is larger than every token of those tasks.
+func (s *localSet) enterGate(ctx context.Context, shard *node.Shard, d definition) (*node.Lock, error) {
+	g := gate{shard, keyspace.TaskGates + s.name, d.Pool}
+	for {
+		if err := g.open(ctx); err != nil {
+			return nil, err
+		}
+		lock, err := shard.RLock(ctx, g.key, nil)
+		if err != nil {
+			return nil, err
+		}
+		open, err := g.isOpen(ctx)
+		if open {
+			return lock, nil
+		}
+		_ = lock.Unlock(ctx) // After an error, the node releases the lock in the background.
+		if err != nil {
+			return nil, err
+		}
+	}
+}
+
+func (g gate) isOpen(ctx context.Context) (bool, error) {
+	record, err := g.shard.Get(ctx, g.key)
+	if err != nil && !isAbsent(err) {
+		return false, err
+	}
+	return string(record.Value) == g.pool, nil
+}
+
+// open waits until the record names g.pool. It polls instead of waiting in the lock's queue. If another
+// node switched the gate first, a queued request would never be granted, and would block all later
+// requests for the shared lock.
+func (g gate) open(ctx context.Context) error {
+	for pause := time.Duration(0); syncx.Sleep(ctx, pause); pause = syncx.Backoff(pause, 10*time.Millisecond, maxGatePause) {
+		open, err := g.isOpen(ctx)
+		if open || err != nil {
+			return err
+		}
+		lock, err := g.shard.TryLock(ctx, g.key, nil)
+		if errors.Is(err, node.ErrHeld) {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		_, err = g.shard.Guarded(lock).Put(ctx, g.key, []byte(g.pool), nil)
+		return errors.Join(err, lock.Unlock(ctx))
+	}
+	return context.Cause(ctx)
+}

@@ -1,0 +1,78 @@
+package task
+
+import (
+	"context"
+	"errors"
+	"net/http"
+
+	"github.com/oarlock/oarlock/node"
+)
+
+// Causes with which a task's context ends, beside node.ErrLost, node.ErrHandedOver and the cause of
+// the context of [Set.Run]. See [context.Cause].
+var (
+	// ErrChanged means that the key has another value, with which it runs next.
+	ErrChanged = errors.New("the task's value has changed")
+	// ErrDeleted means that the key was removed from the set. A task that is not running at that
+	// moment never learns of it, so do not rely on this cause for cleanup.
+	ErrDeleted = errors.New("the task was deleted")
+)
+
+// A Task is one run of a key. Only [Set.Run] creates it. Its methods are safe for concurrent use.
+//
+// A Task is a node.Hold. Writes are not fenced automatically, so send [Task.Token] with every write
+// to another system, and write records through a guarded view:
+//
+//	_, err := n.Shard(t.Key).Guarded(t).Put(ctx, "offset/"+t.Key, offset, nil)
+type Task[T any] struct {
+	Key   string
+	Value T
+
+	run *run
+}
+
+var _ node.Hold = (*Task[int])(nil)
+
+// Serve makes h the handler of the key's requests from [Set.Forward], until the run ends. Requests
+// wait for the first call, so load the key's state before it. A later call replaces the handler. The
+// handler runs concurrently with the task and with itself. Serve does not block, and panics if h is nil.
+func (t *Task[T]) Serve(h http.Handler) {
+	if h == nil {
+		panic("task: Serve needs a handler")
+	}
+	s := t.run.slot
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	t.run.handler = h
+	if t.run.cause == nil {
+		s.changed.Notify()
+	}
+}
+
+// Stopping returns a channel that is closed when the task admits no more requests. A long request,
+// such as a stream, should end then, because the stop and all new requests wait for it.
+func (t *Task[T]) Stopping() <-chan struct{} { return t.run.stopping.Done() }
+
+// Token returns the fencing token. It is larger than the key's tokens on all earlier nodes.
+// Successive runs on one node may have the same token. Tokens of different keys are not comparable.
+func (t *Task[T]) Token() node.Token { return t.run.slot.holder.token() }
+
+// Check returns nil while this node holds the key, and node.ErrLost or node.ErrNotHeld afterwards.
+// During a planned stop it returns nil until the task's function has returned, so that the function
+// can finish the work that it has started.
+func (t *Task[T]) Check() error { return t.run.check() }
+
+// Done returns a channel that is closed when the task's context ends.
+func (t *Task[T]) Done() <-chan struct{} { return t.run.ctx.Done() }
+
+// Context returns a context that ends with parent or with the task's context. See node.Hold.
+func (t *Task[T]) Context(parent context.Context) context.Context { return t.run.context(parent) }
+
+// Unwrap returns the holds that the task runs under, for node.Shard.Guarded. Do not release them.
+func (t *Task[T]) Unwrap() []node.Hold {
+	if t == nil || t.run == nil {
+		return nil
+	}
+	h := t.run.slot.holder
+	return []node.Hold{h.hold, h.mirror.gate}
+}
