@@ -13,6 +13,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/admin"
+	"github.com/oarlock/oarlock/node/internal/service/settings"
 	"github.com/oarlock/oarlock/node/internal/storage/writeback"
 )
 
@@ -52,7 +53,7 @@ lack their last writes, so salvage every directory that is left. If FILE is -, t
 backup goes to standard output.`,
 		Args: cobra.ExactArgs(2),
 	}, func(r *run) error {
-		if err := checkDir(r.arg(0)); err != nil {
+		if err := settings.CheckDir(r.arg(0)); err != nil {
 			return err
 		}
 		info, err := r.saveBackup(r.arg(1), "Salvaging", func(w io.Writer) (node.BackupInfo, error) { return node.Salvage(r.ctx, r.arg(0), w) })
@@ -106,10 +107,10 @@ func (a *app) inspectCommand() *cobra.Command {
 		}
 		info, err := node.Inspect(io.TeeReader(in, m))
 		if m.p.clear(); err != nil {
-			return fmt.Errorf("%s: %w", inputName(r.arg(0)), err)
+			return fmt.Errorf("%s: %w", settings.InputName(r.arg(0)), err)
 		}
 		return r.report(info, func() {
-			r.out.backup(inputName(r.arg(0)), info)
+			r.out.backup(settings.InputName(r.arg(0)), info)
 			if !shards {
 				return
 			}

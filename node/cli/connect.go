@@ -12,6 +12,7 @@ import (
 
 	"github.com/oarlock/oarlock/node/admin"
 	"github.com/oarlock/oarlock/node/internal/base/printable"
+	"github.com/oarlock/oarlock/node/internal/service/settings"
 	"github.com/oarlock/oarlock/transport/secure"
 )
 
@@ -19,7 +20,7 @@ import (
 // precedence. There is no flag for the token itself, because other users can read a process's
 // arguments.
 func (r *run) connect() error {
-	addresses := splitAddresses(cmp.Or(r.url, listVariable("url"), r.opts.URL))
+	addresses := splitAddresses(cmp.Or(r.url, settings.ListVariable("url"), r.opts.URL))
 	if len(addresses) == 0 {
 		return errors.New("no cluster is selected: set OARLOCK_URL or --url to the address of a node's admin API")
 	}
@@ -57,7 +58,7 @@ func (r *run) connect() error {
 // a command may need no token, so a problem with that file is only a warning.
 func (r *run) clientToken() (string, error) {
 	token, err := r.readToken(r.tokenFile)
-	path := variable("token-file")
+	path := settings.Variable("token-file")
 	if r.tokenFile != "" || path == "" {
 		return token, err
 	}
@@ -73,16 +74,9 @@ func (r *run) clientToken() (string, error) {
 }
 
 func (r *run) readToken(path string) (string, error) {
-	if path == "" {
-		return variable("token"), nil
-	}
-	b, err := r.readText(path)
-	token := strings.TrimSpace(string(b))
-	if !printable.Is(token) {
-		return "", fmt.Errorf("%s has a line break or an invisible character inside the token: it must hold one token and nothing else", inputName(path))
-	}
-	if err == nil && token == "" {
-		r.log.line("Warning: %v is empty, so no token is sent.", inputName(path))
+	token, err := r.input().ReadToken(path)
+	if err == nil && token == "" && path != "" {
+		r.log.line("Warning: %v is empty, so no token is sent.", settings.InputName(path))
 	}
 	return token, err
 }
@@ -95,8 +89,8 @@ func fragmentToken(u *url.URL) string {
 }
 
 func (r *run) httpClient() (_ *http.Client, err error) {
-	ca := cmp.Or(r.caFile, variable("ca-file"))
-	cert, key := cmp.Or(r.certFile, variable("cert-file")), cmp.Or(r.keyFile, variable("key-file"))
+	ca := cmp.Or(r.caFile, settings.Variable("ca-file"))
+	cert, key := cmp.Or(r.certFile, settings.Variable("cert-file")), cmp.Or(r.keyFile, settings.Variable("key-file"))
 	switch {
 	case r.opts.HTTP != nil && ca+cert+key != "":
 		return nil, errors.New("this program has its own TLS settings: give no certificate files")

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -19,6 +18,8 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/admin"
 	"github.com/oarlock/oarlock/node/internal/base/printable"
+	"github.com/oarlock/oarlock/node/internal/service"
+	"github.com/oarlock/oarlock/node/internal/service/settings"
 )
 
 const devReadyTimeout = 2 * time.Minute
@@ -54,7 +55,9 @@ its dashboard. Its data is deleted at the end, unless --dir is set.
 }
 
 func (r *run) dev(o devOptions) (err error) {
-	r.outliveTerminal()
+	interrupted, restore := service.OutliveTerminal(r.ctx)
+	r.atEnd(restore)
+	r.ctx = interrupted
 	level := hclog.LevelFromString(o.logLevel)
 	switch {
 	case level == hclog.NoLevel:
@@ -62,7 +65,7 @@ func (r *run) dev(o devOptions) (err error) {
 	case o.nodes < 1 || o.nodes > maxDevNodes:
 		return fmt.Errorf("--nodes %d: give 1 to %d", o.nodes, maxDevNodes)
 	}
-	if err := checkDir(o.dir); err != nil {
+	if err := settings.CheckDir(o.dir); err != nil {
 		return err
 	}
 	listener, err := listenOnLoopback(o.listen)
@@ -76,7 +79,7 @@ func (r *run) dev(o devOptions) (err error) {
 		}
 		defer func() { err = errors.Join(err, os.RemoveAll(o.dir)) }()
 	}
-	token, log := string(node.GenerateSecret()), escapingWriter{r.cmd.ErrOrStderr()}
+	token, log := string(node.GenerateSecret()), printable.Writer{W: r.cmd.ErrOrStderr()}
 	c := newDevCluster(o, hclog.New(&hclog.LoggerOptions{Level: level, Output: log}), &admin.Options{
 		Authorize: admin.BearerTokens(map[string]admin.Access{token: {User: "dev", Permissions: admin.AllPermissions()}}),
 		Audit:     slog.New(slog.NewTextHandler(log, nil)),
@@ -182,12 +185,4 @@ func (r *run) devDo(c *devCluster, verb, name string) {
 		return
 	}
 	r.log.line("%v %v.", done, name)
-}
-
-// An escapingWriter makes the lines of a log safe for a terminal.
-type escapingWriter struct{ w io.Writer }
-
-func (e escapingWriter) Write(p []byte) (int, error) {
-	_, err := io.WriteString(e.w, printable.Escape(string(p)))
-	return len(p), err
 }

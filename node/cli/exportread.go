@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/oarlock/oarlock/node/admin"
+	"github.com/oarlock/oarlock/node/internal/service/settings"
 )
 
 // An exportFile is an export that other tools may have rewritten. An import does not use the dates of
@@ -20,16 +21,16 @@ type exportFile struct {
 }
 
 func (r *run) readExport(path string) (export, error) {
-	b, err := r.readText(path)
+	b, err := r.input().ReadText(path)
 	if err != nil {
 		return export{}, err
 	}
 	x, err := decodeExport(b)
 	if err != nil {
-		return x, fmt.Errorf("%s is not a complete export: %w", inputName(path), err)
+		return x, fmt.Errorf("%s is not a complete export: %w", settings.InputName(path), err)
 	}
 	if x.Version != exportVersion || x.Shards < 1 {
-		return x, fmt.Errorf("%s is not an export of version %d", inputName(path), exportVersion)
+		return x, fmt.Errorf("%s is not an export of version %d", settings.InputName(path), exportVersion)
 	}
 	strict := json.NewDecoder(bytes.NewReader(b))
 	strict.DisallowUnknownFields()

@@ -1,38 +1,22 @@
 package cli
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
-	"regexp"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/oarlock/oarlock/node/internal/service/settings"
 )
 
-// readDecimals makes the numeric flags of cmd and its subcommands ignore leading zeros. Otherwise
-// "--shard 010", as a loop over seq -w produces it, would be octal and select shard 8.
+// readDecimals applies settings.ReadDecimals to cmd and its subcommands.
 func readDecimals(cmd *cobra.Command) {
-	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		if kind := f.Value.Type(); strings.HasPrefix(strings.TrimPrefix(kind, "u"), "int") {
-			f.Value = decimal{f.Value}
-		}
-	})
+	settings.ReadDecimals(cmd.Flags())
 	for _, sub := range cmd.Commands() {
 		readDecimals(sub)
 	}
-}
-
-type decimal struct{ pflag.Value }
-
-func (d decimal) Set(s string) error {
-	if d.Value.Set(regexp.MustCompile(`^0+(\d)`).ReplaceAllString(s, "$1")) != nil {
-		bits := cmp.Or(strings.TrimLeft(d.Type(), "uint"), "64")
-		return fmt.Errorf("give a whole number that is not negative and fits in %s bits", bits)
-	}
-	return nil
 }
 
 // checkLifetime refuses a lifetime of zero. The API takes zero for "forever", which is the opposite

@@ -13,6 +13,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/cluster/bootstrap"
+	"github.com/oarlock/oarlock/node/internal/service/settings"
 )
 
 // A guest is the node of lock and once. See base.Config.Guest.
@@ -29,7 +30,7 @@ func openGuest(ctx context.Context, c node.Config) (*guest, error) {
 	} else if hasRemoteSeed(ctx, c.Join) {
 		return nil, errors.New("--join names another machine: give --secret-file, or --insecure for a cluster without a secret")
 	}
-	n, err := bridge.OpenGuest(ctx, fmt.Sprintf("%s[%d]", hostName(), os.Getpid()), c)
+	n, err := bridge.OpenGuest(ctx, fmt.Sprintf("%s[%d]", settings.HostName(), os.Getpid()), c)
 	if err != nil {
 		return nil, err
 	}
@@ -41,7 +42,7 @@ func openGuest(ctx context.Context, c node.Config) (*guest, error) {
 func hasRemoteSeed(ctx context.Context, join []string) bool {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	return slices.ContainsFunc(seedAddresses(join), func(addr string) bool {
+	return slices.ContainsFunc(settings.SeedAddresses(join), func(addr string) bool {
 		host, _, _ := net.SplitHostPort(addr)
 		ips, err := net.DefaultResolver.LookupHost(ctx, host)
 		return err == nil && !slices.ContainsFunc(ips, bootstrap.IsLoopback)

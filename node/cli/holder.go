@@ -79,7 +79,8 @@ func isHeld(err error) bool { return errors.Is(err, node.ErrHeld) && !errors.Is(
 
 // open checks all that can be checked without the cluster, and starts the watchdog and the guest.
 func (h *holder) open() error {
-	config, err := h.flags.load(h.run)
+	config, err := h.flags.Load(h.input())
+	config.Logger = h.flags.Logger(h.cmd.ErrOrStderr(), h.json)
 	switch {
 	case err != nil:
 		return err
@@ -109,7 +110,7 @@ func (h *holder) open() error {
 	})
 	config.RequestTimeout = max(h.flags.ttl, 10*time.Second) // Try to record a result while the run lasts.
 	if h.guest, err = openGuest(h.ctx, config); err != nil {
-		return h.flags.explain(err)
+		return h.flags.Explain(err)
 	}
 	h.atEnd(func() { h.guest.Close() })
 	return nil
@@ -128,7 +129,7 @@ func (h *holder) openSession(shard *node.Shard, limit time.Duration) (err error)
 		h.session, err = shard.Session(ctx, h.flags.ttl)
 		switch {
 		case h.guest.Err() != nil:
-			return h.flags.explain(h.guest.Err())
+			return h.flags.Explain(h.guest.Err())
 		case err != nil && ctx.Err() != nil:
 			return h.guest.unreachable(limit, err)
 		case !errors.Is(err, node.ErrNoQuorum):

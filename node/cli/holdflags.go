@@ -10,6 +10,7 @@ import (
 
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node/admin"
+	"github.com/oarlock/oarlock/node/internal/service/settings"
 )
 
 const holdHelp = `COMMAND runs without a shell, with OARLOCK_FENCING_TOKEN set, and gets the standard streams
@@ -22,7 +23,7 @@ was not found.`
 
 // holdFlags are the flags that lock and once share.
 type holdFlags struct {
-	joinFlags
+	settings.Join
 	where                                admin.Where
 	wait, ttl, killAfter, connectTimeout time.Duration
 	noWait, strict                       bool
@@ -33,10 +34,10 @@ type holdFlags struct {
 // passes signals on, and none of its errors has an exit code that commands commonly use.
 func (a *app) holding(cmd *cobra.Command, check func() error, attempt attemptFunc) *cobra.Command {
 	var o holdFlags
-	o.define("off")
-	o.set.DurationVar(&o.connectTimeout, "connect-timeout", 10*time.Second, "give up if the cluster does not answer within this time")
+	o.Define("off")
+	o.Set.DurationVar(&o.connectTimeout, "connect-timeout", 10*time.Second, "give up if the cluster does not answer within this time")
 	f := cmd.Flags()
-	o.addTo(f)
+	o.AddTo(f)
 	f.DurationVar(&o.wait, "wait", 0, "give up after waiting this long for another holder (default no limit)")
 	f.BoolVar(&o.noWait, "no-wait", false, "give up at once if there is another holder")
 	f.DurationVar(&o.ttl, "ttl", 10*time.Second, "how long the hold lasts without contact with the cluster")

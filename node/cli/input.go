@@ -1,19 +1,19 @@
 package cli
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-	"unicode/utf8"
 
+	"github.com/oarlock/oarlock/node/internal/service/settings"
 	"github.com/oarlock/oarlock/node/internal/storage/writeback"
-	"github.com/oarlock/oarlock/transport/secure"
 )
 
-// standardStream is the file argument that stands for standard input or output.
-const standardStream = "-"
+const standardStream = settings.StandardStream
+
+// input returns the reader of the command's file arguments.
+func (r *run) input() *settings.Input { return &settings.Input{Stdin: r.stdin} }
 
 // stdin returns the standard input, for only one argument of a command.
 func (r *run) stdin() (io.Reader, error) {
@@ -35,26 +35,6 @@ func (r *run) open(path string) (io.Reader, error) {
 	}
 	r.atEnd(func() { f.Close() })
 	return f, nil
-}
-
-// readText returns a text file as UTF-8. Other encodings than those of Unicode cannot be told apart,
-// so they are refused.
-func (r *run) readText(path string) ([]byte, error) {
-	in, err := r.open(path)
-	if err != nil {
-		return nil, err
-	}
-	b, err := io.ReadAll(in)
-	if err != nil {
-		return nil, err
-	}
-	b, number := secure.DecodeText(b), 0
-	for line := range bytes.Lines(b) {
-		if number++; !utf8.Valid(line) {
-			return nil, fmt.Errorf("%s, line %d: the text is neither UTF-8 nor UTF-16", inputName(path), number)
-		}
-	}
-	return b, nil
 }
 
 // openBackup is like open, but does not wait for a backup to be typed.
@@ -88,20 +68,4 @@ func (r *run) rewindable(in io.Reader) (io.ReadSeeker, error) {
 		return nil, fmt.Errorf("copy the backup from a pipe to a temporary file (TMPDIR selects the directory): %w", err)
 	}
 	return f, nil
-}
-
-// inputName names a file argument in a message.
-func inputName(path string) string {
-	if path == standardStream {
-		return "standard input"
-	}
-	return path
-}
-
-// checkDir refuses a dash for a directory, which usually means that two arguments are swapped.
-func checkDir(dir string) error {
-	if dir == standardStream {
-		return errors.New("DIR must be a directory, but - stands for standard input or output: check the order of the arguments")
-	}
-	return nil
 }

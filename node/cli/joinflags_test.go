@@ -4,10 +4,11 @@ package cli
 
 import (
 	"io"
-	"net"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/oarlock/oarlock/node/internal/service/settings"
 )
 
 // Wrong arguments of serve, lock and once fail before any node is contacted, and name the cause.
@@ -60,32 +61,7 @@ func TestJoinFlags_Errors(t *testing.T) {
 
 func TestSeedAddresses(t *testing.T) {
 	want := []string{"a:1", "[::1]:2", "b.c:3"}
-	if got := seedAddresses([]string{`["a:1", [::1]:2]`, "b.c:3;"}); !slices.Equal(got, want) {
+	if got := settings.SeedAddresses([]string{`["a:1", [::1]:2]`, "b.c:3;"}); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
-	}
-}
-
-func TestPickAddress(t *testing.T) {
-	for _, c := range []struct {
-		sources   string
-		complete  bool
-		own, want string
-	}{
-		{"127.0.0.1 10.0.0.1", true, "172.17.0.1 10.0.0.1", "10.0.0.1"},
-		{"127.0.0.1", true, "10.0.0.1", "127.0.0.1"},
-		{"127.0.0.1", false, "127.0.0.1 10.0.0.1 fd00::1", "10.0.0.1"},
-		{"", false, "172.17.0.1 10.0.0.1", "<nil>"},
-	} {
-		var sources []net.IP
-		var own []net.Addr
-		for ip := range strings.FieldsSeq(c.sources) {
-			sources = append(sources, net.ParseIP(ip))
-		}
-		for ip := range strings.FieldsSeq(c.own) {
-			own = append(own, &net.IPNet{IP: net.ParseIP(ip)})
-		}
-		if got := pickAddress(sources, c.complete, own); got.String() != c.want {
-			t.Errorf("%+v: got %v", c, got)
-		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/service/settings"
 )
 
 func (a *app) restoreCommand() *cobra.Command {
@@ -38,10 +39,10 @@ held until you run "jobs resume".`,
 }
 
 func (r *run) confirmAndRestore(dir string, paths []string, o node.RestoreOptions) error {
-	if err := checkDir(dir); err != nil {
+	if err := settings.CheckDir(dir); err != nil {
 		return err
 	}
-	from, names := make([]io.ReadSeeker, len(paths)), namesOf(paths, inputName)
+	from, names := make([]io.ReadSeeker, len(paths)), namesOf(paths, settings.InputName)
 	for i, path := range paths {
 		in, err := r.openBackup(path)
 		if err == nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/admin"
 	"github.com/oarlock/oarlock/node/internal/base/printable"
+	"github.com/oarlock/oarlock/node/internal/service"
 )
 
 // The exit codes that ExitCode returns. The commands lock and once have their own; see docs/cli.md.
@@ -100,14 +101,14 @@ To try the commands, start a local cluster with the dev command.`
 func ExitCode(err error) int {
 	var verdict *verdictError
 	var exit *exitError
-	var fatal *fatalError
+	var fatal *service.FatalError
 	switch {
 	case err == nil:
 		return ExitOK
 	case errors.As(err, &exit):
 		return exit.code
 	case errors.As(err, &fatal):
-		return fatal.code
+		return fatal.Code
 	case errors.As(err, &verdict) && verdict.verdict == node.VerdictDegraded:
 		return ExitDegraded
 	case errors.As(err, &verdict):

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/service/settings"
 )
 
 func (a *app) keygenCommand() *cobra.Command {
@@ -47,7 +48,7 @@ func (a *app) forgetPlanCommand() *cobra.Command {
 node of the plan was lost for good before the bootstrap was complete.`,
 		Args: cobra.ExactArgs(1),
 	}, func(r *run) error {
-		if err := checkDir(r.arg(0)); err != nil {
+		if err := settings.CheckDir(r.arg(0)); err != nil {
 			return err
 		}
 		if err := r.confirm("The bootstrap plan in %v is discarded. The lost node must never return.", r.arg(0)); err != nil {

@@ -7,6 +7,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/oarlock/oarlock/node/internal/service/settings"
 )
 
 // Clients of the admin API read variables as serve does.
@@ -44,7 +46,7 @@ func TestTagsFlag(t *testing.T) {
 	} {
 		t.Setenv("OARLOCK_TAGS", text)
 		got := map[string]string{}
-		if err := tagsFlag(got).Set(listVariable("tags")); fmt.Sprint(got) != "map["+want+"]" || (err != nil) != (want == "") {
+		if err := settings.TagsFlag(got).Set(settings.ListVariable("tags")); fmt.Sprint(got) != "map["+want+"]" || (err != nil) != (want == "") {
 			t.Errorf("%s: got %v, %v, want %s", text, got, err, want)
 		}
 	}

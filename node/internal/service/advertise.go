@@ -1,4 +1,4 @@
-package cli
+package service
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/service/settings"
 )
 
 const advertiseLookupTimeout = 5 * time.Second
@@ -20,7 +21,7 @@ func chooseAdvertise(ctx context.Context, c node.Config) string {
 	}
 	ctx, cancel := context.WithTimeout(ctx, advertiseLookupTimeout)
 	defer cancel()
-	sources, complete := sourceAddresses(ctx, seedAddresses(c.Join))
+	sources, complete := sourceAddresses(ctx, settings.SeedAddresses(c.Join))
 	own, _ := net.InterfaceAddrs()
 	if ip := pickAddress(sources, complete, own); ip != nil {
 		return net.JoinHostPort(ip.String(), "0")

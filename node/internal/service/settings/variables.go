@@ -1,4 +1,4 @@
-package cli
+package settings
 
 import (
 	"fmt"
@@ -13,16 +13,16 @@ func variableOf(flag string) string {
 	return "OARLOCK_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }
 
-// variable returns the environment variable of a setting, without the spaces and quotes that
+// Variable returns the environment variable of a setting, without the spaces and quotes that
 // environment files leave around it. Every command reads its settings through this function.
-func variable(setting string) string { return base.Unquote(os.Getenv(variableOf(setting))) }
+func Variable(setting string) string { return base.Unquote(os.Getenv(variableOf(setting))) }
 
-// listVariable is variable for a list, in which the outermost quotes may belong to two elements.
-func listVariable(setting string) string {
+// ListVariable is Variable for a list, in which the outermost quotes may belong to two elements.
+func ListVariable(setting string) string {
 	if raw := os.Getenv(variableOf(setting)); len(splitList(raw)) > 1 {
 		return raw
 	}
-	return variable(setting)
+	return Variable(setting)
 }
 
 // splitList splits text at commas, and unquotes the elements. An element, or its part after =, can
@@ -52,13 +52,16 @@ func (l *listFlag) Set(text string) error {
 	return nil
 }
 
-// A tagsFlag collects lists of KEY=VALUE pairs.
-type tagsFlag map[string]string
+// A TagsFlag collects lists of KEY=VALUE pairs.
+type TagsFlag map[string]string
 
-func (tagsFlag) Type() string   { return "list" }
-func (tagsFlag) String() string { return "" }
+// Type implements pflag.Value.
+func (TagsFlag) Type() string { return "list" }
 
-func (t tagsFlag) Set(text string) error {
+func (TagsFlag) String() string { return "" }
+
+// Set implements pflag.Value.
+func (t TagsFlag) Set(text string) error {
 	pairs := splitList(text)
 	if len(pairs) > 1 && strings.Count(text, "=") == 1 { // The value of a single tag may have bare commas.
 		pairs = []string{text}

@@ -1,0 +1,27 @@
+// Package app is the main function of a service that embeds a node. It reads the settings, opens the
+// node, serves HTTP, and shuts down in an order that fails no request.
+//
+// A program passes [Main] a function that registers its handlers and starts its work. The program
+// then has the flags and environment variables of oarlock serve, and these:
+//
+//	--http HOST:PORT      where App.Mux is served (default 127.0.0.1:8080)
+//	--shutdown-delay 5s   how long the load balancer needs to notice a shutdown
+//	--dev                 run a cluster of one node, with no other setting
+//
+// The probes, the metrics, the admin API and the dashboard are served at --listen. The metrics include
+// those of Prometheus's default registry. "PROGRAM oarlock ..." runs the oarlock command.
+//
+// Requests that another node forwards arrive on the cluster port, so the cluster's secret protects them.
+//
+// # Shutdown
+//
+// SIGTERM, SIGHUP, Ctrl-C or an error of [App.Go] begins these steps. All of them together get
+// --shutdown-timeout. A second SIGTERM or Ctrl-C ends the process at once.
+//
+//  1. /readyz fails, and responses ask clients to close their connections. Everything keeps working
+//     for --shutdown-delay.
+//  2. The node hands its work over, and still serves calls.
+//  3. The HTTP server finishes its requests.
+//  4. The context of the [SetupFunc] and of [App.Go] ends, and the functions of Go return.
+//  5. The node shuts down.
+package app

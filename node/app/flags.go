@@ -1,0 +1,113 @@
+package app
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/spf13/pflag"
+
+	"github.com/oarlock/oarlock/node/internal/service"
+	"github.com/oarlock/oarlock/node/internal/service/settings"
+)
+
+const (
+	defaultHTTP  = "127.0.0.1:8080"
+	defaultDelay = 5 * time.Second
+	devListen    = "127.0.0.1:8401"
+)
+
+// flags are the flags of oarlock serve, and those of this package.
+type flags struct {
+	*service.Flags
+	http  string
+	delay time.Duration
+	dev   bool
+}
+
+func newFlags() *flags {
+	f := &flags{Flags: service.NewFlags()}
+	f.Set.StringVar(&f.http, "http", "", "serve the service's requests at `HOST:PORT` (default "+defaultHTTP+")")
+	f.Set.DurationVar(&f.delay, "shutdown-delay", defaultDelay, "how long to keep serving after /readyz begins to fail; 0s with --dev")
+	f.Set.BoolVar(&f.dev, "dev", false, "run a cluster of one node on loopback; without --dir, its data is deleted at the end")
+	settings.ReadDecimals(f.Set)
+	return f
+}
+
+// parse sets these flags and the user's. It returns pflag.ErrHelp after it has written the help.
+func (f *flags) parse(args []string, own *flag.FlagSet, help io.Writer) (err error) {
+	program := filepath.Base(os.Args[0])
+	all := pflag.NewFlagSet(program, pflag.ContinueOnError)
+	all.SetOutput(io.Discard)
+	all.Usage = func() {
+		_, _ = fmt.Fprintf(help, "Usage:\n  %[1]s [flags]\n  %[1]s oarlock COMMAND\n\nFlags:\n%s", program, all.FlagUsages())
+	}
+	f.AddTo(all)
+	if own != nil {
+		own.VisitAll(func(o *flag.Flag) {
+			if all.Lookup(o.Name) != nil {
+				err = errors.Join(err, fmt.Errorf("the program defines the flag --%s, which package app has too: rename it", o.Name))
+			}
+		})
+		all.AddGoFlagSet(own)
+	}
+	if err != nil {
+		return err
+	}
+	if err := all.Parse(args); err != nil {
+		return fmt.Errorf("%w: flags begin with two dashes; see %s --help", err, program)
+	}
+	if all.NArg() > 0 {
+		return fmt.Errorf("unexpected argument %q: see %s --help", all.Arg(0), program)
+	}
+	return nil
+}
+
+// checkDelay requires that the delay leaves enough time for the other steps of a shutdown.
+func (f *flags) checkDelay() error {
+	timeout, _ := f.Set.GetDuration("shutdown-timeout") // That flag exists.
+	if f.delayGiven() && (f.delay < 0 || f.delay > timeout/2) {
+		return fmt.Errorf("--shutdown-delay %v: give 0s to half of --shutdown-timeout, which is %v", f.delay, timeout)
+	}
+	return nil
+}
+
+func (f *flags) delayGiven() bool {
+	return f.Set.Changed("shutdown-delay") || settings.Variable("shutdown-delay") != ""
+}
+
+// applyDev completes the settings for --dev. The caller must call cleanUp once the node is closed.
+func (f *flags) applyDev(s *service.Service) (cleanUp func(), err error) {
+	c := &s.Config
+	if len(c.Join) > 0 {
+		return nil, errors.New("--dev creates a cluster of its own: give no --join or OARLOCK_JOIN")
+	}
+	c.Bootstrap = 1
+	c.Replicas = 1
+	c.Discover = nil
+	if c.Bind == "" {
+		c.Bind = "127.0.0.1:0"
+		s.DefaultListen = devListen
+	}
+	if !f.delayGiven() {
+		f.delay = 0
+	}
+	if c.Dir != "" {
+		return func() {}, nil
+	}
+	dir, err := os.MkdirTemp("", "oarlock-dev-")
+	c.Dir = dir
+	return func() { _ = os.RemoveAll(dir) }, err // The system cleans its temporary files too.
+}
+
+// logger returns the logger that --log-level and --json select.
+func (f *flags) logger(w io.Writer) *slog.Logger {
+	// The levels of both packages are evenly spaced, and "off" follows the highest.
+	return f.Slog(w, slog.Level(f.LogLevel()-hclog.Info)*(slog.LevelWarn-slog.LevelInfo))
+}

@@ -1,0 +1,156 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"regexp"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/admin"
+	"github.com/oarlock/oarlock/node/internal/service/settings"
+	"github.com/oarlock/oarlock/node/metrics"
+	"github.com/oarlock/oarlock/transport/secure"
+)
+
+// httpPortOffset is the distance from the cluster port to the default HTTP port.
+const httpPortOffset = 1000
+
+// An adminServer serves the probes, the metrics, the admin API and the dashboard.
+type adminServer struct {
+	listener net.Listener
+	url      string
+	admin    admin.Options
+}
+
+func (s *Service) listenAdmin() (_ *adminServer, err error) {
+	o, log := s.Flags, s.Config.Logger
+	w := &adminServer{admin: admin.Options{Audit: s.Audit}}
+	w.admin.Authorize, err = o.authorizer(s.Input)
+	if err != nil {
+		return nil, o.Fatal(err)
+	}
+	secured, err := o.httpsConfig()
+	if err != nil {
+		return nil, o.Fatal(err)
+	}
+	w.listener, err = s.Listen("--listen", o.listen, cmp.Or(s.DefaultListen, DefaultListen(s.Config.Bind)))
+	if err != nil {
+		return nil, err
+	}
+	addr := w.listener.Addr().(*net.TCPAddr)
+	w.url = "http://" + addr.String()
+	if secured != nil {
+		w.listener, w.url = tls.NewListener(w.listener, secured), "https://"+addr.String()
+	} else if w.admin.Authorize != nil && !addr.IP.IsLoopback() {
+		log.Warn("the admin token travels in plaintext: set --listen-cert-file")
+	}
+	return w, nil
+}
+
+// Listen listens at the address that a flag has given, or else at the flag's default.
+func (s *Service) Listen(flag, given, byDefault string) (net.Listener, error) {
+	l, err := net.Listen("tcp", cmp.Or(given, byDefault))
+	if err != nil && given == "" { // A port that the user did not ask for must not keep a replica down.
+		s.Config.Logger.Warn("cannot use the default HTTP port: set "+flag, "err", err)
+		l, err = net.Listen("tcp", "127.0.0.1:0")
+	}
+	if err != nil {
+		_, malformed := errors.AsType[*net.AddrError](err)
+		return nil, s.Flags.fatalIf(malformed, fmt.Errorf("%s: %w", flag, err))
+	}
+	return l, nil
+}
+
+// DefaultListen returns the default of --listen for a value of --bind.
+func DefaultListen(bind string) string {
+	host, port, _ := net.SplitHostPort(bind) // node.Open reports a malformed address.
+	if !net.ParseIP(host).IsLoopback() {
+		host = "127.0.0.1"
+	}
+	number, _ := strconv.Atoi(port)
+	if number != 0 {
+		number += httpPortOffset
+	}
+	return net.JoinHostPort(host, strconv.Itoa(number))
+}
+
+// authorizer returns nil if there is no admin token.
+func (o *Flags) authorizer(in *settings.Input) (admin.Authorizer, error) {
+	switch token, err := in.ReadToken(o.tokenFile); {
+	case err != nil:
+		return nil, fmt.Errorf("read the admin token: %w", err)
+	case token == "" && o.tokenFile == "":
+		return nil, nil
+	case !regexp.MustCompile(`^[!-~]{16,}$`).MatchString(token):
+		return nil, errors.New("the admin token must be at least 16 visible ASCII characters: make one with keygen")
+	default:
+		return admin.BearerTokens(map[string]admin.Access{token: {User: "admin", Permissions: admin.AllPermissions()}}), nil
+	}
+}
+
+// httpsConfig returns nil for plain HTTP. Each connection reads the files, so a renewed certificate
+// needs no restart.
+func (o *Flags) httpsConfig() (*tls.Config, error) {
+	if o.certFile == "" && o.keyFile == "" {
+		return nil, nil
+	}
+	read := func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+		pair, err := secure.ReadKeyPair(o.certFile, cmp.Or(o.keyFile, o.certFile))
+		return &pair, err
+	}
+	if _, err := read(nil); err != nil {
+		return nil, fmt.Errorf("--listen-cert-file: %w", err)
+	}
+	return &tls.Config{GetCertificate: read}, nil
+}
+
+// NewServer returns an HTTP server that logs as the node does, and drops connections that stay silent.
+func NewServer(n *node.Node, h http.Handler) *http.Server {
+	return &http.Server{
+		Handler: h, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
+		ErrorLog: n.Logger().StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Warn}),
+	}
+}
+
+// serve serves the node until stop is called. A failure of the listener stops the service.
+func (w *adminServer) serve(i *Instance, further prometheus.Gatherer) (stop func()) {
+	n := i.Node
+	collector, registry := metrics.New(n, nil), prometheus.NewRegistry()
+	registry.MustRegister(collector)
+	gatherers := prometheus.Gatherers{registry}
+	if further != nil {
+		gatherers = append(gatherers, further)
+	} else {
+		registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	}
+	mux := http.NewServeMux()
+	mux.Handle("/livez", i.probes)
+	mux.Handle("/startupz", i.probes)
+	mux.HandleFunc("/readyz", i.ServeReady)
+	mux.Handle("/metrics", promhttp.HandlerFor(gatherers, promhttp.HandlerOpts{}))
+	mux.Handle("/", admin.Handler(n, &w.admin))
+	server := NewServer(n, mux)
+	var serving sync.WaitGroup
+	serving.Go(func() { i.Serve(server, w.listener) }) // Stops when the server is closed.
+	return func() {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+		defer cancel()
+		_ = server.Shutdown(ctx) // The node is closed, so requests only have their answers to send.
+		server.Close()
+		serving.Wait()
+		collector.Close()
+	}
+}
