@@ -234,9 +234,10 @@ var levels = [][]string{
 // its subpackages may import.
 var features = map[string][]string{
 	"node/admin":     {"bridge", "base/keyspace", "base/printable", "storage/writeback"},
+	"node/app":       {"base/printable", "base/syncx", "service", "service/settings"},
 	"node/barrier":   nil,
 	"node/call":      {"base", "client/call", "base/codec", "wire"},
-	"node/cli":       {"storage/backup", "base", "cluster/bootstrap", "bridge", "base/cronexpr", "base/keyspace", "base/printable", "base/syncx", "cluster/topology", "storage/writeback"},
+	"node/cli":       {"service", "service/settings", "storage/backup", "base", "cluster/bootstrap", "bridge", "base/cronexpr", "base/keyspace", "base/printable", "base/syncx", "cluster/topology", "storage/writeback"},
 	"node/cmd":       nil,
 	"node/crdt":      {"bridge"},
 	"node/cron":      {"base/cronexpr", "base/syncx"},
@@ -248,6 +249,10 @@ var features = map[string][]string{
 	"node/metrics":   {"bridge", "base/printable"},
 	"node/nodetest":  {"storage/datadir", "env"}, // Package env has the tests' inspector.
 	"node/pool":      {"base", "bridge", "client/call", "client/router", "base/syncx"},
+	"node/task":      {"base", "bridge", "client/call", "base/codec", "base/hold", "base/keyspace", "base/printable", "base/syncx"},
+
+	// This is no part of a node, but what app and cli share.
+	"node/internal/service": {"base", "base/printable", "service/settings"},
 }
 
 // levelOf returns the level of a package, or -1.
