@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -30,11 +31,28 @@ func TestMixed_Tutorial(t *testing.T) {
 	if !strings.Contains(script, "go test") {
 		t.Fatalf("the tutorial runs no test:\n%s", script)
 	}
-	script = strings.NewReplacer(":740", freePortPrefix(t, 2000), ":808", freePortPrefix(t, 2500)).Replace(script)
+	script = strings.NewReplacer(":740", freePortPrefix(t, 2000), ":808", freePortPrefix(t, 2500), ":840", freePortPrefix(t, 1500)).Replace(script)
 	got := runInModule(t, "billing", script)
 	varying := regexp.MustCompile(`\d{4}-\d\d-\d\d|\d+\.\d+s`) // dates and durations
 	if diff := cmp.Diff(varying.ReplaceAllString(want, "*"), varying.ReplaceAllString(got, "*")); diff != "" {
 		t.Errorf("output (-want +got):\n%s", diff)
+	}
+}
+
+// The README's program has at most 50 lines. The tutorial starts with it, and so tests it.
+func TestReadme_Program(t *testing.T) {
+	pages := readPages(t)
+	firstProgram := func(path string) string {
+		blocks := pages[path].blocks
+		i := slices.IndexFunc(blocks, func(b block) bool { return b.language == "go" })
+		return strings.TrimPrefix(blocks[i].code, "// main.go\n")
+	}
+	program := firstProgram("README.md")
+	if lines := strings.Count(program, "\n"); lines > 50 {
+		t.Errorf("got %d lines, want at most 50", lines)
+	}
+	if diff := cmp.Diff(program, firstProgram("docs/tutorial.md")); diff != "" {
+		t.Errorf("the programs differ (-README +tutorial):\n%s", diff)
 	}
 }
 
