@@ -59,7 +59,7 @@ func (w *work) Start(ctx context.Context, i *service.Instance) error {
 // Stop implements service.Work. No step may take more than half of the time that is left, because the
 // node may need the rest to move its replicas.
 func (w *work) Stop(ctx context.Context) (err error) {
-	steps := []func(context.Context) error{w.awaitLoadBalancer, w.finishRequests, w.endGoroutines}
+	steps := []func(context.Context) error{w.awaitLoadBalancer, w.instance.Node.HandOver, w.finishRequests, w.endGoroutines}
 	deadline, _ := ctx.Deadline()
 	for _, step := range steps {
 		limited, cancel := context.WithTimeout(ctx, time.Until(deadline)/2)

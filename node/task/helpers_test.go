@@ -123,8 +123,9 @@ func (f *fleet) at(i int) *instance {
 // stop stops a node in the order of package app.
 func (f *fleet) stop(i int) {
 	ctx := harness.Within(f.t, 30*time.Second)
-	f.Shutdown(i)
+	must(f.t, f.Node(i).HandOver(ctx))
 	must(f.t, f.at(i).server.Shutdown(ctx))
+	f.Shutdown(i)
 }
 
 func (f *fleet) restart(i int) {
