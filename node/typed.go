@@ -44,9 +44,8 @@ func (t Typed[T]) encode(v T) (b []byte, err error) {
 		}
 		if t.Encode != nil {
 			b, err = t.Encode(v)
-		} else if b, err = json.Marshal(v); err == nil && t.Decode == nil {
-			t.warnOfDropped()
-			err = codec.Check[T](b)
+		} else {
+			b, err = t.encodeJSON(v)
 		}
 		return err
 	})
@@ -54,6 +53,19 @@ func (t Typed[T]) encode(v T) (b []byte, err error) {
 		return nil, fmt.Errorf("%w: %w: %w", ErrInvalid, ErrBadValue, err)
 	}
 	return b, nil
+}
+
+func (t Typed[T]) encodeJSON(v T) ([]byte, error) {
+	b, err := json.Marshal(v)
+	if err != nil {
+		return nil, err
+	}
+	// A Decode function may keep numbers exact, but it cannot restore a string.
+	if err := codec.CheckStrings(v, b); err != nil || t.Decode != nil {
+		return b, err
+	}
+	t.warnOfDropped()
+	return b, codec.CheckRounding[T](b)
 }
 
 // warnOfDropped logs the fields of T that JSON omits, once for each node.

@@ -92,7 +92,7 @@ func (k *Kind[S]) withState(inv *invocation, fn func(*Entity[S]) error) error {
 		return err
 	}
 	if c == nil {
-		if err := codec.Check[S](after); err != nil {
+		if err := codec.Check(&e.State, after); err != nil {
 			return fmt.Errorf("%w: cannot encode the state: %v", node.ErrBadValue, err)
 		}
 	}
@@ -114,7 +114,13 @@ func (k *Kind[S]) decodeState(stored *pb.State, state *S) (err error) {
 		return err
 	}
 	*state, err = codec.Decode[S](k.kind.opts.Codec, stored.Value)
-	return err
+	if err != nil || stored.Version == k.kind.opts.Version {
+		return err
+	}
+	if err := codec.CheckRenamed(k.kind.opts.Codec, state, stored.Value); err != nil {
+		return fmt.Errorf("it has version %d with other fields, and node %s has not called OnUpgrade: %w", stored.Version, k.kind.n.Name(), err)
+	}
+	return nil
 }
 
 // timeOf converts a stored time, in which zero stands for none.

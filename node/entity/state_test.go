@@ -68,6 +68,22 @@ func TestState_Upgrade(t *testing.T) {
 	})
 }
 
+// Without OnUpgrade, older state fails if a field was renamed, but not if one was added or removed.
+func TestState_NoUpgrade(t *testing.T) {
+	setup{opts: Options{Version: 2}}.run(t, func(t *testing.T, r *rig) {
+		for _, state := range []string{`{"Dollars":3}`, `{"Dollars":3,"Rung":1}`, `{"Account":{"Balance":3,"Rung":1}}`} {
+			r.store(state, state, 1)
+			expect(t, errOf(r.client().Read(t.Context(), state)), refused, node.ErrBadValue)
+			expect(t, r.try(t.Context(), state, add(1)), refused, node.ErrBadValue)
+		}
+		for _, state := range []string{`{"Balance":3}`, `{"balance":3,"Rung":0,"Removed":1}`} {
+			r.store(state, state, 1)
+			r.await(state, account{Balance: 3}, 0)
+			r.want(state, account{Balance: 3})
+		}
+	})
+}
+
 // Entities leave memory past the bound and when idle, and are loaded again.
 func TestState_Eviction(t *testing.T) {
 	setup{opts: Options{MaxMemory: 10_000, IdleTimeout: time.Second}}.run(t, func(t *testing.T, r *rig) {

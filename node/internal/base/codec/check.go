@@ -12,15 +12,16 @@ import (
 // exactDigits is how many decimal digits a float64 always keeps.
 const exactDigits = 15
 
-// Check returns an error if data, the JSON encoding of a T, does not decode to the encoded value.
-func Check[T any](data []byte) error {
-	// The encoder writes this escape for an invalid byte, but not for the character that it decodes to.
-	escape := []byte(`\ufffd`)
-	if count := bytes.Count(data, escape); count > 0 {
-		if again, err := recode[T](data, false); err == nil && bytes.Count(again, escape) < count {
-			return errors.New("JSON would alter a string that is not valid UTF-8: use []byte")
-		}
+// Check returns an error if data, the JSON encoding of *v, does not decode to that value.
+func Check[T any](v *T, data []byte) error {
+	if err := CheckStrings(v, data); err != nil {
+		return err
 	}
+	return CheckRounding[T](data)
+}
+
+// CheckRounding is the part of Check that concerns numbers.
+func CheckRounding[T any](data []byte) error {
 	if mayRound[T](data) {
 		return compareNumbers[T](data)
 	}

@@ -13,7 +13,7 @@ type Codec interface {
 func Encode[T any](c Codec, v *T) ([]byte, error) {
 	data, err := Marshal(c, v)
 	if err == nil && c == nil {
-		err = Check[T](data)
+		err = Check(v, data)
 	}
 	return data, err
 }
