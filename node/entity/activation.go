@@ -29,7 +29,7 @@ type activation struct {
 	writing   *batch // not nil while the writer runs
 	unsettled bool   // a write of that batch had an unknown outcome
 	failed    bool
-	sweeping  bool
+	sweeping  []int              // the senders' shards whose receipts are being swept
 	lookups   map[string]*lookup // by the name of the result
 }
 

@@ -41,6 +41,11 @@ func (b *batch) lacksRoom(records, bytes int) bool {
 
 func (b *batch) await(ctx context.Context) error {
 	select {
+	case <-b.done: // A known outcome counts even if ctx has ended.
+		return b.err
+	default:
+	}
+	select {
 	case <-b.done:
 		return b.err
 	case <-ctx.Done():

@@ -20,7 +20,7 @@ const (
 	// bytesPerUser makes a large request count as several calls, which does the same for bytes.
 	bytesPerUser = 128 << 20 / maxQueued
 	// cellOverhead is the memory of an idle entity beside its key and the contents of its record.
-	cellOverhead = 1000
+	cellOverhead = 1100
 )
 
 // A cache has the entities of one kind that are in memory.
@@ -41,6 +41,9 @@ type cell struct {
 	active  atomic.Pointer[activation] // set only with the turn; may be nil
 	running atomic.Pointer[invocation] // nil between handlers
 	queue   queue
+	// messageTurn has an element while a message waits for the turn or has it. A call therefore waits
+	// for at most one message.
+	messageTurn chan struct{}
 	// noSpace gives each handler its own batch, so that refused changes do not fail reads and deletions.
 	noSpace atomic.Bool
 
@@ -60,7 +63,7 @@ func (c *cache) acquire(key string, users int) (*cell, error) {
 	x := c.cells[key]
 	switch {
 	case x == nil:
-		x = &cell{key: strings.Clone(key), turn: make(chan struct{}, 1)}
+		x = &cell{key: strings.Clone(key), turn: make(chan struct{}, 1), messageTurn: make(chan struct{}, 1)}
 		c.cells[x.key] = x
 	case x.users == 0:
 		c.unlistLocked(x)

@@ -1,7 +1,6 @@
 package entity
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -9,10 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/oarlock/oarlock/fsm"
-	"github.com/oarlock/oarlock/node"
-	"github.com/oarlock/oarlock/node/call"
-	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/pool"
@@ -26,8 +21,6 @@ const (
 	maxSendingPerKind     = 8192
 	// Up to maxSlow deliveries stop counting for their shards after slowAfter.
 	maxSlow, slowAfter = 8192, time.Second
-	// removalDelay is how long delivered messages gather, so that one transaction deletes many.
-	removalDelay = 50 * time.Millisecond
 )
 
 // A courier runs the deliveries of all outboxes of a server.
@@ -37,14 +30,16 @@ type courier struct {
 	stop  context.CancelFunc
 	tasks syncx.Tasks
 
-	backlog, weight atomic.Int64 // of the queued messages
-	receivers       throttle[address]
-	shards          throttle[kindShard]
-	slow            base.Quota
+	limits    backlogLimits
+	weight    atomic.Int64 // of the queued messages
+	backlog   atomic.Int64 // counts the messages that are known to be stored
+	remover   *remover
+	receivers throttle[address]
+	shards    throttle[kindShard]
+	slow      base.Quota
 
-	mu        sync.Mutex // guards the fields below
-	targets   map[string]*remoteKind
-	delivered map[int][]node.Op // by shard; has an element while a goroutine deletes them
+	mu      sync.Mutex // guards targets
+	targets map[string]*remoteKind
 }
 
 type kindShard struct {
@@ -56,12 +51,13 @@ type kindShard struct {
 // A remoteKind is the way to a kind that this node need not have opened.
 type remoteKind struct {
 	done   chan struct{} // closed once the fields below are set
-	target call.Target
+	target target
 	err    error
 }
 
 func newCourier(ctx context.Context, s *server) *courier {
-	c := &courier{kind: s.kind, targets: map[string]*remoteKind{}, delivered: map[int][]node.Op{}}
+	c := &courier{kind: s.kind, targets: map[string]*remoteKind{}, limits: backlogLimits{maxPairBacklog, maxBacklog}}
+	c.remover = newRemover(c)
 	c.ctx, c.stop = context.WithCancel(context.WithoutCancel(ctx))
 	c.receivers.limit = maxSendingPerReceiver
 	c.shards.limit = max(minSendingPerShard, maxSendingPerKind/max(1, len(slices.Collect(s.n.Shards()))))
@@ -70,6 +66,7 @@ func newCourier(ctx context.Context, s *server) *courier {
 
 // close is called after the tenures have ended.
 func (c *courier) close() {
+	c.remover.flush()
 	c.stop()
 	c.tasks.Close()
 }
@@ -93,7 +90,8 @@ func (c *courier) occupy(shard kindShard) (leave func()) {
 	moved := make(chan bool, 1)
 	timer := time.AfterFunc(slowAfter, func() {
 		ok := c.slow.Take(1, maxSlow)
-		if moved <- ok; ok {
+		moved <- ok
+		if ok {
 			c.shards.leave(shard)
 		}
 	})
@@ -106,9 +104,12 @@ func (c *courier) occupy(shard kindShard) (leave func()) {
 	}
 }
 
-func (c *courier) targetOf(ctx context.Context, kind string) (call.Target, error) {
+func (c *courier) targetOf(ctx context.Context, kind string) (target, error) {
 	if kind == c.name {
 		return c.target, nil
+	}
+	if opened := c.shared.targetOf(kind); opened != nil {
+		return opened, nil
 	}
 	c.mu.Lock()
 	r := c.targets[kind]
@@ -126,6 +127,15 @@ func (c *courier) targetOf(ctx context.Context, kind string) (call.Target, error
 	}
 }
 
+// targetOf returns nil unless the node has opened the kind, and has not closed its pool.
+func (s *nodeState) targetOf(name string) target {
+	found, _ := s.opened.Load(name)
+	if k, ok := found.(*kind); ok && k.calls().Route().Life().Err() == nil {
+		return k.target
+	}
+	return nil
+}
+
 // resolve completes r. If it opens a pool, it keeps the pool open until the courier is closed.
 func (c *courier) resolve(kind string, r *remoteKind) {
 	var opened *pool.Pool
@@ -138,53 +148,13 @@ func (c *courier) resolve(kind string, r *remoteKind) {
 		opened, r.err = pool.Open(c.ctx, c.n, p.Pool, 0)
 		r.target = opened
 	}
-	if close(r.done); r.err != nil {
+	close(r.done)
+	if r.err != nil {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		delete(c.targets, kind)
 	} else if opened != nil {
 		<-c.ctx.Done()
 		opened.Close()
-	}
-}
-
-// remove deletes the records of delivered messages in the background. That needs no hold.
-func (c *courier) remove(shard int, messages []*pb.Message) {
-	for _, m := range messages {
-		c.queueRemoval(shard, node.DeleteOp(messageName(m.Origin)))
-	}
-}
-
-func (c *courier) queueRemoval(shard int, ops ...node.Op) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	earlier, running := c.delivered[shard]
-	if c.delivered[shard] = append(earlier, ops...); !running {
-		c.tasks.Go(func() { c.removeAll(shard) }) // Stops when no record is left, or with the courier.
-	}
-}
-
-func (c *courier) removeAll(shard int) {
-	for syncx.Sleep(c.ctx, removalDelay) {
-		c.mu.Lock()
-		ops := c.delivered[shard]
-		if c.delivered[shard] = nil; ops == nil {
-			delete(c.delivered, shard)
-		}
-		if c.mu.Unlock(); ops == nil {
-			return
-		}
-		// Two tenures may have delivered a message, and a transaction may name a key only once.
-		slices.SortFunc(ops, func(a, b node.Op) int { return cmp.Compare(a.Key, b.Key) })
-		ops = slices.CompactFunc(ops, func(a, b node.Op) bool { return a.Key == b.Key })
-		var writes sync.WaitGroup
-		for part := range slices.Chunk(ops, fsm.MaxTxnOps) {
-			writes.Go(func() { // Stops with the write.
-				if _, err := c.n.ShardAt(shard).Txn(c.ctx, node.Txn{Then: part}); err != nil {
-					c.queueRemoval(shard, part...)
-				}
-			})
-		}
-		writes.Wait()
 	}
 }

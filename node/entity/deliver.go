@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/oarlock/oarlock/node"
@@ -20,8 +21,17 @@ const (
 	maxMessageBackoff = 30 * time.Second
 )
 
+const (
+	// maxCrowdedPause limits the backoff of the pairs that wait for a backup or for other pairs.
+	maxCrowdedPause = 5 * time.Second
+	// undeliverableAfter is how long a pair may fail to reach its receiver before that is reported.
+	undeliverableAfter = 30 * time.Second
+)
+
 // A rejection is a failure that a prompt retry is unlikely to cure.
 type rejection struct{ error }
+
+func (r rejection) Unwrap() error { return r.error }
 
 // attempt delivers the pair's next messages, and arranges for the following attempt.
 func (p *pair) attempt() {
@@ -29,11 +39,17 @@ func (p *pair) attempt() {
 	if len(next) == 0 { // The tenure has ended.
 		return
 	}
+	p.discarded.Store(false)
+	if p.stalled.IsZero() {
+		p.stalled = time.Now()
+	}
 	var err error = rejection{errInterrupted} // This stands if a local handler ends the goroutine.
 	defer func() {
 		if done > 0 {
-			if p.pause = 0; p.verify {
-				t.troubles.clear(p.trouble())
+			p.pause, p.stalled = 0, time.Time{}
+			if p.verify.Load() {
+				t.troubles.clear(p.trouble(failingMessage))
+				t.troubles.clear(p.trouble(undeliverable))
 			}
 		}
 		if err != nil && t.life.Err() == nil {
@@ -49,79 +65,148 @@ func (p *pair) attempt() {
 // deliver returns how many of the messages need no further attempt. An error belongs to the next one.
 func (p *pair) deliver(ctx context.Context, next []*parcel) (done int, _ error) {
 	t := p.outbox.t
-	if gone, err := p.isGone(ctx, next[0]); err != nil {
-		return 0, err
-	} else if gone {
-		return 1, nil
+	if gone, err := p.countGone(ctx, next); gone > 0 || err != nil {
+		return gone, err
 	}
 	target, err := t.courier.targetOf(ctx, p.to.kind)
 	if err = cmp.Or(err, t.hold.Check()); err != nil {
 		return 0, err
 	}
-	q := &pb.Request{Verify: p.verify}
-	for _, m := range next {
-		q.Messages = append(q.Messages, m.Message)
-	}
-	reply, err := exchange(ctx, methodOf(p.to.kind, nil), target, p.to.key, q)
+	q, shard := &pb.Request{Verify: p.verify.Load(), Messages: messagesOf(next)}, target.Shard(p.to.key)
+	release, err := t.shared.outgoing.take(q, shard.ID(), outgoingBudget)
 	if err != nil {
-		if errors.Is(err, node.ErrUnknown) && ctx.Err() != nil { // The handler may hang.
-			err = rejection{err}
-		}
 		return 0, err
 	}
-	done = min(int(reply.Delivered), len(next))
-	t.messages.ok.Add(uint64(done))
-	t.courier.remove(t.shard.ID(), q.Messages[:done])
-	if done == len(next) || reply.Status == pb.Reply_OK && done > 0 {
-		return done, nil
+	defer release()
+	g := &progress{pair: p, shard: shard, messages: q.Messages}
+	reply, err := g.exchange(ctx, target, q)
+	if err != nil {
+		known := g.readReceipts(t.life) == nil
+		if known && errors.Is(err, node.ErrUnknown) && timeLeft(ctx) <= 0 { // The handler may hang.
+			err = rejection{err}
+		}
+	} else {
+		g.advanceTo(min(int(reply.Delivered), len(next)))
+		if g.done == int(reply.Delivered) { // Otherwise the status describes a message that is done.
+			err = failureOf(reply)
+		}
 	}
-	err = errorOf(reply, nil)
-	if reply.Status == pb.Reply_FAILED || errors.Is(err, call.ErrNoHandler) || reply.Status == pb.Reply_REFUSED && !errors.Is(err, node.ErrOverloaded) {
-		err = rejection{err}
+	if g.done == len(next) {
+		return g.done, nil
 	}
-	return done, err
+	return g.done, err
 }
 
-// isGone reports whether a message has never committed, or was discarded after a failure.
-func (p *pair) isGone(ctx context.Context, m *parcel) (bool, error) {
+// failureOf returns the error of the first message that a delivery has not completed, if there is one.
+func failureOf(reply *pb.Reply) error {
+	if reply.Status == pb.Reply_OK && reply.Delivered > 0 {
+		return nil
+	}
+	err := errorOf(reply, nil)
+	refused := reply.Status == pb.Reply_REFUSED && !errors.Is(err, node.ErrOverloaded)
+	if refused || reply.Status == pb.Reply_FAILED || errors.Is(err, call.ErrNoHandler) {
+		return rejection{err}
+	}
+	return err
+}
+
+// countGone returns how many of the first messages were discarded or have never committed.
+func (p *pair) countGone(ctx context.Context, next []*parcel) (int, error) {
+	n := p.outbox.t.n
+	if next[0].uncertain {
+		return p.settle(ctx, next[0])
+	} else if !p.verify.Load() {
+		return 0, nil
+	}
+	if gone, err := hasCompleted(ctx, n, next[0].Origin); !gone {
+		return 0, err
+	}
+	gone, _ := haveCompleted(ctx, n, originsOf(messagesOf(next[1:]))) // The next attempt repeats a failed read.
+	return 1 + slices.Index(append(gone, false), false), nil
+}
+
+// settle is countGone for a message whose write had an unknown outcome.
+func (p *pair) settle(ctx context.Context, m *parcel) (int, error) {
 	t := p.outbox.t
-	if !m.uncertain && !p.verify {
-		return false, nil
+	revision, err := readStored(ctx, t.shard, t.keys.State(p.from), &pb.Record{}) // This read must come first.
+	mayCommit := err != nil || revision == m.base
+	switch gone, err := hasCompleted(ctx, t.n, m.Origin); {
+	case err != nil:
+		return 0, err
+	case !gone:
+		p.outbox.markCommitted(m)
+		return 0, nil
+	case mayCommit:
+		return 0, cmp.Or(t.rewrite(ctx, p.from), node.ErrUnknown)
 	}
-	mayCommit := false
-	if m.uncertain { // This read must come first.
-		revision, err := readStored(ctx, t.shard, t.keys.State(p.from), &pb.Record{})
-		mayCommit = err != nil || revision == m.base
+	return 1, nil
+}
+
+// rewrite writes an entity's record unchanged, so that no earlier write can commit any more.
+func (t *tenure) rewrite(ctx context.Context, key string) error {
+	j, err := t.begin(ctx, key, 0)
+	if err != nil {
+		return err
 	}
-	gone, err := hasCompleted(ctx, t.n, m.Origin)
-	if gone && mayCommit {
-		return false, node.ErrUnknown
-	}
-	return gone, err
+	defer j.end()
+	return j.execute(nil, func(*activation) (change, error) { return func(*pb.Record, *batch) {}, nil })
 }
 
 // fail sets the pause before the next attempt, and reports a failure that an operator should see.
 func (p *pair) fail(m *parcel, err error) {
 	t := p.outbox.t
-	if _, rejected := err.(rejection); rejected {
-		t.messages.failed.Add(1)
-		p.pause = syncx.Backoff(p.pause, minMessageBackoff, maxMessageBackoff)
-		t.troubles.note(p.trouble(), 2*maxCallTime)
-		t.log.Warn("an entity's message failed and will be retried", "key", p.from, "to_kind", p.to.kind, "to_key", p.to.key, "operation", m.Operation, "err", err)
-	} else {
-		t.messages.retried.Add(1)
-		if p.pause = syncx.Backoff(p.pause, minCallPause, maxCallPause); m.Failures > 0 || !isOverdue(m.Message) {
-			return
-		}
+	if _, rejected := err.(rejection); !rejected {
+		p.postpone(m, err)
+		return
 	}
-	p.verify, m.Failures, m.Error = true, m.Failures+1, storedError(err)
-	name := messageName(m.Origin)
-	// Only operators read the failure, so the write may fail.
+	t.messages.failed.Add(1)
+	p.pause, p.stalled = syncx.Backoff(p.pause, minMessageBackoff, maxMessageBackoff), time.Time{}
+	p.needsRoom.Store(errors.Is(err, errNeedsRoom))
+	t.troubles.clear(p.trouble(undeliverable))
+	t.troubles.note(p.trouble(failingMessage), 2*maxCallTime)
+	t.log.Warn("an entity's message failed and will be retried", "key", p.from, "to_kind", p.to.kind, "to_key", p.to.key, "operation", m.Operation, "err", err)
+	m.Failures++
+	p.storeError(m, err)
+}
+
+// postpone is fail for an error that the message has not caused.
+func (p *pair) postpone(m *parcel, err error) {
+	t := p.outbox.t
+	t.messages.retried.Add(1)
+	if errors.Is(err, errPaused) || errors.Is(err, errCrowded) {
+		p.pause, p.stalled = syncx.Backoff(p.pause, minMessageBackoff, maxCrowdedPause), time.Time{}
+	} else {
+		p.pause = syncx.Backoff(p.pause, minCallPause, maxCallPause)
+	}
+	if m.uncertain {
+		return
+	}
+	if !p.stalled.IsZero() && time.Since(p.stalled) >= undeliverableAfter {
+		p.verify.Store(true)
+		t.troubles.noteSince(p.trouble(undeliverable), p.stalled, 2*maxCallTime)
+	}
+	if len(m.Error) == 0 && isOverdue(m.Message) {
+		p.storeError(m, err)
+	}
+}
+
+// storeError records a message's failures for operators and later holders. The write may fail.
+func (p *pair) storeError(m *parcel, err error) {
+	t, name := p.outbox.t, messageName(m.Origin)
+	p.verify.Store(true)
+	m.Error = storedError(err)
 	_, _ = t.shard.Txn(t.life, node.Txn{If: []node.Cond{node.KeyExists(name)}, Then: []node.Op{node.PutOp(name, marshalStored(m), nil)}})
 }
 
-func (p *pair) trouble() trouble {
-	return trouble{p.outbox.t, p.from, fmt.Sprintf("its message to %s %.128q keeps failing", p.to.kind, p.to.key)}
+func (p *pair) trouble(format string) trouble {
+	return trouble{p.outbox.t, p.from, fmt.Sprintf(format, p.to.kind, p.to.key)}
+}
+
+func messagesOf(parcels []*parcel) (all []*pb.Message) {
+	for _, m := range parcels {
+		all = append(all, m.Message)
+	}
+	return all
 }
 
 func isOverdue(m *pb.Message) bool { return time.Since(timeOf(m.Origin.GetSent())) > overdueAfter }

@@ -60,6 +60,15 @@ func (e *Entity[S]) Firing() (due time.Time, failures int) {
 	return timeOf(e.inv.firing.GetDue()), int(e.inv.firing.GetFailures())
 }
 
+// Message returns the message for which the handler runs, with its sender and its earlier failures. To
+// give up on the message, the handler returns nil. In a call or an alarm, ok is false.
+func (e *Entity[S]) Message() (m Message, ok bool) {
+	if e.inv.message == nil {
+		return m, false
+	}
+	return describe(e.inv.message), true
+}
+
 // Delete removes the state and the alarm when the handler returns, whatever else it does to them.
 // The next call finds a new entity. The results of earlier calls stay until they expire, and the
 // messages that the entity has sent are still delivered.

@@ -19,6 +19,7 @@ import (
 	"github.com/oarlock/oarlock/node/call"
 	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 	"github.com/oarlock/oarlock/node/internal/env"
+	"github.com/oarlock/oarlock/node/internal/raft"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/nodetest"
 	"github.com/oarlock/oarlock/node/pool"
@@ -75,13 +76,33 @@ type rig struct {
 	*nodetest.Cluster
 	setup
 	t       *testing.T
-	gate    harness.Gate // of node 0
+	gate    gate // of node 0
 	members []member
 	log     harness.Log
 
 	mu      sync.Mutex // guards the fields below
 	scripts []script
 	alarm   script
+}
+
+// A gate can also keep one shard from committing and from confirming its lease.
+type gate struct {
+	harness.Gate
+	down atomic.Uint64 // zero for no shard
+}
+
+func (g *gate) Propose(ctx context.Context, shard uint64, entry []byte, next func() error) error {
+	if shard != 0 && shard == g.down.Load() {
+		return raft.ErrNotAppended
+	}
+	return g.Gate.Propose(ctx, shard, entry, next)
+}
+
+func (g *gate) Read(ctx context.Context, shard uint64, next func() error) error {
+	if shard != 0 && shard == g.down.Load() {
+		return raft.ErrNotAppended
+	}
+	return g.Gate.Read(ctx, shard, next)
 }
 
 type member struct {

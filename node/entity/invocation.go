@@ -31,6 +31,7 @@ type invocation struct {
 	id       []byte      // of the alarm or the message; nil for a call
 	request  *pb.Request // of an alarm, only the cause is set
 	firing   *pb.Alarm   // nil except for an alarm
+	message  *pb.Message // nil except for a message
 	deadline time.Time
 
 	started bool // the request and the state were decoded
@@ -41,11 +42,12 @@ type invocation struct {
 	alarmCall    []byte
 	alarmRepeats uint64
 
-	done      syncx.Signal // fires when the handler has returned
-	sending   sync.Mutex   // guards the fields below while the handler runs
-	returned  bool
-	sent      []*pb.Message
-	sentBytes int
+	done       syncx.Signal // fires when the handler has returned
+	sending    sync.Mutex   // guards the fields below while the handler runs
+	returned   bool
+	sent       []*pb.Message
+	sentBytes  int
+	lackedRoom bool // the backlog has refused a message
 }
 
 // newInvocation returns the input of the next handler, and the time of the alarm's index entry.

@@ -13,6 +13,7 @@ import (
 	"github.com/oarlock/oarlock/node/call"
 	"github.com/oarlock/oarlock/node/internal/base/codec"
 	"github.com/oarlock/oarlock/node/internal/base/keyspace"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 	delivery "github.com/oarlock/oarlock/node/internal/client/call"
 )
 
@@ -32,14 +33,27 @@ type kind struct {
 	keys      keyspace.Space
 	log       hclog.Logger
 
-	target call.Target
+	target target
 	method call.Method[[]byte, []byte] // carries all operations
 	caller *caller
+	shared *nodeState
 
 	operations sync.Map // from a name to its *operation
 	onAlarm    atomic.Pointer[handler]
 	alarms     counters
 	messages   counters // that the kind has sent
+}
+
+// A target is the node or the pool that places a kind's keys.
+type target interface {
+	call.Target
+	Shard(key string) *node.Shard
+}
+
+// nodeState is what the kinds of one node share.
+type nodeState struct {
+	opened   sync.Map // from a name to the *kind that was opened last
+	outgoing budget
 }
 
 // Open returns the kind with the given name, which is 1 to 128 bytes of printable text without a
@@ -67,12 +81,16 @@ func open(ctx context.Context, n *node.Node, name string, o Options) (*kind, err
 	k := &kind{
 		n: n, name: name, opts: o, placement: placementOf(n, o.Pool), keys: keyspace.SpaceOf(name),
 		log: n.Logger().With("kind", name), target: n, caller: newCaller(),
-		method: methodOf(name, o.Propagator),
+		method: methodOf(name, o.Propagator), shared: bridge.State[nodeState](n),
 	}
 	if o.Pool != nil {
 		k.target = o.Pool
 	}
-	return k, k.placement.establish(ctx, n, name)
+	if err := k.placement.establish(ctx, n, name); err != nil {
+		return nil, err
+	}
+	k.shared.opened.Store(name, k)
+	return k, nil
 }
 
 func methodOf(kind string, p call.Propagator) call.Method[[]byte, []byte] {
@@ -108,8 +126,9 @@ func (k *Kind[S]) OnAlarm(fn func(ctx context.Context, e *Entity[S]) error) {
 }
 
 // OnUpgrade sets the function that decodes state with a lower version than [Options.Version].
-// Without it, the codec decodes such state. The new form is stored when a handler next changes the
-// state. Call OnUpgrade before [Kind.Serve]. It panics if fn is nil.
+// Without it, the codec decodes such state, and JSON with a renamed field fails with node.ErrBadValue.
+// The new form is stored when a handler next changes the state. Call OnUpgrade before [Kind.Serve] and
+// [Kind.Read], also on nodes that only read. It panics if fn is nil.
 func (k *Kind[S]) OnUpgrade(fn func(version uint32, stored []byte) (S, error)) {
 	if fn == nil {
 		panic("entity.OnUpgrade: fn is nil")

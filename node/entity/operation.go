@@ -107,7 +107,7 @@ func (o *Operation[Req, Resp]) CallWithID(ctx context.Context, key, id string, r
 //
 // A message takes effect once, after an outage of any length, and after the earlier messages from the
 // same sender to the same receiver. If the operation fails, the message is retried until it succeeds
-// or an operator calls [Discard].
+// or an operator calls [Discard]. The handler can give up by the count in [Entity.Message].
 //
 // After an error nothing is sent, and the handler should return the error. It matches
 // node.ErrOverloaded if the backlog is full, errors.ErrUnsupported before cluster format 4,

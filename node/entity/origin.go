@@ -42,6 +42,13 @@ func messageName(o *pb.Origin) string {
 	return keyspace.SpaceOf(o.Kind).Outbox(int(o.Bucket)) + messageID(o) + "/" + string(o.Key)
 }
 
+func originsOf(messages []*pb.Message) (all []*pb.Origin) {
+	for _, m := range messages {
+		all = append(all, m.Origin)
+	}
+	return all
+}
+
 // hasCompleted reports whether a message or an alarm is no longer stored, so that no new attempt can
 // begin. It returns false with an error.
 func hasCompleted(ctx context.Context, n *node.Node, o *pb.Origin) (bool, error) {

@@ -5,17 +5,12 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/oarlock/oarlock/node"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
-)
-
-// The limits of the backlog. A message counts once for each KiB that it begins.
-const (
-	maxPairBacklog = 10_000  // from one sender to one receiver
-	maxBacklog     = 250_000 // that one kind has sent, on one node
 )
 
 // The limits of one delivery.
@@ -46,15 +41,18 @@ type pairKey struct {
 // attempt at a time.
 type pair struct {
 	pairKey
-	outbox *outbox
-	pause  time.Duration // after the last attempt
-	verify bool          // an operator may have seen the messages, and discarded some
+	outbox  *outbox
+	pause   time.Duration // after the last attempt
+	stalled time.Time     // the start of the attempts that have not reached the receiver, or zero
+
+	verify    atomic.Bool // an operator may have seen the messages, and discarded some
+	discarded atomic.Bool // an operator may have discarded messages since the last attempt began
+	needsRoom atomic.Bool // a full backlog has made the receiver's handler fail
 
 	// The outbox's mutex guards the fields below.
 	queue  []*parcel
 	weight int
 	retry  *time.Timer
-	urgent bool // the attempt in progress is followed by no pause
 }
 
 // A parcel is a message in a queue.
@@ -102,22 +100,10 @@ func decodeMessage(r node.Record) (*pb.Message, error) {
 	return m, err
 }
 
-// admit checks the limits for a message that follows earlier messages of its handler to the same
-// receiver. It returns the time of the pair's last queued message.
-func (o *outbox) admit(m *pb.Message, earlier int) (last int64, err error) {
-	if o.t.courier.weight.Load()+int64(weightOf(m)) > maxBacklog {
-		return 0, fmt.Errorf("%w: the backlog of kind %q on node %s has reached its limit of %d messages or KiB", node.ErrOverloaded, o.t.name, o.t.n.Name(), maxBacklog)
-	}
+func (o *outbox) has(key pairKey) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	switch p := o.pairs[pairOf(m)]; {
-	case p == nil:
-		return 0, nil
-	case p.weight+earlier+weightOf(m) > maxPairBacklog:
-		return 0, fmt.Errorf("%w: the backlog for this receiver has reached its limit of %d messages or KiB", node.ErrOverloaded, maxPairBacklog)
-	default:
-		return p.queue[len(p.queue)-1].Origin.Sent, nil
-	}
+	return o.pairs[key] != nil
 }
 
 // post queues the messages of a write that has ended with err.
@@ -141,7 +127,8 @@ func (o *outbox) add(m *parcel) {
 	}
 	p := o.pairs[key]
 	if p == nil {
-		p = &pair{pairKey: key, outbox: o, verify: inherited}
+		p = &pair{pairKey: key, outbox: o}
+		p.verify.Store(inherited)
 		o.pairs[key] = p
 		o.t.courier.dispatch(p)
 	}
@@ -153,7 +140,19 @@ func (p *pair) countLocked(m *parcel, sign int) {
 	c, weight := p.outbox.t.courier, sign*weightOf(m.Message)
 	p.weight += weight
 	c.weight.Add(int64(weight))
-	c.backlog.Add(int64(sign))
+	if !m.uncertain {
+		c.backlog.Add(int64(sign))
+	}
+}
+
+// markCommitted records that an uncertain message was found in the shard.
+func (o *outbox) markCommitted(m *parcel) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.pairs != nil {
+		m.uncertain = false
+		o.t.courier.backlog.Add(1)
+	}
 }
 
 // next returns the messages for the pair's next attempt. An uncertain message goes alone.
@@ -178,11 +177,14 @@ func (p *pair) advance(done int) {
 	if o.pairs == nil {
 		return
 	}
-	switch p.dropLocked(done); {
+	p.dropLocked(done)
+	if done > 0 && p.weight < o.t.courier.limits.pair {
+		p.needsRoom.Store(false)
+	}
+	switch {
 	case len(p.queue) == 0:
 		delete(o.pairs, p.pairKey)
-	case p.pause == 0 || p.urgent:
-		p.urgent = false
+	case p.pause == 0 || p.discarded.Load():
 		o.t.courier.dispatch(p)
 	default:
 		p.retry = time.AfterFunc(p.pause-rand.N(p.pause/4), func() { o.t.courier.dispatch(p) })
@@ -198,15 +200,18 @@ func (p *pair) dropLocked(count int) {
 	p.queue = p.queue[count:]
 }
 
-// retryNow ends the backoff of a sender's pairs.
+// retryNow makes a sender's pairs look for discarded messages, and ends their backoff.
 func (o *outbox) retryNow(from string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, p := range o.pairs {
-		if p.from == from && p.retry != nil && p.retry.Stop() {
+		if p.from != from {
+			continue
+		}
+		p.verify.Store(true)
+		p.discarded.Store(true)
+		if p.retry != nil && p.retry.Stop() {
 			o.t.courier.dispatch(p)
-		} else if p.from == from {
-			p.urgent = true
 		}
 	}
 }

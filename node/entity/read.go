@@ -30,10 +30,7 @@ func (k *Kind[S]) read(ctx context.Context, key string, state *S) error {
 	if err := checkKey("key", key); err != nil {
 		return err
 	}
-	shard, r := k.kind.n.Shard(key), &pb.Record{}
-	if p := k.kind.opts.Pool; p != nil {
-		shard = p.Shard(key)
-	}
+	shard, r := k.kind.target.Shard(key), &pb.Record{}
 	if _, err := readStored(ctx, shard, k.kind.keys.State(key), r); err != nil {
 		return err
 	}

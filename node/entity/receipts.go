@@ -33,16 +33,36 @@ type receiptID struct {
 
 func receiptOf(o *pb.Origin) receiptID { return receiptID{o.Sent, o.Nonce} }
 
+func hasReceipt(r *pb.Record, o *pb.Origin) bool {
+	return slices.ContainsFunc(r.Receipts, func(x *pb.Origin) bool { return receiptOf(x) == receiptOf(o) })
+}
+
 func (a *activation) findReceipt(o *pb.Origin) (found, maybeForgotten, full bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	r := a.record
-	found = slices.ContainsFunc(r.Receipts, func(x *pb.Origin) bool { return receiptOf(x) == receiptOf(o) })
-	if full = r.SizeVT()-r.State.SizeVT() > maxReceiptTable; full {
+	if full = a.lacksRoomLocked(o); full {
 		expireResults(r, a.t.id, a.t.clock())
 		a.startSweepLocked()
 	}
-	return found, o.Sent <= r.Forgotten, full
+	return hasReceipt(r, o), o.Sent <= r.Forgotten, full
+}
+
+// lacksRoomLocked reports whether the receipts from a sender's shard take more room than is left. They
+// cannot be swept while that shard is down, and must not keep out the messages from other shards.
+func (a *activation) lacksRoomLocked(o *pb.Origin) bool {
+	left := maxReceiptTable - (a.record.SizeVT() - a.record.State.SizeVT())
+	if left > maxReceiptTable/2 {
+		return false
+	}
+	for _, x := range a.receiptsFromLocked(shardOf(a.t.n, o).ID()) {
+		left -= x.SizeVT()
+	}
+	return left < 0
+}
+
+func (a *activation) receiptsFromLocked(shard int) []*pb.Origin {
+	return slices.DeleteFunc(slices.Clone(a.record.Receipts), func(o *pb.Origin) bool { return shardOf(a.t.n, o).ID() != shard })
 }
 
 // planExpiry returns the TTL of a record. The record of a deleted entity must outlast its receipts. An
@@ -69,19 +89,25 @@ func needsSweep(r *pb.Record) bool {
 	})
 }
 
+// startSweepLocked starts a sweep for each shard of the senders, so that no shard waits for another.
 func (a *activation) startSweepLocked() {
-	if !a.sweeping && needsSweep(a.record) {
-		a.sweeping = true
-		a.t.cache.retain(a.cell)
-		a.t.tasks.Go(a.sweep) // Stops when few receipts are left, or with the activation.
+	if !needsSweep(a.record) {
+		return
+	}
+	for _, o := range a.record.Receipts {
+		if shard := shardOf(a.t.n, o).ID(); !slices.Contains(a.sweeping, shard) {
+			a.sweeping = append(a.sweeping, shard)
+			a.t.cache.retain(a.cell)
+			a.t.tasks.Go(func() { a.sweep(shard) }) // Stops when few receipts are left, or with the activation.
+		}
 	}
 }
 
-func (a *activation) sweep() {
+func (a *activation) sweep(shard int) {
 	t := a.t
 	defer t.cache.release(a.cell, 1)
 	for pause := 2 * removalDelay; syncx.Sleep(t.life, pause); {
-		receipts := a.receiptsToSweep()
+		receipts := a.receiptsToSweep(shard)
 		if receipts == nil {
 			return
 		} else if t.awaitResume(t.life) != nil {
@@ -102,13 +128,14 @@ func (a *activation) sweep() {
 }
 
 // receiptsToSweep returns nil if the sweep is over.
-func (a *activation) receiptsToSweep() []*pb.Origin {
+func (a *activation) receiptsToSweep(shard int) []*pb.Origin {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.sweeping = !a.failed && needsSweep(a.record); !a.sweeping {
-		return nil
+	if receipts := a.receiptsFromLocked(shard); len(receipts) > 0 && !a.failed && needsSweep(a.record) {
+		return receipts
 	}
-	return slices.Clone(a.record.Receipts)
+	a.sweeping = slices.DeleteFunc(a.sweeping, func(s int) bool { return s == shard })
+	return nil
 }
 
 func forget(gone map[receiptID]bool) change {

@@ -5,9 +5,11 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/oarlock/oarlock/node"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
+	"github.com/oarlock/oarlock/node/internal/base"
 )
 
 // A reception runs the messages of one delivery. Each message has its own turn, and does not wait for
@@ -32,7 +34,7 @@ func (s *server) receive(ctx context.Context, key string, q *pb.Request) *pb.Rep
 	}
 	reply := &pb.Reply{Status: pb.Reply_OK}
 	if _, rejected := err.(rejection); rejected {
-		reply = errorReply(pb.Reply_FAILED, err)
+		reply = errorReply(pb.Reply_FAILED, err, errNeedsRoom)
 	} else if err != nil {
 		reply = notDone(err)
 	}
@@ -41,6 +43,11 @@ func (s *server) receive(ctx context.Context, key string, q *pb.Request) *pb.Rep
 }
 
 func (t *tenure) receive(ctx context.Context, key string, q *pb.Request) (done int, _ error) {
+	release, err := t.incoming.take(q, t.shard.ID(), incomingBudget)
+	if err != nil {
+		return 0, err
+	}
+	defer release()
 	if err := t.awaitResume(ctx); err != nil {
 		return 0, err
 	}
@@ -54,10 +61,7 @@ func (t *tenure) receive(ctx context.Context, key string, q *pb.Request) (done i
 			return done, err
 		}
 	}
-	var origins []*pb.Origin
-	for _, m := range q.Messages {
-		origins = append(origins, m.Origin)
-	}
+	origins := originsOf(q.Messages)
 	defer t.pins.pin(origins)()
 	completed, err := haveCompleted(j.ctx, t.n, origins)
 	if err != nil {
@@ -75,8 +79,7 @@ func (r *reception) run() (done int, err error) {
 			break
 		}
 		var b *batch
-		op := r.t.operation(r.messages[done].Operation)
-		if b, _, err = r.takeTurn(op, func(a *activation) (change, error) { return r.accept(a, op, done) }); err != nil {
+		if b, err = r.runOne(done); err != nil {
 			break
 		}
 		last = b
@@ -87,6 +90,37 @@ func (r *reception) run() (done int, err error) {
 		}
 	}
 	return done, err
+}
+
+// runOne gives message i its turn.
+func (r *reception) runOne(i int) (*batch, error) {
+	if err := r.awaitOtherMessages(); err != nil {
+		return nil, err
+	}
+	defer func() { <-r.cell.messageTurn }()
+	op := r.t.operation(r.messages[i].Operation)
+	b, _, err := r.takeTurn(op, func(a *activation) (change, error) { return r.accept(a, op, i) })
+	return b, err
+}
+
+// awaitOtherMessages takes the cell's messageTurn. It gives up while the handler would still have most
+// of its time.
+func (r *reception) awaitOtherMessages() error {
+	select {
+	case r.cell.messageTurn <- struct{}{}:
+		return nil
+	default:
+	}
+	select {
+	case r.cell.messageTurn <- struct{}{}:
+		return nil
+	case <-r.t.draining:
+		return errMoving
+	case <-r.ctx.Done():
+		return errQueued
+	case <-time.After(timeLeft(r.ctx) / 4):
+		return errCrowded
+	}
 }
 
 // accept runs message i, unless it has taken effect before.
@@ -110,9 +144,11 @@ func (r *reception) accept(a *activation, op *operation, i int) (change, error) 
 		return nil, errQueued
 	}
 	inv, _ := a.newInvocation()
-	inv.id, inv.request = m.Id, &pb.Request{Body: m.Body, Cause: m.Origin}
+	inv.id, inv.message, inv.request = m.Id, m, &pb.Request{Body: m.Body, Cause: m.Origin}
 	if _, err := inv.invoke(r.ctx, op.run); r.interrupted(err) && timeLeft(r.ctx) > 0 {
 		return nil, errInterrupted
+	} else if err != nil && inv.lackedRoom {
+		return nil, rejection{base.Mark(err, errNeedsRoom)}
 	} else if err != nil {
 		return nil, rejection{err}
 	}

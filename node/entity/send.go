@@ -61,8 +61,12 @@ func (inv *invocation) send(m *pb.Message) error {
 	m.Origin, m.Tenure = t.origin(inv.cell.key), t.id
 	// The messages to other receivers do not count, because a handler may send in the order of a map.
 	m.Id = inv.derivedID(fmt.Sprintf("message/%s/%s/%d/%s", m.Kind, m.Operation, earlier, m.Key))
-	last, err := t.outbox.admit(m, earlier)
+	last, err := inv.admit(m, earlier)
 	if err != nil {
+		inv.lackedRoom = true
+		if inv.servesMessage() {
+			t.troubles.note(inv.trouble(fullReserve), 2*maxMessageBackoff)
+		}
 		return err
 	}
 	inv.lastSent = max(time.Now().UnixNano(), last+1, inv.lastSent+1)

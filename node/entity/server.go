@@ -24,6 +24,7 @@ type server struct {
 	troubles   *troubles
 	pauses     sync.Map // from a shard's ID to its *pause
 	pins       pins
+	incoming   budget
 	handlers   *syncx.Gate // counts the jobs, also those that a handover has evicted
 	beforeStop syncx.Hooks
 	tasks      syncx.Tasks

@@ -15,6 +15,10 @@ const (
 	failingAlarm = "its alarm keeps failing"
 	hungHandler  = "its handler has not returned, and blocks the key"
 	lateHandlers = "its handlers keep running past their deadlines"
+	fullReserve  = "the messages that it sends in answer to messages fill the backlog"
+	// These texts take the receiver's kind and key.
+	failingMessage = "its message to %s %.128q keeps failing"
+	undeliverable  = "its messages to %s %.128q cannot be delivered: check that a node serves that kind"
 )
 
 const (
@@ -72,7 +76,10 @@ func (ts *troubles) watch(inv *invocation) (end func()) {
 
 // note records an occurrence of a trouble, and reports a trouble that has lasted. The trouble ends if
 // it does not occur again within the given time.
-func (ts *troubles) note(t trouble, within time.Duration) {
+func (ts *troubles) note(t trouble, within time.Duration) { ts.noteSince(t, time.Now(), within) }
+
+// noteSince is note for a trouble that began earlier.
+func (ts *troubles) noteSince(t trouble, began time.Time, within time.Duration) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	e := ts.all[t]
@@ -80,7 +87,7 @@ func (ts *troubles) note(t trouble, within time.Duration) {
 		if t.tenure != nil && (len(ts.all) >= maxTroubles || t.tenure.steady.Err() != nil) {
 			return
 		}
-		e = &episode{began: time.Now(), expiry: time.AfterFunc(within, func() { ts.clear(t) })}
+		e = &episode{began: began, expiry: time.AfterFunc(within, func() { ts.clear(t) })}
 		ts.all[t] = e
 		ts.some.Store(true)
 	}
