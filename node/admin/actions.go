@@ -38,6 +38,10 @@ func actions() map[string]action {
 			Title: "Discard message", Back: "entities", done: "The message was discarded.",
 			Consequence: "The message is deleted, and the sender's changes stay. An attempt that has begun may still take effect, so check the receiver before you make up for the message.",
 		},
+		"discard-messages": {
+			Title: "Discard all messages", Back: "entities", done: "The messages were discarded.",
+			Consequence: "All messages from this sender to this receiver are deleted, including those that are not listed. The sender's changes stay, and an attempt that has begun may still take effect.",
+		},
 		"complete-job": {
 			Title: "Mark complete", Back: "jobs", done: "The job is marked complete.",
 			Consequence: "The job is recorded as completed, with an empty result, and does not run. Do this only if its work was done.",

@@ -24,7 +24,8 @@ type EntityKind struct {
 	Overdue int            `json:"overdue"`
 	Oldest  []OverdueAlarm `json:"oldest"`
 	// OverdueMessages counts the overdue messages that the kind has sent; see [entity.OverdueMessages].
-	// Messages has the oldest of those that are first in line for their sender and receiver.
+	// Messages has up to 10 of those that are first in line for their sender and receiver. It prefers
+	// those that have failed, and then the oldest.
 	OverdueMessages int             `json:"overdue_messages"`
 	Messages        []EntityMessage `json:"messages,omitempty"`
 	// Unavailable lists the shards that did not answer. Their alarms and messages are not counted.
@@ -96,7 +97,7 @@ func (c *call) summarizeKind(ctx context.Context, kind entity.KindInfo) EntityKi
 			count, messages, failed := c.firstMessages(ctx, kind.Name, shard.ID())
 			mu.Lock()
 			defer mu.Unlock()
-			k.OverdueMessages, k.Messages = k.OverdueMessages+count, oldestMessages(append(k.Messages, messages...))
+			k.OverdueMessages, k.Messages = k.OverdueMessages+count, mostUrgent(append(k.Messages, messages...), listedAlarms)
 			if k.Overdue += len(alarms); err != nil || failed != nil {
 				k.Unavailable = append(k.Unavailable, shard.ID())
 			}

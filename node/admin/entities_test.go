@@ -3,6 +3,7 @@ package admin_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
@@ -51,5 +52,41 @@ func TestEntities(t *testing.T) {
 		s.want("POST v1/discard-message?kind=carts&key=a&id=1", "", 400, "hexadecimal")
 		s.want("GET v1/entity?kind=other&key=b", "", 404, "no such kind")
 		s.want("GET v1/entity?kind=carts", "", 400, "required")
+	})
+}
+
+// Many older messages hide no failing pair, and an operator can discard those of one pair together.
+func TestEntities_LongBacklog(t *testing.T) {
+	harness.Run(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
+		n, ctx := c.Node(0), t.Context()
+		s, carts := serve(t, n, tokens()), must(entity.Open[int](ctx, n, "carts", nil))
+		go carts.Serve(ctx) // stops with the test
+		unserved := entity.Define[int, int, int](must(entity.Open[int](ctx, n, "mail", nil)), "write", nil)
+		undefined := entity.Define[int, int, int](carts, "bill", nil)
+		send := entity.Define(carts, "send", func(ctx context.Context, _ *entity.Entity[int], i int) (int, error) {
+			if i == 120 {
+				return 0, undefined.Send(ctx, "failing", 0)
+			}
+			return 0, unserved.Send(ctx, fmt.Sprint(i%12), 0)
+		})
+		for i := range 121 {
+			must(send.Call(ctx, "a", i))
+		}
+		time.Sleep(12 * time.Second)
+
+		if got := must(s.EntityBacklog(ctx, "carts", "a")); got.Omitted != 21 || got.Messages[99].ToKey != "failing" {
+			t.Errorf("got %+v, want the failing message, and 21 omitted", got)
+		}
+		if got := must(s.EntityKinds(ctx))[0]; got.Messages[9].ToKey != "failing" {
+			t.Errorf("got %+v, want the failing message", got)
+		}
+		s.want("GET ui/entities", "", 200, "10 of 121 overdue messages")
+		s.want("GET ui/entity?kind=carts&key=a", "", 200, "21 more messages not shown")
+		s.want("GET ui/discard-messages?kind=carts&key=a&to_kind=mail&to_key=3", "", 200, "Discard all messages?")
+		if got := must(s.DiscardMessages(ctx, "carts", "a", "mail", "3")); got != 10 {
+			t.Errorf("discarded %d messages, want 10", got)
+		}
+		s.want("GET ui/entities", "", 200, "111 overdue messages")
+		s.want("POST v1/discard-messages?kind=carts&key=a&to_kind=mail", "", 400, "required")
 	})
 }

@@ -41,7 +41,7 @@ func routes() []route {
 		{get, "partitions", PermRead, "pool key", false, answer((*call).partitions)},
 		{get, "entity-kinds", PermRead, "", false, items((*call).entityKinds)},
 		{get, "entity", PermRead, "kind key", false, answer((*call).entity)},
-		{get, "entity-messages", PermRead, "kind key", false, items((*call).entityMessages)},
+		{get, "entity-messages", PermRead, "kind key", false, answer((*call).entityMessages)},
 		{get, "records", PermRead, listParams, false, answer((*call).records)},
 		{get, "record", PermRead, whereParams + "key", false, answer((*call).getRecord)},
 		{get, "watch", PermRead, whereParams + "prefix from initial progress", false, done((*call).watch)},
@@ -60,6 +60,7 @@ func routes() []route {
 		{post, "trigger-schedule", PermOperate, "name", false, done((*call).triggerSchedule)},
 		{post, "delete-schedule", PermOperate, "name", false, done((*call).deleteSchedule)},
 		{post, "discard-message", PermOperate, "kind key id", false, done((*call).discardMessage)},
+		{post, "discard-messages", PermOperate, "kind key to_kind to_key", false, answer((*call).discardMessages)},
 		{post, "drain", PermOperate, "node wait", false, answer((*call).drain)},
 		{post, "remove", PermOperate, "node force", false, done((*call).remove)},
 

@@ -27,7 +27,11 @@ func (a *app) entitiesCommand() *cobra.Command {
 		a.remote(&cobra.Command{
 			Use: "discard KIND KEY ID", Short: "Delete an overdue message that an entity has sent",
 			Args: cobra.ExactArgs(3), ValidArgsFunction: a.completeFirst(kindNames),
-		}, discardMessage))
+		}, discardMessage),
+		a.remote(&cobra.Command{
+			Use: "discard-all KIND KEY TO-KIND TO-KEY", Short: "Delete all messages from one entity to another",
+			Args: cobra.ExactArgs(4), ValidArgsFunction: a.completeFirst(kindNames),
+		}, discardMessages))
 }
 
 func listKinds(r *run) error {

@@ -2,9 +2,12 @@ package cli
 
 import (
 	"context"
+	"strings"
+	"testing"
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/admin"
 	"github.com/oarlock/oarlock/node/entity"
 )
 
@@ -27,4 +30,24 @@ func countOnce(ctx context.Context, n *node.Node, kind, key string) {
 	})
 	add.CallWithID(ctx, key, "id", 10)
 	add.Call(ctx, key, 1)
+}
+
+// The commands say how many messages they have left out or discarded.
+func TestMessages_Counts(t *testing.T) {
+	one := []admin.EntityMessage{{ID: "1"}}
+	s := answering(t, map[string]any{
+		"entity-kinds":     admin.Page[admin.EntityKind]{Items: []admin.EntityKind{{Name: "carts", OverdueMessages: 6, Messages: one}}},
+		"entity-messages":  admin.EntityBacklog{Messages: one, Omitted: 3},
+		"discard-messages": map[string]int{"discarded": 4},
+	})
+	s.Start()
+	for command, want := range map[string]string{
+		"entities messages":                          "omits at least 5 overdue messages",
+		"entities messages carts a --json":           "omits at least 3 overdue messages",
+		"entities discard-all carts a carts b --yes": "Discarded 4 messages",
+	} {
+		if out, code := execute(t, s.URL, strings.Fields(command)...); code != ExitOK || !strings.Contains(out, want) {
+			t.Errorf("%s: got exit code %d and %s, want %q", command, code, out, want)
+		}
+	}
 }

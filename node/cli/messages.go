@@ -27,21 +27,27 @@ func listMessages(r *run) error {
 			all = append(all, sentMessage{k.Name, m})
 		}
 	}
-	return cmp.Or(r.result(all, func() {
+	err = r.result(all, func() {
 		t := r.out.table("KIND KEY ID TO OPERATION SENT FAILURES ERROR")
 		for _, m := range all {
 			t.row(m.Kind, m.From, m.ID, text("%v/%v", m.ToKind, m.ToKey), m.Operation, date(m.Sent), m.Failures, m.Error)
 		}
 		r.end(t, "No message is overdue.")
-	}), incompleteKinds(kinds))
+	})
+	for _, k := range kinds {
+		if omitted := k.OverdueMessages - len(k.Messages); omitted > 0 {
+			r.log.line("The list omits at least %v of kind %v. It prefers those that fail or are first in line.", count(omitted, "overdue message"), k.Name)
+		}
+	}
+	return cmp.Or(err, incompleteKinds(kinds))
 }
 
 // overdueMessages returns the messages that the arguments KIND and KEY select, by kind.
 func (r *run) overdueMessages(ctx context.Context) ([]admin.EntityKind, error) {
 	kind, key := r.arg(0), r.arg(1)
 	if key != "" {
-		messages, err := r.client.EntityMessages(ctx, kind, key)
-		return []admin.EntityKind{{Name: kind, Messages: messages}}, err
+		b, err := r.client.EntityBacklog(ctx, kind, key)
+		return []admin.EntityKind{{Name: kind, Messages: b.Messages, OverdueMessages: len(b.Messages) + b.Omitted}}, err
 	}
 	kinds, err := r.client.EntityKinds(ctx)
 	if kind == "" || err != nil {
@@ -62,4 +68,20 @@ func discardMessage(r *run) error {
 		return err
 	}
 	return r.done("Discarded message %v. An attempt that had begun may still take effect.", id)
+}
+
+func discardMessages(r *run) error {
+	kind, key, toKind, toKey := r.arg(0), r.arg(1), r.arg(2), r.arg(3)
+	if err := r.confirm("All messages from %v/%v to %v/%v will be deleted, and the sender's changes stay.", kind, key, toKind, toKey); err != nil {
+		return err
+	}
+	var discarded int
+	err := r.do(func(ctx context.Context) (err error) {
+		discarded, err = r.client.DiscardMessages(ctx, kind, key, toKind, toKey)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return r.done("Discarded %v. An attempt that had begun may still take effect.", count(discarded, "message"))
 }
