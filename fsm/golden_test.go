@@ -31,6 +31,8 @@ func goldens() []golden {
 		{file: "v2.snapshot", hash: 0xf3d6034e1c8612b8, applied: 21, build: goldenFormat2, oldest: 19, frozen: true},
 		// Format 3 changes only the values that package cron stores.
 		{file: "v3.snapshot", hash: 0x5ef02d02e8b692ac, applied: 22, build: goldenFormat3, oldest: 19, frozen: true},
+		// This snapshot has a session whose TTL a renewal has raised.
+		{file: "v4.snapshot", hash: 0x9f5b059671e4a7f7, applied: 24, build: goldenFormat4, oldest: 19, frozen: true},
 	}
 }
 
@@ -74,6 +76,21 @@ func goldenFormat2(t testing.TB) *shard {
 func goldenFormat3(t testing.TB) *shard {
 	s := goldenFormat2(t)
 	s.do(raiseOp(3))
+	return s
+}
+
+func goldenFormat4(t testing.TB) *shard {
+	s := goldenFormat3(t)
+	s.do(raiseOp(4))
+	session, _ := s.m.Session(s.m.state.sessionsByAge.list[0].id)
+	op := renewOp(session.ID)
+	op.GetRenew().Ttls, op.GetRenew().Heard = []int64{int64(3 * session.TTL)}, []uint64{uint64(session.Heard)}
+	e := batchEntry(s.stamp, op)
+	e.Version = 4
+	s.entry(e)
+	if got, _ := s.m.Session(session.ID); got.TTL != 3*session.TTL {
+		t.Fatalf("got the TTL %v, want %v", got.TTL, 3*session.TTL)
+	}
 	return s
 }
 

@@ -67,7 +67,7 @@ func TestGolden_JSONFields(t *testing.T) {
 		admin.Change{}, admin.Drain{}, admin.Election{}, admin.Error{}, admin.Event{}, admin.HeldJob{}, admin.Job{},
 		admin.LockSummary{}, admin.Move{}, admin.Page[string]{}, admin.Pools{}, admin.Schedules{}, admin.Service{},
 		admin.Shard{}, admin.Status{}, admin.Written{}, node.BackupInfo{}, node.RestoreReport{},
-		admin.Entity{}, admin.EntityKind{}, admin.ScheduleRun{}, admin.UnhealthyInstances{},
+		admin.Entity{}, admin.EntityKind{}, admin.EntityMessage{}, admin.ScheduleRun{}, admin.UnhealthyInstances{},
 	} {
 		facts = append(facts, typeFacts(fmt.Sprintf("%T", object), reflect.TypeOf(object))...)
 	}

@@ -20,6 +20,8 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/admin"
 	"github.com/oarlock/oarlock/node/cli"
+	"github.com/oarlock/oarlock/node/entity"
+	"github.com/oarlock/oarlock/node/internal/compat/worker/bank"
 	"github.com/oarlock/oarlock/node/nodetest"
 )
 
@@ -39,7 +41,15 @@ func TestGolden_CommandOutput(t *testing.T) {
 		time.Sleep(time.Second)
 		s.run(t, "restored", "status", "jobs held", "jobs resume --yes", "cron history billing", "cron delete billing --yes")
 		startBank(t, n)
-		s.run(t, "overdue", "entities list", "entities show pooled-accounts acme", "entities show absent acme")
+		s.run(t, "overdue", "entities list", "entities show pooled-accounts acme", "entities show absent acme",
+			"entities messages", "entities messages pooled-accounts acme", "entities messages absent")
+		for shard := 1; shard <= goldenShards; shard++ {
+			for m, err := range entity.OverdueMessages(t.Context(), n, bank.InPool, shard) {
+				must(t, err)
+				s.vars["MESSAGE"] = m.ID
+			}
+		}
+		s.run(t, "overdue", "entities discard pooled-accounts acme $MESSAGE --yes")
 
 		s.serve(t, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
 		s.run(t, "no answer", "status", "get key", "put key value")

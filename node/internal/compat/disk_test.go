@@ -47,7 +47,8 @@ func TestGolden_Cluster(t *testing.T) {
 				if acked.Packages != nil {
 					acked.Packages.checkContinues(t, c.Node(0))
 				}
-				acked.Entities.checkContinues(t, c)
+				banks := acked.Entities.checkContinues(t, c)
+				acked.Messages.checkContinues(t, c.Node(0), banks)
 			})
 		})
 	}
@@ -73,7 +74,8 @@ func TestGolden_Backup(t *testing.T) {
 				time.Sleep(goldenTTL + 15*time.Second)
 				checkExpired(t, n, acked)
 				acked.Packages.checkContinues(t, n)
-				acked.Entities.checkContinues(t, c)
+				banks := acked.Entities.checkContinues(t, c)
+				acked.Messages.checkContinues(t, c.Node(0), banks)
 			})
 		})
 	}

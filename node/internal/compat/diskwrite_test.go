@@ -38,9 +38,10 @@ type acknowledged struct {
 	LockToken uint64           // of heldLock, which node-1 holds
 	JobToken  uint64           // of runningJob, which node-2 runs
 
-	Packages *packageState // nil for release 0.1.0
-	Entities entityState   // nil before release 0.3.0
-	Killed   time.Time     // zero for release 0.1.0
+	Packages *packageState   // nil for release 0.1.0
+	Entities entityState     // nil before release 0.3.0
+	Messages waitingMessages // nil before release 0.4.0
+	Killed   time.Time       // zero for release 0.1.0
 }
 
 type write struct {
@@ -85,6 +86,7 @@ func TestWriteGoldenCluster(t *testing.T) {
 	c.Must(0, protocol.Request{Op: "put", Key: expiringKey, TTL: goldenTTL})
 	acked.Packages = writePackages(t, c)
 	acked.Entities = writeEntities(t, c)
+	acked.Messages = writeMessages(t, c)
 	fill(150) // enough for more snapshots, which then contain the lock
 	c.Must(0, protocol.Request{Op: "delete", Key: deletedKey})
 	c.Must(0, protocol.Request{Op: "put", Key: ephemeralKey, Ephemeral: true})

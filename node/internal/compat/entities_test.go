@@ -57,8 +57,9 @@ func writeEntities(t *testing.T, c *rig.Cluster) entityState {
 }
 
 // checkContinues checks that the entities are as the release left them, that repeated calls get their
-// first answers, and that each alarm runs once.
-func (s entityState) checkContinues(t *testing.T, c *nodetest.Cluster) {
+// first answers, and that each alarm runs once. It returns the operations of the served kinds on one node.
+func (s entityState) checkContinues(t *testing.T, c *nodetest.Cluster) map[string]*bank.Operation {
+	banks := map[string]*bank.Operation{}
 	for kind := range s {
 		s.checkStored(t, c.Node(0), kind)
 	}
@@ -67,6 +68,7 @@ func (s entityState) checkContinues(t *testing.T, c *nodetest.Cluster) {
 		for _, n := range c.Nodes() {
 			op = serveBank(t, n, kind)
 		}
+		banks[kind] = op
 		ctx := t.Context()
 		if got, err := op.CallWithID(ctx, "paid", "invoice", bank.Change{Amount: 100}); err != nil || got.Balance != 100 {
 			t.Errorf("%s: repeated call: got %+v, %v, want the first answer, 100", kind, got, err)
@@ -89,6 +91,7 @@ func (s entityState) checkContinues(t *testing.T, c *nodetest.Cluster) {
 			}
 		}
 	}
+	return banks
 }
 
 func (s entityState) checkStored(t *testing.T, n *node.Node, kind string) {
@@ -109,9 +112,10 @@ func serveBank(t *testing.T, n *node.Node, name string) *bank.Operation {
 	return op
 }
 
-// startBank gives commands and metrics an entity to report, whose alarm is overdue.
+// startBank gives commands and metrics an entity to report, whose alarm and message are overdue.
 func startBank(t *testing.T, n *node.Node) {
-	_, err := serveBank(t, n, bank.InPool).Call(t.Context(), "acme", bank.Change{Amount: 1, Alarm: time.Now().Add(-time.Minute), Freeze: true})
+	change := bank.Change{Amount: 1, Alarm: time.Now().Add(-time.Minute), Freeze: true, Pay: -1, Payee: "empty"}
+	_, err := serveBank(t, n, bank.InPool).Call(t.Context(), "acme", change)
 	must(t, err)
 	time.Sleep(15 * time.Second)
 }

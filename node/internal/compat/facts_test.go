@@ -41,17 +41,20 @@ func wantFacts(t *testing.T, name string, facts []string) {
 	}
 }
 
-// goldenFiles returns the file of that name for each release in .ci/releases. Release 0.1.0 had no
-// backups, commands or metrics. Any other missing file fails the test that opens it.
+// goldenFiles returns the file of that name for each release in .ci/releases, from the first release
+// that had the file. A missing file fails the test that opens it.
 func goldenFiles(t *testing.T, name string) (files []string) {
 	t.Helper()
-	for _, version := range rig.Releases(t) {
-		if version != oldestRelease || slices.Contains([]string{"cluster.zip", "handler.txt", "protobuf.txt"}, name) {
-			files = append(files, filepath.Join("testdata", version, name))
-		}
+	first := "0.2.0"
+	switch name {
+	case "cluster.zip", "handler.txt", "protobuf.txt":
+		first = oldestRelease
+	case "slow.zip":
+		first = "0.4.0"
 	}
-	if len(files) == 0 {
-		t.Fatalf("no release has %s", name)
+	releases := rig.Releases(t)
+	for _, version := range releases[slices.Index(releases, first):] {
+		files = append(files, filepath.Join("testdata", version, name))
 	}
 	return files
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/crdt"
 	"github.com/oarlock/oarlock/node/cron"
 	"github.com/oarlock/oarlock/node/discovery"
 	"github.com/oarlock/oarlock/node/metrics"
@@ -30,6 +31,9 @@ func TestGolden_Metrics(t *testing.T) {
 		c.AwaitSettled()
 		server, caller := register(t, c.Node(0)), register(t, c.Node(1))
 		startService(t, c.Node(0))
+		visits, err := crdt.NewCounter(c.Node(0), "visits", time.Hour, nil)
+		must(t, err)
+		defer visits.Close()
 		startBank(t, c.Node(0))
 		makeCalls(t, c.Node(1).Shard("key"))
 		identities := []string{"node", "node_id", "cluster_id", "peer"}

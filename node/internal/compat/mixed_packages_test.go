@@ -15,9 +15,9 @@ import (
 	"github.com/oarlock/oarlock/node/pool"
 )
 
-// Three processes share a pool, a schedule, a service, a barrier, a sequence, entities, a rate limit
-// and a CRDT while they roll from a release to the working tree and back. The cluster format does not
-// cover the records of these packages, so each version must read what the other wrote.
+// Three processes share a pool, a schedule, a service, a barrier, a sequence, entities, messages, a
+// rate limit and a CRDT while they roll from a release to the working tree and back. The cluster format
+// does not cover all records of these packages, so each version must read what the other wrote.
 func TestMixed_Packages(t *testing.T) {
 	rig.Require(t)
 	t.Parallel()
@@ -29,7 +29,7 @@ func TestMixed_Packages(t *testing.T) {
 			c := rig.New(t, 3, release, rig.Config{"Shards": 2})
 			var status struct{ Format uint32 }
 			c.Status(0, &status)
-			u := packageUser{t: t, c: c, start: time.Now().Truncate(time.Second), features: version != "0.2.0"}
+			u := packageUser{t: t, c: c, start: time.Now().Truncate(time.Second), format: status.Format}
 			for i := range c.Len() {
 				u.begin(i)
 			}
@@ -55,15 +55,15 @@ type packageUser struct {
 	plan   pool.Plan
 	lastID uint64
 
-	features bool // the release has entities, rate limits and CRDTs
-	rounds   int  // of verifyFeatures
+	format uint32 // of the release: 3 came with entities, rate limits and CRDTs, and 4 with messages
+	rounds int    // of verifyFeatures
 }
 
 func (u *packageUser) begin(i int) {
 	u.c.Must(i, protocol.Request{Op: "own-pool", Key: poolName, Count: partitions})
 	u.c.Must(i, protocol.Request{Op: "run-schedule", Key: scheduleName, Value: "* * * * * *", Start: u.start})
 	u.c.Must(i, protocol.Request{Op: "register", Key: serviceName, Value: u.c.Addr(i)})
-	if u.features {
+	if u.format >= 3 {
 		u.c.Must(i, protocol.Request{Op: "open-features"})
 	}
 }
@@ -101,8 +101,26 @@ func (u *packageUser) verify() {
 		})
 	}
 	parties.Wait()
-	if u.features {
+	if u.format >= 3 {
 		u.verifyFeatures()
+	}
+	if u.format >= 4 {
+		u.verifyMessages()
+	}
+}
+
+// verifyMessages sends a message from each of several entities. Each message must arrive once.
+func (u *packageUser) verifyMessages() {
+	senders := []string{"a", "b", "c", "d"}
+	for _, kind := range bankKinds() {
+		for _, key := range senders {
+			u.c.Must(0, changeEntity(kind, key, "", bank.Change{Pay: 1, Payee: "payee"}))
+		}
+		want := u.rounds * len(senders)
+		got := await(u.t, u.c, 0, "change-entity", kind+"/payee", func(a bank.Account) bool { return a.Balance >= want })
+		if got.Balance != want {
+			u.t.Errorf("%s: got %d messages, want %d", kind, got.Balance, want)
+		}
 	}
 }
 

@@ -26,7 +26,7 @@ func TestGolden_Protobuf(t *testing.T) {
 		"method Ask": wire.MethodAsk, "method Backup": wire.MethodBackup, "method Drain": wire.MethodDrain,
 		"method Canvass": wire.MethodCanvass, "method Call": wire.MethodCall, "method Idle": wire.MethodIdle,
 		"method ForwardOrigin": wire.MethodForwardOrigin, "method ForwardProbe": wire.MethodForwardProbe,
-		"method Take": wire.MethodTake, "method Buckets": wire.MethodBuckets,
+		"method Take": wire.MethodTake, "method Buckets": wire.MethodBuckets, "method Ping": wire.MethodPing,
 		"code Foreign": wire.CodeForeign, "code Version": wire.CodeVersion, "code Invalid": wire.CodeInvalid,
 		"code Closing": wire.CodeClosing, "code Twin": wire.CodeTwin,
 	} {

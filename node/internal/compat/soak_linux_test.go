@@ -39,7 +39,7 @@ func TestSoak(t *testing.T) {
 		config: rig.Config{"Shards": 4, "SessionTTL": 0, "History": 500, "Secret": node.GenerateSecret()},
 		tried:  map[string]int{}, done: map[string]int{}, succeeded: map[client]time.Time{},
 	}
-	s.packageUser = packageUser{t: t, c: rig.New(t, 3, release, s.config), start: time.Now().Truncate(time.Second), features: true}
+	s.packageUser = packageUser{t: t, c: rig.New(t, 3, release, s.config), start: time.Now().Truncate(time.Second), format: fsm.Version}
 	for i := range s.c.Len() {
 		s.startClients(i)
 	}
@@ -169,14 +169,8 @@ func (s *soak) startClients(i int) {
 	s.t.Cleanup(s.stopClients[i])
 }
 
-// supports reports whether the cluster can execute a request yet. Messages need the upgrade.
-func (s *soak) supports(q protocol.Request) bool { return q.Op != "pay" || s.upgraded.Load() }
-
 func (s *soak) send(c client, round int) {
 	i, q := c.node, soakRequests(round)[c.request]
-	if !s.supports(q) {
-		return
-	}
 	// A counter is kept in memory, so a node that is stopped may lose its latest additions.
 	durable := q.Op != "count" || i == 0 && s.upgraded.Load()
 	r := s.c.Do(i, q)
@@ -212,7 +206,7 @@ func (s *soak) awaitProgress() {
 			s.c.Await(fmt.Sprintf("%s succeeds on node %d", q.Op, i), func() bool {
 				s.mu.Lock()
 				defer s.mu.Unlock()
-				return !s.supports(q) || s.succeeded[client{i, k}].After(began)
+				return s.succeeded[client{i, k}].After(began)
 			})
 		}
 	}

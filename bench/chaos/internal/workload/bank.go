@@ -1,4 +1,4 @@
-//go:build !released
+//go:build !before0.4.0
 
 package workload
 

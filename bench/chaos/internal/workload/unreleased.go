@@ -3,4 +3,4 @@
 package workload
 
 // unreleased returns the workloads that need an API that no release has.
-func unreleased() []func(*Client) { return []func(*Client){banks} }
+func unreleased() []func(*Client) { return nil }

@@ -1,4 +1,4 @@
-//go:build !snapshots && !soak
+//go:build !slow && !snapshots && !soak
 
 package main
 

@@ -106,20 +106,13 @@ func usage() (protocol.Usage, error) {
 // openPayers serves entities that sum up their payments. Each payment is a message to the account
 // with the payer's key.
 func (s *soak) openPayers(ctx context.Context, n *node.Node, account *bank.Operation, q protocol.Request) error {
-	type sender interface {
-		Send(context.Context, string, bank.Change) error
-	}
-	payee, ok := any(account).(sender)
-	if !ok {
-		return nil // Release 0.3.0 has no messages.
-	}
 	payers, err := entity.Open[int](ctx, n, "payers", nil)
 	if err != nil {
 		return err
 	}
 	s.pay = entity.Define(payers, "pay", func(ctx context.Context, e *entity.Entity[int], amount int) (int, error) {
 		e.State += amount
-		return e.State, payee.Send(ctx, e.Key(), bank.Change{Amount: amount})
+		return e.State, account.Send(ctx, e.Key(), bank.Change{Amount: amount})
 	})
 	background(q, payers.Serve)
 	return nil

@@ -33,6 +33,10 @@ type Change struct {
 	Amount         int
 	Alarm          time.Time
 	Freeze, Delete bool
+
+	// A message adds Pay to the balance of Payee, which is an account of the same kind.
+	Pay   int    `json:",omitempty"`
+	Payee string `json:",omitempty"`
 }
 
 // An Operation applies a change, and returns the new state.
@@ -56,10 +60,29 @@ func Open(ctx context.Context, n *node.Node, name string) (kind *entity.Kind[Acc
 		e.State.Alarms = append(e.State.Alarms, e.CallID())
 		return nil
 	})
-	return kind, entity.Define(kind, "change", change), nil
+	op = entity.Define(kind, "change", func(ctx context.Context, e *entity.Entity[Account], c Change) (Account, error) {
+		if c.Payee != "" {
+			if err := send(ctx, op, c.Payee, Change{Amount: c.Pay}); err != nil {
+				return Account{}, err
+			}
+		}
+		return change(e, c)
+	})
+	return kind, op, nil
 }
 
-func change(_ context.Context, e *entity.Entity[Account], c Change) (Account, error) {
+// send calls op.Send, which release 0.3.0 lacks.
+func send(ctx context.Context, op *Operation, key string, c Change) error {
+	sender, ok := any(op).(interface {
+		Send(context.Context, string, Change) error
+	})
+	if !ok {
+		return errors.ErrUnsupported
+	}
+	return sender.Send(ctx, key, c)
+}
+
+func change(e *entity.Entity[Account], c Change) (Account, error) {
 	e.State.Balance, e.State.Frozen = e.State.Balance+c.Amount, c.Freeze
 	switch {
 	case e.State.Balance < 0:
