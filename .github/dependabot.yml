@@ -1,0 +1,24 @@
+version: 2
+updates:
+  - package-ecosystem: gomod
+    directories:
+      - /
+      - /bench/peers
+      - /examples/kubernetes/check
+      - /node/admin/browsertest
+      - /node/discovery/grpcresolver
+      - /node/fence/sqltest
+    schedule:
+      interval: weekly
+    groups:
+      go: # The modules build against each other, so they change together.
+        patterns: ["*"]
+    ignore:
+      # dragonboat compiles only with the pinned commit of Pebble v1. Pebble v2 is another module.
+      - dependency-name: github.com/cockroachdb/pebble
+      - dependency-name: github.com/oarlock/oarlock
+
+  - package-ecosystem: github-actions
+    directory: /
+    schedule:
+      interval: monthly

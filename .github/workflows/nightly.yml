@@ -1,0 +1,34 @@
+name: Nightly
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  nightly:
+    runs-on: ubuntu-latest
+    timeout-minutes: 150
+    # The fault lab and the Kubernetes tests create network namespaces.
+    container:
+      image: golang:1.26-bookworm
+      options: --init --privileged
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # The compatibility guards build the releases.
+          persist-credentials: false
+      - run: chown -R root . # Git refuses a repository of another user.
+      - run: apt-get update && apt-get install -y --no-install-recommends chromium iproute2 nftables prometheus
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: make nightly
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: logs
+          path: /tmp/oarlock-nightly.*
