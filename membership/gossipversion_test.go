@@ -5,6 +5,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -40,6 +41,41 @@ func TestHasUntestedMemberlist(t *testing.T) {
 	} {
 		if got := hasUntestedMemberlist([]*debug.Module{m}); got != want {
 			t.Errorf("%+v: got %v, want %v", m, got, want)
+		}
+	}
+}
+
+// A test binary knows its modules, although Go may not have recorded them.
+func TestDependencies(t *testing.T) {
+	for _, path := range []string{memberlistModule, "github.com/hashicorp/go-hclog"} {
+		if !slices.ContainsFunc(Dependencies(), func(m *debug.Module) bool { return m.Path == path }) {
+			t.Errorf("the dependencies lack %s", path)
+		}
+	}
+	if hasUntestedMemberlist(Dependencies()) {
+		t.Error("the tested memberlist counts as untested")
+	}
+}
+
+func TestInferDependencies(t *testing.T) {
+	expand := strings.NewReplacer("MODULE", memberlistModule, "TESTED", testedMemberlist).Replace
+	for _, tc := range []struct {
+		goMod, dir   string
+		wantUntested bool
+	}{
+		{"", "/mod/MODULE@TESTED", false},
+		{"", "MODULE@v0.99.0", true},
+		{"", "/mod/example.com/memberlist@TESTED", true},
+		{"require MODULE TESTED", "/mod/MODULE@v0.99.0", true},
+		{"require MODULE TESTED", "/src/fork", true},
+		{"require MODULE TESTED", "/src/vendor/MODULE", false},
+		{"require (\nMODULE v0.99.0 // indirect\n)", "/src/vendor/MODULE", true},
+		{"replace (\nMODULE => ../fork\n)\nrequire MODULE TESTED", "MODULE@TESTED", true},
+		{"require MODULE TESTED\nreplace MODULE v0.1.0 => ../fork", "MODULE@TESTED", false},
+		{"require MODULE v0.99.0\nreplace MODULE => MODULE TESTED", "MODULE@v0.99.0", false},
+	} {
+		if got := hasUntestedMemberlist(inferDependencies(expand(tc.goMod), expand(tc.dir)+"/memberlist.go")); got != tc.wantUntested {
+			t.Errorf("%q in %s: got %v, want %v", tc.goMod, tc.dir, got, tc.wantUntested)
 		}
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"runtime/debug"
 	"sync"
 	"time"
 
@@ -49,8 +48,7 @@ type Membership struct {
 // It returns ErrInvalid with all problems in c, or ErrTooLarge if the record exceeds MaxRecord. The
 // caller must call Close before closing the transport.
 func Open(c Config) (*Membership, error) {
-	build, ok := debug.ReadBuildInfo()
-	return open(c, !ok || !hasUntestedMemberlist(build.Deps))
+	return open(c, !hasUntestedMemberlist(Dependencies()))
 }
 
 func open(c Config, paced bool) (*Membership, error) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/client/call"
 	"github.com/oarlock/oarlock/node/internal/client/forward"
@@ -79,7 +80,7 @@ type Node struct {
 // cannot interrupt a stalled disk.
 //
 // If c is invalid, the error joins all of its problems, each of which matches [ErrInvalid].
-// Otherwise an error matches [ErrDirLocked] or describes a disk or network failure.
+// Otherwise an error matches [ErrDirLocked] or [ErrDirUnusable], or describes a disk or network failure.
 func Open(ctx context.Context, c Config) (*Node, error) { return openAs(ctx, c, "") }
 
 // openAs opens a node, which is a guest if guest names one.
@@ -98,7 +99,7 @@ func openAs(ctx context.Context, c Config, guest string) (*Node, error) {
 	n.rt = base.NewRuntime(c.settings(ceilings), e, c.Logger, n.fail)
 	n.rt.Config.Guest = guest
 	n.callbacks.Init()
-	hostproc.Warn(n.rt.Log.Warn) // Before opening, because a warning may explain an error.
+	hostproc.Warn(membership.Dependencies(), n.rt.Log.Warn) // Before opening, because a warning may explain an error.
 	err = n.open(ctx)
 	close(n.life.opened)
 	if err == nil {

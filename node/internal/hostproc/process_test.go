@@ -34,7 +34,7 @@ func TestMain(m *testing.M) {
 	case "lock-out":
 		lockOut()
 	case "workdir":
-		hostproc.Warn(func(msg string, args ...any) { fmt.Println(msg, args) })
+		hostproc.Warn(nil, func(msg string, args ...any) { fmt.Println(msg, args) })
 		fmt.Println("relative path works:", os.WriteFile("file", nil, 0o600) == nil)
 	}
 }

@@ -14,15 +14,13 @@ var tested = map[string]string{
 	"github.com/cockroachdb/pebble/v2": "v2.1.7",
 }
 
-// Warn calls warn with a message and key/value pairs for each problem of the process or its build.
-func Warn(warn func(msg string, args ...any)) {
+// Warn calls warn with a message and key/value pairs for each problem of the process or its modules.
+func Warn(deps []*debug.Module, warn func(msg string, args ...any)) {
 	if early.WorkDirErr != nil {
 		warn("the working directory was not accessible at startup: use absolute paths",
 			"err", early.WorkDirErr)
 	}
-	if build, ok := debug.ReadBuildInfo(); ok {
-		warnUntested(build.Deps, warn)
-	}
+	warnUntested(deps, warn)
 }
 
 // warnUntested reports each module that was built from anything but its tested version.
