@@ -81,6 +81,7 @@ type Host struct {
 
 	opened    time.Time
 	sleepers  sleepers
+	anchors   sync.Map      // maps a shard to the *anchor of its replica
 	woken     chan struct{} // signals that a replica may need ticks again
 	stopTicks func()
 
@@ -163,6 +164,7 @@ func Open(c Config) (h *Host, err error) {
 		Resolve:     c.Resolve,
 		Lacks:       h.lacks,
 		Committed:   c.Log.Committed,
+		Diverged:    h.diverged,
 		MayTell:     c.Log.MayTell,
 		Full:        h.full,
 		Has:         func(shard, replica, index uint64) bool { return c.Log.Committed(shard, replica) >= index },
@@ -251,7 +253,7 @@ func (h *Host) Start(shard, replica uint64, members map[uint64]string, known boo
 			err = fmt.Errorf("start shard %d: %v", shard, p)
 		}
 	}()
-	if err := errors.Join(h.c.Log.CheckLast(shard, replica), h.checkState(shard, replica)); err != nil {
+	if err := errors.Join(h.c.Log.CheckLast(shard, replica), h.checkState(shard, replica), h.setAnchor(shard, replica)); err != nil {
 		return fmt.Errorf("start shard %d: %w", shard, err)
 	}
 	joined := replica >= FirstJoined

@@ -1,0 +1,68 @@
+package raft
+
+import (
+	"slices"
+	"sync/atomic"
+
+	pb "github.com/lni/dragonboat/v4/raftpb"
+)
+
+// An anchor is the last entry that a replica knew to be committed when it started. Every later leader
+// has that entry (Raft paper, 5.4), unless a majority was restored from older copies of their disks.
+//
+// Dragonboat does not expect that. The replica would acknowledge entries that it does not have, and keep
+// its other contents. Such a replica is therefore cut out of its group, and its owner reports it as
+// lagging. The node does not fail, because its other replicas may be needed for their quorums.
+type anchor struct {
+	replica     uint64
+	index, term uint64
+	startTerm   uint64 // leaders of earlier terms may lack the entry
+	diverged    atomic.Bool
+}
+
+// contradicts reports whether m shows that its sender has another entry at the anchor's index.
+func (a *anchor) contradicts(m *pb.Message) bool {
+	if m.Type != pb.Replicate || m.Term < a.startTerm {
+		return false
+	}
+	// Terms never decrease along a log.
+	conflicts := func(e pb.Entry) bool {
+		return e.Index <= a.index && e.Term > a.term || e.Index >= a.index && e.Term < a.term
+	}
+	previous := pb.Entry{Index: m.LogIndex, Term: m.LogTerm}
+	return previous.Term != 0 && conflicts(previous) || slices.ContainsFunc(m.Entries, conflicts)
+}
+
+// setAnchor reads the anchor of a replica that is about to start. An empty replica has none.
+func (h *Host) setAnchor(shard, replica uint64) error {
+	h.anchors.Delete(shard)
+	committed := h.c.Log.Committed(shard, replica)
+	if committed == 0 || h.c.Stored == nil {
+		return nil
+	}
+	applied, err := h.c.Stored(shard, replica) // The saved commit index may be older than the state.
+	if err != nil {
+		return err
+	}
+	a := &anchor{replica: replica, index: max(committed, applied)}
+	a.startTerm, _ = h.c.Log.Durable(shard, replica)
+	a.term, err = h.c.Log.TermAt(shard, replica, a.index)
+	if a.term != 0 {
+		h.anchors.Store(shard, a)
+	}
+	return err
+}
+
+// diverged reports whether m is for a replica whose committed entries differ from its leader's.
+func (h *Host) diverged(m pb.Message) bool {
+	stored, _ := h.anchors.Load(m.ShardID)
+	a, ok := stored.(*anchor)
+	if !ok || a.replica != m.To {
+		return false
+	}
+	if a.contradicts(&m) && !a.diverged.Swap(true) {
+		h.c.Logger.Error("replica has diverged from its shard and is no longer used, probably because the nodes' directories are copies from different times: "+
+			"give such nodes empty directories, one at a time", "shard", m.ShardID, "replica", m.To)
+	}
+	return a.diverged.Load()
+}
