@@ -5,12 +5,12 @@ import (
 	"slices"
 )
 
-// lockUnwell excludes shards with a lost or away replica from rebalancing, so that their remaining
-// replicas are not moved.
+// lockUnwell excludes shards with a lost, away or lagging replica from rebalancing, so that their
+// remaining replicas are not moved.
 func (p *plan) lockUnwell() {
 	for i := range p.shards {
 		s := &p.shards[i]
-		s.locked = s.locked || slices.ContainsFunc(s.nodes, func(n int) bool { return p.nodes[n].State != Usable })
+		s.locked = s.locked || slices.ContainsFunc(s.nodes, func(n int) bool { return p.nodes[n].State != Usable || s.lags(n) })
 	}
 }
 

@@ -45,12 +45,15 @@ type Shard struct {
 	// Slow lists live nodes on which a new replica did not catch up in time. They are the last
 	// choice, and one that is in Nodes counts as gone for this shard.
 	Slow []string
+	// Lagging lists live nodes whose voters do not follow the log. The shard is not rebalanced, and drops
+	// those replicas first if it shrinks. The nodes count as Unfit.
+	Lagging []string
 }
 
 // Input is all that a decision depends on.
 type Input struct {
 	// Replicas is the odd target number for each shard. Shard 0, the system shard, gets up to 5 if
-	// there are enough nodes.
+	// there are enough nodes and the zones allow it.
 	Replicas int
 	Nodes    []Node  // in any order
 	Shards   []Shard // by number, from 0 on
@@ -98,8 +101,8 @@ func (p *plan) goal(s int) int {
 // wanted returns how many replicas shard s should have if there are enough nodes.
 func (p *plan) wanted(s int) int {
 	n := max(p.replicas, 1)
-	if s == 0 && n >= 3 {
-		n = 5
+	if s == 0 {
+		n = max(p.system, 1)
 	}
 	return n - 1 + n%2
 }

@@ -13,6 +13,7 @@ const maxWeight = 1 << 20
 // plan is the cluster as it will be when the moves decided so far are made.
 type plan struct {
 	replicas int
+	system   int     // see systemGoal
 	nodes    []node  // sorted by ID to ignore input order; then nodes that only shards name
 	shards   []shard // by number
 	on       [][]int // the shards that each node had before the first move
@@ -38,11 +39,12 @@ type node struct {
 }
 
 type shard struct {
-	nodes  []int // indices of plan.nodes
-	voters []int // the same; nil: nodes
-	slow   []int // nodes whose replica did not catch up in time
-	lost   []int // slow nodes in the layout; nodes has gone stand-ins for them
-	locked bool  // busy, or moved already, or not able to move
+	nodes   []int // indices of plan.nodes
+	voters  []int // the same; nil: nodes
+	slow    []int // nodes whose replica did not catch up in time
+	lost    []int // slow nodes in the layout; nodes has gone stand-ins for them
+	lagging []int // live nodes whose voters do not follow the log
+	locked  bool  // busy, or moved already, or not able to move
 }
 
 // voting returns the nodes that vote now.
@@ -53,9 +55,13 @@ func (s *shard) voting() []int {
 	return s.nodes
 }
 
+// lags reports whether the voter on node n does not follow the log.
+func (s *shard) lags(n int) bool { return slices.Contains(s.lagging, n) }
+
 func newPlan(in Input) *plan {
 	p := &plan{replicas: in.Replicas, left: in.Moves, shards: make([]shard, len(in.Shards))}
 	index := p.addNodes(in.Nodes)
+	p.system = p.systemGoal()
 	p.findWorkers()
 	total := 0
 	for _, s := range in.Shards {
@@ -88,6 +94,11 @@ func newPlan(in Input) *plan {
 			p.left--
 		}
 		x := shard{nodes: nodes, voters: voters, slow: slow, lost: lost}
+		for _, id := range s.Lagging {
+			n := p.indexOf(index, id)
+			p.nodes[n].Unfit = true
+			x.lagging = append(x.lagging, n)
+		}
 		x.locked = s.Busy && len(lost) == 0 || !p.majority(x.voting())
 		p.shards[i] = x
 		p.count(i, nodes, 1)

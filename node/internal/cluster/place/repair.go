@@ -123,6 +123,10 @@ func (p *plan) grow(s int) {
 		}
 		nodes = append(nodes, n)
 	}
+	optional := have == 3 && p.replicas == 3
+	if optional && p.dependsOnZone(nodes) && !p.dependsOnZone(nodes[:have]) && p.fitsZones(len(nodes)) {
+		return // The system shard waits until the other zones have usable nodes.
+	}
 	p.move(s, p.lead(s, nodes), fmt.Sprintf("grows from %d to %d replicas", have, len(nodes)))
 }
 
@@ -145,9 +149,14 @@ func (p *plan) shrink(s int) {
 		return
 	}
 	for len(nodes) > have-2+(have+1)%2 {
-		nodes = without(nodes, p.worst(nodes))
+		drop := p.worst(nodes)
+		if i := slices.IndexFunc(nodes, p.shards[s].lags); i >= 0 && !p.nodes[drop].lost() {
+			drop = nodes[i]
+		}
+		nodes = without(nodes, drop)
 	}
-	if p.majority(nodes) && p.keeps(s, nodes) {
+	following := slices.DeleteFunc(slices.Clone(nodes), p.shards[s].lags)
+	if 2*p.alive(following) > len(nodes) && p.keeps(s, nodes) {
 		p.move(s, p.lead(s, nodes), fmt.Sprintf("shrinks from %d to %d replicas", have, len(nodes)))
 	}
 }
