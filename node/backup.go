@@ -130,7 +130,8 @@ func (n *Node) takeBackup(ctx context.Context, w io.Writer, o *BackupOptions) (*
 		Runtime: n.rt, Peers: n.peers, Server: cl.backups, Shards: cl.shards.Locals, Progress: progressFunc(o.Progress),
 		Header: backup.Header{
 			Source: backup.Live, Time: n.rt.Env.Date().UTC(), Cluster: cl.Plan.GetCluster(), ClusterName: n.cfg.ClusterName,
-			Node: n.ID(), Shards: cl.UserShards(), Replicas: int(cl.Plan.GetReplicas()),
+			Node: n.ID(), Shards: cl.UserShards(), Replicas: cl.Replicas(),
+			ReplicasChanged: cl.Shards[0].Layout().GetReplicasSetting() != 0,
 		},
 	}
 	if o.Stale {

@@ -121,8 +121,9 @@ type Config struct {
 	// Replicas is the replication factor of a new cluster: the number of nodes that keep a copy of
 	// each shard. It must be 1, 3, 5 or 7. Zero means 3.
 	//
-	// Like Shards, it is fixed at bootstrap, and nodes that disagree on either value do not
-	// bootstrap a cluster. A joining node must set zero or the cluster's value.
+	// Nodes that disagree on Shards or Replicas do not bootstrap a cluster. A joining node must set
+	// zero or the cluster's value. [Node.SetReplicas] changes that value, and this field is ignored
+	// from then on.
 	Replicas int
 	// Weight is the node's share of replicas and shards relative to the other nodes, 1 to 1000.
 	// Zero means 1.
@@ -195,7 +196,7 @@ type Config struct {
 	// at least ElectionTimeout. Zero means 5 s or five times ElectionTimeout, whichever is longer,
 	// and more while most nodes are slow.
 	//
-	// With a much shorter TTL, a node loses its locks when the owner of their shard dies. The value
+	// A session outlasts a failover while its node reaches a majority of the shard. The value
 	// is recorded with each session.
 	SessionTTL time.Duration
 	// ElectionTimeout is how long a Raft leader may be silent before the other replicas elect a new

@@ -6,12 +6,16 @@ import (
 	"github.com/oarlock/oarlock/node/internal/storage/datadir"
 )
 
-// DiskUsage describes the volume of a node's data directory, in bytes.
+// DiskUsage describes the volume of a node's data directory. Sizes are in bytes.
 type DiskUsage struct {
 	// Database is the size of the node's database, which has the state and the Raft logs.
 	Database uint64 `json:"database"`
 	Free     uint64 `json:"free"`  // Free is the space that is available to the process.
 	Total    uint64 `json:"total"` // Total is the size of the volume.
+	// FreeInodes and Inodes count the files that the volume can still hold, and can hold in all. They are
+	// zero if it has no such limit, and on systems other than Linux.
+	FreeInodes uint64 `json:"free_inodes,omitempty"`
+	Inodes     uint64 `json:"inodes,omitempty"`
 }
 
 // DiskUsage measures the node's disk. Unlike [Node.Stats], it reads the file system, so it blocks
@@ -30,10 +34,21 @@ func (n *Node) DiskUsage() (DiskUsage, error) {
 		return DiskUsage{}, fmt.Errorf("disk usage: %w", err)
 	}
 	u := DiskUsage{Free: volume.AvailBytes, Total: volume.TotalBytes}
+	u.FreeInodes, u.Inodes = n.store.Inodes()
 	for _, name := range names {
 		if info, err := fs.Stat(fs.PathJoin(dir, name)); err == nil { // A compaction may have deleted it.
 			u.Database += uint64(info.Size())
 		}
 	}
 	return u, nil
+}
+
+const fewInodesProblem = "the disk is nearly out of inodes"
+
+// inodeProblems explains a disk that counts as nearly full although it may have free bytes.
+func (n *Node) inodeProblems() []string {
+	if n.cfg.NoReplicas || !n.store.FewInodes() {
+		return nil
+	}
+	return []string{fewInodesProblem}
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/oarlock/oarlock/node/internal/base/callctx"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
@@ -19,8 +20,8 @@ type Verdict string
 const (
 	// VerdictHealthy means that every shard has an owner and all of its replicas.
 	VerdictHealthy Verdict = "healthy"
-	// VerdictDegraded means that every shard has an owner, but a node with replicas is down, is unfit
-	// or has a disk problem, or some node reports a [Node.CertificateError], [Node.BadValues] or an
+	// VerdictDegraded means that every shard has an owner, but a node with replicas is down, is unfit,
+	// lags or has a disk problem, or some node reports a [Node.CertificateError], [Node.BadValues] or an
 	// entity that is stuck.
 	VerdictDegraded Verdict = "degraded"
 	// VerdictUnavailable means that the owner of some shard did not answer, or that this node
@@ -34,6 +35,8 @@ type Health struct {
 	// FailureTolerance is how many more nodes may fail, whichever they are, before some shard loses
 	// its quorum. It is 0 if the cluster is unavailable.
 	FailureTolerance int
+	// Replicas is the replication factor; see [Node.SetReplicas].
+	Replicas int
 	// Problems explains a verdict other than healthy. Warnings lists what deserves attention but
 	// does not affect the verdict. The texts are for people and may change.
 	Problems, Warnings []string
@@ -44,8 +47,7 @@ type Health struct {
 // MemberHealth describes a node and its part in the cluster.
 type MemberHealth struct {
 	Member
-	// Up reports whether the node counts toward quorums: gossip sees it alive, its disk responds,
-	// and it is not shutting down.
+	// Up reports whether gossip sees the node alive, its disk responds, and it is not shutting down.
 	Up          bool
 	NoReplicas  bool // see Config.NoReplicas
 	Removed     bool // see Node.Remove
@@ -55,6 +57,8 @@ type MemberHealth struct {
 	Format uint32
 	// Owned and Replicas count the node's shards and replicas, including the system shard.
 	Owned, Replicas int
+	// Lagging counts the node's replicas that are [ReplicaHealth.Lagging].
+	Lagging int
 }
 
 // ShardHealth describes a shard. Owner is empty, and Token and Revision are zero, if no owner
@@ -67,13 +71,20 @@ type ShardHealth struct {
 	// FailureTolerance is how many more of the shard's voters may fail.
 	FailureTolerance int
 	Replicas         []ReplicaHealth
+	// MajorityZone is the zone that holds most of the shard's voters, if there are several voters and
+	// such a zone. The shard stops if that zone is lost.
+	MajorityZone string
 }
 
 // ReplicaHealth describes one replica of a shard.
 type ReplicaHealth struct {
 	Node string // UUID
 	Role ReplicaRole
-	Up   bool // see MemberHealth.Up
+	// Up reports whether the replica counts: its node is [MemberHealth.Up], and it is not lagging.
+	Up bool
+	// Lagging marks a voter whose node is up, but which does not follow the log. For a few seconds, it has
+	// not answered the shard's owner or has lacked committed entries.
+	Lagging bool
 }
 
 // A ReplicaRole is the part that a replica has in its shard's Raft group.
@@ -86,8 +97,8 @@ const (
 	ReplicaLeaving ReplicaRole = "leaving" // being replaced
 )
 
-// Health asks the owners of all shards at once for their voters, and combines the answers with
-// gossip. A node that has just failed counts as up until gossip suspects it, within a few seconds.
+// Health asks the owners of all shards at once which of their voters follow the log, and combines the
+// answers with gossip. A replica that has just failed still counts for a few seconds.
 //
 // Health waits up to three election timeouts for a shard, so an ordinary failover delays the result
 // instead of making the cluster unavailable. An unhealthy cluster is not an error: Health fails
@@ -109,7 +120,7 @@ func (n *Node) Health(ctx context.Context) (Health, error) {
 	if ctx.Err() != nil {
 		return Health{}, fmt.Errorf("health: %w", context.Cause(ctx))
 	}
-	h := Health{Members: n.memberHealth(cl)}
+	h := Health{Members: n.memberHealth(cl), Replicas: cl.Replicas()}
 	members := map[string]*MemberHealth{}
 	for i := range h.Members {
 		members[h.Members[i].ID] = &h.Members[i]
@@ -117,9 +128,13 @@ func (n *Node) Health(ctx context.Context) (Health, error) {
 	up := func(id string) bool { return members[id] != nil && members[id].Up }
 	for i, owner := range owners {
 		s := shardHealth(i, cl.Shards[i].Layout(), owner, up)
+		s.MajorityZone = s.majorityZone(members)
 		for _, r := range s.Replicas {
 			if m := members[r.Node]; m != nil {
 				m.Replicas++
+				if r.Lagging {
+					m.Lagging++
+				}
 			}
 		}
 		if m := members[s.Owner]; m != nil {
@@ -128,10 +143,11 @@ func (n *Node) Health(ctx context.Context) (Health, error) {
 		}
 		h.Shards = append(h.Shards, s)
 	}
-	h.judge(int(cl.Plan.GetReplicas()))
+	h.judge()
 	if h.Problems = append(h.Problems, problems...); len(problems) > 0 && h.Verdict == VerdictHealthy {
 		h.Verdict = VerdictDegraded
 	}
+	h.Warnings = append(h.Warnings, n.memberWarnings(ctx)...)
 	for _, foreign := range cl.Foreign() {
 		h.Warnings = append(h.Warnings, "gossip sees a node of another cluster: "+foreign)
 	}
@@ -148,14 +164,26 @@ func (n *Node) identifyOwners(ctx context.Context, cl *cluster) []*wire.Identity
 	owners := make([]*wire.Identity, len(cl.parts))
 	var wg sync.WaitGroup
 	for i, g := range cl.parts {
-		wg.Go(func() { // Stops when the owner answers or ctx ends.
-			if id, err := g.router.Identify(ctx, 0); err == nil {
-				owners[i] = id
-			}
-		})
+		wg.Go(func() { owners[i] = n.identifyOwner(ctx, g) }) // Stops when the owner answers or ctx ends.
 	}
 	wg.Wait()
 	return owners
+}
+
+// identifyOwner returns the answer of the shard's owner, or nil. It gives a new owner the time to hear
+// from its voters.
+func (n *Node) identifyOwner(ctx context.Context, g *shardParts) (last *wire.Identity) {
+	for {
+		id, err := g.router.Identify(ctx, 0)
+		if err != nil {
+			return last
+		}
+		last = id
+		undecided := id.GetRecent() && slices.ContainsFunc(id.GetLagging(), n.peers.Stays)
+		if !undecided || !syncx.Sleep(ctx, n.rt.Timing().Election/10) {
+			return last
+		}
+	}
 }
 
 func (n *Node) memberHealth(cl *cluster) []MemberHealth {
@@ -176,9 +204,10 @@ func (n *Node) memberHealth(cl *cluster) []MemberHealth {
 // the wanted replicas are taken for the voters.
 func shardHealth(shard int, layout *wire.ReplicaSet, owner *wire.Identity, up func(id string) bool) ShardHealth {
 	s := ShardHealth{Shard: shard, Owner: owner.GetNode(), Token: Token(owner.GetToken()), Revision: Revision(owner.GetRevision())}
+	counts := func(node string) bool { return up(node) && owner.Follows(node) }
 	add := func(node string, role ReplicaRole) {
 		if !slices.ContainsFunc(s.Replicas, func(r ReplicaHealth) bool { return r.Node == node }) {
-			s.Replicas = append(s.Replicas, ReplicaHealth{Node: node, Role: role, Up: up(node)})
+			s.Replicas = append(s.Replicas, ReplicaHealth{Node: node, Role: role, Up: counts(node), Lagging: up(node) && !counts(node)})
 		}
 	}
 	voters := owner.GetVoters()
@@ -200,7 +229,7 @@ func shardHealth(shard int, layout *wire.ReplicaSet, owner *wire.Identity, up fu
 	alive := 0
 	for _, id := range voters {
 		add(id, ReplicaLeaving) // A voter that the layout no longer has is yet to be removed.
-		if up(id) {
+		if counts(id) {
 			alive++
 		}
 	}
@@ -211,16 +240,13 @@ func shardHealth(shard int, layout *wire.ReplicaSet, owner *wire.Identity, up fu
 }
 
 // judge sets the verdict, the failure tolerance and their reasons from the members and shards.
-func (h *Health) judge(wantReplicas int) {
+func (h *Health) judge() {
 	h.Verdict, h.FailureTolerance = VerdictHealthy, h.Shards[0].FailureTolerance
-	ownerless, short := 0, 0
+	ownerless := 0
 	for _, s := range h.Shards {
 		h.FailureTolerance = min(h.FailureTolerance, s.FailureTolerance)
 		if s.Shard > 0 && s.Owner == "" {
 			ownerless++
-		}
-		if s.Shard > 0 && len(s.Replicas) < wantReplicas {
-			short++
 		}
 	}
 	if ownerless > 0 {
@@ -238,13 +264,21 @@ func (h *Health) judge(wantReplicas int) {
 		} else if m.Unfit != "" && m.State != MemberFailed {
 			h.Warnings = append(h.Warnings, fmt.Sprintf("node %s %s", m.Label(), trouble))
 		}
+		if m.Lagging > 0 {
+			h.Problems = append(h.Problems, h.lagProblem(m))
+		}
 	}
 	if h.Verdict == VerdictHealthy && len(h.Problems) > 0 {
 		h.Verdict = VerdictDegraded
 	}
-	if short > 0 {
-		h.Warnings = append(h.Warnings, fmt.Sprintf("%d of %d shards have fewer than %d replicas: add nodes", short, len(h.Shards)-1, wantReplicas))
-	}
+	h.Warnings = slices.Concat(h.Warnings, h.shortageWarnings(), h.zoneWarnings())
+}
+
+func (h *Health) lagProblem(m MemberHealth) string {
+	which := h.describeShards(func(s ShardHealth) bool {
+		return slices.ContainsFunc(s.Replicas, func(r ReplicaHealth) bool { return r.Lagging && r.Node == m.ID })
+	})
+	return fmt.Sprintf("node %s does not follow the log of %s: if this lasts, check its TCP connections, its disk and its log", m.Label(), which)
 }
 
 // trouble completes a sentence about what is wrong with the node, or returns "".

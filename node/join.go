@@ -7,6 +7,7 @@ import (
 
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/membership"
+	"github.com/oarlock/oarlock/node/internal/cluster/planner"
 	"github.com/oarlock/oarlock/node/internal/cluster/reconcile"
 	"github.com/oarlock/oarlock/node/internal/raft"
 	"github.com/oarlock/oarlock/node/internal/raft/raftlog"
@@ -151,6 +152,7 @@ func (n *Node) startClusterTasks(cl *cluster) {
 
 // startDiskTasks starts the goroutines that only a node with a directory needs.
 func (n *Node) startDiskTasks(cl *cluster, log *raftlog.Log) {
+	n.calls.Problems.Add(n.inodeProblems)
 	n.start(func(ctx context.Context) { n.store.WatchStalls(ctx, n.onStall) })
 	n.start(func(ctx context.Context) {
 		n.store.WatchSpace(ctx, disk.SpaceHooks{Checked: n.onSpaceChecked, Compact: cl.shards.CompactLogs})
@@ -158,6 +160,8 @@ func (n *Node) startDiskTasks(cl *cluster, log *raftlog.Log) {
 	n.start(func(ctx context.Context) { n.store.ReclaimLogSpace(ctx, log) })
 	n.start(func(ctx context.Context) { n.peers.RememberAddresses(ctx, cl.Plan.GetCluster(), cl.Nodes) })
 	n.start(func(ctx context.Context) { n.syncWhileIdle(ctx, log) })
+	n.start(func(ctx context.Context) { planner.ReportLag(ctx, n.rt, n.peers, cl.routers) })
+	n.start(n.logLostCluster)
 	n.start(cl.backups.Run)
 	n.start(cl.reconciler.Run)
 	if n.dir.Dead(n.rt.ID.Incarnation - 1) {
@@ -184,6 +188,7 @@ func (n *Node) onStall(stalled bool) {
 func (n *Node) onSpaceChecked(low bool) {
 	if n.peers.Gossip.Self().Low != low {
 		n.announceDisk(func(r *membership.Record) { r.Low = low })
+		n.calls.Problems.Changed.Notify()
 	}
 	n.cluster.Load().UpdateFull()
 }

@@ -122,12 +122,15 @@ func (n *Node) isolated() bool {
 	return slices.ContainsFunc(cl.Nodes(), func(id string) bool { return id != n.ID() })
 }
 
-// problems returns the likely causes if the node is isolated.
-func (n *Node) problems() []string {
-	if !n.isolated() {
-		return nil
+// problems returns the likely causes if the node is isolated, or if its cluster's data is gone.
+func (n *Node) problems() (all []string) {
+	if advice := n.lostClusterAdvice(); advice != "" {
+		all = append(all, advice)
 	}
-	return n.bootstrap.Problems()
+	if n.isolated() {
+		all = append(all, n.bootstrap.Problems()...)
+	}
+	return all
 }
 
 // maxProblemsInError limits the causes in one error. Status lists all of them.

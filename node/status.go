@@ -68,8 +68,8 @@ type Status struct {
 	Err         string `json:"err,omitempty"`
 	// Drain is the progress of [Node.Drain] on this node.
 	Drain DrainState `json:"drain,omitempty"`
-	// Problems lists the likely causes while the node has no cluster or reaches none of its peers.
-	// The texts are for people and may change.
+	// Problems lists the likely causes while the node has no cluster, reaches none of its peers, or
+	// belongs to a cluster whose data is gone. The texts are for people and may change.
 	Problems []string `json:"problems,omitempty"`
 	// SeedErrors lists the seeds that lead to no node, and the failure of [Config.Discover].
 	SeedErrors []SeedError `json:"seed_errors,omitempty"`
@@ -147,6 +147,8 @@ func (n *Node) Status() Status {
 	n.life.mu.Unlock()
 	if n.store.Stalled() {
 		s.Disk = disk.ErrStalled.Error()
+	} else if n.store.FewInodes() {
+		s.Disk = fewInodesProblem
 	} else if n.store.Low() {
 		s.Disk = "the disk is nearly full"
 	}

@@ -23,7 +23,7 @@ func routePermissions() map[string]admin.Permission {
 			"GET schedule-runs,GET unhealthy-instances,GET entity-kinds,GET entity,GET entity-messages",
 		admin.PermBackup: "POST backup,POST confirm-backup",
 		admin.PermWrite:  "PUT record,DELETE record",
-		admin.PermOperate: "POST force-release,POST request-revoke,POST forget-job,POST drain,POST remove," +
+		admin.PermOperate: "POST force-release,POST request-revoke,POST forget-job,POST drain,POST remove,POST set-replicas," +
 			"POST pause-schedule,POST resume-schedule,POST trigger-schedule,POST delete-schedule," +
 			"POST complete-job,POST complete-schedule,POST resume-jobs,POST discard-message,POST discard-messages",
 	})

@@ -63,6 +63,7 @@ func routes() []route {
 		{post, "discard-messages", PermOperate, "kind key to_kind to_key", false, answer((*call).discardMessages)},
 		{post, "drain", PermOperate, "node wait", false, answer((*call).drain)},
 		{post, "remove", PermOperate, "node force", false, done((*call).remove)},
+		{post, "set-replicas", PermOperate, "replicas", false, done((*call).setReplicas)},
 
 		{post, "backup", PermBackup, "stale", false, done((*call).backup)},
 		{post, "confirm-backup", PermBackup, "cluster time", false, done((*call).confirmBackup)},

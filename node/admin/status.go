@@ -25,8 +25,9 @@ type Status struct {
 
 	Cluster     string `json:"cluster"` // UUID
 	ClusterName string `json:"cluster_name,omitempty"`
-	Node        string `json:"node"`   // name of the node that answered
-	Format      uint32 `json:"format"` // cluster format in use
+	Node        string `json:"node"`     // name of the node that answered
+	Format      uint32 `json:"format"`   // cluster format in use
+	Replicas    int    `json:"replicas"` // replication factor
 
 	// Failover and FailoverCause are the Time and Cause of [node.Failover] on the node that answered.
 	Failover      Seconds `json:"failover_seconds"`
@@ -43,7 +44,7 @@ type Status struct {
 	// The counts leave out the system shard.
 	Shards             int `json:"shards"`
 	ShardsWithoutOwner int `json:"shards_without_owner"`
-	ShardsDegraded     int `json:"shards_degraded"` // with an owner and a replica that is down
+	ShardsDegraded     int `json:"shards_degraded"` // with an owner and a replica that is down or lags
 	ShardsMoving       int `json:"shards_moving"`   // with a replica that is joining or leaving
 
 	Members []Member `json:"members"`
@@ -75,6 +76,7 @@ type Member struct {
 	// Owned and Replicas include the system shard.
 	Owned    int `json:"owned"`
 	Replicas int `json:"replicas"`
+	Lagging  int `json:"lagging,omitempty"` // replicas that do not follow the log
 }
 
 // A Shard describes a shard's owner and replicas. Shard 0 is the system shard.
@@ -85,6 +87,7 @@ type Shard struct {
 	Revision         node.Revision `json:"revision,string"`
 	FailureTolerance int           `json:"failure_tolerance"`
 	Replicas         []Replica     `json:"replicas"`
+	MajorityZone     string        `json:"majority_zone,omitempty"` // see node.ShardHealth
 }
 
 // A Replica is a shard's copy on one node.
@@ -94,6 +97,8 @@ type Replica struct {
 	Role  string `json:"role"` // voter, joining or leaving
 	Up    bool   `json:"up"`
 	Owner bool   `json:"owner,omitempty"`
+	// Lagging means that the node is up, but the replica does not follow the log.
+	Lagging bool `json:"lagging,omitempty"`
 }
 
 // A Move is a [node.Move] with node names in place of UUIDs.
@@ -144,7 +149,7 @@ func (c *call) statusOf(h node.Health) Status {
 	local := c.node.Status()
 	s := Status{
 		Verdict: h.Verdict, Healthy: h.Verdict == node.VerdictHealthy, FailureTolerance: h.FailureTolerance,
-		Problems: h.Problems, Warnings: h.Warnings, Members: membersOf(h),
+		Problems: h.Problems, Warnings: h.Warnings, Members: membersOf(h), Replicas: h.Replicas,
 		Cluster: local.Cluster, ClusterName: local.ClusterName, Node: local.Name, Format: local.FormatInUse,
 		JobsHeld: local.JobsHeld, Pending: local.Pending,
 		Failover: seconds(local.Failover.Time), FailoverCause: local.Failover.Cause,
@@ -187,7 +192,7 @@ func membersOf(h node.Health) []Member {
 		member := Member{
 			ID: m.ID, Name: m.Label(), Addr: m.Addr, Zone: m.Zone, Tags: m.Tags, State: m.State.String(),
 			Up: m.Up, Draining: m.Draining, NoReplicas: m.NoReplicas, Removed: m.Removed, Unfit: m.Unfit,
-			Security: string(m.Security), Format: m.Format, Owned: m.Owned, Replicas: m.Replicas,
+			Security: string(m.Security), Format: m.Format, Owned: m.Owned, Replicas: m.Replicas, Lagging: m.Lagging,
 		}
 		if m.DiskStalled {
 			member.Disk = "stalled"
@@ -208,9 +213,9 @@ func (c *call) shardsOf(h node.Health) []Shard {
 	name := c.nodeNames()
 	var shards []Shard
 	for _, s := range h.Shards {
-		shard := Shard{Shard: s.Shard, Owner: name(s.Owner), Token: s.Token, Revision: s.Revision, FailureTolerance: s.FailureTolerance}
+		shard := Shard{Shard: s.Shard, Owner: name(s.Owner), Token: s.Token, Revision: s.Revision, FailureTolerance: s.FailureTolerance, MajorityZone: s.MajorityZone}
 		for _, r := range s.Replicas {
-			shard.Replicas = append(shard.Replicas, Replica{Node: name(r.Node), ID: r.Node, Role: string(r.Role), Up: r.Up, Owner: r.Node == s.Owner})
+			shard.Replicas = append(shard.Replicas, Replica{Node: name(r.Node), ID: r.Node, Role: string(r.Role), Up: r.Up, Lagging: r.Lagging, Owner: r.Node == s.Owner})
 		}
 		shards = append(shards, shard)
 	}

@@ -36,6 +36,9 @@ func memberNotes(m admin.Member) (notes []string) {
 	case m.Draining:
 		notes = append(notes, "draining")
 	}
+	if m.Lagging > 0 {
+		notes = append(notes, "lagging")
+	}
 	if m.Disk != "" {
 		notes = append(notes, "disk "+m.Disk)
 	}
@@ -83,7 +86,9 @@ func replicaList(replicas []admin.Replica) safe {
 		if x.Role != "voter" {
 			s += text(" (%v)", x.Role)
 		}
-		if !x.Up {
+		if x.Lagging {
+			s += " (lagging)"
+		} else if !x.Up {
 			s += " (down)"
 		}
 		shown = append(shown, s)

@@ -73,6 +73,9 @@ func (s *stream) status(st admin.Status) {
 		s.line("Cluster:  %v, format %v", clusterLabel(st.ClusterName, st.Cluster), st.Format)
 		s.line("Shards:   %v, and the system shard; %v without an owner, %v degraded, %v moving",
 			st.Shards, st.ShardsWithoutOwner, st.ShardsDegraded, st.ShardsMoving)
+		if st.Replicas > 0 {
+			s.line("Replicas: %v for each shard", st.Replicas)
+		}
 		if st.Failover > 0 {
 			s.line("Failover: within %v (%v)", st.Failover.Duration(), cmp.Or(st.FailoverCause, "calm"))
 		}

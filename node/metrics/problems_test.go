@@ -34,3 +34,20 @@ func TestCollector_Problems(t *testing.T) {
 		got.want(t, series{"certificate_problem{}": 0})
 	})
 }
+
+// The metrics show a replica that its owner cannot reach, and shards that depend on a zone.
+func TestCollector_Replicas(t *testing.T) {
+	o := &nodetest.Options{Config: func(i int, c *node.Config) { c.Zone = "aab"[i : i+1] }}
+	harness.Run(t, 3, o, func(t *testing.T, c *nodetest.Cluster) {
+		c.AwaitSettled()
+		owner := c.AwaitOwner(0)
+		victim, third := (owner+1)%3, (owner+2)%3
+		c.PinOwner(1, owner)
+		c.Drop(owner, victim)
+		time.Sleep(5 * time.Second)
+		collect(t, c.Node(third))().want(t, series{
+			"member_lagging_replicas{" + c.Node(victim).Name() + "}": 2, "shards_degraded{}": 2, "failure_tolerance{}": 0,
+			"replication_factor{}": 3, "zones{}": 2, "shards_with_majority_zone{}": 2,
+		})
+	})
+}

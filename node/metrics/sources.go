@@ -9,6 +9,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/cron"
+	"github.com/oarlock/oarlock/node/internal/base/printable"
 )
 
 // sources returns the groups of metrics that are read from the disk or from other nodes.
@@ -21,7 +22,11 @@ func healthSource() *source {
 		verdict   = gauge("oarlock_health", "1 for the cluster's verdict, as this node sees it.", "verdict")
 		tolerance = gauge("oarlock_failure_tolerance", "How many more nodes may fail before a shard loses its quorum.")
 		ownerless = gauge("oarlock_shards_without_owner", "Shards whose owner does not answer this node.")
-		degraded  = gauge("oarlock_shards_degraded", "Shards with a replica on a node that is down.")
+		degraded  = gauge("oarlock_shards_degraded", "Shards with a replica that is down or lags.")
+		lagging   = gauge("oarlock_member_lagging_replicas", "Replicas of a live node that do not follow the log.", "member")
+		replicas  = gauge("oarlock_replication_factor", "Replicas that each shard should have.")
+		zones     = gauge("oarlock_zones", "Zones of the nodes that have replicas.")
+		inOneZone = gauge("oarlock_shards_with_majority_zone", "Shards with most of their voters in one zone.")
 	)
 	read := func(ctx context.Context, n *node.Node) ([]prometheus.Metric, error) {
 		h, err := n.Health(ctx)
@@ -36,30 +41,62 @@ func healthSource() *source {
 			// Zeros from a node without a cluster would hide an outage that all other nodes report.
 			return samples, nil
 		}
-		var without, down float64
+		var without, down, concentrated float64
 		for _, s := range h.Shards {
 			without += oneIf(s.Owner == "")
 			down += oneIf(slices.ContainsFunc(s.Replicas, func(r node.ReplicaHealth) bool { return !r.Up }))
+			concentrated += oneIf(s.MajorityZone != "")
 		}
+		for name, count := range laggingByName(h) {
+			samples = append(samples, lagging.sample(count, name))
+		}
+		samples = append(samples, replicas.sample(float64(h.Replicas)), zones.sample(countZones(h)), inOneZone.sample(concentrated))
 		return append(samples, tolerance.sample(float64(h.FailureTolerance)), ownerless.sample(without), degraded.sample(down)), nil
 	}
-	return &source{name: "health", families: []family{verdict, tolerance, ownerless, degraded}, read: read}
+	return &source{name: "health", families: []family{verdict, tolerance, ownerless, degraded, lagging, replicas, zones, inOneZone}, read: read}
+}
+
+// laggingByName counts the lagging replicas. Names need not be unique.
+func laggingByName(h node.Health) map[string]float64 {
+	counts := map[string]float64{}
+	for _, m := range h.Members {
+		if m.Lagging > 0 {
+			counts[printable.Quote(m.Label())] += float64(m.Lagging)
+		}
+	}
+	return counts
+}
+
+func countZones(h node.Health) float64 {
+	zones := map[string]bool{}
+	for _, m := range h.Members {
+		if m.Replicas > 0 && m.Zone != "" {
+			zones[m.Zone] = true
+		}
+	}
+	return float64(len(zones))
 }
 
 func diskSource() *source {
 	var (
-		database = gauge("oarlock_disk_used_bytes", "Size of the node's database.")
-		free     = gauge("oarlock_disk_free_bytes", "Free space on the volume of the data directory.")
-		total    = gauge("oarlock_disk_size_bytes", "Size of the volume of the data directory.")
+		database   = gauge("oarlock_disk_used_bytes", "Size of the node's database.")
+		free       = gauge("oarlock_disk_free_bytes", "Free space on the volume of the data directory.")
+		total      = gauge("oarlock_disk_size_bytes", "Size of the volume of the data directory.")
+		freeInodes = gauge("oarlock_disk_free_inodes", "Free inodes on the volume of the data directory.")
+		inodes     = gauge("oarlock_disk_inodes", "Inodes of the volume of the data directory.")
 	)
 	read := func(_ context.Context, n *node.Node) ([]prometheus.Metric, error) {
 		u, err := n.DiskUsage()
 		if err != nil || u == (node.DiskUsage{}) { // A node without a directory has no such series.
 			return nil, err
 		}
-		return []prometheus.Metric{database.sample(float64(u.Database)), free.sample(float64(u.Free)), total.sample(float64(u.Total))}, nil
+		samples := []prometheus.Metric{database.sample(float64(u.Database)), free.sample(float64(u.Free)), total.sample(float64(u.Total))}
+		if u.Inodes > 0 {
+			samples = append(samples, freeInodes.sample(float64(u.FreeInodes)), inodes.sample(float64(u.Inodes)))
+		}
+		return samples, nil
 	}
-	return &source{name: "disk", families: []family{database, free, total}, read: read}
+	return &source{name: "disk", families: []family{database, free, total, freeInodes, inodes}, read: read}
 }
 
 func cronSource() *source {

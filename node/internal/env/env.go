@@ -43,6 +43,9 @@ type Env struct {
 	BootID string     // identifies the machine's current boot
 	Listen func(bind, advertise string, log hclog.Logger) (transport.Transport, error)
 	Lookup func(ctx context.Context, host string) ([]string, error)
+	// CountInodes, if set, counts the inodes of the volume that has path. The total is zero if it is
+	// unknown or unlimited.
+	CountInodes func(path string) (free, total uint64)
 	// AwaitSync, if set, blocks for as long as a sync of the database takes on a simulated disk. See
 	// storage.Guard.SimulateSyncs.
 	AwaitSync func()

@@ -23,7 +23,8 @@ func System() (*Env, error) {
 		Listen: func(bind, advertise string, log hclog.Logger) (transport.Transport, error) {
 			return transport.Listen(transport.Config{Bind: bind, Advertise: advertise, Logger: log})
 		},
-		Lookup: net.DefaultResolver.LookupHost,
+		Lookup:      net.DefaultResolver.LookupHost,
+		CountInodes: countInodes,
 	}, nil
 }
 

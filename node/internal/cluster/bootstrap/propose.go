@@ -144,13 +144,14 @@ func newPlan(c base.Config, format uint32, nodes []string) *wire.Plan {
 // CheckConfig returns an error for each setting that contradicts the cluster's bootstrap plan.
 func CheckConfig(c base.Config, p *wire.Plan) error {
 	var errs []error
-	for _, f := range []struct {
-		name         string
-		ours, theirs int
-	}{{"Shards", c.Shards, int(p.GetShards())}, {"Replicas", c.Replicas, int(p.GetReplicas())}} {
-		if f.ours != 0 && f.ours != f.theirs {
-			errs = append(errs, fmt.Errorf("%w: Config.%s = %d: the cluster was bootstrapped with %d: use that value, or zero", base.ErrInvalid, f.name, f.ours, f.theirs))
+	check := func(name string, ours int, theirs uint32, advice string) {
+		if ours != 0 && ours != int(theirs) {
+			errs = append(errs, fmt.Errorf("%w: Config.%s = %d: the cluster was bootstrapped with %d: use that value, or zero%s", base.ErrInvalid, name, ours, theirs, advice))
 		}
+	}
+	check("Shards", c.Shards, p.GetShards(), "")
+	if p.ChangedReplicas() == 0 {
+		check("Replicas", c.Replicas, p.GetReplicas(), ", until this node has seen a change by SetReplicas or `oarlock set-replicas`")
 	}
 	return errors.Join(errs...)
 }

@@ -117,7 +117,7 @@ func (p *Planner) nodes(ctx context.Context, m *topology.Map, shards []place.Sha
 // they fail. It is also longer once another new node has failed.
 func (p *Planner) newNodePeriod(shards []place.Shard) time.Duration {
 	lone := func(s place.Shard) bool { return len(s.Nodes) == 1 || len(s.Voters) == 1 }
-	if p.cluster.Plan.GetReplicas() > 1 && slices.ContainsFunc(shards, lone) || p.peers.SawEarlyFailure() {
+	if p.cluster.Replicas() > 1 && slices.ContainsFunc(shards, lone) || p.peers.SawEarlyFailure() {
 		return p.peers.LongProbation()
 	}
 	return peer.Probation

@@ -56,6 +56,7 @@ type Planner struct {
 	slowNodes         map[int]map[string]time.Duration
 	unansweredSurveys map[int]int // by shard, consecutive surveys in which no owner answered
 	workers           workerHistory
+	lag               lagHistory
 }
 
 // absence records since when a node has been away, and how long it was away shortly before.
@@ -133,7 +134,7 @@ func (p *Planner) survey(ctx context.Context) (in place.Input, m *topology.Map, 
 	if m, err = p.cluster.ReadMap(ctx); err != nil {
 		return in, nil, nil, err
 	}
-	in.Replicas = int(p.cluster.Plan.GetReplicas())
+	in.Replicas = p.cluster.ReplicasIn(m.Layouts[0])
 	reports = p.queryUnreconciled(ctx, m)
 	for s, set := range m.Layouts {
 		shard := place.Shard{Busy: p.reconciledGeneration[s] != set.GetGeneration() || len(set.GetLeaving()) > 0}
@@ -143,6 +144,7 @@ func (p *Planner) survey(ctx context.Context) (in place.Input, m *topology.Map, 
 		p.trackProgress(s, set.GetGeneration(), reports[s], &shard)
 		in.Shards = append(in.Shards, shard)
 	}
+	p.surveyLag(ctx, in.Shards, reports)
 	if in.Nodes, err = p.nodes(ctx, m, in.Shards); err != nil {
 		return in, nil, nil, err
 	}

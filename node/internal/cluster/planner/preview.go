@@ -11,8 +11,13 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// Answer answers a request for the plan.
+// Answer answers a request for the plan, and takes note of the shards that ReportLag names.
 func (p *Planner) Answer(ctx context.Context, q *wire.OwnerRequest, reply *wire.OwnerReply) {
+	for _, s := range q.GetIdentify().GetLaggingShards() {
+		if p.cluster.Shard(int(s)) != nil {
+			p.lag.reported.Store(int(s), nil)
+		}
+	}
 	if q.GetPreview() != nil {
 		reply.Answer = &wire.OwnerReply_Moves{Moves: p.preview(ctx)}
 	}

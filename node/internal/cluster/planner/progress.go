@@ -53,10 +53,7 @@ func (p *Planner) trackProgress(s int, generation uint64, report *wire.Identity,
 		shard.Stuck = away || now-x.since >= p.rt.Config.ReplaceAfter
 		if slices.Contains(shard.Nodes, node) && (now-x.since >= x.catchUpTimeout || away && slices.ContainsFunc(report.GetVoters(), p.isDraining)) {
 			late, x.slow = node, true
-			if p.slowNodes[s] == nil {
-				p.slowNodes[s] = map[string]time.Duration{}
-			}
-			p.slowNodes[s][late] = now + slowNodePenaltyFactor*x.catchUpTimeout
+			p.markSlow(s, late)
 			// The same node should also get more time when it is tried again.
 			x.keepTimeoutUntil = now + 2*slowNodePenaltyFactor*x.catchUpTimeout
 		}
@@ -76,6 +73,14 @@ func (p *Planner) trackProgress(s int, generation uint64, report *wire.Identity,
 	if !shard.Busy && now >= x.keepTimeoutUntil { // Whatever delayed the last replicas is long over.
 		x.catchUpTimeout = p.rt.Config.ReplaceAfter
 	}
+}
+
+// markSlow makes a node the shard's last choice for a while.
+func (p *Planner) markSlow(s int, node string) {
+	if p.slowNodes[s] == nil {
+		p.slowNodes[s] = map[string]time.Duration{}
+	}
+	p.slowNodes[s][node] = p.rt.Clock.Now() + slowNodePenaltyFactor*p.progress[s].catchUpTimeout
 }
 
 // isDraining reports whether a node is leaving permanently or is configured to keep no replicas.

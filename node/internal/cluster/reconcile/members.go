@@ -51,6 +51,7 @@ type ownership interface {
 	Local() *shard.Local
 	Replica() *shard.Replica
 	Good() bool
+	Lagging() []string
 	Follows(ctx context.Context, replica uint64) bool
 }
 
@@ -181,7 +182,8 @@ func (c *Members) laggingLearner(ctx context.Context, wanted map[uint64]string, 
 // quorum would need the new voter, and the shard would be lost if that voter died too.
 func (c *Members) removableDeadVoter(ctx context.Context, wanted map[uint64]string, m owner.Members) uint64 {
 	for _, id := range slices.Sorted(maps.Keys(m.Voters)) {
-		if wanted[id] == "" && !c.peers.Alive(m.Voters[id]) && !c.o.Follows(ctx, id) && c.HasQuorumWithout(ctx, m, id) {
+		suspect := !c.peers.Alive(m.Voters[id]) || slices.Contains(c.o.Lagging(), m.Voters[id])
+		if wanted[id] == "" && suspect && !c.o.Follows(ctx, id) && c.HasQuorumWithout(ctx, m, id) {
 			return id
 		}
 	}

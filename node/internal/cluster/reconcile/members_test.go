@@ -19,6 +19,8 @@ type fakeOwnership struct {
 
 func (fakeOwnership) Replica() *shard.Replica { return &shard.Replica{ID: 1} }
 
+func (fakeOwnership) Lagging() []string { return nil }
+
 func (o fakeOwnership) Follows(_ context.Context, id uint64) bool {
 	return slices.Contains(o.following, id)
 }

@@ -28,6 +28,9 @@ type Header struct {
 	Node        string    `json:"node"`
 	Shards      int       `json:"shards"`
 	Replicas    int       `json:"replicas"`
+	// ReplicasChanged means that Replicas was set after the bootstrap, so nodes may still be configured
+	// with another value.
+	ReplicasChanged bool `json:"replicas_changed,omitempty"`
 }
 
 func (h *Header) valid() bool {

@@ -151,6 +151,11 @@ func (r *Report) plan(now time.Time, o *RestoreOptions) error {
 	}
 	r.Warnings = append(r.Warnings, warnings...)
 	old, node := r.Backups[0], uuid.NewString()
+	for _, b := range r.Backups { // The latest change of the replication factor counts.
+		if b.ReplicasChanged && (!old.ReplicasChanged || b.Time.After(old.Time)) {
+			old = b
+		}
+	}
 	r.Plan = &wire.Plan{
 		Id: uuid.NewString(), Cluster: uuid.NewString(), Format: minFormat,
 		Shards: uint32(old.Shards), Replicas: uint32(cmp.Or(o.Replicas, old.Replicas)),
@@ -159,6 +164,9 @@ func (r *Report) plan(now time.Time, o *RestoreOptions) error {
 	}
 	for range old.Shards + 1 {
 		r.Plan.Sets = append(r.Plan.Sets, &wire.ReplicaSet{Replicas: []*wire.Replica{{Id: firstReplica, Node: node}}})
+	}
+	if old.ReplicasChanged {
+		r.Plan.Sets[0].ReplicasSetting = r.Plan.GetReplicas()
 	}
 	for _, s := range r.Shards {
 		if s.Section == nil {

@@ -38,7 +38,8 @@ func Salvage(ctx context.Context, e *env.Env, path string, w io.Writer) (*Info, 
 	}
 	s.out, err = newWriter(w, Header{
 		Source: Salvaged, Time: e.Date().UTC(), Cluster: st.Plan.GetCluster(), ClusterName: st.ClusterName,
-		Node: st.ID, Shards: int(st.Plan.GetShards()), Replicas: int(st.Plan.GetReplicas()),
+		Node: st.ID, Shards: int(st.Plan.GetShards()), Replicas: st.Plan.CurrentReplicas(),
+		ReplicasChanged: st.Plan.ChangedReplicas() != 0,
 	}, nil)
 	if err != nil {
 		return nil, err

@@ -25,6 +25,8 @@ const (
 	// uses a twentieth of its size instead. The margin is enough for the work that continues, and
 	// to notice the shortage in time.
 	lowSpaceBytes = 256 << 20
+	// lowInodes is the same margin for inodes. The database and the snapshots keep creating files.
+	lowInodes = 4096
 	// By default the histories of all shards share an eighth of the disk. The rest is for records,
 	// Raft logs, snapshots, and deleted data that Pebble has yet to reclaim.
 	historyDivisor = 8
@@ -43,10 +45,11 @@ func (s *Store) WatchSpace(ctx context.Context, hooks SpaceHooks) {
 	for {
 		use := s.Guard.Uses().Begin()
 		u, err := s.rt.Env.FS.GetDiskUsage(s.dir.Path())
+		freeInodes, inodes := s.Inodes()
 		use.End()
 		if err == nil { // On an error the usage is unknown.
 			s.volume.Store(u.TotalBytes)
-			s.updateLowSpace(u)
+			s.updateLowSpace(u, freeInodes, inodes)
 
 			if now := s.rt.Clock.Now(); s.Low() && now >= nextCompaction {
 				nextCompaction = now + compactEvery
@@ -66,21 +69,36 @@ func (s *Store) WatchSpace(ctx context.Context, hooks SpaceHooks) {
 // lowThreshold returns the number of free bytes below which the disk is nearly full.
 func lowThreshold(u vfs.DiskUsage) uint64 { return min(lowSpaceBytes, u.TotalBytes/20) }
 
-// updateLowSpace records and logs when the disk becomes nearly full, and when its free space is
-// again a quarter above that threshold.
-func (s *Store) updateLowSpace(u vfs.DiskUsage) {
-	threshold := lowThreshold(u)
-	if s.Low() {
-		threshold += threshold / 4
+// Inodes counts the inodes of the volume. The total is zero if it is unknown or unlimited.
+func (s *Store) Inodes() (free, total uint64) {
+	if s.rt.Env.CountInodes == nil {
+		return 0, 0
 	}
-	low := u.AvailBytes < threshold
+	return s.rt.Env.CountInodes(s.dir.Path())
+}
+
+// FewInodes reports whether the disk counts as nearly full for lack of inodes.
+func (s *Store) FewInodes() bool { return s.fewInodes.Load() }
+
+// updateLowSpace records and logs when the disk has few bytes or inodes left, and when both are again
+// a quarter above their thresholds.
+func (s *Store) updateLowSpace(u vfs.DiskUsage, freeInodes, inodes uint64) {
+	below := func(free, threshold uint64) bool {
+		return free < threshold || s.Low() && free < threshold+threshold/4
+	}
+	s.fewInodes.Store(below(freeInodes, min(lowInodes, inodes/20)))
+	low := below(u.AvailBytes, lowThreshold(u)) || s.FewInodes()
 	if s.Low() == low {
 		return
 	}
-	if now := time.Now(); low {
-		s.lowSince.Store(&now)
+	switch {
+	case s.FewInodes():
+		s.lowSince.Store(new(time.Now()))
+		s.rt.Log.Error("disk is nearly out of inodes: shards that this node owns reject new records: delete some files", "count", freeInodes)
+	case low:
+		s.lowSince.Store(new(time.Now()))
 		s.rt.Log.Error("disk is nearly full: shards that this node owns reject new records: free some space", "count", u.AvailBytes)
-	} else {
+	default:
 		s.lowSince.Store(nil)
 		s.rt.Log.Warn("disk has free space again", "count", u.AvailBytes)
 	}

@@ -23,14 +23,15 @@ type Store struct {
 	// Syncs times the syncs of the database.
 	Syncs syncx.Longest
 
-	rt       *base.Runtime
-	dir      *datadir.Dir
-	cache    *pebble.Cache // valid until DB is closed
-	stalled  atomic.Bool
-	lowSince atomic.Pointer[time.Time] // nil unless the disk is nearly full
-	volume   atomic.Uint64             // size of the disk in bytes; zero while it is unknown
-	incoming incomingSnapshots
-	splits   splits
+	rt        *base.Runtime
+	dir       *datadir.Dir
+	cache     *pebble.Cache // valid until DB is closed
+	stalled   atomic.Bool
+	fewInodes atomic.Bool               // a reason for lowSince
+	lowSince  atomic.Pointer[time.Time] // nil unless the disk is nearly full
+	volume    atomic.Uint64             // size of the disk in bytes; zero while it is unknown
+	incoming  incomingSnapshots
+	splits    splits
 }
 
 // New returns the store of an open data directory. Call Open next.

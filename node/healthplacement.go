@@ -1,0 +1,81 @@
+package node
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+)
+
+// majorityZone returns the zone that holds most of the shard's voters, or "".
+// A single replica depends on its node, so its zone is not worth a mention.
+func (s ShardHealth) majorityZone(members map[string]*MemberHealth) string {
+	inZone, total := map[string]int{}, 0
+	for _, r := range s.Replicas {
+		if r.Role == ReplicaJoining {
+			continue
+		}
+		total++
+		if m := members[r.Node]; m != nil {
+			inZone[m.Zone]++
+		}
+	}
+	for zone, count := range inZone {
+		if total > 1 && 2*count > total {
+			return zone
+		}
+	}
+	return ""
+}
+
+// zoneWarnings names the zones whose loss would stop shards.
+func (h *Health) zoneWarnings() (all []string) {
+	zones := map[string]bool{}
+	for _, s := range h.Shards {
+		if s.MajorityZone != "" {
+			zones[s.MajorityZone] = true
+		}
+	}
+	for _, zone := range slices.Sorted(maps.Keys(zones)) {
+		which := h.describeShards(func(s ShardHealth) bool { return s.MajorityZone == zone })
+		all = append(all, fmt.Sprintf("zone %q holds a majority of the replicas of %s: spread the nodes evenly over three zones to survive its loss", zone, which))
+	}
+	return all
+}
+
+// describeShards counts the shards that match, in words. At least one must match.
+func (h *Health) describeShards(match func(ShardHealth) bool) string {
+	count := 0
+	for _, s := range h.Shards[1:] {
+		if match(s) {
+			count++
+		}
+	}
+	user := fmt.Sprintf("%d of %d shards", count, len(h.Shards)-1)
+	switch {
+	case count == 0:
+		return "the system shard"
+	case match(h.Shards[0]):
+		return user + " and the system shard"
+	}
+	return user
+}
+
+// shortageWarnings reports shards with fewer replicas than the replication factor.
+func (h *Health) shortageWarnings() []string {
+	short := func(s ShardHealth) bool { return s.Shard > 0 && len(s.Replicas) < h.Replicas }
+	if !slices.ContainsFunc(h.Shards, short) {
+		return nil
+	}
+	usable := 0
+	for _, m := range h.Members {
+		excluded := m.NoReplicas || m.Draining || m.Removed
+		if m.Up && !m.DiskLow && !excluded {
+			usable++
+		}
+	}
+	advice := "add nodes"
+	if usable >= h.Replicas {
+		advice = "more are being added"
+	}
+	return []string{fmt.Sprintf("%s have fewer than %d replicas: %s", h.describeShards(short), h.Replicas, advice)}
+}
