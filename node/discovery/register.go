@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 )
 
 const (
@@ -81,6 +82,9 @@ func (o RegisterOptions) withDefaults() RegisterOptions {
 // cause of ctx. Stop the server and the node after that. Without a quorum, delisting gives up
 // after Config.RequestTimeout and its error is joined to the result; the registration then ends
 // with its session. Other errors are node.ErrInvalid and node.ErrClosed.
+//
+// node.Node.HandOver ends Register in the same way, with node.ErrClosed, and waits for it. A service
+// on package app is therefore delisted before its server stops.
 func Register(ctx context.Context, n *node.Node, s Service, opts *RegisterOptions) error {
 	o := *cmp.Or(opts, &RegisterOptions{})
 	if err := errors.Join(validateNode(n), s.validate(), o.validate()); err != nil {
@@ -104,6 +108,21 @@ func Register(ctx context.Context, n *node.Node, s Service, opts *RegisterOption
 		case <-ctx.Done():
 		}
 	})
+
+	returned := make(chan struct{})
+	defer close(returned)
+	remove, err := bridge.OnHandOver(n, func(limit context.Context) error {
+		cancel(fmt.Errorf("register %q: %w", s.Name, node.ErrClosed))
+		select {
+		case <-returned:
+		case <-limit.Done():
+		}
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("register %q: %w", s.Name, err)
+	}
+	defer remove()
 
 	err = r.run(ctx)
 	time.Sleep(time.Until(r.delistedAt.Add(r.opts.Linger)))

@@ -48,6 +48,22 @@ func TestRegister_ListsDelistsAndLingers(t *testing.T) {
 	})
 }
 
+// HandOver returns once the instance is delisted and has lingered, so the server can stop next.
+func TestRegister_HandOver(t *testing.T) {
+	withCluster(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
+		r, l := register(t, c.Node(0), orders("a:80"), nil), watch(t, c.Node(0), nil)
+		await(t, l, "a:80")
+		start := time.Now()
+		err := c.Node(0).HandOver(t.Context())
+		if took := time.Since(start); err != nil || took < 2*time.Second || len(l.Instances()) > 0 {
+			t.Fatalf("got %v and %v after %v, want no instance after 2s", err, l.Instances(), took)
+		}
+		if err := r.wait(); !errors.Is(err, node.ErrClosed) {
+			t.Errorf("got %v, want ErrClosed", err)
+		}
+	})
+}
+
 // A killed instance is delisted within its TTL, plus a failover if its node owned the shard.
 func TestRegister_KilledInstanceIsDelisted(t *testing.T) {
 	const ttl, failover = 3 * time.Second, 4 * time.Second
