@@ -5,28 +5,21 @@
 //
 //	go run ./examples/config
 //
-// With -process, the program is one process of the service. Otherwise it runs a demo. To make the
-// service your own, copy this file and delete the function script and the lines that use it.
+// That command runs a demo. With the flags of package app, such as --dev, the program is one process of
+// the service.
 package main
 
 import (
 	"context"
 	"encoding/json"
 	"errors"
-	"flag"
 	"fmt"
 	"log/slog"
-	"net"
 	"net/http"
-	"os"
-	"os/signal"
 	"strconv"
-	"strings"
-	"syscall"
-	"time"
 
-	"github.com/oarlock/oarlock/examples/internal/demo"
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/app"
 )
 
 const key = "flags/shop"
@@ -48,68 +41,23 @@ func validate(f Flags) error {
 }
 
 func main() {
-	config := node.Config{Bootstrap: 3, Shards: 1}
-	flag.StringVar(&config.Name, "process", "", "run one process with this `name`, instead of the demo")
-	flag.StringVar(&config.Dir, "dir", "", "the node's data `directory`")
-	flag.StringVar(&config.Bind, "bind", "127.0.0.1:7400", "the node's `address`")
-	join := flag.String("join", "", "comma-separated `addresses` of other nodes")
-	addr := flag.String("http", "127.0.0.1:0", "the HTTP server's `address`")
-	limit := flag.Duration("limit", 28*time.Second, "the demo's time limit")
-	flag.Parse()
-	if config.Name == "" {
-		demo.Main(*limit, script)
-	}
-	config.Join = strings.FieldsFunc(*join, func(r rune) bool { return r == ',' })
-	slog.SetDefault(slog.New(slog.NewJSONHandler(os.Stdout, nil)))
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	if err := run(ctx, config, *addr); err != nil && !errors.Is(err, context.Canceled) {
-		slog.Error("stopped", "err", err)
-		os.Exit(2)
-	}
+	runDemo() // Delete this line and demo.go in a service of your own.
+	app.Main(setup)
 }
 
-// run serves the shop until ctx ends.
-func run(ctx context.Context, config node.Config, addr string) error {
-	l, err := net.Listen("tcp", addr)
+func setup(ctx context.Context, a *app.App) (err error) {
+	if err := a.Node.Ready(ctx); err != nil {
+		return err
+	}
+	s := &shop{flags: node.Typed[Flags]{Shard: a.Node.Shard("flags"), Validate: validate}}
+	s.live, err = s.flags.Live(ctx, key, Flags{}) // Flags{} is the default.
 	if err != nil {
 		return err
 	}
-	defer l.Close()
-	n, err := node.Open(ctx, config)
-	if err != nil {
-		return err
-	}
-	defer n.Close()
-	slog.Info("listening", "node", n.Addr(), "http", l.Addr().String())
-	if err := n.Ready(ctx); err != nil {
-		return err
-	}
-
-	s := &shop{flags: node.Typed[Flags]{Shard: n.Shard("flags"), Validate: validate}}
-	if s.live, err = s.flags.Live(ctx, key, Flags{}); err != nil { // Flags{} is the default.
-		return err
-	}
-	go s.logChanges(ctx) // stops with ctx
-
-	mux := http.NewServeMux()
-	mux.HandleFunc("GET /checkout/{customer}", s.checkout)
-	mux.HandleFunc("PATCH /flags", s.changeFlags) // A real service restricts this route.
-	server := &http.Server{Handler: mux, ReadTimeout: 5 * time.Second}
-	failed := make(chan error, 1)
-	go func() { failed <- server.Serve(l) }() // stops with the server
-	defer server.Close()
-	slog.Info("ready")
-	select {
-	case err := <-failed:
-		return err
-	case <-n.Done():
-		return n.Err()
-	case <-ctx.Done():
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 20*time.Second)
-	defer cancel()
-	return errors.Join(server.Shutdown(ctx), n.Shutdown(ctx))
+	a.Go(s.logChanges)
+	a.Mux.HandleFunc("GET /checkout/{customer}", s.checkout)
+	a.Mux.HandleFunc("PATCH /flags", s.changeFlags) // A real service restricts this route.
+	return nil
 }
 
 type shop struct {
@@ -161,7 +109,7 @@ func (s *shop) changeFlags(w http.ResponseWriter, r *http.Request) {
 }
 
 // logChanges logs the flags now and after each change, until ctx ends.
-func (s *shop) logChanges(ctx context.Context) {
+func (s *shop) logChanges(ctx context.Context) error {
 	for ctx.Err() == nil {
 		changed := s.live.Changed() // Call this first, so that no change is missed.
 		slog.Info("flags", "value", s.live.Load())
@@ -173,18 +121,5 @@ func (s *shop) logChanges(ctx context.Context) {
 		case <-ctx.Done():
 		}
 	}
-}
-
-// script is the demo.
-func script(c *demo.Cluster) {
-	all := []string{"app-1", "app-2", "app-3"}
-	c.Start(all...)
-	c.Request("app-1", "PATCH", "/flags", `{"NewCheckout":10}`, http.StatusOK)
-	c.Await(`"NewCheckout":10`, all...)
-	c.Request("app-2", "PATCH", "/flags", `{"NewCheckout":150}`, http.StatusBadRequest)
-	c.Kill("app-1")
-	c.Request("app-2", "PATCH", "/flags", `{"Banner":"Sale"}`, http.StatusOK)
-	c.Start("app-1")
-	c.Request("app-1", "GET", "/checkout/7", "", http.StatusOK)
-	c.Await(`"Banner":"Sale"`, all...)
+	return nil
 }

@@ -1,94 +1,93 @@
 //go:build unix
 
 // Metering counts each customer's usage exactly once, enforces a quota, and bills at the end of each
-// period. service.go is the service, and this file starts its node and its HTTP server.
+// period.
 //
 //	go run ./examples/metering
 //
-// With -process, the program is one process of the service. Otherwise it runs a demo.
+// That command runs a demo. With the flags of package app, such as --dev, the program is one process of
+// the service.
 package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"flag"
 	"log/slog"
-	"net"
 	"net/http"
-	"os"
-	"os/signal"
-	"strings"
-	"syscall"
+	"strconv"
 	"time"
 
-	"github.com/oarlock/oarlock/examples/internal/demo"
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/app"
+	"github.com/oarlock/oarlock/node/entity"
 )
 
+const quota = 1000 // units in each period
+
+var errQuota = errors.New("the quota is used up")
+
+// A Meter is one customer's usage: in the current period, and in all periods before.
+type Meter struct{ Used, Billed int }
+
 func main() {
-	config := node.Config{Bootstrap: 3, Shards: 4}
-	flag.StringVar(&config.Name, "process", "", "run one process with this `name`, instead of the demo")
-	flag.StringVar(&config.Dir, "dir", "", "the node's data `directory`")
-	flag.StringVar(&config.Bind, "bind", "127.0.0.1:7400", "the node's `address`")
-	join := flag.String("join", "", "comma-separated `addresses` of other nodes")
-	addr := flag.String("http", "127.0.0.1:0", "the `address` of the HTTP API")
 	period := flag.Duration("period", 5*time.Second, "the length of a billing period")
-	limit := flag.Duration("limit", time.Minute, "the demo's time limit")
-	flag.Parse()
-	if config.Name == "" {
-		demo.Main(*limit, script)
-	}
-	config.Join = strings.FieldsFunc(*join, func(r rune) bool { return r == ',' })
-	slog.SetDefault(slog.New(slog.NewJSONHandler(os.Stdout, nil)))
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	if err := run(ctx, config, *addr, *period); err != nil && !errors.Is(err, context.Canceled) {
-		slog.Error("stopped", "err", err)
-		os.Exit(2)
-	}
+	runDemo() // Delete this line and demo.go in a service of your own.
+	app.Main(func(ctx context.Context, a *app.App) error { return setup(ctx, a, *period) })
 }
 
-// run serves until ctx ends, and then hands its customers over.
-func run(ctx context.Context, config node.Config, addr string, period time.Duration) error {
-	listener, err := net.Listen("tcp", addr)
+func setup(ctx context.Context, a *app.App, period time.Duration) error {
+	meters, err := entity.Open[Meter](ctx, a.Node, "meters", &entity.Options{Errors: []error{errQuota}})
 	if err != nil {
 		return err
 	}
-	n, err := node.Open(ctx, config)
-	if err != nil {
-		return err
-	}
-	defer n.Close()
-	slog.Info("listening", "node", n.Addr(), "http", listener.Addr().String())
-	handler, err := newService(ctx, n, period)
-	if err != nil {
-		return err
-	}
-	server, failed := &http.Server{Handler: handler, ReadHeaderTimeout: 10 * time.Second}, make(chan error, 1)
-	go func() { failed <- server.Serve(listener) }() // stops at Shutdown
-	slog.Info("ready")
-	select {
-	case err = <-failed:
-	case <-n.Done():
-		return n.Err()
-	case <-ctx.Done():
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 20*time.Second)
-	defer cancel()
-	return errors.Join(err, server.Shutdown(ctx), n.Shutdown(ctx))
+	use := entity.Define(meters, "use", func(_ context.Context, e *entity.Entity[Meter], units int) (Meter, error) {
+		if units > quota-e.State.Used {
+			return Meter{}, errQuota
+		}
+		if e.State.Used == 0 { // The first use begins a period.
+			e.SetAlarm(time.Now().Add(period))
+		}
+		e.State.Used += units
+		return e.State, nil
+	})
+	read := entity.Define(meters, "read", func(_ context.Context, e *entity.Entity[Meter], _ struct{}) (Meter, error) {
+		return e.State, nil
+	})
+	meters.OnAlarm(func(_ context.Context, e *entity.Entity[Meter]) error {
+		// This stands for a request to a billing system. After a crash it may repeat, so it states a total.
+		slog.Info("invoice", "customer", e.Key(), "total", e.State.Billed+e.State.Used)
+		e.State = Meter{Billed: e.State.Billed + e.State.Used}
+		return nil
+	})
+	a.Go(meters.Serve)
+
+	a.Mux.HandleFunc("GET /meters/{customer}", func(w http.ResponseWriter, r *http.Request) {
+		meter, err := read.Call(r.Context(), r.PathValue("customer"), struct{}{})
+		respond(w, meter, err)
+	})
+	a.Mux.HandleFunc("PUT /meters/{customer}/events/{id}", func(w http.ResponseWriter, r *http.Request) {
+		units, err := strconv.Atoi(r.FormValue("units"))
+		if err != nil || units < 1 {
+			http.Error(w, "units must be a positive number", http.StatusBadRequest)
+			return
+		}
+		meter, err := use.CallWithID(r.Context(), r.PathValue("customer"), r.PathValue("id"), units)
+		respond(w, meter, err)
+	})
+	return nil
 }
 
-// script is the demo: the usage, the event's ID and the alarm survive a crash of every process.
-func script(c *demo.Cluster) {
-	all := []string{"meter-1", "meter-2", "meter-3"}
-	c.Start(all...)
-	c.Request(all[0], "PUT", "/meters/acme/events/1?units=2000", "", http.StatusTooManyRequests)
-	c.Request(all[1], "PUT", "/meters/acme/events/2?units=600", "", http.StatusOK)
-	for _, name := range all {
-		c.Kill(name)
+func respond(w http.ResponseWriter, meter Meter, err error) {
+	switch {
+	case errors.Is(err, errQuota):
+		http.Error(w, errQuota.Error(), http.StatusTooManyRequests)
+	case errors.Is(err, node.ErrTooLarge):
+		http.Error(w, err.Error(), http.StatusBadRequest)
+	case err != nil: // The client can repeat the request, because each event counts once.
+		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+	default:
+		_ = json.NewEncoder(w).Encode(meter) // It fails only if the client has left.
 	}
-	c.Start(all...)
-	c.AwaitAny("invoice")
-	c.Request(all[2], "PUT", "/meters/acme/events/2?units=600", "", http.StatusOK)
-	c.Request(all[0], "GET", "/meters/acme", "", http.StatusOK)
 }

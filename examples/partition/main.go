@@ -5,35 +5,23 @@
 //
 //	go run ./examples/partition
 //
-// With -process, the program is one process of the service. Otherwise it runs a demo. To make the
-// service your own, copy this file and delete the function script and the lines that use it.
+// That command runs a demo. With the flags of package app, such as --dev, the program is one process of
+// the service.
 package main
 
 import (
 	"context"
 	"encoding/json"
 	"errors"
-	"flag"
 	"fmt"
-	"log/slog"
-	"math/rand/v2"
-	"net"
 	"net/http"
-	"os"
-	"os/signal"
 	"strconv"
-	"strings"
 	"sync"
-	"syscall"
-	"time"
 
-	"github.com/oarlock/oarlock/examples/internal/demo"
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/app"
 	"github.com/oarlock/oarlock/node/call"
 )
-
-// balancerDelay is the time that the load balancer needs to notice that a process is not ready.
-const balancerDelay = time.Second
 
 var errNotBooked = errors.New("nothing was booked")
 
@@ -41,82 +29,17 @@ var errNotBooked = errors.New("nothing was booked")
 var book = call.Method[int, booking]{Name: "book", Errors: []error{errNotBooked, node.ErrTooLarge}}
 
 func main() {
-	config := node.Config{Bootstrap: 3, Shards: 6}
-	flag.StringVar(&config.Name, "process", "", "run one process with this `name`, instead of the demo")
-	flag.StringVar(&config.Dir, "dir", "", "the node's data `directory`")
-	flag.StringVar(&config.Bind, "bind", "127.0.0.1:7400", "the node's `address`")
-	join := flag.String("join", "", "comma-separated `addresses` of other nodes")
-	addr := flag.String("http", "127.0.0.1:0", "the HTTP server's `address`")
-	flag.DurationVar(&config.ElectionTimeout, "election", time.Second, "ElectionTimeout; raise it on a busy machine")
-	clients := flag.Int("clients", 8, "the demo's number of clients")
-	limit := flag.Duration("limit", 40*time.Second, "the demo's time limit")
-	flag.Parse()
-	if config.Name == "" {
-		demo.Main(*limit, func(c *demo.Cluster) { script(c, *clients) })
-	}
-	config.Join = strings.FieldsFunc(*join, func(r rune) bool { return r == ',' })
-	slog.SetDefault(slog.New(slog.NewJSONHandler(os.Stdout, nil)))
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	if err := run(ctx, config, *addr); err != nil && !errors.Is(err, context.Canceled) {
-		slog.Error("stopped", "err", err)
-		os.Exit(2)
-	}
+	runDemo() // Delete this line and demo.go in a service of your own.
+	app.Main(setup)
 }
 
-// run serves the accounts until ctx ends.
-func run(ctx context.Context, config node.Config, addr string) error {
-	l, err := net.Listen("tcp", addr)
-	if err != nil {
+func setup(ctx context.Context, a *app.App) error {
+	owned := &accounts{process: a.Node.Name()}
+	if _, err := book.Handle(a.Node, owned.book); err != nil {
 		return err
 	}
-	defer l.Close()
-	n, err := node.Open(ctx, config)
-	if err != nil {
-		return err
-	}
-	defer n.Close()
-	owned := &accounts{process: n.Name()}
-	if _, err := book.Handle(n, owned.book); err != nil {
-		return err
-	}
-	slog.Info("listening", "node", n.Addr(), "http", l.Addr().String())
-
-	server := &http.Server{Handler: routes(ctx, n), ReadTimeout: 5 * time.Second}
-	failed := make(chan error, 1)
-	go func() { failed <- server.Serve(l) }() // stops with the server
-	defer server.Close()
-	if err := n.Ready(ctx); err != nil {
-		return err
-	}
-	slog.Info("ready")
-	select {
-	case err := <-failed:
-		return err
-	case <-n.Done():
-		return n.Err()
-	case <-ctx.Done():
-	}
-
-	// Requests need the node, so the server stops first. The node then hands its customers over.
-	time.Sleep(balancerDelay)
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 20*time.Second)
-	defer cancel()
-	return errors.Join(server.Shutdown(ctx), n.Shutdown(ctx))
-}
-
-// routes returns the HTTP API. The process stops being ready when running ends.
-func routes(running context.Context, n *node.Node) http.Handler {
-	mux := http.NewServeMux()
-	mux.HandleFunc("POST /customers/{customer}", func(w http.ResponseWriter, r *http.Request) { postAmount(n, w, r) })
-	mux.HandleFunc("GET /ready", func(w http.ResponseWriter, r *http.Request) {
-		if running.Err() != nil {
-			http.Error(w, "the process is shutting down", http.StatusServiceUnavailable)
-		} else if err := n.Ready(r.Context()); err != nil {
-			http.Error(w, err.Error(), http.StatusServiceUnavailable)
-		}
-	})
-	return mux
+	a.Mux.HandleFunc("POST /customers/{customer}", func(w http.ResponseWriter, r *http.Request) { postAmount(a.Node, w, r) })
+	return a.Node.Ready(ctx)
 }
 
 // postAmount runs on whichever process gets the request, and calls the customer's owner.
@@ -180,23 +103,4 @@ func add(ctx context.Context, s *node.Shard, key string, amount int) (balance in
 	balance += amount
 	_, err = s.Put(ctx, key, []byte(strconv.Itoa(balance)), nil)
 	return balance, err
-}
-
-// script is the demo: a rolling restart under load, and then a crash.
-func script(c *demo.Cluster, clients int) {
-	all := []string{"app-1", "app-2", "app-3"}
-	anyCustomer := func() string { return fmt.Sprintf("/customers/%d?amount=1", rand.IntN(20)) }
-	c.Start(all...)
-	c.Load(clients, anyCustomer, func() {
-		for _, name := range all {
-			c.Stop(name)
-			c.Start(name)
-			c.Request(name, "POST", "/customers/42?amount=10", "", http.StatusOK)
-		}
-	})
-	c.Load(clients, anyCustomer, func() {
-		c.Kill("app-2")
-		c.Start("app-2")
-	})
-	c.Request("app-2", "POST", "/customers/42?amount=10", "", http.StatusOK)
 }

@@ -5,26 +5,21 @@
 //
 //	go run ./examples/pool
 //
-// With -process, the program is one process of the service. Otherwise it runs a demo. To make the
-// service your own, copy this file and delete the function script and the lines that use it.
+// That command runs a demo. With the flags of package app, such as --dev, the program is one process of
+// the service.
 package main
 
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"log/slog"
-	"os"
-	"os/signal"
 	"slices"
 	"strconv"
-	"strings"
-	"syscall"
 	"time"
 
-	"github.com/oarlock/oarlock/examples/internal/demo"
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/app"
 	"github.com/oarlock/oarlock/node/pool"
 )
 
@@ -36,62 +31,22 @@ const (
 )
 
 func main() {
-	config := node.Config{}
-	flag.StringVar(&config.Name, "process", "", "run one process with this `name`, instead of the demo")
-	flag.StringVar(&config.Dir, "dir", "", "the node's data `directory`")
-	flag.StringVar(&config.Bind, "bind", "127.0.0.1:7400", "the node's `address`")
-	join := flag.String("join", "", "comma-separated `addresses` of other nodes")
-	flag.DurationVar(&config.ElectionTimeout, "election", time.Second, "ElectionTimeout; raise it on a busy machine")
-	flag.BoolVar(&config.NoReplicas, "stateless", false, "keep no replicas; set it on all workers but three")
-	workers := flag.Int("workers", 12, "the demo's largest number of workers")
-	limit := flag.Duration("limit", 90*time.Second, "the demo's time limit")
-	flag.Parse()
-	if *workers < 4 {
-		fmt.Fprintf(os.Stderr, "-workers is %d: give at least 4\n", *workers)
-		os.Exit(2)
-	}
-	if config.Name == "" {
-		demo.Main(*limit, func(c *demo.Cluster) { script(c, *workers) })
-	}
-	config.Join = strings.FieldsFunc(*join, func(r rune) bool { return r == ',' })
-	slog.SetDefault(slog.New(slog.NewJSONHandler(os.Stdout, nil)))
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	if err := run(ctx, config); err != nil && !errors.Is(err, context.Canceled) {
-		slog.Error("stopped", "err", err)
-		os.Exit(2)
-	}
+	runDemo() // Delete this line and demo.go in a service of your own.
+	app.Main(setup)
 }
 
-// run works until ctx ends, and then hands its partitions over.
-func run(ctx context.Context, config node.Config) error {
-	if !config.NoReplicas {
-		config.Bootstrap, config.Shards = 3, 4
+func setup(ctx context.Context, a *app.App) error {
+	if err := a.Node.Ready(ctx); err != nil {
+		return err
 	}
-	n, err := node.Open(ctx, config)
+	p, err := pool.Open(ctx, a.Node, poolName, partitions)
 	if err != nil {
 		return err
 	}
-	defer n.Close()
-	slog.Info("listening", "node", n.Addr())
-	if err := n.Ready(ctx); err != nil {
-		return err
-	}
-	p, err := pool.Open(ctx, n, poolName, partitions)
-	if err != nil {
-		return err
-	}
-	defer p.Close()
-	slog.Info("ready")
-
-	go logShare(ctx, n) // stops with ctx
 	options := &pool.OwnOptions{Load: &pool.LoadOptions{Interval: time.Second}}
-	if err := p.Own(ctx, options, work); ctx.Err() == nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 20*time.Second)
-	defer cancel()
-	return n.Shutdown(ctx)
+	a.Go(func(ctx context.Context) error { return p.Own(ctx, options, work) })
+	go logShare(ctx, a.Node) // stops with ctx
+	return nil
 }
 
 // work processes the tenants of one partition. No other process handles them meanwhile, so their
@@ -169,18 +124,4 @@ func logShare(ctx context.Context, n *node.Node) {
 			}
 		}
 	}
-}
-
-// script is the demo: the pool grows from three workers and shrinks again.
-func script(c *demo.Cluster, workers int) {
-	var all []string
-	for i := range workers {
-		all = append(all, fmt.Sprintf("worker-%02d", i+1))
-	}
-	c.Start(all[:3]...)
-	c.Await("workers=3", all[:3]...)
-	c.StartWith([]string{"-stateless"}, all[3:]...)
-	c.Await(fmt.Sprint("workers=", workers), all...)
-	c.Stop(all[3:]...)
-	c.Await("workers=3", all[:3]...)
 }

@@ -2,15 +2,14 @@
 
 // Package demo runs several processes of an example service on this machine, and prints their logs.
 //
-// The service takes the flags -process, -dir, -bind and -join, stops at SIGTERM, and logs to standard
-// output with slog's JSON handler. It logs "listening" with the attributes node and optionally http,
-// and "ready" once it can work. An error in a log fails the demo, unless a fault was injected before.
+// The service runs on package app, and logs with slog. An error in its log fails the demo, unless a
+// fault was injected before.
 package demo
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"slices"
@@ -26,10 +25,11 @@ const exitWrong = 1
 var errWrong = errors.New("the service misbehaved")
 
 // A Cluster is the processes of a demo. Its methods must be called from one goroutine. After the
-// first error they do nothing, and Main reports that error.
+// first error they do nothing, and the demo reports that error.
 type Cluster struct {
 	ctx       context.Context
 	out       io.Writer
+	flags     []string // for every process
 	cast      *procs.Cast[record]
 	processes map[string]*process
 	unread    []line // the lines that Await has yet to see
@@ -44,12 +44,12 @@ type process struct {
 	ready bool
 }
 
-// Main runs the script, removes all processes and their files, and exits. It keeps the files after a
+// runScript runs the script, removes all processes and their files, and exits. It keeps the files after a
 // failure. The script is abandoned at the time limit or at an interrupt.
-func Main(limit time.Duration, script func(*Cluster)) {
+func runScript(limit time.Duration, flags []string, script func(*Cluster)) {
 	procs.Run(limit, func(ctx context.Context, out io.Writer) int {
 		err := procs.Tell(ctx, "demo", nil, func(binary, dir string) error {
-			c := &Cluster{ctx: ctx, out: out, cast: procs.NewCast[record](binary, dir), processes: map[string]*process{}}
+			c := &Cluster{ctx: ctx, out: out, flags: flags, cast: procs.NewCast[record](binary, dir), processes: map[string]*process{}}
 			defer c.close()
 			script(c)
 			c.Printf("Done.")
@@ -75,6 +75,9 @@ func (c *Cluster) close() {
 	c.cast.End()
 }
 
+// Fail ends the demo with err, unless the demo has already failed.
+func (c *Cluster) Fail(err error) { c.err = cmp.Or(c.err, err) }
+
 // Printf prints a line.
 func (c *Cluster) Printf(format string, args ...any) {
 	if c.err == nil {
@@ -87,13 +90,7 @@ func (c *Cluster) Start(names ...string) { c.StartWith(nil, names...) }
 
 // StartWith is like Start, with further flags.
 func (c *Cluster) StartWith(flags []string, names ...string) {
-	flags = slices.Clone(flags)
-	flag.Visit(func(f *flag.Flag) {
-		// These flags are for a single process.
-		if !slices.Contains([]string{"process", "dir", "bind", "join", "http", "stateless", "first", "dates"}, f.Name) {
-			flags = append(flags, fmt.Sprintf("-%s=%s", f.Name, f.Value))
-		}
-	})
+	flags = slices.Concat(flags, c.flags)
 	for _, name := range names {
 		if c.processes[name] == nil {
 			c.processes[name] = &process{Member: &procs.Member{Name: name}}

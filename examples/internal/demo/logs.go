@@ -72,10 +72,10 @@ func (c *Cluster) receive(p *process, r record) {
 	c.Printf("  %s: %s", p.Name, r)
 	c.unread = append(c.unread, line{p.Name, r.String()})
 	switch message := r.get(slog.MessageKey); {
-	case message == "listening":
-		p.Addr, p.http = r.get("node"), r.get("http")
-	case message == "ready":
-		p.ready = true
+	case message == listeningMessage:
+		p.Addr = r.get("addr")
+	case message == readyMessage:
+		p.ready, p.http = true, strings.TrimPrefix(r.get("http"), "http://")
 	case r.get(slog.LevelKey) == slog.LevelError.String() && !c.faulty && p.ready:
 		c.err = fmt.Errorf("%w: %s: %s", errWrong, p.Name, r)
 	}

@@ -1,0 +1,34 @@
+//go:build unix
+
+package main
+
+import (
+	"time"
+
+	"github.com/oarlock/oarlock/examples/internal/demo"
+)
+
+// runDemo runs the demo and exits, unless this process is to run the service.
+func runDemo() {
+	p := demo.New(1, time.Minute)
+	blows := p.Flags.Int("blows", 4, "how often the demo kills or pauses the process that is billing")
+	p.Run(func(c *demo.Cluster) { script(c, *blows) })
+}
+
+// script is the demo: the process that is billing is killed and paused in turn.
+func script(c *demo.Cluster, blows int) {
+	c.Start("app-1", "app-2", "app-3")
+	c.Next("billed night")
+	for i := range blows {
+		if name := c.Next("billing night"); i%2 == 0 {
+			c.Kill(name)
+			c.Next("billed night")
+			c.Start(name)
+		} else {
+			c.Pause(name)
+			c.Next("billed night")
+			c.Resume(name)
+		}
+		c.Next("billed night")
+	}
+}
