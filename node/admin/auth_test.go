@@ -20,7 +20,7 @@ func routePermissions() map[string]admin.Permission {
 	return byPermission(map[admin.Permission]string{
 		admin.PermStatus: "GET status,GET members,GET shards,GET plan,GET events,GET startup",
 		admin.PermRead: "GET locks,GET lock-summary,GET jobs,GET schedules,GET services,GET pools,GET partitions,GET records,GET record,GET watch,GET election,GET held-jobs," +
-			"GET schedule-runs,GET unhealthy-instances,GET entity-kinds,GET entity,GET entity-messages",
+			"GET schedule-runs,GET unhealthy-instances,GET entity-kinds,GET entity,GET entity-messages,GET task-sets,GET tasks",
 		admin.PermBackup: "POST backup,POST confirm-backup",
 		admin.PermWrite:  "PUT record,DELETE record",
 		admin.PermOperate: "POST force-release,POST request-revoke,POST forget-job,POST drain,POST remove,POST set-replicas," +
@@ -33,7 +33,7 @@ func routePermissions() map[string]admin.Permission {
 func screenPermissions() map[string]admin.Permission {
 	return byPermission(map[admin.Permission]string{
 		admin.PermStatus: "overview,nodes,shards,timeline",
-		admin.PermRead:   "locks,jobs,pools,cron,services,keys,record,locate,schedule,entities,entity",
+		admin.PermRead:   "locks,jobs,pools,cron,services,keys,record,locate,schedule,entities,entity,entity-keys,tasks,task-set",
 		admin.PermWrite:  "put-record,delete-record",
 		admin.PermOperate: "force-release,request-revoke,forget-job,discard-message,discard-messages,drain,remove," +
 			"pause-schedule,resume-schedule,trigger-schedule,delete-schedule,complete-job,complete-schedule,resume-jobs",

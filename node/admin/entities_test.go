@@ -41,6 +41,11 @@ func TestEntities(t *testing.T) {
 		for _, part := range []string{"<pre>42</pre>", "&lt;no mail&gt;", "<dd>0 of pool", "&lt;no card&gt;", "discard-message?id="} {
 			s.want("GET ui/entity?kind=carts&key=a%FF", "", 200, part)
 		}
+		s.want("GET ui/entities", "", 200, "entity-keys?kind=carts")
+		s.want("GET ui/entity-keys?kind=carts", "", 200, "entity?key=a%FF&amp;kind=carts")
+		s.want("GET ui/entity-keys?kind=carts&prefix=z", "", 200, "no such entity")
+		s.want("GET ui/entity-keys?kind=other", "", 404, "there is no kind")
+		s.want("GET ui/locate?key=a%FF", "", 200, "entity?key=a%FF&amp;kind=carts")
 		s.want("GET ui/entity?kind=carts&key=b", "", 200, "Nothing is stored")
 		s.want("GET ui/entities", "", 200, "2 overdue messages")
 		id := must(s.EntityMessages(ctx, "carts", "a\xff"))[0].ID

@@ -50,6 +50,7 @@ type handler struct {
 	lockSummary cached[LockSummary]
 	poolSummary cached[Pools]
 	kindSummary cached[[]EntityKind]
+	taskSummary cached[[]TaskSet]
 	changes     changeLog
 	activity    *activity // nil with Options.NoGraphs
 }
@@ -68,6 +69,7 @@ func Handler(n *node.Node, o *Options) http.Handler {
 	h.templates = sync.OnceValue(parseTemplates)
 	h.health.maxAge, h.lockSummary.maxAge = time.Second, 10*time.Second
 	h.poolSummary.maxAge = 10 * time.Second
+	h.taskSummary.maxAge = 10 * time.Second
 	h.kindSummary.maxAge = 10 * time.Second
 	for _, origin := range o.TrustedOrigins {
 		if err := h.origins.AddTrustedOrigin(origin); err != nil {

@@ -5,19 +5,29 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/entity"
+	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 )
 
 // A location says where a key belongs.
 type location struct {
 	Key        Text
 	Shard      Shard
-	Record     *Record // with that key in that shard, if there is one
-	Lock       *Lock   // likewise
+	Record     *Record  // with that key in that shard, if there is one
+	Lock       *Lock    // likewise
+	Kinds      []string // that have an entity with the key
+	Tasks      []setTask
 	Partitions []poolPartition
-	Incomplete string // why the record, the lock or partitions may be missing
+	Incomplete string // why some of these may be missing
+}
+
+type setTask struct {
+	Set string
+	Task
 }
 
 type poolPartition struct {
@@ -40,6 +50,11 @@ func (c *call) locate() (*location, error) {
 	}
 	s := c.node.Shard(key)
 	l := &location{Key: Text(key), Shard: c.shardsOf(h)[s.ID()]}
+	var shardErr, entityErr, taskErr error
+	var reading sync.WaitGroup // Its goroutines stop at the timeouts of their reads.
+	reading.Go(func() { shardErr = l.readShard(c.ctx(), s, c.patience()) })
+	reading.Go(func() { l.Kinds, entityErr = c.findEntities(key) })
+	reading.Go(func() { l.Tasks, taskErr = c.findTasks(key) })
 	plans, err := c.poolPlans(c.ctx())
 	for _, plan := range plans {
 		l.Partitions = append(l.Partitions, poolPartition{plan.Name, partitionOf(plan.For(key), c.workerLabels(plan))})
@@ -47,7 +62,8 @@ func (c *call) locate() (*location, error) {
 			err = fmt.Errorf("no answer from %s", describeShards(plan.Unavailable))
 		}
 	}
-	if err = cmp.Or(l.readShard(c.ctx(), s, c.patience()), err); err != nil {
+	reading.Wait()
+	if err := cmp.Or(shardErr, entityErr, taskErr, err); err != nil {
 		l.Incomplete = errorOf(err).Message
 	}
 	return l, nil
@@ -70,4 +86,43 @@ func (l *location) readShard(ctx context.Context, s *node.Shard, patience time.D
 		return err
 	}
 	return nil
+}
+
+// findEntities returns the kinds that have an entity with the key.
+func (c *call) findEntities(key string) (found []string, _ error) {
+	ctx, cancel := context.WithTimeout(c.ctx(), c.patience())
+	defer cancel()
+	kinds, failure := entity.Kinds(ctx, c.node)
+	for _, kind := range kinds {
+		info, err := entity.Inspect(ctx, c.node, kind.Name, key)
+		if info.Exists || !info.Alarm.IsZero() {
+			found = append(found, kind.Name)
+		} else if !isAbsent(err) {
+			failure = cmp.Or(failure, err)
+		}
+	}
+	return found, failure
+}
+
+// findTasks returns the key's task in each set that has the key.
+func (c *call) findTasks(key string) (found []setTask, _ error) {
+	ctx, cancel := context.WithTimeout(c.ctx(), c.patience())
+	defer cancel()
+	s := c.node.Shard(key)
+	sets, failure := c.listTaskSets(ctx)
+	for _, set := range sets {
+		if _, err := s.Get(ctx, keyspace.Tasks(set.Name)+key); err == nil {
+			tasks := []Task{{Shard: s.ID(), Key: Text(key)}}
+			c.taskHolders(ctx, set).describe(ctx, tasks)
+			found = append(found, setTask{set.Name, tasks[0]})
+		} else if !isAbsent(err) {
+			failure = cmp.Or(failure, err)
+		}
+	}
+	return found, failure
+}
+
+// isAbsent reports whether a key does not exist, or is too long to exist.
+func isAbsent(err error) bool {
+	return errors.Is(err, node.ErrNotFound) || errors.Is(err, node.ErrTooLarge)
 }

@@ -78,11 +78,16 @@ func (c *call) limit() int {
 	return int(cmp.Or(limit, defaultLimit))
 }
 
+// cursor returns the position after which the requested page begins.
+func (c *call) cursor() position {
+	return parsed(c, "cursor", "give the field next of the previous page", parseCursor)
+}
+
 // page reads the page that the call asks for. It fails if no shard answers.
 func (l listing[In, Out]) page(c *call) (Page[Out], error) {
 	page := Page[Out]{Items: []Out{}}
 	shards, limit := c.selectedShards(), c.limit()
-	after := parsed(c, "cursor", "give the field next of the previous page", parseCursor)
+	after := c.cursor()
 	if c.err != nil {
 		return page, c.err
 	}

@@ -90,14 +90,19 @@ func (c *call) records() (Page[Record], error) {
 	prefix, values, limit := c.query.Get("prefix"), c.flag("values"), c.limit()
 	return listing[node.Record, Record]{
 		read: func(ctx context.Context, s *node.Shard, after string) iter.Seq2[node.Record, error] {
-			list, err := s.List(ctx, prefix, &node.ListOptions{From: after + "\x00", Limit: limit + 1, KeysOnly: !values})
-			if err != nil {
-				return func(yield func(node.Record, error) bool) { yield(node.Record{}, err) }
-			}
-			return list.All()
+			return listRecords(ctx, s, prefix, node.ListOptions{From: after + "\x00", Limit: limit + 1, KeysOnly: !values})
 		},
 		convert: func(shard int, r node.Record) (Record, bool) { return recordOf(shard, r, values), true },
 	}.page(c)
+}
+
+// listRecords is node.Shard.List with all errors in the sequence.
+func listRecords(ctx context.Context, s *node.Shard, prefix string, o node.ListOptions) iter.Seq2[node.Record, error] {
+	list, err := s.List(ctx, prefix, &o)
+	if err != nil {
+		return func(yield func(node.Record, error) bool) { yield(node.Record{}, err) }
+	}
+	return list.All()
 }
 
 // recordKey returns the key that the request names, and its shard. By default the key itself

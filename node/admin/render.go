@@ -16,6 +16,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 )
 
 //go:embed ui
@@ -125,7 +127,8 @@ func parseTemplates() map[string]*template.Template {
 	layout := template.Must(template.New("layout.html").Funcs(template.FuncMap{
 		"link": link, "count": count, "number": number, "ranges": Ranges, "shards": describeShards,
 		"age": age, "utc": utc, "join": strings.Join,
-		"ofCron": func(job Text) bool { return strings.HasPrefix(string(job), cronPrefix) },
+		"taskRecord": func(set string, key Text) Text { return Text(keyspace.Tasks(set)) + key },
+		"ofCron":     func(job Text) bool { return strings.HasPrefix(string(job), cronPrefix) },
 	}).ParseFS(files, "ui/layout.html", "ui/parts.html"))
 	names, _ := fs.Glob(files, "ui/*.html") // The pattern is valid.
 	all := map[string]*template.Template{}

@@ -15,7 +15,8 @@ type route struct {
 // Parameters that several routes share.
 const (
 	whereParams = "shard shard_key "
-	listParams  = whereParams + "prefix cursor limit values "
+	pageParams  = whereParams + "prefix cursor limit "
+	listParams  = pageParams + "values "
 )
 
 func routes() []route {
@@ -37,6 +38,8 @@ func routes() []route {
 		{get, "schedule-runs", PermRead, "name", false, items((*call).scheduleRuns)},
 		{get, "services", PermRead, "", false, items((*call).services)},
 		{get, "unhealthy-instances", PermRead, "", false, answer((*call).unhealthyInstances)},
+		{get, "task-sets", PermRead, "", false, items((*call).taskSets)},
+		{get, "tasks", PermRead, pageParams + "set failing", false, answer((*call).tasks)},
 		{get, "pools", PermRead, "", false, answer((*call).pools)},
 		{get, "partitions", PermRead, "pool key", false, answer((*call).partitions)},
 		{get, "entity-kinds", PermRead, "", false, items((*call).entityKinds)},

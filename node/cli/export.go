@@ -73,8 +73,8 @@ input is read.
 
 Each name must go to the shard of the key that the service passes to Node.Shard.
 That key is the first group of the first --pattern that matches the name. End
-with '(.*)' if the remaining names are their own keys. Schedules, barriers, IDs
-and entities need no pattern.
+with '(.*)' if the remaining names are their own keys. Schedules, barriers, IDs,
+tasks and entities need no pattern.
 
 Nothing is written unless every name has a pattern, every pattern has a name,
 and every key leads to the shard that its name had in the old cluster. The

@@ -84,7 +84,7 @@ To try the commands, start a local cluster with the dev command.`
 	}
 	section("Cluster", a.statusCommand(), a.waitCommand(), a.membersCommand(), a.shardsCommand(), a.planCommand(),
 		a.eventsCommand(), a.drainCommand(), a.removeCommand())
-	section("Work", a.locksCommand(), a.leaderCommand(), affectedByHold(a.jobsCommand()), a.poolsCommand(), affectedByHold(a.entitiesCommand()),
+	section("Work", a.locksCommand(), a.leaderCommand(), affectedByHold(a.jobsCommand()), a.tasksCommand(), a.poolsCommand(), affectedByHold(a.entitiesCommand()),
 		affectedByHold(a.cronCommand()), a.servicesCommand())
 	section("Scripts", a.lockCommand(), a.onceCommand())
 	section("Records", a.getCommand(), a.putCommand(), a.deleteCommand(), a.listCommand(), a.watchCommand())

@@ -182,8 +182,10 @@ func (s *stage) serve(ts *testscript.TestScript, args []string) {
 			cron.Run(ctx, n, name, cron.Every(24*time.Hour), &cron.Options{Logger: slog.New(slog.DiscardHandler)},
 				func(context.Context, cron.Job) error { return errors.New("no \x1b[31mdatabase") })
 		},
-		"pool":   func() { demoPool(ctx, n) },
-		"entity": func() { countOnce(ctx, n, name, args[2]) },
+		"pool":       func() { demoPool(ctx, n) },
+		"entity":     func() { countOnce(ctx, n, name, args[2]) },
+		"fill-tasks": func() { fillTasks(ctx, n, name, args[2]) },
+		"run-tasks":  func() { runTasks(ctx, n, name, args[2]) },
 		"service": func() {
 			discovery.Register(ctx, n, discovery.Service{Name: name, Addr: n.Addr(), Tags: map[string]string{"v": "\x1b[2J"}}, nil)
 		},

@@ -93,8 +93,9 @@ func openLocal(n *node.Node, name string) *localSet {
 	}
 	s := bridge.NamedOf[localSet](n).Add(name, fresh)
 	if s == fresh {
-		s.rt.Tasks.Go(s.followPlacement) // Stops with the node.
-		s.rt.Tasks.Go(s.followHolders)   // Stops with the node.
+		_, _ = n.Answer(bridge.TaskTopic(name), s.answer) // The topic is valid, and reserved for this set.
+		s.rt.Tasks.Go(s.followPlacement)                  // Stops with the node.
+		s.rt.Tasks.Go(s.followHolders)                    // Stops with the node.
 	}
 	return s
 }

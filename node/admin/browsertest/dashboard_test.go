@@ -17,6 +17,7 @@ import (
 	"github.com/oarlock/oarlock/node/discovery"
 	"github.com/oarlock/oarlock/node/entity"
 	"github.com/oarlock/oarlock/node/pool"
+	"github.com/oarlock/oarlock/node/task"
 )
 
 const hostile = "<img src=x onerror='window.injected=1'>\x1b[31m\xff"
@@ -167,6 +168,9 @@ func visitPages(b *browser, cl *cluster) {
 			{"services", "", "version=1.4.2"},
 			{"pools", "", "32 partitions on 3 workers"},
 			{"entities", "", "carts"},
+			{"entity-keys", "?kind=carts", "Entities of carts"},
+			{"tasks", "", "mailboxes"},
+			{"task-set", "?set=mailboxes", "<img src=x"},
 			{"keys", "", "<img src=x"},
 			{"record", "?key=config/limits", "Revision"},
 			{"timeline", "", "app-1 joined"},
@@ -209,5 +213,13 @@ func populate(t *testing.T, cl *cluster) {
 		tenants := must(pool.Open(ctx, n, "tenants", 32))
 		go tenants.Own(ctx, nil, func(context.Context, *pool.Partition) error { return nil })
 		must(entity.Open[int](ctx, n, "carts", &entity.Options{Pool: tenants}))
+		mailboxes := must(task.Open[int](ctx, n, "mailboxes", &task.Options{Pool: tenants}))
+		check(mailboxes.Put(ctx, name, i))
+		go mailboxes.Run(ctx, func(ctx context.Context, t *task.Task[int]) error {
+			if t.Value != 1 {
+				<-ctx.Done()
+			}
+			return errors.New("no mail server: " + hostile)
+		})
 	}
 }

@@ -1,0 +1,100 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base/keyspace"
+	"github.com/oarlock/oarlock/node/internal/bridge"
+)
+
+// A TaskSet summarizes a set of package task.
+type TaskSet struct {
+	Name    string `json:"name"`
+	Pool    string `json:"pool,omitempty"` // empty if the tasks run on the shards' owners
+	Tasks   int    `json:"tasks"`
+	Held    int    `json:"held"`    // tasks that have a holder
+	Failing int    `json:"failing"` // tasks that keep failing
+	// Unavailable lists the shards that did not answer, or whose tasks' holders did not. The counts
+	// are then too low.
+	Unavailable []int `json:"unavailable,omitempty"`
+}
+
+// TaskSets returns the task sets, sorted by name.
+func (c *Client) TaskSets(ctx context.Context) ([]TaskSet, error) {
+	return getItems[TaskSet](ctx, c, "task-sets")
+}
+
+func (c *call) taskSets() ([]TaskSet, error) {
+	return c.taskSummary.get(c.ctx(), func(ctx context.Context) ([]TaskSet, error) {
+		sets, err := c.listTaskSets(ctx)
+		var reading sync.WaitGroup
+		for i := range sets {
+			reading.Go(func() { c.countTasks(ctx, &sets[i]) }) // Stops at the timeouts of its reads.
+		}
+		reading.Wait()
+		return sets, err
+	})
+}
+
+// listTaskSets returns the sets without their counts.
+func (c *call) listTaskSets(ctx context.Context) (sets []TaskSet, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, c.patience())
+	defer cancel()
+	for r, err := range listRecords(ctx, c.node.Shard(keyspace.TaskSets), keyspace.TaskSets, node.ListOptions{}) {
+		if err != nil {
+			return nil, fmt.Errorf("list the task sets: %w", err)
+		}
+		sets = append(sets, taskSetOf(r))
+	}
+	return sets, nil
+}
+
+// readTaskSet returns a set without its counts.
+func (c *call) readTaskSet(name string) (TaskSet, error) {
+	r, err := c.node.Shard(keyspace.TaskSets).Get(c.ctx(), keyspace.TaskSets+name)
+	if errors.Is(err, node.ErrNotFound) {
+		return TaskSet{}, fmt.Errorf("%w: there is no task set %s", node.ErrNotFound, quote(name))
+	}
+	return taskSetOf(r), err
+}
+
+func taskSetOf(r node.Record) TaskSet {
+	var definition struct{ Pool string }
+	_ = json.Unmarshal(r.Value, &definition) // The nodes that open the set log a damaged definition.
+	return TaskSet{Name: strings.TrimPrefix(r.Key, keyspace.TaskSets), Pool: definition.Pool}
+}
+
+// countTasks fills in the counts of a set.
+func (c *call) countTasks(ctx context.Context, set *TaskSet) {
+	answers, unavailable := c.taskHolders(ctx, *set).askAll(ctx, bridge.TaskQuestion{})
+	for _, a := range answers {
+		set.Held += a.Held
+		set.Failing += a.Failing
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.patience())
+	defer cancel()
+	shards, space := slices.Collect(c.node.Shards()), keyspace.Tasks(set.Name)
+	counts, errs := make([]int, len(shards)), make([]error, len(shards))
+	forEach(shards, func(i int, s *node.Shard) {
+		for _, err := range listRecords(ctx, s, space, node.ListOptions{From: space + "\x00", KeysOnly: true}) {
+			if err != nil {
+				errs[i] = err
+				return
+			}
+			counts[i]++
+		}
+	})
+	for i, s := range shards {
+		set.Tasks += counts[i]
+		if errs[i] != nil || slices.Contains(unavailable, s.ID()) {
+			set.Unavailable = append(set.Unavailable, s.ID())
+		}
+	}
+}
