@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -40,7 +41,7 @@ func TestCollector_Replicas(t *testing.T) {
 	o := &nodetest.Options{Config: func(i int, c *node.Config) { c.Zone = "aab"[i : i+1] }}
 	harness.Run(t, 3, o, func(t *testing.T, c *nodetest.Cluster) {
 		c.AwaitSettled()
-		owner := c.AwaitOwner(0)
+		owner := slices.IndexFunc(c.Nodes(), func(n *node.Node) bool { return n.Status().Shards[0].Owned })
 		victim, third := (owner+1)%3, (owner+2)%3
 		c.PinOwner(1, owner)
 		c.Drop(owner, victim)
