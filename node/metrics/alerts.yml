@@ -43,6 +43,24 @@ groups:
           summary: Replicas on a node that is down have not been rebuilt.
           runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockshardsdegraded
 
+      - alert: OarlockReplicasLagging
+        expr: max by (job, member) (oarlock_member_lagging_replicas) > 0
+        for: 3m
+        labels:
+          severity: warning
+        annotations:
+          summary: Node {{ $labels.member }} is alive but does not follow the log.
+          runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockreplicaslagging
+
+      - alert: OarlockZoneHoldsMajority
+        expr: min by (job) (oarlock_shards_with_majority_zone) > 0 and min by (job) (oarlock_zones) >= 3
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: The loss of one zone would stop shards, although there are three zones.
+          runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockzoneholdsmajority
+
       - alert: OarlockNodeStopped
         expr: max by (job, instance) (oarlock_node_state{state=~"failed|removed"}) == 1
         for: 1m
@@ -137,7 +155,9 @@ groups:
           runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockdiskproblem
 
       - alert: OarlockDiskFilling
-        expr: oarlock_disk_free_bytes / oarlock_disk_size_bytes < 0.1
+        expr: |
+          oarlock_disk_free_bytes / oarlock_disk_size_bytes < 0.1
+            or oarlock_disk_free_inodes / oarlock_disk_inodes < 0.1
         for: 15m
         labels:
           severity: warning

@@ -387,3 +387,46 @@ tests:
             exp_annotations:
               summary: The node's certificate or its renewal is unusable.
               runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockcertificateproblem
+
+  - interval: 1m
+    input_series:
+      - {series: 'oarlock_member_lagging_replicas{job="a",instance="a1",member="n2"}', values: '4x9'}
+      - {series: 'oarlock_member_lagging_replicas{job="b",instance="b1",member="n2"}', values: '_x4 4 4 stale'}
+    alert_rule_test:
+      - alertname: OarlockReplicasLagging
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {job: a, member: n2, severity: warning}
+            exp_annotations:
+              summary: Node n2 is alive but does not follow the log.
+              runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockreplicaslagging
+
+  - interval: 1m
+    input_series:
+      - {series: 'oarlock_shards_with_majority_zone{job="a",instance="a1"}', values: '2x40'}
+      - {series: 'oarlock_zones{job="a",instance="a1"}', values: '3x40'}
+      - {series: 'oarlock_shards_with_majority_zone{job="b",instance="b1"}', values: '2x40'}
+      - {series: 'oarlock_zones{job="b",instance="b1"}', values: '2x40'}
+    alert_rule_test:
+      - alertname: OarlockZoneHoldsMajority
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: {job: a, severity: warning}
+            exp_annotations:
+              summary: The loss of one zone would stop shards, although there are three zones.
+              runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockzoneholdsmajority
+
+  - interval: 1m
+    input_series:
+      - {series: 'oarlock_disk_free_inodes{job="a",instance="a1"}', values: '9x20'}
+      - {series: 'oarlock_disk_inodes{job="a",instance="a1"}', values: '100x20'}
+      - {series: 'oarlock_disk_free_inodes{job="b",instance="b1"}', values: '11x20'}
+      - {series: 'oarlock_disk_inodes{job="b",instance="b1"}', values: '100x20'}
+    alert_rule_test:
+      - alertname: OarlockDiskFilling
+        eval_time: 18m
+        exp_alerts:
+          - exp_labels: {job: a, instance: a1, severity: warning}
+            exp_annotations:
+              summary: Less than 10% of the disk is free.
+              runbook_url: https://github.com/oarlock/oarlock/blob/main/docs/runbooks.md#oarlockdiskfilling
