@@ -7,9 +7,11 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -55,7 +57,7 @@ func find[T metav1.Object](t *testing.T, name string) (found T) {
 		t.Fatal(err)
 	}
 	count := 0
-	for _, file := range append(files, "../secret.yaml") {
+	for _, file := range append(files, "../secret.yaml", "../statefulset.yaml", "../deployment.yaml", "../restore.yaml") {
 		data, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
@@ -81,12 +83,22 @@ func find[T metav1.Object](t *testing.T, name string) (found T) {
 func argument(t *testing.T, c corev1.Container, flag string) string {
 	t.Helper()
 	for _, arg := range c.Args {
-		if value, ok := strings.CutPrefix(arg, "-"+flag+"="); ok {
+		if value, ok := strings.CutPrefix(arg, "--"+flag+"="); ok {
 			return value
 		}
 	}
-	t.Fatalf("the container has no flag -%s", flag)
+	t.Fatalf("the container has no flag --%s", flag)
 	return ""
+}
+
+// variable returns the fixed value of one of the container's variables.
+func variable(t *testing.T, c corev1.Container, name string) string {
+	t.Helper()
+	i := slices.IndexFunc(c.Env, func(e corev1.EnvVar) bool { return e.Name == name })
+	if i < 0 {
+		t.Fatalf("the container has no variable %s", name)
+	}
+	return c.Env[i].Value
 }
 
 // containerPort resolves a port's name or number, as Kubernetes does.
@@ -124,6 +136,8 @@ func TestManifests_SelectThePods(t *testing.T) {
 	policy := find[*networkingv1.NetworkPolicy](t, "app")
 	for name, selector := range map[string]*metav1.LabelSelector{
 		"StatefulSet":          set.Spec.Selector,
+		"Deployment":           find[*appsv1.Deployment](t, "app").Spec.Selector,
+		"Service":              {MatchLabels: find[*corev1.Service](t, "app").Spec.Selector},
 		"peer Service":         {MatchLabels: find[*corev1.Service](t, set.Spec.ServiceName).Spec.Selector},
 		"admin Service":        {MatchLabels: find[*corev1.Service](t, "app-admin").Spec.Selector},
 		"PodDisruptionBudget":  find[*policyv1.PodDisruptionBudget](t, "app").Spec.Selector,
@@ -150,7 +164,7 @@ func TestManifests_PodsCanBootstrap(t *testing.T) {
 		t.Error("the peer Service must be headless and publish pods that are not ready")
 	}
 	if got, want := argument(t, container, "join"), peers.Name+bind; got != want {
-		t.Errorf("got -join=%s, want %s", got, want)
+		t.Errorf("got --join=%s, want %s", got, want)
 	}
 	allowed := find[*networkingv1.NetworkPolicy](t, "app").Spec.Ingress[0].Ports
 	for _, protocol := range []corev1.Protocol{corev1.ProtocolTCP, corev1.ProtocolUDP} {
@@ -166,11 +180,24 @@ func TestManifests_PortsAndVolumes(t *testing.T) {
 	set := find[*appsv1.StatefulSet](t, "app")
 	container := set.Spec.Template.Spec.Containers[0]
 	for _, port := range []intstr.IntOrString{
-		container.StartupProbe.HTTPGet.Port, container.LivenessProbe.HTTPGet.Port, container.ReadinessProbe.HTTPGet.Port,
+		container.LivenessProbe.HTTPGet.Port, container.ReadinessProbe.HTTPGet.Port,
 		find[*corev1.Service](t, "app-admin").Spec.Ports[0].TargetPort,
 	} {
-		if got, want := containerPort(t, container, port, corev1.ProtocolTCP), argument(t, container, "http"); got != want {
+		if got, want := containerPort(t, container, port, corev1.ProtocolTCP), variable(t, container, "OARLOCK_LISTEN"); got != want {
 			t.Errorf("port %s: got %s, want %s", port.String(), got, want)
+		}
+	}
+	target := find[*corev1.Service](t, "app").Spec.Ports[0].TargetPort
+	if got, want := containerPort(t, container, target, corev1.ProtocolTCP), argument(t, container, "http"); got != want {
+		t.Errorf("the Service leads to %s, want %s", got, want)
+	}
+	rules := find[*networkingv1.NetworkPolicy](t, "app").Spec.Ingress
+	for _, port := range container.Ports {
+		admits := func(p networkingv1.NetworkPolicyPort) bool {
+			return *p.Protocol == port.Protocol && p.Port.IntVal == port.ContainerPort
+		}
+		if !slices.ContainsFunc(rules, func(r networkingv1.NetworkPolicyIngressRule) bool { return slices.ContainsFunc(r.Ports, admits) }) {
+			t.Errorf("the NetworkPolicy blocks the port %s", port.Name)
 		}
 	}
 	mounts := map[string]string{}
@@ -180,10 +207,35 @@ func TestManifests_PortsAndVolumes(t *testing.T) {
 	if got, want := filepath.Dir(argument(t, container, "dir")), mounts[set.Spec.VolumeClaimTemplates[0].Name]; got != want {
 		t.Errorf("the data directory is in %s, but the volume is mounted at %q", got, want)
 	}
-	if got, want := argument(t, container, "secrets"), mounts[set.Spec.Template.Spec.Volumes[0].Name]; got != want {
+	if got, want := filepath.Dir(argument(t, container, "secret-file")), mounts[set.Spec.Template.Spec.Volumes[0].Name]; got != want {
 		t.Errorf("secrets are read from %s, but mounted at %q", got, want)
 	}
 	if got := find[*policyv1.PodDisruptionBudget](t, "app").Spec.MaxUnavailable.IntValue(); got != 1 {
 		t.Errorf("got maxUnavailable %d, want 1", got)
+	}
+}
+
+// The kubelet must not kill a pod that is still shutting down.
+func TestManifests_GracePeriod(t *testing.T) {
+	spec := find[*appsv1.StatefulSet](t, "app").Spec.Template.Spec
+	grace := time.Duration(*spec.TerminationGracePeriodSeconds) * time.Second
+	timeout, err := time.ParseDuration(argument(t, spec.Containers[0], "shutdown-timeout"))
+	if err != nil || timeout >= grace {
+		t.Errorf("got --shutdown-timeout=%v, %v, want less than %v", timeout, err, grace)
+	}
+}
+
+// The Deployment has the StatefulSet's pods without their volumes, so the other tests cover both.
+func TestManifests_Deployment(t *testing.T) {
+	want := find[*appsv1.StatefulSet](t, "app").Spec.Template
+	spec := &want.Spec
+	spec.Containers[0].Args = slices.Insert(spec.Containers[0].Args, 3, "--ephemeral")
+	empty := corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{}}
+	spec.Volumes = slices.Insert(spec.Volumes, 0, corev1.Volume{Name: "data", VolumeSource: empty})
+	for i := range spec.TopologySpreadConstraints {
+		spec.TopologySpreadConstraints[i].MatchLabelKeys = []string{appsv1.DefaultDeploymentUniqueLabelKey}
+	}
+	if got := find[*appsv1.Deployment](t, "app").Spec.Template; !reflect.DeepEqual(got, want) {
+		t.Errorf("got the pods\n%v\nwant\n%v", &got, &want)
 	}
 }

@@ -23,15 +23,14 @@ import (
 
 // pod is the example's process, with loopback ports and a folder in place of a pod's own.
 type pod struct {
-	name, root, peer, http string
-	secret                 map[string]string
+	name, root, peer, http, admin string
 }
 
 // command runs the program with the container's environment, and its arguments unless args has any.
 func (p pod) command(ctx context.Context, program, seeds string, c corev1.Container, args ...string) *exec.Cmd {
 	local := strings.NewReplacer(
 		"$(POD_NAME)", p.name, "$(POD_IP)]:7400", strings.Replace(p.peer, ":", "]:", 1),
-		"app-peers:7400", seeds, ":7400", p.peer, "127.0.0.1:8080", p.http, ":8080", p.http,
+		"app-peers:7400", seeds, ":7400", p.peer, ":8400", p.admin, ":8080", p.http,
 		"/data", p.root+"/data", "/etc/oarlock", p.root)
 	if args == nil {
 		for _, arg := range c.Args {
@@ -39,10 +38,11 @@ func (p pod) command(ctx context.Context, program, seeds string, c corev1.Contai
 		}
 	}
 	cmd := exec.CommandContext(ctx, program, args...)
+	cmd.Env = []string{"OARLOCK_SHUTDOWN_DELAY=0s"} // There is no load balancer to wait for.
 	for _, e := range c.Env {
 		value := local.Replace(e.Value)
-		if e.ValueFrom != nil && e.ValueFrom.SecretKeyRef != nil {
-			value = p.secret[e.ValueFrom.SecretKeyRef.Key]
+		if e.ValueFrom != nil && e.ValueFrom.ConfigMapKeyRef != nil {
+			value = "3" // app-bootstrap
 		}
 		cmd.Env = append(cmd.Env, e.Name+"="+value)
 	}
@@ -57,8 +57,8 @@ func newPods(t *testing.T, set *appsv1.StatefulSet, values *strings.Replacer) (p
 		secret.StringData[key] = values.Replace(value)
 	}
 	for i := range *set.Spec.Replicas {
-		p := pod{name: fmt.Sprintf("%s-%d", set.Name, i), root: t.TempDir(), secret: secret.StringData}
-		for _, addr := range []*string{&p.peer, &p.http} {
+		p := pod{name: fmt.Sprintf("%s-%d", set.Name, i), root: t.TempDir()}
+		for _, addr := range []*string{&p.peer, &p.http, &p.admin} {
 			l, err := net.Listen("tcp", "127.0.0.1:0")
 			if err != nil {
 				t.Fatal(err)
@@ -81,7 +81,7 @@ func (p pod) await(ctx context.Context, t *testing.T, path string) string {
 	t.Helper()
 	for tick := time.Tick(100 * time.Millisecond); ; <-tick {
 		var body []byte
-		response, err := http.Get("http://" + p.http + path)
+		response, err := http.Get("http://" + p.admin + path)
 		if err == nil {
 			body, err = io.ReadAll(response.Body)
 			response.Body.Close()
@@ -123,7 +123,7 @@ func TestPods(t *testing.T) {
 		processes = append(processes, cmd)
 	}
 	for _, p := range pods {
-		for _, probe := range []*corev1.Probe{container.StartupProbe, container.LivenessProbe, container.ReadinessProbe} {
+		for _, probe := range []*corev1.Probe{container.LivenessProbe, container.ReadinessProbe} {
 			p.await(ctx, t, probe.HTTPGet.Path)
 		}
 	}

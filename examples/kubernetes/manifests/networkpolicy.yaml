@@ -8,7 +8,7 @@ spec:
     matchLabels: {app: app}
   policyTypes: [Ingress]
   ingress:
-    # Only this service's pods reach the node's port.
+    # Only this service's pods reach the node's port, which also carries forwarded requests.
     - from:
         - podSelector:
             matchLabels: {app: app}
@@ -21,5 +21,10 @@ spec:
             matchLabels: {kubernetes.io/metadata.name: monitoring}
         - podSelector:
             matchLabels: {app-admin-client: "true"}
+      ports:
+        - {port: 8400, protocol: TCP}
+    # Every pod in the namespace may use the service. Add your ingress controller here.
+    - from:
+        - podSelector: {}
       ports:
         - {port: 8080, protocol: TCP}

@@ -19,4 +19,14 @@ metadata:
 spec:
   selector: {app: app}
   ports:
-    - {name: http, port: 8080, targetPort: http, protocol: TCP}
+    - {name: admin, port: 8400, targetPort: admin, protocol: TCP}
+---
+# The service's own requests. Any ready pod forwards them to the pod that runs their key.
+apiVersion: v1
+kind: Service
+metadata:
+  name: app
+spec:
+  selector: {app: app}
+  ports:
+    - {name: http, port: 80, targetPort: http, protocol: TCP}

@@ -13,8 +13,8 @@ spec:
     metadata:
       labels: {app: app}
     spec:
-      # Longer than the 20 s that the service allows for Shutdown.
-      terminationGracePeriodSeconds: 30
+      # Longer than the --shutdown-timeout below.
+      terminationGracePeriodSeconds: 130
       automountServiceAccountToken: false
       enableServiceLinks: false
       securityContext:
@@ -27,51 +27,57 @@ spec:
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
+          minDomains: 3
           whenUnsatisfiable: DoNotSchedule
+          nodeTaintsPolicy: Honor
           labelSelector:
             matchLabels: {app: app}
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
           whenUnsatisfiable: ScheduleAnyway
+          nodeTaintsPolicy: Honor
           labelSelector:
             matchLabels: {app: app}
       containers:
         - name: app
           image: oarlock-example:dev
           args:
-            - -name=$(POD_NAME)
-            - -dir=/data/oarlock
-            - -bind=:7400
-            - -advertise=[$(POD_IP)]:7400
-            - -join=app-peers:7400
-            - -bootstrap=3 # change to 0 once the cluster exists
-            - -http=:8080
-            - -secrets=/etc/oarlock
+            - --cluster-name=app
+            - --name=$(POD_NAME)
+            - --dir=/data/oarlock
+            - --shards=16 # permanent: at least twice the largest number of pods
+            - --bind=:7400
+            - --advertise=[$(POD_IP)]:7400
+            - --join=app-peers:7400
+            - --secret-file=/etc/oarlock/secret
+            - --http=:8080
+            - --shutdown-timeout=2m # A pod may have to wait for another, or move its replicas.
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: POD_IP
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
-            # The next two let "kubectl exec app-0 -- /app oarlock status" work without flags.
-            - name: OARLOCK_URL
-              value: http://127.0.0.1:8080/admin
-            - name: OARLOCK_TOKEN
-              valueFrom: {secretKeyRef: {name: app-oarlock, key: admin-token}}
+            # From version 1.35 on, Kubernetes copies this label from the pod's machine.
+            - name: OARLOCK_ZONE
+              valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+            # This ConfigMap exists only while the cluster is being created.
+            - name: OARLOCK_BOOTSTRAP
+              valueFrom: {configMapKeyRef: {name: app-bootstrap, key: nodes, optional: true}}
+            # As variables, the next two also apply to "kubectl exec POD -- /app oarlock status".
+            - {name: OARLOCK_LISTEN, value: ":8400"}
+            - {name: OARLOCK_TOKEN_FILE, value: /etc/oarlock/admin-token}
           ports:
             - {name: peers-tcp, containerPort: 7400, protocol: TCP}
             - {name: peers-udp, containerPort: 7400, protocol: UDP}
             - {name: http, containerPort: 8080, protocol: TCP}
-          # A rollout waits for this probe. It must never restart the pod, however long that takes.
-          startupProbe:
-            httpGet: {path: /startupz, port: http}
-            timeoutSeconds: 15
-            periodSeconds: 20
-            failureThreshold: 100000
+            - {name: admin, containerPort: 8400, protocol: TCP}
           livenessProbe:
-            httpGet: {path: /livez, port: http}
+            httpGet: {path: /livez, port: admin}
             timeoutSeconds: 3
+            failureThreshold: 6
           readinessProbe:
-            httpGet: {path: /readyz, port: http}
+            httpGet: {path: /readyz, port: admin}
+            periodSeconds: 2
             timeoutSeconds: 3
           # There is no CPU limit, because a throttled cluster fails over more slowly.
           resources:
