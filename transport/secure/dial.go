@@ -42,8 +42,29 @@ func (t *Transport) fallsBack(err error) bool {
 	return t.allowPlaintext && errors.Is(err, errNoTLS)
 }
 
+// closingTime is how long a peer that shuts down may take to close its port.
+const closingTime = 100 * time.Millisecond
+
 // dial connects and authenticates. It counts and logs a failure of authentication.
 func (t *Transport) dial(ctx context.Context, p transport.Proto, addr string) (*tls.Conn, *socket, identity, error) {
+	stream, s, peer, err := t.dialOnce(ctx, p, addr)
+	if errors.Is(err, errNoTLS) && !t.fallsBack(err) {
+		// A peer that is shutting down hangs up too, but refuses the next connection.
+		select {
+		case <-time.After(closingTime):
+			stream, s, peer, err = t.dialOnce(ctx, p, addr)
+		case <-ctx.Done():
+			return nil, nil, identity{}, err
+		}
+	}
+	if errors.Is(err, ErrAuthentication) && !t.fallsBack(err) {
+		t.count.failedHandshakes.Add(1)
+		t.warn("cannot connect to a peer", addr, "dial", errors.Unwrap(err))
+	}
+	return stream, s, peer, err
+}
+
+func (t *Transport) dialOnce(ctx context.Context, p transport.Proto, addr string) (*tls.Conn, *socket, identity, error) {
 	raw, err := t.inner.Dial(ctx, transport.TLS, addr)
 	if err != nil {
 		return nil, nil, identity{}, err
@@ -66,10 +87,6 @@ func (t *Transport) dial(ctx context.Context, p transport.Proto, addr string) (*
 		err = errNoTLS
 	}
 	raw.Close()
-	if errors.Is(err, ErrAuthentication) && !t.fallsBack(err) {
-		t.count.failedHandshakes.Add(1)
-		t.warn("cannot connect to a peer", addr, "dial", err)
-	}
 	return nil, nil, identity{}, fmt.Errorf("dial %s: %w", addr, err)
 }
 
