@@ -78,6 +78,10 @@ func actions() map[string]action {
 			Title: "Drain node", Back: "nodes", done: "The node is drained and can be stopped.",
 			Consequence: "All replicas move to other nodes. Keep the page open until the drain is done: the node stops draining two minutes after you leave.",
 		},
+		"undrain": {
+			Title: "Undo drain", Back: "nodes", done: "The node takes replicas again.",
+			Consequence: "Replicas, shards and partitions move back to the node.",
+		},
 		"remove": {
 			Title: "Remove node", Back: "nodes", done: "The node was removed.",
 			Consequence: "The node can never rejoin with its current directory. Its replicas are rebuilt on other nodes.",

@@ -23,7 +23,7 @@ func routePermissions() map[string]admin.Permission {
 			"GET schedule-runs,GET unhealthy-instances,GET entity-kinds,GET entity,GET entity-messages,GET task-sets,GET tasks",
 		admin.PermBackup: "POST backup,POST confirm-backup",
 		admin.PermWrite:  "PUT record,DELETE record",
-		admin.PermOperate: "POST force-release,POST request-revoke,POST forget-job,POST drain,POST remove,POST set-replicas," +
+		admin.PermOperate: "POST force-release,POST request-revoke,POST forget-job,POST drain,POST undrain,POST remove,POST set-replicas," +
 			"POST pause-schedule,POST resume-schedule,POST trigger-schedule,POST delete-schedule," +
 			"POST complete-job,POST complete-schedule,POST resume-jobs,POST discard-message,POST discard-messages",
 	})
@@ -35,7 +35,7 @@ func screenPermissions() map[string]admin.Permission {
 		admin.PermStatus: "overview,nodes,shards,timeline",
 		admin.PermRead:   "locks,jobs,pools,cron,services,keys,record,locate,schedule,entities,entity,entity-keys,tasks,task-set",
 		admin.PermWrite:  "put-record,delete-record",
-		admin.PermOperate: "force-release,request-revoke,forget-job,discard-message,discard-messages,drain,remove," +
+		admin.PermOperate: "force-release,request-revoke,forget-job,discard-message,discard-messages,drain,undrain,remove," +
 			"pause-schedule,resume-schedule,trigger-schedule,delete-schedule,complete-job,complete-schedule,resume-jobs",
 		admin.PermBackup: "backup",
 	})

@@ -87,6 +87,12 @@ func TestClient_DrainAndRemove(t *testing.T) {
 		}
 		s.want("POST ui/drain?node=node-2", "", 200, "data-repeat")
 		s.want("GET ui/overview", "", 200, "node node-2 leaves")
+		s.want("GET ui/nodes", "", 200, "Undrain")
+		check(s.Undrain(ctx, "node-2"))
+		if got := c.Node(2).Status().Drain; got != "" {
+			t.Errorf("after Undrain: got the drain state %q, want none", got)
+		}
+		harness.WantErr(t, "undrain an unknown node", s.Undrain(ctx, "node-9"), node.ErrNotFound)
 		c.Add(nil)
 		var last admin.Drain
 		if err := s.Drain(ctx, "node-2", func(d admin.Drain) { last = d }); err != nil || !last.Done || c.Node(2).Status().Drain != node.DrainComplete {

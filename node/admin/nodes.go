@@ -53,6 +53,12 @@ func (c *Client) Drain(ctx context.Context, nameOrID string, progress func(Drain
 	return nil
 }
 
+// Undrain undoes the drain of the node with the given name or UUID. The errors are those of
+// [node.Node.FindMember] and [node.Node.UndrainNode].
+func (c *Client) Undrain(ctx context.Context, nameOrID string) error {
+	return post(ctx, c, "undrain", url.Values{"node": {nameOrID}})
+}
+
 // Remove permanently removes the node with the given name or UUID; see [node.Node.Remove]. Unless
 // force is set, it fails with [node.ErrConflict] if the node is running and has not been drained.
 func (c *Client) Remove(ctx context.Context, nameOrID string, force bool) error {
@@ -88,6 +94,14 @@ func (c *call) drain() (Drain, error) {
 func drainDetail(err error) string {
 	text := strings.TrimRight(strings.TrimSuffix(err.Error(), context.DeadlineExceeded.Error()), ": \n")
 	return regexp.MustCompile(`^.*replicas of shards [0-9, ]+: `).ReplaceAllString(text, "")
+}
+
+func (c *call) undrain() error {
+	m, err := c.member()
+	if err != nil {
+		return err
+	}
+	return c.node.UndrainNode(c.ctx(), m.ID)
 }
 
 func (c *call) remove() error {

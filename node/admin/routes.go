@@ -65,6 +65,7 @@ func routes() []route {
 		{post, "discard-message", PermOperate, "kind key id", false, done((*call).discardMessage)},
 		{post, "discard-messages", PermOperate, "kind key to_kind to_key", false, answer((*call).discardMessages)},
 		{post, "drain", PermOperate, "node wait", false, answer((*call).drain)},
+		{post, "undrain", PermOperate, "node", false, done((*call).undrain)},
 		{post, "remove", PermOperate, "node force", false, done((*call).remove)},
 		{post, "set-replicas", PermOperate, "replicas", false, done((*call).setReplicas)},
 

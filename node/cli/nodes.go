@@ -19,11 +19,11 @@ func (a *app) drainCommand() *cobra.Command {
 is left. The node can then be stopped and its directory deleted.
 
 If the command is interrupted, the node keeps draining for two more minutes.
-Run the command again to continue.`,
+Run the command again to continue, or undrain to undo it.`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: a.completeFirst(nodeNames),
 	}, func(r *run) error {
-		if err := r.confirm("All replicas move off %v, and it gets none until it restarts.", r.arg(0)); err != nil {
+		if err := r.confirm("All replicas move off %v, and it gets new ones only as a last resort.", r.arg(0)); err != nil {
 			return err
 		}
 		p := r.progress("Draining %v", r.arg(0))
@@ -46,6 +46,22 @@ Run the command again to continue.`,
 			return err
 		}
 		return r.done("Drained %v. It can be stopped and its directory deleted.", r.arg(0))
+	})
+}
+
+func (a *app) undrainCommand() *cobra.Command {
+	return a.remote(&cobra.Command{
+		Use:   "undrain NODE",
+		Short: "Let a drained node take shards and replicas again",
+		Long: `Undo the drain of a node, given by name or ID, whether or not the drain is complete.
+Replicas then move back in the background.`,
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: a.completeFirst(nodeNames),
+	}, func(r *run) error {
+		if err := r.do(func(ctx context.Context) error { return r.client.Undrain(ctx, r.arg(0)) }); err != nil {
+			return err
+		}
+		return r.done("%v takes replicas again.", r.arg(0))
 	})
 }
 
