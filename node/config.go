@@ -130,6 +130,7 @@ type Config struct {
 	Weight int
 	// MaxMoves is the number of shards whose replicas may be moving at the same time. Zero means 4.
 	// The value of the node that owns the system shard applies, so set the same value on all nodes.
+	// While a stopping node waits for moves, the limit is 16 times as high.
 	MaxMoves int
 	// History is the number of revisions that each shard retains for [Shard.Watch] and
 	// [Shard.History], 100 to 10,000,000. Zero means 100,000. A transaction is one revision,
@@ -179,12 +180,12 @@ type Config struct {
 	// a volume.
 	//
 	// [Node.Shutdown] then moves the node's replicas elsewhere first, which requires another node
-	// to take them. Replace such nodes one at a time, and start the new node before shutting down
-	// the old one.
+	// to take them. Replace such nodes one at a time, and shut the old node down once /readyz of
+	// the new node passes.
 	//
 	// An ephemeral node that crashes is not expected to return. Its replicas are rebuilt on other
-	// nodes once it has been absent for 30 s, or for ReplaceAfter if that is shorter. The same
-	// happens if the node was only partitioned.
+	// nodes once it has been absent for 30 s, or for ReplaceAfter if that is shorter. In its first
+	// five minutes, 10 s are enough. The same happens if the node was only partitioned.
 	Ephemeral bool
 	// NoReplicas selects client mode: the node stores no replica of any shard and only makes calls.
 	// Such a node cannot bootstrap a cluster, and needs no Dir.

@@ -103,8 +103,11 @@ func (n *Node) runDrainChecks() (err error) {
 // replacementWait is how long an ephemeral node waits for a new node while no other node stays.
 const replacementWait = 3 * time.Second
 
-// errNoNodeStays ends the drain of an ephemeral node whose whole cluster is stopping.
-var errNoNodeStays = errors.New("no other node stays")
+// Reasons to end the drain of an ephemeral node early.
+var (
+	errNoNodeStays = errors.New("no other node stays")
+	errReplaced    = errors.New("all replicas were replaced")
+)
 
 // drainBeforeShutdown drains an ephemeral node. It returns an error if replicas remain.
 func (n *Node) drainBeforeShutdown(ctx context.Context, deadline time.Time) error {
@@ -112,16 +115,29 @@ func (n *Node) drainBeforeShutdown(ctx context.Context, deadline time.Time) erro
 	defer watcher.Wait()
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
-	ctx, giveUp := context.WithCancelCause(ctx)
-	watcher.Go(func() { // Stops when ctx ends.
-		for syncx.Sleep(ctx, replacementWait) && !n.departure.LastToStop(ctx) {
-		}
-		giveUp(errNoNodeStays)
-	})
+	ctx, end := context.WithCancelCause(ctx)
+	watcher.Go(func() { end(n.watchDrain(ctx)) }) // Stops when ctx ends.
 	err := n.Drain(ctx)
+	if errors.Is(err, errReplaced) {
+		return nil
+	}
 	if cl := n.cluster.Load(); err == nil || n.rt.Ctx.Err() != nil || cl != nil && len(cl.reconciler.ReplicasLeft()) == 0 {
 		return nil
 	}
 	n.rt.Log.Warn("stopping with replicas that must be re-replicated", "err", err)
 	return fmt.Errorf("shut down with replicas that must be re-replicated: %w", err)
+}
+
+// watchDrain returns once there is no reason to continue the drain of an ephemeral node. That node need
+// not delete the replicas that their shards have removed.
+func (n *Node) watchDrain(ctx context.Context) error {
+	for wait := replacementWait; syncx.Sleep(ctx, wait); wait = planner.Interval {
+		if cl := n.cluster.Load(); cl != nil && n.departure.Replaced(ctx, cl.routers) && n.runDrainChecks() == nil {
+			return errReplaced
+		}
+		if n.departure.LastToStop(ctx) {
+			return errNoNodeStays
+		}
+	}
+	return nil
 }

@@ -33,8 +33,9 @@ import (
 // node, or one with [Config.NoReplicas], is not ready while it sees no node that stores replicas.
 //
 // A replica that is moved to a ready node does not make the node unready. A replica that has had no
-// leader for 10 s does not keep the node from being ready, unless its shard's owner answers.
-// Without that rule, processes that are started one after another would wait forever.
+// leader for 10 s does not keep the node from being ready, unless its shard's owner answers or gossip
+// shows a quorum of other nodes. Without that rule, processes that are started one after another
+// would wait forever.
 //
 // No node is ready before the cluster has been bootstrapped. On Kubernetes, set
 // podManagementPolicy: Parallel on the StatefulSet, and publishNotReadyAddresses on the Service
@@ -42,8 +43,8 @@ import (
 //
 // # Rollouts
 //
-// A request to /startupz blocks for up to 10 s. It waits until every shard has an owner or, after
-// the node has run for 5 min, until any shard has one.
+// A request to /startupz blocks for up to 10 s. It waits until every shard has an owner that all
+// running voters follow or, after the node has run for 5 min, until any shard has an owner.
 //
 // On a node that started with an empty directory, it also waits until no replica remains to be
 // rebuilt or moved. That condition applies for at most an hour or twice [Config.ReplaceAfter],
@@ -114,6 +115,11 @@ func (n *Node) checkReady(ctx context.Context) error {
 	}
 	if err := n.caughtUp(ctx); err != nil {
 		return err
+	}
+	for _, local := range n.cluster.Load().shards.Locals {
+		if local.Excluded() {
+			return fmt.Errorf("the replica of shard %d reaches no leader, although a quorum of other nodes is running", local.ID)
+		}
 	}
 	return n.checkNewcomer(ctx)
 }

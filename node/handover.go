@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/oarlock/oarlock/membership"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/callctx"
 	"github.com/oarlock/oarlock/node/internal/cluster/departure"
+	"github.com/oarlock/oarlock/node/internal/shard"
 )
 
 // HandOver gives this node's work to other nodes, and makes the node take no new work. The node
@@ -36,7 +39,7 @@ func (n *Node) HandOver(ctx context.Context) error {
 	}
 	defer end()
 	n.announceStop(departure.Serving)
-	if err := errors.Join(n.hooks.handOver.run(ctx, n.yieldShards), context.Cause(ctx)); err != nil {
+	if err := errors.Join(n.hooks.handOver.run(ctx, n.handOverShards), context.Cause(ctx)); err != nil {
 		return fmt.Errorf("hand over: %w", err)
 	}
 	return nil
@@ -65,6 +68,19 @@ func (n *Node) stopping() bool { return n.departure.Phase() != departure.Staying
 // losesReplicas reports whether the node may have replicas that end with its process.
 func (n *Node) losesReplicas() bool { return n.cfg.Ephemeral && n.joining.Load() }
 
+// handOverShards is like yieldShards, but also waits for the shards whose replicas must move first.
+func (n *Node) handOverShards(ctx context.Context) error {
+	err := n.yieldShards(ctx)
+	if cl := n.cluster.Load(); cl != nil {
+		ctx, cancel := base.WithStepTimeout(ctx, n.cfg.DrainTimeout)
+		defer cancel()
+		willMove := func(s *shard.Local) bool { return s.Owned() != nil && (len(s.Replicas()) > 1 || n.cfg.Ephemeral) }
+		n.departure.AwaitMoves(ctx, func() bool { return !slices.ContainsFunc(cl.shards.Locals, willMove) })
+	}
+	return err
+}
+
+// yieldShards hands over the shards that have a replica on a node that stays.
 func (n *Node) yieldShards(ctx context.Context) error {
 	cl := n.cluster.Load()
 	if cl == nil || n.diskless() {

@@ -46,8 +46,10 @@ var ErrQuorumLost = base.ErrQuorumLost
 // replicas to nodes that stay. A restart that leaves every quorum intact moves nothing, and neither
 // does a stop of all nodes. With [Config.Ephemeral], all of the node's replicas move.
 //
-// The wait takes at most two thirds of the time left in ctx, or twice DrainTimeout if ctx has no
-// deadline. If time or spare nodes are lacking, the error says so. It matches [ErrQuorumLost] if a
+// The wait takes up to two thirds of the time left in ctx, or all but 10 s if that is longer. If ctx has
+// no deadline, it takes up to twice DrainTimeout.
+//
+// If time or spare nodes are lacking, the error says so. It matches [ErrQuorumLost] if a
 // shard stops as a result. It is no error to stop the last nodes of a cluster one after another,
 // unless they are ephemeral, or to stop a node that has the only replica of a shard.
 func (n *Node) Shutdown(ctx context.Context) error {
@@ -105,12 +107,15 @@ func (n *Node) retire(ctx context.Context, restartWait time.Duration) error {
 	return errors.Join(yieldErr, err)
 }
 
+// closeReserve is the most time that awaitTurn leaves unused.
+const closeReserve = 10 * time.Second
+
 // awaitTurn waits until the cluster can do without this node's replicas, and reports whether all
-// other nodes are stopping too. It leaves a third of the time for the rest of the shutdown.
+// other nodes are stopping too. It leaves time for the rest of the shutdown.
 func (n *Node) awaitTurn(ctx context.Context, restartWait time.Duration) (last bool, err error) {
 	wait := 2 * n.cfg.DrainTimeout
 	if end, ok := ctx.Deadline(); ok {
-		wait = time.Until(end) * 2 / 3
+		wait = time.Until(end) - min(time.Until(end)/3, closeReserve)
 	}
 	limits := departure.Limits{Deadline: time.Now().Add(wait), Restart: restartWait}
 	if n.losesReplicas() {

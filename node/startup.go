@@ -34,7 +34,7 @@ func (n *Node) CheckStartup(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startupProbeTimeout)
 	defer cancel()
 	if n.peers.Age() < startupOwnersPeriod {
-		err = n.Ready(ctx)
+		err = n.awaitAllShards(ctx)
 	} else {
 		err = n.reachesAnyOwner(ctx)
 	}
@@ -42,6 +42,14 @@ func (n *Node) CheckStartup(ctx context.Context) error {
 		return err
 	}
 	return n.checkReplicated(ctx)
+}
+
+// awaitAllShards waits until every shard has an owner, and the running voters follow their owners.
+func (n *Node) awaitAllShards(ctx context.Context) error {
+	if err := n.Ready(ctx); err != nil || n.cfg.NoReplicas {
+		return err
+	}
+	return n.departure.AwaitFollowers(ctx, n.cluster.Load().routers)
 }
 
 // reachesAnyOwner returns nil if the owner of any shard answers. Otherwise this node may be

@@ -234,18 +234,19 @@ func (rep *Replica) awaitLeadershipLoss(ctx context.Context, d time.Duration) bo
 //  2. another replica that meets both conditions;
 //  3. a replica that is at least keeping up.
 //
-// The result is 0 if there is no such replica, or if the requested replica is 0.
+// The target is 0 if there is no such replica, or if the requested replica is 0. It is idle in the
+// first two cases, which also exclude a node that is stopping.
 // The check writes nothing. The release reveals a disk that hangs but has been idle.
-func (o *Ownership) chooseHandoverTarget(ctx context.Context, to uint64) uint64 {
+func (o *Ownership) chooseHandoverTarget(ctx context.Context, to uint64) (target uint64, idle bool) {
 	fallback := uint64(0)
 	for _, id := range o.successors(to) {
 		reply, follows := o.askFollowerWithin(ctx, id, o.rt.Allow(o.rt.Timing().Election))
 		switch {
 		case follows && !reply.GetBusy():
-			return id
+			return id, true
 		case follows && fallback == 0:
 			fallback = id
 		}
 	}
-	return fallback
+	return fallback, false
 }

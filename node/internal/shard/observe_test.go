@@ -26,7 +26,7 @@ func TestOwnership_Causes(t *testing.T) {
 		{fsm.Claim{Node: "a"}, func(*Ownership) { time.Sleep(time.Second) }, base.CauseFailover, base.CauseLeaseExpired},
 		{fsm.Claim{Node: "a", Released: true}, func(o *Ownership) { o.rt.BeginStop(nil) }, base.CauseHandover, base.CauseStopped},
 		{fsm.Claim{}, func(o *Ownership) {
-			o.replica.suppression.suppressUntil(forever)
+			o.yielding.Store(true)
 			o.End(base.ErrHandedOver)
 		}, base.CauseFirst, base.CauseShutdown},
 	} {

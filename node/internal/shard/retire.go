@@ -47,14 +47,14 @@ func (s *Set) Yield(ctx context.Context, successor SuccessorFunc) error {
 	return err
 }
 
-// offer hands the shard over if a replica on a node that stays is keeping up.
+// offer hands the shard over if a replica on a node that stays is ready for it.
 func (o *Ownership) offer(ctx context.Context, successor SuccessorFunc) error {
-	var to uint64
+	to, idle := uint64(0), false
 	if o.local.hasSuccessor() {
-		to = o.chooseHandoverTarget(ctx, successor(o.local))
+		to, idle = o.chooseHandoverTarget(ctx, successor(o.local))
 	}
-	o.replica.lastResort.Store(to == 0)
-	if to == 0 {
+	o.replica.lastResort.Store(!idle)
+	if !idle {
 		return nil
 	}
 	return o.HandOver(ctx, to)
@@ -66,8 +66,9 @@ func (s *Set) Retire(ctx context.Context, successor SuccessorFunc, lastWrites fu
 	began := time.Now()
 	s.retiring.Store(true)
 	handOver := func(o *Ownership) error {
-		to := successor(o.local)
-		return o.HandOver(ctx, cmp.Or(o.chooseHandoverTarget(ctx, to), to))
+		preferred := successor(o.local)
+		to, _ := o.chooseHandoverTarget(ctx, preferred)
+		return o.HandOver(ctx, cmp.Or(to, preferred))
 	}
 	var stopped sync.Map // from an *Ownership to whether its callbacks have returned
 	err := s.eachOwned(func(o *Ownership) error {

@@ -13,6 +13,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/node/internal/shard"
 	"github.com/oarlock/oarlock/node/internal/shard/worker"
+	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
 const balanceTick = 500 * time.Millisecond
@@ -273,8 +274,8 @@ func (b *Balancer) candidates(local *shard.Local, now time.Duration) []candidate
 	for _, r := range local.Replica().Voters() {
 		id := r.GetNode()
 		since, alive := b.aliveSince[id]
-		if m, _ := b.peers.Gossip.Member(id); m.Leaves && local.Wanted(local.LocalReplica()) {
-			alive = false // A stopping node takes a shard only from a replica that is being removed.
+		if m, _ := b.peers.Gossip.Member(id); m.Leaves && !b.needsStoppingOwner(local) {
+			alive = false
 		}
 		if id == b.rt.ID.Node {
 			candidates = append(candidates, b.ownCandidate(local))
@@ -290,4 +291,11 @@ func (b *Balancer) candidates(local *shard.Local, now time.Duration) []candidate
 		}
 	}
 	return b.pinned(local, candidates)
+}
+
+// needsStoppingOwner reports whether only a stopping node can finish removing the local replica.
+func (b *Balancer) needsStoppingOwner(local *shard.Local) bool {
+	return !slices.ContainsFunc(local.Replicas(), func(r *wire.Replica) bool {
+		return r.GetNode() == b.rt.ID.Node || b.peers.Stays(r.GetNode())
+	})
 }

@@ -105,6 +105,12 @@ func (c *Coordinator) AnyStays(ctx context.Context, nodes []string) bool {
 // LastToStop reports whether every other node that can have replicas is down or stopping.
 func (c *Coordinator) LastToStop(ctx context.Context) bool { return c.survey(ctx).staying() == 0 }
 
+// AwaitMoves waits until done returns true, for as long as enough nodes stay to take replicas over.
+func (c *Coordinator) AwaitMoves(ctx context.Context, done func() bool) {
+	for !done() && c.survey(ctx).staying() >= minStaying && syncx.Sleep(ctx, pollInterval) {
+	}
+}
+
 // AwaitPeers waits briefly until the other nodes have reached a phase, if the whole cluster is
 // stopping. The slower nodes then still find owners and quorums.
 func (c *Coordinator) AwaitPeers(ctx context.Context, phase Phase) {

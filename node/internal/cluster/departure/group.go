@@ -47,6 +47,22 @@ func (c *Coordinator) describe(ctx context.Context, shards []*router.Router) []g
 	return groups
 }
 
+// Replaced reports whether the owners confirm that no shard needs a replica on this node any more.
+func (c *Coordinator) Replaced(ctx context.Context, routers *router.Set) bool {
+	var remaining []*router.Router
+	for _, r := range routers.Routers {
+		if r.Local.LocalReplica() != 0 {
+			return false
+		}
+		if r.Local.Replica() != nil {
+			remaining = append(remaining, r)
+		}
+	}
+	return !slices.ContainsFunc(c.describe(ctx, remaining), func(g group) bool {
+		return len(g.owner.GetVoters()) == 0 || slices.Contains(g.voters, c.rt.ID.Node)
+	})
+}
+
 // nodes returns the present and future voters.
 func (g group) nodes() []string {
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(g.voters, g.wanted))))

@@ -1,10 +1,12 @@
 package peer
 
 import (
+	"context"
 	"slices"
 	"time"
 
 	"github.com/oarlock/oarlock/membership"
+	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
 const (
@@ -23,6 +25,19 @@ func (c *Client) LongProbation() time.Duration {
 
 // Recent reports whether this node first saw another node's current process only minutes ago.
 func (c *Client) Recent(id string) bool { return c.Gossip.Age(id) < earlyPeriod }
+
+// Uptime returns how long a node's process has run. Gossip knows only when this node first saw the
+// process, which stands in if the node does not answer.
+func (c *Client) Uptime(ctx context.Context, id string) time.Duration {
+	if id == c.rt.ID.Node {
+		return c.Age()
+	}
+	reply := &wire.ForwardKeyReply{} // Earlier releases state their uptime only in this reply.
+	if c.Call(ctx, id, wire.MethodForwardKey, &wire.ForwardKeyRequest{Header: c.Header()}, reply) != nil {
+		return c.Gossip.Age(id)
+	}
+	return time.Duration(reply.GetAge())
+}
 
 // SawEarlyFailure reports whether a recent ephemeral node has failed or was restarted. The nodes that
 // start after it may run the same faulty release.

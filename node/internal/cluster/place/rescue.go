@@ -20,6 +20,8 @@ type Stops struct {
 	Nodes map[string]Presence // by ID; a missing node is not running
 	// Lags reports whether a voter on a running node does not follow the shard's log.
 	Lags func(shard int, node string) bool
+	// Unproven lists the new nodes of a rollout that is failing, youngest first.
+	Unproven []string
 }
 
 // A loss says why a replica cannot be counted on. The greatest loss is replaced first.
@@ -49,6 +51,7 @@ type rescue struct {
 //   - If a shard would lose its quorum with the stopping nodes, its replicas on stopping and absent
 //     nodes are replaced. A restart that leaves a quorum moves nothing.
 //   - A drained node takes these replicas, and lost ones, if no other node can.
+//   - In a failing rollout, a lost replica goes to the node that is likely to last longest.
 func Rescue(in Input, stops Stops) []Move {
 	in.Nodes = slices.Clone(in.Nodes)
 	for i := range in.Nodes {
@@ -62,6 +65,9 @@ func Rescue(in Input, stops Stops) []Move {
 	r := rescue{newPlan(in), stops}
 	for i := range r.nodes {
 		r.nodes[i].NoRoom = r.nodes[i].NoRoom || r.presence(i).Stopping
+		if len(stops.Unproven) > 0 {
+			r.nodes[i].New = slices.Contains(stops.Unproven, r.nodes[i].ID)
+		}
 	}
 	for s := range r.shards {
 		if r.left > 0 && !r.shards[s].locked {
@@ -112,7 +118,7 @@ func (r rescue) inNeed(s int, nodes []int) bool {
 func (r rescue) rescueShard(s int) {
 	old := r.shards[s].nodes
 	if !slices.ContainsFunc(slices.Concat(old, r.shards[s].voters), func(n int) bool { return r.presence(n).Stopping }) {
-		r.rebuildOnReserve(s)
+		r.rebuild(s)
 		return
 	}
 	least := stopsForGood
@@ -133,17 +139,38 @@ func (r rescue) rescueShard(s int) {
 	}
 }
 
-// rebuildOnReserve replaces a replica that is gone if only a drained node can take it.
-func (r rescue) rebuildOnReserve(s int) {
+// rebuild replaces a replica that is gone if only a drained node can take it, or a rollout is failing.
+func (r rescue) rebuild(s int) {
 	old := r.shards[s].nodes
 	gone := slices.IndexFunc(old, func(n int) bool { return r.nodes[n].State == Gone && !r.nodes[n].late })
-	if gone < 0 || len(old) != minRescued || r.pick(s, old) >= 0 {
+	if gone < 0 || len(old) != minRescued || r.lone(s) {
 		return
 	}
 	rest := without(old, old[gone])
-	if n := r.pickReserve(s, rest); n >= 0 {
-		r.move(s, append(rest, n), r.why(old[gone])+", and only a drained node can replace it")
+	n := r.pick(s, rest)
+	switch {
+	case n < 0:
+		n = r.pickReserve(s, rest)
+	case len(r.stops.Unproven) == 0:
+		return // Next does this.
+	case r.nodes[n].New:
+		n = r.pickYoungest(s, rest)
 	}
+	if n >= 0 {
+		r.move(s, append(rest, n), r.why(old[gone]))
+	}
+}
+
+// pickYoungest is pick among the unproven nodes. Processes of the same age tend to fail together, so
+// the youngest is the least likely to fail along with a node that already has a replica.
+func (r rescue) pickYoungest(s int, nodes []int) int {
+	for _, id := range r.stops.Unproven {
+		n := slices.IndexFunc(r.nodes, func(x node) bool { return x.ID == id })
+		if n >= 0 && r.free(nodes, n) && !r.barred(s, n) {
+			return n
+		}
+	}
+	return -1
 }
 
 // replaceWhile replaces the worst replica for as long as that is needed and pick finds a node.

@@ -115,13 +115,18 @@ func (p *Planner) plan(ctx context.Context) (moving bool, err error) {
 		moving = moving || s.Busy && !s.Stuck
 	}
 	in.Moves = p.rt.Config.MaxMoves
-	for _, move := range dropLeavingReplicas(p.decide(in, m, reports), in.Shards, m.Layouts, reports) {
-		if err := p.writeLayout(ctx, move, m, reports[move.Shard]); err != nil {
-			return false, err
-		}
-		moving = true
+	moves := dropLeavingReplicas(p.decide(in, m, reports), in.Shards, m.Layouts, reports)
+	// Concurrent writes share log entries. A stopping node may be waiting for dozens of moves.
+	errs := make([]error, len(moves))
+	var wg sync.WaitGroup
+	for i, move := range moves {
+		wg.Go(func() { errs[i] = p.writeLayout(ctx, move, m, reports[move.Shard]) }) // Stops with ctx at the latest.
 	}
-	return moving, nil
+	wg.Wait()
+	if err := errors.Join(errs...); err != nil {
+		return false, err
+	}
+	return moving || len(moves) > 0, nil
 }
 
 // survey surveys the cluster. It returns the input for placement, the shard map, and each shard

@@ -1,7 +1,10 @@
 package planner
 
 import (
+	"cmp"
+	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
@@ -24,6 +27,7 @@ func (p *Planner) decide(in place.Input, m *topology.Map, reports []*wire.Identi
 		Nodes: p.presences(in.Nodes, m),
 		Lags:  func(shard int, node string) bool { return !reports[shard].GetRecent() && !reports[shard].Follows(node) },
 	}
+	stops.Unproven = p.unproven(in.Nodes, stops.Nodes)
 	urgent := in
 	urgent.Moves, urgent.Shards = rescueFactor*in.Moves, slices.Clone(in.Shards)
 	for s, report := range reports {
@@ -60,4 +64,26 @@ func (p *Planner) presences(nodes []place.Node, m *topology.Map) map[string]plac
 		}
 	}
 	return all
+}
+
+// unproven returns place.Stops.Unproven. It asks the nodes only while replicas must be rebuilt after
+// an early failure.
+func (p *Planner) unproven(nodes []place.Node, presences map[string]place.Presence) (ids []string) {
+	if !slices.ContainsFunc(nodes, func(n place.Node) bool { return n.State == place.Gone }) || !p.peers.SawEarlyFailure() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(p.o.Context(), p.rt.Allow(planIntervalMoving))
+	defer cancel()
+	uptimes := map[string]*time.Duration{}
+	var wg sync.WaitGroup
+	for id, now := range presences {
+		if now.Running && now.Ephemeral {
+			uptime := new(time.Duration)
+			ids, uptimes[id] = append(ids, id), uptime
+			wg.Go(func() { *uptime = p.peers.Uptime(ctx, id) }) // Stops with the answer or with ctx.
+		}
+	}
+	wg.Wait()
+	slices.SortFunc(ids, func(a, b string) int { return cmp.Compare(*uptimes[a], *uptimes[b]) })
+	return slices.DeleteFunc(ids, func(id string) bool { return *uptimes[id] >= p.peers.LongProbation() })
 }

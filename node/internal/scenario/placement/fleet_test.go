@@ -1,6 +1,7 @@
 package placement_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,13 +32,13 @@ type fleet struct {
 }
 
 type fleetOptions struct {
-	nodes, replicas int
-	ephemeral       bool
+	nodes, replicas, shards int
+	ephemeral               bool
 }
 
 func runFleet(t *testing.T, o fleetOptions, test func(t *testing.T, f *fleet)) {
 	t.Helper()
-	f := &fleet{shards: harness.Scale(3, 16)}
+	f := &fleet{shards: cmp.Or(o.shards, harness.Scale(2, 8))}
 	configure := func(_ int, c *node.Config) {
 		c.Logger.(hclog.InterceptLogger).RegisterSink(f)
 		c.Ephemeral = o.ephemeral
@@ -47,6 +48,9 @@ func runFleet(t *testing.T, o fleetOptions, test func(t *testing.T, f *fleet)) {
 		for s := range f.shards {
 			harness.MustPut(t, c.Node(0).ShardAt(s+1), "k", "v")
 		}
+		f.mu.Lock()
+		f.warnings = nil // A large bootstrap may briefly relay calls.
+		f.mu.Unlock()
 		test(t, f)
 	})
 }

@@ -4,12 +4,14 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/call"
+	"github.com/oarlock/oarlock/node/entity"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/pool"
 )
@@ -29,12 +31,14 @@ func TestNode_HandOver(t *testing.T) {
 			runFleet(t, fleetOptions{nodes: tt.nodes}, func(t *testing.T, f *fleet) {
 				where := call.Method[int, string]{Name: "where"}
 				targets := map[*node.Node][]call.Target{}
+				touch := map[*node.Node][]*entity.Operation[int, int]{}
 				for _, n := range f.Nodes() {
 					p, err := pool.Open(t.Context(), n, "p", 8)
 					if err != nil {
 						t.Fatal(err)
 					}
 					defer p.Close()
+					touch[n] = append(touch[n], serveEntities(t, n, "sharded", nil), serveEntities(t, n, "pooled", p))
 					targets[n] = []call.Target{n, p}
 					for _, target := range targets[n] {
 						_, err := where.Handle(target, func(context.Context, string, int) (string, error) { return n.Name(), nil })
@@ -55,6 +59,8 @@ func TestNode_HandOver(t *testing.T) {
 						if othersStay := len(tt.stopping) < tt.nodes; err != nil || othersStay && got == n.Name() {
 							t.Errorf("call %q: got %q, %v, want an answer from a node that stays, if any", key, got, err)
 						}
+						_, err = touch[n][k%2].Call(t.Context(), key, 1)
+						harness.WantErr(t, "call an entity", err, nil)
 						_, err = n.Shard(key).RunOnce(t.Context(), key, nil, func(context.Context, *node.Run) ([]byte, error) { return nil, nil })
 						harness.WantErr(t, "run a job", err, nil)
 					}
@@ -68,6 +74,22 @@ func TestNode_HandOver(t *testing.T) {
 			})
 		})
 	}
+}
+
+// serveEntities serves a kind of counters until the test ends, and returns the operation that adds.
+func serveEntities(t *testing.T, n *node.Node, name string, p *pool.Pool) *entity.Operation[int, int] {
+	kind, err := entity.Open[int](t.Context(), n, name, &entity.Options{Pool: p})
+	if err != nil {
+		t.Fatal(err)
+	}
+	add := entity.Define(kind, "add", func(_ context.Context, e *entity.Entity[int], delta int) (int, error) {
+		e.State += delta
+		return e.State, nil
+	})
+	var server sync.WaitGroup
+	server.Go(func() { _ = kind.Serve(t.Context()) }) // Stops with the test or the node.
+	t.Cleanup(server.Wait)
+	return add
 }
 
 // HandOver waits for the callback of Lead, and frees the leadership.
@@ -112,6 +134,17 @@ func TestNode_HandOver_LastResort(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		if got := running.Counts(3); got[0]+got[1] != f.shards {
 			t.Errorf("got callbacks %v, want all on the stopping nodes", got)
+		}
+	})
+}
+
+// HandOver also moves a shard whose replicas are all on stopping nodes.
+func TestNode_HandOver_AllReplicas(t *testing.T) {
+	runFleet(t, fleetOptions{nodes: 5}, func(t *testing.T, f *fleet) {
+		with, _ := f.splitByReplica()
+		f.handOver(with...)
+		if owner := f.AwaitOwner(1); slices.Contains(with, owner) {
+			t.Errorf("got owner %d, want none of the stopping nodes %v", owner, with)
 		}
 	})
 }

@@ -46,7 +46,7 @@ func (f *fleet) rollOut(lifetime, limit time.Duration) (pods []int) {
 
 // Ephemeral nodes are replaced within 2.5 minutes, with /readyz as the only probe.
 func TestRollout_Ephemeral(t *testing.T) {
-	runFleet(t, fleetOptions{nodes: 3, ephemeral: true}, func(t *testing.T, f *fleet) {
+	runFleet(t, fleetOptions{nodes: 3, shards: harness.Scale(2, 16), ephemeral: true}, func(t *testing.T, f *fleet) {
 		began := time.Now()
 		f.rollOut(0, 5*time.Minute)
 		took := time.Since(began)
@@ -66,7 +66,7 @@ func TestRollout_Failing(t *testing.T) {
 		lifetime := seconds * time.Second
 		t.Run(lifetime.String(), func(t *testing.T) {
 			runFleet(t, fleetOptions{nodes: 3, ephemeral: true}, func(t *testing.T, f *fleet) {
-				f.rollOut(lifetime, time.Duration(harness.Scale(100, 360))*time.Second)
+				f.rollOut(lifetime, time.Duration(harness.Scale(90, 280))*time.Second)
 				f.wantIntact()
 			})
 		})

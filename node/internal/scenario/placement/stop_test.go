@@ -19,9 +19,9 @@ func TestShutdown_ScaleDown(t *testing.T) {
 		inTurn bool
 	}{
 		"AtOnce":          {fleetOptions: fleetOptions{nodes: 5}},
-		"InTurn":          {fleetOptions: fleetOptions{nodes: harness.Scale(0, 6) + 6}, inTurn: true},
+		"InTurn":          {fleetOptions: fleetOptions{nodes: max(6, harness.Scale(6, 12))}, inTurn: true},
 		"FiveReplicas":    {fleetOptions: fleetOptions{nodes: 6, replicas: 5}},
-		"EphemeralAtOnce": {fleetOptions: fleetOptions{nodes: harness.Scale(0, 6) + 6, ephemeral: true}},
+		"EphemeralAtOnce": {fleetOptions: fleetOptions{nodes: max(6, harness.Scale(6, 12)), ephemeral: true}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			runFleet(t, tt.fleetOptions, func(t *testing.T, f *fleet) {
@@ -154,4 +154,24 @@ func TestShutdown_AllNodes(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A replica that gossip sees alive but that gets no entries fails the probes, and does not count
+// toward the quorum that a stop must leave.
+func TestShutdown_BesideExcludedReplica(t *testing.T) {
+	runFleet(t, fleetOptions{nodes: 3}, func(t *testing.T, f *fleet) {
+		harness.AddClient(f.Cluster) // The client relays gossip.
+		f.Drop(2, 0)
+		f.Drop(2, 1)
+		time.Sleep(15 * time.Second)
+		if f.ready(2) {
+			t.Error("the excluded node is ready")
+		}
+		if err := f.Node(0).CheckStartup(t.Context()); err == nil || !strings.Contains(err.Error(), "node-2") {
+			t.Errorf("startup probe: got %v, want an error that names node-2", err)
+		}
+		f.Drop(2, f.Add(nil))
+		f.stop(0)
+		f.wantIntact()
+	})
 }
