@@ -314,3 +314,29 @@ func TestDiscardAll(t *testing.T) {
 		}
 	})
 }
+
+// The manual's recipe for many receivers pays each of them once, also across a crash.
+func TestSend_FanOut(t *testing.T) {
+	setup{}.run(t, func(t *testing.T, r *rig) {
+		const receivers = 250
+		var payFrom func(first int) script
+		payFrom = func(first int) script {
+			page := []script{sleep(time.Second)}
+			for i := first; i < receivers; i++ {
+				if i-first == 99 {
+					return steps(steps(page...), r.send("payer", payFrom(i)))
+				}
+				page = append(page, add(-1), r.send(fmt.Sprint(i), add(1)))
+			}
+			return steps(page...)
+		}
+		r.do("payer", steps(add(receivers), payFrom(0)))
+		r.Kill(0)
+		r.Restart(0)
+		r.open(0)
+		for i := range receivers {
+			r.await(fmt.Sprint(i), account{Balance: 1}, 10*time.Second)
+		}
+		r.want("payer", account{})
+	})
+}
