@@ -121,7 +121,7 @@ func TestBacklog_Multiplying(t *testing.T) {
 
 // Messages that wait for a stalled backup leave room for calls.
 func TestDelivery_StalledBackup(t *testing.T) {
-	setup{}.run(t, func(t *testing.T, r *rig) {
+	setup{shards: 2}.run(t, func(t *testing.T, r *rig) {
 		stall := sync.OnceFunc(func() {
 			r.do("first", r.send("b", add(1)))
 			time.Sleep(time.Second)
@@ -132,10 +132,14 @@ func TestDelivery_StalledBackup(t *testing.T) {
 				}
 				r.do(fmt.Sprint(from), steps(sends...))
 			}
-			time.Sleep(1500 * time.Millisecond)
-			r.do("idle", add(1))
+			time.Sleep(1100 * time.Millisecond)
+			expect(t, r.try(harness.Within(t, 100*time.Millisecond), "idle", add(1)), succeeded)
+			if got := r.backlog(); got != 11_001 {
+				t.Errorf("got %d waiting messages, want all 11,001", got)
+			}
 		})
 		must(r.Node(0).Backup(t.Context(), io.Discard, &node.BackupOptions{Progress: func(node.BackupProgress) { stall() }}))
+		r.Disk(0).Slow(50 * time.Millisecond) // Each sync of a file in memory is expensive, so let the writes share them.
 		r.await("9/99", account{Balance: 11}, 10*time.Second)
 	})
 }
