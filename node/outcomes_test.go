@@ -31,7 +31,7 @@ func TestErrors_EveryOneIsClassified(t *testing.T) {
 		"ErrClosed": notDone, "ErrLost": notDone, "ErrHandedOver": never, "ErrUnknown": unknown, "ErrNotHeld": notDone, "ErrFenced": notDone, "ErrHeld": notDone,
 		"ErrAlreadyDone": notDone, "ErrCompacted": never, "ErrConflict": notDone, "ErrNotFound": notDone, "ErrBadValue": notDone, "ErrTooLarge": notDone,
 		"ErrInvalid": notDone, "ErrNoQuorum": notDone, "ErrOverloaded": notDone, "ErrNoSpace": notDone, "ErrForeignCluster": notDone, "ErrDirLocked": never, "ErrRemoved": never,
-		"ErrBadBackup": never, "ErrJobsHeld": notDone,
+		"ErrBadBackup": never, "ErrJobsHeld": notDone, "ErrDirUnusable": never, "ErrNoAddress": never, "ErrQuorumLost": never,
 	}
 	paths, err := filepath.Glob("*.go")
 	if err != nil {
