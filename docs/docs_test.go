@@ -157,7 +157,8 @@ func TestIndex(t *testing.T) {
 	const index = "docs/README.md"
 	pages := readPages(t)
 	for path := range pages {
-		if filepath.Dir(path) == "docs" && path != index && !strings.Contains(pages[index].prose, "]("+filepath.Base(path)+")") {
+		name, inManual := strings.CutPrefix(path, "docs/")
+		if inManual && path != index && !strings.Contains(pages[index].prose, "]("+name+")") {
 			t.Errorf("%s has no link to %s", index, path)
 		}
 	}

@@ -4,7 +4,7 @@
 //	go run ./bench/chaos -time 60s
 //
 // The exit status is 0 if every check passed, 1 after a violation, 2 if the lab could not run, and
-// 130 if it was interrupted before it found a violation. docs/fault-lab.md is the manual.
+// 130 if it was interrupted before it found a violation. docs/internals/fault-lab.md is the manual.
 package main
 
 import (

@@ -6,7 +6,7 @@
 // A replica must remember what it has told others: the entries that it acknowledged, its term and
 // its vote. A write with a new term or vote, a snapshot record or a bootstrap record is synced
 // before it returns. Ordinary entries are synced in the background, and the transport must hold
-// their acknowledgements, in both directions, until Durable covers them. docs/storage.md has the
+// their acknowledgements, in both directions, until Durable covers them. docs/internals/storage.md has the
 // rules and the argument for their safety.
 //
 // A new commit index alone is not even written, because any leader will repeat it. It is saved with

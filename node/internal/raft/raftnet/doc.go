@@ -22,7 +22,7 @@
 //
 // The log syncs entries in the background. The transport holds each acknowledgement, outgoing or
 // incoming, until the local log is durable up to its index. Committed writes survive a power failure
-// only because of this; see docs/storage.md.
+// only because of this; see docs/internals/storage.md.
 //
 // # Contact with leaders
 //
