@@ -304,7 +304,8 @@ func TestLayers_KnownPackages(t *testing.T) {
 	exists := map[string]bool{}
 	for _, p := range goList(t, "-e", "-find", "-json=ImportPath", "./node/...") {
 		path := strings.TrimPrefix(p.ImportPath, module+"/")
-		if exists[path] = true; !classified(path) {
+		exists[path] = true
+		if !classified(path) {
 			t.Errorf("%s is unknown: add it to levels or features", path)
 		}
 	}

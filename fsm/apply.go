@@ -95,7 +95,8 @@ func (ab *applyBatch) applyEntry(c *fsmpb.Entry) error {
 		ab.out.Results = make([]*fsmpb.Result, 0, len(b.Ops))
 	}
 	for _, op := range b.Ops {
-		if res := ab.applyOp(Token(b.Stamp), op); ab.scratchResult == nil {
+		res := ab.applyOp(Token(b.Stamp), op)
+		if ab.scratchResult == nil {
 			ab.out.Results = append(ab.out.Results, res)
 		}
 	}

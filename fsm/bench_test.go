@@ -47,7 +47,8 @@ func BenchmarkMachine_List(b *testing.B) {
 					if err != nil {
 						b.Fatal(err)
 					}
-					if got += len(page.Records); !page.More {
+					got += len(page.Records)
+					if !page.More {
 						break
 					}
 					q.From = append(page.Records[len(page.Records)-1].Key, 0)

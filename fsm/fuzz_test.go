@@ -89,7 +89,8 @@ func FuzzMachine_Restore(f *testing.F) {
 	var seed []byte
 	for err == nil {
 		var suffix, value []byte
-		if suffix, value, err = d.record(); err == nil {
+		suffix, value, err = d.record()
+		if err == nil {
 			seed = appendBytes(appendBytes(seed, suffix), value)
 		}
 	}
@@ -164,7 +165,8 @@ func FuzzDecodeStored(f *testing.F) {
 	d, err := newSnapshotDecoder(bytes.NewReader(stream(f, goldenConfig(f).m)), Version)
 	for err == nil {
 		var suffix, value []byte
-		if suffix, value, err = d.record(); err == nil {
+		suffix, value, err = d.record()
+		if err == nil {
 			f.Add(bytes.Clone(suffix), bytes.Clone(value))
 		}
 	}

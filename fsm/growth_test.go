@@ -12,7 +12,8 @@ import (
 func (s *shard) fill(prefix string, n, stride int) {
 	var ops []*fsmpb.Op
 	for i := 0; i < n; i += stride {
-		if ops = append(ops, putOp(fmt.Sprintf("%s%07d", prefix, i), "value")); len(ops) == 1000 || i+stride >= n {
+		ops = append(ops, putOp(fmt.Sprintf("%s%07d", prefix, i), "value"))
+		if len(ops) == 1000 || i+stride >= n {
 			s.applied(ops...)
 			ops = nil
 		}
@@ -26,7 +27,8 @@ func (s *shard) listAll(at Revision, limit int) (n int) {
 		if err != nil {
 			s.t.Fatal(err)
 		}
-		if n += len(page.Records); !page.More {
+		n += len(page.Records)
+		if !page.More {
 			return n
 		}
 		q.From = append(page.Records[len(page.Records)-1].Key, 0)

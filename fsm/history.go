@@ -252,7 +252,8 @@ func (v view) walkKeyHistory(key []byte, floor, top Revision, s scanLimit, yield
 		if err != nil {
 			return 0, errors.Join(err, it.Close())
 		}
-		if next = rest; c == nil {
+		next = rest
+		if c == nil {
 			break
 		}
 		below, at, next = c.rev, 0, c.rev

@@ -99,7 +99,8 @@ func (ab *applyBatch) sweepHistory(from historyPos) error {
 			break
 		}
 		count, size = count+1, size+len(stored)
-		if written, err = ab.sweepValues(written, rev, n, stored); err != nil {
+		written, err = ab.sweepValues(written, rev, n, stored)
+		if err != nil {
 			return errors.Join(err, it.Close())
 		}
 	}

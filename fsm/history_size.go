@@ -33,7 +33,8 @@ func (m *Machine) HistorySizes(below Revision, yield func(rev Revision, size uin
 			return err
 		}
 		for _, c := range chunk {
-			if to = c.historyPos; !yield(c.rev, c.size) {
+			to = c.historyPos
+			if !yield(c.rev, c.size) {
 				return nil
 			}
 		}

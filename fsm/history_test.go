@@ -276,7 +276,8 @@ func TestMachine_History_LongSearch(t *testing.T) {
 	for i := range 3 * maxScanChanges / 128 {
 		ops := make([]*fsmpb.Op, 128)
 		for k := range ops {
-			if ops[k] = putOp("other", "v"); i < maxScanChanges/128+1 {
+			ops[k] = putOp("other", "v")
+			if i < maxScanChanges/128+1 {
 				ops[k] = ephemeralOp(id, uint64(i*128+k)+1, fmt.Sprint("e/", i, "/", k), "v")
 			}
 		}
@@ -294,7 +295,8 @@ func TestMachine_History_LongSearch(t *testing.T) {
 		for _, c := range cs {
 			got = append(got, string(c.Record.Value))
 		}
-		if before = next; next == 0 {
+		before = next
+		if next == 0 {
 			break
 		}
 	}
@@ -354,7 +356,8 @@ func TestMachine_Changes_KeysOnly(t *testing.T) {
 	}
 	var got []string
 	for _, c := range page.Changes {
-		if got = append(got, string(c.Record.Key)); c.Revision == 0 || len(c.Record.Value) > 0 || c.Prev != nil {
+		got = append(got, string(c.Record.Key))
+		if c.Revision == 0 || len(c.Record.Value) > 0 || c.Prev != nil {
 			t.Errorf("got %d bytes, %v of revision %d, want a key and its revision", len(c.Record.Value), c.Prev, c.Revision)
 		}
 	}

@@ -42,7 +42,8 @@ func (ab *applyBatch) addAttempt(name string) uint64 {
 // anything ran.
 func (ab *applyBatch) undoAttempt(name string) {
 	j := ab.state.jobs[name]
-	if j.attempt--; j.attempt > 0 {
+	j.attempt--
+	if j.attempt > 0 {
 		ab.saveJob(j, nil)
 		return
 	}

@@ -72,7 +72,8 @@ func (m *Machine) Jobs(prefix, after []byte, limit, size int) (jobs []JobState, 
 	}
 	sum := 0
 	err = eachBetween(m.db, low, high, func(suffix, value []byte) error {
-		if more = limit > 0 && len(jobs) == limit || size > 0 && sum >= size; more {
+		more = limit > 0 && len(jobs) == limit || size > 0 && sum >= size
+		if more {
 			return errStopScan
 		}
 		j, result, err := decodeJob(suffix[1:], value)

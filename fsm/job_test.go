@@ -213,7 +213,8 @@ func TestMachine_KeptJobs(t *testing.T) {
 			var paged []KeptJob
 			for after := Token(0); ; after = paged[len(paged)-1].Done {
 				page := m.KeptJobs(after, 1)
-				if paged = append(paged, page...); len(page) == 0 {
+				paged = append(paged, page...)
+				if len(page) == 0 {
 					break
 				}
 			}

@@ -47,7 +47,8 @@ func TestLockIndex_Random(t *testing.T) {
 		for _, stop := range []int{0, len(want) / 3, len(want) / 2, len(want) - 1} {
 			n := 0
 			for range o.from(k, "") { // panics if from yields again after the break
-				if n++; n > stop {
+				n++
+				if n > stop {
 					break
 				}
 			}
@@ -104,7 +105,8 @@ func BenchmarkLockIndex(b *testing.B) {
 			for i := 0; b.Loop(); i++ {
 				left := 100
 				for range o.from(locks[i%n].key, "") {
-					if left--; left == 0 {
+					left--
+					if left == 0 {
 						break
 					}
 				}

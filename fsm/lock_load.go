@@ -18,7 +18,8 @@ func (l loader) claimant(rest, value []byte) error {
 		return err
 	}
 	c.seq, c.stored = seq, true
-	if c.session = l.state.sessions[Token(id)]; c.session == nil || seq == 0 {
+	c.session = l.state.sessions[Token(id)]
+	if c.session == nil || seq == 0 {
 		return fmt.Errorf("%w: claimant %d of session %d has no session or no sequence number", ErrCorrupt, seq, id)
 	}
 	if err := l.checkToken(max(c.ticket, c.token)); err != nil {

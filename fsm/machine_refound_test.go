@@ -33,7 +33,8 @@ func TestMachine_Refound(t *testing.T) {
 		t.Fatal(err)
 	}
 	checkMirror(t, m)
-	if m, err = Open(openDB(t, mem.CrashClone(vfs.CrashCloneCfg{})), 7, 3, Options{}); err != nil {
+	m, err = Open(openDB(t, mem.CrashClone(vfs.CrashCloneCfg{})), 7, 3, Options{})
+	if err != nil {
 		t.Fatal(err)
 	}
 	if m.Applied() != 1 || m.Claim() != (Claim{}) {

@@ -20,10 +20,12 @@ type recordCache struct {
 }
 
 func (r *recordCache) get(key []byte) (rec *row, ok bool) {
-	if rec, ok = r.young[string(key)]; ok {
+	rec, ok = r.young[string(key)]
+	if ok {
 		return rec, true
 	}
-	if rec, ok = r.old[string(key)]; ok {
+	rec, ok = r.old[string(key)]
+	if ok {
 		r.put(key, rec)
 	}
 	return rec, ok

@@ -132,7 +132,8 @@ func (s *changedKeysCache) put(ck *changedKeys) {
 	s.all = append(s.all, ck)
 	size := ck.size
 	for i := len(s.all) - 2; i >= 0; i-- {
-		if size += s.all[i].size; size > maxListCacheBytes || len(s.all)-i > maxListCacheEntries {
+		size += s.all[i].size
+		if size > maxListCacheBytes || len(s.all)-i > maxListCacheEntries {
 			s.all = slices.Delete(s.all, 0, i+1)
 			return
 		}

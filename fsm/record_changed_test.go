@@ -77,10 +77,12 @@ func TestChangedKeysCache_Bounded(t *testing.T) {
 	if n := len(s.all); n != 1 || s.all[0].at != 21 {
 		t.Errorf("%d are kept after a very large one, want that alone", n)
 	}
-	if s.evictBefore(22); len(s.all) != 1 {
+	s.evictBefore(22)
+	if len(s.all) != 1 {
 		t.Error("a lookback that the history still reaches was dropped")
 	}
-	if s.evictBefore(23); len(s.all) != 0 {
+	s.evictBefore(23)
+	if len(s.all) != 0 {
 		t.Error("a lookback of a compacted revision is kept")
 	}
 }

@@ -53,7 +53,8 @@ func (st *state) markCleared(prefix []byte, upto string) {
 		if cr.upto != "" {
 			continue
 		}
-		if complete++; complete > maxClearedPrefixes {
+		complete++
+		if complete > maxClearedPrefixes {
 			st.cleared = slices.Delete(st.cleared, i, i+1)
 			break
 		}

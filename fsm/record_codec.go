@@ -49,7 +49,8 @@ func peekRow(key, b []byte) (x row, err error) {
 	if r.extendedLayout() {
 		x.ref = r.ref()
 	}
-	if x.Record, err = peekRecord(key, r.b); err == nil && (r.corrupt || x.separate() && len(x.Value) > 0) {
+	x.Record, err = peekRecord(key, r.b)
+	if err == nil && (r.corrupt || x.separate() && len(x.Value) > 0) {
 		err = fmt.Errorf("%w: config record with a separate value", ErrCorrupt)
 	}
 	return x, err
@@ -154,7 +155,8 @@ func decodeEdit(rev Revision, n uint32, b []byte) (edit, error) {
 		r.corrupt = r.corrupt || version == 0 || version >= math.MaxInt64 || old.Create == 0 || old.Create > old.Mod || old.Mod >= rev
 		old.Version = int64(version)
 		r.recordFields(old, flags&flagOldSeparate != 0)
-		if e.old = old; e.rec != nil {
+		e.old = old
+		if e.rec != nil {
 			e.rec.Create, e.rec.Version = old.Create, old.Version+1
 		}
 	}

@@ -21,7 +21,8 @@ func (ab *applyBatch) deletePrefix(prefix []byte) *fsmpb.Result {
 		if ab.purgeIfDead(rec) == nil {
 			continue
 		}
-		if res.Deleted++; res.Deleted == 1 {
+		res.Deleted++
+		if res.Deleted == 1 {
 			res.Revision = ab.nextRevision()
 		}
 		ab.changeRecord(rec.Key, rec, nil)
@@ -104,7 +105,8 @@ func (ab *applyBatch) expireRecords(refs []*fsmpb.RecordRef) *fsmpb.Result {
 		if rec == nil {
 			continue
 		}
-		if size += rec.size(); res.Deleted > 0 && size > MaxDeletedBytes {
+		size += rec.size()
+		if res.Deleted > 0 && size > MaxDeletedBytes {
 			res.More = true
 			break
 		}
@@ -131,7 +133,8 @@ func (ab *applyBatch) ageRecords(refs []*fsmpb.RecordRef) *fsmpb.Result {
 		if rec == nil || time.Duration(ref.Age) <= rec.Age || rec.Age == rec.TTL {
 			continue
 		}
-		if size += rec.size(); size > MaxDeletedBytes && size > rec.size() {
+		size += rec.size()
+		if size > MaxDeletedBytes && size > rec.size() {
 			res.More, res.Number = true, int64(i)
 			break
 		}

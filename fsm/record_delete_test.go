@@ -73,7 +73,8 @@ func TestMachine_DeletePrefix_Most(t *testing.T) {
 				t.Errorf("%d over: left %d records, %v; want the last %d", over, len(page.Records), err, over)
 			}
 			for i := 0; res.More; i++ {
-				if res = s.want(fsmpb.Result_OK, prefixOp("p/")); i > 2 {
+				res = s.want(fsmpb.Result_OK, prefixOp("p/"))
+				if i > 2 {
 					t.Fatal("it never ends")
 				}
 			}

@@ -57,7 +57,8 @@ func (f *keyFilter) noteEdit(e *edit) {
 	switch {
 	case f.keys == nil:
 	case e.rec == nil:
-		if f.stale++; f.stale > max(minStaleKeys, f.keys.Len()/2) {
+		f.stale++
+		if f.stale > max(minStaleKeys, f.keys.Len()/2) {
 			*f = keyFilter{}
 		}
 	case e.old == nil:

@@ -251,11 +251,13 @@ func TestMachine_List_PagesOfOneRevision(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				if got = append(got, page.Records...); !page.More {
+				got = append(got, page.Records...)
+				if !page.More {
 					break
 				}
 				last := page.Records[len(page.Records)-1].Key
-				if q.From = append(last, 0); reverse {
+				q.From = append(last, 0)
+				if reverse {
 					q.From, q.To = nil, last
 				}
 				p.step()

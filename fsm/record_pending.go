@@ -80,7 +80,8 @@ func (p pendingEdits) write(b *pebble.Batch, gen generationPrefix) (err error) {
 			continue
 		}
 		seen[string(e.key)] = struct{}{}
-		if key = gen.recordKey(key[:0], e.key); e.rec == nil {
+		key = gen.recordKey(key[:0], e.key)
+		if e.rec == nil {
 			err = b.Delete(key, nil)
 			continue
 		}

@@ -33,7 +33,8 @@ func (m *Machine) prefetch(gen generationPrefix, cmds []*fsmpb.Entry) {
 		if err != nil {
 			return
 		}
-		if m.state.records.put(key, rec); rec != nil {
+		m.state.records.put(key, rec)
+		if rec != nil {
 			size += len(rec.Value)
 		}
 	}

@@ -260,7 +260,8 @@ func TestMachine_Expiring(t *testing.T) {
 	}
 	n = 0
 	for range s.m.Expiring {
-		if n++; n == 3 {
+		n++
+		if n == 3 {
 			break
 		}
 	}

@@ -78,8 +78,11 @@ func (v view) fullRecord(r *row) (Record, error) {
 func (v view) peekValue(r *row) (value []byte, err error) {
 	if e := v.pending.at(r.valuePos()); e != nil {
 		value = e.rec.Value
-	} else if value, err = v.seeker.get(v.gen.valueKey(v.seeker.key[:0], r.valuePos())); err != nil {
-		return nil, err
+	} else {
+		value, err = v.seeker.get(v.gen.valueKey(v.seeker.key[:0], r.valuePos()))
+		if err != nil {
+			return nil, err
+		}
 	}
 	return value, r.checkValue(value)
 }

@@ -43,7 +43,8 @@ func withView(snap source, gen generationPrefix, pending pendingEdits, cache *ch
 	if err != nil {
 		return err
 	}
-	if pending = pending.after(now.revision); len(pending) > 0 {
+	pending = pending.after(now.revision)
+	if len(pending) > 0 {
 		now.revision = pending[len(pending)-1].rev
 	}
 	v := view{snap: snap, pending: pending, gen: gen, counters: now, cleanups: cleanups, seeker: &seeker{src: snap}, listCache: cache}

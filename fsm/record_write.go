@@ -45,7 +45,8 @@ func (ab *applyBatch) compareAndSwap(s *session, x *fsmpb.CompareAndSwap) *fsmpb
 	case old == nil && x.Expect != 0:
 		return status(fsmpb.Result_CONFLICT)
 	case old != nil && uint64(old.Mod) != x.Expect:
-		if old, err = withValue(ab.m.db, ab.gen, old); err != nil {
+		old, err = withValue(ab.m.db, ab.gen, old)
+		if err != nil {
 			return ab.fail(err)
 		}
 		return &fsmpb.Result{Status: fsmpb.Result_CONFLICT, Record: toMessage(&old.Record)}
@@ -83,7 +84,8 @@ func addToRow(old *row, x *fsmpb.Add) (*row, int64, string) {
 	n := int64(0)
 	if old != nil {
 		var err error
-		if n, err = strconv.ParseInt(string(old.Value), 10, 64); err != nil {
+		n, err = strconv.ParseInt(string(old.Value), 10, 64)
+		if err != nil {
 			return nil, 0, "the value is not a number"
 		}
 		rec.Session, rec.TTL = old.Session, old.TTL

@@ -198,7 +198,8 @@ func (p *replica) open(fs *vfs.MemFS) {
 	}
 	p.db = db
 	p.options.Wanted = func(uint64) bool { return !p.follows }
-	if p.m, err = Open(db, 7, p.id, p.options); err != nil {
+	p.m, err = Open(db, 7, p.id, p.options)
+	if err != nil {
 		p.t.Fatalf("open machine: %v", err)
 	}
 	checkMirror(p.t, p.m)
@@ -359,7 +360,8 @@ func TestMachine_Apply_TokensRise(t *testing.T) {
 					if e.Of != fsmpb.Lock_LOCK && held[name] != e.Token {
 						t.Errorf("entry %d: %q freed under %d, held under %d", a.Index, name, e.Token, held[name])
 					}
-					if places[fmt.Sprintf("%s %d", name, e.Token)]--; places[fmt.Sprintf("%s %d", name, e.Token)] != 0 {
+					places[fmt.Sprintf("%s %d", name, e.Token)]--
+					if places[fmt.Sprintf("%s %d", name, e.Token)] != 0 {
 						t.Errorf("entry %d: %q freed under %d, which does not hold it", a.Index, name, e.Token)
 					}
 					delete(held, name)

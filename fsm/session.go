@@ -52,7 +52,8 @@ func (ab *applyBatch) endFormer(e *fsmpb.EndFormer) *fsmpb.Result {
 			if s.incarnation >= e.Incarnation || s.incarnation < e.Since {
 				continue
 			}
-			if more = len(ended) == maxFormer; more {
+			more = len(ended) == maxFormer
+			if more {
 				break
 			}
 			ended = append(ended, s)

@@ -99,7 +99,8 @@ func (ab *applyBatch) deleteEphemeral(ended []*session) uint64 {
 	for _, s := range owners {
 		sc := &sessionCleanup{session: s.id, rev: Revision(rev), at: ab.editCursor.at, next: n, remaining: uint32(s.ephemeral)}
 		n += sc.remaining
-		if ab.advanceCleanup(sc, b); sc.remaining > 0 {
+		ab.advanceCleanup(sc, b)
+		if sc.remaining > 0 {
 			ab.state.cleanups.add(sc)
 			ab.state.counters.cleanups++
 			ab.saveCleanup(sc)

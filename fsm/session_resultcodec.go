@@ -63,11 +63,13 @@ func (r *reader) result() (*fsmpb.Result, error) {
 		res.Exists = append(res.Exists, r.flag())
 	}
 	var err error
-	if res.Record, err = r.record(); err != nil {
+	res.Record, err = r.record()
+	if err != nil {
 		return nil, err
 	}
 	if r.flag() {
-		if res.Job, err = decodeJobMessage(r.bytes(MaxName), r.bytes(len(r.b))); err != nil {
+		res.Job, err = decodeJobMessage(r.bytes(MaxName), r.bytes(len(r.b)))
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -111,7 +113,8 @@ func (r *reader) answers(res *fsmpb.Result) error {
 	for range n {
 		a := &fsmpb.TxnAnswer{Found: r.flag(), Deleted: r.flag(), Number: r.int()}
 		var err error
-		if a.Record, err = r.record(); err != nil {
+		a.Record, err = r.record()
+		if err != nil {
 			return err
 		}
 		res.Answers = append(res.Answers, a)

@@ -80,7 +80,8 @@ func (ab *applyBatch) updateResult(s *session, seq uint64, res *fsmpb.Result) {
 // result's batch together with the last result.
 func (ab *applyBatch) releaseResult(r cachedResult) {
 	b := r.batch
-	if b.live--; b.live > 0 {
+	b.live--
+	if b.live > 0 {
 		return
 	}
 	if b.session.openBatch == b { // what was deleted is not written again

@@ -246,7 +246,8 @@ func TestMachine_Renew_TTL(t *testing.T) {
 		op.GetRenew().Ttls, op.GetRenew().Heard = []int64{int64(ttl)}, []uint64{uint64(heard)}
 		return op
 	}
-	if s.do(raiseOp(3)); s.m.Takes(resize(time.Minute, id)) {
+	s.do(raiseOp(3))
+	if s.m.Takes(resize(time.Minute, id)) {
 		t.Error("format 3 takes a renewal with a TTL")
 	}
 	s.do(raiseOp(4))

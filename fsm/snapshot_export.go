@@ -61,7 +61,8 @@ func (s *Snapshot) Summary() (Summary, error) {
 	if err != nil {
 		return Summary{}, err
 	}
-	if v, found, err = get(s.view, s.gen.key(nil, kindPassed)); found && err == nil {
+	v, found, err = get(s.view, s.gen.key(nil, kindPassed))
+	if found && err == nil {
 		sum.Passed, err = decodePassed(v)
 	}
 	return sum, err
@@ -162,7 +163,8 @@ func (v view) exportRecord(key, stored []byte, visitor Visitor) (extra int, err 
 		return 0, err
 	}
 	if r.separate() {
-		if r.Value, err = v.peekValue(&r); err != nil {
+		r.Value, err = v.peekValue(&r)
+		if err != nil {
 			return 0, err
 		}
 	}

@@ -32,7 +32,8 @@ func (s *shard) export(t *testing.T, size int, visit recordVisitor) {
 	defer snapshot.Close()
 	var position []byte
 	for done := false; !done; done = position == nil {
-		if position, err = snapshot.Export(position, size, visit); err != nil {
+		position, err = snapshot.Export(position, size, visit)
+		if err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -92,7 +92,8 @@ func (w *stager) checkChange(rest, value []byte) error {
 	if err != nil {
 		return err
 	}
-	if prev := w.next; rev > w.counters.revision || !w.advanceTo(historyPos{rev, n}) {
+	prev := w.next
+	if rev > w.counters.revision || !w.advanceTo(historyPos{rev, n}) {
 		return fmt.Errorf("%w: change %d.%d where %d.%d is expected", ErrCorrupt, rev, n, prev.rev, prev.n)
 	}
 	w.next.n++

@@ -16,7 +16,8 @@ func pairs(t testing.TB, m *Machine) (all []pair) {
 	d, err := newSnapshotDecoder(bytes.NewReader(stream(t, m)), Version)
 	for err == nil {
 		var suffix, value []byte
-		if suffix, value, err = d.record(); err == nil {
+		suffix, value, err = d.record()
+		if err == nil {
 			all = append(all, pair{bytes.Clone(suffix), bytes.Clone(value)})
 		}
 	}

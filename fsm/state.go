@@ -131,7 +131,8 @@ func (st *state) removeSessions(ended []*session) {
 		delete(st.sessions, s.id)
 		delete(st.nonces, s.nonce)
 		m := st.nodes[s.node]
-		if m.sessions.noteGone(1); m.sessions.len() == 0 {
+		m.sessions.noteGone(1)
+		if m.sessions.len() == 0 {
 			delete(st.nodes, s.node)
 		}
 	}

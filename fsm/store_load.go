@@ -24,7 +24,8 @@ func load(r pebble.Reader, gen generationPrefix, maxVersion uint32) (*state, uin
 	}
 	l := loader{newState(c.version, c.tokens), map[Token]uint32{}}
 	l.state.counters = c
-	if l.state.cleanups, err = readCleanups(r, gen, c); err != nil {
+	l.state.cleanups, err = readCleanups(r, gen, c)
+	if err != nil {
 		return nil, 0, err
 	}
 	if err := eachBetween(r, gen.key(nil, kindApplied+1), gen.key(nil, kindRecord), l.add); err != nil {

@@ -260,7 +260,8 @@ func TestVersion_OldMachineRefusesRaisedState(t *testing.T) {
 	old = newer
 	both(batchEntry(s.stamp, putOp("k", "w")))
 	newer.Close()
-	if old, err = Open(oldDB, 1, 1, firstOnly()); err != nil {
+	old, err = Open(oldDB, 1, 1, firstOnly())
+	if err != nil {
 		t.Fatal(err)
 	}
 	both(batchEntry(s.stamp, putOp("k", "x")))

@@ -33,7 +33,8 @@ func (m *Membership) startDiscovery(ctx context.Context) {
 	m.wg.Go(func() { // Stops when ctx ends. Close waits for it.
 		for pause := aloneInterval; ctx.Err() == nil; pause *= 2 {
 			m.discover(ctx)
-			if pause = min(pause, discoverInterval); m.alone() || m.Self().Cluster == "" {
+			pause = min(pause, discoverInterval)
+			if m.alone() || m.Self().Cluster == "" {
 				pause = min(pause, discoverSearchingInterval)
 			}
 			select {

@@ -180,7 +180,8 @@ func (d delegate) MergeRemoteState(b []byte, _ bool) {
 			return
 		}
 		n := int(binary.BigEndian.Uint16(b))
-		if b = b[2:]; n > len(b) {
+		b = b[2:]
+		if n > len(b) {
 			return
 		}
 		d.t.mergeLeaveRecord(b[:n])

@@ -123,7 +123,8 @@ func (m *Membership) resyncLoop(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if b.overflowed.Store(false); m.resync() != nil {
+		b.overflowed.Store(false)
+		if m.resync() != nil {
 			signal(b.resync)
 		}
 	}

@@ -81,11 +81,13 @@ func TestBacklog_Trim(t *testing.T) {
 		for b.queue.NumQueued() < maxBacklog {
 			b.queue.QueueBroadcast(requeued{msgNack})
 		}
-		if b.trim(); b.queue.NumQueued() != maxBacklog || len(b.resync) != 0 {
+		b.trim()
+		if b.queue.NumQueued() != maxBacklog || len(b.resync) != 0 {
 			t.Errorf("a full queue kept %d messages", b.queue.NumQueued())
 		}
 		b.queue.QueueBroadcast(requeued{msgNack})
-		if b.trim(); b.queue.NumQueued() != keptBacklog || len(b.resync) != 1 {
+		b.trim()
+		if b.queue.NumQueued() != keptBacklog || len(b.resync) != 1 {
 			t.Errorf("an overflow left %d messages and %d exchanges", b.queue.NumQueued(), len(b.resync))
 		}
 	})
@@ -144,7 +146,8 @@ func TestSlowdown_FollowsThePeak(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var gt gossipTransport
 		for _, step := range []struct{ change, want int }{{49, 1}, {1, 2}, {500, 4}, {-540, 4}, {0, 1}} {
-			if gt.live.add(int64(step.change)); gt.slowdown() != step.want {
+			gt.live.add(int64(step.change))
+			if gt.slowdown() != step.want {
 				t.Errorf("%+v: got %d", step, gt.slowdown())
 			}
 			time.Sleep(peakMemory * 2 / 3)

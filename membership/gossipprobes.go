@@ -20,7 +20,8 @@ func (g *gossip) createPaced(conf *memberlist.Config) (err error) {
 	held, interval := heldTransport{g.transport, make(chan struct{})}, conf.ProbeInterval
 	conf.Transport, conf.ProbeInterval = held, 0
 	defer close(held.released)
-	if g.list, err = memberlist.Create(conf); err != nil {
+	g.list, err = memberlist.Create(conf)
+	if err != nil {
 		return err
 	}
 	conf.ProbeInterval, g.backlog = interval, newBacklog(g.list)

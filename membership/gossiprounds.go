@@ -77,7 +77,8 @@ func (g *gossip) spread(t *table, done <-chan struct{}) {
 
 // notePacket signals news unless a packet, sent or received, is only a probe or its answer.
 func (gt *gossipTransport) notePacket(b []byte) {
-	if b = withoutChecksum(b); len(b) > 0 && b[0] != msgPing && b[0] != msgAck {
+	b = withoutChecksum(b)
+	if len(b) > 0 && b[0] != msgPing && b[0] != msgAck {
 		signal(gt.news)
 	}
 }

@@ -227,7 +227,8 @@ func (gt *gossipTransport) DialAddressTimeout(a memberlist.Address, timeout time
 	to := gt.table.recipient(a.Name)
 	addr, err := gt.resolve(a)
 	if err != nil {
-		if to, addr = parseTarget(a.Name); checkAddr(addr) != nil {
+		to, addr = parseTarget(a.Name)
+		if checkAddr(addr) != nil {
 			return nil, err
 		}
 	}

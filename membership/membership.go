@@ -124,7 +124,8 @@ func (m *Membership) publishLocked(rec versionedRecord) error {
 		return nil
 	}
 	for range maxAnnounceAttempts {
-		if m.gossip.announce(); m.table.isAnnounced() {
+		m.gossip.announce()
+		if m.table.isAnnounced() {
 			return nil
 		}
 	}

@@ -36,7 +36,8 @@ func TestTable_Shaky(t *testing.T) {
 				receiveAlive(t, tab, versionedRecord{Record: r, revision: 2})
 				r.Leaves = false
 			}
-			if restart(); shaky() != c.want {
+			restart()
+			if shaky() != c.want {
 				t.Errorf("start %d: want it shaky for %v", i+1, c.want)
 			}
 		}

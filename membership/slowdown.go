@@ -39,7 +39,8 @@ type liveCount struct {
 func (c *liveCount) add(n int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.now += n; c.now >= c.peak.Load() || time.Since(c.peakAt) > peakMemory {
+	c.now += n
+	if c.now >= c.peak.Load() || time.Since(c.peakAt) > peakMemory {
 		c.peak.Store(c.now)
 		c.peakAt = time.Now()
 	}

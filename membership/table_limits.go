@@ -112,7 +112,8 @@ func (t *table) forget(id string, version uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if e := t.entries[id]; e != nil && e.version == version {
-		if delete(t.entries, id); e.Ephemeral {
+		delete(t.entries, id)
+		if e.Ephemeral {
 			delete(t.processes, id)
 		}
 		t.notifyLocked()

@@ -169,7 +169,8 @@ func (c *cursor) next() (Member, <-chan struct{}) {
 			if e.version > c.upTo {
 				continue // changed again: the next round has it
 			}
-			if delete(c.present, e.ID); e.state() <= Suspect {
+			delete(c.present, e.ID)
+			if e.state() <= Suspect {
 				c.present[e.ID] = e
 			}
 			return e.member(), nil
@@ -196,7 +197,8 @@ func (c *cursor) fillLocked() {
 	}
 	for id, e := range c.present {
 		if c.t.entries[id] == nil {
-			if delete(c.present, id); e.version > c.seen {
+			delete(c.present, id)
+			if e.version > c.seen {
 				changed = append(changed, e)
 			}
 		}

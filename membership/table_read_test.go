@@ -27,7 +27,8 @@ func TestMembership_Watch(t *testing.T) {
 			for range 3 {
 				ids = append(ids, (<-seen).ID)
 			}
-			if slices.Sort(ids); !slices.Equal(ids, []string{testID(1), testID(2), testID(3)}) {
+			slices.Sort(ids)
+			if !slices.Equal(ids, []string{testID(1), testID(2), testID(3)}) {
 				t.Errorf("current members: got %v", ids)
 			}
 			if err := sites[1].Update(func(r *Record) { r.Zone = "z" }); err != nil {
@@ -45,7 +46,8 @@ func TestMembership_Watch(t *testing.T) {
 			sites[2].kill()
 			var states []State
 			for m := range seen {
-				if states = append(states, m.State); m.State == Failed {
+				states = append(states, m.State)
+				if m.State == Failed {
 					cancel()
 				}
 			}

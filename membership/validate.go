@@ -49,7 +49,8 @@ func withoutChecksum(packet []byte) []byte {
 
 // validatePacket returns an error unless memberlist may be given the packet.
 func validatePacket(b []byte) error {
-	if b = withoutChecksum(b); len(b) == 0 || b[0] != msgCompound {
+	b = withoutChecksum(b)
+	if len(b) == 0 || b[0] != msgCompound {
 		return validatePacketPart(b)
 	}
 	if len(b) < 2 || len(b) < 2+2*int(b[1]) {
@@ -158,7 +159,8 @@ func (s *scanner) fields(visit func(name string, v scalar)) {
 	}
 	for n := head & 0x0f; n > 0 && s.err == nil; n-- {
 		name := string(s.scalar().bytes)
-		if v := s.scalar(); s.err == nil {
+		v := s.scalar()
+		if s.err == nil {
 			visit(name, v)
 		}
 	}

@@ -38,7 +38,8 @@ func (p *messagePause) begin(ctx context.Context) error {
 		p.shards = append(p.shards, &pausedShard{Shard: s})
 	}
 	return p.each(ctx, func(ctx context.Context, s *pausedShard) (err error) {
-		if s.lock, err = s.RLock(ctx, keyspace.Pause, nil); err == nil {
+		s.lock, err = s.RLock(ctx, keyspace.Pause, nil)
+		if err == nil {
 			s.written, err = s.Put(ctx, keyspace.Pause, nil, nil)
 		}
 		if err != nil && !errors.Is(err, ErrNoQuorum) && (errors.Is(err, ErrUnknown) || errors.Is(err, context.DeadlineExceeded)) {
@@ -96,7 +97,8 @@ func (p *messagePause) watch(ctx context.Context, t *backup.Taker) (stop func())
 	unlock, report := func() { p.unlock(ctx) }, t.Progress // Stops at the timeout of a request.
 	stalled, stopWaiting := time.AfterFunc(maxPauseStall, unlock), context.AfterFunc(ctx, unlock)
 	t.Progress = func(now backup.Progress) {
-		if stalled.Reset(maxPauseStall); report != nil {
+		stalled.Reset(maxPauseStall)
+		if report != nil {
 			report(now)
 		}
 	}

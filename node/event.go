@@ -103,7 +103,8 @@ func (s *Shard) History(ctx context.Context, key string) iter.Seq2[Event, error]
 					return
 				}
 			}
-			if before = page.GetNext(); before == 0 {
+			before = page.GetNext()
+			if before == 0 {
 				return
 			}
 		}

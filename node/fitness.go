@@ -69,7 +69,8 @@ func (n *Node) noteFitness(m membership.Member, unfit map[string]UnfitReason) {
 		n.rt.Log.Warn("member is unfit for work", "peer", m.Name, "id", m.ID, "reason", reason.Describe())
 		n.noteMember(TimelineUnfit, m.ID)
 	default:
-		if delete(unfit, m.ID); peer.Up(m) {
+		delete(unfit, m.ID)
+		if peer.Up(m) {
 			n.rt.Log.Info("member is fit for work again", "peer", m.Name, "id", m.ID)
 			n.noteMember(TimelineFit, m.ID)
 		}

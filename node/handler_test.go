@@ -38,11 +38,10 @@ func TestNode_Handler(t *testing.T) {
 		if status.ID != n.ID() || status.State != "running" || status.Stats.Entries == 0 || len(status.Shards) != 2 {
 			t.Errorf("status: got %+v", status)
 		}
-		if w := httptest.NewRecorder(); true {
-			n.Handler().ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/livez", nil))
-			if w.Code != http.StatusMethodNotAllowed {
-				t.Errorf("POST: got %d", w.Code)
-			}
+		w := httptest.NewRecorder()
+		n.Handler().ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/livez", nil))
+		if w.Code != http.StatusMethodNotAllowed {
+			t.Errorf("POST: got %d", w.Code)
 		}
 		c.Kill(1)
 		c.Kill(2)

@@ -144,7 +144,8 @@ func (n *Node) Health(ctx context.Context) (Health, error) {
 		h.Shards = append(h.Shards, s)
 	}
 	h.judge()
-	if h.Problems = append(h.Problems, problems...); len(problems) > 0 && h.Verdict == VerdictHealthy {
+	h.Problems = append(h.Problems, problems...)
+	if len(problems) > 0 && h.Verdict == VerdictHealthy {
 		h.Verdict = VerdictDegraded
 	}
 	h.Warnings = append(h.Warnings, n.memberWarnings(ctx)...)

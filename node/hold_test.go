@@ -377,7 +377,8 @@ func TestHold_Context_SameParent(t *testing.T) {
 				t.Errorf("%s: want one context for each parent", k.Name)
 			}
 			cancel()
-			if <-second.Done(); first.Err() != nil {
+			<-second.Done()
+			if first.Err() != nil {
 				t.Errorf("%s: a context ended with another one's parent", k.Name)
 			}
 			if err := h.Release(t.Context()); err != nil {

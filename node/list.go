@@ -112,7 +112,8 @@ func (l *Listing) All() iter.Seq2[Record, error] {
 				return
 			}
 			var err error
-			if page, err = l.fetchPage(q, left); err != nil {
+			page, err = l.fetchPage(q, left)
+			if err != nil {
 				yield(Record{}, fmt.Errorf("list: %w", err))
 				return
 			}

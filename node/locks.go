@@ -118,7 +118,8 @@ func (s *Shard) ForceRelease(ctx context.Context, name string, t Token) error {
 	for _, kind := range []fsmpb.Lock_Kind{fsmpb.Lock_LOCK, fsmpb.Lock_ELECTION, fsmpb.Lock_JOB} {
 		var res *fsmpb.Result
 		res, err = s.write(ctx, "force release", &fsmpb.Op{Kind: &fsmpb.Op_Force{Force: &fsmpb.Force{Kind: kind, Name: []byte(name), Token: uint64(t)}}})
-		if err = notHeldError("force release", name, res, err); !base.IsShardReply(err, ErrNotHeld) {
+		err = notHeldError("force release", name, res, err)
+		if !base.IsShardReply(err, ErrNotHeld) {
 			return err
 		}
 	}

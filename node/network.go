@@ -76,7 +76,8 @@ func (n *Node) openNetwork(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if n.net.transport, err = n.listen(advertise); err != nil {
+	n.net.transport, err = n.listen(advertise)
+	if err != nil {
 		return err
 	}
 	n.peers = peer.New(n.rt, n.dir, n.net.transport, n.rpcOptions())

@@ -141,8 +141,11 @@ func (n *Node) open(ctx context.Context) error {
 	}
 	if n.diskless() {
 		err = n.openInMemory()
-	} else if err = raft.CheckBuild(); err == nil {
-		err = n.openDisk()
+	} else {
+		err = raft.CheckBuild()
+		if err == nil {
+			err = n.openDisk()
+		}
 	}
 	if err != nil {
 		return err
@@ -174,7 +177,8 @@ func (n *Node) open(ctx context.Context) error {
 
 // openDisk opens the data directory and the database.
 func (n *Node) openDisk() (err error) {
-	if n.dir, err = datadir.Open(n.rt.Env, n.cfg.Dir, n.rt.MaxFormat()); err != nil {
+	n.dir, err = datadir.Open(n.rt.Env, n.cfg.Dir, n.rt.MaxFormat())
+	if err != nil {
 		return err
 	}
 	if path := n.dir.Path(); path != n.cfg.Dir {
@@ -201,7 +205,8 @@ func (n *Node) openDisk() (err error) {
 
 // openInMemory gives a client without a directory its identity. Its store is never opened.
 func (n *Node) openInMemory() (err error) {
-	if n.dir, err = datadir.InMemory(n.rt.MaxFormat()); err != nil {
+	n.dir, err = datadir.InMemory(n.rt.MaxFormat())
+	if err != nil {
 		return err
 	}
 	st := n.dir.State()

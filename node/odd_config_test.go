@@ -235,7 +235,8 @@ func TestNode_Close_EphemeralAndWatchers(t *testing.T) {
 			go func() { // stops when the node is closed
 				var last error
 				for e, err := range s.Watch(t.Context(), "e/", &node.WatchOptions{Initial: true}) {
-					if last = err; e.Type == node.EventSynced {
+					last = err
+					if e.Type == node.EventSynced {
 						end(i)
 					}
 				}

@@ -164,7 +164,8 @@ func BenchmarkShard_WatchCatchUp(b *testing.B) {
 			if err != nil {
 				b.Fatal(err)
 			}
-			if n++; n == events {
+			n++
+			if n == events {
 				break
 			}
 		}

@@ -170,7 +170,8 @@ func (h *jobHold) list(j HeldJob) (unlist func()) {
 	return func() {
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		if h.waiting[j]--; h.waiting[j] == 0 {
+		h.waiting[j]--
+		if h.waiting[j] == 0 {
 			delete(h.waiting, j)
 		}
 	}
@@ -212,7 +213,8 @@ func (n *Node) endJobHold() error {
 	defer n.rt.Calls.Leave()
 	held := false
 	err := n.dir.Update(func(st *datadir.State) bool {
-		if held = n.JobsHeld(); held {
+		held = n.JobsHeld()
+		if held {
 			st.Plan = proto.Clone(st.Plan).(*wire.Plan)
 			st.Plan.Restored.JobsResumed = true
 		}

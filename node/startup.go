@@ -71,7 +71,8 @@ func (n *Node) reachesAnyOwner(ctx context.Context) error {
 		})
 	}
 	for range cl.parts {
-		if err = <-answers; err == nil {
+		err = <-answers
+		if err == nil {
 			return nil
 		}
 	}

@@ -49,7 +49,8 @@ func TestStatus_NoOwner(t *testing.T) {
 			t.Errorf("status of a shard that has lost its majority: got %+v, want no owner", s)
 		}
 		err := n.Ready(harness.Within(t, time.Second))
-		if harness.WantErr(t, "ready", err, node.ErrNoQuorum); !strings.Contains(fmt.Sprint(err), "shard 1:") {
+		harness.WantErr(t, "ready", err, node.ErrNoQuorum)
+		if !strings.Contains(fmt.Sprint(err), "shard 1:") {
 			t.Errorf("ready: got %v, want the shard's number", err)
 		}
 	})

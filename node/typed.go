@@ -170,7 +170,8 @@ func (t Typed[T]) Update(ctx context.Context, key string, fn func(old T, found b
 		var v T
 		var err error
 		if old != nil {
-			if v, err = t.decode(old); err != nil {
+			v, err = t.decode(old)
+			if err != nil {
 				return nil, err
 			}
 		}
@@ -179,7 +180,8 @@ func (t Typed[T]) Update(ctx context.Context, key string, fn func(old T, found b
 				return nil, fmt.Errorf("%w: %w", ErrBadValue, err)
 			}
 		}
-		if v, err = fn(v, old != nil); err != nil {
+		v, err = fn(v, old != nil)
+		if err != nil {
 			return nil, err
 		}
 		return t.encode(v)

@@ -198,7 +198,8 @@ func TestConfig_WithDefaults_AllFaults(t *testing.T) {
 func TestListen_UDPPortTaken(t *testing.T) {
 	var err error
 	for range 20 { // other programs may take the TCP port in the meantime, but not in every attempt
-		if err = listenWithUDPTaken(t); err == nil {
+		err = listenWithUDPTaken(t)
+		if err == nil {
 			return
 		}
 	}

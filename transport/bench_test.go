@@ -44,10 +44,12 @@ func BenchmarkFrame(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		var err error
-		if frame, err = transport.AppendFrame(frame[:0], payload, limit); err != nil {
+		frame, err = transport.AppendFrame(frame[:0], payload, limit)
+		if err != nil {
 			b.Fatal(err)
 		}
-		if read, err = transport.ReadFrame(bytes.NewReader(frame), read, limit); err != nil {
+		read, err = transport.ReadFrame(bytes.NewReader(frame), read, limit)
+		if err != nil {
 			b.Fatal(err)
 		}
 	}

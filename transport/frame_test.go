@@ -24,7 +24,8 @@ func TestReadFrame_RoundTrip(t *testing.T) {
 	var buf []byte
 	for i, want := range payloads {
 		var err error
-		if buf, err = ReadFrame(&stream, buf, 8<<20); err != nil {
+		buf, err = ReadFrame(&stream, buf, 8<<20)
+		if err != nil {
 			t.Fatalf("frame %d: got error %v", i, err)
 		}
 		if !bytes.Equal(buf, want) {

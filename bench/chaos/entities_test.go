@@ -55,7 +55,8 @@ func deposedEntityHolder(v *virtualCluster) {
 	v.tasks.Go(func() { v.addTo(l); close(added) }) // stops with the call
 	v.must(shard.ForceRelease(ctx, partition, node.Token(ledger.Writer)))
 	next, err := shard.Lock(ctx, partition, nil)
-	if v.must(err); revision() != before {
+	v.must(err)
+	if revision() != before {
 		v.t.Fatal("the write has arrived before the next holder's read")
 	}
 	v.client(0).Record(history.Event{Kind: history.EntityRead, Name: "a of aimed", Token: uint64(next.Token()), Value: ledger.String()})

@@ -30,17 +30,20 @@ func runLab(ctx context.Context, o options, stdout io.Writer) (status int, err e
 		Interrupted: ctx.Done(), Log: &history.Log{}, Steady: o.lasting != "", Severity: schedule.Severity(o.severity),
 		Strain: o.strain,
 	}
-	if config.Binary, err = os.Executable(); err != nil {
+	config.Binary, err = os.Executable()
+	if err != nil {
 		return exitBroken, err
 	}
 	if o.release != "" {
 		out.Printf("Building release %s.", o.release)
 		config.ReleaseFormat = releases()[o.release].format
-		if config.Release, err = buildRelease(ctx, o.release, work); err != nil {
+		config.Release, err = buildRelease(ctx, o.release, work)
+		if err != nil {
 			return exitBroken, fmt.Errorf("build release %s: %w", o.release, err)
 		}
 	}
-	if config.Machines, err = machines(o, filepath.Join(work, "disks"), out); err != nil {
+	config.Machines, err = machines(o, filepath.Join(work, "disks"), out)
+	if err != nil {
 		return exitBroken, err
 	}
 	defer config.Machines.Close()
@@ -60,7 +63,8 @@ func runSchedule(ctx context.Context, o options, cluster *procs.Cluster, out *lo
 	if lasting != nil {
 		faults = nil
 	}
-	if cluster.LogDir, err = outputDir(o.out); err != nil {
+	cluster.LogDir, err = outputDir(o.out)
+	if err != nil {
 		return exitBroken, err
 	}
 	title := fmt.Sprintf("Seed %d, %d nodes, %d shards, %v", o.seed, o.nodes, o.shards, o.duration)
@@ -75,7 +79,8 @@ func runSchedule(ctx context.Context, o options, cluster *procs.Cluster, out *lo
 	runErr := s.Run(ctx)
 	cluster.Close()
 	status, err = report(out, cluster.Log.Events(), names(faults), title, cluster.LogDir)
-	switch err = errors.Join(runErr, err); {
+	err = errors.Join(runErr, err)
+	switch {
 	case status == exitViolation:
 		out.Printf("FAIL. Repeat the schedule with the same flags and -seed %d.", o.seed)
 	case err != nil:

@@ -73,7 +73,8 @@ func runAsRoot(ctx context.Context, o options, args []string, stdout, stderr io.
 		return 0, false
 	}
 	_ = cmd.Wait() // ProcessState has the result
-	if status = cmd.ProcessState.ExitCode(); status < 0 {
+	status = cmd.ProcessState.ExitCode()
+	if status < 0 {
 		status = exitBroken
 	}
 	return status, true

@@ -99,7 +99,8 @@ func TestMixed_InterruptedLab(t *testing.T) {
 			cmd.Process.Signal(os.Interrupt)
 		}
 	}
-	if cmd.Wait(); cmd.ProcessState.ExitCode() != exitInterrupted {
+	cmd.Wait()
+	if cmd.ProcessState.ExitCode() != exitInterrupted {
 		t.Errorf("got %v, want status %d", cmd.ProcessState, exitInterrupted)
 	}
 	for _, want := range []string{"leaves out these faults: partition", "ok    linearizability", timelineFile} {

@@ -93,7 +93,8 @@ func summarize(h history.Events, faults []string) []string {
 	for _, e := range h.Of(history.Recovery) {
 		waits = append(waits, e.End-e.Start)
 	}
-	if slices.Sort(waits); len(waits) > 0 {
+	slices.Sort(waits)
+	if len(waits) > 0 {
 		facts = append(facts, fmt.Sprintf("Recovery of all workloads: median %.1fs, longest %.1fs",
 			waits[len(waits)/2].Seconds(), waits[len(waits)-1].Seconds()))
 	}

@@ -66,7 +66,8 @@ func (c *child) open() error {
 		return err
 	}
 	config := node.Config{Name: strconv.Itoa(c.Index), Dir: c.Dir, Secret: c.Secret, Bind: hostOf(c.Index) + ":7400", Join: []string{hostOf(0) + ":7400"}}
-	if config.NoReplicas = c.Index >= 3; !config.NoReplicas {
+	config.NoReplicas = c.Index >= 3
+	if !config.NoReplicas {
 		config.Bootstrap, config.Shards = 3, 1
 	}
 	n, err := node.Open(context.Background(), config)
@@ -74,7 +75,8 @@ func (c *child) open() error {
 		return err
 	}
 	c.saw = make([][]int64, c.Nodes)
-	if c.counter, err = crdt.NewCounter(n, "bench", time.Hour, nil); err == nil {
+	c.counter, err = crdt.NewCounter(n, "bench", time.Hour, nil)
+	if err == nil {
 		c.set, err = crdt.NewSet(n, "bench", time.Hour, nil)
 	}
 	return err

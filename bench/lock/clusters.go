@@ -24,7 +24,8 @@ type clusters struct {
 
 // start returns the lock commands of oarlock and etcd, up to the lock's name.
 func (c *clusters) start() (commands [2][]string, err error) {
-	if c.dir, err = os.MkdirTemp("", "oarlock-bench-"); err != nil {
+	c.dir, err = os.MkdirTemp("", "oarlock-bench-")
+	if err != nil {
 		return commands, err
 	}
 	path := func(name ...any) string { return filepath.Join(c.dir, fmt.Sprint(name...)) }

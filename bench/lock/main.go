@@ -23,7 +23,8 @@ func main() {
 	flag.StringVar(&c.etcdctl, "etcdctl", "etcdctl", "the etcdctl `program`")
 	flag.IntVar(&c.port, "port", 17400, "the first of nine loopback ports")
 	rounds, runs := flag.Int("rounds", 7, "number of rounds"), flag.Int("runs", 30, "runs of each command in a round")
-	if flag.Parse(); *rounds < 1 || *runs < 1 {
+	flag.Parse()
+	if *rounds < 1 || *runs < 1 {
 		log.Fatal("-rounds and -runs must be positive")
 	}
 	if err := compare(&c, *rounds, *runs); err != nil {
@@ -44,7 +45,8 @@ func compare(c *clusters, rounds, runs int) error {
 		var medians [2]float64
 		for i := range commands {
 			i = (i + round) % len(commands)
-			if medians[i], err = measure(ctx, commands[i], runs); err != nil {
+			medians[i], err = measure(ctx, commands[i], runs)
+			if err != nil {
 				return err
 			}
 		}

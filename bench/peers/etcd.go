@@ -47,7 +47,8 @@ func openEtcd(m harness.Member, certificates *transport.TLSInfo) (harness.Server
 	if certificates != nil {
 		scheme, c.PeerTLSInfo, c.ClientTLSInfo = "https://", *certificates, *certificates
 		var err error
-		if clientConfig.TLS, err = certificates.ClientConfig(); err != nil {
+		clientConfig.TLS, err = certificates.ClientConfig()
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -68,7 +69,8 @@ func openEtcd(m harness.Member, certificates *transport.TLSInfo) (harness.Server
 	}
 	if certificates != nil {
 		// With TLS and one port for both, etcd serves gRPC through net/http, which is much slower.
-		if c.ListenClientHttpUrls, err = embedURL(scheme + m.Addr(m.Index, 2)); err != nil {
+		c.ListenClientHttpUrls, err = embedURL(scheme + m.Addr(m.Index, 2))
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -209,7 +211,8 @@ func (s *etcdSessions) take(name string) (x *concurrency.Session, give func(), e
 		s.all = append(s.all, nil)
 	}
 	if s.all[i] == nil || s.all[i].Ctx().Err() != nil { // there was none, or it was lost
-		if s.all[i], err = concurrency.NewSession(s.client, concurrency.WithTTL(int(s.ttl.Seconds()))); err != nil {
+		s.all[i], err = concurrency.NewSession(s.client, concurrency.WithTTL(int(s.ttl.Seconds())))
+		if err != nil {
 			return nil, nil, err
 		}
 	}
@@ -220,7 +223,8 @@ func (s *etcdSessions) take(name string) (x *concurrency.Session, give func(), e
 	return s.all[i], func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if delete(s.used[name], i); len(s.used[name]) == 0 {
+		delete(s.used[name], i)
+		if len(s.used[name]) == 0 {
 			delete(s.used, name)
 		}
 	}, nil

@@ -58,7 +58,8 @@ func openHashicorp(_ context.Context, m harness.Member) (harness.Server, error) 
 	if err != nil {
 		return nil, err
 	}
-	if s.logs, err = raftboltdb.New(raftboltdb.Options{Path: filepath.Join(m.Dir, "raft.db")}); err != nil {
+	s.logs, err = raftboltdb.New(raftboltdb.Options{Path: filepath.Join(m.Dir, "raft.db")})
+	if err != nil {
 		return nil, err
 	}
 	cached, err := raft.NewLogCache(512, s.logs)
@@ -69,7 +70,8 @@ func openHashicorp(_ context.Context, m harness.Member) (harness.Server, error) 
 	if err != nil {
 		return nil, err
 	}
-	if s.raft, err = raft.NewRaft(c, s.state, cached, s.logs, snapshots, transport); err != nil {
+	s.raft, err = raft.NewRaft(c, s.state, cached, s.logs, snapshots, transport)
+	if err != nil {
 		return nil, err
 	}
 	if !m.Again {
@@ -86,7 +88,8 @@ func openHashicorp(_ context.Context, m harness.Member) (harness.Server, error) 
 
 // serve answers the calls of the other members.
 func (s *hashicorpServer) serve() (err error) {
-	if s.calls, err = net.Listen("tcp", s.m.Addr(s.m.Index, 1)); err != nil {
+	s.calls, err = net.Listen("tcp", s.m.Addr(s.m.Index, 1))
+	if err != nil {
 		return err
 	}
 	server := rpc.NewServer()
@@ -135,7 +138,8 @@ func (s *hashicorpServer) forward(method string, arg any) error {
 	s.mu.Lock()
 	c := s.clients[id]
 	if c == nil {
-		if c, err = rpc.Dial("tcp", s.m.Addr(i, 1)); err == nil {
+		c, err = rpc.Dial("tcp", s.m.Addr(i, 1))
+		if err == nil {
 			s.clients[id] = c
 		}
 	}

@@ -45,7 +45,8 @@ func openRedis(_ context.Context, m harness.Member) (harness.Server, error) {
 	s := &redisServer{}
 	if m.Index == 0 {
 		var err error
-		if s.server, err = startServer(m.Dir, "redis-server", "--port", strconv.Itoa(m.Ports[0][0]), "--bind", "127.0.0.1"); err != nil {
+		s.server, err = startServer(m.Dir, "redis-server", "--port", strconv.Itoa(m.Ports[0][0]), "--bind", "127.0.0.1")
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -76,7 +76,8 @@ func openZookeeper(_ context.Context, m harness.Member) (harness.Server, error) 
 		return nil, err
 	}
 	s := &zookeeperServer{server: server, addr: m.Addr(m.Index, 0)}
-	if s.conn, _, err = zk.Connect([]string{s.addr}, m.TTL, zk.WithLogInfo(false)); err != nil {
+	s.conn, _, err = zk.Connect([]string{s.addr}, m.TTL, zk.WithLogInfo(false))
+	if err != nil {
 		stopServer(server)
 		return nil, err
 	}
@@ -175,7 +176,8 @@ func (s *zookeeperServer) Watch(ctx context.Context, shard int, prefix string, h
 			if err != nil {
 				return err
 			}
-			if changed = next; stat.Version > last {
+			changed = next
+			if stat.Version > last {
 				last = stat.Version
 				heard(value)
 			}

@@ -99,18 +99,21 @@ func runChild(config string) error {
 
 // open opens the node, and runs its work in the background.
 func (x *child) open(ctx context.Context) (err error) {
-	if x.listener, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
+	x.listener, err = net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
 		return err
 	}
 	x.http = &http.Server{ReadTimeout: serverTimeout}
 	c := x.config
 	conf := node.Config{Name: c.Name, Dir: c.Dir, Bind: c.Bind, Join: c.Join, Tags: map[string]string{"http": x.listener.Addr().String()}}
-	if conf.NoReplicas = c.Partitions > 0; !conf.NoReplicas {
+	conf.NoReplicas = c.Partitions > 0
+	if !conf.NoReplicas {
 		conf.Bootstrap, conf.Shards = replicas, c.Shards
 	} else if c.Diskless {
 		conf.Dir = ""
 	}
-	if x.node, err = node.Open(ctx, conf); err != nil {
+	x.node, err = node.Open(ctx, conf)
+	if err != nil {
 		return err
 	}
 	go func() { // Stops with the node, or with the process.
@@ -205,7 +208,8 @@ func (x *child) obey(ctx context.Context, order string) (status, error) {
 		go x.reportLoad() // Stops with the process.
 	case orderDouble:
 		var p *pool.Pool
-		if p, err = pool.Open(ctx, x.node, poolName, 0); err == nil {
+		p, err = pool.Open(ctx, x.node, poolName, 0)
+		if err == nil {
 			err = p.Resize(ctx, 2*p.Partitions())
 			p.Close()
 		}

@@ -86,7 +86,8 @@ func (c *clients) send() {
 	began := time.Now()
 	res, err := c.http.Post(fmt.Sprintf("http://%s/tenant-%d", t.addr, rand.IntN(tenants)), "", http.NoBody)
 	if err == nil {
-		if text, _ := io.ReadAll(res.Body); res.StatusCode != http.StatusOK {
+		text, _ := io.ReadAll(res.Body)
+		if res.StatusCode != http.StatusOK {
 			err = fmt.Errorf("%s: %s", res.Status, text)
 		}
 		res.Body.Close()

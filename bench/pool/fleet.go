@@ -46,7 +46,8 @@ func (p *process) start(ctx context.Context) (err error) {
 	if err := p.fleet.Start(p.number, cmd, proc.Options{Log: p.configs[0].Dir + ".log"}); err != nil {
 		return err
 	}
-	if err = p.tell(orderStatus); !p.works() {
+	err = p.tell(orderStatus)
+	if !p.works() {
 		p.configs[0].Bind = p.Addr
 	}
 	return err
@@ -54,7 +55,8 @@ func (p *process) start(ctx context.Context) (err error) {
 
 // tell sends an order to all nodes of the process, and stores their answers.
 func (p *process) tell(order string) (err error) {
-	if p.nodes, err = p.fleet.Ask(p.number, order); err != nil {
+	p.nodes, err = p.fleet.Ask(p.number, order)
+	if err != nil {
 		return fmt.Errorf("%s of %s: %w", order, p.configs[0].Name, err)
 	}
 	p.status = p.nodes[0]

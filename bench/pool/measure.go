@@ -38,7 +38,8 @@ func measure(ctx context.Context, o options, out io.Writer) error {
 	}
 	r.dir = dir
 	for _, phase := range phases {
-		if err = phase(ctx); err != nil {
+		err = phase(ctx)
+		if err != nil {
 			break
 		}
 	}
@@ -81,7 +82,8 @@ func (r *run) figure(name, format string, args ...any) {
 
 // limit returns the mark for a figure that has exceeded its limit.
 func (r *run) limit(met bool, want string) string {
-	if r.missed = r.missed || !met; met {
+	r.missed = r.missed || !met
+	if met {
 		return ""
 	}
 	return "[FAILED, expected: " + want + "]"

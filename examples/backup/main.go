@@ -79,11 +79,13 @@ func beforeTheLoss(ctx context.Context, data, vault string) error {
 	taken := 0
 	b := &backups{node: n, dir: vault, keep: 2, done: func(name string, info node.BackupInfo) {
 		fmt.Printf("Wrote %s: %d shards, %d bytes.\n", name, len(info.Shards), info.Bytes)
-		if taken++; taken == 3 {
+		taken++
+		if taken == 3 {
 			stop()
 		}
 	}}
-	if err := b.run(scheduled, cron.Every(time.Second)); taken < 3 { // in production: cron.Every(time.Hour)
+	err = b.run(scheduled, cron.Every(time.Second)) // in production: cron.Every(time.Hour)
+	if taken < 3 {
 		return err
 	}
 	return bill(ctx, n, "Tuesday", nil)

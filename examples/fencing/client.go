@@ -125,15 +125,18 @@ func (x *client) obey(ctx context.Context, o order) (report, error) {
 // prepare acts as a careful client: it takes the lock, and checks that it still holds the lock
 // before writing.
 func (x *client) prepare(ctx context.Context, o order) (r report, err error) {
-	if x.lock, err = x.node.Shard("account").Lock(ctx, "account", nil); err != nil {
+	x.lock, err = x.node.Shard("account").Lock(ctx, "account", nil)
+	if err != nil {
 		return r, err
 	}
 	r.Token = x.lock.Token()
-	if r.Balance, err = x.read(ctx, o.URL); err != nil {
+	r.Balance, err = x.read(ctx, o.URL)
+	if err != nil {
 		return r, err
 	}
 	write := o.URL + "?" + url.Values{"balance": {strconv.Itoa(r.Balance + o.Add)}}.Encode()
-	if x.request, err = http.NewRequestWithContext(ctx, http.MethodPut, write, http.NoBody); err != nil {
+	x.request, err = http.NewRequestWithContext(ctx, http.MethodPut, write, http.NoBody)
+	if err != nil {
 		return r, err
 	}
 	fence.SetToken(x.request, uint64(x.lock.Token()))

@@ -20,7 +20,8 @@ func script(c *demo.Cluster, blows int) {
 	c.Start("app-1", "app-2", "app-3")
 	c.Next("billed night")
 	for i := range blows {
-		if name := c.Next("billing night"); i%2 == 0 {
+		name := c.Next("billing night")
+		if i%2 == 0 {
 			c.Kill(name)
 			c.Next("billed night")
 			c.Start(name)

@@ -55,7 +55,8 @@ func work(ctx context.Context, part *pool.Partition) (err error) {
 	cursors := map[string]int{}
 	for i := range tenants {
 		if tenant := fmt.Sprint("tenant-", i); part.Contains(tenant) {
-			if cursors[tenant], err = loadCursor(ctx, part, tenant); err != nil {
+			cursors[tenant], err = loadCursor(ctx, part, tenant)
+			if err != nil {
 				return err
 			}
 		}

@@ -96,7 +96,8 @@ func (h *histogram) count() (n int) {
 func (h *histogram) quantile(q float64) float64 {
 	rank, seen := q*float64(h.count()), 0.0
 	for i := range h {
-		if seen += float64(h[i].Load()); seen >= rank && seen > 0 {
+		seen += float64(h[i].Load())
+		if seen >= rank && seen > 0 {
 			return math.Exp2(float64(i)/bucketsPerDoubling) / 1e6
 		}
 	}

@@ -55,7 +55,8 @@ func (c *Client) failure(resp *http.Response, change bool) error {
 	text := fmt.Sprintf("%s answered with status %d, and not as the admin API does", printable.URL(c.URL), resp.StatusCode)
 	if json.NewDecoder(io.LimitReader(resp.Body, maxErrorAnswer)).Decode(&body) == nil && body.Error != nil && body.Error.Code != "" {
 		e := body.Error
-		if e.Status = resp.StatusCode; !change || credible(resp, e) {
+		e.Status = resp.StatusCode
+		if !change || credible(resp, e) {
 			return e
 		}
 		text += " (" + quote(e.Message) + ")"

@@ -187,7 +187,8 @@ func (c *call) identify(r *http.Request) (Access, error) {
 
 // admit authenticates the sender, and then requires the permission.
 func (c *call) admit(p Permission) (err error) {
-	if c.access, err = c.authenticate(); err != nil {
+	c.access, err = c.authenticate()
+	if err != nil {
 		return err
 	}
 	return c.require(p)

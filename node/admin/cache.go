@@ -32,7 +32,8 @@ func (c *cached[T]) get(ctx context.Context, compute func(context.Context) (T, e
 	if mine {
 		defer close(x.done)
 		began := time.Now()
-		if x.value, x.err = compute(context.WithoutCancel(ctx)); x.err == nil {
+		x.value, x.err = compute(context.WithoutCancel(ctx))
+		if x.err == nil {
 			x.expires = time.Now().Add(min(reuseFactor*time.Since(began), c.maxAge))
 		}
 		return x.value, x.err

@@ -43,7 +43,8 @@ func (c *call) parseQuery(params string) (err error) {
 	if size := len(c.r.URL.RawQuery); size > maxQuery {
 		return fmt.Errorf("%w: the query has %d bytes, at most %d are allowed", node.ErrTooLarge, size, maxQuery)
 	}
-	if c.query, err = url.ParseQuery(c.r.URL.RawQuery); err != nil {
+	c.query, err = url.ParseQuery(c.r.URL.RawQuery)
+	if err != nil {
 		return fmt.Errorf("%w: query: %w", node.ErrInvalid, err)
 	}
 	known := strings.Fields(params)

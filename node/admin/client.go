@@ -100,7 +100,8 @@ func send[T any](ctx context.Context, c *Client, method, route string, query url
 	}
 	defer resp.Body.Close()
 	change := isChange(method, route)
-	if answer, err = decodeAnswer[T](resp, change); err != nil {
+	answer, err = decodeAnswer[T](resp, change)
+	if err != nil {
 		return answer, maybeDone(change, fmt.Errorf("read the answer: %w", err))
 	}
 	return answer, nil

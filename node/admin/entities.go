@@ -98,7 +98,8 @@ func (c *call) summarizeKind(ctx context.Context, kind entity.KindInfo) EntityKi
 			mu.Lock()
 			defer mu.Unlock()
 			k.OverdueMessages, k.Messages = k.OverdueMessages+count, mostUrgent(append(k.Messages, messages...), listedAlarms)
-			if k.Overdue += len(alarms); err != nil || failed != nil {
+			k.Overdue += len(alarms)
+			if err != nil || failed != nil {
 				k.Unavailable = append(k.Unavailable, shard.ID())
 			}
 			for _, a := range alarms[:min(len(alarms), listedAlarms)] {

@@ -160,7 +160,8 @@ func (c *call) run(rt route, readBody func() ([]byte, error)) (answer any, err e
 	if err := c.parseQuery(rt.params); err != nil {
 		return nil, err
 	}
-	if c.body, err = readBody(); err != nil {
+	c.body, err = readBody()
+	if err != nil {
 		return nil, err
 	}
 	if len(c.body) > 0 && !rt.hasBody {

@@ -108,7 +108,8 @@ type entityView struct {
 }
 
 func (c *call) entityView() (v entityView, err error) {
-	if v.Entity, err = c.entity(); err != nil {
+	v.Entity, err = c.entity()
+	if err != nil {
 		return v, err
 	}
 	var first, later []EntityMessage

@@ -46,7 +46,8 @@ func (c *Client) Drain(ctx context.Context, nameOrID string, progress func(Drain
 		case err != nil:
 			return err
 		}
-		if last = now; progress != nil {
+		last = now
+		if progress != nil {
 			progress(now)
 		}
 	}

@@ -69,7 +69,8 @@ func TestDashboard_Graphs(t *testing.T) {
 		if c.Owner(0) == c.Owner(1) {
 			moved++
 		}
-		if owner = c.Owner(1); c.Node(owner) == n {
+		owner = c.Owner(1)
+		if c.Node(owner) == n {
 			s = serve(t, c.Node((owner+1)%3), tokens())
 		}
 		c.Kill(owner)
@@ -88,7 +89,8 @@ func TestDashboard_Reasons(t *testing.T) {
 		})
 		go cron.Run(ctx, c.Node(1), "billing", cron.Every(240*time.Hour), &cron.Options{Logger: slog.New(slog.DiscardHandler)},
 			func(_ context.Context, j cron.Job) error {
-				if time.Sleep(time.Second); j.Attempt == 1 {
+				time.Sleep(time.Second)
+				if j.Attempt == 1 {
 					return errors.New("no <database>")
 				}
 				return nil

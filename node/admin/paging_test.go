@@ -21,7 +21,8 @@ func walk[T any](t *testing.T, list func(context.Context, admin.Query) (admin.Pa
 		for _, item := range page.Items {
 			labels = append(labels, label(item))
 		}
-		if q.Cursor, pages = page.Next, pages+1; page.Next == "" {
+		q.Cursor, pages = page.Next, pages+1
+		if page.Next == "" {
 			return labels, pages
 		}
 	}

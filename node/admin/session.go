@@ -48,7 +48,8 @@ func (c *call) checkSignIn() (token string, err error) {
 	if err := c.checkOrigin(); err != nil {
 		return "", err
 	}
-	if token, err = c.formValue("token", maxSignIn); err != nil {
+	token, err = c.formValue("token", maxSignIn)
+	if err != nil {
 		return "", err
 	}
 	token = cleanToken(token)

@@ -207,7 +207,8 @@ func (c *call) recordView() (recordView, error) {
 	}
 	value := string(*rec.Value)
 	v := recordView{Record: rec, Exists: true, Size: len(value), Shown: value}
-	if v.Plain = utf8.ValidString(value) && !strings.ContainsFunc(value, invisible); !v.Plain {
+	v.Plain = utf8.ValidString(value) && !strings.ContainsFunc(value, invisible)
+	if !v.Plain {
 		v.Shown = strconv.Quote(value)
 	}
 	return v, nil

@@ -123,7 +123,8 @@ func (c *call) watchStarts(shards []*node.Shard, o node.WatchOptions) ([]node.Wa
 	forEach(shards, func(i int, s *node.Shard) {
 		var list *node.Listing
 		starts[i] = o
-		if list, errs[i] = s.List(c.ctx(), "", &node.ListOptions{Limit: 1, KeysOnly: true}); errs[i] == nil && o.From == 0 && !o.Initial {
+		list, errs[i] = s.List(c.ctx(), "", &node.ListOptions{Limit: 1, KeysOnly: true})
+		if errs[i] == nil && o.From == 0 && !o.Initial {
 			starts[i].From = list.Revision + 1
 		}
 	})

@@ -132,9 +132,11 @@ func (s space) follow(ctx context.Context, check func(map[string]record) (bool, 
 		if err != nil {
 			return err
 		}
-		switch key := strings.TrimPrefix(event.Record.Key, s.prefix); event.Type {
+		key := strings.TrimPrefix(event.Record.Key, s.prefix)
+		switch event.Type {
 		case node.EventPut:
-			if records[key], err = decode(event.Record); err != nil {
+			records[key], err = decode(event.Record)
+			if err != nil {
 				return err
 			}
 		case node.EventDelete:

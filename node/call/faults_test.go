@@ -74,7 +74,8 @@ func TestCall_OwnerStops(t *testing.T) {
 		once, again := call.Method[string, int]{Name: "once"}, call.Method[string, int]{Name: "again", Idempotent: true}
 		owner, runs := r.holder("k"), map[string]*atomic.Int64{"once": {}, "again": {}}
 		fn := func(_ context.Context, i int, _, name string) (int, error) {
-			if runs[name].Add(1); i == owner {
+			runs[name].Add(1)
+			if i == owner {
 				<-t.Context().Done()
 			}
 			return 0, nil

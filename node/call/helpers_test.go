@@ -142,7 +142,8 @@ const (
 func expect(t *testing.T, err error, want string, matches ...error) {
 	t.Helper()
 	got := notDone
-	if _, ran := errors.AsType[*call.Error](err); errors.Is(err, node.ErrUnknown) {
+	_, ran := errors.AsType[*call.Error](err)
+	if errors.Is(err, node.ErrUnknown) {
 		got = unknown
 	} else if ran || err == nil {
 		got = done

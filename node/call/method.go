@@ -151,7 +151,8 @@ func (m Method[Req, Resp]) newRequest(ctx context.Context, key string, request R
 	if len(key) > call.MaxKey {
 		return q, fmt.Errorf("%w: the key has %d bytes, at most %d are allowed", node.ErrTooLarge, len(key), call.MaxKey)
 	}
-	if q.Body, err = codec.Encode(m.Codec, &request); err != nil {
+	q.Body, err = codec.Encode(m.Codec, &request)
+	if err != nil {
 		return q, fmt.Errorf("%w: %w: cannot encode the request: %w", node.ErrInvalid, node.ErrBadValue, err)
 	}
 	if len(q.Body) > call.MaxBody {

@@ -106,7 +106,8 @@ func (a *app) inspectCommand() *cobra.Command {
 			}
 		}
 		info, err := node.Inspect(io.TeeReader(in, m))
-		if m.p.clear(); err != nil {
+		m.p.clear()
+		if err != nil {
 			return fmt.Errorf("%s: %w", settings.InputName(r.arg(0)), err)
 		}
 		return r.report(info, func() {

@@ -111,7 +111,8 @@ func (r *run) httpClient() (_ *http.Client, err error) {
 	}
 	config := &tls.Config{}
 	if ca != "" {
-		if config.RootCAs, err = secure.ReadAuthorities(ca); err != nil {
+		config.RootCAs, err = secure.ReadAuthorities(ca)
+		if err != nil {
 			return nil, fmt.Errorf("read the authorities: %w", err)
 		}
 	}

@@ -98,12 +98,14 @@ func (s *stream) table(headings string) *table {
 }
 
 func (t *table) row(cells ...any) {
-	if t.rows++; t.rows == 1 {
+	t.rows++
+	if t.rows == 1 {
 		_, _ = fmt.Fprintln(t.w, t.headings) // The stream remembers errors.
 	}
 	shown := make([]string, len(cells))
 	for i, c := range cells {
-		if shown[i] = string(show(c)); shown[i] == "" {
+		shown[i] = string(show(c))
+		if shown[i] == "" {
 			shown[i] = "-"
 		}
 	}
@@ -114,7 +116,8 @@ func (t *table) flush() { _ = t.w.Flush() }
 
 // end prints the table, or the remark if it has no rows.
 func (r *run) end(t *table, empty string) {
-	if t.flush(); t.rows == 0 {
+	t.flush()
+	if t.rows == 0 {
 		r.log.line("%v", empty)
 	}
 }

@@ -51,7 +51,8 @@ func (a *app) cronExplainCommand() *cobra.Command {
 		}
 		after := time.Now()
 		if from != "" {
-			if after, err = parseTime(from); err != nil {
+			after, err = parseTime(from)
+			if err != nil {
 				return fmt.Errorf("--from: %w", err)
 			}
 		}

@@ -74,7 +74,8 @@ func (r *run) dev(o devOptions) (err error) {
 	}
 	defer listener.Close()
 	if o.dir == "" {
-		if o.dir, err = os.MkdirTemp("", "oarlock-dev-"); err != nil {
+		o.dir, err = os.MkdirTemp("", "oarlock-dev-")
+		if err != nil {
 			return err
 		}
 		defer func() { err = errors.Join(err, os.RemoveAll(o.dir)) }()

@@ -49,7 +49,8 @@ type probe struct {
 // chooseNode sets r.client to a node that answers, and prefers one that reaches every shard. It
 // only reads, so a change is never sent to two nodes.
 func (r *run) chooseNode() error {
-	if r.client = r.clients[0]; len(r.clients) == 1 {
+	r.client = r.clients[0]
+	if len(r.clients) == 1 {
 		return nil
 	}
 	chosen, err := ask(r, r.probeNodes)
@@ -77,7 +78,8 @@ func (r *run) probeNodes(ctx context.Context) (fallback *admin.Client, err error
 		select {
 		case <-time.After(headStart):
 		case p := <-probes:
-			switch answers++; {
+			answers++
+			switch {
 			case p.err != nil && !errors.Is(p.err, admin.ErrForbidden): // The command may need another permission.
 				err = errors.Join(err, fmt.Errorf("%s: %w", printable.URL(p.client.URL), p.err))
 			case !p.unavailable:

@@ -52,7 +52,8 @@ func TestLock_LeavesNothing(t *testing.T) {
 	if nightly {
 		before := heapAfter(200) // The node's buffers reach their size.
 		after := heapAfter(1000)
-		if t.Logf("live heap: %d bytes, and %d after 1,000 runs", before, after); after-before > 100*1000 {
+		t.Logf("live heap: %d bytes, and %d after 1,000 runs", before, after)
+		if after-before > 100*1000 {
 			t.Errorf("got %d bytes for each run, want at most 100", (after-before)/1000)
 		}
 	} else {

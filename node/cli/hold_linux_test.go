@@ -72,7 +72,8 @@ func (s *site) testHTTP(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if response.Body.Close(); response.StatusCode != want {
+		response.Body.Close()
+		if response.StatusCode != want {
 			t.Errorf("%s: got %s, want %d", path, response.Status, want)
 		}
 	}

@@ -49,7 +49,8 @@ func (h *holder) hold(attempt attemptFunc) error {
 		shard = h.guest.ShardAt(h.flags.where.Shard)
 	}
 	err := h.openSession(shard, h.flags.connectTimeout)
-	if h.key = h.holdKey(shard); h.limitsWait() || h.nested() {
+	h.key = h.holdKey(shard)
+	if h.limitsWait() || h.nested() {
 		h.waitUntil = time.Now().Add(h.flags.wait)
 	}
 	// Only a reader can succeed later, if the writer ahead of it gives up.
@@ -94,7 +95,8 @@ func (h *holder) open() error {
 		h.atEnd(cancel)
 	}
 	// Like a shell, accept a command from a relative directory that the user has put in PATH.
-	if h.path, err = exec.LookPath(h.arg(1)); err != nil && !errors.Is(err, exec.ErrDot) {
+	h.path, err = exec.LookPath(h.arg(1))
+	if err != nil && !errors.Is(err, exec.ErrDot) {
 		return cannotRun(err)
 	}
 	supervisor, ctx, err := supervise.New(h.ctx, supervise.Streams{In: h.cmd.InOrStdin(), Out: h.cmd.OutOrStdout(), Err: h.cmd.ErrOrStderr()})
@@ -109,7 +111,8 @@ func (h *holder) open() error {
 		}
 	})
 	config.RequestTimeout = max(h.flags.ttl, 10*time.Second) // Try to record a result while the run lasts.
-	if h.guest, err = openGuest(h.ctx, config); err != nil {
+	h.guest, err = openGuest(h.ctx, config)
+	if err != nil {
 		return h.flags.Explain(err)
 	}
 	h.atEnd(func() { h.guest.Close() })

@@ -29,7 +29,8 @@ func (a *app) lockCommand() *cobra.Command {
 	}
 	return a.holding(cmd, check, func(h *holder, shard *node.Shard) (err error) {
 		var hold node.Hold
-		switch o := (&node.LockOptions{Wait: h.waitLeft(), Grace: h.lockDelay()}); {
+		o := &node.LockOptions{Wait: h.waitLeft(), Grace: h.lockDelay()}
+		switch {
 		case *permits > 0:
 			hold, err = shard.Semaphore(h.ctx, h.arg(0), *permits, o)
 		case *shared:

@@ -53,7 +53,8 @@ func (r *run) overdueMessages(ctx context.Context) ([]admin.EntityKind, error) {
 	if kind == "" || err != nil {
 		return kinds, err
 	}
-	if kinds = slices.DeleteFunc(kinds, func(k admin.EntityKind) bool { return k.Name != kind }); len(kinds) == 0 {
+	kinds = slices.DeleteFunc(kinds, func(k admin.EntityKind) bool { return k.Name != kind })
+	if len(kinds) == 0 {
 		return nil, fmt.Errorf("kind %q: %w", kind, node.ErrNotFound)
 	}
 	return kinds, nil

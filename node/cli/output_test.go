@@ -195,7 +195,8 @@ func TestProgress(t *testing.T) {
 		r := &run{console: console{log: &stream{w: &b, terminal: terminal}}}
 		p := r.progress("Draining")
 		p.update(1, 4, "\x1b")
-		if p.clear(); b.String() != want {
+		p.clear()
+		if b.String() != want {
 			t.Errorf("terminal %v: got %q, want %q", terminal, b.String(), want)
 		}
 	}

@@ -58,7 +58,8 @@ type fetched[T any] struct {
 func fetch[T any](r *run, get pageFunc[T], q admin.Query, limit int, match func(T) bool) (fetched[T], error) {
 	all := fetched[T]{Items: []T{}}
 	for {
-		if q.Limit = maxPage; limit > 0 && match == nil {
+		q.Limit = maxPage
+		if limit > 0 && match == nil {
 			q.Limit = min(maxPage, limit-len(all.Items))
 		}
 		page, err := ask(r, func(ctx context.Context) (admin.Page[T], error) { return get(ctx, q) })
@@ -75,7 +76,8 @@ func fetch[T any](r *run, get pageFunc[T], q admin.Query, limit int, match func(
 			all.Items, all.more = all.Items[:limit], true
 			return all, nil
 		}
-		if all.more, q.Cursor = page.Next != "", page.Next; !all.more || limit > 0 && len(all.Items) == limit {
+		all.more, q.Cursor = page.Next != "", page.Next
+		if !all.more || limit > 0 && len(all.Items) == limit {
 			return all, nil
 		}
 	}

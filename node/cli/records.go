@@ -208,7 +208,8 @@ line is an object.`,
 			default:
 				r.out.line("put     %v  %v  %v  %v", c.Shard, c.Revision, c.Record.Key, valueOf(c.Record))
 			}
-			if seen++; err != nil || r.out.err != nil || seen == limit {
+			seen++
+			if err != nil || r.out.err != nil || seen == limit {
 				return err
 			}
 		}

@@ -42,7 +42,8 @@ func (x export) shardKeys(rules []*keyRule) (keys []string, err error) {
 	var unmatched, wrong []admin.Text
 	add := func(name admin.Text, shard int) {
 		key := shardKey(string(name), rules)
-		if keys = append(keys, key); key == "" {
+		keys = append(keys, key)
+		if key == "" {
 			unmatched = append(unmatched, name)
 		} else if topology.ShardOf(key, x.Shards) != shard {
 			wrong = append(wrong, name)
@@ -78,7 +79,8 @@ func shardKey(name string, rules []*keyRule) string {
 	}
 	for _, rule := range rules {
 		if m := rule.pattern.FindStringSubmatch(name); m != nil {
-			if rule.names++; rule.names == 1 {
+			rule.names++
+			if rule.names == 1 {
 				rule.firstName, rule.firstKey = name, m[1]
 			}
 			rule.keys[m[1]] = true

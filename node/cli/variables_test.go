@@ -32,7 +32,8 @@ func TestVariables_Clients(t *testing.T) {
 				name, value, _ := strings.Cut(pair, "=")
 				t.Setenv("OARLOCK_"+name, value)
 			}
-			if out, _ := execute(t, "", "status"); len(sent) == 0 || <-sent != "Bearer right" {
+			out, _ := execute(t, "", "status")
+			if len(sent) == 0 || <-sent != "Bearer right" {
 				t.Errorf("%q: the token was not sent: %s", env, out)
 			}
 		})

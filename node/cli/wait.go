@@ -72,7 +72,8 @@ If --url has several nodes, each of them that answers must have caught up.`,
 // settled returns an error that says what the wait command is still waiting for. Otherwise it
 // returns the addresses that it could not check.
 func (r *run) settled(availableOnly bool) (s admin.Status, silent []string, err error) {
-	if err = r.chooseNode(); err == nil {
+	err = r.chooseNode()
+	if err == nil {
 		s, err = ask(r, r.client.Status)
 	}
 	switch {

@@ -162,7 +162,8 @@ func TestTraffic(t *testing.T) {
 		served := func(i int, writing bool) int {
 			before := f.Node(i).Stats().RequestsServed
 			for range 40 {
-				if time.Sleep(time.Second / 2); writing {
+				time.Sleep(time.Second / 2)
+				if writing {
 					f.add(1, "x")
 				}
 			}
@@ -225,7 +226,8 @@ func TestSync_FastWriter(t *testing.T) {
 			go func() { results <- f.sets[i].Sync(t.Context()) }()
 		}
 		for began := time.Now(); len(results) < 2; time.Sleep(30 * time.Millisecond) {
-			if f.fill(0, 600); time.Since(began) > 3*time.Second {
+			f.fill(0, 600)
+			if time.Since(began) > 3*time.Second {
 				t.Fatal("Sync does not return")
 			}
 		}

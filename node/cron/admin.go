@@ -82,7 +82,8 @@ func List(ctx context.Context, n *node.Node) ([]Status, error) {
 		note(err)
 		for _, name := range names {
 			snap, err := storeIn(n, n.ShardAt(id), name).read(ctx)
-			if note(err); err == nil && snap.state != nil {
+			note(err)
+			if err == nil && snap.state != nil {
 				all = append(all, snap.status(n, name))
 			}
 		}

@@ -34,7 +34,8 @@ func (r *runner) attempt(ctx context.Context, now time.Time, wasFit bool) error 
 			return nil, errRelease
 		}
 		var err error
-		if job, err = r.begin(held, run, now); err != nil {
+		job, err = r.begin(held, run, now)
+		if err != nil {
 			return nil, err
 		}
 		if job != nil {
@@ -72,7 +73,8 @@ func (r *runner) begin(ctx context.Context, run *node.Run, now time.Time) (*Job,
 		}
 		before := st.Skipped
 		trimmed := r.opts.MaxCatchUp == 0 || st.trimBacklog(now, r.opts.MaxCatchUp, r.line.dueTimes(st))
-		if skipped = st.Skipped - before; !trimmed {
+		skipped = st.Skipped - before
+		if !trimmed {
 			return nil
 		}
 		due = st.due(st.Next)

@@ -114,7 +114,8 @@ func (l *timeline) replace(st *state, start time.Time) {
 
 func (l *timeline) add(p period) {
 	var known bool
-	if p.series, known = parseDescription(p.Schedule, l.own.loc); !known {
+	p.series, known = parseDescription(p.Schedule, l.own.loc)
+	if !known {
 		p.series = series{loc: l.storedZone, next: func(after time.Time) time.Time {
 			if p.First.After(after) {
 				return p.First

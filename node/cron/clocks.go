@@ -118,7 +118,8 @@ func (c *clocks) otherOwnerTime(ctx context.Context) (time.Time, error) {
 			continue
 		}
 		var t time.Time
-		if t, err = c.ownerTime(ctx, s); err == nil {
+		t, err = c.ownerTime(ctx, s)
+		if err == nil {
 			return t, nil
 		}
 	}

@@ -236,13 +236,15 @@ func (r *runner) create(ctx context.Context, snap snapshot) (time.Duration, erro
 		if err != nil || low.IsZero() || high.Sub(low) > tolerance && waited < patience {
 			return retryDelay, err
 		}
-		if start = r.opts.now(); start.Sub(low).Abs() > tolerance {
+		start = r.opts.now()
+		if start.Sub(low).Abs() > tolerance {
 			start = low
 		}
 		start = start.Add(-waited)
 	}
 	st := &state{Version: version, Schedule: r.describe(), Start: start}
-	if st.advance(start, r.next); r.broken != nil {
+	st.advance(start, r.next)
+	if r.broken != nil {
 		return 0, r.broken
 	}
 	return 0, r.store.create(ctx, st)

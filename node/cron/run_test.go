@@ -60,7 +60,8 @@ func wantStored(t *testing.T, n *node.Node, records int) {
 	must(t, err)
 	for rec, err := range list.All() {
 		must(t, err)
-		if records--; records < 0 || len(rec.Value) > 4096 {
+		records--
+		if records < 0 || len(rec.Value) > 4096 {
 			t.Errorf("unexpected record %q of %d bytes", rec.Key, len(rec.Value))
 		}
 	}

@@ -102,7 +102,8 @@ func TestRun_UnfitNodeIsLastResort(t *testing.T) {
 		wantRunner("fit caller", owner, 5*time.Second)
 		runs[sick].Store(0)
 		f.jumpTo(f.now().Add(10 * time.Second))
-		if time.Sleep(2 * time.Second); runs[sick].Load() > 0 {
+		time.Sleep(2 * time.Second)
+		if runs[sick].Load() > 0 {
 			t.Errorf("the unfit node took %d runs of a backlog, want none", runs[sick].Load())
 		}
 		stop()

@@ -47,7 +47,8 @@ func (d *deployment) start(schedule string, now time.Time) {
 	if err := json.Unmarshal(stored, &d.st); err != nil {
 		d.t.Fatal(err)
 	}
-	if d.line = loadTimeline(&d.st, description, own); !d.line.matches(&d.st) {
+	d.line = loadTimeline(&d.st, description, own)
+	if !d.line.matches(&d.st) {
 		d.line.replace(&d.st, now)
 	}
 	d.line.applyFrom(now)
@@ -101,7 +102,8 @@ func TestTimeline_Changes(t *testing.T) {
 		d := &deployment{t: t}
 		for step := range strings.SplitSeq(c.steps, "; ") {
 			when, action, _ := strings.Cut(step, " ")
-			switch now := d.at(when); action {
+			now := d.at(when)
+			switch action {
 			case "run":
 				d.runUntil(now)
 			case "begin":
@@ -127,7 +129,8 @@ func TestTimeline_ManyChanges(t *testing.T) {
 		d.start([]string{"0 2 * * *", "0 3 * * *"}[i%2], d.at("1T00:00").AddDate(0, 0, i))
 	}
 	periods := len(d.st.Earlier)
-	if d.runUntil(d.at("30T12:00")); periods != maxPeriods || len(d.runs) != 30 || len(d.st.Earlier) != 0 {
+	d.runUntil(d.at("30T12:00"))
+	if periods != maxPeriods || len(d.runs) != 30 || len(d.st.Earlier) != 0 {
 		t.Errorf("got %d periods and runs %v, want %d periods and 30 dates", periods, d.runs, maxPeriods)
 	}
 }

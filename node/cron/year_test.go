@@ -55,12 +55,15 @@ func TestRun_YearOfNights(t *testing.T) {
 					f.Restart(k)
 					f.start(k)
 				}
-			} else if f.jumpTo(date(i)); i%faultEvery == 0 {
-				select {
-				case runner := <-running:
-					strike(f, runner, i/faultEvery, rng)
-				case <-time.After(time.Minute):
-					t.Fatalf("night %d did not start: %+v", i, f.status())
+			} else {
+				f.jumpTo(date(i))
+				if i%faultEvery == 0 {
+					select {
+					case runner := <-running:
+						strike(f, runner, i/faultEvery, rng)
+					case <-time.After(time.Minute):
+						t.Fatalf("night %d did not start: %+v", i, f.status())
+					}
 				}
 			}
 			f.awaitStatus("tonight's run", func(s cron.Status) bool { return s.Completed > int64(i) })

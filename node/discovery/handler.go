@@ -125,7 +125,8 @@ func read(ctx context.Context, shard *node.Shard, prefix string, tags map[string
 		if t == nil {
 			t = newTable(tags)
 		}
-		if t.put(record); len(t.byKey) > 0 {
+		t.put(record)
+		if len(t.byKey) > 0 {
 			tables[name] = t
 		}
 	}
@@ -190,7 +191,8 @@ func parsePoll(query url.Values) (after node.Revision, wait time.Duration, err e
 	}
 	wait = defaultWait
 	if query.Has("wait") {
-		if wait, err = time.ParseDuration(query.Get("wait")); err != nil || wait < 0 || wait > maxWait {
+		wait, err = time.ParseDuration(query.Get("wait"))
+		if err != nil || wait < 0 || wait > maxWait {
 			return 0, 0, invalid("wait", quote(query.Get("wait")), "give a duration from 0s to 10m")
 		}
 	}

@@ -97,8 +97,11 @@ func (m *monitor) awaitFall(ctx context.Context) error {
 	for failures := 0; ctx.Err() == nil; {
 		if err := m.check(ctx); err == nil {
 			failures = 0
-		} else if failures++; failures >= m.opts.Fall {
-			return err
+		} else {
+			failures++
+			if failures >= m.opts.Fall {
+				return err
+			}
 		}
 	}
 	return context.Cause(ctx)

@@ -31,7 +31,8 @@ func (h *handler) prometheus(r *http.Request, query url.Values) (any, error) {
 
 	tables := map[string]*table{}
 	if len(names) == 0 {
-		if tables, err = h.readAll(r.Context(), tags); err != nil {
+		tables, err = h.readAll(r.Context(), tags)
+		if err != nil {
 			return nil, err
 		}
 	}

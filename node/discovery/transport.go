@@ -108,7 +108,8 @@ func (t *transport) send(req *http.Request, body *requestBody, addr string) (_ *
 	u := *req.URL
 	u.Host = addr
 	out.URL, out.Host = &u, cmp.Or(req.Host, req.URL.Host)
-	if out.Body, err = body.next(); err != nil {
+	out.Body, err = body.next()
+	if err != nil {
 		return nil, false, err
 	}
 	resp, err := t.base.RoundTrip(out)

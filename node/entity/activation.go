@@ -89,7 +89,8 @@ func (a *activation) makeRoom(ctx context.Context, records, bytes int) error {
 		if !full {
 			break
 		}
-		if _ = writing.await(ctx); ctx.Err() != nil { // join reports a failed write.
+		_ = writing.await(ctx)
+		if ctx.Err() != nil { // join reports a failed write.
 			return ctx.Err()
 		}
 	}
@@ -144,7 +145,8 @@ func (a *activation) closeBatch() (b *batch, ops []node.Op, next committed) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	t, key, b := a.t, a.cell.key, a.open
-	if a.open = nil; b.changes == 0 {
+	a.open = nil
+	if b.changes == 0 {
 		return b, nil, next
 	}
 	expireResults(a.record, t.id, t.clock())
@@ -211,7 +213,8 @@ func (a *activation) commit(ops []node.Op, next committed, pausable bool) error 
 		}
 		settled := err == nil || errors.Is(err, node.ErrFenced) || errors.Is(err, node.ErrNoSpace)
 		if err == nil {
-			if err = errStale; pausable {
+			err = errStale
+			if pausable {
 				t.pause().suspected.Store(true)
 			}
 		}
@@ -221,7 +224,8 @@ func (a *activation) commit(ops []node.Op, next committed, pausable bool) error 
 		a.mu.Lock()
 		a.unsettled = true
 		a.mu.Unlock()
-		if pause = syncx.Backoff(pause, minCallPause, maxCallPause); settled || !syncx.Sleep(t.life, pause) {
+		pause = syncx.Backoff(pause, minCallPause, maxCallPause)
+		if settled || !syncx.Sleep(t.life, pause) {
 			t.schedule.notify(next.wake)
 			return fmt.Errorf("%w: %v", node.ErrUnknown, err)
 		}

@@ -24,7 +24,8 @@ type backlogLimits struct{ pair, kind int }
 
 // limits returns the limits for the handler's next message.
 func (inv *invocation) limits() backlogLimits {
-	switch l := inv.t.courier.limits; {
+	l := inv.t.courier.limits
+	switch {
 	case inv.replaces():
 		return backlogLimits{pair: 5 * l.pair, kind: 2 * l.kind}
 	case inv.servesMessage():

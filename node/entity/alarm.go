@@ -28,7 +28,8 @@ func setAlarm(r *pb.Record, alarm *pb.Alarm) {
 	if alarm == r.Alarm {
 		return
 	}
-	if r.Alarm = alarm; alarm == nil {
+	r.Alarm = alarm
+	if alarm == nil {
 		r.Wake = 0
 	} else if wake := max(alarm.Due, time.Now().UnixNano()); r.Wake == 0 || wake < r.Wake {
 		r.Wake = wake
@@ -56,7 +57,8 @@ func (t *tenure) fire(w keyspace.Wake) error {
 	var undecodable, failed error
 	err = j.execute(nil, func(a *activation) (change, error) {
 		inv, wake := a.newInvocation()
-		if obsolete = wake != w.At; obsolete {
+		obsolete = wake != w.At
+		if obsolete {
 			return nil, nil
 		}
 		// An entry without an alarm is for receipts. Any write starts their sweep.
@@ -66,7 +68,8 @@ func (t *tenure) fire(w keyspace.Wake) error {
 		if err := a.awaitConfirmed(); err != nil {
 			return nil, err
 		}
-		switch failed = t.runAlarm(j.ctx, inv); {
+		failed = t.runAlarm(j.ctx, inv)
+		switch {
 		case !inv.started:
 			undecodable = failed
 			return nil, nil
@@ -76,7 +79,8 @@ func (t *tenure) fire(w keyspace.Wake) error {
 		ran = true
 		return alarmOutcome(inv, failed), nil
 	})
-	if subject := (trouble{t, w.Key, failingAlarm}); undecodable != nil || ran && failed != nil {
+	subject := trouble{t, w.Key, failingAlarm}
+	if undecodable != nil || ran && failed != nil {
 		t.troubles.note(subject, 2*maxAlarmBackoff)
 	} else if ran {
 		t.troubles.clear(subject)

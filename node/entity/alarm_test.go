@@ -23,7 +23,8 @@ func TestAlarm_Times(t *testing.T) {
 		began := time.Now()
 		r.onAlarm(edit(func(e *Entity[account]) {
 			e.State.Note += time.Since(began).Truncate(time.Second).String()
-			if due, _ := e.Firing(); e.Key() == "repeated" && e.State.Rung < 3 {
+			due, _ := e.Firing()
+			if e.Key() == "repeated" && e.State.Rung < 3 {
 				e.SetAlarm(due.Add(time.Duration(e.State.Rung-1) * time.Second))
 			}
 		}))
@@ -66,7 +67,8 @@ func (r *rig) wantOverdue(want ...string) {
 	for _, a := range must(Overdue(r.t.Context(), r.Node(0), "accounts", 1)) {
 		got = append(got, a.Key)
 	}
-	if slices.Sort(got); !slices.Equal(got, want) {
+	slices.Sort(got)
+	if !slices.Equal(got, want) {
 		r.t.Errorf("got the overdue alarms %q, want %q", got, want)
 	}
 }
@@ -153,7 +155,8 @@ func TestAlarm_Takeover(t *testing.T) {
 		}})
 		serve(t, r.client().Kind)
 		time.Sleep(5 * time.Second)
-		if remove(); reads.Load() != 4 {
+		remove()
+		if reads.Load() != 4 {
 			t.Errorf("the takeover made %d calls, want 4", reads.Load())
 		}
 		time.Sleep(6 * time.Second)

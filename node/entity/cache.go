@@ -84,7 +84,8 @@ func (c *cache) retain(x *cell) {
 func (c *cache) release(x *cell, users int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if x.users -= users; x.users > 0 {
+	x.users -= users
+	if x.users > 0 {
 		return
 	}
 	x.size, x.idleSince = int64(cellOverhead+len(x.key)+x.active.Load().memory()), time.Now()

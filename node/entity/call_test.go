@@ -45,7 +45,8 @@ func TestCall_HotKey(t *testing.T) {
 		if got := r.record("a"); got.Version > 100 || len(got.Value) > 50*50 {
 			t.Errorf("500 calls took %d writes and left %d bytes, want at most 100 and 2,500", got.Version, len(got.Value))
 		}
-		if r.do("a", add(1)); len(r.record("a").Value) > 150 {
+		r.do("a", add(1))
+		if len(r.record("a").Value) > 150 {
 			t.Errorf("after the burst the record has %d bytes, want at most 150", len(r.record("a").Value))
 		}
 		r.want("a", account{Balance: 501})
@@ -110,7 +111,8 @@ func TestCallWithID(t *testing.T) {
 		if got := must(once("in", add(99))); got.Balance != 10 || r.info("a").Exists {
 			t.Errorf("the repeated call returned %+v, want the first result and no entity", got)
 		}
-		if time.Sleep(30 * time.Second); len(r.stored()) > 0 {
+		time.Sleep(30 * time.Second)
+		if len(r.stored()) > 0 {
 			t.Errorf("a deleted entity has left %q", r.stored())
 		}
 		must(once("in", add(7))) // The entity is still in memory, with the revision of its expired record.
@@ -189,7 +191,8 @@ func TestCall_BadInput(t *testing.T) {
 		long := must(Open[state](ctx, n, strings.Repeat("n", maxName), nil))
 		serve(t, long)
 		set, key := Define(long, "set", func(_ context.Context, e *Entity[state], poison bool) (bool, error) {
-			if e.SetAlarm(time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC)); poison {
+			e.SetAlarm(time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC))
+			if poison {
 				e.State.Err = errFunds
 			}
 			return e.Exists(), nil

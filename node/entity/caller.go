@@ -97,7 +97,8 @@ func exchange(ctx context.Context, method call.Method[[]byte, []byte], target ca
 		return nil, err
 	}
 	reply := &pb.Reply{}
-	if err = errors.Join(err, reply.UnmarshalVT(body)); err != nil {
+	err = errors.Join(err, reply.UnmarshalVT(body))
+	if err != nil {
 		return nil, fmt.Errorf("%w: %v", node.ErrUnknown, err)
 	}
 	return reply, nil
@@ -145,7 +146,8 @@ func (c *caller) end(key string, q *pb.Request) {
 	for len(lanes) > 0 && lanes[len(lanes)-1] == 0 {
 		lanes = lanes[:len(lanes)-1]
 	}
-	if c.lanes[key] = lanes; len(lanes) == 0 {
+	c.lanes[key] = lanes
+	if len(lanes) == 0 {
 		delete(c.lanes, key)
 	}
 }

@@ -69,7 +69,8 @@ func (j *job) checkCycle(q *pb.Request) error {
 		if !q.Detached {
 			patience = min(patience, cyclePatience)
 		}
-		if syncx.SleepOrWake(j.ctx, inv.done.Done(), patience); j.cell.running.Load() == inv {
+		syncx.SleepOrWake(j.ctx, inv.done.Done(), patience)
+		if j.cell.running.Load() == inv {
 			return cycle
 		}
 	}

@@ -69,7 +69,8 @@ func (p *pair) deliver(ctx context.Context, next []*parcel) (done int, _ error) 
 		return gone, err
 	}
 	target, err := t.courier.targetOf(ctx, p.to.kind)
-	if err = cmp.Or(err, t.hold.Check()); err != nil {
+	err = cmp.Or(err, t.hold.Check())
+	if err != nil {
 		return 0, err
 	}
 	q, shard := &pb.Request{Verify: p.verify.Load(), Messages: messagesOf(next)}, target.Shard(p.to.key)

@@ -25,7 +25,8 @@ func TestAlarm_IDs(t *testing.T) {
 			if got := max(node.OwnershipOf(ctx).Token(), pool.FromContext(ctx).Token()); got != e.Token() {
 				t.Errorf("the alarm's context has the token %d, want %d", got, e.Token())
 			}
-			if charged.Store(e.CallID(), nil); e.State.Rung < 3 {
+			charged.Store(e.CallID(), nil)
+			if e.State.Rung < 3 {
 				e.SetAlarm(time.Now().Add(time.Second))
 			}
 			return nil
@@ -122,7 +123,8 @@ func TestValues(t *testing.T) {
 		var value any
 		var op *Operation[any, any]
 		op = Define(k, "op", func(ctx context.Context, e *Entity[state], where any) (any, error) {
-			switch e.State.scratch++; where {
+			e.State.scratch++
+			switch where {
 			case "result":
 				return value, nil
 			case "message":
@@ -145,7 +147,8 @@ func TestValues(t *testing.T) {
 		harness.MustPut(t, r.shard(), "k", "[9007199254740993]")
 		expect(t, errOf(typed.Update(ctx, "k", func(old any, _ bool) (any, error) { return old, nil })), refused, node.ErrBadValue)
 		value = "café"
-		if must(op.Call(ctx, "a", "state")); must(k.Read(ctx, "a")).Value != value {
+		must(op.Call(ctx, "a", "state"))
+		if must(k.Read(ctx, "a")).Value != value {
 			t.Error("a state with a scratch field was not stored")
 		}
 		must(node.Typed[state]{Shard: r.shard()}.Put(ctx, "k", state{}, nil))

@@ -61,7 +61,8 @@ func notDone(err error) *pb.Reply {
 // failure encodes the error of a handler. A transient error is no answer, and must not be recorded.
 func failure(err error, declared delivery.Declared) *pb.Reply {
 	reply := errorReply(pb.Reply_FAILED, err, ErrCycle, call.ErrPanic, node.ErrTooLarge, node.ErrBadValue)
-	if reply.Matches = declared.Encode(err); delivery.IsTransient(err) {
+	reply.Matches = declared.Encode(err)
+	if delivery.IsTransient(err) {
 		cluster := errorReply(pb.Reply_REFUSED, err, node.ErrUnknown, node.ErrNoQuorum, node.ErrOverloaded, node.ErrNoSpace).Codes
 		reply.Status, reply.Codes = pb.Reply_REFUSED, append(reply.Codes, cluster...)
 		reply.Ran = cluster == nil || reply.Matches != nil

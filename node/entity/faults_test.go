@@ -85,7 +85,8 @@ func TestCall_LostReply(t *testing.T) {
 		if runs.Load() != 3 {
 			t.Errorf("three calls ran %d handlers", runs.Load())
 		}
-		if expect(t, <-denied, failed, errFunds); !harness.Has(t, r.shard(), keys.State("empty")) {
+		expect(t, <-denied, failed, errFunds)
+		if !harness.Has(t, r.shard(), keys.State("empty")) {
 			t.Error("the failure of a retried call was not recorded")
 		}
 	})
@@ -99,7 +100,8 @@ func TestCall_DelayedAttempt(t *testing.T) {
 			t.Helper()
 			k, reply := r.client().kind, &pb.Reply{}
 			q := &pb.Request{Operation: "run", Body: fmt.Append(nil, r.number(s)), Caller: []byte("c"), Seq: seq, Floor: floor, Lane: lane, Uncertain: retry}
-			if reply.UnmarshalVT(must(k.method.Call(t.Context(), k.target, "a", must(q.MarshalVT())))); reply.Status != want {
+			reply.UnmarshalVT(must(k.method.Call(t.Context(), k.target, "a", must(q.MarshalVT()))))
+			if reply.Status != want {
 				t.Errorf("call %d: got %v, want %v", seq, reply, want)
 			}
 		}
@@ -122,7 +124,8 @@ func TestCall_AnswersWaitForCommit(t *testing.T) {
 		b := r.blockWrites("a")
 		expect(t, r.try(harness.Within(t, 50*time.Millisecond), "a", add(-5)), unknown)
 		reading, withdrawal := r.start("a", read), r.start("a", add(-2))
-		if time.Sleep(100 * time.Millisecond); len(reading)+len(withdrawal) > 0 {
+		time.Sleep(100 * time.Millisecond)
+		if len(reading)+len(withdrawal) > 0 {
 			t.Error("an answer has left before the write that it saw")
 		}
 		r.Isolate(0)
@@ -150,7 +153,8 @@ func TestCall_UnknownWrite(t *testing.T) {
 			t.Error("a handler ran before the write was settled")
 		}
 		b.Release()
-		if expect(t, <-next, succeeded); seen.Load() != 11 {
+		expect(t, <-next, succeeded)
+		if seen.Load() != 11 {
 			t.Errorf("the next handler saw %d, want 11", seen.Load())
 		}
 	})

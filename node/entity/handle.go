@@ -76,7 +76,8 @@ func (j *job) call(op *operation, q *pb.Request) (reply *pb.Reply, err error) {
 		}
 	}
 	err = j.execute(op, func(a *activation) (apply change, err error) {
-		if reply, err = a.recall(j.ctx, q, l); reply != nil || err != nil {
+		reply, err = a.recall(j.ctx, q, l)
+		if reply != nil || err != nil {
 			return nil, err
 		}
 		reply, apply, err = j.runCall(a, op, q)

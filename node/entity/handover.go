@@ -36,7 +36,8 @@ type jobs struct {
 // begin admits a job, which must call end. That also cancels ctx, if it is a handler's.
 func (t *tenure) begin(ctx context.Context, key string, requestBytes int) (j *job, err error) {
 	j = &job{t: t, began: time.Now(), timeout: timeLeft(ctx), users: 1 + requestBytes/bytesPerUser}
-	if j.cell, err = t.cache.acquire(key, j.users); err != nil {
+	j.cell, err = t.cache.acquire(key, j.users)
+	if err != nil {
 		return nil, err
 	}
 	j.ctx, j.cancel = delivery.Cancelable(ctx)
@@ -104,7 +105,8 @@ func (t *tenure) finishJobs(ctx context.Context, age, grace time.Duration) {
 	js.mu.Lock()
 	all := slices.DeleteFunc(slices.Collect(maps.Keys(js.running)), func(j *job) bool { return time.Since(j.began) < age })
 	js.mu.Unlock()
-	if awaitJobs(ctx, all, grace); ctx.Err() != nil {
+	awaitJobs(ctx, all, grace)
+	if ctx.Err() != nil {
 		return
 	}
 	js.mu.Lock()
@@ -123,7 +125,8 @@ func (t *tenure) finishJobs(ctx context.Context, age, grace time.Duration) {
 			return
 		}
 		js.remove(j)
-		if delivery.Abandon(j.ctx); j.cell.running.Load() != nil {
+		delivery.Abandon(j.ctx)
+		if j.cell.running.Load() != nil {
 			t.log.Warn("a handover proceeds without an entity's handler, which ignores its context", "key", j.cell.key)
 		}
 	}

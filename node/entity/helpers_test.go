@@ -42,7 +42,8 @@ func read(context.Context, *Entity[account]) error { return nil }
 
 func add(cents int) script {
 	return func(_ context.Context, e *Entity[account]) error {
-		if e.State.Balance += cents; e.State.Balance < 0 {
+		e.State.Balance += cents
+		if e.State.Balance < 0 {
 			return errFunds
 		}
 		return nil

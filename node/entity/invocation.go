@@ -81,12 +81,14 @@ func (inv *invocation) invoke(ctx context.Context, h handler) (result []byte, er
 		inv.end()
 		if value := recover(); value != nil {
 			inv.t.log.Error("recovered from a panic in an entity's handler", "key", inv.cell.key, "panic", fmt.Sprint(value), "stack", string(debug.Stack()))
-			if err = fmt.Errorf("%w: %v", call.ErrPanic, value); !inv.started {
+			err = fmt.Errorf("%w: %v", call.ErrPanic, value)
+			if !inv.started {
 				err = fmt.Errorf("%w: a panic during decoding: %v", node.ErrBadValue, value)
 			}
 		}
 	}()
-	if result, err = h(context.WithValue(ctx, invocationKey{}, inv), inv, inv.request.Body); err != nil {
+	result, err = h(context.WithValue(ctx, invocationKey{}, inv), inv, inv.request.Body)
+	if err != nil {
 		_, _ = err.Error(), errors.Is(err, errInterrupted) // The methods of a typed nil must panic here, if at all.
 		return nil, err
 	}
@@ -145,7 +147,8 @@ func (inv *invocation) alarmID() []byte {
 	}
 	inv.mu.Lock()
 	defer inv.mu.Unlock()
-	if inv.alarmCall = inv.derivedID("alarm"); bytes.Equal(inv.alarmCall, inv.record.AlarmCall) {
+	inv.alarmCall = inv.derivedID("alarm")
+	if bytes.Equal(inv.alarmCall, inv.record.AlarmCall) {
 		inv.alarmRepeats = inv.record.AlarmRepeats + 1 // The call's result has expired, so this is another alarm.
 	}
 	return inv.derivedID(fmt.Sprint("alarm/", inv.alarmRepeats))

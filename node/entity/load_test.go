@@ -35,7 +35,8 @@ func TestCall_BusyKey(t *testing.T) {
 		for _, cost := range []time.Duration{50 * time.Millisecond, 600 * time.Millisecond} {
 			key, s := cost.String(), steps(sleep(cost), add(1))
 			got := r.offer(250, 40*time.Millisecond, func(ctx context.Context, _ int) error { return r.try(ctx, key, s) })
-			if r.want(key, account{Balance: got}); got < int(10*time.Second/cost) {
+			r.want(key, account{Balance: got})
+			if got < int(10*time.Second/cost) {
 				t.Errorf("%d calls of %v succeeded in 10 s", got, cost)
 			}
 		}
@@ -49,7 +50,8 @@ func TestCallWithID_DistantShard(t *testing.T) {
 		got := r.offer(600, 2*time.Millisecond, func(ctx context.Context, k int) error {
 			return errOf(r.client().op.CallWithID(ctx, "a", fmt.Sprint(k/20, k%5), r.number(add(1))))
 		})
-		if r.want("a", account{Balance: 150}); got != 600 {
+		r.want("a", account{Balance: 150})
+		if got != 600 {
 			t.Errorf("%d of 600 calls succeeded", got)
 		}
 	})
@@ -113,13 +115,15 @@ func TestTroubles(t *testing.T) {
 		}
 		health := must(r.Node(1).Health(t.Context()))
 		for _, key := range []string{"hung", "late", "reset", "sender"} {
-			if r.log.Want(t, "key="+key+" reason="); !strings.Contains(fmt.Sprint(health.Problems), `"`+key+`" of kind "accounts"`) {
+			r.log.Want(t, "key="+key+" reason=")
+			if !strings.Contains(fmt.Sprint(health.Problems), `"`+key+`" of kind "accounts"`) {
 				t.Errorf("the problems %q do not name %s", health.Problems, key)
 			}
 		}
 		broken.Store(false)
 		r.do("late", read)
-		if time.Sleep(20 * time.Second); must(r.Node(1).Health(t.Context())).Verdict != node.VerdictHealthy {
+		time.Sleep(20 * time.Second)
+		if must(r.Node(1).Health(t.Context())).Verdict != node.VerdictHealthy {
 			t.Errorf("got %q after the recovery", must(r.Node(1).Health(t.Context())).Problems)
 		}
 	})

@@ -56,7 +56,8 @@ func adapt[S, Req, Resp any](k *Kind[S], fn func(context.Context, *Entity[S], Re
 			if err != nil {
 				return err
 			}
-			if encoded, err = codec.Encode(k.kind.opts.Codec, &result); err != nil {
+			encoded, err = codec.Encode(k.kind.opts.Codec, &result)
+			if err != nil {
 				return fmt.Errorf("%w: cannot encode the result: %v", node.ErrBadValue, err)
 			}
 			return checkSize("result", len(encoded), MaxResult)
@@ -95,7 +96,8 @@ func (o *Operation[Req, Resp]) Call(ctx context.Context, key string, request Req
 // declared error. Neither is an error that wraps a failure of the cluster, the error of a context, or
 // the error of an inner call that got no answer.
 func (o *Operation[Req, Resp]) CallWithID(ctx context.Context, key, id string, request Req) (result Resp, err error) {
-	if err = checkKey("idempotency key", id); err == nil {
+	err = checkKey("idempotency key", id)
+	if err == nil {
 		result, err = o.call(ctx, key, []byte(id), request)
 	}
 	return result, o.wrap(key, err)
@@ -139,7 +141,8 @@ func (o *Operation[Req, Resp]) call(ctx context.Context, key string, id []byte, 
 	if err != nil {
 		return zero, err
 	}
-	if body, err = o.kind.call(ctx, key, &pb.Request{Operation: o.name, Body: body, IdempotencyKey: id}); err != nil {
+	body, err = o.kind.call(ctx, key, &pb.Request{Operation: o.name, Body: body, IdempotencyKey: id})
+	if err != nil {
 		return zero, err
 	}
 	result, err := codec.Decode[Resp](o.kind.opts.Codec, body)

@@ -161,7 +161,8 @@ func (p *pair) next() (next []*parcel) {
 	defer p.outbox.mu.Unlock()
 	weight := 0
 	for i, m := range p.queue {
-		if weight += weightOf(m.Message); i > 0 && (i == maxDelivery || weight > maxDeliveryWeight || m.uncertain || next[0].uncertain) {
+		weight += weightOf(m.Message)
+		if i > 0 && (i == maxDelivery || weight > maxDeliveryWeight || m.uncertain || next[0].uncertain) {
 			break
 		}
 		next = append(next, m)
@@ -220,7 +221,8 @@ func (o *outbox) close() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, p := range o.pairs {
-		if p.dropLocked(len(p.queue)); p.retry != nil {
+		p.dropLocked(len(p.queue))
+		if p.retry != nil {
 			p.retry.Stop()
 		}
 	}

@@ -71,7 +71,8 @@ func (g *progress) readReceipts(ctx context.Context) error {
 }
 
 func (g *progress) advanceTo(done int) {
-	if t := g.pair.outbox.t; done > g.done {
+	t := g.pair.outbox.t
+	if done > g.done {
 		t.messages.ok.Add(uint64(done - g.done))
 		t.courier.remover.remove(t.shard.ID(), g.messages[g.done:done])
 		g.done = done

@@ -72,7 +72,8 @@ func (k *kind) listKeys(ctx context.Context, prefix string, yield func(string, e
 	}
 	for len(cursors) > 0 {
 		c := cursors[len(cursors)-1]
-		if cursors = cursors[:len(cursors)-1]; c.key != "" && !yield(c.key, nil) {
+		cursors = cursors[:len(cursors)-1]
+		if c.key != "" && !yield(c.key, nil) {
 			return nil
 		}
 		r, err, ok := c.next()

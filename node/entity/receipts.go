@@ -41,7 +41,8 @@ func (a *activation) findReceipt(o *pb.Origin) (found, maybeForgotten, full bool
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	r := a.record
-	if full = a.lacksRoomLocked(o); full {
+	full = a.lacksRoomLocked(o)
+	if full {
 		expireResults(r, a.t.id, a.t.clock())
 		a.startSweepLocked()
 	}
@@ -120,7 +121,8 @@ func (a *activation) sweep(shard int) {
 				gone[receiptOf(o)] = true
 			}
 		}
-		if pause = syncx.Backoff(pause, 0, 2*maxCallPause); len(gone) > 0 {
+		pause = syncx.Backoff(pause, 0, 2*maxCallPause)
+		if len(gone) > 0 {
 			pause = 2 * removalDelay
 			_, _ = a.join(forget(gone)) // After a failure, the entity's next write starts another sweep.
 		}
@@ -166,7 +168,8 @@ func (p *pins) add(origins []*pb.Origin, delta int) {
 		p.counts = map[receiptID]int{}
 	}
 	for _, o := range origins {
-		if p.counts[receiptOf(o)] += delta; p.counts[receiptOf(o)] == 0 {
+		p.counts[receiptOf(o)] += delta
+		if p.counts[receiptOf(o)] == 0 {
 			delete(p.counts, receiptOf(o))
 		}
 	}

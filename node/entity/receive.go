@@ -79,7 +79,8 @@ func (r *reception) run() (done int, err error) {
 			break
 		}
 		var b *batch
-		if b, err = r.runOne(done); err != nil {
+		b, err = r.runOne(done)
+		if err != nil {
 			break
 		}
 		last = b

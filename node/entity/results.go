@@ -70,7 +70,8 @@ func (l *lookup) result() (reply *pb.Reply, err error) {
 func (l *lookup) end() {
 	l.a.mu.Lock()
 	defer l.a.mu.Unlock()
-	if l.users--; l.users == 0 {
+	l.users--
+	if l.users == 0 {
 		delete(l.a.lookups, l.name)
 	}
 	if len(l.a.lookups) == 0 {
@@ -131,7 +132,8 @@ func (a *activation) recordResultLocked(b *batch, q *pb.Request, reply *pb.Reply
 		t.hasKept.Store(true)
 	}
 	name := t.keys.Result(id, key)
-	if b.put(name, reply, ttl); a.lookups[name] != nil {
+	b.put(name, reply, ttl)
+	if a.lookups[name] != nil {
 		a.lookups[name].value.Store(new(b.records[len(b.records)-1].Value))
 	}
 }

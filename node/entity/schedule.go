@@ -81,7 +81,8 @@ func (s *schedule) takeDue() (from int64, wait time.Duration) {
 		}
 		s.next, s.rescanAt, s.troubled = beginning, now.Add(rescanInterval), false
 	}
-	if wait = time.Duration(s.next - now.UnixNano()); wait > 0 {
+	wait = time.Duration(s.next - now.UnixNano())
+	if wait > 0 {
 		return 0, min(wait, s.rescanAt.Sub(now))
 	}
 	from, s.next = s.next, never
@@ -158,7 +159,8 @@ func (s *schedule) start(ctx context.Context, w keyspace.Wake) {
 	s.t.tasks.Go(func() { // Stops when the handler returns.
 		err := errInterrupted // This stands if the handler ends its goroutine.
 		defer func() { s.finish(w.Key, err) }()
-		if err = s.fire(ctx, w); err != nil && err != errInterrupted && ctx.Err() == nil {
+		err = s.fire(ctx, w)
+		if err != nil && err != errInterrupted && ctx.Err() == nil {
 			s.t.log.Warn("an entity's alarm cannot be completed and will be retried", "key", w.Key, "err", err)
 		}
 	})
@@ -180,7 +182,8 @@ func (s *schedule) claim(w keyspace.Wake) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	passed, running := s.running[w.Key]
-	if s.running[w.Key] = never; running {
+	s.running[w.Key] = never
+	if running {
 		s.running[w.Key] = min(passed, w.At)
 	}
 	return !running

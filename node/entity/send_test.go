@@ -40,7 +40,8 @@ func TestSend(t *testing.T) {
 		r.await("c", account{Balance: 5 * maxSends}, time.Second)
 		time.Sleep(time.Second)
 		r.shard().DeletePrefix(t.Context(), string(keys)+"r/")
-		if r.wantOnlyStates(); r.record("a").TTL != resultLifetime {
+		r.wantOnlyStates()
+		if r.record("a").TTL != resultLifetime {
 			t.Errorf("a deleted receiver has the TTL %v, want %v", r.record("a").TTL, resultLifetime)
 		}
 	})
@@ -137,7 +138,8 @@ func TestSend_Receipts(t *testing.T) {
 		}
 		repeat()
 		harness.Concurrently(300, func(k int) { r.do(fmt.Sprint(k), r.send("b", add(1))) })
-		if time.Sleep(time.Second); len(r.record("b").Value) > 2*sweepAbove {
+		time.Sleep(time.Second)
+		if len(r.record("b").Value) > 2*sweepAbove {
 			t.Errorf("the receiver's record has %d bytes", len(r.record("b").Value))
 		}
 		repeat()
@@ -154,7 +156,8 @@ func TestSend_UnknownWrite(t *testing.T) {
 		result := r.start("a", r.send("b", steps(add(1), edit(func(*Entity[account]) { runs.Add(1) }))))
 		r.Disk(0).Low(true)
 		expect(t, <-result, unknown)
-		if time.Sleep(time.Second); runs.Load() != 0 {
+		time.Sleep(time.Second)
+		if runs.Load() != 0 {
 			t.Error("a message left before it had committed")
 		}
 		r.Disk(0).Low(false)

@@ -58,11 +58,13 @@ func TestState_Upgrade(t *testing.T) {
 			return account{Balance: 100 * dollars, Note: fmt.Sprint(version)}, err
 		})
 		r.store("a", "3", 1)
-		if r.do("a", wakeIn(time.Hour)); r.info("a").Version != 1 {
+		r.do("a", wakeIn(time.Hour))
+		if r.info("a").Version != 1 {
 			t.Error("an unchanged state was rewritten")
 		}
 		r.do("a", add(1))
-		if r.want("a", account{Balance: 301, Note: "1"}); r.info("a").Version != 2 {
+		r.want("a", account{Balance: 301, Note: "1"})
+		if r.info("a").Version != 2 {
 			t.Error("the changed state has the old version")
 		}
 	})

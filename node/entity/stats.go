@@ -33,7 +33,8 @@ type Counts struct {
 // node.ErrNotFound if this node does not serve the kind.
 func StatsOf(ctx context.Context, n *node.Node, kind string) (stats Stats, err error) {
 	var answer []byte
-	if err = checkKind(n, kind); err == nil {
+	err = checkKind(n, kind)
+	if err == nil {
 		answer, err = n.Ask(ctx, n.ID(), topic(kind), nil)
 	}
 	if err != nil {

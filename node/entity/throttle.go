@@ -32,11 +32,13 @@ func (t *throttle[K]) update(key K, change func(*line)) {
 		t.lines = map[K]line{}
 	}
 	l := t.lines[key]
-	if change(&l); l.running < t.limit && len(l.waiting) > 0 {
+	change(&l)
+	if l.running < t.limit && len(l.waiting) > 0 {
 		start, l.waiting[0] = l.waiting[0], nil
 		l.running, l.waiting = l.running+1, l.waiting[1:]
 	}
-	if t.lines[key] = l; l.running == 0 {
+	t.lines[key] = l
+	if l.running == 0 {
 		delete(t.lines, key)
 	}
 }

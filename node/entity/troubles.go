@@ -66,7 +66,8 @@ func (ts *troubles) watch(inv *invocation) (end func()) {
 		ts.clear(hung)
 	})
 	return func() {
-		if timer.Stop(); time.Until(inv.deadline) <= 0 {
+		timer.Stop()
+		if time.Until(inv.deadline) <= 0 {
 			ts.note(inv.trouble(lateHandlers), time.Minute)
 		} else {
 			ts.clear(inv.trouble(lateHandlers))
@@ -91,7 +92,8 @@ func (ts *troubles) noteSince(t trouble, began time.Time, within time.Duration) 
 		ts.all[t] = e
 		ts.some.Store(true)
 	}
-	if e.expiry.Reset(within); !e.reported && (t.what == hungHandler || time.Since(e.began) >= overdueAfter) {
+	e.expiry.Reset(within)
+	if !e.reported && (t.what == hungHandler || time.Since(e.began) >= overdueAfter) {
 		e.reported = true
 		ts.kind.log.Warn("an entity is stuck", "key", t.key, "reason", t.what)
 		ts.kind.calls().Problems().Changed.Notify()
@@ -120,7 +122,8 @@ func (ts *troubles) clearLocked(t trouble) {
 	if e := ts.all[t]; e != nil {
 		e.expiry.Stop()
 		delete(ts.all, t)
-		if ts.some.Store(len(ts.all) > 0); e.reported {
+		ts.some.Store(len(ts.all) > 0)
+		if e.reported {
 			ts.kind.calls().Problems().Changed.Notify()
 		}
 	}

@@ -40,7 +40,8 @@ func (j *job) execute(op *operation, run step) error {
 	if err != nil {
 		return err
 	}
-	if err = b.await(j.ctx); err != nil && !changed { // The outcome of another call's write is not this call's outcome.
+	err = b.await(j.ctx)
+	if err != nil && !changed { // The outcome of another call's write is not this call's outcome.
 		return errors.New("the entity's state could not be confirmed at its shard")
 	}
 	return err
@@ -62,7 +63,8 @@ func (j *job) takeTurn(op *operation, run step) (b *batch, changed bool, err err
 	}
 	q.loading.Store(true)
 	a, err := t.activate(j.ctx, c)
-	if q.loading.Store(false); err != nil {
+	q.loading.Store(false)
+	if err != nil {
 		return nil, false, err
 	}
 	began := time.Now()
@@ -135,7 +137,8 @@ func (j *job) refuse() error {
 }
 
 func (q *queue) measure(op *operation, took time.Duration) {
-	if q.turns.Add(1); q.costs == nil && took > 5*time.Millisecond {
+	q.turns.Add(1)
+	if q.costs == nil && took > 5*time.Millisecond {
 		q.costs = map[*operation]time.Duration{}
 	}
 	if q.costs != nil {

@@ -110,7 +110,8 @@ func (g *Guard) show(resource string, token uint64) (*entry, error) {
 	g.mu.RUnlock()
 	if e == nil {
 		var err error
-		if e, err = g.add(resource); err != nil {
+		e, err = g.add(resource)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -40,7 +40,8 @@ func begin(ctx context.Context, db *sql.DB, dialect Dialect) (*fencedTx, error) 
 			return nil, err
 		}
 		tx := &fencedTx{conn: conn, dialect: dialect}
-		if err = tx.start(ctx); err == nil {
+		err = tx.start(ctx)
+		if err == nil {
 			return tx, nil
 		}
 		_ = tx.close(ctx) // nothing was written
@@ -64,7 +65,8 @@ func (tx *fencedTx) start(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if tx.Tx, err = tx.conn.BeginTx(ctx, nil); err != nil {
+	tx.Tx, err = tx.conn.BeginTx(ctx, nil)
+	if err != nil {
 		return err
 	}
 	return execAll(ctx, tx.Tx, tx.dropTriggers()...)

@@ -89,7 +89,8 @@ func (g *Generator) Next(ctx context.Context) (int64, error) {
 	defer func() { g.block <- b }()
 	if b.left == 0 {
 		var err error
-		if b, err = g.reserve(ctx); err != nil {
+		b, err = g.reserve(ctx)
+		if err != nil {
 			return 0, fmt.Errorf("next ID of %q: %w", g.name, err)
 		}
 	}

@@ -93,7 +93,8 @@ func TestLimiter_Allow(t *testing.T) {
 
 		time.Sleep(wantAllow(t, l, "acme", 1, false, 0).RetryAfter - 1)
 		began := time.Now()
-		if wantAllow(t, l, "acme", 1, false, 0); time.Since(began) != 0 {
+		wantAllow(t, l, "acme", 1, false, 0)
+		if time.Since(began) != 0 {
 			t.Error("a refused key went to the owner before its RetryAfter")
 		}
 		time.Sleep(time.Nanosecond)

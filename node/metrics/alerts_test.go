@@ -48,7 +48,8 @@ func testRules(t *testing.T, path string) {
 	promtool := os.Getenv("OARLOCK_PROMTOOL")
 	if promtool == "" {
 		var err error
-		if promtool, err = exec.LookPath("promtool"); err != nil {
+		promtool, err = exec.LookPath("promtool")
+		if err != nil {
 			t.Skip("install promtool, or set OARLOCK_PROMTOOL to its path")
 		}
 	}

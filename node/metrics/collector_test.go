@@ -42,7 +42,8 @@ func scraper(t *testing.T, c prometheus.Collector) func() series {
 			for _, m := range f.GetMetric() {
 				var values []string
 				for _, l := range m.GetLabel() {
-					if values = append(values, l.GetValue()); !printable.Is(l.GetValue()) {
+					values = append(values, l.GetValue())
+					if !printable.Is(l.GetValue()) {
 						t.Errorf("%s has the label %q", f.GetName(), l.GetValue())
 					}
 				}
@@ -188,7 +189,8 @@ func TestCollector_HungSource(t *testing.T) {
 		defer c.Close()
 		defer close(resume)
 		c.sources = []*source{{name: "test", families: []family{f}, read: func(context.Context, *node.Node) ([]prometheus.Metric, error) {
-			if reads++; reads > 1 {
+			reads++
+			if reads > 1 {
 				<-resume
 			}
 			return []prometheus.Metric{f.sample(7)}, nil

@@ -28,7 +28,8 @@ func TestCollector_CRDTs(t *testing.T) {
 		time.Sleep(6 * time.Second)
 		collect(t, c.Node(1))().want(t, series{"crdt_keys{set,s}": 0, "crdt_peers{set,s,reachable}": 0, "crdt_peers{set,s,unreachable}": 1})
 		c.Heal()
-		if set.Close(); crdt.StatsOf(c.Node(1)) != nil {
+		set.Close()
+		if crdt.StatsOf(c.Node(1)) != nil {
 			t.Error("a closed value is still reported")
 		}
 	})

@@ -53,11 +53,13 @@ func entitySource() *source {
 				samples = append(samples, describe(kind.Name, stats)...)
 			}
 			count, late, err := overdueAlarms(ctx, n, kind.Name)
-			if failures = errors.Join(failures, err); err == nil {
+			failures = errors.Join(failures, err)
+			if err == nil {
 				samples = append(samples, overdue.sample(float64(count), kind.Name), longest.sample(late.Seconds(), kind.Name))
 			}
 			count, late, err = overdueMessages(ctx, n, kind.Name)
-			if failures = errors.Join(failures, err); err == nil {
+			failures = errors.Join(failures, err)
+			if err == nil {
 				samples = append(samples, stuck.sample(float64(count), kind.Name), oldest.sample(late.Seconds(), kind.Name))
 			}
 		}
@@ -75,7 +77,8 @@ func overdueAlarms(ctx context.Context, n *node.Node, kind string) (count int, l
 		if err != nil {
 			return 0, 0, err
 		}
-		if count += len(alarms); len(alarms) > 0 {
+		count += len(alarms)
+		if len(alarms) > 0 {
 			longest = max(longest, time.Since(alarms[0].Due))
 		}
 	}
@@ -95,7 +98,8 @@ func overdueMessages(ctx context.Context, n *node.Node, kind string) (count int,
 			if err != nil {
 				return 0, 0, err
 			}
-			if count, oldest = count+1, max(oldest, time.Since(m.Sent)); count == limit {
+			count, oldest = count+1, max(oldest, time.Since(m.Sent))
+			if count == limit {
 				break
 			}
 		}

@@ -42,7 +42,8 @@ func poolSource() *source {
 			planner, err := pool.PlannerOf(ctx, n, name)
 			if err == nil && (planner == "" || planner == n.ID()) {
 				var plan pool.Plan
-				if plan, err = pool.Describe(ctx, n, name); err == nil {
+				plan, err = pool.Describe(ctx, n, name)
+				if err == nil {
 					samples = append(samples, describe(plan)...)
 				}
 			}

@@ -210,7 +210,8 @@ func (h *History) addLocked(to map[place][]porcupine.Operation, at place, op por
 	if len(to[at]) >= maxHistory {
 		return false
 	}
-	if to[at] = append(to[at], op); len(to[at]) == maxHistory {
+	to[at] = append(to[at], op)
+	if len(to[at]) == maxHistory {
 		h.full[at] = int64(time.Since(h.began))
 	}
 	return true

@@ -134,7 +134,8 @@ func (o *openFiles) add(name string, n int) {
 	if o.m == nil {
 		o.m = map[string]int{}
 	}
-	if o.m[name] += n; o.m[name] == 0 {
+	o.m[name] += n
+	if o.m[name] == 0 {
 		delete(o.m, name)
 	}
 }

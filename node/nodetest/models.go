@@ -47,7 +47,8 @@ func recordModel(steps *int) porcupine.Model {
 	m := porcupine.NondeterministicModel{
 		Init: func() []any { return []any{cell{}} },
 		Step: func(s, in, _ any) []any {
-			if *steps++; *steps > maxSteps {
+			*steps++
+			if *steps > maxSteps {
 				return []any{s}
 			}
 			return stepRecord(s.(cell), in.(record))

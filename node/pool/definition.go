@@ -58,7 +58,8 @@ func define(ctx context.Context, n *node.Node, name string, size int) (definitio
 		record, err := home.Get(ctx, key)
 		switch {
 		case err == nil:
-			if d, err = decodeDefinition(record.Value); err != nil || size == 0 || d.hasHad(size) {
+			d, err = decodeDefinition(record.Value)
+			if err != nil || size == 0 || d.hasHad(size) {
 				return d, err
 			}
 			if size != 2*d.Partitions {

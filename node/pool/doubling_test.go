@@ -90,7 +90,8 @@ func TestPool_Resize_StaleHolder(t *testing.T) {
 		if err := stale.shardOf(3).RequestRevoke(t.Context(), stale.keys.lock(partitionID{4, 3})); err != nil {
 			t.Fatal(err)
 		}
-		if time.Sleep(time.Second); f.takeStarts() != 1 {
+		time.Sleep(time.Second)
+		if f.takeStarts() != 1 {
 			t.Error("the revoked partition did not start again")
 		}
 	})
@@ -197,7 +198,8 @@ func TestPool_Forward_RollingDoubling(t *testing.T) {
 				return
 			}
 			defer res.Body.Close()
-			if text, _ := io.ReadAll(res.Body); res.StatusCode != http.StatusOK {
+			text, _ := io.ReadAll(res.Body)
+			if res.StatusCode != http.StatusOK {
 				t.Errorf("request for %q at node %d: got %s: %s", key, i, res.Status, text)
 			}
 		}

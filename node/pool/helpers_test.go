@@ -123,7 +123,8 @@ func (f *fleet) awaitCounts(size int, want ...int) time.Duration {
 	f.t.Helper()
 	began := time.Now()
 	for !slices.Equal(f.counts(size), want) {
-		if time.Sleep(10 * time.Millisecond); time.Since(began) > time.Minute {
+		time.Sleep(10 * time.Millisecond)
+		if time.Since(began) > time.Minute {
 			f.t.Fatalf("got counts %v of %d partitions, want %v", f.counts(size), size, want)
 		}
 	}

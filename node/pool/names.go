@@ -55,7 +55,8 @@ func PlannerOf(ctx context.Context, n *node.Node, name string) (string, error) {
 	err := validate(n, name)
 	if err == nil {
 		for leader, observeErr := range n.Shard(name).Observe(ctx, keyspaceOf(name).key(plannerElection)) {
-			if err = observeErr; err == nil {
+			err = observeErr
+			if err == nil {
 				return leader.Member.ID, nil
 			}
 			break

@@ -49,7 +49,8 @@ func (p *Pool) WatchOwners(ctx context.Context) iter.Seq2[Owner, error] {
 			for index := range last {
 				m := members[v.owner(index)]
 				if now := (seen{m.ID, m.Addr}); all || now != last[index] {
-					if last[index] = now; !yield(Owner{index, v.Partitions, m}, nil) {
+					last[index] = now
+					if !yield(Owner{index, v.Partitions, m}, nil) {
 						return
 					}
 				}

@@ -112,7 +112,8 @@ func (p *pacer) join(shard int) (w *wave, joined bool) {
 		p.current = &wave{shard: shard, began: time.Now(), end: end, ended: ended}
 	}
 	w = p.current
-	if joined = w.shard == shard && !w.full; joined {
+	joined = w.shard == shard && !w.full
+	if joined {
 		w.pending++
 	}
 	return w, joined
@@ -123,7 +124,8 @@ func (p *pacer) leave(w *wave) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	w.full = true
-	if w.pending--; w.pending == 0 && w.end.Stop() {
+	w.pending--
+	if w.pending == 0 && w.end.Stop() {
 		w.end.Reset(min(time.Since(w.began)*time.Duration(p.crowd)/poolWaves, p.limitLocked()))
 	}
 }

@@ -79,7 +79,8 @@ func TestPacer_Admit_SilentShard(t *testing.T) {
 		answered()
 		answered()
 		began := time.Now()
-		if mustAdmit(t, p, 1); time.Since(began) != 4*waveLimit {
+		mustAdmit(t, p, 1)
+		if time.Since(began) != 4*waveLimit {
 			t.Errorf("a request after the first answer waited %v, want %v", time.Since(began), 4*waveLimit)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
@@ -139,7 +140,8 @@ func TestPacer_UntilTurn(t *testing.T) {
 			var waits []time.Duration
 			for worker := range viewWith(100).workers {
 				wait, staggered := p.untilTurn(worker, 1)
-				if waits = append(waits, wait); staggered != (c.period > 0) {
+				waits = append(waits, wait)
+				if staggered != (c.period > 0) {
 					t.Fatalf("%+v: got staggered %v", c, staggered)
 				}
 			}

@@ -142,7 +142,8 @@ func (p *Partition) enter() bool {
 func (p *Partition) leave() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.working--; p.working == 0 && p.draining {
+	p.working--
+	if p.working == 0 && p.draining {
 		close(p.idle)
 	}
 }

@@ -161,7 +161,8 @@ func (p *Plan) readHolders(ctx context.Context, n *node.Node) {
 func (p *Plan) readLoads(ctx context.Context, n *node.Node) {
 	ctx, cancel := context.WithTimeout(ctx, bridge.Allow(n, reportTimeout))
 	defer cancel()
-	if p.Planner, _ = PlannerOf(ctx, n, p.Name); p.Planner == "" {
+	p.Planner, _ = PlannerOf(ctx, n, p.Name)
+	if p.Planner == "" {
 		return
 	}
 	if report, err := askReport(ctx, n, p.Planner, keyspaceOf(p.Name), askEstimates); err == nil && report.Size == len(p.Partitions) {

@@ -40,7 +40,8 @@ func TestOpen(t *testing.T) {
 				t.Errorf("Open(%q, %d): got %v, want %v with %q", c.name, c.size, err, c.err, c.text)
 			}
 			if err == nil {
-				if p.Close(); p.Partitions() != c.want {
+				p.Close()
+				if p.Partitions() != c.want {
 					t.Errorf("Open(%q, %d): got %d partitions, want %d", c.name, c.size, p.Partitions(), c.want)
 				}
 			}
@@ -59,7 +60,8 @@ func TestPool_Own_Contract(t *testing.T) {
 	withFleet(t, 1, 0, func(t *testing.T, f *fleet) {
 		var tokens []node.Token
 		j := f.work(0, 1, nil, func(_ context.Context, part *Partition) error {
-			if tokens = append(tokens, part.Token()); len(tokens) < 3 {
+			tokens = append(tokens, part.Token())
+			if len(tokens) < 3 {
 				return errors.New("not yet")
 			}
 			return nil
@@ -118,7 +120,8 @@ func TestPool_Own_Scaling(t *testing.T) {
 		f.wantIdle()
 
 		f.work(4, 24, nil, nil)
-		if f.awaitCounts(24, 6, 6, 6, 6); f.takeStarts() != 6 {
+		f.awaitCounts(24, 6, 6, 6, 6)
+		if f.takeStarts() != 6 {
 			t.Error("a join moved more than the newcomer's share")
 		}
 		if got, want := f.plan().Planner, f.Node(1).ID(); got != want {
@@ -138,14 +141,17 @@ func TestPool_Own_Scaling(t *testing.T) {
 				t.Fatal(err)
 			}
 			owners[o.Partition] = o.Member.ID
-			if events++; events == 24 {
+			events++
+			if events == 24 {
 				second.cancel()
 			}
-			if time.Sleep(100 * time.Millisecond); events == 24+8 {
+			time.Sleep(100 * time.Millisecond)
+			if events == 24+8 {
 				break
 			}
 		}
-		if f.awaitCounts(24, 12, 12); second.wait() != context.Canceled {
+		f.awaitCounts(24, 12, 12)
+		if second.wait() != context.Canceled {
 			t.Errorf("Own: got %v, want the context's cause", second.wait())
 		}
 		plan := f.plan()
@@ -206,7 +212,8 @@ func TestPool_Own_Shutdown(t *testing.T) {
 func TestPool_Own_WeightAndMax(t *testing.T) {
 	withFleet(t, 1, 2, func(t *testing.T, f *fleet) {
 		f.work(0, 12, &OwnOptions{Max: 4}, nil)
-		if f.awaitCounts(12, 4); f.withReason(ReasonNoRoom) != 8 {
+		f.awaitCounts(12, 4)
+		if f.withReason(ReasonNoRoom) != 8 {
 			t.Errorf("want 8 partitions without room in %+v", f.plan())
 		}
 		f.work(1, 12, &OwnOptions{Weight: 3}, nil)
@@ -223,7 +230,8 @@ func TestPool_Own_WeightAndMax(t *testing.T) {
 			ran <- part.Index()
 			return nil
 		})
-		if other.Close(); len(ran) != 3 || len(f.plan().Workers) != 2 {
+		other.Close()
+		if len(ran) != 3 || len(f.plan().Workers) != 2 {
 			t.Errorf("the other pool ran %d partitions, want 3, and this one has the workers %+v", len(ran), f.plan().Workers)
 		}
 	})
@@ -243,7 +251,8 @@ func TestPool_Own_RestartWait(t *testing.T) {
 		f.Restart(1)
 		f.work(1, 8, o, nil)
 		f.awaitCounts(8, 4, 4)
-		if time.Sleep(12 * time.Second); f.takeStarts() != 4 || !slices.Equal(f.counts(8), []int{4, 4}) {
+		time.Sleep(12 * time.Second)
+		if f.takeStarts() != 4 || !slices.Equal(f.counts(8), []int{4, 4}) {
 			t.Errorf("partitions moved during a restart: %+v", f.plan())
 		}
 		f.Shutdown(1)
@@ -260,7 +269,8 @@ func TestPool_Own_Load(t *testing.T) {
 		work := func(i int) job {
 			return f.work(i, 12, &OwnOptions{Load: &LoadOptions{Interval: time.Second}}, func(ctx context.Context, part *Partition) error {
 				for syncx.Sleep(ctx, 100*time.Millisecond) {
-					if part.AddLoad(1); part.Index() == 0 {
+					part.AddLoad(1)
+					if part.Index() == 0 {
 						part.AddLoad(9)
 					}
 				}
@@ -281,7 +291,8 @@ func TestPool_Own_Load(t *testing.T) {
 			f.Node(0).Shard("p").ForceRelease(t.Context(), keyspaceOf("p").key(plannerElection), leader.Token)
 			break
 		}
-		if time.Sleep(5 * time.Second); f.takeStarts() != 0 || f.plan().Planner == plan.Planner {
+		time.Sleep(5 * time.Second)
+		if f.takeStarts() != 0 || f.plan().Planner == plan.Planner {
 			t.Errorf("want a new planner that moves nothing, got %+v", f.plan())
 		}
 	})

@@ -15,7 +15,8 @@ func TestPool_Own_Retry(t *testing.T) {
 	withFleet(t, 1, 0, func(t *testing.T, f *fleet) {
 		calls := make(chan context.Context, 2)
 		j := f.work(0, 1, nil, func(ctx context.Context, _ *Partition) error {
-			if calls <- ctx; len(calls) == 1 {
+			calls <- ctx
+			if len(calls) == 1 {
 				return errors.New("not yet")
 			}
 			<-ctx.Done()
@@ -41,7 +42,8 @@ func TestPool_Own_Retry(t *testing.T) {
 func TestPool_Close_ResignsPlanner(t *testing.T) {
 	withFleet(t, 1, 1, func(t *testing.T, f *fleet) {
 		planner := f.work(0, 4, nil, func(ctx context.Context, part *Partition) error {
-			if <-ctx.Done(); errors.Is(context.Cause(ctx), node.ErrClosed) {
+			<-ctx.Done()
+			if errors.Is(context.Cause(ctx), node.ErrClosed) {
 				<-t.Context().Done()
 			}
 			return nil

@@ -124,7 +124,8 @@ func (w *worker) holdSession(ctx context.Context, departing <-chan struct{}) err
 		case <-changed:
 		case <-optsChanged:
 		case <-departing:
-			if r.State, departing = WorkerLeaving, nil; w.restarts() {
+			r.State, departing = WorkerLeaving, nil
+			if w.restarts() {
 				r.State = WorkerRestarting
 			}
 		case <-ctx.Done():

@@ -37,7 +37,8 @@ func (s *simulation) commit(ops ...node.Op) {
 	s.view = s.view.clone()
 	for _, op := range ops {
 		s.bytes += len(op.Key) + len(op.Value) + len(s.records[op.Key])
-		if key := op.Key[len(s.keys):]; op.Kind == node.OpDelete {
+		key := op.Key[len(s.keys):]
+		if op.Kind == node.OpDelete {
 			s.view.delete(key)
 		} else if err := s.view.put(key, op.Value); err != nil || s.view.unreadable != nil {
 			s.tb.Fatal(err, s.view.unreadable)

@@ -60,7 +60,8 @@ func (w *worker) startSlot(ctx context.Context, id partitionID, slots *sync.Wait
 		}
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		if close(s.ended); w.last[id] == s {
+		close(s.ended)
+		if w.last[id] == s {
 			delete(w.last, id)
 		}
 	})
@@ -78,7 +79,8 @@ func (s *slot) run(ctx, assigned context.Context) {
 		if errors.Is(err, errSuperseded) {
 			// This normally changes nothing. But a backup copies the shards one after another, so a
 			// restored definition can lack a doubling that a restored floor has.
-			if _, err = define(assigned, s.n, s.name, 2*s.id.size); err == nil {
+			_, err = define(assigned, s.n, s.name, 2*s.id.size)
+			if err == nil {
 				return
 			}
 		}

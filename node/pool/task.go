@@ -68,14 +68,16 @@ func (p *Pool) join(t *task) (*worker, error) {
 func (p *Pool) tryJoin(t *task) (w *worker, joined bool, err error) {
 	p.joining.Lock()
 	defer p.joining.Unlock()
-	if w = p.current; w != nil && !isClosed(w.finished) {
+	w = p.current
+	if w != nil && !isClosed(w.finished) {
 		if isClosed(w.shuttingDown) {
 			return nil, false, node.ErrClosed
 		}
 		return w, w.add(t), nil
 	}
 	for key := range p.localWorkers().Range { // The worker of a closed Pool may still be leaving.
-		if w = key.(*worker); w.name == p.name && w.life.Err() != nil && !isClosed(w.finished) {
+		w = key.(*worker)
+		if w.name == p.name && w.life.Err() != nil && !isClosed(w.finished) {
 			return w, false, nil
 		}
 	}
@@ -113,7 +115,8 @@ func (w *worker) remove(t *task) (last bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	delete(w.tasks, t)
-	if last = len(w.tasks) == 0; last {
+	last = len(w.tasks) == 0
+	if last {
 		w.dismiss()
 	}
 	return last

@@ -109,7 +109,8 @@ func (p *Pool) watch(ctx context.Context) error {
 		}
 	}()
 	for event := range events {
-		if key := event.Record.Key[len(p.keys):]; event.Type == node.EventDelete {
+		key := event.Record.Key[len(p.keys):]
+		if event.Type == node.EventDelete {
 			next.delete(key)
 		} else if err := next.put(key, event.Record.Value); err != nil {
 			return err
@@ -192,7 +193,8 @@ func (v *view) put(key string, value []byte) error {
 	}
 	if id, ok := strings.CutPrefix(key, workerPrefix); ok {
 		var r registration
-		if delete(v.workers, id); id != "" && json.Unmarshal(value, &r) == nil {
+		delete(v.workers, id)
+		if id != "" && json.Unmarshal(value, &r) == nil {
 			v.workers[id] = r
 		}
 	} else if number, ok := stepNumber(key); ok && number > v.lastStep() {
@@ -234,7 +236,8 @@ func (v *view) applyStep(number uint64, value []byte) error {
 	if err != nil {
 		return err
 	}
-	if v.table, v.room = table, v.room-len(value); step.Full {
+	v.table, v.room = table, v.room-len(value)
+	if step.Full {
 		v.room = len(value)
 	}
 	return nil

@@ -21,7 +21,8 @@ func pair(t *testing.T, n *memnet.Network) (a, b *memnet.Endpoint) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if b, err = n.Listen("10.0.0.2:7400"); err != nil {
+	b, err = n.Listen("10.0.0.2:7400")
+	if err != nil {
 		t.Fatal(err)
 	}
 	return a, b

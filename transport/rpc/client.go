@@ -71,7 +71,8 @@ func (m *message) setTimeout(ctx context.Context) error {
 		return err
 	}
 	if deadline, ok := ctx.Deadline(); ok {
-		if m.timeout = time.Until(deadline); m.timeout <= 0 {
+		m.timeout = time.Until(deadline)
+		if m.timeout <= 0 {
 			return context.DeadlineExceeded
 		}
 	}

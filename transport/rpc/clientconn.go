@@ -46,7 +46,8 @@ func newClientConn(c *Client, nc net.Conn, addr string) *clientConn {
 // call sends m and waits. It returns an unwrapped errRetired if the connection had already ended.
 func (c *clientConn) call(ctx context.Context, m message) ([]byte, error) {
 	w := c.client.calls.Get().(*call)
-	if m.id = c.register(w); m.id == 0 {
+	m.id = c.register(w)
+	if m.id == 0 {
 		c.client.calls.Put(w)
 		// The goroutine that noticed the end also drops the connection, but it must be gone before
 		// the caller looks for another one.

@@ -56,7 +56,8 @@ func TestClient_Call_FollowsName(t *testing.T) {
 		var last string
 		for range 15 {
 			var err error
-			if last, err = call(methodEcho, []byte("old")); err != nil {
+			last, err = call(methodEcho, []byte("old"))
+			if err != nil {
 				t.Error(err)
 			}
 			time.Sleep(10 * time.Second)

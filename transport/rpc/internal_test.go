@@ -133,7 +133,8 @@ func TestOutbox_Full(t *testing.T) {
 	}
 	o.take(nil)
 	<-full
-	if _, full, err = o.put(m, false); full != nil || err != nil {
+	_, full, err = o.put(m, false)
+	if full != nil || err != nil {
 		t.Fatal(full, err)
 	}
 	_, full, _ = o.put(m, false)

@@ -50,7 +50,8 @@ func (q *sendQueue) put(m *message, force bool) (frameOffset, <-chan struct{}, e
 	at := frameOffset(q.base + uint64(len(q.buf)))
 	empty := len(q.buf) == 0
 	var err error
-	if q.buf, err = appendMessage(q.buf, m, q.maxBody); err != nil {
+	q.buf, err = appendMessage(q.buf, m, q.maxBody)
+	if err != nil {
 		return 0, nil, err
 	}
 	if empty {

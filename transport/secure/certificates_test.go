@@ -22,7 +22,8 @@ import (
 func issue(t *testing.T, dir, host, signer string, trusted ...string) *Certificates {
 	t.Helper()
 	leaf, key := leafTemplate(), ed25519.NewKeyFromSeed(random(32))
-	if leaf.DNSNames = []string{host}; net.ParseIP(host) != nil {
+	leaf.DNSNames = []string{host}
+	if net.ParseIP(host) != nil {
 		leaf.DNSNames, leaf.IPAddresses = nil, []net.IP{net.ParseIP(host)}
 	}
 	authority, _ := deriveAuthority(secret(signer))

@@ -70,12 +70,14 @@ func parseHello(b []byte) (hello, error) {
 	}
 	h := hello{proto: transport.Proto(b[0]), identity: identity{boot: [16]byte(b[1:])}}
 	n := int(binary.BigEndian.Uint16(b[17:]))
-	if b = b[fixed:]; n > maxAddr || n >= len(b) {
+	b = b[fixed:]
+	if n > maxAddr || n >= len(b) {
 		return hello{}, errBadHello
 	}
 	h.addr = string(b[:n])
 	count := int(b[n])
-	if b = b[n+1:]; count*sha256.Size > len(b) {
+	b = b[n+1:]
+	if count*sha256.Size > len(b) {
 		return hello{}, errBadHello
 	}
 	for i := range count {

@@ -110,10 +110,12 @@ func connect(t *testing.T, from, to transport.Transport) (dialled, accepted net.
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
-	if dialled, err = from.Dial(ctx, transport.RPC, to.Addr()); err != nil {
+	dialled, err = from.Dial(ctx, transport.RPC, to.Addr())
+	if err != nil {
 		return nil, nil, err
 	}
-	if accepted, err = transport.AcceptContext(ctx, to, transport.RPC); err != nil {
+	accepted, err = transport.AcceptContext(ctx, to, transport.RPC)
+	if err != nil {
 		t.Fatalf("Dial succeeded, but Accept got %v", err)
 	}
 	dialled.Write([]byte("x"))

@@ -17,10 +17,12 @@ const maxChainBytes = maxHandshakeBytes - 4<<10
 type pemFiles struct{ cert, key, ca pemFile }
 
 func readPEMFiles(c *Certificates) (f pemFiles, err error) {
-	if f.cert, err = readPEM(c.CertFile); err != nil {
+	f.cert, err = readPEM(c.CertFile)
+	if err != nil {
 		return f, err
 	}
-	if f.key, err = readPEM(c.KeyFile); err != nil {
+	f.key, err = readPEM(c.KeyFile)
+	if err != nil {
 		return f, err
 	}
 	f.ca, err = readPEM(c.CAFile)
@@ -37,10 +39,12 @@ type keySet struct {
 
 func (f pemFiles) parse() (s *keySet, err error) {
 	s = &keySet{files: f}
-	if s.pair, s.chain, err = keyPair(f.cert, f.key); err != nil {
+	s.pair, s.chain, err = keyPair(f.cert, f.key)
+	if err != nil {
 		return nil, err
 	}
-	if s.roots, err = f.ca.authorities(); err != nil {
+	s.roots, err = f.ca.authorities()
+	if err != nil {
 		return nil, err
 	}
 	return s, nil

@@ -51,7 +51,8 @@ func (t *Transport) establish(addr string) {
 	stream, socket, peer, err := t.dial(ctx, sessionProto, addr)
 	d := decision{plaintext: t.fallsBack(err)}
 	if err == nil {
-		if d.session, err = t.openSession(stream, peer, true); err != nil {
+		d.session, err = t.openSession(stream, peer, true)
+		if err != nil {
 			t.warn("cannot send packets to a peer", addr, "session", err)
 		}
 		socket.Close()

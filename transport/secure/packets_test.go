@@ -123,7 +123,8 @@ func TestPackets_QueueIsBounded(t *testing.T) {
 			a.WriteTo([]byte{letter}, b.Addr())
 		}
 		got := received(b)
-		if slices.Sort(got); strings.Join(got, "") != letters[len(letters)-maxWaiting:] {
+		slices.Sort(got)
+		if strings.Join(got, "") != letters[len(letters)-maxWaiting:] {
 			t.Errorf("got %q, want the last %d", got, maxWaiting)
 		}
 	})

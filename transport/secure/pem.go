@@ -38,7 +38,8 @@ func ReadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
 	}
 	key := cert
 	if keyFile != certFile { // A pipe can be read only once.
-		if key, err = readPEM(keyFile); err != nil {
+		key, err = readPEM(keyFile)
+		if err != nil {
 			return tls.Certificate{}, err
 		}
 	}

@@ -233,7 +233,8 @@ func TestConn_SlowAndStuckReader(t *testing.T) {
 			t.Errorf("stuck reader: got %v, want os.ErrDeadlineExceeded", err)
 		}
 		began := time.Now()
-		if dialled.Close(); time.Since(began) != 0 {
+		dialled.Close()
+		if time.Since(began) != 0 {
 			t.Errorf("Close blocked for %v", time.Since(began))
 		}
 	})

@@ -56,8 +56,8 @@ func leaseMutants() []mutant {
 		to:   "var err error",
 	}, {
 		name: "hand-over-skips-drain", pkg: "node/internal/shard", run: "shard-hand-over", check: earlyGrant,
-		from: "drained := o.drain(ctx, o.rt.Config.DrainTimeout)",
-		to:   "drained := true",
+		from: "drained = o.drain(ctx, o.rt.Config.DrainTimeout)",
+		to:   "drained = true",
 	}}
 }
 

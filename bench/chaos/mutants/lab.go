@@ -28,7 +28,8 @@ func (l lab) baseline(ctx context.Context, mutants []mutant) (err error) {
 	passed := map[string]bool{}
 	for _, m := range mutants {
 		if l.binaries[m.testPkg] == "" {
-			if l.binaries[m.testPkg], err = l.build(ctx, m, l.combined); err != nil {
+			l.binaries[m.testPkg], err = l.build(ctx, m, l.combined)
+			if err != nil {
 				return err
 			}
 		}
@@ -49,7 +50,8 @@ func (l lab) baseline(ctx context.Context, mutants []mutant) (err error) {
 func (l lab) try(ctx context.Context, m mutant) (violations []string, err error) {
 	binary := l.binaries[m.testPkg]
 	if files, ok := l.separate[m.name]; ok {
-		if binary, err = l.build(ctx, m, files); err != nil {
+		binary, err = l.build(ctx, m, files)
+		if err != nil {
 			return nil, err
 		}
 	}

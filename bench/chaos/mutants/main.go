@@ -46,13 +46,16 @@ func run(ctx context.Context, names []string, first, seeds int, verbose bool) er
 	for i := range seeds {
 		l.seeds = append(l.seeds, first+i)
 	}
-	if l.root, err = goCommand(ctx, ".", "list", "-m", "-f", "{{.Dir}}", "github.com/oarlock/oarlock"); err != nil {
+	l.root, err = goCommand(ctx, ".", "list", "-m", "-f", "{{.Dir}}", "github.com/oarlock/oarlock")
+	if err != nil {
 		return fmt.Errorf("run the command inside a clone of the repository: %w", err)
 	}
-	if l.combined, l.separate, err = combine(l.root, mutants); err != nil {
+	l.combined, l.separate, err = combine(l.root, mutants)
+	if err != nil {
 		return err
 	}
-	if l.temp, err = os.MkdirTemp("", "oarlock-mutants-"); err != nil {
+	l.temp, err = os.MkdirTemp("", "oarlock-mutants-")
+	if err != nil {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(l.temp) }() // the verdict does not depend on this

@@ -74,7 +74,8 @@ func typeCheck(m mutant, imports types.Importer) error {
 		if path == changed {
 			source = strings.NewReader(broken)
 		}
-		if files[i], err = parser.ParseFile(positions, path, source, parser.SkipObjectResolution); err != nil {
+		files[i], err = parser.ParseFile(positions, path, source, parser.SkipObjectResolution)
+		if err != nil {
 			return err
 		}
 	}

@@ -50,7 +50,8 @@ func (c *cluster) start(ctx context.Context, i int, again bool) (err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	if c.members[i], err = startProcess(c.system.Name, filepath.Join(c.dir, strconv.Itoa(i)+".log"), c.spec.SyncDelay); err != nil {
+	c.members[i], err = startProcess(c.system.Name, filepath.Join(c.dir, strconv.Itoa(i)+".log"), c.spec.SyncDelay)
+	if err != nil {
 		return err
 	}
 	_, err = c.members[i].ask(ctx, order{Do: doOpen, Member: &Member{Index: i, Ports: c.ports, Dir: dir, Spec: c.spec, Again: again}})

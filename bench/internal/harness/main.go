@@ -103,7 +103,8 @@ func parse(args []string) (o options, err error) {
 	if o.clusters < 1 {
 		return o, fmt.Errorf("-clusters is %d, want at least 1", o.clusters)
 	}
-	if o.run, err = regexp.Compile(*only); err != nil {
+	o.run, err = regexp.Compile(*only)
+	if err != nil {
 		return o, fmt.Errorf("-run: %w", err)
 	}
 	return o, nil
@@ -134,7 +135,8 @@ func (o options) plan() plan {
 func (p Program) run(ctx context.Context, o options, out io.Writer) (err error) {
 	plan := o.plan()
 	if o.profile != "" {
-		if o.profile, err = filepath.Abs(o.profile); err != nil {
+		o.profile, err = filepath.Abs(o.profile)
+		if err != nil {
 			return err
 		}
 		if err := errors.Join(os.MkdirAll(o.profile, 0o755), os.Setenv(profileEnv, o.profile)); err != nil {
@@ -159,7 +161,8 @@ func (p Program) run(ctx context.Context, o options, out io.Writer) (err error) 
 	if len(report.systems) == 0 {
 		return fmt.Errorf("none of the systems %q can run here", o.systems)
 	}
-	if report.machine, err = look(dir); err != nil {
+	report.machine, err = look(dir)
+	if err != nil {
 		return err
 	}
 	rows, failed := p.measure(ctx, o, report, dir)

@@ -43,7 +43,8 @@ func startProcess(system, log string, syncDelay time.Duration) (p *process, err 
 		disk.SetDelay(syncDelay)
 		o.Start = disk.Start
 	}
-	if p.Process, err = proc.Start(cmd, o); err != nil {
+	p.Process, err = proc.Start(cmd, o)
+	if err != nil {
 		return nil, err
 	}
 	return p, nil

@@ -27,7 +27,8 @@ func TestMostly(t *testing.T) {
 			var log strings.Builder
 			loads := 0
 			failed, err := mostly(c.ctx, &log, func() (failure, err error) {
-				if loads++; loads <= c.fail {
+				loads++
+				if loads <= c.fail {
 					return hung, nil
 				}
 				return nil, c.err

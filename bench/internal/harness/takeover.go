@@ -57,7 +57,8 @@ func (c *cluster) departure(ctx context.Context, name string, how fault) (*depar
 	led := make([][]int, len(c.members))
 	d := &departure{c: c, name: name}
 	for s, i := range leader[1:] {
-		if led[i] = append(led[i], s+1); len(led[i]) > len(led[d.victim]) {
+		led[i] = append(led[i], s+1)
+		if len(led[i]) > len(led[d.victim]) {
 			d.victim = i
 		}
 	}
@@ -209,7 +210,8 @@ func (d *departure) measure(ctx context.Context, r *results, h heirs, how fault)
 		r.took(c.system.Name, c.spec.timing(workload), took)
 	}
 	if len(h.locks) > 0 {
-		if took, err = d.last(begun, h.locks); err != nil {
+		took, err = d.last(begun, h.locks)
+		if err != nil {
 			return fmt.Errorf("%s: %w", lock, err)
 		}
 		r.took(c.system.Name, c.spec.timing(lock), took)

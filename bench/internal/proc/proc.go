@@ -98,7 +98,8 @@ func onOwnThread(start func() error, done <-chan struct{}) error {
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		err := start()
-		if started <- err; err == nil {
+		started <- err
+		if err == nil {
 			<-done
 		}
 	}()

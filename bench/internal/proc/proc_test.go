@@ -51,7 +51,8 @@ func TestProcess_Stop(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if p.Stop(c.signal, c.timeout); got != c.want {
+		p.Stop(c.signal, c.timeout)
+		if got != c.want {
 			t.Errorf("%+v: got %q", c, got)
 		}
 	}

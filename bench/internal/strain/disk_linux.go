@@ -32,7 +32,8 @@ func (d *Disk) Start(cmd *exec.Cmd) error {
 		var child int
 		cmd.SysProcAttr.PidFD = &child
 		err = cmd.Start()
-		if started <- err; err == nil {
+		started <- err
+		if err == nil {
 			defer unix.Close(child)
 			d.delaySyncs(listener, child)
 		}

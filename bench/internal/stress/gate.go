@@ -38,10 +38,12 @@ func openGate(addr, to string) (*gate, error) {
 		return nil, err
 	}
 	g := &gate{to: to}
-	if g.tcp, err = net.Listen("tcp", addr); err != nil {
+	g.tcp, err = net.Listen("tcp", addr)
+	if err != nil {
 		return nil, err
 	}
-	if g.udp, err = net.ListenPacket("udp", addr); err != nil {
+	g.udp, err = net.ListenPacket("udp", addr)
+	if err != nil {
 		return nil, errors.Join(err, g.tcp.Close())
 	}
 	ctx, stop := context.WithCancel(context.Background())

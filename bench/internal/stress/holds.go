@@ -25,7 +25,8 @@ func (m *member) closeSessions(ctx context.Context, _ *node.Shard, _ args) (resu
 			live = append(live, x)
 		}
 	}
-	if m.sessions = nil; len(live) == 0 {
+	m.sessions = nil
+	if len(live) == 0 {
 		return result{}, nil
 	}
 	return drive(ctx, args{Callers: 128, Count: len(live)}, func(ctx context.Context, _, i int) error {
@@ -51,7 +52,8 @@ func endSession(ctx context.Context, s *node.Shard, a args) (result, error) {
 	}
 	stop, began := probe(s), time.Now()
 	r := result{Count: a.Count}
-	if err = x.Close(ctx); err == nil {
+	err = x.Close(ctx)
+	if err == nil {
 		r.Other, err = awaitDeletes(ctx, s, a, node.Revision(filled.Other))
 	}
 	r.Took, r.Worst = time.Since(began), stop().Worst

@@ -91,7 +91,8 @@ func open(ctx context.Context, at harness.Member, gated bool) (_ harness.Server,
 	}
 	if gated && !c.NoReplicas {
 		c.Advertise, c.Bind = c.Bind, at.Addr(at.Index, 1)
-		if m.gate, err = openGate(c.Advertise, c.Bind); err != nil {
+		m.gate, err = openGate(c.Advertise, c.Bind)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -100,7 +101,8 @@ func open(ctx context.Context, at harness.Member, gated bool) (_ harness.Server,
 			m.sampleMemory()
 		}
 	})
-	if m.Node, err = node.Open(ctx, c); err != nil {
+	m.Node, err = node.Open(ctx, c)
+	if err != nil {
 		m.release()
 		return nil, err
 	}

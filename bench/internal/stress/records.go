@@ -190,7 +190,8 @@ func awaitDeletes(ctx context.Context, s *node.Shard, a args, from node.Revision
 		if e.Revision != last {
 			revisions, last = revisions+1, e.Revision
 		}
-		if deleted++; deleted == a.Count {
+		deleted++
+		if deleted == a.Count {
 			break
 		}
 	}

@@ -66,7 +66,8 @@ func run(ctx context.Context, o harness.StressOptions, out io.Writer) error {
 	var site *site
 	for i, s := range chosen {
 		if site == nil {
-			if site, err = newSite(ctx, filepath.Join(o.Dir, s.name), s.gated || o.Tiny, o.Tiny); err != nil {
+			site, err = newSite(ctx, filepath.Join(o.Dir, s.name), s.gated || o.Tiny, o.Tiny)
+			if err != nil {
 				return errors.Join(append(errs, err)...)
 			}
 		}

@@ -78,7 +78,8 @@ func answer(ctx context.Context, s settings, sys system, q request) (r reply, er
 	case "backup":
 		return backup(ctx, sys, q.File)
 	}
-	if r, err = measure(func() error { return sys.restore(ctx, q.File, q.Dir) }); err != nil {
+	r, err = measure(func() error { return sys.restore(ctx, q.File, q.Dir) })
+	if err != nil {
 		return r, err
 	}
 	if n, err := sys.count(ctx, q.Dir); err != nil || n != s.records() {
@@ -106,7 +107,8 @@ func fill(ctx context.Context, s settings, sys system) error {
 				if sys.has(ctx, shard, keys[0]) {
 					return nil
 				}
-				if err = sys.put(ctx, shard, keys, values); err == nil {
+				err = sys.put(ctx, shard, keys, values)
+				if err == nil {
 					break
 				}
 				time.Sleep(time.Second)
@@ -126,7 +128,8 @@ func settle() {
 	}
 	for range 30 {
 		before := cpu()
-		if time.Sleep(time.Second); cpu()-before < time.Second/10 {
+		time.Sleep(time.Second)
+		if cpu()-before < time.Second/10 {
 			return
 		}
 	}

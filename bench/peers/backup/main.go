@@ -84,7 +84,8 @@ type round struct{ backup, restore reply }
 
 func run(ctx context.Context, s settings) (err error) {
 	if s.dir == "" {
-		if s.dir, err = os.MkdirTemp("", "oarlock-backup-"); err != nil {
+		s.dir, err = os.MkdirTemp("", "oarlock-backup-")
+		if err != nil {
 			return err
 		}
 		defer func() { err = errors.Join(err, os.RemoveAll(s.dir)) }()
@@ -113,13 +114,15 @@ func (c *cluster) turn(ctx context.Context, number int) (err error) {
 		return err
 	}
 	var r round
-	if r.backup, err = c.observe(number%members, request{Op: "backup", File: file}); err != nil {
+	r.backup, err = c.observe(number%members, request{Op: "backup", File: file})
+	if err != nil {
 		return err
 	}
 	if err := c.startProcess(ctx, restorer); err != nil {
 		return err
 	}
-	if r.restore, err = c.observe(restorer, request{Op: "restore", File: file, Dir: dir}); err != nil {
+	r.restore, err = c.observe(restorer, request{Op: "restore", File: file, Dir: dir})
+	if err != nil {
 		return err
 	}
 	c.rounds = append(c.rounds, r)

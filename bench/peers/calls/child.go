@@ -89,7 +89,8 @@ func (c *child) obey(ctx context.Context, q command) (r report, err error) {
 }
 
 func (c *child) open(ctx context.Context, s settings) (err error) {
-	if c.tls, err = tlsConfig(s.Index, &c.dials); err != nil {
+	c.tls, err = tlsConfig(s.Index, &c.dials)
+	if err != nil {
 		return err
 	}
 	web, err := tls.Listen("tcp", s.Addrs.HTTPS, c.tls)
@@ -103,7 +104,8 @@ func (c *child) open(ctx context.Context, s settings) (err error) {
 	if !config.NoReplicas {
 		config.Bootstrap, config.Shards = servers, shards
 	}
-	if c.node, err = node.Open(ctx, config); err != nil {
+	c.node, err = node.Open(ctx, config)
+	if err != nil {
 		return err
 	}
 	c.addrs = addresses{c.node.Addr(), web.Addr().String()}

@@ -58,7 +58,8 @@ func (t *tally) add(took time.Duration, err error) {
 	} else {
 		t.Failed, t.FirstError = t.Failed+1, cmp.Or(t.FirstError, err.Error())
 	}
-	if t.Longest = max(t.Longest, took); err != nil || took >= slowRequest {
+	t.Longest = max(t.Longest, took)
+	if err != nil || took >= slowRequest {
 		t.LastTrouble = time.Now()
 	}
 }

@@ -30,7 +30,8 @@ func (c *cluster) speed(ctx context.Context, o options) error {
 		for round := range o.rounds {
 			for _, via := range order {
 				t, err := c.under(load{Via: via, Callers: callers, Keys: 1}, func() error { return harness.Sleep(ctx, o.round) })
-				if err = cmp.Or(err, t.err()); err != nil {
+				err = cmp.Or(err, t.err())
+				if err != nil {
 					return err
 				}
 				rates[via] = append(rates[via], float64(t.Succeeded)/t.Took.Seconds())

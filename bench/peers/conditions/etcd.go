@@ -62,7 +62,8 @@ func (s *service) compete(ctx context.Context, session *concurrency.Session, uni
 	}
 	m := concurrency.NewMutex(session, fmt.Sprint("lock/", unit))
 	for m.Lock(ctx) != nil {
-		if time.Sleep(writeInterval); ctx.Err() != nil {
+		time.Sleep(writeInterval)
+		if ctx.Err() != nil {
 			return
 		}
 	}

@@ -86,7 +86,8 @@ func (s *service) handle(q request) (reply, error) {
 	}
 	s.update(func() {
 		for i, h := range s.holds {
-			if r.Holds = append(r.Holds, *h); !q.Progress {
+			r.Holds = append(r.Holds, *h)
+			if !q.Progress {
 				r.Holds[i].Progress = nil
 			}
 		}

@@ -21,12 +21,14 @@ type cluster struct {
 func start(ctx context.Context, s settings, system string) *cluster {
 	c := &cluster{}
 	for i := range s.Replicas + s.Workers {
-		if c.err = c.Start(i, proc.Self(ctx, childMode), proc.Options{}); c.err != nil {
+		c.err = c.Start(i, proc.Self(ctx, childMode), proc.Options{})
+		if c.err != nil {
 			return c
 		}
 	}
 	c.callers = c.Running()
-	if c.ask(request{Op: system, Settings: s}); s.Workers > 0 {
+	c.ask(request{Op: system, Settings: s})
+	if s.Workers > 0 {
 		c.callers = c.callers[s.Replicas:]
 	}
 	return c

@@ -69,7 +69,8 @@ func (e *etcd) increment(ctx context.Context, q *request, caller int, key string
 func (e *etcd) incrementLocked(ctx context.Context, caller int, key string) (err error) {
 	session, ok := e.sessions.Load(caller)
 	if !ok {
-		if session, err = concurrency.NewSession(e.client); err != nil {
+		session, err = concurrency.NewSession(e.client)
+		if err != nil {
 			return err
 		}
 		e.sessions.Store(caller, session)

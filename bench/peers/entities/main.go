@@ -62,7 +62,8 @@ func run(ctx context.Context, mode string, s settings) (err error) {
 	} else if min(s.rounds, s.callers, s.keys, s.entities) < 1 || s.round <= 0 {
 		return errors.New("-rounds, -round, -callers, -keys and -entities must be positive")
 	}
-	if s.Dir, err = os.MkdirTemp("", "entities"); err != nil {
+	s.Dir, err = os.MkdirTemp("", "entities")
+	if err != nil {
 		return err
 	}
 	return errors.Join(measure(ctx, s), os.RemoveAll(s.Dir))
@@ -121,12 +122,14 @@ func alarms(ctx context.Context, s settings) error {
 	for round := range s.rounds {
 		due := time.Now().Add(lead)
 		c.ask(request{Op: "fill", Keys: s.keys, Alarm: due})
-		if c.ask(request{Op: "evict"}); time.Now().After(due) {
+		c.ask(request{Op: "evict"})
+		if time.Now().After(due) {
 			return errors.New("the alarms were due before all of them were set")
 		}
 		time.Sleep(time.Until(due))
 		for c.ask(request{Op: "stats"}).Alarms < (round+1)*s.keys {
-			if time.Sleep(20 * time.Millisecond); c.err != nil || time.Since(due) > time.Minute {
+			time.Sleep(20 * time.Millisecond)
+			if c.err != nil || time.Since(due) > time.Minute {
 				return errors.Join(errors.New("the alarms have not completed"), c.err)
 			}
 		}

@@ -42,7 +42,8 @@ func (o *oarlock) open(ctx context.Context, s settings, index int) (err error) {
 	if !config.NoReplicas {
 		config.Bootstrap, config.Replicas, config.Shards = s.Replicas, s.Replicas, s.Shards
 	}
-	if o.n, err = node.Open(ctx, config); err != nil {
+	o.n, err = node.Open(ctx, config)
+	if err != nil {
 		return err
 	}
 	if err := o.define(ctx, s.Partitions); err != nil {
@@ -54,7 +55,8 @@ func (o *oarlock) open(ctx context.Context, s settings, index int) (err error) {
 	if config.NoReplicas || s.Workers == 0 {
 		o.restartServing(ctx)
 	}
-	if time.Sleep(settleTime); s.Profile == "" || index > 0 {
+	time.Sleep(settleTime)
+	if s.Profile == "" || index > 0 {
 		return nil
 	}
 	f, err := os.Create(s.Profile)
@@ -69,15 +71,18 @@ func (o *oarlock) define(ctx context.Context, partitions int) (err error) {
 	defer cancel()
 	var options entity.Options
 	if partitions > 0 {
-		if options.Pool, err = pool.Open(ctx, o.n, "counters", partitions); err != nil {
+		options.Pool, err = pool.Open(ctx, o.n, "counters", partitions)
+		if err != nil {
 			return err
 		}
 	}
-	if o.kind, err = entity.Open[counter](ctx, o.n, "counters", &options); err != nil {
+	o.kind, err = entity.Open[counter](ctx, o.n, "counters", &options)
+	if err != nil {
 		return err
 	}
 	o.add = entity.Define(o.kind, "add", func(_ context.Context, e *entity.Entity[counter], alarm int64) (int, error) {
-		if e.State.Count++; alarm > 0 {
+		e.State.Count++
+		if alarm > 0 {
 			e.SetAlarm(time.UnixMilli(alarm))
 		}
 		return e.State.Count, nil
@@ -150,7 +155,8 @@ func (o *oarlock) listKeys(ctx context.Context) (r reply, _ error) {
 		if err != nil {
 			return r, err
 		}
-		if r.Sum++; r.Sum%50_000 == 1 {
+		r.Sum++
+		if r.Sum%50_000 == 1 {
 			r.HeapMiB = max(r.HeapMiB, liveHeap()-before)
 		}
 	}

@@ -30,7 +30,8 @@ type cluster struct {
 }
 
 func (c *cluster) start(ctx context.Context) (err error) {
-	if c.Dir, err = os.MkdirTemp("", "oarlock-limit"); err != nil {
+	c.Dir, err = os.MkdirTemp("", "oarlock-limit")
+	if err != nil {
 		return err
 	}
 	if err := c.chooseAddresses(); err != nil {

@@ -68,7 +68,8 @@ func (c *cluster) restartAll(ctx context.Context, scenario string) (kills []span
 		if err := harness.Sleep(ctx, 2*time.Second); err != nil {
 			return nil, err
 		}
-		if from := time.Now(); scenario == "kills" {
+		from := time.Now()
+		if scenario == "kills" {
 			c.Kill(i)
 			kills = append(kills, span{from, time.Now()})
 		} else {

@@ -58,10 +58,11 @@ func serve(ctx context.Context) error {
 
 func (m *member) open(ctx context.Context) (err error) {
 	name := fmt.Sprint("node-", m.Index)
-	if m.node, err = node.Open(ctx, node.Config{
+	m.node, err = node.Open(ctx, node.Config{
 		Name: name, Dir: filepath.Join(m.Layout.Dir, name), Bind: m.Layout.Nodes[m.Index], Join: m.Layout.Nodes[:],
 		Bootstrap: members, Shards: 16, Logger: hclog.NewNullLogger(),
-	}); err != nil {
+	})
+	if err != nil {
 		return err
 	}
 	m.redis = redis.NewClient(&redis.Options{Addr: m.Layout.Redis, PoolSize: 64})

@@ -46,7 +46,8 @@ func (c *Cluster) Load(clients int, path func() string, during func()) {
 				b := c.balancer.pick()
 				_, err := send(c.ctx, http.MethodPost, b.addr+path(), "", http.StatusOK)
 				b.pending.Done()
-				if sent.Add(1); err != nil && failed.Add(1) == 1 {
+				sent.Add(1)
+				if err != nil && failed.Add(1) == 1 {
 					firstErr = err
 				}
 			}
@@ -75,7 +76,8 @@ func send(ctx context.Context, method, target, body string, status int) (answer 
 	}
 	defer response.Body.Close()
 	text, err := io.ReadAll(response.Body)
-	if answer = strings.TrimSpace(string(text)); response.StatusCode != status {
+	answer = strings.TrimSpace(string(text))
+	if response.StatusCode != status {
 		return "", fmt.Errorf("%w: %s %s: got %s (%s), want %d", errWrong, method, target, response.Status, answer, status)
 	}
 	return answer, err

@@ -39,7 +39,8 @@ func Start[T any](name, log, binary string, args []string, hear func(T), ended f
 	defer file.Close()
 	p := &Process{name: name, log: log, cmd: exec.Command(binary, args...), gone: make(chan struct{})}
 	p.cmd.Stderr, p.cmd.SysProcAttr = file, attr()
-	if p.stdin, err = p.cmd.StdinPipe(); err != nil {
+	p.stdin, err = p.cmd.StdinPipe()
+	if err != nil {
 		return nil, err
 	}
 	stdout, err := p.cmd.StdoutPipe()

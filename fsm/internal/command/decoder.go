@@ -87,7 +87,8 @@ func (d *Decoder) op(data []byte) *fsmpb.Op {
 // Reset invalidates all decoded operations.
 func (d *Decoder) Reset() {
 	clear(d.list)
-	if d.list = d.list[:0]; cap(d.list) > 2*maxSlab {
+	d.list = d.list[:0]
+	if cap(d.list) > 2*maxSlab {
 		d.list = nil
 	}
 	d.ops.reset()

@@ -47,7 +47,8 @@ func TestDashboard_Scale(t *testing.T) {
 	for q := (admin.Query{Limit: 1000}); ; {
 		page := must(client.Locks(ctx, q))
 		found += len(page.Items)
-		if q.Cursor = page.Next; page.Next == "" {
+		q.Cursor = page.Next
+		if page.Next == "" {
 			break
 		}
 	}

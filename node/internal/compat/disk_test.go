@@ -185,7 +185,8 @@ func checkHistory(t *testing.T, n *node.Node, acked acknowledged) {
 		}
 		changes = append(changes, write{string(e.Record.Value), uint64(e.Revision)})
 	}
-	if slices.Reverse(changes); !slices.Equal(changes, acked.Changes) {
+	slices.Reverse(changes)
+	if !slices.Equal(changes, acked.Changes) {
 		t.Errorf("history: got %v, want %v", changes, acked.Changes)
 	}
 }

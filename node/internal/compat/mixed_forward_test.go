@@ -52,7 +52,8 @@ func forwardBeside(t *testing.T, version, tree string) {
 				if _, err := fmt.Sscanf(text, "node-%d %d %s", &owner, &run, &addr); err != nil || !strings.HasSuffix(text, " "+sent+"\n") {
 					t.Fatalf("through node %d: got %q: %v", from, text, err)
 				}
-				if runs[owner]++; run != runs[owner] {
+				runs[owner]++
+				if run != runs[owner] {
 					t.Fatalf("from node %d to %d: the handler has run %d times for %d requests", from, owner, run, runs[owner])
 				}
 				if !oldest(from) && !oldest(owner) && addr != client {

@@ -50,7 +50,8 @@ func usesFormat(c *rig.Cluster, format uint32) bool {
 		var status struct {
 			InUse uint32 `json:"format_in_use"`
 		}
-		if c.Status(i, &status); status.InUse != format {
+		c.Status(i, &status)
+		if status.InUse != format {
 			return false
 		}
 	}

@@ -87,7 +87,8 @@ func await[T any](t *testing.T, c *rig.Cluster, i int, op, key string, ok func(T
 		}
 	}()
 	c.Await(fmt.Sprintf("node %d reports the expected %s", i, op), func() bool {
-		if last = c.Do(i, protocol.Request{Op: op, Key: key}); last.Kind != "" {
+		last = c.Do(i, protocol.Request{Op: op, Key: key})
+		if last.Kind != "" {
 			return false
 		}
 		var v T
@@ -102,7 +103,8 @@ func await[T any](t *testing.T, c *rig.Cluster, i int, op, key string, ok func(T
 func balanced(p pool.Plan, partitions, workers int) bool {
 	held := map[string]int{}
 	for _, a := range p.Partitions {
-		if held[a.Holder]++; a.Holder == "" || a.Holder != a.Worker || held[a.Holder] > partitions/workers {
+		held[a.Holder]++
+		if a.Holder == "" || a.Holder != a.Worker || held[a.Holder] > partitions/workers {
 			return false
 		}
 	}

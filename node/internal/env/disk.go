@@ -23,7 +23,8 @@ func lockName(fs vfs.FS, name string) (io.Closer, error) {
 	if err != nil {
 		return nil, err
 	}
-	if dir, err = filepath.EvalSymlinks(dir); err != nil {
+	dir, err = filepath.EvalSymlinks(dir)
+	if err != nil {
 		return nil, err
 	}
 	return fs.Lock(filepath.Join(dir, filepath.Base(name)))

@@ -56,7 +56,8 @@ func (d *sandboxDisk) Lock(name string) (io.Closer, error) {
 	// The file stays open as long as the lock: closing it would release a lock of the process.
 	file, err := os.OpenFile(name, os.O_RDWR, 0)
 	if err == nil {
-		if err = claim(file); err != nil {
+		err = claim(file)
+		if err != nil {
 			_ = file.Close()
 		}
 	}

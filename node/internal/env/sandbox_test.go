@@ -42,7 +42,8 @@ func TestSandboxDisk_Lock(t *testing.T) {
 		if err := errors.Join(inner.Close(), lock.Close()); err != nil {
 			t.Fatal(err)
 		}
-		if lock, err = sandbox().Lock(name); err != nil {
+		lock, err = sandbox().Lock(name)
+		if err != nil {
 			t.Fatalf("after the release: %v", err)
 		}
 		lock.Close()

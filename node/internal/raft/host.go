@@ -193,7 +193,8 @@ func Open(c Config) (h *Host, err error) {
 		return nil, err
 	}
 	nc.Expert.Engine.ExecShards = stepWorkersOf(c.FS, c.Dir)
-	if h.nh, err = dragonboat.NewNodeHost(nc); err != nil {
+	h.nh, err = dragonboat.NewNodeHost(nc)
+	if err != nil {
 		if foreignLog(err) {
 			err = fmt.Errorf("%w: %w", ErrForeignLog, err)
 		}

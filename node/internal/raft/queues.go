@@ -78,7 +78,8 @@ func sizeQueues() (done func()) {
 	return func() {
 		starts.mu.Lock()
 		defer starts.mu.Unlock()
-		if starts.count--; starts.count == 0 {
+		starts.count--
+		if starts.count == 0 {
 			receivedMessages, proposals, proposalTables = starts.before[0], starts.before[1], starts.before[2]
 			syncInterval = starts.before[3]
 		}

@@ -54,7 +54,8 @@ func (x *sleepers) of(shard uint64) *sleeper {
 func (x *sleepers) set(shard uint64, runs bool) {
 	m := map[uint64]*sleeper{}
 	maps.Copy(m, x.all())
-	if delete(m, shard); runs {
+	delete(m, shard)
+	if runs {
 		m[shard] = &sleeper{}
 	}
 	x.m.Store(&m)
@@ -96,7 +97,8 @@ func (h *Host) resumeTicks() {
 // beginRequest keeps the shard's replica awake until endRequest is called.
 func (h *Host) beginRequest(shard uint64) *sleeper {
 	s := h.sleepers.of(shard)
-	if s.requests.Add(1); s.until.Load() != 0 {
+	s.requests.Add(1)
+	if s.until.Load() != 0 {
 		h.resumeTicks()
 	}
 	return s

@@ -60,7 +60,8 @@ func (rep *Replica) claim(ctx context.Context, term uint64) error {
 	t0, last := rep.now(), rep.machine.Load().Claim()
 	if owner.NeedsConfirmation(last) {
 		var ok bool
-		if t0, ok = rep.confirmLeadership(ctx, term); !ok {
+		t0, ok = rep.confirmLeadership(ctx, term)
+		if !ok {
 			return errNotConfirmed
 		}
 		last = rep.machine.Load().Claim()
@@ -132,7 +133,8 @@ func (o *Ownership) keepToken(ctx context.Context, term uint64, lease time.Durat
 	if _, err := o.replica.commitClaim(ctx, c); err != nil {
 		return err
 	}
-	if o.length.set(lease); !o.extend(proposed) {
+	o.length.set(lease)
+	if !o.extend(proposed) {
 		o.End(base.ErrLost)
 		return errClaimTooLate
 	}

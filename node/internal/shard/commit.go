@@ -116,7 +116,8 @@ func (o *Ownership) commitLoop(ctx context.Context) {
 func (o *Ownership) reserveBandwidth(ctx context.Context) (n int, reserved int64) {
 	large := o.large
 	n, size := o.queue.NextBatchSize()
-	if reserved = o.replica.bandwidthFor(size); reserved == 0 || large.TryAcquire(reserved) {
+	reserved = o.replica.bandwidthFor(size)
+	if reserved == 0 || large.TryAcquire(reserved) {
 		return n, reserved
 	}
 	got := make(chan error, 1)

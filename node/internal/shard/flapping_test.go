@@ -24,7 +24,8 @@ func TestFlapDetector(t *testing.T) {
 		now = u.until + time.Second
 	}
 	now = u.until + maxFlapPeriod + time.Second
-	if u.recordExpiry(now, time.Second); u.recent(now+minFlapPeriod, &timing.Timings{}) {
+	u.recordExpiry(now, time.Second)
+	if u.recent(now+minFlapPeriod, &timing.Timings{}) {
 		t.Errorf("after a quiet while: unsteady for %v, want %v", u.until-now, minFlapPeriod)
 	}
 }

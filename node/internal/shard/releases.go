@@ -21,7 +21,8 @@ type releases struct {
 // release took.
 func (r *releases) run(ctx context.Context, release func()) {
 	r.mu.Lock()
-	if r.pending++; r.pending == 1 {
+	r.pending++
+	if r.pending == 1 {
 		r.done = make(chan struct{})
 	}
 	done := r.done
@@ -31,7 +32,8 @@ func (r *releases) run(ctx context.Context, release func()) {
 	release()
 
 	r.mu.Lock()
-	if r.pending--; r.pending == 0 {
+	r.pending--
+	if r.pending == 0 {
 		close(done)
 	}
 	r.mu.Unlock()

@@ -85,7 +85,8 @@ func (rep *Replica) callRoll(t0 time.Duration, calls map[string][]raftnet.Call) 
 		rep.raft.Wake(shard)
 		return false
 	}
-	if asleep = r.begin(t0); asleep {
+	asleep = r.begin(t0)
+	if asleep {
 		rep.raft.Sleep(shard, sleepIntervals*rep.confirmInterval())
 	} else {
 		rep.raft.Wake(shard)

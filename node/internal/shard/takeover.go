@@ -141,7 +141,8 @@ func (rep *Replica) lead(ctx context.Context, term uint64) {
 	leaderSince := rep.now()
 	began := leaderSince
 	if o := rep.ownership.Load(); o != nil && !o.Good() {
-		if began = rep.failures.beginAttempt(leaderSince, o.startedAt); leaderSince-began > max(maxClaimElectionTimeouts*rep.rt.Timing().Election, 4*StableFor) {
+		began = rep.failures.beginAttempt(leaderSince, o.startedAt)
+		if leaderSince-began > max(maxClaimElectionTimeouts*rep.rt.Timing().Election, 4*StableFor) {
 			began = rep.failures.beginAttempt(leaderSince, 0)
 			// Record a reason for Status, since the last claim itself succeeded.
 			rep.failures.recordFailure(errLeaseFlapping)
@@ -242,7 +243,8 @@ func (rep *Replica) transferTargets(why error) []*wire.Replica {
 		switch m, _ := rep.peers.Gossip.Member(r.GetNode()); {
 		case !peer.Willing(m):
 		case rep.peers.Available(m):
-			if staying = append(staying, r); fitness.Of(m) == fitness.Fit {
+			staying = append(staying, r)
+			if fitness.Of(m) == fitness.Fit {
 				fit = append(fit, r)
 			}
 		case !errors.Is(why, errHandingOver):

@@ -86,7 +86,8 @@ func (j *journal) drop(f vfs.File, id, successor uint64) (needsSync bool, err er
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	before, excused := len(j.extents), newerThanAll(successor, j.extents)
-	if j.extents = j.withoutLocked(id); len(j.extents) == before {
+	j.extents = j.withoutLocked(id)
+	if len(j.extents) == before {
 		return false, nil
 	}
 	return !excused, j.writeLocked(f)

@@ -67,7 +67,8 @@ func (f *storeFS) makeFile(name string, create func() (vfs.File, error)) (vfs.Fi
 func (f *storeFS) createWrapped(name string, create func() (vfs.File, error)) (file vfs.File, err error) {
 	if !f.isCritical(name) {
 		defer f.guard.uses.Begin().End()
-		if file, err = create(); err != nil {
+		file, err = create()
+		if err != nil {
 			return nil, err
 		}
 		return newTableFile(file, f.guard), nil
@@ -88,10 +89,12 @@ func (f *storeFS) createCritical(r *criticalFile, name string, create func() (vf
 	if err := f.journal.forget(f.FS, name); err != nil {
 		return err
 	}
-	if r.File, err = create(); err != nil {
+	r.File, err = create()
+	if err != nil {
 		return err
 	}
-	if r.written.id = fileID(f.PathBase(name)); r.written.id == 0 {
+	r.written.id = fileID(f.PathBase(name))
+	if r.written.id == 0 {
 		return nil
 	}
 	// The journal must not list a file that a crash could remove. For a log, Pebble syncs the

@@ -294,7 +294,8 @@ func unreadableTable(t *testing.T, kind errorfs.OpKind) {
 	}
 	for i := range 100_000 {
 		broken.Store(i > 200)
-		if err = guard.Do(func() error { return db.Set(fmt.Append(nil, i%1000), make([]byte, 1000), pebble.NoSync) }); err != nil {
+		err = guard.Do(func() error { return db.Set(fmt.Append(nil, i%1000), make([]byte, 1000), pebble.NoSync) })
+		if err != nil {
 			break
 		}
 	}

@@ -192,7 +192,8 @@ func crashEverywhere(t *testing.T, r *rand.Rand, disk *vfs.MemFS) *vfs.MemFS {
 		t.Fatal(err)
 	}
 	for i := range 8 {
-		if err = errors.Join(err, db.Set(fmt.Append(nil, i), make([]byte, 3000), &pebble.WriteOptions{Sync: i%3 != 1})); i%2 == 1 {
+		err = errors.Join(err, db.Set(fmt.Append(nil, i), make([]byte, 3000), &pebble.WriteOptions{Sync: i%3 != 1}))
+		if i%2 == 1 {
 			err = errors.Join(err, db.Flush())
 		}
 	}

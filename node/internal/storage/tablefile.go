@@ -66,7 +66,8 @@ func (f *tableFile) do(call func() error) error {
 		return f.err
 	}
 	defer f.guard.uses.Begin().End()
-	if f.err = call(); f.err != nil {
+	f.err = call()
+	if f.err != nil {
 		f.guard.failDisk(f.err)
 	}
 	return f.err

@@ -30,7 +30,8 @@ func Open(ctx context.Context, c node.Config, snapshotEntries uint64) (*Node, er
 	e.FS = n.disk
 	e.Inspect = func(i env.Inspector) { n.inside = i }
 	e.SnapshotEntries, e.KeptEntries = snapshotEntries, (snapshotEntries+4)/5
-	if n.Node, err = node.Open(env.With(ctx, e), c); err != nil {
+	n.Node, err = node.Open(env.With(ctx, e), c)
+	if err != nil {
 		return nil, err
 	}
 	return n, nil

@@ -61,7 +61,8 @@ func (p *Pending) Leave(c net.Conn) bool {
 
 func (p *Pending) removeLocked(i int) {
 	host := p.conns[i].host
-	if p.hosts[host]--; p.hosts[host] == 0 {
+	p.hosts[host]--
+	if p.hosts[host] == 0 {
 		delete(p.hosts, host)
 	}
 	p.conns = slices.Delete(p.conns, i, i+1)

@@ -19,7 +19,8 @@ func heldCalls(h history.Events, r *Result) {
 		if call == nil {
 			continue
 		}
-		if r.Checked++; run.Name != call.Name || run.Token == 0 {
+		r.Checked++
+		if run.Name != call.Name || run.Token == 0 {
 			r.failf(run.Start, "%v ran without a hold of its key: %v", call, run)
 			continue
 		}

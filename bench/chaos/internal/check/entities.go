@@ -15,7 +15,8 @@ func entitySums(h history.Events, r *Result) {
 		r.Checked += len(answered)
 		for _, e := range answered {
 			l, err := history.ParseLedger(e.Value)
-			if ledgers[e] = l; err != nil || l.Doubled > 0 || l.Armed != l.Rung+l.Pending {
+			ledgers[e] = l
+			if err != nil || l.Doubled > 0 || l.Armed != l.Rung+l.Pending {
 				r.failf(e.Start, "%v has a doubled call, or a lost or doubled alarm", e)
 			}
 		}
@@ -78,7 +79,8 @@ func (ls ledgers) checkWriters(answered history.Events, r *Result) {
 // bankSums checks that no message between entities was lost, doubled or reordered.
 func bankSums(h history.Events, r *Result) {
 	for _, e := range h.Of(history.BankAudit) {
-		if r.Checked++; e.Value != (history.Audit{}).String() {
+		r.Checked++
+		if e.Value != (history.Audit{}).String() {
 			r.failf(e.Start, "%v shows a lost, doubled or reordered transfer", e)
 		}
 	}

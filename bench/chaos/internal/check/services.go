@@ -61,7 +61,8 @@ func listings(h history.Events, r *Result) {
 			registered[instance{e.Value, e.Note}] = true
 			continue
 		}
-		if r.Checked++; !registered[instance{e.Value, e.Note}] {
+		r.Checked++
+		if !registered[instance{e.Value, e.Note}] {
 			r.failf(e.Start, "node %d lists %s, which node %s has not registered", e.Node, e.Value, e.Note)
 		}
 	}

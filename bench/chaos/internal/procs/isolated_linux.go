@@ -112,7 +112,8 @@ func (m *isolated) fill(i int) (err error) {
 		if err := m.nodes[i].do(func() error { return unix.Statfs(m.mount, &s) }); err != nil {
 			return os.NewSyscallError("statfs", err)
 		}
-		if err = m.mountDisk(i, unix.MS_REMOUNT, max(s.Blocks-s.Bfree, 1)*uint64(s.Bsize)); !errors.Is(err, unix.EINVAL) {
+		err = m.mountDisk(i, unix.MS_REMOUNT, max(s.Blocks-s.Bfree, 1)*uint64(s.Bsize))
+		if !errors.Is(err, unix.EINVAL) {
 			break
 		}
 	}

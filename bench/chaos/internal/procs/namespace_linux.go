@@ -64,7 +64,8 @@ func (ns *namespace) do(f func() error) error {
 func (ns *namespace) script(script, tool string, args ...string) error {
 	path, err := exec.LookPath(tool)
 	if err != nil { // An ordinary user often has no sbin in PATH.
-		if path, _ = exec.LookPath("/usr/sbin/" + tool); path == "" {
+		path, _ = exec.LookPath("/usr/sbin/" + tool)
+		if path == "" {
 			return err
 		}
 	}

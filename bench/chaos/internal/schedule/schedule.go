@@ -94,7 +94,8 @@ func (s *Schedule) episode(ctx context.Context) error {
 		x.event = s.recorder.New(history.Event{Kind: history.Fault, Name: f.Name})
 		spared, x.event.Node = x.target.Node, x.target.Node
 		var err error
-		if x.event.Note, err = f.Inject(x.target); err != nil {
+		x.event.Note, err = f.Inject(x.target)
+		if err != nil {
 			return fmt.Errorf("inject %s on node %d: %w", f.Name, x.target.Node, err)
 		}
 		s.logf(x.event.Start, strings.TrimSpace(fmt.Sprintf("%s: node %d %s", f.Name, x.target.Node, x.event.Note)))

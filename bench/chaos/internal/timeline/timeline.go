@@ -141,7 +141,8 @@ func (s scale) latency(heading, name string, calls history.Events) lane {
 		unanswered int
 	}, time.Duration(s)/width+1)
 	for _, e := range calls {
-		if b := &buckets[e.Start/width]; e.Outcome == history.OK || e.Outcome == history.Conflict {
+		b := &buckets[e.Start/width]
+		if e.Outcome == history.OK || e.Outcome == history.Conflict {
 			b.took = append(b.took, e.End-e.Start)
 		} else {
 			b.unanswered++
@@ -155,7 +156,8 @@ func (s scale) latency(heading, name string, calls history.Events) lane {
 			x.Height = height
 			l.Bars = append(l.Bars, x)
 		}
-		if slices.Sort(b.took); len(b.took) > 0 {
+		slices.Sort(b.took)
+		if len(b.took) > 0 {
 			median, slowest := b.took[len(b.took)/2], b.took[len(b.took)-1]
 			add("slowest", height(slowest), fmt.Sprint("slowest ", slowest.Round(time.Microsecond)))
 			add("median", height(median), fmt.Sprint("median ", median.Round(time.Microsecond)))

@@ -69,7 +69,8 @@ func (c *Client) OpenBank(ctx context.Context, name string, partitions int) (*Ba
 		return nil, err
 	}
 	credit := entity.Define(kind, "credit", func(_ context.Context, e *entity.Entity[account], t transfer) (int, error) {
-		if e.State.Balance++; t.Number != e.State.Received[t.From]+1 {
+		e.State.Balance++
+		if t.Number != e.State.Received[t.From]+1 {
 			e.State.Misordered++
 		}
 		e.State.Received[t.From] = t.Number

@@ -86,7 +86,8 @@ func (c *Client) Call(ctx context.Context, target call.Target, number int) error
 	}
 	e := c.Begin(history.Event{Kind: history.Call, Name: name})
 	var err error
-	if e.Value, err = labMethod().Call(ctx, target, key, e.ID); err != nil {
+	e.Value, err = labMethod().Call(ctx, target, key, e.ID)
+	if err != nil {
 		e.Note = err.Error()
 	}
 	c.Finish(e, outcome(err))

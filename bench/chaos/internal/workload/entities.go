@@ -50,14 +50,16 @@ func entities(c *Client) {
 			for ledgers == nil && c.Pause(ctx, 100*time.Millisecond) {
 				ledgers, _ = c.OpenLedgers(ctx, name, partitions) // A lasting failure shows as a lack of progress.
 			}
-			if close(opened); ledgers != nil {
+			close(opened)
+			if ledgers != nil {
 				_ = ledgers.Serve(ctx) // ends with ctx or the node
 			}
 		})
 		for k := range ledgerKeys {
 			key, rung := fmt.Sprint("key ", k), -1
 			c.Loop(key+" of "+name, 500*time.Millisecond, func(ctx context.Context) bool {
-				if <-opened; ledgers == nil {
+				<-opened
+				if ledgers == nil {
 					return false
 				}
 				if partitions == 0 && c.N.ClusterFormat() < 3 { // The shard's owner may run an older release.
@@ -77,7 +79,8 @@ func entities(c *Client) {
 func openKind[S any](ctx context.Context, c *Client, name string, partitions int) (_ *entity.Kind[S], err error) {
 	options := &entity.Options{IdleTimeout: time.Second}
 	if partitions > 0 {
-		if options.Pool, err = pool.Open(ctx, c.N, name, partitions); err != nil {
+		options.Pool, err = pool.Open(ctx, c.N, name, partitions)
+		if err != nil {
 			return nil, err
 		}
 	}

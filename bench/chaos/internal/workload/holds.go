@@ -94,7 +94,8 @@ func owners(c *Client) {
 			defer c.Track(name, shard, o)()
 			for more := true; more; {
 				more = c.Pause(owned, 500*time.Millisecond)
-				if began := c.Now(); c.Guarded(ctx, name, shard, o) {
+				began := c.Now()
+				if c.Guarded(ctx, name, shard, o) {
 					progress[shard](began)
 				}
 			}
@@ -134,7 +135,8 @@ func (c *Client) lock(ctx context.Context, name string, shard int, keep time.Dur
 	c.Finish(e, history.OK)
 	stop := c.Track(name, shard, l)
 	for sleep(ctx, rand.N(keep)) {
-		if wrote = c.Guarded(ctx, name, shard, l); wrote || l.Check() != nil {
+		wrote = c.Guarded(ctx, name, shard, l)
+		if wrote || l.Check() != nil {
 			break
 		}
 	}

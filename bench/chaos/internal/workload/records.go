@@ -68,7 +68,8 @@ func (c *Client) write(ctx context.Context, e history.Event) bool {
 	e = c.Begin(e)
 	var revision node.Revision
 	var err error
-	if s := c.N.ShardAt(e.Shard); e.Kind == history.Put {
+	s := c.N.ShardAt(e.Shard)
+	if e.Kind == history.Put {
 		revision, err = s.Put(ctx, e.Name, []byte(e.Value), nil)
 	} else {
 		revision, err = s.CompareAndSwap(ctx, e.Name, node.Revision(e.Previous), []byte(e.Value), nil)
@@ -115,7 +116,8 @@ func (c *Client) watch(ctx context.Context, shard int, from uint64, progress fun
 			if _, err := fmt.Sscanf(value, valueFormat, &writer, &written); err == nil {
 				progress(written)
 			}
-			if from = uint64(e.Revision) + 1; rand.IntN(100) == 0 {
+			from = uint64(e.Revision) + 1
+			if rand.IntN(100) == 0 {
 				break
 			}
 		}

@@ -83,7 +83,8 @@ func (c *Client) Loop(name string, pause time.Duration, round func(context.Conte
 	progress := c.Activity(c.Node, name)
 	c.Go(func(ctx context.Context) {
 		for c.Pause(ctx, pause) {
-			if began := c.Now(); round(ctx) {
+			began := c.Now()
+			if round(ctx) {
 				progress(began)
 			}
 		}

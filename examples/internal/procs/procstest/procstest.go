@@ -90,7 +90,8 @@ func Start(t *testing.T, example string, limit time.Duration, args ...string) *S
 	s.Cmd.Env = append(os.Environ(), "TMPDIR="+s.tmp)
 	s.Cmd.ExtraFiles = []*os.File{inherited}
 	s.Cmd.Stderr = os.Stderr
-	if s.Stdout, err = s.Cmd.StdoutPipe(); err != nil {
+	s.Stdout, err = s.Cmd.StdoutPipe()
+	if err != nil {
 		t.Fatal(err)
 	}
 	err = s.Cmd.Start()

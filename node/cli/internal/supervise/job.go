@@ -68,7 +68,8 @@ func (j *job) signal(s syscall.Signal) error { return unix.Kill(-j.group, s) }
 func (j *job) forward(s syscall.Signal) {
 	switch s {
 	case unix.SIGCONT:
-		if j.suspending, j.raised = false, false; j.wantsTerminal {
+		j.suspending, j.raised = false, false
+		if j.wantsTerminal {
 			j.moveTerminal(j.holder, j.group)
 		}
 	case unix.SIGTSTP:
@@ -87,7 +88,8 @@ func (j *job) forward(s syscall.Signal) {
 func (j *job) stopped(by syscall.Signal) {
 	switch {
 	case by == unix.SIGTTIN || by == unix.SIGTTOU:
-		if j.wantsTerminal = true; j.inForeground(j.holder) || j.inForeground(j.group) {
+		j.wantsTerminal = true
+		if j.inForeground(j.holder) || j.inForeground(j.group) {
 			j.forward(unix.SIGCONT)
 		} else if !j.raised {
 			j.raised = true

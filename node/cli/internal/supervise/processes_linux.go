@@ -20,7 +20,8 @@ func descendants(match func(process) bool) (found []process) {
 	var matches func(p process) bool
 	matches = func(p process) bool {
 		if _, seen := matched[p.pid]; !seen {
-			if matched[p.pid] = match(p); !matched[p.pid] {
+			matched[p.pid] = match(p)
+			if !matched[p.pid] {
 				parent, ok := readProcess(p.parent)
 				matched[p.pid] = ok && matches(parent)
 			}

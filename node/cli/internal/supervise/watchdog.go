@@ -129,7 +129,8 @@ func (w *watchdog) watch(orders <-chan order, children <-chan os.Signal) {
 			w.reap() // A background process may have failed since the last call.
 			return
 		}
-		if w.enforce(terminate); w.killAt == 0 {
+		w.enforce(terminate)
+		if w.killAt == 0 {
 			w.job.findStopped()
 		}
 	}

@@ -132,7 +132,8 @@ func (c *conversation) tryPull(ctx context.Context, theirs *crdtpb.Version) (bus
 	id := theirs.Writer
 	c.View(func(s *state.State, _ time.Duration) {
 		if ours := s.Version(id); state.Ahead(theirs, ours) {
-			if busy = c.pulls[id]; busy == nil {
+			busy = c.pulls[id]
+			if busy == nil {
 				c.pulls[id], cursor = make(chan struct{}), &crdtpb.Cursor{Writer: id, Base: ours.Through}
 			}
 		}
@@ -169,7 +170,8 @@ func (c *conversation) ask(ctx context.Context, q *crdtpb.Request) (*crdtpb.Repl
 		return nil, err
 	}
 	reply := &crdtpb.Reply{}
-	if err = reply.UnmarshalVT(body); err == nil {
+	err = reply.UnmarshalVT(body)
+	if err == nil {
 		c.View(func(s *state.State, now time.Duration) {
 			err = errors.Join(s.MergeClocks(reply.Clocks, now), s.Merge(reply.Delta, now))
 		})

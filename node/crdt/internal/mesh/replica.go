@@ -97,7 +97,8 @@ func (r *Replica) View(fn func(s *state.State, now time.Duration)) {
 // Write is View for a local write, which is then sent to the peers.
 func (r *Replica) Write(fn func(s *state.State, now time.Duration) error) (err error) {
 	r.View(func(s *state.State, now time.Duration) {
-		if err = r.Err(); err == nil {
+		err = r.Err()
+		if err == nil {
 			err = fn(s, now)
 		}
 	})

@@ -125,7 +125,8 @@ func (s *State) put(key string, e entry, now time.Duration) {
 	if e.expiry() <= now {
 		return
 	}
-	if e.item = s.item(key, now); e.item == nil {
+	e.item = s.item(key, now)
+	if e.item == nil {
 		e.item = &item{key: key}
 		s.items[key] = e.item
 	}

@@ -148,7 +148,8 @@ func TestMerge_MatchesModel(t *testing.T) {
 			got, want := map[string]int64{}, map[string]int64{}
 			for _, a := range h.adds {
 				if a.until > now {
-					if want[a.key] += a.amount; h.kind == Set {
+					want[a.key] += a.amount
+					if h.kind == Set {
 						want[a.key] = 1
 					}
 				}
@@ -196,18 +197,21 @@ func TestMerge_RemovedStaysRemoved(t *testing.T) {
 	add := a.Page(&crdtpb.Cursor{Writer: 1}, 100, 0)
 	must(t, b.Merge(add, 0))
 	b.Remove("x", 0)
-	if repair(t, c, b, 1, 0); c.Changes() != 0 {
+	repair(t, c, b, 1, 0)
+	if c.Changes() != 0 {
 		t.Error("a new replica showed the element")
 	}
 	for _, now := range []time.Duration{time.Second, time.Minute - 1, time.Minute, 20 * time.Hour} {
 		b.Expire(now, 10)
-		if must(t, b.Merge(add, now)); b.Value("x", now) != 0 {
+		must(t, b.Merge(add, now))
+		if b.Value("x", now) != 0 {
 			t.Errorf("the element is back after %v", now)
 		}
 	}
 	corrections := map[uint64]int64{}
 	b.CorrectClocks(corrections, a.Clocks(0), 20*time.Hour)
-	if must(t, a.MergeClocks(corrections, 0)); a.Value("x", 0) != 0 {
+	must(t, a.MergeClocks(corrections, 0))
+	if a.Value("x", 0) != 0 {
 		t.Error("the suspended replica keeps the element")
 	}
 }

@@ -56,7 +56,8 @@ func (s *State) add(key string, e entry, now time.Duration) error {
 		key = strings.Clone(key) // The key may be part of a large string.
 	} else {
 		i, found := it.search(&e)
-		if newKey, newEntry = it.value == 0, !found; found {
+		newKey, newEntry = it.value == 0, !found
+		if found {
 			e.value += it.entries[i].value
 		}
 	}

@@ -70,7 +70,8 @@ func hasLongNumber(data []byte) bool {
 	digits := 0
 	for _, b := range data {
 		if '0' <= b && b <= '9' {
-			if digits++; digits > exactDigits {
+			digits++
+			if digits > exactDigits {
 				return true
 			}
 		} else if b != '.' {

@@ -57,7 +57,8 @@ func (s *shape) add(t reflect.Type, path string, seen map[reflect.Type]bool) {
 		s.add(t.Elem(), path, seen)
 	case reflect.Struct:
 		for f := range t.Fields() {
-			switch inner := indirect(f.Type); {
+			inner := indirect(f.Type)
+			switch {
 			case isExpendable(f):
 			case isVisible(f):
 				s.add(f.Type, path+f.Name+".", seen)
@@ -83,7 +84,8 @@ func (s *shape) addBypassed(t reflect.Type, path string) {
 			s.dropped = append(s.dropped, path+f.Name)
 		}
 	}
-	if inner := indirect(embedded.Type); !strings.Contains("."+path, "."+embedded.Name+".") { // A type can embed a pointer to itself.
+	inner := indirect(embedded.Type)
+	if !strings.Contains("."+path, "."+embedded.Name+".") { // A type can embed a pointer to itself.
 		s.addBypassed(inner, path+embedded.Name+".")
 	}
 }

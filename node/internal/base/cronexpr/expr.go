@@ -31,7 +31,8 @@ func Parse(text string) (*Expr, error) {
 	case strings.EqualFold(words[0], "@every"):
 		e.Interval, err = parseInterval(strings.Join(words[1:], " "))
 	case strings.HasPrefix(words[0], "@"):
-		if words, err = expandDescriptor(words); err == nil {
+		words, err = expandDescriptor(words)
+		if err == nil {
 			err = e.parseFields(words)
 		}
 	default:

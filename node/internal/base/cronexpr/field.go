@@ -87,7 +87,8 @@ func (f *field) addRange(item string) error {
 	span, stepText, stepped := strings.Cut(item, "/")
 	step, err := 1, error(nil)
 	if stepped {
-		if step, err = parseStep(u, stepText); err != nil {
+		step, err = parseStep(u, stepText)
+		if err != nil {
 			return err
 		}
 	}
@@ -96,11 +97,13 @@ func (f *field) addRange(item string) error {
 	case span == "*" || span == "?":
 		f.wildcard = f.wildcard || step == 1
 	case ranged:
-		if low, err = f.parseValue(from); err == nil {
+		low, err = f.parseValue(from)
+		if err == nil {
 			high, err = f.parseValue(to)
 		}
 	case stepped:
-		if low, err = f.parseValue(span); low > high { // Sunday as 7
+		low, err = f.parseValue(span)
+		if low > high { // Sunday as 7
 			low = 0
 		}
 	default:

@@ -29,7 +29,8 @@ func Escape(s string) string {
 	for s != "" {
 		_, size := utf8.DecodeRuneInString(s)
 		c := s[:size]
-		if s = s[size:]; c != "\n" && !Is(c) {
+		s = s[size:]
+		if c != "\n" && !Is(c) {
 			c = strings.Trim(strconv.Quote(c), `"`)
 		}
 		b.WriteString(c)

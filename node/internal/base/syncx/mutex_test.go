@@ -31,7 +31,8 @@ func TestMutex_Lock(t *testing.T) {
 		if err := x.Lock(ctx); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("got %v while another has it, want the end of ctx", err)
 		}
-		if all.Wait(); time.Since(began) != 3*time.Second {
+		all.Wait()
+		if time.Since(began) != 3*time.Second {
 			t.Errorf("three turns of a second took %v", time.Since(began))
 		}
 	})

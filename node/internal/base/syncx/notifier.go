@@ -44,7 +44,8 @@ func (s *Signal) Done() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.ch == nil {
-		if s.ch = make(chan struct{}); s.fired {
+		s.ch = make(chan struct{})
+		if s.fired {
 			close(s.ch)
 		}
 	}

@@ -54,7 +54,8 @@ func (m WaitMap[K]) Join(k K) *Waiter {
 
 // Leave unregisters one waiter from x, which may have been woken already.
 func (m WaitMap[K]) Leave(k K, x *Waiter) {
-	if x.waiters--; x.waiters == 0 && m[k] == x {
+	x.waiters--
+	if x.waiters == 0 && m[k] == x {
 		delete(m, k)
 	}
 }

@@ -101,7 +101,8 @@ func (m Measured) Delay() Delay {
 	all := []Delay{{m.Queue, Busy}, {m.Pauses, Pauses}, {m.Disk, Disk}, {m.Network, Network}}
 	longest := Longest(all...).Length
 	d := all[slices.IndexFunc(all, func(x Delay) bool { return x.Length >= longest/2 })]
-	if d.Length = longest; d.Cause >= Disk { // A commit waits for both, though rarely for both peaks.
+	d.Length = longest
+	if d.Cause >= Disk { // A commit waits for both, though rarely for both peaks.
 		d.Length += min(m.Disk, m.Network) / 2
 	}
 	return Decode(d.Code())

@@ -38,7 +38,8 @@ func (s *Series) Add(now time.Time, span, took time.Duration) {
 	s.last = now
 	counted := time.Duration(0)
 	if last := len(s.waits) - 1; last >= 0 && now.Add(-span).Before(s.waits[last].end) {
-		if counted = s.waits[last].took; took <= counted {
+		counted = s.waits[last].took
+		if took <= counted {
 			return
 		}
 		s.waits = s.waits[:last]

@@ -115,7 +115,8 @@ func TestSeries_Burst(t *testing.T) {
 			s.Add(now, sec, sec)
 		}
 		during := s.Recurring(now)
-		if now = now.Add(time.Minute); during != sec || s.Recurring(now) != want {
+		now = now.Add(time.Minute)
+		if during != sec || s.Recurring(now) != want {
 			t.Errorf("got %v during a burst and %v after it, want 1s and %v", during, s.Recurring(now), want)
 		}
 	}

@@ -69,7 +69,8 @@ func (cs *contacts) of(p path, now time.Duration) *contact {
 func (s *Service) exchange(ctx context.Context, c *contact, q *wire.CallRequest) (*wire.CallReply, error) {
 	q.Header = s.peers.Header()
 	reply := &wire.CallReply{}
-	if q.RelayTo = ""; c.via != "" {
+	q.RelayTo = ""
+	if c.via != "" {
 		q.RelayTo = c.node
 	}
 	err := s.peers.Call(ctx, cmp.Or(c.via, c.node), wire.MethodCall, q, reply)
@@ -116,7 +117,8 @@ func (s *Service) sharePing(c *contact, now time.Duration) *ping {
 		err := s.sendPing(c)
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if p.endedAt, p.err = max(s.rt.Clock.Fast(), 1), err; err == nil {
+		p.endedAt, p.err = max(s.rt.Clock.Fast(), 1), err
+		if err == nil {
 			c.rtt = p.endedAt - now
 		}
 		close(p.done)

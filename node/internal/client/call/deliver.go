@@ -57,7 +57,8 @@ func (t *Target) Call(ctx context.Context, q Request) (*wire.CallReply, error) {
 	var last result
 	if h := s.handler(t.scope, q.Method); h != nil { // This path needs no timer.
 		if hold, _ := h.route.Enter(q.Key); hold != nil {
-			if last = resultOf(s.run(ctx, deadline, h, hold, q)); last.err == nil {
+			last = resultOf(s.run(ctx, deadline, h, hold, q))
+			if last.err == nil {
 				return last.reply, nil
 			}
 		}
@@ -107,7 +108,8 @@ func (t *Target) finish(ctx context.Context, q Request, last result) (*wire.Call
 	defer cancel()
 	for pause := time.Duration(0); last.err != nil; pause = syncx.Backoff(pause, base.FirstPause, 10*base.MaxPause) {
 		outcome := base.ErrNoQuorum
-		if q.Retried = q.Retried || last.kind == unknown; q.Retried {
+		q.Retried = q.Retried || last.kind == unknown
+		if q.Retried {
 			outcome = base.ErrUnknown
 		}
 		switch {

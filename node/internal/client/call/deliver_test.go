@@ -59,7 +59,8 @@ func TestCall_NoContact(t *testing.T) {
 			r.call(Request{}, nil, 1)
 			fault(r)
 			time.Sleep(time.Second)
-			if r.call(Request{}, base.ErrNoQuorum, 0); r.requests[2].Load() != 0 {
+			r.call(Request{}, base.ErrNoQuorum, 0)
+			if r.requests[2].Load() != 0 {
 				t.Error("a node that cannot relay got the call")
 			}
 		})
@@ -73,10 +74,12 @@ func TestCall_Relay(t *testing.T) {
 		r.call(Request{}, nil, 1)
 		for round := range 200 {
 			began := time.Now()
-			if r.call(Request{}, nil, 1); time.Since(began) > 10*time.Millisecond {
+			r.call(Request{}, nil, 1)
+			if time.Since(began) > 10*time.Millisecond {
 				t.Fatalf("call %d took %v", round, time.Since(began))
 			}
-			if time.Sleep(100 * time.Millisecond); round == 50 {
+			time.Sleep(100 * time.Millisecond)
+			if round == 50 {
 				r.reset(0, 1)
 			}
 		}
@@ -90,16 +93,19 @@ func TestCall_Relay(t *testing.T) {
 // leaves its admission once.
 func TestHandler_LostHold(t *testing.T) {
 	runRig(t, func(ctx context.Context, r *rig) error {
-		if Abandon(ctx); r.admitted.Load() != 0 {
+		Abandon(ctx)
+		if r.admitted.Load() != 0 {
 			r.t.Error("an abandoned handler has kept its admission")
 		}
 		r.lose()
-		if <-ctx.Done(); context.Cause(ctx) != base.ErrLost {
+		<-ctx.Done()
+		if context.Cause(ctx) != base.ErrLost {
 			r.t.Errorf("got the cause %v, want ErrLost", context.Cause(ctx))
 		}
 		return ctx.Err()
 	}, func(t *testing.T, r *rig) {
-		if r.call(Request{}, base.ErrUnknown, 1); r.admitted.Load() != 0 {
+		r.call(Request{}, base.ErrUnknown, 1)
+		if r.admitted.Load() != 0 {
 			t.Error("the admission was left twice")
 		}
 	})

@@ -39,13 +39,15 @@ func runRig(t *testing.T, fn func(context.Context, *rig) error, f func(*testing.
 			r.services = append(r.services, s)
 			s.Shards.Handle("m", func(ctx context.Context, _ Request, reply *wire.CallReply) {
 				r.runs.Add(1)
-				if reply.Status = wire.CallReply_OK; fn(ctx, r) != nil {
+				reply.Status = wire.CallReply_OK
+				if fn(ctx, r) != nil {
 					reply.Status = wire.CallReply_FAILED
 				}
 			})
 			n.ServeRPC(t, func(ctx context.Context, request rpc.Request) ([]byte, error) {
 				q := &wire.CallRequest{}
-				if q.UnmarshalVT(request.Body); len(q.Body) > 0 {
+				q.UnmarshalVT(request.Body)
+				if len(q.Body) > 0 {
 					r.requests[i].Add(1)
 				}
 				if r.ignoreRelays.Load() {

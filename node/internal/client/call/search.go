@@ -36,13 +36,15 @@ func (t *Target) awaitHolder(ctx context.Context, q Request, last result, nested
 		pause = 0
 	}
 	for ; !nested || last.hint != "" || !errors.Is(last.err, errHandingOver); pause = syncx.Backoff(pause, base.FirstPause, base.MaxPause) {
-		if err := place.Wait(ctx, pause, changed); ctx.Err() != nil {
+		err := place.Wait(ctx, pause, changed)
+		if ctx.Err() != nil {
 			return "", last.err
 		} else if err != nil {
 			return "", fmt.Errorf("%w: %w", last.err, err)
 		}
 		changed = t.route.Changed()
-		if node, err = t.probeAll(ctx, Request{Method: q.Method, Key: q.Key}, last.hint); err == nil {
+		node, err = t.probeAll(ctx, Request{Method: q.Method, Key: q.Key}, last.hint)
+		if err == nil {
 			place.Accepted()
 			return node, nil
 		}
@@ -80,7 +82,8 @@ func (t *Target) probeAll(ctx context.Context, q Request, hint string) (node str
 	tried, queue := []string{""}, append([]string{hint}, t.route.Candidates(q.Key)...)
 	named := []string{hint, t.route.Likely(q.Key)} // Only these nodes are believed to hold the key.
 	for cause = errNoHolder; len(queue) > 0 && ctx.Err() == nil; {
-		if node, queue = queue[0], queue[1:]; slices.Contains(tried, node) {
+		node, queue = queue[0], queue[1:]
+		if slices.Contains(tried, node) {
 			continue
 		}
 		tried = append(tried, node)

@@ -119,7 +119,8 @@ func (s *Service) swapHandler(key methodKey, old, next *handler) bool {
 	if handlers[key] != old {
 		return false
 	}
-	if handlers[key] = next; next == nil {
+	handlers[key] = next
+	if next == nil {
 		delete(handlers, key)
 	}
 	s.handlers.Store(&handlers)

@@ -157,7 +157,8 @@ func (w *Subscription) Leave() {
 		return
 	}
 	delete(f.m, w.prefix)
-	if f.lengths[len(w.prefix)]--; f.lengths[len(w.prefix)] == 0 {
+	f.lengths[len(w.prefix)]--
+	if f.lengths[len(w.prefix)] == 0 {
 		delete(f.lengths, len(w.prefix))
 	}
 }

@@ -94,7 +94,8 @@ func (w *Subscription) readOnce(ctx context.Context, next *Change, q *wire.Chang
 	}
 	p, mine := w.group.find(q, watches)
 	if mine {
-		if err = w.pace(ctx, readCost); err == nil {
+		err = w.pace(ctx, readCost)
+		if err == nil {
 			page, err = w.f.Changes(ctx, q, limit)
 		}
 		w.group.finish(p, page, min(watches, maxSharedMiB)<<20)
@@ -147,7 +148,8 @@ func (g *watchGroup) find(q *wire.ChangesRequest, watches int) (p *sharedPage, m
 	defer g.mu.Unlock()
 	for _, p := range slices.Backward(g.pages) {
 		if p.from == q.GetFrom() && p.skip == q.GetSkip() || q.GetSkip() == 0 && p.from < q.GetFrom() && q.GetFrom() < p.page.GetNext() {
-			if p.unread--; p.unread <= 0 {
+			p.unread--
+			if p.unread <= 0 {
 				g.dropLocked(p)
 			}
 			return p, false
@@ -168,7 +170,8 @@ func (g *watchGroup) finish(p *sharedPage, page *wire.ChangesPage, maxBytes int)
 	if page.GetNext() <= p.from && page.GetSkip() <= p.skip {
 		g.dropLocked(p)
 	}
-	if p.page, p.bytes = page, bytes; slices.Contains(g.pages, p) {
+	p.page, p.bytes = page, bytes
+	if slices.Contains(g.pages, p) {
 		g.bytes += bytes
 	}
 	for len(g.pages) > maxSharedPages || g.bytes > maxBytes {

@@ -20,7 +20,8 @@ func (f *Feed) park(ctx context.Context, from uint64) {
 	}
 	f.router.ParkChanges(ctx, sources[i], from, f.mayPark)
 	// Spend no attempt on a node that has fallen silent meanwhile.
-	if i = slices.IndexFunc(sources, f.router.RenewsAt); i >= 0 {
+	i = slices.IndexFunc(sources, f.router.RenewsAt)
+	if i >= 0 {
 		f.lastSource.Store(&sources[i])
 	} else if len(sources) > 1 {
 		f.lastSource.Store(&sources[1])

@@ -52,7 +52,8 @@ func (f *Handler) accept(w http.ResponseWriter, hop *http.Request, cl Cluster) {
 		w.WriteHeader(http.StatusBadRequest)
 		return
 	}
-	if r.Body = body; body.isEmpty() && (origin == nil || r.ContentLength == 0) {
+	r.Body = body
+	if body.isEmpty() && (origin == nil || r.ContentLength == 0) {
 		r.Body, r.ContentLength, r.TransferEncoding = http.NoBody, 0, nil
 	}
 	fillIn(w.Header(), decodeHeader(origin.GetResponseHeader()))

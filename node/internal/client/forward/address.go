@@ -24,7 +24,8 @@ func httpAddress(tag, addr string) (*url.URL, error) {
 		return nil, fmt.Errorf("HTTP address %q: %w: give host:port, :port or a URL", tag, base.ErrInvalid)
 	}
 	if host == "" || net.ParseIP(host).IsUnspecified() {
-		if host, _, err = net.SplitHostPort(addr); err != nil {
+		host, _, err = net.SplitHostPort(addr)
+		if err != nil {
 			return nil, fmt.Errorf("HTTP address %q: %w", tag, err)
 		}
 	}

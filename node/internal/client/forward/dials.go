@@ -99,7 +99,8 @@ func (d *dial) end() { d.update(func(*dialLimit) { d.ended = true }) }
 func (d *dial) gotConn(c httptrace.GotConnInfo) {
 	d.update(func(l *dialLimit) {
 		d.stopSeekingLocked(c.Reused && !c.WasIdle)
-		if l.idle = max(l.idle-1, 0); !c.WasIdle {
+		l.idle = max(l.idle-1, 0)
+		if !c.WasIdle {
 			l.idle = 0
 		}
 		if !c.Reused { // This dial shows how long the others take.
@@ -107,7 +108,8 @@ func (d *dial) gotConn(c httptrace.GotConnInfo) {
 				s.ended = s.ended || !s.reported && time.Since(s.began) >= 2*time.Since(d.began)
 			}
 		}
-		if d.leaveConnLocked(); reflect.ValueOf(c.Conn).Comparable() {
+		d.leaveConnLocked()
+		if reflect.ValueOf(c.Conn).Comparable() {
 			d.conn, l.users[c.Conn] = c.Conn, d
 		}
 	})
@@ -150,7 +152,8 @@ func (d *dial) stopSeekingLocked(stray bool) {
 		return
 	}
 	d.seeking = false
-	if d.limit.seeking--; stray {
+	d.limit.seeking--
+	if stray {
 		d.limit.strays = append(d.limit.strays, d)
 	}
 }

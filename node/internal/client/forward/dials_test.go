@@ -14,7 +14,8 @@ func TestDialLimit_OldStrays(t *testing.T) {
 		}
 		first := l.strays[0]
 		before := l.admit(time.Second, true)
-		if first.end(); before == reported || !l.admit(time.Second, false) {
+		first.end()
+		if before == reported || !l.admit(time.Second, false) {
 			t.Errorf("reported %v: got %v before the end of a dial, want %v and then true", reported, before, !reported)
 		}
 	}

@@ -102,7 +102,8 @@ func (l *link) resting() error {
 func (l *link) dialed(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.dialErr = err; err == nil {
+	l.dialErr = err
+	if err == nil {
 		l.rest = rest{}
 	}
 }

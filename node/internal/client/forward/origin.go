@@ -51,7 +51,8 @@ func restore(r *http.Request, o *wire.ForwardOrigin) (*http.Request, error) {
 	r.Proto, r.ProtoMajor, r.ProtoMinor = o.GetProto(), int(o.GetProtoMajor()), int(o.GetProtoMinor())
 	r.ContentLength, r.TransferEncoding, r.Close = o.GetContentLength(), o.GetTransferEncoding(), o.GetClose()
 	for name, values := range decodeHeader(o.GetRequestHeader()) {
-		if r.Header[name] = values; len(values) == 0 {
+		r.Header[name] = values
+		if len(values) == 0 {
 			delete(r.Header, name)
 		}
 	}
@@ -115,7 +116,8 @@ func restoreTLS(t *wire.ForwardTLS) (s *tls.ConnectionState, err error) {
 		Version: uint16(t.GetVersion()), CipherSuite: uint16(t.GetCipherSuite()), CurveID: tls.CurveID(t.GetCurve()),
 		ServerName: string(t.GetServerName()), NegotiatedProtocol: string(t.GetProtocol()),
 	}
-	if s.PeerCertificates, err = decodeChain(t.GetPeer()); err != nil {
+	s.PeerCertificates, err = decodeChain(t.GetPeer())
+	if err != nil {
 		return nil, err
 	}
 	for _, c := range t.GetVerified() {

@@ -150,11 +150,13 @@ func (a *attempt) reserve(ctx context.Context, m membership.Member, timeout time
 	if err := a.locate(m); err != nil {
 		return err
 	}
-	if a.slot, err = a.link.acquire(ctx, a.rt.AttemptTimeout()); err != nil {
+	a.slot, err = a.link.acquire(ctx, a.rt.AttemptTimeout())
+	if err != nil {
 		return fmt.Errorf("%s has not accepted earlier requests: %w", a.to, err)
 	}
 	// The key comes last, because the node may restart while the attempt waits.
-	if a.key, err = a.keys.get(ctx, m); err != nil {
+	a.key, err = a.keys.get(ctx, m)
+	if err != nil {
 		a.slot.close()
 	}
 	return err
@@ -295,7 +297,8 @@ func (a *attempt) fail(_ http.ResponseWriter, _ *http.Request, err error) {
 		if errors.Is(err, context.Canceled) {
 			err = errBodyWithheld
 		}
-		if a.result.answered = false; !refused {
+		a.result.answered = false
+		if !refused {
 			a.result.err = fmt.Errorf("%s: %w", a.to, err)
 		}
 		return
@@ -359,7 +362,8 @@ func rewrite(p *httputil.ProxyRequest, to *url.URL, body *heldBody) {
 	// Middleware on this node compresses the response, so middleware on the owner must not.
 	out.Header.Set("Accept-Encoding", "identity")
 	out.Header.Set("Expect", "100-continue")
-	if body.ReadCloser = out.Body; out.Body == nil {
+	body.ReadCloser = out.Body
+	if out.Body == nil {
 		body.ReadCloser, body.empty = http.NoBody, true
 		body.ended.Store(true)
 		out.ContentLength = -1

@@ -84,7 +84,8 @@ func (r *refusals) probed() (recheck bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.last = time.Now()
-	if recheck = r.last.Sub(r.checked) >= recheckInterval; recheck {
+	recheck = r.last.Sub(r.checked) >= recheckInterval
+	if recheck {
 		r.checked = r.last
 	}
 	return recheck

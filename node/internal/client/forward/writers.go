@@ -136,7 +136,8 @@ func (w *clientWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 // handler has set Content-Length.
 func (w *clientWriter) adopt(res *http.Response, method string) (sized bool) {
 	h := res.Header
-	if w.complete = replied(h, replyRan); w.complete {
+	w.complete = replied(h, replyRan)
+	if w.complete {
 		sized = replied(h, replyLength)
 		if replied(h, replyClose) {
 			h.Set("Connection", "close")

@@ -32,7 +32,8 @@ func TestBucket_MatchesModel(t *testing.T) {
 			if left := new(big.Int).Quo(level.Num(), level.Denom()).Int64(); got != want || b.Remaining(r.Burst, now) != left {
 				t.Fatalf("%v, %d tokens at %v: got %v with %d left, want %v with %d", r, n, now, got, b.Remaining(r.Burst, now), want, left)
 			}
-			if due := now + b.Delay(r.Burst, n, now); !got {
+			due := now + b.Delay(r.Burst, n, now)
+			if !got {
 				_, early := b.Take(r, n, due-1, 0)
 				if _, onTime := b.Take(r, n, due, 0); early || !onTime {
 					t.Fatalf("%v, %d tokens at %v: allowed before the delay: %v, after it: %v", r, n, now, early, onTime)
@@ -52,7 +53,8 @@ func TestBucket_MixedRates(t *testing.T) {
 		var got int64
 		for now := time.Duration(0); now <= time.Minute; now += 5 * time.Millisecond {
 			var ok bool
-			if b, ok = b.Take(rates[random.IntN(2)], 1, now, 0); ok {
+			b, ok = b.Take(rates[random.IntN(2)], 1, now, 0)
+			if ok {
 				got++
 			}
 		}

@@ -34,7 +34,8 @@ func (t *Table) Take(id ID, r Rate, n int64, now, ahead, maxAhead time.Duration)
 	}
 	if own != nil {
 		own.bucket, ok = own.bucket.Take(r, n, now, ahead)
-		if decided = own.bucket; ok {
+		decided = own.bucket
+		if ok {
 			shared.Used = min(shared.Used+n, saturated)
 		}
 	}
@@ -71,7 +72,8 @@ func (o *overlay) charge(n int64, now, delay time.Duration) {
 	r := o.rate
 	b, _ := o.bucket.Take(r, 0, now, 0)
 	delay = max(delay, b.Delay(r.Burst, 0, now))
-	if b.Used += n; b.Delay(r.Burst, 0, now) > delay {
+	b.Used += n
+	if b.Delay(r.Burst, 0, now) > delay {
 		regained, _ := mulDiv(int64(delay), r.Count, int64(r.Per))
 		b = r.Empty(now)
 		b.Used += regained + 1

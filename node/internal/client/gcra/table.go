@@ -102,7 +102,8 @@ func (t *Table) Sweep(now time.Duration) {
 		delete(t.buckets, id)
 		delete(t.overlays, id)
 		name := Name(id[:])
-		if t.keys[name]--; t.keys[name] == 0 {
+		t.keys[name]--
+		if t.keys[name] == 0 {
 			delete(t.keys, name)
 		}
 	}

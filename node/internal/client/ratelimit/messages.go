@@ -40,8 +40,11 @@ func (q request) apply(t *gcra.Table, absent gcra.Bucket, now time.Duration) dec
 	var ok bool
 	if _, found := t.Get(q.id); found {
 		next, ok = t.Take(q.id, q.rate, q.tokens, now, q.ahead, maxAhead)
-	} else if next, ok = absent.Take(q.rate, q.tokens, now, q.ahead); ok && q.tokens > 0 && !t.Put(q.id, next, now) {
-		return decision{status: wire.TakeResult_TOO_MANY_KEYS, at: now}
+	} else {
+		next, ok = absent.Take(q.rate, q.tokens, now, q.ahead)
+		if ok && q.tokens > 0 && !t.Put(q.id, next, now) {
+			return decision{status: wire.TakeResult_TOO_MANY_KEYS, at: now}
+		}
 	}
 	if !ok {
 		return decision{wire.TakeResult_REFUSED, next, now}

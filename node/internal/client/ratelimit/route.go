@@ -141,7 +141,8 @@ func (r *route) lastClaim() fsm.Token {
 // noOwner returns the error for a shard without an owner. outdated is the likely owner if that node
 // serves no buckets, and empty otherwise.
 func (r *route) noOwner(outdated string) error {
-	switch id := r.router.Local.ID; {
+	id := r.router.Local.ID
+	switch {
 	case r.s.rt.Ctx.Err() != nil:
 		return r.s.rt.ClosedErr()
 	case outdated != "":

@@ -55,7 +55,8 @@ func (s *Service) HandleTake(ctx context.Context, q *wire.TakeRequest) (*wire.Ta
 	requests := make([]request, len(q.GetTakes()))
 	for i, t := range q.GetTakes() {
 		var ok bool
-		if requests[i], ok = decodeRequest(t); !ok || t.GetShard() == 0 || t.GetShard() >= uint32(len(s.shards)) {
+		requests[i], ok = decodeRequest(t)
+		if !ok || t.GetShard() == 0 || t.GetShard() >= uint32(len(s.shards)) {
 			return nil, peer.InvalidRequest(wire.MethodTake)
 		}
 	}

@@ -129,7 +129,8 @@ func (qs *waitQueues) enter(id gcra.ID, w *waiter) (queue *waitQueue, leave func
 	if qs.byID == nil {
 		qs.byID = map[gcra.ID]*waitQueue{}
 	}
-	if queue = qs.byID[id]; queue == nil {
+	queue = qs.byID[id]
+	if queue == nil {
 		queue = &waitQueue{}
 		qs.byID[id] = queue
 		close(w.first)
@@ -141,7 +142,8 @@ func (qs *waitQueues) enter(id gcra.ID, w *waiter) (queue *waitQueue, leave func
 		if e.Prev() == nil && e.Next() != nil {
 			close(e.Next().Value.(*waiter).first)
 		}
-		if queue.waiters.Remove(e); queue.waiters.Len() == 0 {
+		queue.waiters.Remove(e)
+		if queue.waiters.Len() == 0 {
 			delete(qs.byID, id)
 		}
 	}

@@ -99,7 +99,8 @@ func (r *Request[K]) End() {
 		q.counted--
 		l.counted--
 	}
-	if l.members--; l.members == 0 {
+	l.members--
+	if l.members == 0 {
 		delete(q.lines, r.to)
 		q.failing.Add(-1)
 	}
@@ -126,7 +127,8 @@ func (r *Request[K]) join() error {
 		q.failing.Add(1)
 	}
 	l.members++
-	if r.line, r.counted = l, !r.Exempt; r.counted {
+	r.line, r.counted = l, !r.Exempt
+	if r.counted {
 		q.counted++
 		l.counted++
 	}

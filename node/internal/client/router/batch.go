@@ -137,7 +137,8 @@ func (r *Router) sendBatch(b *requestBatch) {
 	defer cancel()
 	reply := &wire.BatchReply{}
 	err := r.peers.Call(ctx, b.node, wire.MethodBatch, &wire.BatchRequest{Header: r.peers.Header(), Shard: uint32(r.Local.ID), Ops: b.ops}, reply)
-	if b.replies = reply.GetReplies(); err != nil || len(b.replies) != len(b.ops) {
+	b.replies = reply.GetReplies()
+	if err != nil || len(b.replies) != len(b.ops) {
 		b.replies = slices.Repeat([]*wire.OwnerReply{replyForError(err)}, len(b.ops))
 	}
 }

@@ -67,7 +67,8 @@ func (r *Router) searchSparingly(rest time.Duration) {
 		r.searchRoute()
 	case r.set.searching.CompareAndSwap(false, true):
 		defer r.set.searching.Store(false)
-		if r.searchRoute(); r.via.Load() == nil {
+		r.searchRoute()
+		if r.via.Load() == nil {
 			syncx.Sleep(r.rt.Ctx, rest)
 		}
 	}

@@ -19,7 +19,8 @@ func TestRouter_SearchAsksFewRelays(t *testing.T) {
 		var asked, relay atomic.Int64
 		for i := 2; i < len(nodes); i++ {
 			nodes[i].Serve(t, func(*wire.OwnerRequest) *wire.OwnerReply {
-				if asked.Add(1); relay.Load() > int64(i) {
+				asked.Add(1)
+				if relay.Load() > int64(i) {
 					return outcome(wire.Outcome_DONE)
 				}
 				return notOwner("")
@@ -31,11 +32,13 @@ func TestRouter_SearchAsksFewRelays(t *testing.T) {
 				r.Unanswered()
 			}
 		}
-		if fail(4500 * time.Millisecond); asked.Load() != 2*maxRelays {
+		fail(4500 * time.Millisecond)
+		if asked.Load() != 2*maxRelays {
 			t.Errorf("%d nodes were asked, want two searches of %d", asked.Load(), maxRelays)
 		}
 		relay.Store(20)
-		if fail(time.Minute); r.Detour() == "" {
+		fail(time.Minute)
+		if r.Detour() == "" {
 			t.Error("no relay was found")
 		}
 	})

@@ -82,7 +82,8 @@ func (r *Router) callOwnerWithTimeout(ctx context.Context, limit time.Duration, 
 		if time.Since(began) >= limit {
 			// The request needs more time than an attempt gets, for example for much data on a slow
 			// network.
-			if timeouts++; timeouts > 1 || isExpensiveRead(q) {
+			timeouts++
+			if timeouts > 1 || isExpensiveRead(q) {
 				limit = r.rt.NextTimeout(limit)
 			}
 		}
@@ -100,7 +101,8 @@ func (r *Router) callOwnerWithTimeout(ctx context.Context, limit time.Duration, 
 			pause = max(pause, base.FirstPause)
 		}
 		r.rt.Stats.Retries.Add(1)
-		if err := place.Wait(ctx, pause, nil); ctx.Err() != nil {
+		err := place.Wait(ctx, pause, nil)
+		if ctx.Err() != nil {
 			return nil, mayBeApplied, r.GaveUp(ctx, what, mayBeApplied)
 		} else if err != nil { // Only reads are refused.
 			return nil, false, fmt.Errorf("%s: shard %d: %w", what, r.Local.ID, err)

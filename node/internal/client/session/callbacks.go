@@ -45,7 +45,8 @@ func (x *Callbacks) retain(g *Grant) {
 func (x *Callbacks) Leave(g *Grant) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.grants[g]--; x.grants[g] > 0 {
+	x.grants[g]--
+	if x.grants[g] > 0 {
 		return
 	}
 	delete(x.grants, g)

@@ -75,7 +75,8 @@ func TestListener_GrantDuringGap(t *testing.T) {
 	}
 	late := newGrant()
 	late.hold.Init(nil, 4, nil)
-	if w.add(late, began); !w.unsure[4] {
+	w.add(late, began)
+	if !w.unsure[4] {
 		t.Error("a grant that was asked for before the gap is not asked about")
 	}
 }

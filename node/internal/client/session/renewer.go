@@ -147,7 +147,8 @@ func (r *Renewer) due(now time.Duration) map[renewTarget][]*Session {
 	// Choose the targets without the mutex, because the router may wait for Raft.
 	hasDue := map[renewTarget]bool{}
 	for m, d := range shards {
-		if d.to.node, d.to.relay = m.router.TargetAvoiding(d.overdue); d.to.relay {
+		d.to.node, d.to.relay = m.router.TargetAvoiding(d.overdue)
+		if d.to.relay {
 			d.to.shard = m
 		}
 		hasDue[d.to] = hasDue[d.to] || d.hasDue
@@ -199,7 +200,8 @@ func (r *Renewer) dueShards(now time.Duration) map[*Manager]*dueShard {
 	shards := map[*Manager]*dueShard{}
 	for i := range r.schedules {
 		x := &r.schedules[i]
-		if r.next = min(r.next, x.dueAt()); now < x.nearlyDueAt() {
+		r.next = min(r.next, x.dueAt())
+		if now < x.nearlyDueAt() {
 			continue
 		}
 		d := shards[x.manager]
@@ -269,7 +271,8 @@ func (r *Renewer) handleAnswers(to renewTarget, sent, asked time.Duration, sessi
 			if answers[i] == wire.RenewReply_GRANTED {
 				ttl = asked
 			}
-			if served = true; !s.extend(now, sent, ttl) {
+			served = true
+			if !s.extend(now, sent, ttl) {
 				lost = append(lost, s)
 			} else if s.slot != 0 {
 				x := &r.schedules[s.slot-1]

@@ -54,7 +54,8 @@ func untilAdmitted(ctx context.Context, write func() (*fsmpb.Result, error)) (*f
 		if !errors.Is(err, base.ErrOverloaded) || ctx.Err() != nil {
 			return res, err
 		}
-		if pause = syncx.Backoff(pause, base.MaxPause, time.Second); !syncx.Sleep(ctx, pause) {
+		pause = syncx.Backoff(pause, base.MaxPause, time.Second)
+		if !syncx.Sleep(ctx, pause) {
 			return nil, fmt.Errorf("%w: %w", err, context.Cause(ctx))
 		}
 	}

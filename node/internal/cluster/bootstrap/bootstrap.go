@@ -104,7 +104,8 @@ func (b *Bootstrapper) step(ctx context.Context) *wire.Plan {
 			b.warnAfterStartup("no cluster found: set Join to the address of a cluster member, or set Bootstrap to create a cluster")
 			return nil
 		}
-		if plan = b.propose(); plan == nil {
+		plan = b.propose()
+		if plan == nil {
 			return nil
 		}
 	}
@@ -113,7 +114,8 @@ func (b *Bootstrapper) step(ctx context.Context) *wire.Plan {
 
 // warnBlocked logs why bootstrap is blocked, unless the reason is the same as last time.
 func (b *Bootstrapper) warnBlocked(msg string, kv ...any) {
-	if b.reason = describe(msg, kv); b.reason != b.lastWarning {
+	b.reason = describe(msg, kv)
+	if b.reason != b.lastWarning {
 		b.lastWarning = b.reason
 		b.rt.Log.Warn(msg, kv...)
 	}

@@ -107,7 +107,8 @@ func isLoopbackAddr(addr string) bool {
 func (b *Bootstrapper) LogProblems(ctx context.Context, isolated func() bool) {
 	var previous, current map[string]bool
 	logOnce := func(level hclog.Level, key, msg string, kv ...any) {
-		if key = level.String() + key; !previous[key] {
+		key = level.String() + key
+		if !previous[key] {
 			b.rt.Log.Log(level, msg, kv...)
 		}
 		current[key] = true
@@ -120,7 +121,8 @@ func (b *Bootstrapper) LogProblems(ctx context.Context, isolated func() bool) {
 		if isolated() {
 			loopback = b.loopbackProblem(ctx)
 		}
-		if b.loopback.Store(loopback); loopback != nil {
+		b.loopback.Store(loopback)
+		if loopback != nil {
 			logOnce(hclog.Warn, "loopback", *loopback)
 		}
 		b.probeAdvertised(ctx, isolated())

@@ -85,7 +85,8 @@ func (d delays) lastOf(count int, length time.Duration) time.Time {
 		if x.took < length {
 			continue
 		}
-		if count, last = count-1, x; first.end.IsZero() {
+		count, last = count-1, x
+		if first.end.IsZero() {
 			first = x
 		}
 	}

@@ -69,7 +69,8 @@ type judge struct {
 // expired leases and a verdict that rests on delays no longer count against this node.
 func (j *judge) setLimits(l limits) {
 	if l.stall > j.limits.stall {
-		if j.leases = nil; j.verdict.Slow() {
+		j.leases = nil
+		if j.verdict.Slow() {
 			j.verdict, j.recovery = Fit, 0
 		}
 	}
@@ -86,7 +87,8 @@ func (j *judge) decide(now time.Time) Reason {
 	j.linked = linked
 	reason, at := Fit, time.Time{}
 	for r := Pauses; r <= FullDisk && reason == Fit; r++ {
-		if at = j.symptom(r, now, window); now.Sub(at) < fresh && (r == j.verdict || j.standsOut(r, now)) {
+		at = j.symptom(r, now, window)
+		if now.Sub(at) < fresh && (r == j.verdict || j.standsOut(r, now)) {
 			reason = r
 		}
 	}
@@ -179,7 +181,8 @@ func (j *judge) standsOut(r Reason, now time.Time) bool {
 		if l.sameRole {
 			tally = &alike
 		}
-		if tally.count++; better {
+		tally.count++
+		if better {
 			tally.better++
 		}
 	}

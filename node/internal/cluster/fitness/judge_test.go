@@ -46,7 +46,8 @@ func simulate(nodes, seconds int, kind Reason, delay pattern) (changes []string)
 			for k := range judges {
 				if l := j.links[fmt.Sprint(k)]; l != nil {
 					v := judges[k].report(now, min(now.Sub(start), window))
-					if l.answered, l.vitals, l.unfit = now, &v, judges[k].verdict; kind == Network {
+					l.answered, l.vitals, l.unfit = now, &v, judges[k].verdict
+					if kind == Network {
 						l.roundTrips.add(now, max(delay(i, second), delay(k, second)))
 					}
 				}
@@ -222,7 +223,8 @@ func TestJudge_LosesItsBestLink(t *testing.T) {
 		for second := range 60 {
 			now := time.Unix(int64(second), 0)
 			far.roundTrips.add(now, 240*ms)
-			if far.answered, far.vitals = now, (&vitals{Period: window}); second >= c.peersFollow {
+			far.answered, far.vitals = now, (&vitals{Period: window})
+			if second >= c.peersFollow {
 				far.vitals.Network = far.roundTrips.total(j.limits)
 			}
 			switch {

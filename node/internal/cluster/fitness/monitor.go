@@ -99,7 +99,8 @@ func (m *Monitor) Run(ctx context.Context) {
 			continue
 		}
 		// A large cluster skips every second round, because an overload makes all nodes probe at once.
-		if probed = m.endRound(now) && (!probed || m.crowding() <= 2); probed {
+		probed = m.endRound(now) && (!probed || m.crowding() <= 2)
+		if probed {
 			m.pace.Suspect()
 			m.probeAll(ctx)
 		}
@@ -125,7 +126,8 @@ func (m *Monitor) endRound(now time.Time) bool {
 	defer m.mu.Unlock()
 	j := &m.judge
 	record := func(d *delays, took time.Duration) {
-		if d.add(now, took); took >= j.limits.slow {
+		d.add(now, took)
+		if took >= j.limits.slow {
 			m.suspected = now
 		}
 	}
@@ -141,7 +143,8 @@ func (m *Monitor) endRound(now time.Time) bool {
 		if took := m.pace.Syncs.Take(); took > 0 {
 			record(&j.disk, took)
 		}
-		if j.fullSince = m.store.LowSince(); !j.fullSince.IsZero() {
+		j.fullSince = m.store.LowSince()
+		if !j.fullSince.IsZero() {
 			m.suspected = now
 		}
 	}

@@ -55,10 +55,12 @@ func (m *Monitor) probeAll(ctx context.Context) {
 			links[p.ID] = l
 		}
 		resumed := now.Sub(l.chosen) > fresh
-		if l.chosen, l.full, l.unfit = now, p.Low, Of(p); l.probing {
+		l.chosen, l.full, l.unfit = now, p.Low, Of(p)
+		if l.probing {
 			continue
 		}
-		if l.probing = true; l.waiting.IsZero() || resumed {
+		l.probing = true
+		if l.waiting.IsZero() || resumed {
 			l.waiting = now
 		}
 		m.rt.Tasks.Go(func() { m.probe(ctx, p.ID, l) }) // Stops at its timeout, or with the node.

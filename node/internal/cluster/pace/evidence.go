@@ -45,7 +45,8 @@ func (l *link) time(now time.Time, took, election time.Duration) (slow bool) {
 	// failover may have to use a longer link than the quorum did.
 	const distant = 60 * time.Millisecond
 	partition := took > 2*election && l.lastTrip < took/2
-	if l.lastTrip = took; took > distant && !partition {
+	l.lastTrip = took
+	if took > distant && !partition {
 		l.roundTrips.Add(now, took, max(took, 2*timing.Negligible))
 	}
 	return took > distant

@@ -121,7 +121,8 @@ func (m *Monitor) Run(ctx context.Context) {
 		}
 		gossiped = m.peers.Gossip.Changed()
 		was := c
-		if c = m.survey(ctx, now); c != was {
+		c = m.survey(ctx, now)
+		if c != was {
 			m.adapt(was, c)
 		}
 	}

@@ -35,7 +35,8 @@ func (m *Monitor) survey(ctx context.Context, now time.Time) timing.Conditions {
 	timed := 0
 	for _, id := range m.following(slices.Concat(groups...)) {
 		l := m.linkLocked(id, now)
-		if l.timed = timed < maxTimed; l.present(now) {
+		l.timed = timed < maxTimed
+		if l.present(now) {
 			timed++
 		}
 		// Raised timeouts hide the signs of trouble, so the pings go on.
@@ -109,7 +110,8 @@ func (m *Monitor) sampleWorkersLocked(ctx context.Context, now time.Time) (sampl
 			if l.client && l.failed.After(l.answered) && !l.up {
 				continue
 			}
-			if nodes = append(nodes, id); len(nodes) > size {
+			nodes = append(nodes, id)
+			if len(nodes) > size {
 				break
 			}
 		}
@@ -152,7 +154,8 @@ func (m *Monitor) pingLocked(ctx context.Context, id string, l *link, now time.T
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		// An earlier release rejects the method, which still measures the link.
-		if l.pinging = false; err != nil && !peer.UnknownMethod(err) {
+		l.pinging = false
+		if err != nil && !peer.UnknownMethod(err) {
 			l.failed, l.nextPing = end, end.Add(pause+slowPing)
 			return
 		}

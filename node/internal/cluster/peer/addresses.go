@@ -12,7 +12,8 @@ import (
 // original. It returns the previous process's address.
 func (c *Client) openAddresses() (former string) {
 	var err error
-	if c.Known, err = datadir.LoadAddresses(c.dir); err != nil {
+	c.Known, err = datadir.LoadAddresses(c.dir)
+	if err != nil {
 		c.rt.DirectLog.Warn("cannot read the cluster's last known addresses", "err", err)
 	}
 	former = c.Known.Previous()

@@ -107,7 +107,8 @@ func (c *Client) challenge(duplicateAddr string) bool {
 		if m.ID == c.rt.ID.Node || m.State == membership.Left {
 			continue
 		}
-		if others++; m.State == membership.Alive && asked < maxChallengePeers {
+		others++
+		if m.State == membership.Alive && asked < maxChallengePeers {
 			asked++
 			wg.Go(func() { // Stops when answered or when ctx ends.
 				if c.probe(ctx, m.Addr) == nil {

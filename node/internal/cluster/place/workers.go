@@ -16,7 +16,8 @@ func (p *plan) findWorkers() {
 			p.ownerWeight += n.Weight
 		}
 	}
-	if p.mixed = p.ownerWeight > 0 && p.ownerWeight < p.weight; !p.mixed {
+	p.mixed = p.ownerWeight > 0 && p.ownerWeight < p.weight
+	if !p.mixed {
 		p.ownerWeight = p.weight
 		for i := range p.nodes {
 			p.nodes[i].Idle = false

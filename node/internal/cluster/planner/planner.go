@@ -136,7 +136,8 @@ func (p *Planner) survey(ctx context.Context) (in place.Input, m *topology.Map, 
 		return in, nil, nil, err
 	}
 	defer p.mu.Unlock()
-	if m, err = p.cluster.ReadMap(ctx); err != nil {
+	m, err = p.cluster.ReadMap(ctx)
+	if err != nil {
 		return in, nil, nil, err
 	}
 	in.Replicas = p.cluster.ReplicasIn(m.Layouts[0])
@@ -150,7 +151,8 @@ func (p *Planner) survey(ctx context.Context) (in place.Input, m *topology.Map, 
 		in.Shards = append(in.Shards, shard)
 	}
 	p.surveyLag(ctx, in.Shards, reports)
-	if in.Nodes, err = p.nodes(ctx, m, in.Shards); err != nil {
+	in.Nodes, err = p.nodes(ctx, m, in.Shards)
+	if err != nil {
 		return in, nil, nil, err
 	}
 	p.workers.markIdle(in, p.peers.Gossip.Member, p.age, p.rt.Clock.Now())
@@ -201,7 +203,8 @@ func (p *Planner) queryUnreconciled(ctx context.Context, m *topology.Map) []*wir
 	wg.Wait()
 	for s, id := range reports {
 		p.reconciledGeneration[s] = max(p.reconciledGeneration[s], id.GetLaidOut())
-		if p.unansweredSurveys[s]++; id != nil {
+		p.unansweredSurveys[s]++
+		if id != nil {
 			p.unansweredSurveys[s] = 0
 		}
 	}

@@ -89,7 +89,8 @@ func (c *Cluster) ReadMap(ctx context.Context) (*Map, error) {
 }
 
 func parseLayout(r Record) (shard int, set *wire.ReplicaSet, err error) {
-	if shard, err = strconv.Atoi(strings.TrimPrefix(r.Key, layoutPrefix)); err != nil {
+	shard, err = strconv.Atoi(strings.TrimPrefix(r.Key, layoutPrefix))
+	if err != nil {
 		return 0, nil, err
 	}
 	set = &wire.ReplicaSet{}

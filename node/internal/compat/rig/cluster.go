@@ -48,7 +48,8 @@ func Stopped(t *testing.T, n int) *Cluster {
 	t.Cleanup(func() {
 		for i := range n {
 			c.Kill(i)
-			if log, _ := os.ReadFile(c.Dir(i) + ".log"); t.Failed() {
+			log, _ := os.ReadFile(c.Dir(i) + ".log")
+			if t.Failed() {
 				t.Logf("log of node %d:\n%s", i, log[max(0, len(log)-4096):])
 			}
 		}

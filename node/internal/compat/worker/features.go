@@ -63,7 +63,8 @@ func (f *features) open(ctx context.Context, n *node.Node, q protocol.Request) (
 		f.banks[name] = op
 		background(q, kind.Serve)
 	}
-	if f.limiter, err = limit.New(n, "api", limit.Rate{Count: 100, Per: time.Second}, nil); err == nil {
+	f.limiter, err = limit.New(n, "api", limit.Rate{Count: 100, Per: time.Second}, nil)
+	if err == nil {
 		f.counter, err = crdt.NewCounter(n, "visits", time.Hour, nil)
 	}
 	return err

@@ -14,7 +14,8 @@ import (
 // listenHTTP opens the address in the "http" tag, if there is one, and fills in its port.
 func listenHTTP(c node.Config) (l net.Listener, err error) {
 	if addr := c.Tags["http"]; addr != "" {
-		if l, err = net.Listen("tcp", addr); err == nil {
+		l, err = net.Listen("tcp", addr)
+		if err == nil {
 			c.Tags["http"] = l.Addr().String()
 		}
 	}

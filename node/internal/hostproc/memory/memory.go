@@ -43,14 +43,16 @@ type Releaser struct {
 // It does not collect a large heap, or in a program that has raised GOGC or turned it off.
 func (r *Releaser) Tick(storeWork uint64, dropCaches func()) {
 	total := storeWork + read("/gc/heap/allocs:bytes")/allocUnit
-	if r.idle++; total-r.total > idleWork {
+	r.idle++
+	if total-r.total > idleWork {
 		r.idle, r.load = 0, r.load+storeWork-r.store
 	}
 	r.total, r.store = total, storeWork
 	switch {
 	case r.idle >= idleTicks && r.load >= loadWork:
 		paced(&r.nextCollection, func() {
-			if dropCaches(); read("/gc/heap/live:bytes") <= smallHeap && read("/gc/gogc:percent") <= 100 {
+			dropCaches()
+			if read("/gc/heap/live:bytes") <= smallHeap && read("/gc/gogc:percent") <= 100 {
 				runtime.GC() // The contents of pools survive one collection.
 				debug.FreeOSMemory()
 			}

@@ -15,7 +15,8 @@ func TestReleaser_Tick(t *testing.T) {
 		before, drops := read("/gc/cycles/forced:gc-cycles"), 0
 		for i, work := range []uint64{0, 0, 0, loadWork, 0, loadWork, 0, 0, 0, 0} {
 			total += work
-			if r.Tick(total, func() { drops++ }); drops != i/7 || r.trimmedAt == 0 && total > 0 {
+			r.Tick(total, func() { drops++ })
+			if drops != i/7 || r.trimmedAt == 0 && total > 0 {
 				t.Fatalf("tick %d: got %d drops and a trim at %d, want %d and a trim after work", i, drops, r.trimmedAt, i/7)
 			}
 		}

@@ -177,7 +177,8 @@ func TestLog_CompactionBesideAppends(t *testing.T) {
 		cutter.Go(func() {
 			for index := range saved {
 				err := s.SaveSnapshots([]pb.Update{{ShardID: 1, ReplicaID: 2, Snapshot: snapshot(index, 1)}})
-				if err = errors.Join(err, s.RemoveEntriesTo(1, 2, index-kept)); err != nil {
+				err = errors.Join(err, s.RemoveEntriesTo(1, 2, index-kept))
+				if err != nil {
 					t.Errorf("cut behind %d: %v", index, err)
 				}
 			}

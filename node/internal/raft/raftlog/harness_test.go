@@ -117,7 +117,8 @@ func theirs(dir string) *store {
 			c.Expert.LogDB.Shards = 1
 			c.Expert.Engine = config.GetDefaultEngineConfig()
 			var err error
-			if pair, err = tee.TanPebbleLogDBFactory.Create(c, nil, []string{dir}, []string{dir}); err != nil {
+			pair, err = tee.TanPebbleLogDBFactory.Create(c, nil, []string{dir}, []string{dir})
+			if err != nil {
 				t.Fatal(err)
 			}
 			v := reflect.ValueOf(pair).Elem().FieldByName("ndb")

@@ -54,7 +54,8 @@ func (p prefix) putEntry(b []byte, index uint64) []byte {
 // end is the first key after those of the replica.
 func (p prefix) end() []byte {
 	for i := len(p) - 1; ; i-- { // KeyPrefix is not 0xff
-		if p[i]++; p[i] != 0 {
+		p[i]++
+		if p[i] != 0 {
 			return p[:i+1]
 		}
 	}

@@ -75,7 +75,8 @@ func Walk(r pebble.Reader, shard, replica, from, to uint64, fn func(Entry) error
 	var last uint64
 	for ok := it.First(); ok && err == nil && indexOf(it.Key()) <= to; ok = it.Next() {
 		var e Entry
-		switch e, err = entryAt(it); {
+		e, err = entryAt(it)
+		switch {
 		case err != nil:
 		case last != 0 && e.Index != last+1:
 			err = fmt.Errorf("%w: entry %d follows %d", ErrCorrupt, e.Index, last)

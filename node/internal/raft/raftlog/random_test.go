@@ -87,7 +87,8 @@ func (c *crashingFS) before(op errorfs.Op) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.left--; c.left != 0 {
+	c.left--
+	if c.left != 0 {
 		return nil
 	}
 	// Blocks survive at random, but file names do not. As in a journaling file system, a name

@@ -86,7 +86,8 @@ func readLogState(db pebble.Reader, p prefix) (*logState, error) {
 		}
 		h.state = h.saved
 	}
-	if h.snapshot, err = get(db, p.record(kindSnapshot)); err != nil {
+	h.snapshot, err = get(db, p.record(kindSnapshot))
+	if err != nil {
 		return nil, err
 	}
 	if h.snapshot != nil {

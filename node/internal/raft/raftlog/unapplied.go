@@ -35,7 +35,8 @@ func (u *unapplied) applied(index uint64) {
 	for ; n < len(u.saves) && u.saves[n].last <= index; n++ {
 		u.total -= u.saves[n].bytes
 	}
-	if u.saves = u.saves[n:]; len(u.saves) == 0 {
+	u.saves = u.saves[n:]
+	if len(u.saves) == 0 {
 		u.saves = nil
 	}
 }

@@ -103,7 +103,8 @@ func (w *writeBatch) commit(err error) error {
 		return err
 	}
 	w.bytes = batch.Len()
-	if err = w.l.c.Guard.Do(func() error { return batch.Commit(pebble.NoSync) }); err != nil {
+	err = w.l.c.Guard.Do(func() error { return batch.Commit(pebble.NoSync) })
+	if err != nil {
 		return fmt.Errorf("write raft log: %w", err) // the batch may be in use still
 	}
 	err = batch.Close()

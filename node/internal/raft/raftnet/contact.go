@@ -119,7 +119,8 @@ func (t *contacts) received(node string, messages []pb.Message) {
 			defer t.mu.Unlock()
 			at = t.read() // under the mutex, so that contacts never move back
 		}
-		switch c := t.shardLocked(m.ShardID); {
+		c := t.shardLocked(m.ShardID)
+		switch {
 		case fromLeader:
 			c.heard, c.leader, c.node = at, m.From, node
 			c.noteChanges(m)

@@ -100,7 +100,8 @@ func TestPorts_FalseAlarm(t *testing.T) {
 			{func() { time.Sleep(falseAlarmPause) }, false}, {refuse, true},
 			{dial(nil), false}, {hear(2), false}, {refuse, true},
 		} {
-			if step.do(); p.gone("n", time.Now()) != step.closed {
+			step.do()
+			if p.gone("n", time.Now()) != step.closed {
 				t.Errorf("step %d: got closed %v, want %v", i, !step.closed, step.closed)
 			}
 		}

@@ -28,7 +28,8 @@ func (n *Net) dial(ctx context.Context, p transport.Proto, target string) (c net
 		return nil, "", fmt.Errorf("%w: %s", errUnknownAddr, target)
 	}
 	n.f.count.dials.Add(1)
-	if c, err = n.f.c.Transport.Dial(ctx, p, addr); err != nil {
+	c, err = n.f.c.Transport.Dial(ctx, p, addr)
+	if err != nil {
 		return nil, addr, fmt.Errorf("dial %s: %w", addr, err)
 	}
 	if !n.track(c) {
@@ -80,7 +81,8 @@ func (n *Net) answerHello(c net.Conn) (hello, error) {
 	} else if !errors.Is(err, errWireVersion) {
 		return h, err
 	}
-	if werr := transport.WriteFrame(c, answer, helloLimit); err == nil {
+	werr := transport.WriteFrame(c, answer, helloLimit)
+	if err == nil {
 		err = werr
 	}
 	if err == nil {

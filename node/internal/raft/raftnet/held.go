@@ -111,7 +111,8 @@ func (c *conn) ackLoop() {
 		case <-c.synced:
 			c.writeSem <- struct{}{}
 			had := len(c.delayed)
-			if c.delayed = c.held.release(c.delayed); len(c.delayed) > had {
+			c.delayed = c.held.release(c.delayed)
+			if len(c.delayed) > had {
 				c.flushUrgent()
 			}
 			<-c.writeSem

@@ -89,7 +89,8 @@ func decodeHello(b []byte) (h hello, err error) {
 	}
 	h.format = uint32(format)
 	var ok bool
-	if h.boot, b, ok = cutBoot(b[1+n:]); !ok {
+	h.boot, b, ok = cutBoot(b[1+n:])
+	if !ok {
 		return h, errNotHello
 	}
 	for _, s := range []*string{&h.cluster, &h.node, &h.target} {

@@ -189,7 +189,8 @@ func (n *Net) setEstablished(c *conn, established bool) {
 	if established {
 		conns = append(conns, c)
 	}
-	if n.reached[c.target] = conns; len(conns) == 0 {
+	n.reached[c.target] = conns
+	if len(conns) == 0 {
 		delete(n.reached, c.target)
 	}
 }

@@ -48,7 +48,8 @@ func (w *Window) Room(shard uint64) uint64 {
 	w.endLocked(func(f flight) bool { return now.After(f.expires) })
 	used, least := uint64(0), uint64(trickleBytes)
 	for _, f := range w.flights {
-		if used += f.bytes; f.shard == shard {
+		used += f.bytes
+		if f.shard == shard {
 			least = 0
 		}
 	}

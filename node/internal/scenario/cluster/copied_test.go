@@ -127,7 +127,8 @@ func TestIdentity_MovedDirectory(t *testing.T) {
 			c.Restart(moved)
 			time.Sleep(20 * time.Second)
 			_, err := c.Node(harness.Others(c, holder)[0]).ShardAt(1).TryLock(t.Context(), "l", nil)
-			if harness.WantErr(t, "a lock of the process that is cut off", err, node.ErrHeld); l.Check() != nil {
+			harness.WantErr(t, "a lock of the process that is cut off", err, node.ErrHeld)
+			if l.Check() != nil {
 				t.Fatalf("it does not trust the lock: %v", l.Check())
 			}
 			c.Close(moved)

@@ -59,7 +59,8 @@ func TestClients_AreForgotten(t *testing.T) {
 			for m := range c.Node(0).Members() {
 				got = append(got, m.Name[len("node-"):])
 			}
-			if slices.Sort(got); !slices.Equal(got, names) {
+			slices.Sort(got)
+			if !slices.Equal(got, names) {
 				t.Errorf("got the members %v, want %v", got, names)
 			}
 		}

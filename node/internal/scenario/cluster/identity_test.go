@@ -46,7 +46,8 @@ func editIdentity(t *testing.T, dir string, change func(map[string]any)) {
 		t.Fatal(err)
 	}
 	change(m)
-	if b, err = json.Marshal(m); err != nil {
+	b, err = json.Marshal(m)
+	if err != nil {
 		t.Fatal(err)
 	}
 	writeFile(t, name, string(b))

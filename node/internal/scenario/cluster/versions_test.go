@@ -161,7 +161,8 @@ func TestUpgrade_OldNodesAreDrained(t *testing.T) {
 		c.AwaitReady()
 		for old := range 3 {
 			err := c.Node(old).Drain(harness.Within(t, 5*time.Minute))
-			if err = errors.Join(err, c.Node(old).Err()); err != nil {
+			err = errors.Join(err, c.Node(old).Err())
+			if err != nil {
 				t.Fatalf("node %d: %v", old, err)
 			}
 			c.Shutdown(old)

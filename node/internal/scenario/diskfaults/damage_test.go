@@ -73,7 +73,8 @@ func damagedMinority(t *testing.T, killed bool, spoil func(vfs.FS) error) {
 			harness.MustPut(t, c.Node(sound).ShardAt(1), fmt.Sprintf("k%d", k), fmt.Sprint(k))
 		}
 		c.Kill(sound)
-		if c.Disk(hurt).LoseUnsynced(false); killed {
+		c.Disk(hurt).LoseUnsynced(false)
+		if killed {
 			c.Kill(hurt)
 			time.Sleep(time.Second)
 		} else {
@@ -128,10 +129,12 @@ func harmNewest(fs vfs.FS, pattern string, h harm, part float64) error {
 	if err := errors.Join(err, f.Close(), fs.Remove(name)); err != nil {
 		return err
 	}
-	if b = h(b, int(part*float64(len(b)))); b == nil {
+	b = h(b, int(part*float64(len(b))))
+	if b == nil {
 		return nil
 	}
-	if f, err = fs.Create(name, vfs.WriteCategoryUnspecified); err != nil {
+	f, err = fs.Create(name, vfs.WriteCategoryUnspecified)
+	if err != nil {
 		return err
 	}
 	_, err = f.Write(b)
@@ -201,7 +204,8 @@ func swapState(t *testing.T, fs vfs.FS, other map[string][]byte) map[string][]by
 	for it.First(); it.Valid(); it.Next() {
 		was[string(it.Key())] = slices.Clone(it.Value())
 	}
-	if err = it.Close(); other != nil {
+	err = it.Close()
+	if other != nil {
 		err = errors.Join(err, db.DeleteRange(low, high, pebble.NoSync))
 	}
 	for k, v := range other {

@@ -85,7 +85,8 @@ func TestShard_Guarded_NoOwnerAfterTheWait(t *testing.T) {
 		h.Gates[owner].OnPropose(func(e *fsmpb.Entry, next func() error) error {
 			for _, op := range e.GetBatch().GetOps() {
 				if op.GetTouch() != nil {
-					if touches++; touches == 10 {
+					touches++
+					if touches == 10 {
 						close(refused)
 					}
 					return raft.ErrNotAppended

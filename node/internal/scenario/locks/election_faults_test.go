@@ -29,7 +29,8 @@ func (x *terms) start(t *testing.T, what string, l *node.Leadership) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.count++
-	if x.running++; x.running > 1 {
+	x.running++
+	if x.running > 1 {
 		t.Errorf("%s: two callbacks run at once", what)
 	}
 	if l.Token() <= x.last {
@@ -276,7 +277,8 @@ func TestLead_CallbacksNeverOverlap(t *testing.T) {
 		if err := other.Lead(t.Context(), "e", func(ctx context.Context, l *node.Leadership) error { // after losing
 			x.start(t, "after a loss", l)
 			defer x.stop()
-			if runs++; runs == 3 {
+			runs++
+			if runs == 3 {
 				return nil
 			}
 			if err := s.ForceRelease(t.Context(), "e", l.Token()); err != nil {

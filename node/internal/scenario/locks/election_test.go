@@ -183,7 +183,8 @@ func TestShard_Lead_Transfer(t *testing.T) {
 		first := make(chan error, 1)
 		go func() { // stops when its function returned nil as the leader
 			first <- c.Node(0).ShardAt(1).Lead(t.Context(), "e", func(ctx context.Context, l *node.Leadership) error {
-				if runs++; runs > 1 {
+				runs++
+				if runs > 1 {
 					return nil
 				}
 				close(leads)
@@ -208,11 +209,13 @@ func TestLeadership_Transfer_ToNobody(t *testing.T) {
 		s := c.Node(0).ShardAt(1)
 		runs := 0
 		if err := s.Lead(t.Context(), "e", func(ctx context.Context, l *node.Leadership) error {
-			if runs++; runs > 1 {
+			runs++
+			if runs > 1 {
 				return nil
 			}
 			err := l.Transfer(ctx, "nobody")
-			if harness.WantErr(t, "transfer", err, node.ErrNotFound); errors.Is(err, context.Canceled) {
+			harness.WantErr(t, "transfer", err, node.ErrNotFound)
+			if errors.Is(err, context.Canceled) {
 				t.Errorf("transfer: got %v, and nobody cancelled anything", err)
 			}
 			next, err := s.Campaign(harness.Within(t, time.Second), "e", nil)

@@ -172,7 +172,8 @@ func TestSemaphore_NeverOverIssues(t *testing.T) {
 			t.Fatal(err)
 		}
 		harness.WantErr(t, "second release", full[0].Release(ctx), node.ErrNotHeld)
-		if full[0], err = b.Semaphore(ctx, "s", 3, wait); err != nil {
+		full[0], err = b.Semaphore(ctx, "s", 3, wait)
+		if err != nil {
 			t.Fatalf("the permit that was released: %v", err)
 		}
 		_, err = a.Semaphore(ctx, "s", 3, wait)

@@ -80,7 +80,8 @@ func TestShard_RunOnce_WaiterIsCutOff(t *testing.T) {
 				since := time.Now()
 				got, err := c.Node(away).ShardAt(1).RunOnce(harness.Within(t, time.Minute), job, o, harness.JobResult("again"))
 				if job == "done" {
-					if harness.WantErr(t, "the job that was done meanwhile", err, node.ErrAlreadyDone); string(got) != "once" {
+					harness.WantErr(t, "the job that was done meanwhile", err, node.ErrAlreadyDone)
+					if string(got) != "once" {
 						t.Errorf("got %q, want once", got)
 					}
 					return
@@ -127,7 +128,8 @@ func TestShard_RunOnce_EndsInAnOutage(t *testing.T) {
 		})
 		harness.WantErr(t, "the run", err, nil)
 		got, err := c.Node(1).ShardAt(1).RunOnce(harness.Within(t, time.Minute), "job", nil, harness.JobResult("again"))
-		if harness.WantErr(t, "the job afterwards", err, node.ErrAlreadyDone); string(got) != "done" {
+		harness.WantErr(t, "the job afterwards", err, node.ErrAlreadyDone)
+		if string(got) != "done" {
 			t.Errorf("got %q, want done", got)
 		}
 	})

@@ -172,7 +172,8 @@ func TestShard_RunOnce_KilledBeforeTheRecord(t *testing.T) {
 			c.Restart(killed)
 			c.AwaitReady()
 			got, err = c.Node(killed).ShardAt(1).RunOnce(harness.Within(t, time.Minute), job, nil, harness.JobResult("third"))
-			if harness.WantErr(t, "the node that died", err, node.ErrAlreadyDone); string(got) != "second" {
+			harness.WantErr(t, "the node that died", err, node.ErrAlreadyDone)
+			if string(got) != "second" {
 				t.Errorf("the node that died: got %q, want second", got)
 			}
 		}
@@ -227,7 +228,8 @@ func TestShard_RunOnce_Failures(t *testing.T) {
 			t.Errorf("done after its caller's time: %v", err)
 		}
 		got, err := other.RunOnce(short(), "done", nil, harness.JobResult("again"))
-		if harness.WantErr(t, "done after its caller's time", err, node.ErrAlreadyDone); string(got) != "late" {
+		harness.WantErr(t, "done after its caller's time", err, node.ErrAlreadyDone)
+		if string(got) != "late" {
 			t.Errorf("done after its caller's time: got %q, want late", got)
 		}
 	})
@@ -249,7 +251,8 @@ func TestGrant_GivenBackAfterPartition(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		c.Heal()
 		got, err := other.RunOnce(harness.Within(t, 10*time.Second), "job", nil, harness.JobResult("again"))
-		if harness.WantErr(t, "job after the partition", err, node.ErrAlreadyDone); string(got) != "done" {
+		harness.WantErr(t, "job after the partition", err, node.ErrAlreadyDone)
+		if string(got) != "done" {
 			t.Errorf("result of the job: got %q", got)
 		}
 		ctx, cancel := context.WithCancel(t.Context())

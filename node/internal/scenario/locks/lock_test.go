@@ -81,7 +81,8 @@ func TestShard_LockAll_NoDeadlock(t *testing.T) {
 				}
 				mu.Lock()
 				for _, n := range mine {
-					if holders[n]++; holders[n] > 1 {
+					holders[n]++
+					if holders[n] > 1 {
 						t.Errorf("%q is held twice", n)
 					}
 				}

@@ -70,7 +70,8 @@ func TestShard_Lead_LeavesNothing(t *testing.T) {
 		done := make(chan error, 1)
 		go func() { // stops when fn returned nil
 			done <- c.Node(i).ShardAt(1).Lead(t.Context(), "e", func(context.Context, *node.Leadership) error {
-				if runs++; runs == 1 {
+				runs++
+				if runs == 1 {
 					c.Isolate(i)
 					return harness.ErrGivenUp
 				}
@@ -220,7 +221,8 @@ func TestShard_In_EndsWithItsSession(t *testing.T) {
 				if k.Name == "OwnSession" || k.Name == "Session" {
 					continue
 				}
-				if holds[k.Name], err = k.Acquire(t.Context(), view, k.Name); err != nil {
+				holds[k.Name], err = k.Acquire(t.Context(), view, k.Name)
+				if err != nil {
 					t.Fatalf("%s: %v", k.Name, err)
 				}
 			}

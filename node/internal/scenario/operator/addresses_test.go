@@ -115,7 +115,8 @@ func TestBootstrap_NamesTheCause(t *testing.T) {
 				var logs [3]harness.Log
 				fixed := false
 				c := nodetest.New(t, 3, &nodetest.Options{Config: func(i int, c *node.Config) {
-					if c.Logger = logs[i].Logger(hclog.Warn); !fixed {
+					c.Logger = logs[i].Logger(hclog.Warn)
+					if !fixed {
 						x.change(i, c)
 					}
 				}, Env: func(_ int, e *env.Env) {

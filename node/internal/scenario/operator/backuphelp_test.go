@@ -68,7 +68,8 @@ func restoreCluster(t *testing.T, o nodetest.Options, files ...[]byte) (*nodetes
 			return
 		}
 		var err error
-		if report, err = node.Restore(on(t, e.FS), dataDir, readers(files...), &node.RestoreOptions{Replicas: 3}); err != nil {
+		report, err = node.Restore(on(t, e.FS), dataDir, readers(files...), &node.RestoreOptions{Replicas: 3})
+		if err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -20,7 +20,8 @@ func awaitVerdict(t *testing.T, c *nodetest.Cluster, n *node.Node, want node.Ver
 	t.Helper()
 	c.Await("the verdict is "+string(want), func() bool {
 		var err error
-		if h, err = n.Health(t.Context()); err != nil {
+		h, err = n.Health(t.Context())
+		if err != nil {
 			t.Fatal(err)
 		}
 		return h.Verdict == want
@@ -69,7 +70,8 @@ func TestHealth_FollowsFailures(t *testing.T) {
 
 		c.Restart(owner)
 		c.Restart(second)
-		if h = awaitVerdict(t, c, n, node.VerdictHealthy); h.FailureTolerance != 1 {
+		h = awaitVerdict(t, c, n, node.VerdictHealthy)
+		if h.FailureTolerance != 1 {
 			t.Errorf("after the restarts: got tolerance %d, want 1", h.FailureTolerance)
 		}
 	})

@@ -27,13 +27,16 @@ func TestDir_NoPermission(t *testing.T) {
 		if err := syscall.Access(os.TempDir(), 7); err != nil {
 			t.Skipf("an unprivileged user has no temporary directory: %v", err)
 		}
-	} else if t.Parallel(); os.Geteuid() == 0 { // Permissions do not apply to root.
-		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.run=^TestDir_NoPermission$")
-		cmd.Env = append(os.Environ(), child+"=1")
-		out, err := cmd.CombinedOutput()
-		t.Logf("%s", out)
-		must(t, err)
-		return
+	} else {
+		t.Parallel()
+		if os.Geteuid() == 0 { // Permissions do not apply to root.
+			cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.run=^TestDir_NoPermission$")
+			cmd.Env = append(os.Environ(), child+"=1")
+			out, err := cmd.CombinedOutput()
+			t.Logf("%s", out)
+			must(t, err)
+			return
+		}
 	}
 	original := t.TempDir()
 	for range 2 { // The second start writes a table.

@@ -141,7 +141,8 @@ func TestRestore_LeavesNoHalfMadeDirectory(t *testing.T) {
 				}
 				return nil
 			}))
-			if _, err = node.Restore(on(t, full), "/a/b", readers(file), nil); !errors.Is(err, syscall.ENOSPC) {
+			_, err = node.Restore(on(t, full), "/a/b", readers(file), nil)
+			if !errors.Is(err, syscall.ENOSPC) {
 				t.Errorf("no space for %s: got %v, want that error", suffix, err)
 			}
 			wantNothing("no space for "+suffix, disk)

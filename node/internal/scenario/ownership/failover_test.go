@@ -66,7 +66,8 @@ func TestFailover_QuickRestart(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
 				old := c.AwaitOwner(1)
-				if time.Sleep(4 * time.Second); awake {
+				time.Sleep(4 * time.Second)
+				if awake {
 					harness.MustLock(t, c.Node(old).ShardAt(1), "l")
 				}
 				time.Sleep(10 * time.Millisecond)

@@ -76,7 +76,8 @@ func TestNode_Own_BackoffIsForgotten(t *testing.T) {
 			if pause := time.Since(at); runs > 0 && pause > 100*time.Millisecond {
 				t.Errorf("it was run again after %v", pause)
 			}
-			if runs++; runs == 10 {
+			runs++
+			if runs == 10 {
 				cancel()
 			}
 			time.Sleep(time.Minute)

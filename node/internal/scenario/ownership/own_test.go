@@ -43,7 +43,8 @@ func (r *runs) enter(i int, o node.Ownership) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	at := fmt.Sprint(i, " ", o.Shard().ID())
-	if r.now[at]++; r.now[at] > 1 {
+	r.now[at]++
+	if r.now[at] > 1 {
 		r.faults = append(r.faults, fmt.Sprintf("node and shard %s: %d callbacks at once", at, r.now[at]))
 	}
 	r.began[o.Shard().ID()] = append(r.began[o.Shard().ID()], o.Token())

@@ -109,7 +109,8 @@ func TestClaim_LateOneIsNotCreditedToRetry(t *testing.T) {
 			if e.GetClaim() == nil {
 				return next()
 			}
-			switch claims++; claims {
+			claims++
+			switch claims {
 			case 1:
 				first.Entry = e
 				close(first.Arrived)
@@ -184,7 +185,8 @@ func TestLease_NotRevivedByLateConfirmation(t *testing.T) {
 func TestLease_OfPreviousOwnerIsAwaited(t *testing.T) {
 	const short = 100 * time.Millisecond
 	leases := func(i int, c *node.Config) {
-		if c.OwnerLease = short; i == 0 {
+		c.OwnerLease = short
+		if i == 0 {
 			c.OwnerLease = time.Second
 		}
 	}

@@ -88,7 +88,8 @@ func TestSuspend_OnlyCheckMayLag(t *testing.T) {
 		c.AwaitReady()
 		runs := 0
 		err := s.Lead(harness.Within(t, time.Minute), "e", func(context.Context, *node.Leadership) error {
-			if runs++; runs == 1 {
+			runs++
+			if runs == 1 {
 				clocks[i].Suspend(asleep)
 			}
 			return nil

@@ -92,7 +92,8 @@ func TestTakeover_RetriesWithBackoff(t *testing.T) {
 		var at []time.Time // touched by one goroutine, the claimer, until it owns
 		const failures = 6
 		h.OnClaim(i, func(next func() error) error {
-			if at = append(at, time.Now()); len(at) <= failures {
+			at = append(at, time.Now())
+			if len(at) <= failures {
 				return raft.ErrNotAppended
 			}
 			return next()

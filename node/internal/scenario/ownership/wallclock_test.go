@@ -87,7 +87,8 @@ func TestWallClock_StepsChangeNothing(t *testing.T) {
 			if err != nil {
 				t.Fatalf("watch from revision %d: %v", first, err)
 			}
-			if times[time.Since(e.At).Round(time.Hour)] = true; e.Record.Key == "k29" {
+			times[time.Since(e.At).Round(time.Hour)] = true
+			if e.Record.Key == "k29" {
 				break
 			}
 		}

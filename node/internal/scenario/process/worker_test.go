@@ -52,7 +52,8 @@ func beWorker(ctx context.Context, name string) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { sayWhole(ctx, n) }) // stops with ctx
-	if err := n.Own(ctx, nil, work); ctx.Err() == nil {
+	err = n.Own(ctx, nil, work)
+	if ctx.Err() == nil {
 		return errors.Join(err, n.Close())
 	}
 	leave, cancel := context.WithTimeout(context.Background(), 30*time.Second)

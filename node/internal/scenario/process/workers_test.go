@@ -143,7 +143,8 @@ func (w *workers) check() {
 			if !ok {
 				continue
 			}
-			if stints++; before != 0 && (s.begun <= last.over || s.from <= last.to) {
+			stints++
+			if before != 0 && (s.begun <= last.over || s.from <= last.to) {
 				w.t.Errorf("shard %d: token %d has %+v, and token %d before it %+v", shard, token, s, before, last)
 			}
 			last, before = s, token

@@ -52,7 +52,8 @@ func TestSession_Close_ManyRecords(t *testing.T) {
 			done := make(chan error, 1)
 			go func() { // Stops at the put after the deletions.
 				for e, err := range s.Watch(harness.Within(t, 2*time.Minute), prefix, &node.WatchOptions{From: end}) {
-					if deletions--; err != nil || (deletions >= 0) != (e.Revision == end) || e.More != (deletions > 0) {
+					deletions--
+					if err != nil || (deletions >= 0) != (e.Revision == end) || e.More != (deletions > 0) {
 						done <- fmt.Errorf("watch of %q with %d deletions to come: got %+v, %v", prefix, deletions, e, err)
 						return
 					}
@@ -108,7 +109,8 @@ func TestConfig_HistoryBytes(t *testing.T) {
 					t.Helper()
 					n := 0
 					for _, err := range c.Node(0).ShardAt(1).History(t.Context(), "k") {
-						if n++; err != nil {
+						n++
+						if err != nil {
 							t.Fatal(err)
 						}
 					}

@@ -90,7 +90,8 @@ func do(ctx context.Context, s *node.Shard, lock *node.Lock, r *rand.Rand, id st
 	case 3, 4:
 		x.kind = "swap"
 		var rec node.Record
-		if rec, err = s.Get(ctx, key); err != nil && !errors.Is(err, node.ErrNotFound) {
+		rec, err = s.Get(ctx, key)
+		if err != nil && !errors.Is(err, node.ErrNotFound) {
 			return x, false
 		}
 		x.want = string(rec.Value)
@@ -111,7 +112,8 @@ func do(ctx context.Context, s *node.Shard, lock *node.Lock, r *rand.Rand, id st
 		x.kind = "get"
 		var rec node.Record
 		rec, err = s.Get(ctx, key)
-		if x.value = string(rec.Value); errors.Is(err, node.ErrNotFound) {
+		x.value = string(rec.Value)
+		if errors.Is(err, node.ErrNotFound) {
 			err = nil
 		}
 	default:

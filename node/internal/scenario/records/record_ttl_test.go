@@ -47,7 +47,8 @@ func TestRecord_TTL(t *testing.T) {
 			}
 			told := 0
 			for e, err := range s.Watch(harness.Within(t, time.Second), "k", &node.WatchOptions{From: rev}) {
-				if told++; told > 1 { // the end of ctx
+				told++
+				if told > 1 { // the end of ctx
 					break
 				}
 				want("watch", e.Record, err)

@@ -80,7 +80,8 @@ func TestShard_Stale_OvertakenByARefresh(t *testing.T) {
 		time.Sleep(time.Minute)
 		reads := 0
 		ok := harness.Inspect(n).ReadStale(1, time.Second, func() {
-			if reads++; reads == 1 { // this one has what it read a minute ago
+			reads++
+			if reads == 1 { // this one has what it read a minute ago
 				harness.Inspect(n).Refresh(1)
 			}
 		})

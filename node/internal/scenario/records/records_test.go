@@ -94,7 +94,8 @@ func TestShard_ListPages(t *testing.T) {
 		const n = 2500
 		var ops []node.Op
 		for k := range n {
-			if ops = append(ops, node.PutOp(fmt.Sprintf("k%05d", k), []byte("0"), nil)); len(ops) == 125 {
+			ops = append(ops, node.PutOp(fmt.Sprintf("k%05d", k), []byte("0"), nil))
+			if len(ops) == 125 {
 				if _, err := s.Txn(t.Context(), node.Txn{Then: ops}); err != nil {
 					t.Fatal(err)
 				}

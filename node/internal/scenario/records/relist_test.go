@@ -79,7 +79,8 @@ func TestWatch_RelistInsideALargeRevision(t *testing.T) {
 				case err != nil:
 					done <- err.Error()
 				case e.Type == node.EventSynced:
-					if synced++; synced == 2 {
+					synced++
+					if synced == 2 {
 						_, _ = s.Put(ctx, "k", []byte("behind"), nil) // before the watch looks again
 					}
 				case e.Type == node.EventDelete && !deleted:
@@ -146,7 +147,8 @@ func TestWatch_ResumedInsideAListing(t *testing.T) {
 				t.Errorf("resumed from revision %d: %v", position, err)
 				break
 			}
-			if hear(e); e.Type == node.EventSynced {
+			hear(e)
+			if e.Type == node.EventSynced {
 				break
 			}
 		}

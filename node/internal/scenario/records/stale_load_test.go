@@ -37,7 +37,8 @@ func TestShard_Stale_ManyReaders(t *testing.T) {
 				})
 			}
 		}
-		if wg.Wait(); slow.Load() > 0 {
+		wg.Wait()
+		if slow.Load() > 0 {
 			t.Errorf("%d of 4,000 reads failed or took over 200 ms", slow.Load())
 		}
 	})

@@ -35,7 +35,8 @@ func TestWatch_CrowdSharesReads(t *testing.T) {
 					}
 					clear(e.Record.Value)
 					clear(e.Prev.Value)
-					if want++; want > writes {
+					want++
+					if want > writes {
 						return
 					}
 					if i%10 == 0 {
@@ -72,7 +73,8 @@ func TestWatch_CrowdIsPaced(t *testing.T) {
 				seen := 0
 				for _, err := range s.Watch(harness.Within(t, time.Minute), prefix, &node.WatchOptions{From: from}) {
 					harness.WantErr(t, "watch", err, nil)
-					if events.Add(1); seen+1 == changes {
+					events.Add(1)
+					if seen+1 == changes {
 						return
 					}
 					seen++

@@ -35,7 +35,8 @@ func watchSlowly(ctx context.Context, s *node.Shard, at int, o *node.WatchOption
 		defer close(r.done)
 		n := 0
 		for e, err := range s.Watch(ctx, "k", o) {
-			if n++; n == r.at {
+			n++
+			if n == r.at {
 				close(r.stands)
 				<-r.goOn
 			}

@@ -116,7 +116,8 @@ func TestWatch_HasNoGap(t *testing.T) {
 					relay[id] = true
 				}
 				from = e.Revision + 1
-				if n++; n == 5 {
+				n++
+				if n == 5 {
 					break
 				}
 			}

@@ -36,7 +36,8 @@ func TestListeners_SlowReadersBlockNothing(t *testing.T) {
 			w.members, stop = iter.Pull2(c.Node(i).WatchMembers(t.Context()))
 			defer stop()
 			var err error
-			if w.first, err, _ = w.owners(); err != nil {
+			w.first, err, _ = w.owners()
+			if err != nil {
 				t.Fatalf("watch owners: %v", err)
 			}
 			if _, err, _ := w.members(); err != nil {

@@ -212,7 +212,8 @@ func TestNode_Forward_ServerSpeaksFirst(t *testing.T) {
 			if r.ProtoMajor == 1 {
 				_ = conn.EnableFullDuplex()
 			}
-			if _, _ = io.WriteString(w, "hello"); r.Header.Get("Only-Greet") == "" {
+			_, _ = io.WriteString(w, "hello")
+			if r.Header.Get("Only-Greet") == "" {
 				_ = conn.Flush()
 				_, _ = io.CopyN(w, r.Body, 4)
 			}
@@ -230,7 +231,8 @@ func TestNode_Forward_ServerSpeaksFirst(t *testing.T) {
 				body, client := io.Pipe()
 				giveUp := time.AfterFunc(30*time.Second, func() { _ = client.CloseWithError(io.ErrNoProgress) })
 				res, err := w.edgeRequest(i, q.config, body, func(r *http.Request) {
-					if r.ContentLength = q.length; q.reply == "" {
+					r.ContentLength = q.length
+					if q.reply == "" {
 						r.Header.Set("Only-Greet", "yes")
 					}
 				})
@@ -238,7 +240,8 @@ func TestNode_Forward_ServerSpeaksFirst(t *testing.T) {
 					t.Fatalf("node %d, length %d: %v", i, q.length, err)
 				}
 				got := make([]byte, len("hello"))
-				if _, _ = io.ReadFull(res.Body, got); q.reply != "" {
+				_, _ = io.ReadFull(res.Body, got)
+				if q.reply != "" {
 					_, _ = io.WriteString(client, q.reply)
 					_ = client.Close()
 				}

@@ -123,7 +123,8 @@ func TestNode_Forward_HandlerSetsInternalHeaders(t *testing.T) {
 			for _, path := range []string{"/", "/refusal"} {
 				for _, body := range []string{"", "x"} {
 					ran.Store(0)
-					if w.wantSameAnswer(0, owner, "POST", path, body); ran.Load() != 2 {
+					w.wantSameAnswer(0, owner, "POST", path, body)
+					if ran.Load() != 2 {
 						t.Errorf("%s, %s with body %q: two requests ran %d times", what, path, body, ran.Load())
 					}
 				}

@@ -325,7 +325,8 @@ func TestNode_Forward_FormWasRead(t *testing.T) {
 			r := httptest.NewRequest(http.MethodPost, "/", strings.NewReader("customer=42"))
 			r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 			w := httptest.NewRecorder()
-			if h.ServeHTTP(w, r); w.Code != http.StatusInternalServerError {
+			h.ServeHTTP(w, r)
+			if w.Code != http.StatusInternalServerError {
 				t.Errorf("node %d: got %d %q, want 500", i, w.Code, w.Body)
 			}
 		}

@@ -125,7 +125,8 @@ func TestSession_ManyEphemeral(t *testing.T) {
 				t.Fatalf("after %d of %d records: %v", total, sessions*records, err)
 			}
 			deleted[e.Revision]++
-			if total++; total == sessions*records {
+			total++
+			if total == sessions*records {
 				break
 			}
 		}

@@ -48,7 +48,8 @@ func TestTTL_BoundsReleaseTime(t *testing.T) {
 			if took < low || took > high {
 				t.Errorf("run %d: TTL %v, grace %v: granted after %v, want %v to %v", run, ttl, grace, took, low, high)
 			}
-			if c.Heal(); c.Node(holder) == nil {
+			c.Heal()
+			if c.Node(holder) == nil {
 				c.Restart(holder)
 			}
 			c.AwaitReady()

@@ -54,7 +54,8 @@ func run(t *testing.T, workers int, f func(*testing.T, *service)) {
 			time.Sleep(100 * time.Millisecond) // Node 0 leads the planner.
 		}
 		time.Sleep(8 * time.Second)
-		if s.reset(); len(s.units) != shards+c.Len() || s.on(0) != 2 {
+		s.reset()
+		if len(s.units) != shards+c.Len() || s.on(0) != 2 {
 			t.Fatalf("got %d units, of which %d are on node 0", len(s.units), s.on(0))
 		}
 		f(t, s)
@@ -82,7 +83,8 @@ func (s *service) start(i int) {
 
 func (s *service) work(ctx context.Context, i int, name string, shard *node.Shard) error {
 	s.mu.Lock()
-	if s.starts++; s.units[name] == nil {
+	s.starts++
+	if s.units[name] == nil {
 		s.units[name] = &unit{}
 	}
 	u := s.units[name]

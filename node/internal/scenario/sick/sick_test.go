@@ -93,10 +93,12 @@ func TestRecovery(t *testing.T) {
 	run(t, 0, func(t *testing.T, s *service) {
 		s.afflict(fullDisk, 0, 10*sec)
 		s.Disk(0).Heal()
-		if time.Sleep(55 * sec); s.on(0) != 0 {
+		time.Sleep(55 * sec)
+		if s.on(0) != 0 {
 			t.Errorf("got %d units on the node after 55 s, want none", s.on(0))
 		}
-		if time.Sleep(15 * sec); s.on(0) != 2 {
+		time.Sleep(15 * sec)
+		if s.on(0) != 2 {
 			t.Errorf("got %d units on the node after 70 s, want 2", s.on(0))
 		}
 		s.log.Want(t, "member is fit for work again")
@@ -141,7 +143,8 @@ func TestSingleIncidents(t *testing.T) {
 			time.Sleep(5 * sec)
 		}
 		s.wantNeverUnfit(0, 1, 2)
-		if s.wantCalm(0, 1, 2); s.log.Count("timeouts are") > 0 {
+		s.wantCalm(0, 1, 2)
+		if s.log.Count("timeouts are") > 0 {
 			s.t.Error("got a change of the timeouts, want none")
 		}
 	})

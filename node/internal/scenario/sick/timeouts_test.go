@@ -117,7 +117,8 @@ func (s *service) wantFailover() {
 	killing.Go(func() { s.Kill(victim) })
 	s.Await("a successor", func() bool { return s.Owner(1) >= 0 && s.Owner(1) != victim })
 	took := time.Since(killed)
-	if s.t.Logf("failover took %v with %+v", took, shown); took > shown.Time {
+	s.t.Logf("failover took %v with %+v", took, shown)
+	if took > shown.Time {
 		s.t.Errorf("got a failover of %v, want at most %v", took, shown.Time)
 	}
 }
@@ -180,7 +181,8 @@ func TestTimeoutsReturn(t *testing.T) {
 		end()
 		s.log.Want(t, "timeouts are raised")
 		s.wantSteady(7 * time.Minute)
-		if s.wantCalm(0, 1, 2); s.log.Count("timeouts are lowered") != 1 {
+		s.wantCalm(0, 1, 2)
+		if s.log.Count("timeouts are lowered") != 1 {
 			t.Errorf("got %d steps down, want 1", s.log.Count("timeouts are lowered"))
 		}
 		s.wantFailover()
@@ -285,7 +287,8 @@ func TestLongerLeaseIsAwaited(t *testing.T) {
 		o, _ := c.Node(first).ShardAt(1).Owned()
 		end := impose(c, roundTrips(340*ms))
 		time.Sleep(15 * sec)
-		if end(); o.Check() != nil || c.Node(first).Status().Failover.OwnerLease != 1600*ms {
+		end()
+		if o.Check() != nil || c.Node(first).Status().Failover.OwnerLease != 1600*ms {
 			t.Fatalf("got %v and %+v, want the same ownership with a lease of 1.6 s", o.Check(), c.Node(first).Status().Failover)
 		}
 		time.Sleep(sec)
@@ -293,7 +296,8 @@ func TestLongerLeaseIsAwaited(t *testing.T) {
 		for _, k := range others {
 			c.Reject(first, k)
 		}
-		if must(c.Node(others[0]).ShardAt(1).Put(t.Context(), "k", nil, nil))(t); o.Check() == nil {
+		must(c.Node(others[0]).ShardAt(1).Put(t.Context(), "k", nil, nil))(t)
+		if o.Check() == nil {
 			t.Error("got a successor while the first owner still trusts its lease")
 		}
 	})

@@ -78,7 +78,8 @@ func (j *Join) Load(in *Input) (c node.Config, err error) {
 		c.TLS = &j.tls
 	}
 	if j.secretFile != "" || j.Set.Changed("secret-file") {
-		if c.Secret, err = in.readSecret(j.secretFile); err != nil {
+		c.Secret, err = in.readSecret(j.secretFile)
+		if err != nil {
 			return c, fmt.Errorf("--secret-file: %w", err)
 		}
 	} else if secret := Variable("secret"); secret != "" {

@@ -36,7 +36,8 @@ func TestQueue_Push_Full(t *testing.T) {
 				t.Errorf("%s: %v was rejected", name, op)
 			}
 		}
-		if q.Take(2); rejects(put) {
+		q.Take(2)
+		if rejects(put) {
 			t.Errorf("%s: a put was rejected after two were taken", name)
 		}
 	}
@@ -52,7 +53,8 @@ func TestQueue_Take_RenewalBacklog(t *testing.T) {
 	}
 	entries := 0
 	for ops := q.Take(0); len(ops) > 0; ops = q.Take(0) {
-		if entries++; len(ops) > 16 {
+		entries++
+		if len(ops) > 16 {
 			t.Errorf("entry %d has %d batches of sessions, want 16 at most", entries, len(ops))
 		}
 	}

@@ -50,7 +50,8 @@ func TestQueue_Take(t *testing.T) {
 			t.Errorf("entry %d of %d operations is on %d sessions, want 1 to %d", entries, len(ops), of, MaxSessions)
 		}
 		sessions += of
-		if entries++; entries == 2 && puts != MaxOps+10 {
+		entries++
+		if entries == 2 && puts != MaxOps+10 {
 			t.Errorf("callers' operations in two entries: got %d, want all %d", puts, MaxOps+10)
 		}
 	}
@@ -236,7 +237,8 @@ func TestQueue_Gather(t *testing.T) {
 					defer time.AfterFunc(at, func() { come(c.each) }).Stop()
 				}
 				began := time.Now()
-				if q.Gather(t.Context(), c.Estimate, d); time.Since(began) != c.want {
+				q.Gather(t.Context(), c.Estimate, d)
+				if time.Since(began) != c.want {
 					t.Errorf("waited %v, want %v", time.Since(began), c.want)
 				}
 			})

@@ -24,7 +24,8 @@ func TestRevisionSamples_Sample(t *testing.T) {
 			t.Errorf("at %v: older than 7 days are those up to %d, want %d", x.now, old, x.old)
 		}
 	}
-	if p = nil; p.sample(0, 1) != 0 {
+	p = nil
+	if p.sample(0, 1) != 0 {
 		t.Error("a new owner knows of old changes")
 	}
 	for now := time.Duration(0); now < 60*day; now += trimTick {

@@ -41,7 +41,8 @@ func (h *historySize) add(rev fsm.Revision, size uint32) (full bool) {
 		i, full = i+1, i >= 0
 	case rev < h.spans[i].first: // The end of a large session adds to an earlier revision.
 		i, _ = slices.BinarySearchFunc(h.spans, rev+1, func(s span, r fsm.Revision) int { return cmp.Compare(s.first, r) })
-		if i--; i < 0 {
+		i--
+		if i < 0 {
 			return false
 		}
 	}
@@ -72,7 +73,8 @@ func (h *historySize) measure(ctx context.Context, m *fsm.Machine, limit int64) 
 		s.first, s.bytes, total = rev, s.bytes+int64(size), total+int64(size)
 		return total/2 < limit && ctx.Err() == nil
 	})
-	if err = cmp.Or(err, ctx.Err()); err != nil {
+	err = cmp.Or(err, ctx.Err())
+	if err != nil {
 		return err
 	}
 	slices.Reverse(older)

@@ -162,7 +162,8 @@ func (b *holdDeadlines) due(now, late time.Duration) (ends []deadlineOp) {
 			left = x.recordProgress(now)
 			b.heap.put(x, x.nextCheck(late))
 		}
-		if ends = append(ends, deadlineOp{x.op(left), x.expiresAt(late), x.graceSession}); len(ends) == maxDeadlinesPerBatch {
+		ends = append(ends, deadlineOp{x.op(left), x.expiresAt(late), x.graceSession})
+		if len(ends) == maxDeadlinesPerBatch {
 			break
 		}
 	}

@@ -121,7 +121,8 @@ type renewal struct {
 // grantLocked renews a session.
 func (r *sessionTracker) grantLocked(s *trackedSession, x *renewal, how owner.How, now time.Duration) {
 	s.Session, s.latenessAtRenewal = owner.Granted(s.Session, how, cmp.Or(x.ttl, s.TTL), now), r.totalLateness
-	if x.answer = wire.RenewReply_RENEWED; x.ttl != 0 {
+	x.answer = wire.RenewReply_RENEWED
+	if x.ttl != 0 {
 		x.answer = wire.RenewReply_GRANTED
 	}
 }
@@ -163,7 +164,8 @@ func (r *sessionTracker) renewInMemory(renewals []renewal) (needLog []*renewal) 
 	renewed := 0
 	for i := range renewals {
 		x := &renewals[i]
-		if x.answer = wire.RenewReply_BUSY; !good {
+		x.answer = wire.RenewReply_BUSY
+		if !good {
 			x.answer = wire.RenewReply_NOT_OWNER
 		}
 		s := r.m[x.id]
@@ -194,7 +196,8 @@ func (r *sessionTracker) renewInMemory(renewals []renewal) (needLog []*renewal) 
 func (r *sessionTracker) renewLogged(ctx context.Context, renewals []*renewal) {
 	op, resizes := &fsmpb.Renew{}, slices.ContainsFunc(renewals, func(x *renewal) bool { return x.ttl != 0 })
 	for _, x := range renewals {
-		if op.Ids = append(op.Ids, uint64(x.id)); resizes {
+		op.Ids = append(op.Ids, uint64(x.id))
+		if resizes {
 			s, _ := r.owner.Machine().Session(x.id)
 			op.Ttls, op.Heard = append(op.Ttls, int64(x.logged)), append(op.Heard, uint64(s.Heard))
 		}

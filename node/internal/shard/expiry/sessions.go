@@ -122,7 +122,8 @@ func (r *sessionTracker) splitByRecords(ids []uint64) (parts [][]uint64) {
 	from, records := 0, 0
 	for i, id := range ids {
 		n := EphemeralCount(r.owner.Machine(), id)
-		if records += n; i > from && records > maxEphemeralPerExpiry {
+		records += n
+		if i > from && records > maxEphemeralPerExpiry {
 			parts = append(parts, ids[from:i])
 			from, records = i, n
 		}

@@ -118,7 +118,8 @@ func (t *ttlTimers) expire(ctx context.Context, expired []*fsmpb.RecordRef) {
 func (t *ttlTimers) recordAges(ctx context.Context, aged []*fsmpb.RecordRef) {
 	for more := len(aged) > 0; more; {
 		res, err := t.owner.Submit(ctx, &fsmpb.Op{Kind: &fsmpb.Op_AgeRecords{AgeRecords: &fsmpb.AgeRecords{Records: aged}}})
-		if more = err == nil && res.GetMore(); more {
+		more = err == nil && res.GetMore()
+		if more {
 			// Skip the finished records, which would otherwise be read again with their values.
 			aged = aged[res.GetNumber():]
 		}

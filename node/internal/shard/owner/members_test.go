@@ -86,7 +86,8 @@ func TestNextStep_Converges(t *testing.T) {
 				if s.Kind == Remove && s.Replica == self {
 					t.Fatalf("the owner removes itself from %v", m)
 				}
-				if m = apply(t, m, s); len(m.Voters) < least {
+				m = apply(t, m, s)
+				if len(m.Voters) < least {
 					t.Fatalf("%v leaves %d voters, want at least %d", s, len(m.Voters), least)
 				}
 			}
@@ -118,7 +119,8 @@ func TestMembers_LastVoterStays(t *testing.T) {
 			if s.Kind == Settled || s.Kind == HandOver {
 				break
 			}
-			if m = apply(t, m, s); m.Voters[self] == "" {
+			m = apply(t, m, s)
+			if m.Voters[self] == "" {
 				t.Fatalf("%v removes the owner's replica %d; wanted %v", s, self, wanted)
 			}
 		}

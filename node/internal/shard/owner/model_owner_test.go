@@ -248,7 +248,8 @@ func (m *model) lookAtClaim(s *state, i int) (breach string) {
 	}
 	if keep {
 		n.own.length = length
-		if m.extend(s, i, x.t0); n.own.word == ended {
+		m.extend(s, i, x.t0)
+		if n.own.word == ended {
 			s.end(i)
 			return ""
 		}

@@ -17,7 +17,8 @@ func (r *replica) follow(term, leader uint8) (deposed bool) {
 
 func (s *state) follow(i int, term, leader uint8) {
 	n := &s.nodes[i]
-	if n.raft.follow(term, leader); n.read.phase == readRegistered && !n.raft.leads {
+	n.raft.follow(term, leader)
+	if n.read.phase == readRegistered && !n.raft.leads {
 		s.dropRead(i)
 	}
 }
@@ -97,7 +98,8 @@ func (m *model) raftMoves(s *state, i int, add func(action)) {
 func (m *model) elected(s *state, i, j int) {
 	s.maxTerm++
 	s.follow(j, s.maxTerm, 0)
-	if v := &s.nodes[j].raft; m.rollCalls && !m.rules.broken.voteEarly { // Only roll calls rely on this.
+	v := &s.nodes[j].raft
+	if m.rollCalls && !m.rules.broken.voteEarly { // Only roll calls rely on this.
 		v.pubLeader, v.pubTerm = v.leader, v.term
 	}
 	s.follow(i, s.maxTerm, uint8(i+1))

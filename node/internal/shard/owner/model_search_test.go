@@ -117,7 +117,8 @@ func (w *taste) pick(rng *rand.Rand, m *model, s *state, can []action) (a action
 	total := 0
 	for _, a := range can {
 		k := a.kind()
-		if count[k]++; count[k] == 1 {
+		count[k]++
+		if count[k] == 1 {
 			total += w.weight[k]
 		}
 	}
@@ -201,7 +202,8 @@ func (m *model) all(limit int, goal func(*state) bool) (r result) {
 	}
 	enter(m.start())
 	for len(stack) > 0 {
-		if r.states = len(seen); r.states >= limit {
+		r.states = len(seen)
+		if r.states >= limit {
 			return r
 		}
 		f := &stack[len(stack)-1]

@@ -171,7 +171,8 @@ func (m *model) unanswered(s *state, i int, e entry, unknown bool) {
 func (s *state) reply(i int, from, to uint8) {
 	for k := range s.messages {
 		if x := &s.messages[k]; x.phase == from && int(x.at) == i {
-			if x.phase = to; to == noMessage {
+			x.phase = to
+			if to == noMessage {
 				*x = message{}
 			}
 		}

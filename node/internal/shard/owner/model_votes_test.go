@@ -81,7 +81,8 @@ func TestWaitFrom_EveryMembership(t *testing.T) {
 		"RemovedVoterCounts": func(t0 time.Duration, owner string, voters map[uint64]string, votes []Vote) time.Duration {
 			latest := time.Duration(0)
 			for _, v := range votes {
-				if latest = max(latest, v.Heard); v.Replica == 0 {
+				latest = max(latest, v.Heard)
+				if v.Replica == 0 {
 					return t0
 				}
 			}

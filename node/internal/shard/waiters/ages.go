@@ -68,7 +68,8 @@ func (a *claimantAges) forget(k waitKey) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	bySeq := a.m[k.session]
-	if delete(bySeq, k.seq); len(bySeq) == 0 {
+	delete(bySeq, k.seq)
+	if len(bySeq) == 0 {
 		delete(a.m, k.session)
 	}
 }

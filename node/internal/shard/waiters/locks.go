@@ -85,7 +85,8 @@ func (tab *Table) parties(cs []fsm.Claimant, room *int) []*wire.LockParty {
 			Age:    int64(tab.age(c, now)),
 			Shared: c.Mode == fsmpb.Lock_SHARED,
 		}
-		if *room -= partyOverheadBytes + len(c.Value); *room >= 0 {
+		*room -= partyOverheadBytes + len(c.Value)
+		if *room >= 0 {
 			p.Value = c.Value
 		}
 		out = append(out, p)

@@ -46,7 +46,8 @@ func (b *builder) build(ctx context.Context, files vfs.FS, path string) error {
 	db, err := disk.Create(files, path, &st)
 	if err == nil {
 		// Close repeats a failure of the disk.
-		if err = b.fill(ctx, db); err != nil {
+		err = b.fill(ctx, db)
+		if err != nil {
 			_ = db.Close()
 		} else {
 			err = db.Close()
@@ -55,7 +56,8 @@ func (b *builder) build(ctx context.Context, files vfs.FS, path string) error {
 	if err != nil {
 		return errors.Join(err, draft.Discard())
 	}
-	if err = draft.Commit(st); draft.OwnerErr != nil {
+	err = draft.Commit(st)
+	if draft.OwnerErr != nil {
 		b.report.Warnings = append(b.report.Warnings, "change the owner of the files before the service starts: "+draft.OwnerErr.Error())
 	}
 	return err

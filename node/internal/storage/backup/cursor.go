@@ -32,7 +32,8 @@ func (c *cursor) next(ctx context.Context) (items []byte, last bool, err error) 
 	if err != nil {
 		return nil, false, err
 	}
-	if last = c.position == nil; last {
+	last = c.position == nil
+	if last {
 		c.close(ctx)
 	}
 	return c.page.b, last, nil

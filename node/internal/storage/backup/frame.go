@@ -107,7 +107,8 @@ func (r *frameReader) preamble() (int, error) {
 	case err != nil:
 		return 0, err
 	}
-	if b, err = r.read(4); err != nil {
+	b, err = r.read(4)
+	if err != nil {
 		return 0, err
 	}
 	version := binary.BigEndian.Uint32(b)
@@ -131,7 +132,8 @@ func (r *frameReader) frame() (kind byte, payload []byte, err error) {
 	if size > maxFrame {
 		return 0, nil, fmt.Errorf("%w: the file is damaged: the frame at byte %d claims %d bytes", ErrBad, start, size)
 	}
-	if payload, err = r.read(int(size)); err != nil {
+	payload, err = r.read(int(size))
+	if err != nil {
 		return 0, nil, err
 	}
 	return kind, payload, r.check(start)

@@ -166,7 +166,8 @@ type meter struct {
 }
 
 func (m *meter) reach(bytes int64) {
-	if m.Bytes = bytes; m.Bytes-m.reported >= progressBytes {
+	m.Bytes = bytes
+	if m.Bytes-m.reported >= progressBytes {
 		m.send()
 	}
 }
@@ -177,7 +178,8 @@ func (m *meter) finishShard() {
 }
 
 func (m *meter) send() {
-	if m.reported = m.Bytes; m.report != nil {
+	m.reported = m.Bytes
+	if m.report != nil {
 		m.report(m.Progress)
 	}
 }

@@ -105,24 +105,29 @@ func decodeItems(b []byte, of *Copy, v fsm.Visitor) error {
 func (d *decoder) item(kind byte, v fsm.Visitor) error {
 	switch kind {
 	case itemJob:
-		if j := d.job(); !d.bad {
+		j := d.job()
+		if !d.bad {
 			return v.Job(j)
 		}
 	case itemSession:
-		if id, node := d.token(1), d.text(1, fsm.MaxNode); !d.bad {
+		id, node := d.token(1), d.text(1, fsm.MaxNode)
+		if !d.bad {
 			return v.Session(id, string(node))
 		}
 	case itemGrant:
 		g := fsm.ExportedGrant{Kind: fsmpb.Lock_Kind(d.number(0, uint64(fsmpb.Lock_JOB)))}
-		if g.Name, g.Token, g.Session = string(d.text(1, fsm.MaxName)), d.token(1), d.token(1); !d.bad {
+		g.Name, g.Token, g.Session = string(d.text(1, fsm.MaxName)), d.token(1), d.token(1)
+		if !d.bad {
 			return v.Grant(g)
 		}
 	case itemEphemeral:
-		if r := (fsm.Record{Key: d.text(1, fsm.MaxKey), Session: d.token(1)}); !d.bad {
+		r := fsm.Record{Key: d.text(1, fsm.MaxKey), Session: d.token(1)}
+		if !d.bad {
 			return v.Record(r)
 		}
 	case itemRecord:
-		if r := d.record(); !d.bad {
+		r := d.record()
+		if !d.bad {
 			return v.Record(r)
 		}
 	default:

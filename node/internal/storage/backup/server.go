@@ -90,7 +90,8 @@ func (s *Server) open(ctx context.Context, local *shard.Local, stale, remote boo
 	}
 	c := &cursor{guard: s.store.Guard, snapshot: snapshot}
 	desc, err := c.describe(s.store.DB, int(local.ID), replica, raftlog.Entry{})
-	if desc.Node = s.rt.ID.Node; !stale {
+	desc.Node = s.rt.ID.Node
+	if !stale {
 		desc.Time = began
 	}
 	reply := &wire.BackupReply{Cursor: rand.Uint64() | 1}

@@ -53,7 +53,8 @@ func (w *writer) copy(ctx context.Context, c Copy, src source) error {
 		}
 		var items []byte
 		var err error
-		if items, last, err = src.next(ctx); err == nil {
+		items, last, err = src.next(ctx)
+		if err == nil {
 			err = s.add(items)
 		}
 		if err == nil && len(items) > 0 {

@@ -21,7 +21,8 @@ func denied(disk vfs.FS, path string) error {
 		names, err = disk.List(path)
 	case info.Mode().IsRegular():
 		var f vfs.File
-		if f, err = disk.OpenReadWrite(path, vfs.WriteCategoryUnspecified); err == nil {
+		f, err = disk.OpenReadWrite(path, vfs.WriteCategoryUnspecified)
+		if err == nil {
 			err = f.Close()
 		}
 	}

@@ -78,14 +78,16 @@ func TestOpen_SurvivesRepeatedCrashes(t *testing.T) {
 	was, size := owner.ID{Node: first.State().ID, Incarnation: first.State().Incarnation}, sizeOf(t, disk)
 	for crash, writes := 0, 0; crash < 50 || was.Incarnation < 10 || writes > 0; crash++ {
 		left := writes // how many a start needs depends on what the crashes before it left
-		if writes++; writes > 200 {
+		writes++
+		if writes > 200 {
 			t.Fatalf("crash %d: no start gets through", crash)
 		}
 		e := &env.Env{Clock: env.NewVirtual(time.Now()), FS: errorfs.Wrap(disk, errorfs.InjectorFunc(func(o errorfs.Op) error {
 			if o.Kind.ReadOrWrite() == errorfs.OpIsRead {
 				return nil
 			}
-			if left--; left < 0 {
+			left--
+			if left < 0 {
 				return errorfs.ErrInjected
 			}
 			return nil

@@ -61,7 +61,8 @@ func (d *Dir) load() error {
 	if err != nil {
 		return fmt.Errorf("read %s: %w", d.Path(IdentityFile), err)
 	}
-	if d.unknown, err = jsonfields.Unmarshal(b, &d.state); err != nil {
+	d.unknown, err = jsonfields.Unmarshal(b, &d.state)
+	if err != nil {
 		return fmt.Errorf("%w: %s is damaged: restore it, or start as a new node with an empty directory: %w", base.ErrInvalidDir, d.Path(IdentityFile), err)
 	}
 	if _, err := uuid.Parse(d.state.ID); err != nil {

@@ -44,7 +44,8 @@ func OpenStopped(disk vfs.FS, typed string) (*Stopped, error) {
 			s.d.lock = lock
 		}
 	}
-	switch err = s.d.load(); {
+	err = s.d.load()
+	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		err = fmt.Errorf("%w: %q is not a node's directory: it has no %s", base.ErrInvalid, path, IdentityFile)
 	case err == nil && s.d.state.Format > dirFormat:

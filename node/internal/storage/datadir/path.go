@@ -85,7 +85,8 @@ func expand(typed string) (string, error) {
 			return "", errors.New("~user is not expanded: use the full path")
 		}
 		var err error
-		if home, err = os.UserHomeDir(); err != nil {
+		home, err = os.UserHomeDir()
+		if err != nil {
 			return "", err
 		}
 		path = rest

@@ -72,7 +72,8 @@ func openOffline(files vfs.FS, dir string, adjust func(*pebble.Options)) (*Offli
 	o.Logger, o.EventListener = db.Guard, db.Guard.Events()
 	adjust(o)
 	var err error
-	if db.DB, err = pebble.Open(dir, o); err != nil {
+	db.DB, err = pebble.Open(dir, o)
+	if err != nil {
 		return nil, fmt.Errorf("open the database: %w", errors.Join(db.Guard.Err(), err))
 	}
 	return db, nil
@@ -105,7 +106,8 @@ func newOverlay(original vfs.FS, dir string) (*overlay, error) {
 		case strings.HasSuffix(name, ".sst"), strings.HasSuffix(name, ".blob"):
 			o.tables[name] = from
 			var f vfs.File
-			if f, err = o.Create(to, vfs.WriteCategoryUnspecified); err == nil {
+			f, err = o.Create(to, vfs.WriteCategoryUnspecified)
+			if err == nil {
 				err = f.Close()
 			}
 		default:

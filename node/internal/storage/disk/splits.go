@@ -45,7 +45,8 @@ func (s *splits) count(id replicaID, size int) (busy []replicaID, due bool) {
 		s.written = map[replicaID]int{}
 	}
 	s.written[id] += size
-	if s.total += size; s.total < splitWindow {
+	s.total += size
+	if s.total < splitWindow {
 		return nil, false
 	}
 	for id, n := range s.written {

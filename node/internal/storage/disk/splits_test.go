@@ -21,7 +21,8 @@ func TestSplits(t *testing.T) {
 		o := storeOptions(vfs.NewMem())
 		o.Logger, o.Experimental.SpanPolicyFunc = s.Guard, s.splits.spanOf
 		db, err := pebble.Open("/data", o)
-		if o.Cache.Unref(); err != nil {
+		o.Cache.Unref()
+		if err != nil {
 			t.Fatal(err)
 		}
 		s.DB = db

@@ -109,7 +109,8 @@ func (s *Store) Open() error {
 	db, err := pebble.Open(dir, o)
 	// A write failed, and Pebble may have continued in memory.
 	if failed := s.Guard.Err(); failed != nil {
-		if err = failed; db != nil {
+		err = failed
+		if db != nil {
 			err = s.Guard.Close(db.Close)
 		}
 	}

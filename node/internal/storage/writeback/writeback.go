@@ -37,7 +37,8 @@ type pacer struct {
 // caller's sync would succeed.
 func (p *pacer) Write(b []byte) (int, error) {
 	n, err := p.w.Write(b)
-	if p.pending += n; err != nil || p.pending < piece {
+	p.pending += n
+	if err != nil || p.pending < piece {
 		return n, err
 	}
 	p.pending = 0

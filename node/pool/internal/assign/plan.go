@@ -116,7 +116,8 @@ func (p *planner) collect() (bins []*bin, orphans []orphan) {
 	slices.SortFunc(all, func(a, b *bin) int { return cmp.Or(cmp.Compare(a.Tier, b.Tier), cmp.Compare(a.ID, b.ID)) })
 	byID := make(map[string]*bin, len(all))
 	for i, b := range all {
-		if b.order, byID[b.ID] = i, b; b.State == Active {
+		b.order, byID[b.ID] = i, b
+		if b.State == Active {
 			bins = append(bins, b)
 		}
 	}

@@ -77,7 +77,8 @@ func TestPlan_Counts(t *testing.T) {
 		capped, weight, room := seed%2 == 0, 0, 0
 		for i := range in.Workers {
 			w := &in.Workers[i]
-			if w.Weight = 1 + rng.IntN(4); capped {
+			w.Weight = 1 + rng.IntN(4)
+			if capped {
 				w.Max = 1 + rng.IntN(40)
 			}
 			weight, room = weight+w.Weight, room+w.Max
@@ -89,7 +90,8 @@ func TestPlan_Counts(t *testing.T) {
 		got, zoneError := counts(in.Table), map[string]float64{}
 		for _, w := range in.Workers {
 			off := float64(got[w.ID]) - float64(len(in.Table)*w.Weight)/float64(weight)
-			if zoneError[w.Zone] += off; capped && got[w.ID] > w.Max || !capped && math.Abs(off) >= 1 {
+			zoneError[w.Zone] += off
+			if capped && got[w.ID] > w.Max || !capped && math.Abs(off) >= 1 {
 				t.Errorf("seed %d: %+v has %d of %d partitions", seed, w, got[w.ID], len(in.Table))
 			}
 		}

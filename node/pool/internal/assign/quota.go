@@ -55,7 +55,8 @@ func setQuotas(bins []*bin, count int) {
 		for _, c := range claims[:whole] {
 			c.bin.quota++
 		}
-		if left -= whole; sum%weight > 0 {
+		left -= whole
+		if sum%weight > 0 {
 			zoneClaims = append(zoneClaims, claim{sum % weight, claims[whole].occupied, claims[whole].bin})
 		}
 	}

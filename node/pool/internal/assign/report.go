@@ -85,7 +85,8 @@ func (e *Estimates) resize(size int) {
 
 // Add includes a report, unless it is for another size than the given one.
 func (e *Estimates) Add(size int, r Report) {
-	if e.resize(size); r.Size != len(e.loads) {
+	e.resize(size)
+	if r.Size != len(e.loads) {
 		return
 	}
 	for _, rate := range r.Rates {
@@ -109,7 +110,8 @@ func (e *Estimates) Loads(size int) []float64 {
 	}
 	loads := make([]float64, size)
 	for p := range loads {
-		if loads[p] = e.loads[p]; loads[p] < 0 {
+		loads[p] = e.loads[p]
+		if loads[p] < 0 {
 			loads[p] = sum / float64(max(known, 1))
 		}
 	}

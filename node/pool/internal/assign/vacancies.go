@@ -45,7 +45,8 @@ func (v *vacancies) best(from *Worker, fits func(*bin) bool) (best *bin) {
 
 // filled notes that the bin that best returned has received a partition.
 func (v *vacancies) filled(b *bin) {
-	if h := v.byZone[b.Zone]; len(b.partitions) < b.quota {
+	h := v.byZone[b.Zone]
+	if len(b.partitions) < b.quota {
 		heap.Fix(h, 0)
 	} else {
 		heap.Pop(h)

@@ -46,11 +46,13 @@ type Operation = entity.Operation[Change, Account]
 func Open(ctx context.Context, n *node.Node, name string) (kind *entity.Kind[Account], op *Operation, err error) {
 	options := &entity.Options{Version: 2, Errors: []error{ErrOverdrawn}}
 	if name == InPool {
-		if options.Pool, err = pool.Open(ctx, n, name, 6); err != nil {
+		options.Pool, err = pool.Open(ctx, n, name, 6)
+		if err != nil {
 			return nil, nil, err
 		}
 	}
-	if kind, err = entity.Open[Account](ctx, n, name, options); err != nil {
+	kind, err = entity.Open[Account](ctx, n, name, options)
+	if err != nil {
 		return nil, nil, err
 	}
 	kind.OnAlarm(func(_ context.Context, e *entity.Entity[Account]) error {
