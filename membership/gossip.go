@@ -33,12 +33,12 @@ type gossip struct {
 	transport *gossipTransport
 	backlog   *backlog      // nil if memberlist runs on its own timers
 	pinging   sync.RWMutex  // held for reading by pings, which read a setting that probeLoop changes
-	ownNews   chan struct{} // signals a change of this node, which restores the full pace
+	ownNews   chan struct{} // signals a change of this node, which restores the full rate
 }
 
-// openGossip starts memberlist. It does not wait for other nodes. If paced is false, memberlist runs
+// openGossip starts memberlist. It does not wait for other nodes. If ownTimers is false, memberlist runs
 // on its own timers, and none of its unexported parts is used.
-func openGossip(c Config, t *table, out *logWriter, paced bool) (*gossip, error) {
+func openGossip(c Config, t *table, out *logWriter, ownTimers bool) (*gossip, error) {
 	keys, err := newKeyring(c)
 	if err != nil {
 		return nil, fmt.Errorf("membership: derive keys: %w", err)
@@ -62,8 +62,8 @@ func openGossip(c Config, t *table, out *logWriter, paced bool) (*gossip, error)
 	conf.EnableCompression = false
 	conf.Delegate, conf.Events, conf.Alive, conf.Ping = d, eventDelegate{t, &gt.live}, d, pingDelegate{t, c.OnPing}
 	conf.Logger = log.New(out, "", 0)
-	if paced {
-		err = g.createPaced(conf)
+	if ownTimers {
+		err = g.createWithoutTimers(conf)
 	} else {
 		conf.Transport = gt
 		g.list, err = memberlist.Create(conf)

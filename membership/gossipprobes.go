@@ -13,9 +13,9 @@ import (
 //go:linkname sendProbe github.com/hashicorp/memberlist.(*Memberlist).probe
 func sendProbe(m *memberlist.Memberlist)
 
-// createPaced starts memberlist without its timers, whose pace is fixed. memberlist derives timeouts
+// createWithoutTimers starts memberlist without its timers, whose rate is fixed. memberlist derives timeouts
 // from the probe interval, so it gets no messages until that setting is restored.
-func (g *gossip) createPaced(conf *memberlist.Config) (err error) {
+func (g *gossip) createWithoutTimers(conf *memberlist.Config) (err error) {
 	conf.GossipInterval = time.Hour // See spread. Without any ticker, memberlist never stops its exchanges.
 	held, interval := heldTransport{g.transport, make(chan struct{})}, conf.ProbeInterval
 	conf.Transport, conf.ProbeInterval = held, 0
@@ -36,8 +36,8 @@ func (g *gossip) probeLoop(conf *memberlist.Config) {
 	due := time.Now()
 	due = due.Add(due.Truncate(gossipInterval).Sub(due))
 	for g.transport.ctx.Err() == nil { // After a failed probe, the next one is already due.
-		pace := g.transport.pace()
-		due = due.Add(max(pace.stretch*conf.ProbeInterval, time.Since(due).Truncate(conf.ProbeInterval)))
+		tuning := g.transport.tuning()
+		due = due.Add(max(tuning.stretch*conf.ProbeInterval, time.Since(due).Truncate(conf.ProbeInterval)))
 		select {
 		case <-time.After(time.Until(due)):
 		case <-g.transport.ctx.Done():
@@ -45,8 +45,8 @@ func (g *gossip) probeLoop(conf *memberlist.Config) {
 		}
 		// A late answer costs four packets for each indirect check. During a ping, the change waits for
 		// the next probe.
-		if pace.indirectChecks != conf.IndirectChecks && g.pinging.TryLock() {
-			conf.IndirectChecks = pace.indirectChecks
+		if tuning.indirectChecks != conf.IndirectChecks && g.pinging.TryLock() {
+			conf.IndirectChecks = tuning.indirectChecks
 			g.pinging.Unlock()
 		}
 		sendProbe(g.list)

@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// memberlist's own timer would wake an idle process for every round of gossip, and its pace is fixed.
+// memberlist's own timer would wake an idle process for every round of gossip, and its rate is fixed.
 // The rounds are therefore started here. Probes carry queued news too, so a missed round only delays
 // the news.
 
@@ -31,8 +31,8 @@ func (g *gossip) spread(t *table, done <-chan struct{}) {
 	for quiet, busy := 0, 0; ; busy++ {
 		changed, interval := t.changes(), gossipInterval
 		var urgent <-chan struct{}
-		if pace := g.transport.pace(); pace.crowded && (busy >= fastRounds || g.backlog.overflowed.Load()) {
-			interval, urgent = interval*pace.stretch, g.ownNews
+		if tuning := g.transport.tuning(); tuning.crowded && (busy >= fastRounds || g.backlog.overflowed.Load()) {
+			interval, urgent = interval*tuning.stretch, g.ownNews
 		}
 		if g.backlog.overflowed.Load() {
 			interval *= 2
@@ -50,7 +50,7 @@ func (g *gossip) spread(t *table, done <-chan struct{}) {
 		default:
 		}
 		sendRound(g.list)
-		if g.transport.pace().crowded && g.backlog.trim() {
+		if g.transport.tuning().crowded && g.backlog.trim() {
 			sendRound(g.list)
 		}
 		select {

@@ -232,7 +232,7 @@ func (gt *gossipTransport) DialAddressTimeout(a memberlist.Address, timeout time
 			return nil, err
 		}
 	}
-	ctx, cancel := context.WithTimeout(gt.ctx, timeout+gt.pace().grace)
+	ctx, cancel := context.WithTimeout(gt.ctx, timeout+gt.tuning().grace)
 	defer cancel()
 	c, err := gt.base.Dial(ctx, transport.Gossip, addr)
 	if err != nil {

@@ -51,7 +51,7 @@ func Open(c Config) (*Membership, error) {
 	return open(c, !hasUntestedMemberlist(Dependencies()))
 }
 
-func open(c Config, paced bool) (*Membership, error) {
+func open(c Config, ownTimers bool) (*Membership, error) {
 	c = c.withDefaults()
 	if err := c.validate(); err != nil {
 		return nil, err
@@ -65,7 +65,7 @@ func open(c Config, paced bool) (*Membership, error) {
 	t.name = clusterName(c.ClusterName)
 	out := newLogWriter(c.Logger, t.onProbeFailed)
 	out.onStreamAck = streamAcks(t, c.Slack)
-	g, err := openGossip(c, t, out, paced)
+	g, err := openGossip(c, t, out, ownTimers)
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +85,7 @@ func open(c Config, paced bool) (*Membership, error) {
 		m.maintenanceLoop()
 	})
 	m.wg.Go(m.recheckLoop)
-	if paced {
+	if ownTimers {
 		m.wg.Go(func() { g.spread(t, m.done) })
 		m.wg.Go(func() { m.resyncLoop(ctx) })
 	}
@@ -177,7 +177,7 @@ func (m *Membership) Leave(ctx context.Context) error {
 	rec := m.table.selfRecord()
 	rec.leaving = true
 	err := m.publishLocked(rec)
-	if m.pace().crowded { // An overflow may drop the record from the queues of other members.
+	if m.tuning().crowded { // An overflow may drop the record from the queues of other members.
 		m.wg.Go(func() { _ = m.resync() }) // Stops at Close, which waits for it.
 	}
 	<-m.updateSem
@@ -271,7 +271,7 @@ func (m *Membership) maintenanceLoop() {
 		case len(m.table.suspects()) == 0:
 			tick = nil
 		case tick == nil:
-			tick = time.After(m.pace().stretch * m.config.ProbeInterval / 2)
+			tick = time.After(m.tuning().stretch * m.config.ProbeInterval / 2)
 		}
 	}
 }

@@ -129,7 +129,7 @@ func (m *Membership) alone() bool { return !m.table.anyPeerUp() }
 func (m *Membership) failedTargets() []string {
 	_, down := m.table.peers()
 	rand.Shuffle(len(down), func(i, j int) { down[i], down[j] = down[j], down[i] })
-	return down[:min(len(down), m.pace().failedTargets)]
+	return down[:min(len(down), m.tuning().failedTargets)]
 }
 
 // resolve replaces each DNS name with all its addresses. If a name cannot be resolved, resolve sets

@@ -46,8 +46,8 @@ func (c *liveCount) add(n int64) {
 	}
 }
 
-// A pace has the timings of gossip for a size of the cluster and a Config.Slack.
-type pace struct {
+// A tuning has the timings of gossip for a size of the cluster and a Config.Slack.
+type tuning struct {
 	crowded bool
 	stretch time.Duration // factor of the intervals of probes, and of rounds while there is much news
 	gather  time.Duration // see gatherChanges
@@ -59,10 +59,10 @@ type pace struct {
 	indirectChecks, suspectPings, failedTargets int // members that are asked at a time
 }
 
-func paceFor(slowdown int, slack time.Duration) pace {
+func tuningFor(slowdown int, slack time.Duration) tuning {
 	const indirectChecks = 3 // memberlist's default
 	steps := time.Duration(slowdown - 1)
-	return pace{
+	return tuning{
 		crowded: steps > 0, stretch: steps + 1, gather: steps * gossipInterval, grace: steps*gracePerSlowdown + slack,
 		indirectChecks: max(indirectChecks/slowdown, 1),
 		suspectPings:   maxSuspectPings / slowdown,
@@ -70,13 +70,13 @@ func paceFor(slowdown int, slack time.Duration) pace {
 	}
 }
 
-func (gt *gossipTransport) pace() pace { return paceFor(gt.slowdown(), gt.slack()) }
+func (gt *gossipTransport) tuning() tuning { return tuningFor(gt.slowdown(), gt.slack()) }
 
-func (m *Membership) pace() pace { return m.gossip.transport.pace() }
+func (m *Membership) tuning() tuning { return m.gossip.transport.tuning() }
 
 // gatherChanges lets changes accumulate in a large cluster, because finding them reads all members.
 func (m *Membership) gatherChanges(ctx context.Context) {
-	if pause := m.pace().gather; pause > 0 {
+	if pause := m.tuning().gather; pause > 0 {
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():

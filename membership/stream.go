@@ -87,7 +87,7 @@ func (s *stream) readMessage(r io.Reader) (streamMessage, error) {
 // SetDeadline sets the deadline, which is later in a large cluster.
 func (s *stream) SetDeadline(t time.Time) error {
 	if !t.IsZero() {
-		t = t.Add(s.transport.pace().grace)
+		t = t.Add(s.transport.tuning().grace)
 	}
 	return s.Conn.SetDeadline(t)
 }

@@ -16,7 +16,7 @@ const maxSuspectPings = 4 * maxParallel
 // leaves the verdict on a silent member to recheckLoop.
 func (m *Membership) pingSuspects() {
 	ids := m.table.suspects()
-	forEachParallel(ids[:min(len(ids), m.pace().suspectPings)], func(id string) {
+	forEachParallel(ids[:min(len(ids), m.tuning().suspectPings)], func(id string) {
 		switch {
 		case m.gossip.ping(id):
 			m.table.onProbeAck(id)
@@ -40,7 +40,7 @@ func (m *Membership) recheckLoop() {
 		}
 		ids, slack := m.table.suspects(), max(m.config.Slack(), gossipInterval)
 		select {
-		case <-time.After(slack + rand.N(m.pace().stretch*slack)):
+		case <-time.After(slack + rand.N(m.tuning().stretch*slack)):
 		case <-m.done:
 			return
 		}

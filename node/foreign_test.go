@@ -78,13 +78,13 @@ func TestForeign_ClustersStaySeparate(t *testing.T) {
 		put(y[0], "who", "y")
 		// A node of x comes back with a seed of y: its address was once one of x's.
 		m := newMachine(t, net)
-		stray := m.open(t, memAddr(6), func(c *Config) { c.Join, c.Logger = []string{memAddr(0)}, log.logger() })
-		awaitReady(t, stray)
-		mustClose(t, stray)
-		stray = m.open(t, memAddr(6), func(c *Config) { c.Join, c.Logger = []string{memAddr(3)}, log.logger() })
+		outsider := m.open(t, memAddr(6), func(c *Config) { c.Join, c.Logger = []string{memAddr(0)}, log.logger() })
+		awaitReady(t, outsider)
+		mustClose(t, outsider)
+		outsider = m.open(t, memAddr(6), func(c *Config) { c.Join, c.Logger = []string{memAddr(3)}, log.logger() })
 		time.Sleep(time.Minute)
 
-		for _, side := range []struct{ ours, theirs []*Node }{{append(x, stray), y}, {y, append(x, stray)}} {
+		for _, side := range []struct{ ours, theirs []*Node }{{append(x, outsider), y}, {y, append(x, outsider)}} {
 			for _, n := range side.ours {
 				s := n.Status()
 				if s.Cluster != side.ours[0].Status().Cluster {
@@ -101,7 +101,7 @@ func TestForeign_ClustersStaySeparate(t *testing.T) {
 		if !log.has(ErrForeignCluster.Error()) {
 			t.Error("no foreign cluster was logged")
 		}
-		for want, nodes := range map[string][]*Node{"x": append(x, stray), "y": y} {
+		for want, nodes := range map[string][]*Node{"x": append(x, outsider), "y": y} {
 			for _, n := range nodes {
 				r, err := n.ShardAt(1).Get(t.Context(), "who")
 				if err != nil || string(r.Value) != want {

@@ -90,7 +90,7 @@ func selectFaults(all []schedule.Fault, list string) (selected []schedule.Fault,
 			return nil, fmt.Errorf("-faults: %q is not available: give some of %s", name, strings.Join(names(all), ", "))
 		}
 	}
-	// A name that is given twice counts once: two wipes in one episode would destroy a quorum.
+	// A name that is given twice counts once: two wipes in one round would destroy a quorum.
 	return slices.DeleteFunc(all, func(f schedule.Fault) bool { return !slices.Contains(wanted, f.Name) }), nil
 }
 

@@ -8,12 +8,12 @@ import (
 )
 
 // A requestBody supplies a request's body to each attempt. A RoundTripper closes the body even if
-// it fails to connect. So a retry needs a fresh body from GetBody or, for a stream, a loan that
+// it fails to connect. So a retry needs a fresh body from GetBody or, for a stream, an attemptBody that
 // keeps the stream open while it is unread.
 type requestBody struct {
-	req   *http.Request
-	given bool  // an attempt is responsible for closing req.Body
-	loan  *loan // the stream, while an attempt has it
+	req     *http.Request
+	given   bool         // an attempt is responsible for closing req.Body
+	current *attemptBody // the stream, while an attempt has it
 }
 
 // next returns the body for a new attempt.
@@ -24,8 +24,8 @@ func (b *requestBody) next() (io.ReadCloser, error) {
 	case b.req.Body == nil || b.req.Body == http.NoBody:
 		return b.req.Body, nil
 	case b.req.GetBody == nil:
-		b.loan = &loan{stream: b.req.Body}
-		return b.loan, nil
+		b.current = &attemptBody{stream: b.req.Body}
+		return b.current, nil
 	case first:
 		return b.req.Body, nil
 	}
@@ -38,28 +38,28 @@ func (b *requestBody) next() (io.ReadCloser, error) {
 
 // reclaim takes the body back from a failed attempt, and reports whether it can be sent again.
 func (b *requestBody) reclaim() bool {
-	if b.loan == nil {
+	if b.current == nil {
 		return true
 	}
-	if !b.loan.revoke() {
+	if !b.current.revoke() {
 		return false
 	}
-	b.loan, b.given = nil, false
+	b.current, b.given = nil, false
 	return true
 }
 
 // release makes sure that the body gets closed, now or by the last attempt.
 func (b *requestBody) release() {
-	if b.loan != nil {
-		b.loan.keep()
+	if b.current != nil {
+		b.current.keep()
 	} else if !b.given && b.req.Body != nil {
 		b.req.Body.Close()
 	}
 }
 
-// A loan lends a stream to one attempt. It holds back Close until the attempt has read from the
+// An attemptBody lends a stream to one attempt. It holds back Close until the attempt has read from the
 // stream or is known to be the last one.
-type loan struct {
+type attemptBody struct {
 	stream io.ReadCloser
 
 	mu      sync.Mutex // guards the fields below
@@ -68,7 +68,7 @@ type loan struct {
 	closed  bool       // the attempt has called Close
 }
 
-func (l *loan) Read(p []byte) (int, error) {
+func (l *attemptBody) Read(p []byte) (int, error) {
 	l.mu.Lock()
 	usable := !l.revoked && !l.closed
 	l.kept = l.kept || usable
@@ -79,7 +79,7 @@ func (l *loan) Read(p []byte) (int, error) {
 	return l.stream.Read(p)
 }
 
-func (l *loan) Close() error {
+func (l *attemptBody) Close() error {
 	l.mu.Lock()
 	now := l.kept && !l.closed
 	l.closed = true
@@ -91,7 +91,7 @@ func (l *loan) Close() error {
 }
 
 // revoke takes the stream back, unless the attempt has begun to read it.
-func (l *loan) revoke() bool {
+func (l *attemptBody) revoke() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.revoked = !l.kept
@@ -99,7 +99,7 @@ func (l *loan) revoke() bool {
 }
 
 // keep leaves the stream to the attempt, and carries out a Close that was held back.
-func (l *loan) keep() {
+func (l *attemptBody) keep() {
 	l.mu.Lock()
 	now := l.closed && !l.kept
 	l.kept = true

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// unhealthyTopic is where a node's board answers. An empty question asks for the node's
+	// unhealthyTopic is where a node's healthTable answers. An empty question asks for the node's
 	// unhealthy instances. Any other question is a notice from the same node.
 	unhealthyTopic = keyPrefix + "unhealthy"
 
@@ -51,7 +51,7 @@ func Unhealthy(ctx context.Context, n *node.Node) (map[string][]UnhealthyInstanc
 	answers, errs := make([][]UnhealthyInstance, len(members)), make([]error, len(members))
 	var wg sync.WaitGroup
 	for i, m := range members {
-		wg.Go(func() { answers[i], errs[i] = askBoard(ctx, n, m) }) // stops with ctx at the latest
+		wg.Go(func() { answers[i], errs[i] = askHealthTable(ctx, n, m) }) // stops with ctx at the latest
 	}
 	wg.Wait()
 
@@ -64,7 +64,7 @@ func Unhealthy(ctx context.Context, n *node.Node) (map[string][]UnhealthyInstanc
 	return byName, cmp.Or(errs...)
 }
 
-func askBoard(ctx context.Context, n *node.Node, m node.Member) (instances []UnhealthyInstance, err error) {
+func askHealthTable(ctx context.Context, n *node.Node, m node.Member) (instances []UnhealthyInstance, err error) {
 	answer, err := n.Ask(ctx, m.ID, unhealthyTopic, nil)
 	if err == nil {
 		err = json.Unmarshal(answer, &instances)
@@ -75,22 +75,22 @@ func askBoard(ctx context.Context, n *node.Node, m node.Member) (instances []Unh
 	return instances, nil
 }
 
-// A board holds the unhealthy instances of one node in memory, so that a failing check causes no
+// A healthTable holds the unhealthy instances of one node in memory, so that a failing check causes no
 // writes. The calls of Register share nothing but their node, so they too reach it through Ask.
-type board struct {
+type healthTable struct {
 	nodeID string
 
 	mu        sync.Mutex // guards instances
 	instances map[string]UnhealthyInstance
 }
 
-// A notice sets the board's entry for one call of Register. An empty Reason removes the entry.
+// A notice sets the healthTable's entry for one call of Register. An empty Reason removes the entry.
 type notice struct {
 	Call  string
 	Entry UnhealthyInstance
 }
 
-func (b *board) answer(_ context.Context, from string, question []byte) ([]byte, error) {
+func (b *healthTable) answer(_ context.Context, from string, question []byte) ([]byte, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if len(question) == 0 || from != b.nodeID {
@@ -108,15 +108,15 @@ func (b *board) answer(_ context.Context, from string, question []byte) ([]byte,
 	return nil, nil
 }
 
-// A reporter keeps the board's entry for one call of Register up to date.
+// A reporter keeps the healthTable's entry for one call of Register up to date.
 type reporter struct {
 	node   *node.Node
 	posted notice
 }
 
 func newReporter(n *node.Node, instance Instance) *reporter {
-	b := &board{nodeID: n.ID(), instances: map[string]UnhealthyInstance{}}
-	_, _ = n.Answer(unhealthyTopic, b.answer) // The first board stays for the life of the node.
+	b := &healthTable{nodeID: n.ID(), instances: map[string]UnhealthyInstance{}}
+	_, _ = n.Answer(unhealthyTopic, b.answer) // The first healthTable stays for the life of the node.
 	return &reporter{n, notice{Call: rand.Text(), Entry: UnhealthyInstance{Instance: instance}}}
 }
 

@@ -13,12 +13,12 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
-// An activation is an entity's record in memory, from its load until a write fails or the tenure
+// An activation is an entity's record in memory, from its load until a write fails or the ownership
 // ends. Handlers change the record in turn without waiting for its write. Each handler then joins
 // the open batch, and its answer waits for that batch. Batches commit one at a time, and a failed
 // batch fails the next one too.
 type activation struct {
-	t        *tenure
+	t        *ownership
 	cell     *cell
 	stored   committed // used only by the writer
 	lastSent int64     // Origin.Sent of the latest message; guarded by the turn
@@ -45,7 +45,7 @@ func committedOf(r *pb.Record, revision node.Revision) committed {
 }
 
 // activate returns the cell's activation once it can take another handler. The caller has the turn.
-func (t *tenure) activate(ctx context.Context, c *cell) (*activation, error) {
+func (t *ownership) activate(ctx context.Context, c *cell) (*activation, error) {
 	for a := c.active.Load(); a != nil && a.t == t; {
 		wait, failed := a.obstacle()
 		if failed {
@@ -89,8 +89,8 @@ func (a *activation) makeRoom(ctx context.Context, records, bytes int) error {
 		if !full {
 			break
 		}
-		_ = writing.await(ctx)
-		if ctx.Err() != nil { // join reports a failed write.
+		_ = writing.await(ctx) // join reports a failed write.
+		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 	}
@@ -121,7 +121,7 @@ func (a *activation) join(apply change) (*batch, error) {
 	if a.writing == nil {
 		a.writing = b
 		a.t.cache.retain(a.cell)
-		go a.writeBatches() // Stops when no batch is left, or with the tenure, which waits for it.
+		go a.writeBatches() // Stops when no batch is left, or with the ownership, which waits for it.
 	}
 	return b, nil
 }

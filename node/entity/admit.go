@@ -24,7 +24,7 @@ type backlogLimits struct{ pair, kind int }
 
 // limits returns the limits for the handler's next message.
 func (inv *invocation) limits() backlogLimits {
-	l := inv.t.courier.limits
+	l := inv.t.dispatcher.limits
 	switch {
 	case inv.replaces():
 		return backlogLimits{pair: 5 * l.pair, kind: 2 * l.kind}
@@ -47,7 +47,7 @@ func (inv *invocation) replaces() bool { return inv.message != nil && len(inv.se
 // receiver. It returns the time of the pair's last queued message.
 func (inv *invocation) admit(m *pb.Message, earlier int) (last int64, err error) {
 	t, limits := inv.t, inv.limits()
-	if int(t.courier.weight.Load())+weightOf(m) > limits.kind && !inv.freesRoomFor(m) {
+	if int(t.dispatcher.weight.Load())+weightOf(m) > limits.kind && !inv.freesRoomFor(m) {
 		return 0, fmt.Errorf("%w: the backlog of kind %q on node %s has reached its limit of %d messages or KiB", node.ErrOverloaded, t.name, t.n.Name(), limits.kind)
 	}
 	t.outbox.mu.Lock()
@@ -68,8 +68,8 @@ func (inv *invocation) freesRoomFor(m *pb.Message) bool {
 	if !inv.replaces() || inv.message.Origin.Kind != inv.t.name || weightOf(inv.message) < weightOf(m) {
 		return false
 	}
-	for _, t := range inv.t.tenures.Range {
-		if t.(*tenure).outbox.has(pairOf(inv.message)) {
+	for _, t := range inv.t.ownerships.Range {
+		if t.(*ownership).outbox.has(pairOf(inv.message)) {
 			return true
 		}
 	}

@@ -47,7 +47,7 @@ func markerOf(r *pb.Record) string {
 }
 
 // fire deals with an entry of the alarm index. After an error, the entry may still be there.
-func (t *tenure) fire(w keyspace.Wake) error {
+func (t *ownership) fire(w keyspace.Wake) error {
 	j, err := t.begin(t.life, w.Key, 0)
 	if err != nil {
 		return err
@@ -79,11 +79,11 @@ func (t *tenure) fire(w keyspace.Wake) error {
 		ran = true
 		return alarmOutcome(inv, failed), nil
 	})
-	subject := trouble{t, w.Key, failingAlarm}
+	subject := problem{t, w.Key, failingAlarm}
 	if undecodable != nil || ran && failed != nil {
-		t.troubles.note(subject, 2*maxAlarmBackoff)
+		t.problems.note(subject, 2*maxAlarmBackoff)
 	} else if ran {
-		t.troubles.clear(subject)
+		t.problems.clear(subject)
 	}
 	switch {
 	case err != nil || undecodable != nil:
@@ -103,7 +103,7 @@ func (t *tenure) fire(w keyspace.Wake) error {
 }
 
 // awaitConfirmed keeps an alarm from starting if it has not committed, or if a successor has changed
-// it. The wait ends with the tenure at the latest.
+// it. The wait ends with the ownership at the latest.
 func (a *activation) awaitConfirmed() error {
 	b, err := a.join(nil)
 	if err != nil {
@@ -113,7 +113,7 @@ func (a *activation) awaitConfirmed() error {
 	return b.err
 }
 
-func (t *tenure) runAlarm(ctx context.Context, inv *invocation) error {
+func (t *ownership) runAlarm(ctx context.Context, inv *invocation) error {
 	inv.firing, inv.alarm = inv.alarm, nil
 	inv.id, inv.request = inv.firing.Id, &pb.Request{Cause: t.origin(inv.cell.key)}
 	inv.request.Cause.Alarm = inv.id
@@ -146,7 +146,7 @@ func alarmOutcome(inv *invocation, err error) change {
 
 // removeOrphan deletes an index entry to which no record refers. Such an entry remains when an
 // operator has deleted or replaced an entity's record.
-func (t *tenure) removeOrphan(ctx context.Context, w keyspace.Wake) error {
+func (t *ownership) removeOrphan(ctx context.Context, w keyspace.Wake) error {
 	entry, name, record := t.keys.Wake(w), t.keys.State(w.Key), &pb.Record{}
 	if _, err := t.shard.Get(ctx, entry); isAbsent(err) {
 		return nil

@@ -47,7 +47,7 @@ func (r *rig) stopShard(shard int) {
 
 // limitBacklog lowers the limits of node 0.
 func (r *rig) limitBacklog(pair, kind int) {
-	r.do("a", edit(func(e *Entity[account]) { e.inv.t.courier.limits = backlogLimits{pair, kind} }))
+	r.do("a", edit(func(e *Entity[account]) { e.inv.t.dispatcher.limits = backlogLimits{pair, kind} }))
 }
 
 // fill repeats a call until the backlog refuses it, and returns how often it has succeeded.
@@ -252,8 +252,8 @@ func TestBacklog_EndOfServe(t *testing.T) {
 // A message whose write never commits is no part of the backlog, and leaves the memory.
 func TestBacklog_LostWrite(t *testing.T) {
 	setup{}.runBoth(t, func(t *testing.T, r *rig) {
-		var c *courier
-		r.do("a", steps(add(1), edit(func(e *Entity[account]) { c = e.inv.t.courier })))
+		var c *dispatcher
+		r.do("a", steps(add(1), edit(func(e *Entity[account]) { c = e.inv.t.dispatcher })))
 		r.gate.OnPropose(func(e *fsmpb.Entry, next func() error) error {
 			if harness.WritesTo(e, keys.State("a")) {
 				r.Disk(0).Low(true)

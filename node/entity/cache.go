@@ -33,7 +33,7 @@ type cache struct {
 	bytes int64     // of the idle cells
 }
 
-// A cell is a key in memory. It outlives a tenure, so that a handler that ignores the loss of its
+// A cell is a key in memory. It outlives an ownership, so that a handler that ignores the loss of its
 // hold still excludes the key's next handler on this node.
 type cell struct {
 	key     string

@@ -246,7 +246,7 @@ func TestCall_FullRecord(t *testing.T) {
 	})
 }
 
-// A call that is being retried neither adopts its context's cause nor holds up its handler's tenure.
+// A call that is being retried neither adopts its context's cause nor holds up its handler's ownership.
 // The kind cannot be served again before every handler has returned.
 func TestCall_Interrupted(t *testing.T) {
 	setup{}.run(t, func(t *testing.T, r *rig) {

@@ -36,7 +36,7 @@ func (r rejection) Unwrap() error { return r.error }
 // attempt delivers the pair's next messages, and arranges for the following attempt.
 func (p *pair) attempt() {
 	t, next, done := p.outbox.t, p.next(), 0
-	if len(next) == 0 { // The tenure has ended.
+	if len(next) == 0 { // The ownership has ended.
 		return
 	}
 	p.discarded.Store(false)
@@ -48,8 +48,8 @@ func (p *pair) attempt() {
 		if done > 0 {
 			p.pause, p.stalled = 0, time.Time{}
 			if p.verify.Load() {
-				t.troubles.clear(p.trouble(failingMessage))
-				t.troubles.clear(p.trouble(undeliverable))
+				t.problems.clear(p.problem(failingMessage))
+				t.problems.clear(p.problem(undeliverable))
 			}
 		}
 		if err != nil && t.life.Err() == nil {
@@ -63,12 +63,12 @@ func (p *pair) attempt() {
 }
 
 // deliver returns how many of the messages need no further attempt. An error belongs to the next one.
-func (p *pair) deliver(ctx context.Context, next []*parcel) (done int, _ error) {
+func (p *pair) deliver(ctx context.Context, next []*queuedMessage) (done int, _ error) {
 	t := p.outbox.t
 	if gone, err := p.countGone(ctx, next); gone > 0 || err != nil {
 		return gone, err
 	}
-	target, err := t.courier.targetOf(ctx, p.to.kind)
+	target, err := t.dispatcher.targetOf(ctx, p.to.kind)
 	err = cmp.Or(err, t.hold.Check())
 	if err != nil {
 		return 0, err
@@ -112,7 +112,7 @@ func failureOf(reply *pb.Reply) error {
 }
 
 // countGone returns how many of the first messages were discarded or have never committed.
-func (p *pair) countGone(ctx context.Context, next []*parcel) (int, error) {
+func (p *pair) countGone(ctx context.Context, next []*queuedMessage) (int, error) {
 	n := p.outbox.t.n
 	if next[0].uncertain {
 		return p.settle(ctx, next[0])
@@ -127,7 +127,7 @@ func (p *pair) countGone(ctx context.Context, next []*parcel) (int, error) {
 }
 
 // settle is countGone for a message whose write had an unknown outcome.
-func (p *pair) settle(ctx context.Context, m *parcel) (int, error) {
+func (p *pair) settle(ctx context.Context, m *queuedMessage) (int, error) {
 	t := p.outbox.t
 	revision, err := readStored(ctx, t.shard, t.keys.State(p.from), &pb.Record{}) // This read must come first.
 	mayCommit := err != nil || revision == m.base
@@ -144,7 +144,7 @@ func (p *pair) settle(ctx context.Context, m *parcel) (int, error) {
 }
 
 // rewrite writes an entity's record unchanged, so that no earlier write can commit any more.
-func (t *tenure) rewrite(ctx context.Context, key string) error {
+func (t *ownership) rewrite(ctx context.Context, key string) error {
 	j, err := t.begin(ctx, key, 0)
 	if err != nil {
 		return err
@@ -154,7 +154,7 @@ func (t *tenure) rewrite(ctx context.Context, key string) error {
 }
 
 // fail sets the pause before the next attempt, and reports a failure that an operator should see.
-func (p *pair) fail(m *parcel, err error) {
+func (p *pair) fail(m *queuedMessage, err error) {
 	t := p.outbox.t
 	if _, rejected := err.(rejection); !rejected {
 		p.postpone(m, err)
@@ -163,15 +163,15 @@ func (p *pair) fail(m *parcel, err error) {
 	t.messages.failed.Add(1)
 	p.pause, p.stalled = syncx.Backoff(p.pause, minMessageBackoff, maxMessageBackoff), time.Time{}
 	p.needsRoom.Store(errors.Is(err, errNeedsRoom))
-	t.troubles.clear(p.trouble(undeliverable))
-	t.troubles.note(p.trouble(failingMessage), 2*maxCallTime)
+	t.problems.clear(p.problem(undeliverable))
+	t.problems.note(p.problem(failingMessage), 2*maxCallTime)
 	t.log.Warn("an entity's message failed and will be retried", "key", p.from, "to_kind", p.to.kind, "to_key", p.to.key, "operation", m.Operation, "err", err)
 	m.Failures++
 	p.storeError(m, err)
 }
 
 // postpone is fail for an error that the message has not caused.
-func (p *pair) postpone(m *parcel, err error) {
+func (p *pair) postpone(m *queuedMessage, err error) {
 	t := p.outbox.t
 	t.messages.retried.Add(1)
 	if errors.Is(err, errPaused) || errors.Is(err, errCrowded) {
@@ -184,7 +184,7 @@ func (p *pair) postpone(m *parcel, err error) {
 	}
 	if !p.stalled.IsZero() && time.Since(p.stalled) >= undeliverableAfter {
 		p.verify.Store(true)
-		t.troubles.noteSince(p.trouble(undeliverable), p.stalled, 2*maxCallTime)
+		t.problems.noteSince(p.problem(undeliverable), p.stalled, 2*maxCallTime)
 	}
 	if len(m.Error) == 0 && isOverdue(m.Message) {
 		p.storeError(m, err)
@@ -192,19 +192,19 @@ func (p *pair) postpone(m *parcel, err error) {
 }
 
 // storeError records a message's failures for operators and later holders. The write may fail.
-func (p *pair) storeError(m *parcel, err error) {
+func (p *pair) storeError(m *queuedMessage, err error) {
 	t, name := p.outbox.t, messageName(m.Origin)
 	p.verify.Store(true)
 	m.Error = storedError(err)
 	_, _ = t.shard.Txn(t.life, node.Txn{If: []node.Cond{node.KeyExists(name)}, Then: []node.Op{node.PutOp(name, marshalStored(m), nil)}})
 }
 
-func (p *pair) trouble(format string) trouble {
-	return trouble{p.outbox.t, p.from, fmt.Sprintf(format, p.to.kind, p.to.key)}
+func (p *pair) problem(format string) problem {
+	return problem{p.outbox.t, p.from, fmt.Sprintf(format, p.to.kind, p.to.key)}
 }
 
-func messagesOf(parcels []*parcel) (all []*pb.Message) {
-	for _, m := range parcels {
+func messagesOf(queued []*queuedMessage) (all []*pb.Message) {
+	for _, m := range queued {
 		all = append(all, m.Message)
 	}
 	return all

@@ -47,7 +47,7 @@ func (k *kind) errUndefined() error {
 }
 
 func (s *server) answer(ctx context.Context, key string, op *operation, q *pb.Request) (reply *pb.Reply, _ error) {
-	t := s.tenureOf(ctx)
+	t := s.ownershipOf(ctx)
 	if t == nil {
 		return nil, errMoving
 	}

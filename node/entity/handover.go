@@ -15,7 +15,7 @@ import (
 // A job is a call, a delivery or an alarm in progress. It keeps its key in memory, and a handover
 // waits for it or evicts it.
 type job struct {
-	t       *tenure
+	t       *ownership
 	cell    *cell
 	users   int
 	began   time.Time
@@ -25,7 +25,7 @@ type job struct {
 	done    syncx.Signal
 }
 
-// jobs has the jobs of a tenure.
+// jobs has the jobs of an ownership.
 type jobs struct {
 	mu      sync.Mutex // guards the fields below
 	running map[*job]struct{}
@@ -34,7 +34,7 @@ type jobs struct {
 }
 
 // begin admits a job, which must call end. That also cancels ctx, if it is a handler's.
-func (t *tenure) begin(ctx context.Context, key string, requestBytes int) (j *job, err error) {
+func (t *ownership) begin(ctx context.Context, key string, requestBytes int) (j *job, err error) {
 	j = &job{t: t, began: time.Now(), timeout: timeLeft(ctx), users: 1 + requestBytes/bytesPerUser}
 	j.cell, err = t.cache.acquire(key, j.users)
 	if err != nil {
@@ -75,7 +75,7 @@ func (js *jobs) isEvicted(c *cell) bool {
 
 // prepareHandover gives the jobs in progress time to finish. New calls are served meanwhile, so a slow
 // handler delays only its own key.
-func (t *tenure) prepareHandover(ctx context.Context) {
+func (t *ownership) prepareHandover(ctx context.Context) {
 	if t.preparing.Swap(true) {
 		syncx.SleepOrWake(ctx, t.prepared.Done(), syncx.Never)
 		return
@@ -88,7 +88,7 @@ func (t *tenure) prepareHandover(ctx context.Context) {
 }
 
 // drain ends the remaining jobs. All callers wait meanwhile.
-func (t *tenure) drain(ctx context.Context) {
+func (t *ownership) drain(ctx context.Context) {
 	t.jobs.mu.Lock()
 	t.jobs.closed = true
 	t.jobs.mu.Unlock()
@@ -100,7 +100,7 @@ func (t *tenure) drain(ctx context.Context) {
 // finishJobs waits for the jobs of at least the given age, and cancels those that outlast the grace. They
 // run again on the next holder. A handler that ignores the cancellation is abandoned once it has had
 // nearly all of DrainTimeout, and its write is then fenced.
-func (t *tenure) finishJobs(ctx context.Context, age, grace time.Duration) {
+func (t *ownership) finishJobs(ctx context.Context, age, grace time.Duration) {
 	js := &t.jobs
 	js.mu.Lock()
 	all := slices.DeleteFunc(slices.Collect(maps.Keys(js.running)), func(j *job) bool { return time.Since(j.began) < age })

@@ -76,7 +76,7 @@ func runningIn(ctx context.Context) *invocation {
 func (inv *invocation) invoke(ctx context.Context, h handler) (result []byte, err error) {
 	inv.deadline, _ = ctx.Deadline()
 	inv.cell.running.Store(inv)
-	defer inv.t.troubles.watch(inv)()
+	defer inv.t.problems.watch(inv)()
 	defer func() {
 		inv.end()
 		if value := recover(); value != nil {
@@ -107,7 +107,7 @@ func (inv *invocation) end() {
 // apply is the change of a handler that has succeeded.
 func (inv *invocation) apply(r *pb.Record, b *batch) {
 	if inv.alarm == nil && r.Alarm != nil {
-		inv.t.troubles.clear(inv.trouble(failingAlarm))
+		inv.t.problems.clear(inv.problem(failingAlarm))
 	}
 	if inv.alarmCall != nil && inv.alarm != r.Alarm {
 		r.AlarmCall, r.AlarmRepeats = inv.alarmCall, inv.alarmRepeats

@@ -102,7 +102,7 @@ func TestCall_BrokenLink(t *testing.T) {
 }
 
 // The log and every node's health name an entity that is stuck, until it recovers.
-func TestTroubles(t *testing.T) {
+func TestProblems(t *testing.T) {
 	setup{clients: 1}.run(t, func(t *testing.T, r *rig) {
 		var broken atomic.Bool
 		r.onAlarm(failWhile(&broken))

@@ -16,11 +16,11 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 )
 
-// releaseInterval is how often a tenure checks whether the causes of its kept results have completed.
+// releaseInterval is how often an ownership checks whether the causes of its kept results have completed.
 const releaseInterval = time.Minute
 
-// origin returns the part of an Origin that names one of the tenure's entities.
-func (t *tenure) origin(key string) *pb.Origin {
+// origin returns the part of an Origin that names one of the ownership's entities.
+func (t *ownership) origin(key string) *pb.Origin {
 	o := &pb.Origin{Kind: t.name, Key: []byte(key)}
 	if t.placement.Shards != 0 {
 		o.Shard = uint32(t.shard.ID())
@@ -79,7 +79,7 @@ func haveCompleted(ctx context.Context, n *node.Node, origins []*pb.Origin) ([]b
 
 // releaseResults gives a TTL to the kept results whose causes have completed. An alarm or a message
 // can repeat its calls after any time, so their results have no TTL before that.
-func (t *tenure) releaseResults() error {
+func (t *ownership) releaseResults() error {
 	var releases errgroup.Group
 	releases.SetLimit(indexPage)
 	prefix := t.keys.Kept(t.schedule.bucket)
@@ -89,13 +89,13 @@ func (t *tenure) releaseResults() error {
 		}
 		if id, key, _ := strings.Cut(r.Key[len(prefix):], "/"); t.contains(key) {
 			t.hasKept.Store(true)
-			releases.Go(func() error { return t.releaseResult(r, t.keys.Result(id, key)) }) // Stops with the tenure.
+			releases.Go(func() error { return t.releaseResult(r, t.keys.Result(id, key)) }) // Stops with the ownership.
 		}
 	}
 	return releases.Wait()
 }
 
-func (t *tenure) releaseResult(keeper node.Record, name string) error {
+func (t *ownership) releaseResult(keeper node.Record, name string) error {
 	cause := &pb.Origin{}
 	if err := cmp.Or(unmarshalStored(keeper, cause), t.awaitResume(t.life)); err != nil {
 		return err

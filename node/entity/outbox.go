@@ -19,14 +19,14 @@ const (
 	maxDeliveryWeight = 512
 )
 
-// An outbox is the copy in memory of the messages that a tenure's entities have sent.
+// An outbox is the copy in memory of the messages that an ownership's entities have sent.
 type outbox struct {
-	t      *tenure
-	loaded syncx.Signal // fires once the messages of earlier tenures are queued
+	t      *ownership
+	loaded syncx.Signal // fires once the messages of earlier ownerships are queued
 
 	mu    sync.Mutex         // guards the fields below, and the marked fields of the pairs
-	pairs map[pairKey]*pair  // nil once the tenure has ended
-	found map[receiptID]bool // the queued messages of earlier tenures
+	pairs map[pairKey]*pair  // nil once the ownership has ended
+	found map[receiptID]bool // the queued messages of earlier ownerships
 }
 
 // An address names an entity.
@@ -50,13 +50,13 @@ type pair struct {
 	needsRoom atomic.Bool // a full backlog has made the receiver's handler fail
 
 	// The outbox's mutex guards the fields below.
-	queue  []*parcel
+	queue  []*queuedMessage
 	weight int
 	retry  *time.Timer
 }
 
-// A parcel is a message in a queue.
-type parcel struct {
+// A queuedMessage is a message that waits for its delivery.
+type queuedMessage struct {
 	*pb.Message
 	// A write with an unknown outcome can still commit while the sender's record has the revision base.
 	uncertain bool
@@ -69,11 +69,11 @@ func pairOf(m *pb.Message) pairKey {
 
 func weightOf(m *pb.Message) int { return 1 + (len(m.Body)+len(m.Key)+len(m.Origin.Key)-1)>>10 }
 
-func newOutbox(t *tenure) *outbox {
+func newOutbox(t *ownership) *outbox {
 	return &outbox{t: t, pairs: map[pairKey]*pair{}, found: map[receiptID]bool{}}
 }
 
-// load queues the stored messages that this tenure has not sent itself.
+// load queues the stored messages that this ownership has not sent itself.
 func (o *outbox) load() error {
 	t := o.t
 	prefix := t.keys.Outbox(t.schedule.bucket)
@@ -84,7 +84,7 @@ func (o *outbox) load() error {
 		if m, err := decodeMessage(r); err != nil {
 			t.log.Error("cannot read a message", "err", err)
 		} else if m.Tenure != t.id && t.contains(string(m.Origin.Key)) {
-			o.add(&parcel{Message: m})
+			o.add(&queuedMessage{Message: m})
 		}
 	}
 	o.loaded.Fire()
@@ -110,12 +110,12 @@ func (o *outbox) has(key pairKey) bool {
 func (o *outbox) post(sent []*pb.Message, base node.Revision, err error) {
 	if err == nil || errors.Is(err, node.ErrUnknown) {
 		for _, m := range sent {
-			o.add(&parcel{Message: m, uncertain: err != nil, base: base})
+			o.add(&queuedMessage{Message: m, uncertain: err != nil, base: base})
 		}
 	}
 }
 
-func (o *outbox) add(m *parcel) {
+func (o *outbox) add(m *queuedMessage) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.pairs == nil || o.found[receiptOf(m.Origin)] {
@@ -130,14 +130,14 @@ func (o *outbox) add(m *parcel) {
 		p = &pair{pairKey: key, outbox: o}
 		p.verify.Store(inherited)
 		o.pairs[key] = p
-		o.t.courier.dispatch(p)
+		o.t.dispatcher.dispatch(p)
 	}
 	p.queue = append(p.queue, m)
 	p.countLocked(m, 1)
 }
 
-func (p *pair) countLocked(m *parcel, sign int) {
-	c, weight := p.outbox.t.courier, sign*weightOf(m.Message)
+func (p *pair) countLocked(m *queuedMessage, sign int) {
+	c, weight := p.outbox.t.dispatcher, sign*weightOf(m.Message)
 	p.weight += weight
 	c.weight.Add(int64(weight))
 	if !m.uncertain {
@@ -146,17 +146,17 @@ func (p *pair) countLocked(m *parcel, sign int) {
 }
 
 // markCommitted records that an uncertain message was found in the shard.
-func (o *outbox) markCommitted(m *parcel) {
+func (o *outbox) markCommitted(m *queuedMessage) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.pairs != nil {
 		m.uncertain = false
-		o.t.courier.backlog.Add(1)
+		o.t.dispatcher.backlog.Add(1)
 	}
 }
 
 // next returns the messages for the pair's next attempt. An uncertain message goes alone.
-func (p *pair) next() (next []*parcel) {
+func (p *pair) next() (next []*queuedMessage) {
 	p.outbox.mu.Lock()
 	defer p.outbox.mu.Unlock()
 	weight := 0
@@ -179,16 +179,16 @@ func (p *pair) advance(done int) {
 		return
 	}
 	p.dropLocked(done)
-	if done > 0 && p.weight < o.t.courier.limits.pair {
+	if done > 0 && p.weight < o.t.dispatcher.limits.pair {
 		p.needsRoom.Store(false)
 	}
 	switch {
 	case len(p.queue) == 0:
 		delete(o.pairs, p.pairKey)
 	case p.pause == 0 || p.discarded.Load():
-		o.t.courier.dispatch(p)
+		o.t.dispatcher.dispatch(p)
 	default:
-		p.retry = time.AfterFunc(p.pause-rand.N(p.pause/4), func() { o.t.courier.dispatch(p) })
+		p.retry = time.AfterFunc(p.pause-rand.N(p.pause/4), func() { o.t.dispatcher.dispatch(p) })
 	}
 }
 
@@ -212,7 +212,7 @@ func (o *outbox) retryNow(from string) {
 		p.verify.Store(true)
 		p.discarded.Store(true)
 		if p.retry != nil && p.retry.Stop() {
-			o.t.courier.dispatch(p)
+			o.t.dispatcher.dispatch(p)
 		}
 	}
 }

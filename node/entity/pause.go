@@ -19,7 +19,7 @@ type pause struct {
 	polling   chan struct{} // has an element while one waiter polls for all
 }
 
-func (t *tenure) pause() *pause {
+func (t *ownership) pause() *pause {
 	p, ok := t.pauses.Load(t.shard.ID())
 	if !ok {
 		p, _ = t.pauses.LoadOrStore(t.shard.ID(), &pause{polling: make(chan struct{}, 1)})
@@ -29,7 +29,7 @@ func (t *tenure) pause() *pause {
 
 // awaitResume waits for the end of a known pause. It gives up when a handover is announced, and early
 // enough for a reply to arrive.
-func (t *tenure) awaitResume(ctx context.Context) error {
+func (t *ownership) awaitResume(ctx context.Context) error {
 	p := t.pause()
 	if !p.suspected.Load() {
 		return nil
@@ -53,7 +53,7 @@ func (t *tenure) awaitResume(ctx context.Context) error {
 }
 
 // tryResume reports whether the shard has no pause. It ends the pause of a backup that has died.
-func (t *tenure) tryResume(ctx context.Context) bool {
+func (t *ownership) tryResume(ctx context.Context) bool {
 	r, err := t.shard.Get(ctx, keyspace.Pause)
 	if err != nil {
 		return isAbsent(err)

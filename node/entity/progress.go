@@ -74,7 +74,7 @@ func (g *progress) advanceTo(done int) {
 	t := g.pair.outbox.t
 	if done > g.done {
 		t.messages.ok.Add(uint64(done - g.done))
-		t.courier.remover.remove(t.shard.ID(), g.messages[g.done:done])
+		t.dispatcher.remover.remove(t.shard.ID(), g.messages[g.done:done])
 		g.done = done
 	}
 }

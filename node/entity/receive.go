@@ -29,7 +29,7 @@ func (s *server) receive(ctx context.Context, key string, q *pb.Request) *pb.Rep
 	done, err := 0, errMoving
 	if slices.ContainsFunc(q.Messages, func(m *pb.Message) bool { return m.Origin == nil }) {
 		err = fmt.Errorf("%w: a message has no origin", node.ErrInvalid)
-	} else if t := s.tenureOf(ctx); t != nil {
+	} else if t := s.ownershipOf(ctx); t != nil {
 		done, err = t.receive(ctx, key, q)
 	}
 	reply := &pb.Reply{Status: pb.Reply_OK}
@@ -42,7 +42,7 @@ func (s *server) receive(ctx context.Context, key string, q *pb.Request) *pb.Rep
 	return reply
 }
 
-func (t *tenure) receive(ctx context.Context, key string, q *pb.Request) (done int, _ error) {
+func (t *ownership) receive(ctx context.Context, key string, q *pb.Request) (done int, _ error) {
 	release, err := t.incoming.take(q, t.shard.ID(), incomingBudget)
 	if err != nil {
 		return 0, err

@@ -94,14 +94,14 @@ func addResult(r *pb.Record, q *pb.Request, reply *pb.Reply, now int64) {
 }
 
 // expireResults drops the results that have outlived resultLifetime. It compares no clocks of
-// different nodes: the time that a result had left when an earlier tenure last wrote the record
-// counts from the start of this tenure.
-func expireResults(r *pb.Record, tenure uint64, now int64) {
-	if r.Tenure != tenure {
+// different nodes: the time that a result had left when an earlier ownership last wrote the record
+// counts from the start of this ownership.
+func expireResults(r *pb.Record, ownership uint64, now int64) {
+	if r.Tenure != ownership {
 		for _, c := range r.Callers {
 			c.Expires -= r.Written
 		}
 	}
-	r.Tenure, r.Written = tenure, now
+	r.Tenure, r.Written = ownership, now
 	r.Callers = slices.DeleteFunc(r.Callers, func(c *pb.Caller) bool { return c.Expires < now })
 }

@@ -18,14 +18,14 @@ const removalDelay = 50 * time.Millisecond
 // A remover deletes the records of delivered messages in the background. That needs no hold. A message
 // counts toward the backlog until its record is gone.
 type remover struct {
-	c       *courier
+	c       *dispatcher
 	running *syncx.Gate // counts the goroutines
 
 	mu    sync.Mutex       // guards names
 	names map[int][]string // by shard; has an element while a goroutine deletes them
 }
 
-func newRemover(c *courier) *remover {
+func newRemover(c *dispatcher) *remover {
 	return &remover{c: c, running: syncx.NewGate(), names: map[int][]string{}}
 }
 
@@ -47,7 +47,7 @@ func (r *remover) queue(shard int, names ...string) {
 	earlier, running := r.names[shard]
 	r.names[shard] = append(earlier, names...)
 	if !running && r.running.Enter() {
-		r.c.tasks.Go(func() { r.run(shard) }) // Stops when no record is left, or with the courier.
+		r.c.tasks.Go(func() { r.run(shard) }) // Stops when no record is left, or with the dispatcher.
 	}
 }
 
@@ -70,7 +70,7 @@ func (r *remover) run(shard int) {
 		if names == nil {
 			return
 		}
-		// Two tenures may have delivered a message, and a transaction may name a key only once.
+		// Two ownerships may have delivered a message, and a transaction may name a key only once.
 		slices.Sort(names)
 		var writes sync.WaitGroup
 		for part := range slices.Chunk(slices.Compact(names), fsm.MaxTxnOps) {

@@ -28,10 +28,10 @@ const (
 	never        = math.MaxInt64
 )
 
-// A schedule starts the alarms of one tenure. It keeps no alarms in memory. It reads the index up to
+// A schedule starts the alarms of one ownership. It keeps no alarms in memory. It reads the index up to
 // the present, and then sleeps until the next entry is due or an earlier one is written.
 type schedule struct {
-	t      *tenure
+	t      *ownership
 	bucket int
 	wake   chan struct{}
 
@@ -41,13 +41,13 @@ type schedule struct {
 	next     int64
 	rescanAt time.Time
 	pause    time.Duration // before the rescan that a failure asks for
-	troubled bool          // there was such a failure since the last rescan
+	problemd bool          // there was such a failure since the last rescan
 	// running has the keys whose alarms run. A value other than never is the time of an entry that
 	// was passed over meanwhile.
 	running map[string]int64
 }
 
-func newSchedule(t *tenure, bucket int) *schedule {
+func newSchedule(t *ownership, bucket int) *schedule {
 	return &schedule{t: t, bucket: bucket, wake: make(chan struct{}, 1), running: map[string]int64{}}
 }
 
@@ -76,10 +76,10 @@ func (s *schedule) takeDue() (from int64, wait time.Duration) {
 	defer s.mu.Unlock()
 	now := time.Now()
 	if !now.Before(s.rescanAt) {
-		if !s.troubled {
+		if !s.problemd {
 			s.pause = 0
 		}
-		s.next, s.rescanAt, s.troubled = beginning, now.Add(rescanInterval), false
+		s.next, s.rescanAt, s.problemd = beginning, now.Add(rescanInterval), false
 	}
 	wait = time.Duration(s.next - now.UnixNano())
 	if wait > 0 {
@@ -195,8 +195,8 @@ func (s *schedule) finish(key string, err error) {
 	defer s.mu.Unlock()
 	if err == nil {
 		s.next = min(s.next, s.running[key])
-	} else if !s.troubled {
-		s.troubled, s.pause = true, syncx.Backoff(s.pause, retryInterval, maxRescanPause)
+	} else if !s.problemd {
+		s.problemd, s.pause = true, syncx.Backoff(s.pause, retryInterval, maxRescanPause)
 		s.rescanAt = time.Now().Add(s.pause)
 	}
 	delete(s.running, key)

@@ -65,7 +65,7 @@ func (inv *invocation) send(m *pb.Message) error {
 	if err != nil {
 		inv.lackedRoom = true
 		if inv.servesMessage() {
-			t.troubles.note(inv.trouble(fullReserve), 2*maxMessageBackoff)
+			t.problems.note(inv.problem(fullReserve), 2*maxMessageBackoff)
 		}
 		return err
 	}

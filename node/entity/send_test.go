@@ -227,7 +227,7 @@ func TestSend_Backup(t *testing.T) {
 // Messages to receivers that hang delay no other receiver for long.
 func TestSend_HangingReceivers(t *testing.T) {
 	setup{}.run(t, func(t *testing.T, r *rig) {
-		r.do("a", edit(func(e *Entity[account]) { e.inv.t.courier.shards.limit = 1 }))
+		r.do("a", edit(func(e *Entity[account]) { e.inv.t.dispatcher.shards.limit = 1 }))
 		r.do("a", steps(r.send("b", sleep(5*time.Second)), r.send("c", add(1))))
 		r.await("c", account{Balance: 1}, 2*time.Second)
 	})

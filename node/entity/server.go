@@ -19,9 +19,9 @@ type server struct {
 	*kind
 	cache      *cache
 	alarmSlots chan struct{}
-	tenures    sync.Map // from a node.Hold to its *tenure
-	courier    *courier
-	troubles   *troubles
+	ownerships sync.Map // from a node.Hold to its *ownership
+	dispatcher *dispatcher
+	problems   *problems
 	pauses     sync.Map // from a shard's ID to its *pause
 	pins       pins
 	incoming   budget
@@ -30,8 +30,8 @@ type server struct {
 	tasks      syncx.Tasks
 }
 
-// A tenure is the time for which a server has one shard or partition.
-type tenure struct {
+// An ownership is the time for which a server has one shard or partition.
+type ownership struct {
 	*server
 	hold     node.Hold
 	shard    *node.Shard // guarded by hold
@@ -44,7 +44,7 @@ type tenure struct {
 	lifetime
 }
 
-// A lifetime takes a tenure through its handover.
+// A lifetime takes an ownership through its handover.
 type lifetime struct {
 	steady     context.Context    // ends when a handover is announced
 	stopAlarms context.CancelFunc // ends steady
@@ -59,13 +59,13 @@ type lifetime struct {
 func newServer(k *kind) *server {
 	return &server{
 		kind: k, cache: newCache(k.opts.MaxMemory), alarmSlots: make(chan struct{}, k.opts.MaxAlarms),
-		troubles: newTroubles(k), handlers: syncx.NewGate(),
+		problems: newProblems(k), handlers: syncx.NewGate(),
 	}
 }
 
 func (s *server) serve(ctx context.Context) error {
-	s.courier = newCourier(ctx, s)
-	defer s.courier.close()
+	s.dispatcher = newDispatcher(ctx, s)
+	defer s.dispatcher.close()
 	unregister, err := s.register()
 	if err != nil {
 		if !errors.Is(err, node.ErrClosed) { // Serve often runs in a go statement, which drops the error.
@@ -79,17 +79,17 @@ func (s *server) serve(ctx context.Context) error {
 	s.tasks.Go(func() { s.cache.evictIdle(ctx, s.opts.IdleTimeout) }) // Stops with ctx.
 	if s.opts.Pool != nil {
 		return s.opts.Pool.Serve(ctx, func(ctx context.Context, p *pool.Partition) error {
-			s.runTenure(ctx, p, p.Shard(), p.Index()%s.placement.Buckets, p.Contains)
+			s.runOwnership(ctx, p, p.Shard(), p.Index()%s.placement.Buckets, p.Contains)
 			return nil
 		})
 	}
 	return s.n.Own(ctx, nil, func(ctx context.Context, o node.Ownership) error {
-		s.runTenure(ctx, o, o.Shard(), 0, func(string) bool { return true })
+		s.runOwnership(ctx, o, o.Shard(), 0, func(string) bool { return true })
 		return nil
 	})
 }
 
-// outlast returns a context that ends after parent, once the tenures are prepared as for a handover.
+// outlast returns a context that ends after parent, once the ownerships are prepared as for a handover.
 func (s *server) outlast(parent context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(parent))
 	s.tasks.Go(func() { // Stops with ctx.
@@ -112,7 +112,7 @@ func (s *server) register() (unregister func(), err error) {
 		removeStats()
 		return nil, err
 	}
-	removeProblems := s.calls().Problems().Add(s.troubles.list)
+	removeProblems := s.calls().Problems().Add(s.problems.list)
 	return func() {
 		removeHandler()
 		<-s.handlers.Close()
@@ -122,31 +122,31 @@ func (s *server) register() (unregister func(), err error) {
 	}, nil
 }
 
-// runTenure serves the keys of a hold until ctx ends, and then lets the running work finish.
-func (s *server) runTenure(ctx context.Context, h node.Hold, shard *node.Shard, bucket int, contains func(string) bool) {
+// runOwnership serves the keys of a hold until ctx ends, and then lets the running work finish.
+func (s *server) runOwnership(ctx context.Context, h node.Hold, shard *node.Shard, bucket int, contains func(string) bool) {
 	admission, beforeHandover := s.calls().Route().Callback(h)
 	life, end := context.WithCancel(admission.Attach(context.WithoutCancel(ctx)))
 	defer end()
-	t := &tenure{server: s, hold: h, shard: shard.Guarded(h), contains: contains, id: rand.Uint64(), began: time.Now()}
+	t := &ownership{server: s, hold: h, shard: shard.Guarded(h), contains: contains, id: rand.Uint64(), began: time.Now()}
 	t.draining, t.life, t.writers = ctx.Done(), life, syncx.NewGate()
 	t.jobs.running, t.jobs.evicted = map[*job]struct{}{}, map[string]bool{}
 	t.steady, t.stopAlarms = context.WithCancel(ctx)
 	t.schedule, t.outbox = newSchedule(t, bucket), newOutbox(t)
 	defer t.outbox.close()
-	defer s.troubles.endTenure(t)
+	defer s.problems.endOwnership(t)
 	defer s.beforeStop.Add(func(context.Context) { t.prepareHandover(life) })()
 	defer beforeHandover.Add(t.prepareHandover)()
 
-	s.tenures.Store(h, t)
-	s.tasks.Go(t.maintain) // Stops with the tenure.
+	s.ownerships.Store(h, t)
+	s.tasks.Go(t.maintain) // Stops with the ownership.
 	t.schedule.run(t.steady)
 	<-ctx.Done()
-	s.tenures.Delete(h)
+	s.ownerships.Delete(h)
 	t.drain(admission.Lost())
 }
 
 // maintain reads the outbox and the kept results, at first and whenever an import may have added some.
-func (t *tenure) maintain() {
+func (t *ownership) maintain() {
 	for t.life.Err() == nil {
 		if t.outbox.load() != nil {
 			syncx.Sleep(t.life, retryInterval)
@@ -161,17 +161,17 @@ func (t *tenure) maintain() {
 	}
 }
 
-// tenureOf returns the tenure under which a call's handler runs, or nil.
-func (s *server) tenureOf(ctx context.Context) *tenure {
+// ownershipOf returns the ownership under which a call's handler runs, or nil.
+func (s *server) ownershipOf(ctx context.Context) *ownership {
 	var found any
 	if s.opts.Pool != nil {
-		found, _ = s.tenures.Load(pool.FromContext(ctx))
+		found, _ = s.ownerships.Load(pool.FromContext(ctx))
 	} else {
-		found, _ = s.tenures.Load(node.OwnershipOf(ctx))
+		found, _ = s.ownerships.Load(node.OwnershipOf(ctx))
 	}
-	t, _ := found.(*tenure)
+	t, _ := found.(*ownership)
 	return t
 }
 
 // clock returns the time by which results expire.
-func (t *tenure) clock() int64 { return time.Since(t.began).Milliseconds() }
+func (t *ownership) clock() int64 { return time.Since(t.began).Milliseconds() }

@@ -104,17 +104,17 @@ func TestState_Eviction(t *testing.T) {
 	})
 }
 
-// A result's lifetime adds up over tenures, however their clocks differ.
+// A result's lifetime adds up over ownerships, however their clocks differ.
 func TestExpireResults(t *testing.T) {
 	const minute = 60_000
 	r, q := &pb.Record{Tenure: 1}, &pb.Request{Seq: 1}
 	addResult(r, q, nil, 1000*minute)
 	for _, step := range []struct {
-		tenure uint64
-		now    int64
-		kept   bool
+		ownership uint64
+		now       int64
+		kept      bool
 	}{{1, 1002 * minute, true}, {2, 2 * minute, true}, {3, minute, true}, {3, minute + 1, false}} {
-		expireResults(r, step.tenure, step.now)
+		expireResults(r, step.ownership, step.now)
 		if lane, _ := findResult(r, q); (lane != nil) != step.kept {
 			t.Errorf("%+v: got %v", step, lane)
 		}

@@ -48,11 +48,11 @@ func StatsOf(ctx context.Context, n *node.Node, kind string) (stats Stats, err e
 // messages should be retried now.
 func (s *server) answerQuestion(_ context.Context, _ string, question []byte) ([]byte, error) {
 	if len(question) > 0 {
-		for _, t := range s.tenures.Range {
-			t.(*tenure).outbox.retryNow(string(question))
+		for _, t := range s.ownerships.Range {
+			t.(*ownership).outbox.retryNow(string(question))
 		}
 	}
-	stats := Stats{Calls: map[string]Counts{}, Alarms: s.alarms.load(), Messages: s.messages.load(), Backlog: int(s.courier.backlog.Load())}
+	stats := Stats{Calls: map[string]Counts{}, Alarms: s.alarms.load(), Messages: s.messages.load(), Backlog: int(s.dispatcher.backlog.Load())}
 	stats.Active, stats.Memory = s.cache.usage()
 	for name, op := range s.operations.Range {
 		stats.Calls[name.(string)] = op.(*operation).load()

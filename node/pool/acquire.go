@@ -68,7 +68,7 @@ func (s *slot) acquire(ctx context.Context) (*node.Lock, error) {
 
 // lock waits for the partition's lock.
 func (s *slot) lock(ctx context.Context) (*node.Lock, error) {
-	answered, err := s.pacer.admit(ctx, s.shard.ID())
+	answered, err := s.scheduler.admit(ctx, s.shard.ID())
 	if err != nil {
 		return nil, err
 	}

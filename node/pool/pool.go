@@ -23,13 +23,13 @@ const retryInterval = 200 * time.Millisecond
 // A Pool is one node's handle to a named set of partitions. It follows the pool's plan in the
 // background, and is safe for concurrent use.
 type Pool struct {
-	n      *node.Node
-	name   string
-	keys   keyspace
-	home   *node.Shard // has the definition, the workers and the plan
-	shards int
-	log    hclog.Logger
-	pacer  *pacer
+	n         *node.Node
+	name      string
+	keys      keyspace
+	home      *node.Shard // has the definition, the workers and the plan
+	shards    int
+	log       hclog.Logger
+	scheduler *lockScheduler
 
 	life context.Context // ends at Close and with the node
 	stop context.CancelCauseFunc
@@ -97,7 +97,7 @@ func open(ctx context.Context, n *node.Node, name string, partitions int) (*Pool
 		n: n, name: name, keys: keyspaceOf(name), home: n.Shard(name), shards: countShards(n),
 		log: n.Logger().With("pool", name), done: make(chan struct{}),
 	}
-	p.pacer = newPacer(p.shards)
+	p.scheduler = newLockScheduler(p.shards)
 	p.view.Store(v)
 	p.calls = bridge.Of(n).Calls.Shards.Via(name, route{p})
 	p.life, p.stop = context.WithCancelCause(context.WithoutCancel(ctx))

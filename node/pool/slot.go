@@ -69,7 +69,7 @@ func (w *worker) startSlot(ctx context.Context, id partitionID, slots *sync.Wait
 }
 
 func (s *slot) run(ctx, assigned context.Context) {
-	wait, _ := s.pacer.untilTurn(s.n.ID(), s.shard.ID())
+	wait, _ := s.scheduler.untilTurn(s.n.ID(), s.shard.ID())
 	syncx.Sleep(assigned, wait)
 	for s.member.await(assigned) {
 		lock, err := s.acquire(assigned)
@@ -171,7 +171,7 @@ func (s *slot) awaitSuccessor(ctx context.Context, lock *node.Lock) {
 		if !s.reassigned(v) {
 			continue
 		}
-		if wait, staggered := s.pacer.untilTurn(v.assignee(s.id.index), s.shard.ID()); staggered {
+		if wait, staggered := s.scheduler.untilTurn(v.assignee(s.id.index), s.shard.ID()); staggered {
 			s.holdFor(ctx, lock, wait)
 			return
 		}

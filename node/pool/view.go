@@ -141,7 +141,7 @@ func (p *Pool) publish(v *view) {
 		p.log.Warn("cannot read the pool's plan", "err", v.unreadable)
 	}
 	last := p.view.Load()
-	p.pacer.observe(last, v)
+	p.scheduler.observe(last, v)
 	if !v.sharesTable(last) {
 		p.noteFormerAssignees(last, v)
 	}

@@ -85,15 +85,15 @@ func (c *Client) Close() error {
 	c.cancel()
 	c.mu.Lock()
 	c.closed = true
-	var links []*link
+	var conns []*framedConn
 	for _, p := range c.peers {
 		if p.conn != nil {
-			links = append(links, p.conn.link)
+			conns = append(conns, p.conn.framed)
 		}
 	}
 	c.mu.Unlock()
-	for _, l := range links {
-		l.close(net.ErrClosed)
+	for _, fc := range conns {
+		fc.close(net.ErrClosed)
 	}
 	c.wg.Wait()
 	return nil

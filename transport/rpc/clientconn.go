@@ -15,7 +15,7 @@ import (
 type clientConn struct {
 	client     *Client
 	addr       string
-	link       *link
+	framed     *framedConn
 	resolvedAt time.Time // time of creation or of the last DNS lookup; used by the writer
 
 	mu       sync.Mutex       // guards the fields below
@@ -40,7 +40,7 @@ type response struct {
 
 func newClientConn(c *Client, nc net.Conn, addr string) *clientConn {
 	now := time.Now()
-	return &clientConn{client: c, addr: addr, link: newLink(nc, &c.opts), resolvedAt: now, calls: make(map[uint64]*call), lastUsed: now}
+	return &clientConn{client: c, addr: addr, framed: newFramedConn(nc, &c.opts), resolvedAt: now, calls: make(map[uint64]*call), lastUsed: now}
 }
 
 // call sends m and waits. It returns an unwrapped errRetired if the connection had already ended.
@@ -54,7 +54,7 @@ func (c *clientConn) call(ctx context.Context, m message) ([]byte, error) {
 		c.client.drop(c)
 		return nil, errRetired
 	}
-	at, stopped, err := c.link.send(&m, ctx.Done())
+	at, stopped, err := c.framed.send(&m, ctx.Done())
 	switch {
 	case stopped:
 		err = ctx.Err()
@@ -75,7 +75,7 @@ func (c *clientConn) call(ctx context.Context, m message) ([]byte, error) {
 // result turns an answer into what Call returns.
 func (c *clientConn) result(a response, at frameOffset) ([]byte, error) {
 	switch {
-	case a.connErr != nil && c.link.out.retract(at):
+	case a.connErr != nil && c.framed.out.retract(at):
 		return nil, notSent(c.addr, a.connErr)
 	case a.connErr != nil:
 		return nil, interrupted(c.addr, a.connErr)
@@ -91,12 +91,12 @@ func (c *clientConn) abandon(ctx context.Context, id uint64, w *call, at frameOf
 	if a, answered := c.unregister(id, w); answered {
 		return c.result(a, at)
 	}
-	if c.link.out.retract(at) {
+	if c.framed.out.retract(at) {
 		return nil, notSent(c.addr, ctx.Err())
 	}
 	// The cancellation is queued even if the queue is full, because it is small and there is at
-	// most one per sent request. A broken link refuses it and does not need it.
-	_, _, _ = c.link.out.put(&message{kind: kindCancel, id: id}, true)
+	// most one per sent request. A broken connection refuses it and does not need it.
+	_, _, _ = c.framed.out.put(&message{kind: kindCancel, id: id}, true)
 	return nil, interrupted(c.addr, ctx.Err())
 }
 
@@ -127,11 +127,11 @@ func (c *clientConn) unregister(id uint64, w *call) (a response, answered bool) 
 	return a, !waiting
 }
 
-// readLoop hands out answers until the link breaks, then ends all calls.
+// readLoop hands out answers until the connection breaks, then ends all calls.
 func (c *clientConn) readLoop() {
 	var buf []byte
 	for {
-		m, b, err := c.link.read(buf)
+		m, b, err := c.framed.read(buf)
 		if err != nil {
 			c.fail(err)
 			return
@@ -171,10 +171,10 @@ func (c *clientConn) deliver(id uint64, a response) {
 	}
 }
 
-// fail breaks the link and ends all calls.
+// fail breaks the connection and ends all calls.
 func (c *clientConn) fail(err error) {
-	c.link.close(err)
-	err = c.link.err // the first reason, if there was one
+	c.framed.close(err)
+	err = c.framed.err // the first reason, if there was one
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.broken == nil {
@@ -197,7 +197,7 @@ func (c *clientConn) onTick() {
 	c.closeIfIdle()
 	if c.client.opts.Lookup != nil && time.Since(c.resolvedAt) >= c.client.opts.Idle {
 		c.resolvedAt = time.Now()
-		c.client.wg.Go(c.drainIfMoved) // stops with the link at the latest; Close waits for it
+		c.client.wg.Go(c.drainIfMoved) // stops with the connection at the latest; Close waits for it
 	}
 }
 
@@ -210,7 +210,7 @@ func (c *clientConn) closeIfIdle() {
 	}
 	c.mu.Unlock()
 	if idle {
-		c.link.close(errIdle)
+		c.framed.close(errIdle)
 	}
 }
 
@@ -230,9 +230,9 @@ func (c *clientConn) drainIfMoved() {
 	}
 	c.client.drop(c)
 	select {
-	case <-c.link.done:
+	case <-c.framed.done:
 	case <-c.client.ctx.Done(): // Close does not see dropped connections
-		c.link.close(net.ErrClosed)
+		c.framed.close(net.ErrClosed)
 	}
 }
 
@@ -243,7 +243,7 @@ func (c *clientConn) hostMoved() bool {
 	if err != nil || net.ParseIP(host) != nil {
 		return false
 	}
-	connected, _, err := net.SplitHostPort(c.link.nc.RemoteAddr().String())
+	connected, _, err := net.SplitHostPort(c.framed.nc.RemoteAddr().String())
 	if err != nil {
 		return false
 	}

@@ -9,11 +9,11 @@ import (
 )
 
 // A patient side gets a third of the pings and still notices silence. The other side is unaffected.
-func TestLink_Patient(t *testing.T) {
+func TestFramedConn_Patient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := net.Pipe()
-		patient := newLink(a, new((&Options{Patient: func() bool { return true }}).withDefaults()))
-		usual := newLink(b, new((&Options{}).withDefaults()))
+		patient := newFramedConn(a, new((&Options{Patient: func() bool { return true }}).withDefaults()))
+		usual := newFramedConn(b, new((&Options{}).withDefaults()))
 		began, resume := time.Now(), make(chan struct{})
 		defer close(resume)
 		go patient.writeLoop(func() {})
@@ -22,7 +22,7 @@ func TestLink_Patient(t *testing.T) {
 				<-resume
 			}
 		})
-		count := func(l *link) (pings int) {
+		count := func(l *framedConn) (pings int) {
 			for ; ; pings++ {
 				if _, _, err := l.read(nil); err != nil {
 					l.close(err)

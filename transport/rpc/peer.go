@@ -130,9 +130,9 @@ func (c *Client) runDial(d *dial, addr string) {
 
 // startLocked starts the two goroutines of a connection.
 func (c *Client) startLocked(conn *clientConn) {
-	// Stops when the link breaks, at the latest at Close, which waits for it.
-	c.wg.Go(func() { conn.link.writeLoop(conn.onTick) })
-	// Stops when the link breaks, at the latest at Close, which waits for it.
+	// Stops when the connection breaks, at the latest at Close, which waits for it.
+	c.wg.Go(func() { conn.framed.writeLoop(conn.onTick) })
+	// Stops when the connection breaks, at the latest at Close, which waits for it.
 	c.wg.Go(func() {
 		conn.readLoop()
 		c.drop(conn)

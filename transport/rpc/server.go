@@ -106,11 +106,11 @@ func (s *Server) sleep(d time.Duration) {
 // start serves one connection.
 func (s *Server) start(nc net.Conn) {
 	c := newServerConn(s, nc)
-	// Close breaks the link through this callback, which is removed if the link breaks first.
-	stop := context.AfterFunc(s.ctx, func() { c.link.close(net.ErrClosed) })
-	// Stops when the link breaks, at the latest at Close, which waits for it.
-	s.wg.Go(func() { c.link.writeLoop(func() {}) })
-	// Stops when the link breaks, at the latest at Close, which waits for it.
+	// Close breaks the connection through this callback, which is removed if the connection breaks first.
+	stop := context.AfterFunc(s.ctx, func() { c.framed.close(net.ErrClosed) })
+	// Stops when the connection breaks, at the latest at Close, which waits for it.
+	s.wg.Go(func() { c.framed.writeLoop(func() {}) })
+	// Stops when the connection breaks, at the latest at Close, which waits for it.
 	s.wg.Go(func() {
 		defer stop()
 		c.readLoop()

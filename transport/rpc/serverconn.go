@@ -13,8 +13,8 @@ import (
 type serverConn struct {
 	server *Server
 	from   string
-	link   *link
-	ctx    context.Context // parent of the handlers' contexts; ends when the link breaks
+	framed *framedConn
+	ctx    context.Context // parent of the handlers' contexts; ends when the connection breaks
 	cancel context.CancelFunc
 	slots  chan struct{} // one for each running handler
 
@@ -35,36 +35,36 @@ func newServerConn(s *Server, nc net.Conn) *serverConn {
 	c := &serverConn{
 		server:  s,
 		from:    nc.RemoteAddr().String(),
-		link:    newLink(nc, &s.opts),
+		framed:  newFramedConn(nc, &s.opts),
 		slots:   make(chan struct{}, s.opts.MaxInFlight),
 		running: make(map[uint64]context.CancelFunc),
 	}
-	// The context is not a child of the server's. Handlers must not see it end before the link is
+	// The context is not a child of the server's. Handlers must not see it end before the connection is
 	// closed, or what they then return would reach the caller as an answer.
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c
 }
 
-// readLoop starts a handler for each request until the link breaks, then ends their contexts. It
+// readLoop starts a handler for each request until the connection breaks, then ends their contexts. It
 // does not wait for them.
 func (c *serverConn) readLoop() {
 	defer c.cancel()
 	for {
 		t := c.server.tasks.Get().(*task)
 		var err error
-		t.msg, t.buf, err = c.link.read(t.buf)
+		t.msg, t.buf, err = c.framed.read(t.buf)
 		if err == nil {
 			err = c.receive(t)
 		}
 		if err != nil {
-			c.link.close(err)
-			c.log(c.link.err)
+			c.framed.close(err)
+			c.log(c.framed.err)
 			return
 		}
 	}
 }
 
-// receive acts on one message. An error breaks the link.
+// receive acts on one message. An error breaks the connection.
 func (c *serverConn) receive(t *task) error {
 	switch t.msg.kind {
 	case kindRequest:
@@ -88,8 +88,8 @@ func (c *serverConn) receive(t *task) error {
 func (c *serverConn) startHandler(t *task) error {
 	select {
 	case c.slots <- struct{}{}:
-	case <-c.link.done:
-		return c.link.err
+	case <-c.framed.done:
+		return c.framed.err
 	}
 	t.conn = c
 	if t.msg.timeout > 0 {
@@ -153,9 +153,9 @@ func (t *task) run() {
 	}
 	// An error from the handler's ended context is not sent. It says nothing about the outcome, the
 	// caller gives up at the same moment, and an answer would suggest that the handler had run to
-	// completion. The wait for room also ends if the caller gives up or the link breaks.
+	// completion. The wait for room also ends if the caller gives up or the connection breaks.
 	if ended := t.ctx.Err(); ended == nil || !errors.Is(err, ended) {
-		_, _, _ = c.link.send(&m, t.ctx.Done())
+		_, _, _ = c.framed.send(&m, t.ctx.Done())
 	}
 	c.mu.Lock()
 	delete(c.running, t.msg.id)
@@ -179,7 +179,7 @@ func (s *Server) recycle(t *task) {
 	s.tasks.Put(t)
 }
 
-// log logs why a link was broken, unless it was closed normally.
+// log logs why a connection was broken, unless it was closed normally.
 func (c *serverConn) log(err error) {
 	switch {
 	case errors.Is(err, errProtocol):

@@ -234,7 +234,7 @@ func featureMutants() []mutant {
 		to:   "case found && false || ",
 	}, {
 		name: "message-lost-at-takeover", pkg: "node/entity", run: "bank-restore", check: bankSums,
-		from: "o.add(&parcel{Message: m})",
+		from: "o.add(&queuedMessage{Message: m})",
 		to:   "continue",
 	}, {
 		name: "message-ignores-backup", pkg: "node/entity", run: "bank-restore", check: bankSums,

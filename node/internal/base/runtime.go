@@ -41,7 +41,7 @@ type Runtime struct {
 	// Calls counts the public calls and peer requests in progress. Closing waits for them.
 	Calls *syncx.Gate
 	// Watchers paces the watches of crowded prefixes, in all shards.
-	Watchers syncx.Pacer
+	Watchers syncx.RateGate
 	// Retired is set once a graceful shutdown has begun to end the node's sessions.
 	Retired atomic.Bool
 	// Fail stops the node because it cannot continue. It does not block.

@@ -17,9 +17,9 @@ import (
 const (
 	// maxCampaigns is the number of early campaigns for one lost leader.
 	maxCampaigns = 3
-	// firstCanvassPause is the pause after the first canvass without a majority. The voters notice
+	// firstPollPause is the pause after the first leader poll without a majority. The voters notice
 	// a crash within a few milliseconds of each other.
-	firstCanvassPause = 5 * time.Millisecond
+	firstPollPause = 5 * time.Millisecond
 )
 
 // leaderWatch makes one attempt to replace each leader that a replica loses.
@@ -62,15 +62,15 @@ func (rep *Replica) replaceLeader(ctx context.Context, lost uint64) {
 	timeout := rep.rt.Timing().Election
 	_, term := rep.raft.Leader(rep.local.ID)
 	var notBefore time.Time // An election that is under way gets time to finish.
-	pause, campaigns := firstCanvassPause, 0
+	pause, campaigns := firstPollPause, 0
 	for began := time.Now(); time.Since(began) < timeout && campaigns < maxCampaigns; {
-		own := rep.local.Canvass(rep.ID)
+		own := rep.local.LeaderOpinion(rep.ID)
 		switch {
 		case own.GetOpinion() != wire.CanvassReply_LEADER_LOST:
 			return
 		case own.GetTerm() != term:
 			term, notBefore = own.GetTerm(), time.Now().Add(rep.rt.Timing().Campaign)
-		case !time.Now().Before(notBefore) && rep.winsCanvass(ctx, own) && rep.lost(rep.raft.Contact(rep.local.ID)):
+		case !time.Now().Before(notBefore) && rep.winsLeaderPoll(ctx, own) && rep.lost(rep.raft.Contact(rep.local.ID)):
 			rep.rt.Log.Info("leader is lost: starting an election", "shard", rep.local.ID, "replica", lost, "term", term)
 			rep.raft.Replace(rep.local.ID, rep.ID, lost, term)
 			campaigns, notBefore = campaigns+1, time.Now().Add(rep.rt.Timing().Campaign)
@@ -87,11 +87,11 @@ func (rep *Replica) replaceLeader(ctx context.Context, lost uint64) {
 	}
 }
 
-// winsCanvass asks the other voters for their opinions, and reports whether this replica should
+// winsLeaderPoll asks the other voters for their opinions, and reports whether this replica should
 // campaign. The lost leader is asked too, because after a pause of the whole cluster every follower
 // finds it silent.
-func (rep *Replica) winsCanvass(ctx context.Context, own *wire.CanvassReply) bool {
-	ctx, cancel := context.WithTimeout(ctx, rep.rt.Timing().Canvass)
+func (rep *Replica) winsLeaderPoll(ctx context.Context, own *wire.CanvassReply) bool {
+	ctx, cancel := context.WithTimeout(ctx, rep.rt.Timing().LeaderPoll)
 	defer cancel()
 	voters := rep.Voters()
 	for _, r := range rep.otherVoters() {
@@ -140,9 +140,9 @@ func shouldCampaign(replies []*wire.CanvassReply, self int) bool {
 	return 2*agree > len(replies)
 }
 
-// Canvass returns the opinion of the local replica on the shard's leader. A replica that should not
+// LeaderOpinion returns the opinion of the local replica on the shard's leader. A replica that should not
 // lead abstains, and so does one that has not heard from a leader since it started.
-func (local *Local) Canvass(replica uint64) *wire.CanvassReply {
+func (local *Local) LeaderOpinion(replica uint64) *wire.CanvassReply {
 	rep := local.Replica()
 	if rep == nil || rep.ID != replica || local.likeFirstRelease() || local.store.Stalled() {
 		return &wire.CanvassReply{}

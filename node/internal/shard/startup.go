@@ -63,7 +63,7 @@ func (s *Set) electFirstLeaders() {
 }
 
 // hasStarted reports whether the node of r has started its replicas. Only then does a node answer a
-// canvass.
+// leader poll.
 func (local *Local) hasStarted(ctx context.Context, r *wire.Replica) bool {
 	q := &wire.CanvassRequest{Header: local.peers.Header(), Shard: uint32(local.ID), Replica: r.GetId()}
 	return local.peers.Call(ctx, r.GetNode(), wire.MethodCanvass, q, &wire.CanvassReply{}) == nil

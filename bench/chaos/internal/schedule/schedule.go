@@ -1,6 +1,6 @@
 // Package schedule injects seeded random faults into a cluster, in real or in virtual time.
 //
-// A run is a series of episodes. Each injects one or two faults, heals them, and waits until every
+// A run is a series of rounds. Each injects one or two faults, heals them, and waits until every
 // activity of the workloads has made progress. The faults are drawn like cards from a shuffled
 // deck, so every kind occurs before any is repeated. The seed decides their order and timing. Most
 // faults strike the current owner of a shard or the holder of a lock, so two runs with one seed are
@@ -22,9 +22,9 @@ import (
 )
 
 const (
-	// An episode can be shorter than a lease, or longer than a failover plus a session's TTL.
-	shortestEpisode = 300 * time.Millisecond
-	longestEpisode  = 8 * time.Second
+	// A round can be shorter than a lease, or longer than a failover plus a session's TTL.
+	shortestRound = 300 * time.Millisecond
+	longestRound  = 8 * time.Second
 	// longestCalm bounds the pause between recovery and the next fault.
 	longestCalm = time.Second
 	// clockAftermath is how long a lease or session can outlast the fault of a clock.
@@ -39,9 +39,9 @@ type Schedule struct {
 	Nodes, Shards int
 	Faults        []Fault
 	Seed          uint64
-	// Lasting, if not nil, is injected instead of the episodes.
+	// Lasting, if not nil, is injected instead of the rounds.
 	Lasting *LastingFault
-	// Duration is the time after which no further episode starts, or for which a lasting fault is
+	// Duration is the time after which no further round starts, or for which a lasting fault is
 	// measured.
 	Duration time.Duration
 	// RecoverWithin limits each wait for progress. The run ends if the limit is exceeded.
@@ -67,7 +67,7 @@ func (s *Schedule) Run(ctx context.Context) error {
 		return s.runLasting(ctx)
 	}
 	for end := s.Now() + s.Duration; recovered && sleep(ctx, s.duration(0, longestCalm)) && s.Now() < end; {
-		if err := s.episode(ctx); err != nil {
+		if err := s.round(ctx); err != nil {
 			return err
 		}
 		recovered, err = s.awaitRecovery(ctx)
@@ -82,11 +82,11 @@ type injected struct {
 	event  history.Event
 }
 
-// episode injects the next faults and heals them. A second fault starts during the first half of
-// the episode, and strikes another node.
-func (s *Schedule) episode(ctx context.Context) error {
+// round injects the next faults and heals them. A second fault starts during the first half of
+// the round, and strikes another node.
+func (s *Schedule) round(ctx context.Context) error {
 	faults := s.draw()
-	length := s.duration(shortestEpisode, longestEpisode)
+	length := s.duration(shortestRound, longestRound)
 	var active []injected
 	spared := history.NoNode
 	for k, f := range faults {
@@ -130,7 +130,7 @@ func (s *Schedule) heal(x injected) error {
 	return x.Heal(x.target)
 }
 
-// draw takes the faults of one episode from the deck.
+// draw takes the faults of one round from the deck.
 func (s *Schedule) draw() []Fault {
 	if len(s.deck) == 0 {
 		s.deck = slices.Clone(s.Faults)

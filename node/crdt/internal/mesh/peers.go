@@ -26,7 +26,7 @@ const (
 	digestEvery = 16
 )
 
-// A need is the repair that a link is waiting for. Each need includes the lower ones.
+// A need is the repair that a peer is waiting for. Each need includes the lower ones.
 type need int
 
 const (
@@ -36,8 +36,8 @@ const (
 	needHello         // also ask the peer to compare digests
 )
 
-// A link is the state of replication with one member. At most one task runs for it.
-type link struct {
+// A peerState is the state of replication with one member. At most one task runs for it.
+type peerState struct {
 	id          string
 	up          bool // according to gossip
 	absent      bool // the member has not opened the value
@@ -48,11 +48,11 @@ type link struct {
 	failedSince time.Time // zero unless the last task failed
 }
 
-func (l *link) failing() bool { return !l.failedSince.IsZero() }
+func (peer *peerState) failing() bool { return !peer.failedSince.IsZero() }
 
 // A task is the work for one conversation.
 type task struct {
-	link             *link
+	peer             *peerState
 	need             need
 	acked, lastWrite uint64
 }
@@ -62,40 +62,40 @@ type peers struct {
 	self  string
 	stale atomic.Bool // the members have changed since the last update
 
-	mu               sync.Mutex // guards the fields below, and the links
-	links            map[string]*link
-	working, failing int // links with a replica, as of the last call of start
+	mu               sync.Mutex // guards the fields below, and the peers
+	byID             map[string]*peerState
+	working, failing int // peers with a replica, as of the last call of start
 	repairs          int
 	unbatched        bool
 }
 
-// update makes the links match the members. A member that is new or has returned is greeted.
+// update makes the peers match the members. A member that is new or has returned is greeted.
 func (p *peers) update(members []node.Member) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	links := make(map[string]*link, len(members))
+	byID := make(map[string]*peerState, len(members))
 	for _, m := range members {
 		if m.ID == p.self || m.State == node.MemberLeft {
 			continue
 		}
-		l := p.links[m.ID]
-		if l == nil {
-			l = &link{id: m.ID, need: needHello}
+		peer := p.byID[m.ID]
+		if peer == nil {
+			peer = &peerState{id: m.ID, need: needHello}
 		}
-		if seemsUp(m) && !l.up {
-			l.need, l.notBefore = needHello, time.Time{}
+		if seemsUp(m) && !peer.up {
+			peer.need, peer.notBefore = needHello, time.Time{}
 		}
-		l.up, links[m.ID] = seemsUp(m), l
+		peer.up, byID[m.ID] = seemsUp(m), peer
 	}
-	p.links = links
+	p.byID = byID
 }
 
-// greeted records a member's greeting. A member without a link is greeted once gossip knows it.
+// greeted records a member's greeting. A member without a peerState is greeted once gossip knows it.
 func (p *peers) greeted(id string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if l := p.links[id]; l != nil {
-		l.need, l.notBefore = max(l.need, needDigest), time.Time{}
+	if peer := p.byID[id]; peer != nil {
+		peer.need, peer.notBefore = max(peer.need, needDigest), time.Time{}
 	}
 }
 
@@ -103,8 +103,8 @@ func (p *peers) greeted(id string) {
 func (p *peers) answers(id string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	l := p.links[id]
-	return l != nil && !l.absent && !l.failing() && l.acked > 0
+	peer := p.byID[id]
+	return peer != nil && !peer.absent && !peer.failing() && peer.acked > 0
 }
 
 // probeNeighbour schedules a repair with the next neighbour. The neighbours are 1, 2, 4, ... places
@@ -113,8 +113,8 @@ func (p *peers) probeNeighbour() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var ring []string
-	for id, l := range p.links {
-		if !l.absent && !l.failing() {
+	for id, peer := range p.byID {
+		if !peer.absent && !peer.failing() {
 			ring = append(ring, id)
 		}
 	}
@@ -125,10 +125,10 @@ func (p *peers) probeNeighbour() {
 	p.repairs++
 	successor, _ := slices.BinarySearch(ring, p.self)
 	distance := 1 << (p.repairs % bits.Len(uint(len(ring))))
-	l := p.links[ring[(successor+distance-1)%len(ring)]]
-	l.need = max(l.need, needChecksum)
+	peer := p.byID[ring[(successor+distance-1)%len(ring)]]
+	peer.need = max(peer.need, needChecksum)
 	if p.repairs%digestEvery == 0 {
-		l.need = max(l.need, needDigest)
+		peer.need = max(peer.need, needDigest)
 	}
 }
 
@@ -145,41 +145,41 @@ func (p *peers) start(lastWrite uint64) (tasks []task, wait time.Duration) {
 	defer p.mu.Unlock()
 	now, wait := time.Now(), idleRetryInterval
 	p.working, p.failing = 0, 0
-	for _, l := range p.links {
-		due, behind := l.notBefore, !l.absent && l.acked < lastWrite
-		if l.failing() {
+	for _, peer := range p.byID {
+		due, behind := peer.notBefore, !peer.absent && peer.acked < lastWrite
+		if peer.failing() {
 			p.failing++
-			if !behind && now.Sub(l.failedSince) > idleRetryInterval {
+			if !behind && now.Sub(peer.failedSince) > idleRetryInterval {
 				due = due.Add(idleRetryInterval)
 			}
-		} else if !l.absent {
+		} else if !peer.absent {
 			p.working++
 		}
 		switch {
-		case l.busy || l.need == needNothing && !behind:
-		case due.After(now) && (l.failing() || !p.unbatched):
+		case peer.busy || peer.need == needNothing && !behind:
+		case due.After(now) && (peer.failing() || !p.unbatched):
 			wait = min(wait, due.Sub(now))
 		default:
-			tasks = append(tasks, task{link: l, need: l.need, acked: l.acked, lastWrite: lastWrite})
-			l.busy, l.need = true, needNothing
+			tasks = append(tasks, task{peer: peer, need: peer.need, acked: peer.acked, lastWrite: lastWrite})
+			peer.busy, peer.need = true, needNothing
 		}
 	}
 	for _, t := range tasks {
-		t.link.notBefore = now.Add(max(minPushInterval, time.Duration(p.working)*pushIntervalPerPeer))
+		t.peer.notBefore = now.Add(max(minPushInterval, time.Duration(p.working)*pushIntervalPerPeer))
 	}
 	return tasks, wait
 }
 
-// finish records the result of a task, and reports whether the link has just begun to fail.
+// finish records the result of a task, and reports whether the peer has just begun to fail.
 func (p *peers) finish(t task, acked uint64, err error) (broke bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	l, wasFailing := t.link, t.link.failing()
-	l.busy, l.acked, l.absent = false, acked, isAbsent(err)
-	if err == nil || l.absent {
-		l.failedSince = time.Time{}
-		if wasFailing { // A partition may have healed, so the other links need not wait.
-			for _, other := range p.links {
+	peer, wasFailing := t.peer, t.peer.failing()
+	peer.busy, peer.acked, peer.absent = false, acked, isAbsent(err)
+	if err == nil || peer.absent {
+		peer.failedSince = time.Time{}
+		if wasFailing { // A partition may have healed, so the other peers need not wait.
+			for _, other := range p.byID {
 				if other.failing() {
 					other.notBefore = time.Time{}
 				}
@@ -188,12 +188,12 @@ func (p *peers) finish(t task, acked uint64, err error) (broke bool) {
 		return false
 	}
 	if !wasFailing {
-		l.failedSince = time.Now()
+		peer.failedSince = time.Now()
 	}
-	l.need = needHello
-	if !l.notBefore.IsZero() { // Otherwise there was a sign of life during the task.
+	peer.need = needHello
+	if !peer.notBefore.IsZero() { // Otherwise there was a sign of life during the task.
 		pause := max(minRetryInterval, time.Duration(p.failing)*retryIntervalPerPeer)
-		l.notBefore = time.Now().Add(pause/2 + rand.N(pause/2))
+		peer.notBefore = time.Now().Add(pause/2 + rand.N(pause/2))
 	}
 	return !wasFailing
 }

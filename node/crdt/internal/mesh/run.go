@@ -54,7 +54,7 @@ func (r *Replica) run(ctx context.Context) {
 
 // perform carries out a task and records the result.
 func (r *Replica) perform(ctx context.Context, t task) {
-	c := &conversation{Replica: r, peer: t.link.id, acked: t.acked}
+	c := &conversation{Replica: r, peer: t.peer.id, acked: t.acked}
 	err := c.repair(ctx, t.need)
 	if err == nil && c.acked < t.lastWrite {
 		err = c.push(ctx, r.writer, c.acked)

@@ -46,10 +46,10 @@ func (r *Replica) stats() Stats {
 func (p *peers) count() (working, unreachable int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, l := range p.links {
-		if !l.failing() && !l.absent {
+	for _, peer := range p.byID {
+		if !peer.failing() && !peer.absent {
 			working++
-		} else if l.failing() && l.up {
+		} else if peer.failing() && peer.up {
 			unreachable++
 		}
 	}

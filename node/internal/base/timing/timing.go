@@ -40,10 +40,10 @@ type Timings struct {
 	// could otherwise never learn whether its peers are slow too.
 	LinkSlack time.Duration
 
-	Attempt  time.Duration // timeout of one attempt of a call
-	Silence  time.Duration // after which a voter considers its leader lost
-	Canvass  time.Duration // wait for the voters' opinions on a lost leader
-	Campaign time.Duration // time that an election gets before another begins
+	Attempt    time.Duration // timeout of one attempt of a call
+	Silence    time.Duration // after which a voter considers its leader lost
+	LeaderPoll time.Duration // wait for the voters' opinions on a lost leader
+	Campaign   time.Duration // time that an election gets before another begins
 
 	Traffic
 }
@@ -81,11 +81,11 @@ func For(floor, ceiling Timeouts, c Conditions) Timings {
 	t.Slack = min(ceiling.Slack, roundTrips*shared)
 	t.LinkSlack = min(ceiling.Slack, roundTrips*max(shared, c.Own.Length))
 	t.Attempt = max(t.Election*3/2, t.Slack*3/2, 500*time.Millisecond)
-	t.Canvass = min(t.Election/10+quorum, t.Election/2)
-	// The canvass ends as dragonboat's random timers begin to fire, which often split a slow vote.
-	t.Silence = max(floor.Election, t.Election*11/10-t.Canvass)
+	t.LeaderPoll = min(t.Election/10+quorum, t.Election/2)
+	// The leader poll ends as dragonboat's random timers begin to fire, which often split a slow vote.
+	t.Silence = max(floor.Election, t.Election*11/10-t.LeaderPoll)
 	t.Campaign = min(t.Election/4+2*quorum, t.Election)
-	// A canvass, an election and a claim take up to eight round trips or syncs.
+	// A leader poll, an election and a claim take up to eight round trips or syncs.
 	t.Failover = t.Lease + t.Election/10 + 8*quorum
 	t.Traffic = t.traffic(max(c.Crowd, 1))
 	return t

@@ -34,7 +34,7 @@ type contacts struct{ byPath sync.Map }
 // A contact says whether a peer may get calls. All times count from boot.
 type contact struct {
 	path
-	detour
+	relayRoute
 	validUntil atomic.Int64
 	usedAt     atomic.Int64
 

@@ -22,8 +22,8 @@ type path struct{ node, via string }
 // reached reports whether a reply comes from the end of the path.
 func (p path) reached(reply *wire.CallReply) bool { return p.via == "" || reply.GetRelayed() }
 
-// A detour is the way around a direct path that has failed.
-type detour struct {
+// A relayRoute is the way around a direct path that has failed.
+type relayRoute struct {
 	relay     atomic.Pointer[contact] // nil if none is known
 	searching atomic.Bool
 }

@@ -42,7 +42,7 @@ var errSharedRead = errors.New("another watch could not read the changes")
 // A watchGroup is the state that the watches of one prefix share. Its bytes field is the total size
 // of the pages that it retains.
 type watchGroup struct {
-	// turn lets one watch at a time wait at the node's pacer, so that prefixes take turns and a large
+	// turn lets one watch at a time wait at the node's rate gate, so that prefixes take turns and a large
 	// group does not delay a small one.
 	turn syncx.Mutex
 

@@ -18,17 +18,18 @@ const longestDial = 30 * time.Second
 // A dialLimit bounds the dials to one peer, with any transport that supports httptrace.
 //
 // net/http dials for every request that finds no idle connection. If the request then gets another
-// connection or is withdrawn, the dial goes on as a stray. At the limit, attempts therefore start only
-// for idle connections. A custom dialer may report nothing, and the end of its strays is estimated.
+// connection or is withdrawn, the dial is abandoned but goes on. At the limit, attempts therefore start
+// only for idle connections. A custom dialer may report nothing, so the end of its abandoned dials is
+// estimated.
 type dialLimit struct {
 	turn    syncx.Mutex // held by the first attempt that waits
 	changed syncx.Notifier
 
-	mu      sync.Mutex         // guards the fields below, and those of the dials
-	seeking int                // attempts that wait for a connection
-	strays  []*dial            // oldest first
-	idle    int                // an estimate of the idle connections
-	users   map[net.Conn]*dial // the latest attempt on each busy connection
+	mu        sync.Mutex         // guards the fields below, and those of the dials
+	seeking   int                // attempts that wait for a connection
+	abandoned []*dial            // oldest first
+	idle      int                // an estimate of the idle connections
+	users     map[net.Conn]*dial // the latest attempt on each busy connection
 }
 
 // A dial is one attempt's search for a connection.
@@ -56,7 +57,7 @@ func (l *dialLimit) begin(ctx context.Context, timeout time.Duration) (*dial, er
 		select {
 		case <-changed:
 			stalled = false
-		case <-time.After(dialRest):
+		case <-time.After(maxDialBackoff):
 			stalled = true
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
@@ -67,14 +68,14 @@ func (l *dialLimit) begin(ctx context.Context, timeout time.Duration) (*dial, er
 func (l *dialLimit) admit(timeout time.Duration, stalled bool) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.strays = slices.DeleteFunc(l.strays, func(d *dial) bool {
+	l.abandoned = slices.DeleteFunc(l.abandoned, func(d *dial) bool {
 		age := time.Since(d.began)
 		return d.ended || age > timeout && (!d.reported || age > longestDial)
 	})
-	if stalled && l.seeking == 0 && len(l.strays) > 0 && !l.strays[0].reported {
-		l.strays = l.strays[1:] // Only another attempt can show whether the strays have ended.
+	if stalled && l.seeking == 0 && len(l.abandoned) > 0 && !l.abandoned[0].reported {
+		l.abandoned = l.abandoned[1:] // Only another attempt can show whether the abandoned dials have ended.
 	}
-	if l.seeking+len(l.strays) >= maxDials && l.seeking >= l.idle {
+	if l.seeking+len(l.abandoned) >= maxDials && l.seeking >= l.idle {
 		return false
 	}
 	l.seeking++
@@ -104,7 +105,7 @@ func (d *dial) gotConn(c httptrace.GotConnInfo) {
 			l.idle = 0
 		}
 		if !c.Reused { // This dial shows how long the others take.
-			for _, s := range l.strays {
+			for _, s := range l.abandoned {
 				s.ended = s.ended || !s.reported && time.Since(s.began) >= 2*time.Since(d.began)
 			}
 		}
@@ -122,7 +123,7 @@ func (d *dial) putIdle(err error) {
 		case !d.leaveConnLocked():
 		case err == nil:
 			l.idle++
-		default: // The pool is full, perhaps with the connections of strays.
+		default: // The pool is full, perhaps with the connections of abandoned dials.
 			l.idle = max(l.idle, 1)
 		}
 	})
@@ -147,14 +148,14 @@ func (d *dial) finish() {
 	})
 }
 
-func (d *dial) stopSeekingLocked(stray bool) {
+func (d *dial) stopSeekingLocked(abandoned bool) {
 	if !d.seeking {
 		return
 	}
 	d.seeking = false
 	d.limit.seeking--
-	if stray {
-		d.limit.strays = append(d.limit.strays, d)
+	if abandoned {
+		d.limit.abandoned = append(d.limit.abandoned, d)
 	}
 }
 

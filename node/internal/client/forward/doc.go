@@ -25,6 +25,6 @@
 // A refusal closes its connection, because the body was withheld. For a while after a refusal, the
 // forwarding node therefore asks by RPC before each attempt. The answer only saves attempts, and
 // never admits a request. If the peer cannot be asked, the keys that it has refused share a backoff.
-// Requests that find no owner wait in a retry.Queue, and a link bounds the attempts that a peer has
+// Requests that find no owner wait in a retry.Queue, and a peerLimiter bounds the attempts that a peer has
 // not accepted.
 package forward

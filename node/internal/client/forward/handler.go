@@ -59,8 +59,8 @@ type Handler struct {
 	proxyLog      *log.Logger
 	id            string // names the handler in probes
 
-	linksMu sync.Mutex       // guards links
-	links   map[string]*link // by node
+	limitersMu sync.Mutex              // guards limiters
+	limiters   map[string]*peerLimiter // by node
 }
 
 // NewHandler returns a handler. It warns if this node's tag is invalid.
@@ -82,7 +82,7 @@ func (s *Service) NewHandler(c Config) *Handler {
 	} else {
 		s.anyNodeServes.Store(true)
 	}
-	f := &Handler{Service: s, cfg: c, proxyLog: rt.DirectLog.StandardLogger(nil), id: rand.Text(), links: map[string]*link{}}
+	f := &Handler{Service: s, cfg: c, proxyLog: rt.DirectLog.StandardLogger(nil), id: rand.Text(), limiters: map[string]*peerLimiter{}}
 	f.portTransport = newTransport(rt, s.port.dial) // Its connections close with the node.
 	s.register(f)
 	return f

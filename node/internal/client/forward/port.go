@@ -51,7 +51,7 @@ func (s *Service) UseTransport(t transport.Transport) (acceptLoop func()) {
 
 // dial connects to the listener of the node at addr.
 func (p *port) dial(ctx context.Context, _, addr string) (_ net.Conn, err error) {
-	// A link limits the handshakes in progress, and net/http does not know of this handshake.
+	// A peerLimiter limits the handshakes in progress, and net/http does not know of this handshake.
 	if trace := httptrace.ContextClientTrace(ctx); trace != nil {
 		trace.TLSHandshakeStart()
 		defer func() { trace.TLSHandshakeDone(tls.ConnectionState{}, err) }()

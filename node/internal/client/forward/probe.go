@@ -12,7 +12,7 @@ import (
 // probe reports whether the peer would refuse the attempt. It asks only a peer that has recently
 // refused a request, and asks by RPC, because each refusal over HTTP closes a connection.
 func (a *attempt) probe(ctx context.Context, key string) (refused bool) {
-	refusals := &a.link.refusals
+	refusals := &a.limiter.refusals
 	handler := refusals.toProbe()
 	if handler == "" {
 		return false

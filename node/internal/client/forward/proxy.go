@@ -94,7 +94,7 @@ func (f *Handler) forward(ctx context.Context, w http.ResponseWriter, r *http.Re
 		return forwardResult{}
 	}
 	t := target{s.cluster, s.route.name(), uint64(s.route.Group(s.route.key)), node, s.visits[node].correction}
-	a := &attempt{Handler: f, target: t, link: f.linkTo(node), in: r, out: clientWriter{ResponseWriter: w, header: http.Header{}}}
+	a := &attempt{Handler: f, target: t, limiter: f.limiterFor(node), in: r, out: clientWriter{ResponseWriter: w, header: http.Header{}}}
 	if a.probe(ctx, s.route.key) {
 		return a.result
 	}
@@ -114,17 +114,17 @@ func (f *Handler) forward(ctx context.Context, w http.ResponseWriter, r *http.Re
 		a.welcome = a.welcome && waited < base.MaxPause
 	}
 	if !a.welcome {
-		if hint, refused := a.link.refusals.repeat(a.group); refused {
+		if hint, refused := a.limiter.refusals.repeat(a.group); refused {
 			return forwardResult{hint: hint}
 		}
 	}
-	if err := a.link.resting(); err != nil {
+	if err := a.limiter.recentDialError(); err != nil {
 		return forwardResult{err: err}
 	}
 	a.body.onGiven = sync.OnceFunc(func() {
-		a.link.refusals.forget(a.group)
+		a.limiter.refusals.forget(a.group)
 		if a.recheck {
-			a.link.refusals.stopProbing()
+			a.limiter.refusals.stopProbing()
 		}
 		a.slot.accepted()
 		s.place.Accepted()
@@ -137,7 +137,7 @@ func (f *Handler) forward(ctx context.Context, w http.ResponseWriter, r *http.Re
 		a.slot.dial.abandon()
 	}
 	if a.slot.dialing.Load() && !a.result.answered && ctx.Err() == nil {
-		a.link.dialed(a.result.err)
+		a.limiter.dialed(a.result.err)
 	}
 	a.result.timedOut = limited.Err() != nil
 	return a.result
@@ -150,7 +150,7 @@ func (a *attempt) reserve(ctx context.Context, m membership.Member, timeout time
 	if err := a.locate(m); err != nil {
 		return err
 	}
-	a.slot, err = a.link.acquire(ctx, a.rt.AttemptTimeout())
+	a.slot, err = a.limiter.acquire(ctx, a.rt.AttemptTimeout())
 	if err != nil {
 		return fmt.Errorf("%s has not accepted earlier requests: %w", a.to, err)
 	}
@@ -211,15 +211,15 @@ func (a *attempt) send(ctx context.Context) {
 type attempt struct {
 	*Handler
 	target
-	to     *url.URL
-	key    peerKey
-	link   *link
-	slot   *slot
-	in     *http.Request
-	out    clientWriter
-	body   heldBody
-	proxy  httputil.ReverseProxy
-	result forwardResult
+	to      *url.URL
+	key     peerKey
+	limiter *peerLimiter
+	slot    *slot
+	in      *http.Request
+	out     clientWriter
+	body    heldBody
+	proxy   httputil.ReverseProxy
+	result  forwardResult
 
 	overPort bool   // the attempt goes to the peer's cluster port
 	welcome  bool   // the peer has accepted a probe
@@ -261,7 +261,7 @@ func (a *attempt) inspect(res *http.Response) error {
 		return errRejected
 	case isRefusal(res, &a.body):
 		a.result.hint = res.Header.Get(ownerHeader)
-		a.link.refusals.add(a.group, res.Header.Get(handlerHeader), a.result.hint)
+		a.limiter.refusals.add(a.group, res.Header.Get(handlerHeader), a.result.hint)
 		return errPeerNotOwner
 	case !a.body.give():
 		return errBodyWithheld

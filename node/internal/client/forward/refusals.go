@@ -25,7 +25,7 @@ type refusals struct {
 	last    time.Time          // of any refusal
 	checked time.Time          // of the last refusal over HTTP, or the last recheck
 	groups  map[uint64]refusal // by Route.Group
-	rest    rest               // between the attempts for all of these groups
+	backoff sharedBackoff      // between the attempts for all of these groups
 }
 
 type refusal struct {
@@ -39,7 +39,7 @@ func (r *refusals) add(group uint64, handler, hint string) {
 	defer r.mu.Unlock()
 	now := time.Now()
 	if now.Sub(r.last) > refusalLifetime || len(r.groups) >= maxRefusedGroups {
-		r.groups, r.rest = map[uint64]refusal{}, rest{}
+		r.groups, r.backoff = map[uint64]refusal{}, sharedBackoff{}
 	}
 	r.handler, r.last, r.checked, r.groups[group] = handler, now, now, refusal{now, hint}
 }
@@ -51,7 +51,7 @@ func (r *refusals) forget(group uint64) {
 	defer r.mu.Unlock()
 	if _, ok := r.groups[group]; ok {
 		delete(r.groups, group)
-		r.rest = rest{}
+		r.backoff = sharedBackoff{}
 	}
 }
 
@@ -60,7 +60,7 @@ func (r *refusals) repeat(group uint64) (hint string, refused bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	last, ok := r.groups[group]
-	return last.hint, ok && time.Since(last.at) < refusalLifetime && !r.rest.over(base.MaxPause)
+	return last.hint, ok && time.Since(last.at) < refusalLifetime && !r.backoff.over(base.MaxPause)
 }
 
 // toProbe returns the handler to probe, or "".
@@ -91,15 +91,15 @@ func (r *refusals) probed() (recheck bool) {
 	return recheck
 }
 
-// A rest is a backoff that many requests share. Nothing waits for it, because another node may
+// A sharedBackoff is a backoff that many requests share. Nothing waits for it, because another node may
 // become the owner meanwhile. The zero value is over.
-type rest struct {
+type sharedBackoff struct {
 	length time.Duration
 	until  time.Time
 }
 
-// over reports whether the rest has ended, and if so begins a longer one.
-func (r *rest) over(longest time.Duration) bool {
+// over reports whether the backoff has ended, and if so begins a longer one.
+func (r *sharedBackoff) over(longest time.Duration) bool {
 	if time.Now().Before(r.until) {
 		return false
 	}

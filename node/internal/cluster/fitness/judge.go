@@ -33,8 +33,8 @@ type vitals struct {
 	AskerRestarts bool `json:"asker_restarts"`
 }
 
-// A link is what this node knows about one process of a peer that it compares itself with.
-type link struct {
+// A probedLink is what this node knows about one process of a peer that it compares itself with.
+type probedLink struct {
 	incarnation uint64
 	sameRole    bool      // both nodes have replicas, or neither has
 	full        bool      // the peer's disk is nearly full
@@ -52,7 +52,7 @@ type judge struct {
 	limits               limits
 	pauses, disk, leases delays
 	fullSince            time.Time // zero unless the disk is nearly full
-	links                map[string]*link
+	links                map[string]*probedLink
 	linked               int       // the number of answering links at the last decision
 	linkLost             time.Time // when that number last fell
 
@@ -193,7 +193,7 @@ func (j *judge) standsOut(r Reason, now time.Time) bool {
 }
 
 // compare reports whether a peer is clearly better than this node, if the two can be compared.
-func (j *judge) compare(r Reason, l *link, now time.Time) (better, ok bool) {
+func (j *judge) compare(r Reason, l *probedLink, now time.Time) (better, ok bool) {
 	v := l.vitals
 	switch {
 	case r == FullDisk:
@@ -222,7 +222,7 @@ func (j *judge) compare(r Reason, l *link, now time.Time) (better, ok bool) {
 }
 
 // answering returns the links whose peers have answered recently.
-func (j *judge) answering(now time.Time) (links []*link) {
+func (j *judge) answering(now time.Time) (links []*probedLink) {
 	for _, l := range j.links {
 		if now.Sub(l.answered) < fresh {
 			links = append(links, l)

@@ -29,10 +29,10 @@ func every(period int, d time.Duration, nodes ...int) pattern {
 func simulate(nodes, seconds int, kind Reason, delay pattern) (changes []string) {
 	judges, start := make([]judge, nodes), time.Unix(0, 0)
 	for i := range judges {
-		judges[i] = judge{limits: limitsFor(sec), links: map[string]*link{}}
+		judges[i] = judge{limits: limitsFor(sec), links: map[string]*probedLink{}}
 		for k := range nodes {
 			if k != i {
-				judges[i].links[fmt.Sprint(k)] = &link{sameRole: i < 3 == (k < 3)}
+				judges[i].links[fmt.Sprint(k)] = &probedLink{sameRole: i < 3 == (k < 3)}
 			}
 		}
 	}
@@ -149,22 +149,22 @@ func TestJudge_TroubledPeers(t *testing.T) {
 	stalls := delays{{now.Add(-time.Minute), 5 * sec}, {now, 20 * sec}}
 	outage := delays{{now, 30 * sec}}
 	well, sawOutage := &vitals{Period: window}, &vitals{Period: window, Network: outage.total(l)}
-	cutOff := (&judge{limits: l, links: map[string]*link{"": {chosen: now, waiting: now.Add(-20 * sec)}}}).report(now, window)
+	cutOff := (&judge{limits: l, links: map[string]*probedLink{"": {chosen: now, waiting: now.Add(-20 * sec)}}}).report(now, window)
 	for name, c := range map[string]struct {
 		own  judge
-		a, b link
+		a, b probedLink
 		want Reason
 	}{
-		"HealthyPeers":     {judge{pauses: stalls}, link{vitals: well}, link{vitals: well}, Pauses},
-		"RelievedPeer":     {judge{pauses: stalls}, link{vitals: well, unfit: Pauses}, link{vitals: well}, Fit},
-		"OneWitness":       {judge{}, link{vitals: &vitals{AskerRestarts: true}}, link{vitals: well}, Fit},
-		"FirstToReconnect": {judge{}, link{vitals: &cutOff, roundTrips: stalls}, link{vitals: &cutOff, roundTrips: stalls}, Fit},
-		"LossyLinks":       {judge{}, link{vitals: well, roundTrips: stalls}, link{vitals: well, roundTrips: outage}, Network},
-		"BadLinkAndOutage": {judge{}, link{vitals: sawOutage, roundTrips: stalls}, link{vitals: well, roundTrips: outage}, Fit},
-		"EarlierRelease":   {judge{leases: stalls}, link{}, link{}, Leases},
+		"HealthyPeers":     {judge{pauses: stalls}, probedLink{vitals: well}, probedLink{vitals: well}, Pauses},
+		"RelievedPeer":     {judge{pauses: stalls}, probedLink{vitals: well, unfit: Pauses}, probedLink{vitals: well}, Fit},
+		"OneWitness":       {judge{}, probedLink{vitals: &vitals{AskerRestarts: true}}, probedLink{vitals: well}, Fit},
+		"FirstToReconnect": {judge{}, probedLink{vitals: &cutOff, roundTrips: stalls}, probedLink{vitals: &cutOff, roundTrips: stalls}, Fit},
+		"LossyLinks":       {judge{}, probedLink{vitals: well, roundTrips: stalls}, probedLink{vitals: well, roundTrips: outage}, Network},
+		"BadLinkAndOutage": {judge{}, probedLink{vitals: sawOutage, roundTrips: stalls}, probedLink{vitals: well, roundTrips: outage}, Fit},
+		"EarlierRelease":   {judge{leases: stalls}, probedLink{}, probedLink{}, Leases},
 	} {
 		c.a.answered, c.b.answered = now, now
-		c.own.limits, c.own.links = l, map[string]*link{"a": &c.a, "b": &c.b}
+		c.own.limits, c.own.links = l, map[string]*probedLink{"a": &c.a, "b": &c.b}
 		if got := c.own.decide(now); got != c.want {
 			t.Errorf("%s: got reason %d, want %d", name, got, c.want)
 		}
@@ -189,15 +189,15 @@ func TestJudge_LeasesBesideDelayedPeers(t *testing.T) {
 		}{
 			"SlowDisks":   {judge{disk: series(interval, 70*ms)}, Fit},
 			"ShortPauses": {judge{pauses: series(interval, 400*ms)}, Fit},
-			"SlowLinks":   {judge{links: map[string]*link{"": {answered: now, roundTrips: series(interval, 400*ms)}}}, Fit},
+			"SlowLinks":   {judge{links: map[string]*probedLink{"": {answered: now, roundTrips: series(interval, 400*ms)}}}, Fit},
 			"Expiries":    {judge{leases: expiries}, Fit},
 			"FastDisks":   {judge{disk: series(sec, 30*ms)}, Leases},
 			"RareDelays":  {judge{disk: series(time.Minute, 100*ms), pauses: series(time.Minute, 400*ms)}, Leases},
 		} {
 			c.peer.limits = l
 			v := c.peer.report(now, window)
-			peer := &link{answered: now, vitals: &v}
-			own := judge{limits: l, leases: expiries, links: map[string]*link{"a": peer, "b": peer}}
+			peer := &probedLink{answered: now, vitals: &v}
+			own := judge{limits: l, leases: expiries, links: map[string]*probedLink{"a": peer, "b": peer}}
 			if got := own.decide(now); got != c.want {
 				t.Errorf("%s, with an expiry every %v: got reason %d, want %d", name, interval, got, c.want)
 			}
@@ -218,8 +218,8 @@ func TestJudge_LosesItsBestLink(t *testing.T) {
 		"Stops":         {false, staleAt + 3, Fit},
 		"PeersStayFast": {false, 1000, Network},
 	} {
-		far := &link{sameRole: true}
-		j := judge{limits: limitsFor(sec), links: map[string]*link{"a": far, "b": far, "near": {}}}
+		far := &probedLink{sameRole: true}
+		j := judge{limits: limitsFor(sec), links: map[string]*probedLink{"a": far, "b": far, "near": {}}}
 		for second := range 60 {
 			now := time.Unix(int64(second), 0)
 			far.roundTrips.add(now, 240*ms)
@@ -229,7 +229,7 @@ func TestJudge_LosesItsBestLink(t *testing.T) {
 			}
 			switch {
 			case c.restarts && second == lostAt:
-				j.links["near"] = &link{}
+				j.links["near"] = &probedLink{}
 			case c.restarts || second <= lostAt:
 				j.links["near"].answered = now
 			}

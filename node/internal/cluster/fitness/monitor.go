@@ -48,7 +48,7 @@ type Monitor struct {
 func New(rt *base.Runtime, peers *peer.Client, store *disk.Store, pace *pace.Monitor, pingInterval time.Duration) *Monitor {
 	return &Monitor{
 		rt: rt, peers: peers, store: store, pace: pace, pingInterval: pingInterval, started: time.Now(),
-		judge: judge{limits: limitsFor(rt.Timing().Election), links: map[string]*link{}},
+		judge: judge{limits: limitsFor(rt.Timing().Election), links: map[string]*probedLink{}},
 	}
 }
 

@@ -45,13 +45,13 @@ func (m *Monitor) probeAll(ctx context.Context) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	links := m.judge.links
-	maps.DeleteFunc(links, func(_ string, l *link) bool { return now.Sub(l.chosen) > window })
+	maps.DeleteFunc(links, func(_ string, l *probedLink) bool { return now.Sub(l.chosen) > window })
 	// A slow node's gossip declares its peers failed, and a lost quorum looks the same. A peer is
 	// therefore probed for as long as it is not known to have left and no better one is at hand.
 	for _, p := range m.peersLocked(now) {
 		l := links[p.ID]
 		if l == nil || l.incarnation != p.Incarnation {
-			l = &link{incarnation: p.Incarnation, sameRole: p.NoReplicas == m.rt.Config.NoReplicas}
+			l = &probedLink{incarnation: p.Incarnation, sameRole: p.NoReplicas == m.rt.Config.NoReplicas}
 			links[p.ID] = l
 		}
 		resumed := now.Sub(l.chosen) > fresh
@@ -121,7 +121,7 @@ func choosePeers(members []membership.Member, self string, answers func(id strin
 
 // probe asks one peer. Consecutive probes without an answer count as one delay, so that a single
 // outage is a single incident however long it lasts.
-func (m *Monitor) probe(ctx context.Context, id string, l *link) {
+func (m *Monitor) probe(ctx context.Context, id string, l *probedLink) {
 	ctx, cancel := context.WithTimeout(ctx, fresh)
 	defer cancel()
 	body, _ := json.Marshal(probe{Age: time.Since(m.started)}) // An integer always encodes.

@@ -14,12 +14,12 @@ const absentAfter = 30 * time.Second
 type evidence struct {
 	self                string
 	queue, pauses, disk timing.Series
-	links               map[string]*link
+	links               map[string]*pingedLink
 	quorum, workers     timing.Damper
 }
 
-// A link is what this node knows about a peer.
-type link struct {
+// A pingedLink is what this node knows about a peer.
+type pingedLink struct {
 	used  time.Time // when the peer last mattered
 	up    bool      // according to gossip
 	alive time.Time // when gossip or a ping last showed that the peer runs
@@ -36,11 +36,11 @@ type link struct {
 	answered, failed time.Time
 }
 
-func (l *link) present(now time.Time) bool { return l.up || now.Sub(l.alive) < absentAfter }
+func (l *pingedLink) present(now time.Time) bool { return l.up || now.Sub(l.alive) < absentAfter }
 
 // time records a round trip, and reports whether it was slow. A wait of more than two election
 // timeouts on a link that was fast is a partition, and does not count.
-func (l *link) time(now time.Time, took, election time.Duration) (slow bool) {
+func (l *pingedLink) time(now time.Time, took, election time.Duration) (slow bool) {
 	// distant is the shortest round trip between regions. Such a link is not negligible, because a
 	// failover may have to use a longer link than the quorum did.
 	const distant = 60 * time.Millisecond
@@ -53,7 +53,7 @@ func (l *link) time(now time.Time, took, election time.Duration) (slow bool) {
 }
 
 // delay returns the peer's delay, if it is known. In an overload, a reply is faster than gossip.
-func (l *link) delay(now time.Time) (d timing.Delay, known bool) {
+func (l *pingedLink) delay(now time.Time) (d timing.Delay, known bool) {
 	if now.Sub(l.answered) < absentAfter {
 		return timing.Longest(l.gossiped, l.reported), true
 	}

@@ -52,7 +52,7 @@ type Monitor struct {
 func New(rt *base.Runtime, peers *peer.Client, syncs *syncx.Longest, groups func() [][]string) *Monitor {
 	return &Monitor{
 		rt: rt, peers: peers, syncs: syncs, groups: groups, pools: map[string]func() []string{},
-		evidence: evidence{self: rt.ID.Node, links: map[string]*link{}},
+		evidence: evidence{self: rt.ID.Node, links: map[string]*pingedLink{}},
 	}
 }
 

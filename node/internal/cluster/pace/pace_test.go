@@ -40,7 +40,7 @@ func TestMonitor_TimeRunQueue(t *testing.T) {
 // Only a delay that a quorum cannot avoid counts, or one that most workers share with this node.
 func TestEvidence_SharedDelays(t *testing.T) {
 	now, slow, calm := time.Now(), timing.Delay{Length: time.Second, Cause: timing.Disk}, timing.Delay{}
-	links := map[string]*link{
+	links := map[string]*pingedLink{
 		"calm": {up: true}, "slow": {up: true, gossiped: slow}, "restarting": {alive: now}, "dead": {},
 		"slow client": {up: true, client: true, reported: slow, answered: now}, "silent client": {up: true, client: true},
 	}

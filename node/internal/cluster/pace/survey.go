@@ -28,7 +28,7 @@ func (m *Monitor) survey(ctx context.Context, now time.Time) timing.Conditions {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	maps.DeleteFunc(m.links, func(_ string, l *link) bool {
+	maps.DeleteFunc(m.links, func(_ string, l *pingedLink) bool {
 		l.timed = false
 		return now.Sub(l.used) > timing.Memory
 	})
@@ -76,10 +76,10 @@ func (m *Monitor) following(nodes []string) []string {
 }
 
 // linkLocked returns the link to a node, after updating it from gossip.
-func (m *Monitor) linkLocked(id string, now time.Time) *link {
+func (m *Monitor) linkLocked(id string, now time.Time) *pingedLink {
 	l := m.links[id]
 	if l == nil {
-		l = &link{alive: now}
+		l = &pingedLink{alive: now}
 		m.links[id] = l
 	}
 	p, _ := m.peers.Gossip.Member(id)
@@ -132,7 +132,7 @@ func (m *Monitor) sampleWorkersLocked(ctx context.Context, now time.Time) (sampl
 }
 
 // pingLocked pings a peer in the background, if a ping is due.
-func (m *Monitor) pingLocked(ctx context.Context, id string, l *link, now time.Time) {
+func (m *Monitor) pingLocked(ctx context.Context, id string, l *pingedLink, now time.Time) {
 	if l.pinging || now.Before(l.nextPing) || m.rt.Config.Guest != "" {
 		return
 	}

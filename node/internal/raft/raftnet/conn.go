@@ -30,7 +30,7 @@ type conn struct {
 	cancel     context.CancelFunc
 	tried      chan struct{} // closed when the first dial has succeeded or failed
 	done       chan struct{} // closed when run has ended
-	live       atomic.Pointer[link]
+	live       atomic.Pointer[socket]
 	heartbeats chan struct{} // tells heartbeatLoop that heartbeats wait
 	rollCalls  chan []byte   // frames for heartbeatLoop to write
 	held       heldAcks      // outgoing
@@ -46,8 +46,8 @@ type conn struct {
 
 var _ raftio.IConnection = (*conn)(nil)
 
-// A link is one established connection of a conn.
-type link struct {
+// A socket is one established connection of a conn.
+type socket struct {
 	nc       net.Conn
 	addr     string
 	writeSem chan struct{} // holds a token while the sender or the watcher writes
@@ -122,8 +122,8 @@ func (c *conn) heartbeatLoop() {
 			}
 			<-c.writeSem
 		case frame := <-c.rollCalls:
-			if l := c.live.Load(); l != nil && l.send(frame) != nil {
-				l.nc.Close() // the watcher notices, and dials again
+			if sock := c.live.Load(); sock != nil && sock.send(frame) != nil {
+				sock.nc.Close() // the watcher notices, and dials again
 			}
 		case <-c.ctx.Done():
 			return
@@ -153,8 +153,8 @@ func (c *conn) flushDelayed() {
 func (c *conn) write(batch pb.MessageBatch) {
 	count := &c.n.f.count
 	c.n.f.Window.sending(batch.Requests, c.n.f.c.Bulk)
-	l := c.live.Load()
-	if l == nil {
+	sock := c.live.Load()
+	if sock == nil {
 		c.n.f.Window.dropped(batch.Requests)
 		count.dropped.Add(uint64(len(batch.Requests)))
 		return
@@ -178,12 +178,12 @@ func (c *conn) write(batch pb.MessageBatch) {
 			}
 		}
 	}
-	if err := l.send(frame); err != nil {
+	if err := sock.send(frame); err != nil {
 		count.dropped.Add(uint64(len(batch.Requests)))
-		l.nc.Close() // the watcher notices, and dials again
+		sock.nc.Close() // the watcher notices, and dials again
 		return
 	}
-	c.acks.note(l, batch.Requests)
+	c.acks.note(sock, batch.Requests)
 	count.sent.Add(uint64(len(batch.Requests)))
 }
 
@@ -202,14 +202,14 @@ func (c *conn) run() {
 			c.n.f.c.ProcessGone()
 		}
 		if err == nil {
-			l := &link{nc: nc, addr: addr, writeSem: make(chan struct{}, 1), openedAt: time.Now()}
-			c.live.Store(l)
+			sock := &socket{nc: nc, addr: addr, writeSem: make(chan struct{}, 1), openedAt: time.Now()}
+			c.live.Store(sock)
 			c.n.setEstablished(c, true)
 			if !tried {
 				close(c.tried)
 				tried = true
 			}
-			err = c.watch(l)
+			err = c.watch(sock)
 			c.n.setEstablished(c, false)
 			c.live.Store(nil)
 			c.n.drop(nc)
@@ -222,82 +222,82 @@ func (c *conn) run() {
 			return
 		}
 		if time.Since(begun) > silenceLimit || errors.Is(err, errMoved) {
-			wait = redialMin // the link was up, unlike one that was closed at once
+			wait = redialMin // the socket was up, unlike one that was closed at once
 		}
 		c.awaitRedial(wait, announced)
 		wait = min(2*wait, redialMax)
 	}
 }
 
-// watch reads pongs, sends pings and checks the peer's address, until the link is unusable.
-func (c *conn) watch(l *link) error {
-	stop := context.AfterFunc(c.ctx, func() { l.nc.Close() })
+// watch reads pongs, sends pings and checks the peer's address, until the socket is unusable.
+func (c *conn) watch(sock *socket) error {
+	stop := context.AfterFunc(c.ctx, func() { sock.nc.Close() })
 	defer stop()
 	var pongs [16]byte
-	pinged := l.openedAt
+	pinged := sock.openedAt
 	for {
-		if err := l.nc.SetReadDeadline(time.Now().Add(watchEvery)); err != nil {
-			return c.noteBroken(l, err)
+		if err := sock.nc.SetReadDeadline(time.Now().Add(watchEvery)); err != nil {
+			return c.noteBroken(sock, err)
 		}
-		n, err := l.nc.Read(pongs[:])
+		n, err := sock.nc.Read(pongs[:])
 		if n > 0 {
-			l.touch()
+			sock.touch()
 		}
 		if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
-			return c.noteBroken(l, err)
+			return c.noteBroken(sock, err)
 		}
-		if silence := time.Since(l.openedAt) - time.Duration(l.heard.Load()); silence > c.n.f.c.allow(silenceLimit) && !l.bulk.Load() {
-			return c.noteBroken(l, fmt.Errorf("%w for %v", errSilent, silence))
+		if silence := time.Since(sock.openedAt) - time.Duration(sock.heard.Load()); silence > c.n.f.c.allow(silenceLimit) && !sock.bulk.Load() {
+			return c.noteBroken(sock, fmt.Errorf("%w for %v", errSilent, silence))
 		}
-		if addr, ok := c.n.f.c.Resolve(c.target); ok && addr != l.addr {
-			return c.noteBroken(l, fmt.Errorf("%w: %s", errMoved, addr))
+		if addr, ok := c.n.f.c.Resolve(c.target); ok && addr != sock.addr {
+			return c.noteBroken(sock, fmt.Errorf("%w: %s", errMoved, addr))
 		}
 		if time.Since(pinged) >= pingEvery {
 			pinged = time.Now()
-			if err := l.ping(); err != nil {
-				return c.noteBroken(l, err)
+			if err := sock.ping(); err != nil {
+				return c.noteBroken(sock, err)
 			}
 		}
 	}
 }
 
-// postponePing keeps watch waiting, because an answered roll call has just tested the link.
+// postponePing keeps watch waiting, because an answered roll call has just tested the socket.
 func (c *conn) postponePing() {
-	l := c.live.Load()
-	if addr, _ := c.n.f.c.Resolve(c.target); l != nil && addr == l.addr {
-		l.touch()
-		_ = l.nc.SetReadDeadline(time.Now().Add(watchEvery)) // watch notices a broken link
+	sock := c.live.Load()
+	if addr, _ := c.n.f.c.Resolve(c.target); sock != nil && addr == sock.addr {
+		sock.touch()
+		_ = sock.nc.SetReadDeadline(time.Now().Add(watchEvery)) // watch notices a broken socket
 	}
 }
 
-// noteBroken records that the link has ended, unless Close ended it.
-func (c *conn) noteBroken(l *link, err error) error {
+// noteBroken records that the socket has ended, unless Close ended it.
+func (c *conn) noteBroken(sock *socket, err error) error {
 	if c.ctx.Err() == nil {
 		c.n.f.count.broken.Add(1)
-		c.n.f.lines.debug(c.n.f.c.Logger, "connection to peer broke", "peer", c.target, "addr", l.addr, "err", err)
+		c.n.f.lines.debug(c.n.f.c.Logger, "connection to peer broke", "peer", c.target, "addr", sock.addr, "err", err)
 	}
 	return err
 }
 
 // send waits for writeSem and writes a frame. A ping holds writeSem for at most a second.
-func (l *link) send(frame []byte) error {
-	l.writeSem <- struct{}{}
-	defer func() { <-l.writeSem }()
+func (sock *socket) send(frame []byte) error {
+	sock.writeSem <- struct{}{}
+	defer func() { <-sock.writeSem }()
 	if len(frame) <= largeFrameBytes {
-		return transport.WriteSteadily(l.nc, frame, stallLimit)
+		return transport.WriteSteadily(sock.nc, frame, stallLimit)
 	}
-	l.bulk.Store(true)
-	defer l.bulk.Store(false)
-	err := transport.WriteSteadily(l.nc, frame, stallLimit)
-	l.touch() // the peer accepted the bytes and had no pings to answer meanwhile
+	sock.bulk.Store(true)
+	defer sock.bulk.Store(false)
+	err := transport.WriteSteadily(sock.nc, frame, stallLimit)
+	sock.touch() // the peer accepted the bytes and had no pings to answer meanwhile
 	return err
 }
 
 // ping writes a ping, unless another write is in progress, which tests the peer just as well.
-func (l *link) ping() error {
+func (sock *socket) ping() error {
 	select {
-	case l.writeSem <- struct{}{}:
-		defer func() { <-l.writeSem }()
+	case sock.writeSem <- struct{}{}:
+		defer func() { <-sock.writeSem }()
 	default:
 		return nil
 	}
@@ -305,10 +305,10 @@ func (l *link) ping() error {
 	if err != nil {
 		return err
 	}
-	return transport.WriteSteadily(l.nc, frame, stallLimit)
+	return transport.WriteSteadily(sock.nc, frame, stallLimit)
 }
 
-func (l *link) touch() { l.heard.Store(int64(time.Since(l.openedAt))) }
+func (sock *socket) touch() { sock.heard.Store(int64(time.Since(sock.openedAt))) }
 
 // busyPeriod is how long after other traffic heartbeats are not delayed. The peer is awake anyway,
 // and a handover waits for the reads that these heartbeats confirm.

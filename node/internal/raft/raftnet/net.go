@@ -181,7 +181,7 @@ func (n *Net) track(c net.Conn) bool {
 	return true
 }
 
-// setEstablished records whether c has a link to its node.
+// setEstablished records whether c has a socket to its node.
 func (n *Net) setEstablished(c *conn, established bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

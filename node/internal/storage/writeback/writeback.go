@@ -24,10 +24,10 @@ func Paced(w io.Writer) io.Writer {
 	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
 		return w
 	}
-	return &pacer{w: f, flush: func() error { return flush(f) }}
+	return &flushingWriter{w: f, flush: func() error { return flush(f) }}
 }
 
-type pacer struct {
+type flushingWriter struct {
 	w       io.Writer
 	flush   func() error
 	pending int // bytes written since the last flush
@@ -35,14 +35,14 @@ type pacer struct {
 
 // Write returns the error of a flush, because the kernel reports a failed write only once, and the
 // caller's sync would succeed.
-func (p *pacer) Write(b []byte) (int, error) {
-	n, err := p.w.Write(b)
-	p.pending += n
-	if err != nil || p.pending < piece {
+func (fw *flushingWriter) Write(b []byte) (int, error) {
+	n, err := fw.w.Write(b)
+	fw.pending += n
+	if err != nil || fw.pending < piece {
 		return n, err
 	}
-	p.pending = 0
-	if err := p.flush(); !errors.Is(err, errors.ErrUnsupported) {
+	fw.pending = 0
+	if err := fw.flush(); !errors.Is(err, errors.ErrUnsupported) {
 		return n, err
 	}
 	return n, nil

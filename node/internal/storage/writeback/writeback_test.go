@@ -20,7 +20,7 @@ func writeChunks(w io.Writer, data []byte) error {
 	return nil
 }
 
-func TestPacer_Write(t *testing.T) {
+func TestFlushingWriter_Write(t *testing.T) {
 	for name, tt := range map[string]struct {
 		flushErr, want error
 		flushedAt      []int
@@ -32,11 +32,11 @@ func TestPacer_Write(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var out bytes.Buffer
 			var flushedAt []int
-			p := &pacer{w: &out, flush: func() error {
+			fw := &flushingWriter{w: &out, flush: func() error {
 				flushedAt = append(flushedAt, out.Len())
 				return tt.flushErr
 			}}
-			if err := writeChunks(p, make([]byte, 5*piece/2)); !errors.Is(err, tt.want) || !slices.Equal(flushedAt, tt.flushedAt) {
+			if err := writeChunks(fw, make([]byte, 5*piece/2)); !errors.Is(err, tt.want) || !slices.Equal(flushedAt, tt.flushedAt) {
 				t.Errorf("got %v and flushes at %v, want %v and %v", err, flushedAt, tt.want, tt.flushedAt)
 			}
 		})
@@ -50,7 +50,7 @@ func TestPaced(t *testing.T) {
 	}
 	defer f.Close()
 	w, data := Paced(f), bytes.Repeat([]byte("abc"), piece)
-	if _, ok := w.(*pacer); !ok {
+	if _, ok := w.(*flushingWriter); !ok {
 		t.Error("a regular file is not paced")
 	}
 	if err := writeChunks(w, data); err != nil {

@@ -27,40 +27,40 @@ const (
 	hungAfter   = 30 * time.Second
 	hungOverrun = 5 * time.Second
 
-	maxTroubles       = 1000
-	maxListedTroubles = 8
+	maxProblems       = 1000
+	maxListedProblems = 8
 )
 
-// A trouble is something that is wrong with an entity.
-type trouble struct {
-	tenure    *tenure // nil if the trouble outlasts the tenure
+// A problem is something that is wrong with an entity.
+type problem struct {
+	ownership *ownership // nil if the problem outlasts the ownership
 	key, what string
 }
 
-// troubles reports the entities of a server that are stuck, in the log and in the node's health.
-type troubles struct {
+// problems reports the entities of a server that are stuck, in the log and in the node's health.
+type problems struct {
 	kind *kind
 	some atomic.Bool // all is not empty
 
 	mu  sync.Mutex // guards all and its elements
-	all map[trouble]*episode
+	all map[problem]*problemState
 }
 
-type episode struct {
+type problemState struct {
 	began    time.Time
 	reported bool
 	expiry   *time.Timer
 }
 
-func newTroubles(k *kind) *troubles { return &troubles{kind: k, all: map[trouble]*episode{}} }
+func newProblems(k *kind) *problems { return &problems{kind: k, all: map[problem]*problemState{}} }
 
-func (inv *invocation) trouble(what string) trouble { return trouble{inv.t, inv.cell.key, what} }
+func (inv *invocation) problem(what string) problem { return problem{inv.t, inv.cell.key, what} }
 
 // watch reports a handler that hangs, until end is called.
-func (ts *troubles) watch(inv *invocation) (end func()) {
+func (ts *problems) watch(inv *invocation) (end func()) {
 	limit := min(time.Until(inv.deadline), syncx.Never/2)
 	timer := time.AfterFunc(min(limit+hungOverrun, max(hungAfter, limit/2)), func() { // Stops with the handler.
-		hung := trouble{key: inv.cell.key, what: hungHandler}
+		hung := problem{key: inv.cell.key, what: hungHandler}
 		ts.note(hung, syncx.Never)
 		<-inv.done.Done()
 		ts.clear(hung)
@@ -68,27 +68,27 @@ func (ts *troubles) watch(inv *invocation) (end func()) {
 	return func() {
 		timer.Stop()
 		if time.Until(inv.deadline) <= 0 {
-			ts.note(inv.trouble(lateHandlers), time.Minute)
+			ts.note(inv.problem(lateHandlers), time.Minute)
 		} else {
-			ts.clear(inv.trouble(lateHandlers))
+			ts.clear(inv.problem(lateHandlers))
 		}
 	}
 }
 
-// note records an occurrence of a trouble, and reports a trouble that has lasted. The trouble ends if
+// note records an occurrence of a problem, and reports a problem that has lasted. The problem ends if
 // it does not occur again within the given time.
-func (ts *troubles) note(t trouble, within time.Duration) { ts.noteSince(t, time.Now(), within) }
+func (ts *problems) note(t problem, within time.Duration) { ts.noteSince(t, time.Now(), within) }
 
-// noteSince is note for a trouble that began earlier.
-func (ts *troubles) noteSince(t trouble, began time.Time, within time.Duration) {
+// noteSince is note for a problem that began earlier.
+func (ts *problems) noteSince(t problem, began time.Time, within time.Duration) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	e := ts.all[t]
 	if e == nil {
-		if t.tenure != nil && (len(ts.all) >= maxTroubles || t.tenure.steady.Err() != nil) {
+		if t.ownership != nil && (len(ts.all) >= maxProblems || t.ownership.steady.Err() != nil) {
 			return
 		}
-		e = &episode{began: began, expiry: time.AfterFunc(within, func() { ts.clear(t) })}
+		e = &problemState{began: began, expiry: time.AfterFunc(within, func() { ts.clear(t) })}
 		ts.all[t] = e
 		ts.some.Store(true)
 	}
@@ -100,7 +100,7 @@ func (ts *troubles) noteSince(t trouble, began time.Time, within time.Duration) 
 	}
 }
 
-func (ts *troubles) clear(t trouble) {
+func (ts *problems) clear(t problem) {
 	if ts.some.Load() {
 		ts.mu.Lock()
 		defer ts.mu.Unlock()
@@ -108,17 +108,17 @@ func (ts *troubles) clear(t trouble) {
 	}
 }
 
-func (ts *troubles) endTenure(ended *tenure) {
+func (ts *problems) endOwnership(ended *ownership) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	for t := range ts.all {
-		if t.tenure == ended {
+		if t.ownership == ended {
 			ts.clearLocked(t)
 		}
 	}
 }
 
-func (ts *troubles) clearLocked(t trouble) {
+func (ts *problems) clearLocked(t problem) {
 	if e := ts.all[t]; e != nil {
 		e.expiry.Stop()
 		delete(ts.all, t)
@@ -129,7 +129,7 @@ func (ts *troubles) clearLocked(t trouble) {
 	}
 }
 
-func (ts *troubles) list() (problems []string) {
+func (ts *problems) list() (problems []string) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	for t, e := range ts.all {
@@ -138,8 +138,8 @@ func (ts *troubles) list() (problems []string) {
 		}
 	}
 	slices.Sort(problems)
-	if more := len(problems) - maxListedTroubles; more > 0 {
-		problems = append(problems[:maxListedTroubles], fmt.Sprintf("at least %d more entities of kind %q are stuck", more, ts.kind.name))
+	if more := len(problems) - maxListedProblems; more > 0 {
+		problems = append(problems[:maxListedProblems], fmt.Sprintf("at least %d more entities of kind %q are stuck", more, ts.kind.name))
 	}
 	return problems
 }

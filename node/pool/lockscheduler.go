@@ -20,13 +20,13 @@ const (
 	crowdMemory = 10 * time.Minute
 )
 
-// A pacer decides when a worker requests its locks. If hundreds of workers requested all their locks
+// A lockScheduler decides when a worker requests its locks. If hundreds of workers requested all their locks
 // at once, the renewals of their sessions would wait behind those requests.
 //
 // The requests leave in waves, to one shard at a time. After each wave, the worker pauses in
 // proportion to the wave's duration and the number of workers. The pool thus slows down with the
 // cluster, also when all workers have lost their locks at once.
-type pacer struct {
+type lockScheduler struct {
 	// places has a channel for each shard, with an element for each request that is unanswered or
 	// waits for the next wave.
 	places []chan struct{}
@@ -48,8 +48,8 @@ type wave struct {
 	ended   chan struct{}
 }
 
-func newPacer(shards int) *pacer {
-	p := &pacer{places: make([]chan struct{}, shards+1)}
+func newLockScheduler(shards int) *lockScheduler {
+	p := &lockScheduler{places: make([]chan struct{}, shards+1)}
 	for i := range p.places {
 		p.places[i] = make(chan struct{}, waveSize)
 	}
@@ -57,61 +57,61 @@ func newPacer(shards int) *pacer {
 }
 
 // observe adjusts the pace to the pool's next view.
-func (p *pacer) observe(last, next *view) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if len(next.workers) >= p.crowd || time.Since(p.crowdAt) > crowdMemory {
-		p.crowd, p.crowdAt = max(len(next.workers), len(last.workers)), time.Now()
+func (ls *lockScheduler) observe(last, next *view) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	if len(next.workers) >= ls.crowd || time.Since(ls.crowdAt) > crowdMemory {
+		ls.crowd, ls.crowdAt = max(len(next.workers), len(last.workers)), time.Now()
 	}
 	if period := staggerPeriod(last, next); period > 0 {
-		p.stagger = stagger{began: time.Now(), period: period}
+		ls.stagger = stagger{began: time.Now(), period: period}
 	}
 }
 
 // untilTurn returns the time until a worker may begin to request its new locks in a shard, and
 // whether the plan is changing in turns.
-func (p *pacer) untilTurn(worker string, shard int) (wait time.Duration, staggered bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if time.Since(p.stagger.began) > p.stagger.period+courtesy {
+func (ls *lockScheduler) untilTurn(worker string, shard int) (wait time.Duration, staggered bool) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	if time.Since(ls.stagger.began) > ls.stagger.period+courtesy {
 		return 0, false
 	}
-	return time.Until(p.stagger.turn(worker, shard)), true
+	return time.Until(ls.stagger.turn(worker, shard)), true
 }
 
 // admit waits until a request may be sent to a shard. It fails only if ctx ends. The caller must call
 // answered when the request has been granted, queued or given up. Further calls do nothing.
-func (p *pacer) admit(ctx context.Context, shard int) (answered func(), err error) {
+func (ls *lockScheduler) admit(ctx context.Context, shard int) (answered func(), err error) {
 	select {
-	case p.places[shard] <- struct{}{}:
+	case ls.places[shard] <- struct{}{}:
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
 	for {
-		w, joined := p.join(shard)
+		w, joined := ls.join(shard)
 		if joined {
 			return sync.OnceFunc(func() {
-				p.leave(w)
-				<-p.places[shard]
+				ls.leave(w)
+				<-ls.places[shard]
 			}), nil
 		}
 		if !await(ctx, w.ended) {
-			<-p.places[shard]
+			<-ls.places[shard]
 			return nil, context.Cause(ctx)
 		}
 	}
 }
 
 // join returns the current wave, and adds a request to the wave if possible.
-func (p *pacer) join(shard int) (w *wave, joined bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.current == nil || isClosed(p.current.ended) {
+func (ls *lockScheduler) join(shard int) (w *wave, joined bool) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	if ls.current == nil || isClosed(ls.current.ended) {
 		ended := make(chan struct{})
-		end := time.AfterFunc(p.limitLocked(), func() { close(ended) })
-		p.current = &wave{shard: shard, began: time.Now(), end: end, ended: ended}
+		end := time.AfterFunc(ls.limitLocked(), func() { close(ended) })
+		ls.current = &wave{shard: shard, began: time.Now(), end: end, ended: ended}
 	}
-	w = p.current
+	w = ls.current
 	joined = w.shard == shard && !w.full
 	if joined {
 		w.pending++
@@ -120,16 +120,16 @@ func (p *pacer) join(shard int) (w *wave, joined bool) {
 }
 
 // leave removes a request from its wave. The pause begins when the last request has left.
-func (p *pacer) leave(w *wave) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+func (ls *lockScheduler) leave(w *wave) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
 	w.full = true
 	w.pending--
 	if w.pending == 0 && w.end.Stop() {
-		w.end.Reset(min(time.Since(w.began)*time.Duration(p.crowd)/poolWaves, p.limitLocked()))
+		w.end.Reset(min(time.Since(w.began)*time.Duration(ls.crowd)/poolWaves, ls.limitLocked()))
 	}
 }
 
-func (p *pacer) limitLocked() time.Duration {
-	return min(time.Duration(p.crowd)*waveLimit, maxWaveLimit)
+func (ls *lockScheduler) limitLocked() time.Duration {
+	return min(time.Duration(ls.crowd)*waveLimit, maxWaveLimit)
 }

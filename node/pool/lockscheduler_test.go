@@ -21,14 +21,14 @@ func viewWith(workers int) *view {
 	return v
 }
 
-// pacerFor returns a pacer for two shards that has seen that many workers.
-func pacerFor(workers int) *pacer {
-	p := newPacer(2)
+// schedulerFor returns a lockScheduler for two shards that has seen that many workers.
+func schedulerFor(workers int) *lockScheduler {
+	p := newLockScheduler(2)
 	p.observe(&view{}, viewWith(workers))
 	return p
 }
 
-func mustAdmit(t *testing.T, p *pacer, shard int) (answered func()) {
+func mustAdmit(t *testing.T, p *lockScheduler, shard int) (answered func()) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -40,7 +40,7 @@ func mustAdmit(t *testing.T, p *pacer, shard int) (answered func()) {
 }
 
 // untilSecondWave sends a wave with the given duration, and returns when the next wave begins.
-func untilSecondWave(t *testing.T, p *pacer, took time.Duration) time.Duration {
+func untilSecondWave(t *testing.T, p *lockScheduler, took time.Duration) time.Duration {
 	t.Helper()
 	began := time.Now()
 	time.AfterFunc(took/2, mustAdmit(t, p, 1))
@@ -51,7 +51,7 @@ func untilSecondWave(t *testing.T, p *pacer, took time.Duration) time.Duration {
 
 // The pause after a wave grows with its duration and with the pool, and a hung wave delays others
 // only for a while.
-func TestPacer_Admit_Pause(t *testing.T) {
+func TestLockScheduler_Admit_Pause(t *testing.T) {
 	const ms = time.Millisecond
 	for _, c := range []struct {
 		workers    int
@@ -61,7 +61,7 @@ func TestPacer_Admit_Pause(t *testing.T) {
 		{4, time.Hour, 60 * ms}, {1000, time.Hour, maxWaveLimit},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			if got := untilSecondWave(t, pacerFor(c.workers), c.took); got != c.want {
+			if got := untilSecondWave(t, schedulerFor(c.workers), c.took); got != c.want {
 				t.Errorf("%d workers, a wave of %v: got the next after %v, want %v", c.workers, c.took, got, c.want)
 			}
 		})
@@ -69,9 +69,9 @@ func TestPacer_Admit_Pause(t *testing.T) {
 }
 
 // A silent shard gets no more than one wave, and each answer makes room for one request.
-func TestPacer_Admit_SilentShard(t *testing.T) {
+func TestLockScheduler_Admit_SilentShard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := pacerFor(4)
+		p := schedulerFor(4)
 		for range waveSize - 1 {
 			mustAdmit(t, p, 1)
 		}
@@ -93,9 +93,9 @@ func TestPacer_Admit_SilentShard(t *testing.T) {
 }
 
 // A request that stops waiting for its wave frees its place.
-func TestPacer_Admit_Cancelled(t *testing.T) {
+func TestLockScheduler_Admit_Cancelled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := pacerFor(200)
+		p := schedulerFor(200)
 		mustAdmit(t, p, 1)
 		for range waveSize {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
@@ -109,10 +109,10 @@ func TestPacer_Admit_Cancelled(t *testing.T) {
 }
 
 // Workers lose their registrations in an overload. The pool must not speed up just then.
-func TestPacer_Observe_RemembersWorkers(t *testing.T) {
+func TestLockScheduler_Observe_RemembersWorkers(t *testing.T) {
 	for after, workers := range map[time.Duration]time.Duration{crowdMemory: 100, crowdMemory + 1: 4} {
 		synctest.Test(t, func(t *testing.T) {
-			p := pacerFor(100)
+			p := schedulerFor(100)
 			time.Sleep(after)
 			p.observe(viewWith(4), viewWith(3))
 			if got, want := untilSecondWave(t, p, time.Hour), workers*waveLimit; got != want {
@@ -124,7 +124,7 @@ func TestPacer_Observe_RemembersWorkers(t *testing.T) {
 
 // Only a large change in a large pool has turns. The turns fill the change's period, and a later
 // view does not end them.
-func TestPacer_UntilTurn(t *testing.T) {
+func TestLockScheduler_UntilTurn(t *testing.T) {
 	for _, c := range []struct {
 		workers, moves int
 		period         time.Duration
@@ -133,7 +133,7 @@ func TestPacer_UntilTurn(t *testing.T) {
 		{200, 5000, 2 * time.Second}, {10, 5000, 400 * time.Millisecond},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			p, v := newPacer(1), viewWith(c.workers)
+			p, v := newLockScheduler(1), viewWith(c.workers)
 			v.table = make(assign.Table, c.moves)
 			p.observe(&view{}, v)
 			p.observe(v, v.clone())

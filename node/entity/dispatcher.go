@@ -23,8 +23,8 @@ const (
 	maxSlow, slowAfter = 8192, time.Second
 )
 
-// A courier runs the deliveries of all outboxes of a server.
-type courier struct {
+// A dispatcher runs the deliveries of all outboxes of a server.
+type dispatcher struct {
 	*kind
 	ctx   context.Context
 	stop  context.CancelFunc
@@ -55,8 +55,8 @@ type remoteKind struct {
 	err    error
 }
 
-func newCourier(ctx context.Context, s *server) *courier {
-	c := &courier{kind: s.kind, targets: map[string]*remoteKind{}, limits: backlogLimits{maxPairBacklog, maxBacklog}}
+func newDispatcher(ctx context.Context, s *server) *dispatcher {
+	c := &dispatcher{kind: s.kind, targets: map[string]*remoteKind{}, limits: backlogLimits{maxPairBacklog, maxBacklog}}
 	c.remover = newRemover(c)
 	c.ctx, c.stop = context.WithCancel(context.WithoutCancel(ctx))
 	c.receivers.limit = maxSendingPerReceiver
@@ -64,19 +64,19 @@ func newCourier(ctx context.Context, s *server) *courier {
 	return c
 }
 
-// close is called after the tenures have ended.
-func (c *courier) close() {
+// close is called after the ownerships have ended.
+func (c *dispatcher) close() {
 	c.remover.flush()
 	c.stop()
 	c.tasks.Close()
 }
 
 // dispatch starts a pair's next attempt once the limits allow it. It does not block.
-func (c *courier) dispatch(p *pair) {
+func (c *dispatcher) dispatch(p *pair) {
 	shard := kindShard{p.to.kind, c.n.Shard(p.to.key).ID(), p.pause > 0}
 	c.receivers.enter(p.to, func() {
 		c.shards.enter(shard, func() {
-			c.tasks.Go(func() { // Stops at the attempt's timeout, or with its tenure.
+			c.tasks.Go(func() { // Stops at the attempt's timeout, or with its ownership.
 				defer c.receivers.leave(p.to)
 				defer c.occupy(shard)()
 				p.attempt()
@@ -86,7 +86,7 @@ func (c *courier) dispatch(p *pair) {
 }
 
 // occupy keeps a delivery's place in its shard's line until leave is called, or the delivery proves slow.
-func (c *courier) occupy(shard kindShard) (leave func()) {
+func (c *dispatcher) occupy(shard kindShard) (leave func()) {
 	moved := make(chan bool, 1)
 	timer := time.AfterFunc(slowAfter, func() {
 		ok := c.slow.Take(1, maxSlow)
@@ -104,7 +104,7 @@ func (c *courier) occupy(shard kindShard) (leave func()) {
 	}
 }
 
-func (c *courier) targetOf(ctx context.Context, kind string) (target, error) {
+func (c *dispatcher) targetOf(ctx context.Context, kind string) (target, error) {
 	if kind == c.name {
 		return c.target, nil
 	}
@@ -116,7 +116,7 @@ func (c *courier) targetOf(ctx context.Context, kind string) (target, error) {
 	if r == nil {
 		r = &remoteKind{done: make(chan struct{})}
 		c.targets[kind] = r
-		c.tasks.Go(func() { c.resolve(kind, r) }) // Stops with the courier.
+		c.tasks.Go(func() { c.resolve(kind, r) }) // Stops with the dispatcher.
 	}
 	c.mu.Unlock()
 	select {
@@ -136,8 +136,8 @@ func (s *nodeState) targetOf(name string) target {
 	return nil
 }
 
-// resolve completes r. If it opens a pool, it keeps the pool open until the courier is closed.
-func (c *courier) resolve(kind string, r *remoteKind) {
+// resolve completes r. If it opens a pool, it keeps the pool open until the dispatcher is closed.
+func (c *dispatcher) resolve(kind string, r *remoteKind) {
 	var opened *pool.Pool
 	switch p, err := readPlacement(c.ctx, c.n, kind); {
 	case err != nil || p.Pool == "":

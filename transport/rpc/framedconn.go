@@ -31,15 +31,15 @@ const (
 	patientPing = "p"
 )
 
-// A link is the part of a connection that both sides have in common: a sendQueue with its writer,
+// A framedConn is the part of a connection that both sides have in common: a sendQueue with its writer,
 // pings, and a reader that detects silence. Its owner runs writeLoop in one goroutine and calls
 // read from another.
-type link struct {
+type framedConn struct {
 	nc   net.Conn
 	opts *Options
 	out  *sendQueue
 	in   *bufio.Reader
-	done chan struct{} // closed when the link is broken
+	done chan struct{} // closed when the connection is broken
 	// These two are never reset.
 	patient, peerPatient atomic.Bool
 
@@ -47,28 +47,28 @@ type link struct {
 	err  error // why; set before done is closed
 }
 
-func newLink(nc net.Conn, o *Options) *link {
-	l := &link{nc: nc, opts: o, out: newSendQueue(o.MaxBody), done: make(chan struct{})}
-	l.in = bufio.NewReaderSize(&idleTimeoutReader{nc: nc, timeout: o.Dead, slack: o.Slack, patient: &l.patient}, readBuffer)
-	return l
+func newFramedConn(nc net.Conn, o *Options) *framedConn {
+	fc := &framedConn{nc: nc, opts: o, out: newSendQueue(o.MaxBody), done: make(chan struct{})}
+	fc.in = bufio.NewReaderSize(&idleTimeoutReader{nc: nc, timeout: o.Dead, slack: o.Slack, patient: &fc.patient}, readBuffer)
+	return fc
 }
 
-// close breaks the link. The connection is closed, its goroutines end, and frames that the writer
+// close breaks the connection. The socket is closed, its goroutines end, and frames that the writer
 // has not taken are never sent. Only the first reason is kept.
-func (l *link) close(err error) {
-	l.once.Do(func() {
-		l.err = err
-		l.out.fail(err)
-		close(l.done)
-		_ = l.nc.Close() // the connection is unusable, whatever the result
+func (fc *framedConn) close(err error) {
+	fc.once.Do(func() {
+		fc.err = err
+		fc.out.fail(err)
+		close(fc.done)
+		_ = fc.nc.Close() // the connection is unusable, whatever the result
 	})
 }
 
-// send queues m, waiting for room until the link breaks or quit is closed. If quit is closed first,
+// send queues m, waiting for room until the connection breaks or quit is closed. If quit is closed first,
 // stopped is true and m is not queued.
-func (l *link) send(m *message, quit <-chan struct{}) (at frameOffset, stopped bool, err error) {
+func (fc *framedConn) send(m *message, quit <-chan struct{}) (at frameOffset, stopped bool, err error) {
 	for {
-		at, full, err := l.out.put(m, false)
+		at, full, err := fc.out.put(m, false)
 		if full == nil {
 			return at, false, err
 		}
@@ -80,22 +80,22 @@ func (l *link) send(m *message, quit <-chan struct{}) (at frameOffset, stopped b
 	}
 }
 
-// writeLoop writes queued frames in batches until the link breaks. At each tick it calls onTick and
+// writeLoop writes queued frames in batches until the connection breaks. At each tick it calls onTick and
 // then queues a ping.
-func (l *link) writeLoop(onTick func()) {
-	tick := time.NewTimer(min(l.untilPing(), l.opts.Dead/pingsPerTimeout))
+func (fc *framedConn) writeLoop(onTick func()) {
+	tick := time.NewTimer(min(fc.untilPing(), fc.opts.Dead/pingsPerTimeout))
 	defer tick.Stop()
 	var written, nextYield time.Time
 	for {
 		select {
-		case <-l.done:
+		case <-fc.done:
 			return
 		case <-tick.C:
-			tick.Reset(l.untilPing())
+			tick.Reset(fc.untilPing())
 			onTick()
-			// On a broken link it is refused, and the loop ends.
-			_, _, _ = l.out.put(l.nextPing(), true)
-		case <-l.out.wake:
+			// On a broken connection it is refused, and the loop ends.
+			_, _, _ = fc.out.put(fc.nextPing(), true)
+		case <-fc.out.wake:
 		}
 		if now := time.Now(); now.Sub(written) < burstGap && !now.Before(nextYield) {
 			runtime.Gosched() // The callers woken by the last batch of answers can add their frames.
@@ -103,9 +103,9 @@ func (l *link) writeLoop(onTick func()) {
 				nextYield = now.Add(yieldBackoff * took)
 			}
 		}
-		for b := l.out.take(nil); len(b) > 0; b = l.out.take(b) {
-			if _, err := l.nc.Write(b); err != nil {
-				l.close(err)
+		for b := fc.out.take(nil); len(b) > 0; b = fc.out.take(b) {
+			if _, err := fc.nc.Write(b); err != nil {
+				fc.close(err)
 				return
 			}
 			written = time.Now()
@@ -113,28 +113,28 @@ func (l *link) writeLoop(onTick func()) {
 	}
 }
 
-func (l *link) nextPing() *message {
-	if !l.patient.Load() && l.opts.Patient != nil && l.opts.Patient() {
-		l.patient.Store(true)
+func (fc *framedConn) nextPing() *message {
+	if !fc.patient.Load() && fc.opts.Patient != nil && fc.opts.Patient() {
+		fc.patient.Store(true)
 		return &message{kind: kindPing, body: []byte(patientPing)}
 	}
 	return &message{kind: kindPing}
 }
 
 // untilPing returns the time until the next ping. The time is shortened by up to a fifth to end at a
-// round date, at which other links and the node's timers wake an idle process too.
-func (l *link) untilPing() time.Duration {
-	now, interval := time.Now(), l.opts.Dead/pingsPerTimeout
+// round date, at which other connections and the node's timers wake an idle process too.
+func (fc *framedConn) untilPing() time.Duration {
+	now, interval := time.Now(), fc.opts.Dead/pingsPerTimeout
 	// The first long interval follows a ping, whose arrival makes the peer move its deadline.
-	if l.peerPatient.Load() {
+	if fc.peerPatient.Load() {
 		interval *= patience
 	}
 	return interval - now.Sub(now.Truncate(interval/5))
 }
 
 // read returns the next message and the buffer that holds its body, which is buf if it fits.
-func (l *link) read(buf []byte) (message, []byte, error) {
-	buf, err := transport.ReadFrame(l.in, buf, maxPayload(l.opts.MaxBody))
+func (fc *framedConn) read(buf []byte) (message, []byte, error) {
+	buf, err := transport.ReadFrame(fc.in, buf, maxPayload(fc.opts.MaxBody))
 	if err != nil {
 		if errors.Is(err, os.ErrDeadlineExceeded) {
 			err = errDead
@@ -143,7 +143,7 @@ func (l *link) read(buf []byte) (message, []byte, error) {
 	}
 	m, err := parseMessage(buf)
 	if m.kind == kindPing && m.id == 0 && string(m.body) == patientPing {
-		l.peerPatient.Store(true)
+		fc.peerPatient.Store(true)
 	}
 	return m, buf, err
 }

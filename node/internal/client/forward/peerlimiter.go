@@ -21,41 +21,41 @@ const (
 	maxDials      = 16
 )
 
-// dialRest is the longest time between two attempts to connect to a peer that is unreachable.
-const dialRest = 200 * time.Millisecond
+// maxDialBackoff is the longest time between two attempts to connect to a peer that is unreachable.
+const maxDialBackoff = 200 * time.Millisecond
 
-// A link bounds what one handler's attempts cost a peer. It is safe for concurrent use.
-type link struct {
+// A peerLimiter bounds what one handler's attempts cost a peer. It is safe for concurrent use.
+type peerLimiter struct {
 	unaccepted retry.Limit
 	dials      dialLimit
 	refusals   refusals
 
 	mu      sync.Mutex // guards the fields below
 	dialErr error      // nil unless the last attempt got no connection
-	rest    rest
+	backoff sharedBackoff
 }
 
-// linkTo returns the link to a node.
-func (f *Handler) linkTo(node string) *link {
-	f.linksMu.Lock()
-	defer f.linksMu.Unlock()
-	l := f.links[node]
+// limiterFor returns the limiter for a node.
+func (f *Handler) limiterFor(node string) *peerLimiter {
+	f.limitersMu.Lock()
+	defer f.limitersMu.Unlock()
+	l := f.limiters[node]
 	if l == nil {
-		maps.DeleteFunc(f.links, func(node string, _ *link) bool {
+		maps.DeleteFunc(f.limiters, func(node string, _ *peerLimiter) bool {
 			_, known := f.peers.Gossip.Member(node)
 			return !known
 		})
-		l = &link{unaccepted: retry.Limit{Min: minUnaccepted, Max: maxUnaccepted, MaxConnecting: maxConnecting, MaxWaiting: maxWaitingEach}}
+		l = &peerLimiter{unaccepted: retry.Limit{Min: minUnaccepted, Max: maxUnaccepted, MaxConnecting: maxConnecting, MaxWaiting: maxWaitingEach}}
 		l.dials.users = map[net.Conn]*dial{}
 		l.dials.turn.Init()
-		f.links[node] = l
+		f.limiters[node] = l
 	}
 	return l
 }
 
-// A slot is one attempt's share of a link's limits.
+// A slot is one attempt's share of a peerLimiter's limits.
 type slot struct {
-	link               *link
+	limiter            *peerLimiter
 	dial               *dial
 	connected, release func()
 	dialing            atomic.Bool // the transport is looking for a connection
@@ -63,7 +63,7 @@ type slot struct {
 }
 
 // acquire waits until an attempt may start. The caller must close the slot.
-func (l *link) acquire(ctx context.Context, dialTimeout time.Duration) (*slot, error) {
+func (l *peerLimiter) acquire(ctx context.Context, dialTimeout time.Duration) (*slot, error) {
 	connected, release, err := l.unaccepted.Acquire(ctx)
 	if err != nil {
 		return nil, err
@@ -73,7 +73,7 @@ func (l *link) acquire(ctx context.Context, dialTimeout time.Duration) (*slot, e
 		release()
 		return nil, err
 	}
-	return &slot{link: l, dial: d, connected: connected, release: release}, nil
+	return &slot{limiter: l, dial: d, connected: connected, release: release}, nil
 }
 
 // accepted lets the next attempt start.
@@ -87,24 +87,24 @@ func (s *slot) close() {
 	s.release()
 }
 
-// resting returns the error of the last dial, unless the peer is reachable or the caller is chosen
+// recentDialError returns the error of the last dial, unless the peer is reachable or the caller is chosen
 // to dial again.
-func (l *link) resting() error {
+func (l *peerLimiter) recentDialError() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.dialErr != nil && !l.rest.over(dialRest) {
+	if l.dialErr != nil && !l.backoff.over(maxDialBackoff) {
 		return l.dialErr
 	}
 	return nil
 }
 
 // dialed records whether an attempt got a connection.
-func (l *link) dialed(err error) {
+func (l *peerLimiter) dialed(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.dialErr = err
 	if err == nil {
-		l.rest = rest{}
+		l.backoff = sharedBackoff{}
 	}
 }
 
@@ -116,7 +116,7 @@ func (s *slot) trace(ctx context.Context, handshakes bool) context.Context {
 		GotConn: func(c httptrace.GotConnInfo) {
 			s.dial.gotConn(c)
 			s.dialing.Store(false)
-			s.link.dialed(nil)
+			s.limiter.dialed(nil)
 			s.connected()
 		},
 		PutIdleConn: s.dial.putIdle,
@@ -151,8 +151,8 @@ func (s *slot) handshake(running bool) {
 	switch {
 	case s.handshaking.Swap(running) == running:
 	case running:
-		s.link.unaccepted.AddConnecting(1)
+		s.limiter.unaccepted.AddConnecting(1)
 	default:
-		s.link.unaccepted.AddConnecting(-1)
+		s.limiter.unaccepted.AddConnecting(-1)
 	}
 }
