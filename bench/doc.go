@@ -43,6 +43,7 @@
 //
 //   - put: write the client's own record, with 64 bytes or 1 KiB of new random data.
 //   - put-on: the same for 20 s, or 10 s with -published, of which the second half counts.
+//   - put-random: like put, but each write goes to a random shard, as hashed keys do.
 //   - put-new: write a record under a new random key.
 //   - get: read a record linearizably.
 //   - lock: acquire and release an uncontended lock.

@@ -49,7 +49,7 @@ func TestRun_Check(t *testing.T) {
 	slices.Sort(got)
 	want := []string{
 		"campaign", "churn-1ms", "churn-1ms-disk", "churn-1ms-memory", "fill", "fill-disk", "fill-memory", "fill-restart", "fill-written",
-		"found", "get", "handoff", "handover", "held-cpu", "held-memory", "idle-cpu", "idle-memory", "lock", "put", "restart",
+		"found", "get", "handoff", "handover", "held-cpu", "held-memory", "idle-cpu", "idle-memory", "lock", "put", "put-random", "restart",
 		"takeover-lock", "takeover-owner", "watch",
 	}
 	if harness.WrittenTo(dir) == 0 { // its file system has no device that counts

@@ -221,7 +221,7 @@ func unmoved(leaders func() ([]int, error), load func(leader []int) (*tally, err
 func (c *cluster) loadAround(ctx context.Context, leader []int, k Case, l load) (*tally, error) {
 	ctx, cancel := context.WithTimeout(ctx, l.Warm+l.For+slow)
 	defer cancel()
-	l.Workload, l.Bytes = k.Workload, k.Bytes
+	l.Workload, l.Bytes, l.Shards = k.Workload, k.Bytes, k.Shards
 	return c.order(ctx, place(k, leader), l)
 }
 

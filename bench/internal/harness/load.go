@@ -13,15 +13,16 @@ import (
 
 // Workloads that clients run in a closed loop: each starts an operation when its last has finished.
 const (
-	Put      = "put"      // write a record of the client's own
-	PutOn    = "put-on"   // the same, measured only after some seconds
-	PutNew   = "put-new"  // write a record under a new random key
-	Fill     = "fill"     // the same, for a fixed number of records
-	Get      = "get"      // read a record linearizably
-	Lock     = "lock"     // acquire and release an uncontended lock
-	Handoff  = "handoff"  // acquire and release one shared lock; the latency is the wait
-	Campaign = "campaign" // win and resign an uncontested election
-	Watch    = "watch"    // client 0 writes; the latency lasts until the others see the write
+	Put       = "put"        // write a record of the client's own
+	PutOn     = "put-on"     // the same, measured only after some seconds
+	PutRandom = "put-random" // like Put, in a random shard each time
+	PutNew    = "put-new"    // write a record under a new random key
+	Fill      = "fill"       // the same, for a fixed number of records
+	Get       = "get"        // read a record linearizably
+	Lock      = "lock"       // acquire and release an uncontended lock
+	Handoff   = "handoff"    // acquire and release one shared lock; the latency is the wait
+	Campaign  = "campaign"   // win and resign an uncontested election
+	Watch     = "watch"      // client 0 writes; the latency lasts until the others see the write
 )
 
 // smallest is the minimum size of a value, which holds the time of its write.
@@ -120,6 +121,8 @@ func (l *load) operation(ctx context.Context, s Server, c client) (func() (time.
 	switch l.Workload {
 	case Put, PutOn:
 		return timed(func() error { return s.Put(ctx, c.Shard, name, scramble(value)) }), nil
+	case PutRandom:
+		return timed(func() error { return s.Put(ctx, 1+rand.N(l.Shards), name, scramble(value)) }), nil
 	case PutNew, Fill:
 		return timed(func() error {
 			return s.Put(ctx, c.Shard, fmt.Sprintf("%s/%016x", Fill, rand.Uint64()), scramble(value))

@@ -87,7 +87,7 @@ func parse(args []string) (o options, err error) {
 	f.DurationVar(&o.syncDelay, "sync-delay", 0, "add this time to each sync of every system, such as 5ms for a network volume")
 	f.BoolVar(&o.keep, "keep", false, "keep the directory with the logs of the systems")
 	f.StringVar(&o.profile, "profile", "", "have each member write a CPU profile into this `directory` when it ends in order")
-	only := f.String("run", "", "only what matches this `regexp`: put, put-new, get, lock, handoff, campaign, watch, each with its case, as in 'put owner, 64 clients'; idle, unused, takeover, takeover-lock-leader, takeover-silent, handover, restart, held, footprint, fill, churn")
+	only := f.String("run", "", "only what matches this `regexp`: put, put-random, put-new, get, lock, handoff, campaign, watch, each with its case, as in 'put owner, 64 clients'; idle, unused, takeover, takeover-lock-leader, takeover-silent, handover, restart, held, footprint, fill, churn")
 	if err := f.Parse(args); err != nil {
 		return o, err
 	}

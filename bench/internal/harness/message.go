@@ -48,6 +48,7 @@ type answer struct {
 type load struct {
 	Workload string        `json:"workload"`
 	Bytes    int           `json:"bytes"`
+	Shards   int           `json:"shards"` // PutRandom writes to the shards from 1 to this number
 	Warm     time.Duration `json:"warm"`
 	For      time.Duration `json:"for"`
 	Count    int           `json:"count"` // minimum operations per client, all counted; 0 counts those within For
