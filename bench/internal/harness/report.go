@@ -25,6 +25,7 @@ func (r *report) print(out io.Writer, rows []Row) error {
 		r.ratios(&tables)
 	}
 	absolute(&tables, rows)
+	legend(&tables, rows)
 	r.settings(&settings)
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	if _, err := io.WriteString(w, tables.String()); err != nil {
@@ -79,7 +80,7 @@ func (r *results) cases() (all []Case) {
 func (r *report) ratios(w *strings.Builder) {
 	ours := r.systems[0].Name
 	fmt.Fprintf(w, "\nHOW MANY TIMES BETTER %s IS: more operations a second, or less time, memory and CPU.\n", strings.ToUpper(ours))
-	fmt.Fprintf(w, "Median of the ratios of the rounds (least to largest). Below 1 the other is better.\n\nworkload\tcase")
+	fmt.Fprintf(w, "Median of the ratios of the rounds (least to largest). Below 1 the other is better. A range that includes 1 is a tie.\n\nworkload\tcase")
 	for _, s := range r.systems[1:] {
 		fmt.Fprintf(w, "\tvs %s", s.Name)
 	}
@@ -93,12 +94,22 @@ func (r *report) ratios(w *strings.Builder) {
 				continue
 			}
 			any = true
-			line += fmt.Sprintf("\t%s (%s to %s)", times(median), times(low), times(high))
+			line += "\t" + formatRatio(median, low, high)
 		}
 		if any {
 			fmt.Fprintln(w, line)
 		}
 	}
+}
+
+// formatRatio formats a ratio with its range. If the rounds disagree about which system is better,
+// the median would suggest a winner, so it is left out.
+func formatRatio(median, low, high float64) string {
+	verdict := times(median)
+	if low <= 1 && high >= 1 {
+		verdict = "tie"
+	}
+	return fmt.Sprintf("%s (%s to %s)", verdict, times(low), times(high))
 }
 
 // times formats a ratio with two digits, or with all its integer digits if there are more.
@@ -109,6 +120,7 @@ func times(x float64) string {
 	return fmt.Sprintf("%.2g×", x)
 }
 
+// absolute writes a table of the rates and times, and another table of the remaining values.
 func absolute(w *strings.Builder, rows []Row) {
 	fmt.Fprintf(w, "\nABSOLUTE NUMBERS: medians of the rounds (least to largest); p50 and p99 of all operations; CPU of all processes together.\n\n")
 	fmt.Fprintln(w, "workload\tcase\tsystem\tops/s\tp50\tp99\tCPU/op\tn")
@@ -120,17 +132,21 @@ func absolute(w *strings.Builder, rows []Row) {
 		}
 	}
 	slices.SortStableFunc(rows, func(a, b Row) int { return slices.Index(seen, a.Case) - slices.Index(seen, b.Case) })
+	var values strings.Builder
 	for _, r := range rows {
-		fmt.Fprintf(w, "%s\t%s\t", r.label(), r.System)
+		name := r.label() + "\t" + r.System
 		switch {
 		case r.Unit != "":
 			digits := max(3, len(fmt.Sprintf("%.0f", r.Value))) // keep all integer digits
-			fmt.Fprintf(w, "%.*g %s\n", digits, r.Value, r.Unit)
+			fmt.Fprintf(&values, "%s\t%.*g %s\n", name, digits, r.Value, r.Unit)
 		case r.OpsPerS > 0:
-			fmt.Fprintf(w, "%.0f (%.0f to %.0f)\t%s\t%s\t%s\t%d\n", r.OpsPerS, r.Low, r.High, ofMicros(r.P50), ofMicros(r.P99), ofMicros(r.CPU), r.Samples)
+			fmt.Fprintf(w, "%s\t%.0f (%.0f to %.0f)\t%s\t%s\t%s\t%d\n", name, r.OpsPerS, r.Low, r.High, ofMicros(r.P50), ofMicros(r.P99), ofMicros(r.CPU), r.Samples)
 		default:
-			fmt.Fprintf(w, "\t%s\t%s\t\t%d\n", ofMicros(r.P50), ofMicros(r.P99), r.Samples)
+			fmt.Fprintf(w, "%s\t\t%s\t%s\t\t%d\n", name, ofMicros(r.P50), ofMicros(r.P99), r.Samples)
 		}
+	}
+	if values.Len() > 0 {
+		fmt.Fprintf(w, "\nworkload\tcase\tsystem\tvalue\n%s", values.String())
 	}
 }
 
