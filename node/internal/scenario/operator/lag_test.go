@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -121,10 +122,16 @@ func TestHealth_LostTCP(t *testing.T) {
 					time.Sleep(wait)
 					wantLagging(t, c.Node(0), "node-2", x.nodes/2-1)
 				}
+				harness.WantStatus(t, "the lagging node", c.Node(2), "/readyz", http.StatusServiceUnavailable)
+				harness.WantStatus(t, "its peer", c.Node(0), "/readyz", http.StatusOK)
+				if err := c.Node(0).CheckStartup(harness.Within(t, time.Second)); err == nil {
+					t.Error("its peer passes the startup probe")
+				}
 				wall.block(nil)
 				if h := awaitVerdict(t, c, c.Node(0), node.VerdictHealthy); h.FailureTolerance != x.nodes/2 {
 					t.Errorf("after the repair: got tolerance %d, want %d", h.FailureTolerance, x.nodes/2)
 				}
+				c.Await("/readyz after the repair", func() bool { return harness.Probe(c.Node(2), "/readyz").Code == http.StatusOK })
 			})
 		})
 	}
@@ -179,6 +186,7 @@ func TestHealth_DisksFromDifferentTimes(t *testing.T) {
 				write(first, 60, "kept")
 				time.Sleep(5 * time.Second)
 				wantLagging(t, c.Node(first), "node-2", 0)
+				harness.WantStatus(t, "the diverged node", c.Node(2), "/readyz", http.StatusServiceUnavailable)
 
 				// The runbook's remedy.
 				old := c.Node(2).ID()
