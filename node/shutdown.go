@@ -50,8 +50,11 @@ var ErrQuorumLost = base.ErrQuorumLost
 // no deadline, it takes up to twice DrainTimeout.
 //
 // If time or spare nodes are lacking, the error says so. It matches [ErrQuorumLost] if a
-// shard stops as a result. It is no error to stop the last nodes of a cluster one after another,
-// unless they are ephemeral, or to stop a node that has the only replica of a shard.
+// shard stops as a result. It is no error to stop a node that has the only replica of a shard.
+//
+// The last nodes of a cluster may stop one after another. If other nodes are already down and no
+// replica can move, Shutdown therefore only logs a warning. It still returns the error on an ephemeral
+// node, and after HandOver if one of those nodes has failed instead of being shut down.
 func (n *Node) Shutdown(ctx context.Context) error {
 	if n.rt.Ctx.Err() != nil {
 		return n.Close()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -170,6 +171,13 @@ type survey map[string]peerState
 type peerState struct {
 	report
 	answered, client, stalled bool
+}
+
+// answering returns the nodes that have answered.
+func (s survey) answering() survey {
+	answering := maps.Clone(s)
+	maps.DeleteFunc(answering, func(_ string, p peerState) bool { return !p.answered })
+	return answering
 }
 
 // staying counts the nodes that can have replicas and are not stopping.

@@ -1,11 +1,13 @@
 package departure
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/client/router"
@@ -39,7 +41,7 @@ type turn struct {
 
 // AwaitTurn waits until every shard keeps its quorum without this node, or no other node stays. It
 // reports the second case as last. If the node has to go without that, the error matches
-// base.ErrQuorumLost and says what was lacking.
+// base.ErrQuorumLost and says what was lacking, except as described at mayEndCluster.
 func (c *Coordinator) AwaitTurn(ctx context.Context, routers *router.Set, limits Limits) (last bool, err error) {
 	c.Advance(Waiting)
 	defer c.Advance(Going)
@@ -58,9 +60,9 @@ func (c *Coordinator) AwaitTurn(ctx context.Context, routers *router.Set, limits
 			c.rt.Log.Info("waiting to stop until shards have a quorum without this node", "count", len(needed))
 		}
 		mayReturn := t.together || time.Since(t.began) < limits.Restart
-		hopeless := t.obstacle() != "" && !mayReturn
+		hopeless := t.obstacle(t.others.staying()) != "" && !mayReturn
 		if hopeless || !time.Now().Before(limits.Deadline) || !syncx.Sleep(ctx, pollInterval) {
-			return false, t.giveUp()
+			return false, t.giveUp(limits)
 		}
 	}
 }
@@ -129,10 +131,10 @@ func (t *turn) outlasts(node string) bool {
 	return t.ticket != 0 && (p.Ticket > t.ticket || p.Ticket == t.ticket && node > t.rt.ID.Node)
 }
 
-// obstacle returns why no move can make this node dispensable, or "".
-func (t *turn) obstacle() string {
+// obstacle returns why no move to that many staying nodes can make this node dispensable, or "".
+func (t *turn) obstacle(staying int) string {
 	switch {
-	case t.others.staying() < minStaying:
+	case staying < minStaying:
 		return "no spare node can take its replicas: start another node"
 	case !t.alive(t.system):
 		return "no replica can move while the system shard has no quorum: start the nodes that are down"
@@ -141,34 +143,37 @@ func (t *turn) obstacle() string {
 }
 
 // giveUp returns the error of a node that goes before its turn.
-func (t *turn) giveUp() error {
+func (t *turn) giveUp(limits Limits) error {
 	lost := t.needed(group.hasQuorum)
 	if len(lost) == 0 {
 		return nil
 	}
-	why := t.obstacle()
-	// Nodes that are stopped one after another cannot know that the whole cluster is meant to stop.
-	expected := why != "" && !t.together && t.absentNodesLeft()
-	if why == "" {
-		why = "the time ran out before other replicas had caught up: give Shutdown more time"
-	}
+	// A silent node was worth the wait, but it is no spare node, whatever gossip says by now.
+	obstacle := t.obstacle(t.others.answering().staying())
+	why := cmp.Or(obstacle, "the time ran out before other replicas had caught up: give Shutdown more time")
 	err := fmt.Errorf("%w: shards %v need this node, and %s", base.ErrQuorumLost, lost, why)
 	t.rt.Log.Warn("stopping although shards need this node", "err", err)
-	if expected {
+	if obstacle != "" && t.mayEndCluster(limits) {
 		return nil
 	}
 	return err
 }
 
-// absentNodesLeft reports whether the voters that are missing were all shut down on purpose.
-func (t *turn) absentNodesLeft() bool {
-	for _, g := range t.groups {
-		for _, node := range g.voters {
-			m, _ := t.peers.Gossip.Member(node)
-			if !m.Leaves && !t.others[node].answered {
-				return false
-			}
-		}
+// mayEndCluster reports whether this stop may be a step in stopping a cluster one node after another.
+// One such step has to end the quorum, and the disks keep the data, so that step is no error. A peer's
+// fault changes this only for a caller that has asked to wait for its peers.
+func (t *turn) mayEndCluster(limits Limits) bool {
+	if t.together || t.peers.Gossip.Self().Ephemeral {
+		return false
 	}
-	return true
+	return limits.Restart == 0 || !slices.ContainsFunc(t.groups, t.hasFaultyVoter)
+}
+
+// hasFaultyVoter reports whether another voter is known to be out of service without having been shut down.
+func (t *turn) hasFaultyVoter(g group) bool {
+	return slices.ContainsFunc(g.voters, func(node string) bool {
+		m, known := t.peers.Gossip.Member(node)
+		shutDown := m.Leaves || m.State == membership.Left // Either message may arrive without the other.
+		return known && !shutDown && !t.works(g, node)
+	})
 }

@@ -118,8 +118,9 @@ func TestShutdown_QuorumLost(t *testing.T) {
 		want  string
 	}{
 		"Together": {3, func(f *fleet) error { return f.tryStop(0, 1) }, "no spare node"},
-		"AfterCrash": {3, func(f *fleet) error {
+		"HandOverAfterCrash": {3, func(f *fleet) error {
 			f.Kill(0)
+			f.handOver(1)
 			return f.tryStop(1)
 		}, "no spare node"},
 		"NoTime": {5, func(f *fleet) error {
@@ -137,6 +138,34 @@ func TestShutdown_QuorumLost(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The last nodes with disks stop in turn without an error, however the first node has ended and
+// whatever gossip knows about that.
+func TestShutdown_LastNodesInTurn(t *testing.T) {
+	for name, endFirst := range map[string]func(f *fleet){
+		"AfterShutdown": func(f *fleet) { f.stop(0) },
+		"AfterCrash":    func(f *fleet) { f.Kill(0) },
+		"AfterSilence":  func(f *fleet) { f.Isolate(0) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			runFleet(t, fleetOptions{nodes: 3}, func(t *testing.T, f *fleet) {
+				endFirst(f)
+				if took := f.stop(1) + f.stop(2); took > gracePeriod {
+					t.Errorf("the stops took %v, want at most %v", took, gracePeriod)
+				}
+			})
+		})
+	}
+}
+
+// A crashed node is no spare node, even if the deadline comes before gossip has noticed the crash.
+func TestShutdown_ShortDeadlineAfterCrash(t *testing.T) {
+	runFleet(t, fleetOptions{nodes: 3}, func(t *testing.T, f *fleet) {
+		f.Kill(0)
+		defer f.Close(1)
+		harness.WantErr(t, "shut down", f.Node(1).Shutdown(harness.Within(t, 4*time.Second)), nil)
+	})
 }
 
 // A whole cluster stops quickly and quietly, although every node has sessions to end.
