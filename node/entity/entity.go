@@ -80,6 +80,7 @@ func (k *Kind[S]) withState(inv *invocation, fn func(*Entity[S]) error) error {
 	if err := k.decodeState(inv.state, &e.State); err != nil {
 		return fmt.Errorf("%w: cannot decode the state: %v", node.ErrBadValue, err)
 	}
+	k.warnOfRenamed(inv, &e.State)
 	// The stored bytes do not serve for the comparison, because other code may have written them.
 	before, beforeErr := codec.Marshal(c, &e.State)
 	inv.started = true
@@ -123,8 +124,25 @@ func (k *Kind[S]) decodeState(stored *pb.State, state *S) (err error) {
 		return err
 	}
 	*state, err = codec.Decode[S](k.kind.opts.Codec, stored.Value)
-	if err != nil || stored.Version == k.kind.opts.Version {
-		return err
+	return err
+}
+
+// warnOfRenamed logs the first failure of checkRenamed. The handler runs anyway, because a working program
+// may have removed one field and added another.
+func (k *Kind[S]) warnOfRenamed(inv *invocation, state *S) {
+	if k.warnedOfRenamed.Load() {
+		return
+	}
+	err := k.checkRenamed(inv.state, state)
+	if err != nil && k.warnedOfRenamed.CompareAndSwap(false, true) {
+		k.kind.log.Warn("an entity's older state loses a field that may have been renamed", "key", inv.cell.key, "err", err)
+	}
+}
+
+// checkRenamed returns an error if a decoded state seems to have needed OnUpgrade.
+func (k *Kind[S]) checkRenamed(stored *pb.State, state *S) error {
+	if stored == nil || stored.Version == k.kind.opts.Version || k.upgrade.Load() != nil {
+		return nil
 	}
 	if err := codec.CheckRenamed(k.kind.opts.Codec, state, stored.Value); err != nil {
 		return fmt.Errorf("it has version %d with other fields, and node %s has not called OnUpgrade: %w", stored.Version, k.kind.n.Name(), err)

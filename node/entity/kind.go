@@ -22,6 +22,8 @@ import (
 type Kind[S any] struct {
 	kind    *kind
 	upgrade atomic.Pointer[func(version uint32, stored []byte) (S, error)]
+
+	warnedOfRenamed atomic.Bool
 }
 
 // kind is the part of a Kind that does not depend on the state's type.
@@ -126,7 +128,9 @@ func (k *Kind[S]) OnAlarm(fn func(ctx context.Context, e *Entity[S]) error) {
 }
 
 // OnUpgrade sets the function that decodes state with a lower version than [Options.Version].
-// Without it, the codec decodes such state, and JSON with a renamed field fails with node.ErrBadValue.
+// Without it, the codec decodes such state. If a JSON field then seems to have been renamed, [Kind.Read]
+// fails with node.ErrBadValue, while handlers run without the old field and a warning is logged.
+//
 // The new form is stored when a handler next changes the state. Call OnUpgrade before [Kind.Serve] and
 // [Kind.Read], also on nodes that only read. It panics if fn is nil.
 func (k *Kind[S]) OnUpgrade(fn func(version uint32, stored []byte) (S, error)) {

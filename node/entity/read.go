@@ -34,7 +34,11 @@ func (k *Kind[S]) read(ctx context.Context, key string, state *S) error {
 	if _, err := readStored(ctx, shard, k.kind.keys.State(key), r); err != nil {
 		return err
 	}
-	if err := k.decodeState(r.State, state); err != nil { // A rollout may end this failure.
+	err := k.decodeState(r.State, state)
+	if err == nil {
+		err = k.checkRenamed(r.State, state)
+	}
+	if err != nil { // A rollout may end this failure.
 		return delivery.Transient(fmt.Errorf("%w: cannot decode the state: %v", node.ErrBadValue, err))
 	}
 	return nil

@@ -70,13 +70,17 @@ func TestState_Upgrade(t *testing.T) {
 	})
 }
 
-// Without OnUpgrade, older state fails if a field was renamed, but not if one was added or removed.
+// Without OnUpgrade, Read fails if a field seems renamed, but not if one was added or removed. Handlers
+// run as in earlier releases, with one warning.
 func TestState_NoUpgrade(t *testing.T) {
 	setup{opts: Options{Version: 2}}.run(t, func(t *testing.T, r *rig) {
 		for _, state := range []string{`{"Dollars":3}`, `{"Dollars":3,"Rung":1}`, `{"Account":{"Balance":3,"Rung":1}}`} {
 			r.store(state, state, 1)
 			expect(t, errOf(r.client().Read(t.Context(), state)), refused, node.ErrBadValue)
-			expect(t, r.try(t.Context(), state, add(1)), refused, node.ErrBadValue)
+			expect(t, r.try(t.Context(), state, add(1)), succeeded)
+		}
+		if got := r.log.Count("OnUpgrade"); got != 1 {
+			t.Errorf("got %d warnings, want 1", got)
 		}
 		for _, state := range []string{`{"Balance":3}`, `{"balance":3,"Rung":0,"Removed":1}`} {
 			r.store(state, state, 1)
