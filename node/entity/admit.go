@@ -2,6 +2,7 @@ package entity
 
 import (
 	"fmt"
+	"math"
 
 	"github.com/oarlock/oarlock/node"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
@@ -10,9 +11,9 @@ import (
 // The limits of the backlog push back on calls and alarms. They must not stop the handlers of messages,
 // which are what empties the backlog. Those handlers therefore have a reserve above the limits.
 //
-// The reserve can fill up too, so the first message of such a handler has further exemptions. That message
-// only replaces the handled message. A full pair refuses it to push back along a chain of entities, unless
-// the pair itself waits for room, because the chain may then be a cycle.
+// Work from outside can also arrive as messages, whose handlers then fill the reserve. So the upper part
+// of a reserve is only for the handlers that empty the same backlog. The first message of a handler gets
+// more room still, because it only replaces the handled message.
 
 // The limits for calls and alarms. A message counts once for each KiB that it begins.
 const (
@@ -22,16 +23,39 @@ const (
 
 type backlogLimits struct{ pair, kind int }
 
-// limits returns the limits for the handler's next message.
-func (inv *invocation) limits() backlogLimits {
-	l := inv.t.dispatcher.limits
+// kindLimit returns the limit of the kind's backlog for the handler's next message.
+func (inv *invocation) kindLimit() int {
+	limit := inv.t.dispatcher.limits.kind
+	if !inv.servesMessage() {
+		return limit
+	}
+	reserve := limit / 4
+	if inv.request.Cause.Kind == inv.t.name {
+		reserve += limit / 2
+	}
+	if inv.replaces() {
+		reserve += limit / 4
+	}
+	return limit + reserve
+}
+
+// pairLimit returns the limit of a pair's backlog for the handler's next message. A full pair pushes back
+// along a chain of entities. If the pair itself waits for room, that chain may be a cycle.
+func (inv *invocation) pairLimit(p *pair) int {
+	limit := inv.t.dispatcher.limits.pair
+	if !inv.servesMessage() {
+		return limit
+	}
+	cause, needsRoom := inv.request.Cause, p.needsRoom.Load()
+	sameSender := cause.Kind == inv.t.name && string(cause.Key) == p.from
+	samePair := sameSender && inv.message != nil && pairOf(inv.message) == p.pairKey
 	switch {
-	case inv.replaces():
-		return backlogLimits{pair: 5 * l.pair, kind: 2 * l.kind}
-	case inv.servesMessage():
-		return backlogLimits{pair: 5 * l.pair, kind: l.kind * 3 / 2}
+	case inv.replaces() && (samePair || needsRoom):
+		return math.MaxInt
+	case sameSender || needsRoom:
+		return 12 * limit // Each message that was admitted below can become two.
 	default:
-		return l
+		return 5 * limit
 	}
 }
 
@@ -46,9 +70,9 @@ func (inv *invocation) replaces() bool { return inv.message != nil && len(inv.se
 // admit checks the limits for a message that follows earlier messages of its handler to the same
 // receiver. It returns the time of the pair's last queued message.
 func (inv *invocation) admit(m *pb.Message, earlier int) (last int64, err error) {
-	t, limits := inv.t, inv.limits()
-	if int(t.dispatcher.weight.Load())+weightOf(m) > limits.kind && !inv.freesRoomFor(m) {
-		return 0, fmt.Errorf("%w: the backlog of kind %q on node %s has reached its limit of %d messages or KiB", node.ErrOverloaded, t.name, t.n.Name(), limits.kind)
+	t, limit := inv.t, inv.kindLimit()
+	if int(t.dispatcher.weight.Load())+weightOf(m) > limit && !inv.freesRoomFor(m) {
+		return 0, fmt.Errorf("%w: the backlog of kind %q on node %s has reached its limit of %d messages or KiB", node.ErrOverloaded, t.name, t.n.Name(), limit)
 	}
 	t.outbox.mu.Lock()
 	defer t.outbox.mu.Unlock()
@@ -56,9 +80,9 @@ func (inv *invocation) admit(m *pb.Message, earlier int) (last int64, err error)
 	if p == nil {
 		return 0, nil
 	}
-	exempt := inv.replaces() && (p.needsRoom.Load() || inv.message.Origin.Kind == t.name && pairOf(inv.message) == p.pairKey)
-	if p.weight+earlier+weightOf(m) > limits.pair && !exempt {
-		return 0, fmt.Errorf("%w: the backlog for this receiver has reached its limit of %d messages or KiB", node.ErrOverloaded, limits.pair)
+	limit = inv.pairLimit(p)
+	if p.weight+earlier+weightOf(m) > limit {
+		return 0, fmt.Errorf("%w: the backlog for this receiver has reached its limit of %d messages or KiB", node.ErrOverloaded, limit)
 	}
 	return p.queue[len(p.queue)-1].Origin.Sent, nil
 }

@@ -96,9 +96,35 @@ func TestBacklog_Drains(t *testing.T) {
 	})
 }
 
+// Work from outside that arrives as messages leaves room for the handlers that empty the backlog.
+func TestBacklog_FilledByRelays(t *testing.T) {
+	for name, limits := range map[string]backlogLimits{"Pair": {pair: 4, kind: 1000}, "Kind": {pair: 1000, kind: 16}} {
+		t.Run(name, func(t *testing.T) {
+			setup{}.runBoth(t, func(t *testing.T, r *rig) {
+				const orders = 40
+				r.limitBacklog(limits.pair, limits.kind)
+				var outage atomic.Bool
+				work := steps(failWhile(&outage), sleep(time.Millisecond), r.send("log", add(1)), r.send("a", add(1)))
+				shops := must(Open[int](t.Context(), r.Node(0), "shops", &Options{Pool: r.client().kind.opts.Pool}))
+				order := Define(shops, "order", func(ctx context.Context, _ *Entity[int], _ int) (int, error) {
+					return 0, r.send("a", steps(sleep(time.Millisecond), r.send("a", work)))(ctx, nil)
+				})
+				serve(t, shops)
+				for range orders {
+					must(order.Call(t.Context(), "shop", 0))
+					time.Sleep(10 * time.Millisecond)
+				}
+				outage.Store(false)
+				r.await("a", account{Balance: orders}, time.Minute)
+				r.await("log", account{Balance: orders}, time.Second)
+			})
+		})
+	}
+}
+
 // Handlers that keep multiplying messages are stopped and reported, even if they ignore the refusal.
 func TestBacklog_Multiplying(t *testing.T) {
-	for name, limits := range map[string]backlogLimits{"Pair": {pair: 4, kind: 1000}, "Kind": {pair: 1000, kind: 10}} {
+	for name, limits := range map[string]backlogLimits{"Pair": {pair: 1, kind: 1000}, "Kind": {pair: 1000, kind: 10}} {
 		t.Run(name, func(t *testing.T) {
 			setup{}.run(t, func(t *testing.T, r *rig) {
 				r.limitBacklog(limits.pair, limits.kind)
@@ -209,6 +235,31 @@ func TestDelivery_BlamesTheHangingMessage(t *testing.T) {
 				t.Errorf("got %+v, want only request %d with %d failures", got, hang, failures)
 			}
 		}
+	})
+}
+
+// A message that has taken effect is not blamed if the write of the next message fails.
+func TestDelivery_BlamesTheUnwrittenMessage(t *testing.T) {
+	setup{}.runBoth(t, func(t *testing.T, r *rig) {
+		r.gate.OnPropose(func(e *fsmpb.Entry, next func() error) error {
+			if harness.WritesTo(e, keys.State("b")) {
+				r.Disk(0).Low(true)
+			}
+			return next()
+		})
+		// The first attempt must end before the sender looks at the receipts of a slow delivery.
+		untilFull := sync.OnceFunc(func() { time.Sleep(slowAfter * 9 / 10) })
+		second := r.number(steps(edit(func(*Entity[account]) { untilFull() }), add(10)))
+		time.Sleep(slowAfter / 2)
+		r.do("a", steps(r.send("b", add(1)), func(ctx context.Context, _ *Entity[account]) error { return r.client().op.Send(ctx, "b", second) }))
+		time.Sleep(overdueAfter + time.Second)
+		r.await("b", account{Balance: 1}, 0)
+		if got := r.overdue(); len(got) != 1 || string(got[0].Request) != fmt.Sprint(second) {
+			t.Errorf("got %+v, want only request %d", got, second)
+		}
+		r.gate.OnPropose(nil)
+		r.Disk(0).Low(false)
+		r.await("b", account{Balance: 11}, time.Minute)
 	})
 }
 

@@ -88,6 +88,9 @@ func (p *pair) deliver(ctx context.Context, next []*queuedMessage) (done int, _ 
 		}
 	} else {
 		g.advanceTo(min(int(reply.Delivered), len(next)))
+		if mayBlameWrongly(reply, next[0]) {
+			_ = g.readReceipts(ctx) // Without the receipts, the reply stands.
+		}
 		if g.done == int(reply.Delivered) { // Otherwise the status describes a message that is done.
 			err = failureOf(reply)
 		}
@@ -97,6 +100,19 @@ func (p *pair) deliver(ctx context.Context, next []*queuedMessage) (done int, _ 
 	}
 	return g.done, err
 }
+
+// mayBlameWrongly reports whether a reply's error would be stored with the first message, although its
+// handler has not failed. That message may have taken effect, as when only a later write has failed.
+func mayBlameWrongly(reply *pb.Reply, first *queuedMessage) bool {
+	if reply.Delivered > 0 || reply.Status == pb.Reply_FAILED {
+		return false
+	}
+	_, rejected := failureOf(reply).(rejection)
+	return rejected || first.needsReason()
+}
+
+// needsReason reports whether operators see the message without a reason for its wait.
+func (m *queuedMessage) needsReason() bool { return len(m.Error) == 0 && isOverdue(m.Message) }
 
 // failureOf returns the error of the first message that a delivery has not completed, if there is one.
 func failureOf(reply *pb.Reply) error {
@@ -186,7 +202,7 @@ func (p *pair) postpone(m *queuedMessage, err error) {
 		p.verify.Store(true)
 		t.problems.noteSince(p.problem(undeliverable), p.stalled, 2*maxCallTime)
 	}
-	if len(m.Error) == 0 && isOverdue(m.Message) {
+	if m.needsReason() {
 		p.storeError(m, err)
 	}
 }
