@@ -32,6 +32,21 @@ func countOnce(ctx context.Context, n *node.Node, kind, key string) {
 	add.Call(ctx, key, 1)
 }
 
+// keepSending serves a kind in which the alarm of a key sends messages without a pause.
+func keepSending(ctx context.Context, n *node.Node, kind, key string) {
+	counters, err := entity.Open[int](ctx, n, kind, nil)
+	if err != nil {
+		return // The script waits in vain.
+	}
+	wake := entity.Define(counters, "wake", func(_ context.Context, e *entity.Entity[int], _ int) (int, error) {
+		e.SetAlarm(time.Now())
+		return 0, nil
+	})
+	counters.OnAlarm(func(ctx context.Context, _ *entity.Entity[int]) error { return wake.Send(ctx, key, 0) })
+	go counters.Serve(ctx) // stops with the script
+	wake.Call(ctx, key, 0)
+}
+
 // The commands say how many messages they have left out or discarded.
 func TestMessages_Counts(t *testing.T) {
 	one := []admin.EntityMessage{{ID: "1"}}

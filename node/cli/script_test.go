@@ -184,6 +184,7 @@ func (s *stage) serve(ts *testscript.TestScript, args []string) {
 		},
 		"pool":       func() { demoPool(ctx, n) },
 		"entity":     func() { countOnce(ctx, n, name, args[2]) },
+		"sender":     func() { keepSending(ctx, n, name, args[2]) },
 		"fill-tasks": func() { fillTasks(ctx, n, name, args[2]) },
 		"run-tasks":  func() { runTasks(ctx, n, name, args[2]) },
 		"service": func() {
