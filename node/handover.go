@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/oarlock/oarlock/membership"
-	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/callctx"
 	"github.com/oarlock/oarlock/node/internal/cluster/departure"
 	"github.com/oarlock/oarlock/node/internal/shard"
@@ -25,6 +25,9 @@ import (
 // The work consists of shards, the partitions of pools, and the leaderships of [Shard.Lead]. HandOver
 // waits for their callbacks for up to [Config.DrainTimeout], so do not call it from one. Lead and a
 // pool's Own then return [ErrClosed]. Runs of [Shard.RunOnce] continue until Shutdown.
+//
+// If a shard's replicas must move first, HandOver waits for that move for up to DrainTimeout, but at
+// most four fifths of the time left in ctx.
 //
 // Shards and partitions that no staying node can take remain here until Shutdown. Calls therefore
 // keep working on a single node, and while all nodes stop together.
@@ -72,7 +75,11 @@ func (n *Node) losesReplicas() bool { return n.cfg.Ephemeral && n.joining.Load()
 func (n *Node) handOverShards(ctx context.Context) error {
 	err := n.yieldShards(ctx)
 	if cl := n.cluster.Load(); cl != nil {
-		ctx, cancel := base.WithStepTimeout(ctx, n.cfg.DrainTimeout)
+		wait := n.cfg.DrainTimeout
+		if end, ok := ctx.Deadline(); ok {
+			wait = min(wait, time.Until(end)/5*4) // Unfinished moves are no error, so ctx must not end.
+		}
+		ctx, cancel := context.WithTimeout(ctx, wait)
 		defer cancel()
 		willMove := func(s *shard.Local) bool { return s.Owned() != nil && (len(s.Replicas()) > 1 || n.cfg.Ephemeral) }
 		n.departure.AwaitMoves(ctx, func() bool { return !slices.ContainsFunc(cl.shards.Locals, willMove) })

@@ -138,11 +138,18 @@ func TestNode_HandOver_LastResort(t *testing.T) {
 	})
 }
 
-// HandOver also moves a shard whose replicas are all on stopping nodes.
+// HandOver also moves a shard whose replicas are all on stopping nodes, even if that takes much of
+// its time.
 func TestNode_HandOver_AllReplicas(t *testing.T) {
 	runFleet(t, fleetOptions{nodes: 5}, func(t *testing.T, f *fleet) {
-		with, _ := f.splitByReplica()
-		f.handOver(with...)
+		with, without := f.splitByReplica()
+		for _, i := range without {
+			f.Disk(i).Stall()
+			time.AfterFunc(3*time.Second, f.Disk(i).Resume)
+		}
+		harness.Concurrently(len(with), func(k int) {
+			harness.WantErr(t, "hand over", f.Node(with[k]).HandOver(harness.Within(t, 10*time.Second)), nil)
+		})
 		if owner := f.AwaitOwner(1); slices.Contains(with, owner) {
 			t.Errorf("got owner %d, want none of the stopping nodes %v", owner, with)
 		}
