@@ -3,8 +3,9 @@
 // jobs, and a replicated key-value store for configuration. It runs inside the service's own
 // processes, so there is no separate server to operate.
 //
-// Most programs import only this package. Package node/fence checks fencing tokens at a resource,
-// and package node/nodetest runs clusters in tests.
+// Most services begin with two packages that build on this one. [github.com/oarlock/oarlock/node/task]
+// runs a function for each key of a set, on one node at a time.
+// [github.com/oarlock/oarlock/node/app] opens the node from flags, serves HTTP and shuts down in order.
 //
 // Each process opens one [Node]. Nodes discover each other by gossip, form a Raft group for each
 // shard, and store the shard's state on their disks. A shard has at most one owner at any instant.
@@ -27,6 +28,15 @@
 //   - Configuration: [Shard.Put], [Shard.Txn], [Shard.Watch], [Typed]
 //   - Fenced writes: [Shard.Guarded]
 //   - Operations: [Node.Status], [Node.Drain], [Node.Remove], [ForgetPlan]
+//
+// # Other packages
+//
+//   - [github.com/oarlock/oarlock/node/entity]: state, alarms and messages for each key
+//   - [github.com/oarlock/oarlock/node/discovery]: service registration and lookup
+//   - [github.com/oarlock/oarlock/node/admin]: an API and a dashboard for operators
+//   - [github.com/oarlock/oarlock/node/metrics]: Prometheus metrics
+//   - [github.com/oarlock/oarlock/node/nodetest]: clusters with injected faults, for tests
+//   - [github.com/oarlock/oarlock/node/fence]: checks of fencing tokens at a resource
 //
 // # Blocking and deadlines
 //
