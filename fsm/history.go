@@ -67,7 +67,8 @@ func (m *Machine) Changes(q ChangesQuery) (page ChangePage, err error) {
 	}
 	defer m.keyspace.leave()
 	err = m.withSnapshotView(gen, m.loadPending(), func(v view) error {
-		// An overlay is avoided here, because every watch would rebuild it for every entry.
+		// withCurrentView would index the pending edits in an overlay. That is too costly here, because
+		// every watch calls Changes after every entry.
 		if q.From > v.counters.revision+1 {
 			return ErrFuture
 		}
@@ -140,13 +141,15 @@ func (v view) changes(q ChangesQuery) (ChangePage, error) {
 	last := q.From
 	err := v.eachChange(q.From, q.Skip, func(rev Revision, n uint32, stored []byte) (bool, error) {
 		full := q.Limit > 0 && len(page.Changes) >= q.Limit || q.Bytes > 0 && size >= q.Bytes
+		scannedEnough := scanned >= maxScanChanges || scannedBytes >= maxScanBytes
+		mustSplit := size >= splitAtBytes || scanned >= splitAt || scannedBytes >= 2*maxScanBytes
 		switch {
 		case rev > top:
 			return false, nil
-		case rev != last && (full || scanned >= maxScanChanges || scannedBytes >= maxScanBytes):
+		case rev != last && (full || scannedEnough):
 			page.Next = rev
 			return false, nil
-		case rev == last && (size >= splitAtBytes || scanned >= splitAt || scannedBytes >= 2*maxScanBytes):
+		case rev == last && mustSplit:
 			page.Next, page.Skip = rev, n
 			return false, nil
 		}
@@ -229,7 +232,8 @@ func (v view) walkKeyHistory(key []byte, floor, top Revision, s scanLimit, yield
 	if err != nil {
 		return 0, err
 	}
-	if sc := v.cleanups.of(rec); sc != nil && sc.rev >= floor && (top == 0 || sc.rev <= top) {
+	inRange := func(rev Revision) bool { return rev >= floor && (top == 0 || rev <= top) }
+	if sc := v.cleanups.of(rec); sc != nil && inRange(sc.rev) {
 		// The history does not have this deletion yet.
 		if more, err := yield(edit{rev: sc.rev, at: sc.at, key: rec.Key, old: rec}); !more || err != nil {
 			return sc.rev, err
@@ -240,7 +244,8 @@ func (v view) walkKeyHistory(key []byte, floor, top Revision, s scanLimit, yield
 	if rec != nil {
 		at = rec.Mod
 	}
-	if top != 0 && top < below && (at == 0 || at > top) {
+	bounded := top != 0 && top < below
+	if bounded && (at == 0 || at > top) {
 		below, at = top+1, 0
 	}
 	it, err := v.historyIter(floor, 0)

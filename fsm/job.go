@@ -55,8 +55,9 @@ func (ab *applyBatch) undoAttempt(name string) {
 func (ab *applyBatch) jobDone(x *fsmpb.JobDone) *fsmpb.Result {
 	j := ab.state.jobs[string(x.Name)]
 	c := ab.state.holder(fsmpb.Lock_JOB, x.Name, x.Token)
+	completedByToken := j != nil && j.done != 0 && j.token == Token(x.Token)
 	switch {
-	case c == nil && j != nil && j.done != 0 && j.token == Token(x.Token):
+	case c == nil && completedByToken:
 		return &fsmpb.Result{Status: fsmpb.Result_OK, Token: uint64(j.done)}
 	case c == nil:
 		return status(fsmpb.Result_NOT_HELD)

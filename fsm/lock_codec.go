@@ -32,9 +32,12 @@ func decodeClaimant(b []byte) (*claimant, []lockKey, error) {
 	c := &claimant{mode: mode, started: r.flag(), revoke: r.flag(), ticket: Token(r.uint()), token: Token(r.uint())}
 	c.maxHold, c.grace, c.value = r.duration(MaxHold), r.duration(MaxGrace), r.bytes(MaxLockValue)
 	n := r.uint()
-	if r.corrupt || n == 0 || n > 1+MaxNames || c.ticket == 0 || c.token != 0 && c.token < c.ticket ||
-		c.token == 0 && (c.started || c.revoke) ||
-		kind > fsmpb.Lock_JOB || mode > fsmpb.Lock_PERMIT || !command.ValidLockMode(kind, mode, int(n)) {
+	badCount := n == 0 || n > 1+MaxNames
+	badTicket := c.ticket == 0 || c.token != 0 && c.token < c.ticket
+	badWaiter := c.token == 0 && (c.started || c.revoke)
+	badMode := kind > fsmpb.Lock_JOB || mode > fsmpb.Lock_PERMIT || !command.ValidLockMode(kind, mode, int(n))
+	impossible := badCount || badTicket || badWaiter || badMode
+	if r.corrupt || impossible {
 		return nil, nil, fmt.Errorf("%w: lock's claimant", ErrCorrupt)
 	}
 	keys := make([]lockKey, 0, n)

@@ -131,7 +131,9 @@ func (m *Machine) Locks(kind fsmpb.Lock_Kind, prefix, after string, limit int) [
 	defer m.mu.RUnlock()
 	var views []LockState
 	for l := range m.state.lockIndex.from(lockKey{kind, max(prefix, after)}, prefix) {
-		if l.key.kind != kind || !strings.HasPrefix(l.key.name, prefix) && l.key.name > prefix || limit > 0 && len(views) == limit {
+		pastPrefix := !strings.HasPrefix(l.key.name, prefix) && l.key.name > prefix
+		full := limit > 0 && len(views) == limit
+		if l.key.kind != kind || pastPrefix || full {
 			break
 		}
 		if l.key.name > after && strings.HasPrefix(l.key.name, prefix) {

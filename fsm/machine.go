@@ -195,7 +195,9 @@ func (m *Machine) applySome(gen generationPrefix, es []Entry, cmds []*fsmpb.Entr
 	} else if cerr := m.commitLocked(); cerr != nil {
 		return n, cerr
 	}
-	if m.uncommitted == nil && n == len(es) { // Otherwise the cached records are still needed.
+	// New records must stay cached while their write is deferred, or while entries remain to be
+	// applied.
+	if m.uncommitted == nil && n == len(es) {
 		ab.state.records.dropCreated()
 	}
 	ab.state.records.evict(m.options.Recent)

@@ -62,7 +62,8 @@ func (r *recordCache) dropCreated() {
 		if rec != nil && rec.Version == 1 {
 			r.size -= cachedSize(rec.Key, rec)
 			delete(r.young, key)
-			delete(r.old, key) // An outdated record must not reappear.
+			// The old generation may have an earlier record of the key, which the next read would find.
+			delete(r.old, key)
 		}
 	}
 }

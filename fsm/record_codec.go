@@ -50,7 +50,8 @@ func peekRow(key, b []byte) (x row, err error) {
 		x.ref = r.ref()
 	}
 	x.Record, err = peekRecord(key, r.b)
-	if err == nil && (r.corrupt || x.separate() && len(x.Value) > 0) {
+	twoValues := x.separate() && len(x.Value) > 0
+	if err == nil && (r.corrupt || twoValues) {
 		err = fmt.Errorf("%w: config record with a separate value", ErrCorrupt)
 	}
 	return x, err

@@ -67,7 +67,7 @@ type deletePage struct {
 	more bool // there are others
 }
 
-// add reports whether there was room.
+// add appends rec unless the page is full, and reports whether it did.
 func (f *deletePage) add(rec *row) bool {
 	f.size += rec.size()
 	f.more = len(f.recs) == MaxDeleted || len(f.recs) > 0 && f.size > MaxDeletedBytes
@@ -148,7 +148,8 @@ func (ab *applyBatch) ageRecords(refs []*fsmpb.RecordRef) *fsmpb.Result {
 // rowWithTTL returns the record that ref names, or nil if it has changed since or has no TTL.
 func (ab *applyBatch) rowWithTTL(ref *fsmpb.RecordRef) (*row, error) {
 	rec, err := ab.liveRow(ref.Key)
-	if err != nil || rec == nil || uint64(rec.Mod) != ref.Mod || rec.TTL == 0 {
+	changed := rec == nil || uint64(rec.Mod) != ref.Mod
+	if err != nil || changed || rec.TTL == 0 {
 		return nil, err
 	}
 	return rec, nil

@@ -90,7 +90,9 @@ func (f *keyFilter) extend(r source, gen generationPrefix, pending pendingEdits)
 		budget -= prefixLen + len(suffix) + len(value)
 		return nil
 	})
-	if err == nil { // Otherwise these keys are still read from the storage, and the step is repeated.
+	// After an error the scan does not advance. Its keys are still looked up in the storage, and a
+	// later call scans them again.
+	if err == nil {
 		f.next, f.complete = next, next == nil
 	}
 }

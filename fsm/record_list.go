@@ -100,7 +100,9 @@ func (v view) list(q ListQuery) (RecordPage, error) {
 		if rec == nil {
 			break
 		}
-		if n := len(page.Records); n > 0 && (q.Limit > 0 && n >= q.Limit || q.Bytes > 0 && size >= q.Bytes) {
+		n := len(page.Records)
+		full := q.Limit > 0 && n >= q.Limit || q.Bytes > 0 && size >= q.Bytes
+		if n > 0 && full {
 			page.More = true
 			break
 		}

@@ -40,7 +40,9 @@ func (c *readCache) invalidateDuring(write func() error) error {
 func (c *readCache) get(gen generationPrefix, key []byte, read func() (Record, error)) (Record, error) {
 	slot := &c.slots[maphash.Bytes(readSeed, key)%readSlots]
 	writes := c.writes.Load()
-	if r := slot.Load(); r != nil && r.writes == writes && r.gen == gen && bytes.Equal(r.rec.Key, key) {
+	r := slot.Load()
+	current := r != nil && r.writes == writes && r.gen == gen
+	if current && bytes.Equal(r.rec.Key, key) {
 		return r.rec.cloneWithKey(key), nil
 	}
 	rec, err := read()

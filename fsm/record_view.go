@@ -54,7 +54,8 @@ func withView(snap source, gen generationPrefix, pending pendingEdits, cache *ch
 // recordAt returns the record of key as of a revision that the view reaches, or ErrNotFound.
 func (v view) recordAt(key []byte, at Revision) (Record, error) {
 	r, err := getRow(v.snap, v.gen, key)
-	if err == nil && at < v.counters.revision && (r == nil || r.Mod > at) {
+	mayHaveChanged := at < v.counters.revision && (r == nil || r.Mod > at)
+	if err == nil && mayHaveChanged {
 		_, err = v.walkKeyHistory(key, at+1, 0, scanLimit{unlimited: true}, func(e edit) (bool, error) {
 			r = e.old
 			return true, nil

@@ -131,7 +131,8 @@ func (ab *applyBatch) changeRecord(key []byte, old, rec *row) {
 		ab.indexTTL(rec)
 	}
 	ab.indexEphemeral(key, old, rec)
-	if old != nil && old.TTL != 0 && (rec == nil || rec.TTL == 0) {
+	hadTTL := old != nil && old.TTL != 0
+	if hadTTL && (rec == nil || rec.TTL == 0) {
 		ab.delete(ab.gen.ttlKey(ab.key[:0], key))
 	}
 	e := edit{rev, ab.editCursor.count, ab.editCursor.at, key, old, rec}

@@ -23,7 +23,8 @@ type Importer struct {
 // Applied, Token, Revision and Passed of start, so all later tokens and revisions are greater.
 // Call Close when done.
 func NewImporter(db *pebble.DB, shard, replica uint64, start Summary) (*Importer, error) {
-	if start.Version == 0 || start.Token > math.MaxInt64 || start.Revision > math.MaxInt64 || start.Passed < 0 {
+	overflows := start.Token > math.MaxInt64 || start.Revision > math.MaxInt64
+	if start.Version == 0 || overflows || start.Passed < 0 {
 		return nil, fmt.Errorf("import shard %d: %w: %+v", shard, ErrInvalid, start)
 	}
 	im := &Importer{db: db, gen: newGenerationPrefix(shard, replica, 1), batch: db.NewBatch(), start: start}

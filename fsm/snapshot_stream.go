@@ -131,7 +131,8 @@ func (d *snapshotDecoder) record() (suffix, value []byte, err error) {
 		}
 	}
 	suffix, ok := d.take(maxSuffix)
-	if !ok || len(suffix) == 0 || bytes.Compare(suffix, d.last) <= 0 || suffix[0] <= kindApplied {
+	missing := !ok || len(suffix) == 0
+	if missing || bytes.Compare(suffix, d.last) <= 0 || suffix[0] <= kindApplied {
 		return nil, nil, fmt.Errorf("%w: key of record %d", ErrCorrupt, d.count)
 	}
 	value, ok = d.take(maxStored)

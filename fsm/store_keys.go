@@ -165,8 +165,8 @@ func parseChangeKey(rest []byte) (Revision, uint32, error) {
 
 // parseNamedKey splits the part of a key after its kind into a lock's key and a number.
 func parseNamedKey(rest []byte) (k lockKey, n uint64, err error) {
-	if len(rest) < 1+2+1+8 || len(rest) != 1+2+8+int(binary.BigEndian.Uint16(rest[1:])) || len(rest) > 1+2+MaxName+8 ||
-		rest[0] > byte(fsmpb.Lock_JOB) {
+	badLength := len(rest) < 1+2+1+8 || len(rest) != 1+2+8+int(binary.BigEndian.Uint16(rest[1:])) || len(rest) > 1+2+MaxName+8
+	if badLength || rest[0] > byte(fsmpb.Lock_JOB) {
 		return lockKey{}, 0, fmt.Errorf("%w: named key of %d bytes", ErrCorrupt, len(rest))
 	}
 	split := len(rest) - 8

@@ -49,7 +49,9 @@ func (b *backlog) limitRepeats() {
 	}
 	members, usual := b.queue.NumNodes, b.queue.RetransmitMult
 	b.queue.RetransmitMult = usual / 2
-	// The copies are RetransmitMult for each digit of this number. Twice the digits undo the halving.
+	// memberlist sends RetransmitMult copies for each decimal digit of NumNodes. Below 100 members,
+	// NumNodes reports a number with twice as many digits as the true count, so that a small cluster
+	// keeps its usual copies despite the halved multiplier.
 	b.queue.NumNodes = func() int {
 		switch n := members(); {
 		case n < 10:
@@ -77,7 +79,8 @@ func (b *backlog) trim() (urgent bool) {
 	if !b.overflowed.Load() || b.queue.NumQueued() <= keptBacklog {
 		return false
 	}
-	// Reading counts as sending, so Prune prefers any message that arrives after this line.
+	// GetBroadcasts counts every queued message as sent once more. Prune keeps the least sent
+	// messages, so it keeps those that arrive between the two calls.
 	own := slices.DeleteFunc(b.queue.GetBroadcasts(0, math.MaxInt), func(msg []byte) bool { return subjectOf(msg) != b.self })
 	b.queue.Prune(keptBacklog)
 	for _, msg := range own {

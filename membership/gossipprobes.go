@@ -16,7 +16,9 @@ func sendProbe(m *memberlist.Memberlist)
 // createWithoutTimers starts memberlist without its timers, whose rate is fixed. memberlist derives timeouts
 // from the probe interval, so it gets no messages until that setting is restored.
 func (g *gossip) createWithoutTimers(conf *memberlist.Config) (err error) {
-	conf.GossipInterval = time.Hour // See spread. Without any ticker, memberlist never stops its exchanges.
+	// spread runs the rounds instead. The interval is long rather than zero, because memberlist stops
+	// its full exchanges at shutdown only if it has started some ticker.
+	conf.GossipInterval = time.Hour
 	held, interval := heldTransport{g.transport, make(chan struct{})}, conf.ProbeInterval
 	conf.Transport, conf.ProbeInterval = held, 0
 	defer close(held.released)
@@ -32,7 +34,8 @@ func (g *gossip) createWithoutTimers(conf *memberlist.Config) (err error) {
 
 // probeLoop probes one member in each interval, until the transport stops.
 func (g *gossip) probeLoop(conf *memberlist.Config) {
-	// The node's other timers wake the process at round dates too.
+	// Align the probes to multiples of gossipInterval. The node's other timers are aligned too, so an
+	// idle process wakes once for all of them.
 	due := time.Now()
 	due = due.Add(due.Truncate(gossipInterval).Sub(due))
 	for g.transport.ctx.Err() == nil { // After a failed probe, the next one is already due.
@@ -43,8 +46,8 @@ func (g *gossip) probeLoop(conf *memberlist.Config) {
 		case <-g.transport.ctx.Done():
 			return
 		}
-		// A late answer costs four packets for each indirect check. During a ping, the change waits for
-		// the next probe.
+		// Each indirect check adds four packets to a probe that is answered late, so their number
+		// follows the tuning. A running ping reads the setting, in which case the next probe changes it.
 		if tuning.indirectChecks != conf.IndirectChecks && g.pinging.TryLock() {
 			conf.IndirectChecks = tuning.indirectChecks
 			g.pinging.Unlock()

@@ -115,8 +115,9 @@ func (m *Membership) pullAny(ctx context.Context, addrs []string) *pulled {
 	return first.Load()
 }
 
-// pullUnlisted adds to the first list those of the seeds that it does not show as running. Such a seed
-// may lead to another cluster. More often it is dead, so it gets only a few times as long as the first.
+// pullUnlisted fetches the member lists of the seeds that first does not show as running, and adds
+// them to first. Such a seed may lead to another cluster. More often it is dead, so its timeout is
+// only a few times as long as the first pull took.
 func (m *Membership) pullUnlisted(ctx context.Context, first *pulled, seeds []string) streamMessage {
 	listed := map[string]bool{first.addr: true}
 	for i, meta := range first.records {

@@ -177,7 +177,8 @@ func (r Record) validate() error {
 	if r.Founder < 0 || r.Founder > maxFounder {
 		bad("Founder: %d is not in 0..%d", r.Founder, maxFounder)
 	}
-	if r.Room < -1 || r.Room > maxRoom || r.Room != 0 && !r.Runs {
+	roomOutOfRange := r.Room < -1 || r.Room > maxRoom
+	if roomOutOfRange || r.Room != 0 && !r.Runs {
 		bad("Room: %d is not in -1..%d, or Runs is not set", r.Room, maxRoom)
 	}
 	if r.MinVersion > r.MaxVersion {
@@ -205,7 +206,10 @@ func checkAddr(addr string) error {
 	if err != nil {
 		return fmt.Errorf("%.80q is not host:port: %w", addr, err)
 	}
-	if n, err := strconv.ParseUint(port, 10, 16); host == "" || strings.Contains(host, "/") || err != nil || n == 0 {
+	n, err := strconv.ParseUint(port, 10, 16)
+	badHost := host == "" || strings.Contains(host, "/")
+	badPort := err != nil || n == 0
+	if badHost || badPort {
 		return fmt.Errorf("%.80q: host and a port of 1..65535 are required", addr)
 	}
 	return nil

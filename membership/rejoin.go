@@ -36,7 +36,8 @@ func (m *Membership) rejoinLoop(ctx context.Context) {
 	seedsTried := false
 	for ctx.Err() == nil {
 		m.table.prune(time.Now())
-		m.gossip.transport.live.add(0) // An old peak expires.
+		// Adding nothing lets a peak that is older than peakMemory expire.
+		m.gossip.transport.live.add(0)
 		var incomplete atomic.Bool
 		entries, complete := m.currentSeeds()
 		if complete && began.IsZero() {
@@ -54,7 +55,8 @@ func (m *Membership) rejoinLoop(ctx context.Context) {
 		default:
 		}
 		m.join(ctx, seeds, &incomplete)
-		if !seedsTried && complete && (!incomplete.Load() || time.Since(began) > maxSeedWait) {
+		searchOver := complete && (!incomplete.Load() || time.Since(began) > maxSeedWait)
+		if !seedsTried && searchOver {
 			seedsTried = true
 			close(m.seedsTried)
 		}

@@ -12,8 +12,8 @@ import (
 // maxSuspectPings is how many suspects are pinged in one round.
 const maxSuspectPings = 4 * maxParallel
 
-// pingSuspects pings some suspects with packets. Their timeout is fixed, so a node that has slack
-// leaves the verdict on a silent member to recheckLoop.
+// pingSuspects pings some suspects with packets. The timeout of such a ping ignores Config.Slack.
+// While Slack is positive, a missing answer therefore proves nothing, and recheckLoop decides.
 func (m *Membership) pingSuspects() {
 	ids := m.table.suspects()
 	forEachParallel(ids[:min(len(ids), m.tuning().suspectPings)], func(id string) {

@@ -219,7 +219,9 @@ func (t *table) onProbeFailed(name string) {
 func (t *table) onProbeAck(name string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if e := t.entries[name]; e != nil && e.up && e.probeFailed && !t.frozen {
+	e := t.entries[name]
+	suspected := e != nil && e.up && e.probeFailed
+	if suspected && !t.frozen {
 		e.probeFailed = false
 		t.markChangedLocked(e)
 	}

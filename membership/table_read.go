@@ -106,10 +106,11 @@ func (t *table) peers() (up, down []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, e := range t.entries {
+		foreign := t.self.Cluster != "" && e.Cluster != "" && e.Cluster != t.self.Cluster
 		switch {
 		case e.up:
 			up = append(up, e.Addr)
-		case !e.leaving && (t.self.Cluster == "" || e.Cluster == "" || e.Cluster == t.self.Cluster):
+		case !e.leaving && !foreign:
 			// Members of other clusters are not contacted.
 			down = append(down, formatTarget(e.recipient(), e.Addr))
 		}

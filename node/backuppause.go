@@ -31,7 +31,8 @@ type pausedShard struct {
 }
 
 func (p *messagePause) begin(ctx context.Context) error {
-	if needed, _ := p.needed(ctx); !needed { // After an error, verify asks again.
+	// An error can be ignored here, because verify repeats this check after the backup.
+	if needed, _ := p.needed(ctx); !needed {
 		return nil
 	}
 	for s := range p.n.Shards() {
@@ -42,7 +43,8 @@ func (p *messagePause) begin(ctx context.Context) error {
 		if err == nil {
 			s.written, err = s.Put(ctx, keyspace.Pause, nil, nil)
 		}
-		if err != nil && !errors.Is(err, ErrNoQuorum) && (errors.Is(err, ErrUnknown) || errors.Is(err, context.DeadlineExceeded)) {
+		unanswered := errors.Is(err, ErrUnknown) || errors.Is(err, context.DeadlineExceeded)
+		if unanswered && !errors.Is(err, ErrNoQuorum) {
 			return fmt.Errorf("%w: %w", ErrNoQuorum, err)
 		}
 		return err
@@ -91,8 +93,8 @@ func (p *messagePause) end(ctx context.Context) {
 	})
 }
 
-// watch releases the locks if the backup stalls or ctx ends, because its writer may never return. The
-// backup then fails only if a message makes use of that.
+// watch releases the locks if the backup stalls or ctx ends, because the backup's writer may never
+// return. The backup can still succeed after that, unless a message is delivered before it ends.
 func (p *messagePause) watch(ctx context.Context, t *backup.Taker) (stop func()) {
 	unlock, report := func() { p.unlock(ctx) }, t.Progress // Stops at the timeout of a request.
 	stalled, stopWaiting := time.AfterFunc(maxPauseStall, unlock), context.AfterFunc(ctx, unlock)

@@ -52,8 +52,9 @@ func replicaOn(g *shardParts, id string) bool {
 	return slices.ContainsFunc(set.GetReplicas(), there) || slices.ContainsFunc(set.GetLeaving(), there)
 }
 
-// awaitHosts waits until a guest knows a member of a cluster, and puts that cluster into its
-// requests. A cluster with a name gives its plan to no other stranger.
+// awaitHosts waits until a guest knows a live member of a cluster, and puts that cluster's UUID into
+// the guest's requests. A guest is not in gossip, so a named cluster would otherwise refuse to send
+// it the plan.
 func (n *Node) awaitHosts(ctx context.Context) {
 	select {
 	case <-n.peers.Gossip.Sought():

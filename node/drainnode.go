@@ -75,7 +75,8 @@ func (n *Node) drainPeer(ctx context.Context, cl *cluster, id string) error {
 func (n *Node) askToDrain(ctx context.Context, id string) (*wire.DrainReply, error) {
 	wait := base.LongPoll
 	if deadline, ok := ctx.Deadline(); ok {
-		wait = min(wait, time.Until(deadline)/2) // The obstacle must arrive before the deadline.
+		// The peer replies with what blocks the drain, and that reply must arrive before the deadline.
+		wait = min(wait, time.Until(deadline)/2)
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait+n.rt.AttemptTimeout())
 	defer cancel()

@@ -136,7 +136,8 @@ func (n *Node) caughtUp(ctx context.Context) error {
 	if cl == nil {
 		return n.withProblems(errors.New("the node does not belong to a cluster yet"))
 	}
-	// Other nodes stay ready when they are alone, because their peers may be waiting to be started.
+	// Isolation makes only a node without replicas unready. A node with replicas stays ready, because
+	// a rollout may start its peers only after this probe passes.
 	if (n.cfg.NoReplicas || cl.reconciler.Drained()) && n.isolated() {
 		return n.withProblems(errors.New("the node has no replicas and reaches no node that has any"))
 	}

@@ -296,7 +296,7 @@ func (m MemberHealth) trouble() string {
 	}
 }
 
-// condition is trouble without the node's fitness.
+// condition is like trouble, but ignores whether the node is unfit.
 func (m MemberHealth) condition() string {
 	switch {
 	case m.State == MemberSuspect:

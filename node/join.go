@@ -54,7 +54,7 @@ func (n *Node) join(plan *wire.Plan) error {
 		Runtime: n.rt, Peers: n.peers, Dir: n.dir, Store: n.store,
 		Raft: n.raft, Cluster: cl.Cluster, Shards: cl.shards, Routers: cl.routers,
 	})
-	// The news spreads while the replicas start.
+	// Announce the cluster first, so that the gossip spreads while the replicas start.
 	if err := n.peers.Gossip.Update(func(r *membership.Record) {
 		r.Cluster, r.Founder, r.Shards, r.Replicas = plan.GetCluster(), 0, 0, 0
 	}); err != nil {
@@ -101,7 +101,9 @@ func (n *Node) openRaft(cl *cluster) (*raftlog.Log, error) {
 		return nil, err
 	}
 	n.raft = host
-	if n.rt.Env.RaftFS == nil { // Otherwise the files are on another file system.
+	// With RaftFS, dragonboat's files are not on the data directory's file system and cannot be
+	// pinned.
+	if n.rt.Env.RaftFS == nil {
 		n.dir.Pin(n.dir.RaftPath())
 	}
 	return log, nil

@@ -99,7 +99,8 @@ func (s *Shard) Get(ctx context.Context, key string) (_ Record, err error) {
 // getLocal is the fast path of Get. It reads directly if this node owns the shard.
 func (s *Shard) getLocal(key string) (rec Record, done bool, err error) {
 	g := s.n.shardParts(s.ID())
-	if s.err != nil || g == nil || g.local.Replica() == nil || s.ID() == 0 || !s.n.rt.Calls.Enter() {
+	hasUserReplica := g != nil && g.local.Replica() != nil && s.ID() != 0
+	if s.err != nil || !hasUserReplica || !s.n.rt.Calls.Enter() {
 		return Record{}, false, nil
 	}
 	defer s.n.rt.Calls.Leave()

@@ -99,7 +99,8 @@ func (l *Listing) All() iter.Seq2[Record, error] {
 		for {
 			for _, r := range page.GetRecords() {
 				rec := recordOf(r)
-				if page == l.first { // The next iteration yields the first page again.
+				// The caller may modify the value, and a second loop over All yields this page again.
+				if page == l.first {
 					rec.Value = bytes.Clone(rec.Value)
 				}
 				if !yield(rec, nil) {

@@ -42,7 +42,9 @@ func (n *Node) mayBeLost(s *topology.Shard) bool {
 	newcomer := n.cfg.Ephemeral || !slices.Contains(n.cluster.Load().Nodes(), n.ID())
 	for _, r := range replicas {
 		m, known := n.peers.Gossip.Member(r.GetNode())
-		if known && m.Ephemeral && !peer.Up(m) || !known && newcomer {
+		diskGone := known && m.Ephemeral && !peer.Up(m)
+		neverMet := !known && newcomer
+		if diskGone || neverMet {
 			lost++
 		}
 	}

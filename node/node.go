@@ -153,7 +153,8 @@ func (n *Node) open(ctx context.Context) error {
 	if err := n.openNetwork(ctx); err != nil {
 		return err
 	}
-	// Printing a Node shows its fields, and fmt calls no methods of unexported ones.
+	// Drop the credentials, which the network no longer needs from here. Printing a Node would reveal
+	// them, because fmt does not call Config.String for an unexported field.
 	n.cfg.Secret, n.cfg.OldSecrets, n.cfg.TLS = nil, nil, nil
 	if _, err := n.Answer(problemsTopic, n.answerProblems); err != nil {
 		return err

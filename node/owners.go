@@ -98,7 +98,9 @@ type ownersWatch struct {
 // emit yields the owner if it or its address is new. A node that has just started learns owners
 // before their addresses. It reports whether to continue.
 func (w *ownersWatch) emit(now ShardOwner) bool {
-	if was, ok := w.last[now.Shard]; ok && was.Token == now.Token && was.Member.ID == now.Member.ID && (now.Member.Addr == "" || was.Member.Addr == now.Member.Addr) {
+	was, ok := w.last[now.Shard]
+	sameOwner := ok && was.Token == now.Token && was.Member.ID == now.Member.ID
+	if sameOwner && (now.Member.Addr == "" || was.Member.Addr == now.Member.Addr) {
 		return true
 	}
 	w.last[now.Shard], w.highestToken[now.Shard] = now, max(now.Token, w.highestToken[now.Shard])

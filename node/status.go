@@ -189,7 +189,9 @@ func (n *Node) Status() Status {
 		s.Shards = append(s.Shards, sh)
 	}
 	for _, id := range cl.Nodes() {
-		if m, _ := n.peers.Gossip.Member(id); !owners[id] && m.State == MemberAlive && !m.Drains && !m.Leaves {
+		m, _ := n.peers.Gossip.Member(id)
+		staying := m.State == MemberAlive && !m.Drains && !m.Leaves
+		if !owners[id] && staying {
 			s.Idle = append(s.Idle, m.Name)
 		}
 	}

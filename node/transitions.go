@@ -47,7 +47,9 @@ func (n *Node) logMembers(ctx context.Context) {
 			n.rt.Log.Info("member joined", kv...)
 			n.noteMember(TimelineJoined, m.ID)
 			if len(last) < 2*kept {
-				continue // A pass for each join would be quadratic.
+				// Prune the maps only when they have doubled. Pruning at every join would take quadratic
+				// time.
+				continue
 			}
 			for id := range last { // Forget the nodes that gossip has forgotten.
 				if _, ok := n.peers.Gossip.Addr(id); !ok {

@@ -176,7 +176,8 @@ func (s *Shard) Txn(ctx context.Context, t Txn) (TxnResult, error) {
 func (s *Shard) refetchReads(ctx context.Context, branch []Op, r TxnResult) (TxnResult, error) {
 	before := r.Revision
 	for i, op := range branch {
-		if op.Kind == OpPut || op.Kind == OpAdd || op.Kind == OpDelete && r.Results[i].Found {
+		deleted := op.Kind == OpDelete && r.Results[i].Found
+		if op.Kind == OpPut || op.Kind == OpAdd || deleted {
 			before = r.Revision - 1
 			break
 		}
@@ -223,7 +224,9 @@ func (t Txn) validate() error {
 		if err := checkRecord(what, c.Key, c.Value); err != nil {
 			return err
 		}
-		if c.Target > CondCreate || c.Compare > Greater || c.Target == CondExists && (c.Compare != Equal || c.Number < 0 || c.Number > 1) {
+		unknown := c.Target > CondCreate || c.Compare > Greater
+		notBoolean := c.Compare != Equal || c.Number < 0 || c.Number > 1
+		if unknown || c.Target == CondExists && notBoolean {
 			return fmt.Errorf("%s: %w: condition on %q", what, ErrInvalid, c.Key)
 		}
 		size += len(c.Key) + len(c.Value)

@@ -99,7 +99,8 @@ func (c Config) validateAddresses(p *configErrors) {
 			p.errs = append(p.errs, fmt.Errorf(`%w: Config.Advertise = "": set the address at which peers reach this node, because Bind is a wildcard and %w`, ErrInvalid, err))
 		}
 	}
-	if err == nil && c.Bind != "" && !isLoopback(host) && !c.allowsRemote() {
+	bindsRemote := err == nil && c.Bind != "" && !isLoopback(host)
+	if bindsRemote && !c.allowsRemote() {
 		p.add("Bind", strconv.Quote(c.Bind), "set Secret, or bind to loopback; Insecure allows plaintext on a network that you trust")
 	}
 	if strings.Contains(host, "%") && c.Advertise == "" {

@@ -207,7 +207,8 @@ func (w *watch) emitPage(ctx context.Context, page *wire.ChangesPage) (more bool
 	if oldest := page.GetCompacted(); oldest != 0 {
 		if held := w.held; held != nil {
 			w.held = nil
-			if !w.emit(held, true) { // The rest of its revision is unknown.
+			// The event gets More, because further changes of its revision may have been compacted.
+			if !w.emit(held, true) {
 				return false, nil
 			}
 		}
@@ -263,8 +264,9 @@ func (w *watch) emit(c *wire.Change, more bool) bool {
 // wait blocks until there may be new changes to yield. The last read, which reached the revision
 // seen, found no more.
 func (w *watch) wait(ctx context.Context, p *feed.Subscription, next *feed.Change, seen Revision) error {
-	// The second test is needed because a restarted feed may not have heard of that revision again.
-	if p.Behind(seen) || seen < next.Since || w.progressDue && w.progressRevision > seen {
+	// next.Since is checked too, because a restarted feed may not have heard of that revision again.
+	behindProgress := w.progressDue && w.progressRevision > seen
+	if p.Behind(seen) || seen < next.Since || behindProgress {
 		w.pause = syncx.Backoff(w.pause, base.FirstPause, base.MaxPause)
 		syncx.Sleep(ctx, w.pause) // The replica that was asked has not applied the revision yet.
 		return nil

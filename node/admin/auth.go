@@ -136,8 +136,9 @@ func checkToken(token string, access Access) error {
 // for a proxy.
 func (c *call) authenticate() (Access, error) {
 	if c.token == "" || bearerToken(c.r) != "" {
-		// Another Authorizer may rely on a proxy to verify bearer tokens, so only BearerTokens gets a
-		// second one.
+		// Fall back from the header's bearer token to c.token only after errUnknownToken, which comes
+		// from BearerTokens. A custom Authorizer may rely on a proxy to verify bearer tokens, and no
+		// proxy has verified c.token.
 		access, err := c.identify(c.r)
 		if c.token == "" || !errors.Is(err, errUnknownToken) {
 			return access, err

@@ -120,8 +120,9 @@ func (c *call) backup() error {
 	return err
 }
 
-// awaitDelivery confirms a backup for a client that will not. The response has not ended yet, so a
-// client that disconnects has given up.
+// awaitDelivery confirms a backup on behalf of a client that does not call confirm-backup. It keeps
+// the response open for deliveryWait. If the client disconnects in that time, it has abandoned the
+// download, and the backup is not confirmed.
 func (c *call) awaitDelivery(info node.BackupInfo) error {
 	select {
 	case <-c.ctx().Done():

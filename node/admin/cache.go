@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// reuseFactor is how many times longer than its computation a result is reused.
+// A result is reused for reuseFactor times as long as it took to compute, up to cached.maxAge.
 const reuseFactor = 20
 
 // cached shares a result that takes a request to every shard, so that the load on the cluster does

@@ -115,7 +115,8 @@ func (c *Client) open(ctx context.Context, method, route string, query url.Value
 	}
 	change := isChange(method, route)
 	resp, err := c.do(req, change)
-	if err == nil && c.Token != "" && req.URL.User != nil && asksForPassword(resp) {
+	hasBothCredentials := c.Token != "" && req.URL.User != nil
+	if err == nil && hasBothCredentials && asksForPassword(resp) {
 		resp.Body.Close()
 		req = req.Clone(ctx)
 		req.Body, _ = req.GetBody()     // The body is in memory.
@@ -135,7 +136,8 @@ func (c *Client) open(ctx context.Context, method, route string, query url.Value
 
 func (c *Client) newRequest(ctx context.Context, method, route string, query url.Values, body []byte) (*http.Request, error) {
 	base, err := url.Parse(c.URL)
-	if err != nil || base.Scheme != "http" && base.Scheme != "https" || base.Host == "" {
+	isHTTP := err == nil && (base.Scheme == "http" || base.Scheme == "https")
+	if !isHTTP || base.Host == "" {
 		return nil, fmt.Errorf("%w: the URL is %s: give one such as http://127.0.0.1:8080/admin", node.ErrInvalid, quote(printable.URL(c.URL)))
 	}
 	if strings.ContainsFunc(cleanToken(c.Token), unprintable) {

@@ -115,7 +115,8 @@ func (c *call) listLocks(withLibrary bool) (Page[Lock], error) {
 			return s.LocksAfter(ctx, prefix, after)
 		},
 		convert: func(shard int, l node.LockInfo) (Lock, bool) {
-			if waiting && l.Waiting == 0 || !withLibrary && reserved(l.Name) {
+			filteredOut := waiting && l.Waiting == 0 || !withLibrary && reserved(l.Name)
+			if filteredOut {
 				return Lock{}, false
 			}
 			return lockOf(shard, l, l.Name == prefix, values), true

@@ -81,7 +81,8 @@ func (c *call) newView(p page) view {
 // renderError shows a failure. A page that failed for a passing reason keeps refreshing itself.
 func (c *call) renderError(p page, err error) {
 	v := c.newView(p)
-	v.Err, v.Data = errorOf(err), string(c.body) // The body is an edit that would otherwise be lost.
+	// The page shows the submitted body again, so that the user does not lose an edit.
+	v.Err, v.Data = errorOf(err), string(c.body)
 	v.Live = p.load != nil && p.Parent == "" && v.Err.Status == http.StatusServiceUnavailable
 	if v.SignIn && (errors.Is(err, ErrUnauthenticated) || errors.Is(err, ErrForbidden)) {
 		c.render(v, "sign-in")

@@ -52,7 +52,8 @@ func (t *Text) UnmarshalJSON(b []byte) error {
 // quoted as in Go. That covers control characters, invisible characters, invalid UTF-8 and spaces
 // at either end. A text that begins with a quote is quoted too, so different texts look different.
 func Printable(s string) string {
-	if !utf8.ValidString(s) || strings.ContainsFunc(s, unprintable) || strings.HasPrefix(s, `"`) || strings.TrimSpace(s) != s {
+	ambiguous := strings.HasPrefix(s, `"`) || strings.TrimSpace(s) != s
+	if !utf8.ValidString(s) || strings.ContainsFunc(s, unprintable) || ambiguous {
 		return strconv.Quote(s)
 	}
 	return s

@@ -26,7 +26,9 @@ func (a *app) completeWith(names namesFunc) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
 		ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
 		defer cancel()
-		r := &run{app: a, ctx: ctx, console: console{log: newStream(io.Discard)}, stdinTaken: true} // The terminal belongs to the shell.
+		// A completion must neither print remarks nor read input, because the shell is using the
+		// terminal.
+		r := &run{app: a, ctx: ctx, console: console{log: newStream(io.Discard)}, stdinTaken: true}
 		defer r.cleanUp()
 		if r.connect() != nil || r.chooseNode() != nil {
 			return nil, cobra.ShellCompDirectiveNoFileComp

@@ -39,7 +39,8 @@ func (r *run) connect() error {
 			address = scheme + "://" + address
 		}
 		u, err := url.Parse(address)
-		if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
+		isHTTP := err == nil && (u.Scheme == "http" || u.Scheme == "https")
+		if !isHTTP || u.Host == "" {
 			return fmt.Errorf("the address %q is not valid: give a URL such as https://host:port/admin", printable.URL(address))
 		}
 		scheme = u.Scheme // "https://a:1,b:1" must not send the token to b in plaintext.

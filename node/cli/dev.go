@@ -113,7 +113,8 @@ func listenOnLoopback(address string) (net.Listener, error) {
 
 func (r *run) announce(url, token string, join []string) {
 	dashboard := url + "/#token=" + token
-	if r.json { // One line, so that a script knows when it has it all.
+	// The JSON takes one line, so that a script can read it while the command keeps running.
+	if r.json {
 		_ = r.out.printJSON(map[string]any{"url": url, "token": token, "dashboard": dashboard, "join": join}, "")
 		return
 	}

@@ -135,7 +135,8 @@ func (c *devCluster) stop(ctx context.Context, name string, graceful bool) error
 }
 
 func (c *devCluster) close() (err error) {
-	c.log.SetLevel(hclog.Off) // The remaining nodes would report each other's end.
+	// Otherwise each node would log the loss of the nodes that close before it.
+	c.log.SetLevel(hclog.Off)
 	for _, n := range c.running() {
 		err = errors.Join(err, c.stop(context.Background(), n.Name(), false))
 	}

@@ -30,7 +30,8 @@ func splitAddresses(list string) (addresses []string) {
 	onlyHost := regexp.MustCompile(`^(\w+://)?([\w.-]+|\[.*\])(:\d+)?$`)
 	for _, m := range regexp.MustCompile(`([,\s]*)([^,\s]+)`).FindAllStringSubmatch(list, -1) {
 		word, last := base.Unquote(m[2]), len(addresses)-1
-		if last < 0 || certain.MatchString(word) || !strings.Contains(word, "@") && onlyHost.MatchString(addresses[last]) {
+		startsAddress := last < 0 || certain.MatchString(word) || !strings.Contains(word, "@") && onlyHost.MatchString(addresses[last])
+		if startsAddress {
 			addresses = append(addresses, word)
 		} else {
 			addresses[last] += m[0]
@@ -80,7 +81,9 @@ func (r *run) probeNodes(ctx context.Context) (fallback *admin.Client, err error
 		case p := <-probes:
 			answers++
 			switch {
-			case p.err != nil && !errors.Is(p.err, admin.ErrForbidden): // The command may need another permission.
+			// A node that forbids the status is still usable, because the command may need only another
+			// permission.
+			case p.err != nil && !errors.Is(p.err, admin.ErrForbidden):
 				err = errors.Join(err, fmt.Errorf("%s: %w", printable.URL(p.client.URL), p.err))
 			case !p.unavailable:
 				return p.client, nil

@@ -33,7 +33,8 @@ func explainDashes(root *cobra.Command) {
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		_, unknown := errors.AsType[*pflag.NotExistError](err)
 		if _, malformed := errors.AsType[*pflag.InvalidSyntaxError](err); unknown || malformed {
-			cmd.SilenceUsage = true // It would bury the hint.
+			// The long usage text would distract from the hint.
+			cmd.SilenceUsage = true
 			err = fmt.Errorf("%w\nSee %s --help. If this is a negative number or another argument that begins\n"+
 				"with a dash, put -- before it and after all flags, as in: %s put KEY -- -1", err, cmd.CommandPath(), root.CommandPath())
 		}

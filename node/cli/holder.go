@@ -53,7 +53,8 @@ func (h *holder) hold(attempt attemptFunc) error {
 	if h.limitsWait() || h.nested() {
 		h.waitUntil = time.Now().Add(h.flags.wait)
 	}
-	// Only a reader can succeed later, if the writer ahead of it gives up.
+	// A nested call would wait for its own enclosing command, so it fails at once. The exception is a
+	// shared lock, which can still be granted if the writer ahead of it gives up.
 	if shared, _ := h.cmd.Flags().GetBool("shared"); h.nested() && !shared {
 		h.waitUntil = time.Now()
 	}
@@ -110,7 +111,8 @@ func (h *holder) open() error {
 			h.log.line("Warning: %v", w)
 		}
 	})
-	config.RequestTimeout = max(h.flags.ttl, 10*time.Second) // Try to record a result while the run lasts.
+	// A job's run stays held for its TTL, so keep trying to record the result for that long.
+	config.RequestTimeout = max(h.flags.ttl, 10*time.Second)
 	h.guest, err = openGuest(h.ctx, config)
 	if err != nil {
 		return h.flags.Explain(err)
@@ -203,7 +205,8 @@ func (h *holder) execute(hold node.Hold, env ...string) error {
 	return h.checkFinished(result)
 }
 
-// checkFinished doubts a command that has exited with 0. Without --strict, it only warns.
+// checkFinished looks for signs that a command left work unfinished although it exited with 0. Such
+// a sign is an error with --strict, and otherwise a warning.
 func (h *holder) checkFinished(result supervise.Result) error {
 	var doubts []*exitError
 	if result.Signal != 0 {

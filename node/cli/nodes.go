@@ -79,7 +79,8 @@ nodes at once. To retire a node that is running, drain it instead.`,
 		if err != nil {
 			return err
 		}
-		if m.Up && !force && !(m.Draining && m.Replicas == 0) {
+		drained := m.Draining && m.Replicas == 0
+		if m.Up && !force && !drained {
 			return fmt.Errorf("%s is running: drain it first, or add --force", show(memberName(m)))
 		}
 		if err := r.confirm("%v (%v, %v, %v) is removed and can never rejoin with its directory.",

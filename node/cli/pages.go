@@ -21,7 +21,8 @@ func whereFlags(cmd *cobra.Command, w *admin.Where) {
 	cmd.Flags().IntVar(&w.Shard, "shard", 0, "use the shard with number `N`")
 	cmd.Flags().StringVar(&w.ShardKey, "shard-key", "", "use the shard of `KEY`, as in Node.Shard(KEY)")
 	cmd.MarkFlagsMutuallyExclusive("shard", "shard-key")
-	// The zero values select no shard, so an unset variable would send a change to another record.
+	// Refuse an explicit zero or empty value, which often comes from an unset shell variable. The
+	// command would ignore the flag, and could change a record in the wrong shard.
 	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
 		switch {
 		case cmd.Flags().Changed("shard") && w.Shard < 1:

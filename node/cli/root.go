@@ -167,7 +167,8 @@ func (a *app) local(cmd *cobra.Command, f func(*run) error) *cobra.Command {
 		cmd.Args = cobra.NoArgs
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		cmd.SilenceUsage = true // The arguments were fine.
+		// Cobra has accepted the arguments, so the usage text would not explain a later error.
+		cmd.SilenceUsage = true
 		ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
 		defer stop()
 		context.AfterFunc(ctx, stop) // A second interrupt ends the process.

@@ -175,7 +175,9 @@ func (a *activation) finishBatch(err error) (more bool) {
 		a.cell.noSpace.Store(errors.Is(err, node.ErrNoSpace))
 	}
 	if a.writing.changes > 1 && errors.Is(err, node.ErrNoSpace) {
-		err = errors.New(err.Error()) // Each change is retried alone.
+		// Hide ErrNoSpace, which callers do not retry. The batch may include a deletion that a full disk
+		// allows, and with noSpace set, each retry gets a batch of its own.
+		err = errors.New(err.Error())
 	}
 	a.writing.err, a.failed, a.unsettled = err, err != nil, false
 	close(a.writing.done)

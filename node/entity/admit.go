@@ -15,7 +15,7 @@ import (
 // of a reserve is only for the handlers that empty the same backlog. The first message of a handler gets
 // more room still, because it only replaces the handled message.
 
-// The limits for calls and alarms. A message counts once for each KiB that it begins.
+// The limits for calls and alarms. A message counts as its size in KiB, rounded up.
 const (
 	maxPairBacklog = 10_000  // from one sender to one receiver
 	maxBacklog     = 250_000 // that one kind has sent, on one node

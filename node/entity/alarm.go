@@ -61,7 +61,8 @@ func (t *ownership) fire(w keyspace.Wake) error {
 		if obsolete {
 			return nil, nil
 		}
-		// An entry without an alarm is for receipts. Any write starts their sweep.
+		// If no alarm is due, only move or remove the index entry. An entry without any alarm exists to
+		// start a sweep of the receipts, which this write does.
 		if due := inv.alarm.GetDue(); due == 0 || due > time.Now().UnixNano() {
 			return func(r *pb.Record, _ *batch) { r.Wake = due }, nil
 		}

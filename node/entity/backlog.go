@@ -46,7 +46,8 @@ func OverdueMessages(ctx context.Context, n *node.Node, kind string, shard int) 
 				return
 			}
 			m, err := decodeMessage(r) // The holder logs a damaged record.
-			if err == nil && (m.Failures > 0 || isOverdue(m)) && !yield(describe(m), nil) {
+			listed := err == nil && (m.Failures > 0 || isOverdue(m))
+			if listed && !yield(describe(m), nil) {
 				return
 			}
 		}

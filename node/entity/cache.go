@@ -17,7 +17,8 @@ const (
 	// maxQueued limits the calls in progress for one key. It is half of what package call allows for
 	// the whole kind, so that one stuck entity does not shut out the others.
 	maxQueued = 5000
-	// bytesPerUser makes a large request count as several calls, which does the same for bytes.
+	// A large request counts as one more call for each bytesPerUser, so maxQueued also limits the
+	// bytes that wait for one key.
 	bytesPerUser = 128 << 20 / maxQueued
 	// cellOverhead is the memory of an idle entity beside its key and the contents of its record.
 	cellOverhead = 1100

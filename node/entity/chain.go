@@ -39,7 +39,8 @@ func (k *kind) link(ctx context.Context, key string, q *pb.Request) error {
 	q.Runs, q.Cause = append(slices.Clone(outer.Runs), inv.run), outer.Cause
 	deadline, ok := ctx.Deadline()
 	q.Detached = outer.Detached || !ok || deadline.After(inv.deadline)
-	if err := k.cycleIn(q, key); err != nil && !k.upgraded() { // A holder of release 0.3.0 does not check.
+	// The holder normally detects cycles. The caller does so while a holder may run release 0.3.0.
+	if err := k.cycleIn(q, key); err != nil && !k.upgraded() {
 		return err
 	}
 	if len(q.Chain) >= maxChain {

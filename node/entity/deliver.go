@@ -43,7 +43,8 @@ func (p *pair) attempt() {
 	if p.stalled.IsZero() {
 		p.stalled = time.Now()
 	}
-	var err error = rejection{errInterrupted} // This stands if a local handler ends the goroutine.
+	// The deferred function sees this error if a local handler calls runtime.Goexit.
+	var err error = rejection{errInterrupted}
 	defer func() {
 		if done > 0 {
 			p.pause, p.stalled = 0, time.Time{}
@@ -91,7 +92,9 @@ func (p *pair) deliver(ctx context.Context, next []*queuedMessage) (done int, _ 
 		if mayBlameWrongly(reply, next[0]) {
 			_ = g.readReceipts(ctx) // Without the receipts, the reply stands.
 		}
-		if g.done == int(reply.Delivered) { // Otherwise the status describes a message that is done.
+		// The reply's status concerns the first message that it does not count as delivered. Ignore the
+		// status if receipts have shown that this message is done too.
+		if g.done == int(reply.Delivered) {
 			err = failureOf(reply)
 		}
 	}
@@ -142,10 +145,13 @@ func (p *pair) countGone(ctx context.Context, next []*queuedMessage) (int, error
 	return 1 + slices.Index(append(gone, false), false), nil
 }
 
-// settle is countGone for a message whose write had an unknown outcome.
+// settle finds out whether a message whose write had an unknown outcome has committed. Like
+// countGone, it returns 1 if the message needs no delivery, and otherwise 0.
 func (p *pair) settle(ctx context.Context, m *queuedMessage) (int, error) {
 	t := p.outbox.t
-	revision, err := readStored(ctx, t.shard, t.keys.State(p.from), &pb.Record{}) // This read must come first.
+	// Read the sender's record before the message. If the write committed between two reads in the
+	// other order, the message would seem both absent and unable to commit, and would be dropped.
+	revision, err := readStored(ctx, t.shard, t.keys.State(p.from), &pb.Record{})
 	mayCommit := err != nil || revision == m.base
 	switch gone, err := hasCompleted(ctx, t.n, m.Origin); {
 	case err != nil:
@@ -186,7 +192,7 @@ func (p *pair) fail(m *queuedMessage, err error) {
 	p.storeError(m, err)
 }
 
-// postpone is fail for an error that the message has not caused.
+// postpone sets the pause before the next attempt, after an error that the message has not caused.
 func (p *pair) postpone(m *queuedMessage, err error) {
 	t := p.outbox.t
 	t.messages.retried.Add(1)

@@ -81,7 +81,8 @@ func (k *Kind[S]) withState(inv *invocation, fn func(*Entity[S]) error) error {
 		return fmt.Errorf("%w: cannot decode the state: %v", node.ErrBadValue, err)
 	}
 	k.warnOfRenamed(inv, &e.State)
-	// The stored bytes do not serve for the comparison, because other code may have written them.
+	// Encode the state now, to detect a change later. The stored bytes may differ even for an equal
+	// state, because another version of the service may have written them.
 	before, beforeErr := codec.Marshal(c, &e.State)
 	inv.started = true
 	if err := fn(e); err != nil {
@@ -95,7 +96,8 @@ func (k *Kind[S]) withState(inv *invocation, fn func(*Entity[S]) error) error {
 	if err != nil {
 		return fmt.Errorf("%w: cannot encode the state: %v", node.ErrBadValue, err)
 	}
-	if beforeErr == nil && bytes.Equal(before, after) && (inv.state != nil || inv.alarm == nil) {
+	unchanged := beforeErr == nil && bytes.Equal(before, after)
+	if unchanged && (inv.state != nil || inv.alarm == nil) {
 		return nil
 	}
 	if err := checkSize("state", len(after), MaxState); err != nil {

@@ -111,7 +111,8 @@ func (j *job) runCall(a *activation, op *operation, q *pb.Request) (*pb.Reply, c
 	// If another attempt of the call may still arrive, even an answer that changed nothing is
 	// recorded. That attempt could otherwise succeed after the caller was told of a failure.
 	repeatable := q.Uncertain || len(q.IdempotencyKey) > 0
-	if reply.Status == pb.Reply_REFUSED || inv.state == state && inv.alarm == alarm && inv.sent == nil && !repeatable {
+	unchanged := inv.state == state && inv.alarm == alarm && inv.sent == nil
+	if reply.Status == pb.Reply_REFUSED || unchanged && !repeatable {
 		return reply, nil, nil
 	}
 	table := a.pruneResults(q)

@@ -129,7 +129,9 @@ func (inv *invocation) callID() string {
 
 // derivedID returns the ID of something that the handler creates.
 func (inv *invocation) derivedID(what string) []byte {
-	if inv.request.IdempotencyKey != nil { // After its expiry, the key may return with another request.
+	// An idempotency key may be reused for another request after its result has expired. Including the
+	// body gives that request other IDs.
+	if inv.request.IdempotencyKey != nil {
 		what = fmt.Sprintf("%x/%s", sha256.Sum256(inv.request.Body), what)
 	}
 	sum := sha256.Sum256([]byte(inv.callID() + "/" + what))
@@ -149,7 +151,9 @@ func (inv *invocation) alarmID() []byte {
 	defer inv.mu.Unlock()
 	inv.alarmCall = inv.derivedID("alarm")
 	if bytes.Equal(inv.alarmCall, inv.record.AlarmCall) {
-		inv.alarmRepeats = inv.record.AlarmRepeats + 1 // The call's result has expired, so this is another alarm.
+		// The same call has set an alarm before, and runs again because its result has expired. The
+		// count gives the new alarm a different ID.
+		inv.alarmRepeats = inv.record.AlarmRepeats + 1
 	}
 	return inv.derivedID(fmt.Sprint("alarm/", inv.alarmRepeats))
 }

@@ -100,7 +100,8 @@ func checkKind(n *node.Node, name string) error {
 
 func checkName(name string) error {
 	unfit := func(r rune) bool { return r == '/' || !unicode.IsPrint(r) }
-	if name == "" || len(name) > maxName || !utf8.ValidString(name) || strings.ContainsFunc(name, unfit) {
+	badLength := name == "" || len(name) > maxName
+	if badLength || !utf8.ValidString(name) || strings.ContainsFunc(name, unfit) {
 		return fmt.Errorf("%w: a name must be 1 to %d bytes of printable text without a slash", node.ErrInvalid, maxName)
 	}
 	return nil

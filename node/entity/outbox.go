@@ -162,7 +162,9 @@ func (p *pair) next() (next []*queuedMessage) {
 	weight := 0
 	for i, m := range p.queue {
 		weight += weightOf(m.Message)
-		if i > 0 && (i == maxDelivery || weight > maxDeliveryWeight || m.uncertain || next[0].uncertain) {
+		full := i == maxDelivery || weight > maxDeliveryWeight
+		goesAlone := m.uncertain || p.queue[0].uncertain
+		if i > 0 && (full || goesAlone) {
 			break
 		}
 		next = append(next, m)

@@ -38,7 +38,8 @@ func (k *Kind[S]) read(ctx context.Context, key string, state *S) error {
 	if err == nil {
 		err = k.checkRenamed(r.State, state)
 	}
-	if err != nil { // A rollout may end this failure.
+	if err != nil {
+		// The error is transient, because a newer version of the service may be able to decode the state.
 		return delivery.Transient(fmt.Errorf("%w: cannot decode the state: %v", node.ErrBadValue, err))
 	}
 	return nil

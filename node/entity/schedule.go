@@ -131,7 +131,8 @@ func (s *schedule) scan(ctx context.Context, from int64) error {
 	return nil
 }
 
-// startMisdated starts the entries that a fast clock has put further ahead than any backoff.
+// startMisdated starts the entries that lie further in the future than the longest backoff. A node
+// whose clock was ahead has written them, so their alarms may already be due.
 func (s *schedule) startMisdated(ctx context.Context) error {
 	prefix := s.t.keys.Marker(s.bucket, "")
 	for r, err := range records(ctx, s.t.shard, prefix, endOf(prefix), indexPage) {
@@ -157,7 +158,8 @@ func (s *schedule) start(ctx context.Context, w keyspace.Wake) {
 		return
 	}
 	s.t.tasks.Go(func() { // Stops when the handler returns.
-		err := errInterrupted // This stands if the handler ends its goroutine.
+		// The deferred function sees this error if the handler calls runtime.Goexit.
+		err := errInterrupted
 		defer func() { s.finish(w.Key, err) }()
 		err = s.fire(ctx, w)
 		if err != nil && err != errInterrupted && ctx.Err() == nil {
@@ -171,7 +173,8 @@ func (s *schedule) fire(ctx context.Context, w keyspace.Wake) error {
 	for retries := 0; ; retries++ {
 		err := s.t.fire(w)
 		lasting := errors.Is(err, node.ErrBadValue) || errors.Is(err, node.ErrNoSpace)
-		if err == nil || lasting || retries == quickRetries || !syncx.Sleep(ctx, retryInterval<<retries) {
+		final := err == nil || lasting || retries == quickRetries
+		if final || !syncx.Sleep(ctx, retryInterval<<retries) {
 			return err
 		}
 	}

@@ -44,7 +44,8 @@ type ownership struct {
 	lifetime
 }
 
-// A lifetime takes an ownership through its handover.
+// A lifetime has the signals for the stages of an ownership's handover, and the work that the
+// handover waits for.
 type lifetime struct {
 	steady     context.Context    // ends when a handover is announced
 	stopAlarms context.CancelFunc // ends steady
@@ -89,7 +90,8 @@ func (s *server) serve(ctx context.Context) error {
 	})
 }
 
-// outlast returns a context that ends after parent, once the ownerships are prepared as for a handover.
+// outlast returns a context that ends later than parent. When parent ends, the running jobs first
+// get time to finish, as they do before a handover.
 func (s *server) outlast(parent context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(parent))
 	s.tasks.Go(func() { // Stops with ctx.
@@ -173,5 +175,5 @@ func (s *server) ownershipOf(ctx context.Context) *ownership {
 	return t
 }
 
-// clock returns the time by which results expire.
+// clock returns the milliseconds since the ownership began. The expiry of results uses this clock.
 func (t *ownership) clock() int64 { return time.Since(t.began).Milliseconds() }

@@ -57,8 +57,11 @@ func (j *job) takeTurn(op *operation, run step) (b *batch, changed bool, err err
 	if t.hold.Check() != nil || t.jobs.isEvicted(c) {
 		return nil, false, errMoving
 	}
-	// The estimate may be wrong, so it counts only if other calls would suffer from a vain attempt.
-	if cost := q.costs[op] * 5 / 4; waited && timeLeft(j.ctx) < cost && (q.waiting.Load() > 0 || q.overloadedFor(j.timeout)) {
+	// Refuse a call that probably cannot finish in time. The estimate may be wrong, so the call still
+	// runs unless other calls are waiting or the key was recently overloaded.
+	cost := q.costs[op] * 5 / 4
+	tooLate := waited && timeLeft(j.ctx) < cost
+	if tooLate && (q.waiting.Load() > 0 || q.overloadedFor(j.timeout)) {
 		return nil, false, j.refuse()
 	}
 	q.loading.Store(true)
@@ -106,8 +109,12 @@ func (j *job) awaitTurn() (waited bool, err error) {
 			return true, errQueued
 		case <-late.C:
 			moving := q.turns.Load() != turns
-			// A queue that never empties only adds delay. A queue that waits for the shard is no overload.
-			if halfway && moving && q.waiting.Load() > 1 && q.overloadedFor(left) || !halfway && (moving || !q.loading.Load()) {
+			// After half of its time, a job gives up only if the key is persistently overloaded, because a
+			// queue that never empties only adds delay. After nine tenths it gives up in any case, unless
+			// the queue is merely waiting for the shard to read or write the record.
+			overloaded := halfway && moving && q.waiting.Load() > 1 && q.overloadedFor(left)
+			outOfTime := !halfway && (moving || !q.loading.Load())
+			if overloaded || outOfTime {
 				return true, j.refuse()
 			} else if halfway {
 				halfway = false

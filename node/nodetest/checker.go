@@ -145,7 +145,8 @@ func (k *checker) judgeOwners(shard int, seen []owned) {
 		k.highest[shard] = last
 	}
 	k.mu.Unlock()
-	if known && last.o != high.o && last.o.Token() <= high.o.Token() && last.o.Check() == nil { // an ownership may keep its token in a new term
+	tokenNotRaised := known && last.o != high.o && last.o.Token() <= high.o.Token()
+	if tokenNotRaised && last.o.Check() == nil { // an ownership may keep its token in a new term
 		k.failf("node %d owns shard %d with token %d after token %d was seen at node %d", last.i, shard, last.o.Token(), high.o.Token(), high.i)
 	}
 }

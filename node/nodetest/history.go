@@ -151,7 +151,7 @@ func (h *History) end(b begun, got node.Record, err error) {
 	case answered(err, node.ErrConflict):
 		r.conflict = true
 	case r.kind == opGet && answered(err, node.ErrNotFound):
-	case o == strange || o == notDone || o == unknown && r.kind == opGet:
+	case o == strange, o == notDone, o == unknown && r.kind == opGet:
 		return
 	case o == unknown:
 		r.unknown = true

@@ -220,7 +220,8 @@ func (s *slot) askToLeave(ctx context.Context, id partitionID) {
 			continue
 		}
 		h := info.Holders[0]
-		if h.Token != asked && h.Member.ID != s.n.ID() && s.stillAssigned(ctx) && s.shard.RequestRevoke(ctx, info.Name) == nil {
+		newHolder := h.Token != asked && h.Member.ID != s.n.ID()
+		if newHolder && s.stillAssigned(ctx) && s.shard.RequestRevoke(ctx, info.Name) == nil {
 			asked = h.Token
 		}
 	}

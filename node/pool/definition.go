@@ -25,7 +25,9 @@ type definition struct {
 }
 
 func decodeDefinition(value []byte) (d definition, err error) {
-	if json.Unmarshal(value, &d) != nil || d.Initial < 1 || d.Partitions > MaxPartitions || !d.hasHad(d.Partitions) {
+	err = json.Unmarshal(value, &d)
+	inRange := d.Initial >= 1 && d.Partitions <= MaxPartitions
+	if err != nil || !inRange || !d.hasHad(d.Partitions) {
 		return definition{}, fmt.Errorf("%w: the pool's definition is %.100q", node.ErrBadValue, value)
 	}
 	return d, nil

@@ -140,7 +140,8 @@ func (p *Plan) readHolders(ctx context.Context, n *node.Node) {
 			for info, err := range shard.Locks(ctx, prefix) {
 				failed[shard.ID()] = err != nil
 				index, err := strconv.Atoi(strings.TrimPrefix(info.Name, prefix))
-				if err != nil || index < 0 || index >= len(p.Partitions) || len(info.Holders) == 0 {
+				badIndex := err != nil || index < 0 || index >= len(p.Partitions)
+				if badIndex || len(info.Holders) == 0 {
 					continue
 				}
 				if a := &p.Partitions[index]; a.Shard == shard.ID() {

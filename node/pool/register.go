@@ -148,7 +148,8 @@ func (w *worker) announce(ctx context.Context, session *node.Session, r registra
 func (w *worker) endSession(ctx context.Context, session *node.Session, r registration) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), w.courtesy())
 	defer cancel()
-	if w.restarts() { // The wait counts from now, when the callbacks have returned.
+	// Write the registration again, so that RestartWait counts from the return of the callbacks.
+	if w.restarts() {
 		r.State = WorkerRestarting
 		if _, err := w.announce(ctx, session, r); err != nil {
 			w.log.Warn("cannot ask the pool to wait for this worker's restart", "err", err)

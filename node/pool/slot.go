@@ -55,7 +55,9 @@ func (w *worker) startSlot(ctx context.Context, id partitionID, slots *sync.Wait
 	slots.Go(func() { // Stops when it is retired and its callback has returned.
 		s.run(ctx, assigned)
 		s.markReady()
-		for _, c := range s.earlier { // A later slot waits only for this one.
+		// The partition's next slot waits only for s.ended, so that channel must cover the earlier slots
+		// too.
+		for _, c := range s.earlier {
 			<-c
 		}
 		w.mu.Lock()

@@ -25,7 +25,8 @@ const (
 	// spreadLock makes the planners of all pools take turns. Otherwise they would all choose the same
 	// idle worker.
 	spreadLock = indexPrefix + "spread"
-	// smallPool is the number of partitions for each worker from which one more does not matter.
+	// A pool is small if it has fewer than smallPool partitions per worker. In a larger pool, one
+	// extra partition hardly changes a worker's load.
 	smallPool = 10
 	// A planner compares the pools spreadRounds times after each change of its pool, with spreadPause
 	// before each round, because the other planners react to the same change.

@@ -72,7 +72,8 @@ func (w *worker) watchTiers(ctx context.Context) {
 			w.tiersChanged.Notify()
 		}
 		if slices.ContainsFunc(members, func(m node.Member) bool { return m.Unfit == node.UnfitRestarts }) {
-			continue // A crash loop ends without an event.
+			// Keep polling, because gossip sends no event when a member stops counting as UnfitRestarts.
+			continue
 		}
 		select {
 		case <-gossiped:

@@ -132,8 +132,8 @@ func (w *worker) followPlan(ctx context.Context, slots *sync.WaitGroup) {
 	}
 }
 
-// awaitPlan waits for another table than that of last. It returns false if ctx ends or the node shuts
-// down.
+// awaitPlan waits for a view whose assignments are newer than those of last. It returns false if ctx
+// ends or the node shuts down.
 func (w *worker) awaitPlan(ctx context.Context, last *view) bool {
 	for ctx.Err() == nil && !isClosed(w.shuttingDown) {
 		changed := w.viewChanged.Next()

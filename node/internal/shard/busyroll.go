@@ -47,7 +47,8 @@ func (rep *Replica) callBusyRoll(t0 time.Duration, calls map[string][]raftnet.Ca
 	}
 }
 
-// diskHangs reports whether a busy shard could commit nothing here.
+// diskHangs reports whether this node's disk is too slow to commit entries. The node then does not
+// confirm the leases of busy shards by roll call.
 func (s *shared) diskHangs() bool {
 	return s.store.Stalled() || s.store.Slow() || s.store.Guard.Overdue(s.rt.Timing().Election)
 }

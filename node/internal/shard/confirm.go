@@ -31,7 +31,8 @@ func (s *Set) confirmLeases(ctx context.Context) {
 		if keepAlive {
 			keptAlive = time.Now()
 		}
-		// A hanging write may block the Raft groups of other shards, which only Raft can show.
+		// While the disk is slow, idle shards confirm through Raft too. One shard's hanging write may
+		// block the Raft groups of others, and a roll call would not notice that.
 		t0, slow := s.rt.Clock.Now(), s.store.Slow()
 		for _, local := range s.Locals {
 			if rep := local.Replica(); rep != nil && (slow || !rep.callRoll(t0, calls) || keepAlive) {
@@ -59,7 +60,8 @@ func (o *Ownership) confirmLoop(ctx context.Context) {
 	defer pending.Wait()
 	defer o.raft.Wake(o.local.ID)
 	select {
-	case <-rep.confirmDue: // It became due before this ownership.
+	// Discard a signal that is left over from before this ownership.
+	case <-rep.confirmDue:
 	default:
 	}
 	for proposals, since := uint64(0), time.Now(); ; {

@@ -39,7 +39,8 @@ func (w *leaderWatch) check(ctx context.Context, rep *Replica) <-chan time.Time 
 		w.handled, w.timeout = c.At, timeout
 		rep.raft.Wake(rep.local.ID)
 		rep.replaceLeader(ctx, c.Leader)
-		rep.leaderChanged() // The attempt may have consumed a hint.
+		// replaceLeader may have consumed a signal that followLeadership waits for, so send another.
+		rep.leaderChanged()
 	case left < timeout/2:
 		return time.After(left)
 	}
@@ -144,7 +145,8 @@ func shouldCampaign(replies []*wire.CanvassReply, self int) bool {
 // lead abstains, and so does one that has not heard from a leader since it started.
 func (local *Local) LeaderOpinion(replica uint64) *wire.CanvassReply {
 	rep := local.Replica()
-	if rep == nil || rep.ID != replica || local.likeFirstRelease() || local.store.Stalled() {
+	running := rep != nil && rep.ID == replica
+	if !running || local.likeFirstRelease() || local.store.Stalled() {
 		return &wire.CanvassReply{}
 	}
 	v, c := rep.View(), local.raft.Contact(local.ID)

@@ -63,15 +63,16 @@ func (o *Ownership) askFollower(ctx context.Context, to uint64) (reply *wire.Fol
 // the shard is not handed to it.
 func (local *Local) Follow(ctx context.Context, replica uint64) *wire.FollowReply {
 	rep := local.Replica()
-	if rep == nil || rep.ID != replica || rep.machine.Load() == nil || local.retiring.Load() || local.store.Stalled() || rep.failures.inBackoff(rep.now()) ||
-		local.awaitCommitted(ctx) != nil {
+	running := rep != nil && rep.ID == replica && rep.machine.Load() != nil
+	mayOwn := running && !local.retiring.Load() && !local.store.Stalled() && !rep.failures.inBackoff(rep.now())
+	if !mayOwn || local.awaitCommitted(ctx) != nil {
 		return &wire.FollowReply{Outcome: wire.Outcome_NOT_OWNER}
 	}
 	applied := rep.machine.Load().Applied()
 	if local.raft.AwaitDurable(ctx, local.ID, rep.ID, applied) != nil {
 		return &wire.FollowReply{Outcome: wire.Outcome_NOT_OWNER}
 	}
-	// Owners of earlier releases learn only from this that the node is unfit.
+	// Unsteady includes unfitness, because owners of earlier releases do not read that from gossip.
 	unsteady := local.flapping.recent(rep.now(), local.rt.Timing()) || local.fitness.Verdict() != fitness.Fit
 	stopping := local.yielding.Load() // The replica still votes, but is the last choice as an owner.
 	return &wire.FollowReply{Outcome: wire.Outcome_DONE, Applied: applied, Unsteady: unsteady || stopping, Busy: local.workers.Runs(local) || stopping}

@@ -49,7 +49,8 @@ func (o *Ownership) openRoll(ctx context.Context, proposals uint64) {
 // readRoll reads the voters from a quorum. It returns nil if the shard cannot use roll calls now.
 func (o *Ownership) readRoll(ctx context.Context) *roll {
 	rep := o.replica
-	// A test's gate must see every confirmation.
+	// A test that intercepts Raft through Env.Raft must see every confirmation, and roll calls would
+	// bypass it.
 	if o.Machine().Version() < rollCallFormat || o.rt.Env.Raft != nil {
 		return nil
 	}
@@ -155,7 +156,9 @@ func (rep *Replica) rollOf(at owner.Position) *roll {
 	if r := rep.roll.Load(); r != nil && r.at == at {
 		return r
 	}
-	if r := rep.busy.roll.Load(); r != nil && at.Busy() && r.at.Term == at.Term && r.at.Committed <= at.Committed {
+	r := rep.busy.roll.Load()
+	covers := r != nil && r.at.Term == at.Term && r.at.Committed <= at.Committed
+	if at.Busy() && covers {
 		return r
 	}
 	return nil
@@ -171,7 +174,8 @@ func (s *Set) Present(c raftnet.Call, interval time.Duration) bool {
 		s.raft.Wake(c.Shard)
 		return !s.diskHangs() && owner.PresentBusy(c.At, s.raft.Position(c.Shard, rep.ID), s.raft.LastChange(c.Shard, rep.ID))
 	}
-	// If calls are rarer, this node needs heartbeats to tell that the leader is alive.
+	// The replica may sleep only if three roll calls fit into its election timeout. With rarer calls,
+	// it needs Raft's heartbeats to know that the leader is alive.
 	present := interval <= s.rt.Timing().Election/3 && rep.standsAt(c.At)
 	if present && c.Asleep {
 		s.raft.SleepAsFollower(c, sleepIntervals*interval)

@@ -45,8 +45,9 @@ func (s *Set) announceTo(node string) {
 func (s *Set) electFirstLeaders() {
 	for _, local := range s.Locals {
 		rep, replicas := local.Replica(), local.Replicas()
+		preferred := rep != nil && len(replicas) > 0 && rep.ID == replicas[0].GetId()
 		// Until its first election, a group's log has only one entry for each member.
-		if rep == nil || len(replicas) == 0 || rep.ID != replicas[0].GetId() || s.raft.LastIndex(local.ID, rep.ID) > uint64(len(replicas)) {
+		if !preferred || s.raft.LastIndex(local.ID, rep.ID) > uint64(len(replicas)) {
 			continue
 		}
 		s.rt.Tasks.Go(func() { // Stops within two election timeouts.

@@ -163,7 +163,9 @@ func (rep *Replica) lead(ctx context.Context, term uint64) {
 			// Delay the transfer: the other replicas may also be shutting down. Wait for a running
 			// callback too, but at most SessionTTL/4, because no session is renewed while the shard
 			// has no owner.
-			if idle := rep.now() - leaderSince; rep.suppression.leavingWithoutHandover() && idle >= minPause && (idle >= rep.rt.Timing().SessionTTL/4 || !rep.workers.Lingers(rep.local)) {
+			idle := rep.now() - leaderSince
+			transferDue := rep.suppression.leavingWithoutHandover() && idle >= minPause
+			if transferDue && (idle >= rep.rt.Timing().SessionTTL/4 || !rep.workers.Lingers(rep.local)) {
 				rep.giveUpLeadership(ctx, errHandingOver)
 			}
 			began, pause = rep.now(), minPause

@@ -47,7 +47,8 @@ type visit struct {
 
 // deliver runs a client's request here or on another node. It looks for the owner until ctx ends.
 func (f *Handler) deliver(ctx context.Context, w http.ResponseWriter, r *http.Request, cl Cluster, route *keyRoute) {
-	if r.Header[shardHeader] != nil || r.Header[originHeader] != nil || r.Header[ticketHeader] != nil || r.Header[forwardedHeader] != nil {
+	hasInternalHeader := r.Header[shardHeader] != nil || r.Header[originHeader] != nil || r.Header[ticketHeader] != nil || r.Header[forwardedHeader] != nil
+	if hasInternalHeader {
 		r = withoutInternalHeaders(r)
 	}
 	to := destination{group: uint64(route.Group(route.key))}
@@ -90,7 +91,8 @@ func (f *Handler) deliver(ctx context.Context, w http.ResponseWriter, r *http.Re
 func (s *search) record(ctx context.Context, node string, result forwardResult) {
 	v := s.visits[node]
 	v.round, v.correction = s.round, result.correction
-	if ctx.Err() == nil || v.err == nil { // An attempt that was cut short says little.
+	// Keep the node's earlier error if ctx has ended, because the new error may only reflect that.
+	if ctx.Err() == nil || v.err == nil {
 		v.err = result.err
 	}
 	if result.timedOut {
@@ -113,7 +115,8 @@ func (s *search) next(ctx context.Context, hint string, moved <-chan struct{}) (
 	s.round++
 	s.pause = syncx.Backoff(s.pause, base.FirstPause, base.MaxPause)
 	err := s.place.Wait(ctx, s.pause, moved)
-	if likely := s.route.Likely(s.route.key); likely != candidates[0] { // This is newer than the hint.
+	// If the route has changed during the wait, it is more recent than the hint.
+	if likely := s.route.Likely(s.route.key); likely != candidates[0] {
 		node = likely
 	}
 	return node, err

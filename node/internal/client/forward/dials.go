@@ -12,7 +12,8 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
-// longestDial is how long a dial counts that has reported its start, in case no end follows.
+// longestDial is how long an abandoned dial counts toward the limit if its dialer has reported the
+// start but never reports the end.
 const longestDial = 30 * time.Second
 
 // A dialLimit bounds the dials to one peer, with any transport that supports httptrace.
@@ -72,7 +73,8 @@ func (l *dialLimit) admit(timeout time.Duration, stalled bool) bool {
 		age := time.Since(d.began)
 		return d.ended || age > timeout && (!d.reported || age > longestDial)
 	})
-	if stalled && l.seeking == 0 && len(l.abandoned) > 0 && !l.abandoned[0].reported {
+	oldestIsSilent := len(l.abandoned) > 0 && !l.abandoned[0].reported
+	if stalled && l.seeking == 0 && oldestIsSilent {
 		l.abandoned = l.abandoned[1:] // Only another attempt can show whether the abandoned dials have ended.
 	}
 	if l.seeking+len(l.abandoned) >= maxDials && l.seeking >= l.idle {
@@ -104,7 +106,9 @@ func (d *dial) gotConn(c httptrace.GotConnInfo) {
 		if !c.WasIdle {
 			l.idle = 0
 		}
-		if !c.Reused { // This dial shows how long the others take.
+		// This dial has just completed. Assume that the unreported dials that are twice as old have
+		// ended too.
+		if !c.Reused {
 			for _, s := range l.abandoned {
 				s.ended = s.ended || !s.reported && time.Since(s.began) >= 2*time.Since(d.began)
 			}
@@ -137,7 +141,8 @@ func (d *dial) abandon() {
 	})
 }
 
-// accepted ends the search even if the transport has reported nothing.
+// accepted records that the peer has accepted the request. The attempt therefore has a connection,
+// even if the transport has not reported one.
 func (d *dial) accepted() { d.update(func(*dialLimit) { d.stopSeekingLocked(false) }) }
 
 // finish ends the attempt.

@@ -85,7 +85,8 @@ func isRefusal(res *http.Response, body *heldBody) bool {
 	}
 	// The body was sent, so only the exact response of respondNotOwner counts.
 	const want = unavailableText + "\n"
-	if res.ContentLength != int64(len(want)) || res.Header.Get("Retry-After") != "1" || res.ProtoMajor == 1 && !res.Close {
+	keptOpen := res.ProtoMajor == 1 && !res.Close
+	if res.ContentLength != int64(len(want)) || res.Header.Get("Retry-After") != "1" || keptOpen {
 		return false
 	}
 	if res.Body == http.NoBody { // The request was a HEAD.

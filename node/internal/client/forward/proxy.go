@@ -107,7 +107,8 @@ func (f *Handler) forward(ctx context.Context, w http.ResponseWriter, r *http.Re
 		if now := s.route.Likely(s.route.key); likely == node && now != node {
 			return forwardResult{hint: now}
 		}
-		// Withdrawing the attempt at the deadline would close a connection that the queue needs.
+		// Do not start an attempt that would probably miss its deadline. Withdrawing it would close a
+		// connection that the waiting attempts could use.
 		if deadline, _ := ctx.Deadline(); time.Until(deadline) < waited {
 			return forwardResult{hint: node}
 		}
@@ -198,7 +199,9 @@ func (a *attempt) send(ctx context.Context) {
 	defer func() {
 		a.origins.Delete(a.ticket)
 		if !a.body.withhold() {
-			a.body.onGiven() // This waits for the transport's call, which uses the search.
+			// onGiven runs only once, so this call waits for a concurrent call by the transport. That call
+			// uses the search, and must end before the search continues.
+			a.body.onGiven()
 		}
 		if a.result.answered {
 			a.body.limitDrain(a.out.ResponseWriter, a.rt.AttemptTimeout())

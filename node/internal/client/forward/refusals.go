@@ -55,7 +55,8 @@ func (r *refusals) forget(group uint64) {
 	}
 }
 
-// repeat stands in for a probe. It repeats the last refusal of a group, unless it is time to try again.
+// repeat returns the peer's recent refusal of a group, so that the caller need not ask the peer.
+// After each backoff, one caller gets no refusal and tries the peer again.
 func (r *refusals) repeat(group uint64) (hint string, refused bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -29,7 +29,8 @@ type correction struct {
 
 // attachOrigin adds the signed origin to the outgoing request, or a ticket for it, or both.
 func (a *attempt) attachOrigin(out *http.Request, line requestLine, o *wire.ForwardOrigin) {
-	// A closed node still forwards, but answers no RPC.
+	// The receiver redeems a ticket by an RPC to this node. A closed node still forwards but answers
+	// no RPC, so it sends no ticket.
 	ticket := a.key.takesTickets && !a.correction.noTicket && a.rt.Ctx.Err() == nil
 	if ticket {
 		a.ticket = string(o.GetAttempt())
