@@ -225,10 +225,10 @@ func (m *Membership) Close() error {
 		m.updateSem <- struct{}{}
 		m.stopped = true
 		close(m.done)
+		m.logWriter.closed.Store(true) // The shutdown cancels exchanges, which memberlist logs as errors.
 		m.err = m.gossip.shutdown()
 		<-m.updateSem
 		m.wg.Wait()
-		m.logWriter.closed.Store(true)
 		m.table.freeze()
 	})
 	return m.err

@@ -36,12 +36,19 @@ type App struct {
 // Addr returns the address at which Mux is served. It has the actual port if --http gives port 0.
 func (a *App) Addr() net.Addr { return a.work.listener.Addr() }
 
-// Go runs fn in a goroutine. If fn returns an error, the service shuts down and fails with it. During
-// a shutdown, context.Canceled and node.ErrClosed are no errors.
+// Go runs fn in a goroutine once the set-up has succeeded, so the set-up must not wait for fn. If fn
+// returns an error, the service shuts down and fails with it. During a shutdown,
+// context.Canceled and node.ErrClosed are no errors.
 //
 // The context of fn ends after the last HTTP request, and the node stays open until fn has returned.
 // Go may be called from any goroutine. Once that context has ended, Go does not run fn.
 func (a *App) Go(fn func(context.Context) error) {
 	w := a.work
-	w.goroutines.Go(func() { w.instance.Fail(fn(w.ctx)) }) // Stops when w.ctx ends.
+	w.goroutines.Go(func() { // Stops when w.ctx ends.
+		select {
+		case <-w.started.Done():
+			w.instance.Fail(fn(w.ctx))
+		case <-w.ctx.Done():
+		}
+	})
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"flag"
 	"io"
+	"net"
 	"net/http"
 	"regexp"
 	"strings"
@@ -184,7 +185,11 @@ func TestRun_StopDuringSetup(t *testing.T) {
 
 func TestRun_Errors(t *testing.T) {
 	t.Parallel()
+	if l, err := net.Listen("tcp", "127.0.0.1:8080"); err == nil { // Otherwise the port is already taken.
+		defer l.Close()
+	}
 	for _, c := range []struct{ args, ownFlag, want string }{
+		{"--dev --listen 127.0.0.1:0", "", "--http: listen tcp 127.0.0.1:8080"},
 		{"", "", "give --dev"},
 		{"-dev", "", "two dashes"},
 		{"status", "", `unexpected argument "status"`},
@@ -204,5 +209,21 @@ func TestRun_Errors(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%q: got %v, want %q", c.args, err, c.want)
 		}
+	}
+}
+
+// Work attracts requests, so no work starts before the set-up has succeeded.
+func TestRun_WorkWaitsForSetup(t *testing.T) {
+	t.Parallel()
+	failure := errors.New("no database")
+	err := app.Run(t.Context(), strings.Fields(dev), &app.Options{Stderr: io.Discard}, func(_ context.Context, a *app.App) error {
+		a.Go(func(context.Context) error {
+			t.Error("the work has started")
+			return nil
+		})
+		return failure
+	})
+	if !errors.Is(err, failure) {
+		t.Errorf("got %v, want %v", err, failure)
 	}
 }

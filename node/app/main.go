@@ -122,7 +122,7 @@ func (o *Options) runService(ctx context.Context, args []string, setup SetupFunc
 	if s.Config.Bind == "" && s.Config.Dir == "" {
 		return f.Fatal(errors.New("give --dev for a local trial, or --dir, --bind and --join for a cluster: see --help"))
 	}
-	listener, err := s.Listen("--http", f.http, defaultHTTP)
+	listener, err := s.Listen("--http", cmp.Or(f.http, defaultHTTP))
 	if err != nil {
 		return err
 	}

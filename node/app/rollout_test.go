@@ -89,7 +89,9 @@ func TestMixed_Rollout(t *testing.T) {
 	}
 	for name, partitions := range map[string]int{"Shards": 0, "Pool": 64} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			if !nightly {
+				t.Parallel()
+			}
 			d := &deployment{t: t, dir: t.TempDir(), secret: string(node.GenerateSecret()), partitions: partitions}
 			d.grow(3, "--bootstrap=3")
 			stopLoad := d.load()

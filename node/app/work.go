@@ -26,6 +26,7 @@ type work struct {
 	ctx        context.Context // of the set-up and the goroutines
 	cancel     context.CancelFunc
 	goroutines syncx.Tasks
+	started    syncx.Signal // fires once the node can serve the requests that its work attracts
 	server     *http.Server // nil unless the set-up has succeeded
 	serving    sync.WaitGroup
 }
@@ -52,6 +53,7 @@ func (w *work) Start(ctx context.Context, i *service.Instance) error {
 	for _, l := range []net.Listener{public, i.Node.ForwardListener()} {
 		w.serving.Go(func() { i.Serve(w.server, l) }) // Stops in finishRequests.
 	}
+	w.started.Fire()
 	w.log.Info("serving requests", "http", scheme+"://"+w.listener.Addr().String())
 	return nil
 }

@@ -44,6 +44,8 @@ type Pool struct {
 	// formerAssignees maps the index of a partition to the worker that had it before this node.
 	formerAssignees sync.Map
 
+	implicit atomic.Bool // only the library has opened this handle; see bridge.Implicit
+
 	owning  atomic.Bool // Own is running
 	joining sync.Mutex  // guards current
 	current *worker     // the latest worker, or nil
@@ -102,7 +104,12 @@ func open(ctx context.Context, n *node.Node, name string, partitions int) (*Pool
 	p.calls = bridge.Of(n).Calls.Shards.Via(name, route{p})
 	p.life, p.stop = context.WithCancelCause(context.WithoutCancel(ctx))
 	handles := bridge.NamedOf[Pool](n) // Package task looks for a handle there.
-	handles.Add(name, p)
+	p.implicit.Store(bridge.IsImplicit(ctx))
+	first := handles.Add(name, p)
+	if first != p && (p.implicit.Load() || first.implicit.Swap(false)) {
+		p.stop(nil)
+		return first, nil
+	}
 	go func() { // Stops at Close, which waits for it, or with the node.
 		defer close(p.done)
 		defer handles.Remove(name, p)

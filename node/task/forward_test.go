@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"sync"
 	"testing"
@@ -90,5 +91,44 @@ func TestForward_MoveWhileWaiting(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		f.stop(holder)
 		requests.Wait()
+	})
+}
+
+// The next run of a key has the same token, so it starts only after a canceled request has returned.
+func TestForward_CanceledRequestEndsFirst(t *testing.T) {
+	withFleet(t, "", func(t *testing.T, f *fleet) {
+		f.work = func(_ context.Context, k *task.Task[string]) error {
+			k.Serve(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				f.put("a", "next")
+				<-r.Context().Done()
+				time.Sleep(time.Second)
+				fmt.Fprint(w, "starts: ", f.starts("a"))
+			}))
+			return nil
+		}
+		f.startAll()
+		f.put("a", "v")
+		f.wantAnswer(0, "a", "", "starts: 1")
+	})
+}
+
+// A node that closes its clients' connections, as in a shutdown, keeps its connection to the holder.
+func TestForward_ClosingClients(t *testing.T) {
+	withFleet(t, "", func(t *testing.T, f *fleet) {
+		f.startAll()
+		f.put("a", "v")
+		holder := f.awaitRun("a").node
+		for _, body := range []string{"", "x", "", "x"} {
+			w := httptest.NewRecorder()
+			w.Header().Set("Connection", "close")
+			f.at((holder+1)%3).handler.ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/a", strings.NewReader(body)))
+			if got := w.Header().Get("Connection"); w.Code != http.StatusOK || got != "close" {
+				t.Errorf("got status %d and Connection %q, want 200 and close", w.Code, got)
+			}
+			time.Sleep(time.Millisecond)
+		}
+		if got := f.at(holder).accepted.Load(); got != 1 {
+			t.Errorf("got %d connections to the holder, want 1", got)
+		}
 	})
 }

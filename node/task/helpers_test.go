@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -36,10 +38,11 @@ type fleet struct {
 }
 
 type instance struct {
-	set     *task.Set[string]
-	pool    *pool.Pool
-	handler http.Handler
-	server  *http.Server
+	set      *task.Set[string]
+	pool     *pool.Pool
+	handler  http.Handler
+	server   *http.Server
+	accepted atomic.Int64 // connections
 }
 
 type taskRun struct {
@@ -106,6 +109,11 @@ func (f *fleet) open(i int) *instance {
 	must(f.t, err)
 	in.handler = in.set.Forward(func(r *http.Request) string { return r.URL.Path[1:] })
 	in.server = &http.Server{Handler: in.handler}
+	in.server.ConnState = func(_ net.Conn, state http.ConnState) {
+		if state == http.StateNew {
+			in.accepted.Add(1)
+		}
+	}
 	f.t.Cleanup(func() { in.server.Close() })
 	go in.server.Serve(n.ForwardListener()) // Stops with the server.
 	f.mu.Lock()

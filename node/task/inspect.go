@@ -22,6 +22,9 @@ func (s *localSet) answer(_ context.Context, _ string, question []byte) ([]byte,
 	failures := map[string]base.Failure{}
 	var failing []string
 	for _, f := range s.rt.Failures.Latest(base.WorkTask, s.name) {
+		if failures[f.Key].KeepsFailing { // A run that does not return has a second record.
+			continue
+		}
 		failures[f.Key] = f
 		if f.KeepsFailing {
 			failing = append(failing, f.Key)

@@ -134,7 +134,7 @@ func (s *localSet) poolOf(ctx context.Context, stored []byte) (p *pool.Pool, err
 	}
 	p = bridge.NamedOf[pool.Pool](s.n).Get(d.Pool)
 	if p == nil {
-		p, err = pool.Open(ctx, s.n, d.Pool, 0) // The pool closes with the node.
+		p, err = pool.Open(bridge.Implicit(ctx), s.n, d.Pool, 0) // The pool closes with the node.
 	}
 	if err != nil {
 		return nil, err

@@ -2,8 +2,8 @@ package task
 
 import (
 	"context"
+	"errors"
 	"net/http"
-	"sync/atomic"
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base"
@@ -11,13 +11,16 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
+var errStuck = errors.New("the task has not returned after its context ended")
+
 // A run is one call of the user's function, with the requests that it serves.
 type run struct {
 	slot     *slot
 	ctx      context.Context
 	cancel   context.CancelCauseFunc
 	stopping syncx.Signal
-	ended    atomic.Bool
+	drained  syncx.Signal // fires when the last request of a stopping run has returned
+	ended    syncx.Signal
 
 	// These fields are guarded by slot.mu.
 	handler   http.Handler
@@ -25,6 +28,7 @@ type run struct {
 	requests  int
 	cause     error       // why the run stops; once set, no request is admitted
 	deadline  *time.Timer // cancels a stopping run whose requests take too long
+	overdue   *time.Timer // reports a stopping run that does not end
 	contexts  *hold.Hold  // caches the results of Task.Context; nil until the first call
 }
 
@@ -35,6 +39,7 @@ func (r *run) leave() {
 	if r.requests == 0 && r.cause != nil {
 		r.deadline.Stop()
 		r.cancel(r.cause)
+		r.drained.Fire()
 	}
 }
 
@@ -51,8 +56,28 @@ func (r *run) end(failure error) {
 	}
 	s.mu.Unlock()
 	<-r.ctx.Done()
-	r.stopping.Fire()
-	r.ended.Store(true)
+	s.mu.Lock()
+	r.stopLocked(context.Cause(r.ctx))
+	r.overdue.Stop()
+	serving := r.requests > 0
+	s.mu.Unlock()
+	// The next run may have the same token, so canceled requests must return first. The wait is limited,
+	// because a stalled client can block a handler.
+	if serving {
+		syncx.SleepOrWake(context.Background(), r.drained.Done(), r.drainTimeout()/4)
+	}
+	r.ended.Fire()
+}
+
+func (r *run) drainTimeout() time.Duration { return r.slot.holder.mirror.runner.n.DrainTimeout() }
+
+// reportOverdue reports the run as failing until the run ends.
+func (r *run) reportOverdue() {
+	set, key := r.slot.holder.mirror.runner, r.slot.key
+	set.log.Warn("a task does not return after its context has ended", "key", key)
+	forget := set.rt.Failures.Stuck(base.Work{Kind: base.WorkTask, Name: set.name, Key: key}, errStuck)
+	<-r.ended.Done()
+	forget()
 }
 
 // stopLocked admits no more requests, and cancels the run after those that are running. They get half
@@ -63,22 +88,24 @@ func (r *run) stopLocked(cause error) {
 	}
 	r.cause = cause
 	r.stopping.Fire()
+	r.overdue = time.AfterFunc(r.drainTimeout(), r.reportOverdue)
 	if r.requests == 0 {
 		r.cancel(cause)
 		return
 	}
-	limit := r.slot.holder.mirror.runner.n.DrainTimeout() / 2
-	r.deadline = time.AfterFunc(limit, func() { r.cancel(cause) })
+	r.deadline = time.AfterFunc(r.drainTimeout()/2, func() { r.cancel(cause) })
 }
 
 func (r *run) check() error {
 	if err := r.slot.holder.check(); err != nil {
 		return err
 	}
-	if r.ended.Load() {
+	select {
+	case <-r.ended.Done():
 		return base.ErrNotHeld
+	default:
+		return nil
 	}
-	return nil
 }
 
 func (r *run) context(parent context.Context) context.Context {

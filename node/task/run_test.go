@@ -3,8 +3,10 @@ package task_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"runtime"
+	"strings"
 	"testing"
 	"time"
 
@@ -205,5 +207,43 @@ func TestRun_ChangeUnderOldHolds(t *testing.T) {
 				})
 			}
 		}
+	})
+}
+
+// A task that ignores its context blocks its key. Health names the key until the task returns.
+func TestRun_DoesNotReturn(t *testing.T) {
+	withFleet(t, "", func(t *testing.T, f *fleet) {
+		blocked, release := context.WithCancel(t.Context())
+		defer release()
+		f.work = func(context.Context, *task.Task[string]) error {
+			<-blocked.Done()
+			return nil
+		}
+		f.startAll()
+		f.put("stubborn", "v")
+		holder := f.Node(f.awaitRun("stubborn").node)
+		f.put("stubborn", "next")
+		reported := func() bool { return strings.Contains(fmt.Sprint(holder.Health(t.Context())), "stubborn") }
+		time.Sleep(holder.DrainTimeout() + time.Second)
+		if !reported() || f.starts("stubborn") != 1 {
+			t.Errorf("got %d starts and reported %v, want one start and a report", f.starts("stubborn"), reported())
+		}
+		release()
+		f.Await("the next run, without a report", func() bool { return f.starts("stubborn") == 2 && !reported() })
+	})
+}
+
+// A release that takes a set out of a pool can still use that pool for other work.
+func TestRun_PoolOpenedLater(t *testing.T) {
+	withFleet(t, "workers", func(t *testing.T, f *fleet) {
+		f.start(0)
+		f.fill(1)
+		f.pool = ""
+		f.start(1)
+		time.Sleep(time.Second)
+		p, err := pool.Open(t.Context(), f.Node(1), "workers", 6)
+		must(t, err)
+		err = p.Serve(harness.Within(t, time.Second), func(context.Context, *pool.Partition) error { return nil })
+		harness.WantErr(t, "other work in the pool", err, context.DeadlineExceeded)
 	})
 }

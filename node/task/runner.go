@@ -19,7 +19,8 @@ import (
 //
 // Run blocks until ctx ends or the node stops, and then until all tasks have returned. It returns the
 // cause of ctx or node.ErrClosed. It fails at once with node.ErrInvalid if fn is nil, and with
-// node.ErrConflict if the set already runs on this node.
+// node.ErrConflict if the set already runs on this node. In a pool, Run returns node.ErrClosed as soon
+// as node.Node.HandOver has moved its tasks, while the node still serves requests.
 //
 // # Cancellation
 //

@@ -87,6 +87,16 @@ type failureRecord struct {
 // Track begins to follow one callback. The caller must close the result.
 func (f *Failures) Track(w Work) Runs { return Runs{failures: f, work: w} }
 
+// Stuck reports work as failing at once, until forget is called. It is for a run that does not return.
+func (f *Failures) Stuck(w Work, err error) (forget func()) {
+	runs := f.Track(w)
+	runs.Failed(err)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.markLocked(runs.record, true)
+	return runs.Close
+}
+
 // AnyFailing reports whether some work keeps failing.
 func (f *Failures) AnyFailing() bool {
 	f.mu.Lock()

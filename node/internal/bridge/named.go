@@ -1,6 +1,9 @@
 package bridge
 
-import "sync"
+import (
+	"context"
+	"sync"
+)
 
 // Named holds a node's open values of one type by their names. It is kept with State.
 type Named[T any] struct{ values sync.Map }
@@ -23,3 +26,14 @@ func (r *Named[T]) Add(name string, v *T) *T {
 
 // Remove frees the name if v has it.
 func (r *Named[T]) Remove(name string, v *T) { r.values.CompareAndDelete(name, v) }
+
+type implicitKey struct{}
+
+// Implicit marks an Open that the library makes on its own. The program's first Open of the same name
+// returns the same value, whichever call comes first.
+func Implicit(ctx context.Context) context.Context {
+	return context.WithValue(ctx, implicitKey{}, true)
+}
+
+// IsImplicit reports whether ctx is marked by Implicit.
+func IsImplicit(ctx context.Context) bool { return ctx.Value(implicitKey{}) != nil }

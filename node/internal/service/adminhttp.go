@@ -46,7 +46,7 @@ func (s *Service) listenAdmin() (_ *adminServer, err error) {
 	if err != nil {
 		return nil, o.Fatal(err)
 	}
-	w.listener, err = s.Listen("--listen", o.listen, cmp.Or(s.DefaultListen, DefaultListen(s.Config.Bind)))
+	w.listener, err = s.adminListener(o.listen)
 	if err != nil {
 		return nil, err
 	}
@@ -60,13 +60,19 @@ func (s *Service) listenAdmin() (_ *adminServer, err error) {
 	return w, nil
 }
 
-// Listen listens at the address that a flag has given, or else at the flag's default.
-func (s *Service) Listen(flag, given, byDefault string) (net.Listener, error) {
-	l, err := net.Listen("tcp", cmp.Or(given, byDefault))
+// adminListener listens at the value of --listen, or else at its default.
+func (s *Service) adminListener(given string) (net.Listener, error) {
+	l, err := s.Listen("--listen", cmp.Or(given, s.DefaultListen, DefaultListen(s.Config.Bind)))
 	if err != nil && given == "" { // A port that the user did not ask for must not keep a replica down.
-		s.Config.Logger.Warn("cannot use the default HTTP port: set "+flag, "err", err)
-		l, err = net.Listen("tcp", "127.0.0.1:0")
+		s.Config.Logger.Warn("cannot use the default HTTP port: set --listen", "err", err)
+		return s.Listen("--listen", "127.0.0.1:0")
 	}
+	return l, err
+}
+
+// Listen listens at the address of a flag.
+func (s *Service) Listen(flag, addr string) (net.Listener, error) {
+	l, err := net.Listen("tcp", addr)
 	if err != nil {
 		_, malformed := errors.AsType[*net.AddrError](err)
 		return nil, s.Flags.fatalIf(malformed, fmt.Errorf("%s: %w", flag, err))

@@ -75,6 +75,9 @@ func (w *ownerWriter) seal() {
 	}
 	if h.Get("Connection") == "close" {
 		reply += " " + replyClose
+		if w.body.ended.Load() { // The header is meant for the client, so the nodes keep their connection.
+			h.Del("Connection")
+		}
 	}
 	h.Set(replyHeader, reply)
 	if w.origin.GetProtoMajor() > 1 && !w.body.ended.Load() {
