@@ -93,8 +93,9 @@ func (ab *applyBatch) removeSessions(ended []*session, expired bool, unheard []u
 	return rev
 }
 
-// endReason returns why a grant ends with its session. A grant that the current entry made
-// from a queue counts as unheard.
+// endReason returns why a grant ends with its session. A grant from a queue needs no lock-delay if
+// its holder never learned of it, so it ends as Cancelled. That applies to the sorted tokens in
+// unheard, and to the grants that the current entry has made.
 func (ab *applyBatch) endReason(c *claimant, expired bool, unheard []uint64) Reason {
 	if !expired {
 		return Unlocked

@@ -69,7 +69,8 @@ func open(c Config, ownTimers bool) (*Membership, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.Secret, c.OldSecrets = nil, nil // Printing a Membership shows its config.
+	// Drop the secrets, because printing a Membership would reveal them.
+	c.Secret, c.OldSecrets = nil, nil
 	m := &Membership{config: c, table: t, gossip: g, logWriter: out, log: c.Logger, done: make(chan struct{}), seedsTried: make(chan struct{}), recheck: make(chan struct{}, 1), updateSem: make(chan struct{}, 1), lookups: pendingLookups{byHost: map[string]*hostLookup{}}}
 	ctx, cancel := context.WithCancel(context.Background())
 	m.startDiscovery(ctx)

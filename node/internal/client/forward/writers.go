@@ -150,7 +150,8 @@ func (w *clientWriter) adopt(res *http.Response, method string) (sized bool) {
 	unescape(h)
 	// A length that the owner's server added is wrong once middleware on this node compresses.
 	encoded := w.ResponseWriter.Header().Get("Content-Encoding") != ""
-	if !sized && method != http.MethodHead && (w.complete || encoded) {
+	addedByServer := !sized && method != http.MethodHead
+	if addedByServer && (w.complete || encoded) {
 		h.Del("Content-Length")
 	}
 	return sized
