@@ -12,20 +12,19 @@ import (
 )
 
 // Every date of a year in Berlin is billed once and never early, through kills, partitions, pauses,
-// a two-day outage, both daylight saving changes and one clock that is a day ahead. Only the
-// nightly run goes beyond June.
+// a two-day outage, both daylight saving changes and one clock that is a day ahead.
 //
 // The nodes use their default timeouts. To skip the idle hours, the test sets all wall clocks
 // forward to each night. That hides nothing, because leases and elections ignore the wall clock.
 func TestRun_YearOfNights(t *testing.T) {
 	berlin := zone(t, "Europe/Berlin")
-	nights, faultEvery, seed := 160, 20, uint64(1)
+	faultEvery, seed := 20, uint64(1)
 	if os.Getenv("OARLOCK_NIGHTLY") != "" {
-		nights, faultEvery, seed = 365, 4, rand.Uint64()
+		faultEvery, seed = 4, rand.Uint64()
 	}
 	t.Logf("seed %d", seed)
 	withFleet(t, cron.Daily(2, 30, berlin), func(t *testing.T, f *fleet) {
-		const outage = 151
+		const nights, outage = 365, 151
 		date := func(i int) time.Time { return time.Date(2027, 1, 1+i, 4, 0, 0, 0, berlin) }
 		rng, ledger, running := rand.New(rand.NewPCG(seed, 0)), f.Resource(), make(chan int)
 		f.poll = 250 * time.Millisecond
@@ -76,7 +75,7 @@ func TestRun_YearOfNights(t *testing.T) {
 				dates = append(dates, job)
 			}
 		}
-		if s := f.status(); len(dates) != nights || s.Completed != int64(nights) || s.Skipped != 0 {
+		if s := f.status(); len(dates) != nights || s.Completed != nights || s.Skipped != 0 {
 			t.Fatalf("got %d due times and %+v, want %d completions", len(dates), s, nights)
 		}
 		for i, job := range dates {

@@ -58,7 +58,7 @@ func TestLog_Random(t *testing.T) {
 // See https://github.com/etcd-io/etcd/issues/13766.
 func TestLog_Crashes(t *testing.T) {
 	first, _ := strconv.ParseUint(os.Getenv("OARLOCK_SEED"), 10, 64) // zero outside the nightly run
-	for seed := range uint64(nightly(underRace(80, 40), 10_000)) {
+	for seed := range uint64(nightly(underRace(200, 40), 10_000)) {
 		r := rand.New(rand.NewPCG(first+seed, 1))
 		disk := vfs.NewCrashableMem()
 		m := model{}

@@ -27,7 +27,7 @@ import (
 func TestCrash_AtAnyWrite(t *testing.T) {
 	for _, seed := range harness.Seeds(1, 20) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			crashAtAnyWrite(t, seed, harness.Scale(harness.UnderRace(60, 40), 500), powerCut, &putWork{})
+			crashAtAnyWrite(t, seed, harness.Scale(harness.UnderRace(150, 40), 500), powerCut, &putWork{})
 		})
 	}
 }
@@ -82,7 +82,7 @@ var (
 func TestCrash_WhileReceivingSnapshot(t *testing.T) {
 	crashing(t, powerCut, func(t *testing.T, c *nodetest.Cluster, left *[3]atomic.Int64) {
 		work := &putWork{}
-		for point := 1; point <= 55; point += harness.UnderRace(harness.Scale(2, 1), 7) { // it has the state after about 40
+		for point := 1; point <= 55; point += harness.UnderRace(1, 7) { // it has the state after about 40
 			owner := c.AwaitOwner(1)
 			victim, s := harness.Others(c, owner)[0], c.Node(owner).ShardAt(1)
 			c.Close(victim)
