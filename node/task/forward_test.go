@@ -30,6 +30,24 @@ func TestForward_LaggingHolder(t *testing.T) {
 	})
 }
 
+// A request sees an acknowledged Put although the holder's watch is a round trip behind.
+func TestForward_DistantHolder(t *testing.T) {
+	withFleet(t, "workers", func(t *testing.T, f *fleet) {
+		f.open(0)
+		worker := harness.AddClient(f.Cluster)
+		f.start(worker)
+		key := f.fill(1)[0]
+		for i := range worker {
+			f.Delay(i, worker, 100*time.Millisecond, 0)
+		}
+		time.Sleep(time.Second)
+		f.put(key, "answers the waiting poll")
+		time.Sleep(20 * time.Millisecond)
+		f.put(key, "latest")
+		f.wantAnswer(worker, key, "", "latest")
+	})
+}
+
 // Each kind of planned stop cancels the task after its requests. A request that never ends is canceled.
 func TestForward_PlannedStop(t *testing.T) {
 	inBothPlacements(t, func(t *testing.T, f *fleet) {
