@@ -34,7 +34,8 @@ is unavailable, and 1 if the node did not answer.`,
 		if err := r.result(s, func() { r.out.status(s) }); err != nil || s.Healthy {
 			return err
 		}
-		r.cmd.SilenceErrors = true // The first line has said it.
+		// The output already shows the verdict. The error only sets the exit code.
+		r.cmd.SilenceErrors = true
 		return &verdictError{s.Verdict}
 	})
 }
@@ -76,8 +77,8 @@ func (s *stream) status(st admin.Status) {
 		if st.Replicas > 0 {
 			s.line("Replicas: %v for each shard", st.Replicas)
 		}
-		if st.Failover > 0 {
-			s.line("Failover: within %v (%v)", st.Failover.Duration(), cmp.Or(st.FailoverCause, "calm"))
+		if st.Failover > 0 && st.FailureTolerance > 0 {
+			s.line("Failover: within %v (%v) after a process crashes", st.Failover.Duration(), cmp.Or(st.FailoverCause, "calm"))
 		}
 		if !st.LastBackup.IsZero() {
 			s.line("Backup:   %v", date(st.LastBackup))
