@@ -19,7 +19,6 @@ type Session struct {
 	Silence     time.Duration // if cold, a lower bound on its silence when that was recorded
 	Low         uint64        // results at or below it were acknowledged and are forgotten
 	Ephemeral   int           // number of records attached to it
-	FormerTTL   time.Duration // the longest TTL that was shortened in format 5 or later, or zero
 }
 
 // Applied returns the index of the last entry whose effects reads can see. It never blocks. Because
@@ -153,6 +152,6 @@ func (m *Machine) Hash() (uint64, error) {
 
 func (st *state) view(s *session) Session {
 	life := st.lifeOf(s)
-	return Session{ID: s.id, Node: s.node, Incarnation: s.incarnation, TTL: s.ttl, FormerTTL: s.formerTTL,
+	return Session{ID: s.id, Node: s.node, Incarnation: s.incarnation, TTL: s.ttl,
 		Hot: life.IsHot(st.claim.Token) && !st.claim.Released, Heard: life.Heard, Silence: life.Silence, Low: s.low, Ephemeral: s.ephemeral}
 }

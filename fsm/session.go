@@ -119,11 +119,7 @@ func (ab *applyBatch) renew(r *fsmpb.Renew) *fsmpb.Result {
 		}
 		res.Exists[i] = true
 		if len(r.Ttls) > 0 {
-			ttl := s.life.Resized(Token(r.Heard[i]), s.ttl, time.Duration(r.Ttls[i]))
-			if ttl < s.ttl && ab.state.counters.version >= 5 { // Voters may still promise the longer TTL.
-				s.formerTTL = max(s.formerTTL, s.ttl)
-			}
-			s.ttl = ttl
+			s.ttl = s.life.Resized(Token(r.Heard[i]), s.ttl, time.Duration(r.Ttls[i]))
 		}
 		s.life = s.life.Renewed(heard)
 		ab.markSession(s)

@@ -264,15 +264,4 @@ func TestMachine_Renew_TTL(t *testing.T) {
 		}
 		checkMirror(t, s.m)
 	}
-	s.do(raiseOp(5))
-	for _, ttl := range []time.Duration{9 * time.Second, 5 * time.Second, time.Second} {
-		before, _ := s.m.Session(id)
-		e := batchEntry(s.m.Claim().Token, resize(ttl, before.Heard))
-		e.Version = 5
-		s.entry(e)
-	}
-	if got, _ := s.m.Session(id); got.TTL != time.Second || got.FormerTTL != 9*time.Second {
-		t.Errorf("got %+v, want the longest TTL of format 5 as the former TTL", got)
-	}
-	checkMirror(t, s.m)
 }

@@ -67,7 +67,6 @@ type session struct {
 	node        string
 	incarnation uint64
 	ttl         time.Duration
-	formerTTL   time.Duration // see Session.FormerTTL
 	nonce       [NonceSize]byte
 	life        Life           // as last recorded: see lifeOf
 	low         uint64         // acknowledged: results at or below are forgotten

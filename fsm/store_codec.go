@@ -212,11 +212,7 @@ func appendSession(b []byte, s *session) []byte {
 	b = append(b, s.nonce[:]...)
 	b = binary.AppendUvarint(b, uint64(s.life.Heard))
 	b = binary.AppendUvarint(b, uint64(s.life.Silence))
-	b = binary.AppendUvarint(b, s.low)
-	if s.formerTTL != 0 {
-		b = binary.AppendUvarint(b, uint64(s.formerTTL))
-	}
-	return b
+	return binary.AppendUvarint(b, s.low)
 }
 
 func decodeSession(id Token, b []byte) (*session, error) {
@@ -228,9 +224,5 @@ func decodeSession(id Token, b []byte) (*session, error) {
 		r.corrupt = true
 	}
 	s.life.Heard, s.life.Silence, s.low = Token(r.uint()), r.duration(SessionLimit(MaxTTL)), r.uint()
-	if len(r.b) > 0 {
-		s.formerTTL = r.duration(MaxTTL)
-		r.corrupt = r.corrupt || s.formerTTL == 0
-	}
 	return s, r.finish("session")
 }

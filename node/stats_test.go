@@ -127,8 +127,7 @@ func TestStats_RenewalsCostNoEntries(t *testing.T) {
 // owner counts their loss, and so does the holder when it returns.
 func TestStats_SilentSessionsAreBatched(t *testing.T) {
 	const ttl, count = 3 * time.Second, 200
-	checkpoints := func(_ int, c *node.Config) { c.SessionTTL, c.MaxFormat = ttl, 4 }
-	harness.Run(t, 3, &nodetest.Options{Config: checkpoints}, func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, 3, &nodetest.Options{Config: harness.SessionTTL(ttl)}, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
 		caller := c.Add(func(c *node.Config) { c.NoReplicas = true })
 		n := c.Node(caller)

@@ -17,7 +17,7 @@ const (
 )
 
 func catalog() []mutant {
-	return slices.Concat(leaseMutants(), resizeMutants(), sleepMutants(), logMutants(), sessionMutants(), promiseMutants(), featureMutants(), callMutants(), testedSleepMutants(), durabilityMutants())
+	return slices.Concat(leaseMutants(), resizeMutants(), sleepMutants(), logMutants(), sessionMutants(), featureMutants(), callMutants(), testedSleepMutants(), durabilityMutants())
 }
 
 // leaseMutants break the wait for the previous owner.
@@ -168,8 +168,7 @@ func logMutants() []mutant {
 // sessionMutants end a session while its holder may trust it.
 func sessionMutants() []mutant {
 	return []mutant{{
-		name: "session-ignores-drift", pkg: "node/internal/shard/owner",
-		testPkg: "node/internal/shard/owner", run: "TestModel_Walks/SlowHolder", check: "while its holder trusts it",
+		name: "session-ignores-drift", pkg: "node/internal/shard/owner", run: "isolated-holder", check: earlyGrant,
 		from: "s.Renewed + fsm.SessionLimit(s.TTL)",
 		to:   "s.Renewed + min(s.TTL, fsm.SessionLimit(s.TTL))",
 	}, {
@@ -177,8 +176,7 @@ func sessionMutants() []mutant {
 		from: "owner.LeaseUntil(sent, ttl)",
 		to:   "owner.LeaseUntil(now, ttl)",
 	}, {
-		name: "failover-shortens-session", pkg: "node/internal/shard/expiry",
-		testPkg: "node/internal/scenario/sick", run: "TestOwnerRenewals_Failover", check: "still trusts",
+		name: "failover-shortens-session", pkg: "node/internal/shard/expiry", run: "holder-in-failover", check: overlap,
 		from: "r.addLocked(s, now)",
 		to:   "r.addLocked(s, now-s.TTL*3/4)",
 	}}
@@ -270,71 +268,5 @@ func featureMutants() []mutant {
 		name: "restores-share-tokens", pkg: "node/internal/storage/backup", run: "restores", check: tokens,
 		from: "clock := onClock(now)",
 		to:   "clock := onClock(from[0].Time)",
-	}}
-}
-
-// promiseMutants break the rules by which voters keep sessions alive.
-func promiseMutants() []mutant {
-	const owner, expiry, scenarios = "node/internal/shard/owner", "node/internal/shard/expiry", "node/internal/scenario/sick"
-	return []mutant{{
-		name: "promise-ignores-drift", pkg: owner,
-		testPkg: owner, run: "TestModel_Promises", check: "while its holder trusts it",
-		from: "max(until, now+Stretch(ttl))",
-		to:   "max(until, now+ttl)",
-	}, {
-		name: "promise-is-taken-back", pkg: owner,
-		testPkg: owner, run: "TestModel_Promises", check: "while its holder trusts it",
-		from: "max(until, now+Stretch(ttl))",
-		to:   "now + Stretch(ttl)",
-	}, {
-		name: "half-of-the-voters-suffice", pkg: owner,
-		testPkg: owner, run: "TestModel_Promises", check: "while its holder trusts it",
-		from: "2*len(ended) > a.Voters",
-		to:   "2*len(ended) >= a.Voters",
-	}, {
-		name: "voter-counts-twice", pkg: owner,
-		testPkg: owner, run: "TestModel_Promises", check: "while its holder trusts it",
-		from: "!slices.Contains(ended, b.Replica)",
-		to:   "!slices.Contains(ended[:0], b.Replica)",
-	}, {
-		name: "voter-start-is-no-contact", pkg: expiry,
-		testPkg: scenarios, run: "TestVoters_Restart", check: "still trusts",
-		from: "p.since = p.clock.now()",
-		to:   "p.since = -time.Hour",
-	}, {
-		name: "owner-ignores-voters", pkg: expiry,
-		testPkg: scenarios, run: "TestVoters_Restart", check: "still trusts",
-		from: "!needsVoters || owner.Silent(poll.answers[i], poll.asked)",
-		to:   "true",
-	}, {
-		name: "promise-outlasts-logged-ttl", pkg: "node/internal/client/session",
-		testPkg: scenarios, run: "TestVoters_LongerTTLSurvivesRestarts", check: "still trusts",
-		from: "x.logged.longest = s.ttl",
-		to:   "x.logged.longest = time.Hour",
-	}, {
-		name: "stale-voter-answers", pkg: expiry,
-		testPkg: expiry, run: "TestPromises_MembershipChange", check: "during the change",
-		from: "if !owner.MayAnswer(p.committed, priorChange) {",
-		to:   "if false {",
-	}, {
-		name: "new-members-are-no-contact", pkg: expiry,
-		testPkg: expiry, run: "TestPromises_MembershipChange", check: "after the change",
-		from: " || p.voter.GetChange() != voter.GetChange()",
-		to:   "",
-	}, {
-		name: "old-format-opens-cold", pkg: expiry,
-		testPkg: expiry, run: "TestPromises_Renew", check: "cold opening",
-		from: "if p.enabled.Load() {",
-		to:   "if true {",
-	}, {
-		name: "promise-is-too-short", pkg: expiry,
-		run: "holder-in-failover", check: overlap,
-		from: "owner.Promise(x.until, now, ttl)",
-		to:   "owner.Promise(x.until, now, ttl/4)",
-	}, {
-		name: "promise-ends-early", pkg: owner,
-		run: "isolated-holder", check: earlyGrant,
-		from: "max(until, now+Stretch(ttl))",
-		to:   "max(until, now+ttl-100*time.Millisecond)",
 	}}
 }

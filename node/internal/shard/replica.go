@@ -10,7 +10,6 @@ import (
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/node/internal/raft"
-	"github.com/oarlock/oarlock/node/internal/shard/expiry"
 	"github.com/oarlock/oarlock/node/internal/shard/owner"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
@@ -36,7 +35,6 @@ type Replica struct {
 	freshAt    atomic.Int64
 	refreshing atomic.Pointer[refresh] // nil unless stale reads have a refresh in flight
 	syncState
-	sessionVoter
 	failures claimFailures
 	// The Raft membership as this node last read it as owner, or nil.
 	Members atomic.Pointer[owner.Members]
@@ -59,7 +57,6 @@ func newReplica(local *Local, replica uint64) *Replica {
 		removed:        make(chan struct{}),
 		proposals:      proposals{waiting: map[uint64]chan fsm.Applied{}},
 	}
-	rep.promises = expiry.NewPromises(local.rt.Clock)
 	rep.failures.minOwnership = 4 * local.rt.Config.ElectionTimeout
 	rep.leaderSeenAt.Store(int64(rep.now()))
 	rep.isVoter.Store(replica < raft.FirstJoined)
@@ -95,11 +92,7 @@ func (s *Set) pollReplicas(ctx context.Context) {
 			case s.raft.Asleep(local.ID) && !rep.outOfSync.Load() && !rep.needsResize():
 				rep.leaderSeenAt.Store(now)
 				rep.leaderContactAt.Store(now)
-				rep.noteLeader(time.Duration(now))
 			default:
-				if local.Leader() != 0 {
-					rep.noteLeader(time.Duration(now))
-				}
 				signal(rep.pollDue)
 			}
 		}

@@ -85,22 +85,25 @@ func (Outcome) EnumDescriptor() ([]byte, []int) {
 type RenewRequest_Kind int32
 
 const (
-	RenewRequest_AT_OWNER  RenewRequest_Kind = 0
-	RenewRequest_AT_VOTER  RenewRequest_Kind = 1 // the receiver makes its own promises
-	RenewRequest_DELEGATED RenewRequest_Kind = 2 // the receiver asks the voters on the holder's behalf
+	RenewRequest_AT_OWNER       RenewRequest_Kind = 0 // from format 5 on, the owner asks the voters on the holder's behalf
+	RenewRequest_UNKNOWN_FORMAT RenewRequest_Kind = 1 // like AT_OWNER, but a shard with format 5 answers ASK_VOTERS
+	RenewRequest_AT_VOTER       RenewRequest_Kind = 2 // the receiver makes its own promises
+	RenewRequest_DELEGATED      RenewRequest_Kind = 3 // the receiver asks the voters on the holder's behalf
 )
 
 // Enum value maps for RenewRequest_Kind.
 var (
 	RenewRequest_Kind_name = map[int32]string{
 		0: "AT_OWNER",
-		1: "AT_VOTER",
-		2: "DELEGATED",
+		1: "UNKNOWN_FORMAT",
+		2: "AT_VOTER",
+		3: "DELEGATED",
 	}
 	RenewRequest_Kind_value = map[string]int32{
-		"AT_OWNER":  0,
-		"AT_VOTER":  1,
-		"DELEGATED": 2,
+		"AT_OWNER":       0,
+		"UNKNOWN_FORMAT": 1,
+		"AT_VOTER":       2,
+		"DELEGATED":      3,
 	}
 )
 
@@ -141,7 +144,7 @@ const (
 	RenewReply_BUSY               RenewReply_Answer = 4 // not renewed: its end was proposed, or the outcome of its renewal is not known
 	RenewReply_GRANTED            RenewReply_Answer = 5 // renewed for the TTL that the holder asked for
 	RenewReply_PROMISED           RenewReply_Answer = 6 // by this replica alone
-	RenewReply_KEPT               RenewReply_Answer = 7 // promised by a majority of the voters
+	RenewReply_ASK_VOTERS         RenewReply_Answer = 7 // nothing was done: the shard's voters keep its sessions alive
 )
 
 // Enum value maps for RenewReply_Answer.
@@ -154,7 +157,7 @@ var (
 		4: "BUSY",
 		5: "GRANTED",
 		6: "PROMISED",
-		7: "KEPT",
+		7: "ASK_VOTERS",
 	}
 	RenewReply_Answer_value = map[string]int32{
 		"ANSWER_UNSPECIFIED": 0,
@@ -164,7 +167,7 @@ var (
 		"BUSY":               4,
 		"GRANTED":            5,
 		"PROMISED":           6,
-		"KEPT":               7,
+		"ASK_VOTERS":         7,
 	}
 )
 
@@ -2771,8 +2774,7 @@ type RenewReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Answers       []RenewReply_Answer    `protobuf:"varint,1,rep,packed,name=answers,proto3,enum=oarlock.wire.v1.RenewReply_Answer" json:"answers,omitempty"` // in the order of the request
 	Hints         []string               `protobuf:"bytes,2,rep,name=hints,proto3" json:"hints,omitempty"`                                                    // likewise; the hint of a shard's last session stands for all of them
-	Voters        []*VoterState          `protobuf:"bytes,3,rep,name=voters,proto3" json:"voters,omitempty"`                                                  // with AT_VOTER: for each shard whose promises count
-	VotersRenew   []uint32               `protobuf:"varint,4,rep,packed,name=voters_renew,json=votersRenew,proto3" json:"voters_renew,omitempty"`             // with AT_OWNER: the shards whose voters keep sessions alive
+	Voters        []*VoterState          `protobuf:"bytes,3,rep,name=voters,proto3" json:"voters,omitempty"`                                                  // with AT_VOTER: for each shard whose replica made promises
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2828,20 +2830,15 @@ func (x *RenewReply) GetVoters() []*VoterState {
 	return nil
 }
 
-func (x *RenewReply) GetVotersRenew() []uint32 {
-	if x != nil {
-		return x.VotersRenew
-	}
-	return nil
-}
-
-// VoterState names a voter and the membership under which it answers.
+// VoterState says whether the answer of a replica counts toward a majority.
 type VoterState struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Shard         uint32                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
 	Replica       uint64                 `protobuf:"varint,2,opt,name=replica,proto3" json:"replica,omitempty"`
-	Change        uint64                 `protobuf:"varint,3,opt,name=change,proto3" json:"change,omitempty"` // ID of the last membership change
-	Voters        uint32                 `protobuf:"varint,4,opt,name=voters,proto3" json:"voters,omitempty"` // number of voters after that change
+	PriorChange   uint64                 `protobuf:"varint,3,opt,name=prior_change,json=priorChange,proto3" json:"prior_change,omitempty"` // its log has at most one membership change after this index
+	Voters        []uint64               `protobuf:"varint,4,rep,packed,name=voters,proto3" json:"voters,omitempty"`                       // the newest committed membership that it knows
+	Through       uint64                 `protobuf:"varint,5,opt,name=through,proto3" json:"through,omitempty"`                            // the log has no later membership up to this index
+	Leader        uint64                 `protobuf:"varint,6,opt,name=leader,proto3" json:"leader,omitempty"`                              // a hint for routing
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2890,16 +2887,30 @@ func (x *VoterState) GetReplica() uint64 {
 	return 0
 }
 
-func (x *VoterState) GetChange() uint64 {
+func (x *VoterState) GetPriorChange() uint64 {
 	if x != nil {
-		return x.Change
+		return x.PriorChange
 	}
 	return 0
 }
 
-func (x *VoterState) GetVoters() uint32 {
+func (x *VoterState) GetVoters() []uint64 {
 	if x != nil {
 		return x.Voters
+	}
+	return nil
+}
+
+func (x *VoterState) GetThrough() uint64 {
+	if x != nil {
+		return x.Through
+	}
+	return 0
+}
+
+func (x *VoterState) GetLeader() uint64 {
+	if x != nil {
+		return x.Leader
 	}
 	return 0
 }
@@ -2909,7 +2920,7 @@ type SilenceRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *Header                `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	Shard         uint32                 `protobuf:"varint,2,opt,name=shard,proto3" json:"shard,omitempty"`
-	Sessions      []*SessionRef          `protobuf:"bytes,3,rep,name=sessions,proto3" json:"sessions,omitempty"` // each with the longest TTL that it has had in the log
+	Sessions      []*SessionRef          `protobuf:"bytes,3,rep,name=sessions,proto3" json:"sessions,omitempty"` // each with the TTL in the log
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2967,9 +2978,8 @@ func (x *SilenceRequest) GetSessions() []*SessionRef {
 
 type SilenceReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Voter         *VoterState            `protobuf:"bytes,1,opt,name=voter,proto3" json:"voter,omitempty"`               // absent: the answer does not count
-	Left          []int64                `protobuf:"zigzag64,2,rep,packed,name=left,proto3" json:"left,omitempty"`       // nanoseconds, in the order of the request; negative once a promise has ended
-	Silence       []int64                `protobuf:"zigzag64,3,rep,packed,name=silence,proto3" json:"silence,omitempty"` // likewise, since the last renewal; negative if there was none
+	Voter         *VoterState            `protobuf:"bytes,1,opt,name=voter,proto3" json:"voter,omitempty"`         // absent: there is no replica here
+	Left          []int64                `protobuf:"zigzag64,2,rep,packed,name=left,proto3" json:"left,omitempty"` // nanoseconds, in the order of the request; negative once a promise has ended
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3014,13 +3024,6 @@ func (x *SilenceReply) GetVoter() *VoterState {
 func (x *SilenceReply) GetLeft() []int64 {
 	if x != nil {
 		return x.Left
-	}
-	return nil
-}
-
-func (x *SilenceReply) GetSilence() []int64 {
-	if x != nil {
-		return x.Silence
 	}
 	return nil
 }
@@ -4027,27 +4030,27 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\x03job\x18\x01 \x01(\v2\x13.oarlock.fsm.v1.JobR\x03job\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x14\n" +
 	"\x05token\x18\x03 \x01(\x04R\x05token\x12\x18\n" +
-	"\awaiters\x18\x04 \x01(\rR\awaiters\"\xf9\x01\n" +
+	"\awaiters\x18\x04 \x01(\rR\awaiters\"\x8d\x02\n" +
 	"\fRenewRequest\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.oarlock.wire.v1.HeaderR\x06header\x12\x14\n" +
 	"\x05relay\x18\x03 \x01(\bR\x05relay\x127\n" +
 	"\bsessions\x18\x02 \x03(\v2\x1b.oarlock.wire.v1.SessionRefR\bsessions\x126\n" +
-	"\x04kind\x18\x04 \x01(\x0e2\".oarlock.wire.v1.RenewRequest.KindR\x04kind\"1\n" +
+	"\x04kind\x18\x04 \x01(\x0e2\".oarlock.wire.v1.RenewRequest.KindR\x04kind\"E\n" +
 	"\x04Kind\x12\f\n" +
-	"\bAT_OWNER\x10\x00\x12\f\n" +
-	"\bAT_VOTER\x10\x01\x12\r\n" +
-	"\tDELEGATED\x10\x02\"N\n" +
+	"\bAT_OWNER\x10\x00\x12\x12\n" +
+	"\x0eUNKNOWN_FORMAT\x10\x01\x12\f\n" +
+	"\bAT_VOTER\x10\x02\x12\r\n" +
+	"\tDELEGATED\x10\x03\"N\n" +
 	"\n" +
 	"SessionRef\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x18\n" +
 	"\asession\x18\x02 \x01(\x04R\asession\x12\x10\n" +
-	"\x03ttl\x18\x03 \x01(\x03R\x03ttl\"\xaf\x02\n" +
+	"\x03ttl\x18\x03 \x01(\x03R\x03ttl\"\x92\x02\n" +
 	"\n" +
 	"RenewReply\x12<\n" +
 	"\aanswers\x18\x01 \x03(\x0e2\".oarlock.wire.v1.RenewReply.AnswerR\aanswers\x12\x14\n" +
 	"\x05hints\x18\x02 \x03(\tR\x05hints\x123\n" +
-	"\x06voters\x18\x03 \x03(\v2\x1b.oarlock.wire.v1.VoterStateR\x06voters\x12!\n" +
-	"\fvoters_renew\x18\x04 \x03(\rR\vvotersRenew\"u\n" +
+	"\x06voters\x18\x03 \x03(\v2\x1b.oarlock.wire.v1.VoterStateR\x06voters\"{\n" +
 	"\x06Answer\x12\x16\n" +
 	"\x12ANSWER_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aRENEWED\x10\x01\x12\b\n" +
@@ -4055,22 +4058,24 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\tNOT_OWNER\x10\x03\x12\b\n" +
 	"\x04BUSY\x10\x04\x12\v\n" +
 	"\aGRANTED\x10\x05\x12\f\n" +
-	"\bPROMISED\x10\x06\x12\b\n" +
-	"\x04KEPT\x10\a\"l\n" +
+	"\bPROMISED\x10\x06\x12\x0e\n" +
+	"\n" +
+	"ASK_VOTERS\x10\a\"\xa9\x01\n" +
 	"\n" +
 	"VoterState\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x18\n" +
-	"\areplica\x18\x02 \x01(\x04R\areplica\x12\x16\n" +
-	"\x06change\x18\x03 \x01(\x04R\x06change\x12\x16\n" +
-	"\x06voters\x18\x04 \x01(\rR\x06voters\"\x90\x01\n" +
+	"\areplica\x18\x02 \x01(\x04R\areplica\x12!\n" +
+	"\fprior_change\x18\x03 \x01(\x04R\vpriorChange\x12\x16\n" +
+	"\x06voters\x18\x04 \x03(\x04R\x06voters\x12\x18\n" +
+	"\athrough\x18\x05 \x01(\x04R\athrough\x12\x16\n" +
+	"\x06leader\x18\x06 \x01(\x04R\x06leader\"\x90\x01\n" +
 	"\x0eSilenceRequest\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.oarlock.wire.v1.HeaderR\x06header\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\rR\x05shard\x127\n" +
-	"\bsessions\x18\x03 \x03(\v2\x1b.oarlock.wire.v1.SessionRefR\bsessions\"o\n" +
+	"\bsessions\x18\x03 \x03(\v2\x1b.oarlock.wire.v1.SessionRefR\bsessions\"U\n" +
 	"\fSilenceReply\x121\n" +
 	"\x05voter\x18\x01 \x01(\v2\x1b.oarlock.wire.v1.VoterStateR\x05voter\x12\x12\n" +
-	"\x04left\x18\x02 \x03(\x12R\x04left\x12\x18\n" +
-	"\asilence\x18\x03 \x03(\x12R\asilence\"p\n" +
+	"\x04left\x18\x02 \x03(\x12R\x04left\"p\n" +
 	"\rFollowRequest\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.oarlock.wire.v1.HeaderR\x06header\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\rR\x05shard\x12\x18\n" +

@@ -39,9 +39,6 @@ func (r *Router) CommitWithin(ctx context.Context, limit time.Duration, what str
 		if err != nil {
 			return Reply{}, repeated, err
 		}
-		if x.GetVotersRenew() {
-			r.votersRenew.Store(true)
-		}
 		reply = Reply{x.GetResult(), x.GetBehind()}
 	}
 	switch reply.Result.GetStatus() {
@@ -66,9 +63,6 @@ func (r *Router) commitHere(ctx context.Context, op *fsmpb.Op) (Reply, error) {
 	res, err := o.Commit(ctx, op)
 	if err != nil {
 		return Reply{}, err
-	}
-	if op.GetOpenSession() != nil && o.Timers.VotersRenew() {
-		r.votersRenew.Store(true)
 	}
 	r.Served(r.rt.ID.Node, false, "")
 	return Reply{res, o.Waiters.BlockerOf(op, res)}, nil

@@ -66,10 +66,7 @@ func (r *Router) commitOp(ctx context.Context, o *shard.Ownership, op *fsmpb.Op)
 func (r *Router) replyTo(o *shard.Ownership, op *fsmpb.Op, res *fsmpb.Result, err error) *wire.OwnerReply {
 	switch {
 	case err == nil:
-		return &wire.OwnerReply{
-			Outcome: wire.Outcome_DONE, Answer: &wire.OwnerReply_Result{Result: res}, Behind: o.Waiters.BlockerOf(op, res),
-			VotersRenew: op.GetOpenSession() != nil && o.Timers.VotersRenew(),
-		}
+		return &wire.OwnerReply{Outcome: wire.Outcome_DONE, Answer: &wire.OwnerReply_Result{Result: res}, Behind: o.Waiters.BlockerOf(op, res)}
 	case errors.Is(err, commit.ErrMaybe):
 		return &wire.OwnerReply{Outcome: wire.Outcome_UNKNOWN}
 	case errors.Is(err, commit.ErrFull):

@@ -18,17 +18,12 @@ func (s *Set) Renew(ctx context.Context, node string, q *wire.RenewRequest) (*wi
 	err := s.peers.Call(ctx, node, wire.MethodRenew, q, reply)
 	if err == nil {
 		s.idle.renewed(node)
-		for _, shard := range reply.GetVotersRenew() {
-			if r := s.router(int(shard)); r != nil {
-				r.votersRenew.Store(true)
-			}
-		}
 	}
 	return reply, err
 }
 
-// HandleRenew renews sessions in the way that the request names. Of each shard's sessions, only the
-// last one gets a hint.
+// HandleRenew renews the sessions of the shards that this node owns. It relays the others if the
+// request allows that. Of each shard's sessions, only the last one gets a hint.
 func (s *Set) HandleRenew(ctx context.Context, q *wire.RenewRequest) *wire.RenewReply {
 	refs := q.GetSessions()
 	reply := &wire.RenewReply{Answers: make([]wire.RenewReply_Answer, len(refs)), Hints: make([]string, len(refs))}
@@ -43,35 +38,17 @@ func (s *Set) HandleRenew(ctx context.Context, q *wire.RenewRequest) *wire.Renew
 		if r == nil {
 			continue
 		}
-		own := make([]*wire.SessionRef, len(indexes))
-		for k, i := range indexes {
-			own[k] = refs[i]
-		}
-		fill := func(answers []wire.RenewReply_Answer, hint string) {
+		wg.Go(func() { // Stops when its entries are applied or abandoned, or its relayed call ends.
+			own := make([]*wire.SessionRef, len(indexes))
+			for k, i := range indexes {
+				own[k] = refs[i]
+			}
+			answers, hint := s.renewShard(ctx, r, own, q.GetRelay())
 			for k, a := range answers {
 				reply.Answers[indexes[k]] = a
 			}
 			reply.Hints[indexes[len(indexes)-1]] = hint
-		}
-		switch q.GetKind() {
-		case wire.RenewRequest_AT_VOTER:
-			answers, voter := r.Local.Promise(own)
-			leader := ""
-			if voter != nil {
-				reply.Voters = append(reply.Voters, voter)
-				leader = r.Local.NodeOf(r.Local.Leader())
-			}
-			fill(answers, leader)
-		case wire.RenewRequest_DELEGATED:
-			wg.Go(func() { fill(s.renewForPeer(ctx, r, own), "") }) // Stops when the voters have answered.
-		case wire.RenewRequest_AT_OWNER:
-			if o := r.Local.Owned(); r.VotersRenew() || o != nil && o.Timers.VotersRenew() {
-				r.votersRenew.Store(true)
-				reply.VotersRenew = append(reply.VotersRenew, shard)
-			}
-			// Stops when its entries are applied or abandoned, or its relayed call ends.
-			wg.Go(func() { fill(s.renewShard(ctx, r, own, q.GetRelay())) })
-		}
+		})
 	}
 	wg.Wait()
 	return reply

@@ -164,7 +164,7 @@ func TestRenewer_HandleAnswers(t *testing.T) {
 				t.Fatal(err)
 			}
 			time.Sleep(c.arrives)
-			m.renewer.handleAnswers(renewTarget{node: stub.ID(1)}, x.openedAt+5*s, 0, false, []*Session{x}, []wire.RenewReply_Answer{c.answer}, "")
+			m.renewer.handleAnswers(renewTarget{node: stub.ID(1)}, x.openedAt+5*s, 0, []*Session{x}, []wire.RenewReply_Answer{c.answer}, "")
 			time.Sleep(c.checked - c.arrives)
 			if got := x.valid(); got != c.valid {
 				t.Errorf("%+v: got %v", c, got)

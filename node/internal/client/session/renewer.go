@@ -13,6 +13,9 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
+// maxRenewals is the largest number of sessions that one message renews.
+const maxRenewals = 4096
+
 // renewTick is how often a node checks for sessions to renew. It checks only every idleRenewTick
 // while none is due before then.
 const (
@@ -24,9 +27,9 @@ const (
 // is asked as well.
 const minRenewHedgeDelay = 150 * time.Millisecond
 
-// Renewer renews all sessions of a node, with one message for each voter or owner. When one session is
-// due, the sessions that are nearly due are renewed with it. Sessions that were opened at different
-// times thus converge on one schedule.
+// Renewer renews all sessions of a node, with one message per owner. When one session is due, the
+// sessions with the same owner that are nearly due are renewed with it. Sessions that were opened
+// at different times thus converge on one schedule.
 type Renewer struct {
 	rt      *base.Runtime
 	routers *router.Set
@@ -46,8 +49,6 @@ type schedule struct {
 	ttl         time.Duration // how long the session lasts from lastRenewed
 	lastAttempt time.Duration // when the last renewal was sent; a little later in a large cluster
 	lastRenewed time.Duration // when the last accepted renewal was sent
-	attempts    int           // at the voters, since a renewal was last accepted
-	logged      loggedTTL
 }
 
 // dueAt returns the latest time for the next renewal. A renewal is due a quarter of the TTL after
@@ -79,8 +80,6 @@ func (r *Renewer) Remaining(s *Session) time.Duration {
 
 func (r *Renewer) add(s *Session) {
 	x := schedule{session: s, manager: s.manager, ttl: max(s.ttl, s.lease.Deadline()-s.openedAt), lastAttempt: s.openedAt, lastRenewed: s.openedAt}
-	x.logged.longest = s.ttl
-	x.logged.granted(x.ttl, s.openedAt, s.router.VotersRenew())
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.schedules = append(r.schedules, x)
@@ -109,12 +108,8 @@ func (r *Renewer) remove(s *Session) {
 // Run sends renewals as they become due, until ctx ends. An unanswered message delays no other.
 func (r *Renewer) Run(ctx context.Context) {
 	for syncx.SleepOrWake(ctx, r.sooner, r.untilNext()) {
-		now := r.rt.Clock.Now()
-		shards := r.dueShards(now)
-		atOwners := r.due(shards, now)
-		r.askVoters(shards, now)
-		for to, due := range atOwners {
-			for batch := range slices.Chunk(due, router.MaxRenewals) {
+		for to, due := range r.due(r.rt.Clock.Now()) {
+			for batch := range slices.Chunk(due, maxRenewals) {
 				// Stops when answered, at its timeout, or when ctx ends.
 				r.rt.Tasks.Go(func() { r.send(ctx, to, batch) })
 			}
@@ -140,14 +135,14 @@ type renewTarget struct {
 	shard *Manager
 }
 
-// due returns the sessions to renew at their owners, grouped by target node, and adds the sessions to
-// renew at their voters to shards. It records the attempts.
-func (r *Renewer) due(shards map[*Manager]*dueShard, now time.Duration) map[renewTarget][]*Session {
+// due returns the sessions to renew now, grouped by target node, and records the attempts.
+func (r *Renewer) due(now time.Duration) map[renewTarget][]*Session {
+	shards := r.dueShards(now)
 	if len(shards) == 0 {
 		return nil
 	}
 	// The retries of hundreds of nodes would add to the load that delays the answers.
-	retry, adapted := r.rt.Timing().RenewRetry, r.rt.Timing().SessionTTL
+	retry := r.rt.Timing().RenewRetry
 	patience := func(ttl time.Duration) time.Duration { return time.Duration(retry * float64(ttl)) }
 	// Choose the targets without the mutex, because the router may wait for Raft.
 	hasDue := map[renewTarget]bool{}
@@ -157,7 +152,6 @@ func (r *Renewer) due(shards map[*Manager]*dueShard, now time.Duration) map[rene
 			d.to.shard = m
 		}
 		hasDue[d.to] = hasDue[d.to] || d.hasDue
-		d.votersRenew = m.router.VotersRenew()
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -165,15 +159,9 @@ func (r *Renewer) due(shards map[*Manager]*dueShard, now time.Duration) map[rene
 	for i := range r.schedules {
 		x := &r.schedules[i]
 		if now >= x.nearlyDueAt() {
-			if d := shards[x.manager]; d != nil && (d.votersRenew || hasDue[d.to]) {
+			if d := shards[x.manager]; d != nil && (d.hasDue || hasDue[d.to]) {
 				x.lastAttempt = now + patience(x.ttl)
-				needsOwner := true
-				if d.votersRenew {
-					needsOwner = d.atVoters.add(x, adapted, now)
-				}
-				if needsOwner {
-					d.sessions, d.minTTL = append(d.sessions, x.session), min(d.minTTL, x.ttl)
-				}
+				d.sessions, d.minTTL = append(d.sessions, x.session), min(d.minTTL, x.ttl)
 			}
 		}
 		r.next = min(r.next, x.dueAt())
@@ -199,9 +187,6 @@ type dueShard struct {
 	to       renewTarget
 	sessions []*Session
 	minTTL   time.Duration
-
-	votersRenew bool
-	atVoters    voterBatch
 }
 
 // dueShards returns the shards with sessions that are due or nearly due, or nil if none is due.
@@ -245,9 +230,7 @@ func (r *Renewer) send(ctx context.Context, to renewTarget, due []*Session) {
 	defer cancel()
 	sent := r.rt.Clock.Now()
 	refs, memory := make([]*wire.SessionRef, len(due)), make([]wire.SessionRef, len(due))
-	remembered := make([]bool, len(due)) // by the log, if the TTL is granted
 	for i, s := range due {
-		remembered[i] = s.router.VotersRenew()
 		refs[i] = &memory[i]
 		refs[i].Shard, refs[i].Session = uint32(s.shard), uint64(s.ID())
 		if s.adapts {
@@ -268,14 +251,14 @@ func (r *Renewer) send(ctx context.Context, to renewTarget, due []*Session) {
 		if end <= len(reply.GetHints()) {
 			hint = reply.GetHints()[end-1]
 		}
-		r.handleAnswers(to, sent, timing.SessionTTL, remembered[from], due[from:end], reply.GetAnswers()[from:end], hint)
+		r.handleAnswers(to, sent, timing.SessionTTL, due[from:end], reply.GetAnswers()[from:end], hint)
 		from = end
 	}
 }
 
 // handleAnswers handles the answers for sessions of one shard. The sessions that adapt have asked for
 // the TTL asked.
-func (r *Renewer) handleAnswers(to renewTarget, sent, asked time.Duration, remembered bool, sessions []*Session, answers []wire.RenewReply_Answer, hint string) {
+func (r *Renewer) handleAnswers(to renewTarget, sent, asked time.Duration, sessions []*Session, answers []wire.RenewReply_Answer, hint string) {
 	m, now := sessions[0].manager, r.rt.Clock.Now()
 	var lost []*Session
 	served, missed, failed := false, false, 0
@@ -287,13 +270,15 @@ func (r *Renewer) handleAnswers(to renewTarget, sent, asked time.Duration, remem
 			ttl := s.ttl
 			if answers[i] == wire.RenewReply_GRANTED {
 				ttl = asked
-				if s.slot != 0 {
-					r.schedules[s.slot-1].logged.granted(ttl, sent, remembered)
-				}
 			}
 			served = true
-			if !r.extendLocked(s, now, sent, ttl) {
+			if !s.extend(now, sent, ttl) {
 				lost = append(lost, s)
+			} else if s.slot != 0 {
+				x := &r.schedules[s.slot-1]
+				until := max(x.lastRenewed+x.ttl, sent+ttl)
+				x.lastRenewed = max(x.lastRenewed, sent)
+				x.ttl = until - x.lastRenewed
 			}
 		case wire.RenewReply_GONE:
 			lost = append(lost, s)
@@ -314,18 +299,4 @@ func (r *Renewer) handleAnswers(to renewTarget, sent, asked time.Duration, remem
 		m.router.Missed(to.node, to.relay, hint != "")
 		m.router.Local.SetHint(hint)
 	}
-}
-
-// extendLocked records an accepted renewal. It returns false if the session had already expired.
-func (r *Renewer) extendLocked(s *Session, now, sent, ttl time.Duration) bool {
-	if !s.extend(now, sent, ttl) {
-		return false
-	}
-	if s.slot != 0 {
-		x := &r.schedules[s.slot-1]
-		until := max(x.lastRenewed+x.ttl, sent+ttl)
-		x.lastRenewed = max(x.lastRenewed, sent)
-		x.ttl, x.attempts = until-x.lastRenewed, 0
-	}
-	return true
 }

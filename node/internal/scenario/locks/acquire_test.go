@@ -44,8 +44,7 @@ func TestShard_TryLock_NoOtherOwner(t *testing.T) {
 // The owner dies before it replies with a grant, and the next owner is slow to end the expired
 // session. The next attempt must not find the lock held by the caller itself.
 func TestShard_TryLock_BehindItself(t *testing.T) {
-	ownerRenews := func(_ int, c *node.Config) { c.MaxFormat = 4 } // Voters would keep the session alive.
-	harness.RunGated(t, ownerRenews, func(t *testing.T, h *harness.Gated) {
+	harness.RunGated(t, nil, func(t *testing.T, h *harness.Gated) {
 		owner := h.AwaitOwner(1)
 		left := harness.Others(h.Cluster, owner)
 		granted, got := h.TryLockWithoutReply(owner, left[0], time.Minute)

@@ -214,9 +214,9 @@ func TestTimeoutBounds(t *testing.T) {
 		set                  func(*node.Config)
 		election, lease, ttl time.Duration
 	}{
-		"Election": {func(c *node.Config) { c.ElectionTimeout = 2 * sec }, 2 * sec, 1600 * ms, 10 * sec},
+		"Election": {func(c *node.Config) { c.ElectionTimeout = 2 * sec }, 2 * sec, 1600 * ms, 15 * sec},
 		"TTL":      {func(c *node.Config) { c.SessionTTL = 6 * sec }, 3 * sec, 2400 * ms, 6 * sec},
-		"Ceiling":  {func(c *node.Config) { c.MaxOwnerLease, c.MaxFormat = 2*sec, 4 }, 2500 * ms, 2 * sec, 8 * sec},
+		"Ceiling":  {func(c *node.Config) { c.MaxOwnerLease = 2 * sec }, 2500 * ms, 2 * sec, 8 * sec},
 		"Format3":  {func(c *node.Config) { c.MaxFormat = 3 }, 3 * sec, 2400 * ms, 5 * sec},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -252,16 +252,16 @@ func TestSlowWorkers(t *testing.T) {
 			})
 		}
 		lock := must(c.Node(3).Shard("k").Lock(t.Context(), "k", nil))(t)
-		slowLinks(750*ms)(s, 3)
-		slowLinks(750*ms)(s, 4)
-		time.Sleep(30 * sec)
+		slowLinks(400*ms)(s, 3)
+		slowLinks(400*ms)(s, 4)
+		time.Sleep(20 * sec)
 		s.wantCalm(0, 1, 2, 5)
 		c.Isolate(3)
 		c.Kill(c.Owner(1))
 		began := time.Now()
 		must(c.Node(5).Shard("k").Lock(t.Context(), "k", nil))(t)
-		if took := time.Since(began); lock.Check() == nil || took < 6*sec {
-			t.Errorf("got the lock after %v, and the first holder's check gives %v; want it lost after a TTL of 9 s", took, lock.Check())
+		if took := time.Since(began); lock.Check() == nil || took < 11*sec {
+			t.Errorf("got the lock after %v, and the first holder's check gives %v; want it lost after a TTL of 15 s", took, lock.Check())
 		}
 	})
 }

@@ -10,8 +10,6 @@ import (
 
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/fsm/fsmpb"
-	"github.com/oarlock/oarlock/node/internal/base"
-	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/shard/commit"
 	"github.com/oarlock/oarlock/node/internal/shard/owner"
 	"github.com/oarlock/oarlock/node/internal/wire"
@@ -31,9 +29,8 @@ const (
 // stalled disk must not block renewals.
 type sessionTracker struct {
 	*scope
-	holds       *holdDeadlines
-	resizes     atomic.Bool // the shard has reached ResizeFormat
-	votersRenew atomic.Bool // the shard has reached base.PromiseFormat
+	holds   *holdDeadlines
+	resizes atomic.Bool // the shard has reached ResizeFormat
 
 	mu            sync.Mutex // guards the fields below
 	m             map[fsm.Token]*trackedSession
@@ -48,22 +45,11 @@ type trackedSession struct {
 	owner.Session
 	id                fsm.Token
 	latenessAtRenewal time.Duration
-	keptUntil         time.Duration // the voters are not asked about the session before then
-	heard             time.Duration // the last renewal at a voter that the owner knows of
-	granted           bool          // the log does not show yet that this owner's grants have ended
 }
 
-func (r *sessionTracker) noteFormat(version uint32) {
-	r.resizes.Store(version >= ResizeFormat)
-	r.votersRenew.Store(version >= base.PromiseFormat)
-}
-
-// adopt starts tracking the sessions that existed at the claim. The shard's last outage ended at
-// recovered.
-func (r *sessionTracker) adopt(m *fsm.Machine, p *Promises, recovered time.Duration) {
-	r.noteFormat(m.Version())
-	promises, promiseNow := p.snapshot()
-	now := r.rt.Clock.Now()
+// adopt starts tracking the sessions that existed at the claim.
+func (r *sessionTracker) adopt(m *fsm.Machine, now time.Duration) {
+	r.resizes.Store(m.Version() >= ResizeFormat)
 	var all []fsm.Session
 	m.Sessions(func(s fsm.Session) bool {
 		all = append(all, s)
@@ -72,23 +58,15 @@ func (r *sessionTracker) adopt(m *fsm.Machine, p *Promises, recovered time.Durat
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, s := range all {
-		if r.m[s.ID] != nil {
-			continue
-		}
-		own := promises[s.ID]
-		if own.opened != 0 && s.Heard == s.ID { // The session opened cold, and no owner has renewed it.
-			s.Silence = max(s.Silence, promiseNow-own.opened)
-		}
-		r.addLocked(s, now)
-		if r.votersRenew.Load() {
-			r.m[s.ID].keptUntil = max(now+own.until-promiseNow, recovered+min(s.TTL*4/5, maxReprieve))
+		if r.m[s.ID] == nil {
+			r.addLocked(s, now)
 		}
 	}
 }
 
 func (r *sessionTracker) addLocked(s fsm.Session, now time.Duration) {
 	x := &trackedSession{Session: owner.Adopted(s.TTL, s.Silence, now), id: s.ID, latenessAtRenewal: r.totalLateness}
-	x.Hot = s.Hot && !r.votersRenew.Load() // A cold session needs no checkpoint.
+	x.Hot = s.Hot
 	r.m[s.ID] = x
 	r.scheduleLocked(x)
 }
@@ -96,25 +74,7 @@ func (r *sessionTracker) addLocked(s fsm.Session, now time.Duration) {
 // scheduleLocked schedules or reschedules the session's next check. A check that comes too early is
 // harmless.
 func (r *sessionTracker) scheduleLocked(x *trackedSession) {
-	r.deadlines.put(x, r.nextLookLocked(x))
-}
-
-func (r *sessionTracker) nextLookLocked(x *trackedSession) time.Duration {
-	late := r.totalLateness - x.latenessAtRenewal
-	at := owner.NextLook(x.Session, late)
-	if x.Hot {
-		return at
-	}
-	return min(max(at, x.keptUntil+late), x.finalCheckpointAt())
-}
-
-// finalCheckpointAt returns when to log that the owner's grants have ended, if the holder has gone back
-// to the voters. A successor would otherwise wait for the rest of the TTL in the log.
-func (x *trackedSession) finalCheckpointAt() time.Duration {
-	if !x.granted || x.Renewing || x.heard <= x.Renewed {
-		return syncx.Never
-	}
-	return x.Renewed + fsm.SessionLimit(x.TTL+x.Surplus)
+	r.deadlines.put(x, owner.NextLook(x.Session, r.totalLateness-x.latenessAtRenewal))
 }
 
 // opened starts tracking a session that was opened under this ownership.
@@ -144,7 +104,7 @@ func (r *sessionTracker) renewedSince(id fsm.Token, at time.Duration) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := r.m[id]
-	return s != nil && max(s.Renewed, s.heard) >= at
+	return s != nil && s.Renewed >= at
 }
 
 // ResizeFormat is the first format in which a renewal can change a session's TTL.
@@ -161,7 +121,6 @@ type renewal struct {
 // grantLocked renews a session.
 func (r *sessionTracker) grantLocked(s *trackedSession, x *renewal, how owner.How, now time.Duration) {
 	s.Session, s.latenessAtRenewal = owner.Granted(s.Session, how, cmp.Or(x.ttl, s.TTL), now), r.totalLateness
-	s.granted = true
 	x.answer = wire.RenewReply_RENEWED
 	if x.ttl != 0 {
 		x.answer = wire.RenewReply_GRANTED

@@ -75,7 +75,7 @@ func (r *sessionTracker) nextCheck() time.Duration {
 	defer r.mu.Unlock()
 	for range min(len(r.deadlines.h), maxScanPerLock) {
 		s := r.deadlines.h[0]
-		if s.at >= r.nextLookLocked(s) {
+		if s.at >= owner.NextLook(s.Session, r.totalLateness-s.latenessAtRenewal) {
 			break
 		}
 		r.scheduleLocked(s)
@@ -110,9 +110,6 @@ func (r *sessionTracker) expireBatch(ctx context.Context, now time.Duration) (mo
 			_, _ = q.Wait(ctx, nil)
 		}
 	}
-	if len(expired) > 0 {
-		expired = r.confirmSilence(ctx, expired)
-	}
 	for _, ids := range r.splitByRecords(expired) {
 		r.expire(ctx, ids)
 	}
@@ -137,7 +134,7 @@ func (r *sessionTracker) splitByRecords(ids []uint64) (parts [][]uint64) {
 	return parts
 }
 
-// due unschedules and returns the sessions that may expire, and also returns those whose idle time
+// due marks and returns the sessions to expire at now, and also returns those whose idle time
 // should be checkpointed. It examines a limited number of sessions in one call.
 func (r *sessionTracker) due(now time.Duration) (expired []uint64, idle []fsm.Token, more bool) {
 	r.mu.Lock()
@@ -151,10 +148,8 @@ func (r *sessionTracker) due(now time.Duration) (expired []uint64, idle []fsm.To
 			return expired, idle, false
 		}
 		switch {
-		case now >= s.finalCheckpointAt():
-			idle = append(idle, s.id)
-			r.deadlines.put(s, now+maxExpiryInterval)
-		case owner.Expires(s.Session, now, r.totalLateness-s.latenessAtRenewal) && now >= r.nextLookLocked(s):
+		case owner.Expires(s.Session, now, r.totalLateness-s.latenessAtRenewal):
+			s.Expiring = true
 			expired = append(expired, uint64(s.id))
 		case owner.Checkpoints(s.Session, now):
 			idle = append(idle, s.id)
@@ -195,10 +190,9 @@ func (r *sessionTracker) checkpoint(ids, heard []fsm.Token) *commit.Op {
 	var silences []*fsmpb.Checkpoint_Silence
 	for i, id := range ids {
 		s := r.m[id]
-		if s == nil || !owner.Checkpoints(s.Session, now) && now < s.finalCheckpointAt() {
+		if s == nil || !owner.Checkpoints(s.Session, now) {
 			continue
 		}
-		s.granted = now < s.finalCheckpointAt()
 		silences = append(silences, idleCheckpoint(s, heard[i], now))
 		s.Session = owner.Checkpointing(s.Session)
 		r.scheduleLocked(s)

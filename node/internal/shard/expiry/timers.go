@@ -29,9 +29,6 @@ type Owner interface {
 	Submit(ctx context.Context, op *fsmpb.Op) (*fsmpb.Result, error)
 	// Push queues an operation. It returns false if the ownership has ended.
 	Push(op commit.Op) bool
-	// AskVoters asks each voter about its promises. The channel's capacity is the number of voters, and
-	// a voter that fails yields nil.
-	AskVoters(refs []*wire.SessionRef) <-chan *wire.SilenceReply
 }
 
 // scope is what all timers of one ownership share.
@@ -68,10 +65,10 @@ func New(rt *base.Runtime, shard uint64, lease *owner.Lease, o Owner) *Timers {
 }
 
 // Adopt starts to time the holds and sessions that the claim found. It must be called before the
-// ownership serves anything. p belongs to the owner's replica, whose last outage ended at recovered.
-func (t *Timers) Adopt(m *fsm.Machine, p *Promises, recovered time.Duration) {
+// ownership serves anything.
+func (t *Timers) Adopt(m *fsm.Machine) {
 	t.holds.adopt(m, t.rt.Clock.Now())
-	t.sessions.adopt(m, p, recovered)
+	t.sessions.adopt(m, t.rt.Clock.Now())
 }
 
 // Loops returns the functions to run, each in its own goroutine, until the ownership ends.
@@ -90,7 +87,7 @@ func (t *Timers) Observe(m *fsm.Machine, e fsm.Event, now func() time.Duration) 
 		t.ttls.changed(e, now)
 		t.history.changed(e)
 	case fsm.Raised:
-		t.sessions.noteFormat(m.Version())
+		t.sessions.resizes.Store(m.Version() >= ResizeFormat)
 	case fsm.SessionOpened:
 		t.sessions.opened(m, e.Session)
 	case fsm.SessionEnded:
@@ -102,14 +99,6 @@ func (t *Timers) Observe(m *fsm.Machine, e fsm.Event, now func() time.Duration) 
 // Renew renews sessions, in memory where the rules allow it and otherwise through the log.
 func (t *Timers) Renew(ctx context.Context, refs []*wire.SessionRef) []wire.RenewReply_Answer {
 	return t.sessions.renew(ctx, refs)
-}
-
-// VotersRenew reports whether the owner asks the voters before it expires a session.
-func (t *Timers) VotersRenew() bool { return t.sessions.votersRenew.Load() }
-
-// Promised reports the answers that the owner's replica has given as a voter.
-func (t *Timers) Promised(refs []*wire.SessionRef, answers []wire.RenewReply_Answer) {
-	t.sessions.promised(refs, answers)
 }
 
 // BeginHandOver logs the ages of all records with a TTL. There may be very many, so it is called
