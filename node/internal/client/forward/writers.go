@@ -75,7 +75,9 @@ func (w *ownerWriter) seal() {
 	}
 	if h.Get("Connection") == "close" {
 		reply += " " + replyClose
-		if w.body.ended.Load() { // The header is meant for the client, so the nodes keep their connection.
+		// If the forwarding node set the header, it concerns only the client's connection.
+		inherited := decodeHeader(w.origin.GetResponseHeader()).Get("Connection") == "close"
+		if inherited && w.body.ended.Load() {
 			h.Del("Connection")
 		}
 	}
