@@ -133,11 +133,11 @@ func (m *Membership) resyncLoop(ctx context.Context) {
 	}
 }
 
-// resync makes a full exchange with a live member. It prefers the members with replicas. They are
-// usually few, so each of them collects the news of many others.
+// resync makes a full exchange with a live member. It prefers members that stay and have replicas.
+// They are usually few, so each of them collects the news of many others.
 func (m *Membership) resync() error {
 	up := func(p Member) bool { return p.State == Alive && p.ID != m.config.Self.ID }
-	peers := m.Select(func(p Member) bool { return up(p) && !p.NoReplicas })
+	peers := m.Select(func(p Member) bool { return up(p) && !p.NoReplicas && !p.Leaves })
 	if len(peers) == 0 {
 		peers = m.Select(up)
 	}

@@ -178,7 +178,9 @@ func (m *Membership) Leave(ctx context.Context) error {
 	rec := m.table.selfRecord()
 	rec.leaving = true
 	err := m.publishLocked(rec)
-	if m.tuning().crowded { // An overflow may drop the record from the queues of other members.
+	// Gossip can lose the record in queues that overflow, or among members that are leaving too.
+	alsoLeaves := func(p Member) bool { return p.State == Alive && p.Leaves && p.ID != rec.ID }
+	if m.tuning().crowded || len(m.Select(alsoLeaves)) > 0 {
 		m.wg.Go(func() { _ = m.resync() }) // Stops at Close, which waits for it.
 	}
 	<-m.updateSem

@@ -6,10 +6,13 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/oarlock/oarlock/transport"
 )
 
 func TestMembership_Members(t *testing.T) {
@@ -165,6 +168,30 @@ func TestMembership_Leave(t *testing.T) {
 			})
 		})
 	})
+	// When many nodes leave together, gossip may reach only other leaving nodes. The nodes that stay
+	// still learn that the leave is on purpose.
+	t.Run("Together", func(t *testing.T) {
+		withCluster(t, func(t *testing.T, w *testCluster) {
+			var muted atomic.Bool
+			sites := w.startAll(5, func(c *Config) { c.Transport = packetDropper{c.Transport, &muted} })
+			for _, s := range sites[1:] {
+				if err := s.Update(func(r *Record) { r.Leaves = true }); err != nil {
+					t.Fatal(err)
+				}
+			}
+			w.until(time.Minute, "5 knows which nodes stop", func() bool {
+				return len(sites[4].Select(func(p Member) bool { return p.Leaves })) == 4
+			})
+			muted.Store(true)
+			if err := sites[4].Leave(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			for _, s := range sites[1:] {
+				s.kill()
+			}
+			w.until(2*time.Minute, "1 sees that 5 left", func() bool { return stateOf(sites[0], testID(5)) == Left })
+		})
+	})
 	// A node that missed a leave announcement, but learned that the member is gone, gets the
 	// announcement from other nodes.
 	t.Run("MissedFarewellIsMadeUpFor", func(t *testing.T) {
@@ -316,4 +343,17 @@ func padded(t *testing.T, r Record, size int) Record {
 			return r // encode would refuse it
 		}
 	}
+}
+
+// A packetDropper sends no packets while it is muted. Its streams still work.
+type packetDropper struct {
+	transport.Transport
+	muted *atomic.Bool
+}
+
+func (d packetDropper) WriteTo(b []byte, addr string) error {
+	if d.muted.Load() {
+		return nil
+	}
+	return d.Transport.WriteTo(b, addr)
 }
