@@ -37,6 +37,9 @@ import (
 // shows a quorum of other nodes. Without that rule, processes that are started one after another
 // would wait forever.
 //
+// A node is not ready once a replica has been [ReplicaHealth.Lagging] for 10 s, unless the followers of
+// its own shards lag too.
+//
 // No node is ready before the cluster has been bootstrapped. On Kubernetes, set
 // podManagementPolicy: Parallel on the StatefulSet, and publishNotReadyAddresses on the Service
 // that [Config.Join] names. Otherwise the first pod waits forever for pods that are never started.
@@ -120,6 +123,9 @@ func (n *Node) checkReady(ctx context.Context) error {
 		if local.Excluded() {
 			return fmt.Errorf("the replica of shard %d reaches no leader, although a quorum of other nodes is running", local.ID)
 		}
+	}
+	if err := n.lag.Check(); err != nil {
+		return err
 	}
 	return n.checkNewcomer(ctx)
 }

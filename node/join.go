@@ -7,7 +7,6 @@ import (
 
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/membership"
-	"github.com/oarlock/oarlock/node/internal/cluster/planner"
 	"github.com/oarlock/oarlock/node/internal/cluster/reconcile"
 	"github.com/oarlock/oarlock/node/internal/raft"
 	"github.com/oarlock/oarlock/node/internal/raft/raftlog"
@@ -162,7 +161,7 @@ func (n *Node) startDiskTasks(cl *cluster, log *raftlog.Log) {
 	n.start(func(ctx context.Context) { n.store.ReclaimLogSpace(ctx, log) })
 	n.start(func(ctx context.Context) { n.peers.RememberAddresses(ctx, cl.Plan.GetCluster(), cl.Nodes) })
 	n.start(func(ctx context.Context) { n.syncWhileIdle(ctx, log) })
-	n.start(func(ctx context.Context) { planner.ReportLag(ctx, n.rt, n.peers, cl.routers) })
+	n.start(func(ctx context.Context) { n.lag.Run(ctx, cl.routers) })
 	n.start(n.logLostCluster)
 	n.start(cl.backups.Run)
 	n.start(cl.reconciler.Run)

@@ -19,6 +19,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/cluster/bootstrap"
 	"github.com/oarlock/oarlock/node/internal/cluster/departure"
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
+	"github.com/oarlock/oarlock/node/internal/cluster/planner"
 	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/node/internal/hostproc"
 	"github.com/oarlock/oarlock/node/internal/logbridge"
@@ -47,6 +48,7 @@ type Node struct {
 	peers     *peer.Client
 	bootstrap *bootstrap.Bootstrapper
 	departure *departure.Coordinator
+	lag       *planner.LagMonitor
 	calls     *call.Service
 	workers   *worker.Registry
 	forwards  *forward.Service
@@ -161,6 +163,10 @@ func (n *Node) open(ctx context.Context) error {
 	}
 	n.departure = departure.New(n.rt, n.peers, n.Ask)
 	if _, err := n.Answer(departure.Topic, n.departure.Answer); err != nil {
+		return err
+	}
+	n.lag = planner.NewLagMonitor(n.rt, n.peers)
+	if _, err := n.Answer(planner.LagTopic, n.lag.Answer); err != nil {
 		return err
 	}
 	if _, err := n.Answer(undrainTopic, n.answerUndrain); err != nil {

@@ -7,60 +7,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/oarlock/oarlock/node/internal/base"
-	"github.com/oarlock/oarlock/node/internal/client/router"
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
 	"github.com/oarlock/oarlock/node/internal/cluster/place"
-	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
-
-// lagWarningAfter is how long a live node lags before an owner logs a warning. A restarted node
-// normally catches up sooner.
-const lagWarningAfter = 30 * time.Second
-
-// ReportLag tells the planner which of this node's shards have lagging voters on live nodes, until ctx
-// ends. The planner therefore need not poll, and a healthy cluster sends nothing.
-func ReportLag(ctx context.Context, rt *base.Runtime, peers *peer.Client, routers *router.Set) {
-	beat := env.NewBeat(rt.Clock, Interval)
-	defer beat.Stop()
-	since, warned := map[string]time.Duration{}, map[string]bool{}
-	for beat.Wait(ctx) {
-		shards, nodes := laggingHere(peers, routers)
-		now := rt.Clock.Now()
-		peer.TrackSince(since, nodes, now)
-		maps.DeleteFunc(warned, func(id string, _ bool) bool { return !nodes[id] })
-		for id, began := range since {
-			if now-began >= lagWarningAfter && !warned[id] {
-				warned[id] = true
-				rt.Log.Warn("a peer is alive but does not follow the log: check its TCP connections, its disk and its log", "peer", peers.Name(id))
-			}
-		}
-		if len(shards) > 0 {
-			q := &wire.OwnerRequest{Ask: &wire.OwnerRequest_Identify{Identify: &wire.Identify{LaggingShards: shards}}}
-			actx, cancel := context.WithTimeout(ctx, rt.AttemptTimeout())
-			_, _, _ = routers.Routers[0].Ask(actx, "report lag", q) // The next round repeats the report.
-			cancel()
-		}
-	}
-}
-
-// laggingHere returns the owned shards in which live nodes lag, and those nodes.
-func laggingHere(peers *peer.Client, routers *router.Set) (shards []uint32, nodes map[string]bool) {
-	nodes = map[string]bool{}
-	for s, r := range routers.Routers {
-		o := r.Local.Owned()
-		if o == nil || o.Recent() {
-			continue
-		}
-		for _, id := range o.Lagging() {
-			if peers.Alive(id) {
-				shards, nodes[id] = append(shards, uint32(s)), true
-			}
-		}
-	}
-	return slices.Compact(shards), nodes
-}
 
 // lagHistory is what the planner knows about voters that lag although their nodes are up.
 type lagHistory struct {

@@ -11,7 +11,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// Answer answers a request for the plan, and takes note of the shards that ReportLag names.
+// Answer answers a request for the plan, and takes note of the shards that a LagMonitor names.
 func (p *Planner) Answer(ctx context.Context, q *wire.OwnerRequest, reply *wire.OwnerReply) {
 	for _, s := range q.GetIdentify().GetLaggingShards() {
 		if p.cluster.Shard(int(s)) != nil {

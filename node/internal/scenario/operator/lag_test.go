@@ -221,3 +221,30 @@ func TestHealth_NoFalseLag(t *testing.T) {
 		}
 	})
 }
+
+// A node that answers its leader but stays behind the log is not ready, so a disruption budget does not
+// count it. A short lag changes nothing.
+func TestReadyz_LastingLag(t *testing.T) {
+	harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
+		c.PinOwner(1, 0)
+		c.AwaitOwnedBy(1, 0)
+		write := func(d time.Duration) {
+			for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(250 * time.Millisecond) {
+				harness.MustPut(t, c.Node(0).ShardAt(1), "k", "v")
+			}
+		}
+		harness.WantStatus(t, "before the fault", c.Node(2), "/readyz", http.StatusOK)
+		c.Disk(2).Slow(4 * time.Second)
+		write(7 * time.Second)
+		harness.WantStatus(t, "after a short lag", c.Node(2), "/readyz", http.StatusOK)
+		write(20 * time.Second)
+		for range 10 {
+			write(time.Second)
+			harness.WantStatus(t, "the lagging node", c.Node(2), "/readyz", http.StatusServiceUnavailable)
+			harness.WantStatus(t, "its peer", c.Node(1), "/readyz", http.StatusOK)
+		}
+		c.Disk(2).Heal()
+		write(15 * time.Second)
+		harness.WantStatus(t, "after the repair", c.Node(2), "/readyz", http.StatusOK)
+	})
+}
