@@ -112,7 +112,8 @@ func (s *changedKeysCache) take(q ListQuery, now viewVersion) *changedKeys {
 	defer s.mu.Unlock()
 	for i, ck := range s.all {
 		from, to := ck.bounds.From, ck.bounds.To
-		within := bytes.Compare(from, q.From) <= 0 && (len(to) == 0 || len(q.To) > 0 && bytes.Compare(q.To, to) <= 0)
+		endsWithin := len(to) == 0 || len(q.To) > 0 && bytes.Compare(q.To, to) <= 0
+		within := bytes.Compare(from, q.From) <= 0 && endsWithin
 		if within && ck.at == q.At && !now.precedes(ck.seen) {
 			s.all = slices.Delete(s.all, i, i+1)
 			return ck

@@ -42,7 +42,8 @@ func (rec versionedRecord) accepts(other versionedRecord) bool {
 	case rec.digest != 0 && other.digest != 0:
 		return false
 	}
-	return rec.joinsUnnamed || other.joinsUnnamed || rec.Cluster != "" && rec.Cluster == other.Cluster
+	sameCluster := rec.Cluster != "" && rec.Cluster == other.Cluster
+	return rec.joinsUnnamed || other.joinsUnnamed || sameCluster
 }
 
 // The first byte of Record.security in record.proto.

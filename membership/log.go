@@ -61,7 +61,8 @@ func splitLevel(line []byte) (hclog.Level, []byte) {
 	// Peers remember the node's previous process, and gossip corrects them. The table reports a
 	// second process that still runs.
 	if bytes.Contains(line, []byte("Refuting a dead message")) || bytes.Contains(line, []byte("Refuting an alive message")) {
-		line, _, _ = bytes.Cut(line, []byte(" meta:(")) // The rest is both records as arrays of bytes.
+		// Drop the end of the line, where memberlist dumps the bytes of both gossip records.
+		line, _, _ = bytes.Cut(line, []byte(" meta:("))
 		return hclog.Debug, bytes.TrimPrefix(line, []byte("[WARN] "))
 	}
 	if bytes.Contains(line, []byte(errWrongRecipient.Error())) { // meant for a former node at this address

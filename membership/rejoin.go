@@ -36,7 +36,8 @@ func (m *Membership) rejoinLoop(ctx context.Context) {
 	seedsTried := false
 	for ctx.Err() == nil {
 		m.table.prune(time.Now())
-		// Adding nothing lets a peak that is older than peakMemory expire.
+		// The peak count of live members is updated only by add. This call changes no count, but
+		// lets a peak that is older than peakMemory expire.
 		m.gossip.transport.live.add(0)
 		var incomplete atomic.Bool
 		entries, complete := m.currentSeeds()

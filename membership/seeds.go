@@ -64,7 +64,8 @@ func (r *seedResults) seedLocked(entry string, own, up []string) Seed {
 	s := Seed{Entry: entry, Err: lookup.err}
 	isOwn := func(addr string) bool { return slices.Contains(own, addr) }
 	// The other address of localhost belongs to the other IP version, not to another node.
-	if isOwn(entry) || strings.HasPrefix(entry, "localhost:") && slices.ContainsFunc(lookup.addrs, isOwn) {
+	isLocalhost := strings.HasPrefix(entry, "localhost:")
+	if isOwn(entry) || isLocalhost && slices.ContainsFunc(lookup.addrs, isOwn) {
 		return Seed{Entry: entry, Self: true}
 	}
 	for _, addr := range lookup.addrs {

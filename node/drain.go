@@ -121,7 +121,10 @@ func (n *Node) drainBeforeShutdown(ctx context.Context, deadline time.Time) erro
 	if errors.Is(err, errReplaced) {
 		return nil
 	}
-	if cl := n.cluster.Load(); err == nil || n.rt.Ctx.Err() != nil || cl != nil && len(cl.reconciler.ReplicasLeft()) == 0 {
+	if err == nil || n.rt.Ctx.Err() != nil {
+		return nil
+	}
+	if cl := n.cluster.Load(); cl != nil && len(cl.reconciler.ReplicasLeft()) == 0 {
 		return nil
 	}
 	n.rt.Log.Warn("stopping with replicas that must be re-replicated", "err", err)

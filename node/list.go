@@ -109,7 +109,8 @@ func (l *Listing) All() iter.Seq2[Record, error] {
 			}
 			left -= len(page.GetRecords())
 			q := l.nextPageRequest(page)
-			if q == nil || l.limit > 0 && left <= 0 {
+			reachedLimit := l.limit > 0 && left <= 0
+			if q == nil || reachedLimit {
 				return
 			}
 			var err error

@@ -71,7 +71,10 @@ func credible(resp *http.Response, e *Error) bool {
 	}
 	kinds := append(errorKinds(), errorKind{nil, "internal", http.StatusInternalServerError})
 	documented := slices.ContainsFunc(kinds, func(k errorKind) bool { return k.code == e.Code && k.status == e.Status })
-	return documented && (e.Status < http.StatusInternalServerError || e.Unwrap() == node.ErrUnknown || fromHandler(resp, e.Code))
+	if !documented {
+		return false
+	}
+	return e.Status < http.StatusInternalServerError || e.Unwrap() == node.ErrUnknown || fromHandler(resp, e.Code)
 }
 
 // turnedAway reports whether another server's answer shows that the request never reached the

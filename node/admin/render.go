@@ -110,7 +110,8 @@ func reveal(page []byte) []byte {
 	out := make([]byte, 0, len(page))
 	for len(page) > 0 {
 		r, size := utf8.DecodeRune(page)
-		if r == utf8.RuneError && size == 1 || invisible(r) {
+		malformed := r == utf8.RuneError && size == 1
+		if malformed || invisible(r) {
 			out = append(out, strings.Trim(strconv.Quote(string(page[:size])), `"`)...)
 		} else {
 			out = append(out, page[:size]...)

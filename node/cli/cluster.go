@@ -63,7 +63,8 @@ func (a *app) shardsCommand() *cobra.Command {
 		}
 		shards = slices.DeleteFunc(shards, func(s admin.Shard) bool {
 			fine := s.Owner != "" && !slices.ContainsFunc(s.Replicas, func(x admin.Replica) bool { return !x.Up })
-			return problems && fine || owner != "" && s.Owner != owner
+			otherOwner := owner != "" && s.Owner != owner
+			return problems && fine || otherOwner
 		})
 		return r.result(shards, func() {
 			t := r.out.table("SHARD OWNER TOKEN REVISION TOLERANCE REPLICAS")

@@ -68,7 +68,9 @@ func (r *runner) begin(ctx context.Context, run *node.Run, now time.Time) (*Job,
 	err := r.update(ctx, guarded, func(st *state) error {
 		job, skipped = nil, 0
 		due := st.due(st.Next)
-		if st.Paused || !st.Marked.IsZero() || due.IsZero() || due.After(now) || r.backoffLeft(st.Attempt) > 0 {
+		suspended := st.Paused || !st.Marked.IsZero()
+		notDue := due.IsZero() || due.After(now)
+		if suspended || notDue || r.backoffLeft(st.Attempt) > 0 {
 			return errUnchanged
 		}
 		before := st.Skipped

@@ -86,7 +86,9 @@ func loadTimeline(st *state, description string, own series) *timeline {
 func (l *timeline) replace(st *state, start time.Time) {
 	p := period{Schedule: st.Schedule, Cursor: st.Cursor, First: st.Next, Until: start}
 	overdue := !start.Before(st.due(st.Next))
-	switch stored, known := parseDescription(st.Schedule, l.own.loc); {
+	stored, known := parseDescription(st.Schedule, l.own.loc)
+	sameDescription := known && st.Schedule == l.description
+	switch {
 	case len(l.earlier) > 0:
 		p.First = time.Time{}
 		if known {
@@ -94,9 +96,9 @@ func (l *timeline) replace(st *state, start time.Time) {
 		}
 	case !known && overdue && st.Next.Equal(l.own.next(st.Cursor)):
 		p.Until = st.Cursor // As far as can be seen, only the description has changed.
-	case known && st.Schedule == l.description && !stored.contains(st.Next) && overdue:
+	case sameDescription && !stored.contains(st.Next) && overdue:
 		p.First = stored.next(st.Cursor) // Only the rules of the time zone have changed.
-	case !known || st.Schedule == l.description || !stored.contains(st.Next):
+	case !known || sameDescription || !stored.contains(st.Next):
 		p.Schedule = "" // The description does not explain the stored due time.
 	}
 	if len(l.earlier) == maxPeriods {

@@ -145,7 +145,8 @@ func (c *clocks) ownerTime(ctx context.Context, s *node.Shard) (time.Time, error
 		break
 	}
 	_, after, err := c.node.Owner(ctx, s.ID())
-	if err == nil && (after != before || owner.ID == c.node.ID() || stamp.IsZero()) {
+	unusable := after != before || owner.ID == c.node.ID() || stamp.IsZero()
+	if err == nil && unusable {
 		err = fmt.Errorf("shard %d changed owners while its clock was read", s.ID())
 	}
 	return stamp, err

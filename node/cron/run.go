@@ -189,7 +189,8 @@ func (r *runner) runDue(ctx context.Context, snap snapshot) (time.Duration, erro
 	if outdated || published.IsZero() || published.After(now.Add(time.Second)) {
 		// In a slow cluster, each reading may be outdated once it is stored. The run goes ahead if the
 		// previous reading had confirmed it.
-		if err := r.clocks.publish(ctx); err != nil || due.IsZero() || published.Before(due) || published.After(now) {
+		confirmed := !due.IsZero() && !published.Before(due) && !published.After(now)
+		if err := r.clocks.publish(ctx); err != nil || !confirmed {
 			return 0, err
 		}
 	}
@@ -233,7 +234,8 @@ func (r *runner) create(ctx context.Context, snap snapshot) (time.Duration, erro
 		}
 		low, high, err := r.clocks.median(ctx, snap)
 		waited := time.Since(r.began)
-		if err != nil || low.IsZero() || high.Sub(low) > tolerance && waited < patience {
+		awaitsAgreement := high.Sub(low) > tolerance && waited < patience
+		if err != nil || low.IsZero() || awaitsAgreement {
 			return retryDelay, err
 		}
 		start = r.opts.now()

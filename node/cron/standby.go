@@ -29,7 +29,8 @@ func (s *standby) leaves(n *node.Node, snap snapshot, schedule string) bool {
 		token = max(token, st.History[0].Token)
 	}
 	_, running := snap.clocks[st.Attempt.Node]
-	if s.since.IsZero() || token > s.seen || running && st.Attempt.Node != n.ID() {
+	runsElsewhere := running && st.Attempt.Node != n.ID()
+	if s.since.IsZero() || token > s.seen || runsElsewhere {
 		s.seen, s.since = token, time.Now()
 	}
 	if !hasFitCaller(n, snap, schedule) {
@@ -44,7 +45,9 @@ func (s *standby) leaves(n *node.Node, snap snapshot, schedule string) bool {
 func hasFitCaller(n *node.Node, snap snapshot, schedule string) bool {
 	for m := range n.Members() {
 		caller, calls := snap.clocks[m.ID]
-		if calls && m.ID != n.ID() && m.Unfit == "" && (caller.Schedule == schedule || caller.Schedule == "") {
+		fitPeer := m.ID != n.ID() && m.Unfit == ""
+		mayShareSchedule := caller.Schedule == schedule || caller.Schedule == ""
+		if calls && fitPeer && mayShareSchedule {
 			return true
 		}
 	}

@@ -68,7 +68,9 @@ func labels(i Instance) map[string]string {
 
 // labelRune replaces a character that Prometheus does not allow in label names.
 func labelRune(r rune) rune {
-	if 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' {
+	letter := 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z'
+	digit := '0' <= r && r <= '9'
+	if letter || digit {
 		return r
 	}
 	return '_'

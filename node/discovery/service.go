@@ -102,7 +102,8 @@ func validateNode(n *node.Node) error {
 }
 
 func validateName(field, name string) error {
-	if name == "" || len(name) > maxName || !onlyNameChars(name) || strings.ContainsAny(name[:1], ".-_") {
+	badLength := name == "" || len(name) > maxName
+	if badLength || !onlyNameChars(name) || strings.ContainsAny(name[:1], ".-_") {
 		return invalid(field, quote(name),
 			`give 1 to 128 of a-z, 0-9, ".", "-" and "_", starting with a letter or a digit`)
 	}
@@ -129,7 +130,8 @@ func validateAddr(field, addr string) error {
 func validateTags(field string, tags map[string]string) error {
 	size := 0
 	for key, value := range tags {
-		if key == "" || strings.Contains(key, "=") || !utf8.ValidString(key) || !utf8.ValidString(value) {
+		badKey := key == "" || strings.Contains(key, "=") || !utf8.ValidString(key)
+		if badKey || !utf8.ValidString(value) {
 			return invalid(field, quote(key)+": "+quote(value),
 				`give UTF-8 text, and a key that is not empty and has no "="`)
 		}

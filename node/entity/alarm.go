@@ -40,7 +40,11 @@ func setAlarm(r *pb.Record, alarm *pb.Alarm) {
 // it has failed, or if its index entry is long after its time. That entry comes from the writer's
 // clock, which may be wrong, so the index alone would not show that the alarm is due.
 func markerOf(r *pb.Record) string {
-	if r.Alarm == nil || r.Alarm.GetFailures() == 0 && r.Wake-r.Alarm.GetDue() <= int64(maxAlarmBackoff) {
+	if r.Alarm == nil {
+		return ""
+	}
+	indexedInTime := r.Wake-r.Alarm.GetDue() <= int64(maxAlarmBackoff)
+	if r.Alarm.GetFailures() == 0 && indexedInTime {
 		return ""
 	}
 	return string(marshalStored(&pb.Record{Wake: r.Wake, Alarm: &pb.Alarm{Due: r.Alarm.GetDue(), Failures: r.Alarm.GetFailures()}}))

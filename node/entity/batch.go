@@ -36,7 +36,10 @@ func (b *batch) put(name string, m message, ttl time.Duration) {
 
 // lacksRoom reports whether further records need another batch. b may be nil.
 func (b *batch) lacksRoom(records, bytes int) bool {
-	return b != nil && len(b.records) > 0 && (len(b.records)+records > maxBatchRecords || b.bytes+bytes > maxBatchBytes)
+	if b == nil || len(b.records) == 0 {
+		return false
+	}
+	return len(b.records)+records > maxBatchRecords || b.bytes+bytes > maxBatchBytes
 }
 
 func (b *batch) await(ctx context.Context) error {

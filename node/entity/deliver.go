@@ -90,7 +90,8 @@ func (p *pair) deliver(ctx context.Context, next []*queuedMessage) (done int, _ 
 	} else {
 		g.advanceTo(min(int(reply.Delivered), len(next)))
 		if mayBlameWrongly(reply, next[0]) {
-			_ = g.readReceipts(ctx) // Without the receipts, the reply stands.
+			// If the receipts cannot be read, the reply's count of delivered messages is used.
+			_ = g.readReceipts(ctx)
 		}
 		// The reply's status concerns the first message that it does not count as delivered. Ignore the
 		// status if receipts have shown that this message is done too.

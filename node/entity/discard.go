@@ -110,6 +110,7 @@ func (o storedOutbox) delete(ctx context.Context, names []string) (count int, _ 
 	}
 	ctx, cancel := context.WithTimeout(ctx, min(timeLeft(ctx), o.n.RequestTimeout())/4)
 	defer cancel()
-	_, _ = o.n.Ask(ctx, o.holder, topic(o.sender.kind), []byte(o.sender.key)) // Otherwise the holder's next attempt finds out.
+	// Notify the holder. If that fails, the holder notices the deletion at its next attempt.
+	_, _ = o.n.Ask(ctx, o.holder, topic(o.sender.kind), []byte(o.sender.key))
 	return count, nil
 }

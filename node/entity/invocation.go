@@ -89,7 +89,9 @@ func (inv *invocation) invoke(ctx context.Context, h handler) (result []byte, er
 	}()
 	result, err = h(context.WithValue(ctx, invocationKey{}, inv), inv, inv.request.Body)
 	if err != nil {
-		_, _ = err.Error(), errors.Is(err, errInterrupted) // The methods of a typed nil must panic here, if at all.
+		// The error may be a nil pointer whose methods panic. Call them here, where a panic is
+		// recovered and counts as the handler's.
+		_, _ = err.Error(), errors.Is(err, errInterrupted)
 		return nil, err
 	}
 	inv.end()

@@ -116,10 +116,11 @@ func (a *activation) pruneResults(q *pb.Request) int {
 
 func (a *activation) recordResultLocked(b *batch, q *pb.Request, reply *pb.Reply, table int) {
 	t, key, size, ttl := a.t, a.cell.key, reply.SizeVT(), resultLifetime
+	fitsAsTiny := size <= tinyResult && table <= maxTinyResults
 	switch {
 	case len(q.IdempotencyKey) > 0:
 		ttl = t.opts.KeepResults
-	case size <= tinyResult && table <= maxTinyResults || table+size <= maxInlineResults:
+	case fitsAsTiny || table+size <= maxInlineResults:
 		addResult(a.record, q, reply, t.clock())
 		return
 	default:

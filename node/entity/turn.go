@@ -156,7 +156,11 @@ func (q *queue) measure(op *operation, took time.Duration) {
 // interrupted reports whether a handler's error is no answer, because a cancellation or a handover
 // has cut the handler short. A socket's deadline can pass just before the context's timer fires.
 func (j *job) interrupted(err error) bool {
-	return err != nil && (j.ctx.Err() != nil || timeLeft(j.ctx) <= 0 || j.t.hold.Check() != nil || errors.Is(err, call.ErrDraining))
+	if err == nil {
+		return false
+	}
+	canceled := j.ctx.Err() != nil || timeLeft(j.ctx) <= 0
+	return canceled || j.t.hold.Check() != nil || errors.Is(err, call.ErrDraining)
 }
 
 func timeLeft(ctx context.Context) time.Duration {

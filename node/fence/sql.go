@@ -207,7 +207,9 @@ func identifier(name string) bool {
 			return false
 		}
 		for _, r := range part {
-			if r != '_' && (r < '0' || r > '9') && (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') {
+			letter := 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z'
+			digit := '0' <= r && r <= '9'
+			if !letter && !digit && r != '_' {
 				return false
 			}
 		}

@@ -28,7 +28,7 @@ func (h *History) lock(ctx context.Context, s *node.Shard, name string, take fun
 	returned()
 	if err != nil {
 		// The library or the end of the session undoes any partial effect.
-		if outcomeOf(err) == strange && (ctx.Err() == nil || !errors.Is(err, context.Cause(ctx))) {
+		if isUndocumented(ctx, err) {
 			h.c.checks.failf("lock failed with an error of no documented kind: %v", err)
 		}
 		return nil, err
@@ -59,7 +59,7 @@ func (h *History) Unlock(ctx context.Context, s *node.Shard, name string, l *nod
 			}
 		}
 		h.mu.Unlock()
-	case outcomeOf(err) == strange && (ctx.Err() == nil || !errors.Is(err, context.Cause(ctx))):
+	case isUndocumented(ctx, err):
 		h.c.checks.failf("unlock failed with an error of no documented kind: %v", err)
 	default:
 		h.mu.Lock()
@@ -84,4 +84,9 @@ func (h *History) nextClient() int {
 	defer h.mu.Unlock()
 	h.client++
 	return h.client
+}
+
+// isUndocumented reports whether err is neither of a documented kind nor the cause of the end of ctx.
+func isUndocumented(ctx context.Context, err error) bool {
+	return outcomeOf(err) == strange && (ctx.Err() == nil || !errors.Is(err, context.Cause(ctx)))
 }

@@ -71,7 +71,10 @@ func linearizable(ops []porcupine.Operation) (ok, decided bool) {
 	}
 	likely := slices.DeleteFunc(slices.Clone(ops), func(op porcupine.Operation) bool {
 		r := op.Input.(record)
-		return r.unknown && (r.kind == opDelete && !missing || r.kind != opDelete && !read[r.value])
+		if r.kind == opDelete {
+			return r.unknown && !missing
+		}
+		return r.unknown && !read[r.value]
 	})
 	swapped := slices.ContainsFunc(likely, func(op porcupine.Operation) bool { return op.Input.(record).kind == opSwap })
 	steps := 0
@@ -111,7 +114,8 @@ func stepGet(c cell, r record) []any {
 
 func stepSwap(c cell, r record) []any {
 	matches := c.present && c.rev == r.old || !c.present && r.old == 0
-	may := matches || c.present && c.rev == 0 && r.old != 0
+	revisionUnknown := c.present && c.rev == 0
+	may := matches || revisionUnknown && r.old != 0
 	swapped := cell{present: true, value: r.value, rev: r.rev}
 	switch {
 	case r.unknown && matches:

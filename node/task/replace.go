@@ -64,7 +64,8 @@ func (s *localSet) replace(ctx context.Context, shard *node.Shard, wanted map[st
 		largest = max(largest, len(value))
 	}
 	perTxn := min(fsm.MaxTxnOps, fsm.MaxTxnBytes/(fsm.MaxKey+largest))
-	for batch := range slices.Chunk(changes, perTxn-1) { // The marker takes the last place.
+	// Leave room in each transaction for the marker that write adds.
+	for batch := range slices.Chunk(changes, perTxn-1) {
 		if err := s.write(ctx, shard, batch); err != nil {
 			return err
 		}

@@ -106,7 +106,9 @@ func HasUnknownInside(op *fsmpb.Op) bool {
 	}
 	m := opBody(op)
 	k, ok := m.(opWithKind)
-	return HasUnknown(m) || recordOpHasUnknown(op) || ok && k.GetKind() > fsmpb.Lock_JOB || op.GetLock().GetMode() > fsmpb.Lock_PERMIT
+	unknownKind := ok && k.GetKind() > fsmpb.Lock_JOB
+	unknownMode := op.GetLock().GetMode() > fsmpb.Lock_PERMIT
+	return HasUnknown(m) || recordOpHasUnknown(op) || unknownKind || unknownMode
 }
 
 // Validate returns the reason why an operation is malformed, or "" if it is well formed.
@@ -145,7 +147,8 @@ func Validate(op *fsmpb.Op) string {
 }
 
 func validateRenew(r *fsmpb.Renew) string {
-	if len(r.Ttls) != len(r.Heard) || len(r.Ttls) > 0 && len(r.Ttls) != len(r.Ids) {
+	incomplete := len(r.Ttls) > 0 && len(r.Ttls) != len(r.Ids)
+	if len(r.Ttls) != len(r.Heard) || incomplete {
 		return "not one ttl and token for each session"
 	}
 	for _, ttl := range r.Ttls {

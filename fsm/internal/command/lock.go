@@ -130,7 +130,11 @@ func validateDuration(what string, ns int64, limit time.Duration) string {
 
 // ValidLockMode reports whether a kind of lock supports that mode and that number of names.
 func ValidLockMode(kind fsmpb.Lock_Kind, mode fsmpb.Lock_Mode, names int) bool {
-	return mode == fsmpb.Lock_EXCLUSIVE && (names == 1 || kind == fsmpb.Lock_LOCK) || kind == fsmpb.Lock_LOCK && names == 1
+	exclusive, single := mode == fsmpb.Lock_EXCLUSIVE, names == 1
+	if kind == fsmpb.Lock_LOCK {
+		return exclusive || single
+	}
+	return exclusive && single
 }
 
 // LockNames yields all names that a Lock asks for.

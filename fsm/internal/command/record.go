@@ -143,10 +143,11 @@ func validateTxnOp(op *fsmpb.Op, o *fsmpb.TxnOp) string {
 }
 
 func validateCondition(c *fsmpb.Condition) string {
+	isBoolean := c.Number == 0 || c.Number == 1
 	switch {
 	case c.Target < 0 || c.Compare < 0:
 		return "negative target or comparison"
-	case c.Target == fsmpb.Condition_EXISTS && (c.Compare != fsmpb.Condition_EQUAL || c.Number != 0 && c.Number != 1):
+	case c.Target == fsmpb.Condition_EXISTS && (c.Compare != fsmpb.Condition_EQUAL || !isBoolean):
 		return "existence is equal to 0 or 1"
 	case c.Target == fsmpb.Condition_VALUE && c.Number != 0, c.Target != fsmpb.Condition_VALUE && len(c.Value) > 0:
 		return "a value's condition with a number, or a number's with a value"

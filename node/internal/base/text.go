@@ -13,7 +13,8 @@ func IsBlank(r rune) bool { return unicode.IsSpace(r) || r == '\ufeff' || r == '
 // configuration files leave around a value.
 func Unquote(s string) string {
 	s = strings.TrimFunc(s, IsBlank)
-	if len(s) >= 2 && s[0] == s[len(s)-1] && (s[0] == '"' || s[0] == '\'') {
+	sameEnds := len(s) >= 2 && s[0] == s[len(s)-1]
+	if sameEnds && (s[0] == '"' || s[0] == '\'') {
 		return strings.TrimFunc(s[1:len(s)-1], IsBlank)
 	}
 	return s

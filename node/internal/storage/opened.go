@@ -12,7 +12,8 @@ import (
 func Opened[F any](open func() (F, error)) (file F, err error) {
 	for began := time.Now(); ; time.Sleep(50 * time.Millisecond) {
 		file, err = open()
-		if !errors.Is(err, syscall.EMFILE) && !errors.Is(err, syscall.ENFILE) || time.Since(began) > time.Minute {
+		outOfDescriptors := errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
+		if !outOfDescriptors || time.Since(began) > time.Minute {
 			return file, err
 		}
 	}

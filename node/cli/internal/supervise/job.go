@@ -41,7 +41,8 @@ func newJob(send func(report)) *job {
 
 // attributes returns those with which to start the command.
 func (j *job) attributes() *syscall.SysProcAttr {
-	if j.holder == os.Getppid() && isatty.IsTerminal(0) && isatty.IsTerminal(1) && j.inForeground(j.holder) {
+	typedAtPrompt := j.holder == os.Getppid() && isatty.IsTerminal(0) && isatty.IsTerminal(1)
+	if typedAtPrompt && j.inForeground(j.holder) {
 		j.wantsTerminal = true
 	}
 	a := commandAttributes()
@@ -108,14 +109,17 @@ func (j *job) stopped(by syscall.Signal) {
 // tells only its parent, and a first process such as timeout does not stop along with it.
 func (j *job) findStopped() {
 	began := now()
-	if j.tty < 0 || began < j.nextSearch || j.suspending || j.inForeground(j.group) {
+	due := j.tty >= 0 && began >= j.nextSearch
+	if !due || j.suspending || j.inForeground(j.group) {
 		return
 	}
 	for _, p := range supervised() {
 		if p.stoppedBy == 0 && j.inForeground(j.holder) {
 			p.stoppedBy = unix.SIGTTIN
 		}
-		if p.stopped && p.group == j.group && p.pid != j.group && (p.stoppedBy == unix.SIGTTIN || p.stoppedBy == unix.SIGTTOU) {
+		descendant := p.group == j.group && p.pid != j.group
+		usedTerminal := p.stoppedBy == unix.SIGTTIN || p.stoppedBy == unix.SIGTTOU
+		if p.stopped && descendant && usedTerminal {
 			j.stopped(p.stoppedBy)
 			break
 		}
@@ -126,7 +130,9 @@ func (j *job) findStopped() {
 // finish returns the terminal. If Ctrl-C reached only the command, a calling script gets it now.
 func (j *job) finish(diedOf syscall.Signal) {
 	from := j.group
-	if last, err := unix.IoctlGetInt(j.tty, unix.TIOCGPGRP); err == nil && j.wantsTerminal && last > 1 && !groupExists(last) {
+	last, err := unix.IoctlGetInt(j.tty, unix.TIOCGPGRP)
+	hasForeground := err == nil && last > 1
+	if hasForeground && j.wantsTerminal && !groupExists(last) {
 		from = last // A descendant was killed while its own group had the terminal.
 	}
 	if j.moveTerminal(from, j.holder) && diedOf == unix.SIGINT && !j.interrupted {

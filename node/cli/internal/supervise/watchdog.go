@@ -125,7 +125,7 @@ func (w *watchdog) watch(orders <-chan order, children <-chan os.Signal) {
 		if w.exitedAt != 0 {
 			w.witness.dismiss()
 		}
-		if w.exitedAt != 0 && w.witness.pid == 0 && (childless && !groupExists(w.job.group) || w.job.ended()) {
+		if w.exitedAt != 0 && w.witness.pid == 0 && w.jobIsGone(childless) {
 			w.reap() // A background process may have failed since the last call.
 			return
 		}
@@ -155,7 +155,10 @@ func (w *watchdog) reap() (childless bool) {
 			w.note(status.Signal())
 		case pid != w.job.group:
 			// A signal does not count, because scripts commonly kill their helpers at the end.
-			if code := status.ExitStatus(); w.exitedAt != 0 && w.killAt == 0 && code > 0 && (code <= 128 || code == 255) {
+			code := status.ExitStatus()
+			failed := code > 0 && (code <= 128 || code == 255)
+			lingering := w.exitedAt != 0 && w.killAt == 0
+			if lingering && failed {
 				w.result.LateFailure = true
 			}
 		case status.Exited():
@@ -168,10 +171,17 @@ func (w *watchdog) reap() (childless bool) {
 	}
 }
 
+// jobIsGone reports whether no process of the job is left. childless is the result of reap.
+func (w *watchdog) jobIsGone(childless bool) bool {
+	return childless && !groupExists(w.job.group) || w.job.ended()
+}
+
 // enforce sends SIGTERM and SIGKILL when they are due.
 func (w *watchdog) enforce(terminate bool) {
 	t, running := now(), w.exitedAt == 0
-	if w.killAt == 0 && (terminate || t >= w.deadline || !running && t >= w.exitedAt+linger) {
+	lingeredTooLong := !running && t >= w.exitedAt+linger
+	mustStop := terminate || t >= w.deadline || lingeredTooLong
+	if w.killAt == 0 && mustStop {
 		// The lock-delay counts from the deadline, even if this process noticed it late.
 		w.killAt = min(t, w.deadline) + w.killAfter
 		w.result.Terminated, w.result.Leftovers = running || w.result.Terminated, !running

@@ -77,7 +77,8 @@ func (r *Replica) flush(ctx context.Context) {
 		}
 		return err
 	})
-	if err != nil && (reached == 0 || ctx.Err() != nil) && !errors.Is(err, node.ErrClosed) {
+	incomplete := err != nil && (reached == 0 || ctx.Err() != nil)
+	if incomplete && !errors.Is(err, node.ErrClosed) {
 		r.node.Logger().Warn("closing a CRDT before its peers have all of it: writes may be lost", "name", r.topic, "err", err)
 	}
 }
@@ -103,5 +104,6 @@ func (r *Replica) withAll(fn func(*conversation) error) (reached int, err error)
 }
 
 func (r *Replica) seemsReachable(m node.Member) bool {
-	return m.ID != r.node.ID() && m.Addr != r.node.Addr() && (seemsUp(m) || r.peers.answers(m.ID))
+	isPeer := m.ID != r.node.ID() && m.Addr != r.node.Addr()
+	return isPeer && (seemsUp(m) || r.peers.answers(m.ID))
 }

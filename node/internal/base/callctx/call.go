@@ -111,7 +111,8 @@ func (c *Call) knownActive() bool {
 	case c.hold != nil:
 		return c.hold.Active() && c.call.Err() == nil
 	}
-	return !c.returned && c.Parent.Err() == nil && c.rt.Ctx.Err() == nil && (c.Until.IsZero() || time.Until(c.Until) > 0)
+	running := !c.returned && c.Parent.Err() == nil && c.rt.Ctx.Err() == nil
+	return running && (c.Until.IsZero() || time.Until(c.Until) > 0)
 }
 
 // HoldDone returns a channel that is closed when the hold of c ends, or nil if c has no hold.

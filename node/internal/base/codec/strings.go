@@ -95,12 +95,14 @@ func (s textSearch) findsInside(v reflect.Value) (found bool) {
 		}
 	case reflect.Map:
 		for key, value := range v.Seq2() { // The encoder may ignore the methods of a key that is a string.
-			found = found || key.Kind() == reflect.String && s.findsInside(key) || s.finds(key) || s.finds(value)
+			found = found || key.Kind() == reflect.String && s.findsInside(key)
+			found = found || s.finds(key) || s.finds(value)
 		}
 	case reflect.Struct:
 		for f, value := range v.Fields() {
 			omitted := f.Tag.Get("json") == "-" || !isVisible(f) || value.IsZero()
-			found = found || (s.opaque || !omitted) && s.finds(value)
+			mayBeEncoded := s.opaque || !omitted
+			found = found || mayBeEncoded && s.finds(value)
 		}
 	}
 	return found

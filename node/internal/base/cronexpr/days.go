@@ -95,7 +95,8 @@ func (f *field) parseNthWeekday(item string) (dayRule, error) {
 		name = strings.TrimSuffix(item, "L")
 	}
 	weekday, err := f.parseValue(name)
-	if err != nil || counted && (n < 1 || n > 5) {
+	badCount := counted && (n < 1 || n > 5)
+	if err != nil || badCount {
 		return nil, errors.New("give one day, as in FRIL for the month's last Friday, or FRI#1 to FRI#5")
 	}
 	return nthWeekday{time.Weekday(weekday % 7), n}, nil

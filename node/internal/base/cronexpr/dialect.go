@@ -12,7 +12,9 @@ import (
 // checkNotation refuses text that is not a bare cron expression.
 func checkNotation(text string) error {
 	for _, r := range text {
-		if (r > unicode.MaxASCII || !unicode.IsPrint(r)) && r != 'µ' && r != 'μ' { // as in "µs"
+		printableASCII := r <= unicode.MaxASCII && unicode.IsPrint(r)
+		micro := r == 'µ' || r == 'μ' // as in "µs"
+		if !printableASCII && !micro {
 			return fmt.Errorf("the character %#U is not allowed; retype the expression in ASCII", r)
 		}
 	}
@@ -55,8 +57,12 @@ func checkLayout(words []string) error {
 			return fmt.Errorf("%q is a systemd range; use %q", word, strings.ReplaceAll(word, "..", "-"))
 		}
 	}
-	switch n, last := len(words), words[len(words)-1]; {
-	case n == 6 && (words[2] == "?" || words[4] == "?") && (last[0] == '*' || isYear(last)):
+	n, last := len(words), words[len(words)-1]
+	// AWS and Quartz require a "?" in one of the two fields for days.
+	likeAWS := n == 6 && (words[2] == "?" || words[4] == "?")
+	likeQuartz := n == 7 && (words[3] == "?" || words[5] == "?")
+	switch {
+	case likeAWS && (last[0] == '*' || isYear(last)):
 		remedy := fmt.Sprintf("use %q", strings.Join(words[:5], " "))
 		if day, _, _ := strings.Cut(words[4], "#"); strings.ContainsAny(day, "1234567") {
 			remedy = "leave out the year, and name the days of the week, because AWS counts Sunday as 1"
@@ -64,7 +70,7 @@ func checkLayout(words []string) error {
 		return fmt.Errorf("this is the AWS dialect, which ends with a year, but six fields begin with seconds here; %s", remedy)
 	case n > 5 && isYear(last):
 		return fmt.Errorf("a schedule cannot be limited to the year %q; leave out that field", last)
-	case n == 5, n == 6, n == 7 && last == "*" && (words[3] == "?" || words[5] == "?"):
+	case n == 5, n == 6, likeQuartz && last == "*":
 		return nil
 	default:
 		return fmt.Errorf("expected 5 fields (minute, hour, day of month, month, day of week) or 6 with seconds first, found %d", n)
@@ -78,7 +84,8 @@ func isTrailer(word string) bool {
 	return !named && word != "L" && word != "H" && !strings.ContainsAny(word[:1], "0123456789*?,+-")
 }
 
-// isSplit reports whether two words seem to be one field. Beside a wildcard, a comma is only stray.
+// isSplit reports whether two words seem to be one field with a space inside. A comma beside a
+// wildcard does not count, because nobody puts a wildcard in a list.
 func isSplit(left, right string) bool {
 	joint := left[len(left)-1:] + right[:1]
 	wildcard := left == "*" || left == "?" || right == "*" || right == "?"
@@ -94,7 +101,10 @@ func isYear(word string) bool {
 // number of fields that were written.
 func (e *Expr) checkMeaning(count int) error {
 	// Quartz requires the "?" and counts from Sunday as 1. Spring allows it and counts from Monday.
-	if w := &e.weekday; count > 5 && e.day.text == "?" && w.numbered && !w.zero && !w.full() {
+	w := &e.weekday
+	mayBeQuartz := count > 5 && e.day.text == "?"
+	numberingMatters := w.numbered && !w.zero && !w.full()
+	if mayBeQuartz && numberingMatters {
 		problem := fmt.Sprintf("day of week %q is ambiguous, because 1 is Sunday in Quartz and Monday here; "+
 			"use names, such as MON-FRI, FRIL or MON#2", w.text)
 		if count == 7 || slices.ContainsFunc(e.fields(), func(f *field) bool { return f.extended }) {

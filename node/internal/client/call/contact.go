@@ -108,8 +108,11 @@ func (s *Service) reach(ctx context.Context, c *contact) error {
 func (s *Service) sharePing(c *contact, now time.Duration) *ping {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if p := c.ping; p != nil && (p.endedAt == 0 || p.err != nil && now-p.endedAt < contactLifetime) {
-		return p
+	if p := c.ping; p != nil {
+		justFailed := p.endedAt != 0 && p.err != nil && now-p.endedAt < contactLifetime
+		if p.endedAt == 0 || justFailed {
+			return p
+		}
 	}
 	p := &ping{done: make(chan struct{}), lateAt: now + max(s.rt.Allow(contactLifetime), 2*c.rtt)}
 	c.ping = p

@@ -43,7 +43,8 @@ func (s *Service) findPath(ctx context.Context, node string) (*contact, error) {
 		}
 	}
 	err := s.reach(ctx, direct)
-	if err != nil && err != errPeerClosing && err != errOldRelease && direct.searching.CompareAndSwap(false, true) {
+	relayMayHelp := err != nil && err != errPeerClosing && err != errOldRelease
+	if relayMayHelp && direct.searching.CompareAndSwap(false, true) {
 		s.rt.Tasks.Go(func() { s.searchRelay(direct) }) // Stops after a few pings and a pause.
 	}
 	return direct, err

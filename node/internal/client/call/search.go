@@ -49,7 +49,8 @@ func (t *Target) awaitHolder(ctx context.Context, q Request, last result, nested
 			return node, nil
 		}
 		if ctx.Err() == nil || weight(err) > max(weight(last.err), weight(errPeerSilent)) {
-			last = result{err: err} // A round that was cut short usually says little.
+			// If ctx interrupted this round, its error is kept only if it explains more than the last error.
+			last = result{err: err}
 		}
 	}
 	return "", fmt.Errorf("%w: %w", last.err, ErrDraining)

@@ -155,7 +155,8 @@ func (t *Target) Handle(method string, fn Func) (remove func(), err error) {
 		return nil, err
 	}
 	old := s.handler(t.scope, method)
-	if old != nil && old.route.Life().Err() == nil || !s.swapHandler(key, old, h) {
+	taken := old != nil && old.route.Life().Err() == nil
+	if taken || !s.swapHandler(key, old, h) {
 		return nil, fmt.Errorf("%w: this node already handles the method", base.ErrConflict)
 	}
 	leave, err := t.route.Join()

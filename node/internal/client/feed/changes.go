@@ -95,7 +95,11 @@ func (f *Feed) localBacklog(q *wire.ChangesRequest) *wire.ChangesPage {
 	if m == nil || q.GetFrom() == 0 {
 		return nil
 	}
-	if page := query.Changes(m, q); page != nil && page.GetCompacted() == 0 && (len(page.GetChanges()) > 0 || page.GetNext() <= page.GetRevision()) {
+	page := query.Changes(m, q)
+	if page == nil || page.GetCompacted() != 0 {
+		return nil
+	}
+	if len(page.GetChanges()) > 0 || page.GetNext() <= page.GetRevision() {
 		return page
 	}
 	return nil
@@ -158,7 +162,9 @@ func (f *Feed) localChanges(ctx context.Context, q *wire.ChangesRequest) *wire.C
 		return nil
 	}
 	page := query.Changes(m, q)
-	if q.GetWait() <= 0 || page == nil || len(page.GetChanges()) > 0 || page.GetCompacted() != 0 || q.GetFrom() == 0 {
+	mayWait := q.GetWait() > 0 && q.GetFrom() != 0
+	nothingNew := page != nil && len(page.GetChanges()) == 0 && page.GetCompacted() == 0
+	if !mayWait || !nothingNew {
 		return page
 	}
 	wait := min(time.Duration(q.GetWait()), base.LongPoll)

@@ -147,7 +147,7 @@ func (g *watchGroup) find(q *wire.ChangesRequest, watches int) (p *sharedPage, m
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, p := range slices.Backward(g.pages) {
-		if p.from == q.GetFrom() && p.skip == q.GetSkip() || q.GetSkip() == 0 && p.from < q.GetFrom() && q.GetFrom() < p.page.GetNext() {
+		if p.covers(q) {
 			p.unread--
 			if p.unread <= 0 {
 				g.dropLocked(p)
@@ -197,4 +197,13 @@ func (p *sharedPage) rest(from uint64) *wire.ChangesPage {
 	all := p.page
 	i, _ := slices.BinarySearchFunc(all.GetChanges(), from, func(c *wire.Change, r uint64) int { return cmp.Compare(c.GetRevision(), r) })
 	return &wire.ChangesPage{Changes: all.GetChanges()[i:], Next: all.GetNext(), Skip: all.GetSkip(), Revision: all.GetRevision(), Compacted: all.GetCompacted()}
+}
+
+// covers reports whether q begins where the page begins, or at a whole revision within the page.
+// The caller holds the group's mutex.
+func (p *sharedPage) covers(q *wire.ChangesRequest) bool {
+	if p.from == q.GetFrom() && p.skip == q.GetSkip() {
+		return true
+	}
+	return q.GetSkip() == 0 && p.from < q.GetFrom() && q.GetFrom() < p.page.GetNext()
 }

@@ -71,7 +71,8 @@ func (l *dialLimit) admit(timeout time.Duration, stalled bool) bool {
 	defer l.mu.Unlock()
 	l.abandoned = slices.DeleteFunc(l.abandoned, func(d *dial) bool {
 		age := time.Since(d.began)
-		return d.ended || age > timeout && (!d.reported || age > longestDial)
+		expired := age > timeout && (!d.reported || age > longestDial)
+		return d.ended || expired
 	})
 	oldestIsSilent := len(l.abandoned) > 0 && !l.abandoned[0].reported
 	if stalled && l.seeking == 0 && oldestIsSilent {

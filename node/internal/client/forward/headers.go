@@ -93,7 +93,8 @@ func isRefusal(res *http.Response, body *heldBody) bool {
 		return true
 	}
 	var text bytes.Buffer
-	_, _ = text.ReadFrom(res.Body) // After an error, the text is too short for the client as well.
+	// A read error needs no handling, because the client then sees a truncated body too.
+	_, _ = text.ReadFrom(res.Body)
 	res.Body = struct {
 		io.Reader
 		io.Closer

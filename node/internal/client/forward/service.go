@@ -93,7 +93,8 @@ func (s *Service) sendStart(ctx context.Context, node string, attempt []byte) {
 		err := s.peers.Call(call, node, wire.MethodForwardStart, &wire.ForwardStartRequest{Header: s.peers.Header(), Attempt: attempt}, &reply)
 		cancel()
 		pause = syncx.Backoff(pause, silenceDelay, s.rt.AttemptTimeout())
-		if err == nil && reply.GetStarted() || !syncx.Sleep(ctx, pause) {
+		started := err == nil && reply.GetStarted()
+		if started || !syncx.Sleep(ctx, pause) {
 			return
 		}
 	}

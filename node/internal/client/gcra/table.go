@@ -107,7 +107,8 @@ func (t *Table) Sweep(now time.Duration) {
 			delete(t.keys, name)
 		}
 	}
-	if t.Len() <= t.peak/4 { // A map never shrinks.
+	// A Go map keeps its memory after deletions, so copy the maps once they are mostly empty.
+	if t.Len() <= t.peak/4 {
 		t.buckets, t.keys, t.peak = maps.Collect(t.All()), maps.Collect(maps.All(t.keys)), t.Len()
 		t.overlays = maps.Collect(maps.All(t.overlays))
 	}

@@ -67,8 +67,13 @@ func (l *Limit) add(attempts, connecting int) {
 	l.admitLocked()
 }
 
+// hasRoomLocked reports whether another attempt may begin.
+func (l *Limit) hasRoomLocked() bool {
+	return l.attempts < l.Min || l.attempts < l.Max && l.connecting < l.MaxConnecting
+}
+
 func (l *Limit) admitLocked() {
-	for l.waiters.Len() > 0 && (l.attempts < l.Min || l.attempts < l.Max && l.connecting < l.MaxConnecting) {
+	for l.waiters.Len() > 0 && l.hasRoomLocked() {
 		l.attempts++
 		l.connecting++
 		close(l.waiters.Remove(l.waiters.Front()).(chan struct{}))

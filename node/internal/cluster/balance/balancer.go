@@ -189,7 +189,9 @@ func (b *Balancer) canTakeOver(ctx context.Context, o *shard.Ownership, to uint6
 	}
 	// If this replica is leaving the layout, defer to the callback only once, because there may be
 	// no other target.
-	if runs, _ := b.workers.Room(); reply.GetBusy() && runs && (local.Wanted(o.Replica().ID) || b.backoffs[handoverKey{local.ID, local.NodeOf(to)}].delay == 0) {
+	runs, _ := b.workers.Room()
+	targetBusy := reply.GetBusy() && runs
+	if targetBusy && (local.Wanted(o.Replica().ID) || b.backoffs[handoverKey{local.ID, local.NodeOf(to)}].delay == 0) {
 		return false, true
 	}
 	if !reply.GetUnsteady() {

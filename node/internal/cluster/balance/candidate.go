@@ -88,7 +88,9 @@ func chooseOwner(candidates []candidate, self string) string {
 		return self
 	}
 	for _, s := range candidates {
-		if s.score() == best && (s.node == self || i < 0 || s.rank() == rankIdle || s.freeSlots != 1) {
+		takesLastSlot := s.node != self && s.rank() != rankIdle && s.freeSlots == 1
+		mayMoveBack := i >= 0 && takesLastSlot
+		if s.score() == best && !mayMoveBack {
 			return s.node
 		}
 	}

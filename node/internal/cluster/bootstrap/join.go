@@ -137,7 +137,11 @@ func (b *Bootstrapper) planFromSeeds(ctx context.Context) *wire.Plan {
 			if errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ENETUNREACH) || errors.Is(err, syscall.EADDRNOTAVAIL) {
 				continue // Nothing listens there, or this host has no IPv6.
 			}
-			if err != nil || plan != nil && (datadir.CheckPlan(plan) != nil || common != nil && common.GetCluster() != plan.GetCluster()) {
+			if err != nil {
+				return nil
+			}
+			otherCluster := common != nil && common.GetCluster() != plan.GetCluster()
+			if plan != nil && (datadir.CheckPlan(plan) != nil || otherCluster) {
 				return nil
 			}
 			answered = true

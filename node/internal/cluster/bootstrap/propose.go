@@ -34,7 +34,8 @@ func (b *Bootstrapper) propose() *wire.Plan {
 			return nil
 		}
 	}
-	if !ok || len(ids) < b.rt.Config.Bootstrap || slices.Min(ids) != b.rt.ID.Node || time.Now().Before(b.nextProposal) {
+	isProposer := ok && len(ids) >= b.rt.Config.Bootstrap && slices.Min(ids) == b.rt.ID.Node
+	if !isProposer || time.Now().Before(b.nextProposal) {
 		return nil
 	}
 	slices.Sort(ids)

@@ -81,7 +81,8 @@ func (t *turn) observe(ctx context.Context) {
 	t.groups = slices.DeleteFunc(groups, func(g group) bool { return !slices.Contains(g.nodes(), t.rt.ID.Node) })
 	t.others = t.survey(ctx, nodes...)
 	for _, p := range t.others {
-		t.together = t.together || p.answered && p.Phase != Staying && !p.client
+		alsoLeaves := p.answered && p.Phase != Staying && !p.client
+		t.together = t.together || alsoLeaves
 	}
 }
 
@@ -117,7 +118,8 @@ func (t *turn) alive(g group) bool {
 func (t *turn) works(g group, node string) bool {
 	p, runs := t.others[node]
 	ownerKnows := g.owner != nil && time.Since(t.began) > noticeElections*t.rt.Timing().Election
-	return runs && !p.stalled && !g.lags(node) && (p.answered || ownerKnows)
+	seemsHealthy := runs && !p.stalled && !g.lags(node)
+	return seemsHealthy && (p.answered || ownerKnows)
 }
 
 // outlasts reports whether another node stays or comes later in the order.
@@ -128,7 +130,8 @@ func (t *turn) outlasts(node string) bool {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.ticket != 0 && (p.Ticket > t.ticket || p.Ticket == t.ticket && node > t.rt.ID.Node)
+	comesLater := p.Ticket > t.ticket || p.Ticket == t.ticket && node > t.rt.ID.Node
+	return t.ticket != 0 && comesLater
 }
 
 // obstacle returns why no move to that many staying nodes can make this node dispensable, or "".
@@ -173,7 +176,8 @@ func (t *turn) mayEndCluster(limits Limits) bool {
 func (t *turn) hasFaultyVoter(g group) bool {
 	return slices.ContainsFunc(g.voters, func(node string) bool {
 		m, known := t.peers.Gossip.Member(node)
-		shutDown := m.Leaves || m.State == membership.Left // Either message may arrive without the other.
+		// A stopping node announces its shutdown and then leaves gossip. Either message may be lost.
+		shutDown := m.Leaves || m.State == membership.Left
 		return known && !shutDown && !t.works(g, node)
 	})
 }

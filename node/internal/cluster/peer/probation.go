@@ -45,7 +45,8 @@ func (c *Client) SawEarlyFailure() bool {
 	cluster := c.Cluster()
 	failed := c.Gossip.Select(func(m membership.Member) bool {
 		storesReplicas := m.Cluster == cluster && !m.NoReplicas && m.ID != c.rt.ID.Node
-		return storesReplicas && m.Ephemeral && (m.State == membership.Failed || m.Incarnation > 1)
+		hasFailed := m.State == membership.Failed || m.Incarnation > 1
+		return storesReplicas && m.Ephemeral && hasFailed
 	})
 	return slices.ContainsFunc(failed, func(m membership.Member) bool { return c.Recent(m.ID) })
 }

@@ -19,5 +19,8 @@ func ReplacedBy(node string) error {
 // IsReplaced reports whether a peer has answered with the error of ReplacedBy.
 func IsReplaced(err error) bool {
 	remote, ok := errors.AsType[*rpc.RemoteError](err)
-	return ok && (remote.Code == wire.CodeReplaced || remote.Code == 0 && strings.HasSuffix(remote.Text, replacedText))
+	if !ok {
+		return false
+	}
+	return remote.Code == wire.CodeReplaced || remote.Code == 0 && strings.HasSuffix(remote.Text, replacedText)
 }

@@ -37,7 +37,9 @@ func (p *plan) spreadZones() {
 		}
 		old := p.fullestIn(nodes, from)
 		rest := without(nodes, old)
-		if n := p.pick(s, rest); n >= 0 && !p.nodes[n].New && !p.isSlow(s, n) && p.inZone(nodes, p.nodes[n].zone) <= limit {
+		n := p.pick(s, rest)
+		reliable := n >= 0 && !p.nodes[n].New && !p.isSlow(s, n)
+		if reliable && p.inZone(nodes, p.nodes[n].zone) <= limit {
 			p.move(s, p.lead(s, append(rest, n)), fmt.Sprintf("balance: another zone than %q", p.nodes[old].Zone))
 			open = p.openZones()
 		}
@@ -49,7 +51,9 @@ func (p *plan) spreadZones() {
 func (p *plan) openZones() []bool {
 	open := make([]bool, p.zones)
 	for i, n := range p.nodes {
-		open[n.zone] = open[n.zone] || n.zone > 0 && n.State == Usable && !n.New && !n.NoRoom && !p.full(i)
+		if n.zone > 0 && !open[n.zone] {
+			open[n.zone] = p.mayReceive(i) && !p.full(i)
+		}
 	}
 	return open
 }
@@ -84,7 +88,7 @@ func (p *plan) fullestIn(nodes []int, zone int) int {
 func (p *plan) spreadLoad() {
 	zones := make([][]int, p.zones) // usable nodes that are not new, least loaded first
 	for i, n := range p.nodes {
-		if n.State == Usable && !n.New && !n.Unfit && !n.NoRoom {
+		if p.mayReceive(i) && !n.Unfit {
 			zones[n.zone] = append(zones[n.zone], i)
 		}
 	}
@@ -95,7 +99,8 @@ func (p *plan) spreadLoad() {
 	for p.left > 0 {
 		from := -1
 		for i, n := range p.nodes {
-			if n.State == Usable && !stuck[i] && (from < 0 || p.byLoad(i, from) > 0) {
+			mayGive := n.State == Usable && !stuck[i]
+			if mayGive && (from < 0 || p.byLoad(i, from) > 0) {
 				from = i
 			}
 		}
@@ -127,9 +132,12 @@ func (p *plan) relieves(a, b int) bool {
 // whose preferred owner it is, and otherwise one whose preferred owner it is not. One interruption
 // then does the work of two.
 func (p *plan) suits(from, s, a, t, b int) bool {
-	x := (p.shards[s].nodes[0] == from) == (p.excess(from)-p.excess(a) > p.ownerWeight)
-	y := (p.shards[t].nodes[0] == from) == (p.excess(from)-p.excess(b) > p.ownerWeight)
-	return x && !y || x == y && p.cost(s, a) < p.cost(t, b)
+	firstEvensOwners := (p.shards[s].nodes[0] == from) == (p.excess(from)-p.excess(a) > p.ownerWeight)
+	secondEvensOwners := (p.shards[t].nodes[0] == from) == (p.excess(from)-p.excess(b) > p.ownerWeight)
+	if firstEvensOwners != secondEvensOwners {
+		return firstEvensOwners
+	}
+	return p.cost(s, a) < p.cost(t, b)
 }
 
 // relief returns the shard to move from a full node, and its destination. The destination is the
@@ -173,4 +181,9 @@ func (p *plan) movable(s int) bool {
 // node from has moved to zone.
 func (p *plan) keepsZones(nodes []int, from, zone int) bool {
 	return zone == p.nodes[from].zone || p.inZone(nodes, zone) < p.crowded(nodes, from)
+}
+
+// mayReceive reports whether node n may get a replica that moves only to improve the balance.
+func (p *plan) mayReceive(n int) bool {
+	return p.nodes[n].State == Usable && !p.nodes[n].New && !p.nodes[n].NoRoom
 }

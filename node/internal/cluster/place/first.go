@@ -38,7 +38,10 @@ func (p *plan) tolerance() int {
 func (p *plan) lead(s int, nodes []int) []int {
 	now, best := p.shards[s].nodes[0], -1
 	for _, n := range nodes {
-		if p.nodes[n].State == Usable && n != now && (best < 0 || cmp.Or(p.byIdleness(n, best), p.excess(n)-p.excess(best)) < 0) {
+		if p.nodes[n].State != Usable || n == now {
+			continue
+		}
+		if best < 0 || cmp.Or(p.byIdleness(n, best), p.excess(n)-p.excess(best)) < 0 {
 			best = n
 		}
 	}
@@ -50,7 +53,11 @@ func (p *plan) lead(s int, nodes []int) []int {
 
 // yields reports whether node to should replace node from as a shard's preferred owner.
 func (p *plan) yields(from, to int) bool {
-	return p.nodes[from].lost() || p.byIdleness(to, from) < 0 || p.over(from) && p.canTake(to) || p.under(to) && p.canGive(from)
+	if p.nodes[from].lost() || p.byIdleness(to, from) < 0 {
+		return true
+	}
+	relieves := p.over(from) && p.canTake(to)
+	return relieves || p.under(to) && p.canGive(from)
 }
 
 // inFront returns a copy of nodes with n first, or nodes itself if it lacks n.
@@ -104,19 +111,23 @@ type hop struct{ shard, to int }
 // node to the next. The hop farthest from the unbalanced node comes first, so that a truncated
 // chain makes no node worse off and leaves a shorter chain for next time.
 func (p *plan) chain(push bool) []hop {
+	startsChain, endsChain := p.under, p.canGive
+	if push {
+		startsChain, endsChain = p.over, p.canTake
+	}
 	var queue []int
 	seen := make([]bool, len(p.nodes))
 	by := make([]hop, len(p.nodes))
 	from := make([]int, len(p.nodes))
 	for n := range p.nodes {
-		if push && p.over(n) || !push && p.under(n) {
+		if startsChain(n) {
 			queue, seen[n], from[n] = append(queue, n), true, -1
 		}
 	}
 	for len(queue) > 0 {
 		n := queue[0]
 		queue = queue[1:]
-		if from[n] >= 0 && (push && p.canTake(n) || !push && p.canGive(n)) {
+		if from[n] >= 0 && endsChain(n) {
 			var hops []hop
 			for ; from[n] >= 0; n = from[n] {
 				hops = append(hops, by[n])

@@ -31,7 +31,9 @@ func (p *plan) pick(s int, nodes []int) int {
 		if !p.free(nodes, i) || p.barred(s, i) {
 			continue
 		}
-		if r := rank(i); least < 0 || r < lowest || r == lowest && p.byLoad(i, least) < 0 {
+		r := rank(i)
+		ranksBest := least < 0 || r < lowest
+		if ranksBest || r == lowest && p.byLoad(i, least) < 0 {
 			least, lowest = i, r
 		}
 	}
@@ -41,7 +43,9 @@ func (p *plan) pick(s int, nodes []int) int {
 	best, cost, limit := least, p.cost(s, least), &p.nodes[least]
 	for i := range p.nodes {
 		n := &p.nodes[i]
-		if 10*(n.load+1)*limit.Weight > 11*(limit.load+1)*n.Weight || !p.free(nodes, i) || p.barred(s, i) || rank(i) != lowest {
+		nearLeastLoad := 10*(n.load+1)*limit.Weight <= 11*(limit.load+1)*n.Weight
+		eligible := nearLeastLoad && p.free(nodes, i) && !p.barred(s, i)
+		if !eligible || rank(i) != lowest {
 			continue
 		}
 		if c := p.cost(s, i); c < cost {
@@ -80,7 +84,10 @@ func (p *plan) isSlow(s, n int) bool { return slices.Contains(p.shards[s].slow, 
 // the only copy.
 func (p *plan) barred(s, n int) bool {
 	voters := p.shards[s].voters
-	return slices.Contains(p.shards[s].lost, n) || slices.Contains(voters, n) && !slices.Contains(p.shards[s].nodes, n) && p.alive(voters) == 1
+	if slices.Contains(p.shards[s].lost, n) {
+		return true
+	}
+	return slices.Contains(voters, n) && !slices.Contains(p.shards[s].nodes, n) && p.alive(voters) == 1
 }
 
 // inZone counts those of nodes that are in zone and stay there.

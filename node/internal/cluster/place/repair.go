@@ -6,10 +6,17 @@ import (
 	"slices"
 )
 
+// The classes of needs, most urgent first.
+const (
+	needsReplacement = iota
+	needsMore
+	needsFewer
+)
+
 // A need is a shard that does not have the replicas it should have.
 type need struct {
 	shard   int
-	class   int // 0: has replicas to replace, 1: too few, 2: too many
+	class   int
 	healthy int // replicas that are neither lost nor away
 }
 
@@ -20,7 +27,7 @@ func (p *plan) repair() {
 		if s.locked {
 			continue
 		}
-		n, lost := need{shard: i, class: 2}, false
+		n, lost := need{shard: i, class: needsFewer}, false
 		for _, m := range s.nodes {
 			lost = lost || p.nodes[m].lost()
 			if p.nodes[m].State == Usable {
@@ -29,9 +36,9 @@ func (p *plan) repair() {
 		}
 		switch goal := p.goal(i); {
 		case lost:
-			n.class = 0
+			n.class = needsReplacement
 		case len(s.nodes) < goal:
-			n.class = 1
+			n.class = needsMore
 		case len(s.nodes) == goal:
 			continue
 		}
@@ -46,10 +53,11 @@ func (p *plan) repair() {
 		}
 		nodes, goal := p.shards[n.shard].nodes, p.goal(n.shard)
 		have := len(nodes)
+		growsFirst := have == 1 && goal != 1 && !p.nodes[nodes[0]].late
 		switch {
 		case have > goal:
 			p.shrink(n.shard)
-		case n.class == 0 && have%2 == 1 && (have > 1 || goal == 1 || p.nodes[nodes[0]].late):
+		case n.class == needsReplacement && have%2 == 1 && !growsFirst:
 			p.replace(n.shard)
 		default:
 			// A shard that has lost its only replica, or one of two, also grows. Replacement is
@@ -67,7 +75,8 @@ func (p *plan) worst(nodes []int) int {
 	worst := nodes[0]
 	for _, n := range nodes[1:] {
 		order := cmp.Or(rank[p.nodes[n].State]-rank[p.nodes[worst].State], p.crowded(nodes, n)-p.crowded(nodes, worst))
-		if order > 0 || order == 0 && (worst == nodes[0] || p.byLoad(n, worst) > 0) {
+		losesTie := order == 0 && (worst == nodes[0] || p.byLoad(n, worst) > 0)
+		if order > 0 || losesTie {
 			worst = n
 		}
 	}
@@ -85,7 +94,11 @@ func (p *plan) replace(s int) {
 		}
 	}
 	nodes := without(all, old)
-	if n := p.pick(s, nodes); n >= 0 && p.keeps(s, nodes) && !(p.nodes[n].New && p.lone(s)) {
+	n := p.pick(s, nodes)
+	if n < 0 || !p.keeps(s, nodes) {
+		return
+	}
+	if tooNew := p.nodes[n].New && p.lone(s); !tooNew {
 		p.move(s, p.lead(s, append(nodes, n)), p.why(old))
 	}
 }
@@ -118,13 +131,17 @@ func (p *plan) grow(s int) {
 	have := len(nodes)
 	for len(nodes) < have+1+have%2 {
 		n := p.pick(s, nodes)
-		if n < 0 || p.nodes[n].New && (have >= 3 || p.lone(s)) {
+		if n < 0 {
+			return
+		}
+		if tooNew := p.nodes[n].New && (have >= 3 || p.lone(s)); tooNew {
 			return
 		}
 		nodes = append(nodes, n)
 	}
 	optional := have == 3 && p.replicas == 3
-	if optional && p.dependsOnZone(nodes) && !p.dependsOnZone(nodes[:have]) && p.fitsZones(len(nodes)) {
+	addsZoneRisk := optional && p.dependsOnZone(nodes) && !p.dependsOnZone(nodes[:have])
+	if addsZoneRisk && p.fitsZones(len(nodes)) {
 		return // The system shard waits until the other zones have usable nodes.
 	}
 	p.move(s, p.lead(s, nodes), fmt.Sprintf("grows from %d to %d replicas", have, len(nodes)))
@@ -142,7 +159,8 @@ func (p *plan) shrink(s int) {
 	// A node that died, or that is leaving to be replaced, is no reason to shrink to one copy,
 	// which could die too. The only reasons are that an operator drains all nodes but one, or asks
 	// for one copy.
-	if have == 3 && !(leaves && p.settled == 1) && p.wanted(s) > 1 {
+	drainsToOne := leaves && p.settled == 1
+	if have == 3 && !drainsToOne && p.wanted(s) > 1 {
 		if lost {
 			p.replace(s)
 		}

@@ -152,7 +152,8 @@ func (r rescue) rebuild(s int) {
 	case n < 0:
 		n = r.pickReserve(s, rest)
 	case len(r.stops.Unproven) == 0:
-		return // Next does this.
+		// This is an ordinary replacement, which the function Next plans.
+		return
 	case r.nodes[n].New:
 		n = r.pickYoungest(s, rest)
 	}

@@ -70,11 +70,16 @@ func (p *plan) workerFor(s int) (from, to int) {
 	from, to = -1, -1
 	nodes := p.shards[s].nodes
 	for n, x := range p.nodes {
-		if x.Idle || x.New || x.Unfit || !p.free(nodes, n) || p.full(n) || p.isSlow(s, n) || to >= 0 && p.byLoad(n, to) >= 0 {
+		if x.Idle || x.New || x.Unfit {
+			continue
+		}
+		accepts := p.free(nodes, n) && !p.full(n) && !p.isSlow(s, n)
+		if !accepts || to >= 0 && p.byLoad(n, to) >= 0 {
 			continue
 		}
 		for _, old := range nodes {
-			if p.nodes[old].Idle && !p.nodes[old].New && p.keepsZones(nodes, old, x.zone) && (to != n || p.byLoad(old, from) > 0) {
+			mayGive := p.nodes[old].Idle && !p.nodes[old].New && p.keepsZones(nodes, old, x.zone)
+			if mayGive && (to != n || p.byLoad(old, from) > 0) {
 				from, to = old, n
 			}
 		}

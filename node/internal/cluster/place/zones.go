@@ -20,7 +20,10 @@ func (p *plan) fitsZones(replicas int) bool {
 // systemGoal returns how many replicas the system shard should have if there are enough nodes. It does
 // not outgrow the other shards if it would then depend on a zone, and they would not.
 func (p *plan) systemGoal() int {
-	if p.replicas < 3 || p.replicas < systemReplicas && p.fitsZones(3) && !p.fitsZones(systemReplicas) {
+	if p.replicas < 3 {
+		return p.replicas
+	}
+	if p.replicas < systemReplicas && p.fitsZones(3) && !p.fitsZones(systemReplicas) {
 		return p.replicas
 	}
 	return systemReplicas

@@ -26,7 +26,8 @@ func (p *Planner) knownNodes(m *topology.Map, used, votes map[string]bool) (all 
 	relevant := func(x membership.Member) bool { return !x.NoReplicas || used[x.ID] || votes[x.ID] }
 	for _, x := range p.peers.Gossip.Select(relevant) {
 		ineligible := x.NoReplicas || !used[x.ID] && x.MaxVersion < format
-		if x.Cluster != p.cluster.Plan.GetCluster() || ineligible && !used[x.ID] && !votes[x.ID] {
+		irrelevant := ineligible && !used[x.ID] && !votes[x.ID]
+		if x.Cluster != p.cluster.Plan.GetCluster() || irrelevant {
 			continue
 		}
 		alive[x.ID] = peer.Up(x) && !x.Stalled // A stalled node counts as away.
@@ -117,7 +118,8 @@ func (p *Planner) nodes(ctx context.Context, m *topology.Map, shards []place.Sha
 // they fail. It is also longer once another new node has failed.
 func (p *Planner) newNodePeriod(shards []place.Shard) time.Duration {
 	lone := func(s place.Shard) bool { return len(s.Nodes) == 1 || len(s.Voters) == 1 }
-	if p.cluster.Replicas() > 1 && slices.ContainsFunc(shards, lone) || p.peers.SawEarlyFailure() {
+	loneShardWillGrow := p.cluster.Replicas() > 1 && slices.ContainsFunc(shards, lone)
+	if loneShardWillGrow || p.peers.SawEarlyFailure() {
 		return p.peers.LongProbation()
 	}
 	return peer.Probation

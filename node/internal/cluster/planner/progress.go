@@ -37,7 +37,7 @@ const slowNodePenaltyFactor = 12
 // block that forever, as when the owner cannot reach its node although others can. Another node
 // then gets the replica, with twice the time, because the first node may only have been slow.
 func (p *Planner) trackProgress(s int, generation uint64, report *wire.Identity, shard *place.Shard) {
-	// The last variable names the node that is overdue now, if any.
+	// late will name the node whose replica is overdue, if any.
 	now, x, late := p.rt.Clock.Now(), p.progress[s], ""
 	switch {
 	case x == nil:
@@ -51,7 +51,10 @@ func (p *Planner) trackProgress(s int, generation uint64, report *wire.Identity,
 		// Other moves and draining nodes must not wait for an absent node.
 		away = away && now-gone.since >= minUptimeForRebalance
 		shard.Stuck = away || now-x.since >= p.rt.Config.ReplaceAfter
-		if slices.Contains(shard.Nodes, node) && (now-x.since >= x.catchUpTimeout || away && slices.ContainsFunc(report.GetVoters(), p.isDraining)) {
+		assigned := slices.Contains(shard.Nodes, node)
+		timedOut := now-x.since >= x.catchUpTimeout
+		blocksDrain := func() bool { return away && slices.ContainsFunc(report.GetVoters(), p.isDraining) }
+		if assigned && (timedOut || blocksDrain()) {
 			late, x.slow = node, true
 			p.markSlow(s, late)
 			// The same node should also get more time when it is tried again.

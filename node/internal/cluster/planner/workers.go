@@ -33,7 +33,10 @@ func (h workerHistory) markIdle(in place.Input, member func(id string) (membersh
 		}
 		_, works := h[x.ID]
 		// A new planner has no history of a node that has just restarted.
-		works = works || m.Incarnation > 1 && age(x.ID) < workerGrace && slices.ContainsFunc(in.Shards[1:], prefers)
+		if !works {
+			justRestarted := m.Incarnation > 1 && age(x.ID) < workerGrace
+			works = justRestarted && slices.ContainsFunc(in.Shards[1:], prefers)
+		}
 		in.Nodes[i].Idle = !works
 	}
 }

@@ -61,7 +61,8 @@ func (rc *Reconciler) Drain(ctx context.Context, otherWork func() error) error {
 		}
 		left, other := rc.ReplicasLeft(), otherWork()
 		// Until the planner has seen the announcement, it may still assign replicas to this node.
-		if len(left) == 0 && other == nil && (rc.rt.Config.NoReplicas || time.Since(announcedAt) > 2*planner.Interval) {
+		getsNoMore := rc.rt.Config.NoReplicas || time.Since(announcedAt) > 2*planner.Interval
+		if len(left) == 0 && other == nil && getsNoMore {
 			completed = true
 			rc.rt.Log.Info("drained")
 			return nil

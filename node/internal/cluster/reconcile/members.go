@@ -183,7 +183,8 @@ func (c *Members) laggingLearner(ctx context.Context, wanted map[uint64]string, 
 func (c *Members) removableDeadVoter(ctx context.Context, wanted map[uint64]string, m owner.Members) uint64 {
 	for _, id := range slices.Sorted(maps.Keys(m.Voters)) {
 		suspect := !c.peers.Alive(m.Voters[id]) || slices.Contains(c.o.Lagging(), m.Voters[id])
-		if wanted[id] == "" && suspect && !c.o.Follows(ctx, id) && c.HasQuorumWithout(ctx, m, id) {
+		unwantedAndDead := wanted[id] == "" && suspect && !c.o.Follows(ctx, id)
+		if unwantedAndDead && c.HasQuorumWithout(ctx, m, id) {
 			return id
 		}
 	}

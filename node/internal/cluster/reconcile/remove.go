@@ -59,8 +59,10 @@ func (rc *Reconciler) movesPending(ctx context.Context) (bool, error) {
 	defer cancel()
 	moves, err := planner.Fetch(ctx, rc.routers)
 	return slices.ContainsFunc(moves, func(m *wire.Move) bool {
-		return m.GetBusy() && rc.shards.Locals[m.GetShard()].Replica() != nil ||
-			len(m.GetTo()) > 0 && slices.Contains(slices.Concat(m.GetFrom(), m.GetTo()), rc.rt.ID.Node)
+		if m.GetBusy() && rc.shards.Locals[m.GetShard()].Replica() != nil {
+			return true
+		}
+		return len(m.GetTo()) > 0 && slices.Contains(slices.Concat(m.GetFrom(), m.GetTo()), rc.rt.ID.Node)
 	}), err
 }
 
@@ -79,7 +81,9 @@ func (rc *Reconciler) neededForQuorum() bool {
 		all := local.Replicas()
 		stay := 0
 		for _, r := range all {
-			if id := r.GetNode(); id != rc.rt.ID.Node && rc.peers.Alive(id) && !removed[id] && rc.replicaKeepsUp(local, r) {
+			id := r.GetNode()
+			remains := id != rc.rt.ID.Node && rc.peers.Alive(id) && !removed[id]
+			if remains && rc.replicaKeepsUp(local, r) {
 				stay++
 			}
 		}

@@ -25,7 +25,9 @@ func (c *Cluster) departed(id string) bool {
 	since, now := x.(*atomic.Int64), int64(c.rt.Clock.Now())
 	m, known := c.peers.Gossip.Member(id)
 	// A young process may simply not have heard of the node yet.
-	if known && peer.Up(m) || !known && c.peers.Age() < peer.Proven {
+	up := known && peer.Up(m)
+	mayBeUp := !known && c.peers.Age() < peer.Proven
+	if up || mayBeUp {
 		since.Store(0)
 		return false
 	}

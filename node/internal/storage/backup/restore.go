@@ -173,7 +173,9 @@ func (r *Report) plan(now time.Time, o *RestoreOptions) error {
 			continue
 		}
 		r.Plan.Format = max(r.Plan.Format, s.Section.Format)
-		if at, oldest := s.Section.Time, &r.Plan.Restored.BackupTime; !at.IsZero() && (*oldest == 0 || at.UnixNano() < *oldest) {
+		at, oldest := s.Section.Time, &r.Plan.Restored.BackupTime
+		isOldest := *oldest == 0 || at.UnixNano() < *oldest
+		if !at.IsZero() && isOldest {
 			*oldest = at.UnixNano()
 		}
 	}

@@ -145,7 +145,8 @@ func (d *Dir) beginIncarnation(e *env.Env, maxFormat uint32) error {
 	if err != nil {
 		return d.unwritableError(err)
 	}
-	if others || d.state.BootID == "" || d.state.BootID != e.BootID || d.state.BootSince == 0 {
+	mayHaveRebooted := d.state.BootID == "" || d.state.BootID != e.BootID
+	if others || mayHaveRebooted || d.state.BootSince == 0 {
 		d.state.BootSince = d.state.Incarnation
 	}
 	d.state.BootID = e.BootID

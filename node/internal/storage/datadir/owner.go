@@ -30,7 +30,8 @@ func giveToOwner(disk vfs.FS, top, dir string) error {
 		return err
 	}
 	uid, gid := ownerOf(info)
-	if os.Geteuid() != 0 || uid == 0 || top != dir && info.Mode()&fs.ModeSticky != 0 { // Sticky means shared, like /tmp.
+	shared := top != dir && info.Mode()&fs.ModeSticky != 0 // as /tmp is
+	if os.Geteuid() != 0 || uid == 0 || shared {
 		return nil
 	}
 	if err := chownBelow(top, dir, uid, gid); err != nil {

@@ -24,7 +24,8 @@ func CheckPlan(p *wire.Plan) error {
 	for s, set := range p.GetSets() {
 		seen := map[any]bool{}
 		for _, r := range set.GetReplicas() {
-			if r.GetId() == 0 || seen[r.GetId()] || seen[r.GetNode()] || !slices.Contains(p.GetNodes(), r.GetNode()) {
+			duplicate := seen[r.GetId()] || seen[r.GetNode()]
+			if r.GetId() == 0 || duplicate || !slices.Contains(p.GetNodes(), r.GetNode()) {
 				return fmt.Errorf("%w: plan of shard %d: replica %d on node %q", base.ErrInvalid, s, r.GetId(), r.GetNode())
 			}
 			seen[r.GetId()], seen[r.GetNode()] = true, true
