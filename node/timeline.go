@@ -14,6 +14,8 @@ const (
 	// timelineMerge is how long an event absorbs the same change of other shards. One failure can
 	// move hundreds of shards, which must not push its cause off the timeline.
 	timelineMerge = 10 * time.Second
+	// timelinePrecision is the longest delay that an event does not report.
+	timelinePrecision = 10 * time.Second
 )
 
 // A TimelineKind says what a [TimelineEvent] reports. Later releases may add kinds.
@@ -41,6 +43,9 @@ type TimelineEvent struct {
 	Member   Member
 	Previous Member // with TimelineOwner, the former owner if it is known
 	Shards   []int  // sorted
+	// MaxDelay is set with TimelineOwner if this node, which had no replica of Shards, had not seen
+	// their owner for more than 10 s. The change may have happened that long before Time.
+	MaxDelay time.Duration
 }
 
 // Timeline returns the last 500 changes of members, owners and replicas that this node has
@@ -70,7 +75,16 @@ func (n *Node) Timeline() []TimelineEvent {
 type timeline struct {
 	mu     sync.Mutex // guards the fields below
 	events []TimelineEvent
-	owners map[int]ShardOwner // the newest owner seen, by shard
+	owners map[int]*seenOwner // by shard
+}
+
+// A seenOwner is the newest owner of a shard that this node has seen.
+type seenOwner struct {
+	member Member
+	token  Token
+	// unwatchedSince is the time from which a change may have gone unnoticed. It is zero while a
+	// local replica reports each change.
+	unwatchedSince time.Time
 }
 
 // noteMember records an event that concerns a node and, optionally, one of its shards.
@@ -84,17 +98,44 @@ func (n *Node) noteMember(kind TimelineKind, id string, shards ...int) {
 // noteOwner records a shard's owner, unless that ownership or a later one is already known.
 func (n *Node) noteOwner(shard int, id string, token Token) {
 	m, t := n.memberOf(id), &n.timeline
+	hasReplica := n.cluster.Load().Shards[shard].ReplicaOn(n.ID()) != 0
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	was := t.owners[shard]
-	if token <= was.Token {
+	seen := t.ownerLocked(shard)
+	if token < seen.token {
 		return
 	}
-	if t.owners == nil {
-		t.owners = map[int]ShardOwner{}
+	if token > seen.token {
+		e := TimelineEvent{Kind: TimelineOwner, Member: m, Previous: seen.member, Shards: []int{shard}}
+		if delay := time.Since(seen.unwatchedSince); !seen.unwatchedSince.IsZero() && delay > timelinePrecision {
+			e.MaxDelay = delay
+		}
+		t.addLocked(e)
+		seen.member, seen.token = m, token
 	}
-	t.owners[shard] = ShardOwner{Shard: shard, Member: m, Token: token}
-	t.addLocked(TimelineEvent{Kind: TimelineOwner, Member: m, Previous: was.Member, Shards: []int{shard}})
+	seen.unwatchedSince = time.Time{}
+	if !hasReplica {
+		seen.unwatchedSince = time.Now()
+	}
+}
+
+// noteUnwatched records that no local replica reports the owners of a shard.
+func (t *timeline) noteUnwatched(shard int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if seen := t.ownerLocked(shard); seen.unwatchedSince.IsZero() {
+		seen.unwatchedSince = time.Now()
+	}
+}
+
+func (t *timeline) ownerLocked(shard int) *seenOwner {
+	if t.owners == nil {
+		t.owners = map[int]*seenOwner{}
+	}
+	if t.owners[shard] == nil {
+		t.owners[shard] = &seenOwner{}
+	}
+	return t.owners[shard]
 }
 
 func (t *timeline) addLocked(e TimelineEvent) {
@@ -105,7 +146,9 @@ func (t *timeline) addLocked(e TimelineEvent) {
 		if related && slices.Contains(old.Shards, e.Shards[0]) {
 			break // Merging further back would reorder the changes of this shard.
 		}
-		if old.Kind == e.Kind && old.Member.ID == e.Member.ID && old.Previous.ID == e.Previous.ID {
+		sameChange := old.Kind == e.Kind && old.Member.ID == e.Member.ID && old.Previous.ID == e.Previous.ID
+		if sameChange && (old.MaxDelay == 0) == (e.MaxDelay == 0) {
+			old.MaxDelay = max(old.MaxDelay, e.MaxDelay)
 			old.Shards = append(old.Shards, e.Shards...)
 			return
 		}
@@ -134,6 +177,9 @@ func (n *Node) noteReplicas(ctx context.Context) {
 			if last[i] != nil && last[i] != now {
 				noteMissing(TimelineReplicaAdded, i, now, last[i])
 				noteMissing(TimelineReplicaRemoved, i, last[i], now)
+			}
+			if last[i] != now && s.ReplicaOn(n.ID()) == 0 {
+				n.timeline.noteUnwatched(i)
 			}
 			last[i] = now
 		}

@@ -29,9 +29,13 @@ func (c *Client) Events(ctx context.Context) ([]Event, error) {
 func (c *call) events() ([]Event, error) {
 	var events []Event
 	for _, e := range c.node.Timeline() {
+		text := describeEvent(e)
+		if e.MaxDelay > 0 {
+			text += " (noticed up to " + age(seconds(e.MaxDelay)) + " late)"
+		}
 		events = append(events, Event{
 			Time: e.Time, Kind: string(e.Kind), Node: e.Member.Label(), Shards: e.Shards,
-			Text: describeEvent(e), Warning: e.Kind == node.TimelineFailed || e.Kind == node.TimelineUnfit,
+			Text: text, Warning: e.Kind == node.TimelineFailed || e.Kind == node.TimelineUnfit,
 		})
 	}
 	if c.access.Has(PermRead) {

@@ -25,7 +25,8 @@ type bar struct {
 func (a *activity) graphs(now time.Time, timeline []node.TimelineEvent) []graph {
 	changes := map[int64]int{}
 	for _, e := range timeline {
-		if e.Kind == node.TimelineOwner && e.Previous.ID != "" {
+		// A change that was noticed much later may belong to any of several bars.
+		if e.Kind == node.TimelineOwner && e.Previous.ID != "" && e.MaxDelay <= time.Minute {
 			changes[e.Time.Truncate(time.Minute).Unix()] += len(e.Shards)
 		}
 	}
