@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -19,28 +20,18 @@ func (s *localSet) answer(_ context.Context, _ string, question []byte) ([]byte,
 	if err := json.Unmarshal(question, &q); err != nil {
 		return nil, fmt.Errorf("decode a question about tasks: %w", err)
 	}
-	failures := map[string]base.Failure{}
-	var failing []string
-	for _, f := range s.rt.Failures.Latest(base.WorkTask, s.name) {
-		if failures[f.Key].KeepsFailing { // A run that does not return has a second record.
-			continue
-		}
-		failures[f.Key] = f
-		if f.KeepsFailing {
-			failing = append(failing, f.Key)
-		}
-	}
+	failing := s.failingKeys()
 	a := bridge.TaskAnswer{Held: s.countHeld(), Failing: len(failing)}
-	keys, limit := q.Keys, len(q.Keys)
+	keys, limit := slices.Values(q.Keys), len(q.Keys)
 	if q.Failing != nil {
-		keys, limit = s.keysIn(q.Failing, failing), q.Failing.Limit
+		keys, limit = keysIn(q.Failing, failing), q.Failing.Limit
 	}
-	for _, key := range keys {
+	for key := range keys {
 		if len(a.Tasks) >= limit {
 			break
 		}
 		if slot := s.heldSlot(string(key)); slot != nil {
-			f := failures[slot.key]
+			f := s.rt.Failures.Latest(base.Work{Kind: base.WorkTask, Name: s.name, Key: slot.key})
 			a.Tasks = append(a.Tasks, bridge.TaskReport{
 				Key: key, State: slot.state(), Token: uint64(slot.holder.token()),
 				Error: []byte(f.Error), At: f.At, Count: f.Count, KeepsFailing: f.KeepsFailing,
@@ -50,24 +41,55 @@ func (s *localSet) answer(_ context.Context, _ string, question []byte) ([]byte,
 	return json.Marshal(a)
 }
 
-// keysIn returns the keys that match r, in the order of r and without its limit.
-func (s *localSet) keysIn(r *bridge.TaskRange, keys []string) (selected [][]byte) {
-	byShard := map[int][]string{}
-	for _, key := range keys {
-		shard := s.n.Shard(key).ID()
-		follows := cmp.Or(cmp.Compare(shard, r.AfterShard), strings.Compare(key, string(r.AfterKey))) > 0
-		inShard := r.Shard == 0 || r.Shard == shard
-		if follows && inShard && strings.HasPrefix(key, string(r.Prefix)) {
-			byShard[shard] = append(byShard[shard], key)
+// A failingList caches the sorted keys that keep failing, so that each page of a listing need not
+// sort them again. It is immutable.
+type failingList struct {
+	version uint64 // see base.Failures.FailingKeys
+	keys    []shardKey
+}
+
+// A shardKey is a position in a listing, which is ordered by shard and then by key.
+type shardKey struct {
+	shard int
+	key   string
+}
+
+func (k shardKey) compare(other shardKey) int {
+	return cmp.Or(cmp.Compare(k.shard, other.shard), strings.Compare(k.key, other.key))
+}
+
+// failingKeys returns the sorted keys that keep failing. The caller must not modify the result.
+func (s *localSet) failingKeys() []shardKey {
+	cached := cmp.Or(s.failing.Load(), &failingList{})
+	keys, version := s.rt.Failures.FailingKeys(base.WorkTask, s.name, cached.version)
+	if version == cached.version {
+		return cached.keys
+	}
+	sorted := make([]shardKey, len(keys))
+	for i, key := range keys {
+		sorted[i] = shardKey{s.n.Shard(key).ID(), key}
+	}
+	slices.SortFunc(sorted, shardKey.compare)
+	sorted = slices.Compact(sorted) // A run that does not return reports its key a second time.
+	s.failing.Store(&failingList{version, sorted})
+	return sorted
+}
+
+// keysIn yields the keys that match r, without its limit.
+func keysIn(r *bridge.TaskRange, sorted []shardKey) iter.Seq[[]byte] {
+	start, found := slices.BinarySearchFunc(sorted, shardKey{r.AfterShard, string(r.AfterKey)}, shardKey.compare)
+	if found {
+		start++
+	}
+	prefix := string(r.Prefix)
+	return func(yield func([]byte) bool) {
+		for _, k := range sorted[start:] {
+			inShard := r.Shard == 0 || r.Shard == k.shard
+			if inShard && strings.HasPrefix(k.key, prefix) && !yield([]byte(k.key)) {
+				return
+			}
 		}
 	}
-	for _, shard := range slices.Sorted(maps.Keys(byShard)) {
-		slices.Sort(byShard[shard])
-		for _, key := range byShard[shard] {
-			selected = append(selected, []byte(key))
-		}
-	}
-	return selected
 }
 
 // heldSlot returns the slot of a key that this node holds, or nil.

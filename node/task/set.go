@@ -64,6 +64,8 @@ type localSet struct {
 	runner    atomic.Pointer[runner]    // nil until Run has started
 	rerouted  syncx.Notifier            // fires when the holder of a key may have changed
 	running   atomic.Bool               // Run has been called and has not returned
+
+	failing atomic.Pointer[failingList] // nil until the admin API has found a failing task
 }
 
 // Open returns the set with the given name, and creates an empty set if there is none. The name is 1

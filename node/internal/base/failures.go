@@ -2,6 +2,7 @@ package base
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -74,11 +75,25 @@ type Failures struct {
 
 type failureGroup struct {
 	total   uint64
-	records map[*failureRecord]struct{} // Two calls of Own have the same keys.
+	version uint64 // rises whenever a record's KeepsFailing changes
+	// A key has several records if two calls of Own use it, or if a run is stuck.
+	records map[string][]*failureRecord
+}
+
+// failing yields the records of work that keeps failing, in no order.
+func (g *failureGroup) failing(yield func(*failureRecord) bool) {
+	for _, records := range g.records {
+		for _, r := range records {
+			if r.KeepsFailing && !yield(r) {
+				return
+			}
+		}
+	}
 }
 
 type failureRecord struct {
 	Failure
+	group    *failureGroup
 	first    time.Time     // of the failures in a row
 	recovery time.Duration // how long a run must last to end the row
 	timer    *time.Timer   // notes the recovery during a run
@@ -111,10 +126,7 @@ func (f *Failures) Summaries() (all []FailureSummary) {
 	for _, w := range f.order {
 		g := f.groups[w]
 		s := FailureSummary{Kind: w.Kind, Name: w.Name, Total: g.total}
-		for r := range g.records {
-			if !r.KeepsFailing {
-				continue
-			}
+		for r := range g.failing {
 			if s.Failing == 0 || r.Key < s.FirstKey {
 				s.FirstKey = r.Key
 			}
@@ -125,18 +137,36 @@ func (f *Failures) Summaries() (all []FailureSummary) {
 	return all
 }
 
-// Latest returns the latest failure of each callback of a kind and name, in no order.
-func (f *Failures) Latest(kind WorkKind, name string) (found []Failure) {
+// Latest returns the latest failure of some work, or the zero value. Of several callbacks with the
+// same key, it prefers a callback that keeps failing.
+func (f *Failures) Latest(w Work) (found Failure) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	g := f.groups[Work{Kind: w.Kind, Name: w.Name}]
+	if g == nil {
+		return Failure{}
+	}
+	for _, r := range g.records[w.Key] {
+		if !found.KeepsFailing {
+			found = r.Failure
+		}
+	}
+	return found
+}
+
+// FailingKeys returns the key of each callback of a kind and name that keeps failing, in no order,
+// and the version of that list. If that version equals known, it omits the keys. Version 0 is empty.
+func (f *Failures) FailingKeys(kind WorkKind, name string, known uint64) (keys []string, version uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	g := f.groups[Work{Kind: kind, Name: name}]
-	if g == nil {
-		return nil
+	if g == nil || g.version == known {
+		return nil, known
 	}
-	for r := range g.records {
-		found = append(found, r.Failure)
+	for r := range g.failing {
+		keys = append(keys, r.Key)
 	}
-	return found
+	return keys, g.version
 }
 
 func (f *Failures) groupLocked(w Work) *failureGroup {
@@ -145,7 +175,7 @@ func (f *Failures) groupLocked(w Work) *failureGroup {
 		f.groups = map[Work]*failureGroup{}
 	}
 	if f.groups[w] == nil {
-		f.groups[w] = &failureGroup{records: map[*failureRecord]struct{}{}}
+		f.groups[w] = &failureGroup{records: map[string][]*failureRecord{}}
 		f.order = append(f.order, w)
 	}
 	return f.groups[w]
@@ -160,6 +190,9 @@ func (f *Failures) markLocked(r *failureRecord, keepsFailing bool) {
 	before := f.failing > 0
 	if r.KeepsFailing {
 		f.failing--
+	}
+	if r.KeepsFailing != keepsFailing {
+		r.group.version++
 	}
 	r.KeepsFailing = keepsFailing
 	if keepsFailing {
@@ -213,8 +246,8 @@ func (runs *Runs) Failed(err error) (pause time.Duration) {
 	g := f.groupLocked(runs.work)
 	g.total++
 	if runs.record == nil {
-		runs.record = &failureRecord{Failure: Failure{Key: runs.work.Key}}
-		g.records[runs.record] = struct{}{}
+		runs.record = &failureRecord{Failure: Failure{Key: runs.work.Key}, group: g}
+		g.records[runs.work.Key] = append(g.records[runs.work.Key], runs.record)
 	}
 	r, lasted := runs.record, now.Sub(runs.began)
 	if lasted >= r.recovery {
@@ -236,6 +269,10 @@ func (runs *Runs) Close() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.markLocked(r, false)
-	delete(f.groupLocked(runs.work).records, r)
+	records := r.group.records
+	records[r.Key] = slices.DeleteFunc(records[r.Key], func(other *failureRecord) bool { return other == r })
+	if len(records[r.Key]) == 0 {
+		delete(records, r.Key)
+	}
 	runs.record = nil
 }

@@ -37,12 +37,12 @@ func TestRuns(t *testing.T) {
 					t.Errorf("keeps failing: got %v, want %v", got, c.wantFailing)
 				}
 				time.Sleep(c.length + minRecovery)
-				if last := f.Latest(WorkTask, "set"); f.AnyFailing() || len(last) != 1 || len(last[0].Error) > 2*maxErrorText {
+				if last := f.Latest(runs.work); f.AnyFailing() || last.Count == 0 || len(last.Error) > 2*maxErrorText {
 					t.Errorf("during a good run: got %.100v, want one short error of work that has recovered", last)
 				}
 				runs.Close()
-				if last, total := f.Latest(WorkTask, "set"), f.Summaries()[0].Total; len(last) != 0 || total != uint64(c.runs) {
-					t.Errorf("after Close: got %d errors and the total %d, want 0 and %d", len(last), total, c.runs)
+				if last, total := f.Latest(runs.work), f.Summaries()[0].Total; last.Count != 0 || total != uint64(c.runs) {
+					t.Errorf("after Close: got %d errors and the total %d, want 0 and %d", last.Count, total, c.runs)
 				}
 			})
 		})
