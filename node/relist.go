@@ -97,7 +97,7 @@ func (w *watch) emitListed(at Revision, r Record) bool {
 // retryUntilOwner fetches a page of a listing from the shard's owner, retrying until there is one.
 func (w *watch) retryUntilOwner(ctx context.Context, do func() error) error {
 	for {
-		err := w.subscription.PaceListing(ctx)
+		err := w.subscription.ThrottleListing(ctx)
 		if err == nil {
 			err = do()
 		}

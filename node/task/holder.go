@@ -48,7 +48,9 @@ func (m *mirror) runTasks(ctx context.Context, hold node.Hold, keys keyGroup) er
 	defer context.AfterFunc(m.life, onLoss)()           // Runs at most once.
 
 	h := &holder{mirror: m, hold: hold, keys: keys, trusted: trusted, active: active, slots: map[string]*slot{}}
-	if err := h.check(); err != nil { // See token.
+	// The hold must still be valid now that the gate's lock is granted. Otherwise the next holder's
+	// token could be lower than this holder's; see the method token.
+	if err := h.check(); err != nil {
 		return err
 	}
 	h.start()

@@ -24,7 +24,9 @@ func (s *State) Page(c *crdtpb.Cursor, maxBytes int, now time.Duration) *crdtpb.
 		return d
 	}
 	d.Through, d.Clocks[w.id] = w.through, int64(w.read(now))
-	if c.GetAfter() != 0 && w != s.self { // The own log grows only at its end.
+	// The copy of another writer's log can gain entries before the cursor, so later pages claim only
+	// what was complete at the first page. This node's own log grows only at its end.
+	if c.GetAfter() != 0 && w != s.self {
 		d.Through = c.GetThrough()
 	}
 	include := func(e *entry) {

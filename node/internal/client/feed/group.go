@@ -94,7 +94,7 @@ func (w *Subscription) readOnce(ctx context.Context, next *Change, q *wire.Chang
 	}
 	p, mine := w.group.find(q, watches)
 	if mine {
-		err = w.pace(ctx, readCost)
+		err = w.throttle(ctx, readCost)
 		if err == nil {
 			page, err = w.f.Changes(ctx, q, limit)
 		}
@@ -120,20 +120,20 @@ func (w *Subscription) readOnce(ctx context.Context, next *Change, q *wire.Chang
 	if mine {
 		cost += time.Duration(n) * decodeCost
 	}
-	return page, true, w.pace(ctx, cost)
+	return page, true, w.throttle(ctx, cost)
 }
 
-// PaceListing waits until a watch may fetch a page of a listing. A group falls behind the history
+// ThrottleListing waits until a watch may fetch a page of a listing. A group falls behind the history
 // together, and would otherwise list all at once.
-func (w *Subscription) PaceListing(ctx context.Context) error {
+func (w *Subscription) ThrottleListing(ctx context.Context) error {
 	if w == nil || w.waiters.Load() < minGroupSize {
 		return nil
 	}
-	return w.pace(ctx, query.PageRecords*decodeCost)
+	return w.throttle(ctx, query.PageRecords*decodeCost)
 }
 
-// pace waits until the watch may do work of the given cost.
-func (w *Subscription) pace(ctx context.Context, cost time.Duration) error {
+// throttle waits until the watch may do work of the given cost.
+func (w *Subscription) throttle(ctx context.Context, cost time.Duration) error {
 	if err := w.group.turn.Lock(ctx); err != nil {
 		return err
 	}
