@@ -26,7 +26,7 @@ func (ab *applyBatch) claim(c *fsmpb.Claim) error {
 
 // release records the silences and ends the claim: no stamp is accepted until the next one.
 func (ab *applyBatch) release(r *fsmpb.Release) *fsmpb.Result {
-	res := ab.checkpoint(r.Sessions)
+	res := ab.checkpoint(r.Sessions, false)
 	c := ab.state.claim
 	c.Released = true
 	ab.setClaim(c)

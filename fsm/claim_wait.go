@@ -47,9 +47,13 @@ func (ab *applyBatch) recordWait(last Token, waited time.Duration) {
 
 // foldWaits folds the waits into the sessions that they apply to, and drops them. There are few
 // such sessions, if any: a live session is renewed through the log after each claim, and a dead one
-// ends after its TTL.
+// ends after its TTL. Sessions that the voters keep alive may be very many, so they lose the waits.
+// That is safe, because a silence is a lower bound.
 func (ab *applyBatch) foldWaits() {
 	for s := range ab.state.sessionsByAge.all {
+		if s.keeper == keptByVoters {
+			continue
+		}
 		if life := ab.state.lifeOf(s); life != s.life {
 			s.life = life
 			ab.markSession(s)

@@ -30,6 +30,7 @@ const (
 	Closed          // a dead holder's lock-delay began: Of, Session, Seq, Token, Name, Length
 	Reopened        // the lock-delay ended: Of, Token, Name
 	JobCompleted    // Of, Session, Seq, Token (of the grant), Name
+	PromisesChanged // a renewal has allowed the voters' promises, or a checkpoint has recalled them: Session
 )
 
 // A Reason says why a grant ended.

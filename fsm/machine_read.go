@@ -19,6 +19,8 @@ type Session struct {
 	Silence     time.Duration // if cold, a lower bound on its silence when that was recorded
 	Low         uint64        // results at or below it were acknowledged and are forgotten
 	Ephemeral   int           // number of records attached to it
+	Promised    bool          // its holder may trust promises of the voters, which Silence does not cover
+	Recalled    bool          // it is Promised, but the voters make no further promises
 }
 
 // Applied returns the index of the last entry whose effects reads can see. It never blocks. Because
@@ -153,5 +155,6 @@ func (m *Machine) Hash() (uint64, error) {
 func (st *state) view(s *session) Session {
 	life := st.lifeOf(s)
 	return Session{ID: s.id, Node: s.node, Incarnation: s.incarnation, TTL: s.ttl,
+		Promised: s.keeper != keptByOwner, Recalled: s.keeper == recalled,
 		Hot: life.IsHot(st.claim.Token) && !st.claim.Released, Heard: life.Heard, Silence: life.Silence, Low: s.low, Ephemeral: s.ephemeral}
 }

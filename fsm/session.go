@@ -7,6 +7,27 @@ import (
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 )
 
+// A keeper says who keeps a session alive. The values are stored.
+type keeper uint8
+
+const (
+	keptByOwner keeper = iota
+	keptByVoters
+	recalled // on its way from the voters to the owner
+)
+
+func (k keeper) afterRecall() keeper {
+	if k == keptByVoters {
+		return recalled
+	}
+	return keptByOwner
+}
+
+func (ab *applyBatch) setKeeper(s *session, k keeper) {
+	s.keeper = k
+	ab.emit(Event{Kind: PromisesChanged, Session: s.id})
+}
+
 // openSession creates a session that is hot under the current token, since creation counts as the
 // first renewal. A repeated nonce returns the same session without renewing it, so a client must
 // count the TTL from before it first sent the nonce.
@@ -16,14 +37,25 @@ func (ab *applyBatch) openSession(o *fsmpb.OpenSession) *fsmpb.Result {
 		if s.node != o.Node || s.incarnation != o.Incarnation || s.ttl != time.Duration(o.Ttl) {
 			return invalid("nonce is another session's")
 		}
-		return &fsmpb.Result{Status: fsmpb.Result_OK, Token: uint64(s.id)}
+		return s.openResult()
 	}
 	s := &session{id: ab.nextToken(), node: o.Node, incarnation: o.Incarnation, ttl: time.Duration(o.Ttl), nonce: nonce}
 	s.life = s.life.Renewed(s.id)
+	if o.Promised {
+		s.keeper = keptByVoters
+	}
 	ab.state.addSession(s)
 	ab.markSession(s)
 	ab.emit(Event{Kind: SessionOpened, Session: s.id})
-	return &fsmpb.Result{Status: fsmpb.Result_OK, Token: uint64(s.id)}
+	return s.openResult()
+}
+
+func (s *session) openResult() *fsmpb.Result {
+	res := &fsmpb.Result{Status: fsmpb.Result_OK, Token: uint64(s.id)}
+	if s.keeper == keptByVoters {
+		res.Exists = []bool{true}
+	}
+	return res
 }
 
 func (ab *applyBatch) endSessions(e *fsmpb.EndSessions) *fsmpb.Result {
@@ -121,6 +153,13 @@ func (ab *applyBatch) renew(r *fsmpb.Renew) *fsmpb.Result {
 		if len(r.Ttls) > 0 {
 			s.ttl = s.life.Resized(Token(r.Heard[i]), s.ttl, time.Duration(r.Ttls[i]))
 		}
+		if r.Promised {
+			next := s.keeper // A late entry must not undo a recall.
+			if Token(r.Heard[i]) == s.life.Heard {
+				next = keptByVoters
+			}
+			ab.setKeeper(s, next)
+		}
 		s.life = s.life.Renewed(heard)
 		ab.markSession(s)
 	}
@@ -129,7 +168,7 @@ func (ab *applyBatch) renew(r *fsmpb.Renew) *fsmpb.Result {
 
 // checkpoint makes sessions cold and records their silence, if the log has not heard of them since
 // that was measured.
-func (ab *applyBatch) checkpoint(silences []*fsmpb.Checkpoint_Silence) *fsmpb.Result {
+func (ab *applyBatch) checkpoint(silences []*fsmpb.Checkpoint_Silence, recall bool) *fsmpb.Result {
 	res := &fsmpb.Result{Status: fsmpb.Result_OK, Exists: make([]bool, len(silences))}
 	heard := ab.nextToken()
 	for i, c := range silences {
@@ -139,10 +178,14 @@ func (ab *applyBatch) checkpoint(silences []*fsmpb.Checkpoint_Silence) *fsmpb.Re
 		}
 		res.Exists[i] = true
 		life, ok := s.life.Checkpointed(Token(c.Heard), heard, time.Duration(c.Silence), s.ttl)
-		if ok {
-			s.life = life
-			ab.markSession(s)
+		if !ok {
+			continue
 		}
+		s.life = life
+		if recall {
+			ab.setKeeper(s, s.keeper.afterRecall())
+		}
+		ab.markSession(s)
 	}
 	return res
 }

@@ -68,6 +68,7 @@ type session struct {
 	incarnation uint64
 	ttl         time.Duration
 	nonce       [NonceSize]byte
+	keeper      keeper
 	life        Life           // as last recorded: see lifeOf
 	low         uint64         // acknowledged: results at or below are forgotten
 	results     []cachedResult // by seq

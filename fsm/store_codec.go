@@ -212,7 +212,11 @@ func appendSession(b []byte, s *session) []byte {
 	b = append(b, s.nonce[:]...)
 	b = binary.AppendUvarint(b, uint64(s.life.Heard))
 	b = binary.AppendUvarint(b, uint64(s.life.Silence))
-	return binary.AppendUvarint(b, s.low)
+	b = binary.AppendUvarint(b, s.low)
+	if s.keeper != keptByOwner {
+		b = append(b, byte(s.keeper))
+	}
+	return b
 }
 
 func decodeSession(id Token, b []byte) (*session, error) {
@@ -224,5 +228,9 @@ func decodeSession(id Token, b []byte) (*session, error) {
 		r.corrupt = true
 	}
 	s.life.Heard, s.life.Silence, s.low = Token(r.uint()), r.duration(SessionLimit(MaxTTL)), r.uint()
+	if len(r.b) > 0 {
+		s.keeper = keeper(r.byte())
+		r.corrupt = r.corrupt || s.keeper != keptByVoters && s.keeper != recalled
+	}
 	return s, r.finish("session")
 }

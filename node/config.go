@@ -252,7 +252,7 @@ func (c Config) withDefaults() Config {
 	c.Join, c.Tags = slices.Clone(c.Join), maps.Clone(c.Tags)
 	c.Bind, c.Advertise = base.Unquote(c.Bind), base.Unquote(c.Advertise)
 	c.ElectionTimeout = cmp.Or(c.ElectionTimeout, defaultElectionTimeout)
-	// A session must outlast an election plus the dead owner's lease.
+	// Before format 5, a session must outlast an election plus the dead owner's lease.
 	c.SessionTTL = cmp.Or(c.SessionTTL, min(max(defaultSessionTTL, 5*c.ElectionTimeout), maxSessionTTL))
 	c.OwnerLease = cmp.Or(c.OwnerLease, c.ElectionTimeout*8/10)
 	c.RequestTimeout = cmp.Or(c.RequestTimeout, base.DefaultRequestTimeout)

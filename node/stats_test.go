@@ -126,8 +126,15 @@ func TestStats_RenewalsCostNoEntries(t *testing.T) {
 // Sessions that fall silent together are checkpointed and expired together, in few entries. The
 // owner counts their loss, and so does the holder when it returns.
 func TestStats_SilentSessionsAreBatched(t *testing.T) {
-	const ttl, count = 3 * time.Second, 200
-	harness.Run(t, 3, &nodetest.Options{Config: harness.SessionTTL(ttl)}, func(t *testing.T, c *nodetest.Cluster) {
+	const count = 200
+	t.Run("Owner", func(t *testing.T) { silenceSessions(t, 4, count, count+1) })
+	t.Run("Voters", func(t *testing.T) { silenceSessions(t, 5, count, 0) })
+}
+
+func silenceSessions(t *testing.T, format uint32, count int, wantCheckpointed uint64) {
+	const ttl = 3 * time.Second
+	config := func(_ int, c *node.Config) { c.SessionTTL, c.MaxFormat = ttl, format }
+	harness.Run(t, 3, &nodetest.Options{Config: config}, func(t *testing.T, c *nodetest.Cluster) {
 		owner := c.AwaitOwner(1)
 		caller := c.Add(func(c *node.Config) { c.NoReplicas = true })
 		n := c.Node(caller)
@@ -145,13 +152,13 @@ func TestStats_SilentSessionsAreBatched(t *testing.T) {
 		c.Isolate(caller)
 		time.Sleep(2 * ttl)
 		st := c.Node(owner).Stats()
-		if st.SessionsCheckpointed != count+1 || st.SessionsExpired != count+1 {
-			t.Errorf("at the owner: got %d checkpointed and %d expired, want %d each", st.SessionsCheckpointed, st.SessionsExpired, count+1)
+		if st.SessionsCheckpointed != wantCheckpointed || st.SessionsExpired != uint64(count+1) {
+			t.Errorf("at the owner: got %d checkpointed and %d expired, want %d and %d", st.SessionsCheckpointed, st.SessionsExpired, wantCheckpointed, count+1)
 		}
 		if got := proposed(c) - entries; got > 10 || st.CheckpointsLogged > 5 || st.ExpiriesLogged > 5 {
 			t.Errorf("got %d entries, %d checkpoints, %d expiries for %d sessions", got, st.CheckpointsLogged, st.ExpiriesLogged, count+1)
 		}
-		if st := n.Stats(); st.SessionsLost != count+1 || st.HoldsLost != 1 || st.Sessions != 0 || st.Holds != 0 || st.RenewalsFailed == 0 {
+		if st := n.Stats(); st.SessionsLost != uint64(count+1) || st.HoldsLost != 1 || st.Sessions != 0 || st.Holds != 0 || st.RenewalsFailed == 0 {
 			t.Errorf("at the holder: got %+v, want all lost", st.SessionStats)
 		}
 	})

@@ -9,15 +9,16 @@ import (
 )
 
 // Failover says how long a failover takes under the current conditions. Timeouts that [Config] leaves
-// at zero rise while most nodes are slow, and return to their defaults within ten calm minutes.
+// at zero rise while most nodes are slow, and return to their defaults about a minute after a short
+// event, or within ten minutes after one that kept returning.
 type Failover struct {
 	// Time estimates the longest time from the crash of a shard's owner until it has a successor.
 	Time time.Duration `json:"time"`
 	// Cause is empty while the cluster is calm. Otherwise it is "busy", "pauses", "slow_disk" or
 	// "network". Later releases may add more.
 	Cause string `json:"cause,omitempty"`
-	// These are the current values of the settings with the same names. SessionTTL is what this
-	// node asks for in its renewals. Slow workers may ask for more.
+	// These are the current values of the settings with the same names. SessionTTL is how long this
+	// node's sessions can outlive it. Slow workers may have longer sessions.
 	ElectionTimeout time.Duration `json:"election_timeout"`
 	OwnerLease      time.Duration `json:"owner_lease"`
 	SessionTTL      time.Duration `json:"session_ttl"`
@@ -38,6 +39,9 @@ func (n *Node) failover() Failover {
 	ttl := t.SessionTTL
 	if n.ClusterFormat() < expiry.ResizeFormat {
 		ttl = n.cfg.SessionTTL
+	}
+	if cl := n.cluster.Load(); cl != nil {
+		ttl = max(ttl, cl.renewer.LongestTTL())
 	}
 	return Failover{
 		Time: t.Failover + lease - t.Lease, Cause: t.Shared.Cause.String(), RunQueue: n.net.pace.RunQueue(),

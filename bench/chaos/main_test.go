@@ -39,6 +39,7 @@ func TestRun_BadFlags(t *testing.T) {
 		"-network wifi":                       `-network is "wifi"`,
 		"-lasting flu":                        `"flu" is not available: give one of dead`,
 		"-lasting dead -faults kill":          "-lasting cannot be combined",
+		"-lasting dead -release 0.1.0":        "give a -release after 0.1.0",
 		"-lasting dead -severity 3":           "-severity is 3",
 		"60s":                                 `unexpected argument "60s"`,
 		"-network loopback -faults partition": `"partition" is not available`,

@@ -73,7 +73,8 @@ func parseOptions(args []string, stderr io.Writer) (o options, err error) {
 	versions := slices.Sorted(maps.Keys(releases()))
 	require(o.release == "" || slices.Contains(versions, o.release), "-release is %q: give one of %s", o.release, strings.Join(versions, ", "))
 	require(o.lasting != "" || o.severity == 1, "-severity needs -lasting")
-	require(o.lasting == "" || o.faults == "" && o.release == "", "-lasting cannot be combined with -faults or -release")
+	require(o.lasting == "" || o.faults == "", "-lasting cannot be combined with -faults")
+	require(o.lasting == "" || o.release != "0.1.0", "-lasting needs pools and cron: give a -release after 0.1.0")
 	require(o.lasting == "" || o.duration >= time.Second, "-time is %v: give at least 1s with -lasting", o.duration)
 	require(slices.Contains([]string{auto, namespaces, loopback}, o.network), "-network is %q: give auto, namespaces or loopback", o.network)
 	return o, err

@@ -1279,8 +1279,9 @@ type OpenSession struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	Incarnation   uint64                 `protobuf:"varint,2,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	Ttl           int64                  `protobuf:"varint,3,opt,name=ttl,proto3" json:"ttl,omitempty"`    // nanoseconds
-	Nonce         []byte                 `protobuf:"bytes,4,opt,name=nonce,proto3" json:"nonce,omitempty"` // 16 bytes
+	Ttl           int64                  `protobuf:"varint,3,opt,name=ttl,proto3" json:"ttl,omitempty"`           // nanoseconds
+	Nonce         []byte                 `protobuf:"bytes,4,opt,name=nonce,proto3" json:"nonce,omitempty"`        // 16 bytes
+	Promised      bool                   `protobuf:"varint,5,opt,name=promised,proto3" json:"promised,omitempty"` // format 5: the voters keep the session alive; the result's exists confirms that
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1341,6 +1342,13 @@ func (x *OpenSession) GetNonce() []byte {
 		return x.Nonce
 	}
 	return nil
+}
+
+func (x *OpenSession) GetPromised() bool {
+	if x != nil {
+		return x.Promised
+	}
+	return false
 }
 
 // EndSessions ends sessions: first all of them, and only then are the freed names granted to others.
@@ -1481,6 +1489,7 @@ type Renew struct {
 	// From format 4 on, a renewal can change TTLs. Both lists are empty, or as long as ids.
 	Ttls          []int64  `protobuf:"varint,2,rep,packed,name=ttls,proto3" json:"ttls,omitempty"`   // nanoseconds
 	Heard         []uint64 `protobuf:"varint,3,rep,packed,name=heard,proto3" json:"heard,omitempty"` // the session's Heard token; if it has changed, the TTL is not shortened
+	Promised      bool     `protobuf:"varint,4,opt,name=promised,proto3" json:"promised,omitempty"`  // format 5: the voters keep the sessions alive, unless heard has changed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1536,10 +1545,19 @@ func (x *Renew) GetHeard() []uint64 {
 	return nil
 }
 
+func (x *Renew) GetPromised() bool {
+	if x != nil {
+		return x.Promised
+	}
+	return false
+}
+
 // Checkpoint makes sessions cold and records a lower bound on their silence.
 type Checkpoint struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Sessions      []*Checkpoint_Silence  `protobuf:"bytes,1,rep,name=sessions,proto3" json:"sessions,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Sessions []*Checkpoint_Silence  `protobuf:"bytes,1,rep,name=sessions,proto3" json:"sessions,omitempty"`
+	// Format 5: the first recall stops the voters' promises. The second says that the silence covers them.
+	Recall        bool `protobuf:"varint,2,opt,name=recall,proto3" json:"recall,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1579,6 +1597,13 @@ func (x *Checkpoint) GetSessions() []*Checkpoint_Silence {
 		return x.Sessions
 	}
 	return nil
+}
+
+func (x *Checkpoint) GetRecall() bool {
+	if x != nil {
+		return x.Recall
+	}
+	return false
 }
 
 // Release records the silences and then releases the ownership.
@@ -3936,12 +3961,13 @@ const file_fsm_fsmpb_command_proto_rawDesc = "" +
 	"\acompact\x18, \x01(\v2\x17.oarlock.fsm.v1.CompactH\x00R\acompact\x127\n" +
 	"\tpass_time\x180 \x01(\v2\x18.oarlock.fsm.v1.PassTimeH\x00R\bpassTime\x12-\n" +
 	"\x05sweep\x181 \x01(\v2\x15.oarlock.fsm.v1.SweepH\x00R\x05sweepB\x06\n" +
-	"\x04kind\"k\n" +
+	"\x04kind\"\x87\x01\n" +
 	"\vOpenSession\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x10\n" +
 	"\x03ttl\x18\x03 \x01(\x03R\x03ttl\x12\x14\n" +
-	"\x05nonce\x18\x04 \x01(\fR\x05nonce\"S\n" +
+	"\x05nonce\x18\x04 \x01(\fR\x05nonce\x12\x1a\n" +
+	"\bpromised\x18\x05 \x01(\bR\bpromised\"S\n" +
 	"\vEndSessions\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\x04R\x03ids\x12\x18\n" +
 	"\aexpired\x18\x02 \x01(\bR\aexpired\x12\x18\n" +
@@ -3950,14 +3976,16 @@ const file_fsm_fsmpb_command_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x14\n" +
 	"\x05since\x18\x03 \x01(\x04R\x05since\x12\x18\n" +
-	"\aunheard\x18\x04 \x03(\x04R\aunheard\"C\n" +
+	"\aunheard\x18\x04 \x03(\x04R\aunheard\"_\n" +
 	"\x05Renew\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\x04R\x03ids\x12\x12\n" +
 	"\x04ttls\x18\x02 \x03(\x03R\x04ttls\x12\x14\n" +
-	"\x05heard\x18\x03 \x03(\x04R\x05heard\"\x97\x01\n" +
+	"\x05heard\x18\x03 \x03(\x04R\x05heard\x12\x1a\n" +
+	"\bpromised\x18\x04 \x01(\bR\bpromised\"\xaf\x01\n" +
 	"\n" +
 	"Checkpoint\x12>\n" +
-	"\bsessions\x18\x01 \x03(\v2\".oarlock.fsm.v1.Checkpoint.SilenceR\bsessions\x1aI\n" +
+	"\bsessions\x18\x01 \x03(\v2\".oarlock.fsm.v1.Checkpoint.SilenceR\bsessions\x12\x16\n" +
+	"\x06recall\x18\x02 \x01(\bR\x06recall\x1aI\n" +
 	"\aSilence\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x18\n" +
 	"\asilence\x18\x02 \x01(\x03R\asilence\x12\x14\n" +

@@ -8,8 +8,8 @@
 // # Guarantees
 //
 // A registration is an ephemeral record under a session of its own. An instance that dies or is
-// partitioned from the quorum is delisted when that session expires: after its TTL, plus a
-// failover if the shard lost its owner too. Only a quorum can delist an instance. Without one a
+// partitioned from the quorum is delisted when that session expires: after its TTL, or after a
+// failover of the shard if that takes longer. Only a quorum can delist an instance. Without one a
 // List keeps its last contents, and Handler answers 503.
 //
 // A list is a hint. It may name an instance that died a moment ago, so it gives no mutual

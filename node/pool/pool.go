@@ -44,7 +44,8 @@ type Pool struct {
 	// formerAssignees maps the index of a partition to the worker that had it before this node.
 	formerAssignees sync.Map
 
-	implicit atomic.Bool // only the library has opened this handle; see bridge.Implicit
+	implicit    atomic.Bool  // only the library has opened this handle; see bridge.Implicit
+	maxCourtesy atomic.Int64 // set by a shutdown with a deadline
 
 	owning  atomic.Bool // Own is running
 	joining sync.Mutex  // guards current

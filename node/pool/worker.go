@@ -19,7 +19,13 @@ import (
 // for the cluster to confirm a release or a departure.
 const courtesy = time.Second
 
-func (p *Pool) courtesy() time.Duration { return bridge.Allow(p.n, courtesy) }
+func (p *Pool) courtesy() time.Duration {
+	wait := bridge.Allow(p.n, courtesy)
+	if limit := p.maxCourtesy.Load(); limit != 0 {
+		return min(wait, time.Duration(limit))
+	}
+	return wait
+}
 
 // A worker is this node's membership in a pool, from its first task until it has left.
 type worker struct {
@@ -182,6 +188,9 @@ func (w *worker) handOver(ctx context.Context) error {
 
 // shutdown hands all partitions over, and leaves the pool.
 func (w *worker) shutdown(ctx context.Context) error {
+	if end, ok := ctx.Deadline(); ok { // Four waits in a row take at most half of the time.
+		w.maxCourtesy.Store(int64(max(time.Until(end)/8, courtesy)))
+	}
 	w.beginShutdown()
 	ctx, cancel := context.WithTimeout(ctx, w.n.DrainTimeout()+4*w.courtesy())
 	defer cancel()

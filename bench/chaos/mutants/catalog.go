@@ -17,7 +17,7 @@ const (
 )
 
 func catalog() []mutant {
-	return slices.Concat(leaseMutants(), resizeMutants(), sleepMutants(), logMutants(), sessionMutants(), featureMutants(), callMutants(), testedSleepMutants(), durabilityMutants())
+	return slices.Concat(leaseMutants(), resizeMutants(), sleepMutants(), logMutants(), sessionMutants(), promiseMutants(), featureMutants(), callMutants(), testedSleepMutants(), durabilityMutants())
 }
 
 // leaseMutants break the wait for the previous owner.
@@ -168,7 +168,8 @@ func logMutants() []mutant {
 // sessionMutants end a session while its holder may trust it.
 func sessionMutants() []mutant {
 	return []mutant{{
-		name: "session-ignores-drift", pkg: "node/internal/shard/owner", run: "isolated-holder", check: earlyGrant,
+		name: "session-ignores-drift", pkg: "node/internal/shard/owner",
+		testPkg: "node/internal/shard/owner", run: "TestModel_Walks/SlowHolder", check: "while its holder trusts it",
 		from: "s.Renewed + fsm.SessionLimit(s.TTL)",
 		to:   "s.Renewed + min(s.TTL, fsm.SessionLimit(s.TTL))",
 	}, {
@@ -176,7 +177,8 @@ func sessionMutants() []mutant {
 		from: "owner.LeaseUntil(sent, ttl)",
 		to:   "owner.LeaseUntil(now, ttl)",
 	}, {
-		name: "failover-shortens-session", pkg: "node/internal/shard/expiry", run: "holder-in-failover", check: overlap,
+		name: "failover-shortens-session", pkg: "node/internal/shard/expiry",
+		testPkg: "node/internal/scenario/sick", run: "TestOwnerRenewals_Failover", check: "still trusts",
 		from: "r.addLocked(s, now)",
 		to:   "r.addLocked(s, now-s.TTL*3/4)",
 	}}

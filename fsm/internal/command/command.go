@@ -38,6 +38,8 @@ func MinVersion(op *fsmpb.Op) uint32 {
 		return 0
 	case op.GetSweep() != nil:
 		return 2
+	case op.GetOpenSession().GetPromised(), op.GetRenew().GetPromised(), op.GetCheckpoint().GetRecall():
+		return 5
 	case len(op.GetRenew().GetTtls())+len(op.GetRenew().GetHeard()) > 0:
 		return 4
 	}
@@ -147,7 +149,7 @@ func Validate(op *fsmpb.Op) string {
 }
 
 func validateRenew(r *fsmpb.Renew) string {
-	incomplete := len(r.Ttls) > 0 && len(r.Ttls) != len(r.Ids)
+	incomplete := (r.Promised || len(r.Ttls) > 0) && len(r.Ttls) != len(r.Ids)
 	if len(r.Ttls) != len(r.Heard) || incomplete {
 		return "not one ttl and token for each session"
 	}

@@ -127,5 +127,8 @@ func (h *Host) Position(shard, replica uint64) owner.Position {
 // LastChange returns an index after which the log of the replica here has no membership change.
 func (h *Host) LastChange(shard, replica uint64) uint64 { return h.c.Log.LastChange(shard, replica) }
 
+// PriorChange is like LastChange, but one membership change may follow the index.
+func (h *Host) PriorChange(shard, replica uint64) uint64 { return h.c.Log.PriorChange(shard, replica) }
+
 // CallRoll sends a roll call to a node, or drops it. It neither blocks nor keeps r.
 func (h *Host) CallRoll(node string, r raftnet.RollCall) { h.net.CallRoll(node, r) }

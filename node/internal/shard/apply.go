@@ -10,6 +10,7 @@ import (
 
 // Opened is called by the replica when its state machine has been opened.
 func (rep *Replica) Opened(m *fsm.Machine) {
+	rep.promises.Load(m)
 	rep.machine.Store(m)
 	rep.noteFormat(m.Version())
 	// This replica may have changes that the replica which served the watches so far lacks.
@@ -20,6 +21,7 @@ func (rep *Replica) Opened(m *fsm.Machine) {
 // Applied is called by the replica, from an apply worker, with the results of applied entries.
 func (rep *Replica) Applied(m *fsm.Machine, as []fsm.Applied) {
 	rep.rt.Stats.Entries.Add(uint64(len(as)))
+	rep.promises.Observe(m, as)
 	own := rep.ownership.Load()
 	// While a large session's records are being removed, its revision is incomplete. The feed hears
 	// nothing of that revision or later ones, as if the replica lagged, and is then reset. The reset
@@ -77,6 +79,7 @@ func (rep *Replica) Restored(m *fsm.Machine) {
 		// in the skipped entries.
 		own.End(base.ErrLost)
 	}
+	rep.promises.Load(m)
 	rep.noteFormat(m.Version())
 	rep.local.feed.Reset(0, m.Revision())
 	rep.lastClaim.firstSeen(m.Claim().Token, rep.now())

@@ -85,25 +85,22 @@ func (Outcome) EnumDescriptor() ([]byte, []int) {
 type RenewRequest_Kind int32
 
 const (
-	RenewRequest_AT_OWNER       RenewRequest_Kind = 0 // from format 5 on, the owner asks the voters on the holder's behalf
-	RenewRequest_UNKNOWN_FORMAT RenewRequest_Kind = 1 // like AT_OWNER, but a shard with format 5 answers ASK_VOTERS
-	RenewRequest_AT_VOTER       RenewRequest_Kind = 2 // the receiver makes its own promises
-	RenewRequest_DELEGATED      RenewRequest_Kind = 3 // the receiver asks the voters on the holder's behalf
+	RenewRequest_AT_OWNER  RenewRequest_Kind = 0
+	RenewRequest_AT_VOTER  RenewRequest_Kind = 1 // the receiver makes its own promises
+	RenewRequest_DELEGATED RenewRequest_Kind = 2 // the receiver asks the voters on the holder's behalf
 )
 
 // Enum value maps for RenewRequest_Kind.
 var (
 	RenewRequest_Kind_name = map[int32]string{
 		0: "AT_OWNER",
-		1: "UNKNOWN_FORMAT",
-		2: "AT_VOTER",
-		3: "DELEGATED",
+		1: "AT_VOTER",
+		2: "DELEGATED",
 	}
 	RenewRequest_Kind_value = map[string]int32{
-		"AT_OWNER":       0,
-		"UNKNOWN_FORMAT": 1,
-		"AT_VOTER":       2,
-		"DELEGATED":      3,
+		"AT_OWNER":  0,
+		"AT_VOTER":  1,
+		"DELEGATED": 2,
 	}
 )
 
@@ -144,7 +141,8 @@ const (
 	RenewReply_BUSY               RenewReply_Answer = 4 // not renewed: its end was proposed, or the outcome of its renewal is not known
 	RenewReply_GRANTED            RenewReply_Answer = 5 // renewed for the TTL that the holder asked for
 	RenewReply_PROMISED           RenewReply_Answer = 6 // by this replica alone
-	RenewReply_ASK_VOTERS         RenewReply_Answer = 7 // nothing was done: the shard's voters keep its sessions alive
+	RenewReply_KEPT               RenewReply_Answer = 7 // promised by a majority of the voters
+	RenewReply_RECALLED           RenewReply_Answer = 8 // the voters make no promises until the owner has renewed the session
 )
 
 // Enum value maps for RenewReply_Answer.
@@ -157,7 +155,8 @@ var (
 		4: "BUSY",
 		5: "GRANTED",
 		6: "PROMISED",
-		7: "ASK_VOTERS",
+		7: "KEPT",
+		8: "RECALLED",
 	}
 	RenewReply_Answer_value = map[string]int32{
 		"ANSWER_UNSPECIFIED": 0,
@@ -167,7 +166,8 @@ var (
 		"BUSY":               4,
 		"GRANTED":            5,
 		"PROMISED":           6,
-		"ASK_VOTERS":         7,
+		"KEPT":               7,
+		"RECALLED":           8,
 	}
 )
 
@@ -296,7 +296,8 @@ type OwnerRequest struct {
 	//	*OwnerRequest_Belongs
 	//	*OwnerRequest_Preview
 	Ask           isOwnerRequest_Ask `protobuf_oneof:"ask"`
-	Seen          uint64             `protobuf:"varint,16,opt,name=seen,proto3" json:"seen,omitempty"` // the answer is not to be from before this revision: a watch of the asker has told of it, or the user named it, and there may be none such yet
+	Seen          uint64             `protobuf:"varint,16,opt,name=seen,proto3" json:"seen,omitempty"`                               // the answer is not to be from before this revision: a watch of the asker has told of it, or the user named it, and there may be none such yet
+	AsksVoters    bool               `protobuf:"varint,20,opt,name=asks_voters,json=asksVoters,proto3" json:"asks_voters,omitempty"` // with OpenSession: the holder can renew the session at the voters
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -474,6 +475,13 @@ func (x *OwnerRequest) GetSeen() uint64 {
 	return 0
 }
 
+func (x *OwnerRequest) GetAsksVoters() bool {
+	if x != nil {
+		return x.AsksVoters
+	}
+	return false
+}
+
 type isOwnerRequest_Ask interface {
 	isOwnerRequest_Ask()
 }
@@ -569,8 +577,7 @@ type OwnerReply struct {
 	//	*OwnerReply_Belonging
 	//	*OwnerReply_Moves
 	Answer        isOwnerReply_Answer `protobuf_oneof:"answer"`
-	Behind        *LockParty          `protobuf:"bytes,3,opt,name=behind,proto3" json:"behind,omitempty"`                                // with the result of a Lock operation that is HELD or QUEUED: a holder, without its value, if there is one
-	VotersRenew   bool                `protobuf:"varint,16,opt,name=voters_renew,json=votersRenew,proto3" json:"voters_renew,omitempty"` // with the result of OpenSession: the shard's voters keep its sessions alive
+	Behind        *LockParty          `protobuf:"bytes,3,opt,name=behind,proto3" json:"behind,omitempty"` // with the result of a Lock operation that is HELD or QUEUED: a holder, without its value, if there is one
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -730,13 +737,6 @@ func (x *OwnerReply) GetBehind() *LockParty {
 		return x.Behind
 	}
 	return nil
-}
-
-func (x *OwnerReply) GetVotersRenew() bool {
-	if x != nil {
-		return x.VotersRenew
-	}
-	return false
 }
 
 type isOwnerReply_Answer interface {
@@ -2714,7 +2714,9 @@ type SessionRef struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Shard         uint32                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
 	Session       uint64                 `protobuf:"varint,2,opt,name=session,proto3" json:"session,omitempty"`
-	Ttl           int64                  `protobuf:"varint,3,opt,name=ttl,proto3" json:"ttl,omitempty"` // nanoseconds that the holder asks for; none: the TTL is fixed
+	Ttl           int64                  `protobuf:"varint,3,opt,name=ttl,proto3" json:"ttl,omitempty"`                                 // nanoseconds that the holder asks for; none: the TTL is fixed
+	AsksVoters    bool                   `protobuf:"varint,4,opt,name=asks_voters,json=asksVoters,proto3" json:"asks_voters,omitempty"` // with AT_OWNER: the holder can renew the session at the voters
+	Heard         uint64                 `protobuf:"varint,5,opt,name=heard,proto3" json:"heard,omitempty"`                             // with asks_voters: the log may shorten the TTL while this is the session's Heard token
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2770,11 +2772,26 @@ func (x *SessionRef) GetTtl() int64 {
 	return 0
 }
 
+func (x *SessionRef) GetAsksVoters() bool {
+	if x != nil {
+		return x.AsksVoters
+	}
+	return false
+}
+
+func (x *SessionRef) GetHeard() uint64 {
+	if x != nil {
+		return x.Heard
+	}
+	return 0
+}
+
 type RenewReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Answers       []RenewReply_Answer    `protobuf:"varint,1,rep,packed,name=answers,proto3,enum=oarlock.wire.v1.RenewReply_Answer" json:"answers,omitempty"` // in the order of the request
 	Hints         []string               `protobuf:"bytes,2,rep,name=hints,proto3" json:"hints,omitempty"`                                                    // likewise; the hint of a shard's last session stands for all of them
-	Voters        []*VoterState          `protobuf:"bytes,3,rep,name=voters,proto3" json:"voters,omitempty"`                                                  // with AT_VOTER: for each shard whose replica made promises
+	Voters        []*VoterState          `protobuf:"bytes,3,rep,name=voters,proto3" json:"voters,omitempty"`                                                  // with AT_VOTER: for each shard whose promises count
+	Logged        []*SessionRef          `protobuf:"bytes,4,rep,name=logged,proto3" json:"logged,omitempty"`                                                  // with AT_OWNER: the state in the log of sessions that the voters now keep alive
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2830,15 +2847,20 @@ func (x *RenewReply) GetVoters() []*VoterState {
 	return nil
 }
 
-// VoterState says whether the answer of a replica counts toward a majority.
+func (x *RenewReply) GetLogged() []*SessionRef {
+	if x != nil {
+		return x.Logged
+	}
+	return nil
+}
+
+// VoterState names a voter and the membership under which it answers.
 type VoterState struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Shard         uint32                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
 	Replica       uint64                 `protobuf:"varint,2,opt,name=replica,proto3" json:"replica,omitempty"`
-	PriorChange   uint64                 `protobuf:"varint,3,opt,name=prior_change,json=priorChange,proto3" json:"prior_change,omitempty"` // its log has at most one membership change after this index
-	Voters        []uint64               `protobuf:"varint,4,rep,packed,name=voters,proto3" json:"voters,omitempty"`                       // the newest committed membership that it knows
-	Through       uint64                 `protobuf:"varint,5,opt,name=through,proto3" json:"through,omitempty"`                            // the log has no later membership up to this index
-	Leader        uint64                 `protobuf:"varint,6,opt,name=leader,proto3" json:"leader,omitempty"`                              // a hint for routing
+	Change        uint64                 `protobuf:"varint,3,opt,name=change,proto3" json:"change,omitempty"` // ID of the last membership change
+	Voters        uint32                 `protobuf:"varint,4,opt,name=voters,proto3" json:"voters,omitempty"` // number of voters after that change
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2887,30 +2909,16 @@ func (x *VoterState) GetReplica() uint64 {
 	return 0
 }
 
-func (x *VoterState) GetPriorChange() uint64 {
+func (x *VoterState) GetChange() uint64 {
 	if x != nil {
-		return x.PriorChange
+		return x.Change
 	}
 	return 0
 }
 
-func (x *VoterState) GetVoters() []uint64 {
+func (x *VoterState) GetVoters() uint32 {
 	if x != nil {
 		return x.Voters
-	}
-	return nil
-}
-
-func (x *VoterState) GetThrough() uint64 {
-	if x != nil {
-		return x.Through
-	}
-	return 0
-}
-
-func (x *VoterState) GetLeader() uint64 {
-	if x != nil {
-		return x.Leader
 	}
 	return 0
 }
@@ -2920,7 +2928,7 @@ type SilenceRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Header        *Header                `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	Shard         uint32                 `protobuf:"varint,2,opt,name=shard,proto3" json:"shard,omitempty"`
-	Sessions      []*SessionRef          `protobuf:"bytes,3,rep,name=sessions,proto3" json:"sessions,omitempty"` // each with the TTL in the log
+	Sessions      []*SessionRef          `protobuf:"bytes,3,rep,name=sessions,proto3" json:"sessions,omitempty"` // each with its TTL in the log
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2978,8 +2986,10 @@ func (x *SilenceRequest) GetSessions() []*SessionRef {
 
 type SilenceReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Voter         *VoterState            `protobuf:"bytes,1,opt,name=voter,proto3" json:"voter,omitempty"`         // absent: there is no replica here
-	Left          []int64                `protobuf:"zigzag64,2,rep,packed,name=left,proto3" json:"left,omitempty"` // nanoseconds, in the order of the request; negative once a promise has ended
+	Voter         *VoterState            `protobuf:"bytes,1,opt,name=voter,proto3" json:"voter,omitempty"`                           // absent: the answer does not count
+	Left          []int64                `protobuf:"zigzag64,2,rep,packed,name=left,proto3" json:"left,omitempty"`                   // nanoseconds, in the order of the request; negative once a promise has ended
+	Silence       []int64                `protobuf:"zigzag64,3,rep,packed,name=silence,proto3" json:"silence,omitempty"`             // likewise, since the last renewal; negative if there was none
+	LastToken     uint64                 `protobuf:"varint,4,opt,name=last_token,json=lastToken,proto3" json:"last_token,omitempty"` // the voter had applied the log up to this token
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3026,6 +3036,20 @@ func (x *SilenceReply) GetLeft() []int64 {
 		return x.Left
 	}
 	return nil
+}
+
+func (x *SilenceReply) GetSilence() []int64 {
+	if x != nil {
+		return x.Silence
+	}
+	return nil
+}
+
+func (x *SilenceReply) GetLastToken() uint64 {
+	if x != nil {
+		return x.LastToken
+	}
+	return 0
 }
 
 // FollowRequest asks how far a replica is, after a linearizable read there.
@@ -3861,7 +3885,7 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\x04from\x18\x02 \x01(\tR\x04from\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\rR\aversion\x12 \n" +
 	"\vincarnation\x18\x04 \x01(\x04R\vincarnation\x12\x14\n" +
-	"\x05nonce\x18\x05 \x01(\x06R\x05nonce\"\x84\x06\n" +
+	"\x05nonce\x18\x05 \x01(\x06R\x05nonce\"\xa5\x06\n" +
 	"\fOwnerRequest\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.oarlock.wire.v1.HeaderR\x06header\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\rR\x05shard\x12\x14\n" +
@@ -3880,8 +3904,10 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\x06former\x18\r \x01(\v2\x17.oarlock.wire.v1.FormerH\x00R\x06former\x124\n" +
 	"\abelongs\x18\x0e \x01(\v2\x18.oarlock.wire.v1.BelongsH\x00R\abelongs\x124\n" +
 	"\apreview\x18\x0f \x01(\v2\x18.oarlock.wire.v1.PreviewH\x00R\apreview\x12\x12\n" +
-	"\x04seen\x18\x10 \x01(\x04R\x04seenB\x05\n" +
-	"\x03ask\"\x81\x06\n" +
+	"\x04seen\x18\x10 \x01(\x04R\x04seen\x12\x1f\n" +
+	"\vasks_voters\x18\x14 \x01(\bR\n" +
+	"asksVotersB\x05\n" +
+	"\x03ask\"\xde\x05\n" +
 	"\n" +
 	"OwnerReply\x122\n" +
 	"\aoutcome\x18\x01 \x01(\x0e2\x18.oarlock.wire.v1.OutcomeR\aoutcome\x12\x12\n" +
@@ -3898,8 +3924,7 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\achanges\x18\r \x01(\v2\x1c.oarlock.wire.v1.ChangesPageH\x00R\achanges\x12:\n" +
 	"\tbelonging\x18\x0e \x01(\v2\x1a.oarlock.wire.v1.BelongingH\x00R\tbelonging\x12.\n" +
 	"\x05moves\x18\x0f \x01(\v2\x16.oarlock.wire.v1.MovesH\x00R\x05moves\x122\n" +
-	"\x06behind\x18\x03 \x01(\v2\x1a.oarlock.wire.v1.LockPartyR\x06behind\x12!\n" +
-	"\fvoters_renew\x18\x10 \x01(\bR\vvotersRenewB\b\n" +
+	"\x06behind\x18\x03 \x01(\v2\x1a.oarlock.wire.v1.LockPartyR\x06behindB\b\n" +
 	"\x06answer\"g\n" +
 	"\fBatchRequest\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.oarlock.wire.v1.HeaderR\x06header\x12\x14\n" +
@@ -4030,27 +4055,30 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\x03job\x18\x01 \x01(\v2\x13.oarlock.fsm.v1.JobR\x03job\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x14\n" +
 	"\x05token\x18\x03 \x01(\x04R\x05token\x12\x18\n" +
-	"\awaiters\x18\x04 \x01(\rR\awaiters\"\x8d\x02\n" +
+	"\awaiters\x18\x04 \x01(\rR\awaiters\"\xf9\x01\n" +
 	"\fRenewRequest\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.oarlock.wire.v1.HeaderR\x06header\x12\x14\n" +
 	"\x05relay\x18\x03 \x01(\bR\x05relay\x127\n" +
 	"\bsessions\x18\x02 \x03(\v2\x1b.oarlock.wire.v1.SessionRefR\bsessions\x126\n" +
-	"\x04kind\x18\x04 \x01(\x0e2\".oarlock.wire.v1.RenewRequest.KindR\x04kind\"E\n" +
+	"\x04kind\x18\x04 \x01(\x0e2\".oarlock.wire.v1.RenewRequest.KindR\x04kind\"1\n" +
 	"\x04Kind\x12\f\n" +
-	"\bAT_OWNER\x10\x00\x12\x12\n" +
-	"\x0eUNKNOWN_FORMAT\x10\x01\x12\f\n" +
-	"\bAT_VOTER\x10\x02\x12\r\n" +
-	"\tDELEGATED\x10\x03\"N\n" +
+	"\bAT_OWNER\x10\x00\x12\f\n" +
+	"\bAT_VOTER\x10\x01\x12\r\n" +
+	"\tDELEGATED\x10\x02\"\x85\x01\n" +
 	"\n" +
 	"SessionRef\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x18\n" +
 	"\asession\x18\x02 \x01(\x04R\asession\x12\x10\n" +
-	"\x03ttl\x18\x03 \x01(\x03R\x03ttl\"\x92\x02\n" +
+	"\x03ttl\x18\x03 \x01(\x03R\x03ttl\x12\x1f\n" +
+	"\vasks_voters\x18\x04 \x01(\bR\n" +
+	"asksVoters\x12\x14\n" +
+	"\x05heard\x18\x05 \x01(\x04R\x05heard\"\xd0\x02\n" +
 	"\n" +
 	"RenewReply\x12<\n" +
 	"\aanswers\x18\x01 \x03(\x0e2\".oarlock.wire.v1.RenewReply.AnswerR\aanswers\x12\x14\n" +
 	"\x05hints\x18\x02 \x03(\tR\x05hints\x123\n" +
-	"\x06voters\x18\x03 \x03(\v2\x1b.oarlock.wire.v1.VoterStateR\x06voters\"{\n" +
+	"\x06voters\x18\x03 \x03(\v2\x1b.oarlock.wire.v1.VoterStateR\x06voters\x123\n" +
+	"\x06logged\x18\x04 \x03(\v2\x1b.oarlock.wire.v1.SessionRefR\x06logged\"\x83\x01\n" +
 	"\x06Answer\x12\x16\n" +
 	"\x12ANSWER_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aRENEWED\x10\x01\x12\b\n" +
@@ -4058,24 +4086,25 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\tNOT_OWNER\x10\x03\x12\b\n" +
 	"\x04BUSY\x10\x04\x12\v\n" +
 	"\aGRANTED\x10\x05\x12\f\n" +
-	"\bPROMISED\x10\x06\x12\x0e\n" +
-	"\n" +
-	"ASK_VOTERS\x10\a\"\xa9\x01\n" +
+	"\bPROMISED\x10\x06\x12\b\n" +
+	"\x04KEPT\x10\a\x12\f\n" +
+	"\bRECALLED\x10\b\"l\n" +
 	"\n" +
 	"VoterState\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x18\n" +
-	"\areplica\x18\x02 \x01(\x04R\areplica\x12!\n" +
-	"\fprior_change\x18\x03 \x01(\x04R\vpriorChange\x12\x16\n" +
-	"\x06voters\x18\x04 \x03(\x04R\x06voters\x12\x18\n" +
-	"\athrough\x18\x05 \x01(\x04R\athrough\x12\x16\n" +
-	"\x06leader\x18\x06 \x01(\x04R\x06leader\"\x90\x01\n" +
+	"\areplica\x18\x02 \x01(\x04R\areplica\x12\x16\n" +
+	"\x06change\x18\x03 \x01(\x04R\x06change\x12\x16\n" +
+	"\x06voters\x18\x04 \x01(\rR\x06voters\"\x90\x01\n" +
 	"\x0eSilenceRequest\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.oarlock.wire.v1.HeaderR\x06header\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\rR\x05shard\x127\n" +
-	"\bsessions\x18\x03 \x03(\v2\x1b.oarlock.wire.v1.SessionRefR\bsessions\"U\n" +
+	"\bsessions\x18\x03 \x03(\v2\x1b.oarlock.wire.v1.SessionRefR\bsessions\"\x8e\x01\n" +
 	"\fSilenceReply\x121\n" +
 	"\x05voter\x18\x01 \x01(\v2\x1b.oarlock.wire.v1.VoterStateR\x05voter\x12\x12\n" +
-	"\x04left\x18\x02 \x03(\x12R\x04left\"p\n" +
+	"\x04left\x18\x02 \x03(\x12R\x04left\x12\x18\n" +
+	"\asilence\x18\x03 \x03(\x12R\asilence\x12\x1d\n" +
+	"\n" +
+	"last_token\x18\x04 \x01(\x04R\tlastToken\"p\n" +
 	"\rFollowRequest\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.oarlock.wire.v1.HeaderR\x06header\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\rR\x05shard\x12\x18\n" +
@@ -4270,29 +4299,30 @@ var file_node_internal_wire_wire_proto_depIdxs = []int32{
 	1,  // 43: oarlock.wire.v1.RenewRequest.kind:type_name -> oarlock.wire.v1.RenewRequest.Kind
 	2,  // 44: oarlock.wire.v1.RenewReply.answers:type_name -> oarlock.wire.v1.RenewReply.Answer
 	38, // 45: oarlock.wire.v1.RenewReply.voters:type_name -> oarlock.wire.v1.VoterState
-	3,  // 46: oarlock.wire.v1.SilenceRequest.header:type_name -> oarlock.wire.v1.Header
-	36, // 47: oarlock.wire.v1.SilenceRequest.sessions:type_name -> oarlock.wire.v1.SessionRef
-	38, // 48: oarlock.wire.v1.SilenceReply.voter:type_name -> oarlock.wire.v1.VoterState
-	3,  // 49: oarlock.wire.v1.FollowRequest.header:type_name -> oarlock.wire.v1.Header
-	0,  // 50: oarlock.wire.v1.FollowReply.outcome:type_name -> oarlock.wire.v1.Outcome
-	3,  // 51: oarlock.wire.v1.ChangesRequest.header:type_name -> oarlock.wire.v1.Header
-	0,  // 52: oarlock.wire.v1.ChangesReply.outcome:type_name -> oarlock.wire.v1.Outcome
-	15, // 53: oarlock.wire.v1.ChangesReply.page:type_name -> oarlock.wire.v1.ChangesPage
-	47, // 54: oarlock.wire.v1.Plan.sets:type_name -> oarlock.wire.v1.ReplicaSet
-	47, // 55: oarlock.wire.v1.Plan.layout:type_name -> oarlock.wire.v1.ReplicaSet
-	46, // 56: oarlock.wire.v1.Plan.restored:type_name -> oarlock.wire.v1.Restored
-	48, // 57: oarlock.wire.v1.ReplicaSet.replicas:type_name -> oarlock.wire.v1.Replica
-	48, // 58: oarlock.wire.v1.ReplicaSet.leaving:type_name -> oarlock.wire.v1.Replica
-	3,  // 59: oarlock.wire.v1.PlanRequest.header:type_name -> oarlock.wire.v1.Header
-	45, // 60: oarlock.wire.v1.PlanRequest.plan:type_name -> oarlock.wire.v1.Plan
-	45, // 61: oarlock.wire.v1.PlanReply.plan:type_name -> oarlock.wire.v1.Plan
-	3,  // 62: oarlock.wire.v1.ClusterRequest.header:type_name -> oarlock.wire.v1.Header
-	45, // 63: oarlock.wire.v1.ClusterReply.plan:type_name -> oarlock.wire.v1.Plan
-	64, // [64:64] is the sub-list for method output_type
-	64, // [64:64] is the sub-list for method input_type
-	64, // [64:64] is the sub-list for extension type_name
-	64, // [64:64] is the sub-list for extension extendee
-	0,  // [0:64] is the sub-list for field type_name
+	36, // 46: oarlock.wire.v1.RenewReply.logged:type_name -> oarlock.wire.v1.SessionRef
+	3,  // 47: oarlock.wire.v1.SilenceRequest.header:type_name -> oarlock.wire.v1.Header
+	36, // 48: oarlock.wire.v1.SilenceRequest.sessions:type_name -> oarlock.wire.v1.SessionRef
+	38, // 49: oarlock.wire.v1.SilenceReply.voter:type_name -> oarlock.wire.v1.VoterState
+	3,  // 50: oarlock.wire.v1.FollowRequest.header:type_name -> oarlock.wire.v1.Header
+	0,  // 51: oarlock.wire.v1.FollowReply.outcome:type_name -> oarlock.wire.v1.Outcome
+	3,  // 52: oarlock.wire.v1.ChangesRequest.header:type_name -> oarlock.wire.v1.Header
+	0,  // 53: oarlock.wire.v1.ChangesReply.outcome:type_name -> oarlock.wire.v1.Outcome
+	15, // 54: oarlock.wire.v1.ChangesReply.page:type_name -> oarlock.wire.v1.ChangesPage
+	47, // 55: oarlock.wire.v1.Plan.sets:type_name -> oarlock.wire.v1.ReplicaSet
+	47, // 56: oarlock.wire.v1.Plan.layout:type_name -> oarlock.wire.v1.ReplicaSet
+	46, // 57: oarlock.wire.v1.Plan.restored:type_name -> oarlock.wire.v1.Restored
+	48, // 58: oarlock.wire.v1.ReplicaSet.replicas:type_name -> oarlock.wire.v1.Replica
+	48, // 59: oarlock.wire.v1.ReplicaSet.leaving:type_name -> oarlock.wire.v1.Replica
+	3,  // 60: oarlock.wire.v1.PlanRequest.header:type_name -> oarlock.wire.v1.Header
+	45, // 61: oarlock.wire.v1.PlanRequest.plan:type_name -> oarlock.wire.v1.Plan
+	45, // 62: oarlock.wire.v1.PlanReply.plan:type_name -> oarlock.wire.v1.Plan
+	3,  // 63: oarlock.wire.v1.ClusterRequest.header:type_name -> oarlock.wire.v1.Header
+	45, // 64: oarlock.wire.v1.ClusterReply.plan:type_name -> oarlock.wire.v1.Plan
+	65, // [65:65] is the sub-list for method output_type
+	65, // [65:65] is the sub-list for method input_type
+	65, // [65:65] is the sub-list for extension type_name
+	65, // [65:65] is the sub-list for extension extendee
+	0,  // [0:65] is the sub-list for field type_name
 }
 
 func init() { file_node_internal_wire_wire_proto_init() }

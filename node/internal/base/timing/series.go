@@ -6,66 +6,82 @@ import (
 )
 
 const (
-	// Memory is how long a measured delay counts.
+	// Memory is the longest time for which a measured delay counts.
 	Memory = 5 * time.Minute
-	// burst is the longest run of waits that is one incident, such as the start of a process.
-	burst = 10 * time.Second
+	// linger is how long a delay that has never returned counts after its end. It is short, so that
+	// nodes that are slow at different times do not look like a slow quorum.
+	linger = 5 * time.Second
+	// firstReturn limits how much longer a delay counts after it has returned only once.
+	firstReturn = 15 * time.Second
 	// settleTime is how long a lower delay must last before the timeouts follow it.
-	settleTime = time.Minute
+	settleTime = 40 * time.Second
 )
 
-// A Series has the recent measurements of one source of delay. The zero value is empty.
-type Series struct {
-	waits       []wait    // oldest first
-	began, last time.Time // the first and the latest wait since the series was empty
+// A Series has the recent measurements of one source of delay. Each step of the scale has its own
+// history, so short waits do not keep a long wait alive. The zero value is empty.
+type Series struct{ steps []waits }
+
+// waits is the history of the waits that reached one step of the scale.
+type waits struct {
+	end              time.Time // of the latest wait
+	latest, previous time.Duration
+	gaps             []gap // within Memory
 }
 
-type wait struct {
+// A gap is a calm time after which the waits returned.
+type gap struct {
 	end    time.Time
-	took   time.Duration
-	beaten int // number of later waits that were at least as long
+	length time.Duration
 }
 
 // Add records a wait that lasted for span, has ended at now, and delays a step of the protocol by
 // took. Waits that overlap are one incident.
 func (s *Series) Add(now time.Time, span, took time.Duration) {
-	if took <= Negligible {
-		return
-	}
-	if now.Sub(s.last) > Memory {
-		s.began = now
-	}
-	s.last = now
-	counted := time.Duration(0)
-	if last := len(s.waits) - 1; last >= 0 && now.Add(-span).Before(s.waits[last].end) {
-		counted = s.waits[last].took
-		if took <= counted {
-			return
+	for step := range int(Delay{Length: took}.Code() >> 3) {
+		if step == len(s.steps) {
+			s.steps = append(s.steps, waits{})
 		}
-		s.waits = s.waits[:last]
+		s.steps[step].add(now, span, took)
 	}
-	for i := range s.waits {
-		if w := &s.waits[i]; w.took > counted && w.took <= took {
-			w.beaten++
-		}
-	}
-	s.waits = slices.DeleteFunc(s.waits, func(w wait) bool { return w.beaten >= 2 || now.Sub(w.end) > Memory })
-	s.waits = append(s.waits, wait{end: now, took: took})
 }
 
-// Recurring returns the longest wait that has occurred twice within Memory. A single incident
-// therefore raises no timeout, and a single burst counts only until shortly after its end.
-func (s *Series) Recurring(now time.Time) time.Duration {
-	var first, second time.Duration
-	for _, w := range s.waits {
-		if now.Sub(w.end) <= Memory {
-			first, second = max(first, w.took), max(second, min(first, w.took))
+func (w *waits) add(now time.Time, span, took time.Duration) {
+	switch calm := now.Add(-span).Sub(w.end); {
+	case calm > Memory:
+		*w = waits{latest: took}
+	case calm < 0 && took <= w.latest:
+		return
+	case calm < 0:
+		w.latest = took
+	default:
+		w.previous, w.latest = w.latest, took
+		w.gaps = slices.DeleteFunc(w.gaps, func(g gap) bool { return now.Sub(g.end) > Memory })
+		if calm >= time.Second {
+			w.gaps = append(w.gaps, gap{now, calm})
 		}
 	}
-	if s.last.Sub(s.began) < burst && now.Sub(s.last) > burst/2+first {
-		return 0
+	w.end = now
+}
+
+// Recurring returns the longest wait that has occurred twice and is still to be expected. A single
+// incident therefore raises no timeout.
+func (s *Series) Recurring(now time.Time) (longest time.Duration) {
+	for _, w := range s.steps {
+		took, calm := min(w.latest, w.previous), now.Sub(w.end)
+		if calm <= Memory && calm <= linger+took+w.expectedGap() {
+			longest = max(longest, took)
+		}
 	}
-	return second
+	return longest
+}
+
+// expectedGap returns how long the waits may pause without having ended.
+func (w *waits) expectedGap() time.Duration {
+	var first, second time.Duration
+	for _, g := range w.gaps {
+		first, second = max(first, g.length), max(second, min(first, g.length))
+	}
+	return max(min(first, firstReturn), time.Duration(min(len(w.gaps), 4))*second)
 }
 
 // A Damper follows a rising delay at once, and a falling delay only once it has stayed at half or

@@ -24,6 +24,10 @@ type Conditions struct {
 	Workers Delay // that this node shares with most workers of a pool, or with most clients
 	Own     Delay // of this node, which may be the only slow node
 	Crowd   int   // membership.Slowdown
+	// RoundTrip is what a request to most peers takes right now. Unlike a Delay, it has no memory.
+	RoundTrip time.Duration
+	// VotersRenew says that sessions need no owner, so their TTL need not cover a failover.
+	VotersRenew bool
 }
 
 // Timings are the current timeouts of a node.
@@ -39,6 +43,8 @@ type Timings struct {
 	// LinkSlack is Slack for connections and gossip. It also grows on a node that is slow alone, which
 	// could otherwise never learn whether its peers are slow too.
 	LinkSlack time.Duration
+	// ReplySlack is the part of Slack that a reply from a peer's memory needs right now.
+	ReplySlack time.Duration
 
 	Attempt    time.Duration // timeout of one attempt of a call
 	Silence    time.Duration // after which a voter considers its leader lost
@@ -68,6 +74,9 @@ type Traffic struct {
 	ProbeStretch int
 }
 
+// delaysPerTTL lets a renewal, which is due after a quarter of the TTL, take almost four delays.
+const delaysPerTTL = 5
+
 // For returns the timings for the given conditions. A timeout without a ceiling stays at its floor.
 func For(floor, ceiling Timeouts, c Conditions) Timings {
 	const roundTrips = 4 // of a request that needs a new, encrypted connection
@@ -75,11 +84,16 @@ func For(floor, ceiling Timeouts, c Conditions) Timings {
 	quorum, shared := c.Quorum.Length, t.Shared.Length
 	t.Election = max(floor.Election, min(ceiling.Election, electionFor(quorum)))
 	t.Lease = max(floor.Lease, min(ceiling.Lease, t.Election*8/10))
-	t.SessionTTL = max(floor.SessionTTL, min(ceiling.SessionTTL, 5*electionFor(shared)))
+	ttl := 5 * electionFor(shared)
+	if c.VotersRenew {
+		ttl = delaysPerTTL * shared
+	}
+	t.SessionTTL = max(floor.SessionTTL, min(ceiling.SessionTTL, ttl))
 	t.Request = max(floor.Request, min(ceiling.Request, 4*electionFor(shared)))
 	t.Stall = max(floor.Stall, min(ceiling.Stall, electionFor(quorum)))
 	t.Slack = min(ceiling.Slack, roundTrips*shared)
 	t.LinkSlack = min(ceiling.Slack, roundTrips*max(shared, c.Own.Length))
+	t.ReplySlack = min(t.Slack, roundTrips*c.RoundTrip)
 	t.Attempt = max(t.Election*3/2, t.Slack*3/2, 500*time.Millisecond)
 	t.LeaderPoll = min(t.Election/10+quorum, t.Election/2)
 	// The leader poll ends as dragonboat's random timers begin to fire, which often split a slow vote.
@@ -90,6 +104,10 @@ func For(floor, ceiling Timeouts, c Conditions) Timings {
 	t.Traffic = t.traffic(max(c.Crowd, 1))
 	return t
 }
+
+// PromiseTimeout returns how long a holder waits for a voter. It lets a session survive a sudden delay
+// before the timeouts have risen.
+func (t *Timings) PromiseTimeout() time.Duration { return max(t.RenewTimeout, 3*time.Second) }
 
 // electionFor returns the election timeout that tolerates a delay.
 func electionFor(delay time.Duration) time.Duration {

@@ -2,8 +2,6 @@ package timing
 
 import (
 	"math"
-	"math/rand/v2"
-	"slices"
 	"testing"
 	"time"
 
@@ -74,19 +72,33 @@ func TestMeasured_Delay(t *testing.T) {
 	}
 }
 
-// A series returns the second longest of the recent waits, although it keeps only a few of them.
+// A delay counts for longer the more often it has returned, and shorter waits do not prolong it.
 func TestSeries_Recurring(t *testing.T) {
-	const step = 10 * sec
-	rng, now := rand.New(rand.NewPCG(1, 2)), time.Now()
-	var s Series
-	recent := []time.Duration{0}
-	for range 1000 {
-		took := time.Duration(200+rng.IntN(2000)) * ms
-		now, recent = now.Add(step), append(recent[max(len(recent)-int(Memory/step), 0):], took)
-		s.Add(now, took, took)
-		s.Add(now.Add(-ms), took, took) // the same incident
-		if got, want := s.Recurring(now), slices.Sorted(slices.Values(recent))[len(recent)-2]; got != want {
-			t.Fatalf("%v: got %v, want %v", recent, got, want)
+	for _, x := range []struct {
+		waits        int
+		gap, wantFor time.Duration
+	}{
+		{waits: 1},
+		{waits: 20, wantFor: 6 * sec},
+		{waits: 2, gap: 3 * time.Minute, wantFor: 21 * sec},
+		{waits: 3, gap: 20 * sec, wantFor: 46 * sec},
+		{waits: 9, gap: 20 * sec, wantFor: 86 * sec},
+		{waits: 9, gap: 2 * time.Minute, wantFor: Memory},
+	} {
+		var s Series
+		now := time.Now()
+		for range x.waits {
+			now = now.Add(x.gap + sec)
+			s.Add(now, sec, sec)
+			s.Add(now, sec, sec) // the same incident
+		}
+		got := time.Duration(0)
+		for s.Recurring(now.Add(got+sec)) == sec {
+			got += sec
+			s.Add(now.Add(got), 200*ms, 200*ms)
+		}
+		if got != x.wantFor {
+			t.Errorf("%+v: got %v", x, got)
 		}
 	}
 }
@@ -96,28 +108,11 @@ func TestDamper_Follow(t *testing.T) {
 	var d Damper
 	now := time.Now()
 	for _, x := range []struct{ after, measured, want time.Duration }{
-		{0, 900 * ms, 900 * ms}, {time.Hour, 600 * ms, 900 * ms}, {59 * sec, 0, 900 * ms}, {sec, 0, 0}, {ms, 600 * ms, 600 * ms},
+		{0, 900 * ms, 900 * ms}, {time.Hour, 600 * ms, 900 * ms}, {39 * sec, 0, 900 * ms}, {sec, 0, 0}, {ms, 600 * ms, 600 * ms},
 	} {
 		now = now.Add(x.after)
 		if got := d.Follow(now, Delay{Length: x.measured}).Length; got != x.want {
 			t.Errorf("%+v: got %v", x, got)
-		}
-	}
-}
-
-// One burst, as at the start of a process, is soon forgotten. A second one is remembered.
-func TestSeries_Burst(t *testing.T) {
-	var s Series
-	now := time.Now()
-	for _, want := range []time.Duration{0, sec} {
-		for range 3 {
-			now = now.Add(sec)
-			s.Add(now, sec, sec)
-		}
-		during := s.Recurring(now)
-		now = now.Add(time.Minute)
-		if during != sec || s.Recurring(now) != want {
-			t.Errorf("got %v during a burst and %v after it, want 1s and %v", during, s.Recurring(now), want)
 		}
 	}
 }

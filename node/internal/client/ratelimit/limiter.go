@@ -64,7 +64,7 @@ func (l *Limiter) Allow(ctx context.Context, key string, tokens int64) (Result, 
 func (l *Limiter) take(ctx context.Context, key string, tokens int64, ahead time.Duration) (Result, error) {
 	q := request{id: l.name.ID(key), rate: l.config.Rate, tokens: tokens, strict: l.config.Strict, ahead: ahead}
 	d, err := l.takeShared(ctx, key, q)
-	fallback := errors.Is(err, base.ErrNoQuorum) && l.ended(ctx) == nil && max(tokens, 1) <= l.config.Fallback.Burst
+	fallback := errors.Is(err, base.ErrNoQuorum) && l.ended(ctx) == nil && l.canFallBack(tokens)
 	if fallback {
 		q.rate = l.config.Fallback
 		d, err = l.s.fallback.take(q, l.s.rt.Clock), nil
@@ -110,13 +110,19 @@ func (l *Limiter) takeShared(ctx context.Context, key string, q request) (decisi
 	if d, ok := sh.refused.refuses(copyID, q, s.rt.Clock); ok {
 		return d, nil
 	}
-	d, err := sh.route.take(ctx, q)
+	take := sh.route.take
+	if l.canFallBack(q.tokens) {
+		take = sh.route.takePromptly
+	}
+	d, err := take(ctx, q)
 	if d.status == wire.TakeResult_REFUSED {
 		sh.refused.remember(copyID, d)
 		s.scheduleSweep()
 	}
 	return d, err
 }
+
+func (l *Limiter) canFallBack(tokens int64) bool { return max(tokens, 1) <= l.config.Fallback.Burst }
 
 // ended returns an error if the node has stopped or ctx has ended.
 func (l *Limiter) ended(ctx context.Context) error {

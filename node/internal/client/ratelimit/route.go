@@ -20,6 +20,8 @@ const (
 	recheckEvery = time.Second
 	// maxAttempts limits how often a call is sent to a node that has just been found to be the owner.
 	maxAttempts = 4
+	// minTimeout is how long an owner may take to answer in a calm cluster.
+	minTimeout = 500 * time.Millisecond
 )
 
 // A route is this node's way to the buckets of one shard. It has a lane or a search, or neither
@@ -29,6 +31,7 @@ type route struct {
 	router    *router.Router
 	lane      atomic.Pointer[lane]
 	checkedAt atomic.Int64 // by the fast clock
+	overdue   atomic.Bool  // takePromptly has given up since the last search ended
 
 	mu     sync.Mutex // guards search and its fields, and is held while lane changes
 	search *search
@@ -58,6 +61,29 @@ func (r *route) take(ctx context.Context, q request) (decision, error) {
 			break
 		}
 	}
+	return decision{}, r.noOwner("")
+}
+
+// takePromptly is take for a caller with a fallback. It does not wait for raised timeouts, but only as
+// long as a live owner needs to reply.
+func (r *route) takePromptly(ctx context.Context, q request) (decision, error) {
+	patience := max(r.s.rt.Config.ElectionTimeout/2, minTimeout+r.s.rt.Timing().ReplySlack)
+	if patience >= r.s.timeout() {
+		return r.take(ctx, q)
+	}
+	if r.overdue.Load() {
+		if done, _, outdated := r.joinSearch(); done != nil {
+			return decision{}, r.noOwner(outdated)
+		}
+	}
+	prompt, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	d, err := r.take(prompt, q)
+	if err == nil || prompt.Err() == nil || ctx.Err() != nil {
+		return d, err
+	}
+	r.overdue.Store(true)
+	r.failed(r.lane.Load(), time.Now().Add(r.s.timeout()))
 	return decision{}, r.noOwner("")
 }
 

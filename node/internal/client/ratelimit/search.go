@@ -54,6 +54,7 @@ func (s *search) run() {
 		r.s.useLane(r, p)
 	}
 	r.search = nil
+	r.overdue.Store(false)
 	close(s.done)
 }
 

@@ -70,7 +70,7 @@ func (s *Service) allShards() []*shardState {
 // timeout is how long a shard may go without an answer before it counts as having no owner. An
 // ordinary handover is much shorter, so it causes no error and no fallback.
 func (s *Service) timeout() time.Duration {
-	return max(s.rt.Timing().Election/2, s.rt.Allow(500*time.Millisecond))
+	return max(s.rt.Timing().Election/2, s.rt.Allow(minTimeout))
 }
 
 // scheduleSweep must be called after a bucket is stored.

@@ -35,7 +35,8 @@ func (r *Router) CommitWithin(ctx context.Context, limit time.Duration, what str
 	reply, err = r.commitHere(ctx, op)
 	if err != nil {
 		var x *wire.OwnerReply
-		x, repeated, err = r.callOwnerWithTimeout(ctx, limit, what, &wire.OwnerRequest{Ask: &wire.OwnerRequest_Op{Op: op}}, errors.Is(err, commit.ErrMaybe))
+		q := &wire.OwnerRequest{Ask: &wire.OwnerRequest_Op{Op: op}, AsksVoters: op.GetOpenSession() != nil}
+		x, repeated, err = r.callOwnerWithTimeout(ctx, limit, what, q, errors.Is(err, commit.ErrMaybe))
 		if err != nil {
 			return Reply{}, repeated, err
 		}
@@ -60,7 +61,7 @@ func (r *Router) commitHere(ctx context.Context, op *fsmpb.Op) (Reply, error) {
 	if o == nil || ctx.Err() != nil || o.LacksSpaceFor(op) {
 		return Reply{}, commit.ErrNotOwner
 	}
-	res, err := o.Commit(ctx, op)
+	res, err := o.Commit(ctx, o.Timers.WithPromises(op))
 	if err != nil {
 		return Reply{}, err
 	}

@@ -34,8 +34,11 @@ func (r *Router) Handle(ctx context.Context, q *wire.OwnerRequest) *wire.OwnerRe
 	if q.GetRelay() {
 		hint = r.rt.ID.Node
 	}
-	if q.GetOp() != nil {
-		reply := r.commitOp(ctx, o, q.GetOp())
+	if op := q.GetOp(); op != nil {
+		if q.GetAsksVoters() {
+			op = o.Timers.WithPromises(op)
+		}
+		reply := r.commitOp(ctx, o, op)
 		if reply.GetOutcome() == wire.Outcome_DONE {
 			reply.Hint = hint
 		}

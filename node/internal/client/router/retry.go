@@ -167,7 +167,7 @@ func isExpensiveRead(q *wire.OwnerRequest) bool {
 func (r *Router) attempt(ctx context.Context, limit time.Duration, node string, q *wire.OwnerRequest) *wire.OwnerReply {
 	if node == r.rt.ID.Node && q.GetOp() != nil {
 		if o := r.Local.Serving(); o != nil {
-			return r.commitOp(ctx, o, q.GetOp())
+			return r.commitOp(ctx, o, o.Timers.WithPromises(q.GetOp()))
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)

@@ -118,6 +118,7 @@ func (m *Manager) openSession(ctx context.Context, guards []*fsmpb.Guard, ttl ti
 		return nil, err
 	}
 	s := newSession(m, fsm.Token(res.GetToken()), ttl, granted, sent)
+	s.promised = slices.Contains(res.GetExists(), true)
 	if !s.valid() {
 		s.end(base.ErrLost)
 		return nil, errSessionOpenTooSlow

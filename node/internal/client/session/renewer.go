@@ -10,11 +10,8 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/client/router"
 	"github.com/oarlock/oarlock/node/internal/env"
-	"github.com/oarlock/oarlock/node/internal/wire"
+	"github.com/oarlock/oarlock/node/internal/shard/owner"
 )
-
-// maxRenewals is the largest number of sessions that one message renews.
-const maxRenewals = 4096
 
 // renewTick is how often a node checks for sessions to renew. It checks only every idleRenewTick
 // while none is due before then.
@@ -27,9 +24,9 @@ const (
 // is asked as well.
 const minRenewHedgeDelay = 150 * time.Millisecond
 
-// Renewer renews all sessions of a node, with one message per owner. When one session is due, the
-// sessions with the same owner that are nearly due are renewed with it. Sessions that were opened
-// at different times thus converge on one schedule.
+// Renewer renews all sessions of a node, with one message for each voter or owner. When one session is
+// due, the sessions that are nearly due are renewed with it. Sessions that were opened at different
+// times thus converge on one schedule.
 type Renewer struct {
 	rt      *base.Runtime
 	routers *router.Set
@@ -49,6 +46,9 @@ type schedule struct {
 	ttl         time.Duration // how long the session lasts from lastRenewed
 	lastAttempt time.Duration // when the last renewal was sent; a little later in a large cluster
 	lastRenewed time.Duration // when the last accepted renewal was sent
+	attempts    int           // at the voters, since a renewal was last accepted
+	recalled    bool          // a voter has refused one of those attempts
+	logged      owner.HolderTTL
 }
 
 // dueAt returns the latest time for the next renewal. A renewal is due a quarter of the TTL after
@@ -80,6 +80,7 @@ func (r *Renewer) Remaining(s *Session) time.Duration {
 
 func (r *Renewer) add(s *Session) {
 	x := schedule{session: s, manager: s.manager, ttl: max(s.ttl, s.lease.Deadline()-s.openedAt), lastAttempt: s.openedAt, lastRenewed: s.openedAt}
+	x.logged = owner.OpenedFor(s.ID(), x.ttl, s.openedAt)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.schedules = append(r.schedules, x)
@@ -108,8 +109,12 @@ func (r *Renewer) remove(s *Session) {
 // Run sends renewals as they become due, until ctx ends. An unanswered message delays no other.
 func (r *Renewer) Run(ctx context.Context) {
 	for syncx.SleepOrWake(ctx, r.sooner, r.untilNext()) {
-		for to, due := range r.due(r.rt.Clock.Now()) {
-			for batch := range slices.Chunk(due, maxRenewals) {
+		now := r.rt.Clock.Now()
+		shards := r.dueShards(now)
+		atOwners := r.due(shards, now)
+		r.askVoters(shards, now)
+		for to, due := range atOwners {
+			for batch := range slices.Chunk(due, router.MaxRenewals) {
 				// Stops when answered, at its timeout, or when ctx ends.
 				r.rt.Tasks.Go(func() { r.send(ctx, to, batch) })
 			}
@@ -135,14 +140,14 @@ type renewTarget struct {
 	shard *Manager
 }
 
-// due returns the sessions to renew now, grouped by target node, and records the attempts.
-func (r *Renewer) due(now time.Duration) map[renewTarget][]*Session {
-	shards := r.dueShards(now)
+// due returns the sessions to renew at their owners, grouped by target node, and adds the sessions to
+// renew at their voters to shards. It records the attempts.
+func (r *Renewer) due(shards map[*Manager]*dueShard, now time.Duration) map[renewTarget][]*Session {
 	if len(shards) == 0 {
 		return nil
 	}
 	// The retries of hundreds of nodes would add to the load that delays the answers.
-	retry := r.rt.Timing().RenewRetry
+	retry, adapted := r.rt.Timing().RenewRetry, r.rt.Timing().SessionTTL
 	patience := func(ttl time.Duration) time.Duration { return time.Duration(retry * float64(ttl)) }
 	// Choose the targets without the mutex, because the router may wait for Raft.
 	hasDue := map[renewTarget]bool{}
@@ -159,9 +164,9 @@ func (r *Renewer) due(now time.Duration) map[renewTarget][]*Session {
 	for i := range r.schedules {
 		x := &r.schedules[i]
 		if now >= x.nearlyDueAt() {
-			if d := shards[x.manager]; d != nil && (d.hasDue || hasDue[d.to]) {
+			if d := shards[x.manager]; d != nil && (x.session.promised || hasDue[d.to]) {
 				x.lastAttempt = now + patience(x.ttl)
-				d.sessions, d.minTTL = append(d.sessions, x.session), min(d.minTTL, x.ttl)
+				d.add(x, adapted, now)
 			}
 		}
 		r.next = min(r.next, x.dueAt())
@@ -187,6 +192,23 @@ type dueShard struct {
 	to       renewTarget
 	sessions []*Session
 	minTTL   time.Duration
+	atVoters voterBatch
+}
+
+// add adds a session to the renewals at the voters, at the owner, or both. adapted is the TTL that suits
+// the conditions.
+func (d *dueShard) add(x *schedule, adapted, now time.Duration) {
+	s, want := x.session, x.session.ttl
+	if s.adapts {
+		want = adapted
+	}
+	needsOwner := true
+	if s.promised {
+		needsOwner = d.atVoters.add(x, want, now)
+	}
+	if needsOwner {
+		d.sessions, d.minTTL = append(d.sessions, s), min(d.minTTL, x.ttl)
+	}
 }
 
 // dueShards returns the shards with sessions that are due or nearly due, or nil if none is due.
@@ -222,81 +244,16 @@ func (r *Renewer) dueShards(now time.Duration) map[*Manager]*dueShard {
 	return shards
 }
 
-// send renews the sessions at the target node. Their new deadlines count from before the request
-// was sent.
-func (r *Renewer) send(ctx context.Context, to renewTarget, due []*Session) {
-	timing := r.rt.Timing()
-	ctx, cancel := context.WithTimeout(ctx, timing.RenewTimeout)
-	defer cancel()
-	sent := r.rt.Clock.Now()
-	refs, memory := make([]*wire.SessionRef, len(due)), make([]wire.SessionRef, len(due))
-	for i, s := range due {
-		refs[i] = &memory[i]
-		refs[i].Shard, refs[i].Session = uint32(s.shard), uint64(s.ID())
-		if s.adapts {
-			refs[i].Ttl = int64(timing.SessionTTL)
-		}
+// extendLocked records an accepted renewal. It returns false if the session had already expired.
+func (r *Renewer) extendLocked(s *Session, now, sent, ttl time.Duration) bool {
+	if !s.extend(now, sent, ttl) {
+		return false
 	}
-	r.rt.Stats.Sessions.Sent.Add(1)
-	reply, err := r.routers.Renew(ctx, to.node, &wire.RenewRequest{Relay: to.relay, Sessions: refs})
-	if err != nil || len(reply.GetAnswers()) != len(due) {
-		reply = &wire.RenewReply{Answers: slices.Repeat([]wire.RenewReply_Answer{wire.RenewReply_NOT_OWNER}, len(due))}
+	if s.slot != 0 {
+		x := &r.schedules[s.slot-1]
+		until := max(x.lastRenewed+x.ttl, sent+ttl)
+		x.lastRenewed = max(x.lastRenewed, sent)
+		x.ttl, x.attempts, x.recalled = until-x.lastRenewed, 0, false
 	}
-	// The sessions of a shard are adjacent, and the hint of the last one stands for all.
-	for from, end := 0, 1; end <= len(due); end++ {
-		if end < len(due) && due[end].manager == due[from].manager {
-			continue
-		}
-		hint := ""
-		if end <= len(reply.GetHints()) {
-			hint = reply.GetHints()[end-1]
-		}
-		r.handleAnswers(to, sent, timing.SessionTTL, due[from:end], reply.GetAnswers()[from:end], hint)
-		from = end
-	}
-}
-
-// handleAnswers handles the answers for sessions of one shard. The sessions that adapt have asked for
-// the TTL asked.
-func (r *Renewer) handleAnswers(to renewTarget, sent, asked time.Duration, sessions []*Session, answers []wire.RenewReply_Answer, hint string) {
-	m, now := sessions[0].manager, r.rt.Clock.Now()
-	var lost []*Session
-	served, missed, failed := false, false, 0
-	r.mu.Lock()
-	delete(m.overdueAt, to.node)
-	for i, s := range sessions {
-		switch answers[i] {
-		case wire.RenewReply_RENEWED, wire.RenewReply_GRANTED:
-			ttl := s.ttl
-			if answers[i] == wire.RenewReply_GRANTED {
-				ttl = asked
-			}
-			served = true
-			if !s.extend(now, sent, ttl) {
-				lost = append(lost, s)
-			} else if s.slot != 0 {
-				x := &r.schedules[s.slot-1]
-				until := max(x.lastRenewed+x.ttl, sent+ttl)
-				x.lastRenewed = max(x.lastRenewed, sent)
-				x.ttl = until - x.lastRenewed
-			}
-		case wire.RenewReply_GONE:
-			lost = append(lost, s)
-		default:
-			missed = missed || answers[i] == wire.RenewReply_NOT_OWNER
-			failed++
-		}
-	}
-	r.mu.Unlock()
-	r.rt.Stats.Sessions.Failed.Add(uint64(failed))
-	for _, s := range lost {
-		s.end(base.ErrLost)
-	}
-	if served {
-		m.router.Served(to.node, to.relay, hint)
-	}
-	if missed {
-		m.router.Missed(to.node, to.relay, hint != "")
-		m.router.Local.SetHint(hint)
-	}
+	return true
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/hold"
 	"github.com/oarlock/oarlock/node/internal/shard/owner"
+	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
 // Session is this node's lease with one shard. Everything that the node holds in the shard is
@@ -20,6 +21,7 @@ type Session struct {
 	manager     *Manager
 	ttl         time.Duration // the shortest TTL that the session can have
 	adapts      bool          // each renewal asks for the TTL that suits the conditions
+	promised    bool          // the voters keep it alive; the renewer guards this once it has the session
 	openedAt    time.Duration // when the request that opened it was sent
 	slot        int           // 1-based index in the renewer, which guards it; 0 if absent
 	lease       owner.Lease
@@ -124,3 +126,8 @@ func (s *Session) Shard() uint64 { return s.shard }
 
 // Cluster returns the UUID of the session's cluster.
 func (s *Session) Cluster() string { return s.peers.Cluster() }
+
+// ref names the session in a renewal that asks for ttl.
+func (s *Session) ref(ttl time.Duration) *wire.SessionRef {
+	return &wire.SessionRef{Shard: uint32(s.shard), Session: uint64(s.ID()), Ttl: int64(ttl)}
+}

@@ -59,10 +59,12 @@ type ShutdownDeadline struct{ earliest, latest time.Time }
 // NewShutdownDeadline returns the deadline for a shutdown that begins now.
 func NewShutdownDeadline(ctx context.Context, rt *base.Runtime) ShutdownDeadline {
 	now, most := time.Now(), rt.MaxAttemptTimeout()
+	least := 2 * rt.Timing().Election
 	if end, ok := ctx.Deadline(); ok {
 		most = min(most, end.Sub(now)/2) // Leave time to announce that the node is leaving.
+		least = max(min(least, most), 2*rt.Config.ElectionTimeout)
 	}
-	return ShutdownDeadline{earliest: now.Add(2 * rt.Timing().Election), latest: now.Add(most)}
+	return ShutdownDeadline{earliest: now.Add(least), latest: now.Add(most)}
 }
 
 // shouldWait reports whether it is still worth waiting for the shard.

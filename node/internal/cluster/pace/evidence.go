@@ -30,6 +30,7 @@ type pingedLink struct {
 
 	client             bool // the peer gossips no delay
 	gossiped, reported timing.Delay
+	allowed            timing.Delay // the delay of a quorum that the peer has measured and still allows for
 
 	pinging          bool
 	nextPing         time.Time
@@ -38,7 +39,7 @@ type pingedLink struct {
 
 func (l *pingedLink) present(now time.Time) bool { return l.up || now.Sub(l.alive) < absentAfter }
 
-// time records a round trip, and reports whether it was slow. A wait of more than two election
+// time records a round trip, and reports whether it was slow. A wait of more than two calm election
 // timeouts on a link that was fast is a partition, and does not count.
 func (l *pingedLink) time(now time.Time, took, election time.Duration) (slow bool) {
 	// distant is the shortest round trip between regions. Such a link is not negligible, because a
@@ -108,4 +109,30 @@ func (e *evidence) workersDelay(samples [][]string, own timing.Delay, now time.T
 		d = own
 	}
 	return e.workers.Follow(now, d)
+}
+
+// allowedDelay returns the longest delay that most other nodes of some group allow for. A node that
+// started after the delay had ended learns only this way how long a failover takes.
+func (e *evidence) allowedDelay(groups [][]string) (d timing.Delay) {
+	for _, nodes := range groups {
+		var delays []timing.Delay
+		for _, id := range nodes {
+			if l := e.links[id]; l != nil && l.up {
+				delays = append(delays, l.allowed)
+			}
+		}
+		d = timing.Longest(d, timing.Common(delays))
+	}
+	return d
+}
+
+// roundTrip returns what a request to most peers takes right now, on the scale of delays.
+func (e *evidence) roundTrip(now time.Time) time.Duration {
+	var trips []timing.Delay
+	for _, l := range e.links {
+		if l.timed && l.present(now) {
+			trips = append(trips, timing.Delay{Length: l.lastTrip})
+		}
+	}
+	return timing.Measured{Queue: e.queue.Recurring(now), Network: timing.Unavoidable(trips, len(trips)/2+1).Length}.Delay().Length
 }

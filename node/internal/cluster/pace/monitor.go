@@ -115,16 +115,28 @@ func (m *Monitor) Run(ctx context.Context) {
 		select {
 		case <-gossiped:
 		default:
-			if !troubled && c == (timing.Conditions{Crowd: m.peers.Gossip.Slowdown()}) {
+			if !troubled && c == m.calm() {
 				continue
 			}
 		}
 		gossiped = m.peers.Gossip.Changed()
-		was := c
-		c = m.survey(ctx, now)
-		if c != was {
-			m.adapt(was, c)
+		next, measured := m.survey(ctx, now)
+		if next != c {
+			m.adapt(c, next)
+			c = next
 		}
+		m.announce(c.Own, measured)
+	}
+}
+
+// announce gossips the delays of a node with replicas, if they have changed.
+func (m *Monitor) announce(own, quorum timing.Delay) {
+	self := m.peers.Gossip.Self()
+	if m.rt.Config.NoReplicas || self.Delay == own.Code() && self.QuorumDelay == quorum.Code() {
+		return
+	}
+	if err := m.peers.Gossip.Update(func(r *membership.Record) { r.Delay, r.QuorumDelay = own.Code(), quorum.Code() }); err != nil {
+		m.rt.Log.Debug("cannot announce the node's delay by gossip", "err", err)
 	}
 }
 
@@ -162,16 +174,11 @@ func (m *Monitor) votesAlone() bool {
 	return slices.ContainsFunc(m.groups(), func(nodes []string) bool { return len(nodes) == 1 && nodes[0] == m.self })
 }
 
-// adapt applies and announces a change of the conditions.
+// adapt applies and logs a change of the conditions.
 func (m *Monitor) adapt(was, c timing.Conditions) {
 	before := m.rt.Timing()
 	m.rt.SetConditions(c)
 	m.own.Store(uint32(c.Own.Code()))
-	if c.Own != was.Own && !m.rt.Config.NoReplicas {
-		if err := m.peers.Gossip.Update(func(r *membership.Record) { r.Delay = c.Own.Code() }); err != nil {
-			m.rt.Log.Debug("cannot announce the node's delay by gossip", "err", err)
-		}
-	}
 	if c.Own.Busy() && !was.Own.Busy() {
 		m.rt.Log.Warn("process is busy: its goroutines wait for a processor", "run_queue", m.RunQueue().Truncate(time.Millisecond), "gomaxprocs", runtime.GOMAXPROCS(0))
 	}

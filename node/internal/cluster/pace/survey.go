@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/membership"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/timing"
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
 	"github.com/oarlock/oarlock/node/internal/wire"
@@ -20,8 +21,9 @@ const (
 	slowPing = time.Second
 )
 
-// survey pings the peers that are due, and returns the current conditions.
-func (m *Monitor) survey(ctx context.Context, now time.Time) timing.Conditions {
+// survey pings the peers that are due, and returns the current conditions. measured is the delay of
+// a quorum without what the peers allow for. Gossiping more would keep the timeouts raised for good.
+func (m *Monitor) survey(ctx context.Context, now time.Time) (c timing.Conditions, measured timing.Delay) {
 	groups := m.groups()
 	if groups == nil {
 		groups = [][]string{m.members(func(p membership.Member) bool { return !p.NoReplicas && p.State != membership.Left })}
@@ -44,14 +46,24 @@ func (m *Monitor) survey(ctx context.Context, now time.Time) timing.Conditions {
 			m.pingLocked(ctx, id, l, now)
 		}
 	}
-	c := timing.Conditions{Own: m.ownDelay(now), Crowd: m.peers.Gossip.Slowdown()}
-	c.Quorum = m.quorumDelay(groups, c.Own, now)
+	c = m.calm()
+	c.Own = m.ownDelay(now)
+	measured = m.quorumDelay(groups, c.Own, now)
+	c.Quorum = timing.Longest(measured, m.allowedDelay(groups))
 	var samples [][]string
 	if c.Own.Length > c.Quorum.Length {
 		samples = m.sampleWorkersLocked(ctx, now)
 	}
 	c.Workers = m.workersDelay(samples, c.Own, now)
-	return c
+	if timing.Longest(c.Quorum, c.Workers).Length > 0 {
+		c.RoundTrip = m.roundTrip(now)
+	}
+	return c, measured
+}
+
+// calm returns the conditions of this cluster without any delay.
+func (m *Monitor) calm() timing.Conditions {
+	return timing.Conditions{Crowd: m.peers.Gossip.Slowdown(), VotersRenew: m.peers.Format() >= base.PromiseFormat}
 }
 
 // members returns the UUIDs of the members that match.
@@ -88,6 +100,7 @@ func (m *Monitor) linkLocked(id string, now time.Time) *pingedLink {
 	}
 	l.up = peer.Up(p)
 	l.used, l.client, l.gossiped = now, p.NoReplicas, timing.Decode(p.Delay)
+	l.allowed = timing.Decode(p.QuorumDelay)
 	return l
 }
 
@@ -160,7 +173,7 @@ func (m *Monitor) pingLocked(ctx context.Context, id string, l *pingedLink, now 
 			return
 		}
 		l.answered, l.alive, l.reported = end, end, timing.Decode(uint8(reply.GetDelay()))
-		if took := end.Sub(now); connected && l.timed && l.time(end, took, m.rt.Timing().Election) {
+		if took := end.Sub(now); connected && l.timed && l.time(end, took, m.rt.Config.ElectionTimeout) {
 			m.alerted = end
 		}
 	})

@@ -33,6 +33,7 @@ type logState struct {
 	first         uint64   // index of the first entry
 	next          uint64   // index after the last entry or snapshot; equals first if there are none
 	lastChange    uint64   // no later entry changes the membership
+	priorChange   uint64   // at most one later entry does
 	removal       uint64   // newest entry that removes another replica; 0 if none may be uncommitted
 	removed       uint64   // that replica
 }
@@ -109,7 +110,7 @@ func readLogState(db pebble.Reader, p prefix) (*logState, error) {
 		}
 		err = h.readUncommitted(it, p.id().ReplicaID)
 	}
-	h.lastChange = h.next - 1
+	h.priorChange, h.lastChange = h.next-1, h.next-1
 	return h, errors.Join(err, it.Close())
 }
 

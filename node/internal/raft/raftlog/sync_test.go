@@ -317,21 +317,23 @@ func TestLog_DamagedEntry(t *testing.T) {
 	})
 }
 
-// No membership change follows LastChange, also after a truncation, a restart or a snapshot.
+// No membership change follows LastChange, and at most one follows PriorChange. That also holds after a
+// truncation, a restart or a snapshot.
 func TestLog_LastChange(t *testing.T) {
 	disk := vfs.NewCrashableMem()
 	l, db := openLog(t, disk)
 	defer db.Close()
 	for _, x := range []struct {
-		what string
-		save pb.Update
-		want uint64
+		what            string
+		save            pb.Update
+		want, wantPrior uint64
 	}{
-		{"a change", up(1, pb.State{Term: 1}, append(entries(1, 2, 1), removal(3, 4))), 3},
-		{"entries", up(1, pb.State{}, entries(4, 5, 1)), 3},
-		{"another change", up(1, pb.State{}, []pb.Entry{removal(6, 3)}), 6},
-		{"entries in its place", up(1, pb.State{Term: 2}, entries(4, 4, 2)), 3},
-		{"a snapshot", pb.Update{ShardID: 1, ReplicaID: 2, Snapshot: snapshot(9, 2)}, 9},
+		{"a change", up(1, pb.State{Term: 1}, append(entries(1, 2, 1), removal(3, 4))), 3, 0},
+		{"entries", up(1, pb.State{}, entries(4, 5, 1)), 3, 0},
+		{"another change", up(1, pb.State{}, []pb.Entry{removal(6, 3)}), 6, 3},
+		{"two changes at once", up(1, pb.State{}, []pb.Entry{removal(7, 5), removal(8, 6)}), 8, 7},
+		{"entries in its place", up(1, pb.State{Term: 2}, entries(4, 4, 2)), 3, 3},
+		{"a snapshot", pb.Update{ShardID: 1, ReplicaID: 2, Snapshot: snapshot(9, 2)}, 9, 9},
 	} {
 		timeSave(t, l, 1, x.save)
 		l.settle()
@@ -339,6 +341,9 @@ func TestLog_LastChange(t *testing.T) {
 		err := errors.Join(then.CheckLast(1, 2), thenDB.Close())
 		if got, restarted := l.LastChange(1, 2), then.LastChange(1, 2); err != nil || got != x.want || restarted < x.want {
 			t.Errorf("saved %s: got %d, and %d and %v after a restart, want %d", x.what, got, restarted, err, x.want)
+		}
+		if got, restarted := l.PriorChange(1, 2), then.PriorChange(1, 2); got != x.wantPrior || restarted < x.wantPrior {
+			t.Errorf("saved %s: got the prior change %d, and %d after a restart, want %d", x.what, got, restarted, x.wantPrior)
 		}
 	}
 }

@@ -51,9 +51,6 @@ func TestShard_TryLock_BehindItself(t *testing.T) {
 		expired, until := time.Now().Add(1500*time.Millisecond), time.Now().Add(10*time.Second)
 		for _, i := range left {
 			h.Gates[i].OnPropose(func(e *fsmpb.Entry, next func() error) error {
-				if e.GetClaim() != nil && time.Now().Before(expired) { // The failover outlasts the TTL.
-					return raft.ErrNotAppended
-				}
 				for _, op := range e.GetBatch().GetOps() {
 					if op.GetEndSessions() != nil && time.Now().Before(until) {
 						return raft.ErrNotAppended
@@ -62,8 +59,11 @@ func TestShard_TryLock_BehindItself(t *testing.T) {
 				return next()
 			})
 		}
+		h.Isolate(left[0]) // The voters would keep the session alive.
 		h.Kill(owner)
 		granted.Release()
+		time.Sleep(time.Until(expired))
+		h.Heal()
 		if err := <-got; err != nil {
 			t.Errorf("try lock: %v", err)
 		}

@@ -214,10 +214,11 @@ func TestTimeoutBounds(t *testing.T) {
 		set                  func(*node.Config)
 		election, lease, ttl time.Duration
 	}{
-		"Election": {func(c *node.Config) { c.ElectionTimeout = 2 * sec }, 2 * sec, 1600 * ms, 15 * sec},
-		"TTL":      {func(c *node.Config) { c.SessionTTL = 6 * sec }, 3 * sec, 2400 * ms, 6 * sec},
-		"Ceiling":  {func(c *node.Config) { c.MaxOwnerLease = 2 * sec }, 2500 * ms, 2 * sec, 8 * sec},
-		"Format3":  {func(c *node.Config) { c.MaxFormat = 3 }, 3 * sec, 2400 * ms, 5 * sec},
+		"Election":         {func(c *node.Config) { c.ElectionTimeout = 2 * sec }, 2 * sec, 1600 * ms, 10 * sec},
+		"TTL":              {func(c *node.Config) { c.SessionTTL = 6 * sec }, 3 * sec, 2400 * ms, 6 * sec},
+		"Ceiling":          {func(c *node.Config) { c.MaxOwnerLease = 2 * sec }, 2500 * ms, 2 * sec, 5 * sec},
+		"CeilingInFormat4": {func(c *node.Config) { c.MaxOwnerLease, c.MaxFormat = 2*sec, 4 }, 2500 * ms, 2 * sec, 8 * sec},
+		"Format3":          {func(c *node.Config) { c.MaxFormat = 3 }, 3 * sec, 2400 * ms, 5 * sec},
 	} {
 		t.Run(name, func(t *testing.T) {
 			harness.Run(t, 3, &nodetest.Options{Config: func(_ int, c *node.Config) { x.set(c) }}, func(t *testing.T, c *nodetest.Cluster) {
@@ -242,7 +243,13 @@ func TestTimeoutBounds(t *testing.T) {
 // The slow workers of a pool get longer sessions although most clients and all replicas are fast. A
 // successor waits for the longer session, also after a failover.
 func TestSlowWorkers(t *testing.T) {
-	harness.Run(t, 8, &nodetest.Options{NoReplicas: 5}, func(t *testing.T, c *nodetest.Cluster) {
+	t.Run("Owner", func(t *testing.T) { slowWorkers(t, 4, 400*ms, 15*sec) })
+	t.Run("Voters", func(t *testing.T) { slowWorkers(t, 5, 750*ms, 9*sec) })
+}
+
+func slowWorkers(t *testing.T, format uint32, delay, wantTTL time.Duration) {
+	o := &nodetest.Options{NoReplicas: 5, Config: func(_ int, c *node.Config) { c.MaxFormat = format }}
+	harness.Run(t, 8, o, func(t *testing.T, c *nodetest.Cluster) {
 		s := &service{Cluster: c, t: t, units: map[string]*unit{}}
 		t.Cleanup(s.running.Wait)
 		for _, i := range []int{3, 4} {
@@ -252,16 +259,16 @@ func TestSlowWorkers(t *testing.T) {
 			})
 		}
 		lock := must(c.Node(3).Shard("k").Lock(t.Context(), "k", nil))(t)
-		slowLinks(400*ms)(s, 3)
-		slowLinks(400*ms)(s, 4)
-		time.Sleep(20 * sec)
+		slowLinks(delay)(s, 3)
+		slowLinks(delay)(s, 4)
+		time.Sleep(30 * sec)
 		s.wantCalm(0, 1, 2, 5)
 		c.Isolate(3)
 		c.Kill(c.Owner(1))
 		began := time.Now()
 		must(c.Node(5).Shard("k").Lock(t.Context(), "k", nil))(t)
-		if took := time.Since(began); lock.Check() == nil || took < 11*sec {
-			t.Errorf("got the lock after %v, and the first holder's check gives %v; want it lost after a TTL of 15 s", took, lock.Check())
+		if took := time.Since(began); lock.Check() == nil || took < wantTTL*2/3 {
+			t.Errorf("got the lock after %v, and the first holder's check gives %v; want it lost after a TTL of %v", took, lock.Check(), wantTTL)
 		}
 	})
 }

@@ -1,5 +1,6 @@
 // Package expiry has the timers of a shard's owner: session expiry, MaxHold and lock-delay, record
-// TTLs, job retention and history trimming.
+// TTLs, job retention and history trimming. It also has the promises with which each voter keeps
+// sessions alive.
 //
 // The state machine has no clock. The owner measures time on its clock since boot and turns what is
 // due into log entries. Every deadline is a lower bound: a new owner may end something late, never

@@ -16,7 +16,7 @@ func TestSessionTracker_LongestIdle(t *testing.T) {
 		r.m[id] = &trackedSession{id: id, Session: owner.Session{TTL: time.Second, Renewed: time.Duration(id * 7 % 1000)}}
 	}
 	for _, n := range []int{0, 3, 999, 1000, 5000} {
-		got := r.longestIdle(n)
+		got := r.longestIdle(n, 0)
 		if len(got) != min(n, 1000) {
 			t.Errorf("up to %d of 1000: got %d", n, len(got))
 		}

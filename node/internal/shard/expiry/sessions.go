@@ -75,7 +75,7 @@ func (r *sessionTracker) nextCheck() time.Duration {
 	defer r.mu.Unlock()
 	for range min(len(r.deadlines.h), maxScanPerLock) {
 		s := r.deadlines.h[0]
-		if s.at >= owner.NextLook(s.Session, r.totalLateness-s.latenessAtRenewal) {
+		if s.at >= r.nextLookLocked(s) {
 			break
 		}
 		r.scheduleLocked(s)
@@ -103,12 +103,15 @@ func (r *sessionTracker) lateness() time.Duration {
 // expireBatch expires and checkpoints one batch of due sessions. It reports whether more may be
 // due.
 func (r *sessionTracker) expireBatch(ctx context.Context, now time.Duration) (more bool) {
-	expired, idle, more := r.due(now)
+	expired, promised, idle, more := r.due(now)
 	if len(idle) > 0 {
 		if q := r.checkpoint(idle, r.lastLogged(idle)); q != nil {
 			// Whatever the outcome, the next renewals of these sessions go through the log.
 			_, _ = q.Wait(ctx, nil)
 		}
+	}
+	if len(promised) > 0 {
+		expired = append(expired, r.confirmSilence(ctx, promised)...)
 	}
 	for _, ids := range r.splitByRecords(expired) {
 		r.expire(ctx, ids)
@@ -134,21 +137,23 @@ func (r *sessionTracker) splitByRecords(ids []uint64) (parts [][]uint64) {
 	return parts
 }
 
-// due marks and returns the sessions to expire at now, and also returns those whose idle time
-// should be checkpointed. It examines a limited number of sessions in one call.
-func (r *sessionTracker) due(now time.Duration) (expired []uint64, idle []fsm.Token, more bool) {
+// due returns the sessions that it has marked as expiring, those whose expiry depends on the voters, and
+// those whose idle time should be checkpointed. It examines a limited number of sessions in one call.
+func (r *sessionTracker) due(now time.Duration) (expired, promised []uint64, idle []fsm.Token, more bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.lease.Good(now) || r.owner.Leaving() {
-		return nil, nil, false
+		return nil, nil, nil, false
 	}
 	for range maxScanPerLock {
 		s, ok := r.deadlines.popDue(now)
 		if !ok {
-			return expired, idle, false
+			return expired, promised, idle, false
 		}
-		switch {
-		case owner.Expires(s.Session, now, r.totalLateness-s.latenessAtRenewal):
+		switch ended := owner.Expires(s.Session, now, r.totalLateness-s.latenessAtRenewal) && now >= r.nextLookLocked(s); {
+		case ended && s.promised:
+			promised = append(promised, uint64(s.id))
+		case ended:
 			s.Expiring = true
 			expired = append(expired, uint64(s.id))
 		case owner.Checkpoints(s.Session, now):
@@ -159,11 +164,11 @@ func (r *sessionTracker) due(now time.Duration) (expired []uint64, idle []fsm.To
 		default:
 			r.scheduleLocked(s)
 		}
-		if len(expired) == commit.MaxSessions || len(idle) == commit.MaxSessions {
+		if len(expired)+len(promised) == commit.MaxSessions || len(idle) == commit.MaxSessions {
 			break
 		}
 	}
-	return expired, idle, true
+	return expired, promised, idle, true
 }
 
 // lastLogged returns, for each session, the last sign of life that the log has recorded, or 0 if

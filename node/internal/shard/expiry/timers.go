@@ -5,6 +5,8 @@ import (
 	"math"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 	"github.com/oarlock/oarlock/node/internal/base"
@@ -29,6 +31,9 @@ type Owner interface {
 	Submit(ctx context.Context, op *fsmpb.Op) (*fsmpb.Result, error)
 	// Push queues an operation. It returns false if the ownership has ended.
 	Push(op commit.Op) bool
+	// AskVoters asks each voter about its promises. The channel's capacity is the number of voters, and
+	// a voter that fails yields nil.
+	AskVoters(refs []*wire.SessionRef) <-chan *wire.SilenceReply
 }
 
 // scope is what all timers of one ownership share.
@@ -65,10 +70,10 @@ func New(rt *base.Runtime, shard uint64, lease *owner.Lease, o Owner) *Timers {
 }
 
 // Adopt starts to time the holds and sessions that the claim found. It must be called before the
-// ownership serves anything.
-func (t *Timers) Adopt(m *fsm.Machine) {
+// ownership serves anything. p belongs to the owner's replica, whose last outage ended at recovered.
+func (t *Timers) Adopt(m *fsm.Machine, p *Promises, recovered time.Duration) {
 	t.holds.adopt(m, t.rt.Clock.Now())
-	t.sessions.adopt(m, t.rt.Clock.Now())
+	t.sessions.adopt(m, p, recovered)
 }
 
 // Loops returns the functions to run, each in its own goroutine, until the ownership ends.
@@ -87,7 +92,7 @@ func (t *Timers) Observe(m *fsm.Machine, e fsm.Event, now func() time.Duration) 
 		t.ttls.changed(e, now)
 		t.history.changed(e)
 	case fsm.Raised:
-		t.sessions.resizes.Store(m.Version() >= ResizeFormat)
+		t.sessions.noteFormat(m.Version())
 	case fsm.SessionOpened:
 		t.sessions.opened(m, e.Session)
 	case fsm.SessionEnded:
@@ -96,9 +101,26 @@ func (t *Timers) Observe(m *fsm.Machine, e fsm.Event, now func() time.Duration) 
 	}
 }
 
-// Renew renews sessions, in memory where the rules allow it and otherwise through the log.
-func (t *Timers) Renew(ctx context.Context, refs []*wire.SessionRef) []wire.RenewReply_Answer {
+// Renew renews sessions, in memory where the rules allow it and otherwise through the log. logged has
+// the sessions that the voters keep alive from now on.
+func (t *Timers) Renew(ctx context.Context, refs []*wire.SessionRef) (answers []wire.RenewReply_Answer, logged []*wire.SessionRef) {
 	return t.sessions.renew(ctx, refs)
+}
+
+// WithPromises returns the operation to commit for a holder that can ask the voters. That differs from op
+// only if op opens a session, and the shard's format has promises.
+func (t *Timers) WithPromises(op *fsmpb.Op) *fsmpb.Op {
+	if op.GetOpenSession() == nil || !t.sessions.votersRenew.Load() {
+		return op
+	}
+	op = proto.CloneOf(op)
+	op.GetOpenSession().Promised = true
+	return op
+}
+
+// Promised reports the answers that the owner's replica has given as a voter.
+func (t *Timers) Promised(refs []*wire.SessionRef, answers []wire.RenewReply_Answer) {
+	t.sessions.promised(refs, answers)
 }
 
 // BeginHandOver logs the ages of all records with a TTL. There may be very many, so it is called

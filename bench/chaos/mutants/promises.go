@@ -1,0 +1,112 @@
+package main
+
+// promiseMutants break the rules by which voters keep sessions alive.
+func promiseMutants() []mutant {
+	const owner, expiry, scenarios = "node/internal/shard/owner", "node/internal/shard/expiry", "node/internal/scenario/sick"
+	return []mutant{{
+		name: "promise-ignores-drift", pkg: owner,
+		testPkg: owner, run: "TestModel_Promises", check: "while its holder trusts it",
+		from: "max(until, now+Stretch(ttl))",
+		to:   "max(until, now+ttl)",
+	}, {
+		name: "promise-is-taken-back", pkg: owner,
+		testPkg: owner, run: "TestModel_Promises", check: "while its holder trusts it",
+		from: "max(until, now+Stretch(ttl))",
+		to:   "now + Stretch(ttl)",
+	}, {
+		name: "half-of-the-voters-suffice", pkg: owner,
+		testPkg: owner, run: "TestModel_Promises", check: "while its holder trusts it",
+		from: "2*len(ended) > a.Voters",
+		to:   "2*len(ended) >= a.Voters",
+	}, {
+		name: "voter-counts-twice", pkg: owner,
+		testPkg: owner, run: "TestModel_Promises", check: "while its holder trusts it",
+		from: "!slices.Contains(ended, b.Replica)",
+		to:   "!slices.Contains(ended[:0], b.Replica)",
+	}, {
+		name: "voter-start-is-no-contact", pkg: expiry,
+		testPkg: scenarios, run: "TestVoters_Restart", check: "still trusts",
+		from: "p.since = p.clock.now()",
+		to:   "p.since = -time.Hour",
+	}, {
+		name: "owner-ignores-voters", pkg: expiry,
+		testPkg: scenarios, run: "TestVoters_Restart", check: "still trusts",
+		from: "owner.Silent(poll.answers[i], poll.asked)",
+		to:   "true",
+	}, {
+		name: "promise-outlasts-logged-ttl", pkg: owner,
+		testPkg: owner, run: "TestModel_Promises", check: "while its holder trusts it",
+		from: "min(want, h.least)",
+		to:   "want",
+	}, {
+		name: "ttl-shrinks-under-promise", pkg: owner,
+		testPkg: owner, run: "TestModel_Promises", check: "while its holder trusts it",
+		from: "if h.askedUntil > now+want {",
+		to:   "if false {",
+	}, {
+		name: "overtaken-rise-is-trusted", pkg: owner,
+		testPkg: owner, run: "TestModel_Promises", check: "while its holder trusts it",
+		from: "if sent > h.loweredAt {",
+		to:   "if true {",
+	}, {
+		name: "promised-ttl-is-not-logged", pkg: expiry,
+		testPkg: scenarios, run: "TestVoters_LongerTTLSurvivesRestarts", check: "still trusts",
+		from: "s.TTL, cmp.Or(x.ttl, x.logged))",
+		to:   "s.TTL, s.TTL)",
+	}, {
+		name: "stale-voter-answers", pkg: expiry,
+		testPkg: expiry, run: "TestPromises_MembershipChange", check: "during the change",
+		from: "if !owner.MayAnswer(p.committed, priorChange) {",
+		to:   "if false {",
+	}, {
+		name: "new-members-are-no-contact", pkg: expiry,
+		testPkg: expiry, run: "TestPromises_MembershipChange", check: "after the change",
+		from: " || p.voter.GetChange() != voter.GetChange()",
+		to:   "",
+	}, {
+		name: "hot-session-counts-from-log", pkg: expiry,
+		testPkg: scenarios, run: "TestOwnerRenewals_Failover", check: "still trusts",
+		from: "if s.Promised { //",
+		to:   "if true { //",
+	}, {
+		name: "promised-session-stays-hot", pkg: expiry,
+		testPkg: scenarios, run: "TestVoters_Upgrade", check: "kept by promises",
+		from: "s.Hot = s.Hot && !x.promised",
+		to:   "s.Hot = s.Hot || x.promised",
+	}, {
+		name: "holder-assumes-promises", pkg: "node/internal/client/session",
+		testPkg: scenarios, run: "TestVoters_Upgrade", check: "in format 4",
+		from: "s.promised = slices.Contains(res.GetExists(), true)",
+		to:   "s.promised = true",
+	}, {
+		name: "voter-ignores-recall", pkg: expiry,
+		testPkg: expiry, run: "TestPromises_Renew", check: "after a recall",
+		from: "case x.refused:",
+		to:   "case false:",
+	}, {
+		name: "laggard-confirms-recall", pkg: expiry,
+		testPkg: expiry, run: "TestSessionTracker_Judge_Recall", check: "want 0 recalls",
+		from: "if applied >= token {",
+		to:   "if applied+1 >= token {",
+	}, {
+		name: "recall-drops-promises", pkg: expiry,
+		testPkg: expiry, run: "TestSessionTracker_Judge_Recall", check: "want the promised",
+		from: "s.Session = owner.Recalled(s.Session, poll.asked, end, now)",
+		to:   "",
+	}, {
+		name: "sessions-are-never-recalled", pkg: expiry,
+		testPkg: scenarios, run: "TestVoters_EndlessChanges", check: "for the dead holder's lock",
+		from: "if len(recalls) > 0 {",
+		to:   "if false {",
+	}, {
+		name: "promise-is-too-short", pkg: expiry,
+		run: "holder-in-failover", check: overlap,
+		from: "owner.Promise(x.until, now, ttl)",
+		to:   "owner.Promise(x.until, now, ttl/4)",
+	}, {
+		name: "promise-ends-early", pkg: owner,
+		run: "isolated-holder", check: earlyGrant,
+		from: "max(until, now+Stretch(ttl))",
+		to:   "max(until, now+ttl-100*time.Millisecond)",
+	}}
+}

@@ -1,0 +1,187 @@
+package router
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/oarlock/oarlock/node/internal/shard/expiry"
+	"github.com/oarlock/oarlock/node/internal/shard/owner"
+	"github.com/oarlock/oarlock/node/internal/wire"
+)
+
+// MaxRenewals is the largest number of sessions that one message renews.
+const MaxRenewals = 4096
+
+// voterRoute is what a node knows about renewing sessions at a shard's voters.
+type voterRoute struct {
+	lastMajority atomic.Pointer[[]string] // the nodes that last made a majority's promises
+	lastVoter    atomic.Pointer[string]   // the other node that last answered as a voter
+}
+
+// A Renewal asks the voters of one shard for promises to at most MaxRenewals sessions.
+type Renewal struct {
+	Router   *Router
+	Sessions []*wire.SessionRef
+	// Everyone asks all replicas instead of a bare majority.
+	Everyone bool
+	// Done is called once, with KEPT, GONE, RECALLED or BUSY for each session.
+	Done func([]wire.RenewReply_Answer)
+
+	mu      sync.Mutex // guards the fields below
+	pending int        // nodes that have not answered; 0 once Done was called
+	replies []voterReply
+}
+
+type voterReply struct {
+	node    string
+	voter   *wire.VoterState
+	answers []wire.RenewReply_Answer
+}
+
+// RenewAtVoters sends the renewals in the background. Renewals for the same node share a message.
+func (s *Set) RenewAtVoters(renewals ...*Renewal) {
+	byNode := map[string][]*Renewal{}
+	for _, x := range renewals {
+		byNode[x.Router.Likely()] = nil
+	}
+	for _, x := range renewals {
+		for _, node := range x.Router.votersToAsk(x.Everyone, byNode) {
+			byNode[node] = append(byNode[node], x)
+			x.pending++
+		}
+	}
+	for node, rest := range byNode {
+		for len(rest) > 0 {
+			count, refs := 1, slices.Clone(rest[0].Sessions)
+			for ; count < len(rest) && len(refs)+len(rest[count].Sessions) <= MaxRenewals; count++ {
+				refs = append(refs, rest[count].Sessions...)
+			}
+			batch := rest[:count]
+			rest = rest[count:]
+			s.rt.Tasks.Go(func() { s.askVoter(node, refs, batch) }) // Stops at its timeout, or with the node.
+		}
+	}
+}
+
+// votersToAsk prefers the owner, which then need not ask the others about the sessions. Next come this
+// node, and the nodes that get a message anyway.
+func (r *Router) votersToAsk(everyone bool, messages map[string][]*Renewal) (nodes []string) {
+	preferred, majority := []string{r.Likely()}, len(r.Local.Replicas())/2+1
+	if r.Local.Replica() != nil {
+		preferred = append(preferred, r.rt.ID.Node)
+	}
+	for _, replica := range r.Local.Replicas() {
+		if _, asked := messages[replica.GetNode()]; asked && r.RenewsAt(replica.GetNode()) {
+			preferred = append(preferred, replica.GetNode())
+		}
+	}
+	if last := r.lastMajority.Load(); last != nil {
+		preferred = append(preferred, *last...)
+	}
+	for _, node := range append(preferred, r.Candidates()...) {
+		if !slices.Contains(nodes, node) && (everyone || len(nodes) < majority) {
+			nodes = append(nodes, node)
+		}
+	}
+	return nodes
+}
+
+func (s *Set) askVoter(node string, refs []*wire.SessionRef, renewals []*Renewal) {
+	ctx, cancel := context.WithTimeout(s.rt.Ctx, s.rt.Timing().PromiseTimeout())
+	defer cancel()
+	s.rt.Stats.Sessions.Sent.Add(1)
+	reply, err := s.Renew(ctx, node, &wire.RenewRequest{Kind: wire.RenewRequest_AT_VOTER, Sessions: refs})
+	if err != nil || len(reply.GetAnswers()) != len(refs) || len(reply.GetHints()) != len(refs) {
+		reply = &wire.RenewReply{Answers: make([]wire.RenewReply_Answer, len(refs)), Hints: make([]string, len(refs))}
+	}
+	end := 0
+	for _, x := range renewals {
+		part := voterReply{node: node, answers: reply.GetAnswers()[end:][:len(x.Sessions)]}
+		end += len(x.Sessions)
+		for _, v := range reply.GetVoters() {
+			if uint64(v.GetShard()) == x.Router.Local.ID {
+				part.voter = v
+			}
+		}
+		if part.voter != nil && node != s.rt.ID.Node {
+			x.Router.lastVoter.Store(&node)
+		}
+		if leader := reply.GetHints()[end-1]; leader != "" {
+			x.Router.Local.SetHint(leader)
+		}
+		if answers := x.count(part); answers != nil {
+			x.Done(answers)
+		}
+	}
+}
+
+// count adds a reply. It returns the answers if that reply is the last or decides every session.
+func (x *Renewal) count(reply voterReply) []wire.RenewReply_Answer {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.pending == 0 {
+		return nil
+	}
+	x.pending--
+	x.replies = append(x.replies, reply)
+	answers := make([]wire.RenewReply_Answer, len(x.Sessions))
+	for i := range answers {
+		answers[i] = x.answerLocked(i)
+		decided := answers[i] == wire.RenewReply_KEPT || answers[i] == wire.RenewReply_GONE
+		if !decided && x.pending > 0 {
+			return nil
+		}
+	}
+	x.pending = 0
+	if slices.Contains(answers, wire.RenewReply_KEPT) {
+		var nodes []string
+		for _, r := range x.replies {
+			if r.voter != nil {
+				nodes = append(nodes, r.node)
+			}
+		}
+		x.Router.lastMajority.Store(&nodes)
+	}
+	return answers
+}
+
+func (x *Renewal) answerLocked(session int) wire.RenewReply_Answer {
+	promises, refusal := make([]owner.Answer, 0, 8), wire.RenewReply_BUSY
+	for _, r := range x.replies {
+		switch answer := r.answers[session]; {
+		case answer == wire.RenewReply_GONE:
+			return answer
+		case answer == wire.RenewReply_RECALLED:
+			refusal = answer
+		case answer == wire.RenewReply_PROMISED && r.voter != nil:
+			promises = append(promises, owner.Answer{Voter: expiry.VoterOf(r.voter)})
+		}
+	}
+	if _, majority := owner.MajorityEnd(promises); majority {
+		return wire.RenewReply_KEPT
+	}
+	return refusal
+}
+
+// renewForPeer asks the voters for a holder that reaches no majority itself.
+func (s *Set) renewForPeer(ctx context.Context, r *Router, refs []*wire.SessionRef) []wire.RenewReply_Answer {
+	done := make(chan []wire.RenewReply_Answer, 1)
+	s.RenewAtVoters(&Renewal{Router: r, Sessions: refs, Everyone: true, Done: func(a []wire.RenewReply_Answer) { done <- a }})
+	select {
+	case answers := <-done:
+		return answers
+	case <-ctx.Done():
+		return nil
+	}
+}
+
+// Delegate returns another node that may be able to ask the voters for this node, or "".
+func (r *Router) Delegate() string {
+	via, voter := r.Detour(), r.lastVoter.Load()
+	if via != "" || voter == nil {
+		return via
+	}
+	return *voter
+}

@@ -1,0 +1,58 @@
+package expiry
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/oarlock/oarlock/node/internal/env"
+	"github.com/oarlock/oarlock/node/internal/wire"
+)
+
+// A voter does not answer while its log is two memberships ahead, and counts a new membership as contact.
+func TestPromises_MembershipChange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, refs := NewPromises(env.NewVirtual(time.Now())), []*wire.SessionRef{{Session: 1, Ttl: int64(time.Second)}}
+		p.SetMembers(&wire.VoterState{Change: 3}, 5)
+		time.Sleep(time.Minute)
+		if got := p.Silence(refs, 3); got.GetVoter() == nil || got.GetLeft()[0] >= 0 {
+			t.Errorf("before the change: got %v, want silence", got)
+		}
+		if got := p.Silence(refs, 6); got.GetVoter() != nil {
+			t.Errorf("during the change: got %v, want no voter", got)
+		}
+		p.SetMembers(&wire.VoterState{Change: 6}, 6)
+		if got := p.Silence(refs, 6); got.GetVoter() == nil || got.GetLeft()[0] <= int64(time.Second) {
+			t.Errorf("after the change: got %v, want a whole TTL", got)
+		}
+	})
+}
+
+// A voter tells an ended session from a session that it has not applied yet.
+func TestPromises_Renew(t *testing.T) {
+	p := NewPromises(env.NewVirtual(time.Now()))
+	p.noteLogged(2, true)
+	got, _ := p.Renew([]*wire.SessionRef{{Session: 1, Ttl: 1}, {Session: 2, Ttl: 1}, {Session: 3, Ttl: 1}, {Session: 2, Ttl: -1}}, 0)
+	want := []wire.RenewReply_Answer{wire.RenewReply_GONE, wire.RenewReply_PROMISED, wire.RenewReply_PROMISED, wire.RenewReply_BUSY}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+	p.noteLogged(2, false)
+	if got, _ := p.Renew([]*wire.SessionRef{{Session: 2, Ttl: 1}}, 0); got[0] != wire.RenewReply_RECALLED {
+		t.Errorf("got %v after a recall, want a refusal", got)
+	}
+}
+
+// Repeated outages leave time in which dead sessions expire.
+func TestOutages_Repeated(t *testing.T) {
+	var o Outages
+	for second := range time.Duration(25) {
+		if second%5 != 0 {
+			o.Led(second*time.Second, time.Second)
+		}
+	}
+	if got := o.Recovered(); got != 6*time.Second {
+		t.Errorf("got %v, want the end of the first outage at 6s", got)
+	}
+}

@@ -1,0 +1,104 @@
+package expiry
+
+import (
+	"context"
+	"time"
+
+	"github.com/oarlock/oarlock/fsm"
+	"github.com/oarlock/oarlock/fsm/fsmpb"
+	"github.com/oarlock/oarlock/node/internal/shard/owner"
+	"github.com/oarlock/oarlock/node/internal/wire"
+)
+
+// promised postpones the checks of sessions to which the owner's replica has made promises. The owner
+// therefore asks no voter about a holder that reaches it.
+func (r *sessionTracker) promised(refs []*wire.SessionRef, answers []wire.RenewReply_Answer) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	now, renewed := r.rt.Clock.Now(), uint64(0)
+	for i, ref := range refs {
+		if s := r.m[fsm.Token(ref.GetSession())]; s != nil && answers[i] == wire.RenewReply_PROMISED {
+			s.keptUntil = owner.Promise(s.keptUntil, now, time.Duration(ref.GetTtl()))
+			s.heard, s.latenessAtRenewal = now, r.totalLateness
+			renewed++
+		}
+	}
+	r.rt.Stats.Sessions.InMemory.Add(renewed)
+}
+
+// confirmSilence asks the voters about sessions. It marks and returns those that may expire, and
+// reschedules the rest.
+func (r *sessionTracker) confirmSilence(ctx context.Context, ids []uint64) []uint64 {
+	poll := newSilencePoll(r.rt.Clock, len(ids))
+	logged, refs := r.inLog(ids), make([]*wire.SessionRef, len(ids))
+	for i, s := range logged {
+		refs[i] = &wire.SessionRef{Session: ids[i], Ttl: int64(s.TTL)}
+	}
+	poll.collect(ctx, r.owner.AskVoters(refs), r.rt.Timing())
+	expired, recalls := r.judge(poll, logged)
+	if len(recalls) > 0 {
+		r.recall(ctx, recalls)
+	}
+	return expired
+}
+
+// judge returns the sessions that a poll lets expire, and those to recall.
+func (r *sessionTracker) judge(poll *silencePoll, sessions []fsm.Session) (expired []uint64, recalls []*fsmpb.Checkpoint_Silence) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	now := r.rt.Clock.Now()
+	for i, logged := range sessions {
+		s := r.m[logged.ID]
+		if s == nil {
+			continue
+		}
+		s.heard = max(s.heard, poll.heard[i])
+		end, answered := owner.MajorityEnd(poll.answers[i])
+		next, recall := now+maxExpiryInterval, false
+		switch heardUntil := s.heard + fsm.SessionLimit(logged.TTL); {
+		case !answered || !owner.Expires(s.Session, poll.asked, 0):
+		case owner.Silent(poll.answers[i], poll.asked):
+			s.Expiring = true
+			r.deadlines.remove(s)
+			expired = append(expired, uint64(s.id))
+			continue
+		case !takesPromises(logged):
+			end, recall = owner.MajorityEnd(poll.answersAfter(i, logged.Heard))
+			if recall {
+				s.TTL = logged.TTL
+				s.Session = owner.Recalled(s.Session, poll.asked, end, now)
+			}
+		case s.heard != 0 && now < heardUntil:
+			next = min(end, heardUntil)
+		case end-now < logged.TTL/8: // A recall would gain little.
+			next = end
+		default: // No voter has heard the session. Some only assume a promise.
+			recall = true
+		}
+		if recall {
+			s.recalling = true
+			recalls = append(recalls, idleCheckpoint(s, logged.Heard, now))
+		}
+		r.deadlines.put(s, max(next, now+minExpiryInterval))
+	}
+	return expired, recalls
+}
+
+// recall takes one of the two steps that return sessions from the voters to the owner. Each restart and
+// membership change makes voters assume a new promise, which could otherwise keep a dead session forever.
+func (r *sessionTracker) recall(ctx context.Context, sessions []*fsmpb.Checkpoint_Silence) {
+	r.rt.Stats.Sessions.Checkpoints.Add(1)
+	r.rt.Stats.Sessions.Checkpointed.Add(uint64(len(sessions)))
+	res, err := r.owner.Submit(ctx, &fsmpb.Op{Kind: &fsmpb.Op_Checkpoint{Checkpoint: &fsmpb.Checkpoint{Sessions: sessions, Recall: true}}})
+	if err != nil || res.GetStatus() != fsmpb.Result_OK {
+		return // The next poll shows which step is due.
+	}
+	for _, c := range sessions {
+		logged, _ := r.owner.Machine().Session(fsm.Token(c.GetId()))
+		r.mu.Lock()
+		if s := r.m[logged.ID]; s != nil && s.recalling {
+			s.promised = logged.Promised
+		}
+		r.mu.Unlock()
+	}
+}

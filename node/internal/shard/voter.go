@@ -1,0 +1,86 @@
+package shard
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/oarlock/oarlock/node/internal/shard/expiry"
+	"github.com/oarlock/oarlock/node/internal/wire"
+)
+
+// sessionVoter is a replica's part in keeping sessions alive.
+type sessionVoter struct {
+	promises       *expiry.Promises
+	readingMembers atomic.Bool
+	outages        expiry.Outages
+}
+
+// Promise renews sessions at the local replica. It returns no answers if there is none, and no voter if
+// the promises do not count toward a majority.
+func (local *Local) Promise(refs []*wire.SessionRef) ([]wire.RenewReply_Answer, *wire.VoterState) {
+	rep := local.Replica()
+	if rep == nil {
+		return nil, nil
+	}
+	answers, voter := rep.promises.Renew(refs, rep.priorChange())
+	if o := local.Owned(); o != nil {
+		o.Timers.Promised(refs, answers)
+	}
+	return answers, voter
+}
+
+// Silence tells an owner how long the local replica's promises last.
+func (local *Local) Silence(refs []*wire.SessionRef) *wire.SilenceReply {
+	rep := local.Replica()
+	if rep == nil {
+		return &wire.SilenceReply{}
+	}
+	return rep.promises.Silence(refs, rep.priorChange())
+}
+
+// AskVoters implements expiry.Owner.
+func (o *Ownership) AskVoters(refs []*wire.SessionRef) <-chan *wire.SilenceReply {
+	voters := o.raft.Voters(o.local.ID)
+	replies := make(chan *wire.SilenceReply, len(voters))
+	for _, node := range voters {
+		if node == o.rt.ID.Node {
+			replies <- o.local.Silence(refs)
+			continue
+		}
+		o.rt.Tasks.Go(func() { // Stops at its timeout, or with the ownership.
+			ctx, cancel := context.WithTimeout(o.ctx, o.rt.AttemptTimeout())
+			defer cancel()
+			q, reply := &wire.SilenceRequest{Header: o.peers.Header(), Shard: uint32(o.local.ID), Sessions: refs}, &wire.SilenceReply{}
+			if err := o.peers.CallUrgent(ctx, node, wire.MethodSilence, q, reply); err != nil {
+				reply = nil
+			}
+			replies <- reply
+		})
+	}
+	return replies
+}
+
+func (rep *Replica) priorChange() uint64 { return rep.raft.PriorChange(rep.local.ID, rep.ID) }
+
+// noteLeader records that the replica has a leader, and reads the membership if it may have changed.
+func (rep *Replica) noteLeader(now time.Duration) {
+	rep.outages.Led(now, rep.rt.Config.ElectionTimeout)
+	if rep.promises.NeedsMembers(rep.raft.LastChange(rep.local.ID, rep.ID)) && rep.readingMembers.CompareAndSwap(false, true) {
+		rep.rt.Tasks.Go(rep.readMembers) // Stops within an attempt's timeout.
+	}
+}
+
+func (rep *Replica) readMembers() {
+	defer rep.readingMembers.Store(false)
+	committed := rep.raft.Position(rep.local.ID, rep.ID).Committed
+	m, err := rep.raft.Members(rep.rt.Ctx, rep.local.ID, rep.rt.AttemptTimeout())
+	if err != nil {
+		return
+	}
+	var voter *wire.VoterState
+	if m.Voters[rep.ID] != "" {
+		voter = &wire.VoterState{Shard: uint32(rep.local.ID), Replica: rep.ID, Change: m.Change, Voters: uint32(len(m.Voters))}
+	}
+	rep.promises.SetMembers(voter, committed)
+}
