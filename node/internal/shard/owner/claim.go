@@ -44,6 +44,16 @@ type Plan struct {
 	Wait     time.Duration // counted from the instant that WaitFrom returns
 }
 
+// AfterNotice returns the last claim as a leader may treat it once an owner has said that its token
+// ended. Such a notice stays true, because an ended token is never revived. It says nothing about a
+// later claim, even by the same process.
+func AfterNotice(last fsm.Claim, ended fsm.Token) fsm.Claim {
+	if ended != 0 && ended == last.Token {
+		last.Released = true
+	}
+	return last
+}
+
 // NeedsConfirmation reports whether a leader must confirm its leadership before it plans to replace
 // last, the latest claim that it has applied. A released claim has no lease to wait for. If that
 // claim is no longer the latest, the state machine rejects the new one.

@@ -196,9 +196,12 @@ func (m *model) doOwner(s *state, x action) (breach string) {
 	switch x.move {
 	case claimStart:
 		n.claim = claiming{phase: claimConfirming, term: n.raft.pubTerm, t0: n.now}
-		if x.c == unconfirmed {
-			m.plan(s, i)
-		} else {
+		switch {
+		case x.c == unconfirmed:
+			m.plan(s, i, 0)
+		case x.c >= firstNotice:
+			m.plan(s, i, s.notices[x.c-firstNotice])
+		default:
 			s.ask(i, true, atOnce)
 		}
 	case confirmStart:
@@ -227,6 +230,10 @@ func (m *model) doOwner(s *state, x action) (breach string) {
 		s.writes++
 		n.enqueue(entry{kind: writeEntry})
 	case release:
+		if x.c == byNotice {
+			m.giveNotice(s, i)
+			break
+		}
 		m.handOver(s, i, atOnce)
 	case expire:
 		m.expire(s, i)

@@ -10,7 +10,7 @@ import (
 // Every rule is necessary: without it, a reproducible walk violates a guarantee. With the real
 // rules, walks from the same seed violate nothing.
 func TestModel_Mutants(t *testing.T) {
-	for _, x := range slices.Concat(mutants(), voteMutants(), rollCallMutants(), resizeMutants()) {
+	for _, x := range slices.Concat(mutants(), voteMutants(), rollCallMutants(), resizeMutants(), noticeMutants()) {
 		t.Run(x.name, func(t *testing.T) {
 			t.Parallel()
 			m := &model{bounds: fixed(), rules: shipped()}

@@ -21,6 +21,7 @@ func (m *model) ownerMoves(s *state, i int, add func(action)) {
 			if !NeedsConfirmation(n.machine.claim) {
 				add(act(claimStart, i, 0, unconfirmed))
 			}
+			m.noticeMoves(s, i, add)
 		}
 		if n.own.token != 0 && n.own.word != ended && m.rules.lease.leads(v, uint64(n.own.term)) {
 			both(confirmStart, 0)
@@ -78,6 +79,9 @@ func (m *model) workMoves(s *state, i int, add func(action), both func(move, int
 	}
 	if n.batch.phase == slotFree && s.releases < m.releases {
 		both(release, 0)
+		if m.notices {
+			add(act(release, i, 0, byNotice))
+		}
 	}
 	if !n.own.known || !room {
 		return
@@ -133,21 +137,21 @@ func (m *model) readDone(s *state, i int) {
 		n.claim = claiming{}
 		return
 	}
-	m.plan(s, i)
+	m.plan(s, i, 0)
 }
 
 // unconfirmed marks the start of a claim that skips the confirmation.
 const unconfirmed = 1
 
-// plan decides how node i replaces the last claim that it has applied.
-func (m *model) plan(s *state, i int) {
+// plan decides how node i replaces the last claim that it has applied. notice may be 0.
+func (m *model) plan(s *state, i int, notice fsm.Token) {
 	n := &s.nodes[i]
 	held := fsm.Token(0)
 	if m.good(s, i) {
 		held = fsm.Token(n.own.token)
 	}
 	n.claim.phase, n.claim.since = claimWaiting, n.claimedAt
-	n.claim.plan = m.rules.claim.plan(n.machine.claim, m.me(s, i), held, false)
+	n.claim.plan = m.rules.claim.plan(m.rules.claim.afterNotice(n.machine.claim, notice), m.me(s, i), held, false)
 	n.claim.t0 = m.waitFrom(s, i)
 }
 

@@ -24,6 +24,8 @@ type claimRules struct {
 	lastHeard func(received, silence time.Duration) time.Duration
 	mayClaim  func(p Plan, from, now time.Duration) bool
 	owns      func(applied, attempt uint64, accepted bool, after View, term uint64) bool
+
+	afterNotice func(fsm.Claim, fsm.Token) fsm.Claim
 }
 
 type leaseRules struct {
@@ -75,7 +77,7 @@ type steps struct {
 
 func shipped() rules {
 	return rules{
-		claim:    claimRules{Confirmed, PlanClaim, WaitFrom, LastHeard, MayClaim, Owns},
+		claim:    claimRules{Confirmed, PlanClaim, WaitFrom, LastHeard, MayClaim, Owns, AfterNotice},
 		lease:    leaseRules{Good, Extend, Extends, Leads},
 		rollCall: rollCallRules{Present, PresentBusy, QuorumSince},
 		resize:   resizeRules{ResizeLease, Asked, LoggedTTL, Granted, fsm.Life.Resized},

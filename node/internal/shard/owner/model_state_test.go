@@ -216,6 +216,8 @@ type state struct {
 	expired                            bool  // some node has applied the end of the session
 	writes, releases, restarts, drifts uint8
 	resizes                            uint8
+
+	notices [2]fsm.Token // all that were ever sent
 }
 
 // bounds holds the limits and the initial state of a search.
@@ -231,6 +233,7 @@ type bounds struct {
 	step      [members + 1]int32
 	old       [members]bool // the node runs release 0.1.0, whose votes report no silence
 	sessions  bool
+	notices   bool
 	rollCalls bool
 	busyCalls bool         // the roll calls are those of a busy shard
 	eager     bool         // see settle

@@ -2,6 +2,7 @@ package owner
 
 import (
 	"os"
+	"slices"
 	"strconv"
 	"testing"
 )
@@ -21,7 +22,7 @@ type scenario struct {
 }
 
 func scenarios() []scenario {
-	return append(resizeScenarios(), []scenario{
+	return slices.Concat(resizeScenarios(), noticeScenarios(), []scenario{
 		{"Owner", func(b *bounds) { b.writes, b.releases, b.restarts, b.forwards = 2, 2, 1, 2 }},
 		{"OwnerOfUnevenLeases", func(b *bounds) { b.lease = [members]int32{400, 200, 300} }},
 		{"OwnerAfterRelease", func(b *bounds) { b.restarts, b.releases, b.forwards, b.prepare = 1, 2, 2, released }},
@@ -41,7 +42,7 @@ func scenarios() []scenario {
 		{"SlowOwner", slowOwner},
 		{"SlowHolder", slowHolder},
 		{"Overtaken", func(b *bounds) { silent(b, 800, 700); patient(b); b.script, b.releases = overtaken(), 1 }},
-	}...)
+	})
 }
 
 // Random walks from fixed seeds check that the guarantees hold under all faults:
