@@ -4,10 +4,10 @@ import "testing"
 
 // defaults holds dragonboat's settings before this package changes them. Variables are initialized
 // before any init function runs.
-var defaults = [6]uint64{receivedMessages, proposals, entriesInMemory, freeInMemory, bytesToApply, bytesToSend}
+var defaults = [7]uint64{receivedMessages, proposals, entriesInMemory, freeInMemory, bytesToApply, bytesToSend, queuedReads}
 
 func TestQueues(t *testing.T) {
-	if want := [6]uint64{1024, 2048, 512, 96, 64 << 20, 64 << 20}; defaults != want {
+	if want := [7]uint64{1024, 2048, 512, 96, 64 << 20, 64 << 20, 4096}; defaults != want {
 		t.Errorf("the library has sizes of %d, and had %d when those here were chosen: look whether they still fit", defaults, want)
 	}
 }

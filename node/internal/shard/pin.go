@@ -24,7 +24,7 @@ func (local *Local) Pin(ctx context.Context, stale bool) (*fsm.Snapshot, uint64,
 		return nil, 0, errors.New("the node's disk is stalled")
 	}
 	if !stale {
-		if err := local.raft.Read(ctx, local.ID, local.rt.Timing().Election); err != nil {
+		if err := local.raft.ReadShared(ctx, local.ID, local.rt.Timing().Election); err != nil {
 			return nil, 0, fmt.Errorf("the replica cannot confirm that it is current: %w", err)
 		}
 	}

@@ -82,7 +82,7 @@ type syncState struct {
 // whether it has.
 func (rep *Replica) Refresh(ctx context.Context) bool {
 	now := int64(rep.now())
-	if rep.raft.Read(ctx, rep.local.ID, rep.rt.Timing().Election) != nil {
+	if rep.raft.ReadShared(ctx, rep.local.ID, rep.rt.Timing().Election) != nil {
 		return false
 	}
 	for {
@@ -106,5 +106,5 @@ func (rep *Replica) CatchingUp() bool { return !rep.added && rep.freshAt.Load() 
 
 // CatchUp waits, up to the timeout, until the local replica has applied all committed entries.
 func (local *Local) CatchUp(ctx context.Context, timeout time.Duration) error {
-	return local.raft.Read(ctx, local.ID, timeout)
+	return local.raft.ReadShared(ctx, local.ID, timeout)
 }

@@ -1,0 +1,65 @@
+package raft
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+)
+
+// maxSharedReads is the number of shared reads that a replica has in flight. With only one, a lost
+// answer would delay all callers.
+const maxSharedReads = 4
+
+// sharedReads numbers the shared reads of a replica.
+type sharedReads struct {
+	slots     chan struct{} // holds an element for each read in flight
+	begun     atomic.Uint64
+	succeeded atomic.Uint64 // the read that succeeded last
+}
+
+// ReadShared is Read for callers whose number has no bound. They share a few reads, and so leave room
+// in dragonboat's queues for the confirmations of a lease. A caller may first wait for two other
+// reads, each for up to timeout.
+func (h *Host) ReadShared(ctx context.Context, shard uint64, timeout time.Duration) error {
+	h.mu.RLock()
+	s := h.replicas[shard]
+	h.mu.RUnlock()
+	if s == nil {
+		return h.Read(ctx, shard, timeout)
+	}
+	// A read keeps its slot after its caller has left, because dragonboat still has the request.
+	return s.reads.do(ctx, 2*timeout, func() error { return h.Read(context.WithoutCancel(ctx), shard, timeout) })
+}
+
+// do waits up to patience for a slot. It then calls read, unless a read that began after the call of
+// do has succeeded. An earlier read may have missed a commit.
+func (r *sharedReads) do(ctx context.Context, patience time.Duration, read func() error) error {
+	earlier := r.begun.Load()
+	select {
+	case r.slots <- struct{}{}:
+	case <-time.After(patience):
+		return ErrOutcomeUnknown
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if r.succeeded.Load() > earlier {
+		<-r.slots
+		return nil
+	}
+	done := make(chan error, 1)
+	go func() { // stops when the read ends, at the latest with the replica
+		number := r.begun.Add(1)
+		err := read()
+		if err == nil {
+			r.succeeded.Store(number)
+		}
+		<-r.slots
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}

@@ -1,0 +1,58 @@
+package raft
+
+import (
+	"errors"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/oarlock/oarlock/node/internal/logbridge"
+	"github.com/oarlock/oarlock/transport/memnet"
+)
+
+// A burst of reads on every replica succeeds, and does not delay the leader's confirmation.
+func TestHost_ReadShared_Burst(t *testing.T) {
+	defer logbridge.Attach(hclog.NewNullLogger())()
+	synctest.Test(t, func(t *testing.T) {
+		const delay, burst = 20 * time.Millisecond, 1000
+		hosts := startGroup(t, memnet.New(memnet.Options{Delay: delay}), 3, func(uint64) vfs.FS { return vfs.NewMem() })
+		leader := hosts[(&five{t: t, hosts: hosts}).leader()]
+		time.Sleep(time.Second)
+		var readers sync.WaitGroup
+		defer readers.Wait()
+		var report sync.Once
+		for _, h := range hosts {
+			for range burst {
+				readers.Go(func() {
+					time.Sleep(delay)
+					if err := h.ReadShared(t.Context(), 1, time.Second); err != nil {
+						report.Do(func() { t.Errorf("a read of the burst: %v", err) })
+					}
+				})
+			}
+		}
+		time.Sleep(delay)
+		began := time.Now()
+		if err := leader.Read(t.Context(), 1, time.Second); err != nil || time.Since(began) > 3*delay {
+			t.Errorf("the confirmation: got %v after %v, want success in one round trip", err, time.Since(began))
+		}
+	})
+}
+
+// A read that was already in flight does not answer a caller.
+func TestSharedReads_EarlierReadDoesNotCount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := sharedReads{slots: make(chan struct{}, 1)}
+		go func() { // stops after a second
+			_ = r.do(t.Context(), time.Minute, func() error { time.Sleep(time.Second); return nil })
+		}()
+		synctest.Wait()
+		if err := r.do(t.Context(), time.Minute, func() error { return ErrNotAppended }); !errors.Is(err, ErrNotAppended) {
+			t.Errorf("got %v, want the error of the caller's own read", err)
+		}
+	})
+}
