@@ -108,7 +108,7 @@ func TestOwnership_Follows(t *testing.T) {
 		writers.Wait()
 		k := slices.IndexFunc(nodes, func(n *Node) bool { return n.ID() == other.GetNode() })
 		g := nodes[k].shardParts(1)
-		if got := g.local.Follow(t.Context(), other.GetId()+1).GetOutcome(); got == wire.Outcome_DONE {
+		if got := g.local.Follow(t.Context(), &wire.FollowRequest{Replica: other.GetId() + 1}).GetOutcome(); got == wire.Outcome_DONE {
 			t.Error("a node answered for a replica that it has not")
 		}
 		q := &wire.ChangesRequest{}

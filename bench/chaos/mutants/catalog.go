@@ -58,6 +58,11 @@ func leaseMutants() []mutant {
 		name: "hand-over-skips-drain", pkg: "node/internal/shard", run: "shard-hand-over", check: earlyGrant,
 		from: "drained = o.drain(ctx, o.rt.Config.DrainTimeout)",
 		to:   "drained = true",
+	}, {
+		name: "notice-ends-any-token", pkg: "node/internal/shard/owner",
+		testPkg: "node/internal/scenario/ownership", run: "TestHandOver_NoticeIsNotReused", check: "the former ownership",
+		from: "ended != 0 && ended == last.Token",
+		to:   "ended != 0",
 	}}
 }
 

@@ -27,6 +27,7 @@ func TestGolden_Protobuf(t *testing.T) {
 		"method Canvass": wire.MethodCanvass, "method Call": wire.MethodCall, "method Idle": wire.MethodIdle,
 		"method ForwardOrigin": wire.MethodForwardOrigin, "method ForwardProbe": wire.MethodForwardProbe,
 		"method Take": wire.MethodTake, "method Buckets": wire.MethodBuckets, "method Ping": wire.MethodPing,
+		"method Silence": wire.MethodSilence, "method Succeed": wire.MethodSucceed,
 		"code Foreign": wire.CodeForeign, "code Version": wire.CodeVersion, "code Invalid": wire.CodeInvalid,
 		"code Closing": wire.CodeClosing, "code Twin": wire.CodeTwin,
 	} {

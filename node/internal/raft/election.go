@@ -33,3 +33,11 @@ func (h *Host) Replace(shard, replica, lost, term uint64) {
 		h.net.Replace(shard, replica, lost, term, leader == 0)
 	}
 }
+
+// Succeed makes replicas here campaign at their leaders' request. The call may have no effect.
+func (h *Host) Succeed(all []raftnet.Succession) {
+	for _, s := range all {
+		h.Wake(s.Shard)
+	}
+	h.net.Succeed(all)
+}

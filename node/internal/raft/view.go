@@ -33,11 +33,15 @@ func (h *Host) InSyncAt(shard, replica, term uint64) time.Time {
 
 // View returns what Raft currently publishes about the shard, for a confirmation. It is expensive
 // for a group with many voters.
-func (h *Host) View(shard uint64) owner.View {
+func (h *Host) View(shard uint64) owner.View { return h.ViewAfter(shard, owner.View{}) }
+
+// ViewAfter is View for the end of a confirmation. It has the last change of members whenever before
+// does. Otherwise a group that has just turned out to be small would seem to have changed.
+func (h *Host) ViewAfter(shard uint64, before owner.View) owner.View {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	v := h.leadsLocked(shard)
-	if v.Self && !h.replicas[shard].size.small(v.Term) {
+	if v.Self && (before.Change != 0 || !h.replicas[shard].size.small(v.Term)) {
 		v.Change = h.infoLocked(shard).ConfigChangeIndex
 	}
 	return v

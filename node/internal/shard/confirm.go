@@ -87,8 +87,7 @@ func (o *Ownership) confirmLoop(ctx context.Context) {
 func (o *Ownership) confirm(ctx context.Context) {
 	term := o.term.Load()
 	t0, ok := o.replica.confirmLeadership(ctx, term)
-	// Retry a quick failure. Early on, the group's size may become known during the confirmation,
-	// which changes the view.
+	// Retry a quick failure. For example, a change of members voids a confirmation.
 	if !ok && o.rt.Clock.Now()-t0 < o.rt.Config.OwnerLease/10 {
 		t0, ok = o.replica.confirmLeadership(ctx, term)
 	}

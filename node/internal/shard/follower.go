@@ -1,8 +1,10 @@
 package shard
 
 import (
+	"cmp"
 	"context"
 	"sync"
+	"time"
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
@@ -26,7 +28,7 @@ func (o *Ownership) CheckFollower(ctx context.Context, to uint64) (reply *wire.F
 	if _, err := o.Submit(ctx, &fsmpb.Op{Kind: &fsmpb.Op_Touch{Touch: &fsmpb.Touch{}}}); err != nil {
 		return nil, false
 	}
-	return o.askFollower(ctx, to)
+	return o.askFollower(ctx, to, 0)
 }
 
 // HasLog reports whether a replica has stored what is applied here. Unlike CheckFollower, it needs
@@ -42,30 +44,38 @@ func (o *Ownership) HasLog(ctx context.Context, to uint64) bool {
 }
 
 // askFollower waits until a replica has applied what is applied here, and reports whether it has.
-func (o *Ownership) askFollower(ctx context.Context, to uint64) (reply *wire.FollowReply, follows bool) {
+// If enough is not 0, a replica that has applied that index may answer without a Raft read.
+func (o *Ownership) askFollower(ctx context.Context, to, enough uint64) (reply *wire.FollowReply, follows bool) {
 	local := o.local
 	// Read the index before asking, so that later writes do not count as lag.
 	applied := o.Machine().Applied()
-	node := local.NodeOf(to)
-	if node == "" { // The replica is from a layout older than any that this process has seen.
-		node = o.replica.Voting()[to]
-	}
 	reply = &wire.FollowReply{}
-	err := o.peers.Call(ctx, node, wire.MethodFollow, &wire.FollowRequest{Header: o.peers.Header(), Shard: uint32(local.ID), Replica: to}, reply)
-	return reply, err == nil && reply.GetOutcome() == wire.Outcome_DONE && reply.GetApplied() >= applied
+	err := o.peers.Call(ctx, o.nodeOf(to), wire.MethodFollow, &wire.FollowRequest{Header: o.peers.Header(), Shard: uint32(local.ID), Replica: to, Enough: enough}, reply)
+	return reply, err == nil && reply.GetOutcome() == wire.Outcome_DONE && reply.GetApplied() >= cmp.Or(enough, applied)
+}
+
+func (o *Ownership) nodeOf(replica uint64) string {
+	if node := o.local.NodeOf(replica); node != "" {
+		return node
+	}
+	return o.replica.Voting()[replica] // The replica is from a layout older than any that this process has seen.
+}
+
+// mayOwn reports whether the shard may be handed to rep, which may be nil. It verifies the replica ID,
+// because a new node may have a dead node's address. A node refuses if it is about to close, recently
+// failed to own the shard, or has a stalled disk.
+func (rep *Replica) mayOwn(id uint64) bool {
+	if rep == nil || rep.ID != id || rep.machine.Load() == nil {
+		return false
+	}
+	return !rep.retiring.Load() && !rep.store.Stalled() && !rep.failures.inBackoff(rep.now())
 }
 
 // Follow serves a check of whether the local replica keeps up. It waits until everything
-// committed is applied and returns the applied index. It verifies the replica ID, because a new
-// node may have a dead node's address.
-//
-// A node refuses if it is about to close, recently failed to own the shard, or has a stalled disk, so that
-// the shard is not handed to it.
-func (local *Local) Follow(ctx context.Context, replica uint64) *wire.FollowReply {
+// committed is applied and returns the applied index. A replica that may not own the shard refuses.
+func (local *Local) Follow(ctx context.Context, q *wire.FollowRequest) *wire.FollowReply {
 	rep := local.Replica()
-	running := rep != nil && rep.ID == replica && rep.machine.Load() != nil
-	mayOwn := running && !local.retiring.Load() && !local.store.Stalled() && !rep.failures.inBackoff(rep.now())
-	if !mayOwn || local.awaitCommitted(ctx) != nil {
+	if !rep.mayOwn(q.GetReplica()) || !rep.keepsUp(q.GetEnough()) && local.awaitCommitted(ctx) != nil {
 		return &wire.FollowReply{Outcome: wire.Outcome_NOT_OWNER}
 	}
 	applied := rep.machine.Load().Applied()
@@ -76,6 +86,13 @@ func (local *Local) Follow(ctx context.Context, replica uint64) *wire.FollowRepl
 	unsteady := local.flapping.recent(rep.now(), local.rt.Timing()) || local.fitness.Verdict() != fitness.Fit
 	stopping := local.yielding.Load() // The replica still votes, but is the last choice as an owner.
 	return &wire.FollowReply{Outcome: wire.Outcome_DONE, Applied: applied, Unsteady: unsteady || stopping, Busy: local.workers.Runs(local) || stopping}
+}
+
+// keepsUp reports whether the replica has applied index, which is not 0, and is in touch with a leader.
+func (rep *Replica) keepsUp(index uint64) bool {
+	contact := rep.raft.Contact(rep.local.ID)
+	inTouch := time.Since(contact.At) < rep.rt.Config.ElectionTimeout/2 && rep.canReplyTo(contact.Leader)
+	return index != 0 && rep.Machine().Applied() >= index && inTouch
 }
 
 // awaitCommitted waits until the local replica has applied everything that is committed.

@@ -57,7 +57,25 @@ func (o *Ownership) offer(ctx context.Context, successor SuccessorFunc) error {
 	if !idle {
 		return nil
 	}
-	return o.HandOver(ctx, to)
+	if err := o.HandOver(ctx, to); err != nil {
+		return err
+	}
+	o.awaitNextClaim(ctx)
+	return nil
+}
+
+// awaitNextClaim waits briefly for the successor's claim. The next steps of a shutdown send requests
+// to the owners, which would fail and slow the successor down.
+func (o *Ownership) awaitNextClaim(ctx context.Context) {
+	patience := o.rt.Config.ElectionTimeout / 10
+	ctx, cancel := base.WithStepTimeout(ctx, patience)
+	defer cancel()
+	for {
+		changed := o.ownersChanged.Next()
+		if o.Machine().LastClaim().Token != o.token || !syncx.SleepOrWake(ctx, changed, patience) {
+			return
+		}
+	}
 }
 
 // Retire gives up all remaining shards for good. It calls lastWrites once the callbacks have
@@ -107,13 +125,22 @@ func (s *Set) Retire(ctx context.Context, successor SuccessorFunc, lastWrites fu
 }
 
 // eachOwned concurrently calls f for the shards that this node owns, and returns the first error.
+// The handovers that f starts proceed in lockstep.
 func (s *Set) eachOwned(f func(*Ownership) error) error {
-	errs := make([]error, len(s.Locals))
-	var wg sync.WaitGroup
-	for i, local := range s.Locals {
+	var owned []*Ownership
+	for _, local := range s.Locals {
 		if o := local.Owned(); o != nil {
-			wg.Go(func() { errs[i] = f(o) }) // Stops with the handover, which the drain timeout limits.
+			owned = append(owned, o)
+			s.lockstep.ended.expect(o)
 		}
+	}
+	errs := make([]error, len(owned))
+	var wg sync.WaitGroup
+	for i, o := range owned {
+		wg.Go(func() { // Stops with the handover, which the drain timeout limits.
+			defer s.lockstep.ended.leave(o)
+			errs[i] = f(o)
+		})
 	}
 	wg.Wait()
 	return cmp.Or(errs...)

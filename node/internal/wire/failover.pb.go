@@ -192,6 +192,180 @@ func (x *CanvassReply) GetLastIndex() uint64 {
 	return 0
 }
 
+// SucceedRequest hands shards to the receiver, which campaigns for them.
+type SucceedRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Header        *Header                `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Notices       []*ReleaseNotice       `protobuf:"bytes,2,rep,name=notices,proto3" json:"notices,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SucceedRequest) Reset() {
+	*x = SucceedRequest{}
+	mi := &file_node_internal_wire_failover_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SucceedRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SucceedRequest) ProtoMessage() {}
+
+func (x *SucceedRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_node_internal_wire_failover_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SucceedRequest.ProtoReflect.Descriptor instead.
+func (*SucceedRequest) Descriptor() ([]byte, []int) {
+	return file_node_internal_wire_failover_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *SucceedRequest) GetHeader() *Header {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *SucceedRequest) GetNotices() []*ReleaseNotice {
+	if x != nil {
+		return x.Notices
+	}
+	return nil
+}
+
+// A ReleaseNotice says that an ownership has ended for good, and that its callbacks have returned.
+type ReleaseNotice struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Shard         uint32                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
+	Replica       uint64                 `protobuf:"varint,2,opt,name=replica,proto3" json:"replica,omitempty"` // the successor
+	Token         uint64                 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
+	Term          uint64                 `protobuf:"varint,4,opt,name=term,proto3" json:"term,omitempty"`                            // in which the sender leads
+	LastIndex     uint64                 `protobuf:"varint,5,opt,name=last_index,json=lastIndex,proto3" json:"last_index,omitempty"` // of the sender's log
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReleaseNotice) Reset() {
+	*x = ReleaseNotice{}
+	mi := &file_node_internal_wire_failover_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReleaseNotice) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReleaseNotice) ProtoMessage() {}
+
+func (x *ReleaseNotice) ProtoReflect() protoreflect.Message {
+	mi := &file_node_internal_wire_failover_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReleaseNotice.ProtoReflect.Descriptor instead.
+func (*ReleaseNotice) Descriptor() ([]byte, []int) {
+	return file_node_internal_wire_failover_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *ReleaseNotice) GetShard() uint32 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+func (x *ReleaseNotice) GetReplica() uint64 {
+	if x != nil {
+		return x.Replica
+	}
+	return 0
+}
+
+func (x *ReleaseNotice) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *ReleaseNotice) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
+}
+
+func (x *ReleaseNotice) GetLastIndex() uint64 {
+	if x != nil {
+		return x.LastIndex
+	}
+	return 0
+}
+
+type SucceedReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Accepted      []uint32               `protobuf:"varint,1,rep,packed,name=accepted,proto3" json:"accepted,omitempty"` // shards
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SucceedReply) Reset() {
+	*x = SucceedReply{}
+	mi := &file_node_internal_wire_failover_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SucceedReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SucceedReply) ProtoMessage() {}
+
+func (x *SucceedReply) ProtoReflect() protoreflect.Message {
+	mi := &file_node_internal_wire_failover_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SucceedReply.ProtoReflect.Descriptor instead.
+func (*SucceedReply) Descriptor() ([]byte, []int) {
+	return file_node_internal_wire_failover_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *SucceedReply) GetAccepted() []uint32 {
+	if x != nil {
+		return x.Accepted
+	}
+	return nil
+}
+
 // PingRequest measures a round trip. The answer decides only how long the timeouts are.
 type PingRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -203,7 +377,7 @@ type PingRequest struct {
 
 func (x *PingRequest) Reset() {
 	*x = PingRequest{}
-	mi := &file_node_internal_wire_failover_proto_msgTypes[2]
+	mi := &file_node_internal_wire_failover_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -215,7 +389,7 @@ func (x *PingRequest) String() string {
 func (*PingRequest) ProtoMessage() {}
 
 func (x *PingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_failover_proto_msgTypes[2]
+	mi := &file_node_internal_wire_failover_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -228,7 +402,7 @@ func (x *PingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PingRequest.ProtoReflect.Descriptor instead.
 func (*PingRequest) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_failover_proto_rawDescGZIP(), []int{2}
+	return file_node_internal_wire_failover_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *PingRequest) GetHeader() *Header {
@@ -254,7 +428,7 @@ type PingReply struct {
 
 func (x *PingReply) Reset() {
 	*x = PingReply{}
-	mi := &file_node_internal_wire_failover_proto_msgTypes[3]
+	mi := &file_node_internal_wire_failover_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -266,7 +440,7 @@ func (x *PingReply) String() string {
 func (*PingReply) ProtoMessage() {}
 
 func (x *PingReply) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_failover_proto_msgTypes[3]
+	mi := &file_node_internal_wire_failover_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -279,7 +453,7 @@ func (x *PingReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PingReply.ProtoReflect.Descriptor instead.
 func (*PingReply) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_failover_proto_rawDescGZIP(), []int{3}
+	return file_node_internal_wire_failover_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *PingReply) GetDelay() uint32 {
@@ -306,7 +480,19 @@ const file_node_internal_wire_failover_proto_rawDesc = "" +
 	"\aOpinion\x12\v\n" +
 	"\aABSTAIN\x10\x00\x12\x10\n" +
 	"\fLEADER_ALIVE\x10\x01\x12\x0f\n" +
-	"\vLEADER_LOST\x10\x02\"Z\n" +
+	"\vLEADER_LOST\x10\x02\"{\n" +
+	"\x0eSucceedRequest\x12/\n" +
+	"\x06header\x18\x01 \x01(\v2\x17.oarlock.wire.v1.HeaderR\x06header\x128\n" +
+	"\anotices\x18\x02 \x03(\v2\x1e.oarlock.wire.v1.ReleaseNoticeR\anotices\"\x88\x01\n" +
+	"\rReleaseNotice\x12\x14\n" +
+	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x18\n" +
+	"\areplica\x18\x02 \x01(\x04R\areplica\x12\x14\n" +
+	"\x05token\x18\x03 \x01(\x04R\x05token\x12\x12\n" +
+	"\x04term\x18\x04 \x01(\x04R\x04term\x12\x1d\n" +
+	"\n" +
+	"last_index\x18\x05 \x01(\x04R\tlastIndex\"*\n" +
+	"\fSucceedReply\x12\x1a\n" +
+	"\baccepted\x18\x01 \x03(\rR\baccepted\"Z\n" +
 	"\vPingRequest\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.oarlock.wire.v1.HeaderR\x06header\x12\x1a\n" +
 	"\btroubled\x18\x02 \x01(\bR\btroubled\"!\n" +
@@ -326,24 +512,29 @@ func file_node_internal_wire_failover_proto_rawDescGZIP() []byte {
 }
 
 var file_node_internal_wire_failover_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_node_internal_wire_failover_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_node_internal_wire_failover_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_node_internal_wire_failover_proto_goTypes = []any{
 	(CanvassReply_Opinion)(0), // 0: oarlock.wire.v1.CanvassReply.Opinion
 	(*CanvassRequest)(nil),    // 1: oarlock.wire.v1.CanvassRequest
 	(*CanvassReply)(nil),      // 2: oarlock.wire.v1.CanvassReply
-	(*PingRequest)(nil),       // 3: oarlock.wire.v1.PingRequest
-	(*PingReply)(nil),         // 4: oarlock.wire.v1.PingReply
-	(*Header)(nil),            // 5: oarlock.wire.v1.Header
+	(*SucceedRequest)(nil),    // 3: oarlock.wire.v1.SucceedRequest
+	(*ReleaseNotice)(nil),     // 4: oarlock.wire.v1.ReleaseNotice
+	(*SucceedReply)(nil),      // 5: oarlock.wire.v1.SucceedReply
+	(*PingRequest)(nil),       // 6: oarlock.wire.v1.PingRequest
+	(*PingReply)(nil),         // 7: oarlock.wire.v1.PingReply
+	(*Header)(nil),            // 8: oarlock.wire.v1.Header
 }
 var file_node_internal_wire_failover_proto_depIdxs = []int32{
-	5, // 0: oarlock.wire.v1.CanvassRequest.header:type_name -> oarlock.wire.v1.Header
+	8, // 0: oarlock.wire.v1.CanvassRequest.header:type_name -> oarlock.wire.v1.Header
 	0, // 1: oarlock.wire.v1.CanvassReply.opinion:type_name -> oarlock.wire.v1.CanvassReply.Opinion
-	5, // 2: oarlock.wire.v1.PingRequest.header:type_name -> oarlock.wire.v1.Header
-	3, // [3:3] is the sub-list for method output_type
-	3, // [3:3] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	8, // 2: oarlock.wire.v1.SucceedRequest.header:type_name -> oarlock.wire.v1.Header
+	4, // 3: oarlock.wire.v1.SucceedRequest.notices:type_name -> oarlock.wire.v1.ReleaseNotice
+	8, // 4: oarlock.wire.v1.PingRequest.header:type_name -> oarlock.wire.v1.Header
+	5, // [5:5] is the sub-list for method output_type
+	5, // [5:5] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_node_internal_wire_failover_proto_init() }
@@ -358,7 +549,7 @@ func file_node_internal_wire_failover_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_node_internal_wire_failover_proto_rawDesc), len(file_node_internal_wire_failover_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   4,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -3058,6 +3058,7 @@ type FollowRequest struct {
 	Header        *Header                `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	Shard         uint32                 `protobuf:"varint,2,opt,name=shard,proto3" json:"shard,omitempty"`
 	Replica       uint64                 `protobuf:"varint,3,opt,name=replica,proto3" json:"replica,omitempty"` // which must be there
+	Enough        uint64                 `protobuf:"varint,4,opt,name=enough,proto3" json:"enough,omitempty"`   // if not 0, a replica that hears its leader and has applied this index skips the read
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3109,6 +3110,13 @@ func (x *FollowRequest) GetShard() uint32 {
 func (x *FollowRequest) GetReplica() uint64 {
 	if x != nil {
 		return x.Replica
+	}
+	return 0
+}
+
+func (x *FollowRequest) GetEnough() uint64 {
+	if x != nil {
+		return x.Enough
 	}
 	return 0
 }
@@ -4104,11 +4112,12 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\x04left\x18\x02 \x03(\x12R\x04left\x12\x18\n" +
 	"\asilence\x18\x03 \x03(\x12R\asilence\x12\x1d\n" +
 	"\n" +
-	"last_token\x18\x04 \x01(\x04R\tlastToken\"p\n" +
+	"last_token\x18\x04 \x01(\x04R\tlastToken\"\x88\x01\n" +
 	"\rFollowRequest\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.oarlock.wire.v1.HeaderR\x06header\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\rR\x05shard\x12\x18\n" +
-	"\areplica\x18\x03 \x01(\x04R\areplica\"\x8b\x01\n" +
+	"\areplica\x18\x03 \x01(\x04R\areplica\x12\x16\n" +
+	"\x06enough\x18\x04 \x01(\x04R\x06enough\"\x8b\x01\n" +
 	"\vFollowReply\x122\n" +
 	"\aoutcome\x18\x01 \x01(\x0e2\x18.oarlock.wire.v1.OutcomeR\aoutcome\x12\x18\n" +
 	"\aapplied\x18\x02 \x01(\x04R\aapplied\x12\x1a\n" +

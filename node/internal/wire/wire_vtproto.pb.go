@@ -2938,6 +2938,11 @@ func (m *FollowRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Enough != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Enough))
+		i--
+		dAtA[i] = 0x20
+	}
 	if m.Replica != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Replica))
 		i--
@@ -4911,6 +4916,9 @@ func (m *FollowRequest) SizeVT() (n int) {
 	}
 	if m.Replica != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Replica))
+	}
+	if m.Enough != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.Enough))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -11963,6 +11971,25 @@ func (m *FollowRequest) UnmarshalVT(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.Replica |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 4:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Enough", wireType)
+			}
+			m.Enough = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.Enough |= uint64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}

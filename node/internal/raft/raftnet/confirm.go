@@ -68,6 +68,19 @@ func (f *Factory) Replace(shard, replica, lost, term uint64, maybeCandidate bool
 	f.deliverLocal(pb.Message{Type: pb.NoOP, ShardID: shard, To: replica, From: lost, Term: campaign.Term}, campaign)
 }
 
+// A Succession names a replica here, and the leader that has asked it to campaign.
+type Succession struct{ Shard, From, To, Term uint64 }
+
+// Succeed makes the replicas campaign as in a leadership transfer, unless they have moved past the
+// term. They start together, so that their elections share syncs.
+func (f *Factory) Succeed(all []Succession) {
+	campaigns := make([]pb.Message, len(all))
+	for i, s := range all {
+		campaigns[i] = pb.Message{Type: pb.TimeoutNow, ShardID: s.Shard, To: s.To, From: s.From, Term: s.Term}
+	}
+	f.deliverLocal(campaigns...)
+}
+
 // deliverLocal delivers locally created messages to replicas here.
 func (f *Factory) deliverLocal(m ...pb.Message) {
 	n := f.net.Load()

@@ -137,7 +137,7 @@ func TestClaim_LateOneIsNotCreditedToRetry(t *testing.T) {
 // A confirmation that is in flight when the ownership ends must revive nothing, because the next
 // owner does not wait for a released lease.
 func TestLease_NotRevivedByLateConfirmation(t *testing.T) {
-	harness.RunGated(t, nil, func(t *testing.T, h *harness.Gated) {
+	harness.RunGated(t, releaseByEntry, func(t *testing.T, h *harness.Gated) {
 		a := h.AwaitOwner(1)
 		n, o := h.Node(a), h.MustOwn(a)
 		confirmation, release := harness.NewBreakpoint(), harness.NewBreakpoint()

@@ -70,21 +70,20 @@ func TestHungDisk_OwnerIsReplaced(t *testing.T) {
 
 // A node that shuts down passes over a successor whose idle disk hangs.
 func TestHungDisk_SuccessorIsSkipped(t *testing.T) {
-	for other, name := range []string{"First", "Second"} {
-		t.Run(name, func(t *testing.T) {
-			harness.Run(t, 3, nil, func(t *testing.T, c *nodetest.Cluster) {
-				var stopped sync.WaitGroup
-				defer stopped.Wait()
-				took := failover(c, func(owner int) {
-					// The order of the replicas decides the successor, and differs between clusters.
-					id := c.Node(owner).Status().Shards[1].Replicas[1+other]
-					c.Disk(slices.IndexFunc(c.Nodes(), func(n *node.Node) bool { return n.ID() == id })).Stall()
-					stopped.Go(func() { _ = c.Node(owner).Shutdown(t.Context()) }) // The new owner is what counts.
+	for kind, configure := range handOverKinds {
+		for other, name := range []string{"First", "Second"} {
+			t.Run(kind+name, func(t *testing.T) {
+				harness.Run(t, 3, &nodetest.Options{Config: configure}, func(t *testing.T, c *nodetest.Cluster) {
+					took := timeShutdown(t, c, func(owner int) {
+						// The order of the replicas decides the successor, and differs between clusters.
+						id := c.Node(owner).Status().Shards[1].Replicas[1+other]
+						c.Disk(slices.IndexFunc(c.Nodes(), func(n *node.Node) bool { return n.ID() == id })).Stall()
+					})
+					if took > electionTimeout/2 {
+						t.Errorf("waited %v for another owner, want %v at most", took, electionTimeout/2)
+					}
 				})
-				if took > electionTimeout/2 {
-					t.Errorf("got a new owner after %v, want %v at most", took, electionTimeout/2)
-				}
 			})
-		})
+		}
 	}
 }

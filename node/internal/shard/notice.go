@@ -1,0 +1,110 @@
+package shard
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/wire"
+)
+
+// noticeFormat is the first format in which every node accepts notices.
+const noticeFormat = 5
+
+// giveNotice tells the replica to that the ownership has ended, which makes that replica campaign. It
+// waits for the leadership to move, and reports whether any replica may have accepted.
+//
+// A candidate must sync before it asks for votes, so a successor with a hung disk deposes nobody. A
+// node that is leaving then tries the other replicas.
+func (o *Ownership) giveNotice(ctx context.Context, to uint64) (accepted bool) {
+	rep, election := o.replica, o.rt.Timing().Election
+	patience := o.rt.Allow(election / 4)
+	for _, id := range o.successors(to) {
+		rep.suppression.suppressUntil(rep.now() + 2*patience + 2*election)
+		if id != to {
+			reply, follows := o.askFollowerWithin(ctx, id, 0, patience)
+			if !follows || reply.GetBusy() {
+				continue
+			}
+		}
+		step, cancel := base.WithStepTimeout(ctx, patience)
+		if o.sendNotice(step, id) {
+			accepted = true
+			rep.awaitLeadershipLoss(step, patience)
+		}
+		cancel()
+		if !rep.View().Self || !o.NodeIsLeaving() {
+			break
+		}
+	}
+	if accepted { // A slow candidate would lose its election if the log grew now.
+		rep.awaitLeadershipLoss(ctx, election*3/4)
+	}
+	return accepted
+}
+
+// sendNotice sends the notice together with those of concurrent handovers to the same node. It
+// reports whether the replica may have accepted.
+func (o *Ownership) sendNotice(ctx context.Context, to uint64) bool {
+	at, node := o.raft.Position(o.local.ID, o.replica.ID), o.nodeOf(to)
+	if at.Leader != o.replica.ID {
+		return false
+	}
+	shard := uint32(o.local.ID)
+	batch := o.lockstep.notices.add(node, &wire.ReleaseNotice{Shard: shard, Replica: to, Token: uint64(o.token), Term: at.Term, LastIndex: at.Last})
+	o.lockstep.ended.arrive(ctx, o, maxStragglerWait)
+	if o.lockstep.notices.take(node, batch) {
+		err := o.peers.Call(ctx, node, wire.MethodSucceed, &wire.SucceedRequest{Header: o.peers.Header(), Notices: batch.notices}, &batch.reply)
+		deadline, _ := ctx.Deadline()
+		batch.timedOut = err != nil && time.Until(deadline) <= 0
+		close(batch.done)
+	}
+	select {
+	case <-batch.done:
+		return batch.timedOut || slices.Contains(batch.reply.GetAccepted(), shard)
+	case <-ctx.Done():
+		return true
+	}
+}
+
+// noticeBatches collects the unsent notices for each node.
+type noticeBatches struct {
+	mu     sync.Mutex // guards unsent and the notices in it
+	unsent map[string]*noticeBatch
+}
+
+// A noticeBatch is one request and its outcome.
+type noticeBatch struct {
+	notices  []*wire.ReleaseNotice
+	done     chan struct{} // closed when the fields below are set
+	reply    wire.SucceedReply
+	timedOut bool
+}
+
+func (b *noticeBatches) add(node string, n *wire.ReleaseNotice) *noticeBatch {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.unsent == nil {
+		b.unsent = map[string]*noticeBatch{}
+	}
+	batch := b.unsent[node]
+	if batch == nil {
+		batch = &noticeBatch{done: make(chan struct{})}
+		b.unsent[node] = batch
+	}
+	batch.notices = append(batch.notices, n)
+	return batch
+}
+
+// take reports whether the caller is the first to take the batch, and must therefore send it.
+func (b *noticeBatches) take(node string, batch *noticeBatch) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.unsent[node] != batch {
+		return false
+	}
+	delete(b.unsent, node)
+	return true
+}
