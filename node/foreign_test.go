@@ -141,6 +141,8 @@ func wantForeign(t *testing.T, a, b *Node) {
 		refused(what, wire.MethodOwner, q)
 	}
 	refused("batch", wire.MethodBatch, &wire.BatchRequest{Header: h, Shard: 1})
+	refused("node batch", wire.MethodNodeBatch, &wire.NodeBatchRequest{Header: h})
+	refused("collect", wire.MethodCollect, &wire.CollectRequest{Header: h})
 	refused("changes", wire.MethodChanges, &wire.ChangesRequest{Header: h, Shard: 1})
 	refused("follow", wire.MethodFollow, &wire.FollowRequest{Header: h, Shard: 1})
 	refused("renew", wire.MethodRenew, &wire.RenewRequest{Header: h, Sessions: []*wire.SessionRef{{Shard: 1, Session: 1}}})

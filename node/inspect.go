@@ -11,6 +11,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/cluster/planner"
 	"github.com/oarlock/oarlock/node/internal/cluster/topology"
 	"github.com/oarlock/oarlock/node/internal/env"
+	"github.com/oarlock/oarlock/node/internal/shard"
 	"github.com/oarlock/oarlock/node/internal/storage/disk"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
@@ -122,6 +123,21 @@ func (i inspector) SetReplicas(ctx context.Context, shard int, nodes ...string) 
 func (i inspector) Reopen(shard int) {
 	rep := i.n.shardParts(shard).local.Replica()
 	rep.Opened(rep.Machine())
+}
+
+func (i inspector) OnApply(shard int, f func()) {
+	parts := i.n.shardParts(shard)
+	parts.local.SetFeed(hookedFeed{parts.feed, f})
+}
+
+type hookedFeed struct {
+	shard.Feed
+	hook func()
+}
+
+func (f hookedFeed) Passed(upTo fsm.Revision) {
+	f.hook()
+	f.Feed.Passed(upTo)
 }
 
 func (i inspector) ReadStale(shard int, maxAge time.Duration, read func()) bool {

@@ -21,8 +21,29 @@ func durabilityMutants() []mutant {
 		to:   "r.high",
 	}, {
 		name: "sole-voter-skips-sync", pkg: log, testPkg: host, run: "TestHost_PowerCut", check: lostWrite,
-		from: "return committed || shrinking",
-		to:   "return !committed && shrinking",
+		from: "h.committedAlone = u.Commit",
+		to:   "h.committedAlone = 0",
+	}, {
+		name: "sole-voter-answers-early", pkg: host, testPkg: host, run: "TestHost_PowerCut", check: lostWrite,
+		from: "err = m.awaitApplied(ctx, math.MaxUint64)",
+		to:   "err = m.awaitApplied(ctx, 0)",
+	}, {
+		name: "sync-applies-later-entries", pkg: host, testPkg: host, run: "TestHost_PowerCut", check: lostWrite,
+		from: "return u.needs > durable",
+		to:   "return false",
+	}, {
+		name: "snapshot-omits-held-entries", pkg: host, testPkg: host, run: "TestMachine_HeldEntries", check: "want it applied",
+		from: "if len(held) == 0 {",
+		to:   "if true {",
+	}, {
+		name: "read-omits-held-entries", pkg: host, testPkg: host, run: "TestHost_ReadAwaitsDurableEntries", check: "the read ended",
+		from: "return h.awaitHeld(ctx, shard)",
+		to:   "return nil",
+	}, {
+		name: "long-apply-ends-leases", pkg: "node/internal/shard",
+		testPkg: "node/internal/scenario/ownership", run: "TestLongApply_OtherShardsKeepOwner", check: "the ownership",
+		from: "rep.raft.BehindOtherShard(shard)",
+		to:   "false",
 	}, {
 		name: "last-voter-skips-sync", pkg: log, testPkg: host, run: "TestHost_PowerCutAfterRemoval", check: lostWrite,
 		from: "u.LastApplied < h.removal",
@@ -61,7 +82,7 @@ func durabilityMutants() []mutant {
 		to:   "> 100*maxUnsynced",
 	}, {
 		name: "hung-disk-keeps-leading", pkg: log, testPkg: log, run: "TestLog_OverdueSync", check: "slow sync 1",
-		from: ", l.overdue():",
+		from: ", l.overdueLocked(worker):",
 		to:   ":",
 	}, {
 		name: "removal-commit-unsaved", pkg: log, testPkg: log, run: "TestLog_MayTell", check: "before it is applied",

@@ -28,6 +28,7 @@ func TestGolden_Protobuf(t *testing.T) {
 		"method ForwardOrigin": wire.MethodForwardOrigin, "method ForwardProbe": wire.MethodForwardProbe,
 		"method Take": wire.MethodTake, "method Buckets": wire.MethodBuckets, "method Ping": wire.MethodPing,
 		"method Silence": wire.MethodSilence, "method Succeed": wire.MethodSucceed,
+		"method NodeBatch": wire.MethodNodeBatch, "method Collect": wire.MethodCollect,
 		"code Foreign": wire.CodeForeign, "code Version": wire.CodeVersion, "code Invalid": wire.CodeInvalid,
 		"code Closing": wire.CodeClosing, "code Twin": wire.CodeTwin,
 	} {

@@ -47,6 +47,8 @@ type ReplicaInspector interface {
 	SetReplicas(ctx context.Context, shard int, nodes ...string) error
 	// Reopen repeats the notification that the local replica was opened.
 	Reopen(shard int)
+	// OnApply makes the apply worker call f after each update of the shard, which must be idle now.
+	OnApply(shard int, f func())
 	// ReadStale calls read the way a Stale view reads the local replica, and reports whether the
 	// replica was fresh enough.
 	ReadStale(shard int, maxAge time.Duration, read func()) bool

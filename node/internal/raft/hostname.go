@@ -81,6 +81,11 @@ func forgetHostname(fs raftvfs.FS, name, host string) error {
 		return nil
 	}
 	s.Hostname = ""
+	return writeFlag(fs, name, s)
+}
+
+// writeFlag replaces a flagFile atomically.
+func writeFlag(fs raftvfs.FS, name string, s raftpb.RaftDataStatus) error {
 	body, err := s.Marshal()
 	if err != nil {
 		return fmt.Errorf("encode %s: %w", name, err)

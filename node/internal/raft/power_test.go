@@ -156,7 +156,12 @@ func TestHost_PowerCutAfterRemoval(t *testing.T) {
 
 // A leadership is confirmed without the disk, even while every disk is busy with slow syncs.
 func TestHost_ReadDuringSyncs(t *testing.T) {
-	runSlowGroup(t, 3, func(t *testing.T, g slowGroup) {
+	t.Run("SoleVoter", func(t *testing.T) { readDuringSyncs(t, 1) })
+	t.Run("ThreeVoters", func(t *testing.T) { readDuringSyncs(t, 3) })
+}
+
+func readDuringSyncs(t *testing.T, voters uint64) {
+	runSlowGroup(t, voters, func(t *testing.T, g slowGroup) {
 		for _, d := range g.disks {
 			d.slow(250 * time.Millisecond)
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/lni/dragonboat/v4"
@@ -73,7 +74,25 @@ func (h *Host) Read(ctx context.Context, shard uint64, timeout time.Duration) er
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrNotAppended, err)
 	}
-	return completed(ctx, rs)
+	if err := completed(ctx, rs); err != nil {
+		return err
+	}
+	return h.awaitHeld(ctx, shard)
+}
+
+// awaitHeld waits until the committed entries that the shard's machine holds have been applied. A
+// leader's entries count as committed only once they are durable, so its reads wait for no sync.
+func (h *Host) awaitHeld(ctx context.Context, shard uint64) error {
+	h.mu.RLock()
+	s, v := h.replicas[shard], h.leadsLocked(shard)
+	h.mu.RUnlock()
+	switch {
+	case s == nil:
+		return ErrOutcomeUnknown
+	case v.Self:
+		return s.machine.awaitApplied(ctx, s.machine.durable())
+	}
+	return s.machine.awaitApplied(ctx, math.MaxUint64)
 }
 
 // AwaitDurable waits until the replica here has synced its log up to index, which it has applied. A
@@ -89,31 +108,59 @@ const maxEntryBytes = 64 << 20
 // means only that; the command's outcome goes to the replica's observer. ErrNotAppended means that
 // cmd was not applied and never will be. After any other error the entry may still be applied.
 func (h *Host) Propose(ctx context.Context, shard uint64, cmd []byte, timeout time.Duration) error {
+	return h.ProposeVia(ctx, AtOnce, shard, cmd, timeout)
+}
+
+// A Scheduler chooses the moment at which a proposal is queued. It returns after enqueue has run.
+type Scheduler func(enqueue func())
+
+// AtOnce is the Scheduler that does not wait.
+func AtOnce(enqueue func()) { enqueue() }
+
+// ProposeVia is Propose with a scheduler.
+func (h *Host) ProposeVia(ctx context.Context, via Scheduler, shard uint64, cmd []byte, timeout time.Duration) (err error) {
 	if len(cmd) > maxEntryBytes {
 		return fmt.Errorf("%w: %w", ErrNotAppended, dragonboat.ErrPayloadTooBig)
 	}
 	defer h.beginProposal(shard).endRequest()
-	h.mu.RLock()
-	s := h.replicas[shard]
-	if h.closed || s == nil {
-		h.mu.RUnlock()
-		return fmt.Errorf("%w: %w", ErrNotAppended, ErrClosed)
-	}
-	rs, err := h.nh.Propose(s.session, cmd, h.timeout(timeout))
-	h.mu.RUnlock()
+	var m *machine
+	var rs *dragonboat.RequestState
+	via(func() { m, rs, err = h.enqueue(shard, cmd, timeout) })
 	if err != nil {
-		if errors.Is(err, dragonboat.ErrShardNotReady) || errors.Is(err, dragonboat.ErrSystemBusy) || errors.Is(err, dragonboat.ErrShardNotFound) {
-			return fmt.Errorf("%w: %w", ErrNotAppended, err)
-		}
-		return fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
+		return err
 	}
 	select {
 	case res := <-rs.AppliedC():
 		rs.Release()
-		return outcome(res)
+		if !res.Completed() {
+			return outcome(res)
+		}
+		err = m.awaitApplied(ctx, math.MaxUint64)
 	case <-ctx.Done():
-		return fmt.Errorf("%w: %w", ErrOutcomeUnknown, ctx.Err())
+		err = ctx.Err()
 	}
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
+	}
+	return nil
+}
+
+// enqueue gives a proposal to dragonboat. It also returns the machine that will apply the entry.
+func (h *Host) enqueue(shard uint64, cmd []byte, timeout time.Duration) (*machine, *dragonboat.RequestState, error) {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	s := h.replicas[shard]
+	if h.closed || s == nil {
+		return nil, nil, fmt.Errorf("%w: %w", ErrNotAppended, ErrClosed)
+	}
+	rs, err := h.nh.Propose(s.session, cmd, h.timeout(timeout))
+	switch {
+	case err == nil:
+		return s.machine, rs, nil
+	case errors.Is(err, dragonboat.ErrShardNotReady), errors.Is(err, dragonboat.ErrSystemBusy), errors.Is(err, dragonboat.ErrShardNotFound):
+		return nil, nil, fmt.Errorf("%w: %w", ErrNotAppended, err)
+	}
+	return nil, nil, fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
 }
 
 // Cut compacts the shard's log here. It removes the entries that are in the state, except for the

@@ -9,6 +9,10 @@ import (
 	"github.com/oarlock/oarlock/node/internal/shard/owner"
 )
 
+// longApplyTimeouts is the number of election timeouts for which roll calls keep the lease of a shard
+// that waits while another shard's entry is applied.
+const longApplyTimeouts = 10
+
 // A busyRoll keeps the lease of a shard that is awake while its confirmations through Raft are late.
 // Those wait for Raft's workers, and so for another shard's election or for Pebble's switch to a new
 // log file. A roll call waits only for the network.
@@ -41,7 +45,9 @@ func (rep *Replica) callBusyRoll(t0 time.Duration, calls map[string][]raftnet.Ca
 		return
 	}
 	unconfirmed := time.Duration(rep.busy.calls.Add(1)) * rep.confirmInterval()
-	if unconfirmed <= rep.rt.Timing().Election && !rep.diskHangs() {
+	election := rep.rt.Timing().Election
+	excused := unconfirmed <= election || unconfirmed <= longApplyTimeouts*election && rep.raft.BehindOtherShard(shard)
+	if excused && !rep.diskHangs() {
 		r.begin(t0)
 		r.addCalls(calls, raftnet.Call{Shard: shard, At: at.AsBusy()})
 	}

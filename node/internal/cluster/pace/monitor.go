@@ -3,7 +3,6 @@ package pace
 import (
 	"context"
 	"runtime"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -148,9 +147,6 @@ func (m *Monitor) measure(now time.Time, paused time.Duration) bool {
 	m.pauses.Add(now, paused, paused)
 	if took := m.syncs.Take(); took > 0 && !m.rt.Config.NoReplicas { // No work depends on a client's disk.
 		m.Syncs.Add(took)
-		if took > soleVoterTolerates && m.votesAlone() {
-			took *= soleVoterFactor
-		}
 		m.disk.Add(now, took, took)
 	}
 	for _, l := range m.links {
@@ -159,19 +155,6 @@ func (m *Monitor) measure(now time.Time, paused time.Duration) bool {
 		}
 	}
 	return now.Sub(m.alerted) < pingFor || m.ownDelay(now).Length > 0
-}
-
-// The Raft workers of a sole voter wait for the disk in each step, which takes up to two syncs and holds up
-// their other shards. A new lease must outlast two steps for its claim and two for its first confirmation.
-// Syncs that are too slow for that under the default lease therefore count several times.
-const (
-	soleVoterTolerates = 75 * time.Millisecond
-	soleVoterFactor    = 4
-)
-
-// votesAlone reports whether this node has the only replica of some shard.
-func (m *Monitor) votesAlone() bool {
-	return slices.ContainsFunc(m.groups(), func(nodes []string) bool { return len(nodes) == 1 && nodes[0] == m.self })
 }
 
 // adapt applies and logs a change of the conditions.

@@ -11,6 +11,15 @@ func (l *Log) Durable(shard, replica uint64) (term, index uint64) {
 	return 0, 0
 }
 
+// CommittedAlone returns the last entry that the replica may have committed without an
+// acknowledgement, as a sole voter does. No entry up to it may be applied before it is durable.
+func (l *Log) CommittedAlone(shard, replica uint64) uint64 {
+	if h := l.cached(shard, replica); h != nil {
+		return h.committedAlone
+	}
+	return 0
+}
+
 // MayTell returns the last entry that the replica, as leader, may report as committed to the
 // replica to. That is the last entry on its own disk, or math.MaxUint64 if nothing is known.
 //

@@ -36,6 +36,8 @@ type logState struct {
 	priorChange   uint64   // at most one later entry does
 	removal       uint64   // newest entry that removes another replica; 0 if none may be uncommitted
 	removed       uint64   // that replica
+
+	committedAlone uint64 // see Log.CommittedAlone
 }
 
 // committed returns the commit index that survives a crash once h is durable.

@@ -84,11 +84,12 @@ func TestLog_PowerCut(t *testing.T) {
 	}
 }
 
-// A worker waits for its ordinary entries only while their sync takes much longer than usual.
+// A worker waits for a leader's ordinary entries only while their sync takes much longer than usual.
 func TestLog_OverdueSync(t *testing.T) {
 	runSlow(t, func(t *testing.T, l *Log, _ *vfs.MemFS) {
+		timeSave(t, l, 1, up(1, pb.State{Term: 2, Vote: 2}, nil))
 		for i, want := range []time.Duration{syncTime / 2, 0, syncTime / 2} {
-			if i == 2 {
+			if i != 1 {
 				time.Sleep(time.Minute) // The slow syncs are forgotten.
 			}
 			index := uint64(4 + i)

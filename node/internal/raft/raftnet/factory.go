@@ -91,6 +91,9 @@ type Config struct {
 	// connection, as in the releases before format 3.
 	Attendance Attendance
 	Logger     hclog.Logger // nil: silent
+	// Busy, if set, reports whether the node has so many writes that followers should learn of commits
+	// only at intervals.
+	Busy func() bool
 	// Slack, if set, returns the time to add to the timeouts of dials and silent connections.
 	Slack func() time.Duration
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
 	"github.com/oarlock/oarlock/node/nodetest"
 )
@@ -15,15 +16,21 @@ func TestSoleVoter_NoShardStarves(t *testing.T) {
 	for _, tc := range []struct {
 		shards      int
 		sync, think time.Duration
+		fixed       bool // the timeouts do not adapt
 	}{
 		{shards: 3, sync: 300 * ms},
 		{shards: 16, sync: 300 * ms},
+		{shards: 3, sync: 300 * ms, fixed: true},
+		{shards: 16, sync: 300 * ms, fixed: true},
 		{shards: 6, sync: 100 * ms},
 		{shards: 6, sync: 75 * ms},
 		{shards: 3, sync: 900 * ms, think: 100 * ms},
 	} {
-		t.Run(fmt.Sprint(tc.shards, tc.sync, tc.think), func(t *testing.T) {
+		t.Run(fmt.Sprint(tc.shards, tc.sync, tc.think, tc.fixed), func(t *testing.T) {
 			o := &nodetest.Options{Shards: tc.shards}
+			if tc.fixed {
+				o.Config = func(_ int, c *node.Config) { c.ElectionTimeout, c.MaxOwnerLease = time.Second, 800*ms }
+			}
 			harness.Run(t, 1, o, func(t *testing.T, c *nodetest.Cluster) {
 				c.Kill(0)
 				c.Restart(0)

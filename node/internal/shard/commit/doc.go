@@ -1,5 +1,6 @@
 // Package commit is the group commit queue of one ownership. It gathers the operations that arrive
-// while a Raft entry is in flight, and decides which of them form the next entry.
+// while a Raft entry is in flight, and decides which of them form the next entry. The node's Pacer
+// decides when that entry is proposed.
 //
 // An operation is either taken for an entry or abandoned by its caller, never both. An abandoned
 // operation is certainly not applied and ends with ErrNotOwner. A taken one without an answer ends

@@ -12,7 +12,7 @@ import (
 func TestQueue_Push_Full(t *testing.T) {
 	for name, size := range map[string]int{"OfBytes": 512 << 10, "OfOperations": 0} {
 		var q Queue
-		q.Init(func(uint64) int { return 0 }, func([]byte) int { return 0 })
+		q.Init(new(Pacer), func(uint64) int { return 0 }, func([]byte) int { return 0 })
 		rejects := func(op *fsmpb.Op) bool {
 			x := NewOp(op)
 			q.Push(x)
@@ -46,7 +46,7 @@ func TestQueue_Push_Full(t *testing.T) {
 // The renewals of 100,000 sessions need few entries, although callers share each entry.
 func TestQueue_Take_RenewalBacklog(t *testing.T) {
 	var q Queue
-	q.Init(nil, nil)
+	q.Init(new(Pacer), nil, nil)
 	const batches = 100_000 / MaxSessions
 	for range batches {
 		q.Push(NewOp(&fsmpb.Op{Kind: &fsmpb.Op_Renew{Renew: &fsmpb.Renew{Ids: make([]uint64, MaxSessions)}}}))

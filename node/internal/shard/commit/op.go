@@ -80,10 +80,28 @@ func (q Op) Wait(ctx context.Context, stop <-chan struct{}) (*fsmpb.Result, erro
 	case <-ended.Timeout:
 		cause = context.Cause(ctx)
 	}
-	if q.state.CompareAndSwap(opWaiting, opAbandoned) {
+	if q.Abandon() {
 		return nil, errors.Join(ErrNotOwner, cause)
 	}
 	return nil, errors.Join(ErrMaybe, cause)
+}
+
+// Abandon withdraws the operation. It returns false if the operation was taken for an entry.
+func (q Op) Abandon() bool { return q.state.CompareAndSwap(opWaiting, opAbandoned) }
+
+// Answered reports whether the operation has an outcome by the time that stop is closed. It leaves
+// the outcome to Wait, and does not abandon the operation.
+func (q Op) Answered(stop <-chan struct{}) bool {
+	if len(q.done) > 0 {
+		return true
+	}
+	select {
+	case r := <-q.done:
+		q.done <- r
+		return true
+	case <-stop:
+		return false
+	}
 }
 
 // Answer delivers an outcome to each operation.

@@ -3,7 +3,6 @@ package commit
 import (
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/oarlock/oarlock/fsm"
@@ -21,7 +20,7 @@ func TestQueue_Take(t *testing.T) {
 	}
 	put := &fsmpb.Op{Kind: &fsmpb.Op_Put{Put: &fsmpb.Put{Key: []byte("k")}}}
 	var q Queue
-	q.Init(nil, func([]byte) int { return 0 })
+	q.Init(new(Pacer), nil, func([]byte) int { return 0 })
 	for range 10 {
 		for _, op := range []*fsmpb.Op{renew(MaxSessions), expire(MaxSessions / 2), renew(MaxSessions / 2)} {
 			q.Push(NewOp(op))
@@ -66,7 +65,7 @@ func TestQueue_Take(t *testing.T) {
 // Up to MaxSessions sessions are opened in the next entry, however many other callers wait.
 func TestQueue_Take_OpensSessions(t *testing.T) {
 	var q Queue
-	q.Init(nil, nil)
+	q.Init(new(Pacer), nil, nil)
 	for range 3 {
 		q.Push(NewOp(&fsmpb.Op{Kind: &fsmpb.Op_EndFormer{EndFormer: &fsmpb.EndFormer{}}})) // which fills an entry
 	}
@@ -86,7 +85,7 @@ func BenchmarkQueue(b *testing.B) {
 	const n = 512
 	put := &fsmpb.Op{Kind: &fsmpb.Op_Put{Put: &fsmpb.Put{Key: []byte("k"), Value: make([]byte, 64)}}}
 	var q Queue
-	q.Init(nil, func([]byte) int { return 0 })
+	q.Init(new(Pacer), nil, func([]byte) int { return 0 })
 	b.ReportAllocs()
 	for b.Loop() {
 		ops := make([]Op, n)
@@ -123,7 +122,7 @@ func TestQueue_Take_Bounded(t *testing.T) {
 		{&fsmpb.Op{Kind: &fsmpb.Op_Txn{Txn: &fsmpb.Txn{Else: slices.Repeat([]*fsmpb.TxnOp{read}, parts)}}}, 128 << 20 / fsm.MaxValue / parts},
 	} {
 		var q Queue
-		q.Init(func(uint64) int { return records }, func([]byte) int { return fsm.MaxValue })
+		q.Init(new(Pacer), func(uint64) int { return records }, func([]byte) int { return fsm.MaxValue })
 		for range 300 {
 			q.Push(NewOp(c.op))
 		}
@@ -149,7 +148,7 @@ func takeNext(q *Queue) []Op {
 func TestQueue_Take_WithoutRoom(t *testing.T) {
 	const large = MaxBytes * 2 / 3
 	var q Queue
-	q.Init(nil, nil)
+	q.Init(new(Pacer), nil, nil)
 	for i := range 4 {
 		op := NewOp(&fsmpb.Op{Kind: &fsmpb.Op_Put{Put: &fsmpb.Put{Key: []byte("k"), Value: make([]byte, large)}}})
 		q.Push(op)
@@ -175,73 +174,13 @@ func TestQueue_Take_WithoutRoom(t *testing.T) {
 // could expire while waiting for their logged renewal after a failover.
 func TestQueue_Take_SlowEntries(t *testing.T) {
 	for took, want := range map[time.Duration]int{0: 1, 2 * sessionBatchTime: 2, time.Minute: 4} {
-		q := Queue{Took: took}
-		q.Init(nil, nil)
+		q := Queue{took: took}
+		q.Init(new(Pacer), nil, nil)
 		for range 10 {
 			q.Push(NewOp(&fsmpb.Op{Kind: &fsmpb.Op_Renew{Renew: &fsmpb.Renew{Ids: make([]uint64, MaxSessions)}}}))
 		}
 		if got := len(takeNext(&q)); got != want {
 			t.Errorf("after an entry that took %v: got %d renewals of %d sessions, want %d", took, got, MaxSessions, want)
 		}
-	}
-}
-
-// The queue waits as long as the last entry took only for many callers on a busy node. The wait is
-// always bounded.
-func TestQueue_GatherTime(t *testing.T) {
-	const ms = time.Millisecond
-	for _, c := range []struct {
-		answered   int
-		busy       bool
-		took, want time.Duration
-	}{
-		{busyCallerThreshold, true, 4 * ms, 4 * ms}, {busyCallerThreshold - 1, true, 4 * ms, ms}, {MaxOps, false, 4 * ms, ms},
-		{busyCallerThreshold, true, time.Second, maxBusyBatchDelay}, {busyCallerThreshold, false, time.Second, maxBatchDelay},
-	} {
-		q := Queue{Took: c.took}
-		if got := q.GatherTime(c.answered, c.busy); got != c.want {
-			t.Errorf("%d answered after %v, busy %v: got %v, want %v", c.answered, c.took, c.busy, got, c.want)
-		}
-	}
-}
-
-// Gather waits for answered callers while they keep returning, unless they are few or many other
-// callers are queued. It stops once all have returned.
-func TestQueue_Gather(t *testing.T) {
-	const d = time.Millisecond
-	for name, c := range map[string]struct {
-		Estimate
-		back, each int // of those answered: are in the queue at first, and come in the middle of each d
-		want       time.Duration
-	}{
-		"AllAreBack":    {Estimate{Answered: 4, Queued: 2}, 4, 0, 0},
-		"LastComes":     {Estimate{Answered: 4, Queued: 2}, 3, 1, d / 2},
-		"NobodyComes":   {Estimate{Answered: 400}, 0, 0, d},
-		"CrowdComes":    {Estimate{Answered: 400, Queued: 100}, 0, 100, 3*d + d/2},
-		"CrowdIsSlow":   {Estimate{Answered: 400}, 0, 13, maxBusyBatchDelay},
-		"CrowdTrickles": {Estimate{Answered: 400}, 0, 12, d},
-		"ManyOthers":    {Estimate{Answered: 400, Queued: 101}, 0, 100, d},
-		"NoCrowd":       {Estimate{Answered: busyCallerThreshold - 1}, 0, 1, d},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				var q Queue
-				q.Init(nil, nil)
-				come := func(n int) {
-					for range n {
-						q.Push(NewOp(&fsmpb.Op{}))
-					}
-				}
-				come(c.Queued + c.back)
-				for at := d / 2; at < 2*maxBusyBatchDelay; at += d {
-					defer time.AfterFunc(at, func() { come(c.each) }).Stop()
-				}
-				began := time.Now()
-				q.Gather(t.Context(), c.Estimate, d)
-				if time.Since(began) != c.want {
-					t.Errorf("waited %v, want %v", time.Since(began), c.want)
-				}
-			})
-		})
 	}
 }

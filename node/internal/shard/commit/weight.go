@@ -101,7 +101,7 @@ const sessionBatchTime = 3 * time.Millisecond
 // very many sessions, slow disks and busy callers. The limit therefore grows from one full batch of
 // sessions to four with the duration of the last commit, and to sixteen with a long backlog.
 func (q *Queue) sessionLimitLocked() int {
-	return MaxSessions * max(1, int(min(q.Took/sessionBatchTime, 4)), min((len(q.ownerOps)-32)/8, 16))
+	return MaxSessions * max(1, int(min(q.took/sessionBatchTime, 4)), min((len(q.ownerOps)-32)/8, 16))
 }
 
 // NextBatchSize returns how many of the callers' operations fit in one entry, and their size in

@@ -1,0 +1,73 @@
+package commit
+
+import (
+	"sync"
+	"time"
+)
+
+// A node is busy once busyEntries entries have each found at least busyCallers callers of several
+// shards in flight. It stays busy until no entry has done so for busyFor.
+const (
+	busyEntries = 16
+	busyCallers = 8
+	busyFor     = 100 * time.Millisecond
+)
+
+// Bounds on Pacer.Patience.
+const (
+	minPatience = 2 * time.Millisecond
+	maxPatience = 25 * time.Millisecond
+)
+
+// A Pacer decides when the shards of a node propose. On a busy node they share a lane, so that their
+// entries share log writes, network frames and syncs. Otherwise each shard has a lane of its own. The
+// zero value is ready to use.
+type Pacer struct {
+	shared lane
+
+	mu        sync.Mutex    // guards the fields below
+	callers   int           // of the entries in flight
+	crowded   int           // entries in a row that count towards busyEntries
+	crowdedAt time.Time     // when the last of them began
+	usual     time.Duration // moving average of the entries' durations
+}
+
+// Busy reports whether many callers have been writing to several shards for some time.
+func (p *Pacer) Busy() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.crowded >= busyEntries && time.Since(p.crowdedAt) < busyFor
+}
+
+// Patience returns the time after which an entry is late. No other shard waits for a late entry.
+func (p *Pacer) Patience() time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.patienceLocked()
+}
+
+func (p *Pacer) patienceLocked() time.Duration {
+	return min(max(4*p.usual, minPatience), maxPatience)
+}
+
+func (p *Pacer) entryBegan(callers int, now time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	others := p.callers
+	p.callers += callers
+	if others == 0 || p.callers < busyCallers {
+		return
+	}
+	if now.Sub(p.crowdedAt) >= busyFor {
+		p.crowded = 0
+	}
+	p.crowded++
+	p.crowdedAt = now
+}
+
+func (p *Pacer) entryEnded(callers int, took time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.callers -= callers
+	p.usual += (min(took, p.patienceLocked()) - p.usual) / 16
+}

@@ -1,0 +1,131 @@
+package commit
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/oarlock/oarlock/fsm/fsmpb"
+)
+
+const ms = time.Millisecond
+
+// A simulatedShard has callers that write without a pause.
+type simulatedShard struct {
+	callers, bytes int
+	build, commit  time.Duration // of each entry
+}
+
+// simulate runs the shards of a node, and returns when each has proposed in the second of two periods.
+func simulate(t *testing.T, period time.Duration, shards ...simulatedShard) [][]time.Time {
+	ctx, cancel := context.WithTimeout(t.Context(), 2*period)
+	defer cancel()
+	var pacer Pacer
+	var all sync.WaitGroup
+	proposed, from := make([][]time.Time, len(shards)), time.Now().Add(period)
+	for i, s := range shards {
+		q := &Queue{}
+		q.Init(&pacer, nil, nil)
+		put := &fsmpb.Op{Kind: &fsmpb.Op_Put{Put: &fsmpb.Put{Value: make([]byte, s.bytes)}}}
+		all.Go(func() {
+			for ctx.Err() == nil {
+				for range s.callers {
+					q.Push(NewOp(put))
+				}
+				turn := q.AwaitTurn()
+				q.Measure(len(takeNext(q)), func() {
+					time.Sleep(s.build)
+					turn.Propose(func() {
+						if time.Now().After(from) {
+							proposed[i] = append(proposed[i], time.Now())
+						}
+					})
+					time.Sleep(s.commit)
+					turn.End(s.callers)
+				})
+			}
+		})
+	}
+	all.Wait()
+	return proposed
+}
+
+// Two shards whose entries take 4 ms adopt the pace of a third only on a busy node, and only if the
+// third is not much slower.
+func TestPacer(t *testing.T) {
+	for name, c := range map[string]struct {
+		callers      int
+		third        simulatedShard
+		wantInterval time.Duration
+	}{
+		"Busy":           {8, simulatedShard{callers: 8, commit: 7 * ms}, 7 * ms},
+		"FewCallers":     {2, simulatedShard{callers: 2, commit: 7 * ms}, 4 * ms},
+		"LargeValues":    {8, simulatedShard{callers: 1, bytes: LargeBytes, commit: 7 * ms}, 4 * ms},
+		"DistantQuorum":  {8, simulatedShard{callers: 8, commit: 40 * ms}, 4 * ms},
+		"NoQuorum":       {8, simulatedShard{callers: 8, commit: time.Minute}, 4 * ms},
+		"BlockedMachine": {8, simulatedShard{callers: 8, build: 50 * ms}, 4 * ms},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				fast := simulatedShard{callers: c.callers, commit: 4 * ms}
+				proposed := simulate(t, 400*ms, fast, fast, c.third)[0]
+				// A shard may miss a beat if its goroutine runs late, so the most frequent interval counts.
+				intervals := map[time.Duration]int{}
+				for i := 1; i < len(proposed); i++ {
+					intervals[proposed[i].Sub(proposed[i-1])]++
+				}
+				if covered := c.wantInterval * time.Duration(intervals[c.wantInterval]); covered < 300*ms {
+					t.Errorf("got the intervals %v between entries, want %v", intervals, c.wantInterval)
+				}
+			})
+		})
+	}
+}
+
+// A beat waits for the answered callers while they keep returning, unless they are few or many other
+// callers are queued. Only a crowd on a busy node gets as long as the last beat took.
+func TestLane_Gather(t *testing.T) {
+	for name, c := range map[string]struct {
+		answered, queued int
+		back, each       int // of those answered: return at once, and in the middle of each millisecond
+		busy             bool
+		took, want       time.Duration
+	}{
+		"AllAreBack":    {answered: 4, queued: 2, back: 4, took: 4 * ms, want: 0},
+		"LastComes":     {answered: 4, queued: 2, back: 3, each: 1, took: 4 * ms, want: ms / 2},
+		"NobodyComes":   {answered: 400, took: 4 * ms, want: ms},
+		"CrowdComes":    {answered: 400, queued: 100, each: 100, took: 4 * ms, want: 3*ms + ms/2},
+		"CrowdIsSlow":   {answered: 400, each: 13, took: 4 * ms, want: maxCrowdGather},
+		"CrowdTrickles": {answered: 400, each: 12, took: 4 * ms, want: ms},
+		"ManyOthers":    {answered: 400, queued: 101, each: 100, took: 4 * ms, want: ms},
+		"NoCrowd":       {answered: busyCallers - 1, each: 1, busy: true, took: 4 * ms, want: ms},
+		"Busy":          {answered: busyCallers, busy: true, took: 4 * ms, want: 4 * ms},
+		"BusyAndSlow":   {answered: busyCallers, busy: true, took: time.Second, want: maxCrowdGather},
+		"Slow":          {answered: busyCallers, took: time.Second, want: maxGather},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var l lane
+				b := l.join(&Pacer{})
+				time.Sleep(c.took)
+				b.leave(c.answered, c.queued)
+				come := func(n int) {
+					for range n {
+						l.arrive()
+					}
+				}
+				come(c.back)
+				for at := ms / 2; at < 2*maxCrowdGather; at += ms {
+					defer time.AfterFunc(at, func() { come(c.each) }).Stop()
+				}
+				began := time.Now()
+				b.gather(c.busy)
+				if time.Since(began) != c.want {
+					t.Errorf("waited %v, want %v", time.Since(began), c.want)
+				}
+			})
+		})
+	}
+}

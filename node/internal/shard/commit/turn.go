@@ -1,0 +1,85 @@
+package commit
+
+import "time"
+
+// A Turn is a shard's part in a beat. Only the shard's commit loop uses it.
+type Turn struct {
+	queue    *Queue
+	beat     *beat // nil after End
+	proposed bool
+}
+
+// AwaitTurn waits until the shard should build its next entry, which takes at most the pacer's
+// patience and 10 ms. The caller must end the turn.
+func (q *Queue) AwaitTurn() *Turn {
+	l := &q.own
+	if q.pacer.Busy() && q.KeepsPace() {
+		l = &q.pacer.shared
+	}
+	t := &Turn{queue: q, beat: l.join(q.pacer)}
+	select {
+	case <-q.Ready: // This turn covers the operations that arrived during the wait.
+	default:
+	}
+	return t
+}
+
+// KeepsPace reports whether other shards can afford to wait for this shard's next entry. They cannot
+// if that entry is large, if the current entry is late, or if the last two were. A single late entry
+// usually means that the whole node has paused.
+func (q *Queue) KeepsPace() bool {
+	patience := q.pacer.Patience()
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	late := min(q.took, q.tookBefore) > patience || !q.began.IsZero() && time.Since(q.began) > patience
+	return !late && q.bytes < LargeBytes
+}
+
+// Measure runs commit, which commits an entry for the given number of callers.
+func (q *Queue) Measure(callers int, commit func()) {
+	began := time.Now()
+	q.pacer.entryBegan(callers, began)
+	q.mu.Lock()
+	q.began = began
+	q.mu.Unlock()
+
+	commit()
+
+	took := time.Since(began)
+	q.pacer.entryEnded(callers, took)
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.began, q.took, q.tookBefore = time.Time{}, took, q.took
+}
+
+// Propose runs propose together with the proposals of the beat's other shards, possibly on another
+// goroutine. propose must not block.
+func (t *Turn) Propose(propose func()) {
+	if t.beat == nil || t.proposed {
+		propose()
+		return
+	}
+	t.proposed = true
+	t.beat.built(propose)
+}
+
+// Detach ends the turn if other shards would wait for it.
+func (t *Turn) Detach() {
+	if t.beat != nil && t.beat.shared {
+		t.End(0)
+	}
+}
+
+// End ends the turn, unless it has ended. returning is the number of callers that are about to be
+// answered and may write again.
+func (t *Turn) End(returning int) {
+	if t.beat == nil {
+		return
+	}
+	if !t.proposed {
+		t.beat.built(nil)
+	}
+	queued := t.queue.Callers()
+	t.beat.leave(min(returning, max(MaxOps-queued, 0)), queued)
+	t.beat = nil
+}
