@@ -110,7 +110,7 @@ func (s *search) paths(hints map[string]string, relayed bool) (paths []path) {
 		if owner := hints[node]; owner != "" && owner != node {
 			paths = append(paths, path{owner: owner})
 			// An owner that has answered needs no relay.
-			if relayed && hints[owner] == "" && node != self && owner != self {
+			if remote := node != self && owner != self; remote && relayed && hints[owner] == "" {
 				paths = append(paths, path{owner: owner, relay: node})
 			}
 		}

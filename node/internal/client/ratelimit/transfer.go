@@ -85,7 +85,7 @@ func (st *store) freeze(o *shard.Ownership, voters map[uint64]string) *transfer 
 			defer close(done)
 			if err := s.send(node, pages); err == nil {
 				arrived()
-			} else if !t.empty && s.rt.Ctx.Err() == nil && s.peers.Stays(node) && !peer.UnknownMethod(err) {
+			} else if unexpected := s.rt.Ctx.Err() == nil && s.peers.Stays(node) && !peer.UnknownMethod(err); unexpected && !t.empty {
 				s.rt.Log.Warn("cannot copy the rate limit buckets", "shard", st.local.ID, "peer", s.peers.Name(node), "err", err)
 			}
 		}) {
@@ -152,8 +152,8 @@ func (s *Service) HandleBuckets(q *wire.BucketsRequest) wire.Message {
 // repeated, out of order or outdated. The generation stays incomplete until it has every bucket.
 func (g *generation) receive(q *wire.BucketsRequest, now time.Duration) bool {
 	token, history := fsm.Token(q.GetToken()), time.Duration(q.GetHistory())
-	if q.GetTotal() > gcra.MaxBuckets || int64(q.GetOffset())+int64(len(q.GetBuckets())) > int64(q.GetTotal()) ||
-		history < -maxAhead || history > maxHistory {
+	tooMany := q.GetTotal() > gcra.MaxBuckets || int64(q.GetOffset())+int64(len(q.GetBuckets())) > int64(q.GetTotal())
+	if tooMany || history < -maxAhead || history > maxHistory {
 		return false
 	}
 	if token > g.token {

@@ -157,7 +157,8 @@ func (qs *waitQueues) affordable(queue *waitQueue) (group []*waiter, tokens int6
 	for e := queue.waiters.Front(); e != nil; e = e.Next() {
 		w := e.Value.(*waiter)
 		// The fallback's burst may exceed the shared one.
-		if group != nil && (queue.last.Fallback || queue.last.Remaining == 0 || tokens+w.tokens > int64(queue.last.Remaining)) {
+		full := queue.last.Fallback || queue.last.Remaining == 0 || tokens+w.tokens > int64(queue.last.Remaining)
+		if group != nil && full {
 			break
 		}
 		group, tokens = append(group, w), tokens+w.tokens

@@ -124,7 +124,8 @@ func (a *acquisition) run(ctx context.Context, op *fsmpb.Op) (*Grant, *fsmpb.Res
 		res, err = a.awaitGrant(sctx)
 	}
 	// The guards were current when the wait began, but may be stale now. Check them again.
-	if (queued || repeated) && err == nil && res.GetStatus() == fsmpb.Result_OK && len(a.guards) > 0 {
+	staleGuards := (queued || repeated) && len(a.guards) > 0
+	if staleGuards && err == nil && res.GetStatus() == fsmpb.Result_OK {
 		var guardResult *fsmpb.Result
 		// The check uses no sequence number of the session, because all other numbers may be
 		// blocked until the lock operation has been answered.
@@ -146,7 +147,7 @@ func (a *acquisition) run(ctx context.Context, op *fsmpb.Op) (*Grant, *fsmpb.Res
 	case errors.Is(err, base.ErrNoSession):
 		a.session.end(base.ErrLost)
 		return nil, nil, err
-	case err != nil && !hadQueuePlace && ctx.Err() == nil && errors.Is(err, base.ErrLost):
+	case !hadQueuePlace && ctx.Err() == nil && errors.Is(err, base.ErrLost):
 		// The caller lost no known place in a queue, or is waiting for a job, so it retries. Undo
 		// whatever may have been done first. Otherwise the next attempt would find the name held,
 		// and a Grace would block a name that no caller ever held.

@@ -192,7 +192,7 @@ func (s *Session) Close(ctx context.Context) error {
 	switch {
 	case err == nil:
 		return nil
-	case endedByHold(ctx) && (ended == nil || errors.Is(ended, base.ErrNotHeld) && s.closing()):
+	case endedByHold(ctx) && s.liveOrClosing(ended):
 		err = ctx.Err() // The end of another hold says nothing about this session.
 	case errors.Is(err, base.ErrNotHeld) && s.closeStage.CompareAndSwap(closeDoneAsync, closeDone):
 		return nil
@@ -220,4 +220,9 @@ func (s *Session) closeOnce(ctx context.Context) error {
 		return fmt.Errorf("close session: %w", err)
 	}
 	return s.close(ctx)
+}
+
+// liveOrClosing reports whether a session that has ended with the given cause, if any, was not lost.
+func (s *Session) liveOrClosing(ended error) bool {
+	return ended == nil || errors.Is(ended, base.ErrNotHeld) && s.closing()
 }

@@ -23,7 +23,8 @@ func (p *planner) relieve() {
 func (p *planner) shed(from *bin) bool {
 	var to *bin
 	for _, b := range p.bins {
-		if b != from && (b.Max == 0 || len(b.partitions) < b.Max) && (to == nil || b.pressure(0) < to.pressure(0)) {
+		canTake := b != from && (b.Max == 0 || len(b.partitions) < b.Max)
+		if canTake && (to == nil || b.pressure(0) < to.pressure(0)) {
 			to = b
 		}
 	}

@@ -36,7 +36,8 @@ func (v *vacancies) best(from *Worker, fits func(*bin) bool) (best *bin) {
 		}
 	}
 	for _, h := range v.zones {
-		if h.Len() > 0 && (best == nil || lessBusy((*h)[0], best)) && fits((*h)[0]) {
+		better := h.Len() > 0 && (best == nil || lessBusy((*h)[0], best))
+		if better && fits((*h)[0]) {
 			best = (*h)[0]
 		}
 	}
