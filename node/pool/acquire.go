@@ -75,7 +75,9 @@ func (s *slot) lock(ctx context.Context) (*node.Lock, error) {
 	defer answered()
 	return s.queue(ctx, s.id, (*node.Shard).Lock, func() {
 		answered()
-		s.markMoving()
+		if !s.reassigned(s.view.Load()) { // Otherwise calls must still go to the assignee.
+			s.markMoving()
+		}
 	})
 }
 

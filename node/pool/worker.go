@@ -119,7 +119,7 @@ func (w *worker) followPlan(ctx context.Context, slots *sync.WaitGroup) {
 	}()
 	for self := w.n.ID(); ; {
 		v := w.view.Load()
-		table := v.table
+		table, gossiped := w.expectedTable(v)
 		for index, slot := range table {
 			if id := (partitionID{len(table), index}); slot.Worker == self && retire[id] == nil {
 				retire[id] = w.startSlot(ctx, id, slots)
@@ -132,21 +132,23 @@ func (w *worker) followPlan(ctx context.Context, slots *sync.WaitGroup) {
 				delete(retire, id)
 			}
 		}
-		if !w.awaitPlan(ctx, v) {
+		if !w.awaitPlan(ctx, v, gossiped) {
 			return
 		}
 	}
 }
 
-// awaitPlan waits for a view whose assignments are newer than those of last. It returns false if ctx
-// ends or the node shuts down.
-func (w *worker) awaitPlan(ctx context.Context, last *view) bool {
+// awaitPlan waits for a view whose assignments are newer than those of last, or for gossiped. It
+// returns false if ctx ends or the node shuts down.
+func (w *worker) awaitPlan(ctx context.Context, last *view, gossiped <-chan struct{}) bool {
 	for ctx.Err() == nil && !isClosed(w.shuttingDown) {
 		changed := w.viewChanged.Next()
 		if !w.view.Load().sharesTable(last) {
 			return true
 		}
 		select {
+		case <-gossiped:
+			return ctx.Err() == nil && !isClosed(w.shuttingDown)
 		case <-changed:
 		case <-w.shuttingDown:
 		case <-ctx.Done():

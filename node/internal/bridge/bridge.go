@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/fsm"
+	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/client/call"
 	"github.com/oarlock/oarlock/node/internal/client/ratelimit"
@@ -36,6 +37,7 @@ type (
 type Parts struct {
 	Runtime    *base.Runtime
 	Pace       *pace.Monitor
+	Gossip     *membership.Membership
 	Calls      *call.Service
 	RateLimits *ratelimit.Service
 	States     *sync.Map // see State
