@@ -28,7 +28,9 @@ type Failover struct {
 
 func (n *Node) failover() Failover {
 	t := n.rt.Timing()
-	lease := t.Lease // A successor waits for the lease in the log, which shrinks later.
+	// A successor waits for the lease that the last claim names. After the timeouts have fallen, that
+	// lease stays longer than the current setting until the owner claims again.
+	lease := t.Lease
 	if cl := n.cluster.Load(); cl != nil {
 		for _, g := range cl.parts {
 			if m := g.local.Machine(); m != nil {

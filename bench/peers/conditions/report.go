@@ -62,7 +62,7 @@ func (r *run) status(k kind) string {
 	}
 	shown := r.shown.Time
 	if k == partition {
-		shown += r.shown.SessionTTL
+		shown = max(shown, r.shown.SessionTTL)
 	}
 	return fmt.Sprintf("%.2fs %s", shown.Seconds(), r.shown.Cause)
 }

@@ -67,12 +67,28 @@ func (w *waits) add(now time.Time, span, took time.Duration) {
 // incident therefore raises no timeout.
 func (s *Series) Recurring(now time.Time) (longest time.Duration) {
 	for _, w := range s.steps {
-		took, calm := min(w.latest, w.previous), now.Sub(w.end)
-		if calm <= Memory && calm <= linger+took+w.expectedGap() {
-			longest = max(longest, took)
-		}
+		longest = max(longest, w.recurring(now))
 	}
 	return longest
+}
+
+// ForgetAbove stops expecting the return of waits of over twice the delay which other nodes share.
+// The long memories of nodes that are slow in turn would otherwise overlap.
+func (s *Series) ForgetAbove(now time.Time, shared time.Duration) {
+	for i := range s.steps {
+		w := &s.steps[i]
+		if took := w.recurring(now); took > 2*shared && now.Sub(w.end) > linger+took+firstReturn {
+			w.gaps = nil
+		}
+	}
+}
+
+func (w *waits) recurring(now time.Time) time.Duration {
+	took, calm := min(w.latest, w.previous), now.Sub(w.end)
+	if calm > min(Memory, linger+took+w.expectedGap()) {
+		return 0
+	}
+	return took
 }
 
 // expectedGap returns how long the waits may pause without having ended.

@@ -75,6 +75,16 @@ func (e *evidence) ownDelay(now time.Time) timing.Delay {
 	}.Delay()
 }
 
+// forgetAbove applies timing.Series.ForgetAbove to all measurements.
+func (e *evidence) forgetAbove(now time.Time, shared time.Duration) {
+	for _, s := range []*timing.Series{&e.queue, &e.pauses, &e.disk} {
+		s.ForgetAbove(now, shared)
+	}
+	for _, l := range e.links {
+		l.roundTrips.ForgetAbove(now, shared)
+	}
+}
+
 // delaysOf returns the known delays of those nodes that are present.
 func (e *evidence) delaysOf(nodes []string, own timing.Delay, now time.Time) (delays []timing.Delay) {
 	for _, id := range nodes {

@@ -66,3 +66,24 @@ func TestEvidence_SharedDelays(t *testing.T) {
 		}
 	}
 }
+
+// Two disks that are slow for 20 s in every two minutes keep the timeouts raised only if they are slow together.
+func TestEvidence_RepeatedEpisodes(t *testing.T) {
+	for offset, wantRaised := range map[int]bool{0: true, 60: false} {
+		nodes, began := make([]evidence, 2), time.Now()
+		var quorum timing.Damper
+		for second := 0; second < 900; second += 2 {
+			now := began.Add(time.Duration(second) * time.Second)
+			shared := quorum.Follow(now, timing.Unavoidable([]timing.Delay{{}, nodes[0].ownDelay(now), nodes[1].ownDelay(now)}, 2)).Length
+			for i := range nodes {
+				nodes[i].forgetAbove(now, shared)
+				if (second+i*offset)%120 < 20 {
+					nodes[i].disk.Add(now, 2*time.Second, 2*time.Second)
+				}
+			}
+			if raised := shared > 0; second > 300 && raised != wantRaised {
+				t.Fatalf("%d s apart: got a delay of %v after %d s", offset, shared, second)
+			}
+		}
+	}
+}
