@@ -10,6 +10,9 @@ import (
 // maxWaits is the number of waits that are stored before they are folded into the sessions.
 const maxWaits = 64
 
+// maxFolded is the number of sessions kept by voters that one claim may rewrite.
+const maxFolded = 1024
+
 // A claimWait records how long a claimer waited before its claim replaced the one with token last.
 // It adds to the silence of each session that the log has not heard of since; see Life.Claimed.
 // With very many sessions, updating each would outlast the claim's lease, and the shard would never
@@ -47,16 +50,18 @@ func (ab *applyBatch) recordWait(last Token, waited time.Duration) {
 
 // foldWaits folds the waits into the sessions that they apply to, and drops them. There are few
 // such sessions, if any: a live session is renewed through the log after each claim, and a dead one
-// ends after its TTL. Sessions that the voters keep alive may be very many, so they lose the waits.
-// That is safe, because a silence is a lower bound.
+// ends after its TTL. Sessions that the voters keep alive may be very many, so the newer ones lose
+// the waits until the older ones have reached their limits. That is safe, because a silence is a lower bound.
 func (ab *applyBatch) foldWaits() {
+	folded := 0
 	for s := range ab.state.sessionsByAge.all {
-		if s.keeper == keptByVoters {
+		if s.keeper == keptByVoters && folded >= maxFolded {
 			continue
 		}
 		if life := ab.state.lifeOf(s); life != s.life {
 			s.life = life
 			ab.markSession(s)
+			folded++
 		}
 	}
 	for _, w := range ab.state.waits {

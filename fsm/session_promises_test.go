@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"strconv"
 	"testing"
 	"time"
 
@@ -57,18 +58,29 @@ func TestMachine_Promises(t *testing.T) {
 	}
 }
 
-// No claim rewrites the sessions that the voters keep alive.
-func TestMachine_Claim_LeavesPromisedSessions(t *testing.T) {
+// A claim rewrites a limited number of the sessions that the voters keep alive. The rest follow later.
+func TestMachine_Claim_FoldsPromisedSessionsInTurn(t *testing.T) {
 	s := owned(t)
-	id := s.session("a")
 	s.do(raiseOp(5))
-	s.entry(inFormat5(s.stamp, promisedRenewOp(id, id)))
-	want := s.m.state.sessions[id].life
-	for range maxWaits + 2 {
-		last := s.m.Claim()
-		s.entry(claimEntry(&fsmpb.Claim{Node: "a", Incarnation: 1, Term: last.Term + 1, Lease: 1, Replaces: uint64(last.Token), Waited: 1}))
+	for i := range maxFolded + 1 {
+		nonce := make([]byte, NonceSize)
+		copy(nonce, strconv.Itoa(i))
+		open := &fsmpb.OpenSession{Node: "a", Incarnation: 1, Ttl: int64(time.Second), Nonce: nonce, Promised: true}
+		s.entry(inFormat5(s.stamp, &fsmpb.Op{Kind: &fsmpb.Op_OpenSession{OpenSession: open}}))
 	}
-	if got := s.m.state.sessions[id].life; got != want {
-		t.Errorf("got %+v, want %+v", got, want)
+	for _, want := range []int{maxFolded, maxFolded + 1} {
+		for range maxWaits + 1 {
+			last := s.m.Claim()
+			s.entry(claimEntry(&fsmpb.Claim{Node: "a", Incarnation: 1, Term: last.Term + 1, Lease: 1, Replaces: uint64(last.Token), Waited: int64(time.Second)}))
+		}
+		got := 0
+		for _, x := range s.m.state.sessions {
+			if x.life.Silence > 0 {
+				got++
+			}
+		}
+		if got != want {
+			t.Errorf("got %d rewritten sessions, want %d", got, want)
+		}
 	}
 }

@@ -173,8 +173,7 @@ func logMutants() []mutant {
 // sessionMutants end a session while its holder may trust it.
 func sessionMutants() []mutant {
 	return []mutant{{
-		name: "session-ignores-drift", pkg: "node/internal/shard/owner",
-		testPkg: "node/internal/shard/owner", run: "TestModel_Walks/SlowHolder", check: "while its holder trusts it",
+		name: "session-ignores-drift", pkg: "node/internal/shard/owner", run: "isolated-holder", check: earlyGrant,
 		from: "s.Renewed + fsm.SessionLimit(s.TTL)",
 		to:   "s.Renewed + min(s.TTL, fsm.SessionLimit(s.TTL))",
 	}, {

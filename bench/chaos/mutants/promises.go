@@ -104,9 +104,9 @@ func promiseMutants() []mutant {
 		from: "owner.Promise(x.until, now, ttl)",
 		to:   "owner.Promise(x.until, now, ttl/4)",
 	}, {
-		name: "promise-ends-early", pkg: owner,
-		run: "isolated-holder", check: earlyGrant,
-		from: "max(until, now+Stretch(ttl))",
-		to:   "max(until, now+ttl-100*time.Millisecond)",
+		name: "assumed-renewal-ends-grace", pkg: expiry,
+		testPkg: expiry, run: "TestSessionTracker_RenewedSince", check: "was renewed since",
+		from: "s.heard >= at",
+		to:   "max(s.Renewed, s.heard) >= at",
 	}}
 }

@@ -65,7 +65,7 @@ func (rep *Replica) priorChange() uint64 { return rep.raft.PriorChange(rep.local
 
 // noteLeader records that the replica has a leader, and reads the membership if it may have changed.
 func (rep *Replica) noteLeader(now time.Duration) {
-	rep.outages.Led(now, rep.rt.Config.ElectionTimeout)
+	rep.outages.Led(now, max(rep.rt.Config.ElectionTimeout, rep.rt.Timing().Failover))
 	if rep.promises.NeedsMembers(rep.raft.LastChange(rep.local.ID, rep.ID)) && rep.readingMembers.CompareAndSwap(false, true) {
 		rep.rt.Tasks.Go(rep.readMembers) // Stops within an attempt's timeout.
 	}

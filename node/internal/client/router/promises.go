@@ -117,7 +117,8 @@ func (s *Set) askVoter(node string, refs []*wire.SessionRef, renewals []*Renewal
 	}
 }
 
-// count adds a reply. It returns the answers if that reply is the last or decides every session.
+// count adds a reply. It returns the answers if that reply is the last, or if a majority has kept some
+// session. A recalled session must not make the others wait for a dead voter.
 func (x *Renewal) count(reply voterReply) []wire.RenewReply_Answer {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -129,13 +130,14 @@ func (x *Renewal) count(reply voterReply) []wire.RenewReply_Answer {
 	answers := make([]wire.RenewReply_Answer, len(x.Sessions))
 	for i := range answers {
 		answers[i] = x.answerLocked(i)
-		decided := answers[i] == wire.RenewReply_KEPT || answers[i] == wire.RenewReply_GONE
-		if !decided && x.pending > 0 {
-			return nil
-		}
+	}
+	kept := slices.Contains(answers, wire.RenewReply_KEPT)
+	open := slices.ContainsFunc(answers, func(a wire.RenewReply_Answer) bool { return a != wire.RenewReply_GONE })
+	if open && !kept && x.pending > 0 {
+		return nil
 	}
 	x.pending = 0
-	if slices.Contains(answers, wire.RenewReply_KEPT) {
+	if kept {
 		var nodes []string
 		for _, r := range x.replies {
 			if r.voter != nil {

@@ -13,19 +13,20 @@ import (
 type voterBatch struct {
 	sessions []*Session
 	refs     []*wire.SessionRef
-	retry    bool // an earlier attempt has no majority yet
-	late     bool // several have none
+	retry    bool // an earlier attempt has no majority yet, or time is short
+	late     bool // several attempts have no majority
 }
 
 // add adds a session that wants the given TTL, and reports whether the owner must be asked as well.
 func (b *voterBatch) add(x *schedule, want, now time.Duration) (needsOwner bool) {
 	b.sessions = append(b.sessions, x.session)
 	b.refs = append(b.refs, x.session.ref(x.logged.AskVoters(want, now)))
-	b.retry = b.retry || x.attempts > 0
+	// Half of the TTL may be gone before the first attempt, after a slow opening or a pause. The owner also
+	// answers during successive membership changes, when the voters may not.
+	endangered := now >= x.lastRenewed+x.ttl/2
+	b.retry = b.retry || x.attempts > 0 || endangered
 	b.late = b.late || x.attempts > 1 && now >= x.lastRenewed+x.ttl*2/5
 	x.attempts++
-	// The voters may not answer during successive membership changes, but the owner does.
-	endangered := x.attempts > 1 && now >= x.lastRenewed+x.ttl/2
 	return endangered || x.recalled || x.logged.NeedsOwner(want, now)
 }
 

@@ -3,31 +3,36 @@ package expiry
 import (
 	"sync"
 	"time"
+
+	"github.com/oarlock/oarlock/fsm"
 )
 
 // maxReprieve limits how long sessions are kept after an outage. Their holders have lost them, but
 // may still have to record finished jobs, which would otherwise run again.
 const maxReprieve = 10 * time.Second
 
-// Outages records when a replica last got a leader after a long time without. An outage that soon
-// follows another does not count, or repeated outages would keep a dead session alive. The zero value
-// is ready, and safe for concurrent use.
+// reprieveEnd returns until when a silent session is kept after an outage that ended at recovered. The owner
+// recalls such a session, so that repeated outages cannot keep it alive.
+func reprieveEnd(recovered time.Duration, s fsm.Session) time.Duration {
+	if recovered == 0 || !takesPromises(s) {
+		return 0
+	}
+	return recovered + min(s.TTL*4/5, maxReprieve)
+}
+
+// Outages records when a replica last got a leader after a long time without. The zero value is ready, and
+// safe for concurrent use.
 type Outages struct {
 	mu             sync.Mutex    // guards the fields below
 	led, recovered time.Duration // since boot
-	ignoreFor      time.Duration // time with a leader that must pass before the next outage counts
 }
 
-// Led records that the replica has a leader. A gap of more than election between calls is an outage.
-func (o *Outages) Led(now, election time.Duration) {
+// Led records that the replica has a leader. A gap of more than failover between calls is an outage.
+func (o *Outages) Led(now, failover time.Duration) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	switch gap := now - o.led; {
-	case o.led == 0: // A start counts as contact already.
-	case gap <= election:
-		o.ignoreFor -= gap
-	case o.ignoreFor <= 0:
-		o.recovered, o.ignoreFor = now, 2*maxReprieve
+	if o.led != 0 && now-o.led > failover {
+		o.recovered = now
 	}
 	o.led = max(o.led, now)
 }

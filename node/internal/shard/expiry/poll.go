@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/fsm"
-	"github.com/oarlock/oarlock/node/internal/base/timing"
 	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/node/internal/shard/owner"
 	"github.com/oarlock/oarlock/node/internal/wire"
@@ -26,9 +25,9 @@ func newSilencePoll(clock env.Clock, sessions int) *silencePoll {
 }
 
 // collect receives the replies. Once a majority has answered, the other voters get as long again,
-// or longer if they could end a session much sooner.
-func (p *silencePoll) collect(ctx context.Context, replies <-chan *wire.SilenceReply, t *timing.Timings) {
-	timeout := time.NewTimer(t.Attempt)
+// and up to patience more if they could end a session much sooner.
+func (p *silencePoll) collect(ctx context.Context, replies <-chan *wire.SilenceReply, limit, patience time.Duration) {
+	timeout := time.NewTimer(limit)
 	defer timeout.Stop()
 	for range cap(replies) {
 		select {
@@ -47,7 +46,7 @@ func (p *silencePoll) collect(ctx context.Context, replies <-chan *wire.SilenceR
 			return
 		}
 		now := p.clock.Now()
-		timeout.Reset(now - p.asked + max(min((end-now)/16, t.Election), minExpiryInterval))
+		timeout.Reset(now - p.asked + max(min((end-now)/16, patience), minExpiryInterval))
 	}
 }
 

@@ -43,16 +43,3 @@ func TestPromises_Renew(t *testing.T) {
 		t.Errorf("got %v after a recall, want a refusal", got)
 	}
 }
-
-// Repeated outages leave time in which dead sessions expire.
-func TestOutages_Repeated(t *testing.T) {
-	var o Outages
-	for second := range time.Duration(25) {
-		if second%5 != 0 {
-			o.Led(second*time.Second, time.Second)
-		}
-	}
-	if got := o.Recovered(); got != 6*time.Second {
-		t.Errorf("got %v, want the end of the first outage at 6s", got)
-	}
-}

@@ -32,10 +32,11 @@ type renewal struct {
 // grantLocked renews a session.
 func (r *sessionTracker) grantLocked(s *trackedSession, x *renewal, how owner.How, now time.Duration) {
 	s.Session, s.latenessAtRenewal = owner.Granted(s.Session, how, cmp.Or(x.ttl, s.TTL), now), r.totalLateness
-	x.grant()
+	x.grant(s, now)
 }
 
-func (x *renewal) grant() {
+func (x *renewal) grant(s *trackedSession, now time.Duration) {
+	s.heard = now
 	x.answer = wire.RenewReply_RENEWED
 	if x.ttl != 0 {
 		x.answer = wire.RenewReply_GRANTED
@@ -178,7 +179,7 @@ func (r *sessionTracker) grantPromisedLocked(s *trackedSession, x *renewal, logg
 	s.Session, s.latenessAtRenewal = owner.Adopted(logged.TTL, 0, now), r.totalLateness
 	s.keptUntil = owner.SessionDeadline(s.Session)
 	r.scheduleLocked(s)
-	x.grant()
+	x.grant(s, now)
 	if takesPromises(logged) {
 		x.state = &wire.SessionRef{Shard: uint32(r.shard), Session: uint64(s.id), Ttl: int64(logged.TTL), Heard: uint64(logged.Heard)}
 	}

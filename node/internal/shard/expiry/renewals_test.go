@@ -29,9 +29,9 @@ func TestSessionTracker_LongestIdle(t *testing.T) {
 }
 
 // An ended session does not count as renewed. Otherwise an expiring MaxHold would end the Grace
-// that began when the session ended.
+// that began when the session ended. A renewal that a recall only assumes does not count either.
 func TestSessionTracker_RenewedSince(t *testing.T) {
-	r := sessionTracker{m: map[fsm.Token]*trackedSession{1: {Session: owner.Session{Renewed: time.Second}}}}
+	r := sessionTracker{m: map[fsm.Token]*trackedSession{1: {Session: owner.Session{Renewed: time.Hour}, heard: time.Second}}}
 	if !r.renewedSince(1, time.Second) || r.renewedSince(1, time.Second+1) || r.renewedSince(2, 0) {
 		t.Error("want only a session that is there, and was renewed since")
 	}

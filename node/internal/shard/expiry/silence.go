@@ -34,7 +34,13 @@ func (r *sessionTracker) confirmSilence(ctx context.Context, ids []uint64) []uin
 	for i, s := range logged {
 		refs[i] = &wire.SessionRef{Session: ids[i], Ttl: int64(s.TTL)}
 	}
-	poll.collect(ctx, r.owner.AskVoters(refs), r.rt.Timing())
+	replies := r.owner.AskVoters(refs)
+	if poll.asked < r.patientAt {
+		poll.collect(ctx, replies, r.rt.AttemptTimeout(), 0)
+	} else { // A dead voter holds the loop up for at most a fifth of the time.
+		poll.collect(ctx, replies, r.rt.AttemptTimeout(), r.rt.Timing().Election)
+		r.patientAt = poll.asked + 5*(r.rt.Clock.Now()-poll.asked)
+	}
 	expired, recalls := r.judge(poll, logged)
 	if len(recalls) > 0 {
 		r.recall(ctx, recalls)
@@ -55,9 +61,12 @@ func (r *sessionTracker) judge(poll *silencePoll, sessions []fsm.Session) (expir
 		s.heard = max(s.heard, poll.heard[i])
 		end, answered := owner.MajorityEnd(poll.answers[i])
 		next, recall := now+maxExpiryInterval, false
+		silent, reprieve := owner.Silent(poll.answers[i], poll.asked), reprieveEnd(r.recovered, logged)
 		switch heardUntil := s.heard + fsm.SessionLimit(logged.TTL); {
 		case !answered || !owner.Expires(s.Session, poll.asked, 0):
-		case owner.Silent(poll.answers[i], poll.asked):
+		case silent && now < reprieve:
+			s.keptUntil, recall = reprieve, true
+		case silent:
 			s.Expiring = true
 			r.deadlines.remove(s)
 			expired = append(expired, uint64(s.id))

@@ -7,7 +7,6 @@ import (
 
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node/internal/base"
-	"github.com/oarlock/oarlock/node/internal/base/timing"
 	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/node/internal/shard/owner"
 	"github.com/oarlock/oarlock/node/internal/wire"
@@ -27,7 +26,7 @@ func TestSilencePoll_SlowVoter(t *testing.T) {
 			replies <- unheard(2, 0, 8*time.Second)
 			defer time.AfterFunc(delay, func() { replies <- unheard(3, 0, -time.Second) }).Stop()
 			poll, began := newSilencePoll(env.NewVirtual(time.Now()), 1), time.Now()
-			poll.collect(t.Context(), replies, &timing.Timings{Attempt: time.Minute, Timeouts: timing.Timeouts{Election: time.Second}})
+			poll.collect(t.Context(), replies, time.Minute, time.Second)
 			if got, took := owner.Silent(poll.answers[0], poll.asked), time.Since(began); got != wantSilent || took > time.Second {
 				t.Errorf("delay %v: got silence %v after %v, want %v within 1s", delay, got, took, wantSilent)
 			}
@@ -54,6 +53,26 @@ func TestSessionTracker_Judge_Recall(t *testing.T) {
 				if left := fsm.SessionLimit(s.TTL) - time.Duration(c.GetSilence()); left != 8*time.Second {
 					t.Errorf("got %v left, want the promised 8s", left)
 				}
+			}
+		})
+	}
+}
+
+// An outage delays the end of a silent session only once, whichever owner sees the next outage.
+func TestSessionTracker_Judge_Reprieve(t *testing.T) {
+	for recalled, wantExpired := range map[bool]int{false: 0, true: 1} {
+		synctest.Test(t, func(t *testing.T) {
+			rt := &base.Runtime{Clock: env.NewVirtual(time.Now())}
+			time.Sleep(time.Minute)
+			r := &New(rt, 1, nil, idleOwner{}).sessions
+			s := fsm.Session{ID: 1, TTL: 10 * time.Second, Silence: time.Minute, Promised: true, Recalled: recalled}
+			r.recovered = rt.Clock.Now()
+			r.addLocked(s, r.recovered)
+			poll := newSilencePoll(rt.Clock, 1)
+			poll.add(unheard(1, 0, -time.Second), poll.asked)
+			poll.add(unheard(2, 0, -time.Second), poll.asked)
+			if expired, recalls := r.judge(poll, []fsm.Session{s}); len(expired) != wantExpired || len(recalls) != 1-wantExpired {
+				t.Errorf("%+v: got %v expired and %v recalled", s, expired, recalls)
 			}
 		})
 	}

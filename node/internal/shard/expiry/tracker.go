@@ -30,11 +30,14 @@ type sessionTracker struct {
 	holds       *holdDeadlines
 	resizes     atomic.Bool // the shard has reached ResizeFormat
 	votersRenew atomic.Bool // the shard has reached base.PromiseFormat
+	// patientAt is when a poll may next wait for more than a majority. Only the expiry loop uses it.
+	patientAt time.Duration
 
 	mu            sync.Mutex // guards the fields below
 	m             map[fsm.Token]*trackedSession
 	deadlines     deadlineHeap[*trackedSession] // all sessions except those whose expiry was proposed
 	totalLateness time.Duration                 // total time by which the expiry loop has run late
+	recovered     time.Duration                 // when the outage before this ownership ended, or zero
 }
 
 // trackedSession is a session, together with the expiry loop's total lateness at its last renewal.
@@ -45,7 +48,7 @@ type trackedSession struct {
 	id                fsm.Token
 	latenessAtRenewal time.Duration
 	keptUntil         time.Duration // the voters are not asked about the session before then
-	heard             time.Duration // the last renewal at a voter that the owner knows of
+	heard             time.Duration // the last known renewal; unlike Renewed, it is never assumed
 	promised          bool          // the holder may trust promises beyond the owner's deadline
 	recalling         bool          // a recall was proposed, and no renewal since
 }
@@ -68,6 +71,7 @@ func (r *sessionTracker) adopt(m *fsm.Machine, p *Promises, recovered time.Durat
 	})
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.recovered = recovered
 	for _, s := range all {
 		if r.m[s.ID] != nil {
 			continue
@@ -78,7 +82,7 @@ func (r *sessionTracker) adopt(m *fsm.Machine, p *Promises, recovered time.Durat
 		}
 		r.addLocked(s, now)
 		if takesPromises(s) {
-			r.m[s.ID].keptUntil = max(now+own.until-promiseNow, recovered+min(s.TTL*4/5, maxReprieve))
+			r.m[s.ID].keptUntil = now + own.until - promiseNow
 		}
 	}
 }
@@ -133,7 +137,7 @@ func (r *sessionTracker) renewedSince(id fsm.Token, at time.Duration) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := r.m[id]
-	return s != nil && max(s.Renewed, s.heard) >= at
+	return s != nil && s.heard >= at
 }
 
 // releaseCheckpoints returns the idle-time checkpoints that a release carries. If there are too
