@@ -216,7 +216,8 @@ func TestLease_OfPreviousOwnerIsAwaited(t *testing.T) {
 // considers valid.
 func TestCheckpoint_InFlightForcesLoggedRenewal(t *testing.T) {
 	const ttl = 4 * time.Second
-	harness.RunGated(t, harness.SessionTTL(ttl), func(t *testing.T, h *harness.Gated) {
+	ownerRenews := func(_ int, c *node.Config) { c.SessionTTL, c.MaxFormat = ttl, 4 }
+	harness.RunGated(t, ownerRenews, func(t *testing.T, h *harness.Gated) {
 		a := h.AwaitOwner(1)
 		b, holder := (a+1)%3, (a+2)%3
 		l := harness.MustLock(t, h.Node(holder).ShardAt(1), "l")

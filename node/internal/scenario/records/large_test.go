@@ -206,8 +206,14 @@ func TestOwnership_LargeValuesBesideStuckShards(t *testing.T) {
 // While its large writes wait for the network budget, a shard keeps its sessions, opens new ones
 // and can be handed over.
 func TestOwnership_LargeValuesWithoutRoom(t *testing.T) {
+	t.Run("Owner", func(t *testing.T) { largeValuesWithoutRoom(t, 4) })
+	t.Run("Voters", func(t *testing.T) { largeValuesWithoutRoom(t, 5) })
+}
+
+func largeValuesWithoutRoom(t *testing.T, format uint32) {
 	const ttl = 2 * time.Second
-	harness.Run(t, 3, &nodetest.Options{Config: harness.SessionTTL(ttl)}, func(t *testing.T, c *nodetest.Cluster) {
+	config := func(_ int, c *node.Config) { c.SessionTTL, c.MaxFormat = ttl, format }
+	harness.Run(t, 3, &nodetest.Options{Config: config}, func(t *testing.T, c *nodetest.Cluster) {
 		i := c.AwaitOwner(1)
 		owner, other := c.Node(i), c.Node(harness.Others(c, i)[0])
 		l := harness.MustLock(t, other.ShardAt(1), "lock")

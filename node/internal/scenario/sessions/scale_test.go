@@ -33,14 +33,19 @@ func (z *sizes) note(e *fsmpb.Entry) {
 	z.bytes, z.sessions = max(z.bytes, proto.Size(e)), max(z.sessions, sessions)
 }
 
-// 5,000 sessions of one shard are renewed, survive a change of owner, are each renewed once through
-// the log, and then expire. No entry except a release covers more than 256 sessions or exceeds 32
+// 5,000 sessions of one shard are renewed, survive a change of owner, and then expire.
+// No entry except a release covers more than 256 sessions or exceeds 32
 // KiB. A put waits behind only a few such entries, and no session is lost early.
 func TestSession_Thousands(t *testing.T) {
+	t.Run("Owner", func(t *testing.T) { thousandsOfSessions(t, 4) })
+	t.Run("Voters", func(t *testing.T) { thousandsOfSessions(t, 5) })
+}
+
+func thousandsOfSessions(t *testing.T, format uint32) {
 	const ttl, workers = 10 * time.Second, 50
 	count := harness.UnderRace(5000, 500)
 	var z sizes
-	harness.RunGated(t, nil, func(t *testing.T, h *harness.Gated) {
+	harness.RunGated(t, func(_ int, c *node.Config) { c.MaxFormat = format }, func(t *testing.T, h *harness.Gated) {
 		holder := harness.AddClient(h.Cluster)
 		owner := h.AwaitOwner(1)
 		s := h.Node(holder).ShardAt(1)
