@@ -37,7 +37,7 @@ func durabilityMutants() []mutant {
 		to:   "if true {",
 	}, {
 		name: "read-omits-held-entries", pkg: host, testPkg: host, run: "TestHost_ReadAwaitsDurableEntries", check: "the read ended",
-		from: "return h.awaitHeld(ctx, shard)",
+		from: "return h.awaitHeld(ctx, shard, timeout)",
 		to:   "return nil",
 	}, {
 		name: "long-apply-ends-leases", pkg: "node/internal/shard",

@@ -14,7 +14,7 @@ import (
 )
 
 // A machine is a replica's state machine as dragonboat sees it. It holds back the entries of a sole
-// voter until they are durable.
+// voter until they are durable. The log may take a candidate that lost for a sole voter too.
 //
 // Dragonboat takes those entries for committed as soon as they are written. A worker that waited for
 // their sync would stall all its other shards. So the machine tells dragonboat that the entries are
@@ -28,7 +28,7 @@ type machine struct {
 	cancel  context.CancelFunc
 	waiters sync.WaitGroup
 
-	updating atomic.Bool   // an apply worker is in Update
+	calls    atomic.Int32  // in progress, of those that an apply worker makes or waits for
 	applySem chan struct{} // holds a token while held entries are applied
 
 	mu   sync.Mutex    // guards held
@@ -50,8 +50,8 @@ func newMachine(inner sm.IOnDiskStateMachine, id Replica, log *raftlog.Log) *mac
 
 // Update applies the entries, or holds them.
 func (m *machine) Update(entries []sm.Entry) ([]sm.Entry, error) {
-	m.updating.Store(true)
-	defer m.updating.Store(false)
+	m.calls.Add(1)
+	defer m.calls.Add(-1)
 	needs := min(entries[len(entries)-1].Index, m.log.CommittedAlone(m.id.Shard, m.id.ID))
 	if needs <= m.durable() {
 		m.applyHeld(needs)
@@ -70,6 +70,8 @@ func (m *machine) Update(entries []sm.Entry) ([]sm.Entry, error) {
 
 // Sync makes everything durable that dragonboat takes for applied.
 func (m *machine) Sync() error {
+	m.calls.Add(1)
+	defer m.calls.Add(-1)
 	if !m.catchUp() {
 		return nil // The failed log records no snapshot, and an error would end the process.
 	}
@@ -78,6 +80,8 @@ func (m *machine) Sync() error {
 
 // PrepareSnapshot pins a state with everything that dragonboat takes for applied.
 func (m *machine) PrepareSnapshot() (any, error) {
+	m.calls.Add(1)
+	defer m.calls.Add(-1)
 	if !m.catchUp() {
 		return nil, sm.ErrSnapshotStopped
 	}

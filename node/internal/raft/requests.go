@@ -77,22 +77,31 @@ func (h *Host) Read(ctx context.Context, shard uint64, timeout time.Duration) er
 	if err := completed(ctx, rs); err != nil {
 		return err
 	}
-	return h.awaitHeld(ctx, shard)
+	return h.awaitHeld(ctx, shard, timeout)
 }
 
 // awaitHeld waits until the committed entries that the shard's machine holds have been applied. A
 // leader's entries count as committed only once they are durable, so its reads wait for no sync.
-func (h *Host) awaitHeld(ctx context.Context, shard uint64) error {
+func (h *Host) awaitHeld(ctx context.Context, shard uint64, timeout time.Duration) error {
 	h.mu.RLock()
 	s, v := h.replicas[shard], h.leadsLocked(shard)
 	h.mu.RUnlock()
-	switch {
-	case s == nil:
+	if s == nil {
 		return ErrOutcomeUnknown
-	case v.Self:
-		return s.machine.awaitApplied(ctx, s.machine.durable())
 	}
-	return s.machine.awaitApplied(ctx, math.MaxUint64)
+	upTo := uint64(math.MaxUint64)
+	if v.Self {
+		upTo = s.machine.durable()
+	}
+	if len(s.machine.heldUpTo(upTo)) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	if err := s.machine.awaitApplied(ctx, upTo); err != nil {
+		return fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
+	}
+	return nil
 }
 
 // AwaitDurable waits until the replica here has synced its log up to index, which it has applied. A
@@ -106,7 +115,8 @@ const maxEntryBytes = 64 << 20
 
 // Propose appends cmd to the shard's log and waits until it has been applied here. A nil error
 // means only that; the command's outcome goes to the replica's observer. ErrNotAppended means that
-// cmd was not applied and never will be. After any other error the entry may still be applied.
+// cmd was not applied and never will be. After any other error the entry may still be applied. The
+// timeout does not cover a sole voter's sync.
 func (h *Host) Propose(ctx context.Context, shard uint64, cmd []byte, timeout time.Duration) error {
 	return h.ProposeVia(ctx, AtOnce, shard, cmd, timeout)
 }

@@ -46,14 +46,18 @@ func (s *Set) HandleNodeBatch(ctx context.Context, q *wire.NodeBatchRequest) (wi
 			return nil, peer.InvalidRequest(wire.MethodNodeBatch)
 		}
 	}
+	fastest := commit.Unpredictable
 	for _, b := range batches {
 		b.offer()
+		fastest = min(fastest, b.pace())
 	}
+	// A shard is slow only beside a faster one, because a ticket may cost the caller a round trip.
+	patience := max(s.pacer.Patience(), 2*fastest)
 	// An operation waits for the entry in flight, and then for its own.
-	soon, cancel := context.WithTimeout(ctx, 2*s.pacer.Patience())
+	soon, cancel := context.WithTimeout(ctx, min(2*patience, s.rt.AttemptTimeout()/2))
 	defer cancel()
 	for _, b := range batches {
-		if b.owner != nil && b.owner.KeepsPace() {
+		if b.pace() <= patience {
 			b.answered(soon.Done())
 		}
 	}
@@ -106,6 +110,14 @@ func (b *receivedBatch) offer() {
 			b.queued[i] = b.owner.Offer(&b.ops[i])
 		}
 	}
+}
+
+// pace is that of the shard, or zero if the operations were rejected.
+func (b *receivedBatch) pace() time.Duration {
+	if b.owner == nil {
+		return 0
+	}
+	return b.owner.Pace()
 }
 
 // answered reports whether all operations have their outcomes by the time that stop is closed.

@@ -45,7 +45,7 @@ func (l *lateCommits) add(out []pb.Message, m pb.Message, busy bool) []pb.Messag
 		// A follower must know that a membership change is committed before it gets the next one.
 		mayWait := busy && !l.due() && !slices.ContainsFunc(m.Entries, isChange)
 		if mayWait && m.Commit == held.Commit {
-			m.Commit = 0
+			m.Commit = 0 // A follower ignores a commit index below its own.
 		} else {
 			delete(l.held, route)
 		}

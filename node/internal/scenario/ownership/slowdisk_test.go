@@ -105,3 +105,21 @@ func TestHungDisk_SuccessorIsSkipped(t *testing.T) {
 		}
 	}
 }
+
+// Nobody can replace a sole voter, so it keeps its busy and idle shards through a sync that outlasts
+// their leases.
+func TestLongSync_SoleVoterKeepsShards(t *testing.T) {
+	harness.Run(t, 1, &nodetest.Options{Shards: 3, Config: fixedTimeouts}, func(t *testing.T, c *nodetest.Cluster) {
+		holds, stop := keepWriting(t, c, 2)
+		defer stop()
+		time.Sleep(3 * time.Second)
+		idle, _ := c.Node(0).ShardAt(3).Owned()
+		c.Disk(0).Stall()
+		time.Sleep(3 * electionTimeout)
+		c.Disk(0).Resume()
+		time.Sleep(time.Second)
+		for _, hold := range append(holds, idle) {
+			harness.WantErr(t, "the ownership", hold.Check(), nil)
+		}
+	})
+}

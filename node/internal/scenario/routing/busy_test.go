@@ -120,3 +120,21 @@ func TestBusy_FollowerLag(t *testing.T) {
 		}
 	})
 }
+
+// If all shards are equally slow, a distant caller's write still takes only one round trip.
+func TestBusy_AllShardsSlow(t *testing.T) {
+	const oneWay = 100 * time.Millisecond
+	runOneOwner(t, func(t *testing.T, c *nodetest.Cluster, _ *harness.Gate) {
+		c.Disk(0).Slow(30 * time.Millisecond)
+		c.Delay(0, 1, oneWay, 0)
+		var took time.Duration
+		for range 4 { // The owner learns the pace in the first rounds.
+			began := time.Now()
+			harness.Concurrently(30, func(k int) { harness.MustPut(t, c.Node(1).ShardAt(1+k%3), "k", "") })
+			took = time.Since(began)
+		}
+		if took >= 4*oneWay {
+			t.Errorf("the writes took %v, want less than two round trips of %v", took, 2*oneWay)
+		}
+	})
+}

@@ -27,6 +27,7 @@ type Pacer struct {
 
 	mu        sync.Mutex    // guards the fields below
 	callers   int           // of the entries in flight
+	latest    *lane         // identifies the shard whose entry began last
 	crowded   int           // entries in a row that count towards busyEntries
 	crowdedAt time.Time     // when the last of them began
 	usual     time.Duration // moving average of the entries' durations
@@ -50,12 +51,13 @@ func (p *Pacer) patienceLocked() time.Duration {
 	return min(max(4*p.usual, minPatience), maxPatience)
 }
 
-func (p *Pacer) entryBegan(callers int, now time.Time) {
+func (p *Pacer) entryBegan(shard *lane, callers int, now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	others := p.callers
+	alone := p.callers == 0 || p.latest == shard // The other entries in flight may be stuck.
+	p.latest = shard
 	p.callers += callers
-	if others == 0 || p.callers < busyCallers {
+	if alone || p.callers < busyCallers {
 		return
 	}
 	if now.Sub(p.crowdedAt) >= busyFor {

@@ -12,8 +12,8 @@ type Turn struct {
 // AwaitTurn waits until the shard should build its next entry, which takes at most the pacer's
 // patience and 10 ms. The caller must end the turn.
 func (q *Queue) AwaitTurn() *Turn {
-	l := &q.own
-	if q.pacer.Busy() && q.KeepsPace() {
+	l := q.own
+	if q.pacer.Busy() && q.Pace() <= q.pacer.Patience() {
 		l = &q.pacer.shared
 	}
 	t := &Turn{queue: q, beat: l.join(q.pacer)}
@@ -24,21 +24,29 @@ func (q *Queue) AwaitTurn() *Turn {
 	return t
 }
 
-// KeepsPace reports whether other shards can afford to wait for this shard's next entry. They cannot
-// if that entry is large, if the current entry is late, or if the last two were. A single late entry
-// usually means that the whole node has paused.
-func (q *Queue) KeepsPace() bool {
-	patience := q.pacer.Patience()
+// Unpredictable is the Pace of a shard whose next entry is large.
+const Unpredictable = time.Hour
+
+// Pace estimates the duration of the shard's next entry, from the current entry and the faster of the
+// last two. A single slow entry usually means that the whole node has paused.
+func (q *Queue) Pace() time.Duration {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	late := min(q.took, q.tookBefore) > patience || !q.began.IsZero() && time.Since(q.began) > patience
-	return !late && q.bytes < LargeBytes
+	switch recent := min(q.took, q.tookBefore); {
+	case q.bytes >= LargeBytes:
+		return Unpredictable
+	case q.began.IsZero():
+		return recent
+	default:
+		return max(recent, time.Since(q.began))
+	}
 }
 
-// Measure runs commit, which commits an entry for the given number of callers.
+// Measure runs commit, which commits an entry for the given number of callers. The entry counts
+// towards the shard's Pace, and towards the pacer's Busy and Patience.
 func (q *Queue) Measure(callers int, commit func()) {
 	began := time.Now()
-	q.pacer.entryBegan(callers, began)
+	q.pacer.entryBegan(q.own, callers, began)
 	q.mu.Lock()
 	q.began = began
 	q.mu.Unlock()
