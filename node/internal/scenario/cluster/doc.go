@@ -1,2 +1,3 @@
-// Package cluster tests bootstrap, node identity, addresses, restarts and rolling upgrades.
+// Package cluster tests what operators set up and see: bootstrap, node identity, addresses, secrets and
+// certificates, restarts, rolling upgrades, backups, logs, status and probes.
 package cluster

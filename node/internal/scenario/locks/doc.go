@@ -1,2 +1,3 @@
-// Package locks tests locks, semaphores, elections and jobs, and the fencing of their holders.
+// Package locks tests sessions and what they hold: locks, semaphores, elections, jobs and ephemeral
+// records. It also tests the fencing of their holders.
 package locks

@@ -1,9 +1,0 @@
-package operator_test
-
-import (
-	"testing"
-
-	"github.com/oarlock/oarlock/node/internal/scenario/harness"
-)
-
-func TestMain(m *testing.M) { harness.Main(m) }
