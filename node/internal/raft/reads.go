@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// maxSharedReads is the number of shared reads that a replica has in flight. With only one, a lost
-// answer would delay all callers.
+// maxSharedReads is the number of shared reads that a replica has in flight. A read stops counting
+// after a tenth of an election timeout, because its answer may be lost.
 const maxSharedReads = 4
 
 // sharedReads numbers the shared reads of a replica.
@@ -28,12 +28,12 @@ func (h *Host) ReadShared(ctx context.Context, shard uint64, timeout time.Durati
 		return h.Read(ctx, shard, timeout)
 	}
 	// A read keeps its slot after its caller has left, because dragonboat still has the request.
-	return s.reads.do(ctx, 2*timeout, func() error { return h.Read(context.WithoutCancel(ctx), shard, timeout) })
+	return s.reads.do(ctx, 2*timeout, h.c.Election()/10, func() error { return h.Read(context.WithoutCancel(ctx), shard, timeout) })
 }
 
-// do waits up to patience for a slot. It then calls read, unless a read that began after the call of
-// do has succeeded. An earlier read may have missed a commit.
-func (r *sharedReads) do(ctx context.Context, patience time.Duration, read func() error) error {
+// do waits up to patience for a slot, which it keeps for up to hold. It calls read, unless a read that
+// began after the call of do has succeeded. An earlier read may have missed a commit.
+func (r *sharedReads) do(ctx context.Context, patience, hold time.Duration, read func() error) error {
 	earlier := r.begun.Load()
 	select {
 	case r.slots <- struct{}{}:
@@ -48,12 +48,15 @@ func (r *sharedReads) do(ctx context.Context, patience time.Duration, read func(
 	}
 	done := make(chan error, 1)
 	go func() { // stops when the read ends, at the latest with the replica
+		overdue := time.AfterFunc(hold, func() { <-r.slots })
 		number := r.begun.Add(1)
 		err := read()
 		if err == nil {
 			r.succeeded.Store(number)
 		}
-		<-r.slots
+		if overdue.Stop() {
+			<-r.slots
+		}
 		done <- err
 	}()
 	select {

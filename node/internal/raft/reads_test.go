@@ -19,16 +19,16 @@ func TestHost_ReadShared_Burst(t *testing.T) {
 	defer logbridge.Attach(hclog.NewNullLogger())()
 	synctest.Test(t, func(t *testing.T) {
 		const delay, burst = 20 * time.Millisecond, 1000
-		hosts := startGroup(t, memnet.New(memnet.Options{Delay: delay}), 3, func(uint64) vfs.FS { return vfs.NewMem() })
+		hosts := startGroup(t, memnet.New(memnet.Options{Delay: delay}), 5, func(uint64) vfs.FS { return vfs.NewMem() })
 		leader := hosts[(&five{t: t, hosts: hosts}).leader()]
 		time.Sleep(time.Second)
 		var readers sync.WaitGroup
 		defer readers.Wait()
 		var report sync.Once
 		for _, h := range hosts {
-			for range burst {
+			for i := range burst {
 				readers.Go(func() {
-					time.Sleep(delay)
+					time.Sleep(delay + time.Duration(i%4)*time.Millisecond)
 					if err := h.ReadShared(t.Context(), 1, time.Second); err != nil {
 						report.Do(func() { t.Errorf("a read of the burst: %v", err) })
 					}
@@ -48,11 +48,25 @@ func TestSharedReads_EarlierReadDoesNotCount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := sharedReads{slots: make(chan struct{}, 1)}
 		go func() { // stops after a second
-			_ = r.do(t.Context(), time.Minute, func() error { time.Sleep(time.Second); return nil })
+			_ = r.do(t.Context(), time.Minute, time.Hour, func() error { time.Sleep(time.Second); return nil })
 		}()
 		synctest.Wait()
-		if err := r.do(t.Context(), time.Minute, func() error { return ErrNotAppended }); !errors.Is(err, ErrNotAppended) {
+		if err := r.do(t.Context(), time.Minute, time.Hour, func() error { return ErrNotAppended }); !errors.Is(err, ErrNotAppended) {
 			t.Errorf("got %v, want the error of the caller's own read", err)
+		}
+	})
+}
+
+// A read whose answer is lost delays later reads only briefly.
+func TestSharedReads_LostRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := sharedReads{slots: make(chan struct{}, 1)}
+		go func() { // stops with the test
+			_ = r.do(t.Context(), time.Minute, time.Second, func() error { <-t.Context().Done(); return ErrOutcomeUnknown })
+		}()
+		synctest.Wait()
+		if err := r.do(t.Context(), 2*time.Second, time.Second, func() error { return nil }); err != nil {
+			t.Errorf("the next read: %v", err)
 		}
 	})
 }

@@ -75,7 +75,10 @@ func (rep *Replica) mayOwn(id uint64) bool {
 // committed is applied and returns the applied index. A replica that may not own the shard refuses.
 func (local *Local) Follow(ctx context.Context, q *wire.FollowRequest) *wire.FollowReply {
 	rep := local.Replica()
-	if !rep.mayOwn(q.GetReplica()) || !rep.keepsUp(q.GetEnough()) && local.awaitCommitted(ctx) != nil {
+	if !rep.mayOwn(q.GetReplica()) {
+		return &wire.FollowReply{Outcome: wire.Outcome_NOT_OWNER}
+	}
+	if !rep.keepsUp(q.GetEnough()) && local.awaitCommitted(ctx) != nil {
 		return &wire.FollowReply{Outcome: wire.Outcome_NOT_OWNER}
 	}
 	applied := rep.machine.Load().Applied()
@@ -88,7 +91,8 @@ func (local *Local) Follow(ctx context.Context, q *wire.FollowRequest) *wire.Fol
 	return &wire.FollowReply{Outcome: wire.Outcome_DONE, Applied: applied, Unsteady: unsteady || stopping, Busy: local.workers.Runs(local) || stopping}
 }
 
-// keepsUp reports whether the replica has applied index, which is not 0, and is in touch with a leader.
+// keepsUp reports whether the replica has applied index and is in touch with a leader. It is false
+// for an index of 0.
 func (rep *Replica) keepsUp(index uint64) bool {
 	contact := rep.raft.Contact(rep.local.ID)
 	inTouch := time.Since(contact.At) < rep.rt.Config.ElectionTimeout/2 && rep.canReplyTo(contact.Leader)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/shard/owner"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
@@ -21,7 +22,11 @@ const noticeFormat = 5
 func (o *Ownership) giveNotice(ctx context.Context, to uint64) (accepted bool) {
 	rep, election := o.replica, o.rt.Timing().Election
 	patience := o.rt.Allow(election / 4)
+	at := o.raft.Position(o.local.ID, rep.ID)
 	for _, id := range o.successors(to) {
+		if !rep.leadsAt(at) {
+			break
+		}
 		rep.suppression.suppressUntil(rep.now() + 2*patience + 2*election)
 		if id != to {
 			reply, follows := o.askFollowerWithin(ctx, id, 0, patience)
@@ -30,29 +35,41 @@ func (o *Ownership) giveNotice(ctx context.Context, to uint64) (accepted bool) {
 			}
 		}
 		step, cancel := base.WithStepTimeout(ctx, patience)
-		if o.sendNotice(step, id) {
+		if o.sendNotice(step, id, at) {
 			accepted = true
-			rep.awaitLeadershipLoss(step, patience)
+			rep.awaitCampaign(step, at)
 		}
 		cancel()
-		if !rep.View().Self || !o.NodeIsLeaving() {
+		if !o.NodeIsLeaving() {
 			break
 		}
 	}
 	if accepted { // A slow candidate would lose its election if the log grew now.
-		rep.awaitLeadershipLoss(ctx, election*3/4)
+		ctx, cancel := context.WithTimeout(ctx, election*3/4)
+		defer cancel()
+		rep.awaitCampaign(ctx, at)
 	}
 	return accepted
 }
 
+// leadsAt reports whether the replica still leads with the same log. An entry that was already queued
+// when the ownership ended may yet be appended, and the successor then does not campaign.
+func (rep *Replica) leadsAt(at owner.Position) bool {
+	now := rep.raft.Position(rep.local.ID, rep.ID)
+	return now.Leader == rep.ID && now.Term == at.Term && now.Last == at.Last
+}
+
+// awaitCampaign waits until the leadership moves, the log grows or ctx ends.
+func (rep *Replica) awaitCampaign(ctx context.Context, at owner.Position) {
+	for rep.leadsAt(at) && ctx.Err() == nil {
+		rep.awaitLeadershipLoss(ctx, base.FirstPause)
+	}
+}
+
 // sendNotice sends the notice together with those of concurrent handovers to the same node. It
 // reports whether the replica may have accepted.
-func (o *Ownership) sendNotice(ctx context.Context, to uint64) bool {
-	at, node := o.raft.Position(o.local.ID, o.replica.ID), o.nodeOf(to)
-	if at.Leader != o.replica.ID {
-		return false
-	}
-	shard := uint32(o.local.ID)
+func (o *Ownership) sendNotice(ctx context.Context, to uint64, at owner.Position) bool {
+	shard, node := uint32(o.local.ID), o.nodeOf(to)
 	batch := o.lockstep.notices.add(node, &wire.ReleaseNotice{Shard: shard, Replica: to, Token: uint64(o.token), Term: at.Term, LastIndex: at.Last})
 	o.lockstep.ended.arrive(ctx, o, maxStragglerWait)
 	if o.lockstep.notices.take(node, batch) {

@@ -104,7 +104,8 @@ func (rep *Replica) Leaderless() time.Duration {
 // CatchingUp reports whether the replica started with the node and has not been refreshed since.
 func (rep *Replica) CatchingUp() bool { return !rep.added && rep.freshAt.Load() == 0 }
 
-// CatchUp waits, up to the timeout, until the local replica has applied all committed entries.
+// CatchUp waits until the local replica has applied all committed entries. The timeout is that of
+// raft.Host.ReadShared.
 func (local *Local) CatchUp(ctx context.Context, timeout time.Duration) error {
 	return local.raft.ReadShared(ctx, local.ID, timeout)
 }
