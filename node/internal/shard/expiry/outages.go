@@ -11,20 +11,25 @@ import (
 // may still have to record finished jobs, which would otherwise run again.
 const maxReprieve = 10 * time.Second
 
-// reprieveEnd returns until when a silent session is kept after an outage that ended at recovered. The owner
-// recalls such a session, so that repeated outages cannot keep it alive.
-func reprieveEnd(recovered time.Duration, s fsm.Session) time.Duration {
-	if recovered == 0 || !takesPromises(s) {
+// An Outage is a time in which a replica had no leader.
+type Outage struct{ end, length time.Duration }
+
+// reprieveEnd returns until when a silent session is kept after the outage. The owner recalls such a
+// session, so that repeated outages cannot keep it alive.
+func (o Outage) reprieveEnd(s fsm.Session) time.Duration {
+	// A holder survives three quarters of a TTL without a quorum, but a replica notices an outage late.
+	if o.length <= s.TTL*2/5 || !takesPromises(s) {
 		return 0
 	}
-	return recovered + min(s.TTL*4/5, maxReprieve)
+	return o.end + min(s.TTL*4/5, maxReprieve)
 }
 
 // Outages records when a replica last got a leader after a long time without. The zero value is ready, and
 // safe for concurrent use.
 type Outages struct {
-	mu             sync.Mutex    // guards the fields below
-	led, recovered time.Duration // since boot
+	mu   sync.Mutex    // guards the fields below
+	led  time.Duration // since boot
+	last Outage
 }
 
 // Led records that the replica has a leader. A gap of more than failover between calls is an outage.
@@ -32,14 +37,14 @@ func (o *Outages) Led(now, failover time.Duration) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.led != 0 && now-o.led > failover {
-		o.recovered = now
+		o.last = Outage{end: now, length: now - o.led}
 	}
 	o.led = max(o.led, now)
 }
 
-// Recovered returns when the last outage ended.
-func (o *Outages) Recovered() time.Duration {
+// Last returns the last outage, or zero.
+func (o *Outages) Last() Outage {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.recovered
+	return o.last
 }

@@ -61,7 +61,7 @@ func (r *sessionTracker) judge(poll *silencePoll, sessions []fsm.Session) (expir
 		s.heard = max(s.heard, poll.heard[i])
 		end, answered := owner.MajorityEnd(poll.answers[i])
 		next, recall := now+maxExpiryInterval, false
-		silent, reprieve := owner.Silent(poll.answers[i], poll.asked), reprieveEnd(r.recovered, logged)
+		silent, reprieve := owner.Silent(poll.answers[i], poll.asked), r.outage.reprieveEnd(logged)
 		switch heardUntil := s.heard + fsm.SessionLimit(logged.TTL); {
 		case !answered || !owner.Expires(s.Session, poll.asked, 0):
 		case silent && now < reprieve:

@@ -58,21 +58,29 @@ func TestSessionTracker_Judge_Recall(t *testing.T) {
 	}
 }
 
-// An outage delays the end of a silent session only once, whichever owner sees the next outage.
+// An outage delays the end of a silent session only once, and only if it was long enough to cause the silence.
 func TestSessionTracker_Judge_Reprieve(t *testing.T) {
-	for recalled, wantExpired := range map[bool]int{false: 0, true: 1} {
+	for _, c := range []struct {
+		outage      time.Duration
+		recalled    bool
+		wantExpired int
+	}{
+		{outage: 6 * time.Second},
+		{outage: 6 * time.Second, recalled: true, wantExpired: 1},
+		{outage: 3 * time.Second, wantExpired: 1},
+	} {
 		synctest.Test(t, func(t *testing.T) {
 			rt := &base.Runtime{Clock: env.NewVirtual(time.Now())}
 			time.Sleep(time.Minute)
 			r := &New(rt, 1, nil, idleOwner{}).sessions
-			s := fsm.Session{ID: 1, TTL: 10 * time.Second, Silence: time.Minute, Promised: true, Recalled: recalled}
-			r.recovered = rt.Clock.Now()
-			r.addLocked(s, r.recovered)
+			s := fsm.Session{ID: 1, TTL: 10 * time.Second, Silence: time.Minute, Promised: true, Recalled: c.recalled}
+			r.outage = Outage{end: rt.Clock.Now(), length: c.outage}
+			r.addLocked(s, r.outage.end)
 			poll := newSilencePoll(rt.Clock, 1)
 			poll.add(unheard(1, 0, -time.Second), poll.asked)
 			poll.add(unheard(2, 0, -time.Second), poll.asked)
-			if expired, recalls := r.judge(poll, []fsm.Session{s}); len(expired) != wantExpired || len(recalls) != 1-wantExpired {
-				t.Errorf("%+v: got %v expired and %v recalled", s, expired, recalls)
+			if expired, recalls := r.judge(poll, []fsm.Session{s}); len(expired) != c.wantExpired || len(recalls) != 1-c.wantExpired {
+				t.Errorf("%+v: got %v expired and %v recalled", c, expired, recalls)
 			}
 		})
 	}

@@ -70,10 +70,10 @@ func New(rt *base.Runtime, shard uint64, lease *owner.Lease, o Owner) *Timers {
 }
 
 // Adopt starts to time the holds and sessions that the claim found. It must be called before the
-// ownership serves anything. p belongs to the owner's replica, whose last outage ended at recovered.
-func (t *Timers) Adopt(m *fsm.Machine, p *Promises, recovered time.Duration) {
+// ownership serves anything. p and outage belong to the owner's replica.
+func (t *Timers) Adopt(m *fsm.Machine, p *Promises, outage Outage) {
 	t.holds.adopt(m, t.rt.Clock.Now())
-	t.sessions.adopt(m, p, recovered)
+	t.sessions.adopt(m, p, outage)
 }
 
 // Loops returns the functions to run, each in its own goroutine, until the ownership ends.

@@ -37,7 +37,7 @@ type sessionTracker struct {
 	m             map[fsm.Token]*trackedSession
 	deadlines     deadlineHeap[*trackedSession] // all sessions except those whose expiry was proposed
 	totalLateness time.Duration                 // total time by which the expiry loop has run late
-	recovered     time.Duration                 // when the outage before this ownership ended, or zero
+	outage        Outage                        // the last before this ownership
 }
 
 // trackedSession is a session, together with the expiry loop's total lateness at its last renewal.
@@ -58,9 +58,8 @@ func (r *sessionTracker) noteFormat(version uint32) {
 	r.votersRenew.Store(version >= base.PromiseFormat)
 }
 
-// adopt starts tracking the sessions that existed at the claim. The shard's last outage ended at
-// recovered.
-func (r *sessionTracker) adopt(m *fsm.Machine, p *Promises, recovered time.Duration) {
+// adopt starts tracking the sessions that existed at the claim.
+func (r *sessionTracker) adopt(m *fsm.Machine, p *Promises, outage Outage) {
 	r.noteFormat(m.Version())
 	promises, promiseNow := p.snapshot()
 	now := r.rt.Clock.Now()
@@ -71,7 +70,7 @@ func (r *sessionTracker) adopt(m *fsm.Machine, p *Promises, recovered time.Durat
 	})
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.recovered = recovered
+	r.outage = outage
 	for _, s := range all {
 		if r.m[s.ID] != nil {
 			continue
