@@ -32,7 +32,8 @@ const Unpredictable = time.Hour
 func (q *Queue) Pace() time.Duration {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	switch recent := min(q.took, q.tookBefore); {
+	recent := min(q.took, q.tookBefore)
+	switch {
 	case q.bytes >= LargeBytes:
 		return Unpredictable
 	case q.began.IsZero():
