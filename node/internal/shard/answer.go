@@ -36,7 +36,7 @@ func (o *Ownership) stateIsCurrent() bool { return o.Machine().LastClaim().Token
 // answered.
 func (o *Ownership) awaitRevision(ctx context.Context, q *wire.OwnerRequest) bool {
 	for pause := time.Millisecond; o.Machine().Revision() < fsm.Revision(q.GetSeen()); pause = syncx.Backoff(pause, 0, base.MaxPause) {
-		if hasUserRevision(q) && o.local.CatchUp(ctx, o.rt.Timing().Election/2) == nil {
+		if hasUserRevision(q) && o.replica.readIndex(ctx, o.raft.ReadShared) == nil {
 			return true // Everything that is committed has been applied.
 		}
 		if !syncx.Sleep(ctx, pause) || !o.Good() {
