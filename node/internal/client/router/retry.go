@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
+	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
@@ -57,6 +58,10 @@ func (r *Router) callOwnerWithTimeout(ctx context.Context, limit time.Duration, 
 		node, relay := r.TargetAvoiding(avoid)
 		if slices.Contains(avoid, node) { // The round is complete.
 			silent = nil
+		}
+		// During a hand-over, the misses of live nodes must not send a long poll to a silent, dead node.
+		if peer.IsLongPoll(q) && len(silent) == 0 && r.isFailedGuess(node) {
+			node, relay = r.Likely(), false
 		}
 		q.Relay = relay
 		began := time.Now()
@@ -109,6 +114,16 @@ func (r *Router) callOwnerWithTimeout(ctx context.Context, limit time.Duration, 
 		}
 		pause = syncx.Backoff(pause, base.FirstPause, r.maxBackoff(q, time.Since(start)))
 	}
+}
+
+// isFailedGuess reports whether gossip has given up on a node, while this node has a replica and
+// no relay is in use.
+func (r *Router) isFailedGuess(node string) bool {
+	if r.Local.Replica() == nil || r.Detour() != "" || r.relayed.Load() {
+		return false
+	}
+	m, known := r.peers.Gossip.Member(node)
+	return known && m.State == membership.Failed
 }
 
 // followHint reports whether node has named another node as the owner, and if so records that.
