@@ -112,7 +112,7 @@ func testedSleepMutants() []mutant {
 		to:   "",
 	}, {
 		name: "busy-shard-calls-no-roll", pkg: shard,
-		testPkg: scenarios, run: "TestSlowDisks_KeepOwners", check: "the ownership",
+		testPkg: scenarios, run: "TestLongApply_OtherShardsKeepOwner", check: "the ownership",
 		from: "rep.callBusyRoll(t0, calls)",
 		to:   "",
 	}, {

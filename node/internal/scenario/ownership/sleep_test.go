@@ -128,9 +128,13 @@ func TestSleep_FollowerWakesItsGroup(t *testing.T) {
 }
 
 // A write that waits for a blocked Raft worker ends the roll calls, although the log is unchanged.
-// Shards 1 and 3 share a worker.
+// Shards 1 and 3 share a worker, which only a leader's hanging write blocks that soon.
 func TestSleep_BlockedWriteEndsTheLease(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Shards: 3}, func(t *testing.T, c *nodetest.Cluster) {
+		for _, shard := range []int{1, 3} {
+			c.PinOwner(shard, 0)
+			c.AwaitOwnedBy(shard, 0)
+		}
 		owner, hold := awaitSleep(t, c)
 		for i := range 3 {
 			c.Disk(i).Stall()
