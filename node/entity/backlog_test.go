@@ -45,7 +45,7 @@ func (r *rig) stopShard(shard int) {
 	r.Await("the end of the ownership", func() bool { return r.Owner(shard) < 0 })
 }
 
-// limitBacklog lowers the limits of node 0.
+// limitBacklog lowers the limits of node 0. Call it before the first message.
 func (r *rig) limitBacklog(pair, kind int) {
 	r.do("a", edit(func(e *Entity[account]) { e.inv.t.dispatcher.limits = backlogLimits{pair, kind} }))
 }
@@ -66,34 +66,35 @@ func (r *rig) fill(key string, s script) int {
 
 // A backlog that has filled up during an outage drains, although its handlers send more messages.
 func TestBacklog_Drains(t *testing.T) {
-	setup{}.runBoth(t, func(t *testing.T, r *rig) {
-		for _, limits := range []backlogLimits{{pair: 4, kind: 1000}, {pair: 1000, kind: 12}} {
-			r.limitBacklog(limits.pair, limits.kind)
-			var outage, want = new(atomic.Bool), 0
-			drain := func() {
-				t.Helper()
-				outage.Store(false)
-				r.await("a", account{Balance: want}, 2*time.Minute)
-				time.Sleep(time.Second)
-			}
-			then := func(next script) script { return steps(failWhile(outage), next) }
-			count := r.send("a", add(1))
+	for name, limits := range map[string]backlogLimits{"Pair": {pair: 4, kind: 1000}, "Kind": {pair: 1000, kind: 12}} {
+		t.Run(name, func(t *testing.T) {
+			setup{}.runBoth(t, func(t *testing.T, r *rig) {
+				r.limitBacklog(limits.pair, limits.kind)
+				var outage, want = new(atomic.Bool), 0
+				drain := func() {
+					t.Helper()
+					outage.Store(false)
+					r.await("a", account{Balance: want}, 2*time.Minute)
+					time.Sleep(time.Second)
+				}
+				then := func(next script) script { return steps(failWhile(outage), next) }
+				count := r.send("a", add(1))
 
-			want += r.fill("a", r.send("a", then(count)))
-			drain()
-			want += 2 * r.fill("a", r.send("a", then(steps(count, count))))
-			drain()
-			want += r.fill("a", r.send("b", then(func(ctx context.Context, _ *Entity[account]) error { return r.try(ctx, "a", r.send("b", count)) })))
-			drain()
-			// Relays fill a cycle beyond the limit for calls, and then push back on their callers.
-			want += r.fill("x", r.send("a", r.send("a", then(count))))
-			drain()
-			want += r.fill("x", r.send("a", r.send("b", then(count))))
-			want += r.fill("y", r.send("b", r.send("a", then(r.send("b", count)))))
-			drain()
-			r.do("a", add(-want))
-		}
-	})
+				want += r.fill("a", r.send("a", then(count)))
+				drain()
+				want += 2 * r.fill("a", r.send("a", then(steps(count, count))))
+				drain()
+				want += r.fill("a", r.send("b", then(func(ctx context.Context, _ *Entity[account]) error { return r.try(ctx, "a", r.send("b", count)) })))
+				drain()
+				// Relays fill a cycle beyond the limit for calls, and then push back on their callers.
+				want += r.fill("x", r.send("a", r.send("a", then(count))))
+				drain()
+				want += r.fill("x", r.send("a", r.send("b", then(count))))
+				want += r.fill("y", r.send("b", r.send("a", then(r.send("b", count)))))
+				drain()
+			})
+		})
+	}
 }
 
 // Work from outside that arrives as messages leaves room for the handlers that empty the backlog.
