@@ -5,6 +5,9 @@
 // delays, and every node derives from them what a quorum cannot avoid. Clients may be hundreds, so
 // they gossip nothing. A slow client asks a few of its fellow workers instead.
 //
+// Package fitness takes its pauses and syncs from here, but times links itself. An outage must count
+// against a sick node there, and must raise no timeout here.
+//
 // None of this needs an owner or a cluster. A node pings its peers only after a sign of trouble, so a
 // calm cluster sends nothing. Safety does not depend on the results; see package timing.
 package pace
