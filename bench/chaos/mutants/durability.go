@@ -25,20 +25,24 @@ func durabilityMutants() []mutant {
 		to:   "h.committedAlone = 0",
 	}, {
 		name: "sole-voter-answers-early", pkg: host, testPkg: host, run: "TestHost_PowerCut", check: lostWrite,
-		from: "err = m.awaitApplied(ctx, math.MaxUint64)",
-		to:   "err = m.awaitApplied(ctx, 0)",
+		from: "err = m.awaitApplied(ctx, math.MaxUint64, timeout)",
+		to:   "err = m.awaitApplied(ctx, 0, timeout)",
 	}, {
 		name: "sync-applies-later-entries", pkg: host, testPkg: host, run: "TestHost_PowerCut", check: lostWrite,
 		from: "return u.needs > durable",
 		to:   "return false",
 	}, {
 		name: "snapshot-omits-held-entries", pkg: host, testPkg: host, run: "TestMachine_HeldEntries", check: "want it applied",
-		from: "if len(held) == 0 {",
-		to:   "if true {",
+		from: "held := m.heldUpTo(math.MaxUint64)",
+		to:   "held := m.heldUpTo(math.MaxUint64)[:0]",
 	}, {
 		name: "read-omits-held-entries", pkg: host, testPkg: host, run: "TestHost_ReadAwaitsDurableEntries", check: "the read ended",
 		from: "return h.awaitHeld(ctx, shard, timeout)",
 		to:   "return nil",
+	}, {
+		name: "members-omit-held-entries", pkg: host, testPkg: host, run: "TestHost_LongApply", check: "the request succeeded",
+		from: "err = h.awaitHeld(ctx, shard, timeout)",
+		to:   "",
 	}, {
 		name: "long-apply-ends-leases", pkg: "node/internal/shard",
 		testPkg: "node/internal/scenario/ownership", run: "TestLongApply_OtherShardsKeepOwner", check: "the ownership",

@@ -2,27 +2,42 @@ package raft
 
 import (
 	"context"
+	"errors"
 	"io"
 	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	sm "github.com/lni/dragonboat/v4/statemachine"
 
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/raft/raftlog"
 )
 
-// A machine is a replica's state machine as dragonboat sees it. It holds back the entries of a sole
-// voter until they are durable. The log may take a candidate that lost for a sole voter too.
+// An apply worker goes on to its other shards after maxApplyWait, unless the machine holds more than
+// maxHeldBytes or the host has more than maxApplies in progress.
+const (
+	maxApplyWait  = 10 * time.Millisecond
+	maxHeldBytes  = 1 << 20
+	maxApplies    = 4
+	entryOverhead = 256 // bytes of memory for a held entry, besides its command
+)
+
+var errSlowApply = errors.New("the state machine is still applying entries")
+
+// A machine is a replica's state machine as dragonboat sees it. It holds entries until they are applied.
+// That takes long for an expensive command, and for a sole voter, whose entries dragonboat takes for
+// committed before they are durable. The log may take a candidate that lost for a sole voter too.
 //
-// Dragonboat takes those entries for committed as soon as they are written. A worker that waited for
-// their sync would stall all its other shards. So the machine tells dragonboat that the entries are
-// applied, and the host's requests wait until that is true.
+// A worker that waited so long would stall all its other shards. So the machine tells dragonboat that
+// the entries are applied, and the host's requests wait until that is true.
 type machine struct {
 	sm.IOnDiskStateMachine
-	id  Replica
-	log *raftlog.Log
+	id      Replica
+	log     *raftlog.Log
+	applies *atomic.Int32 // in progress on the whole host
 
 	ctx     context.Context // ends with Close
 	cancel  context.CancelFunc
@@ -38,34 +53,56 @@ type machine struct {
 // A heldUpdate has the entries of one call of Update.
 type heldUpdate struct {
 	entries []sm.Entry
+	bytes   int
 	needs   uint64        // the index up to which the log must be durable
 	applied chan struct{} // closed when the entries have been applied
 }
 
-func newMachine(inner sm.IOnDiskStateMachine, id Replica, log *raftlog.Log) *machine {
-	m := &machine{IOnDiskStateMachine: inner, id: id, log: log, applySem: make(chan struct{}, 1)}
+func newMachine(inner sm.IOnDiskStateMachine, id Replica, log *raftlog.Log, applies *atomic.Int32) *machine {
+	m := &machine{IOnDiskStateMachine: inner, id: id, log: log, applies: applies, applySem: make(chan struct{}, 1)}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	return m
 }
 
-// Update applies the entries, or holds them.
+// Update applies the entries. It may return while it still holds them.
 func (m *machine) Update(entries []sm.Entry) ([]sm.Entry, error) {
 	m.calls.Add(1)
 	defer m.calls.Add(-1)
 	needs := min(entries[len(entries)-1].Index, m.log.CommittedAlone(m.id.Shard, m.id.ID))
-	if needs <= m.durable() {
-		m.applyHeld(needs)
-		return m.IOnDiskStateMachine.Update(entries)
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.held = append(m.held, &heldUpdate{slices.Clone(entries), needs, make(chan struct{})})
-	m.waiters.Go(func() { // stops after the sync, or at Close, which waits
-		if m.log.AwaitDurable(m.ctx, m.id.Shard, m.id.ID, needs) == nil {
+	durable := needs <= m.durable()
+	updates, bytes := m.hold(entries, needs)
+	done := make(chan struct{})
+	m.waiters.Go(func() { // stops after the apply, or at Close, which waits
+		defer close(done)
+		if durable || m.log.AwaitDurable(m.ctx, m.id.Shard, m.id.ID, needs) == nil {
 			m.applyHeld(needs)
 		}
 	})
+	if !durable {
+		return entries, nil
+	}
+	if updates == 1 {
+		syncx.SleepOrWake(m.ctx, done, maxApplyWait)
+	}
+	if bytes > maxHeldBytes || m.applies.Load() > maxApplies {
+		<-done
+	}
 	return entries, nil
+}
+
+// hold adds an update, and returns how much the machine then holds.
+func (m *machine) hold(entries []sm.Entry, needs uint64) (updates, bytes int) {
+	u := &heldUpdate{entries: slices.Clone(entries), needs: needs, applied: make(chan struct{})}
+	for i := range entries {
+		u.bytes += entryOverhead + len(entries[i].Cmd)
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.held = append(m.held, u)
+	for _, held := range m.held {
+		bytes += held.bytes
+	}
+	return len(m.held), bytes
 }
 
 // Sync makes everything durable that dragonboat takes for applied.
@@ -96,7 +133,7 @@ func (m *machine) RecoverFromSnapshot(in io.Reader, stop <-chan struct{}) error 
 	return m.IOnDiskStateMachine.RecoverFromSnapshot(in, stop)
 }
 
-// Close leaves the held entries to the next start.
+// Close leaves the entries that are not durable to the next start.
 func (m *machine) Close() error {
 	m.cancel()
 	m.waiters.Wait()
@@ -122,6 +159,8 @@ func (m *machine) catchUp() bool {
 func (m *machine) applyHeld(durable uint64) {
 	m.applySem <- struct{}{}
 	defer func() { <-m.applySem }()
+	m.applies.Add(1)
+	defer m.applies.Add(-1)
 	for _, u := range m.heldUpTo(durable) {
 		if _, err := m.IOnDiskStateMachine.Update(u.entries); err != nil {
 			m.log.Fail(err)
@@ -135,18 +174,26 @@ func (m *machine) applyHeld(durable uint64) {
 }
 
 // awaitApplied waits for the updates that are held now and that the durable index would cover. It
-// returns ErrClosed or the error of ctx.
-func (m *machine) awaitApplied(ctx context.Context, durable uint64) error {
-	for _, u := range m.heldUpTo(durable) {
-		select {
-		case <-u.applied:
-		case <-m.ctx.Done():
-			return ErrClosed
-		case <-ctx.Done():
-			return ctx.Err()
-		}
+// waits for their sync until ctx ends, and then for at most timeout.
+func (m *machine) awaitApplied(ctx context.Context, durable uint64, timeout time.Duration) error {
+	held := m.heldUpTo(durable)
+	if len(held) == 0 {
+		return nil
 	}
-	return nil
+	last := held[len(held)-1]
+	if err := m.log.AwaitDurable(ctx, m.id.Shard, m.id.ID, last.needs); err != nil {
+		return err
+	}
+	select {
+	case <-last.applied:
+		return nil
+	case <-time.After(timeout):
+		return errSlowApply
+	case <-m.ctx.Done():
+		return ErrClosed
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 func (m *machine) heldUpTo(durable uint64) []*heldUpdate {

@@ -1,6 +1,7 @@
 package raft
 
 import (
+	"context"
 	"errors"
 	"io"
 	"sync"
@@ -42,7 +43,7 @@ func TestMachine_HeldEntries(t *testing.T) {
 				log, closeLog := openLog(t, disk.mount(), "/log")
 				defer closeLog()
 				defer log.Close()
-				m := newMachine(inner, Replica{1, 1}, log)
+				m := newMachine(inner, Replica{1, 1}, log, new(atomic.Int32))
 				defer m.Close()
 				save := func(commit uint64, es ...pb.Entry) error {
 					return log.SaveRaftState([]pb.Update{{ShardID: 1, ReplicaID: 1, State: pb.State{Term: 1, Vote: 1, Commit: commit}, EntriesToSave: es}}, 1)
@@ -77,4 +78,66 @@ func TestHost_ReadAwaitsDurableEntries(t *testing.T) {
 			t.Errorf("the read ended after %v with %v, want it to end with the apply after 30ms", time.Since(began), err)
 		}
 	})
+}
+
+// Requests wait for an entry that the apply worker has left behind, but not beyond their timeout.
+func TestHost_LongApply(t *testing.T) {
+	for name, request := range map[string]func(context.Context, *Host, time.Duration) error{
+		"Read": func(ctx context.Context, h *Host, d time.Duration) error { return h.Read(ctx, 1, d) },
+		"Propose": func(ctx context.Context, h *Host, d time.Duration) error {
+			return h.Propose(ctx, 1, []byte("write"), d)
+		},
+		"Members": func(ctx context.Context, h *Host, d time.Duration) error {
+			_, err := h.Members(ctx, 1, d)
+			return err
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runSlowGroup(t, 3, func(t *testing.T, g slowGroup) {
+				var write sync.WaitGroup
+				defer write.Wait()
+				write.Go(func() { g.propose("long pause") })
+				time.Sleep(longPause / 10)
+				for replica, h := range g.hosts {
+					if err := request(t.Context(), h, longPause/10); err == nil {
+						t.Errorf("replica %d: the request succeeded, want a timeout during the apply", replica)
+					}
+				}
+				if err := request(t.Context(), g.hosts[g.lead], longPause); err != nil {
+					t.Errorf("got %v, want success after the apply", err)
+				}
+			})
+		})
+	}
+}
+
+// An apply worker leaves only a few long applies behind, and only a small backlog.
+func TestMachine_Update_Limits(t *testing.T) {
+	for name, c := range map[string]struct {
+		others int32
+		bytes  int
+		want   time.Duration
+	}{
+		"Within":  {maxApplies - 1, maxHeldBytes / 2, maxApplyWait},
+		"Applies": {maxApplies, 0, longPause},
+		"Bytes":   {0, maxHeldBytes, longPause},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				log, closeLog := openLog(t, vfs.NewMem(), "/log")
+				defer closeLog()
+				defer log.Close()
+				var applies atomic.Int32
+				applies.Store(c.others)
+				m := newMachine(pausing{}, Replica{1, 1}, log, &applies)
+				defer m.Close()
+				began := time.Now()
+				_, first := m.Update([]sm.Entry{{Index: 1, Cmd: []byte("long pause")}})
+				_, second := m.Update([]sm.Entry{{Index: 2, Cmd: make([]byte, c.bytes)}})
+				if err := errors.Join(first, second); err != nil || time.Since(began) != c.want {
+					t.Errorf("the worker waited for %v and got %v, want %v", time.Since(began), err, c.want)
+				}
+			})
+		})
+	}
 }

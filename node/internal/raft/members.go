@@ -19,8 +19,8 @@ import (
 // lets the ID answer that.
 const FirstJoined = 16
 
-// Members reads the group's replicas from a quorum. It can return ErrNotAppended, ErrClosed or the
-// error of ctx.
+// Members reads the group's replicas from a quorum. Like Read, it waits until the committed entries are
+// applied here. It can return ErrNotAppended, ErrClosed or the error of ctx.
 func (h *Host) Members(ctx context.Context, shard uint64, timeout time.Duration) (owner.Members, error) {
 	if !h.enter() {
 		return owner.Members{}, ErrClosed
@@ -33,6 +33,9 @@ func (h *Host) Members(ctx context.Context, shard uint64, timeout time.Duration)
 	size := h.size(shard)
 	steps := size.steps()
 	m, err := h.membership(ctx, shard)
+	if err == nil {
+		err = h.awaitHeld(ctx, shard, timeout)
+	}
 	if err != nil {
 		return owner.Members{}, fmt.Errorf("read members of shard %d: %w: %w", shard, ErrNotAppended, err)
 	}

@@ -56,12 +56,17 @@ func (d *slowDisk) survives(t *testing.T, replica uint64, command string) (found
 	return found
 }
 
-// pausing is a state machine that takes 10 ms to apply the command "pause".
+const longPause = 3 * time.Second
+
+// pausing is a state machine that takes time to apply the commands "pause" and "long pause".
 type pausing struct{ inert }
 
 func (pausing) Update(es []sm.Entry) ([]sm.Entry, error) {
-	if string(es[0].Cmd) == "pause" {
+	switch string(es[0].Cmd) {
+	case "pause":
 		time.Sleep(10 * time.Millisecond)
+	case "long pause":
+		time.Sleep(longPause)
 	}
 	return es, nil
 }

@@ -19,7 +19,7 @@ func TestHost_ReadShared_Burst(t *testing.T) {
 	defer logbridge.Attach(hclog.NewNullLogger())()
 	synctest.Test(t, func(t *testing.T) {
 		const delay, burst = 20 * time.Millisecond, 1000
-		hosts := startGroup(t, memnet.New(memnet.Options{Delay: delay}), 5, func(uint64) vfs.FS { return vfs.NewMem() })
+		hosts := startGroup(t, memnet.New(memnet.Options{Delay: delay}), 7, func(uint64) vfs.FS { return vfs.NewMem() })
 		leader := hosts[(&five{t: t, hosts: hosts}).leader()]
 		time.Sleep(time.Second)
 		var readers sync.WaitGroup

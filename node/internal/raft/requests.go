@@ -98,7 +98,7 @@ func (h *Host) awaitHeld(ctx context.Context, shard uint64, timeout time.Duratio
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	if err := s.machine.awaitApplied(ctx, upTo); err != nil {
+	if err := s.machine.awaitApplied(ctx, upTo, timeout); err != nil {
 		return fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
 	}
 	return nil
@@ -116,7 +116,7 @@ const maxEntryBytes = 64 << 20
 // Propose appends cmd to the shard's log and waits until it has been applied here. A nil error
 // means only that; the command's outcome goes to the replica's observer. ErrNotAppended means that
 // cmd was not applied and never will be. After any other error the entry may still be applied. The
-// timeout does not cover a sole voter's sync.
+// timeout does not cover a sole voter's sync, and starts again for a long apply.
 func (h *Host) Propose(ctx context.Context, shard uint64, cmd []byte, timeout time.Duration) error {
 	return h.ProposeVia(ctx, AtOnce, shard, cmd, timeout)
 }
@@ -145,7 +145,7 @@ func (h *Host) ProposeVia(ctx context.Context, via Scheduler, shard uint64, cmd 
 		if !res.Completed() {
 			return outcome(res)
 		}
-		err = m.awaitApplied(ctx, math.MaxUint64)
+		err = m.awaitApplied(ctx, math.MaxUint64, timeout)
 	case <-ctx.Done():
 		err = ctx.Err()
 	}

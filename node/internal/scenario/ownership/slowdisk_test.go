@@ -53,25 +53,6 @@ func TestSlowDisks_KeepOwners(t *testing.T) {
 	}
 }
 
-// While one entry takes several leases to apply, the shards that share its apply worker keep their owner.
-func TestLongApply_OtherShardsKeepOwner(t *testing.T) {
-	const slow = 5 // It shares a worker with shard 1 on any machine.
-	harness.Run(t, 3, &nodetest.Options{Shards: slow, Config: fixedTimeouts}, func(t *testing.T, c *nodetest.Cluster) {
-		for _, shard := range []int{1, slow} {
-			c.PinOwner(shard, 0)
-			c.AwaitOwnedBy(shard, 0)
-		}
-		time.Sleep(2 * time.Second)
-		holds, stop := keepWriting(t, c, 1)
-		defer stop()
-		var first sync.Once
-		harness.Inspect(c.Node(0)).OnApply(slow, func() { first.Do(func() { time.Sleep(4 * electionTimeout) }) })
-		harness.MustPut(t, c.Node(0).ShardAt(slow), "k", "")
-		time.Sleep(5 * electionTimeout)
-		harness.WantErr(t, "the ownership", holds[0].Check(), nil)
-	})
-}
-
 // A busy owner whose disk hangs loses its lease within an election timeout, and is replaced.
 func TestHungDisk_OwnerIsReplaced(t *testing.T) {
 	harness.Run(t, 3, &nodetest.Options{Config: fixedTimeouts}, func(t *testing.T, c *nodetest.Cluster) {
