@@ -26,7 +26,7 @@ func promiseMutants() []mutant {
 	}, {
 		name: "voter-start-is-no-contact", pkg: expiry,
 		testPkg: scenarios, run: "TestVoters_Restart", check: "still trusts",
-		from: "p.since = p.clock.now()",
+		from: "p.since = owner.MembersSince(voter.GetChange(), p.first, p.clock.now())",
 		to:   "p.since = -time.Hour",
 	}, {
 		name: "owner-ignores-voters", pkg: expiry,
@@ -68,6 +68,11 @@ func promiseMutants() []mutant {
 		testPkg: scenarios, run: "TestOwnerRenewals_Failover", check: "still trusts",
 		from: "if s.Promised { //",
 		to:   "if true { //",
+	}, {
+		name: "start-covers-later-change", pkg: owner,
+		testPkg: expiry, run: "TestPromises_MembershipChange", check: "after the change",
+		from: " && change <= s.Committed",
+		to:   "",
 	}, {
 		name: "promised-session-stays-hot", pkg: expiry,
 		testPkg: scenarios, run: "TestVoters_Upgrade", check: "kept by promises",

@@ -2,6 +2,7 @@ package shard
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -63,6 +64,8 @@ func (o *Ownership) AskVoters(refs []*wire.SessionRef) <-chan *wire.SilenceReply
 
 func (rep *Replica) priorChange() uint64 { return rep.raft.PriorChange(rep.local.ID, rep.ID) }
 
+func (rep *Replica) committed() uint64 { return rep.raft.Position(rep.local.ID, rep.ID).Committed }
+
 // noteLeader records that the replica has a leader, and reads the membership if it may have changed.
 func (rep *Replica) noteLeader(now time.Duration) {
 	rep.outages.Led(now, max(rep.rt.Config.ElectionTimeout, rep.rt.Timing().Failover))
@@ -72,8 +75,12 @@ func (rep *Replica) noteLeader(now time.Duration) {
 }
 
 func (rep *Replica) readMembers() {
-	defer rep.readingMembers.Store(false)
-	committed := rep.raft.Position(rep.local.ID, rep.ID).Committed
+	// The next read may begin before this one times out, because a new leader drops reads silently.
+	admitNext := sync.OnceFunc(func() { rep.readingMembers.Store(false) })
+	defer admitNext()
+	overdue := time.AfterFunc(rep.rt.Allow(rep.pollInterval()), admitNext)
+	defer overdue.Stop()
+	committed := rep.committed()
 	m, err := rep.raft.Members(rep.rt.Ctx, rep.local.ID, rep.rt.AttemptTimeout())
 	if err != nil {
 		return

@@ -26,6 +26,25 @@ func TestVoters_TTLRunsDuringFailover(t *testing.T) {
 	}
 }
 
+// A voter that could not read the membership before the owner's crash does not start the TTL again.
+func TestVoters_CrashAfterRestart(t *testing.T) {
+	for _, running := range []time.Duration{0, 20 * ms, 100 * ms, 300 * ms} {
+		t.Run(fmt.Sprint(running), func(t *testing.T) {
+			harness.Run(t, 3, &nodetest.Options{Shards: 1}, func(t *testing.T, c *nodetest.Cluster) {
+				time.Sleep(3 * sec)
+				first := c.AwaitOwner(1)
+				c.Kill((first + 1) % 3)
+				c.Track("l", harness.MustLock(t, c.Node(first).ShardAt(1), "l"))
+				c.Drop((first+1)%3, first)
+				c.Restart((first + 1) % 3)
+				time.Sleep(running)
+				c.Isolate(first)
+				c.Track("l", must(c.Node((first+2)%3).ShardAt(1).Lock(harness.Within(t, 5200*ms), "l", nil))(t))
+			})
+		})
+	}
+}
+
 // A holder that reaches only one voter keeps its lock while the shard has no owner.
 func TestVoters_Delegate(t *testing.T) {
 	run(t, 1, func(t *testing.T, s *service) {

@@ -29,7 +29,8 @@ type Promises struct {
 	unapplied int       // number of sessions after applied
 	voter     *wire.VoterState
 	committed uint64        // the commit index before voter was read
-	since     time.Duration // when this process first read that membership
+	since     time.Duration // see owner.MembersSince
+	first     owner.Sighting
 }
 
 // A promise is a replica's record of one session.
@@ -117,6 +118,15 @@ func (p *Promises) noteLogged(id fsm.Token, allowed bool) {
 	p.sessions[id], p.applied = x, max(p.applied, id)
 }
 
+// SawCommitted records the replica's commit index, if that is the first since the replica's start.
+func (p *Promises) SawCommitted(index uint64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.first.Committed == 0 {
+		p.first = owner.Sighting{Committed: index, At: p.clock.now()}
+	}
+}
+
 // NeedsMembers reports whether the replica must read its membership again. Its log has
 // no membership change after lastChange.
 func (p *Promises) NeedsMembers(lastChange uint64) bool {
@@ -130,8 +140,11 @@ func (p *Promises) NeedsMembers(lastChange uint64) bool {
 func (p *Promises) SetMembers(voter *wire.VoterState, committed uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if committed <= p.committed { // A concurrent read has finished first.
+		return
+	}
 	if p.voter == nil || p.voter.GetChange() != voter.GetChange() {
-		p.since = p.clock.now()
+		p.since = owner.MembersSince(voter.GetChange(), p.first, p.clock.now())
 	}
 	p.voter, p.committed = voter, committed
 }

@@ -14,8 +14,9 @@ import (
 func TestPromises_MembershipChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, refs := NewPromises(env.NewVirtual(time.Now())), []*wire.SessionRef{{Session: 1, Ttl: int64(time.Second)}}
-		p.SetMembers(&wire.VoterState{Change: 3}, 5)
+		p.SawCommitted(5)
 		time.Sleep(time.Minute)
+		p.SetMembers(&wire.VoterState{Change: 3}, 5)
 		if got := p.Silence(refs, 3); got.GetVoter() == nil || got.GetLeft()[0] >= 0 {
 			t.Errorf("before the change: got %v, want silence", got)
 		}
@@ -23,6 +24,7 @@ func TestPromises_MembershipChange(t *testing.T) {
 			t.Errorf("during the change: got %v, want no voter", got)
 		}
 		p.SetMembers(&wire.VoterState{Change: 6}, 6)
+		p.SetMembers(&wire.VoterState{Change: 3}, 5) // An earlier read finishes late.
 		if got := p.Silence(refs, 6); got.GetVoter() == nil || got.GetLeft()[0] <= int64(time.Second) {
 			t.Errorf("after the change: got %v, want a whole TTL", got)
 		}

@@ -10,7 +10,7 @@ import (
 )
 
 // This model has one session, whose holder renews at the voters and at the owner. Messages are delayed,
-// lost and repeated, voters restart and lag, and the membership and the TTL change. Any node may ask
+// lost and repeated, voters restart and lag, and the owner, the membership and the TTL change. Any node may ask
 // for silence or recall the session at any time.
 // The main model covers the owner's own grants, which here are one deadline.
 
@@ -22,24 +22,27 @@ const (
 type promiseRules struct {
 	promise   func(until, now, ttl time.Duration) time.Duration
 	left      func(until, since, logged, now time.Duration) time.Duration
+	since     func(change uint64, s Sighting, now time.Duration) time.Duration
 	mayAnswer func(committed, priorChange uint64) bool
 	silent    func(answers []Answer, asked time.Duration) bool
 	extend    func(w int64, now, until time.Duration) int64
 
 	startIsNoContact, changeIsNoContact, mixesMemberships, minority                       bool
 	unloggedTTL, shrinksEarly, shrinksLate, trustsOldRise                                 bool
-	fromReply, grantEndsLater                                                             bool
+	fromReply, grantEndsLater, successorMissesGrants                                      bool
 	ignoresRecall, forgetsRecall, laggardConfirms, recallDropsPromises, recallIsOvertaken bool
 }
 
 func shippedPromises() promiseRules {
-	return promiseRules{promise: Promise, left: PromiseLeft, mayAnswer: MayAnswer, silent: Silent, extend: Extend}
+	return promiseRules{promise: Promise, left: PromiseLeft, since: MembersSince, mayAnswer: MayAnswer, silent: Silent, extend: Extend}
 }
 
 type promiseVoter struct {
 	until, since time.Duration
 	logged, read uint64 // the last membership in its log, and the one that it has read
 	applied      fsm.Token
+	appliedAt    time.Duration
+	sighting     Sighting
 }
 
 type promiseKeeper uint8
@@ -154,8 +157,27 @@ func (m *promiseModel) recall() {
 
 func (m *promiseModel) apply() {
 	if i := m.rng.IntN(promiseNodes); m.lagging&(1<<i) == 0 {
-		m.voters[i].applied = min(m.voters[i].applied+1, m.heard())
+		m.applyUpTo(&m.voters[i], min(m.voters[i].applied+1, m.heard()))
 	}
+}
+
+func (m *promiseModel) applyUpTo(v *promiseVoter, event fsm.Token) {
+	if event > v.applied && !m.successorMissesGrants {
+		v.appliedAt = m.fast()
+	}
+	v.applied = event
+}
+
+// succeed replaces the owner. The successor counts earlier grants from when its replica had applied them.
+// The main model covers the successor of an owner that renews the session itself.
+func (m *promiseModel) succeed() {
+	if m.keepers[m.heard()] == byOwner {
+		return
+	}
+	v := &m.voters[m.rng.IntN(promiseNodes)]
+	m.applyUpTo(v, m.heard())
+	m.granted = SessionDeadline(Adopted(m.logged, m.fast()-v.appliedAt, m.fast()))
+	m.question = promiseRound{}
 }
 
 func (m *promiseModel) renew() {
@@ -237,7 +259,8 @@ func (m *promiseModel) decide() {
 
 func (m *promiseModel) restart() {
 	v := &m.voters[m.rng.IntN(promiseNodes)]
-	v.until, v.applied = 0, m.heard() // It answers only after a read from a quorum.
+	v.until, v.sighting = 0, Sighting{}
+	v.applied, v.appliedAt = m.heard(), m.fast() // It answers only after a read from a quorum.
 	if m.forgetsRecall {
 		v.applied = 0
 	}
@@ -267,6 +290,10 @@ func (m *promiseModel) replicate() {
 	}
 }
 
+func (m *promiseModel) sight() {
+	m.voters[m.rng.IntN(promiseNodes)].sighting = Sighting{m.committed, m.fast()}
+}
+
 func (m *promiseModel) readMembers() {
 	i := m.rng.IntN(promiseNodes)
 	if m.lagging&(1<<i) != 0 {
@@ -274,9 +301,10 @@ func (m *promiseModel) readMembers() {
 	}
 	v := &m.voters[i]
 	if v.read != m.committed && !m.changeIsNoContact {
-		v.since = m.fast()
+		v.since = m.since(m.committed, v.sighting, m.fast())
 	}
-	v.read, v.logged, v.applied = m.committed, max(v.logged, m.committed), m.heard()
+	v.read, v.logged = m.committed, max(v.logged, m.committed)
+	m.applyUpTo(v, m.heard())
 }
 
 // unsafe reports whether the holder trusts an expired session, or a session that can expire too early if
@@ -314,7 +342,7 @@ func walkPromises(rules promiseRules, seed uint64) (expired, trusted bool) {
 	}
 	add([]int{1, 3}, m.renew, m.ask)
 	add([]int{4, 16}, m.tick, m.deliverRenewal, m.countPromises, m.deliverQuestion, m.decide)
-	add([]int{0, 1}, m.restart)
+	add([]int{0, 1}, m.restart, m.sight, m.succeed)
 	if m.rng.IntN(2) == 0 {
 		add([]int{1, 2}, m.askOwner, m.grant, m.receiveGrant)
 	}
@@ -358,22 +386,26 @@ func TestModel_Promises(t *testing.T) {
 // Each rule of the promises is needed.
 func TestModel_PromiseMutants(t *testing.T) {
 	for name, mutate := range map[string]func(*promiseRules){
-		"StartIsNoContact":    func(r *promiseRules) { r.startIsNoContact = true },
-		"ChangeIsNoContact":   func(r *promiseRules) { r.changeIsNoContact = true },
-		"MixesMemberships":    func(r *promiseRules) { r.mixesMemberships = true },
-		"HalfIsEnough":        func(r *promiseRules) { r.minority = true },
-		"UnloggedTTL":         func(r *promiseRules) { r.unloggedTTL = true },
-		"ShrinksEarly":        func(r *promiseRules) { r.shrinksEarly = true },
-		"ShrinksLate":         func(r *promiseRules) { r.shrinksLate = true },
-		"TrustsOldRise":       func(r *promiseRules) { r.trustsOldRise = true },
-		"IgnoresRecall":       func(r *promiseRules) { r.ignoresRecall = true },
-		"ForgetsRecall":       func(r *promiseRules) { r.forgetsRecall = true },
-		"LaggardConfirms":     func(r *promiseRules) { r.laggardConfirms = true },
-		"RecallDropsPromises": func(r *promiseRules) { r.recallDropsPromises = true },
-		"RecallIsOvertaken":   func(r *promiseRules) { r.recallIsOvertaken = true },
-		"CountsFromReply":     func(r *promiseRules) { r.fromReply = true },
-		"GrantEndsLater":      func(r *promiseRules) { r.grantEndsLater = true },
-		"StaleMembership":     func(r *promiseRules) { r.mayAnswer = func(read, prior uint64) bool { return prior <= read+1 } },
+		"StartIsNoContact":      func(r *promiseRules) { r.startIsNoContact = true },
+		"ChangeIsNoContact":     func(r *promiseRules) { r.changeIsNoContact = true },
+		"MixesMemberships":      func(r *promiseRules) { r.mixesMemberships = true },
+		"HalfIsEnough":          func(r *promiseRules) { r.minority = true },
+		"UnloggedTTL":           func(r *promiseRules) { r.unloggedTTL = true },
+		"ShrinksEarly":          func(r *promiseRules) { r.shrinksEarly = true },
+		"ShrinksLate":           func(r *promiseRules) { r.shrinksLate = true },
+		"TrustsOldRise":         func(r *promiseRules) { r.trustsOldRise = true },
+		"IgnoresRecall":         func(r *promiseRules) { r.ignoresRecall = true },
+		"ForgetsRecall":         func(r *promiseRules) { r.forgetsRecall = true },
+		"LaggardConfirms":       func(r *promiseRules) { r.laggardConfirms = true },
+		"RecallDropsPromises":   func(r *promiseRules) { r.recallDropsPromises = true },
+		"RecallIsOvertaken":     func(r *promiseRules) { r.recallIsOvertaken = true },
+		"CountsFromReply":       func(r *promiseRules) { r.fromReply = true },
+		"GrantEndsLater":        func(r *promiseRules) { r.grantEndsLater = true },
+		"StaleMembership":       func(r *promiseRules) { r.mayAnswer = func(read, prior uint64) bool { return prior <= read+1 } },
+		"SuccessorMissesGrants": func(r *promiseRules) { r.successorMissesGrants = true },
+		"SightingPrecedesChange": func(r *promiseRules) {
+			r.since = func(_ uint64, s Sighting, now time.Duration) time.Duration { return MembersSince(0, s, now) }
+		},
 		"IgnoresDrift": func(r *promiseRules) {
 			r.promise = func(until, now, ttl time.Duration) time.Duration { return max(until, now+ttl) }
 		},

@@ -12,9 +12,24 @@ import (
 // shorter TTL does not take back an earlier promise, which ends at until.
 func Promise(until, now, ttl time.Duration) time.Duration { return max(until, now+Stretch(ttl)) }
 
+// A Sighting says that this process had seen an index of the log committed by an instant.
+type Sighting struct {
+	Committed uint64
+	At        time.Duration
+}
+
+// MembersSince returns an instant at which this process ran and a membership change was committed. The
+// process has just read that membership, which a failover may have delayed.
+func MembersSince(change uint64, s Sighting, now time.Duration) time.Duration {
+	if s.At != 0 && change <= s.Committed {
+		return s.At
+	}
+	return now
+}
+
 // PromiseLeft returns the time that a voter reports as left, which is negative after the end.
 //
-// since is when this process learned of its current membership. An earlier process or the voters of
+// since is the MembersSince of its current membership. An earlier process or the voters of
 // an earlier membership may have made a promise just before then, for the TTL in the log.
 func PromiseLeft(until, since, logged, now time.Duration) time.Duration {
 	return Promise(until, since, logged) - now
