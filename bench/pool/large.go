@@ -34,6 +34,7 @@ func (r *run) crash(ctx context.Context) error {
 // rejoin starts workers. It counts all requests of all workers while partitions move, renewals too.
 func (r *run) rejoin(ctx context.Context, joiners, others []*process) error {
 	moves, stopped, began := sum(others, starts), sum(others, stops), time.Now()
+	lost := sum(others, expired)
 	if err := startAll(ctx, joiners); err != nil {
 		return err
 	}
@@ -50,8 +51,9 @@ func (r *run) rejoin(ctx context.Context, joiners, others []*process) error {
 	}
 	moves = sum(r.workers, starts) - moves
 	perMove := float64(sum(r.workers, requests)-sent) / float64(moves)
-	r.figure("large move", "%d moves, done %.1f s after the workers started, with %.1f requests a move",
-		moves, r.lastStart().Sub(began).Seconds(), perMove)
+	lost = sum(r.workers, expired) - lost
+	r.figure("large move", "%d moves, done %.1f s after the workers started, with %.1f requests a move, %d leases expired %s",
+		moves, r.lastStart().Sub(began).Seconds(), perMove, lost, r.limit(lost == 0, "no lease expires"))
 	return nil
 }
 

@@ -41,6 +41,8 @@ type Delay struct {
 // Busy reports whether the delay comes from the run queue, and is too long for the default timeouts.
 func (d Delay) Busy() bool { return d.Cause == Busy && d.Length > tolerated }
 
+func (d Delay) lacksCPU() bool { return d.Cause == Busy || d.Cause == Pauses }
+
 // maxStep is the last step of the scale of delays, at about a minute.
 const maxStep = 17
 

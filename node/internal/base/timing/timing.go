@@ -77,6 +77,10 @@ type Traffic struct {
 // delaysPerTTL lets a renewal, which is due after a quarter of the TTL, take almost four delays.
 const delaysPerTTL = 5
 
+// crowdTTL is the shortest TTL in a large cluster whose nodes lack CPU time. When many workers start or
+// move at once, their delays grow faster than a session could follow the measurements.
+const crowdTTL = 10 * time.Second
+
 // For returns the timings for the given conditions. A timeout without a ceiling stays at its floor.
 func For(floor, ceiling Timeouts, c Conditions) Timings {
 	const roundTrips = 4 // of a request that needs a new, encrypted connection
@@ -87,6 +91,9 @@ func For(floor, ceiling Timeouts, c Conditions) Timings {
 	ttl := 5 * electionFor(shared)
 	if c.VotersRenew {
 		ttl = delaysPerTTL * shared
+	}
+	if c.Crowd > 1 && (c.Own.lacksCPU() || t.Shared.lacksCPU()) {
+		ttl = max(ttl, crowdTTL)
 	}
 	t.SessionTTL = max(floor.SessionTTL, min(ceiling.SessionTTL, ttl))
 	t.Request = max(floor.Request, min(ceiling.Request, 4*electionFor(shared)))

@@ -31,6 +31,24 @@ func TestFor_Timeouts(t *testing.T) {
 	}
 }
 
+// In a large cluster, the first sign of too little CPU time lengthens the sessions.
+func TestFor_CrowdTTL(t *testing.T) {
+	for c, want := range map[Conditions]time.Duration{
+		{Crowd: 4}:                                   5 * sec,
+		{Crowd: 1, Own: Delay{200 * ms, Busy}}:       5 * sec,
+		{Crowd: 4, Own: Delay{200 * ms, Network}}:    5 * sec,
+		{Crowd: 2, Own: Delay{200 * ms, Busy}}:       10 * sec,
+		{Crowd: 4, Own: Delay{time.Minute, Busy}}:    10 * sec,
+		{Crowd: 4, Workers: Delay{200 * ms, Pauses}}: 10 * sec,
+		{Crowd: 4, Workers: Delay{3600 * ms, Busy}}:  18 * sec,
+	} {
+		c.VotersRenew = true
+		if got := withDefaults(c).SessionTTL; got != want {
+			t.Errorf("%+v: got %v, want %v", c, got, want)
+		}
+	}
+}
+
 // A calm cluster has the timings that docs/scaling.md gives for its size.
 func TestFor_Traffic(t *testing.T) {
 	for crowd, want := range map[int]Traffic{

@@ -168,6 +168,8 @@ func (m *Monitor) adapt(was, c timing.Conditions) {
 	t := m.rt.Timing()
 	level, text := hclog.Info, "timeouts are lowered"
 	switch {
+	case t.SessionTTL > before.SessionTTL && t.Shared.Length == 0:
+		text = "sessions are lengthened, because this node of a large cluster lacks CPU time"
 	case t.Election > before.Election || t.SessionTTL > before.SessionTTL:
 		level, text = hclog.Warn, "timeouts are raised, because most nodes are slow"
 	case t.Election < before.Election || t.SessionTTL < before.SessionTTL:

@@ -19,9 +19,6 @@ const (
 	pingFor    = 40 * time.Second // after the last sign of trouble
 	// slowPing is the pause between a client's pings, and after a failed ping.
 	slowPing = time.Second
-	// massStart is how long a new, busy node of a large cluster assumes that the other workers are busy too.
-	// When hundreds start together, their answers can take longer than a session lasts.
-	massStart = 20 * time.Second
 )
 
 // survey pings the peers that are due, and returns the current conditions. measured is the delay of
@@ -58,9 +55,6 @@ func (m *Monitor) survey(ctx context.Context, now time.Time) (c timing.Condition
 		samples = m.sampleWorkersLocked(ctx, now)
 	}
 	c.Workers = m.workersDelay(samples, c.Own, now)
-	if c.Crowd > 1 && c.Own.Busy() && m.peers.Age() < massStart {
-		c.Workers = timing.Longest(c.Workers, c.Own)
-	}
 	shared := timing.Longest(c.Quorum, c.Workers).Length
 	m.forgetAbove(now, shared)
 	if shared > 0 {
