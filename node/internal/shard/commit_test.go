@@ -41,10 +41,10 @@ func TestReplica_BandwidthFor(t *testing.T) {
 		timedOut bool
 		want     int64
 	}{
-		{largeEntryBytes - 1, false, 0},
-		{largeEntryBytes, false, largeEntryBytes},
+		{commit.LargeBytes - 1, false, 0},
+		{commit.LargeBytes, false, commit.LargeBytes},
 		{maxLargeBytesInFlight + 1, false, fullEntryBytes},
-		{largeEntryBytes, true, 0},
+		{commit.LargeBytes, true, 0},
 	} {
 		var rep Replica
 		rep.lastTimedOut.Store(c.timedOut)

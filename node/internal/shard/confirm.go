@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/env"
 	"github.com/oarlock/oarlock/node/internal/raft/raftnet"
 	"github.com/oarlock/oarlock/node/internal/shard/owner"
@@ -37,7 +38,7 @@ func (s *Set) confirmLeases(ctx context.Context) {
 		for _, local := range s.Locals {
 			if rep := local.Replica(); rep != nil && (slow || !rep.callRoll(t0, calls) || keepAlive) {
 				rep.callBusyRoll(t0, calls)
-				signal(rep.confirmDue)
+				syncx.Wake(rep.confirmDue)
 			}
 		}
 		for node, c := range calls {
@@ -94,13 +95,5 @@ func (o *Ownership) confirm(ctx context.Context) {
 	if ok && owner.Extends(o.term.Load(), term) {
 		o.replica.busy.calls.Store(0)
 		o.extend(t0)
-	}
-}
-
-// signal wakes the receiver of a channel with room for one element.
-func signal(ch chan<- struct{}) {
-	select {
-	case ch <- struct{}{}:
-	default:
 	}
 }

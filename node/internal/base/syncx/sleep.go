@@ -21,6 +21,14 @@ func SleepOrWake(ctx context.Context, wake <-chan struct{}, d time.Duration) boo
 	return ctx.Err() == nil
 }
 
+// Wake wakes the receiver of a channel with room for one element. It does not block.
+func Wake(wake chan<- struct{}) {
+	select {
+	case wake <- struct{}{}:
+	default:
+	}
+}
+
 // Sleep waits for d. It returns false if ctx ends first.
 func Sleep(ctx context.Context, d time.Duration) bool {
 	if d <= 0 || ctx.Err() != nil {

@@ -4,6 +4,8 @@ import (
 	"sync"
 
 	pb "github.com/lni/dragonboat/v4/raftpb"
+
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
 // heldAcks holds acknowledgements until the local replica's log is durable up to their index. An
@@ -98,7 +100,7 @@ func (f *Factory) Synced() {
 	for _, conns := range n.reached {
 		for _, c := range conns {
 			if !c.held.empty() {
-				signal(c.synced)
+				syncx.Wake(c.synced)
 			}
 		}
 	}
@@ -119,13 +121,5 @@ func (c *conn) ackLoop() {
 		case <-c.ctx.Done():
 			return
 		}
-	}
-}
-
-// signal wakes the receiver of a channel with room for one element.
-func signal(ch chan<- struct{}) {
-	select {
-	case ch <- struct{}{}:
-	default:
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
 const (
@@ -94,7 +96,7 @@ func (l *lane) arrive() {
 	}
 	b.missing--
 	if b.shards == 0 && b.gatheredLocked() {
-		signal(b.progress)
+		syncx.Wake(b.progress)
 	}
 }
 
@@ -203,14 +205,6 @@ func (b *beat) leave(answered, queued int) {
 	b.ended = time.Now()
 	b.shards--
 	if b.shards == 0 {
-		signal(b.progress)
-	}
-}
-
-// signal wakes the receiver of a channel with room for one element.
-func signal(ch chan<- struct{}) {
-	select {
-	case ch <- struct{}{}:
-	default:
+		syncx.Wake(b.progress)
 	}
 }

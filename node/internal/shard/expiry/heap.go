@@ -25,7 +25,7 @@ type deadlineHeap[T interface{ timed() *heapEntry }] struct {
 // put inserts x with the given deadline, or reschedules x if it is already present.
 func (a *deadlineHeap[T]) put(x T, at time.Duration) {
 	if at < a.next() {
-		signal(a.sooner)
+		syncx.Wake(a.sooner)
 	}
 	t := x.timed()
 	t.at = at

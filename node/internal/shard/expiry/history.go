@@ -52,7 +52,7 @@ func (k *historyKeeper) loop(ctx context.Context) {
 // changed counts a change of a record. It is called from an apply worker.
 func (k *historyKeeper) changed(e fsm.Event) {
 	if k.size.add(e.Revision, e.Size) {
-		signal(k.grown)
+		syncx.Wake(k.grown)
 	}
 }
 
@@ -84,14 +84,6 @@ func (k *historyKeeper) trim(ctx context.Context) {
 	old := k.samples.sample(k.rt.Clock.Now(), last)
 	if to := max(trimTo(oldest, last, old, fsm.Revision(keep)), k.size.trimTo(oldest, bytes)); to > oldest {
 		_, _ = k.owner.Submit(ctx, &fsmpb.Op{Kind: &fsmpb.Op_Compact{Compact: &fsmpb.Compact{Oldest: uint64(to)}}})
-	}
-}
-
-// signal wakes the receiver of a channel with a buffer of one, without blocking.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/fsm/fsmpb"
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/shard/commit"
 	"github.com/oarlock/oarlock/node/internal/shard/owner"
 	"github.com/oarlock/oarlock/node/internal/wire"
@@ -97,7 +98,7 @@ func (t *Timers) Observe(m *fsm.Machine, e fsm.Event, now func() time.Duration) 
 		t.sessions.opened(m, e.Session)
 	case fsm.SessionEnded:
 		t.sessions.forget(e.Session)
-		signal(t.history.ended)
+		syncx.Wake(t.history.ended)
 	}
 }
 

@@ -182,7 +182,7 @@ func (t *ttlTimers) addLocked(key string, mod fsm.Revision, length, age, now tim
 	first := t.deadlines.next()
 	t.deadlines.put(x, x.nextCheck())
 	if x.at < first {
-		signal(t.wake)
+		syncx.Wake(t.wake)
 	}
 }
 
