@@ -86,6 +86,26 @@ func TestSessionTracker_Judge_Reprieve(t *testing.T) {
 	}
 }
 
+// A late expiry loop postpones the owner's own grants, but not the question to the voters.
+func TestSessionTracker_Lateness(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const ttl, late = 5 * time.Second, time.Second
+		rt := &base.Runtime{Clock: env.NewVirtual(time.Now())}
+		r := &New(rt, 1, nil, idleOwner{}).sessions
+		r.addLocked(fsm.Session{ID: 1, TTL: ttl, Promised: true}, rt.Clock.Now())
+		r.recordLateness(late)
+		if got, want := r.nextCheck()-rt.Clock.Now(), owner.Stretch(ttl)+late; got != want {
+			t.Errorf("after a grant: got the next check in %v, want %v", got, want)
+		}
+		time.Sleep(ttl / 2)
+		r.promised([]*wire.SessionRef{{Session: 1, Ttl: int64(ttl)}}, []wire.RenewReply_Answer{wire.RenewReply_PROMISED})
+		r.recordLateness(late)
+		if got, want := r.nextCheck()-rt.Clock.Now(), owner.Stretch(ttl); got != want {
+			t.Errorf("after a promise: got the next check in %v, want %v", got, want)
+		}
+	})
+}
+
 type idleOwner struct{ Owner }
 
 func (idleOwner) HistoryBytes() int64 { return 0 }

@@ -100,10 +100,9 @@ func (r *sessionTracker) scheduleLocked(x *trackedSession) {
 }
 
 func (r *sessionTracker) nextLookLocked(x *trackedSession) time.Duration {
-	late := r.totalLateness - x.latenessAtRenewal
-	at := owner.NextLook(x.Session, late)
-	if x.promised {
-		return max(at, x.keptUntil+late)
+	at := owner.NextLook(x.Session, r.totalLateness-x.latenessAtRenewal)
+	if x.promised { // Once a majority is silent, no unread renewal can revive the holder's trust.
+		return max(at, x.keptUntil)
 	}
 	return at
 }
