@@ -42,6 +42,7 @@ type machine struct {
 	ctx     context.Context // ends with Close
 	cancel  context.CancelFunc
 	waiters sync.WaitGroup
+	closed  syncx.Signal // fires when Close returns
 
 	calls    atomic.Int32  // in progress, of those that an apply worker makes or waits for
 	applySem chan struct{} // holds a token while held entries are applied
@@ -135,6 +136,7 @@ func (m *machine) RecoverFromSnapshot(in io.Reader, stop <-chan struct{}) error 
 
 // Close leaves the entries that are not durable to the next start.
 func (m *machine) Close() error {
+	defer m.closed.Fire()
 	m.cancel()
 	m.waiters.Wait()
 	return m.IOnDiskStateMachine.Close()

@@ -141,3 +141,20 @@ func TestMachine_Update_Limits(t *testing.T) {
 		})
 	}
 }
+
+// The data of a stopped replica stays until its last apply has ended.
+func TestHost_Erase_AwaitsApply(t *testing.T) {
+	runSlowGroup(t, 3, func(t *testing.T, g slowGroup) {
+		var write sync.WaitGroup
+		defer write.Wait()
+		write.Go(func() { g.propose("long pause") })
+		began, follower := time.Now(), g.lead%3+1
+		time.Sleep(longPause / 10)
+		if err := g.hosts[follower].Stop(1); err != nil {
+			t.Fatal(err)
+		}
+		if err := g.hosts[follower].Erase(t.Context(), 1, follower); err != nil || time.Since(began) < longPause {
+			t.Errorf("got %v after %v, want success after the apply of %v", err, time.Since(began), longPause)
+		}
+	})
+}

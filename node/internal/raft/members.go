@@ -5,11 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/lni/dragonboat/v4"
-	"github.com/lni/dragonboat/v4/raftio"
 
 	"github.com/oarlock/oarlock/node/internal/shard/owner"
 )
@@ -182,60 +180,4 @@ func (h *Host) Alone(shard uint64) bool {
 	h.mu.RUnlock()
 	voters := h.Voters(shard)
 	return s != nil && len(voters) == 1 && voters[s.replica] != ""
-}
-
-// A Replica identifies a replica that has a log here.
-type Replica struct{ Shard, ID uint64 }
-
-// Found returns the replicas that have a log here, running or not. It asks the log directly,
-// because dragonboat panics on an error from the log.
-func (h *Host) Found() ([]Replica, error) {
-	if !h.enter() {
-		return nil, ErrClosed
-	}
-	defer h.long.Done()
-	var found atomic.Pointer[[]raftio.NodeInfo] // the call may be abandoned
-	if err := h.c.Log.Do(func() error {
-		ids, err := h.c.Log.ListNodeInfo()
-		found.Store(&ids)
-		return err
-	}); err != nil {
-		return nil, err
-	}
-	var all []Replica
-	for _, i := range *found.Load() {
-		all = append(all, Replica{Shard: i.ShardID, ID: i.ReplicaID})
-	}
-	return all, nil
-}
-
-// Erase removes the log of a replica that was stopped, and that the group has removed: it must
-// never vote again. It waits until the replica is unloaded.
-func (h *Host) Erase(ctx context.Context, shard, replica uint64) error {
-	if !h.enter() {
-		return ErrClosed
-	}
-	defer h.long.Done()
-	for {
-		err := h.removeData(shard, replica)
-		if !errors.Is(err, dragonboat.ErrShardNotStopped) {
-			return err
-		}
-		select {
-		case <-time.After(h.tick):
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-}
-
-// removeData removes a replica's data, and turns a panic about dragonboat's files into an error.
-func (h *Host) removeData(shard, replica uint64) (err error) {
-	defer h.files.entered(Replica{shard, replica})()
-	defer func() {
-		if p := recover(); p != nil {
-			err = fmt.Errorf("erase log of shard %d, replica %d: %v", shard, replica, p)
-		}
-	}()
-	return h.nh.RemoveData(shard, replica)
 }

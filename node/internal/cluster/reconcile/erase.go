@@ -81,8 +81,8 @@ const eraseRetryDelay = 10 * time.Second
 
 // EraseReplica deletes the data of a replica that was removed from its Raft group and is not
 // running. The argument m is its state machine, or nil if this process never opened one. The state
-// machine is closed before its state is deleted, because dragonboat closes it only some time after
-// its last use, and its deferred writes must not land after the deletion.
+// machine is closed before its state is deleted, because its deferred writes must not land after the
+// deletion.
 func (rc *Reconciler) EraseReplica(ctx context.Context, shard, replica uint64, m *fsm.Machine) error {
 	if err := rc.raft.Erase(ctx, shard, replica); err != nil {
 		return fmt.Errorf("delete log of shard %d: %w", shard, err)

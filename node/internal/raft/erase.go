@@ -1,0 +1,91 @@
+package raft
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/lni/dragonboat/v4"
+	"github.com/lni/dragonboat/v4/raftio"
+)
+
+// A Replica identifies a replica that has a log here.
+type Replica struct{ Shard, ID uint64 }
+
+// Found returns the replicas that have a log here, running or not. It asks the log directly,
+// because dragonboat panics on an error from the log.
+func (h *Host) Found() ([]Replica, error) {
+	if !h.enter() {
+		return nil, ErrClosed
+	}
+	defer h.long.Done()
+	var found atomic.Pointer[[]raftio.NodeInfo] // the call may be abandoned
+	if err := h.c.Log.Do(func() error {
+		ids, err := h.c.Log.ListNodeInfo()
+		found.Store(&ids)
+		return err
+	}); err != nil {
+		return nil, err
+	}
+	var all []Replica
+	for _, i := range *found.Load() {
+		all = append(all, Replica{Shard: i.ShardID, ID: i.ReplicaID})
+	}
+	return all, nil
+}
+
+// Erase removes the log of a replica that was stopped, and that the group has removed: it must
+// never vote again. It waits until the replica is unloaded.
+func (h *Host) Erase(ctx context.Context, shard, replica uint64) error {
+	if !h.enter() {
+		return ErrClosed
+	}
+	defer h.long.Done()
+	if err := h.awaitClosed(ctx, Replica{shard, replica}); err != nil {
+		return err
+	}
+	for {
+		err := h.removeData(shard, replica)
+		if !errors.Is(err, dragonboat.ErrShardNotStopped) {
+			return err
+		}
+		select {
+		case <-time.After(h.tick):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// awaitClosed waits for the machine of a stopped replica, which may still apply entries after
+// dragonboat has unloaded the replica.
+func (h *Host) awaitClosed(ctx context.Context, id Replica) error {
+	h.mu.RLock()
+	m := h.stopped[id]
+	h.mu.RUnlock()
+	if m == nil {
+		return nil
+	}
+	select {
+	case <-m.closed.Done():
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	delete(h.stopped, id)
+	return nil
+}
+
+// removeData removes a replica's data, and turns a panic about dragonboat's files into an error.
+func (h *Host) removeData(shard, replica uint64) (err error) {
+	defer h.files.entered(Replica{shard, replica})()
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("erase log of shard %d, replica %d: %v", shard, replica, p)
+		}
+	}()
+	return h.nh.RemoveData(shard, replica)
+}
