@@ -60,7 +60,7 @@ func TestReconciler_Resume_DeletedReplica(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(2 * time.Second) // its ownership has ended
-		if err := reconciler.EraseReplica(t.Context(), g.local.ID, rep.ID, rep.Machine()); err != nil {
+		if err := reconciler.EraseReplica(t.Context(), g.local.ID, rep.ID); err != nil {
 			t.Fatal(err)
 		}
 		if err := reconciler.AddReplica(g.local, rep.ID); !errors.Is(err, raft.ErrErased) {

@@ -37,7 +37,7 @@ func (h *Host) Found() ([]Replica, error) {
 }
 
 // Erase removes the log of a replica that was stopped, and that the group has removed: it must
-// never vote again. It waits until the replica is unloaded.
+// never vote again. It waits until the replica is unloaded and its state machine is closed.
 func (h *Host) Erase(ctx context.Context, shard, replica uint64) error {
 	if !h.enter() {
 		return ErrClosed

@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/encoding/prototext"
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
+	"github.com/oarlock/oarlock/node/internal/shard/commit"
 )
 
 // A nearly full disk refuses only the operations that may add the application's data, in either

@@ -63,11 +63,11 @@ func (rc *Reconciler) RemoveReplica(ctx context.Context, local *shard.Local, rep
 		rc.rt.Fail(fmt.Errorf("record that a replica has left: %w", err))
 		return err
 	}
-	if err := rc.EraseReplica(ctx, local.ID, rep.ID, rep.Machine()); err != nil {
+	if err := rc.EraseReplica(ctx, local.ID, rep.ID); err != nil {
 		// Stops when the data is deleted or the node stops. In that case the next start deletes it.
 		rc.rt.Tasks.Go(func() {
 			// Back off, because an attempt may block all shards on this node.
-			for pause := eraseRetryDelay; syncx.Sleep(rc.rt.Ctx, pause) && rc.EraseReplica(rc.rt.Ctx, local.ID, rep.ID, rep.Machine()) != nil; {
+			for pause := eraseRetryDelay; syncx.Sleep(rc.rt.Ctx, pause) && rc.EraseReplica(rc.rt.Ctx, local.ID, rep.ID) != nil; {
 				pause = syncx.Backoff(pause, 0, time.Hour)
 			}
 		})
@@ -80,19 +80,12 @@ func (rc *Reconciler) RemoveReplica(ctx context.Context, local *shard.Local, rep
 const eraseRetryDelay = 10 * time.Second
 
 // EraseReplica deletes the data of a replica that was removed from its Raft group and is not
-// running. The argument m is its state machine, or nil if this process never opened one. The state
-// machine is closed before its state is deleted, because its deferred writes must not land after the
-// deletion.
-func (rc *Reconciler) EraseReplica(ctx context.Context, shard, replica uint64, m *fsm.Machine) error {
+// running.
+func (rc *Reconciler) EraseReplica(ctx context.Context, shard, replica uint64) error {
 	if err := rc.raft.Erase(ctx, shard, replica); err != nil {
 		return fmt.Errorf("delete log of shard %d: %w", shard, err)
 	}
-	if err := rc.store.Guard.Do(func() error {
-		if m != nil {
-			_ = m.Close() // Close never fails.
-		}
-		return fsm.Destroy(rc.store.DB, shard, replica)
-	}); err != nil {
+	if err := rc.store.Guard.Do(func() error { return fsm.Destroy(rc.store.DB, shard, replica) }); err != nil {
 		return err
 	}
 	rc.rt.Log.Info("replica left", "shard", shard, "replica", replica)
@@ -114,7 +107,7 @@ func (rc *Reconciler) deleteOrphanedReplicas(ctx context.Context) {
 		if rep := rc.shards.Locals[r.Shard].Replica(); rep == nil || rep.ID == r.ID {
 			continue
 		}
-		if err := rc.EraseReplica(ctx, r.Shard, r.ID, nil); err != nil {
+		if err := rc.EraseReplica(ctx, r.Shard, r.ID); err != nil {
 			rc.rt.Log.Warn("cannot delete the data of a removed replica", "shard", r.Shard, "replica", r.ID, "err", err)
 		}
 	}

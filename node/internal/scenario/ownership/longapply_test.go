@@ -22,6 +22,7 @@ func withLongApply(t *testing.T, settle time.Duration, test func(*testing.T, *no
 			c.PinOwner(shard, 1)
 			c.AwaitOwnedBy(shard, 1)
 		}
+		time.Sleep(2 * time.Second) // A deferred flush would wait for a mutex, which stops virtual time.
 		c.PinOwner(1, 0)
 		c.AwaitOwnedBy(1, 0)
 		time.Sleep(settle)
