@@ -60,7 +60,7 @@ func (r *Router) callOwnerWithTimeout(ctx context.Context, limit time.Duration, 
 			silent = nil
 		}
 		// During a hand-over, the misses of live nodes must not send a long poll to a silent, dead node.
-		if peer.IsLongPoll(q) && len(silent) == 0 && r.isFailedGuess(node) {
+		if peer.IsLongPoll(q) && len(silent) == 0 && r.isPoorGuess(node) {
 			node, relay = r.Likely(), false
 		}
 		q.Relay = relay
@@ -116,14 +116,17 @@ func (r *Router) callOwnerWithTimeout(ctx context.Context, limit time.Duration, 
 	}
 }
 
-// isFailedGuess reports whether gossip has given up on a node, while this node has a replica and
-// no relay is in use.
-func (r *Router) isFailedGuess(node string) bool {
-	if r.Local.Replica() == nil || r.Detour() != "" || r.relayed.Load() {
+// isPoorGuess reports whether the likely owner is a better target than node, while no relay is in use.
+// That is so if the owner has only just refused a call, or if a node with a replica sees node as failed.
+func (r *Router) isPoorGuess(node string) bool {
+	if r.Detour() != "" || r.relayed.Load() {
 		return false
 	}
+	if m := r.misses.Load(); m != nil && m.refusedAt != 0 && r.rt.Clock.Fast()-m.refusedAt < r.rt.Timing().Election {
+		return true
+	}
 	m, known := r.peers.Gossip.Member(node)
-	return known && m.State == membership.Failed
+	return r.Local.Replica() != nil && known && m.State == membership.Failed
 }
 
 // followHint reports whether node has named another node as the owner, and if so records that.

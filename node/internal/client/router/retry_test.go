@@ -35,7 +35,7 @@ func TestRouter_Ask_TriesEveryReplica(t *testing.T) {
 		r := routerOf(nodes[0], 1, 2, 3)
 		for i := range 2 {
 			nodes[1+i].Serve(t, func(*wire.OwnerRequest) *wire.OwnerReply {
-				r.misses.Store(&misses{stub.ID(1), 1 - i}) // The other silent replica becomes the target.
+				r.misses.Store(&misses{owner: stub.ID(1), count: 1 - i}) // The other silent replica becomes the target.
 				return nil
 			})
 		}

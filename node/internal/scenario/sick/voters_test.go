@@ -45,6 +45,36 @@ func TestVoters_CrashAfterRestart(t *testing.T) {
 	}
 }
 
+// A hand-over does not send a lock's waiter to a silent node that gossip still counts as alive.
+func TestWaiter_HandOverBesideSilentNode(t *testing.T) {
+	for name, waiter := range map[string]int{"OldOwner": 0, "NewOwner": 1, "Client": 3} {
+		t.Run(name, func(t *testing.T) {
+			harness.Run(t, 4, &nodetest.Options{Shards: 1, NoReplicas: 1}, func(t *testing.T, c *nodetest.Cluster) {
+				time.Sleep(3 * sec)
+				silent := c.AwaitOwner(1) // It is first among the shard's replicas.
+				nodes := []int{(silent + 1) % 3, (silent + 2) % 3, silent, 3}
+				c.PinOwner(1, nodes[0])
+				c.AwaitOwnedBy(1, nodes[0])
+				lock := harness.MustLock(t, c.Node(nodes[1]).ShardAt(1), "l")
+				granted := make(chan error, 1)
+				go func() {
+					_, err := c.Node(nodes[waiter]).ShardAt(1).Lock(t.Context(), "l", nil)
+					granted <- err
+				}()
+				time.Sleep(3 * sec)
+				c.Isolate(silent)
+				c.PinOwner(1, nodes[1])
+				c.AwaitOwnedBy(1, nodes[1])
+				harness.WantErr(t, "unlock", lock.Unlock(t.Context()), nil)
+				began := time.Now()
+				if err := <-granted; err != nil || time.Since(began) > 200*ms {
+					t.Errorf("got %v after %v, want the lock at once", err, time.Since(began))
+				}
+			})
+		})
+	}
+}
+
 // A holder that reaches only one voter keeps its lock while the shard has no owner.
 func TestVoters_Delegate(t *testing.T) {
 	run(t, 1, func(t *testing.T, s *service) {
