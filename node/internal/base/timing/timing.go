@@ -79,7 +79,7 @@ const delaysPerTTL = 5
 
 // crowdTTL is the shortest TTL in a large cluster whose nodes lack CPU time. When many workers start or
 // move at once, their delays grow faster than a session could follow the measurements.
-const crowdTTL = 10 * time.Second
+const crowdTTL = 12 * time.Second
 
 // For returns the timings for the given conditions. A timeout without a ceiling stays at its floor.
 func For(floor, ceiling Timeouts, c Conditions) Timings {

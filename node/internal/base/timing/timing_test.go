@@ -37,9 +37,9 @@ func TestFor_CrowdTTL(t *testing.T) {
 		{Crowd: 4}:                                   5 * sec,
 		{Crowd: 1, Own: Delay{200 * ms, Busy}}:       5 * sec,
 		{Crowd: 4, Own: Delay{200 * ms, Network}}:    5 * sec,
-		{Crowd: 2, Own: Delay{200 * ms, Busy}}:       10 * sec,
-		{Crowd: 4, Own: Delay{time.Minute, Busy}}:    10 * sec,
-		{Crowd: 4, Workers: Delay{200 * ms, Pauses}}: 10 * sec,
+		{Crowd: 2, Own: Delay{200 * ms, Busy}}:       12 * sec,
+		{Crowd: 4, Own: Delay{time.Minute, Busy}}:    12 * sec,
+		{Crowd: 4, Workers: Delay{200 * ms, Pauses}}: 12 * sec,
 		{Crowd: 4, Workers: Delay{3600 * ms, Busy}}:  18 * sec,
 	} {
 		c.VotersRenew = true
