@@ -28,7 +28,7 @@ func durabilityMutants() []mutant {
 		from: "err = m.awaitApplied(ctx, math.MaxUint64, timeout)",
 		to:   "err = m.awaitApplied(ctx, 0, timeout)",
 	}, {
-		name: "sync-applies-later-entries", pkg: host, testPkg: host, run: "TestHost_PowerCut", check: lostWrite,
+		name: "sync-applies-later-entries", pkg: host, testPkg: host, run: "TestHost_SyncAppliesOnlyItsEntries", check: "between the syncs",
 		from: "return u.needs > durable",
 		to:   "return false",
 	}, {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"math"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -63,6 +64,23 @@ func TestMachine_HeldEntries(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A sync does not release a sole voter's entries that were written after the sync began.
+func TestHost_SyncAppliesOnlyItsEntries(t *testing.T) {
+	runSlowGroup(t, 1, func(t *testing.T, g slowGroup) {
+		const slow = 20 * time.Millisecond
+		g.disks[1].slow(slow)
+		var writes sync.WaitGroup
+		defer writes.Wait()
+		writes.Go(func() { g.propose("earlier") })
+		time.Sleep(slow / 2)
+		writes.Go(func() { g.propose("later") })
+		time.Sleep(slow)
+		if held := g.hosts[1].replicas[1].machine.heldUpTo(math.MaxUint64); len(held) != 1 {
+			t.Errorf("got %d held updates between the syncs, want the later write", len(held))
+		}
+	})
 }
 
 // A sole voter's read includes the entries that are durable, because a learner may have applied them.
