@@ -5,7 +5,7 @@ import "time"
 // Version is the newest cluster format version that this package supports. It determines the
 // commands that the package knows, and the snapshots and state that it writes once a cluster has
 // been raised to that version.
-const Version = 5
+const Version = 6
 
 // Limits on commands. They are part of the format version and the same on every replica, because
 // replicas would diverge permanently if one rejected a command that another accepted. A node may

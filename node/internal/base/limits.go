@@ -2,12 +2,6 @@ package base
 
 import "time"
 
-// MinFormat is the oldest cluster format version that this binary supports.
-const MinFormat = 1
-
-// PromiseFormat is the first format in which a majority of a shard's voters keeps a session alive.
-const PromiseFormat = 5
-
 // Limits that both the validation of settings and the internal packages need.
 const (
 	MaxShards             = 512                   // user shards in a cluster
