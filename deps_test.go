@@ -224,7 +224,7 @@ var levels = [][]string{
 	{"shard/commit", "cluster/topology", "cluster/bootstrap", "cluster/fitness"},
 	{"shard/expiry", "shard/waiters"},
 	{"shard"},
-	{"client/router", "shard/worker"},
+	{"client/router", "shard/worker", "client/forward/inflight"},
 	{"client/session", "client/feed", "client/forward", "client/call", "cluster/balance", "cluster/planner", "storage/backup", "client/ratelimit"},
 	{"cluster/reconcile", "cluster/departure"},
 	{"bridge"},

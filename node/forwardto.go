@@ -48,6 +48,9 @@ func (n *Node) ForwardTo(router Router, key func(*http.Request) string, opts *Fo
 	}
 	c := n.forwardConfig(key, opts, h)
 	c.Route, c.AnyNode = customRoute{router}, true
+	if tasks, ok := router.(interface{ Await(context.Context) bool }); ok {
+		c.Await = tasks.Await
+	}
 	return n.forwards.NewHandler(c)
 }
 

@@ -37,6 +37,9 @@ type Config struct {
 	// Route leads to a key's owner. Unless AnyNode is set, that is the owner of the key's shard.
 	Route   router.Route
 	AnyNode bool
+	// Await, if set, waits until an admitted request can be answered here. It returns false if the key
+	// moves first, and the request then follows the key.
+	Await func(context.Context) (stays bool)
 
 	// Cluster waits until the node belongs to a cluster.
 	Cluster func(context.Context) (Cluster, error)
@@ -150,10 +153,19 @@ func (r *keyRoute) name() string {
 // serve runs the handler under o. A handover waits for the handler, so its context is cancelled
 // only when the ownership ends, not when the handover begins.
 func (f *Handler) serve(w http.ResponseWriter, r *http.Request, o router.Admission) {
+	if !f.serveIfStaying(w, r, o) {
+		f.ServeHTTP(w, r) // The body is unread, so the request can follow its key.
+	}
+}
+
+func (f *Handler) serveIfStaying(w http.ResponseWriter, r *http.Request, o router.Admission) bool {
 	defer o.Leave()
-	ctx, cancel := context.WithCancelCause(o.Attach(f.cfg.Enclose(r.Context(), o.Done())))
-	defer cancel(nil)
-	// This runs once, unless the handler returns first.
-	defer context.AfterFunc(o.Lost(), func() { cancel(base.ErrLost) })()
-	f.cfg.Handler.ServeHTTP(w, r.WithContext(ctx))
+	q := f.requests.Begin(o.Attach(f.cfg.Enclose(r.Context(), o.Done())), w, r)
+	defer q.Finish()
+	q.AbortWith(o.Lost(), base.ErrLost)
+	if f.cfg.Await != nil && !f.cfg.Await(q.HTTP.Context()) {
+		return false
+	}
+	f.cfg.Handler.ServeHTTP(q.Writer, q.HTTP)
+	return true
 }

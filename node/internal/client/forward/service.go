@@ -9,6 +9,7 @@ import (
 
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/client/forward/inflight"
 	"github.com/oarlock/oarlock/node/internal/client/retry"
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
 	"github.com/oarlock/oarlock/node/internal/wire"
@@ -22,6 +23,7 @@ type Service struct {
 	keys     *keyring // behind a pointer, so that fmt does not reach the keys from a Node
 	verifier *verifier
 	port     *port
+	requests *inflight.Tracker
 	origins  sync.Map // from each attempt that has sent a ticket to its *wire.ForwardOrigin
 	// anyNodeServes is set once a handler has AnyNode, so that it may lead to a node without replicas.
 	anyNodeServes atomic.Bool
@@ -38,6 +40,7 @@ type Service struct {
 func NewService(rt *base.Runtime, peers *peer.Client) *Service {
 	return &Service{
 		rt: rt, peers: peers,
+		requests: inflight.NewTracker(rt.Config.DrainTimeout),
 		keys:     &keyring{rt: rt, peers: peers, keys: map[string]peerKey{}},
 		verifier: newVerifier(rt.MaxAttemptTimeout()),
 		retries:  retry.Queue[destination]{MaxEach: maxWaitingEach, MaxTotal: maxWaiting},
