@@ -162,6 +162,7 @@ func (n *Node) startDiskTasks(cl *cluster, log *raftlog.Log) {
 	n.start(func(ctx context.Context) { n.peers.RememberAddresses(ctx, cl.Plan.GetCluster(), cl.Nodes) })
 	n.start(func(ctx context.Context) { n.syncWhileIdle(ctx, log) })
 	n.start(func(ctx context.Context) { n.lag.Run(ctx, cl.routers) })
+	n.start(n.peers.LearnUptimes)
 	n.start(n.logLostCluster)
 	n.start(cl.backups.Run)
 	n.start(cl.reconciler.Run)

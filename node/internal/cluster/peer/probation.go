@@ -1,12 +1,10 @@
 package peer
 
 import (
-	"context"
 	"slices"
 	"time"
 
 	"github.com/oarlock/oarlock/membership"
-	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
 const (
@@ -23,30 +21,23 @@ func (c *Client) LongProbation() time.Duration {
 	return max(Probation, min(maxProbation, c.rt.Config.ReplaceAfter/2))
 }
 
-// Recent reports whether this node first saw another node's current process only minutes ago.
-func (c *Client) Recent(id string) bool { return c.Gossip.Age(id) < earlyPeriod }
-
-// Uptime returns how long a node's process has run. Gossip knows only when this node first saw the
-// process, which stands in if the node does not answer.
-func (c *Client) Uptime(ctx context.Context, id string) time.Duration {
-	if id == c.rt.ID.Node {
-		return c.Age()
-	}
-	reply := &wire.ForwardKeyReply{} // Earlier releases state their uptime only in this reply.
-	if c.Call(ctx, id, wire.MethodForwardKey, &wire.ForwardKeyRequest{Header: c.Header()}, reply) != nil {
-		return c.Gossip.Age(id)
-	}
-	return time.Duration(reply.GetAge())
-}
+// Recent reports whether another node's latest process may have started only minutes ago.
+func (c *Client) Recent(id string) bool { return c.knownUptime(id) < earlyPeriod }
 
 // SawEarlyFailure reports whether a recent ephemeral node has failed or was restarted. The nodes that
 // start after it may run the same faulty release.
 func (c *Client) SawEarlyFailure() bool {
-	cluster := c.Cluster()
-	failed := c.Gossip.Select(func(m membership.Member) bool {
-		storesReplicas := m.Cluster == cluster && !m.NoReplicas && m.ID != c.rt.ID.Node
+	return slices.ContainsFunc(c.ephemeralPeers(), func(m membership.Member) bool {
 		hasFailed := m.State == membership.Failed || m.Incarnation > 1
-		return storesReplicas && m.Ephemeral && hasFailed
+		return hasFailed && c.Recent(m.ID)
 	})
-	return slices.ContainsFunc(failed, func(m membership.Member) bool { return c.Recent(m.ID) })
+}
+
+// ephemeralPeers returns the cluster's other ephemeral nodes that can have replicas.
+func (c *Client) ephemeralPeers() []membership.Member {
+	cluster := c.Cluster()
+	return c.Gossip.Select(func(m membership.Member) bool {
+		storesReplicas := m.Cluster == cluster && !m.NoReplicas
+		return storesReplicas && m.Ephemeral && m.ID != c.rt.ID.Node
+	})
 }

@@ -1,0 +1,96 @@
+package peer
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/oarlock/oarlock/membership"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/wire"
+)
+
+// processStarts holds the start times that LearnUptimes has found out.
+type processStarts struct {
+	mu      sync.Mutex               // guards byNonce
+	byNonce map[uint64]time.Duration // on this node's clock
+}
+
+func (s *processStarts) set(nonce uint64, at time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.byNonce == nil {
+		s.byNonce = map[uint64]time.Duration{}
+	}
+	s.byNonce[nonce] = at
+}
+
+func (s *processStarts) get(nonce uint64) (at time.Duration, known bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	at, known = s.byNonce[nonce]
+	return at, known
+}
+
+// Uptime asks how long a node's process has run. If the node does not answer, the result is a lower
+// bound.
+func (c *Client) Uptime(ctx context.Context, id string) time.Duration {
+	if id == c.rt.ID.Node {
+		return c.Age()
+	}
+	reply, err := c.askUptime(ctx, id)
+	if err != nil {
+		return c.knownUptime(id)
+	}
+	return time.Duration(reply.GetAge())
+}
+
+// askUptime returns the only reply in which all releases state their uptime.
+func (c *Client) askUptime(ctx context.Context, id string) (*wire.ForwardKeyReply, error) {
+	reply := &wire.ForwardKeyReply{}
+	err := c.Call(ctx, id, wire.MethodForwardKey, &wire.ForwardKeyRequest{Header: c.Header()}, reply)
+	return reply, err
+}
+
+// knownUptime returns a lower bound on the time since another node's latest process started.
+func (c *Client) knownUptime(id string) time.Duration {
+	m, _ := c.Gossip.Member(id)
+	if start, known := c.starts.get(m.Nonce); known {
+		return c.rt.Clock.Now() - start
+	}
+	return c.Gossip.Age(id)
+}
+
+// LearnUptimes asks the ephemeral nodes when their processes started. Gossip knows only when this node
+// first saw a process, so a new node would take an old restart, or the crash of an old node, for a sign
+// of a failing rollout. LearnUptimes returns once all have answered, or no answer can matter any more.
+func (c *Client) LearnUptimes(ctx context.Context) {
+	for rounds := 0; !c.rt.Config.NoReplicas; rounds++ {
+		unknown := slices.DeleteFunc(c.ephemeralPeers(), func(m membership.Member) bool {
+			_, known := c.starts.get(m.Nonce)
+			return known || !Up(m) || !c.Recent(m.ID)
+		})
+		if len(unknown) == 0 && rounds > 0 { // In the first round, gossip may not have settled.
+			return
+		}
+		c.askStarts(ctx, unknown)
+		if !syncx.Sleep(ctx, Proven) {
+			return
+		}
+	}
+}
+
+func (c *Client) askStarts(ctx context.Context, members []membership.Member) {
+	ctx, cancel := context.WithTimeout(ctx, c.rt.AttemptTimeout())
+	defer cancel()
+	var wg sync.WaitGroup
+	for _, m := range members {
+		wg.Go(func() { // Stops with the answer or with ctx.
+			if reply, err := c.askUptime(ctx, m.ID); err == nil {
+				c.starts.set(reply.GetNonce(), c.rt.Clock.Now()-time.Duration(reply.GetAge()))
+			}
+		})
+	}
+	wg.Wait()
+}
