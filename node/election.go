@@ -95,7 +95,7 @@ func (l *Leadership) Transfer(ctx context.Context, to string) error {
 // for work that never ends; use [Shard.RunOnce] for work that does.
 //
 // The context passed to fn ends with the leadership, and Lead releases the leadership only after fn
-// has returned. If fn fails, Lead resigns and campaigns again after a backoff of 100 ms to 10 s. If
+// has returned. If fn fails, Lead resigns and campaigns again after a random backoff of up to 10 s. If
 // the leadership is lost, transferred or resigned, Lead campaigns again and reruns fn, whatever fn
 // returned.
 //

@@ -126,7 +126,7 @@ func (o Ownership) Context(parent context.Context) context.Context {
 // If fn returns nil, it is not run again under the same token. A shard may keep its token for
 // weeks, so recurring work should loop until the context ends.
 //
-// If fn returns an error, it is run again after a backoff of 100 ms to 10 s. A shard does not move
+// If fn returns an error, it is run again after a random backoff of up to 10 s. A shard does not move
 // because its fn fails or hangs, so put a timeout on everything that fn calls. If the fault is
 // local to this node, such as a database that only this node cannot reach, cancel ctx. Other nodes
 // then take over the shards within seconds.

@@ -83,8 +83,8 @@ func TestRun_Failures(t *testing.T) {
 		f.wantStatus(1, "done", http.StatusServiceUnavailable)
 		f.wantStatus(1, "number", http.StatusServiceUnavailable) // This takes RequestTimeout.
 		for _, key := range failing {
-			if got := f.starts(key); got != 7 {
-				t.Errorf("%s: got %d runs in 10 s, want 7", key, got)
+			if got := f.starts(key); got < 7 || got > 8 {
+				t.Errorf("%s: got %d runs in 10 s, want 7 or 8", key, got)
 			}
 			began := time.Now()
 			f.put(key, "v")

@@ -42,3 +42,9 @@ const (
 	// SetReplicasFormat makes every planner follow a changed replication factor.
 	SetReplicasFormat = 5
 )
+
+// Format 6 came with release 0.6.0.
+const (
+	// TimeMarksFormat stores one timeline for each shard instead of an age in each record.
+	TimeMarksFormat = 6
+)

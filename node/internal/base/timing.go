@@ -54,11 +54,11 @@ const (
 type CallbackBackoff time.Duration
 
 // Next returns the delay after a run that started at began. The delay doubles with each failure,
-// and starts over after a run that lasted long.
+// and starts over after a run that lasted long. Jitter shortens each delay by up to half.
 func (b *CallbackBackoff) Next(began time.Time) time.Duration {
 	if time.Since(began) > maxCallbackBackoff {
 		*b = 0
 	}
 	*b = CallbackBackoff(syncx.Backoff(time.Duration(*b), minCallbackBackoff, maxCallbackBackoff))
-	return time.Duration(*b)
+	return syncx.Jitter(time.Duration(*b))
 }

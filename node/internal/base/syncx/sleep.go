@@ -3,6 +3,7 @@ package syncx
 import (
 	"context"
 	"math"
+	"math/rand/v2"
 	"time"
 )
 
@@ -48,3 +49,7 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 func Backoff(last, first, limit time.Duration) time.Duration {
 	return min(max(2*last, first), limit)
 }
+
+// Jitter returns a random delay between half of d and d, so that work which has failed together
+// does not retry together. Pass d to the next Backoff, and not the result.
+func Jitter(d time.Duration) time.Duration { return d - rand.N(max(d/2, 1)) }

@@ -183,7 +183,7 @@ func TestNode_Own_DrainTimeout(t *testing.T) {
 	})
 }
 
-// A failed callback runs again under the same token after 100 ms, doubling up to 10 s. A callback
+// A failed callback runs again under the same token within 100 ms, doubling up to 10 s. A callback
 // that returns nil does not run again.
 func TestNode_Own_Backoff(t *testing.T) {
 	harness.Run(t, 1, nil, func(t *testing.T, c *nodetest.Cluster) {
@@ -209,8 +209,8 @@ func TestNode_Own_Backoff(t *testing.T) {
 		}
 		want := 100 * time.Millisecond
 		for k := 1; k < len(at); k++ {
-			if got := at[k].Sub(at[k-1]); got != want {
-				t.Errorf("pause %d: got %v, want %v", k, got, want)
+			if got := at[k].Sub(at[k-1]); got < want/2 || got > want {
+				t.Errorf("pause %d: got %v, want %v to %v", k, got, want/2, want)
 			}
 			want = min(2*want, 10*time.Second)
 		}
