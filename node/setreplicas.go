@@ -8,12 +8,10 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/callctx"
 	"github.com/oarlock/oarlock/node/internal/cluster/topology"
 )
-
-// setReplicasFormat is the first format in which every planner follows a changed replication factor.
-const setReplicasFormat = 5
 
 // SetReplicas changes the cluster's replication factor to 1, 3, 5 or 7. A nil error means that the
 // change is recorded. The shards then grow or shrink while they serve, as far as there are nodes, and
@@ -43,8 +41,8 @@ func (n *Node) setReplicas(ctx context.Context, replicas int) error {
 	if err != nil {
 		return err
 	}
-	if format := max(n.ClusterFormat(), cl.CommonFormat()); format < setReplicasFormat {
-		return fmt.Errorf("%w: the cluster has format %d and needs %d: upgrade all nodes, and remove Config.MaxFormat", ErrConflict, format, setReplicasFormat)
+	if format := max(n.ClusterFormat(), cl.CommonFormat()); format < base.SetReplicasFormat {
+		return fmt.Errorf("%w: the cluster has format %d and needs %d: upgrade all nodes, and remove Config.MaxFormat", ErrConflict, format, base.SetReplicasFormat)
 	}
 	for {
 		// The planner writes the same record.

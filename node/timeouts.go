@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/base/timing"
-	"github.com/oarlock/oarlock/node/internal/shard/expiry"
 )
 
 // Failover says how long a failover takes under the current conditions. Timeouts that [Config] leaves
@@ -39,7 +39,7 @@ func (n *Node) failover() Failover {
 		}
 	}
 	ttl := t.SessionTTL
-	if n.ClusterFormat() < expiry.ResizeFormat {
+	if n.ClusterFormat() < base.ResizeFormat {
 		ttl = n.cfg.SessionTTL
 	}
 	if cl := n.cluster.Load(); cl != nil {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
 )
 
 const (
@@ -46,7 +47,7 @@ func (c *clocks) publish(ctx context.Context) error {
 		c.session = session
 	}
 	r := reading{Version: version, Name: c.node.Name(), Time: c.now()}
-	if c.node.ClusterFormat() >= detailsFormat {
+	if c.node.ClusterFormat() >= base.CronDetailsFormat {
 		r.Schedule = c.schedule
 	}
 	value, err := json.Marshal(r)

@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
 )
 
 // The records of a schedule are keyPrefix + escaped name + "/" + stateKey, and the same with
@@ -24,8 +25,6 @@ const (
 	// version is the format of the records. A node rewrites the state without the fields that it
 	// does not know, so a new field that must survive needs a new version.
 	version = 1
-	// detailsFormat is the cluster format from which records have the fields that 0.2.0 lacks.
-	detailsFormat = 3
 )
 
 // errUnchanged ends an update without a write.
@@ -36,7 +35,7 @@ type reading struct {
 	Version int       `json:"v"`
 	Name    string    `json:"name"`
 	Time    time.Time `json:"time"`
-	// Schedule describes the node's schedule. It is empty before detailsFormat.
+	// Schedule describes the node's schedule. It is empty before base.CronDetailsFormat.
 	Schedule string `json:"schedule,omitzero"`
 }
 
@@ -135,7 +134,7 @@ func (s store) readStored(ctx context.Context) (snapshot, error) {
 
 // encode returns the state in the form that the cluster's format has.
 func (s store) encode(st state) ([]byte, error) {
-	if s.node.ClusterFormat() < detailsFormat {
+	if s.node.ClusterFormat() < base.CronDetailsFormat {
 		st.LastDate, st.Earlier, st.History = "", nil, nil
 	}
 	return json.Marshal(st)

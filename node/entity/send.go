@@ -10,7 +10,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	pb "github.com/oarlock/oarlock/node/entity/internal/entitypb"
-	"github.com/oarlock/oarlock/node/internal/base/keyspace"
+	"github.com/oarlock/oarlock/node/internal/base"
 	delivery "github.com/oarlock/oarlock/node/internal/client/call"
 )
 
@@ -31,7 +31,7 @@ func send(ctx context.Context, m *pb.Message) error {
 	t := inv.t
 	if !t.upgraded() {
 		return delivery.Transient(fmt.Errorf("%w: messages need cluster format %d, but it is %d: finish the upgrade",
-			errors.ErrUnsupported, keyspace.MessagesFormat, t.n.ClusterFormat()))
+			errors.ErrUnsupported, base.MessagesFormat, t.n.ClusterFormat()))
 	}
 	if err := checkSize("message", len(m.Body), MaxMessage); err != nil {
 		return err

@@ -146,10 +146,10 @@ func testedSleepMutants() []mutant {
 		from: ", s.store.Slow()",
 		to:   ", false",
 	}, {
-		name: "format-2-sleeps", pkg: shard,
+		name: "format-2-sleeps", pkg: "node/internal/base",
 		testPkg: scenarios, run: "TestSleep_NeedsEveryReplica", check: "sleeping replicas",
-		from: "rollCallFormat = 3",
-		to:   "rollCallFormat = 2",
+		from: "RollCallFormat = 3",
+		to:   "RollCallFormat = 2",
 	}}
 }
 

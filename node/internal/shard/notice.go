@@ -11,9 +11,6 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// noticeFormat is the first format in which every node accepts notices.
-const noticeFormat = 5
-
 // giveNotice tells the replica to that the ownership has ended, which makes that replica campaign. It
 // waits for the leadership to move, and reports whether any replica may have accepted.
 //

@@ -6,13 +6,12 @@ import (
 	"sync"
 	"time"
 
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/raft/raftnet"
 	"github.com/oarlock/oarlock/node/internal/shard/owner"
 )
 
 const (
-	// rollCallFormat is the first format in which every replica of a shard understands roll calls.
-	rollCallFormat = 3
 	// sleepIntervals is the number of intervals between roll calls for which one call lets a replica
 	// sleep.
 	sleepIntervals = 2
@@ -51,7 +50,7 @@ func (o *Ownership) readRoll(ctx context.Context) *roll {
 	rep := o.replica
 	// A test that intercepts Raft through Env.Raft must see every confirmation, and roll calls would
 	// bypass it.
-	if o.Machine().Version() < rollCallFormat || o.rt.Env.Raft != nil {
+	if o.Machine().Version() < base.RollCallFormat || o.rt.Env.Raft != nil {
 		return nil
 	}
 	at := o.raft.Position(o.local.ID, rep.ID)

@@ -21,9 +21,6 @@ import (
 // Kinds is the prefix of the kinds' placements, and the key that selects their shard.
 const Kinds = "oarlock/entities/"
 
-// MessagesFormat is the cluster format that added the classes k and o.
-const MessagesFormat = 4
-
 // Pause names a record and a lock in each shard. While the record exists, no message takes effect in
 // the shard, and no entity there forgets a message. A backup takes the lock in shared mode and then
 // writes the record. Any node may delete a revision of the record after it has found the lock free.

@@ -19,7 +19,6 @@ import (
 	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/client/router"
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
-	"github.com/oarlock/oarlock/node/internal/shard/expiry"
 )
 
 // scope is what a manager shares with its sessions and grants.
@@ -96,7 +95,7 @@ func (m *Manager) openSession(ctx context.Context, guards []*fsmpb.Guard, ttl ti
 		return nil, fmt.Errorf("open session: %w", err)
 	}
 	granted := cmp.Or(ttl, m.rt.Config.SessionTTL)
-	if ttl == 0 && m.peers.Format() >= expiry.ResizeFormat { // Otherwise a long TTL would stay for good.
+	if ttl == 0 && m.peers.Format() >= base.ResizeFormat { // Otherwise a long TTL would stay for good.
 		granted = m.rt.Timing().SessionTTL
 	}
 	sent := m.rt.Clock.Now()

@@ -14,9 +14,6 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// ResizeFormat is the first format in which a renewal can change a session's TTL.
-const ResizeFormat = 4
-
 // A renewal is the request to renew one session, and then its answer.
 type renewal struct {
 	id     fsm.Token

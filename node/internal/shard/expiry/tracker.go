@@ -28,7 +28,7 @@ const (
 type sessionTracker struct {
 	*scope
 	holds       *holdDeadlines
-	resizes     atomic.Bool // the shard has reached ResizeFormat
+	resizes     atomic.Bool // the shard has reached base.ResizeFormat
 	votersRenew atomic.Bool // the shard has reached base.PromiseFormat
 	// patientAt is when a poll may next wait for more than a majority. Only the expiry loop uses it.
 	patientAt time.Duration
@@ -54,7 +54,7 @@ type trackedSession struct {
 }
 
 func (r *sessionTracker) noteFormat(version uint32) {
-	r.resizes.Store(version >= ResizeFormat)
+	r.resizes.Store(version >= base.ResizeFormat)
 	r.votersRenew.Store(version >= base.PromiseFormat)
 }
 

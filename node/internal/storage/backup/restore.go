@@ -17,10 +17,6 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// minFormat is the oldest cluster format of a restored cluster. Binaries that support only older
-// formats would ignore the job hold.
-const minFormat = 2
-
 // RestoreOptions are those of node.RestoreOptions, which documents them.
 type RestoreOptions struct {
 	DryRun, AllowMissing, IgnoreClock bool
@@ -157,7 +153,7 @@ func (r *Report) plan(now time.Time, o *RestoreOptions) error {
 		}
 	}
 	r.Plan = &wire.Plan{
-		Id: uuid.NewString(), Cluster: uuid.NewString(), Format: minFormat,
+		Id: uuid.NewString(), Cluster: uuid.NewString(), Format: base.RestoreFormat,
 		Shards: uint32(old.Shards), Replicas: uint32(cmp.Or(o.Replicas, old.Replicas)),
 		Nodes: []string{node}, Proposer: node,
 		Restored: &wire.Restored{FromCluster: old.Cluster, Time: now.UnixNano(), Base: start},
