@@ -213,7 +213,7 @@ func forbiddenOwn(from, to string) string {
 // levels orders the packages of node/internal. A package imports only packages of a lower level.
 var levels = [][]string{
 	{"base/syncx", "env", "wire", "logbridge", "base/timing", "base/codec", "base/keyspace", "base/printable", "base/cronexpr", "client/gcra"},
-	{"shard/owner", "cluster/place", "storage", "storage/jsonfields", "storage/writeback", "hostproc/early", "hostproc/memory"},
+	{"shard/owner", "cluster/assign", "cluster/place", "storage", "storage/jsonfields", "storage/writeback", "hostproc/early", "hostproc/memory"},
 	{"raft/raftlog", "raft/registry", "raft/replica", "hostproc"},
 	{"raft/raftnet"},
 	{"raft"},
@@ -248,8 +248,11 @@ var features = map[string][]string{
 	"node/limit":     {"bridge", "client/gcra", "client/ratelimit"},
 	"node/metrics":   {"bridge", "base/printable"},
 	"node/nodetest":  {"storage/datadir", "env"}, // Package env has the tests' inspector.
-	"node/pool":      {"base", "bridge", "client/call", "client/router", "base/syncx"},
-	"node/task":      {"base", "bridge", "client/call", "base/codec", "base/hold", "base/keyspace", "base/printable", "base/syncx"},
+	"node/pool":      {"base", "bridge", "client/call", "client/router", "cluster/assign", "base/syncx"},
+	"node/task":      {"taskstore", "base", "bridge", "client/call", "client/forward/inflight", "cluster/assign", "base/codec", "base/hold", "base/keyspace", "base/printable", "base/syncx"},
+
+	// This is what task and admin share.
+	"node/internal/taskstore": {"base", "base/keyspace"},
 
 	// This is no part of a node, but what app and cli share.
 	"node/internal/service": {"base", "base/printable", "service/settings"},

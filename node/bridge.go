@@ -21,6 +21,9 @@ func init() {
 	bridge.OnHandOver = func(x bridge.Node, fn func(context.Context) error) (func(), error) {
 		return x.(*Node).hooks.handOver.add(fn)
 	}
+	bridge.AwaitOnStop = func(x bridge.Node, wait func(context.Context) error) {
+		x.(*Node).hooks.lateWork.Store(&wait, nil)
+	}
 	bridge.Remaining = func(x bridge.Session) time.Duration {
 		s := x.(*Session)
 		return s.n.cluster.Load().renewer.Remaining(s.s)

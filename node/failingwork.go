@@ -23,6 +23,7 @@ func (n *Node) ownWarnings() (all []string) {
 			all = append(all, describeFailing(s))
 		}
 	}
+	all = append(all, n.rt.Failures.Warnings()...)
 	if more := len(all) - maxListed; more > 0 {
 		all = append(all[:maxListed], fmt.Sprintf("work keeps failing in %d more pools or task sets", more))
 	}
@@ -41,6 +42,9 @@ func describeFailing(s base.FailureSummary) string {
 	}
 	if s.Failing > 1 {
 		text += fmt.Sprintf(" and %d more", s.Failing-1)
+	}
+	if s.FirstStuck {
+		text += ": its run is overdue to stop, and the key waits until the run returns or a restart fences it"
 	}
 	return text
 }

@@ -26,6 +26,9 @@ import (
 // waits for their callbacks for up to [Config.DrainTimeout], so do not call it from one. Lead and a
 // pool's Own then return [ErrClosed]. Runs of [Shard.RunOnce] continue until Shutdown.
 //
+// The tasks of package node/task get one and a half times DrainTimeout, for their requests and then for
+// their functions. Each task delays only its own key.
+//
 // If a shard's replicas must move first, HandOver waits for that move for up to DrainTimeout, but at
 // most four fifths of the time left in ctx.
 //
@@ -42,7 +45,9 @@ func (n *Node) HandOver(ctx context.Context) error {
 	}
 	defer end()
 	n.announceStop(departure.Serving)
-	if err := errors.Join(n.hooks.handOver.run(ctx, n.handOverShards), context.Cause(ctx)); err != nil {
+	err = n.hooks.handOver.run(ctx, n.handOverShards)
+	lateErr := n.hooks.awaitLateWork(ctx)
+	if err := errors.Join(err, lateErr, context.Cause(ctx)); err != nil {
 		return fmt.Errorf("hand over: %w", err)
 	}
 	return nil

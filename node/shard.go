@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
@@ -22,7 +21,7 @@ type Shard struct {
 	system       bool             // the system shard, to which only the library has a handle
 	key          string           // resolved once the number of shards is known
 	boundSession *session.Session // the view's session; nil means the implicit one
-	guards       []*fsmpb.Guard
+	guards       session.Guards
 	guardShard   uint64        // the shard that the guards belong to
 	guardCluster string        // UUID of the guards' cluster; "" without guards
 	stale        time.Duration // how stale the view's reads may be
@@ -110,14 +109,15 @@ func (s *Shard) Owned() (Ownership, bool) {
 // background. Releasing is never fenced.
 //
 // A hold of another package, such as a pool's partition, guards through its method Unwrap() Hold.
-// If it has the method Unwrap() []Hold instead, as a task does, all of those holds guard the view.
+// If it has the method Unwrap() []Hold instead, all of those holds guard the view. A view that a
+// task guards is valid for exactly that run, even if the run outlasts the handover of its shard.
 //
 // Views can be combined. If h cannot serve as a guard, every call on the view fails with
 // [ErrInvalid]. If h belongs to another cluster, every call fails with [ErrForeignCluster], because
 // tokens of different clusters are not comparable.
 func (s *Shard) Guarded(h Hold) *Shard {
 	if combined, ok := h.(interface{ Unwrap() []Hold }); ok && len(combined.Unwrap()) > 0 {
-		for _, part := range combined.Unwrap() {
+		for _, part := range withoutReplaced(combined.Unwrap()) {
 			s = s.Guarded(part)
 		}
 		return s
@@ -128,7 +128,11 @@ func (s *Shard) Guarded(h Hold) *Shard {
 		v.err = errors.Join(s.err, err)
 		return &v
 	}
-	v.guards = append(slices.Clone(s.guards), pb)
+	guards := session.Fixed(pb)
+	if changing, ok := h.(changingHold); ok {
+		guards = changingGuards(changing)
+	}
+	v.guards = s.guards.And(guards)
 	switch {
 	case v.n.inOtherCluster(clusterID):
 		v.err = errors.Join(s.err, fmt.Errorf("%w: guard of cluster %s", ErrForeignCluster, clusterID))
@@ -136,7 +140,7 @@ func (s *Shard) Guarded(h Hold) *Shard {
 		v.err = errors.Join(s.err, fmt.Errorf("%w: guards of the clusters %s and %s", ErrForeignCluster, s.guardCluster, clusterID))
 	case v.ID() != 0 && int(id) != v.ID():
 		v.err = errors.Join(s.err, fmt.Errorf("%w: guard of shard %d used in shard %d", ErrInvalid, id, v.ID()))
-	case len(s.guards) > 0 && s.guardShard != id:
+	case s.guards != nil && s.guardShard != id:
 		v.err = errors.Join(s.err, fmt.Errorf("%w: guards of the shards %d and %d", ErrInvalid, s.guardShard, id))
 	}
 	v.guardShard, v.guardCluster = id, clusterID
@@ -224,7 +228,7 @@ func (s *Shard) resolve(ctx context.Context) (*shardParts, error) {
 		return nil, fmt.Errorf("%w: shard %d: the cluster has shards 1 to %d", ErrInvalid, id, cl.UserShards())
 	case s.guardCluster != "" && s.guardCluster != of: // The node belonged to no cluster when the view was made.
 		return nil, fmt.Errorf("%w: guard of cluster %s used in cluster %s", ErrForeignCluster, s.guardCluster, of)
-	case len(s.guards) > 0 && int(s.guardShard) != id:
+	case s.guards != nil && int(s.guardShard) != id:
 		// The shard's number was unknown when the view was made.
 		return nil, fmt.Errorf("%w: guard of shard %d used in shard %d", ErrInvalid, s.guardShard, id)
 	case s.boundSession != nil && int(s.boundSession.Shard()) != id:

@@ -88,10 +88,12 @@ func (n *Node) retire(ctx context.Context, restartWait time.Duration) error {
 	drained.Go(func() { n.callbacks.Drain(ctx, n.cfg.DrainTimeout) })
 	drained.Go(func() { n.forwards.PrepareToClose(ctx) }) // Stops within one attempt's timeout.
 	yieldErr := n.yieldShards(ctx)
+	lateErr := n.hooks.awaitLateWork(ctx)
 	last, err := n.awaitTurn(ctx, restartWait)
 
 	var drainCalls func(context.Context)
 	lastWrites := func() {
+		lateErr = n.hooks.awaitLateWork(ctx) // The tasks of the remaining shards have only now begun to stop.
 		drainCalls = n.calls.StopServing()
 		drained.Wait()
 		n.endSessions(ctx)
@@ -107,7 +109,7 @@ func (n *Node) retire(ctx context.Context, restartWait time.Duration) error {
 	}
 	n.leaveGossip(ctx)
 	drainCalls(ctx)
-	return errors.Join(yieldErr, err)
+	return errors.Join(yieldErr, lateErr, err)
 }
 
 // closeReserve is the most time that awaitTurn leaves unused.

@@ -11,6 +11,16 @@ import (
 type shutdownHooks struct {
 	drainChecks        sync.Map // has a *func() error as each key
 	handOver, shutdown hookSet
+	lateWork           sync.Map // has a *func(context.Context) error as each key; see bridge.AwaitOnStop
+}
+
+// awaitLateWork waits for the work that outlasts the handover of its shard or partition.
+func (h *shutdownHooks) awaitLateWork(ctx context.Context) error {
+	var waits []func(context.Context) error
+	for wait := range h.lateWork.Range {
+		waits = append(waits, *wait.(*func(context.Context) error))
+	}
+	return new(hookSet).run(ctx, waits...)
 }
 
 // A hookSet holds functions that run once, concurrently.

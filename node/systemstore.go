@@ -5,6 +5,7 @@ import (
 	"iter"
 
 	"github.com/oarlock/oarlock/fsm/fsmpb"
+	"github.com/oarlock/oarlock/node/internal/client/session"
 	"github.com/oarlock/oarlock/node/internal/cluster/topology"
 )
 
@@ -69,6 +70,6 @@ func (s systemStore) CompareAndSwap(ctx context.Context, owner Token, key string
 // guarded returns a view of the system shard that is fenced by the ownership with that token.
 func (s systemStore) guarded(owner Token) *Shard {
 	v := s.n.systemShard()
-	v.guards = []*fsmpb.Guard{{Kind: fsmpb.Guard_OWNERSHIP, Token: uint64(owner)}}
+	v.guards = session.Fixed(&fsmpb.Guard{Kind: fsmpb.Guard_OWNERSHIP, Token: uint64(owner)})
 	return v
 }

@@ -86,7 +86,7 @@ type lane struct {
 	// inspecting has an element while a lock is read. Thousands of reads at once would delay the lease
 	// of the shard's owner.
 	inspecting chan struct{}
-	floor      *sharedRead[int]
+	floor      *syncx.SharedCall[int]
 
 	turn chan struct{} // has an element while the fields below are in use
 	size int           // the floor is at least this
@@ -96,7 +96,7 @@ type lane struct {
 }
 
 func newLane() lane {
-	return lane{inspecting: make(chan struct{}, 1), floor: newSharedRead[int](), turn: make(chan struct{}, 1)}
+	return lane{inspecting: make(chan struct{}, 1), floor: syncx.NewSharedCall[int](), turn: make(chan struct{}, 1)}
 }
 
 // prepare raises the shard's floor, and returns the older locks to wait for. The slots of a shard
@@ -151,7 +151,7 @@ func (s *slot) raiseFloor(ctx context.Context) error {
 }
 
 func (s *slot) checkFloor(ctx context.Context) error {
-	floor, err := s.lane.floor.get(ctx, func() (int, error) {
+	floor, err := s.lane.floor.Do(ctx, func() (int, error) {
 		floor, _, err := s.readFloor(ctx)
 		return floor, err
 	})
@@ -232,7 +232,7 @@ func (s *slot) askToLeave(ctx context.Context, id partitionID) {
 // stillAssigned reports whether the stored plan gives the partition to this worker. On a lossy
 // network, the view of a registered worker can be far behind that plan.
 func (s *slot) stillAssigned(ctx context.Context) bool {
-	newest, err := s.newestStep.get(ctx, func() (uint64, error) { return s.readNewestStep(ctx) })
+	newest, err := s.newestStep.Do(ctx, func() (uint64, error) { return s.readNewestStep(ctx) })
 	v := s.view.Load()
 	return err == nil && v.lastStep() >= newest && !s.reassigned(v)
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node/nodetest"
+
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
 // An idle worker's requests do not depend on the number of shards.
@@ -49,7 +51,7 @@ func TestOwn_JoinsShareOnePlan(t *testing.T) {
 // Slots that ask during a read do not use its result, and share the next read.
 func TestSharedRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, reads := newSharedRead[int](), 0
+		r, reads := syncx.NewSharedCall[int](), 0
 		var slots sync.WaitGroup
 		for _, want := range []int{1, 2, 2, 2} {
 			slots.Go(func() {

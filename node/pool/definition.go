@@ -8,7 +8,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base"
-	"github.com/oarlock/oarlock/node/pool/internal/assign"
+	"github.com/oarlock/oarlock/node/internal/cluster/assign"
 )
 
 // MaxPartitions is the largest number of partitions in a pool.

@@ -9,7 +9,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/bridge"
-	"github.com/oarlock/oarlock/node/pool/internal/assign"
+	"github.com/oarlock/oarlock/node/internal/cluster/assign"
 )
 
 const (

@@ -7,9 +7,10 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/oarlock/oarlock/fsm"
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
-	"github.com/oarlock/oarlock/node/pool/internal/assign"
+	"github.com/oarlock/oarlock/node/internal/cluster/assign"
 )
 
 // A WorkerState says whether a worker takes partitions.
@@ -31,6 +32,8 @@ type registration struct {
 	Max     int         `json:"max,omitempty"`
 	State   WorkerState `json:"state"`
 	Session node.Token  `json:"session"`
+	// Format is the newest cluster format that the worker supports. Releases up to 0.5.0 omit it.
+	Format uint32 `json:"format,omitempty"`
 }
 
 // forPlanner returns the worker as the planner needs it, whatever the record says.
@@ -91,7 +94,7 @@ func (w *worker) holdSession(ctx context.Context, departing <-chan struct{}) err
 	if err != nil {
 		return err
 	}
-	r := registration{Name: w.n.Name(), Zone: zoneOf(w.n), State: WorkerActive, Session: session.Token()}
+	r := registration{Name: w.n.Name(), Zone: zoneOf(w.n), State: WorkerActive, Session: session.Token(), Format: fsm.Version}
 	defer func() { w.endSession(ctx, session, r) }()
 	ctx, cancel := context.WithCancel(session.Context(ctx))
 	var planner sync.WaitGroup

@@ -85,6 +85,16 @@ func (r route) Shard(key string) int     { return r.Pool.Shard(key).ID() }
 func (r route) Served(string, string)    {}
 func (r route) Life() context.Context    { return r.life }
 
+// Workers yields the UUID of each registered worker with the newest format that it supports, or 0 if
+// the worker does not say. Package task uses it.
+func (r route) Workers(yield func(id string, format uint32) bool) {
+	for id, w := range r.view.Load().workers {
+		if !yield(id, w.Format) {
+			return
+		}
+	}
+}
+
 func (r route) Join() (leave func(), err error) {
 	ctx, cancel := context.WithTimeoutCause(r.life, r.n.DrainTimeout()+4*r.courtesy(),
 		fmt.Errorf("%w: this node is leaving the pool, and its callbacks are still running", node.ErrConflict))

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/oarlock/oarlock/node"
-	"github.com/oarlock/oarlock/node/pool/internal/assign"
+	"github.com/oarlock/oarlock/node/internal/cluster/assign"
 )
 
 // A simulation runs the planner and the code that stores and reads plans, without a cluster. It

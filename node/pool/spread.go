@@ -13,7 +13,7 @@ import (
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/bridge"
-	"github.com/oarlock/oarlock/node/pool/internal/assign"
+	"github.com/oarlock/oarlock/node/internal/cluster/assign"
 )
 
 // This file balances small pools against each other. Each pool is balanced to within one partition
@@ -119,7 +119,7 @@ func (w *worker) askSurpluses(ctx context.Context, workers []assign.Worker) erro
 	var asking errgroup.Group
 	asking.SetLimit(maxAsking)
 	for i, x := range workers {
-		if x.Tier != tierFit {
+		if x.Tier != assign.TierFit {
 			continue
 		}
 		asking.Go(func() error { // Stops at the timeout.

@@ -13,41 +13,21 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
-	"github.com/oarlock/oarlock/node/pool/internal/assign"
-)
-
-// The tiers of workers. A tier gets only the partitions that the earlier tiers have no room for.
-const (
-	tierFit = iota
-	tierUnfit
-	tierDraining
+	"github.com/oarlock/oarlock/node/internal/cluster/assign"
 )
 
 // tierInterval is the least time between two looks of the planner at the tiers.
 const tierInterval = time.Second
 
-// tiers returns the tier of each worker by its UUID, and leaves out those in tierFit. A fault that
-// most workers share is ignored. Otherwise the first worker to recover would get every partition.
+// tiers returns the tier of each worker by its UUID; see assign.Tiers.
 func (v *view) tiers(members iter.Seq[node.Member]) map[string]int {
-	tiers, unfit := map[string]int{}, map[node.UnfitReason][]string{}
+	conditions := map[string]assign.Condition{}
 	for m := range members {
-		switch _, works := v.workers[m.ID]; {
-		case !works:
-		case m.Draining:
-			tiers[m.ID] = tierDraining
-		case m.Unfit != "":
-			unfit[m.Unfit] = append(unfit[m.Unfit], m.ID)
+		if _, works := v.workers[m.ID]; works {
+			conditions[m.ID] = assign.Condition{Draining: m.Draining, Unfit: string(m.Unfit)}
 		}
 	}
-	staying := len(v.workers) - len(tiers)
-	for _, ids := range unfit {
-		for _, id := range ids {
-			if 2*len(ids) <= staying {
-				tiers[id] = tierUnfit
-			}
-		}
-	}
-	return tiers
+	return assign.Tiers(conditions, len(v.workers))
 }
 
 // watchTiers fires tiersChanged whenever the tiers may have changed, until ctx ends.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
-	"github.com/oarlock/oarlock/node/pool/internal/assign"
+	"github.com/oarlock/oarlock/node/internal/cluster/assign"
 )
 
 // A view is the decoded content of a pool's records at one revision. A published view is immutable.

@@ -37,7 +37,7 @@ type worker struct {
 	lanes      []lane  // by shard
 	running    limiter // applies OwnOptions.Max to the held partitions
 	loads      loadTable
-	newestStep *sharedRead[uint64]
+	newestStep *syncx.SharedCall[uint64]
 	// tiersChanged fires only while this worker leads the planner.
 	tiersChanged syncx.Notifier
 
@@ -55,7 +55,7 @@ type worker struct {
 func newWorker(p *Pool) *worker {
 	w := &worker{
 		Pool: p, lanes: make([]lane, p.shards+1), shuttingDown: make(chan struct{}), finished: make(chan struct{}),
-		tasks: map[*task]struct{}{}, last: map[partitionID]*slot{}, newestStep: newSharedRead[uint64](),
+		tasks: map[*task]struct{}{}, last: map[partitionID]*slot{}, newestStep: syncx.NewSharedCall[uint64](),
 	}
 	w.wanted, w.dismiss = context.WithCancel(context.WithoutCancel(p.life))
 	w.beginShutdown = sync.OnceFunc(func() { close(w.shuttingDown) })

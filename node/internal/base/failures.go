@@ -2,6 +2,7 @@ package base
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -54,11 +55,12 @@ type Failure struct {
 
 // A FailureSummary covers all work of one kind and name.
 type FailureSummary struct {
-	Kind     WorkKind
-	Name     string
-	Total    uint64 // failed runs since the node was opened
-	Failing  int    // callbacks that keep failing
-	FirstKey string // the lowest key of those callbacks
+	Kind       WorkKind
+	Name       string
+	Total      uint64 // failed runs since the node was opened
+	Failing    int    // callbacks that keep failing
+	FirstKey   string // the lowest key of those callbacks
+	FirstStuck bool   // the callback of FirstKey does not return
 }
 
 // Failures records the errors of a node's work. It stores nothing for work that has never failed. The
@@ -67,10 +69,11 @@ type Failures struct {
 	// Changed is notified when the result of AnyFailing changes.
 	Changed syncx.Notifier
 
-	mu      sync.Mutex             // guards the fields below, and those of the groups and records
-	groups  map[Work]*failureGroup // by kind and name
-	order   []Work                 // the keys of groups
-	failing int
+	mu       sync.Mutex             // guards the fields below, and those of the groups and records
+	groups   map[Work]*failureGroup // by kind and name
+	order    []Work                 // the keys of groups
+	failing  int
+	warnings map[Work]string
 }
 
 type failureGroup struct {
@@ -94,6 +97,7 @@ func (g *failureGroup) failing(yield func(*failureRecord) bool) {
 type failureRecord struct {
 	Failure
 	group    *failureGroup
+	stuck    bool
 	first    time.Time     // of the failures in a row
 	recovery time.Duration // how long a run must last to end the row
 	timer    *time.Timer   // notes the recovery during a run
@@ -108,15 +112,41 @@ func (f *Failures) Stuck(w Work, err error) (forget func()) {
 	runs.Failed(err)
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	runs.record.stuck = true
 	f.markLocked(runs.record, true)
 	return runs.Close
 }
 
-// AnyFailing reports whether some work keeps failing.
+// SetWarning reports a fault of some work that is not the error of a callback. An empty text ends the
+// report.
+func (f *Failures) SetWarning(w Work, text string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.warnings[w] == text {
+		return
+	}
+	if f.warnings == nil {
+		f.warnings = map[Work]string{}
+	}
+	f.warnings[w] = text
+	if text == "" {
+		delete(f.warnings, w)
+	}
+	f.Changed.Notify()
+}
+
+// Warnings returns the current texts of SetWarning, sorted.
+func (f *Failures) Warnings() []string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.Sorted(maps.Values(f.warnings))
+}
+
+// AnyFailing reports whether some work keeps failing or has a warning.
 func (f *Failures) AnyFailing() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.failing > 0
+	return f.failing > 0 || len(f.warnings) > 0
 }
 
 // Summaries describes each kind and name of work that has ever failed, in the order of the first failures.
@@ -128,7 +158,7 @@ func (f *Failures) Summaries() (all []FailureSummary) {
 		s := FailureSummary{Kind: w.Kind, Name: w.Name, Total: g.total}
 		for r := range g.failing {
 			if s.Failing == 0 || r.Key < s.FirstKey {
-				s.FirstKey = r.Key
+				s.FirstKey, s.FirstStuck = r.Key, r.stuck
 			}
 			s.Failing++
 		}

@@ -47,4 +47,6 @@ const (
 const (
 	// TimeMarksFormat stores one timeline for each shard instead of an age in each record.
 	TimeMarksFormat = 6
+	// TaskKeysFormat lets a task's key have its own lock, a pause and a placement of its own.
+	TaskKeysFormat = 6
 )

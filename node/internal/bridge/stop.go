@@ -12,6 +12,9 @@ var (
 	Departure func(Node) *departure.Coordinator
 	// OnHandOver is like Node.OnShutdown for Node.HandOver. Shutdown alone does not run fn.
 	OnHandOver func(n Node, fn func(context.Context) error) (remove func(), err error)
+	// AwaitOnStop makes Node.HandOver and Node.Shutdown call wait whenever they have given up shards or
+	// partitions, while the node's sessions still work. wait must limit its own time.
+	AwaitOnStop func(n Node, wait func(context.Context) error)
 )
 
 // Stopping reports whether Node.HandOver or Node.Shutdown has begun.

@@ -16,12 +16,15 @@ const (
 	TaskRetrying = "retrying"
 	TaskFinished = "finished"
 	TaskStopping = "stopping"
+	TaskWaiting  = "waiting" // for an earlier run to end, or for its turn to start
+	TaskPaused   = "paused"
 )
 
-// A TaskQuestion selects tasks by their keys, or else those that keep failing.
+// A TaskQuestion selects tasks by their keys, or else those that keep failing or run on demand.
 type TaskQuestion struct {
-	Keys    [][]byte   `json:"keys,omitempty"`
-	Failing *TaskRange `json:"failing,omitempty"`
+	Keys     [][]byte   `json:"keys,omitempty"`
+	Failing  *TaskRange `json:"failing,omitempty"`
+	OnDemand *TaskRange `json:"on_demand,omitempty"`
 }
 
 // A TaskRange selects the first Limit tasks after a position, ordered by shard and then by key.
@@ -33,12 +36,16 @@ type TaskRange struct {
 	Limit      int    `json:"limit"`
 }
 
-// A TaskAnswer describes the selected tasks that the node holds.
+// A TaskAnswer describes the selected tasks that the node holds, or that are still stopping there.
 type TaskAnswer struct {
 	Tasks []TaskReport `json:"tasks"`
-	// Held and Failing count all of the set's tasks on the node.
-	Held    int `json:"held"`
-	Failing int `json:"failing"`
+	// These fields count all of the set's tasks on the node.
+	Held     int            `json:"held"`
+	Failing  int            `json:"failing"`
+	OnDemand int            `json:"on_demand,omitempty"`
+	States   map[string]int `json:"states,omitempty"`
+	// NotRunning means that the node has opened the set, but does not run it.
+	NotRunning bool `json:"not_running,omitempty"`
 }
 
 // A TaskReport describes one task. The fields from Error on are those of base.Failure.
@@ -46,6 +53,7 @@ type TaskReport struct {
 	Key          []byte    `json:"key"`
 	State        string    `json:"state"`
 	Token        uint64    `json:"token"`
+	OnDemand     bool      `json:"on_demand,omitempty"`
 	Error        []byte    `json:"error,omitempty"`
 	At           time.Time `json:"at,omitzero"`
 	Count        int       `json:"count,omitempty"`

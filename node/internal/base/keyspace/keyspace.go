@@ -20,8 +20,10 @@ type rule struct {
 
 // ruleOf returns the first rule that matches a name, or the zero rule.
 func ruleOf(name string) (_ rule, rest string) {
-	if rest, ok := strings.CutPrefix(name, tasks); ok {
-		return taskRule(rest), rest
+	for _, prefix := range []string{tasks, taskPauses} {
+		if rest, ok := strings.CutPrefix(name, prefix); ok {
+			return taskRule(rest), rest
+		}
 	}
 	for _, r := range []rule{
 		{prefix: Pause, local: true},
@@ -34,6 +36,7 @@ func ruleOf(name string) (_ rule, rest string) {
 		{prefix: Prefix + "pool/", local: true},
 		{prefix: Prefix + "pools/", local: true},
 		{prefix: TaskGates, local: true},
+		{prefix: taskPlans, local: true},
 		{prefix: TaskSets, shardKey: func(string) string { return TaskSets }},
 	} {
 		if rest, ok := strings.CutPrefix(name, r.prefix); ok {

@@ -4,10 +4,16 @@ import "strings"
 
 // Package task has these records and locks:
 //
-//	oarlock/tasks/SET       the set's placement, and the election of the node that chooses it
-//	oarlock/task/SET/KEY    a task's value, in the shard of KEY
-//	oarlock/task/SET/       in each shard, an empty record that is written with every change
-//	oarlock/taskgate/SET    in each shard, the placement that may run tasks, and the lock on it
+//	oarlock/tasks/SET               the set's placement, and the election of the node that chooses it
+//	oarlock/task/SET/KEY            a task's value, and the key's own lock, in the shard of KEY
+//	oarlock/task/SET/               in each shard, a marker that is written with every change
+//	oarlock/taskpause/SET/KEY       an empty record that pauses a task, in the shard of KEY
+//	oarlock/taskpause/SET/          in each shard, a marker that is written when a pause begins or ends
+//	oarlock/taskgate/SET            in each shard, the placement that may run tasks, and the lock on it
+//	oarlock/taskepoch/SET/TOKEN     the lock that gives tokens to the runs under the hold with that token
+//	oarlock/taskplan/SET/           with PerKey, the election of the planner, in the shard of SET
+//	oarlock/taskplan/SET/worker/ID  with PerKey, the registration of a node
+//	oarlock/taskplan/SET/key/KEY    with PerKey, the assignment of a key
 
 const (
 	// TaskSets is the prefix of the sets' placements, and the key that selects their shard.
@@ -15,11 +21,28 @@ const (
 	// TaskGates is the prefix of the records and locks that keep two placements apart.
 	TaskGates = Prefix + "taskgate/"
 
-	tasks = Prefix + "task/"
+	tasks      = Prefix + "task/"
+	taskPauses = Prefix + "taskpause/"
+	taskPlans  = Prefix + "taskplan/"
 )
 
 // Tasks returns the prefix of a set's tasks. The name of a set has no slash.
 func Tasks(set string) string { return tasks + set + "/" }
+
+// TaskPauses returns the prefix of a set's pause records.
+func TaskPauses(set string) string { return taskPauses + set + "/" }
+
+// TaskEpochs returns the prefix of a set's epoch locks.
+func TaskEpochs(set string) string { return Prefix + "taskepoch/" + set + "/" }
+
+// TaskPlan returns the prefix of TaskWorkers and TaskAssignments.
+func TaskPlan(set string) string { return taskPlans + set + "/" }
+
+// TaskWorkers returns the prefix of the registrations of a set with PerKey.
+func TaskWorkers(set string) string { return TaskPlan(set) + "worker/" }
+
+// TaskAssignments returns the prefix of the assignments of a set with PerKey.
+func TaskAssignments(set string) string { return TaskPlan(set) + "key/" }
 
 // taskKey returns the task's key, given a record's name from the set onward.
 func taskKey(name string) string {

@@ -45,7 +45,8 @@ func (m *Manager) Acquire(ctx context.Context, v View, r *Request) (*Grant, *fsm
 			return failed(err)
 		}
 		a := &acquisition{session: s, req: r, guards: v.Guards, onQueued: v.OnQueued, dedicatedSession: r.TTL > 0, attemptTimeout: limit}
-		g, res, err := a.run(ctx, &fsmpb.Op{Guards: v.Guards, Kind: &fsmpb.Op_Lock{Lock: r.Op}})
+		sent := v.Guards.current()
+		g, res, err := a.run(ctx, &fsmpb.Op{Guards: sent, Kind: &fsmpb.Op_Lock{Lock: r.Op}})
 		switch {
 		case err == nil:
 			return g, res, nil
@@ -55,6 +56,7 @@ func (m *Manager) Acquire(ctx context.Context, v View, r *Request) (*Grant, *fsm
 			limit = m.rt.NextTimeout(limit)
 		case errors.Is(err, errRetryForResult):
 			return nil, nil, m.router.GaveUp(ctx, r.What, false)
+		case errors.Is(err, base.ErrFenced) && v.Guards.differFrom(sent):
 		case !errors.Is(err, base.ErrNoSession):
 			return failed(err)
 		case v.Session != nil, m.rt.Ctx.Err() != nil:
@@ -65,15 +67,15 @@ func (m *Manager) Acquire(ctx context.Context, v View, r *Request) (*Grant, *fsm
 			}
 			return nil, nil, m.router.GaveUp(ctx, r.What, a.undone != nil)
 		}
-		// Nothing was applied, or it was undone. Retry with a new session, or to get the job's
-		// result.
+		// Nothing was applied, or it was undone. Retry with a new session or new guards, or to get
+		// the job's result.
 	}
 }
 
 // sessionForGrant returns the session to attach a grant to. A grant with a TTL gets its own.
 func (m *Manager) sessionForGrant(ctx context.Context, v View, ttl time.Duration) (*Session, error) {
 	if ttl > 0 {
-		return m.Open(ctx, v.Guards, ttl)
+		return m.OpenGuarded(ctx, v.Guards, ttl)
 	}
 	for {
 		s, err := m.sessionFor(ctx, v)
@@ -87,7 +89,7 @@ func (m *Manager) sessionForGrant(ctx context.Context, v View, ttl time.Duration
 type acquisition struct {
 	session          *Session
 	req              *Request
-	guards           []*fsmpb.Guard // the view's guards
+	guards           Guards // the view's guards
 	onQueued         func()
 	seq              uint64
 	round            uint64          // the listener's round when the operation began
@@ -124,12 +126,14 @@ func (a *acquisition) run(ctx context.Context, op *fsmpb.Op) (*Grant, *fsmpb.Res
 		res, err = a.awaitGrant(sctx)
 	}
 	// The guards were current when the wait began, but may be stale now. Check them again.
-	staleGuards := (queued || repeated) && len(a.guards) > 0
+	staleGuards := (queued || repeated) && len(op.GetGuards()) > 0
 	if staleGuards && err == nil && res.GetStatus() == fsmpb.Result_OK {
 		var guardResult *fsmpb.Result
 		// The check uses no sequence number of the session, because all other numbers may be
 		// blocked until the lock operation has been answered.
-		guardResult, err = a.session.router.Commit(sctx, a.req.What, &fsmpb.Op{Guards: a.guards, Kind: &fsmpb.Op_Touch{Touch: &fsmpb.Touch{}}})
+		guardResult, err = a.guards.commit(func(guards []*fsmpb.Guard) (*fsmpb.Result, error) {
+			return a.session.router.Commit(sctx, a.req.What, &fsmpb.Op{Guards: guards, Kind: &fsmpb.Op_Touch{Touch: &fsmpb.Touch{}}})
+		})
 		// ErrNoQuorum means "not done". That is true of the check, but the grant was made.
 		if errors.Is(err, base.ErrNoQuorum) {
 			err = a.session.router.GaveUp(sctx, a.req.What, true)

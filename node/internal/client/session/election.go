@@ -23,7 +23,7 @@ func (g *Grant) Proclaim(ctx context.Context, value []byte) (err error) {
 	}
 	defer end()
 	set := &fsmpb.SetValue{Kind: g.kind, Name: []byte(g.name), Token: uint64(g.hold.Token()), Value: bytes.Clone(value)}
-	res, err := g.session.call(ctx, "proclaim", g.guards, &fsmpb.Op{Kind: &fsmpb.Op_SetValue{SetValue: set}})
+	res, err := g.session.callGuarded(ctx, "proclaim", g.guards, &fsmpb.Op{Kind: &fsmpb.Op_SetValue{SetValue: set}})
 	if errors.Is(err, base.ErrNoSession) || err == nil && res.GetStatus() == fsmpb.Result_NOT_HELD {
 		return fmt.Errorf("proclaim: %w", base.ErrLost)
 	}
@@ -35,7 +35,7 @@ func (g *Grant) Proclaim(ctx context.Context, value []byte) (err error) {
 // resigns and returns ErrNotFound.
 func (g *Grant) Transfer(ctx context.Context, to string) error {
 	transfer := &fsmpb.Transfer{Kind: g.kind, Name: []byte(g.name), Token: uint64(g.hold.Token()), Node: to}
-	res, err := g.release(ctx, &fsmpb.Op{Guards: g.guards, Kind: &fsmpb.Op_Transfer{Transfer: transfer}})
+	res, err := g.release(ctx, &fsmpb.Op{Guards: g.guards.current(), Kind: &fsmpb.Op_Transfer{Transfer: transfer}})
 	if err := g.finishRelease(ctx, err); err != nil {
 		return fmt.Errorf("transfer %q: %w", g.name, err)
 	}

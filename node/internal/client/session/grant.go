@@ -25,7 +25,7 @@ type Grant struct {
 	graceNames [][]byte
 	// guards are those of the view through which the grant was acquired. Writes made through the
 	// grant depend on them.
-	guards           []*fsmpb.Guard
+	guards           Guards
 	dedicatedSession bool          // the session is dedicated to this grant
 	attempt          uint64        // attempt number of a job
 	since            time.Duration // when this node learned of the grant

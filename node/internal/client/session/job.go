@@ -24,9 +24,9 @@ func (g *Grant) Complete(ctx context.Context, result []byte, keep time.Duration)
 	op := func(guards []*fsmpb.Guard) *fsmpb.Op {
 		return &fsmpb.Op{Guards: guards, Kind: &fsmpb.Op_JobDone{JobDone: done}}
 	}
-	_, err := g.release(context.WithoutCancel(ctx), op(g.guards))
+	_, err := g.release(context.WithoutCancel(ctx), op(g.guards.current()))
 	if errors.Is(err, base.ErrLost) {
-		err = g.completeLost(context.WithoutCancel(ctx), op(g.guards))
+		err = g.completeLost(context.WithoutCancel(ctx), op(g.guards.current()))
 	}
 	switch {
 	case err == nil:

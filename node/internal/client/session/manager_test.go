@@ -109,7 +109,7 @@ func TestManager_Acquire_Outcomes(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 			defer cancel()
 			c.request.Op = &fsmpb.Lock{}
-			g, _, err := m.Acquire(ctx, View{Guards: c.guards}, &c.request)
+			g, _, err := m.Acquire(ctx, View{Guards: Fixed(c.guards...)}, &c.request)
 			if !errors.Is(err, c.want) || (g != nil) != (err == nil) || sent() != c.sent {
 				t.Errorf("%s: got %v after %q, want %v after %q", name, err, sent(), c.want, c.sent)
 			}

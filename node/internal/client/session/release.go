@@ -189,7 +189,11 @@ func (g *Grant) send(ctx context.Context, op *fsmpb.Op) (*fsmpb.Result, error) {
 		g.markRemoved()
 		return &fsmpb.Result{Status: fsmpb.Result_OK}, nil
 	}
-	res, err := g.session.call(ctx, "release", op.GetGuards(), op)
+	var guards Guards
+	if len(op.GetGuards()) > 0 {
+		guards = g.guards
+	}
+	res, err := g.session.callGuarded(ctx, "release", guards, op)
 	if errors.Is(err, base.ErrNoSession) || errors.Is(err, base.ErrSessionEnded) {
 		if err := g.endGrace(ctx); err != nil {
 			return nil, err

@@ -18,7 +18,7 @@ import (
 type View struct {
 	// Session is nil for the node's implicit session with the shard.
 	Session *Session
-	Guards  []*fsmpb.Guard
+	Guards  Guards
 	// OnQueued, if set, is called when an acquisition has got a place in a queue.
 	OnQueued func()
 }
@@ -76,7 +76,7 @@ func (m *Manager) write(ctx context.Context, v View, what string, op *fsmpb.Op) 
 			// A lost session may stay in the log for a while, and later takes its records with it.
 			sctx = callctx.During(ctx, &s.hold)
 		}
-		res, err := s.call(sctx, what, v.Guards, op)
+		res, err := s.callGuarded(sctx, what, v.Guards, op)
 		// lost means that the session ended first and nothing was applied.
 		lost := ctx.Err() == nil && sctx.Err() != nil && errors.Is(err, base.ErrNoQuorum)
 		if errors.Is(err, base.ErrNoSession) || lost {

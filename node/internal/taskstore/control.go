@@ -1,0 +1,104 @@
+package taskstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
+)
+
+// ErrNoKey is the error for a key that is not in the set.
+var ErrNoKey = fmt.Errorf("%w: the key is not in the set", node.ErrNotFound)
+
+// Pause pauses a key. It returns ErrNoKey for a key that cannot run, and errors.ErrUnsupported while the
+// cluster's format is too old.
+func (s *Store) Pause(ctx context.Context, key string) error {
+	if err := s.checkKnown(ctx, key); err != nil {
+		return err
+	}
+	if format := s.n.ClusterFormat(); format < base.TaskKeysFormat {
+		return fmt.Errorf("%w: a pause needs cluster format %d, but the cluster has format %d: finish the upgrade",
+			errors.ErrUnsupported, base.TaskKeysFormat, format)
+	}
+	return s.setPaused(ctx, key, true)
+}
+
+// Resume ends the pause of a key, if there is a pause. It returns ErrNoKey for a key that cannot run.
+func (s *Store) Resume(ctx context.Context, key string) error {
+	if err := CheckKey(key); err != nil {
+		return err
+	}
+	pause, err := GetOrZero(ctx, s.n.Shard(key), s.pauses+key)
+	switch {
+	case err != nil:
+		return err
+	case pause.Mod == 0:
+		return s.checkKnown(ctx, key)
+	}
+	return s.setPaused(ctx, key, false)
+}
+
+// Restart tells the node that runs a key to restart it. It returns ErrNoKey for a key that cannot run.
+func (s *Store) Restart(ctx context.Context, key string) error {
+	if err := CheckKey(key); err != nil {
+		return err
+	}
+	// The write comes first, because a deleted key may still have a run that must be fenced.
+	if _, err := s.n.Shard(key).Put(ctx, s.tasks, []byte(key), nil); err != nil {
+		return err
+	}
+	return s.checkKnown(ctx, key)
+}
+
+// PausedKeys returns the keys that have a pause record in a shard.
+func (s *Store) PausedKeys(ctx context.Context, shard *node.Shard) (map[string]bool, error) {
+	paused := map[string]bool{}
+	for record, err := range listBelow(ctx, shard, s.pauses) {
+		if err != nil {
+			return nil, err
+		}
+		paused[record.Key] = true
+	}
+	return paused, nil
+}
+
+// checkKnown returns ErrNoKey unless the key has a record, or can run on demand.
+func (s *Store) checkKnown(ctx context.Context, key string) error {
+	_, revision, err := s.Get(ctx, key)
+	if err != nil || revision != 0 {
+		return err
+	}
+	d, err := s.Definition(ctx)
+	if err != nil || d.OnDemand {
+		return err
+	}
+	return ErrNoKey
+}
+
+func (s *Store) setPaused(ctx context.Context, key string, paused bool) error {
+	for {
+		record, revision, err := s.Get(ctx, key)
+		if err != nil {
+			return err
+		}
+		record.Paused = paused
+		result, err := s.n.Shard(key).Txn(ctx, node.Txn{
+			If:   []node.Cond{node.ModIs(s.tasks+key, revision)},
+			Then: s.pauseOps(key, record),
+		})
+		if err != nil || result.Succeeded {
+			return err
+		}
+	}
+}
+
+// pauseOps stores a record whose pause changes. It also writes the marker of the pauses; see Replace.
+func (s *Store) pauseOps(key string, r Record) []node.Op {
+	pause := node.DeleteOp(s.pauses + key)
+	if r.Paused {
+		pause = node.PutOp(s.pauses+key, nil, nil)
+	}
+	return []node.Op{pause, node.PutOp(s.pauses, nil, nil), s.storeOp(key, r), s.markOp()}
+}

@@ -1,0 +1,10 @@
+// Package taskstore reads and changes the records of a task set. It starts no goroutine and runs no
+// task, so the admin API uses it as well as package task. Package keyspace lists the records.
+//
+// Every change also writes the set's marker in the key's shard. A node that has applied the marker's
+// revision has therefore seen all changes. The marker's value names the key to restart, if any.
+//
+// A pause is stored twice. The pause record decides, and is a condition of every write. The task's own
+// record repeats the pause as a prefix of its value. One watch thus sees all changes in order, and
+// release 0.5.0, which cannot decode such a value, does not start the task.
+package taskstore
