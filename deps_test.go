@@ -255,7 +255,7 @@ var features = map[string][]string{
 	"node/internal/taskstore": {"base", "base/keyspace"},
 
 	// This is no part of a node, but what app and cli share.
-	"node/internal/service": {"base", "base/printable", "service/settings"},
+	"node/internal/service": {"base", "bridge", "base/printable", "service/settings"},
 }
 
 // levelOf returns the level of a package, or -1.

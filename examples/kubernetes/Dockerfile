@@ -3,9 +3,11 @@
 FROM golang:1.26 AS build
 WORKDIR /src
 COPY . .
-RUN CGO_ENABLED=0 go build -o /app ./examples/kubernetes
+# The tag embeds the time zones, which the empty image lacks.
+RUN CGO_ENABLED=0 go build -tags timetzdata -o /app ./examples/kubernetes
 
 FROM scratch
+COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build /app /app
 USER 65532:65532
 ENTRYPOINT ["/app"]

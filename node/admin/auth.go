@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/transport/secure"
 )
 
@@ -199,6 +200,9 @@ func (c *call) require(p Permission) error {
 	switch {
 	case c.access.Has(p):
 		return nil
+	case c.authorize == nil && c.r.Context().Value(bridge.ConfiguredByFlags{}) != nil:
+		return fmt.Errorf("%w: the node serves only status, because it has no admin token: "+
+			"make a token with oarlock keygen, and give --token-file to the node and to this command", ErrForbidden)
 	case c.authorize == nil:
 		return fmt.Errorf("%w: this handler serves only status, because admin.Options.Authorize is not set", ErrForbidden)
 	}

@@ -22,7 +22,7 @@ type App struct {
 	// Node is the service's node. The App shuts it down.
 	Node *node.Node
 	// Mux is served at --http, and to the nodes that forward requests. The App answers /readyz itself,
-	// unless Mux has a pattern for exactly that path.
+	// unless Mux has a pattern for exactly that path and the shutdown has not begun.
 	Mux *http.ServeMux
 	// Server serves Mux. Wrap its Handler to add middleware, or set its TLSConfig to serve HTTPS at
 	// --http. Use its RegisterOnShutdown to end streams.

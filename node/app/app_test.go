@@ -191,9 +191,9 @@ func TestRun_Errors(t *testing.T) {
 	for _, c := range []struct{ args, ownFlag, want string }{
 		{"--dev --listen 127.0.0.1:0", "", "--http: listen tcp 127.0.0.1:8080"},
 		{"", "", "give --dev"},
-		{"-dev", "", "two dashes"},
 		{"status", "", `unexpected argument "status"`},
-		{dev, "dir", "--dir, which package app has too"},
+		{dev, "dir", "set up: no database"},
+		{dev + " --drain-timeout -1s", "", "--drain-timeout"},
 		{dev + " --join 127.0.0.1:1", "", "no --join"},
 		{dev + " --shutdown-delay 20s", "", "half of --shutdown-timeout"},
 		{dev + " --http 8080", "", "--http"},

@@ -6,6 +6,7 @@
 //
 //	--http HOST:PORT      where App.Mux is served (default 127.0.0.1:8080)
 //	--shutdown-delay 5s   how long the load balancer needs to notice a shutdown
+//	--drain-timeout 10s   how long requests may take when their work moves
 //	--dev                 run a cluster of one node, with no other setting
 //
 // The probes, the metrics, the admin API and the dashboard are served at --listen. The metrics include
@@ -15,8 +16,9 @@
 //
 // # Shutdown
 //
-// SIGTERM, SIGHUP, Ctrl-C or an error of [App.Go] begins these steps. All of them together get
-// --shutdown-timeout. A second SIGTERM or Ctrl-C ends the process at once.
+// SIGTERM, SIGHUP, Ctrl-C or an error of [App.Go] begins these steps. They share
+// --shutdown-timeout, whose default grows with --drain-timeout, and the last step has a reserve. A
+// second SIGTERM or Ctrl-C ends the process at once.
 //
 //  1. /readyz fails, and responses ask clients to close their connections. Everything keeps working
 //     for --shutdown-delay.

@@ -35,51 +35,33 @@ func newFlags() *flags {
 	f := &flags{Flags: service.NewFlags()}
 	f.Set.StringVar(&f.http, "http", "", "serve the service's requests at `HOST:PORT` (default "+defaultHTTP+")")
 	f.Set.DurationVar(&f.delay, "shutdown-delay", defaultDelay, "how long to keep serving after /readyz begins to fail; 0s with --dev")
+	f.Set.DurationVar(&f.Config.DrainTimeout, "drain-timeout", 0, "how long requests may take when their work moves; tasks then get half as much again (default 10s)")
+	f.Set.Lookup("shutdown-timeout").Usage += "; the default grows with --drain-timeout"
 	f.Set.BoolVar(&f.dev, "dev", false, "run a cluster of one node on loopback; without --dir, its data is deleted at the end")
 	settings.ReadDecimals(f.Set)
 	return f
 }
 
 // parse sets these flags and the user's. It returns pflag.ErrHelp after it has written the help.
-func (f *flags) parse(args []string, own *flag.FlagSet, help io.Writer) (err error) {
+//
+// A flag of the user hides one of these with the same name, because a release that adds a flag must
+// not break a program. The hidden setting keeps its environment variable.
+func (f *flags) parse(args []string, own *flag.FlagSet, help io.Writer) error {
 	program := filepath.Base(os.Args[0])
 	all := pflag.NewFlagSet(program, pflag.ContinueOnError)
 	all.SetOutput(io.Discard)
 	all.Usage = func() {
 		_, _ = fmt.Fprintf(help, "Usage:\n  %[1]s [flags]\n  %[1]s oarlock COMMAND\n\nFlags:\n%s", program, all.FlagUsages())
 	}
-	f.AddTo(all)
-	if own != nil {
-		own.VisitAll(func(o *flag.Flag) {
-			if all.Lookup(o.Name) != nil {
-				err = errors.Join(err, fmt.Errorf("the program defines the flag --%s, which package app has too: rename it", o.Name))
-			}
-		})
-		all.AddGoFlagSet(own)
-	}
-	if err != nil {
-		return err
-	}
-	if err := all.Parse(args); err != nil {
-		return fmt.Errorf("%w: flags begin with two dashes; see %s --help", err, program)
+	all.AddGoFlagSet(own)
+	f.AddTo(all) // This skips the names that are taken.
+	if err := all.Parse(withTwoDashes(args, all)); err != nil {
+		return fmt.Errorf("%w: see %s --help", err, program)
 	}
 	if all.NArg() > 0 {
 		return fmt.Errorf("unexpected argument %q: see %s --help", all.Arg(0), program)
 	}
 	return nil
-}
-
-// checkDelay requires that the delay leaves enough time for the other steps of a shutdown.
-func (f *flags) checkDelay() error {
-	timeout, _ := f.Set.GetDuration("shutdown-timeout") // That flag exists.
-	if f.delayGiven() && (f.delay < 0 || f.delay > timeout/2) {
-		return fmt.Errorf("--shutdown-delay %v: give 0s to half of --shutdown-timeout, which is %v", f.delay, timeout)
-	}
-	return nil
-}
-
-func (f *flags) delayGiven() bool {
-	return f.Set.Changed("shutdown-delay") || settings.Variable("shutdown-delay") != ""
 }
 
 // applyDev completes the settings for --dev. The caller must call cleanUp once the node is closed.
@@ -91,11 +73,12 @@ func (f *flags) applyDev(s *service.Service) (cleanUp func(), err error) {
 	c.Bootstrap = 1
 	c.Replicas = 1
 	c.Discover = nil
+	s.TrustLoopback = true
 	if c.Bind == "" {
 		c.Bind = "127.0.0.1:0"
 		s.DefaultListen = devListen
 	}
-	if !f.delayGiven() {
+	if !f.Given("shutdown-delay") {
 		f.delay = 0
 	}
 	if c.Dir != "" {

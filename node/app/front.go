@@ -40,7 +40,7 @@ func (h *frontHandler) isProbe(r *http.Request) bool {
 		return false
 	}
 	_, pattern := h.mux.Handler(r)
-	return !strings.HasSuffix(pattern, readyPath)
+	return h.work.instance.Stopping() || !strings.HasSuffix(pattern, readyPath)
 }
 
 // statusOnly drops the body of a response. A probe's reason names nodes, and --http may be public.

@@ -7,6 +7,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"log"
 	"log/slog"
 	"os"
 	"os/signal"
@@ -25,7 +26,8 @@ import (
 // Options configures [MainWith] and [Run]. A nil pointer selects the defaults.
 type Options struct {
 	// Flags are the program's own flags. They are parsed together with those of this package, and take
-	// two dashes. Nil means flag.CommandLine in MainWith, and no flags in Run.
+	// one dash or two. A flag of the program hides a flag of this package with the same name, whose
+	// environment variable still works. Nil means flag.CommandLine in MainWith, and no flags in Run.
 	Flags *flag.FlagSet
 	// Config may change the node's configuration after the flags and variables have been read. An
 	// error stops the program.
@@ -42,7 +44,8 @@ type Options struct {
 // code is 0 after a graceful shutdown, --fatal-exit-code if a restart cannot help, and otherwise 1.
 //
 // Main parses the flags of package flag too, so do not call flag.Parse. If the program has called
-// slog.SetDefault, all logs go to that logger. Otherwise Main makes its own logger the default.
+// slog.SetDefault, all logs go to that logger. Otherwise Main makes its own logger the default, and
+// the output of package log shows at every --log-level.
 func Main(setup SetupFunc) { MainWith(nil, setup) }
 
 // MainWith is [Main] with options.
@@ -122,12 +125,17 @@ func (o *Options) runService(ctx context.Context, args []string, setup SetupFunc
 	if s.Config.Bind == "" && s.Config.Dir == "" {
 		return f.Fatal(errors.New("give --dev for a local trial, or --dir, --bind and --join for a cluster: see --help"))
 	}
+	budget, err := f.budget(s.Config)
+	if err != nil {
+		return f.Fatal(err)
+	}
+	f.ShutdownTimeout = budget.total
 	listener, err := s.Listen("--http", cmp.Or(f.http, defaultHTTP))
 	if err != nil {
 		return err
 	}
 	defer listener.Close()
-	s.Work = &work{setup: setup, log: o.Logger, listener: listener, delay: f.delay}
+	s.Work = &work{setup: setup, log: o.Logger, listener: listener, budget: budget}
 	return s.Run(ctx)
 }
 
@@ -147,6 +155,8 @@ func (o *Options) configure(f *flags) (_ *service.Service, err error) {
 	}
 	if o.setDefaultLogger {
 		slog.SetDefault(o.Logger)
+		// Package log has no levels, and its last line often says why the process has ended.
+		log.SetOutput(slog.NewLogLogger(f.Slog(o.Stderr, slog.LevelInfo).Handler(), slog.LevelInfo).Writer())
 	}
 	if o.Config != nil {
 		err = o.Config(&s.Config)
@@ -154,5 +164,5 @@ func (o *Options) configure(f *flags) (_ *service.Service, err error) {
 	if s.Config.Logger == nil {
 		s.Config.Logger = node.SlogLogger(o.Logger)
 	}
-	return s, cmp.Or(err, f.checkDelay())
+	return s, err
 }

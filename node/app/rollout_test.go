@@ -7,6 +7,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"log"
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
@@ -45,7 +46,11 @@ func runChild() {
 		os.Exit(3)
 	}()
 	partitions := flag.Int("partitions", 0, "run the tasks in a pool")
+	fatal := flag.String("fatal", "", "fail with this message")
 	app.Main(func(ctx context.Context, a *app.App) (err error) {
+		if *fatal != "" {
+			log.Fatal(*fatal)
+		}
 		var opts task.Options
 		if *partitions > 0 {
 			opts.Pool, err = pool.Open(ctx, a.Node, "workers", *partitions)

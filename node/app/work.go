@@ -20,7 +20,7 @@ type work struct {
 	setup    SetupFunc
 	log      *slog.Logger
 	listener net.Listener
-	delay    time.Duration
+	budget   budget
 
 	instance   *service.Instance
 	ctx        context.Context // of the set-up and the goroutines
@@ -34,6 +34,10 @@ type work struct {
 // Start implements service.Work.
 func (w *work) Start(ctx context.Context, i *service.Instance) error {
 	w.instance = i
+	if b := w.budget; b.total < b.needed() {
+		w.log.Warn("a shutdown may cut requests and tasks short: raise --shutdown-timeout or lower --drain-timeout",
+			"timeout", b.total, "needed", b.needed())
+	}
 	w.ctx, w.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	defer context.AfterFunc(ctx, w.cancel)() // Interrupts only the set-up.
 	mux := http.NewServeMux()
@@ -58,37 +62,45 @@ func (w *work) Start(ctx context.Context, i *service.Instance) error {
 	return nil
 }
 
-// Stop implements service.Work. No step may take more than half of the time that is left, because the
-// node may need the rest to move its replicas.
-func (w *work) Stop(ctx context.Context) (err error) {
-	steps := []func(context.Context) error{w.awaitLoadBalancer, w.instance.Node.HandOver, w.finishRequests, w.endGoroutines}
+// Stop implements service.Work.
+func (w *work) Stop(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, timeLeft(ctx)-w.budget.reserve())
+	defer cancel()
+	w.awaitLoadBalancer(ctx)
+	err := w.handOver(ctx)
+	w.finishRequests(ctx)
+	return errors.Join(err, w.endGoroutines(ctx))
+}
+
+func timeLeft(ctx context.Context) time.Duration {
 	deadline, _ := ctx.Deadline()
-	for _, step := range steps {
-		limited, cancel := context.WithTimeout(ctx, time.Until(deadline)/2)
-		err = errors.Join(err, step(limited))
-		cancel()
-	}
-	return err
+	return time.Until(deadline)
 }
 
-func (w *work) awaitLoadBalancer(ctx context.Context) error {
-	if w.server != nil && w.delay > 0 {
-		w.instance.Node.Logger().Info("waiting for the load balancer", "delay", w.delay)
-		syncx.SleepOrWake(ctx, w.instance.Node.Done(), w.delay)
+func (w *work) awaitLoadBalancer(ctx context.Context) {
+	if w.server != nil && w.budget.delay > 0 {
+		w.instance.Node.Logger().Info("waiting for the load balancer", "delay", w.budget.delay)
+		syncx.SleepOrWake(ctx, w.instance.Node.Done(), w.budget.delay)
 	}
-	return nil
 }
 
-func (w *work) finishRequests(ctx context.Context) error {
+func (w *work) handOver(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, w.budget.forHandOver(timeLeft(ctx)))
+	defer cancel()
+	return w.instance.Node.HandOver(ctx)
+}
+
+func (w *work) finishRequests(ctx context.Context) {
 	if w.server == nil {
-		return nil
+		return
 	}
+	ctx, cancel := context.WithTimeout(ctx, w.budget.forRequests(timeLeft(ctx)))
+	defer cancel()
 	defer w.serving.Wait()
 	if err := w.server.Shutdown(ctx); err != nil {
 		w.instance.Node.Logger().Warn("closing HTTP requests that have not finished in time", "err", err)
 		w.server.Close()
 	}
-	return nil
 }
 
 func (w *work) endGoroutines(ctx context.Context) error {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/url"
 	"regexp"
 	"strconv"
 	"sync"
@@ -15,11 +16,10 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/collectors"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/admin"
+	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/service/settings"
 	"github.com/oarlock/oarlock/node/metrics"
 	"github.com/oarlock/oarlock/transport/secure"
@@ -57,7 +57,20 @@ func (s *Service) listenAdmin() (_ *adminServer, err error) {
 	} else if w.admin.Authorize != nil && !addr.IP.IsLoopback() {
 		log.Warn("the admin token travels in plaintext: set --listen-cert-file")
 	}
+	if s.TrustLoopback && w.admin.Authorize == nil && addr.IP.IsLoopback() {
+		w.admin.Authorize = authorizeLoopback
+	}
 	return w, nil
+}
+
+// authorizeLoopback trusts a request that names a loopback host. Listening on loopback is not enough,
+// because a web page can point its own host name there.
+func authorizeLoopback(r *http.Request) (admin.Access, error) {
+	host := (&url.URL{Host: r.Host}).Hostname()
+	if host == "localhost" || net.ParseIP(host).IsLoopback() {
+		return admin.Access{User: "dev", Permissions: admin.AllPermissions()}, nil
+	}
+	return admin.Access{Permissions: []admin.Permission{admin.PermStatus}}, nil
 }
 
 // adminListener listens at the value of --listen, or else at its default.
@@ -134,21 +147,17 @@ func NewServer(n *node.Node, h http.Handler) *http.Server {
 // serve serves the node until stop is called. A failure of the listener stops the service.
 func (w *adminServer) serve(i *Instance, further prometheus.Gatherer) (stop func()) {
 	n := i.Node
-	collector, registry := metrics.New(n, nil), prometheus.NewRegistry()
-	registry.MustRegister(collector)
-	gatherers := prometheus.Gatherers{registry}
-	if further != nil {
-		gatherers = append(gatherers, further)
-	} else {
-		registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	}
+	collector := metrics.New(n, nil)
 	mux := http.NewServeMux()
 	mux.Handle("/livez", i.probes)
 	mux.Handle("/startupz", i.probes)
 	mux.HandleFunc("/readyz", i.ServeReady)
-	mux.Handle("/metrics", promhttp.HandlerFor(gatherers, promhttp.HandlerOpts{}))
+	mux.Handle("/metrics", metricsHandler(collector, further, n.Logger()))
 	mux.Handle("/", admin.Handler(n, &w.admin))
 	server := NewServer(n, mux)
+	server.BaseContext = func(net.Listener) context.Context {
+		return context.WithValue(context.Background(), bridge.ConfiguredByFlags{}, true)
+	}
 	var serving sync.WaitGroup
 	serving.Go(func() { i.Serve(server, w.listener) }) // Stops when the server is closed.
 	return func() {

@@ -17,10 +17,11 @@ type Flags struct {
 	settings.Join
 	// JSON is the value of --json.
 	JSON bool
+	// ShutdownTimeout is the value of --shutdown-timeout.
+	ShutdownTimeout time.Duration
 
 	listen, certFile, keyFile string
 	tokenFile                 string
-	shutdownTimeout           time.Duration
 	fatalCode                 uint8
 }
 
@@ -52,7 +53,7 @@ func NewFlags() *Flags {
 	f.DurationVar(&c.OwnerLease, "owner-lease", 0, "lease of a shard's owner (default 0.8 election timeouts)")
 	f.DurationVar(&c.ReplaceAfter, "replace-after", 0, "rebuild the replicas of a node that is absent this long (default 5m)")
 	f.DurationVar(&c.StallTimeout, "stall-timeout", 0, "how long the disk may hang (default 5s)")
-	f.DurationVar(&o.shutdownTimeout, "shutdown-timeout", 25*time.Second, "limit of the graceful shutdown")
+	f.DurationVar(&o.ShutdownTimeout, "shutdown-timeout", 25*time.Second, "limit of the graceful shutdown")
 	f.Uint8Var(&o.fatalCode, "fatal-exit-code", 1, "exit with `CODE` if a restart cannot help: a setting is wrong, the directory is damaged or copied, or the node was removed")
 	f.StringVar(&o.listen, "listen", "", "serve the probes, metrics and admin API at `HOST:PORT` (default loopback, at the cluster port plus 1000)")
 	f.StringVar(&o.certFile, "listen-cert-file", "", "serve HTTPS with the certificate in `FILE`")
@@ -64,8 +65,8 @@ func NewFlags() *Flags {
 
 // check finds the mistakes that node.Open cannot.
 func (o *Flags) check() error {
-	if o.shutdownTimeout <= 0 {
-		return fmt.Errorf("--shutdown-timeout %v: give a positive duration", o.shutdownTimeout)
+	if o.ShutdownTimeout <= 0 {
+		return fmt.Errorf("--shutdown-timeout %v: give a positive duration", o.ShutdownTimeout)
 	}
 	return settings.CheckDir(o.Config.Dir)
 }

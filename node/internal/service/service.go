@@ -29,6 +29,8 @@ type Service struct {
 	Audit  *slog.Logger
 	// DefaultListen replaces the default of --listen, unless it is empty.
 	DefaultListen string
+	// TrustLoopback gives clients on this machine all permissions, unless there is an admin token.
+	TrustLoopback bool
 	// Metrics is served beside the node's metrics. Nil stands for those of the process.
 	Metrics prometheus.Gatherer
 	// Work may be nil.
@@ -86,7 +88,7 @@ func (s *Service) Run(ctx context.Context) error {
 func (s *Service) shutDown(ctx context.Context, i *Instance) (err error) {
 	n := i.Node
 	n.Logger().Info("shutting down") // This logger does not wait for a full pipe.
-	ctx, cancel := context.WithTimeout(ctx, s.Flags.shutdownTimeout)
+	ctx, cancel := context.WithTimeout(ctx, s.Flags.ShutdownTimeout)
 	defer cancel()
 	if s.Work != nil {
 		err = s.Work.Stop(ctx)

@@ -49,6 +49,9 @@ func (j *Join) AddTo(flags *pflag.FlagSet) {
 	flags.AddFlagSet(j.Set)
 }
 
+// Given reports whether a flag or its variable is set.
+func (j *Join) Given(name string) bool { return j.Set.Changed(name) || Variable(name) != "" }
+
 // readEnvironment sets each flag that was not given from its variable, unless that is empty.
 func (j *Join) readEnvironment() (err error) {
 	j.Set.VisitAll(func(f *pflag.Flag) {

@@ -1,0 +1,80 @@
+package app
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+)
+
+const (
+	// defaultDrain is the default of node.Config.DrainTimeout.
+	defaultDrain = 10 * time.Second
+	// maxDefaultTotal stays below the 30 s after which Kubernetes kills a pod by default.
+	maxDefaultTotal = 28 * time.Second
+	// stepTime is enough for a step that finds nothing to wait for.
+	stepTime = time.Second
+	// closeTime is what the node needs to end its sessions and leave.
+	closeTime = 3 * time.Second
+	// moveTime is what small replicas need to move.
+	moveTime = 3 * time.Second
+)
+
+// A budget divides the time of a shutdown. The service's steps share all of it but the node's reserve.
+type budget struct {
+	total time.Duration // --shutdown-timeout
+	delay time.Duration // --shutdown-delay
+	drain time.Duration // Config.DrainTimeout
+	moves bool          // the node's replicas must move before it stops
+}
+
+// budget returns the budget that the flags and the node's configuration select.
+func (f *flags) budget(c node.Config) (budget, error) {
+	b := budget{
+		total: f.ShutdownTimeout,
+		delay: f.delay,
+		drain: cmp.Or(c.DrainTimeout, defaultDrain),
+		moves: c.Ephemeral && !c.NoReplicas,
+	}
+	switch {
+	case f.Given("shutdown-timeout"):
+	case f.Given("drain-timeout"):
+		b.total = max(b.total, b.needed(), 2*b.delay)
+	default:
+		b.total = max(b.total, min(b.needed(), maxDefaultTotal))
+	}
+	if f.Given("shutdown-delay") && (b.delay < 0 || b.delay > b.total/2) {
+		return b, fmt.Errorf("--shutdown-delay %v: give 0s to half of --shutdown-timeout, which is %v", b.delay, b.total)
+	}
+	b.delay = min(b.delay, b.total/2)
+	return b, nil
+}
+
+// needed returns the total with which requests get the drain time, and tasks then half as much again.
+func (b budget) needed() time.Duration {
+	needed := b.delay + b.drain*3/2 + 2*stepTime + closeTime
+	if b.moves {
+		needed += moveTime
+	}
+	return needed
+}
+
+// reserve returns the time that is kept for the node's own shutdown. Replicas that must move also get
+// half of what exceeds the need, because users raise the total for large replicas.
+func (b budget) reserve() time.Duration {
+	if !b.moves {
+		return min(closeTime, b.total/4)
+	}
+	surplus := max(b.total-b.needed(), 0)
+	return min(closeTime+moveTime, b.total/3) + surplus/2
+}
+
+// forHandOver returns the hand-over's part of the time that is left.
+func (budget) forHandOver(left time.Duration) time.Duration { return max(left-stepTime, left/2) }
+
+// forRequests returns the requests' part of the time that is left. A request that never ends must not
+// take the time in which the functions of App.Go save their state.
+func (b budget) forRequests(left time.Duration) time.Duration {
+	return max(min(b.drain, left*2/3), left/2)
+}
