@@ -13,6 +13,11 @@ updates:
     groups:
       go: # The modules build against each other, so they change together.
         patterns: ["*"]
+        # Tests fail until a new version of these has been checked, so each gets its own pull request.
+        exclude-patterns:
+          - github.com/cockroachdb/pebble/v2
+          - github.com/hashicorp/memberlist
+          - github.com/lni/*
     ignore:
       # dragonboat compiles only with the pinned commit of Pebble v1. Pebble v2 is another module.
       - dependency-name: github.com/cockroachdb/pebble

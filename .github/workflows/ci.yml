@@ -15,7 +15,11 @@ concurrency:
 jobs:
   test:
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 40
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [static, test, compat, race]
     # .ci/run installs Debian's packages as root, and the fault lab creates network namespaces.
     container:
       image: golang:1.26-bookworm
@@ -26,7 +30,19 @@ jobs:
           fetch-depth: 0 # The compatibility guards build the releases.
           persist-credentials: false
       - run: chown -R root . # Git refuses a repository of another user.
-      - run: .ci/run
+      - uses: actions/cache@v4
+        with:
+          path: |
+            /go/pkg/mod
+            ~/.cache/go-build
+            ~/.cache/golangci-lint
+            .ci/tools
+          key: ${{ matrix.part }}-${{ hashFiles('**/go.sum', '.ci/run') }}-${{ github.sha }}
+          restore-keys: ${{ matrix.part }}-${{ hashFiles('**/go.sum', '.ci/run') }}-
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: .ci/run ${{ matrix.part }}
 
   vulnerabilities:
     runs-on: ubuntu-latest
