@@ -220,6 +220,8 @@ type Config struct {
 	// [Node.Forward], 1 ms to 1 h. Zero means 10 s. [Node.Shutdown] also waits this long for the
 	// callbacks of [Shard.Lead] and [Shard.RunOnce]. After the timeout, the lease is left to expire
 	// instead of being released.
+	//
+	// It does not limit [Node.Drain], which empties a node of its replicas.
 	DrainTimeout time.Duration
 	// ReplaceAfter is how long a node may be absent before its replicas are rebuilt on other nodes,
 	// 10 s to 30 days. Zero means 5 min. It should be longer than a restart takes.

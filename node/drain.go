@@ -70,6 +70,8 @@ func (n *Node) Plan(ctx context.Context) ([]Move, error) {
 //
 // The node logs the number of remaining replicas whenever it falls. [Node.Status] lists them, and
 // [Node.Plan] shows the pending moves. [Status.Drain] says whether the drain is complete.
+//
+// [Config.DrainTimeout] does not limit Drain. That setting is the time for callbacks to finish.
 func (n *Node) Drain(ctx context.Context) error {
 	ctx, end, err := callctx.Begin(ctx, n.rt, false)
 	if err != nil {

@@ -51,6 +51,8 @@ var (
 	// ErrNoQuorum means that the call's context ended before the shard's owner answered. The write
 	// was not done, unless the error also wraps [ErrUnknown]. If the error matches
 	// [context.Canceled], the caller gave up, which says nothing about the health of the cluster.
+	//
+	// Any call to a shard can return this error. [ErrQuorumLost] comes only from a node that stops.
 	ErrNoQuorum = base.ErrNoQuorum
 	// ErrOverloaded means that this node or the shard's owner has too much in progress. The call was
 	// rejected at once, or it was a write whose context ended while it waited for room. Nothing was

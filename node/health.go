@@ -103,6 +103,8 @@ const (
 // Health waits up to three election timeouts for a shard, so an ordinary failover delays the result
 // instead of making the cluster unavailable. An unhealthy cluster is not an error: Health fails
 // only if ctx ends or with [ErrClosed].
+//
+// Health is for operators and alerts. For a liveness probe of this node, use [Node.Healthy].
 func (n *Node) Health(ctx context.Context) (Health, error) {
 	ctx, end, err := callctx.Begin(ctx, n.rt, false)
 	if err != nil {

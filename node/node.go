@@ -260,4 +260,6 @@ func (n *Node) Err() error { return n.rt.Err() }
 
 // Healthy is meant for liveness probes. It returns an error only if the node has failed or has been
 // removed. A lost quorum is not an error here, because a restart would not fix it.
+//
+// Healthy looks only at this node, and never blocks. [Node.Health] examines the whole cluster.
 func (n *Node) Healthy() error { return n.Err() }

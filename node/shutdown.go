@@ -14,6 +14,7 @@ import (
 
 // ErrQuorumLost means that [Node.Shutdown] had to stop the node although a shard needed the node for
 // its quorum. The shard is unavailable until enough of its nodes run again.
+// Calls to that shard then fail with [ErrNoQuorum], not with this error.
 var ErrQuorumLost = base.ErrQuorumLost
 
 // Shutdown stops the node gracefully. It hands its work over unless [Node.HandOver] has, ends its

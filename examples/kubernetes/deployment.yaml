@@ -28,7 +28,7 @@ spec:
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
-          minDomains: 3
+          minDomains: 3 # Delete this line for a trial on one machine.
           whenUnsatisfiable: DoNotSchedule
           nodeTaintsPolicy: Honor
           matchLabelKeys: [pod-template-hash]

@@ -1,5 +1,5 @@
 // Package app is the main function of a service that embeds a node. It reads the settings, opens the
-// node, serves HTTP, and shuts down in an order that fails no request.
+// node, serves HTTP, and shuts down in an order that lets requests finish.
 //
 // A program passes [Main] a function that registers its handlers and starts its work. The program
 // then has the flags and environment variables of oarlock serve, and these:
