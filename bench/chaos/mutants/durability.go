@@ -25,7 +25,7 @@ func durabilityMutants() []mutant {
 		to:   "h.committedAlone = 0",
 	}, {
 		name: "sole-voter-answers-early", pkg: host, testPkg: host, run: "TestHost_PowerCut", check: lostWrite,
-		from: "err = m.awaitApplied(ctx, math.MaxUint64, timeout)",
+		from: "err = m.awaitSyncedAndApplied(ctx, timeout)",
 		to:   "err = m.awaitApplied(ctx, 0, timeout)",
 	}, {
 		name: "sync-applies-later-entries", pkg: host, testPkg: host, run: "TestHost_SyncAppliesOnlyItsEntries", check: "between the syncs",

@@ -1,6 +1,8 @@
 package raft
 
 import (
+	"errors"
+
 	"github.com/lni/dragonboat/v4/config"
 	"github.com/lni/dragonboat/v4/raftio"
 	pb "github.com/lni/dragonboat/v4/raftpb"
@@ -27,11 +29,15 @@ func (h *Host) full(shard, replica uint64) bool {
 }
 
 // meteredLog is the log as dragonboat sees it. It hands out entries for lagging replicas only while
-// the window has room.
+// the window has room, and only if the state is not cheaper to send.
 type meteredLog struct {
 	*raftlog.Log
 	window *raftnet.Window
+	source func(shard, next uint64) catchUpSource
 }
+
+// errSendState makes dragonboat send the state, as any error does in a read for sending.
+var errSendState = errors.New("the state is smaller than the missing entries")
 
 // Create gives dragonboat the log.
 func (l meteredLog) Create(config.NodeHostConfig, config.LogDBCallback, []string, []string) (raftio.ILogDB, error) {
@@ -39,7 +45,7 @@ func (l meteredLog) Create(config.NodeHostConfig, config.LogDBCallback, []string
 }
 
 // IterateEntries is that of the log, except that a read for sending may return fewer entries or
-// none. Dragonboat then sends a shorter or an empty message, and reads again at the next heartbeat.
+// none. Dragonboat then sends a shorter or an empty message, and reads again at the next response.
 // Only such reads have the limit bytesToSend.
 func (l meteredLog) IterateEntries(ents []pb.Entry, size, shard, replica, low, high, maxSize uint64) ([]pb.Entry, uint64, error) {
 	if maxSize != bytesToSend {
@@ -47,6 +53,12 @@ func (l meteredLog) IterateEntries(ents []pb.Entry, size, shard, replica, low, h
 	}
 	// A size above the limit tells dragonboat that the result is short on purpose.
 	short := maxSize + 1
+	switch l.source(shard, low) {
+	case fromState:
+		return nil, 0, errSendState
+	case notYet:
+		return ents, short, nil
+	}
 	room := min(l.window.Room(shard), maxSize)
 	if room == 0 {
 		return ents, short, nil

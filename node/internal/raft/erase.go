@@ -2,12 +2,9 @@ package raft
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync/atomic"
-	"time"
 
-	"github.com/lni/dragonboat/v4"
 	"github.com/lni/dragonboat/v4/raftio"
 )
 
@@ -36,8 +33,8 @@ func (h *Host) Found() ([]Replica, error) {
 	return all, nil
 }
 
-// Erase removes the log of a replica that was stopped, and that the group has removed: it must
-// never vote again. It waits until the replica is unloaded and its state machine is closed.
+// Erase removes the log and the files of a replica that was stopped, and that the group has removed:
+// it must never vote again. It waits until the replica is unloaded and its state machine is closed.
 func (h *Host) Erase(ctx context.Context, shard, replica uint64) error {
 	if !h.enter() {
 		return ErrClosed
@@ -46,24 +43,32 @@ func (h *Host) Erase(ctx context.Context, shard, replica uint64) error {
 	if err := h.awaitClosed(ctx, Replica{shard, replica}); err != nil {
 		return err
 	}
-	for {
-		err := h.removeData(shard, replica)
-		if !errors.Is(err, dragonboat.ErrShardNotStopped) {
-			return err
-		}
-		select {
-		case <-time.After(h.tick):
-		case <-ctx.Done():
-			return ctx.Err()
-		}
+	if err := h.removeData(shard, replica); err != nil {
+		return err
 	}
+	// This replaces dragonboat's mark in the replica's directory.
+	h.erased.Store(Replica{shard, replica}, nil)
+	return h.dropDir(Replica{shard, replica})
 }
 
-// awaitClosed waits for the machine of a stopped replica, which may still apply entries after
-// dragonboat has unloaded the replica.
+func (h *Host) wasErased(id Replica) bool {
+	_, erased := h.erased.Load(id)
+	return erased
+}
+
+// needsNoSnapshot implements raftnet.Config.Has.
+func (h *Host) needsNoSnapshot(shard, replica, index uint64) bool {
+	return h.c.Log.Committed(shard, replica) >= index || h.wasErased(Replica{shard, replica})
+}
+
+// awaitClosed waits until a replica's machine is closed. By then dragonboat has unloaded the replica,
+// and the machine has applied its last entries.
 func (h *Host) awaitClosed(ctx context.Context, id Replica) error {
 	h.mu.RLock()
 	m := h.stopped[id]
+	if s := h.replicas[id.Shard]; s != nil && s.replica == id.ID {
+		m = s.machine
+	}
 	h.mu.RUnlock()
 	if m == nil {
 		return nil

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 )
@@ -56,4 +57,37 @@ func leavesNothing(t *testing.T, erase func(h *Host) error) {
 		t.Errorf("after the next start: got %q, want what replica 1 of shard 1 has", got)
 	}
 	end()
+}
+
+// An erased replica leaves no file even before the next start, and still cannot be started again.
+func TestHost_Erase_RemovesDirectory(t *testing.T) {
+	dir := t.TempDir()
+	h, _, end := openHost(t, dir, uuid.NewString(), false)
+	defer end()
+	const shard = snapshotParts + 2
+	if err := errors.Join(h.Start(shard, FirstJoined, nil, false), h.Stop(shard), h.Erase(t.Context(), shard, FirstJoined)); err != nil {
+		t.Fatal(err)
+	}
+	if err := h.Start(shard, FirstJoined, nil, false); !errors.Is(err, ErrErased) {
+		t.Errorf("start the erased replica: got %v, want %v", err, ErrErased)
+	}
+	if got, err := filepath.Glob(filepath.Join(dir, "*", "*", partPrefix+"*")); err != nil || len(got) != 1 {
+		t.Errorf("got %q, %v, want only the directory of shard 1", got, err)
+	}
+}
+
+// A new snapshot removes the older snapshots that dragonboat has kept, but none that is being received.
+func TestHost_Cut_RemovesOlderSnapshots(t *testing.T) {
+	h, _, end := openHost(t, t.TempDir(), uuid.NewString(), false)
+	defer end()
+	awaitLeader(t, h)
+	older := filepath.Join(h.dirOf(Replica{1, 1}), "snapshot-0000000000000001")
+	arriving := older + "-2.receiving"
+	err := errors.Join(os.Mkdir(older, 0o700), os.Mkdir(arriving, 0o700), h.Propose(t.Context(), 1, []byte("x"), time.Minute), h.Cut(t.Context(), 1, keepAll))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := filepath.Glob(filepath.Join(filepath.Dir(older), "*")); err != nil || len(got) != 2 || got[0] != arriving {
+		t.Errorf("got %q, %v, want the arriving and the new snapshot", got, err)
+	}
 }

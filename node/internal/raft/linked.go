@@ -11,6 +11,7 @@ import (
 var errUnlinked = checkLinked(map[string]uint64{
 	"receiveQueueLen":         receivedMessages,
 	"incomingProposalsMaxLen": proposals,
+	"incomingReadIndexMaxLen": queuedReads,
 	"pendingProposalShards":   proposalTables,
 	"entrySliceSize":          entriesInMemory,
 	"minEntrySliceSize":       freeInMemory,

@@ -39,10 +39,12 @@ type machine struct {
 	log     *raftlog.Log
 	applies *atomic.Int32 // in progress on the whole host
 
-	ctx     context.Context // ends with Close
-	cancel  context.CancelFunc
-	waiters sync.WaitGroup
-	closed  syncx.Signal // fires when Close returns
+	ctx    context.Context // ends with Close, or when the log has failed
+	cancel context.CancelFunc
+	wake   chan struct{} // tells applyLoop that an update is held
+	start  func()        // starts applyLoop once
+	loop   sync.WaitGroup
+	closed syncx.Signal // fires when Close returns
 
 	calls    atomic.Int32  // in progress, of those that an apply worker makes or waits for
 	applySem chan struct{} // holds a token while held entries are applied
@@ -59,9 +61,19 @@ type heldUpdate struct {
 	applied chan struct{} // closed when the entries have been applied
 }
 
+func newHeldUpdate(entries []sm.Entry, needs uint64) *heldUpdate {
+	u := &heldUpdate{entries: slices.Clone(entries), needs: needs, applied: make(chan struct{})}
+	for i := range entries {
+		u.bytes += entryOverhead + len(entries[i].Cmd)
+	}
+	return u
+}
+
 func newMachine(inner sm.IOnDiskStateMachine, id Replica, log *raftlog.Log, applies *atomic.Int32) *machine {
-	m := &machine{IOnDiskStateMachine: inner, id: id, log: log, applies: applies, applySem: make(chan struct{}, 1)}
+	m := &machine{IOnDiskStateMachine: inner, id: id, log: log, applies: applies, applySem: make(chan struct{}, 1), wake: make(chan struct{}, 1)}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
+	// Dragonboat may never close a machine that it has not used, so the loop starts with the first update.
+	m.start = sync.OnceFunc(func() { m.loop.Go(m.applyLoop) }) // stops when the log fails, or at Close, which waits
 	return m
 }
 
@@ -71,32 +83,46 @@ func (m *machine) Update(entries []sm.Entry) ([]sm.Entry, error) {
 	defer m.calls.Add(-1)
 	needs := min(entries[len(entries)-1].Index, m.log.CommittedAlone(m.id.Shard, m.id.ID))
 	durable := needs <= m.durable()
-	updates, bytes := m.hold(entries, needs)
-	done := make(chan struct{})
-	m.waiters.Go(func() { // stops after the apply, or at Close, which waits
-		defer close(done)
-		if durable || m.log.AwaitDurable(m.ctx, m.id.Shard, m.id.ID, needs) == nil {
-			m.applyHeld(needs)
-		}
-	})
+	u := newHeldUpdate(entries, needs)
+	updates, bytes := m.hold(u)
+	m.start()
+	syncx.Wake(m.wake)
 	if !durable {
 		return entries, nil
 	}
 	if updates == 1 {
-		syncx.SleepOrWake(m.ctx, done, maxApplyWait)
+		syncx.SleepOrWake(m.ctx, u.applied, maxApplyWait)
 	}
 	if bytes > maxHeldBytes || m.applies.Load() > maxApplies {
-		<-done
+		select {
+		case <-u.applied:
+		case <-m.ctx.Done():
+		}
 	}
 	return entries, nil
 }
 
-// hold adds an update, and returns how much the machine then holds.
-func (m *machine) hold(entries []sm.Entry, needs uint64) (updates, bytes int) {
-	u := &heldUpdate{entries: slices.Clone(entries), needs: needs, applied: make(chan struct{})}
-	for i := range entries {
-		u.bytes += entryOverhead + len(entries[i].Cmd)
+// applyLoop applies the held updates as they become durable.
+func (m *machine) applyLoop() {
+	defer m.cancel()
+	for {
+		u := m.oldestHeld()
+		if u == nil {
+			if m.ctx.Err() != nil {
+				return
+			}
+			<-m.wake
+			continue
+		}
+		ready := u.needs <= m.durable() || m.log.AwaitDurable(m.ctx, m.id.Shard, m.id.ID, u.needs) == nil
+		if !ready || !m.applyHeld(u.needs) {
+			return
+		}
 	}
+}
+
+// hold adds an update, and returns how much the machine then holds.
+func (m *machine) hold(u *heldUpdate) (updates, bytes int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.held = append(m.held, u)
@@ -138,7 +164,8 @@ func (m *machine) RecoverFromSnapshot(in io.Reader, stop <-chan struct{}) error 
 func (m *machine) Close() error {
 	defer m.closed.Fire()
 	m.cancel()
-	m.waiters.Wait()
+	syncx.Wake(m.wake)
+	m.loop.Wait()
 	return m.IOnDiskStateMachine.Close()
 }
 
@@ -153,12 +180,11 @@ func (m *machine) catchUp() bool {
 		m.log.Fail(err)
 		return false
 	}
-	m.applyHeld(held[len(held)-1].needs)
-	return true
+	return m.applyHeld(held[len(held)-1].needs)
 }
 
-// applyHeld applies the updates that the durable index covers.
-func (m *machine) applyHeld(durable uint64) {
+// applyHeld applies the updates that the durable index covers. It returns false after a failure.
+func (m *machine) applyHeld(durable uint64) bool {
 	m.applySem <- struct{}{}
 	defer func() { <-m.applySem }()
 	m.applies.Add(1)
@@ -166,28 +192,24 @@ func (m *machine) applyHeld(durable uint64) {
 	for _, u := range m.heldUpTo(durable) {
 		if _, err := m.IOnDiskStateMachine.Update(u.entries); err != nil {
 			m.log.Fail(err)
-			return
+			return false
 		}
 		m.mu.Lock()
 		m.held = slices.Delete(m.held, 0, 1)
 		m.mu.Unlock()
 		close(u.applied)
 	}
+	return true
 }
 
-// awaitApplied waits for the updates that are held now and that the durable index would cover. It
-// waits for their sync until ctx ends, and then for at most timeout.
+// awaitApplied waits for the updates that are held now and that the durable index would cover.
 func (m *machine) awaitApplied(ctx context.Context, durable uint64, timeout time.Duration) error {
 	held := m.heldUpTo(durable)
 	if len(held) == 0 {
 		return nil
 	}
-	last := held[len(held)-1]
-	if err := m.log.AwaitDurable(ctx, m.id.Shard, m.id.ID, last.needs); err != nil {
-		return err
-	}
 	select {
-	case <-last.applied:
+	case <-held[len(held)-1].applied:
 		return nil
 	case <-time.After(timeout):
 		return errSlowApply
@@ -196,6 +218,28 @@ func (m *machine) awaitApplied(ctx context.Context, durable uint64, timeout time
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+}
+
+// awaitSyncedAndApplied waits for all updates that are held now. The timeout begins after their sync.
+func (m *machine) awaitSyncedAndApplied(ctx context.Context, timeout time.Duration) error {
+	all := m.heldUpTo(math.MaxUint64)
+	if len(all) == 0 {
+		return nil
+	}
+	needs := all[len(all)-1].needs
+	if err := m.log.AwaitDurable(ctx, m.id.Shard, m.id.ID, needs); err != nil {
+		return err
+	}
+	return m.awaitApplied(ctx, needs, timeout)
+}
+
+func (m *machine) oldestHeld() *heldUpdate {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if len(m.held) == 0 {
+		return nil
+	}
+	return m.held[0]
 }
 
 func (m *machine) heldUpTo(durable uint64) []*heldUpdate {

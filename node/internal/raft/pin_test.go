@@ -125,3 +125,12 @@ func TestDragonboat_BreakerGoesByDates(t *testing.T) {
 		t.Errorf("the breaker's state does %s, want the time since a stored date", got)
 	}
 }
+
+// The host makes dragonboat send the state by failing a read of the log. That works as long as
+// dragonboat takes every error of that read for a compaction.
+func TestDragonboat_SendsStateAfterAnyError(t *testing.T) {
+	got := names(function(t, source(t, "internal/raft/raft.go"), "sendReplicateMessage"))
+	if !slices.Contains(got, "makeInstallSnapshotMessage") || slices.Contains(got, "Is") || slices.Contains(got, "ErrCompacted") {
+		t.Errorf("sendReplicateMessage does %v, want it to send a snapshot without examining the error", got)
+	}
+}

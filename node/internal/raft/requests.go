@@ -93,11 +93,6 @@ func (h *Host) awaitHeld(ctx context.Context, shard uint64, timeout time.Duratio
 	if v.Self {
 		upTo = s.machine.durable()
 	}
-	if len(s.machine.heldUpTo(upTo)) == 0 {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
 	if err := s.machine.awaitApplied(ctx, upTo, timeout); err != nil {
 		return fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
 	}
@@ -145,7 +140,7 @@ func (h *Host) ProposeVia(ctx context.Context, via Scheduler, shard uint64, cmd 
 		if !res.Completed() {
 			return outcome(res)
 		}
-		err = m.awaitApplied(ctx, math.MaxUint64, timeout)
+		err = m.awaitSyncedAndApplied(ctx, timeout)
 	case <-ctx.Done():
 		err = ctx.Err()
 	}
@@ -171,32 +166,6 @@ func (h *Host) enqueue(shard uint64, cmd []byte, timeout time.Duration) (*machin
 		return nil, nil, fmt.Errorf("%w: %w", ErrNotAppended, err)
 	}
 	return nil, nil, fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
-}
-
-// Cut compacts the shard's log here. It removes the entries that are in the state, except for the
-// last keep. The request may be refused, for example while dragonboat is compacting the log itself.
-// After ErrOutcomeUnknown the compaction may still happen.
-func (h *Host) Cut(ctx context.Context, shard, keep uint64) error {
-	if !h.enter() {
-		return ErrClosed
-	}
-	defer h.long.Done()
-	defer h.beginRequest(shard).endRequest()
-	o := dragonboat.SnapshotOption{OverrideCompactionOverhead: true, CompactionOverhead: keep}
-	rs, err := h.nh.RequestSnapshot(shard, o, h.timeout(10*h.c.ElectionTimeout))
-	if err != nil {
-		return fmt.Errorf("cut log of shard %d: %w", shard, err)
-	}
-	return completed(ctx, rs)
-}
-
-// CutTo compacts the log to about the given size, if it is more than twice as large.
-func (h *Host) CutTo(ctx context.Context, shard, replica, bytes uint64) error {
-	entries, has := h.c.Log.Length(shard, replica)
-	if has <= 2*bytes {
-		return nil
-	}
-	return h.Cut(ctx, shard, entries*bytes/has)
 }
 
 // completed waits for a request to finish, and returns its outcome or the error of ctx.

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/raft/raftnet"
 	"github.com/oarlock/oarlock/node/internal/shard/owner"
 )
@@ -83,14 +84,7 @@ func (h *Host) Asleep(shard uint64) bool { return h.sleepers.of(shard).left(h.ag
 // Wake ends the sleep of the shard's replica. It does not block.
 func (h *Host) Wake(shard uint64) {
 	if h.sleepers.of(shard).until.Swap(0) != 0 {
-		h.resumeTicks()
-	}
-}
-
-func (h *Host) resumeTicks() {
-	select {
-	case h.woken <- struct{}{}:
-	default:
+		syncx.Wake(h.woken)
 	}
 }
 
@@ -99,7 +93,7 @@ func (h *Host) beginRequest(shard uint64) *sleeper {
 	s := h.sleepers.of(shard)
 	s.requests.Add(1)
 	if s.until.Load() != 0 {
-		h.resumeTicks()
+		syncx.Wake(h.woken)
 	}
 	return s
 }

@@ -67,6 +67,23 @@ func (l *Log) entries(p prefix, ents []pb.Entry, size, low, high, maxSize uint64
 	return ents, size, it.Close()
 }
 
+// BytesFrom returns the size that the replica's entries from low on have in memory. It stops counting
+// at limit, or at an entry that cannot be read.
+func (l *Log) BytesFrom(shard, replica, low, limit uint64) (bytes uint64) {
+	p := prefixOf(raftio.NodeInfo{ShardID: shard, ReplicaID: replica})
+	it, err := l.c.DB.NewIter(&pebble.IterOptions{LowerBound: p.entry(low), UpperBound: p.entry(math.MaxUint64)})
+	if err != nil {
+		return 0
+	}
+	defer it.Close()
+	overhead := new(pb.Entry).SizeUpperLimit()
+	for ok := it.First(); ok && bytes < limit; ok = it.Next() {
+		value := it.LazyValue()
+		bytes += uint64(overhead + value.Len())
+	}
+	return bytes
+}
+
 // ReadRaftState returns the state and the range of entries from last, which is the index of the
 // newest snapshot. It returns ErrNoSavedLog if the replica has saved no state.
 func (l *Log) ReadRaftState(shard, replica, last uint64) (raftio.RaftState, error) {

@@ -18,7 +18,7 @@ import (
 )
 
 // Config configures a Factory. All fields are required except Boot, Lacks, Full, Durable, Has,
-// NoRoom, Bulk, Tried, MayTell, Admit, Refused, Learn, Closed, Now, Announced, ProcessGone,
+// NoRoom, Bulk, Tried, Streaming, MayTell, Admit, Refused, Learn, Closed, Now, Announced, ProcessGone,
 // Committed, Diverged, Attendance and Logger.
 type Config struct {
 	Transport transport.Transport
@@ -70,6 +70,9 @@ type Config struct {
 	// Tried, if set, is told that a snapshot to a target has ended, whether it arrived or not. It
 	// must not block.
 	Tried func(target string)
+	// Streaming, if set, is called before the first chunk of a snapshot is sent, and its result when
+	// that snapshot has ended. Neither may block.
+	Streaming func(shard uint64) (end func(arrived bool))
 	// Admit, if set, reports whether a process may act as a node; see membership.Membership.Admit.
 	// It is called for each hello, batch and chunk, and must not block.
 	Admit func(node string, b Boot) bool
@@ -153,6 +156,9 @@ func NewFactory(c Config) *Factory {
 	}
 	if c.Tried == nil {
 		c.Tried = func(string) {}
+	}
+	if c.Streaming == nil {
+		c.Streaming = func(uint64) func(bool) { return func(bool) {} }
 	}
 	if c.Admit == nil {
 		c.Admit = func(string, Boot) bool { return true }

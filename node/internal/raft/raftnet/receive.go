@@ -108,8 +108,8 @@ func (n *Net) takeBatch(b []byte, h hello) error {
 	}
 	n.f.ports.heard(node, h.boot)
 	n.f.contacts.received(node, batch.Requests) // before dragonboat can acknowledge anything
-	n.f.Window.received(batch.Requests)
 	n.f.followers.received(batch.Requests)
+	batch.Requests = append(batch.Requests, n.f.Window.received(batch.Requests)...)
 	if diverged := n.f.c.Diverged; diverged != nil {
 		batch.Requests = slices.DeleteFunc(batch.Requests, diverged)
 	}

@@ -23,6 +23,9 @@ type snapshotConn struct {
 	nc     net.Conn
 	stop   func() bool
 	buf    []byte
+
+	end     func(arrived bool) // from Config.Streaming; nil before the first chunk
+	arrived bool
 }
 
 var _ raftio.ISnapshotConnection = (*snapshotConn)(nil)
@@ -32,6 +35,9 @@ var _ raftio.ISnapshotConnection = (*snapshotConn)(nil)
 // receiver makes progress, for at most 30 s without progress, and for up to 2 minutes for the
 // answer.
 func (s *snapshotConn) SendChunk(chunk pb.Chunk) error {
+	if s.end == nil {
+		s.end = s.n.f.c.Streaming(chunk.ShardID)
+	}
 	frame, err := encode(s.buf, frameChunk, &chunk, chunkLimit)
 	if err != nil {
 		return fmt.Errorf("send chunk %d: %w", chunk.ChunkId, err)
@@ -52,6 +58,7 @@ func (s *snapshotConn) SendChunk(chunk pb.Chunk) error {
 		return fmt.Errorf("send chunk %d: %w", chunk.ChunkId, errChunkRefused)
 	}
 	s.n.f.count.sentChunks.Add(1)
+	s.arrived = chunk.IsLastChunk()
 	return nil
 }
 
@@ -60,4 +67,7 @@ func (s *snapshotConn) Close() {
 	s.stop()
 	s.n.drop(s.nc)
 	s.n.f.c.Tried(s.target)
+	if s.end != nil {
+		s.end(s.arrived)
+	}
 }

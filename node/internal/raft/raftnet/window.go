@@ -95,14 +95,24 @@ func (w *Window) dropped(messages []pb.Message) {
 
 // received ends the flights that a replica has acknowledged. A rejection ends the flights up to the
 // rejected message, which have been lost or rejected too.
-func (w *Window) received(messages []pb.Message) {
+//
+// Dragonboat would send the next part only after the next heartbeat. For each acknowledgement that
+// makes room, received therefore returns a heartbeat response to be delivered after the messages. That
+// response confirms no read, and says no more about its replica than the acknowledgement does.
+func (w *Window) received(messages []pb.Message) (prompts []pb.Message) {
 	w.each(messages, func(m *pb.Message) {
-		if m.Type == pb.ReplicateResp {
-			w.endLocked(func(f flight) bool {
-				return f.shard == m.ShardID && f.to == m.From && (m.LogIndex >= f.last || m.Reject && m.LogIndex+1 >= f.first)
-			})
+		if m.Type != pb.ReplicateResp {
+			return
+		}
+		before := len(w.flights)
+		w.endLocked(func(f flight) bool {
+			return f.shard == m.ShardID && f.to == m.From && (m.LogIndex >= f.last || m.Reject && m.LogIndex+1 >= f.first)
+		})
+		if len(w.flights) < before && !m.Reject {
+			prompts = append(prompts, pb.Message{Type: pb.HeartbeatResp, ShardID: m.ShardID, From: m.From, To: m.To, Term: m.Term})
 		}
 	})
+	return prompts
 }
 
 // each calls f for each message with the mutex held, unless nothing is in flight.

@@ -24,8 +24,9 @@ const gracePeriod = 20 * time.Second
 // A fleet is a cluster that is operated like the pods of a service. Every shard has a record.
 type fleet struct {
 	*nodetest.Cluster
-	t      *testing.T
-	shards int
+	t       *testing.T
+	shards  int
+	traffic harness.RaftTraffic
 
 	mu       sync.Mutex // guards warnings
 	warnings []string
@@ -33,7 +34,7 @@ type fleet struct {
 
 type fleetOptions struct {
 	nodes, replicas, shards int
-	ephemeral               bool
+	ephemeral, aged         bool
 }
 
 func runFleet(t *testing.T, o fleetOptions, test func(t *testing.T, f *fleet)) {
@@ -41,12 +42,15 @@ func runFleet(t *testing.T, o fleetOptions, test func(t *testing.T, f *fleet)) {
 	f := &fleet{shards: cmp.Or(o.shards, harness.Scale(2, 8))}
 	configure := func(_ int, c *node.Config) {
 		c.Logger.(hclog.InterceptLogger).RegisterSink(f)
-		c.Ephemeral = o.ephemeral
+		c.Ephemeral = o.ephemeral && !c.NoReplicas
 	}
-	harness.Run(t, o.nodes, &nodetest.Options{Shards: f.shards, Replicas: o.replicas, Config: configure}, func(t *testing.T, c *nodetest.Cluster) {
+	harness.Run(t, o.nodes, &nodetest.Options{Shards: f.shards, Replicas: o.replicas, Config: configure, Env: f.traffic.Env}, func(t *testing.T, c *nodetest.Cluster) {
 		f.Cluster, f.t = c, t
 		for s := range f.shards {
 			harness.MustPut(t, c.Node(0).ShardAt(s+1), "k", "v")
+		}
+		if o.aged {
+			f.age()
 		}
 		f.mu.Lock()
 		f.warnings = nil // A large bootstrap may briefly relay calls.

@@ -46,7 +46,15 @@ func (f *fleet) rollOut(lifetime, limit time.Duration) (pods []int) {
 
 // Ephemeral nodes are replaced within 2.5 minutes, with /readyz as the only probe.
 func TestRollout_Ephemeral(t *testing.T) {
-	runFleet(t, fleetOptions{nodes: 3, shards: harness.Scale(2, 16), ephemeral: true}, func(t *testing.T, f *fleet) {
+	shards := harness.Scale(2, 16)
+	t.Run("New", func(t *testing.T) { testRollout(t, fleetOptions{nodes: 3, shards: shards, ephemeral: true}) })
+	t.Run("Aged", func(t *testing.T) {
+		testRollout(t, fleetOptions{nodes: 3, shards: shards, ephemeral: true, aged: true})
+	})
+}
+
+func testRollout(t *testing.T, o fleetOptions) {
+	runFleet(t, o, func(t *testing.T, f *fleet) {
 		began := time.Now()
 		f.rollOut(0, 5*time.Minute)
 		took := time.Since(began)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -21,6 +22,8 @@ func TestShutdown_ScaleDown(t *testing.T) {
 		"AtOnce":          {fleetOptions: fleetOptions{nodes: 5}},
 		"InTurn":          {fleetOptions: fleetOptions{nodes: max(6, harness.Scale(6, 12))}, inTurn: true},
 		"FiveReplicas":    {fleetOptions: fleetOptions{nodes: 6, replicas: 5}},
+		"Aged":            {fleetOptions: fleetOptions{nodes: max(5, harness.Scale(5, 9)), aged: true}},
+		"AgedEphemeral":   {fleetOptions: fleetOptions{nodes: max(5, harness.Scale(5, 9)), aged: true, ephemeral: true}},
 		"EphemeralAtOnce": {fleetOptions: fleetOptions{nodes: max(6, harness.Scale(6, 12)), ephemeral: true}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -74,11 +77,12 @@ func TestShutdown_PlannedChangesAreQuiet(t *testing.T) {
 func TestShutdown_RandomOrders(t *testing.T) {
 	for _, seed := range harness.Seeds(2, 24) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			runFleet(t, fleetOptions{nodes: 3, ephemeral: seed%2 == 1}, func(t *testing.T, f *fleet) {
+			runFleet(t, fleetOptions{nodes: 3, ephemeral: seed%2 == 1, aged: seed%3 == 2}, func(t *testing.T, f *fleet) {
 				r := rand.New(rand.NewPCG(seed, 0))
 				f.grow(2 + r.IntN(5))
 				time.Sleep(28*time.Second + time.Duration(r.IntN(15000))*time.Millisecond)
-				order := r.Perm(f.Len())
+				order := slices.Concat(f.splitByReplica())
+				r.Shuffle(len(order), func(i, k int) { order[i], order[k] = order[k], order[i] })
 				leaving := order[3:]
 				if r.IntN(3) == 0 {
 					f.Kill(leaving[0])
