@@ -73,6 +73,8 @@ func (s *shell) operateCluster(t *testing.T) {
 		"leader scheduler", "leader absent",
 		"jobs complete invoice --shard 1 --result sent --keep 1h --yes", "jobs list invoice --results", "jobs forget invoice --yes",
 		"pools list", "pools show tenants", "pools partitions tenants acme", "pools show absent",
+		"tasks list", "tasks list tenant-tasks", "tasks list pooled-tasks", "tasks list absent",
+		"set-replicas 3 --yes", "undrain node-3",
 		"put exported value", "backup $DIR/backup", "export $DIR/export", "import $DIR/export --pattern (.*) --yes",
 		"cron list", "cron pause billing", "cron resume billing", "cron complete billing 1999-12-31T00:00:00Z --yes",
 		"cron trigger billing --yes", "drain node-3 --yes", "remove node-3 --force")

@@ -49,6 +49,7 @@ func TestGolden_Cluster(t *testing.T) {
 				}
 				banks := acked.Entities.checkContinues(t, c)
 				acked.Messages.checkContinues(t, c.Node(0), banks)
+				acked.Tasks.checkContinues(t, c)
 			})
 		})
 	}
@@ -76,6 +77,7 @@ func TestGolden_Backup(t *testing.T) {
 				acked.Packages.checkContinues(t, n)
 				banks := acked.Entities.checkContinues(t, c)
 				acked.Messages.checkContinues(t, c.Node(0), banks)
+				acked.Tasks.checkContinues(t, c)
 			})
 		})
 	}

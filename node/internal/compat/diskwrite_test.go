@@ -41,6 +41,7 @@ type acknowledged struct {
 	Packages *packageState   // nil for release 0.1.0
 	Entities entityState     // nil before release 0.3.0
 	Messages waitingMessages // nil before release 0.4.0
+	Tasks    taskStarts      // nil before release 0.5.0
 	Killed   time.Time       // zero for release 0.1.0
 }
 
@@ -87,6 +88,7 @@ func TestWriteGoldenCluster(t *testing.T) {
 	acked.Packages = writePackages(t, c)
 	acked.Entities = writeEntities(t, c)
 	acked.Messages = writeMessages(t, c)
+	acked.Tasks = writeTasks(t, c)
 	fill(150) // enough for more snapshots, which then contain the lock
 	c.Must(0, protocol.Request{Op: "delete", Key: deletedKey})
 	c.Must(0, protocol.Request{Op: "put", Key: ephemeralKey, Ephemeral: true})

@@ -10,7 +10,10 @@ import (
 	"github.com/oarlock/oarlock/node/internal/compat/rig"
 )
 
-const oldestRelease = "0.1.0"
+const (
+	oldestRelease  = "0.1.0"
+	firstWithTasks = "0.5.0" // and with package app
+)
 
 func must(t *testing.T, err error) {
 	t.Helper()
@@ -51,6 +54,8 @@ func goldenFiles(t *testing.T, name string) (files []string) {
 		first = oldestRelease
 	case "slow.zip":
 		first = "0.4.0"
+	case "app.txt":
+		first = firstWithTasks
 	}
 	releases := rig.Releases(t)
 	for _, version := range releases[slices.Index(releases, first):] {

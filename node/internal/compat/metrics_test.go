@@ -92,7 +92,7 @@ func makeCalls(t *testing.T, s *node.Shard) {
 func succeed(context.Context, *node.Run) ([]byte, error) { return nil, nil }
 
 // startService gives commands and metrics something to report: a leader, a pool, a schedule, an
-// instance, and a contended lock, which it returns. Its goroutines stop with the test.
+// instance, tasks, and a contended lock, which it returns. Its goroutines stop with the test.
 func startService(t *testing.T, n *node.Node) *node.Lock {
 	ctx := t.Context()
 	_, err := n.Shard("scheduler").Campaign(ctx, "scheduler", nil)
@@ -109,6 +109,7 @@ func startService(t *testing.T, n *node.Node) *node.Lock {
 	})
 	go cron.Run(ctx, n, scheduleName, cron.Daily(2, 30, time.UTC), nil, func(context.Context, cron.Job) error { return nil })
 	go discovery.Register(ctx, n, discovery.Service{Name: serviceName, Addr: "orders:80", Tags: map[string]string{"version": "2"}}, nil)
+	startTasks(ctx, t, n)
 	time.Sleep(12 * time.Second) // for the load reports
 	// A sole caller that owns every shard waits a minute for a second clock.
 	for began := time.Now(); ; time.Sleep(time.Second) {

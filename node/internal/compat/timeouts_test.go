@@ -32,11 +32,12 @@ func TestWriteGoldenSlowCluster(t *testing.T) {
 			c.Do(i, put) // causes the syncs that the nodes measure
 			var status struct{ Failover node.Failover }
 			c.Status(i, &status)
-			return status.Failover.OwnerLease >= raisedLease && status.Failover.SessionTTL >= raisedTTL
+			return status.Failover.OwnerLease >= raisedLease
 		})
 	}
 	acked := acknowledged{Records: map[string]write{}}
-	acked.LockToken = c.Must(1, protocol.Request{Op: "lock", Key: heldLock}).Number
+	// From format 5 on, these disks hardly raise the default TTL, so the lock asks for its own.
+	acked.LockToken = c.Must(1, protocol.Request{Op: "lock", Key: heldLock, TTL: raisedTTL}).Number
 	for began := time.Now(); time.Since(began) < raisedTTL; { // until claims and renewals have logged the timeouts
 		acked.Records[put.Key] = write{put.Value, c.Must(0, put).Number}
 	}

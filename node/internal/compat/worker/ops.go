@@ -63,6 +63,8 @@ func (w *worker) do(ctx context.Context, q protocol.Request) (r protocol.Reply, 
 		return record(ctx, n.Shard(q.Key), q)
 	case "open-features", "change-entity", "entity", "allow", "count", "counter":
 		return w.features.do(ctx, n, q)
+	case "run-tasks", "put-task":
+		return r, tasks(ctx, n, q)
 	case "open-soak", "call", "pay", "discover", "observe", "usage":
 		return w.soak.do(ctx, n, &w.features, q)
 	}
