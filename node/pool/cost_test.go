@@ -7,9 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/oarlock/oarlock/node/nodetest"
-
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/nodetest"
 )
 
 // An idle worker's requests do not depend on the number of shards.

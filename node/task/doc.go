@@ -1,22 +1,44 @@
 // Package task runs one goroutine for each key of a changing set, such as tenants or queue
 // partitions, and sends each key's HTTP requests to the node that runs the key.
 //
-// [Open] returns a named set. [Set.Put], [Set.Delete] and [Set.Replace] change it from any node.
-// [Set.Run] runs this node's share of the tasks, and [Set.Forward] routes requests to them.
-// Package node/app supplies the rest of a service.
+// [Open] returns a named set. [Set.Put], [Set.Delete] and [Set.Replace] change it from any node,
+// and [Set.Pause], [Set.Resume] and [Set.Restart] control single keys. [Set.Run] runs this node's
+// share of the tasks, and [Set.Forward] routes requests to them. Package node/app supplies the rest
+// of a service.
 //
 // # Guarantees
 //
-// A key runs on the owner of its shard, or on the holder of its partition in [Options.Pool]. It
-// therefore runs on one node at a time, and its fencing tokens never fall. Both also hold while the
-// set changes between shards and a pool. A paused process can still act after it has lost a key, so
-// fence all writes; see [Task].
+// A key runs on the owner of its shard, on the holder of its partition in [Options.Pool], or under its
+// own lock with [Options.PerKey]. It has one valid run at a time, and each run has a larger fencing
+// token. Both also hold while the set changes its placement. A paused process can still act after it
+// has lost a key, so fence all writes; see [Task].
+//
+// Each task stops and fails by itself. A task or a request that is slow to stop delays the move of
+// its own key, but not of the other keys of its shard or partition. Only a change of placement
+// waits for all tasks of a shard.
 //
 // A request sees every change that was acknowledged before the request began.
 //
 // # Storage
 //
 // Each task is a record in the shard of its key, with its value as JSON. A node keeps in memory all
-// of the set's records from the shards in which it runs any task. The names of the records and locks
-// begin with "oarlock/task". Do not write or delete them.
+// of the set's records from the shards in which it runs any task, and with PerKey from all shards. The
+// names of the records and locks begin with "oarlock/task". Do not write or delete them.
+//
+// # Implementation
+//
+// This section is for readers of the source. Each of these types contains or starts the next:
+//
+//   - A localSet is what the handles of one set share on a node. It follows the stored placement.
+//   - A runner is a call of Run under one placement. It gets shards from Own, or partitions from a pool.
+//     With PerKey, its worker follows a plan instead, and may lead the planner.
+//   - A mirror is the runner's copy of the set's records in one shard. It holds the shard's gate, a lock
+//     that keeps two placements apart. Its buckets divide the records by partition.
+//   - A holder runs the keys of one ownership or partition, or with PerKey this node's keys of one shard.
+//     Its epochs give the runs their tokens.
+//   - A supervisor runs one key with one value, again after each failure.
+//   - A run is one call of the task's function, with its goroutines and requests. A Task is its handle.
+//
+// A run that outlasts its holder is a leftover. After a handover, it continues under the lock of
+// its key; see keylock.go. Mutexes are taken in this order: mirror, supervisor, leftovers.
 package task

@@ -48,7 +48,8 @@ func TestForward_DistantHolder(t *testing.T) {
 	})
 }
 
-// Each kind of planned stop cancels the task after its requests. A request that never ends is canceled.
+// Each kind of planned stop cancels the task after its requests. A request that never ends is
+// canceled.
 func TestForward_PlannedStop(t *testing.T) {
 	inBothPlacements(t, func(t *testing.T, f *fleet) {
 		began := make(chan struct{})
@@ -58,8 +59,9 @@ func TestForward_PlannedStop(t *testing.T) {
 				<-k.Stopping()
 				if k.Key == "endless" {
 					<-r.Context().Done()
+				} else {
+					time.Sleep(7 * time.Second)
 				}
-				time.Sleep(2 * time.Second)
 				fmt.Fprint(w, ctx.Err() == nil && r.Context().Err() == nil)
 			}))
 			<-ctx.Done()
@@ -89,7 +91,7 @@ func TestForward_PlannedStop(t *testing.T) {
 
 // A request that waits for a starting task follows the task to its next node, with its whole body.
 func TestForward_MoveWhileWaiting(t *testing.T) {
-	inBothPlacements(t, func(t *testing.T, f *fleet) {
+	inAllPlacements(t, func(t *testing.T, f *fleet) {
 		f.work = func(ctx context.Context, k *task.Task[string]) error {
 			if f.starts(k.Key) == 1 {
 				<-ctx.Done()
@@ -112,7 +114,7 @@ func TestForward_MoveWhileWaiting(t *testing.T) {
 	})
 }
 
-// The next run of a key has the same token, so it starts only after a canceled request has returned.
+// The next run of a key starts only after a canceled request has returned.
 func TestForward_CanceledRequestEndsFirst(t *testing.T) {
 	withFleet(t, "", func(t *testing.T, f *fleet) {
 		f.work = func(_ context.Context, k *task.Task[string]) error {

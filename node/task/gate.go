@@ -3,36 +3,48 @@ package task
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/taskstore"
 )
 
 // An ownership and a partition can be valid for the same key at once. A gate keeps them apart. It is
-// a record in each shard that names the pool whose workers may run tasks, or no pool, and a lock on
+// a record in each shard that names the placement under which tasks may run, and a lock on
 // that record. A node holds the lock in shared mode while it runs tasks of the shard. The record
 // changes only under the exclusive lock, so all tasks of the old placement have stopped by then.
 
 // maxGatePause is the longest pause between attempts to switch a gate.
 const maxGatePause = 500 * time.Millisecond
 
+// perKeyPlacement is what the gates of a set with PerKey say. No pool's name has a slash.
+const perKeyPlacement = "/keys"
+
 type gate struct {
-	shard *node.Shard
-	key   string // of the record and the lock
-	pool  string // what the record must say
+	shard     *node.Shard
+	key       string // of the record and the lock
+	placement string // what the record must say: a pool's name, perKeyPlacement, or nothing for shards
 }
 
-// enterGate waits until no task of the shard runs under another placement, and returns the shared lock
+func (r *runner) gateOf(shard *node.Shard) gate {
+	g := gate{shard, keyspace.TaskGates + r.name, nameOf(r.pool)}
+	if r.worker != nil {
+		g.placement = perKeyPlacement
+	}
+	return g
+}
+
+// enter waits until no task of the shard runs under another placement, and returns the shared lock
 // that keeps it so. The lock's token is larger than every token of those tasks.
-func (s *localSet) enterGate(ctx context.Context, shard *node.Shard, d definition) (*node.Lock, error) {
-	g := gate{shard, keyspace.TaskGates + s.name, d.Pool}
+func (g gate) enter(ctx context.Context) (*node.Lock, error) {
 	for {
 		if err := g.open(ctx); err != nil {
 			return nil, err
 		}
-		lock, err := shard.RLock(ctx, g.key, nil)
+		lock, err := g.shard.RLock(ctx, g.key, &node.LockOptions{Value: []byte(knowsKeyLocks)})
 		if err != nil {
 			return nil, err
 		}
@@ -48,16 +60,16 @@ func (s *localSet) enterGate(ctx context.Context, shard *node.Shard, d definitio
 }
 
 func (g gate) isOpen(ctx context.Context) (bool, error) {
-	record, err := g.shard.Get(ctx, g.key)
-	if err != nil && !isAbsent(err) {
+	record, err := taskstore.GetOrZero(ctx, g.shard, g.key)
+	if err != nil {
 		return false, err
 	}
-	return string(record.Value) == g.pool, nil
+	return strings.TrimSuffix(string(record.Value), sealSuffix) == g.placement, nil
 }
 
-// open waits until the record names g.pool. It polls instead of waiting in the lock's queue. If another
-// node switched the gate first, a queued request would never be granted, and would block all later
-// requests for the shared lock.
+// open waits until the record names g.placement. It polls instead of waiting in the lock's queue.
+// If another node switched the gate first, a queued request would never be granted, and would block
+// all later requests for the shared lock.
 func (g gate) open(ctx context.Context) error {
 	for pause := time.Duration(0); syncx.Sleep(ctx, pause); pause = syncx.Backoff(pause, 10*time.Millisecond, maxGatePause) {
 		open, err := g.isOpen(ctx)
@@ -71,7 +83,7 @@ func (g gate) open(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		_, err = g.shard.Guarded(lock).Put(ctx, g.key, []byte(g.pool), nil)
+		_, err = g.shard.Guarded(lock).Put(ctx, g.key, []byte(g.placement), nil)
 		return errors.Join(err, lock.Unlock(ctx))
 	}
 	return context.Cause(ctx)

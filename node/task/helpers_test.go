@@ -25,11 +25,12 @@ func TestMain(m *testing.M) { harness.Main(m) }
 type workFunc = func(context.Context, *task.Task[string]) error
 
 // A fleet runs one set on the nodes of a cluster. It checks that the runs of a key never overlap, and
-// that their tokens never fall.
+// that their tokens rise.
 type fleet struct {
 	*nodetest.Cluster
 	t    *testing.T
-	pool string // for the next start; empty for shards
+	pool string // for the next start; empty for shards, or perKey
+	opts task.Options
 	work workFunc
 
 	mu        sync.Mutex // guards the fields below
@@ -64,6 +65,15 @@ func inBothPlacements(t *testing.T, test func(*testing.T, *fleet)) {
 	t.Run("Pool", func(t *testing.T) { withFleet(t, "workers", test) })
 }
 
+// perKey stands for Options.PerKey in place of a pool's name.
+const perKey = "per key"
+
+// inAllPlacements also runs the test with PerKey.
+func inAllPlacements(t *testing.T, test func(*testing.T, *fleet)) {
+	inBothPlacements(t, test)
+	t.Run("PerKey", func(t *testing.T) { withFleet(t, perKey, test) })
+}
+
 // echo answers each request with the task's value and the request's body.
 func echo(ctx context.Context, t *task.Task[string]) error {
 	t.Serve(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -90,7 +100,12 @@ func (f *fleet) startAll() {
 }
 
 func (f *fleet) start(i int) {
-	set := f.open(i).set
+	f.open(i)
+	f.run(i)
+}
+
+func (f *fleet) run(i int) {
+	set := f.at(i).set
 	go set.Run(f.t.Context(), func(ctx context.Context, t *task.Task[string]) error { // Stops with the node.
 		defer f.end(f.begin(i, t))
 		return f.work(ctx, t)
@@ -101,11 +116,13 @@ func (f *fleet) start(i int) {
 func (f *fleet) open(i int) *instance {
 	n, in := f.Node(i), &instance{}
 	var err error
-	if f.pool != "" {
+	if f.pool != "" && f.pool != perKey {
 		in.pool, err = pool.Open(f.t.Context(), n, f.pool, 6)
 		must(f.t, err)
 	}
-	in.set, err = task.Open[string](f.t.Context(), n, "tenants", &task.Options{Pool: in.pool})
+	opts := f.opts
+	opts.Pool, opts.PerKey = in.pool, f.pool == perKey
+	in.set, err = task.Open[string](f.t.Context(), n, "tenants", &opts)
 	must(f.t, err)
 	in.handler = in.set.Forward(func(r *http.Request) string { return r.URL.Path[1:] })
 	in.server = &http.Server{Handler: in.handler}
@@ -151,7 +168,7 @@ func (f *fleet) begin(i int, t *task.Task[string]) *taskRun {
 		if !old.returned && (old.node == i || old.Check() == nil) {
 			f.t.Errorf("key %s starts on node %d while it runs on node %d", t.Key, i, old.node)
 		}
-		if t.Token() < old.Token() || t.Token() == old.Token() && old.node != i {
+		if t.Token() <= old.Token() {
 			f.t.Errorf("key %s has token %d on node %d, after %d on node %d", t.Key, t.Token(), i, old.Token(), old.node)
 		}
 	}
@@ -250,7 +267,7 @@ func (f *fleet) load(keys []string) (stop func()) {
 	}
 }
 
-// inPool reports whether a task runs under a partition.
+// inPool reports whether a task runs under a partition or with PerKey.
 func inPool(t *task.Task[string]) bool {
 	_, owned := t.Unwrap()[0].(node.Ownership)
 	return !owned

@@ -4,69 +4,110 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/oarlock/oarlock/node"
-	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/taskstore"
 )
 
-// A holder keeps a slot for each task of one ownership or partition.
-type holder struct {
-	mirror *mirror
-	hold   node.Hold
-	keys   keyGroup
-	bucket *bucket
-
-	// trusted is the parent of the tasks' contexts. It ends when the hold or the gate is lost, but not
-	// when a handover begins.
-	trusted context.Context
-	// active ends when the tasks must stop, for whatever reason.
-	active context.Context
-
-	slots   map[string]*slot // guarded by mirror.mu
-	running sync.WaitGroup
+// A scope is a group of keys, and the hold under which this node may run them.
+type scope struct {
+	keys keyGroup
+	// hold is an ownership or a partition. With PerKey it is the shard's gate, and each run also needs
+	// the lock of its key.
+	hold           node.Hold
+	lost           context.Context                       // ends with the hold, but not when a handover begins
+	attach         func(context.Context) context.Context // adds the hold to a request's context
+	beforeHandover *syncx.Hooks
 }
 
-// runTasks runs the tasks of a hold until ctx or the mirror ends. It returns the cause once the tasks
-// have returned.
-func (m *mirror) runTasks(ctx context.Context, hold node.Hold, keys keyGroup) error {
-	// The previous holder may have seen changes that this node has not.
-	if err := m.catchUp(ctx); err != nil {
+// A holder keeps a supervisor for each task of one scope.
+type holder struct {
+	scope
+	runner *runner
+	mirror *mirror
+	bucket *bucket
+	epochs epochs
+
+	values context.Context // has the values of Run's context, and never ends
+	active context.Context // ends when the tasks must stop, for whatever reason
+	lose   func()          // gives up the runs that depend on the hold
+	// detached means that every run has the lock of its key, and does not depend on the hold.
+	detached    atomic.Bool
+	supervising sync.WaitGroup
+
+	// These fields are guarded by mirror.mu.
+	supervisors map[string]*supervisor
+	lockedKeys  map[string]bool // a former holder's run may still have the lock of these keys
+}
+
+// runTasks runs the tasks of a scope until ctx or the mirror ends. It returns the cause once no run
+// depends on the hold any more: each has ended, continues under its own lock, or is lost.
+func (m *mirror) runTasks(ctx context.Context, sc scope) error {
+	h, err := m.newHolder(ctx, sc)
+	if err != nil {
 		return err
 	}
-	trusted, lose := context.WithCancelCause(context.WithoutCancel(ctx))
-	defer lose(nil)
 	active, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	admission, _ := m.runner.route.Callback(hold)
-	onLoss := func() {
+	needed, release := context.WithCancel(context.Background()) // ends when no run needs the hold
+	defer release()
+	h.active = active
+	h.lose = func() {
 		stop(node.ErrLost)
-		lose(node.ErrLost)
+		h.loseRuns()
+		release()
 	}
-	defer context.AfterFunc(admission.Lost(), onLoss)() // Runs at most once.
-	defer context.AfterFunc(m.life, onLoss)()           // Runs at most once.
+	defer context.AfterFunc(sc.lost, h.lose)() // Runs at most once.
+	defer context.AfterFunc(m.life, h.lose)()  // Runs at most once.
+	defer sc.beforeHandover.Add(func(ctx context.Context) { h.stopBeforeHandover(ctx, stop, needed.Done()) })()
 
-	h := &holder{mirror: m, hold: hold, keys: keys, trusted: trusted, active: active, slots: map[string]*slot{}}
-	// The hold must still be valid now that the gate's lock is granted. Otherwise the next holder's
-	// token could be lower than this holder's; see the method token.
-	if err := h.check(); err != nil {
-		return err
-	}
 	h.start()
-	m.runner.rerouted.Notify()
+	h.runner.rerouted.Notify()
+	h.runner.keysChanged.Notify()
 	<-active.Done()
 	h.stop()
-	h.running.Wait()
+	h.runner.retainMirror(m)
+	h.runner.background.Go(func() { // Stops after the holder's last run.
+		h.supervising.Wait()
+		release()
+		unlock(h.epochs.current.Load())
+		h.runner.releaseMirror(m)
+	})
+	h.detach(needed)
+	for _, r := range h.liveRuns() {
+		h.runner.leftovers.add(r)
+	}
 	return cmp.Or(context.Cause(m.life), context.Cause(active))
 }
 
-// token returns the fencing token of the tasks. The hold may be older than a change of placement, but
-// the gate's lock is not. That lock was granted before the hold ended, so the next hold has a larger
-// token than both.
-func (h *holder) token() node.Token { return max(h.hold.Token(), h.mirror.gate.Token()) }
+// newHolder learns what the former holders have left. The hold is already granted, so those holders
+// can no longer lock a key.
+func (m *mirror) newHolder(ctx context.Context, sc scope) (_ *holder, err error) {
+	// The previous holder may have seen changes that this node has not.
+	if err := m.catchUp(ctx); err != nil {
+		return nil, err
+	}
+	h := &holder{scope: sc, runner: m.runner, mirror: m, values: context.WithoutCancel(ctx), supervisors: map[string]*supervisor{}}
+	if m.runner.worker != nil {
+		h.hold = m.gate
+		h.detached.Store(true)
+		return h, nil
+	}
+	h.epochs.renewals = syncx.NewSharedCall[node.Token]()
+	h.lockedKeys, err = m.lockedKeys(ctx, sc.keys)
+	return h, err
+}
 
-func (h *holder) check() error { return cmp.Or(h.hold.Check(), h.mirror.gate.Check()) }
+// guarded returns a view whose operations are applied only before the next holder's grant.
+func (h *holder) guarded() *node.Shard { return h.mirror.shard.Guarded(h.hold).Guarded(h.mirror.gate) }
+
+// stopping reports whether the holder's tasks stop, or are about to.
+func (h *holder) stopping() bool { return h.active.Err() != nil || h.mirror.life.Err() != nil }
 
 func (h *holder) start() {
 	m := h.mirror
@@ -74,7 +115,7 @@ func (h *holder) start() {
 	defer m.mu.Unlock()
 	h.bucket = m.bucketLocked(h.keys.index % m.groups)
 	h.bucket.holders = append(h.bucket.holders, h)
-	for key := range h.bucket.values {
+	for key := range h.bucket.records {
 		if h.keys.contains(key) {
 			h.reconcileLocked(key)
 		}
@@ -85,49 +126,99 @@ func (h *holder) stop() {
 	h.mirror.mu.Lock()
 	defer h.mirror.mu.Unlock()
 	h.bucket.holders = slices.DeleteFunc(h.bucket.holders, func(other *holder) bool { return other == h })
-	for _, s := range h.slots {
+	h.mirror.draining[h] = struct{}{}
+	for _, s := range h.supervisors {
 		s.retire(context.Cause(h.active))
 	}
+	h.forgetIfDrainedLocked()
 }
 
-// reconcileLocked makes the key's slot match its record. A slot with another value is retired first,
-// and calls finish when its run has returned.
-func (h *holder) reconcileLocked(key string) {
-	value, wanted := h.bucket.values[key]
-	s := h.slots[key]
-	switch {
-	case s != nil && !wanted:
-		s.retire(ErrDeleted)
-	case s != nil && !bytes.Equal(s.value, value):
-		s.retire(ErrChanged)
-	case s == nil && wanted && h.active.Err() == nil:
-		set := h.mirror.runner
-		attempts := set.rt.Failures.Track(base.Work{Kind: base.WorkTask, Name: set.name, Key: key})
-		s = &slot{holder: h, key: key, value: value, attempts: attempts}
-		h.slots[key] = s
-		h.running.Go(s.attempt) // Stops after one run.
+func (h *holder) forgetIfDrainedLocked() {
+	if len(h.supervisors) == 0 {
+		delete(h.mirror.draining, h)
 	}
 }
 
-func (h *holder) finish(s *slot) {
+func (h *holder) loseRuns() {
+	if h.detached.Load() {
+		return
+	}
+	for _, r := range h.liveRuns() {
+		r.lose()
+	}
+}
+
+// liveRuns returns the runs that have not ended.
+func (h *holder) liveRuns() (runs []*run) {
+	for _, s := range h.allSupervisors() {
+		if r := s.liveRun(); r != nil {
+			runs = append(runs, r)
+		}
+	}
+	return runs
+}
+
+func (h *holder) allSupervisors() []*supervisor {
 	h.mirror.mu.Lock()
 	defer h.mirror.mu.Unlock()
-	delete(h.slots, s.key)
+	return slices.Collect(maps.Values(h.supervisors))
+}
+
+// recordLocked returns the key's record, with the pauses that apply only to this node.
+func (h *holder) recordLocked(key string) taskstore.Record {
+	record := h.bucket.records[key]
+	record.Paused = record.Paused || h.runner.nodeTasks.IsPaused(h.runner.name, key)
+	return record
+}
+
+func (h *holder) reconcile(key string) {
+	h.mirror.mu.Lock()
+	defer h.mirror.mu.Unlock()
+	h.reconcileLocked(key)
+}
+
+// reconcileLocked makes the key's supervisor match its record. A supervisor with another value is
+// retired first, and calls finish when its run has ended.
+func (h *holder) reconcileLocked(key string) {
+	record, s := h.recordLocked(key), h.supervisors[key]
+	switch {
+	case s == nil:
+		runnable := record.Value != nil && !record.Paused
+		if runnable && h.runner.isAssigned(key) && h.active.Err() == nil {
+			h.superviseLocked(key, record.Value)
+		}
+	case record.Paused:
+		s.retire(ErrPaused)
+	case record.Value == nil && s.value != nil:
+		s.retire(ErrDeleted)
+	case !bytes.Equal(s.value, record.Value):
+		s.retire(ErrChanged)
+	case h.runner.isAssignedElsewhere(key):
+		s.retire(node.ErrHandedOver)
+	}
+}
+
+// superviseLocked starts a supervisor. A nil value runs the key on demand.
+func (h *holder) superviseLocked(key string, value []byte) {
+	s := &supervisor{holder: h, key: key, value: value, lockedByFormer: h.lockedKeys[key]}
+	s.attempts = h.runner.rt.Failures.Track(h.runner.workOf(key))
+	if value == nil {
+		s.demand = &demand{}
+	}
+	h.supervisors[key] = s
+	h.supervising.Add(1)
+	go s.attempt() // Stops after one run. The supervisor calls finish after its last run.
+}
+
+func (h *holder) finish(s *supervisor) {
+	defer h.supervising.Done()
+	h.mirror.mu.Lock()
+	defer h.mirror.mu.Unlock()
+	if !s.lockedByFormer {
+		delete(h.lockedKeys, s.key)
+	}
+	delete(h.supervisors, s.key)
+	h.forgetIfDrainedLocked()
 	h.reconcileLocked(s.key)
 	s.changed.Notify()
-}
-
-// slotOf returns the key's slot, and a channel that is closed when that slot changes or ends. It
-// returns errMoved or errNoTask if there is no slot to wait for.
-func (h *holder) slotOf(key string) (_ *slot, changed <-chan struct{}, _ error) {
-	h.mirror.mu.Lock()
-	defer h.mirror.mu.Unlock()
-	if h.active.Err() != nil {
-		return nil, nil, errMoved
-	}
-	if _, ok := h.bucket.values[key]; !ok {
-		return nil, nil, errNoTask
-	}
-	s := h.slots[key]
-	return s, s.changed.Next(), nil
 }

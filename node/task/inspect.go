@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"iter"
-	"maps"
 	"slices"
 	"strings"
 
@@ -21,21 +20,25 @@ func (s *localSet) answer(_ context.Context, _ string, question []byte) ([]byte,
 		return nil, fmt.Errorf("decode a question about tasks: %w", err)
 	}
 	failing := s.failingKeys()
-	a := bridge.TaskAnswer{Held: s.countHeld(), Failing: len(failing)}
+	var a bridge.TaskAnswer
 	keys, limit := slices.Values(q.Keys), len(q.Keys)
-	if q.Failing != nil {
+	switch {
+	case q.Failing != nil:
 		keys, limit = keysIn(q.Failing, failing), q.Failing.Limit
+	case q.OnDemand != nil:
+		keys, limit = keysIn(q.OnDemand, s.keysOnDemand()), q.OnDemand.Limit
+	case len(q.Keys) == 0: // Counting visits every task, which the pages of a listing must not do.
+		a = s.count()
 	}
+	a.Failing, a.NotRunning = len(failing), !s.running.Load()
 	for key := range keys {
 		if len(a.Tasks) >= limit {
 			break
 		}
-		if slot := s.heldSlot(string(key)); slot != nil {
-			f := s.rt.Failures.Latest(base.Work{Kind: base.WorkTask, Name: s.name, Key: slot.key})
-			a.Tasks = append(a.Tasks, bridge.TaskReport{
-				Key: key, State: slot.state(), Token: uint64(slot.holder.token()),
-				Error: []byte(f.Error), At: f.At, Count: f.Count, KeepsFailing: f.KeepsFailing,
-			})
+		if r := s.report(string(key)); r.State != "" {
+			f := s.rt.Failures.Latest(s.workOf(string(key)))
+			r.Key, r.Error, r.At, r.Count, r.KeepsFailing = key, []byte(f.Error), f.At, f.Count, f.KeepsFailing
+			a.Tasks = append(a.Tasks, r)
 		}
 	}
 	return json.Marshal(a)
@@ -92,47 +95,15 @@ func keysIn(r *bridge.TaskRange, sorted []shardKey) iter.Seq[[]byte] {
 	}
 }
 
-// heldSlot returns the slot of a key that this node holds, or nil.
-func (s *localSet) heldSlot(key string) *slot {
-	h := s.holderOf(key)
-	if h == nil || h.check() != nil {
-		return nil
-	}
-	h.mirror.mu.Lock()
-	defer h.mirror.mu.Unlock()
-	return h.slots[key]
-}
-
-func (s *localSet) countHeld() (count int) {
-	r := s.runner.Load()
-	if r == nil {
-		return 0
-	}
-	r.mu.Lock()
-	mirrors := slices.Collect(maps.Values(r.mirrors))
-	r.mu.Unlock()
-	for _, m := range mirrors {
-		m.mu.Lock()
-		for _, b := range m.buckets {
-			for _, h := range b.holders {
-				count += len(h.slots)
+// keysOnDemand returns the sorted keys that run on demand.
+func (s *localSet) keysOnDemand() (sorted []shardKey) {
+	for _, h := range s.allHolders() {
+		for _, supervisor := range h.allSupervisors() {
+			if supervisor.demand != nil {
+				sorted = append(sorted, shardKey{h.mirror.shard.ID(), supervisor.key})
 			}
 		}
-		m.mu.Unlock()
 	}
-	return count
-}
-
-func (s *slot) state() string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	switch r := s.current; {
-	case s.retired:
-		return bridge.TaskStopping
-	case r != nil && r.cause != nil:
-		return bridge.TaskRetrying
-	case r != nil && r.completed:
-		return bridge.TaskFinished
-	}
-	return bridge.TaskRunning
+	slices.SortFunc(sorted, shardKey.compare)
+	return sorted
 }

@@ -2,12 +2,14 @@ package task
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/taskstore"
 )
 
 // A mirror is a copy of the set's records in one shard. It holds the shard's gate. All partitions
@@ -24,17 +26,20 @@ type mirror struct {
 	loaded syncx.Signal // fires after the first listing
 	gate   *node.Lock   // set before loaded fires
 
-	advanced syncx.Notifier // fires when revision rises
+	advanced     syncx.Notifier // fires when revision rises
+	markerReads  *syncx.SharedCall[node.Revision]
+	lockListings *syncx.SharedCall[[]string]
 
-	mu       sync.Mutex // guards the fields below, the buckets, and the slots of their holders
+	mu       sync.Mutex // guards the fields below, the buckets, and the supervisors of their holders
 	revision node.Revision
 	buckets  map[int]*bucket
+	draining map[*holder]struct{} // the holders that have stopped, and still have supervisors
 }
 
 // A bucket has the keys of a shard, or of one of the partitions that the pool was created with. The
 // halves of a doubled partition share their bucket.
 type bucket struct {
-	values  map[string][]byte
+	records map[string]taskstore.Record
 	holders []*holder
 }
 
@@ -48,7 +53,11 @@ func (b *bucket) holderOf(key string) *holder {
 }
 
 func newMirror(r *runner, shard *node.Shard) *mirror {
-	m := &mirror{runner: r, shard: shard, groups: r.shards, closed: make(chan struct{}), buckets: map[int]*bucket{}}
+	m := &mirror{
+		runner: r, shard: shard, groups: r.shards, closed: make(chan struct{}),
+		buckets: map[int]*bucket{}, draining: map[*holder]struct{}{},
+		markerReads: syncx.NewSharedCall[node.Revision](), lockListings: syncx.NewSharedCall[[]string](),
+	}
 	if r.pool != nil {
 		m.groups = r.pool.InitialPartitions()
 	}
@@ -64,8 +73,7 @@ func (m *mirror) close() {
 
 // follow enters the gate and applies changes. It leaves the gate when the mirror is closed.
 func (m *mirror) follow() {
-	r := m.runner
-	gate, err := r.enterGate(m.life, m.shard, definitionOf(r.pool))
+	gate, err := m.runner.gateOf(m.shard).enter(m.life)
 	if err != nil {
 		m.end(err)
 		return
@@ -73,38 +81,77 @@ func (m *mirror) follow() {
 	m.gate = gate
 	ctx := gate.Context(m.life)
 	context.AfterFunc(ctx, func() { m.end(context.Cause(ctx)) }) // Runs once. The watch may be busy.
-	for e, err := range m.shard.Watch(ctx, r.prefix, &node.WatchOptions{Initial: true, Relist: true}) {
-		if err != nil {
-			m.end(err)
-			break
-		}
-		m.apply(e)
-	}
+	m.end(m.watch(ctx))
 	<-m.closed
-	releasing, cancel := context.WithTimeout(context.Background(), time.Second)
-	defer cancel()
-	_ = gate.Unlock(releasing) // After an error, the node releases the lock in the background.
+	unlock(gate)
 }
 
-func (m *mirror) apply(e node.Event) {
+func (m *mirror) watch(ctx context.Context) error {
+	paused, err := m.runner.store.PausedKeys(ctx, m.shard)
+	if err != nil {
+		return err
+	}
+	loaded := false
+	for e, err := range m.shard.Watch(ctx, m.runner.prefix, &node.WatchOptions{Initial: true, Relist: true}) {
+		if err != nil {
+			return err
+		}
+		var value []byte
+		if e.Type == node.EventPut {
+			value = e.Record.Value
+		}
+		if key := strings.TrimPrefix(e.Record.Key, m.runner.prefix); key != "" {
+			record := taskstore.ParseRecord(value)
+			if err := m.keepPause(ctx, paused, key, &record); err != nil {
+				return err
+			}
+			m.apply(key, record)
+		} else if loaded && len(value) > 0 { // The marker names a key.
+			m.restart(string(value))
+		}
+		if !e.More {
+			loaded = true
+			m.advance(e.Revision)
+		}
+	}
+	return context.Cause(ctx)
+}
+
+func (m *mirror) apply(key string, record taskstore.Record) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if key := strings.TrimPrefix(e.Record.Key, m.runner.prefix); key != "" {
-		b := m.bucketOfLocked(key)
-		if e.Type == node.EventDelete {
-			delete(b.values, key)
-		} else {
-			b.values[key] = e.Record.Value
-		}
-		if h := b.holderOf(key); h != nil {
-			h.reconcileLocked(key)
+	b := m.bucketOfLocked(key)
+	if record.Value == nil && !record.Paused {
+		delete(b.records, key)
+	} else {
+		b.records[key] = record
+	}
+	if h := b.holderOf(key); h != nil {
+		h.reconcileLocked(key)
+	}
+}
+
+// restart carries out Set.Restart for whatever this node has of the key.
+func (m *mirror) restart(key string) {
+	if r := m.runner.leftovers.of(key); r != nil { // Its own mirror may have ended.
+		r.supervisor.restart()
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, h := range slices.Concat(m.bucketOfLocked(key).holders, slices.Collect(maps.Keys(m.draining))) {
+		if s := h.supervisors[key]; s != nil {
+			s.restart()
 		}
 	}
-	if !e.More {
-		m.revision = e.Revision
-		m.advanced.Notify()
-		m.loaded.Fire()
-	}
+}
+
+func (m *mirror) advance(revision node.Revision) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.revision = revision
+	m.advanced.Notify()
+	m.loaded.Fire()
+	m.runner.keysChanged.Notify()
 }
 
 func (m *mirror) bucketOfLocked(key string) *bucket { return m.bucketLocked(groupOf(key, m.groups)) }
@@ -112,7 +159,7 @@ func (m *mirror) bucketOfLocked(key string) *bucket { return m.bucketLocked(grou
 func (m *mirror) bucketLocked(index int) *bucket {
 	b := m.buckets[index]
 	if b == nil {
-		b = &bucket{values: map[string][]byte{}}
+		b = &bucket{records: map[string]taskstore.Record{}}
 		m.buckets[index] = b
 	}
 	return b
@@ -123,8 +170,8 @@ func (m *mirror) catchUp(ctx context.Context) error {
 	if err := m.await(ctx, m.loaded.Done()); err != nil {
 		return err
 	}
-	marker, err := m.shard.Get(ctx, m.runner.marker())
-	if err != nil && !isAbsent(err) {
+	lastChange, err := m.lastChange(ctx)
+	if err != nil {
 		return err
 	}
 	for {
@@ -132,13 +179,21 @@ func (m *mirror) catchUp(ctx context.Context) error {
 		m.mu.Lock()
 		revision := m.revision
 		m.mu.Unlock()
-		if revision >= marker.Mod {
+		if revision >= lastChange {
 			return nil
 		}
 		if err := m.await(ctx, advanced); err != nil {
 			return err
 		}
 	}
+}
+
+func (m *mirror) lastChange(ctx context.Context) (node.Revision, error) {
+	read := func() (node.Revision, error) { return m.runner.store.LastChange(ctx, m.shard) }
+	if m.runner.pool == nil && m.runner.worker == nil { // This node owns the shard, so the read is local.
+		return read()
+	}
+	return m.markerReads.Do(ctx, read)
 }
 
 // await waits for c. It fails if ctx or the mirror ends first.

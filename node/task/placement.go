@@ -2,81 +2,110 @@ package task
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
+	"sync"
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/bridge"
 	"github.com/oarlock/oarlock/node/internal/client/call"
+	"github.com/oarlock/oarlock/node/internal/taskstore"
 	"github.com/oarlock/oarlock/node/pool"
 )
 
-// A definition is the stored record of a set. It says where the tasks should run. All nodes follow
-// it, whatever their own Options, so that they agree on routes. Safety does not depend on it; see
-// enterGate.
-type definition struct {
-	Pool string `json:"pool,omitempty"` // empty for the owners of shards
+func (o *Options) definition() taskstore.Definition {
+	return taskstore.Definition{Pool: nameOf(o.Pool), PerKey: o.PerKey, OnDemand: o.OnDemand}
 }
 
-func definitionOf(p *pool.Pool) definition {
+// nameOf returns the name of a pool, or "" for nil.
+func nameOf(p *pool.Pool) string {
 	if p == nil {
-		return definition{}
+		return ""
 	}
-	return definition{Pool: p.Name()}
+	return p.Name()
 }
 
 // putUnless stores the definition of a set unless the condition holds.
-func (d definition) putUnless(ctx context.Context, n *node.Node, c node.Cond) error {
+func putUnless(ctx context.Context, n *node.Node, d taskstore.Definition, c node.Cond) error {
 	_, err := n.Shard(keyspace.TaskSets).Txn(ctx, node.Txn{
 		If:   []node.Cond{c},
-		Else: []node.Op{node.PutOp(c.Key, d.encode(), nil)},
+		Else: []node.Op{node.PutOp(c.Key, d.Encode(), nil)},
 	})
 	return err
 }
 
-func (d definition) encode() []byte {
-	value, _ := json.Marshal(d) // A string always encodes.
-	return value
-}
-
 // define creates a set that does not exist. It waits for a quorum until ctx ends.
-func define(ctx context.Context, n *node.Node, name string, d definition) error {
-	for {
-		err := d.putUnless(ctx, n, node.KeyExists(keyspace.TaskSets+name))
+func define(ctx context.Context, n *node.Node, name string, d taskstore.Definition) error {
+	for key := keyspace.TaskSets + name; ; {
+		// The read also waits until the node has joined, and so knows the cluster's format.
+		record, err := taskstore.GetOrZero(ctx, n.Shard(keyspace.TaskSets), key)
+		if err == nil && record.Mod == 0 {
+			err = putUnless(ctx, n, storable(n, d, taskstore.Definition{}), node.KeyExists(key))
+		}
 		transient := errors.Is(err, node.ErrNoQuorum) || errors.Is(err, node.ErrUnknown)
 		if !transient || errors.Is(err, node.ErrClosed) || ctx.Err() != nil {
 			return err
 		}
-		syncx.Sleep(ctx, retryInterval) // If ctx ends, the next write reports its cause.
+		syncx.Sleep(ctx, retryInterval) // If ctx ends, the next read reports its cause.
 	}
 }
 
 // propose stores d whenever this node leads the set's election, until ctx ends or the node stops.
 // Candidates lead in the order of their arrival. A rollout thus changes the definition once, and a
 // new release that keeps crashing never does.
-func (s *localSet) propose(ctx context.Context, d definition) {
-	key := keyspace.TaskSets + s.name
-	store := func(ctx context.Context, _ *node.Leadership) error {
-		if err := d.putUnless(ctx, s.n, node.ValueIs(key, d.encode())); err != nil {
-			return err
-		}
-		<-ctx.Done()
+func (s *localSet) propose(ctx context.Context, d taskstore.Definition) {
+	err := s.n.Shard(keyspace.TaskSets).Lead(ctx, keyspace.TaskSets+s.name, func(ctx context.Context, _ *node.Leadership) error {
+		var storing sync.WaitGroup
+		defer storing.Wait()
+		storing.Go(func() { // Stops with ctx.
+			_ = s.retry(ctx, "store the placement", func(ctx context.Context) error { return s.storeDefinition(ctx, d) })
+		})
+		s.watchCoverage(ctx)
 		return nil
-	}
-	err := s.n.Shard(keyspace.TaskSets).Lead(ctx, key, store)
+	})
 	s.log.Debug("left the election of a task set", "err", err)
 }
 
-// A placement is a definition that this node can route by.
+// storeDefinition stores what the cluster's format allows of d, and the rest once the format has
+// risen.
+func (s *localSet) storeDefinition(ctx context.Context, d taskstore.Definition) error {
+	key := keyspace.TaskSets + s.name
+	record, err := taskstore.GetOrZero(ctx, s.n.Shard(keyspace.TaskSets), key)
+	if err != nil {
+		return err
+	}
+	stored, _ := taskstore.ParseDefinition(record.Value) // A bad definition is replaced.
+	for {
+		stored = storable(s.n, d, stored)
+		if err := putUnless(ctx, s.n, stored, node.ValueIs(key, stored.Encode())); err != nil || stored == d {
+			return err
+		}
+		for storable(s.n, d, stored) == stored {
+			if !syncx.Sleep(ctx, legacyInterval) {
+				return context.Cause(ctx)
+			}
+		}
+	}
+}
+
+// A placement is a definition that this node can route by. With neither a pool nor a plan, the keys
+// run on the owners of shards.
 type placement struct {
-	pool  *pool.Pool // nil for the owners of shards
-	route call.Route
+	pool  *pool.Pool
+	plan  *plan
+	route locator
 
 	life context.Context // ends when the placement is replaced
 	end  context.CancelFunc
+}
+
+// A locator knows where keys probably run. Its methods are those of call.Route.
+type locator interface {
+	Candidates(key string) []string
+	Group(key string) int
+	Served(key, node string)
+	Changed() <-chan struct{}
 }
 
 func routeOf(n *node.Node, p *pool.Pool) call.Route {
@@ -111,11 +140,15 @@ func (s *localSet) watchDefinition() error {
 		if e.Type != node.EventPut || e.Record.Key != key {
 			continue
 		}
-		p, err := s.poolOf(ctx, e.Record.Value)
+		d, err := taskstore.ParseDefinition(e.Record.Value)
 		if err != nil {
 			return err
 		}
-		s.place(p)
+		p, err := s.poolOf(ctx, d)
+		if err != nil {
+			return err
+		}
+		s.place(p, d.PerKey && p == nil)
 		stop := context.AfterFunc(routeOf(s.n, p).Life(), func() { cancel(node.ErrClosed) }) // Runs at most once.
 		defer stop()
 	}
@@ -124,11 +157,7 @@ func (s *localSet) watchDefinition() error {
 
 // poolOf returns the pool that a stored definition names, or nil. It prefers a handle that the program
 // has opened, because a node can be a worker of a pool through only one handle.
-func (s *localSet) poolOf(ctx context.Context, stored []byte) (p *pool.Pool, err error) {
-	var d definition
-	if json.Unmarshal(stored, &d) != nil {
-		return nil, fmt.Errorf("%w: the set's definition is %.100q", node.ErrBadValue, stored)
-	}
+func (s *localSet) poolOf(ctx context.Context, d taskstore.Definition) (p *pool.Pool, err error) {
 	if d.Pool == "" {
 		return nil, nil
 	}
@@ -142,17 +171,22 @@ func (s *localSet) poolOf(ctx context.Context, stored []byte) (p *pool.Pool, err
 	return p, checkPool(s.n, p)
 }
 
-func (s *localSet) place(p *pool.Pool) {
+func (s *localSet) place(p *pool.Pool, perKey bool) {
 	last := s.placement.Load()
-	if last != nil && last.pool == p {
+	if last != nil && last.pool == p && perKey == (last.plan != nil) {
 		return
 	}
 	next := &placement{pool: p, route: routeOf(s.n, p)}
 	next.life, next.end = context.WithCancel(s.rt.Ctx)
+	if perKey {
+		next.plan = newPlan(s)
+		next.route = next.plan
+		s.rt.Tasks.Go(func() { next.plan.follow(next.life) }) // Stops with the placement.
+	}
 	s.placement.Store(next)
 	s.replaced.Notify()
 	if last != nil {
-		s.log.Info("a task set changes its placement", "pool", definitionOf(p).Pool)
+		s.log.Info("a task set changes its placement", "pool", nameOf(p), "per_key", perKey)
 		last.end()
 	}
 }

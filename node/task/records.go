@@ -4,10 +4,10 @@ import (
 	"context"
 	"fmt"
 	"iter"
-	"strings"
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/codec"
+	"github.com/oarlock/oarlock/node/internal/taskstore"
 )
 
 // An Entry is a key of a set and its value.
@@ -26,20 +26,15 @@ func (s *Set[T]) Put(ctx context.Context, key string, value T) error {
 	l := s.local
 	data, err := encode(key, value)
 	if err == nil {
-		err = l.write(ctx, l.n.Shard(key), []node.Op{node.PutOp(l.prefix+key, data, nil)})
+		err = l.store.Put(ctx, key, data)
 	}
 	return l.keyError("put", key, err)
 }
 
-// Delete removes a key from the set, which stops its task. It does not wait for the task to return.
-// A key that is not in the set is no error. The errors are those of node.Shard.Delete.
+// Delete removes a key from the set, which stops its task and ends its pause. It does not wait for the
+// task to return. A key that is not in the set is no error. The errors are those of node.Shard.Delete.
 func (s *Set[T]) Delete(ctx context.Context, key string) error {
-	l := s.local
-	err := checkKey(key)
-	if err == nil {
-		err = l.write(ctx, l.n.Shard(key), []node.Op{node.DeleteOp(l.prefix + key)})
-	}
-	return l.keyError("delete", key, err)
+	return s.local.keyError("delete", key, s.local.store.Delete(ctx, key))
 }
 
 // Get returns the value of a key. The read is linearizable. Get returns node.ErrNotFound if the key
@@ -47,10 +42,10 @@ func (s *Set[T]) Delete(ctx context.Context, key string) error {
 // node.Shard.Get.
 func (s *Set[T]) Get(ctx context.Context, key string) (value T, _ error) {
 	l := s.local
-	if err := checkKey(key); err != nil {
-		return value, l.keyError("get", key, err)
+	record, _, err := l.store.Get(ctx, key)
+	if err == nil && record.Value == nil {
+		err = taskstore.ErrNoKey
 	}
-	record, err := l.n.Shard(key).Get(ctx, l.prefix+key)
 	if err == nil {
 		value, err = decode[T](record.Value)
 	}
@@ -66,10 +61,13 @@ func (s *Set[T]) List(ctx context.Context) iter.Seq2[Entry[T], error] {
 	l := s.local
 	return func(yield func(Entry[T], error) bool) {
 		for shard := range l.n.Shards() {
-			for stored, err := range l.list(ctx, shard) {
+			for stored, err := range l.store.List(ctx, shard) {
 				if err != nil {
 					yield(Entry[T]{}, fmt.Errorf("list task set %q: %w", l.name, err))
 					return
+				}
+				if stored.Value == nil {
+					continue
 				}
 				value, err := decode[T](stored.Value)
 				if !yield(Entry[T]{stored.Key, value}, l.keyError("list", stored.Key, err)) {
@@ -80,32 +78,6 @@ func (s *Set[T]) List(ctx context.Context) iter.Seq2[Entry[T], error] {
 	}
 }
 
-// list yields the tasks of one shard. An error comes last.
-func (s *localSet) list(ctx context.Context, shard *node.Shard) iter.Seq2[Entry[[]byte], error] {
-	return func(yield func(Entry[[]byte], error) bool) {
-		listing, err := shard.List(ctx, s.prefix, &node.ListOptions{From: s.marker() + "\x00"})
-		if err != nil {
-			yield(Entry[[]byte]{}, err)
-			return
-		}
-		for record, err := range listing.All() {
-			if !yield(Entry[[]byte]{strings.TrimPrefix(record.Key, s.prefix), record.Value}, err) {
-				return
-			}
-		}
-	}
-}
-
-// marker names the record that is written with every change of the set in a shard. Its revision
-// tells a mirror whether it has seen all changes.
-func (s *localSet) marker() string { return s.prefix }
-
-// write applies changes of the tasks in one shard.
-func (s *localSet) write(ctx context.Context, shard *node.Shard, changes []node.Op) error {
-	_, err := shard.Txn(ctx, node.Txn{Then: append(changes, node.PutOp(s.marker(), nil, nil))})
-	return err
-}
-
 // keyError names the operation and its key in err, unless err is nil.
 func (s *localSet) keyError(verb, key string, err error) error {
 	if err == nil {
@@ -114,29 +86,13 @@ func (s *localSet) keyError(verb, key string, err error) error {
 	return fmt.Errorf("%s task %.100q of set %q: %w", verb, key, s.name, err)
 }
 
-func checkKey(key string) error {
-	switch {
-	case key == "":
-		return fmt.Errorf("%w: the key is empty", node.ErrInvalid)
-	case len(key) > maxKey:
-		return fmt.Errorf("%w: the key has %d bytes, at most %d are allowed", node.ErrTooLarge, len(key), maxKey)
-	}
-	return nil
-}
-
 // encode checks a key and its value, and returns the value's JSON.
 func encode[T any](key string, value T) ([]byte, error) {
-	if err := checkKey(key); err != nil {
-		return nil, err
-	}
 	data, err := codec.Encode(nil, &value)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", node.ErrBadValue, err)
 	}
-	if len(data) > maxValue {
-		return nil, fmt.Errorf("%w: the value has %d bytes, at most %d are allowed", node.ErrTooLarge, len(data), maxValue)
-	}
-	return data, nil
+	return data, taskstore.CheckEntry(key, data)
 }
 
 func decode[T any](data []byte) (T, error) {

@@ -14,7 +14,8 @@ import (
 	"github.com/oarlock/oarlock/node/task"
 )
 
-// Replace writes the differences, also beyond the limits of one transaction. Bad input changes nothing.
+// Replace writes the differences, also beyond the limits of one transaction. Bad input changes
+// nothing.
 func TestSet_Replace(t *testing.T) {
 	withFleet(t, "", func(t *testing.T, f *fleet) {
 		f.startAll()

@@ -2,7 +2,7 @@ package task
 
 import (
 	"context"
-	"sync"
+	"errors"
 
 	"github.com/oarlock/oarlock/node"
 )
@@ -10,34 +10,23 @@ import (
 // route is the node.Router of a set. It follows the set's current placement.
 type route struct{ *localSet }
 
-// An admission lets a request wait for its task, and then run. A handover waits until leave is called.
-type admission struct {
-	holder *holder
-	key    string
-	leave  func() // may be called more than once
-}
-
-type admissionKey struct{}
-
+// Admit starts nothing and holds nothing, because probes use it too.
 func (r route) Admit(key string) (node.Admission, bool) {
 	h := r.holderOf(key)
-	if h == nil || h.stopping() {
+	holds := h != nil && !h.stopping() && h.hold.Check() == nil
+	if !holds || h.runner.isAssignedElsewhere(key) {
 		return node.Admission{}, false
 	}
-	entered, _ := h.mirror.runner.route.Enter(key)
-	if entered == nil {
-		return node.Admission{}, false
-	}
-	a := &admission{holder: h, key: key, leave: sync.OnceFunc(entered.Leave)}
-	return node.Admission{
-		Hold: h.hold,
-		// A waiting request outlives the hold and follows its key. A running request ends with its task.
-		Lost: context.Background(),
-		Attach: func(ctx context.Context) context.Context {
-			return context.WithValue(entered.Attach(ctx), admissionKey{}, a)
-		},
-		Leave: a.leave,
-	}, true
+	a := &admission{holder: h, key: key, users: 1}
+	// A waiting request outlives the hold and follows its key. A running request ends with its task.
+	return node.Admission{Hold: h.hold, Lost: context.Background(), Attach: a.attach, Leave: a.leave}, true
+}
+
+// Await runs before the middleware. It reports whether the request is answered on this node.
+func (route) Await(ctx context.Context) (stays bool) {
+	a := ctx.Value(admissionKey{}).(*admission)
+	a.enter(ctx)
+	return !errors.Is(a.refusal, errMoved)
 }
 
 func (r route) Candidates(key string) []string {

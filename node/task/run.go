@@ -3,123 +3,179 @@ package task
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
+	"runtime/debug"
 	"time"
 
-	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/hold"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 )
 
-var errStuck = errors.New("the task has not returned after its context ended")
+var errExited = errors.New("the task ended its goroutine without returning")
 
-// A run is one call of the user's function, with the requests that it serves.
+// A phase says how far a run has come. Phases only advance. A stop can begin in any of them.
+type phase uint8
+
+const (
+	// pending: the run is valid, but its function waits for a first request or for Options.MaxStarting.
+	pending phase = iota
+	// starting: the function runs, and counts toward Options.MaxStarting.
+	starting
+	// started: the function has served, returned or called Task.Started.
+	started
+	// ended: the run is no longer valid. Its goroutines have returned, unless it was fenced.
+	ended
+)
+
+// A run is one call of the user's function, with its goroutines and the requests that it serves.
 type run struct {
-	slot     *slot
-	ctx      context.Context
-	cancel   context.CancelCauseFunc
-	stopping syncx.Signal
-	drained  syncx.Signal // fires when the last request of a stopping run has returned
-	ended    syncx.Signal
+	supervisor *supervisor
+	token      node.Token
+	ctx        context.Context
+	cancel     context.CancelCauseFunc
+	stopping   syncx.Signal
 
-	// These fields are guarded by slot.mu.
-	handler   http.Handler
-	completed bool // the function has returned nil
-	requests  int
-	cause     error       // why the run stops; once set, no request is admitted
-	deadline  *time.Timer // cancels a stopping run whose requests take too long
-	overdue   *time.Timer // reports a stopping run that does not end
-	contexts  *hold.Hold  // caches the results of Task.Context; nil until the first call
+	// These fields are guarded by supervisor.mu. Once the run has ended, lock, backoff and called are
+	// constant.
+	lock       *node.Lock // of the key; nil while the run needs none
+	handler    http.Handler
+	stop       *stop         // nil until the run stops; no request is admitted from then on
+	backoff    time.Duration // positive if a failure has stopped the run
+	failure    error         // the first error of its goroutines
+	contexts   *hold.Hold    // caches the results of Task.Context; nil until the first call
+	goroutines int32         // the function and those of Task.Go
+	requests   int32
+	phase      phase
+	called     bool // the run has been in the phase starting
+	lost       bool // the run became invalid before it had returned
 }
 
-func (r *run) leave() {
-	r.slot.mu.Lock()
-	defer r.slot.mu.Unlock()
-	r.requests--
-	if r.requests == 0 && r.cause != nil {
-		r.deadline.Stop()
-		r.cancel(r.cause)
-		r.drained.Fire()
+func (r *run) runner() *runner { return r.supervisor.holder.runner }
+
+func (r *run) failed() bool { return r.backoff > 0 }
+
+// returnedLocked reports whether the function and all its goroutines have returned.
+func (r *run) returnedLocked() bool { return r.called && r.goroutines == 0 }
+
+// awaitTurn waits until the function may be called. It returns false if the run is over by then.
+func (r *run) awaitTurn() bool {
+	s, places := r.supervisor, r.runner().starting
+	if s.demand != nil && s.await(r.ctx, func() bool { return s.demand.accepted }) != nil {
+		return false
 	}
-}
-
-// end waits until a run whose function has returned serves no more requests. A failure stops the run.
-// Without one, the run serves until its slot is retired.
-func (r *run) end(failure error) {
-	s := r.slot
+	if places.acquire(r.ctx) != nil {
+		return false
+	}
 	s.mu.Lock()
-	if failure != nil {
-		r.stopLocked(failure)
-	} else if r.ctx.Err() == nil {
-		r.completed = true
-		s.changed.Notify()
+	defer s.mu.Unlock()
+	// After a pause of the process, the context ends a moment after the check fails.
+	if r.ctx.Err() != nil || r.checkLocked() != nil {
+		places.release()
+		return false
 	}
-	s.mu.Unlock()
-	<-r.ctx.Done()
-	s.mu.Lock()
-	r.stopLocked(context.Cause(r.ctx))
-	r.overdue.Stop()
-	serving := r.requests > 0
-	s.mu.Unlock()
-	// The next run may have the same token, so canceled requests must return first. The wait is limited,
-	// because a stalled client can block a handler.
-	if serving {
-		syncx.SleepOrWake(context.Background(), r.drained.Done(), r.drainTimeout()/4)
-	}
-	r.ended.Fire()
+	r.phase, r.called, r.goroutines = starting, true, 1
+	s.attempts.Begin()
+	return true
 }
 
-func (r *run) drainTimeout() time.Duration { return r.slot.holder.mirror.runner.n.DrainTimeout() }
-
-// reportOverdue reports the run as failing until the run ends.
-func (r *run) reportOverdue() {
-	set, key := r.slot.holder.mirror.runner, r.slot.key
-	set.log.Warn("a task does not return after its context has ended", "key", key)
-	forget := set.rt.Failures.Stuck(base.Work{Kind: base.WorkTask, Name: set.name, Key: key}, errStuck)
-	<-r.ended.Done()
-	forget()
+func (r *run) markStarted() {
+	r.supervisor.mu.Lock()
+	defer r.supervisor.mu.Unlock()
+	r.advanceLocked(started)
 }
 
-// stopLocked admits no more requests, and cancels the run after those that are running. They get half
-// of the time that a handover waits, and the function has the other half to return.
-func (r *run) stopLocked(cause error) {
-	if r.cause != nil {
-		return
+func (r *run) advanceLocked(next phase) {
+	if r.phase == starting {
+		r.runner().starting.release()
 	}
-	r.cause = cause
-	r.stopping.Fire()
-	r.overdue = time.AfterFunc(r.drainTimeout(), r.reportOverdue)
-	if r.requests == 0 {
-		r.cancel(cause)
-		return
-	}
-	r.deadline = time.AfterFunc(r.drainTimeout()/2, func() { r.cancel(cause) })
+	r.phase = max(r.phase, next)
 }
 
-func (r *run) check() error {
-	if err := r.slot.holder.check(); err != nil {
-		return err
+// spawn implements Task.Go.
+func (r *run) spawn(fn func(context.Context) error) {
+	r.supervisor.mu.Lock()
+	defer r.supervisor.mu.Unlock()
+	if r.phase != ended {
+		r.goroutines++
+		go r.call(fn) // Stops when fn returns. The run waits for that.
 	}
-	select {
-	case <-r.ended.Done():
-		return base.ErrNotHeld
+}
+
+// call runs one of the goroutines that r.goroutines counts.
+func (r *run) call(fn func(context.Context) error) {
+	err := errExited
+	defer func() {
+		if p := recover(); p != nil {
+			err = r.runner().panicError(r.supervisor.key, p)
+		}
+		r.noteReturn(err)
+	}()
+	err = fn(r.ctx)
+}
+
+// panicError logs a recovered panic with its stack, and returns it as an error.
+func (s *localSet) panicError(key string, p any) error {
+	s.log.Error("recovered from a panic in a task", "key", key, "panic", fmt.Sprint(p), "stack", string(debug.Stack()))
+	return fmt.Errorf("panic: %v", p)
+}
+
+// noteReturn records the result of a goroutine. A failure stops the run. Without a failure, the run
+// serves until its supervisor is retired.
+func (r *run) noteReturn(err error) {
+	s, runner := r.supervisor, r.runner()
+	cause := context.Cause(r.ctx)
+	switch {
+	case err == nil:
+	case cause == nil:
+		runner.log.Warn("a task failed", "key", s.key, "err", err)
+	case errors.Is(err, context.Canceled), errors.Is(err, cause):
+		runner.log.Debug("a task returned the error of its context", "key", s.key, "err", err)
+		err = nil
 	default:
-		return nil
+		runner.log.Warn("a task failed while it was stopping", "key", s.key, "err", err)
+		runner.counters.failedStops.Add(1)
 	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r.goroutines--
+	if r.failure == nil {
+		r.failure = err
+	}
+	if observe := runner.nodeTasks.OnResult; observe != nil && r.goroutines == 0 {
+		observe(runner.name, r.failure)
+	}
+	switch {
+	case r.phase == ended, r.failed():
+	case err != nil:
+		r.backoff = s.attempts.Failed(err)
+		r.stopLocked(err)
+	case r.goroutines == 0:
+		s.attempts.Close()
+	}
+	s.changed.Notify()
 }
 
-func (r *run) context(parent context.Context) context.Context {
-	r.slot.mu.Lock()
-	if r.contexts == nil {
-		r.contexts = &hold.Hold{}
-		r.contexts.Init(nil, 0, nil)            // Only Check needs a clock and a lease.
-		context.AfterFunc(r.ctx, r.endContexts) // Runs once.
-	}
-	r.slot.mu.Unlock()
-	if r.ctx.Err() != nil {
-		r.endContexts()
-	}
-	return r.contexts.Context(parent)
+func (r *run) needsLock() bool {
+	r.supervisor.mu.Lock()
+	defer r.supervisor.mu.Unlock()
+	return r.phase != ended && r.lock == nil
 }
 
-func (r *run) endContexts() { r.contexts.Notify(context.Cause(r.ctx)) }
+// adopt gives the run the lock of its key, which is released after the run. It returns false if the
+// run has ended.
+func (r *run) adopt(lock *node.Lock) bool {
+	r.supervisor.mu.Lock()
+	defer r.supervisor.mu.Unlock()
+	if r.phase == ended {
+		return false
+	}
+	r.adoptLocked(lock)
+	return true
+}
+
+func (r *run) adoptLocked(lock *node.Lock) {
+	r.lock = lock
+	context.AfterFunc(lock.Context(r.supervisor.holder.mirror.life), r.lose) // Runs once.
+}

@@ -20,7 +20,7 @@ import (
 // Only another value restarts a task, and only after the old run has returned. A request that follows
 // a change sees that change.
 func TestRun_Changes(t *testing.T) {
-	inBothPlacements(t, func(t *testing.T, f *fleet) {
+	inAllPlacements(t, func(t *testing.T, f *fleet) {
 		causes := make(chan error, 10)
 		f.work = func(ctx context.Context, k *task.Task[string]) error {
 			derived := k.Context(context.Background())
@@ -104,7 +104,7 @@ func TestRun_Failures(t *testing.T) {
 // Tasks leave a node that is partitioned or killed, and return after a lost quorum. The writes of a
 // former run are fenced.
 func TestRun_Faults(t *testing.T) {
-	inBothPlacements(t, func(t *testing.T, f *fleet) {
+	inAllPlacements(t, func(t *testing.T, f *fleet) {
 		f.startAll()
 		keys := f.fill(12)
 		wantAnswers := func(i int) {
@@ -148,8 +148,8 @@ func TestRun_Doubling(t *testing.T) {
 	})
 }
 
-// Rollouts move a set from shards to a pool, to another pool and back, without a failed request. Tasks
-// return slowly, so the placements would overlap without the gate.
+// Rollouts move a set from shards to a pool, to another pool, to PerKey and back, without a failed
+// request. Tasks return slowly, so the placements would overlap without the gate.
 func TestRun_ChangeOfPlacement(t *testing.T) {
 	withFleet(t, "", func(t *testing.T, f *fleet) {
 		f.work = func(ctx context.Context, k *task.Task[string]) error {
@@ -170,7 +170,7 @@ func TestRun_ChangeOfPlacement(t *testing.T) {
 				}
 			}
 		}
-		for _, next := range []string{"first", "second", ""} {
+		for _, next := range []string{"first", "second", perKey, ""} {
 			before := f.pool
 			f.pool = next
 			f.restart(0)
@@ -198,7 +198,7 @@ func TestRun_ChangeUnderOldHolds(t *testing.T) {
 			go f.at(i).pool.Serve(t.Context(), func(context.Context, *pool.Partition) error { return nil }) // Stops with the test.
 		}
 		keys := f.fill(12)
-		for _, definition := range []string{`{}`, `{"pool":"workers"}`, `{}`} {
+		for _, definition := range []string{`{}`, `{"pool":"workers"}`, `{}`, `{"per_key":true}`, `{}`} {
 			harness.MustPut(t, f.Node(0).Shard(keyspace.TaskSets), keyspace.TaskSets+"tenants", definition)
 			for _, key := range keys {
 				f.Await("the next placement of "+key, func() bool {

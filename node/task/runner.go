@@ -1,39 +1,49 @@
 package task
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
-	"github.com/oarlock/oarlock/node/internal/client/call"
 	"github.com/oarlock/oarlock/node/pool"
 )
 
 // Run calls fn for each key that this node holds, each in its own goroutine. Call Run on every node
-// that runs any work on shards, or on every worker of the pool.
+// that runs any work on shards, or on every worker of the pool. node.Node.Health warns of a node that
+// does not. With [Options.PerKey], any nodes may call Run.
 //
-// Run blocks until ctx ends or the node stops, and then until all tasks have returned. It returns the
-// cause of ctx or node.ErrClosed. It fails at once with node.ErrInvalid if fn is nil, and with
-// node.ErrConflict if the set already runs on this node. In a pool, Run returns node.ErrClosed as soon
-// as node.Node.HandOver has moved its tasks, while the node still serves requests.
+// Run blocks until ctx ends or the node stops, and then until all tasks have returned or were
+// fenced by [Set.Restart]. It returns the cause of ctx or node.ErrClosed. It fails at once with
+// node.ErrInvalid if fn is nil, and with node.ErrConflict if the set already runs on this node. In
+// a pool or with PerKey, Run returns node.ErrClosed as soon as node.Node.HandOver has moved its
+// tasks, while the node still serves requests.
 //
 // # Cancellation
 //
 // The context of fn ends at once if the node loses the key. All other stops are planned: the key
-// moves, is deleted or gets another value, or ctx ends. The task's running requests then get half of
-// Config.DrainTimeout to finish, and the context ends after them. fn must return promptly, because
-// the key's next run waits for it, and so does the handover of its shard or partition.
+// moves, is deleted, paused, restarted or idle, or gets another value, or ctx ends. The task's
+// running requests then get Config.DrainTimeout to finish, and the context ends after them.
+//
+// The run stays valid until fn returns, so fn can finish a batch and save its state. The key's next
+// run waits for that on whichever node it is, and other keys do not. Only a stopping node limits
+// the wait, to one and a half times DrainTimeout for the requests and fn together. Health names a
+// run that is overdue: its stop has taken DrainTimeout, of which fn has had at least half.
 //
 // # Results of fn
 //
-// After an error or a panic, fn runs again with a backoff of 100 ms to 10 s. A stored value that is
-// not a T counts as an error. If fn returns nil, it does not run again until the key moves or gets
-// another value. Its context and its handler stay in use until then.
+// After an error or a panic, fn runs again with a backoff of 100 ms to 10 s, which is shortened by
+// up to half at random. A stored value that is not a T counts as an error. An error after the
+// context has ended is logged and counted, unless it is that of the context. If fn returns nil, it
+// does not run again until the key moves, restarts or gets another value. Its context and its
+// handler stay in use until then.
 func (s *Set[T]) Run(ctx context.Context, fn func(context.Context, *Task[T]) error) error {
 	l := s.local
 	if fn == nil {
@@ -43,37 +53,42 @@ func (s *Set[T]) Run(ctx context.Context, fn func(context.Context, *Task[T]) err
 		return fmt.Errorf("run task set %q: %w: the set already runs on this node", l.name, node.ErrConflict)
 	}
 	defer l.running.Store(false)
-	return l.run(ctx, s.opts.Pool, func(r *run, key string, data []byte) error {
-		value, err := decode[T](data)
+	work := func(r *run) (err error) {
+		t := &Task[T]{Key: r.supervisor.key, run: r}
+		if data := r.supervisor.value; data != nil {
+			t.Value, err = decode[T](data)
+		}
 		if err != nil {
 			return err
 		}
-		return fn(r.ctx, &Task[T]{Key: key, Value: value, run: r})
-	})
+		return fn(r.ctx, t)
+	}
+	c := &runCall{localSet: l, opts: s.opts, work: work, starting: newLimit(s.opts.MaxStarting), onDemand: newLimit(s.opts.MaxOnDemand)}
+	return c.runPlacements(ctx)
 }
 
-// A workFunc decodes a value and calls the user's function.
-type workFunc func(r *run, key string, value []byte) error
+// A runCall is one call of Set.Run.
+type runCall struct {
+	*localSet
+	opts       *Options
+	work       func(*run) error // decodes the value and calls the user's function
+	starting   limit            // see Options.MaxStarting
+	onDemand   limit            // see Options.MaxOnDemand
+	background sync.WaitGroup   // the goroutines that can outlast a runner
+}
 
-// run works under each successive placement. preferred is Options.Pool.
-func (s *localSet) run(ctx context.Context, preferred *pool.Pool, work workFunc) error {
-	var proposing sync.WaitGroup
-	defer proposing.Wait()
+// runPlacements works under each successive placement.
+func (c *runCall) runPlacements(ctx context.Context) error {
+	defer c.background.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	proposing.Go(func() { s.propose(ctx, definitionOf(preferred)) }) // Stops when run returns.
+	c.background.Go(func() { c.propose(ctx, c.opts.definition()) }) // Stops with ctx.
 	for {
-		current, err := s.awaitPlacement(ctx)
+		current, err := c.awaitPlacement(ctx)
 		if err != nil {
 			return err
 		}
-		p := current.pool
-		if definitionOf(p) == definitionOf(preferred) {
-			p = preferred
-		}
-		r := &runner{localSet: s, work: work, pool: p, route: routeOf(s.n, p), mirrors: map[int]*mirror{}}
-		s.runner.Store(r)
-		err = r.runUnder(ctx, current)
+		err = c.runUnder(ctx, current)
 		if current.life.Err() == nil {
 			return err
 		}
@@ -82,30 +97,45 @@ func (s *localSet) run(ctx context.Context, preferred *pool.Pool, work workFunc)
 
 // A runner runs this node's tasks under one placement.
 type runner struct {
-	*localSet
-	work     workFunc
-	pool     *pool.Pool // nil for the owners of shards
-	route    call.Route
-	watchers sync.WaitGroup
+	*runCall
+	pool        *pool.Pool     // nil unless the set runs in a pool
+	worker      *worker        // nil unless the set runs with PerKey
+	keysChanged syncx.Notifier // fires when a mirror advances or a holder starts
 
 	mu      sync.Mutex      // guards mirrors, and the users of each mirror
 	mirrors map[int]*mirror // by shard
 }
 
-// runUnder returns when ctx or the placement has ended, and all tasks have returned.
-func (r *runner) runUnder(ctx context.Context, p *placement) error {
-	defer r.watchers.Wait()
+// runUnder returns when ctx or the placement has ended, and only leftovers still run.
+func (c *runCall) runUnder(ctx context.Context, p *placement) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	defer context.AfterFunc(p.life, func() { cancel(node.ErrHandedOver) })() // Runs at most once.
-	if r.pool == nil {
-		return r.n.Own(ctx, nil, func(ctx context.Context, o node.Ownership) error {
-			return r.hold(ctx, o, keyGroup{index: o.Shard().ID() - 1, of: r.shards})
+	defer context.AfterFunc(p.life, func() { cancel(cmp.Or(context.Cause(c.rt.Ctx), node.ErrHandedOver)) })() // Runs at most once.
+	r := &runner{runCall: c, pool: p.pool, mirrors: map[int]*mirror{}}
+	if nameOf(p.pool) == nameOf(c.opts.Pool) {
+		r.pool = c.opts.Pool
+	}
+	if p.plan != nil {
+		r.worker = newWorker(ctx, r, p.plan)
+	}
+	c.runner.Store(r)
+	switch {
+	case r.worker != nil:
+		return r.worker.run(ctx)
+	case r.pool != nil:
+		c.background.Go(func() { r.admitOldWorkers(ctx) }) // Stops with ctx.
+		return r.pool.Serve(ctx, func(ctx context.Context, part *pool.Partition) error {
+			return r.hold(ctx, r.scopeOf(part, keyGroup{index: part.Index(), of: part.Of()}))
 		})
 	}
-	return r.pool.Serve(ctx, func(ctx context.Context, part *pool.Partition) error {
-		return r.hold(ctx, part, keyGroup{index: part.Index(), of: part.Of()})
+	return r.n.Own(ctx, nil, func(ctx context.Context, o node.Ownership) error {
+		return r.hold(ctx, r.scopeOf(o, keyGroup{index: o.Shard().ID() - 1, of: r.shards}))
 	})
+}
+
+func (r *runner) scopeOf(h node.Hold, keys keyGroup) scope {
+	admitted, beforeHandover := routeOf(r.n, r.pool).Callback(h)
+	return scope{keys: keys, hold: h, lost: admitted.Lost(), attach: admitted.Attach, beforeHandover: beforeHandover}
 }
 
 // A keyGroup is the keys of a shard or a partition: those whose hash modulo of is index.
@@ -115,13 +145,13 @@ func (g keyGroup) contains(key string) bool { return groupOf(key, g.of) == g.ind
 
 func groupOf(key string, groups int) int { return int(xxhash.Sum64String(key) % uint64(groups)) }
 
-// hold runs the tasks of an ownership or a partition until ctx ends.
-func (r *runner) hold(ctx context.Context, h node.Hold, keys keyGroup) error {
+// hold runs the tasks of a scope until ctx ends or its handover begins.
+func (r *runner) hold(ctx context.Context, sc scope) error {
 	for {
-		m := r.acquireMirror(keys.index%r.shards + 1)
-		err := m.runTasks(ctx, h, keys)
+		m := r.acquireMirror(sc.keys.index%r.shards + 1)
+		err := m.runTasks(ctx, sc)
 		r.releaseMirror(m)
-		if !syncx.Sleep(ctx, retryInterval) {
+		if errors.Is(err, node.ErrHandedOver) || !syncx.Sleep(ctx, retryInterval) {
 			return nil
 		}
 		// The node reports an outage itself, and the backoff of Own would delay the recovery.
@@ -140,10 +170,17 @@ func (r *runner) acquireMirror(shard int) *mirror {
 	if m == nil || m.life.Err() != nil {
 		m = newMirror(r, r.n.ShardAt(shard))
 		r.mirrors[shard] = m
-		r.watchers.Go(m.follow) // Stops after the mirror's last user.
+		r.background.Go(m.follow) // Stops after the mirror's last user.
 	}
 	m.users++
 	return m
+}
+
+// retainMirror adds a user to a mirror that has a user.
+func (r *runner) retainMirror(m *mirror) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	m.users++
 }
 
 func (r *runner) releaseMirror(m *mirror) {
@@ -166,7 +203,7 @@ func (s *localSet) holderOf(key string) *holder {
 		return nil
 	}
 	r.mu.Lock()
-	m := r.mirrors[s.n.Shard(key).ID()]
+	m := r.mirrors[groupOf(key, s.shards)+1]
 	r.mu.Unlock()
 	if m == nil {
 		return nil
@@ -174,4 +211,26 @@ func (s *localSet) holderOf(key string) *holder {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.bucketOfLocked(key).holderOf(key)
+}
+
+func (r *runner) allMirrors() []*mirror {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Collect(maps.Values(r.mirrors))
+}
+
+// allHolders returns this node's holders that have not stopped.
+func (s *localSet) allHolders() (holders []*holder) {
+	r := s.runner.Load()
+	if r == nil {
+		return nil
+	}
+	for _, m := range r.allMirrors() {
+		m.mu.Lock()
+		for _, b := range m.buckets {
+			holders = append(holders, b.holders...)
+		}
+		m.mu.Unlock()
+	}
+	return holders
 }

@@ -16,6 +16,12 @@ var (
 	// ErrDeleted means that the key was removed from the set. A task that is not running at that
 	// moment never learns of it, so do not rely on this cause for cleanup.
 	ErrDeleted = errors.New("the task was deleted")
+	// ErrPaused means that [Set.Pause] has paused the key.
+	ErrPaused = errors.New("the task is paused")
+	// ErrRestarted means that [Set.Restart] has asked for another run.
+	ErrRestarted = errors.New("the task is being restarted")
+	// ErrIdle means that a task on demand has had no request for [Options.IdleTimeout].
+	ErrIdle = errors.New("the task is idle")
 )
 
 // A Task is one run of a key. Only [Set.Run] creates it. Its methods are safe for concurrent use.
@@ -34,45 +40,61 @@ type Task[T any] struct {
 var _ node.Hold = (*Task[int])(nil)
 
 // Serve makes h the handler of the key's requests from [Set.Forward], until the run ends. Requests
-// wait for the first call, so load the key's state before it. A later call replaces the handler. The
-// handler runs concurrently with the task and with itself. Serve does not block, and panics if h is nil.
+// wait for the first call, so load the key's state before it. A later call replaces the handler.
+// The handler runs concurrently with the task and with itself. Serve does not block, and panics if
+// h is nil.
 func (t *Task[T]) Serve(h http.Handler) {
 	if h == nil {
 		panic("task: Serve needs a handler")
 	}
-	s := t.run.slot
+	s := t.run.supervisor
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t.run.handler = h
-	if t.run.cause == nil {
-		s.changed.Notify()
+	t.run.advanceLocked(started)
+	s.changed.Notify()
+}
+
+// Started says that the task no longer counts toward [Options.MaxStarting]. A task that neither serves
+// nor returns must call it, or it keeps other tasks from starting. Further calls do nothing.
+func (t *Task[T]) Started() { t.run.markStarted() }
+
+// Go runs fn in a goroutine, with the task's context. The run lasts until fn has returned, so the
+// key's next run waits for fn. An error or a panic in fn fails only this run: the run stops with
+// that cause, and is retried as after an error of the task's function. Go does nothing once the run
+// has ended, and panics if fn is nil.
+func (t *Task[T]) Go(fn func(context.Context) error) {
+	if fn == nil {
+		panic("task: Go needs a function")
 	}
+	t.run.spawn(fn)
 }
 
 // Stopping returns a channel that is closed when the task admits no more requests. A long request,
 // such as a stream, should end then, because the stop and all new requests wait for it.
 func (t *Task[T]) Stopping() <-chan struct{} { return t.run.stopping.Done() }
 
-// Token returns the fencing token. It is larger than the key's tokens on all earlier nodes.
-// Successive runs on one node may have the same token. Tokens of different keys are not comparable.
-func (t *Task[T]) Token() node.Token { return t.run.slot.holder.token() }
+// Token returns the fencing token. It is larger than the tokens of all earlier runs of the key,
+// also on this node. Tokens of different keys are not comparable.
+func (t *Task[T]) Token() node.Token { return t.run.token }
 
 // Check returns nil while this node holds the key, and node.ErrLost or node.ErrNotHeld afterwards.
 // During a planned stop it returns nil until the task's function has returned, so that the function
 // can finish the work that it has started.
-func (t *Task[T]) Check() error { return t.run.check() }
+func (t *Task[T]) Check() error { return t.run.Check() }
 
 // Done returns a channel that is closed when the task's context ends.
 func (t *Task[T]) Done() <-chan struct{} { return t.run.ctx.Done() }
 
 // Context returns a context that ends with parent or with the task's context. See node.Hold.
-func (t *Task[T]) Context(parent context.Context) context.Context { return t.run.context(parent) }
+func (t *Task[T]) Context(parent context.Context) context.Context { return t.run.Context(parent) }
 
-// Unwrap returns the holds that the task runs under, for node.Shard.Guarded. Do not release them.
+// Unwrap returns the holds that the task runs under, for node.Shard.Guarded. They guard the run
+// only together. Do not release them.
 func (t *Task[T]) Unwrap() []node.Hold {
 	if t == nil || t.run == nil {
 		return nil
 	}
-	h := t.run.slot.holder
-	return []node.Hold{h.hold, h.mirror.gate}
+	h := t.run.supervisor.holder
+	return []node.Hold{h.hold, h.mirror.gate, t.run}
 }

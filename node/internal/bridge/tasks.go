@@ -39,7 +39,8 @@ type TaskRange struct {
 // A TaskAnswer describes the selected tasks that the node holds, or that are still stopping there.
 type TaskAnswer struct {
 	Tasks []TaskReport `json:"tasks"`
-	// These fields count all of the set's tasks on the node.
+	// These fields count all of the set's tasks on the node. All but Failing are set only if the
+	// question selects nothing.
 	Held     int            `json:"held"`
 	Failing  int            `json:"failing"`
 	OnDemand int            `json:"on_demand,omitempty"`

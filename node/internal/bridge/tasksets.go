@@ -20,6 +20,10 @@ type TaskStats struct {
 
 // Tasks is what package task shares with the other features of a node.
 type Tasks struct {
+	// OnResult, if set before a set runs, gets the first error of each run, or nil, when the run's function
+	// and goroutines have returned. The error of an ended context does not count. It must not block.
+	OnResult func(set string, err error)
+
 	stats  sync.Map // from a set's name to its func() TaskStats
 	paused sync.Map // has a taskID as each key
 }

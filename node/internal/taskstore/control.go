@@ -12,8 +12,8 @@ import (
 // ErrNoKey is the error for a key that is not in the set.
 var ErrNoKey = fmt.Errorf("%w: the key is not in the set", node.ErrNotFound)
 
-// Pause pauses a key. It returns ErrNoKey for a key that cannot run, and errors.ErrUnsupported while the
-// cluster's format is too old.
+// Pause pauses a key. It returns ErrNoKey for a key that cannot run, and errors.ErrUnsupported
+// while the cluster's format is too old.
 func (s *Store) Pause(ctx context.Context, key string) error {
 	if err := s.checkKnown(ctx, key); err != nil {
 		return err

@@ -8,8 +8,8 @@ import (
 
 // This file serves clusters that still have processes of release 0.5.0.
 
-// RestorePause reports whether a key is paused although its record no longer says so, and then corrects
-// that record. Release 0.5.0 knows no pauses, so its Put and Replace overwrite the prefix.
+// RestorePause reports whether a key is paused although its record no longer says so, and then
+// corrects that record. Release 0.5.0 knows no pauses, so its Put and Replace overwrite the prefix.
 func (s *Store) RestorePause(ctx context.Context, key string) (paused bool, _ error) {
 	for shard := s.n.Shard(key); ; {
 		pause, err := GetOrZero(ctx, shard, s.pauses+key)

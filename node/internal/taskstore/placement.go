@@ -49,7 +49,8 @@ type Assignment struct {
 	Next string `json:"next,omitempty"`
 }
 
-// ParseAssignment decodes an assignment. Anything else gives the zero value, which the planner replaces.
+// ParseAssignment decodes an assignment. Anything else gives the zero value, which the planner
+// replaces.
 func ParseAssignment(stored []byte) (a Assignment) {
 	if json.Unmarshal(stored, &a) != nil {
 		return Assignment{}

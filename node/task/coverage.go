@@ -1,0 +1,112 @@
+package task
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/bridge"
+	"github.com/oarlock/oarlock/node/pool"
+)
+
+// Shards and partitions go to every node that runs any work on them. If such a node does not run
+// this set, as beside a canary, its keys run nowhere. The leader of the set's election looks for
+// those nodes.
+
+const (
+	// coveragePause is the least time between two checks. A node is reported if both find it, so that a
+	// process that is starting or stopping causes no warning.
+	coveragePause = 2 * time.Second
+	// coverageInterval is the time between two checks while nothing is wrong and nothing moves.
+	coverageInterval = 20 * time.Second
+	// maxAsking is how many nodes are asked at the same time.
+	maxAsking = 16
+)
+
+// watchCoverage keeps the set's warning in Health up to date, until ctx ends.
+func (s *localSet) watchCoverage(ctx context.Context) {
+	defer s.rt.Failures.SetWarning(s.workOf(""), "")
+	var suspects []string
+	for syncx.Sleep(ctx, coveragePause) {
+		moved := s.rerouted.Next()
+		absent := s.notRunning(ctx, s.expectedNodes(ctx))
+		confirmed := slices.DeleteFunc(suspects, func(id string) bool { return !slices.Contains(absent, id) })
+		s.rt.Failures.SetWarning(s.workOf(""), s.coverageWarning(confirmed))
+		suspects = absent
+		if len(suspects) == 0 {
+			syncx.SleepOrWake(ctx, moved, coverageInterval)
+		}
+	}
+}
+
+// expectedNodes returns the sorted UUIDs of the nodes to which the placement gives keys without
+// asking.
+func (s *localSet) expectedNodes(ctx context.Context) (ids []string) {
+	switch p := s.placement.Load(); {
+	case p == nil, p.plan != nil:
+	case p.pool != nil:
+		for id := range workersOf(p.pool) {
+			ids = append(ids, id)
+		}
+	default:
+		for shard := range s.n.Shards() {
+			if owner, _, err := s.n.Owner(ctx, shard.ID()); err == nil {
+				ids = append(ids, owner.ID)
+			}
+		}
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
+// notRunning reduces ids to the nodes which answer that they do not run the set.
+func (s *localSet) notRunning(ctx context.Context, ids []string) []string {
+	var asking errgroup.Group
+	asking.SetLimit(maxAsking)
+	question, _ := json.Marshal(bridge.TaskQuestion{Keys: [][]byte{{}}}) // The empty key selects no task.
+	for i, id := range ids {
+		asking.Go(func() error { // Stops at the request timeout.
+			var a bridge.TaskAnswer
+			answer, err := s.n.Ask(ctx, id, bridge.TaskTopic(s.name), question)
+			absent := errors.Is(err, node.ErrNotFound) || json.Unmarshal(answer, &a) == nil && a.NotRunning
+			if !absent {
+				ids[i] = ""
+			}
+			return nil
+		})
+	}
+	_ = asking.Wait() // No call returns an error.
+	return slices.DeleteFunc(ids, func(id string) bool { return id == "" })
+}
+
+func (s *localSet) coverageWarning(ids []string) string {
+	if len(ids) == 0 {
+		return ""
+	}
+	nodes := ids[0]
+	for m := range s.n.Members() {
+		if m.ID == ids[0] {
+			nodes = m.Label()
+		}
+	}
+	if len(ids) > 1 {
+		nodes += fmt.Sprintf(" and %d more", len(ids)-1)
+	}
+	return fmt.Sprintf("task set %q does not run on node %s, so the keys that are placed there wait: run the set on every node, or use PerKey", s.name, nodes)
+}
+
+// workersOf yields the UUIDs of a pool's workers, each with the newest format that it supports.
+func workersOf(p *pool.Pool) iter.Seq2[string, uint32] {
+	type roster interface {
+		Workers(yield func(id string, format uint32) bool)
+	}
+	return routeOf(nil, p).(roster).Workers
+}

@@ -1,0 +1,72 @@
+package task_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base/keyspace"
+	"github.com/oarlock/oarlock/node/internal/scenario/harness"
+)
+
+const gateKey = keyspace.TaskGates + "tenants"
+
+// registerOldWorker stores the record of a worker of release 0.5.0 that takes no partitions.
+func (f *fleet) registerOldWorker(i int) {
+	harness.MustPut(f.t, f.Node(i).Shard(f.pool), "oarlock/pool/"+f.pool+"/worker/old", `{"weight":1,"state":"leaving"}`)
+}
+
+// withSlowRun runs a test in a pool in which the run of one key does not return before release is
+// called.
+func withSlowRun(t *testing.T, test func(t *testing.T, f *fleet, slow *taskRun, release func())) {
+	withFleet(t, "workers", func(t *testing.T, f *fleet) {
+		release := f.slowStop("key-0")
+		f.startAll()
+		test(t, f, f.running(f.fill(1)[0]), release)
+	})
+}
+
+// An old worker that joins finds the gate sealed for exactly as long as a key is locked.
+func TestOldWorker_JoinsLater(t *testing.T) {
+	withSlowRun(t, func(t *testing.T, f *fleet, slow *taskRun, release func()) {
+		admitsOld := func() bool {
+			gate, err := f.Node(0).Shard(slow.Key).Get(t.Context(), gateKey)
+			return err == nil && string(gate.Value) == f.pool
+		}
+		harness.WantErr(t, "HandOver", f.Node(slow.node).HandOver(harness.Within(t, 2*time.Second)), context.DeadlineExceeded)
+		f.registerOldWorker(0)
+		time.Sleep(3 * time.Second)
+		if admitsOld() {
+			t.Error("the gate admits an old worker while a key is locked")
+		}
+		release()
+		f.Await("an open gate", admitsOld)
+	})
+}
+
+// A run does not outlast its partition if an old worker has passed the gate.
+func TestOldWorker_HoldsGate(t *testing.T) {
+	withSlowRun(t, func(t *testing.T, f *fleet, slow *taskRun, _ func()) {
+		must(t, errorOf(f.Node(0).Shard(slow.Key).RLock(t.Context(), gateKey, nil)))
+		must(t, f.at(0).pool.Resize(t.Context(), 12))
+		f.Await("the end of the partition", func() bool { return slow.Unwrap()[0].Check() != nil })
+		time.Sleep(time.Millisecond)
+		harness.WantErr(t, "Check beside an old worker", slow.Check(), node.ErrLost)
+	})
+}
+
+// Beside a registered old worker, the partition waits for a slow run, also beyond DrainTimeout.
+func TestOldWorker_Registered(t *testing.T) {
+	withSlowRun(t, func(t *testing.T, f *fleet, slow *taskRun, release func()) {
+		f.registerOldWorker(0)
+		must(t, f.at(0).pool.Resize(t.Context(), 12))
+		<-slow.Done()
+		time.Sleep(20 * time.Second)
+		if err := slow.Unwrap()[0].Check(); err != nil {
+			t.Errorf("the partition did not wait: %v", err)
+		}
+		release()
+		f.wantAnswer(0, slow.Key, "", "v")
+	})
+}

@@ -1,0 +1,175 @@
+package task
+
+import (
+	"context"
+	"encoding/json"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base/keyspace"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
+	"github.com/oarlock/oarlock/node/internal/taskstore"
+)
+
+// A registration is the ephemeral record of a node that runs a set with PerKey.
+type registration struct {
+	Session node.Token `json:"session"`
+	Leaving bool       `json:"leaving,omitempty"` // the node's keys should move away
+}
+
+// A storedAssignment is an assignment with the revision of its record.
+type storedAssignment struct {
+	taskstore.Assignment
+	revision node.Revision
+}
+
+// A plan is a node's copy of the registrations and assignments of a set with PerKey. It only tells
+// nodes which locks to request and where to send requests. A stale plan can delay a key, but not
+// run it twice.
+type plan struct {
+	set     *localSet
+	changed syncx.Notifier
+
+	mu          sync.RWMutex // guards the fields below
+	revision    node.Revision
+	workers     map[string]registration // by node UUID
+	workerIDs   []string                // the sorted keys of workers
+	assignments map[string]storedAssignment
+	held        map[string]int // the number of keys of each holder
+}
+
+func newPlan(s *localSet) *plan {
+	p := &plan{set: s}
+	p.reset()
+	return p
+}
+
+func (p *plan) reset() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.revision, p.workerIDs = 0, nil
+	p.workers, p.assignments, p.held = map[string]registration{}, map[string]storedAssignment{}, map[string]int{}
+}
+
+// follow keeps the plan up to date until ctx ends.
+func (p *plan) follow(ctx context.Context) {
+	_ = p.set.retry(ctx, "watch the plan", func(ctx context.Context) error {
+		p.reset()
+		for e, err := range p.set.store.PlanShard().Watch(ctx, keyspace.TaskPlan(p.set.name), &node.WatchOptions{Initial: true, Relist: true}) {
+			if err != nil {
+				return err
+			}
+			key := p.apply(e)
+			if r := p.set.runner.Load(); key != "" && r != nil && r.worker != nil {
+				r.worker.followAssignment(key)
+			}
+			if !e.More {
+				p.changed.Notify()
+			}
+		}
+		return nil
+	})
+}
+
+// apply applies an event, and returns the key whose assignment has changed, if any.
+func (p *plan) apply(e node.Event) (key string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !e.More {
+		p.revision = e.Revision
+	}
+	if id, ok := strings.CutPrefix(e.Record.Key, keyspace.TaskWorkers(p.set.name)); ok {
+		var r registration
+		delete(p.workers, id)
+		if e.Type == node.EventPut && json.Unmarshal(e.Record.Value, &r) == nil {
+			p.workers[id] = r
+		}
+		p.workerIDs = slices.Sorted(maps.Keys(p.workers))
+	}
+	key, ok := strings.CutPrefix(e.Record.Key, keyspace.TaskAssignments(p.set.name))
+	if !ok {
+		return ""
+	}
+	if former, ok := p.assignments[key]; ok {
+		delete(p.assignments, key)
+		p.held[former.Holder]--
+		if p.held[former.Holder] == 0 {
+			delete(p.held, former.Holder)
+		}
+	}
+	if e.Type == node.EventPut {
+		a := taskstore.ParseAssignment(e.Record.Value)
+		p.assignments[key] = storedAssignment{a, e.Record.Mod}
+		p.held[a.Holder]++
+	}
+	return key
+}
+
+func (p *plan) assignment(key string) storedAssignment {
+	p.mu.RLock()
+	defer p.mu.RUnlock()
+	return p.assignments[key]
+}
+
+// snapshot returns copies of the plan's records.
+func (p *plan) snapshot() (map[string]registration, map[string]storedAssignment) {
+	p.mu.RLock()
+	defer p.mu.RUnlock()
+	return maps.Clone(p.workers), maps.Clone(p.assignments)
+}
+
+// holds evaluates a condition under p.mu.
+func (p *plan) holds(condition func() bool) bool {
+	p.mu.RLock()
+	defer p.mu.RUnlock()
+	return condition()
+}
+
+// await waits until a condition holds under p.mu. It fails if ctx ends first.
+func (p *plan) await(ctx context.Context, condition func() bool) error {
+	for {
+		changed := p.changed.Next()
+		if p.holds(condition) {
+			return nil
+		}
+		if err := await(ctx, changed); err != nil {
+			return err
+		}
+	}
+}
+
+func (p *plan) awaitRevision(ctx context.Context, revision node.Revision) error {
+	return p.await(ctx, func() bool { return p.revision >= revision })
+}
+
+// staying returns the workers that are not leaving.
+func (p *plan) staying() []string {
+	p.mu.RLock()
+	defer p.mu.RUnlock()
+	return slices.DeleteFunc(slices.Clone(p.workerIDs), func(id string) bool { return p.workers[id].Leaving })
+}
+
+// Candidates returns the key's holder, and a random worker that may have a newer plan. Any worker can
+// answer for a key without a holder, so the key's hash chooses the first candidate then.
+func (p *plan) Candidates(key string) []string {
+	p.mu.RLock()
+	defer p.mu.RUnlock()
+	first, count := p.assignments[key].Holder, len(p.workerIDs)
+	if count == 0 {
+		return []string{first}
+	}
+	if first == "" {
+		first = p.workerIDs[groupOf(key, count)]
+	}
+	return []string{first, p.workerIDs[rand.IntN(count)]}
+}
+
+func (p *plan) Group(key string) int     { return int(xxhash.Sum64String(key)) }
+func (p *plan) Served(string, string)    {}
+func (p *plan) Changed() <-chan struct{} { return p.changed.Next() }

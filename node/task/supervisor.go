@@ -1,0 +1,205 @@
+package task
+
+import (
+	"context"
+	"sync"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
+)
+
+// A supervisor runs one key with one value, again after each failure, until it is retired.
+type supervisor struct {
+	holder *holder
+	key    string
+	value  []byte  // nil for a task on demand
+	demand *demand // nil for a key of the set
+	// lockedByFormer means that a former holder's run may have the key's lock. It is used only between
+	// runs.
+	lockedByFormer bool
+	// changed fires when the supervisor or its run changes in a way that something may wait for.
+	changed syncx.Notifier
+
+	mu        sync.Mutex // guards the fields below, and those that run and demand list
+	retired   bool
+	interrupt context.CancelFunc // ends a wait between runs; nil if there is none
+	attempts  base.Runs
+	current   *run // nil before the first run
+}
+
+// attempt runs the task once, and then starts the next attempt. Each attempt has its own goroutine,
+// because the task may end that goroutine with runtime.Goexit, or never return it.
+func (s *supervisor) attempt() {
+	r := s.begin()
+	if r == nil {
+		s.finish()
+		return
+	}
+	defer func() {
+		if r.endWhenQuiet() {
+			s.conclude(r)
+		}
+	}()
+	if r.awaitTurn() {
+		defer r.markStarted()
+		r.call(func(context.Context) error { return s.holder.runner.work(r) })
+	}
+}
+
+// begin waits until no earlier run of the key is valid, and returns the next run. It returns nil if
+// the supervisor must end.
+func (s *supervisor) begin() *run {
+	token, lock, err := s.acquire()
+	s.mu.Lock()
+	if err != nil || s.retired || s.holder.active.Err() != nil {
+		s.mu.Unlock()
+		unlock(lock)
+		return nil
+	}
+	defer s.mu.Unlock()
+	r := &run{supervisor: s, token: token}
+	r.ctx, r.cancel = context.WithCancelCause(s.holder.values)
+	if lock != nil {
+		r.adoptLocked(lock)
+		s.holder.runner.worker.yieldOnRevoke(r, lock)
+	}
+	s.current = r
+	s.changed.Notify()
+	return r
+}
+
+// acquire returns the token of the next run, and with PerKey its lock.
+func (s *supervisor) acquire() (_ node.Token, lock *node.Lock, err error) {
+	runner := s.holder.runner
+	if leftover := runner.leftovers.of(s.key); leftover != nil {
+		err = s.persist("wait for an earlier run", leftover.awaitEnd)
+	}
+	if err == nil && s.lockedByFormer {
+		err = s.persist("wait for an earlier run", s.awaitFormerRun)
+	}
+	if err != nil {
+		return 0, nil, err
+	}
+	if runner.worker == nil {
+		token, err := s.holder.epochToken()
+		return token, nil, err
+	}
+	err = s.persist("lock a key", func(ctx context.Context) (err error) {
+		lock, err = runner.worker.lockKey(ctx, s)
+		return err
+	})
+	if err != nil {
+		return 0, nil, err
+	}
+	return lock.Token(), lock, nil
+}
+
+// persist repeats a step until it succeeds or the supervisor is retired.
+func (s *supervisor) persist(what string, step func(context.Context) error) error {
+	ctx, cancel := s.untilRetired()
+	defer cancel()
+	return s.holder.runner.retry(ctx, what, step)
+}
+
+// untilRetired returns the context of one wait. Most supervisors never wait, so they keep no context.
+func (s *supervisor) untilRetired() (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(s.holder.active)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.interrupt = cancel
+	if s.retired {
+		cancel()
+	}
+	return ctx, cancel
+}
+
+// conclude makes the replicas refuse a run that has ended, waits for its backoff, and continues
+// with the next attempt.
+func (s *supervisor) conclude(r *run) {
+	h := s.holder
+	unlock(r.lock)
+	h.runner.leftovers.remove(r)
+	switch {
+	case !r.called:
+	case h.detached.Load():
+		s.backOff(r)
+	default:
+		// A renewal for another key during the backoff serves this key too.
+		mark := h.epochs.renewals.Mark()
+		s.backOff(r)
+		_, _ = h.epochSince(mark) // After an error, the holder starts no more runs.
+	}
+	go s.attempt() // Stops after one run, or at once if the supervisor is retired.
+}
+
+func (s *supervisor) backOff(r *run) {
+	if r.failed() {
+		ctx, cancel := s.untilRetired()
+		defer cancel()
+		syncx.Sleep(ctx, r.backoff)
+	}
+}
+
+func (s *supervisor) finish() {
+	s.mu.Lock()
+	s.retired = true
+	s.attempts.Close()
+	s.endDemandLocked()
+	s.mu.Unlock()
+	s.holder.finish(s)
+}
+
+// retire begins a planned stop. It does not block.
+func (s *supervisor) retire(cause error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.retireLocked(cause)
+}
+
+func (s *supervisor) retireLocked(cause error) {
+	s.retired = true
+	if s.interrupt != nil {
+		s.interrupt()
+	}
+	if s.current != nil {
+		s.current.stopLocked(cause)
+	}
+	s.changed.Notify()
+}
+
+// restart retires the supervisor, and fences a run that was already stopping once that run is overdue.
+func (s *supervisor) restart() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if r := s.current; r != nil && r.stop != nil {
+		r.stop.fence.Fire()
+	}
+	s.retireLocked(ErrRestarted)
+}
+
+// liveRun returns the current run, or nil if it has ended.
+func (s *supervisor) liveRun() *run {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.current == nil || s.current.phase == ended {
+		return nil
+	}
+	return s.current
+}
+
+// await waits until a condition holds, which it evaluates under s.mu. It fails if ctx ends first.
+func (s *supervisor) await(ctx context.Context, holds func() bool) error {
+	for {
+		s.mu.Lock()
+		if holds() {
+			s.mu.Unlock()
+			return nil
+		}
+		changed := s.changed.Next()
+		s.mu.Unlock()
+		if err := await(ctx, changed); err != nil {
+			return err
+		}
+	}
+}
