@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"sync"
 
+	"github.com/oarlock/oarlock/node/internal/client/call"
 	"github.com/oarlock/oarlock/node/internal/client/forward/inflight"
 	"github.com/oarlock/oarlock/node/internal/taskstore"
 )
@@ -44,6 +45,7 @@ type admission struct {
 type admissionKey struct{}
 
 func (a *admission) attach(ctx context.Context) context.Context {
+	ctx = call.InForward(ctx, nil) // No handover waits for the handler, so its calls may wait for a handover.
 	return context.WithValue(a.holder.attach(ctx), admissionKey{}, a)
 }
 

@@ -38,6 +38,7 @@ func TestSet_Pause(t *testing.T) {
 		must(t, set.Pause(ctx, "a"))
 		wantCause(t, first, task.ErrPaused)
 		harness.MustPut(t, f.Node(0).Shard("a"), keyspace.Tasks("tenants")+"a", `"from 0.5.0"`)
+		time.Sleep(100 * time.Millisecond)
 		f.put("a", "put")
 		must(t, set.Replace(ctx, nil))
 		f.wantStatus(0, "a", http.StatusNotFound)

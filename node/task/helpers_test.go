@@ -53,7 +53,11 @@ type taskRun struct {
 }
 
 func withFleet(t *testing.T, pool string, test func(*testing.T, *fleet)) {
-	harness.Run(t, 3, &nodetest.Options{Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
+	withCluster(t, 3, &nodetest.Options{Shards: 2}, pool, test)
+}
+
+func withCluster(t *testing.T, nodes int, o *nodetest.Options, pool string, test func(*testing.T, *fleet)) {
+	harness.Run(t, nodes, o, func(t *testing.T, c *nodetest.Cluster) {
 		test(t, &fleet{Cluster: c, t: t, pool: pool, work: echo, instances: map[int]*instance{}, runs: map[string][]*taskRun{}})
 	})
 }

@@ -2,12 +2,14 @@ package task_test
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
 	"github.com/oarlock/oarlock/node"
 	"github.com/oarlock/oarlock/node/internal/base/keyspace"
 	"github.com/oarlock/oarlock/node/internal/scenario/harness"
+	"github.com/oarlock/oarlock/node/nodetest"
 )
 
 const gateKey = keyspace.TaskGates + "tenants"
@@ -68,5 +70,24 @@ func TestOldWorker_Registered(t *testing.T) {
 		}
 		release()
 		f.wantAnswer(0, slow.Key, "", "v")
+	})
+}
+
+// At format 5, a set with PerKey runs on shards, no key can be paused, and a shard waits for a slow run.
+func TestOldFormat(t *testing.T) {
+	held := &nodetest.Options{Shards: 2, Config: func(_ int, c *node.Config) { c.MaxFormat = 5 }}
+	withCluster(t, 3, held, perKey, func(t *testing.T, f *fleet) {
+		release := f.slowStop("key-0")
+		f.startAll()
+		slow := f.running(f.fill(1)[0])
+		harness.WantErr(t, "Pause", f.at(0).set.Pause(t.Context(), slow.Key), errors.ErrUnsupported)
+		time.AfterFunc(13*time.Second, func() {
+			if err := slow.Unwrap()[0].Check(); err != nil || inPool(slow.Task) {
+				t.Errorf("got %v and PerKey %v, want a valid ownership", err, inPool(slow.Task))
+			}
+			release()
+		})
+		f.stop(slow.node)
+		f.wantAnswer((slow.node+1)%3, slow.Key, "", "v")
 	})
 }

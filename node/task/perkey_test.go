@@ -113,3 +113,19 @@ func TestPerKey_PrepareFails(t *testing.T) {
 		f.awaitCounts(keys, 2, 2)
 	})
 }
+
+// No key starts while a node that lags behind may still run it on its shard.
+func TestPerKey_WaitsForGate(t *testing.T) {
+	withFleet(t, perKey, func(t *testing.T, f *fleet) {
+		gate, err := f.Node(1).Shard("a").RLock(t.Context(), gateKey, nil)
+		must(t, err)
+		f.start(0)
+		f.put("a", "v")
+		time.Sleep(2 * time.Second)
+		if f.starts("a") > 0 {
+			t.Error("the key started beside the former placement")
+		}
+		must(t, gate.Unlock(t.Context()))
+		f.awaitRun("a")
+	})
+}

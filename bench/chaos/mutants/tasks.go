@@ -1,0 +1,77 @@
+package main
+
+// taskMutants break the rules that keep the runs of a task's key apart.
+func taskMutants() []mutant {
+	const task = "node/task"
+	return []mutant{{
+		name: "next-holder-ignores-key-locks", pkg: task,
+		testPkg: task, run: "TestMove_SlowStop/Shards", check: "while it runs on node",
+		from: "err == nil && s.lockedByFormer",
+		to:   "false",
+	}, {
+		name: "key-lock-is-unguarded", pkg: task,
+		testPkg: task, run: "TestHolder_Guards", check: "a key's lock after the hold",
+		from: "h.guarded().Lock(ctx, r.supervisor.lockName(), nil)",
+		to:   "h.mirror.shard.Lock(ctx, r.supervisor.lockName(), nil)",
+	}, {
+		name: "epoch-is-unguarded", pkg: task,
+		testPkg: task, run: "TestHolder_Guards", check: "a token after the hold",
+		from: "h.guarded().RLock(ctx, name, nil)",
+		to:   "h.mirror.shard.RLock(ctx, name, nil)",
+	}, {
+		name: "former-holders-epoch-stays", pkg: task,
+		testPkg: task, run: "TestHolder_Guards", check: "the former holder's epoch",
+		from: "earlier.Token >= token",
+		to:   "true",
+	}, {
+		name: "restart-keeps-its-epoch", pkg: task,
+		testPkg: task, run: "TestGuarded_LateWrite/Shards", check: "has token",
+		from: "h.epochs.renewals.Mark()",
+		to:   "uint64(0)",
+	}, {
+		name: "epoch-is-not-released", pkg: task,
+		testPkg: task, run: "TestGuarded_LateWrite/Shards", check: "of the superseded run",
+		from: "last.Unlock(ctx) == nil",
+		to:   "true",
+	}, {
+		name: "placed-key-is-shared", pkg: task,
+		testPkg: task, run: "TestMove_SlowStop/PerKey", check: "while it runs on node",
+		from: "m.shard.Lock(ctx, s.lockName(), nil)",
+		to:   "m.shard.RLock(ctx, s.lockName(), nil)",
+	}, {
+		name: "per-key-shares-the-gate", pkg: task,
+		testPkg: task, run: "TestPerKey_WaitsForGate", check: "beside the former placement",
+		from: "g.placement = perKeyPlacement",
+		to:   `g.placement = ""`,
+	}, {
+		name: "lost-run-is-not-awaited", pkg: task,
+		testPkg: task, run: "TestRun_SlowAfterLoss", check: "while it runs on node",
+		from: "leftover != nil",
+		to:   "false",
+	}, {
+		name: "gate-is-not-sealed", pkg: task,
+		testPkg: task, run: "TestOldWorker_JoinsLater", check: "admits an old worker",
+		from: "[]byte(g.placement+sealSuffix)",
+		to:   "[]byte(g.placement)",
+	}, {
+		name: "seal-ends-early", pkg: task,
+		testPkg: task, run: "TestOldWorker_JoinsLater", check: "admits an old worker",
+		from: "len(locked) > 0",
+		to:   "len(locked) < 0",
+	}, {
+		name: "old-gate-holder-is-ignored", pkg: task,
+		testPkg: task, run: "TestOldWorker_HoldsGate", check: "Check beside an old worker",
+		from: "len(p.Value) == 0",
+		to:   "false",
+	}, {
+		name: "old-worker-is-ignored", pkg: task,
+		testPkg: task, run: "TestOldWorker_Registered", check: "did not wait",
+		from: "format < base.TaskKeysFormat",
+		to:   "format > base.TaskKeysFormat",
+	}, {
+		name: "old-write-ends-a-pause", pkg: task,
+		testPkg: task, run: "TestSet_Pause/Shards", check: "paused keys, want",
+		from: "paused[key] && !record.Paused",
+		to:   "false",
+	}}
+}
