@@ -227,6 +227,7 @@ var levels = [][]string{
 	{"client/router", "shard/worker", "client/forward/inflight"},
 	{"client/session", "client/feed", "client/forward", "client/call", "cluster/balance", "cluster/planner", "storage/backup", "client/ratelimit"},
 	{"cluster/reconcile", "cluster/departure"},
+	{"cluster/recovery"},
 	{"bridge"},
 }
 

@@ -10,13 +10,15 @@ import (
 )
 
 // An Importer writes the first state of a shard in a new cluster from exported jobs and records.
-// The state has no claim, sessions, locks or history. It is not safe for concurrent use.
+// The state has no history, and no claim, sessions or locks unless [Importer.Holds] adds them. An
+// Importer is not safe for concurrent use.
 type Importer struct {
 	db       *pebble.DB
 	gen      generationPrefix
 	batch    *pebble.Batch
 	start    Summary
 	key, val []byte
+	sessions map[Token]Token // the new IDs of the sessions that Holds has added
 }
 
 // NewImporter begins the state of a replica that has no data in db. The state gets the Version,
@@ -52,13 +54,21 @@ func (im *Importer) Job(x ExportedJob) error {
 	return im.set()
 }
 
-// Record adds a record, which must not be ephemeral. Its Mod becomes the state's revision, so that
-// no Mod from the old cluster matches it.
+// Record adds a record, which may be ephemeral only if Holds has added its session. Its Mod becomes
+// the state's revision, so that no Mod from the old cluster matches it.
 func (im *Importer) Record(rec Record) error {
-	if rec.Session != 0 || rec.Create == 0 || rec.Create > im.start.Revision {
+	orphaned := rec.Session != 0 && im.sessions[rec.Session] == 0
+	if orphaned || rec.Create == 0 || rec.Create > im.start.Revision {
 		return fmt.Errorf("import record %q: %w: session %d, created at revision %d", rec.Key, ErrInvalid, rec.Session, rec.Create)
 	}
 	rec.Mod = im.start.Revision
+	if rec.Session != 0 {
+		rec.Session = im.sessions[rec.Session]
+		im.key, im.val = im.gen.ephemeralKey(im.key[:0], rec.Session, rec.Key), im.val[:0]
+		if err := im.set(); err != nil {
+			return err
+		}
+	}
 	if rec.TTL != 0 {
 		im.key, im.val = im.gen.ttlKey(im.key[:0], rec.Key), appendTimed(im.val[:0], &rec)
 		if err := im.set(); err != nil {

@@ -49,7 +49,11 @@ func (n *Node) Close() error {
 // are closed. The process keeps running. It does not block.
 func (n *Node) fail(err error) {
 	err = disk.Explain(n.cfg.Dir, err)
-	if n.beginStop(StateFailed, err) {
+	state := StateFailed
+	if errors.Is(err, ErrRemoved) {
+		state = StateRemoved
+	}
+	if n.beginStop(state, err) {
 		n.stopAsync("node failed", "node", n.rt.ID.Node, "err", err)
 	}
 }

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 
 	"github.com/oarlock/oarlock/node/internal/base"
@@ -11,6 +12,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/cluster/balance"
 	"github.com/oarlock/oarlock/node/internal/cluster/planner"
 	"github.com/oarlock/oarlock/node/internal/cluster/reconcile"
+	"github.com/oarlock/oarlock/node/internal/cluster/recovery"
 	"github.com/oarlock/oarlock/node/internal/cluster/topology"
 	"github.com/oarlock/oarlock/node/internal/shard"
 	"github.com/oarlock/oarlock/node/internal/storage/backup"
@@ -26,6 +28,7 @@ type cluster struct {
 	renewer    *session.Renewer
 	balancer   *balance.Balancer
 	reconciler *reconcile.Reconciler
+	recovery   *recovery.Service
 	planner    atomic.Pointer[planner.Planner] // of the latest ownership of the system shard, or nil
 	parts      []*shardParts                   // by shard, the system shard first
 }
@@ -99,4 +102,9 @@ func (n *Node) waitCluster(ctx context.Context) (*cluster, error) {
 	case <-ctx.Done():
 		return nil, n.withProblems(base.ContextError(ctx, "wait for a cluster", false))
 	}
+}
+
+// routersExcept returns the routers of all shards but the given shards.
+func (cl *cluster) routersExcept(shards []int) []*router.Router {
+	return slices.DeleteFunc(slices.Clone(cl.routers.Routers), func(r *router.Router) bool { return slices.Contains(shards, int(r.Local.ID)) })
 }

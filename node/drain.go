@@ -82,7 +82,11 @@ func (n *Node) Drain(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return cl.reconciler.Drain(ctx, n.runDrainChecks)
+	if err := cl.reconciler.Drain(ctx, n.runDrainChecks); err != nil || n.dir.State().Recovery.IsZero() {
+		return err
+	}
+	_, err = cl.recovery.PassOn(ctx) // The node may have a spare copy of a stopped shard.
+	return err
 }
 
 // AddDrainCheck makes [Node.Drain] also wait until check returns nil, unless remove was called. It
@@ -137,7 +141,7 @@ func (n *Node) drainBeforeShutdown(ctx context.Context, deadline time.Time) erro
 // not delete the replicas that their shards have removed.
 func (n *Node) watchDrain(ctx context.Context) error {
 	for wait := replacementWait; syncx.Sleep(ctx, wait); wait = planner.Interval {
-		if cl := n.cluster.Load(); cl != nil && n.departure.Replaced(ctx, cl.routers) && n.runDrainChecks() == nil {
+		if cl := n.cluster.Load(); cl != nil && n.replaced(ctx, cl) && n.runDrainChecks() == nil {
 			return errReplaced
 		}
 		if n.departure.LastToStop(ctx) {
@@ -145,4 +149,24 @@ func (n *Node) watchDrain(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// replaced reports whether no shard needs this node's directory. The replica of a stopped shard cannot
+// be replaced, so a copy on another node has to do.
+func (n *Node) replaced(ctx context.Context, cl *cluster) bool {
+	var passedOn []int
+	if len(cl.recovery.Guess()) > 0 {
+		passedOn, _ = cl.recovery.PassOn(ctx) // passOnLastCopies reports errors.
+	}
+	return n.departure.Replaced(ctx, cl.routersExcept(passedOn))
+}
+
+// passOnLastCopies is the last chance for the data of stopped shards on an ephemeral node.
+func (n *Node) passOnLastCopies(ctx context.Context) error {
+	cl := n.cluster.Load()
+	if cl == nil || len(cl.reconciler.ReplicasLeft()) == 0 && n.dir.State().Recovery.IsZero() {
+		return nil
+	}
+	_, err := cl.recovery.PassOn(ctx)
+	return err
 }

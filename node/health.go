@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/oarlock/oarlock/node/internal/base/callctx"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
+	"github.com/oarlock/oarlock/node/internal/cluster/recovery"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
@@ -118,7 +120,14 @@ func (n *Node) Health(ctx context.Context) (Health, error) {
 	}
 	reported := make(chan []string, 1)
 	go func() { reported <- n.memberProblems(ctx) }() // Stops within one attempt.
+	found := make(chan []recovery.Stopped, 1)
+	// A healthy cluster answers before the search begins. The search stops within one attempt.
+	search := time.AfterFunc(n.rt.AttemptTimeout(), func() { found <- cl.recovery.Find(ctx) })
 	owners, problems := n.identifyOwners(ctx, cl), <-reported
+	var stopped []recovery.Stopped
+	if !search.Stop() {
+		stopped = <-found
+	}
 	if ctx.Err() != nil {
 		return Health{}, fmt.Errorf("health: %w", context.Cause(ctx))
 	}
@@ -155,7 +164,8 @@ func (n *Node) Health(ctx context.Context) (Health, error) {
 		h.Warnings = append(h.Warnings, "gossip sees a node of another cluster: "+foreign)
 	}
 	if h.Verdict == VerdictUnavailable {
-		h.Problems = append(h.Problems, n.problems()...)
+		stopped = slices.DeleteFunc(stopped, func(s recovery.Stopped) bool { return owners[s.Shard] != nil })
+		h.Problems = append(h.Problems, n.problemsWith(n.adviceFor(cl, stopped))...)
 	}
 	return h, nil
 }

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -71,7 +70,7 @@ func (r *Run) Attempt() int {
 
 // RunOnce runs fn unless a completed run of the job is on record from any node. If there is one,
 // RunOnce returns that run's full result and [ErrAlreadyDone]. While another caller is running the
-// job, RunOnce waits. It also waits while a restored cluster holds jobs; see [Node.JobsHeld]. The
+// job, RunOnce waits. It also waits while the shard holds jobs; see [Shard.JobsHeld]. The
 // job's name must be 1 to 1024 bytes.
 //
 // When fn returns a nil error, RunOnce records its result, at most 64 KiB, and releases the run in
@@ -138,15 +137,9 @@ func (s *Shard) RunOnce(ctx context.Context, job string, o *JobOptions, fn func(
 	if err := s.validateRequest(request); err != nil {
 		return nil, err
 	}
-	if result, err := s.awaitJobHold(ctx, job, o.Wait); err != nil {
-		return result, err
-	}
-	g, done, err := s.acquire(ctx, request)
-	switch {
-	case err != nil:
-		return nil, maskAlreadyDone(err)
-	case done.GetStatus() == fsmpb.Result_DONE:
-		return bytes.Clone(done.GetJob().GetResult()), fmt.Errorf("run once %q: %w", job, ErrAlreadyDone)
+	g, recorded, err := s.acquireRun(ctx, request)
+	if err != nil {
+		return recorded, err
 	}
 	r := &Run{(*grant)(g)}
 	if !s.n.callbacks.Enter(g) {

@@ -53,6 +53,9 @@ func (n *Node) join(plan *wire.Plan) error {
 		Runtime: n.rt, Peers: n.peers, Dir: n.dir, Store: n.store,
 		Raft: n.raft, Cluster: cl.Cluster, Shards: cl.shards, Routers: cl.routers,
 	})
+	if err := n.openRecovery(cl); err != nil {
+		return err
+	}
 	// Announce the cluster first, so that the gossip spreads while the replicas start.
 	if err := n.peers.Gossip.Update(func(r *membership.Record) {
 		r.Cluster, r.Founder, r.Shards, r.Replicas = plan.GetCluster(), 0, 0, 0
@@ -146,6 +149,7 @@ func (n *Node) startClusterTasks(cl *cluster) {
 	n.start(cl.FollowLayout)
 	n.start(n.logOwners)
 	n.start(n.followJobHold)
+	n.start(n.logRecoveryHold)
 	n.start(n.noteReplicas)
 	n.start(n.stopWhenRemoved)
 	n.start(cl.PollLayout)
@@ -166,6 +170,7 @@ func (n *Node) startDiskTasks(cl *cluster, log *raftlog.Log) {
 	n.start(n.logLostCluster)
 	n.start(cl.backups.Run)
 	n.start(cl.reconciler.Run)
+	n.start(cl.recovery.Run)
 	if n.dir.Dead(n.rt.ID.Incarnation - 1) {
 		// Each shard has its own goroutine, so a shard without an owner delays no other.
 		for _, g := range cl.parts {

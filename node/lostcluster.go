@@ -1,62 +1,113 @@
 package node
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/oarlock/oarlock/membership"
 	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
-	"github.com/oarlock/oarlock/node/internal/cluster/topology"
+	"github.com/oarlock/oarlock/node/internal/cluster/recovery"
 )
 
-// lostClusterAdvice says what to do if the cluster's data may be gone for good, or returns "". Any node
-// that stays, even a client, makes new nodes join such a cluster. Only an operator can tell that from a
-// partition, so the nodes never bootstrap again by themselves.
-func (n *Node) lostClusterAdvice() string {
+// stoppedShardAdvice says what to do about the shards that seem to have no quorum, or returns "". It
+// never blocks, and says nothing about nodes that are probably just restarting.
+func (n *Node) stoppedShardAdvice() string {
 	cl := n.cluster.Load()
 	if cl == nil || n.guest() {
 		return ""
 	}
+	stopped := cl.recovery.Guess()
+	if !slices.ContainsFunc(stopped, n.mayBeLost) {
+		return ""
+	}
+	return n.adviceFor(cl, stopped)
+}
+
+// mayBeLost reports whether a shard lacks a node that probably does not return. That node was ephemeral,
+// or this node has come with an empty directory and has never met it.
+func (n *Node) mayBeLost(s recovery.Stopped) bool {
+	newcomer := n.cfg.Ephemeral || !slices.Contains(n.cluster.Load().Nodes(), n.ID())
+	return s.Begun || slices.ContainsFunc(s.Missing, func(id string) bool {
+		m, known := n.peers.Gossip.Member(id)
+		return m.Ephemeral || !known && newcomer
+	})
+}
+
+// adviceFor names the stopped shards, their nodes and copies, and the next step. Only an operator can tell
+// lost nodes from a partition, so the nodes never recover or bootstrap again by themselves.
+func (n *Node) adviceFor(cl *cluster, stopped []recovery.Stopped) string {
 	running := n.peers.Gossip.Select(func(m membership.Member) bool {
 		return peer.Up(m) && m.Cluster == cl.Plan.GetCluster()
 	})
 	// A client that sees no node with a disk is more probably partitioned.
-	if !slices.ContainsFunc(running, func(m membership.Member) bool { return !m.NoReplicas }) ||
-		!slices.ContainsFunc(cl.Shards, n.mayBeLost) {
+	if len(stopped) == 0 || !slices.ContainsFunc(running, func(m membership.Member) bool { return !m.NoReplicas }) {
 		return ""
 	}
-	var names []string
+	facts := n.describeStopped(stopped)
+	if slices.ContainsFunc(stopped, func(s recovery.Stopped) bool { return s.Begun }) {
+		return facts + ". A recovery has begun: if it was interrupted, run `oarlock recover` again"
+	}
+	facts += ". Start or reconnect the missing nodes with their directories, and keep the other nodes running. " +
+		"If the directories are lost, `oarlock recover` shows how the shards can continue"
+	if stopped[0].Shard != 0 || len(stopped[0].Copies) > 0 {
+		return facts
+	}
+	var ids []string
 	for _, m := range running {
-		names = append(names, n.member(m).Label())
+		ids = append(ids, m.ID)
 	}
-	return "the nodes that store the cluster's data are gone: start them again with their directories. " +
-		"If the directories are lost, as with Ephemeral nodes, the cluster cannot recover, and new nodes join it while any member runs: " +
-		"stop all members together, including clients (" + listNodes(names) + "), and then restore a backup or start with empty directories"
+	// Any node that stays, even a client, would make new nodes join the old cluster.
+	return facts + ". If it finds no copy of the system shard, first save what is left with `oarlock backup --stale`. " +
+		"Only then stop all members together, including clients (" + n.listIDs(ids) + "), and restore a backup or start with empty directories"
 }
 
-// mayBeLost reports whether a shard has lost its quorum with nodes that probably do not return. Such
-// nodes were ephemeral, or this node has come with an empty directory and has never met them.
-func (n *Node) mayBeLost(s *topology.Shard) bool {
-	replicas, lost := s.Present(), 0
-	newcomer := n.cfg.Ephemeral || !slices.Contains(n.cluster.Load().Nodes(), n.ID())
-	for _, r := range replicas {
-		m, known := n.peers.Gossip.Member(r.GetNode())
-		diskGone := known && m.Ephemeral && !peer.Up(m)
-		neverMet := !known && newcomer
-		if diskGone || neverMet {
-			lost++
+// describeStopped describes together the shards that have the same missing nodes and copies.
+func (n *Node) describeStopped(stopped []recovery.Stopped) string {
+	var cases []string
+	shards := map[string][]string{}
+	for _, s := range stopped {
+		var holders []string
+		for _, c := range s.Copies {
+			holders = append(holders, c.Node)
 		}
+		text := fmt.Sprintf("(missing: %s; surviving copies: %s)", n.listIDs(s.Missing), n.listIDs(holders))
+		if shards[text] == nil {
+			cases = append(cases, text)
+		}
+		name := fmt.Sprintf("shard %d", s.Shard)
+		if s.Shard == 0 {
+			name = "the system shard"
+		}
+		shards[text] = append(shards[text], name)
 	}
-	return 2*lost > len(replicas)
+	for i, text := range cases {
+		cases[i] = strings.Join(shards[text], ", ") + " " + text
+	}
+	return "no quorum for " + strings.Join(cases, ", ")
 }
 
-// logLostCluster logs the advice on a node that has joined a lost cluster.
+// listIDs is listNodes for UUIDs.
+func (n *Node) listIDs(ids []string) string {
+	if len(ids) == 0 {
+		return "none known"
+	}
+	var labels []string
+	for _, id := range ids {
+		labels = append(labels, cmp.Or(n.peers.Name(id), id))
+	}
+	return listNodes(labels)
+}
+
+// logLostCluster logs the advice on a node that has joined a cluster with stopped shards.
 func (n *Node) logLostCluster(ctx context.Context) {
 	if !syncx.Sleep(ctx, 2*peer.Proven) || !n.dir.State().New {
 		return
 	}
-	if advice := n.lostClusterAdvice(); advice != "" {
+	if advice := n.stoppedShardAdvice(); advice != "" {
 		n.rt.Log.Error(advice)
 	}
 }

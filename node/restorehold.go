@@ -18,9 +18,9 @@ import (
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
 
-// ErrJobsHeld means that [Shard.RunOnce] gave up waiting for [Node.ResumeJobs] in a restored
-// cluster. The job did not run. The error also matches [ErrHeld].
-var ErrJobsHeld = errors.New("jobs are held after a restore")
+// ErrJobsHeld means that [Shard.RunOnce] gave up waiting for [Node.ResumeJobs] after a restore or
+// a recovery. The job did not run. The error also matches [ErrHeld].
+var ErrJobsHeld = errors.New("jobs are held after a restore or a recovery")
 
 const (
 	// jobsResumedKey is the system shard's record that ends the job hold. It is never deleted, so a
@@ -47,13 +47,15 @@ type jobHold struct {
 	waiting map[HeldJob]int // the keys have no Waiters
 }
 
-// JobsHeld reports whether the cluster was restored and [Node.ResumeJobs] has not been called, as
-// far as this node knows. It never blocks.
+// JobsHeld reports whether the cluster was restored or any shard was recovered, and
+// [Node.ResumeJobs] has not been called since, as far as this node knows. It never blocks.
 //
 // A restored cluster does not know which jobs completed after its backup. So while jobs are held,
 // [Shard.RunOnce] starts no run. It still returns the result of a completed job, and otherwise
 // waits. Locks, elections and [Node.Own] are not held.
-func (n *Node) JobsHeld() bool {
+func (n *Node) JobsHeld() bool { return n.heldByRestore() || len(n.heldByRecovery()) > 0 }
+
+func (n *Node) heldByRestore() bool {
 	r := n.dir.State().Plan.GetRestored()
 	return r != nil && !r.GetJobsResumed()
 }
@@ -72,13 +74,16 @@ func (n *Node) HeldJobs() []HeldJob {
 	return jobs
 }
 
-// ResumeJobs ends the job hold of a restored cluster, on all nodes and permanently. First call
+// ResumeJobs ends the job hold of a restore or a recovery, on all nodes and shards. First call
 // [Shard.CompleteJob] for each job that completed after the backup, or it runs again.
 //
 // ResumeJobs does nothing if jobs are not held. Its errors are those of [Shard.Put], and it is safe
 // to call again after any of them.
 func (n *Node) ResumeJobs(ctx context.Context) error {
-	if n.cluster.Load() != nil && !n.JobsHeld() {
+	if err := n.resumeRecovered(ctx); err != nil {
+		return fmt.Errorf("resume jobs: %w", err)
+	}
+	if n.cluster.Load() != nil && !n.heldByRestore() {
 		return nil
 	}
 	_, err := n.systemShard().Put(ctx, jobsResumedKey, []byte(n.rt.Env.Date().UTC().Format(time.RFC3339)), nil)
@@ -123,7 +128,7 @@ func (s *Shard) CompleteJob(ctx context.Context, name string, result []byte, kee
 // the result and ErrAlreadyDone.
 func (s *Shard) awaitJobHold(ctx context.Context, job string, wait time.Duration) ([]byte, error) {
 	n := s.n
-	if n.cluster.Load() != nil && !n.JobsHeld() {
+	if n.cluster.Load() != nil && !s.JobsHeld() {
 		return nil, nil
 	}
 	ctx, end := n.rt.Bind(ctx)
@@ -136,7 +141,11 @@ func (s *Shard) awaitJobHold(ctx context.Context, job string, wait time.Duration
 	if wait > 0 {
 		expired = time.After(wait)
 	}
-	for listed := false; n.JobsHeld(); listed = true {
+	for listed := false; s.JobsHeld(); listed = true {
+		resumed := g.local.Moved.Next()
+		if n.heldByRestore() {
+			resumed = n.jobHold.resumed.Done()
+		}
 		// Errors are left to the next round. The job's own record is the first with its prefix.
 		if page, err := g.handle.fetchJobsPage(ctx, job, nil); err == nil && len(page.GetJobs()) > 0 {
 			if j := n.jobInfo(page.GetJobs()[0]); j.Name == job && j.State == JobDone {
@@ -148,7 +157,7 @@ func (s *Shard) awaitJobHold(ctx context.Context, job string, wait time.Duration
 			defer n.jobHold.list(HeldJob{Shard: int(g.local.ID), Name: job})()
 		}
 		select {
-		case <-n.jobHold.resumed.Done():
+		case <-resumed:
 		case <-time.After(heldJobPoll):
 		case <-expired:
 			return nil, fmt.Errorf("run once %q: %w: %w", job, ErrHeld, ErrJobsHeld)
@@ -179,7 +188,7 @@ func (h *jobHold) list(j HeldJob) (unlist func()) {
 
 // followJobHold logs a reminder every minute until jobs are resumed on any node, or ctx ends.
 func (n *Node) followJobHold(ctx context.Context) {
-	for n.JobsHeld() && ctx.Err() == nil {
+	for n.heldByRestore() && ctx.Err() == nil {
 		r, _ := n.Restoration()
 		n.rt.Log.Warn("JOBS ARE HELD: the cluster was restored, and no job runs until an operator resumes jobs",
 			"backup_time", r.BackupTime, "waiting", len(n.HeldJobs()))
@@ -213,7 +222,7 @@ func (n *Node) endJobHold() error {
 	defer n.rt.Calls.Leave()
 	held := false
 	err := n.dir.Update(func(st *datadir.State) bool {
-		held = n.JobsHeld()
+		held = n.heldByRestore()
 		if held {
 			st.Plan = proto.Clone(st.Plan).(*wire.Plan)
 			st.Plan.Restored.JobsResumed = true

@@ -122,9 +122,11 @@ func (n *Node) isolated() bool {
 	return slices.ContainsFunc(cl.Nodes(), func(id string) bool { return id != n.ID() })
 }
 
-// problems returns the likely causes if the node is isolated, or if its cluster's data is gone.
-func (n *Node) problems() (all []string) {
-	if advice := n.lostClusterAdvice(); advice != "" {
+// problems returns the likely causes if the node is isolated, or if shards may have stopped for good.
+func (n *Node) problems() []string { return n.problemsWith(n.stoppedShardAdvice()) }
+
+func (n *Node) problemsWith(advice string) (all []string) {
+	if advice != "" {
 		all = append(all, advice)
 	}
 	if n.isolated() {

@@ -45,7 +45,8 @@ var ErrQuorumLost = base.ErrQuorumLost
 //
 // Shutdown waits while a shard needs this node for its quorum, and the cluster moves that shard's
 // replicas to nodes that stay. A restart that leaves every quorum intact moves nothing, and neither
-// does a stop of all nodes. With [Config.Ephemeral], all of the node's replicas move.
+// does a stop of all nodes. With [Config.Ephemeral], all of the node's replicas move, and another
+// node gets a copy of each shard that has no quorum.
 //
 // The wait takes up to two thirds of the time left in ctx, or all but 10 s if that is longer. If ctx has
 // no deadline, it takes up to twice DrainTimeout.
@@ -126,6 +127,7 @@ func (n *Node) awaitTurn(ctx context.Context, restartWait time.Duration) (last b
 	limits := departure.Limits{Deadline: time.Now().Add(wait), Restart: restartWait}
 	if n.losesReplicas() {
 		err = n.drainBeforeShutdown(ctx, limits.Deadline)
+		err = errors.Join(err, n.passOnLastCopies(ctx))
 	}
 	cl := n.cluster.Load()
 	if cl == nil || len(cl.reconciler.ReplicasLeft()) == 0 {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -33,7 +34,8 @@ func (n *Node) CheckStartup(ctx context.Context) error {
 	defer end()
 	ctx, cancel := context.WithTimeout(ctx, startupProbeTimeout)
 	defer cancel()
-	if n.peers.Age() < startupOwnersPeriod {
+	preserved := n.preservedShards(ctx)
+	if n.peers.Age() < startupOwnersPeriod && len(preserved) == 0 {
 		err = n.awaitAllShards(ctx)
 	} else {
 		err = n.reachesAnyOwner(ctx)
@@ -41,7 +43,22 @@ func (n *Node) CheckStartup(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return n.checkReplicated(ctx)
+	return n.checkReplicated(ctx, preserved)
+}
+
+// preservedShards returns the stopped shards that need not keep a new node from serving the other shards,
+// because a rollout cannot destroy their last copies.
+func (n *Node) preservedShards(ctx context.Context) []int {
+	cl := n.cluster.Load()
+	if cl == nil || !n.startedEmpty() {
+		return nil
+	}
+	return cl.recovery.Preserved(ctx)
+}
+
+// startedEmpty reports whether the node may be part of a rollout that gives each node a new disk.
+func (n *Node) startedEmpty() bool {
+	return !n.cfg.NoReplicas && (n.cfg.Ephemeral || n.dir.State().New)
 }
 
 // awaitAllShards waits until every shard has an owner, and the running voters follow their owners.
@@ -83,8 +100,8 @@ func (n *Node) reachesAnyOwner(ctx context.Context) error {
 // started with an empty directory. Otherwise a rollout that gives each node a new disk would stop
 // the next node while this one is still empty, and a majority of the old disks would be lost. An
 // ephemeral node repeats the check on every call.
-func (n *Node) checkReplicated(ctx context.Context) error {
-	if n.cfg.NoReplicas || !n.cfg.Ephemeral && !n.dir.State().New {
+func (n *Node) checkReplicated(ctx context.Context, preserved []int) error {
+	if !n.startedEmpty() {
 		return nil
 	}
 	if n.peers.Age() > n.replicationPeriod() {
@@ -95,7 +112,7 @@ func (n *Node) checkReplicated(ctx context.Context) error {
 	}
 	for _, g := range n.cluster.Load().parts {
 		for _, r := range g.local.Replicas() {
-			if !n.peers.Alive(r.GetNode()) {
+			if !n.peers.Alive(r.GetNode()) && !slices.Contains(preserved, int(g.local.ID)) {
 				return fmt.Errorf("shard %d: the replica on absent node %s has not been re-replicated yet", g.local.ID, r.GetNode())
 			}
 		}
@@ -104,7 +121,7 @@ func (n *Node) checkReplicated(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if len(moves) > 0 {
+	if slices.ContainsFunc(moves, func(m Move) bool { return !slices.Contains(preserved, m.Shard) }) {
 		return errors.New("replicas are being moved")
 	}
 	if err := n.checkNewcomer(ctx); err != nil {
@@ -115,8 +132,7 @@ func (n *Node) checkReplicated(ctx context.Context) error {
 
 // checkNewcomer keeps an ephemeral node that has joined a cluster from being ready until an old node
 // may stop, because a rollout stops an old node as soon as a new one is ready. The check ends once it
-// has passed. It also has a time limit, so that one lost shard does not keep new nodes from serving
-// the others.
+// has passed. It also has a time limit, so that a lasting fault does not keep new nodes from serving.
 func (n *Node) checkNewcomer(ctx context.Context) error {
 	isNew := n.cfg.Ephemeral && !n.cfg.NoReplicas && n.dir.State().New
 	if !isNew || n.peers.Age() > n.replicationPeriod() {
@@ -127,7 +143,7 @@ func (n *Node) checkNewcomer(ctx context.Context) error {
 		return err
 	}
 	defer end()
-	if err := n.departure.CheckNewcomer(ctx, n.cluster.Load().routers); err != nil {
+	if err := n.departure.CheckNewcomer(ctx, n.cluster.Load().routersExcept(n.preservedShards(ctx))); err != nil {
 		return err
 	}
 	return n.dir.MarkReplicated()

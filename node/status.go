@@ -162,8 +162,9 @@ func (n *Node) Status() Status {
 		s.Pending = slices.Clone(plan.GetNodes())
 	}
 	if r, ok := n.Restoration(); ok {
-		s.Restored, s.JobsHeld = &r, n.JobsHeld()
+		s.Restored = &r
 	}
+	s.JobsHeld = n.JobsHeld()
 	s.Failover = n.failover()
 	s.Problems, s.SeedErrors = n.problems(), n.seedErrors()
 	cl := n.cluster.Load()

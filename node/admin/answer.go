@@ -91,7 +91,9 @@ func turnedAway(resp *http.Response) bool {
 	return false
 }
 
-func isChange(method, route string) bool { return method != http.MethodGet && route != "backup" }
+func isChange(method, route string) bool {
+	return method != http.MethodGet && route != "backup" && route != planRecoveryRoute
+}
 
 // maybeDone marks the failure of a change whose answer was lost.
 func maybeDone(change bool, err error) error {

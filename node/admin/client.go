@@ -94,12 +94,20 @@ func post(ctx context.Context, c *Client, route string, query url.Values) error 
 
 // send makes a request and decodes its answer.
 func send[T any](ctx context.Context, c *Client, method, route string, query url.Values, body []byte) (answer T, err error) {
-	resp, err := c.open(ctx, method, route, query, body, "application/json")
+	req, err := c.newRequest(ctx, method, route, query, body)
+	if err != nil {
+		return answer, err
+	}
+	return exchange[T](c, req, isChange(method, route))
+}
+
+// exchange is send for a complete request.
+func exchange[T any](c *Client, req *http.Request, change bool) (answer T, err error) {
+	resp, err := c.openRequest(req, change, "application/json")
 	if err != nil {
 		return answer, err
 	}
 	defer resp.Body.Close()
-	change := isChange(method, route)
 	answer, err = decodeAnswer[T](resp, change)
 	if err != nil {
 		return answer, maybeDone(change, fmt.Errorf("read the answer: %w", err))
@@ -113,13 +121,16 @@ func (c *Client) open(ctx context.Context, method, route string, query url.Value
 	if err != nil {
 		return nil, err
 	}
-	change := isChange(method, route)
+	return c.openRequest(req, isChange(method, route), contentType)
+}
+
+func (c *Client) openRequest(req *http.Request, change bool, contentType string) (*http.Response, error) {
 	resp, err := c.do(req, change)
 	hasBothCredentials := c.Token != "" && req.URL.User != nil
 	if err == nil && hasBothCredentials && asksForPassword(resp) {
 		resp.Body.Close()
-		req = req.Clone(ctx)
-		req.Body, _ = req.GetBody()     // The body is in memory.
+		req = req.Clone(req.Context())
+		req.Body, _ = req.GetBody()     // It cannot fail.
 		req.Header.Del("Authorization") // net/http fills it in from the URL.
 		req.Header.Set(tokenHeader, cleanToken(c.Token))
 		resp, err = c.do(req, change)

@@ -160,6 +160,9 @@ func (c *call) run(rt route, readBody func() ([]byte, error)) (answer any, err e
 	if err := c.parseQuery(rt.params); err != nil {
 		return nil, err
 	}
+	if c.uploadsBackup() {
+		return rt.serve(c)
+	}
 	c.body, err = readBody()
 	if err != nil {
 		return nil, err

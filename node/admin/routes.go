@@ -69,6 +69,8 @@ func routes() []route {
 		{post, "remove", PermOperate, "node force", false, done((*call).remove)},
 		{post, "set-replicas", PermOperate, "replicas", false, done((*call).setReplicas)},
 
+		{post, planRecoveryRoute, PermOperate, "allow_empty backup", false, answer((*call).planRecovery)},
+		{post, recoverRoute, PermOperate, "confirmation allow_empty backup", false, done((*call).recoverShards)},
 		{post, "backup", PermBackup, "stale", false, done((*call).backup)},
 		{post, "confirm-backup", PermBackup, "cluster time", false, done((*call).confirmBackup)},
 	}

@@ -33,7 +33,7 @@ type Status struct {
 	Failover      Seconds `json:"failover_seconds"`
 	FailoverCause string  `json:"failover_cause,omitempty"`
 
-	// JobsHeld means that the cluster was restored and runs no job until [Client.ResumeJobs].
+	// JobsHeld means that a restored cluster or a recovered shard runs no job until [Client.ResumeJobs].
 	JobsHeld bool      `json:"jobs_held"`
 	Restored *Restored `json:"restored,omitempty"`
 	// LastBackup is zero if there was no backup, or if the system shard does not answer.
@@ -157,7 +157,9 @@ func (c *call) statusOf(h node.Health) Status {
 	if r := local.Restored; r != nil {
 		s.Restored = &Restored{FromCluster: r.FromCluster, Time: r.Time, BackupTime: r.BackupTime}
 	}
-	if s.JobsHeld {
+	if s.JobsHeld && s.Restored == nil {
+		s.Warnings = append([]string{"jobs are held after a recovery: the recovered shards run none until they are resumed"}, s.Warnings...)
+	} else if s.JobsHeld {
 		s.Warnings = append([]string{"jobs are held after a restore: none runs until they are resumed"}, s.Warnings...)
 	}
 	if hasSystemOwner(h) {

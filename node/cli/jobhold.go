@@ -37,6 +37,10 @@ func (r *run) remindOfHold() {
 		jobs, _ := r.client.HeldJobs(ctx)
 		status.JobsHeld = len(jobs) > 0 || slices.ContainsFunc(schedules.Items, func(s admin.Schedule) bool { return s.Held })
 	}
+	if status.JobsHeld && err == nil && status.Restored == nil {
+		r.log.line(recoveryHoldReminder)
+		return
+	}
 	r.log.jobHold(status.JobsHeld)
 }
 

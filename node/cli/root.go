@@ -88,7 +88,7 @@ To try the commands, start a local cluster with the dev command.`
 		affectedByHold(a.cronCommand()), a.servicesCommand())
 	section("Scripts", a.lockCommand(), a.onceCommand())
 	section("Records", a.getCommand(), a.putCommand(), a.deleteCommand(), a.listCommand(), a.watchCommand())
-	section("Backups", a.backupCommand(), a.inspectCommand(), a.salvageCommand(), a.restoreCommand(),
+	section("Backups", a.backupCommand(), a.inspectCommand(), a.salvageCommand(), a.restoreCommand(), a.recoverCommand(),
 		affectedByHold(a.exportCommand()), affectedByHold(a.importCommand()))
 	section("Setup", a.serveCommand(), a.devCommand(), a.keygenCommand(), a.forgetPlanCommand(), a.versionCommand())
 	a.addVersionFlag(root)

@@ -113,7 +113,7 @@ func scheduleNames(ctx context.Context, s *node.Shard) ([]string, error) {
 func (s *snapshot) status(n *node.Node, name string) Status {
 	st := s.state
 	status := Status{
-		Name: name, Schedule: st.Schedule, Paused: st.Paused, Held: n.JobsHeld(), Nodes: len(s.clocks),
+		Name: name, Schedule: st.Schedule, Paused: st.Paused, Held: n.Shard(name).JobsHeld(), Nodes: len(s.clocks),
 		Next: st.due(st.Next), Attempts: st.Attempt.Count, Running: s.clocks[st.Attempt.Node].Name,
 		Last: st.Last, LastToken: st.LastToken, Completed: st.Completed,
 		LastError: st.Error, LastErrorDue: st.ErrorDue, Skipped: st.Skipped,

@@ -199,7 +199,7 @@ func (r *runner) runDue(ctx context.Context, snap snapshot) (time.Duration, erro
 		return idle, nil
 	}
 	// Waiting inside RunOnce would start the attempt with an outdated time.
-	if r.clocks.node.JobsHeld() {
+	if r.store.shard.JobsHeld() {
 		r.warnHeld(due)
 		return min(idle, retryDelay), nil
 	}

@@ -57,7 +57,7 @@ func (s *schedule) entry(at int64, key string) string {
 
 // run starts alarms until ctx ends.
 func (s *schedule) run(ctx context.Context) {
-	for s.t.n.JobsHeld() && ctx.Err() == nil {
+	for s.t.shard.JobsHeld() && ctx.Err() == nil {
 		syncx.Sleep(ctx, heldPoll)
 	}
 	for ctx.Err() == nil {

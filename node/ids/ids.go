@@ -29,9 +29,9 @@ type Options struct {
 	// Min is the smallest ID that the Generator returns. Zero means 1. Use it to continue an
 	// existing sequence.
 	Min int64
-	// NoJump keeps the sequence from jumping after a restore. A restored counter has forgotten the
-	// blocks that were reserved after the backup, so by default IDs continue above
-	// node.Restoration.Base, which is about 2^61. With NoJump, IDs repeat after a restore unless Min
+	// NoJump keeps the sequence from jumping after a restore or a recovery. The counter may lack
+	// the blocks that were reserved last, so by default IDs continue above
+	// node.Shard.Base, which is about 2^61. With NoJump, IDs repeat after a restore unless Min
 	// exceeds all IDs in use. Set it on every Generator of the sequence or on none.
 	NoJump bool
 }
@@ -39,7 +39,6 @@ type Options struct {
 // A Generator hands out the IDs of one sequence. Create one for each process and keep it. It is
 // safe for concurrent use and needs no closing.
 type Generator struct {
-	node      *node.Node
 	shard     *node.Shard
 	noJump    bool
 	name      string
@@ -68,7 +67,7 @@ func New(n *node.Node, name string, o *Options) (*Generator, error) {
 		return nil, fmt.Errorf("ids %q: %w", name, err)
 	}
 	g := &Generator{
-		node: n, shard: n.Shard(name), name: name, noJump: o.NoJump,
+		shard: n.Shard(name), name: name, noJump: o.NoJump,
 		size: int64(cmp.Or(o.Block, defaultBlock)), min: max(o.Min, 1),
 		block: make(chan block, 1),
 	}
@@ -102,13 +101,18 @@ func (g *Generator) Next(ctx context.Context) (int64, error) {
 func (g *Generator) reserve(ctx context.Context) (block, error) {
 	key := keyPrefix + g.name
 	for {
-		last, err := g.shard.Add(ctx, key, g.size)
+		added, err := g.shard.Txn(ctx, node.Txn{Then: []node.Op{node.AddOp(key, g.size)}})
 		if err != nil {
 			return block{}, err
 		}
-		least := g.min
-		if r, ok := g.node.Restoration(); ok && !g.noJump { // known now that the node has a cluster
-			least = max(least, int64(r.Base)+1)
+		last, least := added.Results[0].Number, g.min
+		// Only a restored or recovered shard has revisions of a later era.
+		if node.Token(added.Revision).Era() > 0 && !g.noJump {
+			floor, err := g.shard.Base(ctx)
+			if err != nil {
+				return block{}, err
+			}
+			least = max(least, int64(floor)+1)
 		}
 		if last >= least {
 			return block{last: last, left: min(g.size, last-least+1)}, nil

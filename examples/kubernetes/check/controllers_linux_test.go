@@ -47,6 +47,7 @@ func TestControllers(t *testing.T) {
 	t.Run("deployment", func(t *testing.T) { start(t, "deployment", 2).operate(t) })
 	t.Run("crashing", func(t *testing.T) { start(t, "deployment", 3).failRollout(t, crashingImage) })
 	t.Run("evicted", func(t *testing.T) { start(t, "deployment", 4).failRollout(t, evictedImage) })
+	t.Run("recovery", func(t *testing.T) { start(t, "deployment", 5).recoverShard(t) })
 }
 
 // A service is the example in a Kubernetes namespace of its own.

@@ -36,11 +36,14 @@ type podWorker struct {
 
 	wanted    context.Context // ends when the pod is being deleted
 	terminate context.CancelFunc
+	powered   context.Context // ends when the pod's machine is lost
+	powerOff  context.CancelFunc
 }
 
 func newPodWorker(k *kubelet, p corev1.Pod, ip string) *podWorker {
 	w := &podWorker{k: k, pod: p, container: p.Spec.Containers[0], ip: ip, stdin: make(chan io.WriteCloser, 1)}
 	w.wanted, w.terminate = context.WithCancel(k.t.Context())
+	w.powered, w.powerOff = context.WithCancel(k.t.Context())
 	return w
 }
 
@@ -79,6 +82,9 @@ func (w *podWorker) runContainer() corev1.PodPhase {
 	for backoff := time.Duration(0); ; backoff = max(10*time.Second, 2*backoff) {
 		err := w.runProcess()
 		w.log.Printf("exited: %v", err)
+		if w.powered.Err() != nil {
+			return corev1.PodFailed
+		}
 		if err != nil && !w.livesBriefly() {
 			w.k.report(fmt.Errorf("pod %s: %w", w.pod.Name, err))
 		}
@@ -96,7 +102,7 @@ func (w *podWorker) runContainer() corev1.PodPhase {
 // runProcess runs the process once. A deletion or a failed probe sends SIGTERM, and the end of the
 // grace period SIGKILL.
 func (w *podWorker) runProcess() error {
-	running, kill := context.WithCancel(w.k.t.Context())
+	running, kill := context.WithCancel(w.powered)
 	var helpers sync.WaitGroup
 	defer helpers.Wait()
 	defer kill()

@@ -49,4 +49,6 @@ const (
 	TimeMarksFormat = 6
 	// TaskKeysFormat lets a task's key have its own lock, a pause and a placement of its own.
 	TaskKeysFormat = 6
+	// RecoveryFormat lets a stopped shard continue in a new Raft group, and lets nodes keep spare copies.
+	RecoveryFormat = 6
 )

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/oarlock/oarlock/fsm"
+	"github.com/oarlock/oarlock/node/internal/base"
 	"github.com/oarlock/oarlock/node/internal/cluster/topology"
 	"github.com/oarlock/oarlock/node/internal/wire"
 )
@@ -39,9 +40,14 @@ func (local *Local) StartReplica(id uint64, initial map[uint64]string, known, ad
 	return rep, nil
 }
 
-// StopReplica stops a replica that its Raft group has removed. Its data stays.
+// StopReplica stops a replica that has left its Raft group. Its data stays.
 func (local *Local) StopReplica(rep *Replica) error {
-	local.replica.CompareAndSwap(rep, nil)
+	if !local.replica.CompareAndSwap(rep, nil) {
+		return nil
+	}
+	if o := rep.ownership.Load(); o != nil {
+		o.End(base.ErrLost)
+	}
 	close(rep.removed)
 	local.feed.Reset(0, 0) // Watches now ask other replicas.
 	return local.raft.Stop(local.ID)

@@ -1503,14 +1503,15 @@ type Identity struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	Token         uint64                 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`
-	Revision      uint64                 `protobuf:"varint,3,opt,name=revision,proto3" json:"revision,omitempty"`                 // of the shard
-	LaidOut       uint64                 `protobuf:"varint,4,opt,name=laid_out,json=laidOut,proto3" json:"laid_out,omitempty"`    // generation of the last replica set that the group's members were brought to
-	Voters        []string               `protobuf:"bytes,5,rep,name=voters,proto3" json:"voters,omitempty"`                      // nodes whose replicas vote, as the owner last read them
-	Replicas      []uint64               `protobuf:"varint,6,rep,packed,name=replicas,proto3" json:"replicas,omitempty"`          // the ids of these replicas
-	CaughtUp      uint64                 `protobuf:"varint,7,opt,name=caught_up,json=caughtUp,proto3" json:"caught_up,omitempty"` // generation of the last replica set whose new replicas had caught up while it still had leaving ones
-	Behind        string                 `protobuf:"bytes,8,opt,name=behind,proto3" json:"behind,omitempty"`                      // the node of a new replica that has not caught up, if there is one
-	Lagging       []string               `protobuf:"bytes,9,rep,name=lagging,proto3" json:"lagging,omitempty"`                    // nodes whose voters do not follow the log
-	Recent        bool                   `protobuf:"varint,10,opt,name=recent,proto3" json:"recent,omitempty"`                    // the ownership is so new that a healthy voter may still be lagging
+	Revision      uint64                 `protobuf:"varint,3,opt,name=revision,proto3" json:"revision,omitempty"`                               // of the shard
+	LaidOut       uint64                 `protobuf:"varint,4,opt,name=laid_out,json=laidOut,proto3" json:"laid_out,omitempty"`                  // generation of the last replica set that the group's members were brought to
+	Voters        []string               `protobuf:"bytes,5,rep,name=voters,proto3" json:"voters,omitempty"`                                    // nodes whose replicas vote, as the owner last read them
+	Replicas      []uint64               `protobuf:"varint,6,rep,packed,name=replicas,proto3" json:"replicas,omitempty"`                        // the ids of these replicas
+	CaughtUp      uint64                 `protobuf:"varint,7,opt,name=caught_up,json=caughtUp,proto3" json:"caught_up,omitempty"`               // generation of the last replica set whose new replicas had caught up while it still had leaving ones
+	Behind        string                 `protobuf:"bytes,8,opt,name=behind,proto3" json:"behind,omitempty"`                                    // the node of a new replica that has not caught up, if there is one
+	Lagging       []string               `protobuf:"bytes,9,rep,name=lagging,proto3" json:"lagging,omitempty"`                                  // nodes whose voters do not follow the log
+	Recent        bool                   `protobuf:"varint,10,opt,name=recent,proto3" json:"recent,omitempty"`                                  // the ownership is so new that a healthy voter may still be lagging
+	RecoveryBase  uint64                 `protobuf:"varint,120,opt,name=recovery_base,json=recoveryBase,proto3" json:"recovery_base,omitempty"` // see Recovery
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1613,6 +1614,13 @@ func (x *Identity) GetRecent() bool {
 		return x.Recent
 	}
 	return false
+}
+
+func (x *Identity) GetRecoveryBase() uint64 {
+	if x != nil {
+		return x.RecoveryBase
+	}
+	return 0
 }
 
 // Belongs asks whether a replica is a member of the group, which is read from a majority.
@@ -3544,6 +3552,7 @@ type ReplicaSet struct {
 	Next            uint64                 `protobuf:"varint,3,opt,name=next,proto3" json:"next,omitempty"`                                              // the least id that no replica of the shard has had, 0: that of the first one that joins
 	Leaving         []*Replica             `protobuf:"bytes,4,rep,name=leaving,proto3" json:"leaving,omitempty"`                                         // former replicas: they vote until the new ones have caught up, and may stay if those never do
 	ReplicasSetting uint32                 `protobuf:"varint,5,opt,name=replicas_setting,json=replicasSetting,proto3" json:"replicas_setting,omitempty"` // in the system shard's set: overrides Plan.replicas unless 0; since format 5
+	Recovery        *Recovery              `protobuf:"bytes,120,opt,name=recovery,proto3" json:"recovery,omitempty"`                                     // set if the shard was recovered; since format 6
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -3613,6 +3622,82 @@ func (x *ReplicaSet) GetReplicasSetting() uint32 {
 	return 0
 }
 
+func (x *ReplicaSet) GetRecovery() *Recovery {
+	if x != nil {
+		return x.Recovery
+	}
+	return nil
+}
+
+// Recovery describes the last recovery of a shard.
+type Recovery struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Base          uint64                 `protobuf:"varint,1,opt,name=base,proto3" json:"base,omitempty"`        // all new tokens and revisions are greater
+	Time          int64                  `protobuf:"varint,2,opt,name=time,proto3" json:"time,omitempty"`        // Unix nanoseconds
+	Expelled      []string               `protobuf:"bytes,3,rep,name=expelled,proto3" json:"expelled,omitempty"` // the nodes that this recovery and earlier recoveries have removed
+	JobsResumed   bool                   `protobuf:"varint,4,opt,name=jobs_resumed,json=jobsResumed,proto3" json:"jobs_resumed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Recovery) Reset() {
+	*x = Recovery{}
+	mi := &file_node_internal_wire_wire_proto_msgTypes[45]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Recovery) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Recovery) ProtoMessage() {}
+
+func (x *Recovery) ProtoReflect() protoreflect.Message {
+	mi := &file_node_internal_wire_wire_proto_msgTypes[45]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Recovery.ProtoReflect.Descriptor instead.
+func (*Recovery) Descriptor() ([]byte, []int) {
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{45}
+}
+
+func (x *Recovery) GetBase() uint64 {
+	if x != nil {
+		return x.Base
+	}
+	return 0
+}
+
+func (x *Recovery) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
+func (x *Recovery) GetExpelled() []string {
+	if x != nil {
+		return x.Expelled
+	}
+	return nil
+}
+
+func (x *Recovery) GetJobsResumed() bool {
+	if x != nil {
+		return x.JobsResumed
+	}
+	return false
+}
+
 type Replica struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -3623,7 +3708,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[45]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3635,7 +3720,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[45]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3648,7 +3733,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{45}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Replica) GetId() uint64 {
@@ -3676,7 +3761,7 @@ type PlanRequest struct {
 
 func (x *PlanRequest) Reset() {
 	*x = PlanRequest{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[46]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3688,7 +3773,7 @@ func (x *PlanRequest) String() string {
 func (*PlanRequest) ProtoMessage() {}
 
 func (x *PlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[46]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3701,7 +3786,7 @@ func (x *PlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRequest.ProtoReflect.Descriptor instead.
 func (*PlanRequest) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{46}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *PlanRequest) GetHeader() *Header {
@@ -3730,7 +3815,7 @@ type PlanReply struct {
 
 func (x *PlanReply) Reset() {
 	*x = PlanReply{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[47]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3742,7 +3827,7 @@ func (x *PlanReply) String() string {
 func (*PlanReply) ProtoMessage() {}
 
 func (x *PlanReply) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[47]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3755,7 +3840,7 @@ func (x *PlanReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanReply.ProtoReflect.Descriptor instead.
 func (*PlanReply) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{47}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *PlanReply) GetStored() bool {
@@ -3797,7 +3882,7 @@ type ClusterRequest struct {
 
 func (x *ClusterRequest) Reset() {
 	*x = ClusterRequest{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[48]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3809,7 +3894,7 @@ func (x *ClusterRequest) String() string {
 func (*ClusterRequest) ProtoMessage() {}
 
 func (x *ClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[48]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3822,7 +3907,7 @@ func (x *ClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterRequest.ProtoReflect.Descriptor instead.
 func (*ClusterRequest) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{48}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ClusterRequest) GetHeader() *Header {
@@ -3848,7 +3933,7 @@ type ClusterReply struct {
 
 func (x *ClusterReply) Reset() {
 	*x = ClusterReply{}
-	mi := &file_node_internal_wire_wire_proto_msgTypes[49]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3860,7 +3945,7 @@ func (x *ClusterReply) String() string {
 func (*ClusterReply) ProtoMessage() {}
 
 func (x *ClusterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_node_internal_wire_wire_proto_msgTypes[49]
+	mi := &file_node_internal_wire_wire_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3873,7 +3958,7 @@ func (x *ClusterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterReply.ProtoReflect.Descriptor instead.
 func (*ClusterReply) Descriptor() ([]byte, []int) {
-	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{49}
+	return file_node_internal_wire_wire_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ClusterReply) GetPlan() *Plan {
@@ -3982,7 +4067,7 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\brevision\x18\x04 \x01(\x04R\brevision\x12\x1c\n" +
 	"\tcompacted\x18\x05 \x01(\x04R\tcompacted\"1\n" +
 	"\bIdentify\x12%\n" +
-	"\x0elagging_shards\x18\x01 \x03(\rR\rlaggingShards\"\x86\x02\n" +
+	"\x0elagging_shards\x18\x01 \x03(\rR\rlaggingShards\"\xab\x02\n" +
 	"\bIdentity\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x1a\n" +
@@ -3994,7 +4079,8 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\x06behind\x18\b \x01(\tR\x06behind\x12\x18\n" +
 	"\alagging\x18\t \x03(\tR\alagging\x12\x16\n" +
 	"\x06recent\x18\n" +
-	" \x01(\bR\x06recent\"#\n" +
+	" \x01(\bR\x06recent\x12#\n" +
+	"\rrecovery_base\x18x \x01(\x04R\frecoveryBase\"#\n" +
 	"\aBelongs\x12\x18\n" +
 	"\areplica\x18\x01 \x01(\x04R\areplica\"#\n" +
 	"\tBelonging\x12\x16\n" +
@@ -4153,7 +4239,7 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"\vbackup_time\x18\x03 \x01(\x03R\n" +
 	"backupTime\x12\x12\n" +
 	"\x04base\x18\x04 \x01(\x04R\x04base\x12!\n" +
-	"\fjobs_resumed\x18\x05 \x01(\bR\vjobsResumed\"\xd5\x01\n" +
+	"\fjobs_resumed\x18\x05 \x01(\bR\vjobsResumed\"\x8c\x02\n" +
 	"\n" +
 	"ReplicaSet\x124\n" +
 	"\breplicas\x18\x01 \x03(\v2\x18.oarlock.wire.v1.ReplicaR\breplicas\x12\x1e\n" +
@@ -4162,7 +4248,13 @@ const file_node_internal_wire_wire_proto_rawDesc = "" +
 	"generation\x12\x12\n" +
 	"\x04next\x18\x03 \x01(\x04R\x04next\x122\n" +
 	"\aleaving\x18\x04 \x03(\v2\x18.oarlock.wire.v1.ReplicaR\aleaving\x12)\n" +
-	"\x10replicas_setting\x18\x05 \x01(\rR\x0freplicasSetting\"-\n" +
+	"\x10replicas_setting\x18\x05 \x01(\rR\x0freplicasSetting\x125\n" +
+	"\brecovery\x18x \x01(\v2\x19.oarlock.wire.v1.RecoveryR\brecovery\"q\n" +
+	"\bRecovery\x12\x12\n" +
+	"\x04base\x18\x01 \x01(\x04R\x04base\x12\x12\n" +
+	"\x04time\x18\x02 \x01(\x03R\x04time\x12\x1a\n" +
+	"\bexpelled\x18\x03 \x03(\tR\bexpelled\x12!\n" +
+	"\fjobs_resumed\x18\x04 \x01(\bR\vjobsResumed\"-\n" +
 	"\aReplica\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\"i\n" +
@@ -4201,7 +4293,7 @@ func file_node_internal_wire_wire_proto_rawDescGZIP() []byte {
 }
 
 var file_node_internal_wire_wire_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_node_internal_wire_wire_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
+var file_node_internal_wire_wire_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
 var file_node_internal_wire_wire_proto_goTypes = []any{
 	(Outcome)(0),           // 0: oarlock.wire.v1.Outcome
 	(RenewRequest_Kind)(0), // 1: oarlock.wire.v1.RenewRequest.Kind
@@ -4251,19 +4343,20 @@ var file_node_internal_wire_wire_proto_goTypes = []any{
 	(*Plan)(nil),           // 45: oarlock.wire.v1.Plan
 	(*Restored)(nil),       // 46: oarlock.wire.v1.Restored
 	(*ReplicaSet)(nil),     // 47: oarlock.wire.v1.ReplicaSet
-	(*Replica)(nil),        // 48: oarlock.wire.v1.Replica
-	(*PlanRequest)(nil),    // 49: oarlock.wire.v1.PlanRequest
-	(*PlanReply)(nil),      // 50: oarlock.wire.v1.PlanReply
-	(*ClusterRequest)(nil), // 51: oarlock.wire.v1.ClusterRequest
-	(*ClusterReply)(nil),   // 52: oarlock.wire.v1.ClusterReply
-	(*fsmpb.Op)(nil),       // 53: oarlock.fsm.v1.Op
-	(*fsmpb.Result)(nil),   // 54: oarlock.fsm.v1.Result
-	(*fsmpb.Record)(nil),   // 55: oarlock.fsm.v1.Record
-	(*fsmpb.Job)(nil),      // 56: oarlock.fsm.v1.Job
+	(*Recovery)(nil),       // 48: oarlock.wire.v1.Recovery
+	(*Replica)(nil),        // 49: oarlock.wire.v1.Replica
+	(*PlanRequest)(nil),    // 50: oarlock.wire.v1.PlanRequest
+	(*PlanReply)(nil),      // 51: oarlock.wire.v1.PlanReply
+	(*ClusterRequest)(nil), // 52: oarlock.wire.v1.ClusterRequest
+	(*ClusterReply)(nil),   // 53: oarlock.wire.v1.ClusterReply
+	(*fsmpb.Op)(nil),       // 54: oarlock.fsm.v1.Op
+	(*fsmpb.Result)(nil),   // 55: oarlock.fsm.v1.Result
+	(*fsmpb.Record)(nil),   // 56: oarlock.fsm.v1.Record
+	(*fsmpb.Job)(nil),      // 57: oarlock.fsm.v1.Job
 }
 var file_node_internal_wire_wire_proto_depIdxs = []int32{
 	3,  // 0: oarlock.wire.v1.OwnerRequest.header:type_name -> oarlock.wire.v1.Header
-	53, // 1: oarlock.wire.v1.OwnerRequest.op:type_name -> oarlock.fsm.v1.Op
+	54, // 1: oarlock.wire.v1.OwnerRequest.op:type_name -> oarlock.fsm.v1.Op
 	8,  // 2: oarlock.wire.v1.OwnerRequest.await:type_name -> oarlock.wire.v1.Await
 	9,  // 3: oarlock.wire.v1.OwnerRequest.read:type_name -> oarlock.wire.v1.Read
 	16, // 4: oarlock.wire.v1.OwnerRequest.identify:type_name -> oarlock.wire.v1.Identify
@@ -4276,7 +4369,7 @@ var file_node_internal_wire_wire_proto_depIdxs = []int32{
 	18, // 11: oarlock.wire.v1.OwnerRequest.belongs:type_name -> oarlock.wire.v1.Belongs
 	20, // 12: oarlock.wire.v1.OwnerRequest.preview:type_name -> oarlock.wire.v1.Preview
 	0,  // 13: oarlock.wire.v1.OwnerReply.outcome:type_name -> oarlock.wire.v1.Outcome
-	54, // 14: oarlock.wire.v1.OwnerReply.result:type_name -> oarlock.fsm.v1.Result
+	55, // 14: oarlock.wire.v1.OwnerReply.result:type_name -> oarlock.fsm.v1.Result
 	10, // 15: oarlock.wire.v1.OwnerReply.read:type_name -> oarlock.wire.v1.ReadResult
 	17, // 16: oarlock.wire.v1.OwnerReply.identity:type_name -> oarlock.wire.v1.Identity
 	24, // 17: oarlock.wire.v1.OwnerReply.leader:type_name -> oarlock.wire.v1.Leader
@@ -4290,10 +4383,10 @@ var file_node_internal_wire_wire_proto_depIdxs = []int32{
 	31, // 25: oarlock.wire.v1.OwnerReply.behind:type_name -> oarlock.wire.v1.LockParty
 	3,  // 26: oarlock.wire.v1.BatchRequest.header:type_name -> oarlock.wire.v1.Header
 	5,  // 27: oarlock.wire.v1.BatchReply.replies:type_name -> oarlock.wire.v1.OwnerReply
-	55, // 28: oarlock.wire.v1.ReadResult.record:type_name -> oarlock.fsm.v1.Record
-	55, // 29: oarlock.wire.v1.RecordsPage.records:type_name -> oarlock.fsm.v1.Record
-	55, // 30: oarlock.wire.v1.Change.record:type_name -> oarlock.fsm.v1.Record
-	55, // 31: oarlock.wire.v1.Change.prev:type_name -> oarlock.fsm.v1.Record
+	56, // 28: oarlock.wire.v1.ReadResult.record:type_name -> oarlock.fsm.v1.Record
+	56, // 29: oarlock.wire.v1.RecordsPage.records:type_name -> oarlock.fsm.v1.Record
+	56, // 30: oarlock.wire.v1.Change.record:type_name -> oarlock.fsm.v1.Record
+	56, // 31: oarlock.wire.v1.Change.prev:type_name -> oarlock.fsm.v1.Record
 	14, // 32: oarlock.wire.v1.ChangesPage.changes:type_name -> oarlock.wire.v1.Change
 	22, // 33: oarlock.wire.v1.Moves.moves:type_name -> oarlock.wire.v1.Move
 	8,  // 34: oarlock.wire.v1.Listen.only:type_name -> oarlock.wire.v1.Await
@@ -4302,7 +4395,7 @@ var file_node_internal_wire_wire_proto_depIdxs = []int32{
 	31, // 37: oarlock.wire.v1.LockInfo.holders:type_name -> oarlock.wire.v1.LockParty
 	31, // 38: oarlock.wire.v1.LockInfo.waiters:type_name -> oarlock.wire.v1.LockParty
 	34, // 39: oarlock.wire.v1.JobsPage.jobs:type_name -> oarlock.wire.v1.JobInfo
-	56, // 40: oarlock.wire.v1.JobInfo.job:type_name -> oarlock.fsm.v1.Job
+	57, // 40: oarlock.wire.v1.JobInfo.job:type_name -> oarlock.fsm.v1.Job
 	3,  // 41: oarlock.wire.v1.RenewRequest.header:type_name -> oarlock.wire.v1.Header
 	36, // 42: oarlock.wire.v1.RenewRequest.sessions:type_name -> oarlock.wire.v1.SessionRef
 	1,  // 43: oarlock.wire.v1.RenewRequest.kind:type_name -> oarlock.wire.v1.RenewRequest.Kind
@@ -4320,18 +4413,19 @@ var file_node_internal_wire_wire_proto_depIdxs = []int32{
 	47, // 55: oarlock.wire.v1.Plan.sets:type_name -> oarlock.wire.v1.ReplicaSet
 	47, // 56: oarlock.wire.v1.Plan.layout:type_name -> oarlock.wire.v1.ReplicaSet
 	46, // 57: oarlock.wire.v1.Plan.restored:type_name -> oarlock.wire.v1.Restored
-	48, // 58: oarlock.wire.v1.ReplicaSet.replicas:type_name -> oarlock.wire.v1.Replica
-	48, // 59: oarlock.wire.v1.ReplicaSet.leaving:type_name -> oarlock.wire.v1.Replica
-	3,  // 60: oarlock.wire.v1.PlanRequest.header:type_name -> oarlock.wire.v1.Header
-	45, // 61: oarlock.wire.v1.PlanRequest.plan:type_name -> oarlock.wire.v1.Plan
-	45, // 62: oarlock.wire.v1.PlanReply.plan:type_name -> oarlock.wire.v1.Plan
-	3,  // 63: oarlock.wire.v1.ClusterRequest.header:type_name -> oarlock.wire.v1.Header
-	45, // 64: oarlock.wire.v1.ClusterReply.plan:type_name -> oarlock.wire.v1.Plan
-	65, // [65:65] is the sub-list for method output_type
-	65, // [65:65] is the sub-list for method input_type
-	65, // [65:65] is the sub-list for extension type_name
-	65, // [65:65] is the sub-list for extension extendee
-	0,  // [0:65] is the sub-list for field type_name
+	49, // 58: oarlock.wire.v1.ReplicaSet.replicas:type_name -> oarlock.wire.v1.Replica
+	49, // 59: oarlock.wire.v1.ReplicaSet.leaving:type_name -> oarlock.wire.v1.Replica
+	48, // 60: oarlock.wire.v1.ReplicaSet.recovery:type_name -> oarlock.wire.v1.Recovery
+	3,  // 61: oarlock.wire.v1.PlanRequest.header:type_name -> oarlock.wire.v1.Header
+	45, // 62: oarlock.wire.v1.PlanRequest.plan:type_name -> oarlock.wire.v1.Plan
+	45, // 63: oarlock.wire.v1.PlanReply.plan:type_name -> oarlock.wire.v1.Plan
+	3,  // 64: oarlock.wire.v1.ClusterRequest.header:type_name -> oarlock.wire.v1.Header
+	45, // 65: oarlock.wire.v1.ClusterReply.plan:type_name -> oarlock.wire.v1.Plan
+	66, // [66:66] is the sub-list for method output_type
+	66, // [66:66] is the sub-list for method input_type
+	66, // [66:66] is the sub-list for extension type_name
+	66, // [66:66] is the sub-list for extension extendee
+	0,  // [0:66] is the sub-list for field type_name
 }
 
 func init() { file_node_internal_wire_wire_proto_init() }
@@ -4372,7 +4466,7 @@ func file_node_internal_wire_wire_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_node_internal_wire_wire_proto_rawDesc), len(file_node_internal_wire_wire_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   50,
+			NumMessages:   51,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -44,6 +44,9 @@ func (r *Router) Handle(ctx context.Context, q *wire.OwnerRequest) *wire.OwnerRe
 		}
 		return reply
 	}
+	if o.HoldsAlarms(q.GetListRecords()) {
+		return &wire.OwnerReply{Outcome: wire.Outcome_OVERLOADED} // Every release tries again later.
+	}
 	reply := &wire.OwnerReply{Outcome: wire.Outcome_DONE, Hint: hint}
 	if !o.Query(ctx, q, reply) {
 		return notOwner(r.Likely())

@@ -90,6 +90,7 @@ func (b *Bootstrapper) adopt(plan *wire.Plan) *wire.Plan {
 	err := b.dir.Update(func(st *datadir.State) bool {
 		// From now on the node refuses every other plan, so the list is not needed.
 		st.Plan, st.Founded, st.Refused = plan, true, nil
+		st.AdoptRecoveries()
 		st.Newest = max(st.Newest, plan.GetFormat())
 		return true
 	})

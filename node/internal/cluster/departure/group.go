@@ -47,10 +47,10 @@ func (c *Coordinator) describe(ctx context.Context, shards []*router.Router) []g
 	return groups
 }
 
-// Replaced reports whether the owners confirm that no shard needs a replica on this node any more.
-func (c *Coordinator) Replaced(ctx context.Context, routers *router.Set) bool {
+// Replaced reports whether the owners confirm that none of the shards needs a replica on this node.
+func (c *Coordinator) Replaced(ctx context.Context, shards []*router.Router) bool {
 	var remaining []*router.Router
-	for _, r := range routers.Routers {
+	for _, r := range shards {
 		if r.Local.LocalReplica() != 0 {
 			return false
 		}

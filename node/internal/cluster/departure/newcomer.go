@@ -39,8 +39,8 @@ func (c *Coordinator) checkFollowers(groups []group) error {
 func (c *Coordinator) name(node string) string { return cmp.Or(c.peers.Name(node), node) }
 
 // CheckNewcomer returns nil if any one other node may stop for good now that this new node runs.
-// Otherwise it returns the reason.
-func (c *Coordinator) CheckNewcomer(ctx context.Context, routers *router.Set) error {
+// Otherwise it returns the reason. It checks only the given shards.
+func (c *Coordinator) CheckNewcomer(ctx context.Context, shards []*router.Router) error {
 	// By this time the planner has begun to give the node replicas, which the node must be able to take.
 	if least := peer.Probation + peer.Proven; c.peers.Age() < least {
 		return tooYoung(least, "the node is new")
@@ -55,7 +55,7 @@ func (c *Coordinator) CheckNewcomer(ctx context.Context, routers *router.Set) er
 		}
 	}
 	wanted, votes := false, false
-	for _, g := range c.describe(ctx, routers.Routers) {
+	for _, g := range c.describe(ctx, shards) {
 		if err := c.checkSpare(g, others); err != nil {
 			return fmt.Errorf("shard %d: %w", g.shard, err)
 		}

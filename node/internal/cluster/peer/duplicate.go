@@ -138,6 +138,8 @@ func (c *Client) probe(ctx context.Context, addr string) error {
 // of this node, it admits only the request that decides which of the two continues.
 func (c *Client) Admit(method uint16, h *wire.Header) error {
 	switch {
+	case c.Expelled(h.GetFrom()):
+		return &rpc.RemoteError{Code: wire.CodeExpelled, Text: "a recovery has removed the caller from the cluster"}
 	case c.Gossip.Admit(h.GetFrom(), h.GetIncarnation(), h.GetNonce()):
 		return nil
 	case h.GetFrom() == c.rt.ID.Node && method == wire.MethodCluster:

@@ -16,7 +16,7 @@ import (
 // Once a replica is neither wanted nor leaving, its ID is never used again, because the replica may
 // be removed and its data deleted at any later time.
 func NextLayout(old *wire.ReplicaSet, nodes []string, report *wire.Identity) *wire.ReplicaSet {
-	next := &wire.ReplicaSet{Generation: old.GetGeneration() + 1, Next: nextReplicaID(old), ReplicasSetting: old.GetReplicasSetting()}
+	next := &wire.ReplicaSet{Generation: old.GetGeneration() + 1, Next: nextReplicaID(old), ReplicasSetting: old.GetReplicasSetting(), Recovery: old.GetRecovery()}
 	former := slices.Concat(old.GetReplicas(), old.GetLeaving())
 	allCaughtUp := true
 	for _, node := range nodes {

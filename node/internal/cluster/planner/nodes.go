@@ -66,6 +66,7 @@ func (p *Planner) nodes(ctx context.Context, m *topology.Map, shards []place.Sha
 	all, alive := p.knownNodes(m, used, votes)
 	now, young := p.rt.Clock.Now(), p.newNodePeriod(shards)
 	peer.TrackSince(p.aliveSince, alive, now)
+	proven := p.provenNodes(all, young)
 	maps.DeleteFunc(p.absent, func(id string, _ absence) bool { return !used[id] })
 	for id, x := range all {
 		since, seen := p.aliveSince[id]
@@ -92,7 +93,7 @@ func (p *Planner) nodes(ctx context.Context, m *topology.Map, shards []place.Sha
 			continue
 		case seen || x.State == place.Gone:
 		case !m.Away[id]:
-			x.State, err = place.Away, p.markAway(ctx, id, m.EarlierAbsence[id])
+			x.State, err = place.Away, p.markAway(ctx, id, m.EarlierAbsence[id], replaceable(id, shards, proven))
 		case m.WaitingFor[id]:
 			x.State = place.Away
 		default:
@@ -138,12 +139,13 @@ func (p *Planner) age(id string) time.Duration {
 //
 // A recent earlier absence is deducted from the time that the planner waits for the node. Otherwise
 // a crash-looping process would keep its replicas forever, although they are available only for
-// seconds. The node always gets enough time for a restart, and no more than that if it is
-// ephemeral.
-func (p *Planner) markAway(ctx context.Context, id string, before time.Duration) error {
+// seconds. An ephemeral node gets only enough time for a restart, and less if it is replaceable.
+func (p *Planner) markAway(ctx context.Context, id string, before time.Duration, replaceable bool) error {
 	wait := min(minUptimeForRebalance, p.rt.Config.ReplaceAfter)
 	if m, _ := p.peers.Gossip.Member(id); !m.Ephemeral {
 		wait = max(wait, p.rt.Config.ReplaceAfter-before)
+	} else if replaceable {
+		wait = min(wait, replaceableWait)
 	} else if p.peers.Recent(id) {
 		wait = earlyFailureWait
 	}

@@ -101,7 +101,7 @@ func (rc *Reconciler) deleteOrphanedReplicas(ctx context.Context) {
 		rc.rt.Log.Warn("cannot delete the data of removed replicas", "err", err)
 	}
 	for _, r := range replicas {
-		if r.Shard >= uint64(len(rc.shards.Locals)) {
+		if r.Shard >= uint64(len(rc.shards.Locals)) || rc.keptForRecovery(r.Shard, r.ID) {
 			continue
 		}
 		if rep := rc.shards.Locals[r.Shard].Replica(); rep == nil || rep.ID == r.ID {
@@ -114,7 +114,7 @@ func (rc *Reconciler) deleteOrphanedReplicas(ctx context.Context) {
 	failed := rc.store.Guard.Do(func() error {
 		var former []raft.Replica // replicas whose log is already deleted
 		err := fsm.Replicas(rc.store.DB, func(shard, replica uint64) {
-			if shard >= uint64(len(rc.shards.Locals)) {
+			if shard >= uint64(len(rc.shards.Locals)) || rc.keptForRecovery(shard, replica) {
 				return
 			}
 			if rep := rc.shards.Locals[shard].Replica(); rep == nil || rep.ID != replica {

@@ -112,6 +112,9 @@ func (c *Members) step(ctx context.Context) (done bool, err error) {
 		return false, err
 	}
 	c.cluster.Learn(local.Shard, set)
+	if owner.Epoch(set.GetGeneration()) != owner.Epoch(rep.ID) {
+		return false, errReplacedGroup
+	}
 	// Use the layout that was just read throughout, even if a newer one arrives. Otherwise a
 	// learner that is no longer wanted, for example because it died, would be skipped by the check
 	// below and then promoted.

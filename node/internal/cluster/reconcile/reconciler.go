@@ -2,6 +2,7 @@ package reconcile
 
 import (
 	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/base/syncx"
 	"github.com/oarlock/oarlock/node/internal/client/router"
 	"github.com/oarlock/oarlock/node/internal/cluster/peer"
 	"github.com/oarlock/oarlock/node/internal/cluster/topology"
@@ -23,6 +24,10 @@ type Reconciler struct {
 	routers *router.Set
 
 	drains drainState
+
+	// starting is held to start a replica and to leave a group, so that no replica starts in a group
+	// that the node has left.
+	starting syncx.Mutex
 }
 
 // Config is what a Reconciler works on.
@@ -39,8 +44,10 @@ type Config struct {
 
 // New returns a reconciler. Call Resume, and then Run.
 func New(c Config) *Reconciler {
-	return &Reconciler{
+	rc := &Reconciler{
 		rt: c.Runtime, peers: c.Peers, dir: c.Dir, store: c.Store,
 		raft: c.Raft, cluster: c.Cluster, shards: c.Shards, routers: c.Routers,
 	}
+	rc.starting.Init()
+	return rc
 }

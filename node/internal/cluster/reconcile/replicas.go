@@ -11,6 +11,7 @@ import (
 	"github.com/oarlock/oarlock/node/internal/cluster/topology"
 	"github.com/oarlock/oarlock/node/internal/raft"
 	"github.com/oarlock/oarlock/node/internal/shard"
+	"github.com/oarlock/oarlock/node/internal/shard/owner"
 	"github.com/oarlock/oarlock/node/internal/storage/datadir"
 )
 
@@ -37,13 +38,19 @@ func (rc *Reconciler) Resume() error {
 				bootstrapID, founder = id, true
 			}
 		}
+		ids := slices.DeleteFunc(slices.Clone(found[s]), func(id uint64) bool { return !rc.MayRun(local, id) })
 		var id uint64
 		ranBefore := false
-		switch ids := found[s]; {
+		switch {
 		case len(ids) > 0:
 			// Replicas with smaller IDs were removed, but a crash came before their data was
 			// deleted.
 			id = slices.Max(ids)
+		case len(found[s]) > 0: // The node has left the group, but may have crashed before it recorded that.
+			if err := rc.recordJoined(local, false); err != nil {
+				return fmt.Errorf("record that a replica has left: %w", err)
+			}
+			continue
 		case bootstrapID != 0 && !rc.dir.State().Started:
 			id = bootstrapID
 		case bootstrapID != 0 && local.LocalReplica() == bootstrapID, slices.Contains(rc.dir.State().Joined, s):
@@ -52,6 +59,7 @@ func (rc *Reconciler) Resume() error {
 			continue
 		}
 		switch _, err := rc.startReplica(local, id, ranBefore, false); {
+		case errors.Is(err, errReplacedGroup):
 		case errors.Is(err, raft.ErrErased):
 			// Keep starting. The shard can do without this replica, and other shards may need
 			// theirs.
@@ -77,12 +85,24 @@ func (rc *Reconciler) Resume() error {
 // startReplica starts a local replica of the shard. The flag says whether the replica has run
 // before.
 func (rc *Reconciler) startReplica(local *shard.Local, id uint64, ranBefore, added bool) (*shard.Replica, error) {
-	rep, err := local.StartReplica(id, topology.ByID(rc.cluster.Plan.GetSets()[local.ID]), ranBefore, added)
+	_ = rc.starting.Lock(context.Background()) // cannot fail
+	defer rc.starting.Unlock()
+	if !rc.MayRun(local, id) {
+		return nil, errReplacedGroup
+	}
+	seed := owner.IsSeed(id)
+	if seed { // The node must not forget a group that has served.
+		if err := rc.cluster.SaveLayout(); err != nil {
+			return nil, err
+		}
+	}
+	rep, err := local.StartReplica(id, topology.ByID(rc.cluster.Plan.GetSets()[local.ID]), ranBefore || seed, added)
 	if err != nil {
 		return nil, err
 	}
 	// No other node is known, except for those that left permanently.
-	if !rc.rt.Config.HasSeeds() && len(rc.peers.Known.Peers()) == 0 && len(local.Present()) == 1 {
+	alone := !rc.rt.Config.HasSeeds() && len(rc.peers.Known.Peers()) == 0 && len(local.Present()) == 1
+	if alone || seed && added {
 		rc.raft.LeadAlone(local.ID)
 	}
 	return rep, nil
@@ -126,6 +146,9 @@ func localReplicasLast(shards []*shard.Local) []*shard.Local {
 // reconcileReplica starts or removes the local replica to match the layout. After an error it must
 // be called again.
 func (rc *Reconciler) reconcileReplica(ctx context.Context, local *shard.Local) error {
+	if err := rc.LeaveReplacedGroup(ctx, local); err != nil {
+		return err
+	}
 	wanted, rep := local.LocalReplica(), local.Replica()
 	switch {
 	case rep == nil && wanted == 0, rep != nil && rep.ID == wanted:

@@ -89,16 +89,14 @@ func (c *Cluster) layoutsChanged(moved ...*Shard) {
 // SaveLayout saves the layouts known to this node alongside the bootstrap plan.
 func (c *Cluster) SaveLayout() error {
 	return c.dir.Update(func(st *datadir.State) bool {
-		layout := make([]*wire.ReplicaSet, len(c.Shards))
-		for i, s := range c.Shards {
-			layout[i] = s.Layout()
-		}
-		if slices.EqualFunc(st.Plan.GetLayout(), layout, func(a, b *wire.ReplicaSet) bool { return a.GetGeneration() == b.GetGeneration() }) {
+		layout := c.Layouts()
+		if slices.EqualFunc(st.Plan.GetLayout(), layout, func(a, b *wire.ReplicaSet) bool { return !supersedes(b, a) }) {
 			return false // Another goroutine has saved them in the meantime.
 		}
 		plan := proto.Clone(st.Plan).(*wire.Plan)
 		plan.Layout = layout
 		st.Plan = plan
+		st.AdoptRecoveries()
 		return true
 	})
 }

@@ -72,15 +72,7 @@ func (c *Cluster) fetchLayout(ctx context.Context, node string) (answered bool) 
 	if reply.GetPlan().GetCluster() != c.Plan.GetCluster() {
 		return false
 	}
-	var newer []*Shard
-	for i, set := range reply.GetPlan().GetLayout() {
-		if s := c.Shard(i); s != nil && len(set.GetReplicas()) > 0 && s.adoptLayout(set) {
-			newer = append(newer, s)
-		}
-	}
-	if len(newer) > 0 {
-		c.layoutsChanged(newer...)
-	}
+	c.LearnAll(reply.GetPlan().GetLayout())
 	return true
 }
 
@@ -98,13 +90,13 @@ func (c *Cluster) onLayoutRecord(r Record) {
 func (c *Cluster) ReadLayout(ctx context.Context, s *Shard) (*wire.ReplicaSet, error) {
 	r, err := c.store.Get(ctx, LayoutKey(s.ID))
 	if errors.Is(err, base.ErrNotFound) {
-		return c.Plan.GetSets()[s.ID], nil
+		return s.current(c.Plan.GetSets()[s.ID]), nil
 	}
 	if err != nil {
 		return nil, err
 	}
 	_, set, err := parseLayout(r)
-	return set, err
+	return s.current(set), err
 }
 
 // FollowRemovals tracks which nodes were removed from the cluster. It returns true when this node

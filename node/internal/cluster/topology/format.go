@@ -11,13 +11,16 @@ import (
 // WasRemoved reports whether another node is known to have been removed from the cluster.
 func (c *Cluster) WasRemoved(id string) bool {
 	_, removed := c.removed.Load(id)
-	return removed
+	return removed || c.peers.Expelled(id)
 }
 
 // departed reports whether a node was removed and has been down for Config.ReplaceAfter, and so
 // will never return. A removed node that still runs may be needed until its replicas have moved,
 // and it may be partitioned for a while.
 func (c *Cluster) departed(id string) bool {
+	if c.peers.Expelled(id) {
+		return true
+	}
 	x, removed := c.removed.Load(id)
 	if !removed {
 		return false

@@ -62,7 +62,7 @@ func (s *Shard) adoptLayout(set *wire.ReplicaSet) bool {
 		old := s.layout.Load()
 		next := &layout{ReplicaSet: set, nodes: map[uint64]string{}}
 		if old != nil {
-			if set.GetGeneration() <= old.GetGeneration() {
+			if !supersedes(set, old.ReplicaSet) {
 				return false
 			}
 			maps.Copy(next.nodes, old.nodes)

@@ -85,6 +85,12 @@ func (c *Cluster) ReadMap(ctx context.Context) (*Map, error) {
 			m.Layouts[shard], m.Revisions[shard] = set, r.Mod
 		}
 	}
+	for i, s := range c.Shards {
+		m.Layouts[i] = s.current(m.Layouts[i])
+	}
+	for _, id := range c.dir.State().Recovery.Expelled {
+		m.Removed[id] = true
+	}
 	return m, nil
 }
 

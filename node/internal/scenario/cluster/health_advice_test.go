@@ -85,7 +85,10 @@ func TestHealth_LostCluster(t *testing.T) {
 					c.Restart(i)
 				}
 				time.Sleep(15 * time.Second)
-				const advice = "stop all members together, including clients (nodes node-0, node-1, node-2, node-3)"
+				advice := "stop all members together, including clients (nodes node-0, node-1, node-2, node-3)"
+				if lost < 3 {
+					advice = "surviving copies: node"
+				}
 				for _, n := range c.Nodes() {
 					if h := mustHealth(t, n); h.Verdict != node.VerdictUnavailable || !mentions(h.Problems, advice) {
 						t.Errorf("%s: got %s and %q, want unavailable and the advice", n.Name(), h.Verdict, h.Problems)

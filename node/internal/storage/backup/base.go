@@ -86,3 +86,18 @@ func clockWait(now time.Time, from []*Info) time.Duration {
 	}
 	return behind + minSpacing
 }
+
+// BaseAfter returns the base for a recovery at the date now. It exceeds every number of a group that
+// began at the given base and date, even if that base came from a clock that was ahead. The base of a
+// bootstrapped group is zero.
+func BaseAfter(now time.Time, earlier uint64, began time.Time) (uint64, error) {
+	chosen := onClock(now)
+	if earlier != 0 {
+		chosen = max(chosen, earlier+uint64(max(now.Sub(began), 0))+aheadMargin)
+	}
+	if chosen >= maxBase {
+		return 0, fmt.Errorf("%w: new tokens would start at %d, too close to the largest token: check this machine's clock, which shows %s",
+			base.ErrInvalid, chosen, now.UTC().Format(time.RFC3339))
+	}
+	return chosen, nil
+}

@@ -98,7 +98,7 @@ func (s *salvager) findReplicas() (map[int]uint64, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(found) == 0 {
+	if len(found)+len(s.dir.State.Recovery.Spares) == 0 {
 		return nil, fmt.Errorf("%w: the directory has no replica of any shard", base.ErrInvalid)
 	}
 	return found, nil
@@ -107,7 +107,7 @@ func (s *salvager) findReplicas() (map[int]uint64, error) {
 func (s *salvager) copyAll(ctx context.Context, replicas map[int]uint64) (*Info, error) {
 	var first error
 	for shard := 1; shard <= s.out.info.Shards; shard++ {
-		if replicas[shard] == 0 {
+		if _, hasSpare := s.dir.State.Recovery.Spares[shard]; replicas[shard] == 0 && !hasSpare {
 			continue
 		}
 		if err := s.open(); err != nil {
@@ -130,14 +130,23 @@ func (s *salvager) copyAll(ctx context.Context, replicas map[int]uint64) (*Info,
 	return s.out.finish()
 }
 
+// copyShard copies a replica, or the spare copy if replica is zero.
 func (s *salvager) copyShard(ctx context.Context, shard int, replica uint64) error {
 	r := &replay{db: s.db.DB, shard: uint64(shard), replica: replica}
-	options := fsm.Options{FirstVersion: s.dir.State.Plan.GetFormat(), Wanted: func(uint64) bool { return false }}
+	spare, isSpare := s.dir.State.Recovery.Spares[shard]
+	isSpare = isSpare && replica == 0
+	if isSpare {
+		r.shard, r.replica = SpareShards+r.shard, spare.Slot
+	}
+	options := replayOptions(s.dir.State.Plan.GetFormat())
 	if err := s.db.Guard.Do(func() error { return r.run(ctx, options) }); err != nil {
 		return err
 	}
 	if r.incomplete != nil {
 		s.out.warn("shard %d lacks the last entries of its log: %v", shard, r.incomplete)
+	}
+	if isSpare {
+		r.last = raftlog.Entry{Term: spare.Term, Index: spare.Index}
 	}
 	c := &cursor{guard: s.db.Guard, snapshot: r.snapshot}
 	desc, err := c.describe(s.db.DB, shard, replica, r.last)

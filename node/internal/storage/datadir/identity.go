@@ -43,6 +43,8 @@ type State struct {
 	New bool `json:"new,omitempty"`
 	// ClusterName is Config.ClusterName at the last start.
 	ClusterName string `json:"cluster_name,omitempty"`
+	// Recovery is what the node has stored for the recovery of stopped shards, from format 6 on.
+	Recovery Recovery `json:"recovery,omitzero"`
 
 	// Plan is the decoded RawPlan, or nil. Save encodes it again.
 	Plan *wire.Plan `json:"-"`
@@ -143,6 +145,7 @@ func (d *Dir) Update(change func(st *State) bool) error {
 	defer d.mu.Unlock()
 	before := d.state
 	d.state.Refused, d.state.Joined = slices.Clone(before.Refused), slices.Clone(before.Joined)
+	d.state.Recovery = before.Recovery.clone()
 	if !change(&d.state) {
 		return nil
 	}

@@ -14,7 +14,7 @@ var ErrCopied = base.Mark(errors.New("the data directory is one of two copies"),
 const copyIncarnationJump = 1 << 20
 
 // Mark makes the directory refuse further starts if the node failed, with why, because the
-// directory is a duplicate or an outdated copy.
+// directory is a duplicate, an outdated copy, or was removed by a recovery.
 func (d *Dir) Mark(why error) error {
 	switch {
 	case errors.Is(why, ErrCopied):
@@ -22,6 +22,8 @@ func (d *Dir) Mark(why error) error {
 			return err
 		}
 		return d.jumpIncarnation()
+	case errors.Is(why, ErrExpelled):
+		return d.Update(func(st *State) bool { return st.Expel(st.ID) })
 	case errors.Is(why, raft.ErrWentBack):
 		return d.replace(outdatedFile, []byte(why.Error()+"\n"))
 	}

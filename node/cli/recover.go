@@ -1,0 +1,97 @@
+package cli
+
+import (
+	"cmp"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"github.com/oarlock/oarlock/node"
+)
+
+const recoveryHoldReminder = `Jobs are held after a recovery: the recovered shards run no job, schedule or alarm until you run "jobs resume".`
+
+// recoverFlags are the flags of the recover command.
+type recoverFlags struct {
+	confirmation, backup string
+	allowEmpty           bool
+}
+
+func (a *app) recoverCommand() *cobra.Command {
+	var f recoverFlags
+	cmd := a.remote(&cobra.Command{
+		Use:   "recover",
+		Short: "Continue shards that have lost their quorum for good",
+		Long: `Continue the shards that have lost their quorum, without their missing nodes. Other
+shards keep serving, and no process restarts.
+
+By default the command only prints a plan. Use --confirm to carry out that plan, or
+--yes to plan and recover in one step. An interrupted recovery is safe to repeat.
+
+A recovery can lose acknowledged writes, so bring the missing nodes back if you can.
+If they are only partitioned, they keep granting locks and running jobs, and only
+fencing stops their effects.`,
+	}, func(r *run) error { return r.recoverShards(f) })
+	cmd.Flags().StringVar(&f.confirmation, "confirm", "", "carry out the plan that printed this `code`")
+	cmd.Flags().StringVar(&f.backup, "backup", "", "use this `file` for shards of which no node has a newer copy")
+	cmd.Flags().BoolVar(&f.allowEmpty, "allow-empty", false, "let shards without any copy start empty")
+	return affectedByHold(cmd)
+}
+
+func (r *run) recoverShards(f recoverFlags) error {
+	o := &node.RecoveryOptions{AllowEmpty: f.allowEmpty}
+	if f.backup != "" {
+		in, err := r.openBackup(f.backup)
+		if err == nil {
+			o.Backup, err = r.rewindable(in)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if !r.cmd.Flags().Changed("confirm") {
+		plan, err := r.client.PlanRecovery(r.ctx, o)
+		if err != nil {
+			return err
+		}
+		if len(plan.Shards) == 0 {
+			return r.result(plan, func() { r.out.line("Every shard has a quorum. There is nothing to recover.") })
+		}
+		if !r.yes {
+			return r.result(plan, func() {
+				r.out.recoveryPlan(plan)
+				r.out.line("Nothing was changed. To accept these risks, repeat the command with:\n  --confirm %v", plan.Confirmation)
+			})
+		}
+		r.log.recoveryPlan(plan)
+		f.confirmation = plan.Confirmation
+	}
+	if err := r.client.Recover(r.ctx, f.confirmation, o); err != nil {
+		return err
+	}
+	return r.done("Recovered. The wait command returns once the shards have all their replicas.")
+}
+
+func (s *stream) recoveryPlan(plan node.RecoveryPlan) {
+	s.line("These nodes are removed for good:")
+	nodes := s.table("NAME ID")
+	for _, n := range plan.Remove {
+		nodes.row(n.Name, n.ID)
+	}
+	nodes.flush()
+	s.line("\nThese shards continue:")
+	shards := s.table("SHARD FROM ON MAY-BE-LOST")
+	for _, x := range plan.Shards {
+		name := strconv.Itoa(x.Shard)
+		if x.Shard == 0 {
+			name = "system"
+		}
+		shards.row(name, x.From, cmp.Or(x.Node.Name, x.Node.ID), x.MayBeLost)
+	}
+	shards.flush()
+	s.line("")
+	for _, consequence := range plan.Consequences {
+		s.line("- %v", consequence)
+	}
+	s.line("")
+}

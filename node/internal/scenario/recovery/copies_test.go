@@ -1,0 +1,83 @@
+package recovery_test
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/oarlock/oarlock/node"
+	"github.com/oarlock/oarlock/node/internal/scenario/harness"
+	"github.com/oarlock/oarlock/node/nodetest"
+)
+
+// Two ephemeral nodes of a shard crash 20 s apart, and no shard stops.
+func TestEphemeral_TwoCrashes(t *testing.T) {
+	for _, seed := range harness.Seeds(1, 3) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			o := &nodetest.Options{Shards: harness.Scale(2, 16), Config: ephemeral, Seed: seed}
+			run(t, max(4, harness.Scale(4, 12)), o, func(t *testing.T, c *outage) {
+				time.Sleep(5 * time.Minute) // The nodes are no longer recent.
+				planner, _, err := c.node().Owner(t.Context(), 0)
+				c.must(err)
+				first := slices.IndexFunc(c.Nodes(), func(n *node.Node) bool { return n.ID() == planner.ID })
+				c.Isolate(first)
+				c.Kill(first)
+				began := time.Now()
+				harness.AwaitReplicated(c.Cluster)
+				t.Logf("the replicas were rebuilt after %v", time.Since(began))
+				if took := time.Since(began); took > 20*time.Second {
+					t.Fatalf("the replicas were rebuilt after %v, want at most 20 s", took)
+				}
+				time.Sleep(20*time.Second - time.Since(began))
+				c.kill(c.Replicas(1)[0])
+				c.wantRecord("k")
+			})
+		})
+	}
+}
+
+// The advice names the facts, new nodes become ready, and the last copy outlives a rollout.
+func TestStoppedShard_SurvivesRollout(t *testing.T) {
+	o := &nodetest.Options{Config: func(_ int, c *node.Config) { c.Ephemeral, c.ReplaceAfter = true, time.Minute }}
+	run(t, 5, o, func(t *testing.T, c *outage) {
+		for k := range 3 { // A transfer needs several pages.
+			harness.MustPut(t, c.shard(), fmt.Sprint(k), strings.Repeat("x", 400_000))
+		}
+		c.writeTail("tail")
+		c.kill(c.pair...)
+		h, err := c.node().Health(t.Context())
+		c.must(err)
+		advice := strings.Join(h.Problems, "\n")
+		facts := fmt.Sprintf("shard 1 (missing: nodes node-%d, node-%d; surviving copies: node", c.pair[0], c.pair[1])
+		if !strings.Contains(advice, facts) || !strings.Contains(advice, "oarlock recover") || strings.Contains(advice, "stop all") {
+			t.Errorf("got %q, want %q and the command", advice, facts)
+		}
+		old := append([]int{c.survivor}, c.others...)
+		var added []int
+		for range old {
+			added = append(added, c.Add(func(cfg *node.Config) { cfg.Join = []string{c.Addr(old[0])} }))
+		}
+		for _, i := range added {
+			for _, path := range []string{"/readyz", "/startupz"} {
+				c.Await(path, func() bool {
+					time.Sleep(time.Second)
+					return harness.Probe(c.Node(i), path).Code == http.StatusOK
+				})
+			}
+		}
+		harness.Concurrently(len(old), func(k int) {
+			harness.WantErr(t, "shutdown", c.Node(old[k]).Shutdown(harness.Within(t, time.Minute)), nil)
+			c.Close(old[k])
+		})
+		if got := c.Replicas(1); len(got) > 0 {
+			t.Errorf("got replicas on nodes %v, want only copies without a vote", got)
+		}
+		c.survivor = added[0]
+		time.Sleep(3 * time.Second)
+		c.recover(nil)
+		c.wantRecord("tail")
+	})
+}

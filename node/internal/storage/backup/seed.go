@@ -1,0 +1,146 @@
+package backup
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/oarlock/oarlock/fsm"
+	"github.com/oarlock/oarlock/node/internal/base"
+	"github.com/oarlock/oarlock/node/internal/raft"
+)
+
+// SpareShards is added to a shard's number to get the number under which a database has a spare copy
+// of the shard; see datadir.Spare.
+const SpareShards = 1 << 32
+
+// Replay applies the whole log of a replica that will never run again, as Salvage does, and returns the
+// state. The replica may also be a spare copy. Replay fails if damage keeps the state below index. Call
+// it under the database's guard.
+func Replay(ctx context.Context, db *pebble.DB, id raft.Replica, firstFormat uint32, index uint64) (*fsm.Snapshot, error) {
+	r := &replay{db: db, shard: id.Shard, replica: id.ID}
+	if err := r.run(ctx, replayOptions(firstFormat)); err != nil {
+		return nil, err
+	}
+	if r.incomplete != nil && r.snapshot.Applied() < index {
+		return nil, errors.Join(r.incomplete, r.snapshot.Close())
+	}
+	return r.snapshot, nil
+}
+
+func replayOptions(firstFormat uint32) fsm.Options {
+	return fsm.Options{FirstVersion: firstFormat, Wanted: func(uint64) bool { return false }}
+}
+
+// A Seed is the first state of a recovered shard, in the database of a running node. Its methods
+// replace what an earlier attempt has left, and do not sync. Call them under the database's guard.
+type Seed struct {
+	DB      *pebble.DB
+	Replica raft.Replica
+	Applied uint64
+	Base    uint64 // all new tokens and revisions are greater
+}
+
+// FromSnapshot writes the jobs, records and holds of a snapshot, and then the given records.
+func (s Seed) FromSnapshot(ctx context.Context, from *fsm.Snapshot, records []fsm.Record) error {
+	sum, err := from.Summary()
+	if err != nil {
+		return err
+	}
+	return s.write(sum, func(im *fsm.Importer) error {
+		if err := im.Holds(from); err != nil {
+			return err
+		}
+		if err := exportAll(ctx, from, keeper{im}); err != nil {
+			return err
+		}
+		for _, r := range records {
+			if err := im.Record(r); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// FromFile writes the jobs and records of a section of a backup, as Restore does.
+func (s Seed) FromFile(ctx context.Context, file io.ReadSeeker, from *Section) error {
+	sum := fsm.Summary{Version: from.Format, Token: from.Token, Revision: from.Revision, Passed: from.Passed}
+	return s.write(sum, func(im *fsm.Importer) error {
+		return new(builder).readSection(ctx, file, from, func(items []byte) error {
+			return decodeItems(items, &from.Copy, sorter{&ShardReport{}, im})
+		})
+	})
+}
+
+// Empty writes a state without jobs and records.
+func (s Seed) Empty() error {
+	return s.write(fsm.Summary{}, func(*fsm.Importer) error { return nil })
+}
+
+func (s Seed) write(old fsm.Summary, fill func(*fsm.Importer) error) error {
+	if used := max(uint64(old.Token), uint64(old.Revision)); used >= s.Base {
+		return fmt.Errorf("%w: the shard has used the number %d, and would continue from %d: check the clocks", base.ErrInvalid, used, s.Base)
+	}
+	if err := fsm.Destroy(s.DB, s.Replica.Shard, s.Replica.ID); err != nil {
+		return err
+	}
+	im, err := fsm.NewImporter(s.DB, s.Replica.Shard, s.Replica.ID, fsm.Summary{
+		Version: max(old.Version, base.RecoveryFormat), Applied: s.Applied,
+		Token: fsm.Token(s.Base), Revision: fsm.Revision(s.Base), Passed: old.Passed,
+	})
+	if err != nil {
+		return err
+	}
+	err = fill(im)
+	if err == nil {
+		err = im.Finish()
+	}
+	return errors.Join(err, im.Close())
+}
+
+// Values returns the values of all records of a small snapshot, by key.
+func Values(ctx context.Context, from *fsm.Snapshot) (map[string][]byte, error) {
+	values := valueMap{}
+	return values, exportAll(ctx, from, keeper{values})
+}
+
+func exportAll(ctx context.Context, from *fsm.Snapshot, v fsm.Visitor) (err error) {
+	for position := []byte{}; position != nil && err == nil; {
+		position, err = from.Export(position, pageBytes, v)
+		err = cmp.Or(err, context.Cause(ctx))
+	}
+	return err
+}
+
+// A sink takes jobs and records.
+type sink interface {
+	Job(fsm.ExportedJob) error
+	Record(fsm.Record) error
+}
+
+// A keeper is a visitor that passes all jobs and records to a sink.
+type keeper struct{ sink }
+
+// Session does nothing.
+func (keeper) Session(fsm.Token, string) error { return nil }
+
+// Grant does nothing.
+func (keeper) Grant(fsm.ExportedGrant) error { return nil }
+
+// A valueMap is a sink that collects the values of records.
+type valueMap map[string][]byte
+
+// Job does nothing.
+func (valueMap) Job(fsm.ExportedJob) error { return nil }
+
+// Record copies the record's value.
+func (m valueMap) Record(r fsm.Record) error {
+	m[string(r.Key)] = bytes.Clone(r.Value)
+	return nil
+}
