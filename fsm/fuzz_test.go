@@ -161,6 +161,7 @@ func readAll(t *testing.T, m *Machine) {
 // Each decoder either rejects a stored value of arbitrary bytes or decodes it to something that
 // encodes to the same bytes.
 func FuzzDecodeStored(f *testing.F) {
+	f.Add([]byte{kindTimeMark, 0, 0, 0, 0, 0, 0, 0, 9}, appendTimeMark(nil, timeMark{9, 7, 5}))
 	f.Add([]byte{kindTTL, 'k'}, appendTimed(nil, &Record{Mod: 7, TTL: 5, Age: 3}))
 	d, err := newSnapshotDecoder(bytes.NewReader(stream(f, goldenConfig(f).m)), Version)
 	for err == nil {
@@ -238,6 +239,9 @@ func rewrite(suffix, value []byte) ([]byte, error) {
 	case kindJob:
 		j, result, err := decodeJob(rest, value)
 		return appendJob(nil, j, result), err
+	case kindTimeMark:
+		m, err := decodeTimeMark(rest, value)
+		return appendTimeMark(nil, m), err
 	case kindPassed:
 		d, err := decodePassed(value)
 		return appendPassed(nil, d), err

@@ -33,6 +33,8 @@ func goldens() []golden {
 		{file: "v3.snapshot", hash: 0x5ef02d02e8b692ac, applied: 22, build: goldenFormat3, oldest: 19, frozen: true},
 		// This snapshot has a session whose TTL a renewal has raised.
 		{file: "v4.snapshot", hash: 0x9f5b059671e4a7f7, applied: 24, build: goldenFormat4, oldest: 19, frozen: true},
+		// This snapshot has a timeline, beside the ages that earlier formats stored.
+		{file: "v6.snapshot", hash: 0xa2d4d8608ee3f4a6, applied: 29, build: goldenFormat6, oldest: 19},
 	}
 }
 
@@ -91,6 +93,16 @@ func goldenFormat4(t testing.TB) *shard {
 	if got, _ := s.m.Session(session.ID); got.TTL != 3*session.TTL {
 		t.Fatalf("got the TTL %v, want %v", got.TTL, 3*session.TTL)
 	}
+	return s
+}
+
+func goldenFormat6(t testing.TB) *shard {
+	s := goldenFormat4(t)
+	s.do(raiseOp(6))
+	s.mark(1e9)
+	s.do(ttlOp("ttl/4", "marked", 9e9))
+	s.mark(2e9)
+	s.mark(3e9)
 	return s
 }
 

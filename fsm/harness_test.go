@@ -162,6 +162,7 @@ type dump struct {
 	Jobs     []Job
 	Kept     []KeptJob
 	Passed   time.Duration
+	Timeline string
 	Unswept  string
 }
 
@@ -202,6 +203,7 @@ func dumpState(st *state) dump {
 	}
 	slices.SortFunc(d.Jobs, func(a, b Job) int { return cmp.Compare(a.Name, b.Name) })
 	d.Kept, d.Passed = m.KeptJobs(0, math.MaxInt), st.passed
+	d.Timeline = fmt.Sprint(st.timeline)
 	d.Unswept = fmt.Sprint(st.counters.unswept, st.counters.cleanups)
 	for e := range st.cleanups.order.all {
 		d.Unswept += fmt.Sprint(" ", e.session, e.rev, e.at, e.next, e.remaining)

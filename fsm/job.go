@@ -3,7 +3,6 @@ package fsm
 import (
 	"errors"
 	"fmt"
-	"math"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -118,20 +117,10 @@ func (ab *applyBatch) deleteJob(j *job) {
 	ab.delete(append(ab.gen.key(ab.key[:0], kindJob), j.name...))
 }
 
-// passTime adds time that an owner measured, counting each interval once. The sum saturates.
-func (ab *applyBatch) passTime(x *fsmpb.PassTime) *fsmpb.Result {
-	if time.Duration(x.After) != ab.state.passed {
-		return status(fsmpb.Result_CONFLICT)
-	}
-	ab.state.passed += min(time.Duration(x.Time), math.MaxInt64-ab.state.passed)
-	ab.val = appendPassed(ab.val[:0], ab.state.passed)
-	ab.set(ab.gen.key(ab.key[:0], kindPassed))
-	return status(fsmpb.Result_OK)
+// age returns a lower bound on the time since the job's completion.
+func (j *job) age(passed time.Duration, t Timeline) time.Duration {
+	return j.ageBeforeTimeline(passed) + t.sinceToken(j.done)
 }
-
-// jobAge returns a lower bound on the time since the job's completion. Passed time advances in
-// steps, and the job may have completed at the end of a step.
-func (st *state) jobAge(j *job) time.Duration { return max(st.passed-j.passedAtDone-MaxPass, 0) }
 
 // completedResult returns the result for a request to run a completed job.
 func (ab *applyBatch) completedResult(j *job) *fsmpb.Result {

@@ -31,8 +31,8 @@ type KeptJob struct {
 	Name string
 	Done Token
 	Keep time.Duration
-	// Age is a lower bound on the time since completion. It excludes time without an owner, and up
-	// to twice MaxPass.
+	// Age is a lower bound on the time since completion. It excludes time without an owner, and time
+	// that no owner has logged.
 	Age time.Duration
 }
 
@@ -98,7 +98,7 @@ func (st *state) jobState(j *job, result []byte) JobState {
 }
 
 // Passed returns a lower bound on the time for which the shard has had an owner. It is the sum of
-// the PassTime operations in the log.
+// the PassTime operations in the log, and stops growing once the shard has a [Timeline].
 func (m *Machine) Passed() time.Duration {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -137,7 +137,7 @@ func (m *Machine) KeptJob(name []byte) (KeptJob, bool) {
 }
 
 func (st *state) keptView(j *job) KeptJob {
-	return KeptJob{Name: j.name, Done: j.done, Keep: j.keep, Age: st.jobAge(j)}
+	return KeptJob{Name: j.name, Done: j.done, Keep: j.keep, Age: j.age(st.passed, st.timeline)}
 }
 
 func (j *job) view(result []byte) Job {

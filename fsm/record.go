@@ -19,7 +19,7 @@ type Timed struct {
 	Key []byte
 	Mod Revision      // revision of the last change; named by ExpireRecords and AgeRecords
 	TTL time.Duration // since that change
-	Age time.Duration // lower bound on the time elapsed, as recorded by an owner
+	Age time.Duration // lower bound on the time elapsed, as stored in the record; see Timeline.RecordAge
 }
 
 // Get returns the record of key. The caller owns the record, whose Key may alias key. Get reads the

@@ -3,7 +3,6 @@ package fsm
 import (
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -115,32 +114,6 @@ func (ab *applyBatch) expireRecords(refs []*fsmpb.RecordRef) *fsmpb.Result {
 		}
 		res.Deleted++
 		ab.changeRecord(rec.Key, rec, nil)
-	}
-	return res
-}
-
-// ageRecords records the age of records with a TTL, for the next owner. The age is capped at the
-// TTL. A record may be rewritten with its value, so the work is bounded. To finish, repeat the
-// operation or send one that names only the remaining records.
-func (ab *applyBatch) ageRecords(refs []*fsmpb.RecordRef) *fsmpb.Result {
-	res := status(fsmpb.Result_OK)
-	size := 0
-	for i, ref := range refs {
-		rec, err := ab.rowWithTTL(ref)
-		if err != nil {
-			return ab.fail(err)
-		}
-		if rec == nil || time.Duration(ref.Age) <= rec.Age || rec.Age == rec.TTL {
-			continue
-		}
-		size += rec.size()
-		if size > MaxDeletedBytes && size > rec.size() {
-			res.More, res.Number = true, int64(i)
-			break
-		}
-		aged := *rec
-		aged.Age = min(time.Duration(ref.Age), rec.TTL)
-		ab.rewrite(&aged)
 	}
 	return res
 }

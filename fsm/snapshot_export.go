@@ -15,13 +15,13 @@ type Summary struct {
 	Term     uint64        // Raft term of the last claim
 	Token    Token         // the last token minted
 	Revision Revision      // the last revision
-	Passed   time.Duration // see Machine.Passed
+	Passed   time.Duration // Machine.Passed, continued by the Timeline
 }
 
 // An ExportedJob is a job's record with what is needed to continue its retention period.
 type ExportedJob struct {
 	Job
-	Passed time.Duration // Machine.Passed at the job's completion
+	Passed time.Duration // Summary.Passed at the job's completion
 }
 
 // An ExportedGrant is one held name.
@@ -61,10 +61,8 @@ func (s *Snapshot) Summary() (Summary, error) {
 	if err != nil {
 		return Summary{}, err
 	}
-	v, found, err = get(s.view, s.gen.key(nil, kindPassed))
-	if found && err == nil {
-		sum.Passed, err = decodePassed(v)
-	}
+	ages, err := s.readAges()
+	sum.Passed = ages.total()
 	return sum, err
 }
 
@@ -78,16 +76,20 @@ func (s *Snapshot) Export(position []byte, size int, v Visitor) (next []byte, er
 	if len(position) == 0 {
 		position = []byte{kindJob}
 	}
+	ages, err := s.readAges()
+	if err != nil {
+		return nil, fmt.Errorf("export snapshot: %w", err)
+	}
 	if position[0] == kindRecord {
 		err = withView(s.view, s.gen, nil, nil, func(x view) (err error) {
 			next, err = s.exportPage(position, kindRecord, size, func(suffix, value []byte) (int, error) {
-				return x.exportRecord(suffix[1:], value, v)
+				return x.exportRecord(suffix[1:], value, ages.timeline, v)
 			})
 			return err
 		})
 	} else {
 		next, err = s.exportPage(position, kindClaimant, size, func(suffix, value []byte) (int, error) {
-			items, err := exportItems(suffix, value, v)
+			items, err := exportItems(suffix, value, ages, v)
 			return items * exportOverhead, err
 		})
 		if next == nil {
@@ -118,14 +120,14 @@ func (s *Snapshot) exportPage(position []byte, last byte, size int, export func(
 }
 
 // exportItems passes the items of one stored value to v, and returns their number.
-func exportItems(suffix, value []byte, v Visitor) (items int, err error) {
+func exportItems(suffix, value []byte, ages exportedAges, v Visitor) (items int, err error) {
 	switch suffix[0] {
 	case kindJob:
 		j, result, err := decodeJob(suffix[1:], value)
 		if err != nil {
 			return 0, err
 		}
-		return 1, v.Job(ExportedJob{Job: j.view(result), Passed: j.passedAtDone})
+		return 1, v.Job(ExportedJob{Job: j.view(result), Passed: ages.atCompletion(j)})
 	case kindSession:
 		id, _, err := parseNumbers(suffix[1:], 1)
 		if err != nil {
@@ -157,7 +159,7 @@ func exportItems(suffix, value []byte, v Visitor) (items int, err error) {
 
 // exportRecord passes one stored record to visitor without copying it. Garbage as large as the data
 // would make the heap of the whole process grow.
-func (v view) exportRecord(key, stored []byte, visitor Visitor) (extra int, err error) {
+func (v view) exportRecord(key, stored []byte, t Timeline, visitor Visitor) (extra int, err error) {
 	r, err := peekRow(key, stored)
 	if err != nil || v.cleanups.isDead(&r, v.counters.revision) {
 		return 0, err
@@ -168,5 +170,44 @@ func (v view) exportRecord(key, stored []byte, visitor Visitor) (extra int, err 
 			return 0, err
 		}
 	}
+	if r.TTL != 0 {
+		r.Age = t.RecordAge(Timed{Mod: r.Mod, TTL: r.TTL, Age: r.Age})
+	}
 	return exportOverhead + r.ref.size, visitor.Record(r.Record)
+}
+
+// exportedAges folds the timeline into the ages that an export carries. The timeline itself would be
+// useless in a new cluster, because an import changes the revisions of all records.
+type exportedAges struct {
+	passed   time.Duration
+	timeline Timeline
+}
+
+func (s *Snapshot) readAges() (a exportedAges, err error) {
+	v, found, err := get(s.view, s.gen.key(nil, kindPassed))
+	if found && err == nil {
+		a.passed, err = decodePassed(v)
+	}
+	if err != nil {
+		return a, err
+	}
+	a.timeline, err = readTimeline(s.view, s.gen)
+	return a, err
+}
+
+// total returns Summary.Passed. With a timeline, it includes the MaxPass that the importing machine
+// deducts from the age of each job.
+func (a exportedAges) total() time.Duration {
+	if !a.timeline.hasBegun() {
+		return a.passed
+	}
+	return a.passed + a.timeline.End() + MaxPass
+}
+
+// atCompletion returns ExportedJob.Passed, so that the job has the same age after an import.
+func (a exportedAges) atCompletion(j *job) time.Duration {
+	if j.done == 0 || !a.timeline.hasBegun() {
+		return j.passedAtDone
+	}
+	return a.total() - MaxPass - j.age(a.passed, a.timeline)
 }

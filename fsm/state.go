@@ -24,9 +24,10 @@ type state struct {
 	lockDelays    tombstoneList[*lockDelay]
 	jobs          map[string]*job
 	retainedJobs  tombstoneList[*job] // completed jobs with a Keep, in order of completion
-	passed        time.Duration       // lower bound on the time with an owner
-	cleared       []*clearedRange     // ranges emptied by recent DeletePrefix operations
-	cleanups      cleanupSet          // ended sessions whose records are not all removed
+	passed        time.Duration       // lower bound on the time with an owner before the timeline
+	timeline      Timeline
+	cleared       []*clearedRange // ranges emptied by recent DeletePrefix operations
+	cleanups      cleanupSet      // ended sessions whose records are not all removed
 	records       recordCache
 	filter        keyFilter
 	ok            *fsmpb.Result // the result that all Unlocks share

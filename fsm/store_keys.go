@@ -30,6 +30,7 @@ const (
 	kindCleanup   = 'e' // id → ended session whose records are not all removed; format 2
 	kindCounters  = 'n' // version, tokens, revision
 	kindJob       = 'j' // name → run-once job, with its result
+	kindTimeMark  = 'm' // time → revision and token that the shard had reached; format 6
 	kindPassed    = 'p' // time for which the shard has had owners
 	kindClaimWait = 'q' // token of a claim → how long its successor waited
 	kindSession   = 's' // id → session

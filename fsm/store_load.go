@@ -64,6 +64,8 @@ func (l loader) add(suffix, value []byte) error {
 		var err error
 		l.state.passed, err = decodePassed(value)
 		return err
+	case kindTimeMark:
+		return l.timeMark(rest, value)
 	case kindClaimWait:
 		return l.claimWait(rest, value)
 	case kindSession:

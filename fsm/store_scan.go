@@ -12,7 +12,7 @@ import (
 func knownKinds() []byte {
 	return []byte{
 		kindEphemeral, kindTTL, kindApplied, kindClaim, kindCounters, kindJob, kindPassed, kindClaimWait, kindSession, kindResult, kindClaimant,
-		kindPermits, kindLockDelay, kindRecord, kindHistory, kindValue, kindCleanup,
+		kindPermits, kindLockDelay, kindRecord, kindHistory, kindValue, kindCleanup, kindTimeMark,
 	}
 }
 

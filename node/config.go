@@ -138,8 +138,8 @@ type Config struct {
 	// value on all nodes.
 	//
 	// A shard may retain up to a tenth more, plus 10 s of writes. It retains fewer revisions if they
-	// exceed HistoryBytes. Revisions are also discarded once a single owner has seen them grow older
-	// than 7 days, measured by its clock since boot.
+	// exceed HistoryBytes. Revisions are also discarded once they are older than 7 days. Time
+	// in which the shard had no owner does not count.
 	//
 	// While a disk is nearly full, the shards that reject new records (see [ErrNoSpace]) retain
 	// only a tenth of History, but at least 100 revisions, and a tenth of HistoryBytes. Watches that

@@ -28,8 +28,8 @@ type JobOptions struct {
 	// than any caller can be late, and make job names unique, for example with a date.
 	//
 	// The period is measured by the shard owners' clocks since boot, never by a wall clock. Time
-	// without an owner does not count, and a change of owner adds up to two minutes, so a record is
-	// never deleted early.
+	// without an owner does not count, and a record is never deleted early. Under a later owner, it can
+	// be kept 1% longer. Each crash of an owner adds up to 30 s.
 	//
 	// A job that was started but never completed stays on record, in the memory of every replica,
 	// until ForgetJob is called.

@@ -35,9 +35,9 @@ type PutOptions struct {
 	// TTL deletes the record this long after the write, unless the record is written again. It must
 	// be between 1 s and 366 days. Zero means no limit.
 	//
-	// The shard's owner measures the TTL by its own clock, and a record never expires early. Each
-	// time an owner dies, or hands over after slow callbacks, expiry can be delayed by a quarter of
-	// the TTL or a second, whichever is longer, plus the time without an owner.
+	// The shard's owner measures the TTL by its own clock, and a record never expires early. Time
+	// without an owner does not count. Under a later owner, expiry can be late by 1% of the TTL plus a
+	// second. Each crash of an owner adds up to an eighth of the TTL, between 1 s and 30 s.
 	TTL time.Duration
 	// Ephemeral attaches the record to the session that writes it, so that the record is deleted
 	// when the session ends. It cannot be combined with TTL.

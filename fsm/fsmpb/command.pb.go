@@ -234,7 +234,7 @@ func (x Condition_Target) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Condition_Target.Descriptor instead.
 func (Condition_Target) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{30, 0}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{31, 0}
 }
 
 type Condition_Compare int32
@@ -286,7 +286,7 @@ func (x Condition_Compare) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Condition_Compare.Descriptor instead.
 func (Condition_Compare) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{30, 1}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{31, 1}
 }
 
 type Result_Status int32
@@ -377,7 +377,7 @@ func (x Result_Status) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Result_Status.Descriptor instead.
 func (Result_Status) EnumDescriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{43, 0}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{44, 0}
 }
 
 // Entry is the content of one log entry.
@@ -734,6 +734,7 @@ type Op struct {
 	//	*Op_Compact
 	//	*Op_PassTime
 	//	*Op_Sweep
+	//	*Op_MarkTime
 	Kind          isOp_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1083,6 +1084,15 @@ func (x *Op) GetSweep() *Sweep {
 	return nil
 }
 
+func (x *Op) GetMarkTime() *MarkTime {
+	if x != nil {
+		if x, ok := x.Kind.(*Op_MarkTime); ok {
+			return x.MarkTime
+		}
+	}
+	return nil
+}
+
 type isOp_Kind interface {
 	isOp_Kind()
 }
@@ -1211,6 +1221,10 @@ type Op_Sweep struct {
 	Sweep *Sweep `protobuf:"bytes,49,opt,name=sweep,proto3,oneof"`
 }
 
+type Op_MarkTime struct {
+	MarkTime *MarkTime `protobuf:"bytes,105,opt,name=mark_time,json=markTime,proto3,oneof"`
+}
+
 func (*Op_OpenSession) isOp_Kind() {}
 
 func (*Op_EndSessions) isOp_Kind() {}
@@ -1272,6 +1286,8 @@ func (*Op_Compact) isOp_Kind() {}
 func (*Op_PassTime) isOp_Kind() {}
 
 func (*Op_Sweep) isOp_Kind() {}
+
+func (*Op_MarkTime) isOp_Kind() {}
 
 // OpenSession creates a session and returns its id. A repeated nonce returns the same session
 // without renewing it.
@@ -2479,8 +2495,8 @@ func (x *JobForget) GetDone() uint64 {
 	return 0
 }
 
-// PassTime adds to the time for which the shard has had owners, as they measure it. The age of job
-// records is derived from this time alone.
+// PassTime adds to the time for which the shard has had owners, as they measure it. It ages job
+// records until the first MarkTime, and has no effect afterwards.
 type PassTime struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Time          int64                  `protobuf:"varint,1,opt,name=time,proto3" json:"time,omitempty"`   // nanoseconds since the owner's last PassTime, or since its claim
@@ -2533,6 +2549,68 @@ func (x *PassTime) GetAfter() int64 {
 	return 0
 }
 
+// MarkTime adds a mark to the shard's timeline, from which the ages of records, jobs and the history
+// follow. A time that is not after the last mark's has the result CONFLICT. Since format 6.
+type MarkTime struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Time          int64                  `protobuf:"varint,1,opt,name=time,proto3" json:"time,omitempty"`         // nanoseconds for which the shard has had owners, as they measure it
+	Revision      uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"` // a revision that the owner had applied by that time
+	Token         uint64                 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`       // a token that had been minted by that time
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MarkTime) Reset() {
+	*x = MarkTime{}
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MarkTime) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MarkTime) ProtoMessage() {}
+
+func (x *MarkTime) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MarkTime.ProtoReflect.Descriptor instead.
+func (*MarkTime) Descriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *MarkTime) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
+func (x *MarkTime) GetRevision() uint64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *MarkTime) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
 // Put writes a config record, and replaces its TTL and session.
 type Put struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2546,7 +2624,7 @@ type Put struct {
 
 func (x *Put) Reset() {
 	*x = Put{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[25]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2558,7 +2636,7 @@ func (x *Put) String() string {
 func (*Put) ProtoMessage() {}
 
 func (x *Put) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[25]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2571,7 +2649,7 @@ func (x *Put) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Put.ProtoReflect.Descriptor instead.
 func (*Put) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{25}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Put) GetKey() []byte {
@@ -2612,7 +2690,7 @@ type Delete struct {
 
 func (x *Delete) Reset() {
 	*x = Delete{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[26]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2624,7 +2702,7 @@ func (x *Delete) String() string {
 func (*Delete) ProtoMessage() {}
 
 func (x *Delete) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[26]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2637,7 +2715,7 @@ func (x *Delete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delete.ProtoReflect.Descriptor instead.
 func (*Delete) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{26}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Delete) GetKey() []byte {
@@ -2661,7 +2739,7 @@ type CompareAndSwap struct {
 
 func (x *CompareAndSwap) Reset() {
 	*x = CompareAndSwap{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[27]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2673,7 +2751,7 @@ func (x *CompareAndSwap) String() string {
 func (*CompareAndSwap) ProtoMessage() {}
 
 func (x *CompareAndSwap) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[27]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2686,7 +2764,7 @@ func (x *CompareAndSwap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompareAndSwap.ProtoReflect.Descriptor instead.
 func (*CompareAndSwap) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{27}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *CompareAndSwap) GetKey() []byte {
@@ -2736,7 +2814,7 @@ type DeletePrefix struct {
 
 func (x *DeletePrefix) Reset() {
 	*x = DeletePrefix{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[28]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2748,7 +2826,7 @@ func (x *DeletePrefix) String() string {
 func (*DeletePrefix) ProtoMessage() {}
 
 func (x *DeletePrefix) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[28]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2761,7 +2839,7 @@ func (x *DeletePrefix) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeletePrefix.ProtoReflect.Descriptor instead.
 func (*DeletePrefix) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{28}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *DeletePrefix) GetPrefix() []byte {
@@ -2784,7 +2862,7 @@ type Add struct {
 
 func (x *Add) Reset() {
 	*x = Add{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[29]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2796,7 +2874,7 @@ func (x *Add) String() string {
 func (*Add) ProtoMessage() {}
 
 func (x *Add) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[29]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2809,7 +2887,7 @@ func (x *Add) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Add.ProtoReflect.Descriptor instead.
 func (*Add) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{29}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Add) GetKey() []byte {
@@ -2840,7 +2918,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[30]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2852,7 +2930,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[30]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2865,7 +2943,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{30}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Condition) GetKey() []byte {
@@ -2913,7 +2991,7 @@ type Read struct {
 
 func (x *Read) Reset() {
 	*x = Read{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[31]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2925,7 +3003,7 @@ func (x *Read) String() string {
 func (*Read) ProtoMessage() {}
 
 func (x *Read) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[31]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2938,7 +3016,7 @@ func (x *Read) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Read.ProtoReflect.Descriptor instead.
 func (*Read) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{31}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Read) GetKey() []byte {
@@ -2964,7 +3042,7 @@ type TxnOp struct {
 
 func (x *TxnOp) Reset() {
 	*x = TxnOp{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[32]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2976,7 +3054,7 @@ func (x *TxnOp) String() string {
 func (*TxnOp) ProtoMessage() {}
 
 func (x *TxnOp) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[32]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2989,7 +3067,7 @@ func (x *TxnOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TxnOp.ProtoReflect.Descriptor instead.
 func (*TxnOp) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{32}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *TxnOp) GetKind() isTxnOp_Kind {
@@ -3079,7 +3157,7 @@ type Txn struct {
 
 func (x *Txn) Reset() {
 	*x = Txn{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[33]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3091,7 +3169,7 @@ func (x *Txn) String() string {
 func (*Txn) ProtoMessage() {}
 
 func (x *Txn) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[33]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3104,7 +3182,7 @@ func (x *Txn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Txn.ProtoReflect.Descriptor instead.
 func (*Txn) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{33}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Txn) GetIf() []*Condition {
@@ -3141,7 +3219,7 @@ type TxnAnswer struct {
 
 func (x *TxnAnswer) Reset() {
 	*x = TxnAnswer{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[34]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3153,7 +3231,7 @@ func (x *TxnAnswer) String() string {
 func (*TxnAnswer) ProtoMessage() {}
 
 func (x *TxnAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[34]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3166,7 +3244,7 @@ func (x *TxnAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TxnAnswer.ProtoReflect.Descriptor instead.
 func (*TxnAnswer) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{34}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *TxnAnswer) GetFound() bool {
@@ -3209,7 +3287,7 @@ type RecordRef struct {
 
 func (x *RecordRef) Reset() {
 	*x = RecordRef{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[35]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3221,7 +3299,7 @@ func (x *RecordRef) String() string {
 func (*RecordRef) ProtoMessage() {}
 
 func (x *RecordRef) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[35]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3234,7 +3312,7 @@ func (x *RecordRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordRef.ProtoReflect.Descriptor instead.
 func (*RecordRef) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{35}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *RecordRef) GetKey() []byte {
@@ -3270,7 +3348,7 @@ type ExpireRecords struct {
 
 func (x *ExpireRecords) Reset() {
 	*x = ExpireRecords{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[36]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3282,7 +3360,7 @@ func (x *ExpireRecords) String() string {
 func (*ExpireRecords) ProtoMessage() {}
 
 func (x *ExpireRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[36]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3295,7 +3373,7 @@ func (x *ExpireRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireRecords.ProtoReflect.Descriptor instead.
 func (*ExpireRecords) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{36}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ExpireRecords) GetRecords() []*RecordRef {
@@ -3317,7 +3395,7 @@ type AgeRecords struct {
 
 func (x *AgeRecords) Reset() {
 	*x = AgeRecords{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[37]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3329,7 +3407,7 @@ func (x *AgeRecords) String() string {
 func (*AgeRecords) ProtoMessage() {}
 
 func (x *AgeRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[37]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3342,7 +3420,7 @@ func (x *AgeRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgeRecords.ProtoReflect.Descriptor instead.
 func (*AgeRecords) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{37}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *AgeRecords) GetRecords() []*RecordRef {
@@ -3363,7 +3441,7 @@ type Compact struct {
 
 func (x *Compact) Reset() {
 	*x = Compact{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[38]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3375,7 +3453,7 @@ func (x *Compact) String() string {
 func (*Compact) ProtoMessage() {}
 
 func (x *Compact) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[38]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3388,7 +3466,7 @@ func (x *Compact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Compact.ProtoReflect.Descriptor instead.
 func (*Compact) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{38}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Compact) GetOldest() uint64 {
@@ -3408,7 +3486,7 @@ type Sweep struct {
 
 func (x *Sweep) Reset() {
 	*x = Sweep{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[39]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3420,7 +3498,7 @@ func (x *Sweep) String() string {
 func (*Sweep) ProtoMessage() {}
 
 func (x *Sweep) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[39]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3433,7 +3511,7 @@ func (x *Sweep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sweep.ProtoReflect.Descriptor instead.
 func (*Sweep) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{39}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{40}
 }
 
 // Touch adds an entry to the log and changes nothing.
@@ -3445,7 +3523,7 @@ type Touch struct {
 
 func (x *Touch) Reset() {
 	*x = Touch{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[40]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3457,7 +3535,7 @@ func (x *Touch) String() string {
 func (*Touch) ProtoMessage() {}
 
 func (x *Touch) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[40]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3470,7 +3548,7 @@ func (x *Touch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Touch.ProtoReflect.Descriptor instead.
 func (*Touch) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{40}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{41}
 }
 
 // Record is a config record.
@@ -3490,7 +3568,7 @@ type Record struct {
 
 func (x *Record) Reset() {
 	*x = Record{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[41]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3502,7 +3580,7 @@ func (x *Record) String() string {
 func (*Record) ProtoMessage() {}
 
 func (x *Record) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[41]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3515,7 +3593,7 @@ func (x *Record) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Record.ProtoReflect.Descriptor instead.
 func (*Record) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{41}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Record) GetKey() []byte {
@@ -3590,7 +3668,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[42]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3602,7 +3680,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[42]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3615,7 +3693,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{42}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Job) GetName() []byte {
@@ -3691,7 +3769,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[43]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3703,7 +3781,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[43]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3716,7 +3794,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{43}
+	return file_fsm_fsmpb_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Result) GetStatus() Result_Status {
@@ -3835,7 +3913,7 @@ type Checkpoint_Silence struct {
 
 func (x *Checkpoint_Silence) Reset() {
 	*x = Checkpoint_Silence{}
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[44]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3847,7 +3925,7 @@ func (x *Checkpoint_Silence) String() string {
 func (*Checkpoint_Silence) ProtoMessage() {}
 
 func (x *Checkpoint_Silence) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_command_proto_msgTypes[44]
+	mi := &file_fsm_fsmpb_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3917,7 +3995,7 @@ const file_fsm_fsmpb_command_proto_rawDesc = "" +
 	"\tOWNERSHIP\x10\x02\x12\v\n" +
 	"\aSESSION\x10\x03\x12\f\n" +
 	"\bELECTION\x10\x04\x12\a\n" +
-	"\x03JOB\x10\x05\"\xbf\x0e\n" +
+	"\x03JOB\x10\x05\"\xf8\x0e\n" +
 	"\x02Op\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x10\n" +
@@ -3960,7 +4038,8 @@ const file_fsm_fsmpb_command_proto_rawDesc = "" +
 	"ageRecords\x123\n" +
 	"\acompact\x18, \x01(\v2\x17.oarlock.fsm.v1.CompactH\x00R\acompact\x127\n" +
 	"\tpass_time\x180 \x01(\v2\x18.oarlock.fsm.v1.PassTimeH\x00R\bpassTime\x12-\n" +
-	"\x05sweep\x181 \x01(\v2\x15.oarlock.fsm.v1.SweepH\x00R\x05sweepB\x06\n" +
+	"\x05sweep\x181 \x01(\v2\x15.oarlock.fsm.v1.SweepH\x00R\x05sweep\x127\n" +
+	"\tmark_time\x18i \x01(\v2\x18.oarlock.fsm.v1.MarkTimeH\x00R\bmarkTimeB\x06\n" +
 	"\x04kind\"\x87\x01\n" +
 	"\vOpenSession\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12 \n" +
@@ -4062,7 +4141,11 @@ const file_fsm_fsmpb_command_proto_rawDesc = "" +
 	"\x04done\x18\x02 \x01(\x04R\x04done\"4\n" +
 	"\bPassTime\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x12\x14\n" +
-	"\x05after\x18\x02 \x01(\x03R\x05after\"]\n" +
+	"\x05after\x18\x02 \x01(\x03R\x05after\"P\n" +
+	"\bMarkTime\x12\x12\n" +
+	"\x04time\x18\x01 \x01(\x03R\x04time\x12\x1a\n" +
+	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x14\n" +
+	"\x05token\x18\x03 \x01(\x04R\x05token\"]\n" +
 	"\x03Put\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\x12\x10\n" +
@@ -4201,7 +4284,7 @@ func file_fsm_fsmpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_fsm_fsmpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_fsm_fsmpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
+var file_fsm_fsmpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
 var file_fsm_fsmpb_command_proto_goTypes = []any{
 	(Guard_Kind)(0),            // 0: oarlock.fsm.v1.Guard.Kind
 	(Lock_Kind)(0),             // 1: oarlock.fsm.v1.Lock.Kind
@@ -4234,26 +4317,27 @@ var file_fsm_fsmpb_command_proto_goTypes = []any{
 	(*JobDone)(nil),            // 28: oarlock.fsm.v1.JobDone
 	(*JobForget)(nil),          // 29: oarlock.fsm.v1.JobForget
 	(*PassTime)(nil),           // 30: oarlock.fsm.v1.PassTime
-	(*Put)(nil),                // 31: oarlock.fsm.v1.Put
-	(*Delete)(nil),             // 32: oarlock.fsm.v1.Delete
-	(*CompareAndSwap)(nil),     // 33: oarlock.fsm.v1.CompareAndSwap
-	(*DeletePrefix)(nil),       // 34: oarlock.fsm.v1.DeletePrefix
-	(*Add)(nil),                // 35: oarlock.fsm.v1.Add
-	(*Condition)(nil),          // 36: oarlock.fsm.v1.Condition
-	(*Read)(nil),               // 37: oarlock.fsm.v1.Read
-	(*TxnOp)(nil),              // 38: oarlock.fsm.v1.TxnOp
-	(*Txn)(nil),                // 39: oarlock.fsm.v1.Txn
-	(*TxnAnswer)(nil),          // 40: oarlock.fsm.v1.TxnAnswer
-	(*RecordRef)(nil),          // 41: oarlock.fsm.v1.RecordRef
-	(*ExpireRecords)(nil),      // 42: oarlock.fsm.v1.ExpireRecords
-	(*AgeRecords)(nil),         // 43: oarlock.fsm.v1.AgeRecords
-	(*Compact)(nil),            // 44: oarlock.fsm.v1.Compact
-	(*Sweep)(nil),              // 45: oarlock.fsm.v1.Sweep
-	(*Touch)(nil),              // 46: oarlock.fsm.v1.Touch
-	(*Record)(nil),             // 47: oarlock.fsm.v1.Record
-	(*Job)(nil),                // 48: oarlock.fsm.v1.Job
-	(*Result)(nil),             // 49: oarlock.fsm.v1.Result
-	(*Checkpoint_Silence)(nil), // 50: oarlock.fsm.v1.Checkpoint.Silence
+	(*MarkTime)(nil),           // 31: oarlock.fsm.v1.MarkTime
+	(*Put)(nil),                // 32: oarlock.fsm.v1.Put
+	(*Delete)(nil),             // 33: oarlock.fsm.v1.Delete
+	(*CompareAndSwap)(nil),     // 34: oarlock.fsm.v1.CompareAndSwap
+	(*DeletePrefix)(nil),       // 35: oarlock.fsm.v1.DeletePrefix
+	(*Add)(nil),                // 36: oarlock.fsm.v1.Add
+	(*Condition)(nil),          // 37: oarlock.fsm.v1.Condition
+	(*Read)(nil),               // 38: oarlock.fsm.v1.Read
+	(*TxnOp)(nil),              // 39: oarlock.fsm.v1.TxnOp
+	(*Txn)(nil),                // 40: oarlock.fsm.v1.Txn
+	(*TxnAnswer)(nil),          // 41: oarlock.fsm.v1.TxnAnswer
+	(*RecordRef)(nil),          // 42: oarlock.fsm.v1.RecordRef
+	(*ExpireRecords)(nil),      // 43: oarlock.fsm.v1.ExpireRecords
+	(*AgeRecords)(nil),         // 44: oarlock.fsm.v1.AgeRecords
+	(*Compact)(nil),            // 45: oarlock.fsm.v1.Compact
+	(*Sweep)(nil),              // 46: oarlock.fsm.v1.Sweep
+	(*Touch)(nil),              // 47: oarlock.fsm.v1.Touch
+	(*Record)(nil),             // 48: oarlock.fsm.v1.Record
+	(*Job)(nil),                // 49: oarlock.fsm.v1.Job
+	(*Result)(nil),             // 50: oarlock.fsm.v1.Result
+	(*Checkpoint_Silence)(nil), // 51: oarlock.fsm.v1.Checkpoint.Silence
 }
 var file_fsm_fsmpb_command_proto_depIdxs = []int32{
 	7,  // 0: oarlock.fsm.v1.Entry.claim:type_name -> oarlock.fsm.v1.Claim
@@ -4271,10 +4355,10 @@ var file_fsm_fsmpb_command_proto_depIdxs = []int32{
 	18, // 12: oarlock.fsm.v1.Op.lock:type_name -> oarlock.fsm.v1.Lock
 	19, // 13: oarlock.fsm.v1.Op.unlock:type_name -> oarlock.fsm.v1.Unlock
 	20, // 14: oarlock.fsm.v1.Op.cancel_lock:type_name -> oarlock.fsm.v1.CancelLock
-	31, // 15: oarlock.fsm.v1.Op.put:type_name -> oarlock.fsm.v1.Put
-	32, // 16: oarlock.fsm.v1.Op.delete:type_name -> oarlock.fsm.v1.Delete
-	33, // 17: oarlock.fsm.v1.Op.compare_and_swap:type_name -> oarlock.fsm.v1.CompareAndSwap
-	46, // 18: oarlock.fsm.v1.Op.touch:type_name -> oarlock.fsm.v1.Touch
+	32, // 15: oarlock.fsm.v1.Op.put:type_name -> oarlock.fsm.v1.Put
+	33, // 16: oarlock.fsm.v1.Op.delete:type_name -> oarlock.fsm.v1.Delete
+	34, // 17: oarlock.fsm.v1.Op.compare_and_swap:type_name -> oarlock.fsm.v1.CompareAndSwap
+	47, // 18: oarlock.fsm.v1.Op.touch:type_name -> oarlock.fsm.v1.Touch
 	21, // 19: oarlock.fsm.v1.Op.set_permits:type_name -> oarlock.fsm.v1.SetPermits
 	22, // 20: oarlock.fsm.v1.Op.set_value:type_name -> oarlock.fsm.v1.SetValue
 	23, // 21: oarlock.fsm.v1.Op.transfer:type_name -> oarlock.fsm.v1.Transfer
@@ -4284,46 +4368,47 @@ var file_fsm_fsmpb_command_proto_depIdxs = []int32{
 	27, // 25: oarlock.fsm.v1.Op.end_grace:type_name -> oarlock.fsm.v1.EndGrace
 	28, // 26: oarlock.fsm.v1.Op.job_done:type_name -> oarlock.fsm.v1.JobDone
 	29, // 27: oarlock.fsm.v1.Op.job_forget:type_name -> oarlock.fsm.v1.JobForget
-	34, // 28: oarlock.fsm.v1.Op.delete_prefix:type_name -> oarlock.fsm.v1.DeletePrefix
-	35, // 29: oarlock.fsm.v1.Op.add:type_name -> oarlock.fsm.v1.Add
-	39, // 30: oarlock.fsm.v1.Op.txn:type_name -> oarlock.fsm.v1.Txn
-	42, // 31: oarlock.fsm.v1.Op.expire_records:type_name -> oarlock.fsm.v1.ExpireRecords
-	43, // 32: oarlock.fsm.v1.Op.age_records:type_name -> oarlock.fsm.v1.AgeRecords
-	44, // 33: oarlock.fsm.v1.Op.compact:type_name -> oarlock.fsm.v1.Compact
+	35, // 28: oarlock.fsm.v1.Op.delete_prefix:type_name -> oarlock.fsm.v1.DeletePrefix
+	36, // 29: oarlock.fsm.v1.Op.add:type_name -> oarlock.fsm.v1.Add
+	40, // 30: oarlock.fsm.v1.Op.txn:type_name -> oarlock.fsm.v1.Txn
+	43, // 31: oarlock.fsm.v1.Op.expire_records:type_name -> oarlock.fsm.v1.ExpireRecords
+	44, // 32: oarlock.fsm.v1.Op.age_records:type_name -> oarlock.fsm.v1.AgeRecords
+	45, // 33: oarlock.fsm.v1.Op.compact:type_name -> oarlock.fsm.v1.Compact
 	30, // 34: oarlock.fsm.v1.Op.pass_time:type_name -> oarlock.fsm.v1.PassTime
-	45, // 35: oarlock.fsm.v1.Op.sweep:type_name -> oarlock.fsm.v1.Sweep
-	50, // 36: oarlock.fsm.v1.Checkpoint.sessions:type_name -> oarlock.fsm.v1.Checkpoint.Silence
-	50, // 37: oarlock.fsm.v1.Release.sessions:type_name -> oarlock.fsm.v1.Checkpoint.Silence
-	1,  // 38: oarlock.fsm.v1.Lock.kind:type_name -> oarlock.fsm.v1.Lock.Kind
-	2,  // 39: oarlock.fsm.v1.Lock.mode:type_name -> oarlock.fsm.v1.Lock.Mode
-	1,  // 40: oarlock.fsm.v1.Unlock.kind:type_name -> oarlock.fsm.v1.Lock.Kind
-	1,  // 41: oarlock.fsm.v1.SetValue.kind:type_name -> oarlock.fsm.v1.Lock.Kind
-	1,  // 42: oarlock.fsm.v1.Transfer.kind:type_name -> oarlock.fsm.v1.Lock.Kind
-	1,  // 43: oarlock.fsm.v1.Force.kind:type_name -> oarlock.fsm.v1.Lock.Kind
-	1,  // 44: oarlock.fsm.v1.RequestRevoke.kind:type_name -> oarlock.fsm.v1.Lock.Kind
-	1,  // 45: oarlock.fsm.v1.Started.kind:type_name -> oarlock.fsm.v1.Lock.Kind
-	1,  // 46: oarlock.fsm.v1.EndGrace.kind:type_name -> oarlock.fsm.v1.Lock.Kind
-	3,  // 47: oarlock.fsm.v1.Condition.target:type_name -> oarlock.fsm.v1.Condition.Target
-	4,  // 48: oarlock.fsm.v1.Condition.compare:type_name -> oarlock.fsm.v1.Condition.Compare
-	31, // 49: oarlock.fsm.v1.TxnOp.put:type_name -> oarlock.fsm.v1.Put
-	32, // 50: oarlock.fsm.v1.TxnOp.delete:type_name -> oarlock.fsm.v1.Delete
-	35, // 51: oarlock.fsm.v1.TxnOp.add:type_name -> oarlock.fsm.v1.Add
-	37, // 52: oarlock.fsm.v1.TxnOp.read:type_name -> oarlock.fsm.v1.Read
-	36, // 53: oarlock.fsm.v1.Txn.if:type_name -> oarlock.fsm.v1.Condition
-	38, // 54: oarlock.fsm.v1.Txn.then:type_name -> oarlock.fsm.v1.TxnOp
-	38, // 55: oarlock.fsm.v1.Txn.else:type_name -> oarlock.fsm.v1.TxnOp
-	47, // 56: oarlock.fsm.v1.TxnAnswer.record:type_name -> oarlock.fsm.v1.Record
-	41, // 57: oarlock.fsm.v1.ExpireRecords.records:type_name -> oarlock.fsm.v1.RecordRef
-	41, // 58: oarlock.fsm.v1.AgeRecords.records:type_name -> oarlock.fsm.v1.RecordRef
-	5,  // 59: oarlock.fsm.v1.Result.status:type_name -> oarlock.fsm.v1.Result.Status
-	47, // 60: oarlock.fsm.v1.Result.record:type_name -> oarlock.fsm.v1.Record
-	48, // 61: oarlock.fsm.v1.Result.job:type_name -> oarlock.fsm.v1.Job
-	40, // 62: oarlock.fsm.v1.Result.answers:type_name -> oarlock.fsm.v1.TxnAnswer
-	63, // [63:63] is the sub-list for method output_type
-	63, // [63:63] is the sub-list for method input_type
-	63, // [63:63] is the sub-list for extension type_name
-	63, // [63:63] is the sub-list for extension extendee
-	0,  // [0:63] is the sub-list for field type_name
+	46, // 35: oarlock.fsm.v1.Op.sweep:type_name -> oarlock.fsm.v1.Sweep
+	31, // 36: oarlock.fsm.v1.Op.mark_time:type_name -> oarlock.fsm.v1.MarkTime
+	51, // 37: oarlock.fsm.v1.Checkpoint.sessions:type_name -> oarlock.fsm.v1.Checkpoint.Silence
+	51, // 38: oarlock.fsm.v1.Release.sessions:type_name -> oarlock.fsm.v1.Checkpoint.Silence
+	1,  // 39: oarlock.fsm.v1.Lock.kind:type_name -> oarlock.fsm.v1.Lock.Kind
+	2,  // 40: oarlock.fsm.v1.Lock.mode:type_name -> oarlock.fsm.v1.Lock.Mode
+	1,  // 41: oarlock.fsm.v1.Unlock.kind:type_name -> oarlock.fsm.v1.Lock.Kind
+	1,  // 42: oarlock.fsm.v1.SetValue.kind:type_name -> oarlock.fsm.v1.Lock.Kind
+	1,  // 43: oarlock.fsm.v1.Transfer.kind:type_name -> oarlock.fsm.v1.Lock.Kind
+	1,  // 44: oarlock.fsm.v1.Force.kind:type_name -> oarlock.fsm.v1.Lock.Kind
+	1,  // 45: oarlock.fsm.v1.RequestRevoke.kind:type_name -> oarlock.fsm.v1.Lock.Kind
+	1,  // 46: oarlock.fsm.v1.Started.kind:type_name -> oarlock.fsm.v1.Lock.Kind
+	1,  // 47: oarlock.fsm.v1.EndGrace.kind:type_name -> oarlock.fsm.v1.Lock.Kind
+	3,  // 48: oarlock.fsm.v1.Condition.target:type_name -> oarlock.fsm.v1.Condition.Target
+	4,  // 49: oarlock.fsm.v1.Condition.compare:type_name -> oarlock.fsm.v1.Condition.Compare
+	32, // 50: oarlock.fsm.v1.TxnOp.put:type_name -> oarlock.fsm.v1.Put
+	33, // 51: oarlock.fsm.v1.TxnOp.delete:type_name -> oarlock.fsm.v1.Delete
+	36, // 52: oarlock.fsm.v1.TxnOp.add:type_name -> oarlock.fsm.v1.Add
+	38, // 53: oarlock.fsm.v1.TxnOp.read:type_name -> oarlock.fsm.v1.Read
+	37, // 54: oarlock.fsm.v1.Txn.if:type_name -> oarlock.fsm.v1.Condition
+	39, // 55: oarlock.fsm.v1.Txn.then:type_name -> oarlock.fsm.v1.TxnOp
+	39, // 56: oarlock.fsm.v1.Txn.else:type_name -> oarlock.fsm.v1.TxnOp
+	48, // 57: oarlock.fsm.v1.TxnAnswer.record:type_name -> oarlock.fsm.v1.Record
+	42, // 58: oarlock.fsm.v1.ExpireRecords.records:type_name -> oarlock.fsm.v1.RecordRef
+	42, // 59: oarlock.fsm.v1.AgeRecords.records:type_name -> oarlock.fsm.v1.RecordRef
+	5,  // 60: oarlock.fsm.v1.Result.status:type_name -> oarlock.fsm.v1.Result.Status
+	48, // 61: oarlock.fsm.v1.Result.record:type_name -> oarlock.fsm.v1.Record
+	49, // 62: oarlock.fsm.v1.Result.job:type_name -> oarlock.fsm.v1.Job
+	41, // 63: oarlock.fsm.v1.Result.answers:type_name -> oarlock.fsm.v1.TxnAnswer
+	64, // [64:64] is the sub-list for method output_type
+	64, // [64:64] is the sub-list for method input_type
+	64, // [64:64] is the sub-list for extension type_name
+	64, // [64:64] is the sub-list for extension extendee
+	0,  // [0:64] is the sub-list for field type_name
 }
 
 func init() { file_fsm_fsmpb_command_proto_init() }
@@ -4367,8 +4452,9 @@ func file_fsm_fsmpb_command_proto_init() {
 		(*Op_Compact)(nil),
 		(*Op_PassTime)(nil),
 		(*Op_Sweep)(nil),
+		(*Op_MarkTime)(nil),
 	}
-	file_fsm_fsmpb_command_proto_msgTypes[32].OneofWrappers = []any{
+	file_fsm_fsmpb_command_proto_msgTypes[33].OneofWrappers = []any{
 		(*TxnOp_Put)(nil),
 		(*TxnOp_Delete)(nil),
 		(*TxnOp_Add)(nil),
@@ -4380,7 +4466,7 @@ func file_fsm_fsmpb_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_fsmpb_command_proto_rawDesc), len(file_fsm_fsmpb_command_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   45,
+			NumMessages:   46,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -36,6 +36,8 @@ func MinVersion(op *fsmpb.Op) uint32 {
 	switch {
 	case opBody(op) == nil:
 		return 0
+	case op.GetMarkTime() != nil:
+		return 6
 	case op.GetSweep() != nil:
 		return 2
 	case op.GetOpenSession().GetPromised(), op.GetRenew().GetPromised(), op.GetCheckpoint().GetRecall():

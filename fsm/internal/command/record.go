@@ -27,6 +27,8 @@ func recordOpBody(op *fsmpb.Op) proto.Message {
 		return k.Compact
 	case *fsmpb.Op_Sweep:
 		return k.Sweep
+	case *fsmpb.Op_MarkTime:
+		return k.MarkTime
 	}
 	return nil
 }

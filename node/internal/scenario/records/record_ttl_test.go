@@ -61,6 +61,9 @@ func TestRecord_TTL(t *testing.T) {
 	})
 }
 
+// beforeTimeline holds a cluster at the last format in which each record's age is logged.
+func beforeTimeline(_ int, c *node.Config) { c.MaxFormat = 5 }
+
 // The ages of large records are logged in several entries. No entry repeats a record of an earlier
 // one, because each named record is read in full.
 func TestRecord_TTL_LargeOnesAreAgedOnce(t *testing.T) {
@@ -68,7 +71,7 @@ func TestRecord_TTL_LargeOnesAreAgedOnce(t *testing.T) {
 		t.Skip("large values take seconds with the race detector, and small ones the same way")
 	}
 	const most, more = fsm.MaxDeletedBytes / fsm.MaxValue, 2 // that one entry ages, and others
-	harness.RunGated(t, nil, func(t *testing.T, h *harness.Gated) {
+	harness.RunGated(t, beforeTimeline, func(t *testing.T, h *harness.Gated) {
 		i := h.AwaitOwner(1)
 		for k := range most + more {
 			if _, err := h.Node(i).ShardAt(1).Put(t.Context(), fmt.Sprint(k), make([]byte, fsm.MaxValue), &node.PutOptions{TTL: time.Hour}); err != nil {
@@ -100,7 +103,7 @@ func TestRecord_TTL_LargeOnesAreAgedOnce(t *testing.T) {
 // The shard keeps working while any number of ages are logged before a handover.
 func TestRecord_TTL_HandOverHoldsUpNoWork(t *testing.T) {
 	const records, slow = 3 * 512, 300 * time.Millisecond // of 512 in an entry
-	harness.RunGated(t, nil, func(t *testing.T, h *harness.Gated) {
+	harness.RunGated(t, beforeTimeline, func(t *testing.T, h *harness.Gated) {
 		i := h.AwaitOwner(1)
 		for first := 0; first < records; first += 128 {
 			var x node.Txn

@@ -131,7 +131,7 @@ func (q *Queue) NextBatchSize() (n, size int) {
 // returns 0 for a caller's operation.
 //
 // The owner's other urgent operations count as one, so that they do not wait behind a long queue of
-// callers. These are the Touch that checks whether a replica keeps up, the record ages written
+// callers. These are the Touch that checks whether a replica keeps up, the times and ages written
 // before a handover, the ends of MaxHold and Grace periods, for which the session expiry loop
 // waits, and a Sweep, for which watches may wait.
 func Sessions(op *fsmpb.Op) int {
@@ -141,7 +141,7 @@ func Sessions(op *fsmpb.Op) int {
 		if op.GetSession() == 0 && len(op.GetGuards()) == 0 {
 			return 1
 		}
-	case *fsmpb.Op_AgeRecords, *fsmpb.Op_Sweep:
+	case *fsmpb.Op_MarkTime, *fsmpb.Op_AgeRecords, *fsmpb.Op_Sweep:
 		return 1
 	case *fsmpb.Op_Renew:
 		return len(k.Renew.GetIds())

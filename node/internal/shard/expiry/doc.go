@@ -6,6 +6,9 @@
 // due into log entries. Every deadline is a lower bound: a new owner may end something late, never
 // early. The rules for sessions are in package owner, where the model checker tests them.
 //
+// Records, jobs and the history each have a loop that ends what is due. A timeMarker logs the passing
+// of time for all three, so that their timers continue under the next owner.
+//
 // Work per step is bounded, and no mutex that a renewal needs is held while waiting for the state
 // machine.
 package expiry

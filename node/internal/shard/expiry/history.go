@@ -2,6 +2,7 @@ package expiry
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/oarlock/oarlock/fsm"
@@ -12,9 +13,8 @@ import (
 )
 
 const (
-	trimTick               = 10 * time.Second
-	maxHistoryAge          = 7 * 24 * time.Hour // older changes are compacted away
-	revisionSampleInterval = time.Hour          // granularity of that age limit
+	trimTick      = 10 * time.Second
+	maxHistoryAge = 7 * 24 * time.Hour // older changes are compacted away
 	// The history may exceed its limits by a tenth, so that it is not compacted constantly.
 	trimSlackDivisor       = 10
 	lowSpaceHistoryDivisor = 10 // A tenth of the history is kept while a disk is nearly full.
@@ -24,10 +24,12 @@ const (
 // in steps.
 type historyKeeper struct {
 	*scope
-	grown   chan struct{} // signaled when the history has grown by a span
-	ended   chan struct{} // signaled when a session has ended
-	size    historySize
-	samples revisionSamples // used only by loop
+	marker   *timeMarker
+	grown    chan struct{} // signaled when the history has grown by a span
+	ended    chan struct{} // signaled when a session has ended
+	size     historySize
+	nonEmpty atomic.Bool     // the last trim found changes that have yet to grow old
+	samples  revisionSamples // used only by loop
 }
 
 // loop runs until ctx ends with the ownership.
@@ -81,7 +83,11 @@ func (k *historyKeeper) trim(ctx context.Context) {
 		keep, bytes = max(keep/lowSpaceHistoryDivisor, base.MinHistory), bytes/lowSpaceHistoryDivisor
 	}
 	oldest, last := m.Oldest(), m.Revision()
-	old := k.samples.sample(k.rt.Clock.Now(), last)
+	k.nonEmpty.Store(oldest <= last)
+	old := m.Timeline().OlderThan(maxHistoryAge)
+	if !k.marker.active.Load() {
+		old = k.samples.sample(k.rt.Clock.Now(), last)
+	}
 	if to := max(trimTo(oldest, last, old, fsm.Revision(keep)), k.size.trimTo(oldest, bytes)); to > oldest {
 		_, _ = k.owner.Submit(ctx, &fsmpb.Op{Kind: &fsmpb.Op_Compact{Compact: &fsmpb.Compact{Oldest: uint64(to)}}})
 	}
@@ -95,32 +101,4 @@ func trimTo(oldest, last, old, keep fsm.Revision) fsm.Revision {
 		to = max(to, last+1-keep)
 	}
 	return to
-}
-
-// revisionSamples is an owner's samples of the shard's revision over time. The age of a change is
-// measured by this owner's clock since boot, never by wall clocks, which may be stepped. So a
-// change of owner makes history last longer than configured, never shorter.
-type revisionSamples []revisionSample
-
-// revisionSample is the shard's revision at a time since boot.
-type revisionSample struct {
-	at   time.Duration
-	last fsm.Revision
-}
-
-// sample samples the revision last once an hour. It returns the newest revision that is known to
-// exceed the age limit, or 0 if there is none.
-func (p *revisionSamples) sample(now time.Duration, last fsm.Revision) (old fsm.Revision) {
-	marks := *p
-	if n := len(marks); n == 0 || now-marks[n-1].at >= revisionSampleInterval {
-		marks = append(marks, revisionSample{now, last})
-	}
-	for len(marks) > 1 && now-marks[1].at > maxHistoryAge {
-		marks = marks[1:]
-	}
-	*p = marks
-	if now-marks[0].at > maxHistoryAge {
-		return marks[0].last
-	}
-	return 0
 }

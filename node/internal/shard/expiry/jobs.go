@@ -14,12 +14,9 @@ import (
 )
 
 const (
-	// elapsedTimeInterval is how often an owner adds to the shard's elapsed time while any record
-	// depends on it.
-	elapsedTimeInterval = fsm.MaxPass / 2
-	retentionPageSize   = 4096        // records that a new owner reads at a time
-	forgetBatchSize     = 256         // records that an owner deletes at a time
-	forgetRetryDelay    = time.Second // delay before a failed deletion is retried
+	retentionPageSize = 4096        // records that a new owner reads at a time
+	forgetBatchSize   = 256         // records that an owner deletes at a time
+	forgetRetryDelay  = time.Second // delay before a failed deletion is retried
 )
 
 // jobRetention tracks the completed jobs that have a retention period, and when the owner may
@@ -28,11 +25,12 @@ const (
 // A record's age is the time that this owner has measured since it learned of the completion. For
 // an older record, it is the time that all previous owners logged plus the time that this owner has
 // measured since. No wall clock is used, because it may be stepped. A record is therefore never
-// deleted early. It is kept longer than requested by any time without an owner, and by up to two
-// minutes when the owner changes.
+// deleted early. It is kept longer than requested by any time without an owner, and by the time
+// that an owner has not logged.
 type jobRetention struct {
 	*scope
-	wake chan struct{} // signalled when there is a new earliest deadline
+	marker *timeMarker
+	wake   chan struct{} // signalled when there is a new earliest deadline
 
 	mu  sync.Mutex // guards due
 	due deadlineHeap[*dueRecord]
@@ -51,6 +49,7 @@ func (k *jobRetention) completed(m *fsm.Machine, name []byte) {
 	if j, ok := m.KeptJob(name); ok {
 		j.Age = 0
 		k.add(j, k.rt.Clock.Now())
+		k.marker.timerStarted()
 	}
 }
 
@@ -65,10 +64,7 @@ func (k *jobRetention) push(d *dueRecord, at time.Duration) {
 	first := k.due.next()
 	k.due.put(d, at)
 	if at < first {
-		select {
-		case k.wake <- struct{}{}:
-		default:
-		}
+		syncx.Wake(k.wake)
 	}
 }
 
@@ -84,34 +80,13 @@ func (k *jobRetention) loop(ctx context.Context) {
 		}
 		more = len(page) == retentionPageSize
 	}
-	// Track the instant up to which elapsed time has been logged, and whether no record currently
-	// depends on it.
-	measured, idle := k.rt.Clock.Now(), true
-	timer := time.NewTimer(0)
-	defer timer.Stop()
-	for {
-		select {
-		case <-timer.C:
-		case <-k.wake:
-		case <-ctx.Done():
-			return
-		}
+	k.marker.reschedule()
+	var elapsed elapsedTime
+	for wait := time.Duration(0); syncx.SleepOrWake(ctx, k.wake, wait); {
 		now := k.rt.Clock.Now()
-		if !k.hasPending() {
-			idle = true
-			continue
-		}
-		if idle {
-			measured, idle = now, false
-		}
-		if now-measured >= elapsedTimeInterval {
-			k.logElapsed(ctx, now-measured)
-			// Read the clock after the wait in the queue. A job that completed during that wait
-			// must not be aged by it.
-			measured = k.rt.Clock.Now()
-		}
+		nextLog := k.logElapsedIfDue(ctx, &elapsed, now)
 		k.forget(ctx, now)
-		timer.Reset(k.next(k.rt.Clock.Now(), measured+elapsedTimeInterval))
+		wait = k.next(k.rt.Clock.Now(), nextLog)
 	}
 }
 
@@ -125,15 +100,7 @@ func (k *jobRetention) hasPending() bool {
 func (k *jobRetention) next(now, pass time.Duration) time.Duration {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return max(min(pass, k.due.next())-now, 0)
-}
-
-// logElapsed adds d to the shard's elapsed time. The outcome does not matter, because uncounted
-// time only makes records last longer.
-func (k *jobRetention) logElapsed(ctx context.Context, d time.Duration) {
-	after := k.owner.Machine().Passed()
-	op := &fsmpb.PassTime{Time: int64(min(d, fsm.MaxPass)), After: int64(after)}
-	_, _ = k.owner.Submit(ctx, &fsmpb.Op{Kind: &fsmpb.Op_PassTime{PassTime: op}})
+	return min(max(min(pass, k.due.next())-now, 0), base.MaxKeep)
 }
 
 // forget deletes the records that are due, in batches. Each batch takes one or a few log entries.
@@ -162,11 +129,11 @@ func (k *jobRetention) forget(ctx context.Context, now time.Duration) {
 // popDue removes and returns up to one batch of jobs that are due and still on record.
 func (k *jobRetention) popDue(now time.Duration) []*dueRecord {
 	m := k.owner.Machine()
-	k.mu.Lock()
-	defer k.mu.Unlock()
 	var batch []*dueRecord
 	for len(batch) < forgetBatchSize {
+		k.mu.Lock() // A handover needs the mutex, so it is not held while the state machine may hang.
 		d, ok := k.due.popDue(now)
+		k.mu.Unlock()
 		if !ok {
 			break
 		}

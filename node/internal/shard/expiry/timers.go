@@ -53,6 +53,7 @@ type Timers struct {
 	jobs     jobRetention
 	ttls     ttlTimers
 	history  historyKeeper
+	marker   timeMarker
 }
 
 // New returns the timers of an ownership with that lease. Call Adopt, then run Loops.
@@ -63,23 +64,28 @@ func New(rt *base.Runtime, shard uint64, lease *owner.Lease, o Owner) *Timers {
 	t.holds = holdDeadlines{scope: s, renewals: &t.sessions, m: map[holdDeadlineKey]*holdDeadline{}}
 	sooner := make(chan struct{}, 1) // The loop of the sessions serves both heaps.
 	t.sessions.deadlines.sooner, t.holds.heap.sooner = sooner, sooner
-	t.jobs = jobRetention{scope: s, wake: make(chan struct{}, 1)}
-	t.ttls = ttlTimers{scope: s, wake: make(chan struct{}, 1), m: map[string]*ttlTimer{}}
-	t.history = historyKeeper{scope: s, grown: make(chan struct{}, 1), ended: make(chan struct{}, 1)}
+	t.jobs = jobRetention{scope: s, marker: &t.marker, wake: make(chan struct{}, 1)}
+	t.ttls = ttlTimers{scope: s, marker: &t.marker, wake: make(chan struct{}, 1), m: map[string]*ttlTimer{}}
+	t.history = historyKeeper{scope: s, marker: &t.marker, grown: make(chan struct{}, 1), ended: make(chan struct{}, 1)}
 	t.history.size.limit = o.HistoryBytes()
+	t.marker = timeMarker{
+		scope: s, ttls: &t.ttls, jobs: &t.jobs, history: &t.history,
+		wake: make(chan struct{}, 1), requests: make(chan chan struct{}), stopped: make(chan struct{}),
+	}
 	return t
 }
 
 // Adopt starts to time the holds and sessions that the claim found. It must be called before the
 // ownership serves anything. p and outage belong to the owner's replica.
 func (t *Timers) Adopt(m *fsm.Machine, p *Promises, outage Outage) {
+	t.marker.adopt(m)
 	t.holds.adopt(m, t.rt.Clock.Now())
 	t.sessions.adopt(m, p, outage)
 }
 
 // Loops returns the functions to run, each in its own goroutine, until the ownership ends.
 func (t *Timers) Loops() []func(context.Context) {
-	return []func(context.Context){t.sessions.loop, t.jobs.loop, t.ttls.loop, t.history.loop}
+	return []func(context.Context){t.sessions.loop, t.jobs.loop, t.ttls.loop, t.history.loop, t.marker.loop}
 }
 
 // Observe updates the timers for an applied event. It runs on an apply worker and does not block.
@@ -93,6 +99,7 @@ func (t *Timers) Observe(m *fsm.Machine, e fsm.Event, now func() time.Duration) 
 		t.ttls.changed(e, now)
 		t.history.changed(e)
 	case fsm.Raised:
+		t.marker.reschedule()
 		t.sessions.noteFormat(m.Version())
 	case fsm.SessionOpened:
 		t.sessions.opened(m, e.Session)
@@ -124,17 +131,28 @@ func (t *Timers) Promised(refs []*wire.SessionRef, answers []wire.RenewReply_Ans
 	t.sessions.promised(refs, answers)
 }
 
-// BeginHandOver logs the ages of all records with a TTL. There may be very many, so it is called
-// while the shard's work continues.
-func (t *Timers) BeginHandOver(ctx context.Context) { t.ttls.handOver(ctx, math.MaxInt) }
+// BeginHandOver logs how far the timers have run. It is called while the shard's work continues.
+func (t *Timers) BeginHandOver(ctx context.Context) { t.logProgress(ctx, math.MaxInt) }
 
 // FinishHandOver logs what has aged while the callbacks drained, and what is left of each
 // lock-delay.
 func (t *Timers) FinishHandOver(ctx context.Context, drained time.Duration) {
-	if drained >= minRecordedAge {
-		t.ttls.handOver(ctx, agesPerEntry)
+	if drained >= minMarkInterval {
+		t.logProgress(ctx, agesPerEntry)
 	}
 	t.holds.handOver(ctx)
+}
+
+// logProgress logs a mark, or in older formats the ages of up to maxAges records. It takes no longer
+// than a release may take.
+func (t *Timers) logProgress(ctx context.Context, maxAges int) {
+	ctx, cancel := context.WithTimeout(ctx, 2*t.rt.Timing().Election)
+	defer cancel()
+	if t.marker.active.Load() {
+		t.marker.handOver(ctx)
+	} else {
+		t.ttls.logAges(ctx, maxAges)
+	}
 }
 
 // ReleaseCheckpoints returns the idle times of sessions for the entry that releases the ownership.

@@ -1,9 +1,8 @@
 package expiry
 
 import (
-	"cmp"
 	"context"
-	"slices"
+	"math/bits"
 	"sync"
 	"time"
 
@@ -14,28 +13,20 @@ import (
 	"github.com/oarlock/oarlock/node/internal/shard/query"
 )
 
-const (
-	ttlRetry       = time.Second // delay before an expiry with an unknown outcome is retried
-	minRecordedAge = time.Second // smallest age that is worth a log entry
-
-	// The number of records per entry before a handover. The entry must stay small, because it does
-	// not wait for replication capacity.
-	agesPerEntry = 512
-)
+// ttlRetry is the delay before an expiry with an unknown outcome is retried.
+const ttlRetry = time.Second
 
 // ttlTimers holds the owner's timers for records with a TTL. A timer runs from the record's last
-// write. On a new owner, it runs from the start of the ownership, minus the age recorded in the
-// log.
-//
-// Ages are recorded at every quarter of the TTL and before a handover, so that changes of owner
-// cannot keep a record alive forever.
+// write. On a new owner, it continues from the age that the shard's timeline gives the record.
 type ttlTimers struct {
 	*scope
-	wake chan struct{} // signaled when a new timer becomes the earliest
+	marker *timeMarker
+	wake   chan struct{} // signaled when a new timer becomes the earliest
 
 	mu        sync.Mutex // guards the fields below
 	m         map[string]*ttlTimer
 	deadlines deadlineHeap[*ttlTimer]
+	byLength  [64]int // counts the timers by lengthClass
 }
 
 // ttlTimer is the timer of one record with a TTL.
@@ -53,22 +44,25 @@ func (x *ttlTimer) expiresAt() time.Duration {
 	return x.since + owner.Stretch(x.length-min(x.age, x.length))
 }
 
-// ageAt returns the record's age according to the slowest clock within the assumed drift. Counting
-// the owner's full elapsed time could expire the record too early.
-func (x *ttlTimer) ageAt(now time.Duration) time.Duration { return x.age + (now-x.since)/100*99 }
+// lengthClass returns the binary logarithm of the TTL, rounded down.
+func (x *ttlTimer) lengthClass() int { return bits.Len64(uint64(x.length) / 2) }
 
-// markAgeRecorded marks the record's current age as recorded, or about to be.
-func (x *ttlTimer) markAgeRecorded(now time.Duration) { x.age, x.since = x.ageAt(now), now }
-
-// nextCheck returns when the timer next needs attention.
-func (x *ttlTimer) nextCheck() time.Duration {
-	return min(x.expiresAt(), x.since+max(x.length/4, minRecordedAge))
+// shortest returns at least half of the shortest TTL, or syncx.Never if there is no timer.
+func (t *ttlTimers) shortest() time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for class, count := range t.byLength {
+		if count > 0 {
+			return 1 << class
+		}
+	}
+	return syncx.Never
 }
 
-// loop expires records and records their ages until ctx ends with the ownership. It sleeps while
-// nothing is due.
+// loop expires records until ctx ends with the ownership. It sleeps while nothing is due.
 func (t *ttlTimers) loop(ctx context.Context) {
 	t.load()
+	t.marker.reschedule()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -113,19 +107,6 @@ func (t *ttlTimers) expire(ctx context.Context, expired []*fsmpb.RecordRef) {
 	}
 }
 
-// recordAges commits the ages of records. A failure only makes the records live longer under the
-// next owner.
-func (t *ttlTimers) recordAges(ctx context.Context, aged []*fsmpb.RecordRef) {
-	for more := len(aged) > 0; more; {
-		res, err := t.owner.Submit(ctx, &fsmpb.Op{Kind: &fsmpb.Op_AgeRecords{AgeRecords: &fsmpb.AgeRecords{Records: aged}}})
-		more = err == nil && res.GetMore()
-		if more {
-			// Skip the finished records, which would otherwise be read again with their values.
-			aged = aged[res.GetNumber():]
-		}
-	}
-}
-
 // next returns how long the loop may sleep. It returns false if there is no timer.
 func (t *ttlTimers) next(now time.Duration) (time.Duration, bool) {
 	t.mu.Lock()
@@ -140,6 +121,7 @@ func (t *ttlTimers) next(now time.Duration) (time.Duration, bool) {
 // load starts timers for the records that existed when the ownership began. Records written since
 // then already have timers. Records deleted since then are detected when their timers are due.
 func (t *ttlTimers) load() {
+	timeline := t.owner.Machine().Timeline() // Read before the clock, so that no mark is later.
 	now := t.rt.Clock.Now()
 	t.owner.Machine().Expiring(func(r fsm.Timed, err error) bool {
 		if err != nil { // The state is unreadable, so the state machine will fail at its next entry.
@@ -149,7 +131,7 @@ func (t *ttlTimers) load() {
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		if x := t.m[string(r.Key)]; x == nil || x.mod < r.Mod {
-			t.addLocked(string(r.Key), r.Mod, r.TTL, r.Age, now)
+			t.addLocked(string(r.Key), r.Mod, r.TTL, timeline.RecordAge(r), now)
 		}
 		return true
 	})
@@ -158,6 +140,7 @@ func (t *ttlTimers) load() {
 func (t *ttlTimers) dropLocked(x *ttlTimer) {
 	t.deadlines.remove(x)
 	delete(t.m, x.key)
+	t.byLength[x.lengthClass()]--
 }
 
 // changed updates the timer of a changed record. It is called from an apply worker, and reads the
@@ -170,6 +153,7 @@ func (t *ttlTimers) changed(e fsm.Event, now func() time.Duration) {
 	}
 	if e.TTL > 0 {
 		t.addLocked(string(e.Name), e.Revision, e.TTL, 0, now())
+		t.marker.timerStarted()
 	}
 }
 
@@ -179,10 +163,19 @@ func (t *ttlTimers) addLocked(key string, mod fsm.Revision, length, age, now tim
 	}
 	x := &ttlTimer{key: key, mod: mod, length: length, age: age, since: now}
 	t.m[key] = x
+	t.byLength[x.lengthClass()]++
 	first := t.deadlines.next()
-	t.deadlines.put(x, x.nextCheck())
+	t.scheduleLocked(x)
 	if x.at < first {
 		syncx.Wake(t.wake)
+	}
+}
+
+func (t *ttlTimers) scheduleLocked(x *ttlTimer) {
+	if t.marker.active.Load() {
+		t.deadlines.put(x, x.expiresAt())
+	} else {
+		t.deadlines.put(x, x.nextCheck())
 	}
 }
 
@@ -197,60 +190,17 @@ func (t *ttlTimers) due(now time.Duration) (expired, aged []*fsmpb.RecordRef) {
 			break
 		}
 		ref := &fsmpb.RecordRef{Key: []byte(x.key), Mod: uint64(x.mod)}
-		if now < x.expiresAt() {
+		if now >= x.expiresAt() {
+			expired = append(expired, ref)
+			t.deadlines.put(x, now+ttlRetry)
+			continue
+		}
+		if !t.marker.active.Load() {
 			x.markAgeRecorded(now)
 			ref.Age = int64(x.age)
 			aged = append(aged, ref)
-			t.deadlines.put(x, x.nextCheck())
-		} else {
-			expired = append(expired, ref)
-			t.deadlines.put(x, now+ttlRetry)
 		}
+		t.scheduleLocked(x)
 	}
 	return expired, aged
-}
-
-// handOver records the ages of a limited number of records before a handover. Records with the
-// largest unrecorded fraction of their TTL come first. It takes no longer than a release may take.
-func (t *ttlTimers) handOver(ctx context.Context, limit int) {
-	ctx, cancel := context.WithTimeout(ctx, 2*t.rt.Timing().Election)
-	defer cancel()
-	now := t.rt.Clock.Now()
-	all := t.unrecorded(now)
-	for batch := range slices.Chunk(all[:min(len(all), limit)], agesPerEntry) {
-		t.recordAges(ctx, t.refs(batch, now))
-		if ctx.Err() != nil {
-			return
-		}
-	}
-}
-
-// refs returns references to the records with their current ages, and marks those ages as recorded.
-func (t *ttlTimers) refs(timers []ttlTimer, now time.Duration) []*fsmpb.RecordRef {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	aged := make([]*fsmpb.RecordRef, len(timers))
-	for i, x := range timers {
-		aged[i] = &fsmpb.RecordRef{Key: []byte(x.key), Mod: uint64(x.mod), Age: int64(x.ageAt(now))}
-		if y := t.m[x.key]; y != nil && y.mod == x.mod {
-			y.markAgeRecorded(now)
-		}
-	}
-	return aged
-}
-
-// unrecorded returns copies of the timers whose age is worth recording, ordered by the unrecorded
-// fraction of the TTL, largest first.
-func (t *ttlTimers) unrecorded(now time.Duration) []ttlTimer {
-	t.mu.Lock()
-	all := make([]ttlTimer, 0, len(t.m))
-	for _, x := range t.m {
-		if now-x.since >= minRecordedAge {
-			all = append(all, *x)
-		}
-	}
-	t.mu.Unlock()
-	part := func(x ttlTimer) float64 { return float64(now-x.since) / float64(x.length) }
-	slices.SortFunc(all, func(a, b ttlTimer) int { return cmp.Compare(part(b), part(a)) })
-	return all
 }
